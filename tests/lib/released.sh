@@ -1,13 +1,17 @@
 #!/usr/bin/env bash
-# tests/lib/released.sh - builds the programs of the first release, once, and prints their folder: what tests of upgrades begin from.
-# Fails where the history is not here.
+# tests/lib/released.sh [COMMIT] - builds the programs of a release once and prints their directory. Upgrade tests start from them.
+# COMMIT is 0a90337 (format level 1, the default) or c34edbad (format level 2). Fails in a clone that lacks the commit.
 set -euo pipefail
-released=0a90337
+released=${1:-0a90337}
 root=$(cd "$(dirname "$0")/../.." && pwd)
-place=$root/build/released
+place=$root/build/released/$released
 bin=$place/build/release/bin
+mkdir -p "$root/build/released"
+exec 9> "$place.lock" # Several tests may ask at the same time.
+flock 9
 if [ ! -x "$bin/gm-agent" ] || [ ! -x "$bin/ksd" ] || [ ! -x "$bin/ksctl" ]; then
-    git -C "$root" cat-file -e "$released^{commit}" 2>/dev/null || { echo "released.sh: $released is not in the history here" >&2; exit 1; }
+    git -C "$root" cat-file -e "$released^{commit}" 2>/dev/null ||
+        { echo "released.sh: commit $released is missing from this clone; run git fetch --unshallow" >&2; exit 1; }
     rm -rf "$place"
     mkdir -p "$place"
     git -C "$root" archive "$released" | tar -x -C "$place"
