@@ -12,7 +12,7 @@
 
 /* Of this build: the commands of command.def and the records of storage/. Grows by one with a release that
  * adds to them. */
-enum { CLUSTER_LEVEL = 2 };
+enum { CLUSTER_LEVEL = 3 };
 /* From here on a key server's certificate stands in the state before its owner has it. */
 enum { KNOWN_CERTS_LEVEL = 2 };
 
