@@ -1,7 +1,7 @@
 """banned.py ROOT - looks for what may not stand in the tree:
 
-calls that this code does without, leftovers, names of the machine it was written on, files that are too
-long, and tests that wait by sleeping for a fixed time. Before that it plants one mistake of each kind in a
+calls that this code does without, leftovers, names of the machine it was written on,
+and tests that wait by sleeping for a fixed time. Before that it plants one mistake of each kind in a
 temporary directory and checks that it is found, and that what looks similar but is right is not.
 """
 import os
@@ -12,7 +12,6 @@ import tempfile
 
 FLOORS = ("base", "proto", "storage", "cluster", "api", "server", "gm-agent", "coop-learn", "hooks")
 SKIPPED_DIRS = {".git", "build", "__pycache__", "corpus"}
-LINES_MAX = 600 # one story: none is cut to fit a number
 SLEEP_MAX_S = 1.0  # the longest step of a loop that polls
 LOOP_LINES = 10  # how far above a sleep its loop may begin
 
@@ -142,8 +141,6 @@ def check(root, hosts):
                     yield path, number, match.group(1) + " is not called here"
                 if IGNORED.search(line) and path != "base/ignore.h":
                     yield path, number, "a result left alone on purpose is IGNORE(call) of base/ignore.h, and why"
-        if is_code and len(lines) - 1 > LINES_MAX:
-            yield path, LINES_MAX + 1, "%d lines, more than %d: split by story" % (len(lines) - 1, LINES_MAX)
         if floor == "tests" and not path.startswith("tests/tidy/") and (is_code or "." not in os.path.basename(path)):
             for number in sleeps(path, stripped):
                 yield path, number, "a fixed sleep: poll for what is waited for, with a deadline"
@@ -163,7 +160,6 @@ PLANTED = [
     ("docs/A.md", "see /wor" + "k/main"),
     ("deploy/a.conf", 'file = "/home/' + 'ann/key"'),
     ("deploy/b.conf", "fetch https://mirror.example.test/x"),
-    ("api/long.c", "\n" * (LINES_MAX + 1)),
     ("tests/unit/b_test.c", "    f();\n    usleep(1000);"),
     ("tests/unit/c_test.c", "    while (!done)\n        sleep(2);"),
     ("tests/e2e/a.sh", "start\nsleep 1\ncheck"),

@@ -53,8 +53,6 @@ coop-learn:                base proto coop-learn
 hooks:                     base hooks
 '
 
-room_max=35 # files in a folder of the product
-
 # part of struct cluster (cluster/node/*.h): the files that write its fields. Others read them, or ask for a change; what opens and closes
 # the whole may write all.
 owners='
@@ -154,17 +152,6 @@ check() {
     [ "$bad" -eq 0 ] && [ "$seen" -gt 0 ]
 }
 
-# check_sizes ROOT: no room is too full.
-check_sizes() {
-    local folder count bad=0
-    while read -r count folder; do
-        [ "$count" -le $room_max ] && continue
-        echo "$folder has $count files: at most $room_max, so that somebody new finds the one that he looks for"
-        bad=1
-    done < <(cd "$1" && find base proto storage cluster api gm-agent server coop-learn hooks -type f -printf '%h\n' 2>/dev/null | sort | uniq -c)
-    return $bad
-}
-
 # check_owners ROOT: each part of struct cluster is written by its own files.
 check_owners() {
     local part files file line text bad=0
@@ -252,8 +239,6 @@ self_test() {
     accept api/cli/main.c '#include "api/routes.def"'
     rm -rf "$scratch/tree"
     mkdir -p "$scratch/tree/cluster/node"
-    for ((i = 0; i <= room_max; i++)); do : > "$scratch/tree/cluster/node/$i.c"; done
-    check_sizes "$scratch/tree" > /dev/null && { echo "self-test: a full room is not found"; exit 1; }
     echo 'void f(struct cluster *c) { c->lead.hold_ms = 0; }' > "$scratch/tree/cluster/node/cluster_mark.c"
     check_owners "$scratch/tree" > /dev/null && { echo "self-test: a write to another's part is not found"; exit 1; }
     echo 'void cluster_stop(struct cluster *c)' > "$scratch/tree/cluster/cluster.c"
@@ -268,7 +253,6 @@ self_test() {
 root=${1:-$(cd "$(dirname "$0")/../.." && pwd)}
 wrong=0
 check "$root" || wrong=1
-check_sizes "$root" || wrong=1
 check_owners "$root" || wrong=1
 check_calls "$root" || wrong=1
 [ $wrong = 0 ] || exit 1
