@@ -67,14 +67,14 @@ ask_once() { # N: a rekey, asked for with the same key each time
 }
 asked=$(ask_once 1)
 same_answer() { [ -n "$asked" ] && [ "$(ask_once 3)" = "$asked" ]; }
-seq=$(seq_at 2)
+seq=$(jq .seq <<< "$asked") # The rekey may still be queued behind the previous one, so the group does not show this number yet.
 
 # kill -9 of the primary
 start=$(now_ms)
 netlab_stop ksd1 KILL
 check "another one becomes primary" netlab_wait 15 netlab_is_primary 2
 check "who lost the answer to a rekey gets it from another one" netlab_wait 10 same_answer
-check "and it is made" netlab_wait 30 seq_is 2 "$(jq .seq <<< "$asked")"
+check "and it is made" netlab_wait 30 seq_is 2 "$seq"
 operation_is() { netlab_ksctl 3 show operation "$(jq .operation <<< "$asked")" | grep -q "^Operation .*: rekey of group G1, $1\$"; }
 check "any of them says how it ended" netlab_wait 20 operation_is done
 operation_is_listed() { netlab_ksctl 3 show operations | grep -q "^Operation $(jq .operation <<< "$asked"): rekey of group G1, done\$"; }
