@@ -1,4 +1,4 @@
-# Quorate: one static library per floor, three binaries, tests. See ARCHITECTURE.md for the arrows.
+# Quorate: one static library per floor, three binaries, tests. See docs/design/architecture.md for the arrows.
 cmake_minimum_required(VERSION 3.25)
 project(quorate VERSION 0.1.0 LANGUAGES C)
 

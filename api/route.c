@@ -152,7 +152,7 @@ void route_run(struct call *call, struct reply *reply)
         reply_problem(reply, PROBLEM_BAD_METHOD, "Allowed here: %s", allow);
         memcpy(reply->allow, allow, sizeof(allow));
     } else if (!page_give(call, reply)) {
-        reply_problem(reply, PROBLEM_NO_SUCH_PATH, "See docs/API.md for the paths");
+        reply_problem(reply, PROBLEM_NO_SUCH_PATH, "See docs/reference/api.md for the paths");
     }
 }
 

@@ -56,7 +56,7 @@ struct cluster_options {
     bool authority;        /* also a cluster of one without a port has one: cluster_web_certificate */
     uint64_t cert_life_s;  /* of certificates that this server issues as leader; 0: CERT_NODE_DAYS */
     /* First start only, with a port for peers: one of the two, else E_NO_CLUSTER. A server that lost its disk
-     * would found a second truth by itself (docs/decisions/0018). */
+     * would found a second truth by itself (docs/design/decisions/0018). */
     bool found;           /* a new cluster begins here */
     struct endpoint join; /* or: ask there for a certificate, with this token */
     const char *join_token;

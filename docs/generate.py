@@ -127,7 +127,7 @@ def table_rows(root, path, macro, columns):
 
 def api(root):
     out = [MADE, "# REST API\n",
-           "HTTP/1.1 on `api.listen`, by default `http://127.0.0.1:8480`; by TLS with a token where that is an address of the network ([ACCESS.md](ACCESS.md)). JSON in UTF-8. `{g}` is the name of a group and",
+           "HTTP/1.1 on `api.listen`, by default `http://127.0.0.1:8480`; by TLS with a token where that is an address of the network ([API access](../how-to/api-access.md)). JSON in UTF-8. `{g}` is the name of a group and",
            "`{identity}` a member's identity as the members list shows it, both percent-encoded. HEAD is served wherever GET",
            "is. No answer holds key material, wrapped or not.", "",
            "| method | path | what | role | ksctl |", "|---|---|---|---|---|"]
@@ -164,7 +164,7 @@ def api(root):
             "  request line that is none, a header line without a colon, a `Content-Length` that is no number; 413 for one beyond 64 bits; 414 and 431 where target or",
             "  headers do not fit into 16 kB (each header counts some 50 octets more than it has); 505 for what is not HTTP/1. What does not even look like a request is cut off.",
             "- `GET /v1/events` with `Accept: text/event-stream` goes on as server-sent events, from `after` or `Last-Event-ID`, else from now on. Who does not read them is cut off as well.",
-            "- `role` is who may use a path: [ACCESS.md](ACCESS.md) has what the roles are. 401 (`not-proven`): no token came, or one that is not good; 403 (`role`) has",
+            "- `role` is who may use a path: [API access](../how-to/api-access.md) has what the roles are. 401 (`not-proven`): no token came, or one that is not good; 403 (`role`) has",
             "  the user's `role` and the one that it `needs`.", "",
             "`GET /v1/openapi.json` describes all of it as OpenAPI 3.1, for programs that make clients ([openapi.json](openapi.json)).", "",
             "## Changing the policy", "",
@@ -240,7 +240,7 @@ def rfc_map(root):
         out += ["", "## RFC %d%s" % (rfc, ": " + TITLES[rfc] if rfc in TITLES else ""), "",
                 "| section | source | tests |", "|---|---|---|"]
         for section in sorted(table[rfc], key=section_key):
-            lists = [", ".join("[%s](../%s)" % (path, path) for path in sorted(files))
+            lists = [", ".join("[%s](../../%s)" % (path, path) for path in sorted(files))
                      for files in table[rfc][section]]
             out.append("| %s | %s | %s |" % (cell(section) or "-", lists[0], lists[1]))
     return "\n".join(out) + "\n"
@@ -248,7 +248,9 @@ def rfc_map(root):
 
 def main():
     out, root = sys.argv[1:3]
-    for name, text in (("EVENTS.md", events(root)), ("API.md", api(root)), ("RFC-MAP.md", rfc_map(root))):
+    os.makedirs(os.path.join(out, "reference"), exist_ok=True)
+    for name, text in (("reference/log-messages.md", events(root)), ("reference/api.md", api(root)),
+                       ("reference/rfc-map.md", rfc_map(root))):
         with open(os.path.join(out, name), "w", encoding="utf-8") as file:
             file.write(text)
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# docs/generate.sh [OUT [ROOT]] - writes EVENTS.md from base/event.def, API.md from api/routes.def and
-# api/http/problem.def, and RFC-MAP.md from the RFC sections named in comments, and openapi.json from
+# docs/generate.sh [OUT [ROOT]] - writes docs/reference/log-messages.md from base/event.def, docs/reference/api.md from api/routes.def and
+# api/http/problem.def, and docs/reference/rfc-map.md from the RFC sections named in comments, and openapi.json from
 # api/routes.def, api/shapes.json and the problems, into OUT (default: this folder).
 # tests/tidy/docs.sh checks that they are up to date.
 set -euo pipefail

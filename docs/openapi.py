@@ -100,7 +100,7 @@ def document(root):
         paths.setdefault(path, {})[method.lower()] = operation(name, method, path, summary, role, shapes["routes"][name])
     return {
         "openapi": "3.1.0",
-        "info": {"title": "Quorate", "version": "1", "description": "The REST API of a key server. docs/API.md has its conventions.",
+        "info": {"title": "Quorate", "version": "1", "description": "The REST API of a key server. docs/reference/api.md has its conventions.",
                  "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"}, "contact": {"name": "Quorate"}},
         "servers": [{"url": "/", "description": "This key server"}],
         "security": [{}, {"token": []}],

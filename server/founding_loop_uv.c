@@ -2,7 +2,7 @@
  * and configuration may tell: found one, or join with a token. Where they tell nothing it waits for an
  * operator (ksctl cluster init, ksctl cluster join) or for the token's file, and says so; the API answers
  * meanwhile, members are not served. It never founds by itself: it may have lost its disk, and its cluster
- * may live (docs/decisions/0018). */
+ * may live (docs/design/decisions/0018). */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>

@@ -171,7 +171,7 @@ enum key_wish {
     WISH_COUNT
 };
 
-/* Of a group since the cluster is of level 2: how its keys follow each other. docs/decisions/0019 */
+/* Of a group since the cluster is of level 2: how its keys follow each other. docs/design/decisions/0019 */
 struct keys_record {
     uint32_t group_id;
     struct key_turn turns[GROUP_TEK_MAX];

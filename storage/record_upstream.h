@@ -15,14 +15,14 @@ enum {
 enum key_leader {
     LEADER_OWN,
     LEADER_THERE,     /* others; the cluster is registered with them */
-    LEADER_ANNOUNCED, /* others, which announce their keys (docs/COOP.md) */
+    LEADER_ANNOUNCED, /* others, which announce their keys (docs/reference/announcements.md) */
 };
 
 enum leader_why {
     LEADER_ASKED,   /* by an operator */
     LEADER_FILE,    /* a new group, whose configuration names them */
     LEADER_LOST,    /* none of them answered, and their last key is about to end */
-    LEADER_ELECTED, /* by the rules of docs/COOP.md */
+    LEADER_ELECTED, /* by the rules of docs/reference/announcements.md */
     LEADER_GIVEN, /* an operator gives the role away: the cluster makes keys until others have been elected */
 };
 
@@ -37,7 +37,7 @@ struct upstream_source {
     bool legacy;  /* 3DES and SHA-1 are taken: for routers alone */
 };
 
-/* Key servers outside the cluster that the group's state is announced to, and that announce theirs (docs/COOP.md). Each is a single one or a
+/* Key servers outside the cluster that the group's state is announced to, and that announce theirs (docs/reference/announcements.md). Each is a single one or a
  * cluster with several addresses. */
 struct coop_peer_config {
     struct addr addresses[COOP_ADDRESSES_MAX];

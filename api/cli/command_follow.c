@@ -23,7 +23,8 @@ static const char *member_state(const json_t *told)
 static void print_member(FILE *out, const json_t *told)
 {
     if (strcmp(text_at(told, "why"), "elected") == 0) {
-        fprintf(out, "  They announce them (docs/COOP.md); 'ksctl show crypto gdoi ks coop' knows more\n");
+        fprintf(out, "  They announce them (docs/reference/announcements.md); 'ksctl show crypto gdoi ks "
+                     "coop' knows more\n");
         return;
     }
     if (!is_there(told, "primary")) {
@@ -354,7 +355,8 @@ static enum exit_code lead_checked(struct ksctl *k, const char *argument)
 const struct command follow_commands[] = {
     {"show upstream", show_all, "Whose keys the groups use, and how it goes"},
     {"show upstream GROUP", show_one, "The same for one group"},
-    {"upstream follow GROUP", follow, "Use the keys of other key servers (docs/MIGRATION.md)"},
+    {"upstream follow GROUP", follow,
+     "Use the keys of other key servers (docs/how-to/migrate-from-cisco.md)"},
     {"upstream lead GROUP --left N", lead, "Make the keys here again; N members are with the others still"},
     {"upstream lead GROUP --left N --list FILE", lead_checked,
      "The same, if that is how many the list of 'upstream compare' has there alone"},

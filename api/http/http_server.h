@@ -92,7 +92,7 @@ struct api_node {
     int64_t clock_ahead_ms;             /* its wall clock, of the others' */
     uint8_t version[BUILD_VERSION_LEN]; /* of its build; zeros: not told */
 };
-/* A key server or cluster outside this one that announces its state for a group (docs/COOP.md); the primary alone hears it. */
+/* A key server or cluster outside this one that announces its state for a group (docs/reference/announcements.md); the primary alone hears it. */
 enum { API_ANNOUNCED_MAX = 64 };
 struct api_announced {
     char group[GROUP_NAME_MAX];

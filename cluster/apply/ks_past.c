@@ -1,4 +1,4 @@
-/* ks_past.c - PAST_DOUBTED: a lone key server started, and what it gave out last may be forgotten (docs/decisions/0022).
+/* ks_past.c - PAST_DOUBTED: a lone key server started, and what it gave out last may be forgotten (docs/design/decisions/0022).
  *
  * Sender ids are the danger: two members with one id send the same nonces under one key. They are given in a row, so a part of the row is
  * left out that is longer than what could have been given in the time that is not known. Where the row has no such room no id is given any

@@ -1,4 +1,4 @@
-/* ks_restore.h - the state of a lost cluster made that of a new one (docs/decisions/0009). Pure but for
+/* ks_restore.h - the state of a lost cluster made that of a new one (docs/design/decisions/0009). Pure but for
  * randomness.
  *
  * Kept: groups with their policy, members, pre-shared keys, the signing key, and the keys in use, all wrapped

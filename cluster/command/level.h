@@ -4,7 +4,7 @@
  * must not get into the log before: so each server tells the others the level of its build in every sign of
  * life, the leader raises the cluster's level once all have told a higher one (CLUSTER_LEVEL_SET), and until
  * then commands of a higher level are refused. The cluster's level never falls; a build below it cannot take
- * part. docs/decisions/0012. */
+ * part. docs/design/decisions/0012. */
 #ifndef CLUSTER_COMMAND_LEVEL_H
 #define CLUSTER_COMMAND_LEVEL_H
 

@@ -1,4 +1,4 @@
-/* ks_follow.h - groups whose traffic keys are made by key servers outside the cluster (docs/MIGRATION.md). Pure. While one follows:
+/* ks_follow.h - groups whose traffic keys are made by key servers outside the cluster (docs/how-to/migrate-from-cisco.md). Pure. While one follows:
  *   U1  no key of ours is ever committed for it
  *   U2  one of theirs is told to members only when it is committed
  *   U3  a rekey is due when there is one that members were not told

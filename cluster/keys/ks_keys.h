@@ -1,4 +1,4 @@
-/* ks_keys.h - how a group's keys follow each other, since the cluster's level 2 (docs/decisions/0019). Pure.
+/* ks_keys.h - how a group's keys follow each other, since the cluster's level 2 (docs/design/decisions/0019). Pure.
  *
  * A member receives on every key that it was told and sends on one; nobody can make it change at a given moment but by deleting
  * the old key. So each key has a turn: it is told, then members begin to send on it (use_ms), and an older one is deleted when all

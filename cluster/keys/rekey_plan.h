@@ -1,6 +1,6 @@
 /* rekey_plan.h - which keys are due, and the making of a rekey. Pure.
  *
- * Lead times (docs/PROTOCOL.md): a TEK is renewed 90 s + retransmits + 5 s before its end, a KEK 200 s + retransmits
+ * Lead times (docs/reference/gdoi.md): a TEK is renewed 90 s + retransmits + 5 s before its end, a KEK 200 s + retransmits
  * + 5 s, never later than half its life for short lifetimes. At most one rekey per group is on its way. */
 #ifndef CLUSTER_KEYS_REKEY_PLAN_H
 #define CLUSTER_KEYS_REKEY_PLAN_H

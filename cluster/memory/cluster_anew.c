@@ -1,6 +1,6 @@
 /* cluster_anew.c - a server whose disk went back in time comes back as a new one. Over the connection that its old certificate opened it asks the
  * leader for a join token; then its process ends, and the next one sets aside all that the old id had and joins. An operator can do the same with
- * a token of his, also to one that was removed. What was set aside goes when the new id is ready. docs/decisions/0023. */
+ * a token of his, also to one that was removed. What was set aside goes when the new id is ready. docs/design/decisions/0023. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>

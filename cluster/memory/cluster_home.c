@@ -1,7 +1,7 @@
 /* cluster_home.c - a key server under a new address. Another process with this identity, a clone of its machine, may have the old one and vote there:
  * so this server has no vote until a leader, whom the others elected, has committed the new one. After a power failure the state may be older than
  * that, so the address stands in a file too: else two of three that moved since the last snapshot would wait for a leader for ever.
- * docs/decisions/0023. */
+ * docs/design/decisions/0023. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -1,6 +1,6 @@
 /* cluster_memory.c - nobody forgets what he promised: a term, a vote, an entry that he acknowledged. A disk that is put back forgets all three,
  * and Raft's rules break. So each server tells its word with its signs of life, and what it remembers of the receiver's. Who hears of a promise that his
- * disk does not know is silent from then on, for good under this id: to Raft he has crashed. docs/decisions/0023. */
+ * disk does not know is silent from then on, for good under this id: to Raft he has crashed. docs/design/decisions/0023. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>

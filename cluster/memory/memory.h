@@ -1,4 +1,4 @@
-/* memory.h - what the key servers remember of each other's word, and whether this one's disk went back in time (docs/decisions/0023). */
+/* memory.h - what the key servers remember of each other's word, and whether this one's disk went back in time (docs/design/decisions/0023). */
 #ifndef CLUSTER_MEMORY_MEMORY_H
 #define CLUSTER_MEMORY_MEMORY_H
 

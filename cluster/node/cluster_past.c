@@ -1,6 +1,6 @@
 /* cluster_past.c - does a lone key server know all that it gave out? It alone remembers, so a disk that went back in time is noticed by nobody
  * else. A mark outside of the data directory (log_mark.h) proves within one boot of the machine whether the log is whole. Where it does not,
- * PAST_DOUBTED is committed before anybody is served. docs/decisions/0022.
+ * PAST_DOUBTED is committed before anybody is served. docs/design/decisions/0022.
  *
  * In a cluster with more voters the others remember, and nothing is done here. */
 #include "base/event.h"

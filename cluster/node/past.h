@@ -1,4 +1,4 @@
-/* past.h - what a lone key server may have forgotten (docs/decisions/0022). */
+/* past.h - what a lone key server may have forgotten (docs/design/decisions/0022). */
 #ifndef CLUSTER_NODE_PAST_H
 #define CLUSTER_NODE_PAST_H
 

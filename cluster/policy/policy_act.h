@@ -1,5 +1,5 @@
 /* policy_act.h - an operator changes the policy: one act, made at whatever server, that comes true whole or not at all and is one
- * revision of the cluster's policy. From the cluster's level 2 on; docs/decisions/0020.
+ * revision of the cluster's policy. From the cluster's level 2 on; docs/design/decisions/0020.
  *
  * An act is made for a revision and refused if there is a newer one. It has an id: sent twice, it gets the same answer. */
 #ifndef CLUSTER_POLICY_POLICY_ACT_H

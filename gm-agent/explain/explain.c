@@ -192,7 +192,7 @@ static void ask_datapath(struct asked *a)
         advise(a, "gm-agent -t as root says what this machine lacks");
     } else if (a->status->router_count != 0) {
         say(a, EXPLAIN_ODD, "%s", a->status->router[0]);
-        advise(a, "gm-agent -t lists all of it; FIREWALL.md has the rules that are needed");
+        advise(a, "gm-agent -t lists all of it; docs/how-to/firewall.md has the rules that are needed");
     } else {
         say(a, state == REPORT_DATAPATH_WORKS ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%s%s%s",
             report_datapath_name(state), why[0] != '\0' ? ": " : "", why);

@@ -88,7 +88,7 @@ struct group_policy {
     uint32_t unknown_attributes; /* in its SATs; whoever knows them does something more */
 };
 
-/* Reference-implementation dialect (docs/PROTOCOL.md, Dialects). All false = RFC 6407 to the letter. */
+/* Reference-implementation dialect (docs/reference/gdoi.md, Dialects). All false = RFC 6407 to the letter. */
 struct gdoi_dialect {
     bool bare_signature;     /* RSA without DigestInfo */
     bool kek_under_old_spi;  /* the new KEK's key packet carries the old KEK's SPI */

@@ -332,7 +332,7 @@ void upstream_adopt(struct core *core, const struct ks_group *group, const struc
 /* Keys here under the SPI of another one that is told are replaced, if they can be. True: there are such. */
 bool upstream_make_way(struct core *core, const struct ks_group *group, const struct group_policy *told);
 
-/* server/announce: key servers outside the cluster that tell their state, and are told ours (docs/COOP.md) */
+/* server/announce: key servers outside the cluster that tell their state, and are told ours (docs/reference/announcements.md) */
 bool announce_datagram(struct core *core, const struct ike_path *path, const struct isakmp_header *header, struct bytes datagram);
 void announce_job_done(struct core *core, struct job *job);
 /* May its datagram be looked at? A long announcement is many at once. */

@@ -177,7 +177,7 @@ static const char *text_of(err_t err)
     switch (err) {
     case E_MISSING:
         return "it has followed none yet, and this key server knows none for it: write 'upstream' into the "
-               "group in its ksd.conf, and reload that (docs/MIGRATION.md)";
+               "group in its ksd.conf, and reload that (docs/how-to/migrate-from-cisco.md)";
     case E_UNSUPPORTED:
         return "all key servers must run a build of the cluster's level 2 first";
     default:

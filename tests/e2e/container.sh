@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The way of docs/CONTAINERS.md, from an empty base image on: images built, the project of deploy/container started, members
+# The way of docs/getting-started/containers.md, from an empty base image on: images built, the project of deploy/container started, members
 # registered, hosts answering each other, its curl lines; then one key server killed, another cut off and healed, a third
 # replaced with an empty volume, while a ping through the group runs all the time. A Docker daemon of our own, in a network
 # namespace of its own; nothing of the machine's is touched.
@@ -150,10 +150,10 @@ healthy() { [ "$(docker inspect -f '{{.State.Health.Status}}' "$(container_of "$
 for name in ks1 ks2 ks3 gm1 gm2; do check "Docker calls $name healthy" wait_for 60 healthy $name; done
 
 # The curl lines of the page as they stand there; the host is where the daemon's network is.
-own_lines() { sed -n '/^docker compose exec -T ks1 ksctl .*>/p' "$root/docs/CONTAINERS.md"; }
-curl_lines() { sed -n '/^docker compose exec ks1 curl /p; /^curl /p' "$root/docs/CONTAINERS.md"; }
+own_lines() { sed -n '/^docker compose exec -T ks1 ksctl .*>/p' "$root/docs/getting-started/containers.md"; }
+curl_lines() { sed -n '/^docker compose exec ks1 curl /p; /^curl /p' "$root/docs/getting-started/containers.md"; }
 cd "$dir" || exit 1
-while read -r line; do check "CONTAINERS.md: $line" eval "${line/docker compose exec -T/inside}" < /dev/null; done < <(own_lines)
+while read -r line; do check "docs/getting-started/containers.md: $line" eval "${line/docker compose exec -T/inside}" < /dev/null; done < <(own_lines)
 run_line() { # LINE: JSON (or metrics) comes back
     local line=${1/docker compose exec/inside}
     eval "${line/#curl /ip netns exec $ns curl -sS }" > "$dir/curl.out" 2> "$dir/curl.err" && [ -s "$dir/curl.out" ] || { cat "$dir/curl.out" "$dir/curl.err"; return 1; }
@@ -162,7 +162,7 @@ run_line() { # LINE: JSON (or metrics) comes back
 lines=0
 while read -r line; do
     lines=$((lines + 1))
-    check "CONTAINERS.md: $line" run_line "$line" < /dev/null
+    check "docs/getting-started/containers.md: $line" run_line "$line" < /dev/null
 done < <(curl_lines)
 check "the page has curl lines" [ $lines -ge 3 ]
 

@@ -6,7 +6,7 @@ E2E=qdc
 . "$(dirname "$0")/../lib/e2e.sh"
 dir=$NETLAB_DIR
 cd "$root" || exit 1
-pages=(README.md docs/{CERTIFICATES,CONTAINERS,DATAPATH,FIREWALL,FIRST-DAY,FOR-IOS-PEOPLE,LIMITS,MAINTENANCE,MIGRATION,PROTOCOL,SECURITY,TESTING,TROUBLESHOOTING}.md)
+mapfile -t pages < <(grep -L "^<!-- " README.md CONTRIBUTING.md docs/{getting-started,how-to,reference}/*.md docs/design/{data-path,security}.md)
 
 # Code of a page: what stands in backticks, and the lines of fenced blocks without their comments.
 code_of() {
@@ -106,15 +106,15 @@ for program in ksd gm-agent ksctl coop-learn; do check "$program tells its use a
 check "ksd(8) has every option" shows_help ksd.8 ksd --help
 check "gm-agent(8) has every option" shows_help gm-agent.8 gm-agent -h
 check "ksctl(1) has every option" shows_help ksctl.1 ksctl -h
-promises_held() { # each test that docs/SECURITY.md names is there
+promises_held() { # each test that docs/design/security.md names is there
     local name bad=0 count=0
     while read -r name; do
         count=$((count + 1))
         [ -e "tests/$name" ] || { echo "# $name"; bad=1; }
-    done < <(code_of docs/SECURITY.md | grep -oE '^((unit|e2e|vm|sim|fuzz)(/[a-z0-9_./-]+)?)$' | sort -u)
+    done < <(code_of docs/design/security.md | grep -oE '^((unit|e2e|vm|sim|fuzz)(/[a-z0-9_./-]+)?)$' | sort -u)
     [ $bad = 0 ] && [ $count -ge 20 ]
 }
-check "the tests that SECURITY.md names exist" promises_held
+check "the tests that docs/design/security.md names exist" promises_held
 keys_told() { # PAGE SOURCE...: every key of the configuration stands in the page
     local key bad=0 page=docs/man/$1
     shift

@@ -1,4 +1,4 @@
-"""The worked example of docs/COOP.md: made from what its words say, compared octet for octet with what stands there, and read back."""
+"""The worked example of docs/reference/announcements.md: made from what its words say, compared octet for octet with what stands there, and read back."""
 from __future__ import annotations
 
 import ipaddress

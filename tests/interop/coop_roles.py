@@ -1,4 +1,4 @@
-"""Who makes the keys: the table of docs/COOP.md. Pure: it is told what came and what time it is, and says what is to be announced."""
+"""Who makes the keys: the table of docs/reference/announcements.md. Pure: it is told what came and what time it is, and says what is to be announced."""
 from __future__ import annotations
 
 from dataclasses import dataclass, field

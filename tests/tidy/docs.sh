@@ -5,7 +5,7 @@ set -euo pipefail
 export LC_ALL=C
 here=$(cd "$(dirname "$0")" && pwd)
 root=${1:-$(cd "$here/../.." && pwd)}
-pages='EVENTS.md API.md RFC-MAP.md openapi.json'
+pages='reference/log-messages.md reference/api.md reference/rfc-map.md openapi.json'
 
 # differ DOCS MADE: names each page that is not as made; true if there is one.
 differ() {
@@ -48,20 +48,20 @@ ROUTE(thing, GET, "/v1/things/{t}", "show thing", "One thing, "
 DEF
     echo 'PROBLEM(LOST, 404, "lost", "It is gone")' >"$tree/api/http/problem.def"
     "$root/docs/generate.sh" "$scratch/one" "$tree"
-    expect "$scratch/one/API.md" '| GET | `/v1/things/{t}` | One thing, or \| none | viewer | `show thing` |'
-    expect "$scratch/one/API.md" '| 404 | `urn:quorate:problem:lost` | It is gone |'
-    expect "$scratch/one/EVENTS.md" '## First things'
-    expect "$scratch/one/EVENTS.md" '### %GDOI-5-ONE'
-    expect "$scratch/one/EVENTS.md" '    Text with "quotes" and %s'
-    expect "$scratch/one/EVENTS.md" '    In two parts'
-    expect "$scratch/one/EVENTS.md" '**What to do:** Mend it.'
-    local source='[proto/wire/x.c](../proto/wire/x.c)'
-    expect "$scratch/one/RFC-MAP.md" "| 5.2 | $source | [tests/unit/x_test.c](../tests/unit/x_test.c) |"
-    expect "$scratch/one/RFC-MAP.md" "| 5.3 | $source |  |"
-    expect "$scratch/one/RFC-MAP.md" "| 5.4.1 | $source |  |"
-    expect "$scratch/one/RFC-MAP.md" "| Appendix B | $source |  |"
-    expect "$scratch/one/RFC-MAP.md" "| 4.2 | $source |  |"
-    if grep -qE '1111|\| 32 \||\| 500 \||no row' "$scratch/one"/*.md; then
+    expect "$scratch/one/reference/api.md" '| GET | `/v1/things/{t}` | One thing, or \| none | viewer | `show thing` |'
+    expect "$scratch/one/reference/api.md" '| 404 | `urn:quorate:problem:lost` | It is gone |'
+    expect "$scratch/one/reference/log-messages.md" '## First things'
+    expect "$scratch/one/reference/log-messages.md" '### %GDOI-5-ONE'
+    expect "$scratch/one/reference/log-messages.md" '    Text with "quotes" and %s'
+    expect "$scratch/one/reference/log-messages.md" '    In two parts'
+    expect "$scratch/one/reference/log-messages.md" '**What to do:** Mend it.'
+    local source='[proto/wire/x.c](../../proto/wire/x.c)'
+    expect "$scratch/one/reference/rfc-map.md" "| 5.2 | $source | [tests/unit/x_test.c](../../tests/unit/x_test.c) |"
+    expect "$scratch/one/reference/rfc-map.md" "| 5.3 | $source |  |"
+    expect "$scratch/one/reference/rfc-map.md" "| 5.4.1 | $source |  |"
+    expect "$scratch/one/reference/rfc-map.md" "| Appendix B | $source |  |"
+    expect "$scratch/one/reference/rfc-map.md" "| 4.2 | $source |  |"
+    if grep -qE '1111|\| 32 \||\| 500 \||no row' "$scratch/one"/reference/*.md; then
         echo "self-test: text that is no event and no section became one"
         exit 1
     fi

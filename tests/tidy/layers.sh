@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# layers.sh [ROOT] - do all #include lines follow the arrows of ARCHITECTURE.md? First proves on a tree of
+# layers.sh [ROOT] - do all #include lines follow the arrows of docs/design/architecture.md? First proves on a tree of
 # its own, with one mistake of each kind planted, that a mistake is found.
 set -euo pipefail
 export LC_ALL=C
@@ -138,7 +138,7 @@ check() {
             elif may_include "$file" "$target"; then
                 continue
             else
-                echo "$file:$line: \"$target\": no arrow leads there (ARCHITECTURE.md, Floors)"
+                echo "$file:$line: \"$target\": no arrow leads there (docs/design/architecture.md, Floors)"
             fi
         elif [[ $text =~ include[[:space:]]*\<([^\>]*)\> ]]; then
             target=${BASH_REMATCH[1]}

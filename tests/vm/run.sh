@@ -81,7 +81,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cpu_began=$(cpu_s)
     prepare "$2" || return 1
     rm -rf "$work/suite" && mkdir "$work/suite"
-    cp deploy/netlab.sh tests/vm/guest/{lib,shaken}.sh docs/FIREWALL.md "$work/suite/"
+    cp deploy/netlab.sh tests/vm/guest/{lib,shaken}.sh docs/how-to/firewall.md "$work/suite/"
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
     printf "%s\n" "QUORATE_LONG=${QUORATE_LONG:-0}" "SEED=${SEED:-}" "ROUNDS=${ROUNDS:-}" "CIPHER=${CIPHER:-}" > "$work/suite/environment" # the last three: firewall.sh
     cp "$work/$2.cpio" "$work/init.cpio"

@@ -1,6 +1,6 @@
 /* xfrm_message.h - security associations and policies as XFRM netlink messages, both ways (linux/xfrm.h).
  * Pure: builders fill a caller's buffer, parsers take any octets. IPv4, ESP, tunnel mode: what the group
- * needs (docs/DATAPATH.md). Messages of an SA hold its keys: wipe the buffer. */
+ * needs (docs/design/data-path.md). Messages of an SA hold its keys: wipe the buffer. */
 #ifndef GM_AGENT_DATAPATH_KERNEL_XFRM_MESSAGE_H
 #define GM_AGENT_DATAPATH_KERNEL_XFRM_MESSAGE_H
 

@@ -1,4 +1,4 @@
-/* esp_path.h - one packet in, one packet out: the user data path without sockets (docs/DATAPATH.md, RFC 4303,
+/* esp_path.h - one packet in, one packet out: the user data path without sockets (docs/design/data-path.md, RFC 4303,
  * RFC 5374 3.1, RFC 6054). Wire format: IP[hostA -> hostB, proto 50] ESP(SPI, seq) IV, IP[hostA -> hostB] ...,
  * ICV; IPv6 in IPv6, IPv4 in IPv4. No allocation per packet; any bytes are fine. A path is used by one thread
  * at a time. Several paths may be one member, each with a thread of its own: they share what senders and

@@ -95,7 +95,7 @@ static bool reads(const struct sim_keys *keys, uint32_t spi)
 
 /* ---- who was put out ---- */
 
-/* docs/SECURITY.md: the time for all others to register again, and about a minute. */
+/* docs/design/security.md: the time for all others to register again, and about a minute. */
 static uint64_t out_limit_ms(const struct sim *sim)
 {
     enum { MINUTE_MS = 60000 };
@@ -139,7 +139,7 @@ uint64_t traffic_out_from_ms(struct sim *sim)
     return sim->now_ms + free_ms - now_ms + (free_ms > now_ms ? DELETED_MS : 0);
 }
 
-/* docs/SECURITY.md: who goes on with a deleted key. A member that a server served while it was cut off; and a router that has lost
+/* docs/design/security.md: who goes on with a deleted key. A member that a server served while it was cut off; and a router that has lost
  * every copy of the deletion, where a gm-agent sees the gap. No new beginning is missed like that: it calls until all have come. */
 static bool is_unaware(const struct sim_member *m)
 {

@@ -1,5 +1,5 @@
 /* split.c - a run with a split and nothing else: both sides have members, nothing is lost and nobody dies. So
- * what docs/decisions/0006 promises can be asked for at every moment: each member can read what each other
+ * what docs/design/decisions/0006 promises can be asked for at every moment: each member can read what each other
  * one sends, during the split and behind it.
  *
  * Not promised, and not asked: a split that begins between a push, or the second before one in which nobody

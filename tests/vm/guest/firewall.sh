@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# firewall.sh - docs/FIREWALL.md for the kernel's IPsec: a router's own firewall and NAT stop its member, "gm-agent -t" says so, and the
+# firewall.sh - docs/how-to/firewall.md for the kernel's IPsec: a router's own firewall and NAT stop its member, "gm-agent -t" says so, and the
 # lines of the page mend it. Then the branch is shaken (shaken.sh), ROUNDS=N times. CIPHER=aes256-gcm16 does it all with AES-GCM.
 . /suite/lib.sh
 
@@ -19,7 +19,7 @@ for i in 1 2; do start_gm $i; done
 for i in 1 2; do check "site $i is registered" netlab_wait 60 netlab_registered $i; done
 [ "$failed" = 0 ] || { suite_end; exit; }
 gm1() { netlab_in gm1 "$@"; }
-page() { awk -v head="## $1" '$0 == head { on = 1; next } /^## / { on = 0 } on && /^```/ { fence++; next } on && fence == 1' /suite/FIREWALL.md; }
+page() { awk -v head="## $1" '$0 == head { on = 1; next } /^## / { on = 0 } on && /^```/ { fence++; next } on && fence == 1' /suite/firewall.md; }
 says() { gm1 gm-agent -t -c "$NETLAB_DIR/gm1.conf"; }
 says_why() { says | grep "this router: the firewall $1"; }
 says_nothing() { says; ! says | grep '^this router'; }

@@ -1,4 +1,4 @@
-# paths.sh - long packets, fragments and multicast (docs/DATAPATH.md): each trap first without what prevents it. Two
+# paths.sh - long packets, fragments and multicast (docs/design/data-path.md): each trap first without what prevents it. Two
 # branches with the kernel's IPsec, multicast routes from site 1 to site 2.
 . /suite/lib.sh
 

@@ -1,4 +1,4 @@
-# policies.sh - what IPsec policies miss, and what they catch too much (docs/DATAPATH.md), each first without what prevents it.
+# policies.sh - what IPsec policies miss, and what they catch too much (docs/design/data-path.md), each first without what prevents it.
 # Two branches with the kernel's IPsec; their WAN addresses are protected as well, so that control traffic needs its
 # exceptions.
 . /suite/lib.sh

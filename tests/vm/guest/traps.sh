@@ -1,5 +1,5 @@
 # traps.sh - what other software of a router does to a group's packets, so that they leave in clear, get lost or go
-# astray (docs/DATAPATH.md): first without the guard (the agent is held and its rule taken away), then with it. Two branches with
+# astray (docs/design/data-path.md): first without the guard (the agent is held and its rule taken away), then with it. Two branches with
 # the kernel's IPsec. See policies.sh and paths.sh for other traps, uplinks.sh for several uplinks.
 . /suite/lib.sh
 

@@ -135,7 +135,7 @@ static void without_a_policy_the_machine_speaks_as_ever(void **state)
     assert_null(decides(own_way_rules(&way, &wanted, rules), "lo", "10.2.13.1", "10.9.0.1", true));
 }
 
-/* Each rule of it, whichever, would slow down all packets (docs/decisions/0028). */
+/* Each rule of it, whichever, would slow down all packets (docs/design/decisions/0028). */
 static void where_routes_name_the_source_there_is_no_rule(void **state)
 {
     (void)state;
