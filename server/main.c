@@ -74,7 +74,7 @@ static bool arguments_read(int argc, char **argv, struct arguments *out)
                                             {"help", no_argument, NULL, 'h'},
                                             {"version", no_argument, NULL, 'V'},
                                             {NULL, 0, NULL, 0}};
-    *out = (struct arguments){.config = "/etc/quorate/ksd.conf"};
+    *out = (struct arguments){.config = CONFIG_PATH_DEFAULT};
     int c;
     while ((c = getopt_long(argc, argv, "c:tj:hV", options, NULL)) != -1) {
         switch (c) {

@@ -23,7 +23,7 @@ static void look_into(struct service_user *out, const char *config_path, char da
     struct conf_error error = {0};
     const struct conf_node *node = NULL;
     snprintf(data_dir, CONFIG_PATH_MAX, "%s", packaged_dir);
-    if (conf_open(&file, config_path, &error) == E_OK &&
+    if (config_open(&file, config_path, &error) == E_OK &&
         conf_group(conf_root(file), "node", &node, &error) == E_OK &&
         conf_text(node, "data_dir", false, data_dir, CONFIG_PATH_MAX, &error) == E_OK)
         out->names_node_key = conf_has(node, "node_key_file");

@@ -1,6 +1,8 @@
 #include "base/conf/conf.h"
 
+#include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -13,6 +15,13 @@ enum {
     CONF_WORDS_TEXT_MAX = 240,
     CONF_EXPECTED_MAX = 280,
 };
+
+/* NULL if the setting is neither a string nor an environment variable. */
+static const char *string_of(const config_setting_t *setting)
+{
+    const char *variable = setting_variable(setting);
+    return variable != NULL ? strchr(variable, '=') + 1 : config_setting_get_string(setting);
+}
 
 static const char *kind_of(const config_setting_t *setting)
 {
@@ -83,7 +92,7 @@ static err_t fail_text(const config_setting_t *setting, struct conf_error *error
 {
     char path[CONF_PLACE_MAX];
     return conf_fail(node_of(setting), error, "%s: expected %s, found \"%.60s\"", path_of(setting, path),
-                     expected, config_setting_get_string(setting));
+                     expected, string_of(setting));
 }
 
 /* Finding */
@@ -111,6 +120,11 @@ static err_t look_up(const struct conf_node *group, const char *name, bool requi
 bool conf_has(const struct conf_node *group, const char *name)
 {
     return find(group, name) != NULL;
+}
+
+const struct conf_node *conf_at(const struct conf_node *group, const char *name)
+{
+    return conf_has(group, name) ? node_of(find(group, name)) : group;
 }
 
 bool conf_is_list(const struct conf_node *group, const char *name)
@@ -177,7 +191,7 @@ const struct conf_node *conf_item(const struct conf_node *list, size_t index)
 /* The text of a string, or NULL with the error filled. */
 static const char *text_of(const config_setting_t *setting, const char *expected, struct conf_error *error)
 {
-    const char *text = config_setting_get_string(setting);
+    const char *text = string_of(setting);
     if (text == NULL)
         IGNORE(fail_kind(setting, error, expected));
     return text;
@@ -237,6 +251,21 @@ static err_t take_prefix(const config_setting_t *setting, struct prefix *out, st
     return E_OK;
 }
 
+static err_t take_integer(const config_setting_t *setting, const char *expected, long long *out,
+                          struct conf_error *error)
+{
+    if (setting_variable(setting) != NULL) {
+        char *end = NULL;
+        errno = 0;
+        *out = strtoll(string_of(setting), &end, 10);
+        return errno == 0 && *end == '\0' ? E_OK : fail_text(setting, error, expected);
+    }
+    if (config_setting_type(setting) != CONFIG_TYPE_INT && config_setting_type(setting) != CONFIG_TYPE_INT64)
+        return fail_kind(setting, error, expected);
+    *out = config_setting_get_int64(setting);
+    return E_OK;
+}
+
 err_t conf_u64(const struct conf_node *group, const char *name, bool required, uint64_t min, uint64_t max,
                uint64_t *out, struct conf_error *error)
 {
@@ -248,9 +277,10 @@ err_t conf_u64(const struct conf_node *group, const char *name, bool required, u
     err_t err = look_up(group, name, required, expected, &setting, error);
     if (err != E_OK || setting == NULL)
         return err;
-    if (config_setting_type(setting) != CONFIG_TYPE_INT && config_setting_type(setting) != CONFIG_TYPE_INT64)
-        return fail_kind(setting, error, expected);
-    long long value = config_setting_get_int64(setting);
+    long long value = 0;
+    err = take_integer(setting, expected, &value, error);
+    if (err != E_OK)
+        return err;
     if (value < 0 || (uint64_t)value < min || (uint64_t)value > max)
         return conf_fail(node_of(setting), error, "%s: expected %s, found %lld", path_of(setting, path),
                          expected, value);
@@ -275,6 +305,13 @@ err_t conf_bool(const struct conf_node *group, const char *name, bool required, 
     err_t err = look_up(group, name, required, "true or false", &setting, error);
     if (err != E_OK || setting == NULL)
         return err;
+    if (setting_variable(setting) != NULL) {
+        bool is_true = strcasecmp(string_of(setting), "true") == 0;
+        if (!is_true && strcasecmp(string_of(setting), "false") != 0)
+            return fail_text(setting, error, "true or false");
+        *out = is_true;
+        return E_OK;
+    }
     if (config_setting_type(setting) != CONFIG_TYPE_BOOL)
         return fail_kind(setting, error, "true or false");
     *out = config_setting_get_bool(setting) == CONFIG_TRUE;
@@ -328,7 +365,7 @@ err_t conf_protocol(const struct conf_node *group, const char *name, bool requir
     if (err != E_OK || setting == NULL)
         return err;
     char text[CONF_TEXT_MAX];
-    if (config_setting_get_string(setting) != NULL)
+    if (string_of(setting) != NULL)
         return take_word(setting, expected, text, sizeof(text), error) == E_OK && ip_protocol_parse(out, text) == E_OK
                    ? E_OK
                    : fail_text(setting, error, expected);

@@ -59,6 +59,9 @@ err_t conf_fail(const struct conf_node *node, struct conf_error *error, const ch
     char place[CONF_PLACE_MAX];
     set_place(error, file->path, config_setting_is_root(setting) ? 0 : config_setting_source_line(setting));
     snprintf(error->place, sizeof(error->place), "%s", conf_path_of(setting, place));
+    const char *variable = setting_variable(setting->name != NULL ? setting : config_setting_parent(setting));
+    if (variable != NULL)
+        snprintf(error->file, sizeof(error->file), "%.*s", (int)strcspn(variable, "="), variable);
     return E_CONFIG;
 }
 

@@ -17,6 +17,12 @@ static inline const struct conf_node *node_of(const config_setting_t *setting)
     return (const struct conf_node *)(const void *)setting;
 }
 
+/* "NAME=value" if the setting comes from the environment (conf_env.h), else NULL. */
+static inline const char *setting_variable(const config_setting_t *setting)
+{
+    return setting != NULL && !config_setting_is_root(setting) ? config_setting_get_hook(setting) : NULL;
+}
+
 /* "groups[2].rekey" from the root down, empty for the root; a path that is too long loses its beginning.
  * Returns a part of out. */
 const char *conf_path_of(const config_setting_t *setting, char out[CONF_PLACE_MAX]);

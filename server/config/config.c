@@ -1,10 +1,12 @@
 #include "server/config/config.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/conf/conf_env.h"
 #include "cluster/cluster.h"
 
 static const char *const node_names[] = {"listen", "port", "data_dir", "node_key_file", "backup_key_file", NULL};
@@ -218,11 +220,27 @@ static void set_mark_dir(struct ksd_config *config)
     snprintf(config->mark_dir, sizeof(config->mark_dir), "%s", run != NULL && run[0] == '/' ? run : "/dev/shm");
 }
 
+err_t config_open(struct conf_file **out, const char *path, struct conf_error *error)
+{
+    static const char *const sections[] = {"node", "cluster", "api", "ike", "log", NULL};
+    const struct conf_env env = {"KSD_", sections, environ};
+    bool no_file = strcmp(path, CONFIG_PATH_DEFAULT) == 0 && conf_env_is_set(&env) &&
+                   access(path, F_OK) != 0 && errno == ENOENT;
+    err_t err = no_file ? conf_open_text(out, "environment", "", 0, error) : conf_open(out, path, error);
+    if (err == E_OK)
+        err = conf_env_apply(*out, &env, error);
+    if (err != E_OK) {
+        conf_free(*out);
+        *out = NULL;
+    }
+    return err;
+}
+
 err_t config_read(struct ksd_config **out, const char *path, struct conf_error *error)
 {
     *out = NULL;
     struct conf_file *file = NULL;
-    err_t err = conf_open(&file, path, error);
+    err_t err = config_open(&file, path, error);
     if (err != E_OK)
         return err;
     struct ksd_config *config = calloc(1, sizeof(*config));

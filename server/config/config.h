@@ -117,6 +117,10 @@ struct ksd_config {
     bool is_sent;
 };
 
+#define CONFIG_PATH_DEFAULT "/etc/quorate/ksd.conf"
+
+/* Parses the file and applies the KSD_* environment variables. If any is set, the default file is optional. */
+err_t config_open(struct conf_file **out, const char *path, struct conf_error *error) MUST_USE;
 /* E_CONFIG with error filled; E_NO_MEMORY. */
 err_t config_read(struct ksd_config **out, const char *path, struct conf_error *error) MUST_USE;
 void config_free(struct ksd_config *config); /* NULL is fine */
