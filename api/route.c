@@ -129,7 +129,7 @@ static void run_handler(const struct route *route, struct call *call, struct rep
 {
     if (call->method != METHOD_GET && call->if_match != NULL && strcmp(call->if_match, "*") != 0 &&
         !takes_match(route)) {
-        reply_problem(reply, PROBLEM_CHANGED, "This path has no versions: leave If-Match out");
+        reply_problem(reply, PROBLEM_CHANGED, "This resource is not versioned; omit If-Match");
         return;
     }
     route->handle(call, reply);
@@ -149,7 +149,7 @@ void route_run(struct call *call, struct reply *reply)
     if (route != NULL) {
         run_handler(route, call, reply);
     } else if (allow[0] != '\0') {
-        reply_problem(reply, PROBLEM_BAD_METHOD, "Allowed here: %s", allow);
+        reply_problem(reply, PROBLEM_BAD_METHOD, "Allowed methods: %s", allow);
         memcpy(reply->allow, allow, sizeof(allow));
     } else if (!page_give(call, reply)) {
         reply_problem(reply, PROBLEM_NO_SUCH_PATH, "See docs/reference/api.md for the paths");
@@ -207,20 +207,20 @@ static const char *subject_of(enum mailbox_kind kind)
     case MAIL_REKEY:
         return "Rekey";
     case MAIL_SIGNING_ROTATE:
-        return "The signing key";
+        return "Signing key";
     case MAIL_ENROL_TOKEN:
     case MAIL_ENROL_REVOKE:
         return "Enrolment";
     case MAIL_MEMBER_REMOVE:
     case MAIL_MEMBER_ADMIT:
-        return "The member";
+        return "Member";
     case MAIL_ACCESS_MAKE:
     case MAIL_ACCESS_DROP:
-        return "The token";
+        return "Token";
     case MAIL_POLICY:
-        return "The policy";
+        return "Policy";
     default:
-        return "The cluster";
+        return "Cluster";
     }
 }
 
@@ -259,17 +259,19 @@ static void answer_problem(struct reply *reply, const struct mail *mail, const s
     if ((kind == MAIL_INIT || kind == MAIL_JOIN) && !is_open) {
         bool has = err == E_EXISTS;
         reply_problem(reply, has ? PROBLEM_HAS_CLUSTER : PROBLEM_CONFLICT, "%s: %s",
-                      kind == MAIL_INIT ? "Founding a cluster" : "Joining the cluster",
+                      kind == MAIL_INIT ? "Bootstrapping the cluster" : "Joining the cluster",
                       answer->text[0] != '\0' ? answer->text : err_text(err));
         reply_add(reply, "error", json_string(err_name(err)));
     } else if (kind == MAIL_BACKUP && is_about_key(err)) {
-        reply_problem(reply, PROBLEM_CONFLICT, "The backup key (node.backup_key_file): %s", err_text(err));
+        reply_problem(reply, PROBLEM_CONFLICT, "Cannot use the backup key (node.backup_key_file): %s",
+                      err_text(err));
     } else if (kind == MAIL_SIGNING_ROTATE && err == E_STATE) {
         reply_problem(reply, PROBLEM_ROTATION_UNFINISHED,
-                      "A group still has a KEK whose rekeys are signed by the key before; wait for its KEK rekey");
+                      "A group still uses the previous signing key; retry after its KEK rekey");
         reply_add(reply, "error", json_string(err_name(err)));
     } else if (err == E_STALE && mail->seen_seq != 0) {
-        reply_problem(reply, PROBLEM_CHANGED, "Group %s has had a rekey since number %u; look, and ask again",
+        reply_problem(reply, PROBLEM_CHANGED,
+                      "Group %s has been rekeyed since sequence number %u; check its state and retry",
                       mail->group, mail->seen_seq);
     } else if (answer->text[0] != '\0') {
         told_problem(reply, kind, answer);

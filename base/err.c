@@ -21,5 +21,5 @@ const char *err_name(err_t err)
 
 const char *err_text(err_t err)
 {
-    return (unsigned)err < ERR_COUNT ? texts[err] : "an unknown error";
+    return (unsigned)err < ERR_COUNT ? texts[err] : "unknown error";
 }

@@ -108,7 +108,7 @@ static void on_timer(void *context)
         if (err == E_OK)
             cluster_take(c, &update);
         else
-            cluster_fatal(c, err, "the consensus core fails");
+            cluster_fatal(c, err, "internal Raft error");
     }
     cluster_disk_watch(c, cluster_mono_ms(c));
     cluster_peer_tick(c);
@@ -206,7 +206,7 @@ void cluster_stop(struct cluster *c, void (*done)(void *context), void *context)
     c->stopped_context = context;
     cluster_time_stop(c);
     cluster_memory_stop(c);
-    cluster_set_ready(c, false, "this server stops");
+    cluster_set_ready(c, false, "this server is shutting down");
     c->started = true;
     if (cluster_has_peers(c)) { /* nothing is committed any more, and the join port waits for its answers */
         cluster_drop_proposals(c, E_CANCELED);

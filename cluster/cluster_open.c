@@ -55,7 +55,7 @@ static err_t open_data_key(struct cluster *c, bool first, const struct secret *n
     c->have_key = err == E_OK;
     if (err == E_CORRUPT)
         event(NODE_KEY_FAILED, c->options.node_key_file,
-              "it does not open data.key: these data were made with another one, or that file is damaged");
+              "cannot decrypt data.key: it was created with a different node key, or it is damaged");
     return err == E_NOT_FOUND && c->joined ? E_OK : err;
 }
 
@@ -210,7 +210,7 @@ static err_t fill_store(struct cluster *c, struct bytes stream)
         bool fits = store_fits(c, term);
         err = fits ? cluster_load_state(c) : E_CORRUPT;
         if (reason == NULL)
-            reason = fits ? "its rows make no sense" : "it is of another log";
+            reason = fits ? "it contains invalid records" : "it does not match the Raft log";
     }
     if (err == E_CORRUPT || err == E_IO)
         err = make_store_anew(c, stream);
@@ -250,7 +250,7 @@ static err_t recover_data(struct cluster *c, bool first)
     if (!first)
         err = snapshot_load(c->wal_dir, &c->snapshot, &data, &stream, file);
     if (err == E_CORRUPT)
-        event(WAL_DAMAGED, file, 0ull, "the snapshot does not check");
+        event(WAL_DAMAGED, file, 0ull, "the snapshot failed verification");
     if (err == E_NOT_FOUND)
         err = E_OK;
     if (err == E_OK)

@@ -51,15 +51,15 @@ const char *cluster_alone(const struct cluster *c)
     if (c->was_ready || !cluster_has_peers(c))
         return NULL;
     if (cluster_has_moved(c))
-        return "it has another address, which has no vote before the other key servers have taken it over";
+        return "its address has changed; it cannot vote until the other key servers commit the new address";
     if (!c->have_key || !c->state.initialised || ks_state_node(&c->state, c->node_id) == NULL)
-        return "no quorum since the start, and no committed state of an earlier life";
+        return "no quorum since startup, and no committed state from a previous run";
     if (c->marks.was_odd)
-        return "no quorum since the start, and its state differed from that of the other key servers";
+        return "no quorum since startup, and its state had diverged from the other key servers";
     if (c->rebuilt)
-        return "no quorum since the start, and the committed state is not sure: the store was made anew";
+        return "no quorum since startup, and the committed state is uncertain because the store was rebuilt";
     if (!c->time.same_boot)
-        return "no quorum since the start, and how old the committed state is is not sure: another boot";
+        return "no quorum since startup, and the age of the committed state is unknown after a reboot";
     return NULL;
 }
 

@@ -30,7 +30,7 @@ static const struct addr *first_address(const struct server *server)
 static void say(const struct addr *addr, char why[SERVER_WHY_MAX])
 {
     char text[ADDR_TEXT_MAX];
-    snprintf(why, SERVER_WHY_MAX, "waits for its address %s, which no interface has yet",
+    snprintf(why, SERVER_WHY_MAX, "waiting for address %s to appear on an interface",
              addr_format(addr, text));
 }
 

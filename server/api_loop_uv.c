@@ -90,7 +90,7 @@ void server_health_update(struct server *server)
         why = awaited;
     health.ready = why == NULL;
     if (health.witness)
-        snprintf(minority, sizeof(minority), "witness: votes and stores, serves no members");
+        snprintf(minority, sizeof(minority), "witness: votes and replicates state, does not serve members");
     snprintf(health.reason, sizeof(health.reason), "%s", health.ready ? minority : why);
     snprintf(health.raft_role, sizeof(health.raft_role), "%s", status.role != NULL ? status.role : "");
     health.term = status.term;
@@ -256,7 +256,8 @@ err_t server_api_open(struct server *server)
     if (listen.addr.family != 0)
         event(API_LISTENING, endpoint_format(&listen, text));
     if (!http_server_has_socket(server->http))
-        event(SOCKET_ERROR, "REST API", server->config->api.socket, "it cannot be made there; see api.socket in ksd.conf(5)");
+        event(SOCKET_ERROR, "REST API", server->config->api.socket,
+              "cannot create the socket; see api.socket in ksd.conf(5)");
     return E_OK;
 }
 

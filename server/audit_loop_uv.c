@@ -21,7 +21,7 @@ static void tell(const struct audit_record *a, uint64_t number)
 {
     char text[ADDR_TEXT_MAX];
     event(API_AUDIT, (unsigned long long)number, audit_kind_name(a->kind),
-          a->who[0] != '\0' ? a->who : "nobody proven",
+          a->who[0] != '\0' ? a->who : "an unauthenticated client",
           a->from.family != 0 ? addr_format(&a->from, text) : "this machine", a->what,
           a->text[0] != '\0' ? ": " : "", a->text);
 }
@@ -203,7 +203,7 @@ void server_audit_after(struct server *server, const struct mail *mail, const st
     if (server->late_count < LATE_MAX)
         server->late[server->late_count++] = record;
     else
-        event(API_AUDIT_LOST, 0ULL, "too much is asked at once");
+        event(API_AUDIT_LOST, 0ULL, "too many concurrent requests");
     server_audit_late(server);
 }
 

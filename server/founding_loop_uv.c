@@ -67,7 +67,7 @@ static err_t found(struct server *server, struct mail_answer *out)
 {
     char text[ADDR_TEXT_MAX];
     if (server->config->join.addr.family != 0) {
-        snprintf(out->text, sizeof(out->text), "its configuration has it join %s (cluster.join)",
+        snprintf(out->text, sizeof(out->text), "this server is configured to join %s (cluster.join)",
                  endpoint_format(&server->config->join, text));
         return E_STATE;
     }
@@ -132,8 +132,8 @@ void server_founding_look(struct server *server)
 static const char *what_to_do(const struct server *server)
 {
     return server->config->join.addr.family != 0
-               ? "ksctl cluster join SERVER TOKEN is awaited, or the token's file"
-               : "ksctl cluster join SERVER TOKEN is awaited, or ksctl cluster init";
+               ? "waiting for ksctl cluster join SERVER TOKEN or the join token file"
+               : "waiting for ksctl cluster join SERVER TOKEN or ksctl cluster init";
 }
 
 static bool token_came(struct server *server)

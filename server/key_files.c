@@ -55,10 +55,10 @@ static bool token_good(const char *file)
         err = join_token_parse(&token, bytes_of_text(text));
     secret_wipe(text, sizeof(text));
     join_token_close(&token);
-    snprintf(why, sizeof(why), "expected the line that \"ksctl cluster token\" printed, found %s",
+    snprintf(why, sizeof(why), "expected the output of \"ksctl cluster token\", found %s",
              err == E_MISSING ? "nothing"
              : kind != NULL   ? kind
-                              : "something else");
+                              : "other text");
     bool good = is_good("cluster.token_file", file,
                         err == E_RANGE || err == E_LIMIT || err == E_MISSING ? why : NULL);
     return good || err == E_MISSING;

@@ -128,7 +128,7 @@ static void look_at_role(struct server *server)
     if (err == E_OK)
         return;
     server->result = err;
-    server_stop(server, "the port for members cannot be opened");
+    server_stop(server, "cannot open the GDOI port");
 }
 
 static void on_ready(void *context, bool ready, const char *reason)
@@ -373,7 +373,7 @@ err_t server_run(struct server *server)
     uv_check_start(&server->check, on_check);
     struct endpoint listen = server->udp != NULL ? udp_endpoint(server->udp) : (struct endpoint){0};
     event(STARTED, "ksd", QUORATE_VERSION,
-          server->udp != NULL ? endpoint_format(&listen, text) : "no port for members");
+          server->udp != NULL ? endpoint_format(&listen, text) : "GDOI port not open");
     server_notify_ready(server);
     uv_run(&server->loop, UV_RUN_DEFAULT);
     return server->result;

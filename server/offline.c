@@ -18,20 +18,20 @@ static const char *backup_reason(err_t err)
 {
     switch (err) {
     case E_BAD_VERSION:
-        return "a backup of a version that this ksd does not know";
+        return "unsupported backup format version";
     case E_TRUNCATED:
-        return "the backup is cut short";
+        return "the backup is truncated";
     case E_TRAILING:
-        return "something stands behind the end of the backup";
+        return "unexpected data after the end of the backup";
     case E_CORRUPT:
     case E_RANGE:
-        return "this is no backup of ksd, or it is damaged";
+        return "the file is not a ksd backup, or it is damaged";
     case E_AUTH:
-        return "the backup key is another one than the backup was made with, or the backup is forged";
+        return "wrong backup key, or the backup was tampered with";
     case E_OLD_BUILD:
-        return "the backup is of a cluster whose level is above that of this ksd: a newer one is needed";
+        return "the backup has a higher cluster level than this ksd supports; upgrade ksd";
     case E_LIMIT:
-        return "the file is too large, or the sequence numbers of a group would end";
+        return "the file is too large, or a group's sequence number would overflow";
     default:
         return err_text(err);
     }
@@ -40,7 +40,7 @@ static const char *backup_reason(err_t err)
 static void show(const char *file, const struct backup_head *head, size_t len)
 {
     char when[TIME_TEXT_MAX], cluster[2 * CLUSTER_ID_LEN + 1];
-    printf("%s: sealed backup, version %d, %zu octets, digest good\n", file, BACKUP_VERSION, len);
+    printf("%s: encrypted backup, version %d, %zu bytes, digest good\n", file, BACKUP_VERSION, len);
     printf("  cluster     %s\n", hex_text(cluster, head->cluster_id, CLUSTER_ID_LEN));
     printf("  taken       %s, index %llu, term %llu\n", time_text_seconds(head->wall_ms, when),
            (unsigned long long)head->index, (unsigned long long)head->term);
@@ -139,13 +139,12 @@ bool offline_restore(const char *file, const struct ksd_config *config, const st
         if (err == E_EXISTS)
             snprintf(why, sizeof(why), "the data directory is not empty");
         else if (err == E_BAD_KEY)
-            snprintf(why, sizeof(why), "the node key: %s",
+            snprintf(why, sizeof(why), "cannot use the node key: %s",
                      key_file_why(config->node_key_file, err, node_why));
         else if (err == E_STATE && report.living.addr.family != 0)
             snprintf(why, sizeof(why),
-                     "key server %s of that cluster runs. To replace a lost one, join this server there "
-                     "(ksctl cluster join); "
-                     "to begin anew, stop all of them first",
+                     "key server %s of that cluster is still running. To replace a lost server, use ksctl "
+                     "cluster join; to restore, stop all servers first",
                      endpoint_format(&report.living, living));
         else if (err != E_OK)
             snprintf(why, sizeof(why), "%s", backup_reason(err));
@@ -159,6 +158,6 @@ bool offline_restore(const char *file, const struct ksd_config *config, const st
     event(RESTORED, hex_text(old_id, report.head.cluster_id, SHOWN_LEN),
           (unsigned long long)report.head.index, hex_text(new_id, report.cluster_id, SHOWN_LEN));
     show(file, &report.head, len);
-    printf("  restored in %s; start ksd, then let the other key servers join anew\n", config->data_dir);
+    printf("  restored in %s; start ksd, then join the other key servers as new nodes\n", config->data_dir);
     return true;
 }

@@ -71,7 +71,7 @@ static void answer_again(const struct server *server, const struct operation *o,
     json_t *all = err == E_OK ? json_loadb((const char *)text, len, 0, NULL) : NULL;
     secret_wipe(text, sizeof(text));
     if (all == NULL) {
-        reply_error(reply, err != E_OK ? err : E_NO_MEMORY, "Reading what was answered");
+        reply_error(reply, err != E_OK ? err : E_NO_MEMORY, "Reading the stored response");
         return;
     }
     reply_json(reply, (unsigned)json_integer_value(json_object_get(all, "status")),
@@ -93,7 +93,7 @@ static struct mail_answer answer_late(const struct operation *o, struct reply *r
             .keys = {.in_use_ms = o->in_use_ms, .joined = o->seq == 0, .members = o->members}};
     }
     reply_problem(reply, PROBLEM_OUTCOME_UNKNOWN,
-                  "It was asked for before and is not answered yet; 'ksctl audit' has both");
+                  "An earlier request with this Idempotency-Key has no result yet; see 'ksctl audit'");
     reply->retry_after_s = 1;
     return (struct mail_answer){.reply = reply};
 }
@@ -112,7 +112,7 @@ void server_repeat(struct server *server, struct mail *mail, err_t err, uint64_t
     struct mail_answer answer = {.err = reply != NULL ? E_OK : E_NO_MEMORY, .reply = reply};
     if (reply != NULL && err == E_UNEXPECTED)
         reply_problem(reply, PROBLEM_KEY_REUSED,
-                      "Draw a new one for each request, and keep it for its repeats");
+                      "Generate a new key for each request and reuse it only for retries");
     else if (reply != NULL && kept)
         answer_again(server, o, reply);
     else if (reply != NULL)

@@ -86,6 +86,6 @@ err_t server_wait(struct server *server, server_here_fn is_here, const char *why
     sd_notifyf(0, "STATUS=%s", why);
     turn(&w, is_here);
     if (w.stopped)
-        event(STOPPED, "ksd", "a signal, before there was a cluster");
+        event(STOPPED, "ksd", "signal received while waiting for a cluster");
     return w.stopped ? E_CANCELED : E_OK;
 }

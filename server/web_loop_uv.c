@@ -161,7 +161,7 @@ static void tell(struct server *server, const char *at, const char *what, err_t 
 
 static const char *why(err_t err, char out[WHY_MAX])
 {
-    snprintf(out, WHY_MAX, "the certificate of the REST API: %s; the one before is shown still",
+    snprintf(out, WHY_MAX, "cannot load the REST API certificate: %s; still using the previous one",
              err_text(err));
     return out;
 }
@@ -218,7 +218,7 @@ void server_web_look(struct server *server)
         if (err == E_OK)
             event(API_TLS, at, prints.cert, prints.key);
         else
-            tell(server, at, "the address is not there, or the port is not free", err);
+            tell(server, at, "the address is not configured on this host, or the port is in use", err);
         if (err != E_OK)
             break;
     }

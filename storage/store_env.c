@@ -132,7 +132,7 @@ static err_t open_or_rebuild(struct store *store)
         err = env_open(store);
     if (err != E_CORRUPT)
         return err;
-    store->anew = "its files make no sense";
+    store->anew = "its files are corrupt";
     err = unlink_files(store);
     return err == E_OK ? env_open(store) : err;
 }

@@ -106,22 +106,22 @@ static const char *distrust(const struct store *store, const char *boot)
     char path[STORE_PATH_MAX], marker[TEXT_MAX], seal[TEXT_MAX], now[TEXT_MAX];
     bool open = store_path(store, marker_name, path) == E_OK && read_text(path, marker);
     if (open && strcmp(marker, unread) == 0)
-        return "the process before this one ended while it read it";
+        return "the previous process exited while reading it";
     if (open && strcmp(marker, spoiled) == 0)
-        return "it could not be written or read any more";
+        return "a read or write failed";
     if (open && (boot[0] == '\0' || strcmp(marker, boot) != 0))
         return "the machine stopped while it was open";
     if (seal_of(store, now) != E_OK)
-        return "the disk has lost a part of it";
+        return "part of it is missing from the disk";
     bool sealed = !open && store_path(store, seal_name, path) == E_OK && read_text(path, seal);
-    return sealed && strcmp(seal, now) != 0 ? "the disk does not have it as it was closed" : NULL;
+    return sealed && strcmp(seal, now) != 0 ? "its checksum has changed since it was closed" : NULL;
 }
 
 const char *store_distrusted(const struct store *store)
 {
     char boot[TEXT_MAX], path[STORE_PATH_MAX];
     if (store_path(store, "data.mdb", path) != E_OK || access(path, F_OK) != 0)
-        return store_path(store, marker_name, path) == E_OK && access(path, F_OK) == 0 ? "its file is gone"
+        return store_path(store, marker_name, path) == E_OK && access(path, F_OK) == 0 ? "its file is missing"
                                                                                        : NULL;
     read_text(boot_id_file, boot);
     return distrust(store, boot);

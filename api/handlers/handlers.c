@@ -88,7 +88,8 @@ json_t *handler_body(struct call *call, struct reply *reply, const char *names)
         if (has_word(names, key))
             continue;
         reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      names[0] != '\0' ? "The body has no member but %s" : "The body may be {} or absent%s",
+                      names[0] != '\0' ? "Unknown field in the request body; expected only: %s"
+                                       : "The request body must be {} or absent%s",
                       names);
         json_decref(body);
         return NULL;

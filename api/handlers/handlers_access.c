@@ -137,7 +137,7 @@ void handle_cluster_authority(struct call *call, struct reply *reply)
     if (err == E_OK)
         reply_text(reply, text);
     else if (err == E_NOT_FOUND)
-        reply_problem(reply, PROBLEM_CONFLICT, "The cluster has no authority yet, or needs none");
+        reply_problem(reply, PROBLEM_CONFLICT, "The cluster has no CA yet, or does not need one");
     else
-        reply_error(reply, err, "The authority");
+        reply_error(reply, err, "Cluster CA");
 }

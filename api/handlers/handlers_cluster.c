@@ -124,7 +124,7 @@ static json_t *list_nodes(struct call *call, struct reply *reply, json_t *(*one)
         }
     }
     if (list == NULL)
-        reply_error(reply, E_NO_MEMORY, "The cluster");
+        reply_error(reply, E_NO_MEMORY, "Cluster");
     return list;
 }
 
@@ -149,7 +149,8 @@ static void take_join(struct reply *reply, const char *server, const char *token
         reply_problem(reply, PROBLEM_BAD_REQUEST,
                       "server: expected \"address\" or \"address:port\" of a key server's join port");
     else if (token == NULL || *token == '\0' || strlen(token) >= JOIN_TOKEN_TEXT_MAX)
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "token: expected what 'ksctl cluster token' printed there");
+        reply_problem(reply, PROBLEM_BAD_REQUEST,
+                      "token: expected the output of 'ksctl cluster token' on a server of the cluster");
     else
         memcpy(reply->mail.text, token, strlen(token) + 1);
     reply->deferred = !reply->is_problem;
@@ -196,7 +197,7 @@ static bool take_node(struct reply *reply, const char *id)
     size_t len = strlen(id);
     if (len != 2 * NODE_ID_LEN || strspn(id, "0123456789abcdefABCDEF") != len) {
         reply->deferred = false;
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "A node is named by the 32 hex digits of its id");
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "node: expected a node ID of 32 hex digits");
         return false;
     }
     for (size_t i = 0; i < len; i++)

@@ -69,7 +69,7 @@ static void stream_events(const struct call *call, struct reply *reply, uint64_t
     bool asked = request_parameter(call->request, "after") != NULL;
     reply->cursor = asked ? after : event_last_seq();
     if (call->last_event != NULL && content_length_parse(call->last_event, &reply->cursor) != E_OK) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "Last-Event-ID: the sequence number of an event");
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "Last-Event-ID: expected an event sequence number");
         return;
     }
     if (reply->cursor > event_last_seq())
@@ -85,11 +85,11 @@ void handle_events(struct call *call, struct reply *reply)
     if (handler_refuses_query(call, reply, names))
         return;
     if (request_number(call->request, "after", 0, INT64_MAX, &after) != E_OK) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "after: the sequence number of an event");
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "after: expected an event sequence number");
         return;
     }
     if (request_number(call->request, "limit", 1, EVENTS_MAX, &limit) != E_OK) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: a number from 1 to %d", EVENTS_MAX);
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", EVENTS_MAX);
         return;
     }
     if (call->accept != NULL && strstr(call->accept, "text/event-stream") != NULL) {

@@ -115,7 +115,7 @@ void handle_policy(struct call *call, struct reply *reply)
     if (err == E_OK || err == E_NOT_FOUND)
         reply_json(reply, 200, view_policy(group, err == E_OK ? signing : NULL, now_ms));
     else
-        reply_error(reply, err, "Reading the signing key's description");
+        reply_error(reply, err, "Reading the signing key");
     free(signing);
     free(group);
 }

@@ -45,10 +45,10 @@ static void reply_health(struct call *call, struct reply *reply, bool for_ready)
         return;
     }
     reply_problem(reply, PROBLEM_NOT_READY, "%s",
-                  !for_ready                 ? "The server's loop does not run"
-                  : !known                   ? "Proven users are told why"
+                  !for_ready                 ? "The server's event loop is not responding"
+                  : !known                   ? "Authenticate to see the reason"
                   : health.reason[0] != '\0' ? health.reason
-                                             : "No reason is known");
+                                             : "Reason unknown");
     if (body != NULL && reply->body != NULL)
         json_object_update_missing(reply->body, body);
     json_decref(body);

@@ -152,7 +152,8 @@ void handle_audit_holders(struct call *call, struct reply *reply)
         request_number(call->request, "limit", 1, HOLDERS_MAX, &limit) != E_OK ||
         (cursor != NULL && !read_cursor(cursor, &kind, &from))) {
         reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      "group: expected its name; at_ms: since 1970; limit: 1 to %d; cursor: next as it was",
+                      "Expected group (a name), at_ms (Unix time in ms), limit (1 to %d) and cursor (next "
+                      "from the previous page)",
                       HOLDERS_MAX);
         return;
     }
@@ -166,6 +167,6 @@ void handle_audit_holders(struct call *call, struct reply *reply)
     if (err == E_OK)
         tell(reply, &h);
     else
-        reply_error(reply, err, "Reading who held keys");
+        reply_error(reply, err, "Reading the key holders");
     json_decref(h.array);
 }

@@ -14,7 +14,7 @@ void handle_isakmp_sas(struct call *call, struct reply *reply)
     const char *peer = request_parameter(call->request, "peer");
     handler_defer(reply, MAIL_ISAKMP_SAS);
     if (request_number(call->request, "limit", 1, ISAKMP_ROW_MAX, &limit) != E_OK)
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: a number from 1 to %d", ISAKMP_ROW_MAX);
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", ISAKMP_ROW_MAX);
     else if (peer != NULL && addr_parse(&reply->mail.member, peer) != E_OK)
         reply_problem(reply, PROBLEM_BAD_REQUEST, "peer: expected an address");
     reply->deferred = !reply->is_problem;

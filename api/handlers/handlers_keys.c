@@ -34,7 +34,7 @@ static bool take_seen(const struct call *call, struct reply *reply, uint32_t *se
         *seen_seq = (uint32_t)value;
         return true;
     }
-    reply_problem(reply, PROBLEM_CHANGED, "Expected the group's seq, such as \"57\", or *");
+    reply_problem(reply, PROBLEM_CHANGED, "If-Match: expected the group's seq, such as \"57\", or *");
     return false;
 }
 
@@ -90,7 +90,7 @@ void handle_operation(struct call *call, struct reply *reply)
         return;
     if (content_length_parse(call->params[0], &number) != E_OK || number == 0) {
         reply_problem(reply, PROBLEM_NO_SUCH_OPERATION,
-                      "Expected the number that the answer to a request has");
+                      "Expected the operation number returned by a rekey or clear request");
         return;
     }
     handler_defer(reply, MAIL_OPERATION);

@@ -102,7 +102,7 @@ void handle_members(struct call *call, struct reply *reply)
     if (handler_refuses_query(call, reply, names))
         return;
     if (request_number(call->request, "limit", 1, PAGE_MAX, &limit) != E_OK) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: a number from 1 to %d", PAGE_MAX);
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", PAGE_MAX);
         return;
     }
     if (handler_group(call, reply, &group) != E_OK)
@@ -112,7 +112,8 @@ void handle_members(struct call *call, struct reply *reply)
     handler_node_id(call, page.node_id);
     const char *cursor = request_parameter(call->request, "cursor");
     if (cursor != NULL && !parse_cursor(cursor, page.group_id, &after)) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "cursor: give the value of next as it was");
+        reply_problem(reply, PROBLEM_BAD_REQUEST,
+                      "cursor: expected the value of next from the previous page");
         return;
     }
     reply_page(call, reply, &page, cursor != NULL ? &after : NULL);

@@ -23,7 +23,7 @@ static struct policy_mail *new_mail(const struct call *call, struct reply *reply
         return NULL;
     struct policy_mail *mail = calloc(1, sizeof(*mail));
     if (mail == NULL)
-        reply_error(reply, E_NO_MEMORY, "The policy");
+        reply_error(reply, E_NO_MEMORY, "Policy");
     else
         mail->verb = verb;
     return mail;
@@ -56,7 +56,7 @@ static bool take_number(struct reply *reply, const char *text, const char *name,
 {
     if (text == NULL || (content_length_parse(text, out) == E_OK && *out > 0))
         return true;
-    reply_problem(reply, PROBLEM_BAD_REQUEST, "%s: expected the number of a revision", name);
+    reply_problem(reply, PROBLEM_BAD_REQUEST, "%s: expected a revision number", name);
     return false;
 }
 
@@ -93,7 +93,7 @@ void handle_policy_revision(struct call *call, struct reply *reply)
     if (mail == NULL)
         return;
     take_form(call, reply, mail);
-    IGNORE(take_number(reply, call->params[0], "The path", &mail->revision));
+    IGNORE(take_number(reply, call->params[0], "path", &mail->revision));
     send_mail(reply, mail);
 }
 
@@ -153,14 +153,14 @@ static void take_act(const struct call *call, struct reply *reply, struct policy
     if (dry != NULL && *dry != '\0' && strcmp(dry, "true") != 0 && strcmp(dry, "false") != 0)
         reply_problem(reply, PROBLEM_BAD_REQUEST, "dry_run: expected true or false");
     if (author != NULL && strlen(author) >= sizeof(mail->author))
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "author: expected at most %zu octets",
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "author: expected at most %zu bytes",
                       sizeof(mail->author) - 1);
     else if (author != NULL)
         memcpy(mail->author, author, strlen(author) + 1);
     if (act == NULL)
         memcpy(mail->act, call->mark->key, POLICY_ACT_LEN); /* a request that may come again is one act */
     else if (strlen(act) != 2 * POLICY_ACT_LEN || !hex_read(mail->act, (const uint8_t *)act, POLICY_ACT_LEN))
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "act: expected 32 hexadecimal digits, drawn by chance");
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "act: expected 32 random hexadecimal digits");
 }
 
 /* What decides who gets keys at all is not an operator's: pre-shared keys, authorities, the signing key; nor is a whole file, which has them. */
@@ -170,7 +170,8 @@ static void refuse_secrets(struct reply *reply, const json_t *body)
     for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
         if (json_object_get(body, parts[i]) == NULL)
             continue;
-        reply_problem(reply, PROBLEM_ROLE, "%s in a policy takes crypto-officer", parts[i]);
+        reply_problem(reply, PROBLEM_ROLE, "Changing %s in the policy requires the crypto-officer role",
+                      parts[i]);
         reply_add(reply, "needs", json_string("crypto-officer"));
         return;
     }
@@ -183,7 +184,8 @@ static void take_body(const struct call *call, struct reply *reply, struct polic
         return;
     mail->body = json_loadb((const char *)call->body.data, call->body.len, JSON_REJECT_DUPLICATES, &error);
     if (mail->body == NULL)
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "The body is no JSON: line %d: %s", error.line, error.text);
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "The body is not valid JSON: line %d: %s", error.line,
+                      error.text);
     else if (!json_is_object(mail->body))
         reply_problem(reply, PROBLEM_BAD_REQUEST, "The body must be a JSON object");
     else if (!user_may(call->user->role, NEED_CRYPTO_OFFICER))
@@ -233,7 +235,7 @@ void handle_policy_rollback(struct call *call, struct reply *reply)
     json_int_t number = json_is_integer(revision) ? json_integer_value(revision) : 0;
     if (!reply->is_problem && (number < 1 || json_object_size(mail->body) != 1))
         reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      "The body: expected {\"revision\": N}, the revision to bring back");
+                      "The body must be {\"revision\": N}, where N is the revision to restore");
     mail->revision = (uint64_t)(number > 0 ? number : 0);
     send_mail(reply, mail);
 }

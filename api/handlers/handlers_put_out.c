@@ -52,7 +52,7 @@ void handle_barred(struct call *call, struct reply *reply)
     if (err == E_OK)
         reply_json(reply, 200, json_pack("{s:s, s:O}", "group", call->params[0], "barred", list.array));
     else
-        reply_error(reply, err, "Reading who was put out");
+        reply_error(reply, err, "Reading the barred members");
     json_decref(list.array);
     free(group);
 }
@@ -99,7 +99,8 @@ static void defer(struct call *call, struct reply *reply, enum mailbox_kind kind
         reply->tag[0] = '\0';
     } else {
         reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      "%s: expected a member as the list shows it, an address or a name", call->params[1]);
+                      "%s: expected a member's address or name, as shown in the member list",
+                      call->params[1]);
     }
     free(group);
 }
@@ -114,7 +115,7 @@ void handle_member_remove(struct call *call, struct reply *reply)
     const json_t *by = json_object_get(body, "by");
     const char *text = by != NULL ? json_string_value(by) : "";
     if (text == NULL || strlen(text) >= BARRED_BY_MAX || !text_is_plain(text, strlen(text)))
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "by: expected a name of at most %d octets",
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "by: expected a name of at most %d bytes",
                       BARRED_BY_MAX - 1);
     else
         defer(call, reply, MAIL_MEMBER_REMOVE, *text != '\0' ? text : call->user->name);

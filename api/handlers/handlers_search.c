@@ -154,9 +154,10 @@ static bool take_query(struct call *call, struct reply *reply, struct search *s)
     if (s->only_trouble && !s->any_trouble && !trouble_parse(trouble, &s->trouble))
         reply_problem(reply, PROBLEM_BAD_REQUEST, "trouble: expected any, datapath, policy, silent or clock");
     else if (request_number(call->request, "limit", 1, PAGE_MAX, &limit) != E_OK)
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: a number from 1 to %d", PAGE_MAX);
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", PAGE_MAX);
     else if (cursor != NULL && !parse_cursor(cursor, &s->after))
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "cursor: give the value of next as it was");
+        reply_problem(reply, PROBLEM_BAD_REQUEST,
+                      "cursor: expected the value of next from the previous page");
     s->limit = (size_t)limit;
     return !reply->is_problem;
 }

@@ -51,8 +51,10 @@ static bool read_query(struct call *call, struct reply *reply, struct trail_curs
     if (request_number(call->request, "after", 0, INT64_MAX, &cursor->after) != E_OK ||
         request_number(call->request, "from_ms", 0, INT64_MAX, &cursor->from_ms) != E_OK ||
         request_number(call->request, "limit", 1, TRAILS_MAX, limit) != E_OK) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      "expected after: a trace's number, from_ms: since 1970, limit: 1 to %d", TRAILS_MAX);
+        reply_problem(
+            reply, PROBLEM_BAD_REQUEST,
+            "Expected numbers for after (a trace number), from_ms (Unix time in ms) and limit (1 to %d)",
+            TRAILS_MAX);
         return false;
     }
     return true;
@@ -110,7 +112,7 @@ void handle_debug(struct call *call, struct reply *reply)
     const char *command = json_string_value(json_object_get(body, "command"));
     if (body != NULL && command == NULL)
         reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      "command: expected the words, such as \"debug crypto gdoi ks rekey event\"");
+                      "command: expected a debug command, such as \"debug crypto gdoi ks rekey event\"");
     else if (body != NULL)
         answer(reply, command);
     json_decref(body);

@@ -20,7 +20,8 @@ void handle_upstream_probe(struct call *call, struct reply *reply)
     if (server == NULL || addr_parse(&at.addr, server) != E_OK) {
         reply_problem(reply, PROBLEM_BAD_REQUEST, "server: expected the address of a key server");
     } else if (identity != NULL && (!json_is_integer(identity) || number < 0 || number > UINT32_MAX)) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "identity: expected the group's number at that key server");
+        reply_problem(reply, PROBLEM_BAD_REQUEST,
+                      "identity: expected the group's identity number on that key server");
     } else if (handler_group(call, reply, &group) == E_OK) {
         handler_defer(reply, MAIL_PROBE);
         reply->mail.server = at;
@@ -74,7 +75,8 @@ void handle_elsewhere(struct call *call, struct reply *reply)
         return;
     const char *cursor = request_parameter(call->request, "cursor");
     if (cursor != NULL && !parse_cursor(cursor, &after)) {
-        reply_problem(reply, PROBLEM_BAD_REQUEST, "cursor: give the value of next as it was");
+        reply_problem(reply, PROBLEM_BAD_REQUEST,
+                      "cursor: expected the value of next from the previous page");
         return;
     }
     ask(call, reply, UPSTREAM_MEMBERS);
@@ -96,8 +98,8 @@ void handle_upstream_lead(struct call *call, struct reply *reply)
     json_int_t count = json_integer_value(left);
     if (body != NULL && (!json_is_integer(left) || count < 0 || count > GROUP_MEMBER_MAX))
         reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      "left: expected how many members the other key servers have left, 0 to %d; they cannot "
-                      "read the next key",
+                      "left: expected the number of members still using the upstream key servers, 0 to %d; "
+                      "they will not receive the next key",
                       GROUP_MEMBER_MAX);
     else if (body != NULL)
         ask(call, reply, UPSTREAM_LEAD);

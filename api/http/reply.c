@@ -30,7 +30,7 @@ void reply_free(struct reply *reply)
 void reply_json(struct reply *reply, unsigned status, json_t *body)
 {
     if (body == NULL) {
-        reply_problem(reply, PROBLEM_NO_MEMORY, "The answer could not be built");
+        reply_problem(reply, PROBLEM_NO_MEMORY, "Cannot build the response");
         return;
     }
     json_decref(reply->body);

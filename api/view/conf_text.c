@@ -183,7 +183,7 @@ static void put_value(struct output *o, const json_t *json, const char *place, u
     char number[32];
     bool in_line = is_short(json);
     if (depth >= CONF_DEPTH_MAX) {
-        refuse(o, place, "groups and lists within each other are too many");
+        refuse(o, place, "objects and arrays are nested too deeply");
         return;
     }
     switch (json_typeof(json)) {
@@ -207,7 +207,7 @@ static void put_value(struct output *o, const json_t *json, const char *place, u
         puts_text(o, json_is_true(json) ? "true" : "false");
         return;
     case JSON_REAL:
-        refuse(o, place, "expected no number with a fraction");
+        refuse(o, place, "expected an integer, found a fractional number");
         return;
     default:
         refuse(o, place, "expected a value, found null");

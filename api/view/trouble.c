@@ -34,7 +34,7 @@ void trouble_find(const struct member_record *member, const struct member_told *
     } else if (member->missed_in_row > 0) {
         out->what = TROUBLE_SILENT;
         out->since_seq = first_missed(member);
-        snprintf(out->detail, sizeof(out->detail), "no answer to %u rekey%s", member->missed_in_row,
+        snprintf(out->detail, sizeof(out->detail), "did not acknowledge %u rekey%s", member->missed_in_row,
                  member->missed_in_row == 1 ? "" : "s in a row");
     } else if (told != NULL && told->clock_known && told->clock_ahead_s != 0) {
         int32_t ahead_s = told->clock_ahead_s;

@@ -15,9 +15,8 @@ void conf_notes_key(struct conf_notes *notes, const struct conf_node *node, cons
     char odd[SAVED_ODD_MAX];
     if (saved_key_odd(key, odd) != NULL)
         conf_fail(node, conf_notes_next(notes),
-                  "%s: the key %s, and that is part of it: the other end must have the same. To be rid "
-                  "of it, change "
-                  "both ends",
+                  "%s: the key %s; it is used as is, so the peer's key must match exactly. If you correct "
+                  "it, change both ends",
                   what, odd);
 }
 

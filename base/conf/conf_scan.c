@@ -75,7 +75,7 @@ static err_t copy_block_comment(struct conf_scan *scan)
     while (!at_end(scan) && !(peek(scan, 0) == '*' && peek(scan, 1) == '/'))
         copy_one(scan);
     if (at_end(scan))
-        return refuse(scan, "a comment that begins with /* does not end");
+        return refuse(scan, "unterminated /* comment");
     copy_one(scan);
     copy_one(scan);
     return E_OK;
@@ -97,7 +97,7 @@ static bool wants_value(const struct conf_scan *scan)
 static err_t check_neighbour(struct conf_scan *scan)
 {
     bool follows = scan->last == CONF_LAST_VALUE || scan->last == CONF_LAST_STRING;
-    return in_list(scan) && follows ? refuse(scan, "a comma is missing before this") : E_OK;
+    return in_list(scan) && follows ? refuse(scan, "missing comma") : E_OK;
 }
 
 /* Where a closing quote was forgotten, or is one of a word processor, the next opening one closes, and text follows at once. */
@@ -114,13 +114,13 @@ static err_t copy_string(struct conf_scan *scan)
         copy_one(scan);
     }
     if (at_end(scan))
-        snprintf(scan->said, sizeof(scan->said), "the string that begins in line %u does not end", begin);
+        snprintf(scan->said, sizeof(scan->said), "unterminated string starting on line %u", begin);
     else
         copy_one(scan);
     char next = peek(scan, 0);
     if (scan->said[0] == '\0' && next != '*' && (is_one_of(next, name_rest) || next == '.'))
         snprintf(scan->said, sizeof(scan->said),
-                 "the string that begins in line %u runs on to here: its closing quote \" is missing", begin);
+                 "missing closing quote \" for the string starting on line %u", begin);
     scan->last = CONF_LAST_STRING;
     return scan->said[0] != '\0' ? refuse(scan, scan->said) : E_OK;
 }
@@ -146,7 +146,7 @@ static err_t copy_number(struct conf_scan *scan)
         if (count > DECIMAL_DIGITS_MAX)
             return refuse(scan, "a number is too large");
         if (has_zero && count > 1) /* C and people differ on whether that is octal */
-            return refuse(scan, "a number begins with 0");
+            return refuse(scan, "a number must not have a leading 0");
     }
     if (copy_run(scan, "L") == 0)
         scan->out[scan->out_len++] = 'L';
@@ -166,7 +166,7 @@ static err_t copy_bracket(struct conf_scan *scan, char c)
         if (err != E_OK)
             return err;
         if (scan->depth == CONF_DEPTH_MAX)
-            return refuse(scan, "groups and lists within each other are too many");
+            return refuse(scan, "groups and lists are nested too deeply");
         scan->opened[scan->depth++] = scan->line;
         scan->kinds[scan->depth] = c;
         scan->names[scan->depth] = 0;
@@ -180,7 +180,7 @@ static err_t copy_sign(struct conf_scan *scan, char c)
 {
     bool names = c == '=' || c == ':';
     if (scan->last == CONF_LAST_SIGN)
-        return refuse(scan, "a value is missing before this");
+        return refuse(scan, "missing value");
     if (names && ++scan->names[scan->depth] > CONF_NAMES_MAX)
         return refuse(scan, "more than 128 settings in one group");
     scan->last = names ? CONF_LAST_SIGN : c == ',' ? CONF_LAST_COMMA : CONF_LAST_OTHER;
@@ -202,7 +202,7 @@ static err_t copy_bare(struct conf_scan *scan, char c, char next)
     bool is_value = wants_value(scan);
     err_t err = check_neighbour(scan);
     if (err == E_OK && !in_list(scan) && scan->last == CONF_LAST_COMMA && is_one_of(c, digits))
-        return refuse(scan, "a number stands without a comma in it");
+        return refuse(scan, "a number must not contain a comma");
     if (err == E_OK && is_value &&
         conf_value_odd(scan->text + scan->at, scan->len - scan->at, scan->said, sizeof(scan->said)))
         err = refuse(scan, scan->said);
@@ -235,9 +235,9 @@ static err_t scan_token(struct conf_scan *scan)
     char c = peek(scan, 0);
     char next = peek(scan, 1);
     if (c == '\0')
-        return refuse(scan, "the file has a NUL byte: it is not text");
+        return refuse(scan, "not a text file: it contains a NUL byte");
     if (c == '@')
-        return refuse(scan, "@include is not allowed: settings stand in one file");
+        return refuse(scan, "@include is not allowed; put all settings in one file");
     if (c == '"')
         return copy_string(scan);
     if (is_one_of(c, "{}()[]"))

@@ -88,10 +88,10 @@ static bool has_unit(const char *text, size_t len, char *out, size_t size)
         number = 10 * number + (uint64_t)(text[i] - '0');
     uint32_t seconds = seconds_of(text + count, rest);
     if (is_word(text + count, rest, "ms"))
-        snprintf(out, size, "%.*s: numbers stand without a unit: write %llu", (int)len, text,
+        snprintf(out, size, "%.*s: units are not allowed; write %llu", (int)len, text,
                  (unsigned long long)number);
     else if (seconds != 0)
-        snprintf(out, size, "%.*s: numbers stand without a unit; in seconds that is %llu", (int)len, text,
+        snprintf(out, size, "%.*s: units are not allowed; in seconds, write %llu", (int)len, text,
                  (unsigned long long)number * seconds);
     return seconds != 0 || is_word(text + count, rest, "ms");
 }
@@ -107,14 +107,14 @@ bool conf_value_odd(const char *text, size_t len, char *out, size_t size)
     if (is_any_word(text, n, yes) || is_any_word(text, n, no))
         snprintf(out, size, "%.*s: write %s", (int)n, text, is_any_word(text, n, yes) ? "true" : "false");
     else if (!has_unit(text, n, out, size))
-        snprintf(out, size, "text stands in quotes: \"...\"");
+        snprintf(out, size, "strings must be quoted: \"...\"");
     return true;
 }
 
 /* ---- characters ---- */
 
-static const char plain_quotes[] = "a quote of a word processor: write the plain one, \"";
-static const char plain_dash[] = "a dash of a word processor: write the plain one, -";
+static const char plain_quotes[] = "typographic quote; use the ASCII quote \"";
+static const char plain_dash[] = "typographic dash; use the ASCII hyphen -";
 
 const char *conf_foreign(const char *text, size_t text_len, size_t *len)
 {
@@ -159,6 +159,6 @@ const char *conf_foreign(const char *text, size_t text_len, size_t *len)
         *len = n;
         return known[i].why;
     }
-    return *text == '/' ? "text stands in quotes: \"...\""
-                        : "a character that only comments and text in quotes may have";
+    return *text == '/' ? "strings must be quoted: \"...\""
+                        : "invalid character outside a comment or quoted string";
 }

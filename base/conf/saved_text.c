@@ -95,14 +95,14 @@ const char *saved_kind(struct bytes file)
     } kinds[] = {
         {"PK\x03\x04", 4, "an office document or another ZIP archive"},
         {"\xd0\xcf\x11\xe0", 4, "an office document"},
-        {"{\\rtf", 5, "a document in rich text"},
+        {"{\\rtf", 5, "an RTF document"},
         {"%PDF", 4, "a PDF document"},
         {"<!DOCTYPE", 9, "a web page"},
         {"<html", 5, "a web page"},
         {"<?xml", 5, "an XML document"},
         {"\x1f\x8b", 2, "compressed"},
-        {"\xff\xfe\0\0", 4, "text in UTF-32"},
-        {"\0\0\xfe\xff", 4, "text in UTF-32"},
+        {"\xff\xfe\0\0", 4, "UTF-32 text"},
+        {"\0\0\xfe\xff", 4, "UTF-32 text"},
     };
     for (size_t i = 0; i < sizeof(kinds) / sizeof(kinds[0]); i++)
         if (begins(file, kinds[i].head, kinds[i].len))
@@ -141,9 +141,9 @@ const char *saved_key_odd(struct bytes key, char out[SAVED_ODD_MAX])
     else if (begins(key, "\xef\xbb\xbf", 3))
         what = "begins with a byte-order mark";
     else if (key.len > 0 && is_blank(key.data[0]))
-        what = "begins with a blank";
+        what = "begins with whitespace";
     else if (key.len > 0 && is_blank(key.data[key.len - 1]))
-        what = "ends with a blank";
+        what = "ends with whitespace";
     if (what != NULL) {
         snprintf(out, SAVED_ODD_MAX, "%s", what);
         return out;
@@ -151,10 +151,10 @@ const char *saved_key_odd(struct bytes key, char out[SAVED_ODD_MAX])
     for (size_t i = 0; i < key.len; i++) {
         if (key.data[i] >= ' ' && key.data[i] < 0x7f)
             continue;
-        snprintf(out, SAVED_ODD_MAX, "has %s as octet %zu",
-                 key.data[i] == '\n' || key.data[i] == '\r' ? "a line end"
+        snprintf(out, SAVED_ODD_MAX, "has %s at byte %zu",
+                 key.data[i] == '\n' || key.data[i] == '\r' ? "a line break"
                  : key.data[i] < 0x80                       ? "a control character"
-                                                            : "something other than a letter of ASCII",
+                                                            : "a non-ASCII character",
                  i + 1);
         return out;
     }

@@ -16,11 +16,11 @@ struct gdoi_feature {
 };
 
 static const struct gdoi_feature gdoi_features[] UNUSED = {
-    {"gm-removal", 1, true, "keys can be taken away from members"},
-    {"policy-replace", 1, true, "other keys and policy take over at once"},
-    {"suite-b", 1, false, "AES-GCM with sender ids"},
+    {"gm-removal", 1, true, "the key server can delete members' keys"},
+    {"policy-replace", 1, true, "keys and policy can be replaced immediately"},
+    {"suite-b", 1, false, "AES-GCM with sender IDs"},
     {"deny-entries", 2, false, "deny entries by protocol and port are honoured"},
-    {"report", 2, false, "members tell how their data path is"},
+    {"report", 2, false, "members report their data path status"},
 };
 enum { GDOI_FEATURE_COUNT = sizeof(gdoi_features) / sizeof(gdoi_features[0]) };
 

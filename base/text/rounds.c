@@ -37,7 +37,7 @@ bool rounds_terminal(char **words, size_t count, FILE *out)
     for (size_t i = 0; i < 4; i++)
         if (count != 4 || strncasecmp(words[i], line[i], strlen(words[i])) != 0)
             return false;
-    fprintf(out, "export " ROUNDS_VARIABLE "=1 # eval \"$(...)\" has it for this shell\n");
+    fprintf(out, "export " ROUNDS_VARIABLE "=1 # apply to this shell with eval \"$(...)\"\n");
     return true;
 }
 

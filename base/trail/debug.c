@@ -72,7 +72,7 @@ void debug_say(const struct trail_point *point, const char *text)
     bool says = may_say(point, now_ms);
     pthread_mutex_unlock(&lock);
     if (over)
-        event(DEBUG_OFF, "its time is over", lost);
+        event(DEBUG_OFF, "time limit reached", lost);
     if (!says)
         return;
     if (point->peer != NULL && point->peer->family != 0)
@@ -97,7 +97,7 @@ bool debug_wants(const struct trail_point *point)
     held_back += meant && !room;
     pthread_mutex_unlock(&lock);
     if (over)
-        event(DEBUG_OFF, "its time is over", lost);
+        event(DEBUG_OFF, "time limit reached", lost);
     return meant && room;
 }
 
@@ -133,9 +133,9 @@ err_t debug_command(enum debug_side side, const char *line, uint64_t now_ms, cha
     }
     pthread_mutex_unlock(&lock);
     if (over)
-        event(DEBUG_OFF, "its time is over", lost);
+        event(DEBUG_OFF, "time limit reached", lost);
     if (off)
-        event(DEBUG_OFF, "by command", lost);
+        event(DEBUG_OFF, "disabled by command", lost);
     for (char *at = what; (at = strchr(at, '\n')) != NULL; at++)
         *at = at[1] != '\0' ? ';' : '\0';
     if (err == E_OK && minutes != 0)

@@ -98,7 +98,8 @@ static err_t set_levels(struct debug_state *state, struct words *w, bool on, uns
     if (on)
         timed = take_minutes(w, minutes);
     if ((on && !timed) || w->next < w->count)
-        return expected(said, "expected for MINUTES (1 to %d) and nothing behind it", DEBUG_MINUTES_MAX);
+        return expected(said, "expected \"for MINUTES\" (1 to %d) at the end of the command",
+                        DEBUG_MINUTES_MAX);
     for (int i = 0; i < SUBJECT_COUNT; i++)
         if ((subjects >> i & 1) != 0)
             state->levels[i] = on ? bits : state->levels[i] & ~bits;
@@ -108,8 +109,8 @@ static err_t set_levels(struct debug_state *state, struct words *w, bool on, uns
         len = strlen(said);
     }
     if (on)
-        snprintf(said + len, DEBUG_SAID_MAX - len, "For %u minutes, in the log. undebug all ends it.\n",
-                 *minutes);
+        snprintf(said + len, DEBUG_SAID_MAX - len,
+                 "Debug output is logged for %u minutes. Use undebug all to stop it.\n", *minutes);
     else if (len == 0)
         snprintf(said, DEBUG_SAID_MAX, "Debugging has been turned off\n");
     return E_OK;
@@ -154,7 +155,7 @@ static err_t set_condition(struct debug_state *state, struct words *w, bool on, 
     while (at < state->condition_count && !same(&state->conditions[at], &condition))
         at++;
     if (adds && at == DEBUG_CONDITION_MAX)
-        return expected(said, "there are %d conditions already; remove one", DEBUG_CONDITION_MAX);
+        return expected(said, "at most %d conditions can be set; remove one first", DEBUG_CONDITION_MAX);
     if (adds)
         state->conditions[at] = condition;
     if (adds && at == state->condition_count)

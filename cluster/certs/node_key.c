@@ -163,7 +163,8 @@ err_t node_key_open(const char *file, const struct disk *disk, const struct rng 
 
 const char *key_file_why(const char *file, err_t err, char out[KEY_FILE_WHY_MAX])
 {
-    static const char hex[] = "expected a line of 64 hex digits", text[] = "expected a line of 16 to 128 octets";
+    static const char hex[] = "expected a line of 64 hex digits",
+                      text[] = "expected a line of 16 to 128 bytes";
     struct key_text key;
     const char *wanted = err == E_BAD_KEY ? hex : text;
     key_text_read(file, &key);
@@ -175,9 +176,9 @@ const char *key_file_why(const char *file, err_t err, char out[KEY_FILE_WHY_MAX]
     if (err != E_BAD_KEY && err != E_BAD_LENGTH)
         snprintf(out, KEY_FILE_WHY_MAX, "%s", err_text(err));
     else if (kind != NULL)
-        snprintf(out, KEY_FILE_WHY_MAX, "%s, and the file is %s", wanted, kind);
+        snprintf(out, KEY_FILE_WHY_MAX, "%s, but the file is %s", wanted, kind);
     else if (err == E_BAD_KEY && digits < len)
-        snprintf(out, KEY_FILE_WHY_MAX, "%s, and character %zu is none", wanted, digits + 1);
+        snprintf(out, KEY_FILE_WHY_MAX, "%s, but character %zu is not a hex digit", wanted, digits + 1);
     else
         snprintf(out, KEY_FILE_WHY_MAX, "%s, found %zu", wanted, len);
     return out;

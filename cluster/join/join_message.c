@@ -292,20 +292,21 @@ const char *join_why(err_t err)
 {
     switch (err) {
     case E_RANGE:
-        return "that is no token: expected the line that \"ksctl cluster token\" printed";
+        return "invalid join token: expected the output of \"ksctl cluster token\"";
     case E_AUTH:
-        return "the token is not one of that cluster, or has been withdrawn: make a new one there (ksctl cluster token)";
+        return "the token is unknown to that cluster or was revoked; create a new one there (ksctl cluster "
+               "token)";
     case E_REPLAY:
-        return "the token has been used, and serves once: make a new one there (ksctl cluster token)";
+        return "the token has already been used; create a new one on the cluster (ksctl cluster token)";
     case E_EXPIRED:
-        return "the token is over, by the cluster's clock: make a new one there (ksctl cluster token)";
+        return "the token has expired by the cluster's clock; create a new one there (ksctl cluster token)";
     case E_DUPLICATE:
-        return "a key server has this address and port already (cluster.listen)";
+        return "another key server already uses this address and port (cluster.listen)";
     case E_TIMEOUT:
     case E_IO:
         return "no key server answers at that address and port (cluster.join)";
     case E_NO_QUORUM:
-        return "the key servers there have no majority now: it is tried again at the next start";
+        return "the cluster has no quorum; the join is retried at the next start";
     default:
         return err_text(err);
     }

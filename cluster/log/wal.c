@@ -124,7 +124,7 @@ err_t wal_open(struct wal **out, const struct wal_options *options, const struct
         err = options->first ? wal_segment_make(wal, 0, wal->segment_len) : wal_recover(wal, reader, report);
     if (err == E_NOT_FOUND) {
         snprintf(report->file, sizeof(report->file), "%s", wal->dir);
-        report->reason = "the segments of the log are gone";
+        report->reason = "all log segments are missing";
         err = E_CORRUPT;
     }
     if (err != E_OK) {

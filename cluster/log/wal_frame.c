@@ -143,18 +143,18 @@ enum wal_tail wal_tail_judge(struct bytes data, uint64_t at, size_t *used, const
     if (*used == 0)
         return WAL_TAIL_CLEAN;
     struct wal_frame frame = {0};
-    *reason = "a frame does not check, valid ones follow";
+    *reason = "corrupt frame followed by valid frames";
     if (valid_frame_behind(data, *used))
         return WAL_TAIL_DAMAGED;
     if (open_header(&frame, data) == E_OK) {
         /* The length can be trusted: was all of it written? */
-        *reason = "the last frame was written completely and does not check";
+        *reason = "the last frame is complete but corrupt";
         if (*used > frame.len)
             return WAL_TAIL_DAMAGED;
         return *used < frame.len || has_hole(bytes_slice(data, 0, frame.len), at) ? WAL_TAIL_TORN
                                                                                   : WAL_TAIL_DAMAGED;
     }
-    *reason = "a frame's header does not check";
+    *reason = "corrupt frame header";
     if (*used > WAL_FRAME_MAX)
         return WAL_TAIL_DAMAGED; /* one write in flight is not that long */
     bool torn = *used < WAL_FRAME_HEAD || has_hole(bytes_slice(data, 0, WAL_FRAME_HEAD), at);

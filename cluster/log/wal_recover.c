@@ -124,11 +124,11 @@ static err_t check_head(struct recovery *rc, struct bytes file, uint64_t number)
     uint64_t own = read_u64(&r), frame = read_u64(&r);
     uint32_t previous = read_u32(&r);
     if (r.err != E_OK || crc != computed || !bytes_equal(magic, bytes_of_text("QRTWALS1")))
-        return damaged(rc, 0, "the segment's header does not check");
+        return damaged(rc, 0, "corrupt segment header");
     if (!bytes_equal(node, BYTES_OF(wal->node_id)))
-        return damaged(rc, 0, "the segment is of another node");
+        return damaged(rc, 0, "the segment belongs to another node");
     if (own != number)
-        return damaged(rc, 0, "the segment has another's name");
+        return damaged(rc, 0, "the segment's file name does not match its header");
     if (rc->begun && (frame != wal->next_frame || previous != wal->previous_crc))
         return damaged(rc, 0, "frames are missing before this segment");
     rc->begun = true;
@@ -148,7 +148,7 @@ static err_t read_frames(struct recovery *rc, struct bytes file, uint64_t *at, u
             return damaged(rc, *at, "a frame is out of order");
         err_t err = wal_frame_read(&frame, rc->reader, max_index);
         if (err == E_CORRUPT)
-            return damaged(rc, *at, "a frame's records make no sense");
+            return damaged(rc, *at, "a frame contains invalid records");
         if (err != E_OK)
             return err;
         wal->next_frame++;
@@ -191,7 +191,7 @@ static err_t read_segment(struct recovery *rc, struct bytes file, uint64_t numbe
     enum wal_tail tail = wal_tail_judge(bytes_slice(file, at, file.len), at, &used, &reason);
     if (tail == WAL_TAIL_TORN && !last) {
         tail = WAL_TAIL_DAMAGED;
-        reason = "a frame does not check, segments follow";
+        reason = "corrupt frame followed by later segments";
     }
     if (tail == WAL_TAIL_DAMAGED)
         return damaged(rc, at, reason);
@@ -218,7 +218,7 @@ err_t wal_recover(struct wal *wal, const struct wal_reader *reader, struct wal_r
         size_t len = 0;
         err = wal_segment_path(wal, numbers[i], report->file);
         if (err == E_OK && i > 0 && numbers[i] != numbers[i - 1] + 1)
-            err = damaged(&rc, 0, "a segment before this one is gone");
+            err = damaged(&rc, 0, "an earlier segment is missing");
         if (err == E_OK)
             err = disk_read(report->file, FILE_MAX, &data, &len);
         if (err == E_OK)

@@ -243,7 +243,7 @@ void cluster_anew_tick(struct cluster *c, uint64_t now_ms)
 {
     clear_up(c);
     if (c->memory.leaves) {
-        cluster_fatal(c, E_STALE, "it joins its cluster anew");
+        cluster_fatal(c, E_STALE, "rejoining the cluster as a new node");
         return;
     }
     if (!c->memory.went_back || now_ms < c->memory.ask_ms)

@@ -168,7 +168,7 @@ void cluster_memory_compare(struct cluster *c, const struct peer *peer, const st
           (unsigned long long)of_us->term);
     err_t err = disk_replace(c->disk, c->data_dir, back_name, bytes_of_text("this id is silent for good"));
     if (err != E_OK) { /* it would be heard again after a restart, until somebody reminds it */
-        cluster_fatal(c, err, "that the disk went back in time cannot be noted");
+        cluster_fatal(c, err, "cannot record the disk rollback");
         return;
     }
     cluster_drop_proposals(c, E_CANCELED);
@@ -190,12 +190,12 @@ static bool most_went_back(const struct cluster *c)
 const char *cluster_silent(const struct cluster *c)
 {
     if (c->memory.twin_ms != 0)
-        return "another key server runs with this identity, and was there first: one is a clone";
+        return "another key server is already running with this identity: one is a clone";
     if (!c->memory.went_back)
         return NULL;
     return most_went_back(c)
-               ? "most key servers went back in time: back up the one that did not, restore from that"
-               : "its disk is older than its promises: it must join anew, with a token";
+               ? "most key servers were rolled back: back up one that was not, and restore that backup"
+               : "its disk was rolled back: it must rejoin with a join token";
 }
 
 /* ---- twins: the one that came later is refused by who hears the first ---- */

@@ -163,7 +163,7 @@ void cluster_apply(struct cluster *c)
         cluster_past_note(c, target);
         err_t err = apply_round(c, target);
         if (err != E_OK) {
-            cluster_fatal(c, err, "an entry cannot be applied");
+            cluster_fatal(c, err, "cannot apply a log entry");
             return;
         }
     }
@@ -262,7 +262,7 @@ void cluster_flush(struct cluster *c)
             return;
         }
         if (err != E_OK) {
-            cluster_fatal(c, err, "the consensus core refuses an entry");
+            cluster_fatal(c, err, "Raft rejected a log entry");
             return;
         }
         for (size_t i = 0; i < count; i++) {

@@ -117,12 +117,12 @@ void cluster_cert_tell_unfit(const struct cluster *c, err_t why)
         event(CERT_EXPIRES, cert_serial(cert, serial),
               (long long)(cert_seconds_left(cert, now_ms / 1000) / 86400));
         snprintf(reason, sizeof(reason),
-                 "by this machine's clock it is %s, and its node certificate is over; set the clock right, "
-                 "or join anew",
+                 "the node certificate has expired by the local clock (%s); correct the clock or rejoin the "
+                 "cluster",
                  time_text_seconds(now_ms, when));
         event(STOPPED, "ksd", reason);
     } else {
-        event(STORAGE_FAILED, "the certificate of this key server", err_text(why));
+        event(STORAGE_FAILED, "node certificate", err_text(why));
     }
     cert_free(cert);
 }

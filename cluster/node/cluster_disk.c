@@ -37,7 +37,7 @@ static void log_done(void *context)
     job->running = false;
     c->writer.octets = job->octets;
     if (job->err != E_OK) {
-        cluster_fatal(c, job->err, "the log cannot be written");
+        cluster_fatal(c, job->err, "cannot write the Raft log");
     } else {
         for (size_t i = 0; i < job->writes && !c->dead; i++) {
             struct raft_node_update update;
@@ -47,7 +47,7 @@ static void log_done(void *context)
             if (err == E_OK)
                 cluster_take(c, &update);
             else
-                cluster_fatal(c, err, "the consensus core fails");
+                cluster_fatal(c, err, "internal Raft error");
         }
     }
 }
@@ -106,7 +106,7 @@ void cluster_log_start(struct cluster *c)
         if (err == E_FULL && job->writes > 0)
             break;
         if (err != E_OK) {
-            cluster_fatal(c, err, "an entry cannot be put into the log");
+            cluster_fatal(c, err, "cannot append to the Raft log");
             return;
         }
         job->writes++;
@@ -145,7 +145,7 @@ static void snapshot_done(void *context)
     if (err == E_OK && !c->dead)
         err = raft_node_snapshot_done(c->node, cluster_mono_ms(c), &job->meta, SNAPSHOT_TRAILING, &update);
     if (err != E_OK) {
-        cluster_fatal(c, err, "a snapshot cannot be written");
+        cluster_fatal(c, err, "cannot write a snapshot");
     } else if (!c->dead) {
         c->writer.snapshot_index = job->meta.index;
         c->writer.prune_due = job->meta.index > SNAPSHOT_TRAILING ? job->meta.index - SNAPSHOT_TRAILING : 1;
@@ -167,7 +167,7 @@ void cluster_snapshot_start(struct cluster *c)
     if (err == E_OK)
         err = store_begin_read(c->store, &job->txn);
     if (err != E_OK) {
-        cluster_fatal(c, err, "a snapshot cannot be begun");
+        cluster_fatal(c, err, "cannot start a snapshot");
         return;
     }
     job->job = (struct cluster_job){snapshot_work, snapshot_done, c};
@@ -230,13 +230,13 @@ void cluster_install_start(struct cluster *c)
     if (!c->writer.installing || c->writer.log.running || c->writer.snapshot.running ||
         c->writer.backup.running || c->dead)
         return;
-    cluster_set_ready(c, false, "the state is taken over from another key server");
+    cluster_set_ready(c, false, "installing a snapshot from another key server");
     err_t err = install(c, &update);
     c->writer.installing = false;
     if (err == E_OK)
         cluster_take(c, &update);
     else
-        cluster_fatal(c, err, "a snapshot cannot be installed");
+        cluster_fatal(c, err, "cannot install a snapshot");
 }
 
 err_t cluster_load_state(struct cluster *c)

@@ -52,7 +52,7 @@ static void open_transport(struct cluster *c)
     if (err == E_OK)
         err = cluster_transport_open(c);
     if (err != E_OK)
-        cluster_fatal(c, err, "the port for other key servers cannot be opened");
+        cluster_fatal(c, err, "cannot open the cluster port");
 }
 
 static void on_self(void *context, const struct apply_result *result)
@@ -106,7 +106,7 @@ static void lead_house(struct cluster *c)
     if (err == E_FULL)
         return; /* the next turn tries again */
     if (err != E_OK) {
-        cluster_fatal(c, err, "the cluster cannot be named");
+        cluster_fatal(c, err, "cannot initialize the cluster ID");
         return;
     }
     c->housekeeping = true;
@@ -169,7 +169,7 @@ void cluster_judge_ready(struct cluster *c)
     if ((leads || follows) && cluster_removed_still(c))
         return;
     if (leads)
-        cluster_set_ready(c, true, "the log is replayed and this server leads");
+        cluster_set_ready(c, true, "the log is replayed and this server is the leader");
     else if (follows)
         cluster_set_ready(c, true, "the log is replayed and there is a leader");
 }
@@ -223,7 +223,7 @@ void cluster_note_applied(struct cluster *c, const struct command *command, cons
     case CMD_NODE_REMOVE:
         cluster_peers_changed(c);
         if (is_self(c, command->u.node_remove.id))
-            cluster_removed_note(c, "the log");
+            cluster_removed_note(c, "the Raft log");
         for (size_t i = 0; i < c->peers.count; i++) {
             if (memcmp(c->peers.list[i].id, command->u.node_remove.id, NODE_ID_LEN) != 0)
                 continue;

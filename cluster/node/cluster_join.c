@@ -83,7 +83,7 @@ static void tell_clocks(int64_t over_s)
 {
     char much[WALL_TEXT_MAX], how[WALL_TEXT_MAX + 32];
     snprintf(how, sizeof(how), "more than %s ahead of", wall_clocks_text((over_s + CERT_NODE_DAYS * 86400) * 1000, much));
-    event(CLOCK_OFF, "this key server", how, "that of the one that it joins");
+    event(CLOCK_OFF, "this key server", how, "the server it is joining");
 }
 
 static err_t ask_once(struct cluster *c, const struct join_token *token, const struct cert_key *key,

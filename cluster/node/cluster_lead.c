@@ -122,7 +122,7 @@ static void hand_over(struct cluster *c, const struct peer *to, bool hold)
     if (err == E_OK)
         cluster_take(c, &update);
     else if (err != E_STATE && err != E_NOT_FOUND && err != E_NOT_PRIMARY)
-        cluster_fatal(c, err, "the consensus core fails");
+        cluster_fatal(c, err, "internal Raft error");
 }
 
 /* Does the operator's hand-over, or asks the leader for it. */

@@ -73,7 +73,7 @@ void cluster_mark_compare(struct cluster *c)
         return;
     c->marks.diverged = odd;
     if (odd)
-        cluster_set_ready(c, false, "its state differs from that of the other key servers");
+        cluster_set_ready(c, false, "its state has diverged from the other key servers");
 }
 
 void cluster_mark_applied(struct cluster *c)

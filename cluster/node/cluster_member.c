@@ -58,7 +58,7 @@ static bool change(struct cluster *c, uint64_t id, enum raft_member role)
     if (err == E_OK)
         cluster_take(c, &update);
     else if (err != E_STATE && err != E_LIMIT && err != E_NOT_PRIMARY && err != E_AGAIN)
-        cluster_fatal(c, err, "the configuration cannot be changed");
+        cluster_fatal(c, err, "cannot change the Raft membership");
     return err == E_OK;
 }
 

@@ -57,7 +57,7 @@ static void keep_peers(struct cluster *c, const struct peer *old, size_t count)
     list_peers(c, list);
     err_t err = cluster_peers_file_write(c, list, c->peers.count);
     if (err != E_OK)
-        cluster_fatal(c, err, "the peers of the cluster cannot be written");
+        cluster_fatal(c, err, "cannot save the cluster peer list");
 }
 
 static void give_transport_peers(struct cluster *c)
@@ -68,7 +68,7 @@ static void give_transport_peers(struct cluster *c)
     list_peers(c, list);
     err_t err = raft_transport_set_peers(c->transport, list, c->peers.count);
     if (err != E_OK)
-        cluster_fatal(c, err, "the peers of the cluster cannot be set");
+        cluster_fatal(c, err, "cannot update the cluster peer list");
 }
 
 static void add_peer(struct cluster *c, const struct peer *old, size_t old_count,
@@ -252,7 +252,7 @@ static void on_key(struct cluster *c, struct bytes body)
         err = data_key_store(c->data_dir, c->disk, c->options.rng, c->node_id, &node_key, c->wrap);
     secret_close(&node_key);
     if (err != E_OK) {
-        cluster_fatal(c, err, "the data key cannot be stored");
+        cluster_fatal(c, err, "cannot store the data key");
         return;
     }
     c->have_key = true;
@@ -272,7 +272,7 @@ static void take_raft(struct cluster *c, struct peer *peer, struct bytes body, s
     if (err == E_OK)
         cluster_take(c, &update);
     else if (err != E_CORRUPT && err != E_LIMIT)
-        cluster_fatal(c, err, "the consensus core fails");
+        cluster_fatal(c, err, "internal Raft error");
 }
 
 static void on_message(void *context, const uint8_t id[NODE_ID_LEN], uint8_t kind, struct bytes body)
@@ -282,7 +282,7 @@ static void on_message(void *context, const uint8_t id[NODE_ID_LEN], uint8_t kin
     if (peer == NULL || c->dead || c->stopping)
         return;
     trail(COOP, DETAIL, kind == MSG_HEALTH ? "ANN_RCVD" : "MSG_RCVD", NULL, NULL,
-          "From key server %02X%02X%02X%02X: kind %u, %zu octets", id[0], id[1], id[2], id[3], kind,
+          "From key server %02X%02X%02X%02X: kind %u, %zu bytes", id[0], id[1], id[2], id[3], kind,
           body.len);
     switch (kind) {
     case MSG_RAFT:

@@ -69,7 +69,7 @@ void cluster_take(struct cluster *c, const struct raft_node_update *update)
         /* On the loop, since nothing may leave before it: an election is rare. */
         err_t err = wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->meta);
         if (err != E_OK) {
-            cluster_fatal(c, err, "term and vote cannot be written");
+            cluster_fatal(c, err, "cannot save the Raft term and vote");
             return;
         }
     }

@@ -135,7 +135,7 @@ bool cluster_wall_ahead(const struct cluster *c, const struct peer *peer, int64_
 static void say(const char *who, int64_t off_ms, bool *told_off, bool of_two)
 {
     char much[WALL_TEXT_MAX], how[WALL_TEXT_MAX + 16];
-    const char *whom = of_two ? "that of this one" : "those of the others";
+    const char *whom = of_two ? "this key server" : "the other key servers";
     int64_t size_ms = off_ms < 0 ? -off_ms : off_ms;
     if (!*told_off && size_ms >= WALL_OFF_MS) {
         snprintf(how, sizeof(how), "%s %s", wall_clocks_text(off_ms, much),

@@ -36,7 +36,7 @@ uint64_t policy_revision(const struct ks_state *state)
 static const char *reason(err_t err, uint64_t revision, char out[POLICY_TEXT_MAX])
 {
     if (err == E_STALE)
-        snprintf(out, POLICY_TEXT_MAX, "the policy has changed since: revision %llu is the present one",
+        snprintf(out, POLICY_TEXT_MAX, "the policy has changed; the current revision is %llu",
                  (unsigned long long)revision);
     else
         snprintf(out, POLICY_TEXT_MAX, "%s", err == E_OK ? "" : err_text(err));

@@ -45,16 +45,15 @@ static void compare_members(struct policy_changes *c, const struct group_config 
     char text[ID_TEXT_MAX];
     if ((from->rule_count == 0) != (to->rule_count == 0))
         policy_change_add(c, POLICY_MEMBER, '~', to->name, "group %s: %s", to->name,
-                          to->rule_count == 0
-                              ? "every authenticated peer may register, a list said who"
-                              : "a list says who may register, every authenticated peer could");
+                          to->rule_count == 0 ? "member list removed; any authenticated peer may register"
+                                              : "member list added; only listed peers may register");
     for (size_t i = 0; i < from->rule_count; i++)
         if (!policy_has_rule(to, &from->rules[i]))
-            policy_change_add(c, POLICY_MEMBER, '-', to->name, "group %s: member %s goes", to->name,
+            policy_change_add(c, POLICY_MEMBER, '-', to->name, "group %s: member %s removed", to->name,
                               policy_rule_format(&from->rules[i], text));
     for (size_t i = 0; i < to->rule_count; i++)
         if (!policy_has_rule(from, &to->rules[i]))
-            policy_change_add(c, POLICY_MEMBER, '+', to->name, "group %s: member %s comes", to->name,
+            policy_change_add(c, POLICY_MEMBER, '+', to->name, "group %s: member %s added", to->name,
                               policy_rule_format(&to->rules[i], text));
 }
 
@@ -72,9 +71,8 @@ static void compare_group(struct policy_changes *c, const struct group_config *f
                           setting->name, new, old);
     }
     if (!selectors_equal(from, to))
-        policy_change_add(c, POLICY_ENTRIES, '~', to->name,
-                          "group %s: %zu policy entries, other than the %zu before", to->name,
-                          to->selector_count, from->selector_count);
+        policy_change_add(c, POLICY_ENTRIES, '~', to->name, "group %s: ACL changed, %zu entries, was %zu",
+                          to->name, to->selector_count, from->selector_count);
     compare_members(c, from, to);
 }
 
@@ -83,14 +81,14 @@ static void compare_groups(struct policy_changes *c, const struct policy *from, 
     char text[ID_TEXT_MAX];
     for (size_t i = 0; i < from->group_count; i++)
         if (policy_group_of(to, &from->groups[i].identity) == NULL)
-            policy_change_add(c, POLICY_GROUP, '-', from->groups[i].name, "group %s goes",
+            policy_change_add(c, POLICY_GROUP, '-', from->groups[i].name, "group %s removed",
                               from->groups[i].name);
     for (size_t i = 0; i < to->group_count; i++) {
         const struct group_config *group = &to->groups[i], *before = policy_group_of(from, &group->identity);
         if (before != NULL)
             compare_group(c, before, group);
         else
-            policy_change_add(c, POLICY_GROUP, '+', group->name, "group %s comes, identity %s", group->name,
+            policy_change_add(c, POLICY_GROUP, '+', group->name, "group %s added, identity %s", group->name,
                               identity_format(&group->identity, text));
     }
 }
@@ -121,10 +119,10 @@ static void tell_newcomer(struct policy_changes *c, const struct policy *from,
     const struct policy_psk *before = around(from, newcomer);
     prefix_format(&newcomer->peer, text);
     if (before == NULL)
-        policy_change_add(c, POLICY_PSK, '+', "", "pre-shared key of %s comes", text);
+        policy_change_add(c, POLICY_PSK, '+', "", "pre-shared key for %s added", text);
     else
         policy_change_add(c, POLICY_PSK, '+', "",
-                          "pre-shared key of %s comes: who registers from there needs it, and not that of %s",
+                          "pre-shared key for %s added; those members must use it instead of the key for %s",
                           text, prefix_format(&before->peer, wide));
 }
 
@@ -136,16 +134,16 @@ static void compare_psks(struct policy_changes *c, const struct policy *from, co
                                 *new = j < to->psk_count ? &to->psks[j] : NULL;
         int order = old == NULL ? 1 : new == NULL ? -1 : policy_psk_order(old, new);
         if (order < 0)
-            policy_change_add(c, POLICY_PSK, '-', "", "pre-shared key of %s goes",
+            policy_change_add(c, POLICY_PSK, '-', "", "pre-shared key for %s removed",
                               prefix_format(&old->peer, text));
         else if (order > 0)
             tell_newcomer(c, from, new);
         else if (memcmp(old->mac, new->mac, sizeof(old->mac)) != 0)
             policy_change_add(c, POLICY_PSK, '~', "",
-                              "pre-shared key of %s is another: who registers from there needs it",
+                              "pre-shared key for %s changed; those members need the new key to register",
                               prefix_format(&new->peer, text));
         if (order >= 0 && strcmp(order == 0 ? old->names : "", new->names) != 0)
-            policy_change_add(c, POLICY_PSK, '~', "", "pre-shared key of %s may claim %s",
+            policy_change_add(c, POLICY_PSK, '~', "", "pre-shared key for %s may claim %s",
                               prefix_format(&new->peer, text),
                               new->names[0] != '\0' ? new->names : "no name");
         i += order <= 0;
@@ -160,18 +158,17 @@ static void compare_anchors(struct policy_changes *c, const struct policy *from,
                                    *new = j < to->anchor_count ? &to->anchors[j] : NULL;
         int order = old == NULL ? 1 : new == NULL ? -1 : strcmp(old->name, new->name);
         if (order < 0)
-            policy_change_add(c, POLICY_ANCHOR, '-', "", "trust anchor %s goes", old->name);
+            policy_change_add(c, POLICY_ANCHOR, '-', "", "trust anchor %s removed", old->name);
         else if (order > 0)
-            policy_change_add(c, POLICY_ANCHOR, '+', "", "trust anchor %s comes", new->name);
+            policy_change_add(c, POLICY_ANCHOR, '+', "", "trust anchor %s added", new->name);
         else if (!bytes_equal(old->cert, new->cert))
-            policy_change_add(c, POLICY_ANCHOR, '~', "", "trust anchor %s has another certificate%s",
-                              new->name,
-                              x509_other_authority(old->cert, new->cert)
-                                  ? " with another key: what the old one signed lets nobody register any more"
-                                  : "");
+            policy_change_add(
+                c, POLICY_ANCHOR, '~', "", "trust anchor %s: certificate replaced%s", new->name,
+                x509_other_authority(old->cert, new->cert)
+                    ? " with a new key; certificates issued under the old key are no longer accepted"
+                    : "");
         else if (!bytes_equal(old->crl, new->crl))
-            policy_change_add(c, POLICY_ANCHOR, '~', "", "trust anchor %s has another revocation list",
-                              new->name);
+            policy_change_add(c, POLICY_ANCHOR, '~', "", "trust anchor %s: CRL changed", new->name);
         i += order <= 0;
         j += order >= 0;
     }

@@ -289,9 +289,9 @@ err_t policy_doc_check(const struct policy *policy, char why[POLICY_TEXT_MAX])
             const struct group_config *a = &policy->groups[j], *b = &policy->groups[i];
             bool name = strcmp(a->name, b->name) == 0, identity = identity_equal(&a->identity, &b->identity);
             if (name)
-                snprintf(why, POLICY_TEXT_MAX, "two groups are called %s", a->name);
+                snprintf(why, POLICY_TEXT_MAX, "duplicate group name %s", a->name);
             else if (identity)
-                snprintf(why, POLICY_TEXT_MAX, "groups %s and %s have one identity", a->name, b->name);
+                snprintf(why, POLICY_TEXT_MAX, "groups %s and %s have the same identity", a->name, b->name);
             if (name || identity)
                 return E_EXISTS;
         }
@@ -304,8 +304,7 @@ err_t policy_doc_check(const struct policy *policy, char why[POLICY_TEXT_MAX])
         if (group->sig_hash == hash)
             continue;
         snprintf(why, POLICY_TEXT_MAX,
-                 "group %s: its kek.hash does not go with the curve of the signing key (RFC 4754)",
-                 group->name);
+                 "group %s: kek.hash does not match the curve of the signing key (RFC 4754)", group->name);
         return E_CONFIG;
     }
     if (policy->group_count <= GROUP_MAX && policy->psk_count <= PSK_MAX &&

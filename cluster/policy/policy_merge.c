@@ -44,7 +44,7 @@ static void merge_settings(struct merge *m, struct group_config *out, const stru
         setting->tell(mine, here, sizeof(here));
         setting->tell(out, there, sizeof(there));
         policy_change_add(m->conflicts, POLICY_SETTING, '~', out->name,
-                          "group %s: %s is %s here, and %s in the cluster", out->name, setting->name, here,
+                          "group %s: %s is %s locally but %s in the cluster", out->name, setting->name, here,
                           there);
     }
 }
@@ -55,7 +55,7 @@ static void merge_entries(struct merge *m, struct group_config *out, const struc
     enum choice choice = choose(base, value_of_entries(m->room, mine), value_of_entries(m->room, out));
     if (choice == CONFLICT)
         policy_change_add(m->conflicts, POLICY_ENTRIES, '~', out->name,
-                          "group %s: its policy entries were changed here and in the cluster", out->name);
+                          "group %s: the ACL was changed both locally and in the cluster", out->name);
     if (choice != TAKE_MINE)
         return;
     memcpy(out->selectors, mine->selectors, sizeof(out->selectors));
@@ -78,15 +78,15 @@ static void join_lists(struct merge *m, struct group_config *out, const struct g
         if (out->rule_count == GROUP_RULE_MAX ||
             group_rules_len(out) + 3 + ID_DATA_MAX > GROUP_RULES_LEN_MAX) {
             policy_change_add(m->conflicts, POLICY_MEMBER, '~', out->name,
-                              "group %s: both member lists together have more than %d lines, or %d octets",
-                              out->name, GROUP_RULE_MAX, GROUP_RULES_LEN_MAX);
+                              "group %s: the merged member list exceeds %d entries or %d bytes", out->name,
+                              GROUP_RULE_MAX, GROUP_RULES_LEN_MAX);
             return;
         }
         out->rules[out->rule_count++] = mine->rules[i];
     }
     if (out->rule_count == 0) /* which would let in everybody */
         policy_change_add(m->conflicts, POLICY_MEMBER, '~', out->name,
-                          "group %s: nobody would be left in its member list", out->name);
+                          "group %s: the merged member list would be empty", out->name);
 }
 
 static void merge_members(struct merge *m, struct group_config *out, const struct group_config *mine)
@@ -103,7 +103,7 @@ static void merge_members(struct merge *m, struct group_config *out, const struc
         join_lists(m, out, mine);
     else
         policy_change_add(m->conflicts, POLICY_MEMBER, '~', out->name,
-                          "group %s: open to every peer on one side, its member list changed on the other",
+                          "group %s: the member list was removed on one side and changed on the other",
                           out->name);
 }
 
@@ -154,7 +154,7 @@ static void merge_psks(struct merge *m, const struct policy *mine, const struct 
         const struct policy_psk *taken = choice == TAKE_MINE ? own : other;
         if (choice == CONFLICT)
             policy_change_add(m->conflicts, POLICY_PSK, '~', "",
-                              "the pre-shared key of %s was changed here and in the cluster",
+                              "the pre-shared key for %s was changed both locally and in the cluster",
                               prefix_format(&any->peer, text));
         else if (taken != NULL)
             m->out->psks[m->out->psk_count++] = *taken;
@@ -178,7 +178,7 @@ static void merge_anchors(struct merge *m, const struct policy *mine, const stru
         const struct anchor_record *taken = choice == TAKE_MINE ? own : other;
         if (choice == CONFLICT)
             policy_change_add(m->conflicts, POLICY_ANCHOR, '~', "",
-                              "trust anchor %s was changed here and in the cluster", any->name);
+                              "trust anchor %s was changed both locally and in the cluster", any->name);
         else if (taken != NULL)
             policy_add_anchor(m->out, taken, &m->der);
         i += order <= 0;
@@ -193,7 +193,7 @@ static void merge_signing(struct merge *m, const struct policy *mine, const stru
     m->out->signing = choice == TAKE_MINE ? mine->signing : theirs->signing;
     if (choice == CONFLICT)
         policy_change_add(m->conflicts, POLICY_SIGNING, '~', "",
-                          "the kind of signing key was changed here and in the cluster");
+                          "the signing key type was changed both locally and in the cluster");
 }
 
 err_t policy_merge(struct bytes base, const struct policy *mine, const struct policy *theirs,

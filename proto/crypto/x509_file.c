@@ -136,10 +136,10 @@ static const char *kind_of_der(struct bytes file)
 {
     struct bytes head = {file.data, file.len < 24 ? file.len : 24};
     if (find(head, "\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x07\x02", 11) != NULL)
-        return "is a PKCS #7 bundle (.p7b): openssl pkcs7 -print_certs makes PEM of it";
+        return "is a PKCS #7 bundle (.p7b); convert it to PEM with openssl pkcs7 -print_certs";
     if (find(head, "\x02\x01\x03\x30", 4) != NULL)
-        return "is a PKCS #12 container (.pfx): openssl pkcs12 makes PEM of it";
-    return "is no certificate, list or key in DER, or a damaged one";
+        return "is a PKCS #12 container (.pfx); convert it to PEM with openssl pkcs12";
+    return "is not a valid DER certificate, CRL or key";
 }
 
 static const char *kind_of_text(struct bytes text, char out[X509_HINT_MAX])
@@ -148,10 +148,11 @@ static const char *kind_of_text(struct bytes text, char out[X509_HINT_MAX])
     const uint8_t *begin = find(text, "-----BEGIN ", 11), *name = begin != NULL ? begin + 11 : text.data;
     size_t left = text.len - (size_t)(name - text.data), len = 0;
     if (begin == NULL && find(text, "BEGIN ", 6) != NULL)
-        return "has other dashes around BEGIN than the five plain ones, as word processors make them";
+        return "needs five ASCII hyphens on each side of the BEGIN line; a word processor may have replaced "
+               "them";
     if (begin == NULL)
-        return find(text, "MII", 3) != NULL ? "lacks the line -----BEGIN ...-----"
-                                            : "has no line -----BEGIN ...-----";
+        return find(text, "MII", 3) != NULL ? "is missing a -----BEGIN ...----- line"
+                                            : "has no -----BEGIN ...----- line";
     while (len < LABEL_MAX && len < left &&
            ((name[len] >= 'A' && name[len] <= 'Z') || name[len] == ' ' ||
             (name[len] >= '0' && name[len] <= '9')))
@@ -159,8 +160,8 @@ static const char *kind_of_text(struct bytes text, char out[X509_HINT_MAX])
     memcpy(label, name, len);
     size_t begins = count(text, "-----BEGIN "), ends = count(text, "-----END ");
     if (begins < ends)
-        return "lacks a line -----BEGIN ...-----";
-    snprintf(out, X509_HINT_MAX, begins == ends ? "has a %s" : "is cut short: %s has no -----END line",
+        return "is missing a -----BEGIN ...----- line";
+    snprintf(out, X509_HINT_MAX, begins == ends ? "contains a %s" : "is truncated: %s has no -----END line",
              label);
     return out;
 }
@@ -179,7 +180,7 @@ const char *x509_file_hint(struct bytes file, char out[X509_HINT_MAX])
     size_t room = saved_text_room(file.len);
     uint8_t *text = malloc(room);
     if (text == NULL)
-        return "cannot be looked at";
+        return "cannot be inspected";
     const char *hint = kind_of_text((struct bytes){text, saved_text(file, text)}, out);
     secret_wipe(text, room);
     free(text);

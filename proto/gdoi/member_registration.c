@@ -187,13 +187,13 @@ static void on_protected(struct registration *reg, const struct informational *i
             return;
         snprintf(reg->why, sizeof(reg->why), "the key server refused: %s%s", notify_name(info->notify_type),
                  info->notify_type == NOTIFY_INVALID_ID_INFORMATION
-                     ? ": it has no such group, or does not let our address into it"
+                     ? ": unknown group, or this member is not authorized for it"
                      : "");
         fail(reg, E_REFUSED, out);
         return;
     case INFO_DELETE_SA:
         snprintf(reg->why, sizeof(reg->why),
-                 "the key server deleted the ISAKMP SA: identity or group refused?");
+                 "the key server deleted the ISAKMP SA: it may have rejected the identity or group");
         fail(reg, E_REFUSED, out);
         return;
     case INFO_DPD_REQUEST:
@@ -267,8 +267,9 @@ void registration_job_done(struct registration *reg, struct mm_job *job, uint64_
 static const char *doubt(const struct registration *reg)
 {
     if (!ike_auth_is_signature(reg->mm.sa.suite.auth))
-        return "is the pre-shared key the same?";
-    return reg->last_error != E_OK ? err_text(reg->last_error) : "does the key server trust our certificate?";
+        return "check that the pre-shared keys match";
+    return reg->last_error != E_OK ? err_text(reg->last_error)
+                                   : "check that the key server trusts this certificate";
 }
 
 static void time_out(struct registration *reg, struct registration_effects *out)
@@ -277,13 +278,13 @@ static void time_out(struct registration *reg, struct registration_effects *out)
         snprintf(reg->why, sizeof(reg->why), "the key server refused: %s (unprotected)",
                  notify_name(reg->hint));
     else if (reg->state == REGISTRATION_MAIN_MODE && reg->mm.state == MM_I_AWAIT_6)
-        snprintf(reg->why, sizeof(reg->why), "no good answer to our identity: %s", doubt(reg));
+        snprintf(reg->why, sizeof(reg->why), "no valid response to IKE authentication: %s", doubt(reg));
     else if (reg->heard && reg->last_error != E_OK)
-        snprintf(reg->why, sizeof(reg->why), "no good answer: %s", err_text(reg->last_error));
+        snprintf(reg->why, sizeof(reg->why), "no valid response: %s", err_text(reg->last_error));
     else if (reg->state == REGISTRATION_PULL)
         snprintf(reg->why, sizeof(reg->why),
-                 "phase 1 is up, and no answer came to GROUPKEY-PULL: long answers come in fragments, which "
-                 "something on the way may drop");
+                 "phase 1 is up, but GROUPKEY-PULL timed out: large responses are fragmented; check whether "
+                 "the path drops IP fragments");
     else
         out->dead = true;
     fail(reg, reg->hint != 0 ? E_REFUSED : E_TIMEOUT, out);

@@ -77,7 +77,8 @@ const char *policy_finding_format(const struct policy_finding *finding, char out
     size_t entry = finding->entry + 1, by = finding->by + 1;
     switch (finding->fault) {
     case POLICY_NO_PERMIT:
-        snprintf(out, POLICY_FINDING_TEXT_MAX, "expected an entry that permits: nothing would be protected");
+        snprintf(out, POLICY_FINDING_TEXT_MAX,
+                 "expected at least one permit entry; no traffic would be protected");
         break;
     case POLICY_TOO_LONG:
         snprintf(out, POLICY_FINDING_TEXT_MAX, "expected 1 to %d entries", POLICY_SELECTOR_MAX);
@@ -86,25 +87,24 @@ const char *policy_finding_format(const struct policy_finding *finding, char out
         snprintf(out, POLICY_FINDING_TEXT_MAX, "entry %zu: expected prefixes without host bits", entry);
         break;
     case POLICY_TWO_FAMILIES:
-        snprintf(out, POLICY_FINDING_TEXT_MAX, "entry %zu: expected src and dst of one IP version", entry);
+        snprintf(out, POLICY_FINDING_TEXT_MAX, "entry %zu: expected src and dst of the same IP version",
+                 entry);
         break;
     case POLICY_PORTLESS:
         snprintf(out, POLICY_FINDING_TEXT_MAX,
                  "entry %zu: expected protocol \"tcp\", \"udp\" or \"sctp\" with a port", entry);
         break;
     case POLICY_REPEATED:
-        snprintf(out, POLICY_FINDING_TEXT_MAX, "entry %zu equals entry %zu: expected different entries",
-                 entry, by);
+        snprintf(out, POLICY_FINDING_TEXT_MAX, "entry %zu duplicates entry %zu", entry, by);
         break;
     case POLICY_CONTRADICTED:
-        snprintf(
-            out, POLICY_FINDING_TEXT_MAX,
-            "entry %zu never decides: entry %zu covers it and says the opposite; expected the narrower one "
-            "first",
-            entry, by);
+        snprintf(out, POLICY_FINDING_TEXT_MAX,
+                 "entry %zu never matches: entry %zu covers it with the opposite action; put the more "
+                 "specific entry first",
+                 entry, by);
         break;
     case POLICY_REDUNDANT:
-        snprintf(out, POLICY_FINDING_TEXT_MAX, "entry %zu adds nothing: entry %zu covers it", entry, by);
+        snprintf(out, POLICY_FINDING_TEXT_MAX, "entry %zu is redundant: entry %zu covers it", entry, by);
         break;
     }
     return out;

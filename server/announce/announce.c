@@ -298,7 +298,7 @@ static void look_after_members(struct core *core, struct concert *c, const struc
         c->proposed = propose_leader(core, group, NULL);
         event(KS_UPSTREAM_REFUSED, addr_format(&c->config.peers[c->e.wanted].addresses[0], text),
               group->record.config.name,
-              "no key of it could be told here until the last one is about to end, so the cluster makes its "
+              "it sent no usable TEK and the last one is about to expire, so the cluster is generating its "
               "own");
     }
 }

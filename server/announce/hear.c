@@ -51,7 +51,7 @@ static void on_taken(void *context, const struct apply_result *result)
     if (c != NULL)
         c->voices[t->peer].taking = false;
     if (c != NULL && group != NULL && result->err == E_EXISTS)
-        refuse(t->core, c, group, t->peer, &t->from, "the SPI of its key is that of another one here");
+        refuse(t->core, c, group, t->peer, &t->from, "its TEK has the same SPI as a different local key");
     if (c != NULL && (result->err == E_OK || result->err == E_EXISTS)) /* else it is asked again */
         election_took(&c->e, t->peer, t->state);
     if (group != NULL && result->err == E_OK && t->fresh != 0)
@@ -175,7 +175,7 @@ static struct concert *find(struct core *core, const struct addr *from, const st
         stranger(core, from, (*group)->record.config.name);
         return NULL;
     }
-    stranger(core, from, "(none of ours)");
+    stranger(core, from, "(unknown)");
     return NULL;
 }
 

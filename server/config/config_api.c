@@ -32,7 +32,7 @@ static err_t add_address(const struct conf_node *node, const char *text, uint16_
     if (local && api->listen.addr.family != 0)
         return conf_fail(node, error, "api.listen: expected at most one loopback address");
     if (!local && api->remote_count == API_REMOTE_MAX)
-        return conf_fail(node, error, "api.listen: expected at most %d addresses beside loopback",
+        return conf_fail(node, error, "api.listen: expected at most %d non-loopback addresses",
                          API_REMOTE_MAX);
     if (local)
         api->listen = at;
@@ -80,7 +80,7 @@ static err_t read_names(const struct conf_node *node, struct config_api *api, st
                              "api.names: expected names and addresses of this machine, found \"%.60s\"",
                              text);
         if (err == E_OK && len + strlen(text) + 6 > sizeof(api->names))
-            return conf_fail(list, error, "api.names: expected fewer names");
+            return conf_fail(list, error, "api.names: the list is too long");
         if (err == E_OK)
             len += (size_t)snprintf(api->names + len, sizeof(api->names) - len, "%s%s:%s", len > 0 ? "," : "",
                                     is_addr ? "IP" : "DNS", text);

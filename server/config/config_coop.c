@@ -13,8 +13,9 @@ static err_t read_peer(const struct conf_node *node, struct coop_peer_config *ou
     const struct conf_node *list = NULL;
     err_t err = conf_only(node, peer_names, error);
     if (err == E_OK && conf_has(node, "address") == conf_has(node, "addresses"))
-        return conf_fail(node, error,
-                         "coop.peers: expected address, or addresses of all servers of a cluster");
+        return conf_fail(
+            node, error,
+            "coop.peers: expected either address (one key server) or addresses (all servers of a cluster)");
     if (err != E_OK || conf_has(node, "address")) {
         out->count = 1;
         return err == E_OK ? conf_addr(node, "address", true, &out->addresses[0], error) : err;
@@ -35,17 +36,16 @@ static err_t read_peers(const struct conf_node *coop, struct coop_config *out, s
     err_t err = conf_list(coop, "peers", &list, error);
     size_t count = conf_count(list);
     if (err == E_OK && (list == NULL || count > COOP_PEERS_MAX))
-        return conf_fail(
-            coop, error,
-            "coop.peers: expected at most %d key servers or clusters, and () for none; found %zu",
-            COOP_PEERS_MAX, count);
+        return conf_fail(coop, error,
+                         "coop.peers: expected at most %d key servers or clusters, or () for none, found %zu",
+                         COOP_PEERS_MAX, count);
     for (size_t i = 0; i < count && err == E_OK; i++) {
         struct coop_peer_config *peer = &out->peers[i];
         err = read_peer(conf_item(list, i), peer, error);
         for (size_t k = 0; k < i && err == E_OK; k++)
             for (size_t n = 0; n < peer->count && err == E_OK; n++)
                 if (coop_peer_has(&out->peers[k], &peer->addresses[n]))
-                    err = conf_fail(conf_item(list, i), error, "coop.peers: expected each address once");
+                    err = conf_fail(conf_item(list, i), error, "coop.peers: duplicate address");
     }
     out->peer_count = count;
     return err;
@@ -79,10 +79,10 @@ err_t config_coop_read(const struct conf_node *group, const struct group_config 
         return conf_fail(node, error, "coop.patience_s: expected more than refresh_s, which is %u",
                          out->refresh_s);
     if (err == E_OK && conf_has(group, "upstream"))
-        return conf_fail(node, error, "coop: expected either coop or upstream: keys of a group come one way");
+        return conf_fail(node, error, "coop: cannot be combined with upstream in the same group");
     if (err == E_OK && config->sid_bits != 0)
-        return conf_fail(
-            node, error,
-            "coop: expected with an AES-CBC transform, as each cluster gives sender ids of its own");
+        return conf_fail(node, error,
+                         "coop: requires an AES-CBC transform, because AES-GCM sender IDs are not "
+                         "coordinated between clusters");
     return err;
 }

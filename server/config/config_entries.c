@@ -64,10 +64,10 @@ static err_t settle_families(const struct conf_node *list, struct group_config *
     for (size_t i = 0; i < out->selector_count; i++) {
         struct addr *src = &out->selectors[i].src.addr, *dst = &out->selectors[i].dst.addr;
         if (src->family == 0 && dst->family == 0 && both)
-            return conf_fail(
-                conf_item(list, i), error,
-                "policy: entry %zu: expected src \"0.0.0.0/0\" or \"::/0\", as the list has IPv4 and IPv6",
-                i + 1);
+            return conf_fail(conf_item(list, i), error,
+                             "policy: entry %zu: expected src \"0.0.0.0/0\" or \"::/0\", because the list "
+                             "mixes IPv4 and IPv6",
+                             i + 1);
         if (src->family == 0)
             src->family = dst->family != 0 ? dst->family : family;
         if (dst->family == 0)

@@ -17,7 +17,7 @@ static const char *wrong_with(int fd, const struct config_file *kind, struct sta
     if (fstat(fd, st) != 0 || !S_ISREG(st->st_mode))
         return "a regular file";
     if (kind->secret && (st->st_mode & (st->st_uid == 0 && geteuid() != 0 ? 037 : 077)) != 0)
-        return "mode 0600 or stricter (0640 if it is root's and ksd is not)";
+        return "mode 0600 or stricter (0640 if owned by root and ksd runs as another user)";
     return (uint64_t)st->st_size > kind->max ? kind->large : NULL;
 }
 
@@ -29,7 +29,7 @@ static err_t take_sent(const struct ksd_config *config, const struct conf_node *
     while (i < config->sent_count && strcmp(config->sent[i].path, path) != 0)
         i++;
     if (i == config->sent_count)
-        return conf_fail(node, error, "%s \"%.120s\": expected its content with the request, found none",
+        return conf_fail(node, error, "%s \"%.120s\": the request does not include the content of this file",
                          kind->key, path);
     struct bytes data = config->sent[i].data;
     if (data.len > kind->max)

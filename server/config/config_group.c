@@ -135,7 +135,7 @@ static err_t read_tek(const struct conf_node *group, uint32_t life_min, struct g
         return conf_fail(node, error, "tek.sid_bits: expected 8, 12 or 16 with %s (RFC 6054)",
                          transform_words[transform]);
     if (!counter_mode && sid_bits != 0)
-        return conf_fail(node, error, "tek.sid_bits: expected with a GCM transform only");
+        return conf_fail(node, error, "tek.sid_bits: requires a GCM transform");
     return E_OK;
 }
 
@@ -154,7 +154,7 @@ static err_t read_replay(const struct conf_node *group, struct group_config *out
         err =
             conf_u32(node, "attribute", false, SAT_ATTR_PRIVATE_MIN, SAT_ATTR_PRIVATE_MAX, &attribute, error);
     if (err == E_OK && out->sid_bits == 0)
-        err = conf_fail(node, error, "replay: expected with a GCM transform only");
+        err = conf_fail(node, error, "replay: requires a GCM transform");
     out->replay_attribute = (uint16_t)attribute;
     return err;
 }
@@ -175,15 +175,15 @@ static err_t read_rule(const struct conf_node *item, struct member_rule *out, st
     out->is_prefix = prefix_parse(&out->prefix, text) == E_OK;
     if (is_keyword(text))
         conf_fail(item, conf_notes_next(notes),
-                  "members: \"%s\" is taken for the name of a member. Leave members out to let every authenticated peer in; an "
-                  "address stands alone",
+                  "members: \"%s\" is treated as a member name, not a keyword. Omit members to admit every "
+                  "authenticated peer; write an address without a keyword",
                   text);
     const char *name = strncmp(text, "*.", 2) == 0 ? text + 2 : text;
     if (out->is_prefix || (config_is_fqdn(name) && identity_from_text(&out->identity, ID_FQDN, text) == E_OK))
         return E_OK;
     return conf_fail(item, error,
-                     "members: expected an address, a prefix without host bits, a name or \"*.example.net\" for all below it, "
-                     "found \"%.80s\"",
+                     "members: expected an address, a prefix without host bits, a name or a wildcard such as "
+                     "\"*.example.net\", found \"%.80s\"",
                      text);
 }
 
@@ -196,17 +196,18 @@ static err_t read_members(const struct conf_node *group, struct group_config *ou
         return err;
     size_t count = conf_count(list);
     if (count < 1 || count > GROUP_RULE_MAX)
-        return conf_fail(list, error,
-                         "members: expected 1 to %d entries, found %zu (leave it out to allow every peer)",
-                         GROUP_RULE_MAX, count);
+        return conf_fail(
+            list, error,
+            "members: expected 1 to %d entries, found %zu (omit it to admit every authenticated peer)",
+            GROUP_RULE_MAX, count);
     for (size_t i = 0; i < count && err == E_OK; i++)
         err = read_rule(conf_item(list, i), &out->rules[i], notes, error);
     out->rule_count = count;
     size_t len = err == E_OK ? group_rules_len(out) : 0;
     if (len > GROUP_RULES_LEN_MAX)
         return conf_fail(list, error,
-                         "members: expected at most %d octets in all, found %zu; \"*.example.net\" stands for all names below it, "
-                         "and a prefix for its addresses",
+                         "members: expected at most %d bytes in total, found %zu; shorten the list with "
+                         "prefixes or wildcards such as \"*.example.net\"",
                          GROUP_RULES_LEN_MAX, len);
     return err;
 }

@@ -30,7 +30,7 @@ static err_t read_signing(const struct conf_node *root, struct ksd_config *confi
     if (err == E_OK && bits % 1024 != 0)
         return conf_fail(node, error, "signing.bits: expected 2048, 3072 or 4096, found %u", bits);
     if (err == E_OK && conf_has(node, "bits") && sign_algs[word] != SIGN_RSA)
-        return conf_fail(node, error, "signing.bits: expected with algorithm \"rsa\" only");
+        return conf_fail(node, error, "signing.bits: requires algorithm \"rsa\"");
     config->sign_alg = sign_algs[word];
     config->sign_bits = (uint16_t)bits;
     return err;
@@ -42,11 +42,9 @@ static err_t check_twins(const struct conf_node *node, const struct ksd_config *
     char text[ID_TEXT_MAX];
     for (const struct group_config *other = config->groups; other < group; other++) {
         if (strcmp(other->name, group->name) == 0)
-            return conf_fail(node, error, "groups: expected different names, found \"%s\" twice",
-                             group->name);
+            return conf_fail(node, error, "groups: duplicate name \"%s\"", group->name);
         if (identity_equal(&other->identity, &group->identity))
-            return conf_fail(node, error,
-                             "groups: expected different identities, \"%s\" and \"%s\" have %.80s",
+            return conf_fail(node, error, "groups: \"%s\" and \"%s\" have the same identity %.80s",
                              other->name, group->name, identity_format(&group->identity, text));
     }
     return E_OK;

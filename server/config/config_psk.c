@@ -10,7 +10,7 @@
 
 static const char *const psk_names[] = {"peer", "secret", "secret_file", "keep", "names", NULL};
 
-static const struct config_file secret_file = {"psk.secret_file", "one line of at most 128 octets",
+static const struct config_file secret_file = {"psk.secret_file", "one line of at most 128 bytes",
                                                SECRET_FILE_MAX, true};
 
 /* The whole file less line ends behind it. */
@@ -31,7 +31,7 @@ static err_t secret_from_file(struct ksd_config *config, const struct conf_node 
     char odd[SAVED_ODD_MAX] = "";
     struct bytes key = {data, kept};
     if (kept == 0 || secret_set(out, key) != E_OK)
-        err = conf_fail(node, error, "psk.secret_file \"%.120s\": expected 1 to %d octets, found %zu%s%s",
+        err = conf_fail(node, error, "psk.secret_file \"%.120s\": expected 1 to %d bytes, found %zu%s%s",
                         path, SECRET_LEN_MAX, kept, saved_key_odd(key, odd) != NULL ? ": it " : "", odd);
     else
         conf_notes_key(&config->notes, node, path, key);
@@ -46,7 +46,7 @@ static err_t secret_from_text(struct ksd_config *config, const struct conf_node 
     char text[CONF_TEXT_MAX];
     err_t err = conf_text(node, "secret", true, text, sizeof(text), error);
     if (err == E_OK && (text[0] == '\0' || secret_set(out, bytes_of_text(text)) != E_OK))
-        err = conf_fail(node, error, "psk.secret: expected 1 to %d octets", SECRET_LEN_MAX);
+        err = conf_fail(node, error, "psk.secret: expected 1 to %d bytes", SECRET_LEN_MAX);
     if (err == E_OK)
         conf_notes_key(&config->notes, node, "psk.secret", secret_view(out));
     secret_wipe(text, sizeof(text));
@@ -66,16 +66,15 @@ static err_t read_names(const struct conf_node *node, struct config_psk *out, st
         if (err != E_OK)
             return err;
         if (!config_is_fqdn(strncmp(text, "*.", 2) == 0 ? text + 2 : text))
-            return conf_fail(
-                item, error,
-                "psk.names: expected a name such as \"vault.example.net\", or \"*.example.net\" for all "
-                "below it, found \"%.80s\"",
-                text);
+            return conf_fail(item, error,
+                             "psk.names: expected a name such as \"vault.example.net\" or a wildcard such as "
+                             "\"*.example.net\", found \"%.80s\"",
+                             text);
         if (len + strlen(text) + 1 >= sizeof(out->names))
-            return conf_fail(
-                item, error,
-                "psk.names: expected at most %d octets of names; \"*.example.net\" stands for all below it",
-                PSK_NAMES_MAX - 1);
+            return conf_fail(item, error,
+                             "psk.names: expected at most %d bytes in total; shorten the list with a "
+                             "wildcard such as \"*.example.net\"",
+                             PSK_NAMES_MAX - 1);
         len += (size_t)snprintf(out->names + len, sizeof(out->names) - len, "%s%s", len > 0 ? " " : "", text);
     }
     return err;
@@ -126,8 +125,7 @@ err_t config_psks_read(const struct conf_node *root, struct ksd_config *config, 
             continue;
         err = map_insert(&seen, (struct bytes){(const uint8_t *)&psk->peer, sizeof(psk->peer)}, psk);
         if (err == E_EXISTS)
-            err = conf_fail(node, error, "psk: expected different peers, found %s twice",
-                            prefix_format(&psk->peer, text));
+            err = conf_fail(node, error, "psk: duplicate peer %s", prefix_format(&psk->peer, text));
     }
     map_close(&seen);
     return err;

@@ -32,9 +32,9 @@ static err_t check_group(const struct conf_node *node, const struct addr *group,
     if (group->family != AF_INET || !addr_is_multicast(group))
         why = "an IPv4 multicast address, such as 239.1.1.1";
     else if (group->bytes[0] == 224 && group->bytes[1] == 0 && group->bytes[2] == 0)
-        why = "a group that routers forward, not one of 224.0.0.0/24";
+        why = "a routable multicast group (outside 224.0.0.0/24)";
     else if (group->bytes[0] == 232)
-        why = "a group of any source, not one of 232.0.0.0/8";
+        why = "an any-source multicast group (outside 232.0.0.0/8)";
     if (why == NULL)
         return E_OK;
     return conf_fail(node, error, "rekey.address: expected %s, found %s", why, addr_format(group, text));
@@ -57,7 +57,7 @@ static err_t read_transport(const struct conf_node *group, const struct conf_nod
     if (err != E_OK)
         return err;
     if (transport == 0 && (address.family != 0 || port != GDOI_PORT))
-        return conf_fail(node, error, "rekey.%s: expected with transport \"multicast\" only",
+        return conf_fail(node, error, "rekey.%s: requires transport \"multicast\"",
                          address.family != 0 ? "address" : "port");
     if (transport == 0)
         return E_OK;

@@ -11,7 +11,7 @@ static const char *const anchor_names[] = {"name", "file", "crl_file", "certific
 
 static const struct config_file anchor_file = {"trust_anchors", "certificates, 256 KiB at most", X509_PEM_MAX,
                                                false};
-static const struct config_file crl_file = {"trust_anchors.crl_file", "a revocation list, 256 KiB at most",
+static const struct config_file crl_file = {"trust_anchors.crl_file", "a CRL, 256 KiB at most",
                                             X509_PEM_MAX, false};
 static const struct config_file chain_file = {"ike.certificate", "certificates, 256 KiB at most",
                                               X509_PEM_MAX, false};
@@ -126,7 +126,7 @@ static err_t read_group(const struct conf_node *item, struct anchor_record *reco
         err = conf_text(item, "name", source->cert != NULL, record->name, sizeof(record->name), error);
     if (err == E_OK && ((source->cert != NULL && source->file[0] != '\0') ||
                         (source->crl != NULL && source->crl_file[0] != '\0')))
-        return conf_fail(item, error, "trust_anchors: expected either a file or what is in it");
+        return conf_fail(item, error, "trust_anchors: expected either a file name or inline PEM text");
     return err;
 }
 
@@ -152,7 +152,7 @@ static err_t check_anchor(const struct conf_node *item, const char *file, struct
     if (!facts.is_ca)
         return conf_fail(
             item, error,
-            "trust_anchors \"%.120s\": expected the certificate of an authority, \"%.120s\" is none", file,
+            "trust_anchors \"%.120s\": \"%.120s\" is not a CA certificate", file,
             facts.subject);
     memcpy(record->fingerprint, facts.fingerprint, sizeof(record->fingerprint));
     return E_OK;
@@ -164,7 +164,8 @@ static err_t check_crl(const struct conf_node *item, const char *file, struct by
     struct x509_crl_facts facts;
     err_t err = crl.len <= ANCHOR_CRL_MAX ? x509_crl_look(cert, crl, &facts) : E_LIMIT;
     if (err == E_BAD_SIGNATURE)
-        return conf_fail(item, error, "trust_anchors.crl_file \"%.120s\": it is not of that authority", file);
+        return conf_fail(item, error, "trust_anchors.crl_file \"%.120s\": the CRL was not issued by this CA",
+                         file);
     if (err == E_OK)
         err = hash_parts(HASH_SHA256, &crl, 1, record->crl_digest);
     return err == E_OK ? E_OK
@@ -217,9 +218,10 @@ static err_t find_beside(struct ksd_config *config, const struct conf_node *item
         return err;
     if (at == count) {
         found_close(crl);
-        conf_fail(item, conf_notes_next(&config->notes),
-                        "trust_anchors \"%.120s\": the revocation list in it is of another authority and revokes nobody",
-                        source->file);
+        conf_fail(
+            item, conf_notes_next(&config->notes),
+            "trust_anchors \"%.120s\": the CRL in this file was issued by a different CA and is ignored",
+            source->file);
         return E_OK;
     }
     struct bytes first = crl->der[0];
@@ -266,7 +268,7 @@ static err_t read_anchor(struct ksd_config *config, const struct conf_node *item
         err = config_anchor_try(&out->record);
         if (err != E_OK && err != E_NO_MEMORY)
             err = conf_fail(item, error, "trust_anchors \"%.120s\"%s: %s", source.file,
-                            crl.count != 0 ? " with its revocation list" : "", err_text(err));
+                            crl.count != 0 ? " with its CRL" : "", err_text(err));
     }
     found_close(&cert);
     found_close(&crl);
@@ -278,7 +280,7 @@ static err_t check_twins(const struct conf_node *item, const struct ksd_config *
 {
     for (const struct config_anchor *other = config->anchors; other < anchor; other++) {
         if (strcmp(other->record.name, anchor->record.name) == 0)
-            return conf_fail(item, error, "trust_anchors: expected different names, found \"%s\" twice",
+            return conf_fail(item, error, "trust_anchors: duplicate name \"%s\"",
                              anchor->record.name);
         if (bytes_equal(other->record.cert, anchor->record.cert))
             return conf_fail(item, error, "trust_anchors: \"%s\" and \"%s\" are the same certificate",

@@ -22,7 +22,7 @@ static err_t read_servers(const struct conf_node *node, struct upstream_source *
         err = conf_item_addr(conf_item(list, i), &out->servers[i], error);
         for (size_t k = 0; k < i && err == E_OK; k++)
             if (addr_equal(&out->servers[k], &out->servers[i]))
-                err = conf_fail(conf_item(list, i), error, "upstream.servers: expected each address once");
+                err = conf_fail(conf_item(list, i), error, "upstream.servers: duplicate address");
     }
     out->server_count = count;
     return err;
@@ -52,8 +52,8 @@ err_t config_upstream_read(const struct conf_node *group, const struct group_con
         err = conf_bool(node, "legacy", false, &out->legacy, error);
     if (err == E_OK && config->sid_bits != 0)
         return conf_fail(node, error,
-                         "upstream: expected with an AES-CBC transform, as only those key servers could give "
-                         "sender ids for AES-GCM");
+                         "upstream: requires an AES-CBC transform, because only the upstream key servers "
+                         "could assign AES-GCM sender IDs");
     out->identity = conf_has(node, "identity") ? identity_from_number(number) : config->identity;
     out->holds = loss == 1;
     out->adopts = policy == 1;

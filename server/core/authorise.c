@@ -42,9 +42,9 @@ static void say_why(struct core *core, const struct ks_group *group, const struc
     identity_format(member, text);
     stranger_trail(core, REGISTRATION, err == E_BARRED ? "REG_BARRED" : "REG_NOT_ALLOWED", NULL, name,
                    "%s: %s", text,
-                   err == E_AUTH     ? "its proof is withdrawn"
+                   err == E_AUTH     ? "its credentials were changed or revoked"
                    : err == E_BARRED ? err_text(err)
-                                     : "it is not on the group's list of members");
+                                     : "it is not in the group's member list");
     if (err == E_BARRED)
         stranger_event(core, KS_GM_BARRED, text, name);
     else if (err == E_AUTH)
@@ -74,8 +74,8 @@ const struct ks_group *authorised_group(struct core *core, const struct ike_path
     const struct ks_group *group = ks_state_group_asked(core_state(core), identity);
     trail_step();
     if (group == NULL) {
-        stranger_trail(core, REGISTRATION, "REG_UNKNOWN_GROUP", &path->peer.addr, NULL,
-                       "it asks for group %s", identity_format(identity, text));
+        stranger_trail(core, REGISTRATION, "REG_UNKNOWN_GROUP", &path->peer.addr, NULL, "requested group %s",
+                       identity_format(identity, text));
         stranger_event(core, KS_UNKNOWN_GROUP, core_peer_text(path, peer), identity_format(identity, text));
         return NULL;
     }
@@ -94,18 +94,18 @@ const char *no_room_text(const struct core *core, const struct ks_group *group, 
     uint64_t now_ms = core_cluster_now(core), again_ms = ks_sids_again_ms(group);
     bool is_full = known == NULL && group->members.count >= group->members.max;
     if (err == E_LIMIT)
-        return "its key or certificate has a place in it, and what is left is for those that have none";
+        return "its key or certificate is already used by a member, and the remaining capacity is reserved "
+               "for other credentials";
     if (err == E_FULL && is_full)
-        snprintf(out, NO_ROOM_TEXT_MAX, "it has %u members, as many as a group can have",
+        snprintf(out, NO_ROOM_TEXT_MAX, "the group has reached its limit of %u members",
                  (unsigned)group->members.max);
     else if (err == E_FULL)
-        snprintf(out, NO_ROOM_TEXT_MAX, "all of its %u sender ids are given; a larger tek.sid_bits has more",
+        snprintf(out, NO_ROOM_TEXT_MAX, "all %u sender IDs of the group are assigned; increase tek.sid_bits",
                  1u << group->record.config.sid_bits);
     else
         snprintf(out, NO_ROOM_TEXT_MAX,
-                 "it has registered %u times since the latest new beginning, and the sender ids that are "
-                 "left are for "
-                 "the others. It gets keys again in %u min at most",
+                 "it has registered %u times since the last group reset, and the remaining sender IDs are "
+                 "reserved for other members. It can register again within %u min",
                  known != NULL ? known->record.draws : 0u,
                  (unsigned)(again_ms > now_ms ? (again_ms - now_ms) / 60000 + 3 : 3));
     return out;

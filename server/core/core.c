@@ -318,7 +318,7 @@ const char *core_not_serving(const struct core *core)
     if (core_minority_until(core, &until_ms))
         return NULL;
     if (core->minority.serving)
-        return "no quorum, and the time to serve committed keys without one is over";
+        return "no quorum, and the time limit for serving committed keys has expired";
     if (!core->ready || !state->initialised)
         return "the cluster is not ready";
     if (!core_serves(core))

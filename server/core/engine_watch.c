@@ -10,7 +10,7 @@
  * may then be primary again: with all of them stuck, the role goes round slowly and not at all while they rest. */
 #include "server/core/core_state.h"
 
-const char engine_fault_worker[] = "the threads that compute do not answer";
+const char engine_fault_worker[] = "worker threads are not responding";
 
 err_t core_compute(struct core *core, struct job *job)
 {
@@ -42,19 +42,19 @@ static struct rekey_step step_of(const struct ks_group *group, const struct grou
     struct rekey_step step = {.generation = group->record.generation, .seq = group->record.seq};
     if (!group->pushing) {
         if (work->due || work->drafting || work->runway_making)
-            step.fault = "a rekey that is due is not made";
+            step.fault = "a due rekey has not been generated";
         return step;
     }
     if (run == NULL || run->seq != group->rekey.seq) {
-        step.fault = "a committed rekey is not sent";
+        step.fault = "a committed rekey has not been sent";
         return step;
     }
     step.round = run->round;
     step.cursor = run->cursor;
     if (run->phase == PUSH_SENDING)
-        step.fault = "a committed rekey is not sent";
+        step.fault = "a committed rekey has not been sent";
     else if (run->phase == PUSH_OVER)
-        step.fault = "the end of a rekey is not committed";
+        step.fault = "rekey completion has not been committed";
     return step;
 }
 

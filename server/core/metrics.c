@@ -55,45 +55,46 @@ static void put_state(FILE *out, const struct api_health *health)
         "# HELP quorate_build_info Version and node of this key server.\n# TYPE quorate_build_info gauge\n"
         "quorate_build_info{version=\"%s\",node=\"%s\"} 1\n",
         QUORATE_VERSION, hex_text(node, health->node_id, NODE_ID_LEN));
-    put_gauge(out, "start_time_seconds", "when this server started, wall clock",
+    put_gauge(out, "start_time_seconds", "Start time of this server as Unix time.",
               (double)health->started_ms / 1000.0);
-    put_gauge(out, "live", "does the loop run", health->live);
-    put_gauge(out, "ready", "may members be served", health->ready);
-    put_gauge(out, "removed", "was this server removed from the cluster: it serves nobody then",
-              health->removed);
-    put_gauge(out, "primary", "is this server the primary of the committed epoch", health->primary);
-    put_gauge(out, "raft_leader", "is this server the leader of the log",
+    put_gauge(out, "live", "Whether the event loop is responding.", health->live);
+    put_gauge(out, "ready", "Whether this server can accept registrations.", health->ready);
+    put_gauge(out, "removed", "Whether this server was removed from the cluster.", health->removed);
+    put_gauge(out, "primary", "Whether this server is the primary.", health->primary);
+    put_gauge(out, "raft_leader", "Whether this server is the Raft leader.",
               strcmp(health->raft_role, "leader") == 0);
-    put_gauge(out, "raft_term", "term of the log", (double)health->term);
-    put_gauge(out, "raft_commit_index", "last entry that is committed", (double)health->commit_index);
-    put_gauge(out, "raft_applied_index", "last entry that is applied", (double)health->applied_index);
-    put_gauge(out, "cluster_voters", "key servers that vote", (double)health->voters);
+    put_gauge(out, "raft_term", "Current Raft term.", (double)health->term);
+    put_gauge(out, "raft_commit_index", "Index of the last committed Raft log entry.",
+              (double)health->commit_index);
+    put_gauge(out, "raft_applied_index", "Index of the last applied Raft log entry.",
+              (double)health->applied_index);
+    put_gauge(out, "cluster_voters", "Number of voting key servers.", (double)health->voters);
     if (health->trust_expires_s != 0)
         put_gauge(out, "certificate_expiry_timestamp_seconds",
-                  "when the first certificate that members need ends: this server's own, or a trust anchor",
+                  "Earliest expiry of this server's IKE certificate and the trust anchors, as Unix time.",
                   (double)health->trust_expires_s);
     put_gauge(out, "members_clock_off",
-              "members whose wall clock is a minute or more off this server's, as they told",
+              "Members whose reported clock differs from this server's by a minute or more.",
               (double)health->members.clock_off);
-    put_gauge(out, "policy_revision", "present revision of the cluster's policy",
+    put_gauge(out, "policy_revision", "Current revision of the cluster policy.",
               (double)health->policy_revision);
     put_gauge(out, "policy_file_differences",
-              "things in which this server's configuration file differs from the cluster's policy",
+              "Differences between this server's configuration file and the cluster policy.",
               (double)health->policy_differs);
-    put_gauge(out, "cluster_epoch", "changes of primary since the cluster was founded",
+    put_gauge(out, "cluster_epoch", "Changes of primary since the cluster was bootstrapped.",
               (double)health->coop_epoch);
 }
 
 /* Each key server knows all members of the cluster. */
 static void put_members(FILE *out, const struct api_members *members)
 {
-    fputs("# HELP quorate_members registered members of a group, at all key servers\n# TYPE quorate_members "
-          "gauge\n",
+    fputs("# HELP quorate_members Registered members of a group, cluster-wide.\n"
+          "# TYPE quorate_members gauge\n",
           out);
     for (size_t i = 0; i < members->group_count; i++)
         fprintf(out, "quorate_members{group=\"%s\"} %zu\n", members->groups[i].name, members->groups[i].all);
-    fputs("# HELP quorate_members_silent members that did not answer the last rekey\n# TYPE "
-          "quorate_members_silent gauge\n",
+    fputs("# HELP quorate_members_silent Members that did not acknowledge the last rekey.\n"
+          "# TYPE quorate_members_silent gauge\n",
           out);
     for (size_t i = 0; i < members->group_count; i++)
         fprintf(out, "quorate_members_silent{group=\"%s\"} %zu\n", members->groups[i].name,
@@ -106,10 +107,10 @@ static void put_upstreams(FILE *out, const struct api_health *health)
     static const struct {
         const char *name, *help;
     } gauges[] = {
-        {"upstream_state", "0: registers with the others, 1: follows, 2: none answers, 3: makes its own keys "
-                           "since they were lost"},
-        {"upstream_key_left_seconds", "until the last key of the others ends"},
-        {"upstream_rekey_age_seconds", "since the last rekey of the others"},
+        {"upstream_state", "Upstream state: 0 registering, 1 following, 2 unreachable, 3 generating keys "
+                           "locally after losing upstream."},
+        {"upstream_key_left_seconds", "Time until the last upstream TEK expires."},
+        {"upstream_rekey_age_seconds", "Time since the last upstream rekey."},
     };
     for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]) && health->upstream_count != 0; i++) {
         fprintf(out, "# HELP quorate_%s %s\n# TYPE quorate_%s gauge\n", gauges[i].name, gauges[i].help,
@@ -140,17 +141,17 @@ static void put_links(FILE *out, const struct api_cluster *cluster)
         const char *name, *type, *help;
         size_t at;
     } links[] = {
-        {"peer_messages_sent_total", "counter", "messages to another key server",
+        {"peer_messages_sent_total", "counter", "Messages sent to a cluster peer.",
          offsetof(struct api_link, sent)},
-        {"peer_messages_received_total", "counter", "messages of another key server",
+        {"peer_messages_received_total", "counter", "Messages received from a cluster peer.",
          offsetof(struct api_link, received)},
-        {"peer_messages_dropped_total", "counter", "messages that found its queue full",
+        {"peer_messages_dropped_total", "counter", "Messages dropped because the peer's send queue was full.",
          offsetof(struct api_link, dropped)},
-        {"peer_connects_total", "counter", "connections with it that came about",
+        {"peer_connects_total", "counter", "Connections established with a cluster peer.",
          offsetof(struct api_link, connects)},
-        {"peer_dial_failures_total", "counter", "attempts to connect that failed",
+        {"peer_dial_failures_total", "counter", "Failed connection attempts to a cluster peer.",
          offsetof(struct api_link, dial_failures)},
-        {"peer_rtt_milliseconds", "gauge", "round trip of the last keepalive",
+        {"peer_rtt_milliseconds", "gauge", "Round-trip time of the last keepalive.",
          offsetof(struct api_link, rtt_ms)},
     };
     for (size_t i = 0; i < sizeof(links) / sizeof(links[0]); i++) {
@@ -173,7 +174,7 @@ static void put_clocks(FILE *out, const struct api_cluster *cluster)
 {
     char labels[NODE_LABELS_MAX];
     fputs(
-        "# HELP quorate_clock_ahead_seconds how far the wall clock of a key server is ahead of the others'\n"
+        "# HELP quorate_clock_ahead_seconds Offset of a key server's wall clock from the other key servers.\n"
         "# TYPE quorate_clock_ahead_seconds gauge\n",
         out);
     for (size_t i = 0; i < cluster->node_count; i++) {

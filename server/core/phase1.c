@@ -150,7 +150,7 @@ static void refused(struct core *core, const struct ike_sa *sa, err_t err)
     stranger_trail(core, ISAKMP, "MM_NO_KEY", &sa->peer, NULL, "no pre-shared key for this address");
     stranger_event(
         core, IKMP_MODE_FAILURE, "Main", addr_format(&sa->peer, text),
-        "no pre-shared key for this address, and no proposal with certificates that both ends take");
+        "no pre-shared key for this address, and no matching certificate proposal");
 }
 
 /* A message of a negotiation that we have. */
@@ -315,7 +315,7 @@ static void begin(struct core *core, const struct ike_path *path, const struct i
         return;
     note_proofs(core, sa);
     core_count(core, METRIC_PHASE1_STARTED);
-    trail(ISAKMP, DETAIL, "MM_START", &path->peer.addr, NULL, "main mode begins");
+    trail(ISAKMP, DETAIL, "MM_START", &path->peer.addr, NULL, "main mode started");
     advance(core, sa, path, datagram);
 }
 

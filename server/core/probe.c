@@ -187,7 +187,7 @@ void probe_close(struct core *core)
 {
     if (core->probe == NULL)
         return;
-    snprintf(core->probe->reg.why, sizeof(core->probe->reg.why), "this key server stops");
+    snprintf(core->probe->reg.why, sizeof(core->probe->reg.why), "this key server is shutting down");
     core->probe->reg.state = REGISTRATION_FAILED;
     end(core);
 }

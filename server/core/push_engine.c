@@ -221,7 +221,7 @@ void push_engine_over(struct core *core, const struct apply_result *result)
     struct group_work *work = group_work_find(core, result->group_id);
     uint32_t counted = rekey->acked + rekey->silent; /* none where no acknowledgement is asked for */
     trail(REKEY, EVENT, "REKEY_DONE", NULL, result->group->record.config.name,
-          "seq no %u for the group %s: %u acknowledged, %u silent, %u copies more", (unsigned)rekey->seq,
+          "seq no %u for the group %s: %u acknowledged, %u silent, %u retransmissions", (unsigned)rekey->seq,
           result->group->record.config.name, (unsigned)rekey->acked, (unsigned)rekey->silent, (unsigned)rekey->retransmits);
     event(REKEY_DONE, (unsigned)rekey->seq, result->group->record.config.name,
           (unsigned)(counted != 0 ? counted : rekey->members), (unsigned)rekey->acked, (unsigned)rekey->silent,

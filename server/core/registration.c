@@ -39,7 +39,8 @@ static void refuse(struct core *core, struct ike_work *work, const struct isakmp
 static void refuse_stale(struct core *core, struct ike_work *work, const struct isakmp_sa *full,
                          const struct ike_path *path, struct bytes request)
 {
-    trail(REGISTRATION, EVENT, "REG_STALE", &path->peer.addr, NULL, "a rekey overtook it: it is to pull again");
+    trail(REGISTRATION, EVENT, "REG_STALE", &path->peer.addr, NULL,
+          "superseded by a rekey; the member must register again");
     core_count(core, METRIC_PULL_STALE);
     refuse(core, work, full, path, request, NOTIFY_INVALID_SPI);
 }
@@ -121,7 +122,7 @@ static void refuse_counter_mode(const struct pull_call *call, const struct ks_gr
     char identity[ID_TEXT_MAX];
     core_count(call->core, METRIC_PULL_REFUSED);
     stranger_event(call->core, KS_MINORITY_REFUSED, identity_format(&call->full.peer_id, identity),
-                   group->record.config.name, "its sender ids need a quorum of key servers");
+                   group->record.config.name, "assigning sender IDs requires quorum");
     refuse(call->core, call->work, &call->full, call->path, call->datagram, NOTIFY_NO_PROPOSAL_CHOSEN);
 }
 

@@ -188,8 +188,7 @@ void state_sync_tick(struct core *core)
     }
     if (core->sync.refused && ++core->sync.rounds >= SYNC_ROUND_MAX) {
         event(CONFIG_ERROR, core->config->path, 0u,
-              "groups, pre-shared keys or trust anchors were refused by the cluster: expected a configuration "
-              "that it can take");
+              "the cluster rejected the groups, pre-shared keys or trust anchors in this file");
         core->sync.wanted = false;
         core->sync.once = true;
         return;

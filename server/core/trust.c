@@ -118,7 +118,7 @@ static void look(struct core *core, const char *only)
     uint64_t now_s = core_cluster_now(core) / 1000;
     trust->expires_s = 0;
     if (core->config->own != NULL)
-        look_at(trust, "This server's certificate for members", x509_own_cert(core->config->own, 0), now_s,
+        look_at(trust, "This server's IKE certificate", x509_own_cert(core->config->own, 0), now_s,
                 only == NULL);
     for (size_t i = 0; i < state->anchor_count; i++) {
         const struct anchor_record *anchor = &state->anchors[i]->record;

@@ -225,7 +225,7 @@ static void tell(struct core *core, const struct upstream_work *w, const struct 
         event(KS_UPSTREAM_REACH, server, name);
     if (effects->lost)
         event(KS_UPSTREAM_UNREACH, name, w->follow.why, (unsigned)(keys_of(core, group).left_ms / 1000),
-              w->follow.source.holds ? "members have none" : "the cluster makes its own");
+              w->follow.source.holds ? "members will have no TEK" : "the cluster will generate its own");
     if (!effects->refused)
         return;
     core_count(core, METRIC_UPSTREAM_REFUSED);

@@ -35,9 +35,9 @@ const char *upstream_unadoptable(const struct group_policy *told)
     size_t count = policy_review(told->selectors, told->selector_count, found);
     for (size_t i = 0; i < count; i++)
         if (policy_finding_refuses(&found[i]))
-            return "its entries are no policy that a group here can have";
+            return "its ACL is not a valid group policy";
     return policy_teks_room(told->selectors, told->selector_count, PEER_FIRST) < 2
-               ? "its entries leave room for one key in a message, and two must be told at once"
+               ? "its ACL is too long: a message must have room for two TEKs"
                : NULL;
 }
 
@@ -49,7 +49,7 @@ static void on_adopted(void *context, const struct policy_answer *answer)
     core_soon(a.core);
     if (answer->err == E_OK && answer->changed)
         event(POLICY_CHANGED, (unsigned long long)answer->revision, "upstream.policy = \"adopt\"", a.words,
-              "no registered member is shut out");
+              "no registered member loses access");
     bool lost = answer->err == E_STALE || answer->err == E_NO_QUORUM; /* then it is asked for again */
     upstream_adopted(a.core, a.id, answer->err, lost ? NULL : err_text(answer->err));
 }
@@ -90,8 +90,8 @@ void upstream_adopt(struct core *core, const struct ks_group *group, const struc
     char text[ADDR_TEXT_MAX];
     struct adopting a = {.core = core, .id = id};
     const char *why = upstream_unadoptable(told);
-    snprintf(a.words, sizeof(a.words), "group %s: the entries of key server %s", group->record.config.name,
-             addr_format(server, text));
+    snprintf(a.words, sizeof(a.words), "group %s: adopted the ACL of key server %s",
+             group->record.config.name, addr_format(server, text));
     err_t err = why != NULL ? E_REFUSED : act(core, group, told, &a);
     if (err != E_OK)
         upstream_adopted(core, id, err, why);

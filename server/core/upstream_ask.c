@@ -30,8 +30,7 @@ const char *core_upstream_file(const struct core *core, const struct ks_group *g
     if (file == NULL || group->upstream.leader != LEADER_THERE ||
         upstream_source_equal(file, &group->upstream.source))
         return NULL;
-    return "'upstream' in this key server's ksd.conf is another one: it counts from the next 'ksctl upstream "
-           "follow' on";
+    return "'upstream' has changed in this key server's ksd.conf; run 'ksctl upstream follow' to apply it";
 }
 
 void upstream_reloaded(const struct core *core, const struct ksd_config *before)
@@ -42,8 +41,8 @@ void upstream_reloaded(const struct core *core, const struct ksd_config *before)
         const char *name = group->record.config.name, *says = core_upstream_file(core, group);
         if (group->upstream.leader == LEADER_THERE && source_in(before, name) != NULL &&
             upstream_source_of(core, name) == NULL)
-            says = "this key server's ksd.conf has no 'upstream' for it any more: 'ksctl upstream lead' ends "
-                   "it, and nothing else";
+            says = "'upstream' was removed from this key server's ksd.conf; the group keeps following until "
+                   "you run 'ksctl upstream lead'";
         if (says != NULL)
             event(KS_UPSTREAM_WARNING, name, says);
     }
@@ -68,10 +67,10 @@ static void answer(struct asked *a, err_t err, const char *why)
 static const char *refusal_of(const struct asked *a, err_t err)
 {
     if (err == E_STALE)
-        return "somebody else was faster: ask again";
+        return "a concurrent request changed the group; try again";
     if (err == E_STATE)
-        return a->reason == LEADER_GIVEN ? "other key servers make its keys already"
-                                         : "the cluster makes its keys already";
+        return a->reason == LEADER_GIVEN ? "already following upstream key servers"
+                                         : "the cluster already generates its keys";
     return err_text(err);
 }
 
@@ -125,7 +124,7 @@ static void on_told(void *context, const struct registration *reg)
         refusal = upstream_unadoptable(told);
     if (refusal == NULL && group != NULL && upstream_make_way(a->core, group, told))
         refusal =
-            "one of its keys has the SPI of another one here, which is being replaced: ask again in a minute";
+            "one of its TEKs has the same SPI as a local key, which is being replaced; try again in a minute";
     if (refusal == NULL) {
         propose(a, LEADER_THERE, LEADER_ASKED);
         return;
@@ -142,7 +141,7 @@ static void probe_next(struct asked *a)
     if (err == E_OK)
         return;
     snprintf(why, sizeof(why), "key server %s: %s", addr_format(&server.addr, text),
-             err == E_NOT_AUTHORIZED ? "no pre-shared key for its address: add one to psk, the same as there"
+             err == E_NOT_AUTHORIZED ? "no pre-shared key for its address; add that server's key to psk"
                                      : err_text(err));
     answer(a, err, why);
 }
@@ -202,8 +201,7 @@ err_t core_follow(struct core *core, const char *name, core_upstream_fn done, vo
     a->source = *source;
     if (policy_teks_room(config->selectors, config->selector_count, PEER_FIRST) < 2)
         answer(a, E_LIMIT,
-               "its entries leave room for one key in a message, and two must be told at once: fewer "
-               "entries, here and there");
+               "its ACL is too long: a message must have room for two TEKs; shorten the ACL on both sides");
     else
         probe_next(a);
     return E_OK;
@@ -217,9 +215,8 @@ err_t core_lead(struct core *core, const char *name, core_upstream_fn done, void
         return err;
     if (ks_state_group(core_state(core), a->group_id)->upstream.coop.peer_count != 0)
         answer(a, E_REFUSED,
-               "its key servers elect who makes the keys: 'ksctl upstream follow' at those that make them "
-               "now gives "
-               "the role away, and coop.peers = () in ksd.conf leaves them");
+               "its key source is elected; run 'ksctl upstream follow' on the current source to hand over "
+               "the role, or set coop.peers = () in ksd.conf to leave the election");
     else
         propose(a, LEADER_OWN, LEADER_ASKED);
     return E_OK;

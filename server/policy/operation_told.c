@@ -69,18 +69,18 @@ static void look_begun(struct progress *p, const struct operation *o, const stru
     uint64_t until_ms = ks_key_called_ms(group);
     count_registered(p, o, group);
     if (now_ms < o->in_use_ms)
-        say(p, "registering", "%u of %u members have registered again; all send on the new key from %s on",
-            p->done, p->all, time_text_seconds(o->in_use_ms, time));
+        say(p, "registering", "%u of %u members have re-registered; all switch to the new key at %s", p->done,
+            p->all, time_text_seconds(o->in_use_ms, time));
     else if (p->done < p->all && now_ms < until_ms)
-        say(p, "registering", "%u of %u members have registered again; the others are called once more",
-            p->done, p->all);
+        say(p, "registering", "%u of %u members have re-registered; notifying the rest again", p->done,
+            p->all);
     else if (older_keys(o, group, now_ms) != 0)
-        say(p, "deleting", "Members send on the new key; the older ones are being deleted");
+        say(p, "deleting", "Members are using the new key; the old keys are being deleted");
     else if (p->done < p->all)
-        say(p, "done", "Members have the new keys, but for %u of %u that have not registered again",
+        say(p, "done", "Members have the new keys, except %u of %u that have not re-registered",
             p->all - p->done, p->all);
     else
-        say(p, "done", "All members have registered again and send on the new key");
+        say(p, "done", "All members have re-registered and are using the new key");
 }
 
 static void look_told(struct progress *p, const struct operation *o, const struct core *core,
@@ -89,19 +89,20 @@ static void look_told(struct progress *p, const struct operation *o, const struc
     char time[TIME_TEXT_MAX];
     count_answered(p, o, core, group);
     if (o->told_ms == 0 && p->counted)
-        say(p, "telling", "%u of %u members have answered the rekey", p->done, p->all);
+        say(p, "telling", "%u of %u members have acknowledged the rekey", p->done, p->all);
     else if (o->told_ms == 0)
-        say(p, "telling", "%u members are being told the new key; the primary counts their answers", p->all);
+        say(p, "telling", "Sending the new key to %u members; the primary tracks acknowledgements", p->all);
     else if (now_ms < o->in_use_ms)
-        say(p, "changing", "Members know the new key and send on it from %s on",
+        say(p, "changing", "Members have the new key and switch to it at %s",
             time_text_seconds(o->in_use_ms, time));
     else if (o->wish == WISH_REPLACE && older_keys(o, group, now_ms) != 0)
-        say(p, "deleting", "Members send on the new key; the older ones are being deleted");
+        say(p, "deleting", "Members are using the new key; the old keys are being deleted");
     else if (o->silent != 0)
-        say(p, "done", "Members send on the new key; %u of %u did not answer the rekey and may not have it",
+        say(p, "done",
+            "Members are using the new key; %u of %u did not acknowledge the rekey and may not have it",
             o->silent, o->members);
     else
-        say(p, "done", "Members send on the new key");
+        say(p, "done", "Members are using the new key");
 }
 
 static struct progress look(const struct operation *o, const struct core *core, const struct ks_group *group,
@@ -109,9 +110,9 @@ static struct progress look(const struct operation *o, const struct core *core, 
 {
     struct progress p = {0};
     if (group == NULL)
-        say(&p, "gone", "The group was removed meanwhile");
+        say(&p, "gone", "The group has been removed");
     else if (o->seq == 0)
-        say(&p, "waiting", "Members have the keys of before; the primary makes the new ones next");
+        say(&p, "waiting", "Waiting for the primary to generate the new keys");
     else if (begins(o))
         look_begun(&p, o, group, now_ms);
     else
@@ -161,7 +162,7 @@ void operation_told(struct reply *reply, const struct core *core, const struct k
         tell_last(reply, core, state, now_ms);
     else if (o == NULL || o->group_id == 0)
         reply_problem(reply, PROBLEM_NO_SUCH_OPERATION,
-                      "%" PRIu64 "; rekeys and clears have one, and the last %d are kept", number,
+                      "%" PRIu64 "; only the last %d rekey and clear operations are kept", number,
                       OPERATION_MAX);
     else
         reply_json(reply, 200, view(o, core, state, now_ms));

@@ -54,12 +54,12 @@ static bool cannot(const struct ks_member *member, const struct group_config *co
     uint8_t level = ks_member_level(member);
     const char *backend = member->told != NULL ? member->told->backend : "";
     if (!policy_fits(config->selectors, config->selector_count, level))
-        snprintf(why, WHY_MAX, "it may take %d permits and messages of %d octets only", GDOI_SAT_FIRST,
+        snprintf(why, WHY_MAX, "it may be limited to %d permit entries and %d-byte messages", GDOI_SAT_FIRST,
                  ISAKMP_MESSAGE_FIRST);
     else if (strcmp(backend, "xfrm") == 0 && has_ipv6(config))
-        snprintf(why, WHY_MAX, "its back end xfrm takes no IPv6");
+        snprintf(why, WHY_MAX, "its xfrm backend does not support IPv6");
     else if (level < PEER_ENTRIES && flat->untold_count != 0)
-        snprintf(why, WHY_MAX, "it protects what these entries deny: %s",
+        snprintf(why, WHY_MAX, "it encrypts traffic that these entries deny: %s",
                  policy_untold_format(flat, entries));
     else
         return false;

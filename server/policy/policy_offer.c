@@ -286,8 +286,7 @@ static void merge(struct core *core, struct look *look)
         const struct policy_changes *shown =
             conflicts != NULL && conflicts->count > 0 ? conflicts : look->changes;
         snprintf(why, sizeof(why),
-                 "it was written for revision %llu, and the cluster's policy, revision %llu, is another in "
-                 "the same: %s",
+                 "it is based on revision %llu and conflicts with the current revision %llu: %s",
                  (unsigned long long)look->base->revision, (unsigned long long)look->revision,
                  look->why[0] != '\0' ? look->why : policy_changes_text(shown, parts, sizeof(parts)));
         refuse(core, look->digest, why);
@@ -366,10 +365,9 @@ static void give_up(struct core *core)
     uint8_t digest[POLICY_MAC_LEN];
     core->offer.since_ms = core->now_ms;
     if (core_state(core)->initialised && is_edited(core, digest))
-        refuse(
-            core, digest,
-            "this server reaches no quorum. A key server that does takes it (ksctl policy apply there), or "
-            "this one at a later reload");
+        refuse(core, digest,
+               "this server has no quorum. Run ksctl policy apply on a key server that has quorum, or reload "
+               "this one later");
 }
 
 void policy_offer_tick(struct core *core)

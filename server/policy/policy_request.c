@@ -50,9 +50,8 @@ static void tell_no_quorum(struct policy_request *r)
             len += (size_t)snprintf(others + len, sizeof(others) - len, "%s%s", len > 0 ? ", " : "",
                                     addr_format(&node->address, text));
     }
-    reply_problem(r->reply, PROBLEM_NO_QUORUM,
-                  "This key server reaches no quorum, and nothing was changed.%s%s",
-                  len > 0 ? " One that does takes it; the others are " : "", others);
+    reply_problem(r->reply, PROBLEM_NO_QUORUM, "This key server has no quorum; nothing was changed.%s%s",
+                  len > 0 ? " Try another key server: " : "", others);
     r->reply->retry_after_s = 1;
 }
 
@@ -62,12 +61,10 @@ static void find_unproven(struct policy_request *r)
     const struct member_rule *rule;
     char name[ID_TEXT_MAX];
     for (size_t at = 0; (rule = policy_unproven(r->want, r->now, &at, &group)) != NULL;)
-        json_array_append_new(
-            r->findings,
-            json_sprintf(
-                "group %s: nobody can register as %s: no entry of psk has it in its names, and there is no "
-                "trust anchor",
-                group->name, identity_format(&rule->identity, name)));
+        json_array_append_new(r->findings,
+                              json_sprintf("group %s: no member can register as %s: no psk entry lists it in "
+                                           "names, and there is no trust anchor",
+                                           group->name, identity_format(&rule->identity, name)));
 }
 
 /* Key servers outside the cluster use the same traffic keys, and have entries of their own. */
@@ -82,9 +79,8 @@ static void find_parted(struct policy_request *r)
         json_array_append_new(
             r->findings,
             json_sprintf(
-                "group %s shares its traffic keys with key servers outside the cluster: unless they have the "
-                "same entries before the present key ends, members there and here cannot read each other "
-                "then",
+                "group %s shares its TEKs with external key servers: apply the same ACL on them before the "
+                "current TEK expires, or traffic between their members and this cluster's will fail",
                 config->name));
     }
 }
@@ -128,7 +124,7 @@ static void tell_changed(const struct policy_request *r, const struct policy_ans
     char changes[POLICY_TEXT_MAX], hits[POLICY_HITS_TEXT_MAX];
     policy_changes_text(r->changes, changes, sizeof(changes));
     event(POLICY_CHANGED, (unsigned long long)a->revision,
-          r->mail->author[0] != '\0' ? r->mail->author : "a request here", changes,
+          r->mail->author[0] != '\0' ? r->mail->author : "a local request", changes,
           policy_hits_text(&a->hits, hits));
 }
 
@@ -142,12 +138,12 @@ static void on_done(void *context, const struct policy_answer *a)
     else if (a->err == E_STALE)
         tell_newer(r, a->revision, a->why);
     else if (a->err == E_NO_QUORUM)
-        reply_problem(
-            r->reply, PROBLEM_OUTCOME_UNKNOWN,
-            "The quorum was lost on the way: the same request with the same act tells what came of it");
+        reply_problem(r->reply, PROBLEM_OUTCOME_UNKNOWN,
+                      "Quorum was lost during the change; repeat the request with the same act parameter to "
+                      "get its result");
     else if (a->err == E_UNSUPPORTED)
         reply_problem(r->reply, PROBLEM_CLUSTER_LEVEL,
-                      "The policy: all key servers must run this build first");
+                      "Upgrade all key servers to this version before making this policy change");
     else
         reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", a->why);
     request_end(r);
@@ -171,13 +167,13 @@ static bool merge(struct policy_request *r, uint64_t made_for)
         r->want = both;
     } else if (err == E_OK || err == E_NOT_FOUND) {
         bool told = conflicts != NULL && conflicts->count > 0;
-        snprintf(why, sizeof(why), "It was made for revision %llu, and revision %llu %s%s",
+        snprintf(why, sizeof(why), "The change is based on revision %llu, but revision %llu %s%s",
                  (unsigned long long)made_for, (unsigned long long)r->present,
-                 told ? "is another in the same: " : "is the present one",
+                 told ? "conflicts with it: " : "is current",
                  told ? policy_changes_text(conflicts, text, sizeof(text)) : "");
         tell_newer(r, r->present, why);
     } else {
-        reply_error(r->reply, err, "The policy");
+        reply_error(r->reply, err, "Policy");
     }
     policy_free(base);
     free(conflicts);
@@ -209,10 +205,9 @@ static uint64_t revision_for(struct policy_request *r, uint64_t made_for)
     if (r->mail->has_match)
         return r->mail->match != 0 ? r->mail->match : r->present;
     if (made_for == 0 && !r->mail->dry_run && !is_safe(r))
-        tell_newer(
-            r, r->present,
-            "Nothing says which revision this was written from, and somebody else changed the policy last: "
-            "look at what would change, then name the present revision");
+        tell_newer(r, r->present,
+                   "The request has no base revision, and another author made the last policy change; review "
+                   "the differences, then specify the current revision");
     else if (made_for != 0 && made_for != r->present && !merge(r, made_for))
         return 0;
     return r->reply->is_problem ? 0 : r->present;
@@ -238,7 +233,7 @@ static void propose(struct policy_request *r, enum policy_way way, uint64_t revi
         err = policy_propose(&port, &ask, on_done, r);
     if (err == E_OK)
         return;
-    reply_error(r->reply, err, "The policy");
+    reply_error(r->reply, err, "Policy");
     request_end(r);
 }
 
@@ -250,13 +245,13 @@ static void act(struct policy_request *r)
         tell_no_quorum(r);
     } else if (r->present == 0) {
         reply_problem(r->reply, PROBLEM_CLUSTER_LEVEL,
-                      "The policy: all key servers must run this build first");
+                      "Upgrade all key servers to this version before making this policy change");
     } else if (r->mail->verb == POLICY_ROLLBACK) {
         err_t err = policy_request_at(r, r->mail->revision, &r->want);
         if (err == E_NOT_FOUND)
             reply_problem(r->reply, PROBLEM_NO_SUCH_REVISION, "%llu", (unsigned long long)r->mail->revision);
         else if (err != E_OK)
-            reply_error(r->reply, err, "The policy");
+            reply_error(r->reply, err, "Policy");
         revision = r->mail->match != 0 ? r->mail->match : r->present;
     } else if (policy_request_read(r, &made_for)) {
         way = json_object_get(r->mail->body, "conf") != NULL ? POLICY_BY_KSCTL : POLICY_BY_REST;
@@ -283,7 +278,7 @@ void policy_request(struct core *core, struct store *store, struct policy_mail *
         free(r);
         policy_mail_free(mail);
         if (reply != NULL)
-            reply_error(reply, E_NO_MEMORY, "The policy");
+            reply_error(reply, E_NO_MEMORY, "Policy");
         done(context, reply);
         return;
     }
@@ -291,7 +286,7 @@ void policy_request(struct core *core, struct store *store, struct policy_mail *
     r->present = policy_revision(r->maker.state);
     err_t err = core_state(core)->initialised ? policy_now(&r->maker, &r->now) : E_NO_QUORUM;
     if (err != E_OK) {
-        reply_error(reply, err, "The policy");
+        reply_error(reply, err, "Policy");
         request_end(r);
     } else if (mail->verb == POLICY_SHOW || mail->verb == POLICY_DIFF || mail->verb == POLICY_HISTORY) {
         (mail->verb == POLICY_SHOW   ? policy_request_show

@@ -98,7 +98,7 @@ static bool read_text(struct policy_request *r, const struct config_text *text, 
         }
     }
     if (err != E_OK)
-        reply_error(r->reply, err, "The policy");
+        reply_error(r->reply, err, "Policy");
     return err == E_OK;
 }
 
@@ -124,9 +124,10 @@ static bool read_file(struct policy_request *r, uint64_t *made_for)
     bool good = err == E_OK && read_text(r, &text, true, made_for);
     if (err == E_RANGE)
         reply_problem(r->reply, PROBLEM_BAD_REQUEST,
-                      "conf: expected text, and in files the content of each file that it names, in hex");
+                      "conf: expected configuration text, with the hex-encoded content of each referenced "
+                      "file in files");
     else if (err != E_OK)
-        reply_error(r->reply, err, "The policy");
+        reply_error(r->reply, err, "Policy");
     sent_close(&sent);
     return good;
 }
@@ -139,7 +140,7 @@ static bool read_json(struct policy_request *r, const json_t *doc, uint64_t *mad
     if (err == E_RANGE)
         reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", why);
     else if (err != E_OK)
-        reply_error(r->reply, err, "The policy");
+        reply_error(r->reply, err, "Policy");
     if (err != E_OK)
         return false;
     struct config_text text = {
@@ -245,14 +246,14 @@ static bool read_patch(struct policy_request *r)
                                        json_array_size(json_object_get(doc, "groups"));
     bool good = doc != NULL && patch != NULL;
     if (!good)
-        reply_error(r->reply, E_NO_MEMORY, "The policy");
+        reply_error(r->reply, E_NO_MEMORY, "Policy");
     else if (!there)
         reply_problem(r->reply, PROBLEM_NO_SUCH_GROUP, "%s", group);
     else if (!patch_doc(doc, patch))
-        reply_problem(r->reply, PROBLEM_BAD_REQUEST,
-                      "The body: expected signing, groups, psk or trust_anchors, each an object of what "
-                      "changes by name or "
-                      "peer, such as {\"groups\": {\"G1\": {\"tek\": {\"lifetime_s\": 3600}}}}");
+        reply_problem(
+            r->reply, PROBLEM_BAD_REQUEST,
+            "The body must contain signing, groups, psk or trust_anchors, each an object of changes keyed by "
+            "name or peer, such as {\"groups\": {\"G1\": {\"tek\": {\"lifetime_s\": 3600}}}}");
     good = good && !r->reply->is_problem && read_json(r, doc, &none);
     json_decref(patch);
     json_decref(doc); /* what the patch brought is wiped with the mail */

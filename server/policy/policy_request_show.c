@@ -32,8 +32,8 @@ static bool narrow(struct policy *policy, const char *group)
 static void reply_file(struct reply *reply, json_t *doc)
 {
     static const char head[] =
-        "# The policy of the cluster, without secrets: keep = true leaves a key as it is.\n"
-        "# To change it: edit, then ksctl policy apply FILE.\n";
+        "# Cluster policy, without secrets. keep = true leaves a pre-shared key unchanged.\n"
+        "# To change the policy, edit this file and run: ksctl policy apply FILE\n";
     struct conf_text text = {0};
     char why[CONF_TEXT_WHY_MAX];
     err_t err = doc != NULL ? conf_text_write(&text, doc, why) : E_NO_MEMORY;
@@ -52,7 +52,7 @@ void policy_request_show(struct policy_request *r)
     if (err == E_NOT_FOUND) {
         reply_problem(r->reply, PROBLEM_NO_SUCH_REVISION, "%llu", (unsigned long long)revision);
     } else if (err != E_OK) {
-        reply_error(r->reply, err, "The policy");
+        reply_error(r->reply, err, "Policy");
     } else if (!narrow(policy, r->mail->group)) {
         reply_problem(r->reply, PROBLEM_NO_SUCH_GROUP, "%s", r->mail->group);
     } else {
@@ -102,10 +102,10 @@ void policy_request_diff(struct policy_request *r)
     else if (why[0] != '\0')
         reply_problem(r->reply, PROBLEM_CONFLICT, "%s", why);
     else if (err == E_NOT_FOUND)
-        reply_problem(r->reply, PROBLEM_NO_SUCH_REVISION, "The present one is %llu",
+        reply_problem(r->reply, PROBLEM_NO_SUCH_REVISION, "The current revision is %llu",
                       (unsigned long long)r->present);
     else
-        reply_error(r->reply, err, "The policy");
+        reply_error(r->reply, err, "Policy");
     policy_free(from);
     policy_free(to);
     free(changes);
@@ -176,6 +176,6 @@ void policy_request_history(struct policy_request *r)
         reply_json(r->reply, 200,
                    json_pack("{s:I, s:O}", "revision", (json_int_t)r->present, "revisions", list));
     else
-        reply_error(r->reply, err, "The revisions");
+        reply_error(r->reply, err, "Policy history");
     json_decref(list);
 }

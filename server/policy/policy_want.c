@@ -32,7 +32,7 @@ static err_t kept_secret(const struct policy_maker *maker, const struct prefix *
     const struct ks_psk *have = map_find(&maker->state->psks, (struct bytes){key.data, key.len});
     if (have != NULL && !have->record.enrolment.is_set)
         return ks_psk_open(maker->state, maker->wrap, &have->record, out);
-    snprintf(why, POLICY_TEXT_MAX, "psk %s: \"keep\", but the cluster has no such key",
+    snprintf(why, POLICY_TEXT_MAX, "psk %s: keep = true, but the cluster has no such key",
              prefix_format(peer, text));
     return E_NOT_FOUND;
 }
@@ -113,10 +113,10 @@ const char *policy_changes_text(const struct policy_changes *changes, char *out,
 const char *policy_hits_text(const struct policy_hits *hits, char out[POLICY_HITS_TEXT_MAX])
 {
     if (hits->by_group + hits->by_list + hits->by_key == 0)
-        snprintf(out, POLICY_HITS_TEXT_MAX, "no registered member is shut out");
+        snprintf(out, POLICY_HITS_TEXT_MAX, "no registered member loses access");
     else
         snprintf(out, POLICY_HITS_TEXT_MAX,
-                 "members shut out: %u with their group, %u by a member list, %u without their key",
+                 "members losing access: %u by group removal, %u by a member list, %u by a credential change",
                  hits->by_group, hits->by_list, hits->by_key);
     return out;
 }

@@ -176,10 +176,10 @@ static const char *text_of(err_t err)
 {
     switch (err) {
     case E_MISSING:
-        return "it has followed none yet, and this key server knows none for it: write 'upstream' into the "
-               "group in its ksd.conf, and reload that (docs/how-to/migrate-from-cisco.md)";
+        return "no upstream key servers are configured; add 'upstream' to the group in this server's "
+               "ksd.conf and reload (docs/how-to/migrate-from-cisco.md)";
     case E_UNSUPPORTED:
-        return "all key servers must run a build of the cluster's level 2 first";
+        return "requires cluster level 2; upgrade all key servers first";
     default:
         return err_text(err);
     }

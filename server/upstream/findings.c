@@ -3,16 +3,15 @@
 #include "proto/gdoi/policy_flat.h"
 
 const char upstream_finding_entries[] =
-    "its entries are not those of the group here: members of the two would protect different packets";
+    "its ACL differs from the local group's: the two sets of members would protect different traffic";
 static const char everything_text[] =
-    "it protects everything and tells no exceptions: what its own members leave in clear (routing protocols, "
-    "management) is not in these messages";
-static const char unknown_text[] = "its entries have attributes that RFC 6407 does not name: if they ask for "
-                                   "a vendor's anti-replay, members "
-                                   "there drop packets from here (policy_checked = true, if they do not)";
-static const char weak_text[] =
-    "3DES or SHA-1: gm-agent does not use them; raise the transform set there first (legacy = true, if all "
-    "members here are routers)";
+    "its ACL protects all traffic, with no deny entries: any exceptions that its members apply (routing "
+    "protocols, management) are not in its messages";
+static const char unknown_text[] =
+    "its ACL has attributes not defined in RFC 6407: if they enable vendor anti-replay, its members will "
+    "drop packets from local members (otherwise set policy_checked = true)";
+static const char weak_text[] = "gm-agent does not support 3DES or SHA-1: upgrade the upstream transform set "
+                                "first (or set legacy = true if all local members are routers)";
 
 static bool has_permit(const struct selector *list, size_t count, const struct selector *wanted)
 {
@@ -69,16 +68,14 @@ size_t upstream_findings(const struct group_policy *told, const struct group_con
         bool is;
         const char *text;
     } all[] = {
-        {!told->has_kek && !pushed,
-         "it tells no key for rekeys: new traffic keys would have to be fetched each time"},
-        {partly, "its keys serve different entries each; a group here has one list for all its keys"},
+        {!told->has_kek && !pushed, "it sends no KEK: each new TEK would require a new registration"},
+        {partly, "its TEKs cover different ACL entries; a local group uses one ACL for all TEKs"},
         {told->tek_count != 0 && !protects_the_same(told, ours), upstream_finding_entries},
         {everything && !denies, everything_text},
         {weak, weak_text},
-        {told->transport, "transport mode: members here use tunnels"},
-        {group_policy_has_counter_mode(told),
-         "AES-GCM needs sender ids, which only that server may give out"},
-        {told->time.attribute != 0, "time-based anti-replay must be off there"},
+        {told->transport, "it uses transport mode; only tunnel mode is supported"},
+        {group_policy_has_counter_mode(told), "AES-GCM needs sender IDs, which only that server can assign"},
+        {told->time.attribute != 0, "time-based anti-replay must be disabled on that server"},
         {told->unknown_attributes != 0, unknown_text},
     };
     _Static_assert(ARRAY_LEN(all) <= UPSTREAM_FINDING_MAX, "room for all");
@@ -122,9 +119,9 @@ bool upstream_warns(enum upstream_warning warning, const struct upstream_record 
 const char *upstream_warning_text(enum upstream_warning warning)
 {
     static const char *const texts[] = {
-        [UPSTREAM_SHORT_LIFE] =
-            "they live less than an hour: after a failure there is little time to learn the next one",
-        [UPSTREAM_WEAK] = "they are for 3DES or SHA-1, which gm-agent refuses: routers alone can be members",
+        [UPSTREAM_SHORT_LIFE] = "their lifetime is less than an hour, which leaves little time to fetch the "
+                                "next one after a failure",
+        [UPSTREAM_WEAK] = "they use 3DES or SHA-1, which gm-agent rejects; only routers can be members",
     };
     return texts[warning];
 }

@@ -61,7 +61,7 @@ check "meanwhile ksctl rotates the signing key" [ "$(netlab_ksctl 1 signing-key 
 check "the KEK is as before" [ "$(field /v1/groups/G1/policy .kek.spi)" = "$kek" ]
 check "a second rotation is refused while the group has the key before" [ "$(rotate)" = 409 ]
 check "and the problem says why" jq -e '.type == "urn:quorate:problem:rotation-unfinished" and .error == "STATE" and (.detail | test("KEK"))' "$NETLAB_DIR/answer"
-check "ksctl shows that and fails" bash -c "ip netns exec $NETLAB-ks1 $NETLAB_BIN/ksctl signing-key rotate 2>&1 | grep -q 'wait for its KEK rekey'"
+check "ksctl shows that and fails" bash -c "ip netns exec $NETLAB-ks1 $NETLAB_BIN/ksctl signing-key rotate 2>&1 | grep -q 'retry after its KEK rekey'"
 kill -CONT "$(cat "$NETLAB_DIR/gm2.pid")"
 check "then a KEK brings the new key" netlab_wait 60 signing_is 2
 check "it is another KEK" [ "$(field /v1/groups/G1/policy .kek.spi)" != "$kek" ]
@@ -84,10 +84,10 @@ check "both keys are listed" [ "$(netlab_ksctl 1 show crypto gdoi ks policy | gr
 check "events name the rekey" bash -c "ip netns exec $NETLAB-ks1 $NETLAB_BIN/ksctl show events | grep -q 'KS_SEND_UNICAST_REKEY.* seq # $((before + 2))\$'"
 check "an unknown group is refused" bash -c "ip netns exec $NETLAB-ks1 $NETLAB_BIN/ksctl rekey G9; [ \$? = 1 ]"
 says() { ip netns exec "$NETLAB-ks1" "$NETLAB_BIN/ksctl" "${@:2}" 2>&1 | grep -q "$1"; }
-check "who was not put out is no member" says 'There is no such member: 10.1.13.2 was not put out of group G1' members admit G1 10.1.13.2
-check "nor was anybody enrolled" says 'There is no such member: no member with the address 10.9.9.9 was enrolled' enrol revoke 10.9.9.9
-check "an unknown key server is none" says 'There is no such key server: ' cluster remove 000102030405060708090a0b0c0d0e0f
-check "the only one stays primary" says 'no other key server could be primary' cluster step-down
+check "who was not put out is no member" says 'Member not found: 10.1.13.2 is not barred from group G1' members admit G1 10.1.13.2
+check "nor was anybody enrolled" says 'Member not found: no member is enrolled at address 10.9.9.9' enrol revoke 10.9.9.9
+check "an unknown key server is none" says 'Key server not found: ' cluster remove 000102030405060708090a0b0c0d0e0f
+check "the only one stays primary" says 'no other key server is eligible to be primary' cluster step-down
 check "nothing listens towards the members" bash -c "! ip netns exec $NETLAB-gm1 curl -s -m 2 http://10.1.11.2:8480/livez"
 etag=$(ks curl -si http://127.0.0.1:8480/v1/groups/G1 | sed -n 's/^[Ee][Tt]ag: //p' | tr -d '\r')
 check "an unchanged state is 304" bash -c "[ \$(ip netns exec $NETLAB-ks1 curl -s -o /dev/null -w '%{http_code}' \

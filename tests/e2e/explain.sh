@@ -86,15 +86,15 @@ echo 'request_timeout_s = 2;' >> "$NETLAB_DIR/gm1.conf"
 for n in 1 2 3 4; do restart_gm $n; done
 asks gm1 'no key server answers: 10.1.11.2'
 asks gm2 'the pre-shared keys differ'
-asks gm3 'it has no such group, or'
+asks gm3 'unknown group, or this member'
 asks gm4 'or this member is not on its list'
 check "a key server that cannot be reached" told gm1
 check "a wrong secret, at the member" told gm2
 check "and at the key server" names 10.1.14.2 'the pre-shared keys differ'
 check "a wrong group, at the member" told gm3
-check "and at the key server" names 10.1.15.2 'it asks for group 3334'
+check "and at the key server" names 10.1.15.2 'requested group 3334'
 check "a member that is not on the list, there" told gm4
-check "and at the key server" names 10.1.16.2 "it is not on the group's list of members"
+check "and at the key server" names 10.1.16.2 "it is not in the group's member list"
 check "a hook ran for that line, with its fields" grep -qx 'QUORATE_EVENT=GM_REGISTRATION_FAILED' "$NETLAB_DIR/hooks.log"
 check "once, though the member tries on" [ "$(grep -c '^QUORATE_HOOK=' "$NETLAB_DIR/hooks.log")" = 1 ]
 
@@ -107,6 +107,6 @@ netlab_stop ksd1
 od -An -v -N32 -tx1 /dev/urandom | tr -d ' \n' > "$NETLAB_DIR/ks1.key"
 netlab_start ksd1 ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"
 check "a signing key that nothing opens any more: ksd does not run" e2e_direct 1 names 10.1.13.2 'no ksd answers'
-check "and its log says what it lacks" netlab_wait 10 e2e_log_at_least ksd1 'NODE_KEY_FAILED: .* does not open data.key' 1
+check "and its log says what it lacks" netlab_wait 10 e2e_log_at_least ksd1 'NODE_KEY_FAILED: .* cannot decrypt data.key' 1
 check "no secret in logs and traces" bash -c "! grep -aF \"\$(cat $NETLAB_DIR/psk)\" $NETLAB_DIR/*.log $NETLAB_DIR/*.traces $NETLAB_DIR/ks1.data/event-traces"
 e2e_end

@@ -100,7 +100,7 @@ check "the operator says follow" netlab_wait 10 follows
 check "members have the other one's key again" netlab_wait 10 told_here 2
 netlab_ksctl 2 show upstream
 netlab_ksctl 2 show crypto gdoi ks coop | sed -n '/Upstream/,$p'
-not_here() { ! netlab_ksctl 3 rekey G1 2> "$NETLAB_DIR/said" && grep -q "$old outside the cluster makes .*: ask there" "$NETLAB_DIR/said"; }
+not_here() { ! netlab_ksctl 3 rekey G1 2> "$NETLAB_DIR/said" && grep -q "external key server $old generates .*; run the command there" "$NETLAB_DIR/said"; }
 check "a rekey is refused, and the one to ask named" not_here
 guessed() { # the list says that one is left, the operator none
     netlab_ksctl 3 upstream lead G1 --left 0 --list "$NETLAB_DIR/members" 2> "$NETLAB_DIR/said" && return 1
@@ -112,15 +112,15 @@ refused() { # all of these, and nothing changes
     local n
     for n in x -1 3.5 16385 99999999999999999999; do
         lead G1 --left $n && return 1
-        grep -q 'expected how many members.* 0 to 16384' "$NETLAB_DIR/said" || return 1
+        grep -q 'expected the number of members.* 0 to 16384' "$NETLAB_DIR/said" || return 1
     done
-    ! lead G1 && ! lead G9 --left 1 && grep -q 'no such group' "$NETLAB_DIR/said" && upstream_is 3 '.keys_made == "there"'
+    ! lead G1 && ! lead G9 --left 1 && grep -q 'Group not found' "$NETLAB_DIR/said" && upstream_is 3 '.keys_made == "there"'
 }
 check "a number that cannot be is refused" refused
 check "the operator says lead, and how many are left" lead G1 --left 1
 check "and is told who cannot read whom" grep -q 'those that the others have still (1)' "$NETLAB_DIR/said"
 check "the next key is ours" netlab_wait 5 upstream_is 1 '.keys_made == "here" and .why == "asked"'
-twice() { ! lead G1 --left 1 && grep -q 'makes its keys already' "$NETLAB_DIR/said"; }
+twice() { ! lead G1 --left 1 && grep -q 'already generates its keys' "$NETLAB_DIR/said"; }
 check "a group that does not follow has nothing to take back" twice
 check "a key server whose file names nobody follows again" netlab_wait 10 netlab_ksctl 3 upstream follow G1
 check "members have the other one's key once more" netlab_wait 10 told_here 2

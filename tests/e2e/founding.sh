@@ -22,14 +22,14 @@ start 1
 check "a new server waits" netlab_wait 30 waits 1
 check "and has no port for members" no_port 1
 check "cluster status says what to do" says 'cluster join SERVER TOKEN' 1 cluster status
-check "what needs a cluster is refused with the reason" refused 'belongs to no cluster yet' 1 cluster token
+check "what needs a cluster is refused with the reason" refused 'is not in a cluster yet' 1 cluster token
 check "a token of nobody is refused" refused 'Joining the cluster' 1 cluster join 10.1.12.2 qj1.none
 check "it waits on" waits 1
 netlab_stop ksd1
-check "and ends in order" e2e_log_at_least ksd1 'STOPPED.*before there was a cluster' 1
+check "and ends in order" e2e_log_at_least ksd1 'STOPPED.*while waiting for a cluster' 1
 start 1
 check "an operator founds the cluster" netlab_wait 30 netlab_ksctl 1 cluster init
-check "once" refused 'belongs to a cluster already' 1 cluster init
+check "once" refused 'already belongs to a cluster' 1 cluster init
 check "it serves" netlab_wait 30 netlab_api 1 /readyz
 
 for n in 2 3; do
@@ -56,8 +56,8 @@ check "the founder lost its disk: it waits" netlab_wait 30 waits 1
 check "and serves nobody" no_port 1
 check "another one is primary" netlab_wait 15 netlab_is_primary 2
 check "which goes on making keys" netlab_wait 10 netlab_ksctl 2 rekey G1
-check "the founder still has none" refused 'no cluster yet' 1 show groups
-check "a token that another one has used is refused for that" refused 'the token has been used, and serves once' 1 cluster join 10.1.12.2 "$token"
+check "the founder still has none" refused 'not in a cluster yet' 1 show groups
+check "a token that another one has used is refused for that" refused 'the token has already been used' 1 cluster join 10.1.12.2 "$token"
 check "hosts answer each other" netlab_in h1 ping -q -c 3 -i 0.05 -W 3 192.168.14.10
 check "the lost node is removed" netlab_wait 10 netlab_ksctl 2 cluster remove "$lost"
 check "the founder joins its own cluster" joins_by_word 1 2

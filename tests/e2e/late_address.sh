@@ -8,7 +8,7 @@ E2E=qla
 address() { ip -n "$(netlab_ns "ks$1")" addr "$2" "$3/24" dev wan0; } # SERVER add|del ADDRESS
 route() { ip -n "$(netlab_ns "ks$1")" route replace default via "$(netlab_ks_net "$1").1"; }
 reason() { netlab_in "ks$1" curl -sS http://127.0.0.1:8480/readyz | jq -r .reason; }
-waits() { reason "$1" | grep -q "waits for its address $2"; }
+waits() { reason "$1" | grep -q "waiting for address $2"; }
 lives() { kill -0 "$(cat "$NETLAB_DIR/ksd$1.pid")"; }
 refused() { local pattern=$1; shift; ! netlab_ksctl "$@" > "$NETLAB_DIR/refused" 2>&1 && grep -Eq "$pattern" "$NETLAB_DIR/refused"; }
 
@@ -25,7 +25,7 @@ check "it waits and says for what" netlab_wait 10 waits 1 10.1.11.2
 check "in its log, once" [ "$(e2e_log_count ksd1 'ADDRESS_AWAITED: Address 10.1.11.2')" = 1 ]
 check "no line is an error" bash -c "! grep -E '%[A-Z]+-[0-3]-' $NETLAB_DIR/ksd1.log"
 check "the service manager takes it for started" netlab_wait 5 grep -q READY=1 "$NETLAB_DIR/notify.out"
-check "and is told why nothing is served" grep -q 'STATUS=waits for its address' "$NETLAB_DIR/notify.out"
+check "and is told why nothing is served" grep -q 'STATUS=waiting for address' "$NETLAB_DIR/notify.out"
 check "it has not ended" lives 1
 address 1 add 10.1.11.2
 route 1

@@ -36,7 +36,7 @@ netlab_stop ksd3 KILL
 put_back
 netlab_stop ksd2 KILL
 start_ks 3
-check "the server with the old disk is silent" netlab_wait 30 says 'older than its promises'
+check "the server with the old disk is silent" netlab_wait 30 says 'its disk was rolled back'
 check "its log says what happened" grep -q 'KS_FORGOT' "$NETLAB_DIR/ksd3.log"
 check "the other one shows it" netlab_wait 10 shows_it
 start_ks 2

@@ -53,7 +53,7 @@ await check('who does not answer is asked again, and then is what needs attentio
     await again;
     await page.locator('h1', { hasText: '1 member is silent or cut off' }).waitFor();
     await page.locator('.cause', { hasText: 'No answer to rekeys' }).locator('a', { hasText: '10.1.14.2' }).waitFor();
-    await page.locator('[data-operation] .warn', { hasText: 'did not answer the rekey' }).waitFor();
+    await page.locator('[data-operation] .warn', { hasText: 'did not acknowledge the rekey' }).waitFor();
     await page.screenshot({ path: `${shots}/silent.png`, fullPage: true });
 });
 
@@ -91,7 +91,7 @@ await check('a draft of the policy is tried out while one types, and applied', a
     await page.evaluate(() => fetch('/v1/policy/groups/G1', { // somebody else is faster
         method: 'PATCH', headers: { 'Content-Type': 'application/json' }, body: '{ "rekey": { "retransmit_count": 7 } }' }));
     await apply();
-    await page.locator('dialog', { hasText: 'The policy has changed since' }).getByRole('button', { name: 'Cancel' }).click();
+    await page.locator('dialog', { hasText: 'Policy revision conflict' }).getByRole('button', { name: 'Cancel' }).click();
     await page.getByRole('button', { name: 'Take its changes in' }).click();
     await page.locator('[role=status] .good').first().waitFor();
     if (!/"retransmit_count": 7/.test(await draft.inputValue())) throw new Error('it would undo what came meanwhile');

@@ -129,7 +129,7 @@ check "REST: a change for the present revision is taken" [ "$(put 'If-Match: "7"
 check "REST: one for an older is a conflict" [ "$(put 'If-Match: "7"' '{"tek": {"lifetime_s": 6500}}')" = 409 ]
 check "REST: which tells the present one" [ "$(jq .revision "$NETLAB_DIR/out")" = 8 ]
 check "a file of an older revision is refused where both changed" fails ctl apply "$NETLAB_DIR/groups.conf"
-check "with the difference" says 'revision 5, and revision 8 .*tek.lifetime_s'
+check "with the difference" says 'revision 5, but revision 8 .*tek.lifetime_s'
 check "and the present revision" says 'present revision is 8'
 check "unless it is said to go over that one" ctl apply "$NETLAB_DIR/groups.conf" --over 8
 check "then it counts" netlab_wait 5 all_have tek.lifetime_s 6800

@@ -64,7 +64,7 @@ survivor_at=$(netlab_api 1 /v1/cluster | jq -r '.nodes | sort_by(.node_id)[0].ad
 netlab_stop ksd1 KILL
 mv "$NETLAB_DIR/ks1.data" "$NETLAB_DIR/ks1.away"
 mkdir "$NETLAB_DIR/ks1.data"
-check "while the others live nothing is restored beside them" restore_refused 'of that cluster runs' "$backup"
+check "while the others live nothing is restored beside them" restore_refused 'of that cluster is still running' "$backup"
 rmdir "$NETLAB_DIR/ks1.data"
 mv "$NETLAB_DIR/ks1.away" "$NETLAB_DIR/ks1.data"
 for n in 1 2 3; do
@@ -79,7 +79,7 @@ check "hosts go on without any key server" ping_h1
 
 # refused restores leave nothing behind
 head -c 1000 "$backup" > "$NETLAB_DIR/short"
-check "a backup that is cut short is refused" restore_refused 'cut short' "$NETLAB_DIR/short"
+check "a backup that is cut short is refused" restore_refused 'truncated' "$NETLAB_DIR/short"
 cp "$backup" "$NETLAB_DIR/flipped"
 printf '\x55' | dd of="$NETLAB_DIR/flipped" bs=1 seek=700 conv=notrunc status=none
 cmp -s "$backup" "$NETLAB_DIR/flipped" && printf '\xaa' | dd of="$NETLAB_DIR/flipped" bs=1 seek=700 conv=notrunc status=none
@@ -89,7 +89,7 @@ printf '\x63' | dd of="$NETLAB_DIR/newer" bs=1 seek=11 conv=notrunc status=none
 check "another version is refused" restore_refused 'version' "$NETLAB_DIR/newer"
 (umask 077; echo 'not the key that it was made with' > "$NETLAB_DIR/wrong.key")
 (umask 027; sed "s|/backup\.key|/wrong.key|" "$NETLAB_DIR/ksd1.conf" > "$NETLAB_DIR/wrong.conf")
-check "another backup key is refused" restore_refused 'backup key is another' "$backup" "$NETLAB_DIR/wrong.conf"
+check "another backup key is refused" restore_refused 'wrong backup key' "$backup" "$NETLAB_DIR/wrong.conf"
 touch "$NETLAB_DIR/ks1.data/something"
 check "a directory that is not empty is refused" refused 'not empty' netlab_in ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf" --restore "$backup"
 rm "$NETLAB_DIR/ks1.data/something"

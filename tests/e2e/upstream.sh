@@ -34,7 +34,7 @@ check "our own group is as it was" [ "$(netlab_api 2 /v1/groups/G1 | jq .member_
 # what would part the members of the two
 sed -i 's|src = "192.168.0.0/16"|src = "10.0.0.0/8"|' "$NETLAB_DIR/ksd1.conf"
 kill -HUP "$(cat "$NETLAB_DIR/ksd1.pid")"
-other_entries() { probe && told 'not those of the group here'; }
+other_entries() { probe && told 'ACL differs from the local group'; }
 check "other entries are found" netlab_wait 15 other_entries
 
 # and why not

@@ -189,12 +189,12 @@ static void what_not_all_key_servers_know_is_refused_with_the_levels(void **stat
     struct answer a;
     struct mail_answer refused = {
         .err = E_UNSUPPORTED,
-        .text = "all key servers must run a build of level 2 first; the cluster is at 1"};
+        .text = "requires cluster level 2, but the cluster is at level 1; upgrade all key servers first"};
     exchange(*state, "/v1/cluster/step-down", "", &refused, &a);
     assert_problem(&a, 409, "cluster-level");
     assert_at_text(&a, "error", "UNSUPPORTED");
     assert_at_text(&a, "detail",
-                   "The cluster: all key servers must run a build of level 2 first; the cluster is at 1");
+                   "Cluster: requires cluster level 2, but the cluster is at level 1; upgrade all key servers first");
     answer_close(&a);
     exchange(*state, "/v1/cluster/step-down", "", &(struct mail_answer){.err = E_UNSUPPORTED}, &a);
     assert_problem(&a, 500, "internal"); /* for another reason */
@@ -270,13 +270,13 @@ static void a_refusal_names_what_is_missing(void **state)
         const char *slug;
     } rows[] = {
         {"/v1/groups/G1/members/10.1.13.2/admit",
-         {.err = E_NOT_FOUND, .text = "10.1.13.2 was not put out of group G1"},
+         {.err = E_NOT_FOUND, .text = "10.1.13.2 is not barred from group G1"},
          404,
          "no-such-member"},
         {node, {.err = E_NOT_FOUND, .text = "no key server has that id"}, 404, "no-such-node"},
         {"/v1/cluster/tokens", {.err = E_FULL, .text = "32 tokens are open"}, 409, "limit"},
         {"/v1/groups/G1/rekey",
-         {.err = E_AGAIN, .text = "a rekey is on its way, 3 of 41 members have not answered"},
+         {.err = E_AGAIN, .text = "a rekey is in progress; 3 of 41 members have not acknowledged it"},
          503,
          "busy"},
         {"/v1/signing-key/rotate", {.err = E_NOT_PRIMARY, .text = "it is 10.1.11.2"}, 409, "not-primary"},

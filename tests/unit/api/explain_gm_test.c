@@ -83,8 +83,8 @@ static void then_whether_it_comes_and_proves_itself(void **state)
     expect(WELL, THREE("true", "0"), NONE, "[" TRACE("MM_NO_KEY", "x") "]", "Phase 1", "fails",
            "no pre-shared key here");
     expect(WELL, THREE("true", "0"), NONE, "[" UP "]", "Registered", "fails", "fragments");
-    expect(WELL, THREE("true", "0"), NONE, "[" UP "," TRACE("REG_UNKNOWN_GROUP", "it asks for group 7") "]",
-           "Registered", "fails", "it asks for group 7");
+    expect(WELL, THREE("true", "0"), NONE, "[" UP "," TRACE("REG_UNKNOWN_GROUP", "requested group 7") "]",
+           "Registered", "fails", "requested group 7");
     expect(WELL, THREE("true", "0"), NONE, "[" UP "," TRACE("REG_NOT_ALLOWED", "10.1.13.2: not allowed") "]",
            "Registered", "fails", "not allowed");
     /* put out, or let in again, without a word from it since */

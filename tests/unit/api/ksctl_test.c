@@ -125,7 +125,7 @@ static void one_group_can_be_asked_for(void **state)
     run = ksctl(*state, "-g G7 show crypto gdoi ks acl");
     assert_int_equal(run.code, 1);
     assert_string_equal(run.out, "");
-    assert_non_null(strstr(run.err, "no such group: G7"));
+    assert_non_null(strstr(run.err, "Group not found: G7"));
     run_close(&run);
 }
 

@@ -126,11 +126,11 @@ static void what_cannot_be_meant_is_refused_at_once(void **state)
         const char *method, *target, *headers, *body, *words;
     } rows[] = {
         {"GET", "/v1/policy?as=xml", "", "", "as: expected"},
-        {"GET", "/v1/policy/revisions/x", "", "", "expected the number of a revision"},
-        {"GET", "/v1/policy/revisions/0", "", "", "expected the number of a revision"},
+        {"GET", "/v1/policy/revisions/x", "", "", "expected a revision number"},
+        {"GET", "/v1/policy/revisions/0", "", "", "expected a revision number"},
         {"GET", "/v1/policy/revisions?limit=0", "", "", "limit: expected"},
         {"GET", "/v1/policy/diff?to=x", "", "", "to: expected"},
-        {"PUT", "/v1/policy", "", "", "The body is no JSON"},
+        {"PUT", "/v1/policy", "", "", "The body is not valid JSON"},
         {"PUT", "/v1/policy", JSON(2), "[]", "must be a JSON object"},
         {"PUT", "/v1/policy", JSON(2) "If-Match: 7\r\n", "{}", "If-Match: expected"},
         {"PUT", "/v1/policy", JSON(2) "If-Match: W/\"7\"\r\n", "{}", "If-Match: expected"},

@@ -44,7 +44,7 @@ static void a_number_outside_the_table_has_a_text_too(void **state)
     (void)state;
     assert_string_equal(err_name((err_t)ERR_COUNT), "?");
     assert_string_equal(err_name((err_t)-1), "?");
-    assert_string_equal(err_text((err_t)100000), "an unknown error");
+    assert_string_equal(err_text((err_t)100000), "unknown error");
 }
 
 int main(void)

@@ -300,12 +300,12 @@ static const struct odd_case {
     void (*spoil)(struct odd *o);
     const char *words;
 } cases[] = {
-    {other_key_for_some, "different entries"},
+    {other_key_for_some, "different ACL entries"},
     {weak_cipher, "3DES"},
-    {counter_mode, "sender ids"},
-    {other_entries, "entries are not those"},
+    {counter_mode, "sender IDs"},
+    {other_entries, "ACL differs"},
     {unknown_delay, "unknown element"},
-    {unknown_in_an_entry, "RFC 6407 does not name"},
+    {unknown_in_an_entry, "not defined in RFC 6407"},
     {spi_of_another_group, "SPI"},
 };
 
@@ -334,7 +334,7 @@ static void members_keep_their_keys_while_it_tells_what_cannot_be_used(void **st
     for (size_t i = 0; i < ARRAY_LEN(cases) + 1; i++) {
         struct odd o;
         bool last = i == ARRAY_LEN(cases);
-        const char *words = last ? "another key under the SPI" : cases[i].words;
+        const char *words = last ? "a different key for an SPI" : cases[i].words;
         odd_open(&o);
         follow(&o);
         uint32_t spi = sent_on(o.here);

@@ -67,22 +67,22 @@ static void what_cannot_be_handed_on_is_refused_by_name(void **state)
     struct ks *ks = *state;
     struct group_policy *policy = told(ks, 2);
     policy->teks[1].covers[0] = 2; /* of two keys, one for the second entry alone */
-    refuses(ks, policy, "different entries");
+    refuses(ks, policy, "different ACL entries");
     policy = told(ks, 2);
     policy->teks[1].suite = (struct esp_suite){ESP_3DES, 192, AUTH_HMAC_SHA1};
     refuses(ks, policy, "3DES");
     policy = told(ks, 1);
     policy->teks[0].suite = (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE};
-    refuses(ks, policy, "sender ids");
+    refuses(ks, policy, "sender IDs");
     policy = told(ks, 1);
     policy->time.attribute = SAT_ATTR_REPLAY_DEFAULT;
     refuses(ks, policy, "anti-replay");
     policy = told(ks, 1);
     policy->selectors[0].dst.bits = 9;
-    refuses(ks, policy, "entries are not those");
+    refuses(ks, policy, "ACL differs");
     policy = told(ks, 1);
     policy->has_kek = false;
-    refuses(ks, policy, "no key for rekeys");
+    refuses(ks, policy, "no KEK");
 }
 
 static void a_key_that_collides_takes_the_others_with_it(void **state)
@@ -91,12 +91,12 @@ static void a_key_that_collides_takes_the_others_with_it(void **state)
     struct taken taken;
     struct group_policy *policy = told(ks, 2);
     policy->teks[1].spi = group_of(ks, 1)->record.teks[0].spi; /* of ours */
-    refuses(ks, policy, "another key under the SPI");
+    refuses(ks, policy, "a different key for an SPI");
     assert_ok(take(ks, told(ks, 1), NULL, &taken));
     assert_int_equal(taken.fresh, 1);
     policy = told(ks, 2);
     policy->teks[0].key.data[5] ^= 1; /* theirs, and another one now */
-    refuses(ks, policy, "another key under the SPI");
+    refuses(ks, policy, "a different key for an SPI");
     struct group_config config = test_config("red", 4444);
     struct rekey_due due;
     struct command c;
@@ -108,7 +108,7 @@ static void a_key_that_collides_takes_the_others_with_it(void **state)
     assert_ok(keys_make_as(ks, &due, &c));
     policy = told(ks, 2);
     policy->teks[1].spi = c.u.keys_made.rekey.tek.spi;
-    refuses(ks, policy, "of this cluster");
+    refuses(ks, policy, "by this cluster");
 }
 
 static void the_same_again_is_no_command(void **state)

@@ -86,11 +86,11 @@ static void what_has_no_place_in_a_file_is_refused_by_name(void **state)
         const char *json, *why;
     } rows[] = {
         {"{\"a\": {\"b\": null}}", "a.b: expected a value, found null"},
-        {"{\"a\": [1, 1.5]}", "a[1]: expected no number with a fraction"},
+        {"{\"a\": [1, 1.5]}", "a[1]: expected an integer, found a fractional number"},
         {"{\"a\": {\"b c\": 1}}", "a: expected names of letters, digits, '-' and '_'"},
         {"{\"a = 1; b\": 1}", "the body: expected names of letters, digits, '-' and '_'"},
         {"{\"\": 1}", "the body: expected names of letters, digits, '-' and '_'"},
-        {"{\"a\":[[[[[[[[[[[[[[[[[[1]]]]]]]]]]]]]]]]]]}", "groups and lists within each other are too many"},
+        {"{\"a\":[[[[[[[[[[[[[[[[[[1]]]]]]]]]]]]]]]]]]}", "objects and arrays are nested too deeply"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct conf_text text;

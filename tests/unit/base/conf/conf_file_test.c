@@ -15,16 +15,16 @@ static void a_file_that_cannot_be_parsed_says_where(void **state)
         unsigned line;
         const char *message;
     } rows[] = {
-        {"a = 1;\nb = ;\n", 2, "a value is missing before this"},
+        {"a = 1;\nb = ;\n", 2, "missing value"},
         {"a = 1;\nb 5;\n", 2, "syntax error"},
         {"a = 1;\n\na = 2;\n", 3, "duplicate setting name"},
         {"g = {\n a = 1;\n b = 1;\n a = 2;\n};\n", 4, "duplicate setting name"},
-        {"a = 1;\nb = \"open\n", 3, "the string that begins in line 2 does not end"},
+        {"a = 1;\nb = \"open\n", 3, "unterminated string starting on line 2"},
         {"/* a\n b\n", 3, "a comment that begins with /* does not end"},
-        {"a = 1;\n  @include \"other\"\n", 2, "@include is not allowed: settings stand in one file"},
+        {"a = 1;\n  @include \"other\"\n", 2, "@include is not allowed; put all settings in one file"},
         {"a = 1234567890123456789;\n", 1, "a number is too large"},
         {"a = 0x1234567890123456;\n", 1, "a number is too large"},
-        {"a = 010;\n", 1, "a number begins with 0"},
+        {"a = 010;\n", 1, "a number must not have a leading 0"},
         {"\na = [ 1, \"b\" ];\n", 2, "mismatched element type in array"},
         {"a = {\n", 2, "the file ends, but what begins in line 1 does not: is it cut short?"},
         {"a = 1;\ng = ( { b = 1; },\n{ b = 72", 3,
@@ -32,7 +32,7 @@ static void a_file_that_cannot_be_parsed_says_where(void **state)
         {"g = ( { b = 1; } };\n", 1, "syntax error"},
         {"PK\x03\x04 and so on", 0, "is an office document or another ZIP archive: save it as plain text"},
         {"a =\n((((((((((((((((1))))))))))))))));\nb = (((((((((((((((((1)))))))))))))))));", 3,
-         "groups and lists within each other are too many"},
+         "groups and lists are nested too deeply"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct conf_file *file = NULL;
@@ -51,7 +51,7 @@ static void a_file_with_a_nul_byte_is_refused(void **state)
     struct conf_error error;
     write_file("a = 1;\n\0b = 2;\n", 15);
     assert_err(conf_open(&file, path, &error), E_CONFIG);
-    assert_error(&error, 2, "the file has a NUL byte: it is not text");
+    assert_error(&error, 2, "not a text file: it contains a NUL byte");
 }
 
 static void numbers_in_names_strings_and_comments_stay_as_they_are(void **state)

@@ -79,12 +79,12 @@ static void what_is_odd_in_a_key_is_named(void **state)
                "a\0"),
          "is saved as UTF-16"},
         {BYTES("a\0b\0"), "is saved as UTF-16"},
-        {BYTES("\nabc"), "begins with a blank"},
-        {BYTES("abc "), "ends with a blank"},
-        {BYTES("abc\ndef"), "has a line end as octet 4"},
-        {BYTES("abc\x1a"), "has a control character as octet 4"},
-        {BYTES("ab\xc3\xbc"), "has something other than a letter of ASCII as octet 3"},
-        {BYTES("{\\rtf1"), "is a document in rich text"},
+        {BYTES("\nabc"), "begins with whitespace"},
+        {BYTES("abc "), "ends with whitespace"},
+        {BYTES("abc\ndef"), "has a line break at byte 4"},
+        {BYTES("abc\x1a"), "has a control character at byte 4"},
+        {BYTES("ab\xc3\xbc"), "has a non-ASCII character at byte 3"},
+        {BYTES("{\\rtf1"), "is an RTF document"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         char text[SAVED_ODD_MAX];

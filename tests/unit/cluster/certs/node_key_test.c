@@ -113,9 +113,9 @@ static void a_key_file_that_is_odd_is_explained(void **state)
         err_t err;
     } rows[] = {
         {"0001", "expected a line of 64 hex digits, found 4", E_BAD_KEY},
-        {"00x1", "expected a line of 64 hex digits, and character 3 is none", E_BAD_KEY},
-        {"{\\rtf1", "expected a line of 64 hex digits, and the file is a document in rich text", E_BAD_KEY},
-        {"short\n", "expected a line of 16 to 128 octets, found 5", E_BAD_LENGTH},
+        {"00x1", "expected a line of 64 hex digits, but character 3 is not a hex digit", E_BAD_KEY},
+        {"{\\rtf1", "expected a line of 64 hex digits, but the file is an RTF document", E_BAD_KEY},
+        {"short\n", "expected a line of 16 to 128 bytes, found 5", E_BAD_LENGTH},
         {"0001", "permission denied", E_PERMISSION},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {

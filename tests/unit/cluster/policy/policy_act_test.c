@@ -104,12 +104,12 @@ static void what_cannot_be_done_in_full_is_not_done_in_part(void **state)
     struct policy_wanted wanted = groups_of(groups, 3);
     struct policy_answer answer = act(ks, &wanted);
     assert_err(answer.err, E_EXISTS);
-    assert_string_equal(answer.why, "two groups are called red");
+    assert_string_equal(answer.why, "duplicate group name red");
     strcpy(groups[2].name, "green");
     groups[2].identity = groups[0].identity;
     answer = act(ks, &wanted);
     assert_err(answer.err, E_EXISTS);
-    assert_string_equal(answer.why, "groups blue and green have one identity");
+    assert_string_equal(answer.why, "groups blue and green have the same identity");
     assert_int_equal(ks->state.group_count, 0);
     assert_int_equal(policy_revision(&ks->state), 1);
 }
@@ -378,7 +378,7 @@ static void the_kind_of_the_signing_key_is_policy(void **state)
     wanted.signing = (struct signing_kind){SIGN_ECDSA_384, 0};
     struct policy_answer answer = act(ks, &wanted);
     assert_err(answer.err, E_CONFIG);
-    assert_non_null(strstr(answer.why, "group blue: its kek.hash"));
+    assert_non_null(strstr(answer.why, "group blue: kek.hash"));
     wanted.signing.alg = SIGN_ECDSA_256;
     assert_ok(act(ks, &wanted).err);
     assert_int_equal(ks_signing_kind(&ks->state).alg, SIGN_ECDSA_256);

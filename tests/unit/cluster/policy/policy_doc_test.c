@@ -55,10 +55,10 @@ static void a_difference_is_told_in_words(void **state)
         "group azure: name azure, was blue",
         "group azure: tek.transform aes256-gcm16, was aes256-sha256",
         "group azure: tek.lifetime_s 7200, was 3600",
-        "group azure: 1 policy entries, other than the 1 before",
-        "group azure: a list says who may register, every authenticated peer could",
-        "group azure: member 10.2.0.0/16 comes",
-        "group green comes, identity 3",
+        "group azure: ACL changed, 1 entries, was 1",
+        "group azure: member list added; only listed peers may register",
+        "group azure: member 10.2.0.0/16 added",
+        "group green added, identity 3",
     };
     assert_ok(policy_compare(from, to, &changes));
     for (size_t i = 0; i < changes->count; i++)
@@ -83,10 +83,10 @@ static void a_key_that_takes_the_place_of_another_is_told_as_such(void **state)
     struct policy *from, *to;
     struct policy_changes *changes;
     static const char *const words[] = {
-        "pre-shared key of 10.2.0.0/16 is another: who registers from there needs it",
-        "pre-shared key of 10.2.255.0/24 comes: who registers from there needs it, and not that of "
+        "pre-shared key for 10.2.0.0/16 changed; those members need the new key to register",
+        "pre-shared key for 10.2.255.0/24 added; those members must use it instead of the key for "
         "10.2.0.0/16",
-        "pre-shared key of 10.3.0.0/16 comes",
+        "pre-shared key for 10.3.0.0/16 added",
     };
     assert_ok(policy_make(&maker, &old, &from));
     assert_ok(policy_make(&maker, &new, &to));
@@ -173,7 +173,7 @@ static void edits_of_one_setting_are_a_conflict_with_both_words(void **state)
     mine.tek_lifetime_s = 7200;
     theirs.tek_lifetime_s = 1800;
     assert_null(merged(*state, &base, 1, &mine, 1, &theirs, 1, why));
-    assert_string_equal(why, "group blue: tek.lifetime_s is 7200 here, and 1800 in the cluster");
+    assert_string_equal(why, "group blue: tek.lifetime_s is 7200 locally but 1800 in the cluster");
     theirs.tek_lifetime_s = 7200; /* they agree */
     struct policy *out = merged(*state, &base, 1, &mine, 1, &theirs, 1, why);
     assert_non_null(out);
@@ -233,11 +233,10 @@ static void two_removals_do_not_open_a_group(void **state)
     theirs.rules[0] = theirs.rules[1];
     theirs.rule_count = 1;
     assert_null(merged(*state, &base, 1, &mine, 1, &theirs, 1, why));
-    assert_string_equal(why, "group blue: nobody would be left in its member list");
+    assert_string_equal(why, "group blue: the merged member list would be empty");
     mine.rule_count = 0;
     assert_null(merged(*state, &base, 1, &mine, 1, &theirs, 1, why));
-    assert_string_equal(why,
-                        "group blue: open to every peer on one side, its member list changed on the other");
+    assert_string_equal(why, "group blue: the member list was removed on one side and changed on the other");
 }
 
 static void two_good_edits_can_make_a_bad_policy(void **state)
@@ -248,7 +247,7 @@ static void two_good_edits_can_make_a_bad_policy(void **state)
     struct policy *out = merged(*state, &base, 1, mine, 2, theirs, 2, why);
     assert_non_null(out);
     assert_err(policy_doc_check(out, why), E_EXISTS);
-    assert_string_equal(why, "two groups are called red");
+    assert_string_equal(why, "duplicate group name red");
     policy_free(out);
 }
 
@@ -284,7 +283,7 @@ static void keys_are_merged_one_by_one(void **state)
     assert_ok(policy_merge((struct bytes){print, len}, mine, theirs, &out, &conflicts));
     assert_null(out);
     assert_string_equal(conflicts->items[0].text,
-                        "the pre-shared key of 10.2.0.0/16 was changed here and in the cluster");
+                        "the pre-shared key for 10.2.0.0/16 was changed both locally and in the cluster");
     free(conflicts);
     free(print);
     policy_free(base);

@@ -40,15 +40,14 @@ static void what_never_decides_is_named_with_what_stands_in_front(void **state)
         "permit ip 10.0.0.0/8 10.0.0.0/8",
     };
     assert_int_equal(review(odd, ARRAY_LEN(odd)), 4);
-    assert_text(&found[0], "entry 2 adds nothing: entry 1 covers it");
+    assert_text(&found[0], "entry 2 is redundant: entry 1 covers it");
     assert_false(policy_finding_refuses(&found[0]));
-    assert_text(
-        &found[1],
-        "entry 3 never decides: entry 1 covers it and says the opposite; expected the narrower one first");
+    assert_text(&found[1], "entry 3 never matches: entry 1 covers it with the opposite action; put the more "
+                           "specific entry first");
     assert_true(policy_finding_refuses(&found[1]));
-    assert_text(&found[2], "entry 5 equals entry 4: expected different entries");
+    assert_text(&found[2], "entry 5 duplicates entry 4");
     assert_true(policy_finding_refuses(&found[2]));
-    assert_text(&found[3], "entry 6 equals entry 1: expected different entries");
+    assert_text(&found[3], "entry 6 duplicates entry 1");
 }
 
 static void entries_that_mean_nothing_are_refused(void **state)
@@ -63,7 +62,7 @@ static void entries_that_mean_nothing_are_refused(void **state)
     assert_int_equal(policy_review(entries, ARRAY_LEN(entries), found), 3);
     assert_text(&found[0], "entry 2: expected protocol \"tcp\", \"udp\" or \"sctp\" with a port");
     assert_text(&found[1], "entry 3: expected prefixes without host bits");
-    assert_text(&found[2], "entry 4: expected src and dst of one IP version");
+    assert_text(&found[2], "entry 4: expected src and dst of the same IP version");
     for (size_t i = 0; i < 3; i++)
         assert_true(policy_finding_refuses(&found[i]));
 }
@@ -74,7 +73,7 @@ static void a_policy_protects_something_and_has_a_bound(void **state)
     static const char *const denies[] = {"deny ip 10.0.0.0/8 10.0.0.0/8"};
     static struct selector many[POLICY_SELECTOR_MAX + 1];
     assert_int_equal(review(denies, 1), 1);
-    assert_text(&found[0], "expected an entry that permits: nothing would be protected");
+    assert_text(&found[0], "expected at least one permit entry; no traffic would be protected");
     assert_int_equal(review(denies, 0), 1);
     assert_int_equal(found[0].fault, POLICY_NO_PERMIT);
     for (size_t i = 0; i < ARRAY_LEN(many); i++) {

@@ -54,18 +54,18 @@ static void errors_of_the_policy_name_their_line(void **state)
     refuses(HEAD "{ src = \"10.0.0.0/8\"; protocol = \"osfp\"; } ); } );\n", 2, "osfp");
     refuses(HEAD "{ src = \"10.0.0.0/8\"; protocol = 256; } ); } );\n", 2, "255");
     refuses(HEAD "{ src = \"10.0.0.0/8\"; action = \"drop\"; } ); } );\n", 2, "permit, deny");
-    refuses(HEAD "{ src = \"10.0.0.0/8\"; action = \"deny\"; } ); } );\n", 2, "an entry that permits");
+    refuses(HEAD "{ src = \"10.0.0.0/8\"; action = \"deny\"; } ); } );\n", 2, "at least one permit entry");
     refuses(HEAD "{ src = \"10.0.0.0/8\"; },\n{ src = \"10.1.0.0/16\"; action = \"deny\"; } ); } );\n", 3,
-            "entry 2 never decides: entry 1 covers it");
+            "entry 2 never matches: entry 1 covers it");
     refuses(HEAD "{ protocol = \"ospf\"; action = \"deny\"; },\n{ src = \"10.0.0.0/8\"; },\n{ src = "
                  "\"::/0\"; } ); } );\n",
             2, "entry 1: expected src \"0.0.0.0/0\" or \"::/0\"");
     refuses(HEAD "{ src = \"10.0.0.1/8\"; dst = \"10.0.0.0/8\"; } ); } );\n", 2, "src");
-    refuses(HEAD "{ src = \"10.0.0.0/8\"; dst = \"2001:db8::/32\"; } ); } );\n", 2, "one IP version");
+    refuses(HEAD "{ src = \"10.0.0.0/8\"; dst = \"2001:db8::/32\"; } ); } );\n", 2, "the same IP version");
     refuses(HEAD "{ src = \"10.0.0.0/8\"; dst = \"10.0.0.0/8\"; src_port = 5; } ); } );\n", 2, "tcp");
     refuses(HEAD "{ src = \"10.0.0.0/8\"; dst = \"10.0.0.0/8\"; },\n{ src = \"10.0.0.0/8\"; dst = "
                  "\"10.0.0.0/8\"; } ); } );\n",
-            3, "equals entry 1");
+            3, "duplicates entry 1");
 }
 
 static void so_many(char *text, size_t cap, int entries)

@@ -81,7 +81,7 @@ static void what_is_beyond_is_refused_with_its_number(void **state)
     (void)state;
     refuses(POLICY_SELECTOR_MAX + 1, 1, "b", "1 to 256 entries, found 257");
     refuses(1, GROUP_RULE_MAX + 1, "b####.ex.net", "1 to 1024 entries, found 1025");
-    refuses(1, GROUP_RULE_MAX, "branch####.example.net", "at most 16512 octets in all, found 25600");
+    refuses(1, GROUP_RULE_MAX, "branch####.example.net", "at most 16512 bytes in total, found 25600");
 }
 
 static void lists_of_the_policy_have_their_numbers(void **state)

@@ -116,10 +116,10 @@ static void no_file_of_this_machine_is_opened(void **state)
     assert_int_equal(write(fd, "a secret", 8), 8);
     close(fd);
     snprintf(text, sizeof(text), "psk = ( { peer = \"10.1.0.0/16\"; secret_file = \"%s\"; } );", path);
-    refuses(text, 1, "expected its content with the request");
+    refuses(text, 1, "does not include the content");
     refuses("psk = ( { peer = \"10.1.0.0/16\"; secret_file = \"/not/there\"; } );", 1,
-            "expected its content with the request");
-    refuses("trust_anchors = ( \"/etc/passwd\" );", 1, "expected its content with the request");
+            "does not include the content");
+    refuses("trust_anchors = ( \"/etc/passwd\" );", 1, "does not include the content");
     unlink(path);
 }
 

@@ -272,14 +272,14 @@ static void errors_of_a_group_name_their_line(void **state)
     refuses(GROUP("rekey = { activation_s = 30; deactivation_s = 29; };"), 4, "activation_s");
     refuses(GROUP("rekey = { transport = \"broadcast\"; };"), 4, "multicast");
     refuses(GROUP("rekey = { transport = \"multicast\"; };"), 4, "address");
-    refuses(GROUP("rekey = { address = \"239.1.1.1\"; };"), 4, "with transport \"multicast\" only");
-    refuses(GROUP("rekey = { port = 849; };"), 4, "with transport \"multicast\" only");
+    refuses(GROUP("rekey = { address = \"239.1.1.1\"; };"), 4, "requires transport \"multicast\"");
+    refuses(GROUP("rekey = { port = 849; };"), 4, "requires transport \"multicast\"");
 #define CAST(address, more)                                                                                  \
     GROUP("rekey = { transport = \"multicast\"; address = \"" address "\"; " more "};")
     refuses(CAST("10.1.1.1", ""), 4, "an IPv4 multicast address");
     refuses(CAST("ff08::1", ""), 4, "an IPv4 multicast address");
-    refuses(CAST("224.0.0.5", ""), 4, "not one of 224.0.0.0/24");
-    refuses(CAST("232.1.1.1", ""), 4, "not one of 232.0.0.0/8");
+    refuses(CAST("224.0.0.5", ""), 4, "outside 224.0.0.0/24");
+    refuses(CAST("232.1.1.1", ""), 4, "outside 232.0.0.0/8");
     refuses(CAST("239.1.1.1", "port = 0; "), 4, "port");
     refuses(CAST("239.1.1.1", "retransmit_count = 0; "), 4, "at least 1");
     refuses(GROUP("members = [ ];"), 4, "1 to 1024");
@@ -360,7 +360,7 @@ static void two_groups_may_not_share_name_or_identity(void **state)
     "{ name = \"" name "\"; identity = " id "; server_address = \"10.1.11.2\";"                              \
     "policy = ( { src = \"10.0.0.0/8\"; dst = \"10.0.0.0/8\"; } ); }\n"
     refuses(NODE "groups = (\n" ONE("G", "1") "," ONE("G", "2") ");\n", 4, "twice");
-    refuses(NODE "groups = (\n" ONE("G", "1") "," ONE("H", "1") ");\n", 4, "different identities");
+    refuses(NODE "groups = (\n" ONE("G", "1") "," ONE("H", "1") ");\n", 4, "the same identity");
 }
 
 static void short_lifetimes_are_for_the_laboratory(void **state)
@@ -455,7 +455,7 @@ static void words_of_routers_are_told(void **state)
     assert_ok(read_text(GROUP("members = [ \"any\", \"10.1.13.2\" ];"), &config, &error));
     assert_int_equal(config->notes.count, 1);
     assert_int_equal(config->notes.note[0].line, 4);
-    assert_non_null(strstr(config->notes.note[0].message, "\"any\" is taken for the name of a member"));
+    assert_non_null(strstr(config->notes.note[0].message, "\"any\" is treated as a member name"));
     config_free(config);
 }
 

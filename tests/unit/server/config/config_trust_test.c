@@ -135,13 +135,13 @@ static void an_anchor_that_is_none_is_refused_with_the_reason(void **state)
 {
     (void)state;
     refuses(NODE "trust_anchors = ( \"@/ks1.pem\" );",
-            "expected the certificate of an authority, \"CN=peer\" is none");
+            "\"CN=peer\" is not a CA certificate");
     refuses(NODE "trust_anchors = ( \"@/absent\" );", "cannot open");
     refuses(NODE "trust_anchors = ( \"@/noise\" );", "expected one certificate, found 0");
     refuses(NODE "trust_anchors = ( \"@/two.pem\" );", "expected one certificate, found 2");
     refuses(NODE "trust_anchors = ( { name = \"a b\"; file = \"@/company-ca.pem\"; } );", "expected letters");
     refuses(NODE "trust_anchors = ( { file = \"@/company-ca.pem\"; crl_file = \"@/partner.crl\"; } );",
-            "it is not of that authority");
+            "the CRL was not issued by this CA");
     refuses(NODE "trust_anchors = ( { file = \"@/company-ca.pem\"; crl_file = \"@/ks1.pem\"; } );",
             "expected one revocation list");
     refuses(NODE "trust_anchors = ( \"@/company-ca.pem\", \"@/company-ca.pem\" );",
@@ -184,12 +184,12 @@ static void an_anchor_may_stand_in_the_configuration_itself(void **state)
     config_free(config);
     snprintf(text, sizeof(text),
              NODE "trust_anchors = ( { name = \"c\"; certificate = \"%s\"; crl = \"%s\"; } );", pem, crl);
-    refuses(text, "\"c\": it is not of that authority");
+    refuses(text, "\"c\": the CRL was not issued by this CA");
     refuses(NODE "trust_anchors = ( { certificate = \"x\"; } );", "\"name\" is missing");
     refuses(NODE "trust_anchors = ( { name = \"c\"; certificate = \"x\"; } );",
             "\"c\": expected one certificate, found 0");
     refuses(NODE "trust_anchors = ( { name = \"c\"; certificate = \"x\"; file = \"@/company-ca.pem\"; } );",
-            "either a file or what is in it");
+            "either a file name or inline PEM text");
 }
 
 static void a_server_s_own_certificate_comes_with_its_key(void **state)
@@ -256,7 +256,7 @@ static void the_list_in_an_authority_s_file_counts(void **state)
     assert_ok(read_text(NODE "trust_anchors = ( \"@/stranger.pem\" );", &config, &error));
     assert_int_equal(config->anchors[0].record.crl.len, 0);
     assert_int_equal(config->notes.count, 1);
-    assert_non_null(strstr(config->notes.note[0].message, "of another authority and revokes nobody"));
+    assert_non_null(strstr(config->notes.note[0].message, "by a different CA and is ignored"));
     config_free(config);
 }
 

@@ -59,13 +59,13 @@ static void a_slip_is_named(void **state)
     (void)state;
     refuses("upstream = { };", "", "1 to 4 addresses");
     refuses("upstream = { servers = ( ); };", "", "1 to 4 addresses");
-    refuses("upstream = { servers = ( \"10.9.0.1\", \"10.9.0.1\" ); };", "", "each address once");
+    refuses("upstream = { servers = ( \"10.9.0.1\", \"10.9.0.1\" ); };", "", "duplicate address");
     refuses("upstream = { servers = ( \"ks.example.net\" ); };", "", "address");
     refuses("upstream = { servers = ( \"10.9.0.1\" ); on_loss = \"wait\"; };", "", "hold");
     refuses("upstream = { servers = ( \"10.9.0.1\" ); policy = \"theirs\"; };", "", "adopt");
     refuses("upstream = { servers = ( \"10.9.0.1\" ); server = 1; };", "", "server");
     refuses("upstream = { servers = ( \"10.9.0.1\" ); };",
-            "tek = { transform = \"aes256-gcm16\"; sid_bits = 16; };", "sender ids");
+            "tek = { transform = \"aes256-gcm16\"; sid_bits = 16; };", "sender IDs");
 }
 
 int main(void)

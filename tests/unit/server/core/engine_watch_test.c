@@ -27,7 +27,7 @@ static void a_rekey_that_cannot_be_signed_is_stuck_and_well_when_it_moves(void *
     rig_pass(f.rig, 7 * BETWEEN_MS + GROUP_STUCK_MS); /* it is due in eight seconds */
     assert_false(stuck(&f));
     rig_pass(f.rig, 3 * BETWEEN_MS);
-    assert_string_equal(core_engine_fault(f.rig->core), "a rekey that is due is not made");
+    assert_string_equal(core_engine_fault(f.rig->core), "a due rekey has not been generated");
     assert_int_equal(events_since(ENGINE_STUCK), 1);
     assert_err(group_work_find(f.rig->core, rig_g1(f.rig)->record.id)->failed, E_FULL); /* that is told too */
     assert_null(core_not_serving(f.rig->core)); /* any server answers from committed keys */
@@ -61,7 +61,7 @@ static void a_committed_push_that_no_socket_takes_is_stuck(void **state)
     f.rig->many_stuck = true;
     rekey_now(&f);
     rig_pass(f.rig, GROUP_STUCK_MS + 2 * BETWEEN_MS);
-    assert_string_equal(core_engine_fault(f.rig->core), "a committed rekey is not sent");
+    assert_string_equal(core_engine_fault(f.rig->core), "a committed rekey has not been sent");
     f.rig->many_stuck = false;
     rig_pass(f.rig, BETWEEN_MS);
     assert_false(stuck(&f));
@@ -80,7 +80,7 @@ static void the_end_of_a_push_that_is_not_committed_is_stuck(void **state)
     for (size_t i = 0; i < MEMBERS; i++)
         assert_int_equal(member_take_pushes(f.rig, &f.m[i], true), 1);
     rig_pass(f.rig, GROUP_STUCK_MS + 2 * BETWEEN_MS);
-    assert_string_equal(core_engine_fault(f.rig->core), "the end of a rekey is not committed");
+    assert_string_equal(core_engine_fault(f.rig->core), "rekey completion has not been committed");
     f.rig->commit = RIG_COMMIT;
     rig_pass(f.rig, 2 * BETWEEN_MS);
     assert_false(stuck(&f));

@@ -267,7 +267,7 @@ static void no_number_of_restarts_makes_the_time_longer(void **state)
     rig_pass(rig, 100000);
     assert_false(core_minority_until(rig->core, &until_ms));
     assert_string_equal(core_not_serving(rig->core),
-                        "no quorum, and the time to serve committed keys without one is over");
+                        "no quorum, and the time limit for serving committed keys has expired");
     events_mark();
     restart_cut_off(rig, 1000);
     rig_pass(rig, AFTER_MS);

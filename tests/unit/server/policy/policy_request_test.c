@@ -117,8 +117,7 @@ static void what_is_wrong_is_named_with_its_place(void **state)
          "groups[0].policy[0].protocol"},
         {"{'psk': [{'peer': '10.9.0.0/16', 'keep': true}]}", "psk 10.9.0.0/16"},
         {"{'psk': [{'peer': '10.1.13.2', 'secret': null}]}", "psk[0].secret: expected a value"},
-        {"{'psk': [{'peer': '10.1.13.2', 'secret_file': '/etc/passwd'}]}",
-         "expected its content with the request"},
+        {"{'psk': [{'peer': '10.1.13.2', 'secret_file': '/etc/passwd'}]}", "does not include the content"},
         {"{'conf': 'groups = (\\n{ name = 5; } );', 'name': 'g.conf'}", "g.conf:2: groups[0].name"},
         {"{'conf': 'groups = (\\n{ name =', 'name': 'g.conf'}", "is it cut short"},
     };
@@ -148,8 +147,8 @@ static void a_patch_changes_what_it_names(void **state)
     expect_secret(rig, "10.3.0.1", "x");
     struct addr gone = addr_v4(10, 2, 0, 9);
     assert_null(ks_state_psk(&rig->state, &gone));
-    expect(ask(rig, POLICY_PATCH, "", "{'groups': []}"), 400, "each an object of what changes");
-    expect(ask(rig, POLICY_PATCH, "", "{'node': {}}"), 400, "each an object of what changes");
+    expect(ask(rig, POLICY_PATCH, "", "{'groups': []}"), 400, "each an object of changes");
+    expect(ask(rig, POLICY_PATCH, "", "{'node': {}}"), 400, "each an object of changes");
     assert_int_equal(revision(rig), 5);
     rig_free(rig);
 }
@@ -178,7 +177,7 @@ static void a_dry_run_tells_and_changes_nothing(void **state)
     expect(ask_with(rig, mail, "{'groups': []}"), 200, "group G1");
     expect(ask_with(rig, mail, "{'groups': []}"), 200, "\"rekeys\": []"); /* it has nobody to tell */
     core_ready(rig->core, false);                                         /* it needs nobody */
-    expect(ask_with(rig, mail, "{'psk': []}"), 200, "pre-shared key of 10.1.13.2");
+    expect(ask_with(rig, mail, "{'psk': []}"), 200, "pre-shared key for 10.1.13.2");
     assert_int_equal(revision(rig), 2);
     rig_free(rig);
 }
@@ -201,7 +200,7 @@ static void a_dry_run_names_the_members_that_cannot_take_it(void **state)
     expect(ask_with(
                rig, mail,
                "{'policy': [{'action': 'deny', 'protocol': 'tcp', 'dst_port': 22}, {'src': '10.0.0.0/8'}]}"),
-           200, "[{\"member\": \"10.1.13.2\", \"why\": \"it protects what these entries deny: 1\"}]");
+           200, "[{\"member\": \"10.1.13.2\", \"why\": \"it encrypts traffic that these entries deny: 1\"}]");
     assert_int_equal(revision(rig), 2);
     member_close(&m);
     rig_free(rig);
@@ -259,11 +258,11 @@ static void a_bad_entry_is_named_with_its_place(void **state)
         {"{'src': '10.0.0.0/8', 'protocol': 'osfp'}", "policy[0].protocol", "osfp"},
         {"{'src': '10.0.0.0/8', 'protocol': 256}", "policy[0].protocol", "255"},
         {"{'src': '10.0.0.0/8', 'dst_port': 5}", "policy[0]", "tcp"},
-        {"{'src': '10.0.0.0/8'}, {'src': '10.0.0.0/8'}", "policy[1]", "entry 2 equals entry 1"},
+        {"{'src': '10.0.0.0/8'}, {'src': '10.0.0.0/8'}", "policy[1]", "entry 2 duplicates entry 1"},
         {"{'src': '10.0.0.0/8'}, {'src': '10.1.0.0/16', 'action': 'deny'}", "policy[1]",
-         "entry 2 never decides: entry 1"},
-        {"{'src': '10.0.0.0/8', 'action': 'deny'}", "policy", "an entry that permits"},
-        {"{'src': '10.0.0.0/8', 'dst': '2001:db8::/32'}", "policy[0]", "one IP version"},
+         "entry 2 never matches: entry 1"},
+        {"{'src': '10.0.0.0/8', 'action': 'deny'}", "policy", "at least one permit entry"},
+        {"{'src': '10.0.0.0/8', 'dst': '2001:db8::/32'}", "policy[0]", "the same IP version"},
     };
     (void)state;
     struct rig *rig = founded();
@@ -274,7 +273,7 @@ static void a_bad_entry_is_named_with_its_place(void **state)
         expect(ask(rig, POLICY_PATCH, "G1", body), 422, rows[i].words);
     }
     expect(ask(rig, POLICY_PATCH, "G1", "{'policy': [{'src': '10.0.0.0/8'}, {'src': '10.1.0.0/16'}]}"), 200,
-           "group G1: entry 2 adds nothing"); /* taken, with a word */
+           "group G1: entry 2 is redundant"); /* taken, with a word */
     rig_free(rig);
 }
 
@@ -283,9 +282,9 @@ static void a_name_that_nobody_can_prove_is_found(void **state)
     (void)state;
     struct rig *rig = founded();
     expect(ask(rig, POLICY_PATCH, "G1", "{'members': ['vault.example.net', '10.1.0.0/16']}"), 200,
-           "group G1: nobody can register as vault.example.net");
+           "group G1: no member can register as vault.example.net");
     expect(ask(rig, POLICY_PATCH, "", "{'psk': {'10.1.13.2': {'names': ['vault.example.net']}}}"), 200,
-           "pre-shared key of 10.1.13.2/32 may claim vault.example.net");
+           "pre-shared key for 10.1.13.2/32 may claim vault.example.net");
     expect(ask(rig, POLICY_SHOW, "", ""), 200, "\"names\": [\"vault.example.net\"]");
     expect_secret(rig, "10.1.13.2", RIG_PSK);
     struct addr branch = addr_v4(10, 1, 13, 2);
@@ -311,7 +310,7 @@ static void other_entries_than_those_of_other_key_servers_are_found(void **state
     rig_apply(rig, &follow, NULL, NULL);
     assert_int_equal(group->upstream.leader, LEADER_THERE);
     expect(ask(rig, POLICY_PATCH, "G1", "{'policy': [{'src': '172.16.0.0/12'}]}"), 200,
-           "group G1 shares its traffic keys with key servers outside the cluster");
+           "group G1 shares its TEKs with external key servers");
     struct reply *other = ask(rig, POLICY_PATCH, "G1", "{'tek': {'lifetime_s': 3000}}");
     assert_int_equal(json_array_size(json_object_get(other->body, "findings")), 0);
     reply_free(other);
