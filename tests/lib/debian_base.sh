@@ -1,16 +1,20 @@
-# debian_base.sh - an empty Debian for tests that install something: debian_base LOG makes a tar of a minimal bookworm, once for all
-# scripts of a checkout. Sourced; needs root, debootstrap and $root. The mirror is that of this machine.
+# debian_base.sh - a minimal Debian system for tests that install something, created once per checkout from
+# this machine's mirror. Sourced; needs root, debootstrap and $root.
 debian_mirror() {
     local url
     url=$(grep -rhoE 'https?://[^ ]+/debian/?( |$)' /etc/apt/sources.list /etc/apt/sources.list.d 2> /dev/null | head -n 1 | tr -d ' ')
     echo "${url:-http://deb.debian.org/debian}"
 }
-debian_base() { # LOG: prints nothing; the tar is $root/build/test-base.tar
-    local tree=$root/build/test-base.$$ tar=$root/build/test-base.tar
-    [ -s "$tar" ] && return
-    mkdir -p "$root/build"
-    debootstrap --variant=minbase bookworm "$tree" "$(debian_mirror)" > "$1" 2>&1 || { rm -rf "$tree"; return 1; }
+debian_suite() { sed -n 's/^VERSION_CODENAME=//p' /etc/os-release; }
+debian_tar() { # SUITE TAR: creates TAR unless it exists
+    local tree=$2.tree.$$
+    [ -s "$2" ] && return
+    mkdir -p "$tree"
+    debootstrap --variant=minbase "$1" "$tree" "$(debian_mirror)" || { rm -rf --one-file-system "$tree"; return 1; }
     rm -rf "$tree"/var/cache/apt/archives/*.deb "$tree"/usr/share/{doc,man,locale}/*
-    tar -C "$tree" --numeric-owner -cf "$tar.$$" . && mv "$tar.$$" "$tar"
-    rm -rf "$tree"
+    tar -C "$tree" --numeric-owner -cf "$2.$$" . && mv "$2.$$" "$2"
+    rm -rf --one-file-system "$tree"
+}
+debian_base() { # LOG: this machine's release, as $root/build/test-base.tar
+    debian_tar "$(debian_suite)" "$root/build/test-base.tar" > "$1" 2>&1
 }
