@@ -9,6 +9,7 @@ set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 
 option(QUORATE_WERROR "Treat warnings as errors" OFF)
 option(QUORATE_TESTS "Build the tests" ON)
+option(QUORATE_AGENT_ONLY "Build only gm-agent, without the key server's libraries or the tests" OFF)
 option(QUORATE_FUZZ "Build fuzz targets with libFuzzer (clang)" OFF)
 set(QUORATE_UNITDIR "" CACHE PATH "Where systemd's units are installed; empty: /lib/systemd/system for /usr, else lib/systemd/system below the prefix")
 set(QUORATE_SANITIZE "" CACHE STRING "Sanitizers, comma separated: address,undefined or thread")
@@ -16,6 +17,9 @@ set(QUORATE_SANITIZE "" CACHE STRING "Sanitizers, comma separated: address,undef
 add_compile_definitions(
   _GNU_SOURCE QUORATE_VERSION="${PROJECT_VERSION}"
   QUORATE_VERSION_OCTETS=${PROJECT_VERSION_MAJOR},${PROJECT_VERSION_MINOR},${PROJECT_VERSION_PATCH})
+if(CMAKE_SIZEOF_VOID_P EQUAL 4)
+    add_compile_definitions(_FILE_OFFSET_BITS=64)
+endif()
 include_directories(${PROJECT_SOURCE_DIR})
 add_compile_options(-Wall -Wextra -Wshadow -Wstrict-prototypes -Wmissing-prototypes -Wformat=2 -Wvla
                     -Wimplicit-fallthrough -Wpointer-arith -Wwrite-strings -Wundef
@@ -46,15 +50,8 @@ find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 pkg_check_modules(LIBCONFIG REQUIRED IMPORTED_TARGET libconfig)
 pkg_check_modules(CRYPTO REQUIRED IMPORTED_TARGET libcrypto)
-pkg_check_modules(SSL REQUIRED IMPORTED_TARGET libssl)
 pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
-pkg_check_modules(RAFT REQUIRED IMPORTED_TARGET raft>=0.22)
-pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
 pkg_check_modules(JANSSON REQUIRED IMPORTED_TARGET jansson)
-pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
-pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls) # under libmicrohttpd
-pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
-pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
 pkg_check_modules(MNL REQUIRED IMPORTED_TARGET libmnl)
 pkg_check_modules(NFTNL REQUIRED IMPORTED_TARGET libnftnl)
 pkg_check_modules(CAPNG REQUIRED IMPORTED_TARGET libcap-ng)
@@ -91,46 +88,78 @@ quorate_floor(quorate_proto_crypto DIRS proto/crypto LINK quorate_proto_wire Pkg
 quorate_floor(quorate_proto_ike DIRS proto/ike LINK quorate_proto_wire quorate_proto_crypto)
 quorate_floor(quorate_proto_gdoi DIRS proto/gdoi LINK quorate_proto_ike)
 quorate_floor(quorate_proto_coop DIRS proto/coop LINK quorate_proto_ike)
-quorate_floor(quorate_storage DIRS storage LINK quorate_proto_gdoi PkgConfig::LMDB)
-quorate_floor(quorate_cluster ROOMS cluster LINK quorate_storage PkgConfig::RAFT PkgConfig::UV PkgConfig::SSL PkgConfig::CRYPTO)
-quorate_floor(quorate_api DIRS api api/http api/view api/handlers LINK quorate_cluster PkgConfig::MICROHTTPD PkgConfig::GNUTLS PkgConfig::JANSSON
-              PkgConfig::ZLIB)
-# The page for a browser is a part of the program.
-file(GLOB page_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/page/*.html ${PROJECT_SOURCE_DIR}/page/*.js
-     ${PROJECT_SOURCE_DIR}/page/*.css ${PROJECT_SOURCE_DIR}/page/*.svg)
-add_custom_command(
-    OUTPUT ${PROJECT_BINARY_DIR}/page_files.c
-    COMMAND ${CMAKE_COMMAND} -D OUT=${PROJECT_BINARY_DIR}/page_files.c -D DIR=${PROJECT_SOURCE_DIR}/page
-            -D MORE=${PROJECT_SOURCE_DIR}/docs/openapi.json -P ${PROJECT_SOURCE_DIR}/cmake/embed.cmake
-    DEPENDS ${page_sources} ${PROJECT_SOURCE_DIR}/docs/openapi.json ${PROJECT_SOURCE_DIR}/cmake/embed.cmake
-    VERBATIM)
-target_sources(quorate_api PRIVATE ${PROJECT_BINARY_DIR}/page_files.c)
-
-quorate_floor(quorate_server ROOMS server EXCLUDE server/main.c
-              LINK quorate_api quorate_proto_coop PkgConfig::UV PkgConfig::SYSTEMD)
 quorate_floor(quorate_gm ROOMS gm-agent EXCLUDE gm-agent/main.c
               LINK quorate_proto_gdoi PkgConfig::UV PkgConfig::MNL PkgConfig::NFTNL PkgConfig::SYSTEMD
                    PkgConfig::JANSSON)
 
-quorate_floor(quorate_hook DIRS hooks EXCLUDE hooks/main.c LINK quorate_base)
-quorate_floor(quorate_learn DIRS coop-learn EXCLUDE coop-learn/main.c LINK quorate_proto_ike PkgConfig::JANSSON)
+# The commit is looked up on every build; version.c is recompiled only when it has changed.
+add_custom_target(quorate_commit
+    COMMAND ${CMAKE_COMMAND} -D OUT=${PROJECT_BINARY_DIR}/version.c -P ${PROJECT_SOURCE_DIR}/cmake/version.cmake
+    BYPRODUCTS ${PROJECT_BINARY_DIR}/version.c
+    COMMENT "Checking the source commit"
+    VERBATIM)
+add_library(quorate_version STATIC ${PROJECT_BINARY_DIR}/version.c)
+target_compile_options(quorate_version PRIVATE -fno-sanitize=all) # programs without sanitizers link it too
 
-function(quorate_binary name main)
-    if(EXISTS ${PROJECT_SOURCE_DIR}/${main})
-        add_executable(${name} ${main})
-        target_link_libraries(${name} PRIVATE ${ARGN})
-        set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
+include(GNUInstallDirs)
+
+# quorate_program(NAME BINDIR|SBINDIR SOURCES file... LINK lib... MAN page... [EXAMPLE file] [UNITS name...]):
+# a program and the files that are installed with it.
+function(quorate_program name dir)
+    cmake_parse_arguments(P "" "EXAMPLE" "SOURCES;LINK;MAN;UNITS" ${ARGN})
+    add_executable(${name} ${P_SOURCES})
+    target_link_libraries(${name} PRIVATE ${P_LINK} quorate_version)
+    set_target_properties(${name} PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
+    install(TARGETS ${name} RUNTIME DESTINATION ${CMAKE_INSTALL_${dir}})
+    foreach(page IN LISTS P_MAN)
+        string(REGEX REPLACE ".*\\." "" section ${page})
+        install(FILES docs/man/${page} DESTINATION ${CMAKE_INSTALL_MANDIR}/man${section})
+    endforeach()
+    if(P_EXAMPLE)
+        install(FILES deploy/config/${P_EXAMPLE} DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
     endif()
+    set(services ${services} ${P_UNITS} PARENT_SCOPE)
 endfunction()
-quorate_binary(ksd server/main.c quorate_server)
-quorate_binary(gm-agent gm-agent/main.c quorate_gm)
-quorate_binary(quorate-hooks hooks/main.c quorate_hook PkgConfig::SYSTEMD)
-quorate_binary(coop-learn coop-learn/main.c quorate_learn)
-file(GLOB ksctl_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/api/cli/*.c)
-if(ksctl_sources)
-    add_executable(ksctl ${ksctl_sources})
-    target_link_libraries(ksctl PRIVATE quorate_base PkgConfig::CURL PkgConfig::JANSSON)
-    set_target_properties(ksctl PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/bin)
+
+quorate_program(gm-agent SBINDIR SOURCES gm-agent/main.c LINK quorate_gm
+                MAN gm-agent.8 gm-agent.conf.5 EXAMPLE gm-agent.conf UNITS gm-agent gm-agent-closed)
+
+if(NOT QUORATE_AGENT_ONLY)
+    pkg_check_modules(SSL REQUIRED IMPORTED_TARGET libssl)
+    pkg_check_modules(RAFT REQUIRED IMPORTED_TARGET raft>=0.22)
+    pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
+    pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
+    pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls) # under libmicrohttpd
+    pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
+    pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
+
+    quorate_floor(quorate_storage DIRS storage LINK quorate_proto_gdoi PkgConfig::LMDB)
+    quorate_floor(quorate_cluster ROOMS cluster LINK quorate_storage PkgConfig::RAFT PkgConfig::UV PkgConfig::SSL PkgConfig::CRYPTO)
+    quorate_floor(quorate_api DIRS api api/http api/view api/handlers LINK quorate_cluster PkgConfig::MICROHTTPD PkgConfig::GNUTLS PkgConfig::JANSSON
+                  PkgConfig::ZLIB)
+    # The page for a browser is a part of the program.
+    file(GLOB page_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/page/*.html ${PROJECT_SOURCE_DIR}/page/*.js
+         ${PROJECT_SOURCE_DIR}/page/*.css ${PROJECT_SOURCE_DIR}/page/*.svg)
+    add_custom_command(
+        OUTPUT ${PROJECT_BINARY_DIR}/page_files.c
+        COMMAND ${CMAKE_COMMAND} -D OUT=${PROJECT_BINARY_DIR}/page_files.c -D DIR=${PROJECT_SOURCE_DIR}/page
+                -D MORE=${PROJECT_SOURCE_DIR}/docs/openapi.json -P ${PROJECT_SOURCE_DIR}/cmake/embed.cmake
+        DEPENDS ${page_sources} ${PROJECT_SOURCE_DIR}/docs/openapi.json ${PROJECT_SOURCE_DIR}/cmake/embed.cmake
+        VERBATIM)
+    target_sources(quorate_api PRIVATE ${PROJECT_BINARY_DIR}/page_files.c)
+
+    quorate_floor(quorate_server ROOMS server EXCLUDE server/main.c
+                  LINK quorate_api quorate_proto_coop PkgConfig::UV PkgConfig::SYSTEMD)
+    quorate_floor(quorate_hook DIRS hooks EXCLUDE hooks/main.c LINK quorate_base)
+    quorate_floor(quorate_learn DIRS coop-learn EXCLUDE coop-learn/main.c LINK quorate_proto_ike PkgConfig::JANSSON)
+
+    quorate_program(ksd SBINDIR SOURCES server/main.c LINK quorate_server
+                    MAN ksd.8 ksd.conf.5 EXAMPLE ksd.conf UNITS ksd ksd-node-key)
+    quorate_program(quorate-hooks SBINDIR SOURCES hooks/main.c LINK quorate_hook PkgConfig::SYSTEMD
+                    MAN quorate-hooks.8 EXAMPLE hooks.conf UNITS quorate-hooks)
+    quorate_program(coop-learn BINDIR SOURCES coop-learn/main.c LINK quorate_learn MAN coop-learn.1)
+    file(GLOB ksctl_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/api/cli/*.c)
+    quorate_program(ksctl BINDIR SOURCES ${ksctl_sources} LINK quorate_base PkgConfig::CURL PkgConfig::JANSSON MAN ksctl.1)
 endif()
 
 foreach(floor quorate_base quorate_proto_wire quorate_proto_crypto quorate_proto_ike quorate_proto_gdoi quorate_proto_coop)
@@ -140,19 +169,11 @@ foreach(floor quorate_base quorate_proto_wire quorate_proto_crypto quorate_proto
     endif()
 endforeach()
 
-# What a package or "cmake --install" puts where; tests/e2e/package.sh looks at it.
-include(GNUInstallDirs)
-install(TARGETS ksd gm-agent quorate-hooks RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
-install(TARGETS ksctl coop-learn RUNTIME DESTINATION ${CMAKE_INSTALL_BINDIR})
-foreach(page ksd.8 gm-agent.8 quorate-hooks.8 ksctl.1 coop-learn.1 ksd.conf.5 gm-agent.conf.5)
-    string(REGEX REPLACE ".*\\." "" section ${page})
-    install(FILES docs/man/${page} DESTINATION ${CMAKE_INSTALL_MANDIR}/man${section})
-endforeach()
-install(FILES deploy/config/ksd.conf deploy/config/gm-agent.conf deploy/config/hooks.conf DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
 install(FILES deploy/systemd/quorate.sysusers DESTINATION lib/sysusers.d RENAME quorate.conf)
 # The units call what was installed with them, wherever "cmake --install --prefix" put it.
 install(CODE "
     set(source \"${PROJECT_SOURCE_DIR}/deploy/systemd\")
+    set(services \"${services}\")
     set(made \"${PROJECT_BINARY_DIR}/units\")
     set(units \"${QUORATE_UNITDIR}\")
     set(sbin \"${CMAKE_INSTALL_SBINDIR}\")")
@@ -163,18 +184,17 @@ install(CODE [[
             set(units "/lib/systemd/system")
         endif()
     endif()
-    file(GLOB services "${source}/*.service")
     file(REMOVE_RECURSE "${made}")
     foreach(service IN LISTS services)
-        get_filename_component(name "${service}" NAME)
-        file(READ "${service}" text)
+        set(name "${service}.service")
+        file(READ "${source}/${name}" text)
         string(REPLACE "/usr/sbin/" "${CMAKE_INSTALL_PREFIX}/${sbin}/" text "${text}")
         file(WRITE "${made}/${name}" "${text}")
         file(INSTALL "${made}/${name}" DESTINATION "${units}"
              PERMISSIONS OWNER_READ OWNER_WRITE GROUP_READ WORLD_READ)
     endforeach()]])
 
-if(QUORATE_TESTS)
+if(QUORATE_TESTS AND NOT QUORATE_AGENT_ONLY)
     enable_testing()
     add_subdirectory(tests)
 endif()

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/file_read.h"
 #include "base/sandbox.h"
+#include "base/version.h"
 #include "coop-learn/transcript.h"
 
 enum { EXIT_FINE = 0, EXIT_DIFFERS = 1, EXIT_FAILED = 1, EXIT_USAGE = 2, TICK_MS = 500 };
@@ -264,7 +265,7 @@ int main(int argc, char **argv)
         return compare(argc - 2, argv + 2);
     while ((option = getopt_long(argc, argv, "Vh", names, NULL)) != -1) {
         if (option == 'V') {
-            puts("coop-learn " QUORATE_VERSION);
+            printf("coop-learn %s\n", version_text);
             return EXIT_FINE;
         }
         if (option == 'h')

@@ -13,6 +13,7 @@
 #include "base/text/rounds.h"
 #include "base/trail/log_send.h"
 #include "base/trail/trail.h"
+#include "base/version.h"
 #include "gm-agent/boot_close.h"
 #include "gm-agent/config/enrol.h"
 #include "gm-agent/loop_uv.h"
@@ -412,7 +413,7 @@ int main(int argc, char **argv)
             only_check = true;
             break;
         case 'V':
-            printf("gm-agent %s\n", QUORATE_VERSION);
+            printf("gm-agent %s\n", version_text);
             return EXIT_FINE;
         case 'h':
             return usage(stdout, EXIT_FINE);

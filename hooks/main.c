@@ -1,6 +1,7 @@
 /* main.c - quorate-hooks: waits for log lines of ksd and gm-agent, and starts what the configuration has for them. */
 #include <errno.h>
 #include <getopt.h>
+#include <getopt.h>
 #include <poll.h>
 #include <pwd.h>
 #include <signal.h>
@@ -14,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/version.h"
 #include "hooks/run.h"
 
 enum { EXIT_FINE = 0, EXIT_RUNTIME = 1, EXIT_CONFIG = 2, MESSAGE_MAX = 1024 };
@@ -126,12 +128,18 @@ static int run(struct hooks *hooks)
 
 int main(int argc, char **argv)
 {
+    static const struct option names[] = {
+        {"help", no_argument, NULL, 'h'}, {"version", no_argument, NULL, 'V'}, {0}};
     static struct hooks hooks;
     struct conf_error error;
     const char *path = "/etc/quorate/hooks.conf";
     bool only_check = false;
     int option;
-    while ((option = getopt(argc, argv, "c:th")) != -1) {
+    while ((option = getopt_long(argc, argv, "c:thV", names, NULL)) != -1) {
+        if (option == 'V') {
+            printf("quorate-hooks %s\n", version_text);
+            return EXIT_FINE;
+        }
         if (option == 'c')
             path = optarg;
         else if (option == 't')

@@ -10,6 +10,7 @@
 #include "base/secret.h"
 #include "base/trail/log_send.h"
 #include "base/trail/trail.h"
+#include "base/version.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/join/join.h"
 #include "cluster/log/disk.h"
@@ -27,15 +28,33 @@ static const char usage[] =
     "       ksd [-c FILE] --restore BACKUP\n"
     "       ksd --check BACKUP\n"
     "       ksd --make-node-key FILE\n"
-    "       ksd --version\n"
-    "  -c, --config FILE  configuration (default /etc/quorate/ksd.conf)\n"
-    "  -t, --test         check the configuration and exit\n"
-    "      --init         first start: found a new cluster (as ksctl cluster init does)\n"
-    "  -j, --join TOKEN   first start: join the cluster at cluster.join of the configuration; -: standard input\n"
-    "      --syslog       log to syslog instead of standard error\n"
-    "      --restore BACKUP  make a new cluster of this server from a backup, in an empty data directory\n"
-    "      --check BACKUP    tell what is in a backup, and whether it is damaged\n"
-    "      --make-node-key FILE  make the key that guards this server's data, if there is none yet\n";
+    "\n"
+    "Run a Quorate key server (GDOI, RFC 6407) in the foreground.\n"
+    "\n"
+    "Options:\n"
+    "  -c, --config FILE         configuration file (default /etc/quorate/ksd.conf)\n"
+    "  -t, --test                validate the configuration and key files, then exit\n"
+    "      --syslog              log to syslog instead of standard error\n"
+    "  -h, --help                show this help\n"
+    "  -V, --version             show the version and source commit\n"
+    "\n"
+    "First start:\n"
+    "      --init                create a new cluster, like 'ksctl cluster init'\n"
+    "  -j, --join TOKEN          join the cluster at the cluster.join address;\n"
+    "                            if TOKEN is -, read it from standard input\n"
+    "      --make-node-key FILE  create the key that encrypts this server's data,\n"
+    "                            unless FILE exists, then exit\n"
+    "\n"
+    "Backups:\n"
+    "      --check BACKUP        verify a backup and summarize its contents\n"
+    "      --restore BACKUP      restore a backup as a new single-server cluster;\n"
+    "                            the data directory must be empty\n"
+    "\n"
+    "Example:\n"
+    "  ksd -t -c /etc/quorate/ksd.conf\n"
+    "\n"
+    "Exit status: 0 success, 1 runtime error, 2 usage or configuration error.\n"
+    "See ksd(8) and ksd.conf(5).\n";
 
 struct arguments {
     const char *config;
@@ -285,8 +304,12 @@ int main(int argc, char **argv)
         fputs(usage, stderr);
         return EXIT_CONFIG;
     }
-    if (arguments.help || arguments.version) {
-        fputs(arguments.help ? usage : "ksd " QUORATE_VERSION "\n", stdout);
+    if (arguments.help) {
+        fputs(usage, stdout);
+        return EXIT_GOOD;
+    }
+    if (arguments.version) {
+        printf("ksd %s\n", version_text);
         return EXIT_GOOD;
     }
     if (arguments.check != NULL)

@@ -107,7 +107,7 @@ if(NOT QUORATE_FUZZ)
     foreach(program ksd gm-agent ksctl)
         target_compile_options(fast_${program} PRIVATE -O2 -fno-sanitize=all -Wno-error)
         target_link_options(fast_${program} PRIVATE -fno-sanitize=all -Wl,--as-needed -Wl,--gc-sections)
-        target_link_libraries(fast_${program} PRIVATE sim_floors)
+        target_link_libraries(fast_${program} PRIVATE sim_floors quorate_version)
         set_target_properties(fast_${program} PROPERTIES OUTPUT_NAME ${program} RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/fast)
     endforeach()
 

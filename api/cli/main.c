@@ -7,6 +7,7 @@
 #include "api/cli/ksctl.h"
 #include "base/text/rounds.h"
 #include "base/secret.h"
+#include "base/version.h"
 
 const char ksctl_default_server[] = "http://127.0.0.1:8480";
 
@@ -137,7 +138,7 @@ int main(int argc, char **argv)
             print_usage(stdout);
             return EXIT_DONE;
         case 'V':
-            printf("ksctl %s\n", QUORATE_VERSION);
+            printf("ksctl %s\n", version_text);
             return EXIT_DONE;
         default:
             fprintf(stderr, "'ksctl help' lists options and commands\n");

@@ -100,9 +100,9 @@ shows_help() { # PAGE PROGRAM HELP: each long option, and each letter of ksctl a
     [ $bad = 0 ]
 }
 answers() { # PROGRAM: what everybody tries first
-    "$NETLAB_BIN/$1" --help 2>> "$dir/errors" | grep -q "^usage: $1 " && "$NETLAB_BIN/$1" --version 2>> "$dir/errors" | grep -qE "^$1 [0-9.]+$"
+    "$NETLAB_BIN/$1" --help 2>> "$dir/errors" | grep -q "^usage: $1 " && "$NETLAB_BIN/$1" --version 2>> "$dir/errors" | grep -qE "^$1 [0-9.]+ \(commit [^ ]+\)$"
 }
-for program in ksd gm-agent ksctl coop-learn; do check "$program tells its use and version" answers $program; done
+for program in ksd gm-agent ksctl coop-learn quorate-hooks; do check "$program has --help and --version" answers $program; done
 check "ksd(8) has every option" shows_help ksd.8 ksd --help
 check "gm-agent(8) has every option" shows_help gm-agent.8 gm-agent -h
 check "ksctl(1) has every option" shows_help ksctl.1 ksctl -h
