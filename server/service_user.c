@@ -78,8 +78,8 @@ err_t service_user_check_key(const struct service_user *user, const struct ksd_c
     if (err == E_OK || err == E_NOT_FOUND)
         return E_OK;
     snprintf(error->message, sizeof(error->message),
-             "node.node_key_file \"%.120s\": %s for the user of ksd. Without this line the service is lent "
-             "the key of root's",
+             "node.node_key_file \"%.120s\": %s for the ksd service user. Remove this setting to use the "
+             "root-owned key that systemd passes to the service",
              config->node_key_file, err_text(err));
     return E_CONFIG;
 }

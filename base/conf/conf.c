@@ -32,7 +32,7 @@ static const char *kind_of(const config_setting_t *setting)
     case CONFIG_TYPE_INT64:
         return "an integer";
     case CONFIG_TYPE_FLOAT:
-        return "a number with a fraction";
+        return "a fractional number";
     case CONFIG_TYPE_STRING:
         return "a string";
     case CONFIG_TYPE_BOOL:
@@ -41,7 +41,7 @@ static const char *kind_of(const config_setting_t *setting)
     case CONFIG_TYPE_LIST:
         return "a list ( )";
     default:
-        return "something else";
+        return "another type";
     }
 }
 

@@ -72,13 +72,13 @@ static err_t open_private(const char *path, int *fd, size_t *size, struct conf_e
     if (*fd < 0)
         return fail_file(error, path, 0, "cannot be opened: %s", strerror(errno));
     if (fstat(*fd, &st) != 0)
-        return fail_file(error, path, 0, "cannot be examined: %s", strerror(errno));
+        return fail_file(error, path, 0, "cannot stat the file: %s", strerror(errno));
     if (!S_ISREG(st.st_mode))
         return fail_file(error, path, 0, "is not a regular file");
     if ((st.st_mode & (S_IWGRP | S_IRWXO)) != 0)
         return fail_file(
             error, path, 0,
-            "may hold keys, but its mode %04o lets others read or change it; expected 0640 or less",
+            "may contain keys, but mode %04o lets other users read or change it; expected 0640 or stricter",
             (unsigned)(st.st_mode & 07777));
     if (st.st_size > CONF_FILE_MAX)
         return fail_file(error, path, 0, "is larger than %d bytes", CONF_FILE_MAX);
@@ -92,7 +92,7 @@ static err_t fail_syntax(const struct conf_file *file, const struct conf_scan *s
     unsigned line = (unsigned)config_error_line(&file->config);
     if (scan->depth > 0 && line >= scan->line)
         return fail_file(error, file->path, line,
-                         "the file ends, but what begins in line %u does not: is it cut short?",
+                         "unexpected end of file: the bracket opened on line %u is not closed",
                          scan->opened[scan->depth - 1]);
     return fail_file(error, file->path, line, "%s", config_error_text(&file->config));
 }

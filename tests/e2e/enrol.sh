@@ -29,7 +29,7 @@ check "one command" enrol "$token" --wan wan0 --lan lan0
 check "the files are private" [ "$(stat -c %a "$conf" "$conf.psk" | tr -d '\n' | tr -d 640)" = "" ]
 check "a file that is there is not overwritten" refused "$token"
 check "the token serves once" refused "$token" --force
-check "and it says so" says 'seen before'
+check "and it says so" says 'replayed'
 check "the configuration is good" netlab_in gm1 "$NETLAB_BIN/gm-agent" -t -c "$conf"
 check "the key server kept nothing of it in its log" bash -c "! grep -Ff '$conf.psk' '$NETLAB_DIR/ksd1.log'"
 

@@ -83,7 +83,7 @@ cp "$(conf 2)" "$NETLAB_DIR/whole.conf"
 mark
 head -c $(($(wc -c < "$NETLAB_DIR/whole.conf") - 60)) "$NETLAB_DIR/whole.conf" > "$(conf 2)"
 reload 2
-check "a file cut in the middle is an error with its line" netlab_wait 5 said 2 'CONFIG_ERROR: .*ksd2.conf:[1-9][0-9]*: .*is it cut short'
+check "a file cut in the middle is an error with its line" netlab_wait 5 said 2 'CONFIG_ERROR: .*ksd2.conf:[1-9][0-9]*: .*unexpected end of file'
 mark
 : > "$(conf 2)"
 reload 2

@@ -304,7 +304,7 @@ static const struct odd_case {
     {weak_cipher, "3DES"},
     {counter_mode, "sender IDs"},
     {other_entries, "ACL differs"},
-    {unknown_delay, "unknown element"},
+    {unknown_delay, "unknown critical element"},
     {unknown_in_an_entry, "not defined in RFC 6407"},
     {spi_of_another_group, "SPI"},
 };

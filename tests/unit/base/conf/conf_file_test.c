@@ -26,9 +26,9 @@ static void a_file_that_cannot_be_parsed_says_where(void **state)
         {"a = 0x1234567890123456;\n", 1, "a number is too large"},
         {"a = 010;\n", 1, "a number must not have a leading 0"},
         {"\na = [ 1, \"b\" ];\n", 2, "mismatched element type in array"},
-        {"a = {\n", 2, "the file ends, but what begins in line 1 does not: is it cut short?"},
+        {"a = {\n", 2, "unexpected end of file: the bracket opened on line 1 is not closed"},
         {"a = 1;\ng = ( { b = 1; },\n{ b = 72", 3,
-         "the file ends, but what begins in line 3 does not: is it cut short?"},
+         "unexpected end of file: the bracket opened on line 3 is not closed"},
         {"g = ( { b = 1; } };\n", 1, "syntax error"},
         {"PK\x03\x04 and so on", 0, "is an office document or another ZIP archive: save it as plain text"},
         {"a =\n((((((((((((((((1))))))))))))))));\nb = (((((((((((((((((1)))))))))))))))));", 3,
@@ -77,7 +77,7 @@ static void numbers_in_names_strings_and_comments_stay_as_they_are(void **state)
     assert_int_equal(conf_count(list), 3);
     assert_err(conf_u32(root, "c", true, 0, 9999, &number, &error), E_CONFIG);
     assert_err(conf_u32(root, "d", true, 0, 9999, &number, &error), E_CONFIG);
-    assert_error(&error, 5, "d: expected an integer from 0 to 9999, found a number with a fraction");
+    assert_error(&error, 5, "d: expected an integer from 0 to 9999, found a fractional number");
     conf_free(file);
 }
 

@@ -121,7 +121,7 @@ static void a_value_of_the_wrong_kind_says_what_was_expected_and_found(void **st
     assert_err(conf_u64(root, "a", false, 1, 2, &number, &error), E_CONFIG);
     assert_error(&error, 1, "a: expected an integer from 1 to 2, found a string");
     assert_err(conf_u64(root, "b", false, 1, 2, &number, &error), E_CONFIG);
-    assert_error(&error, 2, "b: expected an integer from 1 to 2, found a number with a fraction");
+    assert_error(&error, 2, "b: expected an integer from 1 to 2, found a fractional number");
     assert_err(conf_bool(root, "c", false, &flag, &error), E_CONFIG);
     assert_error(&error, 3, "c: expected true or false, found an integer");
     assert_err(conf_text(root, "d", false, text, sizeof(text), &error), E_CONFIG);

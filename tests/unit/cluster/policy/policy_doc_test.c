@@ -51,7 +51,7 @@ static void a_difference_is_told_in_words(void **state)
     struct policy *from = doc(ks, before, 2), *to = doc(ks, after, 2);
     struct policy_changes *changes;
     static const char *const words[] = {
-        "group red goes",
+        "group red removed",
         "group azure: name azure, was blue",
         "group azure: tek.transform aes256-gcm16, was aes256-sha256",
         "group azure: tek.lifetime_s 7200, was 3600",

@@ -137,10 +137,10 @@ static void files_that_do_not_fit_together_are_named(void **state)
     unlink(cert_path);
     refuse("No such file");
     fclose(create(cert_path));
-    refuse("not a certificate");
+    refuse("invalid or damaged certificate");
     write_certs(cert_path, &member, NULL);
     write_certs(ca_path, &server, NULL);
-    refuse("for another use");
+    refuse("not valid for this use");
     write_certs(ca_path, &root, NULL);
     assert_int_equal(chmod(ca_path, 0666), 0);
     refuse("only its owner");

@@ -35,7 +35,7 @@ static void the_long_form_says_why_the_rest_does_not(void **state)
     status_text(&view, STATUS_SHOW_ELI_DETAIL, answer, sizeof(answer));
     assert_has("  esp-aes 256 esp-sha256-hmac      works\n");
     assert_has(
-        "  esp-gcm 128 icv 16               refused: not supported by this build, kernel or back end\n");
+        "  esp-gcm 128 icv 16               refused: not supported by this build, kernel or backend\n");
 }
 
 static void a_machine_that_can_do_nothing_is_failed(void **state)

@@ -140,13 +140,13 @@ static void inner_payloads_are_shown_however_odd(void **state)
     must_show("SAT (16) 12 octets protocol 3");
     dump_one("01", "0000 0018 00000002 00000000 0010 0000 0000 0008 01 00 01 00");
     must_show("SAT (16) 8 octets protocol 1 selector 0");
-    must_show("(the data ends too early)");
+    must_show("(truncated data)");
     dump_one("01", "0000 0010 00000002 00000000 0116 0000");
-    must_show("(a field is out of its range)");
+    must_show("(value out of range)");
     dump_one("0b", "0000 000c 00000001 01 10 000e"); /* a SPI that is not there */
-    must_show("(the data ends too early)");
+    must_show("(truncated data)");
     dump_one("11", "0000 000c 0001 0000 01 00 0040"); /* a key packet that is not there */
-    must_show("(the data ends too early)");
+    must_show("(truncated data)");
     dump_one("11", "0000 000c 0001 0000 01 00 0003");
     must_show("key packet type 1 3 octets");
 }
@@ -155,11 +155,11 @@ static void damage_is_named(void **state)
 {
     (void)state;
     dump("957e");
-    must_show("(the data ends too early)");
+    must_show("(truncated data)");
     dump("957e3b86f602b129 232f5e1e4f192e67 08 20 20 00 3cc1f923 0000001c");
-    must_show("(an unknown protocol version)");
+    must_show("(unsupported protocol version)");
     dump(PULL "00000020 0a000003");
-    must_show("(a length does not fit its content)");
+    must_show("(invalid length)");
     dump(PULL "00000024 0000000600000000");
     must_show("2 octets of padding");
 }

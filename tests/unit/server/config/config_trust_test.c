@@ -208,7 +208,7 @@ static void a_server_s_own_certificate_comes_with_its_key(void **state)
     refuses(NODE "ike = { certificate = \"@/ks1.pem\"; private_key = \"@/open.key\"; };",
             "expected mode 0600");
     refuses(NODE "ike = { certificate = \"@/ks1.pem\"; private_key = \"@/other.key\"; };",
-            "the private key is not that of the certificate");
+            "the private key does not match the certificate");
     refuses(NODE "ike = { certificate = \"@/ks1.pem\"; private_key = \"@/noise\"; };",
             "expected one private key");
 }

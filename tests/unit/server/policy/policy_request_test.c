@@ -119,7 +119,7 @@ static void what_is_wrong_is_named_with_its_place(void **state)
         {"{'psk': [{'peer': '10.1.13.2', 'secret': null}]}", "psk[0].secret: expected a value"},
         {"{'psk': [{'peer': '10.1.13.2', 'secret_file': '/etc/passwd'}]}", "does not include the content"},
         {"{'conf': 'groups = (\\n{ name = 5; } );', 'name': 'g.conf'}", "g.conf:2: groups[0].name"},
-        {"{'conf': 'groups = (\\n{ name =', 'name': 'g.conf'}", "is it cut short"},
+        {"{'conf': 'groups = (\\n{ name =', 'name': 'g.conf'}", "unexpected end of file"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
         expect(ask(rig, POLICY_PUT, "", rows[i].body), 422, rows[i].words);
