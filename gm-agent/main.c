@@ -36,27 +36,17 @@ enum {
 
 static int usage(FILE *to, int code)
 {
-    fprintf(to,
-            "usage: gm-agent -c FILE [-t]             run (-t: only check the configuration)\n"
-            "       gm-agent [-c FILE | -s SOCKET] show crypto gdoi [gm [rekey | replay]] [json]\n"
-            "       gm-agent [-c FILE | -s SOCKET] show crypto ipsec sa [json]\n"
-            "       gm-agent [-c FILE | -s SOCKET] show crypto eli [detail] [json]\n"
-            "       gm-agent [-c FILE | -s SOCKET] explain [json]   why this member does not work\n"
-            "       gm-agent [-c FILE | -s SOCKET] show tech   all that it shows, for who helps you; \"show ?\" lists it\n"
-            "       gm-agent [-c FILE | -s SOCKET] clear crypto gdoi\n"
-            "       gm-agent [-c FILE | -s SOCKET] show monitor event-trace gdoi [KIND] [all | latest | back MINUTES] [detail]\n"
-            "       gm-agent [-c FILE | -s SOCKET] debug crypto gdoi gm [FEATURE] [LEVEL], undebug all, show debug\n"
-            "       gm-agent [-c FILE | -s SOCKET] repeat N every SECONDS show ...   with the time of each round\n"
-            "       gm-agent [-c FILE | -s SOCKET] trace {lan | wan | esp SPI} PROTOCOL SRC [PORT] DST [PORT]"
-            " [size N] [json]\n"
-            "       gm-agent [-c FILE] close   nothing passes between LAN and WAN until the agent runs (at "
-            "boot)\n"
-            "       gm-agent [-c FILE] open    all passes in cleartext, without an agent (behind a stop)\n"
-            "       gm-agent [-c FILE] enrol --server ADDRESS --token TOKEN   become a member\n"
-            "       gm-agent -V\n"
-            "Words may be shortened: gm-agent sh cry gd. A last word ? lists what may come there.\n"
-            "Exit codes: 0 done, 1 it failed or the command line is wrong, 2 wrong configuration\n");
+    fputs(command_line_help.overview, to);
     return code;
+}
+
+static int help(char **words, size_t count)
+{
+    char error[COMMAND_SAID_MAX];
+    if (command_help_run(&command_line_help, words, count, stdout, error) == E_OK)
+        return EXIT_FINE;
+    fprintf(stderr, "gm-agent: %s\n", error);
+    return EXIT_USAGE;
 }
 
 static int complain(const struct conf_error *error)
@@ -380,6 +370,8 @@ static int commands(const char *config_path, const char *socket_path, size_t cou
 {
     struct rounds rounds;
     int code = EXIT_FINE;
+    if (command_help_is_requested(words, count))
+        return help(words, count);
     if (rounds_terminal(words, count, stdout))
         return EXIT_FINE;
     if (rounds_take(&rounds, &words, &count) != E_OK) {

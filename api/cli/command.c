@@ -162,17 +162,25 @@ static enum exit_code show_pki_certificates(struct ksctl *k, const char *argumen
 }
 
 static const struct command commands[] = {
-    {"show crypto pki trustpoints", show_trustpoints, "Authorities whose certificates prove members"},
-    {"show crypto pki certificates", show_pki_certificates, "Their certificates and this server's own"},
-    {"show crypto isakmp sa", show_isakmp, "Phase-1 SAs and their state"},
-    {"show crypto isakmp sa detail", show_isakmp_detail, "The same with algorithms and lifetimes"},
-    {"show logging", show_logging, "The log buffer, as a router prints it"},
-    {"show ip traffic", show_ip_traffic, "Packets and fragments that the server's kernel counted"},
-    {"show events", show_events, "The event ring"},
-    {"show events after SEQ", show_later_events, "Events behind that sequence number"},
-    {"show readyz", show_readyz, "May the server serve members; exit code 1 if not"},
-    {"show metrics", show_metrics, "Counters and state as Prometheus reads them"},
-    {"show livez", show_livez, "Does the server run; exit code 1 if not"},
+    {"show crypto pki trustpoints", show_trustpoints, "Show the CAs trusted to authenticate members", NULL},
+    {"show crypto pki certificates", show_pki_certificates,
+     "Show CA certificates and this server's certificate", NULL},
+    {"show crypto isakmp sa", show_isakmp, "Show IKE phase 1 SAs", NULL},
+    {"show crypto isakmp sa detail", show_isakmp_detail, "Show IKE SAs with algorithms and lifetimes", NULL},
+    {"show logging", show_logging, "Show the log buffer in IOS format", NULL},
+    {"show ip traffic", show_ip_traffic, "Show kernel IP and UDP counters", NULL},
+    {"show events", show_events, "Show the log buffer with sequence numbers", NULL},
+    {"show events after SEQ", show_later_events, "Show log messages after a sequence number",
+     "show events after 120"},
+    {"show readyz", show_readyz,
+     "Check whether the server can serve members\n"
+     "Exits with status 1 if the server is not ready.",
+     NULL},
+    {"show metrics", show_metrics, "Show metrics in Prometheus format", NULL},
+    {"show livez", show_livez,
+     "Check whether the server is responsive\n"
+     "Exits with status 1 if the server's event loop has stalled.",
+     NULL},
 };
 
 enum { OWN_COUNT = sizeof(commands) / sizeof(commands[0]) };
@@ -214,12 +222,6 @@ const char *command_words(size_t index)
     return command != NULL ? command->words : NULL;
 }
 
-void command_help(FILE *out)
-{
-    for (size_t i = 0; command_at(i) != NULL; i++)
-        fprintf(out, "  %-37s %s\n", command_at(i)->words, command_at(i)->summary);
-}
-
 static const char *summary_at(size_t index)
 {
     return command_at(index)->summary;
@@ -227,10 +229,42 @@ static const char *summary_at(size_t index)
 
 static const struct command_list list = {command_words, summary_at};
 
+static const char *example_at(size_t index)
+{
+    return command_at(index)->example;
+}
+
+static const char overview[] =
+    "usage: ksctl [OPTIONS] [json] COMMAND\n"
+    "\n"
+    "Monitor       show            Show groups, members, keys, logs and health\n"
+    "Troubleshoot  explain         Diagnose a member step by step\n"
+    "              debug, undebug  Enable or disable debug logging\n"
+    "Policy        policy          Show, apply, compare or roll back the policy\n"
+    "Members       enrol, members  Enrol, revoke, remove or readmit a member\n"
+    "Keys          rekey, clear    Send new keys, or make all members re-register\n"
+    "              signing-key     Rotate the key that signs rekeys\n"
+    "Cluster       cluster         Bootstrap, join, inspect or back up the cluster\n"
+    "              upstream        Use the keys of an external key server\n"
+    "API access    token, audit    Manage API tokens and read the audit log\n"
+    "Shell         repeat, terminal, completion\n"
+    "\n"
+    "  -s URL | SOCKET                 key server (default: the local server)\n"
+    "  --ca FILE, --pin PIN            verify an HTTPS server by CA or public key\n"
+    "  --token-file FILE, --cert FILE  authenticate by token or client certificate\n"
+    "  -p NAME                         use a profile from ~/.config/ksctl.conf\n"
+    "  -g GROUP                        limit output to one group\n"
+    "  -V, --version                   print the version\n"
+    "\n"
+    "'ksctl COMMAND --help' shows an example; 'ksctl help all' lists all commands.\n"
+    "Keywords can be abbreviated (sh cry gd); a trailing ? lists what can follow.\n";
+
+const struct command_help ksctl_help = {"ksctl", overview, &list, example_at};
+
 static enum exit_code usage(const char *what)
 {
     bool asks = what[0] != '\0' && what[strlen(what) - 1] == '?';
-    fprintf(stderr, "ksctl: %s%s\n", what, asks ? "" : "; 'ksctl help' lists the commands");
+    fprintf(stderr, "ksctl: %s%s\n", what, asks ? "" : "; see 'ksctl --help'");
     return EXIT_USAGE;
 }
 

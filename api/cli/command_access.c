@@ -249,18 +249,30 @@ static enum exit_code holders_now(struct ksctl *k, const char *argument)
 }
 
 const struct command access_commands[] = {
-    {"show user", show_user, "Who this command is for the key server, and its role"},
+    {"show user", show_user, "Show your API user name and role", NULL},
     {"cluster authority", show_authority,
-     "The authority of the API's certificate, for --ca on other machines"},
-    {"token list", list_tokens, "Tokens for the REST API"},
+     "Print the cluster CA certificate\n"
+     "Save it to a file and pass it with --ca on remote hosts.",
+     NULL},
+    {"token list", list_tokens, "List API tokens", NULL},
     {"token create NAME --role ROLE", create_default,
-     "A token for viewer, operator, crypto-officer or auditor; 90 days"},
-    {"token create NAME --role ROLE --expires TIME", create_for, "The same for a time such as 30d or 12h"},
-    {"token revoke NAME", revoke, "That token is good no more"},
-    {"audit", audit, "Who did and tried what by the REST API"},
-    {"audit who NAME", audit_who, "The same of one user"},
-    {"audit holders GROUP", holders_now, "Which members hold keys of the group"},
-    {"audit holders GROUP TIME", holders, "The same at a time such as 2026-12-24T18:00:00Z"},
-    {"audit verify", verify, "Does every record follow from the one before; exit code 1 if not"},
+     "Create an API token valid for 90 days\n"
+     "ROLE is viewer, operator, crypto-officer or auditor. The token is printed\n"
+     "only once.",
+     "token create noc --role viewer"},
+    {"token create NAME --role ROLE --expires TIME", create_for,
+     "Create an API token with a custom lifetime\n"
+     "TIME is a number followed by d (days), h (hours) or m (minutes).",
+     "token create ci --role operator --expires 30d"},
+    {"token revoke NAME", revoke, "Revoke an API token", "token revoke noc"},
+    {"audit", audit, "Show the audit log", NULL},
+    {"audit who NAME", audit_who, "Show the audit records of one user", "audit who noc"},
+    {"audit holders GROUP", holders_now, "List the members that hold a group's keys", "audit holders G1"},
+    {"audit holders GROUP TIME", holders, "List the members that held keys at a given time",
+     "audit holders G1 2026-12-24T18:00:00Z"},
+    {"audit verify", verify,
+     "Verify the hash chain of the audit log\n"
+     "Exits with status 1 if a record was altered or is missing.",
+     NULL},
 };
 const size_t access_command_count = sizeof(access_commands) / sizeof(access_commands[0]);

@@ -145,22 +145,57 @@ static enum exit_code enrol_revoke(struct ksctl *k, const char *argument)
 }
 
 const struct command cluster_commands[] = {
-    {"cluster init", found_cluster, "Found a new cluster with this key server, once"},
+    {"cluster init", found_cluster,
+     "Bootstrap a new cluster on this key server\n"
+     "Run this once, on the first server only. Add the other servers with \"cluster\n"
+     "join\".",
+     NULL},
     {"cluster join SERVER TOKEN", join_cluster,
-     "Join the cluster of that server with a one-time token; -: standard input"},
-    {"cluster status", cluster_status, "Key servers, roles, hash of the state"},
-    {"cluster token", make_token, "A one-time token with which a key server joins"},
-    {"cluster token --role ROLE", make_token_for, "The same for a voter, witness or standby"},
-    {"cluster remove NODE", remove_node, "Remove a key server for good"},
-    {"cluster transfer", transfer, "Move Raft leadership to the primary"},
-    {"cluster transfer NODE", transfer, "Move Raft leadership to that key server"},
-    {"cluster step-down", step_down, "Give the primary's role to the next by priority"},
-    {"cluster priority NODE N", set_priority, "Set a priority, 1 to 255; 0: as configured"},
-    {"cluster certs", show_certs, "Certificates of the key servers"},
-    {"cluster certs renew NODE", renew, "Have a key server renew its certificate now"},
-    {"cluster backup FILE", backup, "A sealed backup of everything into a file"},
-    {"enrol token GROUP ADDRESS", enrol_token, "A one-time token with which that member enrols"},
-    {"enrol revoke ADDRESS", enrol_revoke, "Take an enrolled member's pre-shared key away"},
-    {"cluster check", check, "Have all key servers compare their states now"},
+     "Join this key server to an existing cluster\n"
+     "SERVER is a key server of that cluster; create TOKEN there with \"cluster\n"
+     "token\". A TOKEN of - is read from standard input, which keeps it out of the\n"
+     "process list.",
+     "cluster join 10.1.11.2 -"},
+    {"cluster status", cluster_status, "Show key servers, roles and replication state", NULL},
+    {"cluster token", make_token, "Create a one-time join token for a key server", NULL},
+    {"cluster token --role ROLE", make_token_for,
+     "Create a join token for a given role\n"
+     "ROLE is voter, witness or standby.",
+     "cluster token --role witness"},
+    {"cluster remove NODE", remove_node,
+     "Remove a key server permanently\n"
+     "NODE is a node ID from \"cluster status\".\n"
+     "Refused for the primary, for the Raft leader, and if quorum would be lost.",
+     "cluster remove 0123456789ABCDEF0123456789ABCDEF"},
+    {"cluster transfer", transfer, "Transfer Raft leadership to the primary", NULL},
+    {"cluster transfer NODE", transfer, "Transfer Raft leadership to a key server",
+     "cluster transfer 0123456789ABCDEF0123456789ABCDEF"},
+    {"cluster step-down", step_down,
+     "Hand the primary role to another key server\n"
+     "The reachable server with the next highest priority takes over. The role\n"
+     "does not return automatically.",
+     NULL},
+    {"cluster priority NODE N", set_priority,
+     "Set a key server's election priority\n"
+     "N is 1 to 255, or 0 to use the value in the server's ksd.conf.",
+     "cluster priority 0123456789ABCDEF0123456789ABCDEF 100"},
+    {"cluster certs", show_certs, "Show the key servers' cluster certificates", NULL},
+    {"cluster certs renew NODE", renew, "Renew a key server's cluster certificate",
+     "cluster certs renew 0123456789ABCDEF0123456789ABCDEF"},
+    {"cluster backup FILE", backup,
+     "Save an encrypted backup of the cluster\n"
+     "Requires node.backup_key_file in ksd.conf. Verify the backup with \"ksd\n"
+     "--check\" and restore it with \"ksd --restore\".",
+     "cluster backup /var/backups/quorate.backup"},
+    {"enrol token GROUP ADDRESS", enrol_token,
+     "Create a one-time enrolment token for a member\n"
+     "The token is valid for 24 hours. Pass it to \"gm-agent enrol\" on the member.",
+     "enrol token G1 10.1.13.2"},
+    {"enrol revoke ADDRESS", enrol_revoke, "Revoke an enrolled member's pre-shared key",
+     "enrol revoke 10.1.13.2"},
+    {"cluster check", check,
+     "Compare the state of all key servers\n"
+     "The result appears in \"cluster status\".",
+     NULL},
 };
 const size_t cluster_command_count = sizeof(cluster_commands) / sizeof(cluster_commands[0]);

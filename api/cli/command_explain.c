@@ -74,6 +74,9 @@ static enum exit_code explain(struct ksctl *k, const char *argument)
 }
 
 const struct command explain_commands[] = {
-    {"explain gm ADDRESS", explain, "Why that member does not work, step by step"},
+    {"explain gm ADDRESS", explain,
+     "Diagnose a member step by step\n"
+     "Stops at the first failed check and suggests a fix.",
+     "explain gm 10.1.13.2"},
 };
 const size_t explain_command_count = sizeof(explain_commands) / sizeof(explain_commands[0]);

@@ -353,13 +353,25 @@ static enum exit_code lead_checked(struct ksctl *k, const char *argument)
 }
 
 const struct command follow_commands[] = {
-    {"show upstream", show_all, "Whose keys the groups use, and how it goes"},
-    {"show upstream GROUP", show_one, "The same for one group"},
+    {"show upstream", show_all, "Show the source of each group's traffic keys", NULL},
+    {"show upstream GROUP", show_one, "Show the source of one group's traffic keys", "show upstream G1"},
     {"upstream follow GROUP", follow,
-     "Use the keys of other key servers (docs/how-to/migrate-from-cisco.md)"},
-    {"upstream lead GROUP --left N", lead, "Make the keys here again; N members are with the others still"},
+     "Use the traffic keys of upstream key servers\n"
+     "The servers are listed in the group's \"upstream\" setting in ksd.conf. See\n"
+     "docs/how-to/migrate-from-cisco.md.",
+     "upstream follow G1"},
+    {"upstream lead GROUP --left N", lead,
+     "Generate the traffic keys in this cluster again\n"
+     "N confirms how many members remain upstream. From the next key on, they\n"
+     "cannot exchange traffic with this cluster's members.",
+     "upstream lead G1 --left 0"},
     {"upstream lead GROUP --left N --list FILE", lead_checked,
-     "The same, if that is how many the list of 'upstream compare' has there alone"},
-    {"upstream compare GROUP FILE", compare, "Who is registered there, here, or with both"},
+     "Check N against a member list, then lead\n"
+     "Refused unless exactly N members in FILE are registered only upstream.",
+     "upstream lead G1 --left 0 --list members.txt"},
+    {"upstream compare GROUP FILE", compare,
+     "Compare upstream and local member lists\n"
+     "FILE holds the upstream server's \"show crypto gdoi ks members\" output.",
+     "upstream compare G1 members.txt"},
 };
 const size_t follow_command_count = sizeof(follow_commands) / sizeof(follow_commands[0]);

@@ -144,12 +144,31 @@ static enum exit_code rotate_signing_key(struct ksctl *k, const char *argument)
 }
 
 const struct command keys_commands[] = {
-    {"rekey GROUP", make_rekey, "Make new keys for the group now and push them"},
-    {"rekey GROUP replace-now", replace_keys, "The same, and delete the older ones behind them"},
-    {"clear members GROUP", clear_members, "All register again and get other keys, without loss"},
-    {"clear members GROUP now", clear_members_now, "Delete all keys at once: seconds without traffic"},
-    {"show operation N", show_operation, "How far a rekey or clear is, and what members do now"},
-    {"show operations", show_operations, "The last rekeys and clears that somebody asked for"},
-    {"signing-key rotate", rotate_signing_key, "Make a new key that signs rekeys"},
+    {"rekey GROUP", make_rekey,
+     "Generate new keys and send them to the members\n"
+     "Members accept the old keys until they expire.",
+     "rekey G1"},
+    {"rekey GROUP replace-now", replace_keys,
+     "Rekey, then delete the old keys\n"
+     "The old keys are deleted as soon as the members have switched.",
+     "rekey G1 replace-now"},
+    {"clear members GROUP", clear_members,
+     "Make all members re-register for new keys\n"
+     "Traffic continues without packet loss.",
+     "clear members G1"},
+    {"clear members GROUP now", clear_members_now,
+     "Delete all keys immediately; interrupts traffic\n"
+     "Traffic stops for several seconds, until the members have re-registered.",
+     "clear members G1 now"},
+    {"show operation N", show_operation,
+     "Show the progress of a rekey or clear\n"
+     "N is the number printed by \"rekey\" or \"clear members\".",
+     "show operation 7"},
+    {"show operations", show_operations, "Show the last eight manual rekeys and clears", NULL},
+    {"signing-key rotate", rotate_signing_key,
+     "Replace the key that signs rekeys\n"
+     "A KEK rekey delivers the new public key to each group; members stay\n"
+     "registered. Refused while the previous rotation is in progress.",
+     NULL},
 };
 const size_t keys_command_count = sizeof(keys_commands) / sizeof(keys_commands[0]);

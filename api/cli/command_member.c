@@ -83,8 +83,12 @@ static enum exit_code show_barred(struct ksctl *k, const char *argument)
 
 const struct command member_commands[] = {
     {"members remove GROUP MEMBER", remove_member,
-     "Put a member out; the others change their keys without loss"},
-    {"members admit GROUP MEMBER", admit_member, "Let a member in again that was put out"},
-    {"members barred GROUP", show_barred, "Who was put out"},
+     "Remove a member and bar it from registering\n"
+     "MEMBER is an address or a name. The remaining members re-register and change\n"
+     "keys without packet loss.",
+     "members remove G1 10.1.13.2"},
+    {"members admit GROUP MEMBER", admit_member, "Allow a barred member to register again",
+     "members admit G1 10.1.13.2"},
+    {"members barred GROUP", show_barred, "List the members barred from a group", "members barred G1"},
 };
 const size_t member_command_count = sizeof(member_commands) / sizeof(member_commands[0]);

@@ -423,20 +423,31 @@ static enum exit_code history(struct ksctl *k, const char *argument)
 }
 
 const struct command policy_commands[] = {
-    {"policy show", show, "Groups, keys and trust anchors of the cluster, as in ksd.conf"},
-    {"policy show N", show, "The same as it was with that revision"},
-    {"policy apply FILE", apply, "Make the policy of a file the cluster's"},
-    {"policy apply FILE --dry-run", apply_dry, "Tell what it would change"},
-    {"policy apply FILE --over N", apply_over, "Apply it over that revision, whoever made it"},
-    {"policy apply FILE --over N --dry-run", apply_over_dry, "Tell what that would change"},
-    {"policy diff", diff, "What the last revision changed"},
-    {"policy diff N", diff, "What changed since that revision"},
-    {"policy diff N M", diff_two, "What changed between two revisions"},
-    {"policy diff file", diff_file, "What this server's ksd.conf would change"},
-    {"policy history", history, "Who changed the policy, when and in what"},
-    {"policy rollback N", rollback, "Bring that revision back, as a new one"},
-    {"policy rollback N --dry-run", rollback_dry, "Tell what it would change"},
-    {"policy export", show, "The policy as a file to edit and apply, without secrets"},
-    {"policy export FILE", export_file, "The same into a file"},
+    {"policy show", show, "Show the cluster policy in ksd.conf syntax", NULL},
+    {"policy show N", show, "Show policy revision N", "policy show 3"},
+    {"policy apply FILE", apply,
+     "Apply a policy file to the cluster\n"
+     "FILE uses ksd.conf syntax. Files that it refers to are read on this host.\n"
+     "Refused if it conflicts with a newer revision.",
+     "policy apply groups.conf"},
+    {"policy apply FILE --dry-run", apply_dry, "Preview the changes in a policy file",
+     "policy apply groups.conf --dry-run"},
+    {"policy apply FILE --over N", apply_over,
+     "Apply a policy file, overriding revision N\n"
+     "N must be the current revision.",
+     "policy apply groups.conf --over 4"},
+    {"policy apply FILE --over N --dry-run", apply_over_dry, "Preview overriding revision N",
+     "policy apply groups.conf --over 4 --dry-run"},
+    {"policy diff", diff, "Show the changes in the latest revision", NULL},
+    {"policy diff N", diff, "Show the changes since revision N", "policy diff 3"},
+    {"policy diff N M", diff_two, "Compare two policy revisions", "policy diff 3 5"},
+    {"policy diff file", diff_file, "Compare the policy with the server's ksd.conf", NULL},
+    {"policy history", history, "List policy revisions with authors and changes", NULL},
+    {"policy rollback N", rollback, "Restore revision N as a new revision", "policy rollback 3"},
+    {"policy rollback N --dry-run", rollback_dry, "Preview a rollback to revision N",
+     "policy rollback 3 --dry-run"},
+    {"policy export", show, "Print the policy for editing, without secrets", NULL},
+    {"policy export FILE", export_file, "Save the policy to a file, without secrets",
+     "policy export groups.conf"},
 };
 const size_t policy_command_count = sizeof(policy_commands) / sizeof(policy_commands[0]);

@@ -86,6 +86,6 @@ static enum exit_code show_tech(struct ksctl *k, const char *argument)
 }
 
 const struct command tech_commands[] = {
-    {"show tech", show_tech, "All of it in one text, without secrets, for who helps you"},
+    {"show tech", show_tech, "Collect diagnostics for support, without secrets", NULL},
 };
 const size_t tech_command_count = sizeof(tech_commands) / sizeof(tech_commands[0]);

@@ -134,12 +134,29 @@ static enum exit_code debug(struct ksctl *k, const char *argument)
 
 const struct command trail_commands[] = {
     {"show monitor event-trace gdoi ...", show_traces,
-     "What the server did: KIND, all, back, clock, latest, detail"},
-    {"show debug", show_debug, "What is debugged"},
-    {"show crypto gdoi debug-condition", show_conditions, "Of whom"},
-    {"debug crypto gdoi ...", debug, "ks FEATURE LEVEL, or condition peer add ipv4 A; into the log"},
-    {"debug crypto isakmp ...", debug, "Phase 1, by LEVEL"},
-    {"undebug all", debug, "No debugging any more"},
-    {"undebug crypto ...", debug, "Less of it"},
+     "Show event traces\n"
+     "Arguments: [KIND] [RANGE] [detail], or parameters for the buffer sizes.\n"
+     "KIND: coop, infra, registration, rekey, exit or merged.\n"
+     "RANGE: all, latest, back MINUTES, clock HH:MM or from-boot SECONDS.",
+     "show monitor event-trace gdoi rekey back 10"},
+    {"show debug", show_debug, "Show enabled debugs", NULL},
+    {"show crypto gdoi debug-condition", show_conditions, "Show active debug filters", NULL},
+    {"debug crypto gdoi ...", debug,
+     "Enable GDOI debug logging, or set a filter\n"
+     "Enable: ks [FEATURE] [LEVEL] [for MINUTES]. Debugging stops automatically.\n"
+     "FEATURE: coop, infrastructure, registration, rekey, replay or all-features.\n"
+     "LEVEL: error, terse, event, detail, packet or all-levels.\n"
+     "Filter: condition {peer | group} {add | remove} VALUE.",
+     "debug crypto gdoi ks registration detail for 5"},
+    {"debug crypto isakmp ...", debug,
+     "Enable IKE phase 1 debug logging\n"
+     "Arguments: [LEVEL] [for MINUTES]. Debugging stops automatically.\n"
+     "LEVEL: error, terse, event, detail, packet or all-levels.",
+     "debug crypto isakmp detail"},
+    {"undebug all", debug, "Disable all debug logging", NULL},
+    {"undebug crypto ...", debug,
+     "Disable one debug\n"
+     "Accepts the same arguments as \"debug crypto\".",
+     "undebug crypto isakmp"},
 };
 const size_t trail_command_count = sizeof(trail_commands) / sizeof(trail_commands[0]);

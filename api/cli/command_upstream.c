@@ -49,6 +49,8 @@ static enum exit_code probe(struct ksctl *k, const char *argument)
 
 const struct command upstream_commands[] = {
     {"upstream probe GROUP SERVER", probe,
-     "Register at another key server as a member, and show what it tells"},
+     "Show the policy of an external key server\n"
+     "Registers with SERVER as a group member and reports unsupported settings.",
+     "upstream probe G1 10.1.10.2"},
 };
 const size_t upstream_command_count = sizeof(upstream_commands) / sizeof(upstream_commands[0]);

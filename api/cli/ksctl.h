@@ -9,6 +9,8 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "base/text/command_help.h"
+
 extern const char ksctl_default_server[];
 
 enum exit_code {
@@ -156,7 +158,7 @@ const char *transform_text(const char *word, char out[TRANSFORM_TEXT_MAX]);
 /* command.c */
 enum exit_code print_json(struct ksctl *k, const json_t *json);
 enum exit_code command_run(struct ksctl *k, char **words, size_t count);
-void command_help(FILE *out);
+extern const struct command_help ksctl_help;
 /* Words of each command in turn, NULL at the end. */
 const char *command_words(size_t index);
 
@@ -164,7 +166,8 @@ const char *command_words(size_t index);
 struct command {
     const char *words;
     enum exit_code (*run)(struct ksctl *k, const char *argument);
-    const char *summary;
+    const char *summary; /* as in struct command_list */
+    const char *example; /* as in struct command_help */
 };
 const struct command *command_at(size_t index); /* of all of them; NULL behind the last */
 extern const struct command gdoi_commands[];    /* command_gdoi.c */
@@ -200,8 +203,5 @@ extern const size_t access_command_count;
 /* command_policy.c */
 extern const struct command policy_commands[];
 extern const size_t policy_command_count;
-
-/* completion.c */
-void completion_bash(FILE *out);
 
 #endif

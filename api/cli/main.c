@@ -11,43 +11,25 @@
 
 const char ksctl_default_server[] = "http://127.0.0.1:8480";
 
-static void print_usage(FILE *out)
+static enum exit_code help(char **words, size_t count)
 {
-    fprintf(out,
-            "usage: ksctl [-s URL] [-g GROUP] [json] COMMAND\n"
-            "  -s URL    key server, default %s; or the path of its socket;\n"
-            "            from other machines https://KEYSERVER:8443 with one of\n"
-            "              --ca FILE  the authority of its certificate (ksctl cluster authority)\n"
-            "              --pin PIN  its public key, sha256//..., as its log has it\n"
-            "            and a token: --token-file FILE, KSCTL_TOKEN, or ~/.config/ksctl.conf;\n"
-            "            or --cert FILE, a certificate with its key\n"
-            "  -p NAME   a profile of that file\n"
-            "  -g GROUP  only this group\n"
-            "  -V        version\n"
-            "  json      print the API's JSON instead of text\n"
-            "\n",
-            ksctl_default_server);
-    command_help(out);
-    fprintf(out, "  %-37s %s\n", "completion bash", "A script for bash: source <(ksctl completion bash)");
-    fprintf(out, "  %-37s %s\n", "repeat N every SECONDS show ...", "Any of them several times, with the time of each");
-    fprintf(out, "  %-37s %s\n", "terminal exec prompt timestamp", "The time before each answer: eval \"$(ksctl terminal ...)\"");
-    fprintf(out, "  %-37s %s\n", "help", "This");
-    fprintf(out, "\nWords may be shortened: ksctl sh cry gdoi ks mem. A last word ? lists what may come there.\n"
-                 "Exit codes: 0 done, 1 the server said no, 2 wrong command line, 3 no server there\n");
+    char error[COMMAND_SAID_MAX];
+    if (command_help_run(&ksctl_help, words, count, stdout, error) == E_OK)
+        return EXIT_DONE;
+    fprintf(stderr, "ksctl: %s\n", error);
+    return EXIT_USAGE;
 }
 
-static enum exit_code complete(struct ksctl *k, char **words, size_t count)
+/* The completion script uses this to offer group names. */
+static bool is_group_completion(char **words, size_t count)
+{
+    return count == 2 && strcmp(words[0], "completion") == 0 && strcmp(words[1], "groups") == 0;
+}
+
+static enum exit_code complete_groups(struct ksctl *k)
 {
     json_t *groups, *entry;
     size_t i;
-    if (count == 1 && strcmp(words[0], "bash") == 0) {
-        completion_bash(k->out);
-        return EXIT_DONE;
-    }
-    if (count != 1 || strcmp(words[0], "groups") != 0) { /* for that script */
-        fprintf(stderr, "ksctl: completion: expected bash\n");
-        return EXIT_USAGE;
-    }
     enum exit_code code = client_open(&k->client, &k->profile);
     if (code != EXIT_DONE)
         return code;
@@ -65,14 +47,14 @@ static enum exit_code run(struct ksctl *k, char **words, size_t count)
         words++;
         count--;
     }
-    if (count > 0 && (strcasecmp(words[0], "help") == 0 || strcmp(words[0], "?") == 0)) {
-        print_usage(k->out);
+    if (count > 0 && strcmp(words[0], "?") == 0) {
+        fputs(ksctl_help.overview, k->out);
         return EXIT_DONE;
     }
-    if (count > 0 && strcasecmp(words[0], "completion") == 0)
-        return complete(k, words + 1, count - 1);
+    if (is_group_completion(words, count))
+        return complete_groups(k);
     if (count == 0) {
-        print_usage(stderr);
+        fputs(ksctl_help.overview, stderr);
         return EXIT_USAGE;
     }
     struct rounds rounds;
@@ -135,19 +117,23 @@ int main(int argc, char **argv)
             k.group = optarg;
             break;
         case 'h':
-            print_usage(stdout);
+            fputs(ksctl_help.overview, stdout);
             return EXIT_DONE;
         case 'V':
             printf("ksctl %s\n", version_text);
             return EXIT_DONE;
         default:
-            fprintf(stderr, "'ksctl help' lists options and commands\n");
+            fprintf(stderr, "Try 'ksctl --help'.\n");
             return EXIT_USAGE;
         }
     }
-    enum exit_code code = profile_complete(&k.profile, profile);
-    if (code == EXIT_DONE)
-        code = run(&k, argv + optind, (size_t)(argc - optind));
+    char **words = argv + optind;
+    size_t count = (size_t)(argc - optind);
+    /* Help must work even if the profile or the token file is broken. */
+    bool is_help = command_help_is_requested(words, count) && !is_group_completion(words, count);
+    enum exit_code code = is_help ? help(words, count) : profile_complete(&k.profile, profile);
+    if (code == EXIT_DONE && !is_help)
+        code = run(&k, words, count);
     secret_wipe(&k.profile, sizeof(k.profile));
     if (fflush(stdout) != 0 || ferror(stdout)) {
         fprintf(stderr, "ksctl: writing failed\n");

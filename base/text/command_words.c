@@ -26,8 +26,7 @@ static bool is_open_end(const char *words)
     return strcmp(words, "...") == 0;
 }
 
-/* The index-th word of a command; false behind its end. */
-static bool word_at(const char *words, size_t index, char out[COMMAND_WORD_MAX])
+bool command_word_at(const char *words, size_t index, char out[COMMAND_WORD_MAX])
 {
     for (; index > 0 && !is_open_end(words); index--) {
         words += strcspn(words, " ");
@@ -43,7 +42,7 @@ static bool word_at(const char *words, size_t index, char out[COMMAND_WORD_MAX])
     return true;
 }
 
-static bool is_argument(const char *word)
+bool command_is_argument(const char *word)
 {
     return (*word >= 'A' && *word <= 'Z') || is_open_end(word);
 }
@@ -53,7 +52,9 @@ static int fit(const char *typed, const char *word)
 {
     if (strcasecmp(typed, "gkm") == 0 && strcmp(word, "gdoi") == 0)
         return 3;
-    if (is_argument(word))
+    if (strcasecmp(typed, "enroll") == 0 && strcmp(word, "enrol") == 0)
+        return 3;
+    if (command_is_argument(word))
         return 1;
     if (strcasecmp(typed, word) == 0)
         return 3;
@@ -75,7 +76,8 @@ static void add_words(char said[COMMAND_SAID_MAX], const struct live *live, size
     char word[COMMAND_WORD_MAX], seen[COMMAND_MAX][COMMAND_WORD_MAX];
     size_t count = 0;
     for (size_t i = 0; i < live->count; i++) {
-        bool fresh = live->is[i] && word_at(live->list->words(i), index, word) && fit(typed, word) >= least;
+        bool fresh =
+            live->is[i] && command_word_at(live->list->words(i), index, word) && fit(typed, word) >= least;
         for (size_t j = 0; j < count && fresh; j++)
             fresh = strcmp(seen[j], word) != 0;
         if (fresh)
@@ -118,7 +120,7 @@ static bool nearest(const struct live *live, size_t index, const char *typed, ch
     char word[COMMAND_WORD_MAX];
     size_t best = NEAR_MAX + 1, len = strlen(typed);
     for (size_t i = 0; i < live->count && len < COMMAND_WORD_MAX; i++) {
-        if (!live->is[i] || !word_at(live->list->words(i), index, word) || is_argument(word))
+        if (!live->is[i] || !command_word_at(live->list->words(i), index, word) || command_is_argument(word))
             continue;
         size_t found = slips(typed, word);
         if (found >= best || found * 2 > strlen(word))
@@ -137,7 +139,7 @@ static err_t no_such(const struct live *live, size_t index, const char *typed, c
     if (nearest(live, index, typed, word))
         snprintf(more, sizeof(more), "did you mean \"%s\"?", word);
     else if (more[0] == '\0')
-        snprintf(more, sizeof(more), "nothing comes behind the words before it");
+        snprintf(more, sizeof(more), "unexpected argument");
     else
         add(said, "expected ");
     add(said, more);
@@ -154,10 +156,11 @@ static err_t narrow(struct live *live, size_t index, const char *typed, char sai
     int best = 1;
     bool any = false, clear = true;
     for (size_t i = 0; i < live->count; i++)
-        if (live->is[i] && word_at(live->list->words(i), index, word) && fit(typed, word) > best)
+        if (live->is[i] && command_word_at(live->list->words(i), index, word) && fit(typed, word) > best)
             best = fit(typed, word);
     for (size_t i = 0; i < live->count; i++) {
-        kept.is[i] = live->is[i] && word_at(live->list->words(i), index, word) && fit(typed, word) == best;
+        kept.is[i] =
+            live->is[i] && command_word_at(live->list->words(i), index, word) && fit(typed, word) == best;
         if (!kept.is[i])
             continue;
         any = true;
@@ -187,9 +190,10 @@ err_t command_find(const struct command_list *list, char *const *typed, size_t c
             return err;
     }
     for (*index = 0; *index < live.count; ++*index)
-        if (live.is[*index] && count > 0 && (!word_at(list->words(*index), count, word) || is_open_end(word)))
+        if (live.is[*index] && count > 0 &&
+            (!command_word_at(list->words(*index), count, word) || is_open_end(word)))
             return E_OK;
-    snprintf(said, COMMAND_SAID_MAX, "the command goes on with ");
+    snprintf(said, COMMAND_SAID_MAX, "incomplete command: expected ");
     add_words(said, &live, count, "", 0);
     return E_RANGE;
 }
@@ -202,7 +206,29 @@ err_t command_first(const struct command_list *list, const char *typed, char out
     err_t err = narrow(&live, 0, typed, said);
     while (err == E_OK && !live.is[i])
         i++;
-    return err == E_OK && word_at(list->words(i), 0, out) ? E_OK : E_RANGE;
+    return err == E_OK && command_word_at(list->words(i), 0, out) ? E_OK : E_RANGE;
+}
+
+err_t command_match(const struct command_list *list, char *const *typed, size_t count,
+                    struct command_matches *out, char said[COMMAND_SAID_MAX])
+{
+    struct live live = all_of(list);
+    out->count = 0;
+    for (size_t i = 0; i < count; i++) {
+        err_t err = narrow(&live, i, typed[i], said);
+        if (err != E_OK)
+            return err;
+    }
+    for (size_t i = 0; i < live.count; i++)
+        if (live.is[i])
+            out->index[out->count++] = i;
+    return E_OK;
+}
+
+void command_print_summary(const struct command_list *list, size_t index, FILE *out)
+{
+    const char *summary = list->summary(index);
+    fprintf(out, "  %-37s %.*s\n", list->words(index), (int)strcspn(summary, "\n"), summary);
 }
 
 bool command_asks(char *const *typed, size_t count)
@@ -224,7 +250,7 @@ err_t command_choices(const struct command_list *list, char *const *typed, size_
     snprintf(begun, sizeof(begun), "%.*s", (int)len, typed[count - 1]);
     for (size_t i = 0; i < live.count; i++)
         if (live.is[i] &&
-            (begun[0] == '\0' || (word_at(list->words(i), count - 1, word) && fit(begun, word) > 0)))
-            fprintf(out, "  %-37s %s\n", list->words(i), list->summary(i));
+            (begun[0] == '\0' || (command_word_at(list->words(i), count - 1, word) && fit(begun, word) > 0)))
+            command_print_summary(list, i, out);
     return E_OK;
 }

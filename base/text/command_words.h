@@ -10,7 +10,7 @@
 #include "base/err.h"
 
 enum {
-    COMMAND_MAX = 128,      /* in a list */
+    COMMAND_MAX = 256,      /* in a list */
     COMMAND_WORD_MAX = 32,  /* bytes with NUL */
     COMMAND_SAID_MAX = 400, /* bytes with NUL */
 };
@@ -19,6 +19,7 @@ struct command_list {
     /* "show crypto gdoi ks members IP": a word in capitals stands for an argument; "..." at the end for any words, or none. NULL behind
      * the last. */
     const char *(*words)(size_t index);
+    /* One line without a final period. Any further lines appear only in the command's own help. */
     const char *(*summary)(size_t index);
 };
 
@@ -33,5 +34,18 @@ bool command_asks(char *const *typed, size_t count);
 /* The commands that such a line may become, one a line; E_RANGE as command_find. */
 err_t command_choices(const struct command_list *list, char *const *typed, size_t count, FILE *out,
                       char said[COMMAND_SAID_MAX]) MUST_USE;
+
+struct command_matches {
+    size_t index[COMMAND_MAX];
+    size_t count;
+};
+/* Finds every command that begins with the typed words; E_RANGE as command_find. */
+err_t command_match(const struct command_list *list, char *const *typed, size_t count,
+                    struct command_matches *out, char said[COMMAND_SAID_MAX]) MUST_USE;
+/* Prints a command and the first line of its summary. */
+void command_print_summary(const struct command_list *list, size_t index, FILE *out);
+/* Copies the index-th word of a command; false if the command is shorter. */
+bool command_word_at(const char *words, size_t index, char out[COMMAND_WORD_MAX]);
+bool command_is_argument(const char *word);
 
 #endif

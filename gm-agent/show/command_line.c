@@ -9,25 +9,66 @@
 
 /* Behind those that a running agent answers. */
 static const struct {
-    const char *words, *summary;
+    const char *words, *summary, *example;
     enum command_line_kind kind;
 } own[] = {
-    {"trace PLACE PROTOCOL SRC DST", "Which way such a packet would take now", COMMAND_LINE_ASK},
-    {"show monitor event-trace gdoi ...", "What the agent did: KIND, all, back, clock, latest, detail",
-     COMMAND_LINE_TRACES},
-    {"show tech", "All of it in one text, without secrets, for who helps you", COMMAND_LINE_TECH},
-    {"show debug", "What is debugged", COMMAND_LINE_ASK},
-    {"show crypto gdoi debug-condition", "Of whom", COMMAND_LINE_ASK},
-    {"debug crypto gdoi ...", "gm FEATURE LEVEL, or condition peer add ipv4 A; into the log",
-     COMMAND_LINE_ASK},
-    {"debug crypto isakmp ...", "Phase 1, by LEVEL", COMMAND_LINE_ASK},
-    {"undebug all", "No debugging any more", COMMAND_LINE_ASK},
-    {"undebug crypto ...", "Less of it", COMMAND_LINE_ASK},
-    {"capture FILE", "What passes the interfaces, into a file", COMMAND_LINE_CAPTURE},
-    {"close", "Nothing passes until the agent runs", COMMAND_LINE_CLOSE},
-    {"open", "All passes in cleartext, without an agent", COMMAND_LINE_OPEN},
-    {"enrol", "Become a member, with a token", COMMAND_LINE_ENROL},
-    {"help", "Options and commands", COMMAND_LINE_HELP},
+    {"trace ...",
+     "Show how a packet would be handled\n"
+     "Arguments: {lan | wan | esp SPI} PROTOCOL SRC [PORT] DST [PORT] [size BYTES]\n"
+     "The first argument is where the packet arrives. Ports are required for tcp,\n"
+     "udp and sctp. No packet is sent.",
+     "trace lan tcp 192.168.13.10 40000 192.168.14.10 443", COMMAND_LINE_ASK},
+    {"show monitor event-trace gdoi ...",
+     "Show event traces\n"
+     "Arguments: [KIND] [RANGE] [detail], or parameters for the buffer sizes.\n"
+     "KIND: infra, registration, rekey, exit or merged.\n"
+     "RANGE: all, latest, back MINUTES, clock HH:MM or from-boot SECONDS.",
+     "show monitor event-trace gdoi rekey back 10", COMMAND_LINE_TRACES},
+    {"show tech", "Collect diagnostics for support, without secrets", NULL, COMMAND_LINE_TECH},
+    {"show debug", "Show enabled debugs", NULL, COMMAND_LINE_ASK},
+    {"show crypto gdoi debug-condition", "Show active debug filters", NULL, COMMAND_LINE_ASK},
+    {"debug crypto gdoi ...",
+     "Enable GDOI debug logging, or set a filter\n"
+     "Enable: gm [FEATURE] [LEVEL] [for MINUTES]. Debugging stops automatically.\n"
+     "FEATURE: infrastructure, registration, rekey, replay or all-features.\n"
+     "LEVEL: error, terse, event, detail, packet or all-levels.\n"
+     "Filter: condition {peer | group} {add | remove} VALUE.",
+     "debug crypto gdoi gm registration detail for 5", COMMAND_LINE_ASK},
+    {"debug crypto isakmp ...",
+     "Enable IKE phase 1 debug logging\n"
+     "Arguments: [LEVEL] [for MINUTES]. Debugging stops automatically.\n"
+     "LEVEL: error, terse, event, detail, packet or all-levels.",
+     "debug crypto isakmp detail", COMMAND_LINE_ASK},
+    {"undebug all", "Disable all debug logging", NULL, COMMAND_LINE_ASK},
+    {"undebug crypto ...",
+     "Disable one debug\n"
+     "Accepts the same arguments as \"debug crypto\".",
+     "undebug crypto isakmp", COMMAND_LINE_ASK},
+    {"capture FILE ...",
+     "Capture LAN and WAN packets to a new pcapng file\n"
+     "Filters: lan or wan, host ADDRESS, proto PROTOCOL, port PORT.\n"
+     "Limits: count N (default 10000), seconds N (default 60), snap BYTES.",
+     "capture /tmp/wan.pcapng wan proto esp count 100", COMMAND_LINE_CAPTURE},
+    {"close",
+     "Block LAN-WAN traffic until the agent starts\n"
+     "Run at boot by gm-agent-closed.service. If the configuration cannot be read,\n"
+     "all IP forwarding is disabled.",
+     NULL, COMMAND_LINE_CLOSE},
+    {"open",
+     "Unblock a stopped member; traffic is unencrypted\n"
+     "Removes the rules, routes and keys that the agent left in the kernel.\n"
+     "Refused while the agent is running.",
+     NULL, COMMAND_LINE_OPEN},
+    {"enrol ...",
+     "Enrol this host and write its configuration\n"
+     "--server ADDRESS[:PORT]  key server (required; up to 4; default port 8482)\n"
+     "--token TOKEN            from \"ksctl enrol token\" (required; - reads stdin)\n"
+     "--lan INTERFACE          protected interface (repeatable; default: detect)\n"
+     "--wan INTERFACE          uplink interface (default: detect)\n"
+     "--backend BACKEND        user (default), xfrm or none\n"
+     "--force                  overwrite an existing configuration",
+     "enrol --server 10.1.11.2 --token -", COMMAND_LINE_ENROL},
+    {"help", "Show an overview of the commands and options", NULL, COMMAND_LINE_HELP},
 };
 
 static size_t status_count(void)
@@ -53,6 +94,38 @@ static const char *summary_at(size_t index)
 }
 
 static const struct command_list list = {words_at, summary_at};
+
+static const char *example_at(size_t index)
+{
+    size_t count = status_count();
+    return index < count ? status_command_example(index) : own[index - count].example;
+}
+
+static const char overview[] =
+    "usage: gm-agent [-c FILE] [-t]                         run the group member\n"
+    "       gm-agent [-c FILE | -s SOCKET] COMMAND [json]   run a command\n"
+    "\n"
+    "Set up        enrol           Enrol this host with a one-time token\n"
+    "Monitor       show            Show registration, keys, ACLs, counters and logs\n"
+    "Troubleshoot  explain         Diagnose this member step by step\n"
+    "              trace           Show how a packet would be handled\n"
+    "              capture         Capture LAN and WAN packets to a file\n"
+    "              debug, undebug  Enable or disable debug logging\n"
+    "Control       clear           Delete the keys and re-register\n"
+    "              close           Block LAN-WAN traffic until the agent starts\n"
+    "              open            Unblock a stopped member; traffic is unencrypted\n"
+    "Shell         repeat, terminal, completion\n"
+    "\n"
+    "  -c FILE        configuration (default /etc/quorate/gm-agent.conf)\n"
+    "  -t             check the configuration and this host, then exit\n"
+    "  -s SOCKET      status socket of the agent to query\n"
+    "  -V, --version  print the version\n"
+    "\n"
+    "'gm-agent COMMAND --help' shows an example; 'gm-agent help all' lists commands.\n"
+    "Keywords can be abbreviated (sh cry gd); a trailing ? lists what can follow.\n"
+    "Exit status: 0 success, 1 failure or usage error, 2 invalid configuration.\n";
+
+const struct command_help command_line_help = {"gm-agent", overview, &list, example_at};
 
 static enum command_line_kind wrong(const char *what)
 {

@@ -2,6 +2,7 @@
 #ifndef GM_AGENT_SHOW_COMMAND_LINE_H
 #define GM_AGENT_SHOW_COMMAND_LINE_H
 
+#include "base/text/command_help.h"
 #include "base/trail/trail_show.h"
 #include "gm-agent/show/status.h"
 
@@ -17,6 +18,8 @@ enum command_line_kind {
     COMMAND_LINE_ENROL,
     COMMAND_LINE_HELP,
 };
+
+extern const struct command_help command_line_help;
 
 /* command: in full, as status_parse has it. traces: which are to be shown. */
 enum command_line_kind command_line_read(char **words, size_t count, char command[STATUS_COMMAND_MAX],

@@ -74,6 +74,7 @@ enum status_command status_parse(const char *line, bool *json);
 /* The commands in turn but for "trace", NULL behind the last; what each is for. */
 const char *status_command_words(size_t index);
 const char *status_command_summary(size_t index);
+const char *status_command_example(size_t index);
 /* What stands behind the first word of a command, without "json". */
 const char *status_words(const char *line, char out[STATUS_COMMAND_MAX]);
 /* NUL-ended, cut at cap. Returns the length. CLEAR and UNKNOWN have answers too: what was done is up to the

@@ -27,41 +27,50 @@ static bool normalize(const char *line, char words[STATUS_COMMAND_MAX], bool *js
 }
 
 static const struct {
-    const char *words, *summary;
+    const char *words, *summary, *example;
     enum status_command command;
 } table[] = {
-    {"show crypto gdoi", "Group, registration, key server, data path, keys", STATUS_SHOW_GDOI},
-    {"show crypto gdoi detail", "The same", STATUS_SHOW_GDOI},
-    {"show crypto gdoi group GROUP", "The same, by the name of the group", STATUS_SHOW_GROUP},
-    {"show crypto gdoi feature", "Versions of the key server and of this member", STATUS_SHOW_FEATURE},
-    {"show crypto gdoi feature NAME", "Whether they can do that: suite-b, deny-entries, ...",
+    {"show crypto gdoi", "Show registration, data path and key status", NULL, STATUS_SHOW_GDOI},
+    {"show crypto gdoi detail", "Alias of \"show crypto gdoi\"", NULL, STATUS_SHOW_GDOI},
+    {"show crypto gdoi group GROUP", "Show the status of one group", "show crypto gdoi group G1",
+     STATUS_SHOW_GROUP},
+    {"show crypto gdoi feature", "Show key server and member versions", NULL, STATUS_SHOW_FEATURE},
+    {"show crypto gdoi feature NAME", "Show support for a feature", "show crypto gdoi feature suite-b",
      STATUS_SHOW_FEATURE},
-    {"show crypto gdoi rekey sa", "The SA that rekeys come under", STATUS_SHOW_REKEY_SA},
-    {"show crypto gdoi rekey sa detail", "The same with algorithms and lifetimes",
+    {"show crypto gdoi rekey sa", "Show the rekey SA", NULL, STATUS_SHOW_REKEY_SA},
+    {"show crypto gdoi rekey sa detail", "Show the rekey SA with algorithms and lifetimes", NULL,
      STATUS_SHOW_REKEY_SA_DETAIL},
-    {"show crypto gdoi ipsec sa", "What the group's keys are for", STATUS_SHOW_GDOI_SA},
-    {"show crypto gdoi gm", "The part about the member", STATUS_SHOW_GM},
-    {"show crypto gdoi gm rekey", "Rekeys received and acknowledgements sent", STATUS_SHOW_REKEY},
-    {"show crypto gdoi gm rekey detail", "The same, and the SA that they come under",
+    {"show crypto gdoi ipsec sa", "Show the group's IPsec SAs and selectors", NULL, STATUS_SHOW_GDOI_SA},
+    {"show crypto gdoi gm", "Show this member's registration status", NULL, STATUS_SHOW_GM},
+    {"show crypto gdoi gm rekey", "Show rekeys received and acknowledged", NULL, STATUS_SHOW_REKEY},
+    {"show crypto gdoi gm rekey detail", "Show rekey counters and the rekey SA", NULL,
      STATUS_SHOW_REKEY_DETAIL},
-    {"show crypto gdoi gm identifier", "Sender ids, for counter modes", STATUS_SHOW_IDENTIFIER},
-    {"show crypto gdoi gm pubkey", "The public key that rekeys are verified with", STATUS_SHOW_PUBKEY},
-    {"show crypto gdoi gm replay", "Pseudotime, and packets that its window refused", STATUS_SHOW_REPLAY},
-    {"show crypto gdoi gm acl", "What is protected, and local exceptions", STATUS_SHOW_ACL},
-    {"show crypto gdoi gm acl download", "What is protected", STATUS_SHOW_ACL_DOWNLOAD},
-    {"show crypto gdoi gm acl local", "Local exceptions", STATUS_SHOW_ACL_LOCAL},
-    {"show crypto gdoi gm path", "The ways to hosts behind other members", STATUS_SHOW_PATH},
-    {"show crypto gdoi gm dataplane counters", "Packets and octets by DSCP", STATUS_SHOW_DATAPLANE},
-    {"show crypto ipsec sa", "Keys in use and packet counters", STATUS_SHOW_IPSEC},
-    {"show crypto ipsec sa detail", "The same, errors one by one", STATUS_SHOW_IPSEC_DETAIL},
-    {"show crypto isakmp sa", "The phase-1 SA with the key server", STATUS_SHOW_ISAKMP},
-    {"show crypto isakmp sa detail", "The same with algorithms and lifetime", STATUS_SHOW_ISAKMP_DETAIL},
-    {"show logging", "The last lines of the log", STATUS_SHOW_LOGGING},
-    {"show ip traffic", "Packets and fragments that the kernel counted", STATUS_SHOW_TRAFFIC},
-    {"show crypto eli", "Algorithms that the data path can take", STATUS_SHOW_ELI},
-    {"show crypto eli detail", "The same, one by one", STATUS_SHOW_ELI_DETAIL},
-    {"explain", "Why this member does not work, step by step", STATUS_EXPLAIN},
-    {"clear crypto gdoi", "Drop the keys and register anew", STATUS_CLEAR},
+    {"show crypto gdoi gm identifier", "Show sender IDs for counter-mode ciphers", NULL,
+     STATUS_SHOW_IDENTIFIER},
+    {"show crypto gdoi gm pubkey", "Show the public key that verifies rekeys", NULL, STATUS_SHOW_PUBKEY},
+    {"show crypto gdoi gm replay", "Show time-based anti-replay status", NULL, STATUS_SHOW_REPLAY},
+    {"show crypto gdoi gm acl", "Show the downloaded and local ACLs", NULL, STATUS_SHOW_ACL},
+    {"show crypto gdoi gm acl download", "Show the ACL downloaded from the key server", NULL,
+     STATUS_SHOW_ACL_DOWNLOAD},
+    {"show crypto gdoi gm acl local", "Show local deny entries", NULL, STATUS_SHOW_ACL_LOCAL},
+    {"show crypto gdoi gm path", "Show path MTU probe results", NULL, STATUS_SHOW_PATH},
+    {"show crypto gdoi gm dataplane counters", "Show packet and byte counters by DSCP", NULL,
+     STATUS_SHOW_DATAPLANE},
+    {"show crypto ipsec sa", "Show IPsec SAs and packet counters", NULL, STATUS_SHOW_IPSEC},
+    {"show crypto ipsec sa detail", "Show IPsec SAs with all error counters", NULL, STATUS_SHOW_IPSEC_DETAIL},
+    {"show crypto isakmp sa", "Show IKE phase 1 SAs", NULL, STATUS_SHOW_ISAKMP},
+    {"show crypto isakmp sa detail", "Show IKE SAs with algorithms and lifetimes", NULL,
+     STATUS_SHOW_ISAKMP_DETAIL},
+    {"show logging", "Show the log buffer in IOS format", NULL, STATUS_SHOW_LOGGING},
+    {"show ip traffic", "Show kernel IP and UDP counters", NULL, STATUS_SHOW_TRAFFIC},
+    {"show crypto eli", "Show the data path's crypto capabilities", NULL, STATUS_SHOW_ELI},
+    {"show crypto eli detail", "List each algorithm the data path supports", NULL, STATUS_SHOW_ELI_DETAIL},
+    {"explain",
+     "Diagnose this member step by step\n"
+     "Observes traffic for three seconds, stops at the first failed check and\n"
+     "suggests a fix.",
+     NULL, STATUS_EXPLAIN},
+    {"clear crypto gdoi", "Delete the keys and re-register", NULL, STATUS_CLEAR},
 };
 
 /* A last word in capitals stands for any one. */
@@ -97,6 +106,11 @@ const char *status_command_words(size_t index)
 const char *status_command_summary(size_t index)
 {
     return table[index].summary;
+}
+
+const char *status_command_example(size_t index)
+{
+    return table[index].example;
 }
 
 const char *status_words(const char *line, char out[STATUS_COMMAND_MAX])

@@ -29,7 +29,7 @@ ksctl_understands() {
     (cd "$dir/files" && "$NETLAB_BIN/ksctl" -s http://127.0.0.1:9 "${words[@]}") <<< token > "$dir/out" 2>&1
     code=$?
     cat "$dir/out" >> "$dir/ksctl.log"
-    [ $code = 3 ] || [ $code = 0 ] || grep -q '^ksctl: the command goes on with' "$dir/out" || { echo "# exit $code"; cat "$dir/out"; return 1; }
+    [ $code = 3 ] || [ $code = 0 ] || grep -q '^ksctl: incomplete command: expected' "$dir/out" || { echo "# exit $code"; cat "$dir/out"; return 1; }
 }
 gm_agent_understands() {
     local line=${1#gm-agent }

@@ -263,7 +263,7 @@ static void the_wrong_word_is_named_and_a_question_answered(void **state)
         const char *said;
     } rows[] = {
         {"shwo groups", 2, "ksctl: \"shwo\": did you mean \"show\"?\n"},
-        {"show groups now", 2, "\"now\": nothing comes behind"},
+        {"show groups now", 2, "\"now\": unexpected argument"},
         {"SHOW Groups", 0, "G1"},
         {"show groups json", 0, "\"members\""},
         {"rekey ?", 0, "rekey GROUP replace-now"},
@@ -457,7 +457,7 @@ static void events_are_lines(void **state)
 
 static void help_names_every_command(void **state)
 {
-    struct run run = ksctl(*state, "help");
+    struct run run = ksctl(*state, "help all");
     assert_int_equal(run.code, 0);
     assert_non_null(strstr(run.out, "show crypto gdoi ks policy"));
     assert_non_null(strstr(run.out, "rekey GROUP"));
@@ -468,65 +468,19 @@ static void help_names_every_command(void **state)
     run_close(&run);
 }
 
-/* What bash would offer after these words. */
-static void assert_offered(const char *script, const char *words, const char *wanted)
-{
-    char command[8192], got[1024] = "";
-    snprintf(
-        command, sizeof(command),
-        "set -- %s; . '%s'; COMP_WORDS=(ksctl \"$@\"); COMP_CWORD=$(($#)); _ksctl; echo \"${COMPREPLY[*]}\"",
-        words, script);
-    int ends[2];
-    assert_int_equal(pipe(ends), 0);
-    pid_t pid = fork();
-    assert_true(pid >= 0);
-    if (pid == 0) {
-        dup2(ends[1], 1);
-        execlp("bash", "bash", "-c", command, (char *)NULL);
-        _exit(98);
-    }
-    close(ends[1]);
-    size_t len = 0;
-    for (ssize_t n; len < sizeof(got) - 1 && (n = read(ends[0], got + len, sizeof(got) - 1 - len)) > 0;)
-        len += (size_t)n;
-    close(ends[0]);
-    int status;
-    waitpid(pid, &status, 0);
-    got[strcspn(got, "\n")] = '\0';
-    assert_string_equal(got, wanted);
-}
-
-static void bash_completes_words(void **state)
-{
-    struct fixture *f = *state;
-    char path[128];
-    struct run run = ksctl(f, "completion bash");
-    assert_int_equal(run.code, 0);
-    snprintf(path, sizeof(path), "%s.bash", f->dir);
-    FILE *file = fopen(path, "w");
-    assert_non_null(file);
-    fputs(run.out, file);
-    fclose(file);
-    assert_offered(path, "sh", "show");
-    assert_offered(path, "-s http : //x json show crypto isakmp ''", "sa");
-    assert_offered(path, "show crypto gdoi ks me", "members");
-    assert_offered(path, "show crypto gdoi ks members s", "summary");
-    assert_offered(path, "show crypto gdoi ks frob x", "");
-    unlink(path);
-    run_close(&run);
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup_unanswered_server, teardown_server)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(text_is_as_on_routers, setup_two, teardown_server),
-        cmocka_unit_test_setup_teardown(words_may_be_shortened_while_they_are_clear, setup_two, teardown_server),
+        cmocka_unit_test_setup_teardown(words_may_be_shortened_while_they_are_clear, setup_two,
+                                        teardown_server),
         TEST(a_lone_server_is_shown_as_one),
         TEST(a_key_that_waits_for_its_turn_has_its_whole_life),
         TEST(one_group_can_be_asked_for),
         TEST(json_is_what_the_api_says),
-        cmocka_unit_test_setup_teardown(tech_has_what_the_others_say, setup_unanswered_server, teardown_server),
+        cmocka_unit_test_setup_teardown(tech_has_what_the_others_say, setup_unanswered_server,
+                                        teardown_server),
         TEST(metrics_are_printed_as_they_came),
         cmocka_unit_test_setup_teardown(every_command_of_the_routes_is_understood, setup_unanswered_server,
                                         teardown_server),
@@ -539,7 +493,6 @@ int main(void)
         TEST(a_servers_text_moves_no_cursor),
         TEST(events_are_lines),
         TEST(help_names_every_command),
-        TEST(bash_completes_words),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -85,12 +85,12 @@ static void the_wrong_word_is_named(void **state)
         {"show gruops", "\"gruops\": did you mean \"groups\"?"},
         {"show crypt0 gdoi", "\"crypt0\": did you mean \"crypto\"?"},
         {"show frob", "\"frob\": expected crypto or groups"},
-        {"show groups now", "\"now\": nothing comes behind the words before it"},
+        {"show groups now", "\"now\": unexpected argument"},
         {"cl x", "\"cl\" is ambiguous: clear or cluster"},
-        {"show", "the command goes on with crypto or groups"},
-        {"rekey", "the command goes on with GROUP"},
-        {"cluster certs renew", "the command goes on with NODE"},
-        {"", "the command goes on with show, rekey, clear or cluster"},
+        {"show", "incomplete command: expected crypto or groups"},
+        {"rekey", "incomplete command: expected GROUP"},
+        {"cluster certs renew", "incomplete command: expected NODE"},
+        {"", "incomplete command: expected show, rekey, clear or cluster"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         char said[COMMAND_SAID_MAX];

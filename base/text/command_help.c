@@ -1,0 +1,239 @@
+#include "base/text/command_help.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "base/compiler.h"
+
+/* Commands that every program handles before it consults its own table. They cannot be abbreviated. */
+static const struct {
+    const char *words, *summary, *example;
+} builtins[] = {
+    {"repeat N every SECONDS show ...", "Repeat a show command, with timestamps",
+     "repeat 3 every 10 show crypto gdoi"},
+    {"terminal exec prompt timestamp",
+     "Timestamp all output in this shell\n"
+     "Prints a variable assignment; pass it to the shell's eval.",
+     NULL},
+    {"completion bash",
+     "Print the bash completion script\n"
+     "Load it with the shell's source command. The packages install it for you.",
+     NULL},
+};
+
+static const char *builtin_words(size_t index)
+{
+    return index < ARRAY_LEN(builtins) ? builtins[index].words : NULL;
+}
+
+static const char *builtin_summary(size_t index)
+{
+    return builtins[index].summary;
+}
+
+static const char *builtin_example(size_t index)
+{
+    return builtins[index].example;
+}
+
+static const struct command_list builtin_list = {builtin_words, builtin_summary};
+
+static bool starts_with(char *const *typed, size_t count, const char *word)
+{
+    return count > 0 && strcasecmp(typed[0], word) == 0;
+}
+
+static bool is_builtin(char *const *typed, size_t count)
+{
+    char word[COMMAND_WORD_MAX];
+    for (size_t i = 0; i < ARRAY_LEN(builtins); i++)
+        if (command_word_at(builtins[i].words, 0, word) && starts_with(typed, count, word))
+            return true;
+    return false;
+}
+
+/* Drops the first word if it is the given one. */
+static bool skip(char *const **typed, size_t *count, const char *word)
+{
+    if (!starts_with(*typed, *count, word))
+        return false;
+    ++*typed;
+    --*count;
+    return true;
+}
+
+/* ---- help ---- */
+
+static size_t words_before_help_flag(char *const *typed, size_t count)
+{
+    size_t i = 0;
+    while (i < count && strcmp(typed[i], "--help") != 0 && strcmp(typed[i], "-h") != 0)
+        i++;
+    return i;
+}
+
+static void print_entry(const struct command_help *help, size_t index, FILE *out)
+{
+    const char *words = help->list->words(index), *example = help->example(index);
+    const char *line = help->list->summary(index), *end = ".";
+    fprintf(out, "usage: %s %s\n", help->program, words);
+    while (*line != '\0') {
+        size_t len = strcspn(line, "\n");
+        fprintf(out, "  %.*s%s\n", (int)len, line, end);
+        line += len + (line[len] == '\n');
+        end = "";
+    }
+    fprintf(out, "  Example: %s %s\n", help->program, example != NULL ? example : words);
+}
+
+static bool has_subcommand_at(const char *words, size_t position)
+{
+    char word[COMMAND_WORD_MAX];
+    return command_word_at(words, position, word) && !command_is_argument(word) && word[0] != '-';
+}
+
+/* Describes each form of the named command in full, then lists its subcommands. */
+static err_t describe(const struct command_help *help, char *const *typed, size_t count, FILE *out,
+                      char error[COMMAND_SAID_MAX])
+{
+    struct command_matches matches;
+    err_t err = command_match(help->list, typed, count, &matches, error);
+    if (err != E_OK)
+        return err;
+    const char *gap = "";
+    size_t subcommands = 0;
+    for (size_t i = 0; i < matches.count; i++) {
+        if (matches.count > 1 && has_subcommand_at(help->list->words(matches.index[i]), count)) {
+            matches.index[subcommands++] = matches.index[i];
+            continue;
+        }
+        fputs(gap, out);
+        print_entry(help, matches.index[i], out);
+        gap = "\n";
+    }
+    if (subcommands > 0)
+        fprintf(out, "%sSubcommands (add --help for details):\n", gap);
+    for (size_t i = 0; i < subcommands; i++)
+        command_print_summary(help->list, matches.index[i], out);
+    return E_OK;
+}
+
+static void list_all(const struct command_list *list, FILE *out)
+{
+    for (size_t i = 0; list->words(i) != NULL; i++)
+        command_print_summary(list, i, out);
+}
+
+/* ---- completion ---- */
+
+/* The script splits COMP_LINE itself because COMP_WORDS breaks URLs and IPv6 addresses at colons. Group names
+ * come from a server, so they are quoted and never pass through compgen -W, which would expand them. */
+static const char bash_function[] =
+    "_quorate_complete()\n"
+    "{\n"
+    "    local line=${COMP_LINE:0:COMP_POINT} current='' first=1 word name\n"
+    "    local -a words candidates=()\n"
+    "    read -a words <<< \"$line\"\n"
+    "    if [[ $line != *[^\\\\][[:space:]] ]]; then\n"
+    "        current=${words[-1]}\n"
+    "        unset 'words[-1]'\n"
+    "    fi\n"
+    "    words=(\"${words[@]/#\\~\\//$HOME/}\")\n"
+    "    while [[ ${words[first]-} == -* ]]; do\n"
+    "        case ${words[first]} in\n"
+    "        --*=* | -[!-]?* | -[thV]) ((first += 1)) ;;\n"
+    "        *) ((first += 2)) ;;\n"
+    "        esac\n"
+    "    done\n"
+    "    COMPREPLY=()\n"
+    "    if ((first > ${#words[@]})); then\n"
+    "        compopt -o default 2> /dev/null\n"
+    "        return 0\n"
+    "    fi\n"
+    "    while read -r word; do\n"
+    "        case $word in\n"
+    "        GROUP)\n"
+    "            while IFS= read -r name; do\n"
+    "                candidates+=(\"$name\")\n"
+    "            done < <(\"${words[@]:0:first}\" completion groups 2> /dev/null) ;;\n"
+    "        FILE) compopt -o default 2> /dev/null ;;\n"
+    "        [[:lower:]-]*) candidates+=(\"$word\") ;;\n"
+    "        esac\n"
+    "    done < <(\"${words[0]}\" completion next \"${words[@]:first}\" 2> /dev/null | sort -u)\n"
+    "    for word in \"${candidates[@]}\"; do\n"
+    "        [[ $word != \"$current\"* ]] || printf -v \"COMPREPLY[${#COMPREPLY[@]}]\" %q \"$word\"\n"
+    "    done\n"
+    "}\n";
+
+static void print_next_words(const struct command_list *list, char *const *typed, size_t count, FILE *out)
+{
+    struct command_matches matches;
+    char word[COMMAND_WORD_MAX], error[COMMAND_SAID_MAX];
+    if (command_match(list, typed, count, &matches, error) != E_OK)
+        return;
+    for (size_t i = 0; i < matches.count; i++)
+        if (command_word_at(list->words(matches.index[i]), count, word))
+            fprintf(out, "%s\n", word);
+}
+
+/* Prints the keywords and argument names that may follow the typed words, one per line. */
+static void complete(const struct command_list *list, char *const *typed, size_t count, FILE *out)
+{
+    enum { REPEAT_WORDS = 4 }; /* repeat N every SECONDS */
+    if (count == 0)
+        fputs("help\njson\n", out);
+    skip(&typed, &count, "json");
+    skip(&typed, &count, "help");
+    if (count > REPEAT_WORDS && starts_with(typed, count, "repeat")) {
+        typed += REPEAT_WORDS;
+        count -= REPEAT_WORDS;
+    }
+    if (count == 0 || is_builtin(typed, count))
+        print_next_words(&builtin_list, typed, count, out);
+    print_next_words(list, typed, count, out);
+}
+
+static err_t run_completion(const struct command_help *help, char *const *typed, size_t count, FILE *out,
+                            char error[COMMAND_SAID_MAX])
+{
+    if (skip(&typed, &count, "next")) {
+        complete(help->list, typed, count, out);
+        return E_OK;
+    }
+    if (count == 1 && starts_with(typed, count, "bash")) {
+        fprintf(out, "%scomplete -F _quorate_complete %s\n", bash_function, help->program);
+        return E_OK;
+    }
+    snprintf(error, COMMAND_SAID_MAX, "completion: expected bash, the only supported shell");
+    return E_RANGE;
+}
+
+bool command_help_is_requested(char *const *typed, size_t count)
+{
+    skip(&typed, &count, "json");
+    return starts_with(typed, count, "help") || starts_with(typed, count, "completion") ||
+           words_before_help_flag(typed, count) < count;
+}
+
+err_t command_help_run(const struct command_help *help, char *const *typed, size_t count, FILE *out,
+                       char error[COMMAND_SAID_MAX])
+{
+    skip(&typed, &count, "json");
+    bool has_flag = words_before_help_flag(typed, count) < count;
+    count = words_before_help_flag(typed, count);
+    if (starts_with(typed, count, "completion") && (!has_flag || starts_with(typed + 1, count - 1, "next")))
+        return run_completion(help, typed + 1, count - 1, out, error);
+    skip(&typed, &count, "help");
+    if (count == 0) {
+        fputs(help->overview, out);
+        return E_OK;
+    }
+    if (count == 1 && starts_with(typed, count, "all")) {
+        list_all(help->list, out);
+        list_all(&builtin_list, out);
+        return E_OK;
+    }
+    struct command_help builtin = {
+        .program = help->program, .list = &builtin_list, .example = builtin_example};
+    return describe(is_builtin(typed, count) ? &builtin : help, typed, count, out, error);
+}
