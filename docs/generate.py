@@ -95,9 +95,9 @@ def event_rows(root):
 
 
 def events(root):
-    out = [MADE, "# Events\n",
-           "Every line that Quorate logs, as `%FACILITY-severity-NAME: text`. `%s`, `%u` and the like stand for what the",
-           "line is about. Severities are those of syslog: "
+    out = [MADE, "# Log messages\n",
+           "Messages have the form `%FACILITY-severity-NAME: text`. In alerts and hooks, match the mnemonic rather than the text.",
+           "`%s`, `%u` and similar are placeholders for values. Severities follow syslog: "
            + ", ".join("%d %s" % pair for pair in enumerate(SEVERITIES)) + "."]
     for row in event_rows(root):
         if isinstance(row, str):
@@ -125,68 +125,132 @@ def table_rows(root, path, macro, columns):
     return rows
 
 
+API_INTRODUCTION = """\
+`ksd` serves JSON (UTF-8) over HTTP/1.1 on `api.listen`, by default `http://127.0.0.1:8480`. Non-loopback addresses use TLS
+and require authentication; see [API access](../how-to/api-access.md). No response contains group keys or pre-shared keys
+in readable form. `GET /v1/openapi.json` returns the [OpenAPI 3.1 description](../openapi.json).
+
+## Routes
+
+`{g}` is a group name and `{identity}` is a member identity as shown in the member list, both percent-encoded.
+Every GET route also supports HEAD.
+
+| Method | Path | Description | Role | ksctl |
+|---|---|---|---|---|"""
+
+API_GUIDE = r"""
+## Access control
+
+- The Role column gives the [role](../how-to/api-access.md) that a route requires. A missing or invalid token returns 401
+  (`not-proven`). An insufficient role returns 403 (`role`), with the user's `role` and the required one in `needs`.
+- The Unix socket (`api.socket`) accepts changes from root and the group `quorate`:
+  `curl --unix-socket /run/ksd/ksd.sock -X POST http://localhost/v1/...`.
+- Any local user can read on the loopback port. Changes there require root, the server's own user or a token, unless
+  `api.loopback_writes` is true. Other requests return 403 (`socket-only`), with the socket path in `socket`.
+- On loopback, `Host` must be an IP address or `localhost`. `Origin`, if present, must match `Host`. This prevents other
+  websites from using the API through a browser.
+
+## Conventions
+
+- **Units.** Times are RFC 3339 in UTC. The suffixes `_s`, `_ms`, `_octets` and `_bits` give a field's unit. `remaining_s`
+  is measured in cluster time when the response is generated.
+- **Consistency.** A write returns after it is committed and applied, so a later GET on that server reflects it.
+- **Caching.** Responses from replicated state include `X-Applied-Index` (the Raft index) and an `ETag`. Send the ETag in
+  `If-None-Match` to get 304 if nothing has been committed since.
+- **Pagination.** In member lists, `next` is the `cursor` for the next page, or null. Members that register during
+  pagination may be omitted, but none appears twice.
+- **Compression.** With `Accept-Encoding: gzip`, lists of 8 kB or more are compressed and keep the same weak `ETag`. POST
+  responses can contain tokens and are never compressed, so the compressed length cannot reveal a secret.
+- **Event stream.** `GET /v1/events` with `Accept: text/event-stream` streams server-sent events, starting from `after`,
+  `Last-Event-ID` or the current time. A client that stops reading is disconnected.
+
+## Limits
+
+- A request body must be `application/json` with `Content-Length`. The limit is 65536 bytes, or 8 MiB for PUT and PATCH.
+- A client has 15 seconds from connecting, or from the previous response, to send a request and read the response.
+  Reading 256 kB in that time extends the deadline by another 15 seconds.
+- With 192 or more connections open, a new connection closes the one that has been slowest to send its request.
+
+## Retrying requests
+
+Send a random `Idempotency-Key` (1 to 255 characters) with a POST, PUT or PATCH. If the response is lost, repeat the request
+on any key server: it runs only once and returns the same response. A request that failed is run again. The cluster
+remembers the last 256 keys.
+
+- 503 (`outcome-unknown`): the first request is still running, or its server stopped before recording the result.
+- 422 (`key-reused`): the key was used for a different request.
+
+The header requires cluster level 2. It is ignored for `/v1/debug`, `/v1/cluster/init`, `/v1/cluster/join`,
+`/v1/cluster/backup` and `upstream/probe`.
+
+## Tracking a rekey or clear
+
+The response includes `Location: /v1/operations/{n}`. Any key server can report the progress at that path, even if the
+original server fails.
+
+| `state` | Meaning |
+|---|---|
+| `waiting` | The new keys have not been generated yet. |
+| `telling` | The rekey is being sent to members. |
+| `registering` | Members are re-registering (clear only). |
+| `changing` | Members have the new key and switch to it at `in_use`. |
+| `deleting` | The replaced keys are being deleted. |
+| `done` | The operation is complete. |
+| `gone` | The group was removed. |
+
+`now` describes the state in words. `answered` is how many of the `members` have responded; it is null while only the
+primary has that count.
+
+With `If-Match: "57"`, a rekey or clear runs only if the group's `seq` is still 57, and otherwise returns 412 (`changed`).
+Routes other than rekey, clear and policy are not versioned and return 412 for any `If-Match` except `*`.
+
+## Changing the policy
+
+The JSON has the structure of ksd.conf(5): sections are objects and lists are arrays. `GET /v1/policy` returns the whole policy
+and its `revision`, which is also the `ETag`. Pre-shared keys appear as `"keep": true`, which leaves them unchanged.
+
+```
+curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json' -H 'If-Match: "7"' \
+     -d '{"tek": {"lifetime_s": 3600}}' 'http://localhost/v1/policy/groups/G1?author=ticket-4711'
+```
+
+- `PUT` replaces each list in the body and leaves omitted lists unchanged. `PATCH` (RFC 7396) uses objects keyed by name or
+  peer: `{"psk": {"10.1.13.2": {"secret": "..."}, "10.1.14.2": null}}`.
+- Send certificates as PEM text (`certificate`, `crl`). The server never reads a local file named in a request.
+- `If-Match` gives the revision that the change is based on; `*` matches any. If there is a newer one, the response is 409
+  (`newer-revision`) with the current `revision`. Without the header, `revision` in the body is the base, and concurrent
+  changes to other parts of the policy are kept. With neither, the change is accepted only if it cannot overwrite another author's.
+- `dry_run=true` reports the changes without applying them. `author` is recorded in the history, unverified. `act` is an ID of
+  32 random hexadecimal digits; requests with the same ID are applied only once.
+
+| Response field | Meaning |
+|---|---|
+| `revision` | The resulting revision. |
+| `changes` | A description of each change. |
+| `findings` | Warnings, such as redundant ACL entries or member names that no credential authorizes. |
+| `members_shut_out` | Registered members that lose their group, member list entry or key. |
+| `arrives` | For each affected group, when the change is sent (`told`, after pending retransmissions) and when a new lifetime applies. |
+
+An invalid policy returns 422 (`bad-policy`) with the location in `place`, such as `groups[0].policy[3].src`.
+
+## Problems
+
+Errors are `application/problem+json` (RFC 9457) with `type`, `title`, `status`, `detail` and, where available, the internal
+error name in `error`. Match on `type`; the wording of `title` and `detail` can change.
+
+The HTTP library rejects some malformed requests itself, with a short HTML body and no `Content-Type`: 400 for an invalid
+request line, header or `Content-Length`; 413 for a length beyond 64 bits; 414 or 431 if the URI or headers exceed 16 kB
+(including about 50 bytes of overhead per header); 505 for a version other than HTTP/1. Input that is not HTTP closes the connection.
+
+| Status | Type | Title |
+|---|---|---|"""
+
+
 def api(root):
-    out = [MADE, "# REST API\n",
-           "HTTP/1.1 on `api.listen`, by default `http://127.0.0.1:8480`; by TLS with a token where that is an address of the network ([API access](../how-to/api-access.md)). JSON in UTF-8. `{g}` is the name of a group and",
-           "`{identity}` a member's identity as the members list shows it, both percent-encoded. HEAD is served wherever GET",
-           "is. No answer holds key material, wrapped or not.", "",
-           "| method | path | what | role | ksctl |", "|---|---|---|---|---|"]
+    out = [MADE, "# REST API\n", API_INTRODUCTION]
     for _, method, path, command, summary, role in table_rows(root, "api/routes.def", "ROUTE", "wwtttw"):
         out.append("| %s | `%s` | %s | %s | `%s` |" % (method, path, cell(summary), role.lower().replace("_", "-"), command))
-    out += ["", "## Conventions", "",
-            "- Times are RFC 3339 in UTC; what ends in `_s` is seconds, `_ms` milliseconds, `_octets` and `_bits` as they say."
-            "\n  `remaining_s` is counted in cluster time, at the moment of the answer.",
-            "- Answers from the replicated state carry `X-Applied-Index`, the Raft index that they show, and an `ETag` made of"
-            "\n  cluster and index: send it back as `If-None-Match`, and 304 says that nothing was committed since.",
-            "- Lists of members come in pages: `next` is null, or the `cursor` of the next page. Members that register while"
-            "\n  one reads appear or not; none is shown twice.",
-            "- A write is answered once it is committed and applied, so a GET that follows it shows it.",
-            "- A body is optional and has at most 65536 octets of `application/json`, with `Content-Length`; of PUT and PATCH",
-            "  it may have 8 MiB.",
-            "- `Host` must be an address or `localhost` while the API listens on loopback, and `Origin`, if there is one, must"
-            "\n  name the same host: a page of another site can neither read answers through a browser nor make it act.",
-            "- A request must be complete, and its answer read, 15 seconds after the connection or the last answer; who reads 256 kB in that time has as much again. From 192 connections on, a new one ends the one that has kept its request back longest.",
-            "- Anybody on the machine may read at the port. POST, PUT and PATCH are taken at the socket (`api.socket`, for root and the group `quorate`):",
-            "  `curl --unix-socket /run/ksd/ksd.sock -X POST http://localhost/v1/...`. At the port they are taken from root and the server's own user;",
-            "  for others they are 403 (`socket-only`) with `socket`, the path, unless ksd.conf(5) says `api.loopback_writes = true`.",
-            "- **Sent again, done once**: with `Idempotency-Key` (1 to 255 characters, drawn by chance) a POST, PUT or PATCH whose answer was lost can be sent again, to any key",
-            "  server: it does not happen twice, and the answer is the same. The last 256 are known. 503 (`outcome-unknown`): the first one is still being done, or its key server",
-            "  ended before it could say what came of it; 422 (`key-reused`): another request had that key. What failed is tried again. It does not count for `/v1/debug`,",
-            "  `/v1/cluster/init`, `join` and `backup`, and `upstream/probe`, nor before all key servers know it (level 2).",
-            "- **A rekey or clear** answers with `Location: /v1/operations/{n}`: any key server says there how far it is, also when the one that was asked is gone. `state` goes from",
-            "  `waiting` (the keys are not made yet) by `telling` or, for a clear, `registering`, `changing` (members know the key and send on it from `in_use` on) and `deleting` (older",
-            "  keys, where they are replaced) to `done`; `gone`: the group was removed. `now` says it in words, `answered` of how many `members`; null: the primary alone counts them.",
-            "- `If-Match: \"57\"` has a rekey or clear made only if the group's `seq` is still 57, else 412 (`changed`): somebody else was faster. On other paths than these and the",
-            "  policy's, `If-Match` is 412 unless it is `*`: there is nothing to compare it with.",
-            "- Lists of 8 kB and more are sent as gzip to who sends `Accept-Encoding: gzip`; the weak `ETag` is the same. Answers to POST, which may bring a token, never are, and",
-            "  nothing that GET tells is secret: how short an answer gets says nothing that it does not say itself.",
-            "- **Without a problem document**: libmicrohttpd answers some requests before anything of ours sees them, with a short HTML text and no `Content-Type`. Take the status: 400 for a",
-            "  request line that is none, a header line without a colon, a `Content-Length` that is no number; 413 for one beyond 64 bits; 414 and 431 where target or",
-            "  headers do not fit into 16 kB (each header counts some 50 octets more than it has); 505 for what is not HTTP/1. What does not even look like a request is cut off.",
-            "- `GET /v1/events` with `Accept: text/event-stream` goes on as server-sent events, from `after` or `Last-Event-ID`, else from now on. Who does not read them is cut off as well.",
-            "- `role` is who may use a path: [API access](../how-to/api-access.md) has what the roles are. 401 (`not-proven`): no token came, or one that is not good; 403 (`role`) has",
-            "  the user's `role` and the one that it `needs`.", "",
-            "`GET /v1/openapi.json` describes all of it as OpenAPI 3.1, for programs that make clients ([openapi.json](openapi.json)).", "",
-            "## Changing the policy", "",
-            "The JSON is the structure of ksd.conf(5): an object is a group, an array a list. `GET /v1/policy` gives all of it with its",
-            "`revision`, which is its `ETag`; pre-shared keys appear as `\"keep\": true`, which leaves them as they are.", "",
-            "```",
-            "curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json' -H 'If-Match: \"7\"' \\",
-            "     -d '{\"tek\": {\"lifetime_s\": 3600}}' 'http://localhost/v1/policy/groups/G1?author=ticket-4711'",
-            "```", "",
-            "- `PUT` replaces the lists that the body has; one that is absent stays. `PATCH` takes them as objects, by name or peer (RFC 7396):",
-            "  `{\"psk\": {\"10.1.13.2\": {\"secret\": \"...\"}, \"10.1.14.2\": null}}`. Certificates are PEM text (`certificate`, `crl`).",
-            "- `If-Match` names the revision that the change is for; if there is a newer one the answer is 409 (`newer-revision`) with `revision`, the",
-            "  present one. `If-Match: *` is for whatever there is. Without it `revision` in the body counts: changes of others in other",
-            "  parts are then kept. With neither the change is taken only if nobody else's can be lost.",
-            "- `dry_run=true` tells what would change. `author` is shown in the history, as told. `act` is 32 random hexadecimal digits: a request that is",
-            "  sent again with the same ones happens once.",
-            "- The answer has `revision`, `changes` in words, `findings` (entries that never decide, names that nobody can prove), and `members_shut_out`, the registered members that",
-            "  lose their group, their place in its list, or their key. `arrives` tells for each group that notices it when its members are `told` (the rekey before it is repeated first), and from when on keys have the new lifetime. What is wrong is 422 (`bad-policy`) with `place`, such as `groups[0].policy[3].src`.",
-            "- No path of the server's disk is read for a request: contents come along.", "",
-            "## Problems", "",
-            "Errors are `application/problem+json` (RFC 9457): `type`, `title`, `status`, `detail`, and `error`, the name of",
-            "the code in base/err.def, where there is one.", "", "| status | type | title |", "|---|---|---|"]
+    out.append(API_GUIDE)
     for _, status, slug, title in table_rows(root, "api/http/problem.def", "PROBLEM", "wwtt"):
         out.append("| %s | `urn:quorate:problem:%s` | %s |" % (status, slug, cell(title)))
     return "\n".join(out) + "\n"
@@ -235,10 +299,10 @@ def rfc_map(root):
                 files = table.setdefault(rfc, {}).setdefault(section, (set(), set()))[column]
                 files.add(path)
     out = [MADE, "# RFC map\n",
-           "Which file follows which section, as the comments in the source name them. A dash means the RFC as a whole."]
+           "The files that implement and test each RFC section, according to source comments. A dash means the whole RFC."]
     for rfc in sorted(table):
         out += ["", "## RFC %d%s" % (rfc, ": " + TITLES[rfc] if rfc in TITLES else ""), "",
-                "| section | source | tests |", "|---|---|---|"]
+                "| Section | Source | Tests |", "|---|---|---|"]
         for section in sorted(table[rfc], key=section_key):
             lists = [", ".join("[%s](../../%s)" % (path, path) for path in sorted(files))
                      for files in table[rfc][section]]

@@ -8,8 +8,8 @@ from generate import read, table_rows
 
 BASIC = {"int": {"type": "integer"}, "text": {"type": "string"}, "bool": {"type": "boolean"}, "time": {"type": "string", "format": "date-time"},
          "object": {}}
-PARAMETERS = {"g": "The group's name", "identity": "The member's identity, as lists of members show it", "node": "The key server's id",
-              "member": "The member's address", "n": "The number of a revision or operation", "token": "The token's name"}
+PARAMETERS = {"g": "Group name", "identity": "Member identity, as shown in the member list", "node": "Key server node ID",
+              "member": "Member address", "n": "Revision or operation number", "token": "Token name"}
 TAGS = (("/v1/groups", "groups"), ("/v1/members", "groups"), ("/v1/overview", "groups"), ("/v1/cluster", "cluster"), ("/v1/policy", "policy"),
         ("/v1/tokens", "access"), ("/v1/audit", "access"), ("/v1/user", "access"), ("/v1/", "server"), ("/", "server"))
 
@@ -55,14 +55,14 @@ def headers_of(name, method, path):
     """What a change may say in headers: that it may come again, and what it was made for."""
     out = []
     if method == "GET":
-        out.append({"name": "If-None-Match", "in": "header", "description": "The ETag of an answer that is there already",
+        out.append({"name": "If-None-Match", "in": "header", "description": "ETag of a cached response",
                     "schema": {"type": "string"}})
     else:
-        out.append({"name": "Idempotency-Key", "in": "header", "description": "Drawn by chance: sent again with it, the request happens once",
+        out.append({"name": "Idempotency-Key", "in": "header", "description": "Random value; retries with the same key run only once",
                     "schema": {"type": "string", "minLength": 1, "maxLength": 255}})
     if method != "GET" and (path.startswith("/v1/policy") or name in ("rekey", "clear")):
         out.append({"name": "If-Match", "in": "header", "schema": {"type": "string"},
-                    "description": "The %s that it is made for, in quotes, or *" % (
+                    "description": "The %s that the request is based on, in quotes, or *" % (
                         "policy's revision" if path.startswith("/v1/policy") else "group's seq")})
     return out
 
@@ -76,12 +76,12 @@ def operation(name, method, path, summary, role, shape):
         "description": "%s. Role: %s." % (summary, role.lower().replace("_", "-")),
         "tags": [next(tag for start, tag in TAGS if path.startswith(start))],
         "parameters": parameters(path, shape.get("query")) + headers_of(name, method, path),
-        "responses": {"2XX": {"description": "Done", "content": content}, "default": {"$ref": "#/components/responses/problem"}},
+        "responses": {"2XX": {"description": "Success", "content": content}, "default": {"$ref": "#/components/responses/problem"}},
     }
     if method != "GET":
         out["requestBody"] = {"content": {"application/json": {"schema": schema_of(shape.get("body", {}))}}}
     else:
-        out["responses"]["304"] = {"description": "As If-None-Match has it"}
+        out["responses"]["304"] = {"description": "Not modified"}
     if path == "/readyz" or path == "/livez":
         out["responses"]["503"] = {"$ref": "#/components/responses/problem"}
     if role == "ANYONE":
@@ -95,25 +95,25 @@ def document(root):
     paths = {}
     lacks = [row[0] for row in table_rows(root, "api/routes.def", "ROUTE", "wwtttw") if row[0] not in shapes["routes"]]
     if lacks:
-        sys.exit("api/shapes.json: routes.def has %s, and nothing says what its answers look like" % ", ".join(lacks))
+        sys.exit("api/shapes.json: routes.def has %s, but no response schema is defined" % ", ".join(lacks))
     for name, method, path, _, summary, role in table_rows(root, "api/routes.def", "ROUTE", "wwtttw"):
         paths.setdefault(path, {})[method.lower()] = operation(name, method, path, summary, role, shapes["routes"][name])
     return {
         "openapi": "3.1.0",
-        "info": {"title": "Quorate", "version": "1", "description": "The REST API of a key server. docs/reference/api.md has its conventions.",
+        "info": {"title": "Quorate", "version": "1", "description": "Key server REST API. See docs/reference/api.md for conventions.",
                  "license": {"name": "Apache-2.0", "identifier": "Apache-2.0"}, "contact": {"name": "Quorate"}},
         "servers": [{"url": "/", "description": "This key server"}],
         "security": [{}, {"token": []}],
         "tags": [{"name": tag, "description": text} for tag, text in (
-            ("groups", "Groups, their members and keys"), ("cluster", "The key servers among themselves"), ("policy", "The policy and its history"),
-            ("access", "Who may, and who did"), ("server", "This key server"))],
+            ("groups", "Groups, their members and keys"), ("cluster", "Cluster membership and status"), ("policy", "The policy and its history"),
+            ("access", "API tokens and audit records"), ("server", "This key server"))],
         "paths": paths,
         "components": {
             "schemas": {name: schema_of(shape) for name, shape in shapes["shapes"].items()},
-            "responses": {"problem": {"description": "Refused or failed (RFC 9457): " + ", ".join(statuses),
+            "responses": {"problem": {"description": "Error (RFC 9457): " + ", ".join(statuses),
                                       "content": {"application/problem+json": {"schema": {"$ref": "#/components/schemas/problem"}}}}},
             "securitySchemes": {"token": {"type": "http", "scheme": "bearer",
-                                          "description": "Wanted on addresses of the network; made by ksctl token create"}},
+                                          "description": "Required on non-loopback addresses; create one with ksctl token create"}},
         },
     }
 

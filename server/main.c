@@ -217,7 +217,7 @@ static int serve_alone(struct arguments *arguments, struct ksd_config *config, e
 {
     int fd;
     if (data_lock(config->data_dir, &fd) != E_OK) {
-        fprintf(stderr, "%sksd: %s: another ksd runs with this directory (systemctl status ksd)\n",
+        fprintf(stderr, "%sksd: %s: the data directory is in use by another ksd (see systemctl status ksd)\n",
                 event_priority(LOG_ERR), config->data_dir);
         config_free(config);
         return EXIT_RUNTIME;
@@ -283,7 +283,7 @@ static int run(struct arguments *arguments, struct ksd_config *config, const str
 static err_t read_as(const struct service_user *user, const char *path, struct ksd_config **out, struct conf_error *error)
 {
     err_t err = service_user_enter(user);
-    *error = (struct conf_error){.message = "cannot become the user of ksd"};
+    *error = (struct conf_error){.message = "cannot switch to the ksd service user"};
     if (err == E_OK)
         err = read_config(path, out, error);
     if (err == E_OK)

@@ -89,7 +89,7 @@ check "and says why" says 'SOCKET_ERROR.*bind' err
 log_files() { stat -c '%n %i' "$dir"/data/wal/*; }
 before=$(log_files)
 check "one by hand beside the service, with its file, ends with 1" exits 1 "$ksd" -c "$dir/ksd.conf"
-check "and says why" says 'another ksd runs' err
+check "and says why" says 'in use by another ksd' err
 check "and the log is that of the first" [ "$(log_files)" = "$before" ]
 
 config G1 G3
