@@ -24,6 +24,7 @@ err_t sandbox_enter(enum sandbox_role role)
 {
     if (prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0)
         return E_PERMISSION;
+    sandbox_report_denials();
     err_t err = drop_capabilities(role);
     return err == E_OK ? sandbox_filter(role) : err;
 }

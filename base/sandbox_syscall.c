@@ -10,6 +10,12 @@
 
 #define CALL(name) SCMP_SYS(name)
 
+#ifdef SANDBOX_RESULT_REGISTER
+#define DENY SCMP_ACT_TRAP
+#else
+#define DENY SCMP_ACT_ERRNO(EPERM)
+#endif
+
 static const int allowed[] = {
     /* files and descriptors */
     CALL(read), CALL(readv), CALL(pread64), CALL(preadv), CALL(preadv2), CALL(write), CALL(writev),
@@ -40,7 +46,15 @@ static const int allowed[] = {
     /* sockets; socket and socketpair themselves by family, below */
     CALL(bind), CALL(listen), CALL(accept), CALL(accept4), CALL(connect), CALL(getsockname),
     CALL(getpeername), CALL(getsockopt), CALL(setsockopt), CALL(sendto), CALL(sendmsg), CALL(sendmmsg),
-    CALL(recvfrom), CALL(recvmsg), CALL(recvmmsg), CALL(shutdown)};
+    CALL(recvfrom), CALL(recvmsg), CALL(recvmmsg), CALL(shutdown),
+    /* the same calls on 32-bit systems; libseccomp skips those that an architecture lacks */
+    CALL(_llseek), CALL(fstat64), CALL(stat64), CALL(lstat64), CALL(fstatat64), CALL(fstatfs64),
+    CALL(statfs64), CALL(truncate64), CALL(ftruncate64), CALL(fadvise64_64), CALL(arm_fadvise64_64),
+    CALL(arm_sync_file_range), CALL(fcntl64), CALL(sendfile64), CALL(mmap2), CALL(futex_time64),
+    CALL(getuid32), CALL(geteuid32), CALL(getgid32), CALL(getegid32), CALL(sigreturn),
+    CALL(rt_sigtimedwait_time64), CALL(ugetrlimit), CALL(clock_gettime64), CALL(clock_getres_time64),
+    CALL(clock_nanosleep_time64), CALL(ppoll_time64), CALL(_newselect), CALL(pselect6_time64),
+    CALL(timerfd_settime64), CALL(send), CALL(recv), CALL(recvmmsg_time64)};
 
 /* Nothing here is ever tried by a daemon that does its own work. */
 static const int deadly[] = {CALL(execve), CALL(execveat),         CALL(fork),
@@ -102,18 +116,41 @@ static int add_calls(scmp_filter_ctx filter)
     return rc;
 }
 
+/* Libraries probe for these and work without them, so they fail without a report. */
+static int add_probes(scmp_filter_ctx filter, bool is_server)
+{
+    struct scmp_arg_cmp netlink = {.arg = 0, .op = SCMP_CMP_EQ, .datum_a = AF_NETLINK};
+    int rc = seccomp_rule_add(filter, SCMP_ACT_ERRNO(ENOSYS), SCMP_SYS(io_uring_setup), 0);
+    if (rc == 0 && is_server) /* getaddrinfo lists the local addresses to sort its results */
+        rc = seccomp_rule_add(filter, SCMP_ACT_ERRNO(EPERM), SCMP_SYS(socket), 1, netlink);
+    return rc;
+}
+
+void sandbox_prepare(void)
+{
+    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ALLOW);
+    if (filter == NULL)
+        return;
+    if (seccomp_rule_add(filter, SCMP_ACT_ERRNO(ENOSYS), SCMP_SYS(io_uring_setup), 0) == 0)
+        seccomp_load(filter);
+    seccomp_release(filter);
+}
+
 err_t sandbox_filter(enum sandbox_role role)
 {
-    scmp_filter_ctx filter = seccomp_init(SCMP_ACT_ERRNO(EPERM));
+    scmp_filter_ctx filter = seccomp_init(DENY);
     if (filter == NULL)
         return E_NO_MEMORY;
+    bool is_server = role == SANDBOX_SERVER || role == SANDBOX_JOINER;
     int rc = seccomp_attr_set(filter, SCMP_FLTATR_CTL_TSYNC, 1);
     if (rc == 0)
         rc = add_calls(filter);
     if (rc == 0)
         rc = add_threads(filter);
     if (rc == 0)
-        rc = role == SANDBOX_SERVER || role == SANDBOX_JOINER
+        rc = add_probes(filter, is_server);
+    if (rc == 0)
+        rc = is_server
                  ? add_families(filter, server_families, ARRAY_LEN(server_families))
                  : add_families(filter, member_families,
                                 role == SANDBOX_MEMBER ? ARRAY_LEN(member_families) : WITHOUT_DATA);

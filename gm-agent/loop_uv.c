@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/event.h"
 #include "base/loop_uv_poll.h"
+#include "base/sandbox.h"
 #include "gm-agent/loop_uv_parts.h"
 
 struct job_task {
@@ -202,6 +203,7 @@ err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, struct event_
     struct gm_loop *loop = calloc(1, sizeof(*loop));
     *out = NULL;
     why[0] = '\0';
+    sandbox_prepare();
     if (loop == NULL || uv_loop_init(&loop->uv) != 0) {
         snprintf(why, why_size, "no memory for the loop");
         free(loop);
@@ -262,6 +264,9 @@ bool gm_loop_run(struct gm_loop *loop)
     if (loop->away)
         loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_AWAY});
     loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_START});
+    uv_run(&loop->uv, UV_RUN_NOWAIT); /* report ready only once the loop has run inside the sandbox */
+    if (loop->stopping)
+        return loop->hands_over;
     sd_notify(0, "READY=1");
     start_watchdog(loop);
     uv_run(&loop->uv, UV_RUN_DEFAULT);

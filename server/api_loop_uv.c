@@ -282,7 +282,9 @@ void server_notify_ready(struct server *server)
     uint64_t watchdog_us = 0;
     if (sd_watchdog_enabled(0, &watchdog_us) > 0)
         server->watchdog_ms = watchdog_us / 1000;
-    sd_notify(0, "READY=1");
+    uv_run(&server->loop, UV_RUN_NOWAIT); /* report ready only once the loop has run inside the sandbox */
+    if (!server->stopping)
+        sd_notify(0, "READY=1");
 }
 
 void server_notify_state(struct server *server)

@@ -353,6 +353,7 @@ err_t server_open(struct server **out, const struct server_options *options)
     server->started_wall_ms = clock_wall_ms(&clock_system);
     pthread_mutex_init(&server->health_lock, NULL);
     crypto_pool_threads();
+    sandbox_prepare();
     err_t err = uv_loop_init(&server->loop) == 0 ? E_OK : E_IO;
     server->loop_open = err == E_OK;
     if (err == E_OK)

@@ -64,6 +64,8 @@ static void turn(struct waiting *w, server_here_fn is_here)
         uv_signal_start(&w->signals[i], on_signal, signals[i]);
     }
     w->open = 1 + WAITING_SIGNALS;
+    server_notify_ready(w->server);
+    sd_notifyf(0, "STATUS=%s", w->why);
     while (!w->stopped && !is_here(w->server, w->is_second)) {
         w->is_second = false;
         uv_run(loop, UV_RUN_ONCE);
@@ -82,8 +84,6 @@ err_t server_wait(struct server *server, server_here_fn is_here, const char *why
     err_t err = server_api_open(server);
     if (err != E_OK)
         return err;
-    server_notify_ready(server);
-    sd_notifyf(0, "STATUS=%s", why);
     turn(&w, is_here);
     if (w.stopped)
         event(STOPPED, "ksd", "signal received while waiting for a cluster");

@@ -24,6 +24,16 @@ static int choose_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_l
     return SSL_TLSEXT_ERR_OK;
 }
 
+/* Prefers the post-quantum hybrid group, which needs OpenSSL 3.5; older versions reject the first list. The
+ * second key share (*) lets a peer without the group answer without an extra round trip. */
+static bool set_groups(SSL_CTX *context)
+{
+    ERR_set_mark();
+    bool hybrid = SSL_CTX_set1_groups_list(context, "*X25519MLKEM768/*X25519:P-256") == 1;
+    ERR_pop_to_mark();
+    return hybrid || SSL_CTX_set1_groups_list(context, "X25519:P-256") == 1;
+}
+
 static bool set_protocol(SSL_CTX *context)
 {
     SSL_CTX_set_options(context, SSL_OP_NO_TICKET | SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION);
@@ -39,7 +49,7 @@ static bool set_protocol(SSL_CTX *context)
            SSL_CTX_set_num_tickets(context, 0) == 1 &&
            SSL_CTX_set_ciphersuites(
                context, "TLS_AES_256_GCM_SHA384:TLS_AES_128_GCM_SHA256:TLS_CHACHA20_POLY1305_SHA256") == 1 &&
-           SSL_CTX_set1_groups_list(context, "X25519:P-256") == 1 &&
+           set_groups(context) &&
            SSL_CTX_set1_sigalgs_list(context, "ecdsa_secp256r1_sha256") == 1 &&
            SSL_CTX_set_alpn_protos(context, alpn, ALPN_LEN) == 0;
 }

@@ -60,7 +60,8 @@ field() { sed -n "s/^$2:[[:space:]]*//p" "/proc/$(cat "$dir/$1.pid")/status"; }
 is() { [ "$(field "$1" "$2")" = "$3" ] || { echo "# $1 $2: $(field "$1" "$2")"; return 1; }; }
 threads_filtered() { # every thread, not only the first
     local status
-    for status in /proc/"$(cat "$dir/$1.pid")"/task/*/status; do grep -q '^Seccomp:[[:space:]]*2$' "$status" || return 1; done
+    local filters=$(($(awk '$1 == "Seccomp_filters:" { print $2 }' /proc/$$/status) + 2)) # sandbox_prepare and sandbox_enter
+    for status in /proc/"$(cat "$dir/$1.pid")"/task/*/status; do grep -q "^Seccomp_filters:[[:space:]]*$filters$" "$status" || return 1; done
 }
 core_limit() { awk '/^Max core file size/ { exit !($5 == 0 && $6 == 0) }' "/proc/$(cat "$dir/$1.pid")/limits"; }
 e2e_notify_socket

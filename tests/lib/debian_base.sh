@@ -18,3 +18,31 @@ debian_tar() { # SUITE TAR: creates TAR unless it exists
 debian_base() { # LOG: this machine's release, as $root/build/test-base.tar
     debian_tar "$(debian_suite)" "$root/build/test-base.tar" > "$1" 2>&1
 }
+
+# debian_apt DIR SUITE ARCH TOOL ARGUMENT...: apt-get or apt-cache for another release or architecture, with
+# all state in DIR. It is for downloads only and leaves this machine's packages and sources alone.
+debian_apt() {
+    local dir=$1 suite=$2 arch=$3 tool=$4
+    shift 4
+    mkdir -p "$dir"/{lists,archives}/partial "$dir/empty"
+    touch "$dir/status"
+    echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $(debian_mirror) $suite main" > "$dir/sources.list"
+    "$tool" -o Dir::State="$dir" -o Dir::State::status="$dir/status" -o Dir::Cache="$dir" \
+        -o Dir::Etc::SourceList="$dir/sources.list" -o Dir::Etc::SourceParts="$dir/empty" \
+        -o APT::Architecture="$arch" -o APT::Architectures="$arch" -o Acquire::Languages=none \
+        -o APT::Sandbox::User=root "$@"
+}
+
+# debian_unpack DIR SUITE ARCH TREE PACKAGE...: unpacks the packages (names or files) and their dependencies
+# into TREE, without running maintainer scripts. DIR is as for debian_apt.
+debian_unpack() {
+    local apt=(debian_apt "$1" "$2" "$3" apt-get -qq) dir=$1 tree=$4 name deb
+    shift 4
+    "${apt[@]}" update && "${apt[@]}" install --download-only --no-install-recommends "$@" || return
+    for name in bin sbin lib; do mkdir -p "$tree/usr/$name" && ln -sfn "usr/$name" "$tree/$name"; done
+    for deb in "$dir"/archives/*.deb "$@"; do
+        [[ $deb = *.deb ]] || continue
+        dpkg-deb --fsys-tarfile "$deb" |
+            tar -x -C "$tree" --keep-directory-symlink --exclude=./usr/share/{doc,man,locale} --exclude=gconv || return
+    done
+}

@@ -14,7 +14,7 @@ e2e_end() {
     netlab_down
     [ -z "${QUORATE_DESCRIBED:-}" ] || check "requests and answers are as described" described_found
     for log in "$NETLAB_DIR"/*.log; do
-        check "no sanitizer finding in $(basename "$log")" bash -c "! grep -Eq 'AddressSanitizer|runtime error:|LeakSanitizer' $log"
+        check "no sanitizer finding or sandbox denial in $(basename "$log")" bash -c "! grep -Eq 'AddressSanitizer|runtime error:|LeakSanitizer|sandbox denied' $log"
     done
     [ "$failed" = 0 ] || for log in "$NETLAB_DIR"/*.log; do echo "--- $log"; tail -n 60 "$log"; done
     rm -rf "$NETLAB_DIR"

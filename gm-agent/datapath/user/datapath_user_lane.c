@@ -45,6 +45,7 @@ static err_t start(struct user_lane *lane)
     if (lane->runs)
         return E_OK;
     sigfillset(&all); /* signals are the loop's */
+    sigdelset(&all, SIGSYS); /* see base/sandbox.h */
     pthread_sigmask(SIG_SETMASK, &all, &before);
     lane->runs = pthread_create(&lane->thread, NULL, run, lane) == 0;
     pthread_sigmask(SIG_SETMASK, &before, NULL);

@@ -3,6 +3,8 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdio.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/ptrace.h>
 #include <sys/socket.h>
@@ -155,6 +157,55 @@ static void no_program_brings_new_privileges(void **state)
     assert_exit(in_child(SANDBOX_SERVER, has_new_privileges_closed), 0);
 }
 
+/* Returns 0 if calling it twice writes exactly the expected text to standard error. */
+static int reports(int (*call)(void), const char *expected)
+{
+    char text[512] = "";
+    int pipes[2];
+    if (pipe2(pipes, O_NONBLOCK) != 0 || dup2(pipes[1], STDERR_FILENO) < 0)
+        return 1;
+    call();
+    call();
+    if (read(pipes[0], text, sizeof(text) - 1) < 0 && errno != EAGAIN)
+        return 2;
+    return strcmp(text, expected) == 0 ? 0 : 3;
+}
+
+static int mount_is_reported(void)
+{
+    char line[256];
+    snprintf(line, sizeof(line),
+             "%s: sandbox denied system call mount (%d); if the program fails, see "
+             "docs/reference/platforms.md\n",
+             program_invocation_short_name, SYS_mount);
+    return reports(mount_something, line);
+}
+
+static int netlink_is_not_reported(void)
+{
+    return reports(open_a_netlink_socket, "");
+}
+
+static void an_unexpected_denial_is_reported_once(void **state)
+{
+    (void)state;
+    assert_exit(in_child(SANDBOX_SERVER, mount_is_reported), 0);
+    assert_exit(in_child(SANDBOX_SERVER, netlink_is_not_reported), 0);
+}
+
+static int use_io_uring(void)
+{
+    if (syscall(SYS_io_uring_setup, 1, NULL) >= 0 || errno != ENOSYS)
+        return 1;
+    return syscall(SYS_io_uring_enter, -1, 0, 0, 0, NULL, 0) < 0 && errno == EPERM ? 0 : 2;
+}
+
+static void io_uring_is_denied(void **state)
+{
+    (void)state;
+    assert_exit(in_child(SANDBOX_SERVER, use_io_uring), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -165,6 +216,8 @@ int main(void)
         cmocka_unit_test(netlink_is_for_members_only),
         cmocka_unit_test(what_is_not_on_the_list_is_refused),
         cmocka_unit_test(no_program_brings_new_privileges),
+        cmocka_unit_test(an_unexpected_denial_is_reported_once),
+        cmocka_unit_test(io_uring_is_denied),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
