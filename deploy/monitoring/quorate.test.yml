@@ -2,7 +2,7 @@
 rule_files: [quorate.rules.yml]
 evaluation_interval: 1m
 tests:
-  - name: a cluster of three that is well raises nothing
+  - name: a healthy three-server cluster raises no alerts
     interval: 1m
     input_series:
       - {series: 'up{job="quorate",instance="ks1"}', values: '1x60'}
@@ -22,7 +22,7 @@ tests:
       - {eval_time: 50m, alertname: QuoratePrimaries}
       - {eval_time: 50m, alertname: QuorateMembersSilent}
       - {eval_time: 50m, alertname: QuorateClock}
-  - name: one that serves nobody, no primary, silent members, a wrong clock
+  - name: no ready server, no primary, unacknowledged rekeys and clock skew
     interval: 1m
     input_series:
       - {series: 'up{job="quorate",instance="ks3"}', values: '0x60'}
@@ -38,33 +38,33 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: quorate, instance: ks3}
             exp_annotations:
-              summary: "Key server ks3 does not answer"
-              description: "Members use the others meanwhile. If it runs, its token or certificate for Prometheus may have expired: ksctl token list."
+              summary: "Key server ks3 cannot be scraped"
+              description: "Members fail over to the other key servers. If ksd is running, check whether its API certificate or the Prometheus token has expired ('ksctl token list')."
       - eval_time: 50m
         alertname: QuorateNoKeyServerReady
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
-              summary: "No key server serves members"
-              description: "Branches send on the keys that they have until those end. ksctl cluster status on each server."
+              summary: "No key server is ready"
+              description: "Members keep forwarding traffic until their keys expire. Run 'ksctl cluster status' on each server."
       - eval_time: 50m
         alertname: QuoratePrimaries
         exp_alerts:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: "0 key servers are primary; expected one"
-              description: "Without a primary no new keys are made. ksctl cluster status."
+              description: "The cluster cannot generate new keys without a primary. Run 'ksctl cluster status'."
       - eval_time: 50m
         alertname: QuorateMembersSilent
         exp_alerts:
           - exp_labels: {severity: warning, job: quorate, instance: ks1}
             exp_annotations:
-              summary: "Many rekeys of ks1 are not acknowledged"
-              description: "ksctl show crypto gdoi ks members names who missed them."
+              summary: "Many rekeys from ks1 are not acknowledged"
+              description: "Run 'ksctl show crypto gdoi ks members' to see which members missed them."
       - eval_time: 50m
         alertname: QuorateClock
         exp_alerts:
           - exp_labels: {severity: warning, job: quorate, node: aa, address: 10.1.12.2}
             exp_annotations:
-              summary: "The clock of key server 10.1.12.2 is -61 s ahead of the others'"
-              description: "See to its time synchronisation; certificates and time-based anti-replay need it."
+              summary: "The clock of key server 10.1.12.2 is -61 s off relative to the other key servers"
+              description: "Check NTP on that server. Certificate validation and time-based anti-replay require accurate time."

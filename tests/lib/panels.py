@@ -45,7 +45,7 @@ if found := list(lacking(flat)):
     sys.exit("\n".join(found))
 legends = [(expr, label) for _, expr, legend in queries for label in re.findall(r"{{(\w+)}}", legend)]
 gone = [one for server in all_of_them[:-1] for one in server] + [(all_of_them[-1][0][0], "0")]
-named = [expr for title, expr, _ in queries if title in ("Serves members", "Role")]
+named = [expr for title, expr, _ in queries if title in ("Ready", "Role")]
 print(json.dumps({"rule_files": [], "evaluation_interval": "1m", "tests": [
     case("each panel has data", flat, [("count(%s) > bool 0" % expr, 1) for _, expr, _ in queries]),
     case("its legend names labels that are there", flat,
