@@ -35,3 +35,8 @@ in_root() {
         env -i PATH=/usr/sbin:/usr/bin HOME=/root LC_ALL=C.UTF-8 DEB_BUILD_OPTIONS="${DEB_BUILD_OPTIONS:-}" "$@"
         exit' in_root "$@"
 }
+
+logged() { # LOG COMMAND...: shows the end of the output only if the command fails
+    mkdir -p "$(dirname "$1")"
+    "${@:2}" > "$1" 2>&1 || { tail -n 40 "$1" | sed 's/^/# /'; echo "# full log: $1"; return 1; }
+}
