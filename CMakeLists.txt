@@ -118,6 +118,9 @@ function(quorate_program name dir)
     if(P_EXAMPLE)
         install(FILES deploy/config/${P_EXAMPLE} DESTINATION ${CMAKE_INSTALL_DOCDIR}/examples)
     endif()
+    if(EXISTS ${PROJECT_SOURCE_DIR}/deploy/completion/${name})
+        install(FILES deploy/completion/${name} DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions)
+    endif()
     set(services ${services} ${P_UNITS} PARENT_SCOPE)
 endfunction()
 
@@ -160,6 +163,12 @@ if(NOT QUORATE_AGENT_ONLY)
     quorate_program(coop-learn BINDIR SOURCES coop-learn/main.c LINK quorate_learn MAN coop-learn.1)
     file(GLOB ksctl_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/api/cli/*.c)
     quorate_program(ksctl BINDIR SOURCES ${ksctl_sources} LINK quorate_base PkgConfig::CURL PkgConfig::JANSSON MAN ksctl.1)
+
+    # The manual keeps its layout, so that its links and the paths in log messages resolve.
+    file(GLOB top_pages ${PROJECT_SOURCE_DIR}/*.md)
+    install(FILES ${top_pages} DESTINATION ${CMAKE_INSTALL_DOCDIR})
+    install(DIRECTORY docs DESTINATION ${CMAKE_INSTALL_DOCDIR} PATTERN "generate.*" EXCLUDE PATTERN __pycache__ EXCLUDE)
+    install(DIRECTORY deploy/config deploy/monitoring DESTINATION ${CMAKE_INSTALL_DOCDIR}/deploy)
 endif()
 
 foreach(floor quorate_base quorate_proto_wire quorate_proto_crypto quorate_proto_ike quorate_proto_gdoi quorate_proto_coop)

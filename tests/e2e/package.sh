@@ -55,10 +55,15 @@ mkdir "$tree" && tar -C "$tree" -xf "$root/build/test-base.tar"
 cp /etc/resolv.conf "$tree/etc/resolv.conf"
 [ ! -s /etc/hosts ] || cp /etc/hosts "$tree/etc/hosts"
 mount -t proc proc "$tree/proc"
-mkdir "$tree/deb" && cp "$dir"/deb/quorate-{server,gm-agent,cli}_*.deb "$tree/deb/"
-echo "deb $(debian_mirror) bookworm-backports main" > "$tree/etc/apt/sources.list.d/backports.list"
+mkdir "$tree/deb" && cp "$dir"/deb/quorate-{server,gm-agent,cli,doc}_*.deb "$tree/deb/"
 install_all() {
-    quiet inside apt-get update && quiet inside apt-get install -y --no-install-recommends -t bookworm-backports libraft0 &&
+    local from
+    from=$(debian_suite)
+    if [ "$from" = bookworm ]; then
+        from=bookworm-backports
+        echo "deb $(debian_mirror) $from main" > "$tree/etc/apt/sources.list.d/backports.list"
+    fi
+    quiet inside apt-get update && quiet inside apt-get install -y --no-install-recommends -t "$from" libraft0 &&
         quiet inside sh -c 'apt-get install -y --no-install-recommends /deb/*.deb'
 }
 require "they install" install_all
@@ -74,7 +79,14 @@ check "quorate-gm-agent's conffile" conffiles quorate-gm-agent /etc/default/gm-a
 for page in man8/ksd.8 man5/ksd.conf.5 man8/gm-agent.8 man8/quorate-hooks.8 man5/gm-agent.conf.5 man1/ksctl.1 man1/coop-learn.1; do
     check "the page $(basename $page)" test -s "$tree/usr/share/man/$page.gz"
 done
-check "ksctl runs" quiet inside ksctl -V
+has_commit() { inside "$1" --version | grep -qE "^$1 [0-9.]+ \(commit [0-9a-f]{12}\)$"; }
+for program in ksd gm-agent ksctl quorate-hooks coop-learn; do check "$program --version has the commit" has_commit $program; done
+for program in ksctl gm-agent; do
+    check "bash completion for $program loads" quiet inside bash -c ". /usr/share/bash-completion/completions/$program && complete -p $program"
+done
+for page in README.md docs/getting-started/packages.md docs/how-to/troubleshooting.md docs/openapi.json; do
+    check "the manual has $page" test -s "$tree/usr/share/doc/quorate/$page"
+done
 check "without configuration ksd ends with 2" bash -c "chroot $tree /usr/sbin/ksd 2> /dev/null; [ \$? = 2 ]"
 
 # The next version: the same packages, built later. repack OUT
@@ -120,7 +132,7 @@ check "the programs are gone" absent /usr/sbin/ksd
 check "the units, too" absent /lib/systemd/system/ksd.service
 check "configuration and state stay" test -s "$tree/etc/quorate/ksd.conf" -a -s "$tree/var/lib/quorate/mark"
 echo secret > "$tree/etc/quorate/gm-agent.conf.psk" # as enrol writes it
-check "purged" quiet inside apt-get purge -y quorate-server quorate-gm-agent quorate-cli
+check "purged" quiet inside apt-get purge -y quorate-doc quorate-server quorate-gm-agent quorate-cli
 for path in /etc/quorate /var/lib/quorate /etc/default/ksd /etc/default/gm-agent; do check "$path is gone" absent $path; done
 left() { ! find "$tree/etc" "$tree/usr" "$tree/lib" "$tree/var" -name '*quorate*' -not -path '*/dpkg/*' -not -path '*/log/*' -not -path '*/apt/*' | grep .; }
 check "nothing of ours is left" left
