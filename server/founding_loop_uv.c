@@ -43,19 +43,36 @@ static err_t read_token(const struct server *server, char out[JOIN_TOKEN_TEXT_MA
     return err == E_MISSING ? E_OK : err;
 }
 
+/* Blocks, as the join request itself does: this server has no members to serve yet. */
+static err_t resolve_join(const struct server *server, const struct host_port *join, struct endpoint *out,
+                          char why[MAIL_TEXT_MAX])
+{
+    struct host_addresses found;
+    host_resolve(join->host, server->config->cluster.addr.family == AF_INET ? AF_INET : AF_UNSPEC, &found);
+    *out = (struct endpoint){found.list[0], join->port};
+    if (found.count > 0)
+        return E_OK;
+    snprintf(why, MAIL_TEXT_MAX, "cannot resolve %.100s: %s", join->host, found.error);
+    return E_IO;
+}
+
 /* With what options and configuration tell. */
 static err_t begin_as_told(struct server *server)
 {
     char token[JOIN_TOKEN_TEXT_MAX];
-    bool joins = server->config->join.addr.family != 0;
+    bool joins = server->config->join.host[0] != '\0';
     err_t err = read_token(server, token);
     if (err != E_OK) {
         event(JOIN_FAILED, err_text(err));
         return err;
     }
     struct cluster_origin origin = {.found = server->options.found && !joins,
-                                    .join = server->config->join,
                                     .token = joins && token[0] != '\0' ? token : NULL};
+    char why[MAIL_TEXT_MAX];
+    if (origin.token != NULL && resolve_join(server, &server->config->join, &origin.join, why) != E_OK) {
+        event(JOIN_FAILED, why);
+        origin.token = NULL;
+    }
     err = server_cluster_open(server, &origin);
     secret_wipe(token, sizeof(token));
     return err;
@@ -65,10 +82,10 @@ static err_t begin_as_told(struct server *server)
 
 static err_t found(struct server *server, struct mail_answer *out)
 {
-    char text[ADDR_TEXT_MAX];
-    if (server->config->join.addr.family != 0) {
-        snprintf(out->text, sizeof(out->text), "this server is configured to join %s (cluster.join)",
-                 endpoint_format(&server->config->join, text));
+    char text[HOST_PORT_TEXT_MAX];
+    if (server->config->join.host[0] != '\0') {
+        snprintf(out->text, sizeof(out->text), "this server is configured to join %.100s (cluster.join)",
+                 host_port_format(&server->config->join, text));
         return E_STATE;
     }
     struct cluster_origin origin = {.found = true};
@@ -131,7 +148,7 @@ void server_founding_look(struct server *server)
 
 static const char *what_to_do(const struct server *server)
 {
-    return server->config->join.addr.family != 0
+    return server->config->join.host[0] != '\0'
                ? "waiting for ksctl cluster join SERVER TOKEN or the join token file"
                : "waiting for ksctl cluster join SERVER TOKEN or ksctl cluster init";
 }
@@ -140,7 +157,7 @@ static bool token_came(struct server *server)
 {
     char token[JOIN_TOKEN_TEXT_MAX];
     bool came =
-        server->config->join.addr.family != 0 && read_token(server, token) == E_OK && token[0] != '\0';
+        server->config->join.host[0] != '\0' && read_token(server, token) == E_OK && token[0] != '\0';
     secret_wipe(token, sizeof(token));
     return came;
 }

@@ -6,7 +6,7 @@
 
 #include <stdbool.h>
 
-#include "base/addr.h"
+#include "base/host.h"
 #include "proto/crypto/keywrap.h"
 #include "proto/gdoi/group_policy.h"
 #include "proto/gdoi/member_report.h"
@@ -325,6 +325,7 @@ struct node_record {
     bool priority_set;       /* by an operator's command, which counts more than the node's configuration */
     struct node_cert cert;
     uint8_t next_cert[NODE_FINGERPRINT_LEN]; /* issued to it, and not shown yet; zeros: none. Since level 2 */
+    char host[HOST_TEXT_MAX]; /* DNS name for its peers, or empty; cluster.addr is then the last known address. Since level 3 */
 };
 /* How Raft calls a node: the first 8 octets of its id, big-endian. 0 is nobody. */
 uint64_t node_raft_id(const uint8_t node_id[NODE_ID_LEN]);

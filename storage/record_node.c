@@ -5,6 +5,7 @@
 enum {
     NODE_VERSION = 2,      /* 1: without priority_set and cert */
     NODE_VERSION_NEXT = 3, /* with next_cert, which only level 2 has */
+    NODE_VERSION_HOST = 4, /* with next_cert and host, from level 3 */
 };
 
 uint64_t node_raft_id(const uint8_t node_id[NODE_ID_LEN])
@@ -37,8 +38,8 @@ void node_cert_decode(struct reader *r, struct node_cert *out)
 
 void node_record_encode(struct writer *w, const struct node_record *r)
 {
-    bool next = has_next(r);
-    write_u8(w, next ? NODE_VERSION_NEXT : NODE_VERSION);
+    bool next = has_next(r), named = r->host[0] != '\0';
+    write_u8(w, named ? NODE_VERSION_HOST : next ? NODE_VERSION_NEXT : NODE_VERSION);
     write_bytes(w, BYTES_OF(r->id));
     write_u8(w, (uint8_t)r->role);
     write_u8(w, r->priority);
@@ -48,8 +49,10 @@ void node_record_encode(struct writer *w, const struct node_record *r)
     write_u64(w, r->request);
     bool_encode(w, r->priority_set);
     node_cert_encode(w, &r->cert);
-    if (next)
+    if (next || named)
         write_bytes(w, BYTES_OF(r->next_cert));
+    if (named)
+        name_encode(w, r->host, sizeof(r->host));
 }
 
 err_t node_record_decode(struct node_record *out, struct bytes row)
@@ -57,7 +60,7 @@ err_t node_record_decode(struct node_record *out, struct bytes row)
     *out = (struct node_record){0};
     struct reader r = reader_over(row);
     uint8_t version = read_u8(&r);
-    if ((version < RECORD_VERSION || version > NODE_VERSION_NEXT) && r.err == E_OK)
+    if ((version < RECORD_VERSION || version > NODE_VERSION_HOST) && r.err == E_OK)
         reader_fail(&r, E_BAD_VERSION);
     read_into(&r, out->id, sizeof(out->id));
     out->role = enum_decode(&r, NODE_STANDBY);
@@ -73,7 +76,11 @@ err_t node_record_decode(struct node_record *out, struct bytes row)
     }
     if (version >= NODE_VERSION_NEXT) {
         read_into(&r, out->next_cert, sizeof(out->next_cert));
-        reader_require(&r, has_next(out));
+        reader_require(&r, version > NODE_VERSION_NEXT || has_next(out));
+    }
+    if (version >= NODE_VERSION_HOST) {
+        name_decode(&r, out->host, sizeof(out->host));
+        reader_require(&r, host_is_name(out->host));
     }
     return reader_end(&r);
 }

@@ -11,7 +11,8 @@
 
 static const char *const node_names[] = {"listen", "port", "data_dir", "node_key_file", "backup_key_file", NULL};
 static const char *const cluster_names[] = {
-    "listen", "port", "advertise", "priority", "election_ms", "join", "token_file", "minority_serve_s", NULL};
+    "listen", "port", "advertise", "priority", "election_ms", "join", "token_file", "minority_serve_s",
+    "peers", "bootstrap_secret", "bootstrap_secret_file", NULL};
 static const char *const ike_names[] = {"proposals",     "lifetime_s",  "legacy",
                                         "half_open_max", "rate_per_s",  "rate_burst",
                                         "certificate",   "private_key", NULL};
@@ -50,19 +51,6 @@ static err_t read_node(const struct conf_node *root, struct ksd_config *config, 
     return err;
 }
 
-/* "10.1.21.2:8482": a member's port for join requests. */
-static err_t read_join(const struct conf_node *node, struct ksd_config *config, struct conf_error *error)
-{
-    char text[CONF_TEXT_MAX] = "";
-    err_t err = conf_text(node, "join", false, text, sizeof(text), error);
-    if (err == E_OK && text[0] != '\0' &&
-        endpoint_parse(&config->join, text, CLUSTER_PORT_DEFAULT + 1) != E_OK)
-        return conf_fail(
-            node, error,
-            "cluster.join: expected \"address\" or \"address:port\" of a key server's join port");
-    return err;
-}
-
 static err_t read_cluster(const struct conf_node *root, struct ksd_config *config, struct conf_error *error)
 {
     const struct conf_node *node = NULL;
@@ -76,8 +64,6 @@ static err_t read_cluster(const struct conf_node *root, struct ksd_config *confi
     if (err == E_OK)
         err = read_port(node, &config->cluster.port, error);
     if (err == E_OK)
-        err = conf_addr(node, "advertise", false, &config->advertise, error);
-    if (err == E_OK)
         err = conf_u32(node, "priority", false, 1, 255, &priority, error);
     if (err == E_OK)
         err = conf_u32(node, "election_ms", false, ELECTION_MIN_MS, ELECTION_MAX_MS, &config->election_ms,
@@ -88,7 +74,7 @@ static err_t read_cluster(const struct conf_node *root, struct ksd_config *confi
     if (err == E_OK)
         err = conf_text(node, "token_file", false, config->token_file, sizeof(config->token_file), error);
     if (err == E_OK)
-        err = read_join(node, config, error);
+        err = config_peers_read(node, config, error);
     config->priority = (uint8_t)priority;
     if (err == E_OK && config->cluster.port == 65535)
         return conf_fail(node, error,
@@ -267,6 +253,7 @@ void config_free(struct ksd_config *config)
     if (config->psks != NULL)
         secret_wipe(config->psks, config->psk_count * sizeof(*config->psks));
     free(config->psks);
+    secret_close(&config->bootstrap_secret);
     config_trust_close(config);
     free(config->groups);
     free(config->upstreams);

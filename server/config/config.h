@@ -7,6 +7,7 @@
 #include "base/conf/conf_notes.h"
 #include "base/secret.h"
 #include "base/trail/log_conf.h"
+#include "cluster/join/bootstrap.h"
 #include "proto/coop/election.h"
 #include "proto/crypto/x509.h"
 #include "proto/ike/ike_policy.h"
@@ -85,10 +86,13 @@ struct ksd_config {
     char mark_dir[CONFIG_PATH_MAX];   /* stays while the machine runs: cluster_options.mark_dir */
     struct endpoint cluster; /* TCP for other key servers, join requests on the next port; family 0: none */
     struct addr advertise;   /* family 0: that of cluster, or the listening one */
+    char advertise_name[HOST_TEXT_MAX]; /* cluster.advertise if it is a DNS name; otherwise empty */
     uint8_t priority;
     uint32_t election_ms;
     uint32_t minority_serve_s; /* committed keys are served without a quorum for so long; 0: never */
-    struct endpoint join; /* a member's port for join requests; family 0: told by ksctl, or founded here */
+    struct host_port join; /* a member's port for join requests; optional */
+    struct bootstrap_list peers;
+    struct secret bootstrap_secret; /* empty: not set, or its file is absent */
     char token_file[CONFIG_PATH_MAX]; /* empty: none */
     struct ike_policy ike;
     uint32_t half_open_max;
@@ -147,6 +151,9 @@ err_t config_sections_read(const struct conf_node *root, struct ksd_config *conf
                            struct conf_error *error) MUST_USE;
 extern const char *const config_root_names[];
 
+/* Reads advertise, join, peers and the bootstrap secret of the section 'cluster', after listen and port. */
+err_t config_peers_read(const struct conf_node *node, struct ksd_config *config,
+                        struct conf_error *error) MUST_USE;
 err_t config_api_read(const struct conf_node *root, struct config_api *api,
                       struct conf_error *error) MUST_USE;
 

@@ -25,6 +25,8 @@ static const struct row {
     ROW("api.loopback_writes", BYTES, api.loopback_writes),
     ROW("cluster.listen", ENDPOINT, cluster),
     ROW("cluster.advertise", BYTES, advertise),
+    ROW("cluster.advertise", TEXT, advertise_name),
+    ROW("cluster.peers", BYTES, peers),
     ROW("cluster.priority", BYTES, priority),
     ROW("cluster.election_ms", BYTES, election_ms),
     ROW("log.buffer", BYTES, log.buffer),
@@ -49,6 +51,8 @@ static bool same(const struct row *row, const void *a, const void *b)
 static void add(char *out, size_t size, const char *name)
 {
     size_t len = strlen(out);
+    if (len >= strlen(name) && strcmp(out + len - strlen(name), name) == 0)
+        return; /* Adjacent rows may belong to one setting. */
     snprintf(out + len, size - len, "%s%s", len > 0 ? ", " : "", name);
 }
 

@@ -424,8 +424,8 @@ static void a_cluster_is_read_and_its_errors_name_their_line(void **state)
     assert_int_equal(config->cluster.port, 9000);
     assert_int_equal(config->priority, 90);
     assert_int_equal(config->election_ms, 1000);
-    struct addr join = addr_v4(10, 1, 11, 2), advertise = addr_v4(10, 9, 9, 9);
-    assert_true(addr_equal(&config->join.addr, &join));
+    struct addr advertise = addr_v4(10, 9, 9, 9);
+    assert_string_equal(config->join.host, "10.1.11.2");
     assert_int_equal(config->join.port, 8482);
     assert_true(addr_equal(&config->advertise, &advertise));
     assert_string_equal(config->token_file, "/tmp/t");
@@ -438,12 +438,52 @@ static void a_cluster_is_read_and_its_errors_name_their_line(void **state)
     refuses("node = { listen = \"10.1.12.2\"; };\ncluster = { priority = 90; };\n", 2, "listen");
     refuses("node = { listen = \"10.1.12.2\"; };\ncluster = { listen = \"::\";\n  priority = 256; };\n", 3,
             "priority");
-    refuses("node = { listen = \"10.1.12.2\"; };\ncluster = { listen = \"::\"; join = \"ks1\"; };\n", 2,
+    refuses("node = { listen = \"10.1.12.2\"; };\ncluster = { listen = \"::\"; join = \"10.1.11\"; };\n", 2,
             "join");
     refuses("node = { listen = \"10.1.12.2\"; };\ncluster = { listen = \"::\"; join = \"10.1.11.2:x\"; };\n",
             2, "join");
     refuses("node = { listen = \"10.1.12.2\"; };\ncluster = { listen = \"::\"; port = 65535; };\n", 2,
             "port");
+}
+
+#define CLUSTER(settings) "node = { listen = \"10.1.12.2\"; };\ncluster = { listen = \"10.1.12.2\"; " settings " };\n"
+
+static void peer_lists_are_canonical(void **state)
+{
+    (void)state;
+    struct ksd_config *a, *b;
+    struct conf_error error;
+    assert_ok(read_text(CLUSTER("advertise = \"KS2\"; peers = [\"ks2\", \"ks1:8481\", \"[2001:DB8:0::1]:9000\"];"
+                                "bootstrap_secret = \"0123456789abcdef0123456789abcdef\";"),
+                        &a, &error));
+    assert_ok(read_text(CLUSTER("advertise = \"ks2\"; peers = \"[2001:db8::1]:9000, Ks1,ks2\";"
+                                "bootstrap_secret_file = \"/nonexistent/secret\";"),
+                        &b, &error));
+    assert_memory_equal(&a->peers, &b->peers, sizeof(a->peers));
+    assert_int_equal(a->peers.count, 3);
+    assert_string_equal(a->peers.peers[a->peers.self].host, "ks2");
+    assert_int_equal(a->bootstrap_secret.len, 32);
+    assert_int_equal(b->bootstrap_secret.len, 0);
+    config_free(a);
+    config_free(b);
+}
+
+static void bad_bootstrap_settings_name_the_cause(void **state)
+{
+    (void)state;
+    refuses(CLUSTER("peers = \"ks1,ks2\";"), 2, "does not list this server (10.1.12.2:8481)");
+    refuses(CLUSTER("peers = \"10.1.12.2\";"), 2, "at least 2");
+    refuses(CLUSTER("peers = \"a,b,c,d,e,f,g,h,i,j\";"), 2, "at most 9");
+    refuses(CLUSTER("peers = \"ks1,KS1:8481\";"), 2, "listed twice");
+    refuses(CLUSTER("peers = \"ks1,10.1.12\";"), 2, "found \"10.1.12\"");
+    refuses(CLUSTER("peers = \"ks1,ks..2\";"), 2, "found \"ks..2\"");
+    refuses(CLUSTER("peers = \"ks1,ks2:\";"), 2, "found \"ks2:\"");
+    refuses(CLUSTER("peers = \"ks1,ks2:65535\";"), 2, "found \"ks2:65535\"");
+    refuses(CLUSTER("peers = \"ks1,10.1.12.2\"; join = \"ks1\";"), 2, "peers or join");
+    refuses(CLUSTER("advertise = \"ks1:8481\";"), 2, "without a port");
+    refuses(CLUSTER("bootstrap_secret = \"short\";"), 2, "32 to 128 characters");
+    refuses(CLUSTER("bootstrap_secret_file = \"/dev/null\";"), 2, "32 to 128 characters");
+    refuses(CLUSTER("bootstrap_secret = \"a\"; bootstrap_secret_file = \"b\";"), 2, "found both");
 }
 
 /* They were names of members without a word. */
@@ -467,6 +507,8 @@ int main(void)
         cmocka_unit_test(a_group_may_be_named_by_number_address_or_name),
         cmocka_unit_test(defaults_hold_where_the_file_is_silent),
         cmocka_unit_test(a_cluster_is_read_and_its_errors_name_their_line),
+        cmocka_unit_test(peer_lists_are_canonical),
+        cmocka_unit_test(bad_bootstrap_settings_name_the_cause),
         cmocka_unit_test(errors_of_the_node_name_their_line),
         cmocka_unit_test(errors_of_api_and_ike_name_their_line),
         cmocka_unit_test(errors_of_keys_name_their_line),
