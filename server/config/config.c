@@ -30,7 +30,7 @@ static err_t read_node(const struct conf_node *root, struct ksd_config *config, 
     const struct conf_node *node = NULL;
     err_t err = conf_group(root, "node", &node, error);
     if (err == E_OK && node == NULL)
-        return conf_fail(root, error, "expected a group \"node\"");
+        return conf_fail(root, error, "the required section \"node\" is missing");
     if (err == E_OK)
         err = conf_only(node, node_names, error);
     if (err == E_OK)
@@ -77,8 +77,9 @@ static err_t read_cluster(const struct conf_node *root, struct ksd_config *confi
         err = config_peers_read(node, config, error);
     config->priority = (uint8_t)priority;
     if (err == E_OK && config->cluster.port == 65535)
-        return conf_fail(node, error,
-                         "cluster.port: expected at most 65534, as the next port takes join requests");
+        return conf_fail(
+            node, error,
+            "cluster.port: expected at most 65534, because the next port is used for join requests");
     return err;
 }
 
@@ -90,7 +91,7 @@ static err_t read_proposal(const struct conf_node *item, struct ike_policy *poli
         return err;
     err = ike_policy_add(policy, text);
     if (err == E_NOT_AUTHORIZED)
-        return conf_fail(item, error, "ike.proposals: \"%.40s\" is weak: expected legacy = true with it",
+        return conf_fail(item, error, "ike.proposals: \"%.40s\" is weak and requires legacy = true",
                          text);
     if (err == E_FULL)
         return conf_fail(item, error, "ike.proposals: expected at most %d proposals", IKE_SUITE_MAX);

@@ -105,7 +105,7 @@ check "gm2 registers at ks1 by pre-shared key" netlab_wait 20 netlab_registered 
 check "gm1's was taken by ks2" grep -q 'IKMP_SA_UP.*10\.1\.13\.2' "$NETLAB_DIR/ksd2.log"
 require "hosts behind them answer each other" netlab_wait 10 ping_through
 
-check "a certificate of a foreign authority is refused" refused stranger 'IKMP_INVAL_CERT.*10\.1\.13\.2.*authority'
+check "a certificate of a foreign authority is refused" refused stranger 'IKMP_INVAL_CERT.*10\.1\.13\.2.*trusted CA'
 check "an expired one is refused" refused expired 'IKMP_INVAL_CERT.*10\.1\.13\.2.*expired'
 check "one of somebody who is no member is refused" refused somebody 'UNAUTHORIZED_IDENTITY.*somebody\.example'
 

@@ -36,12 +36,12 @@ start 1
 check "a founder whose clock is two hours ahead" netlab_wait 30 netlab_founds 1
 check "serves" netlab_wait 30 netlab_api 1 /readyz
 check "a server with the right clock joins it" joins 2
-check "with two, each names the other's" netlab_wait 15 says 1 'CLOCK_OFF: The clock of key server [0-9a-f]* at 10.1.12.2 is 2 h 0 min behind that of this one'
+check "with two, each names the other's" netlab_wait 15 says 1 'CLOCK_OFF: The clock of key server [0-9a-f]* at 10.1.12.2 is 2 h 0 min behind this key server'
 step 3 -7200
 check "a server whose clock is two hours behind joins, too" joins 3
 check "the right one says whose clock is ahead" netlab_wait 15 says 2 'CLOCK_OFF: .* at 10.1.11.2 is 2 h 0 min ahead of'
 check "and whose is behind" netlab_wait 15 says 2 'CLOCK_OFF: .* at 10.1.21.2 is 2 h 0 min behind'
-check "the founder says that its own is wrong" netlab_wait 15 says 1 'CLOCK_OFF: The clock of this key server is 2 h 0 min ahead of those of the others'
+check "the founder says that its own is wrong" netlab_wait 15 says 1 'CLOCK_OFF: The clock of this key server is 2 h 0 min ahead of the other key servers'
 check "cluster status has both" netlab_wait 5 shows 2 1 +2:00
 check "with their signs" netlab_wait 5 shows 2 3 -2:00
 check "and the right one" netlab_wait 5 shows 1 2 right
@@ -89,5 +89,5 @@ check "and votes" netlab_wait 15 netlab_voters 1 3
 netlab_stop ksd3
 step 3 $((20 * 365 * 86400))
 start 3
-check "started years ahead, it ends, and says that its clock is why" netlab_wait 15 says 3 "STOPPED: ksd stopped: by this machine's clock it is 204"
+check "started years ahead, it ends, and says that its clock is why" netlab_wait 15 says 3 "STOPPED: ksd stopped: the node certificate has expired by the local clock .204"
 e2e_end

@@ -22,7 +22,7 @@ address 1 del 10.1.11.2
 e2e_notify_socket
 NOTIFY_SOCKET=$NETLAB_DIR/notify.sock e2e_start_ksd
 check "it waits and says for what" netlab_wait 10 waits 1 10.1.11.2
-check "in its log, once" [ "$(e2e_log_count ksd1 'ADDRESS_AWAITED: Address 10.1.11.2')" = 1 ]
+check "in its log, once" [ "$(e2e_log_count ksd1 'ADDRESS_AWAITED: Waiting for address 10.1.11.2')" = 1 ]
 check "no line is an error" bash -c "! grep -E '%[A-Z]+-[0-3]-' $NETLAB_DIR/ksd1.log"
 check "the service manager takes it for started" netlab_wait 5 grep -q READY=1 "$NETLAB_DIR/notify.out"
 check "and is told why nothing is served" grep -q 'STATUS=waiting for address' "$NETLAB_DIR/notify.out"

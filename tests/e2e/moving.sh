@@ -30,7 +30,7 @@ for n in 3 2 1; do
     check "ks$n has moved: ks$other finds it" netlab_wait 25 connected_at $other $n 77
     echo "# after $((SECONDS - begin)) s"
     check "it serves" netlab_wait 10 netlab_api $n /readyz
-    check "ks$other says where it is" netlab_wait 5 e2e_log_at_least "ksd$other" "KS_MOVED: .* is at $(netlab_ks_net $n).77:8481 now, before it was at $(netlab_ks_net $n).2:8481" 1
+    check "ks$other says where it is" netlab_wait 5 e2e_log_at_least "ksd$other" "KS_MOVED: .* moved to $(netlab_ks_net $n).77:8481 from $(netlab_ks_net $n).2:8481" 1
     check "three vote" netlab_wait 10 netlab_voters $other 3
 done
 check "the three hold the same" netlab_wait 20 netlab_same 1 2 3

@@ -63,7 +63,7 @@ chown 0:0 "$dir/ks1.data/node.id"
 chmod 0600 "$dir/ks1.data/node.id"
 start
 check "with a file of root's in its data directory ksd ends" netlab_wait 20 ends
-check "and names the file, its owner and itself" log_has "FILE_DENIED: $dir/ks1.data/node.id is closed to ksd, which runs as nobody: it belongs to root, mode 0600"
+check "and names the file, its owner and itself" log_has "FILE_DENIED: Cannot access $dir/ks1.data/node.id as nobody: owner root, mode 0600"
 check "nothing says that data are damaged" bash -c "! grep -q 'damaged\|STORAGE_FAILED' $dir/ksd1.log"
 netlab_stop ksd1
 : > "$dir/ksd1.log"

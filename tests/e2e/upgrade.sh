@@ -55,7 +55,7 @@ check "the members talk on" netlab_wait 10 talk $((seen + 20))
 if [ "$new" -gt "$old" ]; then
     check "keys are replaced at once" netlab_wait 15 netlab_ksctl 2 rekey G1 replace-now
     check "the policy has a history" netlab_wait 10 netlab_ksctl 3 policy history
-    check "the rise stands in a log" bash -c "grep -q 'CLUSTER_LEVEL: The cluster is at level $new now' $NETLAB_DIR/ksd*.log"
+    check "the rise stands in a log" bash -c "grep -q 'CLUSTER_LEVEL: The cluster is now at level $new' $NETLAB_DIR/ksd*.log"
     netlab_stop ksd3
     start 3 "$QUORATE_OLD"
     check "the older build says why it does not start" netlab_wait 10 refused ksd3

@@ -9,7 +9,7 @@ show() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" show crypto gdoi; }
 says() { show | grep -q "Waits for *: $1"; }
 in_clear() { netlab_count "$NETLAB_DIR/$1.pcap" 'src net 192.168.13.0/24 and not ip proto 50'; } # ESP has the hosts' addresses
 pings_h2() { netlab_in h1 ping -q -c 2 -i 0.1 -W 1 192.168.14.10; }
-told() { [ "$(e2e_log_count gm1 "GM_WAITS: Waits for $1")" = 1 ]; }
+told() { [ "$(e2e_log_count gm1 "GM_WAITS: Waiting for $1")" = 1 ]; }
 
 netlab_up 2 1
 netlab_psk > /dev/null

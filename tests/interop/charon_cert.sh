@@ -138,7 +138,7 @@ charon_start charon-named RSA aes256-sha256-modp2048 start
 check "charon goes by its subject when its address is not in its certificate" netlab_wait 20 interop_log_has charon 'IKE_SA c\[1\] established'
 netlab_stop starter
 charon_start stranger RSA aes256-sha256-modp2048 start
-check "a stranger's certificate is refused, and ksd says why" netlab_wait 20 interop_log_has ksd 'IKMP_INVAL_CERT.*authority'
+check "a stranger's certificate is refused, and ksd says why" netlab_wait 20 interop_log_has ksd 'IKMP_INVAL_CERT.*trusted CA'
 check "and the SA does not come up" bash -c "! grep -q 'IKE_SA c.1. established' $NETLAB_DIR/charon.log"
 netlab_stop starter
 interop_end
