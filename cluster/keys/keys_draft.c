@@ -181,7 +181,6 @@ err_t keys_draft_fill(const struct draw *d, const struct rekey_due *due, struct 
     const struct group_record *r = &d->group->record;
     struct cmd_keys_made *made = &draft->made;
     uint64_t delay_s = wait_s(d, due);
-    draft->needs_push = due->kind != REKEY_INITIAL;
     draft->command = (struct cmd_rekey){.group_id = r->id,
                                         .epoch = d->state->cluster.coop_epoch,
                                         .generation = r->generation + 1,
@@ -201,20 +200,5 @@ err_t keys_draft_fill(const struct draw *d, const struct rekey_due *due, struct 
         err = draw_tek(d, due, draft);
     fill_terms(d, delay_s, draft);
     fill_content(d, due, draft);
-    if (err != E_OK || !draft->needs_push)
-        return err;
-    memcpy(draft->command.kek_spi, r->kek.spi, KEK_SPI_LEN);
-    return ks_kek_open(d->state, d->group, &r->kek, d->wrap, d->now_ms, &draft->under);
-}
-
-void keys_draft_seal(struct rekey_draft *draft, const struct sign_key *key)
-{
-    struct writer w = writer_over(draft->push, draft->push_max);
-    draft->err = push_build(&draft->under, key, &draft->dialect, &draft->content, &w);
-    draft->push_len = draft->err == E_OK ? w.len : 0;
-    if (draft->err != E_OK || !draft->made.begins)
-        return;
-    w = writer_over(draft->cut, sizeof(draft->cut));
-    draft->err = push_build(&draft->under, key, &draft->dialect, &draft->cut_content, &w);
-    draft->cut_len = draft->err == E_OK ? w.len : 0;
+    return err;
 }

@@ -1,5 +1,6 @@
 #include <string.h>
 
+#include "cluster/keys/compat/level1.h"
 #include "cluster/keys/ks_make.h"
 #include "cluster/keys/ks_runway.h"
 #include "proto/wire/vendor_id.h"
@@ -129,7 +130,7 @@ static void fill_terms(const struct ks_state *state, const struct ks_group *grou
     uint64_t old_end_ms = told->count > 1 ? tek_end_ms(&told->teks[told->count - 2]) : 0;
     out->activation_s = group->has_keys
                             ? wait_s(group, told, now_ms)
-                            : ks_activation_s(config, old_end_ms, now_ms, contact != CONTACT_WHOLE);
+                            : level1_activation_s(config, old_end_ms, now_ms, contact != CONTACT_WHOLE);
     out->deactivation_s =
         out->activation_s > config->deactivation_s ? out->activation_s : config->deactivation_s;
     out->has_delays = out->activation_s != 0 || out->deactivation_s != 0;

@@ -3,43 +3,6 @@
 
 #include "cluster/keys/ks_make.h"
 
-static bool kind_fits(const struct group_record *r, const struct cmd_rekey *c)
-{
-    bool needs_kek = c->kind == REKEY_INITIAL || c->kind == REKEY_KEK;
-    uint32_t sid_epoch = r->sid_epoch + (c->sid_reset ? 1 : 0);
-    return c->has_tek && (c->has_kek || !needs_kek) && !(c->has_kek && c->kind == REKEY_TEK) &&
-           (c->push.len == 0) == (c->kind == REKEY_INITIAL) && c->tek.generation == c->generation &&
-           c->tek.sid_epoch == sid_epoch && (!c->has_kek || c->kek.generation == c->generation);
-}
-
-/* Made for the state as it is now? Everything that could have changed since the primary drew the keys is
- * compared. */
-static err_t rekey_fits(const struct ks_apply *a, const struct ks_group *group, const struct cmd_rekey *c)
-{
-    const struct group_record *r = &group->record;
-    bool initial = c->kind == REKEY_INITIAL;
-    if (c->epoch != a->state->cluster.coop_epoch || c->policy_version != r->policy_version || group->pushing)
-        return E_STALE;
-    if (group->has_keys)
-        return E_STALE; /* made before the cluster's level rose: KEYS_MADE takes its place */
-    if (r->seq == UINT32_MAX || r->generation == UINT32_MAX)
-        return E_LIMIT;
-    if (c->generation != r->generation + 1 || c->seq != r->seq + (initial ? 0 : 1))
-        return E_STALE;
-    if (!kind_fits(r, c))
-        return E_RANGE;
-    bool kek_live = r->has_kek && kek_end_ms(&r->kek) > a->now_ms;
-    if (initial ? kek_live : !r->has_kek || memcmp(c->kek_spi, r->kek.spi, KEK_SPI_LEN) != 0)
-        return E_STALE;
-    for (size_t i = 0; i < r->tek_count; i++) {
-        if (r->teks[i].spi == c->tek.spi)
-            return E_EXISTS;
-    }
-    if (c->has_kek && c->kek.signing_version != a->state->signing.version)
-        return E_STALE; /* told with a key that is the one before by now */
-    return ks_runway_allows(r, &c->tek) ? E_OK : E_EXISTS;
-}
-
 static void drop_tek(struct group_record *r, size_t i)
 {
     memmove(&r->teks[i], &r->teks[i + 1], (r->tek_count - i - 1) * sizeof(r->teks[0]));
@@ -86,43 +49,6 @@ void ks_push_begin(struct ks_apply *a, struct ks_group *group, const struct cmd_
     group->record.rekeys_sent++;
     ks_put_rekey(a, &group->rekey);
     ks_put_push(a, group);
-}
-
-err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c)
-{
-    struct ks_group *group = ks_group_at(a->state, c->group_id);
-    if (group == NULL) {
-        a->result->err = E_UNKNOWN_GROUP;
-        return E_OK;
-    }
-    a->result->group = group;
-    a->result->group_id = c->group_id;
-    a->result->err = rekey_fits(a, group, c);
-    if (a->result->err != E_OK)
-        return E_OK;
-    uint8_t *push = NULL;
-    if (c->push.len > 0) {
-        push = malloc(c->push.len);
-        if (push == NULL)
-            return E_NO_MEMORY;
-        memcpy(push, c->push.data, c->push.len);
-    }
-    struct group_record *r = &group->record;
-    r->generation = c->generation;
-    r->seq = c->seq;
-    r->told_version = c->policy_version;
-    if (c->sid_reset) {
-        r->sid_epoch++;
-        r->next_sid = 0;
-    }
-    ks_runway_used(r, &c->tek);
-    ks_tek_add(r, &c->tek, a->now_ms);
-    if (c->has_kek)
-        ks_kek_set(a, r, &c->kek);
-    if (push != NULL)
-        ks_push_begin(a, group, c, push);
-    ks_put_group(a, group);
-    return E_OK;
 }
 
 static void show(uint32_t shown[MEMBER_SEQ_SHOWN], uint32_t seq)

@@ -59,20 +59,6 @@ const struct tek_record *ks_runway_take(const struct group_record *r, uint64_t n
     return NULL;
 }
 
-uint16_t ks_activation_s(const struct group_config *config, uint64_t old_end_ms, uint64_t now_ms, bool split)
-{
-    if (!split || old_end_ms <= now_ms)
-        return config->activation_s;
-    uint32_t margin_s = tek_lead_s(config) / 6;
-    if (margin_s > LATE_MARGIN_MAX_S)
-        margin_s = LATE_MARGIN_MAX_S;
-    uint64_t left_s = (old_end_ms - now_ms) / 1000;
-    left_s = left_s > margin_s ? left_s - margin_s : 0;
-    if (left_s < config->activation_s)
-        return config->activation_s;
-    return left_s < UINT16_MAX ? (uint16_t)left_s : UINT16_MAX;
-}
-
 static err_t draw_one(const struct ks_state *state, const struct ks_group *group, const struct wrap_key *wrap,
                       const struct rng *rng, struct cmd_runway_set *c)
 {

@@ -21,11 +21,6 @@
 #include "base/rng.h"
 #include "cluster/state/ks_state.h"
 
-enum {
-    LATE_MARGIN_MAX_S = 10, /* before the end of the old key at which the new one takes over in a split; less
-                               for short leads */
-};
-
 /* How many keys the group's configuration asks for. */
 size_t ks_runway_wanted(const struct group_config *config);
 /* How many from the first still fit the configuration (suite, lifetime). */
@@ -38,9 +33,6 @@ uint64_t ks_runway_start_ms(const struct group_record *record, size_t i);
  * comes before the key's start moves the start, but not in a split, where the other side could not know. */
 const struct tek_record *ks_runway_take(const struct group_record *record, uint64_t now_ms, bool split,
                                         uint64_t *created_ms);
-/* Seconds from now_ms until a new key is sent on: the configured delay, or later in a split, where old_end_ms
- * is the end of the key before it. */
-uint16_t ks_activation_s(const struct group_config *config, uint64_t old_end_ms, uint64_t now_ms, bool split);
 /* The command that makes the runway what it should be: usable keys stay, fresh ones follow. E_UNKNOWN_GROUP,
  * E_STATE (nothing to do), E_CRYPTO, E_UNSUPPORTED. */
 err_t ks_runway_make(const struct ks_state *state, uint32_t group_id, const struct wrap_key *wrap,

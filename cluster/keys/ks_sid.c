@@ -3,6 +3,7 @@
  * Whatever a member does with the ids that it had before, it may send with them on every key that it gets by its KEK. So an id is free
  * again only when the KEK of its time was given up (a new beginning) and no key of before it is told any more: then the window's
  * end moves up to what was given since. Below level 2 ids start at 0 again with all keys deleted. */
+#include "cluster/keys/compat/level1.h"
 #include "cluster/keys/ks_make.h"
 
 enum {
@@ -13,21 +14,6 @@ enum {
     SID_REST_MS =
         15 * 60 * 1000, /* from one to the next, if it is somebody's many registrations that ask for it */
 };
-
-/* Fresh ones each time, none twice within an epoch (RFC 6054 4). */
-static err_t draw_in_epoch(struct group_record *r, uint16_t wanted, uint32_t *first)
-{
-    /* The length of sender ids was changed and no TEK has the new one yet: its rekey is due now, the member
-     * comes again. */
-    if (r->tek_count == 0 || r->teks[r->tek_count - 1].sid_bits != r->config.sid_bits)
-        return E_STALE;
-    uint32_t room = (uint32_t)1 << r->config.sid_bits;
-    if (r->next_sid > room || wanted > room - r->next_sid)
-        return E_FULL;
-    *first = r->next_sid;
-    r->next_sid += wanted;
-    return E_OK;
-}
 
 uint16_t ks_sid_count(const struct ks_group *group, uint16_t asked)
 {
@@ -64,7 +50,7 @@ err_t ks_sid_draw(struct ks_group *group, uint16_t wanted, uint32_t *first)
     if (wanted > MEMBER_SID_MAX)
         return E_LIMIT;
     if (!group->has_keys)
-        return draw_in_epoch(&group->record, wanted, first);
+        return level1_sid_draw(&group->record, wanted, first);
     if (sids->bits == 0 || ks_sids_lost(group))
         return E_STALE;
     uint64_t room = (uint64_t)1 << sids->bits;

@@ -1,4 +1,4 @@
-/* rekey_draft.h - what rekey_draft.c and keys_draft.c share. Nobody else includes it. */
+/* rekey_draft.h - shared by the files that build a rekey: rekey_draft.c, keys_draft.c and compat/. */
 #ifndef CLUSTER_KEYS_REKEY_DRAFT_H
 #define CLUSTER_KEYS_REKEY_DRAFT_H
 
@@ -17,6 +17,5 @@ struct draw {
 err_t draft_kek(const struct draw *d, struct rekey_draft *draft) MUST_USE;
 /* Since level 2. */
 err_t keys_draft_fill(const struct draw *d, const struct rekey_due *due, struct rekey_draft *draft) MUST_USE;
-void keys_draft_seal(struct rekey_draft *draft, const struct sign_key *key);
 
 #endif

@@ -42,8 +42,6 @@ size_t keys_plan_deletes(const struct ks_group *group, const struct rekey_due *d
 uint64_t kek_renewal_ms(const struct group_record *record);
 /* Does the KEK have other terms than the configuration? */
 bool kek_terms_differ(const struct group_record *record);
-/* A counter mode whose newest TEK is of another SID length or epoch than what is given out now: its next rekey resets. */
-bool rekey_changes_sids(const struct group_record *record);
 /* Seconds before the end of a TEK / KEK at which it is renewed. */
 uint32_t tek_lead_s(const struct group_config *config);
 uint32_t kek_lead_s(const struct group_config *config);

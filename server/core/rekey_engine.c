@@ -43,25 +43,6 @@ struct group_work *group_work_of(struct core *core, uint32_t group_id)
     return work;
 }
 
-/* What the plan does not know: a KEK whose members verify with a signing key that is not the current one. */
-static size_t plan(struct core *core, struct rekey_due *due, uint64_t *next_ms)
-{
-    const struct ks_state *state = core_state(core);
-    size_t count = rekey_plan(state, core_cluster_now(core), due, GROUP_MAX, next_ms);
-    for (size_t i = 0; i < state->group_count; i++) {
-        const struct ks_group *group = state->groups[i];
-        bool planned = false;
-        for (size_t j = 0; j < count; j++)
-            planned = planned || due[j].group_id == group->record.id;
-        if (!planned && !group->has_keys && !group->pushing && group->record.has_kek && count < GROUP_MAX &&
-            group->record.kek.signing_version != state->signing.version)
-            due[count++] = (struct rekey_due){.group_id = group->record.id,
-                                              .kind = REKEY_KEK,
-                                              .sid_reset = rekey_changes_sids(&group->record)};
-    }
-    return count;
-}
-
 static void drafted(struct group_work *work, err_t err, uint64_t now_ms)
 {
     work->drafting = false;
@@ -261,7 +242,7 @@ static void start_due(struct core *core, uint64_t *next_ms)
     struct rekey_due due[GROUP_MAX];
     uint64_t plan_next_ms;
     uint64_t cluster_ms = core_cluster_now(core);
-    size_t count = plan(core, due, &plan_next_ms);
+    size_t count = rekey_plan(core_state(core), cluster_ms, due, GROUP_MAX, &plan_next_ms);
     for (size_t i = 0; i < GROUP_MAX; i++)
         core->groups[i].due = false;
     if (plan_next_ms != UINT64_MAX && plan_next_ms > cluster_ms &&

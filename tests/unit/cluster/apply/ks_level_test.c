@@ -161,6 +161,7 @@ static void a_build_below_cannot_go_on(void **state)
     assert_int_equal(ks->state.level, 3); /* so that it can be told */
     assert_ok(store_commit(txn));
     ks_state_init(&loaded, (const uint64_t[2]){1, 2});
+    loaded.build = build_of(2);
     assert_ok(store_begin_read(ks->store, &txn));
     assert_err(ks_state_load(&loaded, txn), E_OLD_BUILD);
     assert_int_equal(loaded.level, 3);

@@ -2,6 +2,7 @@
 
 #include "cluster/apply/ks_admit.h"
 #include "cluster/apply/ks_apply.h"
+#include "cluster/keys/compat/level1.h"
 #include "cluster/keys/ks_runway.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
@@ -278,14 +279,14 @@ static void sender_ids_start_again_with_a_new_key(void **state)
     assert_ok(rekey(ks, 2, REKEY_INITIAL));
     const struct group_record *r = &group_of(ks, 2)->record;
     assert_ok(register_as(ks, 2, 1, r->generation, r->seq, 1));
-    assert_false(rekey_changes_sids(r));
+    assert_false(level1_resets_sids(r));
     restore(ks);
     r = &group_of(ks, 2)->record;
-    assert_true(rekey_changes_sids(r));
+    assert_true(level1_resets_sids(r));
     assert_err(ks_group_policy(&ks->state, group_of(ks, 2), &ks->wrap, NULL, ks->now_ms, &policy), E_EXPIRED);
     assert_ok(elect(ks, ks->state.cluster.coop_epoch + 1));
     assert_ok(rekey_with_push(ks, 2, REKEY_KEK, true, &c));
-    assert_false(rekey_changes_sids(&group_of(ks, 2)->record));
+    assert_false(level1_resets_sids(&group_of(ks, 2)->record));
     assert_ok(ks_group_policy(&ks->state, group_of(ks, 2), &ks->wrap, NULL, ks->now_ms, &policy));
     assert_int_equal(policy.tek_count, 1);
     assert_int_equal(policy.teks[0].spi, c.u.rekey.tek.spi);

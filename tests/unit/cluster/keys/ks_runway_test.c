@@ -1,3 +1,4 @@
+#include "cluster/keys/compat/level1.h"
 #include "cluster/keys/ks_runway.h"
 
 #include "proto/wire/vendor_id.h"
@@ -162,10 +163,10 @@ static void in_a_split_the_new_key_takes_over_just_before_the_end_of_the_old_one
     assert_true(p.deactivation_s >= p.activation_s);
     group_policy_close(&p);
     const struct group_config *config = &blue(ks)->config;
-    assert_int_equal(ks_activation_s(config, now_ms + 60000, now_ms, false), config->activation_s);
-    assert_int_equal(ks_activation_s(config, now_ms + 60000, now_ms, true), 50);
-    assert_int_equal(ks_activation_s(config, now_ms + 11000, now_ms, true), config->activation_s);
-    assert_int_equal(ks_activation_s(config, 0, now_ms, true), config->activation_s);
+    assert_int_equal(level1_activation_s(config, now_ms + 60000, now_ms, false), config->activation_s);
+    assert_int_equal(level1_activation_s(config, now_ms + 60000, now_ms, true), 50);
+    assert_int_equal(level1_activation_s(config, now_ms + 11000, now_ms, true), config->activation_s);
+    assert_int_equal(level1_activation_s(config, 0, now_ms, true), config->activation_s);
 }
 
 static void an_early_rekey_moves_the_schedule_but_not_in_a_split(void **state)

@@ -1,0 +1,84 @@
+/* level1_plan.c - the rekey schedule of cluster level 1. */
+#include "cluster/keys/compat/level1.h"
+
+enum { SID_RESET_GAP_S = 60 }; /* Minimum time between resets, capped at a quarter of the TEK lifetime. */
+
+static uint64_t tek_due_ms(const struct group_record *r)
+{
+    const struct tek_record *tek = &r->teks[r->tek_count - 1];
+    return tek_end_ms(tek) - (uint64_t)tek_renewal_s(&r->config, tek->lifetime_s) * 1000;
+}
+
+static bool is_counter_mode(const struct group_record *r)
+{
+    return r->config.sid_bits != 0;
+}
+
+/* Returns when sender IDs must be reset; UINT64_MAX while more than an eighth of them is free. */
+static uint64_t sid_due_ms(const struct group_record *r)
+{
+    const struct tek_record *tek = &r->teks[r->tek_count - 1];
+    if (!is_counter_mode(r) || tek->sid_bits != r->config.sid_bits)
+        return UINT64_MAX;
+    uint32_t room = (uint32_t)1 << r->config.sid_bits;
+    if (r->next_sid < room - room / 8)
+        return UINT64_MAX;
+    uint32_t gap_s = tek->lifetime_s / 4 < SID_RESET_GAP_S ? tek->lifetime_s / 4 : SID_RESET_GAP_S;
+    return tek->created_ms + (uint64_t)gap_s * 1000;
+}
+
+bool level1_resets_sids(const struct group_record *r)
+{
+    if (!is_counter_mode(r) || r->tek_count == 0)
+        return false;
+    const struct tek_record *tek = &r->teks[r->tek_count - 1];
+    return tek->sid_bits != r->config.sid_bits || tek->sid_epoch != r->sid_epoch;
+}
+
+static uint64_t next_due(const struct group_record *r, uint64_t now_ms, struct rekey_due *due)
+{
+    *due = (struct rekey_due){.group_id = r->id, .kind = REKEY_INITIAL, .sid_reset = level1_resets_sids(r)};
+    if (!r->has_kek || r->tek_count == 0 || kek_end_ms(&r->kek) <= now_ms)
+        return now_ms; /* No KEK could protect a rekey, so members re-register. */
+    uint64_t kek_ms = kek_renewal_ms(r), tek_ms = tek_due_ms(r), sid_ms = sid_due_ms(r);
+    if (sid_ms <= now_ms)
+        due->sid_reset = true;
+    if (kek_ms <= now_ms) {
+        due->kind = REKEY_KEK;
+        return now_ms;
+    }
+    if (r->told_version != r->policy_version) {
+        due->kind = REKEY_POLICY;
+        return now_ms;
+    }
+    due->kind = REKEY_TEK;
+    uint64_t first = kek_ms < tek_ms ? kek_ms : tek_ms;
+    return sid_ms < first ? sid_ms : first;
+}
+
+uint64_t level1_plan(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
+                     struct rekey_due *due)
+{
+    uint64_t at_ms = next_due(&group->record, now_ms, due);
+    if (group->pushing)
+        return UINT64_MAX;
+    if (at_ms <= now_ms || group->record.kek.signing_version == state->signing.version)
+        return at_ms;
+    due->kind = REKEY_KEK; /* Only a new KEK can deliver the new signing key. */
+    return now_ms;
+}
+
+uint16_t level1_activation_s(const struct group_config *config, uint64_t old_end_ms, uint64_t now_ms,
+                             bool split)
+{
+    if (!split || old_end_ms <= now_ms)
+        return config->activation_s;
+    uint32_t margin_s = tek_lead_s(config) / 6;
+    if (margin_s > LATE_MARGIN_MAX_S)
+        margin_s = LATE_MARGIN_MAX_S;
+    uint64_t left_s = (old_end_ms - now_ms) / 1000;
+    left_s = left_s > margin_s ? left_s - margin_s : 0;
+    if (left_s < config->activation_s)
+        return config->activation_s;
+    return left_s < UINT16_MAX ? (uint16_t)left_s : UINT16_MAX;
+}
