@@ -46,7 +46,7 @@ static void tell(struct cluster *c, const struct command *command, const struct 
         return;
     if (c->options.on_applied != NULL)
         c->options.on_applied(c->options.context, command, result);
-    cluster_tell_effects(c);
+    ks_state_report_effects(&c->state, c->options.on_applied, c->options.context);
 }
 
 /* Who forwarded the next command, if somebody did; else node is NULL. */

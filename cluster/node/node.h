@@ -115,8 +115,6 @@ void cluster_fatal(struct cluster *c, err_t err, const char *reason);
 void cluster_take(struct cluster *c, const struct raft_node_update *update);
 void cluster_role_note(struct cluster *c); /* the first one, and each one that differs */
 void cluster_apply(struct cluster *c);
-void cluster_tell_effects(
-    struct cluster *c); /* of the act that was applied last, to on_applied: cluster_effects.c */
 /* Directories, keys, store, log: everything up to raft_node_start. */
 err_t cluster_recover(struct cluster *c) MUST_USE;
 

@@ -215,3 +215,32 @@ err_t ks_load_revision(struct ks_state *state, struct bytes key, struct bytes va
     struct ks_revision head = head_of(&record, value);
     return append(policy, &head);
 }
+
+static void effect_as_command(const struct ks_state *state, const struct ks_effect *effect,
+                              struct command *command, struct apply_result *result)
+{
+    *command = (struct command){.type = effect->type, .time_ms = state->cluster.time_ms};
+    *result =
+        (struct apply_result){.group_id = effect->group_id, .created = effect->created, .changed = true};
+    if (effect->type == CMD_GROUP_SET) {
+        result->group = ks_state_group(state, effect->group_id);
+        command->u.group_set.config = &result->group->record.config;
+    } else if (effect->type == CMD_GROUP_DELETE) {
+        memcpy(command->u.group_delete.name, effect->name, sizeof(command->u.group_delete.name));
+    } else if (effect->type == CMD_ANCHOR_SET) {
+        command->u.anchor_set.anchor = *ks_state_anchor(state, effect->name);
+    } else {
+        memcpy(command->u.anchor_delete.name, effect->name, sizeof(command->u.anchor_delete.name));
+    }
+}
+
+void ks_state_report_effects(struct ks_state *state, ks_applied_fn applied, void *context)
+{
+    for (size_t i = 0; i < state->policy.effect_count && applied != NULL; i++) {
+        struct command command;
+        struct apply_result result;
+        effect_as_command(state, &state->policy.effects[i], &command, &result);
+        applied(context, &command, &result);
+    }
+    state->policy.effect_count = 0;
+}

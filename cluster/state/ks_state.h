@@ -133,6 +133,10 @@ err_t ks_state_load(struct ks_state *state, struct store_txn *txn) MUST_USE;
 typedef void (*ks_member_fn)(void *context, const struct ks_group *group, const struct ks_member *member);
 err_t ks_state_apply(struct ks_state *state, const struct command *command, struct store_txn *txn,
                      struct apply_result *result, ks_member_fn removed, void *context) MUST_USE;
+/* Reports each group and trust anchor that the latest policy revision changed as a command of its own, once, so that
+ * listeners need not understand revisions. applied may be NULL. */
+typedef void (*ks_applied_fn)(void *context, const struct command *command, const struct apply_result *result);
+void ks_state_report_effects(struct ks_state *state, ks_applied_fn applied, void *context);
 
 /* Does a member that knows the one need no rekey for the other? Lifetimes, names and who may register do not count: they come with the next
  * keys, or concern only newcomers. */

@@ -55,14 +55,12 @@ static void later(uint64_t *at_ms, uint64_t until_ms)
 static struct rig *open_at(struct addr at, uint64_t seed, struct upstream_source *source)
 {
     struct rig *rig = rig_new();
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = KEYS_LEVEL};
     rig->rng = rng_seeded_init(&rig->seeded, seed);
     rig->groups[0].tek_lifetime_s = LIFE_S;
     rig->groups[0].kek_lifetime_s = 3 * LIFE_S;
     rig->groups[0].runway = 2;
     rig->config.listen.addr = at;
     rig->config.upstreams = source;
-    rig_apply(rig, &raise, NULL, NULL);
     core_ready(rig->core, true);
     rig_pass(rig, 1000);
     return rig;

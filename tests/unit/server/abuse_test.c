@@ -171,7 +171,7 @@ static void damaged_messages_change_nothing(void **state)
     assert_ok(member_mm(rig, &m, MM_EVENT_START, NULL));
     while (m.pull.state != PULL_M_DONE) {
         assert_true(member_get(rig, &m));
-        size_t registered = rig->applied[CMD_MEMBER_REGISTERED];
+        size_t registered = rig_registrations(rig);
         bool good = m.sa.established;
         rig->hold_jobs = true; /* damaged KE values are worth no computing here */
         for (size_t i = COOKIE_LEN * 2; i < m.out_len; i++) {
@@ -182,7 +182,7 @@ static void damaged_messages_change_nothing(void **state)
         }
         rig->hold_jobs = false;
         rig_settle(rig);
-        assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], registered);
+        assert_int_equal(rig_registrations(rig), registered);
         rig_wire_clear(rig);
         if (good)
             assert_ok(member_pull_step(rig, &m));
@@ -191,7 +191,7 @@ static void damaged_messages_change_nothing(void **state)
         if (m.sa.established && m.pull.state == PULL_M_IDLE)
             member_pull_start(rig, &m, 3333);
     }
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], 1);
+    assert_int_equal(rig_registrations(rig), 1);
     member_close(&m);
     rig_free(rig);
 }
@@ -221,7 +221,7 @@ static void garbage_is_counted_and_dropped(void **state)
             rig_pass(rig, 1000);
     }
     assert_true(rig_metric(rig, METRIC_MALFORMED) > 1000);
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], 0);
+    assert_int_equal(rig_registrations(rig), 0);
     struct rig_member m;
     rig_pass(rig, 5000);
     rig_wire_clear(rig);
@@ -264,7 +264,7 @@ static void old_messages_in_any_order_change_nothing(void **state)
         rig_in(rig, &m.at, (struct bytes){kept[i], len[i]});
         rig_settle(rig);
     }
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], 1);
+    assert_int_equal(rig_registrations(rig), 1);
     rig_wire_clear(rig);
     assert_ok(member_pull(rig, &m, 3333));
     member_close(&m);
@@ -276,6 +276,8 @@ static void the_newer_address_of_an_identity_wins_and_it_is_said(void **state)
     (void)state;
     struct rig *rig = rig_ready();
     struct rig_member a, b;
+    rig_set_psk_names(rig, 0, "branch7.example.net");
+    rig_set_psk_names(rig, 1, "branch7.example.net");
     events_mark();
     member_init(rig, &a, 13, 2, RIG_PSK);
     assert_ok(identity_from_text(&a.mm.sa.local_id, ID_FQDN, "branch7.example.net"));
@@ -381,7 +383,7 @@ static void pulls_under_one_sa_are_bounded(void **state)
     m.pull = first;
     m.got = message_2;
     assert_ok(member_pull_step(rig, &m)); /* its message 3 finds nothing, and is no good message 1 */
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], 0);
+    assert_int_equal(rig_registrations(rig), 0);
     rig_wire_clear(rig);
     assert_ok(member_pull(rig, &m, 3333));
     member_close(&m);

@@ -50,7 +50,6 @@ static inline struct rig *open_with(struct addr at, uint64_t seed, struct coop_c
                                     size_t more)
 {
     struct rig *rig = rig_new();
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = KEYS_LEVEL};
     memset(rig->state.cluster.cluster_id, cluster_id, CLUSTER_ID_LEN);
     rig->rng = rng_seeded_init(&rig->seeded, seed);
     rig->mono_ms += ahead_ms;
@@ -66,7 +65,6 @@ static inline struct rig *open_with(struct addr at, uint64_t seed, struct coop_c
     }
     rig->config.listen.addr = at;
     rig->config.coops = coop;
-    rig_apply(rig, &raise, NULL, NULL);
     core_ready(rig->core, true);
     rig_pass(rig, 2000);
     rig_wire_clear(rig);
@@ -162,9 +160,9 @@ static inline void register_at(struct rig *rig, size_t i)
                                 .endpoint = at,
                                 .offered_generation = rig_g1(rig)->record.generation,
                                 .offered_seq = rig_g1(rig)->record.seq}};
-    size_t before = rig->applied[CMD_MEMBER_REGISTERED];
+    size_t before = rig_registrations(rig);
     rig_apply(rig, &command, NULL, NULL);
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], before + 1);
+    assert_int_equal(rig_registrations(rig), before + 1);
 }
 
 static inline size_t elsewhere(struct rig *rig, struct core_elsewhere out[ELSEWHERE_MAX])

@@ -91,7 +91,7 @@ static void a_commit_whose_sa_is_gone_is_dropped(void **state)
     rig->commit = RIG_COMMIT;
     rig_settle(rig);
     assert_int_equal(rig->wire_count, 0);
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], 1);
+    assert_int_equal(rig_registrations(rig), 1);
     member_close(&m);
     rig_free(rig);
 }

@@ -28,7 +28,7 @@ static void a_restart_sends_the_same_bytes_again(void **state)
         assert_int_equal(member_take_pushes(f.rig, &f.m[i], true), 1);
     assert_false(rig_g1(f.rig)->pushing);
     assert_int_equal(rig_g1(f.rig)->record.seq, seq);
-    assert_int_equal(f.rig->applied[CMD_REKEY], 2); /* the first keys, and this one: none was made anew */
+    assert_int_equal(rig_rekeys(f.rig), 2); /* the first keys, and this one: none was made anew */
     fleet_close(&f);
 }
 
@@ -75,7 +75,7 @@ static void the_next_primary_sends_the_same_bytes_to_all(void **state)
     assert_false(rig_g1(f.rig)->pushing);
     assert_int_equal(rig_g1(f.rig)->record.seq, seq);
     assert_int_equal(rig_g1(f.rig)->rekey.acked, MEMBERS);
-    assert_int_equal(f.rig->applied[CMD_REKEY], 2); /* the first keys, and this one */
+    assert_int_equal(rig_rekeys(f.rig), 2); /* the first keys, and this one */
     fleet_close(&f);
 }
 
@@ -116,7 +116,6 @@ static void only_the_primary_makes_and_sends_rekeys(void **state)
     struct fleet f;
     fleet_open(&f);
     f.rig->primary = false;
-    assert_err(core_rekey(f.rig->core, "G1", NULL, NULL), E_NOT_PRIMARY);
     rig_pass(f.rig, 7300 * 1000);
     assert_int_equal(f.rig->many_count, 0);
     assert_int_equal(rig_g1(f.rig)->record.seq, 0);
@@ -207,6 +206,7 @@ static void a_new_signing_key_reaches_the_members(void **state)
     assert_int_equal(rig_g1(f.rig)->record.kek.signing_version, 2);
     for (size_t i = 0; i < MEMBERS; i++)
         assert_int_equal(member_take_pushes(f.rig, &f.m[i], true), 1);
+    rig_await_activation(f.rig);
     rekey_now(&f); /* now signed by the new one */
     for (size_t i = 0; i < MEMBERS; i++)
         assert_int_equal(member_take_pushes(f.rig, &f.m[i], true), 1);
@@ -264,12 +264,43 @@ static void an_operator_hears_when_the_rekey_is_committed(void **state)
     assert_ok(core_rekey(f.rig->core, "G1", asked_done, &seq));
     rig_settle(f.rig);
     assert_int_equal(seq, 0);
-    assert_err(core_rekey(f.rig->core, "G1", asked_done, &seq), E_AGAIN);
     assert_err(core_rekey(f.rig->core, "G2", asked_done, &seq), E_NOT_FOUND);
     f.rig->commit = RIG_COMMIT;
     rig_settle(f.rig);
     assert_int_equal(seq, 1);
-    assert_err(core_rekey(f.rig->core, "G1", asked_done, &seq), E_AGAIN); /* that one is on its way */
+    fleet_close(&f);
+}
+
+static void requests_during_a_rekey_share_the_next_one(void **state)
+{
+    (void)state;
+    struct fleet f;
+    uint32_t seq[2] = {0};
+    fleet_open_at(&f, CLUSTER_LEVEL);
+    rekey_now(&f);
+    for (size_t i = 0; i < ARRAY_LEN(seq); i++) {
+        assert_ok(core_rekey(f.rig->core, "G1", asked_done, &seq[i]));
+        rig_settle(f.rig);
+        assert_int_equal(seq[i], 2);
+    }
+    assert_int_equal(rig_g1(f.rig)->record.seq, 1); /* The response names a number that is not committed yet. */
+    rig_pass(f.rig, 300000);
+    assert_int_equal(rig_g1(f.rig)->record.seq, 2);
+    fleet_close(&f);
+}
+
+static void a_request_at_a_secondary_waits_for_the_primary(void **state)
+{
+    (void)state;
+    struct fleet f;
+    fleet_open_at(&f, CLUSTER_LEVEL);
+    f.rig->primary = false;
+    rekey_now(&f);
+    rig_pass(f.rig, 60000);
+    assert_int_equal(f.rig->many_count, 0);
+    f.rig->primary = true;
+    rig_pass(f.rig, 2000);
+    assert_int_equal(f.rig->many_count, MEMBERS);
     fleet_close(&f);
 }
 
@@ -307,6 +338,8 @@ int main(void)
         cmocka_unit_test(a_signing_key_that_takes_long_is_not_missing),
         cmocka_unit_test(without_a_signing_key_the_group_says_so),
         cmocka_unit_test(an_operator_hears_when_the_rekey_is_committed),
+        cmocka_unit_test(requests_during_a_rekey_share_the_next_one),
+        cmocka_unit_test(a_request_at_a_secondary_waits_for_the_primary),
         cmocka_unit_test(a_push_done_that_was_lost_is_proposed_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

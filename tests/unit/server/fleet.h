@@ -11,13 +11,18 @@ struct fleet {
     struct rig_member m[MEMBERS];
 };
 
-static inline void fleet_open(struct fleet *f)
+static inline void fleet_open_at(struct fleet *f, uint32_t level)
 {
     memset(f, 0, sizeof(*f));
-    f->rig = rig_ready();
+    f->rig = rig_ready_at(level);
     for (size_t i = 0; i < MEMBERS; i++)
         member_register(f->rig, &f->m[i], 14, (uint8_t)(10 + i));
     events_mark();
+}
+
+static inline void fleet_open(struct fleet *f)
+{
+    fleet_open_at(f, rig_default_level());
 }
 
 static inline void fleet_close(struct fleet *f)

@@ -65,9 +65,9 @@ static inline void register_one(struct rig *rig, size_t i, uint32_t seq)
                                                       .endpoint = endpoint,
                                                       .offered_generation = rig_g1(rig)->record.generation,
                                                       .offered_seq = seq}};
-    size_t before = rig->applied[CMD_MEMBER_REGISTERED];
+    size_t before = rig_registrations(rig);
     rig_apply(rig, &command, NULL, NULL);
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], before + 1);
+    assert_int_equal(rig_registrations(rig), before + 1);
 }
 
 /* The push, under a KEK whose pushes go there. */

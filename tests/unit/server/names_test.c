@@ -11,11 +11,10 @@ static struct identity named(const char *name)
     return identity;
 }
 
-/* At level 2. Group G1 is for whom the list names, or for everybody. */
+/* Group G1 is for whom the list names, or for everybody. */
 static struct rig *open_rig(const char *listed)
 {
     struct rig *rig = rig_new();
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = ADMIT_LEVEL};
     if (listed != NULL) {
         rig->groups[0].rules[0].identity = named(listed);
         rig->groups[0].rule_count = 1;
@@ -23,8 +22,6 @@ static struct rig *open_rig(const char *listed)
     core_ready(rig->core, true);
     rig_settle(rig);
     rig_pass(rig, 2000);
-    rig_apply(rig, &raise, NULL, NULL);
-    rig_settle(rig);
     events_mark();
     return rig;
 }
@@ -35,16 +32,6 @@ static err_t join_as(struct rig *rig, struct rig_member *m, uint8_t c, uint8_t d
     m->mm.sa.local_id = named(name);
     assert_ok(member_phase1(rig, m));
     return member_pull(rig, m, 3333);
-}
-
-/* To the key of that entry, the same key as before. */
-static void give_names(struct rig *rig, size_t entry, const char *names)
-{
-    struct command c = {.type = CMD_PSK_SET, .time_ms = rig_wall(rig)};
-    struct psk_record *psk = &c.u.psk_set.psk;
-    *psk = *ks_state_psk(&rig->state, &rig->psks[entry].peer.addr);
-    snprintf(psk->names, sizeof(psk->names), "%s", names);
-    rig_apply(rig, &c, NULL, NULL);
 }
 
 static const struct ks_member *found(struct rig *rig, const struct identity *identity)
@@ -60,7 +47,7 @@ static void a_name_that_is_not_the_keys_opens_no_group(void **state)
     assert_int_not_equal(join_as(rig, &m, 14, 7, VAULT), E_OK);
     assert_int_equal(rig_g1(rig)->members.count, 0);
     assert_int_equal(events_since(KS_GM_NAME_NOT_GIVEN), 1);
-    give_names(rig, 1, "printer.example.net " VAULT);
+    rig_set_psk_names(rig, 1, "printer.example.net " VAULT);
     assert_ok(member_pull(rig, &m, 3333)); /* under the phase-1 SA that it has */
     struct identity vault = named(VAULT);
     assert_non_null(found(rig, &vault));
@@ -74,7 +61,7 @@ static void nor_takes_the_place_of_its_holder(void **state)
     struct rig *rig = open_rig(NULL);
     struct rig_member vault, thief;
     struct identity name = named(VAULT);
-    give_names(rig, 0, VAULT);
+    rig_set_psk_names(rig, 0, VAULT);
     assert_ok(join_as(rig, &vault, 13, 2, VAULT));
     assert_ok(join_as(rig, &thief, 14, 7, VAULT)); /* the group takes everybody */
     assert_true(endpoint_equal(&found(rig, &name)->record.endpoint, &vault.at));
@@ -90,7 +77,7 @@ static void one_key_takes_one_place_under_all_its_names(void **state)
 {
     (void)state;
     struct rig *rig = open_rig(NULL);
-    give_names(rig, 0, "*.example.net");
+    rig_set_psk_names(rig, 0, "*.example.net");
     for (unsigned i = 0; i < 12; i++) {
         struct rig_member m;
         char name[32];
@@ -107,13 +94,12 @@ static void one_key_takes_one_place_under_all_its_names(void **state)
 static void who_registered_by_a_name_before_comes_by_its_address(void **state)
 {
     (void)state;
-    struct rig *rig = rig_ready();
+    struct rig *rig = rig_ready_at(1);
     struct rig_member m;
     struct identity name = named("branch13.example.net");
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = ADMIT_LEVEL};
     assert_ok(join_as(rig, &m, 13, 2, "branch13.example.net"));
     assert_non_null(found(rig, &name));
-    rig_apply(rig, &raise, NULL, NULL);
+    rig_upgrade(rig, CLUSTER_LEVEL);
     rig_settle(rig);
     assert_non_null(found(rig, &name));
     assert_ok(member_pull(rig, &m, 3333));

@@ -31,16 +31,13 @@ static void a_full_group_refuses_the_next_and_says_so(void **state)
 static void a_group_out_of_sender_ids_refuses_and_says_so(void **state)
 {
     (void)state;
-    for (uint32_t level = 1; level <= KEYS_LEVEL; level++) {
-        struct rig *rig = rig_new();
+    for (uint32_t level = 1; level <= CLUSTER_LEVEL; level++) {
+        struct rig *rig = rig_new_at(level);
         struct rig_member m;
         rig->groups[0].suite = (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE};
         rig->groups[0].sid_bits = 8;
         core_ready(rig->core, true);
         rig_pass(rig, 1000);
-        struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = (uint16_t)level};
-        if (level > 1)
-            rig_apply(rig, &raise, NULL, NULL);
         rig->primary = false; /* which would begin anew */
         rig_settle(rig);
         g1_of(rig)->record.next_sid = 256;

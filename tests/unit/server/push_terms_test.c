@@ -4,25 +4,11 @@
 #include "tests/unit/server/fleet.h"
 #include "tests/unit/server/policy/policy_rig.h"
 
-static void raise_level(struct fleet *f)
-{
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = KEYS_LEVEL};
-    apply_now(f->rig, &raise);
-    rig_settle(f->rig);
-}
-
 static void elect(struct rig *rig, uint8_t node, uint32_t epoch)
 {
     struct command c = {.type = CMD_ELECT, .time_ms = rig_wall(rig), .u.elect.epoch = epoch};
     memset(c.u.elect.primary_id, node, NODE_ID_LEN);
     apply_now(rig, &c);
-}
-
-static void set_config(struct rig *rig, const struct group_config *config)
-{
-    struct command c = {.type = CMD_GROUP_SET, .time_ms = rig_wall(rig), .u.group_set.config = config};
-    apply_now(rig, &c);
-    rig_settle(rig);
 }
 
 /* The push that waits for the member, opened and not taken. */
@@ -39,23 +25,21 @@ static void renew_kek(struct fleet *f)
 {
     struct group_config config = rig_g1(f->rig)->record.config;
     config.kek_cipher = config.kek_cipher == CIPHER_AES_CBC_256 ? CIPHER_AES_CBC_128 : CIPHER_AES_CBC_256;
-    set_config(f->rig, &config);
+    rig_set_g1(f->rig, &config);
 }
 
 static void a_new_kek_comes_with_its_signing_key_and_from_the_primary(void **state)
 {
     (void)state;
-    for (unsigned level = 1; level <= KEYS_LEVEL; level++) {
+    for (unsigned level = 1; level <= CLUSTER_LEVEL; level++) {
         struct fleet f;
         struct push_received push;
-        fleet_open(&f);
+        fleet_open_at(&f, level);
         add_node(f.rig, 0x11, addr_v4(10, 1, 11, 2));
         add_node(f.rig, 0x22, addr_v4(10, 1, 12, 2));
-        if (level == KEYS_LEVEL)
-            raise_level(&f);
         elect(f.rig, 0x22, 2); /* this core is that server from here on */
         memset(f.rig->node_id, 0x22, sizeof(f.rig->node_id));
-        rig_settle(f.rig);
+        rig_reload(f.rig); /* A server records its file once before an edit of it counts as a change. */
         renew_kek(&f);
         next_push(&f, &push);
         const struct endpoint source = {addr_v4(10, 1, 12, 2), GDOI_PORT};
@@ -81,7 +65,6 @@ static void a_missing_server_holds_up_no_key(void **state)
     struct fleet f;
     struct push_received push;
     fleet_open(&f);
-    raise_level(&f);
     for (size_t i = 0; i < ARRAY_LEN(contacts); i++) {
         f.rig->contact = contacts[i];
         rig_pass(f.rig, 60000);
@@ -104,7 +87,6 @@ static void fewer_repeats_are_for_the_next_push(void **state)
     (void)state;
     struct fleet f;
     fleet_open(&f);
-    raise_level(&f);
     rig_pass(f.rig, 60000);
     rekey_now(&f);
     const struct ks_group *group = rig_g1(f.rig);
@@ -112,7 +94,7 @@ static void fewer_repeats_are_for_the_next_push(void **state)
     uint32_t seq = group->rekey.seq;
     assert_int_equal(config.retransmit_count, 2);
     config.retransmit_count = 1;
-    set_config(f.rig, &config);
+    rig_set_g1(f.rig, &config);
     struct command begin = {.type = CMD_KEYS_ASKED,
                             .time_ms = rig_wall(f.rig),
                             .u.keys_asked = {.group_id = group->record.id, .wish = WISH_BEGIN}};
@@ -130,7 +112,6 @@ static void a_push_is_repeated_in_full_after_a_long_stop(void **state)
     (void)state;
     struct fleet f;
     fleet_open(&f);
-    raise_level(&f);
     rig_pass(f.rig, 60000);
     rekey_now(&f);
     const struct ks_group *group = rig_g1(f.rig);

@@ -114,6 +114,7 @@ static void three_silences_in_a_row_remove_a_member(void **state)
     rekey_now(&f);
     for (size_t i = 0; i < MEMBERS; i++)
         member_take_pushes(f.rig, &f.m[i], true); /* it knows how to acknowledge */
+    rig_await_activation(f.rig);
     for (int n = 1; n <= 3; n++) {
         assert_non_null(record_of(&f, 0));
         rekey_now(&f);
@@ -132,6 +133,7 @@ static void three_silences_in_a_row_remove_a_member(void **state)
     /* The next rekey is not for it. */
     rig_wire_clear(f.rig);
     rekey_now(&f);
+    assert_int_equal(rig_waiting(f.rig, &f.m[1].at), 1);
     assert_int_equal(rig_waiting(f.rig, &f.m[0].at), 0);
     fleet_close(&f);
 }
@@ -166,6 +168,7 @@ static void no_acknowledgements_asked_for_nobody_is_silent(void **state)
         assert_false(rig_g1(rig)->pushing);
         assert_int_equal(rig_waiting(rig, &m.at), 3); /* to everyone each time */
         assert_int_equal(rig_g1(rig)->rekey.silent, 0);
+        rig_await_activation(rig);
     }
     struct identity identity = identity_from_addr(&m.at.addr);
     assert_non_null(ks_group_member(rig_g1(rig), &identity));

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/event.h"
+#include "cluster/keys/ks_keys.h"
 #include "server/core/core.h"
 #ifdef RIG_PLAIN /* a fuzz target: no cmocka, no failing allocations; a broken promise aborts */
 #define assert_true(x) ((x) ? (void)0 : abort())
@@ -51,7 +52,7 @@ struct rig_proposal {
 enum rig_commit { RIG_COMMIT, RIG_HOLD, RIG_LOSE };
 
 struct rig {
-    struct level_build before;
+    struct level_build build;
     uint64_t mono_ms;
     struct clock clock;
     struct rng_seeded seeded;
@@ -208,12 +209,17 @@ static inline void rig_removed(void *context, const struct ks_group *group, cons
     core_member_removed(((struct rig *)context)->core, group, member);
 }
 
+static inline void rig_applied(void *context, const struct command *command, const struct apply_result *result)
+{
+    struct rig *rig = context;
+    if (rig->core != NULL)
+        core_applied(rig->core, command, result);
+}
+
 static inline void rig_apply(struct rig *rig, const struct command *command, cluster_done_fn done,
                              void *context)
 {
     struct apply_result result;
-    if (command->type == CMD_CLUSTER_LEVEL_SET)
-        rig->state.build = &level_own;
     assert_ok(
         ks_state_apply(&rig->state, command, NULL, &result, rig->core != NULL ? rig_removed : NULL, rig));
     if (result.err == E_OK)
@@ -221,8 +227,8 @@ static inline void rig_apply(struct rig *rig, const struct command *command, clu
     rig_core_enter(rig);
     if (done != NULL)
         done(context, &result);
-    if (rig->core != NULL)
-        core_applied(rig->core, command, &result);
+    rig_applied(rig, command, &result);
+    ks_state_report_effects(&rig->state, rig_applied, rig);
     rig_core_leave(rig);
 }
 
@@ -343,9 +349,29 @@ static inline void rig_open_core(struct rig *rig)
     assert_ok(core_open(&rig->core, &options));
 }
 
+/* The level of a new cluster. ctest repeats the suites that must also hold during a rolling upgrade with
+ * QUORATE_TEST_LEVEL set to each older level. */
+static inline uint32_t rig_default_level(void)
+{
+    const char *level = getenv("QUORATE_TEST_LEVEL");
+    return level != NULL ? (uint32_t)strtoul(level, NULL, 10) : CLUSTER_LEVEL;
+}
+
+/* Completes a rolling upgrade to the given level. */
+static inline void rig_upgrade(struct rig *rig, uint32_t level)
+{
+    struct command command = {.type = CMD_CLUSTER_LEVEL_SET, .time_ms = rig_wall(rig)};
+    struct cmd_cluster_level_set *set = &command.u.cluster_level_set;
+    rig->build.level = set->level = level;
+    for (; set->asked_count < rig->state.node_count; set->asked_count++)
+        memcpy(set->asked[set->asked_count], rig->state.nodes[set->asked_count].id, NODE_ID_LEN);
+    rig_apply(rig, &command, NULL, NULL);
+    assert_int_equal(rig->state.level, level);
+}
+
 /* Group G1 (3333) for everyone with a key; keys for 10.1.13.2, 10.1.14.0/24 and 10.2.0.0/16. Nothing
  * committed but the cluster. */
-static inline struct rig *rig_new(void)
+static inline struct rig *rig_new_at(uint32_t level)
 {
     struct rig *rig = calloc(1, sizeof(*rig));
     rig->mono_ms = RIG_START_MS;
@@ -371,6 +397,8 @@ static inline struct rig *rig_new(void)
                                       .groups = rig->groups,
                                       .group_count = 1,
                                       .has_groups = true,
+                                      .has_anchors = true,
+                                      .has_signing = true,
                                       .has_psks = true};
     ike_policy_default(&rig->config.ike);
     rig->config.ike.lifetime_s = 1200;
@@ -381,29 +409,70 @@ static inline struct rig *rig_new(void)
     }
     rig->groups[0] = rig_group("G1", 3333);
     ks_state_init(&rig->state, (const uint64_t[2]){1, 2});
-    rig->before = level_own; /* the cluster stays at level 1 until a test raises it */
-    rig->before.level = 1;
-    rig->state.build = &rig->before;
+    rig->build = level_own;
+    rig->state.build = &rig->build;
     struct command init = {.type = CMD_CLUSTER_INIT, .time_ms = rig_wall(rig)};
     memset(init.u.cluster_init.cluster_id, 0x33, CLUSTER_ID_LEN);
     rig_apply(rig, &init, NULL, NULL);
     struct command elect = {.type = CMD_ELECT, .time_ms = rig_wall(rig), .u.elect.epoch = 1};
     memcpy(elect.u.elect.primary_id, rig->node_id, NODE_ID_LEN);
     rig_apply(rig, &elect, NULL, NULL);
+    rig_upgrade(rig, level);
     rig_open_core(rig);
     return rig;
 }
 
-/* Signing key, groups, keys: all committed. */
-static inline struct rig *rig_ready(void)
+static inline struct rig *rig_new(void)
 {
-    struct rig *rig = rig_new();
+    return rig_new_at(rig_default_level());
+}
+
+/* Signing key, groups, keys: all committed. */
+static inline struct rig *rig_ready_at(uint32_t level)
+{
+    struct rig *rig = rig_new_at(level);
     core_ready(rig->core, true);
     rig_settle(rig);
     rig_pass(rig, 2000);
     assert_non_null(ks_state_group_by_name(&rig->state, "G1"));
     assert_true(ks_state_group_by_name(&rig->state, "G1")->record.has_kek);
     return rig;
+}
+
+static inline struct rig *rig_ready(void)
+{
+    return rig_ready_at(rig_default_level());
+}
+
+/* Loads the edited configuration, as SIGHUP does. */
+static inline void rig_reload(struct rig *rig)
+{
+    core_configure(rig->core, &rig->config);
+    rig_settle(rig);
+}
+
+static inline void rig_set_g1(struct rig *rig, const struct group_config *config)
+{
+    rig->groups[0] = *config;
+    rig_reload(rig);
+}
+
+/* Lets the holders of a pre-shared key register under these names. */
+static inline void rig_set_psk_names(struct rig *rig, size_t entry, const char *names)
+{
+    snprintf(rig->psks[entry].names, sizeof(rig->psks[entry].names), "%s", names);
+    rig_reload(rig);
+}
+
+/* The numbers of committed registrations and rekeys, at any level. */
+static inline size_t rig_registrations(const struct rig *rig)
+{
+    return rig->applied[CMD_MEMBER_ADMITTED] + rig->applied[CMD_MEMBER_REGISTERED];
+}
+
+static inline size_t rig_rekeys(const struct rig *rig)
+{
+    return rig->applied[CMD_KEYS_MADE] + rig->applied[CMD_REKEY];
 }
 
 static inline void rig_wire_clear(struct rig *rig)
@@ -440,6 +509,12 @@ static inline void rig_free(struct rig *rig)
 static inline const struct ks_group *rig_g1(const struct rig *rig)
 {
     return ks_state_group_by_name(&rig->state, "G1");
+}
+
+/* Waits until the newest TEK is in use. A manual rekey is queued until then. */
+static inline void rig_await_activation(struct rig *rig)
+{
+    rig_pass(rig, 1000 * (uint64_t)ks_key_delay_s(&rig_g1(rig)->record.config) + KEYS_SETTLE_MS);
 }
 
 static inline uint64_t rig_metric(const struct rig *rig, enum metric metric)

@@ -5,24 +5,15 @@
 
 static const struct endpoint group = {{AF_INET, {239, 1, 1, 1}}, GDOI_PORT};
 
-static void set_config(struct rig *rig, const struct group_config *config)
-{
-    struct command c = {.type = CMD_GROUP_SET, .time_ms = rig_wall(rig), .u.group_set.config = config};
-    rig_apply(rig, &c, NULL, NULL);
-    rig_settle(rig);
-}
-
 /* At the level of now, with rekeys to a multicast group that asks for no answers. */
 static void open_multicast(struct fleet *f)
 {
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = KEYS_LEVEL};
     memset(f, 0, sizeof(*f));
     f->rig = rig_new();
     f->rig->groups[0].rekey_group = group;
     f->rig->groups[0].ack = KEK_ACK_NONE;
     core_ready(f->rig->core, true);
     rig_pass(f->rig, 2000);
-    rig_apply(f->rig, &raise, NULL, NULL);
     rig_settle(f->rig);
     for (size_t i = 0; i < MEMBERS; i++)
         member_register(f->rig, &f->m[i], 14, (uint8_t)(10 + i));
@@ -33,7 +24,7 @@ static void leave_multicast(struct fleet *f)
 {
     struct group_config config = rig_g1(f->rig)->record.config;
     config.rekey_group = (struct endpoint){0};
-    set_config(f->rig, &config);
+    rig_set_g1(f->rig, &config);
 }
 
 static void a_change_to_unicast_reaches_members_by_both(void **state)
@@ -72,8 +63,11 @@ static void a_new_beginning_that_leaves_multicast_calls_each(void **state)
     (void)state;
     struct fleet f;
     open_multicast(&f);
+    f.rig->primary = false; /* The primary sees both changes at once. */
     begin_anew(f.rig, WISH_BEGIN);
     leave_multicast(&f);
+    f.rig->primary = true;
+    rig_pass(f.rig, CORE_TICK_MAX_MS);
     assert_int_equal(rig_g1(f.rig)->keys.farewell_count, 1);
     rig_pass(f.rig, 9000);
     assert_true(rig_waiting(f.rig, &group) >= 1);
@@ -126,12 +120,10 @@ static void a_silent_member_holds_up_neither_a_rekey_nor_an_edit(void **state)
 {
     (void)state;
     struct fleet f;
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = KEYS_LEVEL};
     fleet_open(&f);
-    rig_apply(f.rig, &raise, NULL, NULL);
     struct group_config config = rig_g1(f.rig)->record.config;
     config.retransmit_count = 5;
-    set_config(f.rig, &config);
+    rig_set_g1(f.rig, &config);
     uint64_t next_ms = 1000 * (uint64_t)ks_key_delay_s(&config) + KEYS_SETTLE_MS; /* as if all had answered */
     for (uint32_t seq = 1; seq <= 3; seq++) {
         rekey_now(&f);
@@ -141,7 +133,7 @@ static void a_silent_member_holds_up_neither_a_rekey_nor_an_edit(void **state)
         assert_true(rig_g1(f.rig)->pushing);
         if (seq == 3) {
             config.selectors[0].dst.bits = 17;
-            set_config(f.rig, &config);
+            rig_set_g1(f.rig, &config);
         } else {
             assert_ok(core_rekey(f.rig->core, "G1", NULL, NULL));
         }

@@ -186,7 +186,6 @@ static void add_tek(struct odd *o, struct esp_suite suite)
 
 static void odd_open(struct odd *o)
 {
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = KEYS_LEVEL};
     *o = (struct odd){
         .source = {.servers = {THERE}, .server_count = 1, .identity = identity_from_number(3333)}};
     o->here = rig_new();
@@ -194,7 +193,6 @@ static void odd_open(struct odd *o)
     o->here->config.upstreams = &o->source;
     o->here->groups[1] = rig_group("G2", 4444);
     o->here->config.group_count = 2;
-    rig_apply(o->here, &raise, NULL, NULL);
     o->source.server_count = 0; /* the groups begin with keys of their own */
     core_ready(o->here->core, true);
     rig_pass(o->here, 2000);

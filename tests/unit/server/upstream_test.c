@@ -23,7 +23,6 @@ static struct rig *open_with(struct addr at, uint64_t seed, uint32_t life_s, uin
                              struct upstream_source *source)
 {
     struct rig *rig = rig_new();
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = KEYS_LEVEL};
     rig->rng = rng_seeded_init(&rig->seeded, seed);
     rig->groups[0].short_lifetimes = true;
     rig->groups[0].tek_lifetime_s = life_s;
@@ -31,7 +30,6 @@ static struct rig *open_with(struct addr at, uint64_t seed, uint32_t life_s, uin
     rig->groups[0].runway = 2;
     rig->config.listen.addr = at;
     rig->config.upstreams = source;
-    rig_apply(rig, &raise, NULL, NULL);
     core_ready(rig->core, true);
     rig_pass(rig, 2000);
     rig_wire_clear(rig);

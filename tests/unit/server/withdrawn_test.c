@@ -4,21 +4,12 @@
 
 enum { CUT_OFF_MS = 3500 }; /* a little more than a server that is cut off waits before it serves */
 
-static void raise_level(struct rig *rig)
-{
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = ADMIT_LEVEL};
-    rig_apply(rig, &raise, NULL, NULL);
-    rig_settle(rig);
-}
-
 /* The key of 10.1.13.2, at all servers. */
 static void withdraw(struct rig *rig)
 {
-    struct command c = {
-        .type = CMD_PSK_DELETE, .time_ms = rig_wall(rig), .u.psk_delete.peer = rig->psks[0].peer};
     rig->config.psks = &rig->psks[1];
     rig->config.psk_count--;
-    rig_apply(rig, &c, NULL, NULL);
+    rig_reload(rig);
 }
 
 static void assert_gets_nothing(struct rig *rig, struct rig_member *m, err_t err)
@@ -30,12 +21,10 @@ static void assert_gets_nothing(struct rig *rig, struct rig_member *m, err_t err
     assert_int_equal(rig_metric(rig, METRIC_PULL_REFUSED), 1);
 }
 
-static void register_after(bool raised)
+static void register_after(uint32_t level)
 {
-    struct rig *rig = rig_ready();
+    struct rig *rig = rig_ready_at(level);
     struct rig_member m;
-    if (raised)
-        raise_level(rig);
     member_init(rig, &m, 13, 2, RIG_PSK);
     assert_ok(member_phase1(rig, &m));
     withdraw(rig);
@@ -47,17 +36,15 @@ static void register_after(bool raised)
 static void a_living_sa_registers_no_more(void **state)
 {
     (void)state;
-    register_after(false);
-    register_after(true);
+    register_after(1);
+    register_after(CLUSTER_LEVEL);
 }
 
 /* Message 2 is out, with no key in it; message 3 comes behind the withdrawal. */
-static void register_across(bool raised, enum ks_contact contact)
+static void register_across(uint32_t level, enum ks_contact contact)
 {
-    struct rig *rig = rig_ready();
+    struct rig *rig = rig_ready_at(level);
     struct rig_member m;
-    if (raised)
-        raise_level(rig);
     member_init(rig, &m, 13, 2, RIG_PSK);
     assert_ok(member_phase1(rig, &m));
     member_pull_start(rig, &m, 3333);
@@ -75,19 +62,19 @@ static void register_across(bool raised, enum ks_contact contact)
 static void nor_does_one_that_has_begun_to(void **state)
 {
     (void)state;
-    register_across(true, CONTACT_WHOLE);
+    register_across(CLUSTER_LEVEL, CONTACT_WHOLE);
 }
 
 static void nor_in_the_middle_of_an_upgrade(void **state)
 {
     (void)state;
-    register_across(false, CONTACT_WHOLE);
+    register_across(1, CONTACT_WHOLE);
 }
 
 static void nor_at_a_server_that_was_cut_off_meanwhile(void **state)
 {
     (void)state;
-    register_across(true, CONTACT_MINORITY);
+    register_across(CLUSTER_LEVEL, CONTACT_MINORITY);
 }
 
 int main(void)

@@ -14,7 +14,7 @@ static void fleet_due(struct fleet *f)
 {
     fleet_open(f);
     rig_pass(f->rig, DUE_MS - 10 * BETWEEN_MS);
-    assert_int_equal(f->rig->applied[CMD_REKEY], 1); /* the first keys */
+    assert_int_equal(rig_rekeys(f->rig), 1); /* the first keys */
     events_mark();
 }
 
@@ -138,7 +138,8 @@ static void a_signing_key_may_take_its_time_but_not_for_ever(void **state)
     struct fleet f;
     fleet_open(&f);
     f.rig->hold_jobs = true;
-    f.rig->config.sign_alg = SIGN_ECDSA_384;
+    f.rig->config.sign_alg = SIGN_RSA;
+    f.rig->config.sign_bits = 2048;
     core_configure(f.rig->core, &f.rig->config);
     rig_pass(f.rig, SIGN_KEY_STUCK_MS - BETWEEN_MS);
     assert_int_equal(f.rig->job_count, 1);

@@ -164,8 +164,6 @@ static void what_is_new_in_it_is_kept_by_the_cluster(void **state)
     (void)state;
     struct rig *rig = rig_ready();
     struct rig_member m;
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = REPORTS_LEVEL};
-    rig_apply(rig, &raise, NULL, NULL);
     member_register(rig, &m, 13, 2);
     struct member_report report = report_of(&m);
     events_mark();
@@ -207,8 +205,6 @@ static void a_wrong_clock_is_told_in_minutes(void **state)
     (void)state;
     struct rig *rig = rig_ready();
     struct rig_member m;
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = REPORTS_LEVEL};
-    rig_apply(rig, &raise, NULL, NULL);
     member_register(rig, &m, 13, 2);
     struct member_report report = report_of(&m);
     ask(rig, &m, &report);
@@ -233,7 +229,7 @@ static void a_wrong_clock_is_told_in_minutes(void **state)
 static void below_its_level_the_cluster_keeps_none(void **state)
 {
     (void)state;
-    struct rig *rig = rig_ready();
+    struct rig *rig = rig_ready_at(1);
     struct rig_member m;
     member_register(rig, &m, 13, 2);
     struct member_report report = report_of(&m);

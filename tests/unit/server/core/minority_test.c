@@ -2,6 +2,7 @@
  * nothing. */
 #include "cluster/apply/ks_admit.h"
 #include "cluster/keys/ks_runway.h"
+#include "cluster/state/ks_write.h"
 #include "tests/unit/server/member.h"
 
 enum { AFTER_MS = 3500 }; /* a little more than the core waits */
@@ -74,7 +75,7 @@ static void a_member_gets_committed_keys_without_a_quorum_and_is_known_after_it(
     member_register(rig, &m, 13, 2);
     assert_int_equal(m.pull.policy.tek_count, 1);
     assert_int_equal(m.pull.policy.teks[0].spi, rig_g1(rig)->record.teks[0].spi);
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], 0);
+    assert_int_equal(rig_registrations(rig), 0);
     assert_int_equal(rig_g1(rig)->members.count, 0);
     assert_int_equal(rig_metric(rig, METRIC_MINORITY_REGISTRATIONS), 1);
     heal(rig);
@@ -89,8 +90,7 @@ static void who_was_out_by_then_becomes_no_member_and_it_is_said(void **state)
     (void)state;
     struct rig *rig = rig_with_runway();
     struct rig_member m;
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = ADMIT_LEVEL};
-    rig_apply(rig, &raise, NULL, NULL);
+    rig_upgrade(rig, CLUSTER_LEVEL); /* Level 1 cannot bar members. */
     cut_off(rig);
     rig_pass(rig, AFTER_MS);
     member_register(rig, &m, 13, 2);
@@ -130,11 +130,11 @@ static void a_primary_that_is_cut_off_makes_no_key_and_sends_no_rekey(void **sta
     member_register(rig, &m, 13, 2);
     const struct group_record *r = &rig_g1(rig)->record;
     uint32_t generation = r->generation, seq = r->seq;
-    size_t rekeys = rig->applied[CMD_REKEY];
+    size_t rekeys = rig_rekeys(rig);
     cut_off(rig);
     rig_wire_clear(rig);
     rig_pass(rig, 2 * to_cluster_ms(rig, ks_runway_start_ms(r, 1)));
-    assert_int_equal(rig->applied[CMD_REKEY], rekeys);
+    assert_int_equal(rig_rekeys(rig), rekeys);
     assert_int_equal(r->generation, generation);
     assert_int_equal(r->seq, seq);
     assert_int_equal(rig->wire_count, 0);
@@ -243,7 +243,7 @@ static void a_restart_without_a_quorum_goes_on_serving_committed_keys(void **sta
     member_register(rig, &m, 13, 2);
     assert_int_equal(m.pull.policy.teks[0].spi, rig_g1(rig)->record.teks[0].spi);
     assert_int_equal(rig->proposal_count, 0);
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], 0);
+    assert_int_equal(rig_registrations(rig), 0);
     heal(rig);
     assert_int_equal(events_since(KS_MINORITY_OVER), 1);
     assert_int_equal(rig->applied[CMD_MEMBER_SERVED], 1);
@@ -326,7 +326,10 @@ static void a_start_that_finds_the_others_changes_nothing(void **state)
     rig_pass(rig, to_cluster_ms(rig, ks_runway_start_ms(&rig_g1(rig)->record, 0)) + 1000);
     member_register(rig, &m, 13, 2);
     assert_int_equal(m.pull.policy.tek_count, 2);
-    assert_int_equal(m.pull.policy.activation_s, rig_g1(rig)->record.config.activation_s);
+    const struct group_record *r = &rig_g1(rig)->record;
+    /* Level 1 delays activation only during a partition; later levels schedule it shortly before the old TEK expires. */
+    uint64_t scheduled_s = (ks_key_planned_ms(&r->config, tek_end_ms(&r->teks[0])) - rig_wall(rig) + 999) / 1000;
+    assert_int_equal(m.pull.policy.activation_s, rig->state.level == 1 ? r->config.activation_s : scheduled_s);
     close_all(rig, &m);
 }
 

@@ -64,7 +64,7 @@ static void an_idle_member_costs_little(void **state)
     assert_int_equal(core_sa_count(rig->core), 1);
     /* and it can pull again under the same SA */
     assert_ok(member_pull(rig, &m, 3333));
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], 2);
+    assert_int_equal(rig_registrations(rig), 2);
     member_close(&m);
     rig_free(rig);
 }
@@ -163,7 +163,7 @@ static void an_unknown_group_is_refused_under_the_sa(void **state)
     assert_true(member_get(rig, &m));
     assert_int_equal(m.got.len, len);
     assert_int_equal(events_since(KS_UNKNOWN_GROUP), 1);
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], 0);
+    assert_int_equal(rig_registrations(rig), 0);
     member_close(&m);
     rig_free(rig);
 }
@@ -183,7 +183,7 @@ static void only_those_of_the_member_list_may_register(void **state)
     assert_ok(member_phase1(rig, &m));
     assert_int_not_equal(member_pull(rig, &m, 3333), E_OK);
     assert_int_equal(events_since(UNAUTHORIZED_IPADDR), 1);
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], 0);
+    assert_int_equal(rig_registrations(rig), 0);
     member_close(&m);
     member_register(rig, &m, 13, 2);
     member_close(&m);
@@ -199,6 +199,7 @@ static void an_identity_that_is_not_listed_is_named(void **state)
     assert_ok(identity_from_text(&rig->groups[0].rules[0].identity, ID_FQDN, "branch7.example.net"));
     core_ready(rig->core, true);
     rig_pass(rig, 1000);
+    rig_set_psk_names(rig, 0, "branch7.example.net");
     events_mark();
     member_init(rig, &m, 13, 2, RIG_PSK);
     assert_ok(member_phase1(rig, &m));
@@ -225,7 +226,7 @@ static void nobody_registers_as_another_address(void **state)
     assert_ok(member_phase1(rig, &m));
     assert_int_not_equal(member_pull(rig, &m, 3333), E_OK);
     assert_int_equal(events_since(UNAUTHORIZED_IPADDR), 1);
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], 0);
+    assert_int_equal(rig_registrations(rig), 0);
     member_close(&m);
     rig_free(rig);
 }
@@ -264,7 +265,7 @@ static void repeated_messages_change_nothing(void **state)
         if (m.pull.state == PULL_M_DONE)
             member_take_keys(&m);
     }
-    assert_int_equal(rig->applied[CMD_MEMBER_REGISTERED], 1);
+    assert_int_equal(rig_registrations(rig), 1);
     assert_int_equal(rig_metric(rig, METRIC_PHASE1_STARTED), 1);
     assert_int_equal(rig_metric(rig, METRIC_PULL_STARTED), 1);
     member_close(&m);

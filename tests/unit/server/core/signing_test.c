@@ -6,8 +6,10 @@ static void change_and_die(struct fleet *f)
 {
     f->rig->config.sign_alg = SIGN_RSA;
     f->rig->config.sign_bits = 2048;
+    f->rig->hold_jobs = true;
+    rig_reload(f->rig); /* Commits the policy revision that asks for the key. */
+    f->rig->hold_jobs = false;
     f->rig->commit = RIG_HOLD;
-    core_configure(f->rig->core, &f->rig->config);
     rig_pass(f->rig, 10);
     assert_int_equal(f->rig->proposal_count, 1);
     f->rig->hold_jobs = true;
@@ -40,6 +42,7 @@ static void a_crash_after_the_change_loses_no_member(void **state)
     for (size_t i = 0; i < MEMBERS; i++)
         assert_int_equal(member_take_pushes(f.rig, &f.m[i], true), 1);
     assert_false(rig_g1(f.rig)->pushing);
+    rig_await_activation(f.rig);
     rekey_now(&f); /* and this one is signed by the new key */
     for (size_t i = 0; i < MEMBERS; i++)
         assert_int_equal(member_take_pushes(f.rig, &f.m[i], true), 1);
@@ -85,7 +88,8 @@ static void a_second_change_waits_for_the_first(void **state)
     size_t taken[MEMBERS] = {0}; /* the second push leaves with the last acknowledgement of the first */
     for (size_t i = 0; i < MEMBERS; i++)
         taken[i] += member_take_pushes(f.rig, &f.m[i], true);
-    rig_pass(f.rig, 2000);
+    for (int s = 0; s < 30 && rig_g1(f.rig)->record.kek.signing_version != 3; s++)
+        rig_pass(f.rig, 1000); /* From level 2 on it also waits for the first TEK to be in use. */
     assert_int_equal(rig_g1(f.rig)->record.kek.signing_version, 3);
     for (size_t i = 0; i < MEMBERS; i++)
         assert_int_equal(taken[i] + member_take_pushes(f.rig, &f.m[i], true), 2);
@@ -128,6 +132,7 @@ static void an_operators_new_key_reaches_the_members_and_only_then_comes_another
     assert_int_equal(rig_g1(f.rig)->record.kek.signing_version, 2);
     for (size_t i = 0; i < MEMBERS; i++)
         assert_int_equal(member_take_pushes(f.rig, &f.m[i], true), 1); /* signed by the old one */
+    rig_await_activation(f.rig);
     rekey_now(&f);
     for (size_t i = 0; i < MEMBERS; i++)
         assert_int_equal(member_take_pushes(f.rig, &f.m[i], true), 1); /* and this by the new one */

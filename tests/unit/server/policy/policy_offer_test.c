@@ -361,19 +361,6 @@ static void a_failover_makes_no_other_signing_key(void **state)
     rig_free(rig);
 }
 
-/* In the middle of an upgrade the old rule holds: the file of the primary counts. */
-static void below_level_two_it_is_as_it_was(void **state)
-{
-    (void)state;
-    struct rig *rig = rig_ready();
-    rig->groups[0].tek_lifetime_s = 3600;
-    reload(rig);
-    assert_int_equal(rig_g1(rig)->record.config.tek_lifetime_s, 3600);
-    assert_int_equal(revision(rig), 0);
-    assert_int_equal(events_since(POLICY_CHANGED) + events_since(COOP_CONFIG_MISMATCH), 0);
-    rig_free(rig);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -392,7 +379,6 @@ int main(void)
         cmocka_unit_test(others_may_join_before_the_first_file_counts),
         cmocka_unit_test(a_server_that_joined_is_not_obeyed),
         cmocka_unit_test(a_failover_makes_no_other_signing_key),
-        cmocka_unit_test(below_level_two_it_is_as_it_was),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
