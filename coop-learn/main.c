@@ -134,10 +134,9 @@ static void tell(const struct options *o, const struct learn_seen *seen, uint64_
     if (seen->established)
         printf("%s: phase 1 is up, %s, DOI %u\n", who, ike_suite_format(&seen->suite, suite), seen->doi);
     else if (seen->err != E_OK)
-        printf("%s: message %llu is not understood: %s\n", who, (unsigned long long)count,
-               err_text(seen->err));
+        printf("%s: cannot decode message %llu: %s\n", who, (unsigned long long)count, err_text(seen->err));
     else if (seen->header.exchange != EXCHANGE_MAIN && !seen->dpd)
-        printf("%s: message %llu, exchange type %u, %u octets\n", who, (unsigned long long)count,
+        printf("%s: message %llu, exchange type %u, %u bytes\n", who, (unsigned long long)count,
                seen->header.exchange, seen->header.length);
     fflush(stdout);
 }
@@ -158,7 +157,7 @@ static int receive(const struct options *o, struct learn *learn, int fd, FILE *o
                                clock_mono_ms(&clock_system), &seen, &reply);
     if (err != E_OK) {
         printf("%s: refused: %s\n", addr_format(&from.addr, who),
-               err == E_NOT_AUTHORIZED ? "it is not on the command line" : err_text(err));
+               err == E_NOT_AUTHORIZED ? "not listed with --peer" : err_text(err));
         fflush(stdout);
         return EXIT_FINE;
     }
@@ -193,7 +192,7 @@ static int learn_all(struct options *o)
     int code = EXIT_FAILED, fd = -1;
     err_t err = read_psk(o->psk_file, &psk);
     if (err != E_OK) {
-        fail(o->psk_file, err == E_IO ? strerror(errno) : "expected one line of at most 128 octets");
+        fail(o->psk_file, err == E_IO ? strerror(errno) : "expected one line of at most 128 bytes");
         goto done;
     }
     umask(077); /* keys stand in it */
@@ -204,11 +203,11 @@ static int learn_all(struct options *o)
     }
     fd = open_socket(&o->listen);
     if (fd < 0) {
-        fail("the address to listen at", strerror(errno));
+        fail("cannot bind the --listen address", strerror(errno));
         goto done;
     }
     if (sandbox_enter(SANDBOX_SERVER) == E_PERMISSION)
-        fprintf(stderr, "coop-learn: privileges are not given up\n");
+        fprintf(stderr, "coop-learn: warning: cannot drop privileges\n");
     o->terms.psk = secret_view(&psk);
     o->terms.rng = &rng_system;
     err = learn_open(&learn, &o->terms);
@@ -235,7 +234,7 @@ static int compare(int argc, char **argv)
                            : EXIT_FINE;
     if (code == EXIT_FINE) {
         err_t err = transcript_compare(a, b, (unsigned)n, stdout, &differs);
-        code = err != E_OK ? fail("no such message in both", err_text(err))
+        code = err != E_OK ? fail("cannot find the message in both transcripts", err_text(err))
                : differs   ? EXIT_DIFFERS
                            : EXIT_FINE;
     }
@@ -277,6 +276,6 @@ int main(int argc, char **argv)
         o.out == NULL)
         return usage(stderr, EXIT_USAGE);
     if (secret_harden_process() == E_PERMISSION)
-        fprintf(stderr, "coop-learn: memory is not locked\n");
+        fprintf(stderr, "coop-learn: warning: cannot lock memory; keys may be written to swap\n");
     return learn_all(&o);
 }

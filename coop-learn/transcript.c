@@ -104,7 +104,7 @@ static bool compare_payload(const char *a, const char *b, size_t number, const c
         from += 2;
     if (from == a_len && from == b_len)
         return false;
-    fprintf(out, "payload %zu, %s: %zu octets, %zu octets\n", number, name, a_len / 2, b_len / 2);
+    fprintf(out, "payload %zu, %s: %zu bytes, %zu bytes\n", number, name, a_len / 2, b_len / 2);
     if (a_len == b_len) { /* fields stay in their places: each run by itself */
         for (size_t at = from; at < a_len;) {
             size_t end = at;

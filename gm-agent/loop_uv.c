@@ -188,7 +188,7 @@ static void on_hangup(uv_signal_t *signal, int number)
 {
     (void)signal;
     (void)number;
-    event(CONFIG_LATER, "gm-agent.conf", "all of it");
+    event(CONFIG_LATER, "gm-agent.conf", "all settings");
 }
 
 static err_t fail(char *why, size_t why_size, const char *what, int number)
@@ -205,7 +205,7 @@ err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, struct event_
     why[0] = '\0';
     sandbox_prepare();
     if (loop == NULL || uv_loop_init(&loop->uv) != 0) {
-        snprintf(why, why_size, "no memory for the loop");
+        snprintf(why, why_size, "cannot create the event loop: out of memory");
         free(loop);
         return E_NO_MEMORY;
     }

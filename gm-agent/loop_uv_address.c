@@ -174,9 +174,9 @@ bool loop_waits(const struct gm_loop *loop, char out[ROUTER_TEXT_MAX])
     else if (loop->config->vrf[0] != '\0' && !router_has_device(loop->config->vrf))
         snprintf(out, ROUTER_TEXT_MAX, "the VRF %s", loop->config->vrf);
     else if (loop->away && loop->config->follows)
-        snprintf(out, ROUTER_TEXT_MAX, "a way to the key servers");
+        snprintf(out, ROUTER_TEXT_MAX, "a route to the key servers");
     else if (loop->away)
-        snprintf(out, ROUTER_TEXT_MAX, "our address %s", addr_format(&loop->config->local.addr, text));
+        snprintf(out, ROUTER_TEXT_MAX, "the local address %s", addr_format(&loop->config->local.addr, text));
     else
         return router_lacks_device(&loop->config->datapath, out);
     return true;

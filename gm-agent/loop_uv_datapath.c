@@ -129,7 +129,7 @@ static err_t try_open(struct gm_loop *loop, struct datapath **out, const char **
     const struct gm_datapath_config *config = &loop->config->datapath;
     char lacks[ROUTER_TEXT_MAX];
     if (!router_has_a_way(config) && router_lacks_device(config, lacks)) {
-        snprintf(loop->lacks, sizeof(loop->lacks), "waits for %s", lacks);
+        snprintf(loop->lacks, sizeof(loop->lacks), "waiting for %s", lacks);
         *why = loop->lacks;
         return E_NOT_FOUND;
     }
@@ -145,7 +145,7 @@ static err_t wait_for_it(struct gm_loop *loop)
     loop->datapath = &late->base;
     err_t err = boot_close(&loop->config->datapath);
     if (err != E_OK)
-        event(DATAPATH_ERROR, "rules that close the branch", err_text(err));
+        event(DATAPATH_ERROR, "fail-close rules", err_text(err));
     return E_OK;
 }
 
@@ -180,7 +180,7 @@ err_t loop_datapath_apply(struct gm_loop *loop, const struct datapath_state *sta
         event(DATAPATH_STATE, opened->ops->name, "ready");
         event(GM_CM_ATTACH, loop->config->group_name);
     }
-    *why = "its sockets cannot be watched";
+    *why = "cannot poll its sockets";
     if (open_polls(loop) != E_OK)
         return E_IO;
     *why = NULL;
@@ -200,7 +200,7 @@ void loop_datapath_follow(struct gm_loop *loop)
     find_devices(loop, now);
     if (memcmp(now, loop->devices, sizeof(now)) == 0 || wait_for_it(loop) != E_OK)
         return;
-    event(DATAPATH_ERROR, "device", "somebody deleted what the member had made; it begins anew");
+    event(DATAPATH_ERROR, "device", "its kernel configuration was deleted externally; recreating it");
     memset(loop->devices, 0, sizeof(loop->devices));
     loop_datapath_unwatch(loop);
     gone->keep = true;

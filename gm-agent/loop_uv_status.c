@@ -99,8 +99,8 @@ void loop_status_look(struct gm_loop *loop, struct status_view *out)
         .now_ms = clock_mono_ms(&clock_system),
         .probe = loop->probe.core.count != 0 ? &loop->probe.core : NULL,
         .log = loop->log,
-        .waits = loop->waits[0] != '\0'                  ? loop->waits
-                 : agent_waits_for_server(&loop->agent) ? "a key server that answers"
+        .waits = loop->waits[0] != '\0'                 ? loop->waits
+                 : agent_waits_for_server(&loop->agent) ? "a key server to respond"
                                                         : NULL,
     };
 }

@@ -70,14 +70,17 @@ static int find_socket(const char *config_path, char out[GM_PATH_MAX])
         gm_config_close(&config);
         if (out[0] != '\0')
             return EXIT_FINE;
-        fprintf(stderr, "gm-agent: %s has no status_socket\n", config_path);
+        fprintf(stderr,
+                "gm-agent: %s has no status_socket; set it and restart the agent to use this command\n",
+                config_path);
         return EXIT_RUNTIME;
     }
     glob_t found = {0};
     if (glob(DEFAULT_SOCKETS, 0, NULL, &found) != 0 || found.gl_pathc != 1) {
         fprintf(stderr, "gm-agent: %s\n",
-                found.gl_pathc > 1 ? "several agents run here: name one with -s SOCKET or -c FILE"
-                                   : "no agent runs here: nothing is at " DEFAULT_SOCKETS "; -s SOCKET or -c FILE names another place");
+                found.gl_pathc > 1 ? "several agents are running; select one with -s SOCKET or -c FILE"
+                                   : "no agent is running: no socket matches " DEFAULT_SOCKETS
+                                     "; start the agent, or specify -s SOCKET or -c FILE");
         for (size_t i = 0; i < found.gl_pathc; i++)
             fprintf(stderr, "  %s\n", found.gl_pathv[i]);
         globfree(&found);
@@ -102,7 +105,8 @@ static int ask(const char *socket_path, const char *config_path, const char *com
     if (err == E_OK)
         return EXIT_FINE;
     fprintf(stderr, "gm-agent: %s: %s\n", path,
-            err == E_NOT_FOUND ? "no agent is running there" : err_text(err));
+            err == E_NOT_FOUND ? "no agent is running on this socket; check systemctl status gm-agent"
+                               : err_text(err));
     return EXIT_RUNTIME;
 }
 
@@ -122,7 +126,8 @@ static int show_traces(const char *socket_path, const char *config_path, struct 
     err_t err = trail_map_look(&map, path);
     if (err != E_OK) {
         fprintf(stderr, "gm-agent: %s: %s\n", path,
-                err == E_NOT_FOUND ? "no agent is running there, and none has left traces" : err_text(err));
+                err == E_NOT_FOUND ? "no agent is running on this socket, and no saved event traces exist"
+                                   : err_text(err));
         return EXIT_RUNTIME;
     }
     struct trail_cursor cursor = {.map = map,
@@ -187,9 +192,10 @@ static int capture(const char *config_path, int count, char **words)
     if (err == E_OK)
         return EXIT_FINE;
     fprintf(stderr, "gm-agent: capture to %s: %s\n", request.path,
-            err == E_NOT_FOUND     ? "a device of the configuration is not there"
-            : err == E_UNSUPPORTED ? "the configuration names no device of that side"
-                                   : err_text(err));
+            err == E_NOT_FOUND ? "a configured interface does not exist; see ip -br link"
+            : err == E_UNSUPPORTED
+                ? "no interface is configured for that side; see datapath.lan and datapath.wan"
+                : err_text(err));
     return EXIT_RUNTIME;
 }
 
@@ -198,10 +204,10 @@ static int close_all(void)
 {
     err_t err = boot_close_forwarding();
     if (err == E_OK)
-        fprintf(stderr, "gm-agent: NOTHING IS FORWARDED until net.ipv4.ip_forward and "
-                        "net.ipv6.conf.all.forwarding are 1 again\n");
+        fprintf(stderr, "gm-agent: ALL FORWARDING IS DISABLED; fix the error, then set net.ipv4.ip_forward "
+                        "and net.ipv6.conf.all.forwarding to 1\n");
     else
-        fprintf(stderr, "gm-agent: forwarding cannot be stopped: %s: THE BRANCH MAY TALK IN CLEAR\n",
+        fprintf(stderr, "gm-agent: cannot disable forwarding: %s: BRANCH TRAFFIC MAY LEAVE IN CLEARTEXT\n",
                 err_text(err));
     return EXIT_RUNTIME;
 }
@@ -218,7 +224,7 @@ static int close_branch(const char *config_path)
     gm_config_close(&config);
     if (err == E_OK)
         return EXIT_FINE;
-    fprintf(stderr, "gm-agent: the kernel refuses nftables rules: %s\n", err_text(err));
+    fprintf(stderr, "gm-agent: the kernel rejected the nftables rules: %s\n", err_text(err));
     return close_all();
 }
 
@@ -233,9 +239,9 @@ static int open_branch(const char *config_path)
     err_t err = runs ? E_OK : datapath_sweep(&config.datapath);
     gm_config_close(&config);
     if (runs)
-        fprintf(stderr, "gm-agent: the member runs, so the branch stays as it is; stop it first\n");
+        fprintf(stderr, "gm-agent: cannot open the branch while the agent is running; stop it first\n");
     else if (err != E_OK)
-        fprintf(stderr, "gm-agent: rules, routes or keys cannot be taken away: %s\n", err_text(err));
+        fprintf(stderr, "gm-agent: cannot remove rules, routes or keys: %s\n", err_text(err));
     else
         printf("gm-agent: THE BRANCH IS OPEN: from now on its traffic leaves in cleartext\n");
     return !runs && err == E_OK ? EXIT_FINE : EXIT_RUNTIME;
@@ -272,7 +278,7 @@ static int run(struct gm_config *config)
     struct gm_loop *loop = NULL;
     signal(SIGPIPE, SIG_IGN);
     if (secret_harden_process() != E_OK)
-        event(MEMORY_NOT_LOCKED, "mlockall or core limit refused");
+        event(MEMORY_NOT_LOCKED, "mlockall or setting the core dump limit failed");
     struct event_ring *log = open_log(config);
     event(STARTED, "gm-agent", QUORATE_VERSION, config->group_name);
     err_t err = gm_loop_open(&loop, config, log, why_loop, sizeof(why_loop));
@@ -288,7 +294,7 @@ static int run(struct gm_config *config)
     bool keep = gm_loop_run(loop);
     gm_loop_free(loop);
     event(STOPPED, "gm-agent",
-          keep ? "by SIGUSR2; what the kernel holds is left to the next agent"
+          keep ? "by SIGUSR2; kernel state is kept for the next agent"
                : "by signal; routes and rules removed");
     close_log(log);
     return keep ? EXIT_HANDED_OVER : EXIT_FINE;
@@ -302,13 +308,14 @@ static void tell_router(const struct gm_config *config)
     for (size_t i = 0; i < report.count; i++)
         printf("this router: %s\n", report.lines[i]);
     if (!report.whole)
-        printf("this router: its firewall could not be read; run this as root\n");
+        printf("this router: cannot read the firewall rules; run this check as root\n");
 }
 
 /* It would find the port taken only after it had taken over the keys in the kernel, and leave them to end within half a minute. */
 static int refuse_second(const char *socket_path)
 {
-    fprintf(stderr, "gm-agent: another one runs and answers at %s (systemctl status gm-agent)\n", socket_path);
+    fprintf(stderr, "gm-agent: another agent is already running on %s; see systemctl status gm-agent\n",
+            socket_path);
     return EXIT_RUNTIME;
 }
 

@@ -12,12 +12,13 @@ static err_t read_words(const struct conf_node *node, struct hook *hook, struct 
     if (err == E_OK && (count < 1 || count > HOOK_WORD_MAX))
         return conf_fail(
             node, error,
-            "command: expected a list of 1 to %d words, as [ \"/usr/bin/logger\", \"it happened\" ]",
+            "command: expected a list of 1 to %d strings, such as [ \"/usr/bin/logger\", \"rekey failed\" ]",
             HOOK_WORD_MAX);
     for (size_t i = 0; i < count && err == E_OK; i++)
         err = conf_item_text(conf_item(list, i), hook->words[i], sizeof(hook->words[i]), error);
     if (err == E_OK && hook->words[0][0] != '/')
-        return conf_fail(list, error, "command: expected the whole path of a program first, found \"%.60s\"",
+        return conf_fail(list, error,
+                         "command: expected an absolute path as the first element, found \"%.60s\"",
                          hook->words[0]);
     hook->word_count = count;
     return err;
@@ -77,7 +78,7 @@ static err_t read_root(const struct conf_node *root, struct hooks *out, struct c
     if (err == E_OK)
         err = conf_list(root, "hooks", &list, error);
     if (err == E_OK && (conf_count(list) < 1 || conf_count(list) > HOOK_MAX))
-        return conf_fail(root, error, "hooks: expected a list of 1 to %d", HOOK_MAX);
+        return conf_fail(root, error, "hooks: expected a list of 1 to %d hooks", HOOK_MAX);
     for (size_t i = 0; i < conf_count(list) && err == E_OK; i++) {
         err = read_hook(conf_item(list, i), &out->list[i], error);
         out->count += err == E_OK;

@@ -154,7 +154,7 @@ int main(int argc, char **argv)
         return complain(&error);
     int code = EXIT_FINE;
     if (only_check)
-        printf("%s: good, %zu hooks\n", path, hooks.count);
+        printf("%s: configuration is valid, %zu hooks\n", path, hooks.count);
     else
         code = run(&hooks);
     hooks_close(&hooks);

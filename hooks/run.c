@@ -96,7 +96,7 @@ bool run_start(struct runs *runs, struct hook *hook, const struct hook_line *lin
         run->pid = 0;
         return true;
     }
-    fprintf(stderr, "%shook %s runs: %s\n", event_priority(6), hook->name, line->text);
+    fprintf(stderr, "%shook %s started: %s\n", event_priority(6), hook->name, line->text);
     run->hook = hook;
     run->until_ms = now_ms + 1000u * (uint64_t)hook->timeout_s;
     return true;
@@ -105,10 +105,11 @@ bool run_start(struct runs *runs, struct hook *hook, const struct hook_line *lin
 static void say_end(const struct run *run, int status)
 {
     if (WIFSIGNALED(status))
-        fprintf(stderr, "%shook %s was ended by signal %d\n", event_priority(4), run->hook->name,
+        fprintf(stderr, "%shook %s was killed by signal %d\n", event_priority(4), run->hook->name,
                 WTERMSIG(status));
     else if (WEXITSTATUS(status) != 0)
-        fprintf(stderr, "%shook %s ended with %d\n", event_priority(4), run->hook->name, WEXITSTATUS(status));
+        fprintf(stderr, "%shook %s exited with status %d\n", event_priority(4), run->hook->name,
+                WEXITSTATUS(status));
 }
 
 void runs_look(struct runs *runs, uint64_t now_ms)

@@ -129,7 +129,7 @@ export async function act(method, path, body, more = {}) {
         for (const answer of answers.values()) answer.asked = 0;
         return { ok: response.ok, body: await response.json() };
     } catch {
-        return { ok: false, body: { title: 'This key server did not answer', detail: 'It may have happened all the same: look at another one before you ask again' } };
+        return { ok: false, body: { title: 'The key server did not respond', detail: 'The change may still have been applied. Check on another key server before you retry' } };
     }
 }
 

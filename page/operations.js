@@ -7,7 +7,7 @@ import { clock, mark, second, span, timesIn } from './words.js';
 
 const ENDED_MS = 600e3; // so long it stands with its group
 /** @type {Record<string, string>} */
-const WHATS = { rekey: 'Rekey', replace: 'Rekey, older keys deleted', clear: 'Clear of all members', 'clear-now': 'Clear of all members, keys deleted at once' };
+const WHATS = { rekey: 'Rekey', replace: 'Rekey and delete old keys', clear: 'Clear all members', 'clear-now': 'Clear all members and delete keys immediately' };
 
 /** @returns {Operation[] | null} the newest first; null: not known yet */
 const all = () => look('/v1/operations', 2)?.operations ?? null;
@@ -30,18 +30,18 @@ export function lastOf(group) {
 /** @param {Operation} o */
 export function operationView(o) {
     const now = clusterNow();
-    return h('p', { 'data-operation': o.operation }, mark(sign(o), `${WHATS[o.what] ?? o.what}, asked for ${span(now - Date.parse(o.asked))} ago: ${timesIn(o.now)}. `),
-        h('a', { href: '#/operations' }, 'Earlier ones'));
+    return h('p', { 'data-operation': o.operation }, mark(sign(o), `${WHATS[o.what] ?? o.what}, requested ${span(now - Date.parse(o.asked))} ago: ${timesIn(o.now)}. `),
+        h('a', { href: '#/operations' }, 'History'));
 }
 
 export function operationsPage() {
     const list = all(), now = clusterNow();
-    return [h('h1', 'Rekeys and clears that were asked for'),
+    return [h('h1', 'Manual rekeys and clears'),
         !list && h('p', problemOf('/v1/operations')?.detail ?? '…'),
-        list?.length === 0 && h('p', 'None yet. Rekeys that are due by themselves stand with their group.'),
+        list?.length === 0 && h('p', 'None yet. Scheduled rekeys appear under their group on the overview page.'),
         list !== null && list.length > 0 && h('table.problems', h('tbody', list.map((o) => h('tr',
             h('td', mark(sign(o), h('b', WHATS[o.what] ?? o.what))),
-            h('td', `${o.group ?? 'A group that was removed'}: ${timesIn(o.now)}`),
+            h('td', `${o.group ?? 'Deleted group'}: ${timesIn(o.now)}`),
             h('td.num', clock(Date.parse(o.asked), now)),
             h('td.num.quiet', o.in_use && `in use from ${second(Date.parse(o.in_use))}`)))))];
 }

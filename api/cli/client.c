@@ -72,7 +72,7 @@ enum exit_code client_open(struct client **out, const struct profile *profile)
         return EXIT_USAGE;
     }
     if (!secure && profile->token[0] != '\0' && !is_near(server)) {
-        fprintf(stderr, "ksctl: %s: a token is not sent in clear; expected https://\n", server);
+        fprintf(stderr, "ksctl: %s: refusing to send a token over plain HTTP; use an https:// URL\n", server);
         return EXIT_USAGE;
     }
     struct client *client = calloc(1, sizeof(*client));
@@ -192,7 +192,7 @@ void client_explain(const json_t *problem)
 {
     const char *title = text_at(problem, "title");
     const char *detail = text_at(problem, "detail");
-    fprintf(stderr, "ksctl: %s%s%s\n", *title != '\0' ? title : "the server refused",
+    fprintf(stderr, "ksctl: %s%s%s\n", *title != '\0' ? title : "the server rejected the request",
             *detail != '\0' ? ": " : "", detail);
 }
 
@@ -209,10 +209,11 @@ static void explain_failure(const struct client *client, CURLcode code)
     bool by_socket = client->socket[0] != '\0';
     fprintf(stderr, "ksctl: %s: %s\n", by_socket ? client->socket : client->server,
             by_socket && access(client->socket, W_OK) != 0 && errno == EACCES
-                ? "only root and the members of its group may change anything: adduser USER quorate"
+                ? "permission denied; run as root or join the socket's group (adduser USER quorate)"
                 : curl_easy_strerror(code));
     if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_PINNEDPUBKEYNOTMATCH)
-        fprintf(stderr, "ksctl: its certificate is not known: --ca takes the file of its authority, --pin the key that its log names\n");
+        fprintf(stderr, "ksctl: the server certificate is not trusted; pass its CA with --ca FILE, or the "
+                        "key pin from the server's log with --pin\n");
 }
 
 /* The port takes no changes, and says where the socket is that does. */
@@ -359,7 +360,9 @@ static enum exit_code request(struct client *client, const char *url, const stru
         return code;
     tame(*out);
     if (!json_is_object(*out)) {
-        fprintf(stderr, "ksctl: %s: status %ld without a JSON object: is this a key server?\n",
+        fprintf(stderr,
+                "ksctl: %s: the response (HTTP %ld) is not a JSON object; check that the URL points to a key "
+                "server\n",
                 client->server, status);
         return EXIT_UNREACHABLE;
     }
@@ -376,7 +379,7 @@ enum exit_code client_get(struct client *client, enum path path, const char *g, 
     char url[URL_MAX];
     *out = NULL;
     if (!make_url(client, path, g, identity, query, url)) {
-        fprintf(stderr, "ksctl: a name is too long\n");
+        fprintf(stderr, "ksctl: an argument is too long for the request URL\n");
         return EXIT_USAGE;
     }
     return request(client, url, &(struct ask){0}, quiet, out);
@@ -394,7 +397,7 @@ enum exit_code client_post_to(struct client *client, enum path path, const char 
     char url[URL_MAX];
     *out = NULL;
     if (!make_url(client, path, g, identity, "", url)) {
-        fprintf(stderr, "ksctl: a name is too long\n");
+        fprintf(stderr, "ksctl: an argument is too long for the request URL\n");
         return EXIT_USAGE;
     }
     char *text = send != NULL ? json_dumps(send, JSON_COMPACT) : NULL;
@@ -410,7 +413,7 @@ enum exit_code client_send(struct client *client, enum path path, const char *me
     *out = NULL;
     char *text = json_dumps(send, JSON_COMPACT);
     if (text == NULL || !make_url(client, path, "", "", query, url)) {
-        fprintf(stderr, "ksctl: the request cannot be built\n");
+        fprintf(stderr, "ksctl: cannot build the request: an argument is too long or memory is exhausted\n");
         free(text);
         return EXIT_USAGE;
     }

@@ -19,7 +19,7 @@ static enum exit_code show(struct ksctl *k, enum path path, const char *query,
 
 static void render_user(FILE *out, const json_t *user)
 {
-    fprintf(out, "%s, %s%s%s\n", is_there(user, "name") ? text_at(user, "name") : "somebody of that machine",
+    fprintf(out, "%s, %s%s%s\n", is_there(user, "name") ? text_at(user, "name") : "anonymous local user",
             text_at(user, "role"), is_there(user, "from") ? ", from " : "", text_at(user, "from"));
 }
 
@@ -33,7 +33,7 @@ static void render_tokens(FILE *out, const json_t *answer)
 {
     size_t i;
     json_t *t;
-    fprintf(out, "%-24s %-15s %-21s %s\n", "Name", "Role", "Expires", "Made by");
+    fprintf(out, "%-24s %-15s %-21s %s\n", "Name", "Role", "Expires", "Created by");
     json_array_foreach(value_at(answer, "tokens"), i, t)
         fprintf(out, "%-24s %-15s %-21s %s\n", text_at(t, "name"), text_at(t, "role"),
                 true_at(t, "expired") ? "expired" : text_at(t, "expires"), text_at(t, "by"));
@@ -85,8 +85,9 @@ static enum exit_code create(struct ksctl *k, const char *role, const char *life
     else if (code == EXIT_DONE)
         fprintf(k->out, "%s\n", text_at(answer, "token")); /* alone, so that it goes straight into a file */
     if (!k->json && code == EXIT_DONE)
-        fprintf(stderr, "ksctl: %s is %s until %s; the token is not shown again\n", text_at(answer, "name"),
-                text_at(answer, "role"), text_at(answer, "expires"));
+        fprintf(stderr,
+                "ksctl: created token %s with role %s, valid until %s; save it now, it is not shown again\n",
+                text_at(answer, "name"), text_at(answer, "role"), text_at(answer, "expires"));
     json_decref(answer);
     return code;
 }
@@ -108,7 +109,7 @@ static enum exit_code revoke(struct ksctl *k, const char *argument)
     if (k->json && answer != NULL)
         print_json(k, answer);
     else if (code == EXIT_DONE)
-        fprintf(k->out, "Token %s is good no more\n", text_at(answer, "revoked"));
+        fprintf(k->out, "Token %s revoked\n", text_at(answer, "revoked"));
     json_decref(answer);
     return code;
 }
@@ -177,11 +178,11 @@ static enum exit_code verify(struct ksctl *k, const char *argument)
     if (k->json && answer != NULL)
         print_json(k, answer);
     else if (code == EXIT_DONE)
-        fprintf(k->out, "Whole: records %lld to %lld, the last has SHA-256 %s\n",
+        fprintf(k->out, "Audit log intact: records %lld to %lld, last record SHA-256 %s\n",
                 (long long)number_at(answer, "first"), (long long)number_at(answer, "last"),
                 is_there(answer, "hash") ? text_at(answer, "hash") : "-");
     else if (answer != NULL && is_there(answer, "broken_at"))
-        fprintf(k->out, "Broken at record %lld: it does not follow from the one before\n",
+        fprintf(k->out, "Audit log broken at record %lld: the hash of the previous record does not match\n",
                 (long long)number_at(answer, "broken_at"));
     json_decref(answer);
     return code;
@@ -192,7 +193,7 @@ static void print_holder(FILE *out, const json_t *h)
     fprintf(out, "%-24s %-15s registered %s", text_at(h, "identity"), text_at(h, "address"),
             text_at(h, "first_registered"));
     if (is_there(h, "left"))
-        fprintf(out, ", served until %s, its last key over at %s", text_at(h, "left"),
+        fprintf(out, ", served until %s, last key valid until %s", text_at(h, "left"),
                 text_at(h, "keys_end"));
     fputc('\n', out);
 }
@@ -202,7 +203,7 @@ static void print_holders_end(FILE *out, const json_t *answer, size_t count)
     fprintf(out, "%zu members held keys of group %s at %s\n", count, text_at(answer, "group"),
             text_at(answer, "at"));
     if (!true_at(answer, "complete"))
-        fprintf(out, "! Members that left before %s are not known any more: there may have been others\n",
+        fprintf(out, "! The list may be incomplete: there are no records of members that left before %s\n",
                 is_there(answer, "known_since") ? text_at(answer, "known_since") : "now");
 }
 

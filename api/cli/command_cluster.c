@@ -45,8 +45,8 @@ static enum exit_code post(struct ksctl *k, enum path path, const char *node, js
 static enum exit_code found_cluster(struct ksctl *k, const char *argument)
 {
     (void)argument;
-    return post(k, PATH_cluster_init, "", NULL, "A new cluster begins with this key server, node ", "node_id",
-                "");
+    return post(k, PATH_cluster_init, "", NULL, "Bootstrapped a new cluster; this key server is node ",
+                "node_id", "");
 }
 
 /* Everybody can read the words of a command in the list of processes. "-": from standard input, where nothing shows it at any time. */
@@ -61,7 +61,7 @@ static enum exit_code join_cluster(struct ksctl *k, const char *argument)
     json_t *body = json_pack("{s:s, s:s}", "server", k->words[2], "token", is_read ? line : argument);
     secret_wipe(line, sizeof(line));
     secret_wipe(shown, strlen(shown));
-    return post(k, PATH_cluster_join, "", body, "This key server joins the cluster as node ", "node_id", "");
+    return post(k, PATH_cluster_join, "", body, "Joining the cluster as node ", "node_id", "");
 }
 
 static enum exit_code make_token(struct ksctl *k, const char *argument)
@@ -94,7 +94,8 @@ static enum exit_code show_certs(struct ksctl *k, const char *argument)
 
 static enum exit_code renew(struct ksctl *k, const char *argument)
 {
-    return post(k, PATH_cluster_renew, argument, NULL, "Key server ", "renewing", " renews its certificate");
+    return post(k, PATH_cluster_renew, argument, NULL, "Key server ", "renewing",
+                " is renewing its certificate");
 }
 
 static enum exit_code step_down(struct ksctl *k, const char *argument)
@@ -117,8 +118,8 @@ static enum exit_code set_priority(struct ksctl *k, const char *argument)
 static enum exit_code check(struct ksctl *k, const char *argument)
 {
     (void)argument;
-    return post(k, PATH_cluster_hash, "", NULL, "The key servers compare their states; see cluster status",
-                NULL, "");
+    return post(k, PATH_cluster_hash, "", NULL,
+                "State comparison started; see 'ksctl cluster status' for the result", NULL, "");
 }
 
 static enum exit_code backup(struct ksctl *k, const char *argument)
@@ -129,7 +130,7 @@ static enum exit_code backup(struct ksctl *k, const char *argument)
     if (code == EXIT_DONE && k->json)
         print_json(k, answer);
     else if (code == EXIT_DONE)
-        fprintf(k->out, "Backup in %s, %zu octets; look at it with ksd --check\n", argument, len);
+        fprintf(k->out, "Backup saved to %s (%zu bytes); verify it with ksd --check\n", argument, len);
     json_decref(answer);
     return code;
 }
@@ -141,7 +142,7 @@ static enum exit_code enrol_token(struct ksctl *k, const char *argument)
 
 static enum exit_code enrol_revoke(struct ksctl *k, const char *argument)
 {
-    return post(k, PATH_enrol_revoke, argument, NULL, "Member ", "revoked", " can register no more");
+    return post(k, PATH_enrol_revoke, argument, NULL, "Member ", "revoked", " can no longer register");
 }
 
 const struct command cluster_commands[] = {

@@ -12,27 +12,27 @@ static const char *member_state(const json_t *told)
 {
     const char *state = text_at(told, "member.state");
     if (strcmp(state, "following") == 0)
-        return "registered there, hears their rekeys";
+        return "registered upstream, receiving rekeys";
     if (strcmp(state, "joining") == 0)
-        return "registers there";
-    return strcmp(state, "watching") == 0 ? "looks once a minute whether one answers; 'upstream follow' "
-                                            "takes their keys again, 'upstream lead' ends it"
-                                          : "no key is to be had from them";
+        return "registering upstream";
+    return strcmp(state, "watching") == 0 ? "probing upstream once a minute; 'upstream follow' resumes "
+                                            "following, 'upstream lead' stops probing"
+                                          : "no key available from upstream";
 }
 
 static void print_member(FILE *out, const json_t *told)
 {
     if (strcmp(text_at(told, "why"), "elected") == 0) {
-        fprintf(out, "  They announce them (docs/reference/announcements.md); 'ksctl show crypto gdoi ks "
-                     "coop' knows more\n");
+        fprintf(out, "  Keys arrive in announcements; see 'ksctl show crypto gdoi ks coop'\n");
         return;
     }
     if (!is_there(told, "primary")) {
-        fprintf(out, "  No quorum    : nobody asks them now; members keep the keys that they have\n");
+        fprintf(out, "  No quorum    : upstream is not contacted; members keep their current keys\n");
         return;
     }
     if (!is_there(told, "member")) {
-        fprintf(out, "  The primary, %s, is registered there and knows more\n", text_at(told, "primary"));
+        fprintf(out, "  The primary, %s, holds the upstream registration; query it for details\n",
+                text_at(told, "primary"));
         return;
     }
     fprintf(out, "  State        : %s\n", member_state(told));
@@ -46,7 +46,7 @@ static void print_member(FILE *out, const json_t *told)
         fprintf(out, "  Last rekey   : %lld s ago, sequence number %lld\n",
                 (long long)number_at(told, "member.rekey_s"), (long long)number_at(told, "member.rekey_seq"));
     if (strcmp(text_at(told, "keys_made"), "there") == 0)
-        fprintf(out, "  Next key     : asked for in %lld s, if none is sent before\n",
+        fprintf(out, "  Next key     : requested in %lld s unless a rekey arrives first\n",
                 (long long)number_at(told, "member.next_s"));
     if (number_at(told, "member.refused") != 0)
         fprintf(out, "  Refused      : %lld messages\n", (long long)number_at(told, "member.refused"));
@@ -59,36 +59,35 @@ static void print_upstream(FILE *out, const json_t *told)
     size_t i;
     const json_t *at;
     bool there = strcmp(text_at(told, "keys_made"), "there") == 0;
-    fprintf(out, "Group %s: traffic keys are made %s", text_at(told, "group"),
+    fprintf(out, "Group %s: traffic keys are generated %s", text_at(told, "group"),
             there ? "by key servers outside the cluster" : "here");
     if (is_there(told, "since"))
         fprintf(out, " (term %lld), since %s", (long long)number_at(told, "term"), text_at(told, "since"));
     fputc('\n', out);
     if (strcmp(text_at(told, "why"), "given") == 0)
-        fprintf(out, "  Given away   : the best of the others takes the role, if one answers; 'ksctl show "
-                     "crypto gdoi ks coop' "
-                     "tells who has it\n");
+        fprintf(out, "  Handed over  : the highest-priority reachable peer takes over; see 'ksctl show "
+                     "crypto gdoi ks coop'\n");
     if (!is_there(told, "identity"))
         return;
     fprintf(out, "  Key servers  :");
     json_array_foreach(json_object_get(told, "servers"), i, at) fprintf(out, " %s", json_string_value(at));
-    fprintf(out, ", group %s there\n", text_at(told, "identity"));
+    fprintf(out, ", upstream group %s\n", text_at(told, "identity"));
     if (there && strcmp(text_at(told, "why"), "elected") == 0)
-        fprintf(out, "  If they fail : the best of those that are left makes them\n");
+        fprintf(out, "  If they fail : the highest-priority remaining key server generates the keys\n");
     else if (there)
         fprintf(out, "  If they fail : %s\n",
                 strcmp(text_at(told, "on_loss"), "hold") == 0
-                    ? "members have no key when the last one ends (hold)"
-                    : "the cluster makes keys before the last one ends (lead)");
+                    ? "members have no key after the last one expires (hold)"
+                    : "this cluster generates keys before the last one expires (lead)");
     if (there || is_there(told, "member"))
         print_member(out, told);
     json_array_foreach(json_object_get(told, "keys"), i, at) fprintf(
         out, "  Key          : %s %s, %lld s left%s\n", text_at(at, "spi"), text_at(at, "transform"),
-        (long long)number_at(at, "remaining_s"), true_at(at, "told") ? "" : ", not told to members yet");
+        (long long)number_at(at, "remaining_s"), true_at(at, "told") ? "" : ", not yet sent to members");
     json_array_foreach(json_object_get(told, "warnings"), i, at)
-        fprintf(out, "! Traffic keys from there: %s\n", json_string_value(at));
+        fprintf(out, "! Upstream traffic keys: %s\n", json_string_value(at));
     if (true_at(told, "policy_waits"))
-        fprintf(out, "! A change of the policy waits for their next key\n");
+        fprintf(out, "! A policy change is pending until the next upstream key\n");
 }
 
 static enum exit_code print_answer(struct ksctl *k, enum exit_code code, json_t *told)
@@ -116,14 +115,14 @@ static void print_led(struct ksctl *k, const char *group, long long left)
     if (client_get(k->client, PATH_policy, group, "", "", true, &told) == EXIT_DONE)
         teks = json_object_get(told, "teks");
     last = json_array_get(teks, json_array_size(teks) - 1);
-    fprintf(k->out, "The present key lives on, for %lld s at most; the next one is made here.\n",
+    fprintf(k->out, "The current key stays valid for at most %lld s; this cluster generates the next one.\n",
             (long long)number_at(last, "remaining_s"));
     if (left != 0)
         fprintf(k->out,
-                "From then on members here cannot read those that the others have still (%lld), nor these "
-                "them.\n",
+                "After that, members of this cluster cannot exchange traffic with the members still upstream "
+                "(%lld).\n",
                 left);
-    fprintf(k->out, "Back: 'ksctl upstream follow %s'\n", group);
+    fprintf(k->out, "To undo: ksctl upstream follow %s\n", group);
     json_decref(told);
 }
 
@@ -212,15 +211,15 @@ void put_upstream(FILE *out, const json_t *told)
                 strcmp(text_at(told, "member.state"), "following") == 0 ? "Alive"
                 : strcmp(text_at(told, "member.state"), "joining") == 0 ? "Unknown"
                                                                         : "Dead");
-    fprintf(out, "%sGroup makes its keys: %s (term %lld), since %s\n", indent, text_at(told, "keys_made"),
+    fprintf(out, "%sKeys generated: %s (term %lld), since %s\n", indent, text_at(told, "keys_made"),
             (long long)number_at(told, "term"), text_at(told, "since"));
     if (known && is_there(told, "member.rekey_s"))
         fprintf(out, "%sRegistered as: %s, last rekey seq %lld, %lld sec ago\n", indent,
                 text_at(told, "member.registered_as"), (long long)number_at(told, "member.rekey_seq"),
                 (long long)number_at(told, "member.rekey_s"));
     if (last != NULL)
-        fprintf(out, "%sKeys taken: %zu, last spi %s, ends in %lld sec\n", indent, json_array_size(keys),
-                text_at(last, "spi"), (long long)number_at(last, "remaining_s"));
+        fprintf(out, "%sKeys received: %zu, last spi %s, expires in %lld sec\n", indent,
+                json_array_size(keys), text_at(last, "spi"), (long long)number_at(last, "remaining_s"));
 }
 
 /* ---- who is where ---- */
@@ -245,8 +244,10 @@ static json_t *listed_in(const char *path)
     fclose(file);
     if (json_array_size(list) != 0)
         return list;
-    fprintf(stderr, "ksctl: %s: expected what 'show crypto gdoi ks members' says there, found no \"%s\"\n",
-            path, label);
+    fprintf(
+        stderr,
+        "ksctl: %s: expected the upstream server's 'show crypto gdoi ks members' output, found no \"%s\"\n",
+        path, label);
     json_decref(list);
     return NULL;
 }
@@ -289,12 +290,12 @@ static json_t *sorted_out(const json_t *there, const json_t *here, const json_t 
 
 static void print_compared(FILE *out, const json_t *answer)
 {
-    print_list(out, "Registered there alone", json_object_get(answer, "only_there"));
-    print_list(out, "In both lists (a key server keeps who has left for a while)",
+    print_list(out, "Registered only upstream", json_object_get(answer, "only_there"));
+    print_list(out, "In both lists (a member that has moved stays listed for a while)",
                json_object_get(answer, "both"));
-    print_list(out, "Registered here alone", json_object_get(answer, "only_here"));
+    print_list(out, "Registered only with this cluster", json_object_get(answer, "only_here"));
     if (json_array_size(json_object_get(answer, "key_servers")) != 0)
-        print_list(out, "Key servers of this cluster in that list, which are no sites",
+        print_list(out, "Key servers of this cluster (not counted as members)",
                    json_object_get(answer, "key_servers"));
 }
 
@@ -344,8 +345,10 @@ static enum exit_code lead_checked(struct ksctl *k, const char *argument)
     char number[WORD_MAX_LEN];
     snprintf(number, sizeof(number), "%zu", count);
     if (code == EXIT_DONE && strcmp(number, k->words[4]) != 0) {
-        fprintf(stderr, "ksctl: nothing was changed: --left %s, and that list has %s\n", k->words[4], number);
-        print_list(stderr, "Registered there alone", left);
+        fprintf(stderr,
+                "ksctl: nothing was changed: --left is %s, but the list shows %s registered only upstream\n",
+                k->words[4], number);
+        print_list(stderr, "Registered only upstream", left);
         code = EXIT_REFUSED;
     }
     json_decref(answer);

@@ -49,7 +49,9 @@ static enum exit_code show_member(struct ksctl *k, unsigned needs, const char *m
                 json_array_size(value_at(json_array_get(groups, i), "elsewhere.members")) == 0)
                 json_array_remove(groups, i);
         if (json_array_size(groups) == 0) {
-            fprintf(stderr, "ksctl: no group has a member %s\n", member);
+            fprintf(stderr,
+                    "ksctl: member %s is not registered in any group; 'ksctl explain gm' can show why\n",
+                    member);
             code = EXIT_REFUSED;
         }
     }
@@ -106,7 +108,7 @@ static enum exit_code show_one_feature(struct ksctl *k, const char *argument)
 {
     if (gdoi_feature_find(argument) != NULL)
         return show_member(k, NEED_MEMBERS | WITH_CLUSTER, NULL, argument, render_feature);
-    fprintf(stderr, "ksctl: \"%s\" is no feature; known are", argument);
+    fprintf(stderr, "ksctl: unknown feature \"%s\"; expected one of", argument);
     for (size_t i = 0; i < GDOI_FEATURE_COUNT; i++)
         fprintf(stderr, "%s %s", i > 0 ? "," : "", gdoi_features[i].name);
     fputc('\n', stderr);

@@ -4,17 +4,17 @@
 static void tell_times(FILE *out, const json_t *answer)
 {
     if (is_there(answer, "waits_for"))
-        fprintf(out, "These keys follow others: %s.\n", text_at(answer, "waits_for"));
+        fprintf(out, "The request is queued: %s.\n", text_at(answer, "waits_for"));
     else if (true_at(answer, "joined"))
-        fprintf(out, "Other keys are on their way: these follow them.\n");
+        fprintf(out, "The request is queued until the current key change completes.\n");
     if (is_there(answer, "in_use"))
-        fprintf(out, "All members send on the new key from %s on", text_at(answer, "in_use"));
+        fprintf(out, "All members switch to the new key by %s", text_at(answer, "in_use"));
     if (is_there(answer, "in_use") && is_there(answer, "old_end"))
-        fprintf(out, "; the older ones are over at %s", text_at(answer, "old_end"));
+        fprintf(out, "; the old keys expire at %s", text_at(answer, "old_end"));
     if (is_there(answer, "in_use"))
         fprintf(out, ".\n");
     if (is_there(answer, "operation"))
-        fprintf(out, "'ksctl show operation %lld' says how far it is.\n",
+        fprintf(out, "Run 'ksctl show operation %lld' to follow the progress.\n",
                 (long long)number_at(answer, "operation"));
 }
 
@@ -23,9 +23,9 @@ static void print_operation(FILE *out, const json_t *o)
     static const struct {
         const char *label, *name;
     } times[] = {
-        {"Asked for", "asked"}, {"Keys made", "made"}, {"Rekey over", "told"}, {"In use from", "in_use"}};
+        {"Requested", "asked"}, {"Keys created", "made"}, {"Rekey done", "told"}, {"In use from", "in_use"}};
     fprintf(out, "Operation %lld: %s of group %s, %s\n", (long long)number_at(o, "operation"),
-            text_at(o, "what"), is_there(o, "group") ? text_at(o, "group") : "that is gone",
+            text_at(o, "what"), is_there(o, "group") ? text_at(o, "group") : "(deleted)",
             text_at(o, "state"));
     fprintf(out, "  %s.\n", text_at(o, "now"));
     for (size_t i = 0; i < sizeof(times) / sizeof(times[0]); i++)
@@ -35,7 +35,7 @@ static void print_operation(FILE *out, const json_t *o)
         fprintf(out, "  %-12s: %lld, to %lld members\n", "Rekey seq #", (long long)number_at(o, "seq"),
                 (long long)number_at(o, "members"));
     if (number_at(o, "older_keys") != 0)
-        fprintf(out, "  %-12s: %lld live still\n", "Older keys", (long long)number_at(o, "older_keys"));
+        fprintf(out, "  %-12s: %lld still valid\n", "Older keys", (long long)number_at(o, "older_keys"));
 }
 
 static enum exit_code show_operation(struct ksctl *k, const char *number)
@@ -59,7 +59,7 @@ static enum exit_code show_operations(struct ksctl *k, const char *argument)
     if (k->json && answer != NULL)
         print_json(k, answer);
     else if (code == EXIT_DONE && json_array_size(list) == 0)
-        fprintf(k->out, "Nobody has asked for a rekey or a clear.\n");
+        fprintf(k->out, "No rekey or clear has been requested.\n");
     for (size_t i = 0; !k->json && code == EXIT_DONE && i < json_array_size(list); i++)
         print_operation(k->out, json_array_get(list, i));
     json_decref(answer);
@@ -108,7 +108,7 @@ static enum exit_code clear_members(struct ksctl *k, const char *argument)
     json_t *answer;
     enum exit_code code = ask(k, PATH_clear, argument, NULL, &answer);
     if (!k->json && code == EXIT_DONE) {
-        fprintf(k->out, "All %lld members of group %s register again and change their keys\n",
+        fprintf(k->out, "All %lld members of group %s will re-register and change keys\n",
                 (long long)number_at(answer, "members"), argument);
         tell_times(k->out, answer);
     }
@@ -123,8 +123,8 @@ static enum exit_code clear_members_now(struct ksctl *k, const char *argument)
     enum exit_code code = ask(k, PATH_clear, k->words[2], "now", &answer);
     if (!k->json && code == EXIT_DONE)
         fprintf(k->out,
-                "All keys of group %s are deleted. Its %lld members register again, and are without traffic "
-                "until then\n",
+                "All keys of group %s deleted. Traffic is interrupted until its %lld members have "
+                "re-registered\n",
                 k->words[2], (long long)number_at(answer, "members"));
     json_decref(answer);
     return code;
@@ -137,7 +137,7 @@ static enum exit_code rotate_signing_key(struct ksctl *k, const char *argument)
     if (k->json && answer != NULL)
         print_json(k, answer);
     else if (code == EXIT_DONE)
-        fprintf(k->out, "Signing key version %lld committed; a KEK rekey brings it to each group\n",
+        fprintf(k->out, "Signing key version %lld committed; a KEK rekey delivers it to each group\n",
                 (long long)number_at(answer, "signing_version"));
     json_decref(answer);
     return code;

@@ -30,23 +30,22 @@ static enum exit_code remove_member(struct ksctl *k, const char *argument)
     if (k->json && answer != NULL) {
         print_json(k, answer);
     } else if (code == EXIT_DONE) {
-        fprintf(k->out, "%s is put out of group %s. The others register anew and change their keys.\n",
-                text_at(answer, "removed"), text_at(answer, "group"));
+        fprintf(
+            k->out,
+            "%s removed and barred from group %s. The remaining members will re-register and change keys.\n",
+            text_at(answer, "removed"), text_at(answer, "group"));
         if (json_is_false(json_object_get(answer, "was_registered")))
             fprintf(k->out,
-                    "It was NOT registered there. If you meant another one, that is still in: put it out, "
-                    "and let this one in "
-                    "again by 'ksctl members admit %s %s'.\n",
+                    "Warning: this member was NOT registered in the group. If you meant a different member, "
+                    "remove that one and undo this command with 'ksctl members admit %s %s'.\n",
                     text_at(answer, "group"), text_at(answer, "removed"));
         if (others > 0)
             fprintf(k->out,
-                    "Its pre-shared key is that of %s, which %lld other member%s: change that key too.\n",
+                    "It used the pre-shared key for %s, which %lld other member%s: change that key too.\n",
                     text_at(answer, "key_of"), others, others == 1 ? " has" : "s have");
         if (follows_others(k, k->words[2]))
-            fprintf(
-                k->out,
-                "The traffic keys of this group are made by other key servers: put it out there as well, and "
-                "renew the keys there. Until then it reads on.\n");
+            fprintf(k->out, "External key servers generate this group's traffic keys. The member can decrypt "
+                            "traffic until you also remove it and rekey on those servers.\n");
     }
     json_decref(answer);
     return code;

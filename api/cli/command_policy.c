@@ -51,7 +51,7 @@ static bool file_open(struct file *out, const char *path)
     else if (st.st_size > FILE_MAX)
         why = "is larger than 4 MiB";
     else if ((out->text = malloc((size_t)st.st_size + 1)) == NULL)
-        why = "there is no memory for it";
+        why = "out of memory";
     else if (file_read(fd, (uint8_t *)out->text, (size_t)st.st_size, &out->len) != E_OK)
         why = "cannot be read";
     if (fd >= 0)
@@ -138,11 +138,12 @@ static void render_rekeys(struct ksctl *k, const json_t *answer)
     json_t *rekey, *member;
     json_array_foreach(value_at(answer, "rekeys"), i, rekey)
     {
-        fprintf(k->out, "Rekey of group %s: %lld octets, %lld IP fragments of 1500\n",
+        fprintf(k->out, "Rekey of group %s: %lld bytes, %lld IP fragments at MTU 1500\n",
                 text_at(rekey, "group"), (long long)number_at(rekey, "octets"),
                 (long long)number_at(rekey, "fragments"));
-        json_array_foreach(value_at(rekey, "unable"), j, member) fprintf(
-            k->out, "  %s cannot take all of it: %s\n", text_at(member, "member"), text_at(member, "why"));
+        json_array_foreach(value_at(rekey, "unable"), j, member)
+            fprintf(k->out, "  %s does not support the whole policy: %s\n", text_at(member, "member"),
+                    text_at(member, "why"));
         long long more = (long long)number_at(rekey, "members_unable") - (long long)j;
         if (more > 0)
             fprintf(k->out, "  and %lld more\n", more);
@@ -159,12 +160,12 @@ static void render_arrivals(struct ksctl *k, const json_t *answer)
         const char *name = text_at(group, "group"), *told = text_at(group, "told"),
                    *life = text_at(group, "lifetime_from");
         if (told[0] != '\0')
-            fprintf(k->out, "The %lld members of group %s are told at %s\n",
+            fprintf(k->out, "The %lld members of group %s receive the change at %s\n",
                     (long long)number_at(group, "members"), name, told);
         if (life[0] != '\0')
             fprintf(k->out,
-                    "Keys of group %s have the new lifetime from %s on, when those in use end. At once, and "
-                    "without loss: ksctl clear members %s\n",
+                    "Group %s uses the new key lifetime from %s, when the current keys expire. To apply it "
+                    "now without packet loss: ksctl clear members %s\n",
                     name, life, name);
     }
 }
@@ -180,9 +181,9 @@ static void render_outcome(struct ksctl *k, const json_t *answer)
                                      number_at(answer, "members_shut_out.by_key"));
     bool dry = true_at(answer, "dry_run");
     if (count == 0)
-        fprintf(k->out, "Nothing to change: that is revision %lld\n", revision);
+        fprintf(k->out, "Nothing to change: the policy matches revision %lld\n", revision);
     else if (dry)
-        fprintf(k->out, "Would change in revision %lld, %lld in all:\n", revision, count);
+        fprintf(k->out, "Dry run against revision %lld, %lld changes:\n", revision, count);
     else
         fprintf(k->out, "Revision %lld, %lld changes:\n", revision, count);
     json_array_foreach(value_at(answer, "changes"), i, line)
@@ -190,11 +191,11 @@ static void render_outcome(struct ksctl *k, const json_t *answer)
     json_array_foreach(value_at(answer, "findings"), i, line)
         fprintf(k->out, "Note: %s\n", json_string_value(line));
     if (shut_out > 0)
-        fprintf(k->out, "Registered members shut out: %lld\n", shut_out);
+        fprintf(k->out, "Registered members denied access: %lld\n", shut_out);
     render_rekeys(k, answer);
     render_arrivals(k, answer);
     if (!dry && count > 0)
-        fprintf(k->out, "To undo it: ksctl policy rollback %lld\n", revision - 1);
+        fprintf(k->out, "To undo: ksctl policy rollback %lld\n", revision - 1);
 }
 
 /* Sent again with the same id if its fate is unknown: it happens once. */
@@ -225,7 +226,8 @@ static enum exit_code act(struct ksctl *k, enum path path, const char *method, c
         client_explain(answer);
     if (code == EXIT_REFUSED && strstr(text_at(answer, "type"), ":newer-revision") != NULL)
         fprintf(stderr,
-                "ksctl: the present revision is %lld: see 'ksctl policy history', then '--over %lld'\n",
+                "ksctl: the current revision is %lld; review 'ksctl policy history', then add '--over %lld' "
+                "to override it\n",
                 (long long)number_at(answer, "revision"), (long long)number_at(answer, "revision"));
     if (k->json && answer != NULL)
         print_json(k, answer);
@@ -395,7 +397,7 @@ static enum exit_code diff_two(struct ksctl *k, const char *argument)
 static enum exit_code diff_file(struct ksctl *k, const char *argument)
 {
     (void)argument;
-    return show_diff(k, "?to=file", "This key server's file says what the cluster has");
+    return show_diff(k, "?to=file", "This key server's configuration file matches the cluster policy");
 }
 
 static enum exit_code history(struct ksctl *k, const char *argument)

@@ -76,7 +76,7 @@ static enum exit_code show_tech(struct ksctl *k, const char *argument)
             json_object_set_new(all, words, json_loads(text != NULL ? text : "", JSON_DECODE_ANY, NULL));
         else
             fprintf(k->out, "------------------ %s ------------------\n\n%s%s\n", words,
-                    text != NULL ? text : "", code == EXIT_DONE ? "" : "(not answered)\n");
+                    text != NULL ? text : "", code == EXIT_DONE ? "" : "(command failed)\n");
         free(text);
     }
     if (k->json)

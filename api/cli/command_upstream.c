@@ -17,7 +17,7 @@ static void print_told(FILE *out, const json_t *told)
 {
     const json_t *kek = json_object_get(told, "kek"), *at;
     size_t i;
-    fprintf(out, "Key server %s tells members of group %s:\n", text_at(told, "server"),
+    fprintf(out, "Policy from key server %s for group %s:\n", text_at(told, "server"),
             text_at(told, "group"));
     if (json_is_object(kek))
         fprintf(out, "  KEK %s, signed by %s %lld with %s, %lld s left\n", text_at(kek, "cipher"),
@@ -26,10 +26,10 @@ static void print_told(FILE *out, const json_t *told)
     json_array_foreach(json_object_get(told, "teks"), i, at)
         fprintf(out, "  TEK %s, SPI %s, %lld s left\n", text_at(at, "transform"), text_at(at, "spi"),
                 (long long)number_at(at, "remaining_s"));
-    fprintf(out, "  Entries\n");
+    fprintf(out, "  ACL entries\n");
     json_array_foreach(json_object_get(told, "entries"), i, at) print_entry(out, at);
     if (json_array_size(json_object_get(told, "findings")) == 0)
-        fprintf(out, "All of it could be told to members here as well.\n");
+        fprintf(out, "This cluster supports the whole policy.\n");
     json_array_foreach(json_object_get(told, "findings"), i, at)
         fprintf(out, "! %s\n", json_string_value(at));
 }

@@ -106,22 +106,22 @@ static void ask_server(struct asked *a)
     const json_t *out = node_out(a->facts->cluster);
     if (a->facts->health == NULL)
         say(a, step, "fails",
-            "there, journalctl -u ksd says why it does not run; members go to the other key servers",
-            "no ksd answers");
+            "run journalctl -u ksd on the key server; members fail over to the other key servers",
+            "ksd is not responding");
     else if (!true_at(a->facts->health, "ready"))
-        say(a, step, "fails", "no member can register here until then; the others may: ksctl cluster status",
-            "it serves nobody: %s", reason);
+        say(a, step, "fails", "run ksctl cluster status; other key servers may still accept registrations",
+            "rejecting registrations: %s", reason);
     else if (strncmp(reason, "minority", 8) == 0)
         say(a, step, "odd",
-            "bring the other key servers back, or the way to them: no new keys are made meanwhile",
-            "it is cut off from the majority: %s", reason);
+            "restart or reconnect the other key servers; no new keys are generated without quorum",
+            "no quorum: %s", reason);
     else if (reason[0] != '\0')
         say(a, step, "odd", "ksctl show readyz", "%s", reason);
     else if (out != NULL)
-        say(a, step, "odd", "see that server and the way to it; the rest goes on without it",
-            "it serves, and does not hear key server %s", text_at(out, "address"));
+        say(a, step, "odd", "check that server and the network path to it; the cluster continues without it",
+            "serving members, but key server %s is unreachable", text_at(out, "address"));
     else
-        say(a, step, "good", "", "it serves members");
+        say(a, step, "good", "", "serving members");
 }
 
 static void ask_clocks(struct asked *a)
@@ -134,24 +134,25 @@ static void ask_clocks(struct asked *a)
         if (ahead_ms > -CLOCK_OFF_MS && ahead_ms < CLOCK_OFF_MS)
             continue;
         say(a, "Clocks of key servers", "odd",
-            "chronyc tracking, timedatectl there; keys go by a common time, certificates do not",
-            "that of %s is off by %lld s", text_at(node, "address"), (long long)ahead_ms / 1000);
+            "check NTP on that server (chronyc tracking, timedatectl); keys use cluster time, but "
+            "certificate validation uses the local clock",
+            "the clock of %s is off by %lld s", text_at(node, "address"), (long long)ahead_ms / 1000);
     }
 }
 
 static void ask_reachable(struct asked *a)
 {
     if (a->past.heard != NULL)
-        say(a, "Reachable", "good", "", "heard at %s", text_at(a->past.heard, "time"));
+        say(a, "Reachable", "good", "", "last seen at %s", text_at(a->past.heard, "time"));
     else if (a->member != NULL)
         say(a, "Reachable", "open", "",
-            "registered at %s, maybe with another key server; nothing of it in the traces here",
+            "registered at %s, possibly with another key server; not in this server's event traces",
             text_at(a->member, "last_registered"));
     else
         say(a, "Reachable", "fails",
-            "there, gm-agent explain; then the route, a filter on UDP 848, and whether NAT gives it another "
-            "address: ksctl show monitor event-trace gdoi registration",
-            "nothing has come from %s, as far as the traces go back", a->facts->address);
+            "run gm-agent explain on the member; check routing and filters on UDP 848; look for a NAT "
+            "address in ksctl show monitor event-trace gdoi registration",
+            "the event traces show no packet from %s", a->facts->address);
 }
 
 static void ask_phase1(struct asked *a)
@@ -160,31 +161,32 @@ static void ask_phase1(struct asked *a)
     const char *name = text_at(failed, "name");
     if (failed == NULL)
         say(a, "Phase 1", a->past.up != NULL || a->member != NULL ? "good" : "open", "", "%s",
-            a->past.up != NULL ? text_at(a->past.up, "text") : "nothing failed");
+            a->past.up != NULL ? text_at(a->past.up, "text") : "no failure recorded");
     else if (strcmp(name, "MM_WRONG_KEY") == 0)
         say(a, "Phase 1", "fails",
-            "make psk in its gm-agent.conf and psk of its address here equal: ksctl policy show, ksctl enrol "
-            "token",
-            "the pre-shared keys differ, at %s", text_at(failed, "time"));
+            "set psk in the member's gm-agent.conf to the key that the policy has for its address, or enrol "
+            "it again (ksctl enrol token)",
+            "the pre-shared keys differ (last attempt at %s)", text_at(failed, "time"));
     else if (strcmp(name, "MM_NO_KEY") == 0)
-        say(a, "Phase 1", "fails", "add its address to psk, or find out who it is: ksctl policy show",
-            "this address has no pre-shared key here, at %s", text_at(failed, "time"));
+        say(a, "Phase 1", "fails",
+            "if the member is yours, enrol it (ksctl enrol token) or add its address to psk in the policy",
+            "no pre-shared key is configured for this address (last attempt at %s)", text_at(failed, "time"));
     else
-        say(a, "Phase 1", "fails", "ksctl debug crypto isakmp detail shows the next try", "%s, at %s",
-            text_at(failed, "text"), text_at(failed, "time"));
+        say(a, "Phase 1", "fails", "run ksctl debug crypto isakmp detail to log the next attempt",
+            "%s, at %s", text_at(failed, "text"), text_at(failed, "time"));
 }
 
 static const char *remedy_of(const char *name)
 {
     if (strcmp(name, "REG_UNKNOWN_GROUP") == 0)
-        return "compare group.identity in its gm-agent.conf with ksctl show groups";
+        return "compare group.identity in the member's gm-agent.conf with ksctl show groups";
     if (strcmp(name, "REG_NOT_ALLOWED") == 0)
-        return "add it to members of the group: ksctl policy show";
+        return "add the member to the group's members list (see ksctl policy show)";
     if (strcmp(name, "REG_BARRED") == 0)
-        return "ksctl members admit lets it in again";
+        return "run ksctl members admit to allow the member to register again";
     if (strcmp(name, "REG_NO_ROOM") == 0)
         return "ksctl show crypto gdoi ks members summary";
-    return "ksctl cluster status: a registration is written by a majority of key servers";
+    return "run ksctl cluster status; a majority of key servers must commit each registration";
 }
 
 static void ask_registered(struct asked *a)
@@ -197,18 +199,18 @@ static void ask_registered(struct asked *a)
         say(a, "Registered", "good", "", "in group %s, at %s", text_at(a->entry, "group.name"),
             text_at(a->member, "last_registered"));
     else if (a->barred != NULL)
-        say(a, "Registered", "fails", remedy_of("REG_BARRED"), "%s put it out at %s",
-            text_at(a->barred, "by"), text_at(a->barred, "since"));
+        say(a, "Registered", "fails", remedy_of("REG_BARRED"), "barred by %s at %s", text_at(a->barred, "by"),
+            text_at(a->barred, "since"));
     else if (a->past.up == NULL || a->past.done != NULL)
         say(a, "Registered", "fails",
-            "it comes by itself when the others change their keys; at once: gm-agent clear crypto gdoi there",
-            "it is in no group, and has not asked since");
+            "the member re-registers automatically at the next key change; to force it now, run gm-agent "
+            "clear crypto gdoi on the member",
+            "not in any group, and has not tried to register again");
     else
         say(a, "Registered", "fails",
-            "find what drops IP fragments between here and the member: tcpdump -n 'ip[6:2] & 0x1fff != 0' at "
-            "both ends",
-            "it proved itself at %s and did not go on: long messages come in fragments, which something on "
-            "the way drops",
+            "find the device that drops IP fragments: run tcpdump -n 'ip[6:2] & 0x1fff != 0' on the key "
+            "server and the member",
+            "authenticated at %s, but registration stalled: IP fragments are probably dropped in transit",
             text_at(a->past.up, "time"));
 }
 
@@ -217,20 +219,21 @@ static void ask_policy(struct asked *a)
     const char *reason = text_at(a->member, "quarantine.reason");
     if (reason[0] != '\0')
         say(a, "Policy taken", "fails",
-            "gm-agent show crypto eli there says what it can do; give the group such a tek.transform",
-            "the member refuses the group's policy: %s", reason);
+            "run gm-agent show crypto eli on the member, and set the group's tek.transform to a supported "
+            "transform",
+            "the member rejects the group's policy: %s", reason);
     else
-        say(a, "Policy taken", "good", "", "it said nothing against it");
+        say(a, "Policy taken", "good", "", "no rejection reported");
 }
 
 static void ask_datapath(struct asked *a)
 {
     const char *state = text_at(a->member, "datapath.state"), *why = text_at(a->member, "datapath.why");
     if (strcmp(state, "failed") == 0 || strcmp(state, "closed") == 0)
-        say(a, "Data path installed", "fails", "gm-agent -t as root there, and gm-agent explain",
-            "the member reports that it is %s: %s", state, why);
+        say(a, "Data path installed", "fails", "run gm-agent -t as root on the member, then gm-agent explain",
+            "the member reports its data path as %s: %s", state, why);
     else if (state[0] == '\0')
-        say(a, "Data path installed", "open", "", "a router, or an agent that does not report");
+        say(a, "Data path installed", "open", "", "not reported (third-party member or older agent)");
     else
         say(a, "Data path installed", "good", "", "%s", state);
 }
@@ -250,22 +253,22 @@ static void ask_rekeyed(struct asked *a)
             (long long)number_at(a->member, "rekeys_sent"), (long long)number_at(a->member, "acks"));
     else if (told_of_rekey(a->member) && octets > PACKET_MAX)
         say(a, "Rekeyed", "fails",
-            "find what drops IP fragments towards the member, or shorten the group's policy",
-            "the last %lld rekeys did not reach it: they have %lld octets, more than a packet, and go in "
-            "fragments",
+            "find the device that drops IP fragments sent to the member, or shorten the group's ACL",
+            "the last %lld rekeys did not reach the member; at %lld bytes they are sent as IP fragments",
             (long long)missed, (long long)octets);
     else if (told_of_rekey(a->member))
-        say(a, "Rekeyed", "fails", "see a filter or NAT that ends on UDP 848 towards the member",
-            "the last %lld rekeys did not reach it; it registered again instead: %s", (long long)missed,
-            text_at(a->member, "last_failure"));
+        say(a, "Rekeyed", "fails",
+            "check for a filter or an expired NAT mapping on UDP 848 towards the member",
+            "the last %lld rekeys did not reach the member, which re-registered instead: %s",
+            (long long)missed, text_at(a->member, "last_failure"));
     else if (number_at(a->member, "acks") == 0 && !is_there(a->member, "datapath"))
         say(a, "Acknowledged", "open", "",
-            "it has never acknowledged a rekey, as routers without RFC 8263 do not");
+            "no rekey has ever been acknowledged, which is normal without RFC 8263 support");
     else
         say(a, "Acknowledged", "fails",
-            "see a filter on UDP 848 from the member to here; gm-agent explain there says whether it has the "
-            "rekey",
-            "the last %lld rekeys were not acknowledged, and the member does not miss them",
+            "check filters on UDP 848 from the member to this server; gm-agent explain on the member shows "
+            "whether the rekey arrived",
+            "the last %lld rekeys were not acknowledged, and the member has not reported missing them",
             (long long)missed);
 }
 
@@ -273,17 +276,19 @@ static void ask_clock(struct asked *a)
 {
     json_int_t ahead_s = number_at(a->member, "clock_ahead_s");
     if (ahead_s >= CLOCK_OFF_S || ahead_s <= -CLOCK_OFF_S)
-        say(a, "Clock", "fails", "chronyc tracking there; certificates and log times go by it",
-            "its clock is off by %lld s", (long long)ahead_s);
+        say(a, "Clock", "fails",
+            "check NTP on the member (chronyc tracking); certificate validation and log timestamps depend on "
+            "it",
+            "the member's clock is off by %lld s", (long long)ahead_s);
     else
         say(a, "Clock", is_there(a->member, "clock_ahead_s") ? "good" : "open", "", "%s",
-            is_there(a->member, "clock_ahead_s") ? "as that of this server" : "not told");
+            is_there(a->member, "clock_ahead_s") ? "in sync with this server" : "not reported");
 }
 
 static void ask_traffic(struct asked *a)
 {
-    say(a, "Traffic", "open", "gm-agent explain there, while a ping runs",
-        "MTU, fragments, SPIs and ESP are seen at the member alone");
+    say(a, "Traffic", "open", "run gm-agent explain on the member during a ping to another branch",
+        "MTU, fragments, SPIs and ESP can be checked only on the member");
 }
 
 json_t *explain_gm(const struct explain_facts *facts)

@@ -136,7 +136,7 @@ int main(int argc, char **argv)
         code = run(&k, words, count);
     secret_wipe(&k.profile, sizeof(k.profile));
     if (fflush(stdout) != 0 || ferror(stdout)) {
-        fprintf(stderr, "ksctl: writing failed\n");
+        fprintf(stderr, "ksctl: cannot write to standard output\n");
         return EXIT_REFUSED;
     }
     return (int)code;

@@ -62,7 +62,7 @@ static enum exit_code read_file(struct profile *p, const char *name)
         fprintf(stderr, "ksctl: %s:%u: %s\n", error.file, error.line, error.message);
         return EXIT_USAGE;
     }
-    return node == NULL && asked ? wrong(name, "the configuration file has no such profile") : EXIT_DONE;
+    return node == NULL && asked ? wrong(name, "no such profile in ksctl.conf") : EXIT_DONE;
 }
 
 static enum exit_code read_token(struct profile *p)
@@ -72,7 +72,9 @@ static enum exit_code read_token(struct profile *p)
         return wrong(p->token_file, strerror(errno));
     err_t err = saved_word_read(fd, p->token, sizeof(p->token));
     close(fd);
-    return err == E_OK ? EXIT_DONE : wrong(p->token_file, "there is no token in it");
+    return err == E_OK
+               ? EXIT_DONE
+               : wrong(p->token_file, "the file contains no token; create one with 'ksctl token create'");
 }
 
 enum exit_code profile_complete(struct profile *p, const char *name)

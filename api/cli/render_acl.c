@@ -59,7 +59,7 @@ static void put_entry(FILE *out, const char *name, const json_t *selector)
     put_port(out, number_at(selector, "dst_port"), is_v6);
     fputc('\n', out);
     if (json_is_true(value_at(selector, "extension")))
-        fprintf(out, "     ! the entry above is known to gm-agents alone\n");
+        fprintf(out, "     ! the entry above is supported only by gm-agent members\n");
 }
 
 void render_acl(FILE *out, const struct shown *shown)

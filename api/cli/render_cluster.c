@@ -38,13 +38,14 @@ void render_cluster(FILE *out, const json_t *cluster)
     char level[LEVEL_TEXT_MAX], clock[CLOCK_TEXT_MAX];
     if (is_there(cluster, "went_back"))
         fprintf(out,
-                "Went back  : an older data directory was put back, entry %lld instead of %lld. Policy and who is\n"
-                "             put out are those of the copy; all groups get other keys\n",
-                (long long)number_at(cluster, "went_back.to"), (long long)number_at(cluster, "went_back.from"));
+                "Rolled back: the data directory is an older copy (entry %lld instead of %lld). The policy "
+                "and barred\n"
+                "             members are those of the copy; all groups get new keys\n",
+                (long long)number_at(cluster, "went_back.to"),
+                (long long)number_at(cluster, "went_back.from"));
     if (json_array_size(value_at(cluster, "nodes")) == 0) {
-        fprintf(
-            out,
-            "No cluster yet: 'ksctl cluster join SERVER TOKEN' joins one, 'ksctl cluster init' founds one\n");
+        fprintf(out, "No cluster yet: join one with 'ksctl cluster join SERVER TOKEN', or bootstrap one with "
+                     "'ksctl cluster init'\n");
         return;
     }
     fprintf(out, "Cluster    : %s\n", text_at(cluster, "cluster_id"));
@@ -63,20 +64,20 @@ void render_cluster(FILE *out, const json_t *cluster)
                 (long long)number_at(cluster, "mark.differences"),
                 true_at(cluster, "mark.diverged") ? "; THIS SERVER DIFFERS FROM THE OTHERS" : "");
     if (true_at(cluster, "disk_slow"))
-        fprintf(out, "Disk       : does not answer in time\n");
+        fprintf(out, "Disk       : not responding in time\n");
     if (number_at(cluster, "hash_index") == 0)
-        fprintf(out, "State hash : not taken yet, look again in a second\n\n");
+        fprintf(out, "State hash : not computed yet; try again in a second\n\n");
     else
         fprintf(out, "State hash : %s at index %lld\n\n", text_at(cluster, "state_hash"),
                 (long long)number_at(cluster, "hash_index"));
-    fprintf(out, "%-34s %-18s %-8s %4s %-10s %-7s %-9s %10s %5s %8s\n", "Node", "Address", "Role", "Prio", "COOP",
-            "Leader", "Link", "Applied", "Level", "Clock");
+    fprintf(out, "%-34s %-18s %-8s %4s %-10s %-7s %-11s %10s %5s %8s\n", "Node", "Address", "Role", "Prio",
+            "COOP", "Leader", "Link", "Applied", "Level", "Clock");
     json_array_foreach(value_at(cluster, "nodes"), i, n)
     {
-        fprintf(out, "%-34s %-18s %-8s %4lld %-10s %-7s %-9s %10lld %5s %8s\n", text_at(n, "node_id"),
+        fprintf(out, "%-34s %-18s %-8s %4lld %-10s %-7s %-11s %10lld %5s %8s\n", text_at(n, "node_id"),
                 text_at(n, "address"), text_at(n, "role"), (long long)number_at(n, "priority"), node_role(n),
                 true_at(n, "leader") ? "yes" : "no",
-                true_at(n, "went_back")   ? "went back"
+                true_at(n, "went_back")   ? "rolled back"
                 : true_at(n, "self")      ? "self"
                 : true_at(n, "connected") ? "up"
                                           : "down",
@@ -91,9 +92,9 @@ void render_certs(FILE *out, const json_t *certs)
     json_array_foreach(value_at(certs, "certs"), i, c)
     {
         fprintf(out, "%sKey server %s at %s%s\n", i > 0 ? "\n" : "", text_at(c, "node_id"),
-                text_at(c, "address"), true_at(c, "self") ? " (this one)" : "");
+                text_at(c, "address"), true_at(c, "self") ? " (this server)" : "");
         if (!is_there(c, "serial")) {
-            fprintf(out, "  no certificate is known\n");
+            fprintf(out, "  no certificate on record\n");
             continue;
         }
         fprintf(out, "  Serial      : %s\n", text_at(c, "serial"));

@@ -77,7 +77,7 @@ static void put_own(FILE *out, const char *indent, const json_t *node)
             true_at(node, "leader") ? ", Raft leader" : "");
     fprintf(out, "%sApplied index: %lld\n", indent, (long long)number_at(node, "applied_index"));
     if (!true_at(node, "self") && is_there(node, "heard_ms"))
-        fprintf(out, "%sHeard: %lld ms ago\n", indent, (long long)number_at(node, "heard_ms"));
+        fprintf(out, "%sLast heard: %lld ms ago\n", indent, (long long)number_at(node, "heard_ms"));
 }
 
 static void put_peer(FILE *out, const json_t *node, unsigned session, bool detail)
@@ -135,8 +135,8 @@ static void put_announced_one(FILE *out, const json_t *a, unsigned session)
     char role[16], status[16];
     if (true_at(a, "afar")) {
         fprintf(out,
-                "        Announced peer %s: members here get its keys: %s; the primary of this cluster shows "
-                "the rest\n",
+                "        Announced peer %s: its keys are sent to local members: %s; query this cluster's "
+                "primary for details\n",
                 text_at(a, "address"), true_at(a, "makes_keys") ? "yes" : "no");
         return;
     }
@@ -149,8 +149,8 @@ static void put_announced_one(FILE *out, const json_t *a, unsigned session)
     fprintf(out, "%sPeer KS Role: %-9s , Peer KS Status: %s\n", indent, capital(a, "role", role),
             capital(a, "status", status));
     if (is_there(a, "members"))
-        fprintf(out, "%sMembers registered there: %lld\n", indent, (long long)number_at(a, "members"));
-    fprintf(out, "%sMembers here get its keys: %s\n", indent, true_at(a, "makes_keys") ? "yes" : "no");
+        fprintf(out, "%sMembers registered with peer: %lld\n", indent, (long long)number_at(a, "members"));
+    fprintf(out, "%sPeer keys sent to local members: %s\n", indent, true_at(a, "makes_keys") ? "yes" : "no");
     fprintf(out, "%sAntireplay Sequence Number: %lld\n", indent,
             (long long)number_at(a, "counters.received"));
     fprintf(out, "\n%sIKE status: %s\n%sCounters:\n", indent, true_at(a, "ike") ? "Established" : "Failed",
@@ -247,5 +247,5 @@ void render_coop_version(FILE *out, const struct shown *shown)
     fprintf(out, "Cooperative key server infra Version : %lld.0.0\n", level);
     for (size_t i = 0; i < sizeof(clients) / sizeof(clients[0]); i++)
         fprintf(out, "Client : %s Version : %lld.0.0\n", clients[i], level);
-    fprintf(out, "Level of the cluster : %lld\n", (long long)number_at(shown->cluster, "level"));
+    fprintf(out, "Cluster level : %lld\n", (long long)number_at(shown->cluster, "level"));
 }

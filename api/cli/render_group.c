@@ -102,7 +102,8 @@ static void put_group(FILE *out, const json_t *group)
     if (is_there(group, "rekey_address"))
         put(out, "Rekey Multicast Address", text_at(group, "rekey_address"));
     if (is_there(group, "sender_ids"))
-        fprintf(out, "    %-25s: %lld of %lld\n", "Sender IDs Given", (long long)number_at(group, "sender_ids.given"),
+        fprintf(out, "    %-25s: %lld of %lld\n", "Sender IDs Assigned",
+                (long long)number_at(group, "sender_ids.given"),
                 (long long)number_at(group, "sender_ids.of"));
     put_off(out);
     fprintf(out, "    ACL Configured: \n        access-list %s\n", text_at(group, "name"));

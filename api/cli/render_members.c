@@ -39,7 +39,7 @@ static void put_told(FILE *out, const json_t *member)
         fprintf(out, " Clock             : %lld:%02lld h %s the key server's\n", llabs(ahead_min) / 60, llabs(ahead_min) % 60,
                 ahead_min > 0 ? "ahead of" : "behind");
     else if (is_there(member, "clock_ahead_s"))
-        fprintf(out, " Clock             : right\n");
+        fprintf(out, " Clock             : in sync\n");
 }
 
 /* One word, as programs read it. It is Registered where its traffic can pass, and nowhere else. */
@@ -106,14 +106,14 @@ static void put_elsewhere(FILE *out, const json_t *group, const json_t *member)
     fprintf(out, " GM State          : %s\n", true_at(member, "able") ? "Registered" : "Quarantined");
     fprintf(out, " Last registered   : %s\n", text_at(member, "registered"));
     fprintf(out, " Key Server ID     : %s, outside this cluster%s\n\n", text_at(member, "key_server"),
-            true_at(member, "key_server_alive") ? "" : ", and not heard now");
+            true_at(member, "key_server_alive") ? "" : ", currently unreachable");
 }
 
 /* Only the primary hears the others. */
 static void put_told_by(FILE *out, const json_t *entry)
 {
     if (is_there(entry, "elsewhere.told_by"))
-        fprintf(out, "Members of key servers outside this cluster: ask the primary, %s\n",
+        fprintf(out, "Members of key servers outside this cluster: query the primary, %s\n",
                 text_at(entry, "elsewhere.told_by"));
 }
 
@@ -167,7 +167,7 @@ static void put_served_there(FILE *out, const json_t *members, const json_t *fir
     const char *server = text_at(first, "key_server");
     json_array_foreach(members, i, member) count += strcmp(text_at(member, "key_server"), server) == 0;
     fprintf(out, "Key Server ID: %s, GMDB state: %s, Group Members: %zu\n", server,
-            true_at(first, "key_server_alive") ? "ANNOUNCED" : "ANNOUNCED, not heard now", count);
+            true_at(first, "key_server_alive") ? "ANNOUNCED" : "ANNOUNCED, unreachable", count);
     fprintf(out, "  Member ID     Last registered\n");
     json_array_foreach(members, i, member) if (strcmp(text_at(member, "key_server"), server) == 0)
         fprintf(out, "  %-12s  %s\n", text_at(member, "identity"), text_at(member, "registered"));

@@ -9,7 +9,7 @@ static void render_crl(FILE *out, const json_t *anchor)
     }
     fprintf(out, "    CRL: %lld revoked, issued %s, next update %s\n",
             (long long)number_at(anchor, "crl.revoked"), text_at(anchor, "crl.this_update"),
-            is_there(anchor, "crl.next_update") ? text_at(anchor, "crl.next_update") : "not told");
+            is_there(anchor, "crl.next_update") ? text_at(anchor, "crl.next_update") : "not specified");
 }
 
 void render_trustpoints(FILE *out, const json_t *trust)
@@ -27,9 +27,9 @@ void render_trustpoints(FILE *out, const json_t *trust)
         fprintf(out, "\n");
     }
     if (json_array_size(value_at(trust, "trust_anchors")) == 0)
-        fprintf(out, "No trust anchors: members prove themselves with pre-shared keys\n");
+        fprintf(out, "No trust anchors: members authenticate with pre-shared keys\n");
     if (is_there(trust, "own"))
-        fprintf(out, "This key server shows %s, valid until %s\n", text_at(trust, "own.subject"),
+        fprintf(out, "This key server presents %s, valid until %s\n", text_at(trust, "own.subject"),
                 text_at(trust, "own.not_after"));
     else
         fprintf(out, "This key server has no certificate for members\n");

@@ -87,8 +87,7 @@ static err_t read_server(const struct conf_node *item, char address[CONF_TEXT_MA
     if (addr_parse(&addr, text) == E_OK)
         *name = identity_from_addr(&addr);
     else if (identity_from_text(name, strchr(text, '@') != NULL ? ID_USER_FQDN : ID_FQDN, text) != E_OK)
-        return conf_fail(item, error,
-                         "servers: name: expected a name that stands in the server's certificate");
+        return conf_fail(item, error, "servers: name: expected a name from the server's certificate");
     return E_OK;
 }
 
@@ -159,15 +158,17 @@ static err_t read_servers(const struct conf_node *root, struct gm_config *out, s
         if ((err = read_server(item, text, &out->server_names[i], error)) != E_OK)
             return err;
         if (!read_place(out, i, text))
-            return conf_fail(item, error, "servers: expected \"address\", \"address:port\" or a whole name, not \"%s\"",
+            return conf_fail(item, error,
+                             "servers: expected \"address\", \"address:port\" or a fully qualified domain "
+                             "name, not \"%s\"",
                              text);
         if (out->local.addr.family == 0)
             out->local.addr.family = server->addr.family;
         if (server->addr.family != out->local.addr.family)
-            return conf_fail(item, error, "servers: %s is of another address family than %s", text,
-                             out->follows ? "the first" : "local.address");
+            return conf_fail(item, error, "servers: %s is not in the same address family as %s", text,
+                             out->follows ? "the first server" : "local.address");
         if (stands_before(out, i))
-            return conf_fail(item, error, "servers: %s stands twice", text);
+            return conf_fail(item, error, "servers: %s is listed twice", text);
         out->server_count = i + 1;
     }
     return E_OK;
@@ -184,7 +185,7 @@ static err_t read_local(const struct conf_node *root, struct gm_config *out, str
     if (local == NULL)
         return conf_fail(
             root, error,
-            "local = { address = ...; } is missing; without address it is the one towards the key servers");
+            "local = { address = ...; } is missing; use local = { }; to select the address automatically");
     uint32_t port = GDOI_PORT;
     if ((err = conf_only(local, keys, error)) != E_OK ||
         (err = conf_addr(local, "address", false, &out->local.addr, error)) != E_OK ||
@@ -193,7 +194,7 @@ static err_t read_local(const struct conf_node *root, struct gm_config *out, str
         (err = conf_text(local, "vrf", false, out->vrf, sizeof(out->vrf), error)) != E_OK)
         return err;
     if (out->vrf[0] != '\0' && !config_device_name_ok(out->vrf))
-        return conf_fail(local, error, "local.vrf: expected the name of a device");
+        return conf_fail(local, error, "local.vrf: expected an interface name");
     static const struct addr none4 = {.family = AF_INET}, none6 = {.family = AF_INET6};
     if (addr_is_multicast(&out->local.addr) || addr_equal(&out->local.addr, &none4) ||
         addr_equal(&out->local.addr, &none6))
@@ -280,7 +281,7 @@ static err_t read_datapath(const struct conf_node *root, struct gm_datapath_conf
         (err = conf_addr(datapath, "anchor", false, &out->anchor, error)) != E_OK)
         return err;
     if (out->anchor.family != AF_INET || addr_is_multicast(&out->anchor))
-        return conf_fail(datapath, error, "anchor: expected an IPv4 address that no machine has");
+        return conf_fail(datapath, error, "anchor: expected an IPv4 address that is unused in your network");
     if ((err = config_read_deny(datapath, out, error)) != E_OK ||
         (err = config_read_traffic(datapath, out, error)) != E_OK)
         return err;

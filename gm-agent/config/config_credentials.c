@@ -35,9 +35,9 @@ static err_t read_file(const struct conf_node *root, const char *key, const char
     *out = NULL;
     err_t err = E_OK;
     if (!S_ISREG(st.st_mode) || (st.st_mode & forbidden) != 0)
-        err =
-            conf_fail(root, error, "%s: %s must be a regular file%s", key, path,
-                      forbidden == SECRET_MODE ? " of mode 0640 or less" : " that only its owner can change");
+        err = conf_fail(root, error, "%s: %s must be a regular file%s", key, path,
+                        forbidden == SECRET_MODE ? " with mode 0640 or stricter"
+                                                 : " writable only by its owner");
     else if ((size_t)st.st_size > max)
         err = conf_fail(root, error, "%s: %s: expected at most %zu bytes, found %s", key, path, max,
                         saved_kind_of(fd) != NULL ? saved_kind_of(fd) : "more");
@@ -157,8 +157,8 @@ static err_t take_file(const struct conf_node *root, const char *key, const char
         c->kind = saved_kind((struct bytes){data, len});
         err = x509_read((struct bytes){data, len}, take, c);
         if (err == E_UNSUPPORTED)
-            err =
-                conf_fail(root, error, "%s: %s is under a passphrase; nobody is there to type it", key, path);
+            err = conf_fail(root, error, "%s: %s is protected by a passphrase; provide an unencrypted key",
+                            key, path);
         else if (err == E_CERT)
             err = conf_fail(root, error, "%s: %s: %s: it %s", key, path, err_text(err),
                             x509_file_hint((struct bytes){data, len}, hint));
@@ -188,13 +188,13 @@ static err_t read_anchors(const struct conf_node *root, struct credential *c, st
             err = take_file(root, "trust_anchors", path, take_anchor, c, error);
         if (err == E_OK && c->stranger[0] != '\0')
             conf_fail(root, conf_notes_next(&out->notes),
-                            "trust_anchors: %s: the revocation list of %.120s revokes nobody here, unless that is an "
-                            "authority below one of trust_anchors",
-                            path, c->stranger);
+                      "trust_anchors: %s: the CRL from %.120s has no effect unless its issuer is a "
+                      "subordinate CA of a trust anchor",
+                      path, c->stranger);
         c->stranger[0] = '\0';
     }
     if (err == E_OK && x509_trust_count(c->trust) == 0)
-        err = conf_fail(root, error, "trust_anchors: expected the certificate of an authority%s%s",
+        err = conf_fail(root, error, "trust_anchors: expected a CA certificate%s%s",
                         c->kind != NULL ? ", found " : "", c->kind != NULL ? c->kind : "");
     return err;
 }
@@ -211,13 +211,15 @@ static err_t read_own(const struct conf_node *root, struct credential *c, struct
         (err = take_file(root, "private_key", key, take_key, c, error)) != E_OK)
         return err;
     if (c->count == 0)
-        return conf_fail(root, error, "certificate: %s: expected our certificate, then those above it", cert);
+        return conf_fail(
+            root, error,
+            "certificate: %s: expected the member's certificate, followed by any intermediate CAs", cert);
     if (c->key_len == 0)
         return conf_fail(root, error, "private_key: %s: expected a private key", key);
     err = x509_own_open(c->certs, c->count, (struct bytes){c->key, c->key_len}, &out->own);
     if (err == E_CERT_KEY || err == E_BAD_KEY)
         return conf_fail(root, error, "private_key: %s: %s", key,
-                         err == E_CERT_KEY ? "is not that of the first certificate in certificate"
+                         err == E_CERT_KEY ? "does not match the first certificate in the certificate file"
                                            : "expected RSA of 2048 to 4096 bits, ECDSA P-256 or P-384");
     if (err == E_OK)
         err = x509_own_identity(out->own, &wanted, &us);

@@ -22,9 +22,9 @@ static err_t read_entry(const struct conf_node *node, bool ipv6, struct selector
     if ((src_port != 0 || dst_port != 0) && !ip_protocol_has_ports(out->protocol))
         return conf_fail(node, error, "deny: expected protocol \"tcp\", \"udp\" or \"sctp\" with a port");
     if (out->src.addr.family != out->dst.addr.family)
-        return conf_fail(node, error, "deny: expected src and dst of one family");
+        return conf_fail(node, error, "deny: expected src and dst in the same address family");
     if (out->src.addr.family != AF_INET && !ipv6)
-        return conf_fail(node, error, "deny: expected IPv4 prefixes, or backend \"user\"");
+        return conf_fail(node, error, "deny: IPv6 prefixes require backend \"user\"");
     return E_OK;
 }
 
@@ -80,12 +80,13 @@ err_t config_read_traffic(const struct conf_node *datapath, struct gm_datapath_c
         return conf_fail(datapath, error, "time_attribute: expected 0 or %d to 32767, not %u",
                          SAT_ATTR_PRIVATE_MIN, attribute);
     if (out->backend != GM_BACKEND_XFRM && conf_has(datapath, "df"))
-        return conf_fail(datapath, error, "df: expected backend \"xfrm\" with it; \"user\" copies it");
+        return conf_fail(datapath, error,
+                         "df: requires backend \"xfrm\"; backend \"user\" always copies the DF bit");
     if (out->backend != GM_BACKEND_XFRM && out->own_by_routes)
-        return conf_fail(datapath, error, "own_source: expected backend \"xfrm\" with \"routes\"");
+        return conf_fail(datapath, error, "own_source: \"routes\" requires backend \"xfrm\"");
     if (out->backend != GM_BACKEND_USER &&
         (out->replay_window != 0 || out->counter_file[0] != '\0' || out->threads != 1))
         return conf_fail(datapath, error,
-                         "replay_window, counter_file, threads: expected backend \"user\" with them");
+                         "replay_window, counter_file, threads: these settings require backend \"user\"");
     return E_OK;
 }

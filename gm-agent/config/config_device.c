@@ -35,17 +35,16 @@ static err_t read_uplinks(const struct conf_node *datapath, struct gm_datapath_c
     if (err != E_OK)
         return err;
     if (conf_count(list) == 0 || conf_count(list) > GM_WAN_MAX)
-        return conf_fail(list, error, "wan: expected 1 to %d device names", GM_WAN_MAX);
+        return conf_fail(list, error, "wan: expected 1 to %d interface names", GM_WAN_MAX);
     if (conf_count(list) > 1 && out->backend != GM_BACKEND_XFRM)
-        return conf_fail(list, error,
-                         "wan: expected backend \"xfrm\" with several devices: a TUN has one way out");
+        return conf_fail(list, error, "wan: multiple interfaces require backend \"xfrm\"");
     for (size_t i = 0; i < conf_count(list); i++) {
         const struct conf_node *item = conf_item(list, i);
         char text[CONF_TEXT_MAX];
         if ((err = conf_item_text(item, text, sizeof(text), error)) != E_OK)
             return err;
         if (!config_device_name_ok(text) || is_wan(out, text, i))
-            return conf_fail(item, error, "wan: expected a device name, once, not \"%s\"", text);
+            return conf_fail(item, error, "wan: invalid or duplicate interface name \"%s\"", text);
         memcpy(i == 0 ? out->wan : out->more_wan[i - 1], text, strlen(text) + 1);
         out->more_wan_count = i;
     }
@@ -63,7 +62,7 @@ err_t config_read_wan(const struct conf_node *datapath, struct gm_datapath_confi
     if (err != E_OK)
         return err;
     if (!config_device_name_ok(out->wan))
-        return conf_fail(datapath, error, "wan: expected a device name");
+        return conf_fail(datapath, error, "wan: expected an interface name");
     if (conf_has(datapath, "address") && (out->backend != GM_BACKEND_XFRM || out->address.family != AF_INET ||
                                           addr_is_multicast(&out->address)))
         return conf_fail(datapath, error,
@@ -98,10 +97,10 @@ err_t config_read_lan(const struct conf_node *datapath, struct gm_datapath_confi
         return err;
     if (!config_device_name_ok(out->tun) || strchr(out->tun, '%') != NULL ||
         is_wan(out, out->tun, 1 + out->more_wan_count))
-        return conf_fail(datapath, error, "tun: expected a device name of at most %d letters",
+        return conf_fail(datapath, error, "tun: expected an interface name of at most %d characters",
                          GM_TUN_NAME_MAX - 1);
     if (conf_count(list) == 0 || conf_count(list) > GM_LAN_MAX)
-        return conf_fail(list != NULL ? list : datapath, error, "lan: expected 1 to %d device names",
+        return conf_fail(list != NULL ? list : datapath, error, "lan: expected 1 to %d interface names",
                          GM_LAN_MAX);
     for (size_t i = 0; i < conf_count(list); i++) {
         const struct conf_node *item = conf_item(list, i);
@@ -109,8 +108,8 @@ err_t config_read_lan(const struct conf_node *datapath, struct gm_datapath_confi
         if ((err = conf_item_text(item, text, sizeof(text), error)) != E_OK)
             return err;
         if (!config_device_name_ok(text) || is_wan(out, text, 1 + out->more_wan_count))
-            return conf_fail(item, error, "lan: expected the name of a device that is not wan, not \"%s\"",
-                             text);
+            return conf_fail(item, error,
+                             "lan: expected an interface name that is not listed in wan, not \"%s\"", text);
         memcpy(out->lan[i], text, strlen(text) + 1);
         out->lan_count = i + 1;
     }

@@ -30,8 +30,9 @@ struct asked {
 
 static void usage(void)
 {
-    fprintf(stderr, "usage: gm-agent [-c FILE] enrol --server ADDRESS[:PORT] --token TOKEN|-\n"
-                    "           [--lan DEVICE]... [--wan DEVICE] [--backend user|xfrm|none] [--force]\n");
+    fprintf(stderr,
+            "usage: gm-agent [-c FILE] enrol --server ADDRESS[:PORT] --token TOKEN|-\n"
+            "           [--lan INTERFACE]... [--wan INTERFACE] [--backend user|xfrm|none] [--force]\n");
 }
 
 static bool complain(const char *what, const char *value)
@@ -52,13 +53,14 @@ static bool read_token(struct asked *a, char *shown)
     err_t err = enrol_token_parse(&a->token, bytes_of_text(is_read ? line : shown));
     secret_wipe(line, sizeof(line));
     secret_wipe(shown, strlen(shown));
-    return err == E_OK || complain("--token: expected what \"ksctl enrol token\" printed", "");
+    return err == E_OK ||
+           complain("--token: invalid token; copy the whole output of \"ksctl enrol token\"", "");
 }
 
 static bool add_server(struct asked *a, const char *text)
 {
     if (a->server_count == ENROL_ASK_MAX)
-        return complain("--server: too many", "");
+        return complain("--server: too many key servers", "");
     if (endpoint_parse(&a->servers[a->server_count], text, ENROL_PORT) != E_OK)
         return complain("--server: expected an address, or address:port", text);
     a->server_count++;
@@ -68,7 +70,7 @@ static bool add_server(struct asked *a, const char *text)
 static bool name_device(char out[GM_DEVICE_MAX], const char *text)
 {
     if (if_nametoindex(text) == 0 || strlen(text) >= GM_DEVICE_MAX)
-        return complain("there is no such device", text);
+        return complain("no such interface", text);
     memcpy(out, text, strlen(text) + 1);
     return true;
 }
@@ -83,7 +85,7 @@ static bool take_option(struct asked *a, int option, char *value)
     case 'w':
         return name_device(a->site.wan, value);
     case 'l':
-        return (a->site.lan_count < GM_LAN_MAX || complain("--lan: too many", "")) &&
+        return (a->site.lan_count < GM_LAN_MAX || complain("--lan: too many interfaces", "")) &&
                name_device(a->site.lan[a->site.lan_count++], value);
     case 'b':
         a->site.backend = value;
@@ -137,7 +139,7 @@ static bool look_at_devices(struct enrol_site *site, const struct ifaddrs *list)
             memcpy(wan, i->ifa_name, strlen(i->ifa_name) + 1);
     }
     if (wan[0] == '\0')
-        return complain("the token is for a member with an address that no device here has",
+        return complain("the token was issued for an address that is not configured on this host",
                         addr_format(&site->member, text));
     if (site->wan[0] == '\0')
         memcpy(site->wan, wan, sizeof(wan));
@@ -153,7 +155,7 @@ static bool look_at_devices(struct enrol_site *site, const struct ifaddrs *list)
     if (site->lan_count > 0 || strcmp(site->backend, "none") == 0)
         return true;
     if (lan[0] == '\0' || several)
-        return complain("which device leads to the protected hosts? Name it with --lan", "");
+        return complain("cannot determine the LAN interface; specify it with --lan", "");
     memcpy(site->lan[site->lan_count++], lan, sizeof(lan));
     return true;
 }
@@ -163,15 +165,16 @@ static bool look_around(struct asked *a)
     struct ifaddrs *list = NULL;
     a->site.member = a->token.member;
     if (getifaddrs(&list) != 0)
-        return complain("devices cannot be listed", strerror(errno));
+        return complain("cannot list the network interfaces", strerror(errno));
     bool fine = look_at_devices(&a->site, list);
     freeifaddrs(list);
     int len = snprintf(a->site.psk_path, sizeof(a->site.psk_path), "%s.psk", a->config_path);
     if (fine &&
         (len < 0 || (size_t)len >= sizeof(a->site.psk_path) || strpbrk(a->config_path, "\"\\") != NULL))
-        return complain("a path that the configuration cannot name", a->config_path);
+        return complain("the configuration path is too long or contains unsupported characters",
+                        a->config_path);
     if (fine && !a->force && access(a->config_path, F_OK) == 0)
-        return complain("the file is there already (--force writes another one)", a->config_path);
+        return complain("the file already exists (use --force to overwrite it)", a->config_path);
     return fine;
 }
 
@@ -239,12 +242,13 @@ static int enrol(struct asked *a)
     put_first(&grant, &a->servers[0].addr);
     err_t err = enrol_install(&a->site, &grant, a->config_path, &error);
     if (err == E_OK)
-        printf(
-            "Member of group %s; %s and %s are written. Start the agent: systemctl enable --now gm-agent\n",
-            grant.group, a->config_path, a->site.psk_path);
+        printf("Enrolled in group %s; wrote %s and %s. Start the agent: systemctl enable --now gm-agent\n",
+               grant.group, a->config_path, a->site.psk_path);
     else
-        fprintf(stderr, "gm-agent: %s: %s\nThe token is used up; make another one.\n", error.file,
-                error.message);
+        fprintf(stderr,
+                "gm-agent: %s: %s\n"
+                "The token has been used; create a new one with \"ksctl enrol token\".\n",
+                error.file, error.message);
     enrol_grant_close(&grant);
     return err == E_OK ? EXIT_OK : EXIT_FAILED;
 }

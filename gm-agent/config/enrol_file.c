@@ -47,7 +47,7 @@ err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant 
     char text[ADDR_TEXT_MAX];
     out[0] = '\0';
     put(out,
-        "# Written by \"gm-agent enrol\". All keys: gm-agent.conf(5).\n"
+        "# Written by \"gm-agent enrol\". See gm-agent.conf(5).\n"
         "group = { name = \"%s\"; identity = ",
         grant->group);
     err_t err = put_identity(out, &grant->identity);

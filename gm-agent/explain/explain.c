@@ -69,10 +69,10 @@ static void servers_text(const struct gm_config *config, char *out, size_t size)
 static void ask_machine(struct asked *a)
 {
     if (a->status->waits != NULL && !agent_waits_for_server(a->agent)) {
-        say(a, EXPLAIN_FAILS, "it waits for %s", a->status->waits);
-        advise(a, "see ip -br address; names are in gm-agent.conf");
+        say(a, EXPLAIN_FAILS, "waiting for %s", a->status->waits);
+        advise(a, "compare ip -br address with the interfaces and addresses in gm-agent.conf");
     } else {
-        say(a, EXPLAIN_GOOD, "its devices and addresses are there");
+        say(a, EXPLAIN_GOOD, "all configured interfaces and addresses exist");
     }
 }
 
@@ -83,17 +83,20 @@ static void ask_reachable(struct asked *a)
     servers_text(a->config, all, sizeof(all));
     bool silent = ask->number != 0 && a->status->now_ms - ask->sent_ms >= AGENT_ASK_WAIT_MS;
     if (!is_in(a) && a->agent->stuck == STUCK_SILENT) {
-        say(a, EXPLAIN_FAILS, "no key server answers: %s", all);
-        advise(a, "see ip route get %s, a filter on UDP 848 on the way, and there: ksctl show readyz",
+        say(a, EXPLAIN_FAILS, "no key server responds: %s", all);
+        advise(a,
+               "check the route (ip route get %s) and filters on UDP 848; run ksctl show readyz on the key "
+               "server",
                addr_format(&a->config->servers[0].addr, ks));
     } else if (is_in(a) && (silent || ask->rounds != 0)) {
-        say(a, EXPLAIN_ODD, "no key server answers now: %s. The keys that are here go on to their end", all);
-        advise(a, "see the way there, and ksctl show readyz at each");
+        say(a, EXPLAIN_ODD, "no key server responds now: %s. The current keys stay in use until they expire",
+            all);
+        advise(a, "check the network path, and run ksctl show readyz on each key server");
     } else if (is_in(a) || a->agent->stuck != STUCK_NOWHERE) {
         const struct addr *at = a->agent->registered ? &a->agent->registered_with.addr : &a->agent->stuck_at;
-        say(a, EXPLAIN_GOOD, "key server %s answers", addr_format(at, ks));
+        say(a, EXPLAIN_GOOD, "key server %s responds", addr_format(at, ks));
     } else {
-        say(a, EXPLAIN_OPEN, "it has just begun to ask %s", all);
+        say(a, EXPLAIN_OPEN, "waiting for the first response from %s", all);
     }
 }
 
@@ -102,15 +105,16 @@ static void ask_phase1(struct asked *a)
     char ks[ADDR_TEXT_MAX];
     addr_format(&a->agent->stuck_at, ks);
     if (!is_in(a) && a->agent->stuck == STUCK_SECRET) {
-        say(a, EXPLAIN_FAILS, "%s does not take our identity: the pre-shared keys differ", ks);
-        advise(a, "make them equal: psk in gm-agent.conf, and psk of this address in the policy (ksctl "
-                  "policy show). "
-                  "There, ksctl explain gm names it as well");
+        say(a, EXPLAIN_FAILS, "authentication with %s failed: the pre-shared keys differ", ks);
+        advise(a, "set psk in gm-agent.conf to the key that the cluster policy has for this address, or "
+                  "enrol again; confirm with ksctl explain gm on the key server");
     } else if (!is_in(a) && a->agent->stuck == STUCK_PHASE1) {
         say(a, EXPLAIN_FAILS, "%s", a->agent->failure);
-        advise(a, "compare ike.proposals, and certificates; ksctl show events there says more");
+        advise(
+            a,
+            "compare ike.proposals and certificates on both sides; run ksctl show events on the key server");
     } else if (is_in(a) || a->agent->stuck >= STUCK_LOST) {
-        say(a, EXPLAIN_GOOD, "proven to each other");
+        say(a, EXPLAIN_GOOD, "mutually authenticated");
     } else {
         say(a, EXPLAIN_OPEN, "not tried yet");
     }
@@ -123,24 +127,24 @@ static void ask_registered(struct asked *a)
     addr_format(&a->config->local.addr, self);
     if (!is_in(a) && a->agent->stuck == STUCK_LOST) {
         say(a, EXPLAIN_FAILS,
-            "%s proved itself, and its longer answers do not come: fragments are dropped on the way%s", ks,
-            a->view->fragments_lost != 0 ? " (this machine has pieces that it could not put together)" : "");
+            "%s authenticated, but its large responses do not arrive: IP fragments are dropped in transit%s",
+            ks, a->view->fragments_lost != 0 ? " (this host reports reassembly failures)" : "");
         advise(a,
-               "find what drops IP fragments between %s and here: tcpdump -n 'ip[6:2] & 0x1fff != 0' at both "
-               "ends",
+               "find the device that drops IP fragments from %s: run tcpdump -n 'ip[6:2] & 0x1fff != 0' at "
+               "both ends",
                ks);
     } else if (!is_in(a) && a->agent->stuck == STUCK_REFUSED) {
         say(a, EXPLAIN_FAILS,
-            "%s refuses %s for group %s: it has no such group, or this member is not on its list", ks, self,
-            identity_format(&a->config->group, group));
-        advise(a, "there, ksctl explain gm %s says which of the two", self);
+            "%s rejects %s for group %s: the group does not exist, or this member is not authorized", ks,
+            self, identity_format(&a->config->group, group));
+        advise(a, "run ksctl explain gm %s on the key server for the reason", self);
     } else if (a->agent->registered) {
         uint64_t ago_s = (a->status->now_ms - a->agent->registered_ms) / 1000;
         say(a, EXPLAIN_GOOD, "with %s, %" PRIu64 " s ago", addr_format(&a->agent->registered_with.addr, ks),
             ago_s);
     } else {
         say(a, a->agent->stuck == STUCK_POLICY ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%s",
-            a->agent->stuck == STUCK_POLICY ? "let in" : "under way");
+            a->agent->stuck == STUCK_POLICY ? "admitted" : "in progress");
     }
 }
 
@@ -169,14 +173,14 @@ static void ask_policy(struct asked *a)
     char entry[SELECTOR_TEXT_MAX], deny[SELECTOR_TEXT_MAX];
     const struct selector *by = NULL, *lost = swallowed(a, &by);
     if (a->agent->stuck == STUCK_POLICY || a->agent->told_ms > a->agent->stats.last_rekey_ms) {
-        say(a, EXPLAIN_FAILS, "the group's policy cannot be used here: %s", a->agent->failure);
-        advise(a, "gm-agent show crypto eli says what this machine can do; choose such a tek.transform, or "
-                  "another datapath.backend");
+        say(a, EXPLAIN_FAILS, "this member does not support the group's policy: %s", a->agent->failure);
+        advise(a, "set the group's tek.transform to one listed by gm-agent show crypto eli, or change "
+                  "datapath.backend");
     } else if (lost != NULL) {
         say(a, EXPLAIN_FAILS,
-            "the local deny entry %s lets all of %s pass in clear; members at the other end drop that",
+            "the local deny entry %s sends all of %s in cleartext, which other members drop",
             selector_format(by, deny), selector_format(lost, entry));
-        advise(a, "take it out of datapath.deny, or make it narrower");
+        advise(a, "remove the entry from datapath.deny, or make it more specific");
     } else {
         say(a, a->agent->selector_count != 0 ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%zu entries",
             a->agent->selector_count);
@@ -188,11 +192,11 @@ static void ask_datapath(struct asked *a)
     const char *why;
     enum report_datapath state = agent_datapath_report(a->agent, &why);
     if (state == REPORT_DATAPATH_FAILED) {
-        say(a, EXPLAIN_FAILS, "keys and rules cannot be installed: %s", why);
-        advise(a, "gm-agent -t as root says what this machine lacks");
+        say(a, EXPLAIN_FAILS, "cannot install keys and rules: %s", why);
+        advise(a, "run gm-agent -t as root to check this host");
     } else if (a->status->router_count != 0) {
         say(a, EXPLAIN_ODD, "%s", a->status->router[0]);
-        advise(a, "gm-agent -t lists all of it; docs/how-to/firewall.md has the rules that are needed");
+        advise(a, "run gm-agent -t for all findings; see docs/how-to/firewall.md for the required rules");
     } else {
         say(a, state == REPORT_DATAPATH_WORKS ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%s%s%s",
             report_datapath_name(state), why[0] != '\0' ? ": " : "", why);
@@ -204,28 +208,26 @@ static void ask_rekeyed(struct asked *a)
     char from[ADDR_TEXT_MAX];
     const struct agent_stats *stats = &a->agent->stats;
     if (a->agent->registered && !has_live_key(a)) {
-        say(a, EXPLAIN_FAILS,
-            "all its keys have ended, and neither a rekey nor a registration brought others: %s",
-            a->agent->failure[0] != '\0' ? a->agent->failure : "nothing failed since");
-        advise(a, "gm-agent clear crypto gdoi registers at once; then see why rekeys do not come");
+        say(a, EXPLAIN_FAILS, "all keys have expired, and no rekey or registration replaced them: %s",
+            a->agent->failure[0] != '\0' ? a->agent->failure : "no failure recorded");
+        advise(a, "run gm-agent clear crypto gdoi to re-register now, then check filters on UDP 848 towards "
+                  "this member");
     } else if (stats->unheard_ms != 0) {
         say(a, EXPLAIN_FAILS,
-            "rekey %u did not arrive, the key server told its number: rekeys do not reach this member, which "
-            "registers again instead",
+            "rekey %u did not arrive: rekeys do not reach this member, so it re-registers instead",
             stats->unheard_seq);
-        advise(a, "see a filter on UDP 848 towards this member, and on IP fragments: a rekey may be longer "
-                  "than a packet");
+        advise(a, "check that UDP 848 and IP fragments can reach this member; large rekeys are fragmented");
     } else if (a->agent->owed.since_ms != 0) {
-        say(a, EXPLAIN_FAILS, "it is behind: %s. It registers again by itself", a->agent->owed.why);
-        advise(a, "ask again in half a minute");
+        say(a, EXPLAIN_FAILS, "the keys are out of date: %s. The member will re-register automatically",
+            a->agent->owed.why);
+        advise(a, "run this command again in 30 seconds");
     } else if (stats->replayed_ms != 0 && a->status->now_ms - stats->replayed_ms < 600000) {
         say(a, EXPLAIN_ODD,
-            "an old rekey came again from %s and was refused (%u in all): somebody replays them, or that "
-            "server went back",
+            "rejected an old rekey from %s (%u in total): it was replayed, or that server was rolled back",
             addr_format(&stats->replayed_from, from), stats->replayed);
-        advise(a, "see where it comes from; it does no harm");
+        advise(a, "investigate the source; rejected rekeys do not affect traffic");
     } else {
-        say(a, EXPLAIN_GOOD, "%u rekeys, the last with number %u", stats->rekeys, stats->last_rekey_seq);
+        say(a, EXPLAIN_GOOD, "%u rekeys, last sequence number %u", stats->rekeys, stats->last_rekey_seq);
     }
 }
 
@@ -235,14 +237,14 @@ static void ask_acknowledged(struct asked *a)
     const struct agent_stats *stats = &a->agent->stats;
     addr_format(&stats->last_rekey_from.addr, ks);
     if (a->agent->transport == REKEY_TRANSPORT_MULTICAST) {
-        say(a, EXPLAIN_OPEN, "rekeys come by multicast, which is repeated whatever is answered");
+        say(a, EXPLAIN_OPEN, "multicast rekeys are retransmitted regardless of acknowledgements");
     } else if (stats->repeated_since >= 2 && stats->acks != 0) {
         say(a, EXPLAIN_FAILS,
-            "%s sent rekey %u again %u times though it was answered: acknowledgements do not arrive there",
+            "%s keeps retransmitting rekey %u (%u times): acknowledgements do not arrive at the key server",
             ks, stats->last_rekey_seq, stats->repeated_since);
         advise(a,
-               "see a filter on UDP from this member to port 848 of %s; after three such rekeys it removes "
-               "this member",
+               "check filters from this member to UDP port 848 of %s; the key server removes a member after "
+               "three unacknowledged rekeys",
                ks);
     } else {
         say(a, stats->acks != 0 ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%u acknowledgements sent", stats->acks);
@@ -254,15 +256,16 @@ static void ask_clock(struct asked *a)
     char src[ADDR_TEXT_MAX];
     if (moved(a, DP_TIME_REPLAY) != 0) {
         say(a, EXPLAIN_FAILS,
-            "%" PRIu64 " packets in %d s are out of the group's window of time, the last from %s",
+            "%" PRIu64 " packets in %d s were outside the anti-replay window, the last from %s",
             moved(a, DP_TIME_REPLAY), EXPLAIN_WATCH_MS / 1000,
             addr_format(&a->status->counters[DP_TIME_REPLAY].last_src, src));
-        advise(a, "gm-agent show crypto gdoi gm replay: one sender is its clock, all are ours");
+        advise(a, "run gm-agent show crypto gdoi gm replay; if one sender is affected, check its clock; if "
+                  "all are, check this host's clock");
     } else {
         say(a, a->agent->time_window_ms != 0 ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%s",
             a->agent->time_window_ms != 0
-                ? "packets are in time"
-                : "the group checks no time; ksctl explain gm compares this machine's clock");
+                ? "packets are within the anti-replay window"
+                : "time-based anti-replay is disabled; ksctl explain gm checks this host's clock");
     }
 }
 
@@ -275,24 +278,24 @@ static void ask_mtu(struct asked *a)
         if (target->verdict != PATH_BLACK_HOLE)
             continue;
         say(a, EXPLAIN_FAILS,
-            "black hole on the way to %s: packets of %u octets pass, of %u vanish and nobody says so",
+            "MTU black hole on the path to %s: %u-byte packets pass, %u-byte packets are silently dropped",
             addr_format(&target->addr, host), target->passes, target->full);
-        advise(a, "set datapath.mtu so that %u octets are enough, and find the link or the filter on ICMP",
+        advise(a, "lower datapath.mtu to %u bytes, then find the low-MTU link or the filter that drops ICMP",
                target->passes);
         return;
     }
     say(a, probe != NULL ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%s",
-        probe != NULL ? "no black hole" : "datapath.probe names no host to try");
+        probe != NULL ? "no black hole" : "not tested: datapath.probe lists no hosts");
 }
 
 static void ask_fragments(struct asked *a)
 {
     if (a->view->fragments_lost != 0) {
-        say(a, EXPLAIN_ODD, "%" PRIu64 " packets came in pieces that could not be put together",
+        say(a, EXPLAIN_ODD, "%" PRIu64 " fragmented packets could not be reassembled",
             a->view->fragments_lost);
-        advise(a, "something on the way drops IP fragments; rekeys and long packets need them");
+        advise(a, "find the device that drops IP fragments; rekeys and large packets depend on them");
     } else {
-        say(a, EXPLAIN_GOOD, "none was lost here");
+        say(a, EXPLAIN_GOOD, "no reassembly failures");
     }
 }
 
@@ -302,21 +305,21 @@ static void ask_spi(struct asked *a)
     const struct datapath_counter *unknown = &a->status->counters[DP_INVALID_SPI],
                                   *forged = &a->status->counters[DP_VERIFY_ERROR];
     if (!a->agent->registered) {
-        say(a, EXPLAIN_OPEN, "no key is here before it is registered");
+        say(a, EXPLAIN_OPEN, "no keys until registration completes");
     } else if (moved(a, DP_INVALID_SPI) != 0) {
         say(a, EXPLAIN_FAILS,
-            "%s sends under a key that is not here (%" PRIu64
-            " packets in %d s): one of the two misses a rekey",
+            "%s is sending with an unknown SPI (%" PRIu64
+            " packets in %d s): one of the two members missed a rekey",
             addr_format(&unknown->last_src, src), moved(a, DP_INVALID_SPI), EXPLAIN_WATCH_MS / 1000);
-        advise(a, "compare gm-agent show crypto ipsec sa here and there; gm-agent clear crypto gdoi at the "
-                  "one that lacks the SPI");
+        advise(a, "compare gm-agent show crypto ipsec sa on both members; run gm-agent clear crypto gdoi on "
+                  "the one with outdated keys");
     } else if (moved(a, DP_VERIFY_ERROR) != 0) {
         say(a, EXPLAIN_FAILS,
-            "packets from %s do not verify: damaged on the way, or made by somebody without the key",
+            "packets from %s fail the integrity check: they were modified in transit or forged",
             addr_format(&forged->last_src, src));
-        advise(a, "look for NAT or a device that changes packets between the two");
+        advise(a, "look for NAT or another device that modifies packets between the sites");
     } else {
-        say(a, EXPLAIN_GOOD, "all SPIs that come are known");
+        say(a, EXPLAIN_GOOD, "all received SPIs are known");
     }
 }
 
@@ -328,22 +331,24 @@ static void ask_esp(struct asked *a)
     uint64_t sent = moved(a, DP_ENCAPS), got = moved(a, DP_DECAPS);
     if (moved(a, DP_NOT_IPSEC) != 0) {
         say(a, EXPLAIN_FAILS,
-            "packets from %s to %s come in clear, though the group protects them: they are dropped here",
+            "packets from %s to %s arrive in cleartext and are dropped because the policy requires "
+            "encryption",
             addr_format(&clear->last_src, src), addr_format(&clear->last_dst, dst));
-        advise(
-            a,
-            "at that end a deny entry takes them out, or no member stands before it: gm-agent explain there");
+        advise(a, "run gm-agent explain at the sending site: a local deny entry matches, or the traffic "
+                  "bypasses the member");
     } else if (sent != 0 && got == 0) {
         say(a, EXPLAIN_FAILS,
-            "%" PRIu64 " ESP packets left in %d s, the last to %s, and none came: ESP is dropped on the way, "
-            "or nobody answers",
+            "%" PRIu64 " ESP packets sent in %d s, the last to %s, and none received: ESP is dropped in "
+            "transit, or the destination does not reply",
             sent, EXPLAIN_WATCH_MS / 1000, addr_format(&out->last_dst, dst));
-        advise(a, "see filters on IP protocol 50 between the sites; gm-agent explain at the other end says "
-                  "whether it arrives");
+        advise(a, "check filters on IP protocol 50 between the sites; gm-agent explain on the remote member "
+                  "shows whether ESP arrives");
     } else if (sent == 0 && got == 0) {
-        say(a, EXPLAIN_OPEN, "no traffic in %d s: ask while a ping runs", EXPLAIN_WATCH_MS / 1000);
+        say(a, EXPLAIN_OPEN, "no traffic in %d s: run this command again during a ping to another branch",
+            EXPLAIN_WATCH_MS / 1000);
     } else {
-        say(a, EXPLAIN_GOOD, "%" PRIu64 " out, %" PRIu64 " in, in %d s", sent, got, EXPLAIN_WATCH_MS / 1000);
+        say(a, EXPLAIN_GOOD, "%" PRIu64 " sent, %" PRIu64 " received in %d s", sent, got,
+            EXPLAIN_WATCH_MS / 1000);
     }
 }
 

@@ -126,14 +126,14 @@ static void on_applied(struct agent *agent, const struct agent_event *event, uin
             agent_ask_at(agent, now_ms);
             agent->lacked_sids = event->err == E_FULL && agent->sid_bits != 0;
             if (agent->lacked_sids) /* a registration brings new ones */
-                agent_owe(agent, 0, AGENT_ASK_WAIT_MS, now_ms, "its sender ids are used up");
+                agent_owe(agent, 0, AGENT_ASK_WAIT_MS, now_ms, "sender IDs exhausted");
         }
         agent->apply_failed = true;
         agent->apply_retry_ms = now_ms + AGENT_APPLY_RETRY_MS;
         return;
     }
     if (agent->apply_failed) {
-        event(DATAPATH_STATE, "policy", "works again");
+        event(DATAPATH_STATE, "policy", "recovered");
         if (agent->lacked_sids)
             agent->owed.paid_ms = 0; /* that registration did help: the next one need not wait */
         agent->lacked_sids = false;
@@ -158,7 +158,7 @@ static void on_applied(struct agent *agent, const struct agent_event *event, uin
 static void on_clear(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
 {
     event(GM_CLEAR_REGISTER, agent->config->group_name);
-    trail(REGISTRATION, EVENT, "CLEAR", NULL, agent->config->group_name, "keys dropped by command");
+    trail(REGISTRATION, EVENT, "CLEAR", NULL, agent->config->group_name, "keys cleared by command");
     registration_close(&agent->reg);
     rekey_listen_drop(&agent->listen);
     tek_table_clear(&agent->teks);
@@ -285,7 +285,7 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
         agent_ask_at(agent, now_ms);
         break;
     case AGENT_EVENT_LACKS:
-        agent_hint(agent, event->spi, now_ms, "packets come under a key that is not here");
+        agent_hint(agent, event->spi, now_ms, "received packets with an unknown SPI");
         break;
     case AGENT_EVENT_ASK:
         agent_ask_at(agent, now_ms);

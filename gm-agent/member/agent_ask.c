@@ -33,7 +33,7 @@ enum report_datapath agent_datapath_report(const struct agent *agent, const char
         return state.closed ? REPORT_DATAPATH_CLOSED : REPORT_DATAPATH_OPEN;
     }
     if (state.out == NULL || agent_lacks_sid(agent)) {
-        *why = state.out == NULL ? "no key to send on" : "no sender id";
+        *why = state.out == NULL ? "no outbound key" : "no sender ID";
         return REPORT_DATAPATH_CLOSED;
     }
     return REPORT_DATAPATH_WORKS;
@@ -159,11 +159,11 @@ void agent_ask_answer(struct agent *agent, struct bytes data, uint64_t now_ms)
         agent->stats.unheard_ms = now_ms;
     }
     if (answer.register_again)
-        agent_owe(agent, 0, AGENT_ASK_WAIT_MS, now_ms, "the key server asks for it");
+        agent_owe(agent, 0, AGENT_ASK_WAIT_MS, now_ms, "requested by the key server");
     else
         agent_owe(agent, answer.seq > ours ? answer.seq : 0, AGENT_ASK_WAIT_MS, now_ms,
                   "the group's newest rekey is %u, ours %u%s%s", answer.seq, ours,
-                  group.family != 0 ? ": it did not come to " : "",
+                  group.family != 0 ? ": not received on " : "",
                   group.family != 0 ? addr_format(&group, text) : "");
 }
 

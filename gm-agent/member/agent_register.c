@@ -300,7 +300,7 @@ static void on_done(struct agent *agent, uint64_t now_ms, struct agent_effects *
     const char *why = NULL;
     struct registration_effects failed = {.failed = true, .reason = E_UNSUPPORTED};
     if (!agent_policy_usable(agent, &agent->reg.pull.policy, &why)) {
-        snprintf(agent->reg.why, sizeof(agent->reg.why), "its policy cannot be used: %s", why);
+        snprintf(agent->reg.why, sizeof(agent->reg.why), "unsupported policy: %s", why);
         agent_note_refused(agent, &agent->reg.pull.policy, out);
         on_failed(agent, &failed, now_ms, out);
         return;
@@ -308,7 +308,7 @@ static void on_done(struct agent *agent, uint64_t now_ms, struct agent_effects *
     bool overtaken = false;
     err_t err = take_registration(agent, &overtaken, now_ms, out);
     if (err != E_OK) {
-        snprintf(agent->reg.why, sizeof(agent->reg.why), "its rekey keys cannot be used: %s", err_text(err));
+        snprintf(agent->reg.why, sizeof(agent->reg.why), "unusable KEK or signing key: %s", err_text(err));
         if (err == E_NO_MEMORY) /* not the policy's fault: soon again */
             failed.reason = err;
         on_failed(agent, &failed, now_ms, out);
@@ -328,7 +328,8 @@ static void on_done(struct agent *agent, uint64_t now_ms, struct agent_effects *
     agent_plan_reregistration(agent, now_ms);
     trail(REGISTRATION, EVENT, "REG_DONE", &agent->registered_with.addr, agent->config->group_name,
           "%zu keys, %zu entries, seq no %u%s", agent->teks.count, agent->selector_count,
-          agent->listen.active ? agent->listen.member.last_seq : 0, overtaken ? ", overtaken by a rekey" : "");
+          agent->listen.active ? agent->listen.member.last_seq : 0,
+          overtaken ? ", superseded by a rekey" : "");
     event(GM_REGS_COMPL, addr_format(&agent->registered_with.addr, ks), agent->config->group_name,
           addr_format(&agent->config->local.addr, self));
     out->apply = true;

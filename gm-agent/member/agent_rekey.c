@@ -82,8 +82,9 @@ void agent_take_time(struct agent *agent, const struct group_policy *policy, boo
         pushed ? group_clock_push(&agent->clock, time->pseudotime_us, now_ms)
                : group_clock_pull(&agent->clock, time->pseudotime_us, agent->reg.started_ms, now_ms);
     agent->time_window_ms = time->window_ms;
-    trail(REPLAY, EVENT, "PSEUDOTIME", NULL, agent->config->group_name, "%s by the key server, ours was %lld us off, window %u ms",
-          pushed ? "pushed" : "told", (long long)delta_us, time->window_ms);
+    trail(REPLAY, EVENT, "PSEUDOTIME", NULL, agent->config->group_name,
+          "%s by the key server, local offset was %lld us, window %u ms", pushed ? "pushed" : "sent",
+          (long long)delta_us, time->window_ms);
     int64_t limit_us = (int64_t)time->window_ms * 1000;
     if (delta_us > limit_us || delta_us < -limit_us)
         say_large(agent, delta_us, now_ms);
@@ -224,11 +225,11 @@ static void after_rekey(struct agent *agent, bool lost_kek, bool by_group, uint6
     if ((mute || lost_kek) && owed)
         agent_owe_soon(agent, spread_ms, now_ms);
     if (lost_kek)
-        agent_owe(agent, 0, spread_ms, now_ms, "the key server deleted the rekey key");
+        agent_owe(agent, 0, spread_ms, now_ms, "the key server deleted the KEK");
     else if (mute && !agent_owes(agent))
-        agent_owe(agent, 0, spread_ms, now_ms, "no key is left to send on");
+        agent_owe(agent, 0, spread_ms, now_ms, "no outbound key is left");
     else if (agent_lacks_sid(agent) && !agent_owes(agent))
-        agent_owe(agent, 0, spread_ms, now_ms, "a key needs a sender id");
+        agent_owe(agent, 0, spread_ms, now_ms, "a key requires a sender ID");
     if (!agent_owes(agent)) {
         agent->next_round_ms = TIME_NEVER;
         agent->failed_rounds = 0;
@@ -241,7 +242,7 @@ static void tell(struct agent *agent, const char *why, uint64_t now_ms, struct a
     if (agent->told_ms != 0 && now_ms - agent->told_ms < AGENT_REFUSAL_GAP_MS)
         return;
     agent->told_ms = now_ms;
-    agent_note_failure(agent, "the policy of a rekey cannot be used: %s", why);
+    agent_note_failure(agent, "unsupported policy in a rekey: %s", why);
     agent_tell_refusal(agent, &agent->idle_sa, &agent->idle_peer, why, out);
 }
 
@@ -278,7 +279,7 @@ static void install(struct agent *agent, const struct agent_event *push, struct 
     queue_ack(agent, push, false, now_ms);
     agent_plan_reregistration(agent, now_ms);
     if (missed)
-        agent_owe(agent, 0, AGENT_DELETE_JITTER_MS, now_ms, "rekey %u came behind %u: one was missed",
+        agent_owe(agent, 0, AGENT_DELETE_JITTER_MS, now_ms, "rekey %u arrived after %u: a rekey was missed",
                   message->seq, before);
     after_rekey(agent, kek_deleted, push->group.family != 0, now_ms);
     out->apply = true;
@@ -320,8 +321,9 @@ void agent_on_push(struct agent *agent, const struct agent_event *push, struct b
         break;
     case REKEY_SAME:
         if (!has_all(agent, &message)) {
-            refuse(agent, &push->from, "it has the number of the last one and other keys", now_ms);
-            agent_owe(agent, 0, AGENT_DELETE_JITTER_MS, now_ms, "rekey %u came with other keys", message.seq);
+            refuse(agent, &push->from, "same sequence number as the last rekey, but different keys", now_ms);
+            agent_owe(agent, 0, AGENT_DELETE_JITTER_MS, now_ms, "rekey %u was repeated with different keys",
+                      message.seq);
             break;
         }
         rekey_listen_acknowledge(&agent->listen, datagram, &message, &agent->config->local.addr);
@@ -333,9 +335,10 @@ void agent_on_push(struct agent *agent, const struct agent_event *push, struct b
         break;
     case REKEY_UNKNOWN:
         agent->stats.unknown_kek++;
-        trail(REKEY, DETAIL, "REKEY_UNKNOWN", &push->from.addr, agent->config->group_name, "under a rekey key that is not here");
+        trail(REKEY, DETAIL, "REKEY_UNKNOWN", &push->from.addr, agent->config->group_name,
+              "encrypted with an unknown KEK");
         if (is_of_server(agent, &push->from))
-            agent_hint(agent, 0, now_ms, "a rekey came under a key that is not here");
+            agent_hint(agent, 0, now_ms, "received a rekey with an unknown KEK");
         break;
     case REKEY_REPLAYED:
         agent->stats.replayed++;

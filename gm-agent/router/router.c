@@ -36,11 +36,11 @@ static bool lacks_uplink(const struct gm_datapath_config *config, char out[ROUTE
         if (!needs_address || has_ipv4(name))
             return false;
         if (!there)
-            snprintf(out, ROUTER_TEXT_MAX, "an IPv4 address on the WAN device %s", name);
+            snprintf(out, ROUTER_TEXT_MAX, "an IPv4 address on the WAN interface %s", name);
         there = true;
     }
     if (!there)
-        snprintf(out, ROUTER_TEXT_MAX, "the WAN device %s", config->wan);
+        snprintf(out, ROUTER_TEXT_MAX, "the WAN interface %s", config->wan);
     return true;
 }
 
@@ -52,7 +52,7 @@ bool router_lacks_device(const struct gm_datapath_config *config, char out[ROUTE
         return true;
     for (size_t i = 0; i < config->lan_count; i++)
         if (!router_has_device(config->lan[i])) {
-            snprintf(out, ROUTER_TEXT_MAX, "the LAN device %s", config->lan[i]);
+            snprintf(out, ROUTER_TEXT_MAX, "the LAN interface %s", config->lan[i]);
             return true;
         }
     return false;

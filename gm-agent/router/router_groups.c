@@ -65,11 +65,11 @@ static void ask_filter(const struct gm_datapath_config *config, const struct add
         by_uplink = by_uplink || strcmp(gm_config_wan(config, i), link.name) == 0;
     for (size_t i = 0; i < 1 + config->more_wan_count && !by_uplink; i++)
         if (filter_of(gm_config_wan(config, i)) == STRICT)
-            router_say(
-                out,
-                "rp_filter drops multicast rekeys from %s, as the key server %s is reached by %s: sysctl -w "
-                "net/ipv4/conf/%s/rp_filter=2",
-                gm_config_wan(config, i), addr_format(server, text), link.name, gm_config_wan(config, i));
+            router_say(out,
+                       "rp_filter drops multicast rekeys from %s because the route to key server %s uses %s: "
+                       "sysctl -w net/ipv4/conf/%s/rp_filter=2",
+                       gm_config_wan(config, i), addr_format(server, text), link.name,
+                       gm_config_wan(config, i));
 }
 
 /* The second word of a line is a device. */
@@ -104,9 +104,8 @@ static void look_at_vifs(const struct gm_datapath_config *config, struct router_
     vifs[len] = '\0';
     if (router_groups_stay(config, vifs))
         router_say(out,
-                   "the policy protects multicast, which this router routes, but not by %s, so none reaches "
-                   "the group: "
-                   "add %s to the multicast routing (smcroute, pimd)",
+                   "protected multicast is not routed through %s, so it does not reach the group: add %s to "
+                   "the multicast routing (smcroute, pimd)",
                    config->backend == GM_BACKEND_USER ? config->tun : config->wan,
                    config->backend == GM_BACKEND_USER ? config->tun : config->wan);
 }

@@ -52,10 +52,11 @@ static void look_at_devices(const struct gm_config *config, struct router_report
     const struct gm_datapath_config *datapath = &config->datapath;
     for (size_t i = 0; i < 1 + datapath->more_wan_count; i++)
         if (!router_has_device(gm_config_wan(datapath, i)))
-            router_say(out, "the WAN device %s is not there: see ip -br link", gm_config_wan(datapath, i));
+            router_say(out, "the WAN interface %s does not exist: see ip -br link",
+                       gm_config_wan(datapath, i));
     for (size_t i = 0; i < datapath->lan_count; i++)
         if (!router_has_device(datapath->lan[i]))
-            router_say(out, "the LAN device %s is not there: see ip -br link", datapath->lan[i]);
+            router_say(out, "the LAN interface %s does not exist: see ip -br link", datapath->lan[i]);
 }
 
 static void look_at_address(const struct gm_config *config, struct router_report *out)
@@ -68,10 +69,10 @@ static void look_at_address(const struct gm_config *config, struct router_report
         return;
     int fd = socket(local.addr.family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd >= 0 && bind(fd, (struct sockaddr *)&at, len) != 0)
-        router_say(
-            out,
-            "local.address %s is not there: see ip -br address, or leave it out to follow one that changes",
-            addr_format(&local.addr, text));
+        router_say(out,
+                   "local.address %s is not assigned to any interface: see ip -br address, or omit the "
+                   "setting if the address is dynamic",
+                   addr_format(&local.addr, text));
     if (fd >= 0)
         close(fd);
 }
@@ -94,8 +95,8 @@ static void look_at_forwarding(const struct gm_datapath_config *config, struct r
         snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/forwarding", config->lan[i]);
         if (is_zero(path))
             router_say(out,
-                       "net.ipv4.conf.%s.forwarding is 0, so no packet of its hosts passes: sysctl -w "
-                       "net/ipv4/conf/%s/forwarding=1",
+                       "net.ipv4.conf.%s.forwarding is 0, so traffic from that interface is not forwarded: "
+                       "sysctl -w net/ipv4/conf/%s/forwarding=1",
                        config->lan[i], config->lan[i]);
     }
 }
@@ -106,23 +107,23 @@ static void look_at_kernel(const struct gm_config *config, bool tries, struct ro
     bool user = config->datapath.backend == GM_BACKEND_USER;
     if (is_zero("/proc/sys/net/ipv4/ip_forward"))
         router_say(
-            out, "net.ipv4.ip_forward is 0, so no packet of a host passes: sysctl -w net.ipv4.ip_forward=1");
+            out,
+            "net.ipv4.ip_forward is 0, so LAN traffic is not forwarded: sysctl -w net.ipv4.ip_forward=1");
     else
         look_at_forwarding(&config->datapath, out);
     if (user && access("/dev/net/tun", F_OK) != 0)
-        router_say(out, "there is no /dev/net/tun: modprobe tun");
+        router_say(out, "/dev/net/tun does not exist: modprobe tun");
     err_t err = user ? E_OK : xfrm_socket_open(&xfrm, NETLINK_XFRM, 0);
     if (err == E_OK && !user && tries)
         err = try_esp(xfrm, &config->datapath);
     if (err != E_OK && err != E_PERMISSION)
-        router_say(
-            out, "the kernel's IPsec does not work: modprobe xfrm_user esp4 authenc, or backend = \"user\"");
+        router_say(out,
+                   "kernel IPsec is unavailable: modprobe xfrm_user esp4 authenc, or set backend = \"user\"");
     xfrm_socket_close(xfrm);
     if (!user && xfrm_try_repeats())
-        router_say(out,
-                   "the kernel module esp4_offload is loaded, with which AES-GCM nonces would come twice, so "
-                   "nothing is sent with AES-GCM: stop gm-agent, modprobe -r esp4_offload, and start it, or "
-                   "backend = \"user\"");
+        router_say(out, "the kernel module esp4_offload is loaded and would reuse nonces, so AES-GCM traffic "
+                        "is not sent: stop gm-agent, run modprobe -r esp4_offload and start it again, or set "
+                        "backend = \"user\"");
 }
 
 /* ESP has the hosts' addresses and DSCP, with the kernel's IPsec also the mark, but shows neither where a packet came in nor its protocol and
@@ -145,16 +146,15 @@ static void look_at_rules(const struct gm_datapath_config *config, struct router
             continue;
         if (!user)
             router_say(out,
-                       "the policy rule of priority %u asks for a device, protocol, port or mark above "
-                       "0xffffff, which ESP lacks, so ESP does not follow: choose by source (ip rule add "
-                       "from NETWORK lookup %u) or by mark",
+                       "the policy rule with priority %u does not apply to ESP because it matches an "
+                       "interface, protocol, port or mark above 0xffffff: match by source (ip rule add from "
+                       "NETWORK lookup %u) or by a lower mark",
                        rules[i].priority, rules[i].table);
         else if (!netlink_table_leads_by(netlink, rules[i].table, wan.index))
-            router_say(
-                out,
-                "the policy rule of priority %u chooses another uplink, but protected traffic leaves by %s "
-                "alone: rules by source or mark lead it with backend = \"xfrm\"",
-                rules[i].priority, config->wan);
+            router_say(out,
+                       "the policy rule with priority %u selects another uplink, but protected traffic "
+                       "always leaves through %s: set backend = \"xfrm\" to route it by source or mark",
+                       rules[i].priority, config->wan);
     }
     netlink_route_close(netlink);
 }
@@ -174,8 +174,7 @@ static void look_at_way(const struct gm_config *config, struct router_report *ou
         leads = leads || ways[i] == wan.index;
     if (!leads)
         router_say(out,
-                   "no route leads on by %s, by which all protected traffic leaves: ip route add default via "
-                   "GATEWAY "
+                   "no route uses %s, the uplink for all protected traffic: ip route add default via GATEWAY "
                    "dev %s metric 500",
                    config->datapath.wan, config->datapath.wan);
     netlink_route_close(netlink);
@@ -190,11 +189,10 @@ static void look_at_ways(const struct gm_config *config, struct router_report *o
         netlink_route_open(&netlink) != E_OK)
         return;
     if (near_stranger(netlink, &config->datapath, name))
-        router_say(
-            out,
-            "routes lead by %s, which the configuration does not name, so protected traffic is stopped "
-            "there: add it to datapath.wan, or to datapath.lan if all behind it is inside",
-            name);
+        router_say(out,
+                   "routes use %s, which is not in the configuration, so protected traffic is dropped there: "
+                   "add it to datapath.wan, or to datapath.lan if it leads only to internal networks",
+                   name);
     netlink_route_close(netlink);
 }
 

@@ -36,7 +36,7 @@ static void ask_source(struct netlink_route *netlink, const struct near *near, c
         return;
     prefix_format(&entry->dst, range);
     router_say(out,
-               "what this router itself sends to %s leaves from %s, in cleartext: ip route replace %s via "
+               "locally originated traffic to %s leaves from %s, in cleartext: ip route replace %s via "
                "GATEWAY src %s",
                range, addr_format(&source, from), range, addr_format(ours, lan));
 }

@@ -49,25 +49,25 @@ static bool take_option(struct words *w, struct capture_request *out, const char
         out->wan = !out->lan;
         return true;
     }
-    *why = "host is an address";
+    *why = "host: expected an IP address";
     if (strcmp(word, "host") == 0)
         return out->filter.has_host = words_addr(w, &out->filter.host);
-    *why = "proto is a name, as tcp, icmp or esp, or a number up to 255";
+    *why = "proto: expected a name such as tcp, icmp or esp, or a number up to 255";
     if (strcmp(word, "proto") == 0)
         return take_protocol(w, &out->filter);
-    *why = "port is a number from 1 to 65535";
+    *why = "port: expected a number from 1 to 65535";
     if (strcmp(word, "port") == 0)
         return take_port(w, &out->filter);
-    *why = "count is a number from 1 to 1000000";
+    *why = "count: expected a number from 1 to 1000000";
     if (strcmp(word, "count") == 0)
         return take_number(w, 1, CAPTURE_COUNT_MAX, &out->count);
-    *why = "seconds is a number from 1 to 86400";
+    *why = "seconds: expected a number from 1 to 86400";
     if (strcmp(word, "seconds") == 0)
         return take_number(w, 1, CAPTURE_SECONDS_MAX, &out->seconds);
-    *why = "snap is a number from 64 to 65535";
+    *why = "snap: expected a number from 64 to 65535";
     if (strcmp(word, "snap") == 0)
         return take_number(w, CAPTURE_SNAP_MIN, CAPTURE_SNAP_MAX, &out->snap);
-    *why = "known are: lan, wan, host, proto, port, count, seconds, snap";
+    *why = "expected lan, wan, host, proto, port, count, seconds or snap";
     return false;
 }
 
@@ -79,7 +79,7 @@ err_t capture_parse(char **word, size_t count, struct capture_request *out, cons
                                     .count = CAPTURE_COUNT_DEFAULT,
                                     .seconds = CAPTURE_SECONDS_DEFAULT,
                                     .snap = CAPTURE_SNAP_MAX};
-    *why = "a file's path comes first";
+    *why = "expected the output file as the first argument";
     const char *path = words_take(&w);
     if (path[0] == '\0' || strlen(path) >= sizeof(out->path))
         return E_RANGE;

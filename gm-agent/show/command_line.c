@@ -146,7 +146,7 @@ static enum command_line_kind read_trace(char **words, size_t count, bool json,
 {
     struct trace_request request;
     char line[STATUS_COMMAND_MAX] = "", said[COMMAND_SAID_MAX];
-    const char *why = "too many words";
+    const char *why = "the command is too long";
     bool fits = true;
     for (size_t i = 1; i < count && fits; i++)
         fits = join(line, words[i]);
@@ -157,7 +157,7 @@ static enum command_line_kind read_trace(char **words, size_t count, bool json,
     command[0] = '\0';
     return join(command, "trace") && join(command, line) && (!json || join(command, "json"))
                ? COMMAND_LINE_ASK
-               : wrong("trace: too many words");
+               : wrong("trace: the command is too long");
 }
 
 /* Its own words in full, and what was typed for the rest of them. */
@@ -179,7 +179,7 @@ static enum command_line_kind read_own(size_t index, char **words, size_t count,
     snprintf(command, STATUS_COMMAND_MAX, "%.*s", (int)len, text);
     for (size_t i = fixed; i < count; i++)
         if (!join(command, words[i]))
-            return wrong("too many words");
+            return wrong("the command is too long");
     return COMMAND_LINE_ASK;
 }
 
@@ -221,5 +221,5 @@ enum command_line_kind command_line_read(char **words, size_t count, char comman
              (int)(takes_argument ? last - full : (ptrdiff_t)strlen(full)), full);
     return (!takes_argument || join(command, words[count - 1])) && (!json || join(command, "json"))
                ? COMMAND_LINE_ASK
-               : wrong("too many words");
+               : wrong("the command is too long");
 }

@@ -85,17 +85,16 @@ static void add_health(struct text *t, const struct status_view *view)
     add(t, "       Data path             : %s (%s)%s%s\n", state, view->backend, why[0] != '\0' ? ": " : "",
         why);
     if (agent->config->datapath.own_by_routes)
-        add(t, "       Own packets           : get a LAN's address by this router's routes\n");
+        add(t, "       Local traffic         : source address selected by this router's routes\n");
     for (size_t i = 0; i < view->router_count; i++)
         add(t, "       This router           : %s\n", view->router[i]);
     if (view->waits != NULL)
-        add(t, "       Waits for             : %s\n", view->waits);
+        add(t, "       Waiting for           : %s\n", view->waits);
     if (agent->owed.since_ms != 0)
-        add(t, "       Behind                : %s\n", agent->owed.why);
+        add(t, "       Out of date           : %s\n", agent->owed.why);
     if (agent->stats.unheard_ms != 0)
         add(t,
-            "       Rekeys                : do not reach this member, number %u did not come; gm-agent "
-            "explain\n",
+            "       Rekeys                : do not reach this member (missed seq %u); run gm-agent explain\n",
             agent->stats.unheard_seq);
     int64_t ahead_min = agent->ahead_s / 60;
     if (ahead_min != 0) /* in the words of the key servers, who show it too */
@@ -316,7 +315,7 @@ static void add_group(struct text *t, const struct status_view *view)
     if (is_our_group(view))
         add_group_of(t, view);
     else
-        add(t, "%% no such group; this member is of %s\n", view->agent->config->group_name);
+        add(t, "%% no such group; this member belongs to %s\n", view->agent->config->group_name);
 }
 
 size_t status_text(const struct status_view *view, enum status_command command, char *out, size_t cap)
@@ -381,7 +380,7 @@ size_t status_text(const struct status_view *view, enum status_command command, 
     case STATUS_SHOW_DATAPLANE:
         return status_dataplane_text(view, out, cap);
     case STATUS_CLEAR:
-        add(&t, "keys of group %s dropped, registering again\n", view->agent->config->group_name);
+        add(&t, "keys of group %s cleared, re-registering\n", view->agent->config->group_name);
         break;
     case STATUS_SHOW_ELI:
     case STATUS_SHOW_ELI_DETAIL:
@@ -391,7 +390,7 @@ size_t status_text(const struct status_view *view, enum status_command command, 
     case STATUS_EXPLAIN:
     case STATUS_DEBUG:
     case STATUS_UNKNOWN:
-        add(&t, "%% unknown command; 'gm-agent ?' lists those that there are\n");
+        add(&t, "%% unknown command; see 'gm-agent help all'\n");
         break;
     }
     return t.len;

@@ -64,11 +64,11 @@ size_t status_dataplane_text(const struct status_view *view, char *out, size_t c
     fprintf(f, "Data path : %s\n", view->backend);
     fprintf(f, "#pkts encaps : %" PRIu64 ", #pkts decaps : %" PRIu64 "\n", view->counters[DP_ENCAPS].count,
             view->counters[DP_DECAPS].count);
-    fprintf(f, "Classes (DSCP) of clear packets:\n");
+    fprintf(f, "Classes (DSCP) of cleartext packets:\n");
     if (view->has_dscp)
         put_classes(f, &view->dscp);
     else
-        fprintf(f, "    are not counted by this data path\n");
+        fprintf(f, "    not counted by this data path\n");
     if (view->lane_count != 0)
         put_lanes(f, view);
     return text_close(f, out, cap);

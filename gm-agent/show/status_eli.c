@@ -35,7 +35,7 @@ size_t status_eli_text(const struct status_view *view, bool detail, char *out, s
     fprintf(f, "CryptoEngine Software Crypto Engine details: state = %s\n", good != 0 ? "Active" : "Failed");
     fprintf(f, " Data path     : %s\n Capability    : ", view->backend);
     name_those_that_work(f, view);
-    fprintf(f, " Tried now     : %zu, working: %zu\n", view->ability_count, good);
+    fprintf(f, " Tested        : %zu, working: %zu\n", view->ability_count, good);
     for (size_t i = 0; i < view->ability_count && detail; i++) {
         bool fine = view->abilities[i].err == E_OK;
         fprintf(f, "  %-32s %s%s\n", view->abilities[i].name,

@@ -134,7 +134,7 @@ void status_ipsec(struct text *t, const struct status_view *view, bool detail)
     status_addr(&agent->config->local.addr, self);
     add(t, "interface: %s\n    Crypto map tag: %s, local addr %s\n\n", wan, agent->config->group_name, self);
     for (size_t i = 1; i <= datapath->more_wan_count; i++)
-        add(t, "   Another uplink: %s\n", gm_config_wan(datapath, i));
+        add(t, "   Additional uplink: %s\n", gm_config_wan(datapath, i));
     add_flow(t, agent);
     add(t, "   Group: %s\n   current_peer 0.0.0.0 port %u\n     PERMIT, flags={}\n",
         agent->config->group_name, agent->config->local.port);

@@ -74,7 +74,7 @@ size_t status_traffic(const struct status_view *view, char *out, size_t cap)
     if (view->traffic != NULL)
         ip_traffic_print(f, view->traffic);
     else
-        fprintf(f, "The kernel's counters cannot be read\n");
+        fprintf(f, "Cannot read the kernel's counters\n");
     return text_close(f, out, cap);
 }
 

@@ -8,8 +8,8 @@ size_t status_path_text(const struct status_view *view, char *out, size_t cap)
     char host[ADDR_TEXT_MAX];
     size_t len = 0;
     int n = snprintf(out, cap, "%s",
-                     view->probe == NULL ? "No host is probed (datapath.probe)\n"
-                                         : "Ways to hosts behind other members:\n");
+                     view->probe == NULL ? "No hosts to probe; set datapath.probe\n"
+                                         : "Paths to hosts behind other members:\n");
     len += n > 0 && (size_t)n < cap ? (size_t)n : 0;
     for (size_t i = 0; view->probe != NULL && i < view->probe->count; i++) {
         const struct path_target *t = &view->probe->targets[i];
@@ -19,10 +19,10 @@ size_t status_path_text(const struct status_view *view, char *out, size_t cap)
         len += n > 0 && (size_t)n < cap - len ? (size_t)n : 0;
         n = 0;
         if (t->verdict == PATH_BLACK_HOLE)
-            n = snprintf(out + len, cap - len, ", %u octets pass, %u do not, for %llu s\n", t->passes,
-                         t->full, since_s);
+            n = snprintf(out + len, cap - len, ", %u bytes pass, %u do not, for %llu s\n", t->passes, t->full,
+                         since_s);
         else if (t->verdict == PATH_CLEAR)
-            n = snprintf(out + len, cap - len, ", %u octets pass, for %llu s\n", t->full, since_s);
+            n = snprintf(out + len, cap - len, ", %u bytes pass, for %llu s\n", t->full, since_s);
         else
             n = snprintf(out + len, cap - len, "\n");
         len += n > 0 && (size_t)n < cap - len ? (size_t)n : 0;

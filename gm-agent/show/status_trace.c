@@ -16,7 +16,7 @@ static void put_packet(FILE *f, const struct trace_request *r)
     fprintf(f, "Packet : %s %s -> %s", ip_protocol_format(p->protocol, protocol),
             p->has_ports ? endpoint_format(&from_end, src) : addr_format(&p->src, src),
             p->has_ports ? endpoint_format(&to_end, dst) : addr_format(&p->dst, dst));
-    fprintf(f, ", %u octets, %s\n", r->size, from[r->from]);
+    fprintf(f, ", %u bytes, %s\n", r->size, from[r->from]);
 }
 
 static void put_result(FILE *f, const struct trace_result *result)

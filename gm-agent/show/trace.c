@@ -66,7 +66,8 @@ static void look_at_registration(struct walk *w)
         step(w, "registration", "policy of group %s from key server %s, %zu keys", agent->config->group_name,
              addr_format(&agent->registered_with.addr, ks), agent->teks.count);
     else
-        step(w, "registration", "none: %s", w->state.closed ? "closed (fail-close)" : "open (fail_open)");
+        step(w, "registration", "none: %s",
+             w->state.closed ? "closed (fail-close)" : "open (fail_close = false)");
 }
 
 /* As whoever wrote the entry counts: from 1, among those of its origin. */
@@ -101,7 +102,7 @@ static bool look_at_policy(struct walk *w)
     char text[SELECTOR_TEXT_MAX];
     size_t all, number = number_of(&w->list, w->policy.entry, &all);
     if (s->closed && e->origin == POLICY_OF_GROUP)
-        step(w, "policy", "no policy is known: only key management and local entries pass");
+        step(w, "policy", "no policy yet: only key management traffic and local deny entries pass");
     else
         step(w, "policy", "entry %zu of %zu %s: %s %s", number, all, origins[e->origin],
              e->action == POLICY_PROTECT ? "permit" : "deny", selector_format(&e->match, text));
@@ -110,9 +111,9 @@ static bool look_at_policy(struct walk *w)
 
 static void look_at_direction(struct walk *w)
 {
-    static const char *const words[] = {"both: sends protected, takes protected only",
-                                        "inbound-optional: sends protected, takes clear packets too",
-                                        "receive-only: sends in clear, takes both"};
+    static const char *const words[] = {"both: sends encrypted, accepts only encrypted",
+                                        "inbound-optional: sends encrypted, also accepts cleartext",
+                                        "receive-only: sends cleartext, accepts both"};
     step(w, "direction", "%s", words[w->state.direction]);
 }
 
@@ -129,24 +130,24 @@ static void tell_key(struct walk *w, const struct tek_entry *entry)
     char transform[64];
     step(w, "key", "SPI 0x%08X, %s, %" PRIu64 " s left%s", entry->tek.spi,
          status_transform(&entry->tek.suite, transform), status_left_s(entry->expires_ms, w->now_ms),
-         entry->receive_only ? ", receives only" : "");
+         entry->receive_only ? ", inbound only" : "");
 }
 
 static void protect(struct walk *w)
 {
     const struct tek *tek = w->state.out;
     if (tek == NULL) {
-        step(w, "key", "none to send on");
-        drop(w, DP_NO_KEY, "protected, and there is no key");
+        step(w, "key", "no outbound key");
+        drop(w, DP_NO_KEY, "the policy requires encryption, but no key is available");
         return;
     }
     tell_key(w, tek_table_out(&w->agent->teks));
     if (tek_is_counter_mode(tek) && w->state.sid_count == 0) {
-        drop(w, DP_NO_KEY, "a counter mode needs a sender id, and the key server gave none");
+        drop(w, DP_NO_KEY, "counter mode requires a sender ID, and the key server assigned none");
         return;
     }
     size_t wire = ip_outer_len(w->request->packet.src.family) + esp_sealed_len(&tek->suite, w->request->size);
-    step(w, "size", "%u octets become %zu on the WAN: its MTU must be that or more", w->request->size, wire);
+    step(w, "size", "%u bytes become %zu on the WAN, which must fit the path MTU", w->request->size, wire);
     if (wire > IP_PACKET_MAX)
         drop(w, DP_SEND_ERROR, "too long for an IP packet");
     else
@@ -161,7 +162,7 @@ static void from_lan(struct walk *w)
     if (w->policy.action != POLICY_PROTECT)
         decide(w, TRACE_CLEAR, "the policy does not protect it");
     else if (w->state.direction == DATAPATH_RECEIVE_ONLY)
-        decide(w, TRACE_CLEAR, "this member does not send protected yet");
+        decide(w, TRACE_CLEAR, "this member is in receive-only mode");
     else
         protect(w);
 }
@@ -173,9 +174,9 @@ static void from_wan(struct walk *w)
     if (w->policy.action != POLICY_PROTECT)
         decide(w, TRACE_CLEAR, "the policy does not protect it");
     else if (w->state.direction == DATAPATH_BOTH)
-        drop(w, DP_NOT_IPSEC, "it must come protected, and is clear");
+        drop(w, DP_NOT_IPSEC, "the policy requires encryption, but the packet is cleartext");
     else
-        decide(w, TRACE_CLEAR, "clear packets are taken too");
+        decide(w, TRACE_CLEAR, "this member also accepts cleartext");
 }
 
 /* Whatever stands before: a peer may not know of a local entry. */
@@ -195,14 +196,14 @@ static void from_esp(struct walk *w)
     const struct tek_entry *entry = entry_of(w->agent, w->request->spi);
     if (entry == NULL) {
         step(w, "key", "no key has SPI 0x%08X", w->request->spi);
-        drop(w, DP_INVALID_SPI, "sent under a key that this member does not have (any more, or yet)");
+        drop(w, DP_INVALID_SPI, "unknown SPI: the key has expired or has not been received yet");
         return;
     }
     tell_key(w, entry);
     if (!group_protects(w))
-        drop(w, DP_NO_POLICY, "opens, but no entry of the group protects what is in it");
+        drop(w, DP_NO_POLICY, "the decrypted packet matches no permit entry of the group");
     else
-        decide(w, TRACE_OPEN, "goes to its host, if its integrity and replay checks pass");
+        decide(w, TRACE_OPEN, "forwarded if the integrity and anti-replay checks pass");
 }
 
 /* What was found holds for a data path that does its work. */
@@ -212,12 +213,11 @@ static void look_at_datapath(struct walk *w)
     enum report_datapath state = agent_datapath_report(w->agent, &why);
     if (state == REPORT_DATAPATH_FAILED) {
         step(w, "data path", "failed: %s", why);
-        decide(
-            w, TRACE_UNKNOWN,
-            "policy and keys are not installed: what was there before holds, as far as the kernel lets it");
+        decide(w, TRACE_UNKNOWN,
+               "policy and keys are not installed; any previous kernel state still applies");
     } else if (state == REPORT_DATAPATH_NONE) {
-        step(w, "data path", "none: this member fetches keys and touches no packet");
-        decide(w, TRACE_UNKNOWN, "nothing here protects it, or stops it");
+        step(w, "data path", "none: this member receives keys but does not process packets");
+        decide(w, TRACE_UNKNOWN, "this member neither encrypts nor blocks it");
     }
 }
 
@@ -231,7 +231,7 @@ void trace_run(const struct agent *agent, const struct trace_request *request, u
         w.state.direction = DATAPATH_BOTH;
     look_at_registration(&w);
     if (ip_packet_is_of_link(&request->packet)) {
-        decide(&w, TRACE_CLEAR, "it does not leave its link, and is never protected");
+        decide(&w, TRACE_CLEAR, "link-local traffic is never encrypted");
         return;
     }
     if (!look_at_policy(&w))

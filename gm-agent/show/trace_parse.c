@@ -68,25 +68,25 @@ err_t trace_parse(const char *line, struct trace_request *out, const char **why)
     struct words w;
     struct ip_packet *p = &out->packet;
     *out = (struct trace_request){.size = TRACE_SIZE_DEFAULT};
-    *why = "too many words";
+    *why = "the command is too long";
     if (split(&l, &w, line) != E_OK)
         return E_RANGE;
-    *why = "first comes where the packet arrives: lan, wan, or esp with its SPI";
+    *why = "expected lan, wan or esp SPI as the first argument";
     if (!take_from(&w, out))
         return E_RANGE;
-    *why = "a protocol is a name, as tcp, icmp or ospf, or a number up to 255";
+    *why = "expected a protocol name such as tcp, icmp or ospf, or a number up to 255";
     if (!words_protocol(&w, &p->protocol))
         return E_RANGE;
     p->has_ports = ip_protocol_has_ports(p->protocol);
     p->first_fragment = true;
-    *why = p->has_ports ? "source and destination are an address and a port each, of one family"
-                        : "source and destination are addresses of one family";
+    *why = p->has_ports ? "expected SRC PORT DST PORT, with both addresses in the same family"
+                        : "expected source and destination addresses in the same family";
     if (!take_end(&w, p->has_ports, &p->src, &p->src_port) ||
         !take_end(&w, p->has_ports, &p->dst, &p->dst_port) || p->src.family != p->dst.family)
         return E_RANGE;
     if (w.next == w.count)
         return E_OK;
-    *why = "behind the addresses comes nothing, or size and a number from 20 to 65535";
+    *why = "only size N (20 to 65535) may follow the addresses";
     bool sized =
         strcmp(words_take(&w), "size") == 0 && take_number(&w, IP_HEADER_LEN, IP_PACKET_MAX, &out->size);
     return sized && w.next == w.count ? E_OK : E_RANGE;

@@ -33,7 +33,7 @@ check "the key server is ready" e2e_ready
 ip -n "$gm" addr del 10.1.13.2/24 dev wan0
 netlab_start_gm 1
 netlab_start_gm 2
-waits() { [ "$(show member.waits_for)" = 'a way to the key servers' ]; }
+waits() { [ "$(show member.waits_for)" = 'a route to the key servers' ]; }
 check "without an address the member waits for a way" netlab_wait 10 waits
 lease '' 10.1.13.2
 check "with one it registers from there" netlab_wait 20 netlab_registered 1

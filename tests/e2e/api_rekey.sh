@@ -27,7 +27,7 @@ for act in v1/cluster/tokens v1/cluster/backup v1/groups/G1/rekey; do
 done
 check "nor by the socket" [ "$(as_nobody --unix-socket "$(jq -r .socket "$NETLAB_DIR/answer")" -X POST http://localhost/v1/groups/G1/rekey)" = 000 ]
 check "ksctl tells that user what it takes" bash -c "! ip netns exec $NETLAB-ks1 setpriv --reuid=65534 --regid=65534 --clear-groups \
-    '$NETLAB_BIN/ksctl' rekey G1 2>&1 | grep -q 'only root and the members of its group' && exit 1; exit 0"
+    '$NETLAB_BIN/ksctl' rekey G1 2>&1 | grep -q 'permission denied; run as root' && exit 1; exit 0"
 
 check "readyz says primary" is /readyz .primary true
 check "livez is 200" api /livez
@@ -57,7 +57,7 @@ registered=$(registrations)
 kek=$(field /v1/groups/G1/policy .kek.spi)
 kill -STOP "$(cat "$NETLAB_DIR/gm2.pid")" # its acknowledgement is waited for, and the next rekey with it
 check "a rekey is on its way" netlab_ksctl 1 rekey G1
-check "meanwhile ksctl rotates the signing key" [ "$(netlab_ksctl 1 signing-key rotate)" = 'Signing key version 2 committed; a KEK rekey brings it to each group' ]
+check "meanwhile ksctl rotates the signing key" [ "$(netlab_ksctl 1 signing-key rotate)" = 'Signing key version 2 committed; a KEK rekey delivers it to each group' ]
 check "the KEK is as before" [ "$(field /v1/groups/G1/policy .kek.spi)" = "$kek" ]
 check "a second rotation is refused while the group has the key before" [ "$(rotate)" = 409 ]
 check "and the problem says why" jq -e '.type == "urn:quorate:problem:rotation-unfinished" and .error == "STATE" and (.detail | test("KEK"))' "$NETLAB_DIR/answer"

@@ -36,7 +36,7 @@ echo "octets that pass: $(passes)"
 check "it is as long as what passes" bash -c "[ $(passes) -gt 1050 ] && [ $(passes) -lt 1200 ]"
 check "host and length are in the log" e2e_log_at_least gm1 "PATH_BLACK_HOLE: .*192.168.14.10: packets of $(passes) bytes pass" 1
 check "the command says so" grep -q '192.168.14.10 *: black hole, ' <<< "$(path)"
-check "explain names it" grep -q 'FAILS *black hole on the way to 192.168.14.10' <<< "$("$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" explain)"
+check "explain names it" grep -q 'FAILS *MTU black hole on the path to 192.168.14.10' <<< "$("$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" explain)"
 check "just that passes" netlab_in h1 ping -q -c 2 -i 0.2 -W 2 -M do -s $(($(passes) - 28)) 192.168.14.10
 longer_is_lost() { ! netlab_in h1 ping -q -c 2 -i 0.2 -W 2 -M do -s $(($(passes) - 28 + 60)) 192.168.14.10 > /dev/null; }
 check "and nothing much longer" longer_is_lost

@@ -58,6 +58,6 @@ echo 'nonsense' >> "$NETLAB_DIR/gm1.conf"
 netlab_stop gm1
 refused() { ! close_branch 2> "$NETLAB_DIR/said"; }
 check "with a configuration that cannot be read it fails" refused
-check "says where, and what follows" grep -q 'NOTHING IS FORWARDED' "$NETLAB_DIR/said"
+check "says where, and what follows" grep -q 'ALL FORWARDING IS DISABLED' "$NETLAB_DIR/said"
 check "and nothing is forwarded" [ "$(netlab_in gm1 cat /proc/sys/net/ipv4/ip_forward)" = 0 ]
 e2e_end

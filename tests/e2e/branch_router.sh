@@ -63,8 +63,8 @@ netlab_in h2 bash -c 'for i in 1 2 3; do printf SECRET!! > /dev/udp/192.168.13.1
 netlab_in gm1 nft delete table inet fw
 
 show() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" show crypto gdoi; }
-waits() { show | grep -q "Waits for *: $1"; }
-check "a LAN that is not there is named, and the other one works" waits 'the LAN device vlan9'
+waits() { show | grep -q "Waiting for *: $1"; }
+check "a LAN that is not there is named, and the other one works" waits 'the LAN interface vlan9'
 
 # Where something else decides: the guard stops it.
 netlab_in gm1 sysctl -qw net.ipv4.icmp_errors_use_inbound_ifaddr=1
@@ -88,7 +88,7 @@ ip -n "$(netlab_ns gm1)" route replace default via 10.64.0.1
 pings h1 -W 1 192.168.14.10 > /dev/null
 pings gm1 -W 1 -I 192.168.13.1 192.168.14.10 > /dev/null
 pings gm1 -W 1 192.168.14.10 > /dev/null
-check "show says that nothing leads by the one that it takes" bash -c "'$NETLAB_BIN/gm-agent' -c $NETLAB_DIR/gm1.conf show crypto gdoi | grep 'This router .*no route leads on by wan0'"
+check "show says that nothing leads by the one that it takes" bash -c "'$NETLAB_BIN/gm-agent' -c $NETLAB_DIR/gm1.conf show crypto gdoi | grep 'This router .*no route uses wan0'"
 ip -n "$(netlab_ns gm1)" route replace default via 10.1.13.1
 netlab_stop lte INT
 check "back at the first one traffic goes on" netlab_wait 10 pings h1 192.168.14.10

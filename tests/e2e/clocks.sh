@@ -47,8 +47,8 @@ check "with their signs" netlab_wait 5 shows 2 3 -2:00
 check "and the right one" netlab_wait 5 shows 1 2 right
 check "/metrics, too" metric_near 2 1 7200
 explains() { netlab_ksctl "$1" explain gm 10.1.13.2 > "$NETLAB_DIR/explain"; grep -Eq "$2" "$NETLAB_DIR/explain" || { cat "$NETLAB_DIR/explain"; return 1; }; }
-check "explain names the one that is ahead" explains 2 '^Clocks of key servers +[?] +that of 10.1.11.2 is off by 7[12][0-9][0-9] s'
-check "and the one that is behind" explains 2 '^Clocks of key servers +[?] +that of 10.1.21.2 is off by -7[12][0-9][0-9] s'
+check "explain names the one that is ahead" explains 2 '^Clocks of key servers +[?] +the clock of 10.1.11.2 is off by 7[12][0-9][0-9] s'
+check "and the one that is behind" explains 2 '^Clocks of key servers +[?] +the clock of 10.1.21.2 is off by -7[12][0-9][0-9] s'
 netlab_stop ksd2
 step 2 -14400
 start 2
@@ -67,7 +67,7 @@ netlab_start gm1 gm1 env WALL_OFFSET="$NETLAB_DIR/gm1.offset" LD_PRELOAD="$NETLA
 check "a member whose clock is two hours ahead registers" netlab_wait 30 netlab_registered 1
 member_shown() { netlab_ksctl 1 show crypto gdoi ks members | grep -q "Clock  *: 2:00 h ahead of the key server's"; }
 check "the key servers show it" netlab_wait 60 member_shown
-check "explain names it there" explains 1 '^Clock +FAILS +its clock is off by 72[0-9][0-9] s'
+check "explain names it there" explains 1 '^Clock +FAILS +the member.s clock is off by 72[0-9][0-9] s'
 member_counted() { netlab_api 2 /metrics | grep -q '^quorate_members_clock_off 1$'; }
 check "/metrics counts it" netlab_wait 15 member_counted
 netlab_stop gm1

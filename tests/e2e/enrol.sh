@@ -22,7 +22,7 @@ check "nor for an address with a key in the configuration" netlab_wait 10 no_tok
 token=$(netlab_ksctl 1 enrol token G1 10.1.13.2)
 other=$(netlab_ksctl 1 enrol token G1 10.1.13.77)
 check "a token for an address of another machine is not used here" refused "$other"
-check "and it says so" says 'no device here has'
+check "and it says so" says 'not configured on this host'
 check "a token with another secret is refused" refused "${token/qe1.????/qe1.0000}"
 check "and it says so" says 'authentication failed'
 check "one command" enrol "$token" --wan wan0 --lan lan0

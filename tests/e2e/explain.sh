@@ -45,11 +45,11 @@ filter add rule ip lab way ip daddr 10.1.13.2 udp dport 848 drop
 filter add rule ip lab way ip protocol 50 drop
 netlab_start ping h1 ping -q -i 0.2 192.168.14.10
 check "a rekey" netlab_ksctl 1 rekey G1
-check "ESP that is dropped" names gm1 'ESP packets left in 3 s.*none came'
+check "ESP that is dropped" names gm1 'ESP packets sent in 3 s.*none received'
 # In one step: a repeat of the rekey would slip through between two.
 filter 'flush chain ip lab way; add rule ip lab way ip daddr 10.1.13.2 udp dport 848 drop'
-asks gm3 'sent rekey 1 again [0-9]+ times though it was answered'
-check "packets under a key that is not here" names gm1 '192.168.14.10 sends under a key that is not here'
+asks gm3 'keeps retransmitting rekey 1 .[0-9]+ times'
+check "packets under a key that is not here" names gm1 '192.168.14.10 is sending with an unknown SPI'
 check "acknowledgements that are blocked" told gm3
 filter 'flush chain ip lab way; add rule ip lab way ip daddr 10.1.13.2 udp dport 848 @th,208,8 33 drop'
 check "rekeys that are blocked" names gm1 'rekey 1 did not arrive'
@@ -58,8 +58,8 @@ check "its answer is debugged" grep -q 'GDOI-7-DEBUG: GDOI:REKEY:(10.1.14.2) ACK
 
 sed -i 's|tun = "gdoi0";|& deny = ( { src = "192.168.0.0/16"; dst = "192.168.0.0/16"; } );|' "$NETLAB_DIR/gm1.conf"
 restart_gm 1
-asks gm2 'packets from 192.168.13.10 to 192.168.14.10 come in clear'
-check "a wrong deny entry, where it stands" names gm1 'the local deny entry .* lets all of .* pass in clear'
+asks gm2 'packets from 192.168.13.10 to 192.168.14.10 arrive in cleartext'
+check "a wrong deny entry, where it stands" names gm1 'the local deny entry .* sends all of .* in cleartext'
 check "and at the far end" told gm2
 
 # Killed, not stopped.
@@ -84,10 +84,10 @@ cut_off 10.1.21.2
 filter add rule ip lab answers ip saddr 10.1.13.2 udp dport 848 drop
 echo 'request_timeout_s = 2;' >> "$NETLAB_DIR/gm1.conf"
 for n in 1 2 3 4; do restart_gm $n; done
-asks gm1 'no key server answers: 10.1.11.2'
+asks gm1 'no key server responds: 10.1.11.2'
 asks gm2 'the pre-shared keys differ'
-asks gm3 'unknown group, or this member'
-asks gm4 'or this member is not on its list'
+asks gm3 'the group does not exist, or'
+asks gm4 'or this member is not authorized'
 check "a key server that cannot be reached" told gm1
 check "a wrong secret, at the member" told gm2
 check "and at the key server" names 10.1.14.2 'the pre-shared keys differ'
@@ -98,15 +98,15 @@ check "and at the key server" names 10.1.16.2 "it is not in the group's member l
 check "a hook ran for that line, with its fields" grep -qx 'QUORATE_EVENT=GM_REGISTRATION_FAILED' "$NETLAB_DIR/hooks.log"
 check "once, though the member tries on" [ "$(grep -c '^QUORATE_HOOK=' "$NETLAB_DIR/hooks.log")" = 1 ]
 
-check "a key server that is cut off" names 10.1.13.2 'does not hear key server 10.1.21.2' '[?]'
+check "a key server that is cut off" names 10.1.13.2 'key server 10.1.21.2 is unreachable' '[?]'
 cut_off 10.1.12.2
-check "two of them" names 10.1.13.2 'it is cut off from the majority' '[?]'
+check "two of them" names 10.1.13.2 'no quorum: minority' '[?]'
 
 # The signing key is in every key server, sealed under the node key of each.
 netlab_stop ksd1
 od -An -v -N32 -tx1 /dev/urandom | tr -d ' \n' > "$NETLAB_DIR/ks1.key"
 netlab_start ksd1 ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"
-check "a signing key that nothing opens any more: ksd does not run" e2e_direct 1 names 10.1.13.2 'no ksd answers'
+check "a signing key that nothing opens any more: ksd does not run" e2e_direct 1 names 10.1.13.2 'ksd is not responding'
 check "and its log says what it lacks" netlab_wait 10 e2e_log_at_least ksd1 'NODE_KEY_FAILED: .* cannot decrypt data.key' 1
 check "no secret in logs and traces" bash -c "! grep -aF \"\$(cat $NETLAB_DIR/psk)\" $NETLAB_DIR/*.log $NETLAB_DIR/*.traces $NETLAB_DIR/ks1.data/event-traces"
 e2e_end

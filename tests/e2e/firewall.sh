@@ -126,16 +126,16 @@ gm1 ip link add lte0 type veth peer name lte1
 gm1 ip link set lte0 up
 gm1 ip link set lte1 up
 gm1 ip route add default dev lte0 table 100
-check "policy routing to another uplink: show says that ESP does not follow" shows_line 'the policy rule of priority 200'
+check "policy routing to another uplink: show says that ESP does not follow" shows_line 'the policy rule with priority 200'
 sed -e 's/backend = "user"/backend = "xfrm"/' -e 's/wan = "wan0"/wan = [ "wan0", "lte0" ]/' "$dir/gm1.conf" > "$dir/xfrm.conf"
 chmod 600 "$dir/xfrm.conf"
-says_for_xfrm() { gm1 "$NETLAB_BIN/gm-agent" -t -c "$dir/xfrm.conf" 2>&1 | grep 'this router: the policy rule of priority 200 .*ESP does not follow: choose by source'; }
+says_for_xfrm() { gm1 "$NETLAB_BIN/gm-agent" -t -c "$dir/xfrm.conf" 2>&1 | grep 'this router: the policy rule with priority 200 does not apply to ESP.*match by source'; }
 check "nor with the kernel's IPsec and both uplinks" says_for_xfrm
 gm1 ip rule del pref 200
 gm1 ip rule add pref 200 fwmark 0x20 lookup 100
 says_nothing_for_xfrm() { ! says_for_xfrm; }
 check "which follows a mark" says_nothing_for_xfrm
-check "the back end user does not" shows_line 'the policy rule of priority 200'
+check "the back end user does not" shows_line 'the policy rule with priority 200'
 gm1 ip rule del pref 200
 gm1 ip rule add pref 200 from 192.168.13.0/24 lookup 100
 check "a rule by source is no matter" bash -c "! ip netns exec $(netlab_ns gm1) $NETLAB_BIN/gm-agent -t -c $dir/xfrm.conf 2>&1 | grep 'policy rule'"

@@ -118,7 +118,7 @@ refused() { # all of these, and nothing changes
 }
 check "a number that cannot be is refused" refused
 check "the operator says lead, and how many are left" lead G1 --left 1
-check "and is told who cannot read whom" grep -q 'those that the others have still (1)' "$NETLAB_DIR/said"
+check "and is told who cannot read whom" grep -q 'the members still upstream (1)' "$NETLAB_DIR/said"
 check "the next key is ours" netlab_wait 5 upstream_is 1 '.keys_made == "here" and .why == "asked"'
 twice() { ! lead G1 --left 1 && grep -q 'already generates its keys' "$NETLAB_DIR/said"; }
 check "a group that does not follow has nothing to take back" twice

@@ -70,7 +70,7 @@ check "hosts answer each other again" netlab_in h1 ping -q -c 5 -i 0.1 -W 3 192.
 # By hand, beside the service.
 second() { netlab_in gm1 timeout 20 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" > "$NETLAB_DIR/out" 2>&1; echo $?; }
 check "a second one ends with 1" [ "$(second)" = 1 ]
-check "before it touches anything" bash -c "grep -q 'another one runs' '$NETLAB_DIR/out' && ! grep -q STARTED '$NETLAB_DIR/out'"
+check "before it touches anything" bash -c "grep -q 'another agent is already running' '$NETLAB_DIR/out' && ! grep -q STARTED '$NETLAB_DIR/out'"
 
 # Of whoever thinks that it reads its file again.
 kill -HUP "$(pid_of gm1)"
@@ -118,7 +118,7 @@ read_only() {
 netlab_stop gm1
 netlab_in gm1 sysctl -qw net.ipv6.conf.lan0.disable_ipv6=0
 read_only
-check "IPv6 on the LAN that the TUN cannot have: it does not start" netlab_wait 10 has_line gm1 'IPv6 is on for the LAN.*cannot be switched on for the TUN'
+check "IPv6 on the LAN that the TUN cannot have: it does not start" netlab_wait 10 has_line gm1 'uses IPv6, but it cannot be enabled on the TUN'
 netlab_stop gm1
 netlab_in gm1 sysctl -qw net.ipv6.conf.lan0.disable_ipv6=1
 read_only

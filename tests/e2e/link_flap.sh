@@ -43,7 +43,7 @@ make_device() {
     ip -n "$(netlab_ns wan)" route replace 192.168.13.0/24 via 10.1.13.2
     ip -n "$(netlab_ns gm1)" route replace default via 10.1.13.1
 }
-says_failed() { e2e_log_at_least gm1 'DATAPATH_ERROR.*the WAN device is not there' 1; }
+says_failed() { e2e_log_at_least gm1 'DATAPATH_ERROR.*the WAN interface does not exist' 1; }
 hears_rekey() { # REKEYS: so many since its start
     [ "$("$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" show crypto gdoi json | jq .rekeys.received)" = "$1" ]
 }

@@ -61,7 +61,7 @@ check "trap: without the agent's rules it leaves in clear" clear_is 3
 kill -CONT "$(cat "$NETLAB_DIR/gm1.pid")"
 put_back() { table 2> /dev/null | grep -q '239.0.0.0/8 counter name "leak" drop'; }
 check "it puts them back" netlab_wait 10 put_back
-check "and says so" netlab_wait 5 grep -q 'somebody changed our nftables table; put back' "$NETLAB_DIR/gm1.log"
+check "and says so" netlab_wait 5 grep -q 'nftables table was changed externally; restored' "$NETLAB_DIR/gm1.log"
 take
 check "and nothing leaves in clear" clear_is 0
 

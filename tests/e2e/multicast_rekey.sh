@@ -93,7 +93,7 @@ says_why() { ask 1 | grep -q 'This router *: the firewall drops multicast rekeys
 check "a firewall that drops the group is named" says_why
 ip -n "$(netlab_ns gm1)" route add 10.1.11.2 dev lan0
 netlab_in gm1 sysctl -qw net.ipv4.conf.wan0.rp_filter=1
-says_filter() { ask 1 | grep -q 'This router *: rp_filter drops multicast rekeys from wan0, as the key server 10.1.11.2 is reached by lan0'; }
+says_filter() { ask 1 | grep -q 'This router *: rp_filter drops multicast rekeys from wan0 because the route to key server 10.1.11.2 uses lan0'; }
 check "so is a filter that takes it from elsewhere only" says_filter
 netlab_in gm1 sysctl -qw net.ipv4.conf.wan0.rp_filter=0
 ip -n "$(netlab_ns gm1)" route del 10.1.11.2 dev lan0

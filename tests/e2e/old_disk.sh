@@ -21,7 +21,7 @@ rekeys() { netlab_ksctl "$1" rekey G1; }
 old_copy() { rm -rf "$NETLAB_DIR/copy" && cp -a "$NETLAB_DIR/ks3.data" "$NETLAB_DIR/copy"; }
 put_back() { rm -rf "$NETLAB_DIR/ks3.data" && cp -a "$NETLAB_DIR/copy" "$NETLAB_DIR/ks3.data"; }
 says() { netlab_in ks3 curl -s http://127.0.0.1:8480/readyz | jq -r .reason | grep -q "$1"; }
-shows_it() { netlab_ksctl 1 cluster status | grep -q 'went back'; }
+shows_it() { netlab_ksctl 1 cluster status | grep -q 'rolled back'; }
 
 e2e_start_three
 require "packets pass" netlab_in h1 ping -q -c 3 -i 0.05 -W 3 192.168.14.10

@@ -24,7 +24,7 @@ async function check(name, work) {
 const sees = (text) => page.getByText(text).first().waitFor();
 
 await page.goto(url);
-await check('the page says how it is', () => sees(/All (is|members are) well/));
+await check('the page says how it is', () => sees(/members are healthy/));
 await check('it has every key server', async () => {
     await page.locator('section', { hasText: 'Key servers' }).locator('tbody tr').nth(2).waitFor();
 });
@@ -34,16 +34,16 @@ await page.screenshot({ path: `${shots}/overview.png`, fullPage: true });
 let answered, again;
 await check('a rekey says first whom it hits, and is done only behind a yes', async () => {
     await page.getByRole('button', { name: 'Rekey G1…' }).click();
-    await page.getByText(`Hits ${Number(members).toLocaleString('en')} members`).waitFor();
+    await page.getByText(`Affects ${Number(members).toLocaleString('en')} members`).waitFor();
     await page.getByRole('button', { name: 'Cancel' }).click();
     await page.getByRole('button', { name: 'Rekey G1…' }).click();
     // Both are there while the rekey goes on, and a busy machine may come late: they are looked for from now on.
     answered = page.locator('svg.field path.answered').waitFor({ state: 'attached' });
-    again = page.getByText('1 asked again').waitFor();
+    again = page.getByText('1 retransmitted').waitFor();
     for (const seen of [answered, again]) seen.catch(() => {});
     await page.getByRole('button', { name: /^Rekey [\d,]+ members$/ }).click();
     await page.locator('dialog').waitFor({ state: 'hidden' });
-    await page.locator('[data-operation]', { hasText: 'Rekey, asked for' }).waitFor();
+    await page.locator('[data-operation]', { hasText: 'Rekey, requested' }).waitFor();
 });
 await check('its members are seen as they answer', async () => {
     await answered;
@@ -51,8 +51,8 @@ await check('its members are seen as they answer', async () => {
 });
 await check('who does not answer is asked again, and then is what needs attention', async () => {
     await again;
-    await page.locator('h1', { hasText: '1 member is silent or cut off' }).waitFor();
-    await page.locator('.cause', { hasText: 'No answer to rekeys' }).locator('a', { hasText: '10.1.14.2' }).waitFor();
+    await page.locator('h1', { hasText: '1 member is unresponsive or down' }).waitFor();
+    await page.locator('.cause', { hasText: 'Rekeys not acknowledged' }).locator('a', { hasText: '10.1.14.2' }).waitFor();
     await page.locator('[data-operation] .warn', { hasText: 'did not acknowledge the rekey' }).waitFor();
     await page.screenshot({ path: `${shots}/silent.png`, fullPage: true });
 });
@@ -65,7 +65,7 @@ await check('a member is found by a part of its address', async () => {
     await page.route('**/v1/members?*', (route) => held.then(() => route.continue()));
     await page.keyboard.press('/');
     await page.keyboard.type('10.1.64.7');
-    await page.getByRole('heading', { name: 'Looking for members with "10.1.64.7"' }).waitFor();
+    await page.getByRole('heading', { name: 'Searching for members matching "10.1.64.7"' }).waitFor();
     if (await page.locator('tbody th a').count() < 100) throw new Error('the list is gone while the next one is on its way');
     answer();
     await page.locator('tbody th a', { hasText: /^10\.1\.64\.7$/ }).click();
@@ -76,13 +76,13 @@ await check('a member is found by a part of its address', async () => {
 
 await check('a draft of the policy is tried out while one types, and applied', async () => {
     await page.goto(`${url}/#/policy/draft`);
-    const before = Number((await page.locator('h1', { hasText: 'is in force' }).textContent()).match(/\d+/)[0]);
+    const before = Number((await page.locator('h1', { hasText: 'is active' }).textContent()).match(/\d+/)[0]);
     const draft = page.locator('#draft');
     const text = await draft.inputValue();
     await draft.fill(text.replace('"dst": "192.168.0.0/16"', '"dst": "192.168.0.1/16"'));
     await page.locator('[role=status] .bad').waitFor();
     await draft.fill(text.replace(/"lifetime_s": 7200/, '"lifetime_s": 5400'));
-    await page.getByText('No registered member is shut out').waitFor();
+    await page.getByText('No registered member loses access').waitFor();
     await page.locator('tr.new mark', { hasText: '5400' }).waitFor();
     await page.screenshot({ path: `${shots}/policy.png`, fullPage: true });
     const ask = () => page.getByRole('button', { name: 'Apply…' }).click();
@@ -92,13 +92,13 @@ await check('a draft of the policy is tried out while one types, and applied', a
         method: 'PATCH', headers: { 'Content-Type': 'application/json' }, body: '{ "rekey": { "retransmit_count": 7 } }' }));
     await apply();
     await page.locator('dialog', { hasText: 'Policy revision conflict' }).getByRole('button', { name: 'Cancel' }).click();
-    await page.getByRole('button', { name: 'Take its changes in' }).click();
+    await page.getByRole('button', { name: 'Merge into draft' }).click();
     await page.locator('[role=status] .good').first().waitFor();
     if (!/"retransmit_count": 7/.test(await draft.inputValue())) throw new Error('it would undo what came meanwhile');
     await ask();
     await apply();
     await page.locator('dialog').waitFor({ state: 'hidden' });
-    await page.locator('h1', { hasText: `Policy revision ${before + 2} is in force` }).waitFor();
+    await page.locator('h1', { hasText: `Policy revision ${before + 2} is active` }).waitFor();
 });
 await check('events come as they happen', async () => {
     await page.goto(`${url}/#/events`);
@@ -106,7 +106,7 @@ await check('events come as they happen', async () => {
 });
 await check('the audit tells who did it', async () => {
     await page.goto(`${url}/#/audit`);
-    await sees(/none changed or taken out/);
+    await sees(/hash chain intact/);
     await page.locator('tr', { hasText: 'PUT /v1/policy' }).first().waitFor();
     await page.screenshot({ path: `${shots}/audit.png`, fullPage: true });
 });
@@ -116,12 +116,12 @@ await check('a member is put out, is found again as such, and let in', async () 
     await page.locator('dialog input').fill('10.1.14.2');
     await page.getByRole('button', { name: 'Remove 1 member' }).click();
     await page.locator('dialog', { hasText: 'change that key too' }).getByRole('button', { name: 'Close' }).click();
-    await sees('Put out of G1');
+    await sees('Barred from G1');
     await page.goto(`${url}/#/members?q=10.1.14`);
     await page.locator('th a', { hasText: '10.1.14.2' }).click();
-    await page.getByRole('button', { name: 'Let 10.1.14.2 in again…' }).click();
-    await page.getByRole('button', { name: 'Let 1 member in' }).click();
-    await sees('has not come back since it was put out');
+    await page.getByRole('button', { name: 'Admit 10.1.14.2…' }).click();
+    await page.getByRole('button', { name: 'Admit 1 member' }).click();
+    await sees('has not re-registered since it was removed');
 });
 await check('from elsewhere one signs in, and a viewer may look alone', async () => {
     const context = await browser.newContext({ ignoreHTTPSErrors: true });
@@ -158,7 +158,7 @@ await check('it fits a narrow window at twice the size of letters', async () => 
     await page.setViewportSize({ width: 1280, height: 900 });
 });
 console.log('killing a key server');
-await check('a key server that is lost is the headline', () => page.locator('h1', { hasText: 'is out of reach' }).waitFor());
+await check('a key server that is lost is the headline', () => page.locator('h1', { hasText: 'is unreachable' }).waitFor());
 await page.screenshot({ path: `${shots}/lost.png`, fullPage: true });
 await check('no script failed', () => { if (faults.length) throw new Error(faults.join('; ')); });
 await browser.close();

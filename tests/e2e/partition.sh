@@ -62,9 +62,9 @@ check "the majority elects" netlab_wait 15 netlab_is_primary 2
 check "the one that is alone says that it serves committed keys only" netlab_wait 15 says_minority
 check "in ksctl cluster status as well" netlab_wait 5 status_says_until
 explains() { netlab_ksctl "$1" explain gm 10.1.13.2 > "$NETLAB_DIR/explain" 2>&1; grep -q "$2" "$NETLAB_DIR/explain" || { cat "$NETLAB_DIR/explain"; return 1; }; }
-check "explain says so there" explains 1 'it is cut off from the majority'
+check "explain says so there" explains 1 'no quorum: minority'
 # Silence of a second ends it as primary, one of three seconds its connection.
-check "and at the others, who is out of reach" netlab_wait 5 explains 2 'it serves, and does not hear key server 10.1.11.2'
+check "and at the others, who is out of reach" netlab_wait 5 explains 2 'serving members, but key server 10.1.11.2 is unreachable'
 check "and is no primary for pushes" bash -c "! ip netns exec $(netlab_ns ks1) $NETLAB_BIN/ksctl rekey G1 2>/dev/null"
 check "the majority rekeys" netlab_wait 60 seq_beyond 2 "$seq"
 check "and again" netlab_wait 60 seq_beyond 2 $((seq + 1))

@@ -101,7 +101,7 @@ says() { grep -Eq "$1" "$NETLAB_DIR/out" "$NETLAB_DIR/err"; }
 check "export" ctl export "$NETLAB_DIR/groups.conf"
 check "has no secret" fails grep -q "$(netlab_psk)" "$NETLAB_DIR/groups.conf"
 check "applied as it is" ctl apply "$NETLAB_DIR/groups.conf"
-check "it changes nothing" says 'Nothing to change: that is revision 5'
+check "it changes nothing" says 'Nothing to change: the policy matches revision 5'
 sed -i 's/lifetime_s = 6900/lifetime_s = 6800/; s|"192.168.0.0/16"; }|&, { src = "172.16.0.0/12"; dst = "172.16.0.0/12"; }|' "$NETLAB_DIR/groups.conf"
 iconv -f UTF-8 -t UTF-16 "$NETLAB_DIR/groups.conf" > "$NETLAB_DIR/saved.conf"
 check "also as Windows saves it" ctl apply "$NETLAB_DIR/saved.conf" --dry-run
@@ -130,7 +130,7 @@ check "REST: one for an older is a conflict" [ "$(put 'If-Match: "7"' '{"tek": {
 check "REST: which tells the present one" [ "$(jq .revision "$NETLAB_DIR/out")" = 8 ]
 check "a file of an older revision is refused where both changed" fails ctl apply "$NETLAB_DIR/groups.conf"
 check "with the difference" says 'revision 5, but revision 8 .*tek.lifetime_s'
-check "and the present revision" says 'present revision is 8'
+check "and the present revision" says 'current revision is 8'
 check "unless it is said to go over that one" ctl apply "$NETLAB_DIR/groups.conf" --over 8
 check "then it counts" netlab_wait 5 all_have tek.lifetime_s 6800
 check "over another one it does not" fails ctl apply "$NETLAB_DIR/groups.conf" --over 3

@@ -80,7 +80,7 @@ e2e_start_ksd
 check "the copy is put back, and the key server is ready" e2e_ready
 check "it says that the directory went back in time" e2e_log_at_least ksd1 KS_WENT_BACK 1
 grep -E 'KS_WENT_BACK|SENDER_IDS_FORGOTTEN' "$NETLAB_DIR/ksd1.log"
-went_back() { netlab_ksctl 1 cluster status | grep 'Went back'; }
+went_back() { netlab_ksctl 1 cluster status | grep 'Rolled back'; }
 check "and so does ksctl cluster status" netlab_wait 5 went_back
 check "gm1 comes, and is served" comes_anew 1
 no_old_key() { [ -n "$(spis)" ] && [ -z "$(comm -12 <(sort <<< "$old") <(spis | sort))" ]; }

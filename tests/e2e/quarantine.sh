@@ -23,7 +23,7 @@ netlab_start gm1 gm1 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf"
 netlab_start gm2 gm2 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm2.conf"
 check "gm1 can do the policy" netlab_wait 30 netlab_registered 1
 check "gm2 cannot, and the key server knows" netlab_wait 30 is_quarantined
-check "the reason is the member's own" grep -q '^AES-GCM: the kernel' <<< "$(quarantine .reason)"
+check "the reason is the member's own" grep -q '^AES-GCM on xfrm needs' <<< "$(quarantine .reason)"
 check "it is in the log" e2e_log_at_least ksd1 'KS_GM_QUARANTINED.*10.1.14.2.*AES-GCM' 1
 check "show ... ks members says so" grep -q 'GM State          : Quarantined' <<< "$(members)"
 check "and why" grep -q 'Quarantine reason : AES-GCM' <<< "$(members)"

@@ -20,7 +20,7 @@ all_send_by() { # TRANSFORM; keys of before live to their ends, and nobody sends
     [ "$(newest transform)" = "$1" ] || return 1
     for n in 1 2 3; do [ "$(sends $n)" = "$(newest spi)" ] || return 1; done
 }
-was_called() { e2e_log_at_least gm1 'GM_BEHIND.*deleted the rekey key' "$1"; }
+was_called() { e2e_log_at_least gm1 'GM_BEHIND.*deleted the KEK' "$1"; }
 comes_again() { # a member that restarts in the middle of it
     netlab_stop gm3
     netlab_start_gm 3
@@ -48,7 +48,7 @@ check "members are called to register" netlab_wait 60 was_called 1
 check "again one restarts" comes_again
 check "then all keys are of 12 bits" netlab_wait 120 all_keys_are .sid_bits 12
 
-called=$(e2e_log_count gm1 'GM_BEHIND.*deleted the rekey key')
+called=$(e2e_log_count gm1 'GM_BEHIND.*deleted the KEK')
 change 's/sid_bits = 12;/sid_bits = 8;/'
 check "8 bits: members are called to register" netlab_wait 60 was_called $((called + 1))
 netlab_stop ksd1 KILL
@@ -60,7 +60,7 @@ check "it is back" e2e_ready
 check "and the change comes to its end" netlab_wait 180 all_keys_are .sid_bits 8
 
 # One member that comes again and again, with an id for each of its threads, does not use up the 256: the others would have to register for it.
-called=$(e2e_log_count gm1 'GM_BEHIND.*deleted the rekey key')
+called=$(e2e_log_count gm1 'GM_BEHIND.*deleted the KEK')
 netlab_stop gm3
 sed -i 's/backend = "user";/& threads = 8;/' "$NETLAB_DIR/gm3.conf"
 netlab_start_gm 3
@@ -71,7 +71,7 @@ take_all_ids() {
     return 1
 }
 check "whoever takes all sender ids is told to wait" netlab_wait 90 take_all_ids
-check "and nobody is called to register for it" [ "$(e2e_log_count gm1 'GM_BEHIND.*deleted the rekey key')" = "$called" ]
+check "and nobody is called to register for it" [ "$(e2e_log_count gm1 'GM_BEHIND.*deleted the KEK')" = "$called" ]
 netlab_ksctl 1 clear members G1 > /dev/null
 check "ids begin anew: members are called to register" netlab_wait 60 was_called $((called + 1))
 check "who restarts meanwhile is registered and heard" comes_again

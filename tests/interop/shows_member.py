@@ -75,7 +75,7 @@ GM_POLICY = [
     'P2P POLICY:',
     'REG_GM: local_addr {p2p:addr}',
 ]
-GM_OWN = ['Data path +: ', 'This router +: ', 'Waits for +: ', 'Behind +: ', 'Last failure +: ', 'Server name +: ', 'Rekey Multicast Address +: ']
+GM_OWN = ['Data path +: ', 'This router +: ', 'Waiting for +: ', 'Out of date +: ', 'Last failure +: ', 'Server name +: ', 'Rekey Multicast Address +: ']
 GM_GDOI = Reader('GROUP INFORMATION', *GM_HEAD, *GM_MEMBER, *GM_ALLOWED, *GM_POLICY, own=GM_OWN)
 GM_GDOI_GROUP = Reader(*GM_HEAD, *GM_MEMBER, *GM_ALLOWED, *GM_POLICY, own=GM_OWN)
 GM = Reader(*GM_MEMBER, *[Line(one, maybe=True) for one in GM_ALLOWED], own=GM_OWN)
@@ -134,7 +134,7 @@ GM_DATAPLANE = Reader(
     Many('groups', 'Data-plane statistics for group {name:name}:',
          *[f'#pkts {left}' + (': ' if left == 'internal err (send)' else ' : ') + f'{{a{i}:count}} #pkts {right} : {{b{i}:count}}'
            for i, (left, right) in enumerate(DATAPLANE_PAIRS)], least=1),
-    own=['Data path : ', '#pkts encaps : ', 'Classes ', 'none seen', r'\w+ +\( *\d+\): #pkts', 'are not counted', 'Threads : ', r'\d+: #pkts'])
+    own=['Data path : ', '#pkts encaps : ', 'Classes ', 'none seen', r'\w+ +\( *\d+\): #pkts', 'not counted', 'Threads : ', r'\d+: #pkts'])
 
 REKEY_SA = Reader('GETVPN REKEY SA', 'dst src conn-id status', Many('sas', '{dst:addr} {src:addr} {conn:count} {status:word}'))
 REKEY_SA_DETAIL = Reader(
@@ -216,4 +216,4 @@ def ipsec_sa(errors):
                   'inbound ah sas:', 'inbound pcp sas:',
                   'outbound esp sas:', Many('outbound', *ESP_SA),
                   'outbound ah sas:', 'outbound pcp sas:'), least=1),
-        own=[r'#pkts [a-z ()]+ +: \d+( first .*)?$', r'entry: \(', 'Another uplink: '])
+        own=[r'#pkts [a-z ()]+ +: \d+( first .*)?$', r'entry: \(', 'Additional uplink: '])

@@ -15,7 +15,7 @@ KS_GROUP = [
     'ACL Configured:',
     Many('acls', 'access-list {acl:name}', least=1),
 ]
-KS_GROUP_OWN = ['Rekey Multicast Address +: ', 'Sender IDs Given +: ']
+KS_GROUP_OWN = ['Rekey Multicast Address +: ', 'Sender IDs Assigned +: ']
 
 KS = Reader(
     'Total group members registered to this box: {here:count}',
@@ -166,14 +166,14 @@ KS_COOP = Reader(
                    'Peer KS Role: {role:word} , Peer KS Status: {status:word}',
                    'Antireplay Sequence Number: {seq:count}',
                    *COUNTERS))),
-    own=['Server id: ', 'Membership: ', 'Applied index: ', 'Heard: ', 'COOP epoch: ', 'Peer Kind: ', 'Announced ',
-         'Members ', 'Upstream ', 'Group makes its keys: ', 'Registered as: ', 'Keys taken: '])
+    own=['Server id: ', 'Membership: ', 'Applied index: ', 'Last heard: ', 'COOP epoch: ', 'Peer Kind: ', 'Announced ',
+         'Members ', 'Peer keys ', 'Upstream ', 'Keys generated: ', 'Registered as: ', 'Keys received: '])
 KS_COOP_VERSION = Reader(
     'Cooperative key server infra Version : {infra:version}',
     'Client : KS_POLICY_CLIENT Version : {policy:version}',
     'Client : GROUP_MEMBER_CLIENT Version : {member:version}',
     'Client : SID_CLIENT Version : {sid:version}',
-    own=['Level of the cluster : '])
+    own=['Cluster level : '])
 
 SENDER_IDS = [
     'Transform Mode : {mode:name}',

@@ -68,7 +68,7 @@ static void write_switch(const char *path, const char *value)
     if (fd < 0)
         return; /* that protocol is not there */
     if (write(fd, value, strlen(value)) < 0 && errno == EACCES)
-        fprintf(stderr, "gm-agent: %s cannot be set\n", path);
+        fprintf(stderr, "gm-agent: cannot set %s\n", path);
     close(fd);
 }
 

@@ -26,7 +26,7 @@ err_t datapath_user_check(const struct group_policy *policy, const char **why)
         return E_UNSUPPORTED;
     for (size_t i = 0; i < policy->tek_count; i++)
         if (esp_key_len(&policy->teks[i].suite) == 0)
-            *why = "a transform that this data path does not have";
+            *why = "the transform is not supported by this data path";
     return *why == NULL ? E_OK : E_UNSUPPORTED;
 }
 
@@ -211,7 +211,7 @@ static void repair_rules(struct user_datapath *dp)
     size_t missing = steer_repair(&dp->steer) + own_way_repair(&dp->own);
     if (missing == 0)
         return;
-    snprintf(text, sizeof(text), "somebody deleted %zu of our policy rules; put back", missing);
+    snprintf(text, sizeof(text), "%zu routing policy rules were deleted externally; restored", missing);
     event(DATAPATH_STATE, "user", text);
 }
 
@@ -277,17 +277,17 @@ static err_t user_apply(struct datapath *datapath, const struct datapath_state *
         return err;
     err = user_lanes_apply(dp, state);
     if (err != E_OK) {
-        *why = "the keys cannot be used";
+        *why = "cannot install the keys";
         return err;
     }
     if ((err = own_way_look(&dp->own)) != E_OK) {
-        *why = "the machine's networks cannot be read";
+        *why = "cannot read the connected networks";
         return err;
     }
     /* What an earlier run left stops the machine's own protected packets, too: it stays until the first policy. */
     bool left = state->closed && !dp->own.used && dp->own.rule_count != 0;
     if (!left && (err = user_fence_apply(dp, &steered)) != E_OK) {
-        *why = "the kernel refused nftables rules";
+        *why = "the kernel rejected the nftables rules";
         return err;
     }
     /* Selectors and keys are in place before the rules that lead packets to them. */
@@ -295,19 +295,19 @@ static err_t user_apply(struct datapath *datapath, const struct datapath_state *
     if (err == E_OK)
         err = steer_apply(&dp->steer, &steered, &dp->own.near);
     if (err != E_OK) {
-        *why = "the kernel refused policy rules";
+        *why = "the kernel rejected the routing policy rules";
         return err;
     }
     if ((err = user_wan_follow(dp, why)) != E_OK)
         return err;
     if ((err = hear_groups(dp, state)) != E_OK) {
-        *why = "multicast on the WAN device cannot be received";
+        *why = "cannot receive multicast on the WAN interface";
         return err;
     }
     err = user_mtu_set(dp, user_six_wanted(state));
     if (err != E_OK)
-        *why = err == E_UNSUPPORTED ? "the WAN device is too narrow for protected IPv6 packets of 1280 octets"
-                                    : "the MTU of the TUN cannot be set";
+        *why = err == E_UNSUPPORTED ? "the WAN MTU is too small for protected IPv6 packets of 1280 bytes"
+                                    : "cannot set the MTU of the TUN interface";
     return err;
 }
 
@@ -382,7 +382,7 @@ err_t datapath_user_open(const struct gm_datapath_config *config, struct datapat
         return err;
     }
     if (!tun_forwarding(AF_INET))
-        event(DATAPATH_STATE, "user", "net.ipv4.ip_forward is 0: no packet of a host is forwarded");
+        event(DATAPATH_STATE, "user", "net.ipv4.ip_forward is 0: LAN traffic is not forwarded");
     *out = &dp->base;
     return E_OK;
 }

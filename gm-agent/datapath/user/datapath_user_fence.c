@@ -37,9 +37,8 @@ err_t user_fence_apply(struct user_datapath *dp, const struct datapath_state *st
         dp->fence.made = true;
     else if (!dp->fence.told)
         event(DATAPATH_STATE, "user",
-              "this kernel takes no nftables rules: protected multicast leaves in clear where multicast "
-              "routes lead from "
-              "the LAN to the WAN");
+              "nftables is unavailable: protected multicast leaves in cleartext if it is routed directly "
+              "from the LAN to the WAN");
     dp->fence.told = dp->fence.told || err != E_OK;
     return dp->fence.made ? err : E_OK;
 }
@@ -56,8 +55,8 @@ bool user_fence_ready(struct user_datapath *dp, int fd)
     struct bytes batch = {dp->fence.rules, dp->fence.rules_len};
     err_t err = xfrm_socket_batch(dp->fence.nft, batch, dp->fence.last_seq);
     event(DATAPATH_STATE, "user",
-          err == E_OK ? "somebody changed our nftables table; put back"
-                      : "somebody changed our nftables table, and it cannot be put back");
+          err == E_OK ? "the nftables table was changed externally; restored"
+                      : "the nftables table was changed externally and cannot be restored");
     return true;
 }
 

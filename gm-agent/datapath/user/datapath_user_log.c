@@ -24,7 +24,7 @@ void user_log_note(struct user_datapath *dp, const struct esp_note *note)
 {
     char src[ADDR_TEXT_MAX], dst[ADDR_TEXT_MAX];
     uint64_t now_ms = dp->path.mono_ms;
-    trail(REPLAY, DETAIL, "PACKET_DROPPED", &note->src, dp->group, "%s: from %s to %s, spi 0x%08X, number %u",
+    trail(REPLAY, DETAIL, "PACKET_DROPPED", &note->src, dp->group, "%s: from %s to %s, spi 0x%08X, seq %u",
           datapath_counter_name(note->why), addr_format(&note->src, src), addr_format(&note->dst, dst),
           note->spi, (unsigned)note->seq);
     if (note->why == DP_TIME_REPLAY) {

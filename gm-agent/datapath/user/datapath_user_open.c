@@ -63,7 +63,7 @@ err_t user_open_path(struct user_datapath *dp, const char **why)
     else if (err == E_EXISTS)
         *why = "counter_file is in use by another agent";
     else if (err != E_OK)
-        *why = "counter_file cannot be read and written";
+        *why = "cannot open counter_file for reading and writing";
     return err;
 }
 
@@ -101,7 +101,7 @@ static err_t refuse_vrf(struct netlink_route *netlink, const struct link_info *w
     err_t err = netlink_link_by_index(netlink, wan->master, &master);
     if (err != E_OK || master.vrf_table == 0)
         return err;
-    *why = "the WAN device is in a VRF, which only backend \"xfrm\" can do";
+    *why = "the WAN interface is in a VRF, which requires backend \"xfrm\"";
     return E_UNSUPPORTED;
 }
 
@@ -111,7 +111,7 @@ err_t user_open_devices(struct user_datapath *dp, const char **why)
     struct link_info lo, tun, guard, wan;
     snprintf(guard_name, sizeof(guard_name), "%sg", dp->config->tun);
     err_t err;
-    *why = "the TUN device cannot be made";
+    *why = "cannot create the TUN interface";
     err = dp->config->threads > 1 ? tun_open_queue(dp->config->tun, &dp->tun)
                                   : tun_open_framed(dp->config->tun, &dp->tun);
     if (err != E_OK || (err = tun_open(guard_name, &dp->guard)) != E_OK)
@@ -120,7 +120,7 @@ err_t user_open_devices(struct user_datapath *dp, const char **why)
         tun_offload(dp->tun, &dp->to_lan.tcp, &dp->to_lan.udp);
     tun_relax(dp->config->tun);
     tun_relax(guard_name);
-    *why = "a raw socket on the WAN device cannot be opened";
+    *why = "cannot open a raw socket on the WAN interface";
     if ((err = user_open_raw(dp)) != E_OK ||
         (err = packet_tap_open(TAP_GROUP_ESP, SOCKET_BUFFER, &dp->wan_group)) != E_OK ||
         (err = packet_tap_open(TAP_TOO_BIG, ICMP_BUFFER, &dp->wan_icmp)) != E_OK ||
@@ -128,7 +128,7 @@ err_t user_open_devices(struct user_datapath *dp, const char **why)
         return err;
     if ((err = user_six_settle(dp, guard_name, why)) != E_OK)
         return err;
-    *why = "the devices cannot be set up by netlink";
+    *why = "cannot configure the interfaces through netlink";
     if ((err = netlink_route_open(&dp->netlink)) != E_OK ||
         (err = netlink_link_info(dp->netlink, dp->config->wan, &wan)) != E_OK ||
         (err = refuse_vrf(dp->netlink, &wan, why)) != E_OK ||
@@ -143,13 +143,13 @@ err_t user_open_devices(struct user_datapath *dp, const char **why)
     dp->wan_index = wan.index;
     if ((err = user_mtu_set(dp, false)) != E_OK)
         return err;
-    *why = "the threads' queues and sockets cannot be opened";
+    *why = "cannot open the queues and sockets of the worker threads";
     if ((err = user_lanes_open(dp)) != E_OK)
         return err;
-    *why = "there is no socket for nftables";
+    *why = "cannot open the nftables socket";
     if ((err = user_fence_open(dp)) != E_OK)
         return err;
-    *why = "policy tables cannot be set up by netlink";
+    *why = "cannot set up the policy routing tables";
     if ((err = xfrm_socket_open(&dp->watch_rules, NETLINK_ROUTE, NETLINK_RULE_GROUPS)) != E_OK)
         return err;
     dp->own = (struct own_way){.netlink = dp->netlink,

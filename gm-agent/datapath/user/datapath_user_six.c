@@ -60,10 +60,10 @@ err_t user_six_settle(struct user_datapath *dp, const char *guard, const char **
     if (!dp->ipv6 || (tun_ipv6_is_on(dp->config->tun) && tun_ipv6_is_on(guard)))
         return E_OK;
     if (passes_ipv6(dp->config)) {
-        *why = "IPv6 is on for the LAN, the WAN or new devices, and cannot be switched on for the TUN (disable_ipv6)";
+        *why = "this host uses IPv6, but it cannot be enabled on the TUN interface (disable_ipv6)";
         return E_PERMISSION;
     }
-    event(DATAPATH_STATE, "user", "IPv6 is switched off on this machine and stays so: only IPv4 is protected");
+    event(DATAPATH_STATE, "user", "IPv6 is disabled on this host: only IPv4 is protected");
     dp->ipv6 = false;
     int *fds[] = {&dp->wan_out6, &dp->wan_in6, &dp->wan_icmp6};
     for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
@@ -86,12 +86,11 @@ err_t user_six_check(struct user_datapath *dp, const struct datapath_state *stat
     if (!user_six_wanted(state))
         return E_OK;
     if (!dp->ipv6) {
-        *why = "the policy protects IPv6, which this machine has not or has switched off";
+        *why = "the policy protects IPv6, which is disabled or unavailable on this host";
         return E_UNSUPPORTED;
     }
     if (!dp->told_forwarding && !tun_forwarding(AF_INET6)) {
-        event(DATAPATH_STATE, "user",
-              "net.ipv6.conf.all.forwarding is 0: no IPv6 packet of a host is forwarded");
+        event(DATAPATH_STATE, "user", "net.ipv6.conf.all.forwarding is 0: IPv6 LAN traffic is not forwarded");
         dp->told_forwarding = true;
     }
     return E_OK;

@@ -29,10 +29,10 @@ err_t user_wan_follow(struct user_datapath *dp, const char **why)
     err_t err = netlink_link_info(dp->netlink, dp->config->wan, &wan);
     if (err == E_OK && wan.index == dp->wan_index)
         return E_OK;
-    *why = "the WAN device is not there";
+    *why = "the WAN interface does not exist";
     if (err != E_OK)
         return err;
-    *why = "the sockets cannot be bound to the new WAN device";
+    *why = "cannot bind the sockets to the new WAN interface";
     err = bind_raw(dp, dp->config->wan);
     for (size_t i = 0; i < dp->lane_count && err == E_OK; i++)
         err = bind_raw(dp->lanes[i].dp, dp->config->wan);

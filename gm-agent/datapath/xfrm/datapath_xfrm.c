@@ -31,11 +31,9 @@ err_t datapath_xfrm_check(const struct group_policy *policy, const char **why)
     for (size_t i = 0; i < policy->tek_count; i++) {
         if (tek_is_counter_mode(&policy->teks[i]) &&
             (policy->sid_bits == 0 || policy->sid_bits > XFRM_SID_BITS_MAX))
-            *why = "AES-GCM: the kernel's counters can be given sender ids of 8 and 12 bits, but not those "
-                   "of the "
-                   "policy; use backend \"user\", or AES-CBC with HMAC-SHA-2";
+            *why = "AES-GCM on xfrm needs 8- or 12-bit sender IDs; use backend \"user\" or AES-CBC";
         else if (!xfrm_suite_known(&policy->teks[i].suite))
-            *why = "a transform that this data path does not have";
+            *why = "the transform is not supported by this data path";
     }
     return *why == NULL ? E_OK : E_UNSUPPORTED;
 }
@@ -65,7 +63,7 @@ static err_t build_rulesets(struct xfrm_datapath *dp, const struct datapath_stat
 
 static err_t look_and_update(struct xfrm_datapath *dp, const char **why)
 {
-    *why = "the kernel's SAs and policies cannot be read";
+    *why = "cannot read the kernel's SAs and policies";
     bool again = false;
     err_t err = xfrm_kernel_read(dp);
     if (err == E_OK)
@@ -78,7 +76,7 @@ static err_t look_and_update(struct xfrm_datapath *dp, const char **why)
     xfrm_plan_diff(&dp->diff, &dp->plan, &dp->kernel);
     err = xfrm_kernel_update(dp, why);
     if (err != E_OK && xfrm_kernel_fail_close(dp) != E_OK)
-        *why = "the kernel refuses policies and rules: PROTECTED TRAFFIC MAY PASS IN CLEAR";
+        *why = "the kernel rejected policies and rules: PROTECTED TRAFFIC MAY PASS IN CLEARTEXT";
     return err;
 }
 
@@ -97,7 +95,7 @@ static err_t close_ipv6(struct xfrm_datapath *dp, const char **why)
     uint32_t last_seq;
     if (!dp->site.ipv6)
         return E_OK;
-    *why = "the kernel refuses the nftables rules that close IPv6";
+    *why = "the kernel rejected the nftables rules that block IPv6";
     err_t err = nft_ruleset_close_ipv6(&dp->site, xfrm_socket_next_seq(dp->nft), dp->scratch, NFT_RULESET_MAX,
                                        &batch, &last_seq);
     return err == E_OK ? xfrm_socket_batch(dp->nft, batch, last_seq) : err;
@@ -129,10 +127,10 @@ static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *
     memcpy(&dp->plan, &plan, sizeof(plan));
     secret_wipe(&plan, sizeof(plan));
     dp->applied = true;
-    *why = "no memory for the rules";
+    *why = "out of memory for the nftables rules";
     if ((err = build_rulesets(dp, state)) != E_OK)
         return err;
-    *why = "the route to the anchor cannot be set";
+    *why = "cannot add the route to datapath.anchor";
     dp->anchor_mtu = anchor_mtu(&dp->site, state);
     if ((err = xfrm_anchor_add(dp->route, &dp->site, dp->anchor_mtu)) != E_OK)
         return err;
@@ -141,7 +139,7 @@ static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *
     err_t mtu = xfrm_mtu_apply(dp, &why_not);
     err = look_and_update(dp, why);
     if (err == E_OK && xfrm_rules_save(dp) != E_OK && !dp->rules_known)
-        event(DATAPATH_STATE, "xfrm", "its rules cannot be kept for the next agent");
+        event(DATAPATH_STATE, "xfrm", "cannot save the rules for the next agent process");
     dp->rules_known = dp->rules_known || err == E_OK;
     if (err == E_OK)
         err = xfrm_own_apply(dp, state, why);
@@ -188,8 +186,8 @@ static void repair_xfrm(struct xfrm_datapath *dp)
         dp->base.stale = true; /* the agent can do more: get other sender ids */
     if (sas + policies == 0 && err == E_OK)
         return;
-    snprintf(text, sizeof(text), "somebody changed %zu SAs and %zu policies; %s", sas, policies,
-             err == E_OK ? "put back" : why);
+    snprintf(text, sizeof(text), "%zu SAs and %zu policies were changed externally; %s", sas, policies,
+             err == E_OK ? "restored" : why);
     event(DATAPATH_STATE, "xfrm", text);
 }
 
@@ -197,8 +195,8 @@ static void repair_rules(struct xfrm_datapath *dp)
 {
     err_t err = xfrm_rules_update(dp, false);
     event(DATAPATH_STATE, "xfrm",
-          err == E_OK ? "somebody changed our nftables table; put back"
-                      : "somebody changed our nftables table, and it cannot be put back");
+          err == E_OK ? "the nftables table was changed externally; restored"
+                      : "the nftables table was changed externally and cannot be restored");
 }
 
 /* A device that was down has lost its routes, whatever else is as before. */
@@ -235,7 +233,7 @@ static void xfrm_ready(struct datapath *datapath, int fd)
         xfrm_socket_drain(dp->watch_route, xfrm_socket_port(dp->route), note_change, &changed, &lost);
         if ((changed || lost) && dp->applied) {
             if (dp->own.device != 0 && own_way_repair(&dp->own) != 0)
-                event(DATAPATH_STATE, "xfrm", "somebody deleted our policy rules; put back");
+                event(DATAPATH_STATE, "xfrm", "routing policy rules were deleted externally; restored");
             look_at_devices(dp);
         }
     } else {
@@ -260,7 +258,8 @@ static void xfrm_close(struct datapath *datapath)
     if (!datapath->keep && (dp->applied || dp->taken_over))
         xfrm_kernel_clear(dp);
     if (datapath->keep && (dp->applied || dp->taken_over) && xfrm_kernel_leave(dp) != E_OK)
-        event(DATAPATH_ERROR, "xfrm", "the SAs end with their keys, and not soon, if no agent follows");
+        event(DATAPATH_ERROR, "xfrm",
+              "cannot shorten the SA lifetimes; the SAs stay active until their keys expire");
     if (!datapath->keep && (dp->route_made || dp->taken_over))
         xfrm_anchor_remove(dp->route, &dp->site);
     xfrm_mtu_close(dp);
@@ -299,20 +298,20 @@ static const struct datapath_ops xfrm_ops = {
 static err_t open_sockets(struct xfrm_datapath *dp, const char **why)
 {
     err_t err;
-    *why = "the kernel's XFRM is not reachable by netlink (xfrm_user)";
+    *why = "cannot open the XFRM netlink socket (modprobe xfrm_user)";
     if ((err = xfrm_socket_open(&dp->xfrm, NETLINK_XFRM, 0)) != E_OK ||
         (err = xfrm_socket_open(&dp->watch_xfrm, NETLINK_XFRM, WATCH_XFRM)) != E_OK)
         return err;
-    *why = "the kernel's nftables are not reachable by netlink";
+    *why = "cannot open the nftables netlink socket";
     if ((err = xfrm_socket_open(&dp->nft, NETLINK_NETFILTER, 0)) != E_OK ||
         (err = xfrm_socket_open(&dp->watch_nft, NETLINK_NETFILTER, NFT_WATCH_GROUPS)) != E_OK)
         return err;
-    *why = "no route socket";
+    *why = "cannot open the routing socket";
     if ((err = xfrm_socket_open(&dp->route, NETLINK_ROUTE, 0)) != E_OK)
         return err;
     if ((err = xfrm_socket_open(&dp->watch_route, NETLINK_ROUTE, WATCH_ROUTE)) != E_OK)
         return err;
-    *why = "the clock cannot be watched";
+    *why = "cannot monitor the system clock";
     return clock_watch_open(&dp->watch_clock);
 }
 
@@ -344,19 +343,20 @@ err_t datapath_xfrm_open(const struct gm_datapath_config *config, struct datapat
     if (err == E_OK)
         err = xfrm_own_open(dp, why);
     if (err == E_OK && (err = xfrm_kernel_read(dp)) != E_OK)
-        *why = "the kernel's SAs and policies cannot be read";
+        *why = "cannot read the kernel's SAs and policies";
     if (err != E_OK) {
         xfrm_close(&dp->base);
         return err;
     }
     dp->taken_over = dp->kernel.policy_count != 0;
     if (dp->taken_over)
-        event(DATAPATH_STATE, "xfrm", "policies and keys of an earlier run are in force and taken over");
+        event(DATAPATH_STATE, "xfrm",
+              "policies and keys of the previous run are still active and were taken over");
     dp->rules_known = dp->taken_over && xfrm_rules_load(dp) == E_OK;
     if (dp->rules_known && xfrm_rules_update(dp, false) != E_OK)
-        event(DATAPATH_ERROR, "xfrm", "the rules of an earlier run are gone, and cannot be put back");
+        event(DATAPATH_ERROR, "xfrm", "the rules of the previous run are missing and cannot be restored");
     if (xfrm_kernel_return(dp) != E_OK)
-        event(DATAPATH_ERROR, "xfrm", "keys of an earlier run end in half a minute");
+        event(DATAPATH_ERROR, "xfrm", "the keys of the previous run expire in 30 seconds");
     xfrm_stat_read(&dp->stat_before);
     *out = &dp->base;
     return E_OK;

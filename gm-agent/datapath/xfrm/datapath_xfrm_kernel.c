@@ -168,31 +168,31 @@ static err_t change_policies(struct xfrm_datapath *dp)
 err_t xfrm_kernel_update(struct xfrm_datapath *dp, const char **why)
 {
     err_t err = E_OK;
-    *why = "an SA in the way cannot be deleted";
+    *why = "cannot delete a conflicting SA";
     for (size_t i = 0; i < dp->diff.replace_sa_count && err == E_OK; i++)
         err = delete_sa(dp, dp->diff.replace_sas[i]);
     if (err == E_OK) {
-        *why = "the kernel takes no other end of an SA";
+        *why = "the kernel rejected an SA lifetime update";
         err = set_ends(dp);
     }
     if (err == E_OK) {
-        *why = "the kernel takes no inbound SA: it lacks ESP (esp4) or the cipher";
+        *why = "the kernel rejected an inbound SA: it lacks ESP (esp4) or the cipher";
         err = add_sas(dp, false, why);
     }
     if (err == E_OK) {
-        *why = "the kernel refuses the nftables rules";
+        *why = "the kernel rejected the nftables rules";
         err = xfrm_rules_update(dp, false);
     }
     if (err == E_OK) {
-        *why = "the kernel takes no outbound SA";
+        *why = "the kernel rejected an outbound SA";
         err = add_sas(dp, true, why);
     }
     if (err == E_OK) {
-        *why = "the kernel refuses a policy";
+        *why = "the kernel rejected an XFRM policy";
         err = change_policies(dp);
     }
     if (err == E_OK) {
-        *why = "an old SA cannot be deleted";
+        *why = "cannot delete an old SA";
         for (size_t i = 0; i < dp->diff.drop_sa_count && err == E_OK; i++)
             err = delete_sa(dp, dp->diff.drop_sas[i]);
     }

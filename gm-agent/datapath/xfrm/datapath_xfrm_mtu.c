@@ -23,10 +23,10 @@ err_t xfrm_mtu_open(struct xfrm_datapath *dp, const char **why)
 {
     if (!dp->config->copy_df)
         return E_OK;
-    *why = "df = \"copy\" cannot be done in a VRF: rules by LAN device are not asked there";
+    *why = "df = \"copy\" is not supported in a VRF; use df = \"clear\"";
     if (dp->site.vrf_index != 0)
         return E_UNSUPPORTED;
-    *why = "complaints of routers cannot be heard";
+    *why = "cannot listen for ICMP Fragmentation Needed messages";
     err_t err = netlink_route_open(&dp->mtu.netlink);
     if (err != E_OK)
         return err;
@@ -65,12 +65,12 @@ err_t xfrm_mtu_apply(struct xfrm_datapath *dp, const char **why)
 {
     if (dp->mtu.netlink == NULL)
         return E_OK;
-    *why = "complaints of routers cannot be heard";
+    *why = "cannot listen for ICMP Fragmentation Needed messages";
     for (size_t i = 0; i < dp->site.wan_count; i++)
         if (dp->site.wan[i].index != 0 &&
             packet_tap_listen(TAP_TOO_BIG, dp->mtu.complaints[i], dp->site.wan[i].index) != E_OK)
             return E_IO;
-    *why = "the rules for narrow ways are refused";
+    *why = "the kernel rejected the path MTU rules";
     if (dp->mtu.rule_count != 0)
         return E_OK;
     size_t count = wanted_rules(dp, dp->mtu.rules);
@@ -142,7 +142,7 @@ static void look_again_later(const struct xfrm_datapath *dp)
     const time_t period_s = dp->mtu.table.count != 0 ? PATH_MTU_AGE_MS / 1000 : 0;
     const struct itimerspec when = {.it_interval.tv_sec = period_s, .it_value.tv_sec = period_s};
     if (timerfd_settime(dp->mtu.timer, 0, &when, NULL) != 0)
-        event(DATAPATH_ERROR, "path MTU", "what is learnt will not be forgotten");
+        event(DATAPATH_ERROR, "path MTU", "cannot start the timer; learned path MTUs will not expire");
 }
 
 static void take(void *context, const struct path_mtu_hint *hint)

@@ -7,14 +7,14 @@
 err_t xfrm_own_open(struct xfrm_datapath *dp, const char **why)
 {
     struct netlink_route *netlink = NULL;
-    *why = "no route socket";
+    *why = "cannot open the routing socket";
     err_t err = netlink_route_open(&netlink);
     if (err != E_OK)
         return err;
     dp->own = (struct own_way){.netlink = netlink,
                                .config = dp->config,
                                .table = steer_first_table(dp->config->tun) + STEER_TABLE_OWN};
-    *why = "policy rules cannot be read";
+    *why = "cannot read the routing policy rules";
     return own_way_open(&dp->own);
 }
 
@@ -41,9 +41,8 @@ void xfrm_own_prepare(struct xfrm_datapath *dp, const struct datapath_state *sta
     dp->own.device = err == E_OK ? link.index : 0;
     if (err != E_OK && !dp->told_own)
         event(DATAPATH_STATE, "xfrm",
-              "there is no device for the router's own packets (dummy): those that name no address are not "
-              "protected, and "
-              "errors about decrypted packets are dropped");
+              "cannot create a dummy interface (modprobe dummy): local packets without an explicit source "
+              "address are not protected, and ICMP errors about decrypted packets are dropped");
     dp->told_own = err != E_OK;
 }
 
@@ -51,7 +50,7 @@ err_t xfrm_own_apply(struct xfrm_datapath *dp, const struct datapath_state *stat
 {
     if (dp->own.device == 0)
         return E_OK;
-    *why = "the kernel refuses policy rules for the router's own packets";
+    *why = "the kernel rejected the policy rules for locally originated packets";
     err_t err = own_way_look(&dp->own);
     return err == E_OK ? own_way_apply(&dp->own, state) : err;
 }

@@ -57,17 +57,17 @@ static err_t open_probe(struct xfrm_datapath *dp, const char **why)
     if (dp->probe_tun >= 0)
         return E_OK;
     probe_name(dp, name);
-    *why = "no TUN device to see the kernel's counters on (tun)";
+    *why = "cannot create the TUN interface for AES-GCM counter probes (modprobe tun)";
     err_t err = tun_open(name, &dp->probe_tun);
     if (err != E_OK)
         return err;
     tun_relax(name);
-    *why = "no route to the probe device";
+    *why = "cannot add the route to the probe interface";
     if ((err = route_to_device(dp, name)) != E_OK) {
         xfrm_probe_close(dp);
         return err;
     }
-    *why = "no socket for probes";
+    *why = "cannot open the probe socket";
     dp->probe_udp = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (dp->probe_udp < 0) {
         xfrm_probe_close(dp);
@@ -109,7 +109,7 @@ static err_t draw(struct xfrm_datapath *dp, const struct xfrm_sa *sa, const char
     const uint32_t tries = (uint32_t)XFRM_PROBE_TRIES_FACTOR << dp->sid_bits;
     for (uint32_t i = 0; i < tries; i++) {
         uint32_t sid;
-        *why = "the kernel takes no outbound AES-GCM SA";
+        *why = "the kernel rejected an outbound AES-GCM SA";
         err_t err = xfrm_sa_add(dp, sa);
         if (err != E_OK)
             return err;
@@ -119,26 +119,25 @@ static err_t draw(struct xfrm_datapath *dp, const struct xfrm_sa *sa, const char
             (err = xfrm_ledger_add(&dp->ledger, sa->spi, sid)) == E_OK)
             return E_OK;
         err_t gone = xfrm_sa_delete(dp, sa);
-        *why = repeats
-                   ? "the kernel module esp4_offload is loaded, with which AES-GCM nonces would come twice"
-                   : "a probe of the kernel's AES-GCM counter did not come back; does a firewall stop it?";
+        *why = repeats ? "the kernel module esp4_offload is loaded and would reuse AES-GCM nonces"
+                       : "the AES-GCM counter probe was lost; check the local firewall";
         if (err != E_OK || gone != E_OK)
             return err != E_OK ? err : gone;
     }
-    *why = "our sender id was never drawn";
+    *why = "the kernel chose no AES-GCM IV that matches this member's sender ID";
     return E_TIMEOUT;
 }
 
 err_t xfrm_probe_draw(struct xfrm_datapath *dp, const struct xfrm_sa *sa, const char **why)
 {
-    *why = "no sender id of ours is left for this AES-GCM key";
+    *why = "no unused sender ID is left for this AES-GCM key";
     if (xfrm_ledger_left(&dp->ledger, sa->spi, dp->sids, dp->sid_count) == 0)
         return E_FULL;
     err_t err = open_probe(dp, why);
     if (err != E_OK)
         return err;
     struct xfrm_policy policy = xfrm_probe_policy(&dp->site, sa->spi);
-    *why = "the kernel refuses a policy for probes";
+    *why = "the kernel rejected the XFRM policy for probes";
     if ((err = xfrm_policy_put(dp, &policy)) == E_OK)
         err = draw(dp, sa, why);
     err_t gone = xfrm_policy_delete(dp, &policy);

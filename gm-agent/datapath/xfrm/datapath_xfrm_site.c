@@ -76,10 +76,10 @@ static err_t read_wan(int fd, struct xfrm_site *site, const struct gm_datapath_c
             site->wan_mtu = wan->mtu;
         there = there || wan->index != 0;
     }
-    *why = "there is no WAN device of that name";
+    *why = "the WAN interface does not exist";
     if (!there)
         return E_NOT_FOUND;
-    *why = "the WAN device has no IPv4 address";
+    *why = "the WAN interface has no IPv4 address";
     return choose_address(site, config) ? E_OK : E_NOT_FOUND;
 }
 
@@ -91,7 +91,7 @@ static err_t read_vrf(struct netlink_route *netlink, struct xfrm_site *site, con
         struct link_info wan, master = {.vrf_table = 0};
         if (site->wan[i].index == 0)
             continue;
-        *why = "the VRF of the WAN device cannot be read";
+        *why = "cannot read the VRF of the WAN interface";
         err_t err = netlink_link_by_index(netlink, site->wan[i].index, &wan);
         if (err == E_OK && wan.master != 0)
             err = netlink_link_by_index(netlink, wan.master, &master);
@@ -135,12 +135,12 @@ static err_t read_near(struct netlink_route *netlink, struct xfrm_site *site,
 static err_t look_around(struct xfrm_site *site, const struct gm_datapath_config *config, const char **why)
 {
     struct netlink_route *netlink = NULL;
-    *why = "no route socket";
+    *why = "cannot open the routing socket";
     err_t err = netlink_route_open(&netlink);
     if (err == E_OK)
         err = read_vrf(netlink, site, why);
     if (err == E_OK) {
-        *why = "the machine's networks cannot be read";
+        *why = "cannot read the connected networks";
         err = read_near(netlink, site, config);
     }
     netlink_route_close(netlink);
@@ -169,7 +169,7 @@ err_t xfrm_site_read(struct xfrm_site *site, const struct gm_datapath_config *co
     site->deny = config->deny;
     site->deny_count = config->deny_count;
     memcpy(site->own.name, config->tun, sizeof(site->own.name));
-    *why = "no socket to ask about devices";
+    *why = "cannot open a socket to query interfaces";
     int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return E_IO;

@@ -60,16 +60,16 @@ static void expect(const char *health, const char *cluster, const char *groups, 
 static void the_server_itself_comes_first(void **state)
 {
     (void)state;
-    expect(NULL, "{}", "[]", "[]", "This key server", "fails", "no ksd answers");
+    expect(NULL, "{}", "[]", "[]", "This key server", "fails", "ksd is not responding");
     expect("{\"ready\": false, \"reason\": \"there is no signing key yet\"}", THREE("true", "0"), "[]", "[]",
            "This key server", "fails", "no signing key");
     expect("{\"ready\": false, \"reason\": \"no quorum\"}", THREE("false", "0"), "[]", "[]",
            "This key server", "fails", "no quorum");
     expect("{\"ready\": true, \"reason\": \"minority: serving committed keys until 22:00\"}",
            THREE("false", "0"), MEMBER(""), "[" UP "," DONE "]", "This key server", "odd",
-           "cut off from the majority");
+           "no quorum: minority");
     expect(WELL, THREE("false", "0"), MEMBER(""), "[" UP "," DONE "]", "This key server", "odd",
-           "does not hear key server 10.1.12.2");
+           "key server 10.1.12.2 is unreachable");
     expect(WELL, THREE("true", "-7200000"), MEMBER(""), "[" DONE "]", "Clocks of key servers", "odd",
            "10.1.12.2 is off by -7200 s");
 }
@@ -77,11 +77,11 @@ static void the_server_itself_comes_first(void **state)
 static void then_whether_it_comes_and_proves_itself(void **state)
 {
     (void)state;
-    expect(WELL, THREE("true", "0"), NONE, "[]", "Reachable", "fails", "nothing has come from 10.1.13.2");
+    expect(WELL, THREE("true", "0"), NONE, "[]", "Reachable", "fails", "no packet from 10.1.13.2");
     expect(WELL, THREE("true", "0"), NONE, "[" UP "," TRACE("MM_WRONG_KEY", "x") "]", "Phase 1", "fails",
            "pre-shared keys differ");
     expect(WELL, THREE("true", "0"), NONE, "[" TRACE("MM_NO_KEY", "x") "]", "Phase 1", "fails",
-           "no pre-shared key here");
+           "no pre-shared key is configured");
     expect(WELL, THREE("true", "0"), NONE, "[" UP "]", "Registered", "fails", "fragments");
     expect(WELL, THREE("true", "0"), NONE, "[" UP "," TRACE("REG_UNKNOWN_GROUP", "requested group 7") "]",
            "Registered", "fails", "requested group 7");
@@ -91,10 +91,11 @@ static void then_whether_it_comes_and_proves_itself(void **state)
     expect(WELL, THREE("true", "0"),
            "[{\"members\": {\"members\": []}, \"barred\": {\"barred\": [{\"identity\": \"gm1.example.net\", "
            "\"address\": \"10.1.13.2\", \"by\": \"ada\", \"since\": \"2026-12-23T22:00:00.000Z\"}]}}]",
-           "[" DONE "]", "Registered", "fails", "ada put it out at 2026");
-    expect(WELL, THREE("true", "0"), NONE, "[" DONE "]", "Registered", "fails", "has not asked since");
+           "[" DONE "]", "Registered", "fails", "barred by ada at 2026");
+    expect(WELL, THREE("true", "0"), NONE, "[" DONE "]", "Registered", "fails",
+           "has not tried to register again");
     expect(WELL, THREE("true", "0"), NONE, "[" TRACE("GM_REMOVED", "x") "]", "Registered", "fails",
-           "has not asked since");
+           "has not tried to register again");
     /* what was mended since does not count */
     expect(WELL, THREE("true", "0"), MEMBER(""),
            "[" TRACE("MM_WRONG_KEY", "x") "," UP "," TRACE("REG_BARRED", "x") "," DONE "]", "Registered",
@@ -120,12 +121,12 @@ static void rekeys_and_acknowledgements_are_told_apart(void **state)
     (void)state;
     const char *fine = "[" UP "," DONE "]";
     expect(WELL, THREE("true", "0"), MEMBER(", \"missed_in_row\": 2, \"acks\": 0"), fine, "Acknowledged",
-           "open", "routers");
+           "open", "RFC 8263");
     expect(WELL, THREE("true", "0"), MEMBER(", \"missed_in_row\": 2"), fine, "Acknowledged", "fails",
            "were not acknowledged");
     expect(WELL, THREE("true", "0"),
            MEMBER(", \"missed_in_row\": 2, \"last_failure\": \"the group's newest rekey is 4, ours 2\""),
-           fine, "Rekeyed", "fails", "1700 octets, more than a packet");
+           fine, "Rekeyed", "fails", "at 1700 bytes");
 }
 
 int main(void)

@@ -97,19 +97,19 @@ static void ksctl_says_when(void **state)
     } rows[] = {
         {"rekey G1", WISH_REKEY, "Rekey of group G1 committed with seq # 12\n"},
         {"rekey G1 replace-now", WISH_REPLACE,
-         "Rekey of group G1 committed with seq # 12\nThese keys follow others: a rekey is on its way, 3 of "
+         "Rekey of group G1 committed with seq # 12\nThe request is queued: a rekey is on its way, 3 of "
          "41 members have not answered.\n"
-         "All members send on the new key from 2026-12-23T13:00:00.000Z on; the older ones are over at "
+         "All members switch to the new key by 2026-12-23T13:00:00.000Z; the old keys expire at "
          "2026-12-23T13:01:00.000Z.\n"},
         {"clear members G1", WISH_BEGIN,
-         "All 4 members of group G1 register again and change their keys\nThese keys follow others: a rekey "
+         "All 4 members of group G1 will re-register and change keys\nThe request is queued: a rekey "
          "is "
          "on its way, 3 of 41 members have not answered.\n"
-         "All members send on the new key from 2026-12-23T13:00:00.000Z on; the older ones are over at "
+         "All members switch to the new key by 2026-12-23T13:00:00.000Z; the old keys expire at "
          "2026-12-23T13:01:00.000Z.\n"},
         {"clear members G1 now", WISH_BEGIN_NOW,
-         "All keys of group G1 are deleted. Its 4 members register again, and are without traffic until "
-         "then\n"},
+         "All keys of group G1 deleted. Traffic is interrupted until its 4 members have "
+         "re-registered\n"},
     };
     struct fixture *f = *state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {

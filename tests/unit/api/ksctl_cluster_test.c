@@ -31,7 +31,7 @@ static void a_hash_that_was_not_taken_yet_is_not_shown(void **state)
 {
     struct run run = ksctl(*state, "cluster status");
     assert_int_equal(run.code, 0);
-    assert_non_null(strstr(run.out, "Compared   : not compared yet\nState hash : not taken yet"));
+    assert_non_null(strstr(run.out, "Compared   : not compared yet\nState hash : not computed yet"));
     assert_null(strstr(run.out, "Minority"));
     run_close(&run);
 }

@@ -400,7 +400,7 @@ static void a_backup_becomes_a_file_or_nothing(void **state)
     run =
         ksctl_of_impostor(f, "HTTP/1.0 200 OK\r\nContent-Type: application/octet-stream\r\n\r\nsealed", line);
     assert_int_equal(run.code, 0);
-    assert_non_null(strstr(run.out, "6 octets"));
+    assert_non_null(strstr(run.out, "6 bytes"));
     run_close(&run);
     assert_int_equal(stat(file, &st), 0);
     assert_int_equal(st.st_mode & 0777, 0600);

@@ -178,7 +178,7 @@ static void each_route_takes_its_role(void **state)
     assert_nothing_asked(&r->f);
     struct mail mail;
     add_token(&r->f, "ksd_aud", "auditor", ROLE_AUDITOR, FIXTURE_NOW_MS + 1000);
-    expect(ask(r, "ksd_aud", "audit verify"), 0, "Whole");
+    expect(ask(r, "ksd_aud", "audit verify"), 0, "Audit log intact");
     expect(ask(r, "ksd_aud", "rekey G1"), 1, "this takes operator");
     assert_true(mailbox_take(r->f.mailbox, &mail));
     assert_string_equal(mail.audit.who, "auditor");
@@ -236,7 +236,7 @@ static void a_renewed_certificate_is_shown_at_once(void **state)
     snprintf(words, sizeof(words), "--pin %s show livez", r->pin);
     expect(ksctl_at(&r->f, r->url, words), 0, "");
     snprintf(words, sizeof(words), "--pin %s show livez", old);
-    expect(ksctl_at(&r->f, r->url, words), 3, "its log names");
+    expect(ksctl_at(&r->f, r->url, words), 3, "certificate is not trusted");
 }
 
 static void guessing_ends_soon(void **state)
@@ -265,9 +265,9 @@ static void the_server_has_to_prove_itself(void **state)
     snprintf(words, sizeof(words), "--pin %s show livez", r->pin);
     expect(ksctl_at(&r->f, r->url, words), 0, "");
     expect(ksctl_at(&r->f, r->url, "--pin sha256//AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA= show livez"),
-           3, "its log names");
+           3, "certificate is not trusted");
     setenv("KSCTL_TOKEN", "ksd_see", 1);
-    expect(ksctl_at(&r->f, "http://192.0.2.1:8480", "show livez"), 2, "not sent in clear");
+    expect(ksctl_at(&r->f, "http://192.0.2.1:8480", "show livez"), 2, "token over plain HTTP");
     unsetenv("KSCTL_TOKEN");
 }
 

@@ -94,7 +94,7 @@ static void ksctl_has_the_words_of_routers(void **state)
     assert_int_equal(run.code, 0);
     assert_non_null(strstr(run.out, "Trustpoint company:\n    Subject Name:\n    CN=company\n"));
     assert_non_null(strstr(run.out, "CRL: none"));
-    assert_non_null(strstr(run.out, "This key server shows CN=peer, valid until 2028-01-15"));
+    assert_non_null(strstr(run.out, "This key server presents CN=peer, valid until 2028-01-15"));
     run_close(&run);
     run = ksctl(f, "show crypto pki certificates");
     assert_int_equal(run.code, 0);

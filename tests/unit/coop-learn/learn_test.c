@@ -165,10 +165,9 @@ static void the_octets_that_changed_are_shown(void **state)
         const char *a, *b, *told;
     } cases[] = {
         {"priority 100 of 3", "priority 101 of 3",
-         "payload 2, NOTIFY: 41 octets, 41 octets\n  at 35: 30, 31\n"},
-        {"100 of 3", "101 of 4",
-         "payload 2, NOTIFY: 32 octets, 32 octets\n  at 26: 30, 31\n  at 31: 33, 34\n"},
-        {"name is G1.", "name is GROUP1.", "payload 2, NOTIFY: 35 octets, 39 octets\n  at 33: , 524f5550\n"},
+         "payload 2, NOTIFY: 41 bytes, 41 bytes\n  at 35: 30, 31\n"},
+        {"100 of 3", "101 of 4", "payload 2, NOTIFY: 32 bytes, 32 bytes\n  at 26: 30, 31\n  at 31: 33, 34\n"},
+        {"name is G1.", "name is GROUP1.", "payload 2, NOTIFY: 35 bytes, 39 bytes\n  at 33: , 524f5550\n"},
         {"same", "same", ""},
     };
     meet();

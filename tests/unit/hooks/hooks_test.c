@@ -36,8 +36,8 @@ static void a_configuration_is_checked_in_full(void **state)
     } wrong[] = {
         {"hooks = ();", "hooks: expected a list of 1"},
         {"hooks = ( { name = \"x\"; pattern = \"(\"; command = [ \"/bin/true\" ]; } );", "pattern \"(\""},
-        {"hooks = ( { name = \"x\"; pattern = \"x\"; command = [ \"true\" ]; } );", "the whole path"},
-        {"hooks = ( { name = \"x\"; pattern = \"x\"; command = [ ]; } );", "a list of 1 to 16 words"},
+        {"hooks = ( { name = \"x\"; pattern = \"x\"; command = [ \"true\" ]; } );", "an absolute path"},
+        {"hooks = ( { name = \"x\"; pattern = \"x\"; command = [ ]; } );", "a list of 1 to 16 strings"},
         {"hooks = ( { name = \"x\"; pattern = \"x\"; shell = \"rm\"; } );", "shell"},
     };
     struct conf_error error;

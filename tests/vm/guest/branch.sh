@@ -31,7 +31,7 @@ check "pings end" netlab_wait 40 ping_ended roll12
 check "no packet lost from 1 to 2 over rollovers and a clock step of an hour" ping_lost_none roll12
 netlab_wait 20 ping_ended roll31
 check "no packet lost from 3 to 1 over rollovers" ping_lost_none roll31
-check "the agent did not take its own changes for somebody else's" not log_at_least gm1 'somebody changed' 1
+check "the agent did not take its own changes for somebody else's" not log_at_least gm1 'changed externally' 1
 
 # Right after a takeover, so that the next key comes when the agent is back.
 sends_on() { netlab_in gm1 ip xfrm policy list dir out | grep -o 'spi 0x[0-9a-f]*' | head -n 1; }
@@ -52,7 +52,7 @@ check "the key that sends changes again" netlab_wait 20 sends_on_another
 ping_start hand12 1 2 400 0.02
 netlab_stop gm1 USR2
 check "after SIGUSR2 the keys are still in the kernel" test -n "$(sends_on)"
-check "and that is said" log_at_least gm1 'left to the next agent' 1
+check "and that is said" log_at_least gm1 'kept for the next agent' 1
 start_gm 1
 check "the new agent registers" netlab_wait 20 bash -c ". /suite/lib.sh; [ \$(grep -c GM_REGS_COMPL $NETLAB_DIR/gm1.log) -ge 3 ]"
 check "it took over what was left" log_at_least gm1 'taken over' 2

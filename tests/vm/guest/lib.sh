@@ -74,7 +74,7 @@ let_go() {
         before=("${before[@]:1}")
     done
 }
-rules='our nftables table; put back' policies='SAs and .*put back'
+rules='nftables table was changed externally; restored' policies='SAs and .*restored'
 # seen NAMESPACE DEVICE FILTER COMMAND...: how many packets that match are on the device while the command runs.
 seen() {
     local ns=$1 device=$2 filter=$3

@@ -74,7 +74,7 @@ check "and not in clear" [ "$(netlab_count "$NETLAB_DIR/seen.pcap" 'dst host 239
 
 # 5. multicast of a host, by multicast routes. The kernel asks for their policy with no source at all.
 route() { netlab_start "mroute-$1" "$1" mroute "192.168.13.10,239.1.1.1,$2"; netlab_wait 5 grep -q routes "$NETLAB_DIR/mroute-$1.log"; }
-stays() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep 'This router .*multicast, which this router routes, but not by wan0'; }
+stays() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep 'This router .*multicast is not routed through wan0'; }
 check "site 1 routes multicast, but not to the WAN" route gm1 lan0,gdoi0
 check "show says that none reaches the group" stays
 netlab_stop mroute-gm1

@@ -13,7 +13,7 @@ for i in 1 2; do
 done
 sed -i 's/address = "10.1.13.2"; port = 848;/name = "branch13.example.net";/' "$NETLAB_DIR/gm1.conf"
 gm1() { netlab_in gm1 "$@"; }
-waits() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep -q 'Waits for'; }
+waits() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep -q 'Waiting for'; }
 lease() { # OLD NEW
     ip -n q-gm1 addr del "$1/24" dev wan0
     [ -z "$2" ] || ip -n q-gm1 addr add "$2/24" dev wan0

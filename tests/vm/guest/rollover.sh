@@ -46,7 +46,7 @@ check "no packet lost from 1 to 2" ping_lost_none roll12
 check "no packet lost from 2 to 1" ping_lost_none roll21
 check "no packet lost from the user data path at 3 to 1" ping_lost_none mixed31
 for name in roll12 roll21 mixed31; do grep transmitted "$NETLAB_DIR/$name.log"; done
-check "nobody took its own changes for somebody else's" not grep -q 'somebody changed' "$NETLAB_DIR/gm1.log" "$NETLAB_DIR/gm2.log"
+check "nobody took its own changes for somebody else's" not grep -q 'changed externally' "$NETLAB_DIR/gm1.log" "$NETLAB_DIR/gm2.log"
 wire_stop $((pings * 4)) $rollovers 0 4
 check "nothing protected was seen in clear on the WAN" [ "$(clear_packets wire)" = 0 ]
 suite_end

@@ -111,7 +111,7 @@ ip -n q-gm1 route replace default via 10.64.0.1
 not asks h1 192.168.14.10
 not asks gm1 -I 192.168.13.1 192.168.14.10
 check "an uplink that nobody named: it is counted" counter_above 1 no_key "$before"
-names_lte() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep -q 'routes lead by lte0'; }
+names_lte() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep -q 'routes use lte0'; }
 check "and named" names_lte
 ip -n q-gm1 route replace default via 10.1.13.1
 check "back at the first one traffic goes on" netlab_wait 10 pings 1 2

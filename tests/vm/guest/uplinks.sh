@@ -69,7 +69,7 @@ netlab_in gm1 ip xfrm policy deleteall
 to_wan 10.2.13.1
 netlab_in h1 ping -q -c 3 -i 0.1 -W 1 192.168.14.10 > /dev/null
 netlab_wait 10 pings 1 2
-check "the policies are put back" log_at_least gm1 'put back' 1
+check "the policies are put back" log_at_least gm1 '; restored' 1
 ip -n "$(netlab_ns gm1)" link del wan1
 check "when its device is gone traffic goes by the first one" netlab_wait 10 pings 1 2
 netlab_link wan gm1b 10.2.13.1/24 gm1 wan1 10.2.13.2/24

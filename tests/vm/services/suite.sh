@@ -21,7 +21,7 @@ systemctl daemon-reload
 gm1() { netlab_in gm1 "$@"; }
 is_active() { [ "$(systemctl is-active $unit)" = active ]; }
 registered() { gm-agent show crypto gdoi | grep -q 'Registration status *: Registered$'; }
-waits() { gm-agent show crypto gdoi | grep 'Waits for'; }
+waits() { gm-agent show crypto gdoi | grep 'Waiting for'; }
 main_pid() { systemctl show -p MainPID --value $unit; }
 in_clear() { netlab_count "$NETLAB_DIR/wire.pcap" 'src net 192.168.13.0/24 and not ip proto 50'; }
 

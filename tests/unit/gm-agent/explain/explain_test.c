@@ -80,7 +80,7 @@ static void a_group_or_a_member_that_is_not_known_there(void **state)
     w->ks[0].refuses = true;
     world_start(w);
     world_run(w, 20000);
-    fails_at(w, "Registered", "no such group, or this member is not on its list");
+    fails_at(w, "Registered", "does not exist, or this member is not authorized");
     world_close(w);
 }
 
@@ -136,7 +136,7 @@ static void acknowledgements_that_are_blocked(void **state)
         world_push(w, push);
         world_run(w, 10000);
     }
-    fails_at(w, "Acknowledged", "sent rekey 1 again 2 times though it was answered");
+    fails_at(w, "Acknowledged", "keeps retransmitting rekey 1 (2 times)");
     w->agent.transport = REKEY_TRANSPORT_MULTICAST; /* repeated always */
     all_is_well(w);
     world_close(w);
@@ -149,7 +149,7 @@ static void fragments_that_are_dropped(void **state)
     w->lose_longer = 280; /* message 2 of PULL is longer, all before it are shorter */
     world_start(w);
     world_run(w, 30000);
-    fails_at(w, "Registered", "fragments are dropped on the way");
+    fails_at(w, "Registered", "fragments are dropped in transit");
     assert_null(strstr(w->agent.failure, "group known"));
     world_close(w);
 }
@@ -173,7 +173,7 @@ static void a_policy_that_this_machine_cannot_do(void **state)
     w = world_registered(2);
     w->apply_err = E_UNSUPPORTED;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_DEVICES});
-    fails_at(w, "Data path installed", "cannot be installed: test");
+    fails_at(w, "Data path installed", "cannot install keys and rules: test");
     world_close(w);
 }
 
@@ -183,9 +183,9 @@ static void a_key_that_ended_at_one_member(void **state)
     struct world *w = world_registered(1);
     w->ks[0].dead = true;
     world_run(w, 3700 * 1000);
-    fails_at(w, "Key server reachable", "no key server answers");
+    fails_at(w, "Key server reachable", "no key server responds");
     w->agent.stuck = STUCK_NOWHERE; /* nobody has asked since: the keys are what is missing */
-    fails_at(w, "Rekeyed", "all its keys have ended");
+    fails_at(w, "Rekeyed", "all keys have expired");
     world_close(w);
 }
 
@@ -204,7 +204,7 @@ static void a_rekey_that_somebody_replays(void **state)
     world_run(w, 1000);
     all_is_well(w); /* it does no harm, and is named */
     assert_int_equal(explain.steps[6].verdict, EXPLAIN_ODD);
-    assert_non_null(strstr(explain.steps[6].found, "an old rekey came again from 10.1.11.2"));
+    assert_non_null(strstr(explain.steps[6].found, "rejected an old rekey from 10.1.11.2"));
     world_close(w);
 }
 
@@ -217,7 +217,7 @@ static void a_black_hole(void **state)
         .targets = {
             {.addr = addr_v4(192, 168, 14, 10), .verdict = PATH_BLACK_HOLE, .full = 1422, .passes = 1300}}};
     probe = &holes;
-    fails_at(w, "MTU", "192.168.14.10: packets of 1300 octets pass, of 1422 vanish");
+    fails_at(w, "MTU", "192.168.14.10: 1300-byte packets pass, 1422-byte packets");
     world_close(w);
 }
 
@@ -226,7 +226,7 @@ static void an_unknown_spi(void **state)
     (void)state;
     struct world *w = world_registered(1);
     now[DP_INVALID_SPI] = (struct datapath_counter){.count = 3, .last_src = addr_v4(10, 1, 14, 2)};
-    fails_at(w, "SPI known", "10.1.14.2 sends under a key that is not here");
+    fails_at(w, "SPI known", "10.1.14.2 is sending with an unknown SPI");
     world_close(w);
     w = world_open(1, 1); /* it was just started: others send, and no rekey was missed */
     all_is_well(w);
@@ -240,7 +240,7 @@ static void esp_that_is_dropped(void **state)
     before[DP_ENCAPS].count = before[DP_DECAPS].count = 1000;
     now[DP_ENCAPS] = (struct datapath_counter){.count = 1030, .last_dst = addr_v4(192, 168, 14, 10)};
     now[DP_DECAPS].count = 1000;
-    fails_at(w, "ESP both ways", "30 ESP packets left");
+    fails_at(w, "ESP both ways", "30 ESP packets sent");
     world_close(w);
 }
 
@@ -254,7 +254,7 @@ static void a_wrong_deny_entry(void **state)
     w->config.datapath.deny_count = 0; /* and at the other end */
     now[DP_NOT_IPSEC] = (struct datapath_counter){
         .count = 2, .last_src = addr_v4(192, 168, 14, 10), .last_dst = addr_v4(192, 168, 13, 10)};
-    fails_at(w, "ESP both ways", "192.168.14.10 to 192.168.13.10 come in clear");
+    fails_at(w, "ESP both ways", "192.168.14.10 to 192.168.13.10 arrive in cleartext");
     world_close(w);
 }
 
@@ -263,7 +263,7 @@ static void packets_out_of_time(void **state)
     (void)state;
     struct world *w = world_registered(1);
     now[DP_TIME_REPLAY] = (struct datapath_counter){.count = 9, .last_src = addr_v4(10, 1, 14, 2)};
-    fails_at(w, "Clock", "out of the group's window of time");
+    fails_at(w, "Clock", "outside the anti-replay window");
     world_close(w);
 }
 

@@ -89,7 +89,7 @@ static void a_multicast_that_does_not_come_is_named(void **state)
     miss_a_rekey(w, 0x1002);
     world_run(w, AGENT_ASK_GAP_MS * 3 / 2 + AGENT_PUSH_WAIT_MS + 5000);
     assert_string_equal(w->agent.owed.why,
-                        "the group's newest rekey is 1, ours 0: it did not come to 239.1.1.1");
+                        "the group's newest rekey is 1, ours 0: not received on 239.1.1.1");
     world_close(w);
 }
 

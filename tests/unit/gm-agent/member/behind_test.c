@@ -40,7 +40,7 @@ static void a_gap_between_two_rekeys_makes_it_register(void **state)
     assert_int_equal(w->acks.count, 1); /* that one is installed */
     assert_int_equal(w->out_spi, 0x1001);
     assert_int_equal(event_count(EV_GM_BEHIND), behind + 1);
-    assert_string_equal(w->agent.owed.why, "rekey 2 came behind 0: one was missed");
+    assert_string_equal(w->agent.owed.why, "rekey 2 arrived after 0: a rekey was missed");
     world_run(w, AGENT_DELETE_JITTER_MS + 1000);
     assert_int_equal(w->ks[0].registered, 2);
     assert_true(world_receives(w, 0x1001) && world_receives(w, 0x1002) && world_receives(w, 0x1003));
@@ -57,7 +57,7 @@ static void without_a_sender_id_that_is_left_it_registers_once(void **state)
     w->agent.sid_bits = 8;
     w->apply_err = E_FULL;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_DEVICES});
-    assert_string_equal(w->agent.owed.why, "its sender ids are used up");
+    assert_string_equal(w->agent.owed.why, "sender IDs exhausted");
     world_run(w, 10000);
     assert_int_equal(w->ks[0].registered, 2);
     world_run(w, 60000); /* new ones did not help */

@@ -123,7 +123,7 @@ static void files_that_do_not_fit_together_are_named(void **state)
 {
     (void)state;
     write_key(&server, NULL, 0600);
-    refuse("not that of the first certificate");
+    refuse("does not match the first certificate");
     write_key(&member, NULL, 0644);
     refuse("0640");
     write_key(&member, "secret", 0600);
@@ -133,7 +133,7 @@ static void files_that_do_not_fit_together_are_named(void **state)
     refuse("expected a private key");
     write_key(&member, NULL, 0600);
     write_certs(cert_path, &middle, &member); /* the wrong way round */
-    refuse("not that of the first certificate");
+    refuse("does not match the first certificate");
     unlink(cert_path);
     refuse("No such file");
     fclose(create(cert_path));
@@ -143,7 +143,7 @@ static void files_that_do_not_fit_together_are_named(void **state)
     refuse("not valid for this use");
     write_certs(ca_path, &root, NULL);
     assert_int_equal(chmod(ca_path, 0666), 0);
-    refuse("only its owner");
+    refuse("only by its owner");
 }
 
 static void revocation_lists_lie_beside_the_anchors(void **state)
@@ -165,7 +165,7 @@ static void revocation_lists_lie_beside_the_anchors(void **state)
     gm_config_close(&config);
     snprintf(line, sizeof(line), "trust_anchors = [ \"%s\" ];", crl_path);
     assert_err(load(line), E_CONFIG);
-    assert_non_null(strstr(error.message, "authority"));
+    assert_non_null(strstr(error.message, "CA certificate"));
 }
 
 /* --- registration --- */

@@ -57,7 +57,7 @@ static void a_range_without_its_route_is_named(void **state)
     const struct router_report without = look();
     assert_int_equal(without.count, 1);
     assert_string_equal(without.lines[0],
-                        "what this router itself sends to 192.168.0.0/16 leaves from 10.1.13.2, in "
+                        "locally originated traffic to 192.168.0.0/16 leaves from 10.1.13.2, in "
                         "cleartext: ip route replace 192.168.0.0/16 via GATEWAY src 192.168.13.1");
     ip("ip route add 192.168.0.0/16 via 10.1.13.1 src 192.168.13.1");
     assert_int_equal(look().count, 0);

@@ -83,7 +83,7 @@ static void a_member_that_no_key_server_answers(void **state)
     (void)state;
     struct world *w = world_open(2, 3);
     struct status_view view = view_of(w);
-    view.waits = "a key server that answers";
+    view.waits = "a key server to respond";
     write_all(&view, "alone");
     world_close(w);
 }
@@ -100,7 +100,7 @@ static void a_member_that_is_registered(void **state)
     assert_non_null(strstr(answer, "\n10.1.20.2       10.1.11.2       "));
     view.line = "show crypto gdoi group G2";
     status_text(&view, STATUS_SHOW_GROUP, answer, sizeof(answer));
-    assert_string_equal(answer, "% no such group; this member is of G1\n");
+    assert_string_equal(answer, "% no such group; this member belongs to G1\n");
     world_close(w);
 }
 

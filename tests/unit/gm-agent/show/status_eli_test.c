@@ -25,7 +25,7 @@ static void the_short_form_names_what_works(void **state)
     assert_int_equal(len, strlen(answer));
     assert_has("CryptoEngine Software Crypto Engine details: state = Active\n");
     assert_has(" Data path     : xfrm\n Capability    : esp-aes 256 esp-sha256-hmac, nftables\n");
-    assert_has(" Tried now     : 3, working: 2\n");
+    assert_has(" Tested        : 3, working: 2\n");
     assert_null(strstr(answer, "refused"));
 }
 

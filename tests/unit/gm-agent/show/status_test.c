@@ -288,7 +288,7 @@ static void dataplane_shows_the_classes_that_were_seen_and_the_threads(void **st
     assert_has("Data-plane statistics for group G1:\n    #pkts encrypt            : 0           #pkts "
                "decrypt            : 0\n");
     assert_has("\nData path : user\n#pkts encaps : 7, #pkts decaps : 0\n");
-    assert_has("    are not counted by this data path\n");
+    assert_has("    not counted by this data path\n");
     assert_null(strstr(answer, "Threads"));
     view.has_dscp = true;
     status_text(&view, STATUS_SHOW_DATAPLANE, answer, sizeof(answer));
@@ -300,7 +300,7 @@ static void dataplane_shows_the_classes_that_were_seen_and_the_threads(void **st
     view.lanes[1] = (struct datapath_lane){0, 9, false};
     status_text(&view, STATUS_SHOW_DATAPLANE, answer, sizeof(answer));
     assert_has(
-        "Classes (DSCP) of clear packets:\n"
+        "Classes (DSCP) of cleartext packets:\n"
         "    DF    ( 0): #pkts encaps 0, #bytes encaps 0, #pkts decaps 4, #bytes decaps 4000000000000\n"
         "    EF    (46): #pkts encaps 3, #bytes encaps 300, #pkts decaps 0, #bytes decaps 0\n"
         "Threads : 2\n"

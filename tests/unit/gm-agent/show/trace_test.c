@@ -84,10 +84,10 @@ static void a_protected_packet_is_followed_to_the_wan(void **state)
     assert_step(&r, 0, "registration", "policy of group G1 from key server 10.1.11.2, 1 keys");
     assert_step(&r, 1, "policy",
                 "entry 1 of 2 of the group: permit ip 192.168.13.0 0.0.0.255 192.168.14.0 0.0.0.255");
-    assert_step(&r, 2, "direction", "both: sends protected, takes protected only");
+    assert_step(&r, 2, "direction", "both: sends encrypted, accepts only encrypted");
     assert_step(&r, 3, "key", "SPI 0x00001001, esp-256-aes esp-sha256-hmac, 3599 s left");
     /* 20 + 8 + 16 + 1402 up to 1408 + 16 */
-    assert_step(&r, 4, "size", "1400 octets become 1468 on the WAN: its MTU must be that or more");
+    assert_step(&r, 4, "size", "1400 bytes become 1468 on the WAN, which must fit the path MTU");
     assert_int_equal(traced(w, "wan tcp 192.168.14.7 443 192.168.13.9 1234").verdict, TRACE_DROP);
     assert_int_equal(traced(w, "wan tcp 192.168.14.7 443 192.168.13.9 1234").counter, DP_NOT_IPSEC);
     assert_int_equal(traced(w, "esp 0x1001 tcp 192.168.14.7 443 192.168.13.9 1234").verdict, TRACE_OPEN);
@@ -101,7 +101,7 @@ static void ipv6_packets_are_followed_alike(void **state)
     w->agent.selectors[0] = selector("2001:db8:13::/48", "2001:db8:14::/48");
     struct trace_result r = traced(w, "lan tcp 2001:db8:13::9 1234 2001:db8:14::7 443 size 1400");
     assert_int_equal(r.verdict, TRACE_PROTECT);
-    assert_step(&r, 4, "size", "1400 octets become 1488 on the WAN: its MTU must be that or more");
+    assert_step(&r, 4, "size", "1400 bytes become 1488 on the WAN, which must fit the path MTU");
     r = traced(w, "lan tcp 2001:db8:14::7 1234 2001:db8:13::9 443");
     assert_int_equal(r.verdict, TRACE_CLEAR);
     r = traced(w, "lan icmp6 fe80::1 ff02::1");
@@ -123,7 +123,7 @@ static void what_would_be_dropped_names_its_counter(void **state)
     r = traced(w, "lan icmp 192.168.13.9 192.168.14.7");
     assert_int_equal(r.verdict, TRACE_DROP);
     assert_int_equal(r.counter, DP_NO_KEY);
-    assert_step(&r, 3, "key", "none to send on");
+    assert_step(&r, 3, "key", "no outbound key");
     world_close(w);
 }
 
@@ -134,7 +134,7 @@ static void before_the_first_registration_the_door_is_closed_or_open_by_choice(v
     struct trace_result r = traced(w, "lan icmp 192.168.13.9 192.168.14.7");
     assert_int_equal(r.verdict, TRACE_DROP);
     assert_step(&r, 0, "registration", "none: closed (fail-close)");
-    assert_step(&r, 1, "policy", "no policy is known: only key management and local entries pass");
+    assert_step(&r, 1, "policy", "no policy yet: only key management traffic and local deny entries pass");
     assert_int_equal(traced(w, "wan icmp 192.168.14.7 192.168.13.9").verdict, TRACE_DROP);
     assert_int_equal(traced(w, "lan udp 192.168.13.9 848 192.168.14.7 848").verdict, TRACE_CLEAR);
     w->config.datapath.direction = DATAPATH_RECEIVE_ONLY;
@@ -144,7 +144,7 @@ static void before_the_first_registration_the_door_is_closed_or_open_by_choice(v
     w->config.datapath.fail_open = true;
     r = traced(w, "lan icmp 192.168.13.9 192.168.14.7");
     assert_int_equal(r.verdict, TRACE_CLEAR);
-    assert_step(&r, 0, "registration", "none: open (fail_open)");
+    assert_step(&r, 0, "registration", "none: open (fail_close = false)");
     world_close(w);
 }
 
@@ -241,7 +241,7 @@ static void the_verdict_is_that_of_the_packet_path(void **state)
         if (r.verdict != (foreign ? TRACE_CLEAR : verdict_of(real)))
             fail_msg("%s: %s, and the path says %d", line, trace_verdict_name(r.verdict), real);
         char size[64];
-        snprintf(size, sizeof(size), "%zu octets become %zu on", p.len, len);
+        snprintf(size, sizeof(size), "%zu bytes become %zu on", p.len, len);
         if (real == ESP_TO_WAN)
             assert_non_null(strstr(r.steps[4].text, size));
         seen[r.verdict]++;
@@ -270,7 +270,7 @@ static void the_answer_is_text_or_json_and_never_has_a_key(void **state)
     assert_false(json);
     status_text(&view, STATUS_TRACE, answer, sizeof(answer));
     assert_non_null(strstr(answer,
-                           "Packet : icmp 192.168.13.9 -> 192.168.14.7, 100 octets, clear, from the LAN\n"
+                           "Packet : icmp 192.168.13.9 -> 192.168.14.7, 100 bytes, clear, from the LAN\n"
                            "  1. registration : "));
     assert_non_null(strstr(answer, "Verdict: protected, leaves "));
     view.line = "trace wan icmp 192.168.14.7 192.168.13.9 json";
@@ -286,7 +286,7 @@ static void the_answer_is_text_or_json_and_never_has_a_key(void **state)
     json_decref(root);
     view.line = "trace wan icmp";
     status_text(&view, STATUS_TRACE, answer, sizeof(answer));
-    assert_string_equal(answer, "% trace: source and destination are addresses of one family\n");
+    assert_string_equal(answer, "% trace: expected source and destination addresses in the same family\n");
     world_close(w);
 }
 

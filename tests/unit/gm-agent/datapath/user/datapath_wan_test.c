@@ -38,7 +38,7 @@ static void hosts_talk_by_a_device_that_came_anew(uint32_t threads)
         enter(net, GM1);
         run("ip link del wan0");
         assert_err(apply_anew(net, &why), E_NOT_FOUND);
-        assert_string_equal(why, "the WAN device is not there");
+        assert_string_equal(why, "the WAN interface does not exist");
         make_wan_anew(net);
         assert_ok(apply_anew(net, &why));
         exchange(net, 100);
