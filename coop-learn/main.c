@@ -27,12 +27,25 @@ struct options {
 
 static int usage(FILE *to, int code)
 {
-    fprintf(to, "usage: coop-learn --listen ADDRESS --peer ADDRESS --psk-file FILE --out FILE\n"
-                "                  [--note TEXT] [--begin] [--doi 1 | 2] [--seconds N]\n"
-                "       coop-learn diff FILE FILE [MESSAGE]\n"
-                "       coop-learn -V\n"
-                "Writes down what a key server of yours says to its peer. The file holds that group's keys.\n"
-                "Exit codes: 0 done, 1 it failed or the messages differ, 2 wrong command line\n");
+    fputs("usage: coop-learn --listen ADDRESS --peer ADDRESS --psk-file FILE --out FILE\n"
+          "       coop-learn diff FILE FILE [MESSAGE]\n"
+          "\n"
+          "Record the decrypted COOP messages that your key server sends to a peer, or\n"
+          "compare two transcripts. A transcript contains group keys: use a lab group.\n"
+          "\n"
+          "  --listen ADDRESS[:PORT]  local address (default port 848)\n"
+          "  --peer ADDRESS           key server to record (up to 8)\n"
+          "  --psk-file FILE          file that contains the IKE pre-shared key\n"
+          "  --out FILE               transcript to append to\n"
+          "  --note TEXT              label to store in every record\n"
+          "  --begin                  initiate IKE phase 1 instead of waiting for the peer\n"
+          "  --doi 1|2                DOI to use with --begin (default 2)\n"
+          "  --seconds N              stop after N seconds\n"
+          "  -V, --version            print the version\n"
+          "\n"
+          "Example: coop-learn --listen 10.0.0.9 --peer 10.0.0.1 --psk-file K --out a.jsonl\n"
+          "Exit status: 0 success, 1 failure or messages differ, 2 usage error.\n",
+          to);
     return code;
 }
 

@@ -27,14 +27,14 @@ static err_t read_words(const struct conf_node *node, struct hook *hook, struct 
 static err_t read_hook(const struct conf_node *node, struct hook *hook, struct conf_error *error)
 {
     static const char *const keys[] = {"name", "pattern", "command", "every_s", "timeout_s", NULL};
-    char pattern[CONF_TEXT_MAX], why[128];
+    char *pattern = hook->pattern_text, why[128];
     hook->every_s = HOOK_EVERY_S;
     hook->timeout_s = HOOK_TIMEOUT_S;
     err_t err = conf_only(node, keys, error);
     if (err == E_OK)
         err = conf_text(node, "name", true, hook->name, sizeof(hook->name), error);
     if (err == E_OK)
-        err = conf_text(node, "pattern", true, pattern, sizeof(pattern), error);
+        err = conf_text(node, "pattern", true, pattern, sizeof(hook->pattern_text), error);
     if (err == E_OK)
         err = conf_u32(node, "every_s", false, 1, 86400, &hook->every_s, error);
     if (err == E_OK)

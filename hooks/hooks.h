@@ -25,6 +25,7 @@ enum {
 struct hook {
     char name[HOOK_NAME_MAX];
     regex_t pattern;
+    char pattern_text[CONF_TEXT_MAX];
     char words[HOOK_WORD_MAX][CONF_TEXT_MAX];
     size_t word_count;
     uint32_t every_s, timeout_s;

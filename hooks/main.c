@@ -16,9 +16,33 @@
 
 #include "base/clock.h"
 #include "base/version.h"
+#include "hooks/pattern.h"
 #include "hooks/run.h"
 
 enum { EXIT_FINE = 0, EXIT_RUNTIME = 1, EXIT_CONFIG = 2, MESSAGE_MAX = 1024 };
+
+static const char usage[] = "usage: quorate-hooks [-c FILE] [-t]\n"
+                            "\n"
+                            "Run commands when ksd or gm-agent logs a matching message.\n"
+                            "\n"
+                            "  -c FILE        configuration (default /etc/quorate/hooks.conf)\n"
+                            "  -t             check the configuration and its patterns, then exit\n"
+                            "  -V, --version  print the version\n"
+                            "\n"
+                            "Example: quorate-hooks -t -c hooks.conf\n"
+                            "Exit status: 0 success, 1 failure, 2 invalid configuration or usage.\n";
+
+static void warn_about_patterns(const struct hooks *hooks)
+{
+    char phrase[CONF_TEXT_MAX];
+    for (size_t i = 0; i < hooks->count; i++)
+        if (pattern_find_unstable(hooks->list[i].pattern_text, phrase))
+            fprintf(stderr,
+                    "%squorate-hooks: warning: hook \"%s\" depends on the text \"%s\", which is not a "
+                    "mnemonic or an IOS message and may change between releases; unless it is a group or "
+                    "member name, match the mnemonic instead\n",
+                    event_priority(4), hooks->list[i].name, phrase);
+}
 
 static int complain(const struct conf_error *error)
 {
@@ -145,13 +169,13 @@ int main(int argc, char **argv)
         else if (option == 't')
             only_check = true;
         else {
-            fprintf(option == 'h' ? stdout : stderr,
-                    "usage: quorate-hooks [-c FILE] [-t]   see quorate-hooks(8)\n");
+            fputs(usage, option == 'h' ? stdout : stderr);
             return option == 'h' ? EXIT_FINE : EXIT_CONFIG;
         }
     }
     if (hooks_config_read(&hooks, path, &error) != E_OK)
         return complain(&error);
+    warn_about_patterns(&hooks);
     int code = EXIT_FINE;
     if (only_check)
         printf("%s: configuration is valid, %zu hooks\n", path, hooks.count);

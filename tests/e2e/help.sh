@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Help and bash completion of ksctl and gm-agent, checked for every row of their command tables.
+# Help and bash completion of ksctl and gm-agent, checked for every row of their command tables;
+# help of the other tools, and the pattern warning of quorate-hooks.
 set -u
 E2E=qhp
 # shellcheck source=tests/lib/e2e.sh
@@ -64,4 +65,14 @@ check "completion continues after an argument" offers "ksctl token create noc " 
 check "completion continues after repeat" offers "gm-agent repeat 3 every 1 show lo" logging
 check "an invalid command has no completions" offers "ksctl show frob " ""
 check "an option's value is not a command" offers "gm-agent -c " ""
+
+for program in quorate-hooks coop-learn; do
+    check "$program --help fits on one screen" fits_one_screen "$program"
+    check "$program --help has an example" grep -q "^Example: $program " <("$program" --help)
+done
+hook_warnings() { quorate-hooks -t -c hooks.conf 2> hooks.log && [ "$(grep -c 'warning: hook' hooks.log)" = "$1" ]; }
+install -m 600 "$root/deploy/config/hooks.conf" hooks.conf
+check "the example hook causes no warning" hook_warnings 0
+sed -i 's/%GDOI-4-KS_GM_REVOKED/is put out/' hooks.conf
+check "a pattern that depends on wording is accepted with a warning" hook_warnings 1
 e2e_end
