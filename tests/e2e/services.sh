@@ -82,7 +82,7 @@ rm -rf --one-file-system "$tree"
 ls -l "$work/init.cpio.gz" | awk '{ print "# initramfs: " int($5 / 1000000) " MB" }'
 
 # As tests/vm/run.sh does it, but with more memory: the whole system lies in it.
-timeout -k 5 "${QUORATE_VM_LIMIT_S:-900}" nice qemu-system-x86_64 -accel tcg -icount shift=1,sleep=off -rtc clock=vm -cpu max,-cx16,la57=off -smp 1 \
+prlimit --cpu="${QUORATE_VM_LIMIT_S:-900}" nice qemu-system-x86_64 -accel tcg -icount shift=1,sleep=off -rtc clock=vm -cpu max,-cx16,la57=off -smp 1 \
     -m 1800 -nodefaults -no-user-config -display none -serial stdio -no-reboot -kernel "$kernel"/boot/vmlinuz-* -initrd "$work/init.cpio.gz" \
     -append "console=ttyS0 quiet loglevel=3 panic=-1 mitigations=off random.trust_cpu=on no_timer_check cryptomgr.notests=1 systemd.show_status=0 systemd.unified_cgroup_hierarchy=1" \
     < /dev/null 2>&1 | stdbuf -oL tr -d '\r' | tee "$work/console.log" | grep --line-buffered -E '^(ok|NOT OK|#)'

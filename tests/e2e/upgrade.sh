@@ -1,11 +1,12 @@
 #!/usr/bin/env bash
-# A rolling upgrade with two real builds: from the first release, or from the build that QUORATE_OLD names, to this one, under traffic between a
+# A rolling upgrade with two real builds: from the release given as argument (default 0a90337), or from the build that QUORATE_OLD names, to this one, under traffic between a
 # member of each. The level rises with the last server; then what came with it works, and the older build is refused.
 set -u
 E2E=qup
 . "$(dirname "$0")/../lib/e2e.sh"
-: "${QUORATE_OLD:=$("$root/tests/lib/released.sh")}"
-[ -x "$QUORATE_OLD/ksd" ] || skip "there is no older build"
+: "${QUORATE_OLD:=$("$root/tests/lib/released.sh" "${1:-0a90337}")}"
+[ -x "$QUORATE_OLD/ksd" ] || [ -n "${CI:-}" ] || skip "the older release could not be built"
+require "the older release is built" test -x "$QUORATE_OLD/ksd"
 NEW_BIN=$NETLAB_BIN
 
 cluster_says() { netlab_api "$1" /v1/cluster | jq -e "$2"; }

@@ -4,7 +4,7 @@
 set -u
 cd "$(dirname "$0")/../.." || exit
 commands=${QUORATE_BUILD:-build/dev}/compile_commands.json
-[ -s "$commands" ] || { echo "clang: skipped, $commands is not there"; exit 0; }
+[ -s "$commands" ] || { echo "clang: skipped, $commands is not there"; exit 77; }
 for tool in clang jq; do command -v $tool > /dev/null || { echo "clang: $tool is missing (deploy/install-deps)"; exit 1; }; done
 check() {
     clang -std=gnu11 -fsyntax-only -Wall -Wextra -Wshadow -Werror "$@"

@@ -4,8 +4,9 @@
 set -u
 released=0a90337
 cd "$(dirname "$0")/../.." || exit
-git cat-file -e "$released^{commit}" 2>/dev/null || { echo "lint: skipped, the history is not here"; exit 0; }
-added() { { git diff --name-only --diff-filter=A "$released" -- "$@"; git ls-files --others --exclude-standard -- "$@"; } | sort -u; }
+. tests/lib/history.sh
+need_commit $released
+added() { added_since $released "$@"; }
 wrong=0
 run() { # NAME COMMAND... < FILES
     local name=$1 files

@@ -14,8 +14,8 @@ if [ $# = 0 ]; then
     suites=(branch.sh router.sh traps.sh policies.sh paths.sh gcm.sh rekeys.sh closed.sh returns.sh firewall.sh branch.sh@6.12)
     [ "${QUORATE_LONG:-0}" != 1 ] || suites+=(entries.sh rollover.sh rollover.sh@6.12 gcm.sh@6.12 uplinks.sh traps.sh@6.12)
 fi
-# Of wall time. A quiet machine needs about 60 for each suite, and for a long form up to 450; tests/run has all else go first.
-limit_s=${QUORATE_VM_LIMIT_S:-$([ "${QUORATE_LONG:-0}" = 1 ] && echo 3000 || echo 1500)}
+# In CPU seconds, so that a busy host cannot fail a suite. Each needs about 60, and a long form up to 450.
+limit_s=${QUORATE_VM_LIMIT_S:-$([ "${QUORATE_LONG:-0}" = 1 ] && echo 3000 || echo 600)}
 build=build/vm
 cache=build/vm-kernel
 out_mb=192 # of the disk; sparse
@@ -90,7 +90,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     # icount: the guest's clock goes by its instructions (2 ns each) and skips idle time, so a busy host makes
     # the machine slow but never late: what a suite measures does not depend on who else is at work here.
     # -cx16: with cmpxchg16b QEMU 7.2 corrupts the flags now and then, and the guest's allocator panics.
-    timeout -k 5 "$limit_s" nice qemu-system-x86_64 -accel tcg ${QUORATE_VM_ICOUNT--icount shift=1,sleep=off} -rtc clock=vm \
+    prlimit --cpu="$limit_s" nice qemu-system-x86_64 -accel tcg ${QUORATE_VM_ICOUNT--icount shift=1,sleep=off} -rtc clock=vm \
         -cpu max,-cx16,la57=off -smp 1 -m 1024 \
         -nodefaults -no-user-config -display none -serial stdio -no-reboot -kernel "$cache/$2"/root/boot/vmlinuz-* \
         -drive "file=$work/disk,format=raw,if=virtio" -initrd "$work/init.cpio" \

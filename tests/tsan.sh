@@ -1,0 +1,19 @@
+#!/usr/bin/env bash
+# Runs the unit tests of the threaded code under ThreadSanitizer: the event log, the worker pool, the HTTP thread, the Raft log writer
+# and the data path workers.
+set -u
+cd "$(dirname "$0")/.." || exit
+. tests/lib/check.sh
+finish() { check_end; }
+programs=(unit_base_{event,event_ring}_test unit_server_{crypto_pool,server}_test unit_api_{mailbox,http,rekey,policy,remote}_test
+          unit_cluster_{cluster,three}_test unit_gm-agent_{datapath_lanes,iv_log_lanes}_test)
+
+build() { cmake --preset tsan > /dev/null && nice cmake --build --preset tsan -j 2 --target "${programs[@]}" -- --quiet; }
+# The runtime of gcc 12 cannot map its shadow memory under the address space randomization of newer kernels.
+race_free() { (cd build/tsan/tests && setarch -R "./$1" > "$1.log" 2>&1) || { tail -n 80 "build/tsan/tests/$1.log"; return 1; }; }
+
+unset QUORATE_BIN QUORATE_BUILD
+export TSAN_OPTIONS="halt_on_error=1 suppressions=$PWD/tests/lib/tsan.supp"
+require "the tests build with ThreadSanitizer" build
+for program in "${programs[@]}"; do check "$program has no data race" race_free "$program"; done
+finish
