@@ -48,6 +48,8 @@ struct cluster_options {
     /* Family 0: a cluster of one without a port. Else peers connect here (TCP); join requests go to the next port. */
     struct endpoint listen;
     struct addr advertise; /* where peers and members reach this server; family 0: listen's address */
+    char name[HOST_TEXT_MAX]; /* the DNS name that peers dial, or empty; advertise is then its address */
+    bool name_is_local;       /* this server listens on that address, as opposed to being behind NAT */
     uint8_t priority;      /* 0: CLUSTER_PRIORITY */
     unsigned election_ms;  /* 0: CLUSTER_ELECTION_MS; heartbeats are a fifth of it */
     unsigned dead_ms;      /* silence that ends a primary; 0: COOP_DEAD_MS */
@@ -60,6 +62,8 @@ struct cluster_options {
     bool found;           /* a new cluster begins here */
     struct endpoint join; /* or: ask there for a certificate, with this token */
     const char *join_token;
+    bool join_reserved; /* join with the stored key, whose node ID a symmetric bootstrap has reserved */
+    const struct secret *bootstrap_secret; /* borrowed, may be empty; NULL: no symmetric bootstrap */
     bool (*is_healthy)(void *context); /* may this server be primary? NULL: always */
     void *context;
     /* After each applied command, in order, on every node; proposer callbacks have run before. Also for what the log replays after
@@ -83,6 +87,11 @@ err_t cluster_start(struct cluster *cluster) MUST_USE;
 /* Finishes writes in flight, closes the store cleanly; 'done' comes from the loop, then cluster_free. */
 void cluster_stop(struct cluster *cluster, void (*done)(void *context), void *context);
 void cluster_free(struct cluster *cluster);
+
+/* Updates options.advertise and options.name_is_local after the name was resolved again. */
+void cluster_set_address(struct cluster *cluster, const struct addr *address, bool name_is_local);
+/* The last committed cluster endpoint of the server that owns the directory; zeros if there is none. */
+struct endpoint cluster_last_endpoint(const char *data_dir);
 
 /* Queue one command. 'done' runs when it was applied (result->err), or with E_CANCELED / E_NO_QUORUM when its fate is unknown or
  * it was dropped (result->group and member are NULL then). Encoded at once: the command is not kept. Errors: E_FULL, E_NOT_PRIMARY,

@@ -6,6 +6,7 @@
 #include <uv.h>
 
 #include "base/tcp_ask.h"
+#include "cluster/join/bootstrap.h"
 #include "cluster/node/node.h"
 
 enum {
@@ -27,7 +28,8 @@ struct asker {
 };
 
 struct cluster_join {
-    struct cluster *c;
+    cluster_join_handler handler;
+    void *owner;
     uv_tcp_t listener;
     struct asker *askers[ASKER_MAX]; /* oldest first, then NULL */
     unsigned open;
@@ -139,11 +141,7 @@ static void on_read(uv_stream_t *stream, ssize_t got, const uv_buf_t *buf)
     }
     a->asked = true;
     a->holds++;
-    struct bytes request = read_bytes(&r, want);
-    if (enrol_is_request(request))
-        cluster_enrol_request(a->join->c, request, text, on_answer, a);
-    else
-        cluster_join_request(a->join->c, request, text, on_answer, a);
+    a->join->handler(a->join->owner, read_bytes(&r, want), text, on_answer, a);
 }
 
 static void on_limit(uv_timer_t *timer)
@@ -197,15 +195,16 @@ static void on_listener_closed(uv_handle_t *handle)
     finish(join);
 }
 
-err_t cluster_join_open(struct cluster_join **out, struct cluster *c, struct uv_loop_s *loop,
-                        const struct endpoint *at)
+err_t cluster_join_listen(struct cluster_join **out, struct uv_loop_s *loop, const struct endpoint *at,
+                          cluster_join_handler handler, void *owner)
 {
     struct sockaddr_storage addr;
     struct cluster_join *join = calloc(1, sizeof(*join));
     *out = NULL;
     if (join == NULL)
         return E_NO_MEMORY;
-    join->c = c;
+    join->handler = handler;
+    join->owner = owner;
     if (endpoint_to_sockaddr(at, &addr) == 0 || uv_tcp_init(loop, &join->listener) != 0) {
         free(join);
         return E_IO;
@@ -218,6 +217,22 @@ err_t cluster_join_open(struct cluster_join **out, struct cluster *c, struct uv_
     }
     *out = join;
     return E_OK;
+}
+
+static void dispatch(void *c, struct bytes request, const char *remote, cluster_join_fn answer, void *context)
+{
+    if (bootstrap_is_message(request))
+        cluster_bootstrap_query(c, request, answer, context);
+    else if (enrol_is_request(request))
+        cluster_enrol_request(c, request, remote, answer, context);
+    else
+        cluster_join_request(c, request, remote, answer, context);
+}
+
+err_t cluster_join_open(struct cluster_join **out, struct cluster *c, struct uv_loop_s *loop,
+                        const struct endpoint *at)
+{
+    return cluster_join_listen(out, loop, at, dispatch, c);
 }
 
 void cluster_join_stop(struct cluster_join *join, void (*done)(void *context), void *context)

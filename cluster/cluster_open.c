@@ -64,7 +64,9 @@ static err_t find_joined(struct cluster *c, bool first)
 {
     if (!cluster_has_peers(c))
         return E_OK;
-    err_t err = cluster_peers_file_read(c);
+    /* A join that was interrupted before it stored the certificate starts over. */
+    bool unfinished = first && !cluster_has_certificate(c);
+    err_t err = unfinished ? E_NOT_FOUND : cluster_peers_file_read(c);
     c->joined = err == E_OK || (first && c->options.join_token != NULL);
     if (first && !c->joined && !c->options.found)
         return E_NO_CLUSTER;

@@ -76,6 +76,10 @@ err_t cert_request_make(const struct cert_key *key, const struct cert_name *name
 /* The name that a request asks for. E_CORRUPT, E_BAD_SIGNATURE (not signed by its key), E_BAD_KEY (not
  * P-256), E_MISSING, E_BAD_ID. */
 err_t cert_request_check(struct bytes der, struct cert_name *out) MUST_USE;
+/* A node ID that only the key's owner can claim: a truncated SHA-256 hash of the public key. */
+err_t cert_key_node_id(const struct cert_key *key, uint8_t out[NODE_ID_LEN]) MUST_USE;
+/* The same ID for the key that signed a request. Errors of cert_request_check. */
+err_t cert_request_node_id(struct bytes der, uint8_t out[NODE_ID_LEN]) MUST_USE;
 /* A certificate for the key of the request and the name given, which the caller has authorized. Errors of
  * cert_request_check; E_BAD_ID: the request or the authority is for another name; E_BAD_KEY: not the
  * authority's key. Never lives longer than the authority. */

@@ -236,6 +236,35 @@ err_t cert_request_check(struct bytes der, struct cert_name *out)
     return err;
 }
 
+static err_t derive_node_id(const EVP_PKEY *pkey, uint8_t out[NODE_ID_LEN])
+{
+    uint8_t *der = NULL, digest[EVP_MAX_MD_SIZE];
+    int len = i2d_PUBKEY(pkey, &der);
+    bool hashed = len > 0 && EVP_Digest(der, (size_t)len, digest, NULL, EVP_sha256(), NULL) == 1;
+    OPENSSL_free(der);
+    if (!hashed)
+        return cert_refused(E_CRYPTO);
+    memcpy(out, digest, NODE_ID_LEN);
+    out[0] |= 0x80; /* The Raft ID must not be zero. */
+    return E_OK;
+}
+
+err_t cert_key_node_id(const struct cert_key *key, uint8_t out[NODE_ID_LEN])
+{
+    return derive_node_id(key->pkey, out);
+}
+
+err_t cert_request_node_id(struct bytes der, uint8_t out[NODE_ID_LEN])
+{
+    X509_REQ *request = NULL;
+    struct cert_name name;
+    err_t err = request_open(der, &request, &name);
+    if (err == E_OK)
+        err = derive_node_id(X509_REQ_get0_pubkey(request), out);
+    X509_REQ_free(request);
+    return err;
+}
+
 err_t cert_issue_for(const struct cert_key *ca_key, const struct cert *ca, struct bytes request,
                      const struct cert_name *name, const struct rng *rng, uint64_t now_s, uint64_t life_s,
                      struct cert **out)

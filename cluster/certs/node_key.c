@@ -58,7 +58,7 @@ static struct bytes hex_line(struct bytes raw, char out[HEX_FILE_MAX])
 err_t node_id_open(const char *dir, const struct disk *disk, const struct rng *rng, bool first,
                    uint8_t out[NODE_ID_LEN])
 {
-    char path[DISK_PATH_MAX], text[HEX_FILE_MAX];
+    char path[DISK_PATH_MAX];
     uint8_t *data = NULL;
     size_t len = 0;
     err_t err = disk_path(path, dir, "node.id");
@@ -71,8 +71,13 @@ err_t node_id_open(const char *dir, const struct disk *disk, const struct rng *r
         return err == E_LIMIT ? E_CORRUPT : err;
     err = rng_fill(rng, out, NODE_ID_LEN);
     out[0] |= 0x80; /* never zero in the part that Raft knows it by */
-    return err == E_OK ? disk_replace(disk, dir, "node.id", hex_line((struct bytes){out, NODE_ID_LEN}, text))
-                       : err;
+    return err == E_OK ? node_id_store(dir, disk, out) : err;
+}
+
+err_t node_id_store(const char *dir, const struct disk *disk, const uint8_t id[NODE_ID_LEN])
+{
+    char text[HEX_FILE_MAX];
+    return disk_replace(disk, dir, "node.id", hex_line((struct bytes){id, NODE_ID_LEN}, text));
 }
 
 /* The directory and the name of a path; "." when it has no slash. */

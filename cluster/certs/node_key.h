@@ -13,6 +13,7 @@
 /* DIR/node.id: 32 hex digits. Made if absent and first; else E_NOT_FOUND. E_CORRUPT. */
 err_t node_id_open(const char *dir, const struct disk *disk, const struct rng *rng, bool first,
                    uint8_t out[NODE_ID_LEN]) MUST_USE;
+err_t node_id_store(const char *dir, const struct disk *disk, const uint8_t id[NODE_ID_LEN]) MUST_USE;
 /* 64 hex digits in a regular file that nobody else may read: ours, or root's with our group (E_PERMISSION).
  * Saved by whatever editor. Made if absent and first; else E_NOT_FOUND. E_BAD_KEY for other content. */
 err_t node_key_open(const char *file, const struct disk *disk, const struct rng *rng, bool first,

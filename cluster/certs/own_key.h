@@ -6,6 +6,8 @@
 
 #include "cluster/certs/certs.h"
 
+#define OWN_KEY_FILE "cluster.key"
+
 /* Whose keys, and where. */
 struct own_key_place {
     const struct disk *disk;

@@ -19,7 +19,7 @@
 
 enum {
     TRANSPORT_PEER_MAX = 16,
-    TRANSPORT_HOST_MAX = 254, /* bytes with NUL: a DNS name or an address */
+    TRANSPORT_HOST_MAX = HOST_TEXT_MAX, /* bytes with NUL: a DNS name or an address */
     TRANSPORT_UNFINISHED_MAX =
         32, /* accepted connections that have not been admitted; beyond: the oldest goes */
     TRANSPORT_QUEUE_MAX = 16 << 20,   /* octets waiting for one peer */
@@ -56,6 +56,7 @@ struct transport_peer {
     uint8_t id[NODE_ID_LEN];
     char host[TRANSPORT_HOST_MAX];
     uint16_t port;
+    struct addr last_known; /* dialed when host is a name that does not resolve; family 0: none */
 };
 
 /* Of a certificate that the authority signed for a node. */

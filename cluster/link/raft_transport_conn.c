@@ -47,7 +47,7 @@ void conn_close(struct conn *conn)
         hub_released(t->hub, conn->slot);
         conn->slot = -1;
     }
-    if (conn->resolving)
+    if (conn->resolving && t->stopping) /* Otherwise a late answer serves the next attempt. */
         uv_cancel((uv_req_t *)&conn->resolve); /* its callback comes in any case */
     if (conn->is_open) {
         conn->is_open = false;
@@ -143,32 +143,44 @@ static void on_connect(uv_connect_t *req, int status)
     hub_connected(t->hub, now_of(t), conn->slot, success);
 }
 
-static void connect_to(struct conn *conn, const struct sockaddr *sa)
+static void connect_to(struct conn *conn, struct endpoint at)
 {
     struct raft_transport *t = conn->transport;
-    if (!open_tcp(conn) || uv_tcp_connect(&conn->connect, &conn->tcp, sa, on_connect) != 0)
+    struct sockaddr_storage sa;
+    if (endpoint_to_sockaddr(&at, &sa) == 0 || !open_tcp(conn) ||
+        uv_tcp_connect(&conn->connect, &conn->tcp, (const struct sockaddr *)&sa, on_connect) != 0)
         hub_connected(t->hub, now_of(t), conn->slot, false);
 }
 
 static void on_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *list)
 {
     struct conn *conn = req->data;
-    struct raft_transport *t = conn->transport;
-    const struct addrinfo *chosen = list;
-    unsigned count = 0;
+    struct hub *hub = conn->transport->hub;
+    struct host_addresses found = {.error = uv_strerror(status != 0 ? status : UV_EAI_NODATA)};
+    bool late = conn->slot < 0 || hub->slots[conn->slot].state != SLOT_CONNECTING;
     conn->resolving = false;
     conn->holds--;
-    for (const struct addrinfo *a = list; a != NULL; a = a->ai_next)
-        count++;
-    for (unsigned i = 0; count != 0 && i < t->dials % count; i++)
-        chosen = chosen->ai_next; /* another one each time */
-    if (conn->slot < 0)
-        let_go(conn);
-    else if (status != 0 || chosen == NULL)
-        hub_connected(t->hub, now_of(t), conn->slot, false);
-    else
-        connect_to(conn, chosen->ai_addr);
+    for (const struct addrinfo *a = list; a != NULL && found.count < HOST_ADDRESS_MAX; a = a->ai_next)
+        found.list[found.count++] = endpoint_from_sockaddr(a->ai_addr).addr;
     uv_freeaddrinfo(list);
+    hub_lookup_end(hub, conn->resolve_id, &found, late);
+    if (!late)
+        connect_to(conn, hub_lookup_endpoint(hub, conn->slot));
+    else if (conn->slot < 0)
+        let_go(conn);
+}
+
+static void resolve(struct conn *conn, const struct transport_peer *peer)
+{
+    struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
+    if (raft_transport_listening(conn->transport).addr.family == AF_INET)
+        hints.ai_family = AF_INET;
+    memcpy(conn->resolve_id, peer->id, NODE_ID_LEN);
+    conn->resolving = true;
+    conn->holds++;
+    int status = uv_getaddrinfo(conn->transport->loop, &conn->resolve, on_resolved, peer->host, NULL, &hints);
+    if (status != 0)
+        on_resolved(&conn->resolve, status, NULL);
 }
 
 void conn_dial(struct raft_transport *t, int slot)
@@ -176,7 +188,6 @@ void conn_dial(struct raft_transport *t, int slot)
     struct conn *conn = conn_make(t);
     const struct transport_peer *peer = hub_dial_target(t->hub, slot);
     struct endpoint endpoint = {.port = peer->port};
-    struct sockaddr_storage sa;
     hub_dialing(t->hub, slot);
     if (conn == NULL) {
         hub_connected(t->hub, now_of(t), slot, false);
@@ -184,20 +195,12 @@ void conn_dial(struct raft_transport *t, int slot)
     }
     conn->slot = slot;
     t->slots[slot] = conn;
-    t->dials++;
-    if (addr_parse(&endpoint.addr, peer->host) == E_OK && endpoint_to_sockaddr(&endpoint, &sa) != 0) {
-        connect_to(conn, (const struct sockaddr *)&sa);
-        return;
-    }
-    char port[8];
-    struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM, .ai_flags = AI_NUMERICSERV};
-    snprintf(port, sizeof(port), "%u", peer->port);
-    if (uv_getaddrinfo(t->loop, &conn->resolve, on_resolved, peer->host, port, &hints) != 0) {
-        hub_connected(t->hub, now_of(t), slot, false);
-        return;
-    }
-    conn->resolving = true;
-    conn->holds++;
+    if (addr_parse(&endpoint.addr, peer->host) == E_OK)
+        connect_to(conn, endpoint);
+    else if (hub_lookup_begin(t->hub, slot))
+        resolve(conn, peer);
+    else
+        connect_to(conn, hub_lookup_endpoint(t->hub, slot));
 }
 
 static void on_written(uv_write_t *req, int status)

@@ -143,11 +143,14 @@ static void add(struct hub *hub, uint64_t now_ms, const struct transport_peer *p
 {
     int at = hub_find(hub, peer->id);
     if (at >= 0) { /* perhaps with a new address */
-        bool moved = strcmp(hub->peers[at].peer.host, peer->host) != 0 || hub->peers[at].peer.port != peer->port;
+        bool moved = strcmp(hub->peers[at].peer.host, peer->host) != 0 || hub->peers[at].peer.port != peer->port ||
+                     !addr_equal(&hub->peers[at].peer.last_known, &peer->last_known);
         if (moved && !hub_is_called_by(hub, &hub->peers[at]))
             hub->peers[at].next_dial_ms = now_ms;
-        if (moved)
+        if (moved) {
             forget_seen(&hub->peers[at]);
+            hub->peers[at].lookup.address = peer->last_known;
+        }
         hub->peers[at].peer = *peer;
         return;
     }
@@ -156,6 +159,7 @@ static void add(struct hub *hub, uint64_t now_ms, const struct transport_peer *p
             continue;
         hub->peers[i] =
             (struct hub_peer){.used = true, .peer = *peer, .slot = -1, .dialing = -1, .next_dial_ms = now_ms};
+        hub->peers[i].lookup.address = peer->last_known;
         hub->peers[i].stats.since_ms = now_ms;
         if (hub_is_called_by(hub, &hub->peers[i]))
             hub->peers[i].next_dial_ms += HUB_ASK_MS;

@@ -39,6 +39,15 @@ struct hub_slot {
     char remote[HUB_REMOTE_MAX];
 };
 
+/* DNS state of a peer whose host is a name. */
+struct hub_lookup {
+    struct addr address; /* from the latest answer or the node table, whichever is newer */
+    unsigned answers;    /* rotates through the addresses of a name */
+    bool running;
+    bool late;   /* the latest lookup outlasted its connection attempt */
+    bool failed; /* and that was logged */
+};
+
 struct hub_peer {
     bool used;
     struct transport_peer peer;
@@ -54,6 +63,7 @@ struct hub_peer {
     struct transport_peer
         seen;     /* port 0: none. Where it called from, though we should call it: it may have moved */
     bool at_seen; /* dialed there last; in turn with the address that all know */
+    struct hub_lookup lookup;
 };
 
 struct hub {
@@ -100,6 +110,13 @@ const struct transport_peer *hub_dial_target(const struct hub *hub, int slot); /
 void hub_seen_at(
     struct hub *hub,
     const struct hub_slot *slot); /* a call in the wrong direction, of a node that proved itself */
+/* For a SLOT_CONNECTING whose target is a name. True: the shell resolves it and then calls hub_lookup_end.
+ * False: the resolver is slow, so this attempt does not wait for it. */
+bool hub_lookup_begin(struct hub *hub, int slot);
+/* late: the slot was closed in the meantime. */
+void hub_lookup_end(struct hub *hub, const uint8_t id[NODE_ID_LEN], const struct host_addresses *found, bool late);
+/* The best known endpoint for that slot; family 0 if there is none. */
+struct endpoint hub_lookup_endpoint(struct hub *hub, int slot);
 void hub_dialing(struct hub *hub, int slot);
 /* The socket that a SLOT_CONNECTING waits for. */
 void hub_connected(struct hub *hub, uint64_t now_ms, int slot, bool success);

@@ -27,6 +27,7 @@ struct conn {
     uv_tcp_t tcp;
     uv_connect_t connect;
     uv_getaddrinfo_t resolve;
+    uint8_t resolve_id[NODE_ID_LEN]; /* the peer whose name is being resolved */
     uv_write_t write;
     uv_shutdown_t shutdown;
     uint8_t out[CONN_WRITE_LEN];
@@ -42,7 +43,6 @@ struct raft_transport {
     bool accept_waits; /* a connection that there was no memory for */
     unsigned handles;  /* open ones of the three above */
     unsigned conns;
-    unsigned dials;
     struct conn *slots[HUB_SLOT_MAX];
     bool stopping, closed;
     void (*done)(void *context);

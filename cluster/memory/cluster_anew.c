@@ -57,6 +57,8 @@ void cluster_anew_token(struct cluster *c, const struct peer *peer, struct bytes
     struct endpoint at = {peer->at.addr, (uint16_t)(peer->at.port + 1)};
     if (body.len == 0 || body.len >= sizeof(token) || !c->memory.went_back)
         return;
+    if (peer->host[0] != '\0') /* A rolled-back node table may hold an outdated address. */
+        IGNORE(raft_transport_peer_at(c->transport, peer->id, &at.addr));
     memcpy(token, body.data, body.len);
     err_t err = cluster_join_anew(c, &at, token);
     if (err != E_OK)

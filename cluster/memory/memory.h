@@ -27,9 +27,11 @@ struct memory {
     size_t count;
     bool changed;
     uint64_t written_ms;
-    struct first_word word; /* of the others, before this server votes */
-    struct endpoint home;   /* its own address as a leader committed it last; port 0: not known */
-    bool went_back;         /* this server: for good, under this id */
+    struct first_word word;        /* of the others, before this server votes */
+    struct endpoint home;          /* its own address as a leader committed it last; port 0: not known */
+    char home_name[HOST_TEXT_MAX]; /* its committed DNS name, or empty */
+    bool home_name_is_local;       /* the name led to this server when it last had a leader */
+    bool went_back;                /* this server: for good, under this id */
 
     /* another server has this identity */
     uint64_t twin_ms;             /* told so since then; 0: not */
@@ -57,7 +59,7 @@ void cluster_memory_begin(struct cluster *c); /* from now on the others have tim
 void cluster_memory_judge(struct cluster *c);
 /* ---- its address: cluster_home.c ---- */
 void cluster_home_open(struct cluster *c);
-void cluster_home_keep(struct cluster *c);       /* the node table changed */
+void cluster_home_keep(struct cluster *c);       /* stores what is committed, if it changed */
 bool cluster_has_moved(const struct cluster *c); /* and nobody has committed it yet */
 /* A peer says what it remembers of this server. */
 void cluster_memory_compare(struct cluster *c, const struct peer *peer, const struct promise *of_us);

@@ -29,7 +29,7 @@ static err_t load_named(const struct cluster *c, const char *name, struct cert *
     return err == E_OK ? cert_load(path, out) : err;
 }
 
-static const char own_key_name[] = "cluster.key";
+static const char own_key_name[] = OWN_KEY_FILE;
 
 static struct own_key_place key_place(const struct cluster *c)
 {
@@ -63,6 +63,11 @@ static err_t load_key(struct cluster *c, const char *name, struct cert_key **out
     err_t err = own_key_load(&place, name, out, &sealed);
     c->cert.key_plain = err == E_OK ? !sealed : c->cert.key_plain;
     return err;
+}
+
+err_t cluster_key_load(struct cluster *c, struct cert_key **out)
+{
+    return load_key(c, own_key_name, out);
 }
 
 /* The next key is on disk before its certificate: after a crash between the two files it is found there. */

@@ -42,6 +42,10 @@ static bool self_differs(const struct cluster *c, struct node_record *out)
         out->priority = c->options.priority != 0 ? c->options.priority : CLUSTER_PRIORITY;
     out->cluster = (struct endpoint){cluster_own_address(c), c->options.listen.port};
     out->address = cluster_own_address(c);
+    if (c->state.level >= NODE_NAMES_LEVEL)
+        memcpy(out->host, c->options.name, sizeof(out->host));
+    if (row != NULL && strcmp(row->host, out->host) != 0)
+        return true;
     return row == NULL || row->priority != out->priority || !endpoint_equal(&row->cluster, &out->cluster) ||
            !addr_equal(&row->address, &out->address);
 }
@@ -70,6 +74,8 @@ static void keep_self(struct cluster *c)
     struct node_record row;
     if (!cluster_has_peers(c) || !c->ready || c->self_proposed || c->state.ca.cert_len == 0 ||
         (ks_state_node(&c->state, c->node_id) == NULL && !founder) || !self_differs(c, &row))
+        return;
+    if (founder && !cluster_bootstrap_reserve(c))
         return;
     struct command command = {.type = CMD_NODE_SET, .time_ms = cluster_now_ms(c), .u.node_set.node = row};
     c->self_proposed = cluster_propose(c, &command, on_self, c) == E_OK;

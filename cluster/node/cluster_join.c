@@ -6,15 +6,18 @@
 
 #include "base/event.h"
 #include "cluster/node/node.h"
+#include "storage/record_part.h"
 
 enum {
     JOIN_LIMIT_MS = 10000,
     JOIN_TRIES = 8,
     JOIN_PAUSE_MS = 1000,
-    PEER_ROW = NODE_ID_LEN + 1 + 16 + 2,
+    PEER_ROW = NODE_ID_LEN + 1 + 16 + 2 + HOST_TEXT_MAX,
     PEERS_FILE_MAX = 8 + 1 + KS_NODE_MAX * (PEER_ROW + 8),
 };
 static const uint8_t peers_magic[8] = {'Q', 'R', 'T', 'P', 'E', 'E', 'R', '1'};
+/* Set in a row's address length: a DNS name follows the port, and the address may be empty. From level 3. */
+enum { ROW_HAS_NAME = 0x80 };
 
 /* DIR/peers: whom the join answer named, then who is in the node table; of use while that is not here. That it
  * is there says that this server is one of several. */
@@ -25,14 +28,17 @@ err_t cluster_peers_file_write(struct cluster *c, const struct transport_peer *m
     write_bytes(&w, BYTES_OF(peers_magic));
     write_u8(&w, (uint8_t)count);
     for (size_t i = 0; i < count; i++) {
-        struct addr addr;
-        err_t err = addr_parse(&addr, members[i].host);
+        struct addr addr = members[i].last_known;
+        bool named = host_is_name(members[i].host);
+        err_t err = named ? E_OK : addr_parse(&addr, members[i].host);
         if (err != E_OK)
             return err;
         write_bytes(&w, BYTES_OF(members[i].id));
-        write_u8(&w, (uint8_t)addr_len(&addr));
+        write_u8(&w, (uint8_t)(addr_len(&addr) | (named ? ROW_HAS_NAME : 0)));
         write_bytes(&w, addr_bytes(&addr));
         write_u16(&w, members[i].port);
+        if (named)
+            name_encode(&w, members[i].host, sizeof(members[i].host));
     }
     err_t err = writer_end(&w);
     return err == E_OK ? disk_replace(c->disk, c->data_dir, "peers", writer_bytes(&w)) : err;
@@ -55,9 +61,13 @@ err_t cluster_peers_file_read(struct cluster *c)
     for (uint8_t i = 0; i < count && r.err == E_OK; i++) {
         struct peer peer = {0};
         read_into(&r, peer.id, NODE_ID_LEN);
-        struct bytes addr = read_bytes(&r, read_u8(&r));
+        uint8_t head = read_u8(&r);
+        struct bytes addr = read_bytes(&r, head % ROW_HAS_NAME);
         peer.at.port = read_u16(&r);
-        reader_require(&r, r.err == E_OK && addr_from_bytes(&peer.at.addr, addr) == E_OK);
+        if (head >= ROW_HAS_NAME)
+            name_decode(&r, peer.host, sizeof(peer.host));
+        if (head != ROW_HAS_NAME)
+            reader_require(&r, r.err == E_OK && addr_from_bytes(&peer.at.addr, addr) == E_OK);
         peer.raft_id = node_raft_id(peer.id);
         if (r.err == E_OK)
             c->peers.list[c->peers.count++] = peer;
@@ -137,7 +147,7 @@ err_t cluster_join_fetch(struct cluster *c)
     struct cert_key *key = NULL;
     err_t err = join_token_parse(&token, bytes_of_text(c->options.join_token));
     if (err == E_OK)
-        err = cert_key_make(&key);
+        err = c->options.join_reserved ? cluster_key_load(c, &key) : cert_key_make(&key);
     if (err == E_OK)
         err = ask(c, &token, key);
     join_token_close(&token);

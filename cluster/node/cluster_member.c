@@ -276,6 +276,7 @@ struct joining {
     cluster_join_fn answer;
     void *context;
     char remote[ADDR_TEXT_MAX];
+    struct join_record record; /* of its token */
     struct cert *ca, *cert; /* once it is issued */
     size_t len;
     uint8_t request[JOIN_REQUEST_MAX];
@@ -307,16 +308,11 @@ static size_t list_members(const struct cluster *c, const uint8_t without[NODE_I
                            struct transport_peer out[KS_NODE_MAX])
 {
     size_t count = 0;
-    char text[ADDR_TEXT_MAX];
     for (size_t i = 0; i < c->state.node_count; i++) {
         const struct node_record *node = &c->state.nodes[i];
         if (memcmp(node->id, without, NODE_ID_LEN) == 0)
             continue;
-        struct transport_peer *peer = &out[count++];
-        *peer = (struct transport_peer){.port = node->cluster.port};
-        memcpy(peer->id, node->id, NODE_ID_LEN);
-        addr_format(&node->cluster.addr, text);
-        memcpy(peer->host, text, strlen(text) + 1);
+        out[count++] = cluster_transport_peer(node->id, node->host, &node->cluster);
     }
     return count;
 }
@@ -328,9 +324,7 @@ static err_t grant(const struct joining *j, uint8_t out[JOIN_ANSWER_MAX], size_t
     struct transport_peer members[KS_NODE_MAX];
     char serial[CERT_SERIAL_MAX], id[2 * SHOWN_LEN + 1], token[2 * SHOWN_LEN + 1];
     err_t err = join_request_decode(&request, (struct bytes){j->request, j->len});
-    const struct join_record *record = err == E_OK ? ks_state_token(&c->state, request.token_id) : NULL;
-    if (err == E_OK && record == NULL)
-        err = E_AUTH;
+    const struct join_record *record = &j->record;
     if (err == E_OK) {
         struct join_grant granted = {
             .epoch = 1, .role = record->role, .cert = j->cert, .ca = j->ca, .members = members};
@@ -422,6 +416,21 @@ static bool is_taken(const struct cluster *c, const struct join_request *request
     return endpoint_equal(&own, &at);
 }
 
+/* E_EXISTS: the node already has its row, from an earlier copy of this request or from a symmetric bootstrap. */
+static err_t authorize(struct joining *j, const struct join_request *request)
+{
+    struct cluster *c = j->c;
+    const struct join_record *record = ks_state_token(&c->state, request->token_id);
+    if (!c->ready || c->state.ca.cert_len == 0)
+        return E_NO_QUORUM;
+    if (record == NULL) {
+        err_t err = cluster_bootstrap_admit(c, request, &j->record);
+        return err == E_OK ? E_EXISTS : err;
+    }
+    j->record = *record;
+    return join_request_check(request, record, c->state.cluster.cluster_id, c->wrap, cluster_now_ms(c));
+}
+
 void cluster_join_request(struct cluster *c, struct bytes encoded, const char *remote, cluster_join_fn answer,
                           void *context)
 {
@@ -436,20 +445,15 @@ void cluster_join_request(struct cluster *c, struct bytes encoded, const char *r
     memcpy(j->request, encoded.data, encoded.len);
     memcpy(j->remote, remote, strnlen(remote, ADDR_TEXT_MAX - 1));
     err_t err = join_request_decode(&request, (struct bytes){j->request, j->len});
-    const struct join_record *record = err == E_OK ? ks_state_token(&c->state, request.token_id) : NULL;
-    if (err == E_OK && (!c->ready || c->state.ca.cert_len == 0))
-        err = E_NO_QUORUM;
-    else if (err == E_OK)
-        err = record == NULL ? E_AUTH
-                             : join_request_check(&request, record, c->state.cluster.cluster_id, c->wrap,
-                                                  cluster_now_ms(c));
+    if (err == E_OK)
+        err = authorize(j, &request);
     if ((err == E_OK || err == E_EXISTS) && request.level < c->state.level)
         err = E_OLD_BUILD;
     if (err == E_OK && is_taken(c, &request))
         err = E_DUPLICATE;
     else if (err == E_OK)
-        err = use_token(j, &request, record);
-    else if (err == E_EXISTS && record != NULL && record->used) {
+        err = use_token(j, &request, &j->record);
+    else if (err == E_EXISTS) {
         answer_now(j);
         return;
     }

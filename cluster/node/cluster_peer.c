@@ -32,15 +32,21 @@ bool cluster_peer_fresh(const struct cluster *c, const struct peer *peer)
     return peer->up && peer->heard_ms != 0 && cluster_mono_ms(c) - peer->heard_ms < cluster_dead_ms(c);
 }
 
+struct transport_peer cluster_transport_peer(const uint8_t id[NODE_ID_LEN], const char name[HOST_TEXT_MAX],
+                                             const struct endpoint *at)
+{
+    struct transport_peer peer = {.port = at->port, .last_known = at->addr};
+    memcpy(peer.id, id, NODE_ID_LEN);
+    memcpy(peer.host, name, HOST_TEXT_MAX);
+    if (name[0] == '\0')
+        addr_format(&at->addr, peer.host);
+    return peer;
+}
+
 static void list_peers(const struct cluster *c, struct transport_peer list[KS_NODE_MAX])
 {
-    char text[ADDR_TEXT_MAX];
-    for (size_t i = 0; i < c->peers.count; i++) {
-        list[i] = (struct transport_peer){.port = c->peers.list[i].at.port};
-        memcpy(list[i].id, c->peers.list[i].id, NODE_ID_LEN);
-        addr_format(&c->peers.list[i].at.addr, text);
-        memcpy(list[i].host, text, strlen(text) + 1);
-    }
+    for (size_t i = 0; i < c->peers.count; i++)
+        list[i] = cluster_transport_peer(c->peers.list[i].id, c->peers.list[i].host, &c->peers.list[i].at);
 }
 
 /* On disk beside the state: after a power failure that is empty until a leader has said how far the log is
@@ -51,7 +57,7 @@ static void keep_peers(struct cluster *c, const struct peer *old, size_t count)
     bool same = count == c->peers.count;
     for (size_t i = 0; i < c->peers.count && same; i++)
         same = memcmp(old[i].id, c->peers.list[i].id, NODE_ID_LEN) == 0 &&
-               endpoint_equal(&old[i].at, &c->peers.list[i].at);
+               endpoint_equal(&old[i].at, &c->peers.list[i].at) && strcmp(old[i].host, c->peers.list[i].host) == 0;
     if (same)
         return;
     list_peers(c, list);
@@ -72,7 +78,7 @@ static void give_transport_peers(struct cluster *c)
 }
 
 static void add_peer(struct cluster *c, const struct peer *old, size_t old_count,
-                     const uint8_t id[NODE_ID_LEN], const struct endpoint *at)
+                     const uint8_t id[NODE_ID_LEN], const char host[HOST_TEXT_MAX], const struct endpoint *at)
 {
     if (memcmp(id, c->node_id, NODE_ID_LEN) == 0 || c->peers.count == KS_NODE_MAX)
         return;
@@ -85,6 +91,7 @@ static void add_peer(struct cluster *c, const struct peer *old, size_t old_count
             peer->at = *at;
         }
     }
+    memcpy(peer->host, host, sizeof(peer->host));
 }
 
 /* After a power failure a server begins at its last snapshot, whose node table may be older than the list on disk. Until a leader has said how
@@ -93,10 +100,13 @@ static void add_unconfirmed(struct cluster *c, const struct peer *old, size_t ol
 {
     for (size_t i = 0; i < old_count && !c->was_ready; i++) {
         struct peer *peer = cluster_peer(c, old[i].id);
-        if (peer != NULL)
+        if (peer == NULL) {
+            add_peer(c, old, old_count, old[i].id, old[i].host, &old[i].at);
+            continue;
+        }
+        if (old[i].at.addr.family != 0)
             peer->at = old[i].at;
-        else
-            add_peer(c, old, old_count, old[i].id, &old[i].at);
+        memcpy(peer->host, old[i].host, sizeof(peer->host));
     }
 }
 
@@ -105,7 +115,7 @@ static void tell_moved(struct cluster *c, const struct peer *old, size_t count)
     char id[2 * SHOWN_LEN + 1], now[ADDR_TEXT_MAX], before[ADDR_TEXT_MAX];
     for (size_t i = 0; i < count && c->was_ready; i++) {
         const struct peer *peer = cluster_peer(c, old[i].id);
-        if (peer != NULL && !endpoint_equal(&peer->at, &old[i].at))
+        if (peer != NULL && old[i].at.addr.family != 0 && !endpoint_equal(&peer->at, &old[i].at))
             event(KS_MOVED, hex_text(id, peer->id, SHOWN_LEN), endpoint_format(&peer->at, now),
                   endpoint_format(&old[i].at, before));
     }
@@ -137,7 +147,7 @@ void cluster_peers_refresh(struct cluster *c)
     memcpy(old, c->peers.list, sizeof(old));
     c->peers.count = 0;
     for (size_t i = 0; i < c->state.node_count; i++)
-        add_peer(c, old, count, c->state.nodes[i].id, &c->state.nodes[i].cluster);
+        add_peer(c, old, count, c->state.nodes[i].id, c->state.nodes[i].host, &c->state.nodes[i].cluster);
     add_unconfirmed(c, old, count);
     tell_moved(c, old, count);
     cluster_home_keep(c);
@@ -457,6 +467,7 @@ void cluster_peer_tick(struct cluster *c)
         return;
     c->peers.health_ms = now_ms + HEALTH_MS;
     cluster_health_send(c, NULL);
+    cluster_home_keep(c);
     cluster_memory_judge(c);
     ask_key(c, now_ms);
     for (size_t i = 0; i < c->peers.count; i++)

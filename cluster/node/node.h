@@ -2,6 +2,7 @@
 #ifndef CLUSTER_NODE_NODE_H
 #define CLUSTER_NODE_NODE_H
 
+#include "cluster/join_port.h"
 #include "cluster/memory/memory.h"
 #include "cluster/node/forwards.h"
 #include "cluster/node/lead.h"
@@ -28,8 +29,6 @@ enum {
 };
 /* Entries in memory weigh so much: a snapshot is due whatever their number. */
 static const uint64_t snapshot_log_octets = (uint64_t)64 << 20;
-
-struct cluster_join;
 
 /* The port where newcomers ask. */
 struct door {
@@ -158,7 +157,6 @@ bool cluster_lives_without(
 err_t cluster_make_authority(struct cluster *c, struct command *command) MUST_USE;
 err_t cluster_make_own_certificate(struct cluster *c) MUST_USE;
 err_t cluster_join_fetch(struct cluster *c) MUST_USE; /* blocking, at the first start */
-typedef void (*cluster_join_fn)(void *context, struct bytes answer);
 /* One request; answered once, at the earliest before this returns. */
 void cluster_join_request(struct cluster *c, struct bytes request, const char *remote, cluster_join_fn answer,
                           void *context);
@@ -169,10 +167,18 @@ void cluster_enrol_request(struct cluster *c, struct bytes request, const char *
 /* A request was refused: counted, and told once in a while, as a stranger does not fill the log. */
 bool cluster_tell_refusal(struct cluster *c);
 
+/* ---- symmetric bootstrap: cluster_bootstrap.c ---- */
+/* Proposes the rows of the servers that pledged, if any. On true the caller proposes the first node's own row
+ * in the same turn; on false it tries again later. */
+bool cluster_bootstrap_reserve(struct cluster *c);
+void cluster_bootstrap_query(struct cluster *c, struct bytes query, cluster_join_fn answer, void *context);
+/* Authenticates the join request of a reserved node; out then authenticates the answer. E_AUTH. */
+err_t cluster_bootstrap_admit(struct cluster *c, const struct join_request *request,
+                              struct join_record *out) MUST_USE;
+
 /* ---- the port for join requests: cluster_join_loop_uv.c ---- */
 err_t cluster_join_open(struct cluster_join **out, struct cluster *c, struct uv_loop_s *loop,
                         const struct endpoint *at) MUST_USE;
-void cluster_join_stop(struct cluster_join *join, void (*done)(void *context), void *context); /* frees */
 /* Asks and waits, limit_ms at most. */
 err_t cluster_join_ask(const struct endpoint *at, struct bytes request, uint8_t answer[JOIN_ANSWER_MAX],
                        size_t *answer_len, unsigned limit_ms) MUST_USE;

@@ -9,6 +9,9 @@
 
 struct cluster;
 
+/* From this level a node row may carry a DNS name. */
+enum { NODE_NAMES_LEVEL = 3 };
+
 enum peer_message {
     MSG_RAFT = FRAME_USER,
     MSG_FORWARD,
@@ -29,6 +32,7 @@ struct peer {
     uint8_t id[NODE_ID_LEN];
     uint64_t raft_id;
     struct endpoint at;
+    char host[HOST_TEXT_MAX]; /* its DNS name, or empty; at.addr is then the last known address, if any */
     bool up;
     uint64_t up_ms;   /* since then */
     uint64_t gone_ms; /* its end of the connection is closed since then; 0: it is not */
@@ -57,6 +61,9 @@ struct peers {
 };
 
 struct addr cluster_own_address(const struct cluster *c);
+/* How the transport dials a node: by name, or by address if the name is empty. */
+struct transport_peer cluster_transport_peer(const uint8_t id[NODE_ID_LEN], const char name[HOST_TEXT_MAX],
+                                             const struct endpoint *at);
 err_t cluster_transport_open(struct cluster *c) MUST_USE; /* certificate, key and authority are on disk */
 void cluster_peers_changed(struct cluster *c);            /* the node table has */
 void cluster_peers_forget_levels(struct cluster *c);

@@ -35,6 +35,7 @@ struct ks {
     bool ready, stopped, open, unwell;
     const struct disk *disk;
     const struct level_build *build; /* NULL: this one */
+    const struct secret *bootstrap_secret; /* set: joins as a reserved server */
     err_t fatal;
     char token[JOIN_TOKEN_TEXT_MAX];
     const struct ks_above *above; /* NULL: nothing */
@@ -207,6 +208,8 @@ static inline err_t ks_open(struct ks *ks, const struct ks *by, const char *toke
             .cert_life_s = ks->all->cert_life_s,
             .found = by == NULL,
             .join_token = token,
+            .join_reserved = ks->bootstrap_secret != NULL,
+            .bootstrap_secret = ks->bootstrap_secret,
         }};
     if (by != NULL)
         o->options.join = (struct endpoint){own_host(), (uint16_t)(by->port + 1)};

@@ -1,0 +1,122 @@
+#include "cluster/bootstrap_disk.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cluster/certs/node_key.h"
+#include "cluster/certs/own_key.h"
+
+enum { ROSTER_FILE_MAX = 2 * sizeof(struct bootstrap_roster) };
+
+static const char pledge_name[] = "bootstrap.pledge", roster_name[] = "bootstrap.roster";
+
+static bool exists(const char *dir, const char *name)
+{
+    char path[DISK_PATH_MAX];
+    return disk_path(path, dir, name) != E_OK || access(path, F_OK) == 0;
+}
+
+static err_t read_file(const char *dir, const char *name, size_t max, uint8_t **data, size_t *len)
+{
+    char path[DISK_PATH_MAX];
+    err_t err = disk_path(path, dir, name);
+    return err == E_OK ? disk_read(path, max, data, len) : err;
+}
+
+/* E_NOT_FOUND or E_BAD_KEY: the node ID is not derived from a stored key. */
+static err_t check_identity(const struct own_key_place *place)
+{
+    struct cert_key *key = NULL;
+    uint8_t id[NODE_ID_LEN];
+    bool sealed;
+    err_t err = own_key_load(place, OWN_KEY_FILE, &key, &sealed);
+    if (err == E_OK)
+        err = cert_key_node_id(key, id);
+    cert_key_free(key);
+    return err == E_OK && memcmp(id, place->node_id, NODE_ID_LEN) != 0 ? E_BAD_KEY : err;
+}
+
+static err_t make_identity(struct own_key_place place, uint8_t id[NODE_ID_LEN])
+{
+    struct cert_key *key = NULL;
+    err_t err = cert_key_make(&key);
+    if (err == E_OK)
+        err = cert_key_node_id(key, id);
+    place.node_id = id;
+    if (err == E_OK)
+        err = own_key_store(&place, OWN_KEY_FILE, key);
+    cert_key_free(key);
+    return err == E_OK ? node_id_store(place.dir, place.disk, id) : err;
+}
+
+static err_t load_pledge(const char *dir, uint8_t out[NODE_ID_LEN])
+{
+    uint8_t *data = NULL;
+    size_t len = 0;
+    err_t err = read_file(dir, pledge_name, NODE_ID_LEN, &data, &len);
+    if (err == E_OK && len != NODE_ID_LEN)
+        err = E_CORRUPT;
+    if (err == E_OK)
+        memcpy(out, data, NODE_ID_LEN);
+    free(data);
+    if (err == E_OK) /* The previous process may have died before its rename was durable. */
+        err = disk_sync_dir(dir);
+    return err == E_NOT_FOUND ? E_OK : err;
+}
+
+err_t bootstrap_disk_open(struct bootstrap *b, const char *dir, const char *node_key_file,
+                          const struct rng *rng)
+{
+    struct own_key_place place = {&disk_real, rng, dir, b->id, node_key_file};
+    bool initiated = exists(dir, roster_name);
+    if (exists(dir, "set-aside") || exists(dir, "cluster.crt") || (exists(dir, "data.key") && !initiated))
+        return E_EXISTS;
+    err_t err = load_pledge(dir, b->pledge);
+    if (err == E_OK)
+        err = node_id_open(dir, place.disk, rng, false, b->id);
+    if (err == E_OK)
+        err = check_identity(&place);
+    /* An identity that peers rely on is never replaced, for example after a start with the wrong node key. */
+    if ((err == E_NOT_FOUND || err == E_BAD_KEY) && !initiated && !bootstrap_has_pledged(b))
+        err = make_identity(place, b->id);
+    return err;
+}
+
+err_t bootstrap_disk_store_pledge(const char *dir, const uint8_t initiator[NODE_ID_LEN])
+{
+    return disk_replace(&disk_real, dir, pledge_name, (struct bytes){initiator, NODE_ID_LEN});
+}
+
+/* The file is a sequence of node rows, each preceded by its length. */
+err_t bootstrap_disk_store_roster(const char *dir, const struct bootstrap_roster *roster)
+{
+    uint8_t buf[ROSTER_FILE_MAX];
+    struct writer w = writer_over(buf, sizeof(buf));
+    for (size_t i = 0; i < roster->count; i++) {
+        size_t length = write_reserve(&w, 2), start = w.len;
+        node_record_encode(&w, &roster->nodes[i]);
+        if (w.err == E_OK)
+            writer_patch_u16(&w, length, (uint16_t)(w.len - start));
+    }
+    err_t err = writer_end(&w);
+    return err == E_OK ? disk_replace(&disk_real, dir, roster_name, writer_bytes(&w)) : err;
+}
+
+err_t bootstrap_disk_load_roster(const char *dir, struct bootstrap_roster *out)
+{
+    uint8_t *data = NULL;
+    size_t len = 0;
+    out->count = 0;
+    err_t err = read_file(dir, roster_name, ROSTER_FILE_MAX, &data, &len);
+    if (err != E_OK)
+        return err == E_NOT_FOUND ? E_OK : err;
+    struct reader r = reader_over((struct bytes){data, len});
+    while (r.err == E_OK && reader_left(&r) > 0 && out->count < ARRAY_LEN(out->nodes)) {
+        struct bytes row = read_bytes(&r, read_u16(&r));
+        reader_require(&r, node_record_decode(&out->nodes[out->count++], row) == E_OK);
+    }
+    err = reader_end(&r) == E_OK ? E_OK : E_CORRUPT;
+    free(data);
+    return err;
+}

@@ -1,0 +1,24 @@
+/* bootstrap_disk.h - what symmetric bootstrap (cluster/join/bootstrap.h) keeps in the data directory.
+ * Blocking. Every file is replaced atomically. */
+#ifndef CLUSTER_BOOTSTRAP_DISK_H
+#define CLUSTER_BOOTSTRAP_DISK_H
+
+#include "cluster/join/bootstrap.h"
+
+/* The node rows that the initiator reserves for the other servers. */
+struct bootstrap_roster {
+    struct node_record nodes[BOOTSTRAP_PEER_MAX - 1];
+    size_t count;
+};
+
+/* Loads b->id and b->pledge after cluster_open has returned E_NO_CLUSTER. The first call generates the
+ * certificate key and derives the node ID from it. E_EXISTS: the directory holds remains of a cluster, so
+ * this server must not report itself empty. */
+err_t bootstrap_disk_open(struct bootstrap *b, const char *dir, const char *node_key_file,
+                          const struct rng *rng) MUST_USE;
+err_t bootstrap_disk_store_pledge(const char *dir, const uint8_t initiator[NODE_ID_LEN]) MUST_USE;
+err_t bootstrap_disk_store_roster(const char *dir, const struct bootstrap_roster *roster) MUST_USE;
+/* The roster is empty if this server was not the initiator of a symmetric bootstrap. */
+err_t bootstrap_disk_load_roster(const char *dir, struct bootstrap_roster *out) MUST_USE;
+
+#endif
