@@ -74,6 +74,7 @@ void server_health_update(struct server *server)
     health.minority_ms = minority_ms(server);
     health.members = *count_members(server);
     health.trust_expires_s = core_trust_expires_s(server->core);
+    health.crl_due_s = core_crl_due_s(server->core);
     health.policy_revision = policy_revision(cluster_state(server->cluster));
     health.policy_differs = core_policy_differs(server->core);
     core_upstream_gauges(server->core, &health);

@@ -210,11 +210,8 @@ static void on_second(uv_timer_t *timer)
     event_numbers_keep(server->config->data_dir, &server->events_until);
 }
 
-void server_reload(struct server *server)
+static void use_config(struct server *server, struct ksd_config *config)
 {
-    struct ksd_config *config = server->options.reload(server->options.context);
-    if (config == NULL)
-        return;
     char later[CONFIG_LATER_MAX];
     if (config_later(server->config, config, later, sizeof(later)))
         event(CONFIG_LATER, config->path, later);
@@ -223,6 +220,44 @@ void server_reload(struct server *server)
     config_free(server->config);
     server->config = config;
     server->web_due_ms = 0;
+}
+
+static void reload_work(void *argument)
+{
+    struct server *server = argument;
+    server->reload.err =
+        server->options.reload(server->options.context, &server->reload.config, &server->reload.error);
+}
+
+static void reload_done(void *argument)
+{
+    struct server *server = argument;
+    struct reload done = server->reload;
+    server->reload = (struct reload){0};
+    if (server->stopping) {
+        config_free(done.config);
+        return;
+    }
+    if (done.err == E_OK) {
+        conf_notes_tell(&done.config->notes);
+        use_config(server, done.config);
+    } else {
+        event(CONFIG_ERROR, done.error.file, done.error.line, done.error.message);
+    }
+    if (done.again)
+        server_reload(server);
+}
+
+void server_reload(struct server *server)
+{
+    if (server->reload.running) {
+        server->reload.again = true;
+        return;
+    }
+    err_t err = server_offload(server, reload_work, reload_done, server);
+    server->reload.running = err == E_OK;
+    if (err != E_OK)
+        event(CONFIG_ERROR, server->config->path, 0u, "the server is too busy to reload; try again");
 }
 
 static void on_signal(uv_signal_t *handle, int number)
@@ -245,6 +280,7 @@ static err_t open_core(struct server *server)
                                              .send = port_send,
                                              .send_many = port_send_many,
                                              .compute = port_compute,
+                                             .offload = server_offload,
                                              .propose = port_propose,
                                              .state = port_state,
                                              .wrap_key = port_wrap_key,

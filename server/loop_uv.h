@@ -11,8 +11,8 @@ struct server_options {
     struct event_ring *ring;
     const char *join_token; /* first start: join with it; NULL: as the configuration says */
     bool found;             /* first start: found a new cluster, if the configuration has no cluster.join */
-    /* SIGHUP: another configuration, or NULL if the file is wrong (it has been reported then). */
-    struct ksd_config *(*reload)(void *context);
+    /* SIGHUP: reads the configuration again, on a pool thread. */
+    err_t (*reload)(void *context, struct ksd_config **out, struct conf_error *error);
     void *context;
 };
 

@@ -40,7 +40,18 @@ struct begun_mail {
     uint64_t until_ms; /* at the latest; 0: there is none */
 };
 
+/* A reload in progress. Until it is done, only the pool thread uses err, config and error. */
+struct reload {
+    bool running;
+    bool again; /* Another SIGHUP arrived, so the files may have changed. */
+    err_t err;
+    struct ksd_config *config;
+    struct conf_error error;
+};
+
 struct server {
+    struct offload *offloads; /* queue; the first one is running */
+    struct reload reload;
     struct server_options options;
     struct ksd_config *config;
     uv_loop_t loop;
@@ -102,6 +113,8 @@ void server_stop(struct server *server, const char *reason);
 
 /* Takes the configuration again. */
 void server_reload(struct server *server);
+/* offload_loop_uv.c: implements core_ports.offload; context is the server. */
+err_t server_offload(void *context, core_task_fn work, core_task_fn done, void *argument) MUST_USE;
 /* Where this server's cluster comes from; counts at its first start alone. */
 struct cluster_origin {
     bool found;           /* it begins here */

@@ -138,26 +138,20 @@ static bool arguments_read(int argc, char **argv, struct arguments *out)
     return optind == argc && !(out->found && out->join != NULL);
 }
 
-static err_t read_config(const char *path, struct ksd_config **out, struct conf_error *error)
+static err_t read_config(const char *path, bool at_start, struct ksd_config **out, struct conf_error *error)
 {
     *error = (struct conf_error){0};
     snprintf(error->file, sizeof(error->file), "%s", path);
-    err_t err = config_read(out, path, error);
+    err_t err = at_start ? config_read_at_start(out, path, error) : config_read(out, path, error);
     if (err != E_OK && error->message[0] == '\0')
         snprintf(error->message, sizeof(error->message), "%s", err_text(err));
     return err;
 }
 
-static struct ksd_config *reload(void *context)
+static err_t reload(void *context, struct ksd_config **out, struct conf_error *error)
 {
     const struct arguments *arguments = context;
-    struct ksd_config *config = NULL;
-    struct conf_error error;
-    if (read_config(arguments->config, &config, &error) != E_OK)
-        event(CONFIG_ERROR, error.file, error.line, error.message);
-    else
-        conf_notes_tell(&config->notes);
-    return config;
+    return read_config(arguments->config, false, out, error);
 }
 
 static err_t open_sinks(const struct arguments *arguments, uint32_t lines, struct event_ring **ring)
@@ -192,6 +186,9 @@ static int serve(struct arguments *arguments, struct ksd_config *config, err_t l
     if (locked != E_OK)
         event(MEMORY_NOT_LOCKED, err_text(locked));
     conf_notes_tell(&config->notes);
+    for (size_t i = 0; i < config->anchor_count; i++)
+        if (config->anchors[i].crl_error.message[0] != '\0')
+            event(CRL_REJECTED, config->anchors[i].record.name, config->anchors[i].crl_error.message);
     struct server_options options = {.config = config,
                                      .ring = ring,
                                      .join_token = arguments->join,
@@ -280,12 +277,13 @@ static int run(struct arguments *arguments, struct ksd_config *config, const str
 }
 
 /* As the service will, whoever asks. */
-static err_t read_as(const struct service_user *user, const char *path, struct ksd_config **out, struct conf_error *error)
+static err_t read_as(const struct service_user *user, const struct arguments *arguments,
+                     struct ksd_config **out, struct conf_error *error)
 {
     err_t err = service_user_enter(user);
     *error = (struct conf_error){.message = "cannot switch to the ksd service user"};
     if (err == E_OK)
-        err = read_config(path, out, error);
+        err = read_config(arguments->config, !arguments->test, out, error);
     if (err == E_OK)
         err = service_user_check_key(user, *out, error);
     service_user_leave(user);
@@ -318,7 +316,7 @@ int main(int argc, char **argv)
         return make_node_key(arguments.node_key);
     if (arguments.test || arguments.restore != NULL)
         service_user_find(&user, arguments.config);
-    if (read_as(&user, arguments.config, &config, &error) != E_OK) {
+    if (read_as(&user, &arguments, &config, &error) != E_OK) {
         fprintf(stderr, "%s%s:%u: %s\n", event_priority(LOG_ERR), error.file, error.line, error.message);
         config_free(config);
         return EXIT_CONFIG;

@@ -9,6 +9,7 @@ enum { PSK_ENROLLED_VERSION = 2 };       /* with an enrolment */
 enum { PSK_NAMED_VERSION = 3 };          /* with names */
 enum { MEMBER_QUARANTINED_VERSION = 2 }; /* with a reason */
 enum { MEMBER_PROOF_VERSION = 3 };       /* with its proof, and a reason or an empty one */
+enum { MEMBER_PATH_VERSION = 4 };        /* as 3, with the certification path */
 
 static struct reader row_reader(struct bytes row)
 {
@@ -94,7 +95,7 @@ err_t group_record_decode(struct group_record *out, struct bytes row)
 static uint8_t member_version(const struct member_record *r)
 {
     if (r->proof != PROOF_UNKNOWN)
-        return MEMBER_PROOF_VERSION;
+        return r->path.until_s != 0 ? MEMBER_PATH_VERSION : MEMBER_PROOF_VERSION;
     return r->quarantined_ms != 0 ? MEMBER_QUARANTINED_VERSION : RECORD_VERSION;
 }
 
@@ -140,12 +141,14 @@ void member_record_encode(struct writer *w, const struct member_record *r)
         write_u32(w, r->acked_seq[i]);
     write_u16(w, r->sid_count);
     write_u32(w, r->first_sid);
-    if (version == MEMBER_PROOF_VERSION) {
+    if (version >= MEMBER_PROOF_VERSION) {
         write_u8(w, (uint8_t)r->proof);
         write_u64(w, r->proof_mark);
         write_u8(w, r->peer_level);
         write_u16(w, r->draws);
     }
+    if (version == MEMBER_PATH_VERSION)
+        cert_path_encode(w, &r->path);
     if (version != RECORD_VERSION)
         quarantine_row_encode(w, r);
 }
@@ -156,7 +159,7 @@ err_t member_record_decode(struct member_record *out, struct bytes row)
     struct reader r = reader_over(row);
     uint8_t version = read_u8(&r);
     if (r.err == E_OK && version != RECORD_VERSION && version != MEMBER_QUARANTINED_VERSION &&
-        version != MEMBER_PROOF_VERSION)
+        version != MEMBER_PROOF_VERSION && version != MEMBER_PATH_VERSION)
         reader_fail(&r, E_BAD_VERSION);
     out->group_id = read_u32(&r);
     identity_decode(&r, &out->identity);
@@ -177,15 +180,17 @@ err_t member_record_decode(struct member_record *out, struct bytes row)
     out->sid_count = read_u16(&r);
     reader_require(&r, out->sid_count <= MEMBER_SID_MAX);
     out->first_sid = read_u32(&r);
-    if (version == MEMBER_PROOF_VERSION) {
+    if (version >= MEMBER_PROOF_VERSION) {
         out->proof = enum_decode(&r, PROOF_CERT);
         reader_require(&r, out->proof != PROOF_UNKNOWN);
         out->proof_mark = read_u64(&r);
         out->peer_level = read_u8(&r);
         out->draws = read_u16(&r);
     }
+    if (version == MEMBER_PATH_VERSION)
+        cert_path_decode(&r, &out->path);
     if (version != RECORD_VERSION)
-        quarantine_row_decode(&r, version == MEMBER_PROOF_VERSION, out);
+        quarantine_row_decode(&r, version >= MEMBER_PROOF_VERSION, out);
     return reader_end(&r);
 }
 

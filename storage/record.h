@@ -8,6 +8,7 @@
 
 #include "base/host.h"
 #include "proto/crypto/keywrap.h"
+#include "proto/crypto/x509.h"
 #include "proto/gdoi/group_policy.h"
 #include "proto/gdoi/member_report.h"
 #include "proto/gdoi/quarantine.h"
@@ -16,37 +17,41 @@
 
 enum {
     GROUP_MAX = 64,
-    GROUP_NAME_MAX = 64,          /* bytes with NUL */
-    GROUP_RULE_MAX = 1024,        /* entries of a group's member list */
-    GROUP_RULE_FIRST = 64,        /* in a cluster of level 1 */
-    GROUP_RULES_LEN_MAX = 16512,  /* octets of all of them in a row: 64 of the longest names, or 1,024 of 13 characters */
+    GROUP_NAME_MAX = 64,   /* bytes with NUL */
+    GROUP_RULE_MAX = 1024, /* entries of a group's member list */
+    GROUP_RULE_FIRST = 64, /* in a cluster of level 1 */
+    GROUP_RULES_LEN_MAX =
+        16512, /* octets of all of them in a row: 64 of the longest names, or 1,024 of 13 characters */
     GROUP_TEK_MAX = POLICY_TEK_MAX,
     GROUP_MEMBER_MAX = 16384,
     PSK_MAX = 16384,
-    PSK_NAMES_MAX = 256,          /* bytes with NUL of the names that one key may claim */
-    RUNWAY_MAX = 4,               /* TEKs committed ahead of their time, per group */
-    REKEY_HISTORY_MAX = 64,       /* finished rekeys kept per group */
-    MEMBER_SEQ_SHOWN = 4,         /* last sequence numbers shown per member, as on IOS */
+    PSK_NAMES_MAX = 256,    /* bytes with NUL of the names that one key may claim */
+    RUNWAY_MAX = 4,         /* TEKs committed ahead of their time, per group */
+    REKEY_HISTORY_MAX = 64, /* finished rekeys kept per group */
+    MEMBER_SEQ_SHOWN = 4,   /* last sequence numbers shown per member, as on IOS */
     MEMBER_SID_MAX = POLICY_SID_MAX,
     NODE_ID_LEN = 16,
     CLUSTER_ID_LEN = 16,
-    BUILD_VERSION_LEN = 3,        /* major, minor, patch */
-    KS_NODE_MAX = 16,                /* key servers of a cluster, of all roles */
-    CA_CERT_MAX = 2048,           /* octets of the authority's certificate */
-    CA_KEY_MAX = 256,             /* octets of its key, before wrapping */
-    ANCHOR_MAX = 16,              /* authorities that members' certificates may be of */
-    ANCHOR_NAME_MAX = 64,         /* bytes with NUL */
-    ANCHOR_CERT_MAX = 4096,       /* octets of an authority's certificate */
-    ANCHOR_CRL_MAX = 65536,       /* octets of its revocation list: about 1700 certificates */
+    BUILD_VERSION_LEN = 3,      /* major, minor, patch */
+    KS_NODE_MAX = 16,           /* key servers of a cluster, of all roles */
+    CA_CERT_MAX = 2048,         /* octets of the authority's certificate */
+    CA_KEY_MAX = 256,           /* octets of its key, before wrapping */
+    ANCHOR_MAX = 16,            /* authorities that members' certificates may be of */
+    ANCHOR_NAME_MAX = 64,       /* bytes with NUL */
+    ANCHOR_CERT_MAX = 4096,     /* octets of an authority's certificate */
+    ANCHOR_CRL_DER_MAX = 65536, /* bytes of a CRL that is stored as DER */
+    ANCHOR_CRL_MAX = 2 << 20,   /* bytes of a CRL index (proto/crypto/crl_index.h), from level 3 on */
+    ANCHOR_CRL_ID_MAX = 17,     /* bytes with NUL of the start of crl_digest in hex */
     ANCHOR_DIGEST_LEN = 32,
     ANCHOR_ROW_MAX = ANCHOR_CERT_MAX + ANCHOR_CRL_MAX + 256, /* octets of its row */
-    RECORD_LEN_MAX = 32768,       /* octets of one encoded row */
-    MEMBER_ROW_MAX = 1024,        /* of a member's: the longest identity, the longest reason, 160 octets of numbers */
-    BARRED_MAX = 1024,            /* put out by command, in all groups */
-    BARRED_BY_MAX = 64,           /* bytes with NUL */
-    REKEY_LOST_AFTER = 3,         /* unacknowledged rekeys in a row, then the member is removed */
-    FAREWELL_MAX = 4,             /* KEKs given up by a new beginning whose holders are still called */
-    FAREWELL_LEN_MAX = 1024,      /* octets of a datagram for them: deletes and a signature */
+    RECORD_LEN_MAX = 32768,                                  /* octets of one encoded row */
+    MEMBER_ROW_MAX =
+        1024,             /* of a member's: the longest identity, the longest reason, 160 octets of numbers */
+    BARRED_MAX = 1024,    /* put out by command, in all groups */
+    BARRED_BY_MAX = 64,   /* bytes with NUL */
+    REKEY_LOST_AFTER = 3, /* unacknowledged rekeys in a row, then the member is removed */
+    FAREWELL_MAX = 4,     /* KEKs given up by a new beginning whose holders are still called */
+    FAREWELL_LEN_MAX = 1024, /* octets of a datagram for them: deletes and a signature */
 };
 
 /* Who may register: an address range, or one identity. "*.example.net" (level 2) is every name below that one. */
@@ -223,6 +228,7 @@ struct member_record {
     uint32_t group_id;
     enum member_proof proof;
     uint64_t proof_mark;        /* of its certificate, by which a revocation list names it; 0: none */
+    struct x509_path path;      /* of that certificate, from level 3 on */
     uint8_t peer_level;         /* enum peer_level, or higher, where proof is known */
     uint16_t draws;             /* registrations since the latest new beginning; the same */
     struct endpoint endpoint;   /* where pushes go: source of its PULL */
@@ -347,7 +353,9 @@ struct anchor_record {
     uint8_t fingerprint[ANCHOR_DIGEST_LEN]; /* SHA-256 of cert */
     uint8_t crl_digest[ANCHOR_DIGEST_LEN];  /* SHA-256 of crl; zeros where there is none */
     struct bytes cert;
-    struct bytes crl; /* empty: none */
+    struct bytes crl; /* empty, one DER CRL issued by cert, or a CRL index */
+    /* Only in a proposed policy, never stored: identifies committed CRLs that may be rolled back. */
+    char crl_replaces[ANCHOR_CRL_ID_MAX];
 };
 
 struct cluster_record {
@@ -401,6 +409,8 @@ err_t anchor_record_decode(struct anchor_record *out, struct bytes row) MUST_USE
 /* The parts, for commands that carry them. */
 void anchor_encode(struct writer *w, const struct anchor_record *r); /* the row without its version */
 void anchor_decode(struct reader *r, struct anchor_record *out);
+void cert_path_encode(struct writer *w, const struct x509_path *path);
+void cert_path_decode(struct reader *r, struct x509_path *out);
 void group_config_encode(struct writer *w, const struct group_config *c);
 void group_config_decode(struct reader *r, struct group_config *out); /* runway is not in it: the row and the command add it */
 void kek_record_encode(struct writer *w, const struct kek_record *r);

@@ -53,3 +53,22 @@ err_t anchor_record_decode(struct anchor_record *out, struct bytes row)
     anchor_decode(&r, out);
     return reader_end(&r);
 }
+
+void cert_path_encode(struct writer *w, const struct x509_path *path)
+{
+    write_u64(w, path->until_s);
+    for (size_t i = 0; i < X509_CHAIN_MAX; i++) {
+        write_u64(w, path->cas[i].mark);
+        write_u64(w, path->cas[i].id);
+    }
+}
+
+void cert_path_decode(struct reader *r, struct x509_path *out)
+{
+    out->until_s = read_u64(r);
+    reader_require(r, out->until_s != 0); /* An unknown path is omitted. */
+    for (size_t i = 0; i < X509_CHAIN_MAX; i++) {
+        out->cas[i].mark = read_u64(r);
+        out->cas[i].id = read_u64(r);
+    }
+}

@@ -12,7 +12,7 @@ enum {
     POLICY_WORDS_MAX = 2048,     /* octets */
     POLICY_PRINT_LEN = 12,       /* octets of one part of a print (cluster/policy/policy_doc.h) */
     POLICY_PRINT_MAX = 20000,    /* parts of one */
-    POLICY_BLOB_MAX = 96 * 1024, /* octets of one part of an act: the largest trust anchor fits */
+    POLICY_BLOB_MAX = 96 * 1024, /* octets of one part of an act: only a CRL index spans several */
     POLICY_PART_MAX = 128,       /* parts of one act */
     POLICY_UNDO_MAX = POLICY_PART_MAX * POLICY_BLOB_MAX,
 };

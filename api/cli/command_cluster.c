@@ -140,6 +140,30 @@ static enum exit_code enrol_token(struct ksctl *k, const char *argument)
     return post(k, PATH_enrol_token, k->words[2], json_pack("{s:s}", "member", argument), "", "token", "");
 }
 
+static void render_enrolments(FILE *out, const json_t *answer)
+{
+    size_t i;
+    json_t *row;
+    fprintf(out, "%-24s %-16s %-9s %-8s %s\n", "Member", "Group", "Key", "Token", "Token expires");
+    json_array_foreach(value_at(answer, "enrolments"), i, row) fprintf(
+        out, "%-24s %-16s %-9s %-8s %s\n", text_at(row, "member"),
+        is_there(row, "group") ? text_at(row, "group") : "-", true_at(row, "has_key") ? "enrolled" : "none",
+        text_at(row, "token_state"), is_there(row, "token_expires") ? text_at(row, "token_expires") : "-");
+}
+
+static enum exit_code enrol_list(struct ksctl *k, const char *argument)
+{
+    json_t *answer;
+    (void)argument;
+    enum exit_code code = fetch_pages(k, PATH_enrolments, "?limit=1000", "", &answer);
+    if (code == EXIT_DONE && k->json)
+        print_json(k, answer);
+    else if (code == EXIT_DONE)
+        render_enrolments(k->out, answer);
+    json_decref(answer);
+    return code;
+}
+
 static enum exit_code enrol_revoke(struct ksctl *k, const char *argument)
 {
     return post(k, PATH_enrol_revoke, argument, NULL, "Member ", "revoked", " can no longer register");
@@ -192,7 +216,10 @@ const struct command cluster_commands[] = {
      "Create a one-time enrolment token for a member\n"
      "The token is valid for 24 hours. Pass it to \"gm-agent enrol\" on the member.",
      "enrol token G1 10.1.13.2"},
-    {"enrol revoke ADDRESS", enrol_revoke, "Revoke an enrolled member's pre-shared key",
+    {"enrol list", enrol_list, "List enrolled keys and unused enrolment tokens", NULL},
+    {"enrol revoke ADDRESS", enrol_revoke,
+     "Revoke a member's enrolled key and enrolment token\n"
+     "The member is evicted and the remaining members receive new keys.",
      "enrol revoke 10.1.13.2"},
     {"cluster check", check,
      "Compare the state of all key servers\n"

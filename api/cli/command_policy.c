@@ -17,7 +17,7 @@
 #include "base/text/hex.h"
 
 enum {
-    FILE_MAX = 4 << 20, /* octets of a policy, or of a file that it names */
+    FILE_MAX = 11 << 20, /* octets of a policy, or of a file that it names */
     ACT_LEN = 16,
     AUTHOR_MAX = 64,
     TRIES = 3,
@@ -49,7 +49,7 @@ static bool file_open(struct file *out, const char *path)
     else if (!S_ISREG(st.st_mode))
         why = "is not a regular file";
     else if (st.st_size > FILE_MAX)
-        why = "is larger than 4 MiB";
+        why = "is larger than 11 MiB";
     else if ((out->text = malloc((size_t)st.st_size + 1)) == NULL)
         why = "out of memory";
     else if (file_read(fd, (uint8_t *)out->text, (size_t)st.st_size, &out->len) != E_OK)
@@ -86,6 +86,14 @@ static bool attach_named(json_t *files, const struct conf_node *item, const char
 {
     char path[CONF_TEXT_MAX] = "";
     struct conf_error error;
+    const struct conf_node *list = NULL;
+    if (conf_is_list(item, name) && conf_list(item, name, &list, &error) == E_OK) {
+        for (size_t i = 0; i < conf_count(list); i++)
+            if (conf_item_text(conf_item(list, i), path, sizeof(path), &error) == E_OK &&
+                !attach(files, path))
+                return false;
+        return true;
+    }
     if (conf_text(item, name, false, path, sizeof(path), &error) != E_OK || path[0] == '\0')
         return true; /* the server says what is wrong with it */
     return attach(files, path);

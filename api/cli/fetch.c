@@ -20,15 +20,15 @@ static enum exit_code put(json_t *object, const char *name, json_t *value, enum 
     return json_object_set_new(object, name, value) == 0 ? EXIT_DONE : no_memory();
 }
 
-static enum exit_code fetch_pages(struct ksctl *k, enum path path, const char *first, const char *g,
-                                  json_t **out)
+enum exit_code fetch_pages(struct ksctl *k, enum path path, const char *first, const char *g, json_t **out)
 {
+    const char *list = path == PATH_enrolments ? "enrolments" : "members";
     char query[1024];
     snprintf(query, sizeof(query), "%s", first);
     *out = NULL;
     for (unsigned i = 0; i < PAGES_MAX; i++) {
         json_t *page;
-        enum exit_code code = client_get(k->client, path, g, "", query, path != PATH_members, &page);
+        enum exit_code code = client_get(k->client, path, g, "", query, path == PATH_elsewhere, &page);
         if (code != EXIT_DONE) {
             json_decref(page);
             return code;
@@ -36,7 +36,7 @@ static enum exit_code fetch_pages(struct ksctl *k, enum path path, const char *f
         if (*out == NULL)
             *out = json_incref(page);
         else
-            json_array_extend(json_object_get(*out, "members"), json_object_get(page, "members"));
+            json_array_extend(json_object_get(*out, list), json_object_get(page, list));
         const char *next = text_at(page, "next");
         bool more = *next != '\0';
         int len = snprintf(query, sizeof(query), "%s%ccursor=%s", first, *first != '\0' ? '&' : '?', next);

@@ -204,4 +204,7 @@ extern const size_t access_command_count;
 extern const struct command policy_commands[];
 extern const size_t policy_command_count;
 
+/* Fetches every page of a list of members or enrolments. first: the query of the first page. The caller frees *out. */
+enum exit_code fetch_pages(struct ksctl *k, enum path path, const char *first, const char *g, json_t **out);
+
 #endif

@@ -10,6 +10,12 @@ static void render_crl(FILE *out, const json_t *anchor)
     fprintf(out, "    CRL: %lld revoked, issued %s, next update %s\n",
             (long long)number_at(anchor, "crl.revoked"), text_at(anchor, "crl.this_update"),
             is_there(anchor, "crl.next_update") ? text_at(anchor, "crl.next_update") : "not specified");
+    size_t i;
+    json_t *crl;
+    json_array_foreach(value_at(anchor, "crl.lists"), i, crl) fprintf(
+        out, "      %s: %lld revoked, number (hex) %s, next update %s\n", text_at(crl, "issuer"),
+        (long long)number_at(crl, "revoked"), is_there(crl, "number") ? text_at(crl, "number") : "none",
+        is_there(crl, "next_update") ? text_at(crl, "next_update") : "none");
 }
 
 void render_trustpoints(FILE *out, const json_t *trust)

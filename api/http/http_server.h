@@ -16,7 +16,7 @@ enum {
         192, /* from so many on, each new one ends the one that has taken longest with its request */
     HTTP_REMOTE_MAX = 4,         /* addresses of this machine where others may ask */
     HTTP_BODY_MAX = 65536,       /* octets of a request body; 413 beyond */
-    HTTP_POLICY_MAX = 8 << 20,   /* of PUT and PATCH: all keys, anchors and groups that a cluster can have */
+    HTTP_POLICY_MAX = 24 << 20,  /* of PUT and PATCH: all keys, anchors and groups that a cluster can have */
     HTTP_LARGE_MAX = 8,          /* bodies above HTTP_BODY_MAX at once; 503 beyond */
     API_REASON_MAX = 128,        /* octets of the text, NUL included */
     HTTP_MAIL_TIMEOUT_MS = 5000, /* then 503, the outcome being unknown */
@@ -41,6 +41,7 @@ struct api_members {
     struct {
         char name[GROUP_NAME_MAX];
         size_t all, silent; /* silent: they did not answer the last rekey */
+        uint64_t cert_expires_s; /* the earliest expiry in their certificate chains; 0: none is known */
     } groups[GROUP_MAX];
     size_t group_count;
 };
@@ -64,6 +65,7 @@ struct api_health {
     uint64_t started_ms;    /* wall clock */
     uint64_t
         trust_expires_s; /* the first certificate that members need ends then, since 1970; 0: there is none */
+    uint64_t crl_due_s;  /* the earliest nextUpdate of the committed CRLs, likewise */
     uint64_t policy_revision; /* 0: the cluster has none yet */
     uint64_t policy_differs;  /* in so many things this server's file is another than the cluster's policy */
     struct api_upstream upstreams[GROUP_MAX]; /* at the primary */

@@ -5,6 +5,7 @@
 
 #include "api/view/view.h"
 #include "base/text/ip_protocol.h"
+#include "proto/crypto/crl_index.h"
 
 enum { PEM_LINE = 64 };
 
@@ -176,6 +177,8 @@ static json_t *anchor_json(const struct anchor_record *anchor)
 {
     json_t *json =
         json_pack("{s:s, s:o}", "name", anchor->name, "certificate", pem_json("CERTIFICATE", anchor->cert));
+    if (crl_is_index(anchor->crl))
+        return with(json, "keep_crl", json_true()); /* The cluster does not store the original CRLs. */
     return anchor->crl.len != 0 ? with(json, "crl", pem_json("X509 CRL", anchor->crl)) : json;
 }
 

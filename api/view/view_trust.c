@@ -1,6 +1,6 @@
 #include "api/view/view.h"
 #include "base/text/hex.h"
-#include "proto/crypto/x509.h"
+#include "proto/crypto/crl_index.h"
 
 err_t view_cert(struct bytes cert, json_t **out)
 {
@@ -17,18 +17,43 @@ err_t view_cert(struct bytes cert, json_t **out)
     return *out != NULL ? E_OK : E_NO_MEMORY;
 }
 
+static json_t *summary_json(const struct crl_summary *crl)
+{
+    char number[2 * CRL_NUMBER_LEN + 1];
+    size_t zeros = 0;
+    while (zeros + 1 < CRL_NUMBER_LEN && crl->number[zeros] == 0)
+        zeros++;
+    hex_text(number, crl->number + zeros, CRL_NUMBER_LEN - zeros);
+    return json_pack("{s:o, s:s?, s:o, s:o, s:I}", "issuer", view_text(crl->issuer), "number",
+                     crl->has_number ? number : NULL, "this_update", view_time(crl->this_update_s * 1000),
+                     "next_update", view_time(crl->next_update_s * 1000), "revoked",
+                     (json_int_t)(crl->marks.len / CRL_MARK_LEN));
+}
+
+/* The total, the dates of the CRL that is due first, and each CRL. */
 static err_t view_crl(const struct anchor_record *anchor, json_t **out)
 {
-    struct x509_crl_facts facts;
+    struct crl_index index;
     *out = json_null();
-    if (anchor->crl.len == 0)
-        return E_OK;
-    err_t err = x509_crl_look(anchor->cert, anchor->crl, &facts);
-    if (err != E_OK)
+    err_t err = crl_index_init(&index, anchor->cert, anchor->crl);
+    if (err != E_OK || anchor->crl.len == 0)
         return err;
-    *out = json_pack("{s:o, s:o, s:I}", "this_update", view_time(facts.this_update_s * 1000), "next_update",
-                     view_time(facts.next_update_s * 1000), "revoked", (json_int_t)facts.revoked);
-    return *out != NULL ? E_OK : E_NO_MEMORY;
+    const struct crl_summary *due = &index.crls[0];
+    json_t *lists = json_array();
+    for (size_t i = 0; i < index.count; i++) {
+        const struct crl_summary *crl = &index.crls[i];
+        if (crl->next_update_s != 0 && (due->next_update_s == 0 || crl->next_update_s < due->next_update_s))
+            due = crl;
+        if (json_array_append_new(lists, summary_json(crl)) != 0)
+            err = E_NO_MEMORY;
+    }
+    if (err == E_OK)
+        *out = json_pack("{s:o, s:o, s:I, s:O}", "this_update", view_time(due->this_update_s * 1000),
+                         "next_update", view_time(due->next_update_s * 1000), "revoked",
+                         (json_int_t)crl_index_entries(&index), "lists", lists);
+    json_decref(lists);
+    crl_index_close(&index);
+    return *out != NULL ? err : E_NO_MEMORY;
 }
 
 err_t view_anchor(const struct anchor_record *anchor, json_t **out)

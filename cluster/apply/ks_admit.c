@@ -109,6 +109,8 @@ err_t ks_admits(const struct ks_state *state, const struct ks_group *group, cons
 /* A key that was only replaced keeps its member: it needs the new one when it comes again. */
 static bool is_proven(const struct ks_state *state, const struct ks_claim *claim)
 {
+    if (claim->proof == PROOF_CERT && state->level >= REVOCATION_LEVEL)
+        return state->anchor_count != 0;
     return may_claim(state, claim) && (ks_proof_tag(state, PROOF_PSK, claim->peer) != 0 ||
                                        (claim->proof != PROOF_PSK && state->anchor_count != 0));
 }

@@ -73,6 +73,8 @@ err_t ks_apply_psk_delete(struct ks_apply *a, const struct cmd_psk_delete *c)
     if (psk == NULL)
         return E_NOT_FOUND;
     ks_drop(a, TABLE_PSK, &psk->key);
+    if (psk->record.enrolment.is_set && a->state->level >= REVOCATION_LEVEL)
+        ks_enrol_evict(a, &psk->record);
     free(psk);
     return E_OK;
 }

@@ -30,6 +30,8 @@ err_t ks_load_barred(struct ks_state *state,
 err_t ks_psk_row(struct ks_apply *a, const struct prefix *peer, struct ks_psk **out) MUST_USE;
 /* At load, before any other row: a build that is too old for them is told so. E_OLD_BUILD with the level in the state, E_CORRUPT. */
 err_t ks_load_level(struct ks_state *state, struct store_txn *txn) MUST_USE;
+/* Evicts the holder of an enrolled key that was just deleted. */
+void ks_enrol_evict(struct ks_apply *a, const struct psk_record *revoked);
 err_t ks_load_anchor(struct ks_state *state,
                      const struct anchor_record *anchor) MUST_USE; /* copies; or E_NO_MEMORY */
 

@@ -66,3 +66,20 @@ err_t ks_apply_enrol_used(struct ks_apply *a, const struct cmd_enrol_used *c)
     ks_put_psk(a, psk);
     return E_OK;
 }
+
+/* The group named in the token gets new keys even if the member is not registered: a stolen router is offline,
+ * is dropped after a few rekeys, and still holds the KEK. */
+void ks_enrol_evict(struct ks_apply *a, const struct psk_record *revoked)
+{
+    for (size_t i = 0; i < a->state->group_count && revoked->psk.len != 0; i++) {
+        struct ks_group *group = a->state->groups[i];
+        const struct ks_member *member;
+        bool holds_keys = group->record.id == revoked->enrolment.group_id;
+        for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;)
+            if (member->record.proof != PROOF_CERT &&
+                addr_equal(&member->record.endpoint.addr, &revoked->peer.addr))
+                holds_keys |= ks_member_drop(a, group, &member->record.identity);
+        if (holds_keys)
+            ks_ask_begin(a, group);
+    }
+}

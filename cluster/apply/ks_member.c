@@ -83,6 +83,7 @@ static void note_place(struct ks_group *group, const struct place *place, const 
     ks_room_member(group, place->member, -1);
     r->proof = c->proof;
     r->proof_mark = c->proof_mark;
+    r->path = c->path;
     r->peer_level = c->peer_level;
     r->sid_count = place->sids;
     r->first_sid = place->first_sid;
@@ -219,6 +220,9 @@ static err_t served_fits(const struct ks_state *state, const struct ks_group *gr
         c->tells_more ? ks_keeps(state, group, &claim) : ks_group_allows(group, &c->identity, claim.peer);
     if (err != E_OK)
         return err; /* as it is now */
+    if (member == NULL && c->proof == PROOF_PSK && c->proof_tag != 0 &&
+        c->proof_tag != ks_proof_tag(state, PROOF_PSK, claim.peer))
+        return E_AUTH; /* Its key was withdrawn, although another key covers its address. */
     return member == NULL && group->members.count >= group->members.max ? E_FULL : E_OK;
 }
 
@@ -257,6 +261,7 @@ err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served 
         ks_room_member(group, member, -1);
         member->record.proof = c->proof;
         member->record.proof_mark = c->proof_mark;
+        member->record.path = c->path;
         ks_room_member(group, member, 1);
     }
     if (c->tells_more && group->has_keys && c->seq < group->keys.begun_seq)

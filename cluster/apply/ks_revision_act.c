@@ -22,6 +22,8 @@ struct act {
 static void add_undo(struct act *act, const struct command *command)
 {
     size_t need = act->undo.len + BATCH_LEN_MAX / 2;
+    if (command->type == CMD_ANCHOR_SET)
+        need += command->u.anchor_set.anchor.crl.len;
     if (act->err == E_OK && act->undo.cap < need) {
         uint8_t *buf = realloc(act->undo.buf, need * 2);
         if (buf == NULL) {
@@ -129,18 +131,23 @@ static err_t mark_key(void *context, const struct command *c)
     return E_OK;
 }
 
+static const struct ks_psk *psk_of(const struct ks_state *state, const struct ks_member *member)
+{
+    const struct psk_record *psk = ks_state_psk(state, &member->record.endpoint.addr);
+    return psk != NULL ? (const struct ks_psk *)((const char *)psk - offsetof(struct ks_psk, record)) : NULL;
+}
+
 /* How many members came with a key that goes: theirs is the narrowest that fits them. */
 static err_t count_keyed(struct act *act)
 {
     const struct ks_state *state = act->a->state;
     err_t err = ks_parts_each(act->plan->parts, act->plan->part_count, mark_key, act);
     for (size_t i = 0; i < state->group_count && act->withdraws; i++) {
-        const struct ks_member *member;
+        struct ks_member *member;
         for (size_t at = 0; (member = map_next(&state->groups[i]->members, &at)) != NULL;) {
-            const struct psk_record *psk = ks_state_psk(state, &member->record.endpoint.addr);
-            act->hits.by_key +=
-                psk != NULL &&
-                ((const struct ks_psk *)((const char *)psk - offsetof(struct ks_psk, record)))->goes;
+            const struct ks_psk *psk = psk_of(state, member);
+            member->psk_deleted = psk != NULL && psk->goes;
+            act->hits.by_key += member->psk_deleted;
         }
     }
     return err;
@@ -209,13 +216,24 @@ static err_t take_away(struct act *act, const struct command *c, struct command 
     }
 }
 
+static err_t set_psk(struct act *act, const struct cmd_psk_set *c)
+{
+    struct row_key key = psk_row_key(&c->psk.peer);
+    bool added = map_find(&act->a->state->psks, row_key_bytes(&key)) == NULL;
+    err_t err = ks_apply_psk_set(act->a, c);
+    struct ks_psk *psk = map_find(&act->a->state->psks, row_key_bytes(&key));
+    if (psk != NULL)
+        psk->added = added;
+    return err;
+}
+
 static err_t put_in(struct act *act, const struct command *c, struct command *back)
 {
     switch (c->type) {
     case CMD_PSK_SET:
         undo_psk(act, &c->u.psk_set.psk.peer, back);
         count_named(act, &c->u.psk_set.psk, back);
-        return ks_apply_psk_set(act->a, &c->u.psk_set);
+        return set_psk(act, &c->u.psk_set);
     case CMD_ANCHOR_SET:
         undo_anchor(act, c->u.anchor_set.anchor.name, &c->u.anchor_set.anchor, back);
         note(act, c->type, 0, ks_state_anchor(act->a->state, c->u.anchor_set.anchor.name) == NULL,
@@ -251,6 +269,23 @@ static err_t one(void *context, const struct command *command)
 
 /* ---- the act ---- */
 
+/* A wider key that happens to cover a member's address does not save it when its own key is deleted. A key that
+ * the same change adds is a replacement, and does. */
+static void evict_psk_holders(struct ks_apply *a, struct ks_group *group)
+{
+    struct ks_member *member;
+    bool evicted = false;
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
+        const struct ks_psk *now = member->psk_deleted ? psk_of(a->state, member) : NULL;
+        member->psk_deleted = false;
+        if (now != NULL && !now->added && member->record.proof == PROOF_PSK &&
+            a->state->level >= REVOCATION_LEVEL)
+            evicted |= ks_member_drop(a, group, &member->record.identity);
+    }
+    if (evicted)
+        ks_ask_begin(a, group);
+}
+
 /* Who has lost its right by this act is out with it. */
 static void sweep(struct act *act)
 {
@@ -258,6 +293,16 @@ static void sweep(struct act *act)
     for (size_t i = 0; i < state->group_count; i++)
         if (act->withdraws || ks_act_sets(act->plan, &state->groups[i]->record.config.identity))
             ks_admit_sweep(act->a, state->groups[i]);
+    for (size_t i = 0; i < state->group_count && act->withdraws; i++)
+        evict_psk_holders(act->a, state->groups[i]);
+    for (size_t i = 0; i < state->policy.resting_count && act->withdraws; i++) {
+        struct ks_member *member;
+        for (size_t at = 0; (member = map_next(&state->policy.resting[i]->members, &at)) != NULL;)
+            member->psk_deleted = false;
+    }
+    struct ks_psk *psk;
+    for (size_t at = 0; (psk = map_next(&state->psks, &at)) != NULL;)
+        psk->added = false;
 }
 
 static err_t make_true(struct act *act)

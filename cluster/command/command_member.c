@@ -33,6 +33,8 @@ void cmd_member_admitted_encode(struct writer *w, const struct cmd_member_admitt
     write_u64(w, c->proof_tag);
     write_u64(w, c->proof_mark);
     write_u8(w, c->peer_level);
+    if (c->path.until_s != 0)
+        cert_path_encode(w, &c->path);
 }
 
 void cmd_member_admitted_decode(struct reader *r, struct cmd_member_admitted *out)
@@ -42,6 +44,8 @@ void cmd_member_admitted_decode(struct reader *r, struct cmd_member_admitted *ou
     out->proof_tag = read_u64(r);
     out->proof_mark = read_u64(r);
     out->peer_level = read_u8(r);
+    if (reader_left(r) > 0)
+        cert_path_decode(r, &out->path);
 }
 
 void cmd_member_barred_encode(struct writer *w, const struct cmd_member_barred *c)
@@ -97,6 +101,11 @@ void cmd_member_served_encode(struct writer *w, const struct cmd_member_served *
     write_u32(w, c->seq);
     write_u8(w, (uint8_t)c->proof);
     write_u64(w, c->proof_mark);
+    if (c->proof_tag == 0)
+        return;
+    write_u64(w, c->proof_tag);
+    if (c->path.until_s != 0)
+        cert_path_encode(w, &c->path);
 }
 
 void cmd_member_served_decode(struct reader *r, struct cmd_member_served *out)
@@ -112,6 +121,12 @@ void cmd_member_served_decode(struct reader *r, struct cmd_member_served *out)
     out->seq = read_u32(r);
     out->proof = enum_decode(r, PROOF_CERT);
     out->proof_mark = read_u64(r);
+    if (reader_left(r) == 0)
+        return;
+    out->proof_tag = read_u64(r);
+    reader_require(r, out->proof_tag != 0);
+    if (reader_left(r) > 0)
+        cert_path_decode(r, &out->path);
 }
 
 void cmd_member_removed_encode(struct writer *w, const struct cmd_member_removed *c)

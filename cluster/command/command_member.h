@@ -21,6 +21,7 @@ struct cmd_member_admitted {
     uint64_t proof_tag;
     uint64_t proof_mark; /* of its certificate; 0: none */
     uint8_t peer_level;  /* enum peer_level, or higher */
+    struct x509_path path; /* zeroed, and not encoded, below REVOCATION_LEVEL */
 };
 /* It gets nothing more; with another certificate it may come again. E_STALE: it has come with another one since. */
 struct cmd_member_revoked {
@@ -51,6 +52,9 @@ struct cmd_member_served {
         seq; /* of the newest push that the server knew: behind a new beginning the member holds a KEK of before */
     enum member_proof proof;
     uint64_t proof_mark; /* of its certificate; 0: none */
+    /* Zeroed, and not encoded, below REVOCATION_LEVEL: */
+    uint64_t proof_tag;
+    struct x509_path path;
 };
 struct cmd_member_removed {
     uint32_t group_id;

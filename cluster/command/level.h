@@ -15,6 +15,9 @@
 enum { CLUSTER_LEVEL = 3 };
 /* From here on a key server's certificate stands in the state before its owner has it. */
 enum { KNOWN_CERTS_LEVEL = 2 };
+/* From here on anchors may hold CRL indexes, members record their certification path, and deleting a
+ * pre-shared key always evicts its holders. */
+enum { REVOCATION_LEVEL = 3 };
 
 enum { COMMAND_NUMBERS = 256 }; /* one octet in the log */
 

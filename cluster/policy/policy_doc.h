@@ -12,8 +12,9 @@
 
 enum {
     POLICY_MAC_LEN = POLICY_DIGEST_LEN,
-    POLICY_TEXT_MAX = 200,    /* bytes with NUL of one change in words */
-    POLICY_CHANGE_MAX = 1024, /* changes that are listed; all are counted */
+    POLICY_TEXT_MAX = 200,          /* bytes with NUL of one change in words */
+    POLICY_CHANGE_MAX = 1024,       /* changes that are listed; all are counted */
+    POLICY_CRL_TOTAL_MAX = 4 << 20, /* bytes of stored CRLs in all trust anchors */
 };
 
 struct policy_psk {
@@ -79,6 +80,12 @@ const struct member_rule *policy_unproven(const struct policy *policy, const str
 /* Could a cluster have it? E_OK, or an error with the reason in why: two groups of one name or identity, too many of something. What
  * a single group may say is looked at by who reads it. */
 err_t policy_doc_check(const struct policy *policy, char why[POLICY_TEXT_MAX]) MUST_USE;
+/* Whether the CRLs of 'to' may replace the committed ones: none is older or missing, and the cluster can store them. */
+err_t policy_crl_check(const struct ks_state *state, const struct policy *to,
+                       char why[POLICY_TEXT_MAX]) MUST_USE;
+/* Gives the anchor the committed CRLs of its CA, borrowed from the state. E_NOT_FOUND if there are none. */
+err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor,
+                      char why[POLICY_TEXT_MAX]) MUST_USE;
 
 enum policy_part {
     POLICY_GROUP,   /* a group is there or not */

@@ -11,26 +11,28 @@ enum {
 
 struct pack {
     struct policy_parts *parts;
-    struct writer w; /* POLICY_BLOB_MAX octets on the heap */
+    struct writer w; /* on the heap, with room for the longest command */
     struct command *command;
     err_t err;
 };
 
+static err_t add_part(struct policy_parts *parts, struct bytes part)
+{
+    if (parts->count == POLICY_PART_MAX)
+        return E_LIMIT;
+    uint8_t *blob = malloc(part.len);
+    if (blob == NULL)
+        return E_NO_MEMORY;
+    memcpy(blob, part.data, part.len);
+    parts->blobs[parts->count++] = (struct bytes){blob, part.len};
+    return E_OK;
+}
+
+/* Only a CRL index needs several parts, and policy_crl_check allows none below REVOCATION_LEVEL. */
 static void cut(struct pack *pack)
 {
-    if (pack->err != E_OK || pack->w.len == 0)
-        return;
-    if (pack->parts->count == POLICY_PART_MAX) {
-        pack->err = E_LIMIT;
-        return;
-    }
-    uint8_t *blob = malloc(pack->w.len);
-    if (blob == NULL) {
-        pack->err = E_NO_MEMORY;
-        return;
-    }
-    memcpy(blob, pack->w.buf, pack->w.len);
-    pack->parts->blobs[pack->parts->count++] = (struct bytes){blob, pack->w.len};
+    for (size_t at = 0; at < pack->w.len && pack->err == E_OK; at += POLICY_BLOB_MAX)
+        pack->err = add_part(pack->parts, bytes_slice(writer_bytes(&pack->w), at, POLICY_BLOB_MAX));
     pack->w.len = 0;
 }
 
@@ -107,10 +109,11 @@ err_t policy_parts_make(const struct policy *from, const struct policy *to,
                         const uint8_t node_id[NODE_ID_LEN], struct policy_parts *out)
 {
     *out = (struct policy_parts){0};
-    uint8_t *buf = malloc(POLICY_BLOB_MAX);
+    size_t size = POLICY_BLOB_MAX + policy_der_len(to);
+    uint8_t *buf = malloc(size);
     struct pack pack = {.parts = out, .command = malloc(sizeof(*pack.command))};
     if (buf != NULL && pack.command != NULL) {
-        pack.w = writer_over(buf, POLICY_BLOB_MAX);
+        pack.w = writer_over(buf, size);
         pack_groups(&pack, from, to);
         pack_psks(&pack, from, to);
         pack_anchors(&pack, from, to, node_id);

@@ -17,6 +17,7 @@ struct ks_member *ks_member_new(const struct member_record *record)
     member->record.quarantine = NULL;
     member->record.quarantined_ms = 0;
     member->told = NULL;
+    member->psk_deleted = false;
     member->key_len = key.len;
     member->key = memcpy((uint8_t *)member + len, key.data, key.len);
     return member;

@@ -1,3 +1,5 @@
+#include <stdlib.h>
+
 #include "cluster/state/ks_write.h"
 
 static void put(const struct ks_apply *a, enum store_table table, struct row_key key, const struct writer *w)
@@ -135,10 +137,16 @@ void ks_put_anchor(const struct ks_apply *a, const struct ks_anchor *anchor)
 {
     if (a->txn == NULL)
         return;
-    uint8_t buf[ANCHOR_ROW_MAX];
-    struct writer w = writer_over(buf, sizeof(buf));
+    size_t size = ANCHOR_ROW_MAX - ANCHOR_CRL_MAX + anchor->record.crl.len;
+    uint8_t *buf = malloc(size);
+    if (buf == NULL) {
+        store_fail(a->txn, E_NO_MEMORY);
+        return;
+    }
+    struct writer w = writer_over(buf, size);
     anchor_record_encode(&w, &anchor->record);
     put(a, TABLE_ANCHOR, anchor_row_key(anchor->record.name), &w);
+    free(buf);
 }
 
 void ks_put_token(const struct ks_apply *a, const struct join_record *token)

@@ -34,6 +34,7 @@ struct ks_group {
 struct ks_member {
     const uint8_t *key;
     uint16_t key_len;
+    bool psk_deleted;         /* by the policy change that is being applied; not part of the state */
     struct member_told *told; /* of itself; heap, NULL: nothing */
     struct member_record record;
 };
@@ -41,6 +42,7 @@ struct ks_member {
 struct ks_psk {
     struct row_key key;
     bool goes; /* with the act that is being applied; not part of the state */
+    bool added; /* likewise */
     struct psk_record record;
 };
 

@@ -41,9 +41,9 @@ static err_t read_file(const struct conf_node *root, const char *key, const char
     else if ((size_t)st.st_size > max)
         err = conf_fail(root, error, "%s: %s: expected at most %zu bytes, found %s", key, path, max,
                         saved_kind_of(fd) != NULL ? saved_kind_of(fd) : "more");
-    else if ((*out = malloc(max)) == NULL)
+    else if ((*out = malloc((size_t)st.st_size + 1)) == NULL)
         err = E_NO_MEMORY;
-    else if (file_read(fd, *out, max, len) != E_OK)
+    else if (file_read(fd, *out, (size_t)st.st_size, len) != E_OK)
         err = conf_fail(root, error, "%s: %s cannot be read: %s", key, path, strerror(errno));
     close(fd);
     return err;
@@ -151,8 +151,9 @@ static err_t take_file(const struct conf_node *root, const char *key, const char
     uint8_t *data = NULL;
     size_t len = 0;
     char hint[X509_HINT_MAX];
-    err_t err = read_file(root, key, path, take == take_key ? SECRET_MODE : PUBLIC_MODE, X509_PEM_MAX, &data,
-                          &len, error);
+    size_t max = take == take_anchor ? X509_CRL_MAX : X509_PEM_MAX;
+    err_t err =
+        read_file(root, key, path, take == take_key ? SECRET_MODE : PUBLIC_MODE, max, &data, &len, error);
     if (err == E_OK) {
         c->kind = saved_kind((struct bytes){data, len});
         err = x509_read((struct bytes){data, len}, take, c);

@@ -13,8 +13,8 @@ enum {
     X509_CERT_MAX = 4096, /* octets of DER */
     X509_CHAIN_OCTETS_MAX = 8192, /* of ours together: they fit a message of phase 1 */
     X509_ANCHOR_MAX = 16,         /* in one trust */
-    X509_CRL_MAX = 65536,         /* octets of DER */
-    X509_PEM_MAX = 262144,        /* octets of a file */
+    X509_CRL_MAX = 24 << 20,      /* bytes of a CRL, or of a file that may contain CRLs */
+    X509_PEM_MAX = 262144,        /* bytes of any other file */
     X509_TEXT_MAX = 256,          /* bytes with NUL of a name; longer ones are cut */
     X509_SERIAL_MAX = 41,         /* bytes with NUL: 20 octets in hex (RFC 5280 4.1.2.2) */
     X509_PRINT_LEN = 32,          /* octets of a fingerprint, SHA-256 */
@@ -58,16 +58,27 @@ struct x509_claim {
  * P-384). */
 err_t x509_verify(const struct x509_trust *trust, const struct x509_claim *claim, uint64_t now_s,
                   struct verify_key **out) MUST_USE;
+/* What is needed to tell later whether a verified certification path is still trusted. Zeroed if unknown. */
+struct x509_path {
+    uint64_t until_s; /* when the first certificate of the path expires */
+    struct {
+        uint64_t mark; /* of the CA certificate, as in x509_seen; 0 for a root */
+        uint64_t id;   /* digest of the CA's name and key, which survives renewal; 0: the path has ended */
+    } cas[X509_CHAIN_MAX]; /* from the issuing CA upwards; at least one was a trust anchor */
+};
 /* What is kept of a certificate that was good. */
 struct x509_seen {
-    uint64_t mark;    /* by what it is known again: a digest of its issuer and serial number, never 0 */
-    uint64_t until_s; /* when it ends, or one of its path to the anchor does: from then on it proves nobody */
+    uint64_t mark; /* by what it is known again: a digest of its issuer and serial number, never 0 */
+    struct x509_path path;
 };
 /* The same as x509_verify, and tells that. */
 err_t x509_verify_seen(const struct x509_trust *trust, const struct x509_claim *claim, uint64_t now_s,
                        struct verify_key **out, struct x509_seen *seen) MUST_USE;
 /* Does a list that is there revoke the certificate of that mark? NULL revokes nobody. */
 bool x509_trust_revokes(const struct x509_trust *trust, uint64_t mark);
+/* E_CERT_REVOKED: a CA on the path is revoked. E_CERT_UNKNOWN_CA: none of them is a trust anchor any longer. An
+ * unknown path passes. */
+err_t x509_trust_check_path(const struct x509_trust *trust, const struct x509_path *path) MUST_USE;
 
 /* Our chain as DER, the end's own certificate first, and its key as PKCS#8 DER. E_CERT, E_LIMIT (more or
  * longer than a message holds), E_BAD_KEY (not RSA of 2048 to 4096 bits, P-256 or P-384), E_CERT_KEY (the key

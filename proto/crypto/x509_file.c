@@ -114,7 +114,7 @@ static err_t read_text(struct bytes file, x509_take take, void *context)
 
 err_t x509_read(struct bytes file, x509_take take, void *context)
 {
-    if (file.len == 0 || file.len > X509_PEM_MAX)
+    if (file.len == 0 || file.len > X509_CRL_MAX)
         return E_CERT;
     if (file.data[0] != DER_SEQUENCE)
         return provider_refused(read_text(file, take, context));

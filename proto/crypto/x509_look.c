@@ -31,7 +31,7 @@ X509_CRL *x509_decode_crl(struct bytes der)
 }
 
 /* RFC 4514 with everything escaped that is not printable ASCII. */
-static err_t put_name(const X509_NAME *name, char out[X509_TEXT_MAX])
+err_t x509_name_text(const X509_NAME *name, char out[X509_TEXT_MAX])
 {
     BIO *text = BIO_new(BIO_s_mem());
     out[0] = '\0';
@@ -60,9 +60,9 @@ err_t x509_look(struct bytes der, struct x509_facts *out)
     X509 *cert = x509_decode(der);
     if (cert == NULL)
         return provider_refused(E_CERT);
-    err_t err = put_name(X509_get_subject_name(cert), out->subject);
+    err_t err = x509_name_text(X509_get_subject_name(cert), out->subject);
     if (err == E_OK)
-        err = put_name(X509_get_issuer_name(cert), out->issuer);
+        err = x509_name_text(X509_get_issuer_name(cert), out->issuer);
     if (err == E_OK)
         err = hash_parts(HASH_SHA256, &der, 1, out->fingerprint);
     const ASN1_INTEGER *serial = X509_get0_serialNumber(cert);
@@ -92,7 +92,7 @@ bool x509_trust_issued(const struct x509_trust *trust, struct bytes der, char is
     bool found = false;
     X509_CRL *crl = x509_decode_crl(der);
     issuer[0] = '\0';
-    if (crl != NULL && put_name(X509_CRL_get_issuer(crl), issuer) == E_OK)
+    if (crl != NULL && x509_name_text(X509_CRL_get_issuer(crl), issuer) == E_OK)
         for (size_t i = 0; i < trust->count && !found; i++)
             found = X509_NAME_cmp(X509_get_subject_name(trust->anchors[i]), X509_CRL_get_issuer(crl)) == 0;
     X509_CRL_free(crl);
@@ -105,7 +105,7 @@ err_t x509_crl_look(struct bytes ca, struct bytes der, struct x509_crl_facts *ou
     memset(out, 0, sizeof(*out));
     X509 *cert = x509_decode(ca);
     X509_CRL *crl = x509_decode_crl(der);
-    err_t err = cert == NULL || crl == NULL ? E_CERT : put_name(X509_CRL_get_issuer(crl), out->issuer);
+    err_t err = cert == NULL || crl == NULL ? E_CERT : x509_name_text(X509_CRL_get_issuer(crl), out->issuer);
     if (err == E_OK && (X509_NAME_cmp(X509_get_subject_name(cert), X509_CRL_get_issuer(crl)) != 0 ||
                         X509_CRL_verify(crl, X509_get0_pubkey(cert)) != 1))
         err = E_BAD_SIGNATURE;

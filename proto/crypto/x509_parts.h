@@ -11,6 +11,7 @@ struct x509_trust {
     atomic_uint holders;
     X509_STORE *store; /* the anchors again, and their lists */
     X509 *anchors[X509_ANCHOR_MAX];
+    uint64_t anchor_ids[X509_ANCHOR_MAX]; /* x509_ca_id */
     size_t count;
     bool has_crl;
     uint64_t *revoked; /* marks, ascending */
@@ -19,6 +20,8 @@ struct x509_trust {
 
 /* Of a certificate with that issuer and serial number; 0: the library failed. */
 uint64_t x509_mark(const X509_NAME *issuer, const ASN1_INTEGER *serial);
+/* A digest of the subject and the public key; 0 if the library failed. */
+uint64_t x509_ca_id(const X509 *ca);
 /* Notes whom the list revokes. E_NO_MEMORY, E_CRYPTO. */
 err_t x509_note_revoked(struct x509_trust *trust, X509_CRL *crl) MUST_USE;
 
@@ -26,6 +29,7 @@ err_t x509_note_revoked(struct x509_trust *trust, X509_CRL *crl) MUST_USE;
 X509 *x509_decode(struct bytes der);
 X509_CRL *x509_decode_crl(struct bytes der);
 
+err_t x509_name_text(const X509_NAME *name, char out[X509_TEXT_MAX]) MUST_USE;
 uint64_t x509_time_s(const ASN1_TIME *time); /* since 1970; 0 for anything before */
 
 /* Does the identity stand in the certificate (RFC 4945 3.1)? Names of hosts and mailboxes in either case of

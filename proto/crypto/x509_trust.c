@@ -57,6 +57,8 @@ err_t x509_trust_add(struct x509_trust *trust, struct bytes der)
         err = E_CERT_USE;
     else if (trust->count == X509_ANCHOR_MAX)
         err = E_FULL;
+    else if ((trust->anchor_ids[trust->count] = x509_ca_id(cert)) == 0)
+        err = E_CRYPTO;
     else if (X509_STORE_add_cert(trust->store, cert) != 1)
         err = E_NO_MEMORY;
     if (err != E_OK) {
@@ -175,8 +177,42 @@ static uint64_t first_end_s(const STACK_OF(X509) * chain)
     return first_s;
 }
 
+/* A certificate may encode its issuer's name differently from the issuer's own certificate. A CRL index uses
+ * the latter encoding. */
+static uint64_t mark_at(const STACK_OF(X509) * chain, int depth)
+{
+    const X509 *cert = sk_X509_value(chain, depth);
+    const X509_NAME *issuer = depth + 1 < sk_X509_num(chain)
+                                  ? X509_get_subject_name(sk_X509_value(chain, depth + 1))
+                                  : X509_get_issuer_name(cert);
+    return x509_mark(issuer, X509_get0_serialNumber(cert));
+}
+
+/* Records the chain and checks it against CRL indexes, which OpenSSL does not see. */
+static err_t record_chain(const struct x509_trust *trust, const STACK_OF(X509) * chain, struct x509_seen *out)
+{
+    out->path.until_s = first_end_s(chain);
+    for (int depth = 0; depth < sk_X509_num(chain); depth++) {
+        uint64_t mark = mark_at(chain, depth), id = x509_ca_id(sk_X509_value(chain, depth));
+        if (mark == 0 || id == 0)
+            return E_CRYPTO;
+        if (depth > 0 && (X509_get_extension_flags(sk_X509_value(chain, depth)) & EXFLAG_SS) != 0 &&
+            depth + 1 == sk_X509_num(chain))
+            mark = 0; /* A root is withdrawn by removing the anchor, not by its own CRL. */
+        if (x509_trust_revokes(trust, mark))
+            return E_CERT_REVOKED;
+        if (depth == 0) {
+            out->mark = mark;
+        } else if (depth <= X509_CHAIN_MAX) {
+            out->path.cas[depth - 1].mark = mark;
+            out->path.cas[depth - 1].id = id;
+        }
+    }
+    return E_OK;
+}
+
 static err_t check_path(const struct x509_trust *trust, X509 *cert, STACK_OF(X509) * shown, uint64_t now_s,
-                        uint64_t *until_s)
+                        struct x509_seen *seen)
 {
     X509_STORE_CTX *context = X509_STORE_CTX_new();
     if (context == NULL || X509_STORE_CTX_init(context, trust->store, cert, shown) != 1) {
@@ -198,7 +234,7 @@ static err_t check_path(const struct x509_trust *trust, X509 *cert, STACK_OF(X50
     else if (!all_are_cas(X509_STORE_CTX_get0_chain(context)) || !x509_may_sign(cert))
         err = E_CERT_USE;
     else
-        *until_s = first_end_s(X509_STORE_CTX_get0_chain(context));
+        err = record_chain(trust, X509_STORE_CTX_get0_chain(context), seen);
     X509_STORE_CTX_free(context);
     return err;
 }
@@ -243,9 +279,7 @@ err_t x509_verify_seen(const struct x509_trust *trust, const struct x509_claim *
     if (err == E_OK && (cert == NULL || (claim->wanted != NULL && !x509_has(cert, claim->wanted))))
         err = E_CERT_ID;
     if (err == E_OK)
-        err = check_path(trust, cert, shown, now_s, &seen->until_s);
-    if (err == E_OK && (seen->mark = x509_mark(X509_get_issuer_name(cert), X509_get0_serialNumber(cert))) == 0)
-        err = E_CRYPTO;
+        err = check_path(trust, cert, shown, now_s, seen);
     if (err == E_OK)
         err = verify_key_adopt(X509_get_pubkey(cert), out);
     sk_X509_pop_free(shown, X509_free);

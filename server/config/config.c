@@ -142,6 +142,13 @@ static err_t read_ike(const struct conf_node *root, struct ksd_config *config, s
     return err == E_OK ? config_own_read(node, config, error) : err;
 }
 
+static bool has_run_before(const struct ksd_config *config)
+{
+    char path[CONFIG_PATH_MAX + sizeof("/node.id")];
+    snprintf(path, sizeof(path), "%s/node.id", config->data_dir);
+    return access(path, F_OK) == 0;
+}
+
 static err_t read_root(const struct conf_node *root, struct ksd_config *config, struct conf_error *error)
 {
     err_t err = conf_only(root, config_root_names, error);
@@ -155,6 +162,7 @@ static err_t read_root(const struct conf_node *root, struct ksd_config *config, 
         err = read_ike(root, config, error);
     if (err == E_OK)
         err = log_config_read(root, &config->log, error);
+    config->tolerate_bad_crl = config->tolerate_bad_crl && has_run_before(config);
     return err == E_OK ? config_sections_read(root, config, error) : err;
 }
 
@@ -223,7 +231,7 @@ err_t config_open(struct conf_file **out, const char *path, struct conf_error *e
     return err;
 }
 
-err_t config_read(struct ksd_config **out, const char *path, struct conf_error *error)
+static err_t read_path(struct ksd_config **out, const char *path, bool at_start, struct conf_error *error)
 {
     *out = NULL;
     struct conf_file *file = NULL;
@@ -236,6 +244,7 @@ err_t config_read(struct ksd_config **out, const char *path, struct conf_error *
         return E_NO_MEMORY;
     }
     set_defaults(config, path);
+    config->tolerate_bad_crl = at_start;
     err = read_root(conf_root(file), config, error);
     conf_free(file);
     set_places(config);
@@ -245,6 +254,16 @@ err_t config_read(struct ksd_config **out, const char *path, struct conf_error *
     else
         config_free(config);
     return err;
+}
+
+err_t config_read(struct ksd_config **out, const char *path, struct conf_error *error)
+{
+    return read_path(out, path, false, error);
+}
+
+err_t config_read_at_start(struct ksd_config **out, const char *path, struct conf_error *error)
+{
+    return read_path(out, path, true, error);
 }
 
 void config_free(struct ksd_config *config)

@@ -52,6 +52,8 @@ struct config_psk {
 
 struct config_anchor {
     struct anchor_record record; /* without set_by and changed_ms; its certificate and list are in der */
+    bool keep_crl;               /* The committed CRLs stay in force; the record has none. */
+    struct conf_error crl_error; /* Why its CRL was rejected; the message is empty if it was not. */
     uint8_t *der;                /* heap */
 };
 
@@ -119,6 +121,7 @@ struct ksd_config {
         *sent; /* while text is read that came from elsewhere: it names these files alone */
     size_t sent_count;
     bool is_sent;
+    bool tolerate_bad_crl; /* See config_read_at_start. */
 };
 
 #define CONFIG_PATH_DEFAULT "/etc/quorate/ksd.conf"
@@ -127,6 +130,8 @@ struct ksd_config {
 err_t config_open(struct conf_file **out, const char *path, struct conf_error *error) MUST_USE;
 /* E_CONFIG with error filled; E_NO_MEMORY. */
 err_t config_read(struct ksd_config **out, const char *path, struct conf_error *error) MUST_USE;
+/* The same, except that a server that has run before keeps the committed CRLs in place of any that it must reject. */
+err_t config_read_at_start(struct ksd_config **out, const char *path, struct conf_error *error) MUST_USE;
 void config_free(struct ksd_config *config); /* NULL is fine */
 
 enum { CONFIG_LATER_MAX = 256 };
@@ -182,8 +187,6 @@ err_t config_anchors_read(const struct conf_node *root, struct ksd_config *confi
 err_t config_own_read(const struct conf_node *ike, struct ksd_config *config,
                       struct conf_error *error) MUST_USE;
 void config_trust_close(struct ksd_config *config);
-/* Would members' certificates be judged by it? Errors of x509_trust_add and x509_trust_add_crl. */
-err_t config_anchor_try(const struct anchor_record *anchor) MUST_USE;
 /* Of groups and anchors: letters, digits, '-', '_' and '.'. key begins the error. */
 err_t config_name_check(const struct conf_node *node, const char *key, const char *name,
                         struct conf_error *error) MUST_USE;

@@ -1,34 +1,41 @@
 /* config_trust.c - certificates of ksd.conf: the authorities whose members are believed (trust_anchors),
  * which are the cluster's, and this server's own (ike.certificate, ike.private_key), which is its own alone.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/crypto/crl_index.h"
 #include "server/config/config.h"
 #include "server/config/config_file.h"
 
-static const char *const anchor_names[] = {"name", "file", "crl_file", "certificate", "crl", NULL};
+static const char *const anchor_names[] = {"name", "file",     "crl_file",     "certificate",
+                                           "crl",  "keep_crl", "crl_replaces", NULL};
 
-static const struct config_file anchor_file = {"trust_anchors", "certificates, 256 KiB at most", X509_PEM_MAX,
-                                               false};
-static const struct config_file crl_file = {"trust_anchors.crl_file", "a CRL, 256 KiB at most",
-                                            X509_PEM_MAX, false};
+static const struct config_file anchor_file = {"trust_anchors", "certificates and CRLs, 24 MiB at most",
+                                               X509_CRL_MAX, false};
+static const struct config_file crl_file = {"trust_anchors.crl_file", "CRLs, 24 MiB at most", X509_CRL_MAX,
+                                            false};
 static const struct config_file chain_file = {"ike.certificate", "certificates, 256 KiB at most",
                                               X509_PEM_MAX, false};
 static const struct config_file key_file = {"ike.private_key", "a private key, 16 KiB at most", 16384, true};
 
+enum { FOUND_MAX = CRL_INDEX_CRL_MAX };
+_Static_assert(CRL_INDEX_ENTRY_MAX *CRL_MARK_LEN + CRL_INDEX_CRL_MAX * CRL_SUMMARY_LEN_MAX < ANCHOR_CRL_MAX,
+               "the largest CRL index fits in an anchor");
+
 /* What a file gave of the kind that is wanted, copied. */
 struct found {
     enum x509_kind kind;
-    uint8_t *data[X509_CHAIN_MAX]; /* heap */
-    struct bytes der[X509_CHAIN_MAX];
+    uint8_t *data[FOUND_MAX]; /* heap */
+    struct bytes der[FOUND_MAX];
     size_t count; /* all that were there, also beyond the bound */
 };
 
 static err_t take(void *context, enum x509_kind kind, struct bytes der)
 {
     struct found *found = context;
-    if (kind != found->kind || found->count++ >= X509_CHAIN_MAX)
+    if (kind != found->kind || found->count++ >= FOUND_MAX)
         return E_OK;
     size_t i = found->count - 1;
     found->data[i] = malloc(der.len);
@@ -41,7 +48,7 @@ static err_t take(void *context, enum x509_kind kind, struct bytes der)
 
 static void found_close(struct found *found)
 {
-    for (size_t i = 0; i < X509_CHAIN_MAX; i++) {
+    for (size_t i = 0; i < FOUND_MAX; i++) {
         if (found->data[i] != NULL)
             secret_wipe(found->data[i], found->der[i].len);
         free(found->data[i]);
@@ -53,14 +60,11 @@ static void found_close(struct found *found)
 static err_t find_in(const struct conf_node *node, const struct config_file *kind, const char *path,
                      struct bytes data, size_t max, struct found *found, struct conf_error *error)
 {
-    static const char *const words[] = {[X509_KIND_CERT] = "certificate",
-                                        [X509_KIND_CRL] = "revocation list",
-                                        [X509_KIND_KEY] = "private key"};
     err_t err = x509_read(data, take, found);
     if (err == E_OK && found->count >= 1 && found->count <= max)
         return E_OK;
     size_t count = found->count;
-    const char *word = words[found->kind];
+    const char *word = found->kind == X509_KIND_KEY ? "private key" : "certificate";
     found_close(found);
     if (err == E_NO_MEMORY)
         return err;
@@ -105,7 +109,7 @@ static void name_of_file(const char *path, char out[ANCHOR_NAME_MAX])
 /* Where an anchor's certificate and its list are: files, or PEM that stands in the configuration itself. */
 struct anchor_source {
     char file[CONFIG_PATH_MAX]; /* for errors, the name where there is no file */
-    char crl_file[CONFIG_PATH_MAX];
+    bool keep_crl;
     const char *cert; /* NULL: in the file */
     const char *crl;
 };
@@ -121,11 +125,14 @@ static err_t read_group(const struct conf_node *item, struct anchor_record *reco
     if (err == E_OK)
         err = conf_text(item, "file", source->cert == NULL, source->file, sizeof(source->file), error);
     if (err == E_OK)
-        err = conf_text(item, "crl_file", false, source->crl_file, sizeof(source->crl_file), error);
+        err = conf_bool(item, "keep_crl", false, &source->keep_crl, error);
+    if (err == E_OK)
+        err =
+            conf_text(item, "crl_replaces", false, record->crl_replaces, sizeof(record->crl_replaces), error);
     if (err == E_OK)
         err = conf_text(item, "name", source->cert != NULL, record->name, sizeof(record->name), error);
     if (err == E_OK && ((source->cert != NULL && source->file[0] != '\0') ||
-                        (source->crl != NULL && source->crl_file[0] != '\0')))
+                        (source->crl != NULL && conf_has(item, "crl_file"))))
         return conf_fail(item, error, "trust_anchors: expected either a file name or inline PEM text");
     return err;
 }
@@ -158,20 +165,6 @@ static err_t check_anchor(const struct conf_node *item, const char *file, struct
     return E_OK;
 }
 
-static err_t check_crl(const struct conf_node *item, const char *file, struct bytes cert, struct bytes crl,
-                       struct anchor_record *record, struct conf_error *error)
-{
-    struct x509_crl_facts facts;
-    err_t err = crl.len <= ANCHOR_CRL_MAX ? x509_crl_look(cert, crl, &facts) : E_LIMIT;
-    if (err == E_BAD_SIGNATURE)
-        return conf_fail(item, error, "trust_anchors.crl_file \"%.120s\": the CRL was not issued by this CA",
-                         file);
-    if (err == E_OK)
-        err = hash_parts(HASH_SHA256, &crl, 1, record->crl_digest);
-    return err == E_OK ? E_OK
-                       : conf_fail(item, error, "trust_anchors.crl_file \"%.120s\": %s", file, err_text(err));
-}
-
 /* Certificate and list into one block, which the record views. */
 static err_t keep(struct config_anchor *anchor, struct bytes cert, struct bytes crl)
 {
@@ -186,92 +179,189 @@ static err_t keep(struct config_anchor *anchor, struct bytes cert, struct bytes 
     return E_OK;
 }
 
-err_t config_anchor_try(const struct anchor_record *anchor)
+/* The certificates and CRLs in all files of one trust anchor. The anchor is the first certificate. */
+struct anchor_files {
+    struct ksd_config *config;
+    const struct conf_node *item;
+    struct conf_error *error;
+    struct found certs, crls;
+    const struct config_file *kind; /* of the file that was read last, for errors */
+    char path[CONFIG_PATH_MAX];
+    struct crl_index index;
+    struct bytes stored; /* the value for anchor_record.crl */
+};
+
+static err_t take_any(void *context, enum x509_kind kind, struct bytes der)
 {
-    struct x509_trust *trust = NULL;
-    err_t err = x509_trust_open(&trust);
-    if (err == E_OK)
-        err = x509_trust_add(trust, anchor->cert);
-    if (err == E_OK && anchor->crl.len != 0)
-        err = x509_trust_add_crl(trust, anchor->crl);
-    x509_trust_free(trust);
-    return err;
+    struct anchor_files *files = context;
+    struct found *found = kind == X509_KIND_CRL ? &files->crls : &files->certs;
+    return found->count < FOUND_MAX ? take(found, kind, der) : E_LIMIT;
 }
 
-/* Authorities often deliver their list in one file with their certificate. */
-static err_t find_beside(struct ksd_config *config, const struct conf_node *item, const struct anchor_source *source,
-                         struct bytes cert, struct found *crl, struct conf_error *error)
+/* Reads inline PEM text or, if text is NULL, the file at path. */
+static err_t collect(struct anchor_files *f, const struct config_file *kind, const char *path,
+                     const char *text)
 {
-    struct x509_crl_facts facts;
+    char hint[X509_HINT_MAX];
     uint8_t *data = NULL;
-    size_t len = 0, at = 0;
-    err_t err = source->cert == NULL ? config_file_read(config, item, &anchor_file, source->file, &data, &len, error) : E_OK;
-    if (err == E_OK)
-        err = x509_read(source->cert == NULL ? (struct bytes){data, len} : bytes_of_text(source->cert), take, crl);
+    size_t len = 0;
+    f->kind = kind;
+    snprintf(f->path, sizeof(f->path), "%s", path);
+    err_t err = text == NULL ? config_file_read(f->config, f->item, kind, path, &data, &len, f->error) : E_OK;
+    if (err != E_OK)
+        return err;
+    const struct found *wanted = kind == &crl_file ? &f->crls : &f->certs;
+    struct bytes content = text != NULL ? bytes_of_text(text) : (struct bytes){data, len};
+    size_t before = wanted->count;
+    err = x509_read(content, take_any, f);
+    if (err == E_LIMIT)
+        err = conf_fail(f->item, f->error,
+                        "%s \"%.120s\": more than %d certificates or CRLs for one trust anchor", kind->key,
+                        path, FOUND_MAX);
+    else if (err == E_CERT || (err == E_OK && wanted->count == before))
+        err = conf_fail(f->item, f->error, "%s \"%.120s\": expected %s, found %s: it %s", kind->key, path,
+                        kind == &crl_file ? "a CRL" : "one certificate",
+                        wanted->count == before ? "0" : "a damaged file", x509_file_hint(content, hint));
+    else if (err != E_OK && err != E_NO_MEMORY)
+        err = conf_fail(f->item, f->error, "%s \"%.120s\": %s", kind->key, path, err_text(err));
     if (data != NULL)
         secret_wipe(data, len);
     free(data);
-    size_t count = crl->count < X509_CHAIN_MAX ? crl->count : X509_CHAIN_MAX;
-    while (at < count && x509_crl_look(cert, crl->der[at], &facts) != E_OK)
-        at++;
-    if (err != E_OK || count == 0)
-        return err;
-    if (at == count) {
-        found_close(crl);
-        conf_fail(
-            item, conf_notes_next(&config->notes),
-            "trust_anchors \"%.120s\": the CRL in this file was issued by a different CA and is ignored",
-            source->file);
-        return E_OK;
+    return err;
+}
+
+/* crl_file is one path or a list of paths. */
+static err_t collect_crl_files(struct anchor_files *f)
+{
+    char path[CONFIG_PATH_MAX] = "";
+    const struct conf_node *list = NULL;
+    if (!conf_is_list(f->item, "crl_file")) {
+        err_t err = conf_text(f->item, "crl_file", true, path, sizeof(path), f->error);
+        return err == E_OK && path[0] != '\0' ? collect(f, &crl_file, path, NULL) : err;
     }
-    struct bytes first = crl->der[0];
-    uint8_t *first_data = crl->data[0];
-    crl->der[0] = crl->der[at];
-    crl->data[0] = crl->data[at];
-    crl->der[at] = first;
-    crl->data[at] = first_data;
+    err_t err = conf_list(f->item, "crl_file", &list, f->error);
+    for (size_t i = 0; err == E_OK && i < conf_count(list); i++) {
+        err = conf_item_text(conf_item(list, i), path, sizeof(path), f->error);
+        if (err == E_OK)
+            err = collect(f, &crl_file, path, NULL);
+    }
+    if (conf_count(list) > 1)
+        snprintf(f->path, sizeof(f->path), "(list)");
+    return err;
+}
+
+static err_t check_intermediates(const struct anchor_files *f)
+{
+    for (size_t i = 1; i < f->certs.count; i++)
+        if (!crl_issuer_chains(&(struct crl_issuers){f->certs.der, f->certs.count}, i))
+            return conf_fail(
+                f->item, f->error,
+                "trust_anchors \"%.120s\": expected one certificate, found %zu; only its intermediate "
+                "CAs may follow the trust anchor",
+                f->path, f->certs.count);
     return E_OK;
 }
 
-static err_t read_crl(struct ksd_config *config, const struct conf_node *item, const struct anchor_source *source,
-                      struct bytes cert, struct anchor_record *record, struct found *crl, struct conf_error *error)
+static const char *crl_problem(err_t err)
 {
-    if (source->crl == NULL && source->crl_file[0] == '\0') {
-        err_t beside = find_beside(config, item, source, cert, crl, error);
-        return beside == E_OK && crl->count > 0 ? check_crl(item, source->file, cert, crl->der[0], record, error) : beside;
+    switch (err) {
+    case E_CERT_UNKNOWN_CA:
+        return "the CRL was not issued by this CA; for an intermediate CA, append its certificate to the "
+               "anchor's file";
+    case E_BAD_SIGNATURE:
+        return "the CRL was not issued by this CA: its signature is invalid";
+    case E_CERT_USE:
+        return "unsupported CRL: delta, indirect, unknown critical extension, or CA without cRLSign";
+    case E_LIMIT:
+        return "more than 250,000 CRL entries for one trust anchor";
+    default:
+        return err_text(err);
     }
-    err_t err = source->crl != NULL
-                    ? find_in(item, &crl_file, record->name, bytes_of_text(source->crl), 1, crl, error)
-                    : find(config, item, &crl_file, source->crl_file, 1, crl, error);
-    return err == E_OK ? check_crl(item, source->crl != NULL ? record->name : source->crl_file, cert,
-                                   crl->der[0], record, error)
-                       : err;
 }
 
-static err_t read_anchor(struct ksd_config *config, const struct conf_node *item,
-                         struct config_anchor *out, struct conf_error *error)
+/* The first 'bundled' CRLs came in the anchor's own file. They are used only if crl or crl_file supplied none,
+ * and one from another CA is only a warning. */
+static err_t index_crls(struct anchor_files *f, size_t bundled)
+{
+    char issuer[X509_TEXT_MAX];
+    struct x509_crl_facts facts;
+    size_t added = 0;
+    for (size_t i = f->crls.count > bundled ? bundled : 0; i < f->crls.count; i++) {
+        err_t err = crl_index_add(&f->index, &(struct crl_issuers){f->certs.der, f->certs.count},
+                                  f->crls.der[i], issuer);
+        if (err == E_OK) {
+            f->stored = f->crls.der[i];
+            added++;
+        } else if (i < bundled && (err == E_CERT_UNKNOWN_CA || err == E_BAD_SIGNATURE)) {
+            conf_fail(
+                f->item, conf_notes_next(&f->config->notes),
+                "trust_anchors \"%.120s\": the CRL in this file was issued by a different CA and is ignored",
+                f->path);
+        } else if (err == E_NO_MEMORY) {
+            return err;
+        } else {
+            return conf_fail(f->item, f->error, "%s \"%.120s\": %s (issuer: %.60s)", f->kind->key, f->path,
+                             crl_problem(err), issuer[0] != '\0' ? issuer : "unknown");
+        }
+    }
+    /* One small CRL issued by the anchor is stored as DER, which every cluster level supports. */
+    if (added != 1 || f->stored.len > ANCHOR_CRL_DER_MAX ||
+        x509_crl_look(f->certs.der[0], f->stored, &facts) != E_OK)
+        f->stored = (struct bytes){f->index.data, f->index.len};
+    return E_OK;
+}
+
+static err_t read_crls(struct anchor_files *f, const struct anchor_source *source, const char *name)
+{
+    size_t bundled = f->crls.count;
+    err_t err = E_OK;
+    if (source->crl != NULL)
+        err = collect(f, &crl_file, name, source->crl);
+    else if (conf_count(f->item) > 0 && conf_has(f->item, "crl_file"))
+        err = collect_crl_files(f);
+    return err == E_OK ? index_crls(f, bundled) : err;
+}
+
+static err_t read_anchor_files(struct anchor_files *f, const struct anchor_source *source,
+                               struct config_anchor *out)
+{
+    /* If the file is damaged after the certificate, what is lost is a CRL or the issuer of one. */
+    err_t crl_err = collect(f, &anchor_file, source->file, source->cert);
+    if (f->certs.count == 0 || crl_err == E_NO_MEMORY)
+        return crl_err;
+    err_t err = check_anchor(f->item, source->file, f->certs.der[0], &out->record, f->error);
+    if (err == E_OK)
+        err = check_intermediates(f);
+    if (err != E_OK)
+        return err;
+    err = crl_err == E_OK ? read_crls(f, source, out->record.name) : crl_err;
+    out->keep_crl = source->keep_crl && f->stored.len == 0;
+    if (err == E_CONFIG && f->config->tolerate_bad_crl) {
+        out->crl_error = *f->error;
+        out->keep_crl = true;
+        f->stored = (struct bytes){0};
+        err = E_OK;
+    }
+    if (err == E_OK && f->stored.len > 0)
+        err = hash_parts(HASH_SHA256, &f->stored, 1, out->record.crl_digest);
+    return err == E_OK ? keep(out, f->certs.der[0], f->stored) : err;
+}
+
+static err_t read_anchor(struct ksd_config *config, const struct conf_node *item, struct config_anchor *out,
+                         struct conf_error *error)
 {
     struct anchor_source source = {0};
-    struct found cert = {.kind = X509_KIND_CERT}, crl = {.kind = X509_KIND_CRL};
+    struct anchor_files files = {.config = config,
+                                 .item = item,
+                                 .error = error,
+                                 .certs.kind = X509_KIND_CERT,
+                                 .crls.kind = X509_KIND_CRL};
     err_t err = read_names(item, &out->record, &source, error);
     if (err == E_OK)
-        err = source.cert != NULL
-                  ? find_in(item, &anchor_file, source.file, bytes_of_text(source.cert), 1, &cert, error)
-                  : find(config, item, &anchor_file, source.file, 1, &cert, error);
-    if (err == E_OK)
-        err = check_anchor(item, source.file, cert.der[0], &out->record, error);
-    if (err == E_OK)
-        err = read_crl(config, item, &source, cert.der[0], &out->record, &crl, error);
-    if (err == E_OK)
-        err = keep(out, cert.der[0], crl.der[0]);
-    if (err == E_OK) {
-        err = config_anchor_try(&out->record);
-        if (err != E_OK && err != E_NO_MEMORY)
-            err = conf_fail(item, error, "trust_anchors \"%.120s\"%s: %s", source.file,
-                            crl.count != 0 ? " with its CRL" : "", err_text(err));
-    }
-    found_close(&cert);
-    found_close(&crl);
+        err = read_anchor_files(&files, &source, out);
+    found_close(&files.certs);
+    found_close(&files.crls);
+    crl_index_close(&files.index);
     return err;
 }
 

@@ -269,6 +269,7 @@ void core_applied(struct core *core, const struct command *command, const struct
         break;
     case CMD_POLICY_ACT:
         policy_offer_applied(core);
+        revocation_look_again(core); /* A restored group brings its members back. */
         break;
     default:
         break;
@@ -375,6 +376,11 @@ const struct metrics *core_metrics(const struct core *core)
 const char *core_engine_fault(const struct core *core)
 {
     return core->watch.fault;
+}
+
+uint64_t core_crl_due_s(const struct core *core)
+{
+    return core->trust.crl_due_s;
 }
 
 uint64_t core_trust_expires_s(const struct core *core)

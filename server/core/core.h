@@ -20,6 +20,8 @@ enum {
     CORE_TICK_MAX_MS = 1000, /* core_tick wants to run at least so often */
 };
 
+typedef void (*core_task_fn)(void *argument);
+
 /* What the core needs of the world. None of them calls back into the core before it returns. */
 struct core_ports {
     void *context;
@@ -31,6 +33,8 @@ struct core_ports {
                         const struct endpoint *to, size_t count);
     /* Run job_run(job) on some thread, then core_job_done. E_FULL: not taken. */
     err_t (*compute)(void *context, struct job *job);
+    /* Runs work on another thread and then done on the loop, even during shutdown. E_FULL: neither runs. Optional. */
+    err_t (*offload)(void *context, core_task_fn work, core_task_fn done, void *argument);
     /* The replicated state, as in cluster.h. */
     err_t (*propose)(void *context, const struct command *command, cluster_done_fn done, void *done_context);
     const struct ks_state *(*state)(void *context);
@@ -184,8 +188,10 @@ size_t core_policy_differs(const struct core *core);
 /* Datagrams that the socket could not take, since the last call. */
 void core_lost(struct core *core, uint64_t count);
 const struct metrics *core_metrics(const struct core *core);
-/* When the first certificate ends that members need (ours or an anchor), in seconds since 1970; 0: there is none. */
+/* When the first certificate ends that members need (our chain, an anchor or a CRL issuer), in seconds since 1970; 0: there is none. */
 uint64_t core_trust_expires_s(const struct core *core);
+/* The earliest nextUpdate of the committed CRLs, likewise. */
+uint64_t core_crl_due_s(const struct core *core);
 /* Phase-1 SAs, negotiations first, newest first, at most max of them; of that peer (family 0: of all). The
  * caller frees *out. E_NO_MEMORY. */
 err_t core_isakmp_sas(const struct core *core, const struct addr *peer, size_t max, struct isakmp_row **out,

@@ -107,6 +107,8 @@ struct trust {
     size_t count;
     uint64_t look_ms;   /* monotonic: the next look at what expires */
     uint64_t expires_s; /* the first of all that does, seconds since 1970; 0: nothing */
+    uint64_t crl_due_s; /* the earliest nextUpdate, likewise */
+    bool expiry_known;  /* Both are up to date with the opened anchors. */
     uint64_t swept_tag; /* ks_proof_tag of the lists by which registered members were looked at last */
     uint32_t swept_epoch;
 };

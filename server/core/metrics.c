@@ -70,9 +70,13 @@ static void put_state(FILE *out, const struct api_health *health)
               (double)health->applied_index);
     put_gauge(out, "cluster_voters", "Number of voting key servers.", (double)health->voters);
     if (health->trust_expires_s != 0)
-        put_gauge(out, "certificate_expiry_timestamp_seconds",
-                  "Earliest expiry of this server's IKE certificate and the trust anchors, as Unix time.",
-                  (double)health->trust_expires_s);
+        put_gauge(
+            out, "certificate_expiry_timestamp_seconds",
+            "Earliest expiry of this server's IKE certificate chain, the trust anchors and the CRL issuers.",
+            (double)health->trust_expires_s);
+    if (health->crl_due_s != 0)
+        put_gauge(out, "crl_next_update_timestamp_seconds", "Earliest nextUpdate time of the committed CRLs.",
+                  (double)health->crl_due_s);
     put_gauge(out, "members_clock_off",
               "Members whose reported clock differs from this server's by a minute or more.",
               (double)health->members.clock_off);
@@ -99,6 +103,15 @@ static void put_members(FILE *out, const struct api_members *members)
     for (size_t i = 0; i < members->group_count; i++)
         fprintf(out, "quorate_members_silent{group=\"%s\"} %zu\n", members->groups[i].name,
                 members->groups[i].silent);
+    fputs("# HELP quorate_member_certificate_expiry_timestamp_seconds Earliest expiry in the certificate "
+          "chains "
+          "that members last registered with.\n"
+          "# TYPE quorate_member_certificate_expiry_timestamp_seconds gauge\n",
+          out);
+    for (size_t i = 0; i < members->group_count; i++)
+        if (members->groups[i].cert_expires_s != 0)
+            fprintf(out, "quorate_member_certificate_expiry_timestamp_seconds{group=\"%s\"} %llu\n",
+                    members->groups[i].name, (unsigned long long)members->groups[i].cert_expires_s);
 }
 
 /* One value for each group that uses, or used, the keys of key servers outside the cluster. */

@@ -80,7 +80,7 @@ static void established(struct core *core, struct ike_sa *sa)
     char suite[IKE_SUITE_TEXT_MAX];
     struct identity identity = sa->half->mm.sa.peer_id;
     bool alone = sa->half->mm.peer_initial_contact;
-    uint64_t until_s = sa->half->mm.sa.peer_seen.until_s;
+    uint64_t until_s = sa->half->mm.sa.peer_seen.path.until_s;
     addr_format(&sa->peer, peer);
     ike_suite_format(&sa->half->mm.sa.suite, suite);
     const char *by = ike_auth_name(sa->half->mm.sa.suite.auth);

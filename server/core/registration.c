@@ -297,6 +297,8 @@ static err_t propose(const struct pull_call *call, const struct ike_pull *pull)
                                          .proof_tag = call->sa->proof_tag,
                                          .proof_mark = call->full.peer_seen.mark,
                                          .peer_level = isakmp_sa_peer_level(&call->full)};
+        if (core_state(core)->level >= REVOCATION_LEVEL)
+            command.u.member_admitted.path = call->full.peer_seen.path;
     } else {
         command.type = CMD_MEMBER_REGISTERED;
         command.u.member_registered = registered;
@@ -344,6 +346,10 @@ static void confirm_in_minority(const struct pull_call *call, struct ike_pull *p
                                        .seq = group->record.seq,
                                        .proof = proof_of(&call->full),
                                        .proof_mark = call->full.peer_seen.mark};
+    if (core_state(core)->level >= REVOCATION_LEVEL) {
+        served.proof_tag = call->sa->proof_tag;
+        served.path = call->full.peer_seen.path;
+    }
     const uint8_t *node_id = core->ports.node_id(core->ports.context);
     for (size_t i = 0; i < NODE_ID_LEN; i++)
         served.key_server[i] = node_id[i];

@@ -1,5 +1,5 @@
-/* revocation.c - members that were let in by a certificate which is revoked now. The primary looks when a list is another, and when it has
- * become primary: whoever was that before may have died over it. */
+/* revocation.c - members that were let in by a certificate that is now revoked, or whose CA is revoked or no longer trusted.
+ * The primary checks when an anchor or CRL changes, and when it has become primary: whoever was that before may have died over it. */
 #include <string.h>
 
 #include "cluster/apply/ks_admit.h"
@@ -15,6 +15,15 @@ static void on_revoked(void *context, const struct apply_result *result)
     core_soon(core);
 }
 
+/* An anchor that only this server cannot use has not been withdrawn. */
+static err_t check_member(const struct trust *trust, const struct member_record *member)
+{
+    if (x509_trust_revokes(trust->opened, member->proof_mark))
+        return E_CERT_REVOKED;
+    err_t err = x509_trust_check_path(trust->opened, &member->path);
+    return err == E_CERT_UNKNOWN_CA && x509_trust_count(trust->opened) < trust->count ? E_OK : err;
+}
+
 /* False: there may be more. */
 static bool put_out(struct core *core, const struct ks_group *group, unsigned *flight)
 {
@@ -22,7 +31,7 @@ static bool put_out(struct core *core, const struct ks_group *group, unsigned *f
     char text[ID_TEXT_MAX];
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
         const struct member_record *r = &member->record;
-        if (r->proof_mark == 0 || !x509_trust_revokes(core->trust.opened, r->proof_mark))
+        if (r->proof_mark == 0 || check_member(&core->trust, r) == E_OK)
             continue;
         if (*flight == REVOKED_FLIGHT_MAX)
             return false;

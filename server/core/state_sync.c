@@ -3,6 +3,7 @@
  * From level 2 on policy_offer.c decides. */
 #include <string.h>
 
+#include "cluster/policy/policy_doc.h"
 #include "server/core/core_state.h"
 
 err_t state_psk(const struct core *core, const struct addr *peer, struct secret *out)
@@ -102,6 +103,22 @@ static bool anchor_is_wanted(const struct ksd_config *config, const char *name)
     return false;
 }
 
+static bool crls_are_acceptable(const struct core *core)
+{
+    struct anchor_record anchors[ANCHOR_MAX];
+    struct policy wanted = {.anchors = anchors, .anchor_count = core->config->anchor_count};
+    char why[POLICY_TEXT_MAX];
+    for (size_t i = 0; i < wanted.anchor_count; i++) {
+        if (core->config->anchors[i].keep_crl)
+            return false;
+        anchors[i] = core->config->anchors[i].record;
+    }
+    if (policy_crl_check(core_state(core), &wanted, why) == E_OK)
+        return true;
+    event(CONFIG_ERROR, core->config->path, 0u, why);
+    return false;
+}
+
 /* Deletes go first: there may be room for no more. */
 static err_t sync_anchors(struct core *core)
 {
@@ -162,7 +179,7 @@ static err_t compare(struct core *core)
         err = set_psk(core, &core->config->psks[i]);
     if (err == E_OK)
         err = delete_psks(core);
-    if (err == E_OK)
+    if (err == E_OK && crls_are_acceptable(core))
         err = sync_anchors(core);
     if (err == E_OK)
         err = sync_groups(core);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/ignore.h"
+#include "proto/crypto/crl_index.h"
 #include "server/core/core_state.h"
 
 static void digest_of(const struct anchor_record *anchor, uint8_t out[2 * ANCHOR_DIGEST_LEN])
@@ -23,19 +24,34 @@ static bool is_current(const struct trust *trust, const struct ks_state *state)
     return same;
 }
 
-/* An anchor whose list cannot be used is not believed at all: who knows whom it revokes. */
+static err_t add_with_crls(struct x509_trust *trust, const struct anchor_record *anchor)
+{
+    struct crl_index index;
+    err_t err = x509_trust_add(trust, anchor->cert);
+    if (err != E_OK || anchor->crl.len == 0)
+        return err;
+    if (!crl_is_index(anchor->crl))
+        return x509_trust_add_crl(trust, anchor->crl);
+    err = crl_index_init(&index, anchor->cert, anchor->crl);
+    if (err == E_OK)
+        err = x509_trust_add_index(trust, &index);
+    crl_index_close(&index);
+    return err;
+}
+
+/* An anchor with an unusable CRL must not be trusted, so it is tried in a scratch store first. */
 static err_t add(struct x509_trust *trust, const struct anchor_record *anchor)
 {
-    err_t err = config_anchor_try(anchor);
+    struct x509_trust *scratch = NULL;
+    err_t err = x509_trust_open(&scratch);
+    if (err == E_OK)
+        err = add_with_crls(scratch, anchor);
+    x509_trust_free(scratch);
     if (err != E_OK && err != E_NO_MEMORY) {
         event(ANCHOR_UNUSABLE, anchor->name, err_text(err));
         return E_OK;
     }
-    if (err == E_OK)
-        err = x509_trust_add(trust, anchor->cert);
-    if (err == E_OK && anchor->crl.len != 0)
-        err = x509_trust_add_crl(trust, anchor->crl);
-    return err;
+    return err == E_OK ? add_with_crls(trust, anchor) : err;
 }
 
 static err_t open_anchors(struct trust *trust, const struct ks_state *state)
@@ -78,6 +94,7 @@ static err_t refresh(struct core *core)
         return E_OK;
     drop_signed(&core->table, core->table.half.first);
     drop_signed(&core->table, core->table.established.first);
+    trust->expiry_known = false;
     return open_anchors(trust, core_state(core));
 }
 
@@ -89,46 +106,108 @@ struct x509_trust *trust_find(struct core *core)
 
 /* ---- what expires ---- */
 
-static void look_at(struct trust *trust, const char *what, struct bytes cert, uint64_t now_s, bool tell)
+enum { DAY_S = 86400, LABEL_MAX = X509_TEXT_MAX + ANCHOR_NAME_MAX + 32 };
+
+static void keep_earliest(uint64_t *earliest_s, uint64_t time_s)
+{
+    if (*earliest_s == 0 || time_s < *earliest_s)
+        *earliest_s = time_s;
+}
+
+static void check_expiry(struct core *core, const char *label, uint64_t until_s, bool warn)
+{
+    uint64_t now_s = core_cluster_now(core) / 1000;
+    keep_earliest(&core->trust.expires_s, until_s);
+    if (warn && until_s < now_s)
+        event(TRUST_EXPIRED, label);
+    else if (warn && until_s < now_s + TRUST_WARN_S)
+        event(TRUST_EXPIRES, label, (long long)((until_s - now_s) / DAY_S));
+}
+
+static void check_own_chain(struct core *core, bool warn)
+{
+    const struct x509_own *own = core->config->own;
+    struct x509_facts facts;
+    char label[LABEL_MAX];
+    for (size_t i = 0; own != NULL && i < x509_own_count(own); i++) {
+        if (x509_look(x509_own_cert(own, i), &facts) != E_OK)
+            continue;
+        snprintf(label, sizeof(label), "CA certificate %s in ike.certificate", facts.subject);
+        check_expiry(core, i == 0 ? "This server's IKE certificate" : label, facts.not_after_s, warn);
+    }
+}
+
+static void check_crl(struct core *core, const char *anchor, const struct crl_summary *crl, bool warn)
+{
+    char label[LABEL_MAX];
+    uint64_t now_s = core_cluster_now(core) / 1000;
+    if (crl->next_update_s == 0)
+        return;
+    keep_earliest(&core->trust.crl_due_s, crl->next_update_s);
+    snprintf(label, sizeof(label), "%s (issuer %s)", anchor, crl->issuer);
+    if (crl->next_update_s >= now_s) {
+        uint64_t due_ms = core->now_ms + (crl->next_update_s - now_s + 1) * 1000;
+        if (due_ms < core->trust.look_ms)
+            core->trust.look_ms = due_ms;
+    } else if (warn) {
+        event(CRL_OVERDUE, label, (long long)((now_s - crl->next_update_s) / DAY_S));
+    }
+}
+
+static void check_anchor(struct core *core, const struct anchor_record *anchor, bool warn)
 {
     struct x509_facts facts;
-    if (x509_look(cert, &facts) != E_OK)
+    struct crl_index index;
+    char label[LABEL_MAX];
+    if (x509_look(anchor->cert, &facts) != E_OK)
         return;
-    if (trust->expires_s == 0 || facts.not_after_s < trust->expires_s)
-        trust->expires_s = facts.not_after_s;
-    if (tell && facts.not_after_s < now_s)
-        event(TRUST_EXPIRED, what);
-    else if (tell && facts.not_after_s < now_s + TRUST_WARN_S)
-        event(TRUST_EXPIRES, what, (long long)((facts.not_after_s - now_s) / 86400));
+    snprintf(label, sizeof(label), "Trust anchor %s", anchor->name);
+    check_expiry(core, label, facts.not_after_s, warn);
+    if (crl_index_init(&index, anchor->cert, anchor->crl) != E_OK)
+        return;
+    for (size_t i = 0; i < index.count; i++) {
+        const struct crl_summary *crl = &index.crls[i];
+        snprintf(label, sizeof(label), "Intermediate CA %s", crl->issuer);
+        if (strcmp(crl->issuer, facts.subject) != 0)
+            check_expiry(core, label, crl->issuer_until_s, warn);
+        check_crl(core, anchor->name, crl, warn);
+    }
+    crl_index_close(&index);
 }
 
-static void look_at_list(const struct anchor_record *anchor, uint64_t now_s)
+/* Logs one line per group, because a whole fleet can expire on the same day. */
+static void check_members(const struct ks_group *group, uint64_t now_s)
 {
-    struct x509_crl_facts facts;
-    if (anchor->crl.len != 0 && x509_crl_look(anchor->cert, anchor->crl, &facts) == E_OK &&
-        facts.next_update_s != 0 && facts.next_update_s < now_s)
-        event(CRL_OVERDUE, anchor->name, (long long)((now_s - facts.next_update_s) / 86400));
+    const struct ks_member *member, *first = NULL;
+    char name[ID_TEXT_MAX];
+    unsigned count = 0;
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
+        uint64_t until_s = member->record.path.until_s;
+        if (until_s == 0 || until_s >= now_s + TRUST_WARN_S)
+            continue;
+        count++;
+        if (first == NULL || until_s < first->record.path.until_s)
+            first = member;
+    }
+    if (first != NULL)
+        event(KS_GM_CERT_EXPIRES, group->record.config.name, count,
+              identity_format(&first->record.identity, name),
+              ((long long)first->record.path.until_s - (long long)now_s) / DAY_S);
 }
 
-/* When the first certificate ends. What does so soon is told: of all, or of the anchor of that name alone. */
+/* Updates the expiry times. Warns about the anchor named 'only' or, if that is NULL, about everything. */
 static void look(struct core *core, const char *only)
 {
-    struct trust *trust = &core->trust;
     const struct ks_state *state = core_state(core);
-    uint64_t now_s = core_cluster_now(core) / 1000;
-    trust->expires_s = 0;
-    if (core->config->own != NULL)
-        look_at(trust, "This server's IKE certificate", x509_own_cert(core->config->own, 0), now_s,
-                only == NULL);
+    core->trust.expires_s = core->trust.crl_due_s = 0;
+    core->trust.expiry_known = true;
+    check_own_chain(core, only == NULL);
     for (size_t i = 0; i < state->anchor_count; i++) {
         const struct anchor_record *anchor = &state->anchors[i]->record;
-        bool tell = only == NULL || strcmp(only, anchor->name) == 0;
-        char what[ANCHOR_NAME_MAX + 16];
-        snprintf(what, sizeof(what), "Trust anchor %s", anchor->name);
-        look_at(trust, what, anchor->cert, now_s, tell);
-        if (tell)
-            look_at_list(anchor, now_s);
+        check_anchor(core, anchor, only == NULL || strcmp(only, anchor->name) == 0);
     }
+    for (size_t i = 0; i < state->group_count && only == NULL; i++)
+        check_members(state->groups[i], core_cluster_now(core) / 1000);
 }
 
 void trust_applied(struct core *core, const struct command *command, const struct apply_result *result)
@@ -153,6 +232,8 @@ void trust_look_soon(struct core *core)
 void trust_tick(struct core *core)
 {
     IGNORE(refresh(core)); /* on an error the next tick or peer tries again */
+    if (!core->trust.expiry_known)
+        look(core, ""); /* A snapshot changes anchors without a command. */
     if (core->now_ms < core->trust.look_ms)
         return;
     core->trust.look_ms = core->now_ms + TRUST_LOOK_MS;

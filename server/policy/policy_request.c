@@ -13,6 +13,7 @@ static void request_end(struct policy_request *r)
     void *context = r->context;
     struct reply *reply = r->reply;
     policy_mail_free(r->mail);
+    config_free(r->parsed);
     policy_free(r->now);
     policy_free(r->want);
     free(r->changes);
@@ -222,7 +223,7 @@ static void propose(struct policy_request *r, enum policy_way way, uint64_t revi
     if (err == E_OK && r->mail->dry_run) {
         char why[POLICY_TEXT_MAX];
         struct policy_hits hits = policy_hits_of(r->maker.state, r->want);
-        if (policy_doc_check(r->want, why) != E_OK)
+        if (policy_doc_check(r->want, why) != E_OK || policy_crl_check(r->maker.state, r->want, why) != E_OK)
             reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", why);
         else
             answer(r, r->present, false, &hits);
@@ -269,6 +270,19 @@ static void act(struct policy_request *r)
         propose(r, way, revision);
 }
 
+/* The request was evaluated against r->now, which can go out of date while a large body is parsed. */
+static void on_parsed(void *argument)
+{
+    struct policy_request *r = argument;
+    uint64_t present = policy_revision(r->maker.state);
+    if (!r->reply->is_problem && present != r->present)
+        tell_newer(r, present, "The policy changed while this request was being parsed; send it again");
+    if (r->reply->is_problem)
+        request_end(r);
+    else
+        act(r);
+}
+
 void policy_request(struct core *core, struct store *store, struct policy_mail *mail, policy_reply_fn done,
                     void *context)
 {
@@ -293,7 +307,9 @@ void policy_request(struct core *core, struct store *store, struct policy_mail *
          : mail->verb == POLICY_DIFF ? policy_request_diff
                                      : policy_request_history)(r);
         request_end(r);
-    } else {
+    } else if (mail->verb == POLICY_ROLLBACK) {
         act(r);
+    } else {
+        policy_request_parse(r, on_parsed);
     }
 }

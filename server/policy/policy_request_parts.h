@@ -19,6 +19,8 @@ struct policy_request {
     struct policy *want; /* of an act: what it is to be */
     struct policy_changes *changes;
     json_t *findings; /* of a text that was read; NULL: none */
+    enum sign_alg sign_alg;    /* to assume if the body names none */
+    struct ksd_config *parsed; /* the body, between policy_request_parse and policy_request_read */
 };
 
 /* The policy of a revision; 0 is the present one. E_NOT_FOUND. The caller frees it. */
@@ -27,7 +29,10 @@ err_t policy_request_at(struct policy_request *r, uint64_t revision, struct poli
 void policy_request_show(struct policy_request *r);
 void policy_request_diff(struct policy_request *r);
 void policy_request_history(struct policy_request *r);
-/* policy_request_read.c: r->want of what the mail brought, and *made_for, the revision that it says it was written
+/* policy_request_read.c: parses the body into r->parsed or puts the problem in the reply, then calls next. A large body is
+ * parsed on another thread. */
+void policy_request_parse(struct policy_request *r, core_task_fn next);
+/* r->want of what was parsed, and *made_for, the revision that it says it was written
  * from; 0: it says none. False: the reply says what is wrong. */
 bool policy_request_read(struct policy_request *r, uint64_t *made_for);
 /* policy_effect.c: of a look before an act, one for each group whose members must be told: [{"group", "octets", "fragments", ...}]. */

@@ -8,6 +8,8 @@
 #include "proto/gdoi/policy_review.h"
 #include "server/policy/policy_request_parts.h"
 
+enum { INLINE_TEXT_MAX = 256 * 1024 }; /* bytes of strings in a body that is parsed on the event loop */
+
 /* The files that came along, by the names that the text has for them. */
 struct sent_files {
     struct config_sent *items;
@@ -76,30 +78,14 @@ static json_t *findings_of(const struct ksd_config *config)
     return list;
 }
 
-static bool read_text(struct policy_request *r, const struct config_text *text, bool has_lines,
-                      uint64_t *made_for)
+static void read_text(struct policy_request *r, const struct config_text *text, bool has_lines)
 {
-    struct ksd_config *config = NULL;
     struct conf_error error = {0};
-    char why[POLICY_TEXT_MAX];
-    err_t err = config_policy_read(&config, text, &error);
-    if (err == E_CONFIG) {
+    err_t err = config_policy_read(&r->parsed, text, &error);
+    if (err == E_CONFIG)
         tell_error(r, &error, has_lines);
-        return false;
-    }
-    if (err == E_OK) {
-        *made_for = config->revision;
-        r->findings = findings_of(config);
-        err = policy_of_config(r->core, config, &r->want, why);
-        config_free(config);
-        if (err != E_OK && err != E_NO_MEMORY) {
-            reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", why);
-            return false;
-        }
-    }
-    if (err != E_OK)
+    else if (err != E_OK)
         reply_error(r->reply, err, "Policy");
-    return err == E_OK;
 }
 
 /* Where the text says nothing of it. */
@@ -109,7 +95,7 @@ static enum sign_alg sign_alg_of(const struct policy_request *r)
     return alg != SIGN_NONE ? alg : r->core->config->sign_alg;
 }
 
-static bool read_file(struct policy_request *r, uint64_t *made_for)
+static void read_file(struct policy_request *r)
 {
     const json_t *body = r->mail->body, *conf = json_object_get(body, "conf");
     const char *name = json_string_value(json_object_get(body, "name"));
@@ -120,8 +106,9 @@ static bool read_file(struct policy_request *r, uint64_t *made_for)
                                .len = json_string_length(conf),
                                .sent = sent.items,
                                .sent_count = sent.count,
-                               .sign_alg = sign_alg_of(r)};
-    bool good = err == E_OK && read_text(r, &text, true, made_for);
+                               .sign_alg = r->sign_alg};
+    if (err == E_OK)
+        read_text(r, &text, true);
     if (err == E_RANGE)
         reply_problem(r->reply, PROBLEM_BAD_REQUEST,
                       "conf: expected configuration text, with the hex-encoded content of each referenced "
@@ -129,10 +116,9 @@ static bool read_file(struct policy_request *r, uint64_t *made_for)
     else if (err != E_OK)
         reply_error(r->reply, err, "Policy");
     sent_close(&sent);
-    return good;
 }
 
-static bool read_json(struct policy_request *r, const json_t *doc, uint64_t *made_for)
+static void read_json(struct policy_request *r, const json_t *doc)
 {
     struct conf_text conf;
     char why[CONF_TEXT_WHY_MAX];
@@ -142,12 +128,11 @@ static bool read_json(struct policy_request *r, const json_t *doc, uint64_t *mad
     else if (err != E_OK)
         reply_error(r->reply, err, "Policy");
     if (err != E_OK)
-        return false;
+        return;
     struct config_text text = {
-        .name = "the body", .text = conf.data, .len = conf.len, .sign_alg = sign_alg_of(r)};
-    bool good = read_text(r, &text, false, made_for);
+        .name = "the body", .text = conf.data, .len = conf.len, .sign_alg = r->sign_alg};
+    read_text(r, &text, false);
     conf_text_close(&conf);
-    return good;
 }
 
 /* ---- changes of what is there (RFC 7396): the lists count as objects by name ---- */
@@ -235,9 +220,8 @@ static bool patch_doc(json_t *doc, json_t *patch)
     return true;
 }
 
-static bool read_patch(struct policy_request *r)
+static void read_patch(struct policy_request *r)
 {
-    uint64_t none;
     const char *group = r->mail->group;
     json_t *doc = view_doc(r->now);
     json_t *patch =
@@ -254,19 +238,62 @@ static bool read_patch(struct policy_request *r)
             r->reply, PROBLEM_BAD_REQUEST,
             "The body must contain signing, groups, psk or trust_anchors, each an object of changes keyed by "
             "name or peer, such as {\"groups\": {\"G1\": {\"tek\": {\"lifetime_s\": 3600}}}}");
-    good = good && !r->reply->is_problem && read_json(r, doc, &none);
+    else
+        read_json(r, doc);
     json_decref(patch);
     json_decref(doc); /* what the patch brought is wiped with the mail */
-    return good;
+}
+
+/* May run on any thread, so it must not use r->core or r->maker. */
+static void parse(void *argument)
+{
+    struct policy_request *r = argument;
+    if (r->mail->verb == POLICY_PATCH)
+        read_patch(r);
+    else if (json_object_get(r->mail->body, "conf") != NULL)
+        read_file(r);
+    else
+        read_json(r, r->mail->body);
+}
+
+static size_t text_len(json_t *json)
+{
+    size_t i, len = json_string_length(json);
+    const char *name;
+    json_t *child;
+    json_array_foreach(json, i, child) len += text_len(child);
+    json_object_foreach(json, name, child) len += text_len(child);
+    return len;
+}
+
+void policy_request_parse(struct policy_request *r, core_task_fn next)
+{
+    const struct core_ports *ports = &r->core->ports;
+    r->sign_alg = sign_alg_of(r);
+    if (ports->offload == NULL || text_len(r->mail->body) <= INLINE_TEXT_MAX) {
+        parse(r);
+    } else {
+        err_t err = ports->offload(ports->context, parse, next, r);
+        if (err == E_OK)
+            return;
+        reply_error(r->reply, err, "Policy");
+    }
+    next(r);
 }
 
 bool policy_request_read(struct policy_request *r, uint64_t *made_for)
 {
-    *made_for = 0;
-    if (r->mail->verb == POLICY_PATCH) {
-        *made_for = r->present;
-        return read_patch(r);
-    }
-    return json_object_get(r->mail->body, "conf") != NULL ? read_file(r, made_for)
-                                                          : read_json(r, r->mail->body, made_for);
+    char why[POLICY_TEXT_MAX];
+    if (r->parsed == NULL)
+        return false;
+    *made_for = r->mail->verb == POLICY_PATCH ? r->present : r->parsed->revision;
+    r->findings = findings_of(r->parsed);
+    err_t err = policy_of_config(r->core, r->parsed, &r->want, why);
+    config_free(r->parsed);
+    r->parsed = NULL;
+    if (err == E_NO_MEMORY)
+        reply_error(r->reply, err, "Policy");
+    else if (err != E_OK)
+        reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", why);
+    return err == E_OK;
 }

@@ -68,6 +68,8 @@ err_t policy_of_config(struct core *core, const struct ksd_config *config, struc
     for (size_t i = 0; i < config->anchor_count; i++) {
         anchors[i] = config->anchors[i].record;
         memcpy(anchors[i].set_by, core->ports.node_id(core->ports.context), NODE_ID_LEN);
+        if (err == E_OK && config->anchors[i].keep_crl)
+            err = policy_crl_keep(maker.state, &anchors[i], why);
     }
     struct policy_wanted wanted = {
         .has_groups = config->has_groups,

@@ -160,6 +160,43 @@ static inline struct bytes pki_make_crl(const struct pki_cert *issuer, const str
     return (struct bytes){out, (size_t)len};
 }
 
+/* A CRL with a number (0: none), issued at PKI_NOW_S + from_s and due a week later. It lists 'revoked', if given,
+ * and 'others' more serial numbers. The caller frees *der with OPENSSL_free. */
+struct pki_crl_plan {
+    long number, from_s, others;
+    const struct pki_cert *revoked;
+    bool delta;
+};
+static inline struct bytes pki_issue_crl(const struct pki_cert *issuer, struct pki_crl_plan plan,
+                                         uint8_t **der)
+{
+    X509_CRL *crl = X509_CRL_new();
+    ASN1_INTEGER *number = ASN1_INTEGER_new();
+    ASN1_TIME *from = ASN1_TIME_set(NULL, PKI_NOW_S + plan.from_s);
+    ASN1_TIME *until = ASN1_TIME_set(NULL, PKI_NOW_S + plan.from_s + 7L * PKI_DAY_S);
+    pki_need(X509_CRL_set_version(crl, 1) && X509_CRL_set1_lastUpdate(crl, from) &&
+             X509_CRL_set1_nextUpdate(crl, until) && ASN1_INTEGER_set(number, plan.number) &&
+             X509_CRL_set_issuer_name(crl, X509_get_subject_name(issuer->x509)));
+    pki_need(plan.number == 0 || X509_CRL_add1_ext_i2d(crl, NID_crl_number, number, 0, 0));
+    pki_need(!plan.delta || X509_CRL_add1_ext_i2d(crl, NID_delta_crl, number, 1, 0));
+    for (long i = plan.revoked != NULL ? 0 : 1; i <= plan.others; i++) {
+        X509_REVOKED *entry = X509_REVOKED_new();
+        pki_need(ASN1_INTEGER_set(number, 0x1000000 + i) &&
+                 X509_REVOKED_set_serialNumber(entry,
+                                               i == 0 ? X509_get_serialNumber(plan.revoked->x509) : number) &&
+                 X509_REVOKED_set_revocationDate(entry, from) && X509_CRL_add0_revoked(crl, entry));
+    }
+    pki_need(X509_CRL_sign(crl, issuer->key, EVP_sha256()) > 0);
+    *der = NULL;
+    int len = i2d_X509_CRL(crl, der);
+    pki_need(len > 0);
+    ASN1_INTEGER_free(number);
+    ASN1_TIME_free(from);
+    ASN1_TIME_free(until);
+    X509_CRL_free(crl);
+    return (struct bytes){*der, (size_t)len};
+}
+
 /* One anchor. */
 static inline struct x509_trust *pki_trust(const struct pki_cert *anchor)
 {

@@ -324,6 +324,70 @@ static void others_with_the_same_key_are_counted(void **state)
     assert_int_equal(ks_key_sharers(&ks->state, group_of(ks, 1), &peer, &range), 0);
 }
 
+/* Member 1 enrols and registers. The key for 10.2.2.0/24 covers its address too. */
+static void enrol_first(struct ks *ks, uint32_t level, bool use_token)
+{
+    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = level};
+    struct prefix peer = {addr_v4(10, 2, 2, 1), 32};
+    struct psk_record key;
+    if (level > ks->state.level)
+        assert_ok(apply(ks, &raise));
+    assert_ok(ks_psk_seal(&ks->state, &ks->wrap, &ks->rng, &peer, bytes_of_text("enrolled"), &key));
+    struct command set = {.type = CMD_ENROL_SET,
+                          .u.enrol_set = {peer, {.group_id = 1, .key = key.psk, .expires_ms = UINT64_MAX}}};
+    struct command used = {.type = CMD_ENROL_USED, .u.enrol_used = {.peer = peer, .psk = key.psk}};
+    assert_ok(apply(ks, &set));
+    if (use_token)
+        assert_ok(apply(ks, &used));
+    assert_ok(admit(ks, 1));
+    assert_ok(admit(ks, 2));
+}
+
+static void revoking_an_enrolled_key_evicts_its_holder(void **state)
+{
+    struct ks *ks = *state;
+    enrol_first(ks, REVOCATION_LEVEL, true);
+    struct command served = {.type = CMD_MEMBER_SERVED,
+                             .u.member_served = {.group_id = 1,
+                                                 .identity = member_id(1),
+                                                 .endpoint = {addr_v4(10, 2, 2, 1), 848},
+                                                 .tells_more = true,
+                                                 .proof = PROOF_PSK,
+                                                 .proof_tag = tag_now(ks, 1)}};
+    assert_ok(delete_psk(ks, "10.2.2.1/32"));
+    assert_null(member_of(ks, 1, 1));
+    assert_non_null(member_of(ks, 1, 2));
+    assert_int_not_equal(group_of(ks, 1)->keys.wish[WISH_BEGIN], 0);
+    assert_err(apply(ks, &served), E_AUTH); /* A partitioned server does not bring it back. */
+}
+
+static void revoking_the_key_of_an_absent_member_replaces_the_group_keys(void **state)
+{
+    struct ks *ks = *state;
+    enrol_first(ks, REVOCATION_LEVEL, true);
+    assert_ok(
+        apply(ks, &(struct command){.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(1)}}));
+    assert_ok(delete_psk(ks, "10.2.2.1/32"));
+    assert_int_not_equal(group_of(ks, 1)->keys.wish[WISH_BEGIN], 0);
+}
+
+static void revoking_an_unused_token_evicts_nobody(void **state)
+{
+    struct ks *ks = *state;
+    enrol_first(ks, REVOCATION_LEVEL, false);
+    assert_ok(delete_psk(ks, "10.2.2.1/32"));
+    assert_non_null(member_of(ks, 1, 1));
+    assert_int_equal(group_of(ks, 1)->keys.wish[WISH_BEGIN], 0);
+}
+
+static void a_level_2_log_replays_without_the_eviction(void **state)
+{
+    struct ks *ks = *state;
+    enrol_first(ks, ADMIT_LEVEL, true);
+    assert_ok(delete_psk(ks, "10.2.2.1/32"));
+    assert_non_null(member_of(ks, 1, 1));
+}
+
 int main(void)
 {
 #define WITH(test) cmocka_unit_test_setup_teardown(test, setup, ks_teardown)
@@ -342,6 +406,10 @@ int main(void)
         WITH(who_can_be_put_out_is_bounded),
         WITH(who_lost_its_right_is_swept_out),
         WITH(others_with_the_same_key_are_counted),
+        WITH(revoking_an_enrolled_key_evicts_its_holder),
+        WITH(revoking_the_key_of_an_absent_member_replaces_the_group_keys),
+        WITH(revoking_an_unused_token_evicts_nobody),
+        WITH(a_level_2_log_replays_without_the_eviction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -143,9 +143,9 @@ static void an_anchor_that_is_none_is_refused_with_the_reason(void **state)
     refuses(NODE "trust_anchors = ( { file = \"@/company-ca.pem\"; crl_file = \"@/partner.crl\"; } );",
             "the CRL was not issued by this CA");
     refuses(NODE "trust_anchors = ( { file = \"@/company-ca.pem\"; crl_file = \"@/ks1.pem\"; } );",
-            "expected one revocation list");
+            "expected a CRL");
     refuses(NODE "trust_anchors = ( \"@/company-ca.pem\", \"@/company-ca.pem\" );",
-            "found \"company-ca\" twice");
+            "duplicate name \"company-ca\"");
     refuses(NODE "trust_anchors = ( \"@/company-ca.pem\", { name = \"b\"; file = \"@/company-ca.pem\"; } );",
             "are the same certificate");
 }

@@ -1,0 +1,101 @@
+/* handlers_enrolments.c - lists enrolled keys and unused enrolment tokens, without their secrets. */
+#include <stdlib.h>
+
+#include "api/handlers/handlers.h"
+#include "api/view/view.h"
+
+enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000 };
+
+struct listing {
+    struct call *call;
+    uint64_t limit, now_ms;
+    json_t *rows;
+    char next[ADDR_TEXT_MAX];  /* the first address of the next page, or empty */
+    struct group_record group; /* the group that was looked up last */
+    bool has_group;
+    err_t err;
+};
+
+/* JSON null if the group has been deleted. */
+static json_t *group_name(struct listing *list, uint32_t id)
+{
+    struct row_key key = group_row_key(id);
+    struct bytes row;
+    if (!list->has_group || list->group.id != id)
+        list->has_group =
+            store_get(list->call->txn, TABLE_GROUP, (struct bytes){key.data, key.len}, &row) == E_OK &&
+            group_record_decode(&list->group, row) == E_OK;
+    return list->has_group ? view_text(list->group.config.name) : json_null();
+}
+
+static json_t *enrolment_json(struct listing *list, const struct psk_record *psk)
+{
+    char member[ADDR_TEXT_MAX];
+    const struct enrolment *e = &psk->enrolment;
+    const char *unused = e->expires_ms > list->now_ms ? "unused" : "expired";
+    return json_pack("{s:s, s:o, s:b, s:s, s:o}", "member", addr_format(&psk->peer.addr, member), "group",
+                     group_name(list, e->group_id), "has_key", psk->psk.len != 0, "token_state",
+                     e->used ? "used" : unused, "token_expires", view_time(e->used ? 0 : e->expires_ms));
+}
+
+static bool add_row(void *context, struct bytes key, struct bytes value)
+{
+    struct listing *list = context;
+    struct psk_record psk;
+    (void)key;
+    if (psk_record_decode(&psk, value) != E_OK)
+        list->err = E_CORRUPT;
+    else if (!psk.enrolment.is_set)
+        return true;
+    else if (json_array_size(list->rows) == list->limit)
+        addr_format(&psk.peer.addr, list->next);
+    else if (json_array_append_new(list->rows, enrolment_json(list, &psk)) != 0)
+        list->err = E_NO_MEMORY;
+    return list->err == E_OK && list->next[0] == '\0';
+}
+
+static bool read_query(const struct call *call, struct reply *reply, uint64_t *limit, struct row_key *start)
+{
+    static const char *const names[] = {"limit", "cursor", NULL};
+    const char *cursor = request_parameter(call->request, "cursor");
+    struct prefix first;
+    if (handler_refuses_query(call, reply, names))
+        return false;
+    if (request_number(call->request, "limit", 1, PAGE_MAX, limit) != E_OK)
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", PAGE_MAX);
+    else if (cursor != NULL && prefix_parse(&first, cursor) != E_OK)
+        reply_problem(reply, PROBLEM_BAD_REQUEST,
+                      "cursor: expected the value of next from the previous page");
+    else if (cursor != NULL)
+        *start = psk_row_key(&first);
+    return !reply->is_problem;
+}
+
+void handle_enrolments(struct call *call, struct reply *reply)
+{
+    uint64_t limit = PAGE_DEFAULT;
+    struct row_key start = {0};
+    if (!read_query(call, reply, &limit, &start))
+        return;
+    struct listing *list = calloc(1, sizeof(*list));
+    json_t *rows = json_array();
+    err_t err = list != NULL && rows != NULL ? call_read(call, reply) : E_NO_MEMORY;
+    reply->tag[0] = '\0'; /* A token expires without a change to the store. */
+    if (err == E_OK) {
+        list->call = call;
+        list->limit = limit;
+        list->now_ms = call->options->now_ms(call->options->context);
+        list->rows = rows;
+        err = store_each(call->txn, TABLE_PSK, (struct bytes){start.data, start.len}, add_row, list);
+    }
+    if (err == E_OK)
+        err = list->err;
+    if (err == E_OK)
+        reply_json(
+            reply, 200,
+            json_pack("{s:O, s:s?}", "enrolments", rows, "next", list->next[0] != '\0' ? list->next : NULL));
+    else
+        reply_error(reply, err, "Reading the enrolments");
+    json_decref(rows);
+    free(list);
+}

@@ -1,0 +1,109 @@
+/* policy_crl.c - a policy change must not roll a CRL back, because that readmits revoked members. The proposing
+ * server checks this, since apply() parses no certificates. The change commits only on top of the revision that
+ * was checked. */
+#include <stdio.h>
+#include <string.h>
+
+#include "base/text/hex.h"
+#include "cluster/policy/policy_doc.h"
+#include "proto/crypto/crl_index.h"
+
+static bool is_same_ca(const struct anchor_record *a, const struct anchor_record *b)
+{
+    return bytes_equal(a->cert, b->cert) || !x509_other_authority(a->cert, b->cert);
+}
+
+err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor, char why[POLICY_TEXT_MAX])
+{
+    for (size_t i = 0; i < state->anchor_count; i++) {
+        const struct anchor_record *committed = &state->anchors[i]->record;
+        if (committed->crl.len == 0 || !is_same_ca(committed, anchor))
+            continue;
+        anchor->crl = committed->crl;
+        memcpy(anchor->crl_digest, committed->crl_digest, sizeof(anchor->crl_digest));
+        return E_OK;
+    }
+    snprintf(why, POLICY_TEXT_MAX, "trust anchor %s: the cluster has no CRL to keep; supply a valid crl_file",
+             anchor->name);
+    return E_NOT_FOUND;
+}
+
+/* A CRL may be dropped if it revokes nothing or if its issuer has expired. */
+static const struct crl_summary *find_rollback(const struct crl_index *committed,
+                                               const struct crl_index *offered, uint64_t now_s)
+{
+    for (size_t i = 0; i < committed->count; i++) {
+        const struct crl_summary *old = &committed->crls[i], *next = crl_index_find(offered, old);
+        if (next != NULL ? crl_is_older(next, old) : old->marks.len > 0 && old->issuer_until_s >= now_s)
+            return old;
+    }
+    return NULL;
+}
+
+static err_t check_successor(const struct anchor_record *old, const struct anchor_record *next,
+                             uint64_t now_s, char why[POLICY_TEXT_MAX])
+{
+    struct crl_index committed, offered = {0};
+    char id[ANCHOR_CRL_ID_MAX];
+    hex_text(id, old->crl_digest, (sizeof(id) - 1) / 2);
+    if (bytes_equal(old->crl, next->crl) || strcmp(next->crl_replaces, id) == 0)
+        return E_OK;
+    err_t err = crl_index_init(&committed, old->cert, old->crl);
+    if (err != E_OK && err != E_NO_MEMORY && err != E_CRYPTO)
+        return E_OK; /* An unusable CRL must remain replaceable. */
+    if (err == E_OK)
+        err = crl_index_init(&offered, next->cert, next->crl);
+    const struct crl_summary *lost = err == E_OK ? find_rollback(&committed, &offered, now_s) : NULL;
+    if (lost != NULL) {
+        snprintf(
+            why, POLICY_TEXT_MAX,
+            "trust anchor %.24s: the CRL of %.40s is %s; supply the current CRL or set crl_replaces = \"%s\"",
+            next->name, lost->issuer,
+            crl_index_find(&offered, lost) != NULL ? "older than the committed one" : "missing", id);
+        err = E_CONFIG;
+    } else if (err != E_OK) {
+        snprintf(why, POLICY_TEXT_MAX, "trust anchor %s: %s", next->name, err_text(err));
+    }
+    crl_index_close(&committed);
+    crl_index_close(&offered);
+    return err;
+}
+
+/* Anchors are matched by CA, not by name, so renaming or renewing an anchor does not reset its CRLs. */
+static err_t check_committed(const struct anchor_record *old, const struct policy *to, uint64_t now_s,
+                             char why[POLICY_TEXT_MAX])
+{
+    err_t err = E_OK;
+    for (size_t i = 0; i < to->anchor_count && old->crl.len != 0; i++) {
+        if (!is_same_ca(old, &to->anchors[i]))
+            continue;
+        err = check_successor(old, &to->anchors[i], now_s, why);
+        if (err == E_OK)
+            break;
+    }
+    return err;
+}
+
+err_t policy_crl_check(const struct ks_state *state, const struct policy *to, char why[POLICY_TEXT_MAX])
+{
+    size_t total = 0;
+    for (size_t i = 0; i < to->anchor_count; i++) {
+        total += to->anchors[i].crl.len;
+        if (crl_is_index(to->anchors[i].crl) && state->level < REVOCATION_LEVEL) {
+            snprintf(why, POLICY_TEXT_MAX,
+                     "trust anchor %s: a CRL above 64 KiB, from an intermediate CA or in several parts needs "
+                     "cluster level %d; upgrade all key servers",
+                     to->anchors[i].name, REVOCATION_LEVEL);
+            return E_CONFIG;
+        }
+    }
+    if (total > POLICY_CRL_TOTAL_MAX) {
+        snprintf(why, POLICY_TEXT_MAX, "the CRLs of all trust anchors exceed %d MiB (8 bytes per entry)",
+                 POLICY_CRL_TOTAL_MAX >> 20);
+        return E_LIMIT;
+    }
+    err_t err = E_OK;
+    for (size_t i = 0; i < state->anchor_count && err == E_OK; i++)
+        err = check_committed(&state->anchors[i]->record, to, state->cluster.time_ms / 1000, why);
+    return err;
+}

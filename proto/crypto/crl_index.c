@@ -1,0 +1,143 @@
+/* crl_index.c - the encoding of a CRL index, and the order of CRLs. */
+#include "proto/crypto/crl_index.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+static void summary_encode(struct writer *w, const struct crl_summary *crl)
+{
+    write_bytes(w, BYTES_OF(crl->series));
+    write_u8(w, (uint8_t)strlen(crl->issuer));
+    write_bytes(w, bytes_of_text(crl->issuer));
+    write_u64(w, crl->issuer_until_s);
+    write_u8(w, crl->has_number);
+    write_bytes(w, BYTES_OF(crl->number));
+    write_u64(w, crl->this_update_s);
+    write_u64(w, crl->next_update_s);
+    write_u32(w, (uint32_t)(crl->marks.len / CRL_MARK_LEN));
+    write_bytes(w, crl->marks);
+}
+
+static bool is_ascending(struct bytes marks)
+{
+    for (size_t at = CRL_MARK_LEN; at < marks.len; at += CRL_MARK_LEN)
+        if (memcmp(marks.data + at - CRL_MARK_LEN, marks.data + at, CRL_MARK_LEN) > 0)
+            return false;
+    return true;
+}
+
+static void summary_decode(struct reader *r, struct crl_summary *out)
+{
+    _Static_assert(X509_TEXT_MAX == UINT8_MAX + 1, "any encoded issuer fits with its NUL");
+    *out = (struct crl_summary){0};
+    read_into(r, out->series, sizeof(out->series));
+    read_into(r, (uint8_t *)out->issuer, read_u8(r));
+    out->issuer_until_s = read_u64(r);
+    out->has_number = read_u8(r) != 0;
+    read_into(r, out->number, sizeof(out->number));
+    out->this_update_s = read_u64(r);
+    out->next_update_s = read_u64(r);
+    size_t entries = read_u32(r);
+    reader_require(r, entries <= CRL_INDEX_ENTRY_MAX);
+    out->marks = read_bytes(r, entries * CRL_MARK_LEN);
+    reader_require(r, is_ascending(out->marks));
+}
+
+/* Replaces the index with an encoding on the heap, which the index then owns. */
+static err_t adopt(struct crl_index *index, uint8_t *data, size_t len)
+{
+    crl_index_close(index);
+    index->data = data;
+    index->len = len;
+    struct reader r = reader_over((struct bytes){data, len});
+    read_skip(&r, 1);
+    while (r.err == E_OK && reader_left(&r) > 0 && index->count < CRL_INDEX_CRL_MAX)
+        summary_decode(&r, &index->crls[index->count++]);
+    if (reader_end(&r) == E_OK)
+        return E_OK;
+    crl_index_close(index);
+    return E_CERT;
+}
+
+bool crl_is_index(struct bytes stored)
+{
+    return stored.len > 0 && stored.data[0] == CRL_INDEX_FORMAT;
+}
+
+err_t crl_index_init(struct crl_index *index, struct bytes anchor, struct bytes stored)
+{
+    char issuer[X509_TEXT_MAX];
+    *index = (struct crl_index){0};
+    if (stored.len == 0)
+        return E_OK;
+    if (!crl_is_index(stored))
+        return crl_index_add(index, &(struct crl_issuers){&anchor, 1}, stored, issuer);
+    uint8_t *data = malloc(stored.len);
+    if (data == NULL)
+        return E_NO_MEMORY;
+    memcpy(data, stored.data, stored.len);
+    return adopt(index, data, stored.len);
+}
+
+void crl_index_close(struct crl_index *index)
+{
+    free(index->data);
+    *index = (struct crl_index){0};
+}
+
+size_t crl_index_entries(const struct crl_index *index)
+{
+    size_t entries = 0;
+    for (size_t i = 0; i < index->count; i++)
+        entries += index->crls[i].marks.len / CRL_MARK_LEN;
+    return entries;
+}
+
+err_t crl_index_put(struct crl_index *index, const struct crl_summary *crl)
+{
+    const struct crl_summary *replaced = crl_index_find(index, crl);
+    if (replaced != NULL && crl_is_older(crl, replaced))
+        return E_OK;
+    size_t kept = crl_index_entries(index) - (replaced != NULL ? replaced->marks.len / CRL_MARK_LEN : 0);
+    if (kept + crl->marks.len / CRL_MARK_LEN > CRL_INDEX_ENTRY_MAX ||
+        (replaced == NULL && index->count == CRL_INDEX_CRL_MAX))
+        return E_LIMIT;
+    size_t size = 1 + index->len + CRL_SUMMARY_LEN_MAX + crl->marks.len;
+    uint8_t *data = malloc(size);
+    if (data == NULL)
+        return E_NO_MEMORY;
+    struct writer w = writer_over(data, size);
+    write_u8(&w, CRL_INDEX_FORMAT);
+    for (size_t i = 0; i < index->count; i++)
+        if (&index->crls[i] != replaced)
+            summary_encode(&w, &index->crls[i]);
+    summary_encode(&w, crl);
+    return adopt(index, data, w.len);
+}
+
+const struct crl_summary *crl_index_find(const struct crl_index *index, const struct crl_summary *like)
+{
+    for (size_t i = 0; i < index->count; i++)
+        if (memcmp(index->crls[i].series, like->series, sizeof(like->series)) == 0)
+            return &index->crls[i];
+    return NULL;
+}
+
+static bool contains_all(struct bytes marks, struct bytes wanted)
+{
+    size_t found = 0;
+    for (size_t at = 0; at < marks.len; at += CRL_MARK_LEN)
+        while (found < wanted.len && memcmp(marks.data + at, wanted.data + found, CRL_MARK_LEN) == 0)
+            found += CRL_MARK_LEN;
+    return found == wanted.len;
+}
+
+bool crl_is_older(const struct crl_summary *crl, const struct crl_summary *other)
+{
+    int order = crl->has_number && other->has_number ? memcmp(crl->number, other->number, CRL_NUMBER_LEN) : 0;
+    if (order != 0)
+        return order < 0;
+    if (crl->this_update_s != other->this_update_s)
+        return crl->this_update_s < other->this_update_s;
+    return !contains_all(crl->marks, other->marks);
+}

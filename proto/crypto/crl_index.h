@@ -1,0 +1,72 @@
+/* crl_index.h - verified CRLs, reduced to what a key server needs: for each CRL its issuer, number and dates,
+ * and the sorted 8-byte marks (x509_seen) of the certificates that it revokes.
+ *
+ * A CRL with 100,000 entries is megabytes of ASN.1 and too slow to parse on an event loop. The server that
+ * receives it parses and verifies it once; the cluster replicates the index. The encoding is stored, so it is
+ * part of cluster level 3. No I/O; any thread may use an index that it owns. */
+#ifndef PROTO_CRYPTO_CRL_INDEX_H
+#define PROTO_CRYPTO_CRL_INDEX_H
+
+#include "proto/crypto/x509.h"
+
+enum {
+    CRL_INDEX_FORMAT = 1,         /* The first byte of an index. DER starts with 0x30. */
+    CRL_INDEX_CRL_MAX = 32,       /* CRLs in one index */
+    CRL_INDEX_ENTRY_MAX = 250000, /* entries in all of them */
+    CRL_NUMBER_LEN = 20,          /* RFC 5280 5.2.3 */
+    CRL_MARK_LEN = 8,
+    CRL_SUMMARY_LEN_MAX = 96 + X509_TEXT_MAX, /* bytes of an encoded summary without its marks */
+};
+
+struct crl_summary {
+    uint8_t series[X509_PRINT_LEN]; /* Digest of CA name, CA key and scope: equal for successive CRLs. */
+    char issuer[X509_TEXT_MAX];
+    uint64_t issuer_until_s; /* when the issuer's certificate expires */
+    bool has_number;
+    uint8_t number[CRL_NUMBER_LEN]; /* big-endian */
+    uint64_t this_update_s;
+    uint64_t next_update_s; /* 0 if absent */
+    struct bytes marks;     /* big-endian, ascending; borrowed */
+};
+
+/* A zeroed struct is an empty index. */
+struct crl_index {
+    uint8_t *data; /* the encoding, which the summaries borrow */
+    size_t len;
+    struct crl_summary crls[CRL_INDEX_CRL_MAX];
+    size_t count;
+};
+
+/* CA certificates as DER: a trust anchor first, then candidates for intermediate CAs in any order. */
+struct crl_issuers {
+    const struct bytes *certs;
+    size_t count;
+};
+
+bool crl_is_index(struct bytes stored);
+/* Opens what a trust anchor stores: nothing, an index, or one DER CRL issued by the anchor. The index is empty
+ * after an error: E_CERT, or one of crl_index_add. */
+err_t crl_index_init(struct crl_index *index, struct bytes anchor, struct bytes stored) MUST_USE;
+void crl_index_close(struct crl_index *index);
+size_t crl_index_entries(const struct crl_index *index);
+
+/* Verifies a DER CRL and adds it; the newer of two CRLs of a series is kept. issuer receives the name of its
+ * issuer, for error messages. E_CERT: malformed. E_CERT_UNKNOWN_CA: the issuer is neither the anchor nor a CA
+ * that chains to it. E_BAD_SIGNATURE. E_CERT_USE: a delta or indirect CRL, an unknown critical extension, or
+ * an issuer without cRLSign. E_LIMIT. */
+err_t crl_index_add(struct crl_index *index, const struct crl_issuers *issuers, struct bytes der,
+                    char issuer[X509_TEXT_MAX]) MUST_USE;
+/* The same for a CRL that has been verified. The summary is copied. */
+err_t crl_index_put(struct crl_index *index, const struct crl_summary *crl) MUST_USE;
+/* Whether certs[n] is a CA certificate that chains to the anchor. Validity periods are ignored. */
+bool crl_issuer_chains(const struct crl_issuers *issuers, size_t n);
+
+/* The CRL of the same series as like, or NULL. */
+const struct crl_summary *crl_index_find(const struct crl_index *index, const struct crl_summary *like);
+/* Orders by CRL number, then by thisUpdate. If both tie, crl is older when it lacks an entry of other. */
+bool crl_is_older(const struct crl_summary *crl, const struct crl_summary *other);
+
+/* Makes the trust store reject every certificate in the index. Linear in the number of entries. */
+err_t x509_trust_add_index(struct x509_trust *trust, const struct crl_index *index) MUST_USE;
+
+#endif

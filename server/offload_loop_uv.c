@@ -1,0 +1,50 @@
+/* offload_loop_uv.c - parses configuration on a pool thread, because a large CRL would stall the event loop.
+ * One task runs at a time, which leaves the other threads to key exchanges and bounds memory use. */
+#include <stdlib.h>
+
+#include "server/loop_uv_parts.h"
+
+enum { OFFLOAD_MAX = 8 }; /* tasks that run or wait */
+
+struct offload {
+    uv_work_t request;
+    struct offload *next;
+    struct server *server;
+    core_task_fn work, done;
+    void *argument;
+};
+
+static void on_work(uv_work_t *request)
+{
+    struct offload *task = request->data;
+    task->work(task->argument);
+}
+
+static void on_done(uv_work_t *request, int status)
+{
+    struct offload *task = request->data;
+    (void)status; /* Tasks are never cancelled. */
+    task->server->offloads = task->next;
+    if (task->next != NULL)
+        uv_queue_work(request->loop, &task->next->request, on_work, on_done);
+    task->done(task->argument);
+    free(task);
+}
+
+err_t server_offload(void *context, core_task_fn work, core_task_fn done, void *argument)
+{
+    struct server *server = context;
+    struct offload **end = &server->offloads;
+    for (size_t count = 1; *end != NULL; end = &(*end)->next)
+        if (++count > OFFLOAD_MAX)
+            return E_FULL;
+    struct offload *task = malloc(sizeof(*task));
+    if (task == NULL)
+        return E_NO_MEMORY;
+    *task = (struct offload){
+        .request.data = task, .server = server, .work = work, .done = done, .argument = argument};
+    *end = task;
+    if (server->offloads == task)
+        uv_queue_work(&server->loop, &task->request, on_work, on_done);
+    return E_OK;
+}

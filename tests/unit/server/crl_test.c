@@ -1,0 +1,324 @@
+/* crl_test.c - CRLs from the configuration file through the replicated state to registered members. */
+#include <openssl/pem.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "api/http/http_server.h"
+#include "base/text/hex.h"
+#include "tests/lib/pki.h"
+#include "tests/unit/server/member.h"
+
+enum { ISSUING_CA_DAYS = 40 };
+
+static struct pki_cert root, issuing, impostor, partner, server_cert, branch;
+static struct rig *rig;
+static struct ksd_config *file; /* owns the anchors of rig->config */
+static struct conf_error error;
+static char dir[64];
+
+#define COMPANY(more) "{ name = \"company\"; file = \"ca.pem\"; " more " }"
+#define BOTH_CRLS "crl_file = [ \"root.crl\", \"issuing.crl\" ];"
+
+static void save(const char *name, struct bytes data)
+{
+    FILE *f = fopen(name, "w");
+    assert_non_null(f);
+    assert_int_equal(fwrite(data.data, 1, data.len, f), data.len);
+    assert_int_equal(fclose(f), 0);
+}
+
+static void save_chain(const struct pki_cert *intermediate)
+{
+    FILE *f = fopen("ca.pem", "w");
+    assert_non_null(f);
+    assert_true(PEM_write_X509(f, root.x509) && PEM_write_X509(f, intermediate->x509));
+    assert_int_equal(fclose(f), 0);
+}
+
+static void publish(const struct pki_cert *ca, struct pki_crl_plan plan)
+{
+    uint8_t *der;
+    save(ca == &root ? "root.crl" : "issuing.crl", pki_issue_crl(ca, plan, &der));
+    OPENSSL_free(der);
+}
+
+static err_t load_with(err_t (*reader)(struct ksd_config **, const char *, struct conf_error *),
+                       const char *anchors)
+{
+    char text[1024];
+    struct ksd_config *next;
+    snprintf(text, sizeof(text),
+             "node = { listen = \"10.1.11.2\"; data_dir = \"%s\"; }; trust_anchors = ( %s );", dir, anchors);
+    save("ksd.conf", bytes_of_text(text));
+    err_t err = reader(&next, "ksd.conf", &error);
+    if (err != E_OK)
+        return err;
+    config_free(file);
+    file = next;
+    rig->config.anchors = file->anchors;
+    rig->config.anchor_count = file->anchor_count;
+    rig->config.has_anchors = true;
+    events_mark();
+    core_configure(rig->core, &rig->config);
+    rig_pass(rig, 2000);
+    return events_since(POLICY_REFUSED) + events_since(CONFIG_ERROR) == 0 ? E_OK : E_STALE;
+}
+
+/* E_CONFIG: the file was rejected. E_STALE: the cluster refused the change. */
+static err_t load(const char *anchors)
+{
+    return load_with(config_read, anchors);
+}
+
+static bool branch_registers(void)
+{
+    struct rig_member m = {.at = {addr_v4(10, 1, 99, 5), GDOI_PORT}};
+    struct x509_own *own = pki_own(&branch, &issuing);
+    struct x509_trust *trust = pki_trust(&root);
+    assert_ok(ike_policy_add(&m.policy, "aes256-sha256-ecp256"));
+    m.policy.lifetime_s = 1200;
+    struct mm_params params = {.policy = &m.policy,
+                               .own = own,
+                               .trust = trust,
+                               .local_id = identity_from_addr(&m.at.addr),
+                               .doi = DOI_GDOI,
+                               .rng = &rig->rng};
+    assert_ok(main_mode_initiator_init(&m.mm, &params));
+    x509_own_free(own);
+    x509_trust_free(trust);
+    rig_wire_clear(rig);
+    bool registered = member_phase1(rig, &m) == E_OK && member_pull(rig, &m, 3333) == E_OK;
+    member_close(&m);
+    return registered;
+}
+
+static void assert_evicted(void)
+{
+    assert_int_equal(rig_g1(rig)->members.count, 0);
+    assert_int_not_equal(rig_g1(rig)->keys.wish[WISH_BEGIN], 0);
+    assert_false(branch_registers());
+}
+
+static int setup_at(uint32_t level)
+{
+    snprintf(dir, sizeof(dir), "/tmp/ksd-crl-XXXXXX");
+    assert_non_null(mkdtemp(dir));
+    assert_int_equal(chdir(dir), 0);
+    umask(077);
+    pki_make_ca(&root, NULL, "root");
+    pki_make_ca(&partner, NULL, "partner");
+    pki_make_ca(&impostor, &partner, "issuing");
+    pki_make(&issuing, &root,
+             &(struct pki_plan){.subject = "issuing",
+                                .key = "P-256",
+                                .constraints = "critical,CA:TRUE",
+                                .from_s = -PKI_DAY_S,
+                                .until_s = (long)ISSUING_CA_DAYS * PKI_DAY_S});
+    pki_make_end(&server_cert, &root, "P-256", "IP:10.1.11.2");
+    pki_make_end(&branch, &issuing, "P-256", "IP:10.1.99.5");
+    save_chain(&issuing);
+    save("partner.der", pki_der(&partner));
+    publish(&root, (struct pki_crl_plan){.number = 1});
+    publish(&issuing, (struct pki_crl_plan){.number = 1});
+    rig = rig_ready_at(level);
+    rig->config.own = pki_own(&server_cert, NULL);
+    assert_ok(load(COMPANY("")));
+    assert_true(branch_registers());
+    return 0;
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    return setup_at(CLUSTER_LEVEL);
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    struct pki_cert *const all[] = {&root, &issuing, &impostor, &partner, &server_cert, &branch};
+    struct x509_own *own = rig->config.own;
+    rig_free(rig);
+    x509_own_free(own);
+    config_free(file);
+    file = NULL;
+    for (size_t i = 0; i < ARRAY_LEN(all); i++)
+        pki_close(all[i]);
+    assert_int_equal(chdir("/"), 0);
+    test_remove_tree(dir);
+    return 0;
+}
+
+static void a_large_crl_of_an_intermediate_ca_evicts_only_who_is_listed(void **state)
+{
+    (void)state;
+    publish(&issuing, (struct pki_crl_plan){.number = 2, .others = 4000});
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    assert_int_equal(rig_g1(rig)->members.count, 1);
+    assert_true(branch_registers());
+    publish(&issuing, (struct pki_crl_plan){.number = 3, .others = 99999, .revoked = &branch});
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    assert_evicted();
+    assert_ok(load("")); /* The undo record holds the whole index. */
+}
+
+static void revoking_an_intermediate_ca_evicts_its_members(void **state)
+{
+    (void)state;
+    publish(&root, (struct pki_crl_plan){.number = 2, .revoked = &issuing});
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    assert_evicted();
+}
+
+static void removing_an_anchor_evicts_its_members_and_renaming_it_does_not(void **state)
+{
+    (void)state;
+    assert_ok(load("\"ca.pem\", \"partner.der\""));
+    assert_int_equal(rig_g1(rig)->members.count, 1);
+    assert_ok(load("\"partner.der\""));
+    assert_evicted();
+}
+
+static void a_crl_is_never_rolled_back(void **state)
+{
+    (void)state;
+    static const struct pki_crl_plan older[] = {
+        {.number = 255, .from_s = 60}, /* The number decides, */
+        {.from_s = -60},               /* then the date, */
+        {.number = 256},               /* then the entries. */
+    };
+    publish(&issuing, (struct pki_crl_plan){.number = 256, .revoked = &branch});
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    for (size_t i = 0; i < ARRAY_LEN(older); i++) {
+        publish(&issuing, older[i]);
+        assert_err(load(COMPANY(BOTH_CRLS)), E_STALE);
+    }
+    assert_err(load("{ name = \"renamed\"; file = \"ca.pem\"; " BOTH_CRLS " }"), E_STALE);
+    assert_err(load(COMPANY("crl_file = \"root.crl\";")), E_STALE);
+    assert_err(load(COMPANY("")), E_STALE);
+    assert_ok(load(COMPANY("keep_crl = true;")));
+    assert_evicted();
+    publish(&issuing, (struct pki_crl_plan){.number = 257}); /* The CA releases a hold. */
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    assert_true(branch_registers());
+}
+
+static void crl_replaces_permits_one_rollback(void **state)
+{
+    (void)state;
+    char id[ANCHOR_CRL_ID_MAX], anchors[256];
+    publish(&issuing, (struct pki_crl_plan){.number = 9});
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    hex_text(id, ks_state_anchor(&rig->state, "company")->crl_digest, sizeof(id) / 2);
+    snprintf(anchors, sizeof(anchors), COMPANY(BOTH_CRLS "crl_replaces = \"%s\";"), id);
+    publish(&issuing, (struct pki_crl_plan){.number = 2});
+    assert_ok(load(anchors));
+    publish(&issuing, (struct pki_crl_plan){.number = 1});
+    assert_err(load(anchors), E_STALE);
+}
+
+static void a_mixed_cluster_stores_only_the_released_formats(void **state)
+{
+    for (uint32_t level = 1; level < REVOCATION_LEVEL; level++) {
+        setup_at(level);
+        size_t at = 0;
+        const struct ks_member *member = map_next(&rig_g1(rig)->members, &at);
+        assert_int_equal(member->record.path.until_s, 0);
+        assert_err(load(COMPANY(BOTH_CRLS)), E_STALE);
+        publish(&root, (struct pki_crl_plan){.number = 2});
+        assert_ok(load(COMPANY("crl_file = \"root.crl\";")));
+        assert_int_equal(ks_state_anchor(&rig->state, "company")->crl.data[0], 0x30);
+        publish(&root, (struct pki_crl_plan){.number = 1});
+        assert_err(load(COMPANY("crl_file = \"root.crl\";")), E_STALE);
+        teardown(state);
+    }
+}
+
+static void assert_rejected(const char *reason)
+{
+    assert_err(load(COMPANY(BOTH_CRLS)), E_CONFIG);
+    if (strstr(error.message, reason) == NULL)
+        fail_msg("expected \"%s\" in: %s", reason, error.message);
+}
+
+static void an_unusable_crl_is_rejected_with_the_reason(void **state)
+{
+    (void)state;
+    publish(&issuing, (struct pki_crl_plan){.number = 2, .delta = true});
+    assert_rejected("delta");
+    publish(&impostor, (struct pki_crl_plan){.number = 2});
+    assert_rejected("signature is invalid");
+    save_chain(&impostor);
+    assert_rejected("only its intermediate CAs may follow");
+    save("ca.pem", pki_der(&root));
+    assert_rejected("append its certificate");
+}
+
+static void a_server_starts_with_the_committed_crl_if_its_file_is_unusable(void **state)
+{
+    (void)state;
+    save("issuing.crl", bytes_of_text("<html>404</html>"));
+    assert_err(load_with(config_read_at_start, COMPANY(BOTH_CRLS)), E_CONFIG); /* first start */
+    save("node.id", bytes_of_text("x"));
+    assert_err(load_with(config_read_at_start, COMPANY(BOTH_CRLS)), E_STALE); /* no CRL to keep */
+    publish(&issuing, (struct pki_crl_plan){.number = 2, .revoked = &branch});
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    assert_int_equal(unlink("issuing.crl"), 0);
+    assert_rejected("cannot open");
+    assert_ok(load_with(config_read_at_start, COMPANY(BOTH_CRLS)));
+    assert_evicted();
+}
+
+static void the_expiry_of_intermediate_cas_members_and_crls_is_reported(void **state)
+{
+    (void)state;
+    struct api_members members;
+    const uint64_t expiry_s = PKI_NOW_S + (uint64_t)ISSUING_CA_DAYS * PKI_DAY_S;
+    const long due_s = (long)(rig->state.cluster.time_ms / 1000) + 60;
+    publish(&issuing, (struct pki_crl_plan){.number = 2, .from_s = due_s - PKI_NOW_S - 7L * PKI_DAY_S});
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    core_count_members(rig->core, &members);
+    assert_int_equal(members.groups[0].cert_expires_s, expiry_s);
+    assert_int_equal(core_trust_expires_s(rig->core), expiry_s);
+    assert_int_equal(core_crl_due_s(rig->core), due_s);
+    assert_int_equal(events_since(CRL_OVERDUE) + events_since(KS_GM_CERT_EXPIRES), 0);
+
+    pki_close(&branch);
+    pki_make(&branch, &issuing,
+             &(struct pki_plan){.subject = "soon",
+                                .key = "P-256",
+                                .names = "IP:10.1.99.5",
+                                .from_s = -PKI_DAY_S,
+                                .until_s = PKI_DAY_S});
+    assert_true(branch_registers());
+    rig_pass(rig, 70000);
+    assert_int_equal(events_since(CRL_OVERDUE), 1);
+    assert_int_equal(events_since(KS_GM_CERT_EXPIRES), 1);
+}
+
+static void the_expiry_of_a_ca_in_the_server_chain_is_reported(void **state)
+{
+    (void)state;
+    x509_own_free(rig->config.own);
+    rig->config.own = pki_own(&branch, &issuing);
+    assert_ok(load(COMPANY("")));
+    assert_int_equal(core_trust_expires_s(rig->core), PKI_NOW_S + ISSUING_CA_DAYS * PKI_DAY_S);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+    const struct CMUnitTest tests[] = {
+        TEST(a_large_crl_of_an_intermediate_ca_evicts_only_who_is_listed),
+        TEST(revoking_an_intermediate_ca_evicts_its_members),
+        TEST(removing_an_anchor_evicts_its_members_and_renaming_it_does_not),
+        TEST(a_crl_is_never_rolled_back),
+        TEST(crl_replaces_permits_one_rollback),
+        cmocka_unit_test(a_mixed_cluster_stores_only_the_released_formats),
+        TEST(an_unusable_crl_is_rejected_with_the_reason),
+        TEST(a_server_starts_with_the_committed_crl_if_its_file_is_unusable),
+        TEST(the_expiry_of_intermediate_cas_members_and_crls_is_reported),
+        TEST(the_expiry_of_a_ca_in_the_server_chain_is_reported),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
