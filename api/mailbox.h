@@ -57,6 +57,7 @@ struct mail {
     uint32_t number; /* MAIL_JOIN_TOKEN: enum node_role */
     struct addr member;
     struct endpoint server;
+    struct host_port join; /* MAIL_JOIN */
     struct identity identity;
     char text[MAIL_TEXT_MAX];
     struct policy_mail *policy; /* heap, of whoever has the mail; NULL: none */

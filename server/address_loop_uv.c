@@ -55,6 +55,11 @@ static bool first_came(struct server *server, bool second)
     return !is_missing(first_address(server));
 }
 
+bool server_address_is_local(const struct addr *addr)
+{
+    return !is_missing(addr);
+}
+
 bool server_address_missing(const struct server *server)
 {
     return is_missing(first_address(server));

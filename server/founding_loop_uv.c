@@ -1,8 +1,7 @@
-/* founding_loop_uv.c - the first start of a server with a port for others: which cluster is it of? Options
- * and configuration may tell: found one, or join with a token. Where they tell nothing it waits for an
- * operator (ksctl cluster init, ksctl cluster join) or for the token's file, and says so; the API answers
- * meanwhile, members are not served. It never founds by itself: it may have lost its disk, and its cluster
- * may live (docs/design/decisions/0018). */
+/* founding_loop_uv.c - finds the cluster of a server whose data directory is empty: by symmetric bootstrap,
+ * by a join token, or by an operator's command. The API answers meanwhile, and members are not served. A
+ * server never creates a cluster on its own, because it may have lost its disk while its cluster is still
+ * running (docs/design/decisions/0018). */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -22,8 +21,7 @@ enum {
     SEEN_WITHIN_MS = 3000
 }; /* of its founding, the cluster can be looked at; if not, that is told all the same */
 
-/* Of the option, else of the file; empty where there is none. */
-static err_t read_token(const struct server *server, char out[JOIN_TOKEN_TEXT_MAX])
+err_t server_join_token(const struct server *server, char out[JOIN_TOKEN_TEXT_MAX])
 {
     const char *given = server->options.join_token;
     const char *file = server->config->token_file;
@@ -48,7 +46,7 @@ static err_t resolve_join(const struct server *server, const struct host_port *j
                           char why[MAIL_TEXT_MAX])
 {
     struct host_addresses found;
-    host_resolve(join->host, server->config->cluster.addr.family == AF_INET ? AF_INET : AF_UNSPEC, &found);
+    host_resolve(join->host, server_peer_family(server), &found);
     *out = (struct endpoint){found.list[0], join->port};
     if (found.count > 0)
         return E_OK;
@@ -61,19 +59,22 @@ static err_t begin_as_told(struct server *server)
 {
     char token[JOIN_TOKEN_TEXT_MAX];
     bool joins = server->config->join.host[0] != '\0';
-    err_t err = read_token(server, token);
+    err_t err = server_join_token(server, token);
     if (err != E_OK) {
         event(JOIN_FAILED, err_text(err));
         return err;
     }
-    struct cluster_origin origin = {.found = server->options.found && !joins,
-                                    .token = joins && token[0] != '\0' ? token : NULL};
-    char why[MAIL_TEXT_MAX];
-    if (origin.token != NULL && resolve_join(server, &server->config->join, &origin.join, why) != E_OK) {
-        event(JOIN_FAILED, why);
-        origin.token = NULL;
-    }
+    struct cluster_origin origin = {.found = server->options.found && !joins && server->config->peers.count == 0};
     err = server_cluster_open(server, &origin);
+    if (err == E_NO_CLUSTER && joins && token[0] != '\0') {
+        char why[MAIL_TEXT_MAX];
+        origin.token = token;
+        err = resolve_join(server, &server->config->join, &origin.join, why);
+        if (err == E_OK)
+            err = server_cluster_open(server, &origin);
+        else
+            event(JOIN_FAILED, why);
+    }
     secret_wipe(token, sizeof(token));
     return err;
 }
@@ -88,16 +89,39 @@ static err_t found(struct server *server, struct mail_answer *out)
                  host_port_format(&server->config->join, text));
         return E_STATE;
     }
+    if (server->config->peers.count > 0) {
+        snprintf(out->text, sizeof(out->text), "the servers in cluster.peers create their cluster automatically");
+        return E_STATE;
+    }
     struct cluster_origin origin = {.found = true};
     return server_cluster_open(server, &origin);
 }
 
-/* Its disk went back in time: it ends, and the next process joins under an id that nobody knows yet. */
+static err_t join(struct server *server, const struct mail *mail, struct mail_answer *out)
+{
+    struct cluster_origin origin = {.token = mail->text};
+    if (server_bootstrap_has_pledged(server)) {
+        snprintf(out->text, sizeof(out->text),
+                 "this server is committed to a bootstrap; empty its data directory and restart it to join with a token");
+        return E_STATE;
+    }
+    err_t err = resolve_join(server, &mail->join, &origin.join, out->text);
+    return err == E_OK ? server_cluster_open(server, &origin) : err;
+}
+
+/* A server that was removed or rolled back exits, and its next process joins under a new ID. */
 static bool joins_anew(struct server *server, const struct mail *mail)
 {
     struct mail_answer out = {.text = "new"};
-    if (server->cluster == NULL || mail->kind != MAIL_JOIN ||
-        cluster_join_anew(server->cluster, &mail->server, mail->text) != E_OK)
+    struct cluster_status status;
+    struct endpoint at;
+    if (server->cluster == NULL || mail->kind != MAIL_JOIN)
+        return false;
+    cluster_status(server->cluster, &status);
+    if (!status.removed && !status.silent)
+        return false;
+    out.err = resolve_join(server, &mail->join, &at, out.text);
+    if (out.err == E_OK && cluster_join_anew(server->cluster, &at, mail->text) != E_OK)
         return false;
     server_audit_after(server, mail, &out);
     mailbox_answer(server->mailbox, mail->id, &out);
@@ -109,14 +133,14 @@ void server_founding_mail(struct server *server, const struct mail *mail)
     if (joins_anew(server, mail))
         return;
     struct mail_answer out = {.err = E_NO_CLUSTER};
-    struct cluster_origin origin = {.join = mail->server, .token = mail->text};
     bool founds = mail->kind == MAIL_INIT, begins = founds || mail->kind == MAIL_JOIN;
     if (server->cluster != NULL)
         out.err = E_EXISTS;
-    else if (begins && server_awaited_why(server, &server->config->cluster.addr, out.text))
+    else if (begins && (server_awaited_why(server, &server->config->cluster.addr, out.text) ||
+                        server_name_awaited(server, out.text)))
         out.err = E_STATE;
     else if (begins)
-        out.err = founds ? found(server, &out) : server_cluster_open(server, &origin);
+        out.err = founds ? found(server, &out) : join(server, mail, &out);
     policy_mail_free(mail->policy);
     if (mail->kind == MAIL_JOIN && out.err != E_OK && out.err != E_EXISTS && out.text[0] == '\0')
         snprintf(out.text, sizeof(out.text), "%s", join_why(out.err));
@@ -157,7 +181,7 @@ static bool token_came(struct server *server)
 {
     char token[JOIN_TOKEN_TEXT_MAX];
     bool came =
-        server->config->join.host[0] != '\0' && read_token(server, token) == E_OK && token[0] != '\0';
+        server->config->join.host[0] != '\0' && server_join_token(server, token) == E_OK && token[0] != '\0';
     secret_wipe(token, sizeof(token));
     return came;
 }
@@ -179,16 +203,19 @@ static err_t wait_for_cluster(struct server *server)
 /* Whoever knows the file has named it. */
 static uint64_t files_named(void)
 {
-    return event_count(EV_NODE_KEY_FAILED) + event_count(EV_WAL_DAMAGED) + event_count(EV_JOIN_FAILED);
+    return event_count(EV_NODE_KEY_FAILED) + event_count(EV_WAL_DAMAGED) + event_count(EV_JOIN_FAILED) +
+           event_count(EV_SOCKET_ERROR);
 }
 
 err_t server_cluster_begin(struct server *server)
 {
-    const char *dir = server->config->data_dir;
     uint64_t named = files_named();
     err_t err = begin_as_told(server);
+    if (err == E_NO_CLUSTER && server->config->peers.count > 0)
+        err = server_bootstrap(server);
     if (err == E_NO_CLUSTER)
         err = wait_for_cluster(server);
+    const char *dir = server->config->data_dir; /* A reload while waiting replaces the configuration. */
     bool told = err == E_OK || err == E_OLD_BUILD || err == E_CANCELED || files_named() != named;
     if (!told && (err != E_PERMISSION || !data_owner_tell_denied(dir)))
         event(STORAGE_FAILED, dir, err_text(err));

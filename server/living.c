@@ -52,13 +52,25 @@ static size_t waiting(const struct pollfd *calls, size_t count)
     return open;
 }
 
+/* A server with a DNS name may have moved since the backup. */
+static struct endpoint current_endpoint(const struct node_record *node)
+{
+    struct host_addresses found = {0};
+    if (node->host[0] != '\0')
+        host_resolve(node->host, node->cluster.addr.family, &found);
+    return found.count > 0 ? (struct endpoint){found.list[0], node->cluster.port} : node->cluster;
+}
+
 bool living_node(const struct node_record *nodes, size_t count, struct endpoint *out)
 {
     struct pollfd calls[KS_NODE_MAX];
+    struct endpoint at[KS_NODE_MAX];
     if (count > KS_NODE_MAX)
         count = KS_NODE_MAX;
-    for (size_t i = 0; i < count; i++)
-        calls[i] = (struct pollfd){.fd = call(&nodes[i].cluster), .events = POLLOUT};
+    for (size_t i = 0; i < count; i++) {
+        at[i] = current_endpoint(&nodes[i]);
+        calls[i] = (struct pollfd){.fd = call(&at[i]), .events = POLLOUT};
+    }
     uint64_t now_ms = clock_mono_ms(&clock_system), end_ms = now_ms + LIVING_WAIT_MS;
     size_t found = count;
     while (found == count && waiting(calls, count) > 0 && now_ms < end_ms) {
@@ -70,6 +82,6 @@ bool living_node(const struct node_record *nodes, size_t count, struct endpoint 
         if (calls[i].fd >= 0)
             close(calls[i].fd);
     if (found < count)
-        *out = nodes[found].cluster;
+        *out = at[found];
     return found < count;
 }

@@ -206,6 +206,7 @@ static void on_second(uv_timer_t *timer)
     server_mail_look(server);
     server_web_look(server);
     server_audit_late(server);
+    server_name_refresh(server);
     server_watchdog(server);
     event_numbers_keep(server->config->data_dir, &server->events_until);
 }
@@ -316,12 +317,19 @@ err_t server_cluster_open(struct server *server, const struct cluster_origin *or
                                       .found = origin->found,
                                       .join = origin->join,
                                       .join_token = origin->token,
+                                      .join_reserved = origin->reserved,
+                                      .bootstrap_secret = &server->bootstrap_secret,
                                       .is_healthy = is_healthy,
                                       .context = server,
                                       .on_applied = on_applied,
                                       .on_member_removed = on_member_removed,
                                       .on_ready = on_ready,
                                       .on_fatal = on_fatal};
+    if (server->name.host[0] != '\0') {
+        memcpy(options.name, server->name.host, sizeof(options.name));
+        options.advertise = server->name.address;
+        options.name_is_local = server->name.is_local;
+    }
     return cluster_open(&server->cluster, &options);
 }
 
@@ -365,6 +373,8 @@ static err_t open_all(struct server *server)
     if (err == E_OK)
         err = server_address_await(server);
     if (err == E_OK)
+        err = server_name_await(server);
+    if (err == E_OK)
         err = server_cluster_begin(server);
     if (err == E_OK)
         err = server_ike_look(server); /* known already, unless the table comes from the others */
@@ -372,6 +382,7 @@ static err_t open_all(struct server *server)
         err = server_api_open(server);
     if (err != E_OK)
         return err;
+    server->started_ms = clock_mono_ms(&clock_system); /* Waiting for a cluster is not time without quorum. */
     init_handles(server);
     return cluster_start(server->cluster);
 }
@@ -384,6 +395,7 @@ err_t server_open(struct server **out, const struct server_options *options)
         return E_NO_MEMORY;
     server->options = *options;
     server->config = options->config;
+    secret_copy(&server->bootstrap_secret, &server->config->bootstrap_secret);
     server->not_ready = "starting";
     server->started_ms = clock_mono_ms(&clock_system);
     server->started_wall_ms = clock_wall_ms(&clock_system);
@@ -467,6 +479,7 @@ void server_free(struct server *server)
     if (server->loop_open)
         uv_run(&server->loop, UV_RUN_DEFAULT);
     cluster_free(server->cluster);
+    secret_close(&server->bootstrap_secret);
     core_free(server->core);
     crypto_pool_free(server->pool);
     udp_free(server->udp);

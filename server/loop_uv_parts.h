@@ -49,6 +49,20 @@ struct reload {
     struct conf_error error;
 };
 
+/* This server's DNS name: name_loop_uv.c. */
+struct own_name {
+    char host[HOST_TEXT_MAX]; /* empty: cluster.advertise is not a name */
+    int family;
+    uv_work_t work;
+    bool running;
+    struct host_addresses found; /* belongs to the worker thread while running */
+    const char *error;           /* of the latest lookup, or NULL */
+    uint64_t resolved_ms;
+    struct addr address; /* the last known one */
+    bool is_local;
+    bool awaited; /* startup is waiting for the first address */
+};
+
 struct server {
     struct offload *offloads; /* queue; the first one is running */
     struct reload reload;
@@ -84,6 +98,9 @@ struct server {
     size_t late_count;
     bool mail_due; /* there is a quorum again */
     struct begun_mail begun;
+    struct own_name name;
+    struct bootstrap_run *bootstrap; /* while a symmetric bootstrap is in progress */
+    struct secret bootstrap_secret;  /* as configured at startup */
     struct http_server *http;
     size_t web_open; /* addresses of config->api.remote where it listens */
     uint64_t web_due_ms; /* then its certificate is looked at again */
@@ -120,6 +137,7 @@ struct cluster_origin {
     bool found;           /* it begins here */
     struct endpoint join; /* or is that server's */
     const char *token;    /* NULL: none */
+    bool reserved;        /* cluster_options.join_reserved */
 };
 /* Errors of cluster_open. */
 err_t server_cluster_open(struct server *server, const struct cluster_origin *origin) MUST_USE;
@@ -131,6 +149,20 @@ void server_founding_mail(struct server *server, const struct mail *mail);
 /* The end of a turn: whoever had a cluster begin is answered once it shows. */
 void server_founding_look(struct server *server);
 
+/* The token of --join or cluster.token_file; empty if there is none. The caller wipes it. */
+err_t server_join_token(const struct server *server, char out[JOIN_TOKEN_TEXT_MAX]) MUST_USE;
+
+/* bootstrap_loop_uv.c: runs the loop, as server_wait does, until server->cluster is open.
+ * E_NO_CLUSTER: the data directory cannot take part in a bootstrap. */
+err_t server_bootstrap(struct server *server) MUST_USE;
+bool server_bootstrap_has_pledged(const struct server *server);
+
+/* name_loop_uv.c: waits, as server_wait does, until this server's name has an address. */
+err_t server_name_await(struct server *server) MUST_USE;
+bool server_name_awaited(const struct server *server, char why[SERVER_WHY_MAX]);
+void server_name_refresh(struct server *server);     /* called every second */
+int server_peer_family(const struct server *server); /* for host_resolve */
+
 /* waiting_loop_uv.c: the loop turns without a cluster until is_here says so, which is asked at each turn (second: one has passed).
  * why: for /readyz and the service manager. E_CANCELED: a signal ended it, and that was told. */
 typedef bool (*server_here_fn)(struct server *server, bool second);
@@ -138,6 +170,7 @@ err_t server_wait(struct server *server, server_here_fn is_here, const char *why
 
 /* address_loop_uv.c: until this machine has the address with which all begins. As server_wait. */
 err_t server_address_await(struct server *server) MUST_USE;
+bool server_address_is_local(const struct addr *addr);
 bool server_address_missing(const struct server *server); /* now? */
 /* Later on: is that for members missing? Looks, and tells what is new. */
 bool server_listen_awaited(struct server *server);

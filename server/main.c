@@ -247,6 +247,26 @@ static int restore(const struct arguments *arguments, const struct ksd_config *c
     return done ? EXIT_GOOD : EXIT_RUNTIME;
 }
 
+static void test_name(const char *host)
+{
+    struct host_addresses found;
+    if (host[0] == '\0')
+        return;
+    host_resolve(host, AF_UNSPEC, &found);
+    if (found.count == 0)
+        event(NAME_UNRESOLVED, host, found.error);
+}
+
+/* Warnings only: a container's name does not resolve until the container runs. */
+static void test_names(const struct ksd_config *config)
+{
+    test_name(config->join.host);
+    if (config->peers.count == 0)
+        test_name(config->advertise_name);
+    for (size_t i = 0; i < config->peers.count; i++)
+        test_name(config->peers.peers[i].host);
+}
+
 static bool test_keys(const struct ksd_config *config, const struct service_user *user)
 {
     bool good = service_user_enter(user) == E_OK && key_files_good(config);
@@ -264,6 +284,7 @@ static int run(struct arguments *arguments, struct ksd_config *config, const str
         conf_notes_tell(&config->notes);
         for (size_t i = 0; i < config->group_count; i++)
             policy_tell(&config->groups[i]);
+        test_names(config);
     }
     if (arguments->test && !test_keys(config, user))
         code = EXIT_CONFIG;

@@ -33,6 +33,7 @@ static void on_second(uv_timer_t *timer)
 {
     struct waiting *w = timer->data;
     tell_health(w);
+    server_name_refresh(w->server);
     server_watchdog(w->server);
     w->is_second = true;
 }

@@ -37,7 +37,7 @@ static json_t *link_json(const struct api_link *link)
 static json_t *node_json(const struct api_node *n)
 {
     bool heard = n->heard_ms != UINT64_MAX;
-    return json_pack("{s:o, s:s, s:i, s:o, s:o, s:b, s:b, s:b, s:b, s:b, s:o, s:I, s:o, s:o, s:o, s:o}", "node_id",
+    return json_pack("{s:o, s:s, s:i, s:o, s:o, s:b, s:b, s:b, s:b, s:b, s:o, s:I, s:o, s:o, s:o, s:o, s:s?}", "node_id",
                      view_hex(n->node.id, NODE_ID_LEN, ""), "role", role_word(n->node.role), "priority",
                      (int)n->node.priority, "address", view_addr(&n->node.address), "cluster_endpoint",
                      view_endpoint(&n->node.cluster), "self", n->self, "primary", n->primary, "leader",
@@ -46,7 +46,8 @@ static json_t *node_json(const struct api_node *n)
                      (json_int_t)n->applied_index, "level",
                      n->level != 0 ? json_integer((json_int_t)n->level) : json_null(), "clock_ahead_ms",
                      n->clock_known ? json_integer((json_int_t)n->clock_ahead_ms) : json_null(), "version",
-                     version_json(n->version), "link", n->self ? json_null() : link_json(&n->link));
+                     version_json(n->version), "link", n->self ? json_null() : link_json(&n->link), "host",
+                     n->node.host[0] != '\0' ? n->node.host : NULL);
 }
 
 /* A hash that was taken at no index yet is none. */
@@ -145,9 +146,9 @@ void handle_cluster_init(struct call *call, struct reply *reply)
 /* Of the body, into the mail. */
 static void take_join(struct reply *reply, const char *server, const char *token)
 {
-    if (server == NULL || endpoint_parse(&reply->mail.server, server, JOIN_PORT_DEFAULT) != E_OK)
+    if (server == NULL || host_port_parse(&reply->mail.join, server, JOIN_PORT_DEFAULT) != E_OK)
         reply_problem(reply, PROBLEM_BAD_REQUEST,
-                      "server: expected \"address\" or \"address:port\" of a key server's join port");
+                      "server: expected \"host\" or \"host:port\" of a key server's join port");
     else if (token == NULL || *token == '\0' || strlen(token) >= JOIN_TOKEN_TEXT_MAX)
         reply_problem(reply, PROBLEM_BAD_REQUEST,
                       "token: expected the output of 'ksctl cluster token' on a server of the cluster");

@@ -58,9 +58,9 @@ static void a_cluster_is_founded_or_joined_once(void **state)
     answer_close(&a);
     mail = exchange(*state, "/v1/cluster/join", "{\"server\":\"10.1.11.2\",\"token\":\"qj1.text\"}",
                     &(struct mail_answer){.err = E_EXISTS}, &a);
-    struct endpoint server = {addr_v4(10, 1, 11, 2), 8482};
     assert_int_equal(mail.kind, MAIL_JOIN);
-    assert_true(endpoint_equal(&mail.server, &server));
+    assert_string_equal(mail.join.host, "10.1.11.2");
+    assert_int_equal(mail.join.port, 8482);
     assert_string_equal(mail.text, "qj1.text");
     assert_problem(&a, 409, "has-cluster");
     answer_close(&a);

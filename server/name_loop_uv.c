@@ -1,0 +1,121 @@
+/* name_loop_uv.c - tracks the address of this server's own DNS name (cluster.advertise), and whether the name
+ * leads to this process. The cluster needs that to tell a move from a clone (cluster/memory/cluster_home.c). */
+#include <stdio.h>
+#include <string.h>
+
+#include "server/loop_uv_parts.h"
+
+enum { REFRESH_MS = 30000 }; /* while the server is ready; otherwise every second */
+
+static bool is_loopback(const struct addr *addr)
+{
+    return addr->family == AF_INET ? addr->bytes[0] == 127
+                                   : memcmp(addr->bytes, &in6addr_loopback, sizeof(addr->bytes)) == 0;
+}
+
+static bool listens_at(const struct server *server, const struct addr *addr)
+{
+    const struct addr *listen = &server->config->cluster.addr;
+    struct addr wildcard = {.family = listen->family};
+    return addr_equal(listen, &wildcard) ? server_address_is_local(addr) : addr_equal(listen, addr);
+}
+
+int server_peer_family(const struct server *server)
+{
+    return server->config->cluster.addr.family == AF_INET ? AF_INET : AF_UNSPEC;
+}
+
+/* Prefers a local address, then the current one, so that rotating DNS answers do not look like moves.
+ * Returns the reason if there is no usable address. */
+static const char *choose(const struct server *server, struct addr *out)
+{
+    const struct own_name *name = &server->name;
+    const struct addr *listen = &server->config->cluster.addr;
+    struct addr wildcard = {.family = listen->family};
+    int best = -1;
+    for (size_t i = 0; i < name->found.count; i++) {
+        /* Debian maps the host's own name to 127.0.1.1, which is of no use to peers. */
+        const struct addr *addr = is_loopback(&name->found.list[i]) ? listen : &name->found.list[i];
+        int rank = 2 * listens_at(server, addr) + addr_equal(addr, &name->address);
+        if (rank > best && !addr_equal(addr, &wildcard)) {
+            best = rank;
+            *out = *addr;
+        }
+    }
+    if (best >= 0)
+        return NULL;
+    return name->found.count == 0 ? name->found.error
+                                  : "only a loopback address; correct /etc/hosts or set cluster.listen";
+}
+
+static void apply_lookup(struct server *server)
+{
+    struct own_name *name = &server->name;
+    struct addr address = name->address;
+    const char *error = choose(server, &address);
+    if (error != NULL && name->error == NULL)
+        event(NAME_UNRESOLVED, name->host, error);
+    name->error = error;
+    name->address = address;
+    name->is_local = address.family != 0 && listens_at(server, &address);
+    name->resolved_ms = clock_mono_ms(&clock_system);
+    if (server->cluster != NULL)
+        cluster_set_address(server->cluster, &address, name->is_local);
+}
+
+static void look_up(uv_work_t *work)
+{
+    struct own_name *name = &((struct server *)work->data)->name;
+    host_resolve(name->host, name->family, &name->found);
+}
+
+static void on_looked_up(uv_work_t *work, int status)
+{
+    struct server *server = work->data;
+    server->name.running = false;
+    if (status == 0 && !server->stopping)
+        apply_lookup(server);
+}
+
+void server_name_refresh(struct server *server)
+{
+    struct own_name *name = &server->name;
+    bool ready = server->cluster != NULL && cluster_ready(server->cluster);
+    if (name->host[0] == '\0' || name->running ||
+        (ready && clock_mono_ms(&clock_system) - name->resolved_ms < REFRESH_MS))
+        return;
+    name->running = uv_queue_work(&server->loop, &name->work, look_up, on_looked_up) == 0;
+}
+
+bool server_name_awaited(const struct server *server, char why[SERVER_WHY_MAX])
+{
+    const struct own_name *name = &server->name;
+    if (name->awaited)
+        snprintf(why, SERVER_WHY_MAX, "cannot resolve cluster.advertise %.80s", name->host);
+    return name->awaited;
+}
+
+static bool has_address(struct server *server, bool second)
+{
+    (void)second;
+    return server->name.address.family != 0;
+}
+
+err_t server_name_await(struct server *server)
+{
+    char why[SERVER_WHY_MAX];
+    struct own_name *name = &server->name;
+    if (server->config->advertise_name[0] == '\0')
+        return E_OK;
+    memcpy(name->host, server->config->advertise_name, sizeof(name->host));
+    name->family = server_peer_family(server);
+    name->work.data = server;
+    /* A member must be able to restart during a DNS outage. */
+    name->address = cluster_last_endpoint(server->config->data_dir).addr;
+    look_up(&name->work); /* The event loop is not running yet. */
+    apply_lookup(server);
+    name->awaited = name->address.family == 0;
+    err_t err = server_name_awaited(server, why) ? server_wait(server, has_address, why) : E_OK;
+    name->awaited = false;
+    return err;
+}
