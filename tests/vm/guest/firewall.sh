@@ -73,7 +73,7 @@ check "a firewall stops them" not both_ways
 for why in 'drops ESP from wan0' 'drops rekeys' 'drops protected traffic from lan0 to wan0' 'drops protected traffic from wan0 to lan0' 'masquerades'; do
     check "gm-agent -t: the firewall $why" says_why "$why"
 done
-page 'Back end xfrm' > /tmp/lines
+page 'xfrm backend' > /tmp/lines
 check "the page has lines" test -s /tmp/lines
 sed 's/wan0/wan1/g' /tmp/lines > /tmp/lines1
 check "which are good" gm1 bash -ec '. /tmp/lines; . /tmp/lines1'
