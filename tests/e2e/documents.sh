@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# The documents against the programs: every command in README and docs/ is one that exists today, every link leads to a file, every
-# event and metric named is in its table, every manual page is well formed and names the options that its program has.
+# Checks that the commands, log mnemonics and metrics in the manual exist, and that the man pages are valid and complete.
+# guides.sh runs the procedures against a live cluster; tests/tidy/links.sh checks the links.
 set -u
 E2E=qdc
 . "$(dirname "$0")/../lib/e2e.sh"
@@ -10,7 +10,9 @@ mapfile -t pages < <(grep -L "^<!-- " README.md CONTRIBUTING.md docs/{getting-st
 
 # Code of a page: what stands in backticks, and the lines of fenced blocks without their comments.
 code_of() {
-    awk '/^```/ { fence = !fence; next } fence { sub(/[ \t]+#.*/, ""); print; next }
+    awk '/^ *```/ { fence = !fence; kind = $1; next }
+         fence && (kind == "```text" || kind == "```console" && !sub(/^ *[a-z0-9]*[#$] /, "")) { next }
+         fence { sub(/[ \t]+#.*/, ""); print; next }
          { line = $0; while (match(line, /`[^`]+`/)) { print substr(line, RSTART + 1, RLENGTH - 2); line = substr(line, RSTART + RLENGTH) } }' "$1"
 }
 # commands PROGRAM: its uses in all pages, one a line, from the program's name on; what comes before it (docker, ip netns) is cut.
@@ -59,13 +61,6 @@ done
 check "there were commands to check" [ "$count" -ge 25 ]
 check "one that does not exist would be noticed" bash -c "! $NETLAB_BIN/ksctl -s http://127.0.0.1:9 show crypto gdoi ks nonsense 2> /dev/null; [ \$? = 0 ]"
 
-links() { # PAGE
-    local to bad=0
-    while read -r to; do
-        [ -e "$(dirname "$1")/${to%%#*}" ] || { echo "# $1: $to"; bad=1; }
-    done < <(grep -oE '\]\([^)h#][^)]*\)' "$1" | sed 's/^](//; s/)$//')
-    [ $bad = 0 ]
-}
 events() { # words in capitals with an underscore, in backticks: but capabilities, and variables of systemd
     local name bad=0
     while read -r name; do
@@ -82,7 +77,6 @@ metrics() {
     [ $bad = 0 ]
 }
 for page in "${pages[@]}"; do
-    check "$page: links lead somewhere" links "$page"
     check "$page: events exist" events "$page"
     check "$page: metrics exist" metrics "$page"
 done
