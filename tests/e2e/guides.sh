@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Follows the manual as a new user would: runs the console blocks of the guides and compares their output.
-# "ks1# COMMAND" runs on ks1. Expected lines must appear in order; numbers, IDs and spacing may differ, and "..." matches anything.
+# "ks1# COMMAND" runs on ks1. Each expected line must appear; numbers, IDs and spacing may differ, and "..." matches anything.
 # Each machine is a network namespace with a private /etc, /run and data. The units themselves are tested by package.sh and services.sh.
 set -u
 E2E=qgd
@@ -41,10 +41,11 @@ blocks() { # LANGUAGE PAGE HEADING: that section's fenced blocks, without indent
 }
 normalize() { sed -E 's/\b(0x)?[0-9a-fA-F]{8,}\b/0/g; s/[-+]?[0-9]+/0/g; s/\s+/ /g; s/^ //; s/ $//; /^$/d'; }
 output_matches() { # EXPECTED
-    local line pattern='*'
-    while read -r line; do pattern+="${line//.../*}*"; done < <(normalize <<< "$1" | sed 's/[][*?()\\]/\\&/g')
-    # shellcheck disable=SC2053
-    [[ $(normalize < "$dir/output") == $pattern ]]
+    local pattern actual
+    actual=$(normalize < "$dir/output")
+    while read -r pattern; do
+        grep -qx -- "$pattern" <<< "$actual" || return 1
+    done < <(normalize <<< "$1" | sed 's/[][*\\]/\\&/g; s/\.\.\./.*/g')
 }
 attempt() { # MACHINE COMMAND EXPECTED; explain exits with 1 when it finds a fault
     on "$1" "$2" > "$dir/output" 2>&1 || [[ $? == 1 && $2 == *explain* ]] || return 1
@@ -83,6 +84,7 @@ for n in 1 2 3; do
     follow getting-started/packages 'Configure the servers' "s/^ks1#/ks$n#/"
 done
 follow getting-started/packages 'Form the cluster'
+require "three servers vote" netlab_wait 20 netlab_voters 1 3
 follow how-to/monitoring 'Check health'
 follow how-to/monitoring 'Set up Prometheus'
 

@@ -138,7 +138,7 @@ check() {
             elif may_include "$file" "$target"; then
                 continue
             else
-                echo "$file:$line: \"$target\": no arrow leads there (docs/design/architecture.md, Floors)"
+                echo "$file:$line: \"$target\": no arrow leads there (docs/design/architecture.md#layers)"
             fi
         elif [[ $text =~ include[[:space:]]*\<([^\>]*)\> ]]; then
             target=${BASH_REMATCH[1]}

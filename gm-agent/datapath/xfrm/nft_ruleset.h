@@ -1,5 +1,5 @@
 /* nft_ruleset.h - the nftables half of the XFRM data path as one batch: what XFRM cannot do alone for a
- * group (docs/design/data-path.md, Rules of nftables). Pure. One table in the families ip, netdev and, where there is
+ * group (docs/design/data-path.md#nftables-rules). Pure. One table in the families ip, netdev and, where there is
  * IPv6, ip6 (which holds nft_closed.h alone), named after the instance:
  *
  * - inward: ESP under a known SPI from the WAN is led to our WAN address, where the inbound SAs are

@@ -1,5 +1,5 @@
 /* xfrm_plan.h - from group policy and keys to what the kernel must have: SAs and policies, and what that changes.
- * Why they are as they are: docs/design/data-path.md, The xfrm back end. Pure.
+ * Why they are as they are: docs/design/data-path.md#the-xfrm-backend. Pure.
  *
  * Two tunnel SAs for the key that sends, one for every key that only receives:
  *   in    from anywhere to our WAN address: nftables leads every packet under a known SPI there

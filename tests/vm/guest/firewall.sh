@@ -38,7 +38,7 @@ check "gm-agent -t has nothing to say" says_nothing
 ip -n q-gm1 rule del pref 200
 check "without the rule it leaves by the first one" not by_second
 ip -n q-gm1 rule add pref 200 iif lan0 lookup 100
-check "by device of arrival: gm-agent -t says that ESP does not follow" bash -c "ip netns exec q-gm1 gm-agent -t -c $NETLAB_DIR/gm1.conf | grep 'this router: the policy rule of priority 200 '"
+check "by device of arrival: gm-agent -t says that ESP does not follow" bash -c "ip netns exec q-gm1 gm-agent -t -c $NETLAB_DIR/gm1.conf | grep 'this router: the policy rule with priority 200 '"
 ip -n q-gm1 rule del pref 200
 gm1 nft delete table ip ways
 

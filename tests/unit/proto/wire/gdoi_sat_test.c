@@ -1,4 +1,4 @@
-/* SAT (RFC 6407 5.5) and the traps of PROTOCOL.md 2.5 and 2.6. */
+/* SAT (RFC 6407 5.5) and the traps of docs/reference/gdoi.md#sa-payload. */
 #include "tests/lib/test.h"
 
 #include "tests/unit/proto/wire/gdoi_parts_in_sa.h"
