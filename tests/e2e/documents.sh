@@ -26,7 +26,7 @@ mkdir "$dir/files"
 for name in FILE groups.conf; do echo 'groups = ();' > "$dir/files/$name"; done
 ksctl_understands() {
     local words code
-    read -ra words <<< "${1#ksctl }"
+    read -ra words < <(sed -E 's/ (-s|--ca|--token-file|--cert|--key) [^ ]+//g; s/^ksctl //' <<< "$1") # never contact an example server
     [ "${words[-1]}" != ... ] || return 0 # "ksctl json ...": any command
     (cd "$dir/files" && "$NETLAB_BIN/ksctl" -s http://127.0.0.1:9 "${words[@]}") <<< token > "$dir/out" 2>&1
     code=$?
@@ -61,11 +61,11 @@ done
 check "there were commands to check" [ "$count" -ge 25 ]
 check "one that does not exist would be noticed" bash -c "! $NETLAB_BIN/ksctl -s http://127.0.0.1:9 show crypto gdoi ks nonsense 2> /dev/null; [ \$? = 0 ]"
 
-events() { # words in capitals with an underscore, in backticks: but capabilities, and variables of systemd
+events() { # upper-case names in backticks, except capabilities and environment variables
     local name bad=0
     while read -r name; do
         grep -qE "\b$name\b" base/event.def server/core/metrics.def || { echo "# $1: $name"; bad=1; }
-    done < <(grep -oE '`[A-Z]+_[A-Z_]+`' "$1" | tr -d '`' | grep -vE '^CAP_|_DIRECTORY$' | sort -u)
+    done < <(grep -oE '`[A-Z]+_[A-Z_]+`' "$1" | tr -d '`' | grep -vE '^(CAP|KSCTL|KSD|QUORATE)_|_DIRECTORY$' | sort -u)
     [ $bad = 0 ]
 }
 metrics() {

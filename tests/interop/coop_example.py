@@ -1,4 +1,4 @@
-"""The worked example of docs/reference/announcements.md: made from what its words say, compared octet for octet with what stands there, and read back."""
+"""Builds the worked example of docs/reference/announcements.md, compares it with the page and decodes it again."""
 from __future__ import annotations
 
 import ipaddress

@@ -1,4 +1,4 @@
-"""Who makes the keys: the table of docs/reference/announcements.md. Pure: it is told what came and what time it is, and says what is to be announced."""
+"""The state machine of docs/reference/announcements.md#election. Takes events and the time, returns announcements."""
 from __future__ import annotations
 
 from dataclasses import dataclass, field
