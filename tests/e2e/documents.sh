@@ -15,10 +15,14 @@ code_of() {
          fence { sub(/[ \t]+#.*/, ""); print; next }
          { line = $0; while (match(line, /`[^`]+`/)) { print substr(line, RSTART + 1, RLENGTH - 2); line = substr(line, RSTART + RLENGTH) } }' "$1"
 }
+# The IOS reference lists a command's optional suffixes in its comment.
+ios_variants() {
+    awk -F ' +# |, ' '/^(ksctl|gm-agent) / { gsub(/[][]/, ""); for (i = 2; i <= NF; i++) print $1, $i }' docs/reference/cisco-ios.md
+}
 # commands PROGRAM: its uses in all pages, one a line, from the program's name on; what comes before it (docker, ip netns) is cut.
 commands() {
     local page
-    for page in "${pages[@]}"; do code_of "$page"; done | grep -E "(^|/| )$1 " | grep -v '^journalctl ' | sed -E "s#.*(^|/| )$1 #$1 #; s#[;|)>].*##" |
+    { ios_variants; for page in "${pages[@]}"; do code_of "$page"; done; } | grep -E "(^|/| )$1 " | grep -v '^journalctl ' | sed -E "s#.*(^|/| )$1 #$1 #; s#[;|)>].*##" |
         grep -vE "^$1 (and|of|with|on|runs|is|has)\b" | sort -u
 }
 # A command that exists fails for want of a server (3), one that does not is a usage error (2); one may be named without its arguments.
