@@ -40,7 +40,7 @@ enum mailbox_kind {
     MAIL_UPSTREAM, /* /v1/groups/{g}/upstream...; number: enum upstream_act. The answer's reply is all that is told */
     MAIL_ACCESS_MAKE, /* POST /v1/tokens; text: name, number: enum access_role, life_ms; the answer's text is the token, seq its end since 1970 */
     MAIL_ACCESS_DROP, /* POST /v1/tokens/{token}/revoke; text: name */
-    MAIL_TRAIL,       /* a request that was refused, or is done: audit has all. Nobody waits for the answer */
+    MAIL_AUDIT_RETENTION, /* POST /v1/audit/retention; retention */
     MAIL_PROBE, /* POST /v1/groups/{g}/upstream/probe; server, and identity: the group's there. Likewise */
 };
 
@@ -62,6 +62,9 @@ struct mail {
     char text[MAIL_TEXT_MAX];
     struct policy_mail *policy; /* heap, of whoever has the mail; NULL: none */
     uint64_t life_ms;
+    struct {
+        uint16_t days, max_mib;
+    } retention;
     uint64_t about;
     uint32_t seen_seq;           /* MAIL_REKEY: the group's last push is to have that number; 0: whatever it has */
     bool tried;                  /* its record in the trail was proposed, and the leader changed */

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/text/redact.h"
 
 static const struct event_info infos[EVENT_COUNT] = {
 #define EVENT(name, facility, severity, format, meaning, remedy)                                             \
@@ -33,6 +34,11 @@ static uint64_t last_seq;
 const struct event_info *event_info(enum event_id id)
 {
     return (unsigned)id < EVENT_COUNT ? &infos[id] : NULL;
+}
+
+bool event_is_audit(enum event_id id)
+{
+    return id == EV_API_AUDIT || id == EV_API_REFUSED || id == EV_API_TOKEN_MADE || id == EV_API_TOKEN_REVOKED;
 }
 
 uint64_t event_count(enum event_id id)
@@ -95,6 +101,7 @@ static bool is_control(const unsigned char *text, size_t len)
 
 void event_make_printable(char *text)
 {
+    redact_credentials(text);
     unsigned char *at = (unsigned char *)text;
     while (*at != '\0') {
         size_t len = utf8_len(at);

@@ -49,11 +49,14 @@ struct event_record {
 };
 
 const struct event_info *event_info(enum event_id id); /* static; NULL for a number outside the table */
+/* Whether the event repeats an audit record, which only auditors may read through the API. */
+bool event_is_audit(enum event_id id);
 /* How often each was written since start. */
 uint64_t event_count(enum event_id id);
 
 #define event(name, ...) event_write(EV_##name, event_format_##name, ##__VA_ARGS__)
-/* Control characters and bytes that are not UTF-8 become '?', so that no peer's name forges a line. */
+/* Control characters and bytes that are not UTF-8 become '?', so that no peer's name forges a line.
+ * Credentials are redacted. */
 void event_write(enum event_id id, const char *format, ...) PRINTF_LIKE(2, 3);
 void event_make_printable(char *text); /* the same for a text of one's own */
 /* "%GDOI-5-GM_REGS_COMPL: text" to out (EVENT_LINE_MAX bytes are enough); returns out. */

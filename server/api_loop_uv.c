@@ -61,6 +61,22 @@ static const struct api_members *count_members(struct server *server)
     return &server->members;
 }
 
+/* Returns a time at which this server knew of every revocation, or 0 if there is no new evidence. Contact with
+ * the leader is not enough: a follower with a stalled disk has contact and applies nothing. */
+static uint64_t up_to_date_at(struct server *server, uint64_t applied_index)
+{
+    if (!cluster_ready(server->cluster) || applied_index < server->catch_up_index)
+        return 0;
+    struct cluster_peer_status peers[KS_NODE_MAX];
+    uint64_t reached_ms = server->catch_up_ms;
+    size_t count = cluster_peers(server->cluster, peers);
+    for (size_t i = 0; i < count; i++)
+        if (peers[i].leader)
+            server->catch_up_index = peers[i].applied_index;
+    server->catch_up_ms = clock_mono_ms(&clock_system);
+    return applied_index >= server->catch_up_index ? server->catch_up_ms : reached_ms;
+}
+
 void server_health_update(struct server *server)
 {
     struct cluster_status status = {0};
@@ -100,7 +116,10 @@ void server_health_update(struct server *server)
     health.voters = status.voters;
     health.coop_epoch = status.coop_epoch;
     memcpy(health.node_id, cluster_node_id(server->cluster), NODE_ID_LEN);
+    uint64_t current_ms = up_to_date_at(server, status.applied_index);
     pthread_mutex_lock(&server->health_lock);
+    if (current_ms != 0) /* the extra second lasts until the next update */
+        server->credentials_until_ms = current_ms + 1000 * ((uint64_t)server->config->api.partition_grace_s + 1);
     server->health = health;
     server->health_mono_ms = clock_mono_ms(&clock_system);
     server->health_cluster_ms = cluster_now_ms(server->cluster);
@@ -174,6 +193,7 @@ static void health_read(void *context, struct api_health *out)
     pthread_mutex_lock(&server->health_lock);
     *out = server->health;
     out->live = clock_mono_ms(&clock_system) - server->health_mono_ms < LIVE_MS;
+    out->credentials_stale = clock_mono_ms(&clock_system) >= server->credentials_until_ms;
     pthread_mutex_unlock(&server->health_lock);
 }
 
@@ -237,6 +257,7 @@ err_t server_api_open(struct server *server)
     struct api_options options = {.listen = server->config->api.listen,
                                   .socket = server->config->api.socket,
                                   .port_writes = server->config->api.loopback_writes,
+                                  .port_read_only = !server->config->api.loopback_root_writes,
                                   .store = server->cluster != NULL ? cluster_store(server->cluster) : NULL,
                                   .ring = server->options.ring,
                                   .mailbox = server->mailbox,
@@ -245,6 +266,7 @@ err_t server_api_open(struct server *server)
                                   .cluster = peers_read,
                                   .metrics = metrics_read,
                                   .own = own_read,
+                                  .audit = server_audit_post,
                                   .now_ms = cluster_time};
     server_own_show(server, server->config->own);
     err_t err = disk_make_dir(server->config->data_dir); /* for the socket; if it fails the cluster tells why */
@@ -268,6 +290,7 @@ void server_api_close(struct server *server)
     http_server_free(server->http); /* joins its thread: nobody wakes us after it */
     server->http = NULL;
     server_mail_drop(server);
+    server_audit_close(server);
     server_own_show(server, NULL);
     if (server->mail_open)
         uv_close((uv_handle_t *)&server->mail_wake, NULL);

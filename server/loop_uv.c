@@ -205,7 +205,7 @@ static void on_second(uv_timer_t *timer)
     server_peers_update(server);
     server_mail_look(server);
     server_web_look(server);
-    server_audit_late(server);
+    server_audit_tick(server);
     server_name_refresh(server);
     server_watchdog(server);
     event_numbers_keep(server->config->data_dir, &server->events_until);

@@ -8,6 +8,7 @@
 #include <uv.h>
 
 #include "api/http/http_server.h"
+#include "server/audit_queue.h"
 #include "server/core/core.h"
 #include "server/ike/crypto_pool.h"
 #include "server/ike/udp.h"
@@ -21,7 +22,6 @@ enum {
     QUORUM_AWAITED_MS = 2000, /* by an operator's command: an election, or a link that is back, takes less */
     SERVER_WHY_MAX = 120,     /* bytes with NUL */
     MEMBERS_MS = 10000,       /* between two looks at all members */
-    LATE_MAX = 8,             /* records that wait for a cluster that can take them */
 };
 
 struct given_mail {
@@ -63,6 +63,18 @@ struct own_name {
     bool awaited; /* startup is waiting for the first address */
 };
 
+/* Commits the audit records that no request waits for. */
+struct audit_writer {
+    struct audit_queue *queue;
+    bool loaded; /* the records saved at the last shutdown are in the queue */
+    bool backing_off; /* a proposal failed; retry at the next tick */
+    size_t in_flight;
+    atomic_bool has_archive; /* the cluster level keeps denials from displacing changes */
+    atomic_uint omitted; /* records dropped since the last summary */
+    uint64_t report_ms; /* monotonic time of the next summary and size warning */
+    uint64_t evicted; /* audit_archive.evicted at the last warning */
+};
+
 struct server {
     struct offload *offloads; /* queue; the first one is running */
     struct reload reload;
@@ -94,8 +106,7 @@ struct server {
     size_t given_count;
     struct audited audited[MAILBOX_MAX];
     size_t audited_count;
-    struct audit_record late[LATE_MAX]; /* of what is over, and was not recorded before */
-    size_t late_count;
+    struct audit_writer audit;
     bool mail_due; /* there is a quorum again */
     struct begun_mail begun;
     struct own_name name;
@@ -124,6 +135,8 @@ struct server {
     atomic_uint_least64_t peers_read_ms; /* when somebody looked at them last */
     uint64_t health_mono_ms;             /* of its last update */
     uint64_t health_cluster_ms;          /* cluster time then */
+    uint64_t credentials_until_ms;       /* under the lock; monotonic end of api.partition_grace_s */
+    uint64_t catch_up_index, catch_up_ms; /* the leader had applied this entry at that time */
 };
 
 void server_stop(struct server *server, const char *reason);
@@ -208,10 +221,13 @@ bool server_mail_again(struct server *server, const struct mail *mail, err_t err
 bool server_audit_begin(struct server *server, struct mail *mail);
 void server_audit_note(struct server *server, const struct mail *mail); /* its end is to be recorded, too */
 void server_audit_end(struct server *server, uint64_t id, const struct mail_answer *answer);
-void server_audit_told(struct server *server, const struct mail *mail); /* MAIL_TRAIL */
 /* What could not be recorded before it began, as there was no cluster, or needs none: it is over, and is told as soon as it can be. */
 void server_audit_after(struct server *server, const struct mail *mail, const struct mail_answer *answer);
-void server_audit_late(struct server *server); /* each second */
+void server_audit_post(void *server, const struct audit_record *record, bool excess); /* api_options.audit */
+void server_audit_flush(struct server *server); /* proposes queued records */
+void server_audit_tick(struct server *server);  /* each second */
+void server_audit_close(struct server *server); /* saves queued records for the next start */
+err_t server_audit_retention(struct server *server, const struct mail *mail, cluster_done_fn done, void *context) MUST_USE;
 /* repeat_loop_uv.c: seals what is answered, if it may be asked for again; 0: it may not, or is too long. */
 size_t server_repeat_keep(const struct server *server, const struct mail *mail, const struct mail_answer *answer,
                           uint8_t out[OPERATION_ANSWER_MAX]);

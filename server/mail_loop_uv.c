@@ -207,6 +207,8 @@ static err_t ask_cluster(struct server *server, const struct mail *mail, const u
         return cluster_mark(server->cluster, on_proposed, p);
     case MAIL_ACCESS_MAKE:
         return server_token_make(server, mail, p->text, on_proposed, p);
+    case MAIL_AUDIT_RETENTION:
+        return server_audit_retention(server, mail, on_proposed, p);
     case MAIL_ACCESS_DROP:
         return server_token_drop(server, mail, on_proposed, p);
     default:
@@ -372,15 +374,11 @@ static bool needs_quorum(const struct mail *mail)
     if (mail->kind == MAIL_UPSTREAM)
         return mail->number != UPSTREAM_LOOK && mail->number != UPSTREAM_MEMBERS;
     return mail->kind != MAIL_ISAKMP_SAS && mail->kind != MAIL_PUSH_LOOK && mail->kind != MAIL_OPERATION &&
-           mail->kind != MAIL_PROBE && mail->kind != MAIL_TRAIL;
+           mail->kind != MAIL_PROBE;
 }
 
 void server_mail_take(struct server *server, struct mail *mail)
 {
-    if (mail->kind == MAIL_TRAIL) {
-        server_audit_told(server, mail);
-        return;
-    }
     if (needs_quorum(mail) && server_audit_begin(server, mail))
         return;
     server_audit_note(server, mail);
@@ -457,6 +455,7 @@ static void on_mail(uv_async_t *async)
 {
     struct server *server = async->data;
     struct mail mail;
+    server_audit_flush(server);
     while (!server->stopping && mailbox_take(server->mailbox, &mail)) {
         mail.until_ms = clock_mono_ms(&clock_system) + QUORUM_AWAITED_MS;
         if (server->cluster == NULL || mail.kind == MAIL_INIT || mail.kind == MAIL_JOIN)
@@ -478,5 +477,6 @@ err_t server_api_bind(struct server *server)
         return E_IO;
     server->mail_wake.data = server;
     server->mail_open = true;
-    return mailbox_open(&server->mailbox, wake, server);
+    err_t err = audit_queue_open(&server->audit.queue);
+    return err == E_OK ? mailbox_open(&server->mailbox, wake, server) : err;
 }

@@ -16,7 +16,7 @@ enum {
 };
 
 struct web_texts {
-    char *certificate, *key, *clients;
+    char *certificate, *key;
 };
 
 static void texts_close(struct web_texts *texts)
@@ -25,7 +25,6 @@ static void texts_close(struct web_texts *texts)
         secret_wipe(texts->key, strlen(texts->key));
     free(texts->certificate);
     free(texts->key);
-    free(texts->clients);
     *texts = (struct web_texts){0};
 }
 
@@ -147,9 +146,22 @@ static err_t open_texts(struct server *server, struct web_texts *out)
         err = make_texts(server, out);
     else if ((err = read_text(api->certificate_file, &out->certificate)) == E_OK)
         err = read_text(api->key_file, &out->key);
-    if (err == E_OK && api->client_authority_file[0] != '\0')
-        err = read_text(api->client_authority_file, &out->clients);
     return err;
+}
+
+/* An unusable file leaves no CA trusted: the previous one may have been replaced because it is compromised. */
+static void load_client_cas(struct server *server)
+{
+    const char *path = server->config->api.client_authority_file;
+    char *pem = NULL, text[WHY_MAX];
+    err_t err = path[0] != '\0' ? read_text(path, &pem) : E_OK;
+    err_t parsed = http_server_trust_clients(server->http, pem);
+    free(pem);
+    if (err == E_OK && parsed == E_OK)
+        return;
+    snprintf(text, sizeof(text), "api.client_authority_file: %s; client certificates are rejected",
+             err_text(err != E_OK ? err : parsed));
+    event(CONFIG_ERROR, server->config->path, 0u, text);
 }
 
 static void tell(struct server *server, const char *at, const char *what, err_t err)
@@ -174,9 +186,12 @@ static void look_again(struct server *server)
     struct cert_prints prints;
     char at[ADDR_TEXT_MAX], text[WHY_MAX];
     uint64_t now_ms = clock_mono_ms(&clock_system);
-    if (server->web_open == 0 || now_ms < server->web_due_ms)
+    if (server->http == NULL || now_ms < server->web_due_ms)
         return;
     server->web_due_ms = now_ms + WEB_LOOK_MS;
+    load_client_cas(server);
+    if (server->web_open == 0)
+        return;
     endpoint_format(&api->remote[0], at);
     err_t err = open_texts(server, &texts);
     if (err == E_OK)
@@ -184,7 +199,7 @@ static void look_again(struct server *server)
     if (err != E_OK)
         event(CONFIG_ERROR, server->config->path, 0u, why(err, text));
     else if (strcmp(prints.cert, server->web_print) != 0 &&
-             http_server_show(&(struct api_tls){texts.certificate, texts.key, NULL}) == E_OK) {
+             http_server_show(&(struct api_tls){texts.certificate, texts.key}) == E_OK) {
         memcpy(server->web_print, prints.cert, sizeof(server->web_print));
         event(API_TLS, at, prints.cert, prints.key);
     }
@@ -207,14 +222,13 @@ void server_web_look(struct server *server)
         err = cert_pem_prints(texts.certificate, texts.key, &prints);
     if (err == E_OK)
         memcpy(server->web_print, prints.cert, sizeof(server->web_print));
-    struct api_tls tls = {texts.certificate, texts.key, texts.clients};
+    struct api_tls tls = {texts.certificate, texts.key};
     if (err != E_OK)
         tell(server, at, NULL, err);
     for (; err == E_OK && server->web_open < api->remote_count; server->web_open++) {
         next = &api->remote[server->web_open];
         endpoint_format(next, at);
         err = http_server_add(server->http, next, &tls);
-        server->web_due_ms = clock_mono_ms(&clock_system) + WEB_LOOK_MS;
         if (err == E_OK)
             event(API_TLS, at, prints.cert, prints.key);
         else

@@ -4,6 +4,8 @@
 
 #include "storage/record_part.h"
 
+enum { AUDIT_VERSION_SEALED = 3 }; /* named after the cluster level that writes it */
+
 static const char *const role_names[] = {[ROLE_NOBODY] = "nobody",
                                          [ROLE_VIEWER] = "viewer",
                                          [ROLE_AUDITOR] = "auditor",
@@ -80,7 +82,7 @@ err_t access_record_decode(struct access_token *out, struct bytes row)
 
 void audit_record_encode(struct writer *w, const struct audit_record *a)
 {
-    write_u8(w, RECORD_VERSION);
+    write_u8(w, a->sealed ? AUDIT_VERSION_SEALED : RECORD_VERSION);
     write_u64(w, a->number);
     write_u64(w, a->time_ms);
     write_bytes(w, BYTES_OF(a->previous));
@@ -95,13 +97,20 @@ void audit_record_encode(struct writer *w, const struct audit_record *a)
     write_u64(w, a->revision);
     text_encode(w, a->what);
     text_encode(w, a->text);
+    if (a->sealed) {
+        bool_encode(w, a->is_change);
+        write_bytes(w, BYTES_OF(a->seal));
+    }
 }
 
 err_t audit_record_decode(struct audit_record *out, struct bytes row)
 {
     *out = (struct audit_record){0};
     struct reader r = reader_over(row);
-    version_decode(&r);
+    uint8_t version = read_u8(&r);
+    out->sealed = version == AUDIT_VERSION_SEALED;
+    if (!out->sealed && version != RECORD_VERSION && r.err == E_OK)
+        reader_fail(&r, E_BAD_VERSION);
     out->number = read_u64(&r);
     out->time_ms = read_u64(&r);
     read_into(&r, out->previous, ACCESS_HASH_LEN);
@@ -115,6 +124,10 @@ err_t audit_record_decode(struct audit_record *out, struct bytes row)
     out->revision = read_u64(&r);
     text_decode(&r, out->what, sizeof(out->what));
     text_decode(&r, out->text, sizeof(out->text));
+    if (out->sealed) {
+        out->is_change = bool_decode(&r);
+        read_into(&r, out->seal, ACCESS_HASH_LEN);
+    }
     reader_require(&r, out->kind >= AUDIT_ASKED);
     return reader_end(&r);
 }

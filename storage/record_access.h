@@ -11,7 +11,7 @@ enum {
     ACCESS_TOKEN_MAX = 128, /* tokens of the cluster; expired ones leave when room is needed */
     ACCESS_NAME_MAX = 64,   /* bytes with NUL */
     ACCESS_ROW_MAX = 256,   /* octets of a token's row */
-    AUDIT_MAX = 8192,       /* records kept; the oldest leave, and the log has had them */
+    AUDIT_MAX = 8192,       /* the newest records, which are kept whatever their kind (audit_chain.h) */
     AUDIT_WHAT_MAX = 256,   /* bytes with NUL */
     AUDIT_TEXT_MAX = 512,   /* likewise */
     AUDIT_ROW_MAX = 1280,   /* octets */
@@ -57,10 +57,13 @@ struct audit_record {
     uint8_t node_id[NODE_ID_LEN]; /* the key server that was asked */
     char who[ACCESS_NAME_MAX];    /* empty: nobody proven */
     enum access_role role;
-    struct addr from;          /* family 0: this machine, by the socket */
-    uint64_t revision;         /* of the policy, then */
-    char what[AUDIT_WHAT_MAX]; /* "POST /v1/groups/G1/rekey" */
-    char text[AUDIT_TEXT_MAX]; /* what came along, or what became of it */
+    struct addr from;              /* family 0: this machine, by the socket */
+    uint64_t revision;             /* of the policy, then */
+    char what[AUDIT_WHAT_MAX];     /* "POST /v1/groups/G1/rekey" */
+    char text[AUDIT_TEXT_MAX];     /* what came along, or what became of it */
+    bool sealed;                   /* written at level 3 or above: the row includes the next two fields */
+    bool is_change;                /* the outcome of a request that changed something, or may have */
+    uint8_t seal[ACCESS_HASH_LEN]; /* audit_archive_seal() when the record was written */
 };
 void audit_record_encode(struct writer *w, const struct audit_record *a);
 err_t audit_record_decode(struct audit_record *out, struct bytes row) MUST_USE;

@@ -235,8 +235,10 @@ static struct curl_slist *set_security(const struct client *client, CURL *curl)
     struct curl_slist *headers = NULL;
     if (client->secure) {
         curl_easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_3);
-        if (p->ca[0] != '\0')
+        if (p->ca[0] != '\0') {
             curl_easy_setopt(curl, CURLOPT_CAINFO, p->ca);
+            curl_easy_setopt(curl, CURLOPT_CAPATH, NULL); /* the default adds the system roots */
+        }
         if (p->pin[0] != '\0')
             curl_easy_setopt(curl, CURLOPT_PINNEDPUBLICKEY, p->pin);
         if (p->cert[0] != '\0') {

@@ -126,10 +126,15 @@ static void print_record(FILE *out, const json_t *a)
     fprintf(out, "%s%s\n", *text_at(a, "text") != '\0' ? ": " : "", text_at(a, "text"));
 }
 
-static enum exit_code audit_of(struct ksctl *k, const char *who)
+static void print_json_line(FILE *out, const json_t *value)
+{
+    json_dumpf(value, out, JSON_COMPACT);
+    fputc('\n', out);
+}
+
+static enum exit_code audit_of(struct ksctl *k, const char *who, json_int_t after, bool as_lines)
 {
     char query[512];
-    json_int_t after = 0;
     enum exit_code code;
     char *escaped = who != NULL ? client_escape(k->client, who) : NULL;
     json_t *all = json_array();
@@ -141,7 +146,9 @@ static enum exit_code audit_of(struct ksctl *k, const char *who)
         code = client_get(k->client, PATH_audit, "", "", query, false, &answer);
         json_array_foreach(value_at(answer, "records"), i, a)
         {
-            if (k->json)
+            if (as_lines)
+                print_json_line(k->out, a);
+            else if (k->json)
                 json_array_append(all, a);
             else
                 print_record(k->out, a);
@@ -150,7 +157,7 @@ static enum exit_code audit_of(struct ksctl *k, const char *who)
         json_decref(answer);
     } while (after != 0);
     json_t *answer = json_pack("{s:o}", "records", all);
-    if (k->json && code == EXIT_DONE)
+    if (k->json && !as_lines && code == EXIT_DONE)
         print_json(k, answer);
     json_decref(answer);
     free(escaped);
@@ -160,12 +167,66 @@ static enum exit_code audit_of(struct ksctl *k, const char *who)
 static enum exit_code audit(struct ksctl *k, const char *argument)
 {
     (void)argument;
-    return audit_of(k, NULL);
+    return audit_of(k, NULL, 0, false);
 }
 
 static enum exit_code audit_who(struct ksctl *k, const char *argument)
 {
-    return audit_of(k, argument);
+    return audit_of(k, argument, 0, false);
+}
+
+static bool parse_number(const char *text, json_int_t *out)
+{
+    size_t len = strlen(text);
+    *out = strtoll(text, NULL, 10);
+    if (len > 0 && len <= 18 && strspn(text, "0123456789") == len)
+        return true;
+    fprintf(stderr, "ksctl: expected a number, found \"%s\"\n", text);
+    return false;
+}
+
+static enum exit_code export_after(struct ksctl *k, const char *argument)
+{
+    json_int_t after;
+    return parse_number(argument, &after) ? audit_of(k, NULL, after, true) : EXIT_USAGE;
+}
+
+static enum exit_code export_all(struct ksctl *k, const char *argument)
+{
+    (void)argument;
+    return audit_of(k, NULL, 0, true);
+}
+
+static enum exit_code set_retention(struct ksctl *k, const char *argument)
+{
+    json_int_t days, max_mib;
+    if (!parse_number(k->words[2], &days) || !parse_number(argument, &max_mib))
+        return EXIT_USAGE;
+    json_t *answer, *body = json_pack("{s:I, s:I}", "days", days, "max_mib", max_mib);
+    enum exit_code code = client_post(k->client, PATH_audit_retention, "", body, &answer);
+    if (k->json && answer != NULL)
+        print_json(k, answer);
+    else if (code == EXIT_DONE)
+        fprintf(k->out, "Changes are retained for %lld days, up to %lld MiB\n", (long long)days,
+                (long long)max_mib);
+    json_decref(answer);
+    json_decref(body);
+    return code;
+}
+
+static void print_coverage(FILE *out, const json_t *answer)
+{
+    const json_t *retention = value_at(answer, "retention");
+    fprintf(out, "Covers %s to %s: %lld records", text_at(answer, "first_time"), text_at(answer, "last_time"),
+            (long long)number_at(answer, "records"));
+    if (number_at(answer, "complete_from") > number_at(answer, "first"))
+        fprintf(out, "; before record %lld, changes only", (long long)number_at(answer, "complete_from"));
+    fprintf(out, "\nRetention: %lld days, %lld MiB (%.1f MiB used)\n",
+            (long long)number_at(retention, "days"), (long long)number_at(retention, "max_mib"),
+            (double)number_at(retention, "used_bytes") / (1 << 20));
+    if (number_at(retention, "deleted_early") > 0)
+        fprintf(out, "Warning: %lld records were deleted early because of the size limit\n",
+                (long long)number_at(retention, "deleted_early"));
 }
 
 static enum exit_code verify(struct ksctl *k, const char *argument)
@@ -184,6 +245,8 @@ static enum exit_code verify(struct ksctl *k, const char *argument)
     else if (answer != NULL && is_there(answer, "broken_at"))
         fprintf(k->out, "Audit log broken at record %lld: the hash of the previous record does not match\n",
                 (long long)number_at(answer, "broken_at"));
+    if (!k->json && code == EXIT_DONE && is_there(answer, "first_time"))
+        print_coverage(k->out, answer);
     json_decref(answer);
     return code;
 }
@@ -268,6 +331,13 @@ const struct command access_commands[] = {
     {"token revoke NAME", revoke, "Revoke an API token", "token revoke noc"},
     {"audit", audit, "Show the audit log", NULL},
     {"audit who NAME", audit_who, "Show the audit records of one user", "audit who noc"},
+    {"audit export", export_all, "Export the audit log as JSON Lines", NULL},
+    {"audit export --after N", export_after, "Export the audit records after record N",
+     "audit export --after 4200"},
+    {"audit retention DAYS MIB", set_retention,
+     "Set how long the audit log keeps changes\n"
+     "The default is 400 days, up to 64 MiB; 'audit verify' shows the limits.",
+     "audit retention 730 128"},
     {"audit holders GROUP", holders_now, "List the members that hold a group's keys", "audit holders G1"},
     {"audit holders GROUP TIME", holders, "List the members that held keys at a given time",
      "audit holders G1 2026-12-24T18:00:00Z"},

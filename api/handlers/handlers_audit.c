@@ -1,12 +1,17 @@
 /* handlers_audit.c - the audit trail: who did and tried what by this API. */
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "api/handlers/handlers.h"
 #include "api/view/view.h"
 #include "base/text/hex.h"
-#include "proto/crypto/prf.h"
+#include "base/text/redact.h"
+#include "storage/audit_chain.h"
 
 enum { AUDIT_LIMIT = 100, AUDIT_LIMIT_MAX = 1000 };
+/* The lower bounds keep a stolen token from erasing its own records. The upper size must fit in a backup. */
+enum { DAYS_MIN = 30, DAYS_MAX = 3660, MIB_MIN = 16, MIB_MAX = 256 };
 
 static const char *const filters[] = {"after", "limit", "who", "kind", "what", "from_ms", "until_ms", NULL};
 
@@ -53,6 +58,10 @@ static bool add_record(void *context, struct bytes key, struct bytes value)
         t->err = E_CORRUPT;
         return false;
     }
+    if (!a.sealed) { /* may have been stored without redaction */
+        redact_credentials(a.what);
+        redact_credentials(a.text);
+    }
     if (!fits(t, &a))
         return true;
     if (json_array_size(t->array) == t->limit) {
@@ -91,50 +100,84 @@ void handle_audit(struct call *call, struct reply *reply)
                    json_pack("{s:O, s:o}", "records", t.array, "next",
                              t.more != 0 ? json_integer((json_int_t)t.more) : json_null()));
     else
-        reply_error(reply, err, "Reading the audit trail");
+        reply_error(reply, err, "Cannot read the audit log");
     json_decref(t.array);
 }
 
-struct chain {
-    uint64_t count, first, last, broken;
-    uint8_t hash[ACCESS_HASH_LEN];
-    err_t err;
-};
-
-static bool add_link(void *context, struct bytes key, struct bytes value)
+static char *json_lines(const json_t *array)
 {
-    struct chain *c = context;
-    struct audit_record a;
-    (void)key;
-    if (audit_record_decode(&a, value) != E_OK)
-        c->broken = c->last + 1;
-    else if (c->count != 0 && (a.number != c->last + 1 || memcmp(a.previous, c->hash, ACCESS_HASH_LEN) != 0))
-        c->broken = a.number;
-    if (c->broken != 0)
-        return false;
-    if (c->count++ == 0)
-        c->first = a.number;
-    c->last = a.number;
-    c->err = hash_parts(HASH_SHA256, &value, 1, c->hash);
-    return c->err == E_OK;
+    char *text = NULL;
+    size_t len = 0;
+    FILE *out = open_memstream(&text, &len);
+    if (out == NULL)
+        return NULL;
+    bool written = true;
+    for (size_t i = 0; written && i < json_array_size(array); i++)
+        written = json_dumpf(json_array_get(array, i), out, JSON_COMPACT) == 0 && fputc('\n', out) != EOF;
+    if (fclose(out) == 0 && written)
+        return text;
+    free(text);
+    return NULL;
+}
+
+void handle_audit_export(struct call *call, struct reply *reply)
+{
+    handle_audit(call, reply);
+    if (reply->is_problem)
+        return;
+    char *text = json_lines(json_object_get(reply->body, "records"));
+    reply_text(reply, text);
+    reply->is_json_lines = reply->is_text;
+    free(text);
+}
+
+static json_t *view_retention(const struct audit_archive *archive)
+{
+    return json_pack("{s:i, s:i, s:I, s:I}", "days", archive->days, "max_mib", archive->max_mib, "used_bytes",
+                     (json_int_t)archive->bytes, "deleted_early", (json_int_t)archive->evicted);
 }
 
 void handle_audit_check(struct call *call, struct reply *reply)
 {
-    struct chain c = {0};
+    struct audit_report r = {0};
     if (handler_refuses_query(call, reply, NULL))
         return;
     err_t err = call_read(call, reply);
     if (err == E_OK)
-        err = store_each(call->txn, TABLE_AUDIT, (struct bytes){0}, add_link, &c);
-    if (err == E_OK)
-        err = c.err;
-    if (err == E_OK)
-        reply_json(reply, 200,
-                   json_pack("{s:b, s:I, s:I, s:I, s:o, s:o}", "whole", c.broken == 0, "records",
-                             (json_int_t)c.count, "first", (json_int_t)c.first, "last", (json_int_t)c.last,
-                             "broken_at", c.broken != 0 ? json_integer((json_int_t)c.broken) : json_null(),
-                             "hash", c.count != 0 ? view_hash(c.hash) : json_null()));
-    else
-        reply_error(reply, err, "Reading the audit trail");
+        err = audit_chain_verify(call->txn, &r);
+    if (err != E_OK) {
+        reply_error(reply, err, "Cannot read the audit log");
+        return;
+    }
+    reply_json(reply, 200,
+               json_pack("{s:b, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:I, s:o}", "whole", r.broken_at == 0,
+                         "records", (json_int_t)r.count, "first", (json_int_t)r.first, "last",
+                         (json_int_t)r.last, "broken_at",
+                         r.broken_at != 0 ? json_integer((json_int_t)r.broken_at) : json_null(), "hash",
+                         r.count != 0 ? view_hash(r.hash) : json_null(), "first_time", view_time(r.first_ms),
+                         "last_time", view_time(r.last_ms), "complete_from", (json_int_t)r.complete_from,
+                         "retention", view_retention(&r.archive)));
+}
+
+void handle_audit_retention(struct call *call, struct reply *reply)
+{
+    if (handler_refuses_query(call, reply, NULL))
+        return;
+    json_t *body = handler_body(call, reply, "days max_mib");
+    if (body == NULL)
+        return;
+    json_int_t days = json_integer_value(json_object_get(body, "days"));
+    json_int_t max_mib = json_integer_value(json_object_get(body, "max_mib"));
+    json_decref(body);
+    if (days < DAYS_MIN || days > DAYS_MAX) {
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "days: expected a number from %d to %d", DAYS_MIN,
+                      DAYS_MAX);
+    } else if (max_mib < MIB_MIN || max_mib > MIB_MAX) {
+        reply_problem(reply, PROBLEM_BAD_REQUEST, "max_mib: expected a number from %d to %d", MIB_MIN,
+                      MIB_MAX);
+    } else {
+        handler_defer(reply, MAIL_AUDIT_RETENTION);
+        reply->mail.retention.days = (uint16_t)days;
+        reply->mail.retention.max_mib = (uint16_t)max_mib;
+    }
 }

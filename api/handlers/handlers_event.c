@@ -20,7 +20,23 @@ static json_t *view_event(const struct event_record *record)
                      view_text(event_line(record, line, sizeof(line))));
 }
 
-static json_t *view_events(const struct event_record *records, size_t count, uint64_t after)
+/* Reads up to max events that the role may see, and advances the cursor past those it may not. */
+static size_t read_events(const struct api_options *options, enum access_role role, uint64_t *cursor,
+                          struct event_record *out, size_t max)
+{
+    size_t count = 0;
+    uint64_t end = event_last_seq();
+    while (count < max && event_ring_read(options->ring, *cursor, &out[count], 1) == 1) {
+        *cursor = out[count].seq;
+        if (!event_is_audit(out[count].id) || user_may(role, NEED_AUDITOR))
+            count++;
+        else if (*cursor > end)
+            break;
+    }
+    return count;
+}
+
+static json_t *view_events(const struct event_record *records, size_t count, uint64_t last)
 {
     json_t *array = json_array();
     for (size_t i = 0; i < count; i++)
@@ -28,14 +44,13 @@ static json_t *view_events(const struct event_record *records, size_t count, uin
             json_decref(array);
             return NULL;
         }
-    uint64_t last = count > 0 ? records[count - 1].seq : after;
     return json_pack("{s:o, s:I}", "events", array, "last", (json_int_t)last);
 }
 
 enum { STREAM_EVENTS = 32 }; /* in one go */
 
 /* "id: 7", "data: {...}" and an empty line for each, as the HTML standard has them. */
-static char *more_events(const struct api_options *options, uint64_t *cursor)
+static char *more_events(const struct api_options *options, enum access_role role, uint64_t *cursor)
 {
     if (event_last_seq() <= *cursor)
         return NULL;
@@ -43,7 +58,7 @@ static char *more_events(const struct api_options *options, uint64_t *cursor)
     char *text = NULL;
     size_t len = 0;
     FILE *out = records != NULL ? open_memstream(&text, &len) : NULL;
-    size_t count = out != NULL ? event_ring_read(options->ring, *cursor, records, STREAM_EVENTS) : 0;
+    size_t count = out != NULL ? read_events(options, role, cursor, records, STREAM_EVENTS) : 0;
     for (size_t i = 0; i < count; i++) {
         json_t *event = view_event(&records[i]);
         char *line = json_dumps(event, JSON_COMPACT);
@@ -51,7 +66,6 @@ static char *more_events(const struct api_options *options, uint64_t *cursor)
             fprintf(out, "id: %llu\ndata: %s\n\n", (unsigned long long)records[i].seq, line);
         free(line);
         json_decref(event);
-        *cursor = records[i].seq;
     }
     if (out != NULL)
         fclose(out);
@@ -101,7 +115,7 @@ void handle_events(struct call *call, struct reply *reply)
         reply_error(reply, E_NO_MEMORY, "Reading the events");
         return;
     }
-    size_t count = event_ring_read(call->options->ring, after, records, (size_t)limit);
+    size_t count = read_events(call->options, call->user->role, &after, records, (size_t)limit);
     reply_json(reply, 200, view_events(records, count, after));
     free(records);
 }

@@ -155,26 +155,13 @@ static void take_act(const struct call *call, struct reply *reply, struct policy
     if (author != NULL && strlen(author) >= sizeof(mail->author))
         reply_problem(reply, PROBLEM_BAD_REQUEST, "author: expected at most %zu bytes",
                       sizeof(mail->author) - 1);
-    else if (author != NULL)
-        memcpy(mail->author, author, strlen(author) + 1);
+    user_attribution(call->user, author, mail->author);
+    mail->claims_author = author != NULL && author[0] != '\0';
+    mail->groups_only = !user_may(call->user->role, NEED_CRYPTO_OFFICER);
     if (act == NULL)
         memcpy(mail->act, call->mark->key, POLICY_ACT_LEN); /* a request that may come again is one act */
     else if (strlen(act) != 2 * POLICY_ACT_LEN || !hex_read(mail->act, (const uint8_t *)act, POLICY_ACT_LEN))
         reply_problem(reply, PROBLEM_BAD_REQUEST, "act: expected 32 random hexadecimal digits");
-}
-
-/* What decides who gets keys at all is not an operator's: pre-shared keys, authorities, the signing key; nor is a whole file, which has them. */
-static void refuse_secrets(struct reply *reply, const json_t *body)
-{
-    static const char *const parts[] = {"psk", "trust_anchors", "signing", "conf"};
-    for (size_t i = 0; i < ARRAY_LEN(parts); i++) {
-        if (json_object_get(body, parts[i]) == NULL)
-            continue;
-        reply_problem(reply, PROBLEM_ROLE, "Changing %s in the policy requires the crypto-officer role",
-                      parts[i]);
-        reply_add(reply, "needs", json_string("crypto-officer"));
-        return;
-    }
 }
 
 static void take_body(const struct call *call, struct reply *reply, struct policy_mail *mail)
@@ -188,8 +175,6 @@ static void take_body(const struct call *call, struct reply *reply, struct polic
                       error.text);
     else if (!json_is_object(mail->body))
         reply_problem(reply, PROBLEM_BAD_REQUEST, "The body must be a JSON object");
-    else if (!user_may(call->user->role, NEED_CRYPTO_OFFICER))
-        refuse_secrets(reply, mail->body);
 }
 
 static struct policy_mail *new_act(const struct call *call, struct reply *reply, enum policy_verb verb)

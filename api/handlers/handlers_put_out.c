@@ -114,11 +114,13 @@ void handle_member_remove(struct call *call, struct reply *reply)
         return;
     const json_t *by = json_object_get(body, "by");
     const char *text = by != NULL ? json_string_value(by) : "";
+    char author[ACCESS_NAME_MAX];
+    user_attribution(call->user, text, author);
     if (text == NULL || strlen(text) >= BARRED_BY_MAX || !text_is_plain(text, strlen(text)))
         reply_problem(reply, PROBLEM_BAD_REQUEST, "by: expected a name of at most %d bytes",
                       BARRED_BY_MAX - 1);
     else
-        defer(call, reply, MAIL_MEMBER_REMOVE, *text != '\0' ? text : call->user->name);
+        defer(call, reply, MAIL_MEMBER_REMOVE, author);
     json_decref(body);
 }
 

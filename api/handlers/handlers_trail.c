@@ -31,6 +31,14 @@ static json_t *view_trail(const struct trail_entry *entry, enum trail_kind kind)
         view_text(trail_line(entry, kind, false, line)), "detail", view_lines(detail));
 }
 
+static bool is_audit(const struct trail_entry *entry)
+{
+    for (enum event_id id = 0; id < EVENT_COUNT; id++)
+        if (event_is_audit(id) && strcmp(event_info(id)->name, entry->name) == 0)
+            return true;
+    return false;
+}
+
 static bool read_query(struct call *call, struct reply *reply, struct trail_cursor *cursor, uint64_t *limit)
 {
     const char *name = request_parameter(call->request, "kind");
@@ -74,9 +82,13 @@ void handle_event_traces(struct call *call, struct reply *reply)
     if (latest && map != NULL && cursor.after < trail_map_shown(map))
         cursor.after = trail_map_shown(map);
     json_t *traces = json_array(), *entries = json_object();
-    for (uint64_t i = 0; map != NULL && i < limit && trail_read(&cursor, &entry, &kind); i++)
+    while (map != NULL && json_array_size(traces) < limit && trail_read(&cursor, &entry, &kind)) {
+        if (is_audit(&entry) && !user_may(call->user->role, NEED_AUDITOR))
+            continue;
+        event_make_printable(entry.text); /* traces outlive an upgrade from a release without redaction */
         if (json_array_append_new(traces, view_trail(&entry, kind)) != 0)
             break;
+    }
     if (latest && map != NULL)
         trail_map_show(map, cursor.after);
     for (int i = 0; map != NULL && i < TRAIL_KIND_COUNT; i++)

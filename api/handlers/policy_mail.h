@@ -30,7 +30,9 @@ struct policy_mail {
     bool has_match;             /* If-Match was sent, or the act says which revision it was made for */
     uint64_t match;             /* that one */
     bool dry_run;
-    char author[POLICY_AUTHOR_TEXT_MAX]; /* as told */
+    char author[POLICY_AUTHOR_TEXT_MAX]; /* see user_attribution() */
+    bool claims_author;                  /* the request had an author parameter */
+    bool groups_only;                    /* the user may change nothing but groups */
     uint8_t act[POLICY_ACT_LEN];         /* zeros: none was told */
     json_t *body;                        /* owned */
 };

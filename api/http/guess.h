@@ -20,7 +20,7 @@ struct guess {
     struct guess_row rows[GUESS_ADDRESS_MAX];
 };
 
-/* Seconds until that address may show a token again; 0: it may now. */
+/* Seconds for which invalid tokens from that address are answered with 429; 0: with 401. */
 unsigned guess_wait_s(const struct guess *guess, const struct addr *from, uint64_t now_ms);
 /* Another wrong one. */
 void guess_wrong(struct guess *guess, const struct addr *from, uint64_t now_ms);

@@ -1,6 +1,7 @@
 #include "api/http/http_peer.h"
 
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <pwd.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -11,6 +12,7 @@
 enum {
     END_TEXT_MAX = 40, /* "ADDRESS:PORT" as the kernel writes it */
     LINE_MAX_LEN = 512,
+    UID_UNMAPPED = 65534, /* reported for every user outside our user namespace */
 };
 
 /* The address in words of four octets, each as a number of this machine. */
@@ -35,18 +37,27 @@ static void end_text(const struct sockaddr_storage *at, char out[END_TEXT_MAX])
     snprintf(out + len, END_TEXT_MAX - len, ":%04X", port);
 }
 
-/* The caller's own socket stands in the kernel's table as well, with the user that made it. */
-static bool find_user(const char *table, const char *peer, const char *self, unsigned *uid)
+struct socket_owner {
+    unsigned uid;
+    unsigned long long inode;
+};
+
+/* Finds the client's end of the connection in the kernel's socket table. A socket that no process holds
+ * any more has inode 0, and its uid reads as 0 whoever created it. */
+static bool find_owner(const char *table, const char *peer, const char *self, struct socket_owner *out)
 {
     char line[LINE_MAX_LEN], local[END_TEXT_MAX], remote[END_TEXT_MAX];
+    unsigned state = 0;
     bool found = false;
     FILE *file = fopen(table, "re");
     while (file != NULL && !found && fgets(line, sizeof(line), file) != NULL)
-        found = sscanf(line, "%*s %39s %39s %*s %*s %*s %*s %u", local, remote, uid) == 3 &&
+        found = sscanf(line, "%*s %39s %39s %x %*s %*s %*s %u %*s %llu", local, remote, &state, &out->uid,
+                       &out->inode) == 5 &&
                 strcmp(local, peer) == 0 && strcmp(remote, self) == 0;
     if (file != NULL)
         fclose(file);
-    return found;
+    return found && out->inode != 0 &&
+           (state == TCP_ESTABLISHED || state == TCP_FIN_WAIT1 || state == TCP_FIN_WAIT2);
 }
 
 static bool user_at_port(int fd, unsigned *uid)
@@ -59,8 +70,17 @@ static bool user_at_port(int fd, unsigned *uid)
         return false;
     end_text(&peer, peer_text);
     end_text(&self, self_text);
-    return find_user(peer.ss_family == AF_INET6 ? "/proc/self/net/tcp6" : "/proc/self/net/tcp", peer_text,
-                     self_text, uid);
+    const char *table = peer.ss_family == AF_INET6 ? "/proc/self/net/tcp6" : "/proc/self/net/tcp";
+    /* The kernel does not read uid and inode atomically. The second lookup proves that the socket was open
+     * throughout the first. */
+    struct socket_owner first, second;
+    if (!find_owner(table, peer_text, self_text, &first) ||
+        !find_owner(table, peer_text, self_text, &second) || first.inode != second.inode ||
+        first.uid != second.uid)
+        return false;
+    *uid = first.uid;
+    /* After a reset, the same ports may belong to another user's connection. */
+    return getpeername(fd, (struct sockaddr *)&peer, &peer_len) == 0;
 }
 
 static bool user_at_socket(int fd, unsigned *uid)
@@ -96,5 +116,5 @@ bool http_peer_is_ours(int fd, bool is_socket, char name[PEER_NAME_MAX])
     if (!(is_socket ? user_at_socket(fd, &uid) : user_at_port(fd, &uid)))
         return false;
     name_user(uid, name);
-    return uid == 0 || uid == geteuid();
+    return uid == 0 || (uid == geteuid() && uid != UID_UNMAPPED);
 }

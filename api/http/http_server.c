@@ -47,13 +47,9 @@ static err_t start_daemon(struct http_door *door, int fd, unsigned flags, const 
         {MHD_OPTION_HTTPS_CERT_CALLBACK2, 0, (void *)(uintptr_t)http_tls_certificate},
         {MHD_OPTION_HTTPS_PRIORITIES, 0, (void *)(uintptr_t) "SECURE128:-VERS-ALL:+VERS-TLS1.3"},
         {MHD_OPTION_END, 0, NULL},
-        {MHD_OPTION_END, 0, NULL},
     };
     if (tls == NULL)
         secure[0] = (struct MHD_OptionItem){MHD_OPTION_END, 0, NULL};
-    else if (tls->client_authority != NULL)
-        secure[2] =
-            (struct MHD_OptionItem){MHD_OPTION_HTTPS_MEM_TRUST, 0, (void *)(uintptr_t)tls->client_authority};
     flags |= MHD_USE_AUTO | MHD_USE_INTERNAL_POLLING_THREAD | MHD_ALLOW_SUSPEND_RESUME | MHD_USE_ITC;
     door->daemon = MHD_start_daemon(flags, 0, NULL, NULL, http_on_request, server,                          //
                                     MHD_OPTION_LISTEN_SOCKET, fd,                                           //
@@ -117,6 +113,8 @@ static void start_socket(struct http_server *server)
 
 static void close_server(struct http_server *server)
 {
+    IGNORE(http_server_trust_clients(server, NULL));
+    pthread_mutex_destroy(&server->client_cas_lock);
     pthread_cond_destroy(&server->changed);
     pthread_mutex_destroy(&server->lock);
     free(server->socket_path);
@@ -144,6 +142,7 @@ static struct http_server *new_server(const struct api_options *options)
     for (size_t i = 0; i < ARRAY_LEN(server->connections); i++)
         server->connections[i].fd = -1;
     pthread_mutex_init(&server->lock, NULL);
+    pthread_mutex_init(&server->client_cas_lock, NULL);
     pthread_condattr_init(&attributes);
     pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
     pthread_cond_init(&server->changed, &attributes);
@@ -186,7 +185,6 @@ err_t http_server_add(struct http_server *server, const struct endpoint *at, con
         return E_FULL;
     struct http_door *door = &server->remote[server->remote_count];
     *door = (struct http_door){.server = server, .is_remote = true};
-    door->has_clients = tls->client_authority != NULL;
     err_t err = http_server_show(tls);
     if (err == E_OK)
         err = start_at(door, at, tls);

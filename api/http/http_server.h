@@ -47,7 +47,8 @@ struct api_members {
 };
 
 struct api_health {
-    bool live; /* the loop ran within the last seconds */
+    bool live;              /* the loop ran within the last seconds */
+    bool credentials_stale; /* out of contact with the quorum for too long to rule out a revocation */
     bool ready;
     struct api_members members;
     char reason[API_REASON_MAX]; /* why not ready; or ready, but degraded; else empty */
@@ -137,8 +138,9 @@ struct api_options {
     /* A Unix socket beside the port, for root and the group that this process runs as. At the port nothing can be changed then. Copied;
      * NULL: none, and the port takes everything. */
     const char *socket;
-    bool port_writes;  /* nevertheless */
-    bool allow_remote; /* else anything but loopback is E_CONFIG; for tests */
+    bool port_writes;    /* nevertheless */
+    bool port_read_only; /* without port_writes, even root needs a token to write on the port */
+    bool allow_remote;   /* else anything but loopback is E_CONFIG; for tests */
     struct store
         *_Atomic store; /* NULL: none yet, http_server_attach brings it; what reads it is not ready */
     struct event_ring *ring;
@@ -151,8 +153,11 @@ struct api_options {
     /* What this server shows to members, held for the caller; NULL: no certificate. Any thread; NULL: none ever. */
     struct x509_own *(*own)(void *context);
     uint64_t (*now_ms)(void *context); /* cluster time, any thread */
-    uint32_t request_timeout_ms;       /* 0: HTTP_REQUEST_TIMEOUT_MS */
-    uint32_t mail_timeout_ms;          /* 0: HTTP_MAIL_TIMEOUT_MS */
+    /* Records a denied request or a change local to this server. excess: denials of this kind are arriving
+     * faster than they are logged. Any thread; may be NULL. */
+    void (*audit)(void *context, const struct audit_record *record, bool excess);
+    uint32_t request_timeout_ms; /* 0: HTTP_REQUEST_TIMEOUT_MS */
+    uint32_t mail_timeout_ms;    /* 0: HTTP_MAIL_TIMEOUT_MS */
 };
 
 struct http_server;
@@ -163,13 +168,15 @@ err_t http_server_open(struct http_server **out, const struct api_options *optio
 struct api_tls {
     const char *certificate; /* and those between it and its authority */
     const char *key;
-    const char *client_authority; /* whose certificates prove users, beside tokens; NULL: none do */
 };
 /* TLS 1.3 at this address, for proven users alone. On the loop thread. E_FULL; E_IO: no such address here, or the port is taken; E_CERT. */
 err_t http_server_add(struct http_server *server, const struct endpoint *at,
                       const struct api_tls *tls) MUST_USE;
-/* From now on that is shown at all of them, to new connections. client_authority stays. E_NO_MEMORY. */
+/* From now on that is shown at all of them, to new connections. E_NO_MEMORY. */
 err_t http_server_show(const struct api_tls *tls) MUST_USE;
+/* Replaces the CAs that authenticate clients, for open connections too. NULL trusts none, and so does any
+ * error: E_CERT, E_NO_MEMORY. */
+err_t http_server_trust_clients(struct http_server *server, const char *pem) MUST_USE;
 /* Where the last one listens. */
 struct endpoint http_server_remote(const struct http_server *server);
 /* Where it listens (port 0 was asked for: the real one). */

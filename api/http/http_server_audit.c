@@ -5,10 +5,9 @@
 #include "proto/crypto/prf.h"
 
 enum {
-    REFUSED_MS = 60000, /* in such a time so many refused requests are recorded: */
+    REFUSED_MS = 60000, /* in such a time so many refused requests are logged: */
     REFUSED_STRANGER_MAX = 5,
     REFUSED_USER_MAX = 20,
-    BODY_TOLD_MAX = 1024, /* octets of a body that is looked at */
 };
 
 static const char *method_name(enum method method)
@@ -21,12 +20,12 @@ static const char *method_name(enum method method)
 static void take_text(const struct exchange *x, char out[AUDIT_TEXT_MAX])
 {
     bool has_secrets = x->reply.mail.kind == MAIL_POLICY || x->reply.mail.kind == MAIL_JOIN;
-    if (x->body_len == 0 || x->body_len > BODY_TOLD_MAX || has_secrets || x->reply.is_problem)
+    if (x->body_len == 0 || has_secrets || x->reply.is_problem)
         return;
     json_t *body = json_loadb((const char *)x->body, x->body_len, 0, NULL);
     char *text = json_dumps(body, JSON_COMPACT | JSON_ENSURE_ASCII);
-    if (text != NULL && strlen(text) < AUDIT_TEXT_MAX && strcmp(text, "{}") != 0)
-        memcpy(out, text, strlen(text) + 1);
+    if (text != NULL && strcmp(text, "{}") != 0)
+        snprintf(out, AUDIT_TEXT_MAX, "%s", text);
     free(text);
     json_decref(body);
 }
@@ -81,34 +80,33 @@ static bool may_tell(struct exchange *x)
     return may;
 }
 
-static void on_told(void *context, const struct mail_answer *answer)
-{
-    (void)context, (void)answer;
-}
-
 void http_refused(struct exchange *x)
 {
-    struct mail mail = {.kind = MAIL_TRAIL};
+    const struct api_options *options = &x->server->options;
+    struct audit_record record;
     char text[ADDR_TEXT_MAX];
-    uint64_t id;
-    if (strcmp(x->target, "/") == 0 || !may_tell(x)) /* nothing lies there: ksctl asks so for the socket */
-        return;
+    if (strcmp(x->target, "/") == 0 && json_object_get(x->reply.body, "socket") != NULL)
+        return; /* ksctl discovers the socket this way */
     const char *why = json_string_value(json_object_get(x->reply.body, "detail"));
-    http_describe(x, &mail.audit);
-    mail.audit.kind = AUDIT_REFUSED;
-    snprintf(mail.audit.text, sizeof(mail.audit.text), "%s", why != NULL ? why : "");
-    event(API_REFUSED, mail.audit.what,
-          x->user.from.family != 0 ? addr_format(&x->user.from, text) : "this machine", mail.audit.text);
-    if (mailbox_put(x->server->options.mailbox, &mail, on_told, NULL, &id) != E_OK)
-        return; /* the loop is busy, and the log has it */
+    http_describe(x, &record);
+    record.kind = AUDIT_REFUSED;
+    snprintf(record.text, sizeof(record.text), "%s", why != NULL ? why : "");
+    bool logged = may_tell(x);
+    /* Hooks match on log lines, so an unauthenticated client must not choose any of their text. */
+    if (logged)
+        event(API_REFUSED, user_has_credential(&x->user) ? record.what : method_name(x->method),
+              x->user.from.family != 0 ? addr_format(&x->user.from, text) : "this machine", record.text);
+    if (options->audit != NULL)
+        options->audit(options->context, &record, !logged);
 }
 
 void http_done(struct exchange *x)
 {
-    struct mail mail = {.kind = MAIL_TRAIL};
-    uint64_t id;
-    http_describe(x, &mail.audit);
-    mail.audit.kind = AUDIT_DONE;
-    if (mailbox_put(x->server->options.mailbox, &mail, on_told, NULL, &id) != E_OK)
-        event(API_AUDIT_LOST, 0ULL, "too much is asked at once");
+    const struct api_options *options = &x->server->options;
+    struct audit_record record;
+    http_describe(x, &record);
+    record.kind = AUDIT_DONE;
+    record.is_change = true;
+    if (options->audit != NULL)
+        options->audit(options->context, &record, false);
 }

@@ -4,6 +4,7 @@
 #define API_HTTP_HTTP_SERVER_INTERNAL_H
 
 #include <gnutls/abstract.h>
+#include <gnutls/x509.h>
 #include <microhttpd.h>
 #include <pthread.h>
 
@@ -26,8 +27,7 @@ struct http_connection {
 struct http_door {
     struct http_server *server;
     bool is_socket;
-    bool is_remote;   /* by TLS */
-    bool has_clients; /* whose certificates may prove them */
+    bool is_remote; /* by TLS */
     struct endpoint at;
     struct MHD_Daemon *daemon; /* NULL: not there */
 };
@@ -40,7 +40,8 @@ struct http_stream {
     char *text; /* on its way; heap */
     size_t at;
     uint64_t quiet_ms, end_ms;
-    uint64_t seen; /* the last event when it looked last: the ring may leave some out */
+    uint64_t recheck_ms; /* when an idle stream next checks its credential */
+    uint64_t seen;       /* the last event when it looked last: the ring may leave some out */
     struct exchange *next;
 };
 
@@ -50,8 +51,9 @@ struct exchange {
     struct MHD_Connection *connection;
     const struct http_door *door;
     struct api_user user;
-    char target[TARGET_MAX + 2]; /* as sent; one octet longer than TARGET_MAX when it was longer */
-    bool begun;                  /* the headers were looked at */
+    uint8_t token_hash[ACCESS_HASH_LEN]; /* of the token that gives the user its role */
+    char target[TARGET_MAX + 2];         /* as sent; one octet longer than TARGET_MAX when it was longer */
+    bool begun;                          /* the headers were looked at */
     enum method method;
     struct operation_mark mark; /* zeros: no Idempotency-Key came */
     uint8_t *body;
@@ -75,10 +77,12 @@ struct http_server {
     char *socket_path; /* options.socket: the configuration that it came from goes at a reload */
     struct http_door port, socket, remote[HTTP_REMOTE_MAX];
     size_t remote_count;
-    struct guess guess;       /* under the lock, as the next two */
-    uint64_t refused_ms;      /* refused requests are counted since then, */
-    unsigned refused_told[2]; /* of nobody proven, and of others */
-    pthread_t watcher;        /* sleeps until the next deadline */
+    pthread_mutex_t client_cas_lock;
+    gnutls_x509_trust_list_t client_cas; /* NULL: client certificates are not accepted */
+    struct guess guess;                  /* under the lock, as the next two */
+    uint64_t refused_ms;                 /* refused requests are counted since then, */
+    unsigned refused_told[2];            /* of nobody proven, and of others */
+    pthread_t watcher;                   /* sleeps until the next deadline */
     pthread_mutex_t lock;
     pthread_cond_t changed;
     bool stopping; /* no new deferred requests */
@@ -109,9 +113,15 @@ enum MHD_Result http_send(struct exchange *x);
 /* http_server_user.c: who asks, by which way, and may he? What is wrong stands in the reply. */
 void http_find_user(struct exchange *x);
 void http_check_role(struct exchange *x); /* once the path is known */
+/* Checks that the request's token or certificate, if any, is valid now. E_NOT_FOUND: revoked, expired or no
+ * longer trusted. E_NO_QUORUM: this server cannot tell. */
+err_t http_credential_status(struct exchange *x) MUST_USE;
+void http_check_credential(struct exchange *x); /* puts that error in the reply */
 /* http_server_tls.c: libgnutls asks for what it shows. */
 gnutls_certificate_retrieve_function3 http_tls_certificate;
 void http_tls_forget(void);
+/* Requests a client certificate in the handshake of a new connection if a client CA is configured. */
+void http_tls_begin(struct http_server *server, struct MHD_Connection *connection);
 /* The name in the certificate that the user has shown, if it is a good one. */
 bool http_tls_user(struct exchange *x, char name[ACCESS_NAME_MAX]);
 /* http_server_audit.c: who asks for what, for the audit trail. */

@@ -89,9 +89,12 @@ static void check_origin(struct exchange *x, const char *version)
     if (host == NULL)
         reply_problem(&x->reply, PROBLEM_BAD_REQUEST, "The Host header is missing");
     else if (!host_is_ours(host, any_name))
-        reply_problem(&x->reply, PROBLEM_FOREIGN_HOST, "Use the address, or localhost");
-    else if (origin != NULL && !origin_is_ours(origin, host, x->door->is_remote))
+        reply_problem(&x->reply, PROBLEM_FOREIGN_HOST, "The Host header must be an IP address or localhost");
+    else if (origin != NULL && !origin_is_ours(origin, host, x->door->is_remote)) {
+        http_find_user(x); /* for the audit record */
+        reply_close(&x->reply);
         reply_problem(&x->reply, PROBLEM_FOREIGN_ORIGIN, "Origin and Host differ");
+    }
 }
 
 enum { HEADER_TWICE = 1 << 16 };
@@ -118,7 +121,7 @@ static void check_headers(struct exchange *x)
     unsigned seen = 0;
     MHD_get_connection_values(x->connection, MHD_HEADER_KIND, find_twice, &seen);
     if ((seen & HEADER_TWICE) != 0)
-        reply_problem(&x->reply, PROBLEM_BAD_REQUEST, "A header that may come once came twice");
+        reply_problem(&x->reply, PROBLEM_BAD_REQUEST, "A single-valued header appears more than once");
 }
 
 /* Who may send large bodies may do so slowly: they have room for a few, and nobody else waits for it. */
@@ -140,17 +143,18 @@ static void check_body(struct exchange *x)
     uint64_t len = 0;
     uint64_t max = x->method == METHOD_PUT || x->method == METHOD_PATCH ? HTTP_POLICY_MAX : HTTP_BODY_MAX;
     if (header(x, "Transfer-Encoding") != NULL)
-        reply_problem(&x->reply, PROBLEM_NO_LENGTH, "Transfer-Encoding is not taken; send Content-Length");
+        reply_problem(&x->reply, PROBLEM_NO_LENGTH,
+                      "Transfer-Encoding is not supported; send Content-Length");
     else if (length != NULL && content_length_parse(length, &len) != E_OK)
-        reply_problem(&x->reply, PROBLEM_BAD_REQUEST, "Content-Length is no number");
+        reply_problem(&x->reply, PROBLEM_BAD_REQUEST, "Content-Length is not a number");
     else if (len > max)
-        reply_problem(&x->reply, PROBLEM_TOO_LARGE, "At most %d octets", (int)max);
+        reply_problem(&x->reply, PROBLEM_TOO_LARGE, "The body is limited to %d bytes", (int)max);
     else if (len > 0 && (type == NULL || !media_is_json(type)))
         reply_problem(&x->reply, PROBLEM_BAD_MEDIA_TYPE, "Send application/json, or no body");
     else if (!has_room(x, len))
-        reply_problem(&x->reply, PROBLEM_BUSY, "%d large bodies are on their way already", HTTP_LARGE_MAX);
+        reply_problem(&x->reply, PROBLEM_BUSY, "%d large requests are already in progress", HTTP_LARGE_MAX);
     else if (len > 0 && (x->body = malloc(len)) == NULL)
-        reply_problem(&x->reply, PROBLEM_NO_MEMORY, "No room for the body");
+        reply_problem(&x->reply, PROBLEM_NO_MEMORY, "Cannot allocate memory for the body");
     else
         x->body_cap = len;
 }
@@ -159,10 +163,11 @@ static void check_target(struct exchange *x)
 {
     err_t err = request_parse(&x->request, x->target);
     if (err == E_LIMIT)
-        reply_problem(&x->reply, PROBLEM_TOO_LONG, "At most %d octets, %d parts, %d parameters", TARGET_MAX,
+        reply_problem(&x->reply, PROBLEM_TOO_LONG,
+                      "The URL is limited to %d bytes, %d segments and %d parameters", TARGET_MAX,
                       SEGMENT_MAX, QUERY_MAX);
     else if (err != E_OK)
-        reply_problem(&x->reply, PROBLEM_BAD_REQUEST, "The path or the query: %s", err_text(err));
+        reply_problem(&x->reply, PROBLEM_BAD_REQUEST, "Invalid path or query: %s", err_text(err));
 }
 
 enum { REPEAT_KEY_MAX = 255 };
@@ -172,7 +177,7 @@ static void check_repeat(struct exchange *x)
     const char *key = header(x, http_repeat_key);
     size_t len = key != NULL ? strlen(key) : 1;
     if (len == 0 || len > REPEAT_KEY_MAX)
-        reply_problem(&x->reply, PROBLEM_BAD_REQUEST, "%s: expected 1 to %d characters, drawn by chance",
+        reply_problem(&x->reply, PROBLEM_BAD_REQUEST, "%s: expected 1 to %d random characters",
                       http_repeat_key, REPEAT_KEY_MAX);
 }
 
@@ -185,8 +190,6 @@ static void begin(struct exchange *x, const char *method, const char *version)
     check_origin(x, version);
     for (size_t i = 0; i < ARRAY_LEN(checks) && x->reply.status == 0; i++)
         checks[i](x);
-    if (x->reply.status == 401 || x->reply.status == 403 || x->reply.status == 429)
-        http_refused(x);
 }
 
 /* false: more than was announced, which MHD does not let through. */
@@ -222,7 +225,9 @@ enum MHD_Result http_on_request(void *server, struct MHD_Connection *connection,
         route_spare(&x->reply, header(x, "If-None-Match"));
         return http_send(x);
     }
-    http_mark(x);
+    http_check_credential(x); /* the body may have arrived long after the headers */
+    if (x->reply.status == 0)
+        http_mark(x);
     if (x->reply.status != 0)
         return http_send(x);
     struct call call = {
@@ -305,6 +310,7 @@ static void add_headers(struct MHD_Response *response, const struct reply *reply
                                 : reply->more != NULL   ? "text/event-stream"
                                 : reply->octets.len > 0 ? "application/octet-stream"
                                 : reply->is_problem     ? "application/problem+json"
+                                : reply->is_json_lines  ? "application/x-ndjson"
                                 : reply->is_text        ? "text/plain; version=0.0.4; charset=utf-8"
                                                         : "application/json");
     MHD_add_response_header(response, "Cache-Control", reply->media != NULL ? "no-cache" : "no-store");
@@ -336,10 +342,12 @@ static void add_headers(struct MHD_Response *response, const struct reply *reply
 
 enum MHD_Result http_send(struct exchange *x)
 {
+    if (x->reply.status == 401 || x->reply.status == 403 || x->reply.status == 429)
+        http_refused(x);
     struct MHD_Response *response = x->reply.more != NULL ? http_stream_open(x) : NULL;
     if (x->reply.more != NULL && response == NULL) {
         x->reply.more = NULL;
-        reply_problem(&x->reply, PROBLEM_BUSY, "%d listen to events already", HTTP_STREAM_MAX);
+        reply_problem(&x->reply, PROBLEM_BUSY, "%d event streams are already open", HTTP_STREAM_MAX);
     }
     if (response == NULL)
         response = response_of(x);

@@ -1,6 +1,5 @@
 /* http_server_stream.c - answers that go on: server-sent events. The connection is suspended while there is nothing new, and the watcher looks
- * for that while somebody listens. A stream ends after a while, and its client comes again with the last id that it has: by then its token may
- * have been revoked. */
+ * for that while somebody listens. The credential is checked before each batch of events and once a second while idle. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -11,6 +10,7 @@ enum {
     STREAM_QUIET_MS =
         10000, /* then a comment tells that the line is alive, and finds out whether the client is */
     STREAM_LOOK_MS = 300, /* between two looks for something new */
+    STREAM_RECHECK_MS = 1000,
     STREAM_BLOCK = 4096,
 };
 
@@ -43,9 +43,12 @@ static ssize_t read_more(void *context, uint64_t position, char *out, size_t max
     uint64_t now_ms = http_now_ms();
     (void)position;
     if (stream->text == NULL || stream->text[stream->at] == '\0') {
+        if (now_ms >= stream->end_ms || http_credential_status(x) != E_OK)
+            return MHD_CONTENT_READER_END_OF_STREAM;
+        stream->recheck_ms = now_ms + STREAM_RECHECK_MS;
         free(stream->text);
         stream->seen = event_last_seq();
-        stream->text = x->reply.more(&x->server->options, &x->reply.cursor);
+        stream->text = x->reply.more(&x->server->options, x->user.role, &x->reply.cursor);
         stream->at = 0;
         if (stream->text == NULL && now_ms >= stream->quiet_ms)
             stream->text = strdup(":\n\n");
@@ -56,7 +59,7 @@ static ssize_t read_more(void *context, uint64_t position, char *out, size_t max
     }
     if (stream->text == NULL) {
         pthread_mutex_lock(&x->server->lock);
-        bool over = x->server->stopping || now_ms >= stream->end_ms;
+        bool over = x->server->stopping;
         pthread_mutex_unlock(&x->server->lock);
         if (over)
             return MHD_CONTENT_READER_END_OF_STREAM;
@@ -109,7 +112,7 @@ static struct exchange *find_due(struct http_server *server, uint64_t now_ms, ui
     for (struct exchange *x = server->streams; x != NULL; x = x->stream.next) {
         if (!x->stream.rests)
             continue;
-        if (server->stopping || now_ms >= x->stream.quiet_ms || now_ms >= x->stream.end_ms ||
+        if (server->stopping || now_ms >= x->stream.quiet_ms || now_ms >= x->stream.recheck_ms ||
             event_last_seq() > x->stream.seen)
             return x;
         if (now_ms + STREAM_LOOK_MS < *next_ms)

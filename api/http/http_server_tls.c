@@ -7,7 +7,7 @@
 #include "api/http/http_server_internal.h"
 #include "base/secret.h"
 
-enum { CHAIN_MAX = 8 }; /* certificates that are sent */
+enum { CHAIN_MAX = 8 }; /* certificates in a chain, sent or received */
 
 /* libmicrohttpd asks for it with no word of whose it is: one for the process. */
 static struct {
@@ -89,25 +89,69 @@ void http_tls_forget(void)
     pthread_mutex_unlock(&shown.lock);
 }
 
-bool http_tls_user(struct exchange *x, char name[ACCESS_NAME_MAX])
+err_t http_server_trust_clients(struct http_server *server, const char *pem)
+{
+    gnutls_x509_trust_list_t cas = NULL;
+    err_t err = pem == NULL || gnutls_x509_trust_list_init(&cas, 0) == 0 ? E_OK : E_NO_MEMORY;
+    if (pem != NULL && err == E_OK) {
+        gnutls_datum_t text = datum_of((char *)(uintptr_t)pem);
+        if (gnutls_x509_trust_list_add_trust_mem(cas, &text, NULL, GNUTLS_X509_FMT_PEM, 0, 0) <= 0) {
+            gnutls_x509_trust_list_deinit(cas, 1);
+            err = E_CERT;
+        }
+    }
+    pthread_mutex_lock(&server->client_cas_lock);
+    if (server->client_cas != NULL)
+        gnutls_x509_trust_list_deinit(server->client_cas, 1);
+    server->client_cas = err == E_OK ? cas : NULL;
+    pthread_mutex_unlock(&server->client_cas_lock);
+    return err;
+}
+
+static gnutls_session_t session_of(struct MHD_Connection *connection)
 {
     const union MHD_ConnectionInfo *info =
-        MHD_get_connection_info(x->connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+        MHD_get_connection_info(connection, MHD_CONNECTION_INFO_GNUTLS_SESSION);
+    return info != NULL ? info->tls_session : NULL;
+}
+
+void http_tls_begin(struct http_server *server, struct MHD_Connection *connection)
+{
+    gnutls_session_t session = session_of(connection);
+    pthread_mutex_lock(&server->client_cas_lock);
+    if (session != NULL && server->client_cas != NULL)
+        gnutls_certificate_server_set_request(session, GNUTLS_CERT_REQUEST);
+    pthread_mutex_unlock(&server->client_cas_lock);
+}
+
+static bool is_trusted(struct http_server *server, gnutls_x509_crt_t *chain, unsigned count)
+{
     gnutls_typed_vdata_st purpose = {GNUTLS_DT_KEY_PURPOSE_OID,
                                      (unsigned char *)(uintptr_t)GNUTLS_KP_TLS_WWW_CLIENT, 0};
-    gnutls_x509_crt_t cert;
-    unsigned status = 1, count = 0;
+    unsigned status = 1, flags = GNUTLS_PROFILE_TO_VFLAGS(GNUTLS_PROFILE_LOW); /* as SECURE128 implies */
+    pthread_mutex_lock(&server->client_cas_lock);
+    bool verified = server->client_cas != NULL &&
+                    gnutls_x509_trust_list_verify_crt2(server->client_cas, chain, count, &purpose, 1, flags,
+                                                       &status, NULL) == 0;
+    pthread_mutex_unlock(&server->client_cas_lock);
+    return verified && status == 0;
+}
+
+/* The handshake proves possession of the key. The chain is verified on every use, against the current CAs. */
+bool http_tls_user(struct exchange *x, char name[ACCESS_NAME_MAX])
+{
+    gnutls_session_t session = session_of(x->connection);
+    gnutls_x509_crt_t chain[CHAIN_MAX] = {0};
+    unsigned count = 0;
     size_t len = ACCESS_NAME_MAX;
-    if (info == NULL || gnutls_certificate_verify_peers(info->tls_session, &purpose, 1, &status) != 0 ||
-        status != 0)
-        return false;
-    const gnutls_datum_t *peers = gnutls_certificate_get_peers(info->tls_session, &count);
-    if (count == 0 || gnutls_x509_crt_init(&cert) != 0)
-        return false;
-    bool found = gnutls_x509_crt_import(cert, &peers[0], GNUTLS_X509_FMT_DER) == 0 &&
-                 gnutls_x509_crt_get_dn_by_oid(cert, GNUTLS_OID_X520_COMMON_NAME, 0, 0, name, &len) == 0;
-    gnutls_x509_crt_deinit(cert);
-    if (!found)
-        name[0] = '\0';
-    return found;
+    const gnutls_datum_t *peers = session != NULL ? gnutls_certificate_get_peers(session, &count) : NULL;
+    bool valid = peers != NULL && count > 0 && count <= CHAIN_MAX;
+    for (unsigned i = 0; valid && i < count; i++)
+        valid = gnutls_x509_crt_init(&chain[i]) == 0 &&
+                gnutls_x509_crt_import(chain[i], &peers[i], GNUTLS_X509_FMT_DER) == 0;
+    valid = valid && is_trusted(x->server, chain, count) &&
+            gnutls_x509_crt_get_dn_by_oid(chain[0], GNUTLS_OID_X520_COMMON_NAME, 0, 0, name, &len) == 0;
+    for (unsigned i = 0; i < CHAIN_MAX && chain[i] != NULL; i++)
+        gnutls_x509_crt_deinit(chain[i]);
+    return valid;
 }

@@ -24,56 +24,57 @@ static void take_address(struct exchange *x)
         x->user.from = endpoint_from_sockaddr(info->client_addr).addr;
 }
 
-static err_t find_token(struct exchange *x, const char *token, struct access_token *out)
+/* Unknown, revoked and expired tokens are all E_NOT_FOUND, so that a client cannot tell them apart. */
+static err_t find_token(const struct exchange *x, struct access_token *out)
 {
     const struct api_options *options = &x->server->options;
-    struct bytes text = {(const uint8_t *)token, strnlen(token, TOKEN_LEN_MAX)}, row;
-    uint8_t hash[ACCESS_HASH_LEN];
+    struct bytes row;
     struct store_txn *txn;
     struct store *store = options->store;
-    err_t err = store != NULL ? hash_parts(HASH_SHA256, &text, 1, hash) : E_NO_CLUSTER;
-    if (err == E_OK)
-        err = store_begin_read(store, &txn);
+    err_t err = store != NULL ? store_begin_read(store, &txn) : E_NO_CLUSTER;
     if (err != E_OK)
         return err;
-    struct row_key key = node_row_key(hash);
+    struct row_key key = node_row_key(x->token_hash);
     err = store_get(txn, TABLE_ACCESS, (struct bytes){key.data, key.len}, &row);
     if (err == E_OK)
         err = access_record_decode(out, row);
-    if (err == E_OK && memcmp(out->hash, hash, sizeof(hash)) != 0)
+    if (err == E_OK && (memcmp(out->hash, x->token_hash, ACCESS_HASH_LEN) != 0 ||
+                        out->expires_ms <= options->now_ms(options->context)))
         err = E_NOT_FOUND;
-    if (err == E_OK && out->expires_ms <= options->now_ms(options->context))
-        err = E_NOT_FOUND; /* nobody is told that there was one */
     store_abort(txn);
     return err;
 }
 
-static void take_token(struct exchange *x, const char *token)
+/* Only failures are throttled: clients with valid tokens may share the address of a misconfigured one. */
+static void reject_credential(struct exchange *x)
 {
     struct http_server *server = x->server;
-    struct access_token found;
     uint64_t now_ms = http_now_ms();
     pthread_mutex_lock(&server->lock);
     unsigned wait_s = guess_wait_s(&server->guess, &x->user.from, now_ms);
+    if (wait_s == 0)
+        guess_wrong(&server->guess, &x->user.from, now_ms);
     pthread_mutex_unlock(&server->lock);
-    if (wait_s > 0) {
-        reply_problem(&x->reply, PROBLEM_TOO_MANY_TRIES, "Wait %u seconds", wait_s);
-        x->reply.retry_after_s = wait_s;
-        return;
-    }
-    err_t err = find_token(x, token, &found);
+    reply_problem(&x->reply, wait_s > 0 ? PROBLEM_TOO_MANY_TRIES : PROBLEM_NOT_PROVEN,
+                  "The token is invalid, expired or revoked; create one with 'ksctl token create'");
+    x->reply.retry_after_s = wait_s;
+}
+
+static void take_token(struct exchange *x, const char *token)
+{
+    struct access_token found;
+    struct bytes text = {(const uint8_t *)token, strnlen(token, TOKEN_LEN_MAX)};
+    err_t err = hash_parts(HASH_SHA256, &text, 1, x->token_hash);
+    if (err == E_OK)
+        err = find_token(x, &found);
     if (err == E_OK) {
         memcpy(x->user.name, found.name, sizeof(x->user.name));
         x->user.role = found.role;
         x->user.by_token = true;
     } else if (err == E_NOT_FOUND) {
-        pthread_mutex_lock(&server->lock);
-        guess_wrong(&server->guess, &x->user.from, now_ms);
-        pthread_mutex_unlock(&server->lock);
-        reply_problem(&x->reply, PROBLEM_NOT_PROVEN,
-                      "This token is not good here; 'ksctl token create' makes one");
+        reject_credential(x);
     } else {
-        reply_error(&x->reply, err, "Looking for the token");
+        reply_error(&x->reply, err, "Cannot verify the token");
     }
 }
 
@@ -108,7 +109,57 @@ static void take_certificate(struct exchange *x)
     if (err != E_OK || !search.found || token.expires_ms <= options->now_ms(options->context))
         return;
     memcpy(x->user.name, name, sizeof(x->user.name));
+    memcpy(x->token_hash, token.hash, ACCESS_HASH_LEN);
     x->user.role = token.role;
+    x->user.by_certificate = true;
+}
+
+static bool is_metrics(const struct request *request)
+{
+    return request->segment_count == 1 && strcmp(request->segments[0], "metrics") == 0;
+}
+
+static bool is_events(const struct request *request)
+{
+    return request->segment_count == 2 &&
+           (strcmp(request->segments[1], "events") == 0 || strcmp(request->segments[1], "event-traces") == 0);
+}
+
+err_t http_credential_status(struct exchange *x)
+{
+    const struct api_options *options = &x->server->options;
+    struct access_token token;
+    struct api_health health;
+    char name[ACCESS_NAME_MAX];
+    if (!user_has_credential(&x->user))
+        return E_OK;
+    if (x->user.by_certificate && !http_tls_user(x, name))
+        return E_NOT_FOUND;
+    err_t err = find_token(x, &token);
+    if (err != E_OK)
+        return err;
+    options->health(options->context, &health);
+    /* Metrics are exempt because the alerts for a lost quorum depend on them. */
+    return health.credentials_stale && !is_metrics(&x->request) ? E_NO_QUORUM : E_OK;
+}
+
+void http_check_credential(struct exchange *x)
+{
+    err_t err = http_credential_status(x);
+    if (err == E_OK)
+        return;
+    if (route_need(x->method, &x->request) == NEED_ANYONE) {
+        x->user = (struct api_user){.from = x->user.from};
+    } else if (err == E_NOT_FOUND) {
+        reject_credential(x);
+    } else if (err == E_NO_QUORUM) {
+        reply_problem(&x->reply, PROBLEM_NO_QUORUM,
+                      "This key server has no quorum and cannot check whether the token was revoked; use "
+                      "another key server, or run ksctl locally on this one");
+        x->reply.retry_after_s = 1;
+    } else {
+        reply_error(&x->reply, err, "Cannot verify the token");
+    }
 }
 
 static bool changes(const struct exchange *x)
@@ -120,9 +171,10 @@ static bool changes(const struct exchange *x)
 static void look_who(struct exchange *x)
 {
     const struct api_options *options = &x->server->options;
-    bool ours = http_peer_is_ours(fd_of(x), x->door->is_socket, x->user.name) || x->door->is_socket;
-    x->user.role =
-        ours || options->port_writes || options->socket == NULL ? ROLE_CRYPTO_OFFICER : ROLE_VIEWER;
+    bool ours = http_peer_is_ours(fd_of(x), x->door->is_socket, x->user.name);
+    bool unrestricted = x->door->is_socket || options->port_writes || options->socket == NULL;
+    bool privileged = unrestricted || (ours && !(options->port_read_only && changes(x)));
+    x->user.role = privileged ? ROLE_CRYPTO_OFFICER : ROLE_VIEWER;
 }
 
 static void take_local(struct exchange *x)
@@ -134,11 +186,8 @@ static void take_local(struct exchange *x)
     look_who(x);
     if (x->user.role == ROLE_CRYPTO_OFFICER)
         return;
-    reply_problem(
-        &x->reply, PROBLEM_SOCKET_ONLY,
-        "Here only root may; use %s, which takes its group too, as ksctl does; or set api.loopback_writes "
-        "in ksd.conf",
-        options->socket);
+    reply_problem(&x->reply, PROBLEM_SOCKET_ONLY,
+                  "Send changes to the Unix socket %s, as ksctl does, or with a token", options->socket);
     reply_add(&x->reply, "socket", json_string(options->socket));
 }
 
@@ -152,25 +201,27 @@ void http_find_user(struct exchange *x)
         reply_problem(&x->reply, PROBLEM_NOT_PROVEN, "Authorization: expected Bearer and a token");
     else if (!x->door->is_remote)
         take_local(x);
-    else if (x->door->has_clients)
+    else
         take_certificate(x);
 }
 
 void http_check_role(struct exchange *x)
 {
     enum need need = route_need(x->method, &x->request);
-    if (!user_may(x->user.role, need) && !x->user.by_token && !x->door->is_remote)
+    /* Local users are identified only where it matters. Events include audit records for auditors. */
+    if ((!user_may(x->user.role, need) || is_events(&x->request)) && !x->user.by_token && !x->door->is_remote)
         look_who(x);
     if (user_may(x->user.role, need))
         return;
     if (x->user.role == ROLE_NOBODY) {
-        reply_problem(&x->reply, PROBLEM_NOT_PROVEN,
-                      "Send a token: Authorization: Bearer ...; 'ksctl token create' makes one");
+        reply_problem(
+            &x->reply, PROBLEM_NOT_PROVEN,
+            "Send a token in the header 'Authorization: Bearer TOKEN'; create one with 'ksctl token create'");
         return;
     }
-    reply_problem(&x->reply, PROBLEM_ROLE, "%s is %s, and this takes %s",
-                  x->user.name[0] != '\0' ? x->user.name : "Who asks", access_role_name(x->user.role),
-                  need_name(need));
+    reply_problem(&x->reply, PROBLEM_ROLE, "%s has the role %s; this request requires %s",
+                  x->user.name[0] != '\0' ? x->user.name : "An anonymous user",
+                  access_role_name(x->user.role), need_name(need));
     reply_add(&x->reply, "role", json_string(access_role_name(x->user.role)));
     reply_add(&x->reply, "needs", json_string(need_name(need)));
 }

@@ -90,7 +90,7 @@ bool http_defer(struct exchange *x)
     pthread_mutex_unlock(&server->lock);
     if (stopping) {
         x->reply.deferred = false;
-        reply_problem(&x->reply, PROBLEM_NOT_READY, "The server is ending");
+        reply_problem(&x->reply, PROBLEM_NOT_READY, "The server is shutting down");
         return false;
     }
     if (x->method != METHOD_GET) {
@@ -190,6 +190,8 @@ void http_on_connection(void *context, struct MHD_Connection *connection, void *
     const struct http_door *door = context;
     struct http_server *server = door->server;
     give_way();
+    if (code == MHD_CONNECTION_NOTIFY_STARTED && door->is_remote)
+        http_tls_begin(server, connection);
     pthread_mutex_lock(&server->lock);
     if (code == MHD_CONNECTION_NOTIFY_STARTED) {
         connection_started(door, connection, slot);

@@ -30,6 +30,7 @@ struct reply {
     struct bytes octets; /* not empty: sent instead of the body, as it is; borrowed until the reply is sent */
     const char *media; /* their type; NULL: application/octet-stream. With one they are a part of the page */
     bool is_text;   /* body is a JSON string, sent as plain text */
+    bool is_json_lines; /* the text is one JSON value per line */
     bool has_index; /* read from the store: applied_index and tag are set */
     uint64_t applied_index;
     uint64_t operation; /* told as Location; 0: none */
@@ -37,7 +38,7 @@ struct reply {
     char allow[REPLY_ALLOW_MAX]; /* of a 405; empty: none */
     unsigned retry_after_s;      /* 0: not said */
     /* The answer is a stream of events: what is new behind the cursor, which it moves; heap, NULL: nothing, or no memory. NULL: it is none. */
-    char *(*more)(const struct api_options *options, uint64_t *cursor);
+    char *(*more)(const struct api_options *options, enum access_role role, uint64_t *cursor);
     uint64_t cursor;
     bool deferred;               /* the answer comes by mail; status is 0 until then */
     struct mail mail;

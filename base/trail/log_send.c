@@ -46,7 +46,7 @@ static void sink(void *context, const struct event_record *record)
     if (state.server >= 0)
         IGNORE(sendto(state.server, message, len, MSG_DONTWAIT | MSG_NOSIGNAL, (struct sockaddr *)&state.to,
                       state.to_len));
-    if (state.hooks >= 0)
+    if (state.hooks >= 0 && record->id != EV_DEBUG) /* debug output quotes unauthenticated peers */
         IGNORE(sendto(state.hooks, message, len, MSG_DONTWAIT | MSG_NOSIGNAL, (struct sockaddr *)&state.at,
                       sizeof(state.at)));
 }

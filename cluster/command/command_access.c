@@ -58,3 +58,27 @@ void cmd_audit_decode(struct reader *r, struct cmd_audit *out)
     out->answer = read_bytes(r, read_u16(r));
     reader_require(r, out->answer.len <= OPERATION_ANSWER_MAX);
 }
+
+void cmd_audit_classified_encode(struct writer *w, const struct cmd_audit_classified *c)
+{
+    cmd_audit_encode(w, &c->audit);
+    bool_encode(w, c->is_change);
+}
+
+void cmd_audit_classified_decode(struct reader *r, struct cmd_audit_classified *out)
+{
+    cmd_audit_decode(r, &out->audit);
+    out->is_change = bool_decode(r);
+}
+
+void cmd_audit_retention_encode(struct writer *w, const struct cmd_audit_retention *c)
+{
+    write_u16(w, c->days);
+    write_u16(w, c->max_mib);
+}
+
+void cmd_audit_retention_decode(struct reader *r, struct cmd_audit_retention *out)
+{
+    out->days = read_u16(r);
+    out->max_mib = read_u16(r);
+}

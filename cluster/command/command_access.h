@@ -19,5 +19,12 @@ struct cmd_audit {
     struct operation_mark mark;
     struct bytes answer; /* DONE: what was answered, sealed; borrowed, empty: not kept */
 };
+struct cmd_audit_classified {
+    struct cmd_audit audit;
+    bool is_change;
+};
+struct cmd_audit_retention {
+    uint16_t days, max_mib; /* E_RANGE: zero */
+};
 
 #endif

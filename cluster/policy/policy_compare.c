@@ -71,8 +71,7 @@ static void compare_group(struct policy_changes *c, const struct group_config *f
                           setting->name, new, old);
     }
     if (!selectors_equal(from, to))
-        policy_change_add(c, POLICY_ENTRIES, '~', to->name, "group %s: ACL changed, %zu entries, was %zu",
-                          to->name, to->selector_count, from->selector_count);
+        policy_compare_acl(c, from, to);
     compare_members(c, from, to);
 }
 
@@ -85,11 +84,13 @@ static void compare_groups(struct policy_changes *c, const struct policy *from, 
                               from->groups[i].name);
     for (size_t i = 0; i < to->group_count; i++) {
         const struct group_config *group = &to->groups[i], *before = policy_group_of(from, &group->identity);
-        if (before != NULL)
+        if (before != NULL) {
             compare_group(c, before, group);
-        else
+        } else {
             policy_change_add(c, POLICY_GROUP, '+', group->name, "group %s added, identity %s", group->name,
                               identity_format(&group->identity, text));
+            policy_compare_acl(c, NULL, group);
+        }
     }
 }
 

@@ -12,7 +12,7 @@
 
 enum {
     POLICY_MAC_LEN = POLICY_DIGEST_LEN,
-    POLICY_TEXT_MAX = 200,          /* bytes with NUL of one change in words */
+    POLICY_TEXT_MAX = 256,          /* bytes with NUL of one change in words */
     POLICY_CHANGE_MAX = 1024,       /* changes that are listed; all are counted */
     POLICY_CRL_TOTAL_MAX = 4 << 20, /* bytes of stored CRLs in all trust anchors */
 };

@@ -50,5 +50,8 @@ extern const struct policy_setting policy_settings[];
 extern const size_t policy_setting_count;
 bool policy_rule_equal(const struct member_rule *a, const struct member_rule *b);
 const char *policy_rule_format(const struct member_rule *rule, char out[ID_TEXT_MAX]);
+/* Lists each ACL entry that is removed or added; a moved entry is both. from is NULL for a new group. */
+void policy_compare_acl(struct policy_changes *changes, const struct group_config *from,
+                        const struct group_config *to);
 
 #endif

@@ -196,6 +196,8 @@ static void add_access(struct chain *chain, const struct ks_state *state)
     write_u64(&w, state->audit.first);
     write_u64(&w, state->audit.last);
     write_bytes(&w, BYTES_OF(state->audit.hash));
+    if (state->audit.archive.days != 0)
+        audit_archive_encode(&w, &state->audit.archive);
     if (state->audit.last != 0)
         add(chain, writer_bytes(&w));
     w = writer_over(buf, sizeof(buf));

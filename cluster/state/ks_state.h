@@ -7,6 +7,7 @@
 #include "base/map.h"
 #include "cluster/command/level.h"
 #include "cluster/state/ks_revision.h"
+#include "storage/audit_chain.h"
 #include "storage/record_access.h"
 #include "storage/record_left.h"
 #include "storage/record_operation.h"
@@ -64,6 +65,7 @@ enum { JOIN_TOKEN_MAX = 32 };
 struct ks_audit {
     uint64_t first, last;          /* numbers of the rows; 0: none yet */
     uint8_t hash[ACCESS_HASH_LEN]; /* of the last row */
+    struct audit_archive archive;  /* all zero until it is first written */
 };
 
 /* Members that left, of which the rows alone know more. */

@@ -69,6 +69,8 @@ struct config_api {
     struct endpoint listen;                 /* loopback, plain HTTP; family 0: closed */
     char socket[CONFIG_PATH_MAX];           /* where changes are taken */
     bool loopback_writes;                   /* and at loopback as well, by any user of this machine */
+    bool loopback_root_writes;              /* by root and the service user, without a token */
+    uint32_t partition_grace_s;             /* tokens are accepted for this long without a quorum */
     struct endpoint remote[API_REMOTE_MAX]; /* TLS, for proven users from anywhere */
     size_t remote_count;
     char certificate_file[CONFIG_PATH_MAX], key_file[CONFIG_PATH_MAX]; /* empty: the cluster makes one */

@@ -4,9 +4,19 @@
 
 #include "server/config/config.h"
 
-static const char *const names[] = {
-    "listen",          "port", "socket", "names", "certificate_file", "key_file", "client_authority_file",
-    "loopback_writes", NULL};
+static const char *const names[] = {"listen",
+                                    "port",
+                                    "socket",
+                                    "names",
+                                    "certificate_file",
+                                    "key_file",
+                                    "client_authority_file",
+                                    "loopback_writes",
+                                    "loopback_root_writes",
+                                    "partition_grace_s",
+                                    NULL};
+
+enum { PARTITION_GRACE_DEFAULT_S = 30, PARTITION_GRACE_MAX_S = 86400 };
 
 static bool is_loopback(const struct addr *addr)
 {
@@ -91,6 +101,8 @@ static err_t read_names(const struct conf_node *node, struct config_api *api, st
 err_t config_api_read(const struct conf_node *root, struct config_api *api, struct conf_error *error)
 {
     const struct conf_node *node = NULL;
+    api->loopback_root_writes = true;
+    api->partition_grace_s = PARTITION_GRACE_DEFAULT_S;
     err_t err = conf_group(root, "api", &node, error);
     if (err != E_OK || node == NULL)
         return err;
@@ -111,6 +123,11 @@ err_t config_api_read(const struct conf_node *root, struct config_api *api, stru
                         sizeof(api->client_authority_file), error);
     if (err == E_OK)
         err = conf_bool(node, "loopback_writes", false, &api->loopback_writes, error);
+    if (err == E_OK)
+        err = conf_bool(node, "loopback_root_writes", false, &api->loopback_root_writes, error);
+    if (err == E_OK)
+        err = conf_u32(node, "partition_grace_s", false, 1, PARTITION_GRACE_MAX_S, &api->partition_grace_s,
+                       error);
     if (err == E_OK && (api->certificate_file[0] == '\0') != (api->key_file[0] == '\0'))
         return conf_fail(node, error, "api: expected certificate_file and key_file together, or neither");
     return err;

@@ -23,6 +23,7 @@ static const struct row {
     ROW("api.listen", ENDPOINT, api.listen),
     ROW("api.socket", TEXT, api.socket),
     ROW("api.loopback_writes", BYTES, api.loopback_writes),
+    ROW("api.loopback_root_writes", BYTES, api.loopback_root_writes),
     ROW("cluster.listen", ENDPOINT, cluster),
     ROW("cluster.advertise", BYTES, advertise),
     ROW("cluster.advertise", TEXT, advertise_name),

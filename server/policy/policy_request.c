@@ -193,7 +193,7 @@ static bool is_safe(const struct policy_request *r)
     if (r->present <= 1 || (file != NULL && file->revision == r->present))
         return true;
     struct row_key key = revision_row_key(r->present);
-    if (r->mail->author[0] == '\0' || store_begin_read(r->store, &txn) != E_OK)
+    if (!r->mail->claims_author || store_begin_read(r->store, &txn) != E_OK)
         return false;
     bool own = store_get(txn, TABLE_REVISION, (struct bytes){key.data, key.len}, &row) == E_OK &&
                revision_record_decode(&last, row) == E_OK && strcmp(last.author, r->mail->author) == 0;
@@ -212,6 +212,31 @@ static uint64_t revision_for(struct policy_request *r, uint64_t made_for)
     else if (made_for != 0 && made_for != r->present && !merge(r, made_for))
         return 0;
     return r->reply->is_problem ? 0 : r->present;
+}
+
+/* Pre-shared keys, trust anchors and the signing key decide who obtains keys at all. An operator's document
+ * may repeat them but not change them. */
+static void restrict_to_groups(struct policy_request *r, uint64_t revision)
+{
+    struct policy_changes *changes = NULL;
+    struct policy rest = *r->want;
+    rest.has_groups = false;
+    /* Dropping the sections keeps them unchanged whichever revision the change is finally applied to. */
+    r->want->has_psks = r->want->has_anchors = r->want->has_signing = false;
+    if (revision < r->present)
+        return; /* a conflict, reported as such: the difference may be another user's change */
+    err_t err = policy_compare(r->now, &rest, &changes);
+    if (err != E_OK) {
+        reply_error(r->reply, err, "Cannot compare the policies");
+    } else if (changes->count > 0) {
+        enum policy_part part = changes->items[0].part;
+        reply_problem(r->reply, PROBLEM_ROLE, "Changing %s requires crypto-officer",
+                      part == POLICY_PSK       ? "psk"
+                      : part == POLICY_SIGNING ? "signing"
+                                               : "trust_anchors");
+        reply_add(r->reply, "needs", json_string("crypto-officer"));
+    }
+    free(changes);
 }
 
 static void propose(struct policy_request *r, enum policy_way way, uint64_t revision)
@@ -258,6 +283,8 @@ static void act(struct policy_request *r)
         way = json_object_get(r->mail->body, "conf") != NULL ? POLICY_BY_KSCTL : POLICY_BY_REST;
         revision = revision_for(r, made_for);
     }
+    if (r->want != NULL && !r->reply->is_problem && r->mail->groups_only)
+        restrict_to_groups(r, revision);
     if (r->findings == NULL)
         r->findings = json_array();
     if (r->want != NULL) {

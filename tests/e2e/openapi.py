@@ -46,6 +46,7 @@ def main():
     check("GET", "/v1/operations/%s" % rekey.get("operation"))
     asked.add(("GET", "/v1/operations/2"))
     check("GET", "/v1/audit/holders?group=G1")
+    check("POST", "/v1/audit/retention", {"days": 730, "max_mib": 128})
     check("GET", g1 + "/push")
     check("POST", g1 + "/members/10.1.14.2/remove", {"by": "a test"})
     check("GET", g1 + "/barred")

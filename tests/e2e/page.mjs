@@ -133,7 +133,7 @@ await check('from elsewhere one signs in, and a viewer may look alone', async ()
     await there.goto('https://10.1.11.2:8443/');
     await there.getByLabel('Token').fill('wrong');
     await there.getByRole('button', { name: 'Sign in' }).click();
-    const refused = there.getByText('is not good here');
+    const refused = there.getByText('The token is invalid');
     await refused.waitFor();
     await there.clock.runFor(10e3);
     if (!await refused.isVisible()) throw new Error('the reason did not stay');
@@ -146,6 +146,23 @@ await check('from elsewhere one signs in, and a viewer may look alone', async ()
     await there.clock.runFor(30e3);
     await there.getByLabel('Token').waitFor(); // revoked while the page is open
     if (await there.getByText('ada (viewer)').count()) throw new Error('it still names who has no token');
+    await context.close();
+});
+await check('an operator edits and applies the policy', async () => {
+    const context = await browser.newContext({ ignoreHTTPSErrors: true });
+    const there = await context.newPage();
+    there.setDefaultTimeout(60e3);
+    await there.goto('https://10.1.11.2:8443/#/policy/draft');
+    await there.getByLabel('Token').fill(process.env.OPERATOR_TOKEN);
+    await there.getByRole('button', { name: 'Sign in' }).click();
+    const draft = there.locator('#draft');
+    await draft.fill((await draft.inputValue()).replace('"lifetime_s": 5400', '"lifetime_s": 5000'));
+    await there.getByText('No registered member loses access').waitFor();
+    await there.getByRole('button', { name: 'Apply…' }).click();
+    await there.locator('dialog').getByRole('button', { name: 'Apply', exact: true }).click();
+    await there.locator('dialog').waitFor({ state: 'hidden' });
+    const { revisions } = await page.evaluate(async () => (await fetch('/v1/policy/revisions')).json());
+    if (revisions[0].author !== 'noc') throw new Error(`the last revision is by ${revisions[0].author}`);
     await context.close();
 });
 await check('it fits a narrow window at twice the size of letters', async () => {

@@ -33,7 +33,8 @@ netlab_stop gm2 KILL # a rekey finds one who is silent
 check "its sources have types that fit" wait $types
 check "they have nothing that the linter minds" wait $linter
 VIEWER_TOKEN=$(netlab_ksctl 1 token create ada --role viewer | tail -n 1)
-export VIEWER_TOKEN
+OPERATOR_TOKEN=$(netlab_ksctl 1 token create noc --role operator | tail -n 1)
+export VIEWER_TOKEN OPERATOR_TOKEN
 export NODE_PATH=$npm_home/node_modules HOME=$NETLAB_DIR
 netlab_start page ks1 node "$root/tests/e2e/page.mjs" http://127.0.0.1:8480 $((crowd + 1)) "$shots"
 netlab_wait 200 killed

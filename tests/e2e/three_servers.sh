@@ -45,7 +45,7 @@ curl_members() {
 }
 check "a token counts at another key server" netlab_wait 5 curl_members
 check "a viewer sees" afar_says '^see, viewer, from 10\.1\.' 2 see show user
-check "and may not rekey" afar_says 'see is viewer, and this takes operator' 1 see rekey G1
+check "and may not rekey" afar_says 'see has the role viewer; this request requires operator' 1 see rekey G1
 check "an operator may, at any of them" netlab_wait 10 from_afar 3 noc rekey G1
 trail_says() { netlab_ksctl "$1" audit | grep -Eq -- "$2"; }
 check "the refusal is in the trail" netlab_wait 5 trail_says 3 'refused see \(viewer\) from 10\.1\..*rekey'
@@ -53,7 +53,7 @@ check "and what was done, with its end" netlab_wait 5 trail_says 2 'done    noc 
 whole() { [ "$(for n in 1 2 3; do netlab_ksctl $n audit verify; done | sort -u | grep -c '^Audit log intact')" = 1 ]; }
 check "the three have the same trail, and it is whole" netlab_wait 10 whole
 check "a token is revoked at one" netlab_ksctl 3 token revoke see
-check "and good at none" netlab_wait 5 afar_says 'This token is not good here' 1 see show user
+check "and good at none" netlab_wait 5 afar_says 'The token is invalid' 1 see show user
 panels() {
     local n
     for n in 1 2 3; do netlab_api $n /metrics > "$NETLAB_DIR/metrics$n" || return 1; done

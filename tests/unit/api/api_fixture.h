@@ -49,15 +49,10 @@ static inline bool fixture_take(const struct fixture *f, struct mail *out, int w
     return mailbox_take(f->mailbox, out);
 }
 
-/* Nothing is asked of the loop but to remember who was refused. */
 static inline void assert_nothing_asked(const struct fixture *f)
 {
     struct mail mail;
-    while (mailbox_take(f->mailbox, &mail)) {
-        assert_int_equal(mail.kind, MAIL_TRAIL);
-        assert_int_equal(mail.audit.kind, AUDIT_REFUSED);
-        mailbox_answer(f->mailbox, mail.id, &(struct mail_answer){0});
-    }
+    assert_false(mailbox_take(f->mailbox, &mail));
 }
 
 static inline struct mail fixture_mail(const struct fixture *f)

@@ -97,7 +97,7 @@ static void an_act_says_for_what_by_whom_and_once(void **state)
         JSON(14) "If-Match: \"7\"\r\n", "{\"groups\": []}");
     const struct policy_mail *policy = mail.policy;
     assert_int_equal(policy->verb, POLICY_PUT);
-    assert_string_equal(policy->author, "root@ops");
+    assert_non_null(strstr(policy->author, " (claims root@ops)"));
     assert_true(policy->dry_run);
     assert_true(policy->has_match);
     assert_int_equal(policy->match, 7);
@@ -136,8 +136,8 @@ static void what_cannot_be_meant_is_refused_at_once(void **state)
         {"PUT", "/v1/policy", JSON(2) "If-Match: W/\"7\"\r\n", "{}", "If-Match: expected"},
         {"PUT", "/v1/policy?act=12", JSON(2), "{}", "act: expected"},
         {"PUT", "/v1/policy?dry_run=maybe", JSON(2), "{}", "dry_run: expected"},
-        {"POST", "/v1/policy/rollback", JSON(2), "{}", "expected {\"revision\": N}"},
-        {"POST", "/v1/policy/rollback", JSON(15), "{\"revision\":-4}", "expected {\"revision\": N}"},
+        {"POST", "/v1/policy/rollback", JSON(2), "{}", "must be {\"revision\": N}"},
+        {"POST", "/v1/policy/rollback", JSON(15), "{\"revision\":-4}", "must be {\"revision\": N}"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct answer a = request_with(f, rows[i].method, rows[i].target, rows[i].headers, rows[i].body);

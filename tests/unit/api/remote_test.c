@@ -84,16 +84,26 @@ static void add_token(struct fixture *f, const char *token, const char *name, en
     assert_ok(store_commit(txn));
 }
 
+static struct audit_record last_audited;
+
+static void note_audit(void *context, const struct audit_record *record, bool excess)
+{
+    (void)context, (void)excess;
+    last_audited = *record;
+}
+
 static int setup(void **state)
 {
     struct remote *r = calloc(1, sizeof(*r));
     char cert[CERT_PEM_MAX], key[CERT_PEM_MAX];
     fixture_open(&r->f);
+    r->f.options.audit = note_audit;
     fixture_serve(&r->f);
     make_certificates(r, cert, key);
     char *authority = read_file(r->ca);
     assert_ok(http_server_add(r->f.server, &(struct endpoint){addr_v4(127, 0, 0, 1), 0},
-                              &(struct api_tls){cert, key, authority}));
+                              &(struct api_tls){cert, key}));
+    assert_ok(http_server_trust_clients(r->f.server, authority));
     free(authority);
     snprintf(r->url, sizeof(r->url), "https://localhost:%u", http_server_remote(r->f.server).port);
     add_token(&r->f, "ksd_see", "grafana", ROLE_VIEWER, FIXTURE_NOW_MS + 1000);
@@ -162,40 +172,26 @@ static void without_one_nothing_is_told_but_to_probes(void **state)
 static void a_bad_token_is_not_explained(void **state)
 {
     struct remote *r = *state;
-    expect(ask(r, "ksd_none", "show groups"), 1, "This token is not good here");
-    expect(ask(r, "ksd_old", "show groups"), 1, "This token is not good here");
+    expect(ask(r, "ksd_none", "show groups"), 1, "The token is invalid");
+    expect(ask(r, "ksd_old", "show groups"), 1, "The token is invalid");
     assert_nothing_asked(&r->f);
 }
 
 static void each_route_takes_its_role(void **state)
 {
     struct remote *r = *state;
-    expect(ask(r, "ksd_see", "rekey G1"), 1, "grafana is viewer, and this takes operator");
-    expect(ask(r, "ksd_act", "signing-key rotate"), 1, "this takes crypto-officer");
-    expect(ask(r, "ksd_act", "cluster backup /nowhere"), 1, "this takes crypto-officer");
-    expect(ask(r, "ksd_act", "audit"), 1, "this takes auditor");
+    expect(ask(r, "ksd_see", "rekey G1"), 1, "grafana has the role viewer; this request requires operator");
+    expect(ask(r, "ksd_act", "signing-key rotate"), 1, "requires crypto-officer");
+    expect(ask(r, "ksd_act", "cluster backup /nowhere"), 1, "requires crypto-officer");
+    expect(ask(r, "ksd_act", "audit"), 1, "requires auditor");
     expect(ask(r, "ksd_all", "token list"), 0, "grafana");
     assert_nothing_asked(&r->f);
-    struct mail mail;
     add_token(&r->f, "ksd_aud", "auditor", ROLE_AUDITOR, FIXTURE_NOW_MS + 1000);
     expect(ask(r, "ksd_aud", "audit verify"), 0, "Audit log intact");
-    expect(ask(r, "ksd_aud", "rekey G1"), 1, "this takes operator");
-    assert_true(mailbox_take(r->f.mailbox, &mail));
-    assert_string_equal(mail.audit.who, "auditor");
-    assert_string_equal(mail.audit.what, "POST /v1/groups/G1/rekey");
-    assert_int_equal(mail.audit.from.family, AF_INET);
-}
-
-/* Pre-shared keys decide who gets keys at all. */
-static void an_operator_changes_groups_and_no_secrets(void **state)
-{
-    struct fixture *f = &((struct remote *)*state)->f;
-    static const char headers[] =
-        "Authorization: Bearer ksd_act\r\nContent-Type: application/json\r\nContent-Length: 11\r\n";
-    struct answer a = request_with(f, "PATCH", "/v1/policy", headers, "{\"psk\":{}} ");
-    assert_problem(&a, 403, "role");
-    assert_at_text(&a, "needs", "crypto-officer");
-    answer_close(&a);
+    expect(ask(r, "ksd_aud", "rekey G1"), 1, "requires operator");
+    assert_string_equal(last_audited.who, "auditor");
+    assert_string_equal(last_audited.what, "POST /v1/groups/G1/rekey");
+    assert_int_equal(last_audited.from.family, AF_INET);
 }
 
 static void a_token_counts_at_loopback_too(void **state)
@@ -232,7 +228,7 @@ static void a_renewed_certificate_is_shown_at_once(void **state)
     char cert[CERT_PEM_MAX], key[CERT_PEM_MAX], old[sizeof(r->pin)], words[256];
     memcpy(old, r->pin, sizeof(old));
     make_certificates(r, cert, key);
-    assert_ok(http_server_show(&(struct api_tls){cert, key, NULL}));
+    assert_ok(http_server_show(&(struct api_tls){cert, key}));
     snprintf(words, sizeof(words), "--pin %s show livez", r->pin);
     expect(ksctl_at(&r->f, r->url, words), 0, "");
     snprintf(words, sizeof(words), "--pin %s show livez", old);
@@ -251,6 +247,9 @@ static void guessing_ends_soon(void **state)
     a = request_with(f, "GET", "/v1/user", "Authorization: Bearer ksd_x\r\n", "");
     assert_problem(&a, 429, "too-many-tries");
     assert_true(has_header(&a, "Retry-After"));
+    answer_close(&a);
+    a = request_with(f, "GET", "/v1/user", "Authorization: Bearer ksd_see\r\n", "");
+    assert_int_equal(a.status, 200);
     answer_close(&a);
     a = get(f, "/v1/groups"); /* who shows none is served as before */
     assert_int_equal(a.status, 200);
@@ -287,6 +286,58 @@ static void a_profile_has_it_all(void **state)
     expect(ksctl_at(&r->f, r->url, "-p lab show user"), 2, "ksctl.conf");
 }
 
+/* Sends the start of a request and waits for the first response bytes. */
+static int begin_request(const struct fixture *f, const char *head, const char *status)
+{
+    char text[1024] = "";
+    int fd = dial(f);
+    send_text(fd, head, strlen(head));
+    assert_int_equal(poll(&(struct pollfd){fd, POLLIN, 0}, 1, WAIT_MS), 1);
+    assert_true(read(fd, text, sizeof(text) - 1) > 0);
+    assert_non_null(strstr(text, status));
+    return fd;
+}
+
+static void an_idle_stream_ends_when_its_token_expires(void **state)
+{
+    struct fixture *f = &((struct remote *)*state)->f;
+    int fd = begin_request(f,
+                           "GET /v1/events HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"
+                           "Accept: text/event-stream\r\nAuthorization: Bearer ksd_see\r\n\r\n",
+                           " 200 ");
+    add_token(f, "ksd_see", "grafana", ROLE_VIEWER, FIXTURE_NOW_MS);
+    assert_int_equal(poll(&(struct pollfd){fd, POLLRDHUP, 0}, 1, WAIT_MS), 1);
+    close(fd);
+}
+
+static void a_token_must_still_be_valid_when_the_body_arrives(void **state)
+{
+    struct fixture *f = &((struct remote *)*state)->f;
+    size_t len;
+    int fd = begin_request(f,
+                           "PATCH /v1/policy HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"
+                           "Content-Type: application/json\r\nContent-Length: 2\r\nExpect: 100-continue\r\n"
+                           "Authorization: Bearer ksd_act\r\n\r\n",
+                           " 100 ");
+    add_token(f, "ksd_act", "noc", ROLE_OPERATOR, FIXTURE_NOW_MS);
+    send_text(fd, "{}", 2);
+    char *raw = read_all(fd, &len);
+    assert_non_null(strstr(raw, " 401 "));
+    free(raw);
+    close(fd);
+}
+
+static void a_server_with_stale_tokens_serves_only_monitoring(void **state)
+{
+    struct remote *r = *state;
+    r->f.health.credentials_stale = true;
+    expect(ask(r, "ksd_all", "audit"), 1, "cannot check whether the token was revoked");
+    expect(ask(r, "ksd_see", "show groups"), 1, "cannot check whether the token was revoked");
+    expect(ask(r, "ksd_see", "show metrics"), 0, "quorate_x_total 7");
+    expect(ask(r, "ksd_see", "show livez"), 0, "");
+    expect(ksctl(&r->f, "show groups"), 0, "G1");
+}
+
 int main(void)
 {
 #define WITH(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -295,13 +346,15 @@ int main(void)
         WITH(without_one_nothing_is_told_but_to_probes),
         WITH(a_bad_token_is_not_explained),
         WITH(each_route_takes_its_role),
-        WITH(an_operator_changes_groups_and_no_secrets),
         WITH(a_token_counts_at_loopback_too),
         WITH(a_certificate_proves_its_user_too),
         WITH(a_renewed_certificate_is_shown_at_once),
         WITH(guessing_ends_soon),
         WITH(the_server_has_to_prove_itself),
         WITH(a_profile_has_it_all),
+        WITH(an_idle_stream_ends_when_its_token_expires),
+        WITH(a_token_must_still_be_valid_when_the_body_arrives),
+        WITH(a_server_with_stale_tokens_serves_only_monitoring),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

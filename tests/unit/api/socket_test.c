@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 #include <sys/un.h>
 
+#include "api/http/http_peer.h"
 #include "tests/unit/api/ksctl_run.h"
 
 struct doors {
@@ -201,6 +202,39 @@ static void who_fills_the_port_shuts_nobody_out_of_the_socket(void **state)
 
 #define CLOSED(test) cmocka_unit_test_setup_teardown(test, setup_closed, teardown_doors)
 
+static void a_closed_socket_has_no_owner(void **state)
+{
+    struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    socklen_t len = sizeof(at);
+    char name[PEER_NAME_MAX];
+    (void)state;
+    int listener = socket(AF_INET, SOCK_STREAM, 0), client = socket(AF_INET, SOCK_STREAM, 0);
+    assert_int_equal(bind(listener, (struct sockaddr *)&at, len), 0);
+    assert_int_equal(listen(listener, 1), 0);
+    assert_int_equal(getsockname(listener, (struct sockaddr *)&at, &len), 0);
+    assert_int_equal(connect(client, (struct sockaddr *)&at, len), 0);
+    int fd = accept(listener, NULL, NULL);
+    assert_true(http_peer_is_ours(fd, false, name));
+    shutdown(client, SHUT_WR); /* it still waits for the response */
+    assert_true(http_peer_is_ours(fd, false, name));
+    close(client);
+    assert_false(http_peer_is_ours(fd, false, name));
+    assert_string_equal(name, "");
+    close(fd);
+    close(listener);
+}
+
+static void a_read_only_port_sends_root_to_the_socket(void **state)
+{
+    struct doors *d = *state;
+    http_server_free(d->f.server);
+    d->f.options.port_read_only = true;
+    serve(d);
+    assert_ksctl_rekeys(d, NULL);
+    assert_status(request_with(&d->f, "POST", "/v1/groups/G1/rekey", "", ""), 403);
+    assert_status(get(&d->f, "/v1/audit"), 200);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -213,6 +247,9 @@ int main(void)
         CLOSED(ksctl_finds_the_socket),
         CLOSED(a_socket_that_cannot_be_made_opens_no_other_door),
         CLOSED(who_fills_the_port_shuts_nobody_out_of_the_socket),
+        cmocka_unit_test(a_closed_socket_has_no_owner),
+        cmocka_unit_test_setup_teardown(a_read_only_port_sends_root_to_the_socket, setup_closed,
+                                        teardown_doors),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -78,6 +78,8 @@ static void a_server_and_the_hooks_get_each_line(void **state)
     event(KS_NO_RSA_KEYS, "G1");
     assert_true(recv(udp, got[0], sizeof(got[0]) - 1, 0) > 0);
     assert_true(recv(unix_fd, got[1], sizeof(got[1]) - 1, 0) > 0);
+    event(DEBUG, "text chosen by a peer");
+    assert_int_equal(recv(unix_fd, got[1], sizeof(got[1]) - 1, MSG_DONTWAIT), -1);
     log_send_close();
     assert_non_null(
         strstr(got[0], "%GDOI-1-KS_NO_RSA_KEYS: RSA Key - get : Not found, Required for group G1"));

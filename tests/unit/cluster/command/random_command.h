@@ -291,6 +291,14 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
     case CMD_ACCESS_TOKEN_DROP:
         memset(c->u.access_token_drop.name, 'n', 1 + draw_below(d, ACCESS_NAME_MAX - 1));
         return;
+    case CMD_AUDIT_CLASSIFIED:
+        c->u.audit_classified.audit.record = draw_audit(d);
+        c->u.audit_classified.is_change = draw_below(d, 2) != 0;
+        return;
+    case CMD_AUDIT_RETENTION:
+        c->u.audit_retention.days = (uint16_t)draw_below(d, 4000);
+        c->u.audit_retention.max_mib = (uint16_t)draw_below(d, 300);
+        return;
     case CMD_AUDIT:
         c->u.audit.record = draw_audit(d);
         c->u.audit.mark = draw_mark(d);

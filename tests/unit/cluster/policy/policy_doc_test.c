@@ -55,10 +55,12 @@ static void a_difference_is_told_in_words(void **state)
         "group azure: name azure, was blue",
         "group azure: tek.transform aes256-gcm16, was aes256-sha256",
         "group azure: tek.lifetime_s 7200, was 3600",
-        "group azure: ACL changed, 1 entries, was 1",
+        "group blue: ACL entry 1 removed: permit ip 10.0.0.0/8 10.0.0.0/8",
+        "group azure: ACL entry 1 added: permit tcp 10.0.0.0/8 10.0.0.0/8",
         "group azure: member list added; only listed peers may register",
         "group azure: member 10.2.0.0/16 added",
         "group green added, identity 3",
+        "group green: ACL entry 1 added: permit ip 10.0.0.0/8 10.0.0.0/8",
     };
     assert_ok(policy_compare(from, to, &changes));
     for (size_t i = 0; i < changes->count; i++)
@@ -407,12 +409,36 @@ static void failed_allocations_are_told(void **state)
     assert_true(n > 30);
 }
 
+static void a_moved_acl_entry_is_the_only_one_reported(void **state)
+{
+    struct group_config before = test_config("blue", 1);
+    before.selector_count = POLICY_SELECTOR_MAX;
+    struct group_config after = before;
+    struct selector entry = {
+        .src = {addr_v4(10, 0, 0, 0), 8}, .dst = {addr_v4(10, 0, 0, 0), 8}, .protocol = 6};
+    for (size_t i = 0; i < POLICY_SELECTOR_MAX; i++) {
+        entry.dst_port++;
+        before.selectors[i] = after.selectors[(i + 1) % POLICY_SELECTOR_MAX] = entry;
+    }
+    struct policy *from = doc(*state, &before, 1), *to = doc(*state, &after, 1);
+    struct policy_changes *changes;
+    assert_ok(policy_compare(from, to, &changes));
+    assert_int_equal(changes->count, 2);
+    assert_string_equal(changes->items[0].text,
+                        "group blue: ACL entry 1 added: permit tcp 10.0.0.0/8 10.0.0.0/8 port 256");
+    assert_non_null(strstr(changes->items[1].text, "entry 256 removed"));
+    free(changes);
+    policy_free(from);
+    policy_free(to);
+}
+
 int main(void)
 {
 #define CASE(test) cmocka_unit_test_setup_teardown(test, policy_setup, ks_teardown)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_setting_of_a_group_has_a_row),
         CASE(a_difference_is_told_in_words),
+        CASE(a_moved_acl_entry_is_the_only_one_reported),
         CASE(a_key_that_takes_the_place_of_another_is_told_as_such),
         CASE(equal_keys_are_known_as_such_without_their_octets),
         CASE(edits_of_different_settings_are_both_kept),

@@ -1,0 +1,204 @@
+/* ks_audit.c - appends to the audit log and enforces its retention. storage/audit_chain.h describes the
+ * layout. Records exist only as rows, so nothing is archived when commands are applied without a store. */
+#include <string.h>
+
+#include "cluster/state/ks_write.h"
+
+enum {
+    EXPIRE_BATCH_MAX =
+        256, /* records deleted by one command, so that a lowered limit does not stall the loop */
+    DAY_MS = 86400000,
+};
+
+struct stored {
+    struct audit_record record;
+    uint8_t hash[ACCESS_HASH_LEN];
+    size_t len;
+};
+
+struct search {
+    uint64_t about;
+    struct stored *out;
+    err_t err;
+};
+
+static bool visit(void *context, struct bytes key, struct bytes value)
+{
+    struct search *search = context;
+    (void)key;
+    if (audit_record_decode(&search->out->record, value) != E_OK) {
+        search->err = E_CORRUPT;
+        return false;
+    }
+    if (search->about != 0 && search->out->record.about != search->about)
+        return true;
+    search->out->len = value.len;
+    search->err = audit_row_hash(value, search->out->hash);
+    return false;
+}
+
+/* Finds the first record numbered from or higher; if about is not 0, the first outcome of that request. */
+static err_t find(const struct ks_apply *a, uint64_t from, uint64_t about, struct stored *out)
+{
+    struct search search = {about, out, E_NOT_FOUND};
+    struct row_key key = audit_row_key(from);
+    err_t err = store_each(a->txn, TABLE_AUDIT, row_key_bytes(&key), visit, &search);
+    return err != E_OK ? err : search.err;
+}
+
+static void delete_record(struct ks_apply *a, uint64_t number)
+{
+    struct row_key key = audit_row_key(number);
+    ks_drop(a, TABLE_AUDIT, &key);
+}
+
+/* A request is classified by its outcome. One without an outcome may have taken effect. */
+static bool describes_change(const struct ks_apply *a, const struct audit_record *record)
+{
+    struct stored outcome = {.record = *record};
+    if (record->kind == AUDIT_ASKED && find(a, record->number + 1, record->number, &outcome) != E_OK)
+        return true;
+    return outcome.record.sealed ? outcome.record.is_change : outcome.record.kind == AUDIT_DONE;
+}
+
+/* A row that was tampered with is archived under the hash it should have, so that it keeps failing
+ * verification. */
+static err_t archive_or_delete(struct ks_apply *a, uint64_t number)
+{
+    struct audit_archive *archive = &a->state->audit.archive;
+    struct stored row = {0}, next = {0};
+    if (find(a, number, 0, &row) != E_OK || find(a, number + 1, 0, &next) != E_OK)
+        return E_CORRUPT;
+    archive->through = number;
+    if (memcmp(row.hash, next.record.previous, ACCESS_HASH_LEN) == 0 && !describes_change(a, &row.record)) {
+        delete_record(a, number);
+        return E_OK;
+    }
+    archive->bytes += row.len;
+    return audit_digest_extend(archive->digest, next.record.previous);
+}
+
+static err_t expire(struct ks_apply *a)
+{
+    struct ks_audit *audit = &a->state->audit;
+    struct audit_archive *archive = &audit->archive;
+    for (unsigned deleted = 0;; deleted++) {
+        struct stored oldest = {0};
+        err_t err = find(a, 1, 0, &oldest);
+        if (err != E_OK)
+            return err;
+        audit->first = oldest.record.number;
+        bool expired = oldest.record.time_ms + (uint64_t)archive->days * DAY_MS < a->now_ms;
+        bool full = archive->bytes > (uint64_t)archive->max_mib << 20;
+        if (audit->first > archive->through || deleted == EXPIRE_BATCH_MAX || (!expired && !full))
+            return E_OK;
+        err = audit_digest_extend(archive->base, oldest.hash);
+        if (err != E_OK)
+            return err;
+        archive->bytes -= oldest.len < archive->bytes ? oldest.len : archive->bytes;
+        archive->evicted += !expired;
+        delete_record(a, audit->first);
+    }
+}
+
+static void put_archive(struct ks_apply *a)
+{
+    uint8_t buf[ACCESS_ROW_MAX];
+    struct writer w = writer_over(buf, sizeof(buf));
+    struct row_key key = audit_row_key(0);
+    audit_archive_encode(&w, &a->state->audit.archive);
+    if (a->txn != NULL)
+        store_put(a->txn, TABLE_AUDIT, row_key_bytes(&key), writer_bytes(&w));
+}
+
+/* Enforces retention and seals the result into the new record. */
+static err_t make_room(struct ks_apply *a, struct audit_record *record)
+{
+    struct ks_audit *audit = &a->state->audit;
+    record->sealed = a->state->level >= AUDIT_ARCHIVE_LEVEL;
+    if (!record->sealed) {
+        if (record->number - audit->first >= AUDIT_MAX)
+            delete_record(a, audit->first++);
+        return E_OK;
+    }
+    if (audit->archive.days == 0)
+        audit->archive = (struct audit_archive){.days = AUDIT_DAYS_DEFAULT, .max_mib = AUDIT_MIB_DEFAULT};
+    if (a->txn != NULL && record->number > AUDIT_MAX &&
+        (archive_or_delete(a, record->number - AUDIT_MAX) != E_OK || expire(a) != E_OK))
+        return store_error(a->txn) != E_OK ? store_error(a->txn) : E_CORRUPT;
+    put_archive(a);
+    return audit_archive_seal(&audit->archive, record->seal);
+}
+
+static err_t append(struct ks_apply *a, const struct cmd_audit *c, bool is_change)
+{
+    struct ks_audit *audit = &a->state->audit;
+    struct audit_record record = c->record;
+    uint8_t buf[AUDIT_ROW_MAX];
+    err_t err = record.kind == AUDIT_ASKED ? ks_operation_repeated(a, &c->mark) : E_OK;
+    if (err != E_OK)
+        return err;
+    record.number = audit->last + 1;
+    record.time_ms = a->now_ms;
+    record.is_change = is_change;
+    memcpy(record.previous, audit->hash, ACCESS_HASH_LEN);
+    if (audit->first == 0)
+        audit->first = 1;
+    err = make_room(a, &record);
+    struct writer w = writer_over(buf, sizeof(buf));
+    audit_record_encode(&w, &record);
+    if (err == E_OK)
+        err = writer_end(&w);
+    if (err == E_OK)
+        err = audit_row_hash(writer_bytes(&w), audit->hash);
+    if (err != E_OK)
+        return err;
+    struct row_key key = audit_row_key(record.number);
+    if (a->txn != NULL)
+        store_put(a->txn, TABLE_AUDIT, row_key_bytes(&key), writer_bytes(&w));
+    audit->last = record.number;
+    a->result->revision = record.number;
+    if (record.kind == AUDIT_ASKED)
+        return ks_operation_begin(a, record.number, &c->mark);
+    ks_operation_end(a, c);
+    return E_OK;
+}
+
+err_t ks_apply_audit(struct ks_apply *a, const struct cmd_audit *c)
+{
+    return append(a, c, c->record.kind == AUDIT_DONE);
+}
+
+err_t ks_apply_audit_classified(struct ks_apply *a, const struct cmd_audit_classified *c)
+{
+    return append(a, &c->audit, c->is_change);
+}
+
+err_t ks_apply_audit_retention(struct ks_apply *a, const struct cmd_audit_retention *c)
+{
+    if (c->days == 0 || c->max_mib == 0)
+        return E_RANGE;
+    a->state->audit.archive.days = c->days;
+    a->state->audit.archive.max_mib = c->max_mib;
+    put_archive(a);
+    return E_OK;
+}
+
+err_t ks_load_audit(struct ks_state *state, struct bytes key, struct bytes value)
+{
+    struct ks_audit *audit = &state->audit;
+    struct audit_record record;
+    struct row_key own = audit_row_key(0);
+    if (bytes_equal(row_key_bytes(&own), key))
+        return audit_archive_decode(&audit->archive, value);
+    if (audit_record_decode(&record, value) != E_OK)
+        return E_CORRUPT;
+    own = audit_row_key(record.number);
+    bool may_follow_gap = audit->last == 0 || record.number <= audit->archive.through + 1;
+    if (!bytes_equal(row_key_bytes(&own), key) || (!may_follow_gap && record.number != audit->last + 1))
+        return E_CORRUPT;
+    if (audit->first == 0)
+        audit->first = record.number;
+    audit->last = record.number;
+    return record.number > audit->archive.through ? audit_row_hash(value, audit->hash) : E_OK;
+}

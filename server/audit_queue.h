@@ -1,0 +1,24 @@
+/* audit_queue.h - audit records that wait to be committed: denied requests, changes local to this server, and
+ * outcomes whose first proposal failed. Thread-safe. */
+#ifndef SERVER_AUDIT_QUEUE_H
+#define SERVER_AUDIT_QUEUE_H
+
+#include "storage/record_access.h"
+
+/* Changes and other records each have this much room, so that denials cannot crowd out changes. */
+enum { AUDIT_QUEUE_MAX = 4096 };
+
+struct audit_queue;
+
+err_t audit_queue_open(struct audit_queue **out) MUST_USE;
+void audit_queue_free(struct audit_queue *queue); /* NULL is allowed */
+/* Copies the record. E_FULL, E_NO_MEMORY. */
+err_t audit_queue_push(struct audit_queue *queue, const struct audit_record *record) MUST_USE;
+/* Removes the oldest change or, if there is none, the oldest other record. False if the queue is empty. */
+bool audit_queue_pop(struct audit_queue *queue, struct audit_record *out);
+
+/* Move the records to a file in dir at shutdown, and back at startup. Both block. */
+err_t audit_queue_save(struct audit_queue *queue, const char *dir) MUST_USE;
+err_t audit_queue_load(struct audit_queue *queue, const char *dir) MUST_USE;
+
+#endif
