@@ -47,7 +47,9 @@ struct cluster_options {
     const struct level_build *build; /* NULL: level_own */
     /* Family 0: a cluster of one without a port. Else peers connect here (TCP); join requests go to the next port. */
     struct endpoint listen;
-    struct addr advertise; /* where peers and members reach this server; family 0: listen's address */
+    struct addr advertise; /* where peers reach this server; family 0: listen's address */
+    struct host_port member_endpoint; /* where members reach it; empty host: member_address; port 0: 848 */
+    struct addr member_address;       /* family 0: the address that peers use */
     char name[HOST_TEXT_MAX]; /* the DNS name that peers dial, or empty; advertise is then its address */
     bool name_is_local;       /* this server listens on that address, as opposed to being behind NAT */
     uint8_t priority;      /* 0: CLUSTER_PRIORITY */

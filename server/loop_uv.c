@@ -311,6 +311,8 @@ err_t server_cluster_open(struct server *server, const struct cluster_origin *or
                                       .loop = &server->loop,
                                       .listen = server->config->cluster,
                                       .advertise = server->config->advertise,
+                                      .member_endpoint = server->config->member_endpoint,
+                                      .member_address = server->config->member_address,
                                       .priority = server->config->priority,
                                       .election_ms = server->config->election_ms,
                                       .authority = server->config->api.remote_count > 0,

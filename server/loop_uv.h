@@ -23,4 +23,7 @@ err_t server_open(struct server **out, const struct server_options *options) MUS
 err_t server_run(struct server *server) MUST_USE;
 void server_free(struct server *server); /* NULL is fine */
 
+/* Returns false and explains on stderr if the HTTPS certificate and key files are readable but unusable. */
+bool server_web_check(const struct config_api *api);
+
 #endif

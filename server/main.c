@@ -176,6 +176,15 @@ static void open_traces(const struct ksd_config *config)
     log_send_open(&config->log, "ksd");
 }
 
+/* Only a warning: a server must be able to restart during a DNS outage. */
+static void resolve_advertised_name(struct ksd_config *config)
+{
+    const char *why = config_advertise_resolve(config);
+    if (why != NULL)
+        conf_fail(NULL, conf_notes_next(&config->notes), "node.advertise: cannot resolve %s: %s",
+                  config->member_endpoint.host, why);
+}
+
 static int serve(struct arguments *arguments, struct ksd_config *config, err_t locked)
 {
     struct event_ring *ring = NULL;
@@ -269,7 +278,7 @@ static void test_names(const struct ksd_config *config)
 
 static bool test_keys(const struct ksd_config *config, const struct service_user *user)
 {
-    bool good = service_user_enter(user) == E_OK && key_files_good(config);
+    bool good = service_user_enter(user) == E_OK && key_files_good(config) && server_web_check(&config->api);
     service_user_leave(user);
     return good;
 }
@@ -277,8 +286,11 @@ static bool test_keys(const struct ksd_config *config, const struct service_user
 /* With a configuration that was read. */
 static int run(struct arguments *arguments, struct ksd_config *config, const struct service_user *user, err_t locked)
 {
-    if (!arguments->test && arguments->restore == NULL)
+    resolve_advertised_name(config);
+    if (!arguments->test && arguments->restore == NULL) {
+        (void)server_web_check(&config->api); /* Members are served even if HTTPS cannot start. */
         return serve_alone(arguments, config, locked);
+    }
     int code = EXIT_GOOD;
     if (arguments->test && event_add_sink(event_sink_stderr, NULL) == E_OK) {
         conf_notes_tell(&config->notes);

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <syslog.h>
 #include <unistd.h>
 
 #include "base/text/hex.h"
@@ -45,6 +46,20 @@ static err_t read_text(const char *path, char **out)
     return *out != NULL ? E_OK : E_NO_MEMORY;
 }
 
+bool server_web_check(const struct config_api *api)
+{
+    struct web_texts texts = {0};
+    struct cert_prints prints;
+    bool readable = api->certificate_file[0] != '\0' && read_text(api->certificate_file, &texts.certificate) == E_OK &&
+                    read_text(api->key_file, &texts.key) == E_OK;
+    err_t err = readable ? cert_pem_prints(texts.certificate, texts.key, &prints) : E_OK;
+    texts_close(&texts);
+    if (err != E_OK)
+        fprintf(stderr, "%sksd: api.certificate_file \"%s\" with api.key_file \"%s\": %s\n", event_priority(LOG_ERR),
+                api->certificate_file, api->key_file, err_text(err));
+    return err == E_OK;
+}
+
 static void add_name(char names[CERT_WEB_NAMES_MAX], const char *kind, const char *text)
 {
     size_t len = strlen(names);
@@ -59,6 +74,12 @@ static bool has_name(const char *names, const char *text)
     while (at != NULL && (at[-1] != ':' || (at[len] != ',' && at[len] != '\0')))
         at = strstr(at + 1, text);
     return at != NULL;
+}
+
+static void add_host(char names[CERT_WEB_NAMES_MAX], const char *host)
+{
+    if (host[0] != '\0' && !has_name(names, host))
+        add_name(names, host_is_name(host) ? "DNS" : "IP", host);
 }
 
 /* "|-- 10.1.11.2", and below it "/32 host LOCAL": an address of this machine. */
@@ -101,19 +122,22 @@ static void add_all(char names[CERT_WEB_NAMES_MAX], int family)
 }
 
 /* Whatever people may write behind https://. */
-static void names_of(const struct config_api *api, char names[CERT_WEB_NAMES_MAX])
+static void names_of(const struct ksd_config *config, char names[CERT_WEB_NAMES_MAX])
 {
+    const struct config_api *api = &config->api;
     static const uint8_t none[16];
     char text[ADDR_TEXT_MAX], host[65] = "";
     snprintf(names, CERT_WEB_NAMES_MAX, "DNS:localhost");
     if (gethostname(host, sizeof(host) - 1) == 0 && host[0] != '\0' && strpbrk(host, ",:_ ") == NULL)
         add_name(names, "DNS", host);
+    add_host(names, config->member_endpoint.host);
+    add_host(names, config->advertise.family != 0 ? addr_format(&config->advertise, text) : config->advertise_name);
     for (size_t i = 0; i < api->remote_count; i++) {
         const struct addr *addr = &api->remote[i].addr;
         if (memcmp(addr->bytes, none, addr->family == AF_INET ? 4 : 16) == 0)
             add_all(names, addr->family);
         else
-            add_name(names, "IP", addr_format(addr, text));
+            add_host(names, addr_format(addr, text));
     }
     size_t len = strlen(names);
     if (api->names[0] != '\0' && len + strlen(api->names) + 2 < CERT_WEB_NAMES_MAX)
@@ -126,7 +150,7 @@ static err_t make_texts(struct server *server, struct web_texts *out)
     struct web_certificate *made = calloc(1, sizeof(*made));
     if (made == NULL)
         return E_NO_MEMORY;
-    names_of(&server->config->api, names);
+    names_of(server->config, names);
     err_t err = server->cluster != NULL ? cluster_web_certificate(server->cluster, names, made) : E_AGAIN;
     if (err == E_OK) {
         out->certificate = strdup(made->cert);

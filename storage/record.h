@@ -332,6 +332,7 @@ struct node_record {
     struct node_cert cert;
     uint8_t next_cert[NODE_FINGERPRINT_LEN]; /* issued to it, and not shown yet; zeros: none. Since level 2 */
     char host[HOST_TEXT_MAX]; /* DNS name for its peers, or empty; cluster.addr is then the last known address. Since level 3 */
+    struct host_port advertised; /* for members; empty host: address on the standard port. Since level 3 */
 };
 /* How Raft calls a node: the first 8 octets of its id, big-endian. 0 is nobody. */
 uint64_t node_raft_id(const uint8_t node_id[NODE_ID_LEN]);

@@ -6,6 +6,7 @@ enum {
     NODE_VERSION = 2,      /* 1: without priority_set and cert */
     NODE_VERSION_NEXT = 3, /* with next_cert, which only level 2 has */
     NODE_VERSION_HOST = 4, /* with next_cert and host, from level 3 */
+    NODE_VERSION_ADVERTISED = 5, /* also with advertised, from level 3; host may be empty */
 };
 
 uint64_t node_raft_id(const uint8_t node_id[NODE_ID_LEN])
@@ -36,10 +37,20 @@ void node_cert_decode(struct reader *r, struct node_cert *out)
     out->not_after_s = read_u64(r);
 }
 
+/* The oldest format that holds the record, so that older builds can read it during an upgrade. */
+static uint8_t oldest_version(const struct node_record *r)
+{
+    if (r->advertised.host[0] != '\0')
+        return NODE_VERSION_ADVERTISED;
+    if (r->host[0] != '\0')
+        return NODE_VERSION_HOST;
+    return has_next(r) ? NODE_VERSION_NEXT : NODE_VERSION;
+}
+
 void node_record_encode(struct writer *w, const struct node_record *r)
 {
-    bool next = has_next(r), named = r->host[0] != '\0';
-    write_u8(w, named ? NODE_VERSION_HOST : next ? NODE_VERSION_NEXT : NODE_VERSION);
+    uint8_t version = oldest_version(r);
+    write_u8(w, version);
     write_bytes(w, BYTES_OF(r->id));
     write_u8(w, (uint8_t)r->role);
     write_u8(w, r->priority);
@@ -49,10 +60,16 @@ void node_record_encode(struct writer *w, const struct node_record *r)
     write_u64(w, r->request);
     bool_encode(w, r->priority_set);
     node_cert_encode(w, &r->cert);
-    if (next || named)
+    if (version >= NODE_VERSION_NEXT)
         write_bytes(w, BYTES_OF(r->next_cert));
-    if (named)
+    if (version >= NODE_VERSION_ADVERTISED)
+        bool_encode(w, r->host[0] != '\0');
+    if (r->host[0] != '\0')
         name_encode(w, r->host, sizeof(r->host));
+    if (version >= NODE_VERSION_ADVERTISED) {
+        name_encode(w, r->advertised.host, sizeof(r->advertised.host));
+        write_u16(w, r->advertised.port);
+    }
 }
 
 err_t node_record_decode(struct node_record *out, struct bytes row)
@@ -60,7 +77,7 @@ err_t node_record_decode(struct node_record *out, struct bytes row)
     *out = (struct node_record){0};
     struct reader r = reader_over(row);
     uint8_t version = read_u8(&r);
-    if ((version < RECORD_VERSION || version > NODE_VERSION_HOST) && r.err == E_OK)
+    if ((version < RECORD_VERSION || version > NODE_VERSION_ADVERTISED) && r.err == E_OK)
         reader_fail(&r, E_BAD_VERSION);
     read_into(&r, out->id, sizeof(out->id));
     out->role = enum_decode(&r, NODE_STANDBY);
@@ -78,9 +95,15 @@ err_t node_record_decode(struct node_record *out, struct bytes row)
         read_into(&r, out->next_cert, sizeof(out->next_cert));
         reader_require(&r, version > NODE_VERSION_NEXT || has_next(out));
     }
-    if (version >= NODE_VERSION_HOST) {
+    if (version == NODE_VERSION_HOST || (version >= NODE_VERSION_ADVERTISED && bool_decode(&r))) {
         name_decode(&r, out->host, sizeof(out->host));
         reader_require(&r, host_is_name(out->host));
+    }
+    if (version >= NODE_VERSION_ADVERTISED) {
+        char canonical[HOST_TEXT_MAX];
+        name_decode(&r, out->advertised.host, sizeof(out->advertised.host));
+        out->advertised.port = read_u16(&r);
+        reader_require(&r, host_parse(canonical, out->advertised.host) == E_OK && out->advertised.port != 0);
     }
     return reader_end(&r);
 }

@@ -221,7 +221,7 @@ void cluster_twin_hear(struct cluster *c, const struct peer *peer, enum transpor
     memcpy(c->memory.twin_by, peer->id, NODE_ID_LEN);
     raft_node_silence(c->node, true);
     if (row != NULL)
-        addr_format(&row->address, first);
+        addr_format(&row->cluster.addr, first);
     event(KS_TWIN, hex_text(id, c->node_id, SHOWN_LEN), first, addr_format(&here, own));
     cluster_set_ready(c, false, cluster_silent(c));
 }

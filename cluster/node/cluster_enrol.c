@@ -122,7 +122,19 @@ static err_t open_token(const struct enrolling *e, const struct psk_record **row
     return err == E_OK ? enrol_request_check(&e->request, key) : err;
 }
 
-static err_t fill_grant(const struct cluster *c, const struct psk_record *row, struct enrol_grant *grant)
+/* Older members receive no ports and reject duplicates, so servers on one host are listed once. */
+static void add_server(struct enrol_grant *grant, const struct node_record *node, bool with_endpoints)
+{
+    for (size_t i = 0; i < grant->server_count && !with_endpoints; i++) {
+        if (addr_equal(&grant->servers[i], &node->address))
+            return;
+    }
+    grant->endpoints[grant->server_count] = node->advertised;
+    grant->servers[grant->server_count++] = node->address;
+}
+
+static err_t fill_grant(const struct cluster *c, const struct psk_record *row, bool with_endpoints,
+                        struct enrol_grant *grant)
 {
     const struct ks_group *group = ks_state_group(&c->state, row->enrolment.group_id);
     if (group == NULL)
@@ -132,7 +144,7 @@ static err_t fill_grant(const struct cluster *c, const struct psk_record *row, s
     for (size_t i = 0; i < c->state.node_count && grant->server_count < ENROL_SERVER_MAX; i++) {
         const struct node_record *node = &c->state.nodes[i];
         if (node->role != NODE_WITNESS && node->address.family == row->peer.addr.family)
-            grant->servers[grant->server_count++] = node->address;
+            add_server(grant, node, with_endpoints);
     }
     return ks_psk_open(&c->state, c->wrap, row, &grant->psk);
 }
@@ -148,7 +160,7 @@ static void answer_now(const struct enrolling *e)
     struct enrol_grant grant = {0};
     err_t err = open_token(e, &row, &key);
     if (err == E_OK)
-        err = fill_grant(e->c, row, &grant);
+        err = fill_grant(e->c, row, e->request.wants_endpoints, &grant);
     if (err == E_OK)
         err = enrol_answer_make(&e->request, &key, &grant, answer, &len);
     if (err == E_OK) {

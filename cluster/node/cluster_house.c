@@ -32,6 +32,22 @@ static bool next_primary(struct cluster *c, uint8_t out[NODE_ID_LEN])
     return coop_elect(&c->state, signs, count, c->lead.since_ms, now_ms, cluster_dead_ms(c), out);
 }
 
+/* An address on the standard port needs no endpoint, and so fits the row format of every level. */
+static void set_member_address(const struct cluster *c, struct node_record *row)
+{
+    struct host_port at = c->options.member_endpoint;
+    bool named = host_is_name(at.host);
+    bool unresolved = named && strcmp(at.host, c->options.name) != 0;
+    if (c->options.member_address.family != 0)
+        row->address = c->options.member_address;
+    else if (!unresolved || row->address.family == 0) /* Otherwise the last known address stays. */
+        row->address = cluster_own_address(c);
+    if (!named)
+        addr_format(&row->address, at.host);
+    bool needed = named || (at.port != 0 && at.port != GDOI_PORT);
+    row->advertised = needed && c->state.level >= NODE_NAMES_LEVEL ? at : (struct host_port){0};
+}
+
 /* What this server's own row should say. */
 static bool self_differs(const struct cluster *c, struct node_record *out)
 {
@@ -41,13 +57,14 @@ static bool self_differs(const struct cluster *c, struct node_record *out)
     if (row == NULL || !row->priority_set)
         out->priority = c->options.priority != 0 ? c->options.priority : CLUSTER_PRIORITY;
     out->cluster = (struct endpoint){cluster_own_address(c), c->options.listen.port};
-    out->address = cluster_own_address(c);
+    set_member_address(c, out);
     if (c->state.level >= NODE_NAMES_LEVEL)
         memcpy(out->host, c->options.name, sizeof(out->host));
     if (row != NULL && strcmp(row->host, out->host) != 0)
         return true;
     return row == NULL || row->priority != out->priority || !endpoint_equal(&row->cluster, &out->cluster) ||
-           !addr_equal(&row->address, &out->address);
+           !addr_equal(&row->address, &out->address) ||
+           host_port_compare(&row->advertised, &out->advertised) != 0;
 }
 
 static void open_transport(struct cluster *c)

@@ -112,6 +112,13 @@ static bool read_host(const char *text, char host[GM_HOST_MAX], uint16_t *port)
     return dot != NULL && isalpha((unsigned char)dot[1]) != 0;
 }
 
+bool gm_config_accepts_name(const char *name)
+{
+    char host[GM_HOST_MAX];
+    uint16_t port;
+    return read_host(name, host, &port);
+}
+
 /* An address, or a name to be looked up: its address is zeros until then. */
 static bool read_place(struct gm_config *out, size_t at, const char *text)
 {

@@ -104,6 +104,8 @@ struct gm_config {
 err_t gm_config_load(struct gm_config *out, const char *path, struct conf_error *error) MUST_USE;
 /* False: its name was not found yet. */
 bool gm_config_knows_server(const struct gm_config *config, size_t at);
+/* True if the list "servers" accepts this DNS name. */
+bool gm_config_accepts_name(const char *name);
 /* What we call ourselves towards the key servers, if a certificate says nothing else. */
 struct identity gm_config_identity(const struct gm_config *config);
 /* As what to register with that key server; borrows the configuration. */

@@ -20,7 +20,7 @@ enum {
 enum { EXIT_OK = 0, EXIT_FAILED = 1 };
 
 struct asked {
-    struct endpoint servers[ENROL_ASK_MAX];
+    struct host_port servers[ENROL_ASK_MAX];
     size_t server_count;
     struct enrol_token token;
     struct enrol_site site;
@@ -31,7 +31,7 @@ struct asked {
 static void usage(void)
 {
     fprintf(stderr,
-            "usage: gm-agent [-c FILE] enrol --server ADDRESS[:PORT] --token TOKEN|-\n"
+            "usage: gm-agent [-c FILE] enrol --server HOST[:PORT] --token TOKEN|-\n"
             "           [--lan INTERFACE]... [--wan INTERFACE] [--backend user|xfrm|none] [--force]\n");
 }
 
@@ -61,8 +61,8 @@ static bool add_server(struct asked *a, const char *text)
 {
     if (a->server_count == ENROL_ASK_MAX)
         return complain("--server: too many key servers", "");
-    if (endpoint_parse(&a->servers[a->server_count], text, ENROL_PORT) != E_OK)
-        return complain("--server: expected an address, or address:port", text);
+    if (host_port_parse(&a->servers[a->server_count], text, ENROL_PORT) != E_OK)
+        return complain("--server: expected a DNS name or address, with an optional port", text);
     a->server_count++;
     return true;
 }
@@ -199,21 +199,28 @@ static bool may_go_better(err_t err)
     return err == E_TIMEOUT || err == E_IO || err == E_NO_QUORUM || err == E_NOT_PRIMARY || err == E_LIMIT;
 }
 
-static err_t ask_all(const struct asked *a, struct enrol_grant *grant)
+static err_t ask_all(const struct asked *a, struct enrol_grant *grant, struct addr *answered)
 {
     struct dh_key *dh = NULL;
     uint8_t request[ENROL_REQUEST_MAX];
     size_t len = 0;
-    char text[ADDR_TEXT_MAX];
+    char text[HOST_PORT_TEXT_MAX];
     err_t err = enrol_request_make(&a->token, &rng_system, &dh, request, &len);
     if (err != E_OK)
         return err;
     for (size_t i = 0; i < ROUND_MAX * a->server_count; i++) {
-        const struct endpoint *at = &a->servers[i % a->server_count];
-        err = ask_one(a, at, dh, (struct bytes){request, len}, grant);
+        const struct host_port *at = &a->servers[i % a->server_count];
+        struct host_addresses found;
+        host_resolve(at->host, AF_UNSPEC, &found);
+        err = E_IO;
+        for (size_t j = 0; j < found.count && may_go_better(err); j++) {
+            *answered = found.list[j];
+            err = ask_one(a, &(struct endpoint){*answered, at->port}, dh, (struct bytes){request, len}, grant);
+        }
         if (err == E_OK)
             break;
-        fprintf(stderr, "gm-agent: %s: %s\n", endpoint_format(at, text), err_text(err));
+        fprintf(stderr, "gm-agent: %s: %s\n", host_port_format(at, text),
+                found.count > 0 ? err_text(err) : found.error);
         if (!may_go_better(err))
             break;
     }
@@ -221,15 +228,36 @@ static err_t ask_all(const struct asked *a, struct enrol_grant *grant)
     return err;
 }
 
-/* The server that was asked goes to the head of the list: that one is reached from here. */
-static void put_first(struct enrol_grant *grant, const struct addr *asked)
+/* The server that answered goes first, because it is known to be reachable. */
+static void put_first(struct enrol_grant *grant, const struct addr *answered)
 {
-    for (size_t i = 1; i < grant->server_count; i++) {
-        if (!addr_equal(&grant->servers[i], asked))
-            continue;
-        memmove(&grant->servers[1], &grant->servers[0], i * sizeof(grant->servers[0]));
-        grant->servers[0] = *asked;
+    size_t i = 0;
+    while (i < grant->server_count && !addr_equal(&grant->servers[i], answered))
+        i++;
+    if (i == grant->server_count)
         return;
+    struct host_port endpoint = grant->endpoints[i];
+    memmove(&grant->servers[1], &grant->servers[0], i * sizeof(grant->servers[0]));
+    memmove(&grant->endpoints[1], &grant->endpoints[0], i * sizeof(grant->endpoints[0]));
+    grant->servers[0] = *answered;
+    grant->endpoints[0] = endpoint;
+}
+
+/* A name may be private to the servers' network. Such a server is configured by address. */
+static void replace_unusable_names(struct enrol_grant *grant)
+{
+    for (size_t i = 0; i < grant->server_count; i++) {
+        char *host = grant->endpoints[i].host, address[ADDR_TEXT_MAX];
+        struct host_addresses found = {.error = "too long or not fully qualified"};
+        if (!host_is_name(host))
+            continue;
+        if (gm_config_accepts_name(host))
+            host_resolve(host, grant->servers[i].family, &found);
+        if (found.count > 0)
+            continue;
+        fprintf(stderr, "gm-agent: warning: cannot use the key server name %s (%s); using %s\n", host, found.error,
+                addr_format(&grant->servers[i], address));
+        snprintf(host, HOST_TEXT_MAX, "%s", address);
     }
 }
 
@@ -237,9 +265,11 @@ static int enrol(struct asked *a)
 {
     struct enrol_grant grant = {0};
     struct conf_error error = {0};
-    if (ask_all(a, &grant) != E_OK)
+    struct addr answered = {0};
+    if (ask_all(a, &grant, &answered) != E_OK)
         return EXIT_FAILED;
-    put_first(&grant, &a->servers[0].addr);
+    put_first(&grant, &answered);
+    replace_unusable_names(&grant);
     err_t err = enrol_install(&a->site, &grant, a->config_path, &error);
     if (err == E_OK)
         printf("Enrolled in group %s; wrote %s and %s. Start the agent: systemctl enable --now gm-agent\n",

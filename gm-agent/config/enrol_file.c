@@ -41,6 +41,26 @@ static err_t put_identity(char out[ENROL_CONFIG_MAX], const struct identity *ide
     return E_OK;
 }
 
+static const char *server_text(const struct enrol_grant *grant, size_t i, char out[HOST_PORT_TEXT_MAX])
+{
+    const struct host_port *at = &grant->endpoints[i];
+    if (at->host[0] == '\0')
+        return addr_format(&grant->servers[i], out);
+    return at->port == GDOI_PORT ? at->host : host_port_format(at, out);
+}
+
+/* Two servers can share an entry while one replaces the other, and the configuration rejects duplicates. */
+static void put_servers(char out[ENROL_CONFIG_MAX], const struct enrol_grant *grant)
+{
+    const char *list = out + strlen(out);
+    for (size_t i = 0; i < grant->server_count; i++) {
+        char text[HOST_PORT_TEXT_MAX], quoted[HOST_PORT_TEXT_MAX + 2];
+        snprintf(quoted, sizeof(quoted), "\"%s\"", server_text(grant, i, text));
+        if (strstr(list, quoted) == NULL)
+            put(out, "%s%s", i > 0 ? ", " : "", quoted);
+    }
+}
+
 err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant *grant,
                         char out[ENROL_CONFIG_MAX])
 {
@@ -54,8 +74,7 @@ err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant 
     if (err != E_OK)
         return err;
     put(out, "; };\nservers = ( ");
-    for (size_t i = 0; i < grant->server_count; i++)
-        put(out, "%s\"%s\"", i > 0 ? ", " : "", addr_format(&grant->servers[i], text));
+    put_servers(out, grant);
     put(out, " );\nlocal = { address = \"%s\"; };\npsk_file = \"%s\";\n", addr_format(&site->member, text),
         site->psk_path);
     put(out, "datapath = { backend = \"%s\"; ", site->backend);

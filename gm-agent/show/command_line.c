@@ -61,7 +61,7 @@ static const struct {
      NULL, COMMAND_LINE_OPEN},
     {"enrol ...",
      "Enrol this host and write its configuration\n"
-     "--server ADDRESS[:PORT]  key server (required; up to 4; default port 8482)\n"
+     "--server HOST[:PORT]     key server (required; up to 4; default port 8482)\n"
      "--token TOKEN            from \"ksctl enrol token\" (required; - reads stdin)\n"
      "--lan INTERFACE          protected interface (repeatable; default: detect)\n"
      "--wan INTERFACE          uplink interface (default: detect)\n"

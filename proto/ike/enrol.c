@@ -7,9 +7,10 @@
 #include "proto/crypto/cipher.h"
 #include "proto/crypto/prf.h"
 
-enum { KIND_REQUEST = 1, KIND_ANSWER = 2, KIND_REFUSAL = 3, HEAD_LEN = 4 + 2 + 1 };
+enum { KIND_REQUEST = 1, KIND_ANSWER = 2, KIND_REFUSAL = 3, KIND_ANSWER_ENDPOINTS = 4, HEAD_LEN = 4 + 2 + 1 };
 
 static const uint8_t magic[4] = {'Q', 'R', 'T', 'E'};
+static const uint8_t endpoints_marker[8] = {'Q', 'R', 'T', 'E', 'h', 'o', 's', 't'};
 static const char token_prefix[] = "qe1.";
 enum { PREFIX_LEN = sizeof(token_prefix) - 1, SECRET_TEXT_LEN = 2 * ENROL_SECRET_LEN };
 
@@ -113,6 +114,20 @@ static void read_addr(struct reader *r, struct addr *out)
     reader_require(r, r->err == E_OK && addr_from_bytes(out, raw) == E_OK);
 }
 
+static void write_endpoint(struct writer *w, const struct host_port *at)
+{
+    char text[HOST_PORT_TEXT_MAX];
+    write_block(w, bytes_of_text(at->host[0] != '\0' ? host_port_format(at, text) : ""));
+}
+
+static void read_endpoint(struct reader *r, struct host_port *out)
+{
+    char text[UINT8_MAX + 1] = "";
+    uint8_t len = read_u8(r);
+    read_into(r, (uint8_t *)text, len);
+    reader_require(r, len == 0 || (strlen(text) == len && host_port_parse(out, text, 0) == E_OK));
+}
+
 static err_t request_mac(const struct secret *key, struct bytes signed_part, uint8_t out[ENROL_MAC_LEN])
 {
     struct bytes parts[] = {bytes_of_text("quorate enrol request"), signed_part};
@@ -146,7 +161,7 @@ err_t enrol_request_make(const struct enrol_token *token, const struct rng *rng,
 {
     struct secret key = {0};
     struct dh_public public_value;
-    uint8_t id[ENROL_ID_LEN], nonce[ENROL_NONCE_LEN], mac[ENROL_MAC_LEN];
+    uint8_t id[ENROL_ID_LEN], nonce[ENROL_NONCE_LEN - sizeof(endpoints_marker)], mac[ENROL_MAC_LEN];
     *dh = NULL;
     err_t err = enrol_token_key(token, &key, id);
     if (err == E_OK)
@@ -158,6 +173,7 @@ err_t enrol_request_make(const struct enrol_token *token, const struct rng *rng,
     struct writer w = writer_over(out, ENROL_REQUEST_MAX);
     write_head(&w, KIND_REQUEST);
     write_bytes(&w, BYTES_OF(id));
+    write_bytes(&w, BYTES_OF(endpoints_marker));
     write_bytes(&w, BYTES_OF(nonce));
     write_block(&w, addr_bytes(&token->member));
     write_bytes(&w, (struct bytes){public_value.data, ENROL_PUBLIC_LEN});
@@ -181,7 +197,8 @@ err_t enrol_request_decode(struct enrol_request *out, struct bytes encoded)
     struct reader r = reader_over(encoded);
     reader_require(&r, read_head(&r) == KIND_REQUEST);
     read_into(&r, out->token_id, ENROL_ID_LEN);
-    read_skip(&r, ENROL_NONCE_LEN);
+    out->wants_endpoints = bytes_equal(read_bytes(&r, sizeof(endpoints_marker)), BYTES_OF(endpoints_marker));
+    read_skip(&r, ENROL_NONCE_LEN - sizeof(endpoints_marker));
     read_addr(&r, &out->member);
     out->public_value = read_bytes(&r, ENROL_PUBLIC_LEN);
     if (r.err == E_OK)
@@ -204,7 +221,7 @@ void enrol_grant_close(struct enrol_grant *grant)
     secret_close(&grant->psk);
 }
 
-static err_t encode_grant(struct writer *w, const struct enrol_grant *grant)
+static err_t encode_grant(struct writer *w, const struct enrol_grant *grant, bool with_endpoints)
 {
     if (grant->server_count == 0 || grant->server_count > ENROL_SERVER_MAX)
         return E_LIMIT;
@@ -213,8 +230,11 @@ static err_t encode_grant(struct writer *w, const struct enrol_grant *grant)
     write_u8(w, grant->identity.type);
     write_block(w, (struct bytes){grant->identity.data, grant->identity.len});
     write_u8(w, (uint8_t)grant->server_count);
-    for (size_t i = 0; i < grant->server_count; i++)
+    for (size_t i = 0; i < grant->server_count; i++) {
         write_block(w, addr_bytes(&grant->servers[i]));
+        if (with_endpoints)
+            write_endpoint(w, &grant->endpoints[i]);
+    }
     return writer_end(w) == E_OK ? E_OK : E_LIMIT;
 }
 
@@ -229,7 +249,7 @@ static bool name_is_sane(struct bytes name)
     return name.len != 0 && name.len < ENROL_NAME_MAX;
 }
 
-static err_t decode_grant(struct enrol_grant *out, struct bytes plain)
+static err_t decode_grant(struct enrol_grant *out, struct bytes plain, bool with_endpoints)
 {
     struct reader r = reader_over(plain);
     struct bytes psk = read_block(&r), name = read_block(&r);
@@ -242,8 +262,11 @@ static err_t decode_grant(struct enrol_grant *out, struct bytes plain)
     reader_require(&r, r.err == E_OK && identity_from_payload(&out->identity, &id) == E_OK);
     uint8_t count = read_u8(&r);
     reader_require(&r, count != 0 && count <= ENROL_SERVER_MAX);
-    for (; out->server_count < count && r.err == E_OK; out->server_count++)
+    for (; out->server_count < count && r.err == E_OK; out->server_count++) {
         read_addr(&r, &out->servers[out->server_count]);
+        if (with_endpoints)
+            read_endpoint(&r, &out->endpoints[out->server_count]);
+    }
     return reader_end(&r);
 }
 
@@ -256,13 +279,13 @@ err_t enrol_answer_make(const struct enrol_request *request, const struct secret
     struct secret seal = {0};
     uint8_t plain[ENROL_ANSWER_MAX - HEAD_LEN - ENROL_PUBLIC_LEN - AEAD_TAG_LEN];
     struct writer body = writer_over(plain, sizeof(plain)), w = writer_over(out, ENROL_ANSWER_MAX);
-    err_t err = encode_grant(&body, grant);
+    err_t err = encode_grant(&body, grant, request->wants_endpoints);
     if (err == E_OK)
         err = dh_generate(IKE_GROUP_ECP256, &dh, &public_value);
     if (err == E_OK)
         err = answer_key(key, dh, request->public_value, request->mac, &seal);
     if (err == E_OK) {
-        write_head(&w, KIND_ANSWER);
+        write_head(&w, request->wants_endpoints ? KIND_ANSWER_ENDPOINTS : KIND_ANSWER);
         write_bytes(&w, (struct bytes){public_value.data, ENROL_PUBLIC_LEN});
         err = aead_seal(secret_view(&seal), nonce, writer_bytes(&w), writer_bytes(&body), out + w.len);
         *out_len = w.len + body.len + AEAD_TAG_LEN;
@@ -298,7 +321,7 @@ static err_t read_refusal(struct reader *r, err_t *reason)
 }
 
 static err_t open_sealed(struct enrol_grant *out, const struct secret *seal, struct bytes head,
-                         struct bytes sealed)
+                         struct bytes sealed, bool with_endpoints)
 {
     static const uint8_t nonce[AEAD_NONCE_LEN] = {0};
     uint8_t plain[ENROL_ANSWER_MAX];
@@ -306,7 +329,7 @@ static err_t open_sealed(struct enrol_grant *out, const struct secret *seal, str
         return E_TRUNCATED;
     err_t err = aead_open(secret_view(seal), nonce, head, sealed, plain);
     if (err == E_OK)
-        err = decode_grant(out, (struct bytes){plain, sealed.len - AEAD_TAG_LEN});
+        err = decode_grant(out, (struct bytes){plain, sealed.len - AEAD_TAG_LEN}, with_endpoints);
     else if (err == E_CORRUPT)
         err = E_AUTH;
     secret_wipe(plain, sizeof(plain));
@@ -325,7 +348,7 @@ err_t enrol_answer_open(struct enrol_grant *out, const struct enrol_token *token
     uint8_t kind = read_head(&r);
     if (r.err == E_OK && kind == KIND_REFUSAL)
         return read_refusal(&r, reason);
-    reader_require(&r, kind == KIND_ANSWER);
+    reader_require(&r, kind == KIND_ANSWER || kind == KIND_ANSWER_ENDPOINTS);
     struct bytes public_value = read_bytes(&r, ENROL_PUBLIC_LEN);
     struct bytes head = bytes_slice(answer, 0, HEAD_LEN + ENROL_PUBLIC_LEN), sealed = read_rest(&r);
     err_t err = reader_end(&r);
@@ -336,7 +359,7 @@ err_t enrol_answer_open(struct enrol_grant *out, const struct enrol_token *token
     if (err == E_OK)
         err = answer_key(&key, dh, public_value, asked.mac, &seal);
     if (err == E_OK)
-        err = open_sealed(out, &seal, head, sealed);
+        err = open_sealed(out, &seal, head, sealed, kind == KIND_ANSWER_ENDPOINTS);
     if (err != E_OK)
         enrol_grant_close(out);
     secret_close(&key);

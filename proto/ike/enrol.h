@@ -14,12 +14,16 @@
  *
  *   request:  "QRTE" | version u16 | 1 | token id 16 | nonce 16 | address u8-len | DH value 64 | HMAC 32
  *   answer:   "QRTE" | version u16 | 2 | DH value 64 | sealed: PSK u8-len | group's name u8-len |
- *             identity type u8, u8-len | servers u8 | (address u8-len) ..
- *   refusal:  "QRTE" | version u16 | 3 | reason u8 */
+ *             identity type u8, u8-len | servers u8 | (address u8-len, [endpoint u8-len]) ..
+ *   refusal:  "QRTE" | version u16 | 3 | reason u8
+ *
+ * An endpoint is the text "host:port", or empty for the address on the standard port. A member asks for endpoints
+ * by starting its nonce with "QRTEhost", and receives them in an answer of kind 4 instead of 2. Older servers
+ * see an ordinary nonce, so no negotiation is needed, and the HMAC protects the choice. */
 #ifndef PROTO_IKE_ENROL_H
 #define PROTO_IKE_ENROL_H
 
-#include "base/addr.h"
+#include "base/host.h"
 #include "base/rng.h"
 #include "base/secret.h"
 #include "proto/crypto/dh.h"
@@ -34,7 +38,7 @@ enum {
     ENROL_PUBLIC_LEN = 64,      /* of ECP 19 */
     ENROL_TOKEN_TEXT_MAX = 128, /* bytes with NUL: "qe1.SECRET.ADDRESS" */
     ENROL_REQUEST_MAX = 160,    /* octets */
-    ENROL_ANSWER_MAX = 1024,
+    ENROL_ANSWER_MAX = 5120, /* less than 1024 without endpoints */
     ENROL_NAME_MAX = 64, /* bytes with NUL of a group's name */
     ENROL_SERVER_MAX = 16,
     ENROL_PSK_LEN = 64, /* octets: 32 random ones as hexadecimal digits, since they stand in a text file */
@@ -62,6 +66,7 @@ bool enrol_is_request(struct bytes encoded);
 struct enrol_request {
     uint8_t token_id[ENROL_ID_LEN];
     struct addr member;
+    bool wants_endpoints;
     struct bytes public_value;
     struct bytes signed_part;
     uint8_t mac[ENROL_MAC_LEN];
@@ -79,6 +84,7 @@ struct enrol_grant {
     char group[ENROL_NAME_MAX];
     struct identity identity;
     struct addr servers[ENROL_SERVER_MAX];
+    struct host_port endpoints[ENROL_SERVER_MAX]; /* of each server; empty host: its address, standard port */
     size_t server_count; /* 1 or more */
 };
 void enrol_grant_close(struct enrol_grant *grant);

@@ -81,6 +81,8 @@ struct config_api {
 struct ksd_config {
     char path[CONFIG_PATH_MAX];
     struct endpoint listen; /* UDP */
+    struct host_port member_endpoint; /* where members reach this server; empty host: at member_address */
+    struct addr member_address;       /* family 0: the address that the other key servers use */
     char data_dir[CONFIG_PATH_MAX];
     char node_key_file[CONFIG_PATH_MAX];
     char backup_key_file[CONFIG_PATH_MAX]; /* empty: no backup is taken */
@@ -163,6 +165,16 @@ err_t config_peers_read(const struct conf_node *node, struct ksd_config *config,
                         struct conf_error *error) MUST_USE;
 err_t config_api_read(const struct conf_node *root, struct config_api *api,
                       struct conf_error *error) MUST_USE;
+
+/* Reads node.advertise, after node.listen and node.port. */
+err_t config_advertise_read(const struct conf_node *node, struct ksd_config *config,
+                            struct conf_error *error) MUST_USE;
+/* Derives the defaults of node.advertise and cluster.advertise, after both were read. */
+err_t config_advertise_complete(const struct conf_node *cluster, struct ksd_config *config,
+                                struct conf_error *error) MUST_USE;
+/* Sets member_address if node.advertise is a name other than cluster.advertise. Blocks. Returns NULL, or the
+ * reason why the name has no address. */
+const char *config_advertise_resolve(struct ksd_config *config);
 
 bool config_is_fqdn(const char *text); /* a name, and no address with a slip in it */
 /* One entry of the list 'groups'. sign_alg: RFC 4754 ties the hash to the curve. */

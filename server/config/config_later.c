@@ -73,6 +73,12 @@ bool config_later(const struct ksd_config *now, struct ksd_config *next, char *o
         add(out, size, "api.listen");
     memcpy(next->api.remote, now->api.remote, sizeof(next->api.remote));
     next->api.remote_count = now->api.remote_count;
+    /* The default follows node.port and cluster.advertise, whose changes are reported under their own names. */
+    if (now->listen.port == next->listen.port && strcmp(now->advertise_name, next->advertise_name) == 0 &&
+        host_port_compare(&now->member_endpoint, &next->member_endpoint) != 0)
+        add(out, size, "node.advertise");
+    next->member_endpoint = now->member_endpoint;
+    next->member_address = now->member_address;
     for (size_t i = 0; i < sizeof(rows) / sizeof(rows[0]); i++) {
         const uint8_t *is = (const uint8_t *)now + rows[i].at;
         uint8_t *wanted = (uint8_t *)next + rows[i].at;

@@ -139,6 +139,8 @@ err_t config_peers_read(const struct conf_node *node, struct ksd_config *config,
 {
     err_t err = read_advertise(node, config, error);
     if (err == E_OK)
+        err = config_advertise_complete(node, config, error);
+    if (err == E_OK)
         err = read_join(node, config, error);
     if (err == E_OK)
         err = read_secret(node, config, error);

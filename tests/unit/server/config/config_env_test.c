@@ -92,11 +92,46 @@ static void a_mistyped_section_in_the_file_is_still_an_error(void **state)
     assert_int_equal(error.line, 2);
 }
 
+static void advertised_addresses_have_defaults(void **state)
+{
+    (void)state;
+    static const struct {
+        const char *gdoi, *gdoi_advertise, *raft, *raft_advertise; /* the settings */
+        const char *member_host, *member_address, *peer;           /* the result */
+    } cases[] = {
+        {"10.0.0.1", "", "172.16.0.1", "", "", "10.0.0.1", "none"},
+        {"10.0.0.1", "", "172.16.0.1", "raft.example", "", "10.0.0.1", "raft.example"},
+        {"10.0.0.1", "", "10.0.0.1", "192.0.2.1", "", "none", "192.0.2.1"},
+        {"10.0.0.1", "", "0.0.0.0", "", "", "none", "10.0.0.1"},
+        {"0.0.0.0", "", "0.0.0.0", "ks.example", "ks.example", "none", "ks.example"},
+        {"0.0.0.0", "KS.example:849", "0.0.0.0", "", "ks.example", "none", "ks.example"},
+        {"::", "[2001:db8::1]:849", "::", "pod", "2001:db8::1", "2001:db8::1", "pod"},
+    };
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        char text[ADDR_TEXT_MAX];
+        struct ksd_config *c = load("", ENV("KSD_NODE_LISTEN", cases[i].gdoi, "KSD_NODE_ADVERTISE",
+                                            cases[i].gdoi_advertise, "KSD_CLUSTER_LISTEN", cases[i].raft,
+                                            "KSD_CLUSTER_ADVERTISE", cases[i].raft_advertise));
+        assert_non_null(c);
+        assert_string_equal(c->member_endpoint.host, cases[i].member_host);
+        assert_string_equal(addr_format(&c->member_address, text), cases[i].member_address);
+        assert_string_equal(c->advertise_name[0] != '\0' ? c->advertise_name
+                                                         : addr_format(&c->advertise, text),
+                            cases[i].peer);
+        config_free(c);
+    }
+    rejects("KSD_NODE_ADVERTISE", "0.0.0.0", "unicast");
+    rejects("KSD_NODE_ADVERTISE", "10.1.2", "unicast");
+    assert_null(load(NODE, ENV("KSD_CLUSTER_LISTEN", "::", "KSD_CLUSTER_ADVERTISE", "::")));
+    assert_string_equal(error.file, "KSD_CLUSTER_ADVERTISE");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_variable_gets_the_type_of_its_setting),
         cmocka_unit_test(a_variable_overrides_the_file_unless_it_is_empty),
+        cmocka_unit_test(advertised_addresses_have_defaults),
         cmocka_unit_test(an_error_names_the_variable),
         cmocka_unit_test(a_mistyped_section_in_the_file_is_still_an_error),
     };
