@@ -76,7 +76,7 @@ static struct map_slot *find_slot(const struct map *map, struct bytes key, uint6
 {
     if (map->count == 0)
         return NULL;
-    for (size_t i = hash & (map->cap - 1);; i = (i + 1) & (map->cap - 1)) {
+    for (size_t i = (size_t)hash & (map->cap - 1);; i = (i + 1) & (map->cap - 1)) {
         struct map_slot *slot = &map->slots[i];
         if (slot->value == NULL && slot->hash == SLOT_FREE)
             return NULL;
@@ -94,7 +94,7 @@ void *map_find(const struct map *map, struct bytes key)
 /* First slot without a value where an entry of that hash may go. */
 static struct map_slot *vacant_slot(struct map_slot *slots, size_t cap, uint64_t hash)
 {
-    size_t i = hash & (cap - 1);
+    size_t i = (size_t)hash & (cap - 1);
     while (slots[i].value != NULL)
         i = (i + 1) & (cap - 1);
     return &slots[i];

@@ -214,6 +214,9 @@ static void explain_failure(const struct client *client, CURLcode code)
     if (code == CURLE_PEER_FAILED_VERIFICATION || code == CURLE_SSL_PINNEDPUBKEYNOTMATCH)
         fprintf(stderr, "ksctl: the server certificate is not trusted; pass its CA with --ca FILE, or the "
                         "key pin from the server's log with --pin\n");
+    if (code == CURLE_SSL_CACERT_BADFILE)
+        fprintf(stderr, "ksctl: no CA certificate could be loaded; pass a readable PEM file with --ca FILE, or "
+                        "install the ca-certificates package\n");
 }
 
 /* The port takes no changes, and says where the socket is that does. */

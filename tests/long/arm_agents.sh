@@ -11,8 +11,11 @@ E2E=qarm
 dir=$NETLAB_DIR
 
 build_package() {
+    local built=$cross/built-$arch commit
+    commit=$(git -C "$root" rev-parse HEAD)
+    grep -qsx "$commit" "$built" && return
     debian_root "$suite" "$cross" && in_root "$cross" deploy/install-deps --agent-package "$arch" &&
-        in_root "$cross" deploy/debian/build --arch "$arch"
+        in_root "$cross" deploy/debian/build --arch "$arch" && echo "$commit" > "$built"
 }
 
 fetch_kernel() { # METAPACKAGE: unpacks the image and the modules for networking and cryptography into $cache/kernel
@@ -59,6 +62,7 @@ while read -r number command; do
     echo "command $number: status $?."
 done
 INIT
+    chmod 600 "$tree"/etc/{user,xfrm}.conf
     chmod +x "$tree/init"
     (cd "$tree" && find . | cpio -o -H newc --quiet) > "$dir/initramfs"
 }

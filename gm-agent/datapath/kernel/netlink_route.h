@@ -13,7 +13,7 @@
 
 enum {
     NETLINK_ROUTE_PROTOCOL =
-        84, /* rtm_protocol / FRA_PROTOCOL of ours (8-bit, not one of the assigned ones) */
+        84, /* rtm_protocol / FRA_PROTOCOL of ours; OVN uses the same number */
 };
 
 struct netlink_route; /* a socket */

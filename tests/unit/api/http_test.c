@@ -1,6 +1,7 @@
 /* The API as a server on a socket: hosts, bodies, lengths, slow and rude clients. */
 #include "tests/unit/api/api_fixture.h"
 
+#include <microhttpd.h>
 #include <zlib.h>
 
 #include "api/http/gzip.h"
@@ -150,13 +151,21 @@ static void foreign_hosts_are_refused(void **state)
 }
 
 /* Of what libmicrohttpd would refuse by itself, with HTML. */
+/* libmicrohttpd 1.0 rejects malformed HTTP itself, with its own body, before the API sees the request. */
+static void assert_malformed(struct answer *a)
+{
+    assert_int_equal(a->status, 400);
+    if (MHD_VERSION < 0x01000000)
+        assert_problem(a, 400, "bad-request");
+}
+
 static void who_leaves_the_host_out_is_told_so(void **state)
 {
     struct answer a = raw(state, "GET /livez HTTP/1.1\r\nConnection: close\r\n\r\n");
-    assert_problem(&a, 400, "bad-request");
+    assert_malformed(&a);
     answer_close(&a);
     a = get(*state, "/v1/members?q=a b");
-    assert_problem(&a, 400, "bad-request");
+    assert_malformed(&a);
     answer_close(&a);
 }
 

@@ -11,6 +11,7 @@
 #include <sys/time.h>
 #include <unistd.h>
 
+#include "base/sandbox.h"
 #include "proto/gdoi/pull_member.h"
 #include "proto/gdoi/push.h"
 #include "proto/gdoi/push_ack.h"
@@ -69,10 +70,24 @@ struct daemon {
     struct endpoint at;
 };
 
-static struct ksd_config *no_reload(void *context)
+static err_t no_reload(void *context, struct ksd_config **out, struct conf_error *error)
 {
     (void)context;
-    return NULL;
+    *out = NULL;
+    *error = (struct conf_error){0};
+    return E_CONFIG;
+}
+
+/* These two replace the library's: a sandbox is permanent and would confine cmocka and every later test.
+ * The end-to-end tests run ksd inside the real one. */
+err_t sandbox_enter(enum sandbox_role role)
+{
+    (void)role;
+    return E_OK;
+}
+
+void sandbox_bound(void)
+{
 }
 
 static void *run(void *context)

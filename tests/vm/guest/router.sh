@@ -49,7 +49,7 @@ asks() { netlab_in "$1" ping -q -c 2 -i 0.1 -W 2 -p $payload "${@:2}" | grep -q 
 check "the router speaks from its LAN address" asks gm1 -I 192.168.13.1 192.168.14.10
 check "and when it names no address" asks gm1 192.168.14.10
 check "its LAN address answers" asks h2 192.168.13.1
-no_rules() { ! ip -n q-gm2 rule | grep 'proto 84'; }
+no_rules() { ! ip -N -n q-gm2 rule | grep 'proto 84'; }
 check "a router whose routes name the address has no policy rules" no_rules
 check "and speaks when it names none" asks gm2 192.168.13.10
 check "it reaches its own LAN" asks gm1 192.168.13.10

@@ -1,6 +1,7 @@
 #include "cluster/state/ks_state.h"
 
 #include "storage/record_copy.h"
+#include <malloc.h>
 #include <sys/mman.h>
 
 #include "tests/unit/cluster/apply/ks_fixture.h"
@@ -293,5 +294,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_member_of_no_group_is_refused_when_loaded, ks_setup_group,
                                         ks_teardown),
     };
+    mallopt(M_MMAP_THRESHOLD, 128 << 10); /* resident() must see fresh pages, not those of an earlier test */
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -45,7 +45,7 @@ static void each_uplink_drops_and_has_a_way_to_the_anchor(void **state)
     assert_true(has("ip xfrm policy list dir out", "dev wan \n"));
     assert_true(has("ip xfrm policy list dir out", "dev wan2 \n"));
     assert_true(has("ip route show 100.127.0.1", "dev wan proto"));
-    assert_true(has("ip route show 100.127.0.1", "dev wan2 proto 84 scope link metric 1"));
+    assert_true(has("ip route show 100.127.0.1 proto 84", "dev wan2 scope link metric 1"));
     assert_true(has("ip neigh show dev wan2", "100.127.0.1"));
     run("nft list ruleset");
     assert_non_null(strstr(
