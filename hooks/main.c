@@ -1,7 +1,6 @@
 /* main.c - quorate-hooks: waits for log lines of ksd and gm-agent, and starts what the configuration has for them. */
 #include <errno.h>
 #include <getopt.h>
-#include <getopt.h>
 #include <poll.h>
 #include <pwd.h>
 #include <signal.h>

@@ -94,6 +94,11 @@ check "an unchanged state is 304" bash -c "[ \$(ip netns exec $NETLAB-ks1 curl -
     -H 'If-None-Match: $etag' http://127.0.0.1:8480/v1/groups/G1/members) = 304 ]"
 check "a foreign Host is refused" e2e_direct 1 bash -c "[ \$(ip netns exec $NETLAB-ks1 curl -s -o /dev/null -w '%{http_code}' \
     -H 'Host: evil.example.net' http://127.0.0.1:8480/v1/groups) = 421 ]"
+completes_group() {
+    netlab_in ks1 env "PATH=$NETLAB_BIN:$PATH" bash -c '. <(ksctl completion bash)
+        COMP_LINE="ksctl -s http://127.0.0.1:8480 rekey G" COMP_POINT=99 _quorate_complete; [ "${COMPREPLY[*]}" = G1 ]'
+}
+check "bash completes group names from the server" completes_group
 netlab_stop ksd1
 check "without a server ksctl says so" e2e_direct 1 bash -c "ip netns exec $NETLAB-ks1 $NETLAB_BIN/ksctl show groups; [ \$? = 3 ]"
 e2e_end

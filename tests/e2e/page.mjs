@@ -6,7 +6,7 @@ const { chromium } = createRequire(`${process.env.NODE_PATH}/`)('playwright-core
 const args = ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking', '--disable-component-update', '--disable-sync'];
 if (process.getuid() === 0) args.push('--no-sandbox');
 const browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args });
-const page = await browser.newPage({ viewport: { width: 1280, height: 900 } });
+const page = await browser.newPage({ viewport: { width: 1280, height: 600 } });
 const faults = [];
 page.on('pageerror', (error) => faults.push(String(error)));
 page.on('console', (line) => line.type() === 'error' && !/Failed to load resource/.test(line.text()) && faults.push(line.text()));
