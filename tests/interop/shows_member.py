@@ -75,7 +75,8 @@ GM_POLICY = [
     'P2P POLICY:',
     'REG_GM: local_addr {p2p:addr}',
 ]
-GM_OWN = ['Data path +: ', 'This router +: ', 'Waiting for +: ', 'Out of date +: ', 'Last failure +: ', 'Server name +: ', 'Rekey Multicast Address +: ']
+GM_OWN = ['Data path +: ', 'This router +: ', 'Waiting for +: ', 'Out of date +: ', 'Last failure +: ',
+          'Server name +: ', 'Rekey Multicast Address +: ']
 GM_GDOI = Reader('GROUP INFORMATION', *GM_HEAD, *GM_MEMBER, *GM_ALLOWED, *GM_POLICY, own=GM_OWN)
 GM_GDOI_GROUP = Reader(*GM_HEAD, *GM_MEMBER, *GM_ALLOWED, *GM_POLICY, own=GM_OWN)
 GM = Reader(*GM_MEMBER, *[Line(one, maybe=True) for one in GM_ALLOWED], own=GM_OWN)
