@@ -26,7 +26,7 @@ fetch_kernel() { # METAPACKAGE: unpacks the image and the modules for networking
     (
         cd "$dir/kernel" && "${apt[@]}" apt-get download "$package" &&
             dpkg-deb --fsys-tarfile ./*.deb | tar -x --keep-directory-symlink --wildcards './boot/vmlinuz-*' '*/modules.*' \
-                '*/kernel/'{arch,crypto,lib,net,drivers/virtio}'/*' '*/drivers/net/'{tun,virtio_net,net_failover}'.ko*' &&
+                '*/kernel/'{arch,crypto,lib,net,drivers/virtio}'/*' '*/drivers/net/'{tun,dummy,virtio_net,net_failover}'.ko*' &&
             rm ./*.deb && depmod -b . "$(ls lib/modules)"
     ) && mv "$dir/kernel" "$cache/kernel"
 }
@@ -103,10 +103,10 @@ exercise() { # BACKEND
     require "$name: registers" netlab_wait 30 e2e_log_at_least "$suite-$arch" GM_REGS_COMPL $((registrations + 1))
     check "$name: traffic passes, only as ESP" passes_traffic
     rekeys=$(grep -c GM_RECV_REKEY "$console")
-    netlab_ksctl 1 rekey G1 > /dev/null
+    netlab_ksctl 1 rekey G1 > /dev/null 2>&1
     check "$name: accepts a rekey" netlab_wait 30 e2e_log_at_least "$suite-$arch" GM_RECV_REKEY $((rekeys + 1))
     check "$name: traffic still passes" passes_traffic
-    check "$name: the show commands work" guest "$agent show tech-support > /run/shown && grep -q Registered /run/shown"
+    check "$name: the show commands work" guest "$agent show tech > /run/shown && grep -q Registered /run/shown"
     check "$name: every thread has both seccomp filters" \
         guest '[ "$(grep -h Seccomp_filters /proc/$pid/task/*/status | cut -f 2 | sort -u)" = 2 ]'
     guest 'echo "footprint: $(uname -mr), $(stat -c %s /usr/sbin/gm-agent) bytes," $(grep VmRSS /proc/$pid/status)'

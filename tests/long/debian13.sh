@@ -3,7 +3,7 @@
 #   lab        deploy/lab up, which installs its own dependencies
 #   unit       the unit tests and test vectors, with warnings as errors
 #   packages   tests/e2e/package.sh: build, lintian, install, run under systemd, upgrade, purge
-# The system is reused by later runs (tests/lib/debian_root.sh). DEB_BUILD_OPTIONS=noopt speeds up the last step.
+# The system is reused by later runs (tests/lib/debian_root.sh).
 set -u
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 . "$root/tests/lib/check.sh"
