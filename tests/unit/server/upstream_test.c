@@ -312,7 +312,7 @@ static void a_policy_that_cannot_be_handed_on_is_refused_first(void **state)
     assert_ok(core_follow(p.here->core, "G1", on_answer, &p));
     pass(&p, 6000);
     assert_err(p.err, E_REFUSED);
-    assert_non_null(strstr(p.why, "entries"));
+    assert_non_null(strstr(p.why, "ACL"));
     assert_int_equal(rig_g1(p.here)->upstream.term, 0);
     p.cut = true;
     assert_ok(core_follow(p.here->core, "G1", on_answer, &p));

@@ -20,7 +20,7 @@ static void a_file_that_cannot_be_parsed_says_where(void **state)
         {"a = 1;\n\na = 2;\n", 3, "duplicate setting name"},
         {"g = {\n a = 1;\n b = 1;\n a = 2;\n};\n", 4, "duplicate setting name"},
         {"a = 1;\nb = \"open\n", 3, "unterminated string starting on line 2"},
-        {"/* a\n b\n", 3, "a comment that begins with /* does not end"},
+        {"/* a\n b\n", 3, "unterminated /* comment"},
         {"a = 1;\n  @include \"other\"\n", 2, "@include is not allowed; put all settings in one file"},
         {"a = 1234567890123456789;\n", 1, "a number is too large"},
         {"a = 0x1234567890123456;\n", 1, "a number is too large"},
@@ -152,7 +152,7 @@ static void a_file_that_others_may_read_or_change_is_refused(void **state)
         assert_int_equal(chmod(path, rows[i].mode), 0);
         assert_err(conf_open(&file, path, &error), rows[i].is_fine ? E_OK : E_CONFIG);
         if (!rows[i].is_fine)
-            assert_non_null(strstr(error.message, "others"));
+            assert_non_null(strstr(error.message, "other users"));
         conf_free(file);
     }
 }

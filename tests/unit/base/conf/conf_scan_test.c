@@ -58,8 +58,8 @@ static void what_would_be_read_wrongly_is_refused_on_its_line(void **state)
         {"a = \"x\n\ny", 3, "unterminated string starting on line 1"},
         {"a = \"x\\\"", 1, "unterminated string starting on line 1"},
         {"a = \"\\", 1, "unterminated string starting on line 1"},
-        {"/*", 1, "a comment that begins with /* does not end"},
-        {"/*/", 1, "a comment that begins with /* does not end"},
+        {"/*", 1, "unterminated /* comment"},
+        {"/*/", 1, "unterminated /* comment"},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         struct conf_scan s;

@@ -77,7 +77,7 @@ static void without_a_mark_of_this_boot_its_age_is_not_sure(void **state)
     damage(&t->ks[0], "clock", "");
     assert_ok(ks_open(&t->ks[0], NULL, NULL));
     assert_int_equal(cluster_contact(t->ks[0].cluster), CONTACT_NONE);
-    assert_non_null(strstr(cluster_alone(t->ks[0].cluster), "another boot"));
+    assert_non_null(strstr(cluster_alone(t->ks[0].cluster), "after a reboot"));
     assert_ok(ks_open(&t->ks[1], NULL, NULL));
     until(t, t->ks[0].ready);
     assert_null(cluster_alone(t->ks[0].cluster));

@@ -61,7 +61,7 @@ static void an_act_for_an_older_revision_is_refused_with_the_present_one(void **
     struct policy_answer answer = act_for(ks, &wanted, 1);
     assert_err(answer.err, E_STALE);
     assert_int_equal(answer.revision, 2);
-    assert_non_null(strstr(answer.why, "revision 2"));
+    assert_non_null(strstr(answer.why, "revision is 2"));
     assert_int_equal(named(ks, "blue")->record.config.tek_lifetime_s, 3600);
     assert_err(act_for(ks, &wanted, 3).err, E_NO_QUORUM); /* this server is behind, and does not know */
 }

@@ -215,7 +215,7 @@ static void errors_of_keys_name_their_line(void **state)
     refuses(NODE "psk = (\n{ peer = \"10.1.13.2/24\"; secret = \"x\"; } );\n", 3, "peer");
     refuses(NODE "psk = (\n{ peer = \"10.1.13.2\"; secret = \"x\"; },\n{ peer = \"10.1.13.2/32\"; secret = "
                  "\"y\"; } );\n",
-            4, "twice");
+            4, "duplicate peer");
     refuses(NODE "psk = (\n{ peer = \"10.1.13.2\"; secret_file = \"/nonexistent/psk\"; } );\n", 3,
             "cannot open");
     snprintf(secret, sizeof(secret), "%s/secret", dir);
@@ -359,7 +359,7 @@ static void two_groups_may_not_share_name_or_identity(void **state)
 #define ONE(name, id)                                                                                        \
     "{ name = \"" name "\"; identity = " id "; server_address = \"10.1.11.2\";"                              \
     "policy = ( { src = \"10.0.0.0/8\"; dst = \"10.0.0.0/8\"; } ); }\n"
-    refuses(NODE "groups = (\n" ONE("G", "1") "," ONE("G", "2") ");\n", 4, "twice");
+    refuses(NODE "groups = (\n" ONE("G", "1") "," ONE("G", "2") ");\n", 4, "duplicate name");
     refuses(NODE "groups = (\n" ONE("G", "1") "," ONE("H", "1") ");\n", 4, "the same identity");
 }
 
