@@ -13,6 +13,7 @@
 #include "base/conf/saved_text.h"
 #include "base/conf/saved_word.h"
 #include "base/err_errno.h"
+#include "base/tcp_ask.h"
 #include "base/text/hex.h"
 #include "server/data_owner.h"
 #include "server/loop_uv_parts.h"
@@ -41,6 +42,16 @@ err_t server_join_token(const struct server *server, char out[JOIN_TOKEN_TEXT_MA
     return err == E_MISSING ? E_OK : err;
 }
 
+/* A key server replies to a bootstrap query even without the secret. */
+static bool answers(const struct endpoint *at)
+{
+    enum { LIMIT_MS = 1000 };
+    uint8_t query[BOOTSTRAP_MESSAGE_LEN], reply[BOOTSTRAP_MESSAGE_LEN];
+    size_t len;
+    return bootstrap_message_encode(&(struct bootstrap_message){.kind = BOOTSTRAP_QUERY}, NULL, query) == E_OK &&
+           tcp_ask(at, BYTES_OF(query), reply, sizeof(reply), &len, LIMIT_MS) == E_OK;
+}
+
 /* Blocks, as the join request itself does: this server has no members to serve yet. */
 static err_t resolve_join(const struct server *server, const struct host_port *join, struct endpoint *out,
                           char why[MAIL_TEXT_MAX])
@@ -48,6 +59,8 @@ static err_t resolve_join(const struct server *server, const struct host_port *j
     struct host_addresses found;
     host_resolve(join->host, server_peer_family(server), &found);
     *out = (struct endpoint){found.list[0], join->port};
+    for (size_t i = 1; i < found.count && !answers(out); i++)
+        out->addr = found.list[i];
     if (found.count > 0)
         return E_OK;
     snprintf(why, MAIL_TEXT_MAX, "cannot resolve %.100s: %s", join->host, found.error);

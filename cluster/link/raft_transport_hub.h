@@ -42,7 +42,6 @@ struct hub_slot {
 /* DNS state of a peer whose host is a name. */
 struct hub_lookup {
     struct addr address; /* from the latest answer or the node table, whichever is newer */
-    unsigned answers;    /* rotates through the addresses of a name */
     bool running;
     bool late;   /* the latest lookup outlasted its connection attempt */
     bool failed; /* and that was logged */

@@ -15,6 +15,23 @@ bool hub_lookup_begin(struct hub *hub, int slot)
     return true;
 }
 
+/* Keeps an address that worked, and otherwise takes the next one in numerical order. The order of the answer is
+ * no guide: DNS servers rotate it, so a rotating index can hit the same dead address every time. */
+static struct addr choose(const struct hub_peer *peer, const struct host_addresses *found)
+{
+    const struct addr *lowest = &found->list[0], *next = NULL;
+    for (const struct addr *a = found->list; a < found->list + found->count; a++) {
+        int order = addr_compare(a, &peer->lookup.address);
+        if (order == 0 && peer->failures == 0)
+            return *a;
+        if (order > 0 && (next == NULL || addr_compare(a, next) < 0))
+            next = a;
+        if (addr_compare(a, lowest) < 0)
+            lowest = a;
+    }
+    return next != NULL ? *next : *lowest;
+}
+
 void hub_lookup_end(struct hub *hub, const uint8_t id[NODE_ID_LEN], const struct host_addresses *found,
                     bool late)
 {
@@ -23,7 +40,7 @@ void hub_lookup_end(struct hub *hub, const uint8_t id[NODE_ID_LEN], const struct
         return;
     struct hub_lookup *lookup = &hub->peers[peer].lookup;
     if (found->count > 0)
-        lookup->address = found->list[lookup->answers++ % found->count];
+        lookup->address = choose(&hub->peers[peer], found);
     else if (!lookup->failed)
         event(NAME_UNRESOLVED, hub->peers[peer].peer.host, found->error);
     lookup->failed = found->count == 0;

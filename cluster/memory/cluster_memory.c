@@ -222,7 +222,8 @@ void cluster_twin_hear(struct cluster *c, const struct peer *peer, enum transpor
     raft_node_silence(c->node, true);
     if (row != NULL)
         addr_format(&row->cluster.addr, first);
-    event(KS_TWIN, hex_text(id, c->node_id, SHOWN_LEN), first, addr_format(&here, own));
+    event(KS_TWIN, hex_text(id, c->node_id, SHOWN_LEN), first,
+          c->options.name[0] != '\0' && !c->options.name_is_local ? "this host" : addr_format(&here, own));
     cluster_set_ready(c, false, cluster_silent(c));
 }
 

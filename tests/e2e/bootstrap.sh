@@ -127,6 +127,7 @@ check "the two form no quorum" stays_unready "$second"
 stop 4
 start "$original" "$third"
 require "the original returns" formed
+check "and reconnects to both peers" netlab_wait 10 cluster_has "$original" 'all(.nodes[]; .self or .connected)'
 NAME=ks$original.test start 4
 check "a clone next to its original is refused" logs 4 KS_TWIN
 stop 4

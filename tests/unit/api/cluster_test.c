@@ -341,7 +341,7 @@ static void what_is_malformed_never_reaches_the_loop(void **state)
                 {"/v1/cluster/tokens", "{"},
                 {"/v1/cluster/init?x=1", ""},
                 {"/v1/cluster/join", ""},
-                {"/v1/cluster/join", "{\"server\":\"ks1\",\"token\":\"x\"}"},
+                {"/v1/cluster/join", "{\"server\":\"10.1.11\",\"token\":\"x\"}"},
                 {"/v1/cluster/join", "{\"server\":\"10.1.11.2\"}"},
                 {"/v1/cluster/join", "{\"server\":\"10.1.11.2\",\"token\":7}"},
                 {"/v1/cluster/join", "{\"server\":\"10.1.11.2\",\"token\":\"x\",\"tok\":\"x\"}"},
