@@ -126,6 +126,7 @@ void handle_push(struct call *call, struct reply *reply)
     struct group_record *group;
     if (handler_refuses_query(call, reply, NULL) || handler_group(call, reply, &group) != E_OK)
         return;
+    reply->tag[0] = '\0'; /* Acknowledgements arrive without a change to the store. */
     handler_defer(reply, MAIL_PUSH_LOOK);
     memcpy(reply->mail.group, group->config.name, sizeof(reply->mail.group));
     free(group);

@@ -92,6 +92,8 @@ check "nothing listens towards the members" bash -c "! ip netns exec $NETLAB-gm1
 etag=$(ks curl -si http://127.0.0.1:8480/v1/groups/G1 | sed -n 's/^[Ee][Tt]ag: //p' | tr -d '\r')
 check "an unchanged state is 304" bash -c "[ \$(ip netns exec $NETLAB-ks1 curl -s -o /dev/null -w '%{http_code}' \
     -H 'If-None-Match: $etag' http://127.0.0.1:8480/v1/groups/G1/members) = 304 ]"
+has_no_etag() { local reply; reply=$(ks curl -fsi "http://127.0.0.1:8480$1") && ! grep -qi '^etag:' <<< "$reply"; }
+check "rekey progress changes without a commit, so it has no ETag" has_no_etag /v1/groups/G1/push
 check "a foreign Host is refused" e2e_direct 1 bash -c "[ \$(ip netns exec $NETLAB-ks1 curl -s -o /dev/null -w '%{http_code}' \
     -H 'Host: evil.example.net' http://127.0.0.1:8480/v1/groups) = 421 ]"
 completes_group() {
