@@ -78,8 +78,11 @@ check "its audit records are unchanged" cmp "$dir/records" <(ksctl_as admin audi
 check "and verify" yields '.whole and .first == 1 and .retention.days == 730' api admin GET /v1/audit/check
 
 # Roles.
+touch "$dir/index"
+openssl ca -gencrl -crldays 30 -md sha256 -cert "$dir/old.pem" -keyfile "$dir/old.key" -out "$dir/old.crl" \
+    -name lab -config <(printf '[lab]\ndatabase = %s\n' "$dir/index") 2> /dev/null
 netlab_ksctl 1 policy export | grep -v '^trust_anchors' > "$dir/policy.conf"
-echo "trust_anchors = ( { name = \"members\"; file = \"$dir/old.pem\"; } );" >> "$dir/policy.conf"
+echo "trust_anchors = ( { name = \"members\"; file = \"$dir/old.pem\"; crl_file = \"$dir/old.crl\"; } );" >> "$dir/policy.conf"
 check "an operator cannot add a trust anchor" prints 'trust_anchors requires crypto-officer' ksctl_as alice policy apply "$dir/policy.conf"
 check "a crypto officer can" ksctl_as admin policy apply "$dir/policy.conf"
 ksctl_as alice policy export | sed 's/= 7000/= 3600/' > "$dir/policy.conf"

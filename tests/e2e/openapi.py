@@ -21,13 +21,13 @@ def ask(method, path, body=None, headers=None):
 
 
 def check(method, path, body=None, status=(200, 202), headers=None):
-    code, _, raw = ask(method, path, body, headers)
+    code, received, raw = ask(method, path, body, headers)
     text = raw.decode("utf-8", "replace")
     fine = code in status and VIOLATION not in text
     words = " ".join(text.split())[:600]
     print("ok - %s %s" % (method, path) if fine else "NOT OK - %s %s: %d %s" % (method, path, code, words))
     asked.add((method, path.split("?")[0]))
-    return json.loads(text) if fine and text.startswith("{") else {}
+    return json.loads(text) if fine and text.startswith("{") and "ndjson" not in received.get_content_type() else {}
 
 
 def main():
