@@ -384,7 +384,7 @@ static const struct {
     {"a web page", web_page, {"web page", "web page", "web page", "web page"}},
     {"compressed", zipped, {"compressed", "compressed", "compressed", "compressed"}},
     {"a PDF", pdf, {"PDF", "PDF", "PDF", "PDF"}},
-    {"empty", nothing, {"group", "expected", "expected", "is empty"}},
+    {"empty", nothing, {"is missing", "expected", "expected", "is empty"}},
 
     {"quotes of a word processor", curly, {"typographic quote", NO_SUCH, NO_SUCH, NO_SUCH}},
     {"one such quote", curly_once, {"typographic quote", NO_SUCH, NO_SUCH, NO_SUCH}},
