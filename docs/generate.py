@@ -166,7 +166,7 @@ API_GUIDE = r"""
 
 ## Limits
 
-- A request body must be `application/json` with `Content-Length`. The limit is 65536 bytes, or 8 MiB for PUT and PATCH.
+- A request body must be `application/json` with `Content-Length`. The limit is 65536 bytes, or 24 MiB for PUT and PATCH.
 - A client has 15 seconds from connecting, or from the previous response, to send a request and read the response.
   Reading 256 kB in that time extends the deadline by another 15 seconds.
 - With 192 or more connections open, a new connection closes the one that has been slowest to send its request.

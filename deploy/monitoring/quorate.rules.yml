@@ -57,7 +57,21 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A certificate used for member authentication expires within 30 days"
-          description: "Run 'ksctl show crypto pki certificates' to identify it, then renew it."
+          description: "The TRUST_EXPIRES log message names the certificate. Renew it and reload ksd."
+      - alert: QuorateMemberCertificateExpires
+        expr: min by (job, group) (quorate_member_certificate_expiry_timestamp_seconds) - time() < 30 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "The certificate chain of a member of group {{ $labels.group }} expires within 30 days"
+          description: "The KS_GM_CERT_EXPIRES log message names the member. Renew the certificate and make the member re-register."
+      - alert: QuorateCRLOverdue
+        expr: min by (job) (quorate_crl_next_update_timestamp_seconds) < time()
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "A CRL is past its next update, so recent revocations may not be enforced"
+          description: "Run 'ksctl show crypto pki trustpoints' to identify it, then download the current CRL and reload ksd."
       - alert: QuoratePolicyFileDiffers
         expr: quorate_policy_file_differences > 0
         for: 1d

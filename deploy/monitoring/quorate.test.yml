@@ -68,3 +68,25 @@ tests:
             exp_annotations:
               summary: "The clock of key server 10.1.12.2 is -61 s off relative to the other key servers"
               description: "Check NTP on that server. Certificate validation and time-based anti-replay require accurate time."
+  - name: a CRL becomes overdue and a member certificate nears expiry
+    interval: 1m
+    input_series:
+      - {series: 'quorate_crl_next_update_timestamp_seconds{job="quorate",instance="ks1"}', values: '1800x90'}
+      - {series: 'quorate_member_certificate_expiry_timestamp_seconds{job="quorate",instance="ks1",group="G1"}', values: '86400x90'}
+      - {series: 'quorate_member_certificate_expiry_timestamp_seconds{job="quorate",instance="ks1",group="G2"}', values: '8640000x90'}
+    alert_rule_test:
+      - {eval_time: 29m, alertname: QuorateCRLOverdue}
+      - eval_time: 50m
+        alertname: QuorateCRLOverdue
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorate}
+            exp_annotations:
+              summary: "A CRL is past its next update, so recent revocations may not be enforced"
+              description: "Run 'ksctl show crypto pki trustpoints' to identify it, then download the current CRL and reload ksd."
+      - eval_time: 70m
+        alertname: QuorateMemberCertificateExpires
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorate, group: G1}
+            exp_annotations:
+              summary: "The certificate chain of a member of group G1 expires within 30 days"
+              description: "The KS_GM_CERT_EXPIRES log message names the member. Renew the certificate and make the member re-register."

@@ -281,9 +281,10 @@ def reload_policy():
 
 def enrol(site, conf, token):
     conf.parent.mkdir(exist_ok=True)
+    refusals = len(logged("ENROL_REFUSED", "ksd2"))
     done = run(*inside(f"gm{site}"), f"{BIN}/gm-agent", "-c", conf, "enrol", "--server", SERVERS[2], "--token", token,
                check=False)
-    assert done.returncode == 0 or "token" in done.stderr, done.stderr
+    assert done.returncode == 0 or len(logged("ENROL_REFUSED", "ksd2")) > refusals, done.stderr
     return done.returncode == 0
 
 

@@ -269,6 +269,8 @@ static inline struct member_record draw_member(struct draw *d)
     };
     m.proof = 1 + draw_below(d, PROOF_CERT);
     m.proof_mark = draw_u64(d);
+    if (draw_below(d, 2) == 1)
+        draw_bytes(d, &m.path, sizeof(m.path));
     m.peer_level = (uint8_t)draw_below(d, 256);
     if (draw_below(d, 2) == 1) {
         m.quarantined_ms = 1 + draw_below(d, 1000000);
