@@ -19,8 +19,8 @@ struct cmd_member_admitted {
     struct cmd_member_registered registered;
     enum member_proof proof;
     uint64_t proof_tag;
-    uint64_t proof_mark; /* of its certificate; 0: none */
-    uint8_t peer_level;  /* enum peer_level, or higher */
+    uint64_t proof_mark;   /* of its certificate; 0: none */
+    uint8_t peer_level;    /* enum peer_level, or higher */
     struct x509_path path; /* zeroed, and not encoded, below REVOCATION_LEVEL */
 };
 /* It gets nothing more; with another certificate it may come again. E_STALE: it has come with another one since. */

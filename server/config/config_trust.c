@@ -157,10 +157,8 @@ static err_t check_anchor(const struct conf_node *item, const char *file, struct
     if (err != E_OK)
         return conf_fail(item, error, "trust_anchors \"%.120s\": %s", file, err_text(err));
     if (!facts.is_ca)
-        return conf_fail(
-            item, error,
-            "trust_anchors \"%.120s\": \"%.120s\" is not a CA certificate", file,
-            facts.subject);
+        return conf_fail(item, error, "trust_anchors \"%.120s\": \"%.120s\" is not a CA certificate", file,
+                         facts.subject);
     memcpy(record->fingerprint, facts.fingerprint, sizeof(record->fingerprint));
     return E_OK;
 }
@@ -370,8 +368,7 @@ static err_t check_twins(const struct conf_node *item, const struct ksd_config *
 {
     for (const struct config_anchor *other = config->anchors; other < anchor; other++) {
         if (strcmp(other->record.name, anchor->record.name) == 0)
-            return conf_fail(item, error, "trust_anchors: duplicate name \"%s\"",
-                             anchor->record.name);
+            return conf_fail(item, error, "trust_anchors: duplicate name \"%s\"", anchor->record.name);
         if (bytes_equal(other->record.cert, anchor->record.cert))
             return conf_fail(item, error, "trust_anchors: \"%s\" and \"%s\" are the same certificate",
                              other->record.name, anchor->record.name);

@@ -18,7 +18,7 @@ struct policy_request {
     struct policy *now;  /* the cluster's policy then */
     struct policy *want; /* of an act: what it is to be */
     struct policy_changes *changes;
-    json_t *findings; /* of a text that was read; NULL: none */
+    json_t *findings;          /* of a text that was read; NULL: none */
     enum sign_alg sign_alg;    /* to assume if the body names none */
     struct ksd_config *parsed; /* the body, between policy_request_parse and policy_request_read */
 };

@@ -76,7 +76,7 @@ metrics() {
     local name bad=0
     while read -r name; do
         name=${name#quorate_}
-        grep -q "\"${name}\"" server/core/metrics.c || grep -q "METRIC($(echo "${name%_total}" | tr a-z A-Z)," server/core/metrics.def || { echo "# $1: $name"; bad=1; }
+        grep -qE "\"${name}\"|TYPE quorate_$name " server/core/metrics.c || grep -q "METRIC($(echo "${name%_total}" | tr a-z A-Z)," server/core/metrics.def || { echo "# $1: $name"; bad=1; }
     done < <(grep -oE 'quorate_[a-z0-9_]+' "$1" | sort -u)
     [ $bad = 0 ]
 }

@@ -353,14 +353,15 @@ class User:
         self.connect()
         partition("add")
         ksctl("token", "revoke", self.name)
+        assert self.name in ksctl("token", "list", at=3), "the revocation crossed the partition"
 
     def expire(self):
-        sleep_until(self.expiry - 8)
+        sleep_until(self.expiry - 15)
         self.connect()
         sleep_until(self.expiry)
 
     def expire_certificate(self):
-        self.expiry = issue(self.name, "users", "extendedKeyUsage=clientAuth", lifetime_s=6)
+        self.expiry = issue(self.name, "users", "extendedKeyUsage=clientAuth", lifetime_s=10)
         self.expire()
 
     def replace_ca(self):
@@ -371,8 +372,10 @@ class User:
 
 
 def partition(action):
-    for peer in 1, 2:
-        run(*inside("ks3"), "ip", "route", action, "blackhole", SERVERS[peer])
+    """Stops forwarding to and from server 3. This test runs on the WAN router and still reaches it."""
+    for peer in SERVERS[1], SERVERS[2]:
+        run(*inside("wan"), "ip", "rule", action, "from", peer, "to", SERVERS[3], "blackhole")
+        run(*inside("wan"), "ip", "rule", action, "from", SERVERS[3], "to", peer, "blackhole")
 
 
 def start_spare(*options):
@@ -576,13 +579,15 @@ def run_row(row):
         raise
     if row.withdraw is User.revoke_in_partition:
         partition("del")
-        wait(lambda: "minority" not in ksctl("show", "readyz", at=3))
+        wait(lambda: row.holder.name not in ksctl("token", "list", at=3))
 
 
 def check_members_stay_out():
     """Each agent has been free to retry under its old IKE SA. Now it negotiates a new one."""
     def attempts(member):
-        return len(logged("GM_REGISTRATION_FAILED|GM_REGS_COMPL", member.name))
+        """An agent with a wrong PSK only times out, so the servers' warnings count too."""
+        return len(logged("GM_REGISTRATION_FAILED|GM_REGS_COMPL", member.name) +
+                   logged(f"-[1-4]-IKMP.*{member.address}", "ksd1", "ksd2", "ksd3"))
 
     before = [attempts(row.holder) for row in MEMBER_ROWS]
     for row in MEMBER_ROWS:
