@@ -40,7 +40,7 @@ struct api_members {
     size_t clock_off; /* by a minute or more */
     struct {
         char name[GROUP_NAME_MAX];
-        size_t all, silent; /* silent: they did not answer the last rekey */
+        size_t all, silent;      /* silent: they did not answer the last rekey */
         uint64_t cert_expires_s; /* the earliest expiry in their certificate chains; 0: none is known */
     } groups[GROUP_MAX];
     size_t group_count;

@@ -77,6 +77,33 @@ static void nor_at_a_server_that_was_cut_off_meanwhile(void **state)
     register_across(CLUSTER_LEVEL, CONTACT_MINORITY);
 }
 
+/* Deletes a registered member's key. A key for a wider range is added earlier, or by the same change. */
+static bool stays_under_a_wider_key(uint32_t level, bool added_earlier)
+{
+    struct rig *rig = rig_ready_at(level);
+    struct rig_member m;
+    struct config_psk *wider = &rig->psks[rig->config.psk_count++];
+    assert_ok(prefix_parse(&wider->peer, "10.0.0.0/8"));
+    assert_ok(secret_set(&wider->secret, bytes_of_text("the key of a wider range")));
+    member_register(rig, &m, 13, 2);
+    if (added_earlier)
+        rig_reload(rig);
+    withdraw(rig);
+    bool stays = rig_g1(rig)->members.count == 1;
+    assert_int_equal(rig_g1(rig)->keys.wish[WISH_BEGIN] == 0, stays);
+    member_close(&m);
+    rig_free(rig);
+    return stays;
+}
+
+static void a_wider_key_prevents_eviction_only_as_a_replacement(void **state)
+{
+    (void)state;
+    assert_false(stays_under_a_wider_key(REVOCATION_LEVEL, true));
+    assert_true(stays_under_a_wider_key(REVOCATION_LEVEL, false));
+    assert_true(stays_under_a_wider_key(ADMIT_LEVEL, true)); /* Level 2 logs must replay unchanged. */
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -84,6 +111,7 @@ int main(void)
         cmocka_unit_test(nor_does_one_that_has_begun_to),
         cmocka_unit_test(nor_in_the_middle_of_an_upgrade),
         cmocka_unit_test(nor_at_a_server_that_was_cut_off_meanwhile),
+        cmocka_unit_test(a_wider_key_prevents_eviction_only_as_a_replacement),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

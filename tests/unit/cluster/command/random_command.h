@@ -78,8 +78,8 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         draw_bytes(d, c->u.elect.primary_id, NODE_ID_LEN);
         return;
     case CMD_GROUP_SET:
-        c->u.group_set.config = memcpy(malloc(sizeof(struct group_config)), (struct group_config[]){draw_config(d)},
-                                       sizeof(struct group_config));
+        c->u.group_set.config = memcpy(malloc(sizeof(struct group_config)),
+                                       (struct group_config[]){draw_config(d)}, sizeof(struct group_config));
         return;
     case CMD_GROUP_DELETE:
         snprintf(c->u.group_delete.name, GROUP_NAME_MAX, "group-%u", draw_u32(d));
@@ -119,7 +119,8 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         }
         return;
     case CMD_MEMBER_BARRED:
-        c->u.member_barred = (struct cmd_member_barred){.group_id = draw_u32(d), .identity = draw_identity(d)};
+        c->u.member_barred =
+            (struct cmd_member_barred){.group_id = draw_u32(d), .identity = draw_identity(d)};
         memset(c->u.member_barred.by, 'b', draw_below(d, BARRED_BY_MAX));
         return;
     case CMD_MEMBER_REVOKED:
@@ -145,7 +146,8 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         draw_command_rekey(d, &c->u.rekey);
         return;
     case CMD_KEYS_ASKED:
-        c->u.keys_asked = (struct cmd_keys_asked){draw_u32(d), draw_below(d, WISH_COUNT), draw_u64(d), draw_u32(d)};
+        c->u.keys_asked =
+            (struct cmd_keys_asked){draw_u32(d), draw_below(d, WISH_COUNT), draw_u64(d), draw_u32(d)};
         return;
     case CMD_PAST_DOUBTED:
         c->u.past_doubted = (struct cmd_past_doubted){draw_below(d, 2) == 1, draw_u32(d)};
@@ -236,7 +238,8 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         snprintf(c->u.anchor_delete.name, ANCHOR_NAME_MAX, "anchor-%u", draw_u32(d));
         return;
     case CMD_SIGNING_KIND:
-        c->u.signing_kind.kind = (struct signing_kind){draw_below(d, SIGN_ECDSA_384 + 1), (uint16_t)draw_u32(d)};
+        c->u.signing_kind.kind =
+            (struct signing_kind){draw_below(d, SIGN_ECDSA_384 + 1), (uint16_t)draw_u32(d)};
         return;
     case CMD_POLICY_PART:
         c->u.policy_part = (struct cmd_policy_part){.index = (uint16_t)draw_below(d, POLICY_PART_MAX),
@@ -277,8 +280,8 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         c->u.coop_set.coop = draw_coop(d);
         return;
     case CMD_KEYS_TAKEN:
-        c->u.keys_taken = (struct cmd_keys_taken){
-            draw_u32(d), draw_u32(d), draw_u32(d), .count = draw_below(d, TAKEN_MAX + 1)};
+        c->u.keys_taken = (struct cmd_keys_taken){draw_u32(d), draw_u32(d), draw_u32(d),
+                                                  .count = draw_below(d, TAKEN_MAX + 1)};
         for (size_t i = 0; i < c->u.keys_taken.count; i++) {
             c->u.keys_taken.teks[i] = draw_tek(d);
             c->u.keys_taken.use_ms[i] = draw_u64(d);
