@@ -32,7 +32,7 @@ enum mailbox_kind {
     MAIL_PUSH_LOOK,  /* GET /v1/groups/{g}/push; the octets are a letter a member (core.h) */
     MAIL_OPERATION,  /* GET /v1/operations/{n}; about, or 0 for the last ones. The answer's reply is all that is told */
     MAIL_INIT,       /* POST /v1/cluster/init */
-    MAIL_JOIN,       /* POST /v1/cluster/join; server, and text: the token */
+    MAIL_JOIN,       /* POST /v1/cluster/join; join, and text: the token */
     MAIL_MEMBER_REMOVE, /* POST /v1/groups/{g}/members/{identity}/remove; identity, and text: who says so. The answer's text is the range
                            of its pre-shared key, and seq how many others have that key */
     MAIL_MEMBER_ADMIT,  /* POST /v1/groups/{g}/members/{identity}/admit; identity */

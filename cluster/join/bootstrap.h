@@ -18,7 +18,7 @@
 
 enum {
     BOOTSTRAP_PEER_MIN = 2,
-    BOOTSTRAP_PEER_MAX = 9,
+    BOOTSTRAP_PEER_MAX = 7,    /* the most voters that a cluster can have */
     BOOTSTRAP_SECRET_MIN = 32, /* characters; a captured message allows offline guessing */
     BOOTSTRAP_NONCE_LEN = 16,
     BOOTSTRAP_DIGEST_LEN = 32,

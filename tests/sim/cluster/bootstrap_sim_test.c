@@ -73,7 +73,7 @@ static size_t below(struct world *w, size_t bound)
 {
     uint32_t value;
     assert_ok(rng_fill(&w->rng, (uint8_t *)&value, sizeof(value)));
-    return value % bound;
+    return bound > 0 ? value % bound : 0;
 }
 
 static bool fault(struct world *w, size_t one_in)
@@ -399,7 +399,8 @@ static const char *run(uint64_t seed, enum plant plant, bool traced)
 static void exactly_one_cluster_forms(void **state)
 {
     (void)state;
-    unsigned seeds = getenv("QUORATE_LONG") != NULL ? LONG_SEEDS : SEEDS;
+    const char *is_long = getenv("QUORATE_LONG");
+    unsigned seeds = is_long != NULL && strcmp(is_long, "1") == 0 ? LONG_SEEDS : SEEDS;
     for (unsigned seed = 1; seed <= seeds; seed++) {
         const char *violation = run(seed, PLANT_NONE, false);
         if (violation != NULL)

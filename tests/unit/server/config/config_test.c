@@ -473,7 +473,7 @@ static void bad_bootstrap_settings_name_the_cause(void **state)
     (void)state;
     refuses(CLUSTER("peers = \"ks1,ks2\";"), 2, "does not list this server (10.1.12.2:8481)");
     refuses(CLUSTER("peers = \"10.1.12.2\";"), 2, "at least 2");
-    refuses(CLUSTER("peers = \"a,b,c,d,e,f,g,h,i,j\";"), 2, "at most 9");
+    refuses(CLUSTER("peers = \"a,b,c,d,e,f,g,h\";"), 2, "at most 7");
     refuses(CLUSTER("peers = \"ks1,KS1:8481\";"), 2, "listed twice");
     refuses(CLUSTER("peers = \"ks1,10.1.12\";"), 2, "found \"10.1.12\"");
     refuses(CLUSTER("peers = \"ks1,ks..2\";"), 2, "found \"ks..2\"");
