@@ -145,8 +145,8 @@ API_GUIDE = r"""
   (`not-proven`). An insufficient role returns 403 (`role`), with the user's `role` and the required one in `needs`.
 - The Unix socket (`api.socket`) accepts changes from root and the group `quorate`:
   `curl --unix-socket /run/ksd/ksd.sock -X POST http://localhost/v1/...`.
-- Any local user can read on the loopback port. Changes there require root, the server's own user or a token, unless
-  `api.loopback_writes` is true. Other requests return 403 (`socket-only`), with the socket path in `socket`.
+- Any local user can read on the loopback port. Changes there require a token, unless `api.loopback_root_writes` (root and
+  the service user) or `api.loopback_writes` (everyone) is true. Other requests return 403 (`socket-only`), with the socket path in `socket`.
 - On loopback, `Host` must be an IP address or `localhost`. `Origin`, if present, must match `Host`. This prevents other
   websites from using the API through a browser.
 
@@ -220,7 +220,8 @@ curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json
 - `If-Match` gives the revision that the change is based on; `*` matches any. If there is a newer one, the response is 409
   (`newer-revision`) with the current `revision`. Without the header, `revision` in the body is the base, and concurrent
   changes to other parts of the policy are kept. With neither, the change is accepted only if it cannot overwrite another author's.
-- `dry_run=true` reports the changes without applying them. `author` is recorded in the history, unverified. `act` is an ID of
+- `dry_run=true` reports the changes without applying them. The history names the authenticated user; `author` is an unverified
+  note, kept in the audit log and, for local users, in the history. `act` is an ID of
   32 random hexadecimal digits; requests with the same ID are applied only once.
 
 | Response field | Meaning |
