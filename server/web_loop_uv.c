@@ -50,13 +50,14 @@ bool server_web_check(const struct config_api *api)
 {
     struct web_texts texts = {0};
     struct cert_prints prints;
-    bool readable = api->certificate_file[0] != '\0' && read_text(api->certificate_file, &texts.certificate) == E_OK &&
+    bool readable = api->certificate_file[0] != '\0' &&
+                    read_text(api->certificate_file, &texts.certificate) == E_OK &&
                     read_text(api->key_file, &texts.key) == E_OK;
     err_t err = readable ? cert_pem_prints(texts.certificate, texts.key, &prints) : E_OK;
     texts_close(&texts);
     if (err != E_OK)
-        fprintf(stderr, "%sksd: api.certificate_file \"%s\" with api.key_file \"%s\": %s\n", event_priority(LOG_ERR),
-                api->certificate_file, api->key_file, err_text(err));
+        fprintf(stderr, "%sksd: api.certificate_file \"%s\" with api.key_file \"%s\": %s\n",
+                event_priority(LOG_ERR), api->certificate_file, api->key_file, err_text(err));
     return err == E_OK;
 }
 
@@ -131,7 +132,8 @@ static void names_of(const struct ksd_config *config, char names[CERT_WEB_NAMES_
     if (gethostname(host, sizeof(host) - 1) == 0 && host[0] != '\0' && strpbrk(host, ",:_ ") == NULL)
         add_name(names, "DNS", host);
     add_host(names, config->member_endpoint.host);
-    add_host(names, config->advertise.family != 0 ? addr_format(&config->advertise, text) : config->advertise_name);
+    add_host(names,
+             config->advertise.family != 0 ? addr_format(&config->advertise, text) : config->advertise_name);
     for (size_t i = 0; i < api->remote_count; i++) {
         const struct addr *addr = &api->remote[i].addr;
         if (memcmp(addr->bytes, none, addr->family == AF_INET ? 4 : 16) == 0)
