@@ -80,7 +80,7 @@ struct config_api {
 
 struct ksd_config {
     char path[CONFIG_PATH_MAX];
-    struct endpoint listen; /* UDP */
+    struct endpoint listen;           /* UDP */
     struct host_port member_endpoint; /* where members reach this server; empty host: at member_address */
     struct addr member_address;       /* family 0: the address that the other key servers use */
     char data_dir[CONFIG_PATH_MAX];
@@ -96,9 +96,9 @@ struct ksd_config {
     uint8_t priority;
     uint32_t election_ms;
     uint32_t minority_serve_s; /* committed keys are served without a quorum for so long; 0: never */
-    struct host_port join; /* a member's port for join requests; optional */
+    struct host_port join;     /* a member's port for join requests; optional */
     struct bootstrap_list peers;
-    struct secret bootstrap_secret; /* empty: not set, or its file is absent */
+    struct secret bootstrap_secret;   /* empty: not set, or its file is absent */
     char token_file[CONFIG_PATH_MAX]; /* empty: none */
     struct ike_policy ike;
     uint32_t half_open_max;
