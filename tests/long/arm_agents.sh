@@ -106,7 +106,8 @@ exercise() { # BACKEND
     netlab_ksctl 1 rekey G1 > /dev/null 2>&1
     check "$name: accepts a rekey" netlab_wait 30 e2e_log_at_least "$suite-$arch" GM_RECV_REKEY $((rekeys + 1))
     check "$name: traffic still passes" passes_traffic
-    check "$name: the show commands work" guest "$agent show tech > /run/shown && grep -q Registered /run/shown"
+    # The first attempt makes the kernel load every cipher module, which under emulation outlasts the command's timeout.
+    check "$name: the show commands work" netlab_wait 30 guest "$agent show tech > /run/shown && grep -q Registered /run/shown"
     check "$name: every thread has both seccomp filters" \
         guest '[ "$(grep -h Seccomp_filters /proc/$pid/task/*/status | cut -f 2 | sort -u)" = 2 ]'
     guest 'echo "footprint: $(uname -mr), $(stat -c %s /usr/sbin/gm-agent) bytes," $(grep VmRSS /proc/$pid/status)'
