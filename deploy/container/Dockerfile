@@ -16,7 +16,7 @@ RUN cmake -S /src -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_
 FROM ${BASE} AS ksd
 # libraft comes with the build: it is in backports only. The shared libraries are those that the packages depend on.
 RUN apt-get update -qq && \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends curl libcap-ng0 libconfig9 libcurl4 \
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends curl libcap-ng0 libcap2-bin libconfig9 libcurl4 \
         libjansson4 liblmdb0 libmicrohttpd12 libseccomp2 libssl3 libsystemd0 libuv1 zlib1g > /dev/null && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* && \
     groupadd -r -g 848 quorate && useradd -r -u 848 -g 848 -d /nonexistent -s /usr/sbin/nologin quorate && \
@@ -24,9 +24,13 @@ RUN apt-get update -qq && \
 COPY --from=build /raft/ /usr/lib/
 COPY --from=build /build/bin/ksd /usr/sbin/
 COPY --from=build /build/bin/ksctl /usr/bin/
+# On the host's network, binding UDP 848 requires a capability, which a non-root user only gets from a file. This is a copy, because
+# such a file cannot be executed in a container that drops all capabilities. ksd drops the capability after binding.
+RUN install -D /usr/sbin/ksd /usr/libexec/quorate/ksd && setcap cap_net_bind_service=ep /usr/libexec/quorate/ksd && \
+    find / -xdev -type f -perm /6000 -exec chmod ug-s {} +
 USER quorate
 VOLUME /var/lib/quorate
-EXPOSE 848/udp 8481/tcp 8482/tcp
+EXPOSE 848/udp 8443/tcp 8481/tcp 8482/tcp
 STOPSIGNAL SIGTERM
 HEALTHCHECK --interval=5s --timeout=4s --start-period=60s --retries=3 CMD ["ksctl", "show", "readyz"]
 ENTRYPOINT ["ksd"]

@@ -1,12 +1,10 @@
-# Three key servers and two branches on one machine, for compose v1 (docker-compose) and v2 (docker compose).
+# A self-contained demo: three key servers and two branches on a simulated WAN. For real branches, use "quorate up" (servers.yaml).
 #
 #   h1 192.168.13.10 - gm1 10.48.0.21 --+            +-- ks1 10.48.0.11
 #                                       +-- "wan" ---+-- ks2 10.48.0.12
 #   h2 192.168.14.10 - gm2 10.48.0.22 --+            +-- ks3 10.48.0.13
 #
-# deploy/container/prepare makes what is mounted (run/): configurations, the members' pre-shared key, one node key a server.
-# The first start forms the cluster: ks1 founds it, ks2 and ks3 join by one-time tokens. The small services see to that; what
-# they did stays in the volume "join". deploy/container/replace brings a lost server back. No key is copied between servers.
+# Run deploy/container/prepare first. The services start in any order. deploy/container/replace replaces a lost key server.
 x-server: &server
   image: ${QUORATE_IMAGES:-quorate}/ksd:${QUORATE_TAG:-latest}
   restart: unless-stopped
@@ -18,15 +16,6 @@ x-server: &server
     memlock: ${QUORATE_MEMLOCK:--1}
     core: 0
   stop_grace_period: 15s
-
-# A token for the server whose name is in /join, from the API of the server whose network it shares.
-x-token: &token
-  image: ${QUORATE_IMAGES:-quorate}/ksd:${QUORATE_TAG:-latest}
-  read_only: true
-  cap_drop: [ALL]
-  security_opt: ["no-new-privileges:true"]
-  healthcheck: {disable: true}
-  volumes: ["join:/join"]
 
 x-member: &member
   image: ${QUORATE_IMAGES:-quorate}/gm-agent:${QUORATE_TAG:-latest}
@@ -45,8 +34,6 @@ x-member: &member
   ulimits:
     memlock: ${QUORATE_MEMLOCK:--1}
     core: 0
-  depends_on:
-    ks1: {condition: service_healthy}
 
 x-host: &host
   image: ${QUORATE_IMAGES:-quorate}/host:${QUORATE_TAG:-latest}
@@ -64,49 +51,16 @@ services:
     secrets: [{source: ks1_key, target: node_key}, psk]
     networks: {wan: {ipv4_address: 10.48.0.11}}
     ports: ["${QUORATE_API:-127.0.0.1:8443}:8443"] # the REST API, for holders of a token
-  # Once: a ks1 that lost its volume must not found a second cluster. That it was done stays in the volume "join".
-  found:
-    <<: *token
-    network_mode: "service:ks1"
-    entrypoint:
-      - /bin/sh
-      - -c
-      - |
-        test -e /join/founded && exit
-        for i in $$(seq 60); do
-            if ksctl cluster init || ksctl show readyz; then echo > /join/founded; exit; fi
-            sleep 1
-        done
-        exit 1
-    depends_on:
-      ks1: {condition: service_started}
-  token2:
-    <<: *token
-    network_mode: "service:ks1"
-    entrypoint: ["/bin/sh", "-c", "test -s /join/ks2 || { umask 077; ksctl cluster token > /join/ks2; }"]
-    depends_on:
-      found: {condition: service_completed_successfully}
-      ks1: {condition: service_healthy}
   ks2:
     <<: *server
-    volumes: ["ks2:/var/lib/quorate", "./run/ks2.conf:/etc/quorate/ksd.conf:ro", "join:/join:ro"]
-    secrets: [{source: ks2_key, target: node_key}]
+    volumes: ["ks2:/var/lib/quorate", "./run/ks2.conf:/etc/quorate/ksd.conf:ro"]
+    secrets: [{source: ks2_key, target: node_key}, psk]
     networks: {wan: {ipv4_address: 10.48.0.12}}
-    depends_on:
-      token2: {condition: service_completed_successfully}
-  token3:
-    <<: *token
-    network_mode: "service:ks1"
-    entrypoint: ["/bin/sh", "-c", "test -s /join/ks3 || { umask 077; ksctl cluster token > /join/ks3; }"]
-    depends_on:
-      ks2: {condition: service_healthy}
   ks3:
     <<: *server
-    volumes: ["ks3:/var/lib/quorate", "./run/ks3.conf:/etc/quorate/ksd.conf:ro", "join:/join:ro"]
-    secrets: [{source: ks3_key, target: node_key}]
+    volumes: ["ks3:/var/lib/quorate", "./run/ks3.conf:/etc/quorate/ksd.conf:ro"]
+    secrets: [{source: ks3_key, target: node_key}, psk]
     networks: {wan: {ipv4_address: 10.48.0.13}}
-    depends_on:
-      token3: {condition: service_completed_successfully}
 
   gm1:
     <<: *member
@@ -141,7 +95,6 @@ volumes:
   ks1:
   ks2:
   ks3:
-  join:
 
 secrets:
   psk: {file: ./run/psk}

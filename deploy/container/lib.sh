@@ -1,0 +1,72 @@
+# shellcheck shell=bash
+# Functions shared by the scripts in this directory. The caller defines "ksctl_at N ARGUMENT...", which runs ksctl on server N.
+
+die() {
+    echo "${0##*/}: $*" >&2
+    exit 1
+}
+
+# retry SECONDS COMMAND...: prints only the output of the last attempt.
+retry() {
+    local end=$((SECONDS + $1)) output
+    shift
+    until output=$("$@" 2>&1); do
+        [ $SECONDS -lt $end ] || { echo "$output" >&2; return 1; }
+        sleep 1
+    done
+    [ -z "$output" ] || echo "$output"
+}
+
+find_compose() {
+    [ -z "${COMPOSE:-}" ] || return 0
+    if docker compose version > /dev/null 2>&1; then COMPOSE="docker compose"; else COMPOSE=docker-compose; fi
+    command -v "${COMPOSE%% *}" > /dev/null || die "Docker Compose is not installed"
+}
+
+random_hex() { od -An -N32 -tx1 /dev/urandom | tr -d ' \n'; }
+
+# write_secret FILE TEXT: readable only by root and the group of the image's user.
+write_secret() {
+    (umask 077 && printf '%s\n' "$2" > "$1.new")
+    chown 0:848 "$1.new"
+    chmod 0440 "$1.new"
+    sync "$1.new"
+    mv "$1.new" "$1"
+}
+
+# ensure_secret FILE: generates the file, or corrects the permissions of an existing one.
+ensure_secret() {
+    [ -s "$1" ] || write_secret "$1" "$(random_hex)"
+    chown 0:848 "$1"
+    chmod 0440 "$1"
+}
+
+# nodes N: one line "ID HOST:PORT up|down" for each key server, as server N sees it.
+nodes() {
+    ksctl_at "$1" json cluster status | awk -F'"' '
+        $2 == "nodes" { in_nodes = 1 }
+        !in_nodes { next }
+        $2 == "node_id" { id[++n] = $4 }
+        $2 == "cluster_endpoint" { endpoint[n] = $4 }
+        $2 == "host" { host[n] = $4 }
+        ($2 == "self" || $2 == "connected") && /true/ { up[n] = 1 }
+        /^  \]/ { in_nodes = 0 }
+        END {
+            for (i = 1; i <= n; i++) {
+                if (host[i] != "") sub(/.*:/, host[i] ":", endpoint[i])
+                print id[i], endpoint[i], (up[i] ? "up" : "down")
+            }
+        }'
+}
+
+# can_spare N HOST:PORT: does server N see a majority that does not include that server?
+can_spare() { nodes "$1" 2> /dev/null | awk -v lost="$2" '$2 != lost && $3 == "up" { n++ } END { exit n < 2 }'; }
+
+# remove_node N HOST:PORT: fails until a successor is elected if that server was the primary.
+remove_node() {
+    local ids id
+    ids=$(nodes "$1" | awk -v lost="$2" '$2 == lost { print $1 }') || return 1
+    for id in $ids; do ksctl_at "$1" cluster remove "$id" || return 1; done
+}
+
+has_three_voters() { [[ $(ksctl_at "$1" json cluster status) =~ \"voters\":\ [3-9] ]]; }

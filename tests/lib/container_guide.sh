@@ -1,0 +1,115 @@
+# shellcheck shell=bash disable=SC2154
+# The steps of docs/getting-started/containers.md that are the same on one host and on three. Source it after docker.sh.
+commands() { guide_commands getting-started/containers.md "$1"; }
+guide() { run_on "$1" "$(commands "$2")"; }              # N HEADING
+printed() { grep "^  $2" "$dir/out$1.log"; }             # N START: a command in the last output on host N
+ks() { on "$1" docker exec "quorate-ks$2" ksctl "${@:3}"; } # HOST SERVER ARGUMENT...
+
+rejects() { # N MESSAGE ARGUMENTS
+    ! run_on "$1" "deploy/container/quorate $3" && grep -q -- "$2" "$dir/out$1.log"
+}
+
+# api CURL_LINE JQ_CONDITION: runs the line on another machine.
+api() { netlab_in wan "${with_hosts[@]}" bash -c "$1 -fsS --noproxy '*' -m 20" | jq -e "$2" > /dev/null; }
+is_whole() { api "$1" '.voters == 3 and [.nodes[] | .self or .connected] == [true, true, true]'; }
+
+# enrol_branch BRANCH HOST: runs the printed line with the agent of the build.
+enrol_branch() {
+    local words
+    read -ra words < <(printed "$2" 'gm-agent enrol') || return 1
+    netlab_in "gm$1" "${with_hosts[@]}" "$NETLAB_BIN/gm-agent" -c "$dir/gm$1.conf" "${words[@]:1}" || return 1
+    sed -i "s|/run/quorate/gm-agent.sock|$dir/gm$1.sock|" "$dir/gm$1.conf"
+    netlab_start "gm$1" "gm$1" "${with_hosts[@]}" "$NETLAB_BIN/gm-agent" -c "$dir/gm$1.conf"
+}
+
+# With QUORATE_DEB, a directory of packages, branch 1 is a fresh Debian under systemd that takes over the interfaces of gm1.
+enrol_first_branch() { # HOST
+    [ -n "${QUORATE_DEB:-}" ] || { enrol_branch 1 "$1"; return; }
+    local tree=$dir/branch device
+    . "$root/tests/lib/debian_boot.sh"
+    trap 'debian_halt; docker_clean; netlab_down; rm -rf --one-file-system "$dir"' EXIT
+    # shellcheck disable=SC2317 # Called by require.
+    finish() { booted journalctl -u gm-agent > "$dir/branch.log"; debian_halt; docker_clean; e2e_end; }
+    mkdir "$tree" && tar -C "$tree" -xf "$root/build/test-base.tar"
+    cp /etc/resolv.conf /etc/hosts "$tree/etc"
+    cp "$QUORATE_DEB"/quorate-gm-agent_*.deb "$tree/agent.deb"
+    DEBIAN_FRONTEND=noninteractive chroot "$tree" sh -c \
+        'apt-get update && apt-get install -y --no-install-recommends systemd iproute2 /agent.deb' > "$dir/apt.log" 2>&1 || return 1
+    cp "$dir/hosts" "$tree/etc/hosts"
+    debian_boot "$tree" "$dir/boot.log" || return 1
+    for device in wan0 lan0; do netlab_in gm1 ip link set $device netns "$(pgrep -P "$boot_pid")"; done
+    booted sh -ec "mkdir -p /dev/net; [ -e /dev/net/tun ] || mknod -m 666 /dev/net/tun c 10 200
+        ip address add 10.1.13.2/24 dev wan0; ip address add 192.168.13.1/24 dev lan0
+        ip link set wan0 up; ip link set lan0 up; ip route add default via 10.1.13.1
+        echo 1 > /proc/sys/net/ipv4/ip_forward
+        $(printed "$1" '\(gm-agent\|systemctl\)')"
+}
+
+pings() { netlab_in h1 ping -q -c 1 -W 1 192.168.14.10; }
+is_blocked() { ! pings; }
+
+enrol_branches() { # HOST_THAT_PRINTED OTHER_HOST
+    # From here on a ping proves encryption.
+    require "the WAN drops cleartext between the LANs" netlab_in wan iptables -A FORWARD -s 192.168.0.0/16 ! -p 50 -j DROP
+    require "the printed lines enrol a branch" enrol_first_branch "$1"
+    require "guide: enrol branches" guide "$2" "Enrol branches"
+    require "the second branch enrols" enrol_branch 2 "$2"
+    require "the LANs reach each other" netlab_wait 30 pings
+    require "guide: check the cluster" guide "$2" "Check the cluster"
+    check "the servers see the branch's own address" grep -q '^ *10\.1\.14\.2 ' "$dir/out$2.log"
+    check "guide: back up" guide "$2" "Back up"
+    check "the backup is valid" run_on "$2" "$NETLAB_BIN/ksd --check quorate.backup"
+}
+
+rekeys_received() { e2e_log_count gm2 GM_RECV_REKEY; }
+has_more_rekeys() { [ "$(rekeys_received)" -gt "$1" ]; }
+receives_rekey() { # HOST SERVER
+    local before
+    before=$(rekeys_received)
+    netlab_wait 20 ks "$1" "$2" rekey G1 && netlab_wait 30 has_more_rekeys "$before"
+}
+
+start_traffic() { netlab_start ping h1 ping -i 0.2 192.168.14.10; }
+lost_nothing() { pings > /dev/null && netlab_stop ping INT && each_answered "$dir/ping.log" 20; }
+
+# edit_policy HOST SED_SCRIPT
+edit_policy() {
+    echo "$2" > "$dir/edit.sed"
+    rm -f "$clone/groups.conf"
+    EDITOR="sed -i -f $dir/edit.sed" guide "$1" "Change the policy"
+}
+shorten_rekeys() {
+    edit_policy "$1" 's/retransmit_s = [0-9]*/retransmit_s = 1/; s/activation_s = [0-9]*/activation_s = 2/
+        s/deactivation_s = [0-9]*/deactivation_s = 4/; s/short_lifetimes = false;//; s/identity = 3333;/& short_lifetimes = true;/'
+}
+
+# outage HOST...: stops everything until the branches' keys and the committed future keys have expired, then restarts it.
+outage() {
+    local n pid pids=() end
+    require "the TEK lifetime is set to 20 s" edit_policy "$1" 's/lifetime_s = [0-9]\{4\};/lifetime_s = 20;/; s/runway = [0-9]*/runway = 0/'
+    require "the long-lived keys are deleted" run_on "$1" "deploy/container/quorate ksctl clear members G1 now"
+    require "the branches hold only short-lived keys" netlab_wait 30 has_short_keys
+    require "traffic passes with them" netlab_wait 30 pings
+    for n; do require "guide: stop (host $n)" guide "$n" Stop; done
+    end=$((SECONDS + 42))
+    require "the branches' keys expire" netlab_wait 60 is_blocked
+    sleep $((end > SECONDS ? end - SECONDS : 0))
+    for n; do
+        guide "$n" "Restart or upgrade" &
+        pids+=($!)
+    done
+    for pid in "${pids[@]}"; do require "guide: restart" wait "$pid"; done
+    check "traffic resumes without action on the branches" netlab_wait 60 pings
+}
+has_short_keys() {
+    "$NETLAB_BIN/gm-agent" -c "$dir/gm2.conf" show crypto gdoi |
+        awk '/remaining key lifetime/ { gsub(/[^0-9]/, "", $NF); n++; if ($NF + 0 > 60) long = 1 } END { exit long || !n }'
+}
+
+check_restored() { # HOST
+    check "the restored cluster has three voters" netlab_wait 20 is_whole "$(printed "$1" curl)"
+    netlab_stop gm2
+    netlab_start gm2 gm2 "${with_hosts[@]}" "$NETLAB_BIN/gm-agent" -c "$dir/gm2.conf"
+    check "a branch registers with its existing key" netlab_wait 30 netlab_registered 2
+    check "traffic passes" netlab_wait 60 pings
+}
