@@ -26,7 +26,7 @@ loads_off_the_loop() {
 }
 
 require "a CA is created" make_ca
-netlab_up 0 1
+netlab_up 1 1
 netlab_psk > /dev/null
 netlab_ksd_conf 1
 (umask 077; openssl rand -hex 32 > backup.key)
@@ -40,6 +40,13 @@ publish
 check "ksctl uploads the next one" loads_off_the_loop 02 netlab_ksctl 1 policy apply ksd1.conf
 netlab_ksctl 1 policy export > exported.conf
 check "the exported policy can be applied" netlab_ksctl 1 policy apply exported.conf
+
+agent_accepts() {
+    netlab_gm_conf 1 10.1.11.2
+    sed -i "s|^psk_file.*|certificate = \"$PWD/ca.pem\"; private_key = \"$PWD/ca.key\"; trust_anchors = ( \"$PWD/ca.pem\", \"$PWD/ca.crl\" );|" gm1.conf
+    netlab_in gm1 "$NETLAB_BIN/gm-agent" -t -c gm1.conf
+}
+check "gm-agent accepts the same CRL" agent_accepts
 
 netlab_stop ksd1
 truncate -s 1000000 ca.crl
