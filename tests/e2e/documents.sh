@@ -69,7 +69,7 @@ events() { # upper-case names in backticks, except capabilities and environment 
     local name bad=0
     while read -r name; do
         grep -qE "\b$name\b" base/event.def server/core/metrics.def || { echo "# $1: $name"; bad=1; }
-    done < <(grep -oE '`[A-Z]+_[A-Z_]+`' "$1" | tr -d '`' | grep -vE '^(CAP|KSCTL|KSD|QUORATE)_|_DIRECTORY$' | sort -u)
+    done < <(grep -oE '`[A-Z]+_[A-Z_]+`' "$1" | tr -d '`' | grep -vE '^(CAP|CMAKE|KSCTL|KSD|QUORATE)_|_DIRECTORY$' | sort -u)
     [ $bad = 0 ]
 }
 metrics() {
