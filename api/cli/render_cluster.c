@@ -70,11 +70,13 @@ void render_cluster(FILE *out, const json_t *cluster)
     else
         fprintf(out, "State hash : %s at index %lld\n\n", text_at(cluster, "state_hash"),
                 (long long)number_at(cluster, "hash_index"));
-    fprintf(out, "%-34s %-18s %-8s %4s %-10s %-7s %-11s %10s %5s %8s\n", "Node", "Address", "Role", "Prio",
-            "COOP", "Leader", "Link", "Applied", "Level", "Clock");
+    bool any_advertised = false;
+    json_array_foreach(value_at(cluster, "nodes"), i, n) any_advertised |= is_there(n, "advertised");
+    fprintf(out, "%-34s %-18s %-8s %4s %-10s %-7s %-11s %10s %5s %8s%s\n", "Node", "Address", "Role", "Prio",
+            "COOP", "Leader", "Link", "Applied", "Level", "Clock", any_advertised ? "  Advertised" : "");
     json_array_foreach(value_at(cluster, "nodes"), i, n)
     {
-        fprintf(out, "%-34s %-18s %-8s %4lld %-10s %-7s %-11s %10lld %5s %8s\n", text_at(n, "node_id"),
+        fprintf(out, "%-34s %-18s %-8s %4lld %-10s %-7s %-11s %10lld %5s %8s", text_at(n, "node_id"),
                 text_at(n, "address"), text_at(n, "role"), (long long)number_at(n, "priority"), node_role(n),
                 true_at(n, "leader") ? "yes" : "no",
                 true_at(n, "went_back")   ? "rolled back"
@@ -82,6 +84,9 @@ void render_cluster(FILE *out, const json_t *cluster)
                 : true_at(n, "connected") ? "up"
                                           : "down",
                 (long long)number_at(n, "applied_index"), level_text(n, level), clock_text(n, clock));
+        if (is_there(n, "advertised"))
+            fprintf(out, "  %s", text_at(n, "advertised"));
+        fputc('\n', out);
     }
 }
 

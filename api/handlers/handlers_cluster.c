@@ -37,7 +37,9 @@ static json_t *link_json(const struct api_link *link)
 static json_t *node_json(const struct api_node *n)
 {
     bool heard = n->heard_ms != UINT64_MAX;
-    return json_pack("{s:o, s:s, s:i, s:o, s:o, s:b, s:b, s:b, s:b, s:b, s:o, s:I, s:o, s:o, s:o, s:o, s:s?}", "node_id",
+    const struct host_port *advertised = &n->node.advertised;
+    char text[HOST_PORT_TEXT_MAX];
+    return json_pack("{s:o, s:s, s:i, s:o, s:o, s:b, s:b, s:b, s:b, s:b, s:o, s:I, s:o, s:o, s:o, s:o, s:s?, s:s?}", "node_id",
                      view_hex(n->node.id, NODE_ID_LEN, ""), "role", role_word(n->node.role), "priority",
                      (int)n->node.priority, "address", view_addr(&n->node.address), "cluster_endpoint",
                      view_endpoint(&n->node.cluster), "self", n->self, "primary", n->primary, "leader",
@@ -47,7 +49,8 @@ static json_t *node_json(const struct api_node *n)
                      n->level != 0 ? json_integer((json_int_t)n->level) : json_null(), "clock_ahead_ms",
                      n->clock_known ? json_integer((json_int_t)n->clock_ahead_ms) : json_null(), "version",
                      version_json(n->version), "link", n->self ? json_null() : link_json(&n->link), "host",
-                     n->node.host[0] != '\0' ? n->node.host : NULL);
+                     n->node.host[0] != '\0' ? n->node.host : NULL, "advertised",
+                     advertised->host[0] != '\0' ? host_port_format(advertised, text) : NULL);
 }
 
 /* A hash that was taken at no index yet is none. */

@@ -35,6 +35,8 @@ check "enrolment hands out the GDOI address" netlab_wait 10 enrols "$NETLAB_BIN"
 require "it restarts with a name and port" start "$NETLAB_BIN" KSD_NODE_{LISTEN=0.0.0.0,ADVERTISE=ks.example.net:849} \
     KSD_CLUSTER_{LISTEN=0.0.0.0,ADVERTISE=172.16.0.1}
 check "enrolment by name hands out both" netlab_wait 5 enrols "$NETLAB_BIN" ks.example.net ks.example.net:849
+status_has() { netlab_ksctl 1 cluster status | grep -q "$1"; }
+check "cluster status shows them" netlab_wait 5 status_has ' ks.example.net:849$'
 netlab_ksctl 1 cluster authority > "$dir/ca.pem"
 check "the API certificate is valid for the name" netlab_wait 5 \
     netlab_in gm1 "${with_hosts[@]}" curl --noproxy '*' --cacert "$dir/ca.pem" https://ks.example.net:8443/readyz
