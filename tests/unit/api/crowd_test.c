@@ -80,10 +80,10 @@ static void who_waits_for_the_loop_is_not_cut(void **state)
     free(a.raw);
 }
 
-static void a_body_of_ten_megabytes_is_refused_before_it_comes(void **state)
+static void an_oversized_body_is_refused_before_it_comes(void **state)
 {
     struct answer a = request_with(*state, "PUT", "/v1/policy",
-                                   "Content-Type: application/json\r\nContent-Length: 10485760\r\n", "{");
+                                   "Content-Type: application/json\r\nContent-Length: 104857600\r\n", "{");
     assert_problem(&a, 413, "too-large");
     answer_close(&a);
 }
@@ -180,7 +180,7 @@ int main(void)
         PATIENT(half_a_request_delays_nobody),
         PATIENT(who_waits_for_the_loop_is_not_cut),
         PATIENT(events_come_as_they_happen),
-        PATIENT(a_body_of_ten_megabytes_is_refused_before_it_comes),
+        PATIENT(an_oversized_body_is_refused_before_it_comes),
         PATIENT(a_few_large_bodies_come_at_once),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -150,22 +150,22 @@ static void foreign_hosts_are_refused(void **state)
     answer_close(&a);
 }
 
-/* Of what libmicrohttpd would refuse by itself, with HTML. */
-/* libmicrohttpd 1.0 rejects malformed HTTP itself, with its own body, before the API sees the request. */
-static void assert_malformed(struct answer *a)
+/* libmicrohttpd 1.0 answers malformed HTTP itself, with library_status, before the API sees the request. */
+static void assert_malformed(struct answer *a, int library_status)
 {
-    assert_int_equal(a->status, 400);
-    if (MHD_VERSION < 0x01000000)
+    if (MHD_VERSION >= 0x01000000)
+        assert_int_equal(a->status, library_status);
+    else
         assert_problem(a, 400, "bad-request");
 }
 
 static void who_leaves_the_host_out_is_told_so(void **state)
 {
     struct answer a = raw(state, "GET /livez HTTP/1.1\r\nConnection: close\r\n\r\n");
-    assert_malformed(&a);
+    assert_malformed(&a, 400);
     answer_close(&a);
     a = get(*state, "/v1/members?q=a b");
-    assert_malformed(&a);
+    assert_malformed(&a, 301); /* to the encoded target, as RFC 9112 section 3.2 allows */
     answer_close(&a);
 }
 

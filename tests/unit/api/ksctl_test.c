@@ -222,7 +222,8 @@ static void every_command_of_the_routes_is_understood(void **state)
 #undef ROUTE
     };
     for (size_t i = 0; i < ARRAY_LEN(lines); i++) {
-        struct run run = ksctl(*state, lines[i]); /* IP and GROUP are taken as names that nothing has */
+        const char *line = strcmp(lines[i], "audit retention DAYS MIB") == 0 ? "audit retention 90 64" : lines[i];
+        struct run run = ksctl(*state, line); /* IP and GROUP are taken as names that nothing has */
         if (run.code != 0 && run.code != 1)
             fail_msg("'%s' ended with %d: %s", lines[i], run.code, run.err);
         run_close(&run);

@@ -90,8 +90,8 @@ static void strange_bodies_are_refused(void **state)
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         if (!writes(&rows[i]))
             continue;
-        refuse(f, &rows[i], "Content-Type: application/json\r\nContent-Length: 10485760\r\n", "", 413,
-               "10 MB");
+        refuse(f, &rows[i], "Content-Type: application/json\r\nContent-Length: 104857600\r\n", "", 413,
+               "100 MB");
         refuse(f, &rows[i], "Content-Type: text/plain\r\nContent-Length: 2\r\n", "{}", 415, "text");
         refuse(f, &rows[i], "Content-Type: application/json\r\nTransfer-Encoding: chunked\r\n", "0\r\n\r\n",
                411, "no length");
