@@ -12,8 +12,7 @@
 #include "base/addr.h"
 
 enum {
-    NETLINK_ROUTE_PROTOCOL =
-        84, /* rtm_protocol / FRA_PROTOCOL of ours; OVN uses the same number */
+    NETLINK_ROUTE_PROTOCOL = 84, /* rtm_protocol / FRA_PROTOCOL of ours; OVN uses the same number */
 };
 
 struct netlink_route; /* a socket */
