@@ -59,7 +59,10 @@ err_t config_file_read(const struct ksd_config *config, const struct conf_node *
     err_t err = E_OK;
     if (wrong != NULL)
         err = conf_fail(node, error, "%s \"%.120s\": expected %s%s%s", kind->key, path, wrong,
-                        wrong == kind->large ? ", found " : "", wrong != kind->large ? "" : saved_kind_of(fd) != NULL ? saved_kind_of(fd) : "more");
+                        wrong == kind->large ? ", found " : "",
+                        wrong != kind->large        ? ""
+                        : saved_kind_of(fd) != NULL ? saved_kind_of(fd)
+                                                    : "more");
     else if (data == NULL)
         err = E_NO_MEMORY;
     else if (file_read(fd, data, cap, len) != E_OK)
