@@ -264,7 +264,7 @@ static void answer_problem(struct reply *reply, const struct mail *mail, const s
         reply_add(reply, "error", json_string(err_name(err)));
     } else if (kind == MAIL_BACKUP && is_about_key(err)) {
         reply_problem(reply, PROBLEM_CONFLICT, "Cannot use the backup key (node.backup_key_file): %s",
-                      err_text(err));
+                      err == E_MISSING ? "it is not configured; see docs/how-to/backup-restore.md" : err_text(err));
     } else if (kind == MAIL_SIGNING_ROTATE && err == E_STATE) {
         reply_problem(reply, PROBLEM_ROTATION_UNFINISHED,
                       "A group still uses the previous signing key; retry after its KEK rekey");

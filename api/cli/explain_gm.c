@@ -164,9 +164,13 @@ static void ask_phase1(struct asked *a)
             a->past.up != NULL ? text_at(a->past.up, "text") : "no failure recorded");
     else if (strcmp(name, "MM_WRONG_KEY") == 0)
         say(a, "Phase 1", "fails",
-            "set psk in the member's gm-agent.conf to the key that the policy has for its address, or enrol "
+            "correct the member's key (psk or psk_file in gm-agent.conf) to match the policy, or enrol "
             "it again (ksctl enrol token)",
             "the pre-shared keys differ (last attempt at %s)", text_at(failed, "time"));
+    else if (strcmp(name, "MM_NO_KEY") == 0 && a->barred != NULL)
+        say(a, "Phase 1", "fails", "to readmit the member, run ksctl members admit and enrol it again",
+            "the member has no pre-shared key and was barred by %s at %s", text_at(a->barred, "by"),
+            text_at(a->barred, "since"));
     else if (strcmp(name, "MM_NO_KEY") == 0)
         say(a, "Phase 1", "fails",
             "if the member is yours, enrol it (ksctl enrol token) or add its address to psk in the policy",

@@ -48,10 +48,13 @@ static bool has_live_key(const struct asked *a)
     return tek_table_longest(&a->agent->teks, a->status->now_ms) != NULL;
 }
 
-/* Registered, and with keys: what went wrong before does not count any more. */
+/* Earlier failures are irrelevant while the member has keys, unless it must re-register and a key server rejects it. */
 static bool is_in(const struct asked *a)
 {
-    return a->agent->registered && has_live_key(a);
+    bool rejected =
+        a->agent->owed.since_ms != 0 && (a->agent->stuck == STUCK_SECRET || a->agent->stuck == STUCK_PHASE1 ||
+                                         a->agent->stuck == STUCK_REFUSED);
+    return a->agent->registered && has_live_key(a) && !rejected;
 }
 
 static void servers_text(const struct gm_config *config, char *out, size_t size)
@@ -106,7 +109,7 @@ static void ask_phase1(struct asked *a)
     addr_format(&a->agent->stuck_at, ks);
     if (!is_in(a) && a->agent->stuck == STUCK_SECRET) {
         say(a, EXPLAIN_FAILS, "authentication with %s failed: the pre-shared keys differ", ks);
-        advise(a, "set psk in gm-agent.conf to the key that the cluster policy has for this address, or "
+        advise(a, "correct the key (psk or psk_file in gm-agent.conf) to match the cluster policy, or "
                   "enrol again; confirm with ksctl explain gm on the key server");
     } else if (!is_in(a) && a->agent->stuck == STUCK_PHASE1) {
         say(a, EXPLAIN_FAILS, "%s", a->agent->failure);

@@ -92,6 +92,9 @@ static void then_whether_it_comes_and_proves_itself(void **state)
            "[{\"members\": {\"members\": []}, \"barred\": {\"barred\": [{\"identity\": \"gm1.example.net\", "
            "\"address\": \"10.1.13.2\", \"by\": \"ada\", \"since\": \"2026-12-23T22:00:00.000Z\"}]}}]",
            "[" DONE "]", "Registered", "fails", "barred by ada at 2026");
+    expect(WELL, THREE("true", "0"),
+           "[{\"barred\": {\"barred\": [{\"identity\": \"10.1.13.2\", \"by\": \"ada\"}]}}]",
+           "[" TRACE("MM_NO_KEY", "x") "]", "Phase 1", "fails", "barred by ada");
     expect(WELL, THREE("true", "0"), NONE, "[" DONE "]", "Registered", "fails",
            "has not tried to register again");
     expect(WELL, THREE("true", "0"), NONE, "[" TRACE("GM_REMOVED", "x") "]", "Registered", "fails",

@@ -84,6 +84,19 @@ static void a_group_or_a_member_that_is_not_known_there(void **state)
     world_close(w);
 }
 
+static void a_revoked_member_that_still_holds_keys(void **state)
+{
+    (void)state;
+    struct world *w = world_registered(1);
+    w->ks[0].refuses = true;
+    w->seq++; /* The group was rekeyed without this member. */
+    world_run(w, 10000);
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ASK});
+    world_run(w, 40000);
+    fails_at(w, "Registered", "not authorized");
+    world_close(w);
+}
+
 static void no_key_server_can_be_reached(void **state)
 {
     (void)state;
@@ -288,6 +301,7 @@ int main(void)
         CASE(a_member_that_works_is_not_blamed),
         CASE(a_wrong_secret),
         CASE(a_group_or_a_member_that_is_not_known_there),
+        CASE(a_revoked_member_that_still_holds_keys),
         CASE(no_key_server_can_be_reached),
         CASE(rekeys_that_are_blocked),
         CASE(acknowledgements_that_are_blocked),
