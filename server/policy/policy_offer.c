@@ -231,11 +231,9 @@ static void act(struct core *core, struct look *look, const struct policy *want)
         return;
     }
     core->offer.in_flight = true;
-    err_t err = policy_propose(&port, &ask, on_acted, going);
-    if (err == E_OK) {
-        warn_unproven(want, look->now);
+    warn_unproven(want, look->now); /* First, because an immediate rejection frees want. */
+    if (policy_propose(&port, &ask, on_acted, going) == E_OK)
         return;
-    }
     core->offer.in_flight = false;
     going_free(going);
     again(core);
