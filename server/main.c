@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/conf/saved_word.h"
+#include "base/ignore.h"
 #include "base/secret.h"
 #include "base/trail/log_send.h"
 #include "base/trail/trail.h"
@@ -288,7 +289,7 @@ static int run(struct arguments *arguments, struct ksd_config *config, const str
 {
     resolve_advertised_name(config);
     if (!arguments->test && arguments->restore == NULL) {
-        (void)server_web_check(&config->api); /* Members are served even if HTTPS cannot start. */
+        IGNORE(server_web_check(&config->api)); /* Members are served even if HTTPS cannot start. */
         return serve_alone(arguments, config, locked);
     }
     int code = EXIT_GOOD;
