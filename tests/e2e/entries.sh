@@ -47,7 +47,7 @@ check "and of the last" [ "$(verdict icmp 192.168.13.10 192.168.14.10)" = protec
 netlab_ksctl 1 policy export > "$NETLAB_DIR/edit.conf"
 sed -i 's/5300/5400/' "$NETLAB_DIR/edit.conf"
 netlab_ksctl 1 policy apply "$NETLAB_DIR/edit.conf" --dry-run > "$NETLAB_DIR/look"
-check "a look tells what would change" grep -q 'Dry run against revision .*, 1 changes' "$NETLAB_DIR/look"
+check "a dry run lists the removed and the added entry" grep -q 'Dry run against revision .*, 2 changes' "$NETLAB_DIR/look"
 told=$(sed -n 's/^Rekey of group G1: \([0-9]*\) bytes, [2-9] IP fragments.*/\1/p' "$NETLAB_DIR/look")
 check "and how long the rekey is: ${told:-none}" test -n "$told"
 netlab_capture push wan gm1
