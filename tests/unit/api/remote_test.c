@@ -85,11 +85,14 @@ static void add_token(struct fixture *f, const char *token, const char *name, en
 }
 
 static struct audit_record last_audited;
+static pthread_mutex_t audit_lock = PTHREAD_MUTEX_INITIALIZER; /* The HTTP thread writes last_audited. */
 
 static void note_audit(void *context, const struct audit_record *record, bool excess)
 {
     (void)context, (void)excess;
+    pthread_mutex_lock(&audit_lock);
     last_audited = *record;
+    pthread_mutex_unlock(&audit_lock);
 }
 
 static int setup(void **state)
@@ -189,9 +192,12 @@ static void each_route_takes_its_role(void **state)
     add_token(&r->f, "ksd_aud", "auditor", ROLE_AUDITOR, FIXTURE_NOW_MS + 1000);
     expect(ask(r, "ksd_aud", "audit verify"), 0, "Audit log intact");
     expect(ask(r, "ksd_aud", "rekey G1"), 1, "requires operator");
-    assert_string_equal(last_audited.who, "auditor");
-    assert_string_equal(last_audited.what, "POST /v1/groups/G1/rekey");
-    assert_int_equal(last_audited.from.family, AF_INET);
+    pthread_mutex_lock(&audit_lock);
+    struct audit_record record = last_audited;
+    pthread_mutex_unlock(&audit_lock);
+    assert_string_equal(record.who, "auditor");
+    assert_string_equal(record.what, "POST /v1/groups/G1/rekey");
+    assert_int_equal(record.from.family, AF_INET);
 }
 
 static void a_token_counts_at_loopback_too(void **state)
