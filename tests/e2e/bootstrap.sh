@@ -70,6 +70,9 @@ netlab_up 2 4
 netlab_psk > /dev/null
 printf 'nameserver 10.1.14.2\noptions timeout:4 attempts:1\n' > "$NETLAB_DIR/resolv.conf"
 require "the test has its own resolver" mount --bind "$NETLAB_DIR/resolv.conf" /etc/resolv.conf
+# glibc keeps the name server's address in each thread's resolver state, which a caller of getaddrinfo cannot free.
+echo leak:__res_context_send > "$NETLAB_DIR/lsan.supp"
+export LSAN_OPTIONS=suppressions=$NETLAB_DIR/lsan.supp
 openssl rand -hex 32 > "$NETLAB_DIR/secret"
 openssl rand -hex 32 > "$NETLAB_DIR/other-secret"
 

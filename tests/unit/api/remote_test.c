@@ -1,4 +1,6 @@
 /* The API from other machines: TLS, tokens, roles. The client is ksctl; the tokens are rows as apply writes them. */
+#include <pthread.h>
+#include <stdatomic.h>
 #include <sys/stat.h>
 
 #include "api/http/guess.h"
@@ -95,12 +97,22 @@ static void note_audit(void *context, const struct audit_record *record, bool ex
     pthread_mutex_unlock(&audit_lock);
 }
 
+static atomic_bool credentials_stale;
+
+static void report_health(void *context, struct api_health *out)
+{
+    fixture_health(context, out);
+    out->credentials_stale = credentials_stale;
+}
+
 static int setup(void **state)
 {
     struct remote *r = calloc(1, sizeof(*r));
     char cert[CERT_PEM_MAX], key[CERT_PEM_MAX];
     fixture_open(&r->f);
     r->f.options.audit = note_audit;
+    r->f.options.health = report_health;
+    credentials_stale = false;
     fixture_serve(&r->f);
     make_certificates(r, cert, key);
     char *authority = read_file(r->ca);
@@ -336,7 +348,7 @@ static void a_token_must_still_be_valid_when_the_body_arrives(void **state)
 static void a_server_with_stale_tokens_serves_only_monitoring(void **state)
 {
     struct remote *r = *state;
-    r->f.health.credentials_stale = true;
+    credentials_stale = true;
     expect(ask(r, "ksd_all", "audit"), 1, "cannot check whether the token was revoked");
     expect(ask(r, "ksd_see", "show groups"), 1, "cannot check whether the token was revoked");
     expect(ask(r, "ksd_see", "show metrics"), 0, "quorate_x_total 7");
