@@ -95,7 +95,7 @@ quorate_floor(quorate_gm ROOMS gm-agent EXCLUDE gm-agent/main.c
 
 # The commit is looked up on every build; version.c is recompiled only when it has changed.
 add_custom_target(quorate_commit
-    COMMAND ${CMAKE_COMMAND} -D OUT=${PROJECT_BINARY_DIR}/version.c -P ${PROJECT_SOURCE_DIR}/cmake/version.cmake
+    COMMAND ${CMAKE_COMMAND} -D OUT=${PROJECT_BINARY_DIR}/version.c -P ${PROJECT_SOURCE_DIR}/tools/cmake/version.cmake
     BYPRODUCTS ${PROJECT_BINARY_DIR}/version.c
     COMMENT "Checking the source commit"
     VERBATIM)
@@ -144,28 +144,28 @@ if(NOT QUORATE_AGENT_ONLY)
     quorate_floor(quorate_api DIRS api api/http api/view api/health api/handlers LINK quorate_cluster PkgConfig::MICROHTTPD PkgConfig::GNUTLS PkgConfig::JANSSON
                   PkgConfig::ZLIB)
     # The page for a browser is a part of the program.
-    file(GLOB page_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/page/*.html ${PROJECT_SOURCE_DIR}/page/*.js
-         ${PROJECT_SOURCE_DIR}/page/*.css ${PROJECT_SOURCE_DIR}/page/*.svg)
+    file(GLOB page_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/api/web/*.html ${PROJECT_SOURCE_DIR}/api/web/*.js
+         ${PROJECT_SOURCE_DIR}/api/web/*.css ${PROJECT_SOURCE_DIR}/api/web/*.svg)
     add_custom_command(
         OUTPUT ${PROJECT_BINARY_DIR}/page_files.c
-        COMMAND ${CMAKE_COMMAND} -D OUT=${PROJECT_BINARY_DIR}/page_files.c -D DIR=${PROJECT_SOURCE_DIR}/page
-                -D MORE=${PROJECT_SOURCE_DIR}/docs/openapi.json -P ${PROJECT_SOURCE_DIR}/cmake/embed.cmake
-        DEPENDS ${page_sources} ${PROJECT_SOURCE_DIR}/docs/openapi.json ${PROJECT_SOURCE_DIR}/cmake/embed.cmake
+        COMMAND ${CMAKE_COMMAND} -D OUT=${PROJECT_BINARY_DIR}/page_files.c -D DIR=${PROJECT_SOURCE_DIR}/api/web
+                -D MORE=${PROJECT_SOURCE_DIR}/docs/openapi.json -P ${PROJECT_SOURCE_DIR}/tools/cmake/embed.cmake
+        DEPENDS ${page_sources} ${PROJECT_SOURCE_DIR}/docs/openapi.json ${PROJECT_SOURCE_DIR}/tools/cmake/embed.cmake
         VERBATIM)
     target_sources(quorate_api PRIVATE ${PROJECT_BINARY_DIR}/page_files.c)
 
     quorate_floor(quorate_server ROOMS server EXCLUDE server/main.c
                   LINK quorate_api quorate_proto_coop PkgConfig::UV PkgConfig::SYSTEMD)
-    quorate_floor(quorate_ios DIRS ios LINK quorate_server) # for the policy parser
-    quorate_floor(quorate_hook DIRS hooks EXCLUDE hooks/main.c LINK quorate_base)
-    quorate_floor(quorate_learn DIRS coop-learn EXCLUDE coop-learn/main.c LINK quorate_proto_ike PkgConfig::JANSSON)
+    quorate_floor(quorate_ios DIRS tools/ios LINK quorate_server) # for the policy parser
+    quorate_floor(quorate_hook DIRS tools/hooks EXCLUDE tools/hooks/main.c LINK quorate_base)
+    quorate_floor(quorate_learn DIRS tools/coop-learn EXCLUDE tools/coop-learn/main.c LINK quorate_proto_ike PkgConfig::JANSSON)
 
     quorate_program(ksd SBINDIR SOURCES server/main.c LINK quorate_server
                     MAN ksd.8 ksd.conf.5 EXAMPLE ksd.conf UNITS ksd ksd-node-key)
-    quorate_program(quorate-hooks SBINDIR SOURCES hooks/main.c LINK quorate_hook PkgConfig::SYSTEMD
+    quorate_program(quorate-hooks SBINDIR SOURCES tools/hooks/main.c LINK quorate_hook PkgConfig::SYSTEMD
                     MAN quorate-hooks.8 EXAMPLE hooks.conf UNITS quorate-hooks)
-    quorate_program(coop-learn BINDIR SOURCES coop-learn/main.c LINK quorate_learn MAN coop-learn.1)
-    file(GLOB ksctl_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/api/cli/*.c)
+    quorate_program(coop-learn BINDIR SOURCES tools/coop-learn/main.c LINK quorate_learn MAN coop-learn.1)
+    file(GLOB ksctl_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/tools/ksctl/*.c)
     quorate_program(ksctl BINDIR SOURCES ${ksctl_sources} LINK quorate_ios PkgConfig::CURL ${CSV_LIBRARY} PkgConfig::JANSSON MAN ksctl.1)
 
     # The manual keeps its layout, so that its links and the paths in log messages resolve.

@@ -3,7 +3,7 @@ import os
 import re
 import sys
 
-FLOORS = ("base", "proto", "storage", "cluster", "api", "server", "gm-agent")
+FLOORS = ("base", "proto", "storage", "cluster", "api", "server", "gm-agent", "tools")
 SEVERITIES = ("emergency", "alert", "critical", "error", "warning", "notice", "informational", "debug")
 MADE = "<!-- Written by docs/generate.sh. Change the source, not this file. -->\n"
 TITLES = {

@@ -264,7 +264,7 @@ foreach(floor base proto_wire proto_crypto proto_ike proto_gdoi proto_gikev2 pro
         endif()
     endforeach()
 endforeach()
-target_sources(fuzz_branch PRIVATE ${PROJECT_SOURCE_DIR}/api/cli/branch_csv.c)
+target_sources(fuzz_branch PRIVATE ${PROJECT_SOURCE_DIR}/tools/ksctl/branch_csv.c)
 target_link_libraries(fuzz_branch PRIVATE ${CSV_LIBRARY})
 add_executable(write_gikev2_corpus EXCLUDE_FROM_ALL fuzz/proto_gikev2/write_corpus.c)
 target_link_libraries(write_gikev2_corpus PRIVATE quorate_proto_gikev2)

@@ -13,9 +13,9 @@ load=${QUORATE_BUILD:-$root/build/dev}/tests/gdoi_load
 export SHOTS=${SHOTS:-$NETLAB_DIR}
 
 require "a browser can be driven" npm_tools
-tsc -p "$root/page" > "$NETLAB_DIR/types.log" & # while the key servers start
+tsc -p "$root/api/web" > "$NETLAB_DIR/types.log" & # while the key servers start
 types=$!
-"$npm_bin/eslint" -c "$root/page/eslint.config.mjs" "$root/page" "$root/tests/e2e" > "$NETLAB_DIR/linter.log" &
+"$npm_bin/eslint" -c "$root/api/web/eslint.config.mjs" "$root/api/web" "$root/tests/e2e" > "$NETLAB_DIR/linter.log" &
 linter=$!
 
 registered() { [ "$(netlab_api 1 /v1/groups/G1 | jq .member_count)" = "$1" ]; }

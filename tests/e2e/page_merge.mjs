@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 
-const source = readFileSync(new URL('../../page/merge.js', import.meta.url), 'base64'); // Older Node.js reads a .js file as CommonJS.
+const source = readFileSync(new URL('../../api/web/merge.js', import.meta.url), 'base64'); // Older Node.js reads a .js file as CommonJS.
 const { merge } = await import(`data:text/javascript;base64,${source}`);
 const letters = (base, mine, theirs) => merge([...base], [...mine], [...theirs], (c) => [`(${c.mine.join('')}|${c.theirs.join('')})`]).join('');
 

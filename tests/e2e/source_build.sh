@@ -8,13 +8,13 @@ trap 'rm -rf "$dir"' EXIT
 cd "$dir" || exit
 unset QUORATE_COMMIT
 
-mkdir -p clone/cmake archive
-cp "$root/cmake/version.cmake" clone/cmake/
+mkdir -p clone/tools/cmake archive
+cp "$root/tools/cmake/version.cmake" clone/tools/cmake/
 cp "$root/.gitattributes" clone/
-echo '$Format:%H$' > clone/cmake/commit.txt
+echo '$Format:%H$' > clone/tools/cmake/commit.txt
 commit() { git -C clone -c user.name=test -c user.email=test@example.net commit -q --allow-empty -m test; }
-reports() { [ "$(cmake -P "$1/cmake/version.cmake")" = "$2" ]; } # TREE COMMIT
-generate() { cmake -D OUT="$dir/version.c" -P clone/cmake/version.cmake; }
+reports() { [ "$(cmake -P "$1/tools/cmake/version.cmake")" = "$2" ]; } # TREE COMMIT
+generate() { cmake -D OUT="$dir/version.c" -P clone/tools/cmake/version.cmake; }
 
 check "a plain copy has no commit" reports clone unknown
 git -C clone init -q && git -C clone add . && commit

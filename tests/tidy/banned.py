@@ -10,7 +10,7 @@ import socket
 import sys
 import tempfile
 
-FLOORS = ("base", "proto", "storage", "cluster", "api", "server", "gm-agent", "coop-learn", "hooks", "ios")
+FLOORS = ("base", "proto", "storage", "cluster", "api", "server", "gm-agent", "tools")
 SKIPPED_DIRS = {".git", "build", "__pycache__", "corpus"}
 SLEEP_MAX_S = 1.0  # the longest step of a loop that polls
 LOOP_LINES = 10  # how far above a sleep its loop may begin

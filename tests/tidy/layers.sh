@@ -35,7 +35,6 @@ api/view:                  base proto storage cluster api/http api/view
 api/health:                base proto storage cluster api/http api/view api/health
 api/handlers:              base proto storage cluster api/mailbox.h api/op.h api/route.h api/routes.def api/http api/view api/health api/handlers
 api:                       base proto storage cluster api
-api/cli:                   base api/cli api/routes.def ios/import.h ios/router_config.h
 server/config:             base proto storage cluster server/config
 server/ike:                base proto storage cluster server/core/job.h server/ike
 server/core:               base proto storage cluster api server/config server/core
@@ -62,9 +61,10 @@ gm-agent/show:             base proto gm-agent/config gm-agent/datapath/datapath
 gm-agent/explain:          base proto gm-agent/config gm-agent/datapath/datapath.h gm-agent/datapath/packet gm-agent/member gm-agent/show gm-agent/explain
 gm-agent/router:           base proto gm-agent/config gm-agent/datapath gm-agent/router
 gm-agent:                  base proto gm-agent
-coop-learn:                base proto coop-learn
-hooks:                     base hooks
-ios:                       base proto server/config gm-agent/config/config.h ios
+tools/coop-learn:          base proto tools/coop-learn
+tools/hooks:               base tools/hooks
+tools/ios:                 base proto server/config gm-agent/config/config.h tools/ios
+tools/ksctl:               base api/routes.def tools/ios/import.h tools/ios/router_config.h tools/ksctl
 '
 
 # part of struct cluster (cluster/node/*.h): the files that write its fields. Others read them, or ask for a change; what opens and closes
@@ -102,7 +102,7 @@ gnutls/        api/http/http_server*
 libconfig.h    base/conf/conf*
 cap-ng.h       base/sandbox*
 seccomp.h      base/sandbox*
-curl/          api/cli/*
+curl/          tools/ksctl/*
 '
 
 declare -A targets_of
@@ -136,7 +136,7 @@ is_at_home() {
 # check ROOT: prints each wrong line; true if there is none.
 check() {
     local root=$1 file line text target bad=0 seen=0 found
-    found=$(cd "$root" && for floor in base proto storage cluster api server gm-agent coop-learn hooks ios; do
+    found=$(cd "$root" && for floor in base proto storage cluster api server gm-agent tools; do
         [ -d "$floor" ] && find "$floor" -name '*.[ch]' -exec \
             grep -HnE '^[[:space:]]*#[[:space:]]*include' {} + || true
     done)
@@ -236,7 +236,7 @@ self_test() {
     plant storage/x.c '#include "cluster/state/ks_state.h"'
     plant cluster/x.c '#include "api/mailbox.h"'
     plant api/x.c '#include "server/core/core.h"'
-    plant api/cli/x.c '#include "storage/store.h"'
+    plant tools/ksctl/x.c '#include "storage/store.h"'
     plant gm-agent/x.c '#include "server/core/core.h"'
     plant gm-agent/x.c '#include "cluster/command/command.h"'
     plant server/x.c '#include "gm-agent/member/agent.h"'
@@ -260,7 +260,7 @@ self_test() {
     accept proto/crypto/dh.c '#include <openssl/evp.h>'
     accept cluster/link/raft_transport_tls.c '#include <openssl/ssl.h>'
     accept gm-agent/loop_uv_look.c '#include <uv.h>'
-    accept api/cli/main.c '#include "api/routes.def"'
+    accept tools/ksctl/main.c '#include "api/routes.def"'
     rm -rf "$scratch/tree"
     mkdir -p "$scratch/tree/cluster/node"
     echo 'void f(struct cluster *c) { c->lead.hold_ms = 0; }' > "$scratch/tree/cluster/node/cluster_mark.c"

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/conf/conf.h"
-#include "ios/import.h"
+#include "tools/ios/import.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

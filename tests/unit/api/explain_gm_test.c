@@ -1,11 +1,11 @@
 /* "ksctl explain gm": failures as a key server sees them, from answers of the API. */
-#include "api/cli/explain_gm.h"
+#include "tools/ksctl/explain_gm.h"
 
 #include <stdio.h>
 #include <string.h>
 
-#include "api/cli/explain_gm.c" /* of the program, not of a library */
-#include "api/cli/value.c"
+#include "tools/ksctl/explain_gm.c" /* of the program, not of a library */
+#include "tools/ksctl/value.c"
 #include "tests/lib/test.h"
 
 #define WELL "{\"ready\": true, \"reason\": \"\"}"

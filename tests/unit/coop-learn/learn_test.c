@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coop-learn/transcript.h"
+#include "tools/coop-learn/transcript.h"
 #include "tests/unit/proto/ike/exchange.h"
 
 static const struct addr server = {AF_INET, {10, 1, 11, 2}}, self = {AF_INET, {10, 1, 13, 2}},

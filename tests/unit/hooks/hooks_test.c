@@ -1,4 +1,4 @@
-#include "hooks/hooks.h"
+#include "tools/hooks/hooks.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/trail/log_send.h"
-#include "hooks/run.h"
+#include "tools/hooks/run.h"
 #include "tests/lib/test.h"
 
 static struct hooks hooks;

@@ -1,4 +1,4 @@
-#include "hooks/pattern.h"
+#include "tools/hooks/pattern.h"
 
 #include <stdio.h>
 #include <string.h>

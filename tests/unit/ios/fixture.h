@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "ios/import.h"
+#include "tools/ios/import.h"
 #include "server/config/config.h"
 #include "tests/lib/test.h"
 

@@ -1,6 +1,6 @@
 /* import_test.c - the sample configurations, and edits that are appended to them. */
-#include "ios/output.h"
-#include "ios/router_config.h"
+#include "tools/ios/output.h"
+#include "tools/ios/router_config.h"
 #include "tests/unit/ios/fixture.h"
 
 #define SERVER "crypto gdoi group SHOPS\nserver local\n"

@@ -1,0 +1,287 @@
+/* command_branch.c - ksctl branch add, list, show and remove. */
+#include <getopt.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tools/ksctl/branch_csv.h"
+#include "tools/ksctl/input_file.h"
+#include "tools/ksctl/ksctl.h"
+#include "base/addr.h"
+
+static void print_result(struct ksctl *k, const json_t *result)
+{
+    size_t i;
+    json_t *line;
+    json_int_t count = number_at(result, "count");
+    json_array_foreach(value_at(result, "findings"), i, line)
+        fprintf(stderr, "ksctl: warning: %s\n", json_string_value(line));
+    json_array_foreach(value_at(result, "changes"), i, line) fprintf(k->out, "%s\n", json_string_value(line));
+    if (count > (json_int_t)i)
+        fprintf(k->out, "and %lld more\n", (long long)count - (long long)i);
+    if (!true_at(result, "changed"))
+        fputs(count > 0 ? "Dry run: nothing was changed\n" : "No changes\n", k->out);
+}
+
+static enum exit_code finish(struct ksctl *k, enum exit_code code, json_t *response,
+                             void (*print)(struct ksctl *k, const json_t *response))
+{
+    if (k->json && response != NULL)
+        print_json(k, response);
+    else if (code == EXIT_DONE)
+        print(k, response);
+    json_decref(response);
+    return code;
+}
+
+/* ---- add ---- */
+
+struct add_options {
+    json_t *fields; /* of the branch, or the defaults for a table */
+    const char *csv;
+    bool replace, dry_run;
+};
+
+/* As with psk.secret_file, the key is the file without its final line break. */
+static json_t *read_secret(const char *path)
+{
+    struct input_file file;
+    if (!input_file_open(&file, path))
+        return NULL;
+    size_t len = file.len;
+    while (len > 0 && (file.text[len - 1] == '\n' || file.text[len - 1] == '\r'))
+        len--;
+    json_t *secret = json_stringn(file.text, len);
+    input_file_close(&file);
+    return secret;
+}
+
+static bool read_option(struct add_options *out, int option, char *value)
+{
+    switch (option) {
+    case 1:
+        return !is_there(out->fields, "identity") &&
+               json_object_set_new(out->fields, "identity", json_string(value)) == 0;
+    case 'g':
+        return branch_add_groups(out->fields, value);
+    case 's':
+    case 'c':
+        return json_object_set_new(out->fields, option == 's' ? "site" : "credential", json_string(value)) ==
+               0;
+    case 'k':
+        return json_object_set_new(out->fields, "secret", read_secret(value)) == 0;
+    case 'l': {
+        const char *key = strsep(&value, "=");
+        return value != NULL && branch_add_label(out->fields, key, value);
+    }
+    case 'f':
+        out->csv = value;
+        return true;
+    default:
+        out->replace |= option == 'r';
+        out->dry_run |= option == 'n';
+        return option == 'r' || option == 'n';
+    }
+}
+
+static bool read_options(struct ksctl *k, struct add_options *out)
+{
+    static const struct option options[] = {{"group", required_argument, NULL, 'g'},
+                                            {"site", required_argument, NULL, 's'},
+                                            {"credential", required_argument, NULL, 'c'},
+                                            {"secret-file", required_argument, NULL, 'k'},
+                                            {"label", required_argument, NULL, 'l'},
+                                            {"csv", required_argument, NULL, 'f'},
+                                            {"replace", no_argument, NULL, 'r'},
+                                            {"dry-run", no_argument, NULL, 'n'},
+                                            {0}};
+    optind = opterr = 0;
+    for (int option;
+         (option = getopt_long((int)k->word_count - 1, k->words + 1, "-", options, NULL)) != -1;) {
+        if (option == 1 && optarg != NULL && strcmp(optarg, "json") == 0) {
+            k->json = true;
+        } else if (!read_option(out, option, optarg)) {
+            fprintf(stderr, "ksctl: invalid argument '%s'; see 'ksctl branch add --help'\n",
+                    k->words[optind]);
+            return false;
+        }
+    }
+    if (is_there(out->fields, "identity") == (out->csv != NULL)) {
+        fprintf(stderr, "ksctl: expected either an identity or --csv FILE; see 'ksctl branch add --help'\n");
+        return false;
+    }
+    if (out->csv == NULL && k->group == NULL && !is_there(out->fields, "groups")) {
+        fprintf(stderr, "ksctl: name the branch's group with --group\n");
+        return false;
+    }
+    return k->group == NULL || is_there(out->fields, "groups") || branch_add_groups(out->fields, k->group);
+}
+
+static bool read_table(struct branch_table *table, const char *path)
+{
+    struct input_file file;
+    if (!input_file_open(&file, path))
+        return false;
+    bool valid = branch_csv_read(table, (struct bytes){(const uint8_t *)file.text, file.len});
+    for (unsigned i = 0; i < 8 * sizeof(table->unknown_columns); i++)
+        if ((table->unknown_columns >> i & 1) != 0)
+            fprintf(stderr,
+                    "ksctl: warning: %s: column %u is skipped; the known headings are identity, groups, "
+                    "site, credential, secret and label:KEY\n",
+                    path, i + 1);
+    if (!valid)
+        fprintf(stderr, "ksctl: %s: %s\n", path, table->error);
+    input_file_close(&file);
+    return valid;
+}
+
+static void apply_defaults(json_t *branch, json_t *defaults)
+{
+    struct addr addr;
+    json_object_update_missing(json_object_get(branch, "labels"), json_object_get(defaults, "labels"));
+    json_object_update_missing(branch, defaults);
+    const char *credential = is_there(branch, "secret")                               ? "psk"
+                             : addr_parse(&addr, text_at(branch, "identity")) == E_OK ? "enrolment"
+                                                                                      : "certificate";
+    if (!is_there(branch, "credential"))
+        json_object_set_new(branch, "credential", json_string(credential));
+}
+
+static void explain_rows(const json_t *problem, const struct branch_table *table, const char *path)
+{
+    size_t i;
+    json_t *error;
+    if (path == NULL || !is_there(problem, "errors")) {
+        client_explain(problem);
+        return;
+    }
+    json_array_foreach(value_at(problem, "errors"), i, error)
+    {
+        json_int_t row = json_integer_value(json_array_get(table->rows, (size_t)number_at(error, "index")));
+        fprintf(stderr, "ksctl: %s: row %lld: %s\n", path, (long long)row, text_at(error, "detail"));
+    }
+    fprintf(stderr, "ksctl: no branches were added\n");
+}
+
+static enum exit_code submit(struct ksctl *k, const struct add_options *options,
+                             const struct branch_table *table)
+{
+    char query[64];
+    size_t i;
+    json_t *response, *branch, *body = json_pack("{s:O}", "branches", table->branches);
+    json_array_foreach(table->branches, i, branch) apply_defaults(branch, options->fields);
+    snprintf(query, sizeof(query), "?replace=%s&dry_run=%s", options->replace ? "true" : "false",
+             options->dry_run ? "true" : "false");
+    enum exit_code code = client_send(k->client, PATH_branches_add, "POST", query, "", body, &response);
+    json_decref(body);
+    if (code == EXIT_REFUSED)
+        explain_rows(response, table, options->csv);
+    return finish(k, code, response, print_result);
+}
+
+static enum exit_code add(struct ksctl *k, const char *argument)
+{
+    struct add_options options = {.fields = json_object()};
+    struct branch_table table = {0};
+    (void)argument;
+    bool valid = read_options(k, &options);
+    if (options.csv == NULL)
+        table.branches = json_pack("[{}]");
+    else if (valid)
+        valid = read_table(&table, options.csv);
+    enum exit_code code = valid ? submit(k, &options, &table) : EXIT_USAGE;
+    json_decref(table.branches);
+    json_decref(table.rows);
+    json_decref(options.fields);
+    return code;
+}
+
+/* ---- list, show, remove ---- */
+
+static int print_names(FILE *out, const json_t *names)
+{
+    int len = 0;
+    for (size_t i = 0; i < json_array_size(names); i++)
+        len += fprintf(out, "%s%s", i > 0 ? "," : "", json_string_value(json_array_get(names, i)));
+    return len > 0 ? len : fprintf(out, "-");
+}
+
+static void print_list(struct ksctl *k, const json_t *response)
+{
+    size_t i;
+    json_t *branch;
+    fprintf(k->out, "%-24s %-11s %-14s %-12s %s\n", "Identity", "Credential", "State", "Groups", "Site");
+    json_array_foreach(value_at(response, "branches"), i, branch)
+    {
+        fprintf(k->out, "%-24s %-11s %-14s ", text_at(branch, "identity"), text_at(branch, "credential"),
+                text_at(branch, "status.state"));
+        int len = print_names(k->out, value_at(branch, "groups"));
+        fprintf(k->out, "%*s %s\n", len < 12 ? 12 - len : 0, "", text_at(branch, "site"));
+    }
+}
+
+static enum exit_code list(struct ksctl *k, const char *filter)
+{
+    char *text = client_escape(k->client, filter),
+         *group = client_escape(k->client, k->group != NULL ? k->group : "");
+    json_t *response = NULL,
+           *query = text != NULL && group != NULL
+                        ? json_sprintf("?limit=1000&q=%s%s%s", text, *group != '\0' ? "&group=" : "", group)
+                        : NULL;
+    enum exit_code code =
+        query != NULL ? fetch_pages(k, PATH_branches, json_string_value(query), "", &response) : EXIT_USAGE;
+    json_decref(query);
+    free(text);
+    free(group);
+    return finish(k, code, response, print_list);
+}
+
+static void print_branch(struct ksctl *k, const json_t *branch)
+{
+    const char *key, *state = text_at(branch, "status.state");
+    const char *group = json_string_value(json_array_get(value_at(branch, "groups"), 0));
+    json_t *value;
+    fprintf(k->out, "Identity      : %s\nSite          : %s\nCredential    : %s\nGroups        : ",
+            text_at(branch, "identity"), text_at(branch, "site"), text_at(branch, "credential"));
+    print_names(k->out, value_at(branch, "groups"));
+    fprintf(k->out, "\nState         : %s\nRegistered in : ", state);
+    print_names(k->out, value_at(branch, "status.registered_in"));
+    fprintf(k->out, "\nModified      : %s\n", text_at(branch, "status.modified"));
+    json_object_foreach(json_object_get(branch, "labels"), key, value)
+        fprintf(k->out, "Label         : %s=%s\n", key, json_string_value(value));
+    if (strcmp(state, "not-enrolled") == 0 && group != NULL)
+        fprintf(k->out, "Next step     : ksctl enrol token %s %s\n", group, text_at(branch, "identity"));
+}
+
+static enum exit_code show(struct ksctl *k, const char *identity)
+{
+    json_t *response;
+    enum exit_code code = client_get(k->client, PATH_branch, "", identity, "", false, &response);
+    return finish(k, code, response, print_branch);
+}
+
+static enum exit_code remove_branch(struct ksctl *k, const char *identity)
+{
+    json_t *response;
+    enum exit_code code = client_delete(k->client, PATH_branch_delete, identity, &response);
+    return finish(k, code, response, print_result);
+}
+
+const struct command branch_commands[] = {
+    {"branch add ...", add,
+     "Add a branch, or all branches in a CSV file\n"
+     "Give an address or a name, or --csv FILE. Options:\n"
+     "  --group GROUP        a group that the branch may join; repeatable\n"
+     "  --site TEXT, --label KEY=VALUE\n"
+     "  --credential TYPE    enrolment, psk or certificate\n"
+     "  --secret-file FILE   the branch's own pre-shared key\n"
+     "  --replace            overwrite branches that have other settings\n"
+     "  --dry-run            check without changing anything\n"
+     "CSV columns: identity, groups, site, credential, secret, label:KEY.",
+     "branch add 10.1.13.2 --group G1 --site Leeds"},
+    {"branch list", list, "List branches and their state", NULL},
+    {"branch list TEXT", list, "Find branches by identity, site or label", "branch list region=north"},
+    {"branch show IDENTITY", show, "Show a branch", "branch show 10.1.13.2"},
+    {"branch remove IDENTITY", remove_branch, "Remove a branch and revoke its access",
+     "branch remove 10.1.13.2"},
+};
+const size_t branch_command_count = ARRAY_LEN(branch_commands);

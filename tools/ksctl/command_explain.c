@@ -1,0 +1,120 @@
+/* command_explain.c - "explain gm ADDRESS": asks for the facts, and prints the answer. */
+#include <string.h>
+
+#include "tools/ksctl/explain_gm.h"
+#include "tools/ksctl/ksctl.h"
+#include "base/addr.h"
+#include "base/ignore.h"
+
+enum { GDOI_PORT_DEFAULT = 848 };
+
+static void render(FILE *out, const json_t *answer)
+{
+    size_t i;
+    const json_t *step;
+    json_array_foreach(value_at(answer, "steps"), i, step)
+    {
+        const char *verdict = text_at(step, "verdict");
+        const char *mark = strcmp(verdict, "good") == 0   ? "ok"
+                           : strcmp(verdict, "open") == 0 ? "-"
+                           : strcmp(verdict, "odd") == 0  ? "?"
+                                                          : "FAILS";
+        fprintf(out, "%-21s %-6s %s\n", text_at(step, "step"), mark, text_at(step, "found"));
+        if (text_at(step, "remedy")[0] != '\0')
+            fprintf(out, "%-28s %s\n", "", text_at(step, "remedy"));
+    }
+    const json_t *problems = value_at(answer, "problems");
+    for (i = 0; i < json_array_size(problems); i++) {
+        fputs(i == 0 ? "\n" : "", out);
+        render_problem(out, json_array_get(problems, i), false);
+    }
+}
+
+/* By its address, whatever it is called. */
+static void peer_of(const char *argument, const json_t *groups, char out[ADDR_TEXT_MAX])
+{
+    size_t i;
+    const json_t *entry;
+    struct endpoint endpoint;
+    struct addr addr;
+    snprintf(out, ADDR_TEXT_MAX, "%s", addr_parse(&addr, argument) == E_OK ? argument : "0.0.0.0");
+    json_array_foreach(groups, i, entry)
+    {
+        const json_t *member = json_array_get(value_at(entry, "members.members"), 0);
+        if (endpoint_parse(&endpoint, text_at(member, "endpoint"), GDOI_PORT_DEFAULT) == E_OK)
+            addr_format(&endpoint.addr, out);
+    }
+}
+
+/* Adds members that are at this address but registered under a name or subject. */
+static void add_by_address(struct ksctl *k, const char *argument, json_t *groups)
+{
+    char query[160], text[ADDR_TEXT_MAX];
+    struct addr addr;
+    struct endpoint at;
+    json_t *found = NULL, *member, *entry;
+    size_t i, g;
+    if (groups == NULL || addr_parse(&addr, argument) != E_OK)
+        return;
+    snprintf(query, sizeof(query), "?limit=1000&q=%s", addr_format(&addr, text));
+    bool answered = client_get(k->client, PATH_search, "", "", query, true, &found) == EXIT_DONE;
+    json_array_foreach(answered ? value_at(found, "members") : NULL, i, member)
+    {
+        if (endpoint_parse(&at, text_at(member, "endpoint"), GDOI_PORT_DEFAULT) != E_OK ||
+            !addr_equal(&at.addr, &addr))
+            continue;
+        json_array_foreach(groups, g, entry)
+        {
+            if (strcmp(text_at(entry, "group.name"), text_at(member, "group")) == 0)
+                json_array_append(json_object_get(json_object_get(entry, "members"), "members"), member);
+        }
+    }
+    json_decref(found);
+}
+
+static enum exit_code explain(struct ksctl *k, const char *argument)
+{
+    char query[160], peer[ADDR_TEXT_MAX];
+    json_t *health = NULL, *cluster = NULL, *groups = NULL, *traces = NULL, *status = NULL;
+    enum exit_code code = client_get(k->client, PATH_readyz, "", "", "", true, &health);
+    if (code == EXIT_REFUSED) /* not ready, but it tells all the same */
+        code = EXIT_DONE;
+    if (code == EXIT_DONE &&
+        client_get(k->client, PATH_cluster, "", "", "", true, &cluster) == EXIT_UNREACHABLE)
+        code = EXIT_UNREACHABLE;
+    if (code == EXIT_DONE && true_at(health, "ready"))
+        code = fetch_groups(k, NEED_MEMBERS | NEED_REKEYS | NEED_BARRED, argument, &groups);
+    add_by_address(k, argument, groups);
+    peer_of(argument, groups, peer);
+    snprintf(query, sizeof(query), "?limit=4096&peer=%s", peer);
+    if (code == EXIT_DONE)
+        code = client_get(k->client, PATH_event_traces, "", "", query, false, &traces);
+    snprintf(query, sizeof(query), "?address=%s", peer);
+    if (code == EXIT_DONE)
+        IGNORE(client_get(k->client, PATH_health, "", "", query, true, &status));
+    struct explain_facts facts = {.problems = value_at(status, "problems"),
+                                  .address = argument,
+                                  .health = health,
+                                  .cluster = cluster,
+                                  .groups = groups,
+                                  .traces = value_at(traces, "traces")};
+    bool gone = code == EXIT_UNREACHABLE && health == NULL; /* which is an answer, too */
+    json_t *answer = code == EXIT_DONE || gone ? explain_gm(&facts) : NULL;
+    json_object_set(answer, "problems", json_object_get(status, "problems"));
+    if (answer != NULL && k->json)
+        print_json(k, answer);
+    else if (answer != NULL)
+        render(k->out, answer);
+    json_t *all[] = {health, cluster, groups, traces, status, answer};
+    for (size_t i = 0; i < sizeof(all) / sizeof(all[0]); i++)
+        json_decref(all[i]);
+    return code;
+}
+
+const struct command explain_commands[] = {
+    {"explain gm ADDRESS", explain,
+     "Diagnose a member step by step\n"
+     "Stops at the first failed check and suggests a fix.",
+     "explain gm 10.1.13.2"},
+};
+const size_t explain_command_count = sizeof(explain_commands) / sizeof(explain_commands[0]);

@@ -1,0 +1,435 @@
+/* command_policy.c - the cluster's policy: shown, compared, changed by a file, brought back. Files that the file names are
+ * read here, on the operator's machine, and sent along. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+#include "tools/ksctl/command_ios.h"
+#include "tools/ksctl/input_file.h"
+#include "tools/ksctl/ksctl.h"
+#include "base/conf/conf.h"
+#include "base/conf/saved_text.h"
+#include "base/file_save.h"
+#include "base/secret.h"
+#include "base/text/hex.h"
+
+enum {
+    ACT_LEN = 16,
+    AUTHOR_MAX = 64,
+    TRIES = 3,
+};
+
+/* ---- files ---- */
+
+/* Its content in hex, under its name. */
+static bool attach(json_t *files, const char *path)
+{
+    struct input_file file;
+    if (json_object_get(files, path) != NULL)
+        return true;
+    if (!input_file_open(&file, path))
+        return false;
+    char *hex = malloc(2 * file.len + 1);
+    bool done =
+        hex != NULL &&
+        json_object_set_new(files, path, json_string(hex_text(hex, (uint8_t *)file.text, file.len))) == 0;
+    if (hex != NULL)
+        secret_wipe(hex, 2 * file.len);
+    free(hex);
+    input_file_close(&file);
+    return done;
+}
+
+static bool attach_named(json_t *files, const struct conf_node *item, const char *name)
+{
+    char path[CONF_TEXT_MAX] = "";
+    struct conf_error error;
+    const struct conf_node *list = NULL;
+    if (conf_is_list(item, name) && conf_list(item, name, &list, &error) == E_OK) {
+        for (size_t i = 0; i < conf_count(list); i++)
+            if (conf_item_text(conf_item(list, i), path, sizeof(path), &error) == E_OK &&
+                !attach(files, path))
+                return false;
+        return true;
+    }
+    if (conf_text(item, name, false, path, sizeof(path), &error) != E_OK || path[0] == '\0')
+        return true; /* the server says what is wrong with it */
+    return attach(files, path);
+}
+
+/* All that the text names. */
+static bool attach_all(json_t *files, const char *name, const struct input_file *text)
+{
+    struct conf_file *conf;
+    struct conf_error error;
+    const struct conf_node *list = NULL, *item;
+    char path[CONF_TEXT_MAX];
+    if (conf_open_text(&conf, name, text->text, text->len, &error) != E_OK) {
+        fprintf(stderr, "ksctl: %s:%u: %s\n", error.file, error.line, error.message);
+        return false;
+    }
+    bool good = true;
+    if (conf_list(conf_root(conf), "psk", &list, &error) == E_OK)
+        for (size_t i = 0; (item = conf_item(list, i)) != NULL && good; i++)
+            good = attach_named(files, item, "secret_file");
+    if (conf_list(conf_root(conf), "trust_anchors", &list, &error) == E_OK)
+        for (size_t i = 0; (item = conf_item(list, i)) != NULL && good; i++) {
+            if (conf_count(item) == 0 && conf_item_text(item, path, sizeof(path), &error) == E_OK)
+                good = attach(files, path);
+            else
+                good = attach_named(files, item, "file") && attach_named(files, item, "crl_file");
+        }
+    conf_free(conf);
+    return good;
+}
+
+/* ---- acts ---- */
+
+/* "root@ops1" */
+static void author(char out[AUTHOR_MAX])
+{
+    char host[AUTHOR_MAX / 2] = "";
+    const char *user = getenv("SUDO_USER");
+    if (user == NULL)
+        user = getenv("USER");
+    if (gethostname(host, sizeof(host) - 1) != 0)
+        host[0] = '\0';
+    snprintf(out, AUTHOR_MAX, "%.30s@%.31s", user != NULL && *user != '\0' ? user : "root", host);
+}
+
+/* Of a look before an act: what each group's members will be sent, and who cannot take it. */
+static void render_rekeys(struct ksctl *k, const json_t *answer)
+{
+    size_t i, j;
+    json_t *rekey, *member;
+    json_array_foreach(value_at(answer, "rekeys"), i, rekey)
+    {
+        fprintf(k->out, "Rekey of group %s: %lld bytes, %lld IP fragments at MTU 1500\n",
+                text_at(rekey, "group"), (long long)number_at(rekey, "octets"),
+                (long long)number_at(rekey, "fragments"));
+        json_array_foreach(value_at(rekey, "unable"), j, member)
+            fprintf(k->out, "  %s does not support the whole policy: %s\n", text_at(member, "member"),
+                    text_at(member, "why"));
+        long long more = (long long)number_at(rekey, "members_unable") - (long long)j;
+        if (more > 0)
+            fprintf(k->out, "  and %lld more\n", more);
+    }
+}
+
+/* What members do now. */
+static void render_arrivals(struct ksctl *k, const json_t *answer)
+{
+    size_t i;
+    json_t *group;
+    json_array_foreach(value_at(answer, "arrives"), i, group)
+    {
+        const char *name = text_at(group, "group"), *told = text_at(group, "told"),
+                   *life = text_at(group, "lifetime_from");
+        if (told[0] != '\0')
+            fprintf(k->out, "The %lld members of group %s receive the change at %s\n",
+                    (long long)number_at(group, "members"), name, told);
+        if (life[0] != '\0')
+            fprintf(k->out,
+                    "Group %s uses the new key lifetime from %s, when the current keys expire. To apply it "
+                    "now without packet loss: ksctl clear members %s\n",
+                    name, life, name);
+    }
+}
+
+static void render_outcome(struct ksctl *k, const json_t *answer)
+{
+    size_t i;
+    json_t *line;
+    long long revision = (long long)number_at(answer, "revision"),
+              count = (long long)number_at(answer, "count");
+    long long shut_out = (long long)(number_at(answer, "members_shut_out.by_group") +
+                                     number_at(answer, "members_shut_out.by_list") +
+                                     number_at(answer, "members_shut_out.by_key"));
+    bool dry = true_at(answer, "dry_run");
+    if (count == 0)
+        fprintf(k->out, "Nothing to change: the policy matches revision %lld\n", revision);
+    else if (dry)
+        fprintf(k->out, "Dry run against revision %lld, %lld change%s:\n", revision, count,
+                count == 1 ? "" : "s");
+    else
+        fprintf(k->out, "Revision %lld, %lld change%s:\n", revision, count, count == 1 ? "" : "s");
+    json_array_foreach(value_at(answer, "changes"), i, line)
+        fprintf(k->out, "  %s\n", json_string_value(line));
+    json_array_foreach(value_at(answer, "findings"), i, line)
+        fprintf(k->out, "Note: %s\n", json_string_value(line));
+    render_warnings(k->out, answer);
+    if (shut_out > 0)
+        fprintf(k->out, "Registered members denied access: %lld\n", shut_out);
+    render_rekeys(k, answer);
+    render_arrivals(k, answer);
+    if (!dry && count > 0)
+        fprintf(k->out, "To undo: ksctl policy rollback %lld\n", revision - 1);
+}
+
+/* Sent again with the same id if its fate is unknown: it happens once. */
+static enum exit_code act(struct ksctl *k, enum path path, const char *method, const json_t *body,
+                          const char *over, bool dry_run)
+{
+    char who[AUTHOR_MAX], id[2 * ACT_LEN + 1], match[32] = "", query[512];
+    uint8_t raw[ACT_LEN] = {0};
+    json_t *answer = NULL;
+    enum exit_code code = EXIT_REFUSED;
+    if (getrandom(raw, sizeof(raw), 0) != (ssize_t)sizeof(raw))
+        return EXIT_REFUSED;
+    author(who);
+    char *escaped = client_escape(k->client, who);
+    snprintf(query, sizeof(query), "?act=%s&author=%s%s", hex_text(id, raw, sizeof(raw)),
+             escaped != NULL ? escaped : "", dry_run ? "&dry_run=true" : "");
+    free(escaped);
+    if (over != NULL)
+        snprintf(match, sizeof(match), "\"%.20s\"", over);
+    for (int i = 0; i < TRIES; i++) {
+        json_decref(answer);
+        code = client_send(k->client, path, method, query, match, body, &answer);
+        const char *type = text_at(answer, "type");
+        if (code != EXIT_REFUSED || strstr(type, ":outcome-unknown") == NULL)
+            break;
+    }
+    if (code == EXIT_REFUSED)
+        client_explain(answer);
+    if (code == EXIT_REFUSED && strstr(text_at(answer, "type"), ":newer-revision") != NULL)
+        fprintf(stderr,
+                "ksctl: the current revision is %lld; review 'ksctl policy history', then add '--over %lld' "
+                "to override it\n",
+                (long long)number_at(answer, "revision"), (long long)number_at(answer, "revision"));
+    if (k->json && answer != NULL)
+        print_json(k, answer);
+    else if (code == EXIT_DONE)
+        render_outcome(k, answer);
+    json_decref(answer);
+    return code;
+}
+
+/* As its editor saved it: JSON takes UTF-8 alone. Keys that it names go as they are. */
+static bool make_plain(struct input_file *file, const char *path)
+{
+    struct bytes saved = {(const uint8_t *)file->text, file->len};
+    const char *kind = saved_kind(saved);
+    char *plain = kind == NULL ? malloc(saved_text_room(file->len)) : NULL;
+    if (plain == NULL) {
+        fprintf(stderr, "ksctl: %s: is %s: save it as plain text\n", path, kind != NULL ? kind : "too large");
+        input_file_close(file);
+        return false;
+    }
+    struct input_file out = {plain, saved_text(saved, (uint8_t *)plain)};
+    input_file_close(file);
+    *file = out;
+    return true;
+}
+
+static enum exit_code apply_file(struct ksctl *k, const char *path, const char *over, bool dry_run)
+{
+    struct input_file file;
+    if (!input_file_open(&file, path) || !make_plain(&file, path))
+        return EXIT_REFUSED;
+    json_t *files = json_object();
+    bool good = attach_all(files, path, &file);
+    json_t *text = good ? json_stringn(file.text, file.len) : NULL;
+    if (good && text == NULL)
+        fprintf(stderr, "ksctl: %s: is not UTF-8 text\n", path);
+    json_t *body = json_pack("{s:s, s:o, s:o}", "name", path, "conf", text, "files", files);
+    input_file_close(&file);
+    enum exit_code code = body != NULL ? act(k, PATH_policy_put, "PUT", body, over, dry_run) : EXIT_REFUSED;
+    json_decref(body);
+    return code;
+}
+
+static enum exit_code apply(struct ksctl *k, const char *argument)
+{
+    return apply_file(k, argument, NULL, false);
+}
+
+static enum exit_code apply_dry(struct ksctl *k, const char *argument)
+{
+    (void)argument;
+    return apply_file(k, k->words[2], NULL, true);
+}
+
+static enum exit_code apply_over(struct ksctl *k, const char *argument)
+{
+    return apply_file(k, k->words[2], argument, false);
+}
+
+static enum exit_code apply_over_dry(struct ksctl *k, const char *argument)
+{
+    (void)argument;
+    return apply_file(k, k->words[2], k->words[4], true);
+}
+
+/* What is no number goes as it is: the server says what it expects. */
+static enum exit_code rollback_to(struct ksctl *k, const char *number, bool dry_run)
+{
+    char *end;
+    long long revision = strtoll(number, &end, 10);
+    bool is_number = *number >= '0' && *number <= '9' && *end == '\0';
+    json_t *body = is_number ? json_pack("{s:I}", "revision", (json_int_t)revision)
+                             : json_pack("{s:s}", "revision", number);
+    enum exit_code code = act(k, PATH_policy_rollback, "POST", body, NULL, dry_run);
+    json_decref(body);
+    return code;
+}
+
+static enum exit_code rollback(struct ksctl *k, const char *argument)
+{
+    return rollback_to(k, argument, false);
+}
+
+static enum exit_code rollback_dry(struct ksctl *k, const char *argument)
+{
+    (void)argument;
+    return rollback_to(k, k->words[2], true);
+}
+
+/* ---- what is and was ---- */
+
+static enum exit_code fetch(struct ksctl *k, const char *number, json_t **out)
+{
+    const char *query = k->json ? "" : "?as=file";
+    if (*number != '\0')
+        return client_get(k->client, PATH_policy_revision, number, "", query, false, out);
+    if (k->group != NULL)
+        return client_get(k->client, PATH_policy_group, k->group, "", query, false, out);
+    return client_get(k->client, PATH_policy_show, "", "", query, false, out);
+}
+
+static enum exit_code show(struct ksctl *k, const char *argument)
+{
+    json_t *answer, *line;
+    size_t i;
+    enum exit_code code = fetch(k, argument, &answer);
+    if (k->json && answer != NULL)
+        print_json(k, answer);
+    else if (code == EXIT_DONE)
+        json_array_foreach(value_at(answer, "lines"), i, line)
+            fprintf(k->out, "%s\n", json_string_value(line));
+    json_decref(answer);
+    return code;
+}
+
+static enum exit_code export_file(struct ksctl *k, const char *argument)
+{
+    char *text = NULL;
+    size_t len = 0;
+    FILE *out = k->out, *memory = open_memstream(&text, &len);
+    if (memory == NULL)
+        return EXIT_REFUSED;
+    k->out = memory;
+    k->json = false;
+    enum exit_code code = show(k, "");
+    k->out = out;
+    fclose(memory);
+    if (code == EXIT_DONE && file_save(argument, (struct bytes){(uint8_t *)text, len}, NULL) != E_OK) {
+        fprintf(stderr, "ksctl: %s: %s\n", argument, strerror(errno));
+        code = EXIT_REFUSED;
+    }
+    free(text);
+    return code;
+}
+
+static enum exit_code show_diff(struct ksctl *k, const char *query, const char *none)
+{
+    json_t *answer, *line;
+    size_t i;
+    enum exit_code code = client_get(k->client, PATH_policy_diff, "", "", query, false, &answer);
+    if (k->json && answer != NULL)
+        print_json(k, answer);
+    else if (code == EXIT_DONE && number_at(answer, "count") == 0)
+        fprintf(k->out, "%s\n", none);
+    else if (code == EXIT_DONE)
+        json_array_foreach(value_at(answer, "changes"), i, line)
+            fprintf(k->out, "%s\n", json_string_value(line));
+    json_decref(answer);
+    return code;
+}
+
+static enum exit_code diff(struct ksctl *k, const char *argument)
+{
+    char query[64] = "";
+    if (*argument != '\0')
+        snprintf(query, sizeof(query), "?from=%.20s", argument);
+    return show_diff(k, query, "No difference");
+}
+
+static enum exit_code diff_two(struct ksctl *k, const char *argument)
+{
+    char query[96];
+    snprintf(query, sizeof(query), "?from=%.20s&to=%.20s", k->words[2], argument);
+    return show_diff(k, query, "No difference");
+}
+
+static enum exit_code diff_file(struct ksctl *k, const char *argument)
+{
+    (void)argument;
+    return show_diff(k, "?to=file", "This key server's configuration file matches the cluster policy");
+}
+
+static enum exit_code history(struct ksctl *k, const char *argument)
+{
+    json_t *answer, *revision, *line;
+    size_t i, j;
+    (void)argument;
+    enum exit_code code = client_get(k->client, PATH_policy_revisions, "", "", "", false, &answer);
+    if (k->json && answer != NULL)
+        print_json(k, answer);
+    else if (code == EXIT_DONE)
+        json_array_foreach(value_at(answer, "revisions"), i, revision)
+        {
+            const char *way = text_at(revision, "way");
+            fprintf(k->out, "%lld  %s  %s", (long long)number_at(revision, "revision"),
+                    text_at(revision, "time"), text_at(revision, "author"));
+            if (strcmp(way, "ksctl") == 0 || strcmp(way, "REST") == 0 || strcmp(way, "rollback") == 0)
+                fprintf(k->out, " by %s at %s", way, text_at(revision, "server"));
+            fprintf(k->out, "\n");
+            json_array_foreach(value_at(revision, "changes"), j, line)
+                fprintf(k->out, "    %s\n", json_string_value(line));
+        }
+    json_decref(answer);
+    return code;
+}
+
+const struct command policy_commands[] = {
+    {"policy show", show, "Show the cluster policy in ksd.conf syntax", NULL},
+    {"policy show N", show, "Show policy revision N", "policy show 3"},
+    {"policy apply FILE", apply,
+     "Apply a policy file to the cluster\n"
+     "FILE uses ksd.conf syntax. Files that it refers to are read on this host.\n"
+     "Refused if it conflicts with a newer revision.",
+     "policy apply groups.conf"},
+    {"policy apply FILE --dry-run", apply_dry, "Preview the changes in a policy file",
+     "policy apply groups.conf --dry-run"},
+    {"policy apply FILE --over N", apply_over,
+     "Apply a policy file, overriding revision N\n"
+     "N must be the current revision.",
+     "policy apply groups.conf --over 4"},
+    {"policy apply FILE --over N --dry-run", apply_over_dry, "Preview overriding revision N",
+     "policy apply groups.conf --over 4 --dry-run"},
+    {"policy diff", diff, "Show the changes in the latest revision", NULL},
+    {"policy diff N", diff, "Show the changes since revision N", "policy diff 3"},
+    {"policy diff N M", diff_two, "Compare two policy revisions", "policy diff 3 5"},
+    {"policy diff file", diff_file, "Compare the policy with the server's ksd.conf", NULL},
+    {"policy history", history, "List policy revisions with authors and changes", NULL},
+    {"policy rollback N", rollback, "Restore revision N as a new revision", "policy rollback 3"},
+    {"policy rollback N --dry-run", rollback_dry, "Preview a rollback to revision N",
+     "policy rollback 3 --dry-run"},
+    {"policy export", show, "Print the policy for editing, without secrets", NULL},
+    {"policy export FILE", export_file, "Save the policy to a file, without secrets",
+     "policy export groups.conf"},
+    {"policy import ...", policy_import,
+     "Convert IOS configurations; nothing is applied\n"
+     "FILE... --out DIR [--address IP] [--group NAME] [--accept CODE,...]\n"
+     "--address is that of a Quorate key server.\n"
+     "Exits with status 1 while decisions are open, and 2 on errors.",
+     "policy import ks1.cfg --out imported --address 192.0.2.10"},
+    {"policy router-config GROUP ...", policy_router_config,
+     "Print the IOS configuration of a member\n"
+     "[--for ios] --member IP --interface NAME [--ike PROPOSAL] [--fail-close]",
+     "policy router-config G1 --member 192.0.2.7 --interface Gi0/1"},
+};
+const size_t policy_command_count = sizeof(policy_commands) / sizeof(policy_commands[0]);

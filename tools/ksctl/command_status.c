@@ -1,0 +1,89 @@
+/* command_status.c - "status": the server's health report on one screen. */
+#include <string.h>
+
+#include "tools/ksctl/ksctl.h"
+
+enum { GROUPS_SHOWN = 4, LINES_SHOWN = 12 };
+
+void render_problem(FILE *out, const json_t *problem, bool with_remedy)
+{
+    const json_t *first = json_array_get(value_at(problem, "examples"), 0);
+    const char *address = text_at(first, "address"), *remedy = text_at(problem, "remedy"),
+               *slot = strstr(remedy, "ADDRESS");
+    fprintf(out, "%-8s %s (%s): %s", text_at(problem, "state"), text_at(problem, "summary"),
+            text_at(problem, "cause"), is_there(first, "identity") ? text_at(first, "identity") : address);
+    if (text_at(first, "site")[0] != '\0')
+        fprintf(out, " at %s", text_at(first, "site"));
+    if (number_at(problem, "count") > 1)
+        fprintf(out, " and %lld more", (long long)number_at(problem, "count") - 1);
+    if (is_there(problem, "group"))
+        fprintf(out, "%sgroup %s", address[0] != '\0' ? " in " : "", text_at(problem, "group"));
+    fputc('\n', out);
+    if (!with_remedy)
+        return;
+    fprintf(out, "         %s (evidence: %lld s old)\n", text_at(first, "detail"),
+            (long long)number_at(problem, "evidence_age_s"));
+    if (slot != NULL)
+        fprintf(out, "         %.*s%s%s\n", (int)(slot - remedy), remedy, address, slot + strlen("ADDRESS"));
+    else
+        fprintf(out, "         %s\n", remedy);
+}
+
+static void render_group_table(FILE *out, const json_t *groups)
+{
+    fprintf(out, "\n%-20s %8s %8s %8s %8s %10s %10s\n", "Group", "Healthy", "Unknown", "Degraded", "Failed",
+            "TEK left", "KEK left");
+    for (size_t i = 0; i < json_array_size(groups) && i < GROUPS_SHOWN; i++) {
+        const json_t *g = json_array_get(groups, i);
+        fprintf(out, "%-20s %8lld %8lld %8lld %8lld %8lld s %8lld s\n", text_at(g, "name"),
+                (long long)number_at(g, "members.healthy"), (long long)number_at(g, "members.unknown"),
+                (long long)number_at(g, "members.degraded"), (long long)number_at(g, "members.failed"),
+                (long long)number_at(g, "tek_remaining_s"), (long long)number_at(g, "kek_remaining_s"));
+    }
+    if (json_array_size(groups) > GROUPS_SHOWN)
+        fprintf(out, "and %zu more; ksctl json status lists all\n", json_array_size(groups) - GROUPS_SHOWN);
+}
+
+/* Every problem gets a line. The most serious also get their reason and remedy, as far as the screen allows. */
+static void render_status(FILE *out, const json_t *health)
+{
+    const json_t *problems = value_at(health, "problems"), *warnings = value_at(health, "warnings");
+    size_t count = json_array_size(problems);
+    fprintf(out, "Status: %s\nKey servers: %lld of %lld reachable, %s\n", text_at(health, "state"),
+            (long long)number_at(health, "servers.reachable"), (long long)number_at(health, "servers.count"),
+            true_at(health, "servers.quorum") ? "with quorum" : "no quorum");
+    if (count <= LINES_SHOWN)
+        render_group_table(out, value_at(health, "groups"));
+    fputs(count + json_array_size(warnings) > 0 ? "\n" : "", out);
+    for (size_t i = 0; i < count; i++)
+        render_problem(out, json_array_get(problems, i), count + 2 * (i + 1) <= LINES_SHOWN);
+    for (size_t i = 0; i < json_array_size(warnings); i++)
+        fprintf(out, "note     Group %s: %s\n", text_at(json_array_get(warnings, i), "group"),
+                text_at(json_array_get(warnings, i), "text"));
+}
+
+/* The exit status is that of a monitoring plug-in. */
+static enum exit_code status(struct ksctl *k, const char *argument)
+{
+    static const char *const states[EXIT_UNREACHABLE] = {"healthy", "degraded", "failed"};
+    json_t *health = NULL;
+    enum exit_code code = EXIT_DONE;
+    (void)argument;
+    bool answered = client_get(k->client, PATH_health, "", "", "", false, &health) == EXIT_DONE;
+    if (k->json && health != NULL)
+        print_json(k, health);
+    else if (answered)
+        render_status(k->out, health);
+    while (code < EXIT_UNREACHABLE && strcmp(states[code], text_at(health, "state")) != 0)
+        code++;
+    json_decref(health);
+    return code;
+}
+
+const struct command status_commands[] = {
+    {"status", status,
+     "Show the health of key servers, groups and members\n"
+     "Exit status: 0 healthy, 1 degraded, 2 failed, 3 unknown.",
+     NULL},
+};
+const size_t status_command_count = sizeof(status_commands) / sizeof(status_commands[0]);
