@@ -11,7 +11,6 @@
 #include "storage/store.h"
 
 enum {
-    AUDIT_ARCHIVE_LEVEL = 3,
     AUDIT_DAYS_DEFAULT = 400,
     AUDIT_MIB_DEFAULT = 64,
 };

@@ -11,7 +11,6 @@ enum {
     SETTING_NAME_MAX = 32,   /* bytes with NUL of a section name */
     SETTING_TEXT_MAX = ID_TEXT_MAX,
     SETTING_ERROR_MAX = 160,
-    SETTING_TAGGED_LEVEL = 3,
 };
 
 enum setting_type {

@@ -14,6 +14,7 @@
 #include "proto/group/quarantine.h"
 #include "proto/ike/enrol.h"
 #include "proto/wire/id_payload.h"
+#include "storage/levels.h"
 
 enum {
     GROUP_MAX = 64,

@@ -5,7 +5,6 @@
 #include "storage/record.h"
 
 enum {
-    BRANCH_LEVEL = 3,
     BRANCH_MAX = 131072,
     BRANCH_SITE_MAX = 128,   /* bytes */
     BRANCH_LABELS_MAX = 512, /* bytes of all labels, encoded */

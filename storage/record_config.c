@@ -85,11 +85,11 @@ static uint32_t lists_level(const struct group_config *config)
 {
     for (size_t i = 0; i < config->selector_count; i++)
         if (config->selectors[i].deny)
-            return 2;
+            return GROUP_LISTS_LEVEL;
     for (size_t i = 0; i < config->rule_count; i++)
         if (!config->rules[i].is_prefix && config->rules[i].identity.data[0] == '*')
-            return 2;
-    return config->selector_count > POLICY_SELECTOR_FIRST || config->rule_count > GROUP_RULE_FIRST ? 2 : 1;
+            return GROUP_LISTS_LEVEL;
+    return config->selector_count > POLICY_SELECTOR_FIRST || config->rule_count > GROUP_RULE_FIRST ? GROUP_LISTS_LEVEL : 1;
 }
 
 uint32_t group_config_level(const struct group_config *config)

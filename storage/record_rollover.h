@@ -4,8 +4,6 @@
 
 #include "storage/record.h"
 
-enum { CA_ROLLOVER_LEVEL = 3 };
-
 /* A phase ends when every server has confirmed it. */
 enum ca_phase {
     CA_STABLE,

@@ -6,8 +6,6 @@
 
 #include "cluster/state/ks_state.h"
 
-enum { ADMIT_LEVEL = 2 }; /* of the cluster: from then on registrations are applied so */
-
 /* Of somebody who has proven itself in phase 1. */
 struct ks_claim {
     const struct identity *identity;

@@ -10,17 +10,6 @@
 
 #include "cluster/command/command.h"
 
-/* Of this build: the commands of command.def and the records of storage/. Grows by one with a release that
- * adds to them. */
-enum { CLUSTER_LEVEL = 3 };
-/* From here on a key server's certificate stands in the state before its owner has it. */
-enum { KNOWN_CERTS_LEVEL = 2 };
-/* From here on anchors may hold CRL indexes, members record their certification path, and deleting a
- * pre-shared key always evicts its holders. */
-enum { REVOCATION_LEVEL = 3 };
-/* From this level on, groups can exceed GROUP_MEMBER_FIRST members and servers compare ks_state_digest's running sums. */
-enum { LARGE_GROUP_LEVEL = 3 };
-
 enum { COMMAND_NUMBERS = 256 }; /* one octet in the log */
 
 /* A build: its level, and the level of each command by number, 0 where there is none. */

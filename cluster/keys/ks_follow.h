@@ -9,8 +9,6 @@
 
 #include "cluster/state/ks_state.h"
 
-enum { PEER_SYNC_LEVEL = 3 }; /* Announcing peers share barred members and the runway. */
-
 bool ks_follows(const struct ks_group *group);
 /* Theirs, as it was taken; NULL: it is none. */
 const struct tek_record *ks_taken_find(const struct ks_group *group, uint32_t spi);

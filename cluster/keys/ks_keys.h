@@ -13,8 +13,6 @@
 #include "cluster/state/ks_state.h"
 
 enum {
-    KEYS_LEVEL = 2,
-    DELIVERY_LEVEL = 3,       /* measured delivery rate, earlier renewal, sender ID capacity */
     KEYS_DEFAULT_KBPS = 4000, /* rekey rate until one is measured */
     KEYS_MIN_KBPS = 256,
     KEYS_SETTLE_MS = 2000,  /* behind a key's turn, before the next one may be asked for */

@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-enum { CALENDAR_LEVEL = 3, CALENDAR_TOLERANCE_MS = 5000, CALENDAR_CHECK_MS = 500 };
+enum { CALENDAR_TOLERANCE_MS = 5000, CALENDAR_CHECK_MS = 500 };
 
 /* True if the clock has fallen back to a date before this software existed, as after a battery failure. */
 bool calendar_clock_is_unset(uint64_t wall_ms, uint64_t calendar_ms);

@@ -13,10 +13,7 @@
 #include "cluster/certs/own_key.h"
 #include "cluster/node/node.h"
 
-enum {
-    RENEW_AGAIN_MS = 5000, /* after a request that nothing came of */
-    SEALED_KEY_LEVEL = 2,  /* from here on no server runs a build that cannot read a sealed key */
-};
+enum { RENEW_AGAIN_MS = 5000 }; /* after a request that nothing came of */
 
 static const char next_key_name[] = "cluster-next.key";
 

@@ -12,9 +12,6 @@ struct cluster;
 
 #define PEERS_FILE "peers"
 
-/* From this level a node row may carry a DNS name. */
-enum { NODE_NAMES_LEVEL = 3 };
-
 enum peer_message {
     MSG_RAFT = FRAME_USER,
     MSG_FORWARD,

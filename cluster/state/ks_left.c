@@ -39,7 +39,7 @@ void ks_member_left(struct ks_apply *a, const struct ks_group *group, const stru
     const struct member_record *m = &member->record;
     uint8_t buf[LEFT_ROW_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
-    if (a->state->level < 2)
+    if (a->state->level < DEPARTURES_LEVEL)
         return;
     struct left_record r = {.group_id = group->record.id,
                             .addr = m->endpoint.addr,

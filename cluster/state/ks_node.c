@@ -4,11 +4,7 @@
 
 #include "cluster/state/ks_write.h"
 
-enum {
-    TOKENS_LEVEL = 2,  /* since then a removal withdraws open tokens */
-    ADDRESS_LEVEL = 2, /* and one newcomer has an address */
-    COMING_MS = 30000, /* so long a newcomer may take from its token to its first word */
-};
+enum { COMING_MS = 30000 }; /* so long a newcomer may take from its token to its first word */
 
 _Static_assert((int)JOIN_ID_LEN == (int)NODE_ID_LEN, "node_row_key serves both tables");
 

@@ -24,7 +24,7 @@ const struct ks_revision *ks_revision_of_act(const struct ks_state *state,
 
 uint64_t ks_revision_now(const struct ks_state *state)
 {
-    if (state->level < 2)
+    if (state->level < REVISIONS_LEVEL)
         return 0;
     return state->policy.revision_count == 0 ? state->policy.last + 1 : state->policy.last;
 }
@@ -57,7 +57,7 @@ bool ks_revision_refuses(const struct ks_state *state, const struct command *com
 void ks_revision_outdate(struct ks_apply *a, const struct command *command)
 {
     struct ks_policy *policy = &a->state->policy;
-    if (a->state->level < 2 || policy->revision_count > 0 || a->result->err != E_OK ||
+    if (a->state->level < REVISIONS_LEVEL || policy->revision_count > 0 || a->result->err != E_OK ||
         !is_policy(a->state, command))
         return;
     policy->last++;

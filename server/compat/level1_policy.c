@@ -187,7 +187,7 @@ void level1_policy_tick(struct level1_policy *sync)
     struct core *core = sync->core;
     /* A new cluster passes through level 1 briefly. Its file becomes the first revision at level 2. */
     const struct ks_state *state = core_state(core);
-    if (!core->ready || (state->node_count <= 1 && state->build->level >= 2))
+    if (!core->ready || (state->node_count <= 1 && state->build->level >= REVISIONS_LEVEL))
         return;
     if (!sync->wanted || sync->in_flight != 0 || core->now_ms < sync->retry_ms || !core_is_primary(core))
         return;

@@ -78,7 +78,7 @@ static struct report_answer answer_to(const struct core *core, const struct ks_g
     return answer;
 }
 
-enum { CLOCK_STEP_S = 60, REPORTS_LEVEL = 2, REPORTS_PER_SECOND_MAX = 1000 };
+enum { CLOCK_STEP_S = 60, REPORTS_PER_SECOND_MAX = 1000 };
 
 /* Rounds to minutes, so that jitter does not cause a commit. */
 static void measure_clock(const struct core *core, const struct member_report *report,

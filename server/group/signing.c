@@ -55,7 +55,7 @@ static struct signing_kind wanted(const struct core *core)
 {
     const struct ksd_config *config = core->config;
     struct signing_kind kind = {SIGN_NONE, 0};
-    if (core_state(core)->level >= 2)
+    if (core_state(core)->level >= REVISIONS_LEVEL)
         kind = ks_signing_kind(core_state(core));
     if (kind.alg == SIGN_NONE)
         kind = (struct signing_kind){config->sign_alg, config->sign_bits};

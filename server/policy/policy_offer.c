@@ -463,7 +463,7 @@ void policy_offer_tick(struct core *core)
 {
     struct offer_work *o = core->offer;
     const struct ks_state *state = core_state(core);
-    if (state->initialised && state->level < 2) {
+    if (state->initialised && state->level < REVISIONS_LEVEL) {
         o->since_ms = core->now_ms;
         o->reload = false;
         level1_policy_tick(&o->level1);

@@ -1,0 +1,17 @@
+/* levels.h - the cluster levels that this build supports. A level identifies a set of commands, stored formats
+ * and apply rules (docs/design/decisions/0012-cluster-level.md). */
+#ifndef STORAGE_LEVELS_H
+#define STORAGE_LEVELS_H
+
+enum {
+    CLUSTER_LEVEL = 3, /* the highest level of this build */
+#define LEVEL(name, level) name = (level),
+#include "storage/levels.def"
+#undef LEVEL
+};
+
+#define LEVEL(name, level) _Static_assert((name) <= CLUSTER_LEVEL, "raise CLUSTER_LEVEL for " #name);
+#include "storage/levels.def"
+#undef LEVEL
+
+#endif
