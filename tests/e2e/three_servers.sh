@@ -127,7 +127,7 @@ netlab_start ksd3 ks3 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd3.conf" --join "$(net
 check "a new one takes its place" netlab_wait 20 netlab_api 3 /readyz
 check "three voters again" netlab_wait 10 netlab_voters 1 3
 check "with one truth" netlab_wait 10 netlab_same 1 2 3
-level=$(sed -n 's/^enum { CLUSTER_LEVEL = \([0-9]*\) };.*/\1/p' "$root/cluster/command/level.h")
+level=$(sed -n 's/^ *CLUSTER_LEVEL = \([0-9]*\),.*/\1/p' "$root/storage/levels.h")
 levels() {
     netlab_api "$1" /v1/cluster |
         jq -e --argjson level "$level" '.level == $level and (.nodes | length == 3) and all(.nodes[]; .level == $level)'
