@@ -18,9 +18,9 @@
 #include "cluster/recovery/data_swap.h"
 #include "server/core/policy_tell.h"
 #include "server/data_lock.h"
-#include "server/event_numbers.h"
+#include "server/daemon/event_numbers.h"
 #include "server/key_files.h"
-#include "server/loop_uv.h"
+#include "server/daemon/server.h"
 #include "server/offline.h"
 
 enum { EXIT_GOOD = 0, EXIT_RUNTIME = 1, EXIT_CONFIG = 2 };

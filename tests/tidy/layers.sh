@@ -48,6 +48,7 @@ server/upstream:           base proto storage cluster api server/config server/g
 server/announce:           base proto storage cluster api server/config server/gdoi server/upstream server/announce
 server/policy:             base proto storage cluster api server/config server/ike server/upstream server/core server/group server/compat server/policy
 server/rest:               base proto storage cluster api server/config server/core/core.h server/upstream server/policy server/rest
+server/daemon:             base proto storage cluster api server
 server:                    base proto storage cluster api server
 gm-agent/config:           base proto gm-agent/config
 gm-agent/datapath/packet:  base proto gm-agent/datapath/packet
@@ -94,8 +95,8 @@ openssl/       proto/crypto/* cluster/link/raft_transport* cluster/certs/certs*
 raft.h         cluster/raft/raft_node*
 raft/          cluster/raft/raft_node*
 lmdb.h         storage/store*
-uv.h           *loop_uv* *crypto_pool* *raft_transport*
-uv/            *loop_uv* *crypto_pool* *raft_transport*
+uv.h           *loop_uv* server/daemon/* *crypto_pool* *raft_transport*
+uv/            *loop_uv* server/daemon/* *crypto_pool* *raft_transport*
 microhttpd.h   api/http/http_server*
 zlib.h         api/http/gzip*
 gnutls/        api/http/http_server*
@@ -255,7 +256,7 @@ self_test() {
     plant cluster/log/x.c '#include "cluster/raft/raft_node.h"'
     plant cluster/state/x.c '#include "cluster/apply/ks_apply.h"'
     plant gm-agent/datapath/user/x.c '#include "gm-agent/datapath/xfrm/xfrm_plan.h"'
-    plant server/loop_uv.c '#include "server/config/config_parts.h"'
+    plant server/daemon/server.c '#include "server/config/config_parts.h"'
     accept gm-agent/datapath/user/x.c '#include "gm-agent/datapath/datapath.h"'
     accept proto/crypto/dh.c '#include <openssl/evp.h>'
     accept cluster/link/raft_transport_tls.c '#include <openssl/ssl.h>'

@@ -1,4 +1,4 @@
-/* server.c - one key server: what loop_uv.c is in a daemon, with a way to die. */
+/* server.c - one key server: what server/daemon is in ksd, with a way to die. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>

@@ -15,7 +15,7 @@
 #include "proto/gdoi/pull_member.h"
 #include "proto/gdoi/push.h"
 #include "proto/gdoi/push_ack.h"
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 #include "tests/lib/test.h"
 #include "tests/unit/api/api_client.h"
 

@@ -5,7 +5,7 @@
 
 #include "api/http/http_server.h"
 #include "server/core/metrics.h"
-#include "server/loop_meter.h"
+#include "server/daemon/loop_meter.h"
 #include "tests/lib/test.h"
 
 static struct api_health a_leader(void)

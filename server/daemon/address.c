@@ -1,11 +1,11 @@
-/* address_loop_uv.c - addresses of the configuration that this machine does not have yet, as after a boot with a slow network. Nothing
+/* address.c - addresses of the configuration that this machine does not have yet, as after a boot with a slow network. Nothing
  * ends for that: they are looked for each second, and what needs them waits. */
 #include <errno.h>
 #include <stdio.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 
 /* Whatever else is wrong with an address, those who bind it tell. */
 static bool is_missing(const struct addr *addr)

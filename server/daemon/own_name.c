@@ -1,9 +1,9 @@
-/* name_loop_uv.c - tracks the address of this server's own DNS name (cluster.advertise), and whether the name
+/* own_name.c - tracks the address of this server's own DNS name (cluster.advertise), and whether the name
  * leads to this process. The cluster needs that to tell a move from a clone (cluster/memory/cluster_home.c). */
 #include <stdio.h>
 #include <string.h>
 
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 
 enum { REFRESH_MS = 30000 }; /* while the server is ready; otherwise every second */
 

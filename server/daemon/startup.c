@@ -1,10 +1,10 @@
-/* waiting_loop_uv.c - before there is a cluster: the loop turns, the API says what is awaited, signals count.
+/* startup.c - before there is a cluster: the loop turns, the API says what is awaited, signals count.
  * So an address that comes late, or an operator's word. */
 #include <signal.h>
 #include <stdio.h>
 #include <systemd/sd-daemon.h>
 
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 
 enum { LOOK_MS = 1000, WAITING_SIGNALS = 3 };
 

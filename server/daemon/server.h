@@ -1,7 +1,7 @@
-/* loop_uv.h - the shell around the core: one libuv loop with the UDP socket, the timer, the pool, the
+/* server.h - the shell around the core: one libuv loop with the UDP socket, the timer, the pool, the
  * cluster, the mailbox of the API and the signals. What a turn wants sent goes out together at its end. */
-#ifndef SERVER_LOOP_UV_H
-#define SERVER_LOOP_UV_H
+#ifndef SERVER_DAEMON_SERVER_H
+#define SERVER_DAEMON_SERVER_H
 
 #include "base/event.h"
 #include "server/config/config.h"

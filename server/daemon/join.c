@@ -1,4 +1,4 @@
-/* founding_loop_uv.c - finds the cluster of a server whose data directory is empty: by symmetric bootstrap,
+/* join.c - finds the cluster of a server whose data directory is empty: by symmetric bootstrap,
  * by a join token, or by an operator's command. The API answers meanwhile, and members are not served. A
  * server never creates a cluster on its own, because it may have lost its disk while its cluster is still
  * running (docs/design/decisions/0018). */
@@ -15,7 +15,7 @@
 #include "base/tcp_ask.h"
 #include "base/text/hex.h"
 #include "server/data_owner.h"
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 #include "server/rest/rest.h"
 
 enum {

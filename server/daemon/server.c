@@ -1,4 +1,4 @@
-#include "server/loop_uv.h"
+#include "server/daemon/server.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -9,9 +9,9 @@
 
 #include "base/ignore.h"
 #include "base/sandbox.h"
-#include "server/event_numbers.h"
+#include "server/daemon/event_numbers.h"
 #include "server/ike/multicast.h"
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 
 /* ---- ports of the core ---- */
 

@@ -1,8 +1,8 @@
-/* offload_loop_uv.c - parses configuration on a pool thread, because a large CRL would stall the event loop.
+/* offload.c - parses configuration on a pool thread, because a large CRL would stall the event loop.
  * One task runs at a time, which leaves the other threads to key exchanges and bounds memory use. */
 #include <stdlib.h>
 
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 
 enum { OFFLOAD_MAX = 8 }; /* tasks that run or wait */
 

@@ -1,4 +1,4 @@
-/* ike_loop_uv.c - the socket for members, and whether there is one. Who is of a cluster binds it once its
+/* ike.c - the socket for members, and whether there is one. Who is of a cluster binds it once its
  * role is known, which stands in the node table: a witness never does. A server alone binds it before it
  * gives up its capabilities, unless its address comes late.
  */
@@ -7,7 +7,7 @@
 
 #include "base/loop_uv_poll.h"
 #include "base/sandbox.h"
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 
 static void on_datagram(void *context, const struct ike_path *path, struct bytes datagram)
 {

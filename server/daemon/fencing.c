@@ -1,4 +1,4 @@
-#include "server/fence_loop_uv.h"
+#include "server/daemon/fencing.h"
 
 #include <stdlib.h>
 #include <string.h>

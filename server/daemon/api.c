@@ -1,4 +1,4 @@
-/* api_loop_uv.c - what the loop tells the outside that manages it: the REST API (health, the cluster,
+/* api.c - what the loop tells the outside that manages it: the REST API (health, the cluster,
  * certificates) and systemd. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 #include "api/http/api_calendar.h"
 #include "base/text/time_text.h"
 #include "cluster/policy/policy_act.h"
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 #include "server/rest/operations.h"
 
 /* ---- health ---- */

@@ -1,6 +1,6 @@
 /* loop_meter.h - the time that the event loop is busy in each iteration, which is how long an event can wait. */
-#ifndef SERVER_LOOP_METER_H
-#define SERVER_LOOP_METER_H
+#ifndef SERVER_DAEMON_LOOP_METER_H
+#define SERVER_DAEMON_LOOP_METER_H
 
 #include "api/http/http_server.h"
 

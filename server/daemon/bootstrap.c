@@ -1,4 +1,4 @@
-/* bootstrap_loop_uv.c - drives symmetric bootstrap (cluster/join/bootstrap.h) until this server has a cluster.
+/* bootstrap.c - drives symmetric bootstrap (cluster/join/bootstrap.h) until this server has a cluster.
  * It replies to peers on the join port and queries them from worker threads. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,7 +8,7 @@
 #include "cluster/bootstrap_disk.h"
 #include "cluster/join/fence.h"
 #include "cluster/join_port.h"
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 
 enum { QUERY_LIMIT_MS = 2000 };
 

@@ -1,9 +1,9 @@
-/* dispatch_loop_uv.c - takes every REST operation through the same steps: quorum, audit record, idempotency,
+/* dispatch.c - takes every REST operation through the same steps: quorum, audit record, idempotency,
  * execution, outcome record, reply. It knows operations only by their descriptors. */
 #include <string.h>
 
 #include "cluster/keys/ks_keys.h"
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 #include "server/rest/idempotency.h"
 #include "server/rest/rest.h"
 

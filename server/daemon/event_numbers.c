@@ -1,4 +1,4 @@
-#include "server/event_numbers.h"
+#include "server/daemon/event_numbers.h"
 
 #include <fcntl.h>
 #include <inttypes.h>

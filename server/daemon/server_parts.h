@@ -1,7 +1,7 @@
-/* loop_uv_parts.h - the inside of the shell: loop_uv.c (loop and core), dispatch_loop_uv.c (requests of the API),
- * api_loop_uv.c (health, service manager). */
-#ifndef SERVER_LOOP_UV_PARTS_H
-#define SERVER_LOOP_UV_PARTS_H
+/* server_parts.h - the inside of the shell: server.c (loop and core), dispatch.c (requests of the API),
+ * api.c (health, service manager). */
+#ifndef SERVER_DAEMON_SERVER_PARTS_H
+#define SERVER_DAEMON_SERVER_PARTS_H
 
 #include <pthread.h>
 #include <stdatomic.h>
@@ -11,11 +11,11 @@
 #include "api/mailbox.h"
 #include "server/audit_queue.h"
 #include "server/core/core.h"
-#include "server/fence_loop_uv.h"
+#include "server/daemon/fencing.h"
 #include "server/ike/crypto_pool.h"
 #include "server/ike/udp.h"
-#include "server/loop_meter.h"
-#include "server/loop_uv.h"
+#include "server/daemon/loop_meter.h"
+#include "server/daemon/server.h"
 
 enum {
     SERVER_SIGNALS = 3,
@@ -44,7 +44,7 @@ struct reload {
     struct conf_error error;
 };
 
-/* This server's DNS name: name_loop_uv.c. */
+/* This server's DNS name: own_name.c. */
 struct own_name {
     char host[HOST_TEXT_MAX]; /* empty: cluster.advertise is not a name */
     int family;
@@ -137,7 +137,7 @@ void server_stop(struct server *server, const char *reason);
 
 /* Takes the configuration again. */
 void server_reload(struct server *server);
-/* offload_loop_uv.c: implements core_ports.offload; context is the server. */
+/* offload.c: implements core_ports.offload; context is the server. */
 err_t server_offload(void *context, core_task_fn work, core_task_fn done, void *argument) MUST_USE;
 /* Where this server's cluster comes from; counts at its first start alone. */
 struct cluster_origin {
@@ -148,7 +148,7 @@ struct cluster_origin {
 };
 /* Errors of cluster_open. */
 err_t server_cluster_open(struct server *server, const struct cluster_origin *origin) MUST_USE;
-/* founding_loop_uv.c: the same with the origin that options and configuration tell; where they tell none it
+/* join.c: the same with the origin that options and configuration tell; where they tell none it
  * is waited for: ksctl cluster init or join. Errors were told. E_CANCELED: stopped while waiting. */
 err_t server_cluster_begin(struct server *server) MUST_USE;
 /* The end of a turn: whoever had a cluster begin is answered once it shows. */
@@ -157,23 +157,23 @@ void server_founding_look(struct server *server);
 /* The token of --join or cluster.token_file; empty if there is none. The caller wipes it. */
 err_t server_join_token(const struct server *server, char out[JOIN_TOKEN_TEXT_MAX]) MUST_USE;
 
-/* bootstrap_loop_uv.c: runs the loop, as server_wait does, until server->cluster is open.
+/* bootstrap.c: runs the loop, as server_wait does, until server->cluster is open.
  * E_NO_CLUSTER: the data directory cannot take part in a bootstrap. */
 err_t server_bootstrap(struct server *server) MUST_USE;
 bool server_bootstrap_has_pledged(const struct server *server);
 
-/* name_loop_uv.c: waits, as server_wait does, until this server's name has an address. */
+/* own_name.c: waits, as server_wait does, until this server's name has an address. */
 err_t server_name_await(struct server *server) MUST_USE;
 bool server_name_awaited(const struct server *server, char why[SERVER_WHY_MAX]);
 void server_name_refresh(struct server *server);     /* called every second */
 int server_peer_family(const struct server *server); /* for host_resolve */
 
-/* waiting_loop_uv.c: the loop turns without a cluster until is_here says so, which is asked at each turn (second: one has passed).
+/* startup.c: the loop turns without a cluster until is_here says so, which is asked at each turn (second: one has passed).
  * why: for /readyz and the service manager. E_CANCELED: a signal ended it, and that was told. */
 typedef bool (*server_here_fn)(struct server *server, bool second);
 err_t server_wait(struct server *server, server_here_fn is_here, const char *why) MUST_USE;
 
-/* address_loop_uv.c: until this machine has the address with which all begins. As server_wait. */
+/* address.c: until this machine has the address with which all begins. As server_wait. */
 err_t server_address_await(struct server *server) MUST_USE;
 bool server_address_is_local(const struct addr *addr);
 bool server_address_missing(const struct server *server); /* now? */
@@ -182,7 +182,7 @@ bool server_listen_awaited(struct server *server);
 /* Was an address missing at the last look? Then why says so, of this one. */
 bool server_awaited_why(const struct server *server, const struct addr *addr, char why[SERVER_WHY_MAX]);
 
-/* ike_loop_uv.c: the socket for members. Bind it; E_IO was told. Have it read, once the handles are there; no more. */
+/* ike.c: the socket for members. Bind it; E_IO was told. Have it read, once the handles are there; no more. */
 err_t server_ike_bind(struct server *server) MUST_USE;
 void server_ike_flush(struct server *server);
 void server_ike_watch(struct server *server);
@@ -197,13 +197,13 @@ bool server_is_witness(const struct server *server);
 err_t server_api_bind(struct server *server) MUST_USE;
 err_t server_api_open(struct server *server) MUST_USE;
 void server_api_close(struct server *server);
-/* web_loop_uv.c: each second: listens for other machines where it does not yet. */
+/* web.c: each second: listens for other machines where it does not yet. */
 void server_web_look(struct server *server);
-/* dispatch_loop_uv.c */
+/* dispatch.c */
 void server_dispatch_resume(struct server *server); /* continues or fails the held operations */
 void server_dispatch_flush(struct server *server);  /* sends the replies of this loop iteration */
 void server_dispatch_close(struct server *server);
-/* audit_loop_uv.c: proposes the record of a request, and calls done with op as the context. */
+/* audit.c: proposes the record of a request, and calls done with op as the context. */
 err_t server_audit_begin(struct server *server, struct op *op, cluster_done_fn done) MUST_USE;
 void server_audit_end(struct server *server, const struct op *op, err_t err); /* records the outcome */
 void server_audit_log(const struct audit_record *record, uint64_t number);

@@ -1,4 +1,4 @@
-/* web_loop_uv.c - the REST API for other machines: what it shows there, and its addresses, which may come later than this server. */
+/* web.c - the REST API for other machines: what it shows there, and its addresses, which may come later than this server. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +7,7 @@
 
 #include "base/text/hex.h"
 #include "cluster/log/disk.h"
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 
 enum {
     LINE_MAX_LEN = 256,

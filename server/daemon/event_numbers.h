@@ -1,7 +1,7 @@
 /* event_numbers.h - who reads events by number (GET /v1/events?after=N) misses none after a restart: a file in the data directory says how
  * far the numbers may have got. It is written ahead of them, so a killed process leaves out some and repeats none. */
-#ifndef SERVER_EVENT_NUMBERS_H
-#define SERVER_EVENT_NUMBERS_H
+#ifndef SERVER_DAEMON_EVENT_NUMBERS_H
+#define SERVER_DAEMON_EVENT_NUMBERS_H
 
 #include <stdint.h>
 

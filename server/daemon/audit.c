@@ -1,4 +1,4 @@
-/* audit_loop_uv.c - the audit trail of the REST API. What somebody wants changed is committed first and begun behind that, so that nothing
+/* audit.c - the audit trail of the REST API. What somebody wants changed is committed first and begun behind that, so that nothing
  * happens unrecorded; what became of it follows. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,7 +7,7 @@
 #include "base/text/time_text.h"
 #include "cluster/command/level.h"
 #include "cluster/policy/policy_act.h"
-#include "server/loop_uv_parts.h"
+#include "server/daemon/server_parts.h"
 #include "server/rest/idempotency.h"
 
 enum {

@@ -1,7 +1,7 @@
-/* fence_loop_uv.h - sends fence notices (cluster/join/fence.h) to the servers of replaced clusters, and
+/* fencing.h - sends fence notices (cluster/join/fence.h) to the servers of replaced clusters, and
  * reports those that answer. */
-#ifndef SERVER_FENCE_LOOP_UV_H
-#define SERVER_FENCE_LOOP_UV_H
+#ifndef SERVER_DAEMON_FENCING_H
+#define SERVER_DAEMON_FENCING_H
 
 #include "cluster/cluster.h"
 

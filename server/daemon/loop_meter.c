@@ -1,4 +1,4 @@
-#include "server/loop_meter.h"
+#include "server/daemon/loop_meter.h"
 
 static void record(struct api_loop *totals, uint64_t busy_ns, uint64_t cpu_ns)
 {
