@@ -8,6 +8,15 @@
 # stands for the key server's number), NETLAB_GROUP (more group settings).
 # Everything is made here and taken down by netlab_down; nothing outside the namespaces is touched.
 
+# json_test [JQ_OPTION...] FILTER: prints the filter's results for the JSON on standard input, and succeeds if the last one is neither false
+# nor null. Empty input fails. The exit status of jq 1.6 alone reports success for it, so a check would pass while the server is down.
+json_test() {
+    local input
+    input=$(cat)
+    [[ $input == *[![:space:]]* ]] && jq --exit-status "$@" <<< "$input"
+}
+export -f json_test
+
 netlab_ns() { echo "$NETLAB-$1"; }
 netlab_in() { local ns; ns=$(netlab_ns "$1"); shift; ip netns exec "$ns" "$@"; }
 
@@ -214,12 +223,12 @@ netlab_voters() { [ "$(netlab_api "$1" /v1/cluster | jq .voters)" = "$2" ]; }
 netlab_same() {
     local n hash first=''
     for n in "$@"; do
-        hash=$(netlab_api "$n" /v1/cluster | jq -re 'select(.state_hash) | "\(.state_hash) \(.hash_index)"') || return 1
+        hash=$(netlab_api "$n" /v1/cluster | json_test -r 'select(.state_hash) | "\(.state_hash) \(.hash_index)"') || return 1
         [ -z "$first" ] || [ "$hash" = "$first" ] || return 1
         first=$hash
     done
 }
-netlab_is_primary() { netlab_api "$1" /v1/cluster | jq -en 'input | .nodes[] | select(.self) | .primary' && netlab_api "$1" /readyz | jq -e .primary; }
+netlab_is_primary() { netlab_api "$1" /v1/cluster | json_test '.nodes[] | select(.self) | .primary' && netlab_api "$1" /readyz | json_test .primary; }
 
 netlab_gm_conf() { # N SERVER...
     local n=$1 servers=''

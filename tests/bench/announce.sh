@@ -37,8 +37,8 @@ octets() { netlab_in client iptables -t mangle -nvxL PREROUTING | awk '/dpt:848/
 memory() { awk '/^RssAnon/ { print $2 }' "/proc/$(cat "$d/$1.pid")/status"; }
 now_ms() { date +%s%3N; }
 get() { netlab_in client curl -fsS "http://127.0.0.1:8480/v1/$1"; }
-speaks() { get cluster | jq -e '.announced[0].status == "alive"' > /dev/null; }
-first() { get groups/G1/elsewhere | jq -e '.members | length > 0' > /dev/null; }
+speaks() { get cluster | json_test '.announced[0].status == "alive"' > /dev/null; }
+first() { get groups/G1/elsewhere | json_test '.members | length > 0' > /dev/null; }
 until_true() { while ! "$@" 2> /dev/null; do :; done; }
 listed() { # all pages
     local cursor='' page count=0

@@ -16,9 +16,9 @@ netlab_ksd_cluster_conf() { # the first one's file says it for all
     plain_cluster_conf "$@"
     [ "$1" != 1 ] || coop 1 100 "{ address = \"$single\"; }, { address = \"$other\"; }"
 }
-announced() { netlab_api "$1" /v1/cluster | jq -e ".announced[] | select($2)"; } # N FILTER
+announced() { netlab_api "$1" /v1/cluster | json_test ".announced[] | select($2)"; } # N FILTER
 newest() { netlab_api "$1" /v1/groups/G1/policy | jq -r '.teks[-1].spi'; }
-has_key() { netlab_api "$1" /v1/groups/G1/policy | jq -e --arg spi "$2" '.teks[] | select(.spi == $spi)'; }
+has_key() { netlab_api "$1" /v1/groups/G1/policy | json_test --arg spi "$2" '.teks[] | select(.spi == $spi)'; }
 same_key() { has_key "$2" "$(newest "$1")"; }
 read_each_other() { netlab_in h1 ping -q -c 1 -W 1 192.168.14.10; }
 python_says() { grep -qi -- "$1" "$NETLAB_DIR/python.log"; }

@@ -60,13 +60,13 @@ kek=$(field /v1/groups/G1/policy .kek.spi)
 kill -STOP "$(cat "$NETLAB_DIR/gm2.pid")" # its acknowledgement is waited for, and the next rekey with it
 check "a rekey is on its way" netlab_ksctl 1 rekey G1
 check "meanwhile ksctl rotates the signing key" [ "$(netlab_ksctl 1 signing-key rotate)" = 'Signing key version 2 committed; a KEK rekey delivers it to each group' ]
-check "the KEK is as before" [ "$(field /v1/groups/G1/policy .kek.spi)" = "$kek" ]
+check "the KEK is as before" same_value "$(field /v1/groups/G1/policy .kek.spi)" "$kek"
 check "a second rotation is refused while the group has the key before" [ "$(rotate)" = 409 ]
-check "and the problem says why" jq -e '.type == "urn:quorate:problem:rotation-unfinished" and .error == "STATE" and (.detail | test("KEK"))' "$NETLAB_DIR/answer"
+check "and the problem says why" json_test '.type == "urn:quorate:problem:rotation-unfinished" and .error == "STATE" and (.detail | test("KEK"))' < "$NETLAB_DIR/answer"
 check "ksctl shows that and fails" bash -c "ip netns exec $NETLAB-ks1 $NETLAB_BIN/ksctl signing-key rotate 2>&1 | grep -q 'retry after its KEK rekey'"
 kill -CONT "$(cat "$NETLAB_DIR/gm2.pid")"
 check "then a KEK brings the new key" netlab_wait 60 signing_is 2
-check "it is another KEK" [ "$(field /v1/groups/G1/policy .kek.spi)" != "$kek" ]
+check "it is another KEK" different_value "$(field /v1/groups/G1/policy .kek.spi)" "$kek"
 seq=$(field /v1/groups/G1 .seq)
 check "both members acknowledge that rekey" netlab_wait 30 acked "$seq"
 check "the first took the new KEK" netlab_wait 10 e2e_log_at_least gm1 SA_KEK_UPDATED 1

@@ -10,7 +10,7 @@ registrations() { member .member.registrations; }
 answers() { netlab_in h1 ping -q -c 1 -W 1 192.168.14.10 && netlab_in h2 ping -q -c 1 -W 1 192.168.13.10; }
 # Both sides send on the newest key, so that one who lacks it hears nothing.
 newest() { netlab_api 1 /v1/groups/G1/policy | jq -r '.teks[-1].spi'; }
-sends_on() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$1.conf" show crypto gdoi json | jq -e --arg spi "$2" '.teks[] | select(.sends) | .spi == $spi'; }
+sends_on() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$1.conf" show crypto gdoi json | json_test --arg spi "$2" '.teks[] | select(.sends) | .spi == $spi'; }
 rekey_without_gm1() { # until the key server has given gm1 up and gm2 sends on the new key
     local done_before spi
     done_before=$(e2e_log_count ksd1 'REKEY_DONE.* 1 silent')

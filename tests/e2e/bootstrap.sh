@@ -56,7 +56,7 @@ logs() { netlab_wait 20 grep -Eq "$2" "$NETLAB_DIR/ksd$1.log"; }
 prints() { "${@:2}" 2>&1 | grep -Eq "$1"; }
 waits() { netlab_wait 20 prints "$2" netlab_ksctl "$1" show readyz; }
 ready() { local n; for n; do netlab_wait 30 netlab_api "$n" /readyz || return 1; done; }
-cluster_has() { netlab_api "$1" /v1/cluster | jq -e "$2" | grep -q true; }
+cluster_has() { netlab_api "$1" /v1/cluster | json_test "$2" | grep -q true; }
 formed() {
     ready 1 2 3 && netlab_wait 20 netlab_voters 1 3 && netlab_wait 20 netlab_same 1 2 3 &&
         netlab_wait 20 cluster_has 1 '[.nodes[].host] | sort == ["ks1.test", "ks2.test", "ks3.test"]'

@@ -84,8 +84,8 @@ unregistered() {
     "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep 'Registration status' | grep -qv ': Registered'
 }
 reload() { kill -HUP "$(cat "$NETLAB_DIR/ksd1.pid")"; }
-anchors_at() { netlab_api "$1" /v1/trust-anchors | jq -e ".trust_anchors | length == $2"; }
-revoked_at() { netlab_api "$1" /v1/trust-anchors | jq -e ".trust_anchors[0].crl.revoked == $2"; }
+anchors_at() { netlab_api "$1" /v1/trust-anchors | json_test ".trust_anchors | length == $2"; }
+revoked_at() { netlab_api "$1" /v1/trust-anchors | json_test ".trust_anchors[0].crl.revoked == $2"; }
 ping_through() { netlab_in h1 ping -q -c 3 -i 0.05 -W 2 192.168.14.10 > /dev/null; }
 
 require "certificates by openssl" pki_all
@@ -145,7 +145,7 @@ netlab_ksctl 2 show crypto pki trustpoints
 netlab_ksctl 3 show crypto pki certificates
 
 netlab_stop ksd3 KILL
-in_minority() { netlab_api 2 /readyz | jq -e '.reason | startswith("minority")'; }
+in_minority() { netlab_api 2 /readyz | json_test '.reason | startswith("minority")'; }
 check "a server without a quorum says so" netlab_wait 15 in_minority
 gm1_with renewed
 check "and believes the committed authority" netlab_wait 20 netlab_registered 1

@@ -84,7 +84,7 @@ start 3 --join "$(netlab_ksctl 1 cluster token)"
 check "a newcomer that is three years ahead says so" netlab_wait 15 says 3 'CLOCK_OFF: The clock of this key server is more than 109[0-9] days'
 check "it serves" netlab_wait 30 netlab_api 3 /readyz
 check "and votes" netlab_wait 15 netlab_voters 1 3
-is_now() { netlab_api "$1" "$2" | jq -e "$3"' | sub("\\.[0-9]+"; "") | fromdate - now | fabs < 600' > /dev/null; } # N PATH FIELD
+is_now() { netlab_api "$1" "$2" | json_test "$3"' | sub("\\.[0-9]+"; "") | fromdate - now | fabs < 600' > /dev/null; } # N PATH FIELD
 check "it uses the majority's date" netlab_wait 10 is_now 3 /v1/groups/G1/policy .now
 for n in 1 2 3; do netlab_stop ksd$n; done
 
@@ -122,7 +122,7 @@ registers() { netlab_stop gm1 && netlab_start_gm 1 && netlab_wait 20 netlab_regi
 https() { netlab_in wan curl -fsS --noproxy '*' --cacert "$D/ca.pem" -H "Authorization: Bearer $token" https://10.1.11.2:8443/v1/groups; }
 no_https() { ! https; }
 local_ksctl() { netlab_ksctl 1 -s "$D/ks1.data/ksd.sock" "$@"; }
-kek() { netlab_api 1 /v1/groups/G1/policy | jq -er .kek.spi; }
+kek() { netlab_api 1 /v1/groups/G1/policy | json_test -r .kek.spi; }
 start 1
 require "a single server starts" e2e_ready
 token=$(local_ksctl token create noc --role viewer 2> /dev/null)
@@ -131,7 +131,7 @@ first_kek=$(kek)
 check "it boots with an unset clock" boot -7000
 check "a member with a certificate still registers" registers
 check "it boots with the right clock" boot 0
-check "its keys have not aged" [ "$(kek)" = "$first_kek" ]
+check "its keys have not aged" same_value "$(kek)" "$first_kek"
 check "it boots eight years ahead" boot 3000
 check "the CA is renewed" netlab_wait 10 says 1 'CLUSTER_CA_CHANGED.*renewed'
 check "it boots with the right clock again" boot 0

@@ -10,7 +10,7 @@ NETLAB_QUICK=1
 dir=$NETLAB_DIR
 
 agent() { netlab_in "gm$1" "$NETLAB_BIN/gm-agent" -c "$dir/gm$1.conf" "${@:2}"; }
-agent_has() { agent "$1" show crypto gdoi json | jq -e "$2"; }
+agent_has() { agent "$1" show crypto gdoi json | json_test "$2"; }
 start_server() { netlab_start "ksd$1" "ks$1" "$NETLAB_BIN/ksd" -c "$dir/named$1.conf"; }
 ready() { netlab_api "$1" /readyz; }
 stored() { grep -q ks3.test "$dir/gm$1.sock.state"; }

@@ -29,12 +29,12 @@ has_edit() { # N SERVER...
     shift
     for ks in "$@"; do
         netlab_api "$ks" /v1/groups/G1 |
-            jq -e --arg dst "172.17.$edit.0/24" --argjson n "$entries" '.config.selectors | length == $n and all(.[1:][]; .dst == $dst)' || return 1
+            json_test --arg dst "172.17.$edit.0/24" --argjson n "$entries" '.config.selectors | length == $n and all(.[1:][]; .dst == $dst)' || return 1
     done
 }
 member_has_edit() { # N MEMBER
     "$NETLAB_BIN/gm-agent" -s "$NETLAB_DIR/gm$2.sock" show crypto gdoi json |
-        jq -e --arg dst "172.17.$1.0/24" --argjson n "$entries" '[.selectors[] | select(.dst == $dst)] | length == $n - 1'
+        json_test --arg dst "172.17.$1.0/24" --argjson n "$entries" '[.selectors[] | select(.dst == $dst)] | length == $n - 1'
 }
 hear() { # FROM TO; what was lost is told
     local said

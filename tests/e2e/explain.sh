@@ -34,8 +34,8 @@ for n in 1 2; do check "gm$n is registered" netlab_wait 30 netlab_registered $n;
 require "gm3 is registered" netlab_wait 30 netlab_registered 3
 filter 'add table ip lab; add chain ip lab way { type filter hook forward priority 0; }'
 filter 'add chain ip lab answers { type filter hook forward priority 1; }'
-check "nothing is blamed on a member that works" bash -c "! ip netns exec $NETLAB-gm1 $NETLAB_BIN/gm-agent -c $NETLAB_DIR/gm1.conf explain | grep FAILS"
-check "nor by its key server" bash -c "! ip netns exec $NETLAB-ks1 $NETLAB_BIN/ksctl explain gm 10.1.13.2 | grep FAILS"
+check "nothing is blamed on a member that works" output_lacks FAILS netlab_in gm1 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" explain
+check "nor by its key server" output_lacks FAILS netlab_in ks1 "$NETLAB_BIN/ksctl" explain gm 10.1.13.2
 
 # A rekey that gm2 has and gm1 has not; it comes into use while gm1 looks for ESP.
 check "debugging is switched on" bash -c "ip netns exec $NETLAB-ks1 $NETLAB_BIN/ksctl debug crypto gdoi ks rekey detail | grep -q 'Key Server Rekey Debug level: (Detail'"

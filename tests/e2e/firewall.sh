@@ -68,7 +68,7 @@ done
 shows() { "$NETLAB_BIN/gm-agent" -c "$dir/gm1.conf" show crypto gdoi | grep 'This router *: the firewall drops ESP'; }
 check "nftables: so does show" shows
 check "and the log, once" [ "$(e2e_log_count gm1 'GM_ROUTER.*drops ESP')" = 1 ]
-key_server_knows() { netlab_api 1 /v1/groups/G1/members | jq -e '.members[] | select(.identity == "10.1.13.2") | .last_failure | test("^the firewall")'; }
+key_server_knows() { netlab_api 1 /v1/groups/G1/members | json_test '.members[] | select(.identity == "10.1.13.2") | .last_failure | test("^the firewall")'; }
 check "and the key server" netlab_wait 15 key_server_knows
 check "nftables: the lines are good" apply nftables
 mended nftables

@@ -23,7 +23,7 @@ for transform in aes256-sha256 aes256-gcm16; do
         [ "$(netlab_ksctl 1 show crypto gdoi ks members | grep -c '^Group Member ID')" = 2 ]
     check "the REST API lists both members" \
         [ "$(netlab_api 1 /v1/groups/G1/members | jq '.members | length')" = 2 ]
-    check "no key in the REST answers" bash -c "! ip netns exec $NETLAB-ks1 curl -s http://127.0.0.1:8480/v1/groups/G1/policy | grep -Eqi 'wrapped|secret|\"key\"'"
+    check "no key in the REST answers" output_lacks '(?i)wrapped|secret|"key"' netlab_api 1 /v1/groups/G1/policy
     for name in gm1 gm2 ksd1; do netlab_stop $name; done
     check "members leave no rule behind" bash -c "! ip -n $NETLAB-gm1 rule list | grep -q ipproto"
     netlab_down

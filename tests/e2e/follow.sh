@@ -9,14 +9,14 @@ life=20 # seconds of a traffic key, there and here: a third before its end a mem
 old=10.1.22.2
 
 upstream() { netlab_api "$1" /v1/groups/G1/upstream; }
-upstream_is() { upstream "$1" | jq -e "$2"; } # N FILTER
+upstream_is() { upstream "$1" | json_test "$2"; } # N FILTER
 newest_there() { netlab_api 4 /v1/groups/G1/policy | jq -r '.teks[-1].spi'; }
 told_here() { # N: members here know the newest key of the other one
     local spi
-    spi=$(newest_there) && upstream "$1" | jq -e --arg spi "$spi" '.keys[] | select(.spi == $spi) | .told'
+    spi=$(newest_there) && upstream "$1" | json_test --arg spi "$spi" '.keys[] | select(.spi == $spi) | .told'
 }
 with() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$1.conf" show crypto gdoi | grep -Eq "Registered with +: 10.1.($2).2"; } # N NETS
-event_at() { netlab_api "$1" '/v1/events?limit=512' | jq -e --arg name "$2" '.events[] | select(.name == $name)'; }
+event_at() { netlab_api "$1" '/v1/events?limit=512' | json_test --arg name "$2" '.events[] | select(.name == $name)'; }
 streams() { # BEGIN|END: from each site to the two others
     local a b bad=0
     for a in 1 2 3; do
@@ -70,14 +70,14 @@ netlab_in gm1 nft delete table ip block
 check "all members are called there" netlab_ksctl 4 clear members G1
 check "and the second site registers with ours" netlab_wait 20 with 2 '1[12]'
 printf 'Group Member ID    : %s GM Version: 1.0.16\n' 10.1.14.2 10.1.16.2 10.1.11.2 > "$NETLAB_DIR/members"
-compared() { netlab_ksctl 1 json upstream compare G1 "$NETLAB_DIR/members" | jq -e '.only_there == ["10.1.16.2"] and .both == ["10.1.14.2"] and .key_servers == ["10.1.11.2"]'; }
+compared() { netlab_ksctl 1 json upstream compare G1 "$NETLAB_DIR/members" | json_test '.only_there == ["10.1.16.2"] and .both == ["10.1.14.2"] and .key_servers == ["10.1.11.2"]'; }
 check "who has not changed yet is told, and our own key server is no site" compared
 check "no ping was lost between any two sites" streams end
 
 # our primary dies in the second of a push
 streams begin
 before=$(newest_there)
-another_key() { [ "$(newest_there)" != "$before" ]; }
+another_key() { different_value "$(newest_there)" "$before"; }
 netlab_ksctl 4 rekey G1 > /dev/null
 check "a rekey there" netlab_wait 10 another_key
 netlab_stop ksd1 KILL

@@ -12,7 +12,7 @@ no_port() { [ -z "$(netlab_in "ks$1" ss -Hulpn 'sport = :848')" ]; }
 start() { netlab_start "ksd$1" "ks$1" "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd$1.conf"; }
 joins_by_word() { token=$(netlab_ksctl "$2" cluster token) && netlab_ksctl "$1" cluster join "$(netlab_ks_net "$2").2" "$token"; }
 teks_at() { netlab_api "$1" /v1/groups/G1/policy | jq -c '[.teks[].spi]'; }
-same_teks() { [ "$(teks_at "$1")" = "$(teks_at "$2")" ]; }
+same_teks() { same_value "$(teks_at "$1")" "$(teks_at "$2")"; }
 node_of() { netlab_api 2 /v1/cluster | jq -r ".nodes[] | select(.address == \"$(netlab_ks_net "$1").2\") | .node_id"; }
 
 netlab_up 2 3

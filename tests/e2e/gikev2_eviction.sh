@@ -16,10 +16,10 @@ netlab_ksd_conf() {
 distinct() {
     [ "$(awk -v removed=$removed -v old="${old:-}" -v new="${new:-}" "$2 { print \$$3 }" "$log" | sort -u | wc -l)" = "$1" ]
 }
-api_is() { netlab_api "$1" "$2" | jq -e "$3" > /dev/null; }
+api_is() { netlab_api "$1" "$2" | json_test "$3" > /dev/null; }
 remove() {
     netlab_in ks2 curl -fsS --unix-socket "$NETLAB_DIR/ks2.data/ksd.sock" -H 'Content-Type: application/json' -d '{}' \
-        "http://localhost/v1/groups/G1/members/$removed/remove" | jq -e .was_registered > /dev/null
+        "http://localhost/v1/groups/G1/members/$removed/remove" | json_test .was_registered > /dev/null
 }
 
 netlab_up 1 3

@@ -52,7 +52,7 @@ for n in 1 2 3; do netlab_start_gm $n; done
 check "a GDOI member registers over IPv6" netlab_wait 20 member_is 1 2001:db8:13::2 '.protocol == "gdoi"'
 check "so does a G-IKEv2 member" netlab_wait 20 member_is 1 2001:db8:14::2 '.protocol == "gikev2"'
 check "a member behind NAT registers with its certificate" netlab_wait 20 member_is 1 branch.example.net '.endpoint | startswith("10.1.11.1:")'
-check "it has detected the NAT" netlab_wait 10 eval 'agent 3 show crypto ikev2 sa json | jq -e ".sas[0].behind_nat"'
+check "it has detected the NAT" netlab_wait 10 eval 'agent 3 show crypto ikev2 sa json | json_test ".sas[0].behind_nat"'
 require "the sites reach each other" netlab_wait 20 reaches 1 2
 netlab_capture wan wan ks1 udp
 start_ping

@@ -11,7 +11,7 @@ rules() { ip -n "$NETLAB-gm1" rule list | grep -c '^84[0-9][0-9]:.*lookup [0-9]*
 has_line() { grep -Eq "$2" "$NETLAB_DIR/$1.log"; }
 registrations() { ask show crypto gdoi gm json | jq .member.registrations; }
 registered_twice() { [ "$(registrations)" = 2 ]; }
-sends() { ask show crypto gdoi json | jq -e '[.teks[] | select(.sends)] | length == 1' > /dev/null; }
+sends() { ask show crypto gdoi json | json_test '[.teks[] | select(.sends)] | length == 1' > /dev/null; }
 
 e2e_start 7200 86400
 
@@ -34,7 +34,7 @@ check "show crypto ipsec sa counts" [ "$(ask show crypto ipsec sa json | jq .cou
 check "and as text" bash -c "'$NETLAB_BIN/gm-agent' -s '$NETLAB_DIR/gm1.sock' show crypto ipsec sa | grep -Eq '#pkts encaps: [1-9]'"
 netlab_in h1 ping -q -c 4 -i 0.05 -Q 0x88 -W 3 192.168.14.10 > /dev/null
 dataplane() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$1.conf" show crypto gdoi gm dataplane counters "${@:2}"; }
-has_class() { dataplane "$1" json | jq -e --argjson n "$3" "[.dscp | .encaps, .decaps | .[] | select(.name == \"$2\" and .packets == \$n and .octets == 84 * \$n)] | length == 2" > /dev/null; }
+has_class() { dataplane "$1" json | json_test --argjson n "$3" "[.dscp | .encaps, .decaps | .[] | select(.name == \"$2\" and .packets == \$n and .octets == 84 * \$n)] | length == 2" > /dev/null; }
 check "pings of AF41 are counted both ways by the one" has_class 1 AF41 4
 check "and by the other" has_class 2 AF41 4
 check "and as text" bash -c "'$NETLAB_BIN/gm-agent' -s '$NETLAB_DIR/gm1.sock' show crypto gdoi gm dataplane counters | grep -q 'AF41  (34): #pkts encaps 4, #bytes encaps 336, #pkts decaps 4, #bytes decaps 336'"

@@ -150,7 +150,7 @@ lose_disk() { netlab_stop ksd1 && rm -rf ks1.data/* && e2e_start_ksd; }
 
 rest_names() { # ADDRESS CAUSE PATTERN
     netlab_api 1 "/v1/health?address=$1" | tee problem.json |
-        jq -en --arg a "$1" --arg c "$2" --arg p "$3" 'input | any(.problems[] | select(.cause == $c) | .examples[]; (.address // $a) == $a and (.detail | test($p)))'
+        json_test --arg a "$1" --arg c "$2" --arg p "$3" 'any(.problems[] | select(.cause == $c) | .examples[]; (.address // $a) == $a and (.detail | test($p)))'
 }
 detected() { e2e_within 40 rest_names "$@" || { jq -c .problems problem.json; return 1; }; }
 shows() { netlab_ksctl 1 "${@:2}" > view.txt; grep -qF -- "$1" view.txt || { cat view.txt; return 1; }; }
@@ -214,8 +214,8 @@ start_cluster() {
     netlab_wait 30 netlab_voters 1 3
 }
 stop_members() { for name in gm{{1..8},{21..23},25,26,27,30,{32..37},{64..66}} ping{1..7} replay; do netlab_stop "$name"; done; }
-is_healthy() { netlab_api 1 "/v1/health?address=$(address_of "$n")" | jq -en 'input | any(.groups[]; .members.healthy > 0)'; }
-all_healthy() { netlab_api 1 /v1/health | jq -en 'input | .state == "healthy" and ([.groups[].members.healthy] | add) == 14'; }
+is_healthy() { netlab_api 1 "/v1/health?address=$(address_of "$n")" | json_test 'any(.groups[]; .members.healthy > 0)'; }
+all_healthy() { netlab_api 1 /v1/health | json_test '.state == "healthy" and ([.groups[].members.healthy] | add) == 14'; }
 has_acknowledged() { grep -q GM_RECV_REKEY gm20.log || { netlab_registered 20 && netlab_ksctl 1 rekey G1; false; }; }
 rekey_until_absent() { netlab_ksctl 1 rekey G1; rest_names 10.1.64.20 absent dropped; }
 

@@ -17,7 +17,7 @@ seq_of() { api /v1/groups/G1 | jq .seq; }
 seq_is() { [ "$(seq_of)" -ge "$1" ]; }
 keys() { api /v1/groups/G1/policy | jq -c '{generation, spis: [.teks[].spi, .kek.spi]}'; }
 # Keys go when their time is over; new ones come with a new generation.
-keys_fit() { jq -en --argjson a "$1" --argjson b "$2" '$a.generation != $b.generation or $b.spis - $a.spis == []' > /dev/null; }
+keys_fit() { json_test --argjson a "$1" '$a.generation != .generation or .spis - $a.spis == []' <<< "$2" > /dev/null; }
 taken() { grep GM_RECV_REKEY "$NETLAB_DIR/$1.log" | tail -n 1 | sed 's/.*seq # //'; }
 caught_up() { local seq; seq=$(seq_of); [ -n "$seq" ] && [ "$(taken gm1)" = "$seq" ] && [ "$(taken gm2)" = "$seq" ]; }
 rekey() { netlab_ksctl 1 rekey G1; }

@@ -44,8 +44,8 @@ stop() { # SIGNAL; the exit code
 }
 api() { curl -fsS "http://127.0.0.1:$api_port$1" 2>/dev/null; }
 ready() { netlab_wait 20 api /readyz; }
-has_group() { api /v1/groups | jq -e --arg name "$1" '[.groups[].name] | index($name) != null'; }
-has_no_group() { api /v1/groups | jq -e --arg name "$1" '[.groups[].name] | index($name) == null'; }
+has_group() { api /v1/groups | json_test --arg name "$1" '[.groups[].name] | index($name) != null'; }
+has_no_group() { api /v1/groups | json_test --arg name "$1" '[.groups[].name] | index($name) == null'; }
 logged() { grep -q "$1" "$dir/ksd.log"; }
 exits() { # CODE COMMAND...
     local want=$1
@@ -118,7 +118,7 @@ before=$(api /v1/groups/G1 | jq .generation)
 stop KILL 2> /dev/null
 start
 check "ready after kill -9" ready
-check "with the same keys" test "$(api /v1/groups/G1 | jq .generation)" = "$before"
+check "with the same keys" same_value "$(api /v1/groups/G1 | jq .generation)" "$before"
 check "SIGINT ends with 0" stop INT
 
 # What systemd is told: a socket that writes down what it gets.

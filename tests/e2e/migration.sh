@@ -57,7 +57,7 @@ lost_nothing() { # AGENT ROUTER
     e2e_each_answered "$name" $count && rm "$name.log"
 }
 connect_to_provider() { netlab_in h2 timeout "$2" bash -c "LC_ALL=C; : < /dev/tcp/10.1.14.1/$1"; echo "status $?"; } # PORT SECONDS
-teks() { netlab_api "$1" /v1/groups/G1/policy | jq -ce '[.teks[].spi] | sort'; }
+teks() { netlab_api "$1" /v1/groups/G1/policy | json_test -c '[.teks[].spi] | sort'; }
 same_teks() { local ours; ours=$(teks 1) && [ "$ours" = "$(teks 2)" ]; }
 registrations() { sed -n 's/^registered with //p' "gm$1.log" | xargs; }
 

@@ -18,7 +18,7 @@ move() {
     netlab_start "ksd$n" "ks$n" "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd$n.conf"
 }
 connected_at() { # SEEN_BY N HOST
-    netlab_api "$1" /v1/cluster | jq -e ".nodes[] | select(.address == \"$(netlab_ks_net "$2").$3\") | .connected"
+    netlab_api "$1" /v1/cluster | json_test ".nodes[] | select(.address == \"$(netlab_ks_net "$2").$3\") | .connected"
 }
 ping_h1() { netlab_in h1 ping -q -c 3 -i 0.05 -W 1 192.168.14.10; }
 

@@ -70,7 +70,7 @@ check "to the member's address" e2e_log_at_least gm1 'Received Rekey for group G
 transport "transport = \"multicast\"; address = \"$group\";" 'ack = "sha256";'
 check "and back: gm1 joins again" netlab_wait 20 has_joined 1
 check "rekeys come by multicast again" more_for_both 2
-all_answered() { netlab_api 1 /v1/groups/G1/rekeys | jq -e '[.rekeys[] | select(.acked == 2 and .retransmits == 2)] != []'; }
+all_answered() { netlab_api 1 /v1/groups/G1/rekeys | json_test '[.rekeys[] | select(.acked == 2 and .retransmits == 2)] != []'; }
 check "where the file asks for it both members answer, and it is repeated all the same" netlab_wait 20 all_answered
 shown() { netlab_ksctl 1 show crypto gdoi ks rekey | grep -q "Multicast destination address *: $group"; }
 check "ksctl shows where it goes" shown

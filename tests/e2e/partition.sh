@@ -16,14 +16,14 @@ netlab_ksd_cluster_conf() {
 group_at() { netlab_api "$1" /v1/groups/G1 | jq -r ".$2"; }
 teks_at() { netlab_api "$1" /v1/groups/G1/policy | jq -r '[.teks[].spi] | sort | join(" ")'; }
 kek_at() { netlab_api "$1" /v1/groups/G1/policy | jq -r .kek.spi; }
-members_at() { netlab_api "$1" /v1/groups/G1/members | jq -e ".members | length == $2"; }
+members_at() { netlab_api "$1" /v1/groups/G1/members | json_test ".members | length == $2"; }
 seq_beyond() { [ "$(group_at "$1" seq)" -gt "$2" ]; }
 # Of ks1's /readyz, whatever its status; false while nobody answers.
-readyz_is() { local answer; answer=$(netlab_in ks1 curl -sS http://127.0.0.1:8480/readyz) && jq -e "$1" <<< "$answer"; }
+readyz_is() { local answer; answer=$(netlab_in ks1 curl -sS http://127.0.0.1:8480/readyz) && json_test "$1" <<< "$answer"; }
 says_minority() { readyz_is '.ready and (.reason | startswith("minority: serving committed keys until"))'; }
 says_nothing() { readyz_is '.ready and .minority == null and .reason == ""'; }
 status_says_until() { netlab_ksctl 1 cluster status | grep -q '^Minority   : no quorum, serving committed keys until 20'; }
-status_says_nothing() { netlab_ksctl 1 json cluster status | jq -e '.minority == null'; }
+status_says_nothing() { netlab_ksctl 1 json cluster status | json_test '.minority == null'; }
 primaries_are() { [ "$(for n in 1 2 3; do netlab_is_primary "$n" > /dev/null 2>&1 && echo -n "$n"; done)" = "$1" ]; }
 # Between two networks, both ways, nothing is forwarded any more (add), or it is again (del).
 cut_between() { ip -n "$(netlab_ns wan)" rule "$1" from "$2.0/24" to "$3.0/24" blackhole && ip -n "$(netlab_ns wan)" rule "$1" from "$3.0/24" to "$2.0/24" blackhole; }
@@ -70,8 +70,8 @@ check "the majority rekeys" netlab_wait 60 seq_beyond 2 "$seq"
 check "and again" netlab_wait 60 seq_beyond 2 $((seq + 1))
 check "through two TEK lifetimes: the member with the cut-off server comes for its keys" netlab_wait 120 e2e_log_at_least ksd1 KS_MINORITY_SERVED 3
 while [ $((SECONDS - start)) -lt $((2 * tek + 5)) ]; do sleep 1; done # the measured time itself
-check "the one that is alone made no key: same sequence number" [ "$(group_at 1 seq)" = "$seq" ]
-check "same TEKs" [ "$(teks_at 1)" = "$teks" ]
+check "the one that is alone made no key: same sequence number" same_value "$(group_at 1 seq)" "$seq"
+check "same TEKs" same_value "$(teks_at 1)" "$teks"
 check "and sent no rekey" [ "$(e2e_log_count ksd1 KS_SEND_UNICAST_REKEY)" = "$rekeys" ]
 echo "# the majority made $(($(group_at 2 seq) - seq)) rekeys in $((SECONDS - start)) s"
 check "members on both sides lost hardly a packet in two TEK lifetimes" few_lost split 5

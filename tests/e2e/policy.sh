@@ -139,7 +139,7 @@ check "over another one it does not" fails ctl apply "$NETLAB_DIR/groups.conf" -
 check "all at one revision" netlab_wait 5 all_at 9
 netlab_stop ksd2
 netlab_stop ksd3
-gone() { ! netlab_api 1 /readyz | jq -e '.reason == ""'; }
+gone() { netlab_api 1 /readyz | json_test '.reason != ""'; }
 check "the first is alone" netlab_wait 20 gone
 check "ksctl is refused there" fails netlab_ksctl 1 policy rollback 5
 mark

@@ -18,7 +18,7 @@ api() { # METHOD PATH [CURL OPTION...]
     netlab_in gm3 curl -sS --noproxy '*' -m 40 --cacert trust.pem -H "Authorization: Bearer $(cat admin.token)" \
         -H "Content-Type: application/${media:-json}" -X "$1" "${via:-$proxy}$2" "${@:3}"
 }
-gives() { local got; got=$("${@:2}"); [ -n "$got" ] && jq -e "$1" <<< "$got" > /dev/null || { echo "# ${got:0:600}" >&2; return 1; }; }
+gives() { local got; got=$("${@:2}"); json_test "$1" <<< "$got" > /dev/null || { echo "# ${got:0:600}" >&2; return 1; }; }
 says() { local got; got=$("${@:2}" 2>&1); grep -Eq -- "$1" <<< "$got" || { echo "# ${got:0:600}" >&2; return 1; }; }
 round_trip() { api GET "$1" > resource.json && gives '.changed == false' api PUT "${2:-$1}" -d @resource.json; }
 

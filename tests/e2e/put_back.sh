@@ -64,7 +64,7 @@ check "gm1 comes, and is served" comes_anew 1
 no_old_key() { [ -n "$(spis)" ] && [ -z "$(comm -12 <(sort <<< "$old") <(spis | sort))" ]; }
 check "all keys are others" no_old_key
 check "their rekeys have numbers far beyond the last" [ "$(seq)" -gt $((old_seq + 1000000)) ]
-knows_three() { netlab_api 1 /v1/groups/G1/members | jq -e '.members | length == 3'; }
+knows_three() { netlab_api 1 /v1/groups/G1/members | json_test '.members | length == 3'; }
 check "also gm3 comes, which the copy does not know" netlab_wait 30 knows_three
 check "all talk, with no hand on a member" netlab_wait 10 all_talk
 

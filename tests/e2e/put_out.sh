@@ -11,7 +11,7 @@ load=${QUORATE_BUILD:-$root/build/dev}/tests/gdoi_load
 servers=10.1.11.2,10.1.12.2,10.1.21.2
 
 registered() { [ "$(netlab_api 1 /v1/groups/G1 | jq .member_count)" = "$1" ]; }
-one_key_left() { netlab_api 1 /v1/groups/G1/policy | jq -e '.teks | length == 1'; }
+one_key_left() { netlab_api 1 /v1/groups/G1/policy | json_test '.teks | length == 1'; }
 none_is_missing() { [ "$(grep -c '^R' "$NETLAB_DIR/crowd.log")" -ge $((2 * crowd)) ]; }
 ping_line() { grep -E 'packets transmitted' "$NETLAB_DIR/ping$1.log"; }
 
@@ -52,7 +52,7 @@ netlab_stop thief
 tail -n 1 "$NETLAB_DIR/thief.log"
 # S = 60 s + 1 s for each 100 members, and a minute for the deletion to reach all.
 stated=$((60 + (crowd + 3) / 100 + 60))
-could() { tail -n 1 "$NETLAB_DIR/thief.log" | jq -e "$1"; }
+could() { tail -n 1 "$NETLAB_DIR/thief.log" | json_test "$1"; }
 check "with its keys the recording could be read until it was put out" could ".read > 50 and .last_read >= $put_out_at"
 check "and nothing that was sent $stated s later" could ".last_read <= $put_out_at + $stated and .last > .last_read and .sealed > 50"
 netlab_start back gm1 "$load" -S $servers -f $thief -n 1 -p 1848 -k "$NETLAB_DIR/psk" -t 1 -x

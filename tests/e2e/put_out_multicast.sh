@@ -22,7 +22,7 @@ for n in 2 3; do
 done
 netlab_capture wire wan br0
 netlab_start thief gm1 "$load" -S 10.1.11.2 -f $thief -n 1 -p 1848 -k "$NETLAB_DIR/psk" -t 1 -X "$NETLAB_DIR/wire.pcap"
-members() { netlab_api 1 /v1/groups/G1 | jq -e ".member_count == $1"; }
+members() { netlab_api 1 /v1/groups/G1 | json_test ".member_count == $1"; }
 for n in 2 3; do check "gm$n is registered" netlab_wait 30 netlab_registered $n; done
 require "and so is the one that is to go" netlab_wait 30 members 3
 
@@ -34,7 +34,7 @@ require "two branches talk to each other" netlab_wait 20 first_answers
 before=$(spis)
 put_out_at=$(date +%s)
 netlab_ksctl 1 members remove G1 $thief
-others_alone() { spis | jq -e "length == 1 and . != $before"; }
+others_alone() { spis | json_test "length == 1 and . != $before"; }
 check "the keys that it knows are deleted" netlab_wait $((stated + 10)) others_alone
 check "a rekey brings another one, by multicast" netlab_ksctl 1 rekey G1
 pushes() { [ "$(netlab_count "$NETLAB_DIR/wire.pcap" 'udp[26] = 33 and dst host 239.1.1.1')" -ge "$1" ]; }
@@ -48,7 +48,7 @@ done
 netlab_stop wire
 netlab_stop thief
 tail -n 1 "$NETLAB_DIR/thief.log"
-could() { tail -n 1 "$NETLAB_DIR/thief.log" | jq -e "$1"; }
+could() { tail -n 1 "$NETLAB_DIR/thief.log" | json_test "$1"; }
 check "with its keys the recording could be read until it was put out" could ".read > 50 and .last_read >= $put_out_at"
 check "it opened no rekey that brought a KEK" could ".keks == 1"
 check "and nothing that was sent $stated s later" could ".last_read <= $put_out_at + $stated and .last > .last_read and .sealed > 50"
@@ -58,6 +58,6 @@ netlab_start late gm1 "$load" -S 10.1.11.2 -f $thief -n 1 -p 1848 -k "$NETLAB_DI
 check "it registers again" netlab_wait 30 grep -q '^R' "$NETLAB_DIR/late.log"
 netlab_stop late
 tail -n 1 "$NETLAB_DIR/late.log"
-later() { tail -n 1 "$NETLAB_DIR/late.log" | jq -e "$1"; }
+later() { tail -n 1 "$NETLAB_DIR/late.log" | json_test "$1"; }
 check "with keys that open what was sent last, and nothing of before" later ".read > 50 and .sealed > 1000 and .first_read > $put_out_at + 30"
 e2e_end

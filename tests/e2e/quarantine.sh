@@ -7,7 +7,7 @@ E2E=qqt
 
 members() { netlab_ksctl 1 show crypto gdoi ks members 10.1.14.2; }
 quarantine() { netlab_api 1 /v1/groups/G1/members/10.1.14.2 | jq -r ".quarantine$1"; }
-is_quarantined() { [ "$(quarantine .reason)" != null ]; }
+is_quarantined() { different_value "$(quarantine .reason)" null; }
 is_free() { [ "$(quarantine '')" = null ]; }
 registrations() { netlab_api 1 /v1/groups/G1/members/10.1.14.2 | jq .registrations; }
 
@@ -46,7 +46,7 @@ check "nothing is left of it" grep -Eq 'GM State          : (Registered|Incomple
 member() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm2.conf" "$@"; }
 own() { member show crypto gdoi json | jq -r .member.datapath.state; }
 told() { netlab_api 1 /v1/groups/G1/members/10.1.14.2 | jq -r .datapath.state; }
-agree() { [ "$(own)" != unknown ] && [ "$(own)" = "$(told)" ]; }
+agree() { [ "$(own)" != unknown ] && same_value "$(own)" "$(told)"; }
 check "both sides say the same of gm2's data path" netlab_wait 20 agree
 echo "# it is: $(own)"
 if [ "$(own)" = failed ]; then

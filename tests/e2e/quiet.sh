@@ -7,7 +7,7 @@ E2E=qqt
 
 errors() { ! grep -hE '%[A-Z]+-[0-3]-' "$NETLAB_DIR"/*.log; }
 last_event() { netlab_api "$1" '/v1/events?limit=512' | jq .last; }
-after() { netlab_api "$1" "/v1/events?after=$2&limit=512" | jq -e '.events[0].name == "API_LISTENING" or (.events | map(.name) | index("STARTED") != null)'; }
+after() { netlab_api "$1" "/v1/events?after=$2&limit=512" | json_test '.events[0].name == "API_LISTENING" or (.events | map(.name) | index("STARTED") != null)'; }
 start() { netlab_start "ksd$1" "ks$1" "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd$1.conf"; }
 
 e2e_start_three

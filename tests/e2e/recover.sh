@@ -65,11 +65,11 @@ start 3
 check "the refusal leaves the server intact" ready 3
 
 echo "# From the leader"
-leads() { netlab_ksctl 1 cluster transfer "$(cat "$D/ks1.data/node.id")"; netlab_api 1 /v1/cluster | jq -e '.nodes[] | select(.self) | .leader'; }
+leads() { netlab_ksctl 1 cluster transfer "$(cat "$D/ks1.data/node.id")"; netlab_api 1 /v1/cluster | json_test '.nodes[] | select(.self) | .leader'; }
 require "ks1 leads" netlab_wait 15 leads
 last_sequence=$(sequence 1)
 crash 2 3
-lost_quorum() { netlab_api 1 /v1/cluster | jq -e 'all(.nodes[]; .leader | not)'; }
+lost_quorum() { netlab_api 1 /v1/cluster | json_test 'all(.nodes[]; .leader | not)'; }
 check "the quorum is lost" netlab_wait 15 lost_quorum
 check "a backup needs no quorum" e2e_direct 1 netlab_ksctl 1 cluster backup "$D/backup"
 check "it holds both members" says '1 groups, 2 members' "$NETLAB_BIN/ksd" --check "$D/backup"
@@ -104,7 +104,7 @@ stale_kek=$(kek 1)
 note_members
 check "the others replace all keys" netlab_wait 15 netlab_ksctl 1 clear members G1 now
 require "members fetch them" netlab_wait 30 members_return
-check "including the KEK" [ "$(kek 1)" != "$stale_kek" ]
+check "including the KEK" different_value "$(kek 1)" "$stale_kek"
 sites=(1 2 3)
 netlab_start_gm 3
 require "a member that ks2 has never seen registers" netlab_wait 30 netlab_registered 3

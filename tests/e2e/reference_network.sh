@@ -20,16 +20,16 @@ start_traffic() { netlab_start traffic wan "$FLOWS" outages 3000 "${probes[@]/%,
 # expect_outage LOG [PATTERN]: the manual states an outage for what has just happened, so its lines are set aside.
 expect_outage() { grep -E -- "${2:-.}" "$1.log" >> expected; }
 no_outage() { ! { cat traffic.log; grep -v '"broken_pairs":0,' branches.log; } | grep -vxF -m 5 -f expected; }
-branches_say() { tail -n 1 branches.log | jq -en "input | $1"; }
+branches_say() { tail -n 1 branches.log | json_test "$1"; }
 branches_have_keys() { netlab_wait "$((60 + REFNET_BRANCHES / 100))" branches_say '.broken_pairs == 0' && expect_outage branches; }
 note_key() { netlab_wait 120 branches_say '.spi != 0' && key=$(branches_say .spi); }
 key_changes() { netlab_wait "$1" branches_say ".spi != 0 and .spi != $key"; }
 rekey() {
     local operation
-    note_key && operation=$(ks json rekey G1 | jq -en 'input.operation') &&
+    note_key && operation=$(ks json rekey G1 | json_test .operation) &&
         netlab_wait 120 api_says 1 "/v1/operations/$operation" '.state == "done"' && key_changes 60
 }
-api_says() { netlab_api "$1" "$2" | jq -en "input | $3"; } # Plain "jq -e" accepts empty input in jq 1.6.
+api_says() { netlab_api "$1" "$2" | json_test "$3"; }
 health_is() { api_says 1 /v1/health "$1"; }
 becomes() { netlab_wait "$1" health_is "$2" || { ks status; return 1; }; }
 # The slow disk and the shop's clock are real problems, and the only ones.

@@ -5,13 +5,13 @@ set -u
 E2E=qrs NETLAB_QUICK=1
 . "$(dirname "$0")/../lib/e2e.sh"
 
-members_at() { netlab_api "$1" /v1/groups/G1/members | jq -e ".members | length == $2"; }
+members_at() { netlab_api "$1" /v1/groups/G1/members | json_test ".members | length == $2"; }
 group_at() { netlab_api "$1" /v1/groups/G1; }
 seq_at() { group_at "$1" | jq '.seq'; }
 cluster_id_at() { netlab_api "$1" /v1/cluster | jq -r .cluster_id; }
 spis_at() { netlab_api "$1" /v1/groups/G1/policy | jq -r '[.. | objects | .spi? // empty] | sort | unique[]'; }
 last_push_is_acked() { # SERVER MEMBERS [BEHIND]: by all of them; the push has a number above BEHIND
-    netlab_api "$1" /v1/groups/G1/rekeys | jq -e ".rekeys[0] | .acked == $2 and .silent == 0 and .seq > ${3:-0}"
+    netlab_api "$1" /v1/groups/G1/rekeys | json_test ".rekeys[0] | .acked == $2 and .silent == 0 and .seq > ${3:-0}"
 }
 restore_at() { netlab_in "ks$1" "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd$1.conf" --restore "$2" >> "$NETLAB_DIR/restore.log" 2>&1; }
 is_empty() { [ -z "$(ls -A "$1")" ]; }
@@ -102,7 +102,7 @@ grep RESTORED "$NETLAB_DIR/restore.log"
 netlab_start ksd1 ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"
 check "it is ready" netlab_wait 30 netlab_api 1 /readyz
 check "it is primary" netlab_wait 10 netlab_is_primary 1
-check "it is another cluster" [ "$(cluster_id_at 1)" != "$old_id" ]
+check "it is another cluster" different_value "$(cluster_id_at 1)" "$old_id"
 check "it knows both members" members_at 1 2
 check "the next push has a number far beyond the last" netlab_wait 10 is_far_beyond
 check "both members acknowledge it: new keys without a hand on them" netlab_wait 20 last_push_is_acked 1 2 "$seq"
@@ -144,7 +144,7 @@ check "a survivor of the old cluster is refused, and that is told" \
     netlab_wait 20 e2e_log_at_least "ksd$other" "PEER_REFUSED: .*${survivor_at//./\\.}" 1
 grep PEER_REFUSED "$NETLAB_DIR/ksd$other.log" | tail -1
 check "the restored cluster reports it" netlab_wait 20 e2e_log_at_least "ksd$other" OLD_CLUSTER_RUNNING 1
-has_no_quorum() { netlab_api "$1" /v1/health | jq -e '.servers.quorum == false and .servers.reachable == 1'; }
+has_no_quorum() { netlab_api "$1" /v1/health | json_test '.servers.quorum == false and .servers.reachable == 1'; }
 check "it has no quorum" netlab_wait 10 has_no_quorum "$survivor"
 check "so it cannot generate keys" eval "! netlab_ksctl $survivor rekey G1"
 e2e_end

@@ -18,7 +18,7 @@ sends() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$1.conf" show crypto gdoi jso
 all_send_by() { # TRANSFORM; keys of before live to their ends, and nobody sends on them
     local n
     [ "$(newest transform)" = "$1" ] || return 1
-    for n in 1 2 3; do [ "$(sends $n)" = "$(newest spi)" ] || return 1; done
+    for n in 1 2 3; do same_value "$(sends $n)" "$(newest spi)" || return 1; done
 }
 was_called() { e2e_log_at_least gm1 'GM_BEHIND.*deleted the KEK' "$1"; }
 comes_again() { # a member that restarts in the middle of it

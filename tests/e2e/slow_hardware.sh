@@ -13,7 +13,7 @@ start() {
     netlab_ksd_cluster_conf "$1"
     wan_start "ksd$1" "ks$1" "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd$1.conf" "${@:2}"
 }
-cluster() { netlab_api "$1" /v1/cluster | jq -e "$2"; }
+cluster() { netlab_api "$1" /v1/cluster | json_test "$2"; }
 peer() { cluster "$1" ".nodes[] | select(.address == \"$(netlab_ks_net "$2").2\") | $3"; }
 status_shows() { grep -E "$2" <(netlab_ksctl "$1" cluster status); }
 fill_log() {

@@ -5,7 +5,7 @@ E2E=qth
 . "$(dirname "$0")/../lib/e2e.sh"
 
 now_ms() { local t=${EPOCHREALTIME/./}; echo $((t / 1000)); }
-members_at() { netlab_api "$1" /v1/groups/G1/members | jq -e ".members | length == $2"; }
+members_at() { netlab_api "$1" /v1/groups/G1/members | json_test ".members | length == $2"; }
 seq_at() { netlab_api "$1" /v1/groups/G1 | jq '.seq'; }
 seq_is() { [ "$(seq_at "$1")" = "$2" ]; }
 seq_beyond() { [ "$(seq_at "$1")" -gt "$2" ]; }
@@ -108,7 +108,7 @@ check "and says so: committed keys only" netlab_wait 10 bash -c "ip netns exec $
 role_at() { netlab_ksctl "$1" show crypto gdoi ks coop | sed -n 's/.*Local KS Role: \([A-Za-z]*\).*/\1/p'; }
 check "and is Secondary, in coop as in readyz" [ "$(role_at 2) $(netlab_ksctl 2 show readyz | sed -n 's/^Role *: //p')" = "Secondary Secondary" ]
 check "the majority makes one" netlab_wait 10 rekey_at 1
-check "the one that is cut off has the old number" [ "$(seq_at 2)" = "$seq" ]
+check "the one that is cut off has the old number" same_value "$(seq_at 2)" "$seq"
 check "the majority the next one" netlab_wait 10 seq_is 1 $((seq + 1))
 ip -n "$(netlab_ns wan)" link set ks2 up
 check "healed: ready again" netlab_wait 20 netlab_api 2 /readyz
@@ -130,7 +130,7 @@ check "with one truth" netlab_wait 10 netlab_same 1 2 3
 level=$(sed -n 's/^ *CLUSTER_LEVEL = \([0-9]*\),.*/\1/p' "$root/storage/levels.h")
 levels() {
     netlab_api "$1" /v1/cluster |
-        jq -e --argjson level "$level" '.level == $level and (.nodes | length == 3) and all(.nodes[]; .level == $level)'
+        json_test --argjson level "$level" '.level == $level and (.nodes | length == 3) and all(.nodes[]; .level == $level)'
 }
 for ks in 1 2 3; do
     check "server $ks shows the cluster and all builds at level $level" netlab_wait 5 levels "$ks"

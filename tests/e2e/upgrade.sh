@@ -9,7 +9,7 @@ E2E=qup
 require "the older release is built" test -x "$QUORATE_OLD/ksd"
 NEW_BIN=$NETLAB_BIN
 
-cluster_says() { netlab_api "$1" /v1/cluster | jq -e "$2"; }
+cluster_says() { netlab_api "$1" /v1/cluster | json_test "$2"; }
 level_of() { netlab_api "$1" /v1/cluster | jq .level; }
 start() { netlab_start "ksd$1" "ks$1" "$2/ksd" -c "$NETLAB_DIR/ksd$1.conf"; }
 refused() { e2e_log_at_least "$1" BUILD_TOO_OLD 1; }

@@ -27,8 +27,8 @@ check "the audit trail has that somebody asked" bash -c "ip netns exec $(netlab_
 check "its key, by its SPI" told "SPI $(spi_there)"
 check "its entries" told 'permit 192.168.0.0/16 192.168.0.0/16'
 check "nothing is in the way of handing that on" told 'supports the whole policy'
-check "it has one more member: us" bash -c "ip netns exec $(netlab_ns ks1) curl -fsS http://127.0.0.1:8480/v1/groups/G1/members | jq -e '.members[0].identity == \"10.1.12.2\"'"
-check "as JSON, without keys" bash -c "ip netns exec $(netlab_ns ks2) '$NETLAB_BIN/ksctl' json upstream probe G1 10.1.11.2 | jq -e '.teks[0].transform == \"aes256-sha256\" and .findings == []'"
+check "it has one more member: us" bash -c "ip netns exec $(netlab_ns ks1) curl -fsS http://127.0.0.1:8480/v1/groups/G1/members | json_test '.members[0].identity == \"10.1.12.2\"'"
+check "as JSON, without keys" bash -c "ip netns exec $(netlab_ns ks2) '$NETLAB_BIN/ksctl' json upstream probe G1 10.1.11.2 | json_test '.teks[0].transform == \"aes256-sha256\" and .findings == []'"
 check "our own group is as it was" [ "$(netlab_api 2 /v1/groups/G1 | jq .member_count)" = 0 ]
 
 # what would part the members of the two

@@ -33,7 +33,7 @@ ip -n "$wan" route replace 192.168.13.0/24 via 10.1.13.2
 check "then for nothing but a key server" netlab_wait 10 e2e_log_at_least gm1 GM_WAITS_NO_MORE 1
 check "for which it waits, too" netlab_wait 30 says 'a key server to respond'
 check "hosts reach nobody" bash -c "! ip netns exec $(netlab_ns h1) ping -q -c 3 -i 0.1 -W 1 192.168.14.10 > /dev/null"
-goes_on() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" show crypto gdoi json | jq -e '.member.attempts >= 3'; }
+goes_on() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" show crypto gdoi json | json_test '.member.attempts >= 3'; }
 check "again and again" netlab_wait 60 goes_on
 check "and says so once" [ "$(e2e_log_count gm1 GM_KS_DEAD)" = 1 ]
 e2e_start_ksd

@@ -26,7 +26,7 @@ shows() { netlab_ksctl 3 "${@:2}" | grep -Eq "$1"; }
 seq_at() { netlab_api "$1" /v1/groups/G1 | jq .seq; }
 seq_beyond() { [ "$(seq_at "$1")" -gt "$2" ]; }
 rekeys() { local before; before=$(seq_at "$1") && netlab_ksctl "$1" rekey G1 && netlab_wait 10 seq_beyond "$1" "$before"; }
-never_primary() { ! netlab_is_primary 3; }
+never_primary() { netlab_api 3 /v1/cluster | json_test '.nodes[] | select(.self) | .primary | not'; }
 
 NETLAB_QUICK=1
 netlab_up 2 3
@@ -38,7 +38,7 @@ check "a witness: three votes" joins 3 witness
 for n in 1 2; do check "ks$n listens on 848" netlab_wait 5 listens_on_848 "$n"; done
 check "the witness has no UDP port at all" has_no_udp 3
 for n in 1 2 3; do check "ks$n has no capability left" no_capability "$n"; done
-check "readyz of the witness: ready, and a witness" bash -c "ip netns exec $(netlab_ns ks3) curl -fsS http://127.0.0.1:8480/readyz | jq -e '.ready and .witness and .listen == null and (.reason | startswith(\"witness\"))'"
+check "readyz of the witness: ready, and a witness" bash -c "ip netns exec $(netlab_ns ks3) curl -fsS http://127.0.0.1:8480/readyz | json_test '.ready and .witness and .listen == null and (.reason | startswith(\"witness\"))'"
 check "show crypto gdoi ks coop says so" netlab_wait 5 shows 'Local KS Role: Witness' show crypto gdoi ks coop
 check "cluster status says so" netlab_wait 5 shows '10\.1\.21\.2 +witness +[0-9]+ +Witness' cluster status
 

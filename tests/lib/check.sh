@@ -11,6 +11,11 @@ check() { # check TEXT COMMAND...
 }
 # require TEXT COMMAND...: as check, but after a failure, of this one or one before, the script ends.
 require() { check "$@"; [ "$failed" = 0 ] || finish; }
+# same_value A B, different_value A B: compare two answers. Both fail if either is empty, as it is when a program did not answer.
+same_value() { [ -n "$1" ] && [ "$1" = "$2" ]; }
+different_value() { [ -n "$1" ] && [ -n "$2" ] && [ "$1" != "$2" ]; }
+# output_lacks REGEX COMMAND...: the command prints something, and no line of it matches the Perl-style expression.
+output_lacks() { local output; output=$("${@:2}"); [ -n "$output" ] && ! grep -P -- "$1" <<< "$output"; }
 # each_answered FILE LEAST: of a ping that was told to end, each number up to the last answered, once, LEAST of them or more; those behind it
 # were on their way when ping was told to end. Ping itself counts them as lost.
 each_answered() {

@@ -10,7 +10,7 @@ rejects() { # N MESSAGE ARGUMENTS
 }
 
 # api CURL_LINE JQ_CONDITION: runs the line on another machine.
-api() { netlab_in wan "${with_hosts[@]}" bash -c "$1 -fsS --noproxy '*' -m 20" | jq -e "$2" > /dev/null; }
+api() { netlab_in wan "${with_hosts[@]}" bash -c "$1 -fsS --noproxy '*' -m 20" | json_test "$2" > /dev/null; }
 is_whole() { api "$1" '.voters == 3 and [.nodes[] | .self or .connected] == [true, true, true]'; }
 
 # enrol_branch BRANCH HOST: runs the printed line with the agent of the build.

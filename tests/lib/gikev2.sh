@@ -1,7 +1,7 @@
 # gikev2.sh - what the G-IKEv2 end-to-end scripts share. Sourced after e2e.sh.
 # shellcheck shell=bash
 
-api_json() { netlab_api "$1" "$2" | jq -e "$3" > /dev/null; } # SERVER PATH FILTER
+api_json() { netlab_api "$1" "$2" | json_test "$3" > /dev/null; } # SERVER PATH FILTER
 member_is() { api_json "$1" "/v1/groups/G1/members/$2" "$3"; }             # SERVER IDENTITY FILTER
 agent() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$1.conf" "${@:2}"; }    # N COMMAND...
 use_gikev2() { echo 'protocol = "gikev2";' >> "$NETLAB_DIR/gm$1.conf"; }   # N

@@ -17,7 +17,7 @@ demo() {
 compose() { run_on 1 "cd deploy/container; $COMPOSE $*"; }
 id_of() { on 1 docker ps -q --filter "label=com.docker.compose.service=$1"; }
 inside() { on 1 docker exec "$(id_of "$1")" "${@:2}"; }
-cluster_is() { inside "$1" ksctl json cluster status | jq -e "$2"; }
+cluster_is() { inside "$1" ksctl json cluster status | json_test "$2"; }
 members() { inside "$1" ksctl show crypto gdoi ks members summary | grep -c '^ *10\.48\.0\.2[12] '; }
 replace_all() {
     for n in 1 2 3; do require "ks$n is replaced" run_on 1 "deploy/container/replace $n"; done

@@ -68,7 +68,7 @@ start() { # POD: with an empty volume, and with the ownership that fsGroup sets
 probe() { run_on 1 "docker exec $1 $(spec "$1" ".$2Probe.exec.command | join(\" \")")"; }
 is_unready() { ! probe "$1" readiness; }
 guide() { run_on 1 "$(commands "$1" | sed 's/kubectl exec/docker exec/g; s/ -- / /g')"; }
-status() { on 1 docker exec "$1" ksctl json cluster status | jq -er "$2"; }
+status() { on 1 docker exec "$1" ksctl json cluster status | json_test -r "$2"; }
 start quorate-2
 require "a server that waits for its peers is live" netlab_wait 20 probe quorate-2 liveness
 check "it is not ready" is_unready quorate-2

@@ -20,6 +20,9 @@ CALLS = re.compile(
     r"|atoi|atol|atoll|atof|alloca|system|popen|tmpnam|mktemp)\s*\("
 )
 IGNORED = re.compile(r"\(void\)!?\w+\(")
+# jq 1.6 exits with 0 on empty input, so such a check passes when the server does not answer.
+JQ_EXIT_STATUS = re.compile(r"""\bjq(\s+("[^"]*"|'[^']*'|[^\s|;&)"']+))*?\s+(-[a-zA-Z]*e[a-zA-Z]*|--exit-status)(\s|$)""")
+JSON_TEST = '&& jq --exit-status "$@" <<< "$input"'  # The one use, in json_test of deploy/netlab.sh.
 # Written so that this file does not find itself.
 LEFTOVERS = re.compile(r"\b(TO" + r"DO|FIX" + r"ME|XX" + r"X)\b")
 PLACES = re.compile(r"(?<![\w.$}-])(/wor" + r"k/|/tmp/q" + r"/|/home/[a-z]|/Use" + r"rs/[A-Za-z])")
@@ -81,7 +84,7 @@ def text_files(root):
                          and os.path.relpath(os.path.join(folder, d), root) not in away)
         for name in sorted(names):
             path = os.path.join(folder, name)
-            if os.path.islink(path) or not os.path.isfile(path):
+            if name == ".git" or os.path.islink(path) or not os.path.isfile(path):
                 continue
             with open(path, "rb") as file:
                 raw = file.read()
@@ -118,6 +121,10 @@ def sleeps(path, lines):
             yield number
 
 
+def uses_jq_exit_status(line):
+    return not line.endswith(JSON_TEST) and JQ_EXIT_STATUS.search(line) is not None
+
+
 def check(root, hosts):
     here = os.path.abspath(root)
     host_pattern = re.compile("|".join(re.escape(host) for host in hosts), re.I) if hosts else None
@@ -135,6 +142,10 @@ def check(root, hosts):
                 yield path, number, "a path of the machine that this was written on"
             if host_pattern is not None and host_pattern.search(line):
                 yield path, number, "a host of the place that this was written at"
+        if floor in ("tests", "deploy") and not path.startswith("tests/tidy/"):
+            for number, line in enumerate(lines, 1):
+                if uses_jq_exit_status(line):
+                    yield path, number, "jq -e succeeds on empty input: use json_test from deploy/netlab.sh"
         if floor in FLOORS and path.endswith((".c", ".h")):
             for number, line in enumerate(stripped, 1):
                 for match in CALLS.finditer(line):
@@ -165,6 +176,9 @@ PLANTED = [
     ("tests/e2e/a.sh", "start\nsleep 1\ncheck"),
     ("tests/e2e/b.sh", "until ok; do sleep 3; done"),
     ("tests/e2e/c.py", "start()\ntime.sleep(0.5)"),
+    ("tests/e2e/d.sh", "api /readyz | jq -e .ready"),
+    ("deploy/lab", "api /readyz | jq --arg a 'x | y' -re '.a == $a'"),
+    ("tests/lib/e.sh", "api /readyz | jq '.a | not' --exit-status"),
 ]
 FINE = [
     ("base/a.c", '    snprintf(a, 3, "strcpy(x)"); /* not strcpy(a, b) */ p->rand(x); my_system(1); memcmp(a, b, 1);'),
@@ -172,6 +186,7 @@ FINE = [
     ("tests/e2e/a.sh", "until ok || late; do\n    sleep 0.1\ndone\nip netns exec a sleep 100 &\nsleep infinity"),
     ("tests/e2e/c.py", "while time.monotonic() < end:\n    time.sleep(0.05)"),
     ("docs/A.md", "no leftover TO" + "DO; homework/ and /usr/home/x and $ROOT/wor" + "k/x"),
+    ("tests/e2e/d.sh", "api /readyz | jq -r '.a - 1 -e ' | grep -e x; [ $(jq .a) -ge 1 ]; json_test -r .a"),
     ("tests/lib/a.sh", "dir=$(mktemp -d /tmp/quorate.XXXXXX)"),
     ("deploy/b.conf", "fetch https://deb.debian.org/debian"),
 ]

@@ -21,12 +21,12 @@ set_link() {
     netlab_in wan ip rule $verb from 10.1.12.2 to 10.1.11.2 blackhole
     link=$1
 }
-generates_keys() { netlab_api "$1" /v1/groups/G1/upstream | jq -e '.keys_made == "here"' > /dev/null; }
+generates_keys() { netlab_api "$1" /v1/groups/G1/upstream | json_test '.keys_made == "here"' > /dev/null; }
 both_generate_keys() { generates_keys 1 && generates_keys 2; }
 reaches() { netlab_in "h$1" ping -q -c 1 -W 1 "192.168.$((12 + $2)).10"; }
-newest_key() { netlab_api "$1" /v1/groups/G1/policy | jq -er '.teks | max_by(.remaining_s).spi'; }
+newest_key() { netlab_api "$1" /v1/groups/G1/policy | json_test -r '.teks | max_by(.remaining_s).spi'; }
 converged() {
-    [ "$(newest_key 1)" = "$(newest_key 2)" ] && netlab_registered 1 && netlab_registered 2 && reaches 1 2 || return 1
+    same_value "$(newest_key 1)" "$(newest_key 2)" && netlab_registered 1 && netlab_registered 2 && reaches 1 2 || return 1
     if [ -n "$evicted_at" ]; then ! reaches 3 1 && ! reaches 3 2; else reaches 3 1; fi
 }
 # An upstream server learns of no eviction, so site 3 is evicted there and never uses the follower.
