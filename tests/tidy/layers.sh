@@ -199,6 +199,18 @@ check_neutral() {
     ! (cd "$1" && grep -rnE '(struct |\b)(isakmp|ike|ike2|gsa|mm|main_mode|gdoi|pull)_[a-z_]+ ?[(*]|push_(ack|build)|core->gdoi' server/group proto/group)
 }
 
+# check_top_level ROOT: the tree has no top-level directories but these. Hidden directories and the build output do not count.
+check_top_level() {
+    local path name bad=0
+    for path in "$1"/*/; do
+        name=$(basename "$path")
+        [[ " api base build cluster deploy docs gm-agent proto server storage tests tools " == *" $name "* ]] && continue
+        echo "$name/: unknown top-level directory (docs/design/architecture.md#layers)"
+        bad=1
+    done
+    return $bad
+}
+
 # plant FILE LINE: the scratch tree, otherwise in order, gets one line; it must be found, alone.
 plant() {
     local out
@@ -270,6 +282,9 @@ self_test() {
     check_calls "$scratch/tree" > /dev/null || { echo "self-test: calls upward are found where there are none"; exit 1; }
     echo 'void f(struct cluster *c) { cluster_stop(c); }' > "$scratch/tree/cluster/node/cluster_mark.c"
     check_calls "$scratch/tree" > /dev/null && { echo "self-test: a call upward is not found"; exit 1; }
+    check_top_level "$scratch/tree" || { echo "self-test: a known top-level directory is rejected"; exit 1; }
+    mkdir "$scratch/tree/page"
+    check_top_level "$scratch/tree" > /dev/null && { echo "self-test: an unknown top-level directory is not found"; exit 1; }
     rm -rf "$scratch"
     trap - EXIT
 }
@@ -278,6 +293,7 @@ self_test() {
 root=${1:-$(cd "$(dirname "$0")/../.." && pwd)}
 wrong=0
 check "$root" || wrong=1
+check_top_level "$root" || wrong=1
 check_owners "$root" || wrong=1
 check_neutral "$root" || wrong=1
 check_calls "$root" || wrong=1
