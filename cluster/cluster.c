@@ -79,10 +79,10 @@ static void settle(struct cluster *c)
         cluster_apply(c);
         cluster_lead_watch(c);
         if (!c->stopping)
-            cluster_keep_house(c);
+            cluster_maintain(c);
         cluster_log_start(c);
         cluster_snapshot_start(c);
-        cluster_judge_ready(c);
+        cluster_conditions_update(c);
         arm(c);
     }
     if (c->stopping)
@@ -127,6 +127,7 @@ static err_t open_with(struct cluster **out, const struct cluster_options *optio
     c->disk = options->disk != NULL ? options->disk : &disk_real;
     c->levels.build = options->build != NULL ? options->build : &level_own;
     c->role = "follower";
+    c->conditions = CONDITION_BIT(NO_QUORUM);
     c->armed_ms = UINT64_MAX;
     wal_batch_init(&c->writer.log.batch);
     c->wrap = wrap_key_alloc();
@@ -224,7 +225,7 @@ void cluster_stop(struct cluster *c, void (*done)(void *context), void *context)
     c->stopped_context = context;
     cluster_time_stop(c);
     cluster_memory_stop(c);
-    cluster_set_ready(c, false, "this server is shutting down");
+    cluster_conditions_set(c, CONDITION_BIT(STOPPING), true);
     c->started = true;
     if (cluster_has_peers(c)) { /* nothing is committed any more, and the join port waits for its answers */
         cluster_drop_proposals(c, E_CANCELED);

@@ -12,6 +12,7 @@
 #include "cluster/certs/certs.h"
 #include "cluster/join/join.h"
 #include "cluster/state/ks_state.h"
+#include "cluster/status/readiness.h"
 
 enum {
     PROPOSAL_MAX = 4 * BATCH_MAX, /* waiting or in flight; E_FULL beyond: the caller pushes back */
@@ -72,7 +73,7 @@ struct cluster_options {
      * a restart, before the first on_ready(true). */
     void (*on_applied)(void *context, const struct command *command, const struct apply_result *result);
     void (*on_member_removed)(void *context, const struct ks_group *group, const struct ks_member *member);
-    /* This node may serve (log replayed, has a leader) or may not any more; reason is static text. */
+    /* cluster_ready has changed; reason is static text. */
     void (*on_ready)(void *context, bool ready, const char *reason);
     /* Storage failed or the state cannot go on (E_OLD_BUILD: not with this build): the server must stop. */
     void (*on_fatal)(void *context, err_t err, const char *reason);
@@ -113,14 +114,15 @@ struct store *cluster_store(const struct cluster *cluster);             /* for r
 const uint8_t *cluster_node_id(const struct cluster *cluster);          /* NODE_ID_LEN octets */
 /* What this server is by the node table; false while that is not here (it has just joined). A founder is a voter. */
 bool cluster_role(const struct cluster *cluster, enum node_role *out);
+/* The cluster's share of condition.def. cluster_ready is true if that is empty: the server is up to date and in
+ * contact with a quorum, so it may propose commands. */
+condition_set cluster_conditions(const struct cluster *cluster);
 bool cluster_ready(const struct cluster *cluster);
 /* Is this node the primary of the committed epoch, and the leader's word for it is fresh? Only then may it push (I4). */
 bool cluster_is_primary(const struct cluster *cluster);
 /* What this server reaches of the cluster: CONTACT_MINORITY when it hears no leader and holds committed state: it was ready before,
  * or it was restarted and has the state that it stopped with, whose age its clock can tell. */
 enum ks_contact cluster_contact(const struct cluster *cluster);
-/* Why this server, not ready since its start, has no such state; static text. NULL: it has, or was ready, or has no peers. */
-const char *cluster_alone(const struct cluster *cluster);
 /* Cluster time now, milliseconds (cluster_clock.h), never below the newest committed time. */
 uint64_t cluster_now_ms(const struct cluster *cluster);
 uint64_t cluster_calendar_ms(const struct cluster *cluster); /* node/calendar.h */
@@ -214,7 +216,7 @@ err_t cluster_cert_renew(struct cluster *cluster, const uint8_t *id) MUST_USE;
 err_t cluster_ca_rotate(struct cluster *cluster, cluster_done_fn done, void *context) MUST_USE;
 /* A server whose disk went back in time, or that was removed, ends (on_fatal, E_STALE); its next process sets aside what it had and joins
  * there as a new one. E_STATE: this is none. */
-err_t cluster_join_anew(struct cluster *cluster, const struct endpoint *at, const char *token) MUST_USE;
+err_t cluster_rejoin(struct cluster *cluster, const struct endpoint *at, const char *token) MUST_USE;
 /* Has the states compared now. Errors of cluster_propose. */
 err_t cluster_mark(struct cluster *cluster, cluster_done_fn done, void *context) MUST_USE;
 void cluster_status(const struct cluster *cluster, struct cluster_status *out);

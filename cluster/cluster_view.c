@@ -29,46 +29,12 @@ bool cluster_role(const struct cluster *c, enum node_role *out)
     return self != NULL || !c->joined;
 }
 
-bool cluster_ready(const struct cluster *c)
-{
-    return c->ready;
-}
-
 /* Nothing of a rekey is on the wire before it is committed; this here ends the repeating of older ones when
  * contact with the quorum is lost. */
 bool cluster_is_primary(const struct cluster *c)
 {
-    return c->ready && cluster_in_contact(c) &&
+    return cluster_ready(c) && cluster_in_contact(c) &&
            memcmp(c->state.cluster.primary_id, c->node_id, NODE_ID_LEN) == 0;
-}
-
-const char *cluster_alone(const struct cluster *c)
-{
-    if (c->removal.is)
-        return cluster_removed_text(c);
-    if (cluster_silent(c) != NULL)
-        return cluster_silent(c);
-    if (c->was_ready || !cluster_has_peers(c))
-        return NULL;
-    if (cluster_has_moved(c))
-        return "its address has changed; it cannot vote until the other key servers commit the new address";
-    if (!c->have_key || !c->state.initialised || ks_state_node(&c->state, c->node_id) == NULL)
-        return "no quorum since startup, and no committed state from a previous run";
-    if (c->marks.was_odd)
-        return "no quorum since startup, and its state had diverged from the other key servers";
-    if (c->rebuilt)
-        return "no quorum since startup, and the committed state is uncertain because the store was rebuilt";
-    if (!c->time.same_boot)
-        return "no quorum since startup, and the age of the committed state is unknown after a reboot";
-    return NULL;
-}
-
-/* Is there a state to serve from without a quorum: the one that was current a moment ago, or the one that a
- * restart of the process found as it had left it? Not the odd one's (cluster_mark.c). */
-static bool knows_state(const struct cluster *c)
-{
-    return c->have_key && !c->marks.diverged && !c->removal.is && cluster_silent(c) == NULL &&
-           (c->was_ready || (cluster_has_peers(c) && cluster_alone(c) == NULL));
 }
 
 /* Then there is a quorum, and a server that is not ready lacks what was decided without it. */
@@ -82,10 +48,12 @@ static bool hears_who_leads(const struct cluster *c)
 
 enum ks_contact cluster_contact(const struct cluster *c)
 {
-    if (c->dead || c->stopping || c->removal.is || cluster_silent(c) != NULL)
-        return CONTACT_NONE;
-    if (!c->ready || !cluster_in_contact(c))
-        return knows_state(c) && !hears_who_leads(c) ? CONTACT_MINORITY : CONTACT_NONE;
+    condition_set conditions = cluster_conditions(c);
+    if (!cluster_in_contact(c)) /* The process may have been suspended since the last update. */
+        conditions |= CONDITION_BIT(NO_QUORUM);
+    enum service service = readiness_of(conditions).service;
+    if (service != SERVE_ALL)
+        return service == SERVE_COMMITTED && !hears_who_leads(c) ? CONTACT_MINORITY : CONTACT_NONE;
     for (size_t i = 0; i < c->peers.count; i++) {
         const struct node_record *node = ks_state_node(&c->state, c->peers.list[i].id);
         if (node != NULL && node->role != NODE_WITNESS && !cluster_peer_fresh(c, &c->peers.list[i]))
@@ -121,11 +89,11 @@ void cluster_status(const struct cluster *c, struct cluster_status *out)
         .joins = c->transport != NULL,
         .join_refused = c->door.refused,
         .mark = c->marks.own,
-        .diverged = c->marks.diverged,
+        .diverged = CLUSTER_IS(c, DIVERGED),
         .went_back_from = c->past.went_back ? c->past.noted.index : 0,
         .went_back_to = c->past.went_back ? c->past.found.index : 0,
-        .removed = c->removal.is,
-        .silent = cluster_silent(c) != NULL,
+        .removed = CLUSTER_IS(c, REMOVED),
+        .silent = cluster_is_suspended(c),
         .divergences = c->marks.divergences,
         .disk_slow = c->writer.slow,
         .election_ms = cluster_election_ms(c),
@@ -163,7 +131,7 @@ size_t cluster_peers(const struct cluster *c, struct cluster_peer_status out[KS_
             out[i].connected = true;
             out[i].primary = cluster_is_primary(c);
             memcpy(out[i].version, build_version, sizeof(build_version));
-            out[i].went_back = c->memory.went_back;
+            out[i].went_back = CLUSTER_IS(c, ROLLED_BACK);
             out[i].heard_ms = 0;
             out[i].level = c->levels.build->level;
             out[i].clock_known = cluster_wall_ahead(c, NULL, &out[i].clock_ahead_ms);

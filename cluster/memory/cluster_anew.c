@@ -37,12 +37,12 @@ static void on_token_saved(struct cluster *c, err_t err)
         event(JOIN_FAILED, err_text(err));
 }
 
-err_t cluster_join_anew(struct cluster *c, const struct endpoint *at, const char *token)
+err_t cluster_rejoin(struct cluster *c, const struct endpoint *at, const char *token)
 {
     uint8_t buf[sizeof(magic) + 1 + 16 + 2 + JOIN_TOKEN_TEXT_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
     size_t len = strnlen(token, JOIN_TOKEN_TEXT_MAX);
-    if (!(c->memory.went_back || c->removal.is) || c->dead || c->memory.leaves)
+    if (!cluster_must_rejoin(c) || c->dead || c->memory.leaves)
         return E_STATE;
     if (len == 0 || len == JOIN_TOKEN_TEXT_MAX)
         return E_RANGE;
@@ -64,12 +64,12 @@ void cluster_anew_token(struct cluster *c, const struct peer *peer, struct bytes
 {
     char token[JOIN_TOKEN_TEXT_MAX] = "";
     struct endpoint at = {peer->at.addr, (uint16_t)(peer->at.port + 1)};
-    if (body.len == 0 || body.len >= sizeof(token) || !c->memory.went_back)
+    if (body.len == 0 || body.len >= sizeof(token) || !CLUSTER_IS(c, ROLLED_BACK))
         return;
     if (peer->host[0] != '\0') /* A rolled-back node table may hold an outdated address. */
         IGNORE(raft_transport_peer_at(c->transport, peer->id, &at.addr));
     memcpy(token, body.data, body.len);
-    err_t err = cluster_join_anew(c, &at, token);
+    err_t err = cluster_rejoin(c, &at, token);
     if (err != E_OK)
         event(JOIN_FAILED, err_text(err));
     secret_wipe(token, sizeof(token));
@@ -108,7 +108,7 @@ void cluster_anew_ask(struct cluster *c, const struct peer *peer)
     const struct node_record *row = ks_state_node(&c->state, peer->id);
     uint64_t now_ms = cluster_mono_ms(c);
     bool again = memcmp(c->memory.helped, peer->id, NODE_ID_LEN) == 0;
-    if (!cluster_leads(c) || !c->ready || row == NULL || !peer->went_back || c->memory.helping ||
+    if (!cluster_leads(c) || !cluster_ready(c) || row == NULL || !peer->went_back || c->memory.helping ||
         !is_at_home(c, row))
         return;
     if (!again && c->memory.help_ms != 0 && now_ms - c->memory.help_ms < HELP_GAP_MS)
@@ -244,7 +244,7 @@ static void clear_up(struct cluster *c)
     char path[DISK_PATH_MAX];
     const struct node_record *row = ks_state_node(&c->state, c->node_id);
     bool votes = strcmp(raft_node_role(c->node), "standby") != 0;
-    if (!c->memory.aside || !c->ready || row == NULL || (row->role != NODE_STANDBY && !votes))
+    if (!c->memory.aside || !cluster_ready(c) || row == NULL || (row->role != NODE_STANDBY && !votes))
         return;
     c->memory.aside = false;
     if (disk_path(path, c->data_dir, aside_name) == E_OK)
@@ -260,7 +260,7 @@ void cluster_anew_tick(struct cluster *c, uint64_t now_ms)
         cluster_fatal(c, E_STALE, "rejoining the cluster as a new node");
         return;
     }
-    if (!c->memory.went_back || now_ms < c->memory.ask_ms)
+    if (!CLUSTER_IS(c, ROLLED_BACK) || now_ms < c->memory.ask_ms)
         return;
     c->memory.ask_ms = now_ms + ASK_MS;
     for (size_t i = 0; i < c->peers.count; i++)

@@ -92,7 +92,7 @@ void cluster_home_keep(struct cluster *c)
     struct endpoint own = own_endpoint(c);
     if (!c->was_ready || row == NULL || !endpoint_equal(&row->cluster, &own))
         return;
-    if (c->ready)
+    if (cluster_ready(c))
         keep_name(c, row->host);
     if (endpoint_equal(&c->memory.home, &own))
         return;

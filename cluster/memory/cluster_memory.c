@@ -44,8 +44,9 @@ void cluster_memory_open(struct cluster *c)
     uint8_t *data = NULL;
     size_t len = 0;
     cluster_home_open(c);
-    c->memory.went_back = disk_path(path, c->data_dir, back_name) != E_OK || access(path, F_OK) == 0;
-    if (c->memory.went_back)
+    cluster_conditions_set(c, CONDITION_BIT(ROLLED_BACK),
+                           disk_path(path, c->data_dir, back_name) != E_OK || access(path, F_OK) == 0);
+    if (CLUSTER_IS(c, ROLLED_BACK))
         raft_node_silence(c->node, true);
     err_t err = disk_path(path, c->data_dir, promises_name);
     if (err == E_OK)
@@ -169,42 +170,40 @@ void cluster_memory_compare(struct cluster *c, const struct peer *peer, const st
 {
     struct promise disk;
     char id[2 * SHOWN_LEN + 1];
-    if (c->memory.went_back || c->dead || of_us->term == 0)
+    if (CLUSTER_IS(c, ROLLED_BACK) || c->dead || of_us->term == 0)
         return;
     raft_node_kept(c->node, &disk);
     if (promise_is_kept(of_us, &disk))
         return;
-    c->memory.went_back = true;
     raft_node_silence(c->node, true);
     event(KS_FORGOT, (unsigned long long)disk.entry_index, (unsigned long long)disk.term,
           hex_text(id, peer->id, SHOWN_LEN), (unsigned long long)of_us->entry_index,
           (unsigned long long)of_us->term);
     cluster_save(c, back_name, bytes_of_text("this id is silent for good"), on_rollback_saved);
+    cluster_conditions_set(c, CONDITION_BIT(ROLLED_BACK), true);
     cluster_drop_proposals(c, E_CANCELED);
     cluster_forward_drop(c, E_CANCELED);
     cluster_lead_drop(c, E_CANCELED);
-    cluster_set_ready(c, false, cluster_silent(c));
     cluster_peers_tell(c);
 }
 
 /* How many voters of Raft's list say so, this one among them? */
-static bool most_went_back(const struct cluster *c)
+bool cluster_most_rolled_back(const struct cluster *c)
 {
-    unsigned back = c->memory.went_back;
+    unsigned back = CLUSTER_IS(c, ROLLED_BACK);
     for (size_t i = 0; i < c->peers.count; i++)
         back += c->peers.list[i].went_back;
     return back > raft_node_voters(c->node) / 2;
 }
 
-const char *cluster_silent(const struct cluster *c)
+bool cluster_is_suspended(const struct cluster *c)
 {
-    if (c->memory.twin_ms != 0)
-        return "another key server is already running with this identity: one is a clone";
-    if (!c->memory.went_back)
-        return NULL;
-    return most_went_back(c)
-               ? "most key servers were rolled back: back up one that was not, and restore that backup"
-               : "its disk was rolled back: it must rejoin with a join token";
+    return CLUSTER_IS(c, ROLLED_BACK) || CLUSTER_IS(c, CLONED);
+}
+
+bool cluster_must_rejoin(const struct cluster *c)
+{
+    return CLUSTER_IS(c, ROLLED_BACK) || CLUSTER_IS(c, REMOVED);
 }
 
 /* ---- twins: the one that came later is refused by who hears the first ---- */
@@ -219,7 +218,7 @@ void cluster_twin_hear(struct cluster *c, const struct peer *peer, enum transpor
         return;
     if (peer->up)
         return; /* the one that it hears is this process: builds of before take a question that our call crossed for a clone's */
-    if (c->memory.twin_ms != 0) {
+    if (CLUSTER_IS(c, CLONED)) {
         /* Who was ready in this life is the first, or will be again. The other would slip in when the first is started anew. */
         c->memory.twin_left = now_ms - c->memory.twin_ms >= TWIN_SURE_MS && !c->was_ready;
         if (c->memory.twin_left)
@@ -233,15 +232,15 @@ void cluster_twin_hear(struct cluster *c, const struct peer *peer, enum transpor
         addr_format(&row->cluster.addr, first);
     event(KS_TWIN, hex_text(id, c->node_id, SHOWN_LEN), first,
           c->options.name[0] != '\0' && !c->options.name_is_local ? "this host" : addr_format(&here, own));
-    cluster_set_ready(c, false, cluster_silent(c));
+    cluster_conditions_set(c, CONDITION_BIT(CLONED), true);
 }
 
 /* Who refused it takes it: the connection of its own process before was not over yet. */
 void cluster_twin_welcome(struct cluster *c, const struct peer *peer)
 {
-    if (c->memory.twin_ms == 0 || c->memory.twin_left ||
+    if (!CLUSTER_IS(c, CLONED) || c->memory.twin_left ||
         memcmp(c->memory.twin_by, peer->id, NODE_ID_LEN) != 0)
         return;
-    c->memory.twin_ms = 0;
-    raft_node_silence(c->node, c->memory.went_back);
+    cluster_conditions_set(c, CONDITION_BIT(CLONED), false);
+    raft_node_silence(c->node, CLUSTER_IS(c, ROLLED_BACK));
 }

@@ -31,7 +31,6 @@ struct memory {
     struct endpoint home;          /* its own address as a leader committed it last; port 0: not known */
     char home_name[HOST_TEXT_MAX]; /* its committed DNS name, or empty */
     bool home_name_is_local;       /* the name led to this server when it last had a leader */
-    bool went_back;                /* this server: for good, under this id */
 
     /* another server has this identity */
     uint64_t twin_ms;             /* told so since then; 0: not */
@@ -82,7 +81,8 @@ bool cluster_anew_clear(
     struct cluster
         *c); /* the leader's part: rows whose address has a newer server. true: a command is on its way */
 
-/* Why this server is silent, for /readyz; NULL: it is not. */
-const char *cluster_silent(const struct cluster *c);
+bool cluster_is_suspended(const struct cluster *c); /* takes no part in Raft */
+bool cluster_must_rejoin(const struct cluster *c);
+bool cluster_most_rolled_back(const struct cluster *c);
 
 #endif

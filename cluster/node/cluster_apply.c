@@ -36,7 +36,7 @@ static void tell(struct cluster *c, const struct command *command, const struct 
         struct proposal proposal = *head_proposal(c);
         pop_proposal(c);
         if (proposal.house)
-            c->housekeeping = false;
+            c->maintenance_pending = false;
         if (proposal.done != NULL)
             proposal.done(proposal.context, result);
     }
@@ -302,7 +302,7 @@ void cluster_drop_proposals(struct cluster *c, err_t err)
         if (c->proposals.flying > 0)
             c->proposals.flying--;
         if (proposal.house)
-            c->housekeeping = false;
+            c->maintenance_pending = false;
         if (proposal.done != NULL)
             proposal.done(proposal.context, &result);
     }

@@ -96,7 +96,7 @@ struct backup_head cluster_backup_head(const struct cluster *c)
  * backup of it would silently omit the log. */
 static bool has_usable_state(const struct cluster *c)
 {
-    return c->have_key && c->state.initialised && (c->was_ready || !c->rebuilt) && !c->marks.diverged;
+    return c->have_key && c->state.initialised && (c->was_ready || !c->rebuilt) && !CLUSTER_IS(c, DIVERGED);
 }
 
 static err_t begin(struct cluster *c, const char *key_file)

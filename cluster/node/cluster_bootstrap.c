@@ -31,7 +31,7 @@ static bool is_reserved(void *context, const uint8_t id[NODE_ID_LEN])
 {
     const struct cluster *c = context;
     const struct node_record *row = ks_state_node(&c->state, id);
-    return c->ready && row != NULL && row->cert.not_after_s == 0;
+    return cluster_ready(c) && row != NULL && row->cert.not_after_s == 0;
 }
 
 static err_t describe(struct cluster *c, struct bootstrap_member *out)

@@ -85,7 +85,7 @@ static err_t replace(struct cluster *c, bool same_key, cluster_done_fn done, voi
 
 err_t cluster_ca_rotate(struct cluster *c, cluster_done_fn done, void *context)
 {
-    return c->ready ? replace(c, false, done, context) : E_STATE;
+    return cluster_ready(c) ? replace(c, false, done, context) : E_STATE;
 }
 
 static void on_proposed(void *context, const struct apply_result *result)
@@ -164,7 +164,7 @@ void cluster_ca_keep(struct cluster *c)
 {
     const struct ca_rollover *rollover = &c->state.rollover;
     uint64_t now_ms = cluster_mono_ms(c);
-    if (!c->ready || c->state.level < CA_ROLLOVER_LEVEL || c->authority.proposed ||
+    if (!cluster_ready(c) || c->state.level < CA_ROLLOVER_LEVEL || c->authority.proposed ||
         now_ms < c->authority.check_ms || (cluster_has_peers(c) && c->transport == NULL) ||
         cluster_file_is_pending(c, cluster_ca_file) || cluster_file_is_pending(c, OWN_KEY_FILE))
         return;

@@ -153,7 +153,7 @@ enum transport_belief cluster_cert_belief(void *cluster, const uint8_t id[NODE_I
     const struct node_record *node = ks_state_node(&c->state, id);
     /* Until it hears how far the log is committed, what it knows may be old, and its peers have other certificates since: who refused them
      * would never hear of them. */
-    if (!c->ready)
+    if (!cluster_ready(c))
         return BELIEF_FOR_NOW;
     if (c->state.level < KNOWN_CERTS_LEVEL || node == NULL ||
         node->cert.not_after_s == 0) /* it has just joined, or the level has just risen */
@@ -321,7 +321,7 @@ static bool is_told(const struct cluster *c)
 /* One after the other: the others know the one that is told and the one that was issued last, and no third. */
 void cluster_cert_tick(struct cluster *c, uint64_t now_ms)
 {
-    if (!c->ready || now_ms < c->cert.renew_ms || !is_due(c) || !is_told(c) ||
+    if (!cluster_ready(c) || now_ms < c->cert.renew_ms || !is_due(c) || !is_told(c) ||
         cluster_file_is_pending(c, own_key_name))
         return;
     c->cert.renew_ms = now_ms + RENEW_AGAIN_MS;
@@ -334,7 +334,7 @@ void cluster_cert_tick(struct cluster *c, uint64_t now_ms)
 
 void cluster_cert_ask_take(struct cluster *c, const struct peer *from, struct bytes csr)
 {
-    if (!cluster_leads(c) || !c->ready || ks_state_node(&c->state, from->id) == NULL)
+    if (!cluster_leads(c) || !cluster_ready(c) || ks_state_node(&c->state, from->id) == NULL)
         return;                      /* it asks again, whoever leads then */
     IGNORE(issue(c, csr, from->id)); /* the same */
 }
@@ -360,7 +360,7 @@ void cluster_cert_due_take(struct cluster *c)
 
 err_t cluster_cert_renew(struct cluster *c, const uint8_t *id)
 {
-    if (!c->ready || c->transport == NULL)
+    if (!cluster_ready(c) || c->transport == NULL)
         return E_STATE;
     if (id == NULL || memcmp(id, c->node_id, NODE_ID_LEN) == 0) {
         cluster_cert_due_take(c);
@@ -381,7 +381,7 @@ static void on_told(void *context, const struct apply_result *result)
 /* The certificate in its row is the one that it shows. */
 void cluster_cert_keep(struct cluster *c)
 {
-    if (!c->ready || c->cert.proposed || is_told(c) || ks_state_node(&c->state, c->node_id) == NULL)
+    if (!cluster_ready(c) || c->cert.proposed || is_told(c) || ks_state_node(&c->state, c->node_id) == NULL)
         return;
     struct command command = {.type = CMD_NODE_CERT, .time_ms = cluster_now_ms(c)};
     memcpy(command.u.node_cert.id, c->node_id, NODE_ID_LEN);

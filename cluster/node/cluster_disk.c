@@ -331,13 +331,14 @@ void cluster_install_start(struct cluster *c)
     if (!c->writer.installing || c->writer.log.running || c->writer.snapshot.running ||
         c->writer.backup.running || c->dead || !cluster_term_is_saved(c))
         return;
-    cluster_set_ready(c, false, "installing a snapshot from another key server");
+    cluster_conditions_set(c, CONDITION_BIT(INSTALLING), true);
     if (!c->writer.install_saved) {
         start_log_job(c, install_work, install_done, 0);
         return;
     }
     err_t err = install(c, &update);
     c->writer.installing = c->writer.install_saved = false;
+    cluster_conditions_set(c, CONDITION_BIT(INSTALLING), false);
     if (err == E_OK)
         cluster_take(c, &update);
     else

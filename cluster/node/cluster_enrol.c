@@ -40,7 +40,7 @@ static err_t may_enrol(const struct cluster *c, const struct ks_group *group, co
     struct row_key key = psk_row_key(&host);
     const struct ks_psk *psk = map_find(&c->state.psks, (struct bytes){key.data, key.len});
     struct identity identity = identity_from_addr(member);
-    if (!c->ready || c->door.port == NULL)
+    if (!cluster_ready(c) || c->door.port == NULL)
         return E_STATE;
     if (group == NULL)
         return E_UNKNOWN_GROUP;
@@ -220,7 +220,7 @@ static err_t check(struct enrolling *e, const struct psk_record **row)
     err_t err = enrol_request_decode(&e->request, (struct bytes){e->bytes, e->len});
     if (err == E_OK && cluster_role(e->c, &role) && role == NODE_WITNESS)
         err = E_NOT_PRIMARY;
-    if (err == E_OK && !e->c->ready)
+    if (err == E_OK && !cluster_ready(e->c))
         err = E_NO_QUORUM;
     if (err == E_OK)
         err = open_token(e, row, &key);

@@ -160,7 +160,7 @@ void cluster_forward_drop(struct cluster *c, err_t err)
 
 err_t cluster_propose(struct cluster *c, const struct command *command, cluster_done_fn done, void *context)
 {
-    if (c->dead || c->stopping || !c->ready)
+    if (c->dead || c->stopping || !cluster_ready(c))
         return E_STATE;
     if (!cluster_leads(c))
         return c->transport != NULL ? cluster_forward(c, command, done, context) : E_NOT_PRIMARY;

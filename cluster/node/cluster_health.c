@@ -58,7 +58,7 @@ bool cluster_leads_and_knows(const struct cluster *c)
 static void tell(struct cluster *c, const struct peer *peer, struct writer w)
 {
     struct promise promise = {0};
-    if (!c->memory.went_back && cluster_term_is_saved(c))
+    if (!CLUSTER_IS(c, ROLLED_BACK) && cluster_term_is_saved(c))
         raft_node_promised(c->node, &promise);
     promise_encode(&w, &promise);
     cluster_memory_of(c, peer->id, &promise);
@@ -98,7 +98,8 @@ void cluster_health_send(struct cluster *c, const struct peer *only)
     c->peers.told_leads = cluster_leads_and_knows(c);
     write_u8(&w, HEALTH_VERSION);
     write_u8(&w, (uint8_t)((cluster_is_well(c) ? HEALTH_WELL : 0) | (c->peers.told_leads ? HEALTH_LEADS : 0) |
-                           (c->memory.went_back ? HEALTH_WENT_BACK : 0) | trust_flags[c->time.clock.trust]));
+                           (CLUSTER_IS(c, ROLLED_BACK) ? HEALTH_WENT_BACK : 0) |
+                           trust_flags[c->time.clock.trust]));
     write_u64(&w, c->applied_index);
     write_u64(&w, raft_node_commit(c->node));
     write_u64(&w, c->marks.own.index);

@@ -21,7 +21,7 @@ enum {
 
 bool cluster_is_well(const struct cluster *c)
 {
-    return c->have_key && !c->writer.slow && !c->marks.diverged &&
+    return c->have_key && !c->writer.slow && !CLUSTER_IS(c, DIVERGED) &&
            (c->options.is_healthy == NULL || c->options.is_healthy(c->options.context));
 }
 
@@ -132,7 +132,8 @@ err_t cluster_transfer(struct cluster *c, const uint8_t *id, cluster_done_fn don
     const struct node_record *node = ks_state_node(&c->state, to);
     if (node == NULL)
         return E_NOT_FOUND;
-    if (!c->ready || c->dead || c->transport == NULL || c->lead.handover.to != 0 || node->role != NODE_VOTER)
+    if (!cluster_ready(c) || c->dead || c->transport == NULL || c->lead.handover.to != 0 ||
+        node->role != NODE_VOTER)
         return E_STATE;
     c->lead.handover = (struct handover){.to = node_raft_id(to), .done = done, .context = context};
     c->lead.handover.limit_ms = cluster_mono_ms(c) + HANDOVER_LIMIT_MS + 2 * cluster_commit_ms(c);
@@ -208,7 +209,8 @@ err_t cluster_step_down(struct cluster *c, cluster_done_fn done, void *context)
 {
     uint8_t best[NODE_ID_LEN];
     uint64_t now_ms = cluster_mono_ms(c);
-    if (!c->ready || c->lead.succession.asked_ms != 0 || !successor(c, now_ms, cluster_dead_ms(c), best))
+    if (!cluster_ready(c) || c->lead.succession.asked_ms != 0 ||
+        !successor(c, now_ms, cluster_dead_ms(c), best))
         return E_STATE;
     c->lead.succession = (struct succession){now_ms, c->state.cluster.coop_epoch, done, context};
     return E_OK;

@@ -4,7 +4,7 @@
  *
  * One that stands against a larger number of others that agree among themselves is the odd one: it serves
  * nobody and is no primary until a later mark says otherwise. A file remembers it over a restart, for one that is
- * then alone and could serve from what it holds (cluster_alone). */
+ * then alone and could serve from what it holds (CONDITION_WAS_DIVERGED). */
 #include <string.h>
 #include <unistd.h>
 
@@ -67,18 +67,15 @@ void cluster_mark_compare(struct cluster *c)
     bool odd = against > with_us;
     if (odd != c->marks.was_odd && (odd || with_us > 1))
         remember(c, odd);
-    if (odd == c->marks.diverged || (!odd && with_us == 1))
-        return;
-    c->marks.diverged = odd;
-    if (odd)
-        cluster_set_ready(c, false, "its state has diverged from the other key servers");
+    if (odd || with_us > 1)
+        cluster_conditions_set(c, CONDITION_BIT(DIVERGED), odd);
 }
 
 void cluster_mark_applied(struct cluster *c)
 {
     struct state_mark mark = {.index = c->applied_index + 1}; /* of the entry that is being applied */
     c->marks.due_ms = cluster_mono_ms(c) + cluster_mark_every_ms(c);
-    if (!c->ready && !c->marks.diverged) /* replayed: the others are further on */
+    if (!cluster_ready(c) && !CLUSTER_IS(c, DIVERGED)) /* replayed: the others are further on */
         return;
     if (ks_state_digest(&c->state, mark.hash) != E_OK)
         return;
@@ -106,7 +103,7 @@ static void on_mark(void *context, const struct apply_result *result)
 
 void cluster_mark_tick(struct cluster *c, uint64_t now_ms)
 {
-    if (!cluster_leads(c) || !c->ready || c->peers.count == 0 || now_ms < c->marks.due_ms)
+    if (!cluster_leads(c) || !cluster_ready(c) || c->peers.count == 0 || now_ms < c->marks.due_ms)
         return;
     c->marks.due_ms = now_ms + cluster_mark_every_ms(c);
     if (cluster_mark(c, on_mark, NULL) != E_OK)

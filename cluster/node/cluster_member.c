@@ -227,7 +227,7 @@ err_t cluster_token_make(struct cluster *c, enum join_role role, char out[JOIN_T
     struct join_token token = {0};
     struct cert *ca = NULL;
     char text[2 * SHOWN_LEN + 1];
-    if (!c->ready || c->state.ca.cert_len == 0)
+    if (!cluster_ready(c) || c->state.ca.cert_len == 0)
         return E_STATE;
     err_t err = cluster_ca_cert(c, &ca);
     if (err == E_OK)
@@ -401,7 +401,7 @@ static err_t authorize(struct joining *j, const struct join_request *request)
 {
     struct cluster *c = j->c;
     const struct join_record *record = ks_state_token(&c->state, request->token_id);
-    if (!c->ready || c->state.ca.cert_len == 0)
+    if (!cluster_ready(c) || c->state.ca.cert_len == 0)
         return E_NO_QUORUM;
     if (record == NULL) {
         err_t err = cluster_bootstrap_admit(c, request, &j->record);

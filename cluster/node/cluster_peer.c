@@ -151,7 +151,7 @@ void cluster_peers_refresh(struct cluster *c)
     struct peer old[KS_NODE_MAX];
     size_t count = c->peers.count;
     c->peers.stale = false;
-    if (c->state.node_count == 0 || c->memory.twin_left || c->removal.fenced)
+    if (c->state.node_count == 0 || c->memory.twin_left || CLUSTER_IS(c, FENCED))
         return; /* those of the join answer; none */
     memcpy(old, c->peers.list, sizeof(old));
     c->peers.count = 0;
@@ -268,7 +268,7 @@ static void on_key_ask(struct cluster *c, const struct peer *peer)
 {
     uint8_t buf[KEY_MESSAGE_LEN];
     struct writer w = writer_over(buf, sizeof(buf));
-    if (!c->have_key || !c->ready || ks_state_node(&c->state, peer->id) == NULL)
+    if (!c->have_key || !cluster_ready(c) || ks_state_node(&c->state, peer->id) == NULL)
         return;
     write_u32(&w, c->wrap->version);
     write_bytes(&w, secret_view(&c->wrap->key));

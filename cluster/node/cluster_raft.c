@@ -1,5 +1,4 @@
-/* cluster_raft.c - what the consensus core asks for and says of itself: entries to write, messages to send, a new role; and with it
- * whether this server serves. */
+/* cluster_raft.c - what the consensus core asks for and says of itself: entries to write, messages to send, a new role. */
 #include <string.h>
 
 #include "base/event.h"
@@ -10,21 +9,6 @@ bool cluster_leads(const struct cluster *c)
     return c->started && !c->dead && raft_node_is_leader(c->node);
 }
 
-void cluster_set_ready(struct cluster *c, bool ready, const char *reason)
-{
-    if (c->ready == ready)
-        return;
-    c->ready = ready;
-    bool first = ready && !c->was_ready;
-    if (first)
-        cluster_peers_changed(c); /* the node table counts from now on */
-    c->was_ready = c->was_ready || ready;
-    if (ready && c->transport != NULL) /* what it believed for now */
-        raft_transport_judge_again(c->transport);
-    if (c->options.on_ready != NULL)
-        c->options.on_ready(c->options.context, ready, reason);
-}
-
 void cluster_fatal(struct cluster *c, err_t err, const char *reason)
 {
     if (c->dead)
@@ -32,9 +16,10 @@ void cluster_fatal(struct cluster *c, err_t err, const char *reason)
     c->dead = true;
     if (err == E_OLD_BUILD)
         cluster_level_tell_old(c);
-    else if (err != E_STALE || !(c->memory.went_back || c->removal.is)) /* KS_FORGOT or KS_REMOVED told */
+    else if (err != E_STALE || !cluster_must_rejoin(c)) /* KS_FORGOT or KS_REMOVED told */
         event(STORAGE_FAILED, reason, err_text(err));
-    cluster_set_ready(c, false, reason);
+    c->failure = reason;
+    cluster_conditions_set(c, CONDITION_BIT(STOPPING), true);
     cluster_drop_proposals(c, E_CANCELED);
     cluster_forward_drop(c, E_CANCELED);
     cluster_lead_drop(c, E_CANCELED);
@@ -55,7 +40,8 @@ void cluster_role_note(struct cluster *c)
         cluster_peers_forget_levels(c); /* it may have been another build then */
         return;
     }
-    cluster_set_ready(c, false, "no longer the leader");
+    if (cluster_ready(c))
+        cluster_conditions_set(c, CONDITION_BIT(STEPPED_DOWN), true);
     cluster_drop_proposals(c, E_NO_QUORUM);
 }
 

@@ -18,12 +18,6 @@ static const char fenced_prefix[] = "replaced by cluster "; /* in that file */
 
 enum { FENCED_NOTE_MAX = sizeof(fenced_prefix) + CLUSTER_ID_LEN + CLUSTER_ID_LEN };
 
-const char *cluster_removed_text(const struct cluster *c)
-{
-    return c->removal.fenced ? "this key server is fenced: its cluster was replaced by a recovery"
-                             : "this key server was removed from the cluster";
-}
-
 static bool is_fenced_note(const char *path)
 {
     uint8_t *note = NULL;
@@ -37,27 +31,21 @@ static bool is_fenced_note(const char *path)
 void cluster_removed_open(struct cluster *c)
 {
     char path[DISK_PATH_MAX];
-    c->removal.is |= disk_path(path, c->data_dir, cluster_removed_file) != E_OK || access(path, F_OK) == 0;
-    c->removal.since_ms = cluster_mono_ms(c);
-    c->removal.fenced = c->removal.is && is_fenced_note(path);
-    if (c->removal.fenced)
+    if (disk_path(path, c->data_dir, cluster_removed_file) != E_OK || access(path, F_OK) == 0)
+        cluster_conditions_set(c, CONDITION_BIT(REMOVED), true);
+    c->removed_ms = cluster_mono_ms(c);
+    cluster_conditions_set(c, CONDITION_BIT(FENCED), CLUSTER_IS(c, REMOVED) && is_fenced_note(path));
+    if (CLUSTER_IS(c, FENCED))
         cluster_peers_leave(c);
-}
-
-static void forget(struct cluster *c)
-{
-    c->removal.is = false;
-    cluster_unlink(c, cluster_removed_file, NULL);
 }
 
 void cluster_removed_note(struct cluster *c, const char *by)
 {
-    if (c->removal.is)
+    if (CLUSTER_IS(c, REMOVED))
         return;
-    c->removal.is = true;
-    c->removal.since_ms = cluster_mono_ms(c);
+    c->removed_ms = cluster_mono_ms(c);
     event(KS_REMOVED, by);
-    cluster_set_ready(c, false, cluster_removed_text(c));
+    cluster_conditions_set(c, CONDITION_BIT(REMOVED), true);
     cluster_save(c, cluster_removed_file, bytes_of_text(by), NULL);
 }
 
@@ -67,7 +55,7 @@ static bool is_believed(const struct cluster *c, enum transport_reason reason)
 {
     if (reason == REASON_REMOVED || reason == REASON_REVOKED_NODE)
         return true;
-    return reason == REASON_UNKNOWN_NODE && !c->ready && ks_state_node(&c->state, c->node_id) != NULL;
+    return reason == REASON_UNKNOWN_NODE && !cluster_ready(c) && ks_state_node(&c->state, c->node_id) != NULL;
 }
 
 void cluster_removed_hear(struct cluster *c, const struct peer *peer, enum transport_reason reason)
@@ -80,13 +68,14 @@ void cluster_removed_hear(struct cluster *c, const struct peer *peer, enum trans
 bool cluster_removed_still(struct cluster *c)
 {
     bool welcome = false;
-    if (!c->removal.is)
+    if (!CLUSTER_IS(c, REMOVED))
         return false;
     for (size_t i = 0; i < c->peers.count; i++)
-        welcome |= c->peers.list[i].up && c->peers.list[i].up_ms > c->removal.since_ms;
+        welcome |= c->peers.list[i].up && c->peers.list[i].up_ms > c->removed_ms;
     if (welcome)
-        forget(c);
-    return c->removal.is;
+        cluster_unlink(c, cluster_removed_file, NULL);
+    cluster_conditions_set(c, CONDITION_BIT(REMOVED), !welcome);
+    return !welcome;
 }
 
 static struct bytes fenced_note(const uint8_t successor[CLUSTER_ID_LEN], char out[FENCED_NOTE_MAX])
@@ -106,10 +95,9 @@ err_t cluster_fence_directory(const struct disk *disk, const char *dir,
 static void fence(struct cluster *c, const uint8_t successor[CLUSTER_ID_LEN])
 {
     char note[FENCED_NOTE_MAX];
-    c->removal.is = c->removal.fenced = true;
     cluster_save(c, cluster_removed_file, fenced_note(successor, note), NULL);
     event(KS_FENCED, note + strlen(fenced_prefix));
-    cluster_set_ready(c, false, cluster_removed_text(c));
+    cluster_conditions_set(c, CONDITION_BIT(FENCED) | CONDITION_BIT(REMOVED), true);
     cluster_peers_leave(c);
 }
 
@@ -120,9 +108,9 @@ void cluster_fence_request(struct cluster *c, struct bytes request, cluster_join
     enum fence_verdict verdict = FENCE_ABSENT;
     if (fence_notice_decode(&notice, request) == E_OK &&
         memcmp(notice.old_id, c->state.cluster.cluster_id, CLUSTER_ID_LEN) == 0) {
-        if (!c->removal.fenced && fence_notice_is_authentic(&notice, c->state.nodes, c->state.node_count))
+        if (!CLUSTER_IS(c, FENCED) && fence_notice_is_authentic(&notice, c->state.nodes, c->state.node_count))
             fence(c, notice.new_id);
-        verdict = c->removal.fenced ? FENCE_ACCEPTED : FENCE_REJECTED;
+        verdict = CLUSTER_IS(c, FENCED) ? FENCE_ACCEPTED : FENCE_REJECTED;
     }
     fence_reply_encode(verdict, reply);
     answer(context, BYTES_OF(reply));

@@ -223,8 +223,8 @@ static void on_calendar_set(void *context, const struct apply_result *result)
 void cluster_calendar_keep(struct cluster *c)
 {
     uint64_t mono_ms = cluster_mono_ms(c);
-    if (!c->ready || !cluster_leads(c) || c->state.level < CALENDAR_LEVEL || c->time.calendar_proposed ||
-        mono_ms < c->time.calendar_due_ms)
+    if (!cluster_ready(c) || !cluster_leads(c) || c->state.level < CALENDAR_LEVEL ||
+        c->time.calendar_proposed || mono_ms < c->time.calendar_due_ms)
         return;
     c->time.calendar_due_ms = mono_ms + CALENDAR_CHECK_MS;
     uint64_t walls_ms[KS_NODE_MAX + 1] = {clock_wall_ms(c->options.clock)};

@@ -1,31 +1,31 @@
-/* cluster_house.c - commands of the cluster's own: its name, its authority, its primary, its members; and
- * whether this server may serve. */
+/* maintenance.c - the commands that the cluster proposes for itself, and their log messages. Every server keeps
+ * its own node record current. The leader also initializes the cluster, creates the CA, elects the primary and
+ * changes the membership and the cluster level, one command at a time. */
 #include <string.h>
 
 #include "base/event.h"
 #include "cluster/node/node.h"
 
-static bool is_self(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
+bool cluster_is_self(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
     return memcmp(id, c->node_id, NODE_ID_LEN) == 0;
 }
 
-/* Was there ever an election? Not in a new cluster, whose epoch is 0, and not in a restored one. */
-static bool has_primary(const struct cluster *c)
+bool cluster_has_primary(const struct cluster *c)
 {
     static const uint8_t nobody[NODE_ID_LEN];
     return memcmp(c->state.cluster.primary_id, nobody, NODE_ID_LEN) != 0;
 }
 
-/* Is another primary due, and who? */
+/* Returns true if an election is due, and the new primary in out. */
 static bool next_primary(struct cluster *c, uint8_t out[NODE_ID_LEN])
 {
     const struct cluster_record *cluster = &c->state.cluster;
     memcpy(out, c->node_id, NODE_ID_LEN);
     if (!cluster_has_peers(c))
-        return !is_self(c, cluster->primary_id) && raft_node_voters(c->node) == 1;
-    if (!has_primary(c))
-        return true; /* the first one, before there are others to choose from */
+        return !cluster_is_self(c, cluster->primary_id) && raft_node_voters(c->node) == 1;
+    if (!cluster_has_primary(c))
+        return true; /* The first leader has no other candidates. */
     struct coop_sign signs[KS_NODE_MAX + 1];
     uint64_t now_ms = cluster_mono_ms(c);
     size_t count = cluster_signs(c, now_ms, signs);
@@ -48,8 +48,8 @@ static void set_member_address(const struct cluster *c, struct node_record *row)
     row->advertised = needed && c->state.level >= NODE_NAMES_LEVEL ? at : (struct host_port){0};
 }
 
-/* What this server's own row should say. */
-static bool self_differs(const struct cluster *c, struct node_record *out)
+/* Builds this server's node record from its configuration. Returns true if the committed one differs. */
+static bool own_record_differs(const struct cluster *c, struct node_record *out)
 {
     const struct node_record *row = ks_state_node(&c->state, c->node_id);
     *out = row != NULL ? *row : (struct node_record){.role = NODE_VOTER};
@@ -76,39 +76,37 @@ static void open_transport(struct cluster *c)
         cluster_fatal(c, err, "cannot open the cluster port");
 }
 
-static void on_self(void *context, const struct apply_result *result)
+static void on_own_record(void *context, const struct apply_result *result)
 {
     struct cluster *c = context;
-    (void)result; /* looked at again */
+    (void)result; /* The next turn compares the record again. */
     c->self_proposed = false;
 }
 
-/* On every server that is ready: its row, as its configuration says. A server that was removed does not come
- * back. */
-static void keep_self(struct cluster *c)
+/* Only the first node may add its own record, so a removed server cannot add itself again. */
+static void update_own_record(struct cluster *c)
 {
-    bool founder = !c->joined && c->state.node_count == 0;
+    bool first_node = !c->joined && c->state.node_count == 0;
     struct node_record row;
-    if (!cluster_has_peers(c) || !c->ready || c->self_proposed || c->state.ca.cert_len == 0 ||
-        (ks_state_node(&c->state, c->node_id) == NULL && !founder) || !self_differs(c, &row))
+    if (!cluster_has_peers(c) || !cluster_ready(c) || c->self_proposed || c->state.ca.cert_len == 0 ||
+        (ks_state_node(&c->state, c->node_id) == NULL && !first_node) || !own_record_differs(c, &row))
         return;
-    if (founder && !cluster_bootstrap_reserve(c))
+    if (first_node && !cluster_bootstrap_reserve(c))
         return;
     struct command command = {.type = CMD_NODE_SET, .time_ms = cluster_now_ms(c), .u.node_set.node = row};
-    c->self_proposed = cluster_propose(c, &command, on_self, c) == E_OK;
+    c->self_proposed = cluster_propose(c, &command, on_own_record, c) == E_OK;
 }
 
-/* The leader's part: the cluster's name, its authority, its primary, its members. A command is 22 kB, so nothing
- * is built before it is due: this runs in every turn. */
-static void lead_house(struct cluster *c)
+/* This runs in every turn and a command occupies 22 kB, so none is built before it is due. */
+static void maintain_as_leader(struct cluster *c)
 {
     uint8_t primary[NODE_ID_LEN];
-    bool has_authority = (!cluster_has_peers(c) && !c->options.authority) || c->state.ca.cert_len != 0;
-    if (c->state.initialised && has_authority && !next_primary(c, primary)) {
+    bool has_ca = (!cluster_has_peers(c) && !c->options.authority) || c->state.ca.cert_len != 0;
+    if (c->state.initialised && has_ca && !next_primary(c, primary)) {
         bool changes = cluster_has_peers(c) && cluster_keep_members(c);
         if (changes || (!cluster_level_raise(c) && !cluster_past_tell(c) && !cluster_anew_clear(c)))
             return;
-        c->housekeeping = true;
+        c->maintenance_pending = true;
         cluster_flush(c);
         return;
     }
@@ -117,7 +115,7 @@ static void lead_house(struct cluster *c)
     if (!c->state.initialised) {
         command.type = CMD_CLUSTER_INIT;
         err = rng_fill(c->options.rng, command.u.cluster_init.cluster_id, CLUSTER_ID_LEN);
-    } else if (!has_authority) {
+    } else if (!has_ca) {
         err = cluster_make_authority(c, &command);
     } else {
         command.type = CMD_ELECT;
@@ -132,11 +130,11 @@ static void lead_house(struct cluster *c)
         cluster_fatal(c, err, "cannot initialize the cluster ID");
         return;
     }
-    c->housekeeping = true;
+    c->maintenance_pending = true;
     cluster_flush(c);
 }
 
-/* A leader whose clock is a guess first hears all whom it reaches: one of them may know better. */
+/* A leader that is unsure of the time waits for a heartbeat from each connected peer, which may know it. */
 static bool knows_time(const struct cluster *c)
 {
     for (size_t i = 0; i < c->peers.count && c->time.clock.trust != CLOCK_SET; i++)
@@ -145,63 +143,25 @@ static bool knows_time(const struct cluster *c)
     return true;
 }
 
-void cluster_keep_house(struct cluster *c)
+void cluster_maintain(struct cluster *c)
 {
     if (c->peers.stale)
         cluster_peers_refresh(c);
     if (cluster_leads(c) && c->applied_index >= c->ready_index && knows_time(c))
         cluster_clock_lead(&c->time.clock, cluster_mono_ms(c));
     cluster_time_mark(c);
-    keep_self(c);
+    update_own_record(c);
     cluster_cert_keep(c);
     cluster_calendar_keep(c);
     cluster_ca_keep(c);
     if (cluster_has_peers(c) && c->transport == NULL && c->state.ca.cert_len != 0 && !c->dead)
         open_transport(c);
-    if (!c->housekeeping && !c->dead && cluster_leads(c) && c->applied_index >= c->ready_index &&
+    if (!c->maintenance_pending && !c->dead && cluster_leads(c) && c->applied_index >= c->ready_index &&
         c->time.clock.trust == CLOCK_SET)
-        lead_house(c);
+        maintain_as_leader(c);
 }
 
-static const struct peer *leader_peer(const struct cluster *c)
-{
-    return cluster_peer_by_raft(c, raft_node_leader(c->node));
-}
-
-/* Is the leader's word fresh? libraft's leader steps down when it has not heard a majority for one election
- * time-out. */
-bool cluster_in_contact(const struct cluster *c)
-{
-    const struct peer *leader = leader_peer(c);
-    return cluster_leads(c) || (leader != NULL && cluster_peer_fresh(c, leader));
-}
-
-void cluster_judge_ready(struct cluster *c)
-{
-    if (c->dead || c->stopping || cluster_silent(c) != NULL)
-        return;
-    if (c->ready && !cluster_in_contact(c)) {
-        cluster_set_ready(c, false, "no quorum of key servers");
-        return;
-    }
-    if (c->ready || c->marks.diverged || !c->have_key || !c->state.initialised || !has_primary(c))
-        return;
-    if (c->writer.installing || (cluster_has_peers(c) && c->transport == NULL))
-        return;
-    const struct peer *leader = leader_peer(c);
-    bool follows = leader != NULL && cluster_peer_fresh(c, leader) && leader->leads &&
-                   c->applied_index >= leader->commit && ks_state_node(&c->state, c->node_id) != NULL;
-    bool leads = cluster_leads(c) && c->applied_index >= c->ready_index && c->time.clock.trust == CLOCK_SET &&
-                 (cluster_has_peers(c) || is_self(c, c->state.cluster.primary_id)) && cluster_past_is_settled(c);
-    if ((leads || follows) && cluster_removed_still(c))
-        return;
-    if (leads)
-        cluster_set_ready(c, true, "the log is replayed and this server is the leader");
-    else if (follows)
-        cluster_set_ready(c, true, "the log is replayed and there is a leader");
-}
-
-/* ---- what was applied ---- */
+/* ---- Applied commands ---- */
 
 static const char *address_of(const struct cluster *c, const uint8_t id[NODE_ID_LEN], char out[ADDR_TEXT_MAX])
 {
@@ -209,10 +169,9 @@ static const char *address_of(const struct cluster *c, const uint8_t id[NODE_ID_
     return node != NULL ? addr_format(&node->address, out) : "Unknown";
 }
 
-static void tell_election(struct cluster *c, const struct cluster_record *before)
+static void log_election(struct cluster *c, const struct cluster_record *before)
 {
     char now[ADDR_TEXT_MAX], old[ADDR_TEXT_MAX];
-    address_of(c, c->state.cluster.primary_id, now);
     const char *now_text = address_of(c, c->state.cluster.primary_id, now);
     const char *old_text = address_of(c, before->primary_id, old);
     for (size_t i = 0; i < c->state.group_count; i++) {
@@ -226,7 +185,7 @@ void cluster_note_applied(struct cluster *c, const struct command *command, cons
                           const struct cluster_record *before)
 {
     char text[ADDR_TEXT_MAX];
-    bool live = c->ready; /* not what the log replays */
+    bool live = cluster_ready(c); /* Replayed commands are not logged again. */
     if (result->err != E_OK)
         return;
     switch (command->type) {
@@ -251,14 +210,14 @@ void cluster_note_applied(struct cluster *c, const struct command *command, cons
         break;
     case CMD_ELECT:
         if (live && cluster_has_peers(c))
-            tell_election(c, before);
+            log_election(c, before);
         break;
     case CMD_NODE_SET:
         cluster_peers_changed(c);
         break;
     case CMD_NODE_REMOVE:
         cluster_peers_changed(c);
-        if (is_self(c, command->u.node_remove.id))
+        if (cluster_is_self(c, command->u.node_remove.id))
             cluster_removed_note(c, "the Raft log");
         for (size_t i = 0; i < c->peers.count; i++) {
             if (memcmp(c->peers.list[i].id, command->u.node_remove.id, NODE_ID_LEN) != 0)

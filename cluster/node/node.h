@@ -40,13 +40,6 @@ struct door {
     uint64_t refused, told_ms;
 };
 
-/* From the cluster; a file says it after a restart. */
-struct removal {
-    bool is;
-    bool fenced; /* the whole cluster was replaced, so no leader can readmit this server */
-    uint64_t since_ms;
-};
-
 struct levels {
     const struct level_build *build;
     uint32_t heard;   /* the cluster's, above this build's; 0: not */
@@ -75,14 +68,13 @@ struct cluster {
     uint64_t applied_index;
     uint64_t ready_index; /* what must be applied before this leader serves */
     bool started;
-    bool ready;
-    bool was_ready; /* ever since the start */
-    bool
-        rebuilt; /* the store was made anew at the start: the state may be older than what was applied before */
+    condition_set conditions; /* written only through cluster/status/cluster_conditions.c */
+    const char *failure;      /* the reason given to cluster_fatal */
+    bool was_ready;           /* at any time since startup */
+    bool rebuilt; /* the store was rebuilt at startup, so the state may be older than it was before */
     bool dead;   /* after on_fatal */
     bool stopping;
-    bool
-        housekeeping; /* a command of the cluster's own is on its way: CLUSTER_INIT, ELECT, CLUSTER_LEVEL_SET */
+    bool maintenance_pending; /* a command from maintenance.c is in flight */
     const char *role;
 
     bool joined;   /* began by a join token, not as the first */
@@ -104,7 +96,7 @@ struct cluster {
     struct own_cert cert;
     struct authority_state authority;
     struct door door;
-    struct removal removal;
+    uint64_t removed_ms; /* when this server learned that it was removed */
     struct memory memory;
     struct levels levels;
 
@@ -144,13 +136,18 @@ err_t cluster_load_state(struct cluster *c) MUST_USE;
 
 void cluster_time_stop(struct cluster *c); /* the last mark */
 
-void cluster_keep_house(struct cluster *c);
-void cluster_judge_ready(struct cluster *c);
-void cluster_set_ready(struct cluster *c, bool ready, const char *reason);
-bool cluster_in_contact(const struct cluster *c);
+void cluster_maintain(struct cluster *c);
+bool cluster_is_self(const struct cluster *c, const uint8_t id[NODE_ID_LEN]);
+bool cluster_has_primary(const struct cluster *c); /* false in a new or restored cluster */
+
+/* ---- readiness: cluster/status/cluster_conditions.c ---- */
+#define CLUSTER_IS(c, name) (((c)->conditions & CONDITION_BIT(name)) != 0)
+/* Sets or clears conditions. If that ends readiness, on_ready runs before this returns. */
+void cluster_conditions_set(struct cluster *c, condition_set conditions, bool hold);
+void cluster_conditions_update(struct cluster *c); /* after each event */
+bool cluster_in_contact(const struct cluster *c);  /* is the leader, or has heard from it recently */
 
 /* ---- removed from the cluster: cluster_removed.c ---- */
-const char *cluster_removed_text(const struct cluster *c);
 extern const char cluster_removed_file[]; /* in the data directory while it is so */
 void cluster_removed_open(struct cluster *c);
 void cluster_removed_note(struct cluster *c, const char *by); /* it is; by: who says so */

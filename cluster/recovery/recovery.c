@@ -63,7 +63,7 @@ err_t recovery_open(struct recovery **out, const struct restore_options *options
     }
     summary->state = &r->old->state;
     summary->node_id = r->old->node_id;
-    summary->removed = r->old->removal.is;
+    summary->removed = CLUSTER_IS(r->old, REMOVED);
     *out = r;
     return E_OK;
 }

@@ -13,48 +13,59 @@
 
 /* ---- health ---- */
 
-/* Ready, but degraded: probes leave the server where it is, people see why. Empty when it is not so. */
-static void degraded_text(const struct server *server, char out[API_REASON_MAX])
-{
-    const char *fault = core_engine_fault(server->core);
-    if (out[0] == '\0' && fault != NULL)
-        snprintf(out, API_REASON_MAX, "degraded: rekey engine: %s", fault);
-    const char *unfenced = fencing_unfenced(&server->fencing);
-    if (out[0] == '\0' && unfenced != NULL)
-        snprintf(out, API_REASON_MAX, "degraded: the replaced cluster is still running at %.64s", unfenced);
-}
-
-/* The same. until_ms 0: it is not so. */
-static bool minority_text(uint64_t until_ms, char out[API_REASON_MAX])
-{
-    char when[TIME_TEXT_MAX];
-    out[0] = '\0';
-    if (until_ms == 0)
-        return false;
-    snprintf(out, API_REASON_MAX, "minority: serving committed keys until %s",
-             time_text_seconds(api_calendar_ms(until_ms), when));
-    return true;
-}
-
 static uint64_t minority_ms(const struct server *server)
 {
     uint64_t until_ms;
     return core_minority_until(server->core, &until_ms) ? until_ms : 0;
 }
 
-/* Why members are not served; NULL: they are. */
-static const char *why_not(struct server *server, bool degraded)
+static bool has_just_started(const struct server *server)
 {
-    const char *why = core_not_serving(server->core);
-    if (why == NULL || degraded || core_in_minority(server->core) || cluster_ready(server->cluster))
-        return why;
-    const char *alone = cluster_alone(server->cluster);
-    if (alone == NULL || clock_mono_ms(&clock_system) < server->started_ms + ALONE_AFTER_MS)
-        return server->not_ready;
-    if (!server->alone_told && !server_is_witness(server))
-        event(KS_ALONE, alone);
+    return clock_mono_ms(&clock_system) < server->started_ms + ALONE_AFTER_MS;
+}
+
+condition_set server_conditions(const struct server *server)
+{
+    condition_set conditions = cluster_conditions(server->cluster);
+    bool witness = server_is_witness(server);
+    if ((conditions & CONDITION_BIT(NO_QUORUM_YET)) != 0 && (witness || has_just_started(server)))
+        conditions |= CONDITION_BIT(STARTING);
+    if (server->awaited_ms != 0)
+        conditions |= CONDITION_BIT(WAIT_ADDRESS);
+    if (fencing_unfenced(&server->fencing) != NULL)
+        conditions |= CONDITION_BIT(UNFENCED);
+    return conditions | (witness ? CONDITION_BIT(WITNESS) : core_conditions(server->core));
+}
+
+/* Fills in ready and reason. minority_ms must be set. */
+static void report_readiness(const struct server *server, struct api_health *health)
+{
+    char text[READINESS_TEXT_MAX] = "";
+    const char *detail = text;
+    struct readiness readiness = readiness_of(server_conditions(server));
+    if (readiness.cause == CONDITION_WAIT_ADDRESS)
+        addr_format(&server->config->listen.addr, text);
+    else if (readiness.cause == CONDITION_MINORITY)
+        time_text_seconds(api_calendar_ms(health->minority_ms), text);
+    else if (readiness.cause == CONDITION_REKEY_STALLED)
+        detail = core_engine_fault(server->core);
+    else if (readiness.cause == CONDITION_UNFENCED)
+        snprintf(text, sizeof(text), "%.64s", fencing_unfenced(&server->fencing));
+    health->ready = readiness.ready;
+    condition_format(readiness.cause, detail, health->reason);
+}
+
+/* Logs once why a key server without a quorum cannot start minority service. */
+static void log_alone(struct server *server)
+{
+    const condition_set unlogged =
+        CONDITION_BIT(STOPPING) | CONDITION_BIT(DIVERGED) | CONDITION_BIT(STARTING);
+    struct readiness cluster = readiness_of(cluster_conditions(server->cluster) & ~unlogged);
+    if (server->alone_told || cluster.service != SERVE_NONE || has_just_started(server))
+        return;
     server->alone_told = true;
-    return alone;
+    if (!server_is_witness(server))
+        event(KS_ALONE, condition_text(cluster.cause));
 }
 
 static const struct api_members *count_members(struct server *server)
@@ -90,7 +101,6 @@ void server_health_update(struct server *server)
                                 .primary = cluster_is_primary(server->cluster),
                                 .witness = server_is_witness(server),
                                 .started_ms = server->started_wall_ms};
-    char minority[API_REASON_MAX], awaited[SERVER_WHY_MAX];
     if (server->udp != NULL)
         health.listen = udp_endpoint(server->udp);
     api_calendar_set_offset(cluster_state(server->cluster)->cluster.calendar_offset_ms);
@@ -103,20 +113,9 @@ void server_health_update(struct server *server)
     core_upstream_gauges(server->core, &health);
     cluster_status(server->cluster, &status);
     health.removed = status.removed;
-    bool degraded = minority_text(health.minority_ms, minority);
-    degraded_text(server, minority);
-    const char *why = why_not(server, degraded);
-    if (health.witness)
-        why = cluster_ready(server->cluster) ? NULL : server->not_ready;
-    if (health.removed || status.silent)
-        why = cluster_alone(server->cluster); /* at once, and of a witness too */
-    if (server_awaited_why(server, &server->config->listen.addr, awaited))
-        why = awaited;
-    health.ready = why == NULL;
     health.has_quorum = cluster_ready(server->cluster);
-    if (health.witness)
-        snprintf(minority, sizeof(minority), "witness: votes and replicates state, does not serve members");
-    snprintf(health.reason, sizeof(health.reason), "%s", health.ready ? minority : why);
+    report_readiness(server, &health);
+    log_alone(server);
     snprintf(health.raft_role, sizeof(health.raft_role), "%s", status.role != NULL ? status.role : "");
     health.term = status.term;
     health.loop = server->meter.totals;
@@ -328,9 +327,9 @@ void server_notify_ready(struct server *server)
         sd_notify(0, "READY=1");
 }
 
-void server_notify_state(struct server *server)
+void server_notify_state(const char *state)
 {
-    sd_notifyf(0, "STATUS=%s", server->not_ready[0] == '\0' ? "serving" : server->not_ready);
+    sd_notifyf(0, "STATUS=%s", state);
 }
 
 void server_notify_stopping(struct server *server)

@@ -189,7 +189,7 @@ static err_t rejoin(struct op *op)
     struct endpoint at;
     cluster_status(op->cluster, &status);
     err_t err = status.removed || status.silent ? resolve_join(op->server, &join->server, &at, op->cause) : E_EXISTS;
-    if (err == E_OK && cluster_join_anew(op->cluster, &at, join->token) != E_OK)
+    if (err == E_OK && cluster_rejoin(op->cluster, &at, join->token) != E_OK)
         err = E_EXISTS;
     return err == E_OK ? op_finish(op, E_OK) : conclude(op, err);
 }

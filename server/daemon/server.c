@@ -148,12 +148,11 @@ static void look_at_role(struct server *server)
 static void on_ready(void *context, bool ready, const char *reason)
 {
     struct server *server = context;
-    server->not_ready = ready ? "" : reason;
     look_at_role(server);
     core_ready(server->core, ready);
     server_health_update(server);
     server_peers_update(server); /* cluster status says the same, and not a second later */
-    server_notify_state(server);
+    server_notify_state(ready ? "serving" : reason);
     server->dispatcher.resume_due |= ready;
 }
 
@@ -177,7 +176,7 @@ static void turn_end(struct server *server)
     uint64_t now_ms = clock_mono_ms(&clock_system);
     if (core_wake_ms(server->core) <= now_ms) {
         core_tick(server->core);
-        if (server->health.ready != (core_not_serving(server->core) == NULL))
+        if (server->health.ready != readiness_of(server_conditions(server)).ready)
             server_health_update(server);
     }
     if (server->dispatcher.resume_due)
@@ -418,7 +417,6 @@ err_t server_open(struct server **out, const struct server_options *options)
     server->options = *options;
     server->config = options->config;
     secret_copy(&server->bootstrap_secret, &server->config->bootstrap_secret);
-    server->not_ready = "starting";
     server->started_ms = clock_mono_ms(&clock_system);
     server->started_wall_ms = clock_wall_ms(&clock_system);
     pthread_mutex_init(&server->health_lock, NULL);

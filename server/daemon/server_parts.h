@@ -117,7 +117,6 @@ struct server {
     uint64_t events_until; /* event_numbers.h */
     uint64_t members_ms;   /* they are counted again then */
     struct api_members members;
-    const char *not_ready; /* static text, empty when ready */
     uint64_t started_wall_ms;
     uint64_t started_ms; /* monotonic */
     bool alone_told;
@@ -211,6 +210,7 @@ void server_audit_post(void *server, const struct audit_record *record, bool exc
 void server_audit_flush(struct server *server); /* proposes queued records */
 void server_audit_tick(struct server *server);  /* each second */
 void server_audit_close(struct server *server); /* saves queued records for the next start */
+condition_set server_conditions(const struct server *server); /* of all components, once a cluster is open */
 void server_health_update(struct server *server);
 /* The certificate towards members is that one from now on; NULL: none. Holds it. */
 void server_own_show(struct server *server, struct x509_own *own);
@@ -218,7 +218,7 @@ void server_peers_update(struct server *server);
 
 /* systemd: sd_notify(3); without a service manager these do nothing. */
 void server_notify_ready(struct server *server);
-void server_notify_state(struct server *server);
+void server_notify_state(const char *state);
 void server_notify_stopping(struct server *server);
 void server_watchdog(struct server *server);
 

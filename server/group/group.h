@@ -82,7 +82,7 @@ enum push_look {
 /* Returns one enum push_look per recipient, ordered by identity. The caller frees *out. */
 err_t core_push_look(const struct core *core, const char *group, char **out, size_t *count,
                      uint32_t *seq) MUST_USE;
-const char *core_not_serving(const struct core *core);  /* why registrations fail, or NULL */
+condition_set core_conditions(const struct core *core); /* the group manager's share of condition.def */
 const char *core_engine_fault(const struct core *core); /* why rekeying is stalled, or NULL */
 /* True while committed keys are served without quorum; *until_ms is the limit in cluster time. */
 bool core_minority_until(const struct core *core, uint64_t *until_ms);

@@ -68,7 +68,7 @@ struct group_manager {
     struct channel_group *channels[GROUP_MAX]; /* NULL: unused */
     struct rekey_request *requests;
     size_t request_count;
-    const char *conflict;                    /* between ksd.conf and a group, as last logged */
+    condition_set conflict;                  /* between ksd.conf and a group, as last logged */
     struct rate_window quarantines, reports; /* bound the commands that members can cause */
     struct signing {
         struct signer *signers[SIGNER_MAX];

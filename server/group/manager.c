@@ -32,25 +32,25 @@ void group_manager_reloaded(struct core *core)
     core->manager->trust.check_ms = 0;
 }
 
-/* Returns why this server's own settings keep it from serving a group, or NULL. */
-static const char *settings_conflict(const struct core *core)
+/* Returns why this server's own settings keep it from serving a group, or 0. */
+static condition_set settings_conflict(const struct core *core)
 {
     const struct ks_state *state = core_state(core);
     for (size_t i = 0; i < state->group_count; i++) {
         const struct group_config *config = &state->groups[i]->record.config;
         if (config->protocol == GROUP_PROTOCOL_GDOI && core->config->ikev1_disabled)
-            return "a group allows only GDOI, but ike.ikev1 is false";
+            return CONDITION_BIT(NEEDS_IKEV1);
         if (config->require_ppk && core->config->ppk_count == 0)
-            return "a group requires a PPK, but ike.ppk is empty";
+            return CONDITION_BIT(NEEDS_PPK);
     }
-    return NULL;
+    return 0;
 }
 
 static void log_new_conflict(struct core *core)
 {
-    const char *conflict = settings_conflict(core);
-    if (conflict != NULL && conflict != core->manager->conflict)
-        event(KS_SETTINGS_CONFLICT, conflict);
+    condition_set conflict = settings_conflict(core);
+    if (conflict != 0 && conflict != core->manager->conflict)
+        event(KS_SETTINGS_CONFLICT, condition_text(readiness_of(conflict).cause));
     core->manager->conflict = conflict;
 }
 
@@ -163,35 +163,40 @@ void group_manager_member_removed(struct core *core, const struct ks_group *grou
         channel_recheck(core, group->record.id);
 }
 
-bool group_is_serving(const struct core *core)
+/* The conditions that decide whether a request is accepted. They are read for every registration. */
+static condition_set limiting_conditions(const struct core *core)
 {
     if (core->manager->minority.serving && core_state(core)->initialised)
-        return true;
+        return CONDITION_BIT(MINORITY);
     if (!core_is_ready(core))
-        return false;
-    return core->policy_loaded || !core_is_primary(core);
+        return CONDITION_BIT(NO_QUORUM);
+    return core->policy_loaded || !core_is_primary(core) ? 0 : CONDITION_BIT(POLICY_PENDING);
 }
 
-const char *core_not_serving(const struct core *core)
+bool group_is_serving(const struct core *core)
+{
+    return readiness_of(limiting_conditions(core)).accepts_registrations;
+}
+
+condition_set core_conditions(const struct core *core)
 {
     const struct ks_state *state = core_state(core);
+    const char *fault = core_engine_fault(core);
+    condition_set conditions = limiting_conditions(core);
     uint64_t until_ms;
-    if (core->manager->watchdog.fault == engine_fault_worker)
-        return core->manager->watchdog.fault; /* No key exchange can complete. */
-    if (core_minority_until(core, &until_ms))
-        return NULL;
-    if (core->manager->minority.serving)
-        return "no quorum, and the time limit for serving committed keys has expired";
-    if (!core_is_ready(core))
-        return "the cluster is not ready";
-    if (!group_is_serving(core))
-        return "the configuration is not committed yet";
+    if (conditions == CONDITION_BIT(NO_QUORUM))
+        return conditions; /* Group management is idle. */
+    if (conditions == CONDITION_BIT(MINORITY) && !core_minority_until(core, &until_ms))
+        conditions |= CONDITION_BIT(MINORITY_EXPIRED);
+    if (fault != NULL)
+        conditions |=
+            fault == engine_fault_worker ? CONDITION_BIT(WORKERS_STALLED) : CONDITION_BIT(REKEY_STALLED);
     if (state->signing.version == 0)
-        return "there is no signing key yet";
+        conditions |= CONDITION_BIT(NO_SIGNING_KEY);
     for (size_t i = 0; i < state->group_count; i++)
         if (!state->groups[i]->record.has_kek)
-            return "a group has no keys yet";
-    return settings_conflict(core);
+            conditions |= CONDITION_BIT(NO_GROUP_KEYS);
+    return conditions | settings_conflict(core);
 }
 
 bool group_awaits_upstream(const struct core *core, const struct ks_group *group)

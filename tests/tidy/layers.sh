@@ -26,6 +26,7 @@ cluster/certs:             base proto storage cluster/log cluster/certs
 cluster/link:              base proto storage cluster/certs cluster/link
 cluster/join:              base proto storage cluster/certs cluster/link cluster/join
 cluster/node:              base proto storage cluster
+cluster/status:            base proto storage cluster
 cluster/memory:            base proto storage cluster
 cluster/recovery:          base proto storage cluster
 cluster/policy:            base proto storage cluster/cluster.h cluster/command cluster/state cluster/keys cluster/apply cluster/policy
@@ -84,7 +85,8 @@ writer     cluster_disk cluster_backup
 files      cluster_files
 term       cluster_term
 door       cluster_member
-removal    cluster_removed
+removed_ms cluster_removed
+conditions cluster_conditions
 levels     cluster_level
 past       cluster_past
 '
@@ -177,7 +179,7 @@ check_owners() {
             [[ " $files cluster cluster_open " == *" ${file%.c} "* ]] && continue
             echo "$file:$line: writes $part, which belongs to $files"
             bad=1
-        done < <(cd "$1" && grep -nHE -- "->$part\.[a-z_.]+(\[[^]]*\])?[a-z_.]* *([-+|]?=[^=]|\+\+|--)" cluster/*.c cluster/node/*.c cluster/memory/*.c 2>/dev/null)
+        done < <(cd "$1" && grep -nHE -- "(->$part\.[a-z_.]+(\[[^]]*\])?[a-z_.]*|c->$part) *([-+|&]?=[^=]|\+\+|--)" cluster/*.c cluster/node/*.c cluster/memory/*.c cluster/status/*.c 2>/dev/null)
     done <<<"$owners"
     return $bad
 }
@@ -186,7 +188,7 @@ check_owners() {
 check_calls() {
     local name calls bad=0
     while read -r name; do
-        calls=$(cd "$1" && grep -nHwE "$name" cluster/node/*.c cluster/memory/*.c 2> /dev/null || true)
+        calls=$(cd "$1" && grep -nHwE "$name" cluster/node/*.c cluster/memory/*.c cluster/status/*.c 2> /dev/null || true)
         [ -n "$calls" ] || continue
         echo "$calls: calls upward, into cluster/cluster.c or cluster_open.c"
         bad=1

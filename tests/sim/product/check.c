@@ -421,7 +421,8 @@ void check_step(struct sim *sim, int end)
     if (!s->up || s->dying || s->stopping)
         return;
     /* Whatever happened to its disk short of an older copy: it kept its word. */
-    SIM_CHECK(sim, "honest", !s->cluster->memory.went_back, "server %d is taken for one that forgot", s->index);
+    SIM_CHECK(sim, "honest", !CLUSTER_IS(s->cluster, ROLLED_BACK), "server %d is taken for one that forgot",
+              s->index);
     check_leader(sim, s);
     check_primary(sim, cluster_state(s->cluster));
     check_hash(sim, s);

@@ -236,7 +236,7 @@ static void a_primary_whose_threads_do_not_answer_loses_the_role(void **state)
     u[0].hangs = true;
     until(t, core_engine_fault(u[0].core) == engine_fault_worker);
     the_second_makes_rekeys(t);
-    assert_string_equal(core_not_serving(u[0].core), engine_fault_worker);
+    assert_string_equal(condition_text(readiness_of(core_conditions(u[0].core)).cause), engine_fault_worker);
     u[0].hangs = false;
     until(t, core_engine_fault(u[0].core) == NULL);
     for (size_t i = SERVERS; i > 0; i--)

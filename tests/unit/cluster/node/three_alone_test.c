@@ -29,7 +29,7 @@ static void a_process_that_is_started_alone_has_the_state_that_it_left(void **st
     struct three *t = *state;
     form_and_stop(t);
     assert_ok(ks_open(&t->ks[0], NULL, NULL));
-    assert_null(cluster_alone(t->ks[0].cluster));
+    assert_int_not_equal(readiness_of(cluster_conditions(t->ks[0].cluster)).service, SERVE_NONE);
     assert_int_equal(cluster_contact(t->ks[0].cluster), CONTACT_MINORITY);
     assert_non_null(ks_state_group_by_name(cluster_state(t->ks[0].cluster), "one"));
     uint64_t behind_ms = cluster_now_ms(t->ks[0].cluster) - cluster_state(t->ks[0].cluster)->cluster.time_ms;
@@ -77,10 +77,10 @@ static void without_a_mark_of_this_boot_its_age_is_not_sure(void **state)
     damage(&t->ks[0], "clock", "");
     assert_ok(ks_open(&t->ks[0], NULL, NULL));
     assert_int_equal(cluster_contact(t->ks[0].cluster), CONTACT_NONE);
-    assert_non_null(strstr(cluster_alone(t->ks[0].cluster), "after a reboot"));
+    assert_int_equal(readiness_of(cluster_conditions(t->ks[0].cluster)).cause, CONDITION_REBOOTED);
     assert_ok(ks_open(&t->ks[1], NULL, NULL));
     until(t, t->ks[0].ready);
-    assert_null(cluster_alone(t->ks[0].cluster));
+    assert_int_not_equal(readiness_of(cluster_conditions(t->ks[0].cluster)).service, SERVE_NONE);
     ks_close(&t->ks[1]);
     until(t, cluster_contact(t->ks[0].cluster) == CONTACT_MINORITY); /* now it knows */
 }
@@ -92,7 +92,7 @@ static void a_store_of_another_boot_is_not_sure(void **state)
     damage(&t->ks[0], "store/open-in-boot", "another boot");
     assert_ok(ks_open(&t->ks[0], NULL, NULL));
     assert_int_equal(cluster_contact(t->ks[0].cluster), CONTACT_NONE);
-    assert_non_null(cluster_alone(t->ks[0].cluster));
+    assert_int_equal(readiness_of(cluster_conditions(t->ks[0].cluster)).service, SERVE_NONE);
 }
 
 static void a_server_that_has_only_joined_has_nothing(void **state)
@@ -107,7 +107,7 @@ static void a_server_that_has_only_joined_has_nothing(void **state)
     ks_close(&t->ks[1]);
     assert_ok(ks_open(&t->ks[1], NULL, NULL));
     assert_int_equal(cluster_contact(t->ks[1].cluster), CONTACT_NONE);
-    assert_non_null(strstr(cluster_alone(t->ks[1].cluster), "no committed state"));
+    assert_int_equal(readiness_of(cluster_conditions(t->ks[1].cluster)).cause, CONDITION_NO_STATE);
 }
 
 /* A reload frees the configuration that the cluster was opened with. */

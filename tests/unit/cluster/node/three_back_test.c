@@ -90,7 +90,7 @@ static void a_server_whose_disk_went_back_takes_no_part(void **state)
     until(t, is_silent(&t->ks[2]));
     until(t, sees_it(&t->ks[0], &t->ks[2]) && !t->ks[0].ready);
     assert_false(t->ks[2].ready);
-    assert_non_null(cluster_alone(t->ks[2].cluster));
+    assert_int_equal(readiness_of(cluster_conditions(t->ks[2].cluster)).service, SERVE_NONE);
     assert_int_equal(cluster_contact(t->ks[2].cluster), CONTACT_NONE);
     /* A restart changes nothing: the id stays silent. */
     ks_close(&t->ks[2]);
@@ -111,7 +111,7 @@ static void a_token_of_an_operator_brings_it_back_as_well(void **state)
     struct endpoint door = {own_host(), (uint16_t)(t->ks[0].port + 1)};
     three_form(t);
     make_token(&t->ks[0], token);
-    assert_err(cluster_join_anew(t->ks[2].cluster, &door, token), E_STATE); /* nothing is wrong with it */
+    assert_err(cluster_rejoin(t->ks[2].cluster, &door, token), E_STATE); /* nothing is wrong with it */
     ks_close(&t->ks[1]);
     copy(&t->ks[2]);
     set_one(&t->ks[0], "later", 5);
@@ -120,7 +120,7 @@ static void a_token_of_an_operator_brings_it_back_as_well(void **state)
     put_back(&t->ks[2]);
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
     until(t, is_silent(&t->ks[2]));
-    assert_ok(cluster_join_anew(t->ks[2].cluster, &door, token));
+    assert_ok(cluster_rejoin(t->ks[2].cluster, &door, token));
     until(t, t->ks[2].fatal == E_STALE);
     ks_close(&t->ks[2]);
     assert_ok(ks_open(&t->ks[1], NULL, NULL));

@@ -100,7 +100,7 @@ static void rotate_without_third(struct three *t)
     struct cluster *c = t->ks[1].cluster;
     ks_close(&t->ks[2]);
     repeat(&t->ks[1], cluster_ca_rotate(c, on_ending, &ending));
-    until(t, c->state.rollover.confirmed_count == 2 && c->ready);
+    until(t, c->state.rollover.confirmed_count == 2 && cluster_ready(c));
     assert_int_equal(c->state.rollover.phase, CA_DISTRIBUTING);
     assert_ok(cluster_ca_rotate(c, on_ending, &again));
     until(t, again.done);

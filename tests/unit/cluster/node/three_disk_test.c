@@ -196,7 +196,7 @@ static void the_odd_one_is_no_minority_after_a_restart_either(void **state)
     until(t, (cluster_status(t->ks[0].cluster, &status), status.diverged));
     restart_alone(t);
     assert_int_equal(cluster_contact(t->ks[0].cluster), CONTACT_NONE);
-    assert_non_null(strstr(cluster_alone(t->ks[0].cluster), "diverged"));
+    assert_int_equal(readiness_of(cluster_conditions(t->ks[0].cluster)).cause, CONDITION_WAS_DIVERGED);
 }
 
 int main(int argc, char **argv)

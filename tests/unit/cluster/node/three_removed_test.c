@@ -53,7 +53,7 @@ static void a_removed_server_serves_nobody(void **state)
     ks_close(&t->ks[1]);
     assert_ok(ks_open(out, NULL, NULL));
     assert_true(is_removed(out));
-    assert_non_null(strstr(cluster_alone(out->cluster), "removed"));
+    assert_int_equal(readiness_of(cluster_conditions(out->cluster)).cause, CONDITION_REMOVED);
     serves_nobody(out);
 }
 
@@ -84,7 +84,7 @@ static void with_a_token_it_joins_again(void **state)
     remove_from(&t->ks[0], id);
     until(t, is_removed(out));
     make_token(&t->ks[0], token);
-    assert_ok(cluster_join_anew(out->cluster, &door, token));
+    assert_ok(cluster_rejoin(out->cluster, &door, token));
     until(t, out->fatal == E_STALE);
     ks_close(out); /* as ksd does, and systemd starts it again */
     assert_ok(ks_open(out, NULL, NULL));

@@ -31,7 +31,8 @@ static void a_rekey_that_cannot_be_signed_is_stuck_and_well_when_it_moves(void *
     assert_string_equal(core_engine_fault(f.rig->core), "a due rekey has not been generated");
     assert_int_equal(events_since(ENGINE_STUCK), 1);
     assert_err(group_task_find(f.rig->core, rig_g1(f.rig)->record.id)->failed, E_FULL); /* that is told too */
-    assert_null(core_not_serving(f.rig->core)); /* any server answers from committed keys */
+    assert_true(
+        readiness_of(core_conditions(f.rig->core)).ready); /* any server answers from committed keys */
     f.rig->pool_full = false;
     rig_pass(f.rig, 2 * BETWEEN_MS);
     assert_false(stuck(&f));
@@ -119,14 +120,15 @@ static void threads_that_do_not_answer_are_told_and_nobody_is_served(void **stat
     assert_false(stuck(&f));
     rig_pass(f.rig, 2 * BETWEEN_MS);
     assert_ptr_equal(core_engine_fault(f.rig->core), engine_fault_worker);
-    assert_string_equal(core_not_serving(f.rig->core), engine_fault_worker);
+    assert_string_equal(condition_text(readiness_of(core_conditions(f.rig->core)).cause),
+                        engine_fault_worker);
     f.rig->primary = false; /* that needs no role */
     rig_pass(f.rig, 2 * ENGINE_REST_MS);
     assert_true(stuck(&f));
     f.rig->hold_jobs = false;
     rig_pass(f.rig, BETWEEN_MS);
     assert_false(stuck(&f)); /* they answered: no need to rest */
-    assert_null(core_not_serving(f.rig->core));
+    assert_true(readiness_of(core_conditions(f.rig->core)).ready);
     assert_int_equal(events_since(ENGINE_STUCK), 1);
     assert_int_equal(events_since(ENGINE_RECOVERED), 1);
     member_close(&late);

@@ -67,9 +67,9 @@ static void a_member_gets_committed_keys_without_a_quorum_and_is_known_after_it(
     struct rig_member m;
     uint64_t until_ms;
     cut_off(rig);
-    assert_non_null(core_not_serving(rig->core));
+    assert_false(readiness_of(core_conditions(rig->core)).ready);
     rig_pass(rig, AFTER_MS);
-    assert_null(core_not_serving(rig->core));
+    assert_true(readiness_of(core_conditions(rig->core)).ready);
     assert_true(core_minority_until(rig->core, &until_ms));
     assert_true(until_ms > rig_wall(rig));
     member_register(rig, &m, 13, 2);
@@ -171,9 +171,9 @@ static void an_election_is_no_split(void **state)
     cut_off(rig);
     rig_pass(rig, AFTER_MS / 2);
     assert_false(core_minority_until(rig->core, &until_ms));
-    assert_non_null(core_not_serving(rig->core));
+    assert_false(readiness_of(core_conditions(rig->core)).ready);
     heal(rig);
-    assert_null(core_not_serving(rig->core));
+    assert_true(readiness_of(core_conditions(rig->core)).ready);
     rig_free(rig);
 }
 
@@ -185,7 +185,7 @@ static void the_service_ends_with_its_time(void **state)
     rig->config.minority_serve_s = 60;
     cut_off(rig);
     rig_pass(rig, 61000);
-    assert_non_null(core_not_serving(rig->core));
+    assert_false(readiness_of(core_conditions(rig->core)).ready);
     member_init(rig, &m, 13, 2, RIG_PSK);
     assert_ok(member_phase1(rig, &m));
     assert_err(member_pull(rig, &m, 3333), E_TIMEOUT);
@@ -201,7 +201,7 @@ static void the_service_can_be_switched_off(void **state)
     cut_off(rig);
     rig_pass(rig, 60000);
     assert_false(core_minority_until(rig->core, &until_ms));
-    assert_non_null(core_not_serving(rig->core));
+    assert_false(readiness_of(core_conditions(rig->core)).ready);
     rig_free(rig);
 }
 
@@ -256,9 +256,10 @@ static void a_restart_without_a_quorum_goes_on_serving_committed_keys(void **sta
     rig_pass(rig, 60000);
     events_mark();
     restart_cut_off(rig, 1000);
-    assert_non_null(core_not_serving(rig->core)); /* it may just not have heard the others yet */
+    assert_false(
+        readiness_of(core_conditions(rig->core)).ready); /* it may just not have heard the others yet */
     rig_pass(rig, AFTER_MS);
-    assert_null(core_not_serving(rig->core));
+    assert_true(readiness_of(core_conditions(rig->core)).ready);
     assert_int_equal(events_since(KS_MINORITY), 1);
     assert_true(core_minority_until(rig->core, &until_ms));
     assert_int_equal(until_ms, current_ms + (uint64_t)2 * 7200 * 1000); /* from the newest commit, not from the restart */
@@ -288,14 +289,14 @@ static void no_number_of_restarts_makes_the_time_longer(void **state)
     }
     rig_pass(rig, 100000);
     assert_false(core_minority_until(rig->core, &until_ms));
-    assert_string_equal(core_not_serving(rig->core),
+    assert_string_equal(condition_text(readiness_of(core_conditions(rig->core)).cause),
                         "no quorum, and the time limit for serving committed keys has expired");
     events_mark();
     restart_cut_off(rig, 1000);
     rig_pass(rig, AFTER_MS);
     assert_int_equal(events_since(KS_MINORITY), 0);
     assert_int_equal(events_since(KS_MINORITY_OLD), 1);
-    assert_non_null(core_not_serving(rig->core));
+    assert_false(readiness_of(core_conditions(rig->core)).ready);
     member_init(rig, &m, 13, 2, RIG_PSK);
     assert_ok(member_phase1(rig, &m));
     assert_err(member_pull(rig, &m, 3333), E_TIMEOUT);
