@@ -6,19 +6,8 @@
 #include "storage/store_internal.h"
 
 static const char *const table_names[STORE_TABLE_COUNT] = {
-    [TABLE_META] = "meta", [TABLE_GROUP] = "group", [TABLE_MEMBER] = "member",   [TABLE_REKEY] = "rekey",
-    [TABLE_PUSH] = "push", [TABLE_PSK] = "psk",     [TABLE_SIGNING] = "signing", [TABLE_NODE] = "node",
-    [TABLE_CA] = "ca",     [TABLE_TOKEN] = "token", [TABLE_ANCHOR] = "anchor",
-    [TABLE_KEYS] = "keys",
-    [TABLE_TOLD] = "told",
-    [TABLE_UPSTREAM] = "upstream",
-    [TABLE_ACCESS] = "access",
-    [TABLE_AUDIT] = "audit",
-    [TABLE_OPERATION] = "operation",
-    [TABLE_LEFT] = "left",
-    [TABLE_REVISION] = "revision", [TABLE_PART] = "part", [TABLE_FILE] = "file", [TABLE_REST] = "rest",
-    [TABLE_BARRED] = "barred",
-    [TABLE_BRANCH] = "branch",
+#define TABLE(id, name, ...) [TABLE_##id] = name,
+#include "storage/tables.def"
 };
 
 struct bytes store_applied_key(void)

@@ -1,6 +1,7 @@
-/* store.h - LMDB under Quorate: named tables, one write transaction per batch of applies, read transactions for the API,
- * snapshot dump and restore. A cache of the Raft log: opened NOSYNC, with the applied index in the same transaction; thrown away and
- * rebuilt whenever it cannot be trusted (store_trust.c). lmdb.h is included only in store*.c. */
+/* store.h - the replicated tables (tables.def) in LMDB: one write transaction per batch of applied commands,
+ * read transactions for the API, and snapshots. The store is a cache of the Raft log. It is opened with NOSYNC,
+ * records the applied index in the same transaction as the rows, and is rebuilt whenever it cannot be trusted
+ * (store_trust.c). Only store*.c include lmdb.h. */
 #ifndef STORAGE_STORE_H
 #define STORAGE_STORE_H
 
@@ -10,32 +11,13 @@
 #include "base/err.h"
 #include "base/wire.h"
 
+/* The tables are numbered from 0 without gaps. */
 enum store_table {
-    TABLE_META,   /* applied index and term, schema version, cluster_record, the cluster's level */
-    TABLE_GROUP,
-    TABLE_MEMBER,
-    TABLE_REKEY,  /* history, and the one going on */
-    TABLE_PUSH,   /* datagram of the rekey going on, by rekey key */
-    TABLE_PSK,
-    TABLE_SIGNING,
-    TABLE_NODE,   /* key servers, by node id */
-    TABLE_CA,     /* the cluster's authority */
-    TABLE_TOKEN,  /* join tokens, by token id */
-    TABLE_ANCHOR, /* authorities of members' certificates, by name */
-    TABLE_KEYS,   /* how a group's keys follow each other, by group; from level 2 on */
-    TABLE_REVISION, /* of the policy, by number; 0: what was given last */
-    TABLE_PART,   /* of acts on their way, by act id and index */
-    TABLE_FILE,   /* what the servers' files said, by node id */
-    TABLE_REST,   /* removed groups whose keys live, as in TABLE_GROUP */
-    TABLE_BARRED, /* members put out by command, by member key */
-    TABLE_TOLD,   /* what members told of themselves, by member_row_key; from level 2 on */
-    TABLE_UPSTREAM, /* whose keys a group uses, by group; where an operator has said so */
-    TABLE_ACCESS, /* tokens for the REST API, by the first octets of their hash */
-    TABLE_AUDIT,  /* what was done by it, by number */
-    TABLE_OPERATION, /* what of that can be looked at or asked for again, by the same number */
-    TABLE_LEFT,   /* members that are served no more, by number; 0: since when they are known */
-    TABLE_BRANCH, /* by branch_row_key; from level 3 on */
-    STORE_TABLE_COUNT
+#define TABLE(id, name, number, ...) TABLE_##id = number,
+#include "storage/tables.def"
+    STORE_TABLE_COUNT = 0
+#define TABLE(...) +1
+#include "storage/tables.def"
 };
 
 struct store;

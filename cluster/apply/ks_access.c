@@ -63,11 +63,3 @@ err_t ks_apply_access_token_drop(struct ks_apply *a, const struct cmd_access_tok
     drop(a, at);
     return E_OK;
 }
-
-err_t ks_load_access(struct ks_state *state, const struct access_token *token)
-{
-    if (state->access_count == ACCESS_TOKEN_MAX)
-        return E_CORRUPT;
-    state->access[state->access_count++] = *token;
-    return E_OK;
-}

@@ -215,7 +215,7 @@ err_t ks_bar(struct ks_apply *a, const struct ks_group *group, const struct cmd_
     if (barred != NULL) {
         if (a->state->level >= PEER_SYNC_LEVEL && ks_bar_is_mirrored(&barred->record)) {
             memcpy(barred->record.by, c->by, sizeof(barred->record.by));
-            ks_put_barred(a, barred);
+            ks_put_barred(a, &barred->record);
         }
         return E_OK;
     }
@@ -237,7 +237,7 @@ err_t ks_bar(struct ks_apply *a, const struct ks_group *group, const struct cmd_
         return err;
     }
     ks_bar_filter_add(a->state, &barred->record);
-    ks_put_barred(a, barred);
+    ks_put_barred(a, &barred->record);
     return E_OK;
 }
 
@@ -303,7 +303,7 @@ err_t ks_apply_peer_barred(struct ks_apply *a, const struct cmd_peer_barred *c)
     if (barred->record.proof_mark == 0)
         barred->record.proof_mark = c->proof_mark;
     ks_bar_filter_add(a->state, &barred->record);
-    ks_put_barred(a, barred);
+    ks_put_barred(a, &barred->record);
     IGNORE(drop_namesakes(a, ks_group_at(a->state, c->bar.group_id), barred->record.proof_mark));
     return E_OK;
 }
@@ -356,5 +356,5 @@ err_t ks_load_barred(struct ks_state *state, const struct barred_record *record)
         free(barred);
     else
         ks_bar_filter_add(state, record);
-    return err == E_NO_MEMORY || err == E_OK ? err : E_CORRUPT;
+    return err;
 }

@@ -74,7 +74,7 @@ err_t ks_apply_anchor_set(struct ks_apply *a, const struct cmd_anchor_set *c)
     state->anchors[at] = anchor;
     a->result->created = !found;
     a->result->changed = true;
-    ks_put_anchor(a, anchor);
+    ks_put_anchor(a, &anchor->record);
     return E_OK;
 }
 

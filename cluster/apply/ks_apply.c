@@ -240,6 +240,6 @@ err_t ks_state_apply(struct ks_state *state, const struct command *command, stru
         err = dispatch(&a, command);
     ks_revision_outdate(&a, command);
     if (state->initialised)
-        ks_put_cluster(&a);
+        ks_put_cluster(&a, &state->cluster);
     return err;
 }

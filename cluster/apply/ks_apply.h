@@ -29,13 +29,10 @@ bool ks_lost_access(const struct ks_state *state, const struct ks_group *group,
                     const struct member_record *member);
 /* Adds a bar without evicting the member. An existing bar stays, but a mirrored one becomes local. E_FULL, E_NO_MEMORY. */
 err_t ks_bar(struct ks_apply *a, const struct ks_group *group, const struct cmd_member_barred *c) MUST_USE;
-err_t ks_load_barred(struct ks_state *state,
-                     const struct barred_record *record) MUST_USE; /* E_CORRUPT, E_NO_MEMORY */
+err_t ks_load_barred(struct ks_state *state, const struct barred_record *record) MUST_USE;
 
 /* The row of these peers, a new one without a key if there was none. *out NULL with E_OK: no room, which stands in the result. */
 err_t ks_psk_row(struct ks_apply *a, const struct prefix *peer, struct ks_psk **out) MUST_USE;
-/* At load, before any other row: a build that is too old for them is told so. E_OLD_BUILD with the level in the state, E_CORRUPT. */
-err_t ks_load_level(struct ks_state *state, struct store_txn *txn) MUST_USE;
 /* Evicts the holder of an enrolled key that was just deleted. */
 void ks_enrol_evict(struct ks_apply *a, const struct psk_record *revoked);
 err_t ks_load_anchor(struct ks_state *state,

@@ -102,16 +102,6 @@ static err_t expire(struct ks_apply *a)
     }
 }
 
-static void put_archive(struct ks_apply *a)
-{
-    uint8_t buf[ACCESS_ROW_MAX];
-    struct writer w = writer_over(buf, sizeof(buf));
-    struct row_key key = audit_row_key(0);
-    audit_archive_encode(&w, &a->state->audit.archive);
-    if (a->txn != NULL)
-        store_put(a->txn, TABLE_AUDIT, row_key_bytes(&key), writer_bytes(&w));
-}
-
 /* Enforces retention and seals the result into the new record. */
 static err_t make_room(struct ks_apply *a, struct audit_record *record)
 {
@@ -127,7 +117,7 @@ static err_t make_room(struct ks_apply *a, struct audit_record *record)
     if (a->txn != NULL && record->number > AUDIT_MAX &&
         (archive_or_delete(a, record->number - AUDIT_MAX) != E_OK || expire(a) != E_OK))
         return store_error(a->txn) != E_OK ? store_error(a->txn) : E_CORRUPT;
-    put_archive(a);
+    ks_put_audit_archive(a, &audit->archive);
     return audit_archive_seal(&audit->archive, record->seal);
 }
 
@@ -155,8 +145,7 @@ static err_t append(struct ks_apply *a, const struct cmd_audit *c, bool is_chang
     if (err != E_OK)
         return err;
     struct row_key key = audit_row_key(record.number);
-    if (a->txn != NULL)
-        store_put(a->txn, TABLE_AUDIT, row_key_bytes(&key), writer_bytes(&w));
+    ks_put_row(a, TABLE_AUDIT, row_key_bytes(&key), &w);
     audit->last = record.number;
     a->result->revision = record.number;
     if (record.kind == AUDIT_ASKED)
@@ -181,7 +170,7 @@ err_t ks_apply_audit_retention(struct ks_apply *a, const struct cmd_audit_retent
         return E_RANGE;
     a->state->audit.archive.days = c->days;
     a->state->audit.archive.max_mib = c->max_mib;
-    put_archive(a);
+    ks_put_audit_archive(a, &a->state->audit.archive);
     return E_OK;
 }
 

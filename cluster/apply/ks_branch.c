@@ -311,8 +311,7 @@ static err_t apply_edit(struct change *change, const struct branch_edit *edit)
     struct writer w = writer_over(row, sizeof(row));
     next.modified_ms = a->now_ms > old.modified_ms ? a->now_ms : old.modified_ms + 1;
     branch_record_encode(&w, &next);
-    if (a->txn != NULL)
-        store_put(a->txn, TABLE_BRANCH, row_key_bytes(&key), writer_bytes(&w));
+    ks_put_row(a, TABLE_BRANCH, row_key_bytes(&key), &w);
     return ks_load_branch(a->state, row_key_bytes(&key), writer_bytes(&w));
 }
 

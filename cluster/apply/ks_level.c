@@ -44,18 +44,3 @@ err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_le
         ks_keys_adopt(a, state->groups[i]);
     return state->level <= state->build->level ? E_OK : E_OLD_BUILD;
 }
-
-err_t ks_load_level(struct ks_state *state, struct store_txn *txn)
-{
-    struct row_key key = level_row_key();
-    struct bytes row;
-    err_t err = store_get(txn, TABLE_META, row_key_bytes(&key), &row);
-    if (err == E_NOT_FOUND)
-        return E_OK;
-    if (err == E_OK)
-        err = level_record_decode(&state->level, row) == E_OK ? E_OK : E_CORRUPT;
-    if (err == E_OK && state->level > state->build->level)
-        return E_OLD_BUILD;
-    ks_state_set_limits(state);
-    return err;
-}

@@ -1,346 +1,284 @@
+/* ks_load.c - rebuilds the state in memory from the tables, in the order of storage/tables.def.
+ *
+ * Rows may come from a damaged disk, a snapshot or a backup. Loading fails with E_CORRUPT if a row does not
+ * decode, is stored under a key other than its own, names a missing group or member, or exceeds the bound of
+ * its table. Indexes and running sums are not stored; the loaders rebuild them. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "cluster/apply/ks_apply.h"
 #include "storage/record_copy.h"
 
-struct load {
-    struct ks_state *state;
-    struct group_record *record; /* heap: too much for a stack */
-    err_t err;
-};
-
-static bool stop(struct load *l, err_t err)
+static bool key_matches(struct row_key expected, struct bytes key)
 {
-    l->err = err == E_NO_MEMORY ? err : E_CORRUPT;
-    return false;
+    return bytes_equal(row_key_bytes(&expected), key);
 }
 
-/* A row's key is made of its content: one that lies elsewhere was not written by us. */
-static bool key_fits(struct row_key wanted, struct bytes key)
+static err_t get_row(struct store_txn *txn, enum store_table table, struct row_key key, struct bytes *out)
 {
-    return bytes_equal(row_key_bytes(&wanted), key);
+    return store_get(txn, table, row_key_bytes(&key), out);
 }
 
-/* Rows of a removed group that rests stay where they were. */
-static struct ks_group *owner(struct ks_state *state, uint32_t group_id)
+static err_t allow_missing(err_t err)
+{
+    return err == E_NOT_FOUND ? E_OK : err;
+}
+
+/* Defines fetch_NAME(), which replaces *r with the row that has its key, or returns E_NOT_FOUND. */
+#define ROW(name, table, type, codec, bound, key)                                                            \
+    __attribute__((unused)) static err_t fetch_##name(struct store_txn *txn, type *r)                        \
+    {                                                                                                        \
+        struct bytes value;                                                                                  \
+        err_t err = get_row(txn, TABLE_##table, key, &value);                                                \
+        return err == E_OK && codec##_decode(r, value) != E_OK ? E_CORRUPT : err;                            \
+    }
+#include "storage/tables.def"
+
+/* The level is read before any other row, so that data from a newer release is reported as E_OLD_BUILD and not
+ * as corruption. Level 1 has no row. */
+static err_t load_level(struct ks_state *state, struct store_txn *txn)
+{
+    struct bytes value;
+    err_t err = get_row(txn, TABLE_META, level_row_key(), &value);
+    if (err != E_OK)
+        return allow_missing(err);
+    if (level_record_decode(&state->level, value) != E_OK)
+        return E_CORRUPT;
+    ks_state_set_limits(state);
+    return state->level <= state->build->level ? E_OK : E_OLD_BUILD;
+}
+
+static err_t load_meta(struct ks_state *state, struct store_txn *txn)
+{
+    err_t err = load_level(state, txn);
+    if (err == E_OK)
+        err = fetch_cluster(txn, &state->cluster);
+    state->initialised = err == E_OK;
+    return allow_missing(err);
+}
+
+static err_t load_signing(struct ks_state *state, struct store_txn *txn)
+{
+    err_t err = fetch_signing_key(txn, &state->signing);
+    if (err == E_OK)
+        err = fetch_previous_key(txn, &state->previous_signing);
+    if (err == E_OK && state->previous_signing.version + 1 != state->signing.version)
+        return E_CORRUPT;
+    return allow_missing(err);
+}
+
+static err_t load_ca(struct ks_state *state, struct store_txn *txn)
+{
+    err_t err = fetch_ca_record(txn, &state->ca);
+    if (err == E_OK)
+        err = fetch_ca_rollover(txn, &state->rollover);
+    return allow_missing(err);
+}
+
+static err_t load_psk(struct ks_state *state, struct bytes key, struct bytes value)
+{
+    struct psk_record record;
+    struct ks_psk *psk;
+    if (psk_record_decode(&record, value) != E_OK || !key_matches(psk_row_key(&record.peer), key))
+        return E_CORRUPT;
+    err_t err = ks_psk_add(state, &record.peer, &psk);
+    if (err != E_OK)
+        return err;
+    psk->record = record;
+    ks_put_psk(&(struct ks_apply){.state = state}, psk); /* updates only the sum and the index */
+    return E_OK;
+}
+
+static err_t load_group(struct ks_state *state, const struct group_record *record)
+{
+    struct ks_group *group;
+    err_t err = ks_group_add(state, record->id, &group);
+    if (err != E_OK)
+        return err;
+    group_record_copy(&group->record, record);
+    ks_room_policy(group);
+    return E_OK;
+}
+
+/* Finds the active or removed group that a row belongs to. */
+static struct ks_group *find_owner(struct ks_state *state, uint32_t group_id)
 {
     struct ks_group *group = ks_group_at(state, group_id);
     return group != NULL ? group : ks_resting_at(state, group_id);
 }
 
-static bool load_group(void *context, struct bytes key, struct bytes value)
+static err_t load_keys(struct ks_state *state, const struct keys_record *keys)
 {
-    struct load *l = context;
-    struct ks_group *group = NULL;
-    err_t err = group_record_decode(l->record, value);
-    if (err != E_OK || !key_fits(group_row_key(l->record->id), key))
-        return stop(l, E_CORRUPT);
-    err = ks_group_add(l->state, l->record->id, &group);
+    struct ks_group *group = find_owner(state, keys->group_id);
+    if (group == NULL)
+        return E_CORRUPT;
+    group->has_keys = true;
+    group->keys = *keys;
+    return E_OK;
+}
+
+static err_t load_upstream(struct ks_state *state, const struct upstream_record *upstream)
+{
+    struct ks_group *group = find_owner(state, upstream->group_id);
+    if (group == NULL || upstream->term == 0)
+        return E_CORRUPT;
+    group->upstream = *upstream;
+    return E_OK;
+}
+
+/* Loads the group's latest rekey, and its datagram if the rekey is still in progress. */
+static err_t load_latest_rekey(struct ks_group *group, struct store_txn *txn)
+{
+    struct rekey_record rekey = {.group_id = group->record.id, .seq = group->record.seq};
+    struct bytes push;
+    err_t err = fetch_rekey(txn, &rekey);
     if (err != E_OK)
-        return stop(l, err);
-    group_record_copy(&group->record, l->record);
-    ks_room_policy(group);
-    return true;
+        return allow_missing(err);
+    group->rekey = rekey;
+    err = get_row(txn, TABLE_PUSH, rekey_row_key(group->record.id, group->record.seq), &push);
+    if (err != E_OK)
+        return allow_missing(err);
+    group->push = malloc(push.len);
+    if (group->push == NULL)
+        return E_NO_MEMORY;
+    memcpy(group->push, push.data, push.len);
+    group->push_len = push.len;
+    group->pushing = true;
+    return push.len == rekey.push_len && rekey.done_ms == 0 ? E_OK : E_CORRUPT;
 }
 
-static bool load_rest(void *context, struct bytes key, struct bytes value)
+static err_t load_rekeys(struct ks_state *state, struct store_txn *txn)
 {
-    struct load *l = context;
-    err_t err = group_record_decode(l->record, value);
-    if (err == E_OK && key_fits(group_row_key(l->record->id), key))
-        err = ks_load_rest(l->state, l->record);
-    else
-        err = E_CORRUPT;
-    return err == E_OK || stop(l, err);
+    err_t err = E_OK;
+    for (size_t i = 0; i < state->group_count && err == E_OK; i++)
+        err = load_latest_rekey(state->groups[i], txn);
+    for (size_t i = 0; i < state->policy.resting_count && err == E_OK; i++)
+        err = load_latest_rekey(state->policy.resting[i], txn);
+    return err;
 }
 
-static bool load_revision(void *context, struct bytes key, struct bytes value)
+static err_t load_member(struct ks_state *state, struct bytes key, struct bytes value)
 {
-    struct load *l = context;
-    err_t err = ks_load_revision(l->state, key, value);
-    return err == E_OK || stop(l, err);
-}
-
-static bool load_part(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    err_t err = ks_load_part(l->state, key, value);
-    return err == E_OK || stop(l, err);
-}
-
-static bool load_file(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    err_t err = ks_load_file(l->state, key, value);
-    return err == E_OK || stop(l, err);
-}
-
-static bool load_member(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
     struct member_record record;
     struct x509_path path;
     err_t err = member_record_decode_path(&record, &path, value);
-    struct ks_group *group = err == E_OK ? owner(l->state, record.group_id) : NULL;
-    if (group == NULL || !key_fits(member_row_key(record.group_id, &record.identity), key))
-        return stop(l, E_CORRUPT);
+    struct ks_group *group = err == E_OK ? find_owner(state, record.group_id) : NULL;
+    if (group == NULL || !key_matches(member_row_key(record.group_id, &record.identity), key))
+        return E_CORRUPT;
     struct ks_member *member = ks_member_new(&record);
     if (member == NULL)
-        return stop(l, E_NO_MEMORY);
+        return E_NO_MEMORY;
     err = ks_member_set_path(member, member_cert_path(&record));
     if (err == E_OK && record.quarantined_ms != 0)
         err = ks_member_quarantine(member, record.quarantined_ms, record.quarantine);
     if (err == E_OK)
         err = map_insert(&group->members, ks_member_key(member), member);
-    if (err == E_OK) {
-        ks_room_member(group, member, 1);
-        ks_put_member(&(struct ks_apply){.state = l->state}, group, member);
-        return true;
+    if (err != E_OK) {
+        ks_member_free(member);
+        return err;
     }
-    ks_member_free(member);
-    return stop(l, err);
-}
-
-static bool load_told(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    struct told_record row;
-    err_t err = told_record_decode(&row, value);
-    struct ks_group *group = err == E_OK ? owner(l->state, row.group_id) : NULL;
-    struct ks_member *member = group != NULL ? map_find(&group->members, key) : NULL;
-    if (member == NULL || !key_fits(member_row_key(row.group_id, &row.identity), key))
-        return stop(l, E_CORRUPT);
-    ks_room_member(group, member, -1);
-    err = ks_member_tell(member, &row.told);
     ks_room_member(group, member, 1);
-    ks_put_told(&(struct ks_apply){.state = l->state}, group, member);
-    return err == E_OK || stop(l, err);
-}
-
-static bool load_psk(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    struct psk_record record;
-    struct ks_psk *psk;
-    if (psk_record_decode(&record, value) != E_OK || !key_fits(psk_row_key(&record.peer), key))
-        return stop(l, E_CORRUPT);
-    err_t err = ks_psk_add(l->state, &record.peer, &psk);
-    if (err != E_OK)
-        return stop(l, err);
-    psk->record = record;
-    ks_put_psk(&(struct ks_apply){.state = l->state}, psk);
-    return true;
-}
-
-static bool load_node(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    struct node_record node;
-    err_t err = node_record_decode(&node, value);
-    if (err == E_OK && key_fits(node_row_key(node.id), key))
-        err = ks_load_node(l->state, &node);
-    else
-        err = E_CORRUPT;
-    return err == E_OK || stop(l, err);
-}
-
-static bool load_anchor(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    struct anchor_record anchor;
-    err_t err = anchor_record_decode(&anchor, value);
-    if (err == E_OK && key_fits(anchor_row_key(anchor.name), key))
-        err = ks_load_anchor(l->state, &anchor);
-    else
-        err = E_CORRUPT;
-    return err == E_OK || stop(l, err);
-}
-
-static bool load_keys(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    struct keys_record keys;
-    err_t err = keys_record_decode(&keys, value);
-    struct ks_group *group = err == E_OK ? owner(l->state, keys.group_id) : NULL;
-    if (group == NULL || !key_fits(group_row_key(keys.group_id), key))
-        return stop(l, E_CORRUPT);
-    group->has_keys = true;
-    group->keys = keys;
-    return true;
-}
-
-static bool load_upstream(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    struct upstream_record upstream;
-    err_t err = upstream_record_decode(&upstream, value);
-    struct ks_group *group = err == E_OK ? owner(l->state, upstream.group_id) : NULL;
-    if (group == NULL || upstream.term == 0 || !key_fits(group_row_key(upstream.group_id), key))
-        return stop(l, E_CORRUPT);
-    group->upstream = upstream;
-    return true;
-}
-
-static bool load_barred(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    struct barred_record barred;
-    err_t err = barred_record_decode(&barred, value);
-    if (err == E_OK && key_fits(member_row_key(barred.group_id, &barred.identity), key))
-        err = ks_load_barred(l->state, &barred);
-    else
-        err = E_CORRUPT;
-    return err == E_OK || stop(l, err);
-}
-
-static bool load_branch(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    err_t err = ks_load_branch(l->state, key, value);
-    return err == E_OK || stop(l, err);
-}
-
-static bool load_token(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    struct join_record token;
-    err_t err = join_record_decode(&token, value);
-    if (err == E_OK && key_fits(node_row_key(token.id), key))
-        err = ks_load_token(l->state, &token);
-    else
-        err = E_CORRUPT;
-    return err == E_OK || stop(l, err);
-}
-
-static bool load_access(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    struct access_token token;
-    err_t err = access_record_decode(&token, value);
-    if (err == E_OK && key_fits(node_row_key(token.hash), key))
-        err = ks_load_access(l->state, &token);
-    else
-        err = E_CORRUPT;
-    return err == E_OK || stop(l, err);
-}
-
-static bool load_audit(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    err_t err = ks_load_audit(l->state, key, value);
-    return err == E_OK || stop(l, err);
-}
-
-static bool load_left(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    err_t err = ks_load_left(l->state, key, value);
-    return err == E_OK || stop(l, err);
-}
-
-static bool load_operation(void *context, struct bytes key, struct bytes value)
-{
-    struct load *l = context;
-    err_t err = ks_load_operation(l->state, key, value);
-    return err == E_OK || stop(l, err);
-}
-
-/* Rows of before previous keys were kept have none. */
-static err_t load_previous(struct ks_state *state, struct store_txn *txn)
-{
-    struct row_key key = previous_row_key();
-    struct bytes value;
-    err_t err = store_get(txn, TABLE_SIGNING, row_key_bytes(&key), &value);
-    if (err != E_OK)
-        return err == E_NOT_FOUND ? E_OK : err;
-    err = signing_record_decode(&state->previous_signing, value);
-    return err == E_OK && state->previous_signing.version + 1 == state->signing.version ? E_OK : E_CORRUPT;
-}
-
-static err_t load_singles(struct ks_state *state, struct store_txn *txn)
-{
-    struct row_key key = single_row_key();
-    struct bytes value;
-    err_t err = store_get(txn, TABLE_META, row_key_bytes(&key), &value);
-    if (err == E_OK) {
-        state->initialised = true;
-        err = cluster_record_decode(&state->cluster, value) == E_OK ? E_OK : E_CORRUPT;
-    }
-    if (err != E_OK && err != E_NOT_FOUND)
-        return err;
-    err = store_get(txn, TABLE_SIGNING, row_key_bytes(&key), &value);
-    if (err == E_OK)
-        err = signing_record_decode(&state->signing, value) == E_OK ? E_OK : E_CORRUPT;
-    if (err == E_OK)
-        err = load_previous(state, txn);
-    if (err != E_OK && err != E_NOT_FOUND)
-        return err;
-    err = store_get(txn, TABLE_CA, row_key_bytes(&key), &value);
-    if (err == E_OK)
-        err = ca_record_decode(&state->ca, value) == E_OK ? E_OK : E_CORRUPT;
-    if (err == E_OK)
-        err = ca_rollover_get(txn, &state->rollover);
-    return err == E_NOT_FOUND ? E_OK : err;
-}
-
-/* The last rekey of the group, and its datagram when it is still going on. */
-static err_t load_rekey(struct ks_group *group, struct store_txn *txn)
-{
-    struct row_key key = rekey_row_key(group->record.id, group->record.seq);
-    struct bytes value;
-    err_t err = store_get(txn, TABLE_REKEY, row_key_bytes(&key), &value);
-    if (err != E_OK)
-        return err == E_NOT_FOUND ? E_OK : err;
-    if (rekey_record_decode(&group->rekey, value) != E_OK)
-        return E_CORRUPT;
-    err = store_get(txn, TABLE_PUSH, row_key_bytes(&key), &value);
-    if (err != E_OK)
-        return err == E_NOT_FOUND ? E_OK : err;
-    group->push = malloc(value.len);
-    if (group->push == NULL)
-        return E_NO_MEMORY;
-    memcpy(group->push, value.data, value.len);
-    group->push_len = value.len;
-    group->pushing = true;
-    return value.len == group->rekey.push_len && group->rekey.done_ms == 0 ? E_OK : E_CORRUPT;
-}
-
-static err_t load_rows(struct load *l, struct store_txn *txn)
-{
-    static const struct {
-        enum store_table table;
-        store_row_fn row;
-    } tables[] = {
-        {TABLE_GROUP, load_group},       {TABLE_REST, load_rest},         {TABLE_KEYS, load_keys},
-        {TABLE_UPSTREAM, load_upstream}, {TABLE_MEMBER, load_member},     {TABLE_TOLD, load_told},
-        {TABLE_PSK, load_psk},           {TABLE_NODE, load_node},         {TABLE_TOKEN, load_token},
-        {TABLE_ANCHOR, load_anchor},     {TABLE_REVISION, load_revision}, {TABLE_PART, load_part},
-        {TABLE_FILE, load_file},         {TABLE_BARRED, load_barred},     {TABLE_BRANCH, load_branch},
-        {TABLE_ACCESS, load_access},     {TABLE_AUDIT, load_audit},       {TABLE_OPERATION, load_operation},
-        {TABLE_LEFT, load_left}};
-    for (size_t i = 0; i < ARRAY_LEN(tables); i++) {
-        err_t err = store_each(txn, tables[i].table, (struct bytes){0}, tables[i].row, l);
-        if (err == E_OK)
-            err = l->err;
-        if (err != E_OK)
-            return err;
-    }
+    ks_put_member(&(struct ks_apply){.state = state}, group, member); /* updates only the sum */
     return E_OK;
 }
 
+static err_t load_report(struct ks_state *state, struct bytes key, struct bytes value)
+{
+    struct told_record report;
+    err_t err = told_record_decode(&report, value);
+    struct ks_group *group = err == E_OK ? find_owner(state, report.group_id) : NULL;
+    struct ks_member *member = group != NULL ? map_find(&group->members, key) : NULL;
+    if (member == NULL || !key_matches(member_row_key(report.group_id, &report.identity), key))
+        return E_CORRUPT;
+    ks_room_member(group, member, -1);
+    err = ks_member_tell(member, &report.told);
+    ks_room_member(group, member, 1);
+    ks_put_report(&(struct ks_apply){.state = state}, group, member); /* updates only the sum */
+    return err;
+}
+
+/* A pass over all rows of one table. */
+struct scan {
+    struct ks_state *state;
+    err_t (*load_row)(struct ks_state *state, struct bytes key, struct bytes value); /* for LOAD_ROWS */
+    void *record; /* the decoded row; on the heap, because a group record is too large for the stack */
+    err_t err;
+};
+
+static bool visit_row(void *context, struct bytes key, struct bytes value)
+{
+    struct scan *scan = context;
+    scan->err = scan->load_row(scan->state, key, value);
+    return scan->err == E_OK;
+}
+
+/* If a loader rejects a row for any reason but lack of memory, the table is corrupt. */
+static err_t scan_table(struct store_txn *txn, enum store_table table, store_row_fn visit, struct scan scan)
+{
+    err_t err = store_each(txn, table, (struct bytes){0}, visit, &scan);
+    free(scan.record);
+    if (err != E_OK)
+        return err;
+    return scan.err == E_OK || scan.err == E_NO_MEMORY ? scan.err : E_CORRUPT;
+}
+
+/* Defines decode_NAME(), which decodes a row into scan->record and checks its key. */
+#define ROW(name, table, type, codec, bound, own_key)                                                        \
+    __attribute__((unused)) static const type *decode_##name(struct scan *scan, struct bytes key,            \
+                                                             struct bytes value)                             \
+    {                                                                                                        \
+        type *r = scan->record = scan->record != NULL ? scan->record : calloc(1, sizeof(*r));                \
+        if (r != NULL && codec##_decode(r, value) == E_OK && key_matches(own_key, key))                      \
+            return r;                                                                                        \
+        scan->err = r == NULL ? E_NO_MEMORY : E_CORRUPT;                                                     \
+        return NULL;                                                                                         \
+    }
+#include "storage/tables.def"
+
+/* Defines visit_NAME() for each table with the rule LOAD_RECORDS or LOAD_ARRAY. */
+#define LOAD_RECORDS(name, load)                                                                             \
+    static bool visit_##name(void *context, struct bytes key, struct bytes value)                            \
+    {                                                                                                        \
+        struct scan *scan = context;                                                                         \
+        __auto_type record = decode_##name(scan, key, value);                                                \
+        if (record != NULL)                                                                                  \
+            scan->err = load(scan->state, record);                                                           \
+        return scan->err == E_OK;                                                                            \
+    }
+#define LOAD_ARRAY(name, array, count)                                                                       \
+    static bool visit_##name(void *context, struct bytes key, struct bytes value)                            \
+    {                                                                                                        \
+        struct scan *scan = context;                                                                         \
+        struct ks_state *state = scan->state;                                                                \
+        __auto_type record = decode_##name(scan, key, value);                                                \
+        if (record != NULL && (count) < ARRAY_LEN(array))                                                    \
+            (array)[(count)++] = *record;                                                                    \
+        else if (record != NULL)                                                                             \
+            scan->err = E_FULL;                                                                              \
+        return scan->err == E_OK;                                                                            \
+    }
+#define LOAD_ROWS(load)
+#define LOAD_BY_KEY(load)
+#define LOADED_WITH(other)
+#define TABLE(id, name, number, level, load, hash) load
+#include "storage/tables.def"
+
+/* The loading rules. TABLE pastes their prefix on, so a missing or unknown rule does not compile. */
+#define RULE_LOAD_RECORDS(name, load) scan_table(txn, table, visit_##name, (struct scan){.state = state})
+#define RULE_LOAD_ARRAY(name, array, count)                                                                  \
+    scan_table(txn, table, visit_##name, (struct scan){.state = state})
+#define RULE_LOAD_ROWS(load) scan_table(txn, table, visit_row, (struct scan){state, .load_row = load})
+#define RULE_LOAD_BY_KEY(load) load(state, txn)
+#define RULE_LOADED_WITH(other) ((void)TABLE_##other, E_OK)
+
 err_t ks_state_load(struct ks_state *state, struct store_txn *txn)
 {
-    struct load l = {.state = state, .record = calloc(1, sizeof(*l.record))};
-    err_t err = l.record != NULL ? ks_load_level(state, txn) : E_NO_MEMORY;
-    if (err == E_OK)
-        err = load_singles(state, txn);
-    if (err == E_OK)
-        err = load_rows(&l, txn);
-    for (size_t i = 0; i < state->group_count && err == E_OK; i++)
-        err = load_rekey(state->groups[i], txn);
-    for (size_t i = 0; i < state->policy.resting_count && err == E_OK; i++)
-        err = load_rekey(state->policy.resting[i], txn);
-    free(l.record);
+    err_t err = E_OK;
+#define TABLE(id, name, number, level, load, hash)                                                           \
+    if (err == E_OK) {                                                                                       \
+        __attribute__((unused)) const enum store_table table = TABLE_##id;                                   \
+        err = RULE_##load;                                                                                   \
+    }
+#include "storage/tables.def"
     return err;
 }

@@ -26,6 +26,6 @@ err_t ks_apply_member_report(struct ks_apply *a, const struct cmd_member_report 
     if (err != E_OK)
         return err;
     a->result->member = member;
-    ks_put_told(a, group, member);
+    ks_put_report(a, group, member);
     return E_OK;
 }

@@ -82,7 +82,7 @@ static void put_part(struct ks_apply *a, const struct ks_part *part)
     write_u64(&w, part->time_ms);
     write_bytes(&w, (struct bytes){part->blob, part->len});
     struct row_key key = policy_part_row_key(part->act_id, part->index);
-    store_put(a->txn, TABLE_PART, row_key_bytes(&key), writer_bytes(&w));
+    ks_put_row(a, TABLE_PART, row_key_bytes(&key), &w);
     free(row);
 }
 

@@ -21,18 +21,10 @@ static uint64_t last_key_ms(const struct group_record *r)
 
 void ks_put_rest(const struct ks_apply *a, const struct ks_group *group)
 {
-    if (a->txn == NULL)
-        return;
-    uint8_t buf[RECORD_LEN_MAX];
-    struct writer w = writer_over(buf, sizeof(buf));
-    group_record_encode(&w, &group->record);
     struct row_key key = group_row_key(group->record.id);
-    ks_put_group(a, group); /* for the rows beside */
+    ks_put_group(a, group); /* for its rows in the other tables */
     ks_drop(a, TABLE_GROUP, &key);
-    if (writer_end(&w) == E_OK)
-        store_put(a->txn, TABLE_REST, row_key_bytes(&key), writer_bytes(&w));
-    else
-        store_fail(a->txn, E_LIMIT);
+    ks_put_removed_group(a, &group->record);
 }
 
 static struct ks_barred *next_barred(const struct ks_state *state, uint32_t group_id, size_t *at)

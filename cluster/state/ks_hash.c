@@ -1,31 +1,57 @@
+/* ks_hash.c - the hash by which key servers compare their replicated state.
+ *
+ * The hash is a chain over items, digest = SHA-256(digest | item), in the order of storage/tables.def. An item
+ * is usually an encoded record. It is computed from memory, so it also shows whether a loaded state equals
+ * the one that was written.
+ *
+ * Releases must agree on the hash during a rolling upgrade. A table therefore adds nothing below its cluster
+ * level, and a record that was introduced later than its table adds nothing until it is first set.
+ *
+ * Hashing every member, pre-shared key and branch would stall the event loop in a large cluster. From
+ * LARGE_GROUP_LEVEL on, ks_state_digest() represents each of these tables by its size and the sum of its row
+ * checksums, which every write and deletion keeps current. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "cluster/state/ks_write.h"
 #include "proto/crypto/prf.h"
 
-/* The state's digest is a chain: digest = SHA-256(digest | row), row after row in the order of their keys. */
 struct chain {
-    uint8_t digest[32];
-    bool summed; /* The large tables are represented by the sums of their checksums. */
+    const struct ks_state *state;
+    bool summed; /* Use the running sums of the large tables. */
     err_t err;
+    uint8_t digest[32];
+    struct writer item; /* The next item is encoded here, then passed to add_item(). */
 };
 
-static void add(struct chain *chain, struct bytes row)
+static void add_bytes(struct chain *chain, struct bytes item)
 {
-    struct bytes parts[] = {BYTES_OF(chain->digest), row};
+    struct bytes parts[] = {BYTES_OF(chain->digest), item};
     if (chain->err == E_OK)
         chain->err = hash_parts(HASH_SHA256, parts, ARRAY_LEN(parts), chain->digest);
 }
 
-static void add_sum(struct chain *chain, const struct map *table, uint64_t sum)
+static void add_item(struct chain *chain)
 {
-    uint8_t buf[16];
-    struct writer w = writer_over(buf, sizeof(buf));
-    write_u64(&w, table->count);
-    write_u64(&w, sum);
-    add(chain, writer_bytes(&w));
+    add_bytes(chain, writer_bytes(&chain->item));
+    chain->item = writer_over(chain->item.buf, chain->item.cap);
 }
+
+static void add_pair(struct chain *chain, uint64_t first, uint64_t second)
+{
+    write_u64(&chain->item, first);
+    write_u64(&chain->item, second);
+    add_item(chain);
+}
+
+/* Defines add_NAME() for every kind of record. */
+#define ROW(name, table, type, codec, bound, key)                                                            \
+    __attribute__((unused)) static void add_##name(struct chain *chain, const type *r)                       \
+    {                                                                                                        \
+        codec##_encode(&chain->item, r);                                                                     \
+        add_item(chain);                                                                                     \
+    }
+#include "storage/tables.def"
 
 static int by_key(const void *a, const void *b)
 {
@@ -34,251 +60,196 @@ static int by_key(const void *a, const void *b)
     return order != 0 ? order : (x.len > y.len) - (x.len < y.len);
 }
 
-/* The entries of a map (map.h: a slot with a value) in the order of their keys, and one without a value behind them; heap. */
-static err_t sorted(const struct map *map, struct map_slot **out)
+/* Each server seeds its maps differently, so the entries must be sorted. */
+static void add_map(struct chain *chain, const struct map *map, void (*add)(struct chain *, const void *))
 {
-    *out = calloc(map->count + 1, sizeof(**out));
-    if (*out == NULL)
-        return E_NO_MEMORY;
+    struct map_slot *sorted = calloc(map->count + 1, sizeof(*sorted));
+    if (sorted == NULL) {
+        chain->err = E_NO_MEMORY;
+        return;
+    }
     size_t count = 0;
     for (size_t i = 0; i < map->cap; i++)
         if (map->slots[i].value != NULL)
-            (*out)[count++] = map->slots[i];
-    qsort(*out, count, sizeof(**out), by_key);
-    return E_OK;
+            sorted[count++] = map->slots[i];
+    qsort(sorted, count, sizeof(*sorted), by_key);
+    for (size_t i = 0; i < count; i++)
+        add(chain, sorted[i].value);
+    free(sorted);
 }
 
-static void add_members(struct chain *chain, const struct ks_group *group)
+static void add_member(struct chain *chain, const void *value)
 {
-    struct map_slot *members;
-    chain->err = chain->err == E_OK ? sorted(&group->members, &members) : chain->err;
-    if (chain->err != E_OK)
+    const struct ks_member *member = value;
+    member_record_encode(&chain->item, &member->record);
+    add_item(chain);
+    if (member->told == NULL)
         return;
-    for (size_t i = 0; members[i].value != NULL; i++) {
-        uint8_t buf[MEMBER_ROW_MAX];
-        struct writer w = writer_over(buf, sizeof(buf));
-        const struct ks_member *member = members[i].value;
-        member_record_encode(&w, &member->record);
-        add(chain, writer_bytes(&w));
-        if (member->told == NULL)
-            continue; /* as before there was any such word */
-        w = writer_over(buf, sizeof(buf));
-        write_u64(&w, member->told->since_ms);
-        told_encode(&w, member->told);
-        add(chain, writer_bytes(&w));
-    }
-    free(members);
+    write_u64(&chain->item, member->told->since_ms);
+    told_encode(&chain->item, member->told);
+    add_item(chain);
 }
 
-static void add_group(struct chain *chain, const struct ks_group *group)
+static void add_psk(struct chain *chain, const void *value)
 {
-    uint8_t buf[RECORD_LEN_MAX];
-    struct writer w = writer_over(buf, sizeof(buf));
-    group_record_encode(&w, &group->record);
-    add(chain, writer_bytes(&w));
-    if (group->has_keys) {
-        w = writer_over(buf, sizeof(buf));
-        keys_record_encode(&w, &group->keys);
-        add(chain, writer_bytes(&w));
-    }
-    if (group->upstream.term != 0) {
-        w = writer_over(buf, sizeof(buf));
-        upstream_record_encode(&w, &group->upstream);
-        add(chain, writer_bytes(&w));
-    }
-    w = writer_over(buf, sizeof(buf));
-    rekey_record_encode(&w, &group->rekey);
-    add(chain, writer_bytes(&w));
-    add(chain, (struct bytes){group->push, group->push_len});
-    if (chain->summed)
-        add_sum(chain, &group->members, group->member_sum);
-    else
-        add_members(chain, group);
+    psk_record_encode(&chain->item, &((const struct ks_psk *)value)->record);
+    add_item(chain);
 }
 
-static void add_psks(struct chain *chain, const struct ks_state *state)
+static void add_bar(struct chain *chain, const void *value)
 {
-    struct map_slot *psks;
-    chain->err = chain->err == E_OK ? sorted(&state->psks, &psks) : chain->err;
-    if (chain->err != E_OK)
+    add_barred(chain, &((const struct ks_barred *)value)->record);
+}
+
+static void add_branch(struct chain *chain, const void *value)
+{
+    add_bytes(chain, ((const struct ks_branch *)value)->row);
+}
+
+static void add_push(struct chain *chain, const struct ks_group *group)
+{
+    add_bytes(chain, (struct bytes){group->push, group->push_len});
+}
+
+static void add_meta(struct chain *chain, const struct ks_state *state)
+{
+    add_cluster(chain, &state->cluster);
+    if (state->level == 1)
         return;
-    for (size_t i = 0; psks[i].value != NULL; i++) {
-        uint8_t buf[sizeof(struct psk_record) + 64];
-        struct writer w = writer_over(buf, sizeof(buf));
-        psk_record_encode(&w, &((const struct ks_psk *)psks[i].value)->record);
-        add(chain, writer_bytes(&w));
-    }
-    free(psks);
+    level_record_encode(&chain->item, state->level);
+    add_item(chain);
 }
 
-/* None: nothing, as before there were any. */
-static void add_barred(struct chain *chain, const struct ks_state *state)
+static void add_signing(struct chain *chain, const struct ks_state *state)
 {
-    struct map_slot *barred;
-    chain->err = chain->err == E_OK ? sorted(&state->barred, &barred) : chain->err;
-    if (chain->err != E_OK)
-        return;
-    for (size_t i = 0; barred[i].value != NULL; i++) {
-        uint8_t buf[MEMBER_ROW_MAX];
-        struct writer w = writer_over(buf, sizeof(buf));
-        barred_record_encode(&w, &((const struct ks_barred *)barred[i].value)->record);
-        add(chain, writer_bytes(&w));
-    }
-    free(barred);
+    add_signing_key(chain, &state->signing);
+    if (state->previous_signing.version != 0)
+        add_previous_key(chain, &state->previous_signing);
 }
 
-static void add_branches(struct chain *chain, const struct ks_state *state)
+static void add_ca(struct chain *chain, const struct ks_state *state)
 {
-    struct map_slot *branches;
-    chain->err = chain->err == E_OK ? sorted(&state->branches, &branches) : chain->err;
-    if (chain->err != E_OK)
-        return;
-    for (size_t i = 0; branches[i].value != NULL; i++)
-        add(chain, ((const struct ks_branch *)branches[i].value)->row);
-    free(branches);
+    add_ca_record(chain, &state->ca);
+    if (state->rollover.step != 0)
+        add_ca_rollover(chain, &state->rollover);
 }
 
-static void add_cluster(struct chain *chain, const struct ks_state *state)
-{
-    uint8_t buf[sizeof(struct ca_rollover) + 64];
-    struct writer w = writer_over(buf, sizeof(buf));
-    ca_record_encode(&w, &state->ca);
-    add(chain, writer_bytes(&w));
-    if (state->rollover.step != 0) {
-        w = writer_over(buf, sizeof(buf));
-        ca_rollover_encode(&w, &state->rollover);
-        add(chain, writer_bytes(&w));
-    }
-    for (size_t i = 0; i < state->node_count; i++) {
-        w = writer_over(buf, sizeof(buf));
-        node_record_encode(&w, &state->nodes[i]);
-        add(chain, writer_bytes(&w));
-    }
-    for (size_t i = 0; i < state->token_count; i++) {
-        w = writer_over(buf, sizeof(buf));
-        join_record_encode(&w, &state->tokens[i]);
-        add(chain, writer_bytes(&w));
-    }
-}
-
-/* Each as its certificate, its list and the rest of the row: no buffer for all of it. */
+/* The certificate and the CRL are separate items, because a CRL can exceed the item buffer. */
 static void add_anchors(struct chain *chain, const struct ks_state *state)
 {
     for (size_t i = 0; i < state->anchor_count; i++) {
-        uint8_t buf[512];
-        struct writer w = writer_over(buf, sizeof(buf));
-        struct anchor_record row = state->anchors[i]->record;
-        add(chain, row.cert);
-        add(chain, row.crl);
-        row.cert = row.crl = (struct bytes){0};
-        anchor_record_encode(&w, &row);
-        add(chain, writer_bytes(&w));
+        struct anchor_record anchor = state->anchors[i]->record;
+        add_bytes(chain, anchor.cert);
+        add_bytes(chain, anchor.crl);
+        anchor.cert = anchor.crl = (struct bytes){0};
+        add_anchor(chain, &anchor);
     }
 }
 
-/* Nothing of a state that has no history: it hashes as it did before there was any. */
-static void add_history(struct chain *chain, const struct ks_policy *policy)
+/* A revision's contents are only in the store, so the checksum of its row stands for them. */
+static void add_revisions(struct chain *chain, const struct ks_policy *policy)
 {
-    uint8_t buf[512];
-    struct writer w = writer_over(buf, sizeof(buf));
-    write_u64(&w, policy->last);
-    write_u32(&w, policy->seq_floor);
-    signing_kind_encode(&w, &policy->signing);
-    if (policy->last != 0 || policy->seq_floor != 0)
-        add(chain, writer_bytes(&w));
-    for (size_t i = 0; i < policy->revision_count; i++) {
-        w = writer_over(buf, sizeof(buf));
-        write_u64(&w, policy->revisions[i].number);
-        write_u64(&w, policy->revisions[i].mark);
-        add(chain, writer_bytes(&w));
+    if (policy->last != 0 || policy->seq_floor != 0) {
+        ks_revision_head_encode(&chain->item, policy);
+        add_item(chain);
     }
+    for (size_t i = 0; i < policy->revision_count; i++)
+        add_pair(chain, policy->revisions[i].number, policy->revisions[i].mark);
+}
+
+static void add_parts(struct chain *chain, const struct ks_policy *policy)
+{
     for (const struct ks_part *part = policy->parts; part != NULL; part = part->next) {
-        w = writer_over(buf, sizeof(buf));
-        write_bytes(&w, BYTES_OF(part->act_id));
-        write_u16(&w, part->index);
-        write_u64(&w, part->time_ms);
-        add(chain, writer_bytes(&w));
-        add(chain, (struct bytes){part->blob, part->len});
+        write_bytes(&chain->item, BYTES_OF(part->act_id));
+        write_u16(&chain->item, part->index);
+        write_u64(&chain->item, part->time_ms);
+        add_item(chain);
+        add_bytes(chain, (struct bytes){part->blob, part->len});
     }
+}
+
+/* The policy fingerprint is a separate item, because it can exceed the item buffer. */
+static void add_files(struct chain *chain, const struct ks_policy *policy)
+{
     for (size_t i = 0; i < policy->file_count; i++) {
         struct policy_file file = *policy->files[i];
-        add(chain, file.print);
+        add_bytes(chain, file.print);
         file.print = (struct bytes){0};
-        w = writer_over(buf, sizeof(buf));
-        policy_file_record_encode(&w, &file);
-        add(chain, writer_bytes(&w));
+        add_file(chain, &file);
     }
-    for (size_t i = 0; i < policy->resting_count; i++)
-        add_group(chain, policy->resting[i]);
 }
 
-/* Likewise. The hash of the last record speaks for all of the trail. */
-static void add_access(struct chain *chain, const struct ks_state *state)
+/* Each audit record contains the hash of its predecessor, so the hash of the last one covers the log. */
+static void add_audit_log(struct chain *chain, const struct ks_audit *audit)
 {
-    uint8_t buf[ACCESS_ROW_MAX];
-    for (size_t i = 0; i < state->access_count; i++) {
-        struct writer w = writer_over(buf, sizeof(buf));
-        access_record_encode(&w, &state->access[i]);
-        add(chain, writer_bytes(&w));
+    if (audit->last == 0)
+        return;
+    write_u64(&chain->item, audit->first);
+    write_u64(&chain->item, audit->last);
+    write_bytes(&chain->item, BYTES_OF(audit->hash));
+    if (audit->archive.days != 0)
+        audit_archive_encode(&chain->item, &audit->archive);
+    add_item(chain);
+}
+
+/* Only the range of row numbers is in memory, so the rows themselves are not compared. */
+static void add_former_members(struct chain *chain, const struct ks_left *left)
+{
+    if (left->last != 0)
+        add_pair(chain, left->first, left->last);
+}
+
+static void add_operations(struct chain *chain, const struct ks_state *state)
+{
+    for (size_t i = 0; i < state->operation_count; i++)
+        add_operation(chain, state->operations[i]);
+}
+
+/* The hashing rules. APPLY_RULE pastes their prefix on, so a missing or unknown rule does not compile. */
+#define RULE_HASH_RECORD(name, record, condition) ((condition) ? add_##name(chain, &(record)) : (void)0)
+#define RULE_HASH_ARRAY(name, array, count)                                                                  \
+    for (size_t i = 0; i < (count); i++) {                                                                   \
+        add_##name(chain, &(array)[i]);                                                                      \
     }
-    struct writer w = writer_over(buf, sizeof(buf));
-    write_u64(&w, state->audit.first);
-    write_u64(&w, state->audit.last);
-    write_bytes(&w, BYTES_OF(state->audit.hash));
-    if (state->audit.archive.days != 0)
-        audit_archive_encode(&w, &state->audit.archive);
-    if (state->audit.last != 0)
-        add(chain, writer_bytes(&w));
-    w = writer_over(buf, sizeof(buf));
-    write_u64(&w, state->left.first);
-    write_u64(&w, state->left.last);
-    if (state->left.last != 0)
-        add(chain, writer_bytes(&w));
-    for (size_t i = 0; i < state->operation_count; i++) {
-        uint8_t row[OPERATION_ROW_MAX];
-        w = writer_over(row, sizeof(row));
-        operation_record_encode(&w, state->operations[i]);
-        add(chain, writer_bytes(&w));
+#define RULE_HASH_MAP(map, add) add_map(chain, &(map), add)
+#define RULE_HASH_SUMMED(map, sum, add)                                                                      \
+    (chain->summed ? add_pair(chain, (map).count, sum) : add_map(chain, &(map), add))
+#define RULE_HASH_WITH(add, argument) add(chain, argument)
+#define RULE_HASHED_WITH(table) (void)TABLE_##table
+#define RULE_NOT_HASHED(reason) _Static_assert(sizeof(reason "") > 1, "state why the table is not hashed")
+#define APPLY_RULE(id, name, number, since, load, hash)                                                      \
+    if (chain->state->level >= (since)) {                                                                    \
+        RULE_##hash;                                                                                         \
     }
+
+static void add_group(struct chain *chain, const struct ks_group *group)
+{
+    add_group_record(chain, &group->record);
+#define GROUP_TABLE APPLY_RULE
+#include "storage/tables.def"
+}
+
+static void add_active_groups(struct chain *chain, const struct ks_state *state)
+{
+    for (size_t i = 0; i < state->group_count; i++)
+        add_group(chain, state->groups[i]);
+}
+
+static void add_removed_groups(struct chain *chain, const struct ks_state *state)
+{
+    for (size_t i = 0; i < state->policy.resting_count; i++)
+        add_group(chain, state->policy.resting[i]);
 }
 
 static err_t hash_state(const struct ks_state *state, bool summed, uint8_t out[32])
 {
-    struct chain chain = {.summed = summed};
-    uint8_t buf[sizeof(struct signing_record) + 64];
-    struct writer w = writer_over(buf, sizeof(buf));
-    cluster_record_encode(&w, &state->cluster);
-    add(&chain, writer_bytes(&w));
-    if (state->level > 1) {
-        w = writer_over(buf, sizeof(buf));
-        level_record_encode(&w, state->level);
-        add(&chain, writer_bytes(&w));
-    }
-    w = writer_over(buf, sizeof(buf));
-    signing_record_encode(&w, &state->signing);
-    add(&chain, writer_bytes(&w));
-    if (state->previous_signing.version != 0) {
-        w = writer_over(buf, sizeof(buf));
-        signing_record_encode(&w, &state->previous_signing);
-        add(&chain, writer_bytes(&w));
-    }
-    for (size_t i = 0; i < state->group_count; i++)
-        add_group(&chain, state->groups[i]);
-    if (summed)
-        add_sum(&chain, &state->psks, state->psk_sum);
-    else
-        add_psks(&chain, state);
-    add_cluster(&chain, state);
-    add_anchors(&chain, state);
-    add_history(&chain, &state->policy);
-    add_barred(&chain, state);
-    if (summed)
-        add_sum(&chain, &state->branches, state->branch_sum);
-    else
-        add_branches(&chain, state);
-    add_access(&chain, state);
-    memcpy(out, chain.digest, sizeof(chain.digest));
-    return chain.err;
+    uint8_t buf[RECORD_LEN_MAX];
+    struct chain *chain = &(struct chain){state, summed, .item = writer_over(buf, sizeof(buf))};
+#define TABLE APPLY_RULE
+#define GROUP_TABLE(...)
+#include "storage/tables.def"
+    memcpy(out, chain->digest, sizeof(chain->digest));
+    return chain->err;
 }
 
 err_t ks_state_hash(const struct ks_state *state, uint8_t out[32])

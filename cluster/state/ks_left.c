@@ -7,12 +7,7 @@
 static void put(const struct ks_apply *a, uint64_t number, const struct writer *w)
 {
     struct row_key key = audit_row_key(number);
-    if (a->txn == NULL)
-        return;
-    if (writer_end(w) == E_OK)
-        store_put(a->txn, TABLE_LEFT, row_key_bytes(&key), writer_bytes(w));
-    else
-        store_fail(a->txn, E_LIMIT);
+    ks_put_row(a, TABLE_LEFT, row_key_bytes(&key), w);
 }
 
 void ks_left_since(struct ks_apply *a, uint64_t since_ms)

@@ -258,19 +258,3 @@ err_t ks_apply_join_token_used(struct ks_apply *a, const struct cmd_join_token_u
     ks_put_token(a, &a->state->tokens[at]);
     return E_OK;
 }
-
-err_t ks_load_node(struct ks_state *state, const struct node_record *node)
-{
-    if (state->node_count == KS_NODE_MAX)
-        return E_CORRUPT;
-    state->nodes[state->node_count++] = *node;
-    return E_OK;
-}
-
-err_t ks_load_token(struct ks_state *state, const struct join_record *token)
-{
-    if (state->token_count == JOIN_TOKEN_MAX)
-        return E_CORRUPT;
-    state->tokens[state->token_count++] = *token;
-    return E_OK;
-}

@@ -142,17 +142,14 @@ void ks_operations_forget(struct ks_state *state)
         free(state->operations[--state->operation_count]);
 }
 
-err_t ks_load_operation(struct ks_state *state, struct bytes key, struct bytes value)
+err_t ks_load_operation(struct ks_state *state, const struct operation *operation)
 {
     if (state->operation_count == OPERATION_MAX)
         return E_CORRUPT;
-    struct operation *o = malloc(sizeof(*o));
-    err_t err = o != NULL ? operation_record_decode(o, value) : E_NO_MEMORY;
-    struct row_key own = err == E_OK ? audit_row_key(o->number) : (struct row_key){0};
-    if (err == E_OK && bytes_equal(row_key_bytes(&own), key)) {
-        state->operations[state->operation_count++] = o;
-        return E_OK;
-    }
-    free(o);
-    return err == E_NO_MEMORY ? err : E_CORRUPT;
+    struct operation *copy = malloc(sizeof(*copy));
+    if (copy == NULL)
+        return E_NO_MEMORY;
+    *copy = *operation;
+    state->operations[state->operation_count++] = copy;
+    return E_OK;
 }

@@ -80,17 +80,20 @@ err_t ks_apply_signing_kind(struct ks_apply *a, const struct cmd_signing_kind *c
     return E_OK;
 }
 
+void ks_revision_head_encode(struct writer *w, const struct ks_policy *policy)
+{
+    write_u64(w, policy->last);
+    write_u32(w, policy->seq_floor);
+    signing_kind_encode(w, &policy->signing);
+}
+
 void ks_put_revision_head(const struct ks_apply *a)
 {
-    if (a->txn == NULL)
-        return;
     uint8_t buf[15];
     struct writer w = writer_over(buf, sizeof(buf));
-    write_u64(&w, a->state->policy.last);
-    write_u32(&w, a->state->policy.seq_floor);
-    signing_kind_encode(&w, &a->state->policy.signing);
     struct row_key key = revision_row_key(0);
-    store_put(a->txn, TABLE_REVISION, row_key_bytes(&key), writer_bytes(&w));
+    ks_revision_head_encode(&w, &a->state->policy);
+    ks_put_row(a, TABLE_REVISION, row_key_bytes(&key), &w);
 }
 
 static struct ks_revision head_of(const struct revision_record *record, struct bytes row)
@@ -153,8 +156,7 @@ err_t ks_revision_add(struct ks_apply *a, struct revision_record *record)
     if (err == E_OK) {
         struct row_key key = revision_row_key(record->number);
         policy->last = record->number;
-        if (a->txn != NULL)
-            store_put(a->txn, TABLE_REVISION, row_key_bytes(&key), writer_bytes(&w));
+        ks_put_row(a, TABLE_REVISION, row_key_bytes(&key), &w);
         ks_put_revision_head(a);
         forget(a);
     }

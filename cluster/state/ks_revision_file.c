@@ -22,7 +22,7 @@ const struct policy_file *policy_file_of(const struct ks_state *state, const uin
     return found ? state->policy.files[at] : NULL;
 }
 
-static err_t keep_file(struct ks_state *state, const struct policy_file *file)
+err_t ks_file_set(struct ks_state *state, const struct policy_file *file)
 {
     struct ks_policy *policy = &state->policy;
     bool found;
@@ -45,23 +45,6 @@ static err_t keep_file(struct ks_state *state, const struct policy_file *file)
     }
     policy->files[at] = copy;
     return E_OK;
-}
-
-static void put_file(const struct ks_apply *a, const struct policy_file *file)
-{
-    if (a->txn == NULL)
-        return;
-    size_t cap = sizeof(*file) + file->print.len + 64;
-    uint8_t *row = malloc(cap);
-    if (row == NULL) {
-        store_fail(a->txn, E_NO_MEMORY);
-        return;
-    }
-    struct writer w = writer_over(row, cap);
-    policy_file_record_encode(&w, file);
-    struct row_key key = node_row_key(file->node_id);
-    store_put(a->txn, TABLE_FILE, row_key_bytes(&key), writer_bytes(&w));
-    free(row);
 }
 
 /* Of a server of the cluster only; who left takes it along. */
@@ -88,18 +71,8 @@ err_t ks_apply_policy_file(struct ks_apply *a, const struct cmd_policy_file *c)
     file.loaded_ms = a->now_ms;
     if (a->state->policy.file_count == KS_NODE_MAX)
         drop_strangers(a);
-    err_t err = keep_file(a->state, &file);
+    err_t err = ks_file_set(a->state, &file);
     if (err == E_OK)
-        put_file(a, &file);
+        ks_put_file(a, &file);
     return err;
-}
-
-err_t ks_load_file(struct ks_state *state, struct bytes key, struct bytes value)
-{
-    struct policy_file file;
-    err_t err = policy_file_record_decode(&file, value);
-    struct row_key wanted = node_row_key(file.node_id);
-    if (err != E_OK || !bytes_equal(key, row_key_bytes(&wanted)))
-        return E_CORRUPT;
-    return keep_file(state, &file);
 }
