@@ -157,7 +157,7 @@ if(NOT QUORATE_FUZZ)
     endforeach()
 
     # Servers that are put back to old disks: Raft's core, and what the others remember.
-    file(GLOB memory_sources CONFIGURE_DEPENDS sim/memory/*.c)
+    file(GLOB memory_sources CONFIGURE_DEPENDS sim/rollback/*.c)
     add_executable(memory_sim ${memory_sources})
     target_compile_options(memory_sim PRIVATE -O2 -fno-sanitize=all)
     target_link_options(memory_sim PRIVATE -fno-sanitize=all)

@@ -3,14 +3,14 @@
 #define CLUSTER_NODE_NODE_H
 
 #include "cluster/join_port.h"
-#include "cluster/memory/memory.h"
+#include "cluster/rollback/rollback.h"
 #include "cluster/node/authority.h"
 #include "cluster/node/files.h"
 #include "cluster/node/forwards.h"
 #include "cluster/node/lead.h"
 #include "cluster/node/marks.h"
 #include "cluster/node/own_cert.h"
-#include "cluster/node/past.h"
+#include "cluster/rollback/past.h"
 #include "cluster/node/peers.h"
 #include "cluster/node/proposals.h"
 #include "cluster/node/term.h"

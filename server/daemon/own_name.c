@@ -1,5 +1,5 @@
 /* own_name.c - tracks the address of this server's own DNS name (cluster.advertise), and whether the name
- * leads to this process. The cluster needs that to tell a move from a clone (cluster/memory/cluster_home.c). */
+ * leads to this process. The cluster needs that to tell a move from a clone (cluster/rollback/clone.c). */
 #include <stdio.h>
 #include <string.h>
 

@@ -27,7 +27,7 @@ cluster/link:              base proto storage cluster/certs cluster/link
 cluster/join:              base proto storage cluster/certs cluster/link cluster/join
 cluster/node:              base proto storage cluster
 cluster/status:            base proto storage cluster
-cluster/memory:            base proto storage cluster
+cluster/rollback:          base proto storage cluster
 cluster/recovery:          base proto storage cluster
 cluster/policy:            base proto storage cluster/cluster.h cluster/command cluster/state cluster/keys cluster/apply cluster/policy
 cluster:                   base proto storage cluster
@@ -75,7 +75,7 @@ owners='
 proposals  cluster_apply
 forwards   cluster_forward
 peers      cluster_peer cluster_health cluster_join
-memory     cluster_memory cluster_anew cluster_home
+memory     promises rejoin clone
 lead       cluster_lead
 marks      cluster_mark
 cert       cluster_cert
@@ -88,7 +88,7 @@ door       cluster_member
 removed_ms cluster_removed
 conditions cluster_conditions
 levels     cluster_level
-past       cluster_past
+past       history
 '
 
 # outside header, by its beginning: files that may include it
@@ -179,7 +179,7 @@ check_owners() {
             [[ " $files cluster cluster_open " == *" ${file%.c} "* ]] && continue
             echo "$file:$line: writes $part, which belongs to $files"
             bad=1
-        done < <(cd "$1" && grep -nHE -- "(->$part\.[a-z_.]+(\[[^]]*\])?[a-z_.]*|c->$part) *([-+|&]?=[^=]|\+\+|--)" cluster/*.c cluster/node/*.c cluster/memory/*.c cluster/status/*.c 2>/dev/null)
+        done < <(cd "$1" && grep -nHE -- "(->$part\.[a-z_.]+(\[[^]]*\])?[a-z_.]*|c->$part) *([-+|&]?=[^=]|\+\+|--)" cluster/*.c cluster/node/*.c cluster/rollback/*.c cluster/status/*.c 2>/dev/null)
     done <<<"$owners"
     return $bad
 }
@@ -188,7 +188,7 @@ check_owners() {
 check_calls() {
     local name calls bad=0
     while read -r name; do
-        calls=$(cd "$1" && grep -nHwE "$name" cluster/node/*.c cluster/memory/*.c cluster/status/*.c 2> /dev/null || true)
+        calls=$(cd "$1" && grep -nHwE "$name" cluster/node/*.c cluster/rollback/*.c cluster/status/*.c 2> /dev/null || true)
         [ -n "$calls" ] || continue
         echo "$calls: calls upward, into cluster/cluster.c or cluster_open.c"
         bad=1

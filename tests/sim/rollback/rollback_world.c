@@ -1,4 +1,4 @@
-#include "tests/sim/memory/memory_sim.h"
+#include "tests/sim/rollback/rollback_sim.h"
 
 /* ---- letters: in order on each connection, as TLS has it ---- */
 

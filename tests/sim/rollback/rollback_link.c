@@ -1,5 +1,5 @@
 /* Connections between processes. Of two with one identity the first stays, as raft_transport_slot.c and cluster_twin_hear have it. */
-#include "tests/sim/memory/memory_sim.h"
+#include "tests/sim/rollback/rollback_sim.h"
 
 static void part(struct server *a, struct server *b)
 {

@@ -1,4 +1,4 @@
-#include "tests/sim/memory/memory_sim.h"
+#include "tests/sim/rollback/rollback_sim.h"
 
 /* What it believes, for --trace. */
 void server_tell(const struct server *s)

@@ -1,4 +1,4 @@
-#include "cluster/node/log_mark.h"
+#include "cluster/rollback/log_mark.h"
 
 #include <errno.h>
 #include <fcntl.h>

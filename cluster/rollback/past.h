@@ -3,7 +3,7 @@
 #define CLUSTER_NODE_PAST_H
 
 #include "cluster/cluster.h"
-#include "cluster/node/log_mark.h"
+#include "cluster/rollback/log_mark.h"
 
 struct cluster;
 

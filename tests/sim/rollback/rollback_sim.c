@@ -1,5 +1,5 @@
 /* memory_sim --seeds A..B [--plant NAME], or --trace SEED for the story of one: exit status 0 if all holds, 3 with the seed if it does not; with a planted bug 0 if that was found. */
-#include "tests/sim/memory/memory_sim.h"
+#include "tests/sim/rollback/rollback_sim.h"
 
 #include <inttypes.h>
 #include <setjmp.h>
