@@ -2,7 +2,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "cluster/certs/node_key.h"
 #include "cluster/certs/own_key.h"
@@ -10,19 +9,6 @@
 enum { ROSTER_FILE_MAX = 2 * sizeof(struct bootstrap_roster) };
 
 static const char pledge_name[] = "bootstrap.pledge", roster_name[] = "bootstrap.roster";
-
-static bool exists(const char *dir, const char *name)
-{
-    char path[DISK_PATH_MAX];
-    return disk_path(path, dir, name) != E_OK || access(path, F_OK) == 0;
-}
-
-static err_t read_file(const char *dir, const char *name, size_t max, uint8_t **data, size_t *len)
-{
-    char path[DISK_PATH_MAX];
-    err_t err = disk_path(path, dir, name);
-    return err == E_OK ? disk_read(path, max, data, len) : err;
-}
 
 /* E_NOT_FOUND or E_BAD_KEY: the node ID is not derived from a stored key. */
 static err_t check_identity(const struct own_key_place *place)
@@ -54,7 +40,7 @@ static err_t load_pledge(const char *dir, uint8_t out[NODE_ID_LEN])
 {
     uint8_t *data = NULL;
     size_t len = 0;
-    err_t err = read_file(dir, pledge_name, NODE_ID_LEN, &data, &len);
+    err_t err = disk_read_in(dir, pledge_name, NODE_ID_LEN, &data, &len);
     if (err == E_OK && len != NODE_ID_LEN)
         err = E_CORRUPT;
     if (err == E_OK)
@@ -69,8 +55,9 @@ err_t bootstrap_disk_open(struct bootstrap *b, const char *dir, const char *node
                           const struct rng *rng)
 {
     struct own_key_place place = {&disk_real, rng, dir, b->id, node_key_file};
-    bool initiated = exists(dir, roster_name);
-    if (exists(dir, "set-aside") || exists(dir, "cluster.crt") || (exists(dir, "data.key") && !initiated))
+    bool initiated = disk_exists(dir, roster_name);
+    if (disk_exists(dir, "set-aside") || disk_exists(dir, "cluster.crt") ||
+        (disk_exists(dir, "data.key") && !initiated))
         return E_EXISTS;
     err_t err = load_pledge(dir, b->pledge);
     if (err == E_OK)
@@ -108,7 +95,7 @@ err_t bootstrap_disk_load_roster(const char *dir, struct bootstrap_roster *out)
     uint8_t *data = NULL;
     size_t len = 0;
     out->count = 0;
-    err_t err = read_file(dir, roster_name, ROSTER_FILE_MAX, &data, &len);
+    err_t err = disk_read_in(dir, roster_name, ROSTER_FILE_MAX, &data, &len);
     if (err != E_OK)
         return err == E_NOT_FOUND ? E_OK : err;
     struct reader r = reader_over((struct bytes){data, len});

@@ -62,9 +62,7 @@ static void finish_stop(struct cluster *c)
         c->role == NULL)
         return;
     c->role = NULL; /* once */
-    cluster_drop_proposals(c, E_CANCELED);
-    cluster_forward_drop(c, E_CANCELED);
-    cluster_lead_drop(c, E_CANCELED);
+    cluster_cancel_requests(c);
     cluster_loop_close(c->loop, loop_closed, c);
 }
 
@@ -157,7 +155,7 @@ err_t cluster_open(struct cluster **out, const struct cluster_options *options)
         err = cluster_loop_open(&c->loop, options->loop, &callbacks);
     if (err == E_OK) {
         cluster_time_open(c);
-        err = cluster_past_open(c);
+        err = history_open(c);
     }
     if (err != E_OK) {
         cluster_free(c);
@@ -165,7 +163,8 @@ err_t cluster_open(struct cluster **out, const struct cluster_options *options)
     }
     cluster_mark_open(c);
     cluster_removed_open(c);
-    cluster_memory_open(c);
+    clone_open(c);
+    promises_open(c);
     c->writer.octets = wal_bytes(c->wal);
     *out = c;
     return E_OK;
@@ -188,7 +187,7 @@ err_t cluster_start(struct cluster *c)
     if (err != E_OK)
         return err;
     cluster_role_note(c);
-    cluster_memory_begin(c);
+    first_word_begin(&c->promises.first_heartbeats, cluster_mono_ms(c), FIRST_WORD_MS);
     c->started = true;
     update.role_changed = false;
     cluster_take(c, &update);
@@ -224,7 +223,8 @@ void cluster_stop(struct cluster *c, void (*done)(void *context), void *context)
     c->stopped = done;
     c->stopped_context = context;
     cluster_time_stop(c);
-    cluster_memory_stop(c);
+    if (c->promises.changed && !c->dead)
+        promises_save(c);
     cluster_conditions_set(c, CONDITION_BIT(STOPPING), true);
     c->started = true;
     if (cluster_has_peers(c)) { /* nothing is committed any more, and the join port waits for its answers */
@@ -252,7 +252,7 @@ void cluster_free(struct cluster *c)
     ks_state_close(&c->state);
     wrap_key_free(c->wrap);
     cert_key_free(c->cert.next_key);
-    cluster_past_close(c);
+    log_mark_close(c->history.mark);
     cluster_files_close(c);
     cluster_term_close(c);
     free(c->proposals.waiting);

@@ -214,8 +214,8 @@ err_t cluster_priority(struct cluster *cluster, const uint8_t id[NODE_ID_LEN], u
 err_t cluster_cert_renew(struct cluster *cluster, const uint8_t *id) MUST_USE;
 /* Starts replacing the CA key. Result E_EXISTS: a rotation is in progress. Errors of cluster_propose. */
 err_t cluster_ca_rotate(struct cluster *cluster, cluster_done_fn done, void *context) MUST_USE;
-/* A server whose disk went back in time, or that was removed, ends (on_fatal, E_STALE); its next process sets aside what it had and joins
- * there as a new one. E_STATE: this is none. */
+/* Stops a rolled-back or removed server (on_fatal, E_STALE). The next process sets the old data aside and joins
+ * at that endpoint under a new node ID. E_STATE: the server is neither rolled back nor removed. */
 err_t cluster_rejoin(struct cluster *cluster, const struct endpoint *at, const char *token) MUST_USE;
 /* Has the states compared now. Errors of cluster_propose. */
 err_t cluster_mark(struct cluster *cluster, cluster_done_fn done, void *context) MUST_USE;

@@ -278,7 +278,7 @@ err_t cluster_recover(struct cluster *c)
     bool first = false;
     err_t err = make_dirs(c);
     if (err == E_OK)
-        err = cluster_anew_begin(c);
+        err = rejoin_open(c);
     if (err == E_OK)
         err = make_dirs(c);
     if (err == E_OK)
@@ -291,7 +291,7 @@ err_t cluster_recover(struct cluster *c)
         err = cluster_join_fetch(c);
         if (err == E_OK)
             err = cluster_peers_file_read(c);
-        cluster_anew_asked(c, err);
+        rejoin_on_join_result(c, err);
         if (err != E_OK) {
             event(JOIN_FAILED, join_why(err));
             return err;

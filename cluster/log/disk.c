@@ -30,6 +30,19 @@ err_t disk_path(char out[DISK_PATH_MAX], const char *dir, const char *name)
     return len > 0 && len < DISK_PATH_MAX ? E_OK : E_LIMIT;
 }
 
+bool disk_exists(const char *dir, const char *name)
+{
+    char path[DISK_PATH_MAX];
+    return disk_path(path, dir, name) != E_OK || access(path, F_OK) == 0;
+}
+
+err_t disk_read_in(const char *dir, const char *name, size_t max, uint8_t **out, size_t *out_len)
+{
+    char path[DISK_PATH_MAX];
+    err_t err = disk_path(path, dir, name);
+    return err == E_OK ? disk_read(path, max, out, out_len) : err;
+}
+
 err_t disk_write(const struct disk *disk, int fd, struct bytes data, off_t at)
 {
     while (data.len > 0) {

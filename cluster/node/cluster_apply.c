@@ -174,14 +174,15 @@ void cluster_apply(struct cluster *c)
 {
     uint64_t target;
     while (!c->dead && (target = raft_node_applicable(c->node)) > c->applied_index) {
-        cluster_past_note(c, target);
+        history_mark(c, target);
         err_t err = apply_round(c, target);
         if (err != E_OK) {
             cluster_fatal(c, err, "cannot apply a log entry");
             return;
         }
     }
-    cluster_past_note(c, c->applied_index); /* PAST_DOUBTED may have been among them: nothing was noted before it */
+    history_mark(c,
+                 c->applied_index); /* PAST_DOUBTED may have been among them: nothing was noted before it */
     cluster_clock_floor(&c->time.clock, c->state.cluster.time_ms, cluster_mono_ms(c));
 }
 

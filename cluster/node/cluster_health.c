@@ -61,7 +61,7 @@ static void tell(struct cluster *c, const struct peer *peer, struct writer w)
     if (!CLUSTER_IS(c, ROLLED_BACK) && cluster_term_is_saved(c))
         raft_node_promised(c->node, &promise);
     promise_encode(&w, &promise);
-    cluster_memory_of(c, peer->id, &promise);
+    promise = promises_of(c, peer->id).promise;
     promise_encode(&w, &promise);
     struct transport_peer_stats link = cluster_leader_link(c);
     write_u32(&w, (uint32_t)cluster_mono_ms(c));
@@ -166,10 +166,7 @@ void cluster_health_take(struct cluster *c, struct peer *peer, struct bytes body
     peer->leads = (flags & HEALTH_LEADS) != 0;
     peer->went_back = (flags & HEALTH_WENT_BACK) != 0;
     peer->introduced = true;
-    cluster_memory_note(c, peer->id, &theirs);
-    cluster_memory_note_back(c, peer->id, peer->went_back);
-    cluster_memory_compare(c, peer, &ours);
-    cluster_memory_judge(c);
+    promises_on_heartbeat(c, peer, &theirs, &ours);
     cluster_level_hear(c, peer, level, cluster_level);
     if (c->dead)
         return;

@@ -6,7 +6,6 @@
  * nobody and is no primary until a later mark says otherwise. A file remembers it over a restart, for one that is
  * then alone and could serve from what it holds (CONDITION_WAS_DIVERGED). */
 #include <string.h>
-#include <unistd.h>
 
 #include "base/event.h"
 #include "base/text/hex.h"
@@ -33,8 +32,7 @@ static const char odd_name[] = "diverged";
 
 void cluster_mark_open(struct cluster *c)
 {
-    char path[DISK_PATH_MAX];
-    c->marks.was_odd = disk_path(path, c->data_dir, odd_name) != E_OK || access(path, F_OK) == 0;
+    c->marks.was_odd = disk_exists(c->data_dir, odd_name);
 }
 
 /* Best effort: a disk that takes no small file ends the server by its log. */

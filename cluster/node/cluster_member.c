@@ -75,10 +75,10 @@ bool cluster_lives_without(struct cluster *c, const struct peer *peer)
     return keeps_quorum(c, peer->raft_id, member_role(c, peer->raft_id) == MEMBER_VOTER);
 }
 
-/* Its disk went back in time, and at its address answers another now: it came back as that one. */
+/* A rolled-back server has rejoined once a server with another node ID answers at its address. */
 static bool is_replaced(struct cluster *c, const struct peer *peer)
 {
-    for (size_t i = 0; i < c->peers.count && cluster_memory_is_back(c, peer->id); i++) {
+    for (size_t i = 0; i < c->peers.count && promises_of(c, peer->id).rolled_back; i++) {
         const struct peer *other = &c->peers.list[i];
         if (other != peer && other->up && other->heard_ms != 0 && endpoint_equal(&other->at, &peer->at))
             return !peer->up && !cluster_peer_fresh(c, peer);
@@ -86,7 +86,7 @@ static bool is_replaced(struct cluster *c, const struct peer *peer)
     return false;
 }
 
-bool cluster_anew_clear(struct cluster *c)
+bool cluster_remove_rejoined(struct cluster *c)
 {
     for (size_t i = 0; i < c->peers.count; i++) {
         const struct peer *peer = &c->peers.list[i];

@@ -151,7 +151,7 @@ void cluster_peers_refresh(struct cluster *c)
     struct peer old[KS_NODE_MAX];
     size_t count = c->peers.count;
     c->peers.stale = false;
-    if (c->state.node_count == 0 || c->memory.twin_left || CLUSTER_IS(c, FENCED))
+    if (c->state.node_count == 0 || c->clone.confirmed || CLUSTER_IS(c, FENCED))
         return; /* those of the join answer; none */
     memcpy(old, c->peers.list, sizeof(old));
     c->peers.count = 0;
@@ -159,8 +159,8 @@ void cluster_peers_refresh(struct cluster *c)
         add_peer(c, old, count, c->state.nodes[i].id, c->state.nodes[i].host, &c->state.nodes[i].cluster);
     add_unconfirmed(c, old, count);
     tell_moved(c, old, count);
-    cluster_home_keep(c);
-    cluster_memory_judge(c);
+    clone_save_address(c);
+    promises_update_vote(c);
     keep_peers(c, old, count);
     give_transport_peers(c);
 }
@@ -315,7 +315,7 @@ static void take_raft(struct cluster *c, struct peer *peer, struct bytes body, s
     if (!peer->introduced)
         return; /* first it says what it remembers of us, and we of it */
     raft_node_promised_by(c->node, body, &promise);
-    cluster_memory_note(c, peer->id, &promise);
+    promises_record(c, peer->id, &promise);
     err_t err = raft_node_receive(c->node, cluster_mono_ms(c), peer->raft_id, body, stream, &update);
     if (err == E_OK && cluster_leads(c))
         peer->answered_ms = cluster_mono_ms(c);
@@ -362,10 +362,10 @@ static void on_message(void *context, const uint8_t id[NODE_ID_LEN], uint8_t kin
         cluster_cert_due_take(c);
         break;
     case MSG_JOIN_ASK:
-        cluster_anew_ask(c, peer);
+        rejoin_on_request(c, peer);
         break;
     case MSG_JOIN_TOKEN:
-        cluster_anew_token(c, peer, body);
+        rejoin_on_token(c, peer, body);
         break;
     case MSG_CLOCK:
         cluster_wall_take(c, peer, body);
@@ -405,7 +405,7 @@ static void on_up(void *context, const uint8_t id[NODE_ID_LEN])
         peer->introduced = false;
         peer->meter.peer_stamp = 0;
         raft_node_snapshot_in_transit(c->node, peer->raft_id, 0, false);
-        cluster_twin_welcome(c, peer);
+        clone_on_accepted(c, peer);
         cluster_health_send(c, peer); /* before any Raft message */
     }
     c->peers.health_ms = c->peers.key_ask_ms = 0;
@@ -421,7 +421,7 @@ static void on_down(void *context, const uint8_t id[NODE_ID_LEN], enum transport
     peer->leads = false; /* its next process says so itself */
     peer->stopped = reason == REASON_STOPPED;
     cluster_removed_hear(c, peer, reason);
-    cluster_twin_hear(c, peer, reason);
+    clone_on_rejected(c, peer, reason);
     /* So a process that was killed or stopped ends, and not one that is slow or cut off. */
     if (reason == REASON_HUNG_UP || reason == REASON_NETWORK || reason == REASON_STOPPED)
         cluster_peer_gone(c, peer);
@@ -434,12 +434,12 @@ static void on_refused(void *context, const uint8_t id[NODE_ID_LEN], enum transp
     if (peer == NULL)
         return;
     cluster_removed_hear(c, peer, reason);
-    cluster_twin_hear(c, peer, reason);
+    clone_on_rejected(c, peer, reason);
 }
 
 static bool gives_way(void *context, const uint8_t id[NODE_ID_LEN])
 {
-    return cluster_memory_is_back(context, id);
+    return promises_of(context, id).rolled_back;
 }
 
 /* ---- certificates, opening ---- */
@@ -507,8 +507,8 @@ void cluster_peer_tick(struct cluster *c)
         return;
     c->peers.health_ms = now_ms + HEALTH_MS;
     cluster_health_send(c, NULL);
-    cluster_home_keep(c);
-    cluster_memory_judge(c);
+    clone_save_address(c);
+    promises_update_vote(c);
     ask_key(c, now_ms);
     for (size_t i = 0; i < c->peers.count; i++)
         cluster_reach_note(c, &c->peers.list[i]);
@@ -516,7 +516,7 @@ void cluster_peer_tick(struct cluster *c)
     cluster_lead_tick(c, now_ms);
     cluster_mark_tick(c, now_ms);
     cluster_cert_tick(c, now_ms);
-    cluster_memory_tick(c, now_ms);
-    cluster_anew_tick(c, now_ms);
+    promises_tick(c, now_ms);
+    rejoin_tick(c, now_ms);
     cluster_wall_tick(c, now_ms);
 }

@@ -9,6 +9,13 @@ bool cluster_leads(const struct cluster *c)
     return c->started && !c->dead && raft_node_is_leader(c->node);
 }
 
+void cluster_cancel_requests(struct cluster *c)
+{
+    cluster_drop_proposals(c, E_CANCELED);
+    cluster_forward_drop(c, E_CANCELED);
+    cluster_lead_drop(c, E_CANCELED);
+}
+
 void cluster_fatal(struct cluster *c, err_t err, const char *reason)
 {
     if (c->dead)
@@ -16,13 +23,11 @@ void cluster_fatal(struct cluster *c, err_t err, const char *reason)
     c->dead = true;
     if (err == E_OLD_BUILD)
         cluster_level_tell_old(c);
-    else if (err != E_STALE || !cluster_must_rejoin(c)) /* KS_FORGOT or KS_REMOVED told */
+    else if (err != E_STALE || (c->conditions & MUST_REJOIN) == 0) /* Otherwise the cause was logged. */
         event(STORAGE_FAILED, reason, err_text(err));
     c->failure = reason;
     cluster_conditions_set(c, CONDITION_BIT(STOPPING), true);
-    cluster_drop_proposals(c, E_CANCELED);
-    cluster_forward_drop(c, E_CANCELED);
-    cluster_lead_drop(c, E_CANCELED);
+    cluster_cancel_requests(c);
     if (c->options.on_fatal != NULL)
         c->options.on_fatal(c->options.context, err, reason);
 }

@@ -6,7 +6,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "base/event.h"
 #include "base/text/hex.h"
@@ -18,23 +17,22 @@ static const char fenced_prefix[] = "replaced by cluster "; /* in that file */
 
 enum { FENCED_NOTE_MAX = sizeof(fenced_prefix) + CLUSTER_ID_LEN + CLUSTER_ID_LEN };
 
-static bool is_fenced_note(const char *path)
+static bool is_fenced_note(const char *dir)
 {
     uint8_t *note = NULL;
     size_t len = 0, prefix_len = strlen(fenced_prefix);
-    bool fenced = disk_read(path, FENCED_NOTE_MAX, &note, &len) == E_OK && len >= prefix_len &&
-                  memcmp(note, fenced_prefix, prefix_len) == 0;
+    bool fenced = disk_read_in(dir, cluster_removed_file, FENCED_NOTE_MAX, &note, &len) == E_OK &&
+                  len >= prefix_len && memcmp(note, fenced_prefix, prefix_len) == 0;
     free(note);
     return fenced;
 }
 
 void cluster_removed_open(struct cluster *c)
 {
-    char path[DISK_PATH_MAX];
-    if (disk_path(path, c->data_dir, cluster_removed_file) != E_OK || access(path, F_OK) == 0)
+    if (disk_exists(c->data_dir, cluster_removed_file))
         cluster_conditions_set(c, CONDITION_BIT(REMOVED), true);
     c->removed_ms = cluster_mono_ms(c);
-    cluster_conditions_set(c, CONDITION_BIT(FENCED), CLUSTER_IS(c, REMOVED) && is_fenced_note(path));
+    cluster_conditions_set(c, CONDITION_BIT(FENCED), CLUSTER_IS(c, REMOVED) && is_fenced_note(c->data_dir));
     if (CLUSTER_IS(c, FENCED))
         cluster_peers_leave(c);
 }

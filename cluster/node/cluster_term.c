@@ -41,7 +41,7 @@ void cluster_term_saved(struct cluster *c, uint64_t change)
     gate->saved = change;
     raft_node_saving_term(c->node, cluster_mono_ms(c), !cluster_term_is_saved(c));
     for (; sent < gate->count && gate->withheld[sent].change <= change; sent++) {
-        if (!c->dead && !c->stopping && !cluster_is_suspended(c))
+        if (!c->dead && !c->stopping && (c->conditions & RAFT_SUSPENDED) == 0)
             cluster_send_raft(c, &gate->withheld[sent].message);
         free(gate->withheld[sent].body);
     }

@@ -39,16 +39,13 @@ static struct clock_mark mark_at(const struct cluster *c, uint64_t mono_ms)
 
 void cluster_time_open(struct cluster *c)
 {
-    char path[DISK_PATH_MAX];
     uint8_t *data = NULL;
     size_t len = 0;
     struct clock_mark now = {.mono_ms = cluster_mono_ms(c), .wall_ms = clock_wall_ms(c->options.clock)};
     read_boot(c->time.boot);
     memcpy(now.boot, c->time.boot, CLOCK_BOOT_LEN);
     /* A mark that cannot be read is none: the committed time and the wall clock remain. */
-    err_t err = disk_path(path, c->data_dir, mark_name);
-    if (err == E_OK)
-        err = disk_read(path, CLOCK_MARK_LEN, &data, &len);
+    err_t err = disk_read_in(c->data_dir, mark_name, CLOCK_MARK_LEN, &data, &len);
     if (err == E_OK)
         err = clock_mark_decode(&c->time.mark, (struct bytes){data, len});
     free(data);
@@ -91,7 +88,7 @@ void cluster_time_mark(struct cluster *c)
     if (mono_ms < c->time.mark_due_ms || !c->was_ready)
         return;
     struct clock_mark now = mark_at(c, mono_ms);
-    bool alone = c->past.mark != NULL && raft_node_voters(c->node) == 1;
+    bool alone = c->history.mark != NULL && raft_node_voters(c->node) == 1;
     if (!clock_mark_is_off(&c->time.mark, &now) &&
         !(alone && mono_ms >= c->time.mark.mono_ms + CLOCK_ALIVE_MS))
         return;
@@ -101,7 +98,7 @@ void cluster_time_mark(struct cluster *c)
 void cluster_time_stop(struct cluster *c)
 {
     struct clock_mark now = mark_at(c, cluster_mono_ms(c));
-    if (c->was_ready && !c->dead && c->past.mark != NULL)
+    if (c->was_ready && !c->dead && c->history.mark != NULL)
         write_mark(c, &now);
 }
 

@@ -104,7 +104,7 @@ static void maintain_as_leader(struct cluster *c)
     bool has_ca = (!cluster_has_peers(c) && !c->options.authority) || c->state.ca.cert_len != 0;
     if (c->state.initialised && has_ca && !next_primary(c, primary)) {
         bool changes = cluster_has_peers(c) && cluster_keep_members(c);
-        if (changes || (!cluster_level_raise(c) && !cluster_past_tell(c) && !cluster_anew_clear(c)))
+        if (changes || (!cluster_level_raise(c) && !history_propose(c) && !cluster_remove_rejoined(c)))
             return;
         c->maintenance_pending = true;
         cluster_flush(c);
@@ -202,7 +202,7 @@ void cluster_note_applied(struct cluster *c, const struct command *command, cons
             cluster_ca_log(c, command);
         break;
     case CMD_PAST_DOUBTED:
-        cluster_past_applied(c);
+        history_on_applied(c);
         break;
     case CMD_CLUSTER_LEVEL_SET:
         if (live)

@@ -3,19 +3,18 @@
 #define CLUSTER_NODE_NODE_H
 
 #include "cluster/join_port.h"
-#include "cluster/rollback/rollback.h"
 #include "cluster/node/authority.h"
 #include "cluster/node/files.h"
 #include "cluster/node/forwards.h"
 #include "cluster/node/lead.h"
 #include "cluster/node/marks.h"
 #include "cluster/node/own_cert.h"
-#include "cluster/rollback/past.h"
 #include "cluster/node/peers.h"
 #include "cluster/node/proposals.h"
 #include "cluster/node/term.h"
 #include "cluster/node/timekeeper.h"
 #include "cluster/node/writer.h"
+#include "cluster/rollback/rollback.h"
 
 enum {
     BATCH_VERSION = 2, /* 1: without origin before each command */
@@ -64,7 +63,6 @@ struct cluster {
     struct snapshot_meta snapshot; /* at open; index 0: none */
     struct cluster_loop *loop;
 
-    struct past past;
     uint64_t applied_index;
     uint64_t ready_index; /* what must be applied before this leader serves */
     bool started;
@@ -97,7 +95,10 @@ struct cluster {
     struct authority_state authority;
     struct door door;
     uint64_t removed_ms; /* when this server learned that it was removed */
-    struct memory memory;
+    struct promises promises;
+    struct rejoin rejoin;
+    struct clone_guard clone;
+    struct history history;
     struct levels levels;
 
     void (*stopped)(void *context);
@@ -110,6 +111,7 @@ static inline uint64_t cluster_mono_ms(const struct cluster *c)
 }
 /* Ends service for good: event, callbacks, proposals dropped. Only the first one counts. */
 void cluster_fatal(struct cluster *c, err_t err, const char *reason);
+void cluster_cancel_requests(struct cluster *c); /* proposals, forwarded commands and handovers */
 /* What raft_node asked for. What follows from it (log writes, applies, readiness) begins at the end of the turn: cluster.c. */
 void cluster_take(struct cluster *c, const struct raft_node_update *update);
 void cluster_role_note(struct cluster *c); /* the first one, and each one that differs */
@@ -142,6 +144,8 @@ bool cluster_has_primary(const struct cluster *c); /* false in a new or restored
 
 /* ---- readiness: cluster/status/cluster_conditions.c ---- */
 #define CLUSTER_IS(c, name) (((c)->conditions & CONDITION_BIT(name)) != 0)
+#define RAFT_SUSPENDED (CONDITION_BIT(ROLLED_BACK) | CONDITION_BIT(CLONED))
+#define MUST_REJOIN (CONDITION_BIT(ROLLED_BACK) | CONDITION_BIT(REMOVED))
 /* Sets or clears conditions. If that ends readiness, on_ready runs before this returns. */
 void cluster_conditions_set(struct cluster *c, condition_set conditions, bool hold);
 void cluster_conditions_update(struct cluster *c); /* after each event */
@@ -169,6 +173,7 @@ void cluster_level_tell_old(const struct cluster *c); /* the event of E_OLD_BUIL
 
 /* ---- members ---- */
 bool cluster_keep_members(struct cluster *c); /* true: something was begun */
+bool cluster_remove_rejoined(struct cluster *c); /* removes an old node ID; true if a command was queued */
 bool cluster_lives_without(
     struct cluster *c,
     const struct peer *peer); /* do the others have a majority, should it be silent for good? */

@@ -22,7 +22,7 @@ enum peer_message {
     MSG_CERT_ASK,
     MSG_CERT,
     MSG_CERT_DUE,
-    MSG_JOIN_ASK,   /* a server whose disk went back in time wants to join anew */
+    MSG_JOIN_ASK,   /* a rolled-back server requests a join token */
     MSG_JOIN_TOKEN, /* the answer: a token, as text */
     MSG_CLOCK
 };

@@ -84,7 +84,7 @@ err_t recovery_commit(struct recovery *r, struct restore_report *report)
     if (err == E_OK)
         err = cluster_restore_from(&options, &source, report);
     if (err == E_OK)
-        err = cluster_home_copy(r->old->disk, dir, staging);
+        err = clone_copy_address(r->old->disk, dir, staging);
     if (err == E_OK)
         err = cluster_fence_directory(options.disk, dir, report->cluster_id);
     if (err == E_OK)

@@ -1,5 +1,8 @@
-/* cluster_home.c - withholds the vote of a server that may be a clone, because the original could be voting
- * elsewhere under the same identity. The vote returns once a leader that the others elected has accepted it.
+/* clone.c - keeps a clone from taking part in Raft while its original does. There are two defences.
+ *
+ * A peer that still hears the original rejects a second connection with the same node ID, and the rejected
+ * process suspends Raft. A peer that cannot reach the original would accept the clone, so a server that may be
+ * one also withholds its vote until a leader that the others elected has committed its address.
  *
  * A server without a DNS name is suspect when its address differs from the committed one. A server with a
  * committed name may change address freely, and is suspect when the name no longer leads to it.
@@ -11,8 +14,10 @@
 #include <string.h>
 
 #include "base/event.h"
+#include "base/text/hex.h"
 #include "cluster/node/node.h"
 
+enum { CLONE_CONFIRM_MS = 3000, SHOWN_ID_LEN = 8 }; /* A restarted server is accepted sooner than that. */
 /* The name file holds one of these characters, then the name. */
 enum { NAME_LOCAL = '+', NAME_TRANSLATED = '-' };
 
@@ -26,11 +31,10 @@ static struct endpoint own_endpoint(const struct cluster *c)
 /* Leaves out empty if the file cannot be read; the replicated state then decides. */
 static void read_text(const char *dir, const char *name, char *out, size_t size)
 {
-    char path[DISK_PATH_MAX];
     uint8_t *data = NULL;
     size_t len = 0;
     memset(out, 0, size);
-    if (disk_path(path, dir, name) == E_OK && disk_read(path, size - 1, &data, &len) == E_OK && len > 0)
+    if (disk_read_in(dir, name, size - 1, &data, &len) == E_OK && len > 0)
         memcpy(out, data, len);
     free(data);
 }
@@ -43,7 +47,7 @@ struct endpoint cluster_last_endpoint(const char *data_dir)
     return endpoint_parse(&at, text, 0) == E_OK ? at : (struct endpoint){0};
 }
 
-err_t cluster_home_copy(const struct disk *disk, const char *from_dir, const char *to_dir)
+err_t clone_copy_address(const struct disk *disk, const char *from_dir, const char *to_dir)
 {
     char text[ADDR_TEXT_MAX];
     read_text(from_dir, address_file, text, sizeof(text));
@@ -52,8 +56,7 @@ err_t cluster_home_copy(const struct disk *disk, const char *from_dir, const cha
 
 static bool has_lost_name(const struct cluster *c)
 {
-    return c->memory.home_name_is_local && !c->options.name_is_local &&
-           strcmp(c->memory.home_name, c->options.name) == 0;
+    return c->clone.name_is_local && !c->options.name_is_local && strcmp(c->clone.name, c->options.name) == 0;
 }
 
 static void log_lost_name(const struct cluster *c)
@@ -63,29 +66,29 @@ static void log_lost_name(const struct cluster *c)
         event(NAME_ELSEWHERE, c->options.name, addr_format(&c->options.advertise, text));
 }
 
-void cluster_home_open(struct cluster *c)
+void clone_open(struct cluster *c)
 {
     char text[1 + HOST_TEXT_MAX];
-    c->memory.home = cluster_last_endpoint(c->data_dir);
+    c->clone.endpoint = cluster_last_endpoint(c->data_dir);
     read_text(c->data_dir, name_file, text, sizeof(text));
-    c->memory.home_name_is_local = text[0] == NAME_LOCAL;
-    memcpy(c->memory.home_name, text + 1, HOST_TEXT_MAX);
+    c->clone.name_is_local = text[0] == NAME_LOCAL;
+    memcpy(c->clone.name, text + 1, HOST_TEXT_MAX);
     log_lost_name(c);
 }
 
-static void keep_name(struct cluster *c, const char name[HOST_TEXT_MAX])
+static void save_name(struct cluster *c, const char name[HOST_TEXT_MAX])
 {
     char text[1 + HOST_TEXT_MAX];
     bool is_local = name[0] != '\0' && c->options.name_is_local;
-    if (strcmp(c->memory.home_name, name) == 0 && c->memory.home_name_is_local == is_local)
+    if (strcmp(c->clone.name, name) == 0 && c->clone.name_is_local == is_local)
         return;
-    memcpy(c->memory.home_name, name, HOST_TEXT_MAX);
-    c->memory.home_name_is_local = is_local;
+    memcpy(c->clone.name, name, HOST_TEXT_MAX);
+    c->clone.name_is_local = is_local;
     snprintf(text, sizeof(text), "%c%s", is_local ? NAME_LOCAL : NAME_TRANSLATED, name);
     cluster_save(c, name_file, bytes_of_text(text), NULL);
 }
 
-void cluster_home_keep(struct cluster *c)
+void clone_save_address(struct cluster *c)
 {
     char text[ADDR_TEXT_MAX];
     const struct node_record *row = ks_state_node(&c->state, c->node_id);
@@ -93,10 +96,10 @@ void cluster_home_keep(struct cluster *c)
     if (!c->was_ready || row == NULL || !endpoint_equal(&row->cluster, &own))
         return;
     if (cluster_ready(c))
-        keep_name(c, row->host);
-    if (endpoint_equal(&c->memory.home, &own))
+        save_name(c, row->host);
+    if (endpoint_equal(&c->clone.endpoint, &own))
         return;
-    c->memory.home = own;
+    c->clone.endpoint = own;
     cluster_save(c, address_file, bytes_of_text(endpoint_format(&own, text)), NULL);
 }
 
@@ -109,17 +112,53 @@ void cluster_set_address(struct cluster *c, const struct addr *address, bool nam
         log_lost_name(c);
 }
 
-bool cluster_has_moved(const struct cluster *c)
+bool clone_has_moved(const struct cluster *c)
 {
     const struct node_record *row = ks_state_node(&c->state, c->node_id);
     struct endpoint own = own_endpoint(c);
-    bool from_files = !c->was_ready && c->memory.home.port != 0;
+    bool from_files = !c->was_ready && c->clone.endpoint.port != 0;
     /* Two voters must both agree, so they can never form two majorities. */
     if ((row == NULL && !from_files) || raft_node_voters(c->node) <= 2)
         return false;
-    const struct endpoint *home = from_files ? &c->memory.home : &row->cluster;
-    const char *name = from_files ? c->memory.home_name : row->host;
+    const struct endpoint *committed = from_files ? &c->clone.endpoint : &row->cluster;
+    const char *name = from_files ? c->clone.name : row->host;
     if (name[0] != '\0' && strcmp(name, c->options.name) == 0)
-        return home->port != own.port || has_lost_name(c);
-    return !endpoint_equal(home, &own);
+        return committed->port != own.port || has_lost_name(c);
+    return !endpoint_equal(committed, &own);
+}
+
+void clone_on_rejected(struct cluster *c, const struct peer *peer, enum transport_reason reason)
+{
+    char id[2 * SHOWN_ID_LEN + 1], original[ADDR_TEXT_MAX] = "?", own[ADDR_TEXT_MAX];
+    const struct node_record *row = ks_state_node(&c->state, c->node_id);
+    struct addr here = cluster_own_address(c);
+    uint64_t now_ms = cluster_mono_ms(c);
+    /* A connected peer hears this very process. Older releases mistake crossed connections for a clone. */
+    if (reason != REASON_TWIN || c->dead || c->stopping || c->clone.confirmed || peer->up)
+        return;
+    if (CLUSTER_IS(c, CLONED)) {
+        /* A process that was never ready gives up, or it would replace the original when that restarts. */
+        c->clone.confirmed = now_ms - c->clone.rejected_ms >= CLONE_CONFIRM_MS && !c->was_ready;
+        if (c->clone.confirmed)
+            cluster_peers_leave(c);
+        return;
+    }
+    c->clone.rejected_ms = now_ms;
+    memcpy(c->clone.rejected_by, peer->id, NODE_ID_LEN);
+    raft_node_silence(c->node, true);
+    if (row != NULL)
+        addr_format(&row->cluster.addr, original);
+    event(KS_TWIN, hex_text(id, c->node_id, SHOWN_ID_LEN), original,
+          c->options.name[0] != '\0' && !c->options.name_is_local ? "this host" : addr_format(&here, own));
+    cluster_conditions_set(c, CONDITION_BIT(CLONED), true);
+}
+
+/* If the same peer accepts this process later, it had only been connected to the previous one. */
+void clone_on_accepted(struct cluster *c, const struct peer *peer)
+{
+    if (!CLUSTER_IS(c, CLONED) || c->clone.confirmed ||
+        memcmp(c->clone.rejected_by, peer->id, NODE_ID_LEN) != 0)
+        return;
+    cluster_conditions_set(c, CONDITION_BIT(CLONED), false);
+    raft_node_silence(c->node, CLUSTER_IS(c, ROLLED_BACK));
 }

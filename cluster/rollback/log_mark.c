@@ -16,14 +16,14 @@
 enum { MAGIC_LEN = 8, PAGE_LEN = 4096 };
 static const char magic[MAGIC_LEN] = "QKSMARK1";
 
-/* Of this machine alone, and of one boot: the order of octets is its own. */
+/* The file never leaves this machine, so it uses host byte order. */
 struct log_mark {
     char magic[MAGIC_LEN]; /* written last */
     uint8_t boot[CLOCK_BOOT_LEN];
     uint8_t node_id[NODE_ID_LEN];
     _Atomic uint64_t index, term;
 };
-_Static_assert(sizeof(struct log_mark) <= PAGE_LEN, "it is one page");
+_Static_assert(sizeof(struct log_mark) <= PAGE_LEN, "the mark fits in one page");
 
 static err_t open_file(const char *dir, const uint8_t node_id[NODE_ID_LEN], int *fd)
 {
@@ -37,17 +37,17 @@ static err_t open_file(const char *dir, const uint8_t node_id[NODE_ID_LEN], int 
         return err_of_errno(errno);
     if (fstat(*fd, &st) != 0 || !S_ISREG(st.st_mode) || st.st_uid != geteuid())
         return E_PERMISSION;
-    int failed = posix_fallocate(*fd, 0, PAGE_LEN); /* a page without room would end the process later */
+    int failed = posix_fallocate(*fd, 0, PAGE_LEN); /* Otherwise a full disk would cause SIGBUS later. */
     return failed == 0 ? E_OK : err_of_errno(failed);
 }
 
 err_t log_mark_open(struct log_mark **out, const char *dir, const uint8_t node_id[NODE_ID_LEN],
-                    const uint8_t boot[CLOCK_BOOT_LEN], struct log_place *noted)
+                    const uint8_t boot[CLOCK_BOOT_LEN], struct log_position *marked)
 {
     static const uint8_t unknown[CLOCK_BOOT_LEN];
     int fd = -1;
     *out = NULL;
-    *noted = (struct log_place){0};
+    *marked = (struct log_position){0};
     if (memcmp(boot, unknown, CLOCK_BOOT_LEN) == 0)
         return E_STATE;
     err_t err = open_file(dir, node_id, &fd);
@@ -61,7 +61,7 @@ err_t log_mark_open(struct log_mark **out, const char *dir, const uint8_t node_i
     struct log_mark *mark = page;
     if (memcmp(mark->magic, magic, MAGIC_LEN) == 0 && memcmp(mark->boot, boot, CLOCK_BOOT_LEN) == 0 &&
         memcmp(mark->node_id, node_id, NODE_ID_LEN) == 0) {
-        *noted = (struct log_place){atomic_load(&mark->term), atomic_load(&mark->index)};
+        *marked = (struct log_position){atomic_load(&mark->term), atomic_load(&mark->index)};
     } else {
         memset(page, 0, PAGE_LEN);
         memcpy(mark->boot, boot, CLOCK_BOOT_LEN);
@@ -73,11 +73,11 @@ err_t log_mark_open(struct log_mark **out, const char *dir, const uint8_t node_i
     return E_OK;
 }
 
-/* The index first: with the term of before it lies behind whatever the log has of the new one. */
-void log_mark_note(struct log_mark *mark, struct log_place place)
+/* The index is stored first, so a process killed in between leaves a mark that is too low, never too high. */
+void log_mark_set(struct log_mark *mark, struct log_position position)
 {
-    atomic_store(&mark->index, place.index);
-    atomic_store(&mark->term, place.term);
+    atomic_store(&mark->index, position.index);
+    atomic_store(&mark->term, position.term);
 }
 
 void log_mark_close(struct log_mark *mark)
@@ -86,7 +86,7 @@ void log_mark_close(struct log_mark *mark)
         munmap(mark, PAGE_LEN);
 }
 
-bool log_place_is_behind(struct log_place last, struct log_place noted)
+bool log_position_is_before(struct log_position a, struct log_position b)
 {
-    return last.term < noted.term || (last.term == noted.term && last.index < noted.index);
+    return a.term < b.term || (a.term == b.term && a.index < b.index);
 }

@@ -1,6 +1,9 @@
-/* cluster_anew.c - a server whose disk went back in time comes back as a new one. Over the connection that its old certificate opened it asks the
- * leader for a join token; then its process ends, and the next one sets aside all that the old id had and joins. An operator can do the same with
- * a token of his, also to one that was removed. What was set aside goes when the new id is ready. docs/design/decisions/0023. */
+/* rejoin.c - returns a rolled-back server to the cluster under a new node ID.
+ *
+ * 1. The server requests a join token from the leader, over the connection that its old certificate opened.
+ *    An operator can supply the token instead, also to a server that was removed.
+ * 2. It saves the token and exits. The next process sets the old data aside and joins with the token.
+ * 3. The leader removes the old ID (cluster_remove_rejoined). The server deletes the old data once it votes. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -19,20 +22,20 @@
 #include "cluster/recovery/data_swap.h"
 
 enum {
-    ASK_MS = 2000,       /* between two requests for a token */
-    HELP_GAP_MS = 30000, /* between two tokens that a leader gives: one server at a time */
+    REQUEST_INTERVAL_MS = 2000,
+    ISSUE_INTERVAL_MS = 30000, /* between tokens for different servers, so that they rejoin one at a time */
+    TOKEN_FILE_MAX = 512,
     TREE_FDS = 8,
 };
-static const char word_name[] = "join-anew", aside_name[] = "set-aside", back_name[] = "went-back";
-static const char *const notes[] = {back_name,
-                                    cluster_removed_file}; /* why the old id is of no use any more */
+static const char token_file[] = "join-anew", aside_dir[] = "set-aside";
+static const char *const markers[] = {ROLLED_BACK_FILE, cluster_removed_file}; /* The old ID is retired. */
 static const uint8_t magic[8] = {'Q', 'R', 'T', 'A', 'N', 'E', 'W', '1'};
 
-/* ---- the old id: asks, and ends ---- */
+/* ---- The old process ---- */
 
 static void on_token_saved(struct cluster *c, err_t err)
 {
-    c->memory.leaves = err == E_OK;
+    c->rejoin.restart_due = err == E_OK;
     if (err != E_OK)
         event(JOIN_FAILED, err_text(err));
 }
@@ -42,7 +45,7 @@ err_t cluster_rejoin(struct cluster *c, const struct endpoint *at, const char *t
     uint8_t buf[sizeof(magic) + 1 + 16 + 2 + JOIN_TOKEN_TEXT_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
     size_t len = strnlen(token, JOIN_TOKEN_TEXT_MAX);
-    if (!cluster_must_rejoin(c) || c->dead || c->memory.leaves)
+    if ((c->conditions & MUST_REJOIN) == 0 || c->dead || c->rejoin.restart_due)
         return E_STATE;
     if (len == 0 || len == JOIN_TOKEN_TEXT_MAX)
         return E_RANGE;
@@ -53,14 +56,14 @@ err_t cluster_rejoin(struct cluster *c, const struct endpoint *at, const char *t
     write_bytes(&w, (struct bytes){(const uint8_t *)token, len});
     err_t err = writer_end(&w);
     if (err == E_OK)
-        err = disk_replace(cluster_files_begin(c), c->data_dir, word_name, writer_bytes(&w));
+        err = disk_replace(cluster_files_begin(c), c->data_dir, token_file, writer_bytes(&w));
     err = cluster_files_commit(c, err, on_token_saved);
     secret_wipe(buf, sizeof(buf));
-    c->memory.leaves = err == E_OK;
+    c->rejoin.restart_due = err == E_OK;
     return err;
 }
 
-void cluster_anew_token(struct cluster *c, const struct peer *peer, struct bytes body)
+void rejoin_on_token(struct cluster *c, const struct peer *peer, struct bytes body)
 {
     char token[JOIN_TOKEN_TEXT_MAX] = "";
     struct endpoint at = {peer->at.addr, (uint16_t)(peer->at.port + 1)};
@@ -75,19 +78,16 @@ void cluster_anew_token(struct cluster *c, const struct peer *peer, struct bytes
     secret_wipe(token, sizeof(token));
 }
 
-/* ---- the leader: gives a token, to one at a time ---- */
+/* ---- The leader ---- */
 
-static void on_token(void *context, const struct apply_result *result)
+static void on_token_committed(void *context, const struct apply_result *result)
 {
     struct cluster *c = context;
-    const struct peer *peer = cluster_peer(c, c->memory.helped);
-    size_t len = strlen(c->memory.token);
-    if (result->err == E_OK && peer != NULL && peer->up)
-        IGNORE(
-            raft_transport_send(c->transport, peer->id, MSG_JOIN_TOKEN,
-                                (struct bytes){(const uint8_t *)c->memory.token, len})); /* it asks again */
-    secret_wipe(c->memory.token, sizeof(c->memory.token));
-    c->memory.helping = false;
+    const struct peer *peer = cluster_peer(c, c->rejoin.issued_to);
+    if (result->err == E_OK && peer != NULL && peer->up) /* The peer repeats an unanswered request. */
+        IGNORE(raft_transport_send(c->transport, peer->id, MSG_JOIN_TOKEN, bytes_of_text(c->rejoin.token)));
+    secret_wipe(c->rejoin.token, sizeof(c->rejoin.token));
+    c->rejoin.issuing = false;
 }
 
 static bool is_loopback(const struct addr *addr)
@@ -95,42 +95,39 @@ static bool is_loopback(const struct addr *addr)
     return addr->family == AF_INET && addr->bytes[0] == 127;
 }
 
-/* A stolen copy of its disk that asks from elsewhere gets no identity of its own by itself. */
-static bool is_at_home(const struct cluster *c, const struct node_record *row)
+/* A stolen copy of the disk that connects from elsewhere must not obtain an identity automatically. */
+static bool is_at_committed_address(const struct cluster *c, const struct node_record *row)
 {
     struct addr at;
     return raft_transport_peer_at(c->transport, row->id, &at) == E_OK &&
            (addr_equal(&at, &row->cluster.addr) || (is_loopback(&at) && is_loopback(&row->cluster.addr)));
 }
 
-void cluster_anew_ask(struct cluster *c, const struct peer *peer)
+void rejoin_on_request(struct cluster *c, const struct peer *peer)
 {
     const struct node_record *row = ks_state_node(&c->state, peer->id);
     uint64_t now_ms = cluster_mono_ms(c);
-    bool again = memcmp(c->memory.helped, peer->id, NODE_ID_LEN) == 0;
-    if (!cluster_leads(c) || !cluster_ready(c) || row == NULL || !peer->went_back || c->memory.helping ||
-        !is_at_home(c, row))
+    bool same_peer = memcmp(c->rejoin.issued_to, peer->id, NODE_ID_LEN) == 0;
+    if (!cluster_leads(c) || !cluster_ready(c) || row == NULL || !peer->went_back || c->rejoin.issuing ||
+        !is_at_committed_address(c, row))
         return;
-    if (!again && c->memory.help_ms != 0 && now_ms - c->memory.help_ms < HELP_GAP_MS)
+    if (!same_peer && c->rejoin.issued_ms != 0 && now_ms - c->rejoin.issued_ms < ISSUE_INTERVAL_MS)
         return;
     if (!cluster_lives_without(c, peer))
-        return; /* nothing may be lost by it: first the others come back */
-    memcpy(c->memory.helped, peer->id, NODE_ID_LEN);
-    c->memory.help_ms = now_ms;
-    c->memory.helping =
-        cluster_token_make(c, (enum join_role)row->role, c->memory.token, on_token, c) == E_OK;
+        return; /* The other servers must have a quorum without it, or committed entries could be lost. */
+    memcpy(c->rejoin.issued_to, peer->id, NODE_ID_LEN);
+    c->rejoin.issued_ms = now_ms;
+    c->rejoin.issuing =
+        cluster_token_make(c, (enum join_role)row->role, c->rejoin.token, on_token_committed, c) == E_OK;
 }
 
-/* ---- the new id: sets aside, joins, clears up ---- */
+/* ---- The new process ---- */
 
-static err_t read_word(struct cluster *c)
+static err_t read_token_file(struct cluster *c)
 {
-    char path[DISK_PATH_MAX];
     uint8_t *data = NULL;
     size_t len = 0;
-    err_t err = disk_path(path, c->data_dir, word_name);
-    if (err == E_OK)
-        err = disk_read(path, 512, &data, &len);
+    err_t err = disk_read_in(c->data_dir, token_file, TOKEN_FILE_MAX, &data, &len);
     if (err != E_OK)
         return err;
     struct reader r = reader_over((struct bytes){data, len});
@@ -138,13 +135,13 @@ static err_t read_word(struct cluster *c)
     struct bytes addr = read_bytes(&r, read_u8(&r));
     uint16_t port = read_u16(&r);
     struct bytes token = read_rest(&r);
-    reader_require(&r, r.err == E_OK && token.len > 0 && token.len < sizeof(c->memory.token) &&
+    reader_require(&r, r.err == E_OK && token.len > 0 && token.len < sizeof(c->rejoin.token) &&
                            addr_from_bytes(&c->options.join.addr, addr) == E_OK);
     if (r.err == E_OK) {
-        memcpy(c->memory.token, token.data, token.len);
-        c->memory.token[token.len] = '\0';
+        memcpy(c->rejoin.token, token.data, token.len);
+        c->rejoin.token[token.len] = '\0';
         c->options.join.port = port;
-        c->options.join_token = c->memory.token;
+        c->options.join_token = c->rejoin.token;
         c->options.found = false;
     }
     secret_wipe(data, len);
@@ -156,18 +153,14 @@ static int remove_one(const char *path, const struct stat *st, int kind, struct 
 {
     (void)st;
     (void)ftw;
-    return unlinkat(AT_FDCWD, path, kind == FTW_DP ? AT_REMOVEDIR : 0); /* the sandbox knows no rmdir */
+    return unlinkat(AT_FDCWD, path, kind == FTW_DP ? AT_REMOVEDIR : 0); /* The sandbox forbids rmdir. */
 }
 
-static bool is_note(const char *name)
-{
-    return strcmp(name, notes[0]) == 0 || strcmp(name, notes[1]) == 0;
-}
-
-static bool stays(const struct cluster *c, const char *name)
+static bool stays_in_place(const struct cluster *c, const char *name)
 {
     char path[DISK_PATH_MAX];
-    return name[0] == '.' || strcmp(name, word_name) == 0 || strcmp(name, aside_name) == 0 || is_note(name) ||
+    return name[0] == '.' || strcmp(name, token_file) == 0 || strcmp(name, aside_dir) == 0 ||
+           strcmp(name, markers[0]) == 0 || strcmp(name, markers[1]) == 0 ||
            strstr(name, DATA_SWAP_ARCHIVE_PREFIX) == name ||
            (disk_path(path, c->data_dir, name) == E_OK && strcmp(path, c->options.node_key_file) == 0);
 }
@@ -180,18 +173,11 @@ static err_t move_one(const struct cluster *c, const char *aside, const char *na
         err = disk_path(to, aside, name);
     if (err != E_OK)
         return err;
-    IGNORE(nftw(to, remove_one, TREE_FDS,
-                FTW_DEPTH | FTW_PHYS)); /* of an attempt before; mostly there is none */
+    IGNORE(nftw(to, remove_one, TREE_FDS, FTW_DEPTH | FTW_PHYS)); /* left by an earlier attempt, if any */
     return rename(from, to) == 0 ? E_OK : err_of_errno(errno);
 }
 
-static bool has_note(const struct cluster *c, size_t i)
-{
-    char path[DISK_PATH_MAX];
-    return disk_path(path, c->data_dir, notes[i]) == E_OK && access(path, F_OK) == 0;
-}
-
-/* The notes go last: while one is there, this is done again. */
+/* The markers move last, so that the next start completes an interrupted attempt. */
 static err_t set_aside(const struct cluster *c, const char *aside)
 {
     err_t err = disk_make_dir(aside);
@@ -199,72 +185,71 @@ static err_t set_aside(const struct cluster *c, const char *aside)
     if (err == E_OK && dir == NULL)
         return err_of_errno(errno);
     for (struct dirent *entry; err == E_OK && (entry = readdir(dir)) != NULL;)
-        if (!stays(c, entry->d_name))
+        if (!stays_in_place(c, entry->d_name))
             err = move_one(c, aside, entry->d_name);
     if (dir != NULL)
         closedir(dir);
     if (err == E_OK)
         err = disk_sync_dir(c->data_dir);
-    for (size_t i = 0; i < ARRAY_LEN(notes) && err == E_OK; i++)
-        if (has_note(c, i))
-            err = move_one(c, aside, notes[i]);
+    for (size_t i = 0; i < ARRAY_LEN(markers) && err == E_OK; i++)
+        if (disk_exists(c->data_dir, markers[i]))
+            err = move_one(c, aside, markers[i]);
     return err == E_OK ? disk_sync_dir(c->data_dir) : err;
 }
 
-err_t cluster_anew_begin(struct cluster *c)
+err_t rejoin_open(struct cluster *c)
 {
     char aside[DISK_PATH_MAX];
-    err_t err = disk_path(aside, c->data_dir, aside_name);
-    c->memory.aside = err == E_OK && access(aside, F_OK) == 0;
+    err_t err = disk_path(aside, c->data_dir, aside_dir);
+    c->rejoin.has_old_data = err == E_OK && access(aside, F_OK) == 0;
     if (err == E_OK)
-        err = read_word(c);
+        err = read_token_file(c);
     if (err != E_OK)
         return err == E_NOT_FOUND ? E_OK : err;
-    if (!has_note(c, 0) && !has_note(c, 1))
-        return E_OK; /* set aside already */
+    if (!disk_exists(c->data_dir, markers[0]) && !disk_exists(c->data_dir, markers[1]))
+        return E_OK; /* An earlier start has set the data aside. */
     err = set_aside(c, aside);
     if (err == E_OK)
         event(KS_JOINS_ANEW, aside);
-    c->memory.aside = err == E_OK;
+    c->rejoin.has_old_data = err == E_OK;
     return err;
 }
 
-void cluster_anew_asked(struct cluster *c, err_t err)
+void rejoin_on_join_result(struct cluster *c, err_t err)
 {
     char path[DISK_PATH_MAX];
-    secret_wipe(c->memory.token, sizeof(c->memory.token));
+    secret_wipe(c->rejoin.token, sizeof(c->rejoin.token));
     bool final = err == E_OK || err == E_AUTH || err == E_EXPIRED || err == E_REPLAY || err == E_OLD_BUILD;
-    if (final && disk_path(path, c->data_dir, word_name) == E_OK)
-        IGNORE(unlink(path)); /* mostly there is none; a token serves once */
+    if (final && disk_path(path, c->data_dir, token_file) == E_OK)
+        IGNORE(unlink(path)); /* A token works only once. An ordinary join has no such file. */
 }
 
-/* The new id is what the old one was: what that had is of no use any more. */
-static void clear_up(struct cluster *c)
+/* The old data is kept until the new ID has the role of the old one. */
+static void delete_old_data(struct cluster *c)
 {
     char path[DISK_PATH_MAX];
     const struct node_record *row = ks_state_node(&c->state, c->node_id);
     bool votes = strcmp(raft_node_role(c->node), "standby") != 0;
-    if (!c->memory.aside || !cluster_ready(c) || row == NULL || (row->role != NODE_STANDBY && !votes))
+    if (!c->rejoin.has_old_data || !cluster_ready(c) || row == NULL || (row->role != NODE_STANDBY && !votes))
         return;
-    c->memory.aside = false;
-    if (disk_path(path, c->data_dir, aside_name) == E_OK)
-        IGNORE(nftw(path, remove_one, TREE_FDS, FTW_DEPTH | FTW_PHYS)); /* it takes room, no more */
+    c->rejoin.has_old_data = false;
+    if (disk_path(path, c->data_dir, aside_dir) == E_OK)
+        IGNORE(nftw(path, remove_one, TREE_FDS, FTW_DEPTH | FTW_PHYS)); /* A failure only wastes space. */
 }
 
-void cluster_anew_tick(struct cluster *c, uint64_t now_ms)
+void rejoin_tick(struct cluster *c, uint64_t now_ms)
 {
-    clear_up(c);
-    if (cluster_file_is_pending(c, word_name))
+    delete_old_data(c);
+    if (cluster_file_is_pending(c, token_file))
         return;
-    if (c->memory.leaves) {
+    if (c->rejoin.restart_due) {
         cluster_fatal(c, E_STALE, "rejoining the cluster as a new node");
         return;
     }
-    if (!CLUSTER_IS(c, ROLLED_BACK) || now_ms < c->memory.ask_ms)
+    if (!CLUSTER_IS(c, ROLLED_BACK) || now_ms < c->rejoin.next_request_ms)
         return;
-    c->memory.ask_ms = now_ms + ASK_MS;
+    c->rejoin.next_request_ms = now_ms + REQUEST_INTERVAL_MS;
     for (size_t i = 0; i < c->peers.count; i++)
         if (c->peers.list[i].up && c->peers.list[i].leads)
-            IGNORE(raft_transport_send(c->transport, c->peers.list[i].id, MSG_JOIN_ASK,
-                                       (struct bytes){0})); /* again soon */
+            IGNORE(raft_transport_send(c->transport, c->peers.list[i].id, MSG_JOIN_ASK, (struct bytes){0}));
 }

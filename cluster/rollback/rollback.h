@@ -1,88 +1,97 @@
-/* memory.h - what the key servers remember of each other's word, and whether this one's disk went back in time (docs/design/decisions/0023). */
-#ifndef CLUSTER_MEMORY_MEMORY_H
-#define CLUSTER_MEMORY_MEMORY_H
+/* rollback.h - protects Raft and the keys from a data directory that was rolled back or cloned, as happens when
+ * a virtual machine is reverted or copied (docs/design/decisions/0022 and 0023).
+ *
+ *   promises.c  In a cluster, peers detect a rollback, and the server retires its node ID.
+ *   rejoin.c    That server obtains a join token and returns under a new ID.
+ *   clone.c     Of two servers with one ID, only the original takes part in Raft.
+ *   history.c   A single server has no peers, so it compares its log with a mark kept elsewhere. */
+#ifndef CLUSTER_ROLLBACK_ROLLBACK_H
+#define CLUSTER_ROLLBACK_ROLLBACK_H
 
 #include "cluster/cluster.h"
 #include "cluster/link/raft_transport.h"
 #include "cluster/raft/first_word.h"
 #include "cluster/raft/promise.h"
+#include "cluster/rollback/log_mark.h"
 
-struct cluster;
 struct peer;
 
-enum {
-    MEMORY_MAX = 2 * KS_NODE_MAX, /* servers, those that left among them */
-    MEMORY_WRITE_MS = 60000,      /* between two writes */
-    TWIN_SURE_MS = 3000,          /* a restarted process is refused for less than that */
-};
+#define ROLLED_BACK_FILE "went-back"
+enum { PROMISES_MAX = 2 * KS_NODE_MAX }; /* includes servers that have left */
 
-struct remembered {
+struct peer_promise {
     uint8_t id[NODE_ID_LEN];
     struct promise promise;
-    bool went_back; /* it said so: this id is silent for good */
+    bool rolled_back; /* as reported by that peer */
 };
 
-struct memory {
-    struct remembered list[MEMORY_MAX]; /* who was heard last stands last */
+struct promises {
+    struct peer_promise list[PROMISES_MAX]; /* the most recently heard peer is last */
     size_t count;
     bool changed;
-    uint64_t written_ms;
-    struct first_word word;        /* of the others, before this server votes */
-    struct endpoint home;          /* its own address as a leader committed it last; port 0: not known */
-    char home_name[HOST_TEXT_MAX]; /* its committed DNS name, or empty */
-    bool home_name_is_local;       /* the name led to this server when it last had a leader */
-
-    /* another server has this identity */
-    uint64_t twin_ms;             /* told so since then; 0: not */
-    uint8_t twin_by[NODE_ID_LEN]; /* by that one first */
-    bool twin_left;               /* this is the clone: it connects to nobody any more */
-
-    /* coming back as a new one: cluster_anew.c */
-    bool leaves; /* this process ends, the next one joins */
-    uint64_t ask_ms;
-    char token[JOIN_TOKEN_TEXT_MAX]; /* that it joins with, or gives */
-    bool aside;                      /* what the old id had is still there */
-    uint8_t helped[NODE_ID_LEN];     /* whom this leader gave a token */
-    uint64_t help_ms;
-    bool helping;
+    uint64_t saved_ms;
+    struct first_word first_heartbeats;
 };
 
-void cluster_memory_open(struct cluster *c); /* the disk is there */
-/* That server gave its word for this much; noted before anything is counted that follows from it. */
-void cluster_memory_note(struct cluster *c, const uint8_t id[NODE_ID_LEN], const struct promise *promise);
-void cluster_memory_note_back(struct cluster *c, const uint8_t id[NODE_ID_LEN], bool went_back);
-bool cluster_memory_is_back(const struct cluster *c, const uint8_t id[NODE_ID_LEN]);
-void cluster_memory_of(const struct cluster *c, const uint8_t id[NODE_ID_LEN], struct promise *out);
-void cluster_memory_begin(struct cluster *c); /* from now on the others have time to speak */
-/* Has this server a vote now? Again whenever somebody was heard, and with time. */
-void cluster_memory_judge(struct cluster *c);
-/* ---- its address: cluster_home.c ---- */
-void cluster_home_open(struct cluster *c);
+void promises_open(struct cluster *c);
+void promises_tick(struct cluster *c, uint64_t now_ms);
+void promises_save(struct cluster *c);
+/* Call this before counting the vote or acknowledgement that carries the promise. */
+void promises_record(struct cluster *c, const uint8_t id[NODE_ID_LEN], const struct promise *promise);
+/* Returns zeros for an unknown peer. */
+struct peer_promise promises_of(const struct cluster *c, const uint8_t id[NODE_ID_LEN]);
+/* A heartbeat carries the peer's own promise, and what the peer recorded of this server's. */
+void promises_on_heartbeat(struct cluster *c, const struct peer *peer, const struct promise *theirs,
+                           const struct promise *ours);
+void promises_update_vote(struct cluster *c); /* decides whether this server abstains from elections */
+bool promises_most_rolled_back(const struct cluster *c);
+
+struct rejoin {
+    char token[JOIN_TOKEN_TEXT_MAX]; /* to join with or, on the leader, to send */
+    uint64_t next_request_ms;
+    bool restart_due;
+    bool has_old_data;
+    uint8_t issued_to[NODE_ID_LEN]; /* the leader's latest token */
+    uint64_t issued_ms;
+    bool issuing;
+};
+
+err_t rejoin_open(struct cluster *c) MUST_USE; /* before anything else reads the data directory */
+void rejoin_on_join_result(struct cluster *c, err_t err);
+void rejoin_tick(struct cluster *c, uint64_t now_ms);
+void rejoin_on_request(struct cluster *c, const struct peer *peer);
+void rejoin_on_token(struct cluster *c, const struct peer *peer, struct bytes body);
+
+struct clone_guard {
+    struct endpoint endpoint; /* as last committed; port 0 if unknown */
+    char name[HOST_TEXT_MAX]; /* the committed DNS name, or empty */
+    bool name_is_local;       /* the name led to this server when it last had a leader */
+    uint64_t rejected_ms;     /* when CONDITION_CLONED was set */
+    uint8_t rejected_by[NODE_ID_LEN];
+    bool confirmed; /* this process is the clone, and no longer connects to any peer */
+};
+
+void clone_open(struct cluster *c);
+void clone_save_address(struct cluster *c); /* if the committed address or name has changed */
 /* Gives a recovered directory the last address of the old one, so that it too can start without DNS. */
-err_t cluster_home_copy(const struct disk *disk, const char *from_dir, const char *to_dir) MUST_USE;
-void cluster_home_keep(struct cluster *c);       /* stores what is committed, if it changed */
-bool cluster_has_moved(const struct cluster *c); /* and nobody has committed it yet */
-/* A peer says what it remembers of this server. */
-void cluster_memory_compare(struct cluster *c, const struct peer *peer, const struct promise *of_us);
-void cluster_memory_tick(struct cluster *c, uint64_t now_ms);
-void cluster_memory_stop(struct cluster *c); /* the last write */
-/* That peer would not have us, or ended the connection, and says why; it takes us. */
-void cluster_twin_hear(struct cluster *c, const struct peer *peer, enum transport_reason reason);
-void cluster_twin_welcome(struct cluster *c, const struct peer *peer);
+err_t clone_copy_address(const struct disk *disk, const char *from_dir, const char *to_dir) MUST_USE;
+bool clone_has_moved(const struct cluster *c); /* to an address that is not committed yet */
+void clone_on_rejected(struct cluster *c, const struct peer *peer, enum transport_reason reason);
+void clone_on_accepted(struct cluster *c, const struct peer *peer);
 
-/* ---- coming back: cluster_anew.c ---- */
-err_t cluster_anew_begin(
-    struct cluster *c) MUST_USE; /* before anything is read: is this server to join anew? */
-void cluster_anew_asked(struct cluster *c, err_t err); /* how the request to join ended */
-void cluster_anew_tick(struct cluster *c, uint64_t now_ms);
-void cluster_anew_token(struct cluster *c, const struct peer *peer, struct bytes body);
-void cluster_anew_ask(struct cluster *c, const struct peer *peer); /* a peer asks this server for a token */
-bool cluster_anew_clear(
-    struct cluster
-        *c); /* the leader's part: rows whose address has a newer server. true: a command is on its way */
+struct history {
+    struct log_mark *mark;             /* NULL if there is no place for one */
+    struct log_position marked, found; /* at startup: the mark, and the end of the log */
+    struct cmd_past_doubted doubt;
+    bool proposed;
+    bool settled;     /* the log was complete, or PAST_DOUBTED has been applied */
+    bool rolled_back; /* for certain */
+};
 
-bool cluster_is_suspended(const struct cluster *c); /* takes no part in Raft */
-bool cluster_must_rejoin(const struct cluster *c);
-bool cluster_most_rolled_back(const struct cluster *c);
+err_t history_open(struct cluster *c) MUST_USE; /* once the log, the state and the clock are loaded */
+bool history_propose(struct cluster *c);        /* on the leader; true if a command was queued */
+void history_on_applied(struct cluster *c);
+void history_mark(struct cluster *c, uint64_t index); /* before any reply that depends on that entry */
+bool history_is_settled(const struct cluster *c);     /* the server is not ready before that */
 
 #endif

@@ -51,7 +51,7 @@ static bool has_caught_up(const struct cluster *c)
     if (cluster_leads(c))
         return c->applied_index >= c->ready_index && c->time.clock.trust == CLOCK_SET &&
                (cluster_has_peers(c) || cluster_is_self(c, c->state.cluster.primary_id)) &&
-               cluster_past_is_settled(c);
+               history_is_settled(c);
     const struct peer *leader = cluster_peer_by_raft(c, raft_node_leader(c->node));
     return leader != NULL && leader->leads && c->applied_index >= leader->commit &&
            ks_state_node(&c->state, c->node_id) != NULL;
@@ -73,7 +73,7 @@ static condition_set stored_state_defect(const struct cluster *c)
 {
     if (!cluster_has_peers(c))
         return CONDITION_BIT(STARTING);
-    if (cluster_has_moved(c))
+    if (clone_has_moved(c))
         return CONDITION_BIT(MOVED);
     if (!c->have_key || !c->state.initialised || ks_state_node(&c->state, c->node_id) == NULL)
         return CONDITION_BIT(NO_STATE);
@@ -85,7 +85,7 @@ static condition_set stored_state_defect(const struct cluster *c)
 condition_set cluster_conditions(const struct cluster *c)
 {
     condition_set conditions = c->conditions;
-    if (CLUSTER_IS(c, ROLLED_BACK) && cluster_most_rolled_back(c))
+    if (CLUSTER_IS(c, ROLLED_BACK) && promises_most_rolled_back(c))
         conditions |= CONDITION_BIT(MOST_ROLLED_BACK);
     return c->was_ready ? conditions : conditions | CONDITION_BIT(NO_QUORUM_YET) | stored_state_defect(c);
 }

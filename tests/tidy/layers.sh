@@ -75,7 +75,9 @@ owners='
 proposals  cluster_apply
 forwards   cluster_forward
 peers      cluster_peer cluster_health cluster_join
-memory     promises rejoin clone
+promises   promises
+rejoin     rejoin
+clone      clone
 lead       cluster_lead
 marks      cluster_mark
 cert       cluster_cert
@@ -88,7 +90,7 @@ door       cluster_member
 removed_ms cluster_removed
 conditions cluster_conditions
 levels     cluster_level
-past       history
+history    history
 '
 
 # outside header, by its beginning: files that may include it

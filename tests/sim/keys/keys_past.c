@@ -1,6 +1,6 @@
 /* keys_past.c - the disk of a lone key server: the process is restarted, the machine is rebooted, and a copy of the data directory is put back,
  * with or without the mark that tells how far the log had got (cluster/rollback/log_mark.h). What a server does at its start is done here as
- * cluster_past.c does it. */
+ * cluster/rollback/history.c does it. */
 #include "tests/sim/keys/keys_sim.h"
 
 enum {

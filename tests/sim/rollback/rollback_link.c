@@ -1,4 +1,4 @@
-/* Connections between processes. Of two with one identity the first stays, as raft_transport_slot.c and cluster_twin_hear have it. */
+/* Connections between processes. Of two with one ID the first wins, as in raft_transport_slot.c and clone.c. */
 #include "tests/sim/rollback/rollback_sim.h"
 
 static void part(struct server *a, struct server *b)
@@ -24,12 +24,12 @@ void link_end(struct server *s)
             part(s, s->with[i]);
 }
 
-/* Another process of p's identity is connected there, and lives. */
+/* True if another live process with p's ID is connected to by. */
 static bool has_twin(const struct server *by, const struct server *p)
 {
     const struct server *first = by->with[p->at];
     return first != NULL && first != p && by->sim->now_ms - by->heard_ms[p->at] < TWIN_MS &&
-           !first->went_back && by->sim->plant != PLANT_NEWER;
+           !first->rolled_back && by->sim->plant != PLANT_NEWER;
 }
 
 static void refuse(struct server *p, const struct server *by)
@@ -53,7 +53,7 @@ static void welcome(struct server *p, const struct server *by)
     if (p->twin_ms == 0 || p->twin_by != by->at)
         return;
     p->twin_ms = 0;
-    raft_node_silence(p->raft, p->went_back);
+    raft_node_silence(p->raft, p->rolled_back);
     sim_tell(p, "is taken in the place of its twin");
 }
 
@@ -95,10 +95,10 @@ void link_step(struct sim *sim)
         }
 }
 
-/* ---- a clone: a copy of the machine that runs beside it, as it is now or as it was ---- */
+/* ---- A clone: a current or older copy of a machine that runs alongside it ---- */
 
-/* With an address of its own it may also meet those that are cut off from its original. (If they have the leader, it acknowledges entries to him:
- * that stays impossible.) */
+/* A clone with its own address may reach servers that are cut off from its original. The leader is never among
+ * them, because the clone would acknowledge its entries: a known limitation (decision 0023). */
 static void split(struct sim *sim, const struct server *of)
 {
     bool there[SERVER_MAX + 1] = {false};
@@ -124,7 +124,7 @@ void clone_start(struct sim *sim, struct server *of)
     clone->address = of->address + (unsigned)sim_below(sim, 2);
     kept_copy(&clone->disk, of->has_copy && sim_below(sim, 2) == 0 ? &of->copy : &of->disk);
     clone->has_copy = true; /* it may have forgotten what its original promised */
-    clone->went_back = clone->left = false;
+    clone->rolled_back = clone->left = false;
     clone->twin_ms = 0;
     sim->cloned++;
     sim->quiet_ms = sim->now_ms + TWIN_SURE_MS + 2 * TWIN_MS;

@@ -1,6 +1,6 @@
 #include "tests/sim/rollback/rollback_sim.h"
 
-/* What it believes, for --trace. */
+/* Prints the server's view, for --trace. */
 void server_tell(const struct server *s)
 {
     uint64_t ids[RAFT_MEMBER_MAX];
@@ -11,7 +11,7 @@ void server_tell(const struct server *s)
         len += (size_t)snprintf(voters + len, sizeof(voters) - len, " %llu%s", (unsigned long long)ids[i],
                                 roles[i] == MEMBER_VOTER ? "" : "(standby)");
     sim_tell(s, "%s%s: term %llu, last entry %llu, committed %llu; members%s", raft_node_role(s->raft),
-             s->went_back ? " that forgot" : "", (unsigned long long)raft_node_term(s->raft),
+             s->rolled_back ? " that forgot" : "", (unsigned long long)raft_node_term(s->raft),
              (unsigned long long)raft_node_last(s->raft), (unsigned long long)raft_node_commit(s->raft),
              voters);
 }
@@ -22,9 +22,9 @@ static void must(const struct server *s, bool condition, const char *what)
         sim_fail(s->sim, what);
 }
 
-/* ---- its disk ---- */
+/* ---- The disk ---- */
 
-/* Most of the room for entries is free. */
+/* Copies only the entries in use. */
 void kept_copy(struct kept *to, const struct kept *from)
 {
     memcpy(to, from, offsetof(struct kept, entries) + from->count * sizeof(from->entries[0]));
@@ -39,7 +39,7 @@ static struct write *new_write(struct server *s)
     return write;
 }
 
-/* The oldest write. What replaced its entries meanwhile comes with a write of its own. */
+/* Completes the oldest write. Entries that have replaced its own have a later write. */
 static void write_entries(struct server *s, const struct write *write)
 {
     struct kept *d = &s->disk;
@@ -105,7 +105,7 @@ static void write_done(struct server *s)
     server_settle(s);
 }
 
-/* ---- what it does ---- */
+/* ---- Raft updates ---- */
 
 void server_take(struct server *s, const struct raft_node_update *u)
 {
@@ -138,7 +138,7 @@ void server_take(struct server *s, const struct raft_node_update *u)
     sim->leader_of[term] = s->id;
 }
 
-/* As cluster_memory_judge has it. */
+/* Models promises_update_vote. */
 static void judge(struct server *s)
 {
     size_t silent = 0;
@@ -200,7 +200,7 @@ void server_settle(struct server *s)
     write->state = s->state;
 }
 
-/* ---- its word, and that of others ---- */
+/* ---- Promises ---- */
 
 static void remember(struct server *s, uint64_t id, const struct promise *promise)
 {
@@ -211,7 +211,7 @@ static void remember(struct server *s, uint64_t id, const struct promise *promis
 static void compare(struct server *s, struct promise of_us)
 {
     struct promise disk;
-    if (s->went_back || of_us.term == 0)
+    if (s->rolled_back || of_us.term == 0)
         return;
     if (s->sim->plant == PLANT_ENTRIES)
         of_us.entry_term = of_us.entry_index = 0;
@@ -223,7 +223,7 @@ static void compare(struct server *s, struct promise of_us)
     if (promise_is_kept(&of_us, &disk))
         return;
     must(s, s->has_copy, "an honest server is taken for one that forgot");
-    s->went_back = true;
+    s->rolled_back = true;
     sim_tell(s, "hears that it forgot");
     s->back_ms = s->sim->now_ms;
     s->sim->noticed += s != &s->sim->servers[s->sim->count];
@@ -283,7 +283,7 @@ void server_step(struct server *s)
     }
 }
 
-/* ---- its life ---- */
+/* ---- Starts and crashes ---- */
 
 void server_boot(struct server *s)
 {
@@ -300,7 +300,7 @@ void server_boot(struct server *s)
             d->entries[i].term, d->entries[i].kind, {d->entries[i].data, d->entries[i].len}};
         err = raft_node_load(s->raft, d->first + i, &entry);
     }
-    s->flawed = s->flawed && s->sim->plant == PLANT_INPLACE; /* the last file is written anew */
+    s->flawed = s->flawed && s->sim->plant == PLANT_INPLACE; /* Recovery rewrites the last file. */
     s->up = true;
     s->snapshotting = false;
     s->state = d->state;
@@ -311,7 +311,7 @@ void server_boot(struct server *s)
         memcpy(s->remembered, d->remembered, sizeof(s->remembered));
     memset(s->spoke, 0, sizeof(s->spoke));
     first_word_begin(&s->word, s->sim->now_ms, WORD_MS);
-    if (err == E_OK && s->went_back)
+    if (err == E_OK && s->rolled_back)
         raft_node_silence(s->raft, s->sim->plant != PLANT_ANSWERS);
     if (err == E_OK)
         err = raft_node_start(s->raft, s->sim->now_ms, d->term, d->vote,
@@ -331,7 +331,7 @@ void server_boot(struct server *s)
 void server_crash(struct server *s, bool in_order)
 {
     if (s->write_count > 0 && (in_order || sim_below(s->sim, 2) == 0))
-        write_one(s, &s->writes[0]); /* it may have reached the disk, those behind it have not */
+        write_one(s, &s->writes[0]); /* Only the oldest write may have reached the disk. */
     if (in_order)
         memcpy(s->disk.remembered, s->remembered, sizeof(s->remembered));
     s->write_count = 0;
@@ -344,13 +344,13 @@ void server_crash(struct server *s, bool in_order)
     s->sim->changed_ms = s->sim->now_ms;
     s->sim->crashes++;
     link_end(s);
-    if (s->flawed && sim_below(s->sim, 2) == 0) { /* its machine went off with it */
+    if (s->flawed && sim_below(s->sim, 2) == 0) { /* The machine lost power too. */
         kept_copy(&s->disk, &s->lacking);
         s->flawed = false;
     }
 }
 
-/* The process ends; the next one reads what was written from memory, and a sync of the same file has nothing to do. */
+/* The process exits. The next one reads the unsynced data from the page cache, and another sync does nothing. */
 void server_fail_sync(struct server *s)
 {
     if (s->write_count == 0 || s->flawed)

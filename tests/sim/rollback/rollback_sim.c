@@ -1,4 +1,5 @@
-/* memory_sim --seeds A..B [--plant NAME], or --trace SEED for the story of one: exit status 0 if all holds, 3 with the seed if it does not; with a planted bug 0 if that was found. */
+/* rollback_sim --seeds A..B [--plant NAME], or --trace SEED. Exits with 0 if every invariant holds, and with 3
+ * if one fails. With a planted bug, it exits with 0 if the bug was detected. */
 #include "tests/sim/rollback/rollback_sim.h"
 
 #include <inttypes.h>
@@ -60,7 +61,7 @@ static void one_seed(uint64_t seed, enum plant plant, struct sim *total)
     world_close(sim);
     total->commits += sim->commits;
     total->crashes += sim->crashes;
-    total->put_back += sim->put_back;
+    total->rollbacks += sim->rollbacks;
     total->noticed += sim->noticed;
     total->rejoined += sim->rejoined;
     total->installs += sim->installs;
@@ -95,11 +96,10 @@ int main(int argc, char **argv)
         return 0;
     for (uint64_t seed = first; seed <= last; seed++)
         one_seed(seed, plant, &total);
-    printf(
-        "seeds %" PRIu64 "..%" PRIu64
-        ": %lu entries, %lu crashes, %lu disks put back, %lu noticed, %lu joined anew, %lu snapshots sent, "
-        "%lu clones, %lu refused, %lu addresses moved, %lu syncs failed\n",
-        first, last, total.commits, total.crashes, total.put_back, total.noticed, total.rejoined,
-        total.installs, total.cloned, total.refused, total.moved, total.unsynced);
+    printf("seeds %" PRIu64 "..%" PRIu64
+           ": %lu entries, %lu crashes, %lu rollbacks, %lu detected, %lu rejoined, %lu snapshots sent, "
+           "%lu clones, %lu refused, %lu addresses moved, %lu syncs failed\n",
+           first, last, total.commits, total.crashes, total.rollbacks, total.noticed, total.rejoined,
+           total.installs, total.cloned, total.refused, total.moved, total.unsynced);
     return plant == PLANT_NONE ? 0 : 1;
 }

@@ -1,12 +1,12 @@
-/* memory_sim.h - key servers that are put back to old disks: Raft's core, its disks and links, and what the servers remember of each other's word.
- * Quick, so that thousands of seeds run in seconds: no ciphers, no files, no state but a chain of hashes. One seed is one run.
+/* rollback_sim.h - a model of cluster/rollback around the real Raft core, with simulated disks and links. It has
+ * no cryptography or files, and its state is a hash chain, so thousands of seeds run in seconds.
  *
- *   memory_server.c  one server: its disk, its writes, its life, its promises
- *   memory_link.c    connections, clones
- *   memory_world.c   letters, faults, members, what must hold
- *   memory_sim.c     seeds and planted bugs */
-#ifndef TESTS_SIM_MEMORY_MEMORY_SIM_H
-#define TESTS_SIM_MEMORY_MEMORY_SIM_H
+ *   rollback_server.c  one server: its disk, restarts and promises
+ *   rollback_link.c    connections and clones
+ *   rollback_world.c   messages, faults, membership and invariants
+ *   rollback_sim.c     seeds and planted bugs */
+#ifndef TESTS_SIM_ROLLBACK_ROLLBACK_SIM_H
+#define TESTS_SIM_ROLLBACK_ROLLBACK_SIM_H
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,13 +23,13 @@ enum {
     ID_MAX = 64,
     ELECTION_MS = 300,
     SIGN_MS = 150,
-    WORD_MS = 750,       /* as FIRST_WORD_MS to the product's time-out of elections */
-    CALL_MS = 4,         /* between two calls */
-    TWIN_MS = 300,       /* heard within: it lives, and another process of its id is a clone */
-    TWIN_SURE_MS = 1000, /* refused for so long, a clone calls nobody any more */
-    KEEP_MS = 3000,      /* between two writes of what a server remembers */
-    TOGETHER_MS = 700,   /* servers that are switched on at once come within that */
-    STEADY_MS = 600,     /* undisturbed, around the moment at which a disk is put back */
+    WORD_MS = 750,       /* FIRST_WORD_MS, scaled to the election timeout */
+    CALL_MS = 4,         /* between connection attempts */
+    TWIN_MS = 300,       /* a process heard within this time is alive, so a second one is a clone */
+    TWIN_SURE_MS = 1000, /* a clone that is rejected for this long stops connecting */
+    KEEP_MS = 3000,      /* between saves of the recorded promises */
+    TOGETHER_MS = 700,   /* servers that are started together come up within this time */
+    STEADY_MS = 600,     /* without faults, before and after a rollback */
     SNAPSHOT_EVERY = 40, /* entries */
     TRAILING = 8,
     STORM_MS = 14000,
@@ -39,15 +39,15 @@ enum {
 enum plant {
     PLANT_NONE,
     PLANT_ENTRIES,  /* only terms and votes are compared */
-    PLANT_VOLATILE, /* what is remembered is not on disk */
-    PLANT_LAST,     /* the last entry is told, and not the last that a leader heard of */
-    PLANT_ANSWERS,  /* who went back goes on taking part */
+    PLANT_VOLATILE, /* recorded promises are not saved */
+    PLANT_LAST,     /* the last stored entry is promised instead of the last acknowledged one */
+    PLANT_ANSWERS,  /* a rolled-back server continues to take part */
     PLANT_VOTE,     /* terms and votes are not compared */
-    PLANT_HASTY,    /* it votes before all others have spoken */
-    PLANT_NEWER,    /* of two with one identity the newer connection counts */
-    PLANT_TRIES,    /* a refused clone goes on calling */
-    PLANT_MOVED,    /* a new address has a vote */
-    PLANT_INPLACE,  /* what a failed sync left in memory is taken for written */
+    PLANT_HASTY,    /* a server votes before its peers' first heartbeats */
+    PLANT_NEWER,    /* the newer of two connections with one ID wins */
+    PLANT_TRIES,    /* a rejected clone continues to connect */
+    PLANT_MOVED,    /* a server votes from an uncommitted address */
+    PLANT_INPLACE,  /* data that a failed sync left in memory counts as written */
     PLANT_COUNT,
 };
 
@@ -75,7 +75,7 @@ struct kept {
     struct snapshot_meta snapshot;
     struct state state; /* at the snapshot */
     struct promise remembered[ID_MAX];
-    unsigned home; /* its address as a leader committed it last */
+    unsigned home; /* its last committed address */
     struct entry entries[LOG_MAX];
 };
 
@@ -89,14 +89,14 @@ struct write {
 
 struct server {
     struct sim *sim;
-    unsigned at; /* whose identity it has; a clone has that of its original */
+    unsigned at; /* the index of its identity, which a clone shares with its original */
     uint64_t id;
     unsigned place, address;
     struct server *with[SERVER_MAX]; /* the process of each identity that it is connected to */
-    uint64_t twin_ms;                /* refused since then for a process that was there first; 0: it is not */
+    uint64_t twin_ms;                /* when it was rejected as a clone; 0 if it is not */
     unsigned twin_by;
     bool left, flawed; /* flawed: a sync failed, and its disk lacks what can be read */
-    bool up, went_back, has_copy;
+    bool up, rolled_back, has_copy;
     uint64_t copied_ms, up_ms, back_ms, sign_ms, keep_ms;
     struct raft_node *raft;
     struct state state;
@@ -106,7 +106,7 @@ struct server {
     bool snapshotting;
     struct promise remembered[ID_MAX];
     struct first_word word;
-    bool introduced[SERVER_MAX], spoke[SERVER_MAX]; /* spoke: since it was started */
+    bool introduced[SERVER_MAX], spoke[SERVER_MAX]; /* spoke: since this server started */
     uint64_t heard_ms[SERVER_MAX], applied_there[SERVER_MAX];
 };
 
@@ -122,20 +122,20 @@ struct letter {
 };
 
 struct sim {
-    uint64_t seed, random, now_ms, next_id, changed_ms; /* a link or a life changed */
+    uint64_t seed, random, now_ms, next_id, changed_ms; /* when a link changed or a server restarted */
     enum plant plant;
     unsigned count;
     bool calm, traced;
-    struct server *patient; /* whose disk is put back as soon as all is quiet; NULL: nobody's */
-    uint64_t strike_ms;     /* then it is, whatever goes on; 0: see above */
-    struct server servers[SERVER_MAX + 1]; /* behind the last one: the clone */
-    uint64_t quiet_ms, clone_ms;           /* no faults before; the clone is stopped */
+    struct server *patient;                /* the server to roll back once the cluster is quiet, or NULL */
+    uint64_t strike_ms;                    /* if not 0, the time of that rollback, quiet or not */
+    struct server servers[SERVER_MAX + 1]; /* the last slot is for the clone */
+    uint64_t quiet_ms, clone_ms;           /* no faults until then; when the clone stops */
     struct letter letters[LETTER_MAX];
     size_t letter_count;
     bool cut[SERVER_MAX + 1][SERVER_MAX + 1]; /* by place: the clone has its own */
     uint64_t leader_of[LOG_MAX], hash_at[LOG_MAX];
     unsigned disk_ms;
-    unsigned long commits, crashes, put_back, noticed, rejoined, installs, cloned, refused, moved, unsynced;
+    unsigned long commits, crashes, rollbacks, noticed, rejoined, installs, cloned, refused, moved, unsynced;
 };
 
 _Noreturn void sim_fail(const struct sim *sim, const char *what);
@@ -143,25 +143,25 @@ void sim_tell(const struct server *s, const char *format, ...)
     __attribute__((format(printf, 2, 3))); /* with --trace */
 uint64_t sim_below(struct sim *sim, uint64_t bound);
 
-/* ---- memory_server.c ---- */
+/* ---- rollback_server.c ---- */
 void server_tell(const struct server *s);
 void server_boot(struct server *s);
 void server_crash(struct server *s, bool in_order);
 void server_take(struct server *s, const struct raft_node_update *update);
-void server_settle(struct server *s); /* behind each event: applies, snapshots */
+void server_settle(struct server *s); /* after each event: applies entries and takes snapshots */
 void server_step(struct server *s);   /* what is due now */
 void server_hear(struct server *s, const struct letter *letter);
 
 void server_fail_sync(struct server *s);
 void kept_copy(struct kept *to, const struct kept *from);
 
-/* ---- memory_link.c ---- */
+/* ---- rollback_link.c ---- */
 void link_step(struct sim *sim);
 void link_end(struct server *s); /* its process ends */
 void clone_start(struct sim *sim, struct server *of);
 void clone_stop(struct sim *sim);
 
-/* ---- memory_world.c ---- */
+/* ---- rollback_world.c ---- */
 void world_open(struct sim *sim);
 void world_run(struct sim *sim);
 void world_close(struct sim *sim);

@@ -1,6 +1,6 @@
 #include "tests/sim/rollback/rollback_sim.h"
 
-/* ---- letters: in order on each connection, as TLS has it ---- */
+/* ---- Messages: ordered on each connection, as with TLS ---- */
 
 static struct letter *post(struct server *s, unsigned to)
 {
@@ -42,7 +42,7 @@ void world_sign(struct server *s, unsigned to)
     letter->sign = true;
     letter->applied = s->state.index;
     letter->of_you = s->remembered[s->sim->servers[to].id];
-    if (s->went_back && s->sim->plant != PLANT_ANSWERS)
+    if (s->rolled_back && s->sim->plant != PLANT_ANSWERS)
         return;
     if (s->sim->plant == PLANT_LAST)
         raft_node_kept(s->raft, &letter->own);
@@ -64,7 +64,7 @@ static void deliver(struct sim *sim)
     }
 }
 
-/* ---- members: as cluster_member.c drives them ---- */
+/* ---- Membership: models cluster_member.c ---- */
 
 static bool hears(const struct server *leader, const struct server *s)
 {
@@ -83,7 +83,7 @@ static bool keeps_quorum(const struct server *leader, uint64_t id, bool votes)
         voters++;
         for (unsigned j = 0; j < leader->sim->count; j++) {
             const struct server *s = &leader->sim->servers[j];
-            live += s->id == ids[i] && !s->went_back && hears(leader, s);
+            live += s->id == ids[i] && !s->rolled_back && hears(leader, s);
         }
     }
     return live > voters / 2;
@@ -112,13 +112,13 @@ static bool change(struct server *leader, uint64_t id, enum raft_member role)
     return true;
 }
 
-/* A server that was heard at a new address asks for that. */
+/* Commits the new address of a server that has moved. */
 static bool keep_addresses(struct server *leader)
 {
     struct raft_node_update update;
     for (unsigned i = 0; i < leader->sim->count; i++) {
         const struct server *s = i == leader->at ? leader : leader->with[i];
-        if (s == NULL || !hears(leader, s) || s->went_back || leader->state.address[s->id] == s->address)
+        if (s == NULL || !hears(leader, s) || s->rolled_back || leader->state.address[s->id] == s->address)
             continue;
         struct move move = {s->id, s->address};
         if (raft_node_submit(leader->raft, leader->sim->now_ms, ENTRY_COMMAND,
@@ -146,7 +146,7 @@ static void keep_members(struct server *leader)
         while (i < count && ids[i] != s->id)
             i++;
         bool ready = leader->applied_there[s->at] + 16 >= raft_node_commit(leader->raft) && hears(leader, s);
-        if (s->went_back ||
+        if (s->rolled_back ||
             (i < count && (roles[i] == MEMBER_VOTER || !ready || !keeps_quorum(leader, s->id, true))))
             continue;
         if (change(leader, s->id, i < count ? MEMBER_VOTER : MEMBER_STANDBY))
@@ -154,7 +154,7 @@ static void keep_members(struct server *leader)
     }
 }
 
-/* It comes back under a new id, if the others are a majority without it. */
+/* The server rejoins under a new ID if the others have a quorum without it. */
 static void come_back(struct server *s)
 {
     struct sim *sim = s->sim;
@@ -171,7 +171,7 @@ static void come_back(struct server *s)
         s->disk.first = 1;
         s->disk.term = 1;
         s->id = sim->next_id++;
-        s->went_back = s->has_copy = false;
+        s->rolled_back = s->has_copy = false;
         s->back_ms = 0;
         sim->patient = NULL;
         memset(s->heard_ms, 0, sizeof(s->heard_ms));
@@ -184,7 +184,7 @@ static void come_back(struct server *s)
 
 /* ---- faults ---- */
 
-/* Everybody has a vote, by what is committed: of three no second one is put back before the first is there again. */
+/* True if every server is a committed voter. A second rollback must wait until the first server has rejoined. */
 static bool is_whole(const struct sim *sim)
 {
     uint64_t ids[RAFT_MEMBER_MAX];
@@ -205,7 +205,7 @@ static bool is_steady(const struct sim *sim)
 {
     for (unsigned i = 0; i < sim->count; i++) {
         const struct server *s = &sim->servers[i];
-        if (!s->up || s->went_back || s->disk.home != s->address)
+        if (!s->up || s->rolled_back || s->disk.home != s->address)
             return false;
         for (unsigned j = 0; j < sim->count; j++)
             if (sim->cut[i][j])
@@ -214,8 +214,8 @@ static bool is_steady(const struct sim *sim)
     return sim->now_ms - sim->changed_ms > STEADY_MS && is_whole(sim);
 }
 
-/* Somebody hands leadership over, and a moment later the disk is put back: of the last vote not all have heard, and of a copy that was made just
- * before nothing else is missing. (Not the leader's: what it has on its disk and counts, the others hear with its next sign of life alone.) */
+/* Rolls a server back just after a leadership transfer, to a fresh copy that lacks only the last vote. The leader
+ * is exempt, because its peers learn of its own entries only from its next heartbeat. */
 static void elect(struct sim *sim)
 {
     struct raft_node_update update;
@@ -237,9 +237,9 @@ static void elect(struct sim *sim)
     }
 }
 
-/* The copy was made at any time before. What stays impossible is left out: all others are there, and heard whatever it said. Nothing is disturbed
- * until they had time to remind it. */
-static void put_back(struct sim *sim)
+/* Rolls a server back to a copy of any age. Undetectable cases are excluded: all peers are up and have heard its
+ * promises, and no fault occurs until they have had time to report them. */
+static void roll_back(struct sim *sim)
 {
     struct server *s = sim->patient;
     if (sim->now_ms < sim->strike_ms)
@@ -247,7 +247,7 @@ static void put_back(struct sim *sim)
     memset(sim->cut, 0, sizeof(sim->cut));
     if (sim->strike_ms == 0 && (!is_steady(sim) || sim->now_ms - s->copied_ms <= 2 * SIGN_MS))
         return;
-    if (s->back_ms != 0) { /* it was there, and nobody missed anything */
+    if (s->back_ms != 0) { /* The rollback is complete, and nothing was lost. */
         s->has_copy = false;
         s->back_ms = 0;
         sim->patient = NULL;
@@ -265,7 +265,7 @@ static void put_back(struct sim *sim)
              (unsigned long long)(s->disk.first + s->disk.count - 1));
     s->up_ms = sim->now_ms + 20;
     for (unsigned i = 0; i < sim->count && way != 0;
-         i++) { /* the others are stopped meanwhile, and started before it or all at once */
+         i++) { /* The peers stop too, and restart either first or at the same time. */
         struct server *other = &sim->servers[i];
         if (other != s)
             server_crash(other, true);
@@ -275,7 +275,7 @@ static void put_back(struct sim *sim)
     if (way == 2)
         s->up_ms = sim->now_ms + 1600;
     s->back_ms = sim->now_ms;
-    sim->put_back++;
+    sim->rollbacks++;
 }
 
 static void fault(struct sim *sim)
@@ -302,7 +302,7 @@ static void fault(struct sim *sim)
         sim->disk_ms = (unsigned)sim_below(sim, 2) * 400 + 10;
         return;
     case 6:
-        if (s->up && !s->has_copy && !s->went_back) {
+        if (s->up && !s->has_copy && !s->rolled_back) {
             kept_copy(&s->copy, &s->disk);
             s->copied_ms = sim->now_ms;
             s->has_copy = true;
@@ -312,7 +312,7 @@ static void fault(struct sim *sim)
         if (s->up)
             server_fail_sync(s);
         return;
-    case 8: /* one at a time: two that have no vote are too many of three */
+    case 8: /* One at a time, because three servers cannot lose two votes. */
         if (!is_steady(sim))
             return;
         server_crash(s, false);
@@ -320,7 +320,7 @@ static void fault(struct sim *sim)
         sim_tell(s, "moves to address %u", s->address);
         sim->moved++;
         return;
-    case 9: /* beside its original, not in its place: the platform must never do that */
+    case 9: /* The clone runs alongside its original; the platform must prevent a replacement. */
         if (!sim->servers[sim->count].up && is_steady(sim))
             clone_start(sim, s);
         return;
@@ -362,13 +362,13 @@ static void one_ms(struct sim *sim)
             propose(s);
         if (s->up && raft_node_is_leader(s->raft) && sim->now_ms % 50 == 0 && !keep_addresses(s))
             keep_members(s);
-        if (s->up && s->went_back && sim->now_ms - s->back_ms > 700 && sim->now_ms % 100 == 0)
+        if (s->up && s->rolled_back && sim->now_ms - s->back_ms > 700 && sim->now_ms % 100 == 0)
             come_back(s);
     }
     if (sim->now_ms < sim->quiet_ms)
         ;
-    else if (sim->patient != NULL && !sim->patient->went_back)
-        put_back(sim);
+    else if (sim->patient != NULL && !sim->patient->rolled_back)
+        roll_back(sim);
     else if (!sim->calm && sim_below(sim, 1000) < 8)
         fault(sim);
     sim->now_ms++;

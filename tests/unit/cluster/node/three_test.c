@@ -200,20 +200,20 @@ static void a_server_knows_its_address_when_the_state_is_old(void **state)
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
     struct cluster *c = t->ks[2].cluster;
     struct endpoint *row = &((struct node_record *)(uintptr_t)row_of(&t->ks[2], &t->ks[2]))->cluster;
-    assert_false(c->was_ready || cluster_has_moved(c));
-    assert_true(endpoint_equal(&c->memory.home, row)); /* as its process before has written it */
+    assert_false(c->was_ready || clone_has_moved(c));
+    assert_true(endpoint_equal(&c->clone.endpoint, row)); /* as its process before has written it */
     row->port++;
-    assert_false(cluster_has_moved(c));
-    c->memory.home.port++; /* a clone with an address of its own */
-    assert_true(cluster_has_moved(c));
-    c->memory.home.port = 0; /* a build from before this file */
-    assert_true(cluster_has_moved(c));
+    assert_false(clone_has_moved(c));
+    c->clone.endpoint.port++; /* a clone with an address of its own */
+    assert_true(clone_has_moved(c));
+    c->clone.endpoint.port = 0; /* a build from before this file */
+    assert_true(clone_has_moved(c));
     row->port--;
-    assert_false(cluster_has_moved(c));
+    assert_false(clone_has_moved(c));
     until(t, t->ks[2].ready);
     row = &((struct node_record *)(uintptr_t)row_of(&t->ks[2], &t->ks[2]))->cluster;
     row->port++; /* now the state is what all have */
-    assert_true(cluster_has_moved(c));
+    assert_true(clone_has_moved(c));
     row->port--;
 }
 

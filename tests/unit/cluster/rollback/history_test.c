@@ -1,11 +1,11 @@
-/* A lone key server whose data directory is a copy that is put back: what it does before it serves anybody. */
+/* A single key server detects a rolled-back data directory before it becomes ready. */
 #include <stdarg.h>
 #include <sys/stat.h>
 
 #include "cluster/rollback/log_mark.h"
 #include "tests/unit/cluster/node/node_fixture.h"
 
-struct place {
+struct paths {
     struct node *node;
     char marks[80], copy[80];
 };
@@ -20,11 +20,11 @@ static void __attribute__((format(printf, 1, 2))) run(const char *format, ...)
     assert_int_equal(system(command), 0);
 }
 
-/* The node's directory holds three: what is its data, its marks and a copy of the first. */
-static struct place place_in(void **state)
+/* The test directory holds the data directory, the mark directory and a copy of the data. */
+static struct paths make_paths(void **state)
 {
     static char data[80];
-    struct place p = {.node = *state};
+    struct paths p = {.node = *state};
     snprintf(p.marks, sizeof(p.marks), "%s/marks", p.node->dir);
     snprintf(p.copy, sizeof(p.copy), "%s/copy", p.node->dir);
     snprintf(data, sizeof(data), "%s/data", p.node->dir);
@@ -33,12 +33,12 @@ static struct place place_in(void **state)
     return p;
 }
 
-static void copy(const struct place *p)
+static void copy(const struct paths *p)
 {
     test_snapshot_tree(p->node->data_dir, p->copy);
 }
 
-static void put_back(const struct place *p)
+static void roll_back(const struct paths *p)
 {
     test_snapshot_tree(p->copy, p->node->data_dir);
 }
@@ -51,8 +51,8 @@ static void commit_group(struct node *n, const char *name, uint32_t number)
     assert_ok(outcome.result.err);
 }
 
-/* How many of PAST_DOUBTED are applied before it is ready. */
-static unsigned start(const struct place *p)
+/* Returns the number of PAST_DOUBTED commands applied before the server became ready. */
+static unsigned start(const struct paths *p)
 {
     p->node->mark_dir = p->marks;
     p->node->doubted = 0;
@@ -60,66 +60,66 @@ static unsigned start(const struct place *p)
     return p->node->doubted;
 }
 
-static uint64_t went_back(const struct place *p)
+static uint64_t rolled_back_from(const struct paths *p)
 {
     struct cluster_status status;
     cluster_status(p->node->cluster, &status);
     return status.went_back_from;
 }
 
-static void nothing_is_doubted_after_a_restart(void **state)
+static void a_restart_is_not_a_rollback(void **state)
 {
-    struct place p = place_in(state);
+    struct paths p = make_paths(state);
     assert_int_equal(start(&p), 0);
     commit_group(p.node, "blue", 1);
     node_stop(p.node);
     for (int i = 0; i < 2; i++) {
         assert_int_equal(start(&p), 0);
-        assert_int_equal(went_back(&p), 0);
+        assert_int_equal(rolled_back_from(&p), 0);
         node_stop(p.node);
     }
 }
 
-static void a_copy_that_is_put_back_is_noticed_once(void **state)
+static void a_rollback_is_detected_once(void **state)
 {
-    struct place p = place_in(state);
+    struct paths p = make_paths(state);
     start(&p);
     node_stop(p.node);
     copy(&p);
     start(&p);
     commit_group(p.node, "blue", 1);
     node_stop(p.node);
-    put_back(&p);
+    roll_back(&p);
     assert_int_equal(start(&p), 1);
-    assert_int_not_equal(went_back(&p), 0);
+    assert_int_not_equal(rolled_back_from(&p), 0);
     assert_null(ks_state_group_by_name(cluster_state(p.node->cluster), "blue"));
     node_stop(p.node);
     assert_int_equal(start(&p), 0);
-    assert_int_equal(went_back(&p), 0);
+    assert_int_equal(rolled_back_from(&p), 0);
     node_stop(p.node);
 }
 
-/* As a snapshot of the machine has it: the store was open, so it is made anew, and what was given out stands in the log alone. */
-static void a_copy_of_a_running_server_is_noticed_too(void **state)
+/* In a machine snapshot the store was open, so it is rebuilt and only the log shows the history. */
+static void a_copy_of_a_running_server_is_detected(void **state)
 {
-    struct place p = place_in(state);
+    struct paths p = make_paths(state);
     start(&p);
     commit_group(p.node, "green", 2);
     copy(&p);
     run("echo another boot > %s/store/open-in-boot", p.copy);
     commit_group(p.node, "blue", 1);
     node_stop(p.node);
-    put_back(&p);
+    roll_back(&p);
     assert_int_equal(start(&p), 1);
-    assert_int_not_equal(went_back(&p), 0);
+    assert_int_not_equal(rolled_back_from(&p), 0);
     assert_non_null(ks_state_group_by_name(cluster_state(p.node->cluster), "green"));
     node_stop(p.node);
 }
 
-/* The second copy has more entries than the server that it is put back at, and is older all the same. */
-static void a_copy_of_what_was_forgotten_is_noticed_too(void **state)
+/* The second copy has a longer log than the directory that it replaces, but is older. */
+static void a_copy_of_the_abandoned_history_is_detected(void **state)
 {
-    struct place p = place_in(state);
+    struct paths p = make_paths(state);
     char longer[100];
     snprintf(longer, sizeof(longer), "%s/longer", p.node->dir);
     start(&p);
@@ -130,68 +130,68 @@ static void a_copy_of_what_was_forgotten_is_noticed_too(void **state)
         commit_group(p.node, "blue", i);
     node_stop(p.node);
     test_snapshot_tree(p.node->data_dir, longer);
-    put_back(&p);
+    roll_back(&p);
     assert_int_equal(start(&p), 1);
     node_stop(p.node);
     test_snapshot_tree(longer, p.node->data_dir);
     assert_int_equal(start(&p), 1);
-    assert_int_not_equal(went_back(&p), 0);
+    assert_int_not_equal(rolled_back_from(&p), 0);
     node_stop(p.node);
 }
 
 static void without_a_mark_the_time_since_the_last_write_is_in_doubt(void **state)
 {
-    struct place p = place_in(state);
+    struct paths p = make_paths(state);
     start(&p);
     node_stop(p.node);
     run("rm %s/quorate-*.mark", p.marks);
     assert_int_equal(start(&p), 1);
-    assert_int_equal(went_back(&p), 0);
+    assert_int_equal(rolled_back_from(&p), 0);
     assert_in_range(p.node->unknown_s, 1, 5);
     node_stop(p.node);
 }
 
-static void a_mark_of_another_boot_is_none(void **state)
+static void a_mark_from_another_boot_is_ignored(void **state)
 {
-    struct place p = place_in(state);
+    struct paths p = make_paths(state);
     static const uint8_t id[NODE_ID_LEN] = {1}, boot[CLOCK_BOOT_LEN] = {2}, other[CLOCK_BOOT_LEN] = {3};
     struct log_mark *mark;
-    struct log_place noted;
-    assert_ok(log_mark_open(&mark, p.marks, id, boot, &noted));
-    assert_int_equal(noted.term, 0);
-    log_mark_note(mark, (struct log_place){3, 70});
+    struct log_position marked;
+    assert_ok(log_mark_open(&mark, p.marks, id, boot, &marked));
+    assert_int_equal(marked.term, 0);
+    log_mark_set(mark, (struct log_position){3, 70});
     log_mark_close(mark);
-    assert_ok(log_mark_open(&mark, p.marks, id, boot, &noted));
-    assert_int_equal(noted.term, 3);
-    assert_int_equal(noted.index, 70);
+    assert_ok(log_mark_open(&mark, p.marks, id, boot, &marked));
+    assert_int_equal(marked.term, 3);
+    assert_int_equal(marked.index, 70);
     log_mark_close(mark);
-    assert_ok(log_mark_open(&mark, p.marks, id, other, &noted));
-    assert_int_equal(noted.term, 0);
+    assert_ok(log_mark_open(&mark, p.marks, id, other, &marked));
+    assert_int_equal(marked.term, 0);
     log_mark_close(mark);
 }
 
-static void a_file_that_somebody_else_put_there_is_refused(void **state)
+static void a_symbolic_link_is_rejected_as_the_mark(void **state)
 {
-    struct place p = place_in(state);
+    struct paths p = make_paths(state);
     static const uint8_t id[NODE_ID_LEN] = {1}, boot[CLOCK_BOOT_LEN] = {2};
     struct log_mark *mark;
-    struct log_place noted;
+    struct log_position marked;
     run("ln -s /dev/null %s/quorate-01000000000000000000000000000000.mark", p.marks);
-    assert_int_not_equal(log_mark_open(&mark, p.marks, id, boot, &noted), E_OK);
+    assert_int_not_equal(log_mark_open(&mark, p.marks, id, boot, &marked), E_OK);
     assert_null(mark);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(nothing_is_doubted_after_a_restart, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_copy_that_is_put_back_is_noticed_once, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_copy_of_a_running_server_is_noticed_too, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_copy_of_what_was_forgotten_is_noticed_too, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_restart_is_not_a_rollback, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_rollback_is_detected_once, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_copy_of_a_running_server_is_detected, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_copy_of_the_abandoned_history_is_detected, setup, teardown),
         cmocka_unit_test_setup_teardown(without_a_mark_the_time_since_the_last_write_is_in_doubt, setup,
                                         teardown),
-        cmocka_unit_test_setup_teardown(a_mark_of_another_boot_is_none, setup, teardown),
-        cmocka_unit_test_setup_teardown(a_file_that_somebody_else_put_there_is_refused, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_mark_from_another_boot_is_ignored, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_symbolic_link_is_rejected_as_the_mark, setup, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,8 +1,8 @@
-/* A key server's machine is cloned with its disk and runs beside the original at another address: the original is unharmed, also when it restarts. */
+/* A clone of a key server runs at another address. The original is unaffected, even when it restarts. */
 #include "cluster/node/node.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
-static bool is_silent(const struct ks *ks)
+static bool is_suspended(const struct ks *ks)
 {
     struct cluster_status status;
     cluster_status(ks->cluster, &status);
@@ -15,36 +15,36 @@ static void set_one(struct ks *by, const char *name, uint32_t number)
     set_group(by, &config);
 }
 
-/* Who says so and is connected with this very process is wrong. */
-static void an_error_of_another_silences_nobody(struct ks *ks, const struct ks *other)
+/* A peer that is connected to this very process cannot be hearing another one. */
+static void a_false_rejection_is_ignored(struct ks *ks, const struct ks *other)
 {
     struct peer *peer = cluster_peer(ks->cluster, cluster_node_id(other->cluster));
     assert_true(peer != NULL && peer->up);
-    cluster_twin_hear(ks->cluster, peer, REASON_TWIN);
-    assert_true(ks->ready && !is_silent(ks));
+    clone_on_rejected(ks->cluster, peer, REASON_TWIN);
+    assert_true(ks->ready && !is_suspended(ks));
 }
 
-/* The third place is the clone's. */
+/* The clone uses the fixture's third slot. */
 static void clone_of(struct three *t, struct ks *original)
 {
     struct ks *clone = &t->ks[2], *other = &t->ks[original == &t->ks[0]];
     test_snapshot_tree(original->dir, clone->dir);
     assert_ok(ks_open(clone, NULL, NULL));
-    until(t, clone->cluster->memory.twin_left);
-    assert_true(is_silent(clone) && !clone->ready);
+    until(t, clone->cluster->clone.confirmed);
+    assert_true(is_suspended(clone) && !clone->ready);
     assert_true(original->ready && other->ready);
-    assert_false(is_silent(original) || is_silent(other));
+    assert_false(is_suspended(original) || is_suspended(other));
     set_one(original, "one", 5);
-    /* The clone does not take its place. */
+    /* The clone must not replace the original during a restart. */
     ks_close(original);
     assert_ok(ks_open(original, NULL, NULL));
     until(t, original->ready && other->ready);
     set_one(original, "two", 6);
-    assert_true(is_silent(clone));
+    assert_true(is_suspended(clone));
     ks_close(clone);
 }
 
-static void a_clone_is_refused_and_the_original_goes_on(void **state)
+static void a_clone_is_rejected_and_the_original_continues(void **state)
 {
     struct three *t = *state;
     assert_ok(ks_open(&t->ks[0], NULL, NULL));
@@ -54,16 +54,16 @@ static void a_clone_is_refused_and_the_original_goes_on(void **state)
     until(t, t->ks[0].ready && t->ks[1].ready);
     /* The promotion is on both disks only after a later commit. A copy from before it would be a sole voter. */
     set_one(&t->ks[0], "zero", 4);
-    an_error_of_another_silences_nobody(&t->ks[0], &t->ks[1]);
+    a_false_rejection_is_ignored(&t->ks[0], &t->ks[1]);
     bool first_dials =
         memcmp(cluster_node_id(t->ks[0].cluster), cluster_node_id(t->ks[1].cluster), NODE_ID_LEN) < 0;
-    clone_of(t, &t->ks[!first_dials]); /* of the one that calls the other */
-    clone_of(t, &t->ks[first_dials]);  /* of the one that is called: it asks after a while */
+    clone_of(t, &t->ks[!first_dials]); /* the server that dials */
+    clone_of(t, &t->ks[first_dials]);  /* the server that is dialled, which probes after a delay */
 }
 
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {THREE(a_clone_is_refused_and_the_original_goes_on)};
+    const struct CMUnitTest tests[] = {THREE(a_clone_is_rejected_and_the_original_continues)};
     if (!three_arguments(argc, argv))
         return 1;
     return cmocka_run_group_tests(tests, NULL, NULL);

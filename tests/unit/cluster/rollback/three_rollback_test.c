@@ -1,4 +1,4 @@
-/* One of three key servers whose disk is put back to an older copy: it is silent from its first contact on, and no honest one ever is. */
+/* One of three key servers is rolled back. It is suspended at its first contact; an intact server never is. */
 #include <stdarg.h>
 
 #include "cluster/node/node.h"
@@ -21,7 +21,7 @@ static void copy(const struct ks *ks)
     test_snapshot_tree(ks->dir, path);
 }
 
-static void put_back(const struct ks *ks)
+static void restore_copy(const struct ks *ks)
 {
     run("rm -rf %s; mv %s/copy %s", ks->dir, ks->all->dir, ks->dir);
 }
@@ -32,14 +32,14 @@ static void set_one(struct ks *by, const char *name, uint32_t number)
     set_group(by, &config);
 }
 
-static bool is_silent(const struct ks *ks)
+static bool is_suspended(const struct ks *ks)
 {
     struct cluster_status status;
     cluster_status(ks->cluster, &status);
     return status.silent;
 }
 
-static bool sees_it(const struct ks *by, const struct ks *of)
+static bool sees_rollback(const struct ks *by, const struct ks *of)
 {
     struct cluster_peer_status peers[KS_NODE_MAX];
     for (size_t i = 0, count = cluster_peers(by->cluster, peers); i < count; i++)
@@ -53,74 +53,72 @@ static size_t nodes_of(const struct ks *ks)
     return cluster_state(ks->cluster)->node_count;
 }
 
-/* Has it told that one all that it has? */
-static bool has_heard(const struct ks *by, const struct ks *of)
+/* True if by has recorded a promise for every entry that of has applied. */
+static bool has_promise(const struct ks *by, const struct ks *of)
 {
-    struct promise promise;
-    cluster_memory_of(by->cluster, cluster_node_id(of->cluster), &promise);
-    return promise.entry_index >= applied_of(of);
+    return promises_of(by->cluster, cluster_node_id(of->cluster)).promise.entry_index >= applied_of(of);
 }
 
-/* It is put back to a copy from before a change that all have. */
-static void go_back(struct three *t, struct ks *ks)
+/* Restarts the server from a copy that predates a committed change. */
+static void roll_back(struct three *t, struct ks *ks)
 {
     ks_close(ks);
     copy(ks);
     assert_ok(ks_open(ks, NULL, NULL));
     until(t, ks->ready);
     set_one(&t->ks[0], "later", 5);
-    until(t, same_state(t) && has_heard(&t->ks[0], ks));
+    until(t, same_state(t) && has_promise(&t->ks[0], ks));
     ks_close(ks);
-    put_back(ks);
+    restore_copy(ks);
     assert_ok(ks_open(ks, NULL, NULL));
 }
 
-/* Two of three are needed to give a token, so one that is down keeps it silent. */
-static void a_server_whose_disk_went_back_takes_no_part(void **state)
+/* Issuing a token needs both other servers, so the server stays suspended while one of them is down. */
+static void a_rolled_back_server_takes_no_part(void **state)
 {
     struct three *t = *state;
     three_form(t);
     ks_close(&t->ks[1]);
     copy(&t->ks[2]);
     set_one(&t->ks[0], "later", 5);
-    until(t, same_state(t) && has_heard(&t->ks[0], &t->ks[2]));
+    until(t, same_state(t) && has_promise(&t->ks[0], &t->ks[2]));
     ks_close(&t->ks[2]);
-    put_back(&t->ks[2]);
+    restore_copy(&t->ks[2]);
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
-    until(t, is_silent(&t->ks[2]));
-    until(t, sees_it(&t->ks[0], &t->ks[2]) && !t->ks[0].ready);
+    until(t, is_suspended(&t->ks[2]));
+    until(t, sees_rollback(&t->ks[0], &t->ks[2]) && !t->ks[0].ready);
     assert_false(t->ks[2].ready);
     assert_int_equal(readiness_of(cluster_conditions(t->ks[2].cluster)).service, SERVE_NONE);
     assert_int_equal(cluster_contact(t->ks[2].cluster), CONTACT_NONE);
-    /* A restart changes nothing: the id stays silent. */
+    /* A restart changes nothing: the node ID stays retired. */
     ks_close(&t->ks[2]);
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
-    assert_true(is_silent(&t->ks[2]));
-    /* The third knows the rest: it decides with the first, and what was committed is there. */
+    assert_true(is_suspended(&t->ks[2]));
+    /* The two intact servers form a quorum, and the committed change survives. */
     assert_ok(ks_open(&t->ks[1], NULL, NULL));
     until(t, t->ks[1].ready && t->ks[0].ready);
     assert_non_null(ks_state_group_by_name(cluster_state(t->ks[1].cluster), "later"));
-    assert_false(is_silent(&t->ks[0]) || is_silent(&t->ks[1]));
+    assert_false(is_suspended(&t->ks[0]) || is_suspended(&t->ks[1]));
 }
 
-/* ksctl cluster join: where no leader gives a token, an operator does. */
-static void a_token_of_an_operator_brings_it_back_as_well(void **state)
+/* If no leader can issue a token, an operator supplies one with ksctl cluster join. */
+static void it_rejoins_with_an_operators_token(void **state)
 {
     struct three *t = *state;
     char token[JOIN_TOKEN_TEXT_MAX];
-    struct endpoint door = {own_host(), (uint16_t)(t->ks[0].port + 1)};
+    struct endpoint join_port = {own_host(), (uint16_t)(t->ks[0].port + 1)};
     three_form(t);
     make_token(&t->ks[0], token);
-    assert_err(cluster_rejoin(t->ks[2].cluster, &door, token), E_STATE); /* nothing is wrong with it */
+    assert_err(cluster_rejoin(t->ks[2].cluster, &join_port, token), E_STATE); /* It is still intact. */
     ks_close(&t->ks[1]);
     copy(&t->ks[2]);
     set_one(&t->ks[0], "later", 5);
-    until(t, same_state(t) && has_heard(&t->ks[0], &t->ks[2]));
+    until(t, same_state(t) && has_promise(&t->ks[0], &t->ks[2]));
     ks_close(&t->ks[2]);
-    put_back(&t->ks[2]);
+    restore_copy(&t->ks[2]);
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
-    until(t, is_silent(&t->ks[2]));
-    assert_ok(cluster_rejoin(t->ks[2].cluster, &door, token));
+    until(t, is_suspended(&t->ks[2]));
+    assert_ok(cluster_rejoin(t->ks[2].cluster, &join_port, token));
     until(t, t->ks[2].fatal == E_STALE);
     ks_close(&t->ks[2]);
     assert_ok(ks_open(&t->ks[1], NULL, NULL));
@@ -130,8 +128,7 @@ static void a_token_of_an_operator_brings_it_back_as_well(void **state)
     until(t, same_state(t));
 }
 
-/* What they remember outlives their processes too. */
-static void the_others_remember_after_a_restart(void **state)
+static void recorded_promises_survive_a_restart(void **state)
 {
     struct three *t = *state;
     three_form(t);
@@ -140,27 +137,27 @@ static void the_others_remember_after_a_restart(void **state)
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
     until(t, t->ks[2].ready);
     set_one(&t->ks[0], "later", 5);
-    until(t, same_state(t) && has_heard(&t->ks[1], &t->ks[2]));
+    until(t, same_state(t) && has_promise(&t->ks[1], &t->ks[2]));
     for (size_t i = 0; i < SERVERS; i++)
         ks_close(&t->ks[i]);
-    put_back(&t->ks[2]);
+    restore_copy(&t->ks[2]);
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
     assert_ok(ks_open(&t->ks[1], NULL, NULL));
-    until(t, is_silent(&t->ks[2]));
+    until(t, is_suspended(&t->ks[2]));
     assert_ok(ks_open(&t->ks[0], NULL, NULL));
     until(t, t->ks[0].ready && t->ks[1].ready);
     assert_non_null(ks_state_group_by_name(cluster_state(t->ks[1].cluster), "later"));
 }
 
-/* By itself: the leader gives it a token, its process ends and the next one joins under another id. */
-static void it_comes_back_as_a_new_server(void **state)
+/* The leader issues a token, the process exits, and the next process joins under a new node ID. */
+static void it_rejoins_automatically_under_a_new_id(void **state)
 {
     struct three *t = *state;
     uint8_t old[NODE_ID_LEN];
     char aside[100];
     three_form(t);
     memcpy(old, cluster_node_id(t->ks[2].cluster), NODE_ID_LEN);
-    go_back(t, &t->ks[2]);
+    roll_back(t, &t->ks[2]);
     until(t, t->ks[2].fatal == E_STALE);
     ks_close(&t->ks[2]); /* as ksd does, and systemd starts it again */
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
@@ -171,13 +168,13 @@ static void it_comes_back_as_a_new_server(void **state)
     assert_null(ks_state_node(cluster_state(t->ks[0].cluster), old));
     snprintf(aside, sizeof(aside), "%s/set-aside", t->ks[2].dir);
     until(t, access(aside, F_OK) != 0);
-    /* It votes: the others can lose one. */
+    /* The new node votes, so the cluster survives the loss of another server. */
     ks_close(&t->ks[1]);
     set_one(&t->ks[2], "after", 9);
-    assert_false(is_silent(&t->ks[2]));
+    assert_false(is_suspended(&t->ks[2]));
 }
 
-static void servers_that_stop_and_start_in_any_order_are_believed(void **state)
+static void restarts_are_never_mistaken_for_a_rollback(void **state)
 {
     struct three *t = *state;
     t->snapshot_entries = 20;
@@ -191,12 +188,12 @@ static void servers_that_stop_and_start_in_any_order_are_believed(void **state)
         assert_ok(ks_open(ks, NULL, NULL));
         until(t, ks->ready && same_state(t));
         for (size_t i = 0; i < SERVERS; i++)
-            assert_false(is_silent(&t->ks[i]));
+            assert_false(is_suspended(&t->ks[i]));
     }
 }
 
-/* Who counted a vote that its disk does not know says so with his first sign of life. One that never speaks is not waited for for ever. */
-static void a_server_that_was_started_votes_once_the_others_have_spoken(void **state)
+/* A peer reports a forgotten vote in its first heartbeat. The wait for an absent peer is bounded. */
+static void a_started_server_votes_only_after_its_peers_heartbeats(void **state)
 {
     struct three *t = *state;
     three_form(t);
@@ -206,21 +203,22 @@ static void a_server_that_was_started_votes_once_the_others_have_spoken(void **s
     assert_ok(ks_open(&t->ks[1], NULL, NULL));
     until(t, leader_of(t) != NULL);
     const struct cluster *c = leader_of(t)->cluster;
-    assert_true(c->memory.word.came && cluster_mono_ms(c) >= c->memory.word.limit_ms);
+    assert_true(c->promises.first_heartbeats.came &&
+                cluster_mono_ms(c) >= c->promises.first_heartbeats.limit_ms);
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
-    assert_false(t->ks[2].cluster->memory.word.came);
-    until(t, t->ks[2].cluster->memory.word.came);
+    assert_false(t->ks[2].cluster->promises.first_heartbeats.came);
+    until(t, t->ks[2].cluster->promises.first_heartbeats.came);
 }
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        THREE(a_server_whose_disk_went_back_takes_no_part),
-        THREE(it_comes_back_as_a_new_server),
-        THREE(a_token_of_an_operator_brings_it_back_as_well),
-        THREE(the_others_remember_after_a_restart),
-        THREE(servers_that_stop_and_start_in_any_order_are_believed),
-        THREE(a_server_that_was_started_votes_once_the_others_have_spoken),
+        THREE(a_rolled_back_server_takes_no_part),
+        THREE(it_rejoins_automatically_under_a_new_id),
+        THREE(it_rejoins_with_an_operators_token),
+        THREE(recorded_promises_survive_a_restart),
+        THREE(restarts_are_never_mistaken_for_a_rollback),
+        THREE(a_started_server_votes_only_after_its_peers_heartbeats),
     };
     if (!three_arguments(argc, argv))
         return 1;
