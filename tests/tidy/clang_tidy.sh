@@ -5,7 +5,8 @@ set -uo pipefail
 cd "$(dirname "$0")/../.." || exit
 . tests/lib/history.sh
 need_commit c34edbad
-mapfile -t added < <(added_since c34edbad '*.c' '*.h')
+# The recorder compiles only against released trees.
+mapfile -t added < <(added_since c34edbad '*.c' '*.h' ':!tests/vectors/recorder/*.c')
 [ $# -gt 0 ] || set -- "${added[@]}"
 filter=$(printf '{"name":"%s"},' "${added[@]}" "$@")
 

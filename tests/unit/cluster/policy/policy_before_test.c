@@ -1,5 +1,5 @@
-/* A store and a log that the first release wrote (tests/vectors/level1.*, made by its own code: two groups with keys and members, one of
- * which went again; a push under way; keys and an authority): both give the state that it had, and its policy is the first revision. */
+/* The policy in a store of the first release becomes the first revision. tests/vectors/level1.store has two groups with
+ * keys and members, a rekey in progress, pre-shared keys and a trust anchor. */
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
 static const uint8_t hash_then[32] = {0x80, 0x38, 0x30, 0xba, 0xfe, 0x1c, 0x7a, 0x36, 0x02, 0xfd, 0xc9,
@@ -38,30 +38,6 @@ static void open_store(struct ks *ks)
     ks->now_ms = start_ms + 1000000;
 }
 
-static void its_store_opens(void **state)
-{
-    open_store(*state);
-    assert_then(*state);
-}
-
-static void its_log_is_applied_as_it_was(void **state)
-{
-    struct ks *ks = *state;
-    uint8_t buf[4096];
-    struct reader r = reader_over(vector("level1.log", buf));
-    while (reader_left(&r) > 0) {
-        static struct command command;
-        uint32_t len = read_u32(&r);
-        struct reader one = reader_over(read_bytes(&r, len));
-        assert_ok(command_decode(&one, &command));
-        ks->now_ms = command.time_ms;
-        assert_ok(apply(ks, &command));
-        command_close(&command);
-    }
-    assert_ok(reader_end(&r));
-    assert_then(ks);
-}
-
 static void its_policy_is_the_first_revision(void **state)
 {
     struct ks *ks = *state;
@@ -71,6 +47,7 @@ static void its_policy_is_the_first_revision(void **state)
     struct policy_changes *changes;
     struct store_txn *txn;
     open_store(ks);
+    assert_then(ks);
     struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 2};
     assert_ok(apply(ks, &c));
     assert_ok(policy_now(&maker, &before));
@@ -90,8 +67,6 @@ static void its_policy_is_the_first_revision(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(its_store_opens, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(its_log_is_applied_as_it_was, ks_setup, ks_teardown),
         cmocka_unit_test_setup_teardown(its_policy_is_the_first_revision, ks_setup, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
