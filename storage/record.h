@@ -219,7 +219,7 @@ struct group_record {
     struct kek_record previous_kek;
     struct tek_record teks[GROUP_TEK_MAX]; /* oldest first */
     size_t tek_count;
-    /* The next TEKs, in the order of their use, for servers that lose the others: cluster/keys/ks_runway.h. Their created_ms is 0 until
+    /* The next TEKs, in the order of their use, for servers that lose the others: cluster/keys/tek_runway.h. Their created_ms is 0 until
      * a rekey takes them. */
     struct tek_record runway[RUNWAY_MAX];
     size_t runway_count;

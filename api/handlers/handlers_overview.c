@@ -6,6 +6,7 @@
 
 #include "api/handlers/handlers.h"
 #include "api/handlers/lookup.h"
+#include "cluster/keys/timeline.h"
 
 enum {
     SERVER_MAX =
@@ -56,35 +57,23 @@ static bool tally_member(void *context, struct bytes key, struct bytes value)
 
 /* ---- as JSON ---- */
 
-/* "next": nobody sends on it yet. "in-use": members do. "ending": they only read it still. */
-static const char *use_word(const struct keys_record *keys, size_t i, size_t used, uint64_t now_ms)
-{
-    if (keys->turns[i].use_ms > now_ms)
-        return "next";
-    return i == used ? "in-use" : "ending";
-}
-
 static json_t *group_keys(struct call *call, const struct group_record *group)
 {
-    struct keys_record keys = {0};
+    static const char *const uses[] = {
+        [TEK_PENDING] = "next", [TEK_ACTIVE] = "in-use", [TEK_RETIRING] = "ending"};
+    struct keys_record keys;
     uint64_t now_ms = call->options->now_ms(call->options->context);
+    bool has_keys = lookup_keys(call->txn, group->id, &keys) == E_OK;
+    const struct timeline t = timeline_from_records(group, has_keys ? &keys : NULL, now_ms);
     json_t *array = json_array();
-    size_t used = 0;
-    if (lookup_keys(call->txn, group->id, &keys) != E_OK) /* below level 2: by their making */
-        for (size_t i = 0; i < group->tek_count; i++)
-            keys.turns[i].use_ms = group->teks[i].created_ms;
-    for (size_t i = 0; i < group->tek_count; i++)
-        used = keys.turns[i].use_ms <= now_ms ? i : used;
-    for (size_t i = 0; i < group->tek_count; i++) {
-        const struct tek_record *tek = &group->teks[i];
-        uint64_t end_ms = tek->created_ms + (uint64_t)tek->lifetime_s * 1000;
+    for (const struct timeline_tek *tek = t.teks; tek < t.teks + t.count; tek++) {
         char spi[16];
-        if (end_ms <= now_ms)
+        if (tek->state == TEK_EXPIRED)
             continue;
-        snprintf(spi, sizeof(spi), "0x%08X", (unsigned)tek->spi);
-        if (json_array_append_new(
-                array, json_pack("{s:s, s:s, s:o, s:o}", "spi", spi, "use", use_word(&keys, i, used, now_ms),
-                                 "from", view_time(keys.turns[i].use_ms), "until", view_time(end_ms))) != 0) {
+        snprintf(spi, sizeof(spi), "0x%08X", (unsigned)tek->record->spi);
+        if (json_array_append_new(array, json_pack("{s:s, s:s, s:o, s:o}", "spi", spi, "use",
+                                                   uses[tek->state], "from", view_time(tek->activate_ms),
+                                                   "until", view_time(tek->expire_ms))) != 0) {
             json_decref(array);
             return NULL;
         }

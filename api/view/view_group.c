@@ -4,7 +4,7 @@
 
 #include "api/view/view_doc.h"
 #include "api/view/view_warnings.h"
-#include "cluster/keys/rekey_plan.h"
+#include "cluster/keys/timing.h"
 #include "cluster/state/ks_state.h"
 #include "proto/group/policy_flat.h"
 #include "storage/group_setting.h"
@@ -150,9 +150,7 @@ static json_t *view_tek(const struct tek_record *tek, uint64_t renewal_ms, uint6
 /* The newest is renewed; the others have successors. */
 static uint64_t tek_renewal_ms(const struct group_record *group, size_t i)
 {
-    const struct tek_record *tek = &group->teks[i];
-    uint32_t lead_s = tek_renewal_s(group, tek->lifetime_s);
-    return i + 1 == group->tek_count ? tek->created_ms + 1000 * (uint64_t)(tek->lifetime_s - lead_s) : 0;
+    return i + 1 == group->tek_count ? timing_tek_renewal_ms(group, &group->teks[i]) : 0;
 }
 
 static json_t *view_teks(const struct group_record *group, uint64_t now_ms)
@@ -172,15 +170,15 @@ static json_t *view_signing(const struct signing_record *signing)
 json_t *view_policy(const struct group_record *group, const struct signing_record *signing, uint64_t now_ms)
 {
     const struct group_config *config = &group->config;
-    return json_pack("{s:o, s:I, s:s, s:o, s:o, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:o}", "group",
-                     view_text(config->name), "handle", (json_int_t)group->id, "transport",
-                     setting_word("transport", told_group(group)->addr.family), "rekey_address", view_rekey_group(told_group(group)),
-                     "server_address", view_addr(&config->server_addr), "policy_version",
-                     (json_int_t)group->policy_version, "generation", (json_int_t)group->generation, "seq",
-                     (json_int_t)group->seq, "now", view_time(now_ms), "kek",
-                     group->has_kek ? view_kek(&group->kek, kek_renewal_ms(group), now_ms) : json_null(), "previous_kek",
-                     group->has_previous_kek ? view_kek(&group->previous_kek, 0, now_ms) : json_null(), "teks",
-                     view_teks(group, now_ms), "signing",
-                     signing != NULL ? view_signing(signing) : json_null(), "selectors",
-                     view_selectors(config));
+    return json_pack(
+        "{s:o, s:I, s:s, s:o, s:o, s:I, s:I, s:I, s:o, s:o, s:o, s:o, s:o, s:o}", "group",
+        view_text(config->name), "handle", (json_int_t)group->id, "transport",
+        setting_word("transport", told_group(group)->addr.family), "rekey_address",
+        view_rekey_group(told_group(group)), "server_address", view_addr(&config->server_addr),
+        "policy_version", (json_int_t)group->policy_version, "generation", (json_int_t)group->generation,
+        "seq", (json_int_t)group->seq, "now", view_time(now_ms), "kek",
+        group->has_kek ? view_kek(&group->kek, timing_kek_renewal_ms(group), now_ms) : json_null(),
+        "previous_kek", group->has_previous_kek ? view_kek(&group->previous_kek, 0, now_ms) : json_null(),
+        "teks", view_teks(group, now_ms), "signing", signing != NULL ? view_signing(signing) : json_null(),
+        "selectors", view_selectors(config));
 }

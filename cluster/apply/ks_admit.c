@@ -6,7 +6,6 @@
 #include "base/ignore.h"
 #include "cluster/apply/ks_apply.h"
 #include "cluster/apply/ks_bar_filter.h"
-#include "cluster/keys/ks_follow.h"
 #include "proto/crypto/prf.h"
 
 static uint64_t tag_of(const struct bytes *parts, size_t count)
@@ -267,7 +266,7 @@ err_t ks_apply_member_barred(struct ks_apply *a, const struct cmd_member_barred 
     bool dropped = ks_member_drop(a, group, &c->identity);
     dropped |= drop_namesakes(a, group, ks_barred(a->state, c->group_id, &c->identity)->proof_mark);
     if (dropped || a->result->changed)
-        ks_ask_evict(a, group); /* one that had fallen out for silence holds keys too */
+        apply_request_eviction(a, group); /* one that had fallen out for silence holds keys too */
     return E_OK;
 }
 
@@ -319,7 +318,7 @@ err_t ks_apply_member_revoked(struct ks_apply *a, const struct cmd_member_revoke
     a->result->group = group;
     a->result->group_id = c->group_id;
     IGNORE(ks_member_drop(a, group, &c->identity));
-    ks_ask_evict(a, group);
+    apply_request_eviction(a, group);
     return E_OK;
 }
 
@@ -340,7 +339,7 @@ size_t ks_admit_sweep(struct ks_apply *a, struct ks_group *group)
         if (ks_lost_access(a->state, group, &member->record))
             lost += ks_member_drop(a, group, &member->record.identity);
     if (lost > 0)
-        ks_ask_evict(a, group);
+        apply_request_eviction(a, group);
     return lost;
 }
 

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "cluster/apply/ks_apply.h"
+#include "cluster/keys/tek_limit.h"
 #include "storage/group_setting.h"
 #include "storage/record_copy.h"
 #include "storage/record_part.h"
@@ -30,7 +31,7 @@ err_t ks_apply_elect(struct ks_apply *a, const struct cmd_elect *c)
     if (node != NULL && node->role != NODE_VOTER)
         return E_STATE; /* witnesses and standbys never are */
     for (size_t i = 0; i < a->state->group_count; i++)
-        ks_delivery_reset(a, a->state->groups[i]); /* The new primary may have a slower link. */
+        apply_default_rate(a, a->state->groups[i]); /* The new primary may have a slower link. */
     cluster->coop_epoch = c->epoch;
     memcpy(cluster->primary_id, c->primary_id, NODE_ID_LEN);
     return E_OK;
@@ -98,9 +99,9 @@ err_t ks_group_change(struct ks_apply *a, struct ks_group *group, const struct g
         (config->protocol == GROUP_PROTOCOL_GIKEV2 && r->config.protocol != GROUP_PROTOCOL_GIKEV2) ||
         config->require_ppk > r->config.require_ppk;
     group_config_copy(&r->config, config);
-    ks_room_policy(group);
+    tek_limit_update(group);
     if (tightens)
-        ks_ask_begin(a, group);
+        apply_request_reset(a, group);
     r->policy_version++;
     if (all_told)
         r->told_version = r->policy_version;
@@ -137,12 +138,12 @@ err_t ks_group_create(struct ks_apply *a, const struct group_config *config)
     }
     a->state->cluster.next_group_id++;
     group_config_copy(&group->record.config, config);
-    ks_room_policy(group);
+    tek_limit_update(group);
     group->record.policy_version = group->record.told_version = 1;
     group->record.pseudotime_base_ms = a->now_ms;
     group->record.seq = a->state->policy.seq_floor; /* 0, but for a group with this identity that is gone */
     if (a->state->level >= KEYS_LEVEL)
-        ks_keys_adopt(a, group);
+        apply_upgrade_group(a, group);
     a->result->created = a->result->changed = true;
     a->result->group = group;
     a->result->group_id = group->record.id;

@@ -4,7 +4,14 @@
 
 #include "cluster/apply/ks_admit.h"
 #include "cluster/apply/ks_branch.h"
-#include "cluster/keys/ks_make.h"
+#include "cluster/keys/apply.h"
+
+/* Bounds on what a single server can have forgotten after a rollback (ks_past.c). */
+enum {
+    PAST_SIDS_PER_S = 64,    /* sender IDs assigned in one group */
+    PAST_SHORT_S = 600,      /* A reboot takes no longer. */
+    PAST_SEQ_JUMP = 1 << 20, /* rekeys of one group */
+};
 
 /* Another configuration for a group of the state; a new group, which must have room and a name and identity of its own. Both fill
  * a->result. */
@@ -21,7 +28,7 @@ struct ks_group *ks_resting_at(struct ks_state *state, uint32_t group_id);
 err_t ks_member_register(struct ks_apply *a, const struct cmd_member_admitted *c) MUST_USE;
 /* It is no member any more, and is told to a->removed. False: it was none. identity may be the member's own. */
 bool ks_member_drop(struct ks_apply *a, struct ks_group *group, const struct identity *identity);
-/* After policy changed: members who may not have the group any more are dropped, and what they know is made worthless (ks_ask_begin). Returns how
+/* After policy changed: members who may not have the group any more are dropped, and what they know is made worthless (apply_request_reset). Returns how
  * many. Nothing below ADMIT_LEVEL. */
 size_t ks_admit_sweep(struct ks_apply *a, struct ks_group *group);
 /* Whether the member's list entry, branch or key was withdrawn. */

@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "cluster/apply/ks_act.h"
+#include "cluster/keys/apply.h"
+#include "cluster/keys/member_index.h"
 #include "proto/wire/subject_text.h"
 
 /* The author of the bars that are lifted when the branch is added again. */
@@ -211,8 +213,8 @@ static size_t evict_branch(struct ks_apply *a, struct ks_group *group, const str
             count += evict_member(a, group, member, branch, barred);
         return count;
     }
-    for (member = ks_member_next_at(group, &addr, NULL); member != NULL; member = next) {
-        next = ks_member_next_at(group, &addr, member);
+    for (member = member_index_next_at(group, &addr, NULL); member != NULL; member = next) {
+        next = member_index_next_at(group, &addr, member);
         count += evict_member(a, group, member, branch, barred);
     }
     member = ks_group_member(group, branch);
@@ -348,7 +350,7 @@ err_t ks_apply_branch_change(struct ks_apply *a, const struct cmd_branch_change 
         struct ks_group *group = a->state->groups[i];
         bool is_reset = check_all && (change.sweep[i] || change.reset[i]) && ks_admit_sweep(a, group) > 0;
         if (change.reset[i] && !is_reset)
-            ks_ask_evict(a, group);
+            apply_request_eviction(a, group);
     }
     ks_parts_drop(a, c->id);
     return err;

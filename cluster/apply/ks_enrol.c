@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cluster/apply/ks_apply.h"
+#include "cluster/keys/member_index.h"
 
 const struct psk_record *ks_state_enrolled(const struct ks_state *state, const struct addr *member)
 {
@@ -75,9 +76,9 @@ void ks_enrol_evict(struct ks_apply *a, const struct psk_record *revoked)
         struct ks_group *group = a->state->groups[i];
         const struct ks_member *member;
         bool holds_keys = group->record.id == revoked->enrolment.group_id;
-        while ((member = ks_member_next_at(group, &revoked->peer.addr, NULL)) != NULL)
+        while ((member = member_index_next_at(group, &revoked->peer.addr, NULL)) != NULL)
             holds_keys |= ks_member_drop(a, group, &member->record.identity);
         if (holds_keys)
-            ks_ask_evict(a, group);
+            apply_request_eviction(a, group);
     }
 }

@@ -41,6 +41,6 @@ err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_le
     if (state->left.since_ms == 0)
         ks_left_since(a, a->now_ms);
     for (size_t i = 0; i < state->group_count && state->level >= KEYS_LEVEL; i++)
-        ks_keys_adopt(a, state->groups[i]);
+        apply_upgrade_group(a, state->groups[i]);
     return state->level <= state->build->level ? E_OK : E_OLD_BUILD;
 }

@@ -7,6 +7,8 @@
 #include <string.h>
 
 #include "cluster/apply/ks_apply.h"
+#include "cluster/keys/member_index.h"
+#include "cluster/keys/tek_limit.h"
 #include "storage/record_copy.h"
 
 static bool key_matches(struct row_key expected, struct bytes key)
@@ -96,7 +98,7 @@ static err_t load_group(struct ks_state *state, const struct group_record *recor
     if (err != E_OK)
         return err;
     group_record_copy(&group->record, record);
-    ks_room_policy(group);
+    tek_limit_update(group);
     return E_OK;
 }
 
@@ -177,7 +179,7 @@ static err_t load_member(struct ks_state *state, struct bytes key, struct bytes 
         ks_member_free(member);
         return err;
     }
-    ks_room_member(group, member, 1);
+    member_index_add(group, member);
     ks_put_member(&(struct ks_apply){.state = state}, group, member); /* updates only the sum */
     return E_OK;
 }
@@ -190,9 +192,9 @@ static err_t load_report(struct ks_state *state, struct bytes key, struct bytes 
     struct ks_member *member = group != NULL ? map_find(&group->members, key) : NULL;
     if (member == NULL || !key_matches(member_row_key(report.group_id, &report.identity), key))
         return E_CORRUPT;
-    ks_room_member(group, member, -1);
+    member_index_remove(group, member);
     err = ks_member_tell(member, &report.told);
-    ks_room_member(group, member, 1);
+    member_index_add(group, member);
     ks_put_report(&(struct ks_apply){.state = state}, group, member); /* updates only the sum */
     return err;
 }

@@ -5,6 +5,9 @@
 #include "base/ignore.h"
 #include "cluster/apply/ks_admit.h"
 #include "cluster/apply/ks_apply.h"
+#include "cluster/keys/member_index.h"
+#include "cluster/keys/sender_ids.h"
+#include "cluster/keys/tek_limit.h"
 
 /* Does what message 2 of the PULL told still hold? A push that is going on reaches the member too, if it was
  * told the state before it; a finished one would be missed for good. */
@@ -34,7 +37,7 @@ static err_t member_add(struct ks_group *group, const struct identity *identity,
         free(member);
         return err;
     }
-    ks_room_member(group, member, 1);
+    member_index_add(group, member);
     *out = member;
     return E_OK;
 }
@@ -53,9 +56,9 @@ static err_t came(struct ks_apply *a, struct ks_group *group, struct ks_member *
         (*member)->record.first_ms = at_ms;
     }
     struct member_record *r = &(*member)->record;
-    ks_room_member(group, *member, -1);
+    member_index_remove(group, *member);
     r->endpoint = *endpoint;
-    ks_room_member(group, *member, 1);
+    member_index_add(group, *member);
     memcpy(r->key_server, key_server, NODE_ID_LEN);
     r->last_ms = at_ms;
     r->registrations++;
@@ -82,7 +85,7 @@ struct place {
 static void note_place(struct ks_group *group, const struct place *place, const struct cmd_member_admitted *c)
 {
     struct member_record *r = &place->member->record;
-    ks_room_member(group, place->member, -1);
+    member_index_remove(group, place->member);
     r->proof = c->proof;
     r->protocol = c->protocol;
     r->proof_mark = c->proof_mark;
@@ -90,7 +93,7 @@ static void note_place(struct ks_group *group, const struct place *place, const 
     r->sid_count = place->sids;
     r->first_sid = place->first_sid;
     r->draws = place->draws;
-    ks_room_member(group, place->member, 1);
+    member_index_add(group, place->member);
 }
 
 /* A third-party member gets all the sender IDs that it requests (RFC 6407 3.5) or E_RANGE, whereas gm-agent
@@ -104,8 +107,8 @@ static err_t check_sid_quota(const struct ks_group *group, const struct cmd_memb
             return E_RANGE;
         place->sids = wanted;
     }
-    return place->sids > held && group->ids_held - held + place->sids > ks_sid_capacity(group) ? E_FULL
-                                                                                               : E_OK;
+    return place->sids > held && group->ids_held - held + place->sids > sender_ids_capacity(group) ? E_FULL
+                                                                                                   : E_OK;
 }
 
 static err_t find_place(const struct ks_apply *a, struct ks_group *group,
@@ -118,16 +121,17 @@ static err_t find_place(const struct ks_apply *a, struct ks_group *group,
     err_t err = out->had == NULL ? ks_place_new(a->state, group, admitted) : E_OK;
     if (err != E_OK)
         return err;
-    if (ks_sids_lost(group))
-        ks_sids_settle(group, a->now_ms); /* the last key that needed any may have ended */
-    out->draws = out->had != NULL && ks_key_holds(group, &out->had->record) ? out->had->record.draws : 0;
-    out->sids = ks_sid_fair_count(group, out->had, ks_sid_count(group, c->sid_request));
+    if (sender_ids_are_lost(group))
+        sender_ids_reclaim(group, a->now_ms); /* the last key that needed any may have ended */
+    out->draws =
+        out->had != NULL && timeline_holds_kek(group, &out->had->record) ? out->had->record.draws : 0;
+    out->sids = ks_sid_fair_count(group, out->had, sender_ids_grant_count(group, c->sid_request));
     if (a->state->level >= DELIVERY_LEVEL && out->sids != 0)
         err = check_sid_quota(group, admitted, out);
     if (err == E_OK && a->state->level >= ADMIT_LEVEL)
-        err = ks_sid_may_draw(group, out->had, out->draws, out->sids, a->now_ms);
+        err = sender_ids_check_share(group, out->had, out->draws, out->sids, a->now_ms);
     if (err == E_OK)
-        err = ks_sid_draw(group, out->sids, &out->first_sid);
+        err = sender_ids_allocate(group, out->sids, &out->first_sid);
     out->draws += out->draws < UINT16_MAX ? 1 : 0;
     return err;
 }
@@ -172,9 +176,10 @@ err_t ks_member_register(struct ks_apply *a, const struct cmd_member_admitted *a
     member->record.seq_base = c->offered_seq;
     ks_member_release(member);
     ks_put_member(a, group, member);
-    if (ks_key_is_untold(group, ks_member_level(member), a->now_ms))
-        ks_ask_replace(a, group);
-    bool waited = ks_push_follows(group, ks_member_level(member), a->now_ms) && ks_room_waited(group);
+    if (tek_limit_omits_newest(group, member_index_level(member), a->now_ms))
+        apply_request_replace(a, group);
+    bool waited =
+        tek_limit_defers_to_push(group, member_index_level(member), a->now_ms) && apply_mark_overflow(group);
     if (place.sids != 0 || waited)
         ks_put_group(a, group);
     return E_OK;
@@ -205,7 +210,7 @@ bool ks_member_drop(struct ks_apply *a, struct ks_group *group, const struct ide
     struct ks_member *member = map_remove(&group->members, row_key_bytes(&key));
     if (member == NULL)
         return false;
-    ks_room_member(group, member, -1);
+    member_index_remove(group, member);
     ks_member_left(a, group, member);
     ks_drop(a, TABLE_MEMBER, &key);
     if (a->removed != NULL)
@@ -257,7 +262,7 @@ static void leave_behind(struct ks_apply *a, struct ks_group *group, const struc
     err_t err = a->result->err;
     bool is_out = err == E_BARRED || err == E_BAD_ID || err == E_NOT_AUTHORIZED || err == E_AUTH;
     if (is_out && c->tells_more && c->seq >= group->keys.begun_seq)
-        ks_ask_begin(a, group); /* That server may have used an older policy, and released the KEK. */
+        apply_request_reset(a, group); /* That server may have used an older policy, and released the KEK. */
 }
 
 /* Its keys were committed long before; only that it is there is news. A push that is going on is for it too.
@@ -285,14 +290,14 @@ err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served 
         return err;
     /* A member that already has the result of a KEK rekey cannot decrypt it, and would count as silent. */
     bool is_current = a->state->level >= DELIVERY_LEVEL && c->tells_more && c->seq == group->record.seq &&
-                      !ks_push_follows(group, ks_member_level(member), a->now_ms);
+                      !tek_limit_defers_to_push(group, member_index_level(member), a->now_ms);
     member->record.seq_base = group->record.seq - (group->pushing && !is_current ? 1 : 0);
     if (c->tells_more) { /* a list that revokes it may have come before it */
-        ks_room_member(group, member, -1);
+        member_index_remove(group, member);
         member->record.proof = c->proof;
         member->record.protocol = c->protocol;
         member->record.proof_mark = c->proof_mark;
-        ks_room_member(group, member, 1);
+        member_index_add(group, member);
     }
     if (c->tells_more && group->has_keys && c->seq < group->keys.begun_seq)
         member->record.seq_base = c->seq; /* the new beginning calls it */

@@ -2,11 +2,12 @@
  *
  * Sender ids are the danger: two members with one id send the same nonces under one key. They are given in a row, so a part of the row is
  * left out that is longer than what could have been given in the time that is not known. Where the row has no such room no id is given any
- * more: keys_plan.c brings a key that needs none, deletes the others, and begins anew under traffic. If an old disk was put back for certain,
+ * more: schedule.c brings a key that needs none, deletes the others, and begins anew under traffic. If an old disk was put back for certain,
  * members have keys that nobody here knows: all are deleted, and who comes gets the same new ones. */
 #include <string.h>
 
 #include "cluster/apply/ks_apply.h"
+#include "cluster/keys/sender_ids.h"
 
 void ks_sids_forget(struct ks_group *group)
 {
@@ -19,7 +20,7 @@ static void skip_ids(struct ks_group *group, uint32_t unknown_s)
 {
     struct sid_window *sids = &group->keys.sids;
     uint64_t room = (uint64_t)1 << sids->bits, skipped = (uint64_t)PAST_SIDS_PER_S * unknown_s;
-    if (sids->bits == 0 || ks_sids_lost(group))
+    if (sids->bits == 0 || sender_ids_are_lost(group))
         return;
     if (sids->next - sids->first + skipped <= room / 2)
         sids->next += skipped;
@@ -56,7 +57,7 @@ static void doubt(struct ks_apply *a, struct ks_group *group, const struct cmd_p
     if (!group->has_keys || !group->record.has_kek)
         return;
     if (c->went_back && group->pushing)
-        ks_push_drop(a, group); /* its number was used */
+        apply_push_abandon(a, group); /* its number was used */
     if (c->went_back || c->unknown_s > PAST_SHORT_S)
         skip_numbers(group);
     if (c->went_back)

@@ -1,11 +1,13 @@
 /* ks_place.c - who takes a place in a group. Whoever holds one key for many addresses, or one certificate with many names, must not leave the
  * others outside: the last quarter of the places is for those that have none. */
 #include "cluster/apply/ks_apply.h"
+#include "cluster/keys/member_index.h"
 
 enum {
-    PLACE_PARTS = 4,   /* of the group: the last is kept */
-    ID_PARTS = 8,      /* of the sender ids, as half of them is all that members can hold (ks_sids_crowd): */
-    ID_PARTS_MANY = 2, /* until so many are held, a member gets as many as it asks for */
+    PLACE_PARTS = 4, /* of the group: the last is kept */
+    ID_PARTS =
+        8, /* of the sender ids, as half of them is all that members can hold (sender_ids_are_crowded): */
+    ID_PARTS_MANY = 2,   /* until so many are held, a member gets as many as it asks for */
     ID_PARTS_PLACES = 3, /* until so many are, whoever has a place gets another one for the same key */
 };
 
@@ -20,7 +22,7 @@ const struct ks_member *ks_place_before(const struct ks_group *group, const stru
         member = ks_group_member(group, &identity);
         return member != NULL && member->record.proof != PROOF_CERT ? member : NULL;
     }
-    return ks_member_by_credential(group, PROOF_PSK, 0, peer);
+    return member_index_find(group, PROOF_PSK, 0, peer);
 }
 
 static bool few_places(const struct ks_group *group)
@@ -70,7 +72,7 @@ err_t ks_place_new(const struct ks_state *state, struct ks_group *group, const s
         return E_OK;
     const struct addr *peer = &c->registered.endpoint.addr;
     bool individual = c->proof == PROOF_CERT || (psk != NULL && psk->peer.bits == 8 * addr_len(peer));
-    if (individual && ks_member_by_credential(group, c->proof, c->proof_mark, peer) == NULL)
+    if (individual && member_index_find(group, c->proof, c->proof_mark, peer) == NULL)
         return E_OK;
     if (c->proof == PROOF_PSK && psk != NULL && psk == sole_key(state, group))
         return E_OK;

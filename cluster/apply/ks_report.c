@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cluster/apply/ks_apply.h"
+#include "cluster/keys/member_index.h"
 
 err_t ks_apply_member_report(struct ks_apply *a, const struct cmd_member_report *c)
 {
@@ -20,9 +21,9 @@ err_t ks_apply_member_report(struct ks_apply *a, const struct cmd_member_report 
     bool unchanged = told.interval_s != 0 && before != NULL && before->datapath == told.datapath &&
                      strcmp(before->why, told.why) == 0;
     told.since_ms = unchanged ? before->since_ms : a->now_ms;
-    ks_room_member(group, member, -1);
+    member_index_remove(group, member);
     err_t err = ks_member_tell(member, &told);
-    ks_room_member(group, member, 1);
+    member_index_add(group, member);
     if (err != E_OK)
         return err;
     a->result->member = member;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cluster/apply/ks_apply.h"
+#include "cluster/keys/key_material.h"
 
 enum { CLEAR_MAX = SIGN_PRIVATE_MAX };
 _Static_assert((int)CLEAR_MAX >= (int)SECRET_LEN_MAX, "a pre-shared key fits too");
@@ -137,7 +138,7 @@ static err_t restore_signing(const struct rewrap *r, struct signing_record *key)
 static err_t draw_id(const struct rng *rng, const uint8_t old_id[CLUSTER_ID_LEN], uint8_t out[CLUSTER_ID_LEN])
 {
     err_t err = rng_fill(rng, out, CLUSTER_ID_LEN);
-    if (err == E_OK && ks_spi_lane(out) == ks_spi_lane(old_id))
+    if (err == E_OK && key_material_spi_suffix(out) == key_material_spi_suffix(old_id))
         out[0] = (uint8_t)(out[0] + 1);
     return err;
 }

@@ -7,6 +7,8 @@
 #include <string.h>
 
 #include "cluster/apply/ks_act.h"
+#include "cluster/keys/apply.h"
+#include "cluster/keys/member_index.h"
 #include "storage/record_part.h"
 
 enum { RANGE_MAX = 8 };
@@ -193,11 +195,11 @@ static struct ks_member *next_affected(struct affected *it)
         return member;
     }
     while (it->next == NULL && it->at < it->act->range_count)
-        it->next = ks_member_next_at(it->group, &it->act->ranges[it->at++].addr, NULL);
+        it->next = member_index_next_at(it->group, &it->act->ranges[it->at++].addr, NULL);
     if (it->next == NULL)
         return NULL;
     member = map_find(&it->group->members, ks_member_key(it->next));
-    it->next = ks_member_next_at(it->group, &member->record.endpoint.addr, member);
+    it->next = member_index_next_at(it->group, &member->record.endpoint.addr, member);
     return member;
 }
 
@@ -379,7 +381,7 @@ static void evict_psk_holders(struct act *act, struct ks_group *group)
             evicted |= ks_member_drop(a, group, &member->record.identity);
     }
     if (evicted)
-        ks_ask_evict(a, group);
+        apply_request_eviction(a, group);
 }
 
 static void sweep_group(struct act *act, struct ks_group *group)
@@ -393,7 +395,7 @@ static void sweep_group(struct act *act, struct ks_group *group)
         if (ks_lost_access(act->a->state, group, &member->record))
             evicted |= ks_member_drop(act->a, group, &member->record.identity);
     if (evicted)
-        ks_ask_evict(act->a, group);
+        apply_request_eviction(act->a, group);
 }
 
 static err_t unmark_key(void *context, const struct command *c)

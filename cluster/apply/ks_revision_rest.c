@@ -7,6 +7,8 @@
 
 #include "cluster/apply/ks_act.h"
 #include "cluster/apply/ks_admit.h"
+#include "cluster/keys/member_index.h"
+#include "cluster/keys/tek_limit.h"
 #include "storage/record_copy.h"
 
 static uint64_t last_key_ms(const struct group_record *r)
@@ -139,7 +141,7 @@ static void forget_members(struct ks_apply *a, struct ks_group *group)
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
         struct row_key key = member_row_key(group->record.id, &member->record.identity);
         map_remove(&group->members, row_key_bytes(&key));
-        ks_room_member(group, member, -1);
+        member_index_remove(group, member);
         ks_member_left(a, group, member);
         ks_drop(a, TABLE_MEMBER, &key);
         ks_member_free(member);
@@ -189,7 +191,7 @@ err_t ks_load_rest(struct ks_state *state, const struct group_record *record)
     if (group == NULL)
         return E_NO_MEMORY;
     group_record_copy(&group->record, record);
-    ks_room_policy(group);
+    tek_limit_update(group);
     map_init(&group->members, ks_member_limit(state), state->map_seed);
     insert(policy->resting, &policy->resting_count, group);
     return E_OK;

@@ -1,123 +1,65 @@
-#include <stdlib.h>
-#include <string.h>
-
-#include "cluster/keys/compat/level1.h"
 #include "cluster/keys/rekey_draft.h"
-#include "proto/gdoi/group_policy.h"
+
+#include <stdlib.h>
+
+#include "cluster/keys/key_material.h"
+#include "cluster/keys/timing.h"
 #include "proto/gikev2/gsa_rekey.h"
 #include "proto/group/rekey_bundle.h"
 
-enum { SPI_TRIES = 16 };
-
-static err_t draw_secret(const struct draw *d, size_t len, struct secret *out)
+err_t rekey_draft_add_kek(struct rekey_draft *draft, const struct draft_input *in)
 {
-    if (len > SECRET_LEN_MAX)
-        return E_BAD_KEY;
-    out->len = (uint16_t)len;
-    return rng_fill(d->rng, out->data, len);
-}
-
-/* What GDOI signs starts with "rekey" and what G-IKEv2 signs starts with the SPI, so the two must differ. */
-static err_t draw_kek_spi(const struct draw *d, uint8_t out[KEK_SPI_LEN])
-{
-    for (int i = 0; i < SPI_TRIES; i++) {
-        err_t err = rng_fill(d->rng, out, KEK_SPI_LEN);
-        if (err != E_OK)
-            return err;
-        if (kek_spi_usable(out) && memcmp(out, "rekey", 5) != 0)
-            return E_OK;
-    }
-    return E_CRYPTO;
-}
-
-err_t draft_kek(const struct draw *d, struct rekey_draft *draft)
-{
-    const struct group_config *config = &d->group->record.config;
-    const struct signing_record *signing = &d->state->signing;
     struct kek_record *record = &draft->command.kek;
-    struct kek *kek = &draft->policy.kek;
-    *record = (struct kek_record){
-        .generation = draft->command.generation,
-        .cipher = config->kek_cipher,
-        .sig_hash = config->sig_hash,
-        .ack = config->ack,
-        .group = config->rekey_group,
-        .signing_version = signing->version,
-        .created_ms = d->now_ms,
-        .lifetime_s = config->kek_lifetime_s,
-    };
-    *kek = (struct kek){
-        .cipher = config->kek_cipher,
-        .lifetime_s = config->kek_lifetime_s,
-        .sig_hash = config->sig_hash,
-        .sig_alg = signing->alg,
-        .sig_key_bits = signing->bits,
-        .ack = config->ack,
-    };
-    kek->public_len = signing->public_len; /* also if they have it: RFC 6407 5.6.2 */
-    memcpy(kek->public_key, signing->public_key, signing->public_len);
-    err_t err = draw_kek_spi(d, record->spi);
-    if (err == E_OK)
-        err = draw_secret(d, cipher_block_len(kek->cipher) + cipher_key_len(kek->cipher), &kek->iv_key);
-    if (err != E_OK)
-        return err;
-    memcpy(kek->spi, record->spi, KEK_SPI_LEN);
+    err_t err =
+        key_material_new_kek(in->state, in->group, in->wrap, in->rng, in->now_ms, record, &draft->policy.kek);
+    record->generation = draft->command.generation;
     draft->command.has_kek = draft->policy.has_kek = true;
-    uint8_t context[WRAP_CONTEXT_MAX];
-    struct bytes name =
-        wrap_context(d->state, draft->command.group_id, WRAP_KEK, BYTES_OF(record->spi), context);
-    return keywrap_seal(d->wrap, d->rng, name, secret_view(&kek->iv_key), &record->iv_key);
+    return err;
 }
 
-bool kek_terms_differ(const struct group_record *r)
+static void complete_tek(struct rekey_draft *draft, uint64_t created_ms)
 {
-    return r->kek.cipher != r->config.kek_cipher || r->kek.sig_hash != r->config.sig_hash ||
-           r->kek.ack != r->config.ack || !endpoint_equal(&r->kek.group, &r->config.rekey_group);
+    draft->command.tek.generation = draft->command.generation;
+    draft->command.tek.created_ms = created_ms;
+    draft->command.has_tek = true;
+    draft->policy.tek_count = 1;
 }
 
-err_t rekey_draft_make(const struct ks_state *state, const struct rekey_due *due, const struct wrap_key *wrap,
-                       const struct rng *rng, uint64_t now_ms, struct rekey_draft **out)
+err_t rekey_draft_add_committed_tek(struct rekey_draft *draft, const struct draft_input *in,
+                                    const struct tek_record *tek, uint64_t created_ms)
 {
-    *out = NULL;
-    struct draw d = {state, ks_state_group(state, due->group_id), wrap, rng, now_ms};
-    if (d.group == NULL)
-        return E_UNKNOWN_GROUP;
-    if (d.group->pushing && !keys_plan_overtakes(d.group, due))
-        return E_STALE;
-    if (state->signing.version == 0 || (due->kind != REKEY_INITIAL && !d.group->record.has_kek))
-        return E_STATE;
-    struct rekey_draft *draft = calloc(1, sizeof(*draft));
-    if (draft == NULL)
-        return E_NO_MEMORY;
-    draft->push_max = ISAKMP_MESSAGE_MAX;
-    draft->needs_push = due->kind != REKEY_INITIAL;
-    draft->is_made = d.group->has_keys;
-    err_t err = draft->is_made ? keys_draft_fill(&d, due, draft) : level1_draft_fill(&d, due, draft);
-    if (err == E_OK && draft->needs_push) {
-        memcpy(draft->command.kek_spi, d.group->record.kek.spi, KEK_SPI_LEN);
-        err = ks_kek_open(state, d.group, &d.group->record.kek, wrap, now_ms, &draft->under);
-    }
-    draft->needs_gsa =
-        d.group->record.config.protocol != GROUP_PROTOCOL_GDOI && d.group->record.kek.group.addr.family != 0;
-    if (err == E_OK && draft->needs_gsa)
-        err = rng_fill(rng, (uint8_t *)&draft->gsa_iv, sizeof(draft->gsa_iv));
-    if (err != E_OK) {
-        rekey_draft_free(draft);
-        return err;
-    }
-    *out = draft;
-    return E_OK;
+    struct tek_record *record = &draft->command.tek;
+    struct tek *clear = &draft->policy.teks[0];
+    *record = *tek;
+    complete_tek(draft, created_ms);
+    err_t err = key_material_open_tek(in->state, in->group, record, in->wrap, in->now_ms, clear);
+    /* A rekey rounds the remaining lifetime up; otherwise members with short lifetimes would re-register just
+     * before the next one. A registration rounds down, so that no member sends with a TEK that the others
+     * have deleted. */
+    if (tek_end_ms(record) > in->now_ms)
+        clear->lifetime_s = (uint32_t)timing_until_s(tek_end_ms(record), in->now_ms);
+    return err;
+}
+
+err_t rekey_draft_add_new_tek(struct rekey_draft *draft, const struct draft_input *in, bool bridge)
+{
+    struct tek_record *record = &draft->command.tek;
+    struct tek *clear = &draft->policy.teks[0];
+    err_t err = bridge ? key_material_new_bridge(in->state, in->group, in->wrap, in->rng, record, clear)
+                       : key_material_new_tek(in->state, in->group, in->wrap, in->rng, record, clear);
+    complete_tek(draft, in->now_ms);
+    return err;
 }
 
 /* Writes the next message under the KEK, in each protocol that multicasts it. Returns its length. */
 static size_t seal(struct rekey_draft *draft, const struct sign_key *key, const struct push_content *content,
                    struct writer w)
 {
-    draft->err = push_build(&draft->under, key, &draft->dialect, content, &w);
+    draft->err = push_build(&draft->sealing_kek, key, &draft->dialect, content, &w);
     if (draft->err == E_OK && draft->needs_gsa)
-        draft->err = gsa_rekey_build(&draft->under, key, content, draft->gsa_iv, &w);
+        draft->err = gsa_rekey_build(&draft->sealing_kek, key, content, draft->gsa_iv, &w);
     draft->gsa_iv += IKE2_FRAGMENT_MAX;
-    draft->under.gsa.next_message_id++;
+    draft->sealing_kek.gsa.next_message_id++;
     return draft->err == E_OK ? w.len : 0;
 }
 
@@ -154,7 +96,7 @@ void rekey_draft_free(struct rekey_draft *draft)
     if (draft == NULL)
         return;
     group_policy_close(&draft->policy);
-    secret_close(&draft->under.iv_key);
+    secret_close(&draft->sealing_kek.iv_key);
     free(draft->push);
     free(draft);
 }

@@ -1,11 +1,35 @@
-/* rekey_draft.h - shared by the files that build a rekey: rekey_draft.c, keys_draft.c and compat/. */
+/* rekey_draft.h - a rekey between its generation (build.h) and its proposal. Nothing in a draft has left the
+ * server, so a stale one is simply discarded. It holds plaintext keys, which rekey_draft_free wipes. */
 #ifndef CLUSTER_KEYS_REKEY_DRAFT_H
 #define CLUSTER_KEYS_REKEY_DRAFT_H
 
-#include "cluster/keys/ks_make.h"
-#include "cluster/keys/rekey_plan.h"
+#include "base/rng.h"
+#include "cluster/state/ks_state.h"
+#include "proto/gdoi/push.h"
 
-struct draw {
+struct rekey_draft {
+    struct cmd_rekey command; /* without its message */
+    bool is_made;             /* From level 2 the command is KEYS_MADE, with these additional fields: */
+    struct cmd_keys_made made;
+    struct group_policy policy; /* the new keys in plaintext, the ACL and the delays */
+    struct push_content content;
+    struct push_content cut_content; /* a group reset's final notice, which deletes all TEKs too */
+    struct kek sealing_kek;          /* the current KEK, in plaintext */
+    struct gdoi_dialect dialect;
+    bool needs_push; /* false for REKEY_INITIAL */
+    bool needs_gsa;  /* It is also sent as a GSA_REKEY, whose IVs start at gsa_iv. */
+    uint64_t gsa_iv;
+    size_t push_max; /* bytes */
+    /* The results of rekey_draft_seal: */
+    uint8_t *push; /* heap */
+    size_t push_len;
+    uint8_t cut[FAREWELL_LEN_MAX];
+    size_t cut_len;
+    err_t err;
+};
+
+/* What a draft is generated from. */
+struct draft_input {
     const struct ks_state *state;
     const struct ks_group *group;
     const struct wrap_key *wrap;
@@ -13,9 +37,17 @@ struct draw {
     uint64_t now_ms;
 };
 
-/* A fresh KEK for the group's configuration, into the command and the policy. */
-err_t draft_kek(const struct draw *d, struct rekey_draft *draft) MUST_USE;
-/* Since level 2. */
-err_t keys_draft_fill(const struct draw *d, const struct rekey_due *due, struct rekey_draft *draft) MUST_USE;
+/* Generates a KEK and adds it to the command and the policy. */
+err_t rekey_draft_add_kek(struct rekey_draft *draft, const struct draft_input *in) MUST_USE;
+/* Adds a TEK that is already committed, from the runway or from upstream. Its lifetime starts at created_ms. */
+err_t rekey_draft_add_committed_tek(struct rekey_draft *draft, const struct draft_input *in,
+                                    const struct tek_record *tek, uint64_t created_ms) MUST_USE;
+/* Generates a TEK, or a bridge key, and adds it. */
+err_t rekey_draft_add_new_tek(struct rekey_draft *draft, const struct draft_input *in, bool bridge) MUST_USE;
+/* Encodes, signs and encrypts the messages. It touches only its arguments, so a worker thread may call it. */
+void rekey_draft_seal(struct rekey_draft *draft, const struct sign_key *key);
+/* Fills in the command, which borrows the draft's bytes. */
+void rekey_draft_command(const struct rekey_draft *draft, uint64_t now_ms, struct command *out);
+void rekey_draft_free(struct rekey_draft *draft);
 
 #endif

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "cluster/apply/ks_branch.h"
-#include "cluster/keys/ks_follow.h"
+#include "cluster/keys/tek_follow.h"
 #include "cluster/policy/policy_internal.h"
 
 /* The coop and upstream sections are stored outside the policy, so its parser may not have seen them. */
@@ -16,10 +16,10 @@ static const char *find_conflict(const struct ks_state *state, const struct grou
     if (adds_gcm && coop->peer_count != 0)
         return "coop requires an AES-CBC transform, because AES-GCM sender IDs are not coordinated between "
                "clusters; set coop.peers = () first";
-    if (adds_gcm && ks_follows(group))
+    if (adds_gcm && tek_follow_is_on(group))
         return "upstream requires an AES-CBC transform, because only the upstream key servers could assign "
                "AES-GCM sender IDs; run ksctl upstream lead first";
-    if (to->replay_window_ms != 0 && to->sid_bits == 0 && (coop->peer_count != 0 || ks_follows(group)))
+    if (to->replay_window_ms != 0 && to->sid_bits == 0 && (coop->peer_count != 0 || tek_follow_is_on(group)))
         return "replay cannot be combined with coop or upstream, because the pseudotime is not synchronized "
                "outside the cluster";
     if (coop->peer_count != 0 && coop->refresh_s < COOP_TIMER_MIN_S && !to->short_lifetimes &&

@@ -3,7 +3,7 @@
  * If the mark is ahead, rollback is certain; if there is none from this boot, rollback is possible. In both
  * cases the server commits PAST_DOUBTED (cluster/apply/ks_past.c) before it becomes ready. */
 #include "base/event.h"
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/sender_ids.h"
 #include "cluster/node/node.h"
 
 static bool is_single_voter(const struct cluster *c)
@@ -94,7 +94,7 @@ bool history_propose(struct cluster *c)
 static void log_lost_sender_ids(const struct cluster *c)
 {
     for (size_t i = 0; i < c->state.group_count; i++)
-        if (ks_sids_lost(c->state.groups[i]))
+        if (sender_ids_are_lost(c->state.groups[i]))
             event(SENDER_IDS_FORGOTTEN, c->state.groups[i]->record.config.name);
 }
 

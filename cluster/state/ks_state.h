@@ -33,9 +33,9 @@ struct ks_group {
     uint8_t *push;               /* its datagram (heap), NULL when not pushing */
     size_t push_len;
     struct map members;          /* member_row_key -> struct ks_member */
-    size_t first_members;        /* of these, such as know RFC 6407 alone, or our builds of before */
+    size_t limited_members;      /* those below PEER_ENTRIES (cluster/keys/tek_limit.h) */
     size_t rekey_len;            /* estimated size of a rekey with this policy */
-    size_t first_room;           /* keys that one message tells them beside this policy */
+    size_t limited_teks;         /* TEKs that one registration delivers to them with this ACL */
     uint32_t ids_held;           /* sender ids of all members */
     size_t named;                /* members that are known by a name, and have no certificate */
     bool has_keys;               /* the cluster is of level 2 or more: */
@@ -43,7 +43,7 @@ struct ks_group {
     struct upstream_record upstream; /* term 0: it has no row */
     uint64_t member_sum;             /* of the members' checksums */
     struct ks_place_cache place;
-    /* Members by certificate or, without one, by address. Maintained by ks_room_member. */
+    /* Members by certificate or, without one, by address. Maintained by cluster/keys/member_index.c. */
     LIST_HEAD(, ks_member) by_credential[CREDENTIAL_BUCKETS];
 };
 
@@ -236,28 +236,9 @@ err_t ks_state_hash(const struct ks_state *state, uint8_t out[32]) MUST_USE;
  * sums, so its cost does not depend on their number. Below that level it equals ks_state_hash. */
 err_t ks_state_digest(const struct ks_state *state, uint8_t out[32]) MUST_USE;
 
-/* What members are told of time-based anti-replay at that cluster time; nothing (zeros) where the group has none. */
-struct policy_time ks_policy_time(const struct group_record *group, uint64_t now_ms);
-
-/* The clear policy of a group as told at now_ms: current KEK, live TEKs (of the current sid_epoch for counter modes), remaining
- * lifetimes, selectors, delays. Opens wrapped keys: close the policy after use. wrap NULL: all but the keys, which is what message 2
- * of a PULL tells. sids of member if given. E_EXPIRED if nothing is live, E_STATE before the first keys. */
-err_t ks_group_policy(const struct ks_state *state, const struct ks_group *group, const struct wrap_key *wrap,
-                      const struct ks_member *member, uint64_t now_ms, struct group_policy *out) MUST_USE;
-/* The same for a server in that contact: the minority also tells keys of the runway whose start has come (and an ended KEK not), and
- * in a split the newest key takes over late (ks_runway.h). peer_level: enum peer_level of the member, which says how many keys one message
- * has room for. E_NO_QUORUM: a counter mode, in the minority. */
-err_t ks_group_policy_in(const struct ks_state *state, const struct ks_group *group, const struct wrap_key *wrap,
-                         const struct ks_member *member, uint8_t peer_level, enum ks_contact contact, uint64_t now_ms,
-                         struct group_policy *out) MUST_USE;
 /* The KEK that the group's push going on, or last, is sealed under: it says where that push goes and whether it is acknowledged. The
  * group's, or the one before when the push brings a new one. */
 const struct kek_record *ks_push_kek(const struct ks_group *group);
-/* Where members are told that pushes under the KEK come to: a multicast group, or 0.0.0.0 and the port of GDOI. */
-struct endpoint ks_rekey_dst(const struct group_config *config, const struct endpoint *group);
-/* A KEK record as clear kek (for ACK keys). */
-err_t ks_kek_open(const struct ks_state *state, const struct ks_group *group, const struct kek_record *record,
-                  const struct wrap_key *wrap, uint64_t now_ms, struct kek *out) MUST_USE;
 
 /* Wrap contexts: cluster id | group id | object | name. What is wrapped for one place opens in no other. Names: the SPI of a KEK
  * (16 octets), that of a TEK (4 octets, network order), the psk_row_key of a pre-shared key (group 0), the version of a signing key

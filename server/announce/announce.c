@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/ignore.h"
-#include "cluster/keys/ks_follow.h"
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/tek_follow.h"
+#include "cluster/keys/timing.h"
 #include "server/announce/announce_parts.h"
 #include "storage/group_setting.h"
 
@@ -234,9 +234,9 @@ static const char *name_of(const struct core *core, const struct concert *c, int
 /* What members hold ends within that time, unless somebody makes another one now. */
 static bool is_ending(const struct core *core, const struct ks_group *group, uint64_t more_ms)
 {
-    uint64_t now_ms = core_cluster_now(core), end_ms = ks_taken_end_ms(group);
-    const struct tek_record *newest = ks_key_newest(group, now_ms);
-    struct follow_keys keys = {.repeats_ms = 1000 * (uint64_t)ks_push_repeats_s(&group->record.config),
+    uint64_t now_ms = core_cluster_now(core), end_ms = tek_follow_expire_ms(group);
+    const struct tek_record *newest = timeline_at(group, now_ms).newest;
+    struct follow_keys keys = {.repeats_ms = 1000 * (uint64_t)timing_retransmit_s(&group->record.config),
                                .life_ms = 1000 * (uint64_t)group->record.config.tek_lifetime_s};
     if (newest != NULL && newest->created_ms + 1000 * (uint64_t)newest->lifetime_s > end_ms)
         end_ms = newest->created_ms + 1000 * (uint64_t)newest->lifetime_s;

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/keys/ks_follow.h"
+#include "cluster/keys/tek_follow.h"
 #include "server/announce/announce_parts.h"
 #include "server/upstream/take.h"
 
@@ -37,7 +37,7 @@ static void refuse(struct core *core, struct concert *c, const struct ks_group *
 static void tell(const struct taking *t, const struct ks_group *group)
 {
     char text[ADDR_TEXT_MAX];
-    uint64_t end_ms = ks_taken_end_ms(group), now_ms = core_cluster_now(t->core);
+    uint64_t end_ms = tek_follow_expire_ms(group), now_ms = core_cluster_now(t->core);
     core_count(t->core, METRIC_UPSTREAM_KEYS);
     event(KS_UPSTREAM_KEYS, group->record.config.name, t->fresh, addr_format(&t->from, text),
           (unsigned)(end_ms > now_ms ? (end_ms - now_ms) / 1000 : 0));

@@ -1,7 +1,7 @@
 /* runway.c - shares the pre-generated TEKs, so that separated clusters renew to the same keys. */
-#include "cluster/keys/ks_follow.h"
-#include "cluster/keys/ks_make.h"
-#include "cluster/keys/ks_runway.h"
+#include "cluster/keys/key_material.h"
+#include "cluster/keys/tek_follow.h"
+#include "cluster/keys/tek_runway.h"
 #include "proto/coop/shared.h"
 #include "server/announce/announce_parts.h"
 #include "storage/record_part.h"
@@ -14,11 +14,11 @@ void runway_add(const struct core *core, const struct ks_group *group, struct an
     size_t start = w->len;
     if (r->tek_count == 0)
         return;
-    for (size_t i = 0; i < ks_runway_usable(r); i++) {
+    for (size_t i = 0; i < tek_runway_usable(r); i++) {
         const struct tek_record *record = &r->runway[i];
-        uint64_t end_ms = ks_runway_start_ms(r, i) + 1000 * (uint64_t)record->lifetime_s;
+        uint64_t end_ms = tek_runway_start_ms(r, i) + 1000 * (uint64_t)record->lifetime_s;
         struct tek tek;
-        err_t err = ks_tek_open(core_state(core), group, record, core_wrap_key(core), now_ms, &tek);
+        err_t err = key_material_open_tek(core_state(core), group, record, core_wrap_key(core), now_ms, &tek);
         if (err == E_OK && end_ms > now_ms)
             coop_future_key_encode(w, &(struct coop_future_key){record->spi, record->lifetime_s,
                                                                 end_ms - now_ms, secret_view(&tek.key),
@@ -34,7 +34,7 @@ static bool is_usable(const struct core *core, const struct group_config *config
                       const struct coop_future_key *key)
 {
     uint64_t life_ms = 1000 * (uint64_t)key->lifetime_s;
-    return key->spi >= TEK_SPI_MIN && !ks_spi_is_used(core_state(core), key->spi) &&
+    return key->spi >= TEK_SPI_MIN && !key_material_spi_is_used(core_state(core), key->spi) &&
            key->lifetime_s == config->tek_lifetime_s && key->key.len == esp_key_len(&config->suite) &&
            key->integrity.len == esp_integrity_len(&config->suite) &&
            key->end_ms <= (RUNWAY_MAX + 2) * life_ms && core_cluster_now(core) + key->end_ms > life_ms;
@@ -43,7 +43,7 @@ static bool is_usable(const struct core *core, const struct group_config *config
 static err_t import(const struct core *core, const struct group_record *r, const struct coop_future_key *key,
                     struct tek_record *out)
 {
-    const struct tek_record *known = ks_runway_find(r, key->spi);
+    const struct tek_record *known = tek_runway_find(r, key->spi);
     struct tek tek = {.spi = key->spi};
     if (known != NULL) {
         *out = *known;
@@ -61,7 +61,7 @@ static err_t import(const struct core *core, const struct group_record *r, const
     if (err == E_OK)
         err = secret_set(&tek.integrity, key->integrity);
     if (err == E_OK)
-        err = ks_tek_wrap(core_state(core), r->id, core_wrap_key(core), core->rng, &tek, out);
+        err = key_material_wrap_tek(core_state(core), r->id, core_wrap_key(core), core->rng, &tek, out);
     secret_wipe(&tek, sizeof(tek));
     return err;
 }
@@ -69,7 +69,7 @@ static err_t import(const struct core *core, const struct group_record *r, const
 err_t runway_receive(struct core *core, const struct ks_group *group, const struct announcement *a)
 {
     const struct group_record *r = &group->record;
-    const struct tek_record *base = ks_taken_find(group, (uint32_t)a->runway_base);
+    const struct tek_record *base = tek_follow_find(group, (uint32_t)a->runway_base);
     struct command command = {.type = CMD_RUNWAY_SET,
                               .time_ms = core_cluster_now(core),
                               .u.runway_set = {.group_id = r->id,
@@ -80,9 +80,9 @@ err_t runway_receive(struct core *core, const struct ks_group *group, const stru
     struct reader in = reader_over(a->runway);
     bool changed = false;
     if (base == NULL || !suite_equal(&base->suite, &r->config.suite) ||
-        ks_taken_next(group, command.time_ms) != NULL)
+        tek_follow_next(group, command.time_ms) != NULL)
         return E_OK;
-    while (reader_left(&in) != 0 && set->count < ks_runway_wanted(&r->config)) {
+    while (reader_left(&in) != 0 && set->count < tek_runway_wanted(&r->config)) {
         struct coop_future_key key;
         coop_future_key_decode(&in, &key);
         if (in.err != E_OK)

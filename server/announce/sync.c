@@ -3,10 +3,8 @@
 #include <string.h>
 
 #include "base/ignore.h"
-#include "cluster/keys/ks_follow.h"
-#include "cluster/keys/ks_keys.h"
-#include "cluster/keys/ks_make.h"
-#include "cluster/keys/ks_runway.h"
+#include "cluster/keys/tek_follow.h"
+#include "cluster/keys/tek_runway.h"
 #include "server/announce/announce_parts.h"
 
 static bool is_enabled(const struct core *core)
@@ -32,7 +30,7 @@ static bool has_bars(const struct concert *c, const struct voice *voice)
 
 static bool is_yielding(const struct concert *c, const struct ks_group *group, size_t peer)
 {
-    return c->e.wanted == (int)peer && !ks_follows(group);
+    return c->e.wanted == (int)peer && !tek_follow_is_on(group);
 }
 
 static bool is_known_unexposed(const struct ks_group *group, uint32_t spi)
@@ -41,7 +39,7 @@ static bool is_known_unexposed(const struct ks_group *group, uint32_t spi)
     for (size_t i = 0; i < r->tek_count; i++)
         if (r->teks[i].spi == spi)
             return r->teks[i].generation >= group->keys.begun_generation;
-    return ks_runway_find(r, spi) != NULL;
+    return tek_runway_find(r, spi) != NULL;
 }
 
 /* A key that was exposed and deleted during a partition leaves no record, so every unknown key is suspect.
@@ -67,16 +65,16 @@ static uint64_t spi_to_replace(const struct concert *c, const struct ks_group *g
                                uint64_t now_ms)
 {
     const struct voice *voice = &c->voices[peer];
-    if (ks_key_wished(group, WISH_BEGIN))
+    if (timeline_has_request(group, WISH_BEGIN))
         return 0;
     if (is_yielding(c, group, peer) && has_bars(c, voice) && voice->suspects.count != 0)
         return voice->suspects.spis[voice->suspects.count - 1];
     if (now_ms < group->keys.begun_ms) /* Local members are still fetching the new KEK. */
         return 0;
-    uint64_t spi = ks_exposed_spi(group, now_ms);
+    uint64_t spi = timeline_exposed_spi(group, now_ms);
     /* A secondary forwards requests, because their sender may not reach the primary. */
     for (size_t i = 0; spi == 0 && c->e.committed == (int)peer && i < c->config.peer_count; i++)
-        if (i != peer && ks_taken_find(group, (uint32_t)c->voices[i].sync.exposed) != NULL)
+        if (i != peer && tek_follow_find(group, (uint32_t)c->voices[i].sync.exposed) != NULL)
             spi = c->voices[i].sync.exposed;
     return spi;
 }
@@ -85,7 +83,7 @@ static struct sync_status status_of(const struct core *core, const struct concer
                                     const struct ks_group *group, size_t peer)
 {
     uint64_t now_ms = core_cluster_now(core);
-    bool evicting = ks_key_wished(group, WISH_BEGIN) || ks_exposed_spi(group, now_ms) != 0;
+    bool evicting = timeline_has_request(group, WISH_BEGIN) || timeline_exposed_spi(group, now_ms) != 0;
     return (struct sync_status){.bars = c->bars,
                                 .bars_applied = c->voices[peer].bars_applied,
                                 .exposed = spi_to_replace(c, group, peer, now_ms),
@@ -116,10 +114,12 @@ static void replace_exposed(struct core *core, const struct ks_group *group, uin
     const struct command command = {.type = CMD_KEYS_ASKED,
                                     .time_ms = core_cluster_now(core),
                                     .u.keys_asked = {.group_id = group->record.id, .wish = WISH_REPLACE}};
-    if (ks_follows(group) || ks_key_wished(group, WISH_BEGIN) || ks_key_wished(group, WISH_REPLACE))
+    if (tek_follow_is_on(group) || timeline_has_request(group, WISH_BEGIN) ||
+        timeline_has_request(group, WISH_REPLACE))
         return;
-    for (size_t i = 0; i < group->keys.turn_count; i++)
-        if (group->keys.turns[i].spi == spi && !group->keys.turns[i].leaves)
+    const struct timeline t = timeline_at(group, command.time_ms);
+    for (size_t i = 0; i < t.count; i++)
+        if (t.teks[i].record->spi == spi && !t.teks[i].delete_early)
             sync_propose(core, &command);
 }
 
@@ -152,19 +152,19 @@ void sync_receive(struct core *core, struct concert *c, const struct ks_group *g
 bool sync_delays_keys(const struct core *core, const struct voice *voice, const struct ks_group *group)
 {
     uint64_t now_ms = core_cluster_now(core);
-    bool resets_now = ks_key_wished(group, WISH_BEGIN) && now_ms >= group->keys.begun_ms &&
-                      ks_key_newest(group, now_ms) != NULL;
+    bool resets_now = timeline_has_request(group, WISH_BEGIN) && now_ms >= group->keys.begun_ms &&
+                      timeline_at(group, now_ms).newest != NULL;
     return voice->syncs && (voice->bars_applied != voice->sync.bars || resets_now);
 }
 
 bool sync_delays_merge(const struct concert *c, const struct voice *voice, const struct ks_group *group)
 {
-    if (!voice->syncs || ks_follows(group))
+    if (!voice->syncs || tek_follow_is_on(group))
         return false;
     bool peer_is_clean = voice->sync.bars_applied == c->bars && (voice->sync.flags & COOP_EVICTING) == 0 &&
                          voice->suspects.count == 0 && voice->suspects.reset == group->keys.begun_generation;
     return (has_bars(c, voice) && !peer_is_clean) || voice->bars_applied != voice->sync.bars ||
-           ks_key_wished(group, WISH_BEGIN);
+           timeline_has_request(group, WISH_BEGIN);
 }
 
 static void tick_peer(struct core *core, struct concert *c, const struct ks_group *group, size_t peer,

@@ -2,7 +2,6 @@
  * execution, outcome record, reply. It knows operations only by their descriptors. */
 #include <string.h>
 
-#include "cluster/keys/ks_keys.h"
 #include "server/daemon/server_parts.h"
 #include "server/rest/idempotency.h"
 #include "server/rest/rest.h"

@@ -2,6 +2,7 @@
  * and GSA_INBAND_REKEY. A response with keys waits for the commit of the registration (I1). */
 #include <stdlib.h>
 
+#include "cluster/keys/inband.h"
 #include "proto/gikev2/gsa_rekey.h"
 #include "server/gikev2/gikev2_internal.h"
 
@@ -73,7 +74,8 @@ static bool is_idle(const void *owner)
 }
 
 /* An update without content is a liveness check, whose response acknowledges the rekey. */
-static size_t send_update(struct core *core, void *owner, struct channel *channel, struct ks_update *update)
+static size_t send_update(struct core *core, void *owner, struct channel *channel,
+                          struct inband_update *update)
 {
     struct session *s = owner;
     struct ike2_context c = session_context(core, &s->path);

@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "cluster/apply/ks_admit.h"
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/key_download.h"
+#include "cluster/keys/sender_ids.h"
+#include "cluster/keys/tek_limit.h"
 #include "server/group/group_internal.h"
 
 enum { NO_ROOM_TEXT_MAX = 200 };
@@ -82,7 +84,7 @@ static err_t policy_for(struct core *core, const struct group_peer *peer, const 
     enum ks_contact contact = minority_contact(core, group);
     if (contact == CONTACT_NONE)
         return E_STATE;
-    return ks_group_policy_in(core_state(core), group, wrap, member, peer->level, contact,
+    return key_download_build(core_state(core), group, wrap, member, peer->level, contact,
                               core_cluster_now(core), out);
 }
 
@@ -90,7 +92,7 @@ static err_t policy_for(struct core *core, const struct group_peer *peer, const 
 static uint32_t included_seq(struct core *core, const struct group_peer *peer, const struct ks_group *group)
 {
     bool follows = minority_contact(core, group) != CONTACT_MINORITY &&
-                   ks_push_follows(group, peer->level, core_cluster_now(core));
+                   tek_limit_defers_to_push(group, peer->level, core_cluster_now(core));
     return group->record.seq - follows;
 }
 
@@ -134,7 +136,7 @@ static const char *no_room_text(const struct core *core, const struct ks_group *
                                 const struct identity *member, err_t err, char out[NO_ROOM_TEXT_MAX])
 {
     const struct ks_member *known = ks_group_member(group, member);
-    uint64_t now_ms = core_cluster_now(core), again_ms = ks_sids_again_ms(group);
+    uint64_t now_ms = core_cluster_now(core), again_ms = sender_ids_retry_ms(group);
     bool is_full = known == NULL && group->members.count >= group->members.max;
     if (err == E_LIMIT)
         return "its key or certificate is already used by a member, and the remaining capacity is reserved "
@@ -150,7 +152,7 @@ static const char *no_room_text(const struct core *core, const struct ks_group *
     else if (err == E_FULL)
         snprintf(out, NO_ROOM_TEXT_MAX,
                  "no sender ID is free (members hold %u of at most %u); increase tek.sid_bits",
-                 group->ids_held, ks_sid_capacity(group));
+                 group->ids_held, sender_ids_capacity(group));
     else
         snprintf(out, NO_ROOM_TEXT_MAX,
                  "it has registered %u times since the last group reset, and the remaining sender IDs are "
@@ -301,7 +303,8 @@ void admit_commit(struct core *core, const struct group_peer *peer, const struct
     const struct ks_group *group = ks_state_group(core_state(core), offer->group_id);
     if (group == NULL || !authorize(core, peer, group)) {
         done(context, group == NULL ? ADMIT_STALE : ADMIT_DENIED, NULL);
-    } else if (sender_ids > MEMBER_SID_MAX && peer->level == PEER_FOREIGN && ks_sid_capacity(group) != 0) {
+    } else if (sender_ids > MEMBER_SID_MAX && peer->level == PEER_FOREIGN &&
+               sender_ids_capacity(group) != 0) {
         done(context, classify_failure(&a, E_RANGE), NULL);
     } else if (minority_contact(core, group) != CONTACT_MINORITY) {
         log_move(core, peer, group);

@@ -7,7 +7,8 @@
 
 #include "base/ignore.h"
 #include "cluster/apply/ks_admit.h"
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/inband.h"
+#include "cluster/keys/timing.h"
 #include "server/group/channel_acks.h"
 #include "server/group/group_internal.h"
 
@@ -32,7 +33,7 @@ struct channel {
     uint64_t sent_ms;     /* of the outstanding update; 0: none */
     uint32_t counted_seq; /* the latest rekey that needs no further acknowledgement */
     bool in_band, has_ppk;
-    struct ks_held held;
+    struct inband_held held;
     uint8_t id_type, id_len; /* the member's identity, without its unused part */
     uint8_t id[];
 };
@@ -52,8 +53,8 @@ struct channel_group {
 struct prepared {
     bool valid;
     enum ks_contact contact;
-    struct ks_held before, after;
-    struct ks_update update;
+    struct inband_held before, after;
+    struct inband_update update;
 };
 
 static struct identity identity_of(const struct channel *channel)
@@ -121,7 +122,7 @@ struct channel *channel_open(struct core *core, const struct group_peer *peer,
     channel->id_type = peer->identity.type;
     channel->id_len = peer->identity.len;
     memcpy(channel->id, peer->identity.data, peer->identity.len);
-    ks_held_init(&channel->held, grant->group, grant->policy, grant->seq, core_cluster_now(core));
+    inband_init(&channel->held, grant->group, grant->policy, grant->seq, core_cluster_now(core));
     TAILQ_INSERT_TAIL(&list->channels, channel, link);
     /* A rekey may have been committed while the registration was. */
     if (grant->member == NULL || grant->member->record.seq_base != grant->group->record.seq)
@@ -197,7 +198,7 @@ static enum standing standing_of(struct core *core, const struct ks_group *group
         if (ks_protocol_refusal(&group->record.config, member->record.protocol) != NULL)
             return STANDING_ENDED;
         channel->counted_seq = MAX(channel->counted_seq, member->record.seq_base);
-        return ks_key_holds(group, &member->record) ? STANDING_CURRENT : STANDING_RESET;
+        return timeline_holds_kek(group, &member->record) ? STANDING_CURRENT : STANDING_RESET;
     }
     struct identity identity = identity_of(channel);
     if (channel->confirm_ms == 0)
@@ -227,7 +228,7 @@ void channel_leave(struct core *core, const struct channel *channel)
     IGNORE(core_propose(core, &command, on_left, NULL));
 }
 
-static bool transmit(struct core *core, struct channel *channel, struct ks_update *update)
+static bool transmit(struct core *core, struct channel *channel, struct inband_update *update)
 {
     struct channel_group *list = channel->list;
     size_t len = channel->ops->send(core, channel->owner, channel, update);
@@ -241,7 +242,7 @@ static bool transmit(struct core *core, struct channel *channel, struct ks_updat
     return true;
 }
 
-static bool prepare(struct core *core, const struct ks_group *group, const struct ks_held *held,
+static bool prepare(struct core *core, const struct ks_group *group, const struct inband_held *held,
                     enum ks_contact contact, struct prepared *prepared)
 {
     if (prepared->valid && prepared->contact == contact &&
@@ -249,8 +250,8 @@ static bool prepare(struct core *core, const struct ks_group *group, const struc
         return true;
     prepared->contact = contact;
     prepared->before = prepared->after = *held;
-    prepared->valid = ks_update_next(core_state(core), group, core_wrap_key(core), contact,
-                                     core_cluster_now(core), &prepared->after, &prepared->update) == E_OK;
+    prepared->valid = inband_next(core_state(core), group, core_wrap_key(core), contact,
+                                  core_cluster_now(core), &prepared->after, &prepared->update) == E_OK;
     if (!prepared->valid)
         group_policy_close(&prepared->update.policy);
     return prepared->valid;
@@ -274,9 +275,9 @@ static void end(struct core *core, struct channel *channel, bool tell)
 
 static bool delete_keys(struct core *core, const struct ks_group *group, struct channel *channel)
 {
-    struct ks_update all = {.content = {.seq = group->record.seq,
-                                        .deletes = {{.protocol = SAT_ESP, .all = true}},
-                                        .delete_count = 1}};
+    struct inband_update all = {.content = {.seq = group->record.seq,
+                                            .deletes = {{.protocol = SAT_ESP, .all = true}},
+                                            .delete_count = 1}};
     return transmit(core, channel, &all);
 }
 
@@ -284,7 +285,7 @@ static bool delete_keys(struct core *core, const struct ks_group *group, struct 
  * deadline they must delete their keys first. */
 static void reset(struct core *core, const struct ks_group *group, struct channel *channel)
 {
-    uint64_t cluster_ms = core_cluster_now(core), cut_ms = ks_key_called_ms(group);
+    uint64_t cluster_ms = core_cluster_now(core), cut_ms = timeline_reset_end_ms(group);
     cut_ms = cut_ms != 0 ? cut_ms - KEYS_SETTLE_MS : UINT64_MAX;
     bool is_cut = cluster_ms >= cut_ms;
     if (channel->reset_ms == 0) {
@@ -323,7 +324,7 @@ static void visit(struct core *core, const struct ks_group *group, struct channe
     if (standing == STANDING_UNCONFIRMED &&
         (contact != CONTACT_MINORITY || channel->held.seq != group->record.seq))
         return;
-    if (channel->in_band && ks_update_is_due(group, &channel->held, contact, core_cluster_now(core))) {
+    if (channel->in_band && inband_is_due(group, &channel->held, contact, core_cluster_now(core))) {
         send_update(core, group, channel, contact, prepared);
         return;
     }
@@ -341,7 +342,8 @@ static void start_pass(struct core *core, const struct ks_group *group, struct c
         return;
     list->paced_seq = group->record.seq;
     pacer_init(&list->pacer, TYPICAL_UPDATE_LEN, group->record.config.max_rate_kbps, core->now_ms);
-    pacer_start(&list->pacer, ks_delivery_kbps(group), MIN(ks_delivery_kbps(group), KEYS_DEFAULT_KBPS) / 2);
+    pacer_start(&list->pacer, timing_delivery_kbps(group),
+                MIN(timing_delivery_kbps(group), KEYS_DEFAULT_KBPS) / 2);
 }
 
 static void step(struct core *core, struct channel_group *list, uint64_t *next_ms)

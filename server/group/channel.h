@@ -6,7 +6,7 @@
 #ifndef SERVER_GROUP_CHANNEL_H
 #define SERVER_GROUP_CHANNEL_H
 
-#include "cluster/keys/ks_update.h"
+#include "cluster/keys/inband.h"
 #include "server/group/admit.h"
 
 enum { CHANNEL_RTO_MS = 1000 }; /* The protocol does not retransmit sooner. */
@@ -17,7 +17,7 @@ struct channel;
 struct channel_ops {
     bool (*is_idle)(const void *owner);
     /* Sends reliably; the protocol calls channel_answered or channel_close later. Returns the size, or 0. */
-    size_t (*send)(struct core *core, void *owner, struct channel *channel, struct ks_update *update);
+    size_t (*send)(struct core *core, void *owner, struct channel *channel, struct inband_update *update);
     /* Must call channel_close. tell: the member is to learn that its registration has ended. */
     void (*end)(struct core *core, void *owner, struct channel *channel, bool tell);
 };

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/timing.h"
 #include "proto/group/rekey_bundle.h"
 
 enum { TARGETS_FIRST = 16, IDS_FIRST = 256 };
@@ -179,7 +179,7 @@ static err_t fill(struct delivery *run, const struct ks_group *group, const stru
         return err;
     err = targets_reserve(run, group->members.count);
     while (err == E_OK && (member = map_next(&group->members, &at)) != NULL)
-        if (member->record.seq_base < run->seq && ks_key_holds(group, &member->record))
+        if (member->record.seq_base < run->seq && timeline_holds_kek(group, &member->record))
             err = target_add(run, &member->record);
     return err;
 }
@@ -200,7 +200,7 @@ err_t delivery_open(struct delivery **out, const struct ks_group *group, const s
     run->local = config->server_addr;
     run->group = ks_push_kek(group)->group;
     run->multicasts_gdoi = config->protocol != GROUP_PROTOCOL_GIKEV2;
-    run->prompt_ms = now_ms + PUSH_PROMPT_MS + 1000 * (uint64_t)ks_delivery_s(group);
+    run->prompt_ms = now_ms + PUSH_PROMPT_MS + 1000 * (uint64_t)timing_delivery_s(group);
     if (!endpoint_equal(&run->group, &group->record.kek.group)) {
         run->left = run->group;
         run->group = (struct endpoint){0};
@@ -217,7 +217,7 @@ err_t delivery_open(struct delivery **out, const struct ks_group *group, const s
     run->seed[1] = seed[1];
     run->begun_ms = run->next_ms = now_ms;
     /* The activation delay assumes half of the planned rate, so the first pass never goes slower. */
-    run->planned_kbps = ks_delivery_kbps(group);
+    run->planned_kbps = timing_delivery_kbps(group);
     run->datagram_len = rekey_bundle_next(&(struct bytes){group->push, group->push_len}).len;
     pacer_init(&run->pacer, run->datagram_len, config->max_rate_kbps, now_ms);
     pacer_start(&run->pacer, run->planned_kbps, run->planned_kbps / 2);

@@ -72,7 +72,7 @@ struct delivery {
     uint64_t sent_ms;  /* time of the latest datagram */
     bool again;        /* multicast: a new member needs a copy */
     struct pacer pacer;
-    uint32_t planned_kbps;          /* ks_delivery_kbps at the start */
+    uint32_t planned_kbps;          /* timing_delivery_kbps at the start */
     bool repairing;                 /* The current pass is a repair pass. */
     unsigned repairs, idle_repairs; /* in this round; since the last acknowledgement */
     uint32_t awaited;               /* responsive targets that have not acknowledged */
@@ -113,7 +113,7 @@ void delivery_member_gone(struct delivery *run, const struct identity *identity)
 /* Sends what is due. Call again at next_ms; once phase is PUSH_OVER, propose PUSH_DONE. */
 void delivery_step(struct delivery *run, const struct delivery_sink *sink, uint64_t now_ms);
 
-/* Keeps the delivery open for members that register before until_ms (ks_push_needed_ms). */
+/* Keeps the delivery open for members that register before until_ms (tek_limit_push_open_ms). */
 void delivery_keep(struct delivery *run, uint64_t until_ms, uint64_t now_ms);
 
 /* Ends the delivery early, because another rekey is waiting. */

@@ -3,9 +3,12 @@
 #include <string.h>
 
 #include "base/ignore.h"
-#include "cluster/keys/ks_follow.h"
-#include "cluster/keys/ks_keys.h"
-#include "cluster/keys/rekey_plan.h"
+#include "cluster/keys/key_material.h"
+#include "cluster/keys/rekey_terms.h"
+#include "cluster/keys/schedule.h"
+#include "cluster/keys/schedule_follow.h"
+#include "cluster/keys/tek_limit.h"
+#include "cluster/keys/timing.h"
 #include "server/group/delivery_tally.h"
 #include "server/group/group_internal.h"
 
@@ -15,19 +18,19 @@ enum { PUSH_KEEP_MS = 60000 }; /* A finished delivery is kept, to recognize late
 static err_t run_open(struct core *core, const struct ks_group *group, struct delivery **out)
 {
     struct kek under = {0};
-    err_t err = ks_kek_open(core_state(core), group, ks_push_kek(group), core_wrap_key(core),
-                            core_cluster_now(core), &under);
+    err_t err = key_material_open_kek(core_state(core), group, ks_push_kek(group), core_wrap_key(core),
+                                      core_cluster_now(core), &under);
     err = delivery_open(out, group, err == E_OK ? &under : NULL, core->seed, core->now_ms);
     secret_close(&under.iv_key);
     if (err == E_OK)
-        (*out)->local = ks_push_source(core_state(core), &group->record.config);
+        (*out)->local = rekey_terms_source(core_state(core), &group->record.config);
     return err;
 }
 
 static void keep(struct core *core, struct group_task *task, const struct ks_group *group)
 {
     uint64_t now_ms = core_cluster_now(core);
-    uint64_t needed_ms = ks_push_needed_ms(group, task->push->retransmits != 0, now_ms);
+    uint64_t needed_ms = tek_limit_push_open_ms(group, task->push->retransmits != 0, now_ms);
     if (!task->done_proposed && task->tally == NULL)
         delivery_keep(task->push, needed_ms > now_ms ? core->now_ms + needed_ms - now_ms : 0, core->now_ms);
 }
@@ -225,7 +228,7 @@ static bool is_hurried(const struct core *core, const struct ks_group *group, co
 {
     uint64_t answered_ms = run->begun_ms + HURRY_MS;
     bool sent = run->round > 0 || run->phase == PUSH_WAITING;
-    if (!sent || !ks_taken_hurries(core_state(core), group, core_cluster_now(core)))
+    if (!sent || !schedule_follow_is_urgent(core_state(core), group, core_cluster_now(core)))
         return false;
     if (answered_ms > core->now_ms && answered_ms < *next_ms)
         *next_ms = answered_ms;
@@ -246,11 +249,11 @@ void delivery_driver_tick(struct core *core, uint64_t *next_ms)
         if (!core_is_primary(core))
             continue;
         const struct ks_group *group = ks_state_group(core_state(core), task->group_id);
-        task->push->doubted = ks_key_wished(group, WISH_BEGIN);
+        task->push->doubted = timeline_has_request(group, WISH_BEGIN);
         keep(core, task, group);
         if (is_hurried(core, group, task->push, next_ms) ||
             (is_repeated(core, task->push) &&
-             keys_plan_waits(core_state(core), group, core_cluster_now(core))))
+             schedule_is_waiting(core_state(core), group, core_cluster_now(core))))
             delivery_end(task->push, core->now_ms);
         run_step(core, task, next_ms);
         bool retry_due = task->push->next_ms == UINT64_MAX || core->now_ms >= task->push->next_ms;

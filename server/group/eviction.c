@@ -9,7 +9,8 @@
  *
  * G-IKEv2 members are notified over their channels. In later rounds they get a liveness hint, in case the server
  * that holds the channel is gone. */
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/rekey_terms.h"
+#include "cluster/keys/timing.h"
 #include "proto/group/rekey_bundle.h"
 #include "server/group/group_internal.h"
 
@@ -75,7 +76,7 @@ static void send_some(struct core *core, const struct ks_group *group, size_t i,
          with_gdoi = group->record.config.protocol != GROUP_PROTOCOL_GIKEV2;
     struct bytes bundle = cut ? (struct bytes){f->cut, f->cut_len} : (struct bytes){f->call, f->call_len};
     struct bytes datagram = rekey_bundle_next(&(struct bytes){bundle.data, bundle.len});
-    struct addr local = ks_push_source(core_state(core), &group->record.config);
+    struct addr local = rekey_terms_source(core_state(core), &group->record.config);
     struct batch notices, hints;
     size_t at = run->cursor, multicasts = f->group.addr.family != 0 && at == 0;
     gather(group, i, run, &notices, &hints);
@@ -95,7 +96,7 @@ static void send_some(struct core *core, const struct ks_group *group, size_t i,
     uint64_t spread_ms = cut || run->whole || group->members.count <= SPREAD_MEMBERS
                              ? 0
                              : run->spread_ms * BATCH / (group->members.count + BATCH);
-    uint64_t wire_ms = 1 + count * (uint64_t)pacer_wire_bits(datagram.len) / ks_delivery_kbps(group);
+    uint64_t wire_ms = 1 + count * (uint64_t)pacer_wire_bits(datagram.len) / timing_delivery_kbps(group);
     run->next_ms = core->now_ms + (spread_ms > wire_ms ? spread_ms : wire_ms);
     if (!run->whole)
         return;

@@ -6,7 +6,7 @@
 #define SERVER_GROUP_GROUP_H
 
 #include "api/http/http_server.h"
-#include "cluster/keys/rekey_plan.h"
+#include "cluster/keys/rekey_due.h"
 #include "server/core/context.h"
 
 err_t group_manager_open(struct core *core) MUST_USE;

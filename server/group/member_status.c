@@ -2,7 +2,7 @@
  * from its committed state. */
 #include <string.h>
 
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/timing.h"
 #include "proto/group/member_report.h"
 #include "server/group/cluster_list.h"
 #include "server/group/group_internal.h"
@@ -51,7 +51,7 @@ static bool awaits_rekey(const struct ks_group *group, const struct member_repor
 {
     return group->pushing && report->seq + 1 == group->record.seq && report->lacks_spi == 0 &&
            memcmp(report->kek_spi, group->rekey.kek_spi, KEK_SPI_LEN) == 0 &&
-           now_ms - group->rekey.created_ms < 1000 * (uint64_t)ks_delivery_s(group);
+           now_ms - group->rekey.created_ms < 1000 * (uint64_t)timing_delivery_s(group);
 }
 
 /* An unknown member must register again, except without quorum, when the member list is incomplete. So

@@ -3,9 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/keys/ks_follow.h"
-#include "cluster/keys/ks_keys.h"
-#include "cluster/keys/ks_runway.h"
+#include "cluster/keys/build.h"
+#include "cluster/keys/schedule.h"
+#include "cluster/keys/sender_ids.h"
+#include "cluster/keys/tek_follow.h"
+#include "cluster/keys/tek_runway.h"
 #include "proto/group/rekey_bundle.h"
 #include "server/group/group_internal.h"
 
@@ -124,8 +126,8 @@ static struct signer *select_signer(struct core *core, const struct ks_group *gr
     if (signer == NULL)
         signer = signing_find(core, core_state(core)->signing.version);
     if (signer != NULL) {
-        draft->under.sig_alg = sign_key_alg(signer->key);
-        draft->under.sig_key_bits = (uint16_t)sign_key_bits(signer->key);
+        draft->sealing_kek.sig_alg = sign_key_alg(signer->key);
+        draft->sealing_kek.sig_key_bits = (uint16_t)sign_key_bits(signer->key);
     }
     return signer;
 }
@@ -152,10 +154,10 @@ static void draft_begin(struct core *core, struct group_task *task, const struct
     struct rekey_draft *draft = NULL;
     const struct ks_group *group = ks_state_group(core_state(core), due->group_id);
     struct rekey_due now = *due;
-    now.split = minority_contact(core, group) == CONTACT_SPLIT;
+    now.level1.split = minority_contact(core, group) == CONTACT_SPLIT;
     task->busy = true;
-    err_t err = rekey_draft_make(core_state(core), &now, core_wrap_key(core), core->rng,
-                                 core_cluster_now(core), &draft);
+    err_t err =
+        build_rekey(core_state(core), &now, core_wrap_key(core), core->rng, core_cluster_now(core), &draft);
     if (err == E_OK)
         err = draft->needs_push ? seal(core, group, &draft) : propose_draft(core, draft);
     rekey_draft_free(draft);
@@ -168,8 +170,8 @@ static void runway_begin(struct core *core, struct group_task *task)
 {
     struct command command;
     task->busy = true;
-    err_t err = ks_runway_make(core_state(core), task->group_id, core_wrap_key(core), core->rng,
-                               core_cluster_now(core), &command);
+    err_t err = tek_runway_refill(core_state(core), task->group_id, core_wrap_key(core), core->rng,
+                                  core_cluster_now(core), &command);
     if (err == E_OK)
         err = propose(core, task->group_id, &command);
     if (err != E_OK)
@@ -181,7 +183,7 @@ static void start_runways(struct core *core, uint64_t *next_ms)
     const struct ks_state *state = core_state(core);
     for (size_t i = 0; i < state->group_count; i++) {
         const struct group_record *record = &state->groups[i]->record;
-        bool due = ks_runway_due(record) && !ks_follows(state->groups[i]);
+        bool due = tek_runway_is_due(record) && !tek_follow_is_on(state->groups[i]);
         struct group_task *task = due ? group_task_get(core, record->id) : NULL;
         if (task == NULL || task->busy)
             continue;
@@ -226,7 +228,7 @@ static void start_due(struct core *core, uint64_t *next_ms)
     struct rekey_due due[GROUP_MAX];
     uint64_t plan_next_ms;
     uint64_t cluster_ms = core_cluster_now(core);
-    size_t count = rekey_plan(core_state(core), cluster_ms, due, GROUP_MAX, &plan_next_ms);
+    size_t count = schedule_rekeys(core_state(core), cluster_ms, due, GROUP_MAX, &plan_next_ms);
     for (size_t i = 0; i < GROUP_MAX; i++)
         core->manager->tasks[i].due = false;
     if (plan_next_ms != UINT64_MAX && plan_next_ms > cluster_ms &&
@@ -259,7 +261,7 @@ static void resume_deliveries(struct core *core)
 
 static void warn_of_capacity(struct core *core, const struct ks_group *group)
 {
-    uint32_t capacity = ks_sid_capacity(group);
+    uint32_t capacity = sender_ids_capacity(group);
     if (capacity == 0 || 100 * group->ids_held < CAPACITY_WARN_PERCENT * capacity)
         return;
     struct group_task *task = group_task_get(core, group->record.id);
@@ -306,7 +308,7 @@ size_t rekey_preview_len(struct core *core, const struct ks_group *group, const 
 {
     struct rekey_draft *draft = NULL;
     const struct wrap_key *wrap = core_wrap_key(core);
-    if (wrap == NULL || rekey_preview(core_state(core), group, config, wrap, core->rng,
+    if (wrap == NULL || build_preview(core_state(core), group, config, wrap, core->rng,
                                       core_cluster_now(core), &draft) != E_OK)
         return 0;
     struct signer *signer = select_signer(core, group, draft);

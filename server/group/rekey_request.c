@@ -3,8 +3,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "cluster/keys/ks_keys.h"
-#include "cluster/keys/rekey_plan.h"
+#include "cluster/keys/schedule.h"
+#include "cluster/keys/sender_ids.h"
+#include "cluster/keys/timing.h"
 #include "server/group/group_internal.h"
 
 enum {
@@ -54,47 +55,45 @@ static uint64_t deletion_wait_ms(const struct ks_group *group, size_t older_keys
     return (older_keys > 1 ? 2 : 1) * unacknowledged_ms(group);
 }
 
-static uint64_t old_end_ms(const struct ks_group *group, const struct tek_record *newest, uint64_t now_ms)
+/* Returns when the last TEK other than except is deleted or expires; 0 if all are gone. */
+static uint64_t old_end_ms(const struct timeline *t, const struct tek_record *except)
 {
-    const struct group_record *r = &group->record;
-    uint64_t last_ms = 0;
-    for (size_t i = 0; i < r->tek_count; i++) {
-        uint64_t end_ms = r->teks[i].created_ms + 1000 * (uint64_t)r->teks[i].lifetime_s;
-        uint64_t all_ms = ks_key_all_ms(group, i);
-        if (all_ms != UINT64_MAX && group->pushing)
-            all_ms += deletion_wait_ms(group, r->tek_count - 1);
-        if (group->keys.turns[i].leaves && all_ms < end_ms)
-            end_ms = all_ms;
-        if (&r->teks[i] != newest && end_ms > now_ms && end_ms > last_ms)
-            last_ms = end_ms;
+    uint64_t last_ms = 0, wait_ms = t->group->pushing ? deletion_wait_ms(t->group, t->count - 1) : 0;
+    for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++) {
+        uint64_t end_ms = tek->expire_ms;
+        if (tek->delete_early && tek->superseded_ms != NEVER)
+            end_ms = MIN(end_ms, tek->superseded_ms + wait_ms);
+        if (tek->record != except && end_ms > t->now_ms)
+            last_ms = MAX(last_ms, end_ms);
     }
     return last_ms;
 }
 
 static struct core_keys keys_made(const struct ks_group *group, uint64_t now_ms)
 {
-    const struct tek_record *newest = ks_key_newest(group, now_ms);
+    const struct timeline t = timeline_at(group, now_ms);
     return (struct core_keys){.seq = group->record.seq,
-                              .in_use_ms = newest != NULL ? ks_key_use_ms(group, newest->spi) : 0,
-                              .old_end_ms = old_end_ms(group, newest, now_ms),
+                              .in_use_ms = t.newest != NULL ? timeline_activate_ms(&t, t.newest->spi) : 0,
+                              .old_end_ms = old_end_ms(&t, t.newest),
                               .members = (uint32_t)group->members.count};
 }
 
 /* Estimates the result of a rekey that is scheduled for at_ms. */
 static struct core_keys keys_expected(const struct ks_group *group, uint64_t at_ms, uint64_t now_ms)
 {
-    bool begins = ks_key_wished(group, WISH_BEGIN);
-    uint64_t wait_ms = begins ? ks_key_begin_ms(group, now_ms) : 1000 * (uint64_t)ks_key_delay_s(group);
-    if (begins && ks_sids_block_reset(group, now_ms) && at_ms <= now_ms)
-        wait_ms += 1000 * (uint64_t)ks_key_delay_s(group) + KEYS_LATE_MS; /* An AES-CBC key comes first. */
+    const struct timeline t = timeline_at(group, now_ms);
+    bool begins = t.requested.reset;
+    uint64_t wait_ms = begins ? timing_reset_window_ms(group, now_ms) : timing_activation_ms(group);
+    if (begins && sender_ids_are_exhausted(group, now_ms) && at_ms <= now_ms)
+        wait_ms += timing_activation_ms(group) + KEYS_LATE_MS; /* An AES-CBC key comes first. */
     uint64_t free_ms = group->pushing ? group->rekey.created_ms + unacknowledged_ms(group) : 0;
     uint64_t in_use_ms = MAX(MAX(at_ms, now_ms), free_ms) + wait_ms;
     uint64_t delete_ms =
         in_use_ms + KEYS_LATE_MS + (begins ? 0 : deletion_wait_ms(group, group->record.tek_count));
-    bool replaces = begins || ks_key_wished(group, WISH_REPLACE);
+    bool replaces = begins || t.requested.replace;
     return (struct core_keys){.seq = group->record.seq + 1,
                               .in_use_ms = in_use_ms,
-                              .old_end_ms = replaces ? delete_ms : old_end_ms(group, NULL, now_ms),
+                              .old_end_ms = replaces ? delete_ms : old_end_ms(&t, NULL),
                               .joined = true,
                               .members = (uint32_t)group->members.count};
 }
@@ -116,7 +115,7 @@ static void poll_request(struct rekey_request *request)
         finish(request, E_OK, &keys);
         return;
     }
-    uint64_t at_ms = keys_plan(core_state(core), group, now_ms, &due);
+    uint64_t at_ms = schedule_group(core_state(core), group, now_ms, &due);
     if (at_ms <= now_ms + REQUEST_SOON_MS && core->now_ms < request->limit_ms)
         return;
     struct core_keys keys = keys_expected(group, at_ms, now_ms);

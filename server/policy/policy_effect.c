@@ -5,8 +5,8 @@
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
 #include "cluster/apply/ks_admit.h"
-#include "cluster/keys/ks_keys.h"
-#include "cluster/keys/rekey_plan.h"
+#include "cluster/keys/member_index.h"
+#include "cluster/keys/schedule.h"
 #include "cluster/state/ks_write.h"
 #include "proto/group/policy_flat.h"
 #include "proto/wire/vendor_id.h"
@@ -32,7 +32,7 @@ static bool cannot(const struct ks_member *member, const struct group_config *co
                    const struct policy_flat *flat, char why[WHY_MAX])
 {
     char entries[POLICY_UNTOLD_TEXT_MAX];
-    uint8_t level = ks_member_level(member);
+    uint8_t level = member_index_level(member);
     const char *backend = member->told != NULL ? member->told->backend : "";
     const char *refusal = ks_protocol_refusal(config, member->record.protocol);
     if (refusal != NULL)
@@ -115,7 +115,7 @@ static json_t *told_at(struct core *core, const struct ks_group *group)
     struct rekey_due due;
     uint64_t now_ms = core_cluster_now(core), at_ms = now_ms;
     if (group->record.told_version != group->record.policy_version)
-        at_ms = keys_plan(core_state(core), group, now_ms, &due);
+        at_ms = schedule_group(core_state(core), group, now_ms, &due);
     return at_ms == UINT64_MAX ? json_null() : view_time(at_ms > now_ms ? at_ms : now_ms);
 }
 
@@ -128,7 +128,7 @@ json_t *policy_request_arrivals(const struct policy_request *r)
         if (old == NULL || group == NULL || !group->record.has_kek || group->members.count == 0)
             continue;
         bool tells = !ks_told_alike(old, config), other_life = old->tek_lifetime_s != config->tek_lifetime_s;
-        const struct tek_record *newest = ks_key_newest(group, core_cluster_now(r->core));
+        const struct tek_record *newest = timeline_at(group, core_cluster_now(r->core)).newest;
         if (tells || other_life)
             json_array_append_new(
                 list, json_pack("{s:s, s:I, s:o, s:o}", "group", config->name, "members",

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "api/view/view_warnings.h"
-#include "cluster/keys/ks_follow.h"
+#include "cluster/keys/tek_follow.h"
 #include "server/policy/policy_request_parts.h"
 #include "storage/record_part.h"
 
@@ -75,7 +75,7 @@ static void find_parted(struct policy_request *r)
         const struct group_config *config = &r->want->groups[i];
         const struct ks_group *group = ks_state_group_by_identity(r->maker.state, &config->identity);
         if (group == NULL || selectors_equal(&group->record.config, config) ||
-            (!ks_follows(group) && group->upstream.coop.peer_count == 0))
+            (!tek_follow_is_on(group) && group->upstream.coop.peer_count == 0))
             continue;
         json_array_append_new(
             r->findings,

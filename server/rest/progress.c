@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "api/http/api_calendar.h"
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/timeline.h"
 #include "server/rest/rest.h"
 
 enum { LISTED_MAX = 8 }; /* listing an operation can take a pass over all members */
@@ -35,10 +35,10 @@ static bool begins(const struct operation *o)
 /* Keys of before that live still, whatever they live to. */
 static uint32_t older_keys(const struct operation *o, const struct ks_group *group, uint64_t now_ms)
 {
-    const struct group_record *r = &group->record;
+    const struct timeline t = timeline_at(group, now_ms);
     uint32_t count = 0;
-    for (size_t i = 0; i < r->tek_count && o->seq != 0; i++)
-        count += r->teks[i].generation < o->generation && !ks_key_is_over(group, i, now_ms);
+    for (size_t i = 0; i < t.count && o->seq != 0; i++)
+        count += t.teks[i].record->generation < o->generation && !t.teks[i].obsolete;
     return count;
 }
 
@@ -68,7 +68,7 @@ static void look_begun(struct progress *p, const struct operation *o, const stru
                        uint64_t now_ms)
 {
     char time[TIME_TEXT_MAX];
-    uint64_t until_ms = ks_key_called_ms(group);
+    uint64_t until_ms = timeline_reset_end_ms(group);
     count_registered(p, o, group);
     if (now_ms < o->in_use_ms)
         say(p, "registering", "%u of %u members have re-registered; all switch to the new key at %s", p->done,

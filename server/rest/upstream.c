@@ -4,8 +4,7 @@
 #include <string.h>
 
 #include "base/text/hex.h"
-#include "cluster/keys/ks_follow.h"
-#include "cluster/keys/ks_make.h"
+#include "cluster/keys/tek_follow.h"
 #include "proto/coop/election.h"
 #include "server/policy/upstream_told.h"
 #include "server/rest/rest.h"
@@ -70,12 +69,12 @@ static const char *key_warning(const struct ks_state *state, const struct ks_gro
     const struct group_record *r = &group->record;
     if (group->upstream.source.server_count == 0 || group->upstream.coop.peer_count != 0)
         return NULL;
-    for (size_t i = 0; i < r->tek_count && ks_follows(group); i++)
-        if (tek_end_ms(&r->teks[i]) > now_ms && ks_taken_find(group, r->teks[i].spi) == NULL)
+    for (size_t i = 0; i < r->tek_count && tek_follow_is_on(group); i++)
+        if (tek_end_ms(&r->teks[i]) > now_ms && tek_follow_find(group, r->teks[i].spi) == NULL)
             return "a key that upstream does not have is still live; move no site until it is deleted";
-    if (ks_exposed_spi(group, now_ms) == 0)
+    if (timeline_exposed_spi(group, now_ms) == 0)
         return NULL;
-    if (ks_follows(group))
+    if (tek_follow_is_on(group))
         return "a live key predates the last eviction or group reset; replace it upstream";
     return state->level >= PEER_SYNC_LEVEL
                ? "a key that predates the last eviction or group reset is being replaced early"
@@ -122,7 +121,7 @@ static json_t *view(const struct core *core, const struct ks_state *state, const
 {
     const struct upstream_record *up = &group->upstream;
     const struct node_record *primary = ks_state_node(state, state->cluster.primary_id);
-    bool follows = ks_follows(group);
+    bool follows = tek_follow_is_on(group);
     return json_pack("{s:s, s:s, s:I, s:s, s:o, s:o, s:o, s:s, s:s, s:o, s:b, s:o, s:o, s:o}", "group",
                      group->record.config.name, "keys_made", follows ? "there" : "here", "term",
                      (json_int_t)up->term, "why", why_of(state, up), "since", view_time(up->since_ms),

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/timeline.h"
 #include "cluster/policy/policy_act.h"
 #include "proto/group/policy_review.h"
 #include "proto/wire/vendor_id.h"
@@ -92,7 +92,7 @@ bool upstream_make_way(struct core *core, const struct ks_group *group, const st
         upstream_collides(state, group, told, core_wrap_key(core), core_cluster_now(core));
     if (owner == NULL)
         return false;
-    if (!ks_key_wished(owner, WISH_REPLACE) &&
+    if (!timeline_has_request(owner, WISH_REPLACE) &&
         core_ask_keys(core, owner->record.config.name, &(struct core_wish){.what = WISH_REPLACE}, NULL,
                       NULL) != E_OK)
         core_wake(core); /* That group also follows an upstream; retry after its key expires. */

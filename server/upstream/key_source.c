@@ -4,9 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/keys/ks_follow.h"
-#include "cluster/keys/ks_keys.h"
-#include "cluster/keys/ks_make.h"
+#include "cluster/keys/timing.h"
 #include "proto/wire/vendor_id.h"
 #include "server/upstream/findings.h"
 #include "server/upstream/upstream_internal.h"
@@ -215,7 +213,7 @@ void upstream_applied(const struct ks_state *state, const struct apply_result *r
     const struct upstream_record *up = &result->group->upstream;
     const char *name = result->group->record.config.name;
     char text[ADDR_TEXT_MAX];
-    const struct tek_record *last = ks_key_newest(result->group, state->cluster.time_ms);
+    const struct tek_record *last = timeline_at(result->group, state->cluster.time_ms).newest;
     if (up->leader != LEADER_OWN)
         event(KS_UPSTREAM_FOLLOW, name, addr_format(&up->source.servers[0], text), up->term);
     else if (up->why == LEADER_ELECTED || up->why == LEADER_GIVEN)
@@ -224,7 +222,7 @@ void upstream_applied(const struct ks_state *state, const struct apply_result *r
         event(KS_UPSTREAM_LEAD, name, up->term);
     else
         event(KS_UPSTREAM_LOST, name, up->term,
-              last != NULL
-                  ? ks_left_s(last->created_ms + 1000 * (uint64_t)last->lifetime_s, state->cluster.time_ms)
-                  : 0);
+              last != NULL ? timing_remaining_s(last->created_ms + 1000 * (uint64_t)last->lifetime_s,
+                                                state->cluster.time_ms)
+                           : 0);
 }

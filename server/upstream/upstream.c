@@ -4,9 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/keys/ks_follow.h"
-#include "cluster/keys/ks_keys.h"
-#include "cluster/keys/ks_make.h"
+#include "cluster/keys/tek_follow.h"
+#include "cluster/keys/timing.h"
 #include "server/upstream/findings.h"
 #include "server/upstream/take.h"
 #include "server/upstream/upstream_internal.h"
@@ -71,7 +70,7 @@ static struct follow_keys keys_of(const struct core *core, const struct ks_group
     const struct tek_record *list = up->taken_count != 0 ? up->taken : group->record.teks;
     size_t count = up->taken_count != 0 ? up->taken_count : group->record.tek_count;
     uint64_t now_ms = core_cluster_now(core), last_ms = 0;
-    struct follow_keys keys = {.repeats_ms = 1000 * (uint64_t)ks_push_repeats_s(&group->record.config)};
+    struct follow_keys keys = {.repeats_ms = 1000 * (uint64_t)timing_retransmit_s(&group->record.config)};
     for (size_t i = 0; i < count; i++) {
         uint64_t life_ms = 1000 * (uint64_t)list[i].lifetime_s, end_ms = list[i].created_ms + life_ms;
         if (end_ms <= last_ms)
@@ -385,7 +384,8 @@ static struct upstream_work *work_of(struct core *core, const struct ks_group *g
     w->group_id = group->record.id;
     w->term = group->upstream.term;
     w->id = ++core->gdoi->last_id;
-    follow_open(&w->follow, &group->upstream.source, !ks_follows(group), core->now_ms + SPREAD_MS * others);
+    follow_open(&w->follow, &group->upstream.source, !tek_follow_is_on(group),
+                core->now_ms + SPREAD_MS * others);
     return core->upstream->groups[free_at] = w;
 }
 

@@ -7,6 +7,7 @@
 #define CLUSTER_KEYS_COMPAT_LEVEL1_H
 
 #include "cluster/keys/rekey_draft.h"
+#include "cluster/keys/rekey_due.h"
 
 /* During a partition, a TEK is activated at most this long before its predecessor expires. */
 enum { LATE_MARGIN_MAX_S = 10 };
@@ -15,9 +16,9 @@ enum { LATE_MARGIN_MAX_S = 10 };
 uint64_t level1_plan(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
                      struct rekey_due *due);
 /* Generates the keys of a REKEY command. E_STALE while a rekey is being sent. */
-err_t level1_draft_fill(const struct draw *d, const struct rekey_due *due,
+err_t level1_draft_fill(const struct draft_input *in, const struct rekey_due *due,
                         struct rekey_draft *draft) MUST_USE;
-/* Allocates consecutive sender IDs, unique within the sender ID epoch (RFC 6054 4). Errors as for ks_sid_draw. */
+/* Allocates consecutive sender IDs, unique within the sender ID epoch (RFC 6054 4). Errors as for sender_ids_allocate. */
 err_t level1_sid_draw(struct group_record *record, uint16_t wanted, uint32_t *first) MUST_USE;
 /* True if the newest TEK uses another sender ID length or epoch than new registrations, so the next rekey must reset them. */
 bool level1_resets_sids(const struct group_record *record);

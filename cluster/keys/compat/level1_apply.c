@@ -1,8 +1,8 @@
-/* level1_apply.c - changes to replicated keys at cluster level 1: the REKEY command and sender ID allocation. */
+/* level1_apply.c - the REKEY command, which commits a rekey at cluster level 1. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/keys/compat/level1.h"
+#include "cluster/keys/apply.h"
 
 static bool kind_fits(const struct group_record *r, const struct cmd_rekey *c)
 {
@@ -37,21 +37,15 @@ static err_t rekey_fits(const struct ks_apply *a, const struct ks_group *group, 
     }
     if (c->has_kek && c->kek.signing_version != a->state->signing.version)
         return E_STALE; /* The signing key has been replaced since. */
-    return ks_runway_allows(r, &c->tek) ? E_OK : E_EXISTS;
+    return apply_runway_allows(r, &c->tek) ? E_OK : E_EXISTS;
 }
 
 err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c)
 {
-    struct ks_group *group = ks_group_at(a->state, c->group_id);
-    if (group == NULL) {
-        a->result->err = E_UNKNOWN_GROUP;
-        return E_OK;
-    }
-    a->result->group = group;
-    a->result->group_id = c->group_id;
-    a->result->err = rekey_fits(a, group, c);
-    if (a->result->err != E_OK)
-        return E_OK;
+    struct ks_group *group = apply_find_group(a, c->group_id);
+    err_t err = group != NULL ? rekey_fits(a, group, c) : E_UNKNOWN_GROUP;
+    if (err != E_OK)
+        return err;
     uint8_t *push = NULL;
     if (c->push.len > 0) {
         push = malloc(c->push.len);
@@ -67,25 +61,12 @@ err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c)
         r->sid_epoch++;
         r->next_sid = 0;
     }
-    ks_runway_used(r, &c->tek);
-    ks_tek_add(r, &c->tek, a->now_ms);
+    apply_runway_consume(r, &c->tek);
+    apply_add_tek(r, &c->tek, a->now_ms);
     if (c->has_kek)
-        ks_kek_set(a, r, &c->kek);
+        apply_set_kek(a, r, &c->kek);
     if (push != NULL)
-        ks_push_begin(a, group, c, push);
+        apply_push_start(a, group, c, push);
     ks_put_group(a, group);
-    return E_OK;
-}
-
-err_t level1_sid_draw(struct group_record *r, uint16_t wanted, uint32_t *first)
-{
-    /* The sender ID length has changed and its rekey is still due. The member retries. */
-    if (r->tek_count == 0 || r->teks[r->tek_count - 1].sid_bits != r->config.sid_bits)
-        return E_STALE;
-    uint32_t room = (uint32_t)1 << r->config.sid_bits;
-    if (r->next_sid > room || wanted > room - r->next_sid)
-        return E_FULL;
-    *first = r->next_sid;
-    r->next_sid += wanted;
     return E_OK;
 }

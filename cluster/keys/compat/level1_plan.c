@@ -1,13 +1,9 @@
 /* level1_plan.c - the rekey schedule of cluster level 1. */
 #include "cluster/keys/compat/level1.h"
+#include "cluster/keys/rekey_due.h"
+#include "cluster/keys/timing.h"
 
 enum { SID_RESET_GAP_S = 60 }; /* Minimum time between resets, capped at a quarter of the TEK lifetime. */
-
-static uint64_t tek_due_ms(const struct group_record *r)
-{
-    const struct tek_record *tek = &r->teks[r->tek_count - 1];
-    return tek_end_ms(tek) - (uint64_t)tek_renewal_s(r, tek->lifetime_s) * 1000;
-}
 
 static bool is_counter_mode(const struct group_record *r)
 {
@@ -37,12 +33,13 @@ bool level1_resets_sids(const struct group_record *r)
 
 static uint64_t next_due(const struct group_record *r, uint64_t now_ms, struct rekey_due *due)
 {
-    *due = (struct rekey_due){.group_id = r->id, .kind = REKEY_INITIAL, .sid_reset = level1_resets_sids(r)};
+    *due = (struct rekey_due){.group_id = r->id, .kind = REKEY_INITIAL, .level1.sid_reset = level1_resets_sids(r)};
     if (!r->has_kek || r->tek_count == 0 || kek_end_ms(&r->kek) <= now_ms)
         return now_ms; /* No KEK could protect a rekey, so members re-register. */
-    uint64_t kek_ms = kek_renewal_ms(r), tek_ms = tek_due_ms(r), sid_ms = sid_due_ms(r);
+    uint64_t kek_ms = timing_kek_renewal_ms(r), tek_ms = timing_tek_renewal_ms(r, &r->teks[r->tek_count - 1]);
+    uint64_t sid_ms = sid_due_ms(r);
     if (sid_ms <= now_ms)
-        due->sid_reset = true;
+        due->level1.sid_reset = true;
     if (kek_ms <= now_ms) {
         due->kind = REKEY_KEK;
         return now_ms;
@@ -73,7 +70,7 @@ uint16_t level1_activation_s(const struct group_config *config, uint64_t old_end
 {
     if (!split || old_end_ms <= now_ms)
         return config->activation_s;
-    uint32_t margin_s = tek_lead_s(config) / 6;
+    uint32_t margin_s = timing_tek_min_lead_s(config) / 6;
     if (margin_s > LATE_MARGIN_MAX_S)
         margin_s = LATE_MARGIN_MAX_S;
     uint64_t left_s = (old_end_ms - now_ms) / 1000;

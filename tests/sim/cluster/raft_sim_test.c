@@ -1,5 +1,6 @@
 /* Runs many seeds: raft_sim_test [--seed N] [--count N] [--nodes 1|3]. Each prints its seed when something
  * breaks. */
+#include "cluster/keys/build.h"
 #include "tests/sim/cluster/driver.h"
 
 enum { SEEDS = 200, STORM_MS = 12000, CALM_MS = 8000, STEP_MAX = 400000 };
@@ -122,7 +123,7 @@ static void propose_rekey(struct world *w, struct sim_node *n, const struct ks_g
                             .kind = group->record.has_kek ? REKEY_TEK + sim_below(w, 2) : REKEY_INITIAL};
     struct rekey_draft *draft;
     struct command c;
-    if (rekey_draft_make(&n->state, &due, &wrap, &w->rng, w->now_ms, &draft) != E_OK)
+    if (build_rekey(&n->state, &due, &wrap, &w->rng, w->now_ms, &draft) != E_OK)
         return;
     rekey_draft_command(draft, w->now_ms, &c);
     if (due.kind != REKEY_INITIAL)

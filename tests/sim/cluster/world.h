@@ -13,7 +13,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/keys/rekey_plan.h"
 #include "cluster/log/wal.h"
 #include "cluster/node/coop.h"
 #include "cluster/raft/raft_node.h"

@@ -1,4 +1,6 @@
 /* keys_member.c - members: what they do with keys that they are told, and what they can read of each other. */
+#include "cluster/keys/key_download.h"
+#include "cluster/keys/tek_limit.h"
 #include "tests/sim/keys/keys_sim.h"
 
 static void plan_register(struct sim *s, struct member *m, uint64_t at_ms)
@@ -74,7 +76,7 @@ static void wait_for_ids(struct sim *s, struct member *m, const struct addr *add
     struct identity identity = identity_from_addr(addr);
     const struct ks_group *group = group_of(s);
     const struct ks_member *known = ks_group_member(group, &identity);
-    unsigned draws = known != NULL && ks_key_holds(group, &known->record) ? known->record.draws : 0;
+    unsigned draws = known != NULL && timeline_holds_kek(group, &known->record) ? known->record.draws : 0;
     if (err != E_FULL && err != E_AGAIN)
         return;
     if (!m->greedy && draws < 2)
@@ -103,7 +105,7 @@ void do_register(struct sim *s, struct member *m)
     struct apply_result result;
     struct group_policy policy = {0};
     uint8_t level = level_of(s, m);
-    bool follows = ks_push_follows(group_of(s), level, s->now_ms);
+    bool follows = tek_limit_defers_to_push(group_of(s), level, s->now_ms);
     c.u.member_admitted =
         (struct cmd_member_admitted){.registered = {.group_id = 1,
                                                     .identity = identity_from_addr(&addr),
@@ -119,7 +121,7 @@ void do_register(struct sim *s, struct member *m)
     err_t err = apply(s, &c, &result);
     wait_for_ids(s, m, &addr, err);
     if (err == E_OK)
-        err = ks_group_policy_in(&s->state, result.group, &s->wrap, result.member, level, CONTACT_WHOLE,
+        err = key_download_build(&s->state, result.group, &s->wrap, result.member, level, CONTACT_WHOLE,
                                  s->now_ms, &policy);
     if (err != E_OK) {
         say(s, "member %u is refused: %s", m->index, err_text(err));

@@ -15,10 +15,10 @@ void set_config(struct sim *s)
     say(s, "operator: %zu entries, suite %u/%u, ids %u, TEK %u s, KEK %u s, runway %u",
         s->config.selector_count, s->config.suite.transform, s->config.suite.key_bits, s->config.sid_bits,
         s->config.tek_lifetime_s, s->config.kek_lifetime_s, s->config.runway);
-    size_t room = group_of(s) != NULL ? group_of(s)->first_room : 0;
+    size_t room = group_of(s) != NULL ? group_of(s)->limited_teks : 0;
     if (apply_only(s, &c) != E_OK)
         abort();
-    if (group_of(s)->first_room < room)
+    if (group_of(s)->limited_teks < room)
         s->shrunk_ms = s->now_ms;
 }
 

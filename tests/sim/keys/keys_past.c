@@ -1,6 +1,7 @@
 /* keys_past.c - the disk of a lone key server: the process is restarted, the machine is rebooted, and a copy of the data directory is put back,
  * with or without the mark that tells how far the log had got (cluster/rollback/log_mark.h). What a server does at its start is done here as
  * cluster/rollback/history.c does it. */
+#include "cluster/keys/sender_ids.h"
 #include "tests/sim/keys/keys_sim.h"
 
 enum {
@@ -88,7 +89,7 @@ static void doubt(struct sim *s)
     const struct sid_window *sids = &group_of(s)->keys.sids;
     say(s, "the server %s %u s: ids of %u bits go on at %llu%s", p->marked ? "went back" : "does not know",
         c.u.past_doubted.unknown_s, sids->bits, (unsigned long long)sids->next,
-        ks_sids_lost(group_of(s)) ? ", none is given" : "");
+        sender_ids_are_lost(group_of(s)) ? ", none is given" : "");
 }
 
 bool past_is_down(struct sim *s)
@@ -126,7 +127,7 @@ static void stop(struct sim *s, uint64_t for_ms)
     for (size_t i = 0; i < MEMBERS; i++) /* nobody could have let them in meanwhile */
         if (s->members[i].waits_since_ms != 0)
             s->members[i].waits_since_ms += for_ms;
-    if (for_ms > MISSED_MS || group_of(s)->pushing || ks_key_called_ms(group_of(s)) > s->now_ms)
+    if (for_ms > MISSED_MS || group_of(s)->pushing || timeline_reset_end_ms(group_of(s)) > s->now_ms)
         keep_quiet(s, SETTLE_MS);
     if (for_ms > MISSED_MS &&
         group_of(s)->pushing) /* members hear of that key so far apart, and count its life from then */

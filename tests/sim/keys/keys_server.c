@@ -1,4 +1,9 @@
 /* keys_server.c - the primary: what is planned is made and applied, and pushed to members that lose copies of it. */
+#include "cluster/keys/build.h"
+#include "cluster/keys/schedule.h"
+#include "cluster/keys/tek_limit.h"
+#include "cluster/keys/tek_runway.h"
+#include "cluster/keys/timing.h"
 #include "tests/sim/keys/keys_sim.h"
 
 static void push_over(struct sim *s)
@@ -36,7 +41,7 @@ static void push_copy(struct sim *s)
     p->heard |= all;
     p->copies++;
     p->next_ms = s->now_ms + 1000 * (uint64_t)config->retransmit_s;
-    uint64_t needed_ms = ks_push_needed_ms(group_of(s), p->repeated, s->now_ms);
+    uint64_t needed_ms = tek_limit_push_open_ms(group_of(s), p->repeated, s->now_ms);
     if (strcmp(s->plant, "unawaited") == 0)
         needed_ms = 0;
     if ((all || p->copies > config->retransmit_count) && s->now_ms < needed_ms)
@@ -75,7 +80,7 @@ static void make(struct sim *s, const struct rekey_due *due)
     struct rekey_draft *draft;
     struct command c;
     static const uint8_t sealed[4] = {1, 2, 3, 4};
-    err_t err = rekey_draft_make(&s->state, due, &s->wrap, &s->rng, s->now_ms, &draft);
+    err_t err = build_rekey(&s->state, due, &s->wrap, &s->rng, s->now_ms, &draft);
     if (err != E_OK) {
         FAIL(s, "draft", "a draft of kind %d: %s", due->kind, err_text(err));
         return;
@@ -87,7 +92,8 @@ static void make(struct sim *s, const struct rekey_due *due)
         draft->content.deletes[draft->content.delete_count++] =
             (struct push_delete){.protocol = SAT_ESP, .tek_spi = spi};
     }
-    bool asked_now = ks_key_wished(group_of(s), WISH_BEGIN_NOW);
+    bool at_once = due->old_teks == OLD_TEKS_DELETE_NOW;
+    bool asked_now = timeline_has_request(group_of(s), WISH_BEGIN_NOW);
     rekey_draft_command(draft, s->now_ms, &c);
     if (draft->needs_push)
         c.u.keys_made.rekey.push = c.u.keys_made.cut = BYTES_OF(sealed);
@@ -102,8 +108,9 @@ static void make(struct sim *s, const struct rekey_due *due)
     if (strcmp(s->plant, "ids") == 0)
         ks_group_at(&s->state, 1)->keys.sids.next = ks_group_at(&s->state, 1)->keys.sids.begun;
     say(s, "made %u: kind %d%s%s%s%s%s SPI %08x in %llu s, %zu deleted, %zu live", draft->command.seq,
-        due->kind, due->with_kek ? " KEK" : "", due->with_tek ? " TEK" : "", due->planned ? " planned" : "",
-        due->bridge ? " bridge" : "", due->at_once ? " at once" : "", draft->command.tek.spi,
+        due->kind, due->new_kek ? " KEK" : "", due->new_tek != NEW_TEK_NONE ? " TEK" : "",
+        due->new_tek == NEW_TEK_RENEWAL ? " planned" : "", due->bridge ? " bridge" : "",
+        at_once ? " at once" : "", draft->command.tek.spi,
         (unsigned long long)(draft->made.use_ms - s->now_ms) / 1000, draft->made.delete_count,
         group_of(s)->record.tek_count);
     for (unsigned i = 0; i < MEMBERS; i++)
@@ -112,11 +119,11 @@ static void make(struct sim *s, const struct rekey_due *due)
         rekey_draft_free(s->push.draft);
         s->push.draft = NULL;
     }
-    if (due->kind == REKEY_BEGIN && due->at_once && !asked_now)
+    if (due->kind == REKEY_BEGIN && at_once && !asked_now)
         FAIL(s, "share", "all keys are deleted for want of sender ids");
     bool goes_on =
         draft->made.begins && s->now_ms < s->gap_until_ms; /* who has not heard of it yet hears of both */
-    if ((due->at_once || goes_on) && s->gap_until_ms < s->now_ms + 30000)
+    if ((at_once || goes_on) && s->gap_until_ms < s->now_ms + 30000)
         s->gap_until_ms = s->now_ms + 30000;
     if (draft->made.begins)
         note_farewell(s, draft);
@@ -133,16 +140,16 @@ void serve(struct sim *s)
     uint64_t next_ms;
     struct command c;
     if (strcmp(s->plant, "room") == 0) /* as if all members were told lists */
-        ks_group_at(&s->state, 1)->first_members = 0;
+        ks_group_at(&s->state, 1)->limited_members = 0;
     if (s->push.draft != NULL && s->push.copies > repeats_awaited(s) &&
-        keys_plan_waits(&s->state, group_of(s), s->now_ms))
+        schedule_is_waiting(&s->state, group_of(s), s->now_ms))
         push_over(s);
     if (s->push.draft != NULL && s->now_ms >= s->push.next_ms)
         push_copy(s); /* what waits for its end follows at once */
-    if (rekey_plan(&s->state, s->now_ms, &due, 1, &next_ms) == 1)
+    if (schedule_rekeys(&s->state, s->now_ms, &due, 1, &next_ms) == 1)
         make(s, &due);
-    else if (ks_runway_due(&group_of(s)->record) &&
-             ks_runway_make(&s->state, 1, &s->wrap, &s->rng, s->now_ms, &c) == E_OK)
+    else if (tek_runway_is_due(&group_of(s)->record) &&
+             tek_runway_refill(&s->state, 1, &s->wrap, &s->rng, s->now_ms, &c) == E_OK)
         (void)apply_only(s, &c);
     if (s->push.draft != NULL && s->now_ms >= s->push.next_ms)
         push_copy(s);

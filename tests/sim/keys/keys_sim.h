@@ -8,8 +8,7 @@
 #include <string.h>
 
 #include "cluster/apply/ks_apply.h"
-#include "cluster/keys/ks_runway.h"
-#include "cluster/keys/rekey_plan.h"
+#include "cluster/keys/rekey_draft.h"
 #include "gm-agent/datapath/packet/tek_table.h"
 #include "proto/wire/vendor_id.h"
 #include "tests/sim/fail.h"

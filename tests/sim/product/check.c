@@ -2,7 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/key_material.h"
+#include "cluster/keys/timing.h"
 #include "proto/group/rekey_bundle.h"
 #include "tests/sim/product/sim.h"
 
@@ -95,8 +96,8 @@ static unsigned check_sealed(struct sim_server *s, const struct cmd_rekey *r, co
         record = &group->record.previous_kek;
     SIM_CHECK(sim, "I2", memcmp(record->spi, r->kek_spi, KEK_SPI_LEN) == 0,
               "a push under no KEK of the group");
-    err_t err = ks_kek_open(cluster_state(s->cluster), group, record, cluster_wrap_key(s->cluster),
-                            cluster_now_ms(s->cluster), &kek);
+    err_t err = key_material_open_kek(cluster_state(s->cluster), group, record, cluster_wrap_key(s->cluster),
+                                      cluster_now_ms(s->cluster), &kek);
     verify_as_then(sim, record, &kek);
     if (err == E_OK)
         err = push_member_open(&under, &kek, 0, false);
@@ -121,7 +122,7 @@ static uint64_t repeats_ms(const struct group_config *config)
 
 static uint64_t awaited_ms(const struct group_config *config)
 {
-    uint64_t last_ms = repeats_ms(config), awaited_ms = 1000 * (uint64_t)ks_push_repeats_s(config) - 500;
+    uint64_t last_ms = repeats_ms(config), awaited_ms = 1000 * (uint64_t)timing_retransmit_s(config) - 500;
     return awaited_ms < last_ms ? awaited_ms : last_ms;
 }
 

@@ -3,7 +3,7 @@
  * and whom it served is known after it. */
 #include <string.h>
 
-#include "cluster/keys/ks_runway.h"
+#include "cluster/keys/tek_runway.h"
 #include "server/core/metrics.h"
 #include "tests/sim/product/sim.h"
 
@@ -94,7 +94,7 @@ void minority_planned(struct sim *sim, const struct ks_group *group)
     for (size_t i = 0; i < r->tek_count; i++)
         plan(sim, &r->teks[i], r->teks[i].created_ms);
     for (size_t i = 0; i < r->runway_count; i++)
-        plan(sim, &r->runway[i], ks_runway_start_ms(r, i));
+        plan(sim, &r->runway[i], tek_runway_start_ms(r, i));
 }
 
 /* A rekey ahead of its time moves the plan, but not once a server is known to be away: that one could not

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/timing.h"
 #include "tests/sim/product/operator.h"
 #include "tests/sim/product/thief.h"
 
@@ -121,7 +121,7 @@ static bool reads(const struct sim_keys *keys, uint32_t spi)
 static uint64_t out_limit_ms(const struct sim *sim)
 {
     enum { MINUTE_MS = 60000 };
-    return 1000 * (KEYS_BEGIN_S + (uint64_t)sim->member_count / KEYS_BEGIN_PER_S) + MINUTE_MS;
+    return 1000 * (KEYS_RESET_S + (uint64_t)sim->member_count / KEYS_RESET_PER_S) + MINUTE_MS;
 }
 
 /* Of those that run; there may be no primary yet, and nobody who is ready. */
@@ -148,9 +148,9 @@ uint64_t traffic_out_from_ms(struct sim *sim)
     if (group == NULL)
         return sim->now_ms;
     uint64_t now_ms = cluster_now_ms(s->cluster), free_ms = now_ms;
-    uint64_t delay_ms = 1000 * (uint64_t)ks_key_delay_s(group);
-    if (ks_key_called_ms(group) > free_ms)
-        free_ms = ks_key_called_ms(group);
+    uint64_t delay_ms = 1000 * (uint64_t)timing_activation_s(group);
+    if (timeline_reset_end_ms(group) > free_ms)
+        free_ms = timeline_reset_end_ms(group);
     if (group->record.told_version != group->record.policy_version && free_ms < now_ms + delay_ms)
         free_ms = now_ms + delay_ms; /* the key of an edit is being made */
     for (size_t i = 0; i < group->keys.turn_count; i++) {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/keys/key_download.h"
 #include "tests/sim/product/thief.h"
 
 /* ---- keys where they must not be ---- */
@@ -57,8 +58,8 @@ void check_commit_secrets(struct sim_server *s, struct bytes encoded)
     if (group != NULL)
         add_runway(s, group);
     if (group != NULL && group->record.generation != sim->secret_generation &&
-        ks_group_policy(state, group, cluster_wrap_key(s->cluster), NULL, cluster_now_ms(s->cluster),
-                        &policy) == E_OK) {
+        key_download_standard(state, group, cluster_wrap_key(s->cluster), NULL, cluster_now_ms(s->cluster),
+                              &policy) == E_OK) {
         sim->secret_generation = group->record.generation;
         for (size_t i = 0; i < policy.tek_count; i++)
             secret_add(sim, secret_view(&policy.teks[i].key));

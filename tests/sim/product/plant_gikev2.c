@@ -1,7 +1,8 @@
 /* plant_gikev2.c - a planted bug for each invariant of check_gikev2.c. */
 #include <string.h>
 
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/key_download.h"
+#include "cluster/keys/rekey_draft.h"
 #include "server/gikev2/gikev2_internal.h"
 #include "tests/sim/product/sim.h"
 
@@ -25,7 +26,7 @@ void plant_gikev2_sealing(struct sim_server *s, struct rekey_draft *draft)
 {
     struct session *session;
     if (s->sim->plant == PLANT_SAME_MESSAGE_ID)
-        draft->under.gsa.next_message_id = 0;
+        draft->sealing_kek.gsa.next_message_id = 0;
     if (s->sim->plant != PLANT_HASTY_REKEY || draft->command.group_id != s->sim->group_id ||
         draft->content.policy == NULL || draft->content.policy->has_kek)
         return;
@@ -48,8 +49,8 @@ static void keep_evicted(struct sim_server *s, const struct command *command)
             session->channels[SESSION_GROUP_MAX - 1] = session->updating = NULL;
         }
         if (command->type == CMD_KEYS_MADE && ks_group_member(group, &peer) == NULL &&
-            ks_group_policy(state, group, cluster_wrap_key(s->cluster), NULL, cluster_now_ms(s->cluster),
-                            &policy) == E_OK) {
+            key_download_standard(state, group, cluster_wrap_key(s->cluster), NULL,
+                                  cluster_now_ms(s->cluster), &policy) == E_OK) {
             policy.has_kek = false;
             send_rekey(s, session, &(struct push_content){.seq = group->record.seq, .policy = &policy});
         }

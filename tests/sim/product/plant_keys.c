@@ -4,7 +4,8 @@
 
 #include "cluster/apply/ks_admit.h"
 #include "cluster/apply/ks_apply.h"
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/rekey_draft.h"
+#include "cluster/keys/timing.h"
 #include "tests/sim/product/sim.h"
 
 /* ---- keys ---- */
@@ -24,7 +25,8 @@ void plant_registered(struct sim_member *m)
 static void delete_sent(struct sim_server *s, struct rekey_draft *draft)
 {
     const struct ks_group *group = ks_state_group(cluster_state(s->cluster), draft->command.group_id);
-    const struct tek_record *sent = group != NULL ? ks_key_sent(group, cluster_now_ms(s->cluster)) : NULL;
+    const struct tek_record *sent =
+        group != NULL ? timeline_at(group, cluster_now_ms(s->cluster)).sending : NULL;
     if (sent == NULL || draft->made.delete_count != 0)
         return;
     draft->made.deletes[draft->made.delete_count++] = sent->spi;
@@ -36,7 +38,7 @@ static void delete_sent(struct sim_server *s, struct rekey_draft *draft)
 static void hurry(struct sim_server *s, struct rekey_draft *draft)
 {
     const struct ks_group *group = ks_state_group(cluster_state(s->cluster), draft->command.group_id);
-    uint32_t delay_s = group != NULL ? ks_key_delay_s(group) : 0;
+    uint32_t delay_s = group != NULL ? timing_activation_s(group) : 0;
     uint64_t use_ms = cluster_now_ms(s->cluster) + 1000 * (uint64_t)delay_s;
     if (draft->made.use_ms <= use_ms)
         return;

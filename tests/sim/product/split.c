@@ -5,8 +5,8 @@
  * Not promised, and not asked: a split that begins between a push, or the second before one in which nobody
  * has noticed it, and the key's activation; rekeys ahead of their time (KEK, policy, operator) in a split,
  * whose keys wait until the old ones end, while the other side cannot have them yet. */
-#include "cluster/keys/ks_runway.h"
-#include "cluster/keys/rekey_plan.h"
+#include "cluster/keys/tek_runway.h"
+#include "cluster/keys/timing.h"
 #include "tests/sim/product/sim.h"
 
 enum {
@@ -112,9 +112,10 @@ static bool is_quiet(const struct sim *sim)
     const struct ks_group *group = ks_state_group_by_name(cluster_state(s->cluster), SIM_GROUP);
     const struct group_record *r = &group->record;
     uint64_t now_ms = cluster_now_ms(s->cluster);
-    uint64_t kek_ms = r->kek.created_ms + (uint64_t)(r->kek.lifetime_s - kek_lead_s(&r->config)) * 1000;
+    uint64_t kek_ms =
+        r->kek.created_ms + (uint64_t)(r->kek.lifetime_s - timing_kek_lead_s(&r->config)) * 1000;
     const struct sim_push *last = &sim->pushes[sim->push_count - 1];
-    return !ks_runway_due(r) && ks_runway_start_ms(r, 0) > now_ms + NOTICED_MS &&
+    return !tek_runway_is_due(r) && tek_runway_start_ms(r, 0) > now_ms + NOTICED_MS &&
            kek_ms > now_ms + NOTICED_MS && last->at_ms + PUSH_TAKES_MS < sim->now_ms;
 }
 

@@ -4,7 +4,8 @@
  * No evicted member then holds a live key. Odd seeds use keys that outlive the run, because a renewal would hide a failure to converge.
  * ANNOUNCE_SEED=n shows one run; with ANNOUNCE_SEEDS=m it is the first of so many. */
 #include "base/ignore.h"
-#include "cluster/keys/ks_make.h"
+#include "cluster/keys/key_material.h"
+#include "cluster/keys/tek_follow.h"
 #include "server/announce/announce_parts.h"
 #include "tests/unit/server/announce_pair.h"
 
@@ -118,11 +119,11 @@ static void tell_early(struct pair *p, struct rig *rig)
     struct ks_group *group = rig->state.groups[0];
     struct group_record *r = &group->record;
     struct tek clear;
-    if (ks_follows(group) || r->tek_count == 0 || r->tek_count == GROUP_TEK_MAX ||
+    if (tek_follow_is_on(group) || r->tek_count == 0 || r->tek_count == GROUP_TEK_MAX ||
         rig->mono_ms % 8000 >= GLANCE_MS)
         return;
     struct tek_record *drawn = &r->teks[r->tek_count];
-    assert_ok(ks_tek_draw(&rig->state, group, &rig->wrap, &rig->rng, drawn, &clear));
+    assert_ok(key_material_new_tek(&rig->state, group, &rig->wrap, &rig->rng, drawn, &clear));
     secret_close(&clear.key);
     secret_close(&clear.integrity);
     drawn->created_ms = rig_wall(rig);

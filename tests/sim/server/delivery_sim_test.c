@@ -3,6 +3,8 @@
 #include <sys/param.h>
 
 #include "cluster/apply/ks_admit.h"
+#include "cluster/keys/key_download.h"
+#include "cluster/keys/key_material.h"
 #include "server/group/delivery.h"
 #include "tests/sim/product/uplink.h"
 #include "tests/unit/server/member.h"
@@ -125,7 +127,7 @@ static void world_open(const struct scenario *s, enum plant plant)
     }
     assert_int_equal(group->members.count, s->members);
     struct kek kek;
-    assert_ok(ks_kek_open(&rig->state, group, &group->record.kek, &rig->wrap, rig_wall(rig), &kek));
+    assert_ok(key_material_open_kek(&rig->state, group, &group->record.kek, &rig->wrap, rig_wall(rig), &kek));
     if (!s->no_acks)
         assert_ok(push_ack_key_derive(&w.key, &kek));
     if (plant == PLANT_FIXED_ACTIVATION)
@@ -210,11 +212,11 @@ static void a_fast_link_is_used_and_may_become_slow(void **state)
     w.s.rtt_ms = 40;
     struct outcome o = rekey();
     assert_true(o.in_time && 2 * o.took_ms <= 3 * o.ideal_ms);
-    assert_true(ks_delivery_kbps(rig_g1(w.rig)) > KEYS_DEFAULT_KBPS);
+    assert_true(timing_delivery_kbps(rig_g1(w.rig)) > KEYS_DEFAULT_KBPS);
     struct command elect = {
         .type = CMD_ELECT, .time_ms = rig_wall(w.rig), .u.elect.epoch = w.rig->state.cluster.coop_epoch + 1};
     rig_apply(w.rig, &elect, NULL, NULL);
-    assert_int_equal(ks_delivery_kbps(rig_g1(w.rig)), KEYS_DEFAULT_KBPS);
+    assert_int_equal(timing_delivery_kbps(rig_g1(w.rig)), KEYS_DEFAULT_KBPS);
     rig_free(w.rig);
 }
 
@@ -248,8 +250,8 @@ static void renewal_ends_before_routers_register_again(void **state)
     assert_int_equal(w.missing, 0);
     assert_true(w.sent >= 2 * w.s.members);
     struct group_policy policy;
-    assert_ok(ks_group_policy(&w.rig->state, group, NULL, NULL, rig_wall(w.rig), &policy));
-    assert_true(policy.deactivation_s > policy.activation_s + ks_delivery_s(group));
+    assert_ok(key_download_standard(&w.rig->state, group, NULL, NULL, rig_wall(w.rig), &policy));
+    assert_true(policy.deactivation_s > policy.activation_s + timing_delivery_s(group));
     rig_free(w.rig);
 }
 

@@ -1,13 +1,12 @@
 /* upstream_sim.c - a cluster beside another key server (docs/how-to/migrate-from-cisco.md), whatever operators, networks and crashes do. The other one is the product as well;
  * nothing in the messages tells it apart from another make. Its primary, whose place another one takes when it dies, is the core with its replicated state.
- * Checked after each step: the rules U1 to U5 of ks_follow.h, and that members of both sides read each other.
+ * Checked after each step: the rules U1 to U5 of tek_follow.h, and that members of both sides read each other.
  *   upstream_sim --seeds A..B | --seed N [--trace] | --plant U1..U5|read (found within these seeds, or it fails) */
 #include "tests/sim/upstream/upstream_sim.h"
 
 #include <stdarg.h>
 
-#include "cluster/keys/ks_follow.h"
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/tek_follow.h"
 
 enum {
     RUN_MS = 90 * 60 * 1000,
@@ -84,7 +83,7 @@ static void check_ack(struct sim *s, struct bytes datagram)
         newest->generation != there->record.generation || there->rekey.kind == REKEY_DELETE ||
         there->rekey.kind == REKEY_BEGIN)
         return;
-    if (ks_taken_find(group_here(s), newest->spi) == NULL && group_here(s)->upstream.leader == LEADER_THERE)
+    if (tek_follow_find(group_here(s), newest->spi) == NULL && group_here(s)->upstream.leader == LEADER_THERE)
         FAIL(s, "U2", "rekey %u is acknowledged, and its key is not committed", ack.seq);
 }
 
@@ -196,7 +195,7 @@ static void fail_over(struct sim *s)
         const struct identity identity = identity_from_addr(&m->m.at.addr);
         const struct ks_member *known = ks_group_member(group_here(s), &identity);
         m->forgotten |= m->here && m->by_minority &&
-                        (known == NULL || !ks_key_holds(group_here(s), &known->record)); /* of before */
+                        (known == NULL || !timeline_holds_kek(group_here(s), &known->record)); /* of before */
     }
 }
 
@@ -205,8 +204,8 @@ static void lose_quorum(struct sim *s)
     s->minority_until_ms = s->now_ms + 5000 + below(s, 200000);
     say(s, "no quorum for %u s", (unsigned)(s->minority_until_ms - s->now_ms) / 1000);
     later(&s->apart_until_ms, s->minority_until_ms + APART_MS);
-    if (group_here(s)->pushing ||
-        ks_key_called_ms(group_here(s)) > rig_wall(s->here)) /* whoever lost the first copy gets no other */
+    if (group_here(s)->pushing || timeline_reset_end_ms(group_here(s)) >
+                                      rig_wall(s->here)) /* whoever lost the first copy gets no other */
         later(&s->gap_until_ms, s->minority_until_ms + APART_MS);
     s->here->contact = CONTACT_MINORITY;
     s->here->primary = plants(s, "U5");
@@ -218,7 +217,8 @@ static void regain_quorum(struct sim *s)
 {
     if (s->here->contact != CONTACT_MINORITY || s->now_ms < s->minority_until_ms)
         return;
-    if (ks_key_newest(group_here(s), rig_wall(s->here) + APART_MS) == NULL) /* too late for a quiet change */
+    if (timeline_at(group_here(s), rig_wall(s->here) + APART_MS).newest ==
+        NULL) /* too late for a quiet change */
         later(&s->gap_until_ms, s->now_ms + APART_MS);
     s->here->contact = CONTACT_WHOLE;
     s->here->commit = RIG_COMMIT;
@@ -336,7 +336,7 @@ static void look_at_leader(struct sim *s, uint32_t *term, uint32_t *generation)
         return;
     *term = group->upstream.term;
     *generation = group->record.generation;
-    s->follows = ks_follows(group);
+    s->follows = tek_follow_is_on(group);
     say(s, "the keys are made %s", s->follows ? "there" : "here");
 }
 
@@ -354,19 +354,19 @@ static void check_rules(struct sim *s, uint32_t generation, uint64_t *untold_ms)
     const struct ks_group *group = group_here(s);
     const struct group_record *r = &group->record;
     uint64_t now_ms = rig_wall(s->here);
-    bool untold = s->follows && ks_taken_next(group, now_ms) != NULL && s->now_ms >= s->minority_until_ms;
+    bool untold = s->follows && tek_follow_next(group, now_ms) != NULL && s->now_ms >= s->minority_until_ms;
     for (size_t i = 0; i < r->tek_count && s->follows; i++)
         if (r->teks[i].generation > generation && !is_theirs(s, r->teks[i].spi))
             FAIL(s, "U1", "key %08x of ours is committed while the group follows", r->teks[i].spi);
     if (s->follows && r->runway_count != 0)
         FAIL(s, "U4", "keys of ours are made ahead while the group follows");
-    if (ks_key_newest(group, now_ms) == NULL) /* on_loss = "hold", or no quorum for too long */
+    if (timeline_at(group, now_ms).newest == NULL) /* on_loss = "hold", or no quorum for too long */
         later(&s->gap_until_ms, s->now_ms + APART_MS);
     if (!untold)
         *untold_ms = s->now_ms;
     if (s->now_ms > *untold_ms + UNTOLD_MS)
         FAIL(s, "U3", "a key of theirs was not told to members for %d s", UNTOLD_MS / 1000);
-    if (!s->follows || ks_taken_told(group, now_ms) == NULL)
+    if (!s->follows || tek_follow_distributed(group, now_ms) == NULL)
         later(&s->apart_until_ms, s->now_ms + APART_MS);
 }
 

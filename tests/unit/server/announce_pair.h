@@ -3,7 +3,6 @@
 #define TESTS_UNIT_SERVER_ANNOUNCE_PAIR_H
 
 #include "cluster/apply/ks_admit.h"
-#include "cluster/keys/ks_follow.h"
 #include "proto/coop/codec.h"
 #include "tests/unit/server/rig_keys.h"
 

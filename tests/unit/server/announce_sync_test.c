@@ -1,4 +1,5 @@
 /* announce_sync_test.c - two announcing clusters share evictions and pre-generated keys. */
+#include "cluster/keys/tek_follow.h"
 #include "tests/unit/server/announce_pair.h"
 
 static void assert_connected(struct pair *p, uint64_t ms)
@@ -16,7 +17,7 @@ static struct pair *open_connected(uint32_t lifetime_s)
     life_s = lifetime_s;
     struct pair *p = pair_open();
     pass(p, 40000);
-    assert_true(ks_follows(rig_g1(p->here)));
+    assert_true(tek_follow_is_on(rig_g1(p->here)));
     assert_connected(p, 1000);
     return p;
 }
@@ -83,9 +84,9 @@ static void a_key_exposed_just_before_a_partition_does_not_return(void **state)
     p->here->state.groups[0]->keys.begun_ms += 60000; /* as with 6,000 members */
     set_barred(p->there, 2, true);
     pass(p, 85000);
-    uint32_t exposed = ks_key_newest(rig_g1(p->there), rig_wall(p->there))->spi;
-    assert_true(knows(p->here, exposed) && ks_key_wished(rig_g1(p->here), WISH_BEGIN));
-    assert_false(ks_key_wished(rig_g1(p->there), WISH_BEGIN));
+    uint32_t exposed = timeline_at(rig_g1(p->there), rig_wall(p->there)).newest->spi;
+    assert_true(knows(p->here, exposed) && timeline_has_request(rig_g1(p->here), WISH_BEGIN));
+    assert_false(timeline_has_request(rig_g1(p->there), WISH_BEGIN));
     p->cut = true;
     pass(p, 180000);
     rig_kill_core(p->here);
@@ -111,7 +112,7 @@ static void a_completed_eviction_does_not_disturb_a_later_merge(void **state)
     assert_connected(p, 200000);
     p->cut = false;
     assert_connected(p, 60000);
-    assert_true(ks_follows(rig_g1(p->here)));
+    assert_true(tek_follow_is_on(rig_g1(p->here)));
     pair_close(p);
 }
 

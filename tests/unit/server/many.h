@@ -2,6 +2,7 @@
 #ifndef TESTS_UNIT_SERVER_MANY_H
 #define TESTS_UNIT_SERVER_MANY_H
 
+#include "cluster/keys/key_material.h"
 #include "server/group/delivery.h"
 #include "tests/unit/server/member.h"
 
@@ -83,8 +84,8 @@ static inline void many_open_to(struct many *m, size_t count, const struct endpo
     assert_ok(core_rekey(m->rig->core, "G1", NULL, NULL));
     rig_settle(m->rig);
     assert_true(rig_g1(m->rig)->pushing);
-    assert_ok(ks_kek_open(&m->rig->state, rig_g1(m->rig), &rig_g1(m->rig)->record.kek, &m->rig->wrap,
-                          rig_wall(m->rig), &under));
+    assert_ok(key_material_open_kek(&m->rig->state, rig_g1(m->rig), &rig_g1(m->rig)->record.kek,
+                                    &m->rig->wrap, rig_wall(m->rig), &under));
     assert_ok(push_ack_key_derive(&m->key, &under));
     static struct ks_group pushing;
     pushing = *rig_g1(m->rig);

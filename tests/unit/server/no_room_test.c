@@ -1,5 +1,4 @@
 /* A group that has no room for one more member, or no sender id: it refuses, and says so. */
-#include "cluster/keys/ks_keys.h"
 #include "tests/unit/server/fleet.h"
 
 static struct ks_group *g1_of(struct rig *rig)

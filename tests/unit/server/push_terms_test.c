@@ -1,6 +1,5 @@
 /* What a rekey tells beside its keys: true addresses and the signing key, as a registration does; and when the new key is sent on,
  * whichever servers are missing. */
-#include "cluster/keys/ks_keys.h"
 #include "tests/unit/server/fleet.h"
 #include "tests/unit/server/policy/policy_rig.h"
 
@@ -70,7 +69,7 @@ static void a_missing_server_holds_up_no_key(void **state)
         rig_pass(f.rig, 60000);
         rig_wire_clear(f.rig);
         rekey_now(&f);
-        uint32_t delay_s = ks_key_delay_s(rig_g1(f.rig));
+        uint32_t delay_s = timing_activation_s(rig_g1(f.rig));
         next_push(&f, &push);
         assert_in_range(push.policy.activation_s, 1, delay_s);
         push_received_close(&push);

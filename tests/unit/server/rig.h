@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/event.h"
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/timing.h"
 #include "server/core/core.h"
 #ifdef RIG_PLAIN /* a fuzz target: no cmocka, no failing allocations; a broken promise aborts */
 #define assert_true(x) ((x) ? (void)0 : abort())
@@ -514,7 +514,7 @@ static inline const struct ks_group *rig_g1(const struct rig *rig)
 /* Waits until the newest TEK is in use. A manual rekey is queued until then. */
 static inline void rig_await_activation(struct rig *rig)
 {
-    rig_pass(rig, 1000 * (uint64_t)ks_key_delay_s(rig_g1(rig)) + KEYS_SETTLE_MS);
+    rig_pass(rig, 1000 * (uint64_t)timing_activation_s(rig_g1(rig)) + KEYS_SETTLE_MS);
 }
 
 static inline uint64_t rig_metric(const struct rig *rig, enum metric metric)

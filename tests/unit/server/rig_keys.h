@@ -2,12 +2,11 @@
 #ifndef TESTS_UNIT_SERVER_RIG_KEYS_H
 #define TESTS_UNIT_SERVER_RIG_KEYS_H
 
-#include "cluster/keys/ks_keys.h"
 #include "tests/unit/server/rig.h"
 
 static inline uint32_t sent_on(const struct rig *rig)
 {
-    const struct tek_record *tek = ks_key_sent(rig_g1(rig), rig_wall((void *)(uintptr_t)rig));
+    const struct tek_record *tek = timeline_at(rig_g1(rig), rig_wall((void *)(uintptr_t)rig)).sending;
     return tek != NULL ? tek->spi : 0;
 }
 

@@ -1,6 +1,5 @@
 /* Who leaves a multicast group hears of it by the network that works: a change from multicast to unicast, by a rekey and by a new
  * beginning; and members that a new beginning did not reach by multicast. And one who hears nothing at all holds up nobody. */
-#include "cluster/keys/ks_keys.h"
 #include "tests/unit/server/fleet.h"
 
 static const struct endpoint group = {{AF_INET, {239, 1, 1, 1}}, GDOI_PORT};
@@ -125,7 +124,7 @@ static void a_silent_member_holds_up_neither_a_rekey_nor_an_edit(void **state)
     config.retransmit_count = 5;
     rig_set_g1(f.rig, &config);
     uint64_t next_ms =
-        1000 * (uint64_t)ks_key_delay_s(rig_g1(f.rig)) + KEYS_SETTLE_MS; /* as if all had answered */
+        1000 * (uint64_t)timing_activation_s(rig_g1(f.rig)) + KEYS_SETTLE_MS; /* as if all had answered */
     for (uint32_t seq = 1; seq <= 3; seq++) {
         rekey_now(&f);
         assert_int_equal(rig_g1(f.rig)->record.seq, seq);

@@ -1,6 +1,6 @@
 /* upstream_odd_test.c - a key server outside the cluster that tells what cannot be used. Nothing of such a message is taken, it is counted and named,
  * and members keep their keys; where the operator allows it, it is taken. The other one is a script: main mode and GROUPKEY-PULL of proto/. */
-#include "cluster/keys/ks_follow.h"
+#include "cluster/keys/tek_follow.h"
 #include "tests/lib/gdoi_forge.h"
 #include "tests/unit/server/rig_keys.h"
 
@@ -406,9 +406,9 @@ static void a_key_here_makes_way_for_one_of_theirs(void **state)
     spi_of_another_group(&o);
     uint32_t spi = o.policy.teks[1].spi;
     push(&o, &o.policy, &o.policy.kek);
-    assert_null(ks_taken_find(rig_g1(o.here), spi));
+    assert_null(tek_follow_find(rig_g1(o.here), spi));
     pass(&o, 400000);
-    assert_non_null(ks_taken_find(rig_g1(o.here), spi));
+    assert_non_null(tek_follow_find(rig_g1(o.here), spi));
     assert_true(ks_state_group_by_name(&o.here->state, "G2")->record.teks[0].spi != spi);
     odd_close(&o);
 }

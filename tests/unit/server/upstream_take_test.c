@@ -1,5 +1,5 @@
 /* upstream_take_test.c - what another key server may tell, and what of it is taken: all of a message, or nothing and the reason. */
-#include "cluster/keys/ks_follow.h"
+#include "cluster/keys/tek_follow.h"
 #include "server/upstream/take.h"
 #include "tests/unit/cluster/keys/ks_keys_fixture.h"
 
@@ -127,7 +127,7 @@ static void the_same_again_is_no_command(void **state)
     assert_ok(take(ks, policy, NULL, &taken));
     assert_true(taken.changes);
     assert_int_equal(taken.fresh, 0);
-    assert_in_range(tek_end_ms(ks_taken_find(group_of(ks, 1), SPI + 1)) - ks->now_ms, 999000, 1001000);
+    assert_in_range(tek_end_ms(tek_follow_find(group_of(ks, 1), SPI + 1)) - ks->now_ms, 999000, 1001000);
     policy->teks[1].lifetime_s = 2000; /* but never later */
     assert_ok(take(ks, policy, NULL, &taken));
     assert_false(taken.changes);
@@ -143,7 +143,7 @@ static void a_key_that_was_deleted_there_rests(void **state)
     struct push_received push = {.deletes = {{.protocol = SAT_ESP, .tek_spi = SPI}}, .delete_count = 1};
     assert_ok(take(ks, NULL, &push, &taken));
     assert_int_equal(taken.command.u.keys_taken.gone[0], SPI);
-    assert_in_range(ks_taken_end_ms(group_of(ks, 1)) - ks->now_ms, 89000, 151000);
+    assert_in_range(tek_follow_expire_ms(group_of(ks, 1)) - ks->now_ms, 89000, 151000);
 }
 
 static void there_is_room_for_the_latest(void **state)

@@ -1,5 +1,5 @@
 /* upstream_test.c - a cluster that uses the keys of another key server: both in one process, on one clock. */
-#include "cluster/keys/ks_follow.h"
+#include "cluster/keys/tek_follow.h"
 #include "tests/unit/server/member.h"
 #include "tests/unit/server/rig_keys.h"
 
@@ -107,7 +107,7 @@ static void follow(struct pair *p)
 
 static bool ours(uint32_t spi, const struct pair *p)
 {
-    return ks_taken_find(rig_g1(p->here), spi) == NULL;
+    return tek_follow_find(rig_g1(p->here), spi) == NULL;
 }
 
 /* What members there send on is known here, and the other way round, for so long. */
@@ -195,14 +195,14 @@ static void when_they_are_gone_ours_takes_over(void **state)
     follow(&p);
     pass(&p, 15000);
     p.cut = true;
-    uint64_t left_ms = ks_taken_end_ms(rig_g1(p.here)) - rig_wall(p.here);
+    uint64_t left_ms = tek_follow_expire_ms(rig_g1(p.here)) - rig_wall(p.here);
     pass(&p, left_ms - 15000);
     assert_int_equal(events_since(KS_UPSTREAM_UNREACH), 1);
-    assert_true(ks_follows(rig_g1(p.here)));
+    assert_true(tek_follow_is_on(rig_g1(p.here)));
     assert_false(ours(sent_on(p.here), &p));
     pass(&p, 14000);
     assert_int_equal(events_since(KS_UPSTREAM_LOST), 1);
-    assert_false(ks_follows(rig_g1(p.here)));
+    assert_false(tek_follow_is_on(rig_g1(p.here)));
     assert_true(knows(p.here, sent_on(p.here)));
     pass(&p, 5000);
     assert_true(sent_on(p.here) != 0);
@@ -211,7 +211,7 @@ static void when_they_are_gone_ours_takes_over(void **state)
     p.cut = false; /* nothing by itself, but a word */
     pass(&p, 130000);
     assert_int_equal(events_since(KS_UPSTREAM_REACH), 1);
-    assert_false(ks_follows(rig_g1(p.here)));
+    assert_false(tek_follow_is_on(rig_g1(p.here)));
     follow(&p);
     pass(&p, 20000);
     both_sides_read_each_other(&p, 1000 * LIFE_S);
@@ -228,7 +228,7 @@ static void or_members_have_none(void **state)
     pass(&p, 15000);
     p.cut = true;
     pass(&p, 2000ull * LIFE_S);
-    assert_true(ks_follows(rig_g1(p.here)));
+    assert_true(tek_follow_is_on(rig_g1(p.here)));
     assert_int_equal(sent_on(p.here), 0);
     p.cut = false;
     pass(&p, 42000);

@@ -2,6 +2,7 @@
 #include "cluster/apply/ks_admit.h"
 
 #include "cluster/apply/ks_apply.h"
+#include "cluster/keys/timeline.h"
 #include "proto/crypto/prf.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
@@ -156,11 +157,11 @@ static void who_is_revoked_is_out_and_the_others_begin_anew(void **state)
     assert_err(apply(ks, &c), E_STALE); /* it has registered with another certificate since */
     assert_ok(admit_by_certificate(ks, 1, tag, 11));
     assert_ok(admit_by_certificate(ks, 2, tag, 22));
-    assert_false(ks_key_wished(group_of(ks, 1), WISH_BEGIN));
+    assert_false(timeline_has_request(group_of(ks, 1), WISH_BEGIN));
     assert_ok(apply(ks, &c));
     assert_null(member_of(ks, 1, 1));
     assert_non_null(member_of(ks, 1, 2));
-    assert_true(ks_key_wished(group_of(ks, 1), WISH_BEGIN));
+    assert_true(timeline_has_request(group_of(ks, 1), WISH_BEGIN));
 }
 
 /* Certificate 11 has two names, and is a member by both; nobody can make it leave one of them at home. */
@@ -239,7 +240,7 @@ static void who_was_out_when_a_minority_served_it_loses_what_it_got(void **state
     struct ks *ks = *state;
     assert_ok(admit(ks, 1));
     assert_ok(delete_psk(ks, "10.2.2.0/24"));
-    assert_false(ks_key_wished(group_of(ks, 1), WISH_BEGIN));
+    assert_false(timeline_has_request(group_of(ks, 1), WISH_BEGIN));
     struct command c = {.type = CMD_MEMBER_SERVED,
                         .u.member_served = {.group_id = 1,
                                             .identity = member_id(2),
@@ -250,7 +251,7 @@ static void who_was_out_when_a_minority_served_it_loses_what_it_got(void **state
                                             .proof = PROOF_PSK}};
     assert_err(apply(ks, &c), E_AUTH);
     assert_null(member_of(ks, 1, 2));
-    assert_true(ks_key_wished(group_of(ks, 1), WISH_BEGIN));
+    assert_true(timeline_has_request(group_of(ks, 1), WISH_BEGIN));
 }
 
 /* Which certificate it was is known, so that a list can name it. */

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cluster/keys/rekey_plan.h"
+#include "cluster/keys/build.h"
 #include "cluster/state/ks_state.h"
 #include "tests/lib/test.h"
 
@@ -123,9 +123,9 @@ static inline err_t rekey_with_push(struct ks *ks, uint32_t group_id, enum rekey
                                     struct command *out)
 {
     static const uint8_t push[] = "sealed";
-    struct rekey_due due = {.group_id = group_id, .kind = kind, .sid_reset = sid_reset};
+    struct rekey_due due = {.group_id = group_id, .kind = kind, .level1.sid_reset = sid_reset};
     struct rekey_draft *draft;
-    assert_ok(rekey_draft_make(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
+    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
     rekey_draft_command(draft, ks->now_ms, out);
     if (kind != REKEY_INITIAL)
         out->u.rekey.push = (struct bytes){push, sizeof(push)};

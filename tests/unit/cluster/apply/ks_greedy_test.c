@@ -1,4 +1,5 @@
 /* One member, or one key, that takes all it can: the others go on having what they need. */
+#include "cluster/keys/sender_ids.h"
 #include "tests/unit/cluster/keys/ks_keys_fixture.h"
 
 enum { OTHERS = 20, HOUR_MS = 3600000 };
@@ -51,7 +52,7 @@ static unsigned pass(struct ks *ks, uint64_t ms, uint8_t greedy_net, unsigned gr
         struct rekey_due due;
         struct command c;
         while (keys_due(ks, &due)) {
-            assert_false(due.at_once);
+            assert_int_not_equal(due.old_teks, OLD_TEKS_DELETE_NOW);
             assert_ok(keys_make_as(ks, &due, &c));
             begun += due.kind == REKEY_BEGIN;
             if (due.kind == REKEY_BEGIN)
@@ -90,7 +91,7 @@ static void it_comes_back_with_the_next_beginning(void **state)
     ks->now_ms += HOUR_MS / 4;
     assert_true(keys_due(ks, &due));
     assert_int_equal(due.kind, REKEY_BEGIN);
-    assert_false(due.at_once);
+    assert_int_not_equal(due.old_teks, OLD_TEKS_DELETE_NOW);
     struct command c;
     assert_ok(keys_make_as(ks, &due, &c));
     assert_ok(come(ks, 2, 0, 1));
@@ -131,7 +132,7 @@ static void one_key_for_many_does_not_fill_the_group(void **state)
         in += come(ks, 3, (uint8_t)i, MEMBER_SID_MAX) == E_OK;
     assert_err(ks->result.err, E_LIMIT);
     assert_true(in > 30);
-    assert_false(ks_sids_crowd(group_of(ks, 1)));
+    assert_false(sender_ids_are_crowded(group_of(ks, 1)));
     for (uint8_t n = OTHERS / 2; n <= OTHERS; n++)
         assert_ok(come(ks, 2, n, 1)); /* who has no place yet */
 }
@@ -174,19 +175,19 @@ static void a_reset_has_ids_for_all_members_at_every_size(void **state)
 {
     struct ks *ks = *state;
     const struct ks_group *group = at_delivery_level(ks);
-    for (unsigned size = 104; size <= ks_sid_capacity(group); size += 4) {
+    for (unsigned size = 104; size <= sender_ids_capacity(group); size += 4) {
         while (group->members.count < size)
             assert_ok(come(ks, 3, (uint8_t)group->members.count, 1));
         assert_ok(keys_ask(ks, WISH_BEGIN));
         unsigned resets = 0;
         for (int second = 0; second < 150; second++, ks->now_ms += 1000) {
             struct rekey_due due;
-            const struct tek_record *tek = ks_key_sent(group, ks->now_ms);
+            const struct tek_record *tek = timeline_at(group, ks->now_ms).sending;
             uint32_t sent_spi = tek->spi;
             if (!keys_due(ks, &due))
                 continue;
             bool resets_now = keys_make(ks).begins;
-            assert_int_equal(ks_key_sent(group, ks->now_ms)->spi, sent_spi);
+            assert_int_equal(timeline_at(group, ks->now_ms).sending->spi, sent_spi);
             resets += resets_now;
             for (unsigned i = 0; i < size && resets_now; i++)
                 assert_ok(come(ks, 3, (uint8_t)i, 1));

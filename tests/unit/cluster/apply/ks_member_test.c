@@ -1,3 +1,4 @@
+#include "cluster/keys/key_download.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 static void a_member_is_registered_with_what_it_was_offered(void **state)
@@ -193,7 +194,7 @@ static void a_reset_starts_sender_ids_again_under_a_new_key_only(void **state)
     assert_int_equal(ks->result.member->record.first_sid, 0);
     /* The old key is still in use by member 1 under sender id 0: a newcomer must not get it. */
     struct group_policy policy;
-    assert_ok(ks_group_policy(&ks->state, group, &ks->wrap, ks->result.member, ks->now_ms, &policy));
+    assert_ok(key_download_standard(&ks->state, group, &ks->wrap, ks->result.member, ks->now_ms, &policy));
     assert_int_equal(policy.tek_count, 1);
     assert_int_equal(policy.teks[0].spi, c.u.rekey.tek.spi);
     assert_int_equal(policy.sid_count, 4);

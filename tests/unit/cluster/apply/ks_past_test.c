@@ -1,4 +1,5 @@
 /* What a group does when nobody knows all that was given out: sender ids of the unknown time are given to nobody else. */
+#include "cluster/keys/sender_ids.h"
 #include "tests/unit/cluster/keys/ks_keys_fixture.h"
 
 static void doubt(struct ks *ks, bool went_back, uint32_t unknown_s)
@@ -11,10 +12,10 @@ static void assert_all_keys_go_at_once(struct ks *ks)
 {
     struct rekey_due due;
     uint32_t first;
-    assert_err(ks_sid_draw(ks_group_at(&ks->state, 1), 1, &first), E_STALE);
+    assert_err(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &first), E_STALE);
     assert_true(keys_due(ks, &due));
     assert_int_equal(due.kind, REKEY_BEGIN);
-    assert_true(due.at_once && due.with_kek && due.with_tek);
+    assert_true(due.old_teks == OLD_TEKS_DELETE_NOW && due.new_kek && due.new_tek != NEW_TEK_NONE);
 }
 
 static void an_old_disk_ends_all_keys_that_need_ids(void **state)
@@ -26,7 +27,7 @@ static void an_old_disk_ends_all_keys_that_need_ids(void **state)
     assert_all_keys_go_at_once(ks);
     keys_make(ks);
     assert_int_equal(group_of(ks, 1)->record.tek_count, 1);
-    assert_ok(ks_sid_draw(ks_group_at(&ks->state, 1), 1, &first));
+    assert_ok(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &first));
 }
 
 static void after_a_reboot_a_group_of_few_ids_goes_over_a_key_that_needs_none(void **state)
@@ -36,10 +37,10 @@ static void after_a_reboot_a_group_of_few_ids_goes_over_a_key_that_needs_none(vo
     uint32_t first;
     ks->now_ms += 10000; /* its first key is in use */
     doubt(ks, false, 60);
-    assert_err(ks_sid_draw(ks_group_at(&ks->state, 1), 1, &first), E_STALE);
+    assert_err(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &first), E_STALE);
     assert_true(keys_due(ks, &due));
     assert_int_equal(due.kind, REKEY_TEK);
-    assert_true(due.bridge && due.replace && !due.at_once);
+    assert_true(due.bridge && due.old_teks == OLD_TEKS_DELETE_LATER);
 }
 
 static int setup_16_bits(void **state)
@@ -52,9 +53,9 @@ static void after_a_reboot_a_group_of_many_ids_leaves_some_out(void **state)
     struct ks *ks = *state;
     struct rekey_due due;
     uint32_t before, after, seq = group_of(ks, 1)->record.seq;
-    assert_ok(ks_sid_draw(ks_group_at(&ks->state, 1), 1, &before));
+    assert_ok(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &before));
     doubt(ks, false, 60);
-    assert_ok(ks_sid_draw(ks_group_at(&ks->state, 1), 1, &after));
+    assert_ok(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &after));
     assert_int_equal(after, before + 1 + 60 * PAST_SIDS_PER_S);
     assert_int_equal(group_of(ks, 1)->record.seq, seq);
     assert_false(keys_due(ks, &due));

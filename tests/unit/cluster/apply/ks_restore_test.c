@@ -3,7 +3,10 @@
 #include "cluster/apply/ks_admit.h"
 #include "cluster/apply/ks_apply.h"
 #include "cluster/keys/compat/level1.h"
-#include "cluster/keys/ks_runway.h"
+#include "cluster/keys/key_download.h"
+#include "cluster/keys/key_material.h"
+#include "cluster/keys/sender_ids.h"
+#include "cluster/keys/tek_runway.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
 static struct wrap_key other_key(void)
@@ -125,16 +128,16 @@ static void secrets_open_under_the_new_id_and_key_and_under_no_old_one(void **st
     size_t len;
     set_psk(ks, "a pre-shared secret");
     struct kek kek_before = {0}, kek_after = {0};
-    assert_ok(ks_kek_open(&ks->state, group_of(ks, 1), &group_of(ks, 1)->record.kek, &ks->wrap, ks->now_ms,
-                          &kek_before));
+    assert_ok(key_material_open_kek(&ks->state, group_of(ks, 1), &group_of(ks, 1)->record.kek, &ks->wrap,
+                                    ks->now_ms, &kek_before));
     restore(ks);
     assert_ok(ks_psk_open(&ks->state, &ks->wrap, ks_state_psk(&ks->state, &peer), &psk));
     assert_true(bytes_equal(secret_view(&psk), bytes_of_text("a pre-shared secret")));
     assert_err(ks_psk_open(&ks->state, &old, ks_state_psk(&ks->state, &peer), &psk), E_BAD_KEY);
     assert_ok(ks_signing_open(&ks->state, &ks->wrap, 1, private_key, &len));
     assert_memory_equal(private_key, "private", len);
-    assert_ok(ks_kek_open(&ks->state, group_of(ks, 1), &group_of(ks, 1)->record.kek, &ks->wrap, ks->now_ms,
-                          &kek_after));
+    assert_ok(key_material_open_kek(&ks->state, group_of(ks, 1), &group_of(ks, 1)->record.kek, &ks->wrap,
+                                    ks->now_ms, &kek_after));
     assert_true(secret_equal(secret_view(&kek_before.iv_key), secret_view(&kek_after.iv_key)));
     secret_close(&kek_before.iv_key);
     secret_close(&kek_after.iv_key);
@@ -149,11 +152,11 @@ static void sender_ids_of_the_lost_cluster_are_given_to_nobody(void **state)
     assert_ok(apply(ks, &c));
     struct ks_group *group = ks_group_at(&ks->state, 1);
     group->keys.sids = (struct sid_window){.bits = 8, .next = 5};
-    assert_ok(ks_sid_draw(group, 1, &first));
+    assert_ok(sender_ids_allocate(group, 1, &first));
     restore(ks);
     group = ks_group_at(&ks->state, 1);
-    assert_err(ks_sid_draw(group, 1, &first), E_STALE);
-    assert_true(ks_key_wished(group, WISH_BEGIN_NOW));
+    assert_err(sender_ids_allocate(group, 1, &first), E_STALE);
+    assert_true(timeline_has_request(group, WISH_BEGIN_NOW));
 }
 
 static void trust_anchors_stay_as_they_are(void **state)
@@ -255,7 +258,7 @@ static void keys_that_lay_ahead_are_not_used_any_more(void **state)
     struct command c;
     config.runway = 2;
     assert_ok(set_group(ks, &config));
-    assert_ok(ks_runway_make(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &c));
+    assert_ok(tek_runway_refill(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &c));
     assert_ok(apply(ks, &c));
     uint32_t ahead = group_of(ks, 1)->record.runway[0].spi;
     restore(ks);
@@ -283,11 +286,12 @@ static void sender_ids_start_again_with_a_new_key(void **state)
     restore(ks);
     r = &group_of(ks, 2)->record;
     assert_true(level1_resets_sids(r));
-    assert_err(ks_group_policy(&ks->state, group_of(ks, 2), &ks->wrap, NULL, ks->now_ms, &policy), E_EXPIRED);
+    assert_err(key_download_standard(&ks->state, group_of(ks, 2), &ks->wrap, NULL, ks->now_ms, &policy),
+               E_EXPIRED);
     assert_ok(elect(ks, ks->state.cluster.coop_epoch + 1));
     assert_ok(rekey_with_push(ks, 2, REKEY_KEK, true, &c));
     assert_false(level1_resets_sids(&group_of(ks, 2)->record));
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 2), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 2), &ks->wrap, NULL, ks->now_ms, &policy));
     assert_int_equal(policy.tek_count, 1);
     assert_int_equal(policy.teks[0].spi, c.u.rekey.tek.spi);
     group_policy_close(&policy);
@@ -297,7 +301,7 @@ static uint32_t draw_spi(struct ks *ks)
 {
     struct tek_record record;
     struct tek clear;
-    assert_ok(ks_tek_draw(&ks->state, group_of(ks, 1), &ks->wrap, &ks->rng, &record, &clear));
+    assert_ok(key_material_new_tek(&ks->state, group_of(ks, 1), &ks->wrap, &ks->rng, &record, &clear));
     secret_close(&clear.key);
     secret_close(&clear.integrity);
     return record.spi;
@@ -311,10 +315,10 @@ static void no_spi_of_the_lost_cluster_is_drawn_again(void **state)
     for (int i = 0; i < 50; i++)
         assert_int_equal(draw_spi(ks) & 0xf, before);
     for (int again = 0; again < 40; again++) {
-        uint32_t lane = ks_spi_lane(ks->state.cluster.cluster_id);
+        uint32_t lane = key_material_spi_suffix(ks->state.cluster.cluster_id);
         restore(ks);
-        assert_int_not_equal(ks_spi_lane(ks->state.cluster.cluster_id), lane);
-        assert_int_equal(draw_spi(ks) & 0xf, ks_spi_lane(ks->state.cluster.cluster_id));
+        assert_int_not_equal(key_material_spi_suffix(ks->state.cluster.cluster_id), lane);
+        assert_int_equal(draw_spi(ks) & 0xf, key_material_spi_suffix(ks->state.cluster.cluster_id));
     }
 }
 
@@ -360,7 +364,8 @@ static void revisions_begin_again_behind_the_last_number(void **state)
     assert_true(ks_is_barred(&ks->state, 1, &four));
     assert_int_equal(group_of(ks, 1)->record.seq, seq + RESTORE_SEQ_JUMP);
     struct kek kek = {0};
-    assert_ok(ks_kek_open(&ks->state, group_of(ks, 1), &group_of(ks, 1)->record.kek, &ks->wrap, ks->now_ms, &kek));
+    assert_ok(key_material_open_kek(&ks->state, group_of(ks, 1), &group_of(ks, 1)->record.kek, &ks->wrap,
+                                    ks->now_ms, &kek));
     secret_close(&kek.iv_key);
 }
 

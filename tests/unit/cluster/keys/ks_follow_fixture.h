@@ -2,7 +2,8 @@
 #ifndef TESTS_UNIT_CLUSTER_KEYS_KS_FOLLOW_FIXTURE_H
 #define TESTS_UNIT_CLUSTER_KEYS_KS_FOLLOW_FIXTURE_H
 
-#include "cluster/keys/ks_follow.h"
+#include "cluster/keys/key_material.h"
+#include "cluster/keys/timeline.h"
 #include "tests/unit/cluster/keys/ks_keys_fixture.h"
 
 enum { FIRST_SPI = 0x10000 };
@@ -30,9 +31,9 @@ static inline struct tek_record theirs(struct ks *ks, uint32_t spi, uint32_t lef
 {
     struct tek clear;
     struct tek_record tek;
-    assert_ok(ks_tek_draw(&ks->state, group_of(ks, 1), &ks->wrap, &ks->rng, &tek, &clear));
+    assert_ok(key_material_new_tek(&ks->state, group_of(ks, 1), &ks->wrap, &ks->rng, &tek, &clear));
     tek.spi = clear.spi = spi;
-    assert_ok(ks_tek_wrap(&ks->state, 1, &ks->wrap, &ks->rng, &clear, &tek));
+    assert_ok(key_material_wrap_tek(&ks->state, 1, &ks->wrap, &ks->rng, &clear, &tek));
     secret_close(&clear.key);
     secret_close(&clear.integrity);
     tek.created_ms = ks->now_ms;
@@ -51,7 +52,7 @@ static inline err_t take(struct ks *ks, const struct tek_record *teks, size_t co
 
 static inline uint32_t newest_spi(struct ks *ks)
 {
-    return ks_key_newest(group_of(ks, 1), ks->now_ms)->spi;
+    return timeline_at(group_of(ks, 1), ks->now_ms).newest->spi;
 }
 
 /* A key that members there do not read goes when nobody here sends on it any more, and no sooner: one who missed the rekey would go on, and who

@@ -1,5 +1,8 @@
-/* A group whose traffic keys are made by key servers outside the cluster: the rules of ks_follow.h. */
-#include "cluster/keys/ks_runway.h"
+/* A group whose traffic keys are made by key servers outside the cluster: the rules of tek_follow.h. */
+#include "cluster/keys/key_download.h"
+#include "cluster/keys/tek_follow.h"
+#include "cluster/keys/tek_runway.h"
+#include "cluster/keys/timing.h"
 #include "tests/unit/cluster/keys/ks_follow_fixture.h"
 
 static void one_term_follows_another(void **state)
@@ -8,14 +11,14 @@ static void one_term_follows_another(void **state)
     assert_err(lead(ks, LEADER_OWN, 1), E_STATE); /* it does already */
     assert_err(lead(ks, LEADER_THERE, 2), E_STALE);
     assert_ok(lead(ks, LEADER_THERE, 1));
-    assert_true(ks_follows(group_of(ks, 1)));
+    assert_true(tek_follow_is_on(group_of(ks, 1)));
     assert_err(lead(ks, LEADER_OWN, 1), E_STALE);
     struct command c = {
         .type = CMD_GROUP_LEADER,
         .u.group_leader = {.group_id = 1, .epoch = ks->state.cluster.coop_epoch + 1, .term = 2}};
     assert_err(apply(ks, &c), E_STALE);
     assert_ok(lead(ks, LEADER_OWN, 2));
-    assert_false(ks_follows(group_of(ks, 1)));
+    assert_false(tek_follow_is_on(group_of(ks, 1)));
 }
 
 static err_t give_away(struct ks *ks, uint32_t term, enum key_leader leader)
@@ -57,7 +60,7 @@ static void the_role_is_given_away_by_who_has_it(void **state)
     assert_err(give_away(ks, 1, LEADER_OWN), E_STATE); /* to nobody */
     assert_ok(apply(ks, &peers));
     assert_ok(give_away(ks, 2, LEADER_OWN));
-    assert_false(ks_follows(group_of(ks, 1))); /* until somebody takes it */
+    assert_false(tek_follow_is_on(group_of(ks, 1))); /* until somebody takes it */
     assert_ok(lead(ks, LEADER_ANNOUNCED, 3));
     assert_err(give_away(ks, 4, LEADER_OWN), E_STATE);
     assert_err(give_away(ks, 4, LEADER_THERE), E_STATE);
@@ -67,12 +70,12 @@ static void the_role_is_given_away_by_who_has_it(void **state)
 static void no_key_of_ours_is_committed(void **state)
 {
     struct ks *ks = *state;
-    struct rekey_due due = {.group_id = 1, .kind = REKEY_TEK, .with_tek = true};
+    struct rekey_due due = {.group_id = 1, .kind = REKEY_TEK, .new_tek = NEW_TEK_PROMPT};
     struct rekey_draft *draft;
-    assert_err(rekey_draft_make(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft), E_FOLLOWS);
+    assert_err(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft), E_FOLLOWS);
     struct tek_record tek = theirs(ks, FIRST_SPI, 3000);
     assert_ok(take(ks, &tek, 1));
-    assert_ok(rekey_draft_make(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
+    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
     struct command c;
     static const uint8_t sealed[] = "sealed";
     rekey_draft_command(draft, ks->now_ms, &c);
@@ -94,12 +97,12 @@ static void a_key_of_theirs_is_told_once_it_is_committed(void **state)
     struct ks *ks = *state;
     struct group_policy policy;
     struct tek_record tek = theirs(ks, FIRST_SPI, 3000);
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
     assert_int_equal(policy.tek_count, 1);
     group_policy_close(&policy);
     assert_ok(take(ks, &tek, 1));
     keys_make(ks);
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
     assert_int_equal(policy.tek_count, 2);
     assert_int_equal(policy.teks[1].spi, FIRST_SPI);
     group_policy_close(&policy);
@@ -159,14 +162,14 @@ static void the_runway_is_empty(void **state)
     config.runway = 2;
     assert_ok(set_group(ks, &config));
     struct command c;
-    assert_ok(ks_runway_make(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &c));
+    assert_ok(tek_runway_refill(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &c));
     assert_ok(apply(ks, &c));
     assert_int_equal(group_of(ks, 1)->record.runway_count, 2);
     assert_ok(lead(ks, LEADER_THERE, 1));
     assert_int_equal(group_of(ks, 1)->record.runway_count, 0);
-    assert_err(ks_runway_make(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &c), E_STATE);
+    assert_err(tek_runway_refill(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &c), E_STATE);
     struct group_policy policy;
-    assert_err(ks_group_policy_in(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_ENTRIES,
+    assert_err(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_ENTRIES,
                                   CONTACT_MINORITY, ks->now_ms + 3600000, &policy),
                E_EXPIRED);
 }
@@ -180,7 +183,7 @@ static void a_rekey_key_goes_out_alone(void **state)
     keys_make(ks);
     keys_pushed(ks);
     deleted(ks, ours);
-    ks->now_ms = kek_renewal_ms(&group_of(ks, 1)->record);
+    ks->now_ms = timing_kek_renewal_ms(&group_of(ks, 1)->record);
     struct cmd_keys_made made = keys_make(ks);
     assert_true(made.rekey.has_kek);
     assert_false(made.rekey.has_tek);

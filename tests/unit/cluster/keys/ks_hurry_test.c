@@ -1,9 +1,11 @@
-/* A member is silent, and a rekey is repeated for it while the next key of other key servers waits (ks_taken_hurries). */
+/* A member is silent, and a rekey is repeated for it while the next key of other key servers waits (schedule_follow_is_urgent). */
+#include "cluster/keys/schedule_follow.h"
+#include "cluster/keys/timing.h"
 #include "tests/unit/cluster/keys/ks_follow_fixture.h"
 
 static bool hurries(const struct ks *ks)
 {
-    return ks_taken_hurries(&ks->state, ks->state.groups[0], ks->now_ms);
+    return schedule_follow_is_urgent(&ks->state, ks->state.groups[0], ks->now_ms);
 }
 
 /* Members of both sides send on the first key; two more are to come. */
@@ -15,7 +17,7 @@ static void share(struct ks *ks, struct tek_record teks[3])
     keys_make(ks);
     keys_pushed(ks);
     deleted(ks, ours);
-    ks->now_ms = kek_renewal_ms(&group_of(ks, 1)->record) - 60000;
+    ks->now_ms = timing_kek_renewal_ms(&group_of(ks, 1)->record) - 60000;
     teks[1] = theirs(ks, FIRST_SPI + 1, 88000);
     teks[2] = theirs(ks, FIRST_SPI + 2, 90000);
 }

@@ -3,6 +3,7 @@
 #define TESTS_UNIT_CLUSTER_KEYS_KS_KEYS_FIXTURE_H
 
 #include "cluster/apply/ks_apply.h"
+#include "cluster/keys/schedule.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 static inline int keys_raise(struct ks *ks)
@@ -15,7 +16,7 @@ static inline int keys_raise(struct ks *ks)
 static inline bool keys_due(struct ks *ks, struct rekey_due *due)
 {
     uint64_t next_ms;
-    return rekey_plan(&ks->state, ks->now_ms, due, 1, &next_ms) == 1;
+    return schedule_rekeys(&ks->state, ks->now_ms, due, 1, &next_ms) == 1;
 }
 
 /* The command for it, and what became of it. */
@@ -23,7 +24,7 @@ static inline err_t keys_make_as(struct ks *ks, const struct rekey_due *due, str
 {
     static const uint8_t sealed[] = "sealed";
     struct rekey_draft *draft;
-    assert_ok(rekey_draft_make(&ks->state, due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
+    assert_ok(build_rekey(&ks->state, due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
     rekey_draft_command(draft, ks->now_ms, out);
     assert_int_equal(out->type, CMD_KEYS_MADE);
     if (draft->needs_push)

@@ -1,7 +1,8 @@
 /* Whatever an operator asks for: who has heard each push and who registers now can read each other at every moment, and what was asked
  * for is in use soon. The one who has heard them is a gm-agent, which sends on the last key whose delay is over, or a router, which
  * sends on the key that ends first until shortly before its end. */
-#include "cluster/keys/ks_keys.h"
+#include "cluster/keys/key_download.h"
+#include "cluster/keys/timing.h"
 #include "tests/unit/cluster/keys/ks_keys_fixture.h"
 
 enum { ROUTER_CHANGE_MS = 30000, SOON_MS = 60000 };
@@ -79,7 +80,7 @@ static bool is_told(const struct group_policy *p, uint32_t spi)
 static void newcomer_and_veteran_hear_each_other(struct ks *ks, const struct veteran *v)
 {
     struct group_policy p;
-    assert_ok(ks_group_policy_in(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_ENTRIES, CONTACT_WHOLE,
+    assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_ENTRIES, CONTACT_WHOLE,
                                  ks->now_ms, &p));
     if (!is_told(&p, agent_sends_on(v, ks->now_ms)) || !is_told(&p, router_sends_on(v, ks->now_ms)))
         fail_msg("%llu s: a key in use is not told to who registers now",
@@ -134,11 +135,12 @@ static void rekeys_in_a_row_are_in_use_soon(void **state)
     struct veteran v = registered(ks);
     uint32_t generation = group_of(ks, 1)->record.generation;
     for (unsigned i = 0; i < 5; i++) {
-        uint32_t before = ks_key_sent(group_of(ks, 1), ks->now_ms)->spi;
+        uint32_t before = timeline_at(group_of(ks, 1), ks->now_ms).sending->spi;
         assert_ok(keys_ask(ks, WISH_REKEY));
         pass(ks, &v, 1000);
         for (size_t k = 0; k < v.count; k++)
-            assert_true(v.keys[k].use_ms <= ks->now_ms + 1000 * (uint64_t)ks_key_delay_s(group_of(ks, 1)));
+            assert_true(v.keys[k].use_ms <=
+                        ks->now_ms + 1000 * (uint64_t)timing_activation_s(group_of(ks, 1)));
         if (i == 4) {
             pass(ks, &v, SOON_MS);
             assert_int_not_equal(agent_sends_on(&v, ks->now_ms), before);
@@ -179,8 +181,8 @@ static void another_cipher_is_in_use_soon(void **state)
     config.suite.key_bits = 128;
     assert_ok(set_group(ks, &config));
     pass(ks, &v, SOON_MS);
-    assert_int_equal(ks_key_sent(group_of(ks, 1), ks->now_ms)->suite.key_bits, 128);
-    assert_int_equal(agent_sends_on(&v, ks->now_ms), ks_key_sent(group_of(ks, 1), ks->now_ms)->spi);
+    assert_int_equal(timeline_at(group_of(ks, 1), ks->now_ms).sending->suite.key_bits, 128);
+    assert_int_equal(agent_sends_on(&v, ks->now_ms), timeline_at(group_of(ks, 1), ks->now_ms).sending->spi);
 }
 
 static void behind_a_new_signing_key_there_are_other_keys_soon(void **state)
@@ -251,7 +253,7 @@ static void nobody_is_told_to_send_on_a_key_that_is_gone(void **state)
                 keys_pushed(ks);
             if (keys_due(ks, &due))
                 keys_make(ks);
-            assert_ok(ks_group_policy_in(&ks->state, group_of(ks, 1), NULL, NULL, PEER_ENTRIES, CONTACT_WHOLE,
+            assert_ok(key_download_build(&ks->state, group_of(ks, 1), NULL, NULL, PEER_ENTRIES, CONTACT_WHOLE,
                                          ks->now_ms, &p));
             size_t sent = p.activation_s != 0 && p.tek_count > 1 ? p.tek_count - 2 : p.tek_count - 1;
             for (size_t k = 0; k < r->tek_count; k++) {
@@ -287,11 +289,11 @@ static void who_was_served_a_kek_of_before_is_called(void **state)
     assert_true(keys_make(ks).begins);
     c.u.member_served.served_ms = ++ks->now_ms;
     assert_ok(apply(ks, &c));
-    assert_false(ks_key_holds(group_of(ks, 1), member_of(ks, 1, 7)));
+    assert_false(timeline_holds_kek(group_of(ks, 1), member_of(ks, 1, 7)));
     c.u.member_served.seq = group_of(ks, 1)->record.seq;
     c.u.member_served.served_ms = ++ks->now_ms;
     assert_ok(apply(ks, &c));
-    assert_true(ks_key_holds(group_of(ks, 1), member_of(ks, 1, 7)));
+    assert_true(timeline_holds_kek(group_of(ks, 1), member_of(ks, 1, 7)));
 }
 
 /* ---- keys that can be looked at ---- */

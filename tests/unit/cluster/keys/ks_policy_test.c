@@ -1,10 +1,11 @@
+#include "cluster/keys/key_download.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 static void a_newcomer_is_told_remaining_lifetimes(void **state)
 {
     struct ks *ks = *state;
     struct group_policy p;
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, start_ms + 100500, &p));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, start_ms + 100500, &p));
     assert_true(p.has_kek);
     assert_int_equal(p.kek.lifetime_s, 86400 - 101);
     assert_int_equal(p.tek_count, 1);
@@ -23,7 +24,7 @@ static void a_newcomer_is_told_remaining_lifetimes(void **state)
 static struct addr told_source(struct ks *ks)
 {
     struct group_policy p;
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
     struct addr source = p.rekey_src.addr;
     group_policy_close(&p);
     return source;
@@ -63,15 +64,15 @@ static void expired_keys_are_not_told(void **state)
     struct group_policy p;
     ks->now_ms = start_ms + 3600 * 1000 - 1;
     assert_ok(rekey(ks, 1, REKEY_TEK));
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
     assert_int_equal(p.tek_count, 2);
     assert_int_equal(p.teks[0].lifetime_s, 1);
     group_policy_close(&p);
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms + 1, &p));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms + 1, &p));
     assert_int_equal(p.tek_count, 1);
     group_policy_close(&p);
     uint64_t end_ms = ks->now_ms + 3600 * 1000;
-    assert_err(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, end_ms, &p), E_EXPIRED);
+    assert_err(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, end_ms, &p), E_EXPIRED);
 }
 
 static void before_the_first_keys_there_is_nothing_to_tell(void **state)
@@ -80,14 +81,14 @@ static void before_the_first_keys_there_is_nothing_to_tell(void **state)
     struct group_policy p;
     struct group_config config = test_config("red", 2);
     assert_ok(set_group(ks, &config));
-    assert_err(ks_group_policy(&ks->state, group_of(ks, 2), &ks->wrap, NULL, ks->now_ms, &p), E_STATE);
+    assert_err(key_download_standard(&ks->state, group_of(ks, 2), &ks->wrap, NULL, ks->now_ms, &p), E_STATE);
 }
 
 static void the_time_of_the_group_is_told_where_it_checks_time(void **state)
 {
     struct ks *ks = *state;
     struct group_policy p;
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, start_ms + 100500, &p));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, start_ms + 100500, &p));
     assert_int_equal(p.time.attribute, 0);
     group_policy_close(&p);
     struct group_config config = group_of(ks, 1)->record.config;
@@ -96,12 +97,12 @@ static void the_time_of_the_group_is_told_where_it_checks_time(void **state)
     config.replay_window_ms = 4000;
     config.replay_attribute = SAT_ATTR_REPLAY_DEFAULT;
     assert_ok(set_group(ks, &config));
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, start_ms + 100500, &p));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, start_ms + 100500, &p));
     assert_int_equal(p.time.attribute, SAT_ATTR_REPLAY_DEFAULT);
     assert_int_equal(p.time.window_ms, 4000);
     uint64_t first_us = p.time.pseudotime_us;
     group_policy_close(&p);
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, start_ms + 101500, &p));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, start_ms + 101500, &p));
     assert_int_equal(p.time.pseudotime_us, first_us + 1000000);
     group_policy_close(&p);
 }
@@ -120,7 +121,7 @@ static void with_many_selectors_the_newest_keys_are_told(void **state)
         assert_ok(push_done(ks, 1, seq, NULL, 0));
     }
     struct group_policy p;
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
     assert_int_equal(p.tek_count, GDOI_SAT_FIRST / 40);
     assert_int_equal(p.teks[p.tek_count - 1].spi, group_of(ks, 1)->record.teks[4].spi);
     group_policy_close(&p);
@@ -138,12 +139,12 @@ static void a_wrapped_key_opens_only_in_its_place(void **state)
     struct tek_record own = red->record.teks[0];
     struct group_policy p;
     red->record.teks[0].key = group_of(ks, 1)->record.teks[0].key;
-    assert_err(ks_group_policy(&ks->state, red, &ks->wrap, NULL, ks->now_ms, &p), E_CORRUPT);
+    assert_err(key_download_standard(&ks->state, red, &ks->wrap, NULL, ks->now_ms, &p), E_CORRUPT);
     red->record.teks[0] = own;
     red->record.teks[0].key = own.integrity;
-    assert_err(ks_group_policy(&ks->state, red, &ks->wrap, NULL, ks->now_ms, &p), E_CORRUPT);
+    assert_err(key_download_standard(&ks->state, red, &ks->wrap, NULL, ks->now_ms, &p), E_CORRUPT);
     red->record.teks[0] = own;
-    assert_ok(ks_group_policy(&ks->state, red, &ks->wrap, NULL, ks->now_ms, &p));
+    assert_ok(key_download_standard(&ks->state, red, &ks->wrap, NULL, ks->now_ms, &p));
     group_policy_close(&p);
 }
 
@@ -168,7 +169,7 @@ static void no_plain_key_lies_in_the_rows(void **state)
     struct group_policy p;
     struct store_txn *txn;
     struct bytes row;
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
     struct row_key key = group_row_key(1);
     assert_ok(store_begin_read(ks->store, &txn));
     assert_ok(store_get(txn, TABLE_GROUP, (struct bytes){key.data, key.len}, &row));

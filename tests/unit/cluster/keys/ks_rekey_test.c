@@ -7,7 +7,7 @@ static struct command made(struct ks *ks, enum rekey_kind kind)
     struct rekey_due due = {.group_id = 1, .kind = kind};
     struct rekey_draft *draft;
     struct command c;
-    assert_ok(rekey_draft_make(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
+    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
     rekey_draft_command(draft, ks->now_ms, &c);
     if (kind != REKEY_INITIAL)
         c.u.rekey.push = (struct bytes){push, sizeof(push)};
@@ -47,7 +47,7 @@ static void one_rekey_at_a_time(void **state)
     assert_ok(rekey(ks, 1, REKEY_TEK));
     struct rekey_due due = {.group_id = 1, .kind = REKEY_TEK};
     struct rekey_draft *draft;
-    assert_err(rekey_draft_make(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft), E_STALE);
+    assert_err(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft), E_STALE);
     struct ks_group *group = ks->state.groups[0];
     group->pushing = false; /* as the primary saw it before */
     struct command c = made(ks, REKEY_TEK);

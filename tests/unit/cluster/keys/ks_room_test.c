@@ -1,5 +1,7 @@
 /* ks_room_test.c - eight rekeys within one life of a key, with few entries and with many: who registers at any second is told the key that
  * the others send on, and the one that comes next with it or behind it. */
+#include "cluster/keys/key_download.h"
+#include "cluster/keys/tek_limit.h"
 #include "proto/wire/vendor_id.h"
 #include "tests/unit/cluster/keys/ks_keys_fixture.h"
 
@@ -10,7 +12,7 @@ static err_t admit(struct ks *ks, uint8_t n, uint8_t level)
     const struct ks_group *group = group_of(ks, 1);
     struct command c = {.type = CMD_MEMBER_ADMITTED};
     struct addr addr = addr_v4(10, 2, 2, n);
-    bool follows = ks_push_follows(group, level, ks->now_ms);
+    bool follows = tek_limit_defers_to_push(group, level, ks->now_ms);
     c.u.member_admitted =
         (struct cmd_member_admitted){.registered = {.group_id = 1,
                                                     .identity = member_id(n),
@@ -35,11 +37,11 @@ static void look(struct ks *ks, uint8_t level)
 {
     struct group_policy policy;
     const struct ks_group *group = ks_state_group(&ks->state, 1);
-    const struct tek_record *newest = ks_key_newest(group, ks->now_ms);
-    uint32_t next = newest->spi, sent = ks_key_sent(group, ks->now_ms)->spi;
-    bool follows = ks_push_follows(group, level, ks->now_ms);
+    const struct tek_record *newest = timeline_at(group, ks->now_ms).newest;
+    uint32_t next = newest->spi, sent = timeline_at(group, ks->now_ms).sending->spi;
+    bool follows = tek_limit_defers_to_push(group, level, ks->now_ms);
     assert_ok(
-        ks_group_policy_in(&ks->state, group, &ks->wrap, NULL, level, CONTACT_WHOLE, ks->now_ms, &policy));
+        key_download_build(&ks->state, group, &ks->wrap, NULL, level, CONTACT_WHOLE, ks->now_ms, &policy));
     assert_true(follows || tells(&policy, sent));
     assert_true(follows || tells(&policy, next));
     assert_true(!follows || !tells(&policy, next)); /* a push tells no key twice */
@@ -66,15 +68,15 @@ static unsigned play(struct ks *ks, uint8_t level)
     uint64_t end_ms = ks->now_ms + RUN_MS, over_ms = 0;
     for (; ks->now_ms < end_ms; ks->now_ms += STEP_MS) {
         const struct ks_group *group = ks_state_group(&ks->state, 1);
-        if (asked < REKEYS && !ks_key_wished(group, WISH_REKEY)) {
+        if (asked < REKEYS && !timeline_has_request(group, WISH_REKEY)) {
             assert_ok(keys_ask(ks, WISH_REKEY));
             asked++;
         }
         if (group->pushing && ks->now_ms >= over_ms &&
-            ks->now_ms >= ks_push_needed_ms(group, true, ks->now_ms))
+            ks->now_ms >= tek_limit_push_open_ms(group, true, ks->now_ms))
             keys_pushed(ks);
         if (!group->pushing && keys_due(ks, &due)) {
-            made += due.with_tek ? 1 : 0;
+            made += due.new_tek != NEW_TEK_NONE ? 1 : 0;
             keys_make(ks);
             over_ms = ks->now_ms + STEP_MS;
         }
@@ -107,16 +109,16 @@ static void the_room_is_that_of_the_member_who_takes_least(void **state)
 {
     struct ks *ks = *state;
     set_entries(ks, 51);
-    assert_int_equal(ks_key_room(group_of(ks, 1)), KEYS_LIVE_MAX);
+    assert_int_equal(tek_limit_slots(group_of(ks, 1)), TEK_SLOTS_MAX);
     assert_ok(admit(ks, 1, PEER_LEVEL));
-    assert_true(ks_key_has_room(group_of(ks, 1)));
+    assert_true(tek_limit_fits(group_of(ks, 1), 2));
     assert_ok(admit(ks, 2, PEER_FIRST));
-    assert_false(ks_key_has_room(group_of(ks, 1)));
+    assert_false(tek_limit_fits(group_of(ks, 1), 2));
     set_entries(ks, 50);
-    assert_int_equal(ks_key_room(group_of(ks, 1)), 2);
+    assert_int_equal(tek_limit_slots(group_of(ks, 1)), 2);
     set_entries(ks, 51);
     assert_ok(admit(ks, 2, PEER_LEVEL)); /* it was upgraded */
-    assert_true(ks_key_has_room(group_of(ks, 1)));
+    assert_true(tek_limit_fits(group_of(ks, 1), 2));
 }
 
 int main(void)

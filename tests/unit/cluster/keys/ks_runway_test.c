@@ -1,5 +1,6 @@
 #include "cluster/keys/compat/level1.h"
-#include "cluster/keys/ks_runway.h"
+#include "cluster/keys/key_download.h"
+#include "cluster/keys/tek_runway.h"
 
 #include "proto/wire/vendor_id.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
@@ -8,7 +9,7 @@ enum { LIFE_S = 3600, LEAD_S = 115, STEP_MS = (LIFE_S - LEAD_S) * 1000 };
 
 static err_t make_runway(struct ks *ks, struct command *c)
 {
-    assert_ok(ks_runway_make(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, c));
+    assert_ok(tek_runway_refill(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, c));
     return apply(ks, c);
 }
 
@@ -37,10 +38,10 @@ static int setup_runway(void **state)
 static err_t push_at(struct ks *ks, uint64_t now_ms, enum rekey_kind kind, bool split, struct command *out)
 {
     static const uint8_t push[] = "sealed";
-    struct rekey_due due = {.group_id = 1, .kind = kind, .split = split};
+    struct rekey_due due = {.group_id = 1, .kind = kind, .level1.split = split};
     struct rekey_draft *draft;
     ks->now_ms = now_ms;
-    assert_ok(rekey_draft_make(&ks->state, &due, &ks->wrap, &ks->rng, now_ms, &draft));
+    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, now_ms, &draft));
     rekey_draft_command(draft, now_ms, out);
     out->u.rekey.push = (struct bytes){push, sizeof(push)};
     rekey_draft_free(draft);
@@ -51,7 +52,7 @@ static err_t push_at(struct ks *ks, uint64_t now_ms, enum rekey_kind kind, bool 
 static void told(const struct ks *ks, const struct ks_group *group, enum ks_contact contact, uint64_t now_ms,
                  struct group_policy *out)
 {
-    assert_ok(ks_group_policy_in(&ks->state, group, &ks->wrap, NULL, PEER_FIRST, contact, now_ms, out));
+    assert_ok(key_download_build(&ks->state, group, &ks->wrap, NULL, PEER_FIRST, contact, now_ms, out));
 }
 
 static void keys_ahead_are_committed_wrapped_and_under_spis_of_their_own(void **state)
@@ -59,10 +60,10 @@ static void keys_ahead_are_committed_wrapped_and_under_spis_of_their_own(void **
     struct ks *ks = *state;
     const struct group_record *r = blue(ks);
     assert_int_equal(r->runway_count, 2);
-    assert_false(ks_runway_due(r));
+    assert_false(tek_runway_is_due(r));
     assert_true(r->runway[0].spi != r->runway[1].spi && r->runway[0].spi != r->teks[0].spi);
-    assert_int_equal(ks_runway_start_ms(r, 0), start_ms + STEP_MS);
-    assert_int_equal(ks_runway_start_ms(r, 1), start_ms + 2 * (uint64_t)STEP_MS);
+    assert_int_equal(tek_runway_start_ms(r, 0), start_ms + STEP_MS);
+    assert_int_equal(tek_runway_start_ms(r, 1), start_ms + 2 * (uint64_t)STEP_MS);
     struct tek clear;
     uint8_t context[WRAP_CONTEXT_MAX], row[RECORD_LEN_MAX];
     uint8_t name[4] = {(uint8_t)(r->runway[0].spi >> 24), (uint8_t)(r->runway[0].spi >> 16),
@@ -86,7 +87,7 @@ static void a_rekey_on_time_takes_the_first_key_from_its_start(void **state)
     assert_int_equal(blue(ks)->teks[1].created_ms, start_ms + STEP_MS);
     assert_int_equal(blue(ks)->runway_count, 1);
     assert_int_equal(blue(ks)->runway[0].spi, second);
-    assert_true(ks_runway_due(blue(ks)));
+    assert_true(tek_runway_is_due(blue(ks)));
     assert_ok(make_runway(ks, &c));
     assert_int_equal(blue(ks)->runway_count, 2);
     assert_int_equal(blue(ks)->runway[0].spi, second);
@@ -100,7 +101,7 @@ static void a_push_a_moment_after_the_turn_tells_the_whole_life_and_a_registrati
     struct group_policy policy;
     struct command c;
     uint64_t now_ms = start_ms + STEP_MS + 57;
-    assert_ok(rekey_draft_make(&ks->state, &due, &ks->wrap, &ks->rng, now_ms, &draft));
+    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, now_ms, &draft));
     assert_int_equal(draft->policy.teks[0].lifetime_s, LIFE_S);
     rekey_draft_free(draft);
     assert_ok(push_at(ks, now_ms, REKEY_TEK, false, &c));
@@ -139,7 +140,8 @@ static void both_sides_of_a_split_roll_to_the_same_keys(void **state)
     }
     struct group_policy end;
     uint64_t over_ms = start_ms + 2 * (uint64_t)STEP_MS + LIFE_S * 1000;
-    assert_err(ks_group_policy_in(&ks->state, &minority, &ks->wrap, NULL, PEER_FIRST, CONTACT_MINORITY, over_ms, &end),
+    assert_err(key_download_build(&ks->state, &minority, &ks->wrap, NULL, PEER_FIRST, CONTACT_MINORITY,
+                                  over_ms, &end),
                E_EXPIRED);
 }
 
@@ -175,7 +177,7 @@ static void an_early_rekey_moves_the_schedule_but_not_in_a_split(void **state)
     struct command c;
     assert_ok(push_at(ks, start_ms + 60000, REKEY_KEK, true, &c));
     assert_int_equal(blue(ks)->teks[1].created_ms, start_ms + STEP_MS);
-    assert_int_equal(ks_runway_start_ms(blue(ks), 0), start_ms + 2 * (uint64_t)STEP_MS);
+    assert_int_equal(tek_runway_start_ms(blue(ks), 0), start_ms + 2 * (uint64_t)STEP_MS);
     assert_ok(push_at(ks, start_ms + 120000, REKEY_TEK, false, &c));
     assert_int_equal(blue(ks)->teks[2].created_ms, start_ms + 120000);
 }
@@ -190,7 +192,7 @@ static void a_key_whose_turn_is_over_is_passed_over(void **state)
     assert_int_equal(blue(ks)->runway_count, 0);
     assert_ok(make_runway(ks, &c));
     uint64_t created_ms;
-    assert_null(ks_runway_take(blue(ks), start_ms + 10 * (uint64_t)STEP_MS, false, &created_ms));
+    assert_null(tek_runway_next(blue(ks), start_ms + 10 * (uint64_t)STEP_MS, false, &created_ms));
 }
 
 static void keys_of_another_policy_are_replaced(void **state)
@@ -201,7 +203,7 @@ static void keys_of_another_policy_are_replaced(void **state)
     struct group_config config = blue(ks)->config;
     config.suite = (struct esp_suite){ESP_AES_CBC, 128, AUTH_HMAC_SHA256};
     assert_ok(set_group(ks, &config));
-    assert_int_equal(ks_runway_usable(blue(ks)), 0);
+    assert_int_equal(tek_runway_usable(blue(ks)), 0);
     assert_ok(push_at(ks, start_ms + 1000, REKEY_POLICY, false, &c));
     assert_true(c.u.rekey.tek.spi != old[0] && c.u.rekey.tek.spi != old[1]);
     assert_int_equal(blue(ks)->runway_count, 0);
@@ -226,10 +228,10 @@ static void counter_modes_have_no_runway_and_are_refused_in_the_minority(void **
     config.runway = 2;
     assert_ok(set_group(ks, &config));
     assert_ok(rekey(ks, 2, REKEY_INITIAL));
-    assert_false(ks_runway_due(&group_of(ks, 2)->record));
-    assert_err(
-        ks_group_policy_in(&ks->state, group_of(ks, 2), &ks->wrap, NULL, PEER_FIRST, CONTACT_MINORITY, ks->now_ms, &p),
-        E_NO_QUORUM);
+    assert_false(tek_runway_is_due(&group_of(ks, 2)->record));
+    assert_err(key_download_build(&ks->state, group_of(ks, 2), &ks->wrap, NULL, PEER_FIRST, CONTACT_MINORITY,
+                                  ks->now_ms, &p),
+               E_NO_QUORUM);
 }
 
 static void an_ended_kek_is_left_out_by_the_minority_only(void **state)
@@ -246,7 +248,8 @@ static void an_ended_kek_is_left_out_by_the_minority_only(void **state)
     assert_false(p.has_kek);
     assert_int_not_equal(p.tek_count, 0);
     group_policy_close(&p);
-    assert_err(ks_group_policy_in(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_SPLIT, later_ms, &p),
+    assert_err(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_FIRST, CONTACT_SPLIT,
+                                  later_ms, &p),
                E_EXPIRED);
 }
 
@@ -255,7 +258,7 @@ static void a_runway_made_for_another_state_is_refused(void **state)
     struct ks *ks = *state;
     struct command made, c;
     configure(ks, 3);
-    assert_ok(ks_runway_make(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &made));
+    assert_ok(tek_runway_refill(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &made));
     c = made;
     c.u.runway_set.epoch++;
     assert_err(apply(ks, &c), E_STALE);
@@ -277,7 +280,7 @@ static void a_runway_made_for_another_state_is_refused(void **state)
     assert_int_equal(blue(ks)->runway_count, 2);
     assert_ok(apply(ks, &made));
     assert_int_equal(blue(ks)->runway_count, 3);
-    assert_err(ks_runway_make(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &c), E_STATE);
+    assert_err(tek_runway_refill(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &c), E_STATE);
 }
 
 static void a_rekey_with_another_key_under_a_spi_of_the_runway_is_refused(void **state)
@@ -286,7 +289,7 @@ static void a_rekey_with_another_key_under_a_spi_of_the_runway_is_refused(void *
     struct command c;
     struct rekey_due due = {.group_id = 1, .kind = REKEY_TEK};
     struct rekey_draft *draft;
-    assert_ok(rekey_draft_make(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
+    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
     rekey_draft_command(draft, ks->now_ms, &c);
     c.u.rekey.push = (struct bytes){(const uint8_t *)"x", 1};
     c.u.rekey.tek.key.data[9] ^= 1;

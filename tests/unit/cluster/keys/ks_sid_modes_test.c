@@ -1,5 +1,7 @@
 /* Counter modes come and go, sender ids change their length and run out: whoever comes is registered at each moment, no key that members
  * send on is deleted unless ids are out at once, and who held ids gives up its rekey key with them (RFC 6407 3.5). */
+#include "cluster/keys/key_download.h"
+#include "cluster/keys/sender_ids.h"
 #include "tests/unit/cluster/keys/ks_keys_fixture.h"
 
 static const struct esp_suite cbc = {ESP_AES_CBC, 256, AUTH_HMAC_SHA256},
@@ -27,7 +29,7 @@ static struct push_content content_now(struct ks *ks, struct rekey_due *due, str
 {
     struct rekey_draft *draft;
     assert_true(keys_due(ks, due));
-    assert_ok(rekey_draft_make(&ks->state, due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
+    assert_ok(build_rekey(&ks->state, due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
     struct push_content content = draft->content;
     *cut = draft->cut_content;
     rekey_draft_free(draft);
@@ -38,7 +40,7 @@ static void take_ids(struct ks *ks, uint32_t count)
 {
     uint32_t first;
     for (uint32_t i = 0; i < count; i++)
-        assert_ok(ks_sid_draw(ks_group_at(&ks->state, 1), 1, &first));
+        assert_ok(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &first));
 }
 
 static void when_ids_run_out_the_rekey_sa_is_deleted_and_no_key(void **state)
@@ -71,7 +73,7 @@ static void a_crowded_group_changes_to_aes_cbc_first(void **state)
     assert_false(keys_due(ks, &due));
     take_ids(ks, 1);
     call = content_now(ks, &due, &cut);
-    assert_true(due.bridge && due.replace);
+    assert_true(due.bridge && due.old_teks == OLD_TEKS_DELETE_LATER);
     assert_int_equal(call.delete_count, 0);
 }
 
@@ -80,12 +82,12 @@ static void newcomer_fits(struct ks *ks, uint8_t n)
 {
     struct group_policy p;
     const struct group_record *r = &group_of(ks, 1)->record;
-    const struct tek_record *sent = ks_key_sent(group_of(ks, 1), ks->now_ms);
+    const struct tek_record *sent = timeline_at(group_of(ks, 1), ks->now_ms).sending;
     bool told = false;
     assert_ok(register_as(ks, 1, n, r->generation, r->seq, 1));
     struct identity id = member_id(n);
     const struct ks_member *member = ks_group_member(group_of(ks, 1), &id);
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, member, ks->now_ms, &p));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, member, ks->now_ms, &p));
     for (size_t i = 0; i < p.tek_count; i++) {
         told = told || p.teks[i].spi == sent->spi;
         assert_true(!tek_is_counter_mode(&p.teks[i]) || p.sid_count > 0);
@@ -103,14 +105,14 @@ static void change_to(struct ks *ks, struct esp_suite suite, uint16_t sid_bits)
     for (unsigned i = 0; i < 360; i++, ks->now_ms += 5000) { /* half an hour: the old keys live for an hour */
         struct rekey_due due;
         while (keys_due(ks, &due)) {
-            assert_false(due.at_once);
+            assert_int_not_equal(due.old_teks, OLD_TEKS_DELETE_NOW);
             keys_make(ks);
             if (group_of(ks, 1)->pushing)
                 keys_pushed(ks);
         }
         newcomer_fits(ks, (uint8_t)(1 + i % 8));
     }
-    const struct tek_record *sent = ks_key_sent(group_of(ks, 1), ks->now_ms);
+    const struct tek_record *sent = timeline_at(group_of(ks, 1), ks->now_ms).sending;
     assert_int_equal(sent->sid_bits, sid_bits);
     assert_int_equal(sent->suite.transform, suite.transform);
 }

@@ -1,10 +1,11 @@
 /* Sender ids since level 2: they run round, and none comes again while a former holder may send with it. */
+#include "cluster/keys/sender_ids.h"
 #include "tests/unit/cluster/keys/ks_keys_fixture.h"
 
 static uint32_t draw(struct ks *ks, uint16_t wanted)
 {
     uint32_t first;
-    assert_ok(ks_sid_draw(ks_group_at(&ks->state, 1), wanted, &first));
+    assert_ok(sender_ids_allocate(ks_group_at(&ks->state, 1), wanted, &first));
     return first;
 }
 
@@ -20,12 +21,12 @@ static void nobody_gets_more_than_an_eighth(void **state)
 {
     struct ks *ks = *state;
     struct ks_group *group = ks_group_at(&ks->state, 1);
-    assert_int_equal(ks_sid_count(group, 0), 1);
-    assert_int_equal(ks_sid_count(group, 7), 7);
+    assert_int_equal(sender_ids_grant_count(group, 0), 1);
+    assert_int_equal(sender_ids_grant_count(group, 7), 7);
     group->keys.sids.bits = 4;
-    assert_int_equal(ks_sid_count(group, 7), 2);
+    assert_int_equal(sender_ids_grant_count(group, 7), 2);
     group->keys.sids.bits = 0;
-    assert_int_equal(ks_sid_count(group, 7), 0); /* a key without sender ids */
+    assert_int_equal(sender_ids_grant_count(group, 7), 0); /* a key without sender ids */
 }
 
 static void an_id_comes_again_only_when_the_window_has_passed_it(void **state)
@@ -35,12 +36,12 @@ static void an_id_comes_again_only_when_the_window_has_passed_it(void **state)
     uint32_t first;
     for (unsigned i = 0; i < 25; i++)
         assert_int_equal(draw(ks, 10), 10 * i);
-    assert_err(ks_sid_draw(group, 10, &first), E_FULL);
+    assert_err(sender_ids_allocate(group, 10, &first), E_FULL);
     assert_int_equal(draw(ks, 6), 250);
-    assert_err(ks_sid_draw(group, 1, &first), E_FULL);
+    assert_err(sender_ids_allocate(group, 1, &first), E_FULL);
     group->keys.sids.first = 20;
     assert_int_equal(draw(ks, 15), 0);
-    assert_err(ks_sid_draw(group, 6, &first), E_FULL);
+    assert_err(sender_ids_allocate(group, 6, &first), E_FULL);
     assert_int_equal(draw(ks, 5), 15);
 }
 
@@ -59,7 +60,7 @@ static void below_the_level_nothing_is_written(void **state)
     struct ks *ks = *state;
     struct ks_apply a = {.state = &ks->state, .result = &ks->result};
     struct ks_group *group = ks_group_at(&ks->state, 1);
-    ks_ask_begin(&a, group);
+    apply_request_reset(&a, group);
     assert_false(group->has_keys);
     assert_int_equal(group->keys.asked, 0);
 }
@@ -69,9 +70,9 @@ static void a_wish_is_kept(void **state)
     struct ks *ks = *state;
     struct ks_apply a = {.state = &ks->state, .result = &ks->result};
     struct ks_group *group = ks_group_at(&ks->state, 1);
-    ks_ask_begin(&a, group);
-    assert_true(ks_key_wished(group, WISH_BEGIN));
-    assert_false(ks_key_wished(group, WISH_REKEY));
+    apply_request_reset(&a, group);
+    assert_true(timeline_has_request(group, WISH_BEGIN));
+    assert_false(timeline_has_request(group, WISH_REKEY));
     assert_int_equal(group->keys.asked, 1);
     assert_int_equal(group->keys.made, 0);
 }

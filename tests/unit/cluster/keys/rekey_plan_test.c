@@ -1,4 +1,6 @@
-#include "cluster/keys/rekey_plan.h"
+#include "cluster/keys/key_download.h"
+#include "cluster/keys/schedule.h"
+#include "cluster/keys/timing.h"
 
 #include "proto/crypto/sign.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
@@ -14,7 +16,7 @@ struct plan {
 static struct plan plan_at(const struct ks *ks, uint64_t now_ms)
 {
     struct plan p;
-    p.count = rekey_plan(&ks->state, now_ms, p.due, DUE_MAX, &p.next_ms);
+    p.count = schedule_rekeys(&ks->state, now_ms, p.due, DUE_MAX, &p.next_ms);
     return p;
 }
 
@@ -39,7 +41,7 @@ static void nothing_is_due_without_a_signing_key(void **state)
 static void a_tek_is_due_its_lead_before_its_end_and_not_a_millisecond_earlier(void **state)
 {
     struct ks *ks = *state;
-    assert_int_equal(tek_lead_s(&group_of(ks, 1)->record.config), 115);
+    assert_int_equal(timing_tek_min_lead_s(&group_of(ks, 1)->record.config), 115);
     uint64_t due_ms = start_ms + (3600 - 115) * 1000;
     struct plan p = plan_at(ks, start_ms);
     assert_int_equal(p.count, 0);
@@ -56,7 +58,7 @@ static void a_tek_is_due_its_lead_before_its_end_and_not_a_millisecond_earlier(v
 static void a_kek_is_due_its_lead_before_its_end(void **state)
 {
     struct ks *ks = *state;
-    assert_int_equal(kek_lead_s(&group_of(ks, 1)->record.config), 225);
+    assert_int_equal(timing_kek_lead_s(&group_of(ks, 1)->record.config), 225);
     /* Fresh TEKs all along, so that only the KEK's time shows. */
     uint64_t due_ms = start_ms + (86400 - 225) * 1000;
     ks->now_ms = due_ms - 1000;
@@ -75,8 +77,8 @@ static void a_short_life_is_halved(void **state)
     struct group_config config = test_config("short", 1);
     config.tek_lifetime_s = 30;
     config.kek_lifetime_s = 60;
-    assert_int_equal(tek_lead_s(&config), 15);
-    assert_int_equal(kek_lead_s(&config), 30);
+    assert_int_equal(timing_tek_min_lead_s(&config), 15);
+    assert_int_equal(timing_kek_lead_s(&config), 30);
 }
 
 static void a_group_that_is_pushing_is_left_out(void **state)
@@ -105,7 +107,7 @@ static void a_change_that_members_must_know_is_due_at_once(void **state)
     struct plan p = plan_at(ks, ks->now_ms);
     assert_int_equal(p.count, 1);
     assert_int_equal(p.due[0].kind, REKEY_POLICY);
-    assert_false(p.due[0].sid_reset);
+    assert_false(p.due[0].level1.sid_reset);
     assert_ok(rekey(ks, 1, REKEY_POLICY));
     assert_ok(push_done(ks, 1, 1, NULL, 0));
     assert_int_equal(plan_at(ks, ks->now_ms).count, 0);
@@ -139,7 +141,7 @@ static void sender_ids_are_renewed_when_seven_eighths_are_used(void **state)
     struct plan p = plan_at(ks, later);
     assert_int_equal(p.count, 1);
     assert_int_equal(p.due[0].kind, REKEY_TEK);
-    assert_true(p.due[0].sid_reset);
+    assert_true(p.due[0].level1.sid_reset);
     /* Members that use them up as fast as they are renewed do not keep the group rekeying without pause. */
     p = plan_at(ks, start_ms + 59999);
     assert_int_equal(p.count, 0);
@@ -155,7 +157,7 @@ static void another_length_of_sender_ids_starts_them_again(void **state)
     assert_ok(set_group(ks, &config));
     struct plan p = plan_at(ks, ks->now_ms);
     assert_int_equal(p.due[0].kind, REKEY_POLICY);
-    assert_true(p.due[0].sid_reset);
+    assert_true(p.due[0].level1.sid_reset);
 }
 
 static void what_does_not_fit_is_due_at_the_next_look(void **state)
@@ -167,7 +169,7 @@ static void what_does_not_fit_is_due_at_the_next_look(void **state)
     assert_ok(set_group(ks, &config));
     struct rekey_due due;
     uint64_t next_ms;
-    assert_int_equal(rekey_plan(&ks->state, ks->now_ms, &due, 1, &next_ms), 1);
+    assert_int_equal(schedule_rekeys(&ks->state, ks->now_ms, &due, 1, &next_ms), 1);
     assert_int_equal(next_ms, ks->now_ms);
 }
 
@@ -205,9 +207,9 @@ static struct sign_key *open_signing(const struct ks *ks)
 
 static struct rekey_draft *sealed(struct ks *ks, enum rekey_kind kind, bool sid_reset)
 {
-    struct rekey_due due = {.group_id = 1, .kind = kind, .sid_reset = sid_reset};
+    struct rekey_due due = {.group_id = 1, .kind = kind, .level1.sid_reset = sid_reset};
     struct rekey_draft *draft;
-    assert_ok(rekey_draft_make(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
+    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
     struct sign_key *key = open_signing(ks);
     rekey_draft_seal(draft, key);
     sign_key_free(key);
@@ -219,7 +221,7 @@ static void a_member_opens_the_push_and_finds_the_keys_of_the_command(void **sta
 {
     struct ks *ks = *state;
     struct group_policy before, after;
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &before));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &before));
     struct push_member member = {0};
     assert_ok(push_member_open(&member, &before.kek, 0, false));
     static const enum rekey_kind kinds[] = {REKEY_TEK, REKEY_KEK, REKEY_TEK};
@@ -238,7 +240,7 @@ static void a_member_opens_the_push_and_finds_the_keys_of_the_command(void **sta
         assert_int_equal(got.policy.kek.public_len, kinds[i] == REKEY_KEK ? before.kek.public_len : 0);
         assert_ok(push_member_accept(&member, &got));
         /* What a newcomer is told now is what the push brought. */
-        assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &after));
+        assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &after));
         const struct tek *newest = &after.teks[after.tek_count - 1];
         assert_int_equal(got.policy.teks[0].spi, newest->spi);
         assert_true(secret_equal(secret_view(&got.policy.teks[0].key), secret_view(&newest->key)));
@@ -257,7 +259,7 @@ static void a_member_opens_the_push_and_finds_the_keys_of_the_command(void **sta
 static struct endpoint told_to_newcomers(struct ks *ks)
 {
     struct group_policy policy;
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
     struct endpoint told = policy.rekey_dst;
     group_policy_close(&policy);
     return told;
@@ -271,7 +273,7 @@ static void another_transport_comes_with_a_kek_by_the_old_one(void **state)
     struct group_config config = group_of(ks, 1)->record.config;
     struct group_policy policy;
     struct push_member member = {0};
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
     assert_ok(push_member_open(&member, &policy.kek, 0, false));
     group_policy_close(&policy);
     for (uint32_t i = 1; i < ARRAY_LEN(ways); i++) {
@@ -306,7 +308,7 @@ static void a_reset_of_sender_ids_sends_members_back_to_register(void **state)
 {
     struct ks *ks = *state;
     struct group_policy before;
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &before));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &before));
     struct push_member member = {0};
     assert_ok(push_member_open(&member, &before.kek, 0, false));
     struct rekey_draft *draft = sealed(ks, REKEY_TEK, true);
@@ -328,7 +330,7 @@ static void spis_are_usable_and_unlike(void **state)
     for (int i = 0; i < 200; i++) {
         struct rekey_due due = {.group_id = 1, .kind = REKEY_KEK};
         struct rekey_draft *draft;
-        assert_ok(rekey_draft_make(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
+        assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
         assert_true(draft->command.tek.spi >= 256); /* RFC 4303 2.1 */
         assert_int_not_equal(draft->command.tek.spi, group_of(ks, 1)->record.teks[0].spi);
         assert_false(cookie_is_zero(draft->command.kek.spi));
@@ -342,7 +344,7 @@ static void every_failed_allocation_of_a_draft_is_survived(void **state)
     struct rekey_due due = {.group_id = 1, .kind = REKEY_KEK};
     heap_fault_after(0);
     struct rekey_draft *draft;
-    err_t err = rekey_draft_make(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft);
+    err_t err = build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft);
     assert_true(heap_fault_hit());
     heap_fault_after(-1);
     assert_err(err, E_NO_MEMORY);

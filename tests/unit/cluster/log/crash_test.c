@@ -15,7 +15,7 @@
 #include <uv.h>
 
 #include "cluster/cluster.h"
-#include "cluster/keys/rekey_plan.h"
+#include "cluster/keys/build.h"
 #include "tests/lib/test.h"
 
 enum {
@@ -143,11 +143,13 @@ static void propose_rekey(struct child *c, struct flight *f, const struct ks_gro
         return;
     }
     bool first = !group->record.has_kek;
-    struct rekey_due due = {
-        .group_id = GROUP_ONE, .kind = first ? REKEY_INITIAL : REKEY_TEK, .with_kek = first, .with_tek = true};
+    struct rekey_due due = {.group_id = GROUP_ONE,
+                            .kind = first ? REKEY_INITIAL : REKEY_TEK,
+                            .new_kek = first,
+                            .new_tek = NEW_TEK_PROMPT};
     struct rekey_draft *draft;
-    if (rekey_draft_make(cluster_state(c->cluster), &due, cluster_wrap_key(c->cluster), &rng_system,
-                         cluster_now_ms(c->cluster), &draft) != E_OK)
+    if (build_rekey(cluster_state(c->cluster), &due, cluster_wrap_key(c->cluster), &rng_system,
+                    cluster_now_ms(c->cluster), &draft) != E_OK)
         _exit(4);
     rekey_draft_command(draft, cluster_now_ms(c->cluster), &command);
     struct cmd_rekey *rekey = command.type == CMD_KEYS_MADE ? &command.u.keys_made.rekey : &command.u.rekey;

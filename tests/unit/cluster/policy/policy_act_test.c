@@ -341,7 +341,7 @@ static void who_is_left_out_by_an_act_is_out_with_it(void **state)
     assert_null(member_of(ks, 1, 5));
     assert_non_null(member_of(ks, 1, 6));
     assert_null(member_of(ks, 1, 7));
-    assert_true(ks_key_wished(group_of(ks, 1), WISH_BEGIN)); /* the others begin anew */
+    assert_true(timeline_has_request(group_of(ks, 1), WISH_BEGIN)); /* the others begin anew */
 }
 
 static void who_was_put_out_stays_out_of_a_group_that_comes_back(void **state)

@@ -95,14 +95,14 @@ static inline err_t new_keys(struct ks *ks, uint32_t group_id)
     struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {group_id, WISH_REKEY}};
     if (group_of(ks, group_id)->pushing)
         assert_ok(push_done(ks, group_id, group_of(ks, group_id)->record.seq, NULL, 0));
-    uint64_t at_ms = keys_plan(&ks->state, group_of(ks, group_id), ks->now_ms, &due);
+    uint64_t at_ms = schedule_group(&ks->state, group_of(ks, group_id), ks->now_ms, &due);
     if (at_ms > ks->now_ms) {
         assert_ok(apply(ks, &c));
-        at_ms = keys_plan(&ks->state, group_of(ks, group_id), ks->now_ms, &due);
+        at_ms = schedule_group(&ks->state, group_of(ks, group_id), ks->now_ms, &due);
     }
     if (at_ms > ks->now_ms) {
         ks->now_ms = at_ms;
-        assert_int_equal(keys_plan(&ks->state, group_of(ks, group_id), ks->now_ms, &due), at_ms);
+        assert_int_equal(schedule_group(&ks->state, group_of(ks, group_id), ks->now_ms, &due), at_ms);
     }
     return keys_make_as(ks, &due, &c);
 }

@@ -1,4 +1,5 @@
 /* ks_secret_test.c - signing keys over a change: the one before is there until every KEK has moved on. */
+#include "cluster/keys/key_download.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 static err_t rotate(struct ks *ks, uint32_t version)
@@ -19,7 +20,7 @@ static err_t move_on(struct ks *ks, uint32_t id)
 static uint8_t told_key(struct ks *ks, uint32_t id)
 {
     struct group_policy policy;
-    assert_ok(ks_group_policy(&ks->state, group_of(ks, id), &ks->wrap, NULL, ks->now_ms, &policy));
+    assert_ok(key_download_standard(&ks->state, group_of(ks, id), &ks->wrap, NULL, ks->now_ms, &policy));
     assert_true(policy.kek.public_len > 0);
     uint8_t first = policy.kek.public_key[0];
     group_policy_close(&policy);
@@ -102,7 +103,7 @@ static void a_kek_drawn_before_the_change_is_stale_after_it(void **state)
     struct rekey_due due = {.group_id = 1, .kind = REKEY_KEK};
     struct rekey_draft *draft;
     struct command c;
-    assert_ok(rekey_draft_make(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
+    assert_ok(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
     rekey_draft_command(draft, ks->now_ms, &c);
     c.u.rekey.push = bytes_of_text("sealed");
     rekey_draft_free(draft);

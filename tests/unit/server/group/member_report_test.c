@@ -1,5 +1,4 @@
 /* Reports of members: the answer says whether they are up to date. */
-#include "cluster/keys/ks_keys.h"
 #include "proto/group/member_report.h"
 #include "proto/ike/informational.h"
 #include "server/group/group_internal.h"
@@ -113,7 +112,7 @@ static void a_rekey_is_not_missed_before_its_delivery_time_has_passed(void **sta
     rig_settle(rig);
     assert_true(member_get(rig, &m));
     rig->state.groups[0]->record.delivery_kbps = 2;
-    assert_in_range(ks_delivery_s(rig_g1(rig)), 1, 9);
+    assert_in_range(timing_delivery_s(rig_g1(rig)), 1, 9);
     assert_int_equal(ask(rig, &m, &report).seq, report.seq);
     rig_pass(rig, 9000);
     assert_int_equal(ask(rig, &m, &report).seq, report.seq + 1);

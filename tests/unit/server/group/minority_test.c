@@ -1,7 +1,7 @@
 /* minority_test.c - a key server that lost the quorum: it serves what is committed, for a while, and changes
  * nothing. */
 #include "cluster/apply/ks_admit.h"
-#include "cluster/keys/ks_runway.h"
+#include "cluster/keys/tek_runway.h"
 #include "cluster/state/ks_write.h"
 #include "tests/unit/server/member.h"
 
@@ -133,7 +133,7 @@ static void when_a_rekey_is_due_the_next_committed_key_is_told_too(void **state)
     struct rig *rig = rig_with_runway();
     struct rig_member m;
     const struct group_record *r = &rig_g1(rig)->record;
-    rig_pass(rig, to_cluster_ms(rig, ks_runway_start_ms(r, 0)) - 60000);
+    rig_pass(rig, to_cluster_ms(rig, tek_runway_start_ms(r, 0)) - 60000);
     cut_off(rig);
     rig_pass(rig, 70000);
     member_register(rig, &m, 13, 2);
@@ -155,7 +155,7 @@ static void a_primary_that_is_cut_off_makes_no_key_and_sends_no_rekey(void **sta
     size_t rekeys = rig_rekeys(rig);
     cut_off(rig);
     rig_wire_clear(rig);
-    rig_pass(rig, 2 * to_cluster_ms(rig, ks_runway_start_ms(r, 1)));
+    rig_pass(rig, 2 * to_cluster_ms(rig, tek_runway_start_ms(r, 1)));
     assert_int_equal(rig_rekeys(rig), rekeys);
     assert_int_equal(r->generation, generation);
     assert_int_equal(r->seq, seq);
@@ -346,12 +346,13 @@ static void a_start_that_finds_the_others_changes_nothing(void **state)
     rig_pass(rig, AFTER_MS / 2);
     rig->primary = true;
     heal(rig);
-    rig_pass(rig, to_cluster_ms(rig, ks_runway_start_ms(&rig_g1(rig)->record, 0)) + 1000);
+    rig_pass(rig, to_cluster_ms(rig, tek_runway_start_ms(&rig_g1(rig)->record, 0)) + 1000);
     member_register(rig, &m, 13, 2);
     assert_int_equal(m.pull.policy.tek_count, 2);
     const struct group_record *r = &rig_g1(rig)->record;
     /* Level 1 delays activation only during a partition; later levels schedule it shortly before the old TEK expires. */
-    uint64_t scheduled_s = (ks_key_planned_ms(&r->config, tek_end_ms(&r->teks[0])) - rig_wall(rig) + 999) / 1000;
+    uint64_t scheduled_s =
+        (timing_switch_ms(&r->config, tek_end_ms(&r->teks[0])) - rig_wall(rig) + 999) / 1000;
     assert_int_equal(m.pull.policy.activation_s, rig->state.level == 1 ? r->config.activation_s : scheduled_s);
     close_all(rig, &m);
 }

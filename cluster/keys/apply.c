@@ -1,0 +1,105 @@
+#include "cluster/keys/apply.h"
+
+#include <string.h>
+
+#include "cluster/keys/timing.h"
+
+struct ks_group *apply_find_group(struct ks_apply *a, uint32_t group_id)
+{
+    struct ks_group *group = ks_group_at(a->state, group_id);
+    if (group != NULL) {
+        a->result->group = group;
+        a->result->group_id = group_id;
+    }
+    return group;
+}
+
+static void drop_tek(struct group_record *r, size_t i)
+{
+    memmove(&r->teks[i], &r->teks[i + 1], (r->tek_count - i - 1) * sizeof(r->teks[0]));
+    r->teks[--r->tek_count] = (struct tek_record){0};
+}
+
+void apply_add_tek(struct group_record *r, const struct tek_record *tek, uint64_t now_ms)
+{
+    for (size_t i = r->tek_count; i-- > 0;)
+        if (tek_end_ms(&r->teks[i]) + (uint64_t)r->config.deactivation_s * 1000 <= now_ms)
+            drop_tek(r, i);
+    if (r->tek_count == GROUP_TEK_MAX)
+        drop_tek(r, 0);
+    r->teks[r->tek_count++] = *tek;
+}
+
+void apply_delete_tek(struct group_record *r, uint32_t spi)
+{
+    const struct tek_record *tek = timeline_record(r, spi);
+    if (tek != NULL)
+        drop_tek(r, (size_t)(tek - r->teks));
+}
+
+void apply_set_kek(struct ks_apply *a, struct group_record *r, const struct kek_record *kek)
+{
+    r->has_previous_kek = r->has_kek;
+    r->previous_kek = r->kek;
+    r->has_kek = true;
+    r->kek = *kek;
+    ks_signing_settle(a);
+}
+
+void apply_align_turns(struct ks_group *group)
+{
+    const struct group_record *r = &group->record;
+    struct keys_record *keys = &group->keys;
+    struct key_turn aligned[GROUP_TEK_MAX] = {0};
+    for (size_t i = 0; i < r->tek_count; i++) {
+        const struct tek_record *tek = &r->teks[i];
+        aligned[i] = (struct key_turn){.spi = tek->spi, .use_ms = tek->created_ms, .all_ms = tek->created_ms};
+        for (size_t k = 0; k < keys->turn_count; k++)
+            if (keys->turns[k].spi == tek->spi)
+                aligned[i] = keys->turns[k];
+    }
+    memcpy(keys->turns, aligned, sizeof(aligned));
+    keys->turn_count = r->tek_count;
+}
+
+bool apply_mark_overflow(struct ks_group *group)
+{
+    struct keys_record *keys = &group->keys;
+    struct key_turn *newest = &keys->turns[keys->turn_count - 1];
+    bool changed = !newest->crowds;
+    newest->crowds = true;
+    for (struct key_turn *turn = keys->turns; turn < newest; turn++) {
+        changed |= !turn->leaves;
+        turn->leaves = true;
+    }
+    return changed;
+}
+
+void apply_default_rate(struct ks_apply *a, struct ks_group *group)
+{
+    if (a->state->level < DELIVERY_LEVEL ||
+        (group->record.delivery_kbps != 0 && group->record.delivery_kbps <= KEYS_DEFAULT_KBPS))
+        return;
+    group->record.delivery_kbps = KEYS_DEFAULT_KBPS;
+    ks_put_group(a, group);
+}
+
+void apply_upgrade_group(struct ks_apply *a, struct ks_group *group)
+{
+    struct group_record *r = &group->record;
+    if (r->delivery_kbps == 0)
+        apply_default_rate(a, group);
+    if (group->has_keys)
+        return;
+    /* Members deleted the TEKs of earlier sender ID epochs when the IDs were reset. */
+    for (size_t i = r->tek_count; i-- > 0;)
+        if (r->teks[i].sid_bits != 0 && r->teks[i].sid_epoch != r->sid_epoch)
+            drop_tek(r, i);
+    group->has_keys = true;
+    group->keys = (struct keys_record){.group_id = r->id, .sids.next = r->next_sid};
+    for (size_t i = 0; i < r->tek_count; i++)
+        if (r->teks[i].sid_bits != 0)
+            group->keys.sids.bits = r->teks[i].sid_bits;
+    apply_align_turns(group);
+    ks_put_group(a, group);
+}

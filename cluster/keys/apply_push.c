@@ -1,0 +1,253 @@
+/* apply_push.c - the start and end of a push, the rekey history, and the counting of acknowledgements. */
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/keys/apply.h"
+#include "cluster/keys/member_index.h"
+#include "cluster/keys/tek_limit.h"
+#include "cluster/keys/timing.h"
+#include "storage/record_part.h"
+
+struct tally {
+    enum kek_ack ack;
+    bool multicast;
+    bool cut_short; /* The push ended before its last retransmission, so silence proves nothing. */
+    uint32_t seq;
+    uint32_t acked;
+    uint32_t silent;
+};
+
+static void open_history_row(const struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c)
+{
+    group->rekey = (struct rekey_record){.group_id = c->group_id,
+                                         .seq = c->seq,
+                                         .kind = c->kind,
+                                         .created_ms = a->now_ms,
+                                         .members = (uint32_t)group->members.count};
+    memcpy(group->rekey.kek_spi, c->kek_spi, KEK_SPI_LEN);
+}
+
+static void close_history_row(const struct ks_apply *a, struct rekey_record *rekey)
+{
+    rekey->done_ms = a->now_ms;
+    ks_put_rekey(a, rekey);
+    if (rekey->seq <= REKEY_HISTORY_MAX)
+        return;
+    struct row_key oldest = rekey_row_key(rekey->group_id, rekey->seq - REKEY_HISTORY_MAX);
+    ks_drop(a, TABLE_REKEY, &oldest);
+}
+
+void apply_push_skip(struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c)
+{
+    open_history_row(a, group, c);
+    close_history_row(a, &group->rekey);
+}
+
+void apply_push_start(struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c, uint8_t *message)
+{
+    open_history_row(a, group, c);
+    group->rekey.push_len = (uint32_t)c->push.len;
+    free(group->push);
+    group->push = message;
+    group->push_len = c->push.len;
+    group->pushing = true;
+    group->record.rekeys_sent++;
+    ks_put_rekey(a, &group->rekey);
+    ks_put_push(a, group);
+}
+
+static void end_push(struct ks_apply *a, struct ks_group *group, const struct tally *tally,
+                     uint32_t retransmits)
+{
+    struct rekey_record *rekey = &group->rekey;
+    rekey->acked = tally->acked;
+    rekey->silent = tally->silent;
+    rekey->retransmits = retransmits;
+    free(group->push);
+    group->push = NULL;
+    group->push_len = 0;
+    group->pushing = false;
+    struct row_key key = rekey_row_key(group->record.id, rekey->seq);
+    ks_drop(a, TABLE_PUSH, &key);
+    close_history_row(a, rekey);
+    ks_operations_told(a, group);
+}
+
+void apply_push_abandon(struct ks_apply *a, struct ks_group *group)
+{
+    end_push(a, group, &(struct tally){0}, 0);
+}
+
+/* ---- Acknowledgements ---- */
+
+static void remember_seq(uint32_t recent[MEMBER_SEQ_SHOWN], uint32_t seq)
+{
+    memmove(&recent[1], &recent[0], (MEMBER_SEQ_SHOWN - 1) * sizeof(recent[0]));
+    recent[0] = seq;
+}
+
+/* Returns true if the member is to be removed. One that has never acknowledged a rekey stays, because it may not
+ * support that (RFC 8263 6). So does one that misses a multicast, which can be lost for a whole region. */
+static bool count_response(struct tally *tally, struct ks_member *member, bool silent)
+{
+    struct member_record *r = &member->record;
+    r->rekeys_sent++;
+    remember_seq(r->sent_seq, tally->seq);
+    /* GSA_REKEY is never acknowledged. */
+    if (r->protocol.gikev2 ? tally->multicast : tally->ack == KEK_ACK_NONE)
+        return false;
+    if (!silent) {
+        r->acks++;
+        r->missed_in_row = 0;
+        ks_member_release(member);
+        remember_seq(r->acked_seq, tally->seq);
+        tally->acked++;
+        return false;
+    }
+    r->missed++;
+    tally->silent++;
+    if (tally->multicast || tally->cut_short)
+        return false;
+    if (r->missed_in_row < UINT8_MAX)
+        r->missed_in_row++;
+    return r->missed_in_row >= REKEY_LOST_AFTER && r->acks > 0;
+}
+
+static void remove_member(struct ks_apply *a, struct ks_group *group, struct ks_member *member,
+                          const struct row_key *key)
+{
+    map_remove(&group->members, row_key_bytes(key));
+    member_index_remove(group, member);
+    ks_member_left(a, group, member);
+    ks_drop(a, TABLE_MEMBER, key);
+    if (a->removed != NULL)
+        a->removed(a->context, group, member);
+    a->result->removed++;
+    ks_member_free(member);
+}
+
+/* For a member without the current KEK: true if no KEK deletion notice can reach it any more. */
+static bool is_unreachable(const struct ks_group *group, const struct ks_member *member)
+{
+    const struct keys_record *keys = &group->keys;
+    return keys->farewell_count == 0 ||
+           member->record.seq_base >= keys->farewells[keys->farewell_count - 1].seq;
+}
+
+/* False if the rekey was not for this member, or PUSH_TALLY has counted it. */
+static bool awaits_count(const struct ks_apply *a, const struct tally *tally, const struct ks_member *member)
+{
+    return member->record.seq_base < tally->seq &&
+           (a->state->level < LARGE_GROUP_LEVEL || member->record.sent_seq[0] != tally->seq);
+}
+
+static void count_member(struct ks_apply *a, struct ks_group *group, struct tally *tally,
+                         struct ks_member *member, const struct row_key *key, bool silent)
+{
+    bool holds_kek = timeline_holds_kek(group, &member->record);
+    if (holds_kek ? count_response(tally, member, silent) : is_unreachable(group, member))
+        remove_member(a, group, member, key);
+    else if (holds_kek)
+        ks_put_member(a, group, member);
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+    const struct row_key *x = a, *y = b;
+    int order = memcmp(x->data, y->data, MIN(x->len, y->len));
+    return order != 0 ? order : (int)x->len - (int)y->len;
+}
+
+static err_t count_remaining_members(struct ks_apply *a, struct ks_group *group, struct tally *tally,
+                                     const struct cmd_push_done *c)
+{
+    struct row_key *silent = NULL;
+    if (c->silent_count > 0) {
+        silent = calloc(c->silent_count, sizeof(*silent));
+        if (silent == NULL)
+            return E_NO_MEMORY;
+        for (size_t i = 0; i < c->silent_count; i++)
+            silent[i] = member_row_key(c->group_id, &c->silent[i]);
+        qsort(silent, c->silent_count, sizeof(*silent), compare_keys);
+    }
+    struct ks_member *member;
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
+        if (!awaits_count(a, tally, member))
+            continue;
+        struct row_key key = member_row_key(group->record.id, &member->record.identity);
+        bool is_silent =
+            silent != NULL && bsearch(&key, silent, c->silent_count, sizeof(*silent), compare_keys) != NULL;
+        count_member(a, group, tally, member, &key, is_silent);
+    }
+    free(silent);
+    return E_OK;
+}
+
+static struct tally tally_so_far(const struct ks_apply *a, const struct ks_group *group)
+{
+    const struct group_config *config = &group->record.config;
+    const struct kek_record *kek = ks_push_kek(group);
+    uint64_t last_copy_ms =
+        group->rekey.created_ms + 1000 * (uint64_t)config->retransmit_s * config->retransmit_count;
+    return (struct tally){.ack = kek->ack,
+                          .multicast = kek->group.addr.family != 0,
+                          .cut_short = group->has_keys && a->now_ms < last_copy_ms,
+                          .seq = group->rekey.seq,
+                          .acked = group->rekey.acked,
+                          .silent = group->rekey.silent};
+}
+
+err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c)
+{
+    struct ks_group *group = apply_find_group(a, c->group_id);
+    if (group == NULL)
+        return E_UNKNOWN_GROUP;
+    if (!group->pushing || c->seq != group->rekey.seq)
+        return E_STALE;
+    struct tally tally = tally_so_far(a, group);
+    for (struct reader r = reader_over(c->entries); r.err == E_OK && reader_left(&r) > 0;) {
+        struct identity identity;
+        identity_decode(&r, &identity);
+        bool silent = read_u8(&r) != 0;
+        struct row_key key = member_row_key(c->group_id, &identity);
+        struct ks_member *member = map_find(&group->members, row_key_bytes(&key));
+        if (member != NULL && awaits_count(a, &tally, member))
+            count_member(a, group, &tally, member, &key, silent);
+    }
+    group->rekey.acked = tally.acked;
+    group->rekey.silent = tally.silent;
+    ks_put_rekey(a, &group->rekey);
+    return E_OK;
+}
+
+/* Members count the activation delay from receipt, so the last one switches later by the push's duration. */
+static void postpone_adoption(struct ks_group *group, uint64_t duration_ms)
+{
+    const struct group_record *r = &group->record;
+    for (size_t i = 0; i < group->keys.turn_count; i++)
+        if (r->teks[i].generation == r->generation)
+            group->keys.turns[i].all_ms += duration_ms;
+}
+
+err_t ks_apply_push_done(struct ks_apply *a, const struct cmd_push_done *c)
+{
+    struct ks_group *group = apply_find_group(a, c->group_id);
+    if (group == NULL)
+        return E_UNKNOWN_GROUP;
+    if (!group->pushing || c->seq != group->rekey.seq)
+        return E_STALE;
+    struct tally tally = tally_so_far(a, group);
+    err_t err = count_remaining_members(a, group, &tally, c);
+    if (err != E_OK)
+        return err;
+    uint64_t duration_ms = tek_limit_push_duration_ms(group, c->retransmits != 0, a->now_ms);
+    end_push(a, group, &tally, c->retransmits);
+    if (c->measured_kbps != 0 && a->state->level >= DELIVERY_LEVEL)
+        group->record.delivery_kbps = MAX(c->measured_kbps, KEYS_MIN_KBPS);
+    if (group->has_keys) {
+        postpone_adoption(group, duration_ms);
+        ks_put_group(a, group);
+    }
+    return E_OK;
+}

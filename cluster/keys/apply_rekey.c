@@ -1,0 +1,215 @@
+/* apply_rekey.c - KEYS_MADE, the command that commits a rekey or a group reset from cluster level 2 on. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/keys/apply.h"
+#include "cluster/keys/sender_ids.h"
+#include "cluster/keys/tek_delete.h"
+#include "cluster/keys/tek_follow.h"
+#include "cluster/keys/tek_limit.h"
+#include "cluster/keys/timing.h"
+
+/* True if no message carries the new KEK, so members must register for it. */
+static bool needs_registration(const struct cmd_rekey *c)
+{
+    return c->kind == REKEY_INITIAL || c->kind == REKEY_BEGIN;
+}
+
+/* ---- Validation ---- */
+
+static bool is_well_formed(const struct ks_group *group, const struct cmd_keys_made *c)
+{
+    const struct cmd_rekey *r = &c->rekey;
+    /* A group reset can leave its TEK to a later rekey, and a following group keeps its TEKs. */
+    bool has_content = needs_registration(r)
+                           ? r->has_kek && (r->has_tek || c->begins || tek_follow_is_on(group))
+                           : r->has_kek || r->has_tek || c->delete_count > 0;
+    return has_content && (r->push.len == 0) == (r->kind == REKEY_INITIAL) &&
+           c->begins == (r->kind == REKEY_BEGIN) && (!c->begins || r->push.len <= FAREWELL_LEN_MAX) &&
+           (!r->has_tek || r->tek.generation == r->generation) &&
+           (!r->has_kek || r->kek.generation == r->generation);
+}
+
+/* All live TEKs must use one sender ID length, and a rekey can carry a TEK only for IDs that members have. */
+static bool sender_ids_match(const struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)
+{
+    const struct group_record *r = &group->record;
+    uint16_t bits = c->rekey.tek.sid_bits;
+    if (!c->rekey.has_tek || bits == 0)
+        return true;
+    for (const struct tek_record *tek = r->teks; tek < r->teks + r->tek_count; tek++)
+        if (tek->sid_bits != 0 && tek->sid_bits != bits && tek_end_ms(tek) > now_ms &&
+            !tek_delete_is_listed(c->deletes, c->delete_count, tek->spi))
+            return false;
+    return needs_registration(&c->rekey) || (group->keys.sids.bits == bits && !sender_ids_are_lost(group));
+}
+
+static err_t validate(const struct ks_apply *a, const struct ks_group *group, const struct cmd_keys_made *c)
+{
+    const struct group_record *r = &group->record;
+    const struct cmd_rekey *rekey = &c->rekey;
+    if (rekey->epoch != a->state->cluster.coop_epoch || rekey->policy_version != r->policy_version ||
+        rekey->generation != r->generation + 1 || c->answers > group->keys.asked ||
+        (group->pushing && !needs_registration(rekey)))
+        return E_STALE;
+    if (r->seq == UINT32_MAX || r->generation == UINT32_MAX)
+        return E_LIMIT;
+    if (rekey->seq != r->seq + (r->has_kek ? 1 : 0))
+        return E_STALE;
+    if (!is_well_formed(group, c) || !sender_ids_match(group, c, a->now_ms))
+        return E_RANGE;
+    if (!apply_follow_allows(group, rekey))
+        return E_FOLLOWS;
+    if (rekey->kind != REKEY_INITIAL && (!r->has_kek || memcmp(rekey->kek_spi, r->kek.spi, KEK_SPI_LEN) != 0))
+        return E_STALE;
+    if (rekey->has_kek && rekey->kek.signing_version != a->state->signing.version)
+        return E_STALE;
+    if (rekey->has_tek &&
+        (timeline_record(r, rekey->tek.spi) != NULL || !apply_runway_allows(r, &rekey->tek)))
+        return E_EXISTS;
+    return E_OK;
+}
+
+/* ---- TEKs ---- */
+
+/* Sets the activation of the TEK that was just added, and marks the older TEKs that must not wait to expire. */
+static void schedule_new_tek(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)
+{
+    const struct group_record *r = &group->record;
+    struct key_turn *turns = group->keys.turns;
+    size_t newest = r->tek_count - 1;
+    bool overflows = !tek_limit_fits(group, timeline_at(group, now_ms).useful_count);
+    turns[newest] = (struct key_turn){.spi = c->rekey.tek.spi,
+                                      .use_ms = c->use_ms,
+                                      .all_ms = c->use_ms + KEYS_LATE_MS,
+                                      .crowds = overflows};
+    if (tek_follow_is_on(group))
+        return; /* The upstream servers decide which TEKs are deleted. */
+    /* If a registration carries only one TEK, no other may stay in use. */
+    bool delete_all = c->replaces || !tek_limit_fits(group, 2);
+    for (size_t i = 0; i < newest; i++) {
+        /* Members infer the order of TEKs from their expiry. Those that received a TEK late, after an
+         * overflow, also expire it late. */
+        bool may_outlive = tek_end_ms(&r->teks[i]) >= tek_end_ms(&c->rekey.tek) || turns[i].crowds;
+        turns[i].leaves |= delete_all || may_outlive;
+    }
+}
+
+static void update_teks(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)
+{
+    struct group_record *r = &group->record;
+    const struct cmd_rekey *rekey = &c->rekey;
+    for (size_t i = 0; i < c->delete_count; i++) {
+        apply_delete_tek(r, c->deletes[i]);
+        apply_follow_forget(group, c->deletes[i]);
+    }
+    if (rekey->has_tek) {
+        apply_runway_consume(r, &rekey->tek);
+        apply_add_tek(r, &rekey->tek, now_ms);
+        if (rekey->tek.sid_bits == r->config.sid_bits) /* A bridge key does not complete a policy change. */
+            r->told_version = rekey->policy_version;
+    }
+    apply_align_turns(group);
+    if (rekey->has_tek)
+        schedule_new_tek(group, c, now_ms);
+    apply_follow_retire_local(group);
+    sender_ids_reclaim(group, now_ms);
+}
+
+/* ---- Group resets. A struct farewell is a KEK deletion notice. Until cut_ms, its "call" message deletes the
+ * KEK; afterwards its "cut" message deletes all TEKs too. ---- */
+
+static void drop_oldest_notice(struct keys_record *keys)
+{
+    memmove(&keys->farewells[0], &keys->farewells[1], (FAREWELL_MAX - 1) * sizeof(keys->farewells[0]));
+    keys->farewells[--keys->farewell_count] = (struct farewell){0};
+}
+
+static void add_notice(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)
+{
+    struct keys_record *keys = &group->keys;
+    /* An immediate reset also deletes the TEKs of members that have yet to answer an earlier one. */
+    for (size_t i = 0; i < keys->farewell_count && c->use_ms <= now_ms; i++)
+        if (keys->farewells[i].cut_ms > now_ms)
+            keys->farewells[i].cut_ms = now_ms;
+    if (keys->farewell_count == FAREWELL_MAX)
+        drop_oldest_notice(keys);
+    struct farewell *notice = &keys->farewells[keys->farewell_count++];
+    const struct kek_record *kek = &group->record.kek;
+    *notice = (struct farewell){.seq = c->rekey.seq,
+                                .group = kek->group,
+                                .cut_ms = c->use_ms,
+                                .until_ms = kek_end_ms(kek),
+                                .call_len = (uint16_t)c->rekey.push.len,
+                                .cut_len = (uint16_t)c->cut.len};
+    memcpy(notice->kek_spi, kek->spi, KEK_SPI_LEN);
+    memcpy(notice->call, c->rekey.push.data, c->rekey.push.len);
+    memcpy(notice->cut, c->cut.data, c->cut.len);
+}
+
+/* From here on, earlier registrations, TEKs and sender IDs belong to the previous KEK. */
+static void start_reset(struct ks_apply *a, struct ks_group *group, const struct cmd_keys_made *c)
+{
+    struct keys_record *keys = &group->keys;
+    if (group->pushing)
+        apply_push_abandon(a, group);
+    if (c->begins)
+        add_notice(group, c, a->now_ms);
+    keys->begun_seq = c->rekey.seq;
+    keys->begun_generation = c->rekey.generation;
+    keys->begun_ms = c->use_ms;
+    keys->sids.begun = keys->sids.next;
+}
+
+/* If a registration carries only one TEK, members register for the KEK alone, and a rekey brings the new TEK. */
+static void request_reset_tek(struct ks_group *group)
+{
+    struct keys_record *keys = &group->keys;
+    keys->farewells[keys->farewell_count - 1].cut_ms += timing_activation_ms(group);
+    keys->wish[WISH_REPLACE] = ++keys->asked;
+    if (keys->sids.bits == 0)
+        keys->sids.bits = group->record.config.sid_bits;
+}
+
+err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
+{
+    const struct cmd_rekey *rekey = &c->rekey;
+    struct ks_group *group = apply_find_group(a, rekey->group_id);
+    if (group == NULL)
+        return E_UNKNOWN_GROUP;
+    err_t err = validate(a, group, c);
+    if (err != E_OK)
+        return err;
+    bool pushes = !needs_registration(rekey);
+    uint8_t *message = pushes ? malloc(rekey->push.len) : NULL;
+    if (pushes && message == NULL)
+        return E_NO_MEMORY;
+    if (pushes)
+        memcpy(message, rekey->push.data, rekey->push.len);
+    struct group_record *r = &group->record;
+    struct keys_record *keys = &group->keys;
+    bool first_keys = !r->has_kek;
+    if (r->delivery_kbps == 0) /* The group was restored from a revision that predates level 3. */
+        apply_default_rate(a, group);
+    if (!pushes)
+        start_reset(a, group, c);
+    r->generation = rekey->generation;
+    r->seq = rekey->seq;
+    update_teks(group, c, a->now_ms);
+    if (rekey->has_kek)
+        apply_set_kek(a, r, &rekey->kek);
+    keys->made = c->answers;
+    if (c->begins && !rekey->has_tek && !tek_follow_is_on(group))
+        request_reset_tek(group);
+    while (keys->farewell_count > 0 && keys->farewells[0].until_ms <= a->now_ms)
+        drop_oldest_notice(keys); /* Its KEK has expired. */
+    if (pushes)
+        apply_push_start(a, group, rekey, message);
+    else if (!first_keys)
+        apply_push_skip(a, group, rekey);
+    ks_put_group(a, group);
+    ks_operations_made(a, group, c->use_ms);
+    if (!pushes)
+        ks_operations_told(a, group);
+    return E_OK;
+}

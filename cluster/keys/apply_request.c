@@ -1,0 +1,55 @@
+/* apply_request.c - requests for new keys. Each gets the next number, and one rekey serves all that are open. */
+#include "cluster/keys/apply.h"
+#include "cluster/keys/tek_follow.h"
+
+static void add_request(struct ks_apply *a, struct ks_group *group, enum key_wish request)
+{
+    group->keys.wish[request] = ++group->keys.asked;
+    ks_put_group(a, group);
+}
+
+void apply_request_replace(struct ks_apply *a, struct ks_group *group)
+{
+    if (!timeline_has_request(group, WISH_REPLACE))
+        add_request(a, group, WISH_REPLACE);
+}
+
+void apply_request_reset(struct ks_apply *a, struct ks_group *group)
+{
+    if (group->has_keys && group->record.has_kek)
+        add_request(a, group, WISH_BEGIN);
+}
+
+/* True if no member holds a KEK, because all are rekeyed in band. */
+static bool evicts_in_band(const struct ks_group *group)
+{
+    const struct group_record *r = &group->record;
+    return r->config.protocol == GROUP_PROTOCOL_GIKEV2 && r->config.rekey_group.addr.family == 0 &&
+           r->has_kek && r->kek.group.addr.family == 0 && group->upstream.term == 0;
+}
+
+void apply_request_eviction(struct ks_apply *a, struct ks_group *group)
+{
+    if (evicts_in_band(group))
+        add_request(a, group, WISH_REPLACE);
+    else
+        apply_request_reset(a, group);
+}
+
+err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c)
+{
+    struct ks_group *group = apply_find_group(a, c->group_id);
+    if (group == NULL)
+        return E_UNKNOWN_GROUP;
+    const struct operation *operation = ks_state_operation(a->state, c->operation);
+    if (operation != NULL && operation->group_id != 0)
+        return E_OK; /* The proposer lost its leader and repeated the command. */
+    if (!group->record.has_kek || group->keys.asked == UINT32_MAX)
+        return E_STATE;
+    if (tek_follow_is_on(group) && c->wish != WISH_BEGIN)
+        return E_FOLLOWS;
+    if (c->seen_seq != 0 && c->seen_seq != group->record.seq)
+        return E_STALE;
+    add_request(a, group, c->wish);
+    return ks_operation_wish(a, c->operation, group, c->wish);
+}

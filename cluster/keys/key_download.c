@@ -1,0 +1,151 @@
+#include "cluster/keys/key_download.h"
+
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/keys/compat/level1.h"
+#include "cluster/keys/key_material.h"
+#include "cluster/keys/rekey_terms.h"
+#include "cluster/keys/tek_limit.h"
+#include "cluster/keys/tek_runway.h"
+#include "cluster/keys/timing.h"
+#include "proto/wire/vendor_id.h"
+
+/* Copies of the TEKs to deliver, in order of activation. Their lifetimes may be shortened. */
+struct selection {
+    struct tek_record teks[GROUP_TEK_MAX + RUNWAY_MAX];
+    size_t count;
+};
+
+/* At level 1, another member may use the new member's sender ID with a TEK of an older epoch (RFC 6054 4). */
+static bool has_current_sender_ids(const struct ks_group *group, const struct tek_record *tek)
+{
+    return group->has_keys || tek->sid_bits == 0 || tek->sid_epoch == group->record.sid_epoch;
+}
+
+static void select_teks(const struct timeline *t, enum ks_contact contact, struct selection *out)
+{
+    out->count = 0;
+    for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++)
+        if (tek->state != TEK_EXPIRED && !tek->obsolete && has_current_sender_ids(t->group, tek->record))
+            out->teks[out->count++] = *tek->record;
+    struct tek_record runway[RUNWAY_MAX];
+    size_t count = tek_runway_list(&t->group->record, contact, runway);
+    for (const struct tek_record *tek = runway; tek < runway + count; tek++)
+        if (tek->created_ms <= t->now_ms && tek_end_ms(tek) > t->now_ms &&
+            has_current_sender_ids(t->group, tek))
+            out->teks[out->count++] = *tek;
+}
+
+/* If the TEKs overflow the message, omits the newest if a rekey will bring it (tek_limit.h), then the oldest. */
+static void fit_message(const struct timeline *t, uint8_t peer_level, bool deferred, struct selection *s)
+{
+    const struct group_config *config = &t->group->record.config;
+    size_t max = policy_teks_room(config->selectors, config->selector_count, peer_level);
+    if (s->count > max && (deferred || tek_limit_omits_newest(t->group, peer_level, t->now_ms)))
+        s->count--;
+    if (s->count > max) {
+        memmove(&s->teks[0], &s->teks[s->count - max], max * sizeof(s->teks[0]));
+        s->count = max;
+    }
+    if (!deferred || peer_level == PEER_FOREIGN || tek_limit_fits(t->group, 2))
+        return;
+    /* An older agent's only TEK must expire when its successor is activated. Routers switch on its deletion. */
+    struct tek_record *last = &s->teks[s->count - 1];
+    uint64_t activate_ms = t->teks[t->count - 1].activate_ms;
+    if (activate_ms < tek_end_ms(last))
+        last->lifetime_s -= (uint32_t)((tek_end_ms(last) - activate_ms) / 1000);
+}
+
+/* A registering member infers the order of TEKs from their expiry, so each is announced to expire at least a
+ * second before its successor. A TEK that is shortened for this will have been deleted by then. */
+static void order_expiries(struct selection *s)
+{
+    for (size_t i = s->count; i-- > 1;) {
+        struct tek_record *tek = &s->teks[i - 1];
+        uint64_t excess_s = timing_until_s(tek_end_ms(tek) + 1000, tek_end_ms(&s->teks[i]));
+        tek->lifetime_s -= (uint32_t)MIN(excess_s, tek->lifetime_s);
+    }
+}
+
+/* The delay applies to the last TEK. A member that receives only one sends with it at once. */
+static uint64_t activation_delay_s(const struct timeline *t, const struct selection *s,
+                                   enum ks_contact contact)
+{
+    const struct group_config *config = &t->group->record.config;
+    uint64_t previous_expire_ms = s->count > 1 ? tek_end_ms(&s->teks[s->count - 2]) : 0;
+    if (!t->group->has_keys)
+        return level1_activation_s(config, previous_expire_ms, t->now_ms, contact != CONTACT_WHOLE);
+    uint64_t activate_ms = timeline_activate_ms(t, s->teks[s->count - 1].spi);
+    if (activate_ms == 0 && s->count > 1) /* It comes from the runway. */
+        activate_ms = timing_switch_ms(config, previous_expire_ms);
+    return timing_until_s(activate_ms, t->now_ms);
+}
+
+static void fill_sender_ids(const struct ks_group *group, const struct ks_member *member,
+                            struct group_policy *out)
+{
+    const struct group_record *r = &group->record;
+    out->sid_bits = group->has_keys ? group->keys.sids.bits : r->teks[r->tek_count - 1].sid_bits;
+    if (member == NULL || out->sid_bits == 0)
+        return;
+    out->sid_count = member->record.sid_count;
+    for (uint16_t i = 0; i < member->record.sid_count; i++)
+        out->sids[i] = member->record.first_sid + i;
+}
+
+/* After a change to AES-CBC, members still send with the last AES-GCM key until its successor is activated. */
+static bool needs_sender_ids(const struct timeline *t)
+{
+    return t->group->record.config.sid_bits != 0 || t->teks[t->count - 1].record->sid_bits != 0 ||
+           (t->sending != NULL && t->sending->sid_bits != 0);
+}
+
+err_t key_download_build(const struct ks_state *state, const struct ks_group *group,
+                         const struct wrap_key *wrap, const struct ks_member *member, uint8_t peer_level,
+                         enum ks_contact contact, uint64_t now_ms, struct group_policy *out)
+{
+    const struct group_record *r = &group->record;
+    const struct timeline t = timeline_at(group, now_ms);
+    *out = (struct group_policy){.form = peer_level >= PEER_ENTRIES ? POLICY_FORM_LIST
+                                                                    : group_config_form(&r->config),
+                                 .mode = r->config.mode};
+    if (!r->has_kek || t.count == 0)
+        return E_STATE;
+    if (contact == CONTACT_MINORITY && needs_sender_ids(&t))
+        return E_NO_QUORUM; /* An uncommitted sender ID could be assigned twice, which would repeat nonces. */
+    /* The member then registers as of before the current rekey, and needs the KEK that protects it. */
+    bool deferred = contact != CONTACT_MINORITY && tek_limit_defers_to_push(group, peer_level, now_ms);
+    const struct kek_record *kek = deferred ? ks_push_kek(group) : &r->kek;
+    struct selection selection;
+    select_teks(&t, contact, &selection);
+    fit_message(&t, peer_level, deferred, &selection);
+    if (group->has_keys)
+        order_expiries(&selection);
+    out->time = rekey_terms_time(r, now_ms);
+    /* Without a quorum the KEK cannot be renewed, but the TEKs alone keep traffic flowing. */
+    out->has_kek = kek_end_ms(kek) > now_ms;
+    if (selection.count == 0 || (!out->has_kek && contact != CONTACT_MINORITY))
+        return E_EXPIRED;
+    out->rekey_src = (struct endpoint){rekey_terms_source(state, &r->config), GDOI_PORT};
+    out->rekey_dst = rekey_terms_destination(&r->config, &kek->group);
+    rekey_terms_set_delays(group, activation_delay_s(&t, &selection, contact), out);
+    rekey_terms_set_acl(&r->config, out);
+    err_t err = out->has_kek ? key_material_open_kek(state, group, kek, wrap, now_ms, &out->kek) : E_OK;
+    if (deferred)
+        out->kek.gsa.next_message_id--;
+    for (size_t i = 0; i < selection.count && err == E_OK; i++)
+        err = key_material_open_tek(state, group, &selection.teks[i], wrap, now_ms,
+                                    &out->teks[out->tek_count++]);
+    fill_sender_ids(group, member, out);
+    if (err != E_OK)
+        group_policy_close(out);
+    return err;
+}
+
+err_t key_download_standard(const struct ks_state *state, const struct ks_group *group,
+                            const struct wrap_key *wrap, const struct ks_member *member, uint64_t now_ms,
+                            struct group_policy *out)
+{
+    return key_download_build(state, group, wrap, member, PEER_FIRST, CONTACT_WHOLE, now_ms, out);
+}

@@ -1,0 +1,80 @@
+#include "cluster/keys/member_index.h"
+
+#include <string.h>
+
+#include "proto/wire/vendor_id.h"
+
+uint8_t member_index_level(const struct ks_member *member)
+{
+    const struct member_record *r = &member->record;
+    if (r->proof != PROOF_UNKNOWN)
+        return r->peer_level;
+    return member->told != NULL ? member->told->build.level : PEER_FOREIGN; /* registered below level 2 */
+}
+
+static size_t bucket_of(const struct ks_group *group, enum member_proof proof, uint64_t mark,
+                        const struct addr *addr)
+{
+    struct bytes key = proof == PROOF_CERT ? (struct bytes){(const uint8_t *)&mark, sizeof(mark)}
+                                           : (struct bytes){addr->bytes, addr_len(addr)};
+    return map_hash(group->members.seed, key) % CREDENTIAL_BUCKETS;
+}
+
+static bool sorts_before(const struct ks_member *a, const struct ks_member *b)
+{
+    int order = memcmp(a->key, b->key, a->key_len < b->key_len ? a->key_len : b->key_len);
+    return order != 0 ? order < 0 : a->key_len < b->key_len;
+}
+
+const struct ks_member *member_index_find(const struct ks_group *group, enum member_proof proof,
+                                          uint64_t mark, const struct addr *addr)
+{
+    const struct ks_member *member = LIST_FIRST(&group->by_credential[bucket_of(group, proof, mark, addr)]);
+    const struct ks_member *found = NULL;
+    for (; member != NULL; member = LIST_NEXT(member, bucket)) {
+        const struct member_record *r = &member->record;
+        bool same = proof == PROOF_CERT ? r->proof == PROOF_CERT && r->proof_mark == mark
+                                        : r->proof != PROOF_CERT && addr_equal(&r->endpoint.addr, addr);
+        if (same && (found == NULL || sorts_before(member, found)))
+            found = member;
+    }
+    return found;
+}
+
+const struct ks_member *member_index_next_at(const struct ks_group *group, const struct addr *addr,
+                                             const struct ks_member *previous)
+{
+    const struct ks_member *member =
+        previous != NULL ? LIST_NEXT(previous, bucket)
+                         : LIST_FIRST(&group->by_credential[bucket_of(group, PROOF_PSK, 0, addr)]);
+    while (member != NULL &&
+           (member->record.proof == PROOF_CERT || !addr_equal(&member->record.endpoint.addr, addr)))
+        member = LIST_NEXT(member, bucket);
+    return member;
+}
+
+/* sign is 1 or -1. */
+static void update_totals(struct ks_group *group, const struct ks_member *member, int sign)
+{
+    const struct member_record *r = &member->record;
+    if (member_index_level(member) < PEER_ENTRIES)
+        group->limited_members += (size_t)sign;
+    if (r->identity.type != ID_IPV4_ADDR && r->identity.type != ID_IPV6_ADDR && r->proof != PROOF_CERT)
+        group->named += (size_t)sign;
+    group->ids_held += (uint32_t)sign * r->sid_count;
+    group->member_sum += (uint64_t)sign * (member->checksum + member->told_checksum);
+}
+
+void member_index_add(struct ks_group *group, struct ks_member *member)
+{
+    const struct member_record *r = &member->record;
+    size_t at = bucket_of(group, r->proof, r->proof_mark, &r->endpoint.addr);
+    LIST_INSERT_HEAD(&group->by_credential[at], member, bucket);
+    update_totals(group, member, 1);
+}
+
+void member_index_remove(struct ks_group *group, struct ks_member *member)
+{
+    LIST_REMOVE(member, bucket);
+    update_totals(group, member, -1);
+}

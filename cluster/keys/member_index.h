@@ -1,0 +1,20 @@
+/* member_index.h - the totals and the credential index that a group derives from its members. */
+#ifndef CLUSTER_KEYS_MEMBER_INDEX_H
+#define CLUSTER_KEYS_MEMBER_INDEX_H
+
+#include "cluster/state/ks_state.h"
+
+/* A member must be removed before its level, credential or sender IDs change, and added again afterwards. */
+void member_index_add(struct ks_group *group, struct ks_member *member);
+void member_index_remove(struct ks_group *group, struct ks_member *member);
+/* Returns the member's enum peer_level, or a higher value for a newer build. */
+uint8_t member_index_level(const struct ks_member *member);
+/* Returns the member with that certificate (PROOF_CERT), or else the one at that address that has no
+ * certificate. Of several, it returns the one with the lowest row key. NULL if there is none. */
+const struct ks_member *member_index_find(const struct ks_group *group, enum member_proof proof,
+                                          uint64_t mark, const struct addr *addr);
+/* Iterates, in no order, over the members at that address that have no certificate. previous starts as NULL. */
+const struct ks_member *member_index_next_at(const struct ks_group *group, const struct addr *addr,
+                                             const struct ks_member *previous);
+
+#endif

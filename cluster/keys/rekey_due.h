@@ -1,0 +1,35 @@
+/* rekey_due.h - the description of one rekey, which schedule.h decides and build.h carries out. */
+#ifndef CLUSTER_KEYS_REKEY_DUE_H
+#define CLUSTER_KEYS_REKEY_DUE_H
+
+#include "storage/record.h"
+
+enum new_tek {
+    NEW_TEK_NONE,
+    NEW_TEK_PROMPT,  /* It is activated as soon as all members can have it, and serves open requests. */
+    NEW_TEK_RENEWAL, /* It is activated shortly before its predecessor expires. */
+};
+
+/* What happens to the live TEKs, beyond the deletions that are due anyway (tek_delete.h). */
+enum old_teks {
+    OLD_TEKS_EXPIRE,
+    OLD_TEKS_DELETE_LATER, /* when all members have switched to the new TEK */
+    OLD_TEKS_DELETE_NOW,   /* even those in use, which interrupts traffic */
+    OLD_TEKS_FREE_SLOT,    /* Unused ones are deleted until another TEK fits. */
+};
+
+struct rekey_due {
+    uint32_t group_id;
+    enum rekey_kind kind; /* REKEY_BEGIN is a group reset, which never lets the old TEKs expire. */
+    enum new_tek new_tek;
+    enum old_teks old_teks;
+    bool new_kek;
+    bool bridge; /* The new TEK is a bridge key (sender_ids.h). */
+    /* Cluster level 1 uses these instead of the four fields above. */
+    struct {
+        bool sid_reset; /* Sender IDs start again from 0. */
+        bool split;     /* Some servers are unreachable, so the new TEK is activated late. */
+    } level1;
+};
+
+#endif

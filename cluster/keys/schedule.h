@@ -1,0 +1,38 @@
+/* schedule.h - which rekey a group needs next, and when. The answer depends only on committed state and the
+ * time, so a new primary continues where the last one stopped. Read timeline.h first.
+ *
+ * The first rule that is due wins:
+ *
+ *   1. No live KEK     A new KEK and TEK are committed without a rekey message, and members register for them.
+ *   2. No live TEK     A new TEK is distributed, unless an immediate group reset is about to bring one.
+ *   3. Excess TEKs     A longer ACL left fewer slots than there are live TEKs, so unused ones are deleted.
+ *   4. Group reset     An operator, an eviction or the sender IDs call for one. See schedule_reset.h.
+ *   5. Requested TEK   An operator, a new policy or signing key, or the sender IDs call for one. It waits for
+ *                      a TEK that is about to be activated, and for a free slot. A pending renewal, whose
+ *                      activation is further off, is overtaken and deleted instead.
+ *   6. Renewal         The newest TEK is renewed its lead time plus the delivery time before it expires
+ *                      (timing.h), and the KEK likewise. The TEK's renewal is dropped if a requested TEK will
+ *                      be active in time, and postponed while members register again after a group reset.
+ *   7. Deletion        A TEK that is marked delete_early has become unused.
+ *
+ * A group sends one rekey at a time. A group that follows external key servers uses schedule_follow.h. */
+#ifndef CLUSTER_KEYS_SCHEDULE_H
+#define CLUSTER_KEYS_SCHEDULE_H
+
+#include "cluster/keys/rekey_due.h"
+#include "cluster/keys/timeline.h"
+
+/* Lists at most max rekeys that can start now, and sets *next_ms to when to call again, or NEVER. */
+size_t schedule_rekeys(const struct ks_state *state, uint64_t now_ms, struct rekey_due *due, size_t max,
+                       uint64_t *next_ms);
+/* Applies the rules to one group of level 2 or higher, even while it is sending a rekey. If the result is at
+ * most now_ms, *due describes the rekey. Otherwise it is when to call again, or NEVER. */
+uint64_t schedule_group(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
+                        struct rekey_due *due);
+/* True if the next rekey is waiting and the current one may end, having sent its awaited retransmissions. */
+bool schedule_is_waiting(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);
+/* True if that rekey does not wait for the current one. An immediate group reset waits only for a rekey that
+ * carries a KEK, because members without that KEK could not read it. */
+bool schedule_preempts_push(const struct ks_group *group, const struct rekey_due *due);
+
+#endif

@@ -1,0 +1,71 @@
+#include "cluster/keys/schedule_reset.h"
+
+#include <sys/param.h>
+
+#include "cluster/keys/tek_delete.h"
+#include "cluster/keys/tek_limit.h"
+#include "cluster/keys/timing.h"
+
+uint64_t schedule_reset_after_previous_ms(const struct timeline *t)
+{
+    uint64_t end_ms = timeline_reset_end_ms(t->group);
+    return MAX(t->now_ms, MAX(t->reset_activate_ms, end_ms));
+}
+
+static uint64_t wait_for_notice_slot(const struct timeline *t)
+{
+    const struct keys_record *keys = &t->group->keys;
+    if (keys->farewell_count < FAREWELL_MAX)
+        return t->now_ms;
+    return keys->farewells[0].cut_ms + timing_activation_ms(t->group);
+}
+
+/* Another rule deletes them. No time is known for that, so this returns the next millisecond. */
+static uint64_t wait_for_exposed_teks(const struct timeline *t)
+{
+    return timeline_exposed_spi(t->group, t->now_ms) != 0 ? t->now_ms + 1 : t->now_ms;
+}
+
+/* A removed member can read traffic until the reset, so a reset may use one extra slot if messages allow it. */
+static bool has_tek_slot(const struct timeline *t)
+{
+    size_t slots = tek_limit_slots(t->group);
+    return t->live_count < (tek_limit_fits(t->group, slots + 1) ? slots + 1 : slots);
+}
+
+/* Replaces the reset by a deletion, or else returns when the next TEK is adopted and frees an older one. */
+static uint64_t wait_for_tek_slot(const struct timeline *t, struct rekey_due *due)
+{
+    *due =
+        (struct rekey_due){.group_id = due->group_id, .kind = REKEY_DELETE, .old_teks = OLD_TEKS_FREE_SLOT};
+    if (tek_delete_any(t, due))
+        return t->now_ms;
+    uint64_t next_ms = NEVER;
+    for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++)
+        if (tek->state != TEK_EXPIRED && tek->adopted_ms > t->now_ms)
+            next_ms = MIN(next_ms, tek->adopted_ms);
+    return next_ms;
+}
+
+uint64_t schedule_reset(const struct timeline *t, struct sid_status sids, struct rekey_due *due)
+{
+    due->kind = REKEY_BEGIN;
+    due->new_kek = true;
+    if (t->requested.reset_now) {
+        due->new_tek = NEW_TEK_PROMPT;
+        due->old_teks = OLD_TEKS_DELETE_NOW;
+        return t->now_ms;
+    }
+    if (sender_ids_block_reset(sids.state))
+        return NEVER; /* It waits for the bridge key. */
+    if (!t->requested.reset && sids.state != SID_LOW && sids.state != SID_MISSING)
+        return sids.low_ms;
+    /* If a registration can carry only one TEK, the new one follows in a rekey. */
+    due->new_tek = tek_limit_fits(t->group, 2) ? NEW_TEK_PROMPT : NEW_TEK_NONE;
+    due->bridge = sender_ids_need_bridge(t, sids.state);
+
+    uint64_t at_ms = schedule_reset_after_previous_ms(t);
+    at_ms = MAX(at_ms, wait_for_notice_slot(t));
+    at_ms = MAX(at_ms, wait_for_exposed_teks(t));
+    return at_ms > t->now_ms || has_tek_slot(t) ? at_ms : wait_for_tek_slot(t, due);
+}

@@ -1,0 +1,29 @@
+/* schedule_reset.h - when a group reset starts (rule 4 of schedule.h).
+ *
+ * A reset is due when one is requested, by an operator or an eviction, or when the sender IDs are SID_LOW or
+ * SID_MISSING. So that no member loses traffic, it then waits for each of the following:
+ *
+ *   Current rekey    Like any rekey, it waits until the one being sent has ended (schedule_rekeys).
+ *   Bridge key       With SID_LOST or SID_EXHAUSTED, members could not register. Rule 5 first replaces the
+ *                    counter-mode TEKs with one that needs no sender IDs.
+ *   Previous reset   Members are still registering again after the last one.
+ *   Notice slot      FAREWELL_MAX KEK deletion notices are kept. The oldest is dropped only after its
+ *                    final form, which deletes all TEKs, has had time to reach the members.
+ *   Exposed TEKs     The TEKs from before the last reset must be deleted, which frees their sender IDs.
+ *   TEK slot         Registrations must be able to carry the new TEK too. If a TEK is unused, a separate
+ *                    rekey deletes it first; otherwise the reset waits until one is.
+ *
+ * An immediate reset deletes all TEKs, and waits only for a rekey that carries a KEK (schedule_preempts_push).
+ * Repeated registrations make the IDs SID_LOW only 15 minutes after the last reset (sender_ids_retry_ms). */
+#ifndef CLUSTER_KEYS_SCHEDULE_RESET_H
+#define CLUSTER_KEYS_SCHEDULE_RESET_H
+
+#include "cluster/keys/rekey_due.h"
+#include "cluster/keys/sender_ids.h"
+
+/* Returns when the reset, or the deletion that frees its slot, is due, and completes *due. */
+uint64_t schedule_reset(const struct timeline *t, struct sid_status sids, struct rekey_due *due);
+/* Returns now, or the end of the wait for the previous reset. */
+uint64_t schedule_reset_after_previous_ms(const struct timeline *t);
+
+#endif

@@ -1,0 +1,96 @@
+#include "cluster/keys/tek_delete.h"
+
+#include <sys/param.h>
+
+#include "cluster/keys/tek_follow.h"
+#include "cluster/keys/tek_limit.h"
+#include "cluster/keys/timing.h"
+
+/* Returns when all members send with a TEK that upstream members can read and that is not about to expire. */
+static uint64_t shared_tek_adopted_ms(const struct timeline *t)
+{
+    uint64_t first_ms = NEVER, soon_ms = t->now_ms + timing_activation_ms(t->group);
+    for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++)
+        if (tek->expire_ms > soon_ms && tek_follow_is_shared(t, tek))
+            first_ms = MIN(first_ms, tek->adopted_ms);
+    return first_ms;
+}
+
+uint64_t tek_delete_unused_ms(const struct timeline *t, const struct timeline_tek *tek)
+{
+    /* In a following group, the TEK that takes over from a marked one can be an older one. */
+    bool withdrawn = tek_follow_is_on(t->group) && tek->delete_early;
+    uint64_t replaced_ms = withdrawn ? shared_tek_adopted_ms(t) : tek->superseded_ms;
+    uint64_t reset_end_ms = timeline_reset_end_ms(t->group);
+    return MAX(replaced_ms, reset_end_ms);
+}
+
+/* True if members send with the TEK or are going to. A marked TEK that is still pending will never be used. */
+static bool is_needed(const struct timeline *t, const struct timeline_tek *tek)
+{
+    return tek_delete_unused_ms(t, tek) > t->now_ms || (tek->state == TEK_PENDING && !tek->delete_early);
+}
+
+bool tek_delete_yields_to_upstream(const struct timeline *t, const struct timeline_tek *tek)
+{
+    return tek->activate_ms > t->now_ms + timing_activation_ms(t->group) &&
+           tek_follow_find(t->group, tek->record->spi) == NULL;
+}
+
+/* If a TEK were activated after the new one, members would switch back to it. */
+static bool is_overtaken(const struct timeline *t, const struct timeline_tek *tek,
+                         const struct rekey_due *due, uint64_t activate_ms)
+{
+    if (due->new_tek == NEW_TEK_NONE)
+        return false;
+    return tek_follow_is_on(t->group) ? tek_delete_yields_to_upstream(t, tek)
+                                      : tek->activate_ms > activate_ms;
+}
+
+bool tek_delete_is_listed(const uint32_t *spis, size_t count, uint32_t spi)
+{
+    for (size_t i = 0; i < count; i++)
+        if (spis[i] == spi)
+            return true;
+    return false;
+}
+
+size_t tek_delete_list(const struct timeline *t, const struct rekey_due *due, uint64_t activate_ms,
+                       uint32_t out[GROUP_TEK_MAX])
+{
+    const struct timeline_tek *tek, *end = t->teks + t->count;
+    bool delete_all = due->old_teks == OLD_TEKS_DELETE_NOW;
+    size_t count = 0;
+    if (due->kind == REKEY_BEGIN && !delete_all)
+        return 0; /* Members that are registering again would miss deletions, so a slot was freed before. */
+    for (tek = t->teks; tek < end; tek++) {
+        if (tek->state == TEK_EXPIRED)
+            continue;
+        if (delete_all || (tek->delete_early && !is_needed(t, tek)) || is_overtaken(t, tek, due, activate_ms))
+            out[count++] = tek->record->spi;
+    }
+    size_t added = due->new_tek != NEW_TEK_NONE || due->old_teks == OLD_TEKS_FREE_SLOT ? 1 : 0;
+    for (tek = t->teks; tek < end && t->live_count - count + added > tek_limit_slots(t->group); tek++) {
+        uint32_t spi = tek->record->spi;
+        bool is_upstream = tek_follow_is_on(t->group) && tek_follow_find(t->group, spi) != NULL;
+        if (tek->state != TEK_EXPIRED && !is_needed(t, tek) && !is_upstream &&
+            !tek_delete_is_listed(out, count, spi))
+            out[count++] = spi;
+    }
+    return count;
+}
+
+bool tek_delete_any(const struct timeline *t, const struct rekey_due *due)
+{
+    uint32_t spis[GROUP_TEK_MAX];
+    return tek_delete_list(t, due, NEVER, spis) > 0;
+}
+
+uint64_t tek_delete_due_ms(const struct timeline *t)
+{
+    uint64_t first_ms = NEVER;
+    for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++)
+        if (tek->delete_early && tek->state != TEK_EXPIRED)
+            first_ms = MIN(first_ms, tek_delete_unused_ms(t, tek));
+    return first_ms;
+}

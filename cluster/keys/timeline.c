@@ -1,0 +1,133 @@
+#include "cluster/keys/timeline.h"
+
+#include <sys/param.h>
+
+static bool is_requested(const struct keys_record *keys, enum key_wish request)
+{
+    return keys->wish[request] > keys->made;
+}
+
+/* Apply keeps keys->turns in the order of record->teks (apply_align_turns). */
+static void read_records(struct timeline *t, const struct group_record *record,
+                         const struct keys_record *keys)
+{
+    for (size_t i = 0; i < t->count; i++) {
+        const struct tek_record *tek = &record->teks[i];
+        t->teks[i] = (struct timeline_tek){
+            .record = tek, .activate_ms = tek->created_ms, .adopted_ms = NEVER, .expire_ms = tek_end_ms(tek)};
+        if (keys == NULL)
+            continue;
+        t->teks[i].activate_ms = keys->turns[i].use_ms;
+        t->teks[i].adopted_ms = i < keys->turn_count ? keys->turns[i].all_ms : NEVER;
+        t->teks[i].delete_early = keys->turns[i].leaves;
+        t->teks[i].overflowed = keys->turns[i].crowds;
+        t->teks[i].exposed = tek->generation < keys->begun_generation;
+    }
+    if (keys == NULL)
+        return;
+    t->reset_activate_ms = keys->begun_ms;
+    t->requested.rekey = is_requested(keys, WISH_REKEY);
+    t->requested.replace = is_requested(keys, WISH_REPLACE);
+    t->requested.reset = is_requested(keys, WISH_BEGIN);
+    t->requested.reset_now = is_requested(keys, WISH_BEGIN_NOW);
+}
+
+static enum tek_state state_of(const struct timeline_tek *tek, bool newer_activated, uint64_t now_ms)
+{
+    if (tek->expire_ms <= now_ms)
+        return TEK_EXPIRED;
+    if (tek->activate_ms > now_ms)
+        return TEK_PENDING;
+    return newer_activated ? TEK_RETIRING : TEK_ACTIVE;
+}
+
+/* The state of a TEK depends on the newer ones, so this runs from the newest to the oldest. */
+static void derive_states(struct timeline *t)
+{
+    uint64_t newer_adopted_ms = NEVER;
+    bool newer_activated = false, sending_is_final = false;
+    for (size_t i = t->count; i-- > 0;) {
+        struct timeline_tek *tek = &t->teks[i];
+        tek->state = state_of(tek, newer_activated, t->now_ms);
+        tek->superseded_ms = newer_adopted_ms;
+        tek->obsolete = tek->superseded_ms <= t->now_ms && tek->expire_ms <= t->now_ms + KEYS_EXPIRING_MS;
+        newer_activated |= tek->activate_ms <= t->now_ms;
+        newer_adopted_ms = MIN(newer_adopted_ms, tek->adopted_ms);
+        if (tek->state == TEK_EXPIRED)
+            continue;
+        t->live_count++;
+        t->useful_count += !tek->obsolete;
+        if (t->newest == NULL)
+            t->newest = tek->record;
+        if (!sending_is_final)
+            t->sending = tek->record;
+        sending_is_final |= tek->state != TEK_PENDING;
+    }
+}
+
+struct timeline timeline_from_records(const struct group_record *record, const struct keys_record *keys,
+                                      uint64_t now_ms)
+{
+    struct timeline t = {.now_ms = now_ms,
+                         .count = record->tek_count,
+                         .policy_changed = record->told_version != record->policy_version};
+    read_records(&t, record, keys);
+    derive_states(&t);
+    return t;
+}
+
+struct timeline timeline_at(const struct ks_group *group, uint64_t now_ms)
+{
+    struct timeline t = timeline_from_records(&group->record, &group->keys, now_ms);
+    t.group = group;
+    return t;
+}
+
+const struct timeline_tek *timeline_find(const struct timeline *t, uint32_t spi)
+{
+    for (size_t i = 0; i < t->count; i++)
+        if (t->teks[i].record->spi == spi)
+            return &t->teks[i];
+    return NULL;
+}
+
+uint64_t timeline_activate_ms(const struct timeline *t, uint32_t spi)
+{
+    const struct timeline_tek *tek = timeline_find(t, spi);
+    return tek != NULL ? tek->activate_ms : 0;
+}
+
+uint32_t timeline_exposed_spi(const struct ks_group *group, uint64_t now_ms)
+{
+    struct timeline t = timeline_at(group, now_ms);
+    for (size_t i = t.count; i-- > 0;)
+        if (t.teks[i].exposed && t.teks[i].state != TEK_EXPIRED)
+            return t.teks[i].record->spi;
+    return 0;
+}
+
+const struct tek_record *timeline_record(const struct group_record *record, uint32_t spi)
+{
+    for (size_t i = 0; i < record->tek_count; i++)
+        if (record->teks[i].spi == spi)
+            return &record->teks[i];
+    return NULL;
+}
+
+bool timeline_has_request(const struct ks_group *group, enum key_wish request)
+{
+    return is_requested(&group->keys, request);
+}
+
+uint64_t timeline_reset_end_ms(const struct ks_group *group)
+{
+    uint64_t end_ms = 0;
+    for (size_t i = 0; i < group->keys.farewell_count; i++) /* the KEK deletion notices */
+        end_ms = MAX(end_ms, group->keys.farewells[i].cut_ms + KEYS_SETTLE_MS);
+    return end_ms;
+}
+
+bool timeline_holds_kek(const struct ks_group *group, const struct member_record *member)
+{
+    return !group->has_keys || member->seq_base >= group->keys.begun_seq;
+}

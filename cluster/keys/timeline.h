@@ -1,0 +1,108 @@
+/* timeline.h - the state of a group's keys at one moment. Start reading cluster/keys here.
+ *
+ * A member receives with every TEK that it holds and sends with one. To change keys without losing packets,
+ * a TEK is therefore distributed first, activated when every member can have it, and dropped only when no
+ * member sends with it (docs/design/decisions/0019-key-rollover.md):
+ *
+ *        distributed         activate_ms         a newer TEK is activated          expire_ms
+ *   ---------------> PENDING -----------> ACTIVE ------------------------> RETIRING --------> EXPIRED
+ *                       |                   |                                 |
+ *                       | overtaken by a    | immediate group reset           | superseded_ms, if it is marked
+ *                       | requested TEK     |                                 | delete_early or its slot is needed
+ *                       +-------------------+-----> deleted <-----------------+
+ *
+ * Members count the activation delay from receipt, so they do not all switch at activate_ms. The last one
+ * has switched at adopted_ms, and only then are the older TEKs superseded. Any TEK expires at expire_ms,
+ * whatever its state. Deleted TEKs leave the records at once, and expired ones when the next TEK is added.
+ *
+ * A group reset replaces the KEK without sending the new one under the old, which a removed member may hold:
+ *
+ *   KEK deletion notice      members register again and receive        new TEK active;        older TEKs
+ *   is sent             ---> a new KEK, the live TEKs and a new TEK --> notices to late   ---> are deleted
+ *                                                                      members delete all TEKs
+ *
+ * The module performs no I/O. Each file calls only those listed before it:
+ *
+ *   facts       timeline, timing, member_index, sender_ids, tek_limit, tek_follow, rekey_terms
+ *   keys        key_material, tek_runway
+ *   decisions   tek_delete, schedule*: which rekey is due, and when
+ *   messages    rekey_draft, build: rekeys; key_download: registrations; inband: G-IKEv2 updates
+ *   changes     apply*: committed commands
+ *
+ * compat/ holds the engine of cluster level 1, which those files call for a group without a keys_record. */
+#ifndef CLUSTER_KEYS_TIMELINE_H
+#define CLUSTER_KEYS_TIMELINE_H
+
+#include "cluster/state/ks_write.h"
+
+#define NEVER UINT64_MAX /* as a cluster time */
+
+enum {
+    KEYS_SETTLE_MS = 2000,   /* pause after an activation or a reset deadline, before the next step */
+    KEYS_LATE_MS = 10000,    /* how long after activate_ms a member that was registering may switch */
+    KEYS_EXPIRING_MS = 2000, /* A TEK with no more lifetime than this is not worth sending. */
+};
+
+enum tek_state {
+    TEK_PENDING,  /* Members receive with it, but do not send with it yet. */
+    TEK_ACTIVE,   /* the newest TEK that has been activated */
+    TEK_RETIRING, /* Members still receive with it. Late ones may send with it until superseded_ms. */
+    TEK_EXPIRED,
+};
+
+struct timeline_tek {
+    const struct tek_record *record;
+    enum tek_state state;
+    uint64_t activate_ms;   /* The first members send with it. */
+    uint64_t adopted_ms;    /* The last member has switched to it. */
+    uint64_t superseded_ms; /* All members have switched to a newer TEK; NEVER for the newest. */
+    uint64_t expire_ms;
+    bool delete_early; /* A rekey deletes it once it is unused, instead of letting it expire. */
+    bool overflowed;   /* A registration could not carry it together with the older TEKs (tek_limit.h). */
+    bool exposed;      /* It predates the last group reset, so a removed member may hold it. */
+    bool obsolete;     /* It is superseded and expiring or expired, so registrations omit it. */
+};
+
+/* Borrows from the records, and is valid until the next command is applied. Times are cluster time. */
+struct timeline {
+    const struct ks_group *group; /* NULL from timeline_from_records */
+    uint64_t now_ms;
+    struct timeline_tek teks[GROUP_TEK_MAX]; /* oldest first */
+    size_t count;
+    size_t live_count;                /* not expired */
+    size_t useful_count;              /* neither expired nor obsolete */
+    const struct tek_record *newest;  /* the newest live TEK, or NULL */
+    const struct tek_record *sending; /* the newest live TEK that is not pending, else the oldest live one */
+    uint64_t reset_activate_ms;       /* when the TEK of the last group reset is activated */
+    bool policy_changed;              /* The current policy has not been distributed yet. */
+    /* Committed requests that no rekey has served yet. */
+    struct {
+        bool rekey;     /* a new TEK */
+        bool replace;   /* a new TEK, after which the older ones are deleted */
+        bool reset;     /* a group reset */
+        bool reset_now; /* a group reset that deletes all TEKs immediately, interrupting traffic */
+    } requested;
+};
+
+/* Takes two passes over at most GROUP_TEK_MAX keys, so callers compute a timeline when they need one.
+ * Cluster level 1 records no activation times: its TEKs have an activate_ms of 0. */
+struct timeline timeline_at(const struct ks_group *group, uint64_t now_ms);
+/* The same for readers of the store. If keys is NULL, each TEK counts as activated at its creation. */
+struct timeline timeline_from_records(const struct group_record *record, const struct keys_record *keys,
+                                      uint64_t now_ms);
+const struct timeline_tek *timeline_find(const struct timeline *t, uint32_t spi); /* or NULL */
+/* Returns the activation time of that TEK, or 0 if the group does not have it. */
+uint64_t timeline_activate_ms(const struct timeline *t, uint32_t spi);
+/* Returns the newest live TEK that was distributed before the last group reset, or 0. */
+uint32_t timeline_exposed_spi(const struct ks_group *group, uint64_t now_ms);
+
+/* Returns the distributed TEK with that SPI, expired or not, or NULL. */
+const struct tek_record *timeline_record(const struct group_record *record, uint32_t spi);
+bool timeline_has_request(const struct ks_group *group, enum key_wish request);
+/* Returns the end of the period in which members register again after a group reset, or 0. Until then some
+ * hold only the previous KEK and cannot read rekeys. */
+uint64_t timeline_reset_end_ms(const struct ks_group *group);
+/* False if the member has not registered since the last group reset. */
+bool timeline_holds_kek(const struct ks_group *group, const struct member_record *member);
+
+#endif

@@ -1,0 +1,110 @@
+#include "cluster/keys/timing.h"
+
+#include <sys/param.h>
+
+enum {
+    TEK_LEAD_S = 90,
+    TEK_LEAD_S_MAX = 43200, /* The activation delay must fit in 16 bits. */
+    KEK_LEAD_S = 200,
+    LEAD_SLACK_S = 5,
+    SWITCH_MARGIN_S_MAX = 30,
+};
+
+uint32_t timing_delivery_kbps(const struct ks_group *group)
+{
+    const struct group_record *r = &group->record;
+    uint32_t max_kbps = r->config.max_rate_kbps;
+    bool adapts = r->kek.ack != KEK_ACK_NONE;
+    uint32_t kbps = adapts && r->delivery_kbps != 0 ? r->delivery_kbps : KEYS_DEFAULT_KBPS;
+    return max_kbps != 0 && (max_kbps < kbps || !adapts) ? max_kbps : kbps;
+}
+
+uint32_t timing_delivery_s(const struct ks_group *group)
+{
+    const struct group_record *r = &group->record;
+    bool multicast = r->kek.group.addr.family != 0 && endpoint_equal(&r->kek.group, &r->config.rekey_group);
+    if (multicast || r->delivery_kbps == 0)
+        return 0;
+    uint64_t bits = 8 * (uint64_t)group->members.count * group->rekey_len;
+    return (uint32_t)(2 * bits / timing_delivery_kbps(group) / 1000);
+}
+
+uint32_t timing_retransmit_s(const struct group_config *config)
+{
+    return config->retransmit_s * MIN(config->retransmit_count, KEYS_REPEATS_AWAITED) + 1;
+}
+
+uint32_t timing_activation_s(const struct ks_group *group)
+{
+    const struct group_config *config = &group->record.config;
+    uint32_t min_s = timing_retransmit_s(config) + timing_delivery_s(group);
+    return MAX(config->activation_s, min_s);
+}
+
+uint64_t timing_activation_ms(const struct ks_group *group)
+{
+    return 1000 * (uint64_t)timing_activation_s(group);
+}
+
+uint64_t timing_reset_window_ms(const struct ks_group *group, uint64_t now_ms)
+{
+    const struct tek_record *newest = timeline_at(group, now_ms).newest;
+    if (newest == NULL)
+        return 0;
+    uint64_t server_s = group->members.count / KEYS_RESET_PER_S;
+    /* A registration carries the ACL too, so on a slow link the bandwidth sets the pace. */
+    uint64_t link_s = 2 * (uint64_t)timing_delivery_s(group);
+    uint64_t window_ms = 1000 * (KEYS_RESET_S + MAX(server_s, link_s));
+    return MIN(window_ms, (tek_end_ms(newest) - now_ms) / 2);
+}
+
+static uint32_t lead_s(const struct group_config *config, uint32_t base_s, uint32_t lifetime_s)
+{
+    uint64_t total_s = base_s + (uint64_t)config->retransmit_s * config->retransmit_count + LEAD_SLACK_S;
+    return (uint32_t)MIN(total_s, lifetime_s / 2);
+}
+
+uint32_t timing_tek_min_lead_s(const struct group_config *config)
+{
+    return lead_s(config, TEK_LEAD_S, config->tek_lifetime_s);
+}
+
+uint32_t timing_kek_lead_s(const struct group_config *config)
+{
+    return lead_s(config, KEK_LEAD_S, config->kek_lifetime_s);
+}
+
+uint64_t timing_tek_renewal_ms(const struct group_record *r, const struct tek_record *tek)
+{
+    /* Both sides of a partition must compute the same schedule, so the tenth applies only from level 3. */
+    uint32_t tenth_s = r->delivery_kbps != 0 ? MIN(tek->lifetime_s / 10, TEK_LEAD_S_MAX) : 0;
+    return tek_end_ms(tek) - 1000 * (uint64_t)lead_s(&r->config, MAX(tenth_s, TEK_LEAD_S), tek->lifetime_s);
+}
+
+uint64_t timing_kek_renewal_ms(const struct group_record *r)
+{
+    return kek_end_ms(&r->kek) - 1000 * (uint64_t)lead_s(&r->config, KEK_LEAD_S, r->kek.lifetime_s);
+}
+
+uint64_t timing_before_delivery_ms(const struct ks_group *group, uint64_t renewal_ms, uint32_t lifetime_s)
+{
+    uint32_t delivery_s = timing_delivery_s(group);
+    return renewal_ms - 1000 * (uint64_t)MIN(delivery_s, lifetime_s / 4);
+}
+
+uint64_t timing_switch_ms(const struct group_config *config, uint64_t expire_ms)
+{
+    uint64_t margin_s = timing_tek_min_lead_s(config) / 4;
+    return expire_ms - 1000 * MIN(margin_s, SWITCH_MARGIN_S_MAX);
+}
+
+uint32_t timing_remaining_s(uint64_t expire_ms, uint64_t now_ms)
+{
+    uint64_t left_s = expire_ms > now_ms ? (expire_ms - now_ms) / 1000 : 0;
+    return left_s == 0 ? 1 : (uint32_t)left_s;
+}
+
+uint64_t timing_until_s(uint64_t at_ms, uint64_t now_ms)
+{
+    return at_ms > now_ms ? (at_ms - now_ms + 999) / 1000 : 0;
+}
