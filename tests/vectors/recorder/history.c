@@ -8,14 +8,12 @@
 #include "recorder.h"
 #include "tests/lib/pki.h"
 #if RELEASE_LEVEL == 1
-#include "cluster/tek_runway.h"
-#include "cluster/schedule.h"
+#include "cluster/ks_runway.h"
+#include "cluster/rekey_plan.h"
 #else
 #include "cluster/apply/ks_apply.h"
-#include "cluster/keys/build.h"
-#include "cluster/keys/key_material.h"
-#include "cluster/keys/schedule.h"
-#include "cluster/keys/tek_runway.h"
+#include "cluster/keys/ks_runway.h"
+#include "cluster/keys/rekey_plan.h"
 #include "cluster/policy/policy_act.h"
 #endif
 #if RELEASE_LEVEL >= 3
@@ -153,7 +151,7 @@ static void rekey(const struct rekey_due *due)
         record->kek.signing_version != 0 ? record->kek.signing_version : state->signing.version;
     REQUIRE_OK(ks_signing_open(state, data_key, version, pkcs8, &len));
     REQUIRE_OK(sign_key_open((struct bytes){pkcs8, len}, &key));
-    REQUIRE_OK(build_rekey(state, due, data_key, &rng, now_ms(), &draft));
+    REQUIRE_OK(rekey_draft_make(state, due, data_key, &rng, now_ms(), &draft));
     rekey_draft_seal(draft, key);
     REQUIRE_OK(draft->err);
     rekey_draft_command(draft, now_ms(), &command);
@@ -181,7 +179,7 @@ static void run_for(uint64_t duration_ms)
         struct rekey_due due;
         uint64_t next_ms;
         finish_rekeys();
-        if (schedule_rekeys(state, now_ms(), &due, 1, &next_ms) == 1)
+        if (rekey_plan(state, now_ms(), &due, 1, &next_ms) == 1)
             rekey(&due);
         else if (now_ms() < end_ms)
             advance_ms((next_ms < end_ms ? next_ms : end_ms) - now_ms());
@@ -192,7 +190,7 @@ static void run_for(uint64_t duration_ms)
 static void fill_runway(uint32_t group_id)
 {
     struct command command;
-    REQUIRE_OK(tek_runway_refill(state, group_id, data_key, &rng, now_ms(), &command));
+    REQUIRE_OK(ks_runway_make(state, group_id, data_key, &rng, now_ms(), &command));
     REQUIRE_OK(commit(&command));
 }
 
@@ -531,9 +529,9 @@ static void take_key(uint32_t spi, uint32_t deleted_spi)
 {
     struct tek clear;
     struct tek_record tek;
-    REQUIRE_OK(key_material_new_tek(state, group(FOLLOWER), data_key, &rng, &tek, &clear));
+    REQUIRE_OK(ks_tek_draw(state, group(FOLLOWER), data_key, &rng, &tek, &clear));
     tek.spi = clear.spi = spi;
-    REQUIRE_OK(key_material_wrap_tek(state, FOLLOWER, data_key, &rng, &clear, &tek));
+    REQUIRE_OK(ks_tek_wrap(state, FOLLOWER, data_key, &rng, &clear, &tek));
     tek.created_ms = now_ms();
     tek.lifetime_s = 36000;
     ACCEPT(KEYS_TAKEN, keys_taken, FOLLOWER, state->cluster.coop_epoch, group(FOLLOWER)->upstream.term, {tek},
@@ -705,7 +703,7 @@ static void tallied_rekey(void)
     identity_encode(&w, &silent);
     write_u8(&w, 1);
     ACCEPT(KEYS_ASKED, keys_asked, CBC, WISH_REKEY);
-    REQUIRE(schedule_group(state, group(CBC), now_ms(), &due) <= now_ms());
+    REQUIRE(keys_plan(state, group(CBC), now_ms(), &due) <= now_ms());
     rekey(&due);
     ACCEPT(PUSH_TALLY, push_tally, CBC, group(CBC)->record.seq, writer_bytes(&w));
     ACCEPT(PUSH_DONE, push_done, CBC, group(CBC)->record.seq, 1, .measured_kbps = 1800);
@@ -746,7 +744,7 @@ static void unfinished_work(void)
            bytes_of_text("part of a change that was never committed"));
 #endif
     replace_signing_key(SIGN_RSA, 2048);
-    if (schedule_rekeys(state, now_ms(), &due, 1, &next_ms) ==
+    if (rekey_plan(state, now_ms(), &due, 1, &next_ms) ==
         0) /* The first release leaves this to its server. */
         due = (struct rekey_due){.group_id = CBC, .kind = REKEY_KEK};
     rekey(&due);
