@@ -1,5 +1,6 @@
 #include "base/wire.h"
 
+#include <endian.h>
 #include <string.h>
 
 /* No pointer is moved by 0 from NULL, and no mem* function sees NULL: both are undefined in C11. */
@@ -58,13 +59,13 @@ struct bytes read_bytes(struct reader *r, size_t len)
 }
 
 /* The next len bytes (at most 8) as one number in network order; 0 after an error. */
-static uint64_t read_number(struct reader *r, size_t len)
+static inline uint64_t read_number(struct reader *r, size_t len)
 {
     struct bytes raw = read_bytes(r, len);
     uint64_t v = 0;
-    for (size_t i = 0; i < raw.len; i++)
-        v = v << 8 | raw.data[i];
-    return v;
+    if (raw.len != 0)
+        memcpy((uint8_t *)&v + sizeof(v) - len, raw.data, len);
+    return be64toh(v);
 }
 
 uint8_t read_u8(struct reader *r)
@@ -138,11 +139,11 @@ static uint8_t *writer_advance(struct writer *w, size_t len)
 
 static void put_number(uint8_t *at, uint64_t v, size_t len)
 {
-    for (size_t i = len; i-- > 0; v >>= 8)
-        at[i] = (uint8_t)v;
+    v = htobe64(v);
+    memcpy(at, (uint8_t *)&v + sizeof(v) - len, len);
 }
 
-static void write_number(struct writer *w, uint64_t v, size_t len)
+static inline void write_number(struct writer *w, uint64_t v, size_t len)
 {
     uint8_t *at = writer_advance(w, len);
     if (at != NULL)
