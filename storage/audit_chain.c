@@ -3,33 +3,21 @@
 #include <string.h>
 
 #include "proto/crypto/prf.h"
-#include "storage/record_part.h"
+#include "storage/record_fields.h"
 
-void audit_archive_encode(struct writer *w, const struct audit_archive *archive)
+void audit_archive_fields(struct codec *c, struct audit_archive *r)
 {
-    write_u8(w, RECORD_VERSION);
-    write_u16(w, archive->days);
-    write_u16(w, archive->max_mib);
-    write_u64(w, archive->through);
-    write_u64(w, archive->bytes);
-    write_u64(w, archive->evicted);
-    write_bytes(w, BYTES_OF(archive->base));
-    write_bytes(w, BYTES_OF(archive->digest));
-}
-
-err_t audit_archive_decode(struct audit_archive *out, struct bytes row)
-{
-    struct reader r = reader_over(row);
-    reader_require(&r, read_u8(&r) == RECORD_VERSION);
-    out->days = read_u16(&r);
-    out->max_mib = read_u16(&r);
-    out->through = read_u64(&r);
-    out->bytes = read_u64(&r);
-    out->evicted = read_u64(&r);
-    read_into(&r, out->base, ACCESS_HASH_LEN);
-    read_into(&r, out->digest, ACCESS_HASH_LEN);
-    reader_require(&r, out->days != 0 && out->max_mib != 0);
-    return reader_end(&r) == E_OK ? E_OK : E_CORRUPT;
+    codec_constant(c, RECORD_VERSION);
+    codec_u16(c, &r->days);
+    codec_u16(c, &r->max_mib);
+    codec_u64(c, &r->through);
+    codec_u64(c, &r->bytes);
+    codec_u64(c, &r->evicted);
+    codec_bytes(c, r->base, sizeof(r->base));
+    codec_bytes(c, r->digest, sizeof(r->digest));
+    codec_require(c, r->days != 0 && r->max_mib != 0);
+    if (codec_is_decoding(c) && reader_end(c->reader) != E_OK)
+        c->reader->err = E_CORRUPT; /* Callers return this error unchanged. */
 }
 
 err_t audit_archive_read(struct store_txn *txn, struct audit_archive *out)

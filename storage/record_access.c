@@ -2,9 +2,9 @@
 
 #include <string.h>
 
-#include "storage/record_part.h"
+#include "storage/record_fields.h"
 
-enum { AUDIT_VERSION_SEALED = 3 }; /* named after the cluster level that writes it */
+enum { AUDIT_VERSION_UNUSED = 2, AUDIT_VERSION_SEALED = 3 };
 
 static const char *const role_names[] = {[ROLE_NOBODY] = "nobody",
                                          [ROLE_VIEWER] = "viewer",
@@ -37,99 +37,43 @@ const char *audit_kind_name(enum audit_kind kind)
     return kind >= AUDIT_ASKED && kind <= AUDIT_REFUSED ? names[kind] : "";
 }
 
-static void text_encode(struct writer *w, const char *text)
+void access_record_fields(struct codec *c, struct access_token *r)
 {
-    blob_encode(w, (const uint8_t *)text, strlen(text));
+    codec_first_version(c);
+    codec_text(c, r->name, sizeof(r->name));
+    codec_enum(c, &r->role, ROLE_CRYPTO_OFFICER);
+    codec_bytes(c, r->hash, sizeof(r->hash));
+    codec_u64(c, &r->created_ms);
+    codec_u64(c, &r->expires_ms);
+    codec_text(c, r->by, sizeof(r->by));
+    codec_require(c, r->role != ROLE_NOBODY && r->name[0] != '\0');
 }
 
-static void text_decode(struct reader *r, char *out, size_t cap)
+void audit_record_fields(struct codec *c, struct audit_record *r)
 {
-    uint16_t len = blob_decode(r, (uint8_t *)out, cap - 1);
-    reader_require(r, memchr(out, 0, len) == NULL);
-}
-
-static void version_decode(struct reader *r)
-{
-    if (read_u8(r) != RECORD_VERSION && r->err == E_OK)
-        reader_fail(r, E_BAD_VERSION);
-}
-
-void access_record_encode(struct writer *w, const struct access_token *t)
-{
-    write_u8(w, RECORD_VERSION);
-    text_encode(w, t->name);
-    write_u8(w, (uint8_t)t->role);
-    write_bytes(w, BYTES_OF(t->hash));
-    write_u64(w, t->created_ms);
-    write_u64(w, t->expires_ms);
-    text_encode(w, t->by);
-}
-
-err_t access_record_decode(struct access_token *out, struct bytes row)
-{
-    *out = (struct access_token){0};
-    struct reader r = reader_over(row);
-    version_decode(&r);
-    text_decode(&r, out->name, sizeof(out->name));
-    out->role = enum_decode(&r, ROLE_CRYPTO_OFFICER);
-    read_into(&r, out->hash, ACCESS_HASH_LEN);
-    out->created_ms = read_u64(&r);
-    out->expires_ms = read_u64(&r);
-    text_decode(&r, out->by, sizeof(out->by));
-    reader_require(&r, out->role != ROLE_NOBODY && out->name[0] != '\0');
-    return reader_end(&r);
-}
-
-void audit_record_encode(struct writer *w, const struct audit_record *a)
-{
-    write_u8(w, a->sealed ? AUDIT_VERSION_SEALED : RECORD_VERSION);
-    write_u64(w, a->number);
-    write_u64(w, a->time_ms);
-    write_bytes(w, BYTES_OF(a->previous));
-    write_u8(w, (uint8_t)a->kind);
-    write_u64(w, a->about);
-    write_bytes(w, BYTES_OF(a->node_id));
-    text_encode(w, a->who);
-    write_u8(w, (uint8_t)a->role);
-    bool_encode(w, a->from.family != 0);
-    if (a->from.family != 0)
-        addr_encode(w, &a->from);
-    write_u64(w, a->revision);
-    text_encode(w, a->what);
-    text_encode(w, a->text);
-    if (a->sealed) {
-        bool_encode(w, a->is_change);
-        write_bytes(w, BYTES_OF(a->seal));
+    uint8_t version =
+        codec_refuse_below(c, AUDIT_ARCHIVE_LEVEL, r->sealed) ? AUDIT_VERSION_SEALED : RECORD_VERSION;
+    version = codec_version(c, version, AUDIT_VERSION_SEALED);
+    if (codec_is_decoding(c) && version == AUDIT_VERSION_UNUSED)
+        reader_fail(c->reader, E_BAD_VERSION);
+    codec_u64(c, &r->number);
+    codec_u64(c, &r->time_ms);
+    codec_bytes(c, r->previous, sizeof(r->previous));
+    codec_enum(c, &r->kind, AUDIT_REFUSED);
+    codec_u64(c, &r->about);
+    codec_bytes(c, r->node_id, sizeof(r->node_id));
+    codec_text(c, r->who, sizeof(r->who));
+    codec_enum(c, &r->role, ROLE_CRYPTO_OFFICER);
+    if (codec_present(c, r->from.family != 0))
+        codec_addr(c, &r->from);
+    codec_u64(c, &r->revision);
+    codec_text(c, r->what, sizeof(r->what));
+    codec_text(c, r->text, sizeof(r->text));
+    if (codec_implied(c, &r->sealed, version == AUDIT_VERSION_SEALED)) {
+        codec_bool(c, &r->is_change);
+        codec_bytes(c, r->seal, sizeof(r->seal));
     }
-}
-
-err_t audit_record_decode(struct audit_record *out, struct bytes row)
-{
-    *out = (struct audit_record){0};
-    struct reader r = reader_over(row);
-    uint8_t version = read_u8(&r);
-    out->sealed = version == AUDIT_VERSION_SEALED;
-    if (!out->sealed && version != RECORD_VERSION && r.err == E_OK)
-        reader_fail(&r, E_BAD_VERSION);
-    out->number = read_u64(&r);
-    out->time_ms = read_u64(&r);
-    read_into(&r, out->previous, ACCESS_HASH_LEN);
-    out->kind = enum_decode(&r, AUDIT_REFUSED);
-    out->about = read_u64(&r);
-    read_into(&r, out->node_id, NODE_ID_LEN);
-    text_decode(&r, out->who, sizeof(out->who));
-    out->role = enum_decode(&r, ROLE_CRYPTO_OFFICER);
-    if (bool_decode(&r))
-        addr_decode(&r, &out->from);
-    out->revision = read_u64(&r);
-    text_decode(&r, out->what, sizeof(out->what));
-    text_decode(&r, out->text, sizeof(out->text));
-    if (out->sealed) {
-        out->is_change = bool_decode(&r);
-        read_into(&r, out->seal, ACCESS_HASH_LEN);
-    }
-    reader_require(&r, out->kind >= AUDIT_ASKED);
-    return reader_end(&r);
+    codec_require(c, r->kind >= AUDIT_ASKED);
 }
 
 struct row_key audit_row_key(uint64_t number)

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/host.h"
-#include "storage/record_part.h"
+#include "storage/record_fields.h"
 
 const char *branch_credential_name(enum branch_credential credential)
 {
@@ -58,50 +58,22 @@ bool branch_host(const struct branch_record *branch, struct prefix *out)
     return identity_addr(&branch->identity, &out->addr) == E_OK;
 }
 
-void branch_record_encode(struct writer *w, const struct branch_record *branch)
+void branch_record_fields(struct codec *c, struct branch_record *r)
 {
-    write_u8(w, RECORD_VERSION);
-    identity_encode(w, &branch->identity);
-    write_u8(w, (uint8_t)branch->credential);
-    write_u64(w, branch->modified_ms);
-    write_u8(w, (uint8_t)branch->group_count);
-    for (size_t i = 0; i < branch->group_count; i++)
-        write_u32(w, branch->groups[i]);
-    blob_encode(w, branch->site.data, branch->site.len);
-    blob_encode(w, branch->labels.data, branch->labels.len);
+    codec_constant(c, RECORD_VERSION);
+    codec_identity(c, &r->identity);
+    codec_enum(c, &r->credential, BRANCH_CERTIFICATE);
+    codec_u64(c, &r->modified_ms);
+    for (size_t i = 0, n = codec_count(c, &r->group_count, GROUP_MAX); i < n; i++)
+        codec_u32(c, &r->groups[i]);
+    codec_view16(c, &r->site);
+    codec_view16(c, &r->labels);
+    codec_require(c, r->site.len <= BRANCH_SITE_MAX && r->labels.len <= BRANCH_LABELS_MAX);
 }
 
-static void decode(struct reader *r, struct branch_record *out)
+void codec_branch_edit(struct codec *c, struct branch_edit *edit)
 {
-    reader_require(r, read_u8(r) == RECORD_VERSION);
-    identity_decode(r, &out->identity);
-    out->credential = enum_decode(r, BRANCH_CERTIFICATE);
-    out->modified_ms = read_u64(r);
-    out->group_count = enum_decode(r, GROUP_MAX);
-    for (size_t i = 0; i < out->group_count; i++)
-        out->groups[i] = read_u32(r);
-    out->site = read_bytes(r, read_u16(r));
-    out->labels = read_bytes(r, read_u16(r));
-    reader_require(r, out->site.len <= BRANCH_SITE_MAX && out->labels.len <= BRANCH_LABELS_MAX);
-}
-
-err_t branch_record_decode(struct branch_record *out, struct bytes row)
-{
-    struct reader r = reader_over(row);
-    decode(&r, out);
-    return reader_end(&r);
-}
-
-void branch_edit_encode(struct writer *w, const struct branch_edit *edit)
-{
-    branch_record_encode(w, &edit->branch);
-    bool_encode(w, edit->remove);
-    wrapped_encode(w, &edit->psk);
-}
-
-void branch_edit_decode(struct reader *r, struct branch_edit *out)
-{
-    decode(r, &out->branch);
-    out->remove = bool_decode(r);
-    wrapped_decode(r, &out->psk);
+    branch_record_fields(c, &edit->branch);
+    codec_bool(c, &edit->remove);
+    codec_wrapped(c, &edit->psk);
 }

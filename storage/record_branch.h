@@ -1,4 +1,4 @@
-/* record_branch.h - a branch: a member that is provisioned before it registers. Cluster level 3. */
+/* record_branch.h - a branch: a member that is provisioned before it registers. */
 #ifndef STORAGE_RECORD_BRANCH_H
 #define STORAGE_RECORD_BRANCH_H
 

@@ -1,64 +1,23 @@
+/* record_config.c - the format of a group's configuration, its cluster level, and copies and comparisons. */
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "storage/group_setting.h"
 #include "storage/record_copy.h"
-#include "storage/record_part.h"
+#include "storage/record_fields.h"
 
+enum { SID_BITS_MAX = 16, REPLAY_WINDOW_MS_MAX = 100000 };
+
+/* Flags in the sid_bits field. Each announces a section after the member list, in this order. */
 enum {
-    SID_BITS_MAX = 16,
-    HAS_REPLAY = 0x8000, /* beside sid_bits: the two fields of anti-replay stand at the end */
-    HAS_GROUP = 0x4000,  /* and behind them the multicast group of rekeys */
+    HAS_REPLAY = 0x8000, /* time-based anti-replay */
+    HAS_GROUP = 0x4000,  /* the multicast group for rekeys */
     HAS_ENTRIES =
-        0x2000, /* level 2: and behind that, by bit, which entries deny; there may be more of them and of members, too */
-    HAS_TAGS = 0x1000, /* level 3: tagged settings come last */
-    REPLAY_WINDOW_MS_MAX = 100000,
+        0x2000,        /* a bitmap of deny entries; it also permits the longer lists of GROUP_LISTS_LEVEL */
+    HAS_TAGS = 0x1000, /* tagged settings */
+    HAS_ANY = HAS_REPLAY | HAS_GROUP | HAS_ENTRIES | HAS_TAGS,
 };
-
-/* The fixed boolean settings are stored together, in schema order. */
-static bool is_fixed_flag(const struct group_setting *s)
-{
-    return s->tag == 0 && s->type == SETTING_BOOLEAN;
-}
-
-static void selector_encode(struct writer *w, const struct selector *s)
-{
-    prefix_encode(w, &s->src);
-    prefix_encode(w, &s->dst);
-    write_u8(w, s->protocol);
-    write_u16(w, s->src_port);
-    write_u16(w, s->dst_port);
-}
-
-static void selector_decode(struct reader *r, struct selector *out)
-{
-    prefix_decode(r, &out->src);
-    prefix_decode(r, &out->dst);
-    out->protocol = read_u8(r);
-    out->src_port = read_u16(r);
-    out->dst_port = read_u16(r);
-}
-
-static void rule_encode(struct writer *w, const struct member_rule *rule)
-{
-    bool_encode(w, rule->is_prefix);
-    if (rule->is_prefix)
-        prefix_encode(w, &rule->prefix);
-    else
-        identity_encode(w, &rule->identity);
-}
-
-static void rule_decode(struct reader *r, struct member_rule *out)
-{
-    *out = (struct member_rule){.is_prefix = bool_decode(r)};
-    if (out->is_prefix)
-        prefix_decode(r, &out->prefix);
-    else
-        identity_decode(r, &out->identity);
-    if (member_rule_is_dn(out))
-        reader_require(r, x509_pattern_parse(&out->dn, (struct bytes){out->identity.data, out->identity.len}));
-}
 
 bool member_rule_is_dn(const struct member_rule *rule)
 {
@@ -73,14 +32,6 @@ const char *member_rule_format(const struct member_rule *rule, char out[ID_TEXT_
     return out;
 }
 
-/* A count that must not pass max; 0 after an error, so that the loop behind it ends. */
-static size_t count_decode(struct reader *r, size_t max)
-{
-    uint16_t count = read_u16(r);
-    reader_require(r, count <= max);
-    return r->err == E_OK ? count : 0;
-}
-
 static uint32_t lists_level(const struct group_config *config)
 {
     for (size_t i = 0; i < config->selector_count; i++)
@@ -89,7 +40,9 @@ static uint32_t lists_level(const struct group_config *config)
     for (size_t i = 0; i < config->rule_count; i++)
         if (!config->rules[i].is_prefix && config->rules[i].identity.data[0] == '*')
             return GROUP_LISTS_LEVEL;
-    return config->selector_count > POLICY_SELECTOR_FIRST || config->rule_count > GROUP_RULE_FIRST ? GROUP_LISTS_LEVEL : 1;
+    return config->selector_count > POLICY_SELECTOR_FIRST || config->rule_count > GROUP_RULE_FIRST
+               ? GROUP_LISTS_LEVEL
+               : 1;
 }
 
 uint32_t group_config_level(const struct group_config *config)
@@ -102,6 +55,39 @@ uint32_t group_config_level(const struct group_config *config)
         if (setting_level(&group_settings[i], config) > level)
             level = setting_level(&group_settings[i], config);
     return level;
+}
+
+enum policy_form group_config_form(const struct group_config *config)
+{
+    return config->profile == GROUP_PROFILE_ROUTERS ? POLICY_FORM_STANDARD : POLICY_FORM_SATS;
+}
+
+void group_config_clear(struct group_config *config)
+{
+    memset(config, 0, offsetof(struct group_config, rules));
+}
+
+void group_config_copy(struct group_config *to, const struct group_config *from)
+{
+    memcpy(to, from, offsetof(struct group_config, rules) + from->rule_count * sizeof(from->rules[0]));
+}
+
+void group_record_copy(struct group_record *to, const struct group_record *from)
+{
+    size_t tail = offsetof(struct group_record, generation);
+    memcpy(to, from, offsetof(struct group_record, config));
+    group_config_copy(&to->config, &from->config);
+    memcpy((uint8_t *)to + tail, (const uint8_t *)from + tail, sizeof(*to) - tail);
+}
+
+size_t group_rules_len(const struct group_config *config)
+{
+    size_t len = 0;
+    for (size_t i = 0; i < config->rule_count; i++) {
+        const struct member_rule *rule = &config->rules[i];
+        len += rule->is_prefix ? 3 + addr_len(&rule->prefix.addr) : 3u + rule->identity.len;
+    }
+    return len;
 }
 
 /* The setting with the lowest tag above 'after' whose value is not 0. */
@@ -140,152 +126,129 @@ static void tags_decode(struct reader *r, struct group_config *out)
     reader_require(r, last != 0);
 }
 
-enum policy_form group_config_form(const struct group_config *config)
+static void codec_selector(struct codec *c, struct selector *selector)
 {
-    return config->profile == GROUP_PROFILE_ROUTERS ? POLICY_FORM_STANDARD : POLICY_FORM_SATS;
+    codec_prefix(c, &selector->src);
+    codec_prefix(c, &selector->dst);
+    codec_u8(c, &selector->protocol);
+    codec_u16(c, &selector->src_port);
+    codec_u16(c, &selector->dst_port);
 }
 
-void group_config_clear(struct group_config *config)
+static void codec_member_rule(struct codec *c, struct member_rule *rule)
 {
-    memset(config, 0, offsetof(struct group_config, rules));
+    if (codec_bool(c, &rule->is_prefix))
+        codec_prefix(c, &rule->prefix);
+    else
+        codec_identity(c, &rule->identity);
+    if (codec_is_decoding(c) && member_rule_is_dn(rule))
+        codec_require(c,
+                      x509_pattern_parse(&rule->dn, (struct bytes){rule->identity.data, rule->identity.len}));
 }
 
-void group_config_copy(struct group_config *to, const struct group_config *from)
+/* Like codec_count, with 16 bits. */
+static size_t codec_list_count(struct codec *c, size_t *count, size_t max)
 {
-    memcpy(to, from, offsetof(struct group_config, rules) + from->rule_count * sizeof(from->rules[0]));
+    uint16_t value = (uint16_t)*count;
+    codec_u16(c, &value);
+    if (codec_limit(c, value <= max) && codec_is_decoding(c))
+        *count = value;
+    return value <= max ? value : 0;
 }
 
-void group_record_copy(struct group_record *to, const struct group_record *from)
+static void codec_lists(struct codec *c, struct group_config *config, bool are_long)
 {
-    size_t behind = offsetof(struct group_record, generation);
-    memcpy(to, from, offsetof(struct group_record, config));
-    group_config_copy(&to->config, &from->config);
-    memcpy((uint8_t *)to + behind, (const uint8_t *)from + behind, sizeof(*to) - behind);
+    size_t selector_max = are_long ? POLICY_SELECTOR_MAX : POLICY_SELECTOR_FIRST;
+    size_t rule_max = are_long ? GROUP_RULE_MAX : GROUP_RULE_FIRST;
+    for (size_t i = 0, n = codec_list_count(c, &config->selector_count, selector_max); i < n; i++)
+        codec_selector(c, &config->selectors[i]);
+    for (size_t i = 0, n = codec_list_count(c, &config->rule_count, rule_max); i < n; i++)
+        codec_member_rule(c, &config->rules[i]);
+    if (codec_is_decoding(c))
+        codec_require(c, group_rules_len(config) <= GROUP_RULES_LEN_MAX);
 }
 
-size_t group_rules_len(const struct group_config *config)
+/* The boolean settings without a tag are stored together, in schema order. */
+static void codec_fixed_flags(struct codec *c, struct group_config *config)
 {
-    size_t len = 0;
-    for (size_t i = 0; i < config->rule_count; i++) {
-        const struct member_rule *rule = &config->rules[i];
-        len += rule->is_prefix ? 3 + addr_len(&rule->prefix.addr) : 3u + rule->identity.len;
+    for (const struct group_setting *s = group_settings; s < group_settings + group_setting_count; s++) {
+        if (s->tag != 0 || s->type != SETTING_BOOLEAN)
+            continue;
+        bool value = setting_get(s, config) != 0;
+        if (codec_bool(c, &value) && codec_is_decoding(c))
+            setting_set(s, config, true);
     }
-    return len;
 }
 
-static void denies_encode(struct writer *w, const struct group_config *c)
+static void codec_replay(struct codec *c, struct group_config *config)
 {
-    for (size_t i = 0; i < c->selector_count; i += 8) {
+    codec_u32(c, &config->replay_window_ms);
+    codec_u16(c, &config->replay_attribute);
+    codec_require(c, config->replay_window_ms != 0 && config->replay_window_ms <= REPLAY_WINDOW_MS_MAX);
+    codec_require(c, config->replay_attribute >= SAT_ATTR_PRIVATE_MIN &&
+                         config->replay_attribute <= SAT_ATTR_PRIVATE_MAX);
+}
+
+/* One bit for each selector, least significant first. Unused bits are zero. */
+static void codec_denies(struct codec *c, struct group_config *config)
+{
+    for (size_t first = 0; first < config->selector_count; first += 8) {
+        struct selector *selectors = &config->selectors[first];
+        size_t count = config->selector_count - first < 8 ? config->selector_count - first : 8;
         uint8_t bits = 0;
-        for (size_t k = i; k < i + 8 && k < c->selector_count; k++)
-            bits |= (uint8_t)(c->selectors[k].deny << k % 8);
-        write_u8(w, bits);
+        for (size_t i = 0; i < count; i++)
+            bits |= (uint8_t)(selectors[i].deny << i);
+        codec_u8_max(c, &bits, (uint8_t)((1u << count) - 1));
+        for (size_t i = 0; i < count; i++)
+            codec_implied(c, &selectors[i].deny, bits >> i & 1);
     }
+    /* A configuration has exactly one encoding, so this section must be necessary. */
+    if (codec_is_decoding(c))
+        codec_require(c, lists_level(config) == GROUP_LISTS_LEVEL);
 }
 
-static void denies_decode(struct reader *r, struct group_config *out)
+static unsigned sections_of(const struct group_config *config)
 {
-    for (size_t i = 0; i < out->selector_count; i += 8) {
-        uint8_t bits = read_u8(r);
-        for (size_t k = i; k < i + 8 && k < out->selector_count; k++) {
-            out->selectors[k].deny = (bits & 1) != 0;
-            bits >>= 1;
-        }
-        reader_require(r, bits == 0); /* behind the last entry */
-    }
-    reader_require(r, lists_level(out) == 2); /* what can be said without it has one form */
+    return (config->replay_window_ms != 0 ? HAS_REPLAY : 0) |
+           (config->rekey_group.addr.family != 0 ? HAS_GROUP : 0) |
+           (lists_level(config) > 1 ? HAS_ENTRIES : 0) | (next_tagged(config, 0) != NULL ? HAS_TAGS : 0);
 }
 
-void group_config_encode(struct writer *w, const struct group_config *c)
+void codec_group_config(struct codec *c, struct group_config *config)
 {
-    bool has_tags = next_tagged(c, 0) != NULL;
-    name_encode(w, c->name, sizeof(c->name));
-    identity_encode(w, &c->identity);
-    addr_encode(w, &c->server_addr);
-    write_u32(w, c->kek_lifetime_s);
-    write_u32(w, c->tek_lifetime_s);
-    write_u32(w, c->retransmit_s);
-    write_u32(w, c->retransmit_count);
-    write_u8(w, (uint8_t)c->kek_cipher);
-    write_u8(w, (uint8_t)c->sig_hash);
-    write_u8(w, (uint8_t)c->ack);
-    suite_encode(w, &c->suite);
-    write_u16(w, c->activation_s);
-    write_u16(w, c->deactivation_s);
-    write_u16(w, (uint16_t)(c->sid_bits | (c->replay_window_ms != 0 ? HAS_REPLAY : 0) |
-                            (c->rekey_group.addr.family != 0 ? HAS_GROUP : 0) |
-                            (lists_level(c) > 1 ? HAS_ENTRIES : 0) | (has_tags ? HAS_TAGS : 0)));
-    for (size_t i = 0; i < group_setting_count; i++)
-        if (is_fixed_flag(&group_settings[i]))
-            bool_encode(w, setting_get(&group_settings[i], c) != 0);
-    write_u16(w, (uint16_t)c->selector_count);
-    for (size_t i = 0; i < c->selector_count; i++)
-        selector_encode(w, &c->selectors[i]);
-    write_u16(w, (uint16_t)c->rule_count);
-    for (size_t i = 0; i < c->rule_count; i++)
-        rule_encode(w, &c->rules[i]);
-    if (c->replay_window_ms != 0) {
-        write_u32(w, c->replay_window_ms);
-        write_u16(w, c->replay_attribute);
-    }
-    if (c->rekey_group.addr.family != 0)
-        endpoint_encode(w, &c->rekey_group);
-    if (lists_level(c) > 1)
-        denies_encode(w, c);
-    if (has_tags)
-        tags_encode(w, c);
-}
-
-static void replay_decode(struct reader *r, struct group_config *out)
-{
-    out->replay_window_ms = read_u32(r);
-    out->replay_attribute = read_u16(r);
-    reader_require(r, out->replay_window_ms != 0 && out->replay_window_ms <= REPLAY_WINDOW_MS_MAX);
-    reader_require(r, out->replay_attribute >= SAT_ATTR_PRIVATE_MIN &&
-                          out->replay_attribute <= SAT_ATTR_PRIVATE_MAX);
-}
-
-void group_config_decode(struct reader *r, struct group_config *out)
-{
-    group_config_clear(out);
-    name_decode(r, out->name, sizeof(out->name));
-    identity_decode(r, &out->identity);
-    addr_decode(r, &out->server_addr);
-    out->kek_lifetime_s = read_u32(r);
-    out->tek_lifetime_s = read_u32(r);
-    out->retransmit_s = read_u32(r);
-    out->retransmit_count = read_u32(r);
-    out->kek_cipher = enum_decode(r, CIPHER_AES_CBC_256);
-    out->sig_hash = enum_decode(r, HASH_SHA512);
-    out->ack = enum_decode(r, LKH_ACK_SHA512);
-    suite_decode(r, &out->suite);
-    out->activation_s = read_u16(r);
-    out->deactivation_s = read_u16(r);
-    out->sid_bits = read_u16(r);
-    bool has_replay = (out->sid_bits & HAS_REPLAY) != 0;
-    bool has_group = (out->sid_bits & HAS_GROUP) != 0;
-    bool has_entries = (out->sid_bits & HAS_ENTRIES) != 0;
-    bool has_tags = (out->sid_bits & HAS_TAGS) != 0;
-    out->sid_bits &= (uint16_t) ~(HAS_REPLAY | HAS_GROUP | HAS_ENTRIES | HAS_TAGS);
-    reader_require(r, out->sid_bits <= SID_BITS_MAX);
-    for (size_t i = 0; i < group_setting_count; i++)
-        if (is_fixed_flag(&group_settings[i]))
-            setting_set(&group_settings[i], out, bool_decode(r));
-    out->selector_count = count_decode(r, has_entries ? POLICY_SELECTOR_MAX : POLICY_SELECTOR_FIRST);
-    for (size_t i = 0; i < out->selector_count; i++)
-        selector_decode(r, &out->selectors[i]);
-    out->rule_count = count_decode(r, has_entries ? GROUP_RULE_MAX : GROUP_RULE_FIRST);
-    for (size_t i = 0; i < out->rule_count; i++)
-        rule_decode(r, &out->rules[i]);
-    reader_require(r, group_rules_len(out) <= GROUP_RULES_LEN_MAX);
-    if (has_replay)
-        replay_decode(r, out);
-    if (has_group)
-        group_endpoint_decode(r, &out->rekey_group);
-    if (has_entries)
-        denies_decode(r, out);
-    if (has_tags)
-        tags_decode(r, out);
+    uint16_t flags = codec_is_decoding(c) ? 0 : (uint16_t)(config->sid_bits | sections_of(config));
+    /* No part of a policy may be omitted. The check is slow, and a registration rewrites the group's row. */
+    if (c->level < CLUSTER_LEVEL)
+        codec_refuse_below(c, group_config_level(config), true);
+    codec_name(c, config->name, sizeof(config->name));
+    codec_identity(c, &config->identity);
+    codec_addr(c, &config->server_addr);
+    codec_u32(c, &config->kek_lifetime_s);
+    codec_u32(c, &config->tek_lifetime_s);
+    codec_u32(c, &config->retransmit_s);
+    codec_u32(c, &config->retransmit_count);
+    codec_enum(c, &config->kek_cipher, CIPHER_AES_CBC_256);
+    codec_enum(c, &config->sig_hash, HASH_SHA512);
+    codec_enum(c, &config->ack, LKH_ACK_SHA512);
+    codec_suite(c, &config->suite);
+    codec_u16(c, &config->activation_s);
+    codec_u16(c, &config->deactivation_s);
+    codec_u16(c, &flags);
+    if (codec_is_decoding(c))
+        config->sid_bits = flags & (uint16_t)~HAS_ANY;
+    codec_require(c, config->sid_bits <= SID_BITS_MAX);
+    codec_fixed_flags(c, config);
+    codec_lists(c, config, flags & HAS_ENTRIES);
+    if (flags & HAS_REPLAY)
+        codec_replay(c, config);
+    if (flags & HAS_GROUP)
+        codec_multicast_group(c, &config->rekey_group);
+    if (flags & HAS_ENTRIES)
+        codec_denies(c, config);
+    if ((flags & HAS_TAGS) && codec_is_decoding(c))
+        tags_decode(c->reader, config);
+    else if (flags & HAS_TAGS)
+        tags_encode(c->writer, config);
 }
 
 bool selectors_equal(const struct group_config *a, const struct group_config *b)

@@ -1,5 +1,5 @@
-/* record_copy.h - a group as another one is, with the members of its list that are there, and no more: room for GROUP_RULE_MAX of them weighs 300 kB,
- * which the machine gives only where something is written. */
+/* record_copy.h - copies of a group that skip the unused part of its member list. The whole array takes
+ * 300 kB, which the kernel allocates only where it is written. */
 #ifndef STORAGE_RECORD_COPY_H
 #define STORAGE_RECORD_COPY_H
 

@@ -1,4 +1,4 @@
-/* record_join.h - what the cluster keeps of a join token (cluster/join/join.h), and for whom it is good. */
+/* record_join.h - the row of a join token (cluster/join/join.h), and the rules for using it. */
 #ifndef STORAGE_RECORD_JOIN_H
 #define STORAGE_RECORD_JOIN_H
 
@@ -7,7 +7,7 @@
 enum {
     JOIN_ID_LEN = 16,
     JOIN_MAC_LEN = 32,
-    JOIN_RECORD_MAX = 160, /* octets, encoded */
+    JOIN_RECORD_MAX = 160, /* bytes, encoded */
 };
 
 enum join_role { JOIN_VOTER = 1, JOIN_WITNESS = 2, JOIN_STANDBY = 3 };
@@ -18,16 +18,15 @@ struct join_record {
     uint64_t expires_ms; /* cluster time */
     enum join_role role;
     bool used;
-    uint8_t used_by[JOIN_MAC_LEN]; /* the request's HMAC: the same request may ask again, an answer may get
-                                      lost */
+    uint8_t used_by[JOIN_MAC_LEN]; /* the HMAC of the request, which may be repeated */
 };
 
 void join_record_encode(struct writer *w, const struct join_record *record);
 err_t join_record_decode(struct join_record *out, struct bytes encoded) MUST_USE;
-/* E_OK; E_EXISTS: it was used by this very request; E_REPLAY: by another; E_EXPIRED. */
+/* E_EXISTS: this same request has used it. E_REPLAY: another request has. E_EXPIRED. */
 err_t join_record_may_use(const struct join_record *record, const uint8_t request_mac[JOIN_MAC_LEN],
                           uint64_t now_ms) MUST_USE;
-/* In apply: marks the record. E_REPLAY, E_EXPIRED; E_OK also for the same request again. */
+/* Marks the token as used. A repetition of the same request succeeds. E_REPLAY, E_EXPIRED. */
 err_t join_record_use(struct join_record *record, const uint8_t request_mac[JOIN_MAC_LEN],
                       uint64_t now_ms) MUST_USE;
 

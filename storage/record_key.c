@@ -1,6 +1,7 @@
+/* record_key.c - the keys under which rows are stored. */
 #include <string.h>
 
-#include "storage/record_part.h"
+#include "storage/record_fields.h"
 
 static struct row_key key_of(const struct writer *w, const uint8_t *buf)
 {
@@ -39,7 +40,8 @@ struct row_key psk_row_key(const struct prefix *peer)
 {
     uint8_t buf[ROW_KEY_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
-    prefix_encode(&w, peer);
+    struct codec c = codec_encoder(&w, CLUSTER_LEVEL);
+    codec_prefix(&c, (struct prefix *)peer);
     return key_of(&w, buf);
 }
 

@@ -1,12 +1,13 @@
+/* record_node.c - the formats of the cluster, its key servers and its CA. */
 #include <string.h>
 
-#include "storage/record_part.h"
+#include "storage/record_fields.h"
 
 enum {
-    NODE_VERSION = 2,      /* 1: without priority_set and cert */
-    NODE_VERSION_NEXT = 3, /* with next_cert, which only level 2 has */
-    NODE_VERSION_HOST = 4, /* with next_cert and host, from level 3 */
-    NODE_VERSION_ADVERTISED = 5, /* also with advertised, from level 3; host may be empty */
+    NODE_VERSION_CERT = 2,       /* adds priority_set and cert; version 1 is only read */
+    NODE_VERSION_NEXT = 3,       /* adds next_cert */
+    NODE_VERSION_HOST = 4,       /* adds host */
+    NODE_VERSION_ADVERTISED = 5, /* adds advertised, and makes host optional */
 };
 
 uint64_t node_raft_id(const uint8_t node_id[NODE_ID_LEN])
@@ -15,113 +16,108 @@ uint64_t node_raft_id(const uint8_t node_id[NODE_ID_LEN])
     return read_u64(&r);
 }
 
-static bool has_next(const struct node_record *r)
+void codec_node_cert(struct codec *c, struct node_cert *cert)
+{
+    codec_bytes(c, cert->serial, sizeof(cert->serial));
+    codec_bytes(c, cert->fingerprint, sizeof(cert->fingerprint));
+    codec_u64(c, &cert->not_before_s);
+    codec_u64(c, &cert->not_after_s);
+}
+
+static bool has_next_cert(const struct node_record *r)
 {
     static const uint8_t none[NODE_FINGERPRINT_LEN];
     return memcmp(r->next_cert, none, sizeof(none)) != 0;
 }
 
-void node_cert_encode(struct writer *w, const struct node_cert *cert)
+/* Names can be omitted, because the record also holds the last known addresses. */
+static uint8_t node_version(const struct codec *c, const struct node_record *r)
 {
-    write_bytes(w, BYTES_OF(cert->serial));
-    write_bytes(w, BYTES_OF(cert->fingerprint));
-    write_u64(w, cert->not_before_s);
-    write_u64(w, cert->not_after_s);
-}
-
-void node_cert_decode(struct reader *r, struct node_cert *out)
-{
-    read_into(r, out->serial, sizeof(out->serial));
-    read_into(r, out->fingerprint, sizeof(out->fingerprint));
-    out->not_before_s = read_u64(r);
-    out->not_after_s = read_u64(r);
-}
-
-/* The oldest format that holds the record, so that older builds can read it during an upgrade. */
-static uint8_t oldest_version(const struct node_record *r)
-{
-    if (r->advertised.host[0] != '\0')
+    if (codec_omit_below(c, NODE_NAMES_LEVEL, r->advertised.host[0] != '\0'))
         return NODE_VERSION_ADVERTISED;
-    if (r->host[0] != '\0')
+    if (codec_omit_below(c, NODE_NAMES_LEVEL, r->host[0] != '\0'))
         return NODE_VERSION_HOST;
-    return has_next(r) ? NODE_VERSION_NEXT : NODE_VERSION;
+    return codec_omit_below(c, KNOWN_CERTS_LEVEL, has_next_cert(r)) ? NODE_VERSION_NEXT : NODE_VERSION_CERT;
 }
 
-void node_record_encode(struct writer *w, const struct node_record *r)
+void node_record_fields(struct codec *c, struct node_record *r)
 {
-    uint8_t version = oldest_version(r);
-    write_u8(w, version);
-    write_bytes(w, BYTES_OF(r->id));
-    write_u8(w, (uint8_t)r->role);
-    write_u8(w, r->priority);
-    endpoint_encode(w, &r->cluster);
-    addr_encode(w, &r->address);
-    write_u64(w, r->changed_ms);
-    write_u64(w, r->request);
-    bool_encode(w, r->priority_set);
-    node_cert_encode(w, &r->cert);
-    if (version >= NODE_VERSION_NEXT)
-        write_bytes(w, BYTES_OF(r->next_cert));
-    if (version >= NODE_VERSION_ADVERTISED)
-        bool_encode(w, r->host[0] != '\0');
-    if (r->host[0] != '\0')
-        name_encode(w, r->host, sizeof(r->host));
-    if (version >= NODE_VERSION_ADVERTISED) {
-        name_encode(w, r->advertised.host, sizeof(r->advertised.host));
-        write_u16(w, r->advertised.port);
-    }
-}
-
-err_t node_record_decode(struct node_record *out, struct bytes row)
-{
-    *out = (struct node_record){0};
-    struct reader r = reader_over(row);
-    uint8_t version = read_u8(&r);
-    if ((version < RECORD_VERSION || version > NODE_VERSION_ADVERTISED) && r.err == E_OK)
-        reader_fail(&r, E_BAD_VERSION);
-    read_into(&r, out->id, sizeof(out->id));
-    out->role = enum_decode(&r, NODE_STANDBY);
-    out->priority = read_u8(&r);
-    reader_require(&r, out->role >= NODE_VOTER && out->priority > 0);
-    endpoint_decode(&r, &out->cluster);
-    addr_decode(&r, &out->address);
-    out->changed_ms = read_u64(&r);
-    out->request = read_u64(&r);
-    if (version >= 2) {
-        out->priority_set = bool_decode(&r);
-        node_cert_decode(&r, &out->cert);
+    uint8_t version = codec_version(c, node_version(c, r), NODE_VERSION_ADVERTISED);
+    codec_bytes(c, r->id, sizeof(r->id));
+    codec_enum(c, &r->role, NODE_STANDBY);
+    codec_u8(c, &r->priority);
+    codec_require(c, r->role >= NODE_VOTER && r->priority > 0);
+    codec_endpoint(c, &r->cluster);
+    codec_addr(c, &r->address);
+    codec_u64(c, &r->changed_ms);
+    codec_u64(c, &r->request);
+    if (version >= NODE_VERSION_CERT) {
+        codec_bool(c, &r->priority_set);
+        codec_node_cert(c, &r->cert);
     }
     if (version >= NODE_VERSION_NEXT) {
-        read_into(&r, out->next_cert, sizeof(out->next_cert));
-        reader_require(&r, version > NODE_VERSION_NEXT || has_next(out));
+        codec_bytes(c, r->next_cert, sizeof(r->next_cert));
+        codec_require(c, version > NODE_VERSION_NEXT || has_next_cert(r));
     }
-    if (version == NODE_VERSION_HOST || (version >= NODE_VERSION_ADVERTISED && bool_decode(&r))) {
-        name_decode(&r, out->host, sizeof(out->host));
-        reader_require(&r, host_is_name(out->host));
+    if (version == NODE_VERSION_HOST ||
+        (version > NODE_VERSION_HOST && codec_present(c, r->host[0] != '\0'))) {
+        codec_name(c, r->host, sizeof(r->host));
+        codec_require(c, host_is_name(r->host));
     }
     if (version >= NODE_VERSION_ADVERTISED) {
         char canonical[HOST_TEXT_MAX];
-        name_decode(&r, out->advertised.host, sizeof(out->advertised.host));
-        out->advertised.port = read_u16(&r);
-        reader_require(&r, host_parse(canonical, out->advertised.host) == E_OK && out->advertised.port != 0);
+        codec_name(c, r->advertised.host, sizeof(r->advertised.host));
+        codec_u16(c, &r->advertised.port);
+        codec_require(c, host_parse(canonical, r->advertised.host) == E_OK && r->advertised.port != 0);
     }
-    return reader_end(&r);
 }
 
-void ca_record_encode(struct writer *w, const struct ca_record *r)
+err_t node_record_restrict(struct node_record *node, uint32_t level)
 {
-    write_u8(w, RECORD_VERSION);
-    blob_encode(w, r->cert, r->cert_len);
-    blob_encode(w, r->key, r->key_len);
+    uint8_t buf[2 * sizeof(*node)];
+    struct writer w = writer_over(buf, sizeof(buf));
+    struct codec c = codec_encoder(&w, level);
+    node_record_fields(&c, node);
+    return node_record_decode(node, writer_bytes(&w));
 }
 
-err_t ca_record_decode(struct ca_record *out, struct bytes row)
+void codec_ca(struct codec *c, struct ca_record *ca)
 {
-    *out = (struct ca_record){0};
+    codec_blob(c, ca->cert, &ca->cert_len, sizeof(ca->cert));
+    codec_blob(c, ca->key, &ca->key_len, sizeof(ca->key));
+}
+
+void ca_record_fields(struct codec *c, struct ca_record *r)
+{
+    codec_first_version(c);
+    codec_ca(c, r);
+}
+
+void cluster_record_fields(struct codec *c, struct cluster_record *r)
+{
+    codec_first_version(c);
+    codec_bytes(c, r->cluster_id, sizeof(r->cluster_id));
+    codec_u32(c, &r->coop_epoch);
+    codec_bytes(c, r->primary_id, sizeof(r->primary_id));
+    codec_u64(c, &r->time_ms);
+    codec_u32(c, &r->next_group_id);
+    if (codec_is_decoding(c) && reader_left(c->reader) != sizeof(r->calendar_offset_ms))
+        return; /* Any other remainder counts as trailing bytes. */
+    if (codec_tail(c, codec_refuse_below(c, CALENDAR_LEVEL, r->calendar_offset_ms != 0))) {
+        codec_u64(c, &r->calendar_offset_ms);
+        codec_require(c, r->calendar_offset_ms != 0);
+    }
+}
+
+void level_record_encode(struct writer *w, uint32_t level)
+{
+    write_u32(w, level);
+}
+
+err_t level_record_decode(uint32_t *out, struct bytes row)
+{
     struct reader r = reader_over(row);
-    if (read_u8(&r) != RECORD_VERSION && r.err == E_OK)
-        reader_fail(&r, E_BAD_VERSION);
-    out->cert_len = blob_decode(&r, out->cert, sizeof(out->cert));
-    out->key_len = blob_decode(&r, out->key, sizeof(out->key));
+    *out = read_u32(&r);
+    reader_require(&r, *out > 0);
     return reader_end(&r);
 }

@@ -1,29 +1,19 @@
-/* record_part.h - encodings that several rows and commands share: addresses, prefixes, wrapped secrets,
- * suites. Decoders use the reader's sticky error; what they give after an error is zero. */
+/* record_part.h - elementary encodings, for messages and files that use a plain reader or writer, and
+ * comparisons of record parts. Decoders set the reader's sticky error, and then yield zero. */
 #ifndef STORAGE_RECORD_PART_H
 #define STORAGE_RECORD_PART_H
 
 #include "storage/record.h"
 
-enum { RECORD_VERSION = 1 };
+enum { RECORD_VERSION = 1 }; /* the first format of every row */
 
-void addr_encode(struct writer *w, const struct addr *addr);
-void addr_decode(struct reader *r, struct addr *out);
-void group_endpoint_decode(struct reader *r, struct endpoint *out); /* of an endpoint_encode: a multicast group and a port */
-void prefix_encode(struct writer *w, const struct prefix *prefix);
-void prefix_decode(struct reader *r, struct prefix *out); /* host bits must be zero */
-void wrapped_encode(struct writer *w, const struct wrapped *wrapped);
-void wrapped_decode(struct reader *r, struct wrapped *out);
-void suite_encode(struct writer *w, const struct esp_suite *suite);
-void suite_decode(struct reader *r, struct esp_suite *out);
 void bool_encode(struct writer *w, bool value);
-bool bool_decode(struct reader *r); /* 0 or 1, else E_RANGE */
-/* A number that must not pass max. */
-uint8_t enum_decode(struct reader *r, uint8_t max);
-/* u16 length and bytes into a fixed array; E_RANGE when longer than max. Returns the length. */
-uint16_t blob_decode(struct reader *r, uint8_t *out, size_t max);
+bool bool_decode(struct reader *r);                 /* E_RANGE unless the byte is 0 or 1 */
+uint8_t enum_decode(struct reader *r, uint8_t max); /* E_RANGE above max */
+/* A 16-bit length and that many bytes. Decoding returns the length, or fails with E_RANGE above max. */
 void blob_encode(struct writer *w, const uint8_t *data, size_t len);
-/* A name with its NUL in an array of cap bytes: non-empty, no NUL inside. */
+uint16_t blob_decode(struct reader *r, uint8_t *out, size_t max);
+/* An 8-bit length and a string that is not empty, from or into an array of cap bytes. */
 void name_encode(struct writer *w, const char *name, size_t cap);
 void name_decode(struct reader *r, char *out, size_t cap);
 

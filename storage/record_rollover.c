@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "storage/record_part.h"
+#include "storage/record_fields.h"
 #include "storage/store.h"
 
 bool ca_rollover_is_confirmed(const struct ca_rollover *rollover, const uint8_t node_id[NODE_ID_LEN])
@@ -13,28 +13,14 @@ bool ca_rollover_is_confirmed(const struct ca_rollover *rollover, const uint8_t 
     return false;
 }
 
-void ca_rollover_encode(struct writer *w, const struct ca_rollover *rollover)
+void ca_rollover_fields(struct codec *c, struct ca_rollover *r)
 {
-    write_u8(w, RECORD_VERSION);
-    write_u32(w, rollover->step);
-    write_u8(w, (uint8_t)rollover->phase);
-    write_u8(w, rollover->confirmed_count);
-    for (size_t i = 0; i < rollover->confirmed_count; i++)
-        write_bytes(w, BYTES_OF(rollover->confirmed[i]));
-    ca_record_encode(w, &rollover->other);
-}
-
-err_t ca_rollover_decode(struct ca_rollover *out, struct bytes row)
-{
-    struct reader r = reader_over(row);
-    *out = (struct ca_rollover){0};
-    reader_require(&r, read_u8(&r) == RECORD_VERSION);
-    out->step = read_u32(&r);
-    out->phase = enum_decode(&r, CA_REISSUING);
-    out->confirmed_count = enum_decode(&r, KS_NODE_MAX);
-    for (size_t i = 0; i < out->confirmed_count && r.err == E_OK; i++)
-        read_into(&r, out->confirmed[i], NODE_ID_LEN);
-    return r.err == E_OK ? ca_record_decode(&out->other, read_rest(&r)) : r.err;
+    codec_constant(c, RECORD_VERSION);
+    codec_u32(c, &r->step);
+    codec_enum(c, &r->phase, CA_REISSUING);
+    for (size_t i = 0, n = codec_u8_max(c, &r->confirmed_count, KS_NODE_MAX); i < n; i++)
+        codec_bytes(c, r->confirmed[i], NODE_ID_LEN);
+    ca_record_fields(c, &r->other);
 }
 
 err_t ca_rollover_get(struct store_txn *txn, struct ca_rollover *out)

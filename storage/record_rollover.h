@@ -1,4 +1,4 @@
-/* record_rollover.h - the progress of a change of the cluster CA. From level 3. */
+/* record_rollover.h - the progress of a change of the cluster CA. */
 #ifndef STORAGE_RECORD_ROLLOVER_H
 #define STORAGE_RECORD_ROLLOVER_H
 

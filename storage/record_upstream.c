@@ -1,65 +1,37 @@
-/* record_upstream.c - the row of who makes a group's keys. */
 #include "storage/record_upstream.h"
 
-#include "storage/record_part.h"
+#include "storage/record_fields.h"
 
 enum { SOURCE_LEN_MAX = 512 }; /* encoded */
 
-void upstream_source_encode(struct writer *w, const struct upstream_source *s)
+void codec_upstream_source(struct codec *c, struct upstream_source *source)
 {
-    write_u8(w, (uint8_t)s->server_count);
-    for (size_t i = 0; i < s->server_count; i++)
-        addr_encode(w, &s->servers[i]);
-    bool_encode(w, s->server_count != 0);
-    if (s->server_count != 0)
-        identity_encode(w, &s->identity);
-    bool_encode(w, s->holds);
-    bool_encode(w, s->checked);
-    bool_encode(w, s->adopts);
-    bool_encode(w, s->legacy);
+    for (size_t i = 0, n = codec_count(c, &source->server_count, UPSTREAM_SERVER_MAX); i < n; i++)
+        codec_addr(c, &source->servers[i]);
+    bool has_identity = codec_present(c, source->server_count != 0);
+    if (has_identity)
+        codec_identity(c, &source->identity);
+    codec_require(c, has_identity == (source->server_count != 0));
+    codec_bool(c, &source->holds);
+    codec_bool(c, &source->checked);
+    codec_bool(c, &source->adopts);
+    codec_bool(c, &source->legacy);
 }
 
-void upstream_source_decode(struct reader *r, struct upstream_source *out)
+static void codec_coop_peer(struct codec *c, struct coop_peer_config *peer)
 {
-    *out = (struct upstream_source){.server_count = enum_decode(r, UPSTREAM_SERVER_MAX)};
-    for (size_t i = 0; i < out->server_count; i++)
-        addr_decode(r, &out->servers[i]);
-    bool named = bool_decode(r);
-    if (named)
-        identity_decode(r, &out->identity);
-    reader_require(r, named == (out->server_count != 0));
-    out->holds = bool_decode(r);
-    out->checked = bool_decode(r);
-    out->adopts = bool_decode(r);
-    out->legacy = bool_decode(r);
+    for (size_t i = 0, n = codec_count(c, &peer->count, COOP_ADDRESSES_MAX); i < n; i++)
+        codec_addr(c, &peer->addresses[i]);
 }
 
-void coop_config_encode(struct writer *w, const struct coop_config *c)
+void codec_coop_config(struct codec *c, struct coop_config *coop)
 {
-    write_u8(w, c->priority);
-    write_u32(w, c->refresh_s);
-    write_u32(w, c->patience_s);
-    write_u32(w, c->retries);
-    write_u8(w, (uint8_t)c->peer_count);
-    for (size_t i = 0; i < c->peer_count; i++) {
-        write_u8(w, (uint8_t)c->peers[i].count);
-        for (size_t k = 0; k < c->peers[i].count; k++)
-            addr_encode(w, &c->peers[i].addresses[k]);
-    }
-}
-
-void coop_config_decode(struct reader *r, struct coop_config *out)
-{
-    *out = (struct coop_config){.priority = read_u8(r)};
-    out->refresh_s = read_u32(r);
-    out->patience_s = read_u32(r);
-    out->retries = read_u32(r);
-    out->peer_count = enum_decode(r, COOP_PEERS_MAX);
-    for (size_t i = 0; i < out->peer_count; i++) {
-        out->peers[i].count = enum_decode(r, COOP_ADDRESSES_MAX);
-        for (size_t k = 0; k < out->peers[i].count; k++)
-            addr_decode(r, &out->peers[i].addresses[k]);
-    }
+    codec_u8(c, &coop->priority);
+    codec_u32(c, &coop->refresh_s);
+    codec_u32(c, &coop->patience_s);
+    codec_u32(c, &coop->retries);
+    for (size_t i = 0, n = codec_count(c, &coop->peer_count, COOP_PEERS_MAX); i < n; i++)
+        codec_coop_peer(c, &coop->peers[i]);
 }
 
 bool coop_peer_has(const struct coop_peer_config *peer, const struct addr *addr)
@@ -74,8 +46,9 @@ bool upstream_source_equal(const struct upstream_source *a, const struct upstrea
 {
     uint8_t one[SOURCE_LEN_MAX], two[SOURCE_LEN_MAX];
     struct writer w = writer_over(one, sizeof(one)), v = writer_over(two, sizeof(two));
-    upstream_source_encode(&w, a);
-    upstream_source_encode(&v, b);
+    struct codec c = codec_encoder(&w, CLUSTER_LEVEL), d = codec_encoder(&v, CLUSTER_LEVEL);
+    codec_upstream_source(&c, (struct upstream_source *)a);
+    codec_upstream_source(&d, (struct upstream_source *)b);
     return bytes_equal(writer_bytes(&w), writer_bytes(&v));
 }
 
@@ -91,40 +64,18 @@ bool coop_config_equal(const struct coop_config *a, const struct coop_config *b)
     return same;
 }
 
-void upstream_record_encode(struct writer *w, const struct upstream_record *r)
+void upstream_record_fields(struct codec *c, struct upstream_record *r)
 {
-    write_u8(w, RECORD_VERSION);
-    write_u32(w, r->group_id);
-    write_u32(w, r->term);
-    write_u8(w, (uint8_t)r->leader);
-    write_u8(w, (uint8_t)r->why);
-    write_u64(w, r->since_ms);
-    upstream_source_encode(w, &r->source);
-    coop_config_encode(w, &r->coop);
-    write_u8(w, (uint8_t)r->taken_count);
-    for (size_t i = 0; i < r->taken_count; i++) {
-        tek_record_encode(w, &r->taken[i]);
-        write_u64(w, r->taken_use_ms[i]);
+    codec_first_version(c);
+    codec_u32(c, &r->group_id);
+    codec_u32(c, &r->term);
+    codec_enum(c, &r->leader, LEADER_ANNOUNCED);
+    codec_enum(c, &r->why, LEADER_GIVEN);
+    codec_u64(c, &r->since_ms);
+    codec_upstream_source(c, &r->source);
+    codec_coop_config(c, &r->coop);
+    for (size_t i = 0, n = codec_count(c, &r->taken_count, TAKEN_MAX); i < n; i++) {
+        codec_tek(c, &r->taken[i]);
+        codec_u64(c, &r->taken_use_ms[i]);
     }
-}
-
-err_t upstream_record_decode(struct upstream_record *out, struct bytes row)
-{
-    *out = (struct upstream_record){0};
-    struct reader r = reader_over(row);
-    if (read_u8(&r) != RECORD_VERSION)
-        reader_fail(&r, E_BAD_VERSION);
-    out->group_id = read_u32(&r);
-    out->term = read_u32(&r);
-    out->leader = enum_decode(&r, LEADER_ANNOUNCED);
-    out->why = enum_decode(&r, LEADER_GIVEN);
-    out->since_ms = read_u64(&r);
-    upstream_source_decode(&r, &out->source);
-    coop_config_decode(&r, &out->coop);
-    out->taken_count = enum_decode(&r, TAKEN_MAX);
-    for (size_t i = 0; i < out->taken_count; i++) {
-        tek_record_decode(&r, &out->taken[i]);
-        out->taken_use_ms[i] = read_u64(&r);
-    }
-    return reader_end(&r);
 }

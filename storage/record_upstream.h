@@ -1,5 +1,5 @@
-/* record_upstream.h - who makes the traffic keys of a group: the cluster, or key servers outside it that members of the group are
- * registered with as well. A row is there once an operator has asked for the latter. */
+/* record_upstream.h - whether the cluster or external key servers create a group's TEKs. A group has this
+ * row only once external servers have been configured for it. */
 #ifndef STORAGE_RECORD_UPSTREAM_H
 #define STORAGE_RECORD_UPSTREAM_H
 
@@ -8,38 +8,38 @@
 
 enum {
     UPSTREAM_SERVER_MAX = 4,
-    TAKEN_MAX = 4, /* keys of theirs that live at once */
+    TAKEN_MAX = 4, /* external TEKs that are valid at the same time */
     COOP_ADDRESSES_MAX = 7,
     COOP_TIMER_MIN_S = 5, /* without short_lifetimes */
 };
 
 enum key_leader {
     LEADER_OWN,
-    LEADER_THERE,     /* others; the cluster is registered with them */
-    LEADER_ANNOUNCED, /* others, which announce their keys (docs/reference/announcements.md) */
+    LEADER_THERE,     /* external servers, with which the cluster registers */
+    LEADER_ANNOUNCED, /* external servers that announce their keys (docs/reference/announcements.md) */
 };
 
 enum leader_why {
     LEADER_ASKED,   /* by an operator */
-    LEADER_FILE,    /* a new group, whose configuration names them */
-    LEADER_LOST,    /* none of them answered, and their last key is about to end */
+    LEADER_FILE,    /* The configuration of a new group names external servers. */
+    LEADER_LOST,    /* No external server answered, and their last TEK is about to expire. */
     LEADER_ELECTED, /* by the rules of docs/reference/announcements.md */
-    LEADER_GIVEN, /* an operator gives the role away: the cluster makes keys until others have been elected */
+    LEADER_GIVEN,   /* An operator resigned the role; the cluster creates keys until an election. */
 };
 
-/* Where their keys come from. */
+/* The external key servers from which the cluster fetches keys. */
 struct upstream_source {
-    struct addr servers[UPSTREAM_SERVER_MAX]; /* in the order in which they are asked */
+    struct addr servers[UPSTREAM_SERVER_MAX]; /* in order of preference */
     size_t server_count;
-    struct identity identity; /* the group's there */
-    bool holds;               /* when they are gone, no key of ours takes over */
-    bool checked; /* "everything" without exceptions is meant so, and what nobody can read is harmless */
-    bool adopts;  /* their entries become those of the group */
-    bool legacy;  /* 3DES and SHA-1 are taken: for routers alone */
+    struct identity identity; /* of the group on those servers */
+    bool holds;               /* If they are lost, the cluster does not take over. */
+    bool checked;             /* The operator accepts a catch-all ACL and unrecognized attributes. */
+    bool adopts;              /* The group adopts their ACL. */
+    bool legacy;              /* 3DES and SHA-1 are accepted, for groups of routers only. */
 };
 
-/* Key servers outside the cluster that the group's state is announced to, and that announce theirs (docs/reference/announcements.md). Each is a single one or a
- * cluster with several addresses. */
+/* An external peer with which the cluster exchanges announcements (docs/reference/announcements.md). It is a
+ * single server, or a cluster with several addresses. */
 struct coop_peer_config {
     struct addr addresses[COOP_ADDRESSES_MAX];
     size_t count;
@@ -53,26 +53,21 @@ struct coop_config {
 
 struct upstream_record {
     uint32_t group_id;
-    uint32_t term; /* grows whenever it is said who makes the keys; 0: never */
+    uint32_t term; /* grows with each GROUP_LEADER command; 0: none yet */
     enum key_leader leader;
     enum leader_why why;
     uint64_t since_ms;
     struct upstream_source source; /* the latest */
     struct coop_config coop;
-    /* Theirs that live, as far as they are known; those that members here were told stand in the group as well. Empty while the cluster
-     * makes the keys. */
+    /* The known valid external TEKs. Those that were distributed are also in the group record. Empty while
+     * the cluster creates the keys. */
     struct tek_record taken[TAKEN_MAX];
-    uint64_t taken_use_ms[TAKEN_MAX]; /* when members there begin to send on each; 0: they did not say */
+    uint64_t taken_use_ms[TAKEN_MAX]; /* when their members begin to send with each; 0: unknown */
     size_t taken_count;
 };
 
 void upstream_record_encode(struct writer *w, const struct upstream_record *r);
 err_t upstream_record_decode(struct upstream_record *out, struct bytes row) MUST_USE;
-/* For the command that sets it. */
-void upstream_source_encode(struct writer *w, const struct upstream_source *s);
-void upstream_source_decode(struct reader *r, struct upstream_source *out);
-void coop_config_encode(struct writer *w, const struct coop_config *c);
-void coop_config_decode(struct reader *r, struct coop_config *out);
 bool upstream_source_equal(const struct upstream_source *a, const struct upstream_source *b);
 bool coop_config_equal(const struct coop_config *a, const struct coop_config *b);
 bool coop_peer_has(const struct coop_peer_config *peer, const struct addr *addr);

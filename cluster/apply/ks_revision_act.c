@@ -43,7 +43,7 @@ static void add_undo(struct act *act, const struct command *command)
         act->undo.buf = buf;
         act->undo.cap = need * 2;
     }
-    if (act->err == E_OK && command_encode(&act->undo, command) != E_OK)
+    if (act->err == E_OK && command_encode(&act->undo, command, CLUSTER_LEVEL) != E_OK)
         act->err = E_CORRUPT;
 }
 

@@ -17,42 +17,41 @@ const char *command_name(enum command_type type)
     return "?";
 }
 
-static void encode_fields(struct writer *w, const struct command *c)
+static void command_fields(struct codec *c, struct command *command)
 {
-    switch (c->type) {
+    switch (command->type) {
 #define COMMAND(name, field, number, level, text)                                                            \
     case CMD_##name:                                                                                         \
-        cmd_##field##_encode(w, &c->u.field);                                                                \
+        codec_refuse_below(c, level, true);                                                                  \
+        cmd_##field##_fields(c, &command->u.field);                                                          \
         return;
 #include "cluster/command/command.def"
 #undef COMMAND
     }
-    writer_fail(w, E_RANGE);
+    if (!codec_is_decoding(c)) /* command_decode has already skipped unknown types. */
+        writer_fail(c->writer, E_RANGE);
 }
 
-static void decode_fields(struct reader *r, struct command *out)
+err_t command_encode(struct writer *w, const struct command *command, uint32_t level)
 {
-    switch (out->type) {
-#define COMMAND(name, field, number, level, text)                                                            \
-    case CMD_##name:                                                                                         \
-        cmd_##field##_decode(r, &out->u.field);                                                              \
-        return;
-#include "cluster/command/command.def"
-#undef COMMAND
-    }
-    reader_fail(r, E_RANGE);
-}
-
-err_t command_encode(struct writer *w, const struct command *command)
-{
+    struct codec c = codec_encoder(w, level);
     write_u8(w, (uint8_t)command->type);
     write_u64(w, command->time_ms);
     size_t length = write_reserve(w, 4);
     size_t start = w->len;
-    encode_fields(w, command);
+    command_fields(&c, (struct command *)command);
     if (w->err == E_OK)
         writer_patch_u32(w, length, (uint32_t)(w->len - start));
     return writer_end(w);
+}
+
+uint32_t command_missing_level(const struct command *command, uint32_t level)
+{
+    struct writer discard = writer_over(NULL, 0);
+    struct codec c = codec_encoder(&discard, level);
+    if (level < CLUSTER_LEVEL)
+        command_fields(&c, (struct command *)command);
+    return c.refused_level;
 }
 
 err_t command_decode(struct reader *r, struct command *out)
@@ -65,7 +64,8 @@ err_t command_decode(struct reader *r, struct command *out)
     if (r->err == E_OK && level_of_command(&level_own, out->type) == 0)
         return E_UNSUPPORTED;
     if (r->err == E_OK) {
-        decode_fields(&fields, out);
+        struct codec c = codec_decoder(&fields);
+        command_fields(&c, out);
         err_t err = reader_end(&fields);
         if (err != E_OK)
             reader_fail(r, err == E_NO_MEMORY ? err : E_CORRUPT);
@@ -79,10 +79,10 @@ err_t command_decode(struct reader *r, struct command *out)
 void command_close(struct command *command)
 {
     if (command->type == CMD_PUSH_DONE)
-        free((void *)(uintptr_t)command->u.push_done.silent); /* ours: made by command_decode */
+        free((void *)(uintptr_t)command->u.push_done.silent);
     else if (command->type == CMD_GROUP_SET)
-        free((void *)(uintptr_t)command->u.group_set.config); /* likewise */
-    command->type = 0; /* the rest holds no secret: keys in a command are wrapped */
+        free((void *)(uintptr_t)command->u.group_set.config);
+    command->type = 0; /* Nothing needs wiping, because the keys in a command are wrapped. */
 }
 
 const struct cmd_member_registered *command_registration(const struct command *command)

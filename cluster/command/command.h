@@ -1,5 +1,8 @@
-/* command.h - replicated commands: what may change the state, with everything that it needs (I3): times and keys are made by
- * the primary and travel in the command. One Raft entry is a batch of up to BATCH_MAX of them. */
+/* command.h - replicated commands, the only way to change the state.
+ *
+ * A command carries everything that applying it needs (invariant I3): the proposer supplies times and keys.
+ * One Raft entry holds a batch of commands. command.def lists the types. In the structs, an error code next
+ * to a field is the result of applying the command, and byte views are borrowed. */
 #ifndef CLUSTER_COMMAND_COMMAND_H
 #define CLUSTER_COMMAND_COMMAND_H
 
@@ -8,13 +11,12 @@
 #include "cluster/command/command_member.h"
 #include "cluster/command/command_node.h"
 #include "cluster/command/command_policy.h"
-#include "cluster/command/command_report.h"
 #include "cluster/command/command_upstream.h"
 #include "proto/wire/isakmp_header.h"
 
 enum {
     BATCH_MAX = 128,            /* commands in one entry */
-    BATCH_LEN_MAX = 256 * 1024, /* octets of one entry */
+    BATCH_LEN_MAX = 256 * 1024, /* bytes of one entry */
 };
 
 enum command_type {
@@ -34,11 +36,15 @@ struct command {
 };
 
 const char *command_name(enum command_type type);
-/* One command: type u8, time u64, length u32, fields. */
-err_t command_encode(struct writer *w, const struct command *command) MUST_USE;
-/* Reads one command from a batch; push and certificates borrow its bytes. On E_OK command_close must be called (frees the silent
- * list). E_CORRUPT, E_NO_MEMORY; *out then has type 0 and r has the error. E_UNSUPPORTED: a type of a newer build; *out has type and time, r is good and
- * stands behind it. */
+/* Writes type (u8), time (u64), length (u32) and the fields, in a form that every server of a cluster at this
+ * level can parse. Proposers therefore fill in all fields. Newer fields are omitted where that is safe;
+ * otherwise, and for a newer command, the result is E_UNSUPPORTED. */
+err_t command_encode(struct writer *w, const struct command *command, uint32_t level) MUST_USE;
+/* The level that the command needs if command_encode refuses it at this one, or 0. */
+uint32_t command_missing_level(const struct command *command, uint32_t level);
+/* Reads one command from a batch, whose bytes it borrows. After E_OK, call command_close.
+ * E_CORRUPT, E_NO_MEMORY  *out has type 0, and r has failed.
+ * E_UNSUPPORTED           The type is from a newer build. *out has type and time, and r has skipped it. */
 err_t command_decode(struct reader *r, struct command *out) MUST_USE;
 void command_close(struct command *command);
 /* The registration in MEMBER_REGISTERED and MEMBER_ADMITTED; NULL in any other command. */

@@ -1,197 +1,125 @@
-/* command_key.c - the fields of commands that make and push keys. */
+/* command_key.c - the formats of commands that create and distribute keys. */
 #include <stdlib.h>
 
 #include "cluster/command/command_internal.h"
 #include "proto/group/rekey_bundle.h"
-#include "storage/record_part.h"
 
-void cmd_rekey_encode(struct writer *w, const struct cmd_rekey *c)
+enum {
+    PUSH_DONE_HAS_RATE = 1 << 30, /* a flag in the count of silent members */
+    CUT_LEN_GDOI_MAX = 1024,      /* Below GIKEV2_LEVEL, there is room only for a GDOI message. */
+};
+
+static void codec_rekey(struct codec *c, struct cmd_rekey *cmd, enum rekey_kind kind_max)
 {
-    write_u32(w, c->group_id);
-    write_u32(w, c->epoch);
-    write_u32(w, c->generation);
-    write_u32(w, c->seq);
-    write_u32(w, c->policy_version);
-    write_u8(w, (uint8_t)c->kind);
-    bool_encode(w, c->has_kek);
-    if (c->has_kek)
-        kek_record_encode(w, &c->kek);
-    bool_encode(w, c->has_tek);
-    if (c->has_tek)
-        tek_record_encode(w, &c->tek);
-    bool_encode(w, c->sid_reset);
-    write_bytes(w, BYTES_OF(c->kek_spi));
-    if (c->push.len > REKEY_BUNDLE_MAX)
-        writer_fail(w, E_LIMIT);
-    write_u32(w, (uint32_t)c->push.len);
-    write_bytes(w, c->push);
+    codec_u32(c, &cmd->group_id);
+    codec_u32(c, &cmd->epoch);
+    codec_u32(c, &cmd->generation);
+    codec_u32(c, &cmd->seq);
+    codec_u32(c, &cmd->policy_version);
+    codec_enum(c, &cmd->kind, (uint8_t)kind_max);
+    if (codec_bool(c, &cmd->has_kek))
+        codec_kek(c, &cmd->kek);
+    if (codec_bool(c, &cmd->has_tek))
+        codec_tek(c, &cmd->tek);
+    codec_bool(c, &cmd->sid_reset);
+    codec_bytes(c, cmd->kek_spi, sizeof(cmd->kek_spi));
+    codec_view32(c, &cmd->push, REKEY_BUNDLE_MAX);
+    codec_refuse_below(c, GIKEV2_LEVEL, cmd->push.len > ISAKMP_MESSAGE_MAX);
 }
 
-static void rekey_decode(struct reader *r, uint8_t kind_max, struct cmd_rekey *out)
+void cmd_rekey_fields(struct codec *c, struct cmd_rekey *cmd)
 {
-    out->group_id = read_u32(r);
-    out->epoch = read_u32(r);
-    out->generation = read_u32(r);
-    out->seq = read_u32(r);
-    out->policy_version = read_u32(r);
-    out->kind = enum_decode(r, kind_max);
-    out->has_kek = bool_decode(r);
-    if (out->has_kek)
-        kek_record_decode(r, &out->kek);
-    out->has_tek = bool_decode(r);
-    if (out->has_tek)
-        tek_record_decode(r, &out->tek);
-    out->sid_reset = bool_decode(r);
-    read_into(r, out->kek_spi, sizeof(out->kek_spi));
-    uint32_t len = read_u32(r);
-    reader_require(r, len <= REKEY_BUNDLE_MAX);
-    out->push = read_bytes(r, r->err == E_OK ? len : 0);
+    codec_rekey(c, cmd, REKEY_POLICY);
 }
 
-void cmd_rekey_decode(struct reader *r, struct cmd_rekey *out)
+void cmd_keys_made_fields(struct codec *c, struct cmd_keys_made *cmd)
 {
-    rekey_decode(r, REKEY_POLICY, out);
+    codec_rekey(c, &cmd->rekey, REKEY_BEGIN);
+    codec_u32(c, &cmd->answers);
+    codec_u64(c, &cmd->use_ms);
+    codec_bool(c, &cmd->replaces);
+    for (size_t i = 0, n = codec_count(c, &cmd->delete_count, GROUP_TEK_MAX); i < n; i++)
+        codec_u32(c, &cmd->deletes[i]);
+    codec_bool(c, &cmd->begins);
+    codec_view16(c, &cmd->cut);
+    codec_require(c, cmd->cut.len <= FAREWELL_LEN_MAX);
+    codec_refuse_below(c, GIKEV2_LEVEL, cmd->cut.len > CUT_LEN_GDOI_MAX);
 }
 
-enum { PUSH_DONE_HAS_RATE = 1 << 30 }; /* a flag in the count of silent members */
-
-void cmd_push_done_encode(struct writer *w, const struct cmd_push_done *c)
+void cmd_keys_asked_fields(struct codec *c, struct cmd_keys_asked *cmd)
 {
-    write_u32(w, c->group_id);
-    write_u32(w, c->seq);
-    write_u32(w, c->retransmits);
-    if (c->silent_count > SILENT_MAX)
-        writer_fail(w, E_LIMIT);
-    write_u32(w, (uint32_t)c->silent_count | (c->measured_kbps != 0 ? PUSH_DONE_HAS_RATE : 0));
-    if (c->measured_kbps != 0)
-        write_u32(w, c->measured_kbps);
-    for (size_t i = 0; i < c->silent_count && w->err == E_OK; i++)
-        identity_encode(w, &c->silent[i]);
+    codec_u32(c, &cmd->group_id);
+    codec_enum(c, &cmd->wish, WISH_COUNT - 1);
+    codec_u64(c, &cmd->operation);
+    codec_u32(c, &cmd->seen_seq);
 }
 
-void cmd_push_done_decode(struct reader *r, struct cmd_push_done *out)
+/* An identity takes at least three bytes, so the input bounds the allocation. */
+static void allocate_silent(struct reader *r, struct cmd_push_done *cmd, uint32_t count)
 {
-    out->group_id = read_u32(r);
-    out->seq = read_u32(r);
-    out->retransmits = read_u32(r);
-    uint32_t count = read_u32(r);
-    if (count & PUSH_DONE_HAS_RATE) {
-        count -= PUSH_DONE_HAS_RATE;
-        out->measured_kbps = read_u32(r);
-        reader_require(r, out->measured_kbps != 0);
-    }
-    /* An identity takes three octets or more: no allocation beyond what the bytes can fill. */
     reader_require(r, count <= SILENT_MAX && count <= reader_left(r) / 3);
     if (r->err != E_OK || count == 0)
         return;
-    struct identity *silent = calloc(count, sizeof(*silent));
-    if (silent == NULL) {
+    cmd->silent = calloc(count, sizeof(*cmd->silent));
+    if (cmd->silent != NULL)
+        cmd->silent_count = count;
+    else
         reader_fail(r, E_NO_MEMORY);
+}
+
+void cmd_push_done_fields(struct codec *c, struct cmd_push_done *cmd)
+{
+    uint32_t count = (uint32_t)cmd->silent_count;
+    if (codec_omit_below(c, DELIVERY_LEVEL, cmd->measured_kbps != 0))
+        count |= PUSH_DONE_HAS_RATE;
+    codec_u32(c, &cmd->group_id);
+    codec_u32(c, &cmd->seq);
+    codec_u32(c, &cmd->retransmits);
+    if (!codec_limit(c, cmd->silent_count <= SILENT_MAX))
         return;
+    codec_u32(c, &count);
+    if (count & PUSH_DONE_HAS_RATE) {
+        codec_u32(c, &cmd->measured_kbps);
+        codec_require(c, cmd->measured_kbps != 0);
     }
-    for (uint32_t i = 0; i < count; i++)
-        identity_decode(r, &silent[i]);
-    out->silent = silent;
-    out->silent_count = count;
+    if (codec_is_decoding(c))
+        allocate_silent(c->reader, cmd, count & ~(uint32_t)PUSH_DONE_HAS_RATE);
+    for (size_t i = 0; i < cmd->silent_count; i++)
+        codec_identity(c, (struct identity *)&cmd->silent[i]);
 }
 
-void cmd_push_tally_encode(struct writer *w, const struct cmd_push_tally *c)
+static bool is_tally(struct bytes entries)
 {
-    write_u32(w, c->group_id);
-    write_u32(w, c->seq);
-    write_bytes(w, c->entries);
-}
-
-void cmd_push_tally_decode(struct reader *r, struct cmd_push_tally *out)
-{
-    out->group_id = read_u32(r);
-    out->seq = read_u32(r);
-    out->entries = read_rest(r);
-    struct reader entries = reader_over(out->entries);
-    while (entries.err == E_OK && reader_left(&entries) > 0) {
+    struct reader r = reader_over(entries);
+    while (reader_left(&r) > 0) {
         struct identity identity;
-        identity_decode(&entries, &identity);
-        reader_require(&entries, read_u8(&entries) <= 1);
+        identity_decode(&r, &identity);
+        bool_decode(&r);
     }
-    reader_require(r, entries.err == E_OK);
+    return r.err == E_OK;
 }
 
-void cmd_runway_set_encode(struct writer *w, const struct cmd_runway_set *c)
+void cmd_push_tally_fields(struct codec *c, struct cmd_push_tally *cmd)
 {
-    write_u32(w, c->group_id);
-    write_u32(w, c->epoch);
-    write_u32(w, c->generation);
-    write_u32(w, c->policy_version);
-    write_u8(w, (uint8_t)c->count);
-    for (size_t i = 0; i < c->count; i++)
-        tek_record_encode(w, &c->teks[i]);
+    codec_u32(c, &cmd->group_id);
+    codec_u32(c, &cmd->seq);
+    codec_rest(c, &cmd->entries, SIZE_MAX);
+    if (codec_is_decoding(c))
+        codec_require(c, is_tally(cmd->entries));
 }
 
-void cmd_runway_set_decode(struct reader *r, struct cmd_runway_set *out)
+void cmd_runway_set_fields(struct codec *c, struct cmd_runway_set *cmd)
 {
-    out->group_id = read_u32(r);
-    out->epoch = read_u32(r);
-    out->generation = read_u32(r);
-    out->policy_version = read_u32(r);
-    out->count = enum_decode(r, RUNWAY_MAX);
-    for (size_t i = 0; i < out->count; i++)
-        tek_record_decode(r, &out->teks[i]);
+    codec_u32(c, &cmd->group_id);
+    codec_u32(c, &cmd->epoch);
+    codec_u32(c, &cmd->generation);
+    codec_u32(c, &cmd->policy_version);
+    for (size_t i = 0, n = codec_count(c, &cmd->count, RUNWAY_MAX); i < n; i++)
+        codec_tek(c, &cmd->teks[i]);
 }
 
-void cmd_past_doubted_encode(struct writer *w, const struct cmd_past_doubted *c)
+void cmd_past_doubted_fields(struct codec *c, struct cmd_past_doubted *cmd)
 {
-    write_u8(w, c->went_back ? 1 : 0);
-    write_u32(w, c->unknown_s);
-}
-
-void cmd_past_doubted_decode(struct reader *r, struct cmd_past_doubted *out)
-{
-    uint8_t went_back = read_u8(r);
-    out->went_back = went_back == 1;
-    out->unknown_s = read_u32(r);
-    reader_require(r, went_back <= 1);
-}
-
-void cmd_keys_asked_encode(struct writer *w, const struct cmd_keys_asked *c)
-{
-    write_u32(w, c->group_id);
-    write_u8(w, (uint8_t)c->wish);
-    write_u64(w, c->operation);
-    write_u32(w, c->seen_seq);
-}
-
-void cmd_keys_asked_decode(struct reader *r, struct cmd_keys_asked *out)
-{
-    out->group_id = read_u32(r);
-    out->wish = enum_decode(r, WISH_COUNT - 1);
-    out->operation = read_u64(r);
-    out->seen_seq = read_u32(r);
-}
-
-void cmd_keys_made_encode(struct writer *w, const struct cmd_keys_made *c)
-{
-    cmd_rekey_encode(w, &c->rekey);
-    write_u32(w, c->answers);
-    write_u64(w, c->use_ms);
-    bool_encode(w, c->replaces);
-    write_u8(w, (uint8_t)c->delete_count);
-    for (size_t i = 0; i < c->delete_count; i++)
-        write_u32(w, c->deletes[i]);
-    bool_encode(w, c->begins);
-    blob_encode(w, c->cut.data, c->cut.len);
-}
-
-void cmd_keys_made_decode(struct reader *r, struct cmd_keys_made *out)
-{
-    rekey_decode(r, REKEY_BEGIN, &out->rekey);
-    out->answers = read_u32(r);
-    out->use_ms = read_u64(r);
-    out->replaces = bool_decode(r);
-    out->delete_count = enum_decode(r, GROUP_TEK_MAX);
-    for (size_t i = 0; i < out->delete_count; i++)
-        out->deletes[i] = read_u32(r);
-    out->begins = bool_decode(r);
-    uint16_t len = read_u16(r);
-    reader_require(r, len <= FAREWELL_LEN_MAX);
-    out->cut = read_bytes(r, r->err == E_OK ? len : 0);
+    codec_bool(c, &cmd->went_back);
+    codec_u32(c, &cmd->unknown_s);
 }

@@ -1,4 +1,4 @@
-/* command_key.h - keys and the pushes that bring them. */
+/* command_key.h - commands that create and distribute keys. */
 #ifndef CLUSTER_COMMAND_COMMAND_KEY_H
 #define CLUSTER_COMMAND_COMMAND_KEY_H
 
@@ -8,65 +8,63 @@ enum { SILENT_MAX = GROUP_MEMBER_FIRST };
 
 struct cmd_rekey {
     uint32_t group_id;
-    uint32_t epoch;          /* of the primary that made it; other: E_STALE */
+    uint32_t epoch;          /* of the proposing primary; E_STALE if it is not current */
     uint32_t generation;     /* current + 1, else E_STALE */
     uint32_t seq;            /* current + 1, else E_STALE; unchanged for REKEY_INITIAL */
-    uint32_t policy_version; /* of the config that it was made from; other: E_STALE */
+    uint32_t policy_version; /* that the keys were made for; E_STALE if it is not current */
     enum rekey_kind kind;
     bool has_kek;
-    struct kek_record kek; /* of another signing key than the current: E_STALE */
+    struct kek_record kek; /* E_STALE unless it names the current signing key */
     bool has_tek;
     struct tek_record tek;
-    bool sid_reset;               /* SIDs start again: sid_epoch + 1 */
-    uint8_t kek_spi[KEK_SPI_LEN]; /* the push is sealed under this one */
-    struct bytes push;            /* see rekey_bundle.h; empty for REKEY_INITIAL; borrowed */
+    bool sid_reset;               /* Sender IDs restart in the next sid_epoch. */
+    uint8_t kek_spi[KEK_SPI_LEN]; /* the KEK that encrypts the rekey message */
+    struct bytes push;            /* see rekey_bundle.h; empty for REKEY_INITIAL */
 };
-/* Any server proposes it. The wish gets the next number, which stands in the group's keys.asked then. E_STATE: no keys yet. */
+/* A rekey request from any server. It gets the next number in the group's keys.asked. E_STATE: no keys yet. */
 struct cmd_keys_asked {
     uint32_t group_id;
     enum key_wish wish;
-    uint64_t
-        operation; /* the number of who asked in the audit trail, under which it can be looked at; 0: none */
-    uint32_t seen_seq; /* E_STALE: the group's last push has another number; 0: any will do */
+    uint64_t operation; /* the audit record under which its progress can be queried; 0: none */
+    uint32_t seen_seq;  /* E_STALE unless it is the group's last sequence number; 0: any */
 };
-/* What REKEY is below level 2, and more: a push may bring a KEK alone, or only delete. */
+/* Replaces REKEY from KEYS_LEVEL on. The message may also carry only a KEK, or only deletions. */
 struct cmd_keys_made {
     struct cmd_rekey rekey; /* sid_reset: not used */
-    uint32_t answers;       /* wishes up to this number are fulfilled by it */
-    uint64_t use_ms;        /* when members begin to send on its TEK */
-    bool
-        replaces; /* the older TEKs are deleted when all send on it; else they live to their ends, if that is sooner than its */
-    uint32_t deletes[GROUP_TEK_MAX]; /* SPIs that the push deletes */
+    uint32_t answers;       /* It fulfils the requests up to this number. */
+    uint64_t use_ms;        /* when members begin to send with its TEK */
+    bool replaces; /* Older TEKs are deleted once all members use it; otherwise they expire, if sooner. */
+    uint32_t deletes[GROUP_TEK_MAX]; /* SPIs that the message deletes */
     size_t delete_count;
-    /* A new beginning: whoever holds the KEK of before is sent rekey.push until use_ms, then cut, until it has registered. */
+    /* A group reset. Until they register, holders of the old KEK get rekey.push, and from use_ms on 'cut'. */
     bool begins;
-    struct bytes cut; /* borrowed, as the push */
+    struct bytes cut;
 };
-/* Before a lone key server serves anybody (ks_past.c): what was given out in the time that its disk does not know may not be given again. */
+/* A single key server commits this before it serves members, so that it does not reuse sequence numbers or
+ * sender IDs from a period that its disk does not cover. */
 struct cmd_past_doubted {
-    bool went_back;     /* its log had got further: an old data directory was put back */
-    uint32_t unknown_s; /* the time that is not known; UINT32_MAX: nor is that */
+    bool went_back;     /* The data directory was rolled back. */
+    uint32_t unknown_s; /* the length of that period; UINT32_MAX: unknown */
 };
 struct cmd_push_done {
     uint32_t group_id;
     uint32_t seq;
     uint32_t retransmits;
-    const struct identity
-        *silent; /* members without ACK; borrowed on encode, owned by the decoder's arena on decode */
+    const struct identity *silent; /* without acknowledgement; command_decode allocates the array */
     size_t silent_count;
-    uint32_t measured_kbps; /* from level 3; 0: not measured */
+    uint32_t measured_kbps; /* 0: not measured */
 };
 struct cmd_push_tally {
     uint32_t group_id;
     uint32_t seq;
-    struct bytes entries; /* borrowed: for each member, its identity and a byte that is 1 if it was silent */
+    struct bytes entries; /* for each member, its identity and a byte that is 1 if it was silent */
 };
 struct cmd_runway_set {
     uint32_t group_id;
-    uint32_t epoch;                     /* of the primary that made it; other: E_STALE */
-    uint32_t generation;                /* of the group's keys then; other: E_STALE */
-    uint32_t policy_version;            /* other: E_STALE */
-    struct tek_record teks[RUNWAY_MAX]; /* all of it: those that stay, then the new ones */
+    uint32_t epoch; /* These three must be current; otherwise E_STALE. */
+    uint32_t generation;
+    uint32_t policy_version;
+    struct tek_record teks[RUNWAY_MAX]; /* the whole runway: remaining TEKs, then new ones */
     size_t count;
 };
 

@@ -1,4 +1,4 @@
-/* command_node.h - the cluster itself and its key servers. */
+/* command_node.h - commands about the cluster and its key servers. */
 #ifndef CLUSTER_COMMAND_COMMAND_NODE_H
 #define CLUSTER_COMMAND_COMMAND_NODE_H
 
@@ -13,15 +13,14 @@ struct cmd_elect {
     uint8_t primary_id[NODE_ID_LEN];
 };
 struct cmd_node_set {
-    struct node_record
-        node; /* changed_ms, request and cert are set by apply; a priority of an operator stays */
+    struct node_record node; /* Apply sets changed_ms, request and cert, and keeps an operator's priority. */
 };
 struct cmd_node_remove {
-    uint8_t id[NODE_ID_LEN]; /* the primary: E_STATE */
+    uint8_t id[NODE_ID_LEN]; /* E_STATE: it is the primary */
 };
 struct cmd_node_priority {
     uint8_t id[NODE_ID_LEN];
-    uint8_t priority; /* 0: that of its configuration counts again */
+    uint8_t priority; /* 0: the configured priority applies again */
 };
 struct cmd_node_cert {
     uint8_t id[NODE_ID_LEN];
@@ -51,18 +50,18 @@ struct cmd_join_token_set {
 };
 struct cmd_join_token_used {
     uint8_t token_id[JOIN_ID_LEN];
-    uint8_t request_mac[JOIN_MAC_LEN]; /* the same request again: E_OK; another: E_REPLAY */
+    uint8_t request_mac[JOIN_MAC_LEN]; /* A repeated request succeeds; another one is E_REPLAY. */
     struct node_record node;
 };
-/* The leader has heard from each of these key servers that its build is of that level or a higher one. */
+/* The listed servers have all reported builds of at least this level to the leader. E_STALE: the list is
+ * incomplete, or the cluster already has the level. */
 struct cmd_cluster_level_set {
-    uint32_t
-        level; /* not above the present one: E_STALE, and so is one that asked not all who are of the cluster */
+    uint32_t level;
     uint8_t asked[KS_NODE_MAX][NODE_ID_LEN];
     size_t asked_count;
 };
 struct cmd_state_mark {
-    char nothing; /* where it stands in the log is all that it says */
+    char nothing; /* Only its position in the log matters. */
 };
 
 #endif

@@ -7,9 +7,8 @@ const struct level_build level_own = {.level = CLUSTER_LEVEL,
 #undef COMMAND
                                       }};
 
-#define COMMAND(name, field, number, level, text)                                                                   \
-    _Static_assert((level) >= 1 && (level) <= CLUSTER_LEVEL, "a command of this build has its level at "     \
-                                                             "most");
+#define COMMAND(name, field, number, level, text)                                                            \
+    _Static_assert((level) >= 1 && (level) <= CLUSTER_LEVEL, "raise CLUSTER_LEVEL for " #name);
 #include "cluster/command/command.def"
 #undef COMMAND
 
@@ -24,8 +23,7 @@ bool level_knows(const struct level_build *build, unsigned number)
     return level != 0 && level <= build->level;
 }
 
-/* A command that the build does not know is of a higher level than the build's, which is the cluster's at
- * least. */
+/* An unknown command is above the build's level, and therefore above the cluster's. */
 err_t level_allows(const struct level_build *build, uint32_t cluster_level, unsigned number)
 {
     return level_knows(build, number) && level_of_command(build, number) <= cluster_level ? E_OK

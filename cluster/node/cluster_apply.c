@@ -216,7 +216,7 @@ err_t cluster_queue(struct cluster *c, const struct command *command, cluster_do
         return err;
     struct writer w = writer_over(c->proposals.waiting + c->proposals.waiting_len, BATCH_LEN_MAX - BATCH_HEAD - 8);
     write_u8(&w, 0); /* no origin */
-    err = command_encode(&w, command);
+    err = command_encode(&w, command, c->state.level);
     if (err != E_OK)
         return err == E_FULL ? E_LIMIT : err;
     queue_add(c, &(struct proposal){

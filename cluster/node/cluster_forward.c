@@ -74,7 +74,7 @@ err_t cluster_forward(struct cluster *c, const struct command *command, cluster_
         return why;
     }
     struct writer w = writer_over(buf, BATCH_LEN_MAX - BATCH_HEAD - ORIGIN_LEN - 8);
-    err = command_encode(&w, command);
+    err = command_encode(&w, command, c->state.level);
     uint8_t *fit = err == E_OK ? realloc(buf, w.len) : NULL;
     if (err == E_OK && fit == NULL)
         err = E_NO_MEMORY;

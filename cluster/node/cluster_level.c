@@ -5,14 +5,13 @@
 #include "base/event.h"
 #include "cluster/node/node.h"
 
-/* GROUP_SET is of level 1, and what only level 2 has in a group's policy is not: a build of before would end by it. */
 err_t cluster_level_gate(struct cluster *c, const struct command *command)
 {
     uint32_t needed = level_of_command(c->levels.build, command->type);
     err_t err = level_allows(c->levels.build, c->state.level, command->type);
-    if (err == E_OK && command->type == CMD_GROUP_SET) {
-        needed = group_config_level(command->u.group_set.config);
-        err = needed > c->state.level ? E_UNSUPPORTED : E_OK;
+    if (err == E_OK) {
+        needed = command_missing_level(command, c->state.level);
+        err = needed != 0 ? E_UNSUPPORTED : E_OK;
     }
     if (err != E_OK)
         c->levels.refused = needed;

@@ -45,7 +45,7 @@ static void set_member_address(const struct cluster *c, struct node_record *row)
     if (!named)
         addr_format(&row->address, at.host);
     bool needed = named || (at.port != 0 && at.port != GDOI_PORT);
-    row->advertised = needed && c->state.level >= NODE_NAMES_LEVEL ? at : (struct host_port){0};
+    row->advertised = needed ? at : (struct host_port){0};
 }
 
 /* Builds this server's node record from its configuration. Returns true if the committed one differs. */
@@ -58,8 +58,9 @@ static bool own_record_differs(const struct cluster *c, struct node_record *out)
         out->priority = c->options.priority != 0 ? c->options.priority : CLUSTER_PRIORITY;
     out->cluster = (struct endpoint){cluster_own_address(c), c->options.listen.port};
     set_member_address(c, out);
-    if (c->state.level >= NODE_NAMES_LEVEL)
-        memcpy(out->host, c->options.name, sizeof(out->host));
+    memcpy(out->host, c->options.name, sizeof(out->host));
+    if (node_record_restrict(out, c->state.level) != E_OK)
+        return false;
     if (row != NULL && strcmp(row->host, out->host) != 0)
         return true;
     return row == NULL || row->priority != out->priority || !endpoint_equal(&row->cluster, &out->cluster) ||

@@ -166,7 +166,7 @@ err_t cluster_fence_directory(const struct disk *disk, const char *dir,
 /* ---- levels: cluster_level.c ---- */
 /* A sign of life: the level of that server's build, and of the cluster as far as it has applied. */
 void cluster_level_hear(struct cluster *c, struct peer *peer, uint32_t level, uint32_t cluster_level);
-/* Before a command is proposed. E_UNSUPPORTED: the cluster is below its level. */
+/* Every proposal passes here. E_UNSUPPORTED: command_encode would refuse it at the cluster's level. */
 err_t cluster_level_gate(struct cluster *c, const struct command *command) MUST_USE;
 bool cluster_level_raise(struct cluster *c);          /* the leader's part. true: a command is on its way */
 void cluster_level_tell_old(const struct cluster *c); /* the event of E_OLD_BUILD */

@@ -195,7 +195,8 @@ static err_t begin(const struct policy_port *port, const struct policy_ask *ask,
     going->port = *port;
     going->done = done;
     going->context = context;
-    err_t err = policy_parts_make(now, to, port->node_id(port->context), &going->parts);
+    uint32_t level = port->state(port->context)->level;
+    err_t err = policy_parts_make(now, to, level, port->node_id(port->context), &going->parts);
     if (err == E_OK)
         err = fill_act(going, ask, now, to);
     if (err == E_OK) {

@@ -32,8 +32,9 @@ struct policy_parts {
     size_t count;
     struct bytes blobs[POLICY_PART_MAX]; /* heap */
 };
-/* What leads from one document to another, both with all sections. E_LIMIT, E_NO_MEMORY; *out is to be closed in any case. */
-err_t policy_parts_make(const struct policy *from, const struct policy *to,
+/* What leads from one document to another, both with all sections. E_UNSUPPORTED (above level), E_LIMIT,
+ * E_NO_MEMORY; *out is to be closed in any case. */
+err_t policy_parts_make(const struct policy *from, const struct policy *to, uint32_t level,
                         const uint8_t node_id[NODE_ID_LEN], struct policy_parts *out) MUST_USE;
 void policy_parts_close(struct policy_parts *parts);
 size_t policy_der_len(const struct policy *policy);

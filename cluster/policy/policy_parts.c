@@ -13,6 +13,7 @@ struct pack {
     struct policy_parts *parts;
     struct writer w; /* on the heap, with room for the longest command */
     struct command *command;
+    uint32_t level; /* of the cluster */
     err_t err;
 };
 
@@ -28,7 +29,7 @@ static err_t add_part(struct policy_parts *parts, struct bytes part)
     return E_OK;
 }
 
-/* Only a CRL index needs several parts, and policy_crl_check allows none below REVOCATION_LEVEL. */
+/* Only a CRL index needs several parts, and the encoder refuses one below REVOCATION_LEVEL. */
 static void cut(struct pack *pack)
 {
     for (size_t at = 0; at < pack->w.len && pack->err == E_OK; at += POLICY_BLOB_MAX)
@@ -40,8 +41,9 @@ static void add(struct pack *pack)
 {
     if (pack->w.len >= BLOB_FULL || (pack->w.len > 0 && pack->command->type == CMD_ANCHOR_SET))
         cut(pack);
-    if (pack->err == E_OK && command_encode(&pack->w, pack->command) != E_OK)
-        pack->err = E_LIMIT;
+    err_t err = command_encode(&pack->w, pack->command, pack->level);
+    if (pack->err == E_OK && err != E_OK)
+        pack->err = err == E_UNSUPPORTED ? err : E_LIMIT;
 }
 
 static void pack_groups(struct pack *pack, const struct policy *from, const struct policy *to)
@@ -105,13 +107,13 @@ static void pack_anchors(struct pack *pack, const struct policy *from, const str
     }
 }
 
-err_t policy_parts_make(const struct policy *from, const struct policy *to,
+err_t policy_parts_make(const struct policy *from, const struct policy *to, uint32_t level,
                         const uint8_t node_id[NODE_ID_LEN], struct policy_parts *out)
 {
     *out = (struct policy_parts){0};
     size_t size = POLICY_BLOB_MAX + policy_der_len(to);
     uint8_t *buf = malloc(size);
-    struct pack pack = {.parts = out, .command = malloc(sizeof(*pack.command))};
+    struct pack pack = {.parts = out, .command = malloc(sizeof(*pack.command)), .level = level};
     if (buf != NULL && pack.command != NULL) {
         pack.w = writer_over(buf, size);
         pack_groups(&pack, from, to);

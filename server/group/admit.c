@@ -194,11 +194,9 @@ static void record_without_quorum(struct core *core, const struct group_peer *pe
                                        .tells_more = group->has_keys,
                                        .seq = group->record.seq,
                                        .proof = peer->proof,
-                                       .proof_mark = peer->certificate.mark};
-    if (core_state(core)->level >= REVOCATION_LEVEL) {
-        served.proof_tag = peer->proof_tag;
-        served.path = peer->certificate.path;
-    }
+                                       .proof_mark = peer->certificate.mark,
+                                       .proof_tag = peer->proof_tag,
+                                       .path = peer->certificate.path};
     memcpy(served.key_server, core_node_id(core), NODE_ID_LEN);
     minority_record(core, &served);
     core_count(core, METRIC_MINORITY_REGISTRATIONS);
@@ -272,9 +270,8 @@ static err_t propose(const struct admission *a, const struct admit_offer *offer,
                                                                  .proof_tag = peer->proof_tag,
                                                                  .proof_mark = peer->certificate.mark,
                                                                  .peer_level = peer->level,
-                                                                 .protocol = peer->protocol};
-        if (core_state(core)->level >= REVOCATION_LEVEL)
-            command.u.member_admitted.path = peer->certificate.path;
+                                                                 .protocol = peer->protocol,
+                                                                 .path = peer->certificate.path};
     } else {
         command.type = CMD_MEMBER_REGISTERED;
         command.u.member_registered = registered;

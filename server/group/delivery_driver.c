@@ -126,9 +126,8 @@ static err_t propose_done(struct core *core, const struct delivery *run, struct 
                                               .seq = run->seq,
                                               .retransmits = run->retransmits,
                                               .silent = silent,
-                                              .silent_count = count}};
-    if (core_state(core)->level >= DELIVERY_LEVEL)
-        command.u.push_done.measured_kbps = delivery_measured_kbps(run);
+                                              .silent_count = count,
+                                              .measured_kbps = delivery_measured_kbps(run)}};
     err_t err = core_propose(core, &command, on_done, proposed);
     while (err == E_LIMIT && command.u.push_done.silent_count > 0) {
         command.u.push_done.silent_count /= 2;

@@ -159,14 +159,14 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     memcpy(told->backend, report->backend, sizeof(told->backend));
     memcpy(told->why, report->why, sizeof(told->why));
     memcpy(told->failure, report->failure, sizeof(told->failure));
-    told->mode_known = report->terms_digest != 0 && core_state(core)->level >= SETTING_TAGGED_LEVEL;
+    told->mode_known = report->terms_digest != 0;
     told->mode = told->mode_known ? report->mode : GROUP_MODE_ENCRYPT;
     measure_clock(core, report, told);
-    if (core_state(core)->level >= SETTING_TAGGED_LEVEL) {
-        told->interval_s = report->interval_s != 0 ? report->interval_s : REPORT_INTERVAL_S;
-        /* Calendar time, because key time stands still while the whole cluster is down. */
-        told->heard_ms = ks_calendar_ms(core_state(core), command.time_ms);
-    }
+    told->interval_s = report->interval_s != 0 ? report->interval_s : REPORT_INTERVAL_S;
+    /* Calendar time, because key time stands still while the whole cluster is down. */
+    told->heard_ms = ks_calendar_ms(core_state(core), command.time_ms);
+    if (member_told_restrict(told, core_state(core)->level) != E_OK)
+        return false;
     uint64_t interval_ms = 1000 * (uint64_t)told->interval_s;
     uint64_t age_ms = member->told != NULL && same(member->told, told)
                           ? told->heard_ms - member->told->heard_ms

@@ -28,7 +28,7 @@ static void check_settles(struct bytes encoded)
     struct reader r = reader_over(encoded);
     struct writer w = writer_over(third, sizeof(third));
     if (command_decode(&r, &command) != E_OK || reader_left(&r) != 0 ||
-        command_encode(&w, &command) != E_OK || !bytes_equal(writer_bytes(&w), encoded))
+        command_encode(&w, &command, CLUSTER_LEVEL) != E_OK || !bytes_equal(writer_bytes(&w), encoded))
         abort();
     command_close(&command);
 }
@@ -45,7 +45,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         if (command_decode(&r, &command) != E_OK)
             break;
         struct writer w = writer_over(again, sizeof(again));
-        if (command_encode(&w, &command) != E_OK)
+        if (command_encode(&w, &command, CLUSTER_LEVEL) != E_OK)
             abort();
         if (!bytes_equal(writer_bytes(&w), (struct bytes){start, (size_t)(r.pos - start)}))
             check_settles(writer_bytes(&w));

@@ -62,7 +62,7 @@ static void submit(struct world *w, struct sim_node *n, const struct command *c)
 {
     static uint8_t buf[64 * 1024];
     struct writer out = writer_over(buf, sizeof(buf));
-    CHECK_OK(w, command_encode(&out, c));
+    CHECK_OK(w, command_encode(&out, c, CLUSTER_LEVEL));
     if (raft_node_is_leader(n->raft)) {
         submit_entry(w, n, n->at, 0, writer_bytes(&out));
         return;

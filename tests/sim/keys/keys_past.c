@@ -19,7 +19,7 @@ void past_note(struct sim *s, const struct command *c)
     if (p->cap - p->len < MORE && (p->log = realloc(p->log, p->cap = 2 * p->cap + MORE)) == NULL)
         abort();
     struct writer w = writer_over(p->log + p->len, p->cap - p->len);
-    if (command_encode(&w, c) != E_OK)
+    if (command_encode(&w, c, CLUSTER_LEVEL) != E_OK)
         abort();
     p->len += w.len;
 }

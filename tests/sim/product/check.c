@@ -320,7 +320,7 @@ void check_applied(struct sim_server *s, const struct command *c, const struct a
     uint64_t index = s->cluster->applied_index + 1;
     s->at_k = index == s->at_index ? s->at_k + 1 : 0;
     s->at_index = index;
-    SIM_CHECK(sim, "log", command_encode(&w, c) == E_OK, "a command that cannot be encoded");
+    SIM_CHECK(sim, "log", command_encode(&w, c, CLUSTER_LEVEL) == E_OK, "a command that cannot be encoded");
     struct sim_commit commit = {.index = index, .k = s->at_k};
     commit.hash = sim_hash(buf, w.len, (uint64_t)result->err + 1);
     upgrade_applied(s, c, result);

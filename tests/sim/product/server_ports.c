@@ -120,11 +120,12 @@ err_t server_propose(struct sim_server *s, const struct command *command, cluste
     struct writer w = writer_over(buf, sizeof(buf));
     if (s->dying)
         return E_STATE;
-    if (command_encode(&w, command) != E_OK)
+    err_t err = command_encode(&w, command, cluster_state(s->cluster)->level);
+    if (err != E_OK && err != E_UNSUPPORTED) /* cluster_propose must refuse that itself. */
         return E_LIMIT;
     struct proposed *p = sim_alloc(sizeof(*p));
     *p = (struct proposed){s, done, context, w.len, sim_copy(writer_bytes(&w))};
-    err_t err = cluster_propose(s->cluster, command, on_done, p);
+    err = cluster_propose(s->cluster, command, on_done, p);
     if (err == E_OK) {
         shell_turn_soon(s);
     } else {

@@ -155,9 +155,9 @@ static inline err_t rig_propose(void *context, const struct command *command, cl
         return rig->propose_error;
     assert_true(rig->proposal_count < RIG_PROPOSAL_MAX);
     struct writer w = writer_over(buf, sizeof(buf));
-    err_t err = command_encode(&w, command);
+    err_t err = command_encode(&w, command, rig->state.level);
     if (err != E_OK)
-        return E_LIMIT;
+        return err == E_FULL ? E_LIMIT : err;
     struct rig_proposal *p = &rig->proposals[rig->proposal_count++];
     *p = (struct rig_proposal){__real_malloc(w.len), w.len, done, done_context};
     memcpy(p->encoded, buf, w.len);

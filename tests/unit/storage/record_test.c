@@ -1,142 +1,11 @@
-#include "storage/record_revision.h"
+/* record_test.c - limits and keys of rows. tests/unit/cluster/command/format_test.c has the round trips. */
+#include "storage/record.h"
 
 #include "storage/crc32c.h"
 #include "tests/lib/test.h"
 #include "tests/unit/storage/random_record.h"
 
-enum { ROUNDS = 200 };
-
-/* For each kind of row: encoded, decoded and encoded again gives the same bytes; one octet less or more is
- * refused, and so is another version. */
-#define ROUND_TRIP(kind, record, draw_one)                                                                   \
-    static void a_##kind##_row_survives_encoding(void **state)                                               \
-    {                                                                                                        \
-        (void)state;                                                                                         \
-        struct draw d;                                                                                       \
-        draw_init(&d, 0x51 + sizeof(record));                                                                \
-        for (int round = 0; round < ROUNDS; round++) {                                                       \
-            static uint8_t first[RECORD_LEN_MAX], second[RECORD_LEN_MAX];                                    \
-            static record in, out;                                                                           \
-            in = draw_one(&d);                                                                               \
-            struct writer a = writer_over(first, sizeof(first));                                             \
-            kind##_record_encode(&a, &in);                                                                   \
-            assert_ok(writer_end(&a));                                                                       \
-            assert_ok(kind##_record_decode(&out, writer_bytes(&a)));                                         \
-            struct writer b = writer_over(second, sizeof(second));                                           \
-            kind##_record_encode(&b, &out);                                                                  \
-            assert_true(bytes_equal(writer_bytes(&a), writer_bytes(&b)));                                    \
-            if (round > 10)                                                                                  \
-                continue;                                                                                    \
-            for (size_t len = 0; len < a.len; len += 1 + a.len / 300) {                                      \
-                uint8_t *cut = malloc(len + 1);                                                              \
-                memcpy(cut, first, len);                                                                     \
-                assert_int_not_equal(kind##_record_decode(&out, (struct bytes){cut, len}), E_OK);            \
-                free(cut);                                                                                   \
-            }                                                                                                \
-            first[a.len] = 0;                                                                                \
-            assert_err(kind##_record_decode(&out, (struct bytes){first, a.len + 1}), E_TRAILING);            \
-            first[0] = UINT8_MAX; /* the next one may be known */                                            \
-            assert_err(kind##_record_decode(&out, writer_bytes(&a)), E_BAD_VERSION);                         \
-        }                                                                                                    \
-    }
-
-static struct psk_record draw_psk(struct draw *d)
-{
-    struct psk_record r = {.peer = draw_prefix(d), .psk = draw_wrapped(d)};
-    if (draw_below(d, 2) == 0) {
-        snprintf(r.names, sizeof(r.names), "vault%u.example.net *.shops.example.net", draw_u32(d));
-        return r;
-    }
-    r.enrolment = (struct enrolment){.is_set = true,
-                                     .group_id = draw_u32(d),
-                                     .key = draw_wrapped(d),
-                                     .expires_ms = draw_u64(d),
-                                     .used = draw_below(d, 2) == 1};
-    draw_bytes(d, r.enrolment.id, ENROL_ID_LEN);
-    draw_bytes(d, r.enrolment.used_by, ENROL_MAC_LEN);
-    return r;
-}
-
-static struct anchor_record draw_anchor(struct draw *d)
-{
-    static uint8_t room[2 * RANDOM_DER_MAX];
-    return draw_anchor_in(d, room);
-}
-
-static struct barred_record draw_barred(struct draw *d)
-{
-    struct barred_record r = {
-        .group_id = draw_u32(d), .identity = draw_identity(d), .addr = draw_addr(d), .since_ms = draw_u64(d)};
-    memset(r.by, 'b', draw_below(d, BARRED_BY_MAX));
-    return r;
-}
-
-static struct revision_record draw_revision(struct draw *d)
-{
-    static uint8_t room[1000];
-    struct revision_record r = {.number = 1 + draw_below(d, 1000),
-                                .time_ms = draw_u64(d),
-                                .way = draw_below(d, POLICY_BY_UPSTREAM + 1),
-                                .author = "ada",
-                                .hits = {draw_u32(d), draw_u32(d), draw_u32(d)},
-                                .words = {room, draw_below(d, 300)},
-                                .undo = {room, draw_below(d, sizeof(room))}};
-    draw_bytes(d, room, sizeof(room));
-    draw_bytes(d, r.act_id, sizeof(r.act_id));
-    draw_bytes(d, r.node_id, sizeof(r.node_id));
-    draw_bytes(d, r.digest, sizeof(r.digest));
-    return r;
-}
-
-static struct policy_file draw_policy_file(struct draw *d)
-{
-    static uint8_t room[50 * POLICY_PRINT_LEN];
-    struct policy_file f = {.loaded_ms = draw_u64(d),
-                            .revision = draw_u64(d),
-                            .refused = draw_below(d, 2) == 1,
-                            .print = {room, (size_t)draw_below(d, 50) * POLICY_PRINT_LEN}};
-    draw_bytes(d, room, sizeof(room));
-    draw_bytes(d, f.node_id, sizeof(f.node_id));
-    draw_bytes(d, f.digest, sizeof(f.digest));
-    return f;
-}
-
-ROUND_TRIP(revision, struct revision_record, draw_revision)
-ROUND_TRIP(policy_file, struct policy_file, draw_policy_file)
-static struct told_record draw_told_row(struct draw *d)
-{
-    return (struct told_record){.group_id = draw_u32(d), .identity = draw_identity(d), .told = draw_told(d)};
-}
-
-ROUND_TRIP(told, struct told_record, draw_told_row)
-ROUND_TRIP(anchor, struct anchor_record, draw_anchor)
-static struct group_record draw_any_group(struct draw *d)
-{
-    struct group_record g = draw_group(d);
-    if (draw_below(d, 2) == 0)
-        draw_entries(d, &g.config);
-    return g;
-}
-
-ROUND_TRIP(group, struct group_record, draw_any_group)
-static struct x509_path decoded_path;
-#define member_record_decode(out, ...) member_record_decode_path(out, &decoded_path, __VA_ARGS__)
-ROUND_TRIP(member, struct member_record, draw_member)
-#undef member_record_decode
-ROUND_TRIP(barred, struct barred_record, draw_barred)
-ROUND_TRIP(rekey, struct rekey_record, draw_rekey)
-ROUND_TRIP(psk, struct psk_record, draw_psk)
-ROUND_TRIP(signing, struct signing_record, draw_signing)
-ROUND_TRIP(cluster, struct cluster_record, draw_cluster)
-ROUND_TRIP(keys, struct keys_record, draw_keys)
-ROUND_TRIP(upstream, struct upstream_record, draw_upstream)
-ROUND_TRIP(access, struct access_token, draw_access)
-ROUND_TRIP(audit, struct audit_record, draw_audit)
-ROUND_TRIP(left, struct left_record, draw_left)
-ROUND_TRIP(operation, struct operation, draw_operation)
-
-/* As it was before there was quarantine. */
-static void a_member_without_complaint_is_a_row_of_version_1(void **state)
+static void a_member_without_quarantine_is_a_row_of_version_1(void **state)
 {
     (void)state;
     struct draw d;
@@ -154,8 +23,8 @@ static void a_member_without_complaint_is_a_row_of_version_1(void **state)
     assert_int_equal(out.first_sid, in.first_sid);
 }
 
-/* As it was before there were tokens: the state's hash stays what it was. */
-static void a_key_of_a_configuration_is_a_row_of_version_1(void **state)
+/* The state hash covers the row, so its format must not change. */
+static void a_configured_key_is_a_row_of_version_1(void **state)
 {
     (void)state;
     struct draw d;
@@ -171,7 +40,6 @@ static void a_key_of_a_configuration_is_a_row_of_version_1(void **state)
     assert_true(prefix_equal(&out.peer, &in.peer));
 }
 
-/* Offsets of fields that have a range, found by changing them in the struct. */
 static void numbers_out_of_range_are_refused(void **state)
 {
     (void)state;
@@ -278,10 +146,10 @@ static void a_level_is_a_number_from_1_and_nothing_else(void **state)
     assert_err(level_record_decode(&level, (struct bytes){buf, 4}), E_RANGE);
 }
 
-static void the_checksum_is_castagnoli_s(void **state)
+static void the_checksum_is_crc32c(void **state)
 {
     (void)state;
-    /* RFC 3720 B.4: 32 octets of zeros, of ones, and counting up; and the usual check value. */
+    /* RFC 3720 B.4: 32 bytes of zeros, of ones, and counting up; and the usual check value. */
     uint8_t data[32] = {0};
     assert_int_equal(crc32c(0, BYTES_OF(data)), 0x8a9136aa);
     memset(data, 0xff, sizeof(data));
@@ -300,33 +168,16 @@ static void the_checksum_is_castagnoli_s(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_group_row_survives_encoding),
-        cmocka_unit_test(a_member_row_survives_encoding),
-        cmocka_unit_test(a_barred_row_survives_encoding),
-        cmocka_unit_test(a_told_row_survives_encoding),
-        cmocka_unit_test(a_rekey_row_survives_encoding),
-        cmocka_unit_test(a_psk_row_survives_encoding),
-        cmocka_unit_test(a_member_without_complaint_is_a_row_of_version_1),
-        cmocka_unit_test(a_key_of_a_configuration_is_a_row_of_version_1),
-        cmocka_unit_test(a_anchor_row_survives_encoding),
-        cmocka_unit_test(a_revision_row_survives_encoding),
-        cmocka_unit_test(a_policy_file_row_survives_encoding),
+        cmocka_unit_test(a_member_without_quarantine_is_a_row_of_version_1),
+        cmocka_unit_test(a_configured_key_is_a_row_of_version_1),
         cmocka_unit_test(the_largest_anchor_fits_into_a_row_and_a_larger_one_is_refused),
         cmocka_unit_test(an_anchor_without_a_certificate_is_refused),
-        cmocka_unit_test(a_signing_row_survives_encoding),
-        cmocka_unit_test(a_cluster_row_survives_encoding),
-        cmocka_unit_test(a_keys_row_survives_encoding),
-        cmocka_unit_test(a_upstream_row_survives_encoding),
-        cmocka_unit_test(a_access_row_survives_encoding),
-        cmocka_unit_test(a_audit_row_survives_encoding),
-        cmocka_unit_test(a_operation_row_survives_encoding),
-        cmocka_unit_test(a_left_row_survives_encoding),
         cmocka_unit_test(numbers_out_of_range_are_refused),
         cmocka_unit_test(host_bits_in_a_prefix_are_refused),
         cmocka_unit_test(keys_sort_as_numbers_do),
         cmocka_unit_test(two_members_never_share_a_key),
         cmocka_unit_test(a_level_is_a_number_from_1_and_nothing_else),
-        cmocka_unit_test(the_checksum_is_castagnoli_s),
+        cmocka_unit_test(the_checksum_is_crc32c),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -296,7 +296,7 @@ static inline void recode_command(struct reader *r, struct command *out)
     struct writer w = writer_over(buf, sizeof(buf));
     struct reader start = *r;
     assert_ok(command_decode(r, out));
-    assert_ok(command_encode(&w, out));
+    assert_ok(command_encode(&w, out, CLUSTER_LEVEL));
     assert_written(&w, read_bytes(&start, reader_left(&start) - reader_left(r)));
     cover_command(out);
 }

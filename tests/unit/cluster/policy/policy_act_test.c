@@ -120,7 +120,7 @@ static err_t raw_act(struct ks *ks, struct command *subs, size_t count)
     static uint8_t blob[POLICY_BLOB_MAX];
     struct writer w = writer_over(blob, sizeof(blob));
     for (size_t i = 0; i < count; i++)
-        assert_ok(command_encode(&w, &subs[i]));
+        assert_ok(command_encode(&w, &subs[i], CLUSTER_LEVEL));
     struct command c = {.type = CMD_POLICY_PART, .u.policy_part = {.act_id = {9}, .blob = writer_bytes(&w)}};
     assert_ok(apply(ks, &c));
     c = (struct command){.type = CMD_POLICY_ACT,

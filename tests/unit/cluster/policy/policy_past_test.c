@@ -334,7 +334,7 @@ static void an_act_that_was_under_way_in_a_snapshot_comes_true_alike(void **stat
     struct command part = {.type = CMD_POLICY_PART},
                    sub = {.type = CMD_GROUP_SET, .u.group_set.config = &blue};
     struct writer w = writer_over(blob, sizeof(blob));
-    assert_ok(command_encode(&w, &sub));
+    assert_ok(command_encode(&w, &sub, CLUSTER_LEVEL));
     part.u.policy_part = (struct cmd_policy_part){.act_id = {5}, .blob = writer_bytes(&w)};
     assert_ok(apply(a, &part));
     copy_by_snapshot(a, b);

@@ -1,0 +1,137 @@
+/* record_group.c - the formats of a group, its keys, its key schedule and its rekey history. */
+#include "storage/record_fields.h"
+
+enum {
+    GROUP_VERSION = 2,    /* Version 1 ends before pseudotime_base_ms. It is only read. */
+    KEK_HAS_GROUP = 0x80, /* a flag in the ack byte */
+    SID_BITS_MAX = 16,
+};
+
+void codec_kek(struct codec *c, struct kek_record *kek)
+{
+    uint8_t ack = (uint8_t)(kek->ack | (kek->group.addr.family != 0 ? KEK_HAS_GROUP : 0));
+    codec_u32(c, &kek->generation);
+    codec_bytes(c, kek->spi, sizeof(kek->spi));
+    codec_enum(c, &kek->cipher, CIPHER_AES_CBC_256);
+    codec_enum(c, &kek->sig_hash, HASH_SHA512);
+    codec_u8(c, &ack);
+    if (codec_is_decoding(c))
+        kek->ack = ack & ~KEK_HAS_GROUP;
+    codec_require(c, kek->ack <= LKH_ACK_SHA512);
+    codec_u32(c, &kek->signing_version);
+    codec_u64(c, &kek->created_ms);
+    codec_u32(c, &kek->lifetime_s);
+    codec_wrapped(c, &kek->iv_key);
+    if (ack & KEK_HAS_GROUP)
+        codec_multicast_group(c, &kek->group);
+}
+
+void codec_tek(struct codec *c, struct tek_record *tek)
+{
+    codec_u32(c, &tek->generation);
+    codec_u32(c, &tek->spi);
+    codec_suite(c, &tek->suite);
+    codec_u32(c, &tek->sid_epoch);
+    codec_u16(c, &tek->sid_bits);
+    codec_u64(c, &tek->created_ms);
+    codec_u32(c, &tek->lifetime_s);
+    codec_wrapped(c, &tek->key);
+    codec_wrapped(c, &tek->integrity);
+}
+
+void group_record_fields(struct codec *c, struct group_record *r)
+{
+    uint8_t version = codec_version(c, GROUP_VERSION, GROUP_VERSION);
+    codec_u32(c, &r->id);
+    codec_u32(c, &r->policy_version);
+    codec_u32(c, &r->told_version);
+    codec_group_config(c, &r->config);
+    codec_u32(c, &r->generation);
+    codec_u32(c, &r->seq);
+    if (codec_bool(c, &r->has_kek))
+        codec_kek(c, &r->kek);
+    if (codec_bool(c, &r->has_previous_kek))
+        codec_kek(c, &r->previous_kek);
+    for (size_t i = 0, n = codec_count(c, &r->tek_count, GROUP_TEK_MAX); i < n; i++)
+        codec_tek(c, &r->teks[i]);
+    codec_u32(c, &r->next_sid);
+    codec_u32(c, &r->sid_epoch);
+    codec_u64(c, &r->rekeys_sent);
+    if (version < GROUP_VERSION)
+        return;
+    codec_u64(c, &r->pseudotime_base_ms);
+    codec_u8_max(c, &r->config.runway, RUNWAY_MAX);
+    for (size_t i = 0, n = codec_count(c, &r->runway_count, RUNWAY_MAX); i < n; i++)
+        codec_tek(c, &r->runway[i]);
+    if (codec_is_decoding(c) && reader_left(c->reader) < sizeof(r->delivery_kbps))
+        return; /* A partial field counts as trailing bytes. */
+    if (codec_tail(c, codec_omit_below(c, DELIVERY_LEVEL, r->delivery_kbps != 0))) {
+        codec_u32(c, &r->delivery_kbps);
+        codec_require(c, r->delivery_kbps != 0);
+    }
+}
+
+static void codec_turn(struct codec *c, struct key_turn *turn)
+{
+    codec_u32(c, &turn->spi);
+    codec_u64(c, &turn->use_ms);
+    codec_u64(c, &turn->all_ms);
+    codec_bool(c, &turn->leaves);
+    codec_bool(c, &turn->crowds);
+}
+
+static void codec_sid_window(struct codec *c, struct sid_window *sids)
+{
+    codec_u16(c, &sids->bits);
+    codec_u64(c, &sids->first);
+    codec_u64(c, &sids->next);
+    codec_u64(c, &sids->begun);
+    codec_u32(c, &sids->lost);
+    codec_require(c, sids->bits <= SID_BITS_MAX && sids->first <= sids->begun && sids->begun <= sids->next);
+}
+
+static void codec_deletion_notice(struct codec *c, struct farewell *notice)
+{
+    codec_u32(c, &notice->seq);
+    codec_bytes(c, notice->kek_spi, sizeof(notice->kek_spi));
+    codec_endpoint(c, &notice->group);
+    codec_u64(c, &notice->cut_ms);
+    codec_u64(c, &notice->until_ms);
+    codec_blob(c, notice->call, &notice->call_len, sizeof(notice->call));
+    codec_blob(c, notice->cut, &notice->cut_len, sizeof(notice->cut));
+}
+
+void keys_record_fields(struct codec *c, struct keys_record *r)
+{
+    codec_first_version(c);
+    codec_u32(c, &r->group_id);
+    for (size_t i = 0, n = codec_count(c, &r->turn_count, GROUP_TEK_MAX); i < n; i++)
+        codec_turn(c, &r->turns[i]);
+    codec_u32(c, &r->asked);
+    codec_u32(c, &r->made);
+    for (size_t i = 0; i < WISH_COUNT; i++)
+        codec_u32(c, &r->wish[i]);
+    codec_u32(c, &r->begun_seq);
+    codec_u32(c, &r->begun_generation);
+    codec_u64(c, &r->begun_ms);
+    codec_sid_window(c, &r->sids);
+    for (size_t i = 0, n = codec_count(c, &r->farewell_count, FAREWELL_MAX); i < n; i++)
+        codec_deletion_notice(c, &r->farewells[i]);
+}
+
+void rekey_record_fields(struct codec *c, struct rekey_record *r)
+{
+    codec_first_version(c);
+    codec_u32(c, &r->group_id);
+    codec_u32(c, &r->seq);
+    codec_enum(c, &r->kind, REKEY_BEGIN);
+    codec_refuse_below(c, KEYS_LEVEL, r->kind > REKEY_POLICY);
+    codec_u64(c, &r->created_ms);
+    codec_u64(c, &r->done_ms);
+    codec_u32(c, &r->members);
+    codec_u32(c, &r->acked);
+    codec_u32(c, &r->silent);
+    codec_u32(c, &r->retransmits);
+    codec_u32(c, &r->push_len);
+    codec_bytes(c, r->kek_spi, sizeof(r->kek_spi));
+}

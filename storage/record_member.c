@@ -1,0 +1,215 @@
+/* record_member.c - the formats of a registered member, its status report and a barred member. */
+#include <string.h>
+
+#include "storage/record_fields.h"
+
+enum {
+    MEMBER_VERSION_QUARANTINED = 2, /* adds the quarantine */
+    MEMBER_VERSION_PROOF = 3,       /* adds the credential; the quarantine may be empty */
+    MEMBER_VERSION_PATH = 4,        /* adds the certification path */
+};
+enum { PROOF_HAS_GIKEV2 = 0x10, PROOF_HAS_PPK = 0x20 };
+enum { STATUS_HAS_CLOCK = 1, STATUS_HAS_MODE = 2, STATUS_HAS_HEARTBEAT = 4 };
+
+/* The protocol is stored as flags in the proof byte. Without them, the member would be sent GDOI rekeys. */
+void codec_member_proof(struct codec *c, enum member_proof *proof, struct member_protocol *protocol)
+{
+    unsigned flags = (protocol->gikev2 ? PROOF_HAS_GIKEV2 : 0) | (protocol->has_ppk ? PROOF_HAS_PPK : 0);
+    uint8_t byte = (uint8_t)(*proof | flags);
+    codec_refuse_below(c, GIKEV2_LEVEL, flags != 0);
+    codec_u8(c, &byte);
+    if (codec_is_decoding(c)) {
+        *proof = byte & ~(PROOF_HAS_GIKEV2 | PROOF_HAS_PPK);
+        *protocol = (struct member_protocol){(byte & PROOF_HAS_GIKEV2) != 0, (byte & PROOF_HAS_PPK) != 0};
+    }
+    codec_require(c, *proof <= PROOF_CERT && (protocol->gikev2 || !protocol->has_ppk));
+}
+
+void codec_cert_path(struct codec *c, struct x509_path *path)
+{
+    codec_u64(c, &path->until_s);
+    codec_require(c, path->until_s != 0); /* An unknown path is omitted. */
+    for (size_t i = 0; i < X509_CHAIN_MAX; i++) {
+        codec_u64(c, &path->cas[i].mark);
+        codec_u64(c, &path->cas[i].id);
+    }
+    codec_bool(c, &path->host_in_subject);
+    codec_bool(c, &path->router_only);
+    for (size_t i = 0; i < X509_SUBJECT_MAX; i++) {
+        codec_u64(c, &path->subject.attributes[i]);
+        if (path->subject.attributes[i] == 0)
+            break; /* A shorter list ends with 0. */
+    }
+}
+
+/* The record has no room for the path. It is decoded into r->path if the caller has provided one. */
+static void codec_member_path(struct codec *c, struct member_record *r)
+{
+    struct x509_path discarded;
+    struct x509_path *path = r->path != NULL ? (struct x509_path *)r->path : &discarded;
+    if (codec_is_decoding(c) || r->path == NULL)
+        *path = (struct x509_path){0};
+    codec_cert_path(c, path);
+    if (codec_is_decoding(c))
+        r->cert_until_s = path->until_s;
+}
+
+/* The reason is stored with its NUL, so that a decoded record can point into the row. */
+static void codec_quarantine(struct codec *c, struct member_record *r, bool may_be_empty)
+{
+    struct bytes reason = {(const uint8_t *)r->quarantine,
+                           r->quarantined_ms != 0 ? strlen(r->quarantine) + 1 : 0};
+    codec_u64(c, &r->quarantined_ms);
+    codec_view8(c, &reason);
+    if (!codec_is_decoding(c) || (may_be_empty && r->quarantined_ms == 0 && reason.len == 0))
+        return;
+    bool is_string = reason.len > 1 && reason.len <= QUARANTINE_REASON_MAX &&
+                     memchr(reason.data, 0, reason.len) == reason.data + reason.len - 1;
+    codec_require(c, is_string && r->quarantined_ms != 0);
+    r->quarantine = is_string ? (const char *)reason.data : NULL;
+}
+
+static uint8_t member_version(struct codec *c, const struct member_record *r)
+{
+    if (codec_refuse_below(c, ADMIT_LEVEL, r->proof != PROOF_UNKNOWN))
+        return codec_omit_below(c, REVOCATION_LEVEL, r->path != NULL) ? MEMBER_VERSION_PATH
+                                                                      : MEMBER_VERSION_PROOF;
+    return r->quarantined_ms != 0 ? MEMBER_VERSION_QUARANTINED : RECORD_VERSION;
+}
+
+void member_record_fields(struct codec *c, struct member_record *r)
+{
+    uint8_t version = codec_version(c, member_version(c, r), MEMBER_VERSION_PATH);
+    codec_u32(c, &r->group_id);
+    codec_identity(c, &r->identity);
+    codec_endpoint(c, &r->endpoint);
+    codec_bytes(c, r->key_server, sizeof(r->key_server));
+    codec_u64(c, &r->first_ms);
+    codec_u64(c, &r->last_ms);
+    codec_u32(c, &r->registrations);
+    codec_u32(c, &r->seq_base);
+    codec_u32(c, &r->rekeys_sent);
+    codec_u32(c, &r->acks);
+    codec_u32(c, &r->missed);
+    codec_u8(c, &r->missed_in_row);
+    for (size_t i = 0; i < MEMBER_SEQ_SHOWN; i++)
+        codec_u32(c, &r->sent_seq[i]);
+    for (size_t i = 0; i < MEMBER_SEQ_SHOWN; i++)
+        codec_u32(c, &r->acked_seq[i]);
+    codec_u16(c, &r->sid_count);
+    codec_require(c, r->sid_count <= MEMBER_SID_MAX);
+    codec_u32(c, &r->first_sid);
+    if (version >= MEMBER_VERSION_PROOF) {
+        codec_member_proof(c, &r->proof, &r->protocol);
+        codec_require(c, r->proof != PROOF_UNKNOWN);
+        codec_u64(c, &r->proof_mark);
+        codec_u8(c, &r->peer_level);
+        codec_u16(c, &r->draws);
+    }
+    if (version >= MEMBER_VERSION_PATH)
+        codec_member_path(c, r);
+    if (version >= MEMBER_VERSION_QUARANTINED)
+        codec_quarantine(c, r, version >= MEMBER_VERSION_PROOF);
+}
+
+err_t member_record_decode_path(struct member_record *out, struct x509_path *path, struct bytes row)
+{
+    struct reader r = reader_over(row);
+    struct codec c = codec_decoder(&r);
+    *out = (struct member_record){.path = path};
+    member_record_fields(&c, out);
+    if (out->cert_until_s == 0)
+        out->path = NULL;
+    return reader_end(&r);
+}
+
+const struct x509_path *member_cert_path(const struct member_record *member)
+{
+    static const struct x509_path none;
+    return member->path != NULL ? member->path : &none;
+}
+
+static void codec_printable(struct codec *c, char *text, size_t size)
+{
+    codec_text(c, text, size);
+    for (size_t i = 0; codec_is_decoding(c) && text[i] != '\0'; i++)
+        codec_require(c, text[i] >= 0x20 && text[i] < 0x7f);
+}
+
+void codec_member_status(struct codec *c, struct member_told *status)
+{
+    uint8_t flags = status->clock_known ? STATUS_HAS_CLOCK : 0;
+    if (codec_omit_below(c, SETTING_TAGGED_LEVEL, status->mode_known))
+        flags |= STATUS_HAS_MODE;
+    if (codec_omit_below(c, SETTING_TAGGED_LEVEL, status->interval_s != 0))
+        flags |= STATUS_HAS_HEARTBEAT;
+    codec_u8(c, &status->build.level);
+    codec_bytes(c, status->build.version, sizeof(status->build.version));
+    codec_enum(c, &status->datapath, REPORT_DATAPATH_NONE);
+    codec_printable(c, status->backend, sizeof(status->backend));
+    codec_printable(c, status->why, sizeof(status->why));
+    codec_printable(c, status->failure, sizeof(status->failure));
+    codec_u8_max(c, &flags, STATUS_HAS_CLOCK | STATUS_HAS_MODE | STATUS_HAS_HEARTBEAT);
+    codec_implied(c, &status->clock_known, flags & STATUS_HAS_CLOCK);
+    codec_u32(c, (uint32_t *)&status->clock_ahead_s);
+    if (codec_implied(c, &status->mode_known, flags & STATUS_HAS_MODE))
+        codec_enum(c, &status->mode, GROUP_MODE_RECEIVE_ONLY);
+    if (flags & STATUS_HAS_HEARTBEAT) {
+        codec_u16(c, &status->interval_s);
+        codec_u64(c, &status->heard_ms);
+        codec_require(c, status->interval_s != 0);
+    }
+}
+
+void told_encode(struct writer *w, const struct member_told *told)
+{
+    struct codec c = codec_encoder(w, CLUSTER_LEVEL);
+    codec_member_status(&c, (struct member_told *)told);
+}
+
+err_t member_told_restrict(struct member_told *told, uint32_t level)
+{
+    uint8_t buf[2 * sizeof(*told)];
+    struct writer w = writer_over(buf, sizeof(buf));
+    struct codec c = codec_encoder(&w, level);
+    codec_member_status(&c, told);
+    struct reader r = reader_over(writer_bytes(&w));
+    c = codec_decoder(&r);
+    *told = (struct member_told){.since_ms = told->since_ms};
+    codec_member_status(&c, told);
+    return reader_end(&r);
+}
+
+static void status_row_fields(struct codec *c, uint32_t *group_id, struct identity *identity,
+                              struct member_told *status)
+{
+    codec_first_version(c);
+    codec_u32(c, group_id);
+    codec_identity(c, identity);
+    codec_u64(c, &status->since_ms);
+    codec_member_status(c, status);
+}
+
+void told_record_fields(struct codec *c, struct told_record *r)
+{
+    status_row_fields(c, &r->group_id, &r->identity, &r->told);
+}
+
+/* The identity cannot be copied into a told_record, because a ks_member allocates only its used bytes. */
+void told_row_encode(struct writer *w, uint32_t group_id, const struct identity *identity,
+                     const struct member_told *told)
+{
+    struct codec c = codec_encoder(w, CLUSTER_LEVEL);
+    status_row_fields(&c, &group_id, (struct identity *)identity, (struct member_told *)told);
+}
+
+void barred_record_fields(struct codec *c, struct barred_record *r)
+{
+    codec_first_version(c);
+    codec_u32(c, &r->group_id);
+    codec_identity(c, &r->identity);
+    codec_addr(c, &r->addr);
+    codec_u64(c, &r->since_ms);
+    codec_u64(c, &r->proof_mark);
+    codec_text(c, r->by, sizeof(r->by));
+}

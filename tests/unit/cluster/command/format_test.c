@@ -1,0 +1,606 @@
+/* format_test.c - encodes random values of every row and command at every cluster level.
+ *
+ * The cases come from records.def and command.def, so a new format does not compile without a generator. Each
+ * generator has an oracle next to it, which states the levels of the newer fields independently of the codecs. */
+#include "cluster/command/command.h"
+#include "cluster/command/level.h"
+
+#include "proto/crypto/crl_index.h"
+#include "storage/record_fields.h"
+#include "tests/lib/test.h"
+#include "tests/unit/cluster/command/random_command.h"
+
+enum { ROUNDS = 60, DAMAGE_ROUNDS = 6, CUTS_MAX = 200 };
+
+union value {
+#define RECORD(name, tag, level) struct tag name;
+#include "storage/records.def"
+#undef RECORD
+    struct command command;
+};
+
+/* The highest level of any field that is set, and of any that must not be omitted. */
+struct levels {
+    uint32_t any, essential;
+};
+
+static void optional(struct levels *levels, uint32_t level, bool is_set)
+{
+    if (is_set && level > levels->any)
+        levels->any = level;
+}
+
+static void essential(struct levels *levels, uint32_t level, bool is_set)
+{
+    optional(levels, level, is_set);
+    if (is_set && level > levels->essential)
+        levels->essential = level;
+}
+
+static bool coin(struct draw *d)
+{
+    return draw_below(d, 2) == 1;
+}
+
+/* Up to max random bytes, valid until the next call. */
+static struct bytes draw_view(struct draw *d, uint32_t max)
+{
+    static uint8_t data[FAREWELL_LEN_MAX];
+    draw_bytes(d, data, sizeof(data));
+    return (struct bytes){data, draw_below(d, max + 1)};
+}
+
+/* Parts that rows and commands share. */
+
+static struct member_protocol draw_protocol(struct draw *d)
+{
+    uint32_t kind = draw_below(d, 6);
+    return (struct member_protocol){.gikev2 = kind < 2, .has_ppk = kind == 0};
+}
+
+static void extend_config(struct draw *d, struct group_config *config)
+{
+    /* The generator's arbitrary numbers may happen to be settings of a later level. */
+    config->kek_cipher = CIPHER_AES_CBC_256;
+    config->sig_hash = HASH_SHA256;
+    config->ack = 0;
+    config->sid_bits = 16;
+    if (coin(d))
+        draw_entries(d, config);
+    config->mode = coin(d) ? GROUP_MODE_PASSIVE : GROUP_MODE_ENCRYPT;
+}
+
+static void config_levels(struct levels *l, const struct group_config *config)
+{
+    essential(l, 2, config->selector_count > 100 || config->rule_count > 64);
+    for (size_t i = 0; i < config->selector_count; i++)
+        essential(l, 2, config->selectors[i].deny);
+    for (size_t i = 0; i < config->rule_count; i++)
+        essential(l, 2, !config->rules[i].is_prefix && config->rules[i].identity.data[0] == '*');
+    essential(l, 3, config->mode != GROUP_MODE_ENCRYPT);
+}
+
+static void extend_node(struct draw *d, struct node_record *node)
+{
+    node->next_cert[0] = coin(d);
+    if (coin(d))
+        snprintf(node->host, sizeof(node->host), "ks%u.example.net", draw_u32(d));
+    if (coin(d))
+        node->advertised = (struct host_port){"192.0.2.1", 849};
+}
+
+static void node_levels(struct levels *l, const struct node_record *node)
+{
+    optional(l, 2, node->next_cert[0] != 0);
+    optional(l, 3, node->host[0] != '\0' || node->advertised.port != 0);
+}
+
+static void extend_status(struct draw *d, struct member_told *status)
+{
+    status->interval_s = coin(d) ? 60 : 0;
+    status->heard_ms = draw_u64(d);
+}
+
+static void status_levels(struct levels *l, const struct member_told *status)
+{
+    optional(l, 3, status->mode_known || status->interval_s != 0);
+}
+
+static void extend_anchor(struct draw *d, struct anchor_record *anchor)
+{
+    static const uint8_t index[] = {CRL_INDEX_FORMAT, 0};
+    if (coin(d))
+        anchor->crl = BYTES_OF(index);
+}
+
+/* Rows. */
+
+static void draw_access_record(struct draw *d, struct access_token *r)
+{
+    *r = draw_access(d);
+}
+
+static void draw_anchor_record(struct draw *d, struct anchor_record *r)
+{
+    static uint8_t der[2 * RANDOM_DER_MAX];
+    *r = draw_anchor_in(d, der);
+    extend_anchor(d, r);
+}
+
+static void draw_audit_archive(struct draw *d, struct audit_archive *r)
+{
+    draw_bytes(d, r, sizeof(*r));
+    r->days |= 1;
+    r->max_mib |= 1;
+}
+
+static void draw_audit_record(struct draw *d, struct audit_record *r)
+{
+    *r = draw_audit(d);
+    r->sealed = coin(d);
+    r->is_change = coin(d);
+    draw_bytes(d, r->seal, sizeof(r->seal));
+}
+
+static void draw_barred_record(struct draw *d, struct barred_record *r)
+{
+    *r = (struct barred_record){draw_u32(d), draw_identity(d), draw_addr(d), draw_u64(d), draw_u64(d), ""};
+    memset(r->by, 'b', draw_below(d, BARRED_BY_MAX));
+}
+
+static void draw_branch_record(struct draw *d, struct branch_record *r)
+{
+    *r = (struct branch_record){.identity = draw_identity(d),
+                                .credential = draw_below(d, BRANCH_CERTIFICATE + 1),
+                                .modified_ms = draw_u64(d),
+                                .group_count = draw_below(d, GROUP_MAX + 1),
+                                .site = draw_view(d, BRANCH_SITE_MAX),
+                                .labels = draw_view(d, BRANCH_LABELS_MAX)};
+    draw_bytes(d, r->groups, sizeof(r->groups));
+}
+
+static void draw_ca_record(struct draw *d, struct ca_record *r)
+{
+    draw_bytes(d, r, sizeof(*r));
+    r->cert_len %= sizeof(r->cert) + 1;
+    r->key_len %= sizeof(r->key) + 1;
+}
+
+static void draw_ca_rollover(struct draw *d, struct ca_rollover *r)
+{
+    draw_bytes(d, r, sizeof(*r));
+    r->phase = draw_below(d, CA_REISSUING + 1);
+    r->confirmed_count %= KS_NODE_MAX + 1;
+    draw_ca_record(d, &r->other);
+}
+
+static void draw_cluster_record(struct draw *d, struct cluster_record *r)
+{
+    *r = draw_cluster(d);
+    r->calendar_offset_ms = coin(d) ? draw_u64(d) : 0;
+}
+
+static void draw_group_record(struct draw *d, struct group_record *r)
+{
+    *r = draw_group(d);
+    extend_config(d, &r->config);
+    r->delivery_kbps = coin(d) ? draw_u32(d) : 0;
+}
+
+static void draw_join_record(struct draw *d, struct join_record *r)
+{
+    *r = (struct join_record){.key = draw_wrapped(d),
+                              .expires_ms = draw_u64(d),
+                              .role = 1 + draw_below(d, JOIN_STANDBY),
+                              .used = coin(d)};
+    draw_bytes(d, r->id, sizeof(r->id));
+    draw_bytes(d, r->used_by, sizeof(r->used_by));
+}
+
+static void draw_keys_record(struct draw *d, struct keys_record *r)
+{
+    *r = draw_keys(d);
+}
+
+static void draw_left_record(struct draw *d, struct left_record *r)
+{
+    *r = draw_left(d);
+}
+
+static void draw_member_record(struct draw *d, struct member_record *r)
+{
+    *r = draw_member(d);
+    r->protocol = draw_protocol(d);
+    if (draw_below(d, 3) == 0) {
+        r->proof = PROOF_UNKNOWN;
+        r->protocol = (struct member_protocol){0};
+        r->path = NULL;
+    }
+}
+
+static void draw_node_record(struct draw *d, struct node_record *r)
+{
+    *r = draw_node(d);
+    extend_node(d, r);
+}
+
+static void draw_operation_record(struct draw *d, struct operation *r)
+{
+    *r = draw_operation(d);
+}
+
+static void draw_policy_file_record(struct draw *d, struct policy_file *r)
+{
+    draw_bytes(d, r, sizeof(*r));
+    r->refused = coin(d);
+    r->print = draw_view(d, 50);
+    r->print.len *= POLICY_PRINT_LEN;
+}
+
+static void draw_psk_record(struct draw *d, struct psk_record *r)
+{
+    *r = (struct psk_record){.peer = draw_prefix(d), .psk = draw_wrapped(d)};
+    uint32_t kind = draw_below(d, 4);
+    r->of_branch = kind == 0;
+    if (kind == 1)
+        snprintf(r->names, sizeof(r->names), "vault%u.example.net *.shops.example.net", draw_u32(d));
+    if (kind != 2)
+        return;
+    r->enrolment = (struct enrolment){.is_set = true,
+                                      .group_id = draw_u32(d),
+                                      .key = draw_wrapped(d),
+                                      .expires_ms = draw_u64(d),
+                                      .used = coin(d)};
+    draw_bytes(d, r->enrolment.id, ENROL_ID_LEN);
+    draw_bytes(d, r->enrolment.used_by, ENROL_MAC_LEN);
+}
+
+static void draw_rekey_record(struct draw *d, struct rekey_record *r)
+{
+    *r = draw_rekey(d);
+}
+
+static void draw_revision_record(struct draw *d, struct revision_record *r)
+{
+    draw_bytes(d, r, sizeof(*r));
+    r->way = draw_below(d, POLICY_BY_UPSTREAM + 1);
+    snprintf(r->author, sizeof(r->author), "author-%u", draw_u32(d));
+    r->words = draw_view(d, 300);
+    r->undo = draw_view(d, 1000);
+}
+
+static void draw_signing_record(struct draw *d, struct signing_record *r)
+{
+    *r = draw_signing(d);
+}
+
+static void draw_told_record(struct draw *d, struct told_record *r)
+{
+    *r = (struct told_record){draw_u32(d), draw_identity(d), draw_told(d)};
+    extend_status(d, &r->told);
+}
+
+static void draw_upstream_record(struct draw *d, struct upstream_record *r)
+{
+    *r = draw_upstream(d);
+}
+
+enum row {
+#define RECORD(name, tag, level) ROW_##name,
+#include "storage/records.def"
+#undef RECORD
+};
+
+static void row_levels(struct levels *l, enum row row, const union value *v)
+{
+    switch (row) {
+    case ROW_anchor_record:
+        essential(l, 3, crl_is_index(v->anchor_record.crl));
+        break;
+    case ROW_audit_record:
+        essential(l, 3, v->audit_record.sealed);
+        break;
+    case ROW_cluster_record:
+        essential(l, 3, v->cluster_record.calendar_offset_ms != 0);
+        break;
+    case ROW_group_record:
+        config_levels(l, &v->group_record.config);
+        optional(l, 3, v->group_record.delivery_kbps != 0);
+        break;
+    case ROW_member_record:
+        essential(l, 2, v->member_record.proof != PROOF_UNKNOWN);
+        essential(l, 3, v->member_record.protocol.gikev2);
+        optional(l, 3, v->member_record.path != NULL);
+        break;
+    case ROW_node_record:
+        node_levels(l, &v->node_record);
+        break;
+    case ROW_psk_record:
+        essential(l, 2, v->psk_record.names[0] != '\0');
+        essential(l, 3, v->psk_record.of_branch);
+        break;
+    case ROW_rekey_record:
+        essential(l, 2, v->rekey_record.kind >= REKEY_DELETE);
+        break;
+    case ROW_told_record:
+        status_levels(l, &v->told_record.told);
+        break;
+    default:
+        break;
+    }
+}
+
+/* Commands. draw_command_of leaves out most newer fields, because command_test.c has checksums of its output. */
+
+static void extend_served(struct draw *d, struct cmd_member_served *served)
+{
+    served->tells_more = true;
+    served->seq = draw_u32(d);
+    served->proof = 1 + draw_below(d, PROOF_CERT);
+    served->protocol = draw_protocol(d);
+    served->proof_tag = coin(d) ? draw_u64(d) : 0;
+    if (served->proof_tag != 0 && coin(d))
+        draw_path(d, &served->path);
+}
+
+static void extend_command(struct draw *d, struct command *c)
+{
+    if (c->type == CMD_ANCHOR_SET)
+        extend_anchor(d, &c->u.anchor_set.anchor);
+    if (c->type == CMD_GROUP_SET)
+        extend_config(d, (struct group_config *)c->u.group_set.config);
+    if (c->type == CMD_JOIN_TOKEN_USED)
+        extend_node(d, &c->u.join_token_used.node);
+    if (c->type == CMD_KEYS_MADE)
+        c->u.keys_made.cut = draw_view(d, FAREWELL_LEN_MAX);
+    if (c->type == CMD_MEMBER_ADMITTED)
+        c->u.member_admitted.protocol = draw_protocol(d);
+    if (c->type == CMD_MEMBER_REPORT)
+        extend_status(d, &c->u.member_report.told);
+    if (c->type == CMD_MEMBER_SERVED && draw_below(d, 4) != 0)
+        extend_served(d, &c->u.member_served);
+    if (c->type == CMD_NODE_SET)
+        extend_node(d, &c->u.node_set.node);
+    if (c->type == CMD_PSK_SET && coin(d))
+        snprintf(c->u.psk_set.psk.names, PSK_NAMES_MAX, "vault%u.example.net", draw_u32(d));
+    if (c->type == CMD_PUSH_DONE && coin(d))
+        c->u.push_done.measured_kbps = draw_u32(d);
+    if (c->type == CMD_REKEY && draw_below(d, 8) == 0) {
+        free((void *)c->u.rekey.push.data);
+        c->u.rekey.push = draw_heap(d, ISAKMP_MESSAGE_MAX + draw_below(d, 2));
+    }
+}
+
+static void command_levels(struct levels *l, const struct command *c)
+{
+    essential(l, level_of_command(&level_own, c->type), true);
+    switch (c->type) {
+    case CMD_ANCHOR_SET:
+        essential(l, 3, crl_is_index(c->u.anchor_set.anchor.crl));
+        break;
+    case CMD_GROUP_SET:
+        config_levels(l, c->u.group_set.config);
+        break;
+    case CMD_JOIN_TOKEN_USED:
+        node_levels(l, &c->u.join_token_used.node);
+        break;
+    case CMD_KEYS_MADE:
+        essential(l, 3, c->u.keys_made.cut.len > 1024);
+        break;
+    case CMD_MEMBER_ADMITTED:
+        essential(l, 3, c->u.member_admitted.protocol.gikev2);
+        optional(l, 3, c->u.member_admitted.path.until_s != 0);
+        break;
+    case CMD_MEMBER_REPORT:
+        status_levels(l, &c->u.member_report.told);
+        break;
+    case CMD_MEMBER_SERVED:
+        optional(l, 2, c->u.member_served.tells_more);
+        essential(l, 3, c->u.member_served.protocol.gikev2);
+        optional(l, 3, c->u.member_served.proof_tag != 0 || c->u.member_served.path.until_s != 0);
+        break;
+    case CMD_NODE_SET:
+        node_levels(l, &c->u.node_set.node);
+        break;
+    case CMD_PSK_SET:
+        essential(l, 2, c->u.psk_set.psk.names[0] != '\0');
+        break;
+    case CMD_PUSH_DONE:
+        optional(l, 3, c->u.push_done.measured_kbps != 0);
+        break;
+    case CMD_REKEY:
+        essential(l, 3, c->u.rekey.push.len > ISAKMP_MESSAGE_MAX);
+        break;
+    default:
+        break;
+    }
+}
+
+/* One interface for all formats. */
+
+struct format {
+    const char *name;
+    bool is_command;
+    unsigned id; /* enum row or enum command_type */
+    uint32_t first_level;
+    size_t size;
+};
+
+static const struct format formats[] = {
+#define RECORD(name, tag, level) {#name, false, ROW_##name, level, sizeof(struct tag)},
+#include "storage/records.def"
+#undef RECORD
+#define COMMAND(name, field, number, level, text) {#name, true, number, 1, sizeof(struct command)},
+#include "cluster/command/command.def"
+#undef COMMAND
+};
+
+static void draw_value(const struct format *f, struct draw *d, union value *v)
+{
+    if (f->is_command) {
+        draw_command_of(d, f->id, &v->command);
+        extend_command(d, &v->command);
+        return;
+    }
+#define RECORD(name, tag, level)                                                                             \
+    if (f->id == ROW_##name)                                                                                 \
+        draw_##name(d, &v->name);
+#include "storage/records.def"
+#undef RECORD
+}
+
+static struct levels levels_of(const struct format *f, const union value *v)
+{
+    struct levels levels = {f->first_level, f->first_level};
+    if (f->is_command)
+        command_levels(&levels, &v->command);
+    else
+        row_levels(&levels, f->id, v);
+    return levels;
+}
+
+static struct writer encode(const struct format *f, union value *v, uint32_t level,
+                            uint8_t buf[BATCH_LEN_MAX])
+{
+    struct writer w = writer_over(buf, BATCH_LEN_MAX);
+    struct codec c = codec_encoder(&w, level);
+    if (f->is_command) {
+        err_t err = command_encode(&w, &v->command, level);
+        assert_err(err, w.err);
+        return w;
+    }
+#define RECORD(name, tag, first_level)                                                                       \
+    if (f->id == ROW_##name)                                                                                 \
+        name##_fields(&c, &v->name);
+#include "storage/records.def"
+#undef RECORD
+    return w;
+}
+
+static err_t decode(const struct format *f, struct bytes encoded, union value *v)
+{
+    static struct x509_path path;
+    if (f->is_command) {
+        struct reader r = reader_over(encoded);
+        err_t err = command_decode(&r, &v->command);
+        return err != E_OK ? err : reader_end(&r);
+    }
+    if (f->id == ROW_member_record)
+        return member_record_decode_path(&v->member_record, &path, encoded);
+#define RECORD(name, tag, level)                                                                             \
+    if (f->id == ROW_##name)                                                                                 \
+        return name##_decode(&v->name, encoded);
+#include "storage/records.def"
+#undef RECORD
+    return E_INTERNAL;
+}
+
+static union value drawn, copy, decoded;
+static uint8_t full_buf[BATCH_LEN_MAX], level_buf[BATCH_LEN_MAX], again_buf[BATCH_LEN_MAX];
+
+#define EXPECT(condition)                                                                                    \
+    do {                                                                                                     \
+        if (!(condition))                                                                                    \
+            fail_msg("%s at level %u: %s", f->name, level, #condition);                                      \
+    } while (0)
+
+static void check_level(const struct format *f, uint32_t level, struct bytes full)
+{
+    struct levels levels = levels_of(f, &drawn);
+    struct writer w = encode(f, &drawn, level, level_buf);
+    if (f->is_command)
+        EXPECT(command_missing_level(&drawn.command, level) ==
+               (levels.essential > level ? levels.essential : 0));
+    EXPECT(w.err == (levels.essential > level ? E_UNSUPPORTED : E_OK));
+    if (w.err != E_OK)
+        return;
+    EXPECT(bytes_equal(writer_bytes(&w), full) == (levels.any <= level));
+    EXPECT(decode(f, writer_bytes(&w), &decoded) == E_OK);
+    EXPECT(levels_of(f, &decoded).any <= level);
+    struct writer again = encode(f, &decoded, CLUSTER_LEVEL, again_buf);
+    EXPECT(bytes_equal(writer_bytes(&again), writer_bytes(&w)));
+    if (f->is_command)
+        command_close(&decoded.command);
+}
+
+static void every_format_round_trips_with_only_the_fields_of_the_level(void **state)
+{
+    (void)state;
+    for (const struct format *f = formats; f < formats + ARRAY_LEN(formats); f++) {
+        struct draw d;
+        draw_init(&d, f->id);
+        for (int round = 0; round < ROUNDS; round++) {
+            draw_value(f, &d, &drawn);
+            memcpy(&copy, &drawn, f->size);
+            struct writer full = encode(f, &drawn, CLUSTER_LEVEL, full_buf);
+            for (uint32_t level = f->first_level; level <= CLUSTER_LEVEL; level++) {
+                check_level(f, level, writer_bytes(&full));
+                EXPECT(memcmp((uint8_t *)&copy, (uint8_t *)&drawn, f->size) == 0); /* Encoding only reads. */
+            }
+            if (f->is_command)
+                random_command_close(&drawn.command);
+        }
+    }
+}
+
+/* The length without an optional last field, if the row has one. */
+static size_t shortest_len(const struct format *f, size_t len)
+{
+    if (f->id == ROW_group_record && drawn.group_record.delivery_kbps != 0)
+        return len - sizeof(uint32_t);
+    if (f->id == ROW_cluster_record && drawn.cluster_record.calendar_offset_ms != 0)
+        return len - sizeof(uint64_t);
+    return len;
+}
+
+static void check_damage(const struct format *f, size_t len)
+{
+    const uint32_t level = CLUSTER_LEVEL;
+    bool is_archive = f->id == ROW_audit_archive;
+    bool has_constant = f->id == ROW_branch_record || f->id == ROW_ca_rollover || f->id == ROW_join_record;
+    for (size_t cut = 0; cut < len; cut += 1 + len / CUTS_MAX) {
+        uint8_t *exact = memcpy(malloc(cut + 1), full_buf, cut); /* so that ASan detects a read beyond it */
+        EXPECT((decode(f, (struct bytes){exact, cut}, &decoded) == E_OK) == (cut == shortest_len(f, len)));
+        free(exact);
+    }
+    full_buf[len] = 0;
+    EXPECT(decode(f, (struct bytes){full_buf, len + 1}, &decoded) == (is_archive ? E_CORRUPT : E_TRAILING));
+    full_buf[0] = UINT8_MAX;
+    err_t err = decode(f, (struct bytes){full_buf, len}, &decoded);
+    EXPECT(err == (is_archive ? E_CORRUPT : has_constant ? E_RANGE : E_BAD_VERSION));
+}
+
+static void a_row_that_is_too_short_too_long_or_of_an_unknown_version_is_refused(void **state)
+{
+    (void)state;
+    for (const struct format *f = formats; !f->is_command; f++) {
+        struct draw d;
+        draw_init(&d, f->id);
+        for (int round = 0; round < DAMAGE_ROUNDS; round++) {
+            draw_value(f, &d, &drawn);
+            check_damage(f, encode(f, &drawn, CLUSTER_LEVEL, full_buf).len);
+        }
+    }
+}
+
+static void a_tail_after_an_absent_one_cannot_be_encoded(void **state)
+{
+    (void)state;
+    struct writer w = writer_over(full_buf, sizeof(full_buf));
+    struct codec c = codec_encoder(&w, CLUSTER_LEVEL);
+    assert_true(codec_tail(&c, true));
+    assert_false(codec_tail(&c, false));
+    assert_ok(writer_end(&w));
+    codec_tail(&c, true);
+    assert_err(writer_end(&w), E_INTERNAL);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(every_format_round_trips_with_only_the_fields_of_the_level),
+        cmocka_unit_test(a_row_that_is_too_short_too_long_or_of_an_unknown_version_is_refused),
+        cmocka_unit_test(a_tail_after_an_absent_one_cannot_be_encoded),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
