@@ -1,7 +1,7 @@
 /* upstream_take_test.c - what another key server may tell, and what of it is taken: all of a message, or nothing and the reason. */
 #include "cluster/keys/tek_follow.h"
 #include "server/upstream/take.h"
-#include "tests/unit/cluster/keys/ks_keys_fixture.h"
+#include "tests/unit/cluster/keys/keys_fixture.h"
 
 enum { SPI = 0x10000, LIFE_S = 3000 };
 

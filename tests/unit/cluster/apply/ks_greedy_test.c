@@ -1,6 +1,6 @@
 /* One member, or one key, that takes all it can: the others go on having what they need. */
 #include "cluster/keys/sender_ids.h"
-#include "tests/unit/cluster/keys/ks_keys_fixture.h"
+#include "tests/unit/cluster/keys/keys_fixture.h"
 
 enum { OTHERS = 20, HOUR_MS = 3600000 };
 

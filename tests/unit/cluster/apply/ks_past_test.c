@@ -1,6 +1,6 @@
 /* What a group does when nobody knows all that was given out: sender ids of the unknown time are given to nobody else. */
 #include "cluster/keys/sender_ids.h"
-#include "tests/unit/cluster/keys/ks_keys_fixture.h"
+#include "tests/unit/cluster/keys/keys_fixture.h"
 
 static void doubt(struct ks *ks, bool went_back, uint32_t unknown_s)
 {

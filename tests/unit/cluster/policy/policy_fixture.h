@@ -4,7 +4,7 @@
 
 #include "cluster/apply/ks_act.h"
 #include "cluster/policy/policy_act.h"
-#include "tests/unit/cluster/keys/ks_keys_fixture.h"
+#include "tests/unit/cluster/keys/keys_fixture.h"
 
 static inline err_t port_propose(void *context, const struct command *command, cluster_done_fn done,
                                  void *done_context)

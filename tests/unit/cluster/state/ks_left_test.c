@@ -1,5 +1,5 @@
 /* Members that are served no more are known, so that it can be said who held keys in the past. */
-#include "tests/unit/cluster/keys/ks_keys_fixture.h"
+#include "tests/unit/cluster/keys/keys_fixture.h"
 
 struct rows {
     size_t count;

@@ -1,10 +1,10 @@
-/* ks_follow_fixture.h - the fixture of ks_keys_fixture.h, and key servers outside the cluster that make the keys of group 1. */
-#ifndef TESTS_UNIT_CLUSTER_KEYS_KS_FOLLOW_FIXTURE_H
-#define TESTS_UNIT_CLUSTER_KEYS_KS_FOLLOW_FIXTURE_H
+/* follow_fixture.h - the fixture of keys_fixture.h, and key servers outside the cluster that make the keys of group 1. */
+#ifndef TESTS_UNIT_CLUSTER_KEYS_FOLLOW_FIXTURE_H
+#define TESTS_UNIT_CLUSTER_KEYS_FOLLOW_FIXTURE_H
 
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/timeline.h"
-#include "tests/unit/cluster/keys/ks_keys_fixture.h"
+#include "tests/unit/cluster/keys/keys_fixture.h"
 
 enum { FIRST_SPI = 0x10000 };
 

@@ -3,7 +3,7 @@
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/tek_limit.h"
 #include "proto/wire/vendor_id.h"
-#include "tests/unit/cluster/keys/ks_keys_fixture.h"
+#include "tests/unit/cluster/keys/keys_fixture.h"
 
 enum { REKEYS = 8, STEP_MS = 1000, RUN_MS = 900 * STEP_MS };
 

@@ -2,7 +2,7 @@
  * send on is deleted unless ids are out at once, and who held ids gives up its rekey key with them (RFC 6407 3.5). */
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/sender_ids.h"
-#include "tests/unit/cluster/keys/ks_keys_fixture.h"
+#include "tests/unit/cluster/keys/keys_fixture.h"
 
 static const struct esp_suite cbc = {ESP_AES_CBC, 256, AUTH_HMAC_SHA256},
                               gcm = {ESP_AES_GCM_16, 256, AUTH_NONE};

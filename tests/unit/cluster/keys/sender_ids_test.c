@@ -1,6 +1,6 @@
 /* Sender ids since level 2: they run round, and none comes again while a former holder may send with it. */
 #include "cluster/keys/sender_ids.h"
-#include "tests/unit/cluster/keys/ks_keys_fixture.h"
+#include "tests/unit/cluster/keys/keys_fixture.h"
 
 static uint32_t draw(struct ks *ks, uint16_t wanted)
 {

@@ -3,7 +3,7 @@
  * sends on the key that ends first until shortly before its end. */
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/timing.h"
-#include "tests/unit/cluster/keys/ks_keys_fixture.h"
+#include "tests/unit/cluster/keys/keys_fixture.h"
 
 enum { ROUTER_CHANGE_MS = 30000, SOON_MS = 60000 };
 

@@ -1,6 +1,6 @@
-/* ks_keys_fixture.h - the fixture of ks_fixture.h at level 2: what the plan says is done as the primary does it, but for the seal. */
-#ifndef TESTS_UNIT_CLUSTER_KEYS_KS_KEYS_FIXTURE_H
-#define TESTS_UNIT_CLUSTER_KEYS_KS_KEYS_FIXTURE_H
+/* keys_fixture.h - the fixture of ks_fixture.h at level 2: what the plan says is done as the primary does it, but for the seal. */
+#ifndef TESTS_UNIT_CLUSTER_KEYS_KEYS_FIXTURE_H
+#define TESTS_UNIT_CLUSTER_KEYS_KEYS_FIXTURE_H
 
 #include "cluster/apply/ks_apply.h"
 #include "cluster/keys/schedule.h"

@@ -1,7 +1,7 @@
 /* A member is silent, and a rekey is repeated for it while the next key of other key servers waits (schedule_follow_is_urgent). */
 #include "cluster/keys/schedule_follow.h"
 #include "cluster/keys/timing.h"
-#include "tests/unit/cluster/keys/ks_follow_fixture.h"
+#include "tests/unit/cluster/keys/follow_fixture.h"
 
 static bool hurries(const struct ks *ks)
 {

@@ -3,7 +3,7 @@
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/tek_runway.h"
 #include "cluster/keys/timing.h"
-#include "tests/unit/cluster/keys/ks_follow_fixture.h"
+#include "tests/unit/cluster/keys/follow_fixture.h"
 
 static void one_term_follows_another(void **state)
 {
