@@ -1,7 +1,8 @@
+/* apply_rekey_test.c - committing a rekey, and counting its acknowledgements. */
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
-/* A command as the primary would make it now, to be spoiled by the test. */
-static struct command made(struct ks *ks, enum rekey_kind kind)
+/* Returns the command that the primary would build now, for the test to corrupt. */
+static struct command build_command(struct ks *ks, enum rekey_kind kind)
 {
     static const uint8_t push[] = "sealed";
     struct rekey_due due = {.group_id = 1, .kind = kind};
@@ -49,29 +50,29 @@ static void one_rekey_at_a_time(void **state)
     struct rekey_draft *draft;
     assert_err(build_rekey(&ks->state, &due, &ks->wrap, &ks->rng, ks->now_ms, &draft), E_STALE);
     struct ks_group *group = ks->state.groups[0];
-    group->pushing = false; /* as the primary saw it before */
-    struct command c = made(ks, REKEY_TEK);
+    group->pushing = false; /* the primary's earlier view */
+    struct command c = build_command(ks, REKEY_TEK);
     group->pushing = true;
     assert_err(apply(ks, &c), E_STALE);
     assert_int_equal(group->record.seq, 1);
 }
 
-static void what_was_made_for_another_state_is_stale(void **state)
+static void a_rekey_built_for_another_state_is_stale(void **state)
 {
     struct ks *ks = *state;
-    struct command c = made(ks, REKEY_TEK);
+    struct command c = build_command(ks, REKEY_TEK);
     c.u.rekey.epoch++;
     assert_err(apply(ks, &c), E_STALE);
-    c = made(ks, REKEY_TEK);
+    c = build_command(ks, REKEY_TEK);
     c.u.rekey.generation++;
     assert_err(apply(ks, &c), E_STALE);
-    c = made(ks, REKEY_TEK);
+    c = build_command(ks, REKEY_TEK);
     c.u.rekey.seq++;
     assert_err(apply(ks, &c), E_STALE);
-    c = made(ks, REKEY_TEK);
+    c = build_command(ks, REKEY_TEK);
     c.u.rekey.kek_spi[0] ^= 1;
     assert_err(apply(ks, &c), E_STALE);
-    c = made(ks, REKEY_TEK);
+    c = build_command(ks, REKEY_TEK);
     c.u.rekey.policy_version++;
     assert_err(apply(ks, &c), E_STALE);
     assert_int_equal(group_of(ks, 1)->record.seq, 0);
@@ -81,7 +82,7 @@ static void what_was_made_for_another_state_is_stale(void **state)
 static void a_deposed_primary_s_rekey_is_refused(void **state)
 {
     struct ks *ks = *state;
-    struct command c = made(ks, REKEY_TEK);
+    struct command c = build_command(ks, REKEY_TEK);
     assert_ok(elect(ks, 2));
     assert_err(apply(ks, &c), E_STALE);
 }
@@ -89,16 +90,16 @@ static void a_deposed_primary_s_rekey_is_refused(void **state)
 static void a_rekey_that_lacks_a_part_is_refused(void **state)
 {
     struct ks *ks = *state;
-    struct command c = made(ks, REKEY_TEK);
+    struct command c = build_command(ks, REKEY_TEK);
     c.u.rekey.has_tek = false;
     assert_err(apply(ks, &c), E_RANGE);
-    c = made(ks, REKEY_KEK);
+    c = build_command(ks, REKEY_KEK);
     c.u.rekey.has_kek = false;
     assert_err(apply(ks, &c), E_RANGE);
-    c = made(ks, REKEY_TEK);
+    c = build_command(ks, REKEY_TEK);
     c.u.rekey.push.len = 0;
     assert_err(apply(ks, &c), E_RANGE);
-    c = made(ks, REKEY_TEK);
+    c = build_command(ks, REKEY_TEK);
     c.u.rekey.tek.sid_epoch++;
     assert_err(apply(ks, &c), E_RANGE);
 }
@@ -116,7 +117,7 @@ static void first_keys_do_not_replace_live_ones(void **state)
 static void a_spi_in_use_is_refused(void **state)
 {
     struct ks *ks = *state;
-    struct command c = made(ks, REKEY_TEK);
+    struct command c = build_command(ks, REKEY_TEK);
     c.u.rekey.tek.spi = group_of(ks, 1)->record.teks[0].spi;
     assert_err(apply(ks, &c), E_EXISTS);
 }
@@ -130,11 +131,11 @@ static void a_new_kek_keeps_the_previous_one(void **state)
     assert_true(r->has_previous_kek);
     assert_memory_equal(r->previous_kek.spi, old.spi, KEK_SPI_LEN);
     assert_int_not_equal(memcmp(r->kek.spi, old.spi, KEK_SPI_LEN), 0);
-    assert_memory_equal(group_of(ks, 1)->rekey.kek_spi, old.spi, KEK_SPI_LEN); /* sealed under the old one */
-    assert_int_equal(r->tek_count, 2); /* a KEK never comes without a TEK */
+    assert_memory_equal(group_of(ks, 1)->rekey.kek_spi, old.spi, KEK_SPI_LEN); /* sealed with the old KEK */
+    assert_int_equal(r->tek_count, 2); /* At level 1, a KEK always comes with a TEK. */
 }
 
-static void expired_teks_leave_after_the_deactivation_delay(void **state)
+static void expired_teks_are_dropped_after_the_deactivation_delay(void **state)
 {
     struct ks *ks = *state;
     uint32_t first = group_of(ks, 1)->record.teks[0].spi;
@@ -149,7 +150,7 @@ static void expired_teks_leave_after_the_deactivation_delay(void **state)
     assert_int_not_equal(group_of(ks, 1)->record.teks[0].spi, first);
 }
 
-static void the_oldest_tek_leaves_when_there_is_no_room(void **state)
+static void the_oldest_tek_is_dropped_when_the_record_is_full(void **state)
 {
     struct ks *ks = *state;
     uint32_t newest = 0;
@@ -213,7 +214,7 @@ static void a_member_is_removed_after_three_unacknowledged_rekeys_in_a_row(void 
     assert_non_null(member_of(ks, 1, 2));
 }
 
-/* RFC 8263 6: it may simply not know how to acknowledge. */
+/* The member may not support acknowledgements (RFC 8263 6). */
 static void a_member_that_never_acknowledged_is_not_removed(void **state)
 {
     struct ks *ks = *state;
@@ -244,8 +245,8 @@ static void nobody_is_removed_when_no_acknowledgement_was_asked_for(void **state
     assert_int_equal(member_of(ks, id, 1)->acks + member_of(ks, id, 1)->missed, 0);
 }
 
-/* A multicast that the network lost for a whole region must not cost it its members; nor may it count
- * against them when rekeys go to each one again. */
+/* A multicast can be lost for a whole region. That must not remove its members, nor count against them
+ * after a change to unicast. */
 static void nobody_is_removed_for_silence_to_a_multicast(void **state)
 {
     struct ks *ks = *state;
@@ -317,7 +318,7 @@ static void the_history_of_rekeys_is_bounded(void **state)
 static void the_sequence_ends_rather_than_starting_again(void **state)
 {
     struct ks *ks = *state;
-    struct command c = made(ks, REKEY_TEK);
+    struct command c = build_command(ks, REKEY_TEK);
     ks->state.groups[0]->record.seq = UINT32_MAX;
     c.u.rekey.seq = 0;
     struct apply_result result;
@@ -330,7 +331,7 @@ static void a_failed_allocation_stops_the_node_and_nothing_else_does(void **stat
 {
     struct ks *ks = *state;
     assert_ok(join(ks, 1, 1));
-    struct command c = made(ks, REKEY_TEK);
+    struct command c = build_command(ks, REKEY_TEK);
     struct apply_result result;
     heap_fault_after(0);
     err_t err = ks_state_apply(&ks->state, &c, NULL, &result, NULL, NULL);
@@ -346,16 +347,16 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_rekey_takes_the_next_sequence_number_and_is_pushed, ks_setup_group,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(one_rekey_at_a_time, ks_setup_group, ks_teardown),
-        cmocka_unit_test_setup_teardown(what_was_made_for_another_state_is_stale, ks_setup_group,
+        cmocka_unit_test_setup_teardown(a_rekey_built_for_another_state_is_stale, ks_setup_group,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(a_deposed_primary_s_rekey_is_refused, ks_setup_group, ks_teardown),
         cmocka_unit_test_setup_teardown(a_rekey_that_lacks_a_part_is_refused, ks_setup_group, ks_teardown),
         cmocka_unit_test_setup_teardown(first_keys_do_not_replace_live_ones, ks_setup_group, ks_teardown),
         cmocka_unit_test_setup_teardown(a_spi_in_use_is_refused, ks_setup_group, ks_teardown),
         cmocka_unit_test_setup_teardown(a_new_kek_keeps_the_previous_one, ks_setup_group, ks_teardown),
-        cmocka_unit_test_setup_teardown(expired_teks_leave_after_the_deactivation_delay, ks_setup_group,
+        cmocka_unit_test_setup_teardown(expired_teks_are_dropped_after_the_deactivation_delay, ks_setup_group,
                                         ks_teardown),
-        cmocka_unit_test_setup_teardown(the_oldest_tek_leaves_when_there_is_no_room, ks_setup_group,
+        cmocka_unit_test_setup_teardown(the_oldest_tek_is_dropped_when_the_record_is_full, ks_setup_group,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(acknowledgements_are_counted_per_member, ks_setup_group, ks_teardown),
         cmocka_unit_test_setup_teardown(a_member_is_removed_after_three_unacknowledged_rekeys_in_a_row,

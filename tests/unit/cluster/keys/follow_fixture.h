@@ -1,4 +1,4 @@
-/* follow_fixture.h - the fixture of keys_fixture.h, and key servers outside the cluster that make the keys of group 1. */
+/* follow_fixture.h - extends keys_fixture.h with external key servers that generate the TEKs of group 1. */
 #ifndef TESTS_UNIT_CLUSTER_KEYS_FOLLOW_FIXTURE_H
 #define TESTS_UNIT_CLUSTER_KEYS_FOLLOW_FIXTURE_H
 
@@ -8,12 +8,12 @@
 
 enum { FIRST_SPI = 0x10000 };
 
-static inline struct upstream_record *up(struct ks *ks)
+static inline struct upstream_record *upstream_of(struct ks *ks)
 {
     return &ks->state.groups[0]->upstream;
 }
 
-static inline err_t lead(struct ks *ks, enum key_leader leader, uint32_t term)
+static inline err_t set_source(struct ks *ks, enum key_leader leader, uint32_t term)
 {
     struct command c = {.type = CMD_GROUP_LEADER,
                         .u.group_leader = {.group_id = 1,
@@ -26,8 +26,8 @@ static inline err_t lead(struct ks *ks, enum key_leader leader, uint32_t term)
     return apply(ks, &c);
 }
 
-/* A key of theirs, as it is wrapped here. */
-static inline struct tek_record theirs(struct ks *ks, uint32_t spi, uint32_t left_s)
+/* Returns an upstream TEK, wrapped with the cluster's key. */
+static inline struct tek_record upstream_tek(struct ks *ks, uint32_t spi, uint32_t left_s)
 {
     struct tek clear;
     struct tek_record tek;
@@ -41,7 +41,7 @@ static inline struct tek_record theirs(struct ks *ks, uint32_t spi, uint32_t lef
     return tek;
 }
 
-static inline err_t take(struct ks *ks, const struct tek_record *teks, size_t count)
+static inline err_t import_teks(struct ks *ks, const struct tek_record *teks, size_t count)
 {
     struct command c = {.type = CMD_KEYS_TAKEN,
                         .u.keys_taken = {1, ks->state.cluster.coop_epoch, ks->state.groups[0]->upstream.term,
@@ -55,9 +55,9 @@ static inline uint32_t newest_spi(struct ks *ks)
     return timeline_at(group_of(ks, 1), ks->now_ms).newest->spi;
 }
 
-/* A key that members there do not read goes when nobody here sends on it any more, and no sooner: one who missed the rekey would go on, and who
- * registers is not told it. */
-static inline void deleted(struct ks *ks, uint32_t spi)
+/* Checks that a TEK which upstream members cannot read is deleted when no local member sends with it, and
+ * no sooner. A member that missed the rekey would still use it, and a new member would not receive it. */
+static inline void check_deletion(struct ks *ks, uint32_t spi)
 {
     struct rekey_due due;
     assert_false(keys_due(ks, &due));
@@ -72,7 +72,7 @@ static inline void deleted(struct ks *ks, uint32_t spi)
 
 static inline int follow_setup(void **state)
 {
-    return keys_setup(state) != 0 || lead(*state, LEADER_THERE, 1) != E_OK ? -1 : 0;
+    return keys_setup(state) != 0 || set_source(*state, LEADER_THERE, 1) != E_OK ? -1 : 0;
 }
 
 #endif

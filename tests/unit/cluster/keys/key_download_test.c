@@ -1,7 +1,8 @@
+/* key_download_test.c - the keys and policy that a registration delivers. */
 #include "cluster/keys/key_download.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
-static void a_newcomer_is_told_remaining_lifetimes(void **state)
+static void a_new_member_receives_remaining_lifetimes(void **state)
 {
     struct ks *ks = *state;
     struct group_policy p;
@@ -21,7 +22,7 @@ static void a_newcomer_is_told_remaining_lifetimes(void **state)
     group_policy_close(&p);
 }
 
-static struct addr told_source(struct ks *ks)
+static struct addr announced_source(struct ks *ks)
 {
     struct group_policy p;
     assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
@@ -30,8 +31,8 @@ static struct addr told_source(struct ks *ks)
     return source;
 }
 
-/* The configured address is that of the server whose file the group came from. */
-static void after_a_failover_rekeys_are_told_from_the_new_primary(void **state)
+/* The configured address belongs to the server whose configuration file defined the group. */
+static void after_a_failover_the_new_primary_is_the_rekey_source(void **state)
 {
     struct ks *ks = *state;
     struct node_record one = {.role = NODE_VOTER,
@@ -49,16 +50,16 @@ static void after_a_failover_rekeys_are_told_from_the_new_primary(void **state)
         struct command c = {.type = CMD_NODE_SET, .u.node_set.node = *nodes[i]};
         assert_ok(apply(ks, &c));
     }
-    struct addr source = told_source(ks);
+    struct addr source = announced_source(ks);
     assert_true(addr_equal(&source, &one.address));
     struct command c = {.type = CMD_ELECT, .u.elect.epoch = 2};
     memcpy(c.u.elect.primary_id, two.id, NODE_ID_LEN);
     assert_ok(apply(ks, &c));
-    source = told_source(ks);
+    source = announced_source(ks);
     assert_true(addr_equal(&source, &two.address));
 }
 
-static void expired_keys_are_not_told(void **state)
+static void expired_keys_are_omitted(void **state)
 {
     struct ks *ks = *state;
     struct group_policy p;
@@ -75,7 +76,7 @@ static void expired_keys_are_not_told(void **state)
     assert_err(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, end_ms, &p), E_EXPIRED);
 }
 
-static void before_the_first_keys_there_is_nothing_to_tell(void **state)
+static void there_is_no_policy_before_the_first_keys(void **state)
 {
     struct ks *ks = *state;
     struct group_policy p;
@@ -84,7 +85,7 @@ static void before_the_first_keys_there_is_nothing_to_tell(void **state)
     assert_err(key_download_standard(&ks->state, group_of(ks, 2), &ks->wrap, NULL, ks->now_ms, &p), E_STATE);
 }
 
-static void the_time_of_the_group_is_told_where_it_checks_time(void **state)
+static void pseudotime_is_sent_with_time_based_anti_replay(void **state)
 {
     struct ks *ks = *state;
     struct group_policy p;
@@ -107,7 +108,7 @@ static void the_time_of_the_group_is_told_where_it_checks_time(void **state)
     group_policy_close(&p);
 }
 
-static void with_many_selectors_the_newest_keys_are_told(void **state)
+static void with_many_selectors_the_newest_keys_are_sent(void **state)
 {
     struct ks *ks = *state;
     struct group_config config = group_of(ks, 1)->record.config;
@@ -127,9 +128,8 @@ static void with_many_selectors_the_newest_keys_are_told(void **state)
     group_policy_close(&p);
 }
 
-/* Trap: what is wrapped for one place must open in no other, or an operator of the log could move keys
- * between groups. */
-static void a_wrapped_key_opens_only_in_its_place(void **state)
+/* Otherwise anyone who can edit the log could move keys between groups. */
+static void a_wrapped_key_opens_only_in_its_context(void **state)
 {
     struct ks *ks = *state;
     struct group_config config = test_config("red", 2);
@@ -163,7 +163,7 @@ static void pre_shared_keys_survive_wrapping(void **state)
     assert_err(ks_psk_open(&ks->state, &ks->wrap, &record, &out), E_CORRUPT);
 }
 
-static void no_plain_key_lies_in_the_rows(void **state)
+static void no_plaintext_key_is_stored(void **state)
 {
     struct ks *ks = *state;
     struct group_policy p;
@@ -182,19 +182,20 @@ static void no_plain_key_lies_in_the_rows(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(the_time_of_the_group_is_told_where_it_checks_time, ks_setup_group,
+        cmocka_unit_test_setup_teardown(pseudotime_is_sent_with_time_based_anti_replay, ks_setup_group,
                                         ks_teardown),
-        cmocka_unit_test_setup_teardown(a_newcomer_is_told_remaining_lifetimes, ks_setup_group, ks_teardown),
-        cmocka_unit_test_setup_teardown(after_a_failover_rekeys_are_told_from_the_new_primary, ks_setup_group,
+        cmocka_unit_test_setup_teardown(a_new_member_receives_remaining_lifetimes, ks_setup_group,
                                         ks_teardown),
-        cmocka_unit_test_setup_teardown(expired_keys_are_not_told, ks_setup_group, ks_teardown),
-        cmocka_unit_test_setup_teardown(before_the_first_keys_there_is_nothing_to_tell, ks_setup_group,
+        cmocka_unit_test_setup_teardown(after_a_failover_the_new_primary_is_the_rekey_source, ks_setup_group,
                                         ks_teardown),
-        cmocka_unit_test_setup_teardown(with_many_selectors_the_newest_keys_are_told, ks_setup_group,
+        cmocka_unit_test_setup_teardown(expired_keys_are_omitted, ks_setup_group, ks_teardown),
+        cmocka_unit_test_setup_teardown(there_is_no_policy_before_the_first_keys, ks_setup_group,
                                         ks_teardown),
-        cmocka_unit_test_setup_teardown(a_wrapped_key_opens_only_in_its_place, ks_setup_group, ks_teardown),
+        cmocka_unit_test_setup_teardown(with_many_selectors_the_newest_keys_are_sent, ks_setup_group,
+                                        ks_teardown),
+        cmocka_unit_test_setup_teardown(a_wrapped_key_opens_only_in_its_context, ks_setup_group, ks_teardown),
         cmocka_unit_test_setup_teardown(pre_shared_keys_survive_wrapping, ks_setup_ready, ks_teardown),
-        cmocka_unit_test_setup_teardown(no_plain_key_lies_in_the_rows, ks_setup_group, ks_teardown),
+        cmocka_unit_test_setup_teardown(no_plaintext_key_is_stored, ks_setup_group, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,5 @@
-/* keys_fixture.h - the fixture of ks_fixture.h at level 2: what the plan says is done as the primary does it, but for the seal. */
+/* keys_fixture.h - ks_fixture.h at level 2. It carries out the schedule as the primary does, without
+ * sealing. */
 #ifndef TESTS_UNIT_CLUSTER_KEYS_KEYS_FIXTURE_H
 #define TESTS_UNIT_CLUSTER_KEYS_KEYS_FIXTURE_H
 
@@ -12,14 +13,14 @@ static inline int keys_raise(struct ks *ks)
     return apply(ks, &c) == E_OK ? 0 : -1;
 }
 
-/* What is due for group 1 now; false: nothing. */
+/* Returns false if no rekey is due for group 1. */
 static inline bool keys_due(struct ks *ks, struct rekey_due *due)
 {
     uint64_t next_ms;
     return schedule_rekeys(&ks->state, ks->now_ms, due, 1, &next_ms) == 1;
 }
 
-/* The command for it, and what became of it. */
+/* Builds the command and returns the result of applying it. */
 static inline err_t keys_make_as(struct ks *ks, const struct rekey_due *due, struct command *out)
 {
     static const uint8_t sealed[] = "sealed";
@@ -44,7 +45,7 @@ static inline struct cmd_keys_made keys_make(struct ks *ks)
     return c.u.keys_made;
 }
 
-/* All members have answered. */
+/* Ends the push with acknowledgements from all members. */
 static inline void keys_pushed(struct ks *ks)
 {
     assert_ok(push_done(ks, 1, group_of(ks, 1)->record.seq, NULL, 0));
@@ -69,13 +70,13 @@ static inline int keys_open(void **state, struct esp_suite suite, uint16_t sid_b
     return 0;
 }
 
-/* With group 1, "blue", at level 2 from the start, which has its first keys: AES-CBC. */
+/* Creates group 1, "blue", at level 2, with its first AES-CBC keys. */
 static inline int keys_setup(void **state)
 {
     return keys_open(state, (struct esp_suite){ESP_AES_CBC, 256, AUTH_HMAC_SHA256}, 0);
 }
 
-/* The same with AES-GCM and sender ids of 8 bits. */
+/* The same with AES-GCM and 8-bit sender IDs. */
 static inline int keys_setup_gcm(void **state)
 {
     return keys_open(state, (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE}, 8);

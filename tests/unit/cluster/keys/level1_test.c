@@ -1,3 +1,4 @@
+/* level1_test.c - scheduling, building and sealing rekeys at cluster level 1. */
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/schedule.h"
 #include "cluster/keys/timing.h"
@@ -37,8 +38,8 @@ static void nothing_is_due_without_a_signing_key(void **state)
     assert_int_equal(p.due[0].group_id, 1);
 }
 
-/* 90 s + 2 retransmits of 10 s + 5 s before the end; wake-ups to the millisecond. */
-static void a_tek_is_due_its_lead_before_its_end_and_not_a_millisecond_earlier(void **state)
+/* The lead time is 90 s, two retransmissions of 10 s, and 5 s. */
+static void a_tek_is_due_exactly_its_lead_time_before_expiry(void **state)
 {
     struct ks *ks = *state;
     assert_int_equal(timing_tek_min_lead_s(&group_of(ks, 1)->record.config), 115);
@@ -55,11 +56,11 @@ static void a_tek_is_due_its_lead_before_its_end_and_not_a_millisecond_earlier(v
     assert_int_equal(p.next_ms, UINT64_MAX);
 }
 
-static void a_kek_is_due_its_lead_before_its_end(void **state)
+static void a_kek_is_due_its_lead_time_before_expiry(void **state)
 {
     struct ks *ks = *state;
     assert_int_equal(timing_kek_lead_s(&group_of(ks, 1)->record.config), 225);
-    /* Fresh TEKs all along, so that only the KEK's time shows. */
+    /* The TEK is kept fresh, so that only the KEK becomes due. */
     uint64_t due_ms = start_ms + (86400 - 225) * 1000;
     ks->now_ms = due_ms - 1000;
     assert_ok(rekey(ks, 1, REKEY_TEK));
@@ -71,7 +72,7 @@ static void a_kek_is_due_its_lead_before_its_end(void **state)
     assert_int_equal(p.due[0].kind, REKEY_KEK);
 }
 
-static void a_short_life_is_halved(void **state)
+static void the_lead_time_is_at_most_half_the_lifetime(void **state)
 {
     (void)state;
     struct group_config config = test_config("short", 1);
@@ -90,7 +91,7 @@ static void a_group_that_is_pushing_is_left_out(void **state)
     assert_int_equal(p.next_ms, UINT64_MAX);
 }
 
-static void after_the_end_of_the_kek_keys_begin_anew(void **state)
+static void an_expired_kek_is_followed_by_initial_keys(void **state)
 {
     struct ks *ks = *state;
     struct plan p = plan_at(ks, start_ms + (uint64_t)86400 * 1000);
@@ -121,7 +122,7 @@ static void another_lifetime_waits_for_the_next_keys(void **state)
     assert_ok(set_group(ks, &config));
     struct plan p = plan_at(ks, ks->now_ms);
     assert_int_equal(p.count, 0);
-    assert_int_equal(p.next_ms, start_ms + (3600 - 115) * 1000); /* the key lives as long as it was told to */
+    assert_int_equal(p.next_ms, start_ms + (3600 - 115) * 1000); /* The TEK keeps its announced lifetime. */
 }
 
 static void sender_ids_are_renewed_when_seven_eighths_are_used(void **state)
@@ -142,13 +143,13 @@ static void sender_ids_are_renewed_when_seven_eighths_are_used(void **state)
     assert_int_equal(p.count, 1);
     assert_int_equal(p.due[0].kind, REKEY_TEK);
     assert_true(p.due[0].level1.sid_reset);
-    /* Members that use them up as fast as they are renewed do not keep the group rekeying without pause. */
+    /* Members that use up the IDs immediately must not cause continuous rekeys. */
     p = plan_at(ks, start_ms + 59999);
     assert_int_equal(p.count, 0);
     assert_int_equal(p.next_ms, start_ms + 60000);
 }
 
-static void another_length_of_sender_ids_starts_them_again(void **state)
+static void a_new_sender_id_length_resets_the_ids(void **state)
 {
     struct ks *ks = *state;
     struct group_config config = group_of(ks, 1)->record.config;
@@ -160,7 +161,7 @@ static void another_length_of_sender_ids_starts_them_again(void **state)
     assert_true(p.due[0].level1.sid_reset);
 }
 
-static void what_does_not_fit_is_due_at_the_next_look(void **state)
+static void rekeys_beyond_the_limit_are_due_at_the_next_call(void **state)
 {
     struct ks *ks = *state;
     struct group_config config = test_config("red", 2);
@@ -173,7 +174,7 @@ static void what_does_not_fit_is_due_at_the_next_look(void **state)
     assert_int_equal(next_ms, ks->now_ms);
 }
 
-/* With a real signing key: what the primary seals, a member opens. */
+/* Uses a real signing key, so that a member can open what the primary seals. */
 static int setup_signed(void **state)
 {
     if (ks_setup(state) != 0)
@@ -236,10 +237,10 @@ static void a_member_opens_the_push_and_finds_the_keys_of_the_command(void **sta
         assert_ok(push_member_open_message(&member, c.u.rekey.push, plain, &got));
         assert_int_equal(got.seq, i + 1);
         assert_int_equal(got.policy.has_kek, kinds[i] == REKEY_KEK);
-        /* RFC 6407 5.6.2: a KEK packet has SIG_ALGORITHM_KEY, though members have that key. */
+        /* A KEK packet has SIG_ALGORITHM_KEY even if members have that key (RFC 6407 5.6.2). */
         assert_int_equal(got.policy.kek.public_len, kinds[i] == REKEY_KEK ? before.kek.public_len : 0);
         assert_ok(push_member_accept(&member, &got));
-        /* What a newcomer is told now is what the push brought. */
+        /* A registration now delivers the same keys as the rekey. */
         assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &after));
         const struct tek *newest = &after.teks[after.tek_count - 1];
         assert_int_equal(got.policy.teks[0].spi, newest->spi);
@@ -256,32 +257,33 @@ static void a_member_opens_the_push_and_finds_the_keys_of_the_command(void **sta
     group_policy_close(&before);
 }
 
-static struct endpoint told_to_newcomers(struct ks *ks)
+static struct endpoint announced_destination(struct ks *ks)
 {
     struct group_policy policy;
     assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
-    struct endpoint told = policy.rekey_dst;
+    struct endpoint announced = policy.rekey_dst;
     group_policy_close(&policy);
-    return told;
+    return announced;
 }
 
-static void another_transport_comes_with_a_kek_by_the_old_one(void **state)
+static void a_new_transport_comes_with_a_kek_sent_over_the_old_one(void **state)
 {
     struct ks *ks = *state;
     const struct endpoint to_each = {{.family = AF_INET}, 848}, group = {addr_v4(239, 1, 1, 1), 848};
-    const struct endpoint *const ways[] = {&to_each, &group, &to_each};
+    const struct endpoint *const transports[] = {&to_each, &group, &to_each};
     struct group_config config = group_of(ks, 1)->record.config;
     struct group_policy policy;
     struct push_member member = {0};
     assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &policy));
     assert_ok(push_member_open(&member, &policy.kek, 0, false));
     group_policy_close(&policy);
-    for (uint32_t i = 1; i < ARRAY_LEN(ways); i++) {
+    for (uint32_t i = 1; i < ARRAY_LEN(transports); i++) {
         config.rekey_group = i == 1 ? group : (struct endpoint){0};
         assert_ok(set_group(ks, &config));
         assert_int_equal(plan_at(ks, ks->now_ms).due[0].kind, REKEY_POLICY);
-        struct endpoint told = told_to_newcomers(ks); /* who comes before the push will hear it */
-        assert_true(endpoint_equal(&told, ways[i - 1]));
+        struct endpoint announced =
+            announced_destination(ks); /* A member that registers first receives the rekey. */
+        assert_true(endpoint_equal(&announced, transports[i - 1]));
         struct rekey_draft *draft = sealed(ks, REKEY_POLICY, false);
         struct command c;
         rekey_draft_command(draft, ks->now_ms, &c);
@@ -291,12 +293,12 @@ static void another_transport_comes_with_a_kek_by_the_old_one(void **state)
         got = (struct push_received){0};
         assert_ok(push_member_open_message(&member, c.u.rekey.push, plain, &got));
         assert_true(got.policy.has_kek);
-        assert_true(endpoint_equal(&got.policy.rekey_dst, ways[i]));
+        assert_true(endpoint_equal(&got.policy.rekey_dst, transports[i]));
         assert_ok(push_member_accept(&member, &got));
         push_received_close(&got);
         assert_int_equal(ks_push_kek(group_of(ks, 1))->group.addr.family, i == 1 ? 0 : AF_INET);
-        told = told_to_newcomers(ks);
-        assert_true(endpoint_equal(&told, ways[i]));
+        announced = announced_destination(ks);
+        assert_true(endpoint_equal(&announced, transports[i]));
         rekey_draft_free(draft);
         assert_ok(push_done(ks, 1, i, NULL, 0));
         assert_int_equal(plan_at(ks, ks->now_ms).count, 0);
@@ -304,7 +306,7 @@ static void another_transport_comes_with_a_kek_by_the_old_one(void **state)
     push_member_close(&member);
 }
 
-static void a_reset_of_sender_ids_sends_members_back_to_register(void **state)
+static void a_sender_id_reset_makes_members_register_again(void **state)
 {
     struct ks *ks = *state;
     struct group_policy before;
@@ -324,7 +326,7 @@ static void a_reset_of_sender_ids_sends_members_back_to_register(void **state)
     group_policy_close(&before);
 }
 
-static void spis_are_usable_and_unlike(void **state)
+static void spis_are_usable_and_distinct(void **state)
 {
     struct ks *ks = *state;
     for (int i = 0; i < 200; i++) {
@@ -355,12 +357,13 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(nothing_is_due_without_a_signing_key, ks_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(a_tek_is_due_its_lead_before_its_end_and_not_a_millisecond_earlier,
-                                        ks_setup_group, ks_teardown),
-        cmocka_unit_test_setup_teardown(a_kek_is_due_its_lead_before_its_end, ks_setup_group, ks_teardown),
-        cmocka_unit_test(a_short_life_is_halved),
+        cmocka_unit_test_setup_teardown(a_tek_is_due_exactly_its_lead_time_before_expiry, ks_setup_group,
+                                        ks_teardown),
+        cmocka_unit_test_setup_teardown(a_kek_is_due_its_lead_time_before_expiry, ks_setup_group,
+                                        ks_teardown),
+        cmocka_unit_test(the_lead_time_is_at_most_half_the_lifetime),
         cmocka_unit_test_setup_teardown(a_group_that_is_pushing_is_left_out, ks_setup_group, ks_teardown),
-        cmocka_unit_test_setup_teardown(after_the_end_of_the_kek_keys_begin_anew, ks_setup_group,
+        cmocka_unit_test_setup_teardown(an_expired_kek_is_followed_by_initial_keys, ks_setup_group,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(a_change_that_members_must_know_is_due_at_once, ks_setup_group,
                                         ks_teardown),
@@ -368,17 +371,16 @@ int main(void)
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(sender_ids_are_renewed_when_seven_eighths_are_used, ks_setup_group,
                                         ks_teardown),
-        cmocka_unit_test_setup_teardown(another_length_of_sender_ids_starts_them_again, ks_setup_group,
-                                        ks_teardown),
-        cmocka_unit_test_setup_teardown(what_does_not_fit_is_due_at_the_next_look, ks_setup_group,
+        cmocka_unit_test_setup_teardown(a_new_sender_id_length_resets_the_ids, ks_setup_group, ks_teardown),
+        cmocka_unit_test_setup_teardown(rekeys_beyond_the_limit_are_due_at_the_next_call, ks_setup_group,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(a_member_opens_the_push_and_finds_the_keys_of_the_command,
                                         setup_signed, ks_teardown),
-        cmocka_unit_test_setup_teardown(another_transport_comes_with_a_kek_by_the_old_one, setup_signed,
+        cmocka_unit_test_setup_teardown(a_new_transport_comes_with_a_kek_sent_over_the_old_one, setup_signed,
                                         ks_teardown),
-        cmocka_unit_test_setup_teardown(a_reset_of_sender_ids_sends_members_back_to_register, setup_signed,
+        cmocka_unit_test_setup_teardown(a_sender_id_reset_makes_members_register_again, setup_signed,
                                         ks_teardown),
-        cmocka_unit_test_setup_teardown(spis_are_usable_and_unlike, ks_setup_group, ks_teardown),
+        cmocka_unit_test_setup_teardown(spis_are_usable_and_distinct, ks_setup_group, ks_teardown),
         cmocka_unit_test_setup_teardown(every_failed_allocation_of_a_draft_is_survived, ks_setup_group,
                                         ks_teardown),
     };

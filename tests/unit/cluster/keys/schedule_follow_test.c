@@ -1,29 +1,29 @@
-/* A member is silent, and a rekey is repeated for it while the next key of other key servers waits (schedule_follow_is_urgent). */
+/* schedule_follow_test.c - a rekey is being retransmitted to a silent member while an upstream TEK waits. */
 #include "cluster/keys/schedule_follow.h"
 #include "cluster/keys/timing.h"
 #include "tests/unit/cluster/keys/follow_fixture.h"
 
-static bool hurries(const struct ks *ks)
+static bool is_urgent(const struct ks *ks)
 {
     return schedule_follow_is_urgent(&ks->state, ks->state.groups[0], ks->now_ms);
 }
 
-/* Members of both sides send on the first key; two more are to come. */
-static void share(struct ks *ks, struct tek_record teks[3])
+/* Members on both sides send with the first TEK. Two more are prepared. */
+static void share_first_tek(struct ks *ks, struct tek_record teks[3])
 {
     uint32_t ours = newest_spi(ks);
-    teks[0] = theirs(ks, FIRST_SPI, 86400);
-    assert_ok(take(ks, teks, 1));
+    teks[0] = upstream_tek(ks, FIRST_SPI, 86400);
+    assert_ok(import_teks(ks, teks, 1));
     keys_make(ks);
     keys_pushed(ks);
-    deleted(ks, ours);
+    check_deletion(ks, ours);
     ks->now_ms = timing_kek_renewal_ms(&group_of(ks, 1)->record) - 60000;
-    teks[1] = theirs(ks, FIRST_SPI + 1, 88000);
-    teks[2] = theirs(ks, FIRST_SPI + 2, 90000);
+    teks[1] = upstream_tek(ks, FIRST_SPI + 1, 88000);
+    teks[2] = upstream_tek(ks, FIRST_SPI + 2, 90000);
 }
 
-/* Somebody asked for the third there, before the turn of the second. */
-static void replace(struct ks *ks, struct tek_record teks[3])
+/* Upstream replaces the second TEK with the third before activating it. */
+static void replace_second_tek(struct ks *ks, struct tek_record teks[3])
 {
     struct command c = {.type = CMD_KEYS_TAKEN,
                         .u.keys_taken = {1, ks->state.cluster.coop_epoch, 1, .count = 3,
@@ -33,16 +33,16 @@ static void replace(struct ks *ks, struct tek_record teks[3])
     assert_ok(apply(ks, &c));
 }
 
-static void a_key_that_went_there_is_not_repeated(void **state)
+static void a_withdrawn_tek_is_not_retransmitted(void **state)
 {
     struct ks *ks = *state;
     struct tek_record teks[3];
-    share(ks, teks);
-    assert_ok(take(ks, teks, 2));
+    share_first_tek(ks, teks);
+    assert_ok(import_teks(ks, teks, 2));
     assert_int_equal(keys_make(ks).rekey.tek.spi, FIRST_SPI + 1);
-    assert_false(hurries(ks)); /* nothing waits */
-    replace(ks, teks);
-    assert_true(hurries(ks));
+    assert_false(is_urgent(ks)); /* No TEK is waiting. */
+    replace_second_tek(ks, teks);
+    assert_true(is_urgent(ks));
     keys_pushed(ks);
     struct cmd_keys_made made = keys_make(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI + 2);
@@ -50,38 +50,39 @@ static void a_key_that_went_there_is_not_repeated(void **state)
     assert_int_equal(made.deletes[0], FIRST_SPI + 1);
 }
 
-/* Who registers, as he missed it, would be told both, and send on it before others have it. */
-static void a_key_that_lives_there_is(void **state)
+/* A member that missed it would register, receive both TEKs and send with this one before the others have
+ * it. */
+static void a_live_upstream_tek_is_retransmitted(void **state)
 {
     struct ks *ks = *state;
     struct tek_record teks[3];
-    share(ks, teks);
-    assert_ok(take(ks, teks, 2));
+    share_first_tek(ks, teks);
+    assert_ok(import_teks(ks, teks, 2));
     keys_make(ks);
-    assert_ok(take(ks, teks, 3));
-    assert_false(hurries(ks));
+    assert_ok(import_teks(ks, teks, 3));
+    assert_false(is_urgent(ks));
 }
 
-/* Who missed that could read none of those behind it. */
-static void so_is_what_comes_with_a_rekey_key(void **state)
+/* A member that missed the KEK could read no later rekey. */
+static void a_rekey_with_a_kek_is_retransmitted(void **state)
 {
     struct ks *ks = *state;
     struct tek_record teks[3];
-    share(ks, teks);
+    share_first_tek(ks, teks);
     ks->now_ms += 60000;
-    assert_ok(take(ks, teks, 2));
+    assert_ok(import_teks(ks, teks, 2));
     struct cmd_keys_made made = keys_make(ks);
     assert_true(made.rekey.has_kek && made.rekey.has_tek);
-    replace(ks, teks);
-    assert_false(hurries(ks));
+    replace_second_tek(ks, teks);
+    assert_false(is_urgent(ks));
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_key_that_went_there_is_not_repeated, follow_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(a_key_that_lives_there_is, follow_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(so_is_what_comes_with_a_rekey_key, follow_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(a_withdrawn_tek_is_not_retransmitted, follow_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(a_live_upstream_tek_is_retransmitted, follow_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(a_rekey_with_a_kek_is_retransmitted, follow_setup, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

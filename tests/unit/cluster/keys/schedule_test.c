@@ -1,6 +1,7 @@
-/* Whatever an operator asks for: who has heard each push and who registers now can read each other at every moment, and what was asked
- * for is in use soon. The one who has heard them is a gm-agent, which sends on the last key whose delay is over, or a router, which
- * sends on the key that ends first until shortly before its end. */
+/* schedule_test.c - whatever an operator requests, it takes effect soon, and a new member can always
+ * exchange traffic with a veteran that has received every rekey. The veteran is a gm-agent, which sends
+ * with the last TEK whose delay has ended, or a router, which sends with the TEK that expires first until
+ * shortly before it does. */
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/timing.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
@@ -12,7 +13,7 @@ struct held {
     uint64_t use_ms, end_ms;
 };
 
-/* What it was told and nobody took back, in that order. */
+/* The TEKs that it has received and that have not been deleted, in order of receipt. */
 struct veteran {
     struct held keys[GROUP_TEK_MAX];
     size_t count;
@@ -27,20 +28,20 @@ static void forget(struct veteran *v, uint32_t spi)
     v->count = kept;
 }
 
-static void forget_ended(struct veteran *v, uint64_t now_ms)
+static void forget_expired(struct veteran *v, uint64_t now_ms)
 {
     for (size_t i = v->count; i-- > 0;)
         if (v->keys[i].end_ms <= now_ms)
             forget(v, v->keys[i].spi);
 }
 
-static void hear(struct veteran *v, const struct ks *ks, const struct cmd_keys_made *made)
+static void receive_rekey(struct veteran *v, const struct ks *ks, const struct cmd_keys_made *made)
 {
     const struct tek_record *tek = &made->rekey.tek;
-    assert_false(made->begins); /* none of these sequences makes members register */
+    assert_false(made->begins); /* None of these sequences causes a group reset. */
     for (size_t i = 0; i < made->delete_count; i++)
         forget(v, made->deletes[i]);
-    forget_ended(v, ks->now_ms);
+    forget_expired(v, ks->now_ms);
     if (!made->rekey.has_tek)
         return;
     assert_true(v->count < GROUP_TEK_MAX);
@@ -68,7 +69,7 @@ static uint32_t router_sends_on(const struct veteran *v, uint64_t now_ms)
     return first->spi;
 }
 
-static bool is_told(const struct group_policy *p, uint32_t spi)
+static bool has_tek(const struct group_policy *p, uint32_t spi)
 {
     for (size_t i = 0; i < p->tek_count; i++)
         if (p->teks[i].spi == spi)
@@ -76,14 +77,15 @@ static bool is_told(const struct group_policy *p, uint32_t spi)
     return false;
 }
 
-/* The newcomer sends on the last key that it is told when the delay that it is told is over, and on the one before until then. */
-static void newcomer_and_veteran_hear_each_other(struct ks *ks, const struct veteran *v)
+/* A new member sends with its last TEK once the activation delay has ended, and until then with the
+ * previous one. */
+static void check_mutual_reachability(struct ks *ks, const struct veteran *v)
 {
     struct group_policy p;
     assert_ok(key_download_build(&ks->state, group_of(ks, 1), &ks->wrap, NULL, PEER_ENTRIES, CONTACT_WHOLE,
                                  ks->now_ms, &p));
-    if (!is_told(&p, agent_sends_on(v, ks->now_ms)) || !is_told(&p, router_sends_on(v, ks->now_ms)))
-        fail_msg("%llu s: a key in use is not told to who registers now",
+    if (!has_tek(&p, agent_sends_on(v, ks->now_ms)) || !has_tek(&p, router_sends_on(v, ks->now_ms)))
+        fail_msg("%llu s: a registration omits a TEK that is in use",
                  (unsigned long long)(ks->now_ms - start_ms) / 1000);
     for (size_t i = p.tek_count > 1 ? p.tek_count - 2 : 0; i < p.tek_count; i++) {
         bool known = false;
@@ -94,19 +96,19 @@ static void newcomer_and_veteran_hear_each_other(struct ks *ks, const struct vet
     group_policy_close(&p);
 }
 
-/* So long, second by second; each push is heard at once. */
-static void pass(struct ks *ks, struct veteran *v, uint64_t ms)
+/* Advances the time in steps of a second. Every rekey is received at once. */
+static void advance(struct ks *ks, struct veteran *v, uint64_t ms)
 {
     for (uint64_t end_ms = ks->now_ms + ms; ks->now_ms < end_ms; ks->now_ms += 1000) {
         struct rekey_due due;
         while (keys_due(ks, &due)) {
             struct cmd_keys_made made = keys_make(ks);
-            hear(v, ks, &made);
+            receive_rekey(v, ks, &made);
             if (group_of(ks, 1)->pushing)
                 keys_pushed(ks);
         }
-        forget_ended(v, ks->now_ms);
-        newcomer_and_veteran_hear_each_other(ks, v);
+        forget_expired(v, ks->now_ms);
+        check_mutual_reachability(ks, v);
     }
 }
 
@@ -123,12 +125,13 @@ static void rekeys_in_a_row_drop_no_key_in_use(void **state)
     struct veteran v = registered(ks);
     for (unsigned i = 0; i < 9; i++) {
         assert_ok(keys_ask(ks, WISH_REKEY));
-        pass(ks, &v, 1000 + 4000 * i);
+        advance(ks, &v, 1000 + 4000 * i);
     }
-    pass(ks, &v, 2 * 3600000);
+    advance(ks, &v, 2 * 3600000);
 }
 
-/* Keys for hours ahead help nobody: of five rekeys in a row each that made a key has it in use within the delay. */
+/* Of five consecutive requests, each one that produces a TEK has it active within the delay, not hours
+ * later. */
 static void rekeys_in_a_row_are_in_use_soon(void **state)
 {
     struct ks *ks = *state;
@@ -137,17 +140,17 @@ static void rekeys_in_a_row_are_in_use_soon(void **state)
     for (unsigned i = 0; i < 5; i++) {
         uint32_t before = timeline_at(group_of(ks, 1), ks->now_ms).sending->spi;
         assert_ok(keys_ask(ks, WISH_REKEY));
-        pass(ks, &v, 1000);
+        advance(ks, &v, 1000);
         for (size_t k = 0; k < v.count; k++)
             assert_true(v.keys[k].use_ms <=
                         ks->now_ms + 1000 * (uint64_t)timing_activation_s(group_of(ks, 1)));
         if (i == 4) {
-            pass(ks, &v, SOON_MS);
+            advance(ks, &v, SOON_MS);
             assert_int_not_equal(agent_sends_on(&v, ks->now_ms), before);
         }
     }
     assert_in_range(group_of(ks, 1)->record.generation, generation + 1,
-                    generation + 3); /* what is asked meanwhile goes together */
+                    generation + 3); /* Waiting requests are coalesced. */
 }
 
 static void set_entries(struct ks *ks, size_t count, uint8_t net)
@@ -160,17 +163,18 @@ static void set_entries(struct ks *ks, size_t count, uint8_t net)
     assert_ok(set_group(ks, &config));
 }
 
-/* One message tells 100 entries times keys to members of before, 256 to ours. */
-static void a_long_policy_drops_no_key_in_use(void **state)
+/* A message to a limited member holds 100 SATs, one for each entry and TEK. Current agents accept 256
+ * entries. */
+static void a_long_acl_drops_no_key_in_use(void **state)
 {
     static const size_t counts[] = {51, 100, 1, 51, 128};
     struct ks *ks = *state;
     struct veteran v = registered(ks);
     for (size_t i = 0; i < ARRAY_LEN(counts); i++) {
         set_entries(ks, counts[i], (uint8_t)i);
-        pass(ks, &v, 20000);
+        advance(ks, &v, 20000);
     }
-    pass(ks, &v, 2 * 3600000);
+    advance(ks, &v, 2 * 3600000);
 }
 
 static void another_cipher_is_in_use_soon(void **state)
@@ -180,24 +184,24 @@ static void another_cipher_is_in_use_soon(void **state)
     struct group_config config = group_of(ks, 1)->record.config;
     config.suite.key_bits = 128;
     assert_ok(set_group(ks, &config));
-    pass(ks, &v, SOON_MS);
+    advance(ks, &v, SOON_MS);
     assert_int_equal(timeline_at(group_of(ks, 1), ks->now_ms).sending->suite.key_bits, 128);
     assert_int_equal(agent_sends_on(&v, ks->now_ms), timeline_at(group_of(ks, 1), ks->now_ms).sending->spi);
 }
 
-static void behind_a_new_signing_key_there_are_other_keys_soon(void **state)
+static void a_new_signing_key_is_soon_followed_by_new_keys(void **state)
 {
     struct ks *ks = *state;
     struct veteran v = registered(ks);
     uint32_t before = agent_sends_on(&v, ks->now_ms);
     assert_ok(set_signing(ks, 2));
-    pass(ks, &v, SOON_MS);
+    advance(ks, &v, SOON_MS);
     assert_int_not_equal(agent_sends_on(&v, ks->now_ms), before);
     assert_int_equal(group_of(ks, 1)->record.kek.signing_version, 2);
 }
 
-/* Keys of a laboratory: renewals follow each other so closely that an edit has no gap between them. Its push takes two seconds. */
-static void short_lives_hold_up_no_edit(void **state)
+/* With lab lifetimes, renewals leave no gap for a policy change. Each push takes two seconds. */
+static void short_lifetimes_do_not_starve_a_policy_change(void **state)
 {
     struct ks *ks = *state;
     struct group_config config = group_of(ks, 1)->record.config;
@@ -208,9 +212,9 @@ static void short_lives_hold_up_no_edit(void **state)
     config.deactivation_s = 4;
     assert_ok(set_group(ks, &config));
     ks->quick = true;
-    uint64_t pushed_ms = 0, edit_ms = ks->now_ms + 3700000; /* behind the first key */
+    uint64_t pushed_ms = 0, edit_ms = ks->now_ms + 3700000; /* after the first TEK */
     unsigned edits = 0;
-    while (edits < 12) { /* at each moment between two renewals */
+    while (edits < 12) { /* at every offset between two renewals */
         struct rekey_due due;
         if (group_of(ks, 1)->pushing && ks->now_ms >= pushed_ms)
             keys_pushed(ks);
@@ -231,19 +235,19 @@ static void short_lives_hold_up_no_edit(void **state)
     }
 }
 
-/* Lifetimes are told in whole seconds, and never 0. So a key in its last second is told to live too long; who registers then has it to receive on,
- * and sends on another one. */
-static void nobody_is_told_to_send_on_a_key_that_is_gone(void **state)
+/* Lifetimes are sent in whole seconds and are never 0, which overstates that of a TEK in its last second.
+ * A member that registers then receives with that TEK, but sends with another. */
+static void a_new_member_never_sends_with_an_expired_tek(void **state)
 {
-    static const uint32_t lives_s[] = {12, 60, 300};
+    static const uint32_t lifetimes_s[] = {12, 60, 300};
     struct ks *ks = *state;
     ks->quick = true;
     struct group_config config = group_of(ks, 1)->record.config;
     config.retransmit_s = 1;
     config.activation_s = 2;
     uint64_t last_seconds = 0;
-    for (size_t i = 0; i < ARRAY_LEN(lives_s); i++) {
-        config.tek_lifetime_s = lives_s[i];
+    for (size_t i = 0; i < ARRAY_LEN(lifetimes_s); i++) {
+        config.tek_lifetime_s = lifetimes_s[i];
         assert_ok(set_group(ks, &config));
         for (uint64_t end_ms = ks->now_ms + 3700000; ks->now_ms < end_ms; ks->now_ms += 100) {
             const struct group_record *r = &group_of(ks, 1)->record;
@@ -259,9 +263,9 @@ static void nobody_is_told_to_send_on_a_key_that_is_gone(void **state)
             for (size_t k = 0; k < r->tek_count; k++) {
                 uint64_t left_ms = tek_end_ms(&r->teks[k]) - ks->now_ms;
                 if (r->teks[k].spi == p.teks[sent].spi && left_ms < 1000)
-                    fail_msg("life %u: %llu ms left of the key that is sent on", lives_s[i],
+                    fail_msg("lifetime %u: the active TEK has %llu ms left", lifetimes_s[i],
                              (unsigned long long)left_ms);
-                last_seconds += is_told(&p, r->teks[k].spi) && left_ms < 1000;
+                last_seconds += has_tek(&p, r->teks[k].spi) && left_ms < 1000;
             }
             group_policy_close(&p);
         }
@@ -269,8 +273,8 @@ static void nobody_is_told_to_send_on_a_key_that_is_gone(void **state)
     assert_true(last_seconds > 0);
 }
 
-/* A server that was cut off gave it the KEK of before: it is one of those that are called. */
-static void who_was_served_a_kek_of_before_is_called(void **state)
+/* A partitioned server gave the member the previous KEK, so it must register again. */
+static void a_member_served_an_old_kek_gets_the_deletion_notice(void **state)
 {
     struct ks *ks = *state;
     struct command c = {.type = CMD_PSK_SET};
@@ -296,23 +300,23 @@ static void who_was_served_a_kek_of_before_is_called(void **state)
     assert_true(timeline_holds_kek(group_of(ks, 1), member_of(ks, 1, 7)));
 }
 
-/* ---- keys that can be looked at ---- */
+/* ---- Tracking requests ---- */
 
-static err_t ask_as(struct ks *ks, uint64_t operation, uint32_t seen_seq)
+static err_t request_as(struct ks *ks, uint64_t operation, uint32_t seen_seq)
 {
     struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {1, WISH_REKEY, operation, seen_seq}};
     return apply(ks, &c);
 }
 
-static void a_wish_can_be_looked_at_until_all_have_answered(void **state)
+static void a_request_is_tracked_until_all_members_acknowledge(void **state)
 {
     struct ks *ks = *state;
     ks->now_ms += KEYS_SETTLE_MS;
-    assert_ok(ask_as(ks, 77, 0));
+    assert_ok(request_as(ks, 77, 0));
     const struct operation *o = ks_state_operation(&ks->state, 77);
     assert_int_equal(o->group_id, 1);
     assert_int_equal(o->seq, 0);
-    assert_ok(ask_as(ks, 77, 0)); /* its proposer lost the leader, and did not know */
+    assert_ok(request_as(ks, 77, 0)); /* The proposer lost its leader and repeats it. */
     assert_int_equal(group_of(ks, 1)->keys.asked, 1);
     struct cmd_keys_made made = keys_make(ks);
     assert_int_equal(o->seq, made.rekey.seq);
@@ -322,16 +326,16 @@ static void a_wish_can_be_looked_at_until_all_have_answered(void **state)
     assert_int_equal(o->told_ms, ks->now_ms);
 }
 
-static void keys_are_asked_for_a_state_that_was_seen(void **state)
+static void a_request_can_depend_on_the_last_sequence_number(void **state)
 {
     struct ks *ks = *state;
     ks->now_ms += KEYS_SETTLE_MS;
     assert_ok(keys_ask(ks, WISH_REKEY));
     keys_make(ks);
     uint32_t seq = group_of(ks, 1)->record.seq;
-    assert_err(ask_as(ks, 5, seq + 1), E_STALE);
+    assert_err(request_as(ks, 5, seq + 1), E_STALE);
     assert_null(ks_state_operation(&ks->state, 5));
-    assert_ok(ask_as(ks, 5, seq));
+    assert_ok(request_as(ks, 5, seq));
 }
 
 int main(void)
@@ -340,14 +344,14 @@ int main(void)
     const struct CMUnitTest tests[] = {
         WITH(rekeys_in_a_row_drop_no_key_in_use),
         WITH(rekeys_in_a_row_are_in_use_soon),
-        WITH(a_long_policy_drops_no_key_in_use),
+        WITH(a_long_acl_drops_no_key_in_use),
         WITH(another_cipher_is_in_use_soon),
-        WITH(behind_a_new_signing_key_there_are_other_keys_soon),
-        WITH(short_lives_hold_up_no_edit),
-        WITH(nobody_is_told_to_send_on_a_key_that_is_gone),
-        WITH(who_was_served_a_kek_of_before_is_called),
-        WITH(a_wish_can_be_looked_at_until_all_have_answered),
-        WITH(keys_are_asked_for_a_state_that_was_seen),
+        WITH(a_new_signing_key_is_soon_followed_by_new_keys),
+        WITH(short_lifetimes_do_not_starve_a_policy_change),
+        WITH(a_new_member_never_sends_with_an_expired_tek),
+        WITH(a_member_served_an_old_kek_gets_the_deletion_notice),
+        WITH(a_request_is_tracked_until_all_members_acknowledge),
+        WITH(a_request_can_depend_on_the_last_sequence_number),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

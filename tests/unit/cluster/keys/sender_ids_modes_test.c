@@ -1,5 +1,6 @@
-/* Counter modes come and go, sender ids change their length and run out: whoever comes is registered at each moment, no key that members
- * send on is deleted unless ids are out at once, and who held ids gives up its rekey key with them (RFC 6407 3.5). */
+/* sender_ids_modes_test.c - counter modes are turned on and off, and sender IDs change their length or run
+ * out. Registrations always succeed, no TEK in use is deleted, and a member loses its KEK together with
+ * its IDs (RFC 6407 3.5). */
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/sender_ids.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
@@ -24,7 +25,7 @@ static bool deletes_all(const struct push_content *content)
     return false;
 }
 
-/* What the push of the next rekey says. */
+/* Returns the content of the next rekey message. */
 static struct push_content content_now(struct ks *ks, struct rekey_due *due, struct push_content *cut)
 {
     struct rekey_draft *draft;
@@ -36,30 +37,31 @@ static struct push_content content_now(struct ks *ks, struct rekey_due *due, str
     return content;
 }
 
-static void take_ids(struct ks *ks, uint32_t count)
+static void use_ids(struct ks *ks, uint32_t count)
 {
     uint32_t first;
     for (uint32_t i = 0; i < count; i++)
         assert_ok(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &first));
 }
 
-static void when_ids_run_out_the_rekey_sa_is_deleted_and_no_key(void **state)
+static void when_ids_run_out_the_kek_is_deleted_but_no_tek(void **state)
 {
     struct ks *ks = *state;
     struct rekey_due due;
     struct push_content call, cut;
-    take_ids(ks, 239);
+    use_ids(ks, 239);
     assert_false(keys_due(ks, &due));
-    take_ids(ks, 1);
+    use_ids(ks, 1);
     call = content_now(ks, &due, &cut);
     assert_int_equal(due.kind, REKEY_BEGIN);
     assert_true(deletes_kek(&call, &group_of(ks, 1)->record.kek));
     assert_int_equal(call.delete_count, 1);
-    assert_true(deletes_kek(&cut, &group_of(ks, 1)->record.kek)); /* to those that do not come */
+    assert_true(
+        deletes_kek(&cut, &group_of(ks, 1)->record.kek)); /* for members that do not register in time */
     assert_true(deletes_all(&cut));
 }
 
-/* Too many members for all to come once more. */
+/* Too few IDs are free for every member to register again. */
 static void a_crowded_group_changes_to_aes_cbc_first(void **state)
 {
     struct ks *ks = *state;
@@ -69,30 +71,30 @@ static void a_crowded_group_changes_to_aes_cbc_first(void **state)
     for (uint8_t i = 1; i <= 121; i++)
         assert_ok(register_as(ks, 1, i, r->generation, r->seq, 1));
     ks->now_ms += KEYS_SETTLE_MS;
-    take_ids(ks, 118);
+    use_ids(ks, 118);
     assert_false(keys_due(ks, &due));
-    take_ids(ks, 1);
+    use_ids(ks, 1);
     call = content_now(ks, &due, &cut);
     assert_true(due.bridge && due.old_teks == OLD_TEKS_DELETE_LATER);
     assert_int_equal(call.delete_count, 0);
 }
 
-/* The key that members send on is told to the one that comes now. */
-static void newcomer_fits(struct ks *ks, uint8_t n)
+/* A member that registers now receives the active TEK. */
+static void check_registration(struct ks *ks, uint8_t n)
 {
     struct group_policy p;
     const struct group_record *r = &group_of(ks, 1)->record;
     const struct tek_record *sent = timeline_at(group_of(ks, 1), ks->now_ms).sending;
-    bool told = false;
+    bool delivered = false;
     assert_ok(register_as(ks, 1, n, r->generation, r->seq, 1));
     struct identity id = member_id(n);
     const struct ks_member *member = ks_group_member(group_of(ks, 1), &id);
     assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, member, ks->now_ms, &p));
     for (size_t i = 0; i < p.tek_count; i++) {
-        told = told || p.teks[i].spi == sent->spi;
+        delivered = delivered || p.teks[i].spi == sent->spi;
         assert_true(!tek_is_counter_mode(&p.teks[i]) || p.sid_count > 0);
     }
-    assert_true(told);
+    assert_true(delivered);
     group_policy_close(&p);
 }
 
@@ -102,7 +104,7 @@ static void change_to(struct ks *ks, struct esp_suite suite, uint16_t sid_bits)
     config.suite = suite;
     config.sid_bits = sid_bits;
     assert_ok(set_group(ks, &config));
-    for (unsigned i = 0; i < 360; i++, ks->now_ms += 5000) { /* half an hour: the old keys live for an hour */
+    for (unsigned i = 0; i < 360; i++, ks->now_ms += 5000) { /* half of the old TEK's lifetime */
         struct rekey_due due;
         while (keys_due(ks, &due)) {
             assert_int_not_equal(due.old_teks, OLD_TEKS_DELETE_NOW);
@@ -110,14 +112,14 @@ static void change_to(struct ks *ks, struct esp_suite suite, uint16_t sid_bits)
             if (group_of(ks, 1)->pushing)
                 keys_pushed(ks);
         }
-        newcomer_fits(ks, (uint8_t)(1 + i % 8));
+        check_registration(ks, (uint8_t)(1 + i % 8));
     }
     const struct tek_record *sent = timeline_at(group_of(ks, 1), ks->now_ms).sending;
     assert_int_equal(sent->sid_bits, sid_bits);
     assert_int_equal(sent->suite.transform, suite.transform);
 }
 
-static void between_cbc_and_gcm_whoever_comes_is_registered(void **state)
+static void registrations_succeed_throughout_a_change_between_cbc_and_gcm(void **state)
 {
     struct ks *ks = *state;
     ks->quick = true;
@@ -126,7 +128,7 @@ static void between_cbc_and_gcm_whoever_comes_is_registered(void **state)
     change_to(ks, gcm, 12);
 }
 
-static void another_length_of_ids_stops_nobody(void **state)
+static void registrations_succeed_throughout_a_change_of_id_length(void **state)
 {
     struct ks *ks = *state;
     ks->quick = true;
@@ -138,13 +140,14 @@ static void another_length_of_ids_stops_nobody(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(when_ids_run_out_the_rekey_sa_is_deleted_and_no_key, keys_setup_gcm,
+        cmocka_unit_test_setup_teardown(when_ids_run_out_the_kek_is_deleted_but_no_tek, keys_setup_gcm,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(a_crowded_group_changes_to_aes_cbc_first, keys_setup_gcm,
                                         ks_teardown),
-        cmocka_unit_test_setup_teardown(between_cbc_and_gcm_whoever_comes_is_registered, keys_setup,
-                                        ks_teardown),
-        cmocka_unit_test_setup_teardown(another_length_of_ids_stops_nobody, keys_setup_gcm, ks_teardown),
+        cmocka_unit_test_setup_teardown(registrations_succeed_throughout_a_change_between_cbc_and_gcm,
+                                        keys_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(registrations_succeed_throughout_a_change_of_id_length,
+                                        keys_setup_gcm, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,6 @@
-/* ks_room_test.c - eight rekeys within one life of a key, with few entries and with many: who registers at any second is told the key that
- * the others send on, and the one that comes next with it or behind it. */
+/* tek_limit_test.c - eight rekeys within one TEK lifetime, with short and long ACLs. A member that
+ * registers at any second receives the active TEK, and the next one either with it or in the rekey that
+ * follows. */
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/tek_limit.h"
 #include "proto/wire/vendor_id.h"
@@ -12,20 +13,20 @@ static err_t admit(struct ks *ks, uint8_t n, uint8_t level)
     const struct ks_group *group = group_of(ks, 1);
     struct command c = {.type = CMD_MEMBER_ADMITTED};
     struct addr addr = addr_v4(10, 2, 2, n);
-    bool follows = tek_limit_defers_to_push(group, level, ks->now_ms);
+    bool deferred = tek_limit_defers_to_push(group, level, ks->now_ms);
     c.u.member_admitted =
         (struct cmd_member_admitted){.registered = {.group_id = 1,
                                                     .identity = member_id(n),
                                                     .endpoint = {addr, 848},
                                                     .offered_generation = group->record.generation,
-                                                    .offered_seq = group->record.seq - (follows ? 1 : 0)},
+                                                    .offered_seq = group->record.seq - (deferred ? 1 : 0)},
                                      .proof = PROOF_PSK,
                                      .proof_tag = ks_proof_tag(&ks->state, PROOF_PSK, &addr),
                                      .peer_level = level};
     return apply(ks, &c);
 }
 
-static bool tells(const struct group_policy *policy, uint32_t spi)
+static bool has_tek(const struct group_policy *policy, uint32_t spi)
 {
     for (size_t i = 0; i < policy->tek_count; i++)
         if (policy->teks[i].spi == spi)
@@ -33,20 +34,20 @@ static bool tells(const struct group_policy *policy, uint32_t spi)
     return false;
 }
 
-static void look(struct ks *ks, uint8_t level)
+static void check_registration(struct ks *ks, uint8_t level)
 {
     struct group_policy policy;
     const struct ks_group *group = ks_state_group(&ks->state, 1);
     const struct tek_record *newest = timeline_at(group, ks->now_ms).newest;
     uint32_t next = newest->spi, sent = timeline_at(group, ks->now_ms).sending->spi;
-    bool follows = tek_limit_defers_to_push(group, level, ks->now_ms);
+    bool deferred = tek_limit_defers_to_push(group, level, ks->now_ms);
     assert_ok(
         key_download_build(&ks->state, group, &ks->wrap, NULL, level, CONTACT_WHOLE, ks->now_ms, &policy));
-    assert_true(follows || tells(&policy, sent));
-    assert_true(follows || tells(&policy, next));
-    assert_true(!follows || !tells(&policy, next)); /* a push tells no key twice */
-    if (follows && sent != next)
-        assert_true(tells(&policy, sent));
+    assert_true(deferred || has_tek(&policy, sent));
+    assert_true(deferred || has_tek(&policy, next));
+    assert_true(!deferred || !has_tek(&policy, next)); /* No TEK is delivered twice. */
+    if (deferred && sent != next)
+        assert_true(has_tek(&policy, sent));
     group_policy_close(&policy);
 }
 
@@ -60,8 +61,8 @@ static void set_entries(struct ks *ks, size_t count)
     assert_ok(set_group(ks, &config));
 }
 
-/* Returns how many keys were made for the wishes. */
-static unsigned play(struct ks *ks, uint8_t level)
+/* Returns how many TEKs were generated for the requests. */
+static unsigned run_requests(struct ks *ks, uint8_t level)
 {
     struct rekey_due due;
     unsigned asked = 0, made = 0;
@@ -80,13 +81,13 @@ static unsigned play(struct ks *ks, uint8_t level)
             keys_make(ks);
             over_ms = ks->now_ms + STEP_MS;
         }
-        look(ks, level);
+        check_registration(ks, level);
     }
     assert_int_equal(asked, REKEYS);
     return made;
 }
 
-static void whoever_registers_reads_the_others(void **state)
+static void a_new_member_can_always_read_the_others(void **state)
 {
     static const struct {
         size_t entries;
@@ -98,14 +99,14 @@ static void whoever_registers_reads_the_others(void **state)
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
         assert_ok(admit(ks, 1, rows[i].level));
         set_entries(ks, rows[i].entries);
-        assert_true(play(ks, rows[i].level) >= REKEYS);
+        assert_true(run_requests(ks, rows[i].level) >= REKEYS);
         ks->now_ms += RUN_MS;
         while (group_of(ks, 1)->pushing)
             keys_pushed(ks);
     }
 }
 
-static void the_room_is_that_of_the_member_who_takes_least(void **state)
+static void the_most_limited_member_sets_the_number_of_slots(void **state)
 {
     struct ks *ks = *state;
     set_entries(ks, 51);
@@ -124,8 +125,8 @@ static void the_room_is_that_of_the_member_who_takes_least(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(whoever_registers_reads_the_others, keys_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(the_room_is_that_of_the_member_who_takes_least, keys_setup,
+        cmocka_unit_test_setup_teardown(a_new_member_can_always_read_the_others, keys_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(the_most_limited_member_sets_the_number_of_slots, keys_setup,
                                         ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

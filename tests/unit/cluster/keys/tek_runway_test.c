@@ -1,3 +1,4 @@
+/* tek_runway_test.c - pre-generated TEKs, on both sides of a partition. */
 #include "cluster/keys/compat/level1.h"
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/tek_runway.h"
@@ -25,7 +26,7 @@ static void configure(struct ks *ks, uint8_t runway)
     assert_ok(set_group(ks, &config));
 }
 
-/* A group with its first TEK, from start_ms, and two keys ahead. */
+/* Creates a group with a TEK that starts at start_ms, and two runway keys. */
 static int setup_runway(void **state)
 {
     struct command c;
@@ -49,13 +50,13 @@ static err_t push_at(struct ks *ks, uint64_t now_ms, enum rekey_kind kind, bool 
     return err == E_OK ? push_done(ks, 1, blue(ks)->seq, NULL, 0) : err;
 }
 
-static void told(const struct ks *ks, const struct ks_group *group, enum ks_contact contact, uint64_t now_ms,
-                 struct group_policy *out)
+static void download(const struct ks *ks, const struct ks_group *group, enum ks_contact contact,
+                     uint64_t now_ms, struct group_policy *out)
 {
     assert_ok(key_download_build(&ks->state, group, &ks->wrap, NULL, PEER_FIRST, contact, now_ms, out));
 }
 
-static void keys_ahead_are_committed_wrapped_and_under_spis_of_their_own(void **state)
+static void runway_keys_are_committed_wrapped_with_unique_spis(void **state)
 {
     struct ks *ks = *state;
     const struct group_record *r = blue(ks);
@@ -93,7 +94,7 @@ static void a_rekey_on_time_takes_the_first_key_from_its_start(void **state)
     assert_int_equal(blue(ks)->runway[0].spi, second);
 }
 
-static void a_push_a_moment_after_the_turn_tells_the_whole_life_and_a_registration_whole_seconds(void **state)
+static void a_rekey_rounds_the_lifetime_up_and_a_registration_down(void **state)
 {
     struct ks *ks = *state;
     struct rekey_due due = {.group_id = 1, .kind = REKEY_TEK};
@@ -105,38 +106,39 @@ static void a_push_a_moment_after_the_turn_tells_the_whole_life_and_a_registrati
     assert_int_equal(draft->policy.teks[0].lifetime_s, LIFE_S);
     rekey_draft_free(draft);
     assert_ok(push_at(ks, now_ms, REKEY_TEK, false, &c));
-    told(ks, group_of(ks, 1), CONTACT_WHOLE, now_ms, &policy);
+    download(ks, group_of(ks, 1), CONTACT_WHOLE, now_ms, &policy);
     assert_int_equal(policy.tek_count, 2);
     assert_int_equal(policy.teks[1].lifetime_s, LIFE_S - 1);
     group_policy_close(&policy);
 }
 
-/* The minority is the group as it was when contact was lost; the majority goes on. */
-static void both_sides_of_a_split_roll_to_the_same_keys(void **state)
+/* The minority keeps the group as it was when contact was lost, while the majority continues. */
+static void both_sides_of_a_partition_switch_to_the_same_keys(void **state)
 {
     struct ks *ks = *state;
     struct command c;
     struct ks_group minority = *group_of(ks, 1);
     for (int step = 1; step <= 2; step++) {
         uint64_t at_ms = start_ms + (uint64_t)step * STEP_MS;
-        struct group_policy before, ours, theirs;
-        told(ks, &minority, CONTACT_MINORITY, at_ms - 1, &before);
+        struct group_policy before, minority_policy, majority_policy;
+        download(ks, &minority, CONTACT_MINORITY, at_ms - 1, &before);
         assert_int_equal(before.tek_count, 1);
         group_policy_close(&before);
         assert_ok(push_at(ks, at_ms + 300, REKEY_TEK, true, &c));
         assert_ok(make_runway(ks, &c));
-        told(ks, &minority, CONTACT_MINORITY, ks->now_ms, &ours);
-        told(ks, group_of(ks, 1), CONTACT_SPLIT, ks->now_ms, &theirs);
-        assert_int_equal(ours.tek_count, 2);
-        assert_int_equal(theirs.tek_count, 2);
+        download(ks, &minority, CONTACT_MINORITY, ks->now_ms, &minority_policy);
+        download(ks, group_of(ks, 1), CONTACT_SPLIT, ks->now_ms, &majority_policy);
+        assert_int_equal(minority_policy.tek_count, 2);
+        assert_int_equal(majority_policy.tek_count, 2);
         for (int i = 0; i < 2; i++) {
-            assert_int_equal(ours.teks[i].spi, theirs.teks[i].spi);
-            assert_int_equal(ours.teks[i].lifetime_s, theirs.teks[i].lifetime_s);
-            assert_true(secret_equal(secret_view(&ours.teks[i].key), secret_view(&theirs.teks[i].key)));
+            assert_int_equal(minority_policy.teks[i].spi, majority_policy.teks[i].spi);
+            assert_int_equal(minority_policy.teks[i].lifetime_s, majority_policy.teks[i].lifetime_s);
+            assert_true(secret_equal(secret_view(&minority_policy.teks[i].key),
+                                     secret_view(&majority_policy.teks[i].key)));
         }
-        assert_int_equal(ours.activation_s, theirs.activation_s);
-        group_policy_close(&ours);
-        group_policy_close(&theirs);
+        assert_int_equal(minority_policy.activation_s, majority_policy.activation_s);
+        group_policy_close(&minority_policy);
+        group_policy_close(&majority_policy);
     }
     struct group_policy end;
     uint64_t over_ms = start_ms + 2 * (uint64_t)STEP_MS + LIFE_S * 1000;
@@ -145,22 +147,22 @@ static void both_sides_of_a_split_roll_to_the_same_keys(void **state)
                E_EXPIRED);
 }
 
-static void nobody_but_the_minority_is_told_a_key_ahead(void **state)
+static void only_the_minority_distributes_runway_keys(void **state)
 {
     struct ks *ks = *state;
     struct group_policy p;
-    told(ks, group_of(ks, 1), CONTACT_SPLIT, start_ms + STEP_MS + 5000, &p);
+    download(ks, group_of(ks, 1), CONTACT_SPLIT, start_ms + STEP_MS + 5000, &p);
     assert_int_equal(p.tek_count, 1);
     group_policy_close(&p);
 }
 
-/* Members of the other side have until then to fetch it. */
-static void in_a_split_the_new_key_takes_over_just_before_the_end_of_the_old_one(void **state)
+/* Members on the other side have until then to fetch it. */
+static void in_a_partition_a_tek_is_activated_just_before_the_old_one_expires(void **state)
 {
     struct ks *ks = *state;
     struct group_policy p;
     uint64_t now_ms = start_ms + STEP_MS + 20000;
-    told(ks, group_of(ks, 1), CONTACT_MINORITY, now_ms, &p);
+    download(ks, group_of(ks, 1), CONTACT_MINORITY, now_ms, &p);
     assert_int_equal(p.activation_s, LEAD_S - 20 - LATE_MARGIN_MAX_S);
     assert_true(p.deactivation_s >= p.activation_s);
     group_policy_close(&p);
@@ -171,7 +173,7 @@ static void in_a_split_the_new_key_takes_over_just_before_the_end_of_the_old_one
     assert_int_equal(level1_activation_s(config, 0, now_ms, true), config->activation_s);
 }
 
-static void an_early_rekey_moves_the_schedule_but_not_in_a_split(void **state)
+static void an_early_rekey_moves_the_schedule_except_in_a_partition(void **state)
 {
     struct ks *ks = *state;
     struct command c;
@@ -182,7 +184,7 @@ static void an_early_rekey_moves_the_schedule_but_not_in_a_split(void **state)
     assert_int_equal(blue(ks)->teks[2].created_ms, start_ms + 120000);
 }
 
-static void a_key_whose_turn_is_over_is_passed_over(void **state)
+static void a_key_whose_slot_has_passed_is_skipped(void **state)
 {
     struct ks *ks = *state;
     struct command c;
@@ -234,7 +236,7 @@ static void counter_modes_have_no_runway_and_are_refused_in_the_minority(void **
                E_NO_QUORUM);
 }
 
-static void an_ended_kek_is_left_out_by_the_minority_only(void **state)
+static void only_the_minority_omits_an_expired_kek(void **state)
 {
     struct ks *ks = *state;
     struct group_config config = blue(ks)->config;
@@ -244,7 +246,7 @@ static void an_ended_kek_is_left_out_by_the_minority_only(void **state)
     struct command c;
     assert_ok(push_at(ks, ks->now_ms, REKEY_KEK, false, &c));
     uint64_t later_ms = ks->now_ms + 901000;
-    told(ks, group_of(ks, 1), CONTACT_MINORITY, later_ms, &p);
+    download(ks, group_of(ks, 1), CONTACT_MINORITY, later_ms, &p);
     assert_false(p.has_kek);
     assert_int_not_equal(p.tek_count, 0);
     group_policy_close(&p);
@@ -308,7 +310,7 @@ static err_t served(struct ks *ks, uint8_t n, uint64_t served_ms)
     return apply(ks, &c);
 }
 
-static void who_was_served_by_the_minority_becomes_a_member_after_healing(void **state)
+static void a_minority_registration_is_recorded_after_the_partition(void **state)
 {
     struct ks *ks = *state;
     assert_ok(served(ks, 7, ks->now_ms));
@@ -318,9 +320,9 @@ static void who_was_served_by_the_minority_becomes_a_member_after_healing(void *
     assert_err(served(ks, 7, ks->now_ms), E_STALE);
     ks->now_ms += 5000;
     assert_ok(join(ks, 1, 7));
-    assert_err(served(ks, 7, ks->now_ms - 1), E_STALE); /* the registration with a quorum came later */
+    assert_err(served(ks, 7, ks->now_ms - 1), E_STALE); /* The committed registration is newer. */
     assert_ok(rekey(ks, 1, REKEY_TEK));
-    assert_ok(served(ks, 8, ks->now_ms)); /* and the push that is going on is for it */
+    assert_ok(served(ks, 8, ks->now_ms)); /* The current rekey is for it too. */
     assert_int_equal(member_of(ks, 1, 8)->seq_base, blue(ks)->seq - 1);
 }
 
@@ -340,20 +342,20 @@ static void a_member_that_was_revoked_meanwhile_stays_out(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        WITH_RUNWAY(keys_ahead_are_committed_wrapped_and_under_spis_of_their_own),
+        WITH_RUNWAY(runway_keys_are_committed_wrapped_with_unique_spis),
         WITH_RUNWAY(a_rekey_on_time_takes_the_first_key_from_its_start),
-        WITH_RUNWAY(a_push_a_moment_after_the_turn_tells_the_whole_life_and_a_registration_whole_seconds),
-        WITH_RUNWAY(both_sides_of_a_split_roll_to_the_same_keys),
-        WITH_RUNWAY(nobody_but_the_minority_is_told_a_key_ahead),
-        WITH_RUNWAY(in_a_split_the_new_key_takes_over_just_before_the_end_of_the_old_one),
-        WITH_RUNWAY(an_early_rekey_moves_the_schedule_but_not_in_a_split),
-        WITH_RUNWAY(a_key_whose_turn_is_over_is_passed_over),
+        WITH_RUNWAY(a_rekey_rounds_the_lifetime_up_and_a_registration_down),
+        WITH_RUNWAY(both_sides_of_a_partition_switch_to_the_same_keys),
+        WITH_RUNWAY(only_the_minority_distributes_runway_keys),
+        WITH_RUNWAY(in_a_partition_a_tek_is_activated_just_before_the_old_one_expires),
+        WITH_RUNWAY(an_early_rekey_moves_the_schedule_except_in_a_partition),
+        WITH_RUNWAY(a_key_whose_slot_has_passed_is_skipped),
         WITH_RUNWAY(keys_of_another_policy_are_replaced),
         WITH_RUNWAY(counter_modes_have_no_runway_and_are_refused_in_the_minority),
-        WITH_RUNWAY(an_ended_kek_is_left_out_by_the_minority_only),
+        WITH_RUNWAY(only_the_minority_omits_an_expired_kek),
         WITH_RUNWAY(a_runway_made_for_another_state_is_refused),
         WITH_RUNWAY(a_rekey_with_another_key_under_a_spi_of_the_runway_is_refused),
-        WITH_RUNWAY(who_was_served_by_the_minority_becomes_a_member_after_healing),
+        WITH_RUNWAY(a_minority_registration_is_recorded_after_the_partition),
         WITH_RUNWAY(a_member_that_was_revoked_meanwhile_stays_out),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
