@@ -18,7 +18,7 @@ void apply_default_rate(struct ks_apply *a, struct ks_group *group);
 void apply_add_tek(struct group_record *record, const struct tek_record *tek, uint64_t now_ms);
 void apply_delete_tek(struct group_record *record, uint32_t spi);
 void apply_set_kek(struct ks_apply *a, struct group_record *record, const struct kek_record *kek);
-/* After the TEKs changed: keys.turns[i] describes record.teks[i] again. A new TEK is active from its creation. */
+/* Makes keys.turns[i] describe record.teks[i] again. A new TEK counts as active from its creation. */
 void apply_align_turns(struct ks_group *group);
 /* Records that a registration could not carry the newest TEK (tek_limit_defers_to_push), and marks the older
  * TEKs for early deletion. Returns true if that changed anything. */
@@ -56,7 +56,7 @@ void apply_runway_consume(struct group_record *record, const struct tek_record *
 bool apply_follow_allows(const struct ks_group *group, const struct cmd_rekey *c);
 /* Forgets an upstream TEK that has been deleted here, so that it is not distributed again. */
 void apply_follow_forget(struct ks_group *group, uint32_t spi);
-/* Once an upstream TEK is distributed, marks the local ones, which upstream members cannot read, for deletion. */
+/* Once an upstream TEK is distributed, marks the local ones for deletion: upstream members lack them. */
 void apply_follow_retire_local(struct ks_group *group);
 
 #endif

@@ -87,8 +87,8 @@ static void remember_seq(uint32_t recent[MEMBER_SEQ_SHOWN], uint32_t seq)
     recent[0] = seq;
 }
 
-/* Returns true if the member is to be removed. One that has never acknowledged a rekey stays, because it may not
- * support that (RFC 8263 6). So does one that misses a multicast, which can be lost for a whole region. */
+/* Returns true if the member is to be removed. One that has never acknowledged a rekey stays, because it
+ * may not support that (RFC 8263 6). So does one that misses a multicast, which a whole region can lose. */
 static bool count_response(struct tally *tally, struct ks_member *member, bool silent)
 {
     struct member_record *r = &member->record;

@@ -161,7 +161,7 @@ static void start_reset(struct ks_apply *a, struct ks_group *group, const struct
     keys->sids.begun = keys->sids.next;
 }
 
-/* If a registration carries only one TEK, members register for the KEK alone, and a rekey brings the new TEK. */
+/* If a registration carries only one TEK, members register for the KEK, and a rekey brings the TEK. */
 static void request_reset_tek(struct ks_group *group)
 {
     struct keys_record *keys = &group->keys;

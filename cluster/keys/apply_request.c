@@ -1,4 +1,4 @@
-/* apply_request.c - requests for new keys. Each gets the next number, and one rekey serves all that are open. */
+/* apply_request.c - requests for new keys. Each is numbered, and one rekey serves all that are open. */
 #include "cluster/keys/apply.h"
 #include "cluster/keys/tek_follow.h"
 

@@ -151,7 +151,7 @@ static void fill_content(const struct ks_group *group, const struct rekey_due *d
         (struct push_content){.seq = push->seq + 1, .deletes = {all_teks, kek}, .delete_count = 2};
 }
 
-/* Requests are served all at once. If one is for a group reset, only a rekey that makes members register can. */
+/* A rekey serves all open requests or none. A request for a group reset needs members to register again. */
 static bool serves_requests(const struct timeline *t, const struct rekey_due *due)
 {
     return due->kind == REKEY_BEGIN ||

@@ -37,7 +37,7 @@ static void select_teks(const struct timeline *t, enum ks_contact contact, struc
             out->teks[out->count++] = *tek;
 }
 
-/* If the TEKs overflow the message, omits the newest if a rekey will bring it (tek_limit.h), then the oldest. */
+/* On an overflow, omits the newest TEK if a rekey will bring it (tek_limit.h), and then the oldest. */
 static void fit_message(const struct timeline *t, uint8_t peer_level, bool deferred, struct selection *s)
 {
     const struct group_config *config = &t->group->record.config;
@@ -48,7 +48,7 @@ static void fit_message(const struct timeline *t, uint8_t peer_level, bool defer
         memmove(&s->teks[0], &s->teks[s->count - max], max * sizeof(s->teks[0]));
         s->count = max;
     }
-    if (!deferred || peer_level == PEER_FOREIGN || tek_limit_fits(t->group, 2))
+    if (!deferred || s->count == 0 || peer_level == PEER_FOREIGN || tek_limit_fits(t->group, 2))
         return;
     /* An older agent's only TEK must expire when its successor is activated. Routers switch on its deletion. */
     struct tek_record *last = &s->teks[s->count - 1];

@@ -6,7 +6,7 @@
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
 
-/* From an activation to the deletion of the older TEK: KEYS_LATE_MS, KEYS_SETTLE_MS and a second of rounding. */
+/* From an activation to the older TEK's deletion: KEYS_LATE_MS, KEYS_SETTLE_MS and 1 s for rounding. */
 enum { DELETION_S = 13 };
 
 bool rekey_terms_changed(const struct group_record *r)

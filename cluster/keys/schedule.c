@@ -204,9 +204,11 @@ uint64_t schedule_group(const struct ks_state *state, const struct ks_group *gro
         return schedule_follow(state, &t, due);
     const struct facts facts = {state, &t, sender_ids_status(&t)};
     uint64_t next_ms = NEVER;
-    for (size_t i = 0; i < ARRAY_LEN(rules) && next_ms > now_ms; i++) {
+    for (size_t i = 0; i < ARRAY_LEN(rules); i++) {
         *due = (struct rekey_due){.group_id = group->record.id};
         uint64_t at_ms = rules[i](&facts, due);
+        if (at_ms <= now_ms)
+            return at_ms;
         next_ms = MIN(next_ms, at_ms);
     }
     return next_ms;

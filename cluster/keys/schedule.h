@@ -1,7 +1,7 @@
 /* schedule.h - which rekey a group needs next, and when. The answer depends only on committed state and the
  * time, so a new primary continues where the last one stopped. Read timeline.h first.
  *
- * The first rule that is due wins:
+ * The first rule that is due wins. One that is waiting does not hold up the later ones.
  *
  *   1. No live KEK     A new KEK and TEK are committed without a rekey message, and members register for them.
  *   2. No live TEK     A new TEK is distributed, unless an immediate group reset is about to bring one.
@@ -15,7 +15,8 @@
  *                      be active in time, and postponed while members register again after a group reset.
  *   7. Deletion        A TEK that is marked delete_early has become unused.
  *
- * A group sends one rekey at a time. A group that follows external key servers uses schedule_follow.h. */
+ * A group sends one rekey at a time; the sending, including retransmissions, is called a push. A group that
+ * follows external key servers uses the rules of schedule_follow.h instead. */
 #ifndef CLUSTER_KEYS_SCHEDULE_H
 #define CLUSTER_KEYS_SCHEDULE_H
 

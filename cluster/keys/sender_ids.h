@@ -16,9 +16,9 @@
 
 #include "cluster/keys/timeline.h"
 
-/*   OK --> LOW ---------------------------------------------> group reset --> OK
- *   OK --> EXHAUSTED, RESIZING or LOST --> bridge key --> ... --> group reset --> OK
- *   UNUSED --> MISSING -------------------------------------> group reset --> OK */
+/*   OK ------> LOW -----------------------------------------------------------> group reset --> OK
+ *   OK ------> RESIZING, EXHAUSTED or LOST --> bridge key, old TEKs deleted --> group reset --> OK
+ *   UNUSED --> MISSING -------------------------------------------------------> group reset --> OK */
 enum sid_state {
     SID_UNUSED,    /* The policy needs no IDs, and none are being assigned. */
     SID_OK,        /* No action is needed. */

@@ -10,7 +10,7 @@
 #include "cluster/keys/rekey_due.h"
 #include "cluster/keys/timeline.h"
 
-/* Lists the SPIs that the rekey deletes if its TEK, if any, is activated at activate_ms. Returns their number. */
+/* Lists the SPIs that the rekey deletes, and returns their number. activate_ms is that of its new TEK. */
 size_t tek_delete_list(const struct timeline *t, const struct rekey_due *due, uint64_t activate_ms,
                        uint32_t out[GROUP_TEK_MAX]);
 bool tek_delete_is_listed(const uint32_t *spis, size_t count, uint32_t spi);

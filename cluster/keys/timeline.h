@@ -7,8 +7,9 @@
  *        distributed         activate_ms         a newer TEK is activated          expire_ms
  *   ---------------> PENDING -----------> ACTIVE ------------------------> RETIRING --------> EXPIRED
  *                       |                   |                                 |
- *                       | overtaken by a    | immediate group reset           | superseded_ms, if it is marked
- *                       | requested TEK     |                                 | delete_early or its slot is needed
+ *                       | overtaken by a    | immediate group reset           | superseded, and either marked
+ *                       | requested TEK     |                                 | delete_early or in the way of
+ *                       |                   |                                 | a new TEK (tek_limit.h)
  *                       +-------------------+-----> deleted <-----------------+
  *
  * Members count the activation delay from receipt, so they do not all switch at activate_ms. The last one
@@ -20,6 +21,8 @@
  *   KEK deletion notice      members register again and receive        new TEK active;        older TEKs
  *   is sent             ---> a new KEK, the live TEKs and a new TEK --> notices to late   ---> are deleted
  *                                                                      members delete all TEKs
+ *
+ * Sender IDs have states of their own, which sender_ids.h derives from the timeline.
  *
  * The module performs no I/O. Each file calls only those listed before it:
  *
