@@ -108,7 +108,7 @@ static void first_keys_do_not_replace_live_ones(void **state)
 {
     struct ks *ks = *state;
     assert_err(rekey(ks, 1, REKEY_INITIAL), E_STALE);
-    ks->now_ms += (uint64_t)86400 * 1000;
+    ks->now_ms += 86400 * UINT64_C(1000);
     assert_ok(rekey(ks, 1, REKEY_INITIAL));
     assert_int_equal(group_of(ks, 1)->record.generation, 2);
     assert_int_equal(group_of(ks, 1)->record.seq, 0);
@@ -139,7 +139,7 @@ static void expired_teks_are_dropped_after_the_deactivation_delay(void **state)
 {
     struct ks *ks = *state;
     uint32_t first = group_of(ks, 1)->record.teks[0].spi;
-    ks->now_ms = start_ms + 3600 * 1000 + 9999;
+    ks->now_ms = start_ms + 3600 * UINT64_C(1000) + 9999;
     assert_ok(rekey(ks, 1, REKEY_TEK));
     assert_int_equal(group_of(ks, 1)->record.tek_count, 2);
     assert_int_equal(group_of(ks, 1)->record.teks[0].spi, first);

@@ -63,7 +63,7 @@ static void expired_keys_are_omitted(void **state)
 {
     struct ks *ks = *state;
     struct group_policy p;
-    ks->now_ms = start_ms + 3600 * 1000 - 1;
+    ks->now_ms = start_ms + 3600 * UINT64_C(1000) - 1;
     assert_ok(rekey(ks, 1, REKEY_TEK));
     assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms, &p));
     assert_int_equal(p.tek_count, 2);
@@ -72,7 +72,7 @@ static void expired_keys_are_omitted(void **state)
     assert_ok(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, ks->now_ms + 1, &p));
     assert_int_equal(p.tek_count, 1);
     group_policy_close(&p);
-    uint64_t end_ms = ks->now_ms + 3600 * 1000;
+    uint64_t end_ms = ks->now_ms + 3600 * UINT64_C(1000);
     assert_err(key_download_standard(&ks->state, group_of(ks, 1), &ks->wrap, NULL, end_ms, &p), E_EXPIRED);
 }
 

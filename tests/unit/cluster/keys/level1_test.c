@@ -43,7 +43,7 @@ static void a_tek_is_due_exactly_its_lead_time_before_expiry(void **state)
 {
     struct ks *ks = *state;
     assert_int_equal(timing_tek_min_lead_s(&group_of(ks, 1)->record.config), 115);
-    uint64_t due_ms = start_ms + (3600 - 115) * 1000;
+    uint64_t due_ms = start_ms + (3600 - 115) * UINT64_C(1000);
     struct plan p = plan_at(ks, start_ms);
     assert_int_equal(p.count, 0);
     assert_int_equal(p.next_ms, due_ms);
@@ -61,7 +61,7 @@ static void a_kek_is_due_its_lead_time_before_expiry(void **state)
     struct ks *ks = *state;
     assert_int_equal(timing_kek_lead_s(&group_of(ks, 1)->record.config), 225);
     /* The TEK is kept fresh, so that only the KEK becomes due. */
-    uint64_t due_ms = start_ms + (86400 - 225) * 1000;
+    uint64_t due_ms = start_ms + (86400 - 225) * UINT64_C(1000);
     ks->now_ms = due_ms - 1000;
     assert_ok(rekey(ks, 1, REKEY_TEK));
     assert_ok(push_done(ks, 1, 1, NULL, 0));
@@ -86,7 +86,7 @@ static void a_group_that_is_pushing_is_left_out(void **state)
 {
     struct ks *ks = *state;
     assert_ok(rekey(ks, 1, REKEY_TEK));
-    struct plan p = plan_at(ks, start_ms + (uint64_t)90000 * 1000);
+    struct plan p = plan_at(ks, start_ms + 90000 * UINT64_C(1000));
     assert_int_equal(p.count, 0);
     assert_int_equal(p.next_ms, UINT64_MAX);
 }
@@ -94,7 +94,7 @@ static void a_group_that_is_pushing_is_left_out(void **state)
 static void an_expired_kek_is_followed_by_initial_keys(void **state)
 {
     struct ks *ks = *state;
-    struct plan p = plan_at(ks, start_ms + (uint64_t)86400 * 1000);
+    struct plan p = plan_at(ks, start_ms + 86400 * UINT64_C(1000));
     assert_int_equal(p.count, 1);
     assert_int_equal(p.due[0].kind, REKEY_INITIAL);
 }
@@ -122,7 +122,8 @@ static void another_lifetime_waits_for_the_next_keys(void **state)
     assert_ok(set_group(ks, &config));
     struct plan p = plan_at(ks, ks->now_ms);
     assert_int_equal(p.count, 0);
-    assert_int_equal(p.next_ms, start_ms + (3600 - 115) * 1000); /* The TEK keeps its announced lifetime. */
+    assert_int_equal(p.next_ms,
+                     start_ms + (3600 - 115) * UINT64_C(1000)); /* The TEK keeps its announced lifetime. */
 }
 
 static void sender_ids_are_renewed_when_seven_eighths_are_used(void **state)

@@ -127,7 +127,7 @@ static void rekeys_in_a_row_drop_no_key_in_use(void **state)
         assert_ok(keys_ask(ks, WISH_REKEY));
         advance(ks, &v, 1000 + 4000 * i);
     }
-    advance(ks, &v, 2 * 3600000);
+    advance(ks, &v, 2 * UINT64_C(3600000));
 }
 
 /* Of five consecutive requests, each one that produces a TEK has it active within the delay, not hours
@@ -174,7 +174,7 @@ static void a_long_acl_drops_no_key_in_use(void **state)
         set_entries(ks, counts[i], (uint8_t)i);
         advance(ks, &v, 20000);
     }
-    advance(ks, &v, 2 * 3600000);
+    advance(ks, &v, 2 * UINT64_C(3600000));
 }
 
 static void another_cipher_is_in_use_soon(void **state)

@@ -295,7 +295,8 @@ static void both_sides_switch_together(void **state)
     keys_pushed(ks);
     struct command c = {
         .type = CMD_KEYS_TAKEN,
-        .u.keys_taken = {1, ks->state.cluster.coop_epoch, 1, {teks[0], teks[1]}, {0, ks->now_ms + 70000}, 2}};
+        .u.keys_taken = {
+            1, ks->state.cluster.coop_epoch, 1, {teks[0], teks[1]}, {0, ks->now_ms + 70000}, .count = 2}};
     assert_ok(apply(ks, &c));
     assert_int_equal(keys_make(ks).use_ms, ks->now_ms + 70000);
 }

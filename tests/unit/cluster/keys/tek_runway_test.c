@@ -141,7 +141,7 @@ static void both_sides_of_a_partition_switch_to_the_same_keys(void **state)
         group_policy_close(&majority_policy);
     }
     struct group_policy end;
-    uint64_t over_ms = start_ms + 2 * (uint64_t)STEP_MS + LIFE_S * 1000;
+    uint64_t over_ms = start_ms + 2 * (uint64_t)STEP_MS + LIFE_S * UINT64_C(1000);
     assert_err(key_download_build(&ks->state, &minority, &ks->wrap, NULL, PEER_FIRST, CONTACT_MINORITY,
                                   over_ms, &end),
                E_EXPIRED);
