@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # tests/lib/released.sh [COMMIT] - builds the programs of a release once and prints their directory. Upgrade tests start from them.
-# COMMIT is 0a90337 (format level 1, the default) or c34edbad (format level 2). Fails in a clone that lacks the commit.
+# COMMIT is 0a90337 (cluster level 1, the default), c34edbad (level 2) or f5960a88 (level 3). Fails in a clone that lacks the commit.
 set -euo pipefail
 released=${1:-0a90337}
 root=$(cd "$(dirname "$0")/../.." && pwd)
@@ -14,8 +14,9 @@ if [ ! -x "$bin/gm-agent" ] || [ ! -x "$bin/ksd" ] || [ ! -x "$bin/ksctl" ]; the
         { echo "released.sh: commit $released is missing from this clone; run git fetch --unshallow" >&2; exit 1; }
     rm -rf "$place"
     mkdir -p "$place"
-    git -C "$root" archive "$released" | tar -x -C "$place"
-    { cd "$place" && cmake --preset release -DCMAKE_C_FLAGS_RELWITHDEBINFO=-O0 && cmake --build --preset release --target ksd ksctl gm-agent; } > "$place/log" 2>&1 ||
-        { tail -n 20 "$place/log" >&2; exit 1; }
+    git -C "$root" archive "$released" -- . ':!tests/fuzz' | tar -x -C "$place"
+    cd "$place"
+    { cmake --preset release -DCMAKE_C_FLAGS_RELWITHDEBINFO=-O0 && "$root/tests/lib/released_build.py" ksd ksctl gm-agent; } > log 2>&1 ||
+        { tail -n 20 log >&2; exit 1; }
 fi
 echo "$bin"
