@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# A rolling upgrade with two real builds: from the release given as argument (default 0a90337), or from the build that QUORATE_OLD names, to this one, under traffic between a
-# member of each. The level rises with the last server; then what came with it works, and the older build is refused.
+# A rolling upgrade of three key servers, under traffic between an old and a new member. It starts from the release given as argument
+# (default 0a90337), or from the programs in QUORATE_OLD. If this build has a higher level, the level rises with the last server and the
+# older build is then rejected. Otherwise both builds accept every change, and a server can be downgraded.
 set -u
 E2E=qup
 . "$(dirname "$0")/../lib/e2e.sh"
@@ -20,6 +21,31 @@ upgrade() {
     start "$1" "$NEW_BIN"
     check "server $1, upgraded, is ready" netlab_wait 20 netlab_api "$1" /readyz
     check "and holds what the others hold" netlab_wait 15 netlab_same 1 2 3
+}
+
+patch_group() { # SERVER JSON [CURL_OPTION...]
+    netlab_in "ks$1" curl -sS --unix-socket "$NETLAB_DIR/ks$1.data/ksd.sock" -X PATCH -H 'Content-Type: application/json' -H 'If-Match: *' \
+        -d "$2" "${@:3}" http://localhost/v1/policy/groups/G1
+}
+gikev2_is_refused() { patch_group 3 '{"protocol": "both"}' | tee "$NETLAB_DIR/refusal" | grep -qi upgrade; }
+# change_at SERVER BUILD ROUND: that server proposes changes to the policy, branches, API tokens, bars and keys.
+change_at() {
+    local n=$1 server="the $2 server $1"
+    check "$server changes the policy" netlab_wait 10 patch_group "$n" "{\"protocol\": \"both\", \"tek\": {\"lifetime_s\": 700$3}}" -f
+    check "$server adds a branch" netlab_wait 10 netlab_ksctl "$n" branch add "10.1.15.1$3" --group G1
+    check "$server creates an API token" netlab_wait 10 netlab_ksctl "$n" token create "round$3" --role viewer
+    check "$server bars a member" netlab_wait 10 netlab_ksctl "$n" members remove G1 "10.1.15.2$3"
+    check "$server requests a rekey" netlab_wait 10 netlab_ksctl "$n" rekey G1
+    check "$server has the states compared" netlab_wait 10 netlab_ksctl "$n" cluster check
+}
+# restart_gm2 PROGRAMS: the agent's only configured server is down, so it needs the servers in its state file.
+restart_gm2() {
+    local before
+    netlab_stop gm2
+    before=$(e2e_log_count gm2 GM_REGS_COMPL)
+    netlab_gm_conf 2 10.1.11.2
+    netlab_start gm2 gm2 "$1/gm-agent" -c "$NETLAB_DIR/gm2.conf"
+    netlab_wait 30 e2e_log_at_least gm2 GM_REGS_COMPL $((before + 1))
 }
 
 talk() { grep -q "icmp_seq=$1 " "$NETLAB_DIR/ping.log"; }
@@ -45,14 +71,22 @@ new=$(netlab_api 3 /v1/cluster | jq '.nodes[] | select(.self) | .level')
 echo "# the older build is of level $old, the newer one of level $new"
 check "with two of three upgraded the cluster is at the older level" [ "$(level_of 1) $(level_of 2) $(level_of 3)" = "$old $old $old" ]
 check "which all show of all builds" netlab_wait 5 cluster_says 2 "[.nodes[].level] | sort == ([$old, $new, $new] | sort)"
-ask_for_gikev2() {
-    netlab_in ks3 curl -sS --unix-socket "$NETLAB_DIR/ks3.data/ksd.sock" -X PATCH -H 'Content-Type: application/json' -H 'If-Match: *' \
-        -d '{"protocol": "both"}' http://localhost/v1/policy/groups/G1
-}
-check "G-IKEv2 is refused until the upgrade is complete" netlab_wait 10 eval 'ask_for_gikev2 | tee "$NETLAB_DIR/refusal" | grep -qi upgrade'
-echo "# $(jq -r .detail "$NETLAB_DIR/refusal")"
-check "a rekey in between" netlab_wait 10 rekey_somewhere
-netlab_wait 10 netlab_ksctl 1 cluster step-down
+if [ "$new" -gt "$old" ]; then
+    check "G-IKEv2 is refused until the upgrade is complete" netlab_wait 10 gikev2_is_refused
+    echo "# $(jq -r .detail "$NETLAB_DIR/refusal")"
+    check "a rekey in between" netlab_wait 10 rekey_somewhere
+    netlab_wait 10 netlab_ksctl 1 cluster step-down
+else
+    check "the old server is the primary" netlab_is_primary 1
+    change_at 1 old 1
+    change_at 2 new 2
+    check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
+    check "it steps down" netlab_wait 10 netlab_ksctl 1 cluster step-down
+    check "a new server is the primary" netlab_wait 10 eval 'netlab_is_primary 2 || netlab_is_primary 3'
+    change_at 1 old 3
+    change_at 3 new 4
+    check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
+fi
 upgrade 1
 for n in 1 2 3; do check "with the last one server $n is at the newer level" netlab_wait 10 cluster_says "$n" ".level == $new"; done
 check "a rekey behind it" netlab_wait 10 rekey_somewhere
@@ -75,8 +109,20 @@ if [ "$new" -gt "$old" ]; then
     rm -rf "$NETLAB_DIR/ks3.data"
     netlab_start ksd3 ks3 "$QUORATE_OLD/ksd" -c "$NETLAB_DIR/ksd3.conf" --join "$(netlab_ksctl 1 cluster token)"
     check "the older build cannot join" netlab_wait 10 e2e_log_at_least ksd3 'JOIN_FAILED.*below the cluster' 1
+else
+    netlab_stop ksd3
+    start 3 "$QUORATE_OLD"
+    check "a downgraded server is ready" netlab_wait 20 netlab_api 3 /readyz
+    check "and has the same state hash" netlab_wait 15 netlab_same 1 2 3
+    check "no server had to rebuild its store" bash -c "! grep STORE_REBUILT $NETLAB_DIR/ksd*.log"
 fi
+check "no server reported a diverged state" bash -c "! grep STATE_DIVERGED $NETLAB_DIR/ksd*.log"
 netlab_stop ping INT
 tail -n 3 "$NETLAB_DIR/ping.log"
 check "no packet between the members was lost in all this" e2e_each_answered ping 50
+if [ "$old" -ge 3 ]; then # Earlier agents have no state file.
+    netlab_stop ksd1
+    check "an upgraded agent uses the servers that the old one learned" restart_gm2 "$NEW_BIN"
+    check "the agents read and wrote their state files" bash -c "! grep GM_STATE_FILE $NETLAB_DIR/gm*.log"
+fi
 e2e_end
