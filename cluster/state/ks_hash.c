@@ -4,8 +4,8 @@
  * is usually an encoded record. It is computed from memory, so it also shows whether a loaded state equals
  * the one that was written.
  *
- * Releases must agree on the hash during a rolling upgrade. A table therefore adds nothing below its cluster
- * level, and a record that was introduced later than its table adds nothing until it is first set.
+ * Releases must agree on the hash during a rolling upgrade. A table or record that was introduced after
+ * level 1 must therefore add nothing while it is unused, and a running sum nothing below its table's level.
  *
  * Hashing every member, pre-shared key and branch would stall the event loop in a large cluster. From
  * LARGE_GROUP_LEVEL on, ks_state_digest() represents each of these tables by its size and the sum of its row
@@ -17,7 +17,7 @@
 #include "proto/crypto/prf.h"
 
 struct chain {
-    const struct ks_state *state;
+    uint32_t level;
     bool summed; /* Use the running sums of the large tables. */
     err_t err;
     uint8_t digest[32];
@@ -213,12 +213,13 @@ static void add_operations(struct chain *chain, const struct ks_state *state)
     }
 #define RULE_HASH_MAP(map, add) add_map(chain, &(map), add)
 #define RULE_HASH_SUMMED(map, sum, add)                                                                      \
-    (chain->summed ? add_pair(chain, (map).count, sum) : add_map(chain, &(map), add))
+    (chain->summed && exists ? add_pair(chain, (map).count, sum) : add_map(chain, &(map), add))
 #define RULE_HASH_WITH(add, argument) add(chain, argument)
 #define RULE_HASHED_WITH(table) (void)TABLE_##table
 #define RULE_NOT_HASHED(reason) _Static_assert(sizeof(reason "") > 1, "state why the table is not hashed")
 #define APPLY_RULE(id, name, number, since, load, hash)                                                      \
-    if (chain->state->level >= (since)) {                                                                    \
+    {                                                                                                        \
+        __attribute__((unused)) const bool exists = chain->level >= (since);                                 \
         RULE_##hash;                                                                                         \
     }
 
@@ -244,7 +245,7 @@ static void add_removed_groups(struct chain *chain, const struct ks_state *state
 static err_t hash_state(const struct ks_state *state, bool summed, uint8_t out[32])
 {
     uint8_t buf[RECORD_LEN_MAX];
-    struct chain *chain = &(struct chain){state, summed, .item = writer_over(buf, sizeof(buf))};
+    struct chain *chain = &(struct chain){state->level, summed, .item = writer_over(buf, sizeof(buf))};
 #define TABLE APPLY_RULE
 #define GROUP_TABLE(...)
 #include "storage/tables.def"
