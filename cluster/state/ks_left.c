@@ -4,19 +4,14 @@
 
 #include "cluster/state/ks_write.h"
 
-static void put(const struct ks_apply *a, uint64_t number, const struct writer *w)
-{
-    struct row_key key = audit_row_key(number);
-    ks_put_row(a, TABLE_LEFT, row_key_bytes(&key), w);
-}
-
 void ks_left_since(struct ks_apply *a, uint64_t since_ms)
 {
     uint8_t buf[16];
     struct writer w = writer_over(buf, sizeof(buf));
+    struct row_key key = audit_row_key(0);
     a->state->left.since_ms = since_ms;
     left_since_encode(&w, since_ms);
-    put(a, 0, &w);
+    ks_put_row(a, TABLE_LEFT, row_key_bytes(&key), &w);
 }
 
 static uint64_t keys_end_ms(const struct group_record *group)
@@ -47,12 +42,13 @@ void ks_member_left(struct ks_apply *a, const struct ks_group *group, const stru
     r.identity.len = m->identity.len;
     memcpy(r.identity.data, m->identity.data, m->identity.len);
     left_record_encode(&w, &r);
-    put(a, ++left->last, &w);
+    struct row_key key = audit_row_key(++left->last);
+    ks_put_row(a, TABLE_LEFT, row_key_bytes(&key), &w);
     if (left->first == 0)
         left->first = 1;
     if (left->last - left->first < LEFT_MAX)
         return;
-    struct row_key key = audit_row_key(left->first++);
+    key = audit_row_key(left->first++);
     struct bytes row;
     struct left_record oldest;
     if (a->txn != NULL && store_get(a->txn, TABLE_LEFT, row_key_bytes(&key), &row) == E_OK &&

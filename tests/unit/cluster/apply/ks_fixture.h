@@ -40,6 +40,23 @@ static inline void on_removed_member(void *context, const struct ks_group *group
     memcpy(ks->last_removed.data, identity->data, identity->len);
 }
 
+static inline bool fail_on_row(void *table_name, struct bytes key, struct bytes value)
+{
+    (void)key;
+    (void)value;
+    fail_msg("table %s has a row below its cluster level", (const char *)table_name);
+    return false;
+}
+
+/* An older server could not install a snapshot that has rows of a newer table. */
+static inline void assert_newer_tables_are_empty(const struct ks_state *state, struct store_txn *txn)
+{
+#define TABLE(id, name, number, since, ...)                                                                  \
+    if (state->level < (since))                                                                              \
+        assert_ok(store_each(txn, TABLE_##id, (struct bytes){0}, fail_on_row, (char[]){name}));
+#include "storage/tables.def"
+}
+
 static inline void compare_with_rows(struct ks *ks)
 {
     static const uint64_t other_seed[2] = {5, 6};
@@ -50,6 +67,7 @@ static inline void compare_with_rows(struct ks *ks)
     loaded.build = ks->state.build;
     assert_ok(store_begin_read(ks->store, &txn));
     assert_ok(ks_state_load(&loaded, txn));
+    assert_newer_tables_are_empty(&ks->state, txn);
     store_abort(txn);
     assert_ok(ks_state_hash(&ks->state, ours));
     assert_ok(ks_state_hash(&loaded, theirs));
