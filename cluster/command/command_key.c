@@ -6,6 +6,7 @@
 
 enum {
     PUSH_DONE_HAS_RATE = 1 << 30, /* a flag in the count of silent members */
+    PUSH_LEN_LEVEL1_MAX = 10240,  /* Below GROUP_LISTS_LEVEL, messages are shorter. */
     CUT_LEN_GDOI_MAX = 1024,      /* Below GIKEV2_LEVEL, there is room only for a GDOI message. */
 };
 
@@ -24,6 +25,7 @@ static void codec_rekey(struct codec *c, struct cmd_rekey *cmd, enum rekey_kind 
     codec_bool(c, &cmd->sid_reset);
     codec_bytes(c, cmd->kek_spi, sizeof(cmd->kek_spi));
     codec_view32(c, &cmd->push, REKEY_BUNDLE_MAX);
+    codec_refuse_below(c, GROUP_LISTS_LEVEL, cmd->push.len > PUSH_LEN_LEVEL1_MAX);
     codec_refuse_below(c, GIKEV2_LEVEL, cmd->push.len > ISAKMP_MESSAGE_MAX);
 }
 

@@ -365,9 +365,9 @@ static void extend_command(struct draw *d, struct command *c)
         snprintf(c->u.psk_set.psk.names, PSK_NAMES_MAX, "vault%u.example.net", draw_u32(d));
     if (c->type == CMD_PUSH_DONE && coin(d))
         c->u.push_done.measured_kbps = draw_u32(d);
-    if (c->type == CMD_REKEY && draw_below(d, 8) == 0) {
+    if (c->type == CMD_REKEY && draw_below(d, 3) == 0) {
         free((void *)c->u.rekey.push.data);
-        c->u.rekey.push = draw_heap(d, ISAKMP_MESSAGE_MAX + draw_below(d, 2));
+        c->u.rekey.push = draw_heap(d, (coin(d) ? 10240 : 32768) + draw_below(d, 2));
     }
 }
 
@@ -409,7 +409,8 @@ static void command_levels(struct levels *l, const struct command *c)
         optional(l, 3, c->u.push_done.measured_kbps != 0);
         break;
     case CMD_REKEY:
-        essential(l, 3, c->u.rekey.push.len > ISAKMP_MESSAGE_MAX);
+        essential(l, 2, c->u.rekey.push.len > 10240);
+        essential(l, 3, c->u.rekey.push.len > 32768);
         break;
     default:
         break;
