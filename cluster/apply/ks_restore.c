@@ -134,7 +134,7 @@ static err_t restore_signing(const struct rewrap *r, struct signing_record *key)
                : rewrap(r, 0, WRAP_SIGNING, writer_bytes(&w), key->private_key, key->private_len);
 }
 
-/* Another sixteenth of the SPIs than before (ks_tek.c). */
+/* Another sixteenth of the SPIs than before (key_material.h). */
 static err_t draw_id(const struct rng *rng, const uint8_t old_id[CLUSTER_ID_LEN], uint8_t out[CLUSTER_ID_LEN])
 {
     err_t err = rng_fill(rng, out, CLUSTER_ID_LEN);

@@ -7,7 +7,7 @@
  *
  *   sequence numbers, generations   RESTORE_SEQ_JUMP further, so the next push is new to every member
  *   SPIs of TEKs                    drawn in a sixteenth of the numbers that the cluster's id names, and the new id names another
- *                                   one than the old (ks_tek.c)
+ *                                   one than the old (key_material.h)
  *   SIDs                            start again, with no TEK told but those made after the restore
  *   keys                            every group is due for a new KEK and TEK: its KEK counts as signed by no known key */
 #ifndef CLUSTER_APPLY_KS_RESTORE_H

@@ -126,7 +126,7 @@ void minority_offered(struct sim_server *s, const struct group_policy *policy)
             continue;
         uint64_t end_ms = spi->start_ms + (uint64_t)spi->lifetime_s * 1000;
         uint64_t told_ms = now_ms + (uint64_t)tek->lifetime_s * 1000;
-        /* Before the one behind it, if it would not end first by itself (ks_policy.c). */
+        /* Before the one behind it, if it would not end first by itself (key_download.c). */
         bool is_cut = i + 1 < policy->tek_count && tek->lifetime_s < policy->teks[i + 1].lifetime_s;
         SIM_CHECK(sim, "schedule", told_ms <= end_ms && (is_cut || told_ms + 1000 > end_ms),
                   "server %d tells %u s of SPI %08x, whose end is in %lld ms", s->index, tek->lifetime_s,
