@@ -58,12 +58,9 @@ static struct bytes hex_line(struct bytes raw, char out[HEX_FILE_MAX])
 err_t node_id_open(const char *dir, const struct disk *disk, const struct rng *rng, bool first,
                    uint8_t out[NODE_ID_LEN])
 {
-    char path[DISK_PATH_MAX];
     uint8_t *data = NULL;
     size_t len = 0;
-    err_t err = disk_path(path, dir, "node.id");
-    if (err == E_OK)
-        err = disk_read(path, HEX_FILE_MAX, &data, &len);
+    err_t err = disk_read_in(dir, "node.id", HEX_FILE_MAX, &data, &len);
     if (err == E_OK)
         err = hex_parse((struct bytes){data, len}, out, NODE_ID_LEN);
     free(data);
@@ -296,14 +293,11 @@ err_t data_key_open(const char *dir, const struct disk *disk, const struct rng *
                     struct wrap_key *out)
 {
     *out = (struct wrap_key){0};
-    char path[DISK_PATH_MAX];
     uint8_t *data = NULL;
     size_t len = 0;
     struct wrap_key node = {.version = NODE_KEY_VERSION};
     secret_copy(&node.key, node_key);
-    err_t err = disk_path(path, dir, "data.key");
-    if (err == E_OK)
-        err = disk_read(path, DATA_KEY_FILE_LEN, &data, &len);
+    err_t err = disk_read_in(dir, "data.key", DATA_KEY_FILE_LEN, &data, &len);
     if (err == E_OK)
         err = data_key_read((struct bytes){data, len}, node_id, &node, out);
     else if (err == E_NOT_FOUND && first)

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/err_errno.h"
+#include "base/ignore.h"
 
 static ssize_t real_pwrite(void *context, int fd, const void *data, size_t len, off_t at)
 {
@@ -41,6 +43,20 @@ err_t disk_read_in(const char *dir, const char *name, size_t max, uint8_t **out,
     char path[DISK_PATH_MAX];
     err_t err = disk_path(path, dir, name);
     return err == E_OK ? disk_read(path, max, out, out_len) : err;
+}
+
+static int remove_entry(const char *path, const struct stat *st, int kind, struct FTW *ftw)
+{
+    (void)st, (void)ftw;
+    return unlinkat(AT_FDCWD, path, kind == FTW_DP ? AT_REMOVEDIR : 0); /* The sandbox forbids rmdir. */
+}
+
+void disk_remove_tree(const char *dir, const char *name)
+{
+    enum { TREE_FDS = 8 };
+    char path[DISK_PATH_MAX];
+    if (disk_path(path, dir, name) == E_OK)
+        IGNORE(nftw(path, remove_entry, TREE_FDS, FTW_DEPTH | FTW_PHYS));
 }
 
 err_t disk_write(const struct disk *disk, int fd, struct bytes data, off_t at)

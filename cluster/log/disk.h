@@ -32,6 +32,7 @@ err_t disk_make_dir(const char *dir) MUST_USE;
 /* The whole file (heap, the caller frees), at most max octets (E_LIMIT). E_NOT_FOUND. */
 err_t disk_read(const char *path, size_t max, uint8_t **out, size_t *out_len) MUST_USE;
 err_t disk_read_in(const char *dir, const char *name, size_t max, uint8_t **out, size_t *out_len) MUST_USE;
+void disk_remove_tree(const char *dir, const char *name); /* best effort; follows no symbolic link */
 /* Also true if the path is too long to check, so that a marker file is never overlooked. */
 bool disk_exists(const char *dir, const char *name);
 /* dir/name holds the old content or the new one, after a crash at any moment: NAME.tmp, sync, rename, sync of

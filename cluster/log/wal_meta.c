@@ -10,12 +10,9 @@ enum { META_LEN = 8 + NODE_ID_LEN + 8 + 8 + 1 + 4 };
 err_t wal_meta_read(const char *dir, const uint8_t node_id[NODE_ID_LEN], struct wal_meta *out)
 {
     *out = (struct wal_meta){0};
-    char path[DISK_PATH_MAX];
     uint8_t *data = NULL;
     size_t len = 0;
-    err_t err = disk_path(path, dir, meta_name);
-    if (err == E_OK)
-        err = disk_read(path, META_LEN, &data, &len);
+    err_t err = disk_read_in(dir, meta_name, META_LEN, &data, &len);
     if (err != E_OK)
         return err == E_LIMIT ? E_CORRUPT : err;
     struct bytes file = {data, len};

@@ -18,7 +18,6 @@ static bool same(const struct state_mark *a, const struct state_mark *b)
 
 static void tell(struct cluster *c, struct peer *peer)
 {
-    enum { SHOWN_LEN = 8 };
     char node[2 * SHOWN_LEN + 1], theirs[2 * SHOWN_LEN + 1], ours[2 * SHOWN_LEN + 1];
     if (peer->mark_told == c->marks.own.index)
         return;

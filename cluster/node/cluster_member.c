@@ -9,7 +9,6 @@
 
 enum {
     CAUGHT_UP = 64,        /* entries behind that a new voter may be */
-    SHOWN_LEN = 8,         /* octets of an id in an event */
     JOIN_NOTICE_MS = 1000, /* between two events of refused requests */
 };
 

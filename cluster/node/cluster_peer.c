@@ -11,7 +11,6 @@
 
 enum {
     KEY_MESSAGE_LEN = 4 + KEYWRAP_KEY_LEN,
-    SHOWN_LEN = 8, /* octets of an id in an event */
 };
 
 struct addr cluster_own_address(const struct cluster *c)

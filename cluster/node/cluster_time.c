@@ -7,7 +7,7 @@
 #include "base/text/hex.h"
 #include "cluster/node/node.h"
 
-enum { CLOCK_VERSION = 1, CLOCK_LEN = 1 + 8, SHOWN_LEN = 8, WHO_MAX = 2 * SHOWN_LEN + ADDR_TEXT_MAX + 24 };
+enum { CLOCK_VERSION = 1, CLOCK_LEN = 1 + 8, WHO_MAX = 2 * SHOWN_LEN + ADDR_TEXT_MAX + 24 };
 
 static const char boot_id_file[] = "/proc/sys/kernel/random/boot_id";
 static const char mark_name[] = "clock";

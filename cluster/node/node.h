@@ -27,6 +27,7 @@ enum {
         60000, /* so often does a lone server write one in any case: a reboot took at most that much longer */
     BATCH_HEAD = 8,          /* version u8, 0 u8, commands u16, octets of them u32 */
     SNAPSHOT_TRAILING = 256, /* entries kept behind a snapshot, for peers that are a little late */
+    SHOWN_LEN = 8,           /* bytes of an ID or hash in a log message */
     APPLY_MAX = 512,         /* entries applied in one store transaction */
 };
 /* Entries in memory weigh so much: a snapshot is due whatever their number. */

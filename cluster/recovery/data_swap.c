@@ -2,16 +2,14 @@
 
 #include <dirent.h>
 #include <errno.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/err_errno.h"
-#include "base/ignore.h"
 
-enum { TREE_FDS = 8, ARCHIVE_MAX = 1000 };
+enum { ARCHIVE_MAX = 1000 };
 
 /* The staging directory while it is written, while the old entries move out, and while its own move in. */
 static const char building[] = ".recovery-build", committed[] = ".recovery-commit",
@@ -63,17 +61,9 @@ static err_t move_entries(const char *from, const char *to, const char *const *k
     return err;
 }
 
-static int remove_entry(const char *path, const struct stat *st, int kind, struct FTW *ftw)
-{
-    (void)st, (void)kind, (void)ftw;
-    return remove(path);
-}
-
 void data_swap_abort(const char *dir)
 {
-    char path[DISK_PATH_MAX];
-    if (disk_path(path, dir, building) == E_OK)
-        IGNORE(nftw(path, remove_entry, TREE_FDS, FTW_DEPTH | FTW_PHYS));
+    disk_remove_tree(dir, building);
 }
 
 err_t data_swap_begin(const char *dir, char staging[DISK_PATH_MAX])

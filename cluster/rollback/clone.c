@@ -17,7 +17,7 @@
 #include "base/text/hex.h"
 #include "cluster/node/node.h"
 
-enum { CLONE_CONFIRM_MS = 3000, SHOWN_ID_LEN = 8 }; /* A restarted server is accepted sooner than that. */
+enum { CLONE_CONFIRM_MS = 3000 }; /* A restarted server is accepted sooner than that. */
 /* The name file holds one of these characters, then the name. */
 enum { NAME_LOCAL = '+', NAME_TRANSLATED = '-' };
 
@@ -129,7 +129,7 @@ bool clone_has_moved(const struct cluster *c)
 
 void clone_on_rejected(struct cluster *c, const struct peer *peer, enum transport_reason reason)
 {
-    char id[2 * SHOWN_ID_LEN + 1], original[ADDR_TEXT_MAX] = "?", own[ADDR_TEXT_MAX];
+    char id[2 * SHOWN_LEN + 1], original[ADDR_TEXT_MAX] = "?", own[ADDR_TEXT_MAX];
     const struct node_record *row = ks_state_node(&c->state, c->node_id);
     struct addr here = cluster_own_address(c);
     uint64_t now_ms = cluster_mono_ms(c);
@@ -148,7 +148,7 @@ void clone_on_rejected(struct cluster *c, const struct peer *peer, enum transpor
     raft_node_silence(c->node, true);
     if (row != NULL)
         addr_format(&row->cluster.addr, original);
-    event(KS_TWIN, hex_text(id, c->node_id, SHOWN_ID_LEN), original,
+    event(KS_TWIN, hex_text(id, c->node_id, SHOWN_LEN), original,
           c->options.name[0] != '\0' && !c->options.name_is_local ? "this host" : addr_format(&here, own));
     cluster_conditions_set(c, CONDITION_BIT(CLONED), true);
 }

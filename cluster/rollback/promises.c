@@ -17,7 +17,6 @@ enum {
     ROW_LEN = NODE_ID_LEN + PROMISE_LEN + 1,
     FILE_LEN_MAX = 8 + 1 + PROMISES_MAX * ROW_LEN + 4,
     SAVE_INTERVAL_MS = 60000,
-    SHOWN_ID_LEN = 8,
 };
 
 /* A damaged file counts as empty. That accuses no peer, and the other servers keep their own records. */
@@ -133,7 +132,7 @@ static void on_rollback_saved(struct cluster *c, err_t err)
 static void check_own_disk(struct cluster *c, const struct peer *peer, const struct promise *ours)
 {
     struct promise disk;
-    char id[2 * SHOWN_ID_LEN + 1];
+    char id[2 * SHOWN_LEN + 1];
     if (CLUSTER_IS(c, ROLLED_BACK) || c->dead || ours->term == 0)
         return;
     raft_node_kept(c->node, &disk);
@@ -141,7 +140,7 @@ static void check_own_disk(struct cluster *c, const struct peer *peer, const str
         return;
     raft_node_silence(c->node, true);
     event(KS_FORGOT, (unsigned long long)disk.entry_index, (unsigned long long)disk.term,
-          hex_text(id, peer->id, SHOWN_ID_LEN), (unsigned long long)ours->entry_index,
+          hex_text(id, peer->id, SHOWN_LEN), (unsigned long long)ours->entry_index,
           (unsigned long long)ours->term);
     cluster_save(c, ROLLED_BACK_FILE, bytes_of_text("this id is silent for good"), on_rollback_saved);
     cluster_conditions_set(c, CONDITION_BIT(ROLLED_BACK), true);

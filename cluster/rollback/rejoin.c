@@ -6,13 +6,10 @@
  * 3. The leader removes the old ID (cluster_remove_rejoined). The server deletes the old data once it votes. */
 #include <dirent.h>
 #include <errno.h>
-#include <fcntl.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/err_errno.h"
@@ -25,7 +22,6 @@ enum {
     REQUEST_INTERVAL_MS = 2000,
     ISSUE_INTERVAL_MS = 30000, /* between tokens for different servers, so that they rejoin one at a time */
     TOKEN_FILE_MAX = 512,
-    TREE_FDS = 8,
 };
 static const char token_file[] = "join-anew", aside_dir[] = "set-aside";
 static const char *const markers[] = {ROLLED_BACK_FILE, cluster_removed_file}; /* The old ID is retired. */
@@ -149,13 +145,6 @@ static err_t read_token_file(struct cluster *c)
     return r.err == E_OK ? E_OK : E_CORRUPT;
 }
 
-static int remove_one(const char *path, const struct stat *st, int kind, struct FTW *ftw)
-{
-    (void)st;
-    (void)ftw;
-    return unlinkat(AT_FDCWD, path, kind == FTW_DP ? AT_REMOVEDIR : 0); /* The sandbox forbids rmdir. */
-}
-
 static bool stays_in_place(const struct cluster *c, const char *name)
 {
     char path[DISK_PATH_MAX];
@@ -168,12 +157,9 @@ static bool stays_in_place(const struct cluster *c, const char *name)
 static err_t move_one(const struct cluster *c, const char *aside, const char *name)
 {
     char from[DISK_PATH_MAX], to[DISK_PATH_MAX];
-    err_t err = disk_path(from, c->data_dir, name);
-    if (err == E_OK)
-        err = disk_path(to, aside, name);
-    if (err != E_OK)
-        return err;
-    IGNORE(nftw(to, remove_one, TREE_FDS, FTW_DEPTH | FTW_PHYS)); /* left by an earlier attempt, if any */
+    if (disk_path(from, c->data_dir, name) != E_OK || disk_path(to, aside, name) != E_OK)
+        return E_LIMIT;
+    disk_remove_tree(aside, name); /* left by an earlier attempt, if any */
     return rename(from, to) == 0 ? E_OK : err_of_errno(errno);
 }
 
@@ -227,14 +213,12 @@ void rejoin_on_join_result(struct cluster *c, err_t err)
 /* The old data is kept until the new ID has the role of the old one. */
 static void delete_old_data(struct cluster *c)
 {
-    char path[DISK_PATH_MAX];
     const struct node_record *row = ks_state_node(&c->state, c->node_id);
     bool votes = strcmp(raft_node_role(c->node), "standby") != 0;
     if (!c->rejoin.has_old_data || !cluster_ready(c) || row == NULL || (row->role != NODE_STANDBY && !votes))
         return;
     c->rejoin.has_old_data = false;
-    if (disk_path(path, c->data_dir, aside_dir) == E_OK)
-        IGNORE(nftw(path, remove_one, TREE_FDS, FTW_DEPTH | FTW_PHYS)); /* A failure only wastes space. */
+    disk_remove_tree(c->data_dir, aside_dir);
 }
 
 void rejoin_tick(struct cluster *c, uint64_t now_ms)
