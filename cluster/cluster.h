@@ -114,8 +114,8 @@ struct store *cluster_store(const struct cluster *cluster);             /* for r
 const uint8_t *cluster_node_id(const struct cluster *cluster);          /* NODE_ID_LEN octets */
 /* What this server is by the node table; false while that is not here (it has just joined). A founder is a voter. */
 bool cluster_role(const struct cluster *cluster, enum node_role *out);
-/* The cluster's share of condition.def. cluster_ready is true if that is empty: the server is up to date and in
- * contact with a quorum, so it may propose commands. */
+/* The cluster's share of condition.def. If it is empty, cluster_ready is true: the server is up to date and
+ * in contact with a quorum, so it may propose commands. */
 condition_set cluster_conditions(const struct cluster *cluster);
 bool cluster_ready(const struct cluster *cluster);
 /* Is this node the primary of the committed epoch, and the leader's word for it is fresh? Only then may it push (I4). */

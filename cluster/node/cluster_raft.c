@@ -1,4 +1,4 @@
-/* cluster_raft.c - what the consensus core asks for and says of itself: entries to write, messages to send, a new role. */
+/* cluster_raft.c - carries out the updates of the Raft core: log writes, messages and role changes. */
 #include <string.h>
 
 #include "base/event.h"

@@ -1,6 +1,6 @@
-/* maintenance.c - the commands that the cluster proposes for itself, and their log messages. Every server keeps
- * its own node record current. The leader also initializes the cluster, creates the CA, elects the primary and
- * changes the membership and the cluster level, one command at a time. */
+/* maintenance.c - the commands that the cluster proposes for itself, and their log messages. Every server
+ * keeps its own node record current. The leader also initializes the cluster, creates the CA, elects the
+ * primary and changes the membership and the cluster level, one command at a time. */
 #include <string.h>
 
 #include "base/event.h"

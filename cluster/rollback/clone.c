@@ -1,8 +1,8 @@
 /* clone.c - keeps a clone from taking part in Raft while its original does. There are two defences.
  *
  * A peer that still hears the original rejects a second connection with the same node ID, and the rejected
- * process suspends Raft. A peer that cannot reach the original would accept the clone, so a server that may be
- * one also withholds its vote until a leader that the others elected has committed its address.
+ * process suspends Raft. A peer that cannot reach the original would accept the clone, so a suspect
+ * server also withholds its vote until a leader that the others elected has committed its address.
  *
  * A server without a DNS name is suspect when its address differs from the committed one. A server with a
  * committed name may change address freely, and is suspect when the name no longer leads to it.

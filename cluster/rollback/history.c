@@ -1,5 +1,5 @@
 /* history.c - detects a rollback on a single voter, which has no peer to notice one and would reissue sender
- * IDs and sequence numbers. The server compares its log with a mark outside the data directory (log_mark.h).
+ * IDs and sequence numbers. The server compares its log with a mark outside the data directory (log_mark.c).
  * If the mark is ahead, rollback is certain; if there is none from this boot, rollback is possible. In both
  * cases the server commits PAST_DOUBTED (cluster/apply/ks_past.c) before it becomes ready. */
 #include "base/event.h"

@@ -1,7 +1,7 @@
 /* promises.c - Raft is safe only while no server forgets a term, a vote or an acknowledged entry, and a
  * rollback loses all three. Each heartbeat therefore carries these promises: the sender's own, and those that
- * it recorded for the receiver. A server that learns of a promise missing from its disk stops taking part under
- * its node ID for good. To Raft, it has crashed. */
+ * it recorded for the receiver. A server that learns of a promise missing from its disk stops taking part
+ * under its node ID for good. To Raft, it has crashed. */
 #include <stdlib.h>
 #include <string.h>
 

@@ -3,7 +3,7 @@
  * 1. The server requests a join token from the leader, over the connection that its old certificate opened.
  *    An operator can supply the token instead, also to a server that was removed.
  * 2. It saves the token and exits. The next process sets the old data aside and joins with the token.
- * 3. The leader removes the old ID (cluster_remove_rejoined). The server deletes the old data once it votes. */
+ * 3. The leader removes the old ID (cluster_remove_rejoined). The old data is kept until the new ID votes. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdio.h>

@@ -1,18 +1,18 @@
-/* rollback.h - protects Raft and the keys from a data directory that was rolled back or cloned, as happens when
- * a virtual machine is reverted or copied (docs/design/decisions/0022 and 0023).
+/* rollback.h - protects Raft and the keys from a data directory that was rolled back or cloned, as happens
+ * when a virtual machine is reverted or copied (docs/design/decisions/0022 and 0023).
  *
  *   promises.c  In a cluster, peers detect a rollback, and the server retires its node ID.
  *   rejoin.c    That server obtains a join token and returns under a new ID.
  *   clone.c     Of two servers with one ID, only the original takes part in Raft.
- *   history.c   A single server has no peers, so it compares its log with a mark kept elsewhere. */
+ *   history.c   A single server has no peers, so it compares its log with a mark (log_mark.c). */
 #ifndef CLUSTER_ROLLBACK_ROLLBACK_H
 #define CLUSTER_ROLLBACK_ROLLBACK_H
 
 #include "cluster/cluster.h"
 #include "cluster/link/raft_transport.h"
+#include "cluster/node/cluster_clock.h"
 #include "cluster/raft/first_word.h"
 #include "cluster/raft/promise.h"
-#include "cluster/rollback/log_mark.h"
 
 struct peer;
 
@@ -78,6 +78,19 @@ err_t clone_copy_address(const struct disk *disk, const char *from_dir, const ch
 bool clone_has_moved(const struct cluster *c); /* to an address that is not committed yet */
 void clone_on_rejected(struct cluster *c, const struct peer *peer, enum transport_reason reason);
 void clone_on_accepted(struct cluster *c, const struct peer *peer);
+
+struct log_position {
+    uint64_t term, index; /* term 0: none */
+};
+
+struct log_mark;
+/* Opens or creates DIR/quorate-ID.mark. *marked is the position that this server stored during this boot.
+ * E_PERMISSION: another user owns the file. E_STATE: the boot ID is unknown (zeros). E_FULL, E_IO. */
+err_t log_mark_open(struct log_mark **out, const char *dir, const uint8_t node_id[NODE_ID_LEN],
+                    const uint8_t boot[CLOCK_BOOT_LEN], struct log_position *marked) MUST_USE;
+void log_mark_set(struct log_mark *mark, struct log_position position);
+void log_mark_close(struct log_mark *mark); /* accepts NULL, and keeps the file */
+bool log_position_is_before(struct log_position a, struct log_position b);
 
 struct history {
     struct log_mark *mark;             /* NULL if there is no place for one */

@@ -4,7 +4,7 @@
  * condition, the server is ready and serves everything. Otherwise:
  * - The first row that holds gives the status and text of /readyz.
  * - The strictest row that holds limits what the server may serve.
- * - A server that is limited to committed keys accepts registrations only once minority service has started. */
+ * - A server that is limited to committed keys accepts registrations only while MINORITY holds. */
 #ifndef CLUSTER_STATUS_READINESS_H
 #define CLUSTER_STATUS_READINESS_H
 

@@ -38,7 +38,7 @@ struct core_ports {
     bool (*is_primary)(void *context);
     uint64_t (*cluster_now_ms)(void *context);
     const uint8_t *(*node_id)(void *context);
-    /* How much of the cluster is reachable. Optional; the default is all of it while ready. */
+    /* How much of the cluster is reachable. */
     enum ks_contact (*contact)(void *context);
     /* Lists the join ports of the servers that a recovery replaced. Optional. */
     size_t (*replaced)(void *context, struct endpoint *out, size_t max);

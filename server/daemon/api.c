@@ -13,12 +13,6 @@
 
 /* ---- health ---- */
 
-static uint64_t minority_ms(const struct server *server)
-{
-    uint64_t until_ms;
-    return core_minority_until(server->core, &until_ms) ? until_ms : 0;
-}
-
 static bool has_just_started(const struct server *server)
 {
     return clock_mono_ms(&clock_system) < server->started_ms + ALONE_AFTER_MS;
@@ -104,7 +98,7 @@ void server_health_update(struct server *server)
     if (server->udp != NULL)
         health.listen = udp_endpoint(server->udp);
     api_calendar_set_offset(cluster_state(server->cluster)->cluster.calendar_offset_ms);
-    health.minority_ms = minority_ms(server);
+    health.minority_ms = core_minority_until_ms(server->core);
     health.members = *count_members(server);
     health.trust_expires_s = core_trust_expires_s(server->core);
     health.crl_due_s = core_crl_due_s(server->core);
@@ -173,7 +167,7 @@ void server_peers_update(struct server *server)
     next.dead_ms = status.dead_ms;
     next.join_refused = status.join_refused;
     next.level = status.level;
-    next.minority_ms = minority_ms(server);
+    next.minority_ms = core_minority_until_ms(server->core);
     next.announced_count = core_announced(server->core, next.announced);
     bool looked_at = atomic_load(&server->peers_read_ms) + HASH_LOOK_MS > clock_mono_ms(&clock_system);
     if (looked_at && next.hash_index != status.applied_index && ks_state_digest(state, next.state_hash) == E_OK)

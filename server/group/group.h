@@ -84,9 +84,8 @@ err_t core_push_look(const struct core *core, const char *group, char **out, siz
                      uint32_t *seq) MUST_USE;
 condition_set core_conditions(const struct core *core); /* the group manager's share of condition.def */
 const char *core_engine_fault(const struct core *core); /* why rekeying is stalled, or NULL */
-/* True while committed keys are served without quorum; *until_ms is the limit in cluster time. */
-bool core_minority_until(const struct core *core, uint64_t *until_ms);
-bool core_in_minority(const struct core *core); /* also true after that limit */
+/* Returns the cluster time at which minority service ends, or 0 if none is in progress. */
+uint64_t core_minority_until_ms(const struct core *core);
 /* The earliest expiry of a server or CA certificate, and of a CRL, in Unix time; 0 if there is none. */
 uint64_t core_trust_expires_s(const struct core *core);
 uint64_t core_crl_due_s(const struct core *core);

@@ -183,10 +183,9 @@ condition_set core_conditions(const struct core *core)
     const struct ks_state *state = core_state(core);
     const char *fault = core_engine_fault(core);
     condition_set conditions = limiting_conditions(core);
-    uint64_t until_ms;
     if (conditions == CONDITION_BIT(NO_QUORUM))
         return conditions; /* Group management is idle. */
-    if (conditions == CONDITION_BIT(MINORITY) && !core_minority_until(core, &until_ms))
+    if (conditions == CONDITION_BIT(MINORITY) && core_minority_until_ms(core) == 0)
         conditions |= CONDITION_BIT(MINORITY_EXPIRED);
     if (fault != NULL)
         conditions |=

@@ -22,13 +22,6 @@ struct served {
     struct cmd_member_served command;
 };
 
-static enum ks_contact contact_now(const struct core *core)
-{
-    if (core->ports.contact != NULL)
-        return core->ports.contact(core->ports.context);
-    return core->ready ? CONTACT_WHOLE : CONTACT_NONE;
-}
-
 static uint64_t limit_ms(const struct core *core, const struct ks_group *group)
 {
     uint64_t limit_s = core->config->minority_serve_s;
@@ -71,7 +64,7 @@ static void quorum_lost(struct core *core)
 void minority_update(struct core *core)
 {
     struct minority *m = &core->manager->minority;
-    m->contact = contact_now(core);
+    m->contact = core->ports.contact(core->ports.context);
     m->was_ready = m->was_ready || core->ready;
     /* Startup does not count as a partition. */
     if (m->contact == CONTACT_SPLIT || (m->contact == CONTACT_MINORITY && (m->was_ready || m->serving)))
@@ -105,7 +98,7 @@ enum ks_contact minority_contact(const struct core *core, const struct ks_group 
     return m->contact;
 }
 
-bool core_minority_until(const struct core *core, uint64_t *until_ms)
+uint64_t core_minority_until_ms(const struct core *core)
 {
     const struct ks_state *state = core_state(core);
     uint64_t now_ms = clock_mono_ms(core->clock), most_ms = 0;
@@ -114,13 +107,7 @@ bool core_minority_until(const struct core *core, uint64_t *until_ms)
         if (left > most_ms)
             most_ms = left;
     }
-    *until_ms = core_cluster_now(core) + most_ms;
-    return most_ms > 0;
-}
-
-bool core_in_minority(const struct core *core)
-{
-    return core->manager->minority.serving;
+    return most_ms > 0 ? core_cluster_now(core) + most_ms : 0;
 }
 
 static struct bytes key_of(const struct served *s)

@@ -131,7 +131,9 @@ static json_t *view(const struct core *core, const struct ks_state *state, const
                      up->source.adopts ? "adopt" : "same", "keys", keys_of(group, core_cluster_now(core)),
                      "policy_waits", follows && group->record.told_version != group->record.policy_version,
                      "warnings", warnings_of(core, state, group), "member", member_of(core, group), "primary",
-                     primary != NULL && !core_in_minority(core) ? view_addr(&primary->address) : json_null());
+                     primary != NULL && (core_conditions(core) & CONDITION_BIT(MINORITY)) == 0
+                         ? view_addr(&primary->address)
+                         : json_null());
 }
 
 static json_t *elsewhere_json(const struct core_elsewhere *at)

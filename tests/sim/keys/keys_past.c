@@ -1,5 +1,5 @@
 /* keys_past.c - the disk of a lone key server: the process is restarted, the machine is rebooted, and a copy of the data directory is put back,
- * with or without the mark that tells how far the log had got (cluster/rollback/log_mark.h). What a server does at its start is done here as
+ * with or without the mark that tells how far the log had got (cluster/rollback/log_mark.c). What a server does at its start is done here as
  * cluster/rollback/history.c does it. */
 #include "cluster/keys/sender_ids.h"
 #include "tests/sim/keys/keys_sim.h"

@@ -158,7 +158,7 @@ void time_step(struct sim_server *s)
     SIM_CHECK(sim, "pseudotime", group->record.pseudotime_base_ms == sim->pseudotime_base_ms,
               "the pseudotime began at %llu and now at %llu", (unsigned long long)sim->pseudotime_base_ms,
               (unsigned long long)group->record.pseudotime_base_ms);
-    if (s->ready || core_in_minority(s->core)) /* else it tells nobody */
+    if (s->ready || (core_conditions(s->core) & CONDITION_BIT(MINORITY)) != 0) /* else it tells nobody */
         check_told(s, told, off);
 }
 

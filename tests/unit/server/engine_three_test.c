@@ -86,6 +86,11 @@ static uint64_t port_now_ms(void *context)
     return cluster_now_ms(((struct upper *)context)->ks->cluster);
 }
 
+static enum ks_contact port_contact(void *context)
+{
+    return cluster_contact(((struct upper *)context)->ks->cluster);
+}
+
 static const uint8_t *port_node_id(void *context)
 {
     return cluster_node_id(((struct upper *)context)->ks->cluster);
@@ -166,7 +171,8 @@ static void upper_open(struct upper *u, struct ks *ks)
                                              .wrap_key = port_wrap_key,
                                              .is_primary = port_is_primary,
                                              .cluster_now_ms = port_now_ms,
-                                             .node_id = port_node_id}};
+                                             .node_id = port_node_id,
+                                             .contact = port_contact}};
     assert_ok(core_open(&u->core, &options));
     ks->above = &above;
     ks->above_context = u;

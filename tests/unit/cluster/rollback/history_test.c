@@ -2,7 +2,7 @@
 #include <stdarg.h>
 #include <sys/stat.h>
 
-#include "cluster/rollback/log_mark.h"
+#include "cluster/rollback/rollback.h"
 #include "tests/unit/cluster/node/node_fixture.h"
 
 struct paths {

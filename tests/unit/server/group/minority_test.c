@@ -65,13 +65,12 @@ static void a_member_gets_committed_keys_without_a_quorum_and_is_known_after_it(
     (void)state;
     struct rig *rig = rig_with_runway();
     struct rig_member m;
-    uint64_t until_ms;
     cut_off(rig);
     assert_false(readiness_of(core_conditions(rig->core)).ready);
     rig_pass(rig, AFTER_MS);
     assert_true(readiness_of(core_conditions(rig->core)).ready);
-    assert_true(core_minority_until(rig->core, &until_ms));
-    assert_true(until_ms > rig_wall(rig));
+    assert_int_not_equal(core_minority_until_ms(rig->core), 0);
+    assert_true(core_minority_until_ms(rig->core) > rig_wall(rig));
     member_register(rig, &m, 13, 2);
     assert_int_equal(m.pull.policy.tek_count, 1);
     assert_int_equal(m.pull.policy.teks[0].spi, rig_g1(rig)->record.teks[0].spi);
@@ -79,7 +78,7 @@ static void a_member_gets_committed_keys_without_a_quorum_and_is_known_after_it(
     assert_int_equal(rig_g1(rig)->members.count, 0);
     assert_int_equal(rig_metric(rig, METRIC_MINORITY_REGISTRATIONS), 1);
     heal(rig);
-    assert_false(core_minority_until(rig->core, &until_ms));
+    assert_int_equal(core_minority_until_ms(rig->core), 0);
     assert_int_equal(rig->applied[CMD_MEMBER_SERVED], 1);
     assert_int_equal(rig_g1(rig)->members.count, 1);
     close_all(rig, &m);
@@ -167,10 +166,9 @@ static void an_election_is_no_split(void **state)
 {
     (void)state;
     struct rig *rig = rig_with_runway();
-    uint64_t until_ms;
     cut_off(rig);
     rig_pass(rig, AFTER_MS / 2);
-    assert_false(core_minority_until(rig->core, &until_ms));
+    assert_int_equal(core_minority_until_ms(rig->core), 0);
     assert_false(readiness_of(core_conditions(rig->core)).ready);
     heal(rig);
     assert_true(readiness_of(core_conditions(rig->core)).ready);
@@ -196,11 +194,10 @@ static void the_service_can_be_switched_off(void **state)
 {
     (void)state;
     struct rig *rig = rig_with_runway();
-    uint64_t until_ms;
     rig->config.minority_serve_s = 0;
     cut_off(rig);
     rig_pass(rig, 60000);
-    assert_false(core_minority_until(rig->core, &until_ms));
+    assert_int_equal(core_minority_until_ms(rig->core), 0);
     assert_false(readiness_of(core_conditions(rig->core)).ready);
     rig_free(rig);
 }
@@ -251,7 +248,7 @@ static void a_restart_without_a_quorum_goes_on_serving_committed_keys(void **sta
     (void)state;
     struct rig *rig = rig_with_runway();
     struct rig_member m;
-    uint64_t until_ms, current_ms = rig->state.cluster.time_ms;
+    uint64_t current_ms = rig->state.cluster.time_ms;
     cut_off(rig);
     rig_pass(rig, 60000);
     events_mark();
@@ -261,8 +258,10 @@ static void a_restart_without_a_quorum_goes_on_serving_committed_keys(void **sta
     rig_pass(rig, AFTER_MS);
     assert_true(readiness_of(core_conditions(rig->core)).ready);
     assert_int_equal(events_since(KS_MINORITY), 1);
-    assert_true(core_minority_until(rig->core, &until_ms));
-    assert_int_equal(until_ms, current_ms + (uint64_t)2 * 7200 * 1000); /* from the newest commit, not from the restart */
+    assert_int_not_equal(core_minority_until_ms(rig->core), 0);
+    assert_int_equal(core_minority_until_ms(rig->core),
+                     current_ms +
+                         (uint64_t)2 * 7200 * 1000); /* from the newest commit, not from the restart */
     member_register(rig, &m, 13, 2);
     assert_int_equal(m.pull.policy.teks[0].spi, rig_g1(rig)->record.teks[0].spi);
     assert_int_equal(rig->proposal_count, 0);
@@ -278,17 +277,16 @@ static void no_number_of_restarts_makes_the_time_longer(void **state)
     (void)state;
     struct rig *rig = rig_with_runway();
     struct rig_member m;
-    uint64_t until_ms;
     rig->config.minority_serve_s = 600;
     cut_off(rig);
     for (int i = 0; i < 5; i++) {
         rig_pass(rig, 100000);
         restart_cut_off(rig, 1000);
         rig_pass(rig, AFTER_MS);
-        assert_true(core_minority_until(rig->core, &until_ms));
+        assert_int_not_equal(core_minority_until_ms(rig->core), 0);
     }
     rig_pass(rig, 100000);
-    assert_false(core_minority_until(rig->core, &until_ms));
+    assert_int_equal(core_minority_until_ms(rig->core), 0);
     assert_string_equal(condition_text(readiness_of(core_conditions(rig->core)).cause),
                         "no quorum, and the time limit for serving committed keys has expired");
     events_mark();
@@ -307,15 +305,15 @@ static void a_state_older_than_this_boot_s_clock_is_reckoned_right(void **state)
 {
     (void)state;
     struct rig *rig = rig_with_runway();
-    uint64_t until_ms, day_ms = 86400000;
+    uint64_t day_ms = 86400000;
     rig->config.minority_serve_s = 2 * 86400;
     cut_off(rig);
     restart_cut_off(rig, day_ms); /* the monotonic clock of the rig begins at 5,000 s */
     rig_pass(rig, AFTER_MS);
-    assert_true(core_minority_until(rig->core, &until_ms));
-    assert_true(until_ms <= rig->state.cluster.time_ms + 2 * day_ms);
+    assert_int_not_equal(core_minority_until_ms(rig->core), 0);
+    assert_true(core_minority_until_ms(rig->core) <= rig->state.cluster.time_ms + 2 * day_ms);
     rig_pass(rig, day_ms);
-    assert_false(core_minority_until(rig->core, &until_ms));
+    assert_int_equal(core_minority_until_ms(rig->core), 0);
     rig_free(rig);
 }
 
@@ -324,15 +322,14 @@ static void a_process_that_was_stopped_serves_for_what_is_left(void **state)
 {
     (void)state;
     struct rig *rig = rig_with_runway();
-    uint64_t until_ms;
     rig->config.minority_serve_s = 60;
     rig->mono_ms += 50000;
     cut_off(rig);
     rig_pass(rig, AFTER_MS);
-    assert_true(core_minority_until(rig->core, &until_ms));
-    assert_true(until_ms <= rig_wall(rig) + 10000);
+    assert_int_not_equal(core_minority_until_ms(rig->core), 0);
+    assert_true(core_minority_until_ms(rig->core) <= rig_wall(rig) + 10000);
     rig_pass(rig, 10000);
-    assert_false(core_minority_until(rig->core, &until_ms));
+    assert_int_equal(core_minority_until_ms(rig->core), 0);
     rig_free(rig);
 }
 
