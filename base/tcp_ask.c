@@ -70,14 +70,8 @@ static err_t exchange(int fd, struct bytes request, uint8_t *answer, size_t cap,
     return *answer_len <= cap ? read_all(fd, answer, *answer_len, deadline_ms) : E_LIMIT;
 }
 
-err_t tcp_ask(const struct endpoint *at, struct bytes request, uint8_t *answer, size_t cap,
+err_t tcp_ask(const char *vrf, const struct endpoint *at, struct bytes request, uint8_t *answer, size_t cap,
               size_t *answer_len, unsigned limit_ms)
-{
-    return tcp_ask_in_vrf("", at, request, answer, cap, answer_len, limit_ms);
-}
-
-err_t tcp_ask_in_vrf(const char *vrf, const struct endpoint *at, struct bytes request, uint8_t *answer,
-                     size_t cap, size_t *answer_len, unsigned limit_ms)
 {
     struct sockaddr_storage addr;
     uint64_t deadline_ms = clock_mono_ms(&clock_system) + limit_ms;

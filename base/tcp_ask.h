@@ -1,6 +1,5 @@
-/* tcp_ask.h - one question and one answer over TCP, waited for: a u32 length and octets each way. For the
- * first start of a key server that joins and for a member that enrols; both sides of the messages prove
- * themselves, so the connection is plain. */
+/* tcp_ask.h - a blocking exchange with a key server's join port, for a member that enrols. Each message is a
+ * u32 length followed by its bytes. The messages are authenticated, so the connection is plain TCP. */
 #ifndef BASE_TCP_ASK_H
 #define BASE_TCP_ASK_H
 
@@ -8,12 +7,8 @@
 
 enum { TCP_ASK_LENGTH_LEN = 4 };
 
-/* answer has room for cap octets. E_AGAIN: not in time; E_IO: refused, broken off; E_LIMIT: a longer answer.
- */
-err_t tcp_ask(const struct endpoint *at, struct bytes request, uint8_t *answer, size_t cap,
+/* An empty vrf is the default VRF. E_AGAIN: timed out; E_IO: refused or closed; E_LIMIT: the answer exceeds cap. */
+err_t tcp_ask(const char *vrf, const struct endpoint *at, struct bytes request, uint8_t *answer, size_t cap,
               size_t *answer_len, unsigned limit_ms) MUST_USE;
-/* The same from a VRF, or from the default VRF if the name is empty. */
-err_t tcp_ask_in_vrf(const char *vrf, const struct endpoint *at, struct bytes request, uint8_t *answer,
-                     size_t cap, size_t *answer_len, unsigned limit_ms) MUST_USE;
 
 #endif

@@ -133,6 +133,8 @@ static err_t open_with(struct cluster **out, const struct cluster_options *optio
     err_t err = c->wrap != NULL && c->proposals.entry != NULL ? E_OK : E_NO_MEMORY;
     if (err == E_OK)
         err = load(c);
+    if (options->error_logged != NULL)
+        *options->error_logged = c->open_error_logged;
     if (err == E_OK)
         *out = c;
     else

@@ -60,12 +60,10 @@ struct cluster_options {
     unsigned disk_slow_ms; /* 0: DISK_SLOW_MS */
     bool authority;        /* also a cluster of one without a port has one: cluster_web_certificate */
     uint64_t cert_life_s;  /* of certificates that this server issues as leader; 0: CERT_NODE_DAYS */
-    /* First start only, with a port for peers: one of the two, else E_NO_CLUSTER. A server that lost its disk
-     * would found a second truth by itself (docs/design/decisions/0018). */
-    bool found;           /* a new cluster begins here */
-    struct endpoint join; /* or: ask there for a certificate, with this token */
-    const char *join_token;
-    bool join_reserved; /* join with the stored key, whose node ID a symmetric bootstrap has reserved */
+    /* Creates a cluster if the data directory is empty. Without it, a server that has a port for peers gets
+     * E_NO_CLUSTER, because it may have lost its disk (docs/design/decisions/0018). */
+    bool found;
+    bool *error_logged; /* may be NULL; cluster_open stores whether it has logged the cause of its error */
     const struct secret *bootstrap_secret; /* borrowed, may be empty; NULL: no symmetric bootstrap */
     bool (*is_healthy)(void *context); /* may this server be primary? NULL: always */
     void *context;
@@ -81,9 +79,8 @@ struct cluster_options {
 
 /* Opens and recovers: torn tail cut (WAL_TORN_TAIL), damage refused (E_CORRUPT, WAL_DAMAGED), store rebuilt
  * where needed. The first start makes node id, node key, data key and a one-voter configuration. E_IO,
- * E_PERMISSION, E_CORRUPT, E_NO_MEMORY; E_NO_CLUSTER: nothing was promised yet, call again with what is to
- * be; E_OLD_BUILD: the data or the cluster to be joined is of a level above this build's (BUILD_TOO_OLD,
- * JOIN_FAILED). */
+ * E_PERMISSION, E_CORRUPT, E_NO_MEMORY; E_NO_CLUSTER: the data directory is empty, so set options.found or join
+ * (joiner.h); E_OLD_BUILD: the data is of a level above this build's. */
 err_t cluster_open(struct cluster **out, const struct cluster_options *options) MUST_USE;
 /* Begin to take part; callbacks come from the loop. */
 err_t cluster_start(struct cluster *cluster) MUST_USE;
@@ -217,6 +214,9 @@ err_t cluster_ca_rotate(struct cluster *cluster, cluster_done_fn done, void *con
 /* Stops a rolled-back or removed server (on_fatal, E_STALE). The next process sets the old data aside and joins
  * at that endpoint under a new node ID. E_STATE: the server is neither rolled back nor removed. */
 err_t cluster_rejoin(struct cluster *cluster, const struct endpoint *at, const char *token) MUST_USE;
+/* Reads what cluster_rejoin saved for the next process. The caller wipes the token. E_NOT_FOUND, E_CORRUPT. */
+err_t cluster_rejoin_load(const char *data_dir, struct endpoint *at, char token[JOIN_TOKEN_TEXT_MAX]) MUST_USE;
+void cluster_rejoin_forget(const char *data_dir);
 /* Has the states compared now. Errors of cluster_propose. */
 err_t cluster_mark(struct cluster *cluster, cluster_done_fn done, void *context) MUST_USE;
 void cluster_status(const struct cluster *cluster, struct cluster_status *out);

@@ -249,14 +249,3 @@ void cluster_join_stop(struct cluster_join *join, void (*done)(void *context), v
     }
     uv_close((uv_handle_t *)&join->listener, on_listener_closed);
 }
-
-err_t cluster_join_ask(const struct endpoint *at, struct bytes request, uint8_t answer[JOIN_ANSWER_MAX],
-                       size_t *answer_len, unsigned limit_ms)
-{
-    return tcp_ask(at, request, answer, JOIN_ANSWER_MAX, answer_len, limit_ms);
-}
-
-void cluster_join_pause(unsigned ms)
-{
-    uv_sleep(ms);
-}

@@ -64,13 +64,13 @@ static err_t open_data_key(struct cluster *c, bool first, const struct secret *n
     err_t err = data_key_open(c->data_dir, c->disk, c->options.rng, c->node_id, node_key, first && !c->joined,
                               c->wrap);
     c->have_key = err == E_OK;
+    c->open_error_logged = err == E_CORRUPT;
     if (err == E_CORRUPT)
         event(NODE_KEY_FAILED, c->options.node_key_file,
               "cannot decrypt data.key: it was created with a different node key, or it is damaged");
     return err == E_NOT_FOUND && c->joined ? E_OK : err;
 }
 
-/* Did this server join, or is it to? */
 static err_t find_joined(struct cluster *c, bool first)
 {
     if (!cluster_has_peers(c))
@@ -78,7 +78,7 @@ static err_t find_joined(struct cluster *c, bool first)
     /* A join that was interrupted before it stored the certificate starts over. */
     bool unfinished = first && !cluster_has_certificate(c);
     err_t err = unfinished ? E_NOT_FOUND : cluster_peers_file_read(c);
-    c->joined = err == E_OK || (first && c->options.join_token != NULL);
+    c->joined = err == E_OK;
     if (first && !c->joined && !c->options.found)
         return E_NO_CLUSTER;
     return err == E_NOT_FOUND ? E_OK : err;
@@ -94,6 +94,7 @@ static err_t open_keys(struct cluster *c, bool first)
         if (err != E_OK) {
             char why[KEY_FILE_WHY_MAX];
             event(NODE_KEY_FAILED, c->options.node_key_file, key_file_why(c->options.node_key_file, err, why));
+            c->open_error_logged = true;
             return err == E_NOT_FOUND ? E_CORRUPT : err;
         }
     }
@@ -136,6 +137,7 @@ static err_t open_log(struct cluster *c, bool first)
     struct wal_reader reader = {c, on_entry, on_reset, on_truncate};
     struct wal_report report;
     err_t err = wal_open(&c->wal, &options, &reader, &report);
+    c->open_error_logged = err == E_CORRUPT;
     if (err == E_CORRUPT)
         event(WAL_DAMAGED, report.file, (unsigned long long)report.offset,
               report.reason != NULL ? report.reason : err_text(err));
@@ -262,6 +264,7 @@ static err_t recover_data(struct cluster *c, bool first)
     char file[DISK_PATH_MAX];
     if (!first)
         err = snapshot_load(c->wal_dir, &c->snapshot, &data, &stream, file);
+    c->open_error_logged = err == E_CORRUPT;
     if (err == E_CORRUPT)
         event(WAL_DAMAGED, file, 0ull, "the snapshot failed verification");
     if (err == E_NOT_FOUND)
@@ -287,22 +290,13 @@ err_t cluster_recover(struct cluster *c)
         err = open_keys(c, first);
     if (err != E_OK)
         return err;
-    if (first && c->joined && !cluster_has_certificate(c)) {
-        err = cluster_join_fetch(c);
-        if (err == E_OK)
-            err = cluster_peers_file_read(c);
-        rejoin_on_join_result(c, err);
-        if (err != E_OK) {
-            event(JOIN_FAILED, join_why(err));
-            return err;
-        }
-    }
     if (first) /* from here on this id has a log */
         c->meta = (struct wal_meta){.term = 1};
     /* Also if it was there: what was read may be in memory only, left by a sync that failed. */
     err = wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->meta);
     if (err == E_OK)
         err = recover_data(c, first);
+    c->open_error_logged |= err == E_OLD_BUILD;
     if (err == E_OLD_BUILD)
         cluster_level_tell_old(c);
     return err;

@@ -17,10 +17,11 @@
 #include "cluster/log/disk.h"
 #include "cluster/recovery/data_swap.h"
 #include "server/core/policy_tell.h"
-#include "server/data_lock.h"
 #include "server/daemon/event_numbers.h"
-#include "server/key_files.h"
 #include "server/daemon/server.h"
+#include "server/daemon/signals.h"
+#include "server/data_lock.h"
+#include "server/key_files.h"
 #include "server/offline.h"
 
 enum { EXIT_GOOD = 0, EXIT_RUNTIME = 1, EXIT_CONFIG = 2 };
@@ -80,8 +81,12 @@ struct arguments {
 /* Everybody can read the arguments in the list of processes. "-": from standard input, where nothing shows it at any time. NULL: nothing there. */
 static const char *take_token(struct arguments *out, char *shown)
 {
-    if (strcmp(shown, "-") == 0)
-        return saved_word_read(STDIN_FILENO, out->token, sizeof(out->token)) == E_OK ? out->token : NULL;
+    if (strcmp(shown, "-") == 0) {
+        signals_block(SIGNALS_RELOAD); /* The user must be able to interrupt the read. */
+        err_t err = saved_word_read(STDIN_FILENO, out->token, sizeof(out->token));
+        signals_block(SIGNALS_ALL);
+        return err == E_OK ? out->token : NULL;
+    }
     snprintf(out->token, sizeof(out->token), "%s", shown);
     secret_wipe(shown, strlen(shown));
     return out->token;
@@ -220,7 +225,7 @@ static int serve(struct arguments *arguments, struct ksd_config *config, err_t l
     struct server_options options = {.config = config,
                                      .ring = ring,
                                      .join_token = arguments->join,
-                                     .found = arguments->found,
+                                     .init = arguments->found,
                                      .reload = reload,
                                      .context = arguments};
     if (err == E_OK)
@@ -234,7 +239,7 @@ static int serve(struct arguments *arguments, struct ksd_config *config, err_t l
     trail_close();
     event_remove_sink(event_ring_sink, ring);
     event_ring_free(ring);
-    return err == E_OK || err == E_CANCELED ? EXIT_GOOD : EXIT_RUNTIME;
+    return err == E_OK ? EXIT_GOOD : EXIT_RUNTIME;
 }
 
 /* Nothing of the directory is touched before that is sure. */
@@ -353,6 +358,7 @@ static err_t read_as(const struct service_user *user, const struct arguments *ar
 
 int main(int argc, char **argv)
 {
+    signals_block(SIGNALS_ALL);
     struct arguments arguments;
     struct service_user user = {0};
     struct ksd_config *config = NULL;
@@ -371,11 +377,14 @@ int main(int argc, char **argv)
         printf("ksd %s\n", version_text);
         return EXIT_GOOD;
     }
+    bool uses_service_user = arguments.test || arguments.restore != NULL || arguments.recover;
+    if (uses_service_user || arguments.check != NULL || arguments.node_key != NULL)
+        signals_block(SIGNALS_NONE); /* These modes run no event loop. */
     if (arguments.check != NULL)
         return offline_check(arguments.check) ? EXIT_GOOD : EXIT_RUNTIME;
     if (arguments.node_key != NULL)
         return make_node_key(arguments.node_key);
-    if (arguments.test || arguments.restore != NULL || arguments.recover)
+    if (uses_service_user)
         service_user_find(&user, arguments.config);
     if (read_as(&user, &arguments, &config, &error) != E_OK) {
         fprintf(stderr, "%s%s:%u: %s\n", event_priority(LOG_ERR), error.file, error.line, error.message);

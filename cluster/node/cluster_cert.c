@@ -61,11 +61,6 @@ static err_t load_key(struct cluster *c, const char *name, struct cert_key **out
     return err;
 }
 
-err_t cluster_key_load(struct cluster *c, struct cert_key **out)
-{
-    return load_key(c, own_key_name, out);
-}
-
 /* The next key is on disk before its certificate: after a crash between the two files it is found there. */
 static err_t key_of(struct cluster *c, const struct cert *cert, struct cert_key **out)
 {

@@ -68,7 +68,7 @@ static void keep_peers(struct cluster *c, const struct peer *old, size_t count)
     if (same)
         return;
     list_peers(c, list);
-    err_t err = cluster_peers_file_write(c, cluster_files_begin(c), list, c->peers.count);
+    err_t err = cluster_peers_file_write(c->data_dir, cluster_files_begin(c), list, c->peers.count);
     err = cluster_files_commit(c, err, on_peers_saved);
     if (err != E_OK)
         on_peers_saved(c, err);

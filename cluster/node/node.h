@@ -71,13 +71,14 @@ struct cluster {
     const char *failure;      /* the reason given to cluster_fatal */
     bool was_ready;           /* at any time since startup */
     bool rebuilt; /* the store was rebuilt at startup, so the state may be older than it was before */
-    bool dead;   /* after on_fatal */
+    bool dead;    /* after on_fatal */
     bool stopping;
     bool maintenance_pending; /* a command from maintenance.c is in flight */
     const char *role;
 
-    bool joined;   /* began by a join token, not as the first */
-    bool have_key; /* the data key is here */
+    bool joined;            /* began by a join token, not as the first */
+    bool open_error_logged; /* for options.error_logged */
+    bool have_key;          /* the data key is here */
     struct raft_transport *transport;
     bool transport_stopped;
     uint64_t armed_ms;
@@ -173,13 +174,12 @@ bool cluster_level_raise(struct cluster *c);          /* the leader's part. true
 void cluster_level_tell_old(const struct cluster *c); /* the event of E_OLD_BUILD */
 
 /* ---- members ---- */
-bool cluster_keep_members(struct cluster *c); /* true: something was begun */
+bool cluster_keep_members(struct cluster *c);    /* true: something was begun */
 bool cluster_remove_rejoined(struct cluster *c); /* removes an old node ID; true if a command was queued */
 bool cluster_lives_without(
     struct cluster *c,
     const struct peer *peer); /* do the others have a majority, should it be silent for good? */
 err_t cluster_make_own_certificate(struct cluster *c) MUST_USE;
-err_t cluster_join_fetch(struct cluster *c) MUST_USE; /* blocking, at the first start */
 /* One request; answered once, at the earliest before this returns. */
 void cluster_join_request(struct cluster *c, struct bytes request, const char *remote, cluster_join_fn answer,
                           void *context);
@@ -202,9 +202,5 @@ err_t cluster_bootstrap_admit(struct cluster *c, const struct join_request *requ
 /* ---- the port for join requests: cluster_join_loop_uv.c ---- */
 err_t cluster_join_open(struct cluster_join **out, struct cluster *c, struct uv_loop_s *loop,
                         const struct endpoint *at) MUST_USE;
-/* Asks and waits, limit_ms at most. */
-err_t cluster_join_ask(const struct endpoint *at, struct bytes request, uint8_t answer[JOIN_ANSWER_MAX],
-                       size_t *answer_len, unsigned limit_ms) MUST_USE;
-void cluster_join_pause(unsigned ms); /* before it is asked again; nothing else runs yet */
 
 #endif

@@ -24,7 +24,6 @@ err_t cluster_cert_reload(struct cluster *c) MUST_USE; /* new connections use th
 bool cluster_cert_is_current(const struct cluster *c); /* issued by the CA that is in use */
 err_t cluster_key_store(struct cluster *c, const struct disk *disk,
                         const struct cert_key *key) MUST_USE; /* the certificate's, on disk */
-err_t cluster_key_load(struct cluster *c, struct cert_key **out) MUST_USE;
 err_t cluster_issue(struct cluster *c, struct bytes csr, const uint8_t node_id[NODE_ID_LEN], struct cert **ca,
                     struct cert **out) MUST_USE;
 /* Tells all which certificate that server may show from now on; then done, at the earliest before this returns. */

@@ -96,7 +96,7 @@ bool cluster_peer_fresh(const struct cluster *c, const struct peer *peer);
 void cluster_note_applied(struct cluster *c, const struct command *command, const struct apply_result *result,
                           const struct cluster_record *before);
 err_t cluster_peers_file_read(struct cluster *c) MUST_USE;
-err_t cluster_peers_file_write(struct cluster *c, const struct disk *disk,
-                               const struct transport_peer *members, size_t count) MUST_USE;
+err_t cluster_peers_file_write(const char *dir, const struct disk *disk, const struct transport_peer *members,
+                               size_t count) MUST_USE;
 
 #endif

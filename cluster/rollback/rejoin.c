@@ -119,27 +119,22 @@ void rejoin_on_request(struct cluster *c, const struct peer *peer)
 
 /* ---- The new process ---- */
 
-static err_t read_token_file(struct cluster *c)
+err_t cluster_rejoin_load(const char *data_dir, struct endpoint *at, char token[JOIN_TOKEN_TEXT_MAX])
 {
     uint8_t *data = NULL;
     size_t len = 0;
-    err_t err = disk_read_in(c->data_dir, token_file, TOKEN_FILE_MAX, &data, &len);
+    err_t err = disk_read_in(data_dir, token_file, TOKEN_FILE_MAX, &data, &len);
     if (err != E_OK)
         return err;
     struct reader r = reader_over((struct bytes){data, len});
     reader_require(&r, bytes_equal(read_bytes(&r, sizeof(magic)), BYTES_OF(magic)));
     struct bytes addr = read_bytes(&r, read_u8(&r));
-    uint16_t port = read_u16(&r);
-    struct bytes token = read_rest(&r);
-    reader_require(&r, r.err == E_OK && token.len > 0 && token.len < sizeof(c->rejoin.token) &&
-                           addr_from_bytes(&c->options.join.addr, addr) == E_OK);
-    if (r.err == E_OK) {
-        memcpy(c->rejoin.token, token.data, token.len);
-        c->rejoin.token[token.len] = '\0';
-        c->options.join.port = port;
-        c->options.join_token = c->rejoin.token;
-        c->options.found = false;
-    }
+    at->port = read_u16(&r);
+    struct bytes text = read_rest(&r);
+    reader_require(&r, r.err == E_OK && text.len > 0 && text.len < JOIN_TOKEN_TEXT_MAX &&
+                           addr_from_bytes(&at->addr, addr) == E_OK);
+    if (r.err == E_OK)
+        snprintf(token, JOIN_TOKEN_TEXT_MAX, "%.*s", (int)text.len, (const char *)text.data);
     secret_wipe(data, len);
     free(data);
     return r.err == E_OK ? E_OK : E_CORRUPT;
@@ -185,13 +180,16 @@ static err_t set_aside(const struct cluster *c, const char *aside)
 
 err_t rejoin_open(struct cluster *c)
 {
-    char aside[DISK_PATH_MAX];
+    char aside[DISK_PATH_MAX], token[JOIN_TOKEN_TEXT_MAX];
+    struct endpoint at;
     err_t err = disk_path(aside, c->data_dir, aside_dir);
     c->rejoin.has_old_data = err == E_OK && access(aside, F_OK) == 0;
     if (err == E_OK)
-        err = read_token_file(c);
+        err = cluster_rejoin_load(c->data_dir, &at, token);
+    secret_wipe(token, sizeof(token));
     if (err != E_OK)
         return err == E_NOT_FOUND ? E_OK : err;
+    c->options.found = false;
     if (!disk_exists(c->data_dir, markers[0]) && !disk_exists(c->data_dir, markers[1]))
         return E_OK; /* An earlier start has set the data aside. */
     err = set_aside(c, aside);
@@ -201,13 +199,11 @@ err_t rejoin_open(struct cluster *c)
     return err;
 }
 
-void rejoin_on_join_result(struct cluster *c, err_t err)
+void cluster_rejoin_forget(const char *data_dir)
 {
     char path[DISK_PATH_MAX];
-    secret_wipe(c->rejoin.token, sizeof(c->rejoin.token));
-    bool final = err == E_OK || err == E_AUTH || err == E_EXPIRED || err == E_REPLAY || err == E_OLD_BUILD;
-    if (final && disk_path(path, c->data_dir, token_file) == E_OK)
-        IGNORE(unlink(path)); /* A token works only once. An ordinary join has no such file. */
+    if (disk_path(path, data_dir, token_file) == E_OK)
+        IGNORE(unlink(path)); /* An ordinary join has no such file. */
 }
 
 /* The old data is kept until the new ID has the role of the old one. */

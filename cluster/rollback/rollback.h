@@ -47,7 +47,7 @@ void promises_update_vote(struct cluster *c); /* decides whether this server abs
 bool promises_most_rolled_back(const struct cluster *c);
 
 struct rejoin {
-    char token[JOIN_TOKEN_TEXT_MAX]; /* to join with or, on the leader, to send */
+    char token[JOIN_TOKEN_TEXT_MAX]; /* that the leader is about to send */
     uint64_t next_request_ms;
     bool restart_due;
     bool has_old_data;
@@ -57,7 +57,6 @@ struct rejoin {
 };
 
 err_t rejoin_open(struct cluster *c) MUST_USE; /* before anything else reads the data directory */
-void rejoin_on_join_result(struct cluster *c, err_t err);
 void rejoin_tick(struct cluster *c, uint64_t now_ms);
 void rejoin_on_request(struct cluster *c, const struct peer *peer);
 void rejoin_on_token(struct cluster *c, const struct peer *peer, struct bytes body);

@@ -214,7 +214,7 @@ static err_t ask_one(const struct asked *a, const struct endpoint *at, const str
     uint8_t answer[ENROL_ANSWER_MAX];
     size_t len = 0;
     err_t reason = E_OK;
-    err_t err = tcp_ask_in_vrf(a->site.vrf, at, request, answer, sizeof(answer), &len, ASK_LIMIT_MS);
+    err_t err = tcp_ask(a->site.vrf, at, request, answer, sizeof(answer), &len, ASK_LIMIT_MS);
     if (err != E_OK)
         return err == E_AGAIN ? E_TIMEOUT : err;
     err = enrol_answer_open(grant, &a->token, dh, request, (struct bytes){answer, len}, &reason);

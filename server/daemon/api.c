@@ -1,11 +1,10 @@
-/* api.c - what the loop tells the outside that manages it: the REST API (health, the cluster,
- * certificates) and systemd. */
+/* api.c - opens the REST API, and publishes snapshots of the server's health and peers to the HTTP thread. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <systemd/sd-daemon.h>
 
 #include "api/http/api_calendar.h"
+#include "base/ignore.h"
 #include "base/text/time_text.h"
 #include "cluster/policy/policy_act.h"
 #include "server/daemon/server_parts.h"
@@ -88,6 +87,17 @@ static uint64_t up_to_date_at(struct server *server, uint64_t applied_index)
     return applied_index >= server->catch_up_index ? server->catch_up_ms : reached_ms;
 }
 
+void server_health_waiting(struct server *server, const char *reason)
+{
+    struct api_health health = {.live = true, .started_ms = server->started_wall_ms};
+    snprintf(health.reason, sizeof(health.reason), "%s", reason);
+    pthread_mutex_lock(&server->health_lock);
+    server->health = health;
+    server->health_mono_ms = clock_mono_ms(&clock_system);
+    server->health_cluster_ms = clock_wall_ms(&clock_system);
+    pthread_mutex_unlock(&server->health_lock);
+}
+
 void server_health_update(struct server *server)
 {
     struct cluster_status status = {0};
@@ -121,20 +131,21 @@ void server_health_update(struct server *server)
     uint64_t current_ms = up_to_date_at(server, status.applied_index);
     pthread_mutex_lock(&server->health_lock);
     if (current_ms != 0) /* the extra second lasts until the next update */
-        server->credentials_until_ms = current_ms + 1000 * ((uint64_t)server->config->api.partition_grace_s + 1);
+        server->credentials_until_ms =
+            current_ms + 1000 * ((uint64_t)server->config->api.partition_grace_s + 1);
     server->health = health;
     server->health_mono_ms = clock_mono_ms(&clock_system);
     server->health_cluster_ms = cluster_now_ms(server->cluster);
     pthread_mutex_unlock(&server->health_lock);
 }
 
-/* Each second. Below level 3 the hash reads the whole state, so it is taken only while somebody looks at it. */
+/* Each second. Below level 3 the hash reads the whole state, so it is computed only while clients read it. */
 void server_peers_update(struct server *server)
 {
     struct api_cluster next = server->peers; /* only this thread writes it */
     struct cluster_peer_status peers[KS_NODE_MAX];
     struct cluster_status status = {0};
-    if (server->stopping)
+    if (server_is_stopping(server))
         return;
     const struct ks_state *state = cluster_state(server->cluster);
     cluster_status(server->cluster, &status);
@@ -142,13 +153,23 @@ void server_peers_update(struct server *server)
     for (size_t i = 0; i < next.node_count; i++) {
         const struct transport_peer_stats *link = &peers[i].link;
         next.nodes[i] =
-            (struct api_node){peers[i].node,      peers[i].self,     peers[i].primary,       peers[i].leader,
-                              peers[i].connected, peers[i].heard_ms, peers[i].applied_index, peers[i].level,
+            (struct api_node){peers[i].node,
+                              peers[i].self,
+                              peers[i].primary,
+                              peers[i].leader,
+                              peers[i].connected,
+                              peers[i].heard_ms,
+                              peers[i].applied_index,
+                              peers[i].level,
                               {link->sent, link->received, link->dropped, link->connects, link->dial_failures,
                                link->rtt_ms, link->sent_bytes, link->received_bytes},
                               peers[i].went_back,
-                              peers[i].clock_known, peers[i].clock_ahead_ms, {0}, peers[i].sync_ms,
-                              peers[i].catch_up.entries, peers[i].catch_up.snapshot_received,
+                              peers[i].clock_known,
+                              peers[i].clock_ahead_ms,
+                              {0},
+                              peers[i].sync_ms,
+                              peers[i].catch_up.entries,
+                              peers[i].catch_up.snapshot_received,
                               peers[i].catch_up.snapshot_total};
         memcpy(next.nodes[i].version, peers[i].version, BUILD_VERSION_LEN);
     }
@@ -170,7 +191,8 @@ void server_peers_update(struct server *server)
     next.minority_ms = core_minority_until_ms(server->core);
     next.announced_count = core_announced(server->core, next.announced);
     bool looked_at = atomic_load(&server->peers_read_ms) + HASH_LOOK_MS > clock_mono_ms(&clock_system);
-    if (looked_at && next.hash_index != status.applied_index && ks_state_digest(state, next.state_hash) == E_OK)
+    if (looked_at && next.hash_index != status.applied_index &&
+        ks_state_digest(state, next.state_hash) == E_OK)
         next.hash_index = status.applied_index;
     pthread_mutex_lock(&server->health_lock);
     server->peers = next;
@@ -185,7 +207,7 @@ static void peers_copy(void *context, struct api_cluster *out)
     pthread_mutex_unlock(&server->health_lock);
 }
 
-/* HTTP thread. Somebody looks at the state's hash, so it is taken for a while. */
+/* HTTP thread. A read keeps the state hash current for HASH_LOOK_MS. */
 static void peers_read(void *context, struct api_cluster *out)
 {
     struct server *server = context;
@@ -254,9 +276,7 @@ static uint64_t cluster_time(void *context)
 err_t server_api_open(struct server *server)
 {
     char text[ADDR_TEXT_MAX];
-    if (server->cluster != NULL)
-        server_health_update(server);
-    if (server->http != NULL) { /* something was awaited */
+    if (server->http != NULL) { /* It was opened during a wait. */
         if (server->cluster != NULL)
             http_server_attach(server->http, cluster_store(server->cluster));
         return E_OK;
@@ -280,8 +300,8 @@ err_t server_api_open(struct server *server)
     _Static_assert(sizeof(options.proxies) == sizeof(server->config->api.proxies), "the limits are equal");
     memcpy(options.proxies, server->config->api.proxies, sizeof(options.proxies));
     server_own_show(server, server->config->own);
-    err_t err = disk_make_dir(server->config->data_dir); /* for the socket; if it fails the cluster tells why */
-    err = http_server_open(&server->http, &options);
+    IGNORE(disk_make_dir(server->config->data_dir)); /* for the socket; cluster_open reports a failure */
+    err_t err = http_server_open(&server->http, &options);
     if (err != E_OK) {
         event(SOCKET_ERROR, "REST API", endpoint_format(&server->config->api.listen, text), err_text(err));
         return err;
@@ -298,7 +318,7 @@ err_t server_api_open(struct server *server)
 void server_api_close(struct server *server)
 {
     server_dispatch_flush(server);
-    http_server_free(server->http); /* joins its thread: nobody wakes us after it */
+    http_server_free(server->http); /* joins the HTTP thread, so no further wake-up can arrive */
     server->http = NULL;
     server_dispatch_close(server);
     server_own_show(server, NULL);
@@ -307,34 +327,4 @@ void server_api_close(struct server *server)
     server->mail_open = false;
     mailbox_free(server->mailbox);
     server->mailbox = NULL;
-}
-
-/* ---- systemd ---- */
-
-void server_notify_ready(struct server *server)
-{
-    uint64_t watchdog_us = 0;
-    if (sd_watchdog_enabled(0, &watchdog_us) > 0)
-        server->watchdog_ms = watchdog_us / 1000;
-    uv_run(&server->loop, UV_RUN_NOWAIT); /* report ready only once the loop has run inside the sandbox */
-    if (!server->stopping)
-        sd_notify(0, "READY=1");
-}
-
-void server_notify_state(const char *state)
-{
-    sd_notifyf(0, "STATUS=%s", state);
-}
-
-void server_notify_stopping(struct server *server)
-{
-    (void)server;
-    sd_notify(0, "STOPPING=1");
-}
-
-/* Each second: that is often enough for any WatchdogSec of two seconds and more. */
-void server_watchdog(struct server *server)
-{
-    if (server->watchdog_ms != 0)
-        sd_notify(0, "WATCHDOG=1");
 }

@@ -220,7 +220,7 @@ void server_audit_flush(struct server *server)
 {
     struct audit_writer *writer = &server->audit;
     struct audit_record record;
-    if (server->stopping || server->cluster == NULL)
+    if (server_is_stopping(server) || server->cluster == NULL)
         return;
     const struct ks_state *state = cluster_state(server->cluster);
     writer->has_archive = state->level >= AUDIT_ARCHIVE_LEVEL;
@@ -262,7 +262,7 @@ static void load_saved(struct server *server)
 
 void server_audit_tick(struct server *server)
 {
-    if (server->stopping || server->cluster == NULL)
+    if (server_is_stopping(server) || server->cluster == NULL)
         return;
     load_saved(server);
     report_losses(server);

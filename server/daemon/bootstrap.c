@@ -1,48 +1,47 @@
-/* bootstrap.c - drives symmetric bootstrap (cluster/join/bootstrap.h) until this server has a cluster.
- * It replies to peers on the join port and queries them from worker threads. */
+/* bootstrap.c - carries the messages of symmetric bootstrap (cluster/join/bootstrap.h). It queries the peers in
+ * rounds, and replies to them on the join port until the cluster takes that port over. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/tcp_ask.h"
 #include "cluster/bootstrap_disk.h"
 #include "cluster/join/fence.h"
 #include "cluster/join_port.h"
 #include "server/daemon/server_parts.h"
 
-enum { QUERY_LIMIT_MS = 2000 };
+enum { QUERY_TIMEOUT_MS = 2000 };
 
-/* A worker thread owns it while it is queued. */
 struct query {
-    uv_work_t work;
     struct bootstrap_run *run;
-    struct host_port peer;
-    int family;
-    uint8_t request[BOOTSTRAP_MESSAGE_LEN], reply[BOOTSTRAP_MESSAGE_LEN];
-    size_t reply_len;
-    struct host_addresses found;
+    struct join_call *call;
     struct endpoint join_port; /* that replied */
-    err_t err;
+    const char *resolver_error;
+    char logged[EVENT_TEXT_MAX];
 };
 
 struct bootstrap_run {
-    struct server *server; /* NULL: finished; the last query frees the run */
+    struct server *server;
     struct bootstrap core;
+    struct cluster_join *port;
     struct query queries[BOOTSTRAP_PEER_MAX];
-    size_t pending;
-    err_t failure;
-    char logged[BOOTSTRAP_PEER_MAX][EVENT_TEXT_MAX];
-    char reason[API_REASON_MAX];
+    size_t pending;     /* queries of this round */
+    size_t next_member; /* the first peer to consider for the next join with a token */
+    err_t pledge_err;
+    char obstacle[READINESS_TEXT_MAX];
     char rejected_token[JOIN_TOKEN_TEXT_MAX];
 };
 
-static void release(struct bootstrap_run *run)
+/* Stops the server, and so frees the run. */
+static void fail(struct server *server, err_t err)
 {
-    if (run->pending > 0)
-        return;
-    bootstrap_close(&run->core);
-    secret_wipe(run->rejected_token, sizeof(run->rejected_token));
-    free(run);
+    server_log_storage_error(server, err);
+    server_fail(server, ON_STOP, err);
+}
+
+/* False during a join. A server that is about to enter one cluster must not pledge to another. */
+static bool is_active(const struct bootstrap_run *run)
+{
+    return run->server->startup.phase == PHASE_BOOTSTRAPPING;
 }
 
 /* ---- replying ---- */
@@ -50,13 +49,8 @@ static void release(struct bootstrap_run *run)
 static err_t store_pledge(void *context, const uint8_t initiator[NODE_ID_LEN])
 {
     struct bootstrap_run *run = context;
-    run->failure = bootstrap_disk_store_pledge(run->server->config->data_dir, initiator);
-    return run->failure;
-}
-
-static bool is_over(const struct bootstrap_run *run)
-{
-    return run->server->cluster != NULL || run->failure != E_OK;
+    run->pledge_err = bootstrap_disk_store_pledge(run->server->config->data_dir, initiator);
+    return run->pledge_err;
 }
 
 static void on_request(void *owner, struct bytes request, const char *remote, cluster_join_fn answer,
@@ -68,7 +62,7 @@ static void on_request(void *owner, struct bytes request, const char *remote, cl
     err_t err;
     (void)remote;
     if (bootstrap_is_message(request))
-        err = is_over(run) ? E_STATE : bootstrap_reply(&run->core, request, reply);
+        err = is_active(run) ? bootstrap_reply(&run->core, request, reply) : E_STATE;
     else if (fence_is_message(request))
         err = E_NO_CLUSTER;
     else if (enrol_is_request(request))
@@ -76,6 +70,8 @@ static void on_request(void *owner, struct bytes request, const char *remote, cl
     else
         err = join_refusal_make(E_NO_QUORUM, reply, &len);
     answer(context, (struct bytes){reply, err == E_OK ? len : 0});
+    if (run->pledge_err != E_OK)
+        fail(run->server, run->pledge_err);
 }
 
 /* ---- acting on a round ---- */
@@ -110,22 +106,22 @@ static const char *obstacle(const struct bootstrap *b, enum bootstrap_status sta
 /* Logs each peer's obstacle when it changes. /readyz shows the main one. */
 static void report(struct bootstrap_run *run, size_t main_peer)
 {
-    snprintf(run->reason, sizeof(run->reason), "no cluster yet: waiting for %.70s to create it",
+    snprintf(run->obstacle, sizeof(run->obstacle), "waiting for %.70s to create it",
              run->core.list.peers[BOOTSTRAP_INITIATOR].host);
     for (size_t i = 0; i < run->core.list.count; i++) {
         char text[EVENT_TEXT_MAX];
         const struct host_port *peer = &run->core.list.peers[i];
         const char *what = obstacle(&run->core, run->core.peers[i].status),
-                   *detail = run->queries[i].found.error;
+                   *detail = run->queries[i].resolver_error;
         if (what == NULL)
             continue;
         if (i == main_peer)
-            snprintf(run->reason, sizeof(run->reason), "no cluster yet: %.45s %.64s", peer->host, what);
+            snprintf(run->obstacle, sizeof(run->obstacle), "%.45s %.64s", peer->host, what);
         snprintf(text, sizeof(text), "%s (join port %d) %s%s%s", peer->host, peer->port + 1, what,
                  detail != NULL ? ": " : "", detail != NULL ? detail : "");
-        if (strcmp(text, run->logged[i]) != 0)
+        if (strcmp(text, run->queries[i].logged) != 0)
             event(BOOTSTRAP_WAITING, text);
-        memcpy(run->logged[i], text, strlen(text) + 1);
+        memcpy(run->queries[i].logged, text, strlen(text) + 1);
     }
 }
 
@@ -133,70 +129,66 @@ static void create(struct bootstrap_run *run)
 {
     struct bootstrap_roster roster = {0};
     for (size_t i = 0; i < run->core.list.count; i++) {
-        const struct query *query = &run->queries[i];
+        const struct host_port *peer = &run->core.list.peers[i];
+        const struct addr *address = &run->queries[i].join_port.addr;
         if (i == run->core.list.self)
             continue;
         struct node_record *row = &roster.nodes[roster.count++];
-        *row = (struct node_record){.role = NODE_VOTER,
-                                    .priority = 1,
-                                    .cluster = {query->join_port.addr, query->peer.port},
-                                    .address = query->join_port.addr};
+        *row = (struct node_record){
+            .role = NODE_VOTER, .priority = 1, .cluster = {*address, peer->port}, .address = *address};
         memcpy(row->id, run->core.peers[i].reply.sender, NODE_ID_LEN);
-        if (host_is_name(query->peer.host))
-            memcpy(row->host, query->peer.host, sizeof(row->host));
+        if (host_is_name(peer->host))
+            memcpy(row->host, peer->host, sizeof(row->host));
     }
-    run->failure = bootstrap_disk_store_roster(run->server->config->data_dir, &roster);
-    if (run->failure == E_OK)
-        run->failure = server_cluster_open(run->server, &(struct cluster_origin){.found = true});
-    if (run->failure == E_OK)
-        event(BOOTSTRAP_COMPLETE, "created", run->core.list.count);
-}
-
-/* The cluster logs a failed join request, and a later round repeats it. Any other error is a storage error. */
-static err_t join(struct bootstrap_run *run, size_t peer, const char *token, bool reserved)
-{
-    struct cluster_origin origin = {
-        .join = run->queries[peer].join_port, .token = token, .reserved = reserved};
-    uint64_t failed_requests = event_count(EV_JOIN_FAILED);
-    err_t err = server_cluster_open(run->server, &origin);
-    if (event_count(EV_JOIN_FAILED) == failed_requests)
-        run->failure = err;
-    return err;
+    err_t err = bootstrap_disk_store_roster(run->server->config->data_dir, &roster);
+    if (err == E_OK)
+        server_advance(run->server, ON_BOOTSTRAP_CREATE);
+    else
+        fail(run->server, err);
 }
 
 static void join_reserved(struct bootstrap_run *run, size_t peer)
 {
     const struct bootstrap_message *reply = &run->core.peers[peer].reply;
     struct join_token token = {0};
-    char text[JOIN_TOKEN_TEXT_MAX];
-    run->failure = bootstrap_token(&token, &run->core.secret, reply->cluster_id, reply->ca_fingerprint);
-    if (run->failure != E_OK)
+    err_t err = bootstrap_token(&token, &run->core.secret, reply->cluster_id, reply->ca_fingerprint);
+    if (err != E_OK) {
+        fail(run->server, err);
         return;
-    join_token_format(&token, text);
-    if (join(run, peer, text, true) == E_OK)
-        event(BOOTSTRAP_COMPLETE, "joined", run->core.list.count);
+    }
+    join_token_format(&token, run->server->join.token);
     join_token_close(&token);
-    secret_wipe(text, sizeof(text));
+    run->server->join.reserved = true;
+    server_join_through(run->server, &run->queries[peer].join_port, ON_BOOTSTRAP_JOIN);
 }
 
-/* A replacement server offers the operator's token to the listed members. */
+/* A replacement server offers the operator's token to the listed members, one in each round. */
 static void join_with_token(struct bootstrap_run *run)
 {
-    char token[JOIN_TOKEN_TEXT_MAX];
-    if (bootstrap_has_pledged(&run->core) || server_join_token(run->server, token) != E_OK ||
-        token[0] == '\0')
-        return;
-    for (size_t i = 0; i < run->core.list.count && !is_over(run); i++) {
-        if (run->core.peers[i].status != PEER_MEMBER || strcmp(token, run->rejected_token) == 0)
-            continue;
-        err_t err = join(run, i, token, false);
-        if (err == E_AUTH || err == E_REPLAY || err == E_EXPIRED || err == E_RANGE)
-            memcpy(run->rejected_token, token, strlen(token) + 1);
+    char *token = run->server->join.token;
+    bool usable = !bootstrap_has_pledged(&run->core) && server_token_read(run->server, token) == E_OK &&
+                  token[0] != '\0' && strcmp(token, run->rejected_token) != 0;
+    for (size_t i = 0; usable && i < run->core.list.count; i++) {
+        size_t peer = run->next_member++ % run->core.list.count;
+        if (run->core.peers[peer].status == PEER_MEMBER) {
+            server_join_through(run->server, &run->queries[peer].join_port, ON_BOOTSTRAP_JOIN);
+            return;
+        }
     }
-    secret_wipe(token, sizeof(token));
+    server_join_close(run->server);
 }
 
-static void begin_round(struct bootstrap_run *run);
+void server_bootstrap_done(struct server *server, err_t err)
+{
+    struct bootstrap_run *run = server->bootstrap;
+    bool created = server->startup.cause == ON_BOOTSTRAP_CREATE;
+    if (created || server->join.reserved) {
+        if (err == E_OK)
+            event(BOOTSTRAP_COMPLETE, created ? "created" : "joined", run->core.list.count);
+    } else if (err == E_AUTH || err == E_REPLAY || err == E_EXPIRED || err == E_RANGE) {
+        memcpy(run->rejected_token, server->join.token, sizeof(run->rejected_token));
+    }
+}
 
 static void end_round(struct bootstrap_run *run)
 {
@@ -207,7 +199,7 @@ static void end_round(struct bootstrap_run *run)
         join_with_token(run);
         break;
     case BOOTSTRAP_REPEAT:
-        begin_round(run);
+        server_bootstrap_round(run->server);
         break;
     case BOOTSTRAP_CREATE:
         create(run);
@@ -220,102 +212,110 @@ static void end_round(struct bootstrap_run *run)
 
 /* ---- querying ---- */
 
-static void send_query(uv_work_t *work)
+static void on_reply(void *context, const struct join_reply *reply)
 {
-    struct query *q = work->data;
-    host_resolve(q->peer.host, q->family, &q->found);
-    q->err = E_IO;
-    for (size_t i = 0; i < q->found.count && q->err != E_OK; i++) {
-        q->join_port = (struct endpoint){q->found.list[i], (uint16_t)(q->peer.port + 1)};
-        q->err = tcp_ask(&q->join_port, BYTES_OF(q->request), q->reply, sizeof(q->reply), &q->reply_len,
-                         QUERY_LIMIT_MS);
-    }
-}
-
-static void on_query_done(uv_work_t *work, int status)
-{
-    struct query *q = work->data;
-    struct bootstrap_run *run = q->run;
-    size_t peer = (size_t)(q - run->queries);
-    (void)status; /* Queries are never canceled. */
-    run->pending--;
-    if (run->server == NULL) {
-        release(run);
-        return;
-    }
-    if (q->found.count == 0)
+    struct query *query = context;
+    struct bootstrap_run *run = query->run;
+    size_t peer = (size_t)(query - run->queries);
+    query->join_port = reply->from;
+    query->resolver_error = reply->resolver_error;
+    if (reply->err == E_NOT_FOUND)
         bootstrap_unresolved(&run->core, peer);
-    else if (q->err == E_OK && q->reply_len > 0)
-        bootstrap_receive(&run->core, peer, (struct bytes){q->reply, q->reply_len});
-    if (run->pending == 0 && !is_over(run))
+    else if (reply->err == E_OK)
+        bootstrap_receive(&run->core, peer, reply->body);
+    if (--run->pending == 0 && is_active(run))
         end_round(run);
 }
 
-static void begin_round(struct bootstrap_run *run)
+static err_t send_query(struct bootstrap_run *run, size_t peer)
 {
-    run->failure = bootstrap_round_begin(&run->core, &rng_system);
-    for (size_t i = 0; i < run->core.list.count && run->failure == E_OK; i++) {
-        struct query *q = &run->queries[i];
-        if (i == run->core.list.self)
-            continue;
-        *q = (struct query){.work.data = q,
-                            .run = run,
-                            .peer = run->core.list.peers[i],
-                            .family = server_peer_family(run->server)};
-        run->failure = bootstrap_query(&run->core, i, q->request);
-        if (run->failure == E_OK &&
-            uv_queue_work(&run->server->loop, &q->work, send_query, on_query_done) == 0)
-            run->pending++;
-    }
+    uint8_t request[BOOTSTRAP_MESSAGE_LEN];
+    struct join_call_options call = {.server = run->core.list.peers[peer],
+                                     .family = server_peer_family(run->server),
+                                     .request = BYTES_OF(request),
+                                     .reply_max = BOOTSTRAP_MESSAGE_LEN,
+                                     .timeout_ms = QUERY_TIMEOUT_MS,
+                                     .done = on_reply,
+                                     .context = &run->queries[peer]};
+    call.server.port++; /* The join port follows the cluster port. */
+    run->queries[peer].run = run;
+    run->pending++;
+    err_t err = bootstrap_query(&run->core, peer, request);
+    return err == E_OK ? join_call_start(&run->queries[peer].call, &run->server->loop, &call) : err;
 }
 
-static bool step(struct server *server, bool second)
+void server_bootstrap_round(struct server *server)
 {
     struct bootstrap_run *run = server->bootstrap;
-    if (second && run->pending == 0 && !is_over(run))
-        begin_round(run);
-    return is_over(run);
+    if (run->pending > 0)
+        return;
+    err_t err = bootstrap_round_begin(&run->core, &rng_system);
+    for (size_t i = 0; i < run->core.list.count && err == E_OK; i++)
+        if (i != run->core.list.self)
+            err = send_query(run, i);
+    if (err != E_OK)
+        fail(server, err);
 }
 
-static err_t listen_and_wait(struct server *server, struct bootstrap_run *run)
-{
-    char text[ADDR_TEXT_MAX];
-    struct cluster_join *port;
-    struct endpoint at = {server->config->cluster.addr, (uint16_t)(server->config->cluster.port + 1)};
-    err_t err = cluster_join_listen(&port, &server->loop, &at, on_request, run);
-    if (err != E_OK) {
-        event(SOCKET_ERROR, "bind", endpoint_format(&at, text), err_text(err));
-        return err;
-    }
-    server->bootstrap = run;
-    snprintf(run->reason, sizeof(run->reason), "no cluster yet: contacting cluster.peers");
-    begin_round(run);
-    err = server_wait(server, step, run->reason);
-    server->bootstrap = NULL;
-    cluster_join_stop(port, NULL, NULL);
-    return err != E_OK ? err : run->failure;
-}
+/* ---- the run ---- */
 
-err_t server_bootstrap(struct server *server)
+static err_t open_run(struct server *server)
 {
-    struct bootstrap_run *run = calloc(1, sizeof(*run));
+    struct bootstrap_run *run = server->bootstrap = malloc(sizeof(*run));
     if (run == NULL)
         return E_NO_MEMORY;
-    run->server = server;
-    run->core =
-        (struct bootstrap){.list = server->config->peers, .store_pledge = store_pledge, .context = run};
+    *run = (struct bootstrap_run){
+        .server = server,
+        .core = {.list = server->config->peers, .store_pledge = store_pledge, .context = run},
+        .obstacle = "contacting cluster.peers"};
     secret_copy(&run->core.secret, &server->bootstrap_secret);
     err_t err = bootstrap_init(&run->core);
-    if (err == E_OK)
-        err = bootstrap_disk_open(&run->core, server->config->data_dir, server->config->node_key_file,
-                                  &rng_system);
-    if (err == E_OK)
-        err = listen_and_wait(server, run);
-    else if (err == E_EXISTS)
-        err = E_NO_CLUSTER;
-    run->server = NULL;
-    release(run);
-    return err;
+    return err == E_OK ? bootstrap_disk_open(&run->core, server->config->data_dir,
+                                             server->config->node_key_file, &rng_system)
+                       : err;
+}
+
+void server_bootstrap_begin(struct server *server)
+{
+    char text[ADDR_TEXT_MAX];
+    struct endpoint at = {server->config->cluster.addr, (uint16_t)(server->config->cluster.port + 1)};
+    err_t err = open_run(server);
+    if (err == E_EXISTS) {
+        server_bootstrap_close(server);
+        server_advance(server, ON_BOOTSTRAP_REFUSED);
+        return;
+    }
+    if (err != E_OK) {
+        fail(server, err);
+        return;
+    }
+    err = cluster_join_listen(&server->bootstrap->port, &server->loop, &at, on_request, server->bootstrap);
+    if (err == E_OK) {
+        server_bootstrap_round(server);
+    } else {
+        event(SOCKET_ERROR, "bind", endpoint_format(&at, text), err_text(err));
+        server_fail(server, ON_STOP, err);
+    }
+}
+
+void server_bootstrap_close(struct server *server)
+{
+    struct bootstrap_run *run = server->bootstrap;
+    if (run == NULL)
+        return;
+    for (size_t i = 0; i < BOOTSTRAP_PEER_MAX; i++)
+        join_call_cancel(run->queries[i].call);
+    if (run->port != NULL)
+        cluster_join_stop(run->port, NULL, NULL);
+    bootstrap_close(&run->core);
+    secret_wipe(run->rejected_token, sizeof(run->rejected_token));
+    free(run);
+    server->bootstrap = NULL;
+}
+
+const char *server_bootstrap_obstacle(const struct server *server)
+{
+    return server->bootstrap->obstacle;
 }
 
 bool server_bootstrap_has_pledged(const struct server *server)

@@ -18,7 +18,7 @@ enum { RESTART_MAX = 100 };
 static bool enqueue(struct op *op)
 {
     struct dispatcher *d = &op->server->dispatcher;
-    if (op->server->stopping || d->held_count == MAILBOX_MAX)
+    if (server_is_stopping(op->server) || d->held_count == MAILBOX_MAX)
         return false;
     d->held[d->held_count++] = op;
     return true;
@@ -106,7 +106,7 @@ err_t op_finish(struct op *op, err_t err)
     server_audit_end(server, op, err);
     /* Changes become visible to readers at the end of the loop iteration, so the reply waits until then. */
     d->finished[d->finished_count++] = op;
-    if (d->finished_count == MAILBOX_MAX || !server->handles)
+    if (d->finished_count == MAILBOX_MAX || !server_is_running(server))
         server_dispatch_flush(server);
     return E_OK;
 }
@@ -191,7 +191,7 @@ void server_dispatch_resume(struct server *server)
 {
     struct dispatcher *d = &server->dispatcher;
     d->resume_due = false;
-    for (size_t left = d->held_count; left > 0 && !server->stopping; left--) {
+    for (size_t left = d->held_count; left > 0 && !server_is_stopping(server); left--) {
         struct op *op = d->held[0];
         memmove(&d->held[0], &d->held[1], --d->held_count * sizeof(struct op *));
         dispatch(op);
@@ -203,7 +203,7 @@ static void on_wake(uv_async_t *async)
     struct server *server = async->data;
     struct op *op;
     server_audit_flush(server);
-    while (!server->stopping && (op = mailbox_take(server->mailbox)) != NULL) {
+    while (!server_is_stopping(server) && (op = mailbox_take(server->mailbox)) != NULL) {
         op->server = server;
         op->cluster = server->cluster;
         op->core = server->core;
@@ -232,6 +232,6 @@ void server_dispatch_close(struct server *server)
 {
     while (server->dispatcher.held_count > 0)
         op_free(server->dispatcher.held[--server->dispatcher.held_count]);
-    op_free(server->founding);
-    server->founding = NULL;
+    op_free(server->command.op);
+    server->command = (struct operator_command){0};
 }

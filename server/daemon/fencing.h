@@ -19,7 +19,6 @@ void fencing_tick(struct fencing *fencing, struct uv_loop_s *loop,
 const char *fencing_unfenced(const struct fencing *fencing);
 /* Lists the addresses that are still being probed, and returns how many. */
 size_t fencing_targets(const struct fencing *fencing, struct endpoint *out, size_t max);
-/* Probes in flight are freed when the loop next runs. */
 void fencing_close(struct fencing *fencing);
 
 #endif

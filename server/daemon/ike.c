@@ -1,7 +1,5 @@
-/* ike.c - the socket for members, and whether there is one. Who is of a cluster binds it once its
- * role is known, which stands in the node table: a witness never does. A server alone binds it before it
- * gives up its capabilities, unless its address comes late.
- */
+/* ike.c - the UDP sockets for members. A clustered server binds them once the node table gives its role, and a
+ * witness never does. A standalone server binds them before it drops its capabilities, if its address is up. */
 #include <errno.h>
 #include <string.h>
 
@@ -56,7 +54,8 @@ err_t server_ike_bind(struct server *server)
 {
     const struct endpoint *listen = &server->config->listen;
     bool needs_nat = server->config->nat_traversal && server->nat_udp == NULL;
-    err_t err = needs_nat ? bind_socket(&server->nat_udp, &(struct endpoint){listen->addr, IKE2_NAT_PORT}) : E_OK;
+    err_t err =
+        needs_nat ? bind_socket(&server->nat_udp, &(struct endpoint){listen->addr, IKE2_NAT_PORT}) : E_OK;
     return err == E_OK ? bind_socket(&server->udp, listen) : err;
 }
 
@@ -77,7 +76,7 @@ static void watch(struct server *server, uv_poll_t *poll, const struct udp *udp)
 
 void server_ike_watch(struct server *server)
 {
-    if (server->udp == NULL || server->polling || !server->handles)
+    if (server->udp == NULL || server->polling || !server_is_running(server))
         return;
     server->polling = true;
     watch(server, &server->poll, server->udp);
@@ -106,8 +105,8 @@ err_t server_ike_look(struct server *server)
         event(WITNESS_ONLY);
     } else {
         bool late = server->udp == NULL;
-        if (server_listen_awaited(server))
-            return E_OK; /* looked at again */
+        if (server_address_awaited(server, &server->config->listen.addr))
+            return E_OK; /* The next tick checks again. */
         err = late ? server_ike_bind(server) : E_OK;
         server->role_known = err == E_OK;
         server_ike_watch(server);
@@ -119,4 +118,13 @@ err_t server_ike_look(struct server *server)
     if (err == E_OK)
         sandbox_bound();
     return err;
+}
+
+void server_role_check(struct server *server)
+{
+    err_t err = server_is_stopping(server) ? E_OK : server_ike_look(server);
+    if (err == E_OK)
+        return;
+    server->result = err;
+    server_stop(server, "cannot open the GDOI port");
 }

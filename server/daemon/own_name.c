@@ -1,6 +1,5 @@
 /* own_name.c - tracks the address of this server's own DNS name (cluster.advertise), and whether the name
  * leads to this process. The cluster needs that to tell a move from a clone (cluster/rollback/clone.c). */
-#include <stdio.h>
 #include <string.h>
 
 #include "server/daemon/server_parts.h"
@@ -17,7 +16,7 @@ static bool listens_at(const struct server *server, const struct addr *addr)
 {
     const struct addr *listen = &server->config->cluster.addr;
     struct addr wildcard = {.family = listen->family};
-    return addr_equal(listen, &wildcard) ? server_address_is_local(addr) : addr_equal(listen, addr);
+    return addr_equal(listen, &wildcard) ? !server_address_is_missing(addr) : addr_equal(listen, addr);
 }
 
 int server_peer_family(const struct server *server)
@@ -61,6 +60,8 @@ static void apply_lookup(struct server *server)
     name->resolved_ms = clock_mono_ms(&clock_system);
     if (server->cluster != NULL)
         cluster_set_address(server->cluster, &address, name->is_local);
+    else if (address.family != 0)
+        server_advance(server, ON_NAME_READY);
 }
 
 static void look_up(uv_work_t *work)
@@ -73,7 +74,7 @@ static void on_looked_up(uv_work_t *work, int status)
 {
     struct server *server = work->data;
     server->name.running = false;
-    if (status == 0 && !server->stopping)
+    if (status == 0 && !server_is_stopping(server))
         apply_lookup(server);
 }
 
@@ -87,35 +88,20 @@ void server_name_refresh(struct server *server)
     name->running = uv_queue_work(&server->loop, &name->work, look_up, on_looked_up) == 0;
 }
 
-bool server_name_awaited(const struct server *server, char why[SERVER_WHY_MAX])
+/* The first lookup runs on the loop thread. A worker thread that started now would keep the capability to bind
+ * the GDOI port, which the server drops once it knows its role. */
+void server_name_begin(struct server *server)
 {
-    const struct own_name *name = &server->name;
-    if (name->awaited)
-        snprintf(why, SERVER_WHY_MAX, "cannot resolve cluster.advertise %.80s", name->host);
-    return name->awaited;
-}
-
-static bool has_address(struct server *server, bool second)
-{
-    (void)second;
-    return server->name.address.family != 0;
-}
-
-err_t server_name_await(struct server *server)
-{
-    char why[SERVER_WHY_MAX];
     struct own_name *name = &server->name;
-    if (server->config->advertise_name[0] == '\0')
-        return E_OK;
+    if (server->config->advertise_name[0] == '\0') {
+        server_advance(server, ON_NAME_READY);
+        return;
+    }
     memcpy(name->host, server->config->advertise_name, sizeof(name->host));
     name->family = server_peer_family(server);
     name->work.data = server;
-    /* A member must be able to restart during a DNS outage. */
+    /* A server that already has a cluster must be able to restart during a DNS outage. */
     name->address = cluster_last_endpoint(server->config->data_dir).addr;
-    look_up(&name->work); /* The event loop is not running yet. */
+    look_up(&name->work);
     apply_lookup(server);
-    name->awaited = name->address.family == 0;
-    err_t err = server_name_awaited(server, why) ? server_wait(server, has_address, why) : E_OK;
-    name->awaited = false;
-    return err;
 }

@@ -1,178 +1,27 @@
 #include "server/daemon/server.h"
 
-#include <errno.h>
 #include <signal.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
+#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
-#include "base/ignore.h"
 #include "base/sandbox.h"
 #include "server/daemon/event_numbers.h"
-#include "server/ike/multicast.h"
 #include "server/daemon/server_parts.h"
+#include "server/daemon/signals.h"
 
-/* ---- ports of the core ---- */
+enum { TICK_MS = 1000 };
 
-static void port_send(void *context, const struct ike_path *path, struct bytes datagram)
+/* ---- each loop iteration ---- */
+
+static void on_wake(uv_timer_t *timer)
 {
-    struct server *server = context;
-    struct udp *udp = path->nat_port ? server->nat_udp : server->udp;
-    if (udp != NULL)
-        udp_queue(udp, path, datagram);
+    (void)timer; /* on_prepare does the work. */
 }
 
-static size_t port_send_many(void *context, const struct addr *local, struct bytes datagram,
-                             const struct endpoint *to, size_t count)
+/* Runs the core's timers, and then sends everything that this iteration has queued in one batch. */
+static void end_iteration(struct server *server)
 {
-    struct server *server = context;
-    if (server->udp == NULL)
-        return count;       /* nobody is primary without the socket */
-    udp_flush(server->udp); /* message 4 of a member that joins goes before its push */
-    return udp_send_many(server->udp, local, datagram, to, count);
-}
-
-static err_t port_compute(void *context, struct job *job)
-{
-    return crypto_pool_submit(((struct server *)context)->pool, job);
-}
-
-static err_t port_propose(void *context, const struct command *command, cluster_done_fn done,
-                          void *done_context)
-{
-    return cluster_propose(((struct server *)context)->cluster, command, done, done_context);
-}
-
-static const struct ks_state *port_state(void *context)
-{
-    return cluster_state(((struct server *)context)->cluster);
-}
-
-static const struct wrap_key *port_wrap_key(void *context)
-{
-    return cluster_wrap_key(((struct server *)context)->cluster);
-}
-
-static bool port_is_primary(void *context)
-{
-    return cluster_is_primary(((struct server *)context)->cluster);
-}
-
-static uint64_t port_cluster_now_ms(void *context)
-{
-    return cluster_now_ms(((struct server *)context)->cluster);
-}
-
-static const uint8_t *port_node_id(void *context)
-{
-    return cluster_node_id(((struct server *)context)->cluster);
-}
-
-static enum ks_contact port_contact(void *context)
-{
-    const struct server *server = context;
-    return server->udp != NULL ? cluster_contact(server->cluster) : CONTACT_NONE; /* it serves nobody */
-}
-
-static size_t port_replaced(void *context, struct endpoint *out, size_t max)
-{
-    return fencing_targets(&((struct server *)context)->fencing, out, max);
-}
-
-static const char refused_file[] = "policy.refused";
-
-/* A file beside the cluster's data: it tells of this server's configuration alone, and without a quorum. */
-static const char *refused_path(const struct server *server, char out[CONFIG_PATH_MAX + 16])
-{
-    snprintf(out, CONFIG_PATH_MAX + 16, "%s/%s", server->config->data_dir, refused_file);
-    return out;
-}
-
-static bool port_refused_read(void *context, uint8_t out[POLICY_DIGEST_LEN])
-{
-    char path[CONFIG_PATH_MAX + 16];
-    uint8_t *data = NULL;
-    size_t len = 0;
-    bool there = disk_read(refused_path(context, path), POLICY_DIGEST_LEN, &data, &len) == E_OK &&
-                 len == POLICY_DIGEST_LEN;
-    if (there)
-        memcpy(out, data, POLICY_DIGEST_LEN);
-    free(data);
-    return there;
-}
-
-static void on_refused_saved(struct cluster *cluster, err_t err)
-{
-    (void)cluster;
-    if (err != E_OK)
-        event(FILE_NOT_SAVED, refused_file, err_text(err));
-}
-
-static void port_refused_write(void *context, const uint8_t *digest)
-{
-    struct server *server = context;
-    if (digest == NULL)
-        cluster_unlink(server->cluster, refused_file, on_refused_saved);
-    else
-        cluster_save(server->cluster, refused_file, (struct bytes){digest, POLICY_DIGEST_LEN}, on_refused_saved);
-}
-
-/* ---- what comes in ---- */
-
-static void on_job(void *context, struct job *job)
-{
-    core_job_done(((struct server *)context)->core, job);
-}
-
-static void on_applied(void *context, const struct command *command, const struct apply_result *result)
-{
-    core_applied(((struct server *)context)->core, command, result);
-}
-
-static void on_member_removed(void *context, const struct ks_group *group, const struct ks_member *member)
-{
-    core_member_removed(((struct server *)context)->core, group, member);
-}
-
-/* The role is known by the time that the node table is here. */
-static void look_at_role(struct server *server)
-{
-    err_t err = server->stopping ? E_OK : server_ike_look(server);
-    if (err == E_OK)
-        return;
-    server->result = err;
-    server_stop(server, "cannot open the GDOI port");
-}
-
-static void on_ready(void *context, bool ready, const char *reason)
-{
-    struct server *server = context;
-    look_at_role(server);
-    core_ready(server->core, ready);
-    server_health_update(server);
-    server_peers_update(server); /* cluster status says the same, and not a second later */
-    server_notify_state(ready ? "serving" : reason);
-    server->dispatcher.resume_due |= ready;
-}
-
-static void on_fatal(void *context, err_t err, const char *reason)
-{
-    struct server *server = context;
-    server->result = err; /* the cluster has said why */
-    server_stop(server, reason);
-}
-
-static void on_timer(uv_timer_t *timer)
-{
-    (void)timer; /* the turn's end does the work */
-}
-
-/* The end of a turn: what is due, then one system call for all that is to be sent, then the next wake-up. */
-static void turn_end(struct server *server)
-{
-    if (server->stopping)
-        return;
     uint64_t now_ms = clock_mono_ms(&clock_system);
     if (core_wake_ms(server->core) <= now_ms) {
         core_tick(server->core);
@@ -181,36 +30,45 @@ static void turn_end(struct server *server)
     }
     if (server->dispatcher.resume_due)
         server_dispatch_resume(server);
-    server_founding_look(server);
+    server_command_poll(server);
     server_dispatch_flush(server);
     server_ike_flush(server);
     uint64_t wake_ms = server->dispatcher.resume_due ? now_ms : core_wake_ms(server->core);
     uv_update_time(&server->loop);
-    uv_timer_start(&server->timer, on_timer, wake_ms > now_ms ? wake_ms - now_ms : 0, 0);
+    uv_timer_start(&server->wake, on_wake, wake_ms > now_ms ? wake_ms - now_ms : 0, 0);
 }
 
+/* Runs before the loop polls for I/O. */
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct server *server = prepare->data;
     struct timespec cpu = {0};
-    turn_end(server);
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &cpu);
-    loop_meter_turn(&server->meter, uv_hrtime() - uv_metrics_idle_time(&server->loop),
-                    (uint64_t)cpu.tv_sec * 1000000000 + (uint64_t)cpu.tv_nsec);
+    if (server_is_running(server)) {
+        end_iteration(server);
+        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &cpu);
+        loop_meter_turn(&server->meter, uv_hrtime() - uv_metrics_idle_time(&server->loop),
+                        (uint64_t)cpu.tv_sec * 1000000000 + (uint64_t)cpu.tv_nsec);
+    }
+    if (server->ready_due)
+        uv_timer_start(&server->wake, on_wake, 0, 0);
 }
 
+/* Runs after the poll, so READY=1 proves that the loop works inside the sandbox. */
 static void on_check(uv_check_t *check)
 {
     struct server *server = check->data;
-    if (!server->stopping)
-        server_ike_flush(server);
+    server_ike_flush(server);
+    if (server->ready_due)
+        sd_notify(0, "READY=1");
+    server->ready_due = false;
 }
 
-static void on_second(uv_timer_t *timer)
+/* ---- each second ---- */
+
+static void tick_running(struct server *server)
 {
-    struct server *server = timer->data;
-    look_at_role(server);
-    if (server->stopping)
+    server_role_check(server);
+    if (server_is_stopping(server))
         return;
     if (server->udp != NULL) {
         core_lost(server->core, udp_lost(server->udp) - server->lost);
@@ -221,11 +79,30 @@ static void on_second(uv_timer_t *timer)
     server_dispatch_resume(server);
     server_web_look(server);
     server_audit_tick(server);
-    server_name_refresh(server);
     fencing_tick(&server->fencing, &server->loop, server->cluster);
-    server_watchdog(server);
     event_numbers_keep(server->config->data_dir, &server->events_until);
 }
+
+static void on_tick(uv_timer_t *timer)
+{
+    struct server *server = timer->data;
+    if (server->watchdog) /* This is often enough for a WatchdogSec of two seconds or more. */
+        sd_notify(0, "WATCHDOG=1");
+    server_name_refresh(server);
+    if (server_is_running(server))
+        tick_running(server);
+    else
+        server_advance(server, ON_TICK);
+}
+
+void server_tick_now(struct server *server)
+{
+    uv_timer_start(&server->tick, on_tick, 0, TICK_MS);
+}
+
+/* ---- signals ---- */
+
+static void reload(struct server *server);
 
 static void use_config(struct server *server, struct ksd_config *config)
 {
@@ -251,7 +128,7 @@ static void reload_done(void *argument)
     struct server *server = argument;
     struct reload done = server->reload;
     server->reload = (struct reload){0};
-    if (server->stopping) {
+    if (server_is_stopping(server)) {
         config_free(done.config);
         return;
     }
@@ -262,10 +139,10 @@ static void reload_done(void *argument)
         event(CONFIG_ERROR, done.error.file, done.error.line, done.error.message);
     }
     if (done.again)
-        server_reload(server);
+        reload(server);
 }
 
-void server_reload(struct server *server)
+static void reload(struct server *server)
 {
     if (server->reload.running) {
         server->reload.again = true;
@@ -277,135 +154,61 @@ void server_reload(struct server *server)
         event(CONFIG_ERROR, server->config->path, 0u, "the server is too busy to reload; try again");
 }
 
-static void on_signal(uv_signal_t *handle, int number)
+static void on_signal(uv_poll_t *poll, int status, int events)
 {
-    struct server *server = handle->data;
+    struct server *server = poll->data;
+    (void)status;
+    (void)events;
+    int number = signals_next(server->signal_fd);
     if (number == SIGHUP)
-        server_reload(server);
-    else
+        reload(server);
+    else if (number != 0 && !server_is_running(server))
+        server_stop(server, "signal received while waiting for a cluster");
+    else if (number != 0)
         server_stop(server, number == SIGTERM ? "SIGTERM" : "SIGINT");
 }
 
-/* ---- start ---- */
+/* ---- opening ---- */
 
-static err_t open_core(struct server *server)
+static void on_job(void *context, struct job *job)
 {
-    struct core_options options = {.config = server->config,
-                                   .clock = &clock_system,
-                                   .rng = &rng_system,
-                                   .ports = {.context = server,
-                                             .send = port_send,
-                                             .send_many = port_send_many,
-                                             .compute = port_compute,
-                                             .join = multicast_join,
-                                             .leave = multicast_leave,
-                                             .offload = server_offload,
-                                             .propose = port_propose,
-                                             .state = port_state,
-                                             .wrap_key = port_wrap_key,
-                                             .is_primary = port_is_primary,
-                                             .cluster_now_ms = port_cluster_now_ms,
-                                             .node_id = port_node_id,
-                                             .contact = port_contact,
-                                             .replaced = port_replaced,
-                                             .refused_read = port_refused_read,
-                                             .refused_write = port_refused_write}};
-    return core_open(&server->core, &options);
+    core_job_done(((struct server *)context)->core, job);
 }
 
-static bool is_healthy(void *context)
+static err_t open_loop(struct server *server)
 {
-    const struct server *server = context;
-    return (server->udp != NULL || server_is_witness(server)) && server->core != NULL && !server->stopping &&
-           core_engine_fault(server->core) == NULL;
-}
-
-err_t server_cluster_open(struct server *server, const struct cluster_origin *origin)
-{
-    struct cluster_options options = {.data_dir = server->config->data_dir,
-                                      .mark_dir = server->config->mark_dir,
-                                      .node_key_file = server->config->node_key_file,
-                                      .clock = &clock_system,
-                                      .rng = &rng_system,
-                                      .loop = &server->loop,
-                                      .listen = server->config->cluster,
-                                      .advertise = server->config->advertise,
-                                      .member_endpoint = server->config->member_endpoint,
-                                      .member_address = server->config->member_address,
-                                      .priority = server->config->priority,
-                                      .election_ms = server->config->election_ms,
-                                      .authority = server->config->api.remote_count > 0,
-                                      .found = origin->found,
-                                      .join = origin->join,
-                                      .join_token = origin->token,
-                                      .join_reserved = origin->reserved,
-                                      .bootstrap_secret = &server->bootstrap_secret,
-                                      .is_healthy = is_healthy,
-                                      .context = server,
-                                      .on_applied = on_applied,
-                                      .on_member_removed = on_member_removed,
-                                      .on_ready = on_ready,
-                                      .on_fatal = on_fatal};
-    if (server->name.host[0] != '\0') {
-        memcpy(options.name, server->name.host, sizeof(options.name));
-        options.advertise = server->name.address;
-        options.name_is_local = server->name.is_local;
-    }
-    return cluster_open(&server->cluster, &options);
-}
-
-static void init_handles(struct server *server)
-{
-    static const int signals[SERVER_SIGNALS] = {SIGTERM, SIGINT, SIGHUP};
-    uv_timer_init(&server->loop, &server->timer);
-    uv_timer_init(&server->loop, &server->second);
+    crypto_pool_threads();
+    sandbox_prepare();
+    server->signal_fd = signals_open();
+    server->loop_open = uv_loop_init(&server->loop) == 0;
+    if (!server->loop_open)
+        return E_IO;
+    uv_loop_configure(&server->loop, UV_METRICS_IDLE_TIME);
+    uv_timer_init(&server->loop, &server->wake);
+    uv_timer_init(&server->loop, &server->tick);
     uv_prepare_init(&server->loop, &server->prepare);
     uv_check_init(&server->loop, &server->check);
-    server->timer.data = server->second.data = server->prepare.data = server->check.data = server;
-    for (size_t i = 0; i < SERVER_SIGNALS; i++) {
-        uv_signal_init(&server->loop, &server->signals[i]);
-        server->signals[i].data = server;
-        uv_signal_start(&server->signals[i], on_signal, signals[i]);
-    }
-    server->handles = true;
-    server_ike_watch(server);
+    server->tick.data = server->prepare.data = server->check.data = server;
+    if (server->signal_fd < 0 || uv_poll_init(&server->loop, &server->signals, server->signal_fd) != 0)
+        return E_IO;
+    server->signals.data = server;
+    return E_OK;
 }
 
-/* A kernel that takes no filter is no reason not to serve. */
-static void enter_sandbox(const struct server *server)
+static err_t open_inside_loop(struct server *server)
 {
-    err_t err = sandbox_enter(server->udp == NULL ? SANDBOX_JOINER : SANDBOX_SERVER);
-    if (err != E_OK)
-        event(SANDBOX_OPEN, "ksd", err_text(err));
-}
-
-static err_t open_all(struct server *server)
-{
-    bool later = server_may_be_witness(server) || server_address_missing(server);
-    err_t err = later ? E_OK : server_ike_bind(server);
+    bool bind_later =
+        server_may_be_witness(server) || server_address_is_missing(server_first_address(server));
+    err_t err = bind_later ? E_OK : server_ike_bind(server);
     if (err == E_OK)
         err = server_api_bind(server);
-    if (err == E_OK)
-        enter_sandbox(server);
-    if (err == E_OK)
-        err = crypto_pool_open(&server->pool, &server->loop, on_job, server);
-    if (err == E_OK)
-        err = open_core(server);
-    if (err == E_OK)
-        err = server_address_await(server);
-    if (err == E_OK)
-        err = server_name_await(server);
-    if (err == E_OK)
-        err = server_cluster_begin(server);
-    if (err == E_OK)
-        err = server_ike_look(server); /* known already, unless the table comes from the others */
-    if (err == E_OK)
-        err = server_api_open(server);
     if (err != E_OK)
         return err;
-    server->started_ms = clock_mono_ms(&clock_system); /* Waiting for a cluster is not time without quorum. */
-    init_handles(server);
-    return cluster_start(server->cluster);
+    err = sandbox_enter(bind_later ? SANDBOX_JOINER : SANDBOX_SERVER);
+    if (err != E_OK) /* A kernel without seccomp is no reason to refuse service. */
+        event(SANDBOX_OPEN, "ksd", err_text(err));
+    err = crypto_pool_open(&server->pool, &server->loop, on_job, server);
+    return err == E_OK ? server_core_open(server) : err;
 }
 
 err_t server_open(struct server **out, const struct server_options *options)
@@ -417,90 +220,62 @@ err_t server_open(struct server **out, const struct server_options *options)
     server->options = *options;
     server->config = options->config;
     secret_copy(&server->bootstrap_secret, &server->config->bootstrap_secret);
-    server->started_ms = clock_mono_ms(&clock_system);
+    server->watchdog = sd_watchdog_enabled(0, NULL) > 0;
     server->started_wall_ms = clock_wall_ms(&clock_system);
     pthread_mutex_init(&server->health_lock, NULL);
-    crypto_pool_threads();
-    sandbox_prepare();
-    err_t err = uv_loop_init(&server->loop) == 0 ? E_OK : E_IO;
-    server->loop_open = err == E_OK;
+    err_t err = open_loop(server);
     if (err == E_OK)
-        err = open_all(server);
-    if (err != E_OK) {
+        err = open_inside_loop(server);
+    if (err == E_OK)
+        *out = server;
+    else
         server_free(server);
-        return err;
-    }
-    *out = server;
-    return E_OK;
+    return err;
 }
 
 err_t server_run(struct server *server)
 {
-    char text[ADDR_TEXT_MAX];
-    uv_timer_start(&server->second, on_second, 0, 1000);
-    uv_loop_configure(&server->loop, UV_METRICS_IDLE_TIME);
+    uv_poll_start(&server->signals, UV_READABLE, on_signal);
     uv_prepare_start(&server->prepare, on_prepare);
     uv_check_start(&server->check, on_check);
-    struct endpoint listen = server->udp != NULL ? udp_endpoint(server->udp) : (struct endpoint){0};
-    event(STARTED, "ksd", QUORATE_VERSION,
-          server->udp != NULL ? endpoint_format(&listen, text) : "GDOI port not open");
-    server_notify_ready(server);
+    server_tick_now(server);
     uv_run(&server->loop, UV_RUN_DEFAULT);
     return server->result;
 }
 
-/* ---- stop ---- */
+/* ---- closing ---- */
 
-static void close_handles(struct server *server)
+/* The loop ends once the handles have closed and the cluster has finished its writes. */
+void server_shut_down(struct server *server)
 {
+    server_join_close(server);
+    server_bootstrap_close(server);
     fencing_close(&server->fencing);
-    if (!server->handles)
-        return;
-    server->handles = false;
-    uv_close((uv_handle_t *)&server->timer, NULL);
-    uv_close((uv_handle_t *)&server->second, NULL);
-    uv_close((uv_handle_t *)&server->prepare, NULL);
-    uv_close((uv_handle_t *)&server->check, NULL);
-    server_ike_unwatch(server);
-    for (size_t i = 0; i < SERVER_SIGNALS; i++)
-        uv_close((uv_handle_t *)&server->signals[i], NULL);
-}
-
-static void on_stopped(void *context)
-{
-    struct server *server = context;
-    server->cluster_stopped = true;
-}
-
-void server_stop(struct server *server, const char *reason)
-{
-    if (server->stopping)
-        return;
-    event(STOPPED, "ksd", reason);
-    server_notify_stopping(server);
-    server->stopping = true;
-    if (server->core != NULL)
+    if (server->cluster != NULL)
         gikev2_stop(server->core);
     server_ike_flush(server);
+    server_ike_unwatch(server);
     server_api_close(server);
-    crypto_pool_stop(server->pool);
-    close_handles(server);
-    cluster_stop(server->cluster, on_stopped, server);
+    if (server->pool != NULL)
+        crypto_pool_stop(server->pool);
+    uv_close((uv_handle_t *)&server->wake, NULL);
+    uv_close((uv_handle_t *)&server->tick, NULL);
+    uv_close((uv_handle_t *)&server->prepare, NULL);
+    uv_close((uv_handle_t *)&server->check, NULL);
+    if (server->signals.data != NULL)
+        uv_close((uv_handle_t *)&server->signals, NULL);
+    if (server->cluster != NULL)
+        cluster_stop(server->cluster, NULL, NULL);
 }
 
 void server_free(struct server *server)
 {
     if (server == NULL)
         return;
-    server->stopping = true;
-    server_api_close(server);
-    close_handles(server);
-    if (server->pool != NULL)
-        crypto_pool_stop(server->pool);
-    if (server->cluster != NULL && !server->cluster_stopped)
-        cluster_stop(server->cluster, on_stopped, server);
-    if (server->loop_open)
+    if (server->loop_open) {
+        server_advance(server, ON_STOP);
         uv_run(&server->loop, UV_RUN_DEFAULT);
+    }
     server_audit_close(server);
     cluster_free(server->cluster);
     secret_close(&server->bootstrap_secret);
@@ -511,6 +286,8 @@ void server_free(struct server *server)
     event_numbers_close(server->config->data_dir, server->events_until);
     if (server->loop_open)
         uv_loop_close(&server->loop);
+    if (server->signal_fd >= 0)
+        close(server->signal_fd);
     config_free(server->config);
     pthread_mutex_destroy(&server->health_lock);
     free(server);

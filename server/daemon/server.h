@@ -1,5 +1,5 @@
-/* server.h - the shell around the core: one libuv loop with the UDP socket, the timer, the pool, the
- * cluster, the mailbox of the API and the signals. What a turn wants sent goes out together at its end. */
+/* server.h - the key server process. One libuv loop runs from server_run until the server stops. It owns the
+ * sockets, timers and signals, and drives the startup state machine (startup.h), the cluster and the core. */
 #ifndef SERVER_DAEMON_SERVER_H
 #define SERVER_DAEMON_SERVER_H
 
@@ -7,21 +7,22 @@
 #include "server/config/config.h"
 
 struct server_options {
-    struct ksd_config *config; /* taken */
+    struct ksd_config *config; /* The server takes ownership. */
     struct event_ring *ring;
-    const char *join_token; /* first start: join with it; NULL: as the configuration says */
-    bool found;             /* first start: found a new cluster, if the configuration has no cluster.join */
-    /* SIGHUP: reads the configuration again, on a pool thread. */
+    const char *join_token; /* ksd --join, or NULL */
+    bool init;              /* ksd --init */
+    /* Reads the configuration again after SIGHUP, on a worker thread. */
     err_t (*reload)(void *context, struct ksd_config **out, struct conf_error *error);
     void *context;
 };
 
 struct server;
-/* Binds sockets, drops privileges, opens the cluster. Reports what fails as an event. */
+/* Binds the GDOI port if possible, and enters the sandbox. Every thread must have blocked the signals of
+ * signals.h. Errors are logged. */
 err_t server_open(struct server **out, const struct server_options *options) MUST_USE;
-/* Until SIGTERM, SIGINT or a fatal error. E_OK after an orderly stop. */
+/* Starts up and serves until SIGTERM, SIGINT or a fatal error. Returns E_OK after a signal. */
 err_t server_run(struct server *server) MUST_USE;
-void server_free(struct server *server); /* NULL is fine */
+void server_free(struct server *server); /* accepts NULL */
 
 /* Returns false and explains on stderr if the HTTPS certificate and key files are readable but unusable. */
 bool server_web_check(const struct config_api *api);

@@ -1,92 +1,63 @@
-/* startup.c - before there is a cluster: the loop turns, the API says what is awaited, signals count.
- * So an address that comes late, or an operator's word. */
-#include <signal.h>
-#include <stdio.h>
-#include <systemd/sd-daemon.h>
+#include "server/daemon/startup.h"
 
-#include "server/daemon/server_parts.h"
-
-enum { LOOK_MS = 1000, WAITING_SIGNALS = 3 };
-
-struct waiting {
-    struct server *server;
-    const char *why;
-    uv_timer_t second;
-    uv_signal_t signals[WAITING_SIGNALS];
-    unsigned open; /* handles */
-    bool is_second, stopped;
+struct transition {
+    enum startup_phase next;
+    enum startup_action action;
 };
 
-static void tell_health(const struct waiting *w)
+/* The transitions that depend only on the phase and the event. */
+static const struct transition transitions[PHASE_COUNT][STARTUP_EVENT_COUNT] = {
+    [PHASE_WAIT_ADDRESS][ON_TICK] = {PHASE_WAIT_ADDRESS, DO_CHECK_ADDRESS},
+    [PHASE_WAIT_ADDRESS][ON_ADDRESS_READY] = {PHASE_WAIT_NAME, DO_RESOLVE_NAME},
+    [PHASE_WAIT_NAME][ON_NAME_READY] = {PHASE_OPENING, DO_OPEN},
+    [PHASE_OPENING][ON_OPENED] = {PHASE_RUNNING, DO_SERVE},
+    [PHASE_OPENING][ON_TOKEN_FOUND] = {PHASE_JOINING, DO_JOIN},
+    [PHASE_WAIT_CLUSTER][ON_TICK] = {PHASE_WAIT_CLUSTER, DO_CHECK_TOKEN},
+    [PHASE_WAIT_CLUSTER][ON_TOKEN_FOUND] = {PHASE_JOINING, DO_JOIN},
+    [PHASE_WAIT_CLUSTER][ON_JOIN_COMMAND] = {PHASE_JOINING, DO_JOIN},
+    [PHASE_BOOTSTRAPPING][ON_TICK] = {PHASE_BOOTSTRAPPING, DO_QUERY_PEERS},
+    [PHASE_BOOTSTRAPPING][ON_BOOTSTRAP_CREATE] = {PHASE_OPENING, DO_CREATE},
+    [PHASE_BOOTSTRAPPING][ON_BOOTSTRAP_JOIN] = {PHASE_JOINING, DO_JOIN},
+    [PHASE_BOOTSTRAPPING][ON_BOOTSTRAP_REFUSED] = {PHASE_WAIT_CLUSTER, DO_ASK_OPERATOR},
+    [PHASE_BOOTSTRAPPING][ON_JOIN_COMMAND] = {PHASE_JOINING, DO_JOIN},
+    [PHASE_JOINING][ON_OPENED] = {PHASE_RUNNING, DO_SERVE},
+};
+
+bool startup_is_commanded(const struct startup *startup)
 {
-    struct server *server = w->server;
-    struct api_health health = {.live = true, .started_ms = server->started_wall_ms};
-    snprintf(health.reason, sizeof(health.reason), "%s", w->why);
-    pthread_mutex_lock(&server->health_lock);
-    server->health = health;
-    server->health_mono_ms = clock_mono_ms(&clock_system);
-    server->health_cluster_ms = clock_wall_ms(&clock_system);
-    pthread_mutex_unlock(&server->health_lock);
+    return startup->cause == ON_INIT_COMMAND || startup->cause == ON_JOIN_COMMAND;
 }
 
-static void on_second(uv_timer_t *timer)
+static struct transition choose(const struct startup *s, enum startup_event event,
+                                struct startup_settings settings)
 {
-    struct waiting *w = timer->data;
-    tell_health(w);
-    server_name_refresh(w->server);
-    server_watchdog(w->server);
-    w->is_second = true;
-}
-
-static void on_signal(uv_signal_t *handle, int number)
-{
-    struct waiting *w = handle->data;
-    if (number == SIGHUP)
-        server_reload(w->server);
-    else
-        w->stopped = true;
-}
-
-static void on_closed(uv_handle_t *handle)
-{
-    ((struct waiting *)handle->data)->open--;
-}
-
-static void turn(struct waiting *w, server_here_fn is_here)
-{
-    static const int signals[WAITING_SIGNALS] = {SIGTERM, SIGINT, SIGHUP};
-    uv_loop_t *loop = &w->server->loop;
-    uv_timer_init(loop, &w->second);
-    w->second.data = w;
-    uv_timer_start(&w->second, on_second, LOOK_MS, LOOK_MS);
-    for (size_t i = 0; i < WAITING_SIGNALS; i++) {
-        uv_signal_init(loop, &w->signals[i]);
-        w->signals[i].data = w;
-        uv_signal_start(&w->signals[i], on_signal, signals[i]);
+    const struct transition stop = {PHASE_STOPPING, DO_SHUT_DOWN}, create = {PHASE_OPENING, DO_CREATE};
+    bool may_init = !settings.join && !settings.peers;
+    if (event == ON_STOP && s->phase != PHASE_STOPPING)
+        return stop;
+    if (event == ON_INIT_COMMAND && s->phase == PHASE_WAIT_CLUSTER && may_init)
+        return create;
+    if (event == ON_EMPTY && s->phase == PHASE_OPENING) {
+        if (settings.init && may_init)
+            return create;
+        return settings.peers ? (struct transition){PHASE_BOOTSTRAPPING, DO_BEGIN_BOOTSTRAP}
+                              : (struct transition){PHASE_WAIT_CLUSTER, DO_ASK_OPERATOR};
     }
-    w->open = 1 + WAITING_SIGNALS;
-    server_notify_ready(w->server);
-    sd_notifyf(0, "STATUS=%s", w->why);
-    while (!w->stopped && !is_here(w->server, w->is_second)) {
-        w->is_second = false;
-        uv_run(loop, UV_RUN_ONCE);
+    if ((event == ON_OPEN_FAILED && s->phase == PHASE_OPENING) ||
+        ((event == ON_OPEN_FAILED || event == ON_JOIN_FAILED) && s->phase == PHASE_JOINING)) {
+        /* An operator can repeat the command, and the next bootstrap round repeats a join request. */
+        bool retried = startup_is_commanded(s) || (event == ON_JOIN_FAILED && s->cause == ON_BOOTSTRAP_JOIN);
+        return retried ? (struct transition){s->previous, DO_NOTHING} : stop;
     }
-    uv_close((uv_handle_t *)&w->second, on_closed);
-    for (size_t i = 0; i < WAITING_SIGNALS; i++)
-        uv_close((uv_handle_t *)&w->signals[i], on_closed);
-    while (w->open > 0)
-        uv_run(loop, UV_RUN_ONCE);
+    struct transition fixed = transitions[s->phase][event];
+    return fixed.action != DO_NOTHING ? fixed : (struct transition){s->phase, DO_NOTHING};
 }
 
-err_t server_wait(struct server *server, server_here_fn is_here, const char *why)
+enum startup_action startup_step(struct startup *startup, enum startup_event event,
+                                 struct startup_settings settings)
 {
-    struct waiting w = {.server = server, .why = why};
-    tell_health(&w);
-    err_t err = server_api_open(server);
-    if (err != E_OK)
-        return err;
-    turn(&w, is_here);
-    if (w.stopped)
-        event(STOPPED, "ksd", "signal received while waiting for a cluster");
-    return w.stopped ? E_CANCELED : E_OK;
+    struct transition chosen = choose(startup, event, settings);
+    if (chosen.next != startup->phase)
+        *startup = (struct startup){.phase = chosen.next, .previous = startup->phase, .cause = event};
+    return chosen.action;
 }

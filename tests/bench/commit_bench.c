@@ -18,6 +18,7 @@
 #include <uv.h>
 
 #include "cluster/cluster.h"
+#include "tests/lib/join.h"
 
 extern char **environ;
 
@@ -252,12 +253,11 @@ static int peer_main(char **argv)
                                       .loop = &b.loop,
                                       .listen = {addr_v4(127, 0, 0, 1), (uint16_t)strtoul(argv[3], NULL, 10)},
                                       .priority = 50,
-                                      .join = {addr_v4(127, 0, 0, 1), (uint16_t)strtoul(argv[4], NULL, 10)},
-                                      .join_token = argv[5],
                                       .context = &b,
                                       .on_ready = on_ready,
                                       .election_ms = ELECTION_MS};
-    if (cluster_open(&b.cluster, &options) != E_OK || cluster_start(b.cluster) != E_OK)
+    struct test_join join = {.at = {addr_v4(127, 0, 0, 1), (uint16_t)strtoul(argv[4], NULL, 10)}, .token = argv[5]};
+    if (test_open_or_join(&b.cluster, &options, join) != E_OK || cluster_start(b.cluster) != E_OK)
         die("a peer does not start");
     return uv_run(&b.loop, UV_RUN_DEFAULT);
 }

@@ -43,6 +43,7 @@ stop() { # SIGNAL; the exit code
     return $code
 }
 api() { curl -fsS "http://127.0.0.1:$api_port$1" 2>/dev/null; }
+ended() { ! grep -qs '^State:.[^Z]' "/proc/$pid/status"; }
 ready() { netlab_wait 20 api /readyz; }
 has_group() { api /v1/groups | json_test --arg name "$1" '[.groups[].name] | index($name) != null'; }
 has_no_group() { api /v1/groups | json_test --arg name "$1" '[.groups[].name] | index($name) == null'; }
@@ -56,6 +57,41 @@ exits() { # CODE COMMAND...
 }
 says() { grep -q "$1" "$dir/$2" || { cat "$dir/out" "$dir/err"; return 1; }; }
 mode_of() { [ "$(stat -c %a "$1")" = "$2" ]; }
+
+# A second server joins through a listener that accepts and never replies. /livez must outlast the five seconds after
+# which a blocked event loop counts as dead, so this runs alongside the other checks.
+stalled_join() {
+    local joiner timer zeros
+    python3 -c 'import socket
+listener = socket.create_server(("127.0.0.1", 0))
+listener.settimeout(60)
+print(listener.getsockname()[1], flush=True)
+connection = listener.accept()[0]
+print("accepted", flush=True)
+while connection.recv(4096): pass' > "$dir/mute.out" &
+    netlab_wait 10 test -s "$dir/mute.out" || return
+    cat > "$dir/joiner.conf" <<CONF
+node = { listen = "127.0.0.2"; data_dir = "$dir/joiner"; node_key_file = "$dir/joiner.key"; };
+api = { listen = "127.0.0.2"; port = $api_port; };
+cluster = { listen = "127.0.0.2"; join = "127.0.0.1:$(head -n 1 "$dir/mute.out")"; };
+CONF
+    chmod 600 "$dir/joiner.conf"
+    zeros=$(printf %032d 0)
+    "$ksd" -c "$dir/joiner.conf" --join "qj1.$zeros.$zeros$zeros.$zeros$zeros" > "$dir/joiner.log" 2>&1 &
+    joiner=$!
+    echo "$joiner" > "$dir/joiner.pid"
+    netlab_wait 20 grep -q accepted "$dir/mute.out" || return
+    sleep 5.5 &
+    timer=$!
+    ask() { curl -sS -m 3 --unix-socket "$dir/joiner/ksd.sock" "${@:2}" "http://localhost$1"; }
+    ask /v1/cluster/init -X POST | grep -q 'a join request is in progress' || return
+    wait "$timer"
+    ask /livez -f > /dev/null || return
+    kill -TERM "$joiner"
+    wait "$joiner"
+}
+stalled_join &
+stalled=$!
 
 config G1 G2
 check "--version" exits 0 "$ksd" --version
@@ -121,6 +157,39 @@ check "ready after kill -9" ready
 check "with the same keys" same_value "$(api /v1/groups/G1 | jq .generation)" "$before"
 check "SIGINT ends with 0" stop INT
 
+# hold_start SIGNAL: sends it after ksd has read its file and before its event loop polls. A full log pipe holds ksd there.
+hold_start() {
+    rm -rf "$dir/data" "$dir/pipe"
+    config G1
+    mkfifo "$dir/pipe"
+    exec 7<> "$dir/pipe"
+    dd if=/dev/zero of="$dir/pipe" oflag=nonblock bs=4k count=1024 2> /dev/null
+    "$ksd" -c "$dir/ksd.conf" 2> "$dir/pipe" 7<&- &
+    pid=$!
+    echo "$pid" > "$dir/ksd.pid"
+    netlab_wait 20 test -d "$dir/data" || return
+    config G1 G3
+    kill "-$1" "$pid"
+    tr -d '\0' < "$dir/pipe" >> "$dir/ksd.log" 7<&- &
+}
+for signal in TERM INT; do
+    hold_start $signal
+    netlab_wait 20 ended
+    check "SIG$signal during startup ends with 0" stop KILL 2> /dev/null
+done
+hold_start HUP
+check "SIGHUP during startup is neither fatal nor lost" netlab_wait 20 has_group G3
+exec 7<&-
+stop_under_signals() {
+    local signals=(TERM HUP INT) n end=$((SECONDS + 60))
+    for ((n = 0; SECONDS < end; n++)); do
+        kill "-${signals[n % 3]}" "$pid" 2> /dev/null || break
+        sleep 0.001
+    done
+    stop KILL 2> /dev/null
+}
+check "further signals do not disturb the shutdown" stop_under_signals
+
 # What systemd is told: a socket that writes down what it gets.
 e2e_notify_socket
 told() { grep -q "$1" "$dir/notify.out"; }
@@ -143,7 +212,6 @@ edit() { # SECONDS
     curl -sS --unix-socket "$dir/small/data/ksd.sock" -X PATCH -H 'Content-Type: application/json' -H 'If-Match: *' \
         -d "{\"tek\": {\"lifetime_s\": $1}}" http://localhost/v1/policy/groups/G1
 }
-ended() { ! grep -qs '^State:.[^Z]' "/proc/$pid/status"; }
 full_disk() {
     mkdir -p "$dir/small" && mount -t tmpfs -o size=18M tmpfs "$dir/small" || return 1
     sed -i "s#\"$dir/data\"#\"$dir/small/data\"#" "$dir/ksd.conf"
@@ -167,5 +235,6 @@ if [ "$(id -u)" = 0 ] && unshare -m true 2> /dev/null; then
     umount "$dir/small"
     config G1 G3
 fi
+check "during a stalled join, /livez succeeds, commands are answered and SIGTERM ends with 0" wait "$stalled"
 check "no secret in the log" bash -c "! grep -q 'a long secret' '$dir/ksd.log'"
 e2e_end

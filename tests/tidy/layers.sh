@@ -74,7 +74,7 @@ tools/ksctl:               base api/routes.def tools/ios/import.h tools/ios/rout
 owners='
 proposals  cluster_apply
 forwards   cluster_forward
-peers      cluster_peer cluster_health cluster_join
+peers      cluster_peer cluster_health cluster_peers_file
 promises   promises
 rejoin     rejoin
 clone      clone

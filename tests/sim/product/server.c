@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tests/lib/join.h"
 #include "tests/sim/product/sim.h"
 
 /* Lazy: where minutes go by, most events would be signs of life. */
@@ -160,8 +161,6 @@ static err_t open_cluster(struct sim_server *s)
                                       .election_ms = s->sim->op != NULL ? SIM_LAZY_MS : SIM_ELECTION_MS,
                                       .dead_ms = s->sim->op != NULL ? SIM_LAZY_MS : 0,
                                       .found = s->founder,
-                                      .join = s->join_at,
-                                      .join_token = s->token[0] != '\0' ? s->token : NULL,
                                       .is_healthy = is_healthy,
                                       .context = s,
                                       .on_applied = on_applied,
@@ -170,8 +169,9 @@ static err_t open_cluster(struct sim_server *s)
                                       .on_fatal = on_fatal};
     if (s->sim->wan)
         options.election_ms = 0;
-    shell_asking(s->sim);
-    return cluster_open(&s->cluster, &options);
+    struct test_join join = {
+        .at = s->join_at, .token = s->token[0] != '\0' ? s->token : NULL, .call = shell_join_call, .context = s->sim};
+    return test_open_or_join(&s->cluster, &options, join);
 }
 
 bool server_boot(struct sim_server *s)

@@ -118,7 +118,9 @@ void sim_remove_tree(const char *dir);
 void shell_drop(struct sim_server *server); /* the process died; its disk jobs got somewhere or nowhere */
 void shell_turn_soon(struct sim_server *server);
 void shell_turn(struct sim_server *server);
-void shell_asking(struct sim *sim); /* whose server is about to block in a join */
+struct test_join;
+err_t shell_join_call(const struct test_join *join, unsigned delay_ms, struct bytes request,
+                      uint8_t answer[JOIN_ANSWER_MAX], size_t *answer_len);
 void shell_join_drop(struct sim_server *server);
 
 /* ---- server.c ---- */

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/lib/join.h"
 #include "tests/sim/product/sim.h"
 
 /* ---- turns ---- */
@@ -233,34 +234,25 @@ static void on_answer(void *context, struct bytes answer)
     a->done = true;
 }
 
-static struct sim *asking_sim; /* a joining server blocks: the world goes on beneath it */
-
-err_t cluster_join_ask(const struct endpoint *at, struct bytes request, uint8_t answer[JOIN_ANSWER_MAX],
-                       size_t *answer_len, unsigned limit_ms)
+/* The joining server blocks while the rest of the simulation runs. */
+err_t shell_join_call(const struct test_join *join, unsigned delay_ms, struct bytes request,
+                      uint8_t answer[JOIN_ANSWER_MAX], size_t *answer_len)
 {
     static struct asking a;
-    struct sim *sim = asking_sim;
-    int end = net_end_of(sim, &at->addr);
+    struct sim *sim = join->context;
+    if (delay_ms > 0)
+        sim_run(sim, sim->now_ms + delay_ms);
+    int end = net_end_of(sim, &join->at.addr);
     if (end < 0 || end >= SIM_SERVER_MAX || sim->servers[end].join == NULL)
         return E_IO;
     struct sim_server *by = &sim->servers[end];
     a = (struct asking){.answer = answer};
     cluster_join_request(by->join->cluster, request, "10.1.0.1", on_answer, &a);
     shell_turn_soon(by);
-    uint64_t limit = sim->now_ms + limit_ms;
+    uint64_t limit = sim->now_ms + JOIN_TIMEOUT_MS;
     while (!a.done && sim_step(sim, limit)) {
     }
     *answer_len = a.len;
     a.answer = NULL;
     return a.done ? (a.len > 0 ? E_OK : E_IO) : E_TIMEOUT;
-}
-
-void cluster_join_pause(unsigned ms)
-{
-    sim_run(asking_sim, asking_sim->now_ms + ms);
-}
-
-void shell_asking(struct sim *sim)
-{
-    asking_sim = sim;
 }

@@ -16,6 +16,7 @@
 #include "proto/gdoi/push.h"
 #include "proto/gdoi/push_ack.h"
 #include "server/daemon/server_parts.h"
+#include "server/daemon/signals.h"
 #include "tests/lib/test.h"
 #include "tests/unit/api/api_client.h"
 
@@ -101,6 +102,7 @@ static void *run(void *context)
 
 static void daemon_start(struct daemon *d)
 {
+    signals_block(SIGNALS_ALL);
     assert_ok(event_ring_open(&d->ring, 64));
     struct server_options options = {.config = make_config(), .ring = d->ring, .reload = no_reload};
     assert_ok(server_open(&d->server, &options));

@@ -9,6 +9,7 @@
 #include "base/ignore.h"
 #include "cluster/link/raft_transport_uv.h"
 #include "cluster/node/node.h"
+#include "tests/lib/join.h"
 #include "tests/unit/cluster/node/node_fixture.h"
 
 enum { SERVERS = 3, PORT_FIRST = 21000, PORT_STEP = 2, DEADLINE_MS = 120000 };
@@ -16,9 +17,10 @@ enum { SERVERS = 3, PORT_FIRST = 21000, PORT_STEP = 2, DEADLINE_MS = 120000 };
  * not look like death. Tests of time-outs set their own. */
 enum { ELECTION_CALM_MS = 1000, DEAD_CALM_MS = 3000 };
 
-/* Joining blocks, so it runs beside the loop that answers it. */
+/* The tests' join blocks, so it runs beside the loop that answers it. */
 struct opening {
     struct cluster_options options;
+    struct test_join join;
     struct cluster *cluster;
     uv_thread_t thread;
     err_t err;
@@ -127,7 +129,7 @@ static inline uint16_t free_ports(void)
 static inline void opening_run(void *context)
 {
     struct opening *o = context;
-    o->err = cluster_open(&o->cluster, &o->options);
+    o->err = test_open_or_join(&o->cluster, &o->options, o->join);
     uv_async_send(&o->async);
 }
 
@@ -208,12 +210,11 @@ static inline err_t ks_open(struct ks *ks, const struct ks *by, const char *toke
             .disk_slow_ms = ks->all->disk_slow_ms,
             .cert_life_s = ks->all->cert_life_s,
             .found = by == NULL,
-            .join_token = token,
-            .join_reserved = ks->bootstrap_secret != NULL,
             .bootstrap_secret = ks->bootstrap_secret,
         }};
+    o->join = (struct test_join){.token = token, .reserved = ks->bootstrap_secret != NULL};
     if (by != NULL)
-        o->options.join = (struct endpoint){own_host(), (uint16_t)(by->port + 1)};
+        o->join.at = (struct endpoint){own_host(), (uint16_t)(by->port + 1)};
     ks->ready = ks->stopped = false;
     ks->fatal = E_OK;
     uv_async_init(&ks->all->loop, &o->async, opening_done);

@@ -1,0 +1,92 @@
+#include "cluster/joiner.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/event.h"
+#include "cluster/certs/node_key.h"
+#include "cluster/certs/own_key.h"
+#include "cluster/node/node.h"
+
+static struct own_key_place key_place(const struct joiner *joiner, const struct cluster_options *options)
+{
+    return (struct own_key_place){options->disk != NULL ? options->disk : &disk_real, options->rng,
+                                  options->data_dir, joiner->node_id, options->node_key_file};
+}
+
+err_t joiner_init(struct joiner *joiner, const struct cluster_options *options, const char *token,
+                  bool reserved)
+{
+    *joiner = (struct joiner){0};
+    struct own_key_place place = key_place(joiner, options);
+    struct transport_peer self = {.port = options->listen.port};
+    const struct level_build *build = options->build != NULL ? options->build : &level_own;
+    bool sealed;
+    err_t err = join_token_parse(&joiner->token, bytes_of_text(token));
+    if (err == E_OK)
+        err = node_id_open(place.dir, place.disk, place.rng, false, joiner->node_id);
+    if (err == E_OK)
+        err = reserved ? own_key_load(&place, OWN_KEY_FILE, &joiner->key, &sealed)
+                       : cert_key_make(&joiner->key);
+    if (err != E_OK)
+        return err;
+    memcpy(self.id, joiner->node_id, NODE_ID_LEN);
+    addr_format(options->advertise.family != 0 ? &options->advertise : &options->listen.addr, self.host);
+    return join_request_make(&joiner->token, joiner->key, &self, build->level, options->rng, joiner->request,
+                             &joiner->request_len);
+}
+
+/* The new certificate has already expired, so one of the two clocks is wrong by more than its lifetime. The
+ * certificate is kept, and works once that clock has been corrected. */
+static void log_clock_error(int64_t expired_s)
+{
+    char amount[WALL_TEXT_MAX], relation[WALL_TEXT_MAX + 32];
+    snprintf(relation, sizeof(relation), "more than %s ahead of",
+             wall_clocks_text((expired_s + (int64_t)CERT_NODE_DAYS * 86400) * 1000, amount));
+    event(CLOCK_OFF, "this key server", relation, "the server it is joining");
+}
+
+static err_t store(const struct joiner *joiner, struct own_key_place place, const struct join_result *result)
+{
+    err_t err = cluster_peers_file_write(place.dir, place.disk, result->members, result->member_count);
+    if (err == E_OK)
+        err = own_key_store(&place, OWN_KEY_FILE, joiner->key);
+    if (err == E_OK)
+        err = cert_store(result->ca, place.disk, place.dir, cluster_ca_file);
+    return err == E_OK ? cert_store(result->cert, place.disk, place.dir, "cluster.crt") : err;
+}
+
+err_t joiner_receive(struct joiner *joiner, const struct cluster_options *options, struct bytes reply)
+{
+    struct join_result result = {0};
+    struct bytes request = {joiner->request, joiner->request_len};
+    err_t reason = E_OK;
+    err_t err = join_answer_open(&result, &joiner->token, joiner->key, request, reply,
+                                 clock_wall_ms(options->clock) / 1000, &reason);
+    joiner->reply_count++;
+    if (err == E_OK) {
+        if (result.over_s > 0)
+            log_clock_error(result.over_s);
+        err = store(joiner, key_place(joiner, options), &result);
+        join_result_close(&result);
+    } else if (err == E_REFUSED && reason != E_OK) {
+        err = reason;
+    }
+    /* After these results, a restart must not offer the same token again. */
+    if (err == E_OK || err == E_AUTH || err == E_EXPIRED || err == E_REPLAY || err == E_OLD_BUILD)
+        cluster_rejoin_forget(options->data_dir);
+    return err;
+}
+
+bool joiner_should_retry(const struct joiner *joiner, err_t err)
+{
+    return err == E_NO_QUORUM && joiner->reply_count < JOIN_REPLY_COUNT_MAX;
+}
+
+void joiner_close(struct joiner *joiner)
+{
+    join_token_close(&joiner->token);
+    cert_key_free(joiner->key);
+    joiner->key = NULL;
+}

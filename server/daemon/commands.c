@@ -1,0 +1,156 @@
+/* commands.c - the REST operations behind "ksctl cluster init" and "ksctl cluster join". They are events of the
+ * startup state machine, so at most one is in progress. */
+#include <string.h>
+
+#include "base/text/hex.h"
+#include "server/daemon/server_parts.h"
+#include "server/rest/rest.h"
+
+enum {
+    JOIN_PORT_DEFAULT = 8482,
+    VISIBLE_WITHIN_MS = 3000, /* A success waits this long for the new cluster to appear in the API. */
+};
+
+struct join_input {
+    struct host_port server;
+    char token[JOIN_TOKEN_TEXT_MAX];
+};
+
+static err_t refuse(struct op *op, err_t err)
+{
+    reply_problem(&op->reply, err == E_EXISTS ? PROBLEM_HAS_CLUSTER : PROBLEM_CONFLICT, "%s: %s",
+                  op->def->subject, op->cause[0] != '\0' ? op->cause : err_text(err));
+    return err;
+}
+
+static void finish(struct server *server, err_t err)
+{
+    struct op *op = server->command.op;
+    server->command = (struct operator_command){0};
+    op_finish(op, err == E_OK ? E_OK : refuse(op, err));
+}
+
+void server_command_done(struct server *server, err_t err, const char *why)
+{
+    char id[2 * NODE_ID_LEN + 1];
+    struct op *op = server->command.op;
+    if (why == NULL && err != E_OK && err != E_EXISTS && op->def == &op_cluster_join)
+        why = join_why(err);
+    if (why != NULL)
+        op_cause(op, "%s", why);
+    if (err == E_OK && op->def == &op_cluster_init)
+        event(CLUSTER_FOUNDED, hex_text(id, cluster_node_id(server->cluster), NODE_ID_LEN));
+    if (err != E_OK || server_is_running(server))
+        finish(server, err);
+    else
+        server->command.reply_by_ms = clock_mono_ms(&clock_system) + VISIBLE_WITHIN_MS;
+}
+
+void server_command_poll(struct server *server)
+{
+    if (server->command.reply_by_ms == 0)
+        return;
+    server_peers_update(server);
+    if (server->peers.node_count > 0 || clock_mono_ms(&clock_system) >= server->command.reply_by_ms)
+        finish(server, E_OK);
+}
+
+/* A server that had a cluster when the request arrived learns its new ID only after a restart. */
+static json_t *render_node_id(struct op *op)
+{
+    char id[2 * NODE_ID_LEN + 1];
+    return json_pack("{s:s}", "node_id",
+                     op->cluster != NULL ? "new"
+                                         : hex_text(id, cluster_node_id(op->server->cluster), NODE_ID_LEN));
+}
+
+/* Explains why the state machine does not accept the command. */
+static err_t refuse_in_phase(struct op *op)
+{
+    char text[HOST_PORT_TEXT_MAX];
+    const struct server *server = op->server;
+    if (server_is_running(server))
+        return refuse(op, E_EXISTS);
+    if (!server_accepts(server, ON_JOIN_COMMAND))
+        server_waiting_reason(server, op->cause);
+    else if (server->config->join.host[0] != '\0')
+        op_cause(op, "this server is configured to join %.100s (cluster.join)",
+                 host_port_format(&server->config->join, text));
+    else
+        op_cause(op, "the servers in cluster.peers create their cluster automatically");
+    return refuse(op, E_STATE);
+}
+
+static err_t run_init(struct op *op)
+{
+    struct server *server = op->server;
+    if (!server_accepts(server, ON_INIT_COMMAND))
+        return refuse_in_phase(op);
+    server->command.op = op;
+    server_advance(server, ON_INIT_COMMAND);
+    return E_OK;
+}
+
+const struct op_def op_cluster_init = {
+    .subject = "Bootstrapping the cluster",
+    .flags = OP_NO_CLUSTER | OP_AUDIT_AFTER,
+    .run = run_init,
+    .render = render_node_id,
+};
+
+static void parse_join(struct op *op, struct call *call)
+{
+    struct join_input *join = op->data;
+    const char *server = json_string_value(json_object_get(call->json, "server"));
+    const char *token = json_string_value(json_object_get(call->json, "token"));
+    if (server == NULL || host_port_parse(&join->server, server, JOIN_PORT_DEFAULT) != E_OK)
+        reply_problem(&op->reply, PROBLEM_BAD_REQUEST,
+                      "server: expected \"host\" or \"host:port\" of a key server's join port");
+    else if (token == NULL || *token == '\0' || strlen(token) >= sizeof(join->token))
+        reply_problem(&op->reply, PROBLEM_BAD_REQUEST,
+                      "token: expected the output of 'ksctl cluster token' on a server of the cluster");
+    else
+        memcpy(join->token, token, strlen(token) + 1);
+}
+
+/* A server that was removed or rolled back may join again, under a new ID. */
+static bool may_rejoin(const struct server *server)
+{
+    struct cluster_status status;
+    if (!server_is_running(server) || server->command.op != NULL)
+        return false;
+    cluster_status(server->cluster, &status);
+    return status.removed || status.silent;
+}
+
+static err_t run_join(struct op *op)
+{
+    struct server *server = op->server;
+    const struct join_input *input = op->data;
+    bool rejoin = may_rejoin(server);
+    if (!rejoin && !server_accepts(server, ON_JOIN_COMMAND))
+        return refuse_in_phase(op);
+    if (server_bootstrap_has_pledged(server)) {
+        op_cause(op, "this server is committed to a bootstrap; empty its data directory and restart it to "
+                     "join with a token");
+        return refuse(op, E_STATE);
+    }
+    server->command.op = op;
+    server->join.server = input->server;
+    memcpy(server->join.token, input->token, sizeof(input->token));
+    if (rejoin)
+        server_join_begin(server);
+    else
+        server_advance(server, ON_JOIN_COMMAND);
+    return E_OK;
+}
+
+const struct op_def op_cluster_join = {
+    .subject = "Joining the cluster",
+    .flags = OP_NO_CLUSTER | OP_AUDIT_AFTER | OP_SECRET_BODY | OP_SLOW,
+    .size = sizeof(struct join_input),
+    .fields = "server token",
+    .parse = parse_join,
+    .run = run_join,
+    .render = render_node_id,
+};
