@@ -6,7 +6,7 @@ cd "$(dirname "$0")/../.." || exit
 . tests/lib/history.sh
 need_commit c34edbad
 # The recorder compiles only against released trees.
-mapfile -t added < <(added_since c34edbad '*.c' '*.h' ':!tests/vectors/recorder/*.c')
+mapfile -t added < <(new_code c34edbad '*.c' '*.h' ':!tests/vectors/recorder/*.c')
 [ $# -gt 0 ] || set -- "${added[@]}"
 filter=$(printf '{"name":"%s"},' "${added[@]}" "$@")
 

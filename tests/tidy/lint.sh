@@ -6,7 +6,7 @@ released=0a90337
 cd "$(dirname "$0")/../.." || exit
 . tests/lib/history.sh
 need_commit $released
-added() { added_since $released "$@"; }
+added() { new_code $released "$@"; }
 wrong=0
 run() { # NAME COMMAND... < FILES
     local name=$1 files
