@@ -9,7 +9,7 @@ struct cluster;
 struct marks {
     struct state_mark own;
     uint64_t due_ms; /* when the leader makes the next one */
-    bool was_odd; /* the state has diverged, now or in a previous run, as a file says */
+    bool was_odd;    /* the state has diverged, now or in a previous run, as a file says */
     uint64_t divergences;
 };
 

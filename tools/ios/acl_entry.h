@@ -2,8 +2,8 @@
 #ifndef IOS_ACL_ENTRY_H
 #define IOS_ACL_ENTRY_H
 
-#include "tools/ios/report.h"
 #include "proto/group/selector.h"
+#include "tools/ios/report.h"
 
 enum { IOS_EXPANSION_MAX = 16 }; /* Selectors for one entry with a port range or a discontiguous wildcard. */
 

@@ -2,8 +2,8 @@
 #ifndef IOS_CREDENTIALS_H
 #define IOS_CREDENTIALS_H
 
-#include "tools/ios/output.h"
 #include "proto/crypto/x509.h"
+#include "tools/ios/output.h"
 
 struct ios_key {
     const struct ios_statement *source;

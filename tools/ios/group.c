@@ -2,10 +2,10 @@
 
 #include <stdlib.h>
 
+#include "proto/wire/numbers.h"
 #include "tools/ios/acl.h"
 #include "tools/ios/output.h"
 #include "tools/ios/traffic.h"
-#include "proto/wire/numbers.h"
 
 enum { PERIODIC_RETRANSMISSIONS = 10 }; /* The most that ksd allows. */
 

@@ -2,8 +2,8 @@
 #ifndef IOS_IKE_H
 #define IOS_IKE_H
 
-#include "tools/ios/report.h"
 #include "proto/ike/ike_policy.h"
+#include "tools/ios/report.h"
 
 struct ios_ike {
     struct ike_policy policy;

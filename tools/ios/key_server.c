@@ -1,11 +1,11 @@
 /* key_server.c - assembles the cluster policy and the per-server settings. */
 #include <stdlib.h>
 
+#include "server/config/config.h"
 #include "tools/ios/credentials.h"
 #include "tools/ios/group.h"
 #include "tools/ios/ike.h"
 #include "tools/ios/roles.h"
-#include "server/config/config.h"
 
 struct conversion {
     struct ios_report *report;

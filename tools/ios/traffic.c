@@ -3,11 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/group/policy_flat.h"
+#include "server/config/config.h"
 #include "tools/ios/acl.h"
 #include "tools/ios/output.h"
 #include "tools/ios/router_config.h"
-#include "proto/group/policy_flat.h"
-#include "server/config/config.h"
 
 enum { TRANSFORM_MAX = 32, SENDER_BITS_MAX = 16, DAY_S = 86400, LIFETIME_MIN_S = 300 };
 

@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/addr.h"
 #include "tools/ksctl/branch_csv.h"
 #include "tools/ksctl/input_file.h"
 #include "tools/ksctl/ksctl.h"
-#include "base/addr.h"
 
 static void print_result(struct ksctl *k, const json_t *result)
 {

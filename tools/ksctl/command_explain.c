@@ -1,10 +1,10 @@
 /* command_explain.c - "explain gm ADDRESS": asks for the facts, and prints the answer. */
 #include <string.h>
 
-#include "tools/ksctl/explain_gm.h"
-#include "tools/ksctl/ksctl.h"
 #include "base/addr.h"
 #include "base/ignore.h"
+#include "tools/ksctl/explain_gm.h"
+#include "tools/ksctl/ksctl.h"
 
 enum { GDOI_PORT_DEFAULT = 848 };
 

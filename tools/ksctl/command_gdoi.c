@@ -1,8 +1,8 @@
 /* command_gdoi.c - 'show crypto gdoi ...': what each command fetches, and what draws it. */
 #include <string.h>
 
-#include "tools/ksctl/ksctl.h"
 #include "base/text/gdoi_features.h"
+#include "tools/ksctl/ksctl.h"
 
 /* Beside the parts of groups (enum need): what is said of the server itself. */
 enum { WITH_SERVER = 256, WITH_CLUSTER = 512, CLUSTER_JSON = 1024 /* and the JSON is the cluster's */ };

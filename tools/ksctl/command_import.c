@@ -9,9 +9,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "tools/ios/import.h"
 #include "tools/ksctl/command_ios.h"
 #include "tools/ksctl/input_file.h"
-#include "tools/ios/import.h"
 
 static bool accept_codes(struct ios_request *request, char *codes)
 {

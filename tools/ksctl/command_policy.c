@@ -6,14 +6,14 @@
 #include <sys/random.h>
 #include <unistd.h>
 
-#include "tools/ksctl/command_ios.h"
-#include "tools/ksctl/input_file.h"
-#include "tools/ksctl/ksctl.h"
 #include "base/conf/conf.h"
 #include "base/conf/saved_text.h"
 #include "base/file_save.h"
 #include "base/secret.h"
 #include "base/text/hex.h"
+#include "tools/ksctl/command_ios.h"
+#include "tools/ksctl/input_file.h"
+#include "tools/ksctl/ksctl.h"
 
 enum {
     ACT_LEN = 16,

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <strings.h>
 
-#include "tools/ksctl/command_ios.h"
 #include "tools/ios/router_config.h"
+#include "tools/ksctl/command_ios.h"
 
 static bool is_interface_name(const char *name)
 {

@@ -2,9 +2,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "tools/ksctl/ksctl.h"
 #include "base/clock.h"
 #include "base/trail/trail_show.h"
+#include "tools/ksctl/ksctl.h"
 
 enum {
     PAGE = 4096,

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tools/ksctl/ksctl.h"
 #include "base/compiler.h"
+#include "tools/ksctl/ksctl.h"
 
 enum {
     FOUND_MAX = 320,

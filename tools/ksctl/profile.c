@@ -6,10 +6,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "tools/ksctl/ksctl.h"
 #include "base/conf/conf.h"
 #include "base/conf/saved_word.h"
 #include "base/secret.h"
+#include "tools/ksctl/ksctl.h"
 
 static const char *const names[] = {"server", "ca", "pin", "cert", "token", "token_file", NULL};
 

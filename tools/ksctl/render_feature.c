@@ -1,7 +1,7 @@
 /* render_feature.c - 'show crypto gdoi feature [NAME]': of which version each key server and member is, and whether it can do what is
  * named. A member that tells no version is of another make: it can do what RFC 6407 asks of all. */
-#include "tools/ksctl/ksctl.h"
 #include "base/text/gdoi_features.h"
+#include "tools/ksctl/ksctl.h"
 
 static void put_row(FILE *out, const char *id, const char *version, bool supported)
 {

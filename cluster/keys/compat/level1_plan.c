@@ -33,7 +33,8 @@ bool level1_resets_sids(const struct group_record *r)
 
 static uint64_t next_due(const struct group_record *r, uint64_t now_ms, struct rekey_due *due)
 {
-    *due = (struct rekey_due){.group_id = r->id, .kind = REKEY_INITIAL, .level1.sid_reset = level1_resets_sids(r)};
+    *due = (struct rekey_due){
+        .group_id = r->id, .kind = REKEY_INITIAL, .level1.sid_reset = level1_resets_sids(r)};
     if (!r->has_kek || r->tek_count == 0 || kek_end_ms(&r->kek) <= now_ms)
         return now_ms; /* No KEK could protect a rekey, so members re-register. */
     uint64_t kek_ms = timing_kek_renewal_ms(r), tek_ms = timing_tek_renewal_ms(r, &r->teks[r->tek_count - 1]);

@@ -1,8 +1,8 @@
 /* The three forms of a branch: a CSV table, JSON and an encoded edit. Whatever is accepted must fit in a row. */
 #include <stdlib.h>
 
-#include "tools/ksctl/branch_csv.h"
 #include "server/rest/branch_input.h"
+#include "tools/ksctl/branch_csv.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 

@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "tests/lib/test.h"
 #include "tools/ksctl/explain_gm.c" /* of the program, not of a library */
 #include "tools/ksctl/value.c"
-#include "tests/lib/test.h"
 
 #define WELL "{\"ready\": true, \"reason\": \"\"}"
 #define THREE(connected, ahead)                                                                              \

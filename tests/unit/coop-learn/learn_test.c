@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tools/coop-learn/transcript.h"
 #include "tests/unit/proto/ike/exchange.h"
+#include "tools/coop-learn/transcript.h"
 
 static const struct addr server = {AF_INET, {10, 1, 11, 2}}, self = {AF_INET, {10, 1, 13, 2}},
                          stranger = {AF_INET, {10, 1, 13, 3}};

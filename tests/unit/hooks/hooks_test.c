@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "base/trail/log_send.h"
-#include "tools/hooks/run.h"
 #include "tests/lib/test.h"
+#include "tools/hooks/run.h"
 
 static struct hooks hooks;
 

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tools/ios/import.h"
 #include "server/config/config.h"
 #include "tests/lib/test.h"
+#include "tools/ios/import.h"
 
 enum { TEXT_MAX = 32768 };
 

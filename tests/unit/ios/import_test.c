@@ -1,7 +1,7 @@
 /* import_test.c - the sample configurations, and edits that are appended to them. */
+#include "tests/unit/ios/fixture.h"
 #include "tools/ios/output.h"
 #include "tools/ios/router_config.h"
-#include "tests/unit/ios/fixture.h"
 
 #define SERVER "crypto gdoi group SHOPS\nserver local\n"
 #define PERMIT_12 "{ src = \"10.64.0.0/12\"; dst = \"10.64.0.0/12\"; }"
