@@ -54,9 +54,9 @@ enum {
     MEMBER_ROW_MAX = 1024,
     BARRED_MAX = 1024, /* barred members in all groups */
     BARRED_BY_MAX = 64,
-    REKEY_LOST_AFTER = 3,    /* A member is removed after this many unacknowledged rekeys in a row. */
-    FAREWELL_MAX = 4,        /* KEK deletion notices kept per group */
-    FAREWELL_LEN_MAX = 1536, /* one notice: deletes and a signature, in both protocols */
+    REKEY_LOST_AFTER = 3,      /* A member is removed after this many unacknowledged rekeys in a row. */
+    KEK_NOTICE_MAX = 4,        /* KEK deletion notices kept per group */
+    KEK_NOTICE_LEN_MAX = 1536, /* one notice: deletes and a signature, in both protocols */
 };
 
 /* An entry of a member list: a prefix or an identity. "*.example.net" matches every name in that domain. */
@@ -134,7 +134,7 @@ enum rekey_kind {
     REKEY_KEK = 2, /* with a TEK, except for scheduled renewals from KEYS_LEVEL on */
     REKEY_POLICY = 3,
     REKEY_DELETE = 4, /* only deletes old keys */
-    REKEY_BEGIN = 5,  /* a group reset */
+    REKEY_RESET = 5,  /* a group reset */
 };
 
 /* An entry of a group's rekey history. */
@@ -153,66 +153,68 @@ struct rekey_record {
 };
 
 /* The schedule of one TEK in group_record.teks. */
-struct key_turn {
+struct tek_schedule {
     uint32_t spi;
-    uint64_t use_ms; /* when members begin to send with it */
-    uint64_t all_ms; /* when the last member does, having received it late; older TEKs are then unused */
-    bool leaves; /* It is deleted once unused. Otherwise it stays until it expires or its slot is needed. */
-    bool crowds; /* When it was created, it did not fit into some members' messages with the other TEKs. */
+    uint64_t activate_ms; /* when members begin to send with it */
+    uint64_t adopted_ms;  /* when the last member does, having received it late; older TEKs are then unused */
+    bool
+        delete_early; /* It is deleted once unused. Otherwise it stays until it expires or its slot is needed. */
+    bool
+        overflowed; /* When it was created, it did not fit into some members' messages with the other TEKs. */
 };
 
 /* Sender IDs are assigned cyclically. A position only grows, and its ID is the position modulo the number of
  * IDs. An ID is not assigned while an older position with the same ID may be in use. */
 struct sid_window {
-    uint16_t bits;  /* the length of an ID; 0: none are assigned */
-    uint64_t first; /* the oldest position that may be in use */
-    uint64_t next;  /* the position that is assigned next */
-    uint64_t begun; /* the first position after the latest group reset */
-    uint32_t lost;  /* Unrecorded IDs may be in use with keys up to this generation; 0: none are. */
+    uint16_t bits;     /* the length of an ID; 0: none are assigned */
+    uint64_t first;    /* the oldest position that may be in use */
+    uint64_t next;     /* the position that is assigned next */
+    uint64_t at_reset; /* the first position after the latest group reset */
+    uint32_t lost;     /* Unrecorded IDs may be in use with keys up to this generation; 0: none are. */
 };
 
 /* A KEK deletion notice, which the holders of a retired KEK receive until they have registered again. */
-struct farewell {
+struct kek_notice {
     uint32_t seq; /* The holders registered before this sequence number. */
     uint8_t kek_spi[KEK_SPI_LEN];
     struct endpoint group; /* multicast; family 0: unicast */
-    uint64_t cut_ms;       /* 'call', which deletes the KEK, is sent until then; 'cut' deletes all keys */
+    uint64_t deadline_ms;  /* 'call', which deletes the KEK, is sent until then; 'cut' deletes all keys */
     uint64_t until_ms;     /* when the KEK expires */
-    uint16_t call_len, cut_len;
-    uint8_t call[FAREWELL_LEN_MAX], cut[FAREWELL_LEN_MAX]; /* encrypted datagrams */
+    uint16_t message_len, final_message_len;
+    uint8_t message[KEK_NOTICE_LEN_MAX], final_message[KEK_NOTICE_LEN_MAX]; /* encrypted datagrams */
 };
 
 /* The kinds of rekey request. */
-enum key_wish {
-    WISH_REKEY,     /* a new TEK */
-    WISH_REPLACE,   /* a new TEK, after which the older ones are deleted */
-    WISH_BEGIN,     /* a group reset: all members register again, without packet loss */
-    WISH_BEGIN_NOW, /* a group reset that deletes all keys at once */
-    WISH_COUNT
+enum key_request {
+    REQUEST_REKEY,     /* a new TEK */
+    REQUEST_REPLACE,   /* a new TEK, after which the older ones are deleted */
+    REQUEST_RESET,     /* a group reset: all members register again, without packet loss */
+    REQUEST_RESET_NOW, /* a group reset that deletes all keys at once */
+    REQUEST_KIND_COUNT
 };
 
 /* The key schedule of a group (decision 0019). */
 struct keys_record {
     uint32_t group_id;
-    struct key_turn turns[GROUP_TEK_MAX];
-    size_t turn_count;
-    uint32_t asked;            /* the number of the latest rekey request; requests count from 1 */
-    uint32_t made;             /* Requests up to this number are fulfilled. */
-    uint32_t wish[WISH_COUNT]; /* the latest request of each kind; 0: none */
+    struct tek_schedule schedules[GROUP_TEK_MAX];
+    size_t schedule_count;
+    uint32_t asked;                        /* the number of the latest rekey request; requests count from 1 */
+    uint32_t made;                         /* Requests up to this number are fulfilled. */
+    uint32_t requests[REQUEST_KIND_COUNT]; /* the latest request of each kind; 0: none */
     /* The latest group reset: */
-    uint32_t begun_seq;        /* Members that registered before this sequence number lack the current KEK. */
-    uint32_t begun_generation; /* of its keys; older keys are deleted after it */
-    uint64_t begun_ms;         /* when members begin to send with its TEK */
+    uint32_t reset_seq;        /* Members that registered before this sequence number lack the current KEK. */
+    uint32_t reset_generation; /* of its keys; older keys are deleted after it */
+    uint64_t reset_activate_ms; /* when members begin to send with its TEK */
     struct sid_window sids;
-    struct farewell farewells[FAREWELL_MAX]; /* oldest first */
-    size_t farewell_count;
+    struct kek_notice notices[KEK_NOTICE_MAX]; /* oldest first */
+    size_t notice_count;
 };
 
 /* The configuration, keys and counters of a group. Its members have rows of their own. */
 struct group_record {
-    uint32_t id;             /* internal, never reused */
-    uint32_t policy_version; /* grows with each change of config */
-    uint32_t told_version;   /* the version that members have; a REKEY_POLICY is due while it is older */
+    uint32_t id;                  /* internal, never reused */
+    uint32_t policy_version;      /* grows with each change of config */
+    uint32_t distributed_version; /* the version that members have; a REKEY_POLICY is due while it is older */
     struct group_config config;
     uint32_t generation; /* of the keys; grows with each rekey */
     uint32_t seq;        /* the last rekey sequence number; it only grows (invariant I2) */

@@ -44,7 +44,7 @@ void group_record_fields(struct codec *c, struct group_record *r)
     uint8_t version = codec_version(c, GROUP_VERSION, GROUP_VERSION);
     codec_u32(c, &r->id);
     codec_u32(c, &r->policy_version);
-    codec_u32(c, &r->told_version);
+    codec_u32(c, &r->distributed_version);
     codec_group_config(c, &r->config);
     codec_u32(c, &r->generation);
     codec_u32(c, &r->seq);
@@ -71,13 +71,13 @@ void group_record_fields(struct codec *c, struct group_record *r)
     }
 }
 
-static void codec_turn(struct codec *c, struct key_turn *turn)
+static void codec_tek_schedule(struct codec *c, struct tek_schedule *schedule)
 {
-    codec_u32(c, &turn->spi);
-    codec_u64(c, &turn->use_ms);
-    codec_u64(c, &turn->all_ms);
-    codec_bool(c, &turn->leaves);
-    codec_bool(c, &turn->crowds);
+    codec_u32(c, &schedule->spi);
+    codec_u64(c, &schedule->activate_ms);
+    codec_u64(c, &schedule->adopted_ms);
+    codec_bool(c, &schedule->delete_early);
+    codec_bool(c, &schedule->overflowed);
 }
 
 static void codec_sid_window(struct codec *c, struct sid_window *sids)
@@ -85,38 +85,39 @@ static void codec_sid_window(struct codec *c, struct sid_window *sids)
     codec_u16(c, &sids->bits);
     codec_u64(c, &sids->first);
     codec_u64(c, &sids->next);
-    codec_u64(c, &sids->begun);
+    codec_u64(c, &sids->at_reset);
     codec_u32(c, &sids->lost);
-    codec_require(c, sids->bits <= SID_BITS_MAX && sids->first <= sids->begun && sids->begun <= sids->next);
+    codec_require(c, sids->bits <= SID_BITS_MAX && sids->first <= sids->at_reset &&
+                         sids->at_reset <= sids->next);
 }
 
-static void codec_deletion_notice(struct codec *c, struct farewell *notice)
+static void codec_deletion_notice(struct codec *c, struct kek_notice *notice)
 {
     codec_u32(c, &notice->seq);
     codec_bytes(c, notice->kek_spi, sizeof(notice->kek_spi));
     codec_endpoint(c, &notice->group);
-    codec_u64(c, &notice->cut_ms);
+    codec_u64(c, &notice->deadline_ms);
     codec_u64(c, &notice->until_ms);
-    codec_blob(c, notice->call, &notice->call_len, sizeof(notice->call));
-    codec_blob(c, notice->cut, &notice->cut_len, sizeof(notice->cut));
+    codec_blob(c, notice->message, &notice->message_len, sizeof(notice->message));
+    codec_blob(c, notice->final_message, &notice->final_message_len, sizeof(notice->final_message));
 }
 
 void keys_record_fields(struct codec *c, struct keys_record *r)
 {
     codec_first_version(c);
     codec_u32(c, &r->group_id);
-    for (size_t i = 0, n = codec_count(c, &r->turn_count, GROUP_TEK_MAX); i < n; i++)
-        codec_turn(c, &r->turns[i]);
+    for (size_t i = 0, n = codec_count(c, &r->schedule_count, GROUP_TEK_MAX); i < n; i++)
+        codec_tek_schedule(c, &r->schedules[i]);
     codec_u32(c, &r->asked);
     codec_u32(c, &r->made);
-    for (size_t i = 0; i < WISH_COUNT; i++)
-        codec_u32(c, &r->wish[i]);
-    codec_u32(c, &r->begun_seq);
-    codec_u32(c, &r->begun_generation);
-    codec_u64(c, &r->begun_ms);
+    for (size_t i = 0; i < REQUEST_KIND_COUNT; i++)
+        codec_u32(c, &r->requests[i]);
+    codec_u32(c, &r->reset_seq);
+    codec_u32(c, &r->reset_generation);
+    codec_u64(c, &r->reset_activate_ms);
     codec_sid_window(c, &r->sids);
-    for (size_t i = 0, n = codec_count(c, &r->farewell_count, FAREWELL_MAX); i < n; i++)
-        codec_deletion_notice(c, &r->farewells[i]);
+    for (size_t i = 0, n = codec_count(c, &r->notice_count, KEK_NOTICE_MAX); i < n; i++)
+        codec_deletion_notice(c, &r->notices[i]);
 }
 
 void rekey_record_fields(struct codec *c, struct rekey_record *r)
@@ -124,7 +125,7 @@ void rekey_record_fields(struct codec *c, struct rekey_record *r)
     codec_first_version(c);
     codec_u32(c, &r->group_id);
     codec_u32(c, &r->seq);
-    codec_enum(c, &r->kind, REKEY_BEGIN);
+    codec_enum(c, &r->kind, REKEY_RESET);
     codec_refuse_below(c, KEYS_LEVEL, r->kind > REKEY_POLICY);
     codec_u64(c, &r->created_ms);
     codec_u64(c, &r->done_ms);

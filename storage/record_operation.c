@@ -21,8 +21,8 @@ void operation_record_fields(struct codec *c, struct operation *r)
     codec_u64(c, &r->asked_ms);
     codec_operation_mark(c, &r->mark);
     codec_u32(c, &r->group_id);
-    codec_enum(c, &r->wish, WISH_COUNT - 1);
-    codec_u32(c, &r->wish_number);
+    codec_enum(c, &r->kind, REQUEST_KIND_COUNT - 1);
+    codec_u32(c, &r->request_number);
     codec_u32(c, &r->seq);
     codec_u32(c, &r->generation);
     codec_u64(c, &r->made_ms);

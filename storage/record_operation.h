@@ -25,8 +25,8 @@ struct operation {
     struct operation_mark mark;
     /* For a rekey request: */
     uint32_t group_id; /* 0: not a rekey request, or not committed yet */
-    enum key_wish wish;
-    uint32_t wish_number;
+    enum key_request kind;
+    uint32_t request_number;
     uint32_t seq;        /* of the rekey that fulfils it; 0: pending */
     uint32_t generation; /* of the new keys; older ones may be deleted afterwards */
     uint64_t made_ms, in_use_ms;

@@ -16,7 +16,7 @@ static err_t sender_ids(struct call *call, const struct group_record *group, jso
                   : json_pack("{s:i, s:I, s:I, s:o, s:o}", "bits", keys.sids.bits, "given",
                               next - (json_int_t)keys.sids.first, "of", of, "last",
                               next > 0 ? json_integer((next - 1) % of) : json_null(), "begun",
-                              view_time(keys.begun_ms));
+                              view_time(keys.reset_activate_ms));
     return err == E_NOT_FOUND ? E_OK : err;
 }
 

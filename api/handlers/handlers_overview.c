@@ -21,7 +21,7 @@ struct tally {
     } servers[SERVER_MAX];
     size_t server_count;
     uint32_t all;
-    uint32_t begun_seq; /* all are to register again behind that push; 0: not so */
+    uint32_t reset_seq; /* all are to register again behind that push; 0: not so */
     uint32_t registered_again;
     struct health *health;
     err_t err;
@@ -49,7 +49,7 @@ static bool tally_member(void *context, struct bytes key, struct bytes value)
         return false;
     }
     t->all++;
-    t->registered_again += member.seq_base >= t->begun_seq;
+    t->registered_again += member.seq_base >= t->reset_seq;
     count_server(t, member.key_server);
     lookup_add_health(t->call->txn, t->health, &member);
     return t->err == E_OK;
@@ -101,7 +101,7 @@ static json_t *group_json(struct call *call, struct health *health, const struct
     struct rekey_record rekey;
     char suite[SUITE_TEXT_MAX];
     bool has_rekey = lookup_last_rekey(call->txn, group->id, &rekey) == E_OK;
-    t.begun_seq = has_rekey && rekey.kind == REKEY_BEGIN ? rekey.seq : 0;
+    t.reset_seq = has_rekey && rekey.kind == REKEY_RESET ? rekey.seq : 0;
     health_add_group(health, group);
     *err = lookup_rows(call->txn, TABLE_MEMBER, group->id, NULL, tally_member, &t);
     json_t *causes = health_troubles_json(health), *servers = servers_json(&t);
@@ -110,7 +110,7 @@ static json_t *group_json(struct call *call, struct health *health, const struct
                      "members", (json_int_t)t.all, "transform", suite_word(&group->config.suite, suite),
                      "policy_version", (json_int_t)group->policy_version, "keys", group_keys(call, group),
                      "last_rekey", has_rekey ? view_rekey(&rekey) : json_null(), "registered_again",
-                     t.begun_seq != 0 ? json_integer(t.registered_again) : json_null(), "key_servers",
+                     t.reset_seq != 0 ? json_integer(t.registered_again) : json_null(), "key_servers",
                      servers, "troubles", causes);
 }
 

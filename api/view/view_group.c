@@ -97,7 +97,7 @@ json_t *view_group(const struct group_record *group, const struct member_count *
                      setting_word("transport", told_group(group)->addr.family),
                      "rekey_address", view_rekey_group(told_group(group)), "server_address",
                      view_addr(&config->server_addr), "policy_version", (json_int_t)group->policy_version,
-                     "told_version", (json_int_t)group->told_version, "generation",
+                     "told_version", (json_int_t)group->distributed_version, "generation",
                      (json_int_t)group->generation, "seq", (json_int_t)group->seq, "rekeys_sent",
                      (json_int_t)group->rekeys_sent, "member_count", (json_int_t)count->all,
                      "members_registered_here", (json_int_t)count->here, "members_gikev2",

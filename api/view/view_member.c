@@ -102,7 +102,7 @@ static const char *kind_word(enum rekey_kind kind)
         return "policy";
     case REKEY_DELETE:
         return "delete";
-    case REKEY_BEGIN:
+    case REKEY_RESET:
         return "new-beginning";
     }
     return "unknown";

@@ -93,7 +93,7 @@ err_t ks_group_change(struct ks_apply *a, struct ks_group *group, const struct g
     a->result->group_id = r->id;
     if (group_config_equal(&r->config, config))
         return E_OK;
-    bool all_told = r->told_version == r->policy_version && ks_told_alike(&r->config, config);
+    bool all_told = r->distributed_version == r->policy_version && ks_told_alike(&r->config, config);
     /* The current keys were sent under the weaker terms, perhaps to members that have left since. */
     bool tightens =
         (config->protocol == GROUP_PROTOCOL_GIKEV2 && r->config.protocol != GROUP_PROTOCOL_GIKEV2) ||
@@ -104,7 +104,7 @@ err_t ks_group_change(struct ks_apply *a, struct ks_group *group, const struct g
         apply_request_reset(a, group);
     r->policy_version++;
     if (all_told)
-        r->told_version = r->policy_version;
+        r->distributed_version = r->policy_version;
     a->result->changed = true;
     ks_put_group(a, group);
     return E_OK;
@@ -139,7 +139,7 @@ err_t ks_group_create(struct ks_apply *a, const struct group_config *config)
     a->state->cluster.next_group_id++;
     group_config_copy(&group->record.config, config);
     tek_limit_update(group);
-    group->record.policy_version = group->record.told_version = 1;
+    group->record.policy_version = group->record.distributed_version = 1;
     group->record.pseudotime_base_ms = a->now_ms;
     group->record.seq = a->state->policy.seq_floor; /* 0, but for a group with this identity that is gone */
     if (a->state->level >= KEYS_LEVEL)

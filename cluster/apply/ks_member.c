@@ -261,7 +261,7 @@ static void leave_behind(struct ks_apply *a, struct ks_group *group, const struc
 {
     err_t err = a->result->err;
     bool is_out = err == E_BARRED || err == E_BAD_ID || err == E_NOT_AUTHORIZED || err == E_AUTH;
-    if (is_out && c->tells_more && c->seq >= group->keys.begun_seq)
+    if (is_out && c->tells_more && c->seq >= group->keys.reset_seq)
         apply_request_reset(a, group); /* That server may have used an older policy, and released the KEK. */
 }
 
@@ -299,7 +299,7 @@ err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served 
         member->record.proof_mark = c->proof_mark;
         member_index_add(group, member);
     }
-    if (c->tells_more && group->has_keys && c->seq < group->keys.begun_seq)
+    if (c->tells_more && group->has_keys && c->seq < group->keys.reset_seq)
         member->record.seq_base = c->seq; /* the new beginning calls it */
     ks_place_taken(a->state, group, member);
     ks_put_member(a, group, member);

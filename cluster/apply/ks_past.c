@@ -44,7 +44,7 @@ void ks_group_anew(struct ks_state *state, struct ks_group *group)
     r->runway_count = 0;
     if (group->has_keys && r->has_kek && (group->keys.sids.bits != 0 || r->config.sid_bits != 0)) {
         ks_sids_forget(group);
-        group->keys.wish[WISH_BEGIN_NOW] = ++group->keys.asked;
+        group->keys.requests[REQUEST_RESET_NOW] = ++group->keys.asked;
     }
     /* Of no known signing key: a new KEK is due (server/group/rekey.c). One of the key before is due already, and its members verify with
      * that. */

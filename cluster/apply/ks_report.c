@@ -17,7 +17,7 @@ err_t ks_apply_member_report(struct ks_apply *a, const struct cmd_member_report 
         a->result->err = group == NULL ? E_UNKNOWN_GROUP : E_NOT_FOUND;
         return E_OK;
     }
-    const struct member_told *before = member->told;
+    const struct member_told *before = member->report;
     bool unchanged = told.interval_s != 0 && before != NULL && before->datapath == told.datapath &&
                      strcmp(before->why, told.why) == 0;
     told.since_ms = unchanged ? before->since_ms : a->now_ms;

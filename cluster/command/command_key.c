@@ -36,22 +36,22 @@ void cmd_rekey_fields(struct codec *c, struct cmd_rekey *cmd)
 
 void cmd_keys_made_fields(struct codec *c, struct cmd_keys_made *cmd)
 {
-    codec_rekey(c, &cmd->rekey, REKEY_BEGIN);
+    codec_rekey(c, &cmd->rekey, REKEY_RESET);
     codec_u32(c, &cmd->answers);
-    codec_u64(c, &cmd->use_ms);
+    codec_u64(c, &cmd->activate_ms);
     codec_bool(c, &cmd->replaces);
     for (size_t i = 0, n = codec_count(c, &cmd->delete_count, GROUP_TEK_MAX); i < n; i++)
         codec_u32(c, &cmd->deletes[i]);
-    codec_bool(c, &cmd->begins);
-    codec_view16(c, &cmd->cut);
-    codec_require(c, cmd->cut.len <= FAREWELL_LEN_MAX);
-    codec_refuse_below(c, GIKEV2_LEVEL, cmd->cut.len > CUT_LEN_GDOI_MAX);
+    codec_bool(c, &cmd->is_reset);
+    codec_view16(c, &cmd->final_message);
+    codec_require(c, cmd->final_message.len <= KEK_NOTICE_LEN_MAX);
+    codec_refuse_below(c, GIKEV2_LEVEL, cmd->final_message.len > CUT_LEN_GDOI_MAX);
 }
 
 void cmd_keys_asked_fields(struct codec *c, struct cmd_keys_asked *cmd)
 {
     codec_u32(c, &cmd->group_id);
-    codec_enum(c, &cmd->wish, WISH_COUNT - 1);
+    codec_enum(c, &cmd->kind, REQUEST_KIND_COUNT - 1);
     codec_u64(c, &cmd->operation);
     codec_u32(c, &cmd->seen_seq);
 }

@@ -24,7 +24,7 @@ struct cmd_rekey {
 /* A rekey request from any server. It gets the next number in the group's keys.asked. E_STATE: no keys yet. */
 struct cmd_keys_asked {
     uint32_t group_id;
-    enum key_wish wish;
+    enum key_request kind;
     uint64_t operation; /* the audit record under which its progress can be queried; 0: none */
     uint32_t seen_seq;  /* E_STALE unless it is the group's last sequence number; 0: any */
 };
@@ -32,13 +32,13 @@ struct cmd_keys_asked {
 struct cmd_keys_made {
     struct cmd_rekey rekey; /* sid_reset: not used */
     uint32_t answers;       /* It fulfils the requests up to this number. */
-    uint64_t use_ms;        /* when members begin to send with its TEK */
+    uint64_t activate_ms;   /* when members begin to send with its TEK */
     bool replaces; /* Older TEKs are deleted once all members use it; otherwise they expire, if sooner. */
     uint32_t deletes[GROUP_TEK_MAX]; /* SPIs that the message deletes */
     size_t delete_count;
-    /* A group reset. Until they register, holders of the old KEK get rekey.push, and from use_ms on 'cut'. */
-    bool begins;
-    struct bytes cut;
+    /* A group reset. Until they register, holders of the old KEK get rekey.push, and from activate_ms on 'cut'. */
+    bool is_reset;
+    struct bytes final_message;
 };
 /* A single key server commits this before it serves members, so that it does not reuse sequence numbers or
  * sender IDs from a period that its disk does not cover. */

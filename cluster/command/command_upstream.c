@@ -25,7 +25,7 @@ void cmd_keys_taken_fields(struct codec *c, struct cmd_keys_taken *cmd)
     codec_u32(c, &cmd->term);
     for (size_t i = 0, n = codec_count(c, &cmd->count, TAKEN_MAX); i < n; i++) {
         codec_tek(c, &cmd->teks[i]);
-        codec_u64(c, &cmd->use_ms[i]);
+        codec_u64(c, &cmd->activate_ms[i]);
     }
     for (size_t i = 0, n = codec_count(c, &cmd->gone_count, TAKEN_MAX); i < n; i++)
         codec_u32(c, &cmd->gone[i]);

@@ -27,7 +27,7 @@ struct cmd_keys_taken {
     /* All valid external TEKs. A known one can only be shortened. The lifetime of a new one counts from its
      * created_ms, when the cluster learned it. */
     struct tek_record teks[TAKEN_MAX];
-    uint64_t use_ms[TAKEN_MAX]; /* when their members begin to send with each; 0: unknown */
+    uint64_t activate_ms[TAKEN_MAX]; /* when their members begin to send with each; 0: unknown */
     size_t count;
     uint32_t gone[TAKEN_MAX]; /* SPIs that were deleted externally, and that members must delete too */
     size_t gone_count;

@@ -46,31 +46,32 @@ void apply_set_kek(struct ks_apply *a, struct group_record *r, const struct kek_
     ks_signing_settle(a);
 }
 
-void apply_align_turns(struct ks_group *group)
+void apply_align_schedules(struct ks_group *group)
 {
     const struct group_record *r = &group->record;
     struct keys_record *keys = &group->keys;
-    struct key_turn aligned[GROUP_TEK_MAX] = {0};
+    struct tek_schedule aligned[GROUP_TEK_MAX] = {0};
     for (size_t i = 0; i < r->tek_count; i++) {
         const struct tek_record *tek = &r->teks[i];
-        aligned[i] = (struct key_turn){.spi = tek->spi, .use_ms = tek->created_ms, .all_ms = tek->created_ms};
-        for (size_t k = 0; k < keys->turn_count; k++)
-            if (keys->turns[k].spi == tek->spi)
-                aligned[i] = keys->turns[k];
+        aligned[i] = (struct tek_schedule){
+            .spi = tek->spi, .activate_ms = tek->created_ms, .adopted_ms = tek->created_ms};
+        for (size_t k = 0; k < keys->schedule_count; k++)
+            if (keys->schedules[k].spi == tek->spi)
+                aligned[i] = keys->schedules[k];
     }
-    memcpy(keys->turns, aligned, sizeof(aligned));
-    keys->turn_count = r->tek_count;
+    memcpy(keys->schedules, aligned, sizeof(aligned));
+    keys->schedule_count = r->tek_count;
 }
 
 bool apply_mark_overflow(struct ks_group *group)
 {
     struct keys_record *keys = &group->keys;
-    struct key_turn *newest = &keys->turns[keys->turn_count - 1];
-    bool changed = !newest->crowds;
-    newest->crowds = true;
-    for (struct key_turn *turn = keys->turns; turn < newest; turn++) {
-        changed |= !turn->leaves;
-        turn->leaves = true;
+    struct tek_schedule *newest = &keys->schedules[keys->schedule_count - 1];
+    bool changed = !newest->overflowed;
+    newest->overflowed = true;
+    for (struct tek_schedule *schedule = keys->schedules; schedule < newest; schedule++) {
+        changed |= !schedule->delete_early;
+        schedule->delete_early = true;
     }
     return changed;
 }
@@ -100,6 +101,6 @@ void apply_upgrade_group(struct ks_apply *a, struct ks_group *group)
     for (size_t i = 0; i < r->tek_count; i++)
         if (r->teks[i].sid_bits != 0)
             group->keys.sids.bits = r->teks[i].sid_bits;
-    apply_align_turns(group);
+    apply_align_schedules(group);
     ks_put_group(a, group);
 }

@@ -18,8 +18,8 @@ void apply_default_rate(struct ks_apply *a, struct ks_group *group);
 void apply_add_tek(struct group_record *record, const struct tek_record *tek, uint64_t now_ms);
 void apply_delete_tek(struct group_record *record, uint32_t spi);
 void apply_set_kek(struct ks_apply *a, struct group_record *record, const struct kek_record *kek);
-/* Makes keys.turns[i] describe record.teks[i] again. A new TEK counts as active from its creation. */
-void apply_align_turns(struct ks_group *group);
+/* Makes keys.schedules[i] describe record.teks[i] again. A new TEK counts as active from its creation. */
+void apply_align_schedules(struct ks_group *group);
 /* Records that a registration could not carry the newest TEK (tek_limit_defers_to_push), and marks the older
  * TEKs for early deletion. Returns true if that changed anything. */
 bool apply_mark_overflow(struct ks_group *group);

@@ -55,8 +55,8 @@ void apply_follow_retire_local(struct ks_group *group)
 {
     if (!tek_follow_is_on(group) || tek_follow_distributed(group, 0) == NULL)
         return;
-    for (size_t i = 0; i < group->keys.turn_count; i++)
-        group->keys.turns[i].leaves |= tek_follow_find(group, group->keys.turns[i].spi) == NULL;
+    for (size_t i = 0; i < group->keys.schedule_count; i++)
+        group->keys.schedules[i].delete_early |= tek_follow_find(group, group->keys.schedules[i].spi) == NULL;
 }
 
 /* ---- The source of the TEKs ---- */
@@ -77,7 +77,7 @@ static void retire_exposed(struct ks_apply *a, struct ks_group *group)
 {
     const struct timeline t = timeline_at(group, a->now_ms);
     for (size_t i = 0; i < t.count; i++)
-        group->keys.turns[i].leaves |= t.teks[i].exposed;
+        group->keys.schedules[i].delete_early |= t.teks[i].exposed;
     if (t.newest != NULL && timeline_find(&t, t.newest->spi)->exposed)
         apply_request_replace(a, group);
 }
@@ -158,7 +158,7 @@ static void refresh_distributed(struct ks_group *group, const struct tek_record 
         if (group->record.teks[i].spi != tek->spi)
             continue;
         group->record.teks[i].lifetime_s = tek->lifetime_s;
-        group->keys.turns[i].leaves = false;
+        group->keys.schedules[i].delete_early = false;
     }
 }
 
@@ -167,7 +167,7 @@ static void withdraw(struct ks_group *group, uint32_t spi)
 {
     const struct tek_record *tek = timeline_record(&group->record, spi);
     if (tek != NULL)
-        group->keys.turns[tek - group->record.teks].leaves = true;
+        group->keys.schedules[tek - group->record.teks].delete_early = true;
     else
         apply_follow_forget(group, spi); /* It has been deleted here in the meantime. */
 }
@@ -187,7 +187,7 @@ err_t ks_apply_keys_taken(struct ks_apply *a, const struct cmd_keys_taken *c)
         return err;
     forget_all(up);
     memcpy(up->taken, c->teks, c->count * sizeof(c->teks[0]));
-    memcpy(up->taken_use_ms, c->use_ms, c->count * sizeof(c->use_ms[0]));
+    memcpy(up->taken_use_ms, c->activate_ms, c->count * sizeof(c->activate_ms[0]));
     up->taken_count = c->count;
     for (size_t i = 0; i < c->count; i++)
         refresh_distributed(group, &c->teks[i]);

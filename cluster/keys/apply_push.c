@@ -71,7 +71,7 @@ static void end_push(struct ks_apply *a, struct ks_group *group, const struct ta
     struct row_key key = rekey_row_key(group->record.id, rekey->seq);
     ks_drop(a, TABLE_PUSH, &key);
     close_history_row(a, rekey);
-    ks_operations_told(a, group);
+    ks_operations_delivered(a, group);
 }
 
 void apply_push_abandon(struct ks_apply *a, struct ks_group *group)
@@ -131,8 +131,7 @@ static void remove_member(struct ks_apply *a, struct ks_group *group, struct ks_
 static bool is_unreachable(const struct ks_group *group, const struct ks_member *member)
 {
     const struct keys_record *keys = &group->keys;
-    return keys->farewell_count == 0 ||
-           member->record.seq_base >= keys->farewells[keys->farewell_count - 1].seq;
+    return keys->notice_count == 0 || member->record.seq_base >= keys->notices[keys->notice_count - 1].seq;
 }
 
 /* False if the rekey was not for this member, or PUSH_TALLY has counted it. */
@@ -225,9 +224,9 @@ err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c)
 static void postpone_adoption(struct ks_group *group, uint64_t duration_ms)
 {
     const struct group_record *r = &group->record;
-    for (size_t i = 0; i < group->keys.turn_count; i++)
+    for (size_t i = 0; i < group->keys.schedule_count; i++)
         if (r->teks[i].generation == r->generation)
-            group->keys.turns[i].all_ms += duration_ms;
+            group->keys.schedules[i].adopted_ms += duration_ms;
 }
 
 err_t ks_apply_push_done(struct ks_apply *a, const struct cmd_push_done *c)

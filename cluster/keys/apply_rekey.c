@@ -12,7 +12,7 @@
 /* True if no message carries the new KEK, so members must register for it. */
 static bool needs_registration(const struct cmd_rekey *c)
 {
-    return c->kind == REKEY_INITIAL || c->kind == REKEY_BEGIN;
+    return c->kind == REKEY_INITIAL || c->kind == REKEY_RESET;
 }
 
 /* ---- Validation ---- */
@@ -22,10 +22,10 @@ static bool is_well_formed(const struct ks_group *group, const struct cmd_keys_m
     const struct cmd_rekey *r = &c->rekey;
     /* A group reset can leave its TEK to a later rekey, and a following group keeps its TEKs. */
     bool has_content = needs_registration(r)
-                           ? r->has_kek && (r->has_tek || c->begins || tek_follow_is_on(group))
+                           ? r->has_kek && (r->has_tek || c->is_reset || tek_follow_is_on(group))
                            : r->has_kek || r->has_tek || c->delete_count > 0;
     return has_content && (r->push.len == 0) == (r->kind == REKEY_INITIAL) &&
-           c->begins == (r->kind == REKEY_BEGIN) && (!c->begins || r->push.len <= FAREWELL_LEN_MAX) &&
+           c->is_reset == (r->kind == REKEY_RESET) && (!c->is_reset || r->push.len <= KEK_NOTICE_LEN_MAX) &&
            (!r->has_tek || r->tek.generation == r->generation) &&
            (!r->has_kek || r->kek.generation == r->generation);
 }
@@ -76,13 +76,13 @@ static err_t validate(const struct ks_apply *a, const struct ks_group *group, co
 static void schedule_new_tek(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)
 {
     const struct group_record *r = &group->record;
-    struct key_turn *turns = group->keys.turns;
+    struct tek_schedule *schedules = group->keys.schedules;
     size_t newest = r->tek_count - 1;
     bool overflows = !tek_limit_fits(group, timeline_at(group, now_ms).useful_count);
-    turns[newest] = (struct key_turn){.spi = c->rekey.tek.spi,
-                                      .use_ms = c->use_ms,
-                                      .all_ms = c->use_ms + KEYS_LATE_MS,
-                                      .crowds = overflows};
+    schedules[newest] = (struct tek_schedule){.spi = c->rekey.tek.spi,
+                                              .activate_ms = c->activate_ms,
+                                              .adopted_ms = c->activate_ms + KEYS_LATE_MS,
+                                              .overflowed = overflows};
     if (tek_follow_is_on(group))
         return; /* The upstream servers decide which TEKs are deleted. */
     /* If a registration carries only one TEK, no other may stay in use. */
@@ -90,8 +90,8 @@ static void schedule_new_tek(struct ks_group *group, const struct cmd_keys_made 
     for (size_t i = 0; i < newest; i++) {
         /* Members infer the order of TEKs from their expiry. Those that received a TEK late, after an
          * overflow, also expire it late. */
-        bool may_outlive = tek_end_ms(&r->teks[i]) >= tek_end_ms(&c->rekey.tek) || turns[i].crowds;
-        turns[i].leaves |= delete_all || may_outlive;
+        bool may_outlive = tek_end_ms(&r->teks[i]) >= tek_end_ms(&c->rekey.tek) || schedules[i].overflowed;
+        schedules[i].delete_early |= delete_all || may_outlive;
     }
 }
 
@@ -107,44 +107,44 @@ static void update_teks(struct ks_group *group, const struct cmd_keys_made *c, u
         apply_runway_consume(r, &rekey->tek);
         apply_add_tek(r, &rekey->tek, now_ms);
         if (rekey->tek.sid_bits == r->config.sid_bits) /* A bridge key does not complete a policy change. */
-            r->told_version = rekey->policy_version;
+            r->distributed_version = rekey->policy_version;
     }
-    apply_align_turns(group);
+    apply_align_schedules(group);
     if (rekey->has_tek)
         schedule_new_tek(group, c, now_ms);
     apply_follow_retire_local(group);
     sender_ids_reclaim(group, now_ms);
 }
 
-/* ---- Group resets. A struct farewell is a KEK deletion notice. Until cut_ms, its "call" message deletes the
+/* ---- Group resets. A struct kek_notice is a KEK deletion notice. Until deadline_ms, its "call" message deletes the
  * KEK; afterwards its "cut" message deletes all TEKs too. ---- */
 
 static void drop_oldest_notice(struct keys_record *keys)
 {
-    memmove(&keys->farewells[0], &keys->farewells[1], (FAREWELL_MAX - 1) * sizeof(keys->farewells[0]));
-    keys->farewells[--keys->farewell_count] = (struct farewell){0};
+    memmove(&keys->notices[0], &keys->notices[1], (KEK_NOTICE_MAX - 1) * sizeof(keys->notices[0]));
+    keys->notices[--keys->notice_count] = (struct kek_notice){0};
 }
 
 static void add_notice(struct ks_group *group, const struct cmd_keys_made *c, uint64_t now_ms)
 {
     struct keys_record *keys = &group->keys;
     /* An immediate reset also deletes the TEKs of members that have yet to answer an earlier one. */
-    for (size_t i = 0; i < keys->farewell_count && c->use_ms <= now_ms; i++)
-        if (keys->farewells[i].cut_ms > now_ms)
-            keys->farewells[i].cut_ms = now_ms;
-    if (keys->farewell_count == FAREWELL_MAX)
+    for (size_t i = 0; i < keys->notice_count && c->activate_ms <= now_ms; i++)
+        if (keys->notices[i].deadline_ms > now_ms)
+            keys->notices[i].deadline_ms = now_ms;
+    if (keys->notice_count == KEK_NOTICE_MAX)
         drop_oldest_notice(keys);
-    struct farewell *notice = &keys->farewells[keys->farewell_count++];
+    struct kek_notice *notice = &keys->notices[keys->notice_count++];
     const struct kek_record *kek = &group->record.kek;
-    *notice = (struct farewell){.seq = c->rekey.seq,
-                                .group = kek->group,
-                                .cut_ms = c->use_ms,
-                                .until_ms = kek_end_ms(kek),
-                                .call_len = (uint16_t)c->rekey.push.len,
-                                .cut_len = (uint16_t)c->cut.len};
+    *notice = (struct kek_notice){.seq = c->rekey.seq,
+                                  .group = kek->group,
+                                  .deadline_ms = c->activate_ms,
+                                  .until_ms = kek_end_ms(kek),
+                                  .message_len = (uint16_t)c->rekey.push.len,
+                                  .final_message_len = (uint16_t)c->final_message.len};
     memcpy(notice->kek_spi, kek->spi, KEK_SPI_LEN);
-    memcpy(notice->call, c->rekey.push.data, c->rekey.push.len);
-    memcpy(notice->cut, c->cut.data, c->cut.len);
+    memcpy(notice->message, c->rekey.push.data, c->rekey.push.len);
+    memcpy(notice->final_message, c->final_message.data, c->final_message.len);
 }
 
 /* From here on, earlier registrations, TEKs and sender IDs belong to the previous KEK. */
@@ -153,20 +153,20 @@ static void start_reset(struct ks_apply *a, struct ks_group *group, const struct
     struct keys_record *keys = &group->keys;
     if (group->pushing)
         apply_push_abandon(a, group);
-    if (c->begins)
+    if (c->is_reset)
         add_notice(group, c, a->now_ms);
-    keys->begun_seq = c->rekey.seq;
-    keys->begun_generation = c->rekey.generation;
-    keys->begun_ms = c->use_ms;
-    keys->sids.begun = keys->sids.next;
+    keys->reset_seq = c->rekey.seq;
+    keys->reset_generation = c->rekey.generation;
+    keys->reset_activate_ms = c->activate_ms;
+    keys->sids.at_reset = keys->sids.next;
 }
 
 /* If a registration carries only one TEK, members register for the KEK, and a rekey brings the TEK. */
 static void request_reset_tek(struct ks_group *group)
 {
     struct keys_record *keys = &group->keys;
-    keys->farewells[keys->farewell_count - 1].cut_ms += timing_activation_ms(group);
-    keys->wish[WISH_REPLACE] = ++keys->asked;
+    keys->notices[keys->notice_count - 1].deadline_ms += timing_activation_ms(group);
+    keys->requests[REQUEST_REPLACE] = ++keys->asked;
     if (keys->sids.bits == 0)
         keys->sids.bits = group->record.config.sid_bits;
 }
@@ -199,17 +199,17 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
     if (rekey->has_kek)
         apply_set_kek(a, r, &rekey->kek);
     keys->made = c->answers;
-    if (c->begins && !rekey->has_tek && !tek_follow_is_on(group))
+    if (c->is_reset && !rekey->has_tek && !tek_follow_is_on(group))
         request_reset_tek(group);
-    while (keys->farewell_count > 0 && keys->farewells[0].until_ms <= a->now_ms)
+    while (keys->notice_count > 0 && keys->notices[0].until_ms <= a->now_ms)
         drop_oldest_notice(keys); /* Its KEK has expired. */
     if (pushes)
         apply_push_start(a, group, rekey, message);
     else if (!first_keys)
         apply_push_skip(a, group, rekey);
     ks_put_group(a, group);
-    ks_operations_made(a, group, c->use_ms);
+    ks_operations_made(a, group, c->activate_ms);
     if (!pushes)
-        ks_operations_told(a, group);
+        ks_operations_delivered(a, group);
     return E_OK;
 }

@@ -2,22 +2,22 @@
 #include "cluster/keys/apply.h"
 #include "cluster/keys/tek_follow.h"
 
-static void add_request(struct ks_apply *a, struct ks_group *group, enum key_wish request)
+static void add_request(struct ks_apply *a, struct ks_group *group, enum key_request request)
 {
-    group->keys.wish[request] = ++group->keys.asked;
+    group->keys.requests[request] = ++group->keys.asked;
     ks_put_group(a, group);
 }
 
 void apply_request_replace(struct ks_apply *a, struct ks_group *group)
 {
-    if (!timeline_has_request(group, WISH_REPLACE))
-        add_request(a, group, WISH_REPLACE);
+    if (!timeline_has_request(group, REQUEST_REPLACE))
+        add_request(a, group, REQUEST_REPLACE);
 }
 
 void apply_request_reset(struct ks_apply *a, struct ks_group *group)
 {
     if (group->has_keys && group->record.has_kek)
-        add_request(a, group, WISH_BEGIN);
+        add_request(a, group, REQUEST_RESET);
 }
 
 /* True if no member holds a KEK, because all are rekeyed in band. */
@@ -31,7 +31,7 @@ static bool evicts_in_band(const struct ks_group *group)
 void apply_request_eviction(struct ks_apply *a, struct ks_group *group)
 {
     if (evicts_in_band(group))
-        add_request(a, group, WISH_REPLACE);
+        add_request(a, group, REQUEST_REPLACE);
     else
         apply_request_reset(a, group);
 }
@@ -46,10 +46,10 @@ err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c)
         return E_OK; /* The proposer lost its leader and repeated the command. */
     if (!group->record.has_kek || group->keys.asked == UINT32_MAX)
         return E_STATE;
-    if (tek_follow_is_on(group) && c->wish != WISH_BEGIN)
+    if (tek_follow_is_on(group) && c->kind != REQUEST_RESET)
         return E_FOLLOWS;
     if (c->seen_seq != 0 && c->seen_seq != group->record.seq)
         return E_STALE;
-    add_request(a, group, c->wish);
-    return ks_operation_wish(a, c->operation, group, c->wish);
+    add_request(a, group, c->kind);
+    return ks_operation_request(a, c->operation, group, c->kind);
 }

@@ -54,10 +54,10 @@ static uint64_t activation_delay_s(const struct timeline *t, const struct rekey_
         return upstream_delay_s(t, due->new_tek);
     if (t->newest == NULL) /* After a rollback, members may be using a TEK that the cluster has forgotten. */
         return sender_ids_are_lost(group) && due->kind == REKEY_TEK ? delay_s : 0;
-    if (due->kind == REKEY_BEGIN || due->kind == REKEY_INITIAL) {
+    if (due->kind == REKEY_RESET || due->kind == REKEY_INITIAL) {
         uint64_t window_s = timing_reset_window_ms(group, t->now_ms) / 1000;
         /* If the TEK follows in a rekey of its own, that rekey's delay is the last part of the window. */
-        bool tek_follows = due->kind == REKEY_BEGIN && due->new_tek == NEW_TEK_NONE && !follows;
+        bool tek_follows = due->kind == REKEY_RESET && due->new_tek == NEW_TEK_NONE && !follows;
         return tek_follows ? window_s - MIN(window_s, delay_s) : window_s;
     }
     const struct tek_record *shared = follows ? tek_follow_distributed(group, t->now_ms) : NULL;
@@ -78,8 +78,8 @@ static uint32_t extended_lifetime_s(const struct timeline *t, const struct rekey
     uint64_t lifetime_s = draft->command.tek.lifetime_s;
     if (draft->command.kind == REKEY_INITIAL)
         return (uint32_t)lifetime_s;
-    if (draft->command.kind == REKEY_BEGIN) /* Half of it must remain after the wait for registrations. */
-        return (uint32_t)MAX(lifetime_s, 2 * (made->use_ms - t->now_ms) / 1000);
+    if (draft->command.kind == REKEY_RESET) /* Half of it must remain after the wait for registrations. */
+        return (uint32_t)MAX(lifetime_s, 2 * (made->activate_ms - t->now_ms) / 1000);
     /* Routers send with the TEK that expires first, whatever the activation delay. The new TEK must therefore
      * outlive those that stay, even if the configured lifetime has been shortened. */
     for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++) {
@@ -137,7 +137,7 @@ static void fill_content(const struct ks_group *group, const struct rekey_due *d
     for (size_t i = 0; i < draft->made.delete_count && !delete_all; i++)
         push->deletes[push->delete_count++] =
             (struct push_delete){.protocol = SAT_ESP, .tek_spi = draft->made.deletes[i]};
-    if (due->kind != REKEY_BEGIN) {
+    if (due->kind != REKEY_RESET) {
         push->policy = draft->policy.has_kek || draft->policy.tek_count != 0 ? &draft->policy : NULL;
         return;
     }
@@ -147,14 +147,14 @@ static void fill_content(const struct ks_group *group, const struct rekey_due *d
     if (delete_all)
         push->deletes[push->delete_count++] = all_teks;
     push->deletes[push->delete_count++] = kek;
-    draft->cut_content =
+    draft->final_content =
         (struct push_content){.seq = push->seq + 1, .deletes = {all_teks, kek}, .delete_count = 2};
 }
 
 /* A rekey serves all open requests or none. A request for a group reset needs members to register again. */
 static bool serves_requests(const struct timeline *t, const struct rekey_due *due)
 {
-    return due->kind == REKEY_BEGIN ||
+    return due->kind == REKEY_RESET ||
            (due->new_tek == NEW_TEK_PROMPT && (!t->requested.reset || due->kind == REKEY_INITIAL));
 }
 
@@ -170,11 +170,11 @@ static err_t fill_draft(const struct draft_input *in, const struct rekey_due *du
                                         .seq = r->seq + (r->has_kek ? 1 : 0),
                                         .policy_version = r->policy_version,
                                         .kind = due->kind};
-    made->begins = due->kind == REKEY_BEGIN;
+    made->is_reset = due->kind == REKEY_RESET;
     made->answers = serves_requests(&t, due) ? in->group->keys.asked : in->group->keys.made;
-    made->use_ms = in->now_ms + 1000 * delay_s;
-    made->delete_count = tek_delete_list(&t, due, made->use_ms, made->deletes);
-    made->replaces = due->old_teks == OLD_TEKS_DELETE_LATER || due->kind == REKEY_BEGIN;
+    made->activate_ms = in->now_ms + 1000 * delay_s;
+    made->delete_count = tek_delete_list(&t, due, made->activate_ms, made->deletes);
+    made->replaces = due->old_teks == OLD_TEKS_DELETE_LATER || due->kind == REKEY_RESET;
     err_t err = due->new_kek ? rekey_draft_add_kek(draft, in) : E_OK;
     if (err == E_OK && due->new_tek != NEW_TEK_NONE)
         err = add_tek(in, &t, due, draft);

@@ -9,7 +9,7 @@ uint8_t member_index_level(const struct ks_member *member)
     const struct member_record *r = &member->record;
     if (r->proof != PROOF_UNKNOWN)
         return r->peer_level;
-    return member->told != NULL ? member->told->build.level : PEER_FOREIGN; /* registered below level 2 */
+    return member->report != NULL ? member->report->build.level : PEER_FOREIGN; /* registered below level 2 */
 }
 
 static size_t bucket_of(const struct ks_group *group, enum member_proof proof, uint64_t mark,

@@ -74,8 +74,9 @@ void rekey_draft_seal(struct rekey_draft *draft, const struct sign_key *key)
         return;
     }
     draft->push_len = seal(draft, key, &draft->content, writer_over(draft->push, size));
-    if (draft->err == E_OK && draft->made.begins)
-        draft->cut_len = seal(draft, key, &draft->cut_content, writer_over(draft->cut, sizeof(draft->cut)));
+    if (draft->err == E_OK && draft->made.is_reset)
+        draft->final_message_len = seal(draft, key, &draft->final_content,
+                                        writer_over(draft->final_message, sizeof(draft->final_message)));
 }
 
 void rekey_draft_command(const struct rekey_draft *draft, uint64_t now_ms, struct command *out)
@@ -88,7 +89,7 @@ void rekey_draft_command(const struct rekey_draft *draft, uint64_t now_ms, struc
     out->type = CMD_KEYS_MADE;
     out->u.keys_made = draft->made;
     out->u.keys_made.rekey = rekey;
-    out->u.keys_made.cut = (struct bytes){draft->cut, draft->cut_len};
+    out->u.keys_made.final_message = (struct bytes){draft->final_message, draft->final_message_len};
 }
 
 void rekey_draft_free(struct rekey_draft *draft)

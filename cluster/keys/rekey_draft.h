@@ -13,8 +13,8 @@ struct rekey_draft {
     struct cmd_keys_made made;
     struct group_policy policy; /* the new keys in plaintext, the ACL and the delays */
     struct push_content content;
-    struct push_content cut_content; /* a group reset's final notice, which deletes all TEKs too */
-    struct kek sealing_kek;          /* the current KEK, in plaintext */
+    struct push_content final_content; /* a group reset's final notice, which deletes all TEKs too */
+    struct kek sealing_kek;            /* the current KEK, in plaintext */
     struct gdoi_dialect dialect;
     bool needs_push; /* false for REKEY_INITIAL */
     bool needs_gsa;  /* It is also sent as a GSA_REKEY, whose IVs start at gsa_iv. */
@@ -23,8 +23,8 @@ struct rekey_draft {
     /* The results of rekey_draft_seal: */
     uint8_t *push; /* heap */
     size_t push_len;
-    uint8_t cut[FAREWELL_LEN_MAX];
-    size_t cut_len;
+    uint8_t final_message[KEK_NOTICE_LEN_MAX];
+    size_t final_message_len;
     err_t err;
 };
 

@@ -20,7 +20,7 @@ enum old_teks {
 
 struct rekey_due {
     uint32_t group_id;
-    enum rekey_kind kind; /* REKEY_BEGIN is a group reset, which never lets the old TEKs expire. */
+    enum rekey_kind kind; /* REKEY_RESET is a group reset, which never lets the old TEKs expire. */
     enum new_tek new_tek;
     enum old_teks old_teks;
     bool new_kek;

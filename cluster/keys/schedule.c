@@ -218,7 +218,7 @@ bool schedule_preempts_push(const struct ks_group *group, const struct rekey_due
 {
     bool same_kek = memcmp(group->rekey.kek_spi, group->record.kek.spi, KEK_SPI_LEN) == 0;
     return due->kind == REKEY_INITIAL ||
-           (due->kind == REKEY_BEGIN && due->old_teks == OLD_TEKS_DELETE_NOW && same_kek);
+           (due->kind == REKEY_RESET && due->old_teks == OLD_TEKS_DELETE_NOW && same_kek);
 }
 
 bool schedule_is_waiting(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms)

@@ -66,7 +66,7 @@ uint64_t schedule_follow(const struct ks_state *state, const struct timeline *t,
         return now_ms;
     }
     if (t->requested.reset && t->newest != NULL) {
-        due->kind = REKEY_BEGIN;
+        due->kind = REKEY_RESET;
         due->new_kek = true;
         return MIN(schedule_reset_after_previous_ms(t), tek_ms);
     }

@@ -15,9 +15,9 @@ uint64_t schedule_reset_after_previous_ms(const struct timeline *t)
 static uint64_t wait_for_notice_slot(const struct timeline *t)
 {
     const struct keys_record *keys = &t->group->keys;
-    if (keys->farewell_count < FAREWELL_MAX)
+    if (keys->notice_count < KEK_NOTICE_MAX)
         return t->now_ms;
-    return keys->farewells[0].cut_ms + timing_activation_ms(t->group);
+    return keys->notices[0].deadline_ms + timing_activation_ms(t->group);
 }
 
 /* Another rule deletes them. No time is known for that, so this returns the next millisecond. */
@@ -49,7 +49,7 @@ static uint64_t wait_for_tek_slot(const struct timeline *t, struct rekey_due *du
 
 uint64_t schedule_reset(const struct timeline *t, struct sid_status sids, struct rekey_due *due)
 {
-    due->kind = REKEY_BEGIN;
+    due->kind = REKEY_RESET;
     due->new_kek = true;
     if (t->requested.reset_now) {
         due->new_tek = NEW_TEK_PROMPT;

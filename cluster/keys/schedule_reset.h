@@ -7,7 +7,7 @@
  *   Bridge key       With SID_LOST or SID_EXHAUSTED, members could not register. Rule 5 first replaces the
  *                    counter-mode TEKs with one that needs no sender IDs.
  *   Previous reset   Members are still registering again after the last one.
- *   Notice slot      FAREWELL_MAX KEK deletion notices are kept. The oldest is dropped only after its
+ *   Notice slot      KEK_NOTICE_MAX KEK deletion notices are kept. The oldest is dropped only after its
  *                    final form, which deletes all TEKs, has had time to reach the members.
  *   Exposed TEKs     The TEKs from before the last reset must be deleted, which frees their sender IDs.
  *   TEK slot         Registrations must be able to carry the new TEK too. If a TEK is unused, a separate

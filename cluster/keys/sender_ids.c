@@ -46,7 +46,7 @@ static bool has_counter_mode_tek(const struct group_record *r, uint64_t now_ms)
 bool sender_ids_are_lost(const struct ks_group *group)
 {
     const struct keys_record *keys = &group->keys;
-    return keys->sids.lost != 0 && keys->sids.lost >= keys->begun_generation;
+    return keys->sids.lost != 0 && keys->sids.lost >= keys->reset_generation;
 }
 
 /* A reset waits for the previous one, so only the IDs assigned since that one count. */
@@ -54,7 +54,7 @@ bool sender_ids_are_exhausted(const struct ks_group *group, uint64_t now_ms)
 {
     const struct sid_window *sids = &group->keys.sids;
     return has_counter_mode_tek(&group->record, now_ms) &&
-           sids->next - sids->begun + group->ids_held + ring_size(group) / RETRY_PART > ring_size(group);
+           sids->next - sids->at_reset + group->ids_held + ring_size(group) / RETRY_PART > ring_size(group);
 }
 
 bool sender_ids_are_crowded(const struct ks_group *group)
@@ -69,7 +69,7 @@ uint32_t sender_ids_capacity(const struct ks_group *group)
 
 uint64_t sender_ids_retry_ms(const struct ks_group *group)
 {
-    return group->keys.begun_ms + RESET_INTERVAL_MS;
+    return group->keys.reset_activate_ms + RESET_INTERVAL_MS;
 }
 
 /* ---- State ---- */
@@ -82,7 +82,7 @@ static uint64_t low_ms(const struct ks_group *group)
     uint64_t size = ring_size(group), left = free_count(group), spare = size / SPARE_PART;
     if (sids->bits == 0 || sender_ids_are_lost(group))
         return NEVER;
-    if (sids->first != sids->begun)
+    if (sids->first != sids->at_reset)
         return NEVER; /* The last reset has yet to free its IDs. */
     if (sids->bits != wanted_bits && (wanted_bits != 0 || sender_ids_are_crowded(group)))
         return NEVER;                  /* The TEKs that need these IDs are being replaced. */
@@ -199,11 +199,11 @@ void sender_ids_reclaim(struct ks_group *group, uint64_t now_ms)
         old_ids_usable |= tek->exposed;
     }
     if (bits == 0 && r->delivery_kbps != 0) /* From level 3, a reset without a TEK frees the IDs too. */
-        sids->first = sids->begun;
+        sids->first = sids->at_reset;
     if (bits == 0 && sids->bits == r->config.sid_bits && !sender_ids_are_lost(group))
         return; /* Members have IDs, and the TEK for them is still to come. */
     if (bits != sids->bits)
         *sids = (struct sid_window){.bits = bits, .lost = sids->lost};
     else if (!old_ids_usable)
-        sids->first = sids->begun;
+        sids->first = sids->at_reset;
 }

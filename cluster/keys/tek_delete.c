@@ -61,7 +61,7 @@ size_t tek_delete_list(const struct timeline *t, const struct rekey_due *due, ui
     const struct timeline_tek *tek, *end = t->teks + t->count;
     bool delete_all = due->old_teks == OLD_TEKS_DELETE_NOW;
     size_t count = 0;
-    if (due->kind == REKEY_BEGIN && !delete_all)
+    if (due->kind == REKEY_RESET && !delete_all)
         return 0; /* Members that are registering again would miss deletions, so a slot was freed before. */
     for (tek = t->teks; tek < end; tek++) {
         if (tek->state == TEK_EXPIRED)

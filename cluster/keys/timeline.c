@@ -2,12 +2,12 @@
 
 #include <sys/param.h>
 
-static bool is_requested(const struct keys_record *keys, enum key_wish request)
+static bool is_requested(const struct keys_record *keys, enum key_request request)
 {
-    return keys->wish[request] > keys->made;
+    return keys->requests[request] > keys->made;
 }
 
-/* Apply keeps keys->turns in the order of record->teks (apply_align_turns). */
+/* Apply keeps keys->schedules in the order of record->teks (apply_align_schedules). */
 static void read_records(struct timeline *t, const struct group_record *record,
                          const struct keys_record *keys)
 {
@@ -17,19 +17,19 @@ static void read_records(struct timeline *t, const struct group_record *record,
             .record = tek, .activate_ms = tek->created_ms, .adopted_ms = NEVER, .expire_ms = tek_end_ms(tek)};
         if (keys == NULL)
             continue;
-        t->teks[i].activate_ms = keys->turns[i].use_ms;
-        t->teks[i].adopted_ms = i < keys->turn_count ? keys->turns[i].all_ms : NEVER;
-        t->teks[i].delete_early = keys->turns[i].leaves;
-        t->teks[i].overflowed = keys->turns[i].crowds;
-        t->teks[i].exposed = tek->generation < keys->begun_generation;
+        t->teks[i].activate_ms = keys->schedules[i].activate_ms;
+        t->teks[i].adopted_ms = i < keys->schedule_count ? keys->schedules[i].adopted_ms : NEVER;
+        t->teks[i].delete_early = keys->schedules[i].delete_early;
+        t->teks[i].overflowed = keys->schedules[i].overflowed;
+        t->teks[i].exposed = tek->generation < keys->reset_generation;
     }
     if (keys == NULL)
         return;
-    t->reset_activate_ms = keys->begun_ms;
-    t->requested.rekey = is_requested(keys, WISH_REKEY);
-    t->requested.replace = is_requested(keys, WISH_REPLACE);
-    t->requested.reset = is_requested(keys, WISH_BEGIN);
-    t->requested.reset_now = is_requested(keys, WISH_BEGIN_NOW);
+    t->reset_activate_ms = keys->reset_activate_ms;
+    t->requested.rekey = is_requested(keys, REQUEST_REKEY);
+    t->requested.replace = is_requested(keys, REQUEST_REPLACE);
+    t->requested.reset = is_requested(keys, REQUEST_RESET);
+    t->requested.reset_now = is_requested(keys, REQUEST_RESET_NOW);
 }
 
 static enum tek_state state_of(const struct timeline_tek *tek, bool newer_activated, uint64_t now_ms)
@@ -70,7 +70,7 @@ struct timeline timeline_from_records(const struct group_record *record, const s
 {
     struct timeline t = {.now_ms = now_ms,
                          .count = record->tek_count,
-                         .policy_changed = record->told_version != record->policy_version};
+                         .policy_changed = record->distributed_version != record->policy_version};
     read_records(&t, record, keys);
     derive_states(&t);
     return t;
@@ -114,7 +114,7 @@ const struct tek_record *timeline_record(const struct group_record *record, uint
     return NULL;
 }
 
-bool timeline_has_request(const struct ks_group *group, enum key_wish request)
+bool timeline_has_request(const struct ks_group *group, enum key_request request)
 {
     return is_requested(&group->keys, request);
 }
@@ -122,12 +122,12 @@ bool timeline_has_request(const struct ks_group *group, enum key_wish request)
 uint64_t timeline_reset_end_ms(const struct ks_group *group)
 {
     uint64_t end_ms = 0;
-    for (size_t i = 0; i < group->keys.farewell_count; i++) /* the KEK deletion notices */
-        end_ms = MAX(end_ms, group->keys.farewells[i].cut_ms + KEYS_SETTLE_MS);
+    for (size_t i = 0; i < group->keys.notice_count; i++) /* the KEK deletion notices */
+        end_ms = MAX(end_ms, group->keys.notices[i].deadline_ms + KEYS_SETTLE_MS);
     return end_ms;
 }
 
 bool timeline_holds_kek(const struct ks_group *group, const struct member_record *member)
 {
-    return !group->has_keys || member->seq_base >= group->keys.begun_seq;
+    return !group->has_keys || member->seq_base >= group->keys.reset_seq;
 }

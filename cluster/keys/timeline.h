@@ -101,7 +101,7 @@ uint32_t timeline_exposed_spi(const struct ks_group *group, uint64_t now_ms);
 
 /* Returns the distributed TEK with that SPI, expired or not, or NULL. */
 const struct tek_record *timeline_record(const struct group_record *record, uint32_t spi);
-bool timeline_has_request(const struct ks_group *group, enum key_wish request);
+bool timeline_has_request(const struct ks_group *group, enum key_request request);
 /* Returns the end of the period in which members register again after a group reset, or 0. Until then some
  * hold only the previous KEK and cannot read rekeys. */
 uint64_t timeline_reset_end_ms(const struct ks_group *group);

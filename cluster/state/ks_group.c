@@ -18,7 +18,7 @@ struct ks_member *ks_member_new(const struct member_record *record)
     member->record.quarantined_ms = 0;
     member->record.path = NULL;
     member->checksum = member->told_checksum = 0;
-    member->told = NULL;
+    member->report = NULL;
     member->psk_deleted = false;
     member->key_len = key.len;
     member->key = memcpy((uint8_t *)member + len, key.data, key.len);
@@ -43,7 +43,7 @@ void ks_member_free(struct ks_member *member)
         return;
     ks_member_release(member);
     free((void *)(uintptr_t)member->record.path);
-    free(member->told);
+    free(member->report);
     free(member);
 }
 
@@ -75,10 +75,10 @@ err_t ks_member_set_path(struct ks_member *member, const struct x509_path *path)
 
 err_t ks_member_tell(struct ks_member *member, const struct member_told *told)
 {
-    if (member->told == NULL)
-        member->told = malloc(sizeof(*told));
-    if (member->told == NULL)
+    if (member->report == NULL)
+        member->report = malloc(sizeof(*told));
+    if (member->report == NULL)
         return E_NO_MEMORY;
-    *member->told = *told;
+    *member->report = *told;
     return E_OK;
 }

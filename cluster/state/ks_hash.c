@@ -83,10 +83,10 @@ static void add_member(struct chain *chain, const void *value)
     const struct ks_member *member = value;
     member_record_encode(&chain->item, &member->record);
     add_item(chain);
-    if (member->told == NULL)
+    if (member->report == NULL)
         return;
-    write_u64(&chain->item, member->told->since_ms);
-    told_encode(&chain->item, member->told);
+    write_u64(&chain->item, member->report->since_ms);
+    told_encode(&chain->item, member->report);
     add_item(chain);
 }
 

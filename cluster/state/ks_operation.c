@@ -93,7 +93,8 @@ void ks_operation_end(struct ks_apply *a, const struct cmd_audit *c)
     }
 }
 
-err_t ks_operation_wish(struct ks_apply *a, uint64_t number, const struct ks_group *group, enum key_wish wish)
+err_t ks_operation_request(struct ks_apply *a, uint64_t number, const struct ks_group *group,
+                           enum key_request kind)
 {
     size_t at = find(a->state, number);
     struct operation *o = at < a->state->operation_count ? a->state->operations[at] : NULL;
@@ -101,8 +102,8 @@ err_t ks_operation_wish(struct ks_apply *a, uint64_t number, const struct ks_gro
     if (err != E_OK || number == 0)
         return err;
     o->group_id = group->record.id;
-    o->wish = wish;
-    o->wish_number = group->keys.wish[wish];
+    o->kind = kind;
+    o->request_number = group->keys.requests[kind];
     ks_put_operation(a, o);
     return E_OK;
 }
@@ -111,7 +112,7 @@ void ks_operations_made(struct ks_apply *a, const struct ks_group *group, uint64
 {
     for (size_t i = 0; i < a->state->operation_count; i++) {
         struct operation *o = a->state->operations[i];
-        if (o->group_id != group->record.id || o->seq != 0 || o->wish_number > group->keys.made)
+        if (o->group_id != group->record.id || o->seq != 0 || o->request_number > group->keys.made)
             continue;
         o->seq = group->record.seq;
         o->generation = group->record.generation;
@@ -122,7 +123,7 @@ void ks_operations_made(struct ks_apply *a, const struct ks_group *group, uint64
     }
 }
 
-void ks_operations_told(struct ks_apply *a, const struct ks_group *group)
+void ks_operations_delivered(struct ks_apply *a, const struct ks_group *group)
 {
     const struct rekey_record *rekey = &group->rekey;
     for (size_t i = 0; i < a->state->operation_count; i++) {

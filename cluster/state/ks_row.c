@@ -126,11 +126,11 @@ void ks_put_member(const struct ks_apply *a, struct ks_group *group, struct ks_m
 
 void ks_put_report(const struct ks_apply *a, struct ks_group *group, struct ks_member *member)
 {
-    if (member->told == NULL)
+    if (member->report == NULL)
         return;
     uint8_t buf[MEMBER_ROW_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
-    told_row_encode(&w, member->record.group_id, &member->record.identity, member->told);
+    told_row_encode(&w, member->record.group_id, &member->record.identity, member->report);
     update_sum(&group->member_sum, &member->told_checksum, &w);
     ks_put_row(a, TABLE_TOLD, ks_member_key(member), &w);
 }

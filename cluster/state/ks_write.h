@@ -107,11 +107,12 @@ void ks_policy_close(struct ks_state *state);
 err_t ks_operation_repeated(struct ks_apply *a, const struct operation_mark *mark) MUST_USE;
 err_t ks_operation_begin(struct ks_apply *a, uint64_t number, const struct operation_mark *mark) MUST_USE;
 /* Links a rekey request to an operation, unless number is 0. E_NO_MEMORY. */
-err_t ks_operation_wish(struct ks_apply *a, uint64_t number, const struct ks_group *group,
-                        enum key_wish wish) MUST_USE;
+err_t ks_operation_request(struct ks_apply *a, uint64_t number, const struct ks_group *group,
+                           enum key_request kind) MUST_USE;
 void ks_operation_end(struct ks_apply *a, const struct cmd_audit *c);
 void ks_operations_made(struct ks_apply *a, const struct ks_group *group, uint64_t in_use_ms);
-void ks_operations_told(struct ks_apply *a, const struct ks_group *group); /* group->rekey has finished */
+void ks_operations_delivered(struct ks_apply *a,
+                             const struct ks_group *group); /* group->rekey has finished */
 void ks_operations_forget(struct ks_state *state);
 
 /* The time at which a key's lifetime ends. */

@@ -64,7 +64,7 @@ struct sync_status {
 struct suspects {
     uint32_t spis[GROUP_TEK_MAX]; /* oldest first */
     size_t count;
-    uint32_t reset; /* begun_generation when they were listed */
+    uint32_t reset; /* reset_generation when they were listed */
 };
 
 /* A peer of a group: a single key server or a cluster. */

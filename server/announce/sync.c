@@ -38,7 +38,7 @@ static bool is_known_unexposed(const struct ks_group *group, uint32_t spi)
     const struct group_record *r = &group->record;
     for (size_t i = 0; i < r->tek_count; i++)
         if (r->teks[i].spi == spi)
-            return r->teks[i].generation >= group->keys.begun_generation;
+            return r->teks[i].generation >= group->keys.reset_generation;
     return tek_runway_find(r, spi) != NULL;
 }
 
@@ -49,7 +49,7 @@ static void update_suspects(struct suspects *suspects, const struct ks_group *gr
 {
     const struct suspects before = *suspects;
     struct reader r = reader_over(live_spis);
-    *suspects = (struct suspects){.reset = group->keys.begun_generation};
+    *suspects = (struct suspects){.reset = group->keys.reset_generation};
     while (reader_left(&r) >= sizeof(uint32_t) && suspects->count < GROUP_TEK_MAX) {
         uint32_t spi = read_u32(&r);
         bool listed = !yielding || before.reset != suspects->reset;
@@ -65,11 +65,11 @@ static uint64_t spi_to_replace(const struct concert *c, const struct ks_group *g
                                uint64_t now_ms)
 {
     const struct voice *voice = &c->voices[peer];
-    if (timeline_has_request(group, WISH_BEGIN))
+    if (timeline_has_request(group, REQUEST_RESET))
         return 0;
     if (is_yielding(c, group, peer) && has_bars(c, voice) && voice->suspects.count != 0)
         return voice->suspects.spis[voice->suspects.count - 1];
-    if (now_ms < group->keys.begun_ms) /* Local members are still fetching the new KEK. */
+    if (now_ms < group->keys.reset_activate_ms) /* Local members are still fetching the new KEK. */
         return 0;
     uint64_t spi = timeline_exposed_spi(group, now_ms);
     /* A secondary forwards requests, because their sender may not reach the primary. */
@@ -83,7 +83,7 @@ static struct sync_status status_of(const struct core *core, const struct concer
                                     const struct ks_group *group, size_t peer)
 {
     uint64_t now_ms = core_cluster_now(core);
-    bool evicting = timeline_has_request(group, WISH_BEGIN) || timeline_exposed_spi(group, now_ms) != 0;
+    bool evicting = timeline_has_request(group, REQUEST_RESET) || timeline_exposed_spi(group, now_ms) != 0;
     return (struct sync_status){.bars = c->bars,
                                 .bars_applied = c->voices[peer].bars_applied,
                                 .exposed = spi_to_replace(c, group, peer, now_ms),
@@ -113,9 +113,9 @@ static void replace_exposed(struct core *core, const struct ks_group *group, uin
 {
     const struct command command = {.type = CMD_KEYS_ASKED,
                                     .time_ms = core_cluster_now(core),
-                                    .u.keys_asked = {.group_id = group->record.id, .wish = WISH_REPLACE}};
-    if (tek_follow_is_on(group) || timeline_has_request(group, WISH_BEGIN) ||
-        timeline_has_request(group, WISH_REPLACE))
+                                    .u.keys_asked = {.group_id = group->record.id, .kind = REQUEST_REPLACE}};
+    if (tek_follow_is_on(group) || timeline_has_request(group, REQUEST_RESET) ||
+        timeline_has_request(group, REQUEST_REPLACE))
         return;
     const struct timeline t = timeline_at(group, command.time_ms);
     for (size_t i = 0; i < t.count; i++)
@@ -152,7 +152,7 @@ void sync_receive(struct core *core, struct concert *c, const struct ks_group *g
 bool sync_delays_keys(const struct core *core, const struct voice *voice, const struct ks_group *group)
 {
     uint64_t now_ms = core_cluster_now(core);
-    bool resets_now = timeline_has_request(group, WISH_BEGIN) && now_ms >= group->keys.begun_ms &&
+    bool resets_now = timeline_has_request(group, REQUEST_RESET) && now_ms >= group->keys.reset_activate_ms &&
                       timeline_at(group, now_ms).newest != NULL;
     return voice->syncs && (voice->bars_applied != voice->sync.bars || resets_now);
 }
@@ -162,9 +162,9 @@ bool sync_delays_merge(const struct concert *c, const struct voice *voice, const
     if (!voice->syncs || tek_follow_is_on(group))
         return false;
     bool peer_is_clean = voice->sync.bars_applied == c->bars && (voice->sync.flags & COOP_EVICTING) == 0 &&
-                         voice->suspects.count == 0 && voice->suspects.reset == group->keys.begun_generation;
+                         voice->suspects.count == 0 && voice->suspects.reset == group->keys.reset_generation;
     return (has_bars(c, voice) && !peer_is_clean) || voice->bars_applied != voice->sync.bars ||
-           timeline_has_request(group, WISH_BEGIN);
+           timeline_has_request(group, REQUEST_RESET);
 }
 
 static void tick_peer(struct core *core, struct concert *c, const struct ks_group *group, size_t peer,

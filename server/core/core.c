@@ -181,5 +181,6 @@ err_t core_rekey(struct core *core, const char *name, core_rekey_fn done, void *
         return E_NOT_FOUND;
     if (!group->has_keys)
         return level1_rekey(core, group, done, context);
-    return rekey_request_submit(core, group, &(struct core_wish){.what = WISH_REKEY}, done, NULL, context);
+    return rekey_request_submit(core, group, &(struct core_key_request){.what = REQUEST_REKEY}, done, NULL,
+                                context);
 }

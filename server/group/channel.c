@@ -285,18 +285,18 @@ static bool delete_keys(struct core *core, const struct ks_group *group, struct 
  * deadline they must delete their keys first. */
 static void reset(struct core *core, const struct ks_group *group, struct channel *channel)
 {
-    uint64_t cluster_ms = core_cluster_now(core), cut_ms = timeline_reset_end_ms(group);
-    cut_ms = cut_ms != 0 ? cut_ms - KEYS_SETTLE_MS : UINT64_MAX;
-    bool is_cut = cluster_ms >= cut_ms;
+    uint64_t cluster_ms = core_cluster_now(core), deadline_ms = timeline_reset_end_ms(group);
+    deadline_ms = deadline_ms != 0 ? deadline_ms - KEYS_SETTLE_MS : UINT64_MAX;
+    bool past_deadline = cluster_ms >= deadline_ms;
     if (channel->reset_ms == 0) {
-        bool spreads =
-            cut_ms != UINT64_MAX && !is_cut && (group->members.count > SPREAD_MEMBERS || !channel->in_band);
+        bool spreads = deadline_ms != UINT64_MAX && !past_deadline &&
+                       (group->members.count > SPREAD_MEMBERS || !channel->in_band);
         uint64_t share = map_hash(core->seed, (struct bytes){channel->id, channel->id_len});
-        channel->reset_ms = core->now_ms + (spreads ? share % ((cut_ms - cluster_ms) / 2 + 1) : 0);
+        channel->reset_ms = core->now_ms + (spreads ? share % ((deadline_ms - cluster_ms) / 2 + 1) : 0);
     }
-    if (!is_cut && core->now_ms < channel->reset_ms)
+    if (!past_deadline && core->now_ms < channel->reset_ms)
         revisit(core, channel->list, core->now_ms + PASS_BUSY_MS);
-    else if (is_cut && channel->held.count != 0 && delete_keys(core, group, channel))
+    else if (past_deadline && channel->held.count != 0 && delete_keys(core, group, channel))
         channel->held.count = 0;
     else
         end(core, channel, true);

@@ -248,7 +248,7 @@ void delivery_driver_tick(struct core *core, uint64_t *next_ms)
         if (!core_is_primary(core))
             continue;
         const struct ks_group *group = ks_state_group(core_state(core), task->group_id);
-        task->push->doubted = timeline_has_request(group, WISH_BEGIN);
+        task->push->doubted = timeline_has_request(group, REQUEST_RESET);
         keep(core, task, group);
         if (is_hurried(core, group, task->push, next_ms) ||
             (is_repeated(core, task->push) &&

@@ -1,4 +1,4 @@
-/* eviction.c - sends the KEK deletion notices of a group reset (struct farewell).
+/* eviction.c - sends the KEK deletion notices of a group reset (struct kek_notice).
  *
  * A member is notified until it re-registers. The first round is spread over half of the reset, to spread
  * the registrations. After the deadline (the cut), remaining members are told to delete all keys, until
@@ -21,30 +21,30 @@ enum {
     SPREAD_MEMBERS = 256, /* In smaller groups, the members' own jitter is enough. */
 };
 
-static bool is_cut(const struct farewell *f, uint64_t cluster_ms)
+static bool is_past_deadline(const struct kek_notice *f, uint64_t cluster_ms)
 {
-    return cluster_ms >= f->cut_ms;
+    return cluster_ms >= f->deadline_ms;
 }
 
 /* True if the member holds the KEK that notice i deletes. */
 static bool is_for(const struct keys_record *keys, size_t i, const struct ks_member *member)
 {
     uint32_t base = member->record.seq_base;
-    return base < keys->farewells[i].seq && (i == 0 || base >= keys->farewells[i - 1].seq);
+    return base < keys->notices[i].seq && (i == 0 || base >= keys->notices[i - 1].seq);
 }
 
-static uint64_t period_ms(const struct core *core, const struct ks_group *group, const struct farewell *f,
+static uint64_t period_ms(const struct core *core, const struct ks_group *group, const struct kek_notice *f,
                           const struct eviction_run *run)
 {
     uint64_t repeat_ms = 1000 * (uint64_t)group->record.config.retransmit_s;
-    return is_cut(f, core_cluster_now(core)) && run->rounds >= QUICK_ROUNDS && repeat_ms < REMIND_MS
+    return is_past_deadline(f, core_cluster_now(core)) && run->rounds >= QUICK_ROUNDS && repeat_ms < REMIND_MS
                ? REMIND_MS
                : repeat_ms;
 }
 
-static bool is_for_each(const struct ks_group *group, const struct farewell *f, bool cut)
+static bool is_for_each(const struct ks_group *group, const struct kek_notice *f, bool final)
 {
-    return f->group.addr.family == 0 || cut || !endpoint_equal(&f->group, &group->record.kek.group);
+    return f->group.addr.family == 0 || final || !endpoint_equal(&f->group, &group->record.kek.group);
 }
 
 struct batch {
@@ -56,13 +56,13 @@ struct batch {
 static void gather(const struct ks_group *group, size_t i, struct eviction_run *run, struct batch *notices,
                    struct batch *hints)
 {
-    const struct farewell *f = &group->keys.farewells[i];
+    const struct kek_notice *f = &group->keys.notices[i];
     const struct ks_member *member = NULL;
     notices->count = hints->count = 0;
-    while (is_for_each(group, f, run->cut) && notices->count + hints->count < BATCH &&
+    while (is_for_each(group, f, run->final) && notices->count + hints->count < BATCH &&
            (member = map_next(&group->members, &run->cursor)) != NULL) {
         struct batch *batch = member->record.protocol.gikev2 ? hints : notices;
-        if (is_for(&group->keys, i, member) && (batch == notices || run->rounds > 0 || run->cut))
+        if (is_for(&group->keys, i, member) && (batch == notices || run->rounds > 0 || run->final))
             batch->to[batch->count++] = member->record.endpoint;
     }
     run->whole = member == NULL;
@@ -70,11 +70,12 @@ static void gather(const struct ks_group *group, size_t i, struct eviction_run *
 
 static void send_some(struct core *core, const struct ks_group *group, size_t i, struct eviction_run *run)
 {
-    const struct farewell *f = &group->keys.farewells[i];
+    const struct kek_notice *f = &group->keys.notices[i];
     const struct delivery_sink sink = {core->ports.context, core->ports.send_many};
-    bool cut = is_cut(f, core_cluster_now(core)),
+    bool final = is_past_deadline(f, core_cluster_now(core)),
          with_gdoi = group->record.config.protocol != GROUP_PROTOCOL_GIKEV2;
-    struct bytes bundle = cut ? (struct bytes){f->cut, f->cut_len} : (struct bytes){f->call, f->call_len};
+    struct bytes bundle = final ? (struct bytes){f->final_message, f->final_message_len}
+                                : (struct bytes){f->message, f->message_len};
     struct bytes datagram = rekey_bundle_next(&(struct bytes){bundle.data, bundle.len});
     struct addr local = rekey_terms_source(core_state(core), &group->record.config);
     struct batch notices, hints;
@@ -93,7 +94,7 @@ static void send_some(struct core *core, const struct ks_group *group, size_t i,
         run->next_ms = core->now_ms + PUSH_BLOCKED_MS;
         return;
     }
-    uint64_t spread_ms = cut || run->whole || group->members.count <= SPREAD_MEMBERS
+    uint64_t spread_ms = final || run->whole || group->members.count <= SPREAD_MEMBERS
                              ? 0
                              : run->spread_ms * BATCH / (group->members.count + BATCH);
     uint64_t wire_ms = 1 + count * (uint64_t)pacer_wire_bits(datagram.len) / timing_delivery_kbps(group);
@@ -108,23 +109,23 @@ static void send_some(struct core *core, const struct ks_group *group, size_t i,
 
 static void step(struct core *core, const struct ks_group *group, size_t i, struct eviction_run *run)
 {
-    const struct farewell *f = &group->keys.farewells[i];
+    const struct kek_notice *f = &group->keys.notices[i];
     uint64_t cluster_ms = core_cluster_now(core);
-    bool cut = is_cut(f, cluster_ms);
-    if (f->until_ms <= cluster_ms || f->call_len == 0) {
+    bool final = is_past_deadline(f, cluster_ms);
+    if (f->until_ms <= cluster_ms || f->message_len == 0) {
         run->next_ms = UINT64_MAX;
         return;
     }
-    if (run->seq != f->seq || run->cut != cut)
+    if (run->seq != f->seq || run->final != final)
         *run = (struct eviction_run){.seq = f->seq,
-                                     .cut = cut,
+                                     .final = final,
                                      .begun_ms = core->now_ms,
                                      .next_ms = core->now_ms,
-                                     .spread_ms = cut ? 0 : (f->cut_ms - cluster_ms) / 2};
+                                     .spread_ms = final ? 0 : (f->deadline_ms - cluster_ms) / 2};
     if (core->now_ms >= run->next_ms)
         send_some(core, group, i, run);
-    if (!cut && run->next_ms > core->now_ms + (f->cut_ms - cluster_ms))
-        run->next_ms = core->now_ms + (f->cut_ms - cluster_ms);
+    if (!final && run->next_ms > core->now_ms + (f->deadline_ms - cluster_ms))
+        run->next_ms = core->now_ms + (f->deadline_ms - cluster_ms);
 }
 
 void eviction_tick(struct core *core, uint64_t *next_ms)
@@ -135,8 +136,8 @@ void eviction_tick(struct core *core, uint64_t *next_ms)
     for (size_t i = 0; i < state->group_count; i++) {
         const struct ks_group *group = state->groups[i];
         struct group_task *task =
-            group->keys.farewell_count > 0 ? group_task_get(core, group->record.id) : NULL;
-        for (size_t k = 0; task != NULL && k < group->keys.farewell_count; k++) {
+            group->keys.notice_count > 0 ? group_task_get(core, group->record.id) : NULL;
+        for (size_t k = 0; task != NULL && k < group->keys.notice_count; k++) {
             step(core, group, k, &task->evictions[k]);
             if (task->evictions[k].next_ms < *next_ms)
                 *next_ms = task->evictions[k].next_ms;

@@ -46,8 +46,8 @@ struct core_keys {
     bool joined;         /* The request is queued, and the other fields are estimates. */
     uint32_t members;
 };
-struct core_wish { /* see struct cmd_keys_asked */
-    enum key_wish what;
+struct core_key_request { /* see struct cmd_keys_asked */
+    enum key_request what;
     uint64_t operation;
     uint32_t seen_seq;
 };
@@ -56,11 +56,12 @@ typedef void (*core_rekey_fn)(void *context, err_t err, uint32_t seq);
 
 /* Replicates a rekey request, so it works on any server and survives a failover. E_NOT_FOUND, E_STATE (not
  * ready, or no keys yet), E_FULL, E_UNSUPPORTED (cluster level 1). */
-err_t core_ask_keys(struct core *core, const char *group, const struct core_wish *wish, core_keys_fn done,
-                    void *context) MUST_USE;
+err_t core_ask_keys(struct core *core, const char *group, const struct core_key_request *wanted,
+                    core_keys_fn done, void *context) MUST_USE;
 /* The same for a known group. Both callbacks are optional. */
-err_t rekey_request_submit(struct core *core, const struct ks_group *group, const struct core_wish *wish,
-                           core_rekey_fn rekeyed, core_keys_fn done, void *context) MUST_USE;
+err_t rekey_request_submit(struct core *core, const struct ks_group *group,
+                           const struct core_key_request *wanted, core_rekey_fn rekeyed, core_keys_fn done,
+                           void *context) MUST_USE;
 /* Starts an unscheduled rekey on the primary. E_AGAIN while the group is generating keys. */
 err_t rekey_start(struct core *core, const struct rekey_due *due, core_rekey_fn done, void *context) MUST_USE;
 /* Returns the size of the rekey that would distribute a configuration, or 0. Signs on the loop. */

@@ -21,10 +21,10 @@ struct rekey_step {
     size_t cursor;
 };
 
-/* Progress in sending one KEK deletion notice (struct farewell). */
+/* Progress in sending one KEK deletion notice (struct kek_notice). */
 struct eviction_run {
     uint32_t seq;
-    bool cut, whole; /* whole: the last batch ended a round */
+    bool final, whole; /* whole: the last batch ended a round */
     size_t cursor;
     unsigned rounds;
     uint64_t begun_ms, next_ms, spread_ms; /* of the current round */
@@ -44,7 +44,7 @@ struct group_task {
     struct delivery *push;
     struct delivery_tally *tally; /* while the result of a large delivery is being recorded */
     bool done_proposed;           /* PUSH_TALLY or PUSH_DONE awaits its commit. */
-    struct eviction_run evictions[FAREWELL_MAX];
+    struct eviction_run evictions[KEK_NOTICE_MAX];
     struct rekey_step step;
     uint64_t step_ms; /* when step last changed */
 };

@@ -23,7 +23,7 @@ static bool lacks_key(const struct group_record *group, const struct member_repo
 static bool has_old_terms(const struct group_record *group, const struct member_report *report)
 {
     const struct group_config *config = &group->config;
-    return config->profile == GROUP_PROFILE_ROUTERS && group->told_version == group->policy_version &&
+    return config->profile == GROUP_PROFILE_ROUTERS && group->distributed_version == group->policy_version &&
            report->terms_digest != 0 &&
            report->terms_digest !=
                policy_terms_digest(config->selectors, config->selector_count, config->mode);
@@ -122,7 +122,7 @@ void core_count_members(const struct core *core, struct api_members *out)
                 *first_s = until_s;
             out->groups[i].all++;
             out->groups[i].silent += member->record.missed_in_row > 0;
-            out->clock_off += member->told != NULL && member->told->clock_ahead_s != 0;
+            out->clock_off += member->report != NULL && member->report->clock_ahead_s != 0;
         }
     }
 }
@@ -168,12 +168,12 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     if (member_told_restrict(told, core_state(core)->level) != E_OK)
         return false;
     uint64_t interval_ms = 1000 * (uint64_t)told->interval_s;
-    uint64_t age_ms = member->told != NULL && same(member->told, told)
-                          ? told->heard_ms - member->told->heard_ms
+    uint64_t age_ms = member->report != NULL && same(member->report, told)
+                          ? told->heard_ms - member->report->heard_ms
                           : UINT64_MAX;
     if (age_ms <= interval_ms / 2)
         return true;
-    log_datapath(core, group, sender, member->told, told);
+    log_datapath(core, group, sender, member->report, told);
     if (core_state(core)->level < REPORTS_LEVEL)
         return true;
     if (!rate_window_allow(&core->manager->reports, REPORTS_PER_SECOND_MAX, core->now_ms))

@@ -133,8 +133,9 @@ static void on_committed(void *context, const struct apply_result *result)
         request->number = result->group->keys.asked;
 }
 
-err_t rekey_request_submit(struct core *core, const struct ks_group *group, const struct core_wish *wish,
-                           core_rekey_fn rekeyed, core_keys_fn done, void *context)
+err_t rekey_request_submit(struct core *core, const struct ks_group *group,
+                           const struct core_key_request *wanted, core_rekey_fn rekeyed, core_keys_fn done,
+                           void *context)
 {
     if (!group->record.has_kek)
         return E_STATE;
@@ -155,7 +156,7 @@ err_t rekey_request_submit(struct core *core, const struct ks_group *group, cons
     struct command command = {
         .type = CMD_KEYS_ASKED,
         .time_ms = core_cluster_now(core),
-        .u.keys_asked = {group->record.id, wish->what, wish->operation, wish->seen_seq}};
+        .u.keys_asked = {group->record.id, wanted->what, wanted->operation, wanted->seen_seq}};
     err_t err = core_propose(core, &command, on_committed, request);
     if (err == E_OK)
         return E_OK;
@@ -165,8 +166,8 @@ err_t rekey_request_submit(struct core *core, const struct ks_group *group, cons
     return err;
 }
 
-err_t core_ask_keys(struct core *core, const char *name, const struct core_wish *wish, core_keys_fn done,
-                    void *context)
+err_t core_ask_keys(struct core *core, const char *name, const struct core_key_request *wanted,
+                    core_keys_fn done, void *context)
 {
     core->now_ms = clock_mono_ms(core->clock);
     if (!core_is_ready(core))
@@ -174,7 +175,7 @@ err_t core_ask_keys(struct core *core, const char *name, const struct core_wish 
     const struct ks_group *group = ks_state_group_by_name(core_state(core), name);
     if (group == NULL)
         return E_NOT_FOUND;
-    return group->has_keys ? rekey_request_submit(core, group, wish, NULL, done, context) : E_UNSUPPORTED;
+    return group->has_keys ? rekey_request_submit(core, group, wanted, NULL, done, context) : E_UNSUPPORTED;
 }
 
 void rekey_request_tick(struct core *core)

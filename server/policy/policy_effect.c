@@ -33,7 +33,7 @@ static bool cannot(const struct ks_member *member, const struct group_config *co
 {
     char entries[POLICY_UNTOLD_TEXT_MAX];
     uint8_t level = member_index_level(member);
-    const char *backend = member->told != NULL ? member->told->backend : "";
+    const char *backend = member->report != NULL ? member->report->backend : "";
     const char *refusal = ks_protocol_refusal(config, member->record.protocol);
     if (refusal != NULL)
         snprintf(why, WHY_MAX, "it is evicted, because %s", refusal);
@@ -114,7 +114,7 @@ static json_t *told_at(struct core *core, const struct ks_group *group)
 {
     struct rekey_due due;
     uint64_t now_ms = core_cluster_now(core), at_ms = now_ms;
-    if (group->record.told_version != group->record.policy_version)
+    if (group->record.distributed_version != group->record.policy_version)
         at_ms = schedule_group(core_state(core), group, now_ms, &due);
     return at_ms == UINT64_MAX ? json_null() : view_time(at_ms > now_ms ? at_ms : now_ms);
 }

@@ -6,11 +6,11 @@
 
 struct rekey {
     char group[GROUP_NAME_MAX];
-    struct core_wish request;
+    struct core_key_request request;
     struct core_keys result;
 };
 
-static void parse_keys(struct op *op, struct call *call, enum key_wish plain, enum key_wish flagged)
+static void parse_keys(struct op *op, struct call *call, enum key_request plain, enum key_request flagged)
 {
     struct rekey *rekey = op->data;
     const json_t *flag = json_object_get(call->json, op->def->fields);
@@ -23,17 +23,17 @@ static void parse_keys(struct op *op, struct call *call, enum key_wish plain, en
     else
         handler_group_name(call, &op->reply, rekey->group);
     rekey->request =
-        (struct core_wish){.what = json_is_true(flag) ? flagged : plain, .seen_seq = (uint32_t)seq};
+        (struct core_key_request){.what = json_is_true(flag) ? flagged : plain, .seen_seq = (uint32_t)seq};
 }
 
 static void parse_rekey(struct op *op, struct call *call)
 {
-    parse_keys(op, call, WISH_REKEY, WISH_REPLACE);
+    parse_keys(op, call, REQUEST_REKEY, REQUEST_REPLACE);
 }
 
 static void parse_clear(struct op *op, struct call *call)
 {
-    parse_keys(op, call, WISH_BEGIN, WISH_BEGIN_NOW);
+    parse_keys(op, call, REQUEST_RESET, REQUEST_RESET_NOW);
 }
 
 static bool explain_wait(struct op *op)
@@ -63,7 +63,7 @@ static err_t run_rekey(struct op *op)
     struct rekey *rekey = op->data;
     rekey->request.operation = op->audit.number;
     err_t err = core_ask_keys(op->core, rekey->group, &rekey->request, on_keys, op);
-    if (err != E_UNSUPPORTED || rekey->request.what != WISH_REKEY || rekey->request.seen_seq != 0)
+    if (err != E_UNSUPPORTED || rekey->request.what != REQUEST_REKEY || rekey->request.seen_seq != 0)
         return err;
     op->flags &= ~OP_RETRYABLE;
     return core_rekey(op->core, rekey->group, on_level1_rekey, op);

@@ -29,7 +29,7 @@ static void say(struct progress *p, const char *state, const char *format, ...)
 
 static bool begins(const struct operation *o)
 {
-    return o->wish == WISH_BEGIN || o->wish == WISH_BEGIN_NOW;
+    return o->kind == REQUEST_RESET || o->kind == REQUEST_RESET_NOW;
 }
 
 /* Keys of before that live still, whatever they live to. */
@@ -97,7 +97,7 @@ static void look_told(struct progress *p, const struct operation *o, const struc
     else if (now_ms < o->in_use_ms)
         say(p, "changing", "Members have the new key; gm-agent members switch to it from %s",
             time_text_seconds(api_calendar_ms(o->in_use_ms), time));
-    else if (o->wish == WISH_REPLACE && older_keys(o, group, now_ms) != 0)
+    else if (o->kind == REQUEST_REPLACE && older_keys(o, group, now_ms) != 0)
         say(p, "deleting", "Members are using the new key; the old keys are being deleted");
     else if (o->silent != 0)
         say(p, "done",
@@ -130,16 +130,16 @@ static json_t *count(bool known, uint32_t value)
 static json_t *view(const struct operation *o, const struct core *core, const struct ks_state *state,
                     uint64_t now_ms)
 {
-    static const char *const wishes[WISH_COUNT] = {[WISH_REKEY] = "rekey",
-                                                   [WISH_REPLACE] = "replace",
-                                                   [WISH_BEGIN] = "clear",
-                                                   [WISH_BEGIN_NOW] = "clear-now"};
+    static const char *const kind_names[REQUEST_KIND_COUNT] = {[REQUEST_REKEY] = "rekey",
+                                                               [REQUEST_REPLACE] = "replace",
+                                                               [REQUEST_RESET] = "clear",
+                                                               [REQUEST_RESET_NOW] = "clear-now"};
     const struct ks_group *group = ks_state_group(state, o->group_id);
     struct progress p = look(o, core, group, now_ms);
     return json_pack(
         "{s:I, s:o, s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "operation",
         (json_int_t)o->number, "group", group != NULL ? view_text(group->record.config.name) : json_null(),
-        "what", wishes[o->wish], "state", p.state, "now", p.now, "asked", view_time(o->asked_ms), "made",
+        "what", kind_names[o->kind], "state", p.state, "now", p.now, "asked", view_time(o->asked_ms), "made",
         view_time(o->made_ms), "told", view_time(o->told_ms), "in_use", view_time(o->in_use_ms), "seq",
         count(o->seq != 0, o->seq), "members", count(o->seq != 0, p.counted ? p.all : o->members), "answered",
         count(p.counted, p.done), "older_keys",

@@ -122,18 +122,18 @@ static json_t *view(const struct core *core, const struct ks_state *state, const
     const struct upstream_record *up = &group->upstream;
     const struct node_record *primary = ks_state_node(state, state->cluster.primary_id);
     bool follows = tek_follow_is_on(group);
-    return json_pack("{s:s, s:s, s:I, s:s, s:o, s:o, s:o, s:s, s:s, s:o, s:b, s:o, s:o, s:o}", "group",
-                     group->record.config.name, "keys_made", follows ? "there" : "here", "term",
-                     (json_int_t)up->term, "why", why_of(state, up), "since", view_time(up->since_ms),
-                     "servers", servers_of(&up->source), "identity",
-                     up->source.server_count != 0 ? view_identity(&up->source.identity) : json_null(),
-                     "on_loss", up->source.holds ? "hold" : "lead", "policy",
-                     up->source.adopts ? "adopt" : "same", "keys", keys_of(group, core_cluster_now(core)),
-                     "policy_waits", follows && group->record.told_version != group->record.policy_version,
-                     "warnings", warnings_of(core, state, group), "member", member_of(core, group), "primary",
-                     primary != NULL && (core_conditions(core) & CONDITION_BIT(MINORITY)) == 0
-                         ? view_addr(&primary->address)
-                         : json_null());
+    return json_pack(
+        "{s:s, s:s, s:I, s:s, s:o, s:o, s:o, s:s, s:s, s:o, s:b, s:o, s:o, s:o}", "group",
+        group->record.config.name, "keys_made", follows ? "there" : "here", "term", (json_int_t)up->term,
+        "why", why_of(state, up), "since", view_time(up->since_ms), "servers", servers_of(&up->source),
+        "identity", up->source.server_count != 0 ? view_identity(&up->source.identity) : json_null(),
+        "on_loss", up->source.holds ? "hold" : "lead", "policy", up->source.adopts ? "adopt" : "same", "keys",
+        keys_of(group, core_cluster_now(core)), "policy_waits",
+        follows && group->record.distributed_version != group->record.policy_version, "warnings",
+        warnings_of(core, state, group), "member", member_of(core, group), "primary",
+        primary != NULL && (core_conditions(core) & CONDITION_BIT(MINORITY)) == 0
+            ? view_addr(&primary->address)
+            : json_null());
 }
 
 static json_t *elsewhere_json(const struct core_elsewhere *at)

@@ -92,9 +92,9 @@ bool upstream_make_way(struct core *core, const struct ks_group *group, const st
         upstream_collides(state, group, told, core_wrap_key(core), core_cluster_now(core));
     if (owner == NULL)
         return false;
-    if (!timeline_has_request(owner, WISH_REPLACE) &&
-        core_ask_keys(core, owner->record.config.name, &(struct core_wish){.what = WISH_REPLACE}, NULL,
-                      NULL) != E_OK)
+    if (!timeline_has_request(owner, REQUEST_REPLACE) &&
+        core_ask_keys(core, owner->record.config.name, &(struct core_key_request){.what = REQUEST_REPLACE},
+                      NULL, NULL) != E_OK)
         core_wake(core); /* That group also follows an upstream; retry after its key expires. */
     return true;
 }

@@ -63,23 +63,23 @@ static err_t refuse(struct take *t, const char *why)
 }
 
 /* The list is in the order of their ends: what ends first leaves, if there are too many. */
-static void add(struct cmd_keys_taken *c, const struct tek_record *tek, uint64_t use_ms)
+static void add(struct cmd_keys_taken *c, const struct tek_record *tek, uint64_t activate_ms)
 {
     size_t at = c->count;
     if (c->count == TAKEN_MAX) {
         if (tek_end_ms(tek) <= tek_end_ms(&c->teks[0]))
             return;
         memmove(&c->teks[0], &c->teks[1], (TAKEN_MAX - 1) * sizeof(c->teks[0]));
-        memmove(&c->use_ms[0], &c->use_ms[1], (TAKEN_MAX - 1) * sizeof(c->use_ms[0]));
+        memmove(&c->activate_ms[0], &c->activate_ms[1], (TAKEN_MAX - 1) * sizeof(c->activate_ms[0]));
         at = --c->count;
     }
     while (at > 0 && tek_end_ms(&c->teks[at - 1]) > tek_end_ms(tek)) {
         c->teks[at] = c->teks[at - 1];
-        c->use_ms[at] = c->use_ms[at - 1];
+        c->activate_ms[at] = c->activate_ms[at - 1];
         at--;
     }
     c->teks[at] = *tek;
-    c->use_ms[at] = use_ms;
+    c->activate_ms[at] = activate_ms;
     c->count++;
 }
 
@@ -126,7 +126,7 @@ static err_t take_known(struct take *t, const struct tek *told, const struct tek
     return E_OK;
 }
 
-static err_t take_fresh(struct take *t, const struct tek *told, uint64_t use_ms)
+static err_t take_fresh(struct take *t, const struct tek *told, uint64_t activate_ms)
 {
     struct tek_record tek = {.spi = told->spi,
                              .suite = told->suite,
@@ -148,7 +148,7 @@ static err_t take_fresh(struct take *t, const struct tek *told, uint64_t use_ms)
         return err;
     t->out->changes = true;
     t->out->fresh++;
-    add(&t->out->command.u.keys_taken, &tek, use_ms);
+    add(&t->out->command.u.keys_taken, &tek, activate_ms);
     return E_OK;
 }
 
@@ -190,7 +190,7 @@ static void keep_others(struct take *t, const struct group_policy *told, const s
 }
 
 /* Of several keys that a registration tells the one that ends last waits for its turn; one alone is in use, and those of a rekey wait. */
-static uint64_t use_ms(const struct group_policy *told, size_t at, bool pushed, uint64_t now_ms)
+static uint64_t activation_time_ms(const struct group_policy *told, size_t at, bool pushed, uint64_t now_ms)
 {
     bool last = true;
     for (size_t i = 0; i < told->tek_count; i++)
@@ -218,8 +218,9 @@ err_t upstream_take(const struct ks_state *state, const struct ks_group *group,
     err_t err = told != NULL ? check(&t, told, push != NULL) : E_OK;
     for (size_t i = 0; told != NULL && i < told->tek_count && err == E_OK; i++) {
         const struct tek_record *known = known_of(group, told->teks[i].spi);
-        err = known != NULL ? take_known(&t, &told->teks[i], known)
-                            : take_fresh(&t, &told->teks[i], use_ms(told, i, push != NULL, now_ms));
+        err = known != NULL
+                  ? take_known(&t, &told->teks[i], known)
+                  : take_fresh(&t, &told->teks[i], activation_time_ms(told, i, push != NULL, now_ms));
     }
     return err;
 }

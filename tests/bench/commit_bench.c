@@ -212,7 +212,7 @@ static void make_group(struct bench *b)
     rekey.kek = (struct kek_record){.generation = 1, .created_ms = now_ms, .lifetime_s = 86400};
     rekey.tek = (struct tek_record){.generation = 1, .spi = 1000, .created_ms = now_ms, .lifetime_s = 86400};
     c = (struct command){
-        .type = CMD_KEYS_MADE, .time_ms = now_ms, .u.keys_made = {.rekey = rekey, .use_ms = now_ms}};
+        .type = CMD_KEYS_MADE, .time_ms = now_ms, .u.keys_made = {.rekey = rekey, .activate_ms = now_ms}};
     commit(b, &c);
 }
 

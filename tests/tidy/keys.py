@@ -1,6 +1,6 @@
 """keys.py ROOT - checks two rules of cluster/keys, after a self-test with planted violations.
 
-1. Outside storage/, only the timeline and the apply files access keys_record.turns.
+1. Outside storage/, only the timeline and the apply files access keys_record.schedules.
 2. The files of cluster/keys do not call each other in a cycle.
 """
 import graphlib
@@ -9,17 +9,16 @@ import re
 import sys
 
 MODULE = "cluster/keys/"
-MAY_ACCESS_TURNS = re.compile(MODULE + r"(timeline|apply\w*)\.c$")
-# The event loop's metrics have a scalar of the same name, which is never indexed or reached through "keys".
-TURNS = re.compile(r"(\.|->)(turns\s*\[|turn_count\b)|keys\w*(\.|->)turns\b|\bstruct key_turn\b")
+MAY_ACCESS_SCHEDULES = re.compile(MODULE + r"(timeline|apply\w*)\.c$")
+SCHEDULES = re.compile(r"(\.|->)(schedules|schedule_count)\b|\bstruct tek_schedule\b")
 COMMENT = re.compile(r"/\*.*?\*/", re.S)
 DEFINITION = re.compile(r"^(static )?[a-z][^;(){}=]*?\b(\w+)\([^;{}]*\)\n\{", re.M)
 
 
-def turn_accesses(sources):
-    return [f"{path}:{number}: read the TEK's state from cluster/keys/timeline.h instead of turns"
-            for path, code in sources.items() if not MAY_ACCESS_TURNS.match(path)
-            for number, line in enumerate(code.split("\n"), 1) if TURNS.search(line)]
+def schedule_accesses(sources):
+    return [f"{path}:{number}: read the TEK's state from cluster/keys/timeline.h instead of schedules"
+            for path, code in sources.items() if not MAY_ACCESS_SCHEDULES.match(path)
+            for number, line in enumerate(code.split("\n"), 1) if SCHEDULES.search(line)]
 
 
 def call_cycles(sources):
@@ -40,22 +39,22 @@ def call_cycles(sources):
 
 def check(texts):
     sources = {path: COMMENT.sub(lambda match: "\n" * match[0].count("\n"), text) for path, text in texts.items()}
-    return turn_accesses(sources) + call_cycles(sources)
+    return schedule_accesses(sources) + call_cycles(sources)
 
 
 def self_test():
     clean = {
-        MODULE + "timeline.c": "int low(void)\n{\n    return keys->turns[0].leaves; /* high() */\n}\n",
+        MODULE + "timeline.c": "int low(void)\n{\n    return keys->schedules[0].delete_early; /* high() */\n}\n",
         MODULE + "schedule.c": "int middle(int a,\n           int b)\n{\n    return low();\n}\n",
-        MODULE + "apply_push.c": "int high(void)\n{\n    return middle(0, keys->turn_count);\n}\n",
-        "server/metrics.c": "int n = loop->turns;\n",
+        MODULE + "apply_push.c": "int high(void)\n{\n    return middle(0, keys->schedule_count);\n}\n",
+        "server/metrics.c": "int n = schedules;\n",
     }
     assert check(clean) == [], check(clean)
     for path, line, report in [
         (MODULE + "timeline.c", "static int (*hook)(void) = high;", "call cycle"),
-        (MODULE + "schedule.c", "int n = group->keys.turns[i].leaves;", MODULE + "schedule.c:6:"),
-        ("api/view.c", "const void *all = keys.turns;", "api/view.c:1:"),
-        ("cluster/apply/ks_load.c", "int n = row->turn_count;", "cluster/apply/ks_load.c:1:"),
+        (MODULE + "schedule.c", "int n = group->keys.schedules[i].delete_early;", MODULE + "schedule.c:6:"),
+        ("api/view.c", "const void *all = keys.schedules;", "api/view.c:1:"),
+        ("cluster/apply/ks_load.c", "int n = row->schedule_count;", "cluster/apply/ks_load.c:1:"),
     ]:
         found = check({**clean, path: clean.get(path, "") + line})
         assert len(found) == 1 and found[0].startswith(report), (line, found)
@@ -66,7 +65,7 @@ def main():
     root = pathlib.Path(sys.argv[1])
     found = check({path.relative_to(root).as_posix(): path.read_text(encoding="utf-8")
                    for layer in ("cluster", "api", "server", "tools") for path in root.glob(layer + "/**/*.[ch]")})
-    print("\n".join(found) or "keys: turns is private to the timeline and apply, and there is no call cycle")
+    print("\n".join(found) or "keys: the TEK schedules are private to the timeline and apply, and there is no call cycle")
     return 1 if found else 0
 
 

@@ -56,7 +56,7 @@ err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c)
     struct group_record *r = &group->record;
     r->generation = c->generation;
     r->seq = c->seq;
-    r->told_version = c->policy_version;
+    r->distributed_version = c->policy_version;
     if (c->sid_reset) {
         r->sid_epoch++;
         r->next_sid = 0;

@@ -45,7 +45,7 @@ static uint64_t next_due(const struct group_record *r, uint64_t now_ms, struct r
         due->kind = REKEY_KEK;
         return now_ms;
     }
-    if (r->told_version != r->policy_version) {
+    if (r->distributed_version != r->policy_version) {
         due->kind = REKEY_POLICY;
         return now_ms;
     }

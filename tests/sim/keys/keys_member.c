@@ -50,7 +50,7 @@ static void hear_push(struct sim *s, struct member *m)
         return;
     }
     uint64_t repeat_ms = s->now_ms + 1000 * (uint64_t)group_of(s)->record.config.retransmit_s;
-    p->had[m->index] = repeat_ms >= p->draft->made.use_ms || below(s, 5) != 0;
+    p->had[m->index] = repeat_ms >= p->draft->made.activate_ms || below(s, 5) != 0;
     if (p->had[m->index])
         take_push(s, m, p->draft->command.kek_spi, &p->draft->content);
     else if (p->next_ms > repeat_ms)

@@ -1,11 +1,11 @@
 /* keys_operator.c - what an operator does to a group, at random. */
 #include "tests/sim/keys/keys_sim.h"
 
-static void ask(struct sim *s, enum key_wish wish)
+static void ask(struct sim *s, enum key_request kind)
 {
     static const char *const names[] = {"rekey", "replace-now", "clear members", "clear members now"};
-    struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {1, wish}};
-    say(s, "operator: %s", names[wish]);
+    struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {1, kind}};
+    say(s, "operator: %s", names[kind]);
     (void)apply_only(s, &c);
 }
 
@@ -53,17 +53,17 @@ void act(struct sim *s)
     case 0:
     case 1:
     case 2:
-        ask(s, WISH_REKEY);
+        ask(s, REQUEST_REKEY);
         break;
     case 3:
-        ask(s, WISH_REPLACE);
+        ask(s, REQUEST_REPLACE);
         break;
     case 4:
-        ask(s, WISH_BEGIN);
+        ask(s, REQUEST_RESET);
         break;
     case 5:
         if (below(s, 4) == 0)
-            ask(s, WISH_BEGIN_NOW);
+            ask(s, REQUEST_RESET_NOW);
         break;
     case 6:
     case 7:

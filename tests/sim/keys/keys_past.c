@@ -54,11 +54,11 @@ static void replay(struct sim *s, const struct copy *copy)
 }
 
 /* What members were to be sent is sealed in the state; here it is read off. */
-static void read_farewells(struct sim *s)
+static void read_notices(struct sim *s)
 {
     const struct keys_record *keys = &group_of(s)->keys;
-    for (size_t i = 0; i < keys->farewell_count; i++) {
-        const struct farewell *f = &keys->farewells[i];
+    for (size_t i = 0; i < keys->notice_count; i++) {
+        const struct kek_notice *f = &keys->notices[i];
         struct push_delete kek = {.protocol = 0};
         memcpy(kek.kek_spi, f->kek_spi, KEK_SPI_LEN);
         s->calls[f->seq % CALLS] = (struct push_content){.seq = f->seq, .deletes = {kek}, .delete_count = 1};
@@ -70,7 +70,7 @@ static void read_farewells(struct sim *s)
 static void put_back(struct sim *s, const struct copy *copy)
 {
     replay(s, copy);
-    read_farewells(s);
+    read_notices(s);
     rekey_draft_free(s->push.draft);
     s->push.draft = NULL;
     s->config = group_of(s)->record.config;

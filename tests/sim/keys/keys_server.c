@@ -50,29 +50,29 @@ static void push_copy(struct sim *s)
         push_over(s);
 }
 
-static void note_farewell(struct sim *s, const struct rekey_draft *draft)
+static void record_notice(struct sim *s, const struct rekey_draft *draft)
 {
     s->calls[draft->command.seq % CALLS] = draft->content;
-    s->cuts[draft->command.seq % CALLS] = draft->cut_content;
-    s->farewell_ms = s->now_ms;
-    s->farewell_round = 0;
+    s->cuts[draft->command.seq % CALLS] = draft->final_content;
+    s->notice_ms = s->now_ms;
+    s->notice_round = 0;
 }
 
-static void farewells(struct sim *s)
+static void notices(struct sim *s)
 {
     const struct ks_group *group = group_of(s);
-    if (group->keys.farewell_count == 0 || s->now_ms < s->farewell_ms)
+    if (group->keys.notice_count == 0 || s->now_ms < s->notice_ms)
         return;
-    s->farewell_ms = s->now_ms + 1000 * (uint64_t)group->record.config.retransmit_s;
-    for (size_t k = 0; k < group->keys.farewell_count; k++) {
-        const struct farewell *f = &group->keys.farewells[k];
+    s->notice_ms = s->now_ms + 1000 * (uint64_t)group->record.config.retransmit_s;
+    for (size_t k = 0; k < group->keys.notice_count; k++) {
+        const struct kek_notice *f = &group->keys.notices[k];
         const struct push_content *content =
-            s->now_ms >= f->cut_ms ? &s->cuts[f->seq % CALLS] : &s->calls[f->seq % CALLS];
+            s->now_ms >= f->deadline_ms ? &s->cuts[f->seq % CALLS] : &s->calls[f->seq % CALLS];
         for (unsigned i = 0; i < MEMBERS; i++)
-            if (s->farewell_round >= KEYS_REPEATS_AWAITED || below(s, 5) != 0)
+            if (s->notice_round >= KEYS_REPEATS_AWAITED || below(s, 5) != 0)
                 take_push(s, &s->members[i], f->kek_spi, content);
     }
-    s->farewell_round++;
+    s->notice_round++;
 }
 
 static void make(struct sim *s, const struct rekey_due *due)
@@ -93,10 +93,10 @@ static void make(struct sim *s, const struct rekey_due *due)
             (struct push_delete){.protocol = SAT_ESP, .tek_spi = spi};
     }
     bool at_once = due->old_teks == OLD_TEKS_DELETE_NOW;
-    bool asked_now = timeline_has_request(group_of(s), WISH_BEGIN_NOW);
+    bool asked_now = timeline_has_request(group_of(s), REQUEST_RESET_NOW);
     rekey_draft_command(draft, s->now_ms, &c);
     if (draft->needs_push)
-        c.u.keys_made.rekey.push = c.u.keys_made.cut = BYTES_OF(sealed);
+        c.u.keys_made.rekey.push = c.u.keys_made.final_message = BYTES_OF(sealed);
     bool pushed = s->push.draft != NULL;
     err = apply_only(s, &c);
     if (err != E_OK) {
@@ -106,12 +106,12 @@ static void make(struct sim *s, const struct rekey_due *due)
     }
     s->made++;
     if (strcmp(s->plant, "ids") == 0)
-        ks_group_at(&s->state, 1)->keys.sids.next = ks_group_at(&s->state, 1)->keys.sids.begun;
+        ks_group_at(&s->state, 1)->keys.sids.next = ks_group_at(&s->state, 1)->keys.sids.at_reset;
     say(s, "made %u: kind %d%s%s%s%s%s SPI %08x in %llu s, %zu deleted, %zu live", draft->command.seq,
         due->kind, due->new_kek ? " KEK" : "", due->new_tek != NEW_TEK_NONE ? " TEK" : "",
         due->new_tek == NEW_TEK_RENEWAL ? " planned" : "", due->bridge ? " bridge" : "",
         at_once ? " at once" : "", draft->command.tek.spi,
-        (unsigned long long)(draft->made.use_ms - s->now_ms) / 1000, draft->made.delete_count,
+        (unsigned long long)(draft->made.activate_ms - s->now_ms) / 1000, draft->made.delete_count,
         group_of(s)->record.tek_count);
     for (unsigned i = 0; i < MEMBERS; i++)
         s->members[i].late |= s->members[i].router && draft->made.delete_count > 0;
@@ -119,14 +119,14 @@ static void make(struct sim *s, const struct rekey_due *due)
         rekey_draft_free(s->push.draft);
         s->push.draft = NULL;
     }
-    if (due->kind == REKEY_BEGIN && at_once && !asked_now)
+    if (due->kind == REKEY_RESET && at_once && !asked_now)
         FAIL(s, "share", "all keys are deleted for want of sender ids");
     bool goes_on =
-        draft->made.begins && s->now_ms < s->gap_until_ms; /* who has not heard of it yet hears of both */
+        draft->made.is_reset && s->now_ms < s->gap_until_ms; /* who has not heard of it yet hears of both */
     if ((at_once || goes_on) && s->gap_until_ms < s->now_ms + 30000)
         s->gap_until_ms = s->now_ms + 30000;
-    if (draft->made.begins)
-        note_farewell(s, draft);
+    if (draft->made.is_reset)
+        record_notice(s, draft);
     if (!group_of(s)->pushing) {
         rekey_draft_free(draft);
         return;
@@ -153,5 +153,5 @@ void serve(struct sim *s)
         (void)apply_only(s, &c);
     if (s->push.draft != NULL && s->now_ms >= s->push.next_ms)
         push_copy(s);
-    farewells(s);
+    notices(s);
 }

@@ -94,9 +94,9 @@ struct sim {
     struct member members[MEMBERS];
     struct past past;
     struct push push;                              /* the one going on: draft NULL if none */
-    struct push_content calls[CALLS], cuts[CALLS]; /* of the farewells, by sequence number */
-    uint64_t farewell_ms;
-    unsigned farewell_round;
+    struct push_content calls[CALLS], cuts[CALLS]; /* of the notices, by sequence number */
+    uint64_t notice_ms;
+    unsigned notice_round;
     struct sender senders[SENDERS];
     size_t sender_count;
     uint16_t places[SENDERS]; /* where some of them stand, by key and id */

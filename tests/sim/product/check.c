@@ -133,11 +133,11 @@ static void push_add(struct sim *sim, const struct sim_push *push)
 }
 
 /* What members that a new beginning left behind are sent in the end. */
-static void on_farewell(struct sim *sim, const struct cmd_keys_made *c)
+static void on_kek_notice(struct sim *sim, const struct cmd_keys_made *c)
 {
     sim->counts.beginnings++;
     sim->pushes[sim->push_count - 1].calls = true;
-    push_add(sim, &(struct sim_push){.hash = push_hash(c->cut),
+    push_add(sim, &(struct sim_push){.hash = push_hash(c->final_message),
                                      .seq = c->rekey.seq,
                                      .at_ms = sim->now_ms,
                                      .calls = true});
@@ -278,8 +278,8 @@ static void first_sight(struct sim_server *s, const struct command *c, const str
         on_signing_key(sim, &c->u.signing_key.key);
     else if (c->type == CMD_ELECT)
         on_elected(sim, cluster_state(s->cluster));
-    if (c->type == CMD_KEYS_MADE && c->u.keys_made.begins && result->group->record.id == sim->group_id)
-        on_farewell(sim, &c->u.keys_made);
+    if (c->type == CMD_KEYS_MADE && c->u.keys_made.is_reset && result->group->record.id == sim->group_id)
+        on_kek_notice(sim, &c->u.keys_made);
     if (c->type == CMD_REKEY || c->type == CMD_KEYS_MADE || c->type == CMD_RUNWAY_SET)
         minority_planned(sim, result->group);
 }

@@ -95,8 +95,8 @@ void gikev2_committed(struct sim_server *s, const struct command *c)
         commit_bundle(s->sim, c->u.rekey.push);
     if (c->type == CMD_KEYS_MADE)
         commit_bundle(s->sim, c->u.keys_made.rekey.push);
-    if (c->type == CMD_KEYS_MADE && c->u.keys_made.begins)
-        commit_bundle(s->sim, c->u.keys_made.cut);
+    if (c->type == CMD_KEYS_MADE && c->u.keys_made.is_reset)
+        commit_bundle(s->sim, c->u.keys_made.final_message);
     if (c->type == CMD_MEMBER_BARRED)
         set_evicted(s->sim, &c->u.member_barred.identity, s->at_index);
     if (c->type == CMD_MEMBER_READMITTED)

@@ -90,8 +90,8 @@ static bool is_outdated(const struct sim_member *m)
         return true;
     if (m->config.gikev2 && m->up && agent_is_in_band(&m->agent))
         return false; /* In-band rekeys do not depend on a KEK. */
-    for (size_t i = 0; m->outdated && listen != NULL && group != NULL && i < group->keys.farewell_count; i++)
-        if (memcmp(group->keys.farewells[i].kek_spi, listen->member.kek.spi, KEK_SPI_LEN) == 0)
+    for (size_t i = 0; m->outdated && listen != NULL && group != NULL && i < group->keys.notice_count; i++)
+        if (memcmp(group->keys.notices[i].kek_spi, listen->member.kek.spi, KEK_SPI_LEN) == 0)
             return false;
     return m->outdated;
 }
@@ -151,12 +151,12 @@ uint64_t traffic_out_from_ms(struct sim *sim)
     uint64_t delay_ms = 1000 * (uint64_t)timing_activation_s(group);
     if (timeline_reset_end_ms(group) > free_ms)
         free_ms = timeline_reset_end_ms(group);
-    if (group->record.told_version != group->record.policy_version && free_ms < now_ms + delay_ms)
+    if (group->record.distributed_version != group->record.policy_version && free_ms < now_ms + delay_ms)
         free_ms = now_ms + delay_ms; /* the key of an edit is being made */
-    for (size_t i = 0; i < group->keys.turn_count; i++) {
-        const struct key_turn *turn = &group->keys.turns[i];
-        if (turn->use_ms <= now_ms + delay_ms && turn->all_ms > free_ms)
-            free_ms = turn->all_ms;
+    for (size_t i = 0; i < group->keys.schedule_count; i++) {
+        const struct tek_schedule *turn = &group->keys.schedules[i];
+        if (turn->activate_ms <= now_ms + delay_ms && turn->adopted_ms > free_ms)
+            free_ms = turn->adopted_ms;
     }
     return sim->now_ms + free_ms - now_ms + (free_ms > now_ms ? DELETED_MS : 0);
 }

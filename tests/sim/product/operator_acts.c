@@ -81,11 +81,12 @@ static void on_keys(void *context, err_t err, const struct core_keys *keys)
               keys != NULL && keys->joined ? ", later" : "");
 }
 
-static void ask_keys(struct sim *sim, enum key_wish wish)
+static void ask_keys(struct sim *sim, enum key_request kind)
 {
     struct sim_server *s = operator_server(sim);
-    err_t err = s != NULL ? core_ask_keys(s->core, SIM_GROUP, &(struct core_wish){.what = wish}, on_keys, sim)
-                          : E_STATE;
+    err_t err =
+        s != NULL ? core_ask_keys(s->core, SIM_GROUP, &(struct core_key_request){.what = kind}, on_keys, sim)
+                  : E_STATE;
     if (err != E_OK)
         sim_trace(sim, "  answer: %s", err_text(err));
     else
@@ -94,24 +95,24 @@ static void ask_keys(struct sim *sim, enum key_wish wish)
 
 static void rekey(struct sim *sim)
 {
-    ask_keys(sim, WISH_REKEY);
+    ask_keys(sim, REQUEST_REKEY);
 }
 
 static void replace(struct sim *sim)
 {
-    ask_keys(sim, WISH_REPLACE);
+    ask_keys(sim, REQUEST_REPLACE);
 }
 
 static void clear_members(struct sim *sim)
 {
-    ask_keys(sim, WISH_BEGIN);
+    ask_keys(sim, REQUEST_RESET);
 }
 
 /* Gm-agents come within AGENT_DELETE_JITTER_MS, who has missed the deletion behind its repeats. */
 static void clear_members_now(struct sim *sim)
 {
     enum { GAP_MS = 45000 };
-    ask_keys(sim, WISH_BEGIN_NOW);
+    ask_keys(sim, REQUEST_RESET_NOW);
     sim->op->gap_until_ms = sim->now_ms + GAP_MS;
 }
 

@@ -39,10 +39,10 @@ static void hurry(struct sim_server *s, struct rekey_draft *draft)
 {
     const struct ks_group *group = ks_state_group(cluster_state(s->cluster), draft->command.group_id);
     uint32_t delay_s = group != NULL ? timing_activation_s(group) : 0;
-    uint64_t use_ms = cluster_now_ms(s->cluster) + 1000 * (uint64_t)delay_s;
-    if (draft->made.use_ms <= use_ms)
+    uint64_t activate_ms = cluster_now_ms(s->cluster) + 1000 * (uint64_t)delay_s;
+    if (draft->made.activate_ms <= activate_ms)
         return;
-    draft->made.use_ms = use_ms;
+    draft->made.activate_ms = activate_ms;
     draft->policy.activation_s = (uint16_t)delay_s;
 }
 
@@ -51,16 +51,16 @@ static void hurry(struct sim_server *s, struct rekey_draft *draft)
 void plant_draft(struct sim_server *s, struct rekey_draft *draft)
 {
     enum sim_plant plant = s->sim->plant;
-    bool pushes_key = draft->is_made && draft->command.has_tek && !draft->made.begins;
+    bool pushes_key = draft->is_made && draft->command.has_tek && !draft->made.is_reset;
     if (plant == PLANT_EARLY && pushes_key) {
-        draft->made.use_ms = cluster_now_ms(s->cluster);
+        draft->made.activate_ms = cluster_now_ms(s->cluster);
         draft->policy.activation_s = 0;
     }
     if (plant == PLANT_SHARED_KEY && pushes_key)
         hurry(s, draft);
     if (plant == PLANT_GONE && pushes_key)
         delete_sent(s, draft);
-    if (plant == PLANT_KEPT && draft->made.begins)
+    if (plant == PLANT_KEPT && draft->made.is_reset)
         draft->made.replaces = false;
 }
 
@@ -79,11 +79,11 @@ void plant_state(struct sim_server *s, const struct command *command)
     struct ks_state *state = &s->cluster->state;
     enum sim_plant plant = s->sim->plant;
     if (plant == PLANT_IDS && command_registration(command) != NULL && state->group_count > 0)
-        state->groups[0]->keys.sids.next = state->groups[0]->keys.sids.begun;
+        state->groups[0]->keys.sids.next = state->groups[0]->keys.sids.at_reset;
     if (plant == PLANT_RETURNS && command->type == CMD_MEMBER_BARRED)
         forget_barred(state, &command->u.member_barred);
     if (plant == PLANT_SAME_KEK && command->type == CMD_MEMBER_BARRED)
-        state->groups[0]->keys.wish[WISH_BEGIN] = 0;
+        state->groups[0]->keys.requests[REQUEST_RESET] = 0;
     if (plant == PLANT_PART && command->type == CMD_POLICY_ACT && state->group_count > 0)
         state->groups[state->group_count - 1]->record.config.tek_lifetime_s++;
 }

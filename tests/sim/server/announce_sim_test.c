@@ -91,8 +91,9 @@ static void tell(struct rig *rig, const char *name)
     const struct concert *c = concert(rig);
     const struct ks_group *group = rig_g1(rig);
     for (size_t i = 0; i < group->record.tek_count; i++)
-        printf("%08x%s%s ", group->record.teks[i].spi, group->keys.turns[i].leaves ? " (leaves)" : "",
-               group->record.teks[i].generation < group->keys.begun_generation ? " (exposed)" : "");
+        printf("%08x%s%s ", group->record.teks[i].spi,
+               group->keys.schedules[i].delete_early ? " (leaves)" : "",
+               group->record.teks[i].generation < group->keys.reset_generation ? " (exposed)" : "");
     if (c != NULL)
         printf("%8.3f %s: state %d primary %d wanted %d committed %d, peer %s, rests %.1f s, peer rests %.1f "
                "s%s\n",
@@ -161,7 +162,7 @@ static void sabotage(struct world *w)
         here->voices[0].bars_applied = there->voices[0].sync.bars_applied = there->bars;
     }
     if (w->plant == BAR_KEEPS_KEYS)
-        w->p->here->state.groups[0]->keys.wish[WISH_BEGIN] = 0;
+        w->p->here->state.groups[0]->keys.requests[REQUEST_RESET] = 0;
     if (w->plant == LIST_LOST)
         here->voices[0].lists.theirs.number = there->members.number + 1000000000;
 }
@@ -236,7 +237,7 @@ static bool all_known(const struct rig *rig, const struct committed *there)
 /* An evicted member registers wherever it is not yet barred, and reads rekeys until the next group reset. */
 static void note_leaks(struct world *w, const struct rig *rig, bool admits)
 {
-    uint32_t reset = rig_g1(rig)->keys.begun_generation, *leaked = &w->leaked_reset[rig == w->p->here];
+    uint32_t reset = rig_g1(rig)->keys.reset_generation, *leaked = &w->leaked_reset[rig == w->p->here];
     for (size_t i = 0; i < w->evicted; i++)
         admits |= !is_barred(rig, FIRST_EVICTED + i);
     if (admits)
@@ -297,7 +298,8 @@ static void trouble(struct world *w)
         rig->commit = rig->commit == RIG_COMMIT ? RIG_LOSE : RIG_COMMIT;
         break;
     case 8:
-        IGNORE(core_ask_keys(rig->core, "G1", &(struct core_wish){.what = WISH_REKEY}, on_keys, NULL));
+        IGNORE(
+            core_ask_keys(rig->core, "G1", &(struct core_key_request){.what = REQUEST_REKEY}, on_keys, NULL));
         break;
     case 9:
         IGNORE(core_follow(rig->core, "G1", on_answer, NULL));

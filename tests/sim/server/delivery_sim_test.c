@@ -151,8 +151,8 @@ static struct outcome rekey(void)
     assert_ok(core_rekey(w.rig->core, "G1", NULL, NULL));
     rig_settle(w.rig);
     assert_true(group->pushing);
-    struct outcome o = {.activation_ms =
-                            group->keys.turns[group->keys.turn_count - 1].use_ms - rig_wall(w.rig)};
+    struct outcome o = {.activation_ms = group->keys.schedules[group->keys.schedule_count - 1].activate_ms -
+                                         rig_wall(w.rig)};
     while (group->pushing && w.rig->mono_ms < start_ms + RUN_MS)
         step();
     assert_false(group->pushing);

@@ -81,7 +81,7 @@ static void check_ack(struct sim *s, struct bytes datagram)
         return;
     if (push_ack_decode(&ack, datagram) != E_OK || ack.seq != there->rekey.seq ||
         newest->generation != there->record.generation || there->rekey.kind == REKEY_DELETE ||
-        there->rekey.kind == REKEY_BEGIN)
+        there->rekey.kind == REKEY_RESET)
         return;
     if (tek_follow_find(group_here(s), newest->spi) == NULL && group_here(s)->upstream.leader == LEADER_THERE)
         FAIL(s, "U2", "rekey %u is acknowledged, and its key is not committed", ack.seq);
@@ -226,11 +226,11 @@ static void regain_quorum(struct sim *s)
     core_ready(s->here->core, true);
 }
 
-static void ask(struct sim *s, struct rig *rig, enum key_wish wish)
+static void ask(struct sim *s, struct rig *rig, enum key_request kind)
 {
-    err_t err = core_ask_keys(rig->core, "G1", &(struct core_wish){.what = wish}, NULL, NULL);
-    say(s, "wish %d %s: %s", (int)wish, rig == s->here ? "here" : "there", err_text(err));
-    if (wish == WISH_BEGIN_NOW && err == E_OK)
+    err_t err = core_ask_keys(rig->core, "G1", &(struct core_key_request){.what = kind}, NULL, NULL);
+    say(s, "wish %d %s: %s", (int)kind, rig == s->here ? "here" : "there", err_text(err));
+    if (kind == REQUEST_RESET_NOW && err == E_OK)
         later(&s->gap_until_ms, s->now_ms + APART_MS);
 }
 
@@ -248,7 +248,7 @@ static void lose_rekey(struct sim *s)
     say(s, "a rekey is lost");
     later(&s->cut_until_ms, s->now_ms + LOST_REKEY_MS);
     later(&s->apart_until_ms, s->cut_until_ms + APART_MS);
-    ask(s, s->there, below(s, 2) == 0 ? WISH_REKEY : WISH_REPLACE);
+    ask(s, s->there, below(s, 2) == 0 ? REQUEST_REKEY : REQUEST_REPLACE);
 }
 
 static void act(struct sim *s)
@@ -277,10 +277,10 @@ static void act(struct sim *s)
         cut(s);
         break;
     case 7:
-        ask(s, s->there, below(s, 8) == 0 ? WISH_BEGIN_NOW : below(s, WISH_BEGIN_NOW));
+        ask(s, s->there, below(s, 8) == 0 ? REQUEST_RESET_NOW : below(s, REQUEST_RESET_NOW));
         break;
     case 8:
-        ask(s, s->here, WISH_BEGIN);
+        ask(s, s->here, REQUEST_RESET);
         break;
     case 9:
         lose_rekey(s);
@@ -320,12 +320,13 @@ static void say_keys(const struct sim *s, const struct rig *rig, uint32_t *sum)
     printf("%8.2f  %s, rekey %u:", (double)(s->now_ms - RIG_START_MS) / 1000,
            rig == s->here ? "here" : "there", r->seq);
     for (size_t i = 0; i < r->tek_count; i++)
-        printf(" %08x (%d s, in use in %d s%s)", r->teks[i].spi,
-               (int)((int64_t)(r->teks[i].created_ms + 1000ull * r->teks[i].lifetime_s -
-                               rig_wall((void *)(uintptr_t)rig)) /
-                     1000),
-               (int)((int64_t)(group->keys.turns[i].use_ms - rig_wall((void *)(uintptr_t)rig)) / 1000),
-               group->keys.turns[i].leaves ? ", leaves" : "");
+        printf(
+            " %08x (%d s, in use in %d s%s)", r->teks[i].spi,
+            (int)((int64_t)(r->teks[i].created_ms + 1000ull * r->teks[i].lifetime_s -
+                            rig_wall((void *)(uintptr_t)rig)) /
+                  1000),
+            (int)((int64_t)(group->keys.schedules[i].activate_ms - rig_wall((void *)(uintptr_t)rig)) / 1000),
+            group->keys.schedules[i].delete_early ? ", leaves" : "");
     printf("; %zu taken\n", group->upstream.taken_count);
 }
 

@@ -131,7 +131,7 @@ static inline struct group_record *fixture_g1(void)
     assert_ok(identity_from_text(&c->rules[1].identity, ID_FQDN, "branch7.example.net"));
     g->id = 7;
     g->policy_version = 3;
-    g->told_version = 3;
+    g->distributed_version = 3;
     g->generation = 5;
     g->seq = 11;
     g->rekeys_sent = 11;

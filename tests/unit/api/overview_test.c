@@ -19,7 +19,7 @@ static int setup_sick(void **state)
     m.seq_base = 31;
     put_member(txn, &m);
     struct rekey_record rekey = {
-        .group_id = 9, .kind = REKEY_BEGIN, .seq = 31, .created_ms = FIXTURE_NOW_MS - 5000};
+        .group_id = 9, .kind = REKEY_RESET, .seq = 31, .created_ms = FIXTURE_NOW_MS - 5000};
     put_rekey(txn, &rekey);
     store_set_applied(txn, FIXTURE_INDEX, 2);
     assert_ok(store_commit(txn));

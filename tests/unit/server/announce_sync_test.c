@@ -45,7 +45,8 @@ static void clusters_merge_when_only_the_yielding_side_rekeyed(void **state)
     struct pair *p = open_connected(3600);
     p->cut = true;
     pass(p, 30000);
-    assert_ok(core_ask_keys(p->here->core, "G1", &(struct core_wish){.what = WISH_REKEY}, NULL, NULL));
+    assert_ok(
+        core_ask_keys(p->here->core, "G1", &(struct core_key_request){.what = REQUEST_REKEY}, NULL, NULL));
     pass(p, 30000);
     assert_false(knows(p->there, sent_on(p->here)));
     p->cut = false;
@@ -81,12 +82,12 @@ static void a_key_exposed_just_before_a_partition_does_not_return(void **state)
     struct pair *p = open_connected(3600);
     set_barred(p->there, 1, true);
     pass(p, 5000);
-    p->here->state.groups[0]->keys.begun_ms += 60000; /* as with 6,000 members */
+    p->here->state.groups[0]->keys.reset_activate_ms += 60000; /* as with 6,000 members */
     set_barred(p->there, 2, true);
     pass(p, 85000);
     uint32_t exposed = timeline_at(rig_g1(p->there), rig_wall(p->there)).newest->spi;
-    assert_true(knows(p->here, exposed) && timeline_has_request(rig_g1(p->here), WISH_BEGIN));
-    assert_false(timeline_has_request(rig_g1(p->there), WISH_BEGIN));
+    assert_true(knows(p->here, exposed) && timeline_has_request(rig_g1(p->here), REQUEST_RESET));
+    assert_false(timeline_has_request(rig_g1(p->there), REQUEST_RESET));
     p->cut = true;
     pass(p, 180000);
     rig_kill_core(p->here);
@@ -168,7 +169,8 @@ static void a_secondary_forwards_exposed_keys_but_not_bars(void **state)
     pass_with_third(p, third, 120000);
     assert_true(is_barred(p->here, 1) && !is_barred(p->there, 1));
     uint32_t exposed = sent_on(third);
-    assert_ok(core_ask_keys(third->core, "G1", &(struct core_wish){.what = WISH_BEGIN}, NULL, NULL));
+    assert_ok(
+        core_ask_keys(third->core, "G1", &(struct core_key_request){.what = REQUEST_RESET}, NULL, NULL));
     pass_with_third(p, third, 120000);
     assert_false(knows(p->there, exposed) || knows(third, exposed));
     assert_int_equal(sent_on(third), sent_on(p->there));

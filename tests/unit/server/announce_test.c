@@ -278,8 +278,8 @@ static void replaced_keys_go_on_both_sides(void **state)
     pass(p, 30000);
     for (int i = 0; i < 3; i++) {
         uint32_t old = sent_on(p->there);
-        assert_ok(
-            core_ask_keys(p->there->core, "G1", &(struct core_wish){.what = WISH_REPLACE}, on_keys, &err));
+        assert_ok(core_ask_keys(p->there->core, "G1", &(struct core_key_request){.what = REQUEST_REPLACE},
+                                on_keys, &err));
         for (int k = 0; k < 100 && knows(p->there, old); k++)
             both_sides_read_each_other(p, 500);
         both_sides_read_each_other(p, 10000);

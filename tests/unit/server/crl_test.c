@@ -95,7 +95,7 @@ static bool branch_registers(void)
 static void assert_evicted(void)
 {
     assert_int_equal(rig_g1(rig)->members.count, 0);
-    assert_int_not_equal(rig_g1(rig)->keys.wish[WISH_BEGIN], 0);
+    assert_int_not_equal(rig_g1(rig)->keys.requests[REQUEST_RESET], 0);
     assert_false(branch_registers());
 }
 

@@ -96,12 +96,12 @@ static void fewer_repeats_are_for_the_next_push(void **state)
     rig_set_g1(f.rig, &config);
     struct command begin = {.type = CMD_KEYS_ASKED,
                             .time_ms = rig_wall(f.rig),
-                            .u.keys_asked = {.group_id = group->record.id, .wish = WISH_BEGIN}};
+                            .u.keys_asked = {.group_id = group->record.id, .kind = REQUEST_RESET}};
     apply_now(f.rig, &begin);
     rig_pass(f.rig, 1000 * config.retransmit_s * 2);
     assert_true(group->pushing && group->rekey.seq == seq);
     rig_pass(f.rig, 2000);
-    assert_true(!group->pushing && group->keys.farewell_count == 1);
+    assert_true(!group->pushing && group->keys.notice_count == 1);
     fleet_close(&f);
 }
 
@@ -119,14 +119,14 @@ static void a_push_is_repeated_in_full_after_a_long_stop(void **state)
     f.rig->mono_ms += 100000;
     struct command begin = {.type = CMD_KEYS_ASKED,
                             .time_ms = rig_wall(f.rig),
-                            .u.keys_asked = {.group_id = group->record.id, .wish = WISH_BEGIN}};
+                            .u.keys_asked = {.group_id = group->record.id, .kind = REQUEST_RESET}};
     rig_apply(f.rig, &begin, NULL, NULL);
     rig_open_core(f.rig);
     core_ready(f.rig->core, true);
     rig_pass(f.rig, 1000 * group->record.config.retransmit_s * 2);
     assert_true(group->pushing && group->rekey.seq == seq);
     rig_pass(f.rig, 2000);
-    assert_true(!group->pushing && group->keys.farewell_count == 1);
+    assert_true(!group->pushing && group->keys.notice_count == 1);
     fleet_close(&f);
 }
 

@@ -49,9 +49,9 @@ static void a_change_to_unicast_reaches_members_by_both(void **state)
     fleet_close(&f);
 }
 
-static void begin_anew(struct rig *rig, enum key_wish wish)
+static void begin_anew(struct rig *rig, enum key_request kind)
 {
-    struct command c = {.type = CMD_KEYS_ASKED, .time_ms = rig_wall(rig), .u.keys_asked = {1, wish}};
+    struct command c = {.type = CMD_KEYS_ASKED, .time_ms = rig_wall(rig), .u.keys_asked = {1, kind}};
     c.u.keys_asked.group_id = rig_g1(rig)->record.id;
     rig_apply(rig, &c, NULL, NULL);
 }
@@ -63,11 +63,11 @@ static void a_new_beginning_that_leaves_multicast_calls_each(void **state)
     struct fleet f;
     open_multicast(&f);
     f.rig->primary = false; /* The primary sees both changes at once. */
-    begin_anew(f.rig, WISH_BEGIN);
+    begin_anew(f.rig, REQUEST_RESET);
     leave_multicast(&f);
     f.rig->primary = true;
     rig_pass(f.rig, CORE_TICK_MAX_MS);
-    assert_int_equal(rig_g1(f.rig)->keys.farewell_count, 1);
+    assert_int_equal(rig_g1(f.rig)->keys.notice_count, 1);
     rig_pass(f.rig, 9000);
     assert_true(rig_waiting(f.rig, &group) >= 1);
     for (size_t i = 0; i < MEMBERS; i++)
@@ -80,7 +80,7 @@ static void who_did_not_hear_the_group_is_told_by_itself(void **state)
     (void)state;
     struct fleet f;
     open_multicast(&f);
-    begin_anew(f.rig, WISH_BEGIN);
+    begin_anew(f.rig, REQUEST_RESET);
     rig_pass(f.rig, 30000);
     assert_true(rig_waiting(f.rig, &group) >= 3); /* again and again, as a push is */
     for (size_t i = 0; i < MEMBERS; i++)
@@ -102,11 +102,11 @@ static void who_was_called_is_told_at_once_that_all_keys_are_gone(void **state)
     (void)state;
     struct fleet f;
     open_multicast(&f);
-    begin_anew(f.rig, WISH_BEGIN);
+    begin_anew(f.rig, REQUEST_RESET);
     rig_pass(f.rig, 1000);
     assert_int_equal(rig_waiting(f.rig, &group), 1);
     rig_wire_clear(f.rig);
-    begin_anew(f.rig, WISH_BEGIN_NOW);
+    begin_anew(f.rig, REQUEST_RESET_NOW);
     rig_pass(f.rig, 1000);
     assert_true(rig_waiting(f.rig, &group) >= 1);
     for (size_t i = 0; i < MEMBERS; i++)

@@ -408,7 +408,8 @@ static void who_is_behind_asks_again_soon(void **state)
     pair_open(&p);
     follow(&p);
     pass(&p, 15000);
-    assert_ok(core_ask_keys(p.there->core, "G1", &(struct core_wish){.what = WISH_BEGIN}, NULL, NULL));
+    assert_ok(
+        core_ask_keys(p.there->core, "G1", &(struct core_key_request){.what = REQUEST_RESET}, NULL, NULL));
     p.fails = true;
     for (int i = 0; i < 200 && !p.cut; i++)
         pass(&p, STEP_MS);
@@ -423,7 +424,7 @@ static void who_is_behind_asks_again_soon(void **state)
 }
 
 /* A branch is switched off, and a rekey is repeated for it: the next key there does not wait for that. */
-static void silence_holds_up_nothing(enum rekey_kind repeated, enum key_wish wish)
+static void silence_holds_up_nothing(enum rekey_kind repeated, enum key_request kind)
 {
     struct rig_member silent;
     struct pair p = {
@@ -439,7 +440,7 @@ static void silence_holds_up_nothing(enum rekey_kind repeated, enum key_wish wis
         pass(&p, STEP_MS);
     }
     uint32_t before = there->record.generation;
-    assert_ok(core_ask_keys(p.there->core, "G1", &(struct core_wish){.what = wish}, NULL, NULL));
+    assert_ok(core_ask_keys(p.there->core, "G1", &(struct core_key_request){.what = kind}, NULL, NULL));
     for (uint64_t gone = 0; there->record.teks[there->record.tek_count - 1].generation <= before;
          gone += STEP_MS) {
         assert_true(gone < 8000);
@@ -454,18 +455,18 @@ static void silence_holds_up_nothing(enum rekey_kind repeated, enum key_wish wis
 static void a_silent_member_holds_up_no_key_of_theirs(void **state)
 {
     (void)state;
-    silence_holds_up_nothing(REKEY_DELETE, WISH_REKEY);
+    silence_holds_up_nothing(REKEY_DELETE, REQUEST_REKEY);
 }
 
 /* The planned key of theirs, which has just been told, is replaced there. */
 static void nor_while_it_is_told_the_one_before(void **state)
 {
     (void)state;
-    silence_holds_up_nothing(REKEY_TEK, WISH_REPLACE);
+    silence_holds_up_nothing(REKEY_TEK, REQUEST_REPLACE);
 }
 
 /* The keys live for an hour, so that their expiry cannot repair the fault. */
-static void recovers_within(uint64_t limit_ms, enum key_wish wish, uint64_t outage_ms, bool corrupt)
+static void recovers_within(uint64_t limit_ms, enum key_request kind, uint64_t outage_ms, bool corrupt)
 {
     struct pair p = {
         .source = {.servers = {THERE}, .server_count = 1, .identity = identity_from_number(3333)}};
@@ -478,7 +479,7 @@ static void recovers_within(uint64_t limit_ms, enum key_wish wish, uint64_t outa
     uint32_t before = sent_on(p.there);
     p.cut = true;
     p.spoils = corrupt;
-    assert_ok(core_ask_keys(p.there->core, "G1", &(struct core_wish){.what = wish}, NULL, NULL));
+    assert_ok(core_ask_keys(p.there->core, "G1", &(struct core_key_request){.what = kind}, NULL, NULL));
     pass(&p, outage_ms);
     assert_true(core_upstream_look(p.here->core, rig_g1(p.here), &status));
     assert_true(outage_ms < FOLLOW_LOOK_MS || !status.in_sync);
@@ -493,9 +494,9 @@ static void recovers_within(uint64_t limit_ms, enum key_wish wish, uint64_t outa
 static void a_missed_rekey_is_fetched(void **state)
 {
     (void)state;
-    recovers_within(FOLLOW_LOOK_MS, WISH_REKEY, 14000, false);
-    recovers_within(FOLLOW_LOOK_MS, WISH_BEGIN, 100000, false);
-    recovers_within(10000, WISH_REKEY, 0, true);
+    recovers_within(FOLLOW_LOOK_MS, REQUEST_REKEY, 14000, false);
+    recovers_within(FOLLOW_LOOK_MS, REQUEST_RESET, 100000, false);
+    recovers_within(10000, REQUEST_REKEY, 0, true);
 }
 
 int main(void)

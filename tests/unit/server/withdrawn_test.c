@@ -90,7 +90,7 @@ static bool stays_under_a_wider_key(uint32_t level, bool added_earlier)
         rig_reload(rig);
     withdraw(rig);
     bool stays = rig_g1(rig)->members.count == 1;
-    assert_int_equal(rig_g1(rig)->keys.wish[WISH_BEGIN] == 0, stays);
+    assert_int_equal(rig_g1(rig)->keys.requests[REQUEST_RESET] == 0, stays);
     member_close(&m);
     rig_free(rig);
     return stays;

@@ -220,7 +220,7 @@ static inline struct group_record draw_group(struct draw *d)
     struct group_record g = {
         .id = draw_u32(d),
         .policy_version = draw_u32(d),
-        .told_version = draw_u32(d),
+        .distributed_version = draw_u32(d),
         .config = draw_config(d),
         .generation = draw_u32(d),
         .seq = draw_u32(d),
@@ -302,7 +302,7 @@ static inline struct rekey_record draw_rekey(struct draw *d)
     struct rekey_record r = {
         .group_id = draw_u32(d),
         .seq = draw_u32(d),
-        .kind = draw_below(d, REKEY_BEGIN + 1),
+        .kind = draw_below(d, REKEY_RESET + 1),
         .created_ms = draw_u64(d),
         .done_ms = draw_u64(d),
         .members = draw_u32(d),
@@ -338,37 +338,37 @@ static inline struct cluster_record draw_cluster(struct draw *d)
     return c;
 }
 
-static inline struct farewell draw_farewell(struct draw *d)
+static inline struct kek_notice draw_kek_notice(struct draw *d)
 {
-    struct farewell f = {.seq = draw_u32(d), .cut_ms = draw_u64(d), .until_ms = draw_u64(d)};
+    struct kek_notice f = {.seq = draw_u32(d), .deadline_ms = draw_u64(d), .until_ms = draw_u64(d)};
     f.group = (struct endpoint){draw_addr(d), (uint16_t)draw_u32(d)};
     draw_bytes(d, f.kek_spi, KEK_SPI_LEN);
-    f.call_len = (uint16_t)draw_below(d, FAREWELL_LEN_MAX + 1);
-    f.cut_len = (uint16_t)draw_below(d, FAREWELL_LEN_MAX + 1);
-    draw_bytes(d, f.call, f.call_len);
-    draw_bytes(d, f.cut, f.cut_len);
+    f.message_len = (uint16_t)draw_below(d, KEK_NOTICE_LEN_MAX + 1);
+    f.final_message_len = (uint16_t)draw_below(d, KEK_NOTICE_LEN_MAX + 1);
+    draw_bytes(d, f.message, f.message_len);
+    draw_bytes(d, f.final_message, f.final_message_len);
     return f;
 }
 
 static inline struct keys_record draw_keys(struct draw *d)
 {
     struct keys_record r = {.group_id = draw_u32(d),
-                            .turn_count = draw_below(d, GROUP_TEK_MAX + 1),
+                            .schedule_count = draw_below(d, GROUP_TEK_MAX + 1),
                             .asked = draw_u32(d),
                             .made = draw_u32(d),
-                            .wish = {draw_u32(d), draw_u32(d), draw_u32(d), draw_u32(d)},
-                            .begun_seq = draw_u32(d),
-                            .begun_generation = draw_u32(d),
-                            .begun_ms = draw_u64(d),
+                            .requests = {draw_u32(d), draw_u32(d), draw_u32(d), draw_u32(d)},
+                            .reset_seq = draw_u32(d),
+                            .reset_generation = draw_u32(d),
+                            .reset_activate_ms = draw_u64(d),
                             .sids = {.bits = (uint16_t)draw_below(d, 17), .first = draw_u32(d)},
-                            .farewell_count = draw_below(d, FAREWELL_MAX + 1)};
-    r.sids.begun = r.sids.first + draw_u32(d);
-    r.sids.next = r.sids.begun + draw_u32(d);
-    for (size_t i = 0; i < r.turn_count; i++)
-        r.turns[i] = (struct key_turn){draw_u32(d), draw_u64(d), draw_u64(d), draw_below(d, 2) == 1,
+                            .notice_count = draw_below(d, KEK_NOTICE_MAX + 1)};
+    r.sids.at_reset = r.sids.first + draw_u32(d);
+    r.sids.next = r.sids.at_reset + draw_u32(d);
+    for (size_t i = 0; i < r.schedule_count; i++)
+        r.schedules[i] = (struct tek_schedule){draw_u32(d), draw_u64(d), draw_u64(d), draw_below(d, 2) == 1,
                                        draw_below(d, 2) == 1};
-    for (size_t i = 0; i < r.farewell_count; i++)
-        r.farewells[i] = draw_farewell(d);
+    for (size_t i = 0; i < r.notice_count; i++)
+        r.notices[i] = draw_kek_notice(d);
     return r;
 }
 
@@ -441,8 +441,8 @@ static inline struct operation draw_operation(struct draw *d)
                           .asked_ms = draw_u64(d),
                           .mark = draw_mark(d),
                           .group_id = draw_u32(d),
-                          .wish = draw_below(d, WISH_COUNT),
-                          .wish_number = draw_u32(d),
+                          .kind = draw_below(d, REQUEST_KIND_COUNT),
+                          .request_number = draw_u32(d),
                           .seq = draw_u32(d),
                           .generation = draw_u32(d),
                           .made_ms = draw_u64(d),

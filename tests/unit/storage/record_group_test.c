@@ -61,7 +61,7 @@ static void a_group_row_of_the_first_version_is_read_without_a_runway(void **sta
 static struct group_record unicast_group(void)
 {
     struct group_record g = {
-        .id = 7, .policy_version = 2, .told_version = 2, .generation = 3, .seq = 9, .has_kek = true};
+        .id = 7, .policy_version = 2, .distributed_version = 2, .generation = 3, .seq = 9, .has_kek = true};
     snprintf(g.config.name, sizeof(g.config.name), "G1");
     g.config.identity = identity_from_number(3333);
     g.config.server_addr = addr_v4(10, 1, 11, 2);

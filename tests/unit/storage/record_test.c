@@ -53,7 +53,7 @@ static void numbers_out_of_range_are_refused(void **state)
     assert_err(member_record_decode(&out, writer_bytes(&w)), E_RANGE);
 
     struct rekey_record r = draw_rekey(&d), r_out;
-    r.kind = REKEY_BEGIN + 1;
+    r.kind = REKEY_RESET + 1;
     w = writer_over(row, sizeof(row));
     rekey_record_encode(&w, &r);
     assert_err(rekey_record_decode(&r_out, writer_bytes(&w)), E_RANGE);

@@ -73,18 +73,19 @@ static inline void cover_group_record(const struct group_record *r)
     COVER(1, r->runway_count == 2);
     COVER(1, r->next_sid == 6 && r->sid_epoch == 0);
     COVER(1, r->sid_epoch != 0);
-    COVER(1, r->policy_version == 2 && r->told_version == 1);
+    COVER(1, r->policy_version == 2 && r->distributed_version == 1);
     COVER(3, r->delivery_kbps == 1800);
 }
 
 static inline void cover_keys_record(const struct keys_record *r)
 {
-    COVER(2, r->turn_count > 1 && r->turns[0].leaves && r->turns[1].use_ms <= r->turns[1].all_ms);
+    COVER(2, r->schedule_count > 1 && r->schedules[0].delete_early &&
+                 r->schedules[1].activate_ms <= r->schedules[1].adopted_ms);
     COVER(2, r->asked > r->made);
     COVER(2, r->sids.bits == 12 && r->sids.first < r->sids.next);
     COVER(2, r->sids.lost != 0);
-    COVER(2, r->farewell_count > 1 && r->farewells[0].call_len != 0 && r->farewells[0].cut_len != 0);
-    COVER(2, r->farewell_count > 0 && r->farewells[0].group.port == 1848);
+    COVER(2, r->notice_count > 1 && r->notices[0].message_len != 0 && r->notices[0].final_message_len != 0);
+    COVER(2, r->notice_count > 0 && r->notices[0].group.port == 1848);
 }
 
 static inline void cover_member(const struct member_record *r)
@@ -117,7 +118,7 @@ static inline void cover_rekey_record(const struct rekey_record *r)
                  r->retransmits == 3);
     COVER(1, r->kind == REKEY_KEK);
     COVER(2, r->kind == REKEY_DELETE);
-    COVER(2, r->kind == REKEY_BEGIN);
+    COVER(2, r->kind == REKEY_RESET);
 }
 
 static inline void cover_psk_record(const struct psk_record *r)
@@ -277,8 +278,8 @@ static inline void cover_command(const struct command *c)
     COVER(3, served != NULL && served->proof_tag != 0 && served->path.until_s == 0);
     COVER(3, served != NULL && served->path.router_only);
     COVER(2, made != NULL && made->rekey.has_kek && !made->rekey.has_tek);
-    COVER(2, made != NULL && made->replaces && !made->begins);
-    COVER(2, made != NULL && made->begins && made->cut.len != 0);
+    COVER(2, made != NULL && made->replaces && !made->is_reset);
+    COVER(2, made != NULL && made->is_reset && made->final_message.len != 0);
     COVER(2, made != NULL && made->delete_count != 0);
     COVER(2, c->type == CMD_KEYS_ASKED && c->u.keys_asked.seen_seq != 0);
     COVER(2, c->type == CMD_KEYS_TAKEN && c->u.keys_taken.gone_count == 1);

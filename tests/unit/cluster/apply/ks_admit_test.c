@@ -157,11 +157,11 @@ static void who_is_revoked_is_out_and_the_others_begin_anew(void **state)
     assert_err(apply(ks, &c), E_STALE); /* it has registered with another certificate since */
     assert_ok(admit_by_certificate(ks, 1, tag, 11));
     assert_ok(admit_by_certificate(ks, 2, tag, 22));
-    assert_false(timeline_has_request(group_of(ks, 1), WISH_BEGIN));
+    assert_false(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
     assert_ok(apply(ks, &c));
     assert_null(member_of(ks, 1, 1));
     assert_non_null(member_of(ks, 1, 2));
-    assert_true(timeline_has_request(group_of(ks, 1), WISH_BEGIN));
+    assert_true(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
 }
 
 /* Certificate 11 has two names, and is a member by both; nobody can make it leave one of them at home. */
@@ -240,7 +240,7 @@ static void who_was_out_when_a_minority_served_it_loses_what_it_got(void **state
     struct ks *ks = *state;
     assert_ok(admit(ks, 1));
     assert_ok(delete_psk(ks, "10.2.2.0/24"));
-    assert_false(timeline_has_request(group_of(ks, 1), WISH_BEGIN));
+    assert_false(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
     struct command c = {.type = CMD_MEMBER_SERVED,
                         .u.member_served = {.group_id = 1,
                                             .identity = member_id(2),
@@ -251,7 +251,7 @@ static void who_was_out_when_a_minority_served_it_loses_what_it_got(void **state
                                             .proof = PROOF_PSK}};
     assert_err(apply(ks, &c), E_AUTH);
     assert_null(member_of(ks, 1, 2));
-    assert_true(timeline_has_request(group_of(ks, 1), WISH_BEGIN));
+    assert_true(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
 }
 
 /* Which certificate it was is known, so that a list can name it. */
@@ -358,7 +358,7 @@ static void revoking_an_enrolled_key_evicts_its_holder(void **state)
     assert_ok(delete_psk(ks, "10.2.2.1/32"));
     assert_null(member_of(ks, 1, 1));
     assert_non_null(member_of(ks, 1, 2));
-    assert_int_not_equal(group_of(ks, 1)->keys.wish[WISH_BEGIN], 0);
+    assert_int_not_equal(group_of(ks, 1)->keys.requests[REQUEST_RESET], 0);
     assert_err(apply(ks, &served), E_AUTH); /* A partitioned server does not bring it back. */
 }
 
@@ -369,7 +369,7 @@ static void revoking_the_key_of_an_absent_member_replaces_the_group_keys(void **
     assert_ok(
         apply(ks, &(struct command){.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(1)}}));
     assert_ok(delete_psk(ks, "10.2.2.1/32"));
-    assert_int_not_equal(group_of(ks, 1)->keys.wish[WISH_BEGIN], 0);
+    assert_int_not_equal(group_of(ks, 1)->keys.requests[REQUEST_RESET], 0);
 }
 
 static void revoking_an_unused_token_evicts_nobody(void **state)
@@ -378,7 +378,7 @@ static void revoking_an_unused_token_evicts_nobody(void **state)
     enrol_first(ks, REVOCATION_LEVEL, false);
     assert_ok(delete_psk(ks, "10.2.2.1/32"));
     assert_non_null(member_of(ks, 1, 1));
-    assert_int_equal(group_of(ks, 1)->keys.wish[WISH_BEGIN], 0);
+    assert_int_equal(group_of(ks, 1)->keys.requests[REQUEST_RESET], 0);
 }
 
 static void a_level_2_log_replays_without_the_eviction(void **state)

@@ -54,8 +54,8 @@ static unsigned pass(struct ks *ks, uint64_t ms, uint8_t greedy_net, unsigned gr
         while (keys_due(ks, &due)) {
             assert_int_not_equal(due.old_teks, OLD_TEKS_DELETE_NOW);
             assert_ok(keys_make_as(ks, &due, &c));
-            begun += due.kind == REKEY_BEGIN;
-            if (due.kind == REKEY_BEGIN)
+            begun += due.kind == REKEY_RESET;
+            if (due.kind == REKEY_RESET)
                 all_join(ks);
             else if (group_of(ks, 1)->pushing)
                 keys_pushed(ks);
@@ -90,7 +90,7 @@ static void it_comes_back_with_the_next_beginning(void **state)
     struct rekey_due due;
     ks->now_ms += HOUR_MS / 4;
     assert_true(keys_due(ks, &due));
-    assert_int_equal(due.kind, REKEY_BEGIN);
+    assert_int_equal(due.kind, REKEY_RESET);
     assert_int_not_equal(due.old_teks, OLD_TEKS_DELETE_NOW);
     struct command c;
     assert_ok(keys_make_as(ks, &due, &c));
@@ -111,7 +111,7 @@ static void also_if_it_asks_for_many_at_once(void **state)
     assert_err(ks->result.err, E_AGAIN);
     ks->now_ms += HOUR_MS / 4;
     assert_true(keys_due(ks, &due));
-    assert_int_equal(due.kind, REKEY_BEGIN);
+    assert_int_equal(due.kind, REKEY_RESET);
 }
 
 static void new_beginnings_for_it_keep_their_distance(void **state)
@@ -178,7 +178,7 @@ static void a_reset_has_ids_for_all_members_at_every_size(void **state)
     for (unsigned size = 104; size <= sender_ids_capacity(group); size += 4) {
         while (group->members.count < size)
             assert_ok(come(ks, 3, (uint8_t)group->members.count, 1));
-        assert_ok(keys_ask(ks, WISH_BEGIN));
+        assert_ok(keys_ask(ks, REQUEST_RESET));
         unsigned resets = 0;
         for (int second = 0; second < 150; second++, ks->now_ms += 1000) {
             struct rekey_due due;
@@ -186,7 +186,7 @@ static void a_reset_has_ids_for_all_members_at_every_size(void **state)
             uint32_t sent_spi = tek->spi;
             if (!keys_due(ks, &due))
                 continue;
-            bool resets_now = keys_make(ks).begins;
+            bool resets_now = keys_make(ks).is_reset;
             assert_int_equal(timeline_at(group, ks->now_ms).sending->spi, sent_spi);
             resets += resets_now;
             for (unsigned i = 0; i < size && resets_now; i++)

@@ -14,7 +14,7 @@ static void assert_all_keys_go_at_once(struct ks *ks)
     uint32_t first;
     assert_err(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &first), E_STALE);
     assert_true(keys_due(ks, &due));
-    assert_int_equal(due.kind, REKEY_BEGIN);
+    assert_int_equal(due.kind, REKEY_RESET);
     assert_true(due.old_teks == OLD_TEKS_DELETE_NOW && due.new_kek && due.new_tek != NEW_TEK_NONE);
 }
 

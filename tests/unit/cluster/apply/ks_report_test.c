@@ -43,16 +43,16 @@ static void a_report_stays_with_its_member(void **state)
     assert_err(report(ks, 8, ""), E_NOT_FOUND);
     ks->now_ms += 1000;
     assert_ok(report(ks, 7, "late"));
-    assert_int_equal(member_at(ks, 7)->told->since_ms, ks->now_ms);
+    assert_int_equal(member_at(ks, 7)->report->since_ms, ks->now_ms);
     ks->now_ms += 1000;
     assert_ok(join(ks, 1, 7));
-    assert_string_equal(member_at(ks, 7)->told->failure, "late");
+    assert_string_equal(member_at(ks, 7)->report->failure, "late");
     assert_ok(report(ks, 7, "later"));
-    assert_string_equal(member_at(ks, 7)->told->failure, "later");
+    assert_string_equal(member_at(ks, 7)->report->failure, "later");
     struct command gone = {.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(7)}};
     assert_ok(apply(ks, &gone)); /* with its row, else the state would not load */
     assert_ok(join(ks, 1, 7));
-    assert_null(member_at(ks, 7)->told);
+    assert_null(member_at(ks, 7)->report);
 }
 
 int main(void)

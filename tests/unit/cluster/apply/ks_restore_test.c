@@ -156,7 +156,7 @@ static void sender_ids_of_the_lost_cluster_are_given_to_nobody(void **state)
     restore(ks);
     group = ks_group_at(&ks->state, 1);
     assert_err(sender_ids_allocate(group, 1, &first), E_STALE);
-    assert_true(timeline_has_request(group, WISH_BEGIN_NOW));
+    assert_true(timeline_has_request(group, REQUEST_RESET_NOW));
 }
 
 static void trust_anchors_stay_as_they_are(void **state)

@@ -45,7 +45,7 @@ static bool coin(struct draw *d)
 /* Up to max random bytes, valid until the next call. */
 static struct bytes draw_view(struct draw *d, uint32_t max)
 {
-    static uint8_t data[FAREWELL_LEN_MAX];
+    static uint8_t data[KEK_NOTICE_LEN_MAX];
     draw_bytes(d, data, sizeof(data));
     return (struct bytes){data, draw_below(d, max + 1)};
 }
@@ -352,7 +352,7 @@ static void extend_command(struct draw *d, struct command *c)
     if (c->type == CMD_JOIN_TOKEN_USED)
         extend_node(d, &c->u.join_token_used.node);
     if (c->type == CMD_KEYS_MADE)
-        c->u.keys_made.cut = draw_view(d, FAREWELL_LEN_MAX);
+        c->u.keys_made.final_message = draw_view(d, KEK_NOTICE_LEN_MAX);
     if (c->type == CMD_MEMBER_ADMITTED)
         c->u.member_admitted.protocol = draw_protocol(d);
     if (c->type == CMD_MEMBER_REPORT)
@@ -385,7 +385,7 @@ static void command_levels(struct levels *l, const struct command *c)
         node_levels(l, &c->u.join_token_used.node);
         break;
     case CMD_KEYS_MADE:
-        essential(l, 3, c->u.keys_made.cut.len > 1024);
+        essential(l, 3, c->u.keys_made.final_message.len > 1024);
         break;
     case CMD_MEMBER_ADMITTED:
         essential(l, 3, c->u.member_admitted.protocol.gikev2);

@@ -156,7 +156,7 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         return;
     case CMD_KEYS_ASKED:
         c->u.keys_asked =
-            (struct cmd_keys_asked){draw_u32(d), draw_below(d, WISH_COUNT), draw_u64(d), draw_u32(d)};
+            (struct cmd_keys_asked){draw_u32(d), draw_below(d, REQUEST_KIND_COUNT), draw_u64(d), draw_u32(d)};
         return;
     case CMD_PAST_DOUBTED:
         c->u.past_doubted = (struct cmd_past_doubted){draw_below(d, 2) == 1, draw_u32(d)};
@@ -164,13 +164,14 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
     case CMD_KEYS_MADE:
         draw_command_rekey(d, &c->u.keys_made.rekey);
         c->u.keys_made.answers = draw_u32(d);
-        c->u.keys_made.use_ms = draw_u64(d);
+        c->u.keys_made.activate_ms = draw_u64(d);
         c->u.keys_made.replaces = draw_below(d, 2) != 0;
         c->u.keys_made.delete_count = draw_below(d, GROUP_TEK_MAX + 1);
         for (size_t i = 0; i < c->u.keys_made.delete_count; i++)
             c->u.keys_made.deletes[i] = draw_u32(d);
-        c->u.keys_made.begins = draw_below(d, 2) != 0;
-        c->u.keys_made.cut = bytes_slice(c->u.keys_made.rekey.push, 0, draw_below(d, 2)); /* freed with it */
+        c->u.keys_made.is_reset = draw_below(d, 2) != 0;
+        c->u.keys_made.final_message =
+            bytes_slice(c->u.keys_made.rekey.push, 0, draw_below(d, 2)); /* freed with it */
         return;
     case CMD_PUSH_DONE:
         draw_command_done(d, &c->u.push_done);
@@ -313,7 +314,7 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
                                                   .count = draw_below(d, TAKEN_MAX + 1)};
         for (size_t i = 0; i < c->u.keys_taken.count; i++) {
             c->u.keys_taken.teks[i] = draw_tek(d);
-            c->u.keys_taken.use_ms[i] = draw_u64(d);
+            c->u.keys_taken.activate_ms[i] = draw_u64(d);
         }
         c->u.keys_taken.gone_count = draw_below(d, TAKEN_MAX + 1);
         for (size_t i = 0; i < c->u.keys_taken.gone_count; i++)

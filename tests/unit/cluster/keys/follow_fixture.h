@@ -62,7 +62,7 @@ static inline void check_deletion(struct ks *ks, uint32_t spi)
     struct rekey_due due;
     assert_false(keys_due(ks, &due));
     const struct keys_record *keys = &group_of(ks, 1)->keys;
-    ks->now_ms = keys->turns[keys->turn_count - 1].all_ms;
+    ks->now_ms = keys->schedules[keys->schedule_count - 1].adopted_ms;
     struct cmd_keys_made made = keys_make(ks);
     assert_int_equal(made.rekey.kind, REKEY_DELETE);
     assert_int_equal(made.delete_count, 1);

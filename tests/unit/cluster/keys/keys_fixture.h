@@ -30,8 +30,8 @@ static inline err_t keys_make_as(struct ks *ks, const struct rekey_due *due, str
     assert_int_equal(out->type, CMD_KEYS_MADE);
     if (draft->needs_push)
         out->u.keys_made.rekey.push = BYTES_OF(sealed);
-    if (out->u.keys_made.begins)
-        out->u.keys_made.cut = BYTES_OF(sealed);
+    if (out->u.keys_made.is_reset)
+        out->u.keys_made.final_message = BYTES_OF(sealed);
     rekey_draft_free(draft);
     return apply(ks, out);
 }
@@ -51,9 +51,9 @@ static inline void keys_pushed(struct ks *ks)
     assert_ok(push_done(ks, 1, group_of(ks, 1)->record.seq, NULL, 0));
 }
 
-static inline err_t keys_ask(struct ks *ks, enum key_wish wish)
+static inline err_t keys_ask(struct ks *ks, enum key_request kind)
 {
-    struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {1, wish}};
+    struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {1, kind}};
     return apply(ks, &c);
 }
 

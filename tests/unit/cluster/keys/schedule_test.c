@@ -10,7 +10,7 @@ enum { ROUTER_CHANGE_MS = 30000, SOON_MS = 60000 };
 
 struct held {
     uint32_t spi;
-    uint64_t use_ms, end_ms;
+    uint64_t activate_ms, end_ms;
 };
 
 /* The TEKs that it has received and that have not been deleted, in order of receipt. */
@@ -38,20 +38,20 @@ static void forget_expired(struct veteran *v, uint64_t now_ms)
 static void receive_rekey(struct veteran *v, const struct ks *ks, const struct cmd_keys_made *made)
 {
     const struct tek_record *tek = &made->rekey.tek;
-    assert_false(made->begins); /* None of these sequences causes a group reset. */
+    assert_false(made->is_reset); /* None of these sequences causes a group reset. */
     for (size_t i = 0; i < made->delete_count; i++)
         forget(v, made->deletes[i]);
     forget_expired(v, ks->now_ms);
     if (!made->rekey.has_tek)
         return;
     assert_true(v->count < GROUP_TEK_MAX);
-    v->keys[v->count++] = (struct held){tek->spi, made->use_ms, tek_end_ms(tek)};
+    v->keys[v->count++] = (struct held){tek->spi, made->activate_ms, tek_end_ms(tek)};
 }
 
 static uint32_t agent_sends_on(const struct veteran *v, uint64_t now_ms)
 {
     for (size_t i = v->count; i-- > 1;)
-        if (v->keys[i].use_ms <= now_ms)
+        if (v->keys[i].activate_ms <= now_ms)
             return v->keys[i].spi;
     return v->keys[0].spi;
 }
@@ -124,7 +124,7 @@ static void rekeys_in_a_row_drop_no_key_in_use(void **state)
     struct ks *ks = *state;
     struct veteran v = registered(ks);
     for (unsigned i = 0; i < 9; i++) {
-        assert_ok(keys_ask(ks, WISH_REKEY));
+        assert_ok(keys_ask(ks, REQUEST_REKEY));
         advance(ks, &v, 1000 + 4000 * i);
     }
     advance(ks, &v, 2 * UINT64_C(3600000));
@@ -139,10 +139,10 @@ static void rekeys_in_a_row_are_in_use_soon(void **state)
     uint32_t generation = group_of(ks, 1)->record.generation;
     for (unsigned i = 0; i < 5; i++) {
         uint32_t before = timeline_at(group_of(ks, 1), ks->now_ms).sending->spi;
-        assert_ok(keys_ask(ks, WISH_REKEY));
+        assert_ok(keys_ask(ks, REQUEST_REKEY));
         advance(ks, &v, 1000);
         for (size_t k = 0; k < v.count; k++)
-            assert_true(v.keys[k].use_ms <=
+            assert_true(v.keys[k].activate_ms <=
                         ks->now_ms + 1000 * (uint64_t)timing_activation_s(group_of(ks, 1)));
         if (i == 4) {
             advance(ks, &v, SOON_MS);
@@ -289,8 +289,8 @@ static void a_member_served_an_old_kek_gets_the_deletion_notice(void **state)
                                                    .endpoint = {addr_v4(10, 2, 2, 7), 848},
                                                    .tells_more = true,
                                                    .seq = group_of(ks, 1)->record.seq};
-    assert_ok(keys_ask(ks, WISH_BEGIN));
-    assert_true(keys_make(ks).begins);
+    assert_ok(keys_ask(ks, REQUEST_RESET));
+    assert_true(keys_make(ks).is_reset);
     c.u.member_served.served_ms = ++ks->now_ms;
     assert_ok(apply(ks, &c));
     assert_false(timeline_holds_kek(group_of(ks, 1), member_of(ks, 1, 7)));
@@ -304,7 +304,7 @@ static void a_member_served_an_old_kek_gets_the_deletion_notice(void **state)
 
 static err_t request_as(struct ks *ks, uint64_t operation, uint32_t seen_seq)
 {
-    struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {1, WISH_REKEY, operation, seen_seq}};
+    struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {1, REQUEST_REKEY, operation, seen_seq}};
     return apply(ks, &c);
 }
 
@@ -320,7 +320,7 @@ static void a_request_is_tracked_until_all_members_acknowledge(void **state)
     assert_int_equal(group_of(ks, 1)->keys.asked, 1);
     struct cmd_keys_made made = keys_make(ks);
     assert_int_equal(o->seq, made.rekey.seq);
-    assert_int_equal(o->in_use_ms, made.use_ms);
+    assert_int_equal(o->in_use_ms, made.activate_ms);
     assert_int_equal(o->told_ms, 0);
     keys_pushed(ks);
     assert_int_equal(o->told_ms, ks->now_ms);
@@ -330,7 +330,7 @@ static void a_request_can_depend_on_the_last_sequence_number(void **state)
 {
     struct ks *ks = *state;
     ks->now_ms += KEYS_SETTLE_MS;
-    assert_ok(keys_ask(ks, WISH_REKEY));
+    assert_ok(keys_ask(ks, REQUEST_REKEY));
     keys_make(ks);
     uint32_t seq = group_of(ks, 1)->record.seq;
     assert_err(request_as(ks, 5, seq + 1), E_STALE);

@@ -26,13 +26,14 @@ static bool deletes_all(const struct push_content *content)
 }
 
 /* Returns the content of the next rekey message. */
-static struct push_content content_now(struct ks *ks, struct rekey_due *due, struct push_content *cut)
+static struct push_content content_now(struct ks *ks, struct rekey_due *due,
+                                       struct push_content *final_message)
 {
     struct rekey_draft *draft;
     assert_true(keys_due(ks, due));
     assert_ok(build_rekey(&ks->state, due, &ks->wrap, &ks->rng, ks->now_ms, &draft));
     struct push_content content = draft->content;
-    *cut = draft->cut_content;
+    *final_message = draft->final_content;
     rekey_draft_free(draft);
     return content;
 }
@@ -48,17 +49,17 @@ static void when_ids_run_out_the_kek_is_deleted_but_no_tek(void **state)
 {
     struct ks *ks = *state;
     struct rekey_due due;
-    struct push_content call, cut;
+    struct push_content message, final_message;
     use_ids(ks, 239);
     assert_false(keys_due(ks, &due));
     use_ids(ks, 1);
-    call = content_now(ks, &due, &cut);
-    assert_int_equal(due.kind, REKEY_BEGIN);
-    assert_true(deletes_kek(&call, &group_of(ks, 1)->record.kek));
-    assert_int_equal(call.delete_count, 1);
-    assert_true(
-        deletes_kek(&cut, &group_of(ks, 1)->record.kek)); /* for members that do not register in time */
-    assert_true(deletes_all(&cut));
+    message = content_now(ks, &due, &final_message);
+    assert_int_equal(due.kind, REKEY_RESET);
+    assert_true(deletes_kek(&message, &group_of(ks, 1)->record.kek));
+    assert_int_equal(message.delete_count, 1);
+    assert_true(deletes_kek(&final_message,
+                            &group_of(ks, 1)->record.kek)); /* for members that do not register in time */
+    assert_true(deletes_all(&final_message));
 }
 
 /* Too few IDs are free for every member to register again. */
@@ -66,7 +67,7 @@ static void a_crowded_group_changes_to_aes_cbc_first(void **state)
 {
     struct ks *ks = *state;
     struct rekey_due due;
-    struct push_content call, cut;
+    struct push_content message, final_message;
     const struct group_record *r = &group_of(ks, 1)->record;
     for (uint8_t i = 1; i <= 121; i++)
         assert_ok(register_as(ks, 1, i, r->generation, r->seq, 1));
@@ -74,9 +75,9 @@ static void a_crowded_group_changes_to_aes_cbc_first(void **state)
     use_ids(ks, 118);
     assert_false(keys_due(ks, &due));
     use_ids(ks, 1);
-    call = content_now(ks, &due, &cut);
+    message = content_now(ks, &due, &final_message);
     assert_true(due.bridge && due.old_teks == OLD_TEKS_DELETE_LATER);
-    assert_int_equal(call.delete_count, 0);
+    assert_int_equal(message.delete_count, 0);
 }
 
 /* A member that registers now receives the active TEK. */

@@ -50,7 +50,7 @@ static void the_ids_of_a_member_do_not_wrap_around(void **state)
 {
     struct ks *ks = *state;
     struct ks_group *group = ks_group_at(&ks->state, 1);
-    group->keys.sids.first = group->keys.sids.begun = 200;
+    group->keys.sids.first = group->keys.sids.at_reset = 200;
     group->keys.sids.next = 250;
     assert_int_equal(allocate(ks, 10), 0);
     assert_int_equal(group->keys.sids.next, 266);
@@ -72,8 +72,8 @@ static void a_request_is_recorded(void **state)
     struct ks_apply a = {.state = &ks->state, .result = &ks->result};
     struct ks_group *group = ks_group_at(&ks->state, 1);
     apply_request_reset(&a, group);
-    assert_true(timeline_has_request(group, WISH_BEGIN));
-    assert_false(timeline_has_request(group, WISH_REKEY));
+    assert_true(timeline_has_request(group, REQUEST_RESET));
+    assert_false(timeline_has_request(group, REQUEST_REKEY));
     assert_int_equal(group->keys.asked, 1);
     assert_int_equal(group->keys.made, 0);
 }

@@ -119,7 +119,7 @@ static void a_rekey_is_due_for_each_upstream_tek(void **state)
     assert_ok(import_teks(ks, teks, 1));
     struct cmd_keys_made made = keys_make(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI);
-    assert_true(made.use_ms < ks->now_ms + 30000);
+    assert_true(made.activate_ms < ks->now_ms + 30000);
     assert_false(keys_due(ks, &due)); /* not before all members have switched */
     keys_pushed(ks);
     check_deletion(ks, ours);
@@ -129,7 +129,7 @@ static void a_rekey_is_due_for_each_upstream_tek(void **state)
     made = keys_make(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI + 1);
     assert_int_equal(made.delete_count, 0);
-    assert_in_range(tek_end_ms(&teks[0]) - made.use_ms, 10000, 31000);
+    assert_in_range(tek_end_ms(&teks[0]) - made.activate_ms, 10000, 31000);
 }
 
 /* U4 */
@@ -145,7 +145,7 @@ static void no_local_tek_is_pregenerated_or_renewed(void **state)
                                          .count = 1}};
     c.u.runway_set.teks[0] = upstream_tek(ks, FIRST_SPI, 3600);
     assert_err(apply(ks, &c), E_FOLLOWS);
-    assert_err(keys_ask(ks, WISH_REKEY), E_FOLLOWS);
+    assert_err(keys_ask(ks, REQUEST_REKEY), E_FOLLOWS);
     ks->now_ms += 3599000; /* the expiry of the last TEK */
     assert_false(keys_due(ks, &due));
     ks->now_ms += 10000;
@@ -196,9 +196,9 @@ static void an_evicted_member_gets_no_further_rekeys(void **state)
     assert_ok(import_teks(ks, &tek, 1));
     keys_make(ks);
     keys_pushed(ks);
-    assert_ok(keys_ask(ks, WISH_BEGIN));
+    assert_ok(keys_ask(ks, REQUEST_RESET));
     struct cmd_keys_made made = keys_make(ks);
-    assert_true(made.begins);
+    assert_true(made.is_reset);
     assert_false(made.rekey.has_tek);
     assert_int_equal(newest_spi(ks), FIRST_SPI);
     struct rekey_due due;
@@ -248,7 +248,7 @@ static void a_tek_deleted_upstream_is_deleted_locally(void **state)
     struct cmd_keys_made made = keys_make(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI + 1);
     assert_int_equal(made.delete_count, 0);
-    assert_true(made.use_ms <= ks->now_ms + 30000);
+    assert_true(made.activate_ms <= ks->now_ms + 30000);
     assert_false(keys_due(ks, &due)); /* not before all members have switched */
     keys_pushed(ks);
     check_deletion(ks, FIRST_SPI);
@@ -298,7 +298,7 @@ static void both_sides_switch_together(void **state)
         .u.keys_taken = {
             1, ks->state.cluster.coop_epoch, 1, {teks[0], teks[1]}, {0, ks->now_ms + 70000}, .count = 2}};
     assert_ok(apply(ks, &c));
-    assert_int_equal(keys_make(ks).use_ms, ks->now_ms + 70000);
+    assert_int_equal(keys_make(ks).activate_ms, ks->now_ms + 70000);
 }
 
 static void an_import_with_a_collision_is_rejected_entirely(void **state)
@@ -351,22 +351,22 @@ static void a_second_tek_waits_during_a_group_reset(void **state)
     struct rekey_due due;
     assert_ok(set_source(ks, LEADER_OWN, 2));
     ks->now_ms += 100000;
-    assert_ok(keys_ask(ks, WISH_BEGIN));
-    assert_true(keys_make(ks).begins);
-    uint64_t begun_ms = group_of(ks, 1)->keys.begun_ms;
-    assert_true(begun_ms > ks->now_ms + 50000);
+    assert_ok(keys_ask(ks, REQUEST_RESET));
+    assert_true(keys_make(ks).is_reset);
+    uint64_t reset_activate_ms = group_of(ks, 1)->keys.reset_activate_ms;
+    assert_true(reset_activate_ms > ks->now_ms + 50000);
     assert_ok(set_source(ks, LEADER_THERE, 3));
     struct tek_record teks[2] = {upstream_tek(ks, FIRST_SPI, 1000), upstream_tek(ks, FIRST_SPI + 1, 3000)};
     assert_ok(import_teks(ks, teks, 2));
     struct cmd_keys_made made = keys_make(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI);
-    assert_in_range(made.use_ms, begun_ms, begun_ms + 1000);
+    assert_in_range(made.activate_ms, reset_activate_ms, reset_activate_ms + 1000);
     keys_pushed(ks);
     assert_false(keys_due(ks, &due));
-    ks->now_ms = made.use_ms;
+    ks->now_ms = made.activate_ms;
     made = keys_make(ks);
     assert_int_equal(made.rekey.tek.spi, FIRST_SPI + 1);
-    assert_in_range(made.use_ms, ks->now_ms + 15000, ks->now_ms + 1000000);
+    assert_in_range(made.activate_ms, ks->now_ms + 15000, ks->now_ms + 1000000);
 }
 
 /* Upstream members may be about to send with it. */
@@ -379,8 +379,8 @@ static void a_second_tek_does_not_wait_once_both_sides_share_a_tek(void **state)
     keys_make(ks);
     keys_pushed(ks);
     check_deletion(ks, ours);
-    assert_ok(keys_ask(ks, WISH_BEGIN));
-    assert_true(keys_make(ks).begins);
+    assert_ok(keys_ask(ks, REQUEST_RESET));
+    assert_true(keys_make(ks).is_reset);
     teks[1] = upstream_tek(ks, FIRST_SPI + 1, 2000);
     teks[2] = upstream_tek(ks, FIRST_SPI + 2, 3000);
     assert_ok(import_teks(ks, teks, 3));

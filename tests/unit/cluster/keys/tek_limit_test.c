@@ -69,8 +69,8 @@ static unsigned run_requests(struct ks *ks, uint8_t level)
     uint64_t end_ms = ks->now_ms + RUN_MS, over_ms = 0;
     for (; ks->now_ms < end_ms; ks->now_ms += STEP_MS) {
         const struct ks_group *group = ks_state_group(&ks->state, 1);
-        if (asked < REKEYS && !timeline_has_request(group, WISH_REKEY)) {
-            assert_ok(keys_ask(ks, WISH_REKEY));
+        if (asked < REKEYS && !timeline_has_request(group, REQUEST_REKEY)) {
+            assert_ok(keys_ask(ks, REQUEST_REKEY));
             asked++;
         }
         if (group->pushing && ks->now_ms >= over_ms &&

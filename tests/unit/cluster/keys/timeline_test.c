@@ -26,17 +26,18 @@ static void generate(struct ks_group *group, uint64_t seed)
     struct rng_seeded seeded;
     struct rng rng = rng_seeded_init(&seeded, seed);
     struct keys_record *keys = &group->keys;
-    group->record.tek_count = keys->turn_count = below(&rng, GROUP_TEK_MAX + 1);
-    keys->begun_generation = below(&rng, GROUP_TEK_MAX + 1);
-    for (uint32_t i = 0; i < keys->turn_count; i++) {
-        uint64_t use_ms = 1000 * (uint64_t)below(&rng, SPAN_S);
+    group->record.tek_count = keys->schedule_count = below(&rng, GROUP_TEK_MAX + 1);
+    keys->reset_generation = below(&rng, GROUP_TEK_MAX + 1);
+    for (uint32_t i = 0; i < keys->schedule_count; i++) {
+        uint64_t activate_ms = 1000 * (uint64_t)below(&rng, SPAN_S);
         group->record.teks[i] =
             (struct tek_record){.generation = i, .spi = 256 + i, .lifetime_s = 1 + below(&rng, SPAN_S)};
-        keys->turns[i] = (struct key_turn){.spi = 256 + i,
-                                           .use_ms = use_ms,
-                                           .all_ms = use_ms + 1000 * (uint64_t)below(&rng, 4),
-                                           .leaves = below(&rng, 2) == 0,
-                                           .crowds = below(&rng, 2) == 0};
+        keys->schedules[i] =
+            (struct tek_schedule){.spi = 256 + i,
+                                  .activate_ms = activate_ms,
+                                  .adopted_ms = activate_ms + 1000 * (uint64_t)below(&rng, 4),
+                                  .delete_early = below(&rng, 2) == 0,
+                                  .overflowed = below(&rng, 2) == 0};
     }
 }
 
@@ -44,15 +45,15 @@ static void generate(struct ks_group *group, uint64_t seed)
 static void step(struct member_model *m, const struct ks_group *group, uint64_t now_ms)
 {
     for (size_t i = 0; i < group->record.tek_count; i++) {
-        const struct key_turn *turn = &group->keys.turns[i];
-        if (turn->use_ms == now_ms && m->activated <= i) {
+        const struct tek_schedule *schedule = &group->keys.schedules[i];
+        if (schedule->activate_ms == now_ms && m->activated <= i) {
             if (m->activated > 0 && m->states[m->activated - 1] == TEK_ACTIVE)
                 m->states[m->activated - 1] = TEK_RETIRING;
             m->activated = i + 1;
         }
-        if (turn->use_ms == now_ms && m->states[i] == TEK_PENDING)
+        if (schedule->activate_ms == now_ms && m->states[i] == TEK_PENDING)
             m->states[i] = m->activated == i + 1 ? TEK_ACTIVE : TEK_RETIRING;
-        for (size_t older = 0; older < i && turn->all_ms == now_ms; older++)
+        for (size_t older = 0; older < i && schedule->adopted_ms == now_ms; older++)
             m->superseded[older] = true;
         if (1000 * (uint64_t)group->record.teks[i].lifetime_s == now_ms)
             m->states[i] = TEK_EXPIRED;
@@ -71,15 +72,15 @@ static void compare(const struct member_model *m, const struct ks_group *group, 
         assert_ptr_equal(timeline_find(&t, record->spi), &t.teks[i]);
         assert_int_equal(t.teks[i].state, m->states[i]);
         assert_int_equal(t.teks[i].superseded_ms <= now_ms, m->superseded[i]);
-        assert_int_equal(t.teks[i].delete_early, group->keys.turns[i].leaves);
-        assert_int_equal(t.teks[i].overflowed, group->keys.turns[i].crowds);
+        assert_int_equal(t.teks[i].delete_early, group->keys.schedules[i].delete_early);
+        assert_int_equal(t.teks[i].overflowed, group->keys.schedules[i].overflowed);
         if (m->states[i] == TEK_EXPIRED)
             continue;
         live++;
         useful += !m->superseded[i] || record->lifetime_s > now_ms / 1000 + 2;
         newest = record;
         sending = sending == NULL || m->states[i] != TEK_PENDING ? record : sending;
-        exposed_spi = i < group->keys.begun_generation ? record->spi : exposed_spi;
+        exposed_spi = i < group->keys.reset_generation ? record->spi : exposed_spi;
     }
     assert_int_equal(t.live_count, live);
     assert_int_equal(t.useful_count, useful);
@@ -120,15 +121,15 @@ static void level_1_teks_are_never_superseded(void **state)
 static void a_request_is_open_until_a_rekey_serves_its_number(void **state)
 {
     struct ks_group *group = *state;
-    for (uint32_t kind = 0; kind < WISH_COUNT; kind++)
-        group->keys.wish[kind] = kind + 1;
-    for (uint32_t served = 0; served <= WISH_COUNT; served++) {
+    for (uint32_t kind = 0; kind < REQUEST_KIND_COUNT; kind++)
+        group->keys.requests[kind] = kind + 1;
+    for (uint32_t served = 0; served <= REQUEST_KIND_COUNT; served++) {
         group->keys.made = served;
         const struct timeline t = timeline_at(group, 0);
-        assert_int_equal(t.requested.rekey, served <= WISH_REKEY);
-        assert_int_equal(t.requested.replace, served <= WISH_REPLACE);
-        assert_int_equal(t.requested.reset, served <= WISH_BEGIN);
-        assert_int_equal(t.requested.reset_now, served <= WISH_BEGIN_NOW);
+        assert_int_equal(t.requested.rekey, served <= REQUEST_REKEY);
+        assert_int_equal(t.requested.replace, served <= REQUEST_REPLACE);
+        assert_int_equal(t.requested.reset, served <= REQUEST_RESET);
+        assert_int_equal(t.requested.reset_now, served <= REQUEST_RESET_NOW);
     }
 }
 

@@ -238,7 +238,7 @@ static void a_removed_group_rests_and_goes_on_where_it_stood(void **state)
     assert_non_null(member_of(ks, 1, 7));
     /* Who had the push and who had not are made equal by the next one. */
     assert_false(after->pushing);
-    assert_true(after->record.told_version != after->record.policy_version);
+    assert_true(after->record.distributed_version != after->record.policy_version);
     assert_ok(new_keys(ks, 1));
 }
 
@@ -341,7 +341,7 @@ static void who_is_left_out_by_an_act_is_out_with_it(void **state)
     assert_null(member_of(ks, 1, 5));
     assert_non_null(member_of(ks, 1, 6));
     assert_null(member_of(ks, 1, 7));
-    assert_true(timeline_has_request(group_of(ks, 1), WISH_BEGIN)); /* the others begin anew */
+    assert_true(timeline_has_request(group_of(ks, 1), REQUEST_RESET)); /* the others begin anew */
 }
 
 static void who_was_put_out_stays_out_of_a_group_that_comes_back(void **state)

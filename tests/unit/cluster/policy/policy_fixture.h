@@ -92,7 +92,7 @@ static inline struct policy_answer act(struct ks *ks, const struct policy_wanted
 static inline err_t new_keys(struct ks *ks, uint32_t group_id)
 {
     struct rekey_due due;
-    struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {group_id, WISH_REKEY}};
+    struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {group_id, REQUEST_REKEY}};
     if (group_of(ks, group_id)->pushing)
         assert_ok(push_done(ks, group_id, group_of(ks, group_id)->record.seq, NULL, 0));
     uint64_t at_ms = schedule_group(&ks->state, group_of(ks, group_id), ks->now_ms, &due);

@@ -60,7 +60,7 @@ static void who_loses_its_name_is_out_and_counted(void **state)
     psk.names = "safe.example.net";
     assert_int_equal(act(ks, &wanted).hits.by_key, 1);
     assert_int_equal(group_of(ks, 1)->members.count, 0);
-    assert_true(timeline_has_request(group_of(ks, 1), WISH_BEGIN));
+    assert_true(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
 }
 
 static void a_named_member_is_found_at_its_latest_address(void **state)

@@ -205,7 +205,7 @@ static const struct member_told *told_by(const struct rig *rig, const struct rig
     struct identity identity = identity_from_addr(&m->at.addr);
     const struct ks_member *member = ks_group_member(rig_g1(rig), &identity);
     assert_non_null(member);
-    return member->told;
+    return member->report;
 }
 
 static void what_is_new_in_it_is_kept_by_the_cluster(void **state)

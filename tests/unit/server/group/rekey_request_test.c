@@ -8,10 +8,10 @@ static void on_keys(void *context, err_t err, const struct core_keys *keys)
     *(struct core_keys *)context = *keys;
 }
 
-static struct core_keys request(struct rig *rig, enum key_wish what)
+static struct core_keys request(struct rig *rig, enum key_request what)
 {
     struct core_keys keys = {0};
-    assert_ok(core_ask_keys(rig->core, "G1", &(struct core_wish){.what = what}, on_keys, &keys));
+    assert_ok(core_ask_keys(rig->core, "G1", &(struct core_key_request){.what = what}, on_keys, &keys));
     for (int i = 0; i < 10 && keys.seq == 0; i++)
         rig_pass(rig, 500);
     return keys;
@@ -28,8 +28,8 @@ static void check_deletion_time(bool queued)
     rig_pass(rig, 120000);
     uint32_t old = sent_on(rig);
     if (queued)
-        request(rig, WISH_REKEY);
-    struct core_keys keys = request(rig, WISH_REPLACE);
+        request(rig, REQUEST_REKEY);
+    struct core_keys keys = request(rig, REQUEST_REPLACE);
     assert_int_equal(keys.joined, queued);
     rig_pass(rig, keys.old_end_ms - rig_wall(rig) + 1000);
     assert_false(knows(rig, old));

@@ -228,7 +228,7 @@ static uint64_t told_at(struct rig *rig, const char *body)
 
 static bool all_told(const struct rig *rig)
 {
-    return rig_g1(rig)->record.told_version == rig_g1(rig)->record.policy_version;
+    return rig_g1(rig)->record.distributed_version == rig_g1(rig)->record.policy_version;
 }
 
 static void an_act_says_when_members_have_it(void **state)
