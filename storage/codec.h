@@ -10,7 +10,8 @@
  *
  * Each call transfers one field between the struct and the bytes, so later calls can depend on its value.
  * Decoding starts with a zeroed struct. Encoding never writes to the struct, which may therefore be const:
- * assign to it only if codec_is_decoding(). Errors are sticky, as in base/wire.h.
+ * assign to it only if codec_is_decoding(). The first error is kept in the reader or writer (base/wire.h), so
+ * these functions return none, and the caller checks once at the end.
  *
  * An encoder works for a given cluster level. Every field that is newer than its record or command passes
  * through codec_omit_below or codec_refuse_below, so the bytes never contain anything that a server of that
@@ -25,8 +26,8 @@ struct codec {
     struct reader *reader; /* NULL when encoding */
     struct writer *writer; /* NULL when decoding */
     uint32_t level;
-    uint32_t refused_level; /* the highest level that codec_refuse_below asked for in vain, or 0 */
-    bool tail_absent;
+    uint32_t refused_level; /* the highest level that a refused field needs, or 0 */
+    bool tail_absent;       /* The previous codec_tail field was not encoded. */
 };
 
 static inline struct codec codec_encoder(struct writer *w, uint32_t level)
@@ -44,15 +45,16 @@ static inline bool codec_is_decoding(const struct codec *c)
     return c->reader != NULL;
 }
 
-/* Cluster levels. Both functions return whether to encode a field that was introduced at 'level'. */
+/* Cluster levels. 'level' is the one that introduced a field, and is_set says whether the field has a value
+ * to encode. The result says whether to encode the field, and is typically passed to codec_tail. */
 
-/* For a field that only adds information: an older cluster works correctly without it. */
+/* For a field that an older cluster works correctly without. Below the level, it is left out. */
 static inline bool codec_omit_below(const struct codec *c, uint32_t level, bool is_set)
 {
     return is_set && c->level >= level;
 }
 
-/* For a field or value whose loss would change the meaning: encoding fails with E_UNSUPPORTED. */
+/* For a field whose loss would change the meaning. Below the level, encoding it fails with E_UNSUPPORTED. */
 bool codec_refuse_below(struct codec *c, uint32_t level, bool is_set);
 
 /* Validation. */
@@ -103,7 +105,8 @@ void codec_view16(struct codec *c, struct bytes *view);             /* after a 1
 void codec_view32(struct codec *c, struct bytes *view, size_t max); /* after a 32-bit length */
 void codec_rest(struct codec *c, struct bytes *view, size_t max);   /* up to the end */
 
-/* Structure. These functions encode their argument, and return the encoded or decoded value. */
+/* Structure. A function that returns a value returns its argument when encoding, and what it read when
+ * decoding, so that the caller can branch on the result in both directions. */
 
 /* The format version that begins a row. E_BAD_VERSION unless it is between 1 and newest. */
 uint8_t codec_version(struct codec *c, uint8_t version, uint8_t newest);
@@ -114,7 +117,7 @@ bool codec_present(struct codec *c, bool present);
 /* An optional field at the end, which is present if bytes remain. If one tail is absent, the following ones
  * must be absent too (E_INTERNAL), because the decoder would confuse them. */
 bool codec_tail(struct codec *c, bool present);
-/* A member that takes no bytes, because its value follows from other fields. */
+/* A struct field that is not stored, because it follows from other fields. Decoding sets it to value. */
 bool codec_implied(struct codec *c, bool *member, bool value);
 
 /* The fields between these two calls are preceded by their 16-bit length. Commands embed rows in this way.

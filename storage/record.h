@@ -157,10 +157,8 @@ struct tek_schedule {
     uint32_t spi;
     uint64_t activate_ms; /* when members begin to send with it */
     uint64_t adopted_ms;  /* when the last member does, having received it late; older TEKs are then unused */
-    bool
-        delete_early; /* It is deleted once unused. Otherwise it stays until it expires or its slot is needed. */
-    bool
-        overflowed; /* When it was created, it did not fit into some members' messages with the other TEKs. */
+    bool delete_early;    /* It is deleted once unused, instead of staying until it expires. */
+    bool overflowed;      /* Some member's registration cannot carry it together with the older TEKs. */
 };
 
 /* Sender IDs are assigned cyclically. A position only grows, and its ID is the position modulo the number of
@@ -173,12 +171,13 @@ struct sid_window {
     uint32_t lost;     /* Unrecorded IDs may be in use with keys up to this generation; 0: none are. */
 };
 
-/* A KEK deletion notice, which the holders of a retired KEK receive until they have registered again. */
+/* A KEK deletion notice, which the holders of a retired KEK receive until they have registered again. Its
+ * first message deletes only the KEK. Its final message deletes all TEKs too. */
 struct kek_notice {
     uint32_t seq; /* The holders registered before this sequence number. */
     uint8_t kek_spi[KEK_SPI_LEN];
     struct endpoint group; /* multicast; family 0: unicast */
-    uint64_t deadline_ms;  /* 'call', which deletes the KEK, is sent until then; 'cut' deletes all keys */
+    uint64_t deadline_ms;  /* when the final message replaces the first */
     uint64_t until_ms;     /* when the KEK expires */
     uint16_t message_len, final_message_len;
     uint8_t message[KEK_NOTICE_LEN_MAX], final_message[KEK_NOTICE_LEN_MAX]; /* encrypted datagrams */
@@ -202,8 +201,8 @@ struct keys_record {
     uint32_t made;                         /* Requests up to this number are fulfilled. */
     uint32_t requests[REQUEST_KIND_COUNT]; /* the latest request of each kind; 0: none */
     /* The latest group reset: */
-    uint32_t reset_seq;        /* Members that registered before this sequence number lack the current KEK. */
-    uint32_t reset_generation; /* of its keys; older keys are deleted after it */
+    uint32_t reset_seq;         /* Members that registered before this sequence number lack its KEK. */
+    uint32_t reset_generation;  /* of its keys; older keys are deleted after it */
     uint64_t reset_activate_ms; /* when members begin to send with its TEK */
     struct sid_window sids;
     struct kek_notice notices[KEK_NOTICE_MAX]; /* oldest first */
@@ -214,7 +213,7 @@ struct keys_record {
 struct group_record {
     uint32_t id;                  /* internal, never reused */
     uint32_t policy_version;      /* grows with each change of config */
-    uint32_t distributed_version; /* the version that members have; a REKEY_POLICY is due while it is older */
+    uint32_t distributed_version; /* the policy_version that members have; a rekey is due if it is older */
     struct group_config config;
     uint32_t generation; /* of the keys; grows with each rekey */
     uint32_t seq;        /* the last rekey sequence number; it only grows (invariant I2) */
@@ -228,7 +227,7 @@ struct group_record {
     struct tek_record runway[RUNWAY_MAX];
     size_t runway_count;
     uint64_t pseudotime_base_ms; /* when the group was created, and its pseudotime was 0 */
-    uint32_t delivery_kbps;      /* rekey throughput of the current primary; 0: not measured */
+    uint32_t delivery_kbps;      /* measured or default rekey rate of the primary; 0 below DELIVERY_LEVEL */
     uint32_t next_sid;
     uint32_t sid_epoch;   /* grows when sender IDs restart; new members receive only TEKs of this epoch */
     uint64_t rekeys_sent; /* since the group was created */

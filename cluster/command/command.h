@@ -1,8 +1,9 @@
 /* command.h - replicated commands, the only way to change the state.
  *
  * A command carries everything that applying it needs (invariant I3): the proposer supplies times and keys.
- * One Raft entry holds a batch of commands. command.def lists the types. In the structs, an error code next
- * to a field is the result of applying the command, and byte views are borrowed. */
+ * One Raft entry holds a batch of commands. command.def lists the types. An error code in the comment on a
+ * command's field is what apply returns if that field fails its check. A command does not own the memory that
+ * its struct bytes fields point to. */
 #ifndef CLUSTER_COMMAND_COMMAND_H
 #define CLUSTER_COMMAND_COMMAND_H
 
@@ -40,13 +41,13 @@ const char *command_name(enum command_type type);
  * level can parse. Proposers therefore fill in all fields. Newer fields are omitted where that is safe;
  * otherwise, and for a newer command, the result is E_UNSUPPORTED. */
 err_t command_encode(struct writer *w, const struct command *command, uint32_t level) MUST_USE;
-/* The level that the command needs if command_encode refuses it at this one, or 0. */
+/* If command_encode refuses the command at this level, returns the level that it needs; otherwise 0. */
 uint32_t command_missing_level(const struct command *command, uint32_t level);
 /* Reads one command from a batch, whose bytes it borrows. After E_OK, call command_close.
  * E_CORRUPT, E_NO_MEMORY  *out has type 0, and r has failed.
  * E_UNSUPPORTED           The type is from a newer build. *out has type and time, and r has skipped it. */
 err_t command_decode(struct reader *r, struct command *out) MUST_USE;
-void command_close(struct command *command);
+void command_close(struct command *command); /* frees what command_decode allocated */
 /* The registration in MEMBER_REGISTERED and MEMBER_ADMITTED; NULL in any other command. */
 const struct cmd_member_registered *command_registration(const struct command *command);
 

@@ -36,7 +36,7 @@ struct cmd_keys_made {
     bool replaces; /* Older TEKs are deleted once all members use it; otherwise they expire, if sooner. */
     uint32_t deletes[GROUP_TEK_MAX]; /* SPIs that the message deletes */
     size_t delete_count;
-    /* A group reset. Until they register, holders of the old KEK get rekey.push, and from activate_ms on 'cut'. */
+    /* In a group reset, rekey.push and final_message form the KEK deletion notice (struct kek_notice). */
     bool is_reset;
     struct bytes final_message;
 };

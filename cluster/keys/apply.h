@@ -1,6 +1,7 @@
 /* apply.h - changes to a group's keys while a committed command is applied. The handlers of the commands are
  * declared in ks_write.h. A command is built from state that may have changed before its commit, so each
- * handler checks it again. The result must be the same on every server and in every release (I3). */
+ * handler checks it again. The result must be the same on every server and in every release
+ * (invariant I3 in docs/design/architecture.md). */
 #ifndef CLUSTER_KEYS_APPLY_H
 #define CLUSTER_KEYS_APPLY_H
 
@@ -52,7 +53,7 @@ void apply_runway_consume(struct group_record *record, const struct tek_record *
 
 /* ---- apply_follow.c: GROUP_LEADER, COOP_SET and KEYS_TAKEN ---- */
 
-/* False if the group follows and the rekey's TEK is not a committed upstream TEK (U1, U2). */
+/* False if the group follows and the rekey's TEK is not a committed upstream TEK (tek_follow.h). */
 bool apply_follow_allows(const struct ks_group *group, const struct cmd_rekey *c);
 /* Forgets an upstream TEK that has been deleted here, so that it is not distributed again. */
 void apply_follow_forget(struct ks_group *group, uint32_t spi);

@@ -63,8 +63,8 @@ void apply_follow_retire_local(struct ks_group *group)
 
 static bool is_valid_transition(const struct ks_group *group, const struct cmd_group_leader *c)
 {
-    if (c->why ==
-        LEADER_GIVEN) /* Only a cluster that generates the TEKs and has a peer can hand that over. */
+    /* Only a cluster that generates the TEKs and has a peer can hand that role over. */
+    if (c->why == LEADER_GIVEN)
         return c->leader == LEADER_OWN && !tek_follow_is_on(group) && group->upstream.coop.peer_count != 0;
     /* A cluster that took over from lost upstream servers looks for them until an operator ends that. */
     bool ends_search = group->upstream.why == LEADER_LOST && c->why == LEADER_ASKED;

@@ -116,8 +116,7 @@ static void update_teks(struct ks_group *group, const struct cmd_keys_made *c, u
     sender_ids_reclaim(group, now_ms);
 }
 
-/* ---- Group resets. A struct kek_notice is a KEK deletion notice. Until deadline_ms, its "call" message deletes the
- * KEK; afterwards its "cut" message deletes all TEKs too. ---- */
+/* ---- Group resets and their KEK deletion notices ---- */
 
 static void drop_oldest_notice(struct keys_record *keys)
 {

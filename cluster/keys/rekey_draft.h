@@ -9,11 +9,11 @@
 
 struct rekey_draft {
     struct cmd_rekey command; /* without its message */
-    bool is_made;             /* From level 2 the command is KEYS_MADE, with these additional fields: */
+    bool is_made; /* From cluster level 2 the command is KEYS_MADE, which adds the fields in made. */
     struct cmd_keys_made made;
     struct group_policy policy; /* the new keys in plaintext, the ACL and the delays */
     struct push_content content;
-    struct push_content final_content; /* a group reset's final notice, which deletes all TEKs too */
+    struct push_content final_content; /* for the final message of a KEK deletion notice */
     struct kek sealing_kek;            /* the current KEK, in plaintext */
     struct gdoi_dialect dialect;
     bool needs_push; /* false for REKEY_INITIAL */

@@ -6,7 +6,7 @@
 
 enum new_tek {
     NEW_TEK_NONE,
-    NEW_TEK_PROMPT,  /* It is activated as soon as all members can have it, and serves open requests. */
+    NEW_TEK_PROMPT,  /* It is activated once all members can have received it, and serves open requests. */
     NEW_TEK_RENEWAL, /* It is activated shortly before its predecessor expires. */
 };
 
@@ -20,7 +20,7 @@ enum old_teks {
 
 struct rekey_due {
     uint32_t group_id;
-    enum rekey_kind kind; /* REKEY_RESET is a group reset, which never lets the old TEKs expire. */
+    enum rekey_kind kind; /* REKEY_RESET deletes the old TEKs later, unless old_teks says now. */
     enum new_tek new_tek;
     enum old_teks old_teks;
     bool new_kek;

@@ -8,7 +8,7 @@
 bool rekey_terms_changed(const struct group_record *record);
 /* True if those terms or the signing key have changed. Only a new KEK can deliver either. */
 bool rekey_terms_need_kek(const struct ks_state *state, const struct group_record *record);
-/* The source of rekeys: the configured address, or the primary's if that belongs to one of the servers. */
+/* The source of rekeys is the configured address. If that is any key server's own, the primary's is used. */
 struct addr rekey_terms_source(const struct ks_state *state, const struct group_config *config);
 /* The destination to announce: the multicast group if there is one, else 0.0.0.0 and the GDOI port. */
 struct endpoint rekey_terms_destination(const struct group_config *config, const struct endpoint *multicast);

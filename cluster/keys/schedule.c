@@ -36,7 +36,7 @@ static uint64_t rule_no_kek(const struct facts *f, struct rekey_due *due)
     return f->t->now_ms;
 }
 
-/* For a TEK that cannot wait for the group reset that would give members their sender IDs. */
+/* True if a TEK that cannot wait for a group reset must be a bridge key, as members lack usable sender IDs. */
 static bool needs_bridge_now(const struct facts *f)
 {
     return f->sids.state == SID_MISSING || sender_ids_need_bridge(f->t, f->sids.state);
@@ -80,8 +80,9 @@ static bool wants_tek(const struct facts *f)
            lacks_counter_mode;
 }
 
-/* A group reset that is due serves all requests with its own TEK. It needs a TEK from this rule first if the
- * sender IDs block it, or if the previous reset had no room for its TEK, which is then still outstanding. */
+/* True if rule 5 can leave the requests to a group reset that is due, whose own TEK serves them all. That
+ * fails if the sender IDs block the reset, or if the previous reset had no room for its TEK and still needs
+ * one from this rule. */
 static bool reset_brings_tek(const struct facts *f)
 {
     bool tek_is_outstanding = timeline_find(f->t, f->t->newest->spi)->exposed;
@@ -98,8 +99,8 @@ static bool bridge_is_in_place(const struct timeline *t)
     return t->newest->sid_bits == 0;
 }
 
-/* Returns when every TEK that a new one would not overtake is active, and so is that of the last group reset.
- * Members that received it late will receive the new one late too, so this does not wait for adopted_ms. */
+/* Returns when the TEK of the last group reset is active, and every pending TEK that a new one would not
+ * overtake. It need not wait for adopted_ms: members that received those late receive the new one late too. */
 static uint64_t wait_for_activations(const struct timeline *t)
 {
     uint64_t at_ms = MAX(t->now_ms, t->reset_activate_ms);
@@ -150,7 +151,8 @@ static uint64_t rule_requested_tek(const struct facts *f, struct rekey_due *due)
 
 /* ---- Rules 6 and 7: renewal, deletion ---- */
 
-/* Without this exception, the renewals of short-lived TEKs would always come first and starve requests. */
+/* True if a requested TEK will be active before the newest one must be replaced, so that no renewal is needed.
+ * Otherwise the renewals of short-lived TEKs would always come first and starve requests. */
 static bool request_renews_in_time(const struct facts *f)
 {
     const struct ks_group *group = f->t->group;
@@ -170,7 +172,8 @@ static uint64_t rule_renewal(const struct facts *f, struct rekey_due *due)
         timing_before_delivery_ms(group, timing_tek_renewal_ms(r, t->newest), t->newest->lifetime_s);
     if (request_renews_in_time(f))
         tek_ms = NEVER;
-    /* The TEK's rekey distributes the policy, after which nothing would ask for the KEK that it requires. */
+    /* If the policy changes the KEK's parameters, the KEK is renewed no later than the TEK. The TEK's rekey
+     * marks the policy as distributed, and rule 5 would then no longer replace the KEK. */
     if (rekey_terms_changed(r))
         kek_ms = MIN(kek_ms, tek_ms);
     due->new_kek = kek_ms <= t->now_ms || kek_ms < tek_ms;

@@ -8,11 +8,12 @@
  *   3. Excess TEKs     A longer ACL left fewer slots than there are live TEKs, so unused ones are deleted.
  *   4. Group reset     An operator, an eviction or the sender IDs call for one. See schedule_reset.h.
  *   5. Requested TEK   An operator, a new policy or signing key, or the sender IDs call for one. It waits for
- *                      a TEK that is about to be activated, and for a free slot. A pending renewal, whose
- *                      activation is further off, is overtaken and deleted instead.
- *   6. Renewal         The newest TEK is renewed its lead time plus the delivery time before it expires
- *                      (timing.h), and the KEK likewise. The TEK's renewal is dropped if a requested TEK will
- *                      be active in time, and postponed while members register again after a group reset.
+ *                      a free slot, and for any TEK that will be activated before it. A pending TEK that
+ *                      would be activated after it, such as a renewal, is overtaken and deleted instead.
+ *   6. Renewal         A successor is distributed when the newest TEK has only its lead time plus the
+ *                      delivery time left (timing.h has an example), and likewise for the KEK. The TEK is not
+ *                      renewed if a requested TEK will be active in time, and its renewal is postponed while
+ *                      members register again after a group reset.
  *   7. Deletion        A TEK that is marked delete_early has become unused.
  *
  * A group sends one rekey at a time; the sending, including retransmissions, is called a push. A group that
@@ -30,7 +31,8 @@ size_t schedule_rekeys(const struct ks_state *state, uint64_t now_ms, struct rek
  * most now_ms, *due describes the rekey. Otherwise it is when to call again, or NEVER. */
 uint64_t schedule_group(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,
                         struct rekey_due *due);
-/* True if the next rekey is waiting and the current one may end, having sent its awaited retransmissions. */
+/* True if another rekey is due and the current push may end early to make way for it, because the awaited
+ * retransmissions (timing_retransmit_s) have been sent. */
 bool schedule_is_waiting(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);
 /* True if that rekey does not wait for the current one. An immediate group reset waits only for a rekey that
  * carries a KEK, because members without that KEK could not read it. */

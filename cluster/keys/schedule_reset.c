@@ -20,7 +20,7 @@ static uint64_t wait_for_notice_slot(const struct timeline *t)
     return keys->notices[0].deadline_ms + timing_activation_ms(t->group);
 }
 
-/* Another rule deletes them. No time is known for that, so this returns the next millisecond. */
+/* Rule 7 deletes the exposed TEKs. This rule does not know when, so it asks to be evaluated again in 1 ms. */
 static uint64_t wait_for_exposed_teks(const struct timeline *t)
 {
     return timeline_exposed_spi(t->group, t->now_ms) != 0 ? t->now_ms + 1 : t->now_ms;
@@ -33,7 +33,8 @@ static bool has_tek_slot(const struct timeline *t)
     return t->live_count < (tek_limit_fits(t->group, slots + 1) ? slots + 1 : slots);
 }
 
-/* Replaces the reset by a deletion, or else returns when the next TEK is adopted and frees an older one. */
+/* If an unused TEK can be deleted now, *due becomes that deletion instead of the reset. Otherwise this returns
+ * when all members will have switched to the next TEK, which leaves an older one unused. */
 static uint64_t wait_for_tek_slot(const struct timeline *t, struct rekey_due *due)
 {
     *due =

@@ -4,17 +4,20 @@
  * SID_MISSING. So that no member loses traffic, it then waits for each of the following:
  *
  *   Current rekey    Like any rekey, it waits until the one being sent has ended (schedule_rekeys).
- *   Bridge key       With SID_LOST or SID_EXHAUSTED, members could not register. Rule 5 first replaces the
- *                    counter-mode TEKs with one that needs no sender IDs.
+ *   Bridge key       With SID_LOST or SID_EXHAUSTED, registrations would fail for lack of sender IDs. Rule 5
+ *                    first replaces the counter-mode TEKs with a bridge key, which needs none (sender_ids.h).
  *   Previous reset   Members are still registering again after the last one.
- *   Notice slot      KEK_NOTICE_MAX KEK deletion notices are kept. The oldest is dropped only after its
- *                    final form, which deletes all TEKs, has had time to reach the members.
+ *   Notice slot      A group keeps at most KEK_NOTICE_MAX KEK deletion notices. The oldest is dropped only
+ *                    after its final message, which deletes all TEKs, has had time to reach the members.
  *   Exposed TEKs     The TEKs from before the last reset must be deleted, which frees their sender IDs.
  *   TEK slot         Registrations must be able to carry the new TEK too. If a TEK is unused, a separate
- *                    rekey deletes it first; otherwise the reset waits until one is.
+ *                    rekey deletes it first; otherwise the reset waits until one becomes unused.
  *
  * An immediate reset deletes all TEKs, and waits only for a rekey that carries a KEK (schedule_preempts_push).
- * Repeated registrations make the IDs SID_LOW only 15 minutes after the last reset (sender_ids_retry_ms). */
+ *
+ * So that a member that registers repeatedly cannot force one reset after another, the sender IDs become
+ * SID_LOW no sooner than 15 minutes after the last reset (sender_ids_retry_ms), unless they are so scarce that
+ * a later reset could not supply every member. */
 #ifndef CLUSTER_KEYS_SCHEDULE_RESET_H
 #define CLUSTER_KEYS_SCHEDULE_RESET_H
 

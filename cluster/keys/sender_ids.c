@@ -4,10 +4,10 @@
 
 #include "cluster/keys/compat/level1.h"
 
-/* Each _PART divides the number of IDs in the ring. */
+/* Each _PART is a fraction of the ring: 8 means one eighth of all IDs. */
 enum {
-    MEMBER_PART = 8,                    /* the most that one member gets */
-    RESTART_PART = 8,                   /* cannot be held, which leaves IDs for restarts */
+    MEMBER_PART = 8,                    /* the most that one registration receives */
+    RESTART_PART = 8,                   /* excluded from the capacity, and left for members that restart */
     SPARE_PART = 16,                    /* still free, beyond what members need, when a reset becomes due */
     RETRY_PART = 64,                    /* allowed for repeated registrations during a reset */
     RESET_INTERVAL_MS = 15 * 60 * 1000, /* between resets that repeated registrations cause */
@@ -24,7 +24,7 @@ static uint64_t free_count(const struct ks_group *group)
     return used < ring_size(group) ? ring_size(group) - used : 0;
 }
 
-/* Enough for every member to register once more, and again for the next reset. */
+/* The reserve lets every member register once more, and again in the next group reset. */
 static uint64_t reserve_wanted(const struct ks_group *group)
 {
     return 2 * (uint64_t)group->ids_held + ring_size(group) / SPARE_PART;

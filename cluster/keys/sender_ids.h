@@ -5,12 +5,12 @@
  * ID is therefore free again only after a group reset, once the TEKs from before that reset are gone.
  * IDs are allocated from a ring (struct sid_window):
  *
- *   first                       begun                        next              first + 2^bits
+ *   first                      at_reset                      next              first + 2^bits
  *   |--- before the last reset ---|--- since the last reset ---|------ free ------|
  *
- * A rekey cannot carry IDs, and members use one ID length at a time. If the IDs of the live TEKs cannot be
- * continued, a bridge key, which uses AES-CBC and needs none, replaces those TEKs. A group reset then assigns
- * new IDs and returns to the counter mode. */
+ * A rekey cannot carry IDs, and members use one ID length at a time. If the length changes, or no more IDs can
+ * be assigned safely for the live TEKs, those TEKs are replaced by a bridge key: a TEK that uses AES-CBC and
+ * needs no IDs. A group reset then assigns new IDs and returns to the counter mode. */
 #ifndef CLUSTER_KEYS_SENDER_IDS_H
 #define CLUSTER_KEYS_SENDER_IDS_H
 
@@ -44,7 +44,7 @@ bool sender_ids_need_bridge(const struct timeline *t, enum sid_state state);
 bool sender_ids_are_lost(const struct ks_group *group);
 /* True if too few IDs are free for every member to register again under the live TEKs. */
 bool sender_ids_are_exhausted(const struct ks_group *group, uint64_t now_ms);
-/* True if members hold so many IDs, about half, that the rest cannot be reserved for one more round. */
+/* True if members hold about half of the IDs or more, so that the ring cannot provide their full reserve. */
 bool sender_ids_are_crowded(const struct ks_group *group);
 /* How many IDs the members may hold in total; 0 if the group uses none. */
 uint32_t sender_ids_capacity(const struct ks_group *group);

@@ -1,11 +1,12 @@
 /* tek_limit.h - how many TEKs may be live at once, given that one registration must deliver them all.
  *
- * Current agents accept any number with any ACL. Limited members, those below PEER_ENTRIES, need one SAT for
- * each TEK and permit entry, so a long ACL leaves room for few TEKs, or only one. When the live TEKs overflow
+ * Current versions of gm-agent accept any number with any ACL. Limited members, which are third-party members
+ * and agents below PEER_ENTRIES (proto/wire/vendor_id.h), need one SA TEK payload for each combination of TEK
+ * and permit entry. A long ACL therefore leaves room for few TEKs, or only one. When the live TEKs overflow
  * such a member's registration, it omits the newest, which reaches the member in one of two ways:
  *
- *   - If the rekey that carries it is still being sent, the member registers as of before that rekey and then
- *     receives it. The rekey stays open for such members until the older TEK can be deleted.
+ *   - If the rekey that carries it is still being sent, the registration delivers the state from before that
+ *     rekey, and the rekey follows. It stays open for such members until the older TEK can be deleted.
  *   - Otherwise the registration requests a replacement TEK, whose rekey the member receives. */
 #ifndef CLUSTER_KEYS_TEK_LIMIT_H
 #define CLUSTER_KEYS_TEK_LIMIT_H

@@ -10,8 +10,8 @@
  * A key starts when its predecessor is due for renewal, which follows from committed state alone. Its
  * lifetime counts from that start, and only a rekey distributes it earlier.
  *
- * In a partition, the majority's members get the key by a rekey, and the others only when they register
- * again. Its activation delay (RFC 6407 4.4) therefore extends almost to the expiry of the old key.
+ * In a partition, the majority's members get the key by a rekey, and the minority's members only when they
+ * register again. Its activation delay (RFC 6407 4.4) therefore extends almost to the expiry of the old key.
  * Counter modes have no runway, because sender IDs need a commit. */
 #ifndef CLUSTER_KEYS_TEK_RUNWAY_H
 #define CLUSTER_KEYS_TEK_RUNWAY_H
@@ -28,8 +28,8 @@ bool tek_runway_is_due(const struct group_record *record);
 const struct tek_record *tek_runway_find(const struct group_record *record, uint32_t spi); /* or NULL */
 /* Returns the start of key i (< runway_count). The group must have a TEK. */
 uint64_t tek_runway_start_ms(const struct group_record *record, size_t i);
-/* Lists the keys that a server with that contact distributes from their start, given as created_ms. Only a
- * server without a quorum has any. Returns their number. */
+/* With CONTACT_MINORITY, lists the usable keys with created_ms set to their start, from which the server may
+ * distribute them. A server that has a quorum gets an empty list. Returns the number of keys. */
 size_t tek_runway_list(const struct group_record *record, enum ks_contact contact,
                        struct tek_record out[RUNWAY_MAX]);
 /* Returns the key for a rekey at now_ms and the start of its lifetime, or NULL if one must be generated. An

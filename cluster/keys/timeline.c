@@ -122,7 +122,7 @@ bool timeline_has_request(const struct ks_group *group, enum key_request request
 uint64_t timeline_reset_end_ms(const struct ks_group *group)
 {
     uint64_t end_ms = 0;
-    for (size_t i = 0; i < group->keys.notice_count; i++) /* the KEK deletion notices */
+    for (size_t i = 0; i < group->keys.notice_count; i++)
         end_ms = MAX(end_ms, group->keys.notices[i].deadline_ms + KEYS_SETTLE_MS);
     return end_ms;
 }

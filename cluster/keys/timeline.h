@@ -16,13 +16,16 @@
  * has switched at adopted_ms, and only then are the older TEKs superseded. Any TEK expires at expire_ms,
  * whatever its state. Deleted TEKs leave the records at once, and expired ones when the next TEK is added.
  *
- * A group reset replaces the KEK without sending the new one under the old, which a removed member may hold:
+ * A group reset locks out a removed member. That member holds the KEK, so no rekey can carry the new one:
  *
- *   KEK deletion notice      members register again and receive        new TEK active;        older TEKs
- *   is sent             ---> a new KEK, the live TEKs and a new TEK --> notices to late   ---> are deleted
- *                                                                      members delete all TEKs
+ *   1. The primary sends a KEK deletion notice, which makes every member register again.
+ *   2. Each member that is admitted receives a new KEK, the live TEKs and a new, pending TEK.
+ *   3. At the reset's deadline the new TEK is activated. Members that have not registered by then are sent
+ *      the notice's final message, which deletes all their TEKs.
+ *   4. A rekey deletes the older TEKs.
  *
- * Sender IDs have states of their own, which sender_ids.h derives from the timeline.
+ * A TEK is live until it expires or is deleted, and while it is live it occupies one of the group's slots
+ * (tek_limit.h). Sender IDs have states of their own, which sender_ids.h derives from the timeline.
  *
  * The module performs no I/O. Each file calls only those listed before it:
  *
@@ -32,7 +35,10 @@
  *   messages    rekey_draft, build: rekeys; key_download: registrations; inband: G-IKEv2 updates
  *   changes     apply*: committed commands
  *
- * compat/ holds the engine of cluster level 1, which those files call for a group without a keys_record. */
+ * The cluster level is the version of the replicated formats and rules that all servers support
+ * (storage/levels.def). At level 1 a group has no keys_record (has_keys is false), and these files call the
+ * engine in compat/ instead. From level 3 a group's delivery_kbps is not 0, which is how code that sees only
+ * the group recognizes that level. */
 #ifndef CLUSTER_KEYS_TIMELINE_H
 #define CLUSTER_KEYS_TIMELINE_H
 
@@ -90,7 +96,7 @@ struct timeline {
 /* Takes two passes over at most GROUP_TEK_MAX keys, so callers compute a timeline when they need one.
  * Cluster level 1 records no activation times: its TEKs have an activate_ms of 0. */
 struct timeline timeline_at(const struct ks_group *group, uint64_t now_ms);
-/* The same for readers of the store. If keys is NULL, each TEK counts as activated at its creation. */
+/* The same for records read from LMDB. If keys is NULL, each TEK counts as activated at its creation. */
 struct timeline timeline_from_records(const struct group_record *record, const struct keys_record *keys,
                                       uint64_t now_ms);
 const struct timeline_tek *timeline_find(const struct timeline *t, uint32_t spi); /* or NULL */

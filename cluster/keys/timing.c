@@ -76,7 +76,7 @@ uint32_t timing_kek_lead_s(const struct group_config *config)
 
 uint64_t timing_tek_renewal_ms(const struct group_record *r, const struct tek_record *tek)
 {
-    /* Both sides of a partition must compute the same schedule, so the tenth applies only from level 3. */
+    /* Servers of all releases must compute the same runway, so the tenth applies only from cluster level 3. */
     uint32_t tenth_s = r->delivery_kbps != 0 ? MIN(tek->lifetime_s / 10, TEK_LEAD_S_MAX) : 0;
     return tek_end_ms(tek) - 1000 * (uint64_t)lead_s(&r->config, MAX(tenth_s, TEK_LEAD_S), tek->lifetime_s);
 }

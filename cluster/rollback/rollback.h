@@ -4,7 +4,11 @@
  *   promises.c  In a cluster, peers detect a rollback, and the server retires its node ID.
  *   rejoin.c    That server obtains a join token and returns under a new ID.
  *   clone.c     Of two servers with one ID, only the original takes part in Raft.
- *   history.c   A single server has no peers, so it compares its log with a mark (log_mark.c). */
+ *   history.c   A single server has no peers, so it compares its log with a mark (log_mark.c).
+ *
+ * A promise is what Raft requires a server never to forget: its term, its vote and the last entry that it
+ * acknowledged. Peers record each other's promises, and a disk that lacks one was rolled back. The mark is a
+ * file outside the data directory that holds the last log position on which a reply depended. */
 #ifndef CLUSTER_ROLLBACK_ROLLBACK_H
 #define CLUSTER_ROLLBACK_ROLLBACK_H
 
@@ -30,7 +34,7 @@ struct promises {
     size_t count;
     bool changed;
     uint64_t saved_ms;
-    struct first_word first_heartbeats;
+    struct first_word first_heartbeats; /* A restarted server waits for these before it votes. */
 };
 
 void promises_open(struct cluster *c);
@@ -44,13 +48,13 @@ struct peer_promise promises_of(const struct cluster *c, const uint8_t id[NODE_I
 void promises_on_heartbeat(struct cluster *c, const struct peer *peer, const struct promise *theirs,
                            const struct promise *ours);
 void promises_update_vote(struct cluster *c); /* decides whether this server abstains from elections */
-bool promises_most_rolled_back(const struct cluster *c);
+bool promises_most_rolled_back(const struct cluster *c); /* Most voters were rolled back. */
 
 struct rejoin {
     char token[JOIN_TOKEN_TEXT_MAX]; /* that the leader is about to send */
     uint64_t next_request_ms;
     bool restart_due;
-    bool has_old_data;
+    bool has_old_data; /* The data of the retired ID has been set aside, and is not deleted yet. */
     uint8_t issued_to[NODE_ID_LEN]; /* the leader's latest token */
     uint64_t issued_ms;
     bool issuing;
@@ -92,18 +96,18 @@ void log_mark_close(struct log_mark *mark); /* accepts NULL, and keeps the file 
 bool log_position_is_before(struct log_position a, struct log_position b);
 
 struct history {
-    struct log_mark *mark;             /* NULL if there is no place for one */
+    struct log_mark *mark;             /* NULL if the file could not be opened or is not configured */
     struct log_position marked, found; /* at startup: the mark, and the end of the log */
-    struct cmd_past_doubted doubt;
+    struct cmd_past_doubted doubt;     /* the command to commit if the log may be incomplete */
     bool proposed;
     bool settled;     /* the log was complete, or PAST_DOUBTED has been applied */
-    bool rolled_back; /* for certain */
+    bool rolled_back; /* The mark was ahead of the log, so the rollback is certain. */
 };
 
 err_t history_open(struct cluster *c) MUST_USE; /* once the log, the state and the clock are loaded */
 bool history_propose(struct cluster *c);        /* on the leader; true if a command was queued */
 void history_on_applied(struct cluster *c);
 void history_mark(struct cluster *c, uint64_t index); /* before any reply that depends on that entry */
-bool history_is_settled(const struct cluster *c);     /* the server is not ready before that */
+bool history_is_settled(const struct cluster *c);     /* The server is not ready until this is true. */
 
 #endif

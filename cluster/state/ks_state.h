@@ -55,7 +55,7 @@ struct ks_member {
     uint16_t key_len;
     bool psk_deleted;         /* by the policy change that is being applied; not part of the state */
     uint64_t checksum, told_checksum; /* of its two rows, as last written */
-    struct member_told *report; /* of itself; heap, NULL: nothing */
+    struct member_told *report; /* its latest status report, on the heap; NULL: none */
     struct member_record record;
 };
 

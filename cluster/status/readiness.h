@@ -1,8 +1,13 @@
-/* readiness.h - what makes a key server ready. Pure.
+/* readiness.h - what makes a key server ready, that is, what makes /readyz return 200. It performs no I/O.
  *
- * The cluster, the group manager and the daemon each report which conditions of condition.def hold. With no
- * condition, the server is ready and serves everything. Otherwise:
- * - The first row that holds gives the status and text of /readyz.
+ * In the normal case, a server is ready when it is in contact with a Raft leader, has applied everything that
+ * the leader has committed, and has a signing key and keys for every group. cluster_ready() covers only the
+ * first two of these.
+ *
+ * Each departure from that case is a condition, a row of condition.def. The cluster, the group manager and the
+ * daemon each report which conditions hold, and they combine as follows:
+ * - The first row that holds gives the status and text of /readyz. Some rows have status 200, so a witness,
+ *   a degraded server and a server in minority service are ready too.
  * - The strictest row that holds limits what the server may serve.
  * - A server that is limited to committed keys accepts registrations only while MINORITY holds. */
 #ifndef CLUSTER_STATUS_READINESS_H
@@ -21,7 +26,11 @@ enum condition {
 typedef uint64_t condition_set;
 #define CONDITION_BIT(name) ((condition_set)1 << CONDITION_##name)
 
-enum service { SERVE_NONE, SERVE_COMMITTED, SERVE_ALL };
+enum service {
+    SERVE_NONE,      /* The server gives no keys to members. */
+    SERVE_COMMITTED, /* It may distribute keys that are already committed, but can commit nothing. */
+    SERVE_ALL,
+};
 enum { READINESS_TEXT_MAX = 128 };
 
 struct readiness {

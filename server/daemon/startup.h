@@ -10,12 +10,15 @@
  *                                  ^                                               |
  *                                  +------------------- join failed ---------------+
  *
- * ON_STOP leads from every phase to STOPPING, which is final. So does a failure that nobody will retry.
+ * ON_STOP leads from every phase to STOPPING, which is final. A failure to open or join leads there too, unless
+ * an operator's command or a bootstrap round made the attempt and can repeat it. Only then does the server
+ * return to its previous phase, as the arrow "join failed" shows.
  *
  * An empty server never creates a cluster unasked, because it may have lost its disk while its cluster is
  * still running (docs/design/decisions/0018). DO_CREATE therefore needs "ksd --init" or "ksctl cluster init"
- * on a server whose configuration names no other servers, or a bootstrap in which every peer has pledged. A
- * standalone server has no cluster port and no peers to diverge from, so DO_OPEN initializes it. */
+ * on a server whose configuration names no other servers, or a bootstrap in which every peer has pledged to
+ * join only this server's cluster (decision 0033). A standalone server has no cluster port and no peers to
+ * diverge from, so DO_OPEN initializes it. */
 #ifndef SERVER_DAEMON_STARTUP_H
 #define SERVER_DAEMON_STARTUP_H
 
@@ -28,7 +31,7 @@ enum startup_phase {
     PHASE_WAIT_CLUSTER,  /* The server is empty, and waits for an operator or the token file. */
     PHASE_BOOTSTRAPPING, /* The server is empty, and queries cluster.peers. */
     PHASE_JOINING,       /* The server is requesting its certificate from a cluster. */
-    PHASE_RUNNING,       /* The cluster is open. This does not imply that the server is ready. */
+    PHASE_RUNNING,       /* The server runs Raft. It may still not be ready (readiness.h). */
     PHASE_STOPPING,
     PHASE_COUNT
 };

@@ -1,8 +1,8 @@
 /* eviction.c - sends the KEK deletion notices of a group reset (struct kek_notice).
  *
  * A member is notified until it re-registers. The first round is spread over half of the reset, to spread
- * the registrations. After the deadline (the cut), remaining members are told to delete all keys, until
- * their KEK expires. Acknowledgements are ignored, because the evicted member could forge them.
+ * the registrations. After the deadline, the remaining members get the final message, which deletes all keys,
+ * until their KEK expires. Acknowledgements are ignored, because the evicted member could forge them.
  *
  * A multicast group gets one datagram. Unicast copies are added when multicast may be broken: after the
  * deadline, or if the reset changes the transport.
