@@ -45,6 +45,8 @@ void server_log_storage_error(const struct server *server, err_t err)
 
 void server_join_close(struct server *server)
 {
+    if (server->join.holds_signals)
+        server_signals_hold(server, false);
     join_call_cancel(server->join.call);
     joiner_close(&server->join.joiner);
     secret_wipe(&server->join, sizeof(server->join));
@@ -173,6 +175,10 @@ static void request_certificate(struct server *server, const struct addr *addres
         return; /* An earlier attempt got far enough that the data directory belongs to a cluster. */
     struct cluster_options options = server_cluster_options(server);
     addr_format(address, join->server.host);
+    /* The request consumes the token, so a stop waits for the reply. A join that was configured instead of
+     * commanded or bootstrapped is part of starting the process, and can be interrupted. */
+    join->holds_signals = server->startup.cause != ON_TOKEN_FOUND;
+    server_signals_hold(server, join->holds_signals);
     err_t err = joiner_init(&join->joiner, &options, join->token, join->reserved);
     if (err == E_OK)
         send_request(server, 0);

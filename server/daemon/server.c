@@ -168,6 +168,14 @@ static void on_signal(uv_poll_t *poll, int status, int events)
         server_stop(server, number == SIGTERM ? "SIGTERM" : "SIGINT");
 }
 
+void server_signals_hold(struct server *server, bool hold)
+{
+    if (hold)
+        uv_poll_stop(&server->signals);
+    else
+        uv_poll_start(&server->signals, UV_READABLE, on_signal);
+}
+
 /* ---- opening ---- */
 
 static void on_job(void *context, struct job *job)
@@ -235,7 +243,7 @@ err_t server_open(struct server **out, const struct server_options *options)
 
 err_t server_run(struct server *server)
 {
-    uv_poll_start(&server->signals, UV_READABLE, on_signal);
+    server_signals_hold(server, false);
     uv_prepare_start(&server->prepare, on_prepare);
     uv_check_start(&server->check, on_check);
     server_tick_now(server);

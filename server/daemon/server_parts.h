@@ -74,6 +74,7 @@ struct join {
     struct host_port server; /* its join port */
     char token[JOIN_TOKEN_TEXT_MAX];
     bool reserved; /* see joiner_init */
+    bool holds_signals;
     struct join_call *call;
     struct joiner joiner;
 };
@@ -178,7 +179,8 @@ void server_waiting_reason(const struct server *server, char out[READINESS_TEXT_
 
 /* server.c */
 void server_tick_now(struct server *server);
-void server_shut_down(struct server *server); /* DO_SHUT_DOWN */
+void server_signals_hold(struct server *server, bool hold); /* Held signals stay pending. */
+void server_shut_down(struct server *server);               /* DO_SHUT_DOWN */
 
 /* ports.c */
 err_t server_core_open(struct server *server) MUST_USE;

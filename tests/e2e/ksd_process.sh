@@ -93,6 +93,41 @@ CONF
 stalled_join &
 stalled=$!
 
+# SIGTERM reaches a server while its "cluster join" request waits at a suspended key server, which then uses the token.
+stop_during_join() {
+    local name host=3 founder newcomer token
+    for name in founder newcomer; do
+        cat > "$dir/$name.conf" <<CONF
+node = { listen = "127.0.0.$host"; port = $port; data_dir = "$dir/$name"; node_key_file = "$dir/$name.key"; };
+api = { listen = "127.0.1.$host"; port = $api_port; };
+cluster = { listen = "127.0.0.$host"; port = $port; };
+CONF
+        chmod 600 "$dir/$name.conf"
+        host=4
+    done
+    launch() { "$ksd" -c "$dir/$1.conf" "${@:2}" >> "$dir/$1.log" 2>&1 & echo $! > "$dir/$1.pid"; }
+    ctl() { "$NETLAB_BIN/ksctl" -s "$dir/$1/ksd.sock" "${@:2}"; }
+    probe() { curl -fs --unix-socket "$dir/$1/ksd.sock" "http://localhost/$2" > /dev/null; }
+    # shellcheck disable=SC2317 # netlab_wait calls it
+    requested() { ss -Htn state established src "127.0.0.3:$api_port" | grep -q '^[1-9]'; }
+    launch founder --init
+    founder=$!
+    launch newcomer
+    newcomer=$!
+    netlab_wait 20 probe founder readyz && netlab_wait 20 probe newcomer livez && token=$(ctl founder cluster token) || return
+    kill -STOP "$founder"
+    ctl newcomer cluster join "127.0.0.3:$api_port" "$token" > /dev/null 2>&1 &
+    netlab_wait 10 requested && kill -TERM "$newcomer" && probe newcomer livez
+    kill -CONT "$founder"
+    netlab_wait 5 grep -q STOPPED "$dir/newcomer.log" && wait "$newcomer" && test -e "$dir/newcomer/cluster.crt" || return
+    launch newcomer
+    netlab_wait 20 probe newcomer readyz || return
+    kill -TERM "$founder" $!
+    wait "$founder" && wait $!
+}
+stop_during_join &
+stopped_joining=$!
+
 config G1 G2
 check "--version" exits 0 "$ksd" --version
 check "the version is told" says '^ksd [0-9]' out
@@ -236,5 +271,6 @@ if [ "$(id -u)" = 0 ] && unshare -m true 2> /dev/null; then
     config G1 G3
 fi
 check "during a stalled join, /livez succeeds, commands are answered and SIGTERM ends with 0" wait "$stalled"
+check "SIGTERM during 'cluster join' does not waste the token" wait "$stopped_joining"
 check "no secret in the log" bash -c "! grep -q 'a long secret' '$dir/ksd.log'"
 e2e_end
