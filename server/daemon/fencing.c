@@ -45,6 +45,12 @@ static void on_reply(void *context, const struct join_reply *reply)
         event(OLD_CLUSTER_RUNNING, p->target.host, "its release does not support fencing");
 }
 
+/* One address of a name may lead to a server of another cluster, and the next to the replaced server. */
+static bool is_from_old_server(struct bytes reply)
+{
+    return fence_reply_decode(reply) != FENCE_ABSENT;
+}
+
 static void start(struct fence_probe *p, uv_loop_t *loop)
 {
     struct join_call_options options = {.server = p->target,
@@ -52,6 +58,7 @@ static void start(struct fence_probe *p, uv_loop_t *loop)
                                         .request = {p->notice, p->notice_len},
                                         .reply_max = REPLY_MAX,
                                         .timeout_ms = TIMEOUT_MS,
+                                        .is_wanted = is_from_old_server,
                                         .done = on_reply,
                                         .context = p};
     if (join_call_start(&p->call, loop, &options) == E_OK)

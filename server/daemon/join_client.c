@@ -75,8 +75,10 @@ static void on_read(uv_stream_t *tcp, ssize_t got, const uv_buf_t *buf)
     } else if (r.err == E_OK && len > call->options.reply_max) {
         disconnect(call, E_LIMIT);
     } else if (r.err == E_OK && reader_left(&r) >= len) {
-        call->reply.body = read_bytes(&r, len);
-        disconnect(call, E_OK);
+        struct bytes body = read_bytes(&r, len);
+        bool wanted = call->options.is_wanted == NULL || call->options.is_wanted(body);
+        call->reply.body = wanted ? body : (struct bytes){0};
+        disconnect(call, wanted ? E_OK : E_IO);
     }
 }
 

@@ -25,6 +25,8 @@ struct join_call_options {
     unsigned delay_ms;   /* before the call begins */
     unsigned timeout_ms; /* for each address */
     bool assume_last;    /* Succeed without contacting the last address, because only reply.from matters. */
+    /* Optional. A reply for which it returns false counts as empty, so the next address is tried. */
+    bool (*is_wanted)(struct bytes body);
     void (*done)(void *context, const struct join_reply *reply);
     void *context;
 };

@@ -1,6 +1,9 @@
 /* join_client_test.c - the join port's client against scripted replies on loopback. */
 #include "server/daemon/join_client.h"
 
+#include <dlfcn.h>
+#include <netdb.h>
+#include <poll.h>
 #include <string.h>
 
 #include "tests/lib/process_list.h"
@@ -15,6 +18,22 @@ struct scene {
     err_t err;
     char body[REPLY_MAX + 1];
 };
+
+/* Gives the name "twice.test" two addresses, which are both 127.0.0.1. */
+int getaddrinfo(const char *host, const char *service, const struct addrinfo *hints, struct addrinfo **out)
+{
+    __typeof__(getaddrinfo) *real;
+    *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
+    if (strcmp(host, "twice.test") != 0)
+        return real(host, service, hints, out);
+    int status = real("127.0.0.1", service, hints, out);
+    return status == 0 ? real("127.0.0.1", service, hints, &(*out)->ai_next) : status;
+}
+
+static bool is_wanted(struct bytes body)
+{
+    return !bytes_equal(body, bytes_of_text("no"));
+}
 
 static void on_done(void *context, const struct join_reply *reply)
 {
@@ -35,6 +54,7 @@ static void scene_open(struct scene *s, const char *host, unsigned timeout_ms)
                                         .request = bytes_of_text("hi"),
                                         .reply_max = REPLY_MAX,
                                         .timeout_ms = timeout_ms,
+                                        .is_wanted = is_wanted,
                                         .done = on_done,
                                         .context = s};
     assert_ok(host_port_parse(&options.server, host, s->server.port));
@@ -53,7 +73,10 @@ static void scene_close(struct scene *s)
 static int accept_request(struct scene *s)
 {
     char request[8];
-    uv_run(&s->loop, UV_RUN_NOWAIT);
+    struct pollfd listener = {.fd = s->server.listener, .events = POLLIN};
+    for (int turn = 0; turn < TURN_MAX && poll(&listener, 1, turn > 0 ? 10 : 0) == 0; turn++)
+        uv_run(&s->loop, UV_RUN_NOWAIT);
+    assert_non_null(s->call);
     int fd = accept(s->server.listener, NULL, NULL);
     for (int turn = 0; turn < TURN_MAX && recv(fd, request, 1, MSG_PEEK | MSG_DONTWAIT) != 1; turn++)
         uv_run(&s->loop, UV_RUN_NOWAIT);
@@ -90,6 +113,22 @@ static void a_reply_is_accepted_only_if_complete_and_within_the_limit(void **sta
     }
 }
 
+static void an_unwanted_reply_leads_to_the_next_address(void **state)
+{
+    static const char frames[][7] = {"\0\0\0\2no", "\0\0\0\2ok"};
+    struct scene s;
+    (void)state;
+    scene_open(&s, "twice.test", 60000);
+    for (size_t i = 0; i < ARRAY_LEN(frames); i++) {
+        int fd = accept_request(&s);
+        assert_int_equal(send(fd, frames[i], 6, MSG_NOSIGNAL), 6);
+        close(fd);
+    }
+    scene_close(&s);
+    assert_int_equal(s.done, 1);
+    assert_string_equal(s.body, "ok");
+}
+
 static void a_silent_server_times_out(void **state)
 {
     struct scene s;
@@ -119,6 +158,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_reply_is_accepted_only_if_complete_and_within_the_limit),
+        cmocka_unit_test(an_unwanted_reply_leads_to_the_next_address),
         cmocka_unit_test(a_silent_server_times_out),
         cmocka_unit_test(a_call_can_be_canceled_at_any_stage),
     };
