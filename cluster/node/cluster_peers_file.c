@@ -40,12 +40,9 @@ err_t cluster_peers_file_write(const char *dir, const struct disk *disk, const s
 
 err_t cluster_peers_file_read(struct cluster *c)
 {
-    char path[DISK_PATH_MAX];
     uint8_t *data = NULL;
     size_t len = 0;
-    err_t err = disk_path(path, c->data_dir, PEERS_FILE);
-    if (err == E_OK)
-        err = disk_read(path, PEERS_FILE_MAX, &data, &len);
+    err_t err = disk_read_in(c->data_dir, PEERS_FILE, PEERS_FILE_MAX, &data, &len);
     if (err != E_OK)
         return err;
     struct reader r = reader_over((struct bytes){data, len});

@@ -16,10 +16,10 @@ static const char file_name[] = "events";
 
 void event_numbers_open(const char *data_dir)
 {
-    char path[DISK_PATH_MAX], text[TEXT_MAX] = "";
+    char text[TEXT_MAX] = "";
     uint8_t *data = NULL;
     size_t len = 0;
-    if (disk_path(path, data_dir, file_name) == E_OK && disk_read(path, TEXT_MAX - 1, &data, &len) == E_OK)
+    if (disk_read_in(data_dir, file_name, TEXT_MAX - 1, &data, &len) == E_OK)
         snprintf(text, sizeof(text), "%.*s", (int)len, (const char *)data);
     free(data);
     event_go_on_from(strtoull(text, NULL, 10));

@@ -1,5 +1,4 @@
 /* ports.c - connects the protocol core and the cluster to each other, to the sockets and to the worker threads. */
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <systemd/sd-daemon.h>
@@ -74,22 +73,16 @@ static size_t port_replaced(void *context, struct endpoint *out, size_t max)
     return fencing_targets(&((struct server *)context)->fencing, out, max);
 }
 
-static const char refused_file[] = "policy.refused";
-
 /* This is a local file, because it concerns only this server's configuration and must not need a quorum. */
-static const char *refused_path(const struct server *server, char out[CONFIG_PATH_MAX + 16])
-{
-    snprintf(out, CONFIG_PATH_MAX + 16, "%s/%s", server->config->data_dir, refused_file);
-    return out;
-}
+static const char refused_file[] = "policy.refused";
 
 static bool port_refused_read(void *context, uint8_t out[POLICY_DIGEST_LEN])
 {
-    char path[CONFIG_PATH_MAX + 16];
+    const char *dir = ((struct server *)context)->config->data_dir;
     uint8_t *data = NULL;
     size_t len = 0;
-    bool there = disk_read(refused_path(context, path), POLICY_DIGEST_LEN, &data, &len) == E_OK &&
-                 len == POLICY_DIGEST_LEN;
+    bool there =
+        disk_read_in(dir, refused_file, POLICY_DIGEST_LEN, &data, &len) == E_OK && len == POLICY_DIGEST_LEN;
     if (there)
         memcpy(out, data, POLICY_DIGEST_LEN);
     free(data);
