@@ -114,6 +114,8 @@ static void use_config(struct server *server, struct ksd_config *config)
     config_free(server->config);
     server->config = config;
     server->web_due_ms = 0;
+    if (server_is_running(server)) /* A replaced client CA must not stay trusted until the next tick. */
+        server_web_look(server);
 }
 
 static void reload_work(void *argument)
