@@ -76,6 +76,8 @@ static err_t refuse_in_phase(struct op *op)
     else if (server->config->join.host[0] != '\0')
         op_cause(op, "this server is configured to join %.100s (cluster.join)",
                  host_port_format(&server->config->join, text));
+    else if (server->config->peers.count == 0)
+        op_cause(op, "a bootstrap is in progress; restart ksd to apply the removal of cluster.peers");
     else
         op_cause(op, "the servers in cluster.peers create their cluster automatically");
     return refuse(op, E_STATE);
