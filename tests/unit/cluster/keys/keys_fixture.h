@@ -53,7 +53,7 @@ static inline void keys_pushed(struct ks *ks)
 
 static inline err_t keys_ask(struct ks *ks, enum key_request kind)
 {
-    struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {1, kind}};
+    struct command c = {.type = CMD_KEYS_ASKED, .u.keys_asked = {.group_id = 1, .kind = kind}};
     return apply(ks, &c);
 }
 
