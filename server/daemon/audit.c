@@ -1,5 +1,5 @@
-/* audit.c - the audit trail of the REST API. What somebody wants changed is committed first and begun behind that, so that nothing
- * happens unrecorded; what became of it follows. */
+/* audit.c - the audit trail of the REST API. A change starts only after its request has been committed to the
+ * trail, so that nothing happens unrecorded. A second record states the outcome. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -42,7 +42,7 @@ static void note_delay(struct audit_record *record)
                  time_text_seconds(record->time_ms, when));
 }
 
-/* answer: sealed; empty: none is kept. */
+/* answer is the sealed response, or empty if none is stored. */
 static err_t propose(struct server *server, const struct audit_record *record,
                      const struct operation_mark *mark, struct bytes answer, cluster_done_fn done,
                      void *context)

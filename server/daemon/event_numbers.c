@@ -10,7 +10,7 @@
 #include "base/ignore.h"
 #include "cluster/log/disk.h"
 
-enum { AHEAD = 1 << 16, TEXT_MAX = 22 }; /* 20 digits, a line end, NUL */
+enum { AHEAD = 1 << 16, TEXT_MAX = 22 }; /* 20 digits, a newline and NUL */
 
 static const char file_name[] = "events";
 
@@ -25,7 +25,7 @@ void event_numbers_open(const char *data_dir)
     event_go_on_from(strtoull(text, NULL, 10));
 }
 
-/* In place and without a sync, so that no slow disk holds up the loop. Without the file the numbers begin anew. */
+/* Writes in place and without a sync, so that a slow disk cannot block the loop. */
 static void put(const char *data_dir, uint64_t until)
 {
     char path[DISK_PATH_MAX], text[TEXT_MAX];
@@ -35,7 +35,7 @@ static void put(const char *data_dir, uint64_t until)
                  : -1;
     if (fd < 0)
         return;
-    IGNORE(pwrite(fd, text, (size_t)len, 0)); /* as without the file */
+    IGNORE(pwrite(fd, text, (size_t)len, 0)); /* If the write fails, numbers may repeat after a restart. */
     close(fd);
 }
 

@@ -171,9 +171,8 @@ static inline bool server_is_stopping(const struct server *server)
 /* lifecycle.c. The first three perform the resulting action before they return. It may be a shutdown, which
  * frees server->bootstrap and pending operations. */
 void server_advance(struct server *server, enum startup_event event);
-void server_fail(struct server *server, enum startup_event event,
-                 err_t err);                                 /* err is the result if it stops */
-void server_stop(struct server *server, const char *reason); /* logs the reason */
+void server_fail(struct server *server, enum startup_event event, err_t err); /* a stop returns err */
+void server_stop(struct server *server, const char *reason);                  /* logs the reason */
 bool server_accepts(const struct server *server, enum startup_event event);
 void server_waiting_reason(const struct server *server, char out[READINESS_TEXT_MAX]);
 
@@ -225,9 +224,8 @@ bool server_bootstrap_has_pledged(const struct server *server);
 
 /* ike.c. Errors are logged. */
 err_t server_ike_bind(struct server *server) MUST_USE;
-err_t server_ike_look(
-    struct server *server) MUST_USE;           /* binds the sockets if the role is known and needs them */
-void server_role_check(struct server *server); /* the same, and stops the server on an error */
+err_t server_ike_look(struct server *server) MUST_USE; /* binds once the role is known and needs it */
+void server_role_check(struct server *server);         /* the same, and stops the server on an error */
 void server_ike_flush(struct server *server);
 void server_ike_watch(struct server *server);
 void server_ike_unwatch(struct server *server);
@@ -235,8 +233,8 @@ bool server_may_be_witness(const struct server *server); /* It has a cluster por
 bool server_is_witness(const struct server *server);
 
 /* api.c */
-err_t server_api_open(
-    struct server *server) MUST_USE; /* may be repeated; attaches the store once it is open */
+/* May be repeated, and attaches the store once it is open. */
+err_t server_api_open(struct server *server) MUST_USE;
 void server_api_close(struct server *server);
 condition_set server_conditions(const struct server *server); /* of all components, once a cluster is open */
 void server_health_waiting(struct server *server, const char *reason);

@@ -1,4 +1,4 @@
-/* web.c - the REST API for other machines: what it shows there, and its addresses, which may come later than this server. */
+/* web.c - the HTTPS listeners of the REST API and their certificate. Addresses may appear after startup. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,9 +11,9 @@
 
 enum {
     LINE_MAX_LEN = 256,
-    WEB_FILE_MAX = 65536, /* octets of a PEM file */
+    WEB_FILE_MAX = 65536, /* bytes of a PEM file */
     WHY_MAX = 200,        /* bytes with NUL */
-    WEB_LOOK_MS = 600000, /* between two looks for a renewed certificate */
+    WEB_LOOK_MS = 600000, /* between two checks for a renewed certificate */
 };
 
 struct web_texts {
@@ -83,7 +83,7 @@ static void add_host(char names[CERT_WEB_NAMES_MAX], const char *host)
         add_name(names, host_is_name(host) ? "DNS" : "IP", host);
 }
 
-/* "|-- 10.1.11.2", and below it "/32 host LOCAL": an address of this machine. */
+/* A local address appears as a line "|-- 10.1.11.2" followed by "/32 host LOCAL". */
 static void add_ipv4(char names[CERT_WEB_NAMES_MAX])
 {
     char line[LINE_MAX_LEN], text[LINE_MAX_LEN] = "", last[LINE_MAX_LEN] = "";
@@ -92,7 +92,7 @@ static void add_ipv4(char names[CERT_WEB_NAMES_MAX])
         if (sscanf(line, " |-- %15[0-9.]", text) == 1 || strstr(line, "/32 host LOCAL") == NULL ||
             strcmp(text, last) == 0)
             continue;
-        memcpy(last, text, sizeof(last)); /* the table of all has it again */
+        memcpy(last, text, sizeof(last)); /* The file lists it once for each table. */
         if (!has_name(names, text))
             add_name(names, "IP", text);
     }
@@ -114,7 +114,7 @@ static void add_ipv6(char names[CERT_WEB_NAMES_MAX])
         fclose(file);
 }
 
-/* 0.0.0.0 and :: are all addresses that this machine has now. From files, as the sandbox has no netlink. */
+/* Expands 0.0.0.0 or :: to the current addresses. It reads /proc, because the sandbox forbids netlink. */
 static void add_all(char names[CERT_WEB_NAMES_MAX], int family)
 {
     add_ipv4(names);
@@ -122,7 +122,7 @@ static void add_all(char names[CERT_WEB_NAMES_MAX], int family)
         add_ipv6(names);
 }
 
-/* Whatever people may write behind https://. */
+/* Lists the certificate's subject alternative names: every host that a client may use in a URL. */
 static void names_of(const struct ksd_config *config, char names[CERT_WEB_NAMES_MAX])
 {
     const struct config_api *api = &config->api;
@@ -204,7 +204,7 @@ static const char *why(err_t err, char out[WHY_MAX])
     return out;
 }
 
-/* Every ten minutes, and after a reload: a renewed certificate is shown without a restart, and a new address stands in it. */
+/* Every ten minutes and after a reload, loads the client CAs and renews the certificate and its addresses. */
 static void look_again(struct server *server)
 {
     const struct config_api *api = &server->config->api;
