@@ -97,7 +97,7 @@ netlab_stop() {
     [ ! -f "$NETLAB_DIR/$1.pcap" ] || netlab_wait 10 netlab_is_idle "$pid" || true
     kill "-${2:-TERM}" "$pid" 2>/dev/null || return 0
     end=$((SECONDS + 10 * ${NETLAB_PATIENCE:-1}))
-    while kill -0 "$pid" 2>/dev/null && ! grep -qs '^State:.Z' "/proc/$pid/status"; do
+    while grep -qs '^State:.[^Z]' "/proc/$pid"/task/*/status; do # Any thread keeps the process's files and locks.
         [ $SECONDS -lt $end ] || { kill -KILL "$pid" 2>/dev/null; break; }
         sleep 0.05
     done

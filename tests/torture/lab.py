@@ -145,9 +145,9 @@ class Server:
     def alive(self):
         if self.child is not None:
             return self.child.poll() is None
-        try:
+        try:  # The main thread can be a zombie while a thread that is still in a sync holds the data directory's lock.
             with open(f"/proc/{self.pid}/stat") as file:
-                return file.read().rsplit(")", 1)[1].split()[0] != "Z"
+                return file.read().rsplit(")", 1)[1].split()[0] != "Z" or len(os.listdir(f"/proc/{self.pid}/task")) > 1
         except OSError:
             return False
 
