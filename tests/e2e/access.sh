@@ -21,7 +21,7 @@ ksctl_as() { netlab_ksctl "$at" -s "$(url)" --ca "$dir/ca.pem" --token-file "$di
 token() { netlab_ksctl 1 token create "$1" --role "$2" > "$dir/$1.token" 2> /dev/null; }
 prints() { "${@:2}" > "$dir/printed" 2>&1; grep -Eq -- "$1" "$dir/printed" || { head -n 5 "$dir/printed"; false; }; }
 omits() { "${@:2}" > "$dir/out" && [ -s "$dir/out" ] && ! grep -Eq -- "$1" "$dir/out"; }
-yields() { "${@:2}" | json_test "$1" > /dev/null; }
+yields() { "${@:2}" | json_test -n "input | $1" > /dev/null; } # Tests the first JSON value.
 audited() { netlab_wait 10 prints "$1" netlab_ksctl 1 audit; }
 audited_times() { [ "$(netlab_ksctl 1 audit | grep -Eo -- "$2" | wc -l)" = "$1" ]; }
 ended() { ! kill -0 "$(cat "$dir/$1.pid")" 2> /dev/null; }
