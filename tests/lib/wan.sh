@@ -17,8 +17,14 @@ wan_start() {
 # wan_sync_ms NAME MILLISECONDS: each sync of that process takes this much longer from now on.
 wan_sync_ms() { echo "$2" > "$NETLAB_DIR/$1.sync"; }
 
-# wan_loop_never_synced NAME: fails, and prints the files, if the event loop of that process synced any.
-wan_loop_never_synced() { grep -q '^slow_disk: watching' "$NETLAB_DIR/$1.log" && ! grep SYNC_ON_LOOP "$NETLAB_DIR/$1.log"; }
+# wan_loop_never_synced NAME: fails, and prints the files, if the event loop of that process synced any after startup.
+# Opening the data directory may block, because the server has no members or peers to serve yet.
+wan_loop_never_synced() {
+    awk '/^slow_disk: watching/ { watched = 1; running = 0 }
+         /-STARTED: ksd/ && watched { running = started = 1 }
+         /SYNC_ON_LOOP/ && running { print; synced = 1 }
+         END { exit synced || !started }' "$NETLAB_DIR/$1.log"
+}
 
 # wan_delay ROUTER DEVICE MILLISECONDS [LOSS_PERCENT]: delays the unicast IPv4 and IPv6 packets that ROUTER forwards from
 # DEVICE. The round trip between two sites is the sum of their delays. Call it again to change the values.

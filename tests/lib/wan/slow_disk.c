@@ -21,14 +21,15 @@ __attribute__((constructor)) static void open_setting(void)
         setting = open(path, O_RDONLY | O_CLOEXEC);
 }
 
-/* Start-up, which may block, runs the loop one iteration at a time until the server has a cluster. */
 int uv_run(uv_loop_t *loop, uv_run_mode mode)
 {
     int (*next)(uv_loop_t *, uv_run_mode);
     *(void **)&next = dlsym(RTLD_NEXT, "uv_run");
-    in_loop = mode != UV_RUN_ONCE;
-    if (mode == UV_RUN_DEFAULT)
+    static bool announced;
+    if (!announced)
         dprintf(STDERR_FILENO, "slow_disk: watching the event loop\n");
+    announced = true;
+    in_loop = true;
     int result = next(loop, mode);
     in_loop = false;
     return result;
