@@ -4,8 +4,8 @@
 #include <string.h>
 
 #include "base/ignore.h"
+#include "cluster/access/bars.h"
 #include "cluster/apply/ks_apply.h"
-#include "cluster/apply/ks_bar_filter.h"
 #include "proto/crypto/prf.h"
 
 static uint64_t tag_of(const struct bytes *parts, size_t count)
@@ -56,51 +56,6 @@ const char *ks_protocol_refusal(const struct group_config *config, struct member
                                                     : NULL;
 }
 
-const struct barred_record *ks_barred(const struct ks_state *state, uint32_t group_id,
-                                      const struct identity *identity)
-{
-    struct row_key key = member_row_key(group_id, identity);
-    const struct ks_barred *barred = map_find(&state->barred, row_key_bytes(&key));
-    return barred != NULL ? &barred->record : NULL;
-}
-
-bool ks_bar_is_mirrored(const struct barred_record *bar)
-{
-    return strncmp(bar->by, BARRED_BY_PEER, strlen(BARRED_BY_PEER)) == 0;
-}
-
-bool ks_is_barred(const struct ks_state *state, uint32_t group_id, const struct identity *identity)
-{
-    return ks_barred(state, group_id, identity) != NULL;
-}
-
-/* Who has a pre-shared key may call itself by any name, so there the place counts too. A certificate may have several names: it is out with
- * all of them, wherever it is shown. */
-static bool is_same(const struct barred_record *barred, const struct ks_claim *claim)
-{
-    if (claim->proof == PROOF_CERT)
-        return claim->mark != 0 && barred->proof_mark == claim->mark;
-    return addr_equal(&barred->addr, claim->peer);
-}
-
-static bool is_put_out(const struct ks_state *state, const struct ks_group *group,
-                       const struct ks_claim *claim)
-{
-    if (ks_is_barred(state, group->record.id, claim->identity))
-        return true;
-    const struct ks_barred *barred;
-    struct identity alias = ks_claim_alias(claim);
-    if (!ks_bar_filter_may_match(state, claim, &alias))
-        return false;
-    for (size_t at = 0; (barred = map_next(&state->barred, &at)) != NULL;)
-        if (barred->record.group_id == group->record.id &&
-            (is_same(&barred->record, claim) ||
-             (state->level >= BRANCH_LEVEL && (identity_alike(&barred->record.identity, claim->identity) ||
-                                               identity_alike(&barred->record.identity, &alias)))))
-            return true;
-    return false;
-}
-
 /* An address as identity must be the one that the member comes from: with pre-shared keys it is what proves the key, else one member could
  * register as another whose key it has not, with certificates RFC 4945 3.1.1 wants it. A certificate with a name proves no address: the
  * group's list must have the name. */
@@ -139,7 +94,7 @@ static bool may_claim(const struct ks_state *state, const struct ks_claim *claim
 
 err_t ks_admits(const struct ks_state *state, const struct ks_group *group, const struct ks_claim *claim)
 {
-    if (is_put_out(state, group, claim))
+    if (bars_match(state, group, claim))
         return E_BARRED;
     if (!may_claim(state, claim))
         return E_STALE;
@@ -160,7 +115,7 @@ static bool is_proven(const struct ks_state *state, const struct ks_claim *claim
 
 err_t ks_keeps(const struct ks_state *state, const struct ks_group *group, const struct ks_claim *claim)
 {
-    if (is_put_out(state, group, claim))
+    if (bars_match(state, group, claim))
         return E_BARRED;
     err_t err = is_listed(state, group, claim);
     return err != E_OK || is_proven(state, claim) ? err : E_AUTH;
@@ -200,113 +155,6 @@ err_t ks_apply_member_admitted(struct ks_apply *a, const struct cmd_member_admit
     return ks_member_register(a, c);
 }
 
-static struct ks_barred *find_bar(const struct ks_apply *a, const struct cmd_member_barred *c)
-{
-    struct row_key key = member_row_key(c->group_id, &c->identity);
-    return map_find(&a->state->barred, row_key_bytes(&key));
-}
-
-err_t ks_bar(struct ks_apply *a, const struct ks_group *group, const struct cmd_member_barred *c)
-{
-    const struct ks_member *member = ks_group_member(group, &c->identity);
-    struct addr claimed;
-    struct ks_barred *barred = find_bar(a, c);
-    if (barred != NULL) {
-        if (a->state->level >= PEER_SYNC_LEVEL && ks_bar_is_mirrored(&barred->record)) {
-            memcpy(barred->record.by, c->by, sizeof(barred->record.by));
-            ks_put_barred(a, &barred->record);
-        }
-        return E_OK;
-    }
-    barred = calloc(1, sizeof(*barred));
-    if (barred == NULL)
-        return E_NO_MEMORY;
-    barred->key = member_row_key(c->group_id, &c->identity);
-    barred->record =
-        (struct barred_record){.group_id = c->group_id, .identity = c->identity, .since_ms = a->now_ms};
-    if (member != NULL) {
-        barred->record.addr = member->record.endpoint.addr;
-        barred->record.proof_mark = member->record.proof_mark;
-    } else if (identity_addr(&c->identity, &claimed) == E_OK)
-        barred->record.addr = claimed;
-    memcpy(barred->record.by, c->by, sizeof(barred->record.by));
-    err_t err = map_insert(&a->state->barred, row_key_bytes(&barred->key), barred);
-    if (err != E_OK) {
-        free(barred);
-        return err;
-    }
-    ks_bar_filter_add(a->state, &barred->record);
-    ks_put_barred(a, &barred->record);
-    return E_OK;
-}
-
-/* One certificate may be several members, by its several names. */
-static bool drop_namesakes(struct ks_apply *a, struct ks_group *group, uint64_t proof_mark)
-{
-    const struct ks_member *member;
-    bool dropped = false;
-    for (size_t at = 0; proof_mark != 0 && (member = map_next(&group->members, &at)) != NULL;)
-        if (member->record.proof_mark == proof_mark)
-            dropped |= ks_member_drop(a, group, &member->record.identity);
-    return dropped;
-}
-
-err_t ks_apply_member_barred(struct ks_apply *a, const struct cmd_member_barred *c)
-{
-    struct ks_group *group = ks_group_at(a->state, c->group_id);
-    if (group == NULL)
-        return E_UNKNOWN_GROUP;
-    a->result->group = group;
-    a->result->group_id = c->group_id;
-    bool is_new = find_bar(a, c) == NULL;
-    err_t err = ks_bar(a, group, c);
-    if (err != E_OK)
-        return err;
-    a->result->changed |= is_new;
-    bool dropped = ks_member_drop(a, group, &c->identity);
-    dropped |= drop_namesakes(a, group, ks_barred(a->state, c->group_id, &c->identity)->proof_mark);
-    if (dropped || a->result->changed)
-        apply_request_eviction(a, group); /* one that had fallen out for silence holds keys too */
-    return E_OK;
-}
-
-err_t ks_apply_member_readmitted(struct ks_apply *a, const struct cmd_member_readmitted *c)
-{
-    struct row_key key = member_row_key(c->group_id, &c->identity);
-    struct ks_barred *barred = map_remove(&a->state->barred, row_key_bytes(&key));
-    a->result->group = ks_state_group(a->state, c->group_id);
-    a->result->group_id = c->group_id;
-    if (barred == NULL)
-        return E_NOT_FOUND;
-    ks_drop(a, TABLE_BARRED, &key);
-    free(barred);
-    a->result->changed = true;
-    return E_OK;
-}
-
-err_t ks_apply_peer_barred(struct ks_apply *a, const struct cmd_peer_barred *c)
-{
-    struct ks_barred *barred = find_bar(a, &c->bar);
-    if (c->lifts && (barred == NULL || strcmp(barred->record.by, c->bar.by) != 0))
-        return E_NOT_FOUND;
-    if (c->lifts)
-        return ks_apply_member_readmitted(a,
-                                          &(struct cmd_member_readmitted){c->bar.group_id, c->bar.identity});
-    err_t err = barred != NULL ? E_EXISTS : ks_apply_member_barred(a, &c->bar);
-    if (err != E_OK)
-        return err;
-    /* The peer's address and certificate keep the member from registering here under another name. */
-    barred = find_bar(a, &c->bar);
-    if (barred->record.addr.family == 0)
-        barred->record.addr = c->addr;
-    if (barred->record.proof_mark == 0)
-        barred->record.proof_mark = c->proof_mark;
-    ks_bar_filter_add(a->state, &barred->record);
-    ks_put_barred(a, &barred->record);
-    IGNORE(drop_namesakes(a, ks_group_at(a->state, c->bar.group_id), barred->record.proof_mark));
-    return E_OK;
-}
-
 err_t ks_apply_member_revoked(struct ks_apply *a, const struct cmd_member_revoked *c)
 {
     struct ks_group *group = ks_group_at(a->state, c->group_id);
@@ -341,19 +189,4 @@ size_t ks_admit_sweep(struct ks_apply *a, struct ks_group *group)
     if (lost > 0)
         apply_request_eviction(a, group);
     return lost;
-}
-
-err_t ks_load_barred(struct ks_state *state, const struct barred_record *record)
-{
-    struct ks_barred *barred = calloc(1, sizeof(*barred));
-    if (barred == NULL)
-        return E_NO_MEMORY;
-    barred->key = member_row_key(record->group_id, &record->identity);
-    barred->record = *record;
-    err_t err = map_insert(&state->barred, row_key_bytes(&barred->key), barred);
-    if (err != E_OK)
-        free(barred);
-    else
-        ks_bar_filter_add(state, record);
-    return err;
 }

@@ -38,12 +38,6 @@ err_t ks_admits(const struct ks_state *state, const struct ks_group *group,
 /* As ks_admits, of somebody who has the group's keys already: what proved it may have been replaced since, but not withdrawn. */
 err_t ks_keeps(const struct ks_state *state, const struct ks_group *group,
                const struct ks_claim *claim) MUST_USE;
-const struct barred_record *ks_barred(const struct ks_state *state, uint32_t group_id,
-                                      const struct identity *identity); /* or NULL */
-/* Starts the author of a bar that mirrors an announcing peer's. The peer's sender ID and address follow. */
-#define BARRED_BY_PEER "peer:"
-bool ks_bar_is_mirrored(const struct barred_record *bar);
-bool ks_is_barred(const struct ks_state *state, uint32_t group_id, const struct identity *identity);
 /* How many other members of the group are proven by the same pre-shared key as the one at that address: a thief of it can come back as
  * any of them. *range: whose key it is. */
 size_t ks_key_sharers(const struct ks_state *state, const struct ks_group *group, const struct addr *peer,

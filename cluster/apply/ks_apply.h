@@ -2,6 +2,7 @@
 #ifndef CLUSTER_APPLY_KS_APPLY_H
 #define CLUSTER_APPLY_KS_APPLY_H
 
+#include "cluster/access/bars.h"
 #include "cluster/apply/ks_admit.h"
 #include "cluster/apply/ks_branch.h"
 #include "cluster/keys/apply.h"
@@ -34,9 +35,6 @@ size_t ks_admit_sweep(struct ks_apply *a, struct ks_group *group);
 /* Whether the member's list entry, branch or key was withdrawn. */
 bool ks_lost_access(const struct ks_state *state, const struct ks_group *group,
                     const struct member_record *member);
-/* Adds a bar without evicting the member. An existing bar stays, but a mirrored one becomes local. E_FULL, E_NO_MEMORY. */
-err_t ks_bar(struct ks_apply *a, const struct ks_group *group, const struct cmd_member_barred *c) MUST_USE;
-err_t ks_load_barred(struct ks_state *state, const struct barred_record *record) MUST_USE;
 
 /* The row of these peers, a new one without a key if there was none. *out NULL with E_OK: no room, which stands in the result. */
 err_t ks_psk_row(struct ks_apply *a, const struct prefix *peer, struct ks_psk **out) MUST_USE;

@@ -3,13 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/bars.h"
 #include "cluster/apply/ks_act.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/member_index.h"
 #include "proto/wire/subject_text.h"
-
-/* The author of the bars that are lifted when the branch is added again. */
-#define BARRED_BY_REMOVAL "(branch removed)"
 
 bool ks_branch_find(const struct ks_state *state, const struct identity *identity, struct branch_record *out)
 {
@@ -121,14 +119,6 @@ static bool disconnects_member(const struct ks_state *state, const struct branch
     return false;
 }
 
-static bool has_room_for_bars(const struct ks_state *state)
-{
-    size_t needed = 0;
-    for (size_t i = 0; i < state->group_count; i++)
-        needed += !state->groups[i]->record.config.branches_only;
-    return state->barred.count + needed <= BARRED_MAX;
-}
-
 const char *ks_branch_conflict(const struct ks_state *state, const struct branch_edit *edit)
 {
     const struct branch_record *branch = &edit->branch;
@@ -138,9 +128,7 @@ const char *ks_branch_conflict(const struct ks_state *state, const struct branch
     struct prefix host;
     bool has_address = branch_host(branch, &host);
     if (edit->remove)
-        return has_room_for_bars(state) ? NULL
-                                        : "too many members are barred; set branches_only in the groups, or "
-                                          "run 'ksctl members admit'";
+        return bars_removal_conflict(state);
     if (edit->psk.len != 0 && branch->credential != BRANCH_PSK)
         return "secret requires the credential psk";
     if (own_key && !has_address)
@@ -202,8 +190,7 @@ static bool evict_member(struct ks_apply *a, struct ks_group *group, const struc
 
 /* Drops the branch's members if it is barred or they lost access, and returns their number. An address is
  * looked up. A name needs a search, because a member may spell it differently or have it in its subject. */
-static size_t evict_branch(struct ks_apply *a, struct ks_group *group, const struct identity *branch,
-                           bool barred)
+size_t ks_branch_evict(struct ks_apply *a, struct ks_group *group, const struct identity *branch, bool barred)
 {
     const struct ks_member *member, *next;
     struct addr addr;
@@ -245,39 +232,8 @@ static err_t enforce_edit(struct change *change, const struct branch_edit *edit)
     struct ks_apply *a = change->a;
     for (size_t i = 0; i < a->state->group_count; i++)
         if (change->sweep[i] || change->reset[i])
-            change->reset[i] |= evict_branch(a, a->state->groups[i], &edit->branch.identity, false) > 0;
+            change->reset[i] |= ks_branch_evict(a, a->state->groups[i], &edit->branch.identity, false) > 0;
     return E_OK;
-}
-
-/* A certificate or a shared key outlives the branch, so the identity is barred from the groups that admit other peers. */
-static err_t bar_removed(struct ks_apply *a, const struct branch_record *old)
-{
-    struct prefix host;
-    err_t err = E_OK;
-    if (branch_host(old, &host) && old->credential != BRANCH_CERTIFICATE &&
-        ks_state_psk(a->state, &host.addr) == NULL)
-        return E_OK;
-    for (size_t i = 0; i < a->state->group_count && err == E_OK; i++) {
-        struct ks_group *group = a->state->groups[i];
-        if (group->record.config.branches_only)
-            continue;
-        err =
-            ks_bar(a, group, &(struct cmd_member_barred){group->record.id, old->identity, BARRED_BY_REMOVAL});
-        evict_branch(a, group, &old->identity, true);
-    }
-    return err;
-}
-
-static void lift_bars(struct ks_apply *a, const struct identity *identity)
-{
-    struct ks_barred *barred;
-    for (size_t at = 0; (barred = map_next(&a->state->barred, &at)) != NULL;) {
-        if (!identity_alike(&barred->record.identity, identity) ||
-            strcmp(barred->record.by, BARRED_BY_REMOVAL) != 0)
-            continue;
-        ks_drop(a, TABLE_BARRED, &barred->key);
-        free(map_remove(&a->state->barred, row_key_bytes(&barred->key)));
-    }
 }
 
 static err_t update_key(struct ks_apply *a, const struct branch_edit *edit)
@@ -305,10 +261,10 @@ static err_t apply_edit(struct change *change, const struct branch_edit *edit)
     free(replaced);
     if (edit->remove) {
         ks_drop(a, TABLE_BRANCH, &key);
-        return bar_removed(a, &old);
+        return bars_remove_branch(a, &old);
     }
     if (!exists)
-        lift_bars(a, &next.identity);
+        bars_add_branch(a, &next.identity);
     uint8_t row[BRANCH_ROW_MAX];
     struct writer w = writer_over(row, sizeof(row));
     next.modified_ms = a->now_ms > old.modified_ms ? a->now_ms : old.modified_ms + 1;

@@ -25,6 +25,10 @@ const char *ks_branch_conflict(const struct ks_state *state, const struct branch
 /* Counts the branches that list the group. Reads the whole table. */
 size_t ks_branch_count(const struct ks_state *state, uint32_t group_id);
 
+/* Drops the branch's members if it is barred or they lost access, and returns their number. */
+size_t ks_branch_evict(struct ks_apply *a, struct ks_group *group, const struct identity *branch,
+                       bool barred);
+
 err_t ks_load_branch(struct ks_state *state, struct bytes key, struct bytes row) MUST_USE;
 void ks_put_branches(const struct ks_apply *a);
 

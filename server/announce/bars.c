@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/bars.h"
 #include "proto/coop/shared.h"
 #include "proto/crypto/prf.h"
 #include "server/announce/announce_parts.h"

@@ -19,7 +19,8 @@ storage:                   base proto storage
 cluster/command:           base proto storage cluster/command
 cluster/state:             base proto storage cluster/command cluster/state
 cluster/keys:              base proto storage cluster/command cluster/state cluster/keys
-cluster/apply:             base proto storage cluster/command cluster/state cluster/keys cluster/apply
+cluster/apply:             base proto storage cluster/command cluster/state cluster/keys cluster/apply cluster/access
+cluster/access:            base proto storage cluster/command cluster/state cluster/keys cluster/apply cluster/access
 cluster/log:               base proto storage cluster/log
 cluster/raft:              base proto storage cluster/log cluster/raft
 cluster/certs:             base proto storage cluster/log cluster/certs
@@ -29,7 +30,7 @@ cluster/node:              base proto storage cluster
 cluster/status:            base proto storage cluster
 cluster/rollback:          base proto storage cluster
 cluster/recovery:          base proto storage cluster
-cluster/policy:            base proto storage cluster/cluster.h cluster/command cluster/state cluster/keys cluster/apply cluster/policy
+cluster/policy:            base proto storage cluster/cluster.h cluster/command cluster/state cluster/keys cluster/apply cluster/access cluster/policy
 cluster:                   base proto storage cluster
 api/http:                  base proto storage cluster api/mailbox.h api/op.h api/route.h api/routes.def api/http
 api/view:                  base proto storage cluster api/http api/view

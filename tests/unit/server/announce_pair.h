@@ -2,7 +2,7 @@
 #ifndef TESTS_UNIT_SERVER_ANNOUNCE_PAIR_H
 #define TESTS_UNIT_SERVER_ANNOUNCE_PAIR_H
 
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/bars.h"
 #include "proto/coop/codec.h"
 #include "tests/unit/server/rig_keys.h"
 

@@ -2,8 +2,8 @@
  * its stored rows after every command. */
 #include "cluster/apply/ks_branch.h"
 
+#include "cluster/access/bar_filter.h"
 #include "cluster/apply/ks_apply.h"
-#include "cluster/apply/ks_bar_filter.h"
 #include "cluster/apply/ks_restore.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 

@@ -1,5 +1,5 @@
 /* What an act does to the state. Every command is also loaded from its rows and compared (ks_fixture.h). */
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/bars.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
 static struct policy_wanted groups_of(const struct group_config *groups, size_t count)

@@ -1,6 +1,6 @@
-/* ks_bar_filter.h - spares most registrations a search of the barred members. */
-#ifndef CLUSTER_APPLY_KS_BAR_FILTER_H
-#define CLUSTER_APPLY_KS_BAR_FILTER_H
+/* bar_filter.h - spares most registrations a search of the barred members. */
+#ifndef CLUSTER_ACCESS_BAR_FILTER_H
+#define CLUSTER_ACCESS_BAR_FILTER_H
 
 #include "cluster/apply/ks_admit.h"
 

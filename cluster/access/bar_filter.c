@@ -1,4 +1,4 @@
-#include "cluster/apply/ks_bar_filter.h"
+#include "cluster/access/bar_filter.h"
 
 enum { REBUILD_AFTER = 2 * BARRED_MAX }; /* Lifted bars leave their bits set until then. */
 
