@@ -47,11 +47,12 @@ enum {
     ANCHOR_CERT_MAX = 4096,
     ANCHOR_CRL_DER_MAX = 65536, /* a CRL that is stored as DER */
     ANCHOR_CRL_MAX = 2 << 20,   /* a CRL index (proto/crypto/crl_index.h) */
+    ANCHOR_CRLS_MAX = 32,       /* CRLs in an index */
     ANCHOR_CRL_ID_MAX = 17,     /* the start of crl_digest in hex */
     ANCHOR_DIGEST_LEN = 32,
-    ANCHOR_ROW_MAX = ANCHOR_CERT_MAX + ANCHOR_CRL_MAX + 256,
+    ANCHOR_ROW_MAX = ANCHOR_CERT_MAX + ANCHOR_CRL_MAX + 1024,
     RECORD_LEN_MAX = 32768, /* any row without a limit of its own */
-    MEMBER_ROW_MAX = 1024,
+    MEMBER_ROW_MAX = 1280 + X509_NAMES_LEN_MAX,
     BARRED_MAX = 1024, /* barred members in all groups */
     BARRED_BY_MAX = 64,
     REKEY_LOST_AFTER = 3,      /* A member is removed after this many unacknowledged rekeys in a row. */
@@ -376,6 +377,14 @@ struct ca_record {
     uint8_t key[CA_KEY_MAX + KEYWRAP_OVERHEAD];
 };
 
+/* What cluster/access/certificate.h needs to know about an anchor, because apply parses no certificate or CRL. It
+ * is derived data, and not part of the policy. */
+struct anchor_facts {
+    uint64_t ca_id;                        /* as x509_path.cas[].id; 0: there are no facts yet */
+    uint64_t crl_issuers[ANCHOR_CRLS_MAX]; /* the id of the issuer of each CRL in an index; 0: unknown */
+    struct bytes der_marks;                /* of a DER CRL, as in an index; borrowed */
+};
+
 /* A trust anchor for member certificates. It holds no secret. cert and crl are borrowed. */
 struct anchor_record {
     char name[ANCHOR_NAME_MAX];
@@ -385,6 +394,7 @@ struct anchor_record {
     uint8_t crl_digest[ANCHOR_DIGEST_LEN];  /* SHA-256 of crl; zeros if there is none */
     struct bytes cert;                      /* DER */
     struct bytes crl;                       /* empty, one DER CRL issued by cert, or a CRL index */
+    struct anchor_facts facts;              /* stored from CERT_BINDING_LEVEL */
     /* Only in a proposed policy, never stored: identifies committed CRLs that may be rolled back. */
     char crl_replaces[ANCHOR_CRL_ID_MAX];
 };

@@ -22,7 +22,12 @@ void codec_addr(struct codec *c, struct addr *addr);
 void codec_anchor(struct codec *c, struct anchor_record *anchor);
 void codec_branch_edit(struct codec *c, struct branch_edit *edit);
 void codec_ca(struct codec *c, struct ca_record *ca);
+/* The part of a path that REVOCATION_LEVEL knows. */
 void codec_cert_path(struct codec *c, struct x509_path *path);
+/* A whole path with its names, for formats of CERT_BINDING_LEVEL or later. until_s must not be 0. */
+void codec_cert_path_named(struct codec *c, struct x509_path *path);
+/* A path at the end of a command: whole, or as much as the cluster level knows. */
+void codec_cert_path_tail(struct codec *c, struct x509_path *path);
 void codec_coop_config(struct codec *c, struct coop_config *coop);
 void codec_endpoint(struct codec *c, struct endpoint *endpoint);
 void codec_enrolment(struct codec *c, struct enrolment *enrolment);

@@ -7,6 +7,7 @@ enum {
     MEMBER_VERSION_QUARANTINED = 2, /* adds the quarantine */
     MEMBER_VERSION_PROOF = 3,       /* adds the credential; the quarantine may be empty */
     MEMBER_VERSION_PATH = 4,        /* adds the certification path */
+    MEMBER_VERSION_NAMES = 5,       /* adds the names in the certificate */
 };
 enum { PROOF_HAS_GIKEV2 = 0x10, PROOF_HAS_PPK = 0x20 };
 enum { STATUS_HAS_CLOCK = 1, STATUS_HAS_MODE = 2, STATUS_HAS_HEARTBEAT = 4 };
@@ -42,14 +43,45 @@ void codec_cert_path(struct codec *c, struct x509_path *path)
     }
 }
 
+static bool has_names(const struct x509_path *path)
+{
+    return path != NULL && (path->names.len != 0 || path->anchor_issuer != 0);
+}
+
+static void codec_cert_names(struct codec *c, struct x509_path *path)
+{
+    codec_u64(c, &path->anchor_issuer);
+    codec_blob(c, path->names.data, &path->names.len, X509_NAMES_LEN_MAX);
+    codec_require(c, x509_names_are_valid(&path->names));
+}
+
+void codec_cert_path_named(struct codec *c, struct x509_path *path)
+{
+    codec_cert_path(c, path);
+    codec_cert_names(c, path);
+}
+
+void codec_cert_path_tail(struct codec *c, struct x509_path *path)
+{
+    codec_cert_path(c, path);
+    if (!codec_tail(c, codec_omit_below(c, CERT_BINDING_LEVEL, has_names(path))))
+        return;
+    codec_cert_names(c, path);
+    codec_require(c, has_names(path));
+}
+
 /* The record has no room for the path. It is decoded into r->path if the caller has provided one. */
-static void codec_member_path(struct codec *c, struct member_record *r)
+static void codec_member_path(struct codec *c, struct member_record *r, uint8_t version)
 {
     struct x509_path discarded;
     struct x509_path *path = r->path != NULL ? (struct x509_path *)r->path : &discarded;
     if (codec_is_decoding(c) || r->path == NULL)
         *path = (struct x509_path){0};
     codec_cert_path(c, path);
+    if (version >= MEMBER_VERSION_NAMES) {
+        codec_cert_names(c, path);
+        codec_require(c, has_names(path));
+    }
     if (codec_is_decoding(c))
         r->cert_until_s = path->until_s;
 }
@@ -71,15 +103,17 @@ static void codec_quarantine(struct codec *c, struct member_record *r, bool may_
 
 static uint8_t member_version(struct codec *c, const struct member_record *r)
 {
-    if (codec_refuse_below(c, ADMIT_LEVEL, r->proof != PROOF_UNKNOWN))
-        return codec_omit_below(c, REVOCATION_LEVEL, r->path != NULL) ? MEMBER_VERSION_PATH
-                                                                      : MEMBER_VERSION_PROOF;
-    return r->quarantined_ms != 0 ? MEMBER_VERSION_QUARANTINED : RECORD_VERSION;
+    if (!codec_refuse_below(c, ADMIT_LEVEL, r->proof != PROOF_UNKNOWN))
+        return r->quarantined_ms != 0 ? MEMBER_VERSION_QUARANTINED : RECORD_VERSION;
+    if (codec_omit_below(c, CERT_BINDING_LEVEL, !codec_is_decoding(c) && has_names(r->path)))
+        return MEMBER_VERSION_NAMES;
+    return codec_omit_below(c, REVOCATION_LEVEL, r->path != NULL) ? MEMBER_VERSION_PATH
+                                                                  : MEMBER_VERSION_PROOF;
 }
 
 void member_record_fields(struct codec *c, struct member_record *r)
 {
-    uint8_t version = codec_version(c, member_version(c, r), MEMBER_VERSION_PATH);
+    uint8_t version = codec_version(c, member_version(c, r), MEMBER_VERSION_NAMES);
     codec_u32(c, &r->group_id);
     codec_identity(c, &r->identity);
     codec_endpoint(c, &r->endpoint);
@@ -107,7 +141,7 @@ void member_record_fields(struct codec *c, struct member_record *r)
         codec_u16(c, &r->draws);
     }
     if (version >= MEMBER_VERSION_PATH)
-        codec_member_path(c, r);
+        codec_member_path(c, r, version);
     if (version >= MEMBER_VERSION_QUARANTINED)
         codec_quarantine(c, r, version >= MEMBER_VERSION_PROOF);
 }

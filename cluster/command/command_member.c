@@ -20,7 +20,7 @@ void cmd_member_admitted_fields(struct codec *c, struct cmd_member_admitted *cmd
     codec_u64(c, &cmd->proof_mark);
     codec_u8(c, &cmd->peer_level);
     if (codec_tail(c, codec_omit_below(c, REVOCATION_LEVEL, cmd->path.until_s != 0)))
-        codec_cert_path(c, &cmd->path);
+        codec_cert_path_tail(c, &cmd->path);
 }
 
 /* The member already holds the keys, so recording it with fewer details is better than not recording it. */
@@ -42,7 +42,7 @@ void cmd_member_served_fields(struct codec *c, struct cmd_member_served *cmd)
     codec_u64(c, &cmd->proof_tag);
     codec_require(c, cmd->proof_tag != 0);
     if (codec_tail(c, cmd->path.until_s != 0))
-        codec_cert_path(c, &cmd->path);
+        codec_cert_path_tail(c, &cmd->path);
 }
 
 void cmd_member_removed_fields(struct codec *c, struct cmd_member_removed *cmd)

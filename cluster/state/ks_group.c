@@ -62,10 +62,9 @@ err_t ks_member_set_path(struct ks_member *member, const struct x509_path *path)
 {
     struct x509_path *copy = NULL;
     if (path->until_s != 0) {
-        copy = malloc(sizeof(*copy));
+        copy = x509_path_clone(path);
         if (copy == NULL)
             return E_NO_MEMORY;
-        *copy = *path;
     }
     free((void *)(uintptr_t)member->record.path);
     member->record.path = copy;

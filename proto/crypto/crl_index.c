@@ -40,7 +40,6 @@ static void summary_decode(struct reader *r, struct crl_summary *out)
     size_t entries = read_u32(r);
     reader_require(r, entries <= CRL_INDEX_ENTRY_MAX);
     out->marks = read_bytes(r, entries * CRL_MARK_LEN);
-    reader_require(r, is_ascending(out->marks));
 }
 
 /* Replaces the index with an encoding on the heap, which the index then owns. */
@@ -51,8 +50,10 @@ static err_t adopt(struct crl_index *index, uint8_t *data, size_t len)
     index->len = len;
     struct reader r = reader_over((struct bytes){data, len});
     read_skip(&r, 1);
-    while (r.err == E_OK && reader_left(&r) > 0 && index->count < CRL_INDEX_CRL_MAX)
-        summary_decode(&r, &index->crls[index->count++]);
+    while (r.err == E_OK && reader_left(&r) > 0 && index->count < CRL_INDEX_CRL_MAX) {
+        summary_decode(&r, &index->crls[index->count]);
+        reader_require(&r, is_ascending(index->crls[index->count++].marks));
+    }
     if (reader_end(&r) == E_OK)
         return E_OK;
     crl_index_close(index);
@@ -140,4 +141,36 @@ bool crl_is_older(const struct crl_summary *crl, const struct crl_summary *other
     if (crl->this_update_s != other->this_update_s)
         return crl->this_update_s < other->this_update_s;
     return !contains_all(crl->marks, other->marks);
+}
+
+bool crl_marks_revoke(struct bytes marks, uint64_t issuer, struct x509_serial serial)
+{
+    if (!x509_serial_matches(serial, (struct x509_serial){serial.mark, issuer}))
+        return false;
+    for (size_t low = 0, high = marks.len / CRL_MARK_LEN; low < high;) {
+        size_t middle = low + (high - low) / 2;
+        struct reader r = reader_over((struct bytes){marks.data + middle * CRL_MARK_LEN, CRL_MARK_LEN});
+        uint64_t mark = read_u64(&r);
+        if (mark == serial.mark)
+            return true;
+        if (mark < serial.mark)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return false;
+}
+
+bool crl_stored_revokes(struct bytes stored, const uint64_t issuers[CRL_INDEX_CRL_MAX],
+                        struct x509_serial serial)
+{
+    struct crl_summary crl;
+    struct reader r = reader_over(stored);
+    read_skip(&r, 1);
+    for (size_t i = 0; i < CRL_INDEX_CRL_MAX && r.err == E_OK && reader_left(&r) > 0; i++) {
+        summary_decode(&r, &crl);
+        if (crl_marks_revoke(crl.marks, issuers[i], serial))
+            return true;
+    }
+    return false;
 }

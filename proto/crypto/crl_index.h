@@ -66,6 +66,12 @@ const struct crl_summary *crl_index_find(const struct crl_index *index, const st
 /* Orders by CRL number, then by thisUpdate. If both tie, crl is older when it lacks an entry of other. */
 bool crl_is_older(const struct crl_summary *crl, const struct crl_summary *other);
 
+/* Whether a CRL with these marks, issued by the CA with that id (0: unknown), lists the certificate. */
+bool crl_marks_revoke(struct bytes marks, uint64_t issuer, struct x509_serial serial);
+/* The same for an encoded index and the issuers of its CRLs. Logarithmic in the number of entries. */
+bool crl_stored_revokes(struct bytes stored, const uint64_t issuers[CRL_INDEX_CRL_MAX],
+                        struct x509_serial serial);
+
 /* Makes the trust store reject every certificate in the index. Linear in the number of entries. */
 err_t x509_trust_add_index(struct x509_trust *trust, const struct crl_index *index) MUST_USE;
 

@@ -6,6 +6,7 @@
 #define PROTO_CRYPTO_X509_H
 
 #include "proto/crypto/sign.h"
+#include "proto/crypto/x509_names.h"
 #include "proto/crypto/x509_subject.h"
 #include "proto/wire/id_payload.h"
 
@@ -72,7 +73,27 @@ struct x509_path {
     struct x509_subject subject;
     bool host_in_subject; /* There is no subjectAltName, and no name constraint that the subject could evade. */
     bool router_only;     /* It passed only by a host name in its subject, or by serverAuth plus clientAuth. */
+    uint64_t anchor_issuer; /* id of another anchor that signed the last CA, if that is no root; or 0 */
+    struct x509_names names; /* Last, so that x509_path_clone can omit its unused bytes. */
 };
+/* A clone has only x509_path_size bytes, so copy a path with x509_path_copy, never by assignment. The caller frees
+ * the clone, which is NULL if memory is exhausted. */
+struct x509_path *x509_path_clone(const struct x509_path *path);
+size_t x509_path_size(const struct x509_path *path);
+void x509_path_copy(struct x509_path *out, const struct x509_path *path);
+
+/* Identifies a certificate to a CRL. The mark alone is ambiguous if two CAs have the same name. */
+struct x509_serial {
+    uint64_t mark;
+    uint64_t issuer; /* as x509_path.cas[].id; 0: unknown, so any CA of that name may be the issuer */
+};
+enum { X509_PATH_SERIAL_MAX = X509_CHAIN_MAX + 1 };
+/* Lists the certificate and those of its CAs that a CRL can revoke. Returns their number. path may be NULL. */
+size_t x509_path_serials(uint64_t mark, const struct x509_path *path,
+                         struct x509_serial out[X509_PATH_SERIAL_MAX]);
+/* Whether both may be the same certificate. A mark of 0 matches nothing. */
+bool x509_serial_matches(struct x509_serial a, struct x509_serial b);
+
 /* What is kept of a certificate that was good. */
 struct x509_seen {
     uint64_t mark; /* by what it is known again: a digest of its issuer and serial number, never 0 */

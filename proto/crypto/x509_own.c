@@ -65,6 +65,29 @@ bool x509_has_host(const X509 *cert, const struct identity *id)
            subject_host(subject, &host) && name_equal(host, (struct bytes){id->data, id->len});
 }
 
+static void add_name(struct x509_names *out, uint8_t type, struct bytes data)
+{
+    struct identity id;
+    if (identity_from_payload(&id, &(struct id_payload){.type = type, .data = data}) == E_OK)
+        x509_names_add(out, &id);
+}
+
+void x509_names_read(struct x509_names *out, const X509 *cert, bool host_in_subject)
+{
+    struct bytes subject, host;
+    if (X509_NAME_get0_der(X509_get_subject_name(cert), &subject.data, &subject.len) == 1) {
+        add_name(out, ID_DER_ASN1_DN, subject);
+        if (host_in_subject && subject_host(subject, &host))
+            add_name(out, ID_FQDN, host);
+    }
+    GENERAL_NAMES *names = X509_get_ext_d2i(cert, NID_subject_alt_name, NULL, NULL);
+    for (int i = 0; i < sk_GENERAL_NAME_num(names); i++) {
+        struct identity id = identity_of(sk_GENERAL_NAME_value(names, i));
+        x509_names_add(out, &id);
+    }
+    GENERAL_NAMES_free(names);
+}
+
 /* For IKE, for anything, or one of the older numbers for IPsec, which Windows and routers still write. */
 static bool is_for_ike(const ASN1_OBJECT *use)
 {

@@ -40,6 +40,8 @@ bool x509_has(const X509 *cert, const struct identity *id);
 bool x509_may_sign(X509 *cert, bool router_certificates);
 /* Like x509_has, for the host name in the subject. */
 bool x509_has_host(const X509 *cert, const struct identity *id);
+/* Lists the identities for which x509_has is true and, with host_in_subject, x509_has_host. out must be zeroed. */
+void x509_names_read(struct x509_names *out, const X509 *cert, bool host_in_subject);
 void x509_subject_read(struct x509_subject *out, const X509 *cert); /* out must be zeroed */
 
 #endif

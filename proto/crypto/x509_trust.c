@@ -227,6 +227,7 @@ static err_t record_chain(const struct x509_trust *trust, const STACK_OF(X509) *
             out->path.cas[depth - 1].id = id;
         }
     }
+    x509_names_read(&out->path.names, sk_X509_value(chain, 0), out->path.host_in_subject);
     return E_OK;
 }
 

@@ -1,0 +1,16 @@
+/* certificate.h - whether a set of trust anchors still accepts a certificate that was verified earlier.
+ * Pure: no clock, no allocation and no certificate parsing, so apply and dry runs can call it. */
+#ifndef CLUSTER_ACCESS_CERTIFICATE_H
+#define CLUSTER_ACCESS_CERTIFICATE_H
+
+#include "storage/record.h"
+
+enum certificate_status { CERTIFICATE_TRUSTED, CERTIFICATE_REVOKED, CERTIFICATE_UNTRUSTED };
+
+/* mark and path are those of x509_seen; path may be NULL or zeroed if it is unknown. Expiry is not considered.
+ * CERTIFICATE_REVOKED: a CRL lists the certificate or one of its CAs. CERTIFICATE_UNTRUSTED: none of its CAs is an
+ * anchor. An anchor without anchor_facts counts as one of its CAs, and its DER CRL is ignored. */
+enum certificate_status certificate_status(const struct anchor_record *const *anchors, size_t count,
+                                           uint64_t mark, const struct x509_path *path);
+
+#endif
