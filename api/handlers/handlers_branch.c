@@ -1,24 +1,28 @@
-/* handlers_branch.c - shows branches with their credential and registration status. */
+/* handlers_branch.c - shows provisioned and enrolled branches with their credential and registration status. */
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/handlers/enrolled_branch.h"
 #include "api/handlers/handlers.h"
-#include "api/view/view.h"
-#include "storage/record_branch.h"
+#include "api/handlers/lookup.h"
+#include "api/view/view_doc.h"
 
 enum { PAGE_DEFAULT = 100, PAGE_MAX = 1000 };
 
+struct entry {
+    struct branch_record branch;
+    bool provisioned; /* It has a branch row. */
+};
+
 struct listing {
     struct call *call;
-    struct {
-        uint32_t id;
-        char name[GROUP_NAME_MAX];
-    } groups[GROUP_MAX];
+    struct group_record *groups[GROUP_MAX];
     size_t group_count;
     uint32_t group_filter; /* 0: all groups */
     uint64_t limit;
-    json_t *rows;
-    char next[ID_TEXT_MAX];
+    /* The first limit + 1 matches from the branch table, followed by those from the key table. */
+    struct entry *entries;
+    size_t count, provisioned_count;
     err_t err;
 };
 
@@ -27,16 +31,12 @@ static bool add_group(void *context, struct bytes key, struct bytes row)
     struct listing *list = context;
     struct group_record *group = malloc(sizeof(*group));
     (void)key;
+    list->groups[list->group_count++] = group;
     list->err = group != NULL ? group_record_decode(group, row) : E_NO_MEMORY;
-    if (list->err == E_OK) {
-        list->groups[list->group_count].id = group->id;
-        memcpy(list->groups[list->group_count++].name, group->config.name, GROUP_NAME_MAX);
-    }
-    free(group);
     return list->err == E_OK && list->group_count < GROUP_MAX;
 }
 
-static err_t begin(struct listing *list, struct reply *reply)
+static err_t listing_init(struct listing *list, struct reply *reply)
 {
     err_t err = call_read(list->call, reply);
     if (err == E_OK)
@@ -44,10 +44,23 @@ static err_t begin(struct listing *list, struct reply *reply)
     return err == E_OK ? list->err : err;
 }
 
+static void listing_close(struct listing *list)
+{
+    while (list->group_count > 0)
+        free(list->groups[--list->group_count]);
+    free(list->entries);
+}
+
 static err_t get_row(const struct listing *list, enum store_table table, struct row_key key,
                      struct bytes *out)
 {
     return store_get(list->call->txn, table, (struct bytes){key.data, key.len}, out);
+}
+
+static void derive_groups(const struct listing *list, struct branch_record *enrolled)
+{
+    for (size_t i = 0; i < list->group_count; i++)
+        enrolled_branch_add_group(enrolled, list->groups[i]);
 }
 
 static json_t *labels_json(struct bytes encoded)
@@ -60,71 +73,82 @@ static json_t *labels_json(struct bytes encoded)
     return labels;
 }
 
-static bool has_own_key(const struct listing *list, const struct branch_record *branch)
+static json_t *branch_json(const struct listing *list, const struct entry *entry)
 {
-    struct prefix host;
-    struct bytes row;
-    struct psk_record key;
-    return branch_host(branch, &host) && get_row(list, TABLE_PSK, psk_row_key(&host), &row) == E_OK &&
-           psk_record_decode(&key, row) == E_OK && key.psk.len != 0;
-}
-
-static json_t *branch_json(const struct listing *list, const struct branch_record *branch)
-{
+    const struct branch_record *branch = &entry->branch;
     json_t *groups = json_array(), *registered = json_array();
+    struct psk_record own_key;
     struct bytes row;
     size_t barred = 0;
     for (size_t i = 0; i < list->group_count; i++) {
-        if (!branch_has_group(branch, list->groups[i].id))
+        const struct group_record *group = list->groups[i];
+        if (!branch_has_group(branch, group->id))
             continue;
-        struct row_key key = member_row_key(list->groups[i].id, &branch->identity);
-        json_array_append_new(groups, json_string(list->groups[i].name));
+        struct row_key key = member_row_key(group->id, &branch->identity);
+        json_array_append_new(groups, json_string(group->config.name));
         if (get_row(list, TABLE_MEMBER, key, &row) == E_OK)
-            json_array_append_new(registered, json_string(list->groups[i].name));
+            json_array_append_new(registered, json_string(group->config.name));
         barred += get_row(list, TABLE_BARRED, key, &row) == E_OK;
     }
-    bool has_key = has_own_key(list, branch);
+    bool has_key = lookup_own_key(list->call->txn, &branch->identity, &own_key) && own_key.psk.len != 0;
     const char *state = json_array_size(registered) > 0                      ? "registered"
                         : barred > 0                                         ? "barred"
                         : branch->credential == BRANCH_ENROLMENT && !has_key ? "not-enrolled"
                                                                              : "not-registered";
-    return json_pack(
-        "{s:o, s:s, s:o, s:s%, s:o, s:{s:s, s:o, s:b, s:o}}", "identity", view_identity(&branch->identity),
-        "credential", branch_credential_name(branch->credential), "groups", groups, "site",
-        branch->site.len > 0 ? (const char *)branch->site.data : "", branch->site.len, "labels",
-        branch->labels.len > 0 ? labels_json(branch->labels) : json_object(), "status", "state", state,
-        "registered_in", registered, "has_key", has_key, "modified", view_time(branch->modified_ms));
+    return json_pack("{s:o, s:s, s:o, s:s%, s:o, s:{s:s, s:o, s:b, s:b, s:o}}", "identity",
+                     view_identity(&branch->identity), "credential",
+                     branch_credential_name(branch->credential), "groups", groups, "site",
+                     branch->site.len > 0 ? (const char *)branch->site.data : "", branch->site.len, "labels",
+                     branch->labels.len > 0 ? labels_json(branch->labels) : json_object(), "status", "state",
+                     state, "registered_in", registered, "has_key", has_key, "provisioned",
+                     entry->provisioned, "modified", view_time(branch->modified_ms));
+}
+
+static err_t find_entry(const struct listing *list, const struct identity *identity, struct entry *out)
+{
+    struct psk_record key;
+    struct bytes row;
+    err_t err = get_row(list, TABLE_BRANCH, branch_row_key(identity), &row);
+    out->provisioned = err == E_OK;
+    if (err != E_NOT_FOUND)
+        return err == E_OK ? branch_record_decode(&out->branch, row) : err;
+    if (!lookup_own_key(list->call->txn, identity, &key) || !enrolled_branch_from_key(&key, &out->branch))
+        return E_NOT_FOUND;
+    derive_groups(list, &out->branch);
+    return E_OK;
 }
 
 void handle_branch(struct call *call, struct reply *reply)
 {
     struct listing list = {.call = call};
-    struct branch_record branch;
-    struct bytes row;
+    struct identity identity;
+    struct entry entry;
     if (handler_refuses_query(call, reply, NULL))
         return;
-    err_t err = branch_identity_parse(&branch.identity, call->params[0]) ? begin(&list, reply) : E_NOT_FOUND;
+    err_t err = branch_identity_parse(&identity, call->params[0]) ? listing_init(&list, reply) : E_NOT_FOUND;
     if (err == E_OK)
-        err = get_row(&list, TABLE_BRANCH, branch_row_key(&branch.identity), &row);
-    if (err == E_OK)
-        err = branch_record_decode(&branch, row);
+        err = find_entry(&list, &identity, &entry);
     if (err == E_OK) {
-        snprintf(reply->tag, sizeof(reply->tag), "\"%llu\"", (unsigned long long)branch.modified_ms);
+        snprintf(reply->tag, sizeof(reply->tag), "\"%llu\"", (unsigned long long)entry.branch.modified_ms);
         call->if_none_match = NULL; /* the tag does not cover the status */
-        reply_json(reply, 200, branch_json(&list, &branch));
+        reply_json(reply, 200, branch_json(&list, &entry));
     } else if (err == E_NOT_FOUND) {
         reply_problem(reply, PROBLEM_NO_SUCH_BRANCH, "%s", call->params[0]);
     } else {
         reply_error(reply, err, "Reading the branch");
     }
+    listing_close(&list);
 }
 
-static bool matches(const struct listing *list, const struct branch_record *branch)
+static bool matches_group(const struct listing *list, const struct branch_record *branch)
+{
+    return list->group_filter == 0 || branch_has_group(branch, list->group_filter);
+}
+
+static bool matches_text(const struct listing *list, const struct branch_record *branch)
 {
     const char *query = request_parameter(list->call->request, "q");
     char name[ID_TEXT_MAX], text[ID_TEXT_MAX + BRANCH_SITE_MAX + BRANCH_LABELS_MAX + 2];
-    if (list->group_filter != 0 && !branch_has_group(branch, list->group_filter))
-        return false;
     if (query == NULL)
         return true;
     struct writer w = writer_over((uint8_t *)text, sizeof(text));
@@ -134,20 +158,83 @@ static bool matches(const struct listing *list, const struct branch_record *bran
     return strcasestr(text, query) != NULL;
 }
 
-static bool add_branch(void *context, struct bytes key, struct bytes row)
+static bool add_provisioned(void *context, struct bytes key, struct bytes row)
 {
     struct listing *list = context;
-    struct branch_record branch;
+    struct entry *entry = &list->entries[list->count];
     (void)key;
-    if (branch_record_decode(&branch, row) != E_OK)
+    entry->provisioned = true;
+    if (branch_record_decode(&entry->branch, row) != E_OK)
         list->err = E_CORRUPT;
-    else if (!matches(list, &branch))
+    else if (matches_group(list, &entry->branch) && matches_text(list, &entry->branch))
+        list->provisioned_count = ++list->count;
+    return list->err == E_OK && list->count <= list->limit;
+}
+
+static bool add_enrolled(void *context, struct bytes key, struct bytes row)
+{
+    struct listing *list = context;
+    struct entry *entry = &list->entries[list->count];
+    struct psk_record psk;
+    (void)key;
+    if (psk_record_decode(&psk, row) != E_OK) {
+        list->err = E_CORRUPT;
+        return false;
+    }
+    struct identity identity = identity_from_addr(&psk.peer.addr);
+    if (list->provisioned_count > list->limit &&
+        branch_order(&identity, &list->entries[list->limit].branch.identity) >= 0)
+        return false; /* The remaining keys belong to later pages. */
+    if (!enrolled_branch_from_key(&psk, &entry->branch) || !matches_text(list, &entry->branch) ||
+        get_row(list, TABLE_BRANCH, branch_row_key(&identity), &row) != E_NOT_FOUND)
         return true;
-    else if (json_array_size(list->rows) == list->limit)
-        identity_format(&branch.identity, list->next);
-    else if (json_array_append_new(list->rows, branch_json(list, &branch)) != 0)
-        list->err = E_NO_MEMORY;
-    return list->err == E_OK && list->next[0] == '\0';
+    entry->provisioned = false;
+    derive_groups(list, &entry->branch);
+    list->count += matches_group(list, &entry->branch);
+    return list->count - list->provisioned_count <= list->limit;
+}
+
+static int by_identity(const void *a, const void *b)
+{
+    return branch_order(&((const struct entry *)a)->branch.identity,
+                        &((const struct entry *)b)->branch.identity);
+}
+
+/* Both tables sort addresses in the same way. Names come between the IPv4 and the IPv6 addresses. */
+static struct row_key first_key_row(const struct identity *first)
+{
+    struct prefix start = {0};
+    if (first->len == 0)
+        return (struct row_key){0};
+    if (identity_addr(first, &start.addr) != E_OK)
+        start.addr = (struct addr){.family = AF_INET6};
+    return psk_row_key(&start);
+}
+
+static err_t collect(struct listing *list, const struct identity *first)
+{
+    struct store_txn *txn = list->call->txn;
+    struct row_key start = branch_row_key(first);
+    list->entries = malloc(2 * (list->limit + 1) * sizeof(*list->entries));
+    if (list->entries == NULL)
+        return E_NO_MEMORY;
+    err_t err = store_each(txn, TABLE_BRANCH, (struct bytes){start.data, start.len}, add_provisioned, list);
+    start = first_key_row(first);
+    if (err == E_OK && list->err == E_OK)
+        err = store_each(txn, TABLE_PSK, (struct bytes){start.data, start.len}, add_enrolled, list);
+    if (list->count > list->provisioned_count)
+        qsort(list->entries, list->count, sizeof(*list->entries), by_identity);
+    return err == E_OK ? list->err : err;
+}
+
+static json_t *page_json(const struct listing *list)
+{
+    json_t *rows = json_array();
+    for (size_t i = 0; i < list->count && i < list->limit; i++)
+        rows = view_append(rows, branch_json(list, &list->entries[i]));
+    return json_pack("{s:o, s:o}", "branches", rows, "next",
+                     list->count > list->limit ? view_identity(&list->entries[list->limit].branch.identity)
+                                               : json_null());
 }
 
 void handle_branches(struct call *call, struct reply *reply)
@@ -159,10 +246,10 @@ void handle_branches(struct call *call, struct reply *reply)
     struct identity first = {0};
     if (handler_refuses_query(call, reply, names))
         return;
-    err_t err = begin(&list, reply);
-    for (size_t i = 0; i < list.group_count && group != NULL; i++)
-        if (strcmp(list.groups[i].name, group) == 0)
-            list.group_filter = list.groups[i].id;
+    err_t err = listing_init(&list, reply);
+    for (size_t i = 0; err == E_OK && i < list.group_count && group != NULL; i++)
+        if (strcmp(list.groups[i]->config.name, group) == 0)
+            list.group_filter = list.groups[i]->id;
     if (request_number(call->request, "limit", 1, PAGE_MAX, &list.limit) != E_OK)
         reply_problem(reply, PROBLEM_BAD_REQUEST, "limit: expected a number from 1 to %d", PAGE_MAX);
     else if (cursor != NULL && !branch_identity_parse(&first, cursor))
@@ -170,15 +257,9 @@ void handle_branches(struct call *call, struct reply *reply)
                       "cursor: expected the value of next from the previous page");
     else if (err == E_OK && group != NULL && list.group_filter == 0)
         reply_problem(reply, PROBLEM_NO_SUCH_GROUP, "%s", group);
-    if (reply->is_problem)
-        return;
-    struct row_key start = branch_row_key(&first);
-    list.rows = json_array();
-    if (err == E_OK)
-        err = store_each(call->txn, TABLE_BRANCH, (struct bytes){start.data, start.len}, add_branch, &list);
-    reply_json(
-        reply, 200,
-        json_pack("{s:o, s:s?}", "branches", list.rows, "next", list.next[0] != '\0' ? list.next : NULL));
-    if (err != E_OK || list.err != E_OK)
-        reply_error(reply, err != E_OK ? err : list.err, "Reading the branches");
+    else if (err == E_OK && (err = collect(&list, &first)) == E_OK)
+        reply_json(reply, 200, page_json(&list));
+    else
+        reply_error(reply, err, "Reading the branches");
+    listing_close(&list);
 }

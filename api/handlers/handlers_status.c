@@ -1,6 +1,7 @@
 /* handlers_status.c - feeds the store to the health model, for /v1/health and /metrics. */
 #include <stdlib.h>
 
+#include "api/handlers/enrolled_branch.h"
 #include "api/handlers/handlers.h"
 #include "api/handlers/lookup.h"
 #include "storage/record_left.h"
@@ -32,7 +33,21 @@ static bool has_row(struct store_txn *txn, enum store_table table, const struct 
     return store_get(txn, table, (struct bytes){key.data, key.len}, &row) == E_OK;
 }
 
-/* A member that stays offline is eventually dropped. A provisioned branch must not look repaired then. */
+/* Whether the former member is a branch that belongs in the current group. */
+static bool is_expected(const struct survey *s, const struct left_record *left, struct branch_record *out)
+{
+    struct psk_record key;
+    if (lookup_branch(s->txn, &left->identity, out))
+        return branch_has_group(out, left->group_id);
+    if (!lookup_own_key(s->txn, &left->identity, &key) || key.psk.len == 0 ||
+        !enrolled_branch_from_key(&key, out))
+        return false;
+    bool moved = key.enrolment.used && key.enrolment.group_id != left->group_id &&
+                 left->last_ms < out->modified_ms; /* It has since enrolled in another group. */
+    return !moved && enrolled_branch_add_group(out, &s->group);
+}
+
+/* A member that stays offline is eventually dropped. A branch must not look repaired then. */
 static bool add_if_absent(void *context, struct bytes key, struct bytes value)
 {
     struct survey *s = context;
@@ -42,8 +57,8 @@ static bool add_if_absent(void *context, struct bytes key, struct bytes value)
     char name[ID_TEXT_MAX];
     (void)key;
     if (left_record_decode(&left, value) != E_OK || left.group_id != s->group.id ||
-        !lookup_branch(s->txn, &left.identity, &branch) || !branch_has_group(&branch, left.group_id) ||
-        has_row(s->txn, TABLE_MEMBER, &left) || has_row(s->txn, TABLE_BARRED, &left) ||
+        !is_expected(s, &left, &branch) || has_row(s->txn, TABLE_MEMBER, &left) ||
+        has_row(s->txn, TABLE_BARRED, &left) ||
         json_object_get(s->absent, identity_format(&left.identity, name)) != NULL)
         return true;
     health_judge_absent(s->health, &left.addr, left.left_ms, &verdict);

@@ -164,6 +164,16 @@ bool lookup_branch(struct store_txn *txn, const struct identity *identity, struc
     return false;
 }
 
+bool lookup_own_key(struct store_txn *txn, const struct identity *identity, struct psk_record *out)
+{
+    struct prefix host = {.bits = (uint8_t)(8 * identity->len)};
+    struct bytes row;
+    if (identity_addr(identity, &host.addr) != E_OK)
+        return false;
+    struct row_key key = psk_row_key(&host);
+    return store_get(txn, TABLE_PSK, key_bytes(&key), &row) == E_OK && psk_record_decode(out, row) == E_OK;
+}
+
 bool lookup_health(struct store_txn *txn, struct health *health, const struct member_record *member,
                    struct told_record *told, struct health_verdict *out)
 {

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/handlers/enrolled_branch.h"
 #include "api/view/conf_text.h"
 #include "cluster/apply/ks_act.h"
 #include "cluster/apply/ks_branch.h"
@@ -219,6 +220,16 @@ static bool is_permitted(struct op *op, const struct branch_input *input, const 
     return false;
 }
 
+static bool find_enrolled(const struct ks_state *state, const struct branch_record *branch,
+                          struct branch_record *out)
+{
+    if (!enrolled_branch_from_key(ks_branch_key(state, branch), out))
+        return false;
+    for (size_t i = 0; i < state->group_count; i++)
+        enrolled_branch_add_group(out, &state->groups[i]->record);
+    return true;
+}
+
 static err_t evaluate(struct op *op, const struct branch_input *input)
 {
     struct branch_request *r = op->data;
@@ -235,15 +246,18 @@ static err_t evaluate(struct op *op, const struct branch_input *input)
     if (!is_permitted(op, input, &edit) || !resolve_groups(op, input, &edit.branch))
         return E_OK;
     err_t err = input->secret.len != 0 ? seal_secret(op, input->secret, &edit) : E_OK;
-    bool in_effect = exists ? is_unchanged(&old, &edit) : r->remove;
+    bool listed = exists || find_enrolled(state, &edit.branch, &old);
+    /* Writing back the entry of an enrolled router must not fix its groups, but adding it as a branch does. */
+    bool overwrites = exists || (listed && input->is_enrolled_entry);
+    bool in_effect = overwrites ? is_unchanged(&old, &edit) : r->remove;
     if (err != E_OK || (in_effect && r->uncertain != NULL))
         return err;
-    const char *conflict = exists && !r->replace
+    const char *conflict = overwrites && !r->replace
                                ? "the branch exists with other settings, and replace was not requested"
                                : ks_branch_conflict(state, &edit);
     if (!exists && r->remove) {
         reply_problem(&op->reply, PROBLEM_NO_SUCH_BRANCH, "%s", identity_format(&input->identity, name));
-    } else if (exists ? r->must_be_new || (r->version != 0 && r->version != old.modified_ms)
+    } else if (listed ? (exists && r->must_be_new) || (r->version != 0 && r->version != old.modified_ms)
                       : r->must_exist) {
         reply_problem(&op->reply, PROBLEM_CHANGED,
                       "The branch was added, changed or removed; read it and retry");

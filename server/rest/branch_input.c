@@ -98,5 +98,6 @@ const char *branch_input_read(struct branch_input *out, json_t *json)
         return "secret: expected 1 to 128 bytes without line breaks or control characters";
     if (secret != NULL && out->credential != BRANCH_PSK)
         return "secret: requires the credential psk";
+    out->is_enrolled_entry = json_is_false(json_object_get(json_object_get(json, "status"), "provisioned"));
     return read_labels(out, json_object_get(json, "labels"));
 }

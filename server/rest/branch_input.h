@@ -13,6 +13,7 @@ struct branch_input {
     enum branch_credential credential;
     const json_t *groups; /* names */
     struct bytes site, secret;
+    bool is_enrolled_entry; /* copied from the list's entry for an enrolled router without a branch row */
     char labels[BRANCH_LABELS_MAX + 1]; /* as in branch_record */
 };
 
