@@ -10,7 +10,7 @@
 
 /* The file is a sequence of audit rows, each preceded by its length in two bytes. */
 const char audit_queue_file[] = "audit-pending";
-enum { FILE_MAX = 2 * AUDIT_QUEUE_MAX * (2 + AUDIT_ROW_MAX) };
+enum { FILE_MAX = (AUDIT_QUEUE_CHANGES_MAX + AUDIT_QUEUE_MAX) * (2 + AUDIT_ROW_MAX) };
 
 struct entry {
     STAILQ_ENTRY(entry) link;
@@ -54,7 +54,7 @@ err_t audit_queue_push(struct audit_queue *queue, const struct audit_record *rec
 {
     struct list *list = record->is_change ? &queue->changes : &queue->others;
     pthread_mutex_lock(&queue->lock);
-    bool full = list->count == AUDIT_QUEUE_MAX;
+    bool full = list->count == (record->is_change ? AUDIT_QUEUE_CHANGES_MAX : AUDIT_QUEUE_MAX);
     struct entry *entry = full ? NULL : malloc(sizeof(*entry));
     err_t err = full ? E_FULL : E_NO_MEMORY;
     if (entry != NULL) {
@@ -89,10 +89,11 @@ err_t audit_queue_save(struct audit_queue *queue, const char *dir)
     uint8_t buf[AUDIT_ROW_MAX];
     if (!audit_queue_pop(queue, &record))
         return E_OK;
-    uint8_t *data = malloc(FILE_MAX);
+    size_t size = (1 + queue->changes.count + queue->others.count) * (2 + AUDIT_ROW_MAX);
+    uint8_t *data = malloc(size);
     if (data == NULL)
         return E_NO_MEMORY;
-    struct writer file = writer_over(data, FILE_MAX);
+    struct writer file = writer_over(data, size);
     do {
         struct writer row = writer_over(buf, sizeof(buf));
         record.sealed = true; /* this row format includes is_change */

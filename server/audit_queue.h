@@ -5,8 +5,8 @@
 
 #include "storage/record_access.h"
 
-/* Changes and other records each have this much room, so that denials cannot crowd out changes. */
-enum { AUDIT_QUEUE_MAX = 4096 };
+/* Changes have separate room, so that denials cannot crowd them out. One bulk request can fill thousands of records. */
+enum { AUDIT_QUEUE_CHANGES_MAX = 65536, AUDIT_QUEUE_MAX = 4096 };
 
 struct audit_queue;
 

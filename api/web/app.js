@@ -22,7 +22,11 @@ const PAGES = { '': overviewPage, members: membersPage, policy: policyPage, even
  * Who may what, by the act; all others are for OPERATORS.
  * @type {Record<string, string[]>}
  */
-const NEEDS = { rollback: ['crypto-officer'], enrol: ['crypto-officer'] };
+const NEEDS = {
+    rollback : [ 'crypto-officer' ],
+    undo : [ 'crypto-officer' ],
+    enrol : [ 'crypto-officer' ]
+};
 const [main, lost, where, leave] = ['main', 'lost', 'where', 'sign-out'].map((id) => /** @type {HTMLElement} */ (document.getElementById(id)));
 const search = /** @type {HTMLFormElement} */ (document.getElementById('find'));
 const find = /** @type {HTMLInputElement} */ (search.elements.namedItem('q'));

@@ -46,22 +46,52 @@ const ACTS = {
     },
     apply(path) {
         const draft = draftOf(path), { base, outcome } = draft, out = shutOut(outcome);
-        return { title: `Apply as revision ${base + 1}`, button: 'Apply', type: out > 0 ? String(out) : undefined, says: [
-            `${many(outcome?.count ?? 0, 'change')}.`,
-            out > 0 ? `Denies access to ${many(out, 'registered member')}.` : 'No registered member loses access, and no traffic is lost.',
-            'You can roll back to an earlier revision.'],
-        run: () => draft.apply(base) };
+        return {
+            title : `Apply as revision ${base + 1}`,
+            button : 'Apply',
+            type : out > 0 ? String(out) : undefined,
+            says : [
+                `${many(outcome?.count ?? 0, 'change')}.`,
+                out > 0 ? `Denies access to ${many(out, 'registered member')}.`
+                        : 'No registered member loses access, and no traffic is lost.',
+                'You can undo this revision later.'
+            ],
+            run : () => draft.apply(base)
+        };
     },
-    async rollback(number) {
-        const { ok, body } = await act('POST', '/v1/policy/rollback?dry_run=true', { revision: Number(number) }, { 'If-Match': '*' });
-        const out = ok ? shutOut(body) : 0, changes = ok ? body.changes : [];
-        return { title: `Roll back to revision ${number}`, button: 'Roll back', type: out > 0 ? String(out) : undefined, says: [
-            ok ? out > 0 ? `Denies access to ${many(out, 'registered member')}.` : 'No registered member loses access, and no traffic is lost.' : whyNot(body),
-            ...changes.slice(0, CHANGES_SHOWN), changes.length > CHANGES_SHOWN && `${many(changes.length - CHANGES_SHOWN, 'more change')}.`,
-            'The rollback creates a new revision; the history is kept.'],
-            run: () => act('POST', '/v1/policy/rollback', { revision: Number(number) }, { 'If-Match': '*' }) };
-    },
+    rollback : (number) => reversal('rollback', number, `Roll back to revision ${number}`, 'Roll back'),
+    undo : (number) => reversal('undo', number, `Undo revision ${number}`, 'Undo'),
 };
+
+/**
+ * The change is bound to the previewed revision, so that it cannot restore more than was confirmed.
+ * @param {string} route @param {string} number @param {string} title @param {string} button
+ * @returns {Promise<Question>}
+ */
+async function reversal(route, number, title, button)
+{
+    const request = {revision : Number(number)};
+    const {ok, body} = await act('POST', `/v1/policy/${route}?dry_run=true`, request, {'If-Match' : '*'});
+    if (!ok)
+        return {title, button, says : [ whyNot(body) ], run : async () => ({ok, body})};
+    const out = shutOut(body), {changes, restores = []} = body;
+    return {
+        title,
+        button,
+        type : restores.length > 0 ? 'restore'
+               : out > 0           ? String(out)
+                                   : undefined,
+        says : [
+            ...restores.map((/** @type {string} */ line) => `Restores access: ${line}`),
+            out > 0 ? `Denies access to ${many(out, 'registered member')}.`
+                    : 'No registered member loses access, and no traffic is lost.',
+            ...changes.slice(0, CHANGES_SHOWN),
+            changes.length > CHANGES_SHOWN && `${many(changes.length - CHANGES_SHOWN, 'more change')}.`,
+            ...body.findings, 'This creates a new revision; the history is kept.'
+        ],
+        run : () => act('POST', `/v1/policy/${route}`, request, {'If-Match' : `"${body.revision}"`})
+    };
+}
 
 /**
  * The detail often begins with the title.

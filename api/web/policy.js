@@ -55,12 +55,17 @@ function draftView() {
 function past(revision, before, isNewest) {
     const text = (/** @type {Revision | undefined} */ r) => (r ? look(`/v1/policy/revisions/${r.revision}?as=file`, 3600) : '');
     const [old, now] = [text(before), text(revision)], wrong = problemOf(`/v1/policy/revisions/${revision.revision}?as=file`);
-    return h('div',
+    return h(
+        'div',
         h('h2', `Revision ${revision.revision}`, before ? `: changes from revision ${before.revision}` : ''),
         h('p', `${clock(Date.parse(revision.time), Date.now())}, ${madeBy(revision)}.`),
         h('ul', revision.changes.map((line) => h('li', line))),
-        typeof old === 'string' && typeof now === 'string' ? difference(old, now) : h('p', wrong?.detail ?? '…'),
-        !isNewest && h('p', h('button', { 'data-ask': 'rollback', 'data-on': revision.revision }, `Roll back to revision ${revision.revision}…`)));
+        typeof old === 'string' && typeof now === 'string' ? difference(old, now)
+                                                           : h('p', wrong?.detail ?? '…'),
+        before && h('p', h('button', {'data-ask' : 'undo', 'data-on' : revision.revision},
+                           `Undo revision ${revision.revision}…`)),
+        !isNewest && h('p', h('button', {'data-ask' : 'rollback', 'data-on' : revision.revision},
+                              `Roll back to revision ${revision.revision}…`)));
 }
 
 /** @param {import('./types.js').Place} place */

@@ -27,6 +27,8 @@ struct ks_act {
 /* Reads the act and says whether all of it can be done, in a state as it is; nothing is changed. Close it in any case. */
 err_t ks_act_check(const struct ks_state *state, const struct ks_part *parts, uint16_t part_count,
                    struct ks_act *out) MUST_USE;
+/* Whether this exact address has a branch key or an enrolment, or is a branch that awaits one. */
+bool ks_has_own_key(const struct ks_state *state, const struct prefix *peer);
 void ks_act_close(struct ks_act *act);
 bool ks_act_sets(const struct ks_act *act, const struct identity *identity);
 

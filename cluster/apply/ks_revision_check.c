@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cluster/apply/ks_act.h"
+#include "cluster/apply/ks_branch.h"
 
 enum stage { STAGE_DELETE, STAGE_GROUP, STAGE_PSK, STAGE_ANCHOR, STAGE_SIGNING };
 
@@ -63,6 +64,18 @@ static err_t look_group(struct check *check, const struct group_config *config)
     return E_OK;
 }
 
+bool ks_has_own_key(const struct ks_state *state, const struct prefix *peer)
+{
+    struct row_key key = psk_row_key(peer);
+    const struct ks_psk *psk = map_find(&state->psks, row_key_bytes(&key));
+    if (psk != NULL)
+        return !psk_is_policy(&psk->record);
+    struct identity identity = identity_from_addr(&peer->addr);
+    struct branch_record branch;
+    return peer->bits == 8 * addr_len(&peer->addr) && ks_branch_find(state, &identity, &branch) &&
+           branch.credential == BRANCH_ENROLMENT;
+}
+
 static err_t look_psk(struct check *check, const struct prefix *peer, bool goes)
 {
     struct row_key key = psk_row_key(peer);
@@ -72,6 +85,8 @@ static err_t look_psk(struct check *check, const struct prefix *peer, bool goes)
     bool listed = psk != NULL && psk->listed;
     if (goes && !listed)
         return E_NOT_FOUND;
+    if (check->state->level >= REMOVALS_LEVEL && ks_has_own_key(check->state, peer))
+        return E_STALE; /* Branches change without a new revision, so the proposer could not know. */
     check->psks += goes ? (size_t)-1 : psk == NULL;
     check->policy_psks += goes ? (size_t)-1 : !listed;
     return E_OK;
@@ -149,6 +164,16 @@ static err_t check_names(const struct ks_state *state, const struct ks_act *act)
     return count <= GROUP_MAX ? E_OK : E_FULL;
 }
 
+static err_t check_branches(const struct ks_state *state, const struct ks_act *act)
+{
+    for (size_t i = 0; i < act->delete_count; i++) {
+        const struct group_record *group = &ks_state_group_by_name(state, act->deleted[i])->record;
+        if (!ks_act_sets(act, &group->config.identity) && ks_branch_count(state, group->id) > 0)
+            return E_STALE;
+    }
+    return E_OK;
+}
+
 err_t ks_act_check(const struct ks_state *state, const struct ks_part *parts, uint16_t part_count,
                    struct ks_act *out)
 {
@@ -161,6 +186,8 @@ err_t ks_act_check(const struct ks_state *state, const struct ks_part *parts, ui
     err_t err = ks_parts_each(parts, part_count, look, &check);
     if (err == E_OK)
         err = check_names(state, out);
+    if (err == E_OK && state->level >= REMOVALS_LEVEL)
+        err = check_branches(state, out);
     if (err == E_OK &&
         (check.psks > state->psks.max || check.policy_psks > PSK_MAX || check.anchors > ANCHOR_MAX))
         err = E_FULL;

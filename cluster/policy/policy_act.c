@@ -51,6 +51,9 @@ static void end(struct going *going, const struct apply_result *result)
                                    .changed = result->changed,
                                    .hits = result->hits};
     reason(answer.err, answer.revision, answer.why);
+    if (answer.err == E_STALE && answer.revision == going->act.revision)
+        snprintf(answer.why, sizeof(answer.why),
+                 "a branch or enrolment that this change affects was just added");
     policy_parts_close(&going->parts);
     policy_done_fn done = going->done;
     void *context = going->context;

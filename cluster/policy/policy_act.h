@@ -44,7 +44,8 @@ struct policy_answer {
 };
 
 /* done runs once, with
- * E_STALE        there is a newer revision than the act was made for: the present one is in the answer
+ * E_STALE        there is a newer revision than the act was made for: the present one is in the answer. If that is the
+ *                same revision, a concurrent change of branches conflicts with it
  * E_NO_QUORUM    its fate is unknown, or nobody could commit it: the same id again tells
  * E_UNSUPPORTED  the cluster is below level 2
  * and whatever policy_doc_check says. At the earliest before this returns. E_NO_MEMORY, E_CRYPTO: done does not run. */

@@ -1,6 +1,7 @@
 /* policy_check.c - whether the cluster can adopt a policy in its current state. */
 #include <stdio.h>
 
+#include "cluster/apply/ks_act.h"
 #include "cluster/apply/ks_branch.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/policy/policy_internal.h"
@@ -64,6 +65,22 @@ static err_t check_branches(const struct ks_state *state, const struct policy *p
     return E_OK;
 }
 
+static err_t check_own_keys(const struct ks_state *state, const struct policy *policy,
+                            char why[POLICY_TEXT_MAX])
+{
+    char text[ADDR_TEXT_MAX];
+    for (size_t i = 0; i < policy->psk_count; i++) {
+        if (!ks_has_own_key(state, &policy->psks[i].peer))
+            continue;
+        snprintf(why, POLICY_TEXT_MAX,
+                 "psk %s: this address has a branch key or an enrolment, which the policy cannot replace; "
+                 "delete this entry, or remove the branch first",
+                 addr_format(&policy->psks[i].peer.addr, text));
+        return E_CONFIG;
+    }
+    return E_OK;
+}
+
 err_t policy_verify(const struct ks_state *state, const struct policy *policy, const struct policy *now,
                     char why[POLICY_TEXT_MAX])
 {
@@ -72,6 +89,8 @@ err_t policy_verify(const struct ks_state *state, const struct policy *policy, c
     err_t err = policy_doc_check(policy, why);
     if (err == E_OK)
         err = check_branches(state, policy, why);
+    if (err == E_OK)
+        err = check_own_keys(state, policy, why);
     for (size_t i = 0; i < groups->group_count && err == E_OK; i++)
         err = check_group(state, &groups->groups[i], signing, why);
     return err == E_OK ? policy_crl_check(state, policy, why) : err;

@@ -12,7 +12,7 @@ void policy_change_add(struct policy_changes *changes, enum policy_part part, ch
                        const char *text, ...)
 {
     changes->count++;
-    if (changes->listed == POLICY_CHANGE_MAX)
+    if (changes->listed == changes->capacity)
         return;
     struct policy_change *change = &changes->items[changes->listed++];
     va_list args;
@@ -94,17 +94,30 @@ static int by_order(const void *a, const void *b)
     return policy_psk_order(a, b);
 }
 
-/* The key that counted there before: that of the narrowest range around it. */
-static const struct policy_psk *around(const struct policy *from, const struct policy_psk *newcomer)
+const struct policy_psk *policy_psk_of(const struct policy *policy, const struct prefix *peer)
 {
-    struct policy_psk wanted = {.peer = newcomer->peer};
+    const struct policy_psk wanted = {.peer = *peer};
+    return bsearch(&wanted, policy->psks, policy->psk_count, sizeof(policy->psks[0]), by_order);
+}
+
+const struct policy_psk *policy_psk_enclosing(const struct policy *policy, const struct prefix *peer)
+{
+    struct prefix range = *peer;
     const struct policy_psk *found = NULL;
-    while (from->psk_count > 0 && found == NULL && wanted.peer.bits > 0) {
-        wanted.peer.bits--;
-        wanted.peer.addr.bytes[wanted.peer.bits / 8] &= (uint8_t) ~(0x80 >> wanted.peer.bits % 8);
-        found = bsearch(&wanted, from->psks, from->psk_count, sizeof(from->psks[0]), by_order);
+    while (policy->psk_count > 0 && found == NULL && range.bits > 0) {
+        range.bits--;
+        range.addr.bytes[range.bits / 8] &= (uint8_t) ~(0x80 >> range.bits % 8);
+        found = policy_psk_of(policy, &range);
     }
     return found;
+}
+
+const struct anchor_record *policy_anchor_of(const struct policy *policy, const char *name)
+{
+    for (size_t i = 0; i < policy->anchor_count; i++)
+        if (strcmp(policy->anchors[i].name, name) == 0)
+            return &policy->anchors[i];
+    return NULL;
 }
 
 /* A registered member stays, and is refused with the key of before when it comes again: hours later perhaps. */
@@ -112,7 +125,8 @@ static void tell_newcomer(struct policy_changes *c, const struct policy *from,
                           const struct policy_psk *newcomer)
 {
     char text[PREFIX_TEXT_MAX], wide[PREFIX_TEXT_MAX];
-    const struct policy_psk *before = c->listed < POLICY_CHANGE_MAX ? around(from, newcomer) : NULL;
+    const struct policy_psk *before =
+        c->listed < c->capacity ? policy_psk_enclosing(from, &newcomer->peer) : NULL;
     prefix_format(&newcomer->peer, text);
     if (before == NULL)
         policy_change_add(c, POLICY_PSK, '+', "", "pre-shared key for %s added", text);
@@ -188,9 +202,41 @@ static void compare_signing(struct policy_changes *c, const struct policy *from,
                           policy_signing_format(&from->signing, old));
 }
 
+static struct policy_changes *changes_with_capacity(size_t capacity)
+{
+    struct policy_changes *changes = calloc(1, sizeof(*changes) + capacity * sizeof(changes->items[0]));
+    if (changes != NULL)
+        changes->capacity = capacity;
+    return changes;
+}
+
 struct policy_changes *policy_changes_new(void)
 {
-    return calloc(1, sizeof(struct policy_changes) + POLICY_CHANGE_MAX * sizeof(struct policy_change));
+    return changes_with_capacity(POLICY_CHANGE_MAX);
+}
+
+err_t policy_list_all(policy_list_fn list, const struct policy *from, const struct policy *to,
+                      struct policy_changes **out)
+{
+    struct policy_changes counted = {0};
+    list(&counted, from, to);
+    *out = changes_with_capacity(counted.count);
+    if (*out == NULL)
+        return E_NO_MEMORY;
+    list(*out, from, to);
+    return E_OK;
+}
+
+static void list_changes(struct policy_changes *c, const struct policy *from, const struct policy *to)
+{
+    if (to->has_groups)
+        compare_groups(c, from, to);
+    if (to->has_psks)
+        compare_psks(c, from, to);
+    if (to->has_anchors)
+        compare_anchors(c, from, to);
+    if (to->has_signing)
+        compare_signing(c, from, to);
 }
 
 err_t policy_compare(const struct policy *from, const struct policy *to, struct policy_changes **out)
@@ -198,13 +244,15 @@ err_t policy_compare(const struct policy *from, const struct policy *to, struct 
     *out = policy_changes_new();
     if (*out == NULL)
         return E_NO_MEMORY;
-    if (to->has_groups)
-        compare_groups(*out, from, to);
-    if (to->has_psks)
-        compare_psks(*out, from, to);
-    if (to->has_anchors)
-        compare_anchors(*out, from, to);
-    if (to->has_signing)
-        compare_signing(*out, from, to);
+    list_changes(*out, from, to);
     return E_OK;
+}
+
+err_t policy_compare_all(const struct policy *from, const struct policy *to, struct policy_changes **out)
+{
+    err_t err = policy_compare(from, to, out);
+    if (err != E_OK || (*out)->listed == (*out)->count)
+        return err;
+    free(*out);
+    return policy_list_all(list_changes, from, to, out);
 }

@@ -51,6 +51,20 @@ static void plan_edits(struct edit_table *out, const struct group_config *from, 
     }
 }
 
+void policy_acl_align(const struct group_config *from, const struct group_config *to, int *positions)
+{
+    struct edit_table table = {0};
+    plan_edits(&table, from, to);
+    for (size_t i = 0, j = 0; i < from->selector_count;) {
+        if (j == to->selector_count || (table.removes[i][j / 8] & 1U << j % 8) != 0)
+            positions[i++] = -1;
+        else if (selector_equal(&from->selectors[i], &to->selectors[j]))
+            positions[i++] = (int)j++;
+        else
+            j++;
+    }
+}
+
 void policy_compare_acl(struct policy_changes *changes, const struct group_config *from,
                         const struct group_config *to)
 {

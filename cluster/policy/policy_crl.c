@@ -5,10 +5,10 @@
 #include <string.h>
 
 #include "base/text/hex.h"
-#include "cluster/policy/policy_doc.h"
+#include "cluster/policy/policy_internal.h"
 #include "proto/crypto/crl_index.h"
 
-static bool is_same_ca(const struct anchor_record *a, const struct anchor_record *b)
+bool policy_same_ca(const struct anchor_record *a, const struct anchor_record *b)
 {
     return bytes_equal(a->cert, b->cert) || !x509_other_authority(a->cert, b->cert);
 }
@@ -17,7 +17,7 @@ err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor
 {
     for (size_t i = 0; i < state->anchor_count; i++) {
         const struct anchor_record *committed = &state->anchors[i]->record;
-        if (committed->crl.len == 0 || !is_same_ca(committed, anchor))
+        if (committed->crl.len == 0 || !policy_same_ca(committed, anchor))
             continue;
         anchor->crl = committed->crl;
         memcpy(anchor->crl_digest, committed->crl_digest, sizeof(anchor->crl_digest));
@@ -75,7 +75,7 @@ static err_t check_committed(const struct anchor_record *old, const struct polic
 {
     err_t err = E_OK;
     for (size_t i = 0; i < to->anchor_count && old->crl.len != 0; i++) {
-        if (!is_same_ca(old, &to->anchors[i]))
+        if (!policy_same_ca(old, &to->anchors[i]))
             continue;
         err = check_successor(old, &to->anchors[i], now_s, why);
         if (err == E_OK)

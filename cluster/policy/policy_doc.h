@@ -13,7 +13,7 @@
 enum {
     POLICY_MAC_LEN = POLICY_DIGEST_LEN,
     POLICY_TEXT_MAX = 256,          /* bytes with NUL of one change in words */
-    POLICY_CHANGE_MAX = 1024,       /* changes that are listed; all are counted */
+    POLICY_CHANGE_MAX = 1024,       /* changes that policy_compare lists; all are counted */
     POLICY_CRL_TOTAL_MAX = 4 << 20, /* bytes of stored CRLs in all trust anchors */
 };
 
@@ -121,13 +121,17 @@ struct policy_change {
 
 struct policy_changes {
     size_t count;  /* all of them */
-    size_t listed; /* POLICY_CHANGE_MAX at most */
+    size_t listed; /* capacity at most */
+    size_t capacity;
     struct policy_change items[];
 };
 
 /* What would change if the cluster that has 'from' were given 'to'. from has all sections. The caller frees *out. */
 err_t policy_compare(const struct policy *from, const struct policy *to,
                      struct policy_changes **out) MUST_USE;
+/* As policy_compare, but lists every change. */
+err_t policy_compare_all(const struct policy *from, const struct policy *to,
+                         struct policy_changes **out) MUST_USE;
 
 /* How many registered members an act would shut out that gives the cluster 'to': for a look before it. */
 struct policy_hits policy_hits_of(const struct ks_state *state, const struct policy *to);

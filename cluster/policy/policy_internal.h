@@ -3,8 +3,10 @@
 #define CLUSTER_POLICY_POLICY_INTERNAL_H
 
 #include "base/compiler.h"
+#include "cluster/command/command.h"
 #include "cluster/policy/policy_doc.h"
 #include "storage/group_setting.h"
+#include "storage/store.h"
 
 /* An empty document with room for so many. E_NO_MEMORY: *out is NULL. */
 err_t policy_room(struct policy **out, size_t groups, size_t psks, size_t anchors, size_t der) MUST_USE;
@@ -26,6 +28,25 @@ const char *policy_signing_format(const struct signing_kind *kind, char out[POLI
 const struct group_config *policy_group_of(const struct policy *policy,
                                            const struct identity *identity); /* or NULL */
 bool policy_has_rule(const struct group_config *config, const struct member_rule *rule);
+/* These return NULL if the policy has no such element. */
+const struct policy_psk *policy_psk_of(const struct policy *policy, const struct prefix *peer);
+const struct policy_psk *policy_psk_enclosing(const struct policy *policy, const struct prefix *peer);
+const struct anchor_record *policy_anchor_of(const struct policy *policy, const char *name);
+/* Collects all that 'list' adds, however much that is. The caller frees *out. */
+typedef void (*policy_list_fn)(struct policy_changes *changes, const struct policy *from,
+                               const struct policy *to);
+err_t policy_list_all(policy_list_fn list, const struct policy *from, const struct policy *to,
+                      struct policy_changes **out) MUST_USE;
+
+/* Whether two anchors have the same subject and key, as after a renewal. */
+bool policy_same_ca(const struct anchor_record *a, const struct anchor_record *b);
+
+/* As policy_at, and shows the visitor each command that reverses a later revision, newest revision first. groups
+ * has the groups as they are before that command. An error of the visitor ends the walk. */
+typedef err_t (*policy_visit_fn)(void *context, uint64_t revision, const struct command *back,
+                                 const struct policy *groups);
+err_t policy_walk_back(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
+                       policy_visit_fn visit, void *context, struct policy **out) MUST_USE;
 
 /* ---- the commands of an act: policy_parts.c ---- */
 struct policy_parts {
@@ -44,5 +65,13 @@ err_t policy_fill(const struct policy *policy, const struct policy *now, struct 
 /* Lists each ACL entry that is removed or added; a moved entry is both. from is NULL for a new group. */
 void policy_compare_acl(struct policy_changes *changes, const struct group_config *from,
                         const struct group_config *to);
+/* Sets positions[i] to the index that ACL entry i of 'from' has in 'to', or to -1 if it is removed or moved. */
+void policy_acl_align(const struct group_config *from, const struct group_config *to, int *positions);
+/* Whether two edits of an ACL add, remove or move the same entry. */
+bool policy_acl_edits_overlap(const struct group_config *from, const struct group_config *to,
+                              const struct group_config *other_from, const struct group_config *other_to);
+/* Reverses the edit from 'before' to 'after' in the group's ACL. Returns NULL, or why that is impossible. */
+const char *policy_acl_reverse(const struct group_config *before, const struct group_config *after,
+                               struct group_config *group);
 
 #endif

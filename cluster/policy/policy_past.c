@@ -18,12 +18,15 @@ struct past {
     struct policy *policy; /* being led back; its anchors borrow from der, from the state and from rows */
     struct anchor_record anchors[ANCHOR_MAX];
     size_t anchor_count;
-    struct anchor_record *lists; /* the newest revocation list of each certificate that was met */
+    struct anchor_record *lists; /* the current anchors, then those of the history, newest first */
     size_t list_count;
     struct old_psk *psks;
     size_t psk_count, psk_cap;
     uint64_t to; /* revision wanted */
     bool sets;   /* second pass: groups that go have gone */
+    uint64_t at; /* the revision being reversed */
+    policy_visit_fn visit;
+    void *context;
 };
 
 /* ---- groups ---- */
@@ -53,17 +56,21 @@ static err_t put_group(struct policy *policy, const struct group_config *config)
 
 /* ---- trust anchors ---- */
 
-/* A list that is older than another that the cluster had would let in whom that one revokes. */
-static err_t newest_list(struct past *past, struct anchor_record *anchor)
+/* An older CRL would readmit revoked members, so an anchor from the history receives the last CRL that its CA
+ * had, under any name or certificate. A certificate that is trusted now keeps what it has. */
+static const struct anchor_record *find_last_crl(const struct past *past, const struct anchor_record *anchor)
 {
-    for (size_t i = 0; i < past->list_count; i++) {
-        const struct anchor_record *known = &past->lists[i];
-        if (!bytes_equal(known->cert, anchor->cert))
-            continue;
-        anchor->crl = known->crl;
-        memcpy(anchor->crl_digest, known->crl_digest, sizeof(anchor->crl_digest));
-        return E_OK;
-    }
+    for (size_t i = 0; i < past->maker->state->anchor_count; i++)
+        if (bytes_equal(past->lists[i].cert, anchor->cert))
+            return &past->lists[i];
+    for (size_t i = 0; i < past->list_count; i++)
+        if (past->lists[i].crl.len != 0 && policy_same_ca(&past->lists[i], anchor))
+            return &past->lists[i];
+    return NULL;
+}
+
+static err_t remember_crl(struct past *past, const struct anchor_record *anchor)
+{
     struct anchor_record *lists = realloc(past->lists, (past->list_count + 1) * sizeof(*lists));
     if (lists == NULL)
         return E_NO_MEMORY;
@@ -89,8 +96,14 @@ static err_t put_anchor(struct past *past, const struct anchor_record *anchor)
     drop_anchor(past, anchor->name);
     if (past->anchor_count == ANCHOR_MAX)
         return E_CORRUPT;
-    past->anchors[past->anchor_count] = *anchor;
-    return newest_list(past, &past->anchors[past->anchor_count++]);
+    struct anchor_record *restored = &past->anchors[past->anchor_count++];
+    const struct anchor_record *last = find_last_crl(past, anchor);
+    *restored = *anchor;
+    if (last == NULL)
+        return remember_crl(past, anchor);
+    restored->crl = last->crl;
+    memcpy(restored->crl_digest, last->crl_digest, sizeof(restored->crl_digest));
+    return E_OK;
 }
 
 /* ---- pre-shared keys ---- */
@@ -152,13 +165,14 @@ static err_t merge_psks(struct past *past, const struct policy *now, struct poli
 
 static err_t lead_back(struct past *past, const struct command *c)
 {
-    if (!past->sets) {
-        if (c->type == CMD_GROUP_DELETE)
-            drop_group(past->policy, c->u.group_delete.name);
+    if (past->sets == (c->type == CMD_GROUP_DELETE))
         return E_OK;
-    }
+    err_t err = past->visit != NULL ? past->visit(past->context, past->at, c, past->policy) : E_OK;
+    if (err != E_OK)
+        return err;
     switch (c->type) {
     case CMD_GROUP_DELETE:
+        drop_group(past->policy, c->u.group_delete.name);
         return E_OK;
     case CMD_GROUP_SET:
         return put_group(past->policy, c->u.group_set.config);
@@ -225,9 +239,9 @@ static err_t settle(struct past *past, const struct policy *now, struct policy *
 
 static err_t go_back(struct past *past, struct store_txn *txn)
 {
-    for (uint64_t number = policy_revision(past->maker->state); number > past->to; number--) {
+    for (past->at = policy_revision(past->maker->state); past->at > past->to; past->at--) {
         struct revision_record record;
-        struct row_key key = revision_row_key(number);
+        struct row_key key = revision_row_key(past->at);
         struct bytes row;
         err_t err = store_get(txn, TABLE_REVISION, row_key_bytes(&key), &row);
         if (err == E_OK)
@@ -249,7 +263,13 @@ static bool is_kept(const struct ks_state *state, uint64_t revision)
 err_t policy_at(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
                 struct policy **out)
 {
-    struct past past = {.maker = maker, .to = revision};
+    return policy_walk_back(maker, txn, revision, NULL, NULL, out);
+}
+
+err_t policy_walk_back(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
+                       policy_visit_fn visit, void *context, struct policy **out)
+{
+    struct past past = {.maker = maker, .to = revision, .visit = visit, .context = context};
     struct policy *now = NULL;
     *out = NULL;
     if (!is_kept(maker->state, revision))
@@ -262,8 +282,10 @@ err_t policy_at(const struct policy_maker *maker, struct store_txn *txn, uint64_
         past.policy->group_count = now->group_count;
         memcpy(past.policy->groups, now->groups, now->group_count * sizeof(now->groups[0]));
     }
-    for (size_t i = 0; err == E_OK && i < now->anchor_count; i++)
-        err = put_anchor(&past, &now->anchors[i]);
+    for (size_t i = 0; err == E_OK && i < now->anchor_count; i++) {
+        past.anchors[past.anchor_count++] = now->anchors[i];
+        err = remember_crl(&past, &now->anchors[i]);
+    }
     if (err == E_OK)
         err = go_back(&past, txn);
     if (err == E_OK)

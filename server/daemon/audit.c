@@ -156,31 +156,27 @@ static struct audit_record outcome_of(const struct op *op, err_t err)
     return a;
 }
 
-/* Appends one change to the text. A full record is submitted, and the list continues in another. */
-static void add_change(struct server *server, struct audit_record *a, const char *change)
+/* Appends one line to the text. A full record is written, and the list continues in another. A long list waits
+ * in the queue, so that it does not take the proposal slots that registrations need. */
+static void add_line(struct server *server, struct audit_record *a, const char *label, const char *line)
 {
     size_t len = strlen(a->text);
-    if (len > 0 && len + strlen(change) + 2 > AUDIT_TEXT_MAX - DELAY_NOTE_MAX) {
+    if (len > 0 && len + strlen(label) + strlen(line) + 2 >= AUDIT_TEXT_MAX - DELAY_NOTE_MAX) {
         server_audit_log(a, a->about);
-        submit(server, a, (struct bytes){0});
+        if (server->audit.in_flight < IN_FLIGHT_MAX)
+            submit(server, a, (struct bytes){0});
+        else
+            enqueue(server, *a);
         len = 0;
     }
-    snprintf(a->text + len, sizeof(a->text) - len, "%s%s", len > 0 ? "; " : "", change);
+    snprintf(a->text + len, sizeof(a->text) - len, "%s%s%s", len > 0 ? "; " : "", label, line);
 }
 
-static void add_changes(struct server *server, struct audit_record *a, const json_t *body)
+static void add_lines(struct server *server, struct audit_record *a, const char *label, const json_t *lines)
 {
-    const json_t *changes = json_object_get(body, "changes");
-    size_t listed = json_array_size(changes),
-           count = (size_t)json_integer_value(json_object_get(body, "count"));
-    char rest[POLICY_TEXT_MAX];
-    for (size_t i = 0; i < listed; i++)
-        if (json_is_string(json_array_get(changes, i)))
-            add_change(server, a, json_string_value(json_array_get(changes, i)));
-    if (changes == NULL || count <= listed)
-        return;
-    snprintf(rest, sizeof(rest), "and %zu more changes", count - listed);
-    add_change(server, a, rest);
+    for (size_t i = 0; i < json_array_size(lines); i++)
+        if (json_is_string(json_array_get(lines, i)))
+            add_line(server, a, label, json_string_value(json_array_get(lines, i)));
 }
 
 void server_audit_end(struct server *server, const struct op *op, err_t err)
@@ -189,8 +185,10 @@ void server_audit_end(struct server *server, const struct op *op, err_t err)
     uint8_t kept[OPERATION_ANSWER_MAX];
     if (op->audit.number != 0) {
         size_t len = a.kind == AUDIT_DONE ? idempotency_seal(op, kept) : 0;
-        if (a.kind == AUDIT_DONE)
-            add_changes(server, &a, op->reply.body);
+        if (a.kind == AUDIT_DONE) {
+            add_lines(server, &a, "", json_object_get(op->reply.body, "changes"));
+            add_lines(server, &a, "restores access: ", json_object_get(op->reply.body, "restores"));
+        }
         server_audit_log(&a, a.about);
         submit(server, &a, (struct bytes){kept, len});
     } else if ((op->flags & OP_AUDIT_AFTER) != 0) {

@@ -15,6 +15,7 @@ static void request_end(struct policy_request *r)
     policy_free(r->base);
     policy_free(r->want);
     free(r->changes);
+    free(r->restores);
     json_decref(r->findings);
     r->done(r->context, r->raced);
     free(r);
@@ -114,6 +115,8 @@ static void answer(struct policy_request *r, uint64_t revision, bool changed, co
         body = NULL;
     }
     json_decref(head);
+    if (body != NULL && r->restores != NULL)
+        json_object_set_new(body, "restores", view_doc_changes(r->restores));
     if (body != NULL && r->input->dry_run)
         json_object_set_new(body, "rekeys", policy_request_effects(r));
     if (body != NULL && changed)
@@ -131,12 +134,15 @@ static void tell_changed(const struct policy_request *r, const struct policy_ans
     event(POLICY_CHANGED, (unsigned long long)a->revision,
           r->input->author[0] != '\0' ? r->input->author : "a local request", changes,
           policy_hits_text(&a->hits, hits));
+    if (r->restores != NULL && r->restores->count > 0)
+        event(POLICY_ACCESS_RESTORED, (unsigned long long)a->revision,
+              policy_changes_text(r->restores, changes, sizeof(changes)));
 }
 
 static void on_done(void *context, const struct policy_answer *a)
 {
     struct policy_request *r = context;
-    r->raced = a->err == E_STALE && r->input->match == 0;
+    r->raced = a->err == E_STALE && (r->input->match == 0 || r->input->match == a->revision);
     if (a->err == E_OK && a->changed)
         tell_changed(r, a);
     if (a->err == E_OK)
@@ -250,7 +256,7 @@ static void propose(struct policy_request *r, enum policy_way way, uint64_t revi
     struct policy_ask ask = {
         .revision = revision, .way = way, .author = r->input->author, .policy = r->want, .now = r->now};
     memcpy(ask.id, r->input->act, sizeof(ask.id));
-    err_t err = policy_compare(r->now, r->want, &r->changes);
+    err_t err = policy_compare_all(r->now, r->want, &r->changes);
     if (err == E_OK && r->input->dry_run) {
         char why[POLICY_TEXT_MAX];
         struct policy_hits hits = policy_hits_of(r->maker.state, r->want);
@@ -269,6 +275,11 @@ static void propose(struct policy_request *r, enum policy_way way, uint64_t revi
     request_end(r);
 }
 
+static bool is_reversal(const struct policy_input *input)
+{
+    return input->verb == POLICY_ROLLBACK || input->verb == POLICY_UNDO;
+}
+
 static void act(struct policy_request *r)
 {
     uint64_t made_for = 0, revision = 0;
@@ -278,12 +289,8 @@ static void act(struct policy_request *r)
     } else if (r->present == 0) {
         reply_problem(r->reply, PROBLEM_CLUSTER_LEVEL,
                       "Upgrade all key servers to this version before making this policy change");
-    } else if (r->input->verb == POLICY_ROLLBACK) {
-        err_t err = policy_request_at(r, r->input->revision, &r->want);
-        if (err == E_NOT_FOUND)
-            reply_problem(r->reply, PROBLEM_NO_SUCH_REVISION, "%llu", (unsigned long long)r->input->revision);
-        else if (err != E_OK)
-            reply_error(r->reply, err, "Policy");
+    } else if (is_reversal(r->input)) {
+        policy_request_reverse(r);
         revision = r->input->match != 0 ? r->input->match : r->present;
     } else if (policy_request_read(r, &made_for)) {
         way = json_object_get(r->input->body, "conf") != NULL ? POLICY_BY_KSCTL : POLICY_BY_REST;
@@ -334,7 +341,7 @@ err_t policy_request(struct core *core, struct store *store, const struct policy
          : input->verb == POLICY_DIFF ? policy_request_diff
                                       : policy_request_history)(r);
         request_end(r);
-    } else if (input->verb == POLICY_ROLLBACK) {
+    } else if (is_reversal(input)) {
         act(r);
     } else if (input->revision != 0 && !r->excerpt &&
                policy_request_at(r, input->revision, &r->base) != E_OK) {

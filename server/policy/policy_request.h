@@ -12,6 +12,7 @@ enum policy_verb {
     POLICY_PUT,      /* PUT /v1/policy: lists that are there are the cluster's from now on */
     POLICY_PATCH,    /* PATCH /v1/policy, .../groups/{g}: what is named changes, the rest stays */
     POLICY_ROLLBACK, /* POST /v1/policy/rollback */
+    POLICY_UNDO,     /* POST /v1/policy/undo */
 };
 
 enum {

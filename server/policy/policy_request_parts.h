@@ -21,6 +21,7 @@ struct policy_request {
     bool raced;
     struct policy *want; /* of an act: what it is to be */
     struct policy_changes *changes;
+    struct policy_changes *restores; /* of a rollback or an undo; else NULL */
     json_t *findings;          /* of a text that was read; NULL: none */
     enum sign_alg sign_alg;    /* to assume if the body names none */
     struct ksd_config *parsed; /* the body, between policy_request_parse and policy_request_read */
@@ -42,6 +43,8 @@ void policy_request_parse(struct policy_request *r, core_task_fn next);
 /* r->want of what was parsed, and *made_for, the revision that it says it was written
  * from; 0: it says none. False: the reply says what is wrong. */
 bool policy_request_read(struct policy_request *r, uint64_t *made_for);
+/* policy_request_reverse.c: sets r->want and r->restores for a rollback or an undo, or puts the problem in the reply. */
+void policy_request_reverse(struct policy_request *r);
 /* policy_effect.c: of a look before an act, one for each group whose members must be told: [{"group", "octets", "fragments", ...}]. */
 json_t *policy_request_effects(const struct policy_request *r);
 /* Behind an act, one for each group whose members notice it: [{"group", "members", "told", "lifetime_from"}]. */

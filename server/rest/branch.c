@@ -183,8 +183,7 @@ static void describe(struct op *op, const struct branch_input *input, const stru
         json_array_append_new(
             r->findings,
             json_sprintf("branch %s: cannot authenticate until the policy has a trust anchor", name));
-    if (r->changed++ >= POLICY_CHANGE_MAX)
-        return;
+    r->changed++;
     char *groups = json_dumps(input->groups, 0);
     json_array_append_new(r->changes, edit->remove
                                           ? json_sprintf("branch %s removed", name)

@@ -118,16 +118,27 @@ static void parse_group_change(struct op *op, struct call *call)
         read_group(op, call->params[0]);
 }
 
-static void parse_rollback(struct op *op, struct call *call)
+static void parse_reversal(struct op *op, struct call *call, enum policy_verb verb)
 {
     struct policy_input *input = op->data;
     parse_change(op, call);
     json_int_t number = json_integer_value(json_object_get(input->body, "revision"));
     if (!op->reply.is_problem && (number < 1 || json_object_size(input->body) != 1))
         reply_problem(&op->reply, PROBLEM_BAD_REQUEST,
-                      "The body must be {\"revision\": N}, where N is the revision to restore");
-    input->verb = POLICY_ROLLBACK;
+                      "The body must be {\"revision\": N}, where N is the revision to %s",
+                      verb == POLICY_UNDO ? "undo" : "restore");
+    input->verb = verb;
     input->revision = (uint64_t)number;
+}
+
+static void parse_rollback(struct op *op, struct call *call)
+{
+    parse_reversal(op, call, POLICY_ROLLBACK);
+}
+
+static void parse_undo(struct op *op, struct call *call)
+{
+    parse_reversal(op, call, POLICY_UNDO);
 }
 
 static void parse_acl(struct op *op, struct call *call)
@@ -205,6 +216,7 @@ const struct op_def op_policy_put = {CHANGE, .fields = "*", .parse = parse_chang
 const struct op_def op_policy_patch = {CHANGE, .fields = "*", .parse = parse_change};
 const struct op_def op_policy_group_patch = {CHANGE, .fields = "*", .parse = parse_group_change};
 const struct op_def op_policy_rollback = {CHANGE, .fields = "*", .parse = parse_rollback};
+const struct op_def op_policy_undo = {CHANGE, .fields = "*", .parse = parse_undo};
 const struct op_def op_policy_group_put = {CHANGE, .fields = "*", .parse = parse_group_put};
 const struct op_def op_policy_group_delete = {CHANGE, .parse = parse_group_delete};
 const struct op_def op_policy_acl = {POLICY, .parse = parse_acl};

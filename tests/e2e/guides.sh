@@ -95,7 +95,7 @@ require "the branches reach each other" connected
 follow how-to/policy 'Change the ACL' '1!d'
 ACL=$(blocks conf how-to/policy 'Change the ACL') perl -0pi -e 's/\bpolicy = \(.*?\);/$ENV{ACL}/s' "$dir/ks1/groups.conf"
 follow how-to/policy 'Change the ACL' '1d'
-follow how-to/policy 'Roll back'
+follow how-to/policy 'Undo or roll back'
 
 node_id=$(netlab_api 3 /v1/cluster | jq -r '.nodes[] | select(.self) | .node_id')
 wipe ks3

@@ -69,6 +69,7 @@ def main():
     check("PATCH", "/v1/policy?dry_run=true", {"groups": {"G1": {"tek": {"lifetime_s": 3600}}}})
     policy = check("GET", "/v1/policy")
     check("PUT", "/v1/policy?dry_run=true", policy)
+    check("POST", "/v1/policy/undo?dry_run=true", {"revision": policy.get("revision", 2)})
     check("POST", "/v1/policy/rollback", {"revision": policy.get("revision", 2) - 1})
     check("POST", "/v1/branches", {"branches": [{"identity": "10.1.13.2", "credential": "psk", "groups": ["G1"], "labels": {"a": "b"}}]})
     for path in "/v1/policy/groups/G1", "/v1/policy/groups/G1/acl", "/v1/branches/10.1.13.2":

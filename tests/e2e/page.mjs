@@ -82,6 +82,17 @@ await check('a draft of the policy is tried out while one types, and applied', a
     await page.locator('dialog').waitFor({ state: 'hidden' });
     await page.locator('h1', { hasText: `Policy revision ${before + 2} is active` }).waitFor();
 });
+await check('undoing the deletion of a key requires typed confirmation', async () => {
+    const patch = (key) => page.evaluate((body) => fetch('/v1/policy', { method: 'PATCH', headers: { 'Content-Type': 'application/json' }, body })
+        .then((response) => response.json()), JSON.stringify({ psk: { '10.9.0.1': key } }));
+    await patch({ secret: 'the key of a stolen router' });
+    const { revision } = await patch(null);
+    await page.goto(`${url}/#/policy/${revision}`);
+    await page.getByRole('button', { name: `Undo revision ${revision}…` }).click();
+    await page.locator('dialog', { hasText: 'Restores access: deleted pre-shared key for 10.9.0.1/32' }).locator('input').fill('restore');
+    await page.locator('dialog').getByRole('button', { name: 'Undo', exact: true }).click();
+    await page.locator('h1', { hasText: `Policy revision ${revision + 1} is active` }).waitFor();
+});
 await check('events come as they happen', async () => {
     await page.goto(`${url}/#/events`);
     await sees(/POLICY_CHANGED/);

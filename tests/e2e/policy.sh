@@ -155,5 +155,30 @@ start_ks 1
 check "nor at a start" netlab_wait 30 netlab_api 1 /readyz
 check "of that server" netlab_wait 10 all_at 9
 check "the three hold the same" netlab_wait 15 netlab_same 1 2 3
+
+# ---- undo ----
+patch() { netlab_in ks3 curl -fsS -o /dev/null -X PATCH -H 'Content-Type: application/json' -d "$1" http://127.0.0.1:8480/v1/policy; }
+on_terminal() { # ANSWER ARGUMENT...
+    echo "$1" | netlab_in ks3 script -qec "$NETLAB_BIN/ksctl policy ${*:2}" /dev/null > "$NETLAB_DIR/out" 2> "$NETLAB_DIR/err"
+}
+check "revision 10 adds a key" patch '{"psk": {"10.9.0.1": {"secret": "the key of a stolen router"}}}'
+check "revision 11 changes a timer" patch '{"groups": {"G1": {"tek": {"lifetime_s": 6100}}}}'
+check "revision 12 deletes the key" patch '{"psk": {"10.9.0.1": null}}'
+check "the timer change is undone" ctl undo 11
+check "and the key stays deleted" fails says 'pre-shared key'
+check "undoing the addition conflicts with the deletion" fails ctl undo 10
+check "and the error names it" says 'revision 12 also changed the pre-shared key for 10.9.0.1/32'
+check "on a terminal, a declined rollback fails" fails on_terminal n rollback 10
+check "after naming the key" says 'Restores access: deleted pre-shared key for 10.9.0.1/32'
+check "and changes nothing" revision_is 3 13
+check "a confirmed undo restores the key" on_terminal y undo 12
+check "which the log reports" netlab_wait 5 said 3 'POLICY_ACCESS_RESTORED.*revision 14.*10.9.0.1/32'
+check "as does the audit log" netlab_wait 5 said 3 'API_AUDIT.*restores access: deleted pre-shared key for 10.9.0.1/32'
+check "undoing that asks nothing" on_terminal n undo 14
+check "--yes skips the question" on_terminal n undo 15 --yes
+check "the key is deleted again" ctl undo 16
+check "the address becomes a branch with its own key" netlab_ksctl 3 branch add 10.9.0.1 --group G1 --secret-file "$NETLAB_DIR/psk"
+check "a rollback succeeds" ctl rollback 10
+check "without replacing that key" says 'key for 10.9.0.1 is not restored'
 check "no secret is in a log" fails grep -q "$(netlab_psk)" "$NETLAB_DIR"/ksd?.log
 e2e_end

@@ -122,6 +122,7 @@ check "a second run reports no change" gives '.finished == 200 and .changed == 0
 check "and makes none" cmp before.json <(batch)
 sed 's/^/# /' client.log
 ctl audit export > audit.log 2> /dev/null
+check "the audit log names every imported branch" gives '[.[].text | scan("branch (\\S+) added")] | unique | length >= 1680' jq -s . audit.log
 check "the audit log has the client's address" gives 'any(.from == "10.1.15.2" and (.text | test("10.7.199.1 added")))' jq -s . audit.log
 check "and no key" test -z "$(grep -l branch-key- ./*.log)"
 check "ksctl fails over" says 'branch 10.7.0.1 removed' ctl branch remove 10.7.0.1

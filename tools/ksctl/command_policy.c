@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/random.h>
 #include <unistd.h>
 
@@ -138,6 +139,14 @@ static void render_arrivals(struct ksctl *k, const json_t *answer)
     }
 }
 
+static void render_restores(FILE *out, const json_t *answer)
+{
+    size_t i;
+    json_t *line;
+    json_array_foreach(value_at(answer, "restores"), i, line)
+        fprintf(out, "Restores access: %s\n", json_string_value(line));
+}
+
 static void render_outcome(struct ksctl *k, const json_t *answer)
 {
     size_t i;
@@ -159,13 +168,14 @@ static void render_outcome(struct ksctl *k, const json_t *answer)
         fprintf(k->out, "  %s\n", json_string_value(line));
     json_array_foreach(value_at(answer, "findings"), i, line)
         fprintf(k->out, "Note: %s\n", json_string_value(line));
+    render_restores(k->out, answer);
     render_warnings(k->out, answer);
     if (shut_out > 0)
         fprintf(k->out, "Registered members denied access: %lld\n", shut_out);
     render_rekeys(k, answer);
     render_arrivals(k, answer);
     if (!dry && count > 0)
-        fprintf(k->out, "To undo: ksctl policy rollback %lld\n", revision - 1);
+        fprintf(k->out, "To undo: ksctl policy undo %lld\n", revision);
 }
 
 /* Sent again with the same id if its fate is unknown: it happens once. */
@@ -194,7 +204,8 @@ static enum exit_code act(struct ksctl *k, enum path path, const char *method, c
     }
     if (code == EXIT_REFUSED)
         client_explain(answer);
-    if (code == EXIT_REFUSED && strstr(text_at(answer, "type"), ":newer-revision") != NULL)
+    if (code == EXIT_REFUSED && strstr(text_at(answer, "type"), ":newer-revision") != NULL &&
+        path == PATH_policy_put)
         fprintf(stderr,
                 "ksctl: the current revision is %lld; review 'ksctl policy history', then add '--over %lld' "
                 "to override it\n",
@@ -263,28 +274,63 @@ static enum exit_code apply_over_dry(struct ksctl *k, const char *argument)
     return apply_file(k, k->words[2], k->words[4], true);
 }
 
-/* What is no number goes as it is: the server says what it expects. */
-static enum exit_code rollback_to(struct ksctl *k, const char *number, bool dry_run)
+static bool is_confirmed(void)
+{
+    char line[16] = "";
+    fputs("Restore this access? [y/N] ", stderr);
+    if (fgets(line, sizeof(line), stdin) != NULL)
+        line[strcspn(line, "\r\n")] = '\0';
+    if (strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0)
+        return true;
+    fputs("ksctl: not confirmed; nothing was changed\n", stderr);
+    return false;
+}
+
+/* The change is bound to the previewed revision, so that it cannot restore more than was confirmed. */
+static enum exit_code confirm_and_reverse(struct ksctl *k, enum path path, const json_t *body)
+{
+    char revision[24];
+    json_t *preview = NULL;
+    enum exit_code code = client_send(k->client, path, "POST", "?dry_run=true", "", body, &preview);
+    if (code == EXIT_REFUSED)
+        client_explain(preview);
+    if (code != EXIT_DONE && k->json && preview != NULL)
+        print_json(k, preview);
+    render_restores(stderr, preview);
+    if (json_array_size(value_at(preview, "restores")) > 0 && !is_confirmed())
+        code = EXIT_REFUSED;
+    snprintf(revision, sizeof(revision), "%lld", (long long)number_at(preview, "revision"));
+    json_decref(preview);
+    return code == EXIT_DONE ? act(k, path, "POST", body, revision, false) : code;
+}
+
+/* An argument that is not a number is sent unchanged, and the server reports the error. */
+static enum exit_code reverse(struct ksctl *k, enum path path)
 {
     char *end;
+    const char *number = k->words[2], *option = k->word_count > 3 ? k->words[3] : NULL;
     long long revision = strtoll(number, &end, 10);
     bool is_number = *number >= '0' && *number <= '9' && *end == '\0';
+    bool dry_run = option != NULL && strncmp(option, "--y", 3) != 0; /* Options may be abbreviated. */
     json_t *body = is_number ? json_pack("{s:I}", "revision", (json_int_t)revision)
                              : json_pack("{s:s}", "revision", number);
-    enum exit_code code = act(k, PATH_policy_rollback, "POST", body, NULL, dry_run);
+    enum exit_code code = option == NULL && isatty(STDIN_FILENO) && isatty(STDERR_FILENO)
+                              ? confirm_and_reverse(k, path, body)
+                              : act(k, path, "POST", body, NULL, dry_run);
     json_decref(body);
     return code;
 }
 
 static enum exit_code rollback(struct ksctl *k, const char *argument)
 {
-    return rollback_to(k, argument, false);
+    (void)argument;
+    return reverse(k, PATH_policy_rollback);
 }
 
-static enum exit_code rollback_dry(struct ksctl *k, const char *argument)
+static enum exit_code undo(struct ksctl *k, const char *argument)
 {
     (void)argument;
-    return rollback_to(k, k->words[2], true);
+    return reverse(k, PATH_policy_undo);
 }
 
 /* ---- what is and was ---- */
@@ -415,9 +461,21 @@ const struct command policy_commands[] = {
     {"policy diff N M", diff_two, "Compare two policy revisions", "policy diff 3 5"},
     {"policy diff file", diff_file, "Compare the policy with the server's ksd.conf", NULL},
     {"policy history", history, "List policy revisions with authors and changes", NULL},
-    {"policy rollback N", rollback, "Restore revision N as a new revision", "policy rollback 3"},
-    {"policy rollback N --dry-run", rollback_dry, "Preview a rollback to revision N",
+    {"policy rollback N", rollback,
+     "Restore revision N as a new revision\n"
+     "On a terminal, asks for confirmation if this restores access.",
+     "policy rollback 3"},
+    {"policy rollback N --dry-run", rollback, "Preview a rollback to revision N",
      "policy rollback 3 --dry-run"},
+    {"policy rollback N --yes", rollback, "Roll back without asking for confirmation",
+     "policy rollback 3 --yes"},
+    {"policy undo N", undo,
+     "Reverse revision N and keep later changes\n"
+     "Refused if a later revision changed the same setting or entry.\n"
+     "On a terminal, asks for confirmation if this restores access.",
+     "policy undo 4"},
+    {"policy undo N --dry-run", undo, "Preview undoing revision N", "policy undo 4 --dry-run"},
+    {"policy undo N --yes", undo, "Undo without asking for confirmation", "policy undo 4 --yes"},
     {"policy export", show, "Print the policy for editing, without secrets", NULL},
     {"policy export FILE", export_file, "Save the policy to a file, without secrets",
      "policy export groups.conf"},

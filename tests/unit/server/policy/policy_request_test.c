@@ -21,7 +21,8 @@ static void reply_free(struct reply *reply)
 /* By which path of the API it is asked. */
 static const char *const route_names[] = {
     [POLICY_SHOW] = "policy_show", [POLICY_DIFF] = "policy_diff",   [POLICY_HISTORY] = "policy_revisions",
-    [POLICY_PUT] = "policy_put",   [POLICY_PATCH] = "policy_patch", [POLICY_ROLLBACK] = "policy_rollback"};
+    [POLICY_PUT] = "policy_put",   [POLICY_PATCH] = "policy_patch", [POLICY_ROLLBACK] = "policy_rollback",
+    [POLICY_UNDO] = "policy_undo"};
 
 /* The answer to a request with that body (JSON with ' for "), which is as described; the caller frees it. */
 static struct reply *ask_with(struct rig *rig, struct policy_input asked, const char *body)
