@@ -53,7 +53,10 @@ enum {
     ANCHOR_ROW_MAX = ANCHOR_CERT_MAX + ANCHOR_CRL_MAX + 1024,
     RECORD_LEN_MAX = 32768, /* any row without a limit of its own */
     MEMBER_ROW_MAX = 1280 + X509_NAMES_LEN_MAX,
-    BARRED_MAX = 1024, /* barred members in all groups */
+    BARRED_MAX = 1 << 24,         /* bars and removed branches, plus one row for each member and branch */
+    BARRED_UNKNOWN_MAX = 1 << 18, /* With this many rows, only members and branches can be barred. */
+    BARRED_FIRST = 1024,          /* all rows, below REMOVALS_LEVEL */
+    FORMER_GROUP_MAX = 512,
     BARRED_BY_MAX = 64,
     REKEY_LOST_AFTER = 3,      /* A member is removed after this many unacknowledged rekeys in a row. */
     KEK_NOTICE_MAX = 4,        /* KEK deletion notices kept per group */
@@ -277,13 +280,26 @@ struct member_record {
 const struct x509_path *member_cert_path(const struct member_record *member); /* all zero if it has none */
 
 /* A member that is denied access to a group, whatever the policy says, until an operator readmits it. */
+enum { BAR_ALL_GROUPS = 0 };
 struct barred_record {
-    uint32_t group_id;
+    uint32_t group_id; /* BAR_ALL_GROUPS: a removed branch */
     struct identity identity;
     struct addr addr; /* barred too, as its pre-shared key could claim another name; family 0: unregistered */
     uint64_t since_ms;
     uint64_t proof_mark;    /* of the certificate with which it was registered; 0: none */
     char by[BARRED_BY_MAX]; /* the user or peer that barred it; may be empty */
+    size_t admitted_count;
+    uint32_t admitted[GROUP_MAX]; /* the groups to which an operator has admitted a removed branch */
+};
+/* False if the record is a removal that exempts the group. */
+bool barred_record_applies(const struct barred_record *bar, uint32_t group_id);
+
+/* A deleted or renumbered group (cluster/access/bar_lineage.h). */
+struct former_group {
+    uint32_t group_id;
+    uint32_t heir_id; /* under which its bars are stored now */
+    char name[GROUP_NAME_MAX];
+    struct identity identity;
 };
 
 /* The latest status report of a member (proto/group/member_report.h). */
@@ -420,6 +436,8 @@ err_t member_record_decode(struct member_record *out, struct bytes row) MUST_USE
 err_t member_record_decode_path(struct member_record *out, struct x509_path *path, struct bytes row) MUST_USE;
 void barred_record_encode(struct writer *w, const struct barred_record *r);
 err_t barred_record_decode(struct barred_record *out, struct bytes row) MUST_USE;
+void former_group_encode(struct writer *w, const struct former_group *r);
+err_t former_group_decode(struct former_group *out, struct bytes row) MUST_USE;
 void told_record_encode(struct writer *w, const struct told_record *r);
 void told_row_encode(struct writer *w, uint32_t group_id, const struct identity *identity,
                      const struct member_told *told);

@@ -74,6 +74,12 @@ void branch_record_fields(struct codec *c, struct branch_record *r)
 void codec_branch_edit(struct codec *c, struct branch_edit *edit)
 {
     branch_record_fields(c, &edit->branch);
-    codec_bool(c, &edit->remove);
+    enum { SET, REMOVE, READMIT };
+    uint8_t action = edit->remove                                           ? REMOVE
+                     : codec_refuse_below(c, REMOVALS_LEVEL, edit->readmit) ? READMIT
+                                                                            : SET;
+    action = codec_u8_max(c, &action, READMIT);
+    codec_implied(c, &edit->remove, action == REMOVE);
+    codec_implied(c, &edit->readmit, action == READMIT);
     codec_wrapped(c, &edit->psk);
 }

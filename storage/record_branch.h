@@ -31,6 +31,7 @@ struct branch_edit {
     struct branch_record branch;
     bool remove;
     struct wrapped psk; /* empty: unchanged */
+    bool readmit;       /* Ends an earlier removal. Not with remove, and only from REMOVALS_LEVEL on. */
 };
 
 /* Accepts an address or a domain name. */

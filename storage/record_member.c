@@ -239,11 +239,35 @@ void told_row_encode(struct writer *w, uint32_t group_id, const struct identity 
 
 void barred_record_fields(struct codec *c, struct barred_record *r)
 {
-    codec_first_version(c);
+    enum { WITH_EXEMPTIONS = RECORD_VERSION + 1 };
+    bool exempts = codec_refuse_below(c, REMOVALS_LEVEL, r->admitted_count != 0);
+    uint8_t version = codec_version(c, exempts ? WITH_EXEMPTIONS : RECORD_VERSION, WITH_EXEMPTIONS);
     codec_u32(c, &r->group_id);
     codec_identity(c, &r->identity);
     codec_addr(c, &r->addr);
     codec_u64(c, &r->since_ms);
     codec_u64(c, &r->proof_mark);
     codec_text(c, r->by, sizeof(r->by));
+    if (version != WITH_EXEMPTIONS)
+        return;
+    for (size_t i = 0, n = codec_count(c, &r->admitted_count, GROUP_MAX); i < n; i++)
+        codec_u32(c, &r->admitted[i]);
+    codec_require(c, r->admitted_count != 0);
+}
+
+bool barred_record_applies(const struct barred_record *bar, uint32_t group_id)
+{
+    for (size_t i = 0; i < bar->admitted_count; i++)
+        if (bar->admitted[i] == group_id)
+            return false;
+    return true;
+}
+
+void former_group_fields(struct codec *c, struct former_group *r)
+{
+    codec_first_version(c);
+    codec_u32(c, &r->group_id);
+    codec_u32(c, &r->heir_id);
+    codec_name(c, r->name, sizeof(r->name));
+    codec_identity(c, &r->identity);
 }

@@ -1,22 +1,11 @@
+/* bars.c - matches claims against bars and removals, and applies the commands that bar and admit a member. */
 #include "cluster/access/bars.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/ignore.h"
-#include "cluster/access/bar_filter.h"
+#include "cluster/access/removals.h"
 #include "cluster/apply/ks_apply.h"
-
-/* The author of the bars that are lifted when the branch is added again. */
-#define BARRED_BY_REMOVAL "(branch removed)"
-
-const struct barred_record *ks_barred(const struct ks_state *state, uint32_t group_id,
-                                      const struct identity *identity)
-{
-    struct row_key key = member_row_key(group_id, identity);
-    const struct ks_barred *barred = map_find(&state->barred, row_key_bytes(&key));
-    return barred != NULL ? &barred->record : NULL;
-}
 
 bool ks_bar_is_mirrored(const struct barred_record *bar)
 {
@@ -25,73 +14,107 @@ bool ks_bar_is_mirrored(const struct barred_record *bar)
 
 bool ks_is_barred(const struct ks_state *state, uint32_t group_id, const struct identity *identity)
 {
-    return ks_barred(state, group_id, identity) != NULL;
+    return bar_table_get(state, group_id, identity, NULL);
 }
 
-/* Who has a pre-shared key may call itself by any name, so there the place counts too. A certificate may have several names: it is out with
- * all of them, wherever it is shown. */
-static bool is_same(const struct barred_record *barred, const struct ks_claim *claim)
-{
-    if (claim->proof == PROOF_CERT)
-        return claim->mark != 0 && barred->proof_mark == claim->mark;
-    return addr_equal(&barred->addr, claim->peer);
-}
+/* ---- matching ---- */
 
-bool bars_match(const struct ks_state *state, const struct ks_group *group, const struct ks_claim *claim)
+static bool has_match(const struct ks_state *state, uint32_t group_id, enum bar_field field,
+                      const struct barred_record *like)
 {
-    if (ks_is_barred(state, group->record.id, claim->identity))
-        return true;
-    const struct ks_barred *barred;
-    struct identity alias = ks_claim_alias(claim);
-    if (!ks_bar_filter_may_match(state, claim, &alias))
-        return false;
-    for (size_t at = 0; (barred = map_next(&state->barred, &at)) != NULL;)
-        if (barred->record.group_id == group->record.id &&
-            (is_same(&barred->record, claim) ||
-             (state->level >= BRANCH_LEVEL && (identity_alike(&barred->record.identity, claim->identity) ||
-                                               identity_alike(&barred->record.identity, &alias)))))
+    struct barred_record found;
+    for (struct bar_search search = {field, like, NULL}; bar_table_search(state, &search, &found);)
+        if (barred_record_applies(&found, group_id))
             return true;
     return false;
 }
 
-static struct ks_barred *find_bar(const struct ks_apply *a, const struct cmd_member_barred *c)
+/* Searches the rows that are stored under owner_id. A pre-shared key can claim several names, so its address counts
+ * too. A certificate is barred under all of its names, from any address. */
+static bool matches_rows(const struct ks_state *state, uint32_t owner_id, uint32_t group_id,
+                         const struct ks_claim *claim)
 {
-    struct row_key key = member_row_key(c->group_id, &c->identity);
-    return map_find(&a->state->barred, row_key_bytes(&key));
+    if (bar_table_count(state, owner_id) == 0)
+        return false;
+    struct barred_record like = {.group_id = owner_id, .addr = *claim->peer, .proof_mark = claim->mark};
+    if (has_match(state, group_id, claim->proof == PROOF_CERT ? BAR_BY_CERTIFICATE : BAR_BY_ADDRESS, &like))
+        return true;
+    if (state->level < BRANCH_LEVEL)
+        return ks_is_barred(state, group_id, claim->identity);
+    like.identity.type = claim->identity->type; /* The identity of a ks_member cannot be copied whole. */
+    like.identity.len = claim->identity->len;
+    memcpy(like.identity.data, claim->identity->data, claim->identity->len);
+    if (has_match(state, group_id, BAR_BY_IDENTITY, &like))
+        return true;
+    like.identity = ks_claim_alias(claim);
+    if (has_match(state, group_id, BAR_BY_IDENTITY, &like))
+        return true;
+    if (state->level < REMOVALS_LEVEL || claim->cert == NULL)
+        return false;
+    for (size_t at = 0; x509_names_next(&claim->cert->names, &at, &like.identity);)
+        if (has_match(state, group_id, BAR_BY_IDENTITY, &like))
+            return true;
+    return false;
 }
 
-static err_t ks_bar(struct ks_apply *a, const struct ks_group *group, const struct cmd_member_barred *c)
+bool bars_match(const struct ks_state *state, const struct ks_group *group, const struct ks_claim *claim)
+{
+    return matches_rows(state, group->record.id, group->record.id, claim) ||
+           matches_rows(state, BAR_ALL_GROUPS, group->record.id, claim);
+}
+
+/* ---- room ---- */
+
+bool bars_have_room(const struct ks_state *state, size_t count)
+{
+    if (state->level < REMOVALS_LEVEL)
+        return true;
+    size_t reserved = state->branches.count + state->psks.count - state->policy_psk_count;
+    for (size_t i = 0; i < state->group_count; i++)
+        reserved += state->groups[i]->members.count;
+    for (size_t i = 0; i < state->policy.resting_count; i++)
+        reserved += state->policy.resting[i]->members.count;
+    return state->barred.count + reserved + count <= state->barred.max;
+}
+
+bool bars_accept_unknown(const struct ks_state *state)
+{
+    if (state->level < REMOVALS_LEVEL)
+        return state->barred.count < state->barred.max;
+    return state->barred.count < BARRED_UNKNOWN_MAX && bars_have_room(state, 1);
+}
+
+static bool may_bar(const struct ks_state *state, const struct ks_group *group,
+                    const struct identity *identity)
+{
+    struct branch_record branch;
+    return ks_group_member(group, identity) != NULL || bars_accept_unknown(state) ||
+           (ks_branch_find(state, identity, &branch) && bars_have_room(state, 1));
+}
+
+/* ---- commands ---- */
+
+err_t bars_add_member(struct ks_apply *a, const struct ks_group *group, const struct cmd_member_barred *c)
 {
     const struct ks_member *member = ks_group_member(group, &c->identity);
-    struct addr claimed;
-    struct ks_barred *barred = find_bar(a, c);
-    if (barred != NULL) {
-        if (a->state->level >= PEER_SYNC_LEVEL && ks_bar_is_mirrored(&barred->record)) {
-            memcpy(barred->record.by, c->by, sizeof(barred->record.by));
-            ks_put_barred(a, &barred->record);
-        }
-        return E_OK;
+    struct barred_record bar;
+    if (bar_table_get(a->state, c->group_id, &c->identity, &bar)) {
+        if (a->state->level < PEER_SYNC_LEVEL || !ks_bar_is_mirrored(&bar))
+            return E_OK;
+        memcpy(bar.by, c->by, sizeof(bar.by));
+        return bar_table_put(a, &bar);
     }
-    barred = calloc(1, sizeof(*barred));
-    if (barred == NULL)
-        return E_NO_MEMORY;
-    barred->key = member_row_key(c->group_id, &c->identity);
-    barred->record =
-        (struct barred_record){.group_id = c->group_id, .identity = c->identity, .since_ms = a->now_ms};
+    if (!may_bar(a->state, group, &c->identity))
+        return E_FULL;
+    bar = (struct barred_record){.group_id = c->group_id, .identity = c->identity, .since_ms = a->now_ms};
     if (member != NULL) {
-        barred->record.addr = member->record.endpoint.addr;
-        barred->record.proof_mark = member->record.proof_mark;
-    } else if (identity_addr(&c->identity, &claimed) == E_OK)
-        barred->record.addr = claimed;
-    memcpy(barred->record.by, c->by, sizeof(barred->record.by));
-    err_t err = map_insert(&a->state->barred, row_key_bytes(&barred->key), barred);
-    if (err != E_OK) {
-        free(barred);
-        return err;
+        bar.addr = member->record.endpoint.addr;
+        bar.proof_mark = member->record.proof_mark;
+    } else if (identity_addr(&c->identity, &bar.addr) != E_OK) {
+        bar.addr = (struct addr){0};
     }
-    ks_bar_filter_add(a->state, &barred->record);
-    ks_put_barred(a, &barred->record);
-    return E_OK;
+    memcpy(bar.by, c->by, sizeof(bar.by));
+    return bar_table_put(a, &bar);
 }
 
 /* One certificate may be several members, by its several names. */
@@ -108,111 +131,58 @@ static bool drop_namesakes(struct ks_apply *a, struct ks_group *group, uint64_t 
 err_t ks_apply_member_barred(struct ks_apply *a, const struct cmd_member_barred *c)
 {
     struct ks_group *group = ks_group_at(a->state, c->group_id);
+    struct barred_record bar;
     if (group == NULL)
         return E_UNKNOWN_GROUP;
     a->result->group = group;
     a->result->group_id = c->group_id;
-    bool is_new = find_bar(a, c) == NULL;
-    err_t err = ks_bar(a, group, c);
-    if (err != E_OK)
+    bool is_new = !ks_is_barred(a->state, c->group_id, &c->identity);
+    err_t err = bars_add_member(a, group, c);
+    if (err != E_OK || !bar_table_get(a->state, c->group_id, &c->identity, &bar))
         return err;
     a->result->changed |= is_new;
     bool dropped = ks_member_drop(a, group, &c->identity);
-    dropped |= drop_namesakes(a, group, ks_barred(a->state, c->group_id, &c->identity)->proof_mark);
-    if (dropped || a->result->changed)
-        apply_request_eviction(a, group); /* one that had fallen out for silence holds keys too */
+    dropped |= drop_namesakes(a, group, bar.proof_mark);
+    if (dropped || is_new)
+        apply_request_eviction(a, group); /* A member that was dropped for silence holds keys too. */
     return E_OK;
 }
 
-err_t ks_apply_member_readmitted(struct ks_apply *a, const struct cmd_member_readmitted *c)
+static err_t lift(struct ks_apply *a, uint32_t group_id, const struct identity *identity)
 {
-    struct row_key key = member_row_key(c->group_id, &c->identity);
-    struct ks_barred *barred = map_remove(&a->state->barred, row_key_bytes(&key));
-    a->result->group = ks_state_group(a->state, c->group_id);
-    a->result->group_id = c->group_id;
-    if (barred == NULL)
+    a->result->group = ks_state_group(a->state, group_id);
+    a->result->group_id = group_id;
+    if (group_id == BAR_ALL_GROUPS || !bar_table_delete(a, group_id, identity))
         return E_NOT_FOUND;
-    ks_drop(a, TABLE_BARRED, &key);
-    free(barred);
     a->result->changed = true;
     return E_OK;
 }
 
+/* A removed branch is admitted to this group only, and stays out of the others. */
+err_t ks_apply_member_readmitted(struct ks_apply *a, const struct cmd_member_readmitted *c)
+{
+    err_t lifted = lift(a, c->group_id, &c->identity);
+    err_t err = a->result->group != NULL ? removals_exempt(a, c->group_id, &c->identity) : E_NOT_FOUND;
+    a->result->changed |= err == E_OK;
+    return err == E_NOT_FOUND ? lifted : err;
+}
+
 err_t ks_apply_peer_barred(struct ks_apply *a, const struct cmd_peer_barred *c)
 {
-    struct ks_barred *barred = find_bar(a, &c->bar);
-    if (c->lifts && (barred == NULL || strcmp(barred->record.by, c->bar.by) != 0))
-        return E_NOT_FOUND;
+    struct barred_record bar;
+    bool exists = bar_table_get(a->state, c->bar.group_id, &c->bar.identity, &bar);
     if (c->lifts)
-        return ks_apply_member_readmitted(a,
-                                          &(struct cmd_member_readmitted){c->bar.group_id, c->bar.identity});
-    err_t err = barred != NULL ? E_EXISTS : ks_apply_member_barred(a, &c->bar);
-    if (err != E_OK)
+        return exists && strcmp(bar.by, c->bar.by) == 0 ? lift(a, c->bar.group_id, &c->bar.identity)
+                                                        : E_NOT_FOUND;
+    err_t err = exists ? E_EXISTS : ks_apply_member_barred(a, &c->bar);
+    if (err != E_OK || !bar_table_get(a->state, c->bar.group_id, &c->bar.identity, &bar))
         return err;
     /* The peer's address and certificate keep the member from registering here under another name. */
-    barred = find_bar(a, &c->bar);
-    if (barred->record.addr.family == 0)
-        barred->record.addr = c->addr;
-    if (barred->record.proof_mark == 0)
-        barred->record.proof_mark = c->proof_mark;
-    ks_bar_filter_add(a->state, &barred->record);
-    ks_put_barred(a, &barred->record);
-    IGNORE(drop_namesakes(a, ks_group_at(a->state, c->bar.group_id), barred->record.proof_mark));
-    return E_OK;
-}
-
-const char *bars_removal_conflict(const struct ks_state *state)
-{
-    size_t needed = 0;
-    for (size_t i = 0; i < state->group_count; i++)
-        needed += !state->groups[i]->record.config.branches_only;
-    return state->barred.count + needed <= BARRED_MAX
-               ? NULL
-               : "too many members are barred; set branches_only in the groups, or run 'ksctl members admit'";
-}
-
-/* A certificate or a shared key outlives the branch, so the identity is barred from the groups that admit other peers. */
-err_t bars_remove_branch(struct ks_apply *a, const struct branch_record *old)
-{
-    struct prefix host;
-    err_t err = E_OK;
-    if (branch_host(old, &host) && old->credential != BRANCH_CERTIFICATE &&
-        ks_state_psk(a->state, &host.addr) == NULL)
-        return E_OK;
-    for (size_t i = 0; i < a->state->group_count && err == E_OK; i++) {
-        struct ks_group *group = a->state->groups[i];
-        if (group->record.config.branches_only)
-            continue;
-        err =
-            ks_bar(a, group, &(struct cmd_member_barred){group->record.id, old->identity, BARRED_BY_REMOVAL});
-        ks_branch_evict(a, group, &old->identity, true);
-    }
-    return err;
-}
-
-void bars_add_branch(struct ks_apply *a, const struct identity *identity)
-{
-    struct ks_barred *barred;
-    for (size_t at = 0; (barred = map_next(&a->state->barred, &at)) != NULL;) {
-        if (!identity_alike(&barred->record.identity, identity) ||
-            strcmp(barred->record.by, BARRED_BY_REMOVAL) != 0)
-            continue;
-        ks_drop(a, TABLE_BARRED, &barred->key);
-        free(map_remove(&a->state->barred, row_key_bytes(&barred->key)));
-    }
-}
-
-err_t ks_load_barred(struct ks_state *state, const struct barred_record *record)
-{
-    struct ks_barred *barred = calloc(1, sizeof(*barred));
-    if (barred == NULL)
-        return E_NO_MEMORY;
-    barred->key = member_row_key(record->group_id, &record->identity);
-    barred->record = *record;
-    err_t err = map_insert(&state->barred, row_key_bytes(&barred->key), barred);
-    if (err != E_OK)
-        free(barred);
-    else
-        ks_bar_filter_add(state, record);
+    if (bar.addr.family == 0)
+        bar.addr = c->addr;
+    if (bar.proof_mark == 0)
+        bar.proof_mark = c->proof_mark;
+    err = bar_table_put(a, &bar);
+    IGNORE(drop_namesakes(a, ks_group_at(a->state, c->bar.group_id), bar.proof_mark));
     return err;
 }

@@ -125,7 +125,8 @@ err_t ks_apply_group_set(struct ks_apply *a, const struct cmd_group_set *c)
     }
     if (named != NULL)
         return ks_group_change(a, ks_group_at(a->state, named->record.id), config);
-    return ks_group_create(a, config);
+    err_t err = bar_lineage_fits(a->state, config, 1) ? ks_group_create(a, config) : E_FULL;
+    return err == E_OK && a->result->created ? bar_lineage_enter(a, a->result->group) : err;
 }
 
 err_t ks_group_create(struct ks_apply *a, const struct group_config *config)
@@ -178,6 +179,7 @@ err_t ks_apply_group_delete(struct ks_apply *a, const struct cmd_group_delete *c
         if (strncmp(group->record.config.name, c->name, GROUP_NAME_MAX) != 0)
             continue;
         a->result->group_id = group->record.id;
+        bar_lineage_leave(a, group);
         ks_drop_group_rows(a, group);
         memmove(&state->groups[i], &state->groups[i + 1],
                 (state->group_count - i - 1) * sizeof(state->groups[0]));

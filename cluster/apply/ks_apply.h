@@ -2,6 +2,7 @@
 #ifndef CLUSTER_APPLY_KS_APPLY_H
 #define CLUSTER_APPLY_KS_APPLY_H
 
+#include "cluster/access/bar_lineage.h"
 #include "cluster/access/bars.h"
 #include "cluster/apply/ks_admit.h"
 #include "cluster/apply/ks_branch.h"

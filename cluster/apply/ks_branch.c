@@ -129,6 +129,8 @@ const char *ks_branch_conflict(const struct ks_state *state, const struct branch
     bool has_address = branch_host(branch, &host);
     if (edit->remove)
         return bars_removal_conflict(state);
+    if (is_new && !bars_have_room(state, 1))
+        return BARS_FULL;
     if (edit->psk.len != 0 && branch->credential != BRANCH_PSK)
         return "secret requires the credential psk";
     if (own_key && !has_address)
@@ -153,25 +155,37 @@ struct change {
     bool sweep[GROUP_MAX], reset[GROUP_MAX]; /* by position in the state */
 };
 
+/* An enrolled router counts as a branch even without a row. */
+static bool is_enrolled(const struct ks_state *state, const struct branch_record *branch)
+{
+    const struct psk_record *key = ks_branch_key(state, branch);
+    return state->level >= REMOVALS_LEVEL && key != NULL && key->enrolment.is_set;
+}
+
 static err_t check_edit(struct change *change, const struct branch_edit *edit)
 {
     const struct ks_state *state = change->a->state;
     struct branch_record old;
     bool exists = ks_branch_find(state, &edit->branch.identity, &old);
+    if (edit->readmit && state->level < REMOVALS_LEVEL)
+        return E_RANGE; /* An older server cannot decode the edit. */
     if (change->count++ > 0 && (edit->remove || branch_order(&change->previous, &edit->branch.identity) >= 0))
         return E_RANGE;
     change->previous = edit->branch.identity;
-    if (edit->branch.modified_ms != (exists ? old.modified_ms : 0) || (edit->remove && !exists) ||
+    if (edit->branch.modified_ms != (exists ? old.modified_ms : 0) ||
+        (edit->remove && !exists && !is_enrolled(state, &edit->branch)) ||
         ks_branch_conflict(state, edit) != NULL)
         return E_STALE;
     for (size_t i = 0; i < edit->branch.group_count; i++)
         if (ks_state_group(state, edit->branch.groups[i]) == NULL)
             return E_STALE;
-    change->new_branches += !exists;
+    change->new_branches += !exists && !edit->remove;
     change->new_keys += edit->psk.len != 0 && ks_branch_key(state, &edit->branch) == NULL;
     bool fits = state->branches.count + change->new_branches <= BRANCH_MAX &&
                 state->psks.count + change->new_keys <= PSK_ROW_MAX;
-    return fits ? E_OK : E_LIMIT;
+    return fits && (edit->remove || exists || bars_have_room(state, change->new_branches + change->new_keys))
+               ? E_OK
+               : E_LIMIT;
 }
 
 /* ---- apply ---- */
@@ -261,10 +275,12 @@ static err_t apply_edit(struct change *change, const struct branch_edit *edit)
     free(replaced);
     if (edit->remove) {
         ks_drop(a, TABLE_BRANCH, &key);
-        return bars_remove_branch(a, &old);
+        return bars_remove_branch(a, exists ? &old : &next);
     }
-    if (!exists)
-        bars_add_branch(a, &next.identity);
+    if (a->state->level >= REMOVALS_LEVEL ? edit->readmit : !exists)
+        err = bars_readmit_branch(a, &next.identity);
+    if (err != E_OK)
+        return err;
     uint8_t row[BRANCH_ROW_MAX];
     struct writer w = writer_over(row, sizeof(row));
     next.modified_ms = a->now_ms > old.modified_ms ? a->now_ms : old.modified_ms + 1;

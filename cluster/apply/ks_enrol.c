@@ -23,6 +23,8 @@ err_t ks_apply_enrol_set(struct ks_apply *a, const struct cmd_enrol_set *c)
         a->result->err = E_RANGE;
     else if (ks_state_group(a->state, c->enrolment.group_id) == NULL)
         a->result->err = E_UNKNOWN_GROUP;
+    else if (ks_state_enrolled(a->state, &c->peer.addr) == NULL && !bars_have_room(a->state, 1))
+        a->result->err = E_FULL;
     if (a->result->err != E_OK)
         return E_OK;
     err_t err = ks_psk_row(a, &c->peer, &psk);
@@ -37,7 +39,8 @@ err_t ks_apply_enrol_set(struct ks_apply *a, const struct cmd_enrol_set *c)
     psk->record.enrolment.used = false;
     a->result->changed = true;
     ks_put_psk(a, psk);
-    return E_OK;
+    const struct identity branch = identity_from_addr(&c->peer.addr);
+    return a->state->level >= REMOVALS_LEVEL ? bars_readmit_branch(a, &branch) : E_OK;
 }
 
 err_t ks_enrolment_may_use(const struct enrolment *e, const uint8_t request_mac[ENROL_MAC_LEN],

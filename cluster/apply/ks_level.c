@@ -34,8 +34,11 @@ err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_le
     }
     if (state->level < KNOWN_CERTS_LEVEL && c->level >= KNOWN_CERTS_LEVEL)
         forget_certs(a);
+    bool converts_bars = state->level < REMOVALS_LEVEL && c->level >= REMOVALS_LEVEL;
     state->level = c->level;
     ks_state_set_limits(state);
+    if (converts_bars && bars_upgrade(a) != E_OK)
+        return E_NO_MEMORY;
     a->result->changed = true;
     ks_put_level(a);
     if (state->left.since_ms == 0)

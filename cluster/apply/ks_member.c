@@ -253,7 +253,8 @@ static err_t served_fits(const struct ks_state *state, const struct ks_group *gr
     if (member == NULL && c->proof == PROOF_PSK && c->proof_tag != 0 &&
         c->proof_tag != ks_proof_tag(state, PROOF_PSK, claim.peer))
         return E_AUTH; /* Its key was withdrawn, although another key covers its address. */
-    return member == NULL && group->members.count >= group->members.max ? E_FULL : E_OK;
+    bool fits = group->members.count < group->members.max && bars_have_room(state, 1);
+    return member == NULL && !fits ? E_FULL : E_OK;
 }
 
 /* It was out already, and was given keys by somebody who could not know. If they are those of now, nobody else would take them from it. */

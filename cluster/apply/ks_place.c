@@ -66,7 +66,7 @@ err_t ks_place_new(const struct ks_state *state, struct ks_group *group, const s
 {
     const struct psk_record *psk = ks_state_psk(state, &c->registered.endpoint.addr);
     bool has_one = false, others = false;
-    if (group->members.count >= group->members.max)
+    if (group->members.count >= group->members.max || !bars_have_room(state, 1))
         return E_FULL;
     if (c->proof == PROOF_UNKNOWN || (!few_places(group) && !few_ids(group)))
         return E_OK;

@@ -203,7 +203,6 @@ static void put_members(const struct ks_apply *a, struct ks_group *group)
 void ks_restore_rows(struct ks_state *state, struct store_txn *txn)
 {
     struct ks_apply a = {.state = state, .txn = txn, .now_ms = state->cluster.time_ms};
-    const struct ks_barred *barred;
     struct ks_psk *psk;
     ks_put_cluster(&a, &state->cluster);
     ks_put_level(&a);
@@ -222,8 +221,9 @@ void ks_restore_rows(struct ks_state *state, struct store_txn *txn)
     }
     if (state->policy.last != 0 || state->policy.seq_floor != 0)
         ks_put_revision_head(&a);
-    for (size_t at = 0; (barred = map_next(&state->barred, &at)) != NULL;)
-        ks_put_barred(&a, &barred->record);
+    bar_table_write_all(&a);
+    for (size_t i = 0; i < state->bars.former_count; i++)
+        ks_put_former(&a, &state->bars.former[i]);
     for (size_t at = 0; (psk = map_next(&state->psks, &at)) != NULL;)
         ks_put_psk(&a, psk);
     for (size_t i = 0; i < state->anchor_count; i++)

@@ -143,6 +143,8 @@ static void set_group(struct act *act, const struct group_config *config, struct
     a->result = &result;
     err_t err = group != NULL ? ks_group_change(a, group, config) : ks_group_create(a, config);
     a->result = own;
+    if (!was_there && err == E_OK && result.err == E_OK)
+        err = bar_lineage_enter(a, result.group);
     if (narrows || a->state->level < LARGE_GROUP_LEVEL)
         act->narrowed[act->narrowed_count++] = result.group_id;
     if (err != E_OK || result.err != E_OK)

@@ -188,8 +188,8 @@ err_t ks_act_check(const struct ks_state *state, const struct ks_part *parts, ui
         err = check_names(state, out);
     if (err == E_OK && state->level >= REMOVALS_LEVEL)
         err = check_branches(state, out);
-    if (err == E_OK &&
-        (check.psks > state->psks.max || check.policy_psks > PSK_MAX || check.anchors > ANCHOR_MAX))
+    if (err == E_OK && (check.psks > state->psks.max || check.policy_psks > PSK_MAX ||
+                        check.anchors > ANCHOR_MAX || !bar_lineage_fits(state, out->set, out->set_count)))
         err = E_FULL;
     return err;
 }

@@ -1,7 +1,7 @@
 /* ks_revision_rest.c - removed groups rest while a key of theirs lives: members go on sending on it, so a group that comes back must
  * go on where it stood. Nobody is told of a resting group: it is in a list and a table of its own. Its members and its finished rekeys
- * stay in their tables, under its id, which no other group gets. Where an operator has put somebody out, it rests for good: that holds for
- * its identity, whoever brings it back. */
+ * stay in their tables, under its id, which no other group gets. Below REMOVALS_LEVEL, a group with bars is kept
+ * indefinitely; from that level on, bar_lineage.h preserves its bars. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -29,29 +29,17 @@ void ks_put_rest(const struct ks_apply *a, const struct ks_group *group)
     ks_put_removed_group(a, &group->record);
 }
 
-static struct ks_barred *next_barred(const struct ks_state *state, uint32_t group_id, size_t *at)
-{
-    struct ks_barred *barred;
-    while ((barred = map_next(&state->barred, at)) != NULL && barred->record.group_id != group_id)
-        ;
-    return barred;
-}
-
 static bool is_over(const struct ks_apply *a, const struct ks_group *group)
 {
-    size_t at = 0;
-    return last_key_ms(&group->record) <= a->now_ms && next_barred(a->state, group->record.id, &at) == NULL;
+    return last_key_ms(&group->record) <= a->now_ms &&
+           (a->state->level >= REMOVALS_LEVEL || bar_table_count(a->state, group->record.id) == 0);
 }
 
 static void drop_barred(struct ks_apply *a, uint32_t group_id)
 {
-    struct ks_barred *barred;
-    for (size_t at = 0; (barred = next_barred(a->state, group_id, &at)) != NULL;) {
-        struct row_key key = barred->key;
-        map_remove(&a->state->barred, row_key_bytes(&key));
-        ks_drop(a, TABLE_BARRED, &key);
-        free(barred);
-    }
+    struct barred_record bar;
+    for (size_t at = 0; a->state->level < REMOVALS_LEVEL && bar_table_next(a->state, group_id, &at, &bar);)
+        bar_table_delete(a, group_id, &bar.identity);
 }
 
 /* Whoever has seen its pushes takes none of a lower number: a new group may get its identity. */
@@ -123,6 +111,7 @@ void ks_group_rest(struct ks_apply *a, size_t at)
     state->group_count--;
     memmove(&state->groups[at], &state->groups[at + 1], (state->group_count - at) * sizeof(state->groups[0]));
     state->groups[state->group_count] = NULL;
+    bar_lineage_leave(a, group);
     cancel_push(a, group);
     if (is_over(a, group)) {
         gone(a, group);

@@ -29,7 +29,7 @@ struct cmd_member_revoked {
     struct identity identity;
     uint64_t proof_mark;
 };
-/* The member need not be registered. E_FULL: BARRED_MAX. */
+/* The member need not be registered. E_FULL: see bars_accept_unknown. */
 struct cmd_member_barred {
     uint32_t group_id;
     struct identity identity;

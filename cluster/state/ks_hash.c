@@ -98,7 +98,7 @@ static void add_psk(struct chain *chain, const void *value)
 
 static void add_bar(struct chain *chain, const void *value)
 {
-    add_barred(chain, &((const struct ks_barred *)value)->record);
+    add_bytes(chain, ks_barred_row(value));
 }
 
 static void add_branch(struct chain *chain, const void *value)
@@ -211,9 +211,11 @@ static void add_operations(struct chain *chain, const struct ks_state *state)
     for (size_t i = 0; i < (count); i++) {                                                                   \
         add_##name(chain, &(array)[i]);                                                                      \
     }
-#define RULE_HASH_MAP(map, add) add_map(chain, &(map), add)
 #define RULE_HASH_SUMMED(map, sum, add)                                                                      \
     (chain->summed && exists ? add_pair(chain, (map).count, sum) : add_map(chain, &(map), add))
+#define RULE_HASH_SUMMED_FROM(first, map, sum, add)                                                          \
+    (chain->summed && chain->level >= (first) ? add_pair(chain, (map).count, sum)                            \
+                                              : add_map(chain, &(map), add))
 #define RULE_HASH_WITH(add, argument) add(chain, argument)
 #define RULE_HASHED_WITH(table) (void)TABLE_##table
 #define RULE_NOT_HASHED(reason) _Static_assert(sizeof(reason "") > 1, "state why the table is not hashed")

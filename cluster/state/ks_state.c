@@ -14,7 +14,8 @@ void ks_state_init(struct ks_state *state, const uint64_t map_seed[2])
         .cluster.next_group_id = 1, .level = 1, .build = &level_own, .map_seed = {map_seed[0], map_seed[1]}};
     map_init(&state->psks, PSK_MAX, map_seed);
     map_init(&state->branches, BRANCH_MAX, map_seed);
-    map_init(&state->barred, BARRED_MAX, map_seed);
+    map_init(&state->barred, BARRED_FIRST, map_seed);
+    map_init(&state->bars.tallies, BARRED_MAX, map_seed);
 }
 
 size_t ks_member_limit(const struct ks_state *state)
@@ -25,6 +26,7 @@ size_t ks_member_limit(const struct ks_state *state)
 void ks_state_set_limits(struct ks_state *state)
 {
     state->psks.max = state->level >= LARGE_GROUP_LEVEL ? PSK_ROW_MAX : PSK_MAX;
+    state->barred.max = state->level >= REMOVALS_LEVEL ? BARRED_MAX : BARRED_FIRST;
     for (size_t i = 0; i < state->group_count; i++)
         state->groups[i]->members.max = ks_member_limit(state);
     for (size_t i = 0; i < state->policy.resting_count; i++)
@@ -61,6 +63,8 @@ void ks_state_close(struct ks_state *state)
     free_values(&state->psks);
     free_values(&state->branches);
     free_values(&state->barred);
+    free_values(&state->bars.tallies);
+    free(state->bars.buckets);
     ks_operations_forget(state);
     for (size_t i = 0; i < state->anchor_count; i++)
         free(state->anchors[i]);

@@ -79,17 +79,32 @@ struct ks_anchor {
     uint8_t data[];
 };
 
-/* Somebody whom an operator has put out (ks_admit.h). */
+/* An encoded barred_record, with its index entries (cluster/access/bar_table.h). */
+enum bar_field { BAR_BY_IDENTITY, BAR_BY_ADDRESS, BAR_BY_CERTIFICATE, BAR_FIELD_COUNT };
 struct ks_barred {
-    struct row_key key;
-    struct barred_record record;
+    struct bar_link {
+        struct bar_link *next; /* in the same bucket */
+        uint32_t hash;         /* 0: not indexed */
+        enum bar_field field;
+    } links[BAR_FIELD_COUNT];
+    uint64_t since_ms;
+    uint32_t group_id;
+    uint16_t key_len, row_len;
+    uint8_t data[]; /* the key, then the row */
 };
 
-/* A Bloom filter over the bars (ks_bar_filter.h). It differs between servers and never changes a result. */
-enum { BAR_FILTER_BITS = 1 << 16 };
-struct ks_bar_filter {
-    uint8_t bits[BAR_FILTER_BITS / 8];
-    size_t added; /* bars since it was last rebuilt */
+static inline struct bytes ks_barred_row(const struct ks_barred *bar)
+{
+    return (struct bytes){bar->data + bar->key_len, bar->row_len};
+}
+
+struct ks_bars {
+    uint64_t sum; /* of the rows' checksums */
+    struct bar_link **buckets;
+    size_t bucket_count;                          /* a power of two, or 0 */
+    struct map tallies;                           /* group ID -> number of rows */
+    struct former_group former[FORMER_GROUP_MAX]; /* by group ID */
+    size_t former_count;
 };
 
 /* An encoded branch_record (ks_branch.h). */
@@ -137,8 +152,8 @@ struct ks_state {
     uint64_t psk_changes;         /* counts writes and deletions on this server, to invalidate caches */
     uint64_t psk_sum, branch_sum; /* of the rows' checksums */
     struct map branches; /* branch_row_key -> struct ks_branch */
-    struct map barred; /* member_row_key -> struct ks_barred (ks_admit.h) */
-    struct ks_bar_filter bar_filter;
+    struct map barred;   /* member_row_key -> struct ks_barred */
+    struct ks_bars bars;
     struct ks_anchor *anchors[ANCHOR_MAX]; /* by name */
     size_t anchor_count;
     struct ks_policy policy; /* its history */

@@ -11,6 +11,7 @@ enum {
     COOP_PARTS_MAX = 255,               /* of one announcement */
     COOP_SECTIONS_MAX = 16,
     COOP_MEMBERS_MAX = 16384, /* records in one announcement */
+    COOP_BARS_MAX = 1024,
     COOP_RANGES_MAX = 4096,
     COOP_PEERS_MAX = 8,
     COOP_RECORD_MAX = 255, /* octets */
@@ -20,7 +21,7 @@ enum coop_role { COOP_PRIMARY = 1, COOP_SECONDARY, COOP_UNKNOWN };
 enum coop_why { COOP_REFRESH, COOP_CHANGE, COOP_ANSWER, COOP_SEARCH, COOP_TAKES_OVER, COOP_GIVES_AWAY };
 enum coop_status { COOP_ALIVE = 1, COOP_DEAD, COOP_UNHEARD };
 enum coop_mode { COOP_ALL_MEMBERS = 1, COOP_CHANGED_MEMBERS };
-enum coop_sync_flag { COOP_EVICTING = 1 };
+enum coop_sync_flag { COOP_EVICTING = 1, COOP_BARS_PARTIAL = 2 };
 enum { COOP_BARS_EMPTY = 1 }; /* the tag of an empty list of barred members */
 enum coop_part_flag { COOP_ANSWER_WANTED = 1 };
 enum coop_member_flag {

@@ -15,13 +15,56 @@ enum {
     RECORD_MAX = ID_DATA_MAX + 32,
 };
 
-static const struct barred_record *next_bar(const struct core *core, uint32_t group_id, size_t *at)
+/* The newest bars and removals that apply to a group, as a min-heap. Mirrored bars are not announced. */
+struct selection {
+    size_t count;
+    bool partial;
+    const struct ks_barred *rows[COOP_BARS_MAX];
+};
+
+/* The order is total, so that every server of the cluster selects the same rows. */
+static bool is_older(const struct ks_barred *a, const struct ks_barred *b)
+{
+    if (a->since_ms != b->since_ms)
+        return a->since_ms < b->since_ms;
+    return a->key_len != b->key_len ? a->key_len < b->key_len : memcmp(a->data, b->data, a->key_len) < 0;
+}
+
+static void select_row(struct selection *s, const struct ks_barred *row)
+{
+    size_t at = 0;
+    if (s->count < COOP_BARS_MAX) {
+        for (at = s->count++; at > 0 && is_older(row, s->rows[(at - 1) / 2]); at = (at - 1) / 2)
+            s->rows[at] = s->rows[(at - 1) / 2];
+        s->rows[at] = row;
+        return;
+    }
+    s->partial = true;
+    if (is_older(row, s->rows[0]))
+        return;
+    for (size_t child; (child = 2 * at + 1) < s->count; at = child) {
+        child += child + 1 < s->count && is_older(s->rows[child + 1], s->rows[child]);
+        if (is_older(row, s->rows[child]))
+            break;
+        s->rows[at] = s->rows[child];
+    }
+    s->rows[at] = row;
+}
+
+static void select_bars(const struct ks_state *state, uint32_t group_id, struct selection *out)
 {
     const struct ks_barred *row;
-    while ((row = map_next(&core_state(core)->barred, at)) != NULL)
-        if (row->record.group_id == group_id)
-            return &row->record;
-    return NULL;
+    struct barred_record bar;
+    out->count = 0;
+    out->partial = false;
+    for (size_t at = 0; (row = map_next(&state->barred, &at)) != NULL;) {
+        if ((row->group_id != group_id && row->group_id != BAR_ALL_GROUPS) ||
+            (out->partial && is_older(row, out->rows[0])))
+            continue;
+        bar_table_decode(row, &bar);
+        if (!ks_bar_is_mirrored(&bar) && barred_record_applies(&bar, group_id))
+            select_row(out, row);
+    }
 }
 
 static void encode(struct writer *w, const struct barred_record *bar)
@@ -43,35 +86,46 @@ static uint64_t hash_of(const struct barred_record *bar)
 
 void bars_update(const struct core *core, struct concert *c)
 {
-    const struct barred_record *bar;
-    uint64_t all = 0;
-    c->bars = COOP_BARS_EMPTY;
-    for (size_t at = 0; (bar = next_bar(core, c->group_id, &at)) != NULL;) {
-        uint64_t hash = hash_of(bar);
-        all += hash;
-        c->bars += ks_bar_is_mirrored(bar) ? 0 : hash;
+    const struct ks_state *state = core_state(core);
+    struct selection selection;
+    struct barred_record bar;
+    if (c->bars != 0 && c->bars_sum == state->bars.sum)
+        return;
+    select_bars(state, c->group_id, &selection);
+    const struct ks_group *group = ks_state_group(state, c->group_id);
+    if (selection.partial && !c->bars_partial && group != NULL)
+        event(KS_BARS_PARTIAL, group->record.config.name, (unsigned)COOP_BARS_MAX);
+    c->bars_sum = state->bars.sum;
+    c->bars_partial = selection.partial;
+    c->bars = COOP_BARS_EMPTY + selection.partial;
+    for (size_t i = 0; i < selection.count; i++) {
+        bar_table_decode(selection.rows[i], &bar);
+        c->bars += hash_of(&bar);
     }
     /* A local change may have lifted a bar that a peer still has, so its list is compared again. */
-    for (size_t i = 0; i < c->config.peer_count && all != c->all_bars; i++)
+    for (size_t i = 0; i < c->config.peer_count; i++)
         if (c->voices[i].bars_applied != COOP_BARS_EMPTY)
             c->voices[i].bars_applied = 0;
-    c->all_bars = all;
 }
 
 void bars_add(const struct core *core, const struct concert *c, struct announcement *a, struct writer *w)
 {
-    const struct barred_record *bar;
+    struct selection selection;
+    struct barred_record bar;
     size_t start = w->len;
-    for (size_t at = 0; (bar = next_bar(core, c->group_id, &at)) != NULL;)
-        if (!ks_bar_is_mirrored(bar))
-            encode(w, bar);
+    select_bars(core_state(core), c->group_id, &selection);
+    for (size_t i = 0; i < selection.count; i++) {
+        bar_table_decode(selection.rows[i], &bar);
+        encode(w, &bar);
+    }
     a->barred = (struct bytes){w->buf + start, w->len - start};
     a->sections |= 1u << COOP_BARRED;
 }
 
 struct bar_list {
     size_t count;
-    struct coop_bar bars[BARRED_MAX];
+    bool partial; /* A bar that is missing has not necessarily been lifted. */
+    struct coop_bar bars[COOP_BARS_MAX];
 };
 
 static int compare(const void *left, const void *right)
@@ -89,18 +143,19 @@ static size_t mirror(struct core *core, const struct concert *c, size_t peer, co
     char address[ADDR_TEXT_MAX];
     struct command command = {.type = CMD_PEER_BARRED, .time_ms = core_cluster_now(core)};
     struct cmd_peer_barred *change = &command.u.peer_barred;
-    const struct barred_record *bar;
+    struct barred_record bar;
     size_t changes = 0;
     change->bar.group_id = c->group_id;
     snprintf(change->bar.by, sizeof(change->bar.by), BARRED_BY_PEER "%016" PRIx64 " %.39s",
              c->voices[peer].sender, addr_format(&c->config.peers[peer].addresses[0], address));
     change->lifts = true;
-    for (size_t at = 0; changes < CHANGES_MAX && (bar = next_bar(core, c->group_id, &at)) != NULL;) {
-        const struct coop_bar key = {.identity = bar->identity};
-        if (strcmp(bar->by, change->bar.by) != 0 ||
+    for (size_t at = 0; !list->partial && changes < CHANGES_MAX &&
+                        bar_table_next(core_state(core), c->group_id, &at, &bar);) {
+        const struct coop_bar key = {.identity = bar.identity};
+        if (strcmp(bar.by, change->bar.by) != 0 ||
             bsearch(&key, list->bars, list->count, sizeof(key), compare) != NULL)
             continue;
-        change->bar.identity = bar->identity;
+        change->bar.identity = bar.identity;
         sync_propose(core, &command);
         changes++;
     }
@@ -109,7 +164,7 @@ static size_t mirror(struct core *core, const struct concert *c, size_t peer, co
         if (ks_is_barred(core_state(core), c->group_id, &list->bars[i].identity))
             continue;
         changes++;
-        if (core_state(core)->barred.count >= BARRED_MAX) {
+        if (!bars_accept_unknown(core_state(core))) {
             limited_event(core, KS_ANNOUNCEMENT_REFUSED, address, "the table of barred members is full");
             break;
         }
@@ -132,8 +187,9 @@ err_t bars_receive(struct core *core, struct concert *c, size_t peer, const stru
     struct bar_list *list = calloc(1, sizeof(*list));
     if (list == NULL)
         return E_NO_MEMORY;
+    list->partial = (a->sync_flags & COOP_BARS_PARTIAL) != 0;
     struct reader r = reader_over(a->barred);
-    while (r.err == E_OK && reader_left(&r) != 0 && list->count < BARRED_MAX)
+    while (r.err == E_OK && reader_left(&r) != 0 && list->count < COOP_BARS_MAX)
         coop_bar_decode(&r, &list->bars[list->count++]);
     err_t err = reader_end(&r);
     qsort(list->bars, list->count, sizeof(list->bars[0]), compare);

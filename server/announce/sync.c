@@ -87,7 +87,8 @@ static struct sync_status status_of(const struct core *core, const struct concer
     return (struct sync_status){.bars = c->bars,
                                 .bars_applied = c->voices[peer].bars_applied,
                                 .exposed = spi_to_replace(c, group, peer, now_ms),
-                                .flags = evicting ? COOP_EVICTING : 0};
+                                .flags = (evicting ? COOP_EVICTING : 0) |
+                                         (c->bars_partial ? COOP_BARS_PARTIAL : 0)};
 }
 
 void sync_add(struct core *core, struct concert *c, const struct ks_group *group, size_t peer,

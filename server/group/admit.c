@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/bars.h"
 #include "cluster/apply/ks_admit.h"
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/sender_ids.h"
@@ -146,6 +147,8 @@ static const char *no_room_text(const struct core *core, const struct ks_group *
                "IDs are held; increase tek.sid_bits";
     if (err == E_AGAIN && known == NULL)
         return "the remaining sender IDs are reserved until the current group reset ends";
+    if (err == E_FULL && known == NULL && !bars_have_room(core_state(core), 1))
+        return BARS_FULL;
     if (err == E_FULL && is_full)
         snprintf(out, NO_ROOM_TEXT_MAX, "the group has reached its limit of %u members",
                  (unsigned)group->members.max);

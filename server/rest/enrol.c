@@ -1,6 +1,7 @@
 /* enrol.c - enrolment tokens, with which members fetch their pre-shared keys. */
 #include <string.h>
 
+#include "cluster/access/bars.h"
 #include "server/rest/rest.h"
 
 struct enrol_input {
@@ -41,6 +42,8 @@ static void explain_token(struct op *op, err_t err)
     const struct map *psks = err == E_FULL ? &cluster_state(op->cluster)->psks : NULL;
     if (psks != NULL && psks->count >= psks->max)
         op_cause(op, "at most %zu pre-shared keys can exist; remove an unused one", psks->max);
+    else if (psks != NULL && !bars_have_room(cluster_state(op->cluster), 1))
+        op_cause(op, BARS_FULL);
     else if (err == E_EXISTS)
         op_cause(op, "that address already has a pre-shared key and does not need to enrol");
     else if (err == E_NOT_AUTHORIZED)

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/bars.h"
 #include "cluster/apply/ks_admit.h"
 #include "server/rest/rest.h"
 
@@ -84,9 +85,18 @@ static json_t *render_remove(struct op *op)
 
 static void explain_remove(struct op *op, err_t err)
 {
-    if (err == E_FULL && cluster_state(op->cluster)->barred.count >= BARRED_MAX)
+    const struct ks_state *state = cluster_state(op->cluster);
+    if (err != E_FULL || bars_accept_unknown(state))
+        return;
+    if (state->level < REMOVALS_LEVEL)
         op_cause(op, "at most %d members can be barred; free an entry with 'ksctl members admit'",
-                 BARRED_MAX);
+                 BARRED_FIRST);
+    else
+        op_cause(
+            op,
+            "%zu identities are barred or removed, so only registered members and branches can be barred; "
+            "free an entry with 'ksctl members admit'",
+            state->barred.count);
 }
 
 const struct op_def op_member_remove = {

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/bar_table.h"
 #include "cluster/apply/ks_admit.h"
 #include "cluster/apply/ks_apply.h"
 #include "cluster/keys/rekey_draft.h"
@@ -68,8 +69,7 @@ void plant_draft(struct sim_server *s, struct rekey_draft *draft)
 
 static void forget_barred(struct ks_state *state, const struct cmd_member_barred *c)
 {
-    struct row_key key = member_row_key(c->group_id, &c->identity);
-    free(map_remove(&state->barred, row_key_bytes(&key)));
+    bar_table_delete(&(struct ks_apply){.state = state}, c->group_id, &c->identity);
 }
 
 /* ids: all members get the same; returns: who is put out may register again; same-kek: the others keep the KEK that it has; part: an act comes true

@@ -182,10 +182,10 @@ static void a_full_list_arrives(void **state)
 {
     (void)state;
     struct pair *p = open_connected(3600);
-    for (size_t i = 0; i < BARRED_MAX; i++)
+    for (size_t i = 0; i < COOP_BARS_MAX; i++)
         set_barred(p->there, i, true);
     pass(p, 25000);
-    assert_int_equal(p->here->state.barred.count, BARRED_MAX);
+    assert_int_equal(p->here->state.barred.count, COOP_BARS_MAX);
     pair_close(p);
 }
 

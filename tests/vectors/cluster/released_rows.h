@@ -235,6 +235,7 @@ static const struct {
     [TABLE_OPERATION] = {2, NULL, recode_operation_record},
     [TABLE_LEFT] = {2, NULL, recode_left_record},
     [TABLE_BRANCH] = {3, NULL, recode_branch_record},
+    [TABLE_FORMER] = {4, NULL, recode_former_group},
 };
 
 static inline void assert_written(const struct writer *w, struct bytes expected)

@@ -213,7 +213,9 @@ static void who_is_put_out_stays_out_until_it_is_admitted(void **state)
     assert_err(admit(ks, 1), E_BARRED);
     assert_ok(admit(ks, 2));
     struct identity identity = member_id(1);
-    assert_string_equal(ks_barred(&ks->state, 1, &identity)->by, "anna@noc");
+    struct barred_record record;
+    assert_true(bar_table_get(&ks->state, 1, &identity, &record));
+    assert_string_equal(record.by, "anna@noc");
     assert_ok(bar(ks, 1)); /* again: no second row */
     assert_false(ks->result.changed);
     assert_ok(readmit(ks, 1));

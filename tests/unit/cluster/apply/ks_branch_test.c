@@ -2,7 +2,6 @@
  * its stored rows after every command. */
 #include "cluster/apply/ks_branch.h"
 
-#include "cluster/access/bar_filter.h"
 #include "cluster/apply/ks_apply.h"
 #include "cluster/apply/ks_restore.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
@@ -112,8 +111,6 @@ static void a_removed_branch_stays_out_until_it_is_added_again(void **state)
     assert_ok(drop(ks, "shop.example.net"));
     assert_int_equal(group_of(ks, 1)->members.count, 0);
     assert_err(admit(ks, "SHOP.example.net", PROOF_CERT), E_BARRED);
-    for (size_t i = 0; i < 3 * (size_t)BARRED_MAX; i++) /* The bar survives a rebuild of the filter. */
-        ks_bar_filter_add(&ks->state, &(struct barred_record){.identity = member_id(9), .proof_mark = 1});
     struct identity name = edit_of(ks, "SHOP.example.net", BRANCH_CERTIFICATE, 1).branch.identity;
     struct ks_claim claim = {.identity = &name, .peer = &(struct addr){0}, .proof = PROOF_CERT, .mark = 7};
     assert_err(ks_admits(&ks->state, group_of(ks, 1), &claim), E_BARRED);

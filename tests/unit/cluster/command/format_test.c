@@ -144,8 +144,18 @@ static void draw_audit_record(struct draw *d, struct audit_record *r)
 
 static void draw_barred_record(struct draw *d, struct barred_record *r)
 {
-    *r = (struct barred_record){draw_u32(d), draw_identity(d), draw_addr(d), draw_u64(d), draw_u64(d), ""};
+    *r = (struct barred_record){draw_u32(d), draw_identity(d), draw_addr(d), draw_u64(d),
+                                .proof_mark = draw_u64(d)};
     memset(r->by, 'b', draw_below(d, BARRED_BY_MAX));
+    r->admitted_count = coin(d) ? draw_below(d, GROUP_MAX + 1) : 0;
+    for (size_t i = 0; i < r->admitted_count; i++)
+        r->admitted[i] = draw_u32(d);
+}
+
+static void draw_former_group(struct draw *d, struct former_group *r)
+{
+    *r = (struct former_group){draw_u32(d), draw_u32(d), .identity = draw_identity(d)};
+    memset(r->name, 'g', 1 + draw_below(d, GROUP_NAME_MAX - 1));
 }
 
 static void draw_branch_record(struct draw *d, struct branch_record *r)
@@ -299,6 +309,9 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         break;
     case ROW_audit_record:
         essential(l, 3, v->audit_record.sealed);
+        break;
+    case ROW_barred_record:
+        essential(l, 4, v->barred_record.admitted_count != 0);
         break;
     case ROW_cluster_record:
         essential(l, 3, v->cluster_record.calendar_offset_ms != 0);

@@ -1,0 +1,14 @@
+/* removals.h - the calls between the files that implement bars.h. */
+#ifndef CLUSTER_ACCESS_REMOVALS_H
+#define CLUSTER_ACCESS_REMOVALS_H
+
+#include "cluster/access/bars.h"
+
+/* Adds a bar without evicting the member. An existing bar stays, but a mirrored one becomes local. E_FULL,
+ * E_NO_MEMORY. */
+err_t bars_add_member(struct ks_apply *a, const struct ks_group *group,
+                      const struct cmd_member_barred *c) MUST_USE;
+/* Admits a removed branch to one group. E_NOT_FOUND: no removal keeps it out of that group. E_NO_MEMORY. */
+err_t removals_exempt(struct ks_apply *a, uint32_t group_id, const struct identity *identity) MUST_USE;
+
+#endif
