@@ -42,6 +42,20 @@ void psk_record_fields(struct codec *c, struct psk_record *r)
         codec_name(c, r->names, sizeof(r->names));
 }
 
+void codec_anchor_facts(struct codec *c, struct anchor_facts *facts)
+{
+    size_t count = ANCHOR_CRLS_MAX;
+    while (count > 0 && facts->crl_issuers[count - 1] == 0)
+        count--;
+    codec_u64(c, &facts->ca_id);
+    count = codec_count(c, &count, ANCHOR_CRLS_MAX);
+    for (size_t i = 0; i < count; i++)
+        codec_u64(c, &facts->crl_issuers[i]);
+    codec_view32(c, &facts->der_marks, ANCHOR_CRL_DER_MAX);
+    codec_require(c, facts->ca_id != 0 && (count == 0 || facts->crl_issuers[count - 1] != 0) &&
+                         facts->der_marks.len % CRL_MARK_LEN == 0);
+}
+
 void codec_anchor(struct codec *c, struct anchor_record *anchor)
 {
     codec_name(c, anchor->name, sizeof(anchor->name));
@@ -58,8 +72,13 @@ void codec_anchor(struct codec *c, struct anchor_record *anchor)
 
 void anchor_record_fields(struct codec *c, struct anchor_record *r)
 {
-    codec_first_version(c);
+    enum { ANCHOR_VERSION_FACTS = 2 };
+    bool has_facts = codec_omit_below(c, CERT_BINDING_LEVEL, r->facts.ca_id != 0);
+    uint8_t version =
+        codec_version(c, has_facts ? ANCHOR_VERSION_FACTS : RECORD_VERSION, ANCHOR_VERSION_FACTS);
     codec_anchor(c, r);
+    if (version == ANCHOR_VERSION_FACTS)
+        codec_anchor_facts(c, &r->facts);
 }
 
 void codec_signing_key(struct codec *c, struct signing_record *key)

@@ -39,13 +39,15 @@ static struct bytes keep(uint8_t **to, struct bytes der)
 
 static struct ks_anchor *anchor_new(const struct anchor_record *record)
 {
-    struct ks_anchor *anchor = malloc(sizeof(*anchor) + record->cert.len + record->crl.len);
+    struct ks_anchor *anchor =
+        malloc(sizeof(*anchor) + record->cert.len + record->crl.len + record->facts.der_marks.len);
     if (anchor == NULL)
         return NULL;
     uint8_t *to = anchor->data;
     anchor->record = *record;
     anchor->record.cert = keep(&to, record->cert);
     anchor->record.crl = keep(&to, record->crl);
+    anchor->record.facts.der_marks = keep(&to, record->facts.der_marks);
     return anchor;
 }
 
@@ -74,6 +76,26 @@ err_t ks_apply_anchor_set(struct ks_apply *a, const struct cmd_anchor_set *c)
     state->anchors[at] = anchor;
     a->result->created = !found;
     a->result->changed = true;
+    ks_put_anchor(a, &anchor->record);
+    return E_OK;
+}
+
+err_t ks_apply_anchor_facts(struct ks_apply *a, const struct cmd_anchor_facts *c)
+{
+    bool found;
+    size_t at = place(a->state, c->name, &found);
+    if (!found)
+        return E_STALE;
+    struct anchor_record record = a->state->anchors[at]->record;
+    if (memcmp(record.fingerprint, c->fingerprint, ANCHOR_DIGEST_LEN) != 0 ||
+        memcmp(record.crl_digest, c->crl_digest, ANCHOR_DIGEST_LEN) != 0)
+        return E_STALE;
+    record.facts = c->facts;
+    struct ks_anchor *anchor = anchor_new(&record);
+    if (anchor == NULL)
+        return E_NO_MEMORY;
+    free(a->state->anchors[at]);
+    a->state->anchors[at] = anchor;
     ks_put_anchor(a, &anchor->record);
     return E_OK;
 }

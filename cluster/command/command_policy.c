@@ -46,6 +46,16 @@ void cmd_signing_kind_fields(struct codec *c, struct cmd_signing_kind *cmd)
 void cmd_anchor_set_fields(struct codec *c, struct cmd_anchor_set *cmd)
 {
     codec_anchor(c, &cmd->anchor);
+    if (codec_tail(c, codec_omit_below(c, CERT_BINDING_LEVEL, cmd->anchor.facts.ca_id != 0)))
+        codec_anchor_facts(c, &cmd->anchor.facts);
+}
+
+void cmd_anchor_facts_fields(struct codec *c, struct cmd_anchor_facts *cmd)
+{
+    codec_name(c, cmd->name, sizeof(cmd->name));
+    codec_bytes(c, cmd->fingerprint, sizeof(cmd->fingerprint));
+    codec_bytes(c, cmd->crl_digest, sizeof(cmd->crl_digest));
+    codec_anchor_facts(c, &cmd->facts);
 }
 
 void cmd_anchor_delete_fields(struct codec *c, struct cmd_anchor_delete *cmd)

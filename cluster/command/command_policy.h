@@ -25,6 +25,13 @@ struct cmd_signing_kind {
 struct cmd_anchor_set {
     struct anchor_record anchor; /* identified by name; apply sets changed_ms */
 };
+/* Not a policy change. E_STALE: the anchor no longer has this certificate and CRL. */
+struct cmd_anchor_facts {
+    char name[ANCHOR_NAME_MAX];
+    uint8_t fingerprint[ANCHOR_DIGEST_LEN];
+    uint8_t crl_digest[ANCHOR_DIGEST_LEN];
+    struct anchor_facts facts;
+};
 struct cmd_anchor_delete {
     char name[ANCHOR_NAME_MAX];
 };

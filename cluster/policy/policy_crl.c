@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/text/hex.h"
+#include "cluster/access/anchor_facts.h"
 #include "cluster/policy/policy_internal.h"
 #include "proto/crypto/crl_index.h"
 
@@ -19,8 +20,10 @@ err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor
         const struct anchor_record *committed = &state->anchors[i]->record;
         if (committed->crl.len == 0 || !policy_same_ca(committed, anchor))
             continue;
-        anchor->crl = committed->crl;
-        memcpy(anchor->crl_digest, committed->crl_digest, sizeof(anchor->crl_digest));
+        /* The marks in an index depend on the encoding of the CA's name, which a renewal can change. */
+        if (crl_is_index(committed->crl) && x509_ca_id_of(committed->cert) != x509_ca_id_of(anchor->cert))
+            continue;
+        anchor_take_crls(anchor, committed);
         return E_OK;
     }
     snprintf(why, POLICY_TEXT_MAX, "trust anchor %s: the cluster has no CRL to keep; supply a valid crl_file",

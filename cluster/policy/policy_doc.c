@@ -1,4 +1,5 @@
 #include "cluster/policy/policy_doc.h"
+#include "cluster/access/anchor_facts.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -96,6 +97,13 @@ void policy_add_anchor(struct policy *policy, const struct anchor_record *anchor
     *copy = *anchor;
     copy->cert = keep(der, anchor->cert);
     copy->crl = keep(der, anchor->crl);
+    anchor_facts_derive(copy, *der);
+    *der += copy->facts.der_marks.len;
+}
+
+size_t policy_anchor_len(const struct anchor_record *anchor)
+{
+    return anchor->cert.len + anchor->crl.len + anchor_facts_room(anchor);
 }
 
 static bool mac_is_cached(const struct ks_psk *row)
@@ -230,7 +238,7 @@ err_t policy_make(const struct policy_maker *maker, const struct policy_wanted *
     if (wanted->group_count > GROUP_MAX || wanted->psk_count > PSK_MAX || wanted->anchor_count > ANCHOR_MAX)
         return E_LIMIT;
     for (size_t i = 0; i < wanted->anchor_count; i++)
-        der_len += wanted->anchors[i].cert.len + wanted->anchors[i].crl.len;
+        der_len += policy_anchor_len(&wanted->anchors[i]);
     err_t err = policy_room(out, wanted->group_count, wanted->psk_count, wanted->anchor_count, der_len);
     if (err != E_OK)
         return err;
@@ -282,7 +290,7 @@ static err_t committed(const struct policy_maker *maker, struct ks_psk *const *r
     const struct ks_state *state = maker->state;
     size_t der_len = 0;
     for (size_t i = 0; i < state->anchor_count; i++)
-        der_len += state->anchors[i]->record.cert.len + state->anchors[i]->record.crl.len;
+        der_len += policy_anchor_len(&state->anchors[i]->record);
     err_t err = policy_room(out, state->group_count, count, state->anchor_count, der_len);
     if (err != E_OK)
         return err;

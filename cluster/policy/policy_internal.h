@@ -10,7 +10,8 @@
 
 /* An empty document with room for so many. E_NO_MEMORY: *out is NULL. */
 err_t policy_room(struct policy **out, size_t groups, size_t psks, size_t anchors, size_t der) MUST_USE;
-/* der: where the certificates go, moved behind them. */
+/* Copies the anchor, with complete facts, into at most policy_anchor_len bytes at *der, and advances *der. */
+size_t policy_anchor_len(const struct anchor_record *anchor);
 void policy_add_anchor(struct policy *policy, const struct anchor_record *anchor, uint8_t **der);
 err_t policy_add_wrapped(const struct policy_maker *maker, struct policy *policy,
                          const struct psk_record *record) MUST_USE;

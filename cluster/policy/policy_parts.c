@@ -143,7 +143,7 @@ size_t policy_der_len(const struct policy *policy)
 {
     size_t len = 0;
     for (size_t i = 0; i < policy->anchor_count; i++)
-        len += policy->anchors[i].cert.len + policy->anchors[i].crl.len;
+        len += policy_anchor_len(&policy->anchors[i]);
     return len;
 }
 

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/anchor_facts.h"
 #include "cluster/apply/ks_act.h"
 #include "cluster/policy/policy_act.h"
 #include "cluster/policy/policy_internal.h"
@@ -101,8 +102,7 @@ static err_t put_anchor(struct past *past, const struct anchor_record *anchor)
     *restored = *anchor;
     if (last == NULL)
         return remember_crl(past, anchor);
-    restored->crl = last->crl;
-    memcpy(restored->crl_digest, last->crl_digest, sizeof(restored->crl_digest));
+    anchor_take_crls(restored, last);
     return E_OK;
 }
 

@@ -141,7 +141,9 @@ static void add_anchors(struct chain *chain, const struct ks_state *state)
         struct anchor_record anchor = state->anchors[i]->record;
         add_bytes(chain, anchor.cert);
         add_bytes(chain, anchor.crl);
-        anchor.cert = anchor.crl = (struct bytes){0};
+        if (anchor.facts.ca_id != 0)
+            add_bytes(chain, anchor.facts.der_marks);
+        anchor.cert = anchor.crl = anchor.facts.der_marks = (struct bytes){0};
         add_anchor(chain, &anchor);
     }
 }

@@ -94,7 +94,7 @@ size_t crl_index_entries(const struct crl_index *index)
     return entries;
 }
 
-err_t crl_index_put(struct crl_index *index, const struct crl_summary *crl)
+err_t crl_index_put(struct crl_index *index, const struct crl_summary *crl, uint64_t issuer)
 {
     const struct crl_summary *replaced = crl_index_find(index, crl);
     if (replaced != NULL && crl_is_older(crl, replaced))
@@ -109,11 +109,20 @@ err_t crl_index_put(struct crl_index *index, const struct crl_summary *crl)
         return E_NO_MEMORY;
     struct writer w = writer_over(data, size);
     write_u8(&w, CRL_INDEX_FORMAT);
-    for (size_t i = 0; i < index->count; i++)
-        if (&index->crls[i] != replaced)
-            summary_encode(&w, &index->crls[i]);
+    uint64_t issuers[CRL_INDEX_CRL_MAX] = {0};
+    size_t count = 0;
+    for (size_t i = 0; i < index->count; i++) {
+        if (&index->crls[i] == replaced)
+            continue;
+        summary_encode(&w, &index->crls[i]);
+        issuers[count++] = index->issuers[i];
+    }
     summary_encode(&w, crl);
-    return adopt(index, data, w.len);
+    issuers[count] = issuer;
+    err_t err = adopt(index, data, w.len);
+    if (err == E_OK)
+        memcpy(index->issuers, issuers, sizeof(issuers));
+    return err;
 }
 
 const struct crl_summary *crl_index_find(const struct crl_index *index, const struct crl_summary *like)
@@ -173,4 +182,28 @@ bool crl_stored_revokes(struct bytes stored, const uint64_t issuers[CRL_INDEX_CR
             return true;
     }
     return false;
+}
+
+err_t crl_series(uint64_t ca_id, struct bytes scope, uint8_t out[X509_PRINT_LEN])
+{
+    uint8_t ca[sizeof(ca_id)];
+    struct writer w = writer_over(ca, sizeof(ca));
+    write_u64(&w, ca_id);
+    struct bytes parts[] = {BYTES_OF(ca), scope};
+    return ca_id != 0 ? hash_parts(HASH_SHA256, parts, ARRAY_LEN(parts), out) : E_CRYPTO;
+}
+
+void crl_stored_find_issuer(struct bytes stored, uint64_t ca_id, uint64_t issuers[CRL_INDEX_CRL_MAX])
+{
+    uint8_t series[X509_PRINT_LEN];
+    struct crl_summary crl;
+    struct reader r = reader_over(stored);
+    if (crl_series(ca_id, (struct bytes){0}, series) != E_OK)
+        return;
+    read_skip(&r, 1);
+    for (size_t i = 0; i < CRL_INDEX_CRL_MAX && r.err == E_OK && reader_left(&r) > 0; i++) {
+        summary_decode(&r, &crl);
+        if (issuers[i] == 0 && memcmp(crl.series, series, sizeof(series)) == 0)
+            issuers[i] = ca_id;
+    }
 }

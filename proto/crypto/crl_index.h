@@ -34,6 +34,9 @@ struct crl_index {
     uint8_t *data; /* the encoding, which the summaries borrow */
     size_t len;
     struct crl_summary crls[CRL_INDEX_CRL_MAX];
+    /* The id of each CRL's issuer, as x509_path.cas[].id. The encoding does not contain it, so it is 0 unless the
+     * CRL was added from DER. A CRL of an unknown issuer applies to every CA of that name. */
+    uint64_t issuers[CRL_INDEX_CRL_MAX];
     size_t count;
 };
 
@@ -57,7 +60,7 @@ size_t crl_index_entries(const struct crl_index *index);
 err_t crl_index_add(struct crl_index *index, const struct crl_issuers *issuers, struct bytes der,
                     char issuer[X509_TEXT_MAX]) MUST_USE;
 /* The same for a CRL that has been verified. The summary is copied. */
-err_t crl_index_put(struct crl_index *index, const struct crl_summary *crl) MUST_USE;
+err_t crl_index_put(struct crl_index *index, const struct crl_summary *crl, uint64_t issuer) MUST_USE;
 /* Whether certs[n] is a CA certificate that chains to the anchor. Validity periods are ignored. */
 bool crl_issuer_chains(const struct crl_issuers *issuers, size_t n);
 
@@ -71,6 +74,13 @@ bool crl_marks_revoke(struct bytes marks, uint64_t issuer, struct x509_serial se
 /* The same for an encoded index and the issuers of its CRLs. Logarithmic in the number of entries. */
 bool crl_stored_revokes(struct bytes stored, const uint64_t issuers[CRL_INDEX_CRL_MAX],
                         struct x509_serial serial);
+
+/* Sets to ca_id the unknown issuers of those CRLs whose series shows that they are complete CRLs of that CA. */
+void crl_stored_find_issuer(struct bytes stored, uint64_t ca_id, uint64_t issuers[CRL_INDEX_CRL_MAX]);
+/* The series of the CRLs of a CA. scope is the issuingDistributionPoint extension, or empty. */
+err_t crl_series(uint64_t ca_id, struct bytes scope, uint8_t out[X509_PRINT_LEN]) MUST_USE;
+/* Writes the sorted marks of a DER CRL of that CA, without verifying it, to an empty writer. E_CERT: malformed. */
+err_t crl_der_marks(struct bytes ca, struct bytes der, struct writer *out) MUST_USE;
 
 /* Makes the trust store reject every certificate in the index. Linear in the number of entries. */
 err_t x509_trust_add_index(struct x509_trust *trust, const struct crl_index *index) MUST_USE;

@@ -25,7 +25,7 @@ static bool chains(STACK_OF(X509) * certs, X509 *ca)
     X509 *anchor = sk_X509_value(certs, 0);
     if (ca == anchor)
         return true;
-    X509_STORE *store = X509_STORE_new();
+    X509_STORE *store = x509_store_new();
     X509_STORE_CTX *context = X509_STORE_CTX_new();
     bool valid = store != NULL && context != NULL && X509_check_ca(ca) == 1 &&
                  X509_STORE_add_cert(store, anchor) == 1 &&
@@ -88,17 +88,13 @@ static void read_number(const X509_CRL *crl, struct crl_summary *out)
 
 static err_t read_header(const X509_CRL *crl, const X509 *signer, struct crl_summary *out)
 {
-    uint8_t ca[sizeof(uint64_t)];
-    struct writer w = writer_over(ca, sizeof(ca));
-    struct bytes series[2] = {BYTES_OF(ca)};
-    uint64_t ca_id = x509_ca_id(signer);
-    write_u64(&w, ca_id);
+    struct bytes scope = {0};
     out->issuer_until_s = x509_time_s(X509_get0_notAfter(signer));
     out->this_update_s = x509_time_s(X509_CRL_get0_lastUpdate(crl));
     out->next_update_s = x509_time_s(X509_CRL_get0_nextUpdate(crl));
     read_number(crl, out);
-    err_t err = ca_id != 0 ? read_scope(crl, &series[1]) : E_CRYPTO;
-    return err == E_OK ? hash_parts(HASH_SHA256, series, 2, out->series) : err;
+    err_t err = read_scope(crl, &scope);
+    return err == E_OK ? crl_series(x509_ca_id(signer), scope, out->series) : err;
 }
 
 static int by_mark(const void *a, const void *b)
@@ -106,27 +102,47 @@ static int by_mark(const void *a, const void *b)
     return memcmp(a, b, CRL_MARK_LEN);
 }
 
+static err_t write_marks(X509_CRL *crl, const X509 *signer, struct writer *w)
+{
+    const STACK_OF(X509_REVOKED) *entries = X509_CRL_get_REVOKED(crl);
+    for (int i = 0; i < sk_X509_REVOKED_num(entries) && w->err == E_OK; i++) {
+        const X509_REVOKED *entry = sk_X509_REVOKED_value(entries, i);
+        uint64_t mark = x509_mark(X509_get_subject_name(signer), X509_REVOKED_get0_serialNumber(entry));
+        if (mark == 0)
+            writer_fail(w, E_CRYPTO);
+        write_u64(w, mark);
+    }
+    if (w->len > 0)
+        qsort(w->buf, w->len / CRL_MARK_LEN, CRL_MARK_LEN, by_mark);
+    return w->err;
+}
+
+err_t crl_der_marks(struct bytes ca, struct bytes der, struct writer *out)
+{
+    X509 *signer = x509_decode(ca);
+    X509_CRL *crl = x509_decode_crl(der);
+    err_t err = signer != NULL && crl != NULL ? write_marks(crl, signer, out) : E_CERT;
+    X509_CRL_free(crl);
+    X509_free(signer);
+    return provider_refused(err);
+}
+
 static err_t put_with_entries(struct crl_index *index, X509_CRL *crl, const X509 *signer,
                               struct crl_summary summary)
 {
     const STACK_OF(X509_REVOKED) *entries = X509_CRL_get_REVOKED(crl);
     size_t count = entries != NULL ? (size_t)sk_X509_REVOKED_num(entries) : 0;
+    for (size_t i = 0; i < count; i++)
+        if (X509_REVOKED_get_ext_by_critical(sk_X509_REVOKED_value(entries, (int)i), 1, -1) >= 0)
+            return E_CERT_USE; /* For example certificateIssuer, in an indirect CRL. */
     uint8_t *marks = calloc(count + 1, CRL_MARK_LEN);
     if (marks == NULL)
         return E_NO_MEMORY;
     struct writer w = writer_over(marks, count * CRL_MARK_LEN);
-    for (size_t i = 0; i < count && w.err == E_OK; i++) {
-        const X509_REVOKED *entry = sk_X509_REVOKED_value(entries, (int)i);
-        uint64_t mark = x509_mark(X509_get_subject_name(signer), X509_REVOKED_get0_serialNumber(entry));
-        if (mark == 0)
-            writer_fail(&w, E_CRYPTO);
-        if (X509_REVOKED_get_ext_by_critical(entry, 1, -1) >= 0)
-            writer_fail(&w, E_CERT_USE); /* For example certificateIssuer, in an indirect CRL. */
-        write_u64(&w, mark);
-    }
-    qsort(marks, count, CRL_MARK_LEN, by_mark);
+    err_t err = write_marks(crl, signer, &w);
     summary.marks = writer_bytes(&w);
-    err_t err = w.err == E_OK ? crl_index_put(index, &summary) : w.err;
+    if (err == E_OK)
+        err = crl_index_put(index, &summary, x509_ca_id(signer));
     free(marks);
     return err;
 }

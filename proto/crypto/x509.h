@@ -30,12 +30,12 @@ err_t x509_trust_open(struct x509_trust **out) MUST_USE;
 /* One more anchor, a CA certificate as DER; it need not be self-signed. One that is there already counts
  * once. E_CERT: damaged or too long. E_CERT_USE: not a CA. E_FULL. */
 err_t x509_trust_add(struct x509_trust *trust, struct bytes cert) MUST_USE;
-/* A revocation list of an anchor or of a CA below one, as DER. Who stands in it is refused; where no list is
- * there nothing is asked, and one that is past its next update stays in force. E_CERT: damaged or too long.
- * E_BAD_SIGNATURE: an anchor's name and not its signature. E_CERT_USE: a list of mere changes, or of an
- * anchor that may sign none. */
+/* Adds a DER CRL of an anchor or of an intermediate CA. It applies only to certificates issued by the key that
+ * signed it, and remains in force after its nextUpdate. A CA needs no CRL. E_CERT: malformed or too long.
+ * E_BAD_SIGNATURE: it has an anchor's name, is not signed by that anchor and names no other key. E_CERT_USE: a
+ * delta CRL, or the anchor lacks cRLSign. */
 err_t x509_trust_add_crl(struct x509_trust *trust, struct bytes crl) MUST_USE;
-/* Is the issuer of that list an anchor? Its name to issuer, empty if it is no list. */
+/* Whether an anchor signed the CRL. issuer receives the name in the CRL, or is empty if that is malformed. */
 bool x509_trust_issued(const struct x509_trust *trust, struct bytes crl, char issuer[X509_TEXT_MAX]);
 size_t x509_trust_count(const struct x509_trust *trust); /* anchors; 0 for NULL */
 /* The name of the n-th anchor as DER, for a CERTREQ payload; borrows trust. */
@@ -99,14 +99,12 @@ struct x509_seen {
     uint64_t mark; /* by what it is known again: a digest of its issuer and serial number, never 0 */
     struct x509_path path;
 };
+size_t x509_seen_size(const struct x509_seen *seen); /* without the unused bytes at its end */
 /* The same as x509_verify, and tells that. */
 err_t x509_verify_seen(const struct x509_trust *trust, const struct x509_claim *claim, uint64_t now_s,
                        struct verify_key **out, struct x509_seen *seen) MUST_USE;
-/* Does a list that is there revoke the certificate of that mark? NULL revokes nobody. */
-bool x509_trust_revokes(const struct x509_trust *trust, uint64_t mark);
-/* E_CERT_REVOKED: a CA on the path is revoked. E_CERT_UNKNOWN_CA: none of them is a trust anchor any longer. An
- * unknown path passes. */
-err_t x509_trust_check_path(const struct x509_trust *trust, const struct x509_path *path) MUST_USE;
+/* The x509_path.cas[].id of a CA certificate; 0 if it cannot be parsed. */
+uint64_t x509_ca_id_of(struct bytes der);
 
 /* Our chain as DER, the end's own certificate first, and its key as PKCS#8 DER. E_CERT, E_LIMIT (more or
  * longer than a message holds), E_BAD_KEY (not RSA of 2048 to 4096 bits, P-256 or P-384), E_CERT_KEY (the key

@@ -87,19 +87,6 @@ bool x509_other_authority(struct bytes old, struct bytes renewed)
     return other;
 }
 
-bool x509_trust_issued(const struct x509_trust *trust, struct bytes der, char issuer[X509_TEXT_MAX])
-{
-    bool found = false;
-    X509_CRL *crl = x509_decode_crl(der);
-    issuer[0] = '\0';
-    if (crl != NULL && x509_name_text(X509_CRL_get_issuer(crl), issuer) == E_OK)
-        for (size_t i = 0; i < trust->count && !found; i++)
-            found = X509_NAME_cmp(X509_get_subject_name(trust->anchors[i]), X509_CRL_get_issuer(crl)) == 0;
-    X509_CRL_free(crl);
-    provider_refused(E_OK);
-    return found;
-}
-
 err_t x509_crl_look(struct bytes ca, struct bytes der, struct x509_crl_facts *out)
 {
     memset(out, 0, sizeof(*out));

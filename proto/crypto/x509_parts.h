@@ -9,22 +9,24 @@
 
 struct x509_trust {
     atomic_uint holders;
-    X509_STORE *store; /* the anchors again, and their lists */
+    X509_STORE *store; /* the anchors again */
     X509 *anchors[X509_ANCHOR_MAX];
-    uint64_t anchor_ids[X509_ANCHOR_MAX]; /* x509_ca_id */
     uint8_t key_hashes[X509_ANCHOR_MAX][20];
     size_t count;
-    bool has_crl;
-    uint64_t *revoked; /* marks, ascending */
-    size_t revoked_count;
+    struct trusted_crl *crls; /* a list, private to x509_revoked.c */
 };
 
 /* Of a certificate with that issuer and serial number; 0: the library failed. */
 uint64_t x509_mark(const X509_NAME *issuer, const ASN1_INTEGER *serial);
 /* A digest of the subject and the public key; 0 if the library failed. */
 uint64_t x509_ca_id(const X509 *ca);
-/* Notes whom the list revokes. E_NO_MEMORY, E_CRYPTO. */
-err_t x509_note_revoked(struct x509_trust *trust, X509_CRL *crl) MUST_USE;
+/* Checks a certificate against the CRLs of its issuer, ca. If that is NULL, every CRL with the issuer's name
+ * applies. E_CERT_REVOKED. E_CERT_USE: the issuer has a CRL that cannot be used. */
+err_t x509_trust_check_crls(const struct x509_trust *trust, const X509 *cert, X509 *ca,
+                            struct x509_serial serial) MUST_USE;
+void x509_trust_free_crls(struct x509_trust *trust);
+/* An empty store that distinguishes CAs of the same name when it builds a path, or NULL. */
+X509_STORE *x509_store_new(void);
 
 /* Exactly one certificate or list of bounded length, or NULL. The caller frees it. */
 X509 *x509_decode(struct bytes der);

@@ -9,6 +9,11 @@ size_t x509_path_size(const struct x509_path *path)
     return offsetof(struct x509_path, names.data) + path->names.len;
 }
 
+size_t x509_seen_size(const struct x509_seen *seen)
+{
+    return offsetof(struct x509_seen, path) + x509_path_size(&seen->path);
+}
+
 void x509_path_copy(struct x509_path *out, const struct x509_path *path)
 {
     *out = (struct x509_path){0};
@@ -26,7 +31,9 @@ size_t x509_path_serials(uint64_t mark, const struct x509_path *path,
                          struct x509_serial out[X509_PATH_SERIAL_MAX])
 {
     size_t count = 0;
-    if (mark != 0)
+    /* If the peer presented an anchor, the path begins with that certificate. */
+    bool is_anchor = path != NULL && path->cas[0].mark == mark && path->cas[1].id == 0;
+    if (mark != 0 && !is_anchor)
         out[count++] = (struct x509_serial){mark, path != NULL ? path->cas[0].id : 0};
     for (size_t i = 0; path != NULL && i < X509_CHAIN_MAX && path->cas[i].id != 0; i++) {
         bool is_last = i + 1 == X509_CHAIN_MAX || path->cas[i + 1].id == 0;

@@ -1,4 +1,4 @@
-/* x509_trust.c - anchors and revocation lists, and who of a peer's certificates leads to one. */
+/* x509_trust.c - trust anchors, and the verification of a peer's certification path. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -9,13 +9,33 @@
 
 enum { SECURITY_LEVEL = 2 }; /* of OpenSSL: 112 bits, so RSA from 2048, and no SHA-1 or MD5 */
 
+/* OpenSSL never reconsiders the first issuer whose name fits. Without key identifiers, only the signature
+ * distinguishes two CAs of the same name. */
+static int check_issued(X509_STORE_CTX *context, X509 *cert, X509 *issuer)
+{
+    (void)context;
+    int verdict = X509_check_issued(issuer, cert);
+    if (verdict != X509_V_OK && verdict != X509_V_ERR_KEYUSAGE_NO_CERTSIGN) /* reported later */
+        return 0;
+    return (X509_get0_authority_key_id(cert) != NULL && X509_get0_subject_key_id(issuer) != NULL) ||
+           X509_verify(cert, X509_get0_pubkey(issuer)) == 1;
+}
+
+X509_STORE *x509_store_new(void)
+{
+    X509_STORE *store = X509_STORE_new();
+    if (store != NULL)
+        X509_STORE_set_check_issued(store, check_issued);
+    return store;
+}
+
 err_t x509_trust_open(struct x509_trust **out)
 {
     *out = calloc(1, sizeof(**out));
     if (*out == NULL)
         return E_NO_MEMORY;
     atomic_init(&(*out)->holders, 1);
-    (*out)->store = X509_STORE_new();
+    (*out)->store = x509_store_new();
     if ((*out)->store != NULL)
         return E_OK;
     free(*out);
@@ -37,7 +57,7 @@ void x509_trust_free(struct x509_trust *trust)
     for (size_t i = 0; i < trust->count; i++)
         X509_free(trust->anchors[i]);
     X509_STORE_free(trust->store);
-    free(trust->revoked);
+    x509_trust_free_crls(trust);
     free(trust);
 }
 
@@ -66,8 +86,7 @@ err_t x509_trust_add(struct x509_trust *trust, struct bytes der)
         err = E_CERT_USE;
     else if (trust->count == X509_ANCHOR_MAX)
         err = E_FULL;
-    else if ((trust->anchor_ids[trust->count] = x509_ca_id(cert)) == 0 ||
-             hash_public_key(cert, trust->key_hashes[trust->count]) != E_OK)
+    else if (hash_public_key(cert, trust->key_hashes[trust->count]) != E_OK)
         err = E_CRYPTO;
     else if (X509_STORE_add_cert(trust->store, cert) != 1)
         err = E_NO_MEMORY;
@@ -77,33 +96,6 @@ err_t x509_trust_add(struct x509_trust *trust, struct bytes der)
     }
     trust->anchors[trust->count++] = cert;
     return E_OK;
-}
-
-err_t x509_trust_add_crl(struct x509_trust *trust, struct bytes der)
-{
-    X509_CRL *crl = x509_decode_crl(der);
-    if (crl == NULL)
-        return provider_refused(E_CERT);
-    /* Two anchors may have one name: a CA that got a new key. */
-    X509 *named = NULL;
-    bool signed_by = false;
-    for (size_t i = 0; i < trust->count && !signed_by; i++) {
-        if (X509_NAME_cmp(X509_get_subject_name(trust->anchors[i]), X509_CRL_get_issuer(crl)) != 0)
-            continue;
-        named = trust->anchors[i];
-        signed_by = X509_CRL_verify(crl, X509_get0_pubkey(named)) == 1;
-    }
-    err_t err = named != NULL && !signed_by ? E_BAD_SIGNATURE : E_OK;
-    if (err == E_OK && (X509_CRL_get_ext_by_NID(crl, NID_delta_crl, -1) >= 0 ||
-                        (named != NULL && (X509_get_key_usage(named) & KU_CRL_SIGN) == 0)))
-        err = E_CERT_USE;
-    if (err == E_OK && X509_STORE_add_crl(trust->store, crl) != 1)
-        err = E_NO_MEMORY;
-    if (err == E_OK)
-        err = x509_note_revoked(trust, crl);
-    X509_CRL_free(crl); /* the store holds it */
-    trust->has_crl |= err == E_OK;
-    return provider_refused(err);
 }
 
 size_t x509_trust_count(const struct x509_trust *trust)
@@ -132,8 +124,6 @@ static err_t reason_of(int error)
         return E_CERT_EXPIRED;
     case X509_V_ERR_CERT_NOT_YET_VALID:
         return E_CERT_NOT_YET;
-    case X509_V_ERR_CERT_REVOKED:
-        return E_CERT_REVOKED;
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT:
     case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY:
     case X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE:
@@ -150,26 +140,6 @@ static err_t reason_of(int error)
         return E_NO_MEMORY;
     default:
         return E_CERT_USE;
-    }
-}
-
-/* A list is asked where there is one, and an old one says more than none. The anchor itself is our own
- * choice. */
-static int on_verdict(int good, X509_STORE_CTX *context)
-{
-    if (good)
-        return 1;
-    switch (X509_STORE_CTX_get_error(context)) {
-    case X509_V_ERR_UNABLE_TO_GET_CRL:
-    case X509_V_ERR_CRL_HAS_EXPIRED:
-    case X509_V_ERR_CRL_NOT_YET_VALID:
-    case X509_V_ERR_DIFFERENT_CRL_SCOPE: /* an authority with several lists: this one is for others */
-        return 1;
-    case X509_V_ERR_UNABLE_TO_GET_CRL_ISSUER:
-    case X509_V_ERR_CRL_SIGNATURE_FAILURE:
-        return X509_STORE_CTX_get_error_depth(context) == sk_X509_num(X509_STORE_CTX_get0_chain(context)) - 1;
-    default:
-        return 0;
     }
 }
 
@@ -192,42 +162,62 @@ static uint64_t first_end_s(const STACK_OF(X509) * chain)
     return first_s;
 }
 
-/* A certificate may encode its issuer's name differently from the issuer's own certificate. A CRL index uses
- * the latter encoding. */
-static uint64_t mark_at(const STACK_OF(X509) * chain, int depth)
+/* The issuer of the last certificate of a path: that certificate if it is a root, another anchor, or NULL. */
+static X509 *issuer_of_anchor(const struct x509_trust *trust, X509 *cert)
 {
-    const X509 *cert = sk_X509_value(chain, depth);
-    const X509_NAME *issuer = depth + 1 < sk_X509_num(chain)
-                                  ? X509_get_subject_name(sk_X509_value(chain, depth + 1))
-                                  : X509_get_issuer_name(cert);
-    return x509_mark(issuer, X509_get0_serialNumber(cert));
+    if ((X509_get_extension_flags(cert) & EXFLAG_SS) != 0)
+        return cert;
+    for (size_t i = 0; i < trust->count; i++)
+        if (X509_NAME_cmp(X509_get_subject_name(trust->anchors[i]), X509_get_issuer_name(cert)) == 0 &&
+            X509_verify(cert, X509_get0_pubkey(trust->anchors[i])) == 1)
+            return trust->anchors[i];
+    return NULL;
 }
 
-/* Records the chain and checks it against CRL indexes, which OpenSSL does not see. */
+/* Checks one certificate of the chain against the CRLs, and records it. */
+static err_t record_certificate(const struct x509_trust *trust, const STACK_OF(X509) * chain, int depth,
+                                struct x509_seen *out)
+{
+    X509 *cert = sk_X509_value(chain, depth);
+    bool is_anchor = depth + 1 == sk_X509_num(chain);
+    X509 *ca = is_anchor ? issuer_of_anchor(trust, cert) : sk_X509_value(chain, depth + 1);
+    /* A certificate may encode its issuer's name differently from the issuer's own certificate. A CRL index uses
+     * the latter encoding. */
+    const X509_NAME *issuer = ca != NULL ? X509_get_subject_name(ca) : X509_get_issuer_name(cert);
+    struct x509_serial serial = {x509_mark(issuer, X509_get0_serialNumber(cert)),
+                                 ca != NULL ? x509_ca_id(ca) : 0};
+    uint64_t id = x509_ca_id(cert);
+    if (serial.mark == 0 || id == 0 || (ca != NULL && serial.issuer == 0))
+        return E_CRYPTO;
+    bool is_root = ca == cert;
+    /* A peer that presents an anchor is its own CA. */
+    int slot = depth == 0 && is_anchor ? 0 : depth - 1;
+    if (depth == 0)
+        out->mark = serial.mark;
+    if (slot >= 0 && slot < X509_CHAIN_MAX) {
+        out->path.cas[slot].mark = is_root ? 0 : serial.mark;
+        out->path.cas[slot].id = id;
+    }
+    if (is_anchor && !is_root)
+        out->path.anchor_issuer = serial.issuer;
+    /* A root is withdrawn by removing the anchor, not by its own CRL. */
+    return is_root && depth > 0 ? E_OK : x509_trust_check_crls(trust, cert, ca, serial);
+}
+
 static err_t record_chain(const struct x509_trust *trust, const STACK_OF(X509) * chain, struct x509_seen *out)
 {
+    const X509 *own = sk_X509_value(chain, 0);
     out->path.until_s = first_end_s(chain);
-    out->path.host_in_subject = X509_get_ext_by_NID(sk_X509_value(chain, 0), NID_subject_alt_name, -1) < 0;
-    x509_subject_read(&out->path.subject, sk_X509_value(chain, 0));
+    out->path.host_in_subject = X509_get_ext_by_NID(own, NID_subject_alt_name, -1) < 0;
+    x509_subject_read(&out->path.subject, own);
     for (int depth = 0; depth < sk_X509_num(chain); depth++) {
-        uint64_t mark = mark_at(chain, depth), id = x509_ca_id(sk_X509_value(chain, depth));
-        if (mark == 0 || id == 0)
-            return E_CRYPTO;
-        if (depth > 0 && (X509_get_extension_flags(sk_X509_value(chain, depth)) & EXFLAG_SS) != 0 &&
-            depth + 1 == sk_X509_num(chain))
-            mark = 0; /* A root is withdrawn by removing the anchor, not by its own CRL. */
-        if (x509_trust_revokes(trust, mark))
-            return E_CERT_REVOKED;
+        err_t err = record_certificate(trust, chain, depth, out);
+        if (err != E_OK)
+            return err;
         if (X509_get_ext_by_NID(sk_X509_value(chain, depth), NID_name_constraints, -1) >= 0)
             out->path.host_in_subject = false;
-        if (depth == 0) {
-            out->mark = mark;
-        } else if (depth <= X509_CHAIN_MAX) {
-            out->path.cas[depth - 1].mark = mark;
-            out->path.cas[depth - 1].id = id;
-        }
     }
-    x509_names_read(&out->path.names, sk_X509_value(chain, 0), out->path.host_in_subject);
+    x509_names_read(&out->path.names, own, out->path.host_in_subject);
     return E_OK;
 }
 
@@ -240,14 +230,10 @@ static err_t check_path(const struct x509_trust *trust, X509 *cert, STACK_OF(X50
         return E_NO_MEMORY;
     }
     X509_VERIFY_PARAM *param = X509_STORE_CTX_get0_param(context);
-    unsigned long flags = X509_V_FLAG_PARTIAL_CHAIN;
-    if (trust->has_crl)
-        flags |= X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL;
-    X509_VERIFY_PARAM_set_flags(param, flags);
+    X509_VERIFY_PARAM_set_flags(param, X509_V_FLAG_PARTIAL_CHAIN);
     X509_VERIFY_PARAM_set_time(param, (time_t)now_s);
     X509_VERIFY_PARAM_set_depth(param, X509_CHAIN_MAX);
     X509_VERIFY_PARAM_set_auth_level(param, SECURITY_LEVEL);
-    X509_STORE_CTX_set_verify_cb(context, on_verdict);
     err_t err = E_OK;
     if (X509_verify_cert(context) != 1)
         err = reason_of(X509_STORE_CTX_get_error(context));

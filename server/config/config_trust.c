@@ -340,6 +340,8 @@ static err_t read_anchor_files(struct anchor_files *f, const struct anchor_sourc
         f->stored = (struct bytes){0};
         err = E_OK;
     }
+    if (crl_is_index(f->stored))
+        memcpy(out->record.facts.crl_issuers, f->index.issuers, sizeof(f->index.issuers));
     if (err == E_OK && f->stored.len > 0)
         err = hash_parts(HASH_SHA256, &f->stored, 1, out->record.crl_digest);
     return err == E_OK ? keep(out, f->certs.der[0], f->stored) : err;

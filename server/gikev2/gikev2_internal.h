@@ -18,7 +18,7 @@ enum {
 /* The authenticated peer, with only the used part of its identity. */
 struct session_peer {
     uint64_t proof_tag;
-    struct x509_seen *certificate; /* NULL with a pre-shared key */
+    struct x509_seen *certificate; /* x509_seen_size bytes; NULL with a pre-shared key */
     uint8_t level;
     uint8_t id_type, id_len;
     uint8_t id[];

@@ -116,10 +116,10 @@ err_t session_set_peer(struct core *core, struct session *s, const struct ike2_p
     end_half_open(core, s);
     if (!peer->by_certificate)
         return E_OK;
-    s->peer->certificate = malloc(sizeof(*s->peer->certificate));
+    s->peer->certificate = malloc(x509_seen_size(&peer->certificate));
     if (s->peer->certificate == NULL)
         return E_NO_MEMORY;
-    *s->peer->certificate = peer->certificate;
+    memcpy(s->peer->certificate, &peer->certificate, x509_seen_size(&peer->certificate));
     return E_OK;
 }
 
@@ -134,7 +134,7 @@ void session_get_peer(const struct core *core, const struct session *s, struct g
                                .protocol = {.gikev2 = true, .has_ppk = s->ike.has_ppk}};
     memcpy(out->claimed.data, peer->id, peer->id_len);
     if (peer->certificate != NULL)
-        out->certificate = *peer->certificate;
+        memcpy(&out->certificate, peer->certificate, x509_seen_size(peer->certificate));
     out->identity = ks_known_as(core_state(core), out->proof, &s->path.peer.addr, &out->claimed);
 }
 

@@ -68,8 +68,21 @@ static bool is_denial(struct core *core, const struct group_peer *peer, const st
     return true;
 }
 
+/* A name that is not recorded could not be matched against a later removal. */
+static bool has_too_many_names(struct core *core, const struct group_peer *peer)
+{
+    char text[ID_TEXT_MAX];
+    if (!peer->certificate.path.names.overflow || core_state(core)->level < CERT_BINDING_LEVEL)
+        return false;
+    limited_event(core, KS_GM_CERT_NAMES, identity_format(&peer->identity, text),
+                  (unsigned)X509_NAMES_LEN_MAX);
+    return true;
+}
+
 static bool authorize(struct core *core, const struct group_peer *peer, const struct ks_group *group)
 {
+    if (has_too_many_names(core, peer))
+        return false;
     struct ks_claim claim = {&peer->identity,        &peer->endpoint.addr,    peer->proof,   peer->proof_tag,
                              peer->certificate.mark, &peer->certificate.path, peer->protocol};
     err_t err = ks_admits(core_state(core), group, &claim);

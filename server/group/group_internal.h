@@ -80,6 +80,7 @@ struct group_manager {
     struct trust {
         struct x509_trust *opened; /* NULL without anchors */
         uint8_t digests[ANCHOR_MAX][2 * ANCHOR_DIGEST_LEN];
+        uint64_t crl_issuers[ANCHOR_MAX][ANCHOR_CRLS_MAX]; /* with which the store was built */
         size_t count;
         uint64_t version;
         uint64_t check_ms; /* next expiry check */

@@ -30,6 +30,7 @@ void group_manager_close(struct core *core)
 void group_manager_reloaded(struct core *core)
 {
     core->manager->trust.check_ms = 0;
+    revocation_recheck(core);
 }
 
 /* Returns why this server's own settings keep it from serving a group, or 0. */
@@ -119,6 +120,7 @@ void group_manager_applied(struct core *core, const struct command *command,
     case CMD_ANCHOR_DELETE:
         trust_applied(core, command, result);
         break;
+    case CMD_CLUSTER_LEVEL_SET:
     case CMD_MEMBER_SERVED: /* The server that admitted it may have had an older CRL. */
     case CMD_POLICY_ACT:    /* A restored group brings its members back. */
         revocation_recheck(core);

@@ -1,13 +1,45 @@
-/* revocation.c - evicts members whose certificate or CA is revoked or no longer trusted. The check runs
- * when an anchor or CRL changes, and after a failover, which may have interrupted it. */
+/* revocation.c - the primary's part in certificate revocation, after an anchor or CRL changes and after a failover.
+ *
+ * From CERT_BINDING_LEVEL, apply evicts members itself, and the primary only supplies the anchor_facts that older
+ * anchors lack. Below that level, the primary checks every member and proposes each eviction. */
+#include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/anchor_facts.h"
+#include "cluster/access/certificate.h"
 #include "cluster/apply/ks_admit.h"
 #include "server/group/group_internal.h"
 
 enum { REVOKED_FLIGHT_MAX = 64 }; /* proposals per tick */
 
-static void on_revoked(void *context, const struct apply_result *result)
+/* The committed anchors, with complete facts. */
+struct anchors {
+    struct anchor_record records[ANCHOR_MAX];
+    const struct anchor_record *list[ANCHOR_MAX];
+    size_t count;
+    uint8_t room[];
+};
+
+static struct anchors *anchors_with_facts(const struct ks_state *state)
+{
+    size_t room = 0;
+    for (size_t i = 0; i < state->anchor_count; i++)
+        room += anchor_facts_room(&state->anchors[i]->record);
+    struct anchors *anchors = malloc(sizeof(*anchors) + room);
+    if (anchors == NULL)
+        return NULL;
+    anchors->count = state->anchor_count;
+    room = 0;
+    for (size_t i = 0; i < anchors->count; i++) {
+        anchors->records[i] = state->anchors[i]->record;
+        anchors->list[i] = &anchors->records[i];
+        anchor_facts_derive(&anchors->records[i], anchors->room + room);
+        room += anchor_facts_room(&anchors->records[i]);
+    }
+    return anchors;
+}
+
+static void on_applied(void *context, const struct apply_result *result)
 {
     struct core *core = context;
     if (result->err != E_OK && result->err != E_NOT_FOUND && result->err != E_STALE)
@@ -15,23 +47,52 @@ static void on_revoked(void *context, const struct apply_result *result)
     core_wake(core);
 }
 
-/* An anchor that only this server cannot use has not been withdrawn. */
-static err_t check_member(const struct trust *trust, const struct member_record *member)
+/* An index does not identify the key of an intermediate CA, but the files that it was made from do. */
+static void add_configured_issuers(const struct ksd_config *config, struct anchor_record *anchor)
 {
-    if (x509_trust_revokes(trust->opened, member->proof_mark))
-        return E_CERT_REVOKED;
-    err_t err = x509_trust_check_path(trust->opened, member_cert_path(member));
-    return err == E_CERT_UNKNOWN_CA && x509_trust_count(trust->opened) < trust->count ? E_OK : err;
+    for (size_t i = 0; i < config->anchor_count; i++) {
+        const struct anchor_record *file = &config->anchors[i].record;
+        if (!bytes_equal(file->crl, anchor->crl))
+            continue;
+        for (size_t k = 0; k < ANCHOR_CRLS_MAX; k++)
+            if (anchor->facts.crl_issuers[k] == 0)
+                anchor->facts.crl_issuers[k] = file->facts.crl_issuers[k];
+    }
+}
+
+/* Returns false if anchors remain to be described. */
+static bool describe_anchors(struct core *core, struct anchors *anchors)
+{
+    for (size_t i = 0; i < anchors->count; i++) {
+        struct anchor_record *anchor = &anchors->records[i];
+        const struct anchor_record *committed = ks_state_anchor(core_state(core), anchor->name);
+        add_configured_issuers(core->config, anchor);
+        if (committed == NULL || anchor->facts.ca_id == 0 ||
+            (committed->facts.ca_id != 0 && memcmp(committed->facts.crl_issuers, anchor->facts.crl_issuers,
+                                                   sizeof(anchor->facts.crl_issuers)) == 0))
+            continue;
+        struct command command = {.type = CMD_ANCHOR_FACTS, .time_ms = core_cluster_now(core)};
+        struct cmd_anchor_facts *c = &command.u.anchor_facts;
+        memcpy(c->name, anchor->name, sizeof(c->name));
+        memcpy(c->fingerprint, anchor->fingerprint, sizeof(c->fingerprint));
+        memcpy(c->crl_digest, anchor->crl_digest, sizeof(c->crl_digest));
+        c->facts = anchor->facts;
+        if (core_propose(core, &command, on_applied, core) != E_OK)
+            return false;
+    }
+    return true;
 }
 
 /* Returns false if members remain to be checked. */
-static bool revoke_members(struct core *core, const struct ks_group *group, unsigned *flight)
+static bool revoke_members(struct core *core, const struct anchors *anchors, const struct ks_group *group,
+                           unsigned *flight)
 {
     const struct ks_member *member;
     char text[ID_TEXT_MAX];
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
         const struct member_record *r = &member->record;
-        if (r->proof_mark == 0 || check_member(&core->manager->trust, r) == E_OK)
+        if (r->proof_mark == 0 ||
+            certificate_status(anchors->list, anchors->count, r->proof_mark, r->path) == CERTIFICATE_TRUSTED)
             continue;
         if (*flight == REVOKED_FLIGHT_MAX)
             return false;
@@ -43,7 +104,7 @@ static bool revoke_members(struct core *core, const struct ks_group *group, unsi
         memcpy(command.u.member_revoked.identity.data, r->identity.data, r->identity.len);
         event(KS_GM_CERT_REVOKED, identity_format(&command.u.member_revoked.identity, text),
               group->record.config.name);
-        if (core_propose(core, &command, on_revoked, core) != E_OK)
+        if (core_propose(core, &command, on_applied, core) != E_OK)
             return false;
         ++*flight;
     }
@@ -60,16 +121,19 @@ void revocation_tick(struct core *core)
     static const struct addr nowhere;
     const struct ks_state *state = core_state(core);
     struct trust *trust = &core->manager->trust;
-    if (state->level < ADMIT_LEVEL || state->anchor_count == 0 || trust->opened == NULL ||
-        !core_is_primary(core))
+    if (state->level < ADMIT_LEVEL || state->anchor_count == 0 || !core_is_primary(core))
         return;
     uint64_t tag = ks_proof_tag(state, PROOF_CERT, &nowhere);
     if (trust->swept_tag == tag && trust->swept_epoch == state->cluster.coop_epoch)
         return;
+    struct anchors *anchors = anchors_with_facts(state);
+    if (anchors == NULL)
+        return;
     unsigned flight = 0;
-    bool all = true;
+    bool all = state->level < CERT_BINDING_LEVEL || describe_anchors(core, anchors);
     for (size_t i = 0; i < state->group_count; i++)
-        all &= revoke_members(core, state->groups[i], &flight);
+        all &= revoke_members(core, anchors, state->groups[i], &flight);
+    free(anchors);
     trust->swept_tag = all ? tag : 0;
     trust->swept_epoch = state->cluster.coop_epoch;
 }

@@ -23,6 +23,26 @@ static bool is_current(const struct trust *trust, const struct ks_state *state)
     return same;
 }
 
+static bool has_current_issuers(const struct trust *trust, const struct ks_state *state)
+{
+    for (size_t i = 0; i < state->anchor_count; i++)
+        if (memcmp(trust->crl_issuers[i], state->anchors[i]->record.facts.crl_issuers,
+                   sizeof(trust->crl_issuers[i])) != 0)
+            return false;
+    return true;
+}
+
+/* Opens the CRLs of an anchor, with every issuer that is known. */
+static err_t open_index(struct crl_index *index, const struct anchor_record *anchor)
+{
+    err_t err = crl_index_init(index, anchor->cert, anchor->crl);
+    if (err == E_OK && crl_is_index(anchor->crl)) {
+        memcpy(index->issuers, anchor->facts.crl_issuers, sizeof(index->issuers));
+        crl_stored_find_issuer(anchor->crl, x509_ca_id_of(anchor->cert), index->issuers);
+    }
+    return err;
+}
+
 static err_t add_with_crls(struct x509_trust *trust, const struct anchor_record *anchor)
 {
     struct crl_index index;
@@ -31,7 +51,7 @@ static err_t add_with_crls(struct x509_trust *trust, const struct anchor_record 
         return err;
     if (!crl_is_index(anchor->crl))
         return x509_trust_add_crl(trust, anchor->crl);
-    err = crl_index_init(&index, anchor->cert, anchor->crl);
+    err = open_index(&index, anchor);
     if (err == E_OK)
         err = x509_trust_add_index(trust, &index);
     crl_index_close(&index);
@@ -63,6 +83,8 @@ static err_t open_anchors(struct trust *trust, const struct ks_state *state)
     err_t err = x509_trust_open(&trust->opened);
     for (size_t i = 0; i < state->anchor_count && err == E_OK; i++) {
         digest_of(&state->anchors[i]->record, trust->digests[i]);
+        memcpy(trust->crl_issuers[i], state->anchors[i]->record.facts.crl_issuers,
+               sizeof(trust->crl_issuers[i]));
         err = add(trust->opened, &state->anchors[i]->record);
     }
     if (err == E_OK) {
@@ -78,9 +100,10 @@ static err_t open_anchors(struct trust *trust, const struct ks_state *state)
 static err_t refresh(struct core *core)
 {
     struct trust *trust = &core->manager->trust;
-    if (is_current(trust, core_state(core)))
+    if (!is_current(trust, core_state(core)))
+        trust->version++;
+    else if (has_current_issuers(trust, core_state(core)))
         return E_OK;
-    trust->version++;
     trust->expiry_known = false;
     return open_anchors(trust, core_state(core));
 }
@@ -151,12 +174,13 @@ static void check_anchor(struct core *core, const struct anchor_record *anchor, 
         return;
     snprintf(label, sizeof(label), "Trust anchor %s", anchor->name);
     check_expiry(core, label, facts.not_after_s, warn);
-    if (crl_index_init(&index, anchor->cert, anchor->crl) != E_OK)
+    if (open_index(&index, anchor) != E_OK)
         return;
+    uint64_t ca_id = x509_ca_id_of(anchor->cert);
     for (size_t i = 0; i < index.count; i++) {
         const struct crl_summary *crl = &index.crls[i];
         snprintf(label, sizeof(label), "Intermediate CA %s", crl->issuer);
-        if (strcmp(crl->issuer, facts.subject) != 0)
+        if (index.issuers[i] != 0 ? index.issuers[i] != ca_id : strcmp(crl->issuer, facts.subject) != 0)
             check_expiry(core, label, crl->issuer_until_s, warn);
         check_crl(core, anchor->name, crl, warn);
     }

@@ -12,7 +12,7 @@ struct ike_keys {
     uint32_t lifetime_s;
     uint32_t vendors;
     struct vendor_build build;
-    bool has_certificate;
+    uint16_t seen_len; /* 0 with a pre-shared key */
     uint8_t last_block[CIPHER_BLOCK_MAX];
     uint8_t skeyid_a_len;
     uint8_t key_len;
@@ -28,13 +28,13 @@ static size_t certificate_at(const struct ike_keys *keys)
 
 static size_t keys_size(const struct ike_keys *keys)
 {
-    return sizeof(*keys) + certificate_at(keys) + (keys->has_certificate ? sizeof(struct x509_seen) : 0);
+    return sizeof(*keys) + certificate_at(keys) + keys->seen_len;
 }
 
 struct ike_keys *ike_keys_pack(const struct isakmp_sa *sa)
 {
     _Static_assert(SECRET_LEN_MAX <= UINT8_MAX, "lengths of secrets fit an octet");
-    size_t seen_len = sa->suite.auth != IKE_AUTH_PSK ? sizeof(sa->peer_seen) : 0;
+    size_t seen_len = sa->suite.auth != IKE_AUTH_PSK ? x509_seen_size(&sa->peer_seen) : 0;
     struct ike_keys *keys = malloc(sizeof(*keys) + sa->skeyid_a.len + sa->key.len + sa->peer_id.len + seen_len);
     if (keys == NULL)
         return NULL;
@@ -43,7 +43,7 @@ struct ike_keys *ike_keys_pack(const struct isakmp_sa *sa)
                               .lifetime_s = sa->lifetime_s,
                               .vendors = sa->peer_vendors,
                               .build = sa->peer_build,
-                              .has_certificate = seen_len != 0,
+                              .seen_len = (uint16_t)seen_len,
                               .skeyid_a_len = (uint8_t)sa->skeyid_a.len,
                               .key_len = (uint8_t)sa->key.len,
                               .id_type = sa->peer_id.type,
@@ -82,8 +82,7 @@ void ike_sa_open(const struct ike_sa *sa, struct isakmp_sa *out)
     memcpy(out->skeyid_a.data, keys->data, keys->skeyid_a_len);
     memcpy(out->key.data, keys->data + keys->skeyid_a_len, keys->key_len);
     memcpy(out->peer_id.data, keys->data + keys->skeyid_a_len + keys->key_len, keys->id_len);
-    if (keys->has_certificate)
-        memcpy(&out->peer_seen, keys->data + certificate_at(keys), sizeof(out->peer_seen));
+    memcpy(&out->peer_seen, keys->data + certificate_at(keys), keys->seen_len);
 }
 
 bool ike_sa_peer_is(const struct ike_sa *sa, const struct identity *identity)

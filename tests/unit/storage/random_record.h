@@ -183,6 +183,15 @@ static inline struct anchor_record draw_anchor_in(struct draw *d, uint8_t *room)
     return r;
 }
 
+static inline struct anchor_facts draw_anchor_facts(struct draw *d)
+{
+    static const uint8_t marks[16] = {1, [8] = 2};
+    struct anchor_facts facts = {.ca_id = draw_u64(d) | 1};
+    draw_bytes(d, facts.crl_issuers, sizeof(uint64_t) * draw_below(d, ANCHOR_CRLS_MAX + 1));
+    facts.der_marks = (struct bytes){marks, 8 * (size_t)draw_below(d, 3)};
+    return facts;
+}
+
 static inline struct kek_record draw_kek(struct draw *d)
 {
     struct kek_record k = {

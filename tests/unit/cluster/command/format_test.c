@@ -111,6 +111,20 @@ static void extend_anchor(struct draw *d, struct anchor_record *anchor)
     static const uint8_t index[] = {CRL_INDEX_FORMAT, 0};
     if (coin(d))
         anchor->crl = BYTES_OF(index);
+    if (coin(d))
+        anchor->facts = draw_anchor_facts(d);
+}
+
+static void extend_path(struct draw *d, struct x509_path *path)
+{
+    if (path == NULL || path->until_s == 0 || coin(d))
+        return;
+    path->anchor_issuer = coin(d) ? draw_u64(d) : 0;
+    for (uint32_t count = 1 + draw_below(d, 8); count > 0; count--) {
+        struct identity name = {.type = ID_DER_ASN1_DN, .len = (uint8_t)(1 + draw_below(d, ID_DATA_MAX))};
+        draw_bytes(d, name.data, name.len);
+        x509_names_add(&path->names, &name);
+    }
 }
 
 /* Rows. */
@@ -226,6 +240,7 @@ static void draw_member_record(struct draw *d, struct member_record *r)
         r->protocol = (struct member_protocol){0};
         r->path = NULL;
     }
+    extend_path(d, (struct x509_path *)r->path);
 }
 
 static void draw_node_record(struct draw *d, struct node_record *r)
@@ -306,6 +321,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
     switch (row) {
     case ROW_anchor_record:
         essential(l, 3, crl_is_index(v->anchor_record.crl));
+        optional(l, 4, v->anchor_record.facts.ca_id != 0);
         break;
     case ROW_audit_record:
         essential(l, 3, v->audit_record.sealed);
@@ -324,6 +340,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         essential(l, 2, v->member_record.proof != PROOF_UNKNOWN);
         essential(l, 3, v->member_record.protocol.gikev2);
         optional(l, 3, v->member_record.path != NULL);
+        optional(l, 4, member_cert_path(&v->member_record)->names.len != 0);
         break;
     case ROW_node_record:
         node_levels(l, &v->node_record);
@@ -354,6 +371,7 @@ static void extend_served(struct draw *d, struct cmd_member_served *served)
     served->proof_tag = coin(d) ? draw_u64(d) : 0;
     if (served->proof_tag != 0 && coin(d))
         draw_path(d, &served->path);
+    extend_path(d, &served->path);
 }
 
 static void extend_command(struct draw *d, struct command *c)
@@ -368,6 +386,8 @@ static void extend_command(struct draw *d, struct command *c)
         c->u.keys_made.final_message = draw_view(d, KEK_NOTICE_LEN_MAX);
     if (c->type == CMD_MEMBER_ADMITTED)
         c->u.member_admitted.protocol = draw_protocol(d);
+    if (c->type == CMD_MEMBER_ADMITTED)
+        extend_path(d, &c->u.member_admitted.path);
     if (c->type == CMD_MEMBER_REPORT)
         extend_status(d, &c->u.member_report.told);
     if (c->type == CMD_MEMBER_SERVED && draw_below(d, 4) != 0)
@@ -390,6 +410,7 @@ static void command_levels(struct levels *l, const struct command *c)
     switch (c->type) {
     case CMD_ANCHOR_SET:
         essential(l, 3, crl_is_index(c->u.anchor_set.anchor.crl));
+        optional(l, 4, c->u.anchor_set.anchor.facts.ca_id != 0);
         break;
     case CMD_GROUP_SET:
         config_levels(l, c->u.group_set.config);
@@ -403,6 +424,7 @@ static void command_levels(struct levels *l, const struct command *c)
     case CMD_MEMBER_ADMITTED:
         essential(l, 3, c->u.member_admitted.protocol.gikev2);
         optional(l, 3, c->u.member_admitted.path.until_s != 0);
+        optional(l, 4, c->u.member_admitted.path.names.len != 0);
         break;
     case CMD_MEMBER_REPORT:
         status_levels(l, &c->u.member_report.told);
@@ -411,6 +433,7 @@ static void command_levels(struct levels *l, const struct command *c)
         optional(l, 2, c->u.member_served.tells_more);
         essential(l, 3, c->u.member_served.protocol.gikev2);
         optional(l, 3, c->u.member_served.proof_tag != 0 || c->u.member_served.path.until_s != 0);
+        optional(l, 4, c->u.member_served.path.names.len != 0);
         break;
     case CMD_NODE_SET:
         node_levels(l, &c->u.node_set.node);

@@ -257,6 +257,11 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
     case CMD_ANCHOR_SET:
         c->u.anchor_set.anchor = draw_anchor_in(d, malloc(2 * (size_t)RANDOM_DER_MAX));
         return;
+    case CMD_ANCHOR_FACTS:
+        c->u.anchor_facts = (struct cmd_anchor_facts){.name = "anchor", .facts = draw_anchor_facts(d)};
+        draw_bytes(d, c->u.anchor_facts.fingerprint, ANCHOR_DIGEST_LEN);
+        draw_bytes(d, c->u.anchor_facts.crl_digest, ANCHOR_DIGEST_LEN);
+        return;
     case CMD_ANCHOR_DELETE:
         snprintf(c->u.anchor_delete.name, ANCHOR_NAME_MAX, "anchor-%u", draw_u32(d));
         return;

@@ -1,6 +1,7 @@
 /* Members that were let in by a certificate, and a list that comes later. */
 #include "tests/lib/test.h"
 
+#include "proto/crypto/crl_index.h"
 #include "tests/lib/pki.h"
 
 /* Its certificate is no longer shown by then. */
@@ -23,11 +24,13 @@ static void who_was_let_in_before_is_known_by_a_mark(void **state)
         verify_key_free(key);
     }
     assert_true(seen[0].mark != 0 && seen[1].mark != 0 && seen[0].mark != seen[1].mark);
-    assert_false(x509_trust_revokes(trust, seen[0].mark));
-    assert_ok(x509_trust_add_crl(trust, pki_make_crl(&root, &peer, PKI_DAY_S, der)));
-    assert_true(x509_trust_revokes(trust, seen[0].mark));
-    assert_false(x509_trust_revokes(trust, seen[1].mark));
-    assert_false(x509_trust_revokes(NULL, seen[0].mark));
+    struct crl_index index;
+    assert_ok(crl_index_init(&index, pki_der(&root), pki_make_crl(&root, &peer, PKI_DAY_S, der)));
+    for (size_t i = 0; i < 2; i++) {
+        struct x509_serial serial = {seen[i].mark, seen[i].path.cas[0].id};
+        assert_int_equal(crl_marks_revoke(index.crls[0].marks, index.issuers[0], serial), i == 0);
+    }
+    crl_index_close(&index);
     x509_trust_free(trust);
     pki_close(&friend);
     pki_close(&peer);

@@ -1,0 +1,281 @@
+/* certificate_status and the trust store, compared with OpenSSL on CAs whose names and serial numbers collide. */
+#include "tests/lib/test.h"
+
+#include "cluster/access/anchor_facts.h"
+#include "cluster/access/certificate.h"
+#include "proto/crypto/crl_index.h"
+#include "tests/lib/pki.h"
+#include "tests/unit/storage/random_record.h"
+
+/* Each root issues two certificates and an intermediate CA, which issues two more. */
+enum { ROOTS = 3, ENDS = 4, ROUNDS = 60 };
+
+struct family {
+    struct pki_cert root, renewed, ca, ends[ENDS];
+    struct x509_seen seen[ENDS];
+};
+static struct family families[ROOTS];
+static const struct identity address = {ID_IPV4_ADDR, 4, {10, 1, 13, 2}};
+
+/* What the operator has configured for one family. */
+struct choice {
+    bool trusted;
+    const struct pki_cert *anchor;
+    struct bytes crls[2]; /* of the root and of the intermediate CA, or empty */
+    uint8_t *ders[2];
+    struct crl_index index;
+    struct anchor_record record;
+    uint8_t room[PKI_CRL_MAX];
+};
+
+static void sign_as(struct pki_cert *cert, const struct pki_cert *issuer, long serial)
+{
+    assert_true(ASN1_INTEGER_set(X509_get_serialNumber(cert->x509), serial));
+    assert_true(X509_sign(cert->x509, issuer->key, EVP_sha256()) > 0);
+    pki_encode(cert);
+}
+
+static err_t verify(const struct x509_trust *trust, const struct pki_cert *end, const struct pki_cert *ca,
+                    struct x509_seen *seen)
+{
+    struct verify_key *key = NULL;
+    struct x509_claim claim = {.certs = {pki_der(end), pki_der(ca)}, .count = 2, .id = &address};
+    err_t err = x509_verify_seen(trust, &claim, PKI_NOW_S, &key, seen);
+    verify_key_free(key);
+    return err;
+}
+
+static int make_families(void **state)
+{
+    (void)state;
+    for (struct family *f = families; f < families + ROOTS; f++) {
+        const char *name = f < families + 2 ? "Root" : "Other";
+        pki_make_ca(&f->root, NULL, name);
+        pki_make_ca(&f->renewed, NULL, name);
+        assert_true(X509_set_pubkey(f->renewed.x509, f->root.key));
+        sign_as(&f->renewed, &f->root, 99);
+        pki_make_ca(&f->ca, &f->root, "Issuing");
+        sign_as(&f->ca, &f->root, 3);
+        struct x509_trust *trust = pki_trust(&f->root);
+        for (int i = 0; i < ENDS; i++) {
+            const struct pki_cert *issuer = i < 2 ? &f->root : &f->ca;
+            pki_make_end(&f->ends[i], issuer, "P-256", "IP:10.1.13.2");
+            sign_as(&f->ends[i], issuer, 1 + i % 2);
+            assert_ok(verify(trust, &f->ends[i], &f->ca, &f->seen[i]));
+        }
+        x509_trust_free(trust);
+    }
+    return 0;
+}
+
+static int free_families(void **state)
+{
+    (void)state;
+    for (struct family *f = families; f < families + ROOTS; f++) {
+        pki_close(&f->root);
+        pki_close(&f->renewed);
+        pki_close(&f->ca);
+        for (int i = 0; i < ENDS; i++)
+            pki_close(&f->ends[i]);
+    }
+    return 0;
+}
+
+/* released: the index was stored by a release, which did not record the issuers of its CRLs. */
+static void store_anchor(struct choice *c, const struct family *f, bool as_der, bool released)
+{
+    char issuer[X509_TEXT_MAX];
+    struct bytes certs[] = {pki_der(c->anchor), pki_der(&f->ca)};
+    for (int i = 0; i < 2; i++)
+        if (c->crls[i].len > 0)
+            assert_ok(crl_index_add(&c->index, &(struct crl_issuers){certs, 2}, c->crls[i], issuer));
+    c->record.cert = certs[0];
+    c->record.crl = as_der ? c->crls[0] : (struct bytes){c->index.data, c->index.len};
+    if (!as_der && !released)
+        memcpy(c->record.facts.crl_issuers, c->index.issuers, sizeof(c->index.issuers));
+    anchor_facts_derive(&c->record, c->room);
+}
+
+static void choose(struct draw *d, const struct family *f, bool released, struct choice *c)
+{
+    const struct pki_cert *by_root[] = {NULL, &f->ends[0], &f->ends[1], &f->ca};
+    const struct pki_cert *by_ca[] = {NULL, &f->ends[2], &f->ends[3]};
+    *c = (struct choice){.trusted = draw_below(d, 4) != 0,
+                         .anchor = draw_below(d, 2) ? &f->root : &f->renewed};
+    if (!c->trusted)
+        return;
+    struct pki_crl_plan plan = {.others = draw_below(d, 9), .revoked = by_root[draw_below(d, 4)]};
+    if (draw_below(d, 4) != 0)
+        c->crls[0] = pki_issue_crl(&f->root, plan, &c->ders[0]);
+    plan.revoked = by_ca[draw_below(d, 3)];
+    if (draw_below(d, 2) != 0)
+        c->crls[1] = pki_issue_crl(&f->ca, plan, &c->ders[1]);
+    store_anchor(c, f, c->crls[1].len == 0 && draw_below(d, 2) == 0, released);
+}
+
+static int allow_missing_crl(int good, X509_STORE_CTX *context)
+{
+    return good || X509_STORE_CTX_get_error(context) == X509_V_ERR_UNABLE_TO_GET_CRL;
+}
+
+/* OpenSSL sees only the certificate's own family, so it cannot confuse two CAs. */
+static enum certificate_status openssl_status(const struct family *f, const struct choice *c, X509 *end)
+{
+    X509_STORE *store = X509_STORE_new();
+    X509_STORE_CTX *context = X509_STORE_CTX_new();
+    STACK_OF(X509) *shown = sk_X509_new_null();
+    assert_true(sk_X509_push(shown, f->ca.x509) > 0);
+    assert_true(!c->trusted || X509_STORE_add_cert(store, c->anchor->x509));
+    for (int i = 0; i < 2; i++) {
+        const uint8_t *at = c->crls[i].data;
+        X509_CRL *crl = at != NULL ? d2i_X509_CRL(NULL, &at, (long)c->crls[i].len) : NULL;
+        assert_true(crl == NULL || X509_STORE_add_crl(store, crl));
+        X509_CRL_free(crl);
+    }
+    assert_true(X509_STORE_CTX_init(context, store, end, shown));
+    X509_STORE_CTX_set_flags(context, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
+    X509_STORE_CTX_set_time(context, 0, PKI_NOW_S);
+    X509_STORE_CTX_set_verify_cb(context, allow_missing_crl);
+    enum certificate_status status = CERTIFICATE_TRUSTED;
+    if (X509_verify_cert(context) != 1)
+        status = X509_STORE_CTX_get_error(context) == X509_V_ERR_CERT_REVOKED ? CERTIFICATE_REVOKED
+                                                                              : CERTIFICATE_UNTRUSTED;
+    X509_STORE_CTX_free(context);
+    X509_STORE_free(store);
+    sk_X509_free(shown);
+    return status;
+}
+
+/* gm-agent loads DER CRLs, and key servers mostly load indexes. */
+static struct x509_trust *open_trust(const struct choice *choices, bool as_der)
+{
+    struct x509_trust *trust = NULL;
+    assert_ok(x509_trust_open(&trust));
+    for (const struct choice *c = choices; c < choices + ROOTS; c++)
+        if (c->trusted)
+            assert_ok(x509_trust_add(trust, pki_der(c->anchor)));
+    for (const struct choice *c = choices; c < choices + ROOTS; c++) {
+        if (!as_der)
+            assert_ok(x509_trust_add_index(trust, &c->index));
+        for (int i = 0; i < 2 && as_der; i++)
+            if (c->crls[i].len > 0)
+                assert_ok(x509_trust_add_crl(trust, c->crls[i]));
+    }
+    return trust;
+}
+
+static void compare(const struct choice *choices, bool released, bool as_der, unsigned *outcomes)
+{
+    static const err_t errors[] = {E_OK, E_CERT_REVOKED, E_CERT_UNKNOWN_CA};
+    const struct anchor_record *anchors[ROOTS];
+    struct x509_trust *trust = open_trust(choices, as_der);
+    struct x509_seen again;
+    size_t count = 0;
+    for (int i = 0; i < ROOTS; i++)
+        if (choices[i].trusted)
+            anchors[count++] = &choices[i].record;
+    for (int n = 0; n < ROOTS * ENDS; n++) {
+        const struct family *f = &families[n / ENDS];
+        const struct x509_seen *seen = &f->seen[n % ENDS];
+        enum certificate_status want = openssl_status(f, &choices[n / ENDS], f->ends[n % ENDS].x509);
+        enum certificate_status got = certificate_status(anchors, count, seen->mark, &seen->path);
+        outcomes[want]++;
+        assert_int_equal(verify(trust, &f->ends[n % ENDS], &f->ca, &again), errors[want]);
+        /* A released index does not identify the key of an intermediate CA, so its CRL applies by name. */
+        if (!released || n % ENDS < 2 || got != CERTIFICATE_REVOKED)
+            assert_int_equal(got, want);
+        /* A member that registered at level 2 has only a mark. */
+        if (want == CERTIFICATE_REVOKED && n % ENDS < 2)
+            assert_int_equal(certificate_status(anchors, count, seen->mark, NULL), CERTIFICATE_REVOKED);
+    }
+    x509_trust_free(trust);
+}
+
+static void every_decision_agrees_with_openssl(void **state)
+{
+    (void)state;
+    static struct choice choices[ROOTS];
+    unsigned outcomes[CERTIFICATE_UNTRUSTED + 1] = {0};
+    struct draw d;
+    draw_init(&d, 37);
+    for (int round = 0; round < ROUNDS; round++) {
+        bool released = round % 3 == 0;
+        for (int i = 0; i < ROOTS; i++)
+            choose(&d, &families[i], released, &choices[i]);
+        compare(choices, released, round % 2 == 0, outcomes);
+        for (int i = 0; i < ROOTS; i++) {
+            crl_index_close(&choices[i].index);
+            OPENSSL_free(choices[i].ders[0]);
+            OPENSSL_free(choices[i].ders[1]);
+        }
+    }
+    for (size_t i = 0; i < ARRAY_LEN(outcomes); i++)
+        assert_true(outcomes[i] >= ROUNDS);
+}
+
+static void an_anchor_without_facts_evicts_nobody(void **state)
+{
+    (void)state;
+    const struct x509_seen *seen = &families[0].seen[0];
+    struct anchor_record other = {.cert = pki_der(&families[2].root)};
+    const struct anchor_record *anchors[] = {&other};
+    assert_int_equal(certificate_status(anchors, 1, seen->mark, &seen->path), CERTIFICATE_TRUSTED);
+    anchor_facts_derive(&other, NULL);
+    assert_int_equal(certificate_status(anchors, 1, seen->mark, &seen->path), CERTIFICATE_UNTRUSTED);
+}
+
+/* The path ends at the intermediate CA, so it must record which root can revoke that. */
+static void only_its_own_root_revokes_an_intermediate_anchor(void **state)
+{
+    (void)state;
+    const struct family *f = &families[0];
+    for (int by = 0; by < 2; by++) {
+        uint8_t der[PKI_CRL_MAX], room[PKI_CRL_MAX];
+        struct x509_seen seen, again;
+        struct x509_trust *trust = pki_trust(&f->ca);
+        assert_ok(x509_trust_add(trust, pki_der(&families[1].root)));
+        assert_ok(x509_trust_add(trust, pki_der(&f->root)));
+        assert_ok(verify(trust, &f->ends[2], &f->ca, &seen));
+        struct anchor_record ca = {.cert = pki_der(&f->ca)}, root = {.cert = pki_der(&families[by].root)};
+        const struct anchor_record *anchors[] = {&ca, &root};
+        root.crl = pki_make_crl(&families[by].root, &families[by].ca, PKI_DAY_S, der);
+        anchor_facts_derive(&ca, NULL);
+        anchor_facts_derive(&root, room);
+        assert_int_equal(certificate_status(anchors, 2, seen.mark, &seen.path),
+                         by == 0 ? CERTIFICATE_REVOKED : CERTIFICATE_TRUSTED);
+        assert_ok(x509_trust_add_crl(trust, root.crl));
+        assert_int_equal(verify(trust, &f->ends[2], &f->ca, &again), by == 0 ? E_CERT_REVOKED : E_OK);
+        x509_trust_free(trust);
+    }
+}
+
+static void a_member_that_presents_an_anchor_depends_on_that_anchor(void **state)
+{
+    (void)state;
+    struct pki_cert own;
+    struct x509_seen seen;
+    pki_make(&own, NULL,
+             &(struct pki_plan){
+                 .subject = "own", .key = "P-256", .names = "IP:10.1.13.2", .constraints = "CA:TRUE"});
+    struct x509_trust *trust = pki_trust(&own);
+    assert_ok(verify(trust, &own, &families[0].ca, &seen));
+    struct anchor_record other = {.cert = pki_der(&families[0].root)}, pinned = {.cert = pki_der(&own)};
+    const struct anchor_record *anchors[] = {&other, &pinned};
+    anchor_facts_derive(&other, NULL);
+    anchor_facts_derive(&pinned, NULL);
+    assert_int_equal(certificate_status(anchors, 2, seen.mark, &seen.path), CERTIFICATE_TRUSTED);
+    assert_int_equal(certificate_status(anchors, 1, seen.mark, &seen.path), CERTIFICATE_UNTRUSTED);
+    x509_trust_free(trust);
+    pki_close(&own);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(every_decision_agrees_with_openssl),
+        cmocka_unit_test(an_anchor_without_facts_evicts_nobody),
+        cmocka_unit_test(only_its_own_root_revokes_an_intermediate_anchor),
+        cmocka_unit_test(a_member_that_presents_an_anchor_depends_on_that_anchor),
+    };
+    return cmocka_run_group_tests(tests, make_families, free_families);
+}
