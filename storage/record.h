@@ -196,6 +196,29 @@ enum key_request {
     REQUEST_KIND_COUNT
 };
 
+enum replacement_step {
+    REPLACEMENT_NONE,
+    REPLACEMENT_DISTRIBUTING,
+    REPLACEMENT_SWITCHING,
+    REPLACEMENT_DELETING,
+    REPLACEMENT_DONE,
+};
+
+/* The latest replacement of all of a group's TEKs (cluster/keys/replacement.h). */
+struct key_replacement {
+    enum replacement_step step; /* REPLACEMENT_NONE: the other fields are zero */
+    bool expedited;             /* Confirmations from members can end its steps early. */
+    uint32_t seq;               /* of the rekey that started it */
+    uint32_t delete_seq;        /* of the rekey that deleted the withdrawn TEKs; 0: none yet */
+    uint32_t awaited_seq;       /* Members that registered before this sequence number hold no live TEK. */
+    uint32_t spi;               /* of the new TEK */
+    uint32_t withdrawn[GROUP_TEK_MAX]; /* SPIs of the older TEKs, expired or not */
+    size_t withdrawn_count;
+    uint64_t step_ms;   /* when the step began */
+    uint64_t reject_ms; /* from REPLACEMENT_DELETING: when members are to reject the withdrawn TEKs */
+    uint64_t done_ms;   /* likewise: when every reachable member does, even without confirmations */
+};
+
 /* The key schedule of a group (decision 0019). */
 struct keys_record {
     uint32_t group_id;
@@ -211,6 +234,7 @@ struct keys_record {
     struct sid_window sids;
     struct kek_notice notices[KEK_NOTICE_MAX]; /* oldest first */
     size_t notice_count;
+    struct key_replacement replacement;
 };
 
 /* The configuration, keys and counters of a group. Its members have rows of their own. */
@@ -271,6 +295,8 @@ struct member_record {
     uint8_t missed_in_row;
     uint32_t sent_seq[MEMBER_SEQ_SHOWN];  /* newest first */
     uint32_t acked_seq[MEMBER_SEQ_SHOWN]; /* newest first */
+    uint32_t confirmed_seq;               /* the key replacement that confirmed_step refers to; 0: none */
+    enum replacement_step confirmed_step; /* the last one that it has confirmed since it registered */
     uint16_t sid_count;
     uint32_t first_sid;       /* Its sender IDs are first_sid .. first_sid + sid_count - 1. */
     uint64_t quarantined_ms;  /* when it reported that it does not support the policy; 0: it has not */

@@ -102,6 +102,22 @@ static void codec_deletion_notice(struct codec *c, struct kek_notice *notice)
     codec_blob(c, notice->final_message, &notice->final_message_len, sizeof(notice->final_message));
 }
 
+static void codec_replacement(struct codec *c, struct key_replacement *r)
+{
+    codec_enum(c, &r->step, REPLACEMENT_DONE);
+    codec_require(c, r->step != REPLACEMENT_NONE);
+    codec_bool(c, &r->expedited);
+    codec_u32(c, &r->seq);
+    codec_u32(c, &r->delete_seq);
+    codec_u32(c, &r->awaited_seq);
+    codec_u32(c, &r->spi);
+    for (size_t i = 0, n = codec_count(c, &r->withdrawn_count, GROUP_TEK_MAX); i < n; i++)
+        codec_u32(c, &r->withdrawn[i]);
+    codec_u64(c, &r->step_ms);
+    codec_u64(c, &r->reject_ms);
+    codec_u64(c, &r->done_ms);
+}
+
 void keys_record_fields(struct codec *c, struct keys_record *r)
 {
     codec_first_version(c);
@@ -118,6 +134,8 @@ void keys_record_fields(struct codec *c, struct keys_record *r)
     codec_sid_window(c, &r->sids);
     for (size_t i = 0, n = codec_count(c, &r->notice_count, KEK_NOTICE_MAX); i < n; i++)
         codec_deletion_notice(c, &r->notices[i]);
+    if (codec_tail(c, codec_omit_below(c, CONFIRMED_RESET_LEVEL, r->replacement.step != REPLACEMENT_NONE)))
+        codec_replacement(c, &r->replacement);
 }
 
 void rekey_record_fields(struct codec *c, struct rekey_record *r)

@@ -144,6 +144,11 @@ void member_record_fields(struct codec *c, struct member_record *r)
         codec_member_path(c, r, version);
     if (version >= MEMBER_VERSION_QUARANTINED)
         codec_quarantine(c, r, version >= MEMBER_VERSION_PROOF);
+    if (codec_tail(c, codec_omit_below(c, CONFIRMED_RESET_LEVEL, r->confirmed_seq != 0))) {
+        codec_u32(c, &r->confirmed_seq);
+        codec_require(c, r->confirmed_seq != 0);
+        codec_enum(c, &r->confirmed_step, REPLACEMENT_DELETING);
+    }
 }
 
 err_t member_record_decode_path(struct member_record *out, struct x509_path *path, struct bytes row)

@@ -62,6 +62,8 @@ static err_t came(struct ks_apply *a, struct ks_group *group, struct ks_member *
     memcpy(r->key_server, key_server, NODE_ID_LEN);
     r->last_ms = at_ms;
     r->registrations++;
+    r->confirmed_seq = 0;
+    r->confirmed_step = REPLACEMENT_NONE;
     r->missed_in_row = 0;
     a->result->member = *member;
     return E_OK;

@@ -110,6 +110,41 @@ void cmd_push_tally_fields(struct codec *c, struct cmd_push_tally *cmd)
         codec_require(c, is_tally(cmd->entries));
 }
 
+static void codec_confirmation(struct codec *c, struct key_confirmation *confirmation)
+{
+    codec_u32(c, &confirmation->group_id);
+    codec_u32(c, &confirmation->seq);
+    codec_u32(c, &confirmation->registrations);
+    codec_enum(c, &confirmation->step, REPLACEMENT_DELETING);
+    codec_identity(c, &confirmation->identity);
+}
+
+void key_confirmation_encode(struct writer *w, const struct key_confirmation *confirmation)
+{
+    struct codec c = codec_encoder(w, CLUSTER_LEVEL);
+    codec_confirmation(&c, (struct key_confirmation *)confirmation);
+}
+
+bool key_confirmation_next(struct reader *r, struct key_confirmation *out)
+{
+    struct codec c = codec_decoder(r);
+    if (r->err != E_OK || reader_left(r) == 0)
+        return false;
+    *out = (struct key_confirmation){0};
+    codec_confirmation(&c, out);
+    return r->err == E_OK;
+}
+
+void cmd_keys_confirmed_fields(struct codec *c, struct cmd_keys_confirmed *cmd)
+{
+    struct key_confirmation confirmation;
+    codec_rest(c, &cmd->entries, SIZE_MAX);
+    struct reader r = reader_over(cmd->entries);
+    while (codec_is_decoding(c) && key_confirmation_next(&r, &confirmation))
+        continue;
+    codec_require(c, r.err == E_OK);
+}
+
 void cmd_runway_set_fields(struct codec *c, struct cmd_runway_set *cmd)
 {
     codec_u32(c, &cmd->group_id);

@@ -59,6 +59,19 @@ struct cmd_push_tally {
     uint32_t seq;
     struct bytes entries; /* for each member, its identity and a byte that is 1 if it was silent */
 };
+struct key_confirmation {
+    uint32_t group_id;
+    uint32_t seq;           /* of the key replacement */
+    uint32_t registrations; /* of the member; the confirmation is void if it has registered again since */
+    enum replacement_step step;
+    struct identity identity;
+};
+struct cmd_keys_confirmed {
+    struct bytes entries; /* encoded confirmations; empty: only check whether replacements can advance */
+};
+void key_confirmation_encode(struct writer *w, const struct key_confirmation *confirmation);
+/* Returns false at the end, or after an error, which is left in the reader. */
+bool key_confirmation_next(struct reader *r, struct key_confirmation *out);
 struct cmd_runway_set {
     uint32_t group_id;
     uint32_t epoch; /* These three must be current; otherwise E_STALE. */

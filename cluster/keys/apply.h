@@ -34,6 +34,13 @@ void apply_request_reset(struct ks_apply *a, struct ks_group *group);
 /* Requests whatever locks out a removed member: a replacement TEK if members share no KEK, else a reset. */
 void apply_request_eviction(struct ks_apply *a, struct ks_group *group);
 
+/* ---- apply_replacement.c: KEYS_CONFIRMED ---- */
+
+/* Before KEYS_MADE changes anything: records the key replacement that it starts, if any. */
+void apply_replacement_start(struct ks_apply *a, struct ks_group *group, const struct cmd_keys_made *c);
+/* After it has changed the TEKs: notes whether it deleted the last withdrawn one. */
+void apply_replacement_deleted(struct ks_apply *a, struct ks_group *group, const struct cmd_keys_made *c);
+
 /* ---- apply_push.c: PUSH_TALLY and PUSH_DONE. A push is the sending of one rekey message. ---- */
 
 /* Starts a push. Takes ownership of message, a heap copy of c->push. */

@@ -190,11 +190,13 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
     bool first_keys = !r->has_kek;
     if (r->delivery_kbps == 0) /* The group was restored from a revision that predates level 3. */
         apply_default_rate(a, group);
+    apply_replacement_start(a, group, c);
     if (!pushes)
         start_reset(a, group, c);
     r->generation = rekey->generation;
     r->seq = rekey->seq;
     update_teks(group, c, a->now_ms);
+    apply_replacement_deleted(a, group, c);
     if (rekey->has_kek)
         apply_set_kek(a, r, &rekey->kek);
     keys->made = c->answers;

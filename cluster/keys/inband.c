@@ -4,6 +4,7 @@
 
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/rekey_terms.h"
+#include "cluster/keys/replacement.h"
 #include "cluster/keys/tek_runway.h"
 #include "cluster/keys/timing.h"
 
@@ -113,6 +114,8 @@ err_t inband_next(const struct ks_state *state, const struct ks_group *group, co
         policy->time = rekey_terms_time(r, now_ms);
         policy->mode = r->config.mode;
         out->content.policy = policy;
+        out->content.confirm =
+            tek.spi == group->keys.replacement.spi && replacement_is_confirming(group, now_ms);
         hold(held, r, &policy->teks[0], now_ms);
     }
     if (!lacks_tek(&t, held, contact))

@@ -20,10 +20,15 @@ static uint64_t wait_for_notice_slot(const struct timeline *t)
     return keys->notices[0].deadline_ms + timing_activation_ms(t->group);
 }
 
-/* Rule 7 deletes the exposed TEKs. This rule does not know when, so it asks to be evaluated again in 1 ms. */
+/* Returns when the last exposed TEK expires. Rule 7 normally deletes it sooner, and that commit causes a new
+ * evaluation. */
 static uint64_t wait_for_exposed_teks(const struct timeline *t)
 {
-    return timeline_exposed_spi(t->group, t->now_ms) != 0 ? t->now_ms + 1 : t->now_ms;
+    uint64_t at_ms = t->now_ms;
+    for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++)
+        if (tek->exposed)
+            at_ms = MAX(at_ms, tek->expire_ms);
+    return at_ms;
 }
 
 /* A removed member can read traffic until the reset, so a reset may use one extra slot if messages allow it. */

@@ -24,6 +24,8 @@
  *      the notice's final message, which deletes all their TEKs.
  *   4. A rekey deletes the older TEKs.
  *
+ * Steps 3 and 4 come sooner if every member confirms that it is ready for them (replacement.h).
+ *
  * A TEK is live until it expires or is deleted, and while it is live it occupies one of the group's slots
  * (tek_limit.h). Sender IDs have states of their own, which sender_ids.h derives from the timeline.
  *
@@ -31,7 +33,7 @@
  *
  *   facts       timeline, timing, member_index, sender_ids, tek_limit, tek_follow, rekey_terms
  *   keys        key_material, tek_runway
- *   decisions   tek_delete, schedule*: which rekey is due, and when
+ *   decisions   tek_delete, replacement, schedule*: which rekey is due, and when
  *   messages    rekey_draft, build: rekeys; key_download: registrations; inband: G-IKEv2 updates
  *   changes     apply*: committed commands
  *
@@ -113,5 +115,27 @@ bool timeline_has_request(const struct ks_group *group, enum key_request request
 uint64_t timeline_reset_end_ms(const struct ks_group *group);
 /* False if the member has not registered since the last group reset. */
 bool timeline_holds_kek(const struct ks_group *group, const struct member_record *member);
+
+enum eviction_step {
+    EVICTION_NONE,         /* No reachable member sends with or accepts an exposed key. */
+    EVICTION_REQUESTED,    /* The new keys have yet to be generated. */
+    EVICTION_DISTRIBUTING, /* Members are fetching them. */
+    EVICTION_SWITCHING,    /* Members are starting to send with them. */
+    EVICTION_DELETING,     /* Members are deleting the exposed keys. */
+};
+
+struct eviction_progress {
+    enum eviction_step step;
+    uint32_t members; /* that the step waits for */
+    /* Those that have completed it. If some cannot confirm, this is known only while distributing. */
+    uint32_t confirmed;
+    /* When reachable members will have deleted the exposed keys if no confirmation shortens a wait; 0 with
+     * EVICTION_NONE. An outage or a further request can postpone it. */
+    uint64_t deadline_ms;
+};
+
+/* Describes the group reset or TEK replacement that is requested or under way, whatever caused it. While there
+ * is one, this visits all members. Below cluster level 4, it ends when the deletion is committed. */
+struct eviction_progress timeline_eviction_progress(const struct ks_group *group, uint64_t now_ms);
 
 #endif

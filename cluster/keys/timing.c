@@ -2,12 +2,16 @@
 
 #include <sys/param.h>
 
+#include "proto/group/key_status.h"
+
 enum {
     TEK_LEAD_S = 90,
     TEK_LEAD_S_MAX = 43200, /* The activation delay must fit in 16 bits. */
     KEK_LEAD_S = 200,
     LEAD_SLACK_S = 5,
     SWITCH_MARGIN_S_MAX = 30,
+    SPREAD_MS_MIN = 500,
+    SPREAD_MS_PER_MEMBER = 4,
 };
 
 uint32_t timing_delivery_kbps(const struct ks_group *group)
@@ -56,6 +60,18 @@ uint64_t timing_reset_window_ms(const struct ks_group *group, uint64_t now_ms)
     uint64_t link_s = 2 * (uint64_t)timing_delivery_s(group);
     uint64_t window_ms = 1000 * (KEYS_RESET_S + MAX(server_s, link_s));
     return MIN(window_ms, (tek_end_ms(newest) - now_ms) / 2);
+}
+
+uint32_t timing_reset_spread_ms(const struct ks_group *group)
+{
+    uint32_t server_ms = MAX(SPREAD_MS_MIN, SPREAD_MS_PER_MEMBER * (uint32_t)group->members.count);
+    return MAX(server_ms, 1000 * timing_delivery_s(group));
+}
+
+uint64_t timing_deletion_ms(const struct ks_group *group)
+{
+    return 1000 * (uint64_t)(timing_retransmit_s(&group->record.config) + timing_delivery_s(group) +
+                             KEY_DELETION_SLACK_S);
 }
 
 static uint32_t lead_s(const struct group_config *config, uint32_t base_s, uint32_t lifetime_s)

@@ -33,6 +33,10 @@ uint64_t timing_activation_ms(const struct ks_group *group);
 /* The time that members get to register again in a group reset: at most half of the newest TEK's remaining
  * lifetime, and 0 if no TEK is live. */
 uint64_t timing_reset_window_ms(const struct ks_group *group, uint64_t now_ms);
+/* The shortest period over which all members can register again without overloading a server or its link. */
+uint32_t timing_reset_spread_ms(const struct ks_group *group);
+/* The time from the deletion of a TEK until its last awaited copy has reached every member. */
+uint64_t timing_deletion_ms(const struct ks_group *group);
 
 /* A lead time is a base time plus all configured retransmissions plus 5 s, and at most half of the lifetime.
  * The base is 200 s for a KEK. For a TEK it is a tenth of the lifetime, but between 90 s and 12 h; below

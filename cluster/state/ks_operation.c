@@ -123,6 +123,17 @@ void ks_operations_made(struct ks_apply *a, const struct ks_group *group, uint64
     }
 }
 
+void ks_operations_activated(struct ks_apply *a, const struct ks_group *group, uint32_t seq)
+{
+    for (size_t i = 0; i < a->state->operation_count; i++) {
+        struct operation *o = a->state->operations[i];
+        if (o->group_id != group->record.id || o->seq != seq || o->in_use_ms <= a->now_ms)
+            continue;
+        o->in_use_ms = a->now_ms;
+        ks_put_operation(a, o);
+    }
+}
+
 void ks_operations_delivered(struct ks_apply *a, const struct ks_group *group)
 {
     const struct rekey_record *rekey = &group->rekey;

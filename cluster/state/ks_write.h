@@ -111,6 +111,8 @@ err_t ks_operation_request(struct ks_apply *a, uint64_t number, const struct ks_
                            enum key_request kind) MUST_USE;
 void ks_operation_end(struct ks_apply *a, const struct cmd_audit *c);
 void ks_operations_made(struct ks_apply *a, const struct ks_group *group, uint64_t in_use_ms);
+/* Members switch to the TEK of that rekey now, which may be sooner than planned. */
+void ks_operations_activated(struct ks_apply *a, const struct ks_group *group, uint32_t seq);
 void ks_operations_delivered(struct ks_apply *a,
                              const struct ks_group *group); /* group->rekey has finished */
 void ks_operations_forget(struct ks_state *state);

@@ -225,6 +225,9 @@ struct agent {
     /* keys and policy */
     struct rekey_listen listen;
     struct tek_table teks;
+    bool lists_all_teks;         /* The server of the last registration lists every TEK that is in use. */
+    uint64_t deleted_keep_ms;    /* how long a deleted TEK is still accepted; 0: TEK_DELETED_KEEP_S */
+    uint32_t reset_spread_ms;    /* from the last key_directive; 0: none */
     char fault[REPORT_TEXT_MAX]; /* What the periodic self-check has found, or empty. */
     struct selector selectors[POLICY_SELECTOR_MAX];
     size_t selector_count;

@@ -71,6 +71,19 @@ void agent_network(struct agent *agent, uint64_t now_ms);
 /* For show and for the next report. */
 void agent_note_failure(struct agent *agent, const char *format, ...) PRINTF_LIKE(2, 3);
 
+/* agent_keys.c. True if the registration in progress is known to be with the same cluster as the last one. */
+bool agent_is_same_cluster(const struct agent *agent, const struct group_policy *policy);
+/* Installs the TEKs of a registration, and retires those that it shows to be deleted. */
+void agent_keys_registered(struct agent *agent, const struct group_policy *policy, uint32_t seq,
+                           bool same_cluster, uint64_t now_ms);
+/* Call it after the TEKs of a rekey have been added. */
+void agent_keys_pushed(struct agent *agent, const struct push_received *message, uint64_t now_ms);
+uint64_t agent_deleted_keep_ms(const struct agent *agent);
+/* installed: the data path has the keys. Otherwise the status has no proof, and confirms nothing. */
+struct key_status agent_key_status(const struct agent *agent, bool installed, uint64_t now_ms);
+void agent_follow_directive(struct agent *agent, const struct key_directive *directive, uint64_t now_ms,
+                            struct agent_effects *out);
+
 /* agent_rekey.c: pushes. */
 /* datagram: that of the event, without a marker. */
 void agent_on_push(struct agent *agent, const struct agent_event *event, struct bytes datagram,

@@ -294,6 +294,7 @@ void agent_take_sa(struct agent *agent, uint32_t seq, uint64_t now_ms, struct ag
 static err_t take_registration(struct agent *agent, const struct group_policy *policy, uint32_t seq,
                                bool *overtaken, uint64_t now_ms, struct agent_effects *out)
 {
+    bool same_cluster = agent_is_same_cluster(agent, policy);
     *overtaken =
         policy->has_kek && rekey_listen_overtook(&agent->listen, policy->kek.spi, seq, agent->reg.started_ms);
     if (*overtaken) {
@@ -315,7 +316,7 @@ static err_t take_registration(struct agent *agent, const struct group_policy *p
     agent->sid_bits = policy->sid_bits;
     agent->sid_count = policy->sid_count;
     memcpy(agent->sids, policy->sids, sizeof(agent->sids));
-    tek_table_register(&agent->teks, policy, now_ms);
+    agent_keys_registered(agent, policy, seq, same_cluster, now_ms);
     return E_OK;
 }
 

@@ -169,7 +169,7 @@ static void delete_keys(struct agent *agent, const struct push_received *message
         if (del->protocol == SAT_ESP && del->all)
             tek_table_clear(&agent->teks);
         else if (del->protocol == SAT_ESP)
-            tek_table_retire(&agent->teks, del->tek_spi, now_ms);
+            tek_table_retire(&agent->teks, del->tek_spi, agent_deleted_keep_ms(agent), now_ms);
     }
 }
 
@@ -240,6 +240,8 @@ uint64_t agent_spread_ms(const struct agent *agent, bool by_group, uint64_t now_
     if (sent == NULL)
         return AGENT_DELETE_JITTER_MS;
     uint64_t spread_ms = by_group ? AGENT_GROUP_SPREAD_MS : AGENT_DELETE_JITTER_MS;
+    if (agent->reset_spread_ms != 0 && agent->reset_spread_ms < spread_ms)
+        spread_ms = agent->reset_spread_ms;
     uint64_t most_ms = sent->expires_ms > now_ms ? (sent->expires_ms - now_ms) / 4 : 0;
     return spread_ms < most_ms ? spread_ms : most_ms;
 }
@@ -284,6 +286,7 @@ static void take_keys(struct agent *agent, const struct push_received *message, 
             agent_take_time(agent, &message->policy, true, now_ms);
         tek_table_rekey(&agent->teks, &message->policy, now_ms);
     }
+    agent_keys_pushed(agent, message, now_ms);
     tek_table_advance(&agent->teks, now_ms);
 }
 

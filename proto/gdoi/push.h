@@ -27,6 +27,8 @@ struct push_content {
     const struct group_policy *policy; /* SA and KD; NULL: only deletes */
     struct push_delete deletes[PUSH_DELETE_MAX];
     size_t delete_count;
+    bool
+        confirm; /* Members are to report their keys (proto/group/key_status.h). Only G-IKEv2 carries this. */
 };
 
 /* The datagram of one push into w (appended): sealed under kek, signed by key with kek->sig_hash. Pool-safe:
@@ -45,6 +47,7 @@ struct push_received {
     struct group_policy policy; /* has_kek when a new KEK came; keys are filled in */
     struct push_delete deletes[PUSH_DELETE_MAX];
     size_t delete_count;
+    bool confirm;
     char refusal[POLICY_REFUSAL_MAX]; /* see group_policy_refusal; last, because it survives an error */
 };
 

@@ -97,6 +97,8 @@ err_t gsa_content_put(struct payload_chain *chain, const struct push_content *co
             return err;
     }
     put_terms(chain, content);
+    if (content->confirm)
+        ike2_notify_put(chain, IKE2_N_CONFIRM_KEYS, (struct bytes){0});
     for (size_t i = 0; i < content->delete_count; i++)
         put_delete(chain, &content->deletes[i]);
     return writer_end(chain->w);
@@ -187,6 +189,7 @@ err_t gsa_content_decode(struct push_received *out, const struct payload_list *p
     err_t err = out->has_policy ? take_policy(&out->policy, payloads, wrap_key, is_rekey, &refusal) : E_OK;
     if (err == E_OK && ike2_notify_find(payloads, IKE2_N_GROUP_TERMS, &terms))
         err = take_terms(out, terms);
+    out->confirm = ike2_notify_find(payloads, IKE2_N_CONFIRM_KEYS, NULL);
     for (const struct payload *p = payloads->items; err == E_OK && p < payloads->items + payloads->count; p++)
         if (p->type == IKE2_PAYLOAD_DELETE)
             err = take_delete(out, p->body);

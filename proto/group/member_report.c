@@ -63,6 +63,8 @@ void member_report_encode(struct writer *w, const struct member_report *report)
     write_u64(w, report->terms_digest);
     if (report->interval_s != 0)
         write_u16(w, report->interval_s);
+    if (report->interval_s != 0 && report->keys.in_count != 0)
+        key_status_write(w, &report->keys);
 }
 
 err_t member_report_decode(struct member_report *out, struct bytes data)
@@ -94,6 +96,8 @@ err_t member_report_decode(struct member_report *out, struct bytes data)
         out->mode = (enum group_mode)mode;
     if (out->terms_digest != 0 && reader_left(&r) >= 2)
         out->interval_s = read_u16(&r);
+    if (out->interval_s != 0 && reader_left(&r) > 0)
+        key_status_read(&r, &out->keys);
     return r.err == E_OK ? identity_from_payload(&out->group, &group) : r.err;
 }
 
@@ -105,10 +109,13 @@ void report_answer_encode(struct writer *w, const struct report_answer *answer)
     write_u32(w, answer->seq);
     write_u8(w, answer->register_again);
     write_u64(w, answer->wall_s);
-    if (answer->cluster.count != 0)
-        server_list_write(w, &answer->cluster);
-    if (answer->cluster.count != 0 && answer->report_soon)
-        write_u8(w, 1);
+    if (answer->cluster.count == 0)
+        return;
+    server_list_write(w, &answer->cluster);
+    if (answer->report_soon || answer->keys.spread_ms != 0)
+        write_u8(w, answer->report_soon);
+    if (answer->keys.spread_ms != 0)
+        key_directive_write(w, &answer->keys);
 }
 
 err_t report_answer_decode(struct report_answer *out, struct bytes data)
@@ -126,5 +133,7 @@ err_t report_answer_decode(struct report_answer *out, struct bytes data)
     if (r.err == E_OK && data.len > REPORT_ANSWER_LEN)
         server_list_read(&r, &out->cluster);
     out->report_soon = out->cluster.count != 0 && reader_left(&r) > 0 && read_u8(&r) == 1;
+    if (out->cluster.count != 0 && reader_left(&r) > 0)
+        key_directive_read(&r, &out->keys);
     return r.err;
 }

@@ -6,12 +6,14 @@
  *           | KEK SPI (16) | newest push (4) | SPI that others use and it lacks (4) | three texts, each behind its length (1):
  *           back end, why the data path does not work, the latest failure of any kind | its wall clock, seconds since 1970 (8)
  *           | optionally the mode in effect (1) and the digest of the group's ACL and mode (8)
- *           | optionally the average time between reports in seconds (2)
+ *           | optionally the average time between reports in seconds (2), and then its keys (key_status.h)
  *   answer: "quorate3" | number (4) | KEK SPI (16) | newest push (4) | register again (1) | its wall clock, as above (8)
- *           | optionally the cluster's servers (server_list.h), and then optionally 1 to request an early report (1) */
+ *           | optionally the cluster's servers (server_list.h), and then optionally 1 to request an early report, else 0 (1)
+ *           | optionally a directive for its keys (key_status.h) */
 #ifndef PROTO_GROUP_MEMBER_REPORT_H
 #define PROTO_GROUP_MEMBER_REPORT_H
 
+#include "proto/group/key_status.h"
 #include "proto/group/policy.h"
 #include "proto/group/server_list.h"
 #include "proto/wire/id_payload.h"
@@ -21,10 +23,10 @@ enum {
     REPORT_BACKEND_MAX = 16, /* bytes with NUL */
     REPORT_TEXT_MAX = 96,    /* the same */
     REPORT_LEN_MAX = 8 + 4 + 2 + ID_DATA_MAX + 4 + 1 + KEK_SPI_LEN + 4 + 4 + REPORT_BACKEND_MAX +
-                     2 * REPORT_TEXT_MAX + 8 + 9 + 2,
+                     2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX,
     REPORT_INTERVAL_S = 240,                             /* of an agent that sends none */
     REPORT_ANSWER_LEN = 8 + 4 + KEK_SPI_LEN + 4 + 1 + 8, /* without servers */
-    REPORT_ANSWER_LEN_MAX = REPORT_ANSWER_LEN + SERVER_LIST_LEN_MAX + 1,
+    REPORT_ANSWER_LEN_MAX = REPORT_ANSWER_LEN + SERVER_LIST_LEN_MAX + 1 + KEY_DIRECTIVE_LEN_MAX,
 };
 
 enum report_datapath {
@@ -52,6 +54,7 @@ struct member_report {
     enum group_mode mode;
     uint64_t terms_digest; /* see policy_terms_digest; 0: neither it nor the mode was sent */
     uint16_t interval_s;   /* 0: not sent */
+    struct key_status keys; /* sent only with interval_s */
 };
 
 struct report_answer {
@@ -62,6 +65,7 @@ struct report_answer {
     uint64_t wall_s;     /* 0: not told */
     struct server_list cluster; /* empty: not sent */
     bool report_soon;           /* the report could not be recorded; sent only with the cluster */
+    struct key_directive keys;  /* sent only with the cluster */
 };
 
 /* What is not printable becomes '?', what is too long is cut. */

@@ -17,12 +17,13 @@ enum vendor_id {
 
 /* What a peer can do beyond RFC 6407, as one number that only grows: who has a level has all below it. */
 enum peer_level {
-    PEER_FOREIGN = 0,          /* nothing that we know of */
-    PEER_FIRST = 1,            /* Quorate before builds told their level */
-    PEER_REPORTS = 2,          /* tells its version and its state (gdoi/member_report.h) */
-    PEER_ENTRIES = 3,          /* takes deny entries, 256 entries, and messages of 32 kB (gdoi/entry_list.h) */
-    PEER_MODES = 4,            /* follows the group's mode, and keeps its ACL across POLICY_FORM_STANDARD rekeys */
-    PEER_LEVEL = PEER_MODES,   /* ours */
+    PEER_FOREIGN = 0,  /* nothing that we know of */
+    PEER_FIRST = 1,    /* Quorate before builds told their level */
+    PEER_REPORTS = 2,  /* tells its version and its state (gdoi/member_report.h) */
+    PEER_ENTRIES = 3,  /* takes deny entries, 256 entries, and messages of 32 kB (gdoi/entry_list.h) */
+    PEER_MODES = 4,    /* follows the group's mode, and keeps its ACL across POLICY_FORM_STANDARD rekeys */
+    PEER_CONFIRMS = 5, /* confirms the steps of a key replacement (group/key_status.h) */
+    PEER_LEVEL = PEER_CONFIRMS, /* ours */
 };
 
 struct vendor_build {

@@ -8,6 +8,7 @@
 #include "base/ignore.h"
 #include "cluster/apply/ks_admit.h"
 #include "cluster/keys/inband.h"
+#include "cluster/keys/replacement.h"
 #include "cluster/keys/timing.h"
 #include "server/group/channel_acks.h"
 #include "server/group/group_internal.h"
@@ -292,7 +293,8 @@ static void reset(struct core *core, const struct ks_group *group, struct channe
         bool spreads = deadline_ms != UINT64_MAX && !past_deadline &&
                        (group->members.count > SPREAD_MEMBERS || !channel->in_band);
         uint64_t share = map_hash(core->seed, (struct bytes){channel->id, channel->id_len});
-        channel->reset_ms = core->now_ms + (spreads ? share % ((deadline_ms - cluster_ms) / 2 + 1) : 0);
+        uint64_t spread_ms = spreads ? replacement_notice_spread_ms(group, deadline_ms - cluster_ms) : 0;
+        channel->reset_ms = core->now_ms + share % (spread_ms + 1);
     }
     if (!past_deadline && core->now_ms < channel->reset_ms)
         revisit(core, channel->list, core->now_ms + PASS_BUSY_MS);

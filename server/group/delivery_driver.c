@@ -5,6 +5,7 @@
 #include "base/ignore.h"
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/rekey_terms.h"
+#include "cluster/keys/replacement.h"
 #include "cluster/keys/schedule.h"
 #include "cluster/keys/schedule_follow.h"
 #include "cluster/keys/tek_limit.h"
@@ -234,6 +235,15 @@ static bool is_hurried(const struct core *core, const struct ks_group *group, co
     return answered_ms <= core->now_ms;
 }
 
+/* Retransmissions that the members' confirmations have made unnecessary do not hold up the next rekey. */
+static bool is_confirmed(const struct core *core, const struct ks_group *group, const struct delivery *run)
+{
+    struct rekey_due due;
+    uint64_t now_ms = core_cluster_now(core);
+    return (run->round > 0 || run->phase == PUSH_WAITING) && replacement_confirms_push(group) &&
+           schedule_group(core_state(core), group, now_ms, &due) <= now_ms;
+}
+
 void delivery_driver_tick(struct core *core, uint64_t *next_ms)
 {
     for (size_t i = 0; i < GROUP_MAX; i++) {
@@ -250,7 +260,7 @@ void delivery_driver_tick(struct core *core, uint64_t *next_ms)
         const struct ks_group *group = ks_state_group(core_state(core), task->group_id);
         task->push->doubted = timeline_has_request(group, REQUEST_RESET);
         keep(core, task, group);
-        if (is_hurried(core, group, task->push, next_ms) ||
+        if (is_hurried(core, group, task->push, next_ms) || is_confirmed(core, group, task->push) ||
             (is_repeated(core, task->push) &&
              schedule_is_waiting(core_state(core), group, core_cluster_now(core))))
             delivery_end(task->push, core->now_ms);

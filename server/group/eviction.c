@@ -1,7 +1,7 @@
 /* eviction.c - sends the KEK deletion notices of a group reset (struct kek_notice).
  *
- * A member is notified until it re-registers. The first round is spread over half of the reset, to spread
- * the registrations. After the deadline, the remaining members get the final message, which deletes all keys,
+ * A member is notified until it re-registers. The first round is spread over up to half of the reset, to
+ * spread the registrations. After the deadline, the remaining members get the final message, which deletes all keys,
  * until their KEK expires. Acknowledgements are ignored, because the evicted member could forge them.
  *
  * A multicast group gets one datagram. Unicast copies are added when multicast may be broken: after the
@@ -9,12 +9,16 @@
  *
  * G-IKEv2 members are notified over their channels. In later rounds they get a liveness hint, in case the server
  * that holds the channel is gone. */
+#include <sys/param.h>
+
 #include "cluster/keys/rekey_terms.h"
+#include "cluster/keys/replacement.h"
 #include "cluster/keys/timing.h"
 #include "proto/group/rekey_bundle.h"
 #include "server/group/group_internal.h"
 
 enum {
+    EXPEDITED_REPEAT_MS = 1500,
     REMIND_MS = 60000,    /* interval for members that stay absent */
     QUICK_ROUNDS = 3,     /* rounds after the deadline at the normal interval */
     BATCH = 32,           /* about PACER_BURST_BYTES */
@@ -37,6 +41,9 @@ static uint64_t period_ms(const struct core *core, const struct ks_group *group,
                           const struct eviction_run *run)
 {
     uint64_t repeat_ms = 1000 * (uint64_t)group->record.config.retransmit_s;
+    /* One lost notice would hold up the confirmations of the whole group. */
+    if (group->keys.replacement.expedited && !run->final && run->rounds < QUICK_ROUNDS)
+        return MIN(repeat_ms, EXPEDITED_REPEAT_MS + (uint64_t)timing_reset_spread_ms(group));
     return is_past_deadline(f, core_cluster_now(core)) && run->rounds >= QUICK_ROUNDS && repeat_ms < REMIND_MS
                ? REMIND_MS
                : repeat_ms;
@@ -117,11 +124,12 @@ static void step(struct core *core, const struct ks_group *group, size_t i, stru
         return;
     }
     if (run->seq != f->seq || run->final != final)
-        *run = (struct eviction_run){.seq = f->seq,
-                                     .final = final,
-                                     .begun_ms = core->now_ms,
-                                     .next_ms = core->now_ms,
-                                     .spread_ms = final ? 0 : (f->deadline_ms - cluster_ms) / 2};
+        *run = (struct eviction_run){
+            .seq = f->seq,
+            .final = final,
+            .begun_ms = core->now_ms,
+            .next_ms = core->now_ms,
+            .spread_ms = final ? 0 : replacement_notice_spread_ms(group, f->deadline_ms - cluster_ms)};
     if (core->now_ms >= run->next_ms)
         send_some(core, group, i, run);
     if (!final && run->next_ms > core->now_ms + (f->deadline_ms - cluster_ms))

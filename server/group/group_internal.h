@@ -12,6 +12,7 @@ enum {
     SIGN_KEY_STUCK_MS = 120000, /* Generating an RSA key can be slow. */
     GROUP_STUCK_MS = 15000,     /* allows for two lost proposals */
     ENGINE_REST_MS = 120000,
+    CONFIRMATION_BATCH_BYTES = 8192,
 };
 
 /* A snapshot of a rekey's progress, which the watchdog compares between ticks. */
@@ -45,6 +46,7 @@ struct group_task {
     struct delivery_tally *tally; /* while the result of a large delivery is being recorded */
     bool done_proposed;           /* PUSH_TALLY or PUSH_DONE awaits its commit. */
     struct eviction_run evictions[KEK_NOTICE_MAX];
+    uint64_t step_check_ms; /* when to check next whether a key replacement can advance */
     struct rekey_step step;
     uint64_t step_ms; /* when step last changed */
 };
@@ -70,6 +72,11 @@ struct group_manager {
     size_t request_count;
     condition_set conflict;                  /* between ksd.conf and a group, as last logged */
     struct rate_window quarantines, reports; /* bound the commands that members can cause */
+    struct confirmations {
+        uint8_t entries[CONFIRMATION_BATCH_BYTES]; /* of the next KEYS_CONFIRMED */
+        size_t len;
+        uint64_t flush_ms;
+    } confirmations;
     struct signing {
         struct signer *signers[SIGNER_MAX];
         uint64_t missing_ms; /* since when there has been no key */
@@ -120,6 +127,9 @@ void delivery_driver_tick(struct core *core, uint64_t *next_ms);
 void delivery_driver_stop(struct group_task *task);
 void delivery_driver_tallied(struct core *core, const struct cmd_push_tally *tally);
 void eviction_tick(struct core *core, uint64_t *next_ms);
+void confirmation_receive(struct core *core, const struct ks_group *group, const struct ks_member *member,
+                          const struct identity *sender, const struct key_status *status);
+void confirmation_tick(struct core *core, uint64_t *next_ms);
 
 void channel_tick(struct core *core, uint64_t *next_ms);
 void channel_recheck(struct core *core, uint32_t group_id); /* 0: all groups */

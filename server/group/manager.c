@@ -60,6 +60,7 @@ void group_manager_tick(struct core *core, uint64_t *next_ms)
     if (core_is_ready(core)) {
         signing_tick(core);
         rekey_tick(core, next_ms);
+        confirmation_tick(core, next_ms);
         minority_tick(core);
         trust_tick(core);
         revocation_tick(core);

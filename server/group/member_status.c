@@ -2,6 +2,7 @@
  * from its committed state. */
 #include <string.h>
 
+#include "cluster/keys/replacement.h"
 #include "cluster/keys/timing.h"
 #include "proto/group/member_report.h"
 #include "server/group/cluster_list.h"
@@ -46,12 +47,16 @@ static bool is_behind(const struct core *core, const struct ks_group *group,
            (!known && minority_contact(core, group) == CONTACT_MINORITY);
 }
 
-/* True if the member lacks only a rekey that may still be waiting for its turn on a slow link. */
+/* True if the member lacks only a rekey that may still be waiting for its turn on a slow link. During a key
+ * replacement members report so often that some would overtake the rekey on any link. */
 static bool awaits_rekey(const struct ks_group *group, const struct member_report *report, uint64_t now_ms)
 {
+    const struct key_replacement *r = &group->keys.replacement;
+    bool is_polled = group->rekey.seq == r->seq || group->rekey.seq == r->delete_seq;
+    uint64_t wait_ms = 1000 * (uint64_t)timing_delivery_s(group) + (is_polled ? KEYS_SETTLE_MS : 0);
     return group->pushing && report->seq + 1 == group->record.seq && report->lacks_spi == 0 &&
            memcmp(report->kek_spi, group->rekey.kek_spi, KEK_SPI_LEN) == 0 &&
-           now_ms - group->rekey.created_ms < 1000 * (uint64_t)timing_delivery_s(group);
+           now_ms - group->rekey.created_ms < wait_ms;
 }
 
 /* An unknown member must register again, except without quorum, when the member list is incomplete. So
@@ -224,6 +229,10 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
         cluster_list_fill(core, &answer.cluster);
     if (member != NULL && (!replicate(core, group, member, sender, &report) || calendar_lags(core)))
         answer.report_soon = true;
+    if (member != NULL && report.keys.in_count != 0 && core_state(core)->level >= CONFIRMED_RESET_LEVEL) {
+        answer.keys = replacement_directive(group, &member->record, &report.keys, core_cluster_now(core));
+        confirmation_receive(core, group, member, sender, &report.keys);
+    }
     report_answer_encode(reply, &answer);
     return true;
 }

@@ -2,6 +2,9 @@
 #include "gm-agent/datapath/packet/tek_table.h"
 
 #include <string.h>
+#include <sys/param.h>
+
+#include "proto/group/key_status.h"
 
 static struct tek_entry *find(struct tek_table *table, uint32_t spi)
 {
@@ -106,6 +109,7 @@ static bool put(struct tek_table *table, const struct tek *tek, uint64_t send_fr
         secret_copy(&entry->tek.key, &tek->key);
         secret_copy(&entry->tek.integrity, &tek->integrity);
         entry->installed_ms = now_ms;
+        entry->listed_seq = TEK_SEQ_UNKNOWN;
         entry->send_from_ms = send_from_ms;
     }
     entry->tek.lifetime_s = tek->lifetime_s;
@@ -207,7 +211,18 @@ bool tek_table_has(const struct tek_table *table, const struct tek *tek)
     return false;
 }
 
-void tek_table_retire(struct tek_table *table, uint32_t spi, uint64_t now_ms)
+void tek_table_activate(struct tek_table *table, uint32_t spi, uint64_t now_ms)
+{
+    struct tek_entry *entry = find(table, spi);
+    if (entry == NULL || !sendable(entry, now_ms) || entry->send_from_ms <= now_ms)
+        return;
+    /* Keys that were to be used before this one must not take over afterwards. */
+    for (struct tek_entry *other = table->entries; other < table->entries + table->count; other++)
+        other->receive_only |= other->send_from_ms > now_ms && other->send_from_ms < entry->send_from_ms;
+    entry->send_from_ms = now_ms;
+}
+
+void tek_table_retire(struct tek_table *table, uint32_t spi, uint64_t keep_ms, uint64_t now_ms)
 {
     struct tek_entry *entry = find(table, spi);
     if (entry == NULL)
@@ -215,8 +230,37 @@ void tek_table_retire(struct tek_table *table, uint32_t spi, uint64_t now_ms)
     entry->receive_only = entry->deleted = true;
     if (entry->expires_ms > now_ms)
         entry->expires_ms = now_ms;
-    if (entry->keep_until_ms > now_ms + 1000u * (uint64_t)TEK_DELETED_KEEP_S)
-        entry->keep_until_ms = now_ms + 1000u * (uint64_t)TEK_DELETED_KEEP_S;
+    entry->keep_until_ms = MIN(entry->keep_until_ms, now_ms + keep_ms);
+}
+
+uint64_t tek_deleted_keep_ms(const struct group_policy *policy)
+{
+    int keep_s = policy->has_delays ? policy->deactivation_s - policy->activation_s + KEY_DELETION_SLACK_S
+                                    : TEK_DELETED_KEEP_S;
+    return 1000 * (uint64_t)MIN(MAX(keep_s, TEK_DELETED_KEEP_S_MIN), TEK_DELETED_KEEP_S);
+}
+
+void tek_table_note_seq(struct tek_table *table, const struct group_policy *policy, uint32_t seq)
+{
+    for (size_t i = 0; i < policy->tek_count; i++) {
+        struct tek_entry *entry = find(table, policy->teks[i].spi);
+        if (entry != NULL)
+            entry->listed_seq = seq;
+    }
+}
+
+void tek_table_forget_seqs(struct tek_table *table)
+{
+    for (size_t i = 0; i < table->count; i++)
+        table->entries[i].listed_seq = TEK_SEQ_UNKNOWN;
+}
+
+void tek_table_retire_unlisted(struct tek_table *table, uint32_t seq, uint64_t keep_ms, uint64_t now_ms)
+{
+    enum { EXPIRING_MS = 5000 }; /* A server also omits keys that are about to expire. */
+    for (const struct tek_entry *entry = table->entries; entry < table->entries + table->count; entry++)
+        if (entry->listed_seq < seq && entry->expires_ms > now_ms + EXPIRING_MS)
+            tek_table_retire(table, entry->tek.spi, keep_ms, now_ms);
 }
 
 void tek_table_delete(struct tek_table *table, uint32_t spi)

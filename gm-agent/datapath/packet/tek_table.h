@@ -15,8 +15,11 @@ enum {
     TEK_TABLE_MAX = 16, /* keys kept; one that only receives makes room first, the one that sends never */
     TEK_ACTIVATION_DEFAULT_S = 15, /* when the policy has no GAP */
     TEK_DEACTIVATION_DEFAULT_S = 30,
-    TEK_DELETED_KEEP_S = 60, /* for the repeats of the push that deletes it */
+    /* A deleted key is accepted while the rekey that deletes it is retransmitted, within these limits. */
+    TEK_DELETED_KEEP_S = 60,
+    TEK_DELETED_KEEP_S_MIN = 25,
 };
+#define TEK_SEQ_UNKNOWN UINT32_MAX
 #define TIME_NEVER UINT64_MAX
 
 struct tek_entry {
@@ -25,6 +28,7 @@ struct tek_entry {
     uint64_t expires_ms;    /* end of its lifetime: never sent on behind it */
     uint64_t keep_until_ms; /* received on until then */
     uint64_t send_from_ms;
+    uint32_t listed_seq; /* of the last registration or rekey that carried it, or TEK_SEQ_UNKNOWN */
     bool
         receive_only; /* the latest registration did not list it any more, or a newer one takes over sooner */
     bool deleted;     /* by a push: no successor prolongs it */
@@ -43,8 +47,18 @@ struct tek_table {
 void tek_table_register(struct tek_table *table, const struct group_policy *policy, uint64_t now_ms);
 /* A rekey's keys: each new one waits for ATD. Keys that would wait for longer are not sent on any more. */
 void tek_table_rekey(struct tek_table *table, const struct group_policy *policy, uint64_t now_ms);
-/* Deleted by name: not sent on any more. */
-void tek_table_retire(struct tek_table *table, uint32_t spi, uint64_t now_ms);
+/* Ends the activation delay of that key, if it is waiting. */
+void tek_table_activate(struct tek_table *table, uint32_t spi, uint64_t now_ms);
+/* Stops sending with that key, and accepts it for at most keep_ms more. */
+void tek_table_retire(struct tek_table *table, uint32_t spi, uint64_t keep_ms, uint64_t now_ms);
+/* The keep_ms for a Quorate server, whose two delays differ by the time that a rekey needs to reach everyone. */
+uint64_t tek_deleted_keep_ms(const struct group_policy *policy);
+/* Records the sequence number at which a server listed the policy's keys. */
+void tek_table_note_seq(struct tek_table *table, const struct group_policy *policy, uint32_t seq);
+void tek_table_forget_seqs(struct tek_table *table);
+/* After a registration that lists every live key as of seq: retires the keys that were last listed earlier,
+ * because a rekey since then has deleted them. A lagging server thus retires no key that it has yet to see. */
+void tek_table_retire_unlisted(struct tek_table *table, uint32_t seq, uint64_t keep_ms, uint64_t now_ms);
 void tek_table_delete(struct tek_table *table, uint32_t spi); /* gone at once */
 /* Is this key here, the same octets under the same SPI? */
 bool tek_table_has(const struct tek_table *table, const struct tek *tek);

@@ -178,7 +178,7 @@ static void take_deletes(struct sim *s, struct member *m, const struct push_cont
         } else if (del->protocol == SAT_ESP && m->old) {
             tek_table_delete(&m->teks, del->tek_spi);
         } else if (del->protocol == SAT_ESP) {
-            tek_table_retire(&m->teks, del->tek_spi, s->now_ms);
+            tek_table_retire(&m->teks, del->tek_spi, 1000 * TEK_DELETED_KEEP_S_MIN, s->now_ms);
         }
     }
     for (size_t i = 0; i < content->delete_count; i++) {

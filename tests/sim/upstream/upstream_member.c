@@ -76,7 +76,7 @@ static void take(struct sim *s, struct sim_member *m, const struct push_received
             tek_table_clear(&m->teks);
             m->settled_ms = 0;
         } else if (del->protocol == SAT_ESP) {
-            tek_table_retire(&m->teks, del->tek_spi, s->now_ms);
+            tek_table_retire(&m->teks, del->tek_spi, 1000 * TEK_DELETED_KEEP_S_MIN, s->now_ms);
         }
     }
     if (push->has_policy)

@@ -224,6 +224,20 @@ static void draw_join_record(struct draw *d, struct join_record *r)
 static void draw_keys_record(struct draw *d, struct keys_record *r)
 {
     *r = draw_keys(d);
+    if (coin(d))
+        return;
+    r->replacement = (struct key_replacement){.step = 1 + draw_below(d, REPLACEMENT_DONE),
+                                              .expedited = coin(d),
+                                              .seq = draw_u32(d),
+                                              .delete_seq = draw_u32(d),
+                                              .awaited_seq = draw_u32(d),
+                                              .spi = draw_u32(d),
+                                              .withdrawn_count = draw_below(d, GROUP_TEK_MAX + 1),
+                                              .step_ms = draw_u64(d),
+                                              .reject_ms = draw_u64(d),
+                                              .done_ms = draw_u64(d)};
+    for (size_t i = 0; i < r->replacement.withdrawn_count; i++)
+        r->replacement.withdrawn[i] = draw_u32(d);
 }
 
 static void draw_left_record(struct draw *d, struct left_record *r)
@@ -234,6 +248,8 @@ static void draw_left_record(struct draw *d, struct left_record *r)
 static void draw_member_record(struct draw *d, struct member_record *r)
 {
     *r = draw_member(d);
+    r->confirmed_seq = draw_below(d, 3);
+    r->confirmed_step = r->confirmed_seq != 0 ? 1 + draw_below(d, REPLACEMENT_DELETING) : REPLACEMENT_NONE;
     r->protocol = draw_protocol(d);
     if (draw_below(d, 3) == 0) {
         r->proof = PROOF_UNKNOWN;
@@ -336,7 +352,11 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         config_levels(l, &v->group_record.config);
         optional(l, 3, v->group_record.delivery_kbps != 0);
         break;
+    case ROW_keys_record:
+        optional(l, 4, v->keys_record.replacement.step != REPLACEMENT_NONE);
+        break;
     case ROW_member_record:
+        optional(l, 4, v->member_record.confirmed_seq != 0);
         essential(l, 2, v->member_record.proof != PROOF_UNKNOWN);
         essential(l, 3, v->member_record.protocol.gikev2);
         optional(l, 3, v->member_record.path != NULL);

@@ -59,7 +59,7 @@ static void a_key_deleted_by_name_is_not_sent_on_and_heard_a_little_longer(void 
     assert_int_equal(w->out_spi, 0x1002); /* at once, not after ATD: there is no other */
     assert_true(world_receives(w, 0x1001));
     world_push(w, world_rekey(w, &third, push_buffer)); /* a successor does not prolong it */
-    world_run(w, TEK_DELETED_KEEP_S * 1000 - 500);
+    world_run(w, TEK_DELETED_KEEP_S_MIN * 1000 - 500);
     assert_true(world_receives(w, 0x1001));
     world_run(w, 500);
     assert_false(world_receives(w, 0x1001));

@@ -1,0 +1,51 @@
+/* replacement.h - the progress of a key replacement: a group reset, or a rekey after which the older TEKs are
+ * deleted. It exists from cluster level 4, as struct key_replacement.
+ *
+ * The times in timeline.h bound every step. If all members can confirm (proto/group/key_status.h), a step also
+ * ends as soon as they have:
+ *
+ *   Step           Each member confirms that it       Then
+ *   DISTRIBUTING   receives with the new TEK          The new TEK is activated.
+ *   SWITCHING      sends with it                      The withdrawn TEKs are deleted.
+ *   DELETING       rejects the withdrawn TEKs         The replacement is done.
+ *
+ * Confirmations are replicated, so any server can collect them and a new primary continues. */
+#ifndef CLUSTER_KEYS_REPLACEMENT_H
+#define CLUSTER_KEYS_REPLACEMENT_H
+
+#include "cluster/keys/timeline.h"
+#include "proto/group/key_status.h"
+
+enum {
+    REPLACEMENT_DRAIN_MS = 1000,     /* for packets in flight when the last member stops using a TEK */
+    REPLACEMENT_OLD_AGENT_MS = 60000 /* Agents below PEER_CONFIRMS accept a deleted TEK for this long. */
+};
+
+/* True if the replacement withdraws that TEK. */
+bool replacement_withdraws(const struct key_replacement *replacement, uint32_t spi);
+/* False for a member that has missed a whole earlier group reset. It holds no live TEK, so it has no traffic to
+ * lose and delays nothing. */
+bool replacement_awaits(const struct key_replacement *replacement, const struct member_record *member);
+/* The last step of this replacement that the member has confirmed, or REPLACEMENT_NONE. */
+enum replacement_step replacement_confirmed(const struct key_replacement *replacement,
+                                            const struct member_record *member);
+/* True while confirmations can end the current step. */
+bool replacement_is_confirming(const struct ks_group *group, uint64_t now_ms);
+/* True if, in addition, every awaited member has confirmed it. This may visit all members. */
+bool replacement_can_advance(const struct ks_group *group, uint64_t now_ms);
+/* True if confirmations show that all members have the effect of the rekey that is being sent. */
+bool replacement_confirms_push(const struct ks_group *group);
+
+/* The period over which a server notifies the members of a group reset whose deadline is left_ms away. */
+uint64_t replacement_notice_spread_ms(const struct ks_group *group, uint64_t left_ms);
+
+/* The last step that a member's keys satisfy. The caller verifies their proof. */
+enum replacement_step replacement_step_of(const struct key_replacement *replacement,
+                                          const struct key_status *status);
+/* The shortest interval at which members report during a replacement. */
+uint32_t replacement_poll_ms(const struct ks_group *group);
+/* What a member whose keys are as in status must do, and when it reports again. */
+struct key_directive replacement_directive(const struct ks_group *group, const struct member_record *member,
+                                           const struct key_status *status, uint64_t now_ms);
+
+#endif
