@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # A rolling upgrade of three key servers, under traffic between an old and a new member. It starts from the release given as argument
-# (default 0a90337), or from the programs in QUORATE_OLD. If this build has a higher level, the level rises with the last server and the
-# older build is then rejected. Otherwise both builds accept every change, and a server can be downgraded.
+# (default 0a90337), or from the programs in QUORATE_OLD. While builds are mixed, both accept every change that the older level
+# supports, and a server can be downgraded. If this build has a higher level, it rises with the last server and the older build is then rejected.
 set -u
 E2E=qup
 . "$(dirname "$0")/../lib/e2e.sh"
@@ -71,7 +71,7 @@ new=$(netlab_api 3 /v1/cluster | jq '.nodes[] | select(.self) | .level')
 echo "# the older build is of level $old, the newer one of level $new"
 check "with two of three upgraded the cluster is at the older level" [ "$(level_of 1) $(level_of 2) $(level_of 3)" = "$old $old $old" ]
 check "which all show of all builds" netlab_wait 5 cluster_says 2 "[.nodes[].level] | sort == ([$old, $new, $new] | sort)"
-if [ "$new" -gt "$old" ]; then
+if [ "$old" -lt 3 ]; then
     check "G-IKEv2 is refused until the upgrade is complete" netlab_wait 10 gikev2_is_refused
     echo "# $(jq -r .detail "$NETLAB_DIR/refusal")"
     check "a rekey in between" netlab_wait 10 rekey_somewhere
@@ -86,6 +86,12 @@ else
     change_at 1 old 3
     change_at 3 new 4
     check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
+    netlab_stop ksd3
+    start 3 "$QUORATE_OLD"
+    check "a downgraded server is ready" netlab_wait 20 netlab_api 3 /readyz
+    check "and has the same state hash" netlab_wait 15 netlab_same 1 2 3
+    check "no server had to rebuild its store" bash -c "! grep STORE_REBUILT $NETLAB_DIR/ksd*.log"
+    upgrade 3
 fi
 upgrade 1
 for n in 1 2 3; do check "with the last one server $n is at the newer level" netlab_wait 10 cluster_says "$n" ".level == $new"; done
@@ -104,17 +110,6 @@ if [ "$new" -gt "$old" ]; then
     start 3 "$NEW_BIN"
     check "the newer one goes on where it was" netlab_wait 20 netlab_api 3 /readyz
     check "with the same state" netlab_wait 15 netlab_same 1 2 3
-    check "a server is removed" netlab_wait 15 netlab_ksctl 1 cluster remove "$(netlab_api 1 /v1/cluster | jq -r '.nodes[] | select(.address == "10.1.21.2") | .node_id')"
-    netlab_stop ksd3
-    rm -rf "$NETLAB_DIR/ks3.data"
-    netlab_start ksd3 ks3 "$QUORATE_OLD/ksd" -c "$NETLAB_DIR/ksd3.conf" --join "$(netlab_ksctl 1 cluster token)"
-    check "the older build cannot join" netlab_wait 10 e2e_log_at_least ksd3 'JOIN_FAILED.*below the cluster' 1
-else
-    netlab_stop ksd3
-    start 3 "$QUORATE_OLD"
-    check "a downgraded server is ready" netlab_wait 20 netlab_api 3 /readyz
-    check "and has the same state hash" netlab_wait 15 netlab_same 1 2 3
-    check "no server had to rebuild its store" bash -c "! grep STORE_REBUILT $NETLAB_DIR/ksd*.log"
 fi
 check "no server reported a diverged state" bash -c "! grep STATE_DIVERGED $NETLAB_DIR/ksd*.log"
 netlab_stop ping INT
@@ -124,5 +119,14 @@ if [ "$old" -ge 3 ]; then # Earlier agents have no state file.
     netlab_stop ksd1
     check "an upgraded agent uses the servers that the old one learned" restart_gm2 "$NEW_BIN"
     check "the agents read and wrote their state files" bash -c "! grep GM_STATE_FILE $NETLAB_DIR/gm*.log"
+    start 1 "$NEW_BIN"
+    check "server 1 is ready again" netlab_wait 20 netlab_api 1 /readyz
+fi
+if [ "$new" -gt "$old" ]; then
+    check "a server is removed" netlab_wait 15 netlab_ksctl 1 cluster remove "$(netlab_api 1 /v1/cluster | jq -r '.nodes[] | select(.address == "10.1.21.2") | .node_id')"
+    netlab_stop ksd3
+    rm -rf "$NETLAB_DIR/ks3.data"
+    netlab_start ksd3 ks3 "$QUORATE_OLD/ksd" -c "$NETLAB_DIR/ksd3.conf" --join "$(netlab_ksctl 1 cluster token)"
+    check "the older build cannot join" netlab_wait 10 e2e_log_at_least ksd3 'JOIN_FAILED.*below the cluster' 1
 fi
 e2e_end

@@ -179,6 +179,75 @@ static void removing_an_anchor_evicts_its_members_and_renaming_it_does_not(void 
     assert_evicted();
 }
 
+static const struct anchor_facts *company_facts(void)
+{
+    return &ks_state_anchor(&rig->state, "company")->facts;
+}
+
+static void the_upgrade_describes_anchors_without_a_policy_change(void **state)
+{
+    static const char *const anchors[] = {COMPANY(""), COMPANY("crl_file = \"root.crl\";"), COMPANY(BOTH_CRLS)};
+    for (size_t i = 0; i < ARRAY_LEN(anchors); i++) {
+        setup_at(CERT_BINDING_LEVEL - 1);
+        publish(&root, (struct pki_crl_plan){.number = 2, .others = 3});
+        assert_ok(load(anchors[i]));
+        assert_int_equal(company_facts()->ca_id, 0);
+        uint64_t revision = rig->state.policy.last;
+        rig_upgrade(rig, CERT_BINDING_LEVEL);
+        assert_ok(load(anchors[i]));
+        assert_int_equal(rig->state.policy.last, revision);
+        assert_int_equal(company_facts()->ca_id, x509_ca_id_of(pki_der(&root)));
+        assert_int_equal(company_facts()->der_marks.len, i == 1 ? 3 * sizeof(uint64_t) : 0);
+        assert_int_equal(company_facts()->crl_issuers[1], i == 2 ? x509_ca_id_of(pki_der(&issuing)) : 0);
+        assert_int_equal(events_since(KS_GM_CERT_REVOKED), 0);
+        assert_int_equal(rig_g1(rig)->members.count, 1);
+        teardown(state);
+    }
+}
+
+static void a_certificate_that_was_revoked_before_the_upgrade_stays_revoked(void **state)
+{
+    setup_at(CERT_BINDING_LEVEL - 1);
+    publish(&issuing, (struct pki_crl_plan){.number = 2, .revoked = &branch});
+    assert_ok(load(COMPANY(BOTH_CRLS)));
+    assert_evicted();
+    rig->config.anchor_count = 0; /* The primary's own file does not identify the issuer. */
+    rig_upgrade(rig, CERT_BINDING_LEVEL);
+    rig_pass(rig, 2000);
+    assert_int_not_equal(company_facts()->ca_id, 0);
+    assert_int_equal(company_facts()->crl_issuers[1], 0);
+    assert_false(branch_registers());
+    teardown(state);
+}
+
+/* The other CA has the name of the issuing CA, and revokes the branch's serial number. */
+static void a_crl_of_a_ca_with_the_same_name_evicts_nobody(void **state)
+{
+    (void)state;
+    FILE *f = fopen("partner.pem", "w");
+    assert_non_null(f);
+    assert_true(PEM_write_X509(f, partner.x509) && PEM_write_X509(f, impostor.x509));
+    assert_int_equal(fclose(f), 0);
+    publish(&impostor, (struct pki_crl_plan){.number = 2, .revoked = &branch});
+    assert_ok(load(COMPANY("") ", { file = \"partner.pem\"; crl_file = \"issuing.crl\"; }"));
+    assert_int_equal(rig_g1(rig)->members.count, 1);
+    assert_true(branch_registers());
+}
+
+static void a_certificate_with_too_many_names_is_refused(void **state)
+{
+    (void)state;
+    char names[2048] = "IP:10.1.99.5";
+    struct identity address = identity_from_addr(&(struct addr){AF_INET, {10, 1, 99, 5}});
+    assert_true(x509_names_has(&ks_group_member(rig_g1(rig), &address)->record.path->names, &address));
+    for (int i = 0; i < 41; i++)
+        snprintf(names + strlen(names), sizeof(names) - strlen(names), ",DNS:router-%04d.example.net", i);
+    pki_close(&branch);
+    pki_make_end(&branch, &issuing, "P-256", names);
+    assert_false(branch_registers());
+    assert_int_equal(events_since(KS_GM_CERT_NAMES), 1);
+}
+
 static void a_crl_is_never_rolled_back(void **state)
 {
     (void)state;
@@ -312,6 +381,10 @@ int main(void)
         TEST(a_large_crl_of_an_intermediate_ca_evicts_only_who_is_listed),
         TEST(revoking_an_intermediate_ca_evicts_its_members),
         TEST(removing_an_anchor_evicts_its_members_and_renaming_it_does_not),
+        cmocka_unit_test(the_upgrade_describes_anchors_without_a_policy_change),
+        cmocka_unit_test(a_certificate_that_was_revoked_before_the_upgrade_stays_revoked),
+        TEST(a_crl_of_a_ca_with_the_same_name_evicts_nobody),
+        TEST(a_certificate_with_too_many_names_is_refused),
         TEST(a_crl_is_never_rolled_back),
         TEST(crl_replaces_permits_one_rollback),
         cmocka_unit_test(a_mixed_cluster_stores_only_the_released_formats),
