@@ -274,10 +274,18 @@ struct member_protocol {
     bool has_ppk; /* Its IKE SA depends on a post-quantum pre-shared key. */
 };
 
+/* Identifies the pre-shared key with which a member registered, from HOLDERS_LEVEL on. */
+struct key_ref {
+    bool known;
+    bool replaced; /* It has a new secret, or another key has taken over the member's address. */
+    uint8_t bits;  /* the length of its prefix, which covers the member's address */
+};
+
 struct member_record {
     uint32_t group_id;
     enum member_proof proof;
     struct member_protocol protocol;
+    struct key_ref key;
     uint64_t proof_mark;             /* identifies its certificate in a CRL; 0: none */
     uint64_t cert_until_s;           /* path->until_s, or 0; set even if the path was not decoded */
     const struct x509_path *path;    /* of that certificate, or NULL. A ks_member owns it. */

@@ -5,6 +5,7 @@
 #include "storage/audit_chain.h"
 #include "storage/codec.h"
 #include "storage/record_branch.h"
+#include "storage/record_holder.h"
 #include "storage/record_join.h"
 #include "storage/record_left.h"
 #include "storage/record_operation.h"
@@ -35,6 +36,7 @@ void codec_enrolment(struct codec *c, struct enrolment *enrolment);
 void codec_group_config(struct codec *c, struct group_config *config); /* without runway */
 void codec_identity(struct codec *c, struct identity *identity);
 void codec_kek(struct codec *c, struct kek_record *kek);
+void codec_key_ref(struct codec *c, struct key_ref *key, const struct addr *peer); /* a known one */
 void codec_member_proof(struct codec *c, enum member_proof *proof, struct member_protocol *protocol);
 void codec_member_status(struct codec *c, struct member_told *status); /* without since_ms */
 void codec_multicast_group(struct codec *c, struct endpoint *group);

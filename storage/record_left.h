@@ -17,6 +17,7 @@ struct left_record {
     uint64_t first_ms, last_ms; /* of its uninterrupted series of registrations */
     uint64_t left_ms;           /* when it stopped receiving rekeys */
     uint64_t keys_end_ms;       /* when the last key that it may hold expires; 0: it had none */
+    uint64_t from_ms;           /* Another row covers the time before this; 0: there is none. */
 };
 void left_record_encode(struct writer *w, const struct left_record *r);
 err_t left_record_decode(struct left_record *out, struct bytes row) MUST_USE;

@@ -144,10 +144,15 @@ void member_record_fields(struct codec *c, struct member_record *r)
         codec_member_path(c, r, version);
     if (version >= MEMBER_VERSION_QUARANTINED)
         codec_quarantine(c, r, version >= MEMBER_VERSION_PROOF);
-    if (codec_tail(c, codec_omit_below(c, CONFIRMED_RESET_LEVEL, r->confirmed_seq != 0))) {
+    bool has_key = codec_omit_below(c, HOLDERS_LEVEL, r->key.known);
+    bool has_confirmed = codec_omit_below(c, CONFIRMED_RESET_LEVEL, r->confirmed_seq != 0);
+    if (codec_tail(c, has_key || has_confirmed)) {
+        if (codec_present(c, has_key))
+            codec_key_ref(c, &r->key, &r->endpoint.addr);
         codec_u32(c, &r->confirmed_seq);
-        codec_require(c, r->confirmed_seq != 0);
-        codec_enum(c, &r->confirmed_step, REPLACEMENT_DELETING);
+        if (r->confirmed_seq != 0)
+            codec_enum(c, &r->confirmed_step, REPLACEMENT_DELETING);
+        codec_require(c, r->key.known || r->confirmed_seq != 0);
     }
 }
 

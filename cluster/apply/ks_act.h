@@ -32,14 +32,6 @@ bool ks_has_own_key(const struct ks_state *state, const struct prefix *peer);
 void ks_act_close(struct ks_act *act);
 bool ks_act_sets(const struct ks_act *act, const struct identity *identity);
 
-/* Registered members that the group's list lets in, and that of the new configuration does not. */
-uint32_t ks_left_out(const struct ks_state *state, const struct ks_group *group,
-                     const struct group_config *config);
-/* Whether deleting the key for its address counts as a loss for the member. Level 2 also counts certificate holders. */
-bool ks_member_needs_psk(const struct ks_state *state, const struct member_record *member);
-/* Has its pre-shared key proven the name that it is known by, and does so no more? */
-bool ks_name_goes(const struct member_record *member, const char *names_before, const char *names_now);
-
 /* ---- removed groups: ks_revision_rest.c ---- */
 void ks_group_rest(struct ks_apply *a, size_t at); /* state->groups[at] leaves, with its keys if some live */
 /* The resting group of that identity is one of the state again. NULL: there is none. */

@@ -77,6 +77,9 @@ err_t ks_apply_anchor_set(struct ks_apply *a, const struct cmd_anchor_set *c)
     a->result->created = !found;
     a->result->changed = true;
     ks_put_anchor(a, &anchor->record);
+    access_revoke(
+        a, NULL,
+        &(struct revoke_scope){.certificates = true, .is_renewal = !found && c->anchor.crl.len == 0});
     return E_OK;
 }
 
@@ -114,6 +117,7 @@ err_t ks_apply_anchor_delete(struct ks_apply *a, const struct cmd_anchor_delete 
     memmove(&state->anchors[at], &state->anchors[at + 1],
             (state->anchor_count - at) * sizeof(state->anchors[0]));
     state->anchors[state->anchor_count] = NULL;
+    access_revoke(a, NULL, &(struct revoke_scope){.certificates = true});
     return E_OK;
 }
 

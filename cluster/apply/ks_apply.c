@@ -63,6 +63,7 @@ err_t ks_apply_psk_set(struct ks_apply *a, const struct cmd_psk_set *c)
         return err;
     a->result->changed =
         !wrapped_equal(&psk->record.psk, &c->psk.psk) || strcmp(psk->record.names, c->psk.names) != 0;
+    access_key_changing(a, psk, &c->psk);
     psk->record = c->psk;
     ks_put_psk(a, psk);
     return E_OK;
@@ -75,8 +76,10 @@ err_t ks_apply_psk_delete(struct ks_apply *a, const struct cmd_psk_delete *c)
     if (psk == NULL)
         return E_NOT_FOUND;
     ks_drop_psk(a, psk);
-    if (psk->record.enrolment.is_set && a->state->level >= REVOCATION_LEVEL)
+    if (psk->record.enrolment.is_set && a->state->level == REVOCATION_LEVEL)
         ks_enrol_evict(a, &psk->record);
+    if (psk->record.psk.len != 0)
+        access_revoke(a, NULL, &(struct revoke_scope){.range = &psk->record.peer});
     free(psk);
     return E_OK;
 }
@@ -98,6 +101,11 @@ err_t ks_group_change(struct ks_apply *a, struct ks_group *group, const struct g
     bool tightens =
         (config->protocol == GROUP_PROTOCOL_GIKEV2 && r->config.protocol != GROUP_PROTOCOL_GIKEV2) ||
         config->require_ppk > r->config.require_ppk;
+    /* An in-band eviction keeps the KEK, so no member may have received that by multicast. */
+    tightens |= a->state->level >= HOLDERS_LEVEL && config->protocol == GROUP_PROTOCOL_GIKEV2 &&
+                config->rekey_group.addr.family == 0 && r->config.rekey_group.addr.family != 0;
+    if (access_may_narrow(&r->config, config))
+        access_revoke(a, group, &(struct revoke_scope){.everyone = true});
     group_config_copy(&r->config, config);
     tek_limit_update(group);
     if (tightens)
@@ -160,6 +168,7 @@ void ks_drop_group_rows(struct ks_apply *a, struct ks_group *group)
         ks_member_left(a, group, member);
         ks_drop(a, TABLE_MEMBER, &key);
     }
+    holders_clear(a, group);
     for (uint32_t back = 0; back <= REKEY_HISTORY_MAX && back <= group->record.seq; back++) {
         struct row_key key = rekey_row_key(group->record.id, group->record.seq - back);
         ks_drop(a, TABLE_REKEY, &key);
@@ -230,7 +239,8 @@ err_t ks_state_apply(struct ks_state *state, const struct command *command, stru
         return E_OK; /* not even the time counts: a build that does not know it does the same */
     if (command->time_ms > state->cluster.time_ms)
         state->cluster.time_ms = command->time_ms;
-    struct ks_apply a = {state, txn, state->cluster.time_ms, result, removed, context};
+    struct access_changes changes = {0};
+    struct ks_apply a = {state, txn, state->cluster.time_ms, result, removed, context, &changes, E_OK};
     if (!state->initialised && command->type != CMD_CLUSTER_INIT) {
         result->err = E_STATE;
         return E_OK;
@@ -241,8 +251,9 @@ err_t ks_state_apply(struct ks_state *state, const struct command *command, stru
         result->err = E_STATE; /* it has revisions, and each has an author */
     else
         err = dispatch(&a, command);
+    access_enforce(&a);
     ks_revision_outdate(&a, command);
     if (state->initialised)
         ks_put_cluster(&a, &state->cluster);
-    return err;
+    return err != E_OK ? err : a.fatal;
 }

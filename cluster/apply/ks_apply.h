@@ -2,9 +2,11 @@
 #ifndef CLUSTER_APPLY_KS_APPLY_H
 #define CLUSTER_APPLY_KS_APPLY_H
 
+#include "cluster/access/access.h"
 #include "cluster/access/bar_lineage.h"
 #include "cluster/access/bars.h"
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/holders.h"
+#include "cluster/access/revoke.h"
 #include "cluster/apply/ks_branch.h"
 #include "cluster/keys/apply.h"
 
@@ -30,16 +32,10 @@ struct ks_group *ks_resting_at(struct ks_state *state, uint32_t group_id);
 err_t ks_member_register(struct ks_apply *a, const struct cmd_member_admitted *c) MUST_USE;
 /* It is no member any more, and is told to a->removed. False: it was none. identity may be the member's own. */
 bool ks_member_drop(struct ks_apply *a, struct ks_group *group, const struct identity *identity);
-/* After policy changed: members who may not have the group any more are dropped, and what they know is made worthless (apply_request_reset). Returns how
- * many. Nothing below ADMIT_LEVEL. */
-size_t ks_admit_sweep(struct ks_apply *a, struct ks_group *group);
-/* Whether the member's list entry, branch or key was withdrawn. */
-bool ks_lost_access(const struct ks_state *state, const struct ks_group *group,
-                    const struct member_record *member);
 
 /* The row of these peers, a new one without a key if there was none. *out NULL with E_OK: no room, which stands in the result. */
 err_t ks_psk_row(struct ks_apply *a, const struct prefix *peer, struct ks_psk **out) MUST_USE;
-/* Evicts the holder of an enrolled key that was just deleted. */
+/* Evicts the holder of an enrolled key that was just deleted, at level 3. */
 void ks_enrol_evict(struct ks_apply *a, const struct psk_record *revoked);
 err_t ks_load_anchor(struct ks_state *state,
                      const struct anchor_record *anchor) MUST_USE; /* copies; or E_NO_MEMORY */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cluster/access/bars.h"
+#include "cluster/apply/compat/level3_policy.h"
 #include "cluster/apply/ks_act.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/member_index.h"
@@ -190,6 +191,32 @@ static err_t check_edit(struct change *change, const struct branch_edit *edit)
 
 /* ---- apply ---- */
 
+/* Whether the edit takes a group away from whoever may have registered as this identity. */
+static bool withdraws_group(const struct ks_group *group, const struct branch_record *old,
+                            const struct branch_edit *edit)
+{
+    const struct group_config *config = &group->record.config;
+    bool was_admitted = old != NULL ? branch_has_group(old, group->record.id)
+                                    : !config->branches_only || config->rule_count > 0;
+    return was_admitted && (edit->remove || !branch_has_group(&edit->branch, group->record.id) ||
+                            (old != NULL && old->credential != edit->branch.credential));
+}
+
+static void report_edit(struct ks_apply *a, const struct branch_record *old, const struct branch_edit *edit)
+{
+    if (old != NULL && !edit->remove && branch_same_access(old, &edit->branch))
+        return;
+    access_revoke(a, NULL, &(struct revoke_scope){.identity = &edit->branch.identity, .is_renewal = true});
+    for (size_t i = 0; i < a->state->group_count; i++)
+        if (withdraws_group(a->state->groups[i], old, edit))
+            access_revoke(a, a->state->groups[i], &(struct revoke_scope){0});
+    for (size_t i = 0; i < a->state->policy.resting_count; i++)
+        if (withdraws_group(a->state->policy.resting[i], old, edit))
+            holders_note_withdrawal(a, a->state->policy.resting[i]);
+}
+
+/* ---- Evictions below HOLDERS_LEVEL ---- */
+
 static bool evict_member(struct ks_apply *a, struct ks_group *group, const struct ks_member *member,
                          const struct identity *branch, bool barred)
 {
@@ -198,7 +225,7 @@ static bool evict_member(struct ks_apply *a, struct ks_group *group, const struc
     bool matches = identity_alike(branch, claim.identity) || identity_alike(branch, &alias);
     /* A member from level 1 has no recorded credential, but may depend on the key for its address. */
     bool affected = matches || claim.proof == PROOF_UNKNOWN;
-    return (barred ? matches : affected && ks_lost_access(a->state, group, &member->record)) &&
+    return (barred ? matches : affected && level3_lost_access(a->state, group, &member->record)) &&
            ks_member_drop(a, group, claim.identity);
 }
 
@@ -250,6 +277,8 @@ static err_t enforce_edit(struct change *change, const struct branch_edit *edit)
     return E_OK;
 }
 
+/* ---- Edits ---- */
+
 static err_t update_key(struct ks_apply *a, const struct branch_edit *edit)
 {
     struct cmd_psk_set set = {.psk = {.psk = edit->psk, .of_branch = true}};
@@ -265,7 +294,10 @@ static err_t apply_edit(struct change *change, const struct branch_edit *edit)
     struct branch_record old = {0}, next = edit->branch;
     struct row_key key = branch_row_key(&next.identity);
     bool exists = ks_branch_find(a->state, &next.identity, &old);
-    note_effects(change, exists ? &old : NULL, edit);
+    if (a->state->level >= HOLDERS_LEVEL)
+        report_edit(a, exists ? &old : NULL, edit);
+    else
+        note_effects(change, exists ? &old : NULL, edit);
     err_t err = update_key(a, edit);
     if (err != E_OK)
         return err;
@@ -320,7 +352,7 @@ err_t ks_apply_branch_change(struct ks_apply *a, const struct cmd_branch_change 
         err = each_edit(&change, c, enforce_edit);
     for (size_t i = 0; i < a->state->group_count; i++) {
         struct ks_group *group = a->state->groups[i];
-        bool is_reset = check_all && (change.sweep[i] || change.reset[i]) && ks_admit_sweep(a, group) > 0;
+        bool is_reset = check_all && (change.sweep[i] || change.reset[i]) && level3_sweep(a, group) > 0;
         if (change.reset[i] && !is_reset)
             apply_request_eviction(a, group);
     }

@@ -3,7 +3,7 @@
 #ifndef CLUSTER_APPLY_KS_BRANCH_H
 #define CLUSTER_APPLY_KS_BRANCH_H
 
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "cluster/state/ks_write.h"
 #include "storage/record_branch.h"
 

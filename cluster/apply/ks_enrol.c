@@ -63,6 +63,9 @@ err_t ks_apply_enrol_used(struct ks_apply *a, const struct cmd_enrol_used *c)
         return E_OK; /* this very request was granted before */
     if (err != E_OK)
         return err;
+    struct psk_record enrolled = psk->record;
+    enrolled.psk = c->psk;
+    access_key_changing(a, psk, &enrolled);
     psk->record.psk = c->psk;
     e->used = true;
     memcpy(e->used_by, c->request_mac, ENROL_MAC_LEN);

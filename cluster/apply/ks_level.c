@@ -35,6 +35,7 @@ err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_le
     if (state->level < KNOWN_CERTS_LEVEL && c->level >= KNOWN_CERTS_LEVEL)
         forget_certs(a);
     bool converts_bars = state->level < REMOVALS_LEVEL && c->level >= REMOVALS_LEVEL;
+    bool starts_holders = state->level < HOLDERS_LEVEL && c->level >= HOLDERS_LEVEL;
     state->level = c->level;
     ks_state_set_limits(state);
     if (converts_bars && bars_upgrade(a) != E_OK)
@@ -45,5 +46,9 @@ err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_le
         ks_left_since(a, a->now_ms);
     for (size_t i = 0; i < state->group_count && state->level >= KEYS_LEVEL; i++)
         apply_upgrade_group(a, state->groups[i]);
+    for (size_t i = 0; i < state->group_count && starts_holders; i++)
+        holders_upgrade(a, state->groups[i]);
+    for (size_t i = 0; i < state->policy.resting_count && starts_holders; i++)
+        holders_upgrade(a, state->policy.resting[i]);
     return state->level <= state->build->level ? E_OK : E_OLD_BUILD;
 }

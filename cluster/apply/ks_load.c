@@ -199,6 +199,26 @@ static err_t load_report(struct ks_state *state, struct bytes key, struct bytes 
     return err;
 }
 
+static err_t load_holder(struct ks_state *state, struct bytes key, struct bytes value)
+{
+    struct holder_record record;
+    struct x509_path path;
+    err_t err = holder_record_decode_path(&record, &path, value);
+    struct ks_group *group = err == E_OK ? find_owner(state, record.group_id) : NULL;
+    if (group == NULL || !key_matches(holder_row_key(&record), key))
+        return E_CORRUPT;
+    return holders_load(group, &record);
+}
+
+static err_t load_holders(struct ks_state *state, const struct holders_record *holders)
+{
+    struct ks_group *group = find_owner(state, holders->group_id);
+    if (group == NULL)
+        return E_CORRUPT;
+    group->holders = *holders;
+    return E_OK;
+}
+
 /* A pass over all rows of one table. */
 struct scan {
     struct ks_state *state;

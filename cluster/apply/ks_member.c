@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/ignore.h"
-#include "cluster/apply/ks_admit.h"
 #include "cluster/apply/ks_apply.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/sender_ids.h"
@@ -67,6 +66,29 @@ static err_t came(struct ks_apply *a, struct ks_group *group, struct ks_member *
     r->missed_in_row = 0;
     a->result->member = *member;
     return E_OK;
+}
+
+static struct ks_claim claim_of_admitted(const struct cmd_member_admitted *c)
+{
+    return (struct ks_claim){.identity = &c->registered.identity,
+                             .peer = &c->registered.endpoint.addr,
+                             .proof = c->proof,
+                             .tag = c->proof_tag,
+                             .mark = c->proof_mark,
+                             .cert = &c->path,
+                             .protocol = c->protocol};
+}
+
+/* Access is decided again here, because it may have been withdrawn at an earlier index of the log. */
+err_t ks_apply_member_admitted(struct ks_apply *a, const struct cmd_member_admitted *c)
+{
+    const struct ks_group *group = ks_state_group(a->state, c->registered.group_id);
+    if (group == NULL)
+        return E_UNKNOWN_GROUP;
+    struct access_view view = access_view_of(a->state, group);
+    struct ks_claim claim = claim_of_admitted(c);
+    a->result->denial = access_decide(&view, &claim, ACCESS_REGISTER);
+    return a->result->denial != DENIAL_NONE ? denial_info(a->result->denial)->err : ks_member_register(a, c);
 }
 
 err_t ks_apply_member_registered(struct ks_apply *a, const struct cmd_member_registered *c)
@@ -141,9 +163,10 @@ static err_t find_place(const struct ks_apply *a, struct ks_group *group,
 /* It is known by another name from now on, and has one place. */
 static void leave_place(struct ks_apply *a, struct ks_group *group, const struct ks_member *had)
 {
-    struct ks_apply quiet = *a;
-    quiet.removed = NULL;
-    IGNORE(ks_member_drop(&quiet, group, &had->record.identity));
+    ks_member_fn removed = a->removed;
+    a->removed = NULL;
+    IGNORE(ks_member_drop(a, group, &had->record.identity));
+    a->removed = removed;
     a->result->removed = 0;
 }
 
@@ -167,6 +190,10 @@ err_t ks_member_register(struct ks_apply *a, const struct cmd_member_admitted *a
         return E_OK;
     if (place.had != NULL && place.member == NULL)
         leave_place(a, group, place.had);
+    struct ks_claim claim = claim_of_admitted(admitted);
+    if (a->state->level >= HOLDERS_LEVEL)
+        claim.key = ks_current_key(a->state, claim.proof, claim.peer); /* Its tag has been checked. */
+    holders_member_registering(a, group, place.member, &claim, true);
     err_t err = came(a, group, &place.member, &c->identity, &c->endpoint, c->key_server, a->now_ms);
     if (err == E_OK)
         err = ks_member_set_path(place.member, &admitted->path);
@@ -174,6 +201,7 @@ err_t ks_member_register(struct ks_apply *a, const struct cmd_member_admitted *a
         return err;
     struct ks_member *member = place.member;
     note_place(group, &place, admitted);
+    member->record.key = claim.key;
     ks_place_taken(a->state, group, member);
     member->record.seq_base = c->offered_seq;
     ks_member_release(member);
@@ -213,6 +241,8 @@ bool ks_member_drop(struct ks_apply *a, struct ks_group *group, const struct ide
     if (member == NULL)
         return false;
     member_index_remove(group, member);
+    if (member->denial == DENIAL_NONE)
+        holders_member_dropped(a, group, member);
     ks_member_left(a, group, member);
     ks_drop(a, TABLE_MEMBER, &key);
     if (a->removed != NULL)
@@ -232,40 +262,80 @@ err_t ks_apply_member_removed(struct ks_apply *a, const struct cmd_member_remove
     return ks_member_drop(a, group, &c->identity) ? E_OK : E_NOT_FOUND;
 }
 
-static err_t served_fits(const struct ks_state *state, const struct ks_group *group,
-                         const struct ks_member *member, const struct cmd_member_served *c)
+err_t ks_apply_member_revoked(struct ks_apply *a, const struct cmd_member_revoked *c)
 {
-    const struct group_record *r = &group->record;
-    if (!r->has_kek || r->config.sid_bits != 0)
-        return r->has_kek ? E_UNSUPPORTED : E_STATE;
-    if (member != NULL && member->record.last_ms >= c->served_ms)
-        return E_STALE; /* it has come to somebody with a quorum since */
-    if (ks_is_barred(state, r->id, &c->identity))
-        return E_BARRED;
+    struct ks_group *group = ks_group_at(a->state, c->group_id);
+    const struct ks_member *member = group != NULL ? ks_group_member(group, &c->identity) : NULL;
+    if (member == NULL)
+        return E_NOT_FOUND;
+    if (member->record.proof_mark != c->proof_mark)
+        return E_STALE;
+    a->result->group = group;
+    a->result->group_id = c->group_id;
+    IGNORE(ks_member_drop(a, group, &c->identity));
+    apply_request_eviction(a, group);
+    return E_OK;
+}
+
+/* ---- Registrations that a server granted without quorum ---- */
+
+static struct ks_claim claim_of_served(const struct ks_state *state, const struct cmd_member_served *c)
+{
     struct ks_claim claim = {.identity = &c->identity,
                              .peer = &c->endpoint.addr,
                              .proof = c->proof,
                              .mark = c->proof_mark,
                              .cert = &c->path,
                              .protocol = c->protocol};
-    err_t err =
-        c->tells_more ? ks_keeps(state, group, &claim) : ks_group_allows(group, &c->identity, claim.peer);
-    if (err != E_OK)
-        return err; /* as it is now */
-    if (member == NULL && c->proof == PROOF_PSK && c->proof_tag != 0 &&
-        c->proof_tag != ks_proof_tag(state, PROOF_PSK, claim.peer))
-        return E_AUTH; /* Its key was withdrawn, although another key covers its address. */
-    bool fits = group->members.count < group->members.max && bars_have_room(state, 1);
-    return member == NULL && !fits ? E_FULL : E_OK;
+    if (state->level >= HOLDERS_LEVEL)
+        claim.key = ks_current_key(state, claim.proof, claim.peer);
+    return claim;
 }
 
-/* It was out already, and was given keys by somebody who could not know. If they are those of now, nobody else would take them from it. */
-static void leave_behind(struct ks_apply *a, struct ks_group *group, const struct cmd_member_served *c)
+static err_t authorize_served(const struct ks_state *state, const struct ks_group *group,
+                              const struct ks_member *member, const struct cmd_member_served *c)
+{
+    struct access_view view = access_view_of(state, group);
+    struct ks_claim claim = claim_of_served(state, c);
+    if (ks_is_barred(state, group->record.id, &c->identity))
+        return E_BARRED;
+    err_t err = c->tells_more ? denial_info(access_decide(&view, &claim, ACCESS_HOLD))->err
+                              : ks_group_allows(group, &c->identity, claim.peer);
+    /* The tag does not show whether its key was replaced or deleted. Older levels trust a registered member. */
+    bool has_other_key = c->proof == PROOF_PSK && c->proof_tag != 0 &&
+                         c->proof_tag != ks_proof_tag(state, PROOF_PSK, claim.peer);
+    return err == E_OK && has_other_key && (member == NULL || state->level >= HOLDERS_LEVEL) ? E_AUTH : err;
+}
+
+static err_t served_fits(const struct ks_state *state, const struct ks_group *group,
+                         const struct ks_member *member, const struct cmd_member_served *c)
+{
+    const struct group_record *r = &group->record;
+    if (!r->has_kek)
+        return E_STATE;
+    err_t denied = authorize_served(state, group, member, c);
+    if (denied != E_OK && state->level >= HOLDERS_LEVEL)
+        return denied;
+    if (r->config.sid_bits != 0)
+        return E_UNSUPPORTED;
+    if (member != NULL && member->record.last_ms >= c->served_ms)
+        return E_STALE; /* It has registered with a quorum since. */
+    if (denied != E_OK)
+        return denied;
+    return member == NULL && group->members.count >= group->members.max ? E_FULL : E_OK;
+}
+
+/* It gets no member entry, but it has the KEK unless the group has been reset since. */
+static void note_rejected(struct ks_apply *a, struct ks_group *group, const struct cmd_member_served *c)
 {
     err_t err = a->result->err;
-    bool is_out = err == E_BARRED || err == E_BAD_ID || err == E_NOT_AUTHORIZED || err == E_AUTH;
-    if (is_out && c->tells_more && c->seq >= group->keys.reset_seq)
+    struct ks_claim claim = claim_of_served(a->state, c);
+    if (!c->tells_more || c->seq < group->keys.reset_seq)
+        return;
+    if (err == E_BARRED || err == E_BAD_ID || err == E_NOT_AUTHORIZED || err == E_AUTH)
         apply_request_reset(a, group); /* That server may have used an older policy, and released the KEK. */
+    else
+        holders_add(a, group, &claim, c->served_ms);
 }
 
 /* Its keys were committed long before; only that it is there is news. A push that is going on is for it too.
@@ -275,6 +345,11 @@ err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served 
     struct apply_result *result = a->result;
     struct ks_group *group = ks_group_at(a->state, c->group_id);
     if (group == NULL) {
+        struct ks_group *removed = ks_resting_at(a->state, c->group_id);
+        if (removed != NULL) { /* If it returns, it is reset. */
+            holders_set_unknown(a, removed);
+            holders_note_withdrawal(a, removed);
+        }
         result->err = E_UNKNOWN_GROUP;
         return E_OK;
     }
@@ -283,9 +358,15 @@ err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served 
     result->group = group;
     result->group_id = c->group_id;
     result->err = served_fits(a->state, group, member, c);
-    leave_behind(a, group, c);
-    if (result->err != E_OK)
+    if (result->err != E_OK) {
+        note_rejected(a, group, c);
         return E_OK;
+    }
+    struct ks_claim claim = claim_of_served(a->state, c);
+    if (c->tells_more)
+        holders_member_registering(a, group, member, &claim, c->seq >= group->keys.reset_seq);
+    else
+        holders_set_unknown(a, group);
     err_t err = came(a, group, &member, &c->identity, &c->endpoint, c->key_server, c->served_ms);
     if (err == E_OK && c->tells_more)
         err = ks_member_set_path(member, &c->path);
@@ -300,6 +381,7 @@ err_t ks_apply_member_served(struct ks_apply *a, const struct cmd_member_served 
         member->record.proof = c->proof;
         member->record.protocol = c->protocol;
         member->record.proof_mark = c->proof_mark;
+        member->record.key = claim.key;
         member_index_add(group, member);
     }
     if (c->tells_more && group->has_keys && c->seq < group->keys.reset_seq)

@@ -46,6 +46,9 @@ void ks_group_anew(struct ks_state *state, struct ks_group *group)
         ks_sids_forget(group);
         group->keys.requests[REQUEST_RESET_NOW] = ++group->keys.asked;
     }
+    /* Parties that this state does not authorize may hold the KEK. */
+    if (state->level >= HOLDERS_LEVEL && r->has_kek)
+        group->keys.requests[REQUEST_RESET] = ++group->keys.asked;
     /* Of no known signing key: a new KEK is due (server/group/rekey.c). One of the key before is due already, and its members verify with
      * that. */
     if (r->kek.signing_version == state->signing.version)
@@ -56,6 +59,7 @@ static void doubt(struct ks_apply *a, struct ks_group *group, const struct cmd_p
 {
     if (!group->has_keys || !group->record.has_kek)
         return;
+    holders_set_unknown(a, group);
     if (c->went_back && group->pushing)
         apply_push_abandon(a, group); /* its number was used */
     if (c->went_back || c->unknown_s > PAST_SHORT_S)

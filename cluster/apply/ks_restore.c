@@ -198,6 +198,7 @@ static void put_members(const struct ks_apply *a, struct ks_group *group)
         ks_put_member(a, group, member);
         ks_put_report(a, group, member);
     }
+    holders_put_all(a, group);
 }
 
 void ks_restore_rows(struct ks_state *state, struct store_txn *txn)

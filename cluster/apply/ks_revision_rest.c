@@ -5,13 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/access.h"
 #include "cluster/apply/ks_act.h"
-#include "cluster/apply/ks_admit.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_limit.h"
 #include "storage/record_copy.h"
 
-static uint64_t last_key_ms(const struct group_record *r)
+uint64_t ks_group_last_key_ms(const struct group_record *r)
 {
     uint64_t end_ms = r->has_kek ? kek_end_ms(&r->kek) : 0;
     for (size_t i = 0; i < r->tek_count; i++) {
@@ -31,7 +31,7 @@ void ks_put_rest(const struct ks_apply *a, const struct ks_group *group)
 
 static bool is_over(const struct ks_apply *a, const struct ks_group *group)
 {
-    return last_key_ms(&group->record) <= a->now_ms &&
+    return ks_group_last_key_ms(&group->record) <= a->now_ms &&
            (a->state->level >= REMOVALS_LEVEL || bar_table_count(a->state, group->record.id) == 0);
 }
 
@@ -98,7 +98,8 @@ static size_t shortest(const struct ks_policy *policy)
 {
     size_t best = 0;
     for (size_t i = 1; i < policy->resting_count; i++)
-        if (last_key_ms(&policy->resting[i]->record) < last_key_ms(&policy->resting[best]->record))
+        if (ks_group_last_key_ms(&policy->resting[i]->record) <
+            ks_group_last_key_ms(&policy->resting[best]->record))
             best = i;
     return best;
 }
@@ -135,6 +136,7 @@ static void forget_members(struct ks_apply *a, struct ks_group *group)
         ks_drop(a, TABLE_MEMBER, &key);
         ks_member_free(member);
     }
+    holders_clear(a, group);
 }
 
 struct ks_group *ks_group_return(struct ks_apply *a, const struct identity *identity)
@@ -145,8 +147,10 @@ struct ks_group *ks_group_return(struct ks_apply *a, const struct identity *iden
             continue;
         struct ks_group *group = take(a, i);
         insert(a->state->groups, &a->state->group_count, group); /* there is room: the act was checked */
-        if (last_key_ms(&group->record) <= a->now_ms)
+        if (ks_group_last_key_ms(&group->record) <= a->now_ms)
             forget_members(a, group);
+        bool missed_withdrawal = group->holders.unknown && group->holders.withdrawn_ms != 0;
+        access_revoke(a, group, &(struct revoke_scope){.everyone = true, .is_renewal = !missed_withdrawal});
         ks_put_group(a, group);
         return group;
     }
@@ -182,6 +186,7 @@ err_t ks_load_rest(struct ks_state *state, const struct group_record *record)
     group_record_copy(&group->record, record);
     tek_limit_update(group);
     map_init(&group->members, ks_member_limit(state), state->map_seed);
+    map_init(&group->former, HOLDER_MAX, state->map_seed);
     insert(policy->resting, &policy->resting_count, group);
     return E_OK;
 }

@@ -106,3 +106,8 @@ void cmd_enrol_used_fields(struct codec *c, struct cmd_enrol_used *cmd)
     codec_bytes(c, cmd->request_mac, sizeof(cmd->request_mac));
     codec_wrapped(c, &cmd->psk);
 }
+
+void cmd_holders_unknown_fields(struct codec *c, struct cmd_holders_unknown *cmd)
+{
+    codec_u64(c, &cmd->since_ms);
+}

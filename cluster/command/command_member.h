@@ -62,6 +62,10 @@ struct cmd_member_served {
     struct x509_path path;
     struct member_protocol protocol;
 };
+/* Resets each group that has seen a withdrawal since that time. The others are reset at their next one. */
+struct cmd_holders_unknown {
+    uint64_t since_ms;
+};
 struct cmd_member_removed {
     uint32_t group_id;
     struct identity identity;

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/access/holders.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_limit.h"
@@ -119,6 +120,7 @@ static void remove_member(struct ks_apply *a, struct ks_group *group, struct ks_
 {
     map_remove(&group->members, row_key_bytes(key));
     member_index_remove(group, member);
+    holders_member_dropped(a, group, member);
     ks_member_left(a, group, member);
     ks_drop(a, TABLE_MEMBER, key);
     if (a->removed != NULL)

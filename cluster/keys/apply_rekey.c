@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/holders.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_delete.h"
@@ -154,6 +155,7 @@ static void start_reset(struct ks_apply *a, struct ks_group *group, const struct
         apply_push_abandon(a, group);
     if (c->is_reset)
         add_notice(group, c, a->now_ms);
+    holders_clear(a, group);
     keys->reset_seq = c->rekey.seq;
     keys->reset_generation = c->rekey.generation;
     keys->reset_activate_ms = c->activate_ms;
@@ -168,6 +170,23 @@ static void request_reset_tek(struct ks_group *group)
     keys->requests[REQUEST_REPLACE] = ++keys->asked;
     if (keys->sids.bits == 0)
         keys->sids.bits = group->record.config.sid_bits;
+}
+
+/* Every holder of a KEK can read the rekey that renews it, so a reset must follow to exclude a stale credential. */
+static void after_kek_renewal(struct ks_apply *a, struct ks_group *group)
+{
+    if (holders_are_stale(a->state, group, a->now_ms))
+        group->keys.requests[REQUEST_RESET] = ++group->keys.asked;
+}
+
+/* The holders of an expired KEK are forgotten, but their TEKs stay in use, even if an eviction was requested. */
+static void after_kek_expiry(struct ks_apply *a, struct ks_group *group)
+{
+    if (a->state->level < HOLDERS_LEVEL || timeline_exposed_spi(group, a->now_ms) == 0)
+        return;
+    holders_set_unknown(a, group);
+    if (timeline_has_request(group, REQUEST_RESET) || timeline_has_request(group, REQUEST_REPLACE))
+        group->keys.requests[REQUEST_REPLACE] = ++group->keys.asked;
 }
 
 err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
@@ -199,6 +218,10 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
     apply_replacement_deleted(a, group, c);
     if (rekey->has_kek)
         apply_set_kek(a, r, &rekey->kek);
+    if (pushes && rekey->has_kek)
+        after_kek_renewal(a, group);
+    if (rekey->kind == REKEY_INITIAL && !first_keys)
+        after_kek_expiry(a, group);
     keys->made = c->answers;
     if (c->is_reset && !rekey->has_tek && !tek_follow_is_on(group))
         request_reset_tek(group);

@@ -61,6 +61,8 @@ static void update_totals(struct ks_group *group, const struct ks_member *member
         group->limited_members += (size_t)sign;
     if (r->identity.type != ID_IPV4_ADDR && r->identity.type != ID_IPV6_ADDR && r->proof != PROOF_CERT)
         group->named += (size_t)sign;
+    if (r->proof == PROOF_CERT)
+        group->certified += (size_t)sign;
     group->ids_held += (uint32_t)sign * r->sid_count;
     group->member_sum += (uint64_t)sign * (member->checksum + member->told_checksum);
 }

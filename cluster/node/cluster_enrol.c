@@ -5,6 +5,7 @@
 
 #include "base/event.h"
 #include "base/text/hex.h"
+#include "cluster/access/access.h"
 #include "cluster/apply/ks_branch.h"
 #include "cluster/node/node.h"
 
@@ -46,10 +47,9 @@ static err_t may_enrol(const struct cluster *c, const struct ks_group *group, co
         return E_UNKNOWN_GROUP;
     if (psk != NULL && psk->record.psk.len != 0 && !psk->record.enrolment.is_set)
         return E_EXISTS;
-    struct branch_record branch;
-    if (ks_branch_find(&c->state, &identity, &branch))
-        return branch.credential == BRANCH_ENROLMENT && branch_has_group(&branch, group->record.id) ? E_OK : E_NOT_AUTHORIZED;
-    return ks_group_allows(group, &identity, member) == E_OK ? E_OK : E_NOT_AUTHORIZED;
+    struct access_view view = access_view_of(&c->state, group);
+    struct ks_claim claim = {.identity = &identity, .peer = member, .proof = PROOF_PSK};
+    return access_decide(&view, &claim, ACCESS_ENROL) == DENIAL_NONE ? E_OK : E_NOT_AUTHORIZED;
 }
 
 err_t cluster_enrol_token(struct cluster *c, const char *name, const struct addr *member,

@@ -133,8 +133,18 @@ err_t policy_compare(const struct policy *from, const struct policy *to,
 err_t policy_compare_all(const struct policy *from, const struct policy *to,
                          struct policy_changes **out) MUST_USE;
 
-/* How many registered members an act would shut out that gives the cluster 'to': for a look before it. */
-struct policy_hits policy_hits_of(const struct ks_state *state, const struct policy *to);
+/* A holder of a group's keys that loses access. All is borrowed during the call. */
+struct policy_eviction {
+    const struct ks_group *group;
+    const struct identity *identity;
+    const struct addr *addr;
+    enum denial denial;
+    bool is_former; /* It is no longer registered with this credential. */
+};
+typedef void (*policy_eviction_fn)(void *context, const struct policy_eviction *eviction);
+/* Reports whom a change to 'to' would evict, and counts them as the change would. evicted may be NULL. */
+struct policy_hits policy_preview(const struct ks_state *state, const struct policy *to,
+                                  policy_eviction_fn evicted, void *context);
 
 /* ---- two edits at once ---- */
 

@@ -1,38 +1,109 @@
-/* policy_hits.c - whom an act would shut out, before it is one: as ks_revision_act.c counts them. */
+/* policy_hits.c - the dry run of a policy change: the access decision, applied to the proposed policy. */
 #include <stdlib.h>
+#include <string.h>
 
-#include "cluster/apply/ks_act.h"
+#include "cluster/access/access.h"
+#include "cluster/access/revoke.h"
 #include "cluster/policy/policy_internal.h"
 
-static int order(const void *a, const void *b)
+static int compare_keys(const void *a, const void *b)
 {
     return policy_psk_order(a, b);
 }
 
-/* The key that let the member in is not of a token, and is not there any more, or may not claim its name. */
-static bool key_goes(const struct ks_state *state, const struct policy *to, const struct ks_member *member)
+static const struct policy_psk *find_listed(const struct policy *to, const struct prefix *peer)
 {
-    const struct psk_record *psk = ks_state_psk(state, &member->record.endpoint.addr);
-    if (psk == NULL || !psk_is_policy(psk) || !ks_member_needs_psk(state, &member->record))
-        return false;
-    struct policy_psk wanted = {.peer = psk->peer};
-    const struct policy_psk *stays = bsearch(&wanted, to->psks, to->psk_count, sizeof(to->psks[0]), order);
-    return stays == NULL || ks_name_goes(&member->record, psk->names, stays->names);
+    struct policy_psk wanted;
+    wanted.peer = *peer;
+    return to->psk_count > 0 ? bsearch(&wanted, to->psks, to->psk_count, sizeof(wanted), compare_keys) : NULL;
 }
 
-struct policy_hits policy_hits_of(const struct ks_state *state, const struct policy *to)
+/* Enrolled keys and those of branches are not part of the policy, so they stay. */
+static bool find_proposed_key(const struct access_view *view, const struct prefix *peer,
+                              struct access_key *out)
 {
-    struct policy_hits hits = {0};
-    for (size_t i = 0; i < state->group_count; i++) {
-        const struct ks_group *group = state->groups[i];
-        const struct group_config *config = policy_group_of(to, &group->record.config.identity);
-        const struct ks_member *member;
-        for (size_t at = 0; to->has_psks && (member = map_next(&group->members, &at)) != NULL;)
-            hits.by_key += key_goes(state, to, member);
-        if (to->has_groups && config == NULL)
-            hits.by_group += (uint32_t)group->members.count;
-        else if (to->has_groups)
-            hits.by_list += ks_left_out(state, group, config);
+    const struct policy *to = view->proposal;
+    bool exists = access_find_committed_key(view, peer, out);
+    const struct policy_psk *listed = to->has_psks ? find_listed(to, peer) : NULL;
+    if (listed != NULL) {
+        *out = (struct access_key){.bits = peer->bits, .names = listed->names, .is_added = !exists};
+        return true;
     }
-    return hits;
+    if (!exists || !to->has_psks)
+        return exists;
+    struct row_key key = psk_row_key(peer);
+    const struct ks_psk *psk = map_find(&view->state->psks, row_key_bytes(&key));
+    return !psk_is_policy(&psk->record);
+}
+
+static void add_changed_credentials(struct affected *affected, const struct ks_state *state,
+                                    const struct policy *to)
+{
+    for (const struct ks_psk *psk = LIST_FIRST(&state->policy_psks); to->has_psks && psk != NULL;
+         psk = LIST_NEXT(psk, link)) {
+        const struct policy_psk *listed = find_listed(to, &psk->record.peer);
+        if (listed == NULL || strcmp(listed->names, psk->record.names) != 0)
+            affected_add_range(affected, &psk->record.peer);
+    }
+    affected->certificates = to->has_anchors && to->anchor_count != state->anchor_count;
+    for (size_t i = 0; to->has_anchors && i < to->anchor_count && !affected->certificates; i++)
+        affected->certificates = !ks_anchor_equal(&to->anchors[i], &state->anchors[i]->record);
+}
+
+struct preview {
+    struct access_view view;
+    struct policy_hits hits;
+    policy_eviction_fn evicted;
+    void *context;
+};
+
+static void decide(void *context, const struct holder *holder)
+{
+    struct preview *p = context;
+    struct ks_claim claim = holder->claim;
+    if (p->view.state->level == REVOCATION_LEVEL) /* It evicts by the current key, without recording it. */
+        claim.key = ks_current_key(p->view.state, claim.proof, claim.peer);
+    enum denial denial = access_decide(&p->view, &claim, ACCESS_HOLD);
+    if (denial == DENIAL_NONE)
+        return;
+    access_count(&p->hits, p->view.group, holder, denial);
+    if (p->evicted != NULL)
+        p->evicted(p->context, &(struct policy_eviction){p->view.group, claim.identity, claim.peer, denial,
+                                                         .is_former = holder->former != NULL});
+}
+
+static void preview_group(struct preview *p, struct affected *affected, const struct ks_state *state,
+                          const struct ks_group *group, const struct policy *to, bool everyone)
+{
+    p->view = access_view_of(state, group);
+    p->view.find_key = find_proposed_key;
+    p->view.proposal = to;
+    if (to->has_groups)
+        p->view.config = policy_group_of(to, &group->record.config.identity);
+    if (to->has_anchors) {
+        p->view.anchor_count = 0;
+        for (size_t i = 0; i < to->anchor_count && i < ANCHOR_MAX; i++)
+            p->view.anchors[p->view.anchor_count++] = &to->anchors[i];
+    }
+    if (p->view.config != NULL)
+        affected_visit(affected, group, everyone || access_may_narrow(&group->record.config, p->view.config),
+                       decide, p);
+    else if (!everyone)
+        p->hits.by_group += (uint32_t)group->members.count;
+}
+
+struct policy_hits policy_preview(const struct ks_state *state, const struct policy *to,
+                                  policy_eviction_fn evicted, void *context)
+{
+    struct preview p = {.evicted = evicted, .context = context};
+    struct affected affected = {0};
+    add_changed_credentials(&affected, state, to);
+    for (size_t i = 0; i < state->group_count; i++)
+        preview_group(&p, &affected, state, state->groups[i], to, false);
+    /* A removed group that returns brings its members back, and all of them are checked. */
+    for (size_t i = 0; to->has_groups && i < state->policy.resting_count; i++)
+        if (ks_group_last_key_ms(&state->policy.resting[i]->record) > state->cluster.time_ms)
+            preview_group(&p, &affected, state, state->policy.resting[i], to, true);
+    affected_close(&affected);
+    return p.hits;
 }

@@ -1,5 +1,5 @@
 /* policy_names.c - names that a policy lists and nobody can prove. */
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "cluster/policy/policy_doc.h"
 
 static bool is_given(const struct policy *policy, const struct identity *name)

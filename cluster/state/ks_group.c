@@ -19,7 +19,8 @@ struct ks_member *ks_member_new(const struct member_record *record)
     member->record.path = NULL;
     member->checksum = member->told_checksum = 0;
     member->report = NULL;
-    member->psk_deleted = false;
+    member->psk_deleted = member->is_former = false;
+    member->denial = DENIAL_NONE;
     member->key_len = key.len;
     member->key = memcpy((uint8_t *)member + len, key.data, key.len);
     return member;
@@ -45,6 +46,12 @@ void ks_member_free(struct ks_member *member)
     free((void *)(uintptr_t)member->record.path);
     free(member->report);
     free(member);
+}
+
+void ks_holder_free(struct ks_holder *holder)
+{
+    free((void *)(uintptr_t)holder->record.path);
+    free(holder);
 }
 
 err_t ks_member_quarantine(struct ks_member *member, uint64_t since_ms, const char *reason)

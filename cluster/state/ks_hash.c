@@ -90,6 +90,11 @@ static void add_member(struct chain *chain, const void *value)
     add_item(chain);
 }
 
+static void add_former_holder(struct chain *chain, const void *value)
+{
+    add_holder(chain, &((const struct ks_holder *)value)->record);
+}
+
 static void add_psk(struct chain *chain, const void *value)
 {
     psk_record_encode(&chain->item, &((const struct ks_psk *)value)->record);

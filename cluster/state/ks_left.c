@@ -14,7 +14,7 @@ void ks_left_since(struct ks_apply *a, uint64_t since_ms)
     ks_put_row(a, TABLE_LEFT, row_key_bytes(&key), &w);
 }
 
-static uint64_t keys_end_ms(const struct group_record *group)
+uint64_t ks_keys_end_ms(const struct group_record *group)
 {
     uint64_t last_ms = 0;
     for (size_t i = 0; i < group->tek_count; i++)
@@ -23,25 +23,19 @@ static uint64_t keys_end_ms(const struct group_record *group)
     return last_ms;
 }
 
-void ks_member_left(struct ks_apply *a, const struct ks_group *group, const struct ks_member *member)
+static void append(struct ks_apply *a, const struct ks_group *group, const struct identity *identity,
+                   struct left_record *r)
 {
     struct ks_left *left = &a->state->left;
-    const struct member_record *m = &member->record;
     uint8_t buf[LEFT_ROW_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
-    if (a->state->level < DEPARTURES_LEVEL)
-        return;
-    struct left_record r = {.group_id = group->record.id,
-                            .addr = m->endpoint.addr,
-                            .first_ms = m->first_ms,
-                            .last_ms = m->last_ms,
-                            .left_ms = a->now_ms,
-                            .keys_end_ms = keys_end_ms(&group->record)};
-    memcpy(r.group, group->record.config.name, sizeof(r.group));
-    r.identity.type = m->identity.type; /* the member has room for its octets alone */
-    r.identity.len = m->identity.len;
-    memcpy(r.identity.data, m->identity.data, m->identity.len);
-    left_record_encode(&w, &r);
+    r->group_id = group->record.id;
+    r->keys_end_ms = ks_keys_end_ms(&group->record);
+    memcpy(r->group, group->record.config.name, sizeof(r->group));
+    r->identity.type = identity->type; /* Only the used bytes of the identity are allocated. */
+    r->identity.len = identity->len;
+    memcpy(r->identity.data, identity->data, identity->len);
+    left_record_encode(&w, r);
     struct row_key key = audit_row_key(++left->last);
     ks_put_row(a, TABLE_LEFT, row_key_bytes(&key), &w);
     if (left->first == 0)
@@ -52,9 +46,31 @@ void ks_member_left(struct ks_apply *a, const struct ks_group *group, const stru
     struct bytes row;
     struct left_record oldest;
     if (a->txn != NULL && store_get(a->txn, TABLE_LEFT, row_key_bytes(&key), &row) == E_OK &&
-        left_record_decode(&oldest, row) == E_OK)
+        left_record_decode(&oldest, row) == E_OK && oldest.left_ms >= left->since_ms)
         ks_left_since(a, oldest.left_ms);
     ks_drop(a, TABLE_LEFT, &key);
+}
+
+void ks_member_left(struct ks_apply *a, const struct ks_group *group, const struct ks_member *member)
+{
+    const struct member_record *m = &member->record;
+    if (a->state->level >= DEPARTURES_LEVEL)
+        append(a, group, &m->identity,
+               &(struct left_record){.addr = m->endpoint.addr,
+                                     .first_ms = m->first_ms,
+                                     .last_ms = m->last_ms,
+                                     .left_ms = a->now_ms});
+}
+
+void ks_holder_left(struct ks_apply *a, const struct ks_group *group, const struct holder_record *holder)
+{
+    if (ks_keys_end_ms(&group->record) > holder->from_ms)
+        append(a, group, &holder->identity,
+               &(struct left_record){.addr = holder->addr,
+                                     .first_ms = holder->first_ms,
+                                     .last_ms = holder->last_ms,
+                                     .left_ms = holder->left_ms,
+                                     .from_ms = holder->from_ms});
 }
 
 err_t ks_load_left(struct ks_state *state, struct bytes key, struct bytes value)

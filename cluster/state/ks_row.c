@@ -15,6 +15,11 @@ void ks_put_row(const struct ks_apply *a, enum store_table table, struct bytes k
         store_fail(a->txn, E_LIMIT);
 }
 
+void ks_apply_fail(struct ks_apply *a, err_t err)
+{
+    a->fatal = err;
+}
+
 void ks_drop(const struct ks_apply *a, enum store_table table, const struct row_key *key)
 {
     if (a->txn == NULL)

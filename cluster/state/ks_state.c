@@ -10,8 +10,11 @@
 
 void ks_state_init(struct ks_state *state, const uint64_t map_seed[2])
 {
-    *state = (struct ks_state){
-        .cluster.next_group_id = 1, .level = 1, .build = &level_own, .map_seed = {map_seed[0], map_seed[1]}};
+    *state = (struct ks_state){.cluster.next_group_id = 1,
+                               .level = 1,
+                               .change_number = 1,
+                               .build = &level_own,
+                               .map_seed = {map_seed[0], map_seed[1]}};
     map_init(&state->psks, PSK_MAX, map_seed);
     map_init(&state->branches, BRANCH_MAX, map_seed);
     map_init(&state->barred, BARRED_FIRST, map_seed);
@@ -51,6 +54,10 @@ static void free_members(struct map *map)
 
 void ks_group_free(struct ks_group *group)
 {
+    struct ks_holder *holder;
+    for (size_t at = 0; (holder = map_next(&group->former, &at)) != NULL;)
+        ks_holder_free(holder);
+    map_close(&group->former);
     free_members(&group->members);
     free(group->push);
     free(group);
@@ -81,6 +88,7 @@ err_t ks_group_add(struct ks_state *state, uint32_t group_id, struct ks_group **
         return E_NO_MEMORY;
     group->record.id = group_id;
     map_init(&group->members, ks_member_limit(state), state->map_seed);
+    map_init(&group->former, HOLDER_MAX, state->map_seed);
     state->groups[state->group_count++] = group;
     *out = group;
     return E_OK;
@@ -171,8 +179,7 @@ const struct ks_member *ks_group_member(const struct ks_group *group, const stru
     return map_find(&group->members, row_key_bytes(&key));
 }
 
-/* The address with all but the first bits cleared. */
-static struct prefix prefix_of(const struct addr *addr, unsigned bits)
+struct prefix ks_prefix_of(const struct addr *addr, unsigned bits)
 {
     struct prefix prefix = {.addr = *addr, .bits = (uint8_t)bits};
     size_t len = addr_len(addr);
@@ -191,7 +198,7 @@ const struct psk_record *ks_state_psk(const struct ks_state *state, const struct
     if (len == 0 || state->psks.count == 0)
         return NULL;
     for (unsigned bits = len + 1; bits-- > 0;) {
-        struct prefix prefix = prefix_of(peer, bits);
+        struct prefix prefix = ks_prefix_of(peer, bits);
         struct row_key key = psk_row_key(&prefix);
         const struct ks_psk *psk = map_find(&state->psks, row_key_bytes(&key));
         if (psk != NULL && psk->record.psk.len != 0)

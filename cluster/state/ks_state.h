@@ -7,10 +7,12 @@
 #include <sys/queue.h>
 
 #include "base/map.h"
+#include "cluster/access/denial.h"
 #include "cluster/command/level.h"
 #include "cluster/state/ks_revision.h"
 #include "storage/audit_chain.h"
 #include "storage/record_access.h"
+#include "storage/record_holder.h"
 #include "storage/record_left.h"
 #include "storage/record_operation.h"
 #include "storage/record_rollover.h"
@@ -38,11 +40,19 @@ struct ks_group {
     size_t limited_teks;         /* TEKs that one registration delivers to them with this ACL */
     uint32_t ids_held;           /* sender ids of all members */
     size_t named;                /* members that are known by a name, and have no certificate */
+    size_t certified;            /* members that have a certificate */
     bool has_keys;               /* the cluster is of level 2 or more: */
     struct keys_record keys;
     struct upstream_record upstream; /* term 0: it has no row */
     uint64_t member_sum;             /* of the members' checksums */
     struct ks_place_cache place;
+    /* The holders of its keys, other than the members (cluster/access/holders.h). */
+    struct map former;             /* holder_row_key -> struct ks_holder */
+    uint64_t former_sum;           /* of their checksums */
+    struct holders_record holders; /* group_id 0: it has no row */
+    struct {
+        bool everyone, withdrawal;
+    } pending; /* for access_enforce(), during one command; not part of the state */
     /* Members by certificate or, without one, by address. Maintained by cluster/keys/member_index.c. */
     LIST_HEAD(, ks_member) by_credential[CREDENTIAL_BUCKETS];
 };
@@ -54,9 +64,17 @@ struct ks_member {
     const uint8_t *key;
     uint16_t key_len;
     bool psk_deleted;         /* by the policy change that is being applied; not part of the state */
+    bool is_former;           /* For ks_member_fn: it was no longer registered, but still held keys. */
+    enum denial denial;       /* For ks_member_fn: why it is evicted; DENIAL_NONE if it is only dropped. */
     uint64_t checksum, told_checksum; /* of its two rows, as last written */
     struct member_told *report; /* its latest status report, on the heap; NULL: none */
     struct member_record record;
+};
+
+/* Like a member, it allocates only the used bytes of its identity. It owns record.path. */
+struct ks_holder {
+    uint8_t key[HOLDER_KEY_LEN];
+    struct holder_record record;
 };
 
 enum { PSK_KEY_MAX = 18 }; /* bytes of a psk_row_key: family, address and prefix length */
@@ -67,7 +85,9 @@ struct ks_psk {
     uint8_t key[PSK_KEY_MAX], key_len;
     bool listed;
     bool goes; /* with the act that is being applied; not part of the state */
-    bool added; /* likewise */
+    bool added, existed; /* likewise */
+    bool was_added;      /* by the change that last set its secret; not part of the state */
+    uint64_t changed_in; /* the change_number of that change */
     /* Cache of policy_psk.mac, valid while record.psk has this authentication tag; not part of the state. */
     bool has_mac;
     uint8_t mac_for[16], mac[POLICY_DIGEST_LEN];
@@ -150,6 +170,7 @@ struct ks_state {
     LIST_HEAD(, ks_psk) policy_psks; /* those that belong to the policy, in no order */
     size_t policy_psk_count;
     uint64_t psk_changes;         /* counts writes and deletions on this server, to invalidate caches */
+    uint64_t change_number;       /* of the next change that access_enforce() sees; not part of the state */
     uint64_t psk_sum, branch_sum; /* of the rows' checksums */
     struct map branches; /* branch_row_key -> struct ks_branch */
     struct map barred;   /* member_row_key -> struct ks_barred */
@@ -190,6 +211,8 @@ struct apply_result {
     bool created;                   /* GROUP_SET: new; MEMBER_REGISTERED: first registration */
     bool changed;                   /* GROUP_SET, PSK_SET, ANCHOR_SET: something differs from before */
     uint64_t revision;              /* POLICY_ACT: the new one; refused as E_STALE: the present one. AUDIT: the record's number */
+    enum denial denial;             /* MEMBER_ADMITTED: why it was denied */
+    bool replaces_keys;             /* A holder lost access, or may have; from HOLDERS_LEVEL on. */
     struct policy_hits hits;        /* POLICY_ACT: members that it concerns */
 };
 
@@ -233,6 +256,7 @@ bool ks_state_take_request(struct ks_state *state, struct store_txn *txn, const 
                            uint64_t request);
 /* The pre-shared key record whose range has the address, most specific first; NULL if none. */
 const struct psk_record *ks_state_psk(const struct ks_state *state, const struct addr *peer);
+struct prefix ks_prefix_of(const struct addr *addr, unsigned bits); /* clears the other bits */
 /* The row of exactly this member if it has a token, used or not; NULL otherwise. */
 const struct psk_record *ks_state_enrolled(const struct ks_state *state, const struct addr *member);
 /* May the request with this HMAC use the token? E_REPLAY: another one did; E_EXISTS: this one did; E_EXPIRED. */

@@ -16,7 +16,11 @@ struct ks_apply {
     struct apply_result *result;
     ks_member_fn removed;
     void *context;
+    struct access_changes *changes; /* cluster/access/revoke.h */
+    err_t fatal;                    /* set by ks_apply_fail() */
 };
+/* Stops the server after this command, for code that cannot return the error. */
+void ks_apply_fail(struct ks_apply *a, err_t err);
 
 /* ks_apply_FIELD() applies one command and returns the reason for rejecting it, if any. Three errors stop the
  * server instead: E_NO_MEMORY, E_CORRUPT, and E_OLD_BUILD after the level was raised beyond this build's. */
@@ -82,6 +86,9 @@ err_t ks_member_quarantine(struct ks_member *member, uint64_t since_ms, const ch
 void ks_member_release(struct ks_member *member); /* ends the quarantine */
 /* Adds a member that is being removed to the list of former members. */
 void ks_member_left(struct ks_apply *a, const struct ks_group *group, const struct ks_member *member);
+/* Extends that list for a former member that has held keys until now. */
+void ks_holder_left(struct ks_apply *a, const struct ks_group *group, const struct holder_record *holder);
+void ks_holder_free(struct ks_holder *holder);
 void ks_left_since(struct ks_apply *a, uint64_t since_ms); /* The list is complete from this time on. */
 
 /* Policy revisions. */
@@ -120,5 +127,7 @@ void ks_operations_forget(struct ks_state *state);
 /* The time at which a key's lifetime ends. */
 uint64_t kek_end_ms(const struct kek_record *kek);
 uint64_t tek_end_ms(const struct tek_record *tek);
+uint64_t ks_keys_end_ms(const struct group_record *group);       /* of the last TEK; 0 if there is none */
+uint64_t ks_group_last_key_ms(const struct group_record *group); /* when members have dropped all its keys */
 
 #endif

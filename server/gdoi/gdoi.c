@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "proto/ike/packet_trail.h"
 #include "server/gdoi/gdoi_internal.h"
 #include "server/group/delivery.h"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/ignore.h"
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "server/gdoi/gdoi_internal.h"
 
 enum { SWEEP_GAP_MS = 250 };

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "proto/ike/informational.h"
 #include "server/gikev2/gikev2_internal.h"
 

@@ -3,7 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "proto/group/rekey_bundle.h"
 #include "server/gikev2/gikev2_internal.h"
 

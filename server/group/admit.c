@@ -2,8 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/access.h"
 #include "cluster/access/bars.h"
-#include "cluster/apply/ks_admit.h"
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_limit.h"
@@ -33,35 +33,30 @@ static void log_unproven_name(struct core *core, const struct group_peer *peer, 
                   group->record.config.name, name, prefix_format(&psk->peer, key));
 }
 
-/* Returns true, and logs the reason, if err is an authorization failure from ks_admits. */
-static bool is_denial(struct core *core, const struct group_peer *peer, const struct ks_group *group,
-                      err_t err)
+/* Returns false, and logs nothing, if the member only has to try again. */
+static bool log_denial(struct core *core, const struct group_peer *peer, const struct ks_group *group,
+                       enum denial denial)
 {
     char text[ID_TEXT_MAX], address[ADDR_TEXT_MAX];
-    if (err != E_BARRED && err != E_AUTH && err != E_BAD_ID && err != E_NOT_AUTHORIZED)
-        return false;
+    const struct denial_info *info = denial_info(denial);
     const char *name = group->record.config.name;
-    const char *protocol = ks_protocol_refusal(&group->record.config, peer->protocol);
-    identity_format(&peer->identity, text);
-    if (err == E_NOT_AUTHORIZED && protocol != NULL) {
-        limited_trail(core, REGISTRATION, "REG_PROTOCOL", NULL, name, "%s: %s", text, protocol);
-        limited_event(core, KS_GM_PROTOCOL, text, name, protocol);
-        return true;
-    }
-    limited_trail(core, REGISTRATION, err == E_BARRED ? "REG_BARRED" : "REG_NOT_ALLOWED", NULL, name,
-                  "%s: %s", text,
-                  err == E_AUTH     ? "its credentials were changed or revoked"
-                  : err == E_BARRED ? err_text(err)
-                  : peer->certificate.path.router_only && !group->record.config.router_certificates
-                      ? "its certificate needs router_certificates = true in the group"
-                  : !identity_equal(&peer->identity, &peer->claimed)
+    if (info->err == E_OK || info->err == E_STALE)
+        return false;
+    bool is_unlisted = denial == DENIAL_IDENTITY || denial == DENIAL_ADDRESS;
+    if (is_unlisted)
+        log_unproven_name(core, peer, group);
+    limited_trail(core, REGISTRATION, info->trace, NULL, name, "%s: %s",
+                  identity_format(&peer->identity, text),
+                  is_unlisted && !identity_equal(&peer->identity, &peer->claimed)
                       ? "its address is not in the group's member list, and its key does not prove its name"
-                      : "it is not in the group's member list");
-    if (err == E_BARRED)
+                      : info->text);
+    if (denial == DENIAL_BARRED)
         limited_event(core, KS_GM_BARRED, text, name);
-    else if (err == E_AUTH)
+    else if (denial == access_check_protocol(&group->record.config, peer->protocol))
+        limited_event(core, KS_GM_PROTOCOL, text, name, info->text);
+    else if (info->is_credential)
         limited_event(core, KS_GM_PROOF_OLD, text, name);
-    else if (err == E_BAD_ID)
+    else if (info->err == E_BAD_ID)
         limited_event(core, UNAUTHORIZED_IDENTITY, name, text);
     else
         limited_event(core, UNAUTHORIZED_IPADDR, name, addr_format(&peer->endpoint.addr, address));
@@ -83,12 +78,17 @@ static bool authorize(struct core *core, const struct group_peer *peer, const st
 {
     if (has_too_many_names(core, peer))
         return false;
-    struct ks_claim claim = {&peer->identity,        &peer->endpoint.addr,    peer->proof,   peer->proof_tag,
-                             peer->certificate.mark, &peer->certificate.path, peer->protocol};
-    err_t err = ks_admits(core_state(core), group, &claim);
-    if (err == E_BAD_ID || err == E_NOT_AUTHORIZED)
-        log_unproven_name(core, peer, group);
-    return !is_denial(core, peer, group, err) && err == E_OK;
+    struct access_view view = access_view_of(core_state(core), group);
+    struct ks_claim claim = {.identity = &peer->identity,
+                             .peer = &peer->endpoint.addr,
+                             .proof = peer->proof,
+                             .tag = peer->proof_tag,
+                             .mark = peer->certificate.mark,
+                             .cert = &peer->certificate.path,
+                             .protocol = peer->protocol};
+    enum denial denial = access_decide(&view, &claim, ACCESS_REGISTER);
+    log_denial(core, peer, group, denial);
+    return denial == DENIAL_NONE;
 }
 
 /* Omits the keys if wrap is NULL. */
@@ -187,10 +187,8 @@ static enum admit_result classify_failure(const struct admission *a, err_t err)
         return ADMIT_RETRY;
     }
     const struct ks_group *group = ks_state_group(core_state(a->core), a->group_id);
-    if (group == NULL)
+    if (group == NULL || (err != E_FULL && err != E_LIMIT && err != E_AGAIN && err != E_RANGE))
         return ADMIT_STALE;
-    if (err != E_FULL && err != E_LIMIT && err != E_AGAIN && err != E_RANGE)
-        return is_denial(a->core, &a->peer, group, err) ? ADMIT_DENIED : ADMIT_STALE;
     const char *name = group->record.config.name;
     const char *why = no_room_text(a->core, group, &a->peer.identity, err, buffer);
     limited_trail(a->core, REGISTRATION, "REG_NO_ROOM", from, name, "%s", why);
@@ -253,6 +251,10 @@ static void on_committed(void *context, const struct apply_result *result)
     if (result->err == E_OK) {
         log_registered(a->core, result->group, result->member);
         release_keys(a, result->group, result->member);
+    } else if (result->denial != DENIAL_NONE) {
+        const struct ks_group *group = ks_state_group(core_state(a->core), a->group_id);
+        bool is_denied = group != NULL && log_denial(a->core, &a->peer, group, result->denial);
+        a->done(a->context, is_denied ? ADMIT_DENIED : ADMIT_STALE, NULL);
     } else {
         /* Without a group, these errors come from the cluster's queues rather than the group's capacity. */
         bool overloaded = result->group == NULL &&

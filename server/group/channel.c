@@ -6,7 +6,7 @@
 #include <sys/param.h>
 
 #include "base/ignore.h"
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "cluster/keys/inband.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/timing.h"
@@ -196,7 +196,7 @@ static enum standing standing_of(struct core *core, const struct ks_group *group
         return STANDING_ENDED;
     if (member != NULL) {
         channel->confirm_ms = 0;
-        if (ks_protocol_refusal(&group->record.config, member->record.protocol) != NULL)
+        if (access_check_protocol(&group->record.config, member->record.protocol) != DENIAL_NONE)
             return STANDING_ENDED;
         channel->counted_seq = MAX(channel->counted_seq, member->record.seq_base);
         return timeline_holds_kek(group, &member->record) ? STANDING_CURRENT : STANDING_RESET;

@@ -149,13 +149,30 @@ void group_manager_applied(struct core *core, const struct command *command,
     }
 }
 
+static void log_eviction(struct core *core, const struct ks_group *group, const struct ks_member *member)
+{
+    char text[ID_TEXT_MAX];
+    const char *name = group->record.config.name, *why = denial_info(member->denial)->text;
+    identity_format(&member->record.identity, text);
+    trail(REKEY, EVENT, "GM_REMOVED", &member->record.endpoint.addr, name, "%s, because %s", text, why);
+    if (member->denial == DENIAL_CERTIFICATE_REVOKED || member->denial == DENIAL_CERTIFICATE_UNTRUSTED)
+        limited_event(core, KS_GM_CERT_REVOKED, text, name);
+    else
+        limited_event(core, KS_GM_EVICTED, text, name, why);
+}
+
 void group_manager_member_removed(struct core *core, const struct ks_group *group,
                                   const struct ks_member *member)
 {
     char text[ID_TEXT_MAX];
-    trail(REKEY, EVENT, "GM_REMOVED", &member->record.endpoint.addr, group->record.config.name,
-          "%s after %u rekeys without an acknowledgement", identity_format(&member->record.identity, text),
-          (unsigned)member->record.missed_in_row);
+    if (member->denial != DENIAL_NONE)
+        log_eviction(core, group, member);
+    else
+        trail(REKEY, EVENT, "GM_REMOVED", &member->record.endpoint.addr, group->record.config.name,
+              "%s after %u rekeys without an acknowledgement",
+              identity_format(&member->record.identity, text), (unsigned)member->record.missed_in_row);
+    if (member->is_former)
+        return; /* Another member may have its identity now. */
     if (member->record.missed_in_row >= REKEY_LOST_AFTER)
         event(KS_GM_REVOKED, identity_format(&member->record.identity, text), group->record.config.name,
               (unsigned)REKEY_LOST_AFTER);

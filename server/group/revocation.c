@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/access.h"
 #include "cluster/access/anchor_facts.h"
 #include "cluster/access/certificate.h"
-#include "cluster/apply/ks_admit.h"
 #include "server/group/group_internal.h"
 
 enum { REVOKED_FLIGHT_MAX = 64 }; /* proposals per tick */

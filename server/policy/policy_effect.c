@@ -4,7 +4,7 @@
 
 #include "api/view/view.h"
 #include "api/view/view_doc.h"
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/schedule.h"
 #include "cluster/state/ks_write.h"
@@ -34,9 +34,9 @@ static bool cannot(const struct ks_member *member, const struct group_config *co
     char entries[POLICY_UNTOLD_TEXT_MAX];
     uint8_t level = member_index_level(member);
     const char *backend = member->report != NULL ? member->report->backend : "";
-    const char *refusal = ks_protocol_refusal(config, member->record.protocol);
-    if (refusal != NULL)
-        snprintf(why, WHY_MAX, "it is evicted, because %s", refusal);
+    enum denial denial = access_check_protocol(config, member->record.protocol);
+    if (denial != DENIAL_NONE)
+        snprintf(why, WHY_MAX, "it is evicted, because %s", denial_info(denial)->text);
     else if (!policy_fits(config->selectors, config->selector_count, level))
         snprintf(why, WHY_MAX, "it may be limited to %d permit entries and %d-byte messages", GDOI_SAT_FIRST,
                  ISAKMP_MESSAGE_FIRST);
@@ -98,6 +98,23 @@ json_t *policy_request_effects(const struct policy_request *r)
              restricts_protocol(&group->record.config, config)))
             json_array_append_new(list, effect_on(r->core, group, config));
     }
+    return list;
+}
+
+static void list_eviction(void *context, const struct policy_eviction *e)
+{
+    json_t *list = context;
+    if (json_array_size(list) < NAMED_MAX)
+        json_array_append_new(
+            list, json_pack("{s:o, s:o, s:o, s:b, s:s}", "group", view_text(e->group->record.config.name),
+                            "member", view_identity(e->identity), "address", view_addr(e->addr), "registered",
+                            !e->is_former, "why", denial_info(e->denial)->text));
+}
+
+json_t *policy_request_evictions(const struct policy_request *r, struct policy_hits *hits)
+{
+    json_t *list = json_array();
+    *hits = policy_preview(r->maker.state, r->want, list_eviction, list);
     return list;
 }
 

@@ -259,11 +259,15 @@ static void propose(struct policy_request *r, enum policy_way way, uint64_t revi
     err_t err = policy_compare_all(r->now, r->want, &r->changes);
     if (err == E_OK && r->input->dry_run) {
         char why[POLICY_TEXT_MAX];
-        struct policy_hits hits = policy_hits_of(r->maker.state, r->want);
+        struct policy_hits hits;
+        json_t *evictions = policy_request_evictions(r, &hits);
         if (policy_verify(r->maker.state, r->want, r->now, why) != E_OK)
             reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", why);
         else
             answer(r, r->present, false, &hits);
+        if (!r->reply->is_problem)
+            json_object_set(r->reply->body, "evictions", evictions);
+        json_decref(evictions);
         request_end(r);
         return;
     }

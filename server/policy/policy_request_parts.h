@@ -47,6 +47,9 @@ bool policy_request_read(struct policy_request *r, uint64_t *made_for);
 void policy_request_reverse(struct policy_request *r);
 /* policy_effect.c: of a look before an act, one for each group whose members must be told: [{"group", "octets", "fragments", ...}]. */
 json_t *policy_request_effects(const struct policy_request *r);
+/* Lists the first holders that the change would evict, and counts all of them. */
+json_t *policy_request_evictions(const struct policy_request *r, struct policy_hits *hits);
+
 /* Behind an act, one for each group whose members notice it: [{"group", "members", "told", "lifetime_from"}]. */
 json_t *policy_request_arrivals(const struct policy_request *r);
 /* What an act changes: {"changes": [...], "findings": [...]}. */

@@ -1,6 +1,6 @@
 /* policy_request_scope.c - limits a request to the pre-shared keys that it concerns, so that the cost of a
  * patch does not depend on the length of the list. */
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "server/policy/policy_request_parts.h"
 
 /* A dry run counts affected members and a merge compares revisions, so both need whole documents. */

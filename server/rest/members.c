@@ -2,8 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/access.h"
 #include "cluster/access/bars.h"
-#include "cluster/apply/ks_admit.h"
 #include "server/rest/rest.h"
 
 struct member_request {

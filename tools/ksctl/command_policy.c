@@ -172,6 +172,10 @@ static void render_outcome(struct ksctl *k, const json_t *answer)
     render_warnings(k->out, answer);
     if (shut_out > 0)
         fprintf(k->out, "Registered members denied access: %lld\n", shut_out);
+    json_array_foreach(value_at(answer, "evictions"), i, line)
+        fprintf(k->out, "  Group %s evicts %s%s: %s\n", text_at(line, "group"), text_at(line, "member"),
+                true_at(line, "registered") ? "" : " (an earlier registration that still holds keys)",
+                text_at(line, "why"));
     render_rekeys(k, answer);
     render_arrivals(k, answer);
     if (!dry && count > 0)

@@ -2,8 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/access/access.h"
 #include "cluster/access/bar_table.h"
-#include "cluster/apply/ks_admit.h"
 #include "cluster/apply/ks_apply.h"
 #include "cluster/keys/rekey_draft.h"
 #include "cluster/keys/timing.h"

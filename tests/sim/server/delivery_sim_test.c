@@ -2,7 +2,7 @@
  * A member is reduced to its round-trip time and a real acknowledgement. */
 #include <sys/param.h>
 
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/key_material.h"
 #include "server/group/delivery.h"

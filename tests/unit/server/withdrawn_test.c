@@ -1,5 +1,5 @@
 /* withdrawn_test.c - a member's pre-shared key is withdrawn while its phase-1 SA lives: that SA fetches no more keys. */
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "tests/unit/server/member.h"
 
 enum { CUT_OFF_MS = 3500 }; /* a little more than a server that is cut off waits before it serves */

@@ -1,5 +1,5 @@
 /* Who may have a group's keys, asked at the very index of the log at which a registration is applied. */
-#include "cluster/apply/ks_admit.h"
+#include "cluster/apply/compat/level3_policy.h"
 
 #include "cluster/apply/ks_apply.h"
 #include "cluster/keys/timeline.h"
@@ -292,8 +292,8 @@ static size_t sweep(struct ks *ks)
     struct store_txn *txn;
     struct apply_result result = {0};
     assert_ok(store_begin_write(ks->store, &txn));
-    struct ks_apply a = {&ks->state, txn, ks->now_ms, &result, on_removed_member, ks};
-    size_t lost = ks_admit_sweep(&a, ks_group_at(&ks->state, 1));
+    struct ks_apply a = {&ks->state, txn, ks->now_ms, &result, on_removed_member, ks, NULL, E_OK};
+    size_t lost = level3_sweep(&a, ks_group_at(&ks->state, 1));
     assert_ok(store_commit(txn));
     compare_with_rows(ks);
     return lost;

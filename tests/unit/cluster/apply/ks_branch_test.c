@@ -113,7 +113,8 @@ static void a_removed_branch_stays_out_until_it_is_added_again(void **state)
     assert_err(admit(ks, "SHOP.example.net", PROOF_CERT), E_BARRED);
     struct identity name = edit_of(ks, "SHOP.example.net", BRANCH_CERTIFICATE, 1).branch.identity;
     struct ks_claim claim = {.identity = &name, .peer = &(struct addr){0}, .proof = PROOF_CERT, .mark = 7};
-    assert_err(ks_admits(&ks->state, group_of(ks, 1), &claim), E_BARRED);
+    struct access_view view = access_view_of(&ks->state, group_of(ks, 1));
+    assert_int_equal(access_decide(&view, &claim, ACCESS_REGISTER), DENIAL_BARRED);
     assert_ok(put(ks, "Shop.example.net", BRANCH_CERTIFICATE, 1));
     assert_int_equal(ks->state.barred.count, 0);
 }

@@ -1,6 +1,6 @@
 #include "cluster/apply/ks_restore.h"
 
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "cluster/apply/ks_apply.h"
 #include "cluster/keys/compat/level1.h"
 #include "cluster/keys/key_download.h"

@@ -161,6 +161,9 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         c->u.keys_asked =
             (struct cmd_keys_asked){draw_u32(d), draw_below(d, REQUEST_KIND_COUNT), draw_u64(d), draw_u32(d)};
         return;
+    case CMD_HOLDERS_UNKNOWN:
+        c->u.holders_unknown.since_ms = draw_u64(d);
+        return;
     case CMD_PAST_DOUBTED:
         c->u.past_doubted = (struct cmd_past_doubted){draw_below(d, 2) == 1, draw_u32(d)};
         return;

@@ -67,7 +67,7 @@ static inline struct policy_answer act_as(struct ks *ks, const struct policy_wan
     struct policy *policy;
     struct policy_answer answer = {.err = E_INTERNAL};
     assert_ok(policy_make(&maker, wanted, &policy));
-    struct policy_hits ahead = policy_hits_of(&ks->state, policy);
+    struct policy_hits ahead = policy_preview(&ks->state, policy, NULL, NULL);
     struct policy_ask ask = {
         .id = {id}, .revision = revision, .way = POLICY_BY_KSCTL, .author = "ada", .policy = policy};
     assert_ok(policy_propose(&port, &ask, keep_answer, &answer));

@@ -1,5 +1,5 @@
 /* policy_names_test.c - the names that pre-shared keys may claim, as a part of the policy. */
-#include "cluster/apply/ks_admit.h"
+#include "cluster/access/access.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
 static void names_of_a_key_travel_with_it_and_leave_its_proof_alone(void **state)

@@ -1,0 +1,213 @@
+#include "cluster/access/access.h"
+
+#include "cluster/access/bars.h"
+#include "cluster/access/certificate.h"
+#include "cluster/apply/ks_branch.h"
+#include "storage/record_part.h"
+
+bool access_find_committed_key(const struct access_view *view, const struct prefix *peer,
+                               struct access_key *out)
+{
+    const struct ks_state *state = view->state;
+    struct row_key key = psk_row_key(peer);
+    const struct ks_psk *psk = map_find(&state->psks, row_key_bytes(&key));
+    if (psk == NULL || psk->record.psk.len == 0)
+        return false;
+    bool is_changed = psk->changed_in == state->change_number;
+    *out = (struct access_key){peer->bits, psk->record.names, is_changed && psk->was_added, is_changed};
+    return true;
+}
+
+struct access_view access_view_of(const struct ks_state *state, const struct ks_group *group)
+{
+    struct access_view view = {.state = state,
+                               .group = group,
+                               .config = &group->record.config,
+                               .anchor_count = state->anchor_count,
+                               .find_key = access_find_committed_key};
+    for (size_t i = 0; i < state->anchor_count; i++)
+        view.anchors[i] = &state->anchors[i]->record;
+    return view;
+}
+
+/* ---- Authorization: may this identity join the group? ---- */
+
+enum denial access_check_protocol(const struct group_config *config, struct member_protocol protocol)
+{
+    if (config->protocol == (protocol.gikev2 ? GROUP_PROTOCOL_GDOI : GROUP_PROTOCOL_GIKEV2))
+        return protocol.gikev2 ? DENIAL_GIKEV2 : DENIAL_GDOI;
+    return config->require_ppk && !protocol.has_ppk ? DENIAL_NO_PPK : DENIAL_NONE;
+}
+
+/* An address must be the peer's own. Otherwise one pre-shared key could register as another address, and
+ * RFC 4945 3.1.1 requires the same of certificates. */
+static enum denial check_source(const struct identity *identity, const struct addr *peer)
+{
+    struct addr claimed;
+    return identity_addr(identity, &claimed) != E_OK || addr_equal(&claimed, peer) ? DENIAL_NONE
+                                                                                   : DENIAL_SOURCE;
+}
+
+static enum denial check_branch(const struct access_view *view, const struct ks_claim *claim,
+                                const struct branch_record *branch, enum access_check check)
+{
+    const struct x509_path *cert = claim->cert;
+    uint32_t group_id = view->group->record.id;
+    if (check == ACCESS_ENROL ? branch->credential != BRANCH_ENROLMENT || !branch_has_group(branch, group_id)
+                              : !ks_branch_allows(view->state, branch, group_id, claim->proof))
+        return DENIAL_BRANCH;
+    bool is_router = cert != NULL && (cert->router_only ||
+                                      (claim->identity->type == ID_DER_ASN1_DN && cert->host_in_subject));
+    if (is_router && !view->config->router_certificates)
+        return DENIAL_ROUTER_CERTIFICATE;
+    return check_source(&branch->identity, claim->peer);
+}
+
+/* Returns false if the peer is no branch. A certificate is every branch that one of its names identifies,
+ * whichever name it presents, and may join the groups that any of them lists. */
+static bool check_branches(const struct access_view *view, const struct ks_claim *claim,
+                           enum access_check check, enum denial *out)
+{
+    const struct ks_state *state = view->state;
+    struct branch_record branch;
+    struct identity name;
+    *out = DENIAL_BRANCH;
+    bool found = ks_branch_of(state, claim, &branch);
+    if (found)
+        *out = check_branch(view, claim, &branch, check);
+    if (claim->cert == NULL || state->branches.count == 0 || state->level < HOLDERS_LEVEL)
+        return found;
+    for (size_t at = 0; *out != DENIAL_NONE && x509_names_next(&claim->cert->names, &at, &name);) {
+        if (ks_branch_find(state, &name, &branch)) {
+            found = true;
+            *out = check_branch(view, claim, &branch, check);
+        }
+    }
+    return found;
+}
+
+/* A name in a certificate proves no address, so the prefixes in the list do not admit it. */
+static enum denial check_member_list(const struct group_config *config, const struct ks_claim *claim)
+{
+    static const struct addr nowhere;
+    struct addr claimed;
+    bool by_name = claim->proof == PROOF_CERT && identity_addr(claim->identity, &claimed) != E_OK;
+    if (claim->cert != NULL && claim->cert->router_only && !config->router_certificates)
+        return DENIAL_ROUTER_CERTIFICATE;
+    err_t err = ks_config_allows(config, claim->identity, claim->cert, by_name ? &nowhere : claim->peer);
+    return err == E_OK ? DENIAL_NONE : err == E_BAD_ID || by_name ? DENIAL_IDENTITY : DENIAL_ADDRESS;
+}
+
+static enum denial check_authorization(const struct access_view *view, const struct ks_claim *claim,
+                                       enum access_check check)
+{
+    enum denial denial =
+        check == ACCESS_ENROL ? DENIAL_NONE : access_check_protocol(view->config, claim->protocol);
+    if (denial == DENIAL_NONE && !check_branches(view, claim, check, &denial))
+        denial = check_member_list(view->config, claim);
+    return denial != DENIAL_NONE ? denial : check_source(claim->identity, claim->peer);
+}
+
+bool access_may_narrow(const struct group_config *from, const struct group_config *to)
+{
+    size_t kept = 0;
+    if (from->branches_only != to->branches_only || from->router_certificates != to->router_certificates ||
+        from->protocol != to->protocol || from->require_ppk != to->require_ppk ||
+        (from->rule_count == 0 && to->rule_count != 0))
+        return true;
+    for (size_t i = 0; i < to->rule_count && kept < from->rule_count; i++)
+        kept += member_rule_equal(&from->rules[kept], &to->rules[i]);
+    return kept != from->rule_count;
+}
+
+/* ---- Credentials: has the key or certificate of a holder been withdrawn? ---- */
+
+static bool find_key_of_length(const struct access_view *view, const struct addr *peer, unsigned bits,
+                               struct access_key *out)
+{
+    struct prefix prefix = ks_prefix_of(peer, bits);
+    return view->find_key(view, &prefix, out);
+}
+
+/* Finds the key that authenticates the address, which is the one with the longest prefix. */
+static bool find_current_key(const struct access_view *view, const struct addr *peer, struct access_key *out)
+{
+    for (unsigned bits = 8 * (unsigned)addr_len(peer) + 1; bits-- > 0;)
+        if (find_key_of_length(view, peer, bits, out))
+            return true;
+    return false;
+}
+
+/* Finds the key with which the holder registered. If the change deletes it, a key that the same change adds for
+ * the address replaces it. An older key that happens to cover the address does not. */
+static bool find_holder_key(const struct access_view *view, const struct ks_claim *claim,
+                            struct access_key *out)
+{
+    if (find_key_of_length(view, claim->peer, claim->key.bits, out))
+        return !out->is_added; /* Otherwise the change has deleted it and created another. */
+    return find_current_key(view, claim->peer, out) && out->is_added;
+}
+
+struct key_ref access_key_after(const struct access_view *view, const struct ks_claim *claim)
+{
+    struct access_key own, current;
+    if (!claim->key.known || !find_holder_key(view, claim, &own) ||
+        !find_current_key(view, claim->peer, &current))
+        return claim->key;
+    bool replaced = claim->key.replaced || own.has_new_secret || current.bits != own.bits;
+    return (struct key_ref){.known = true, .replaced = replaced, .bits = own.bits};
+}
+
+static bool presents_name(const struct ks_claim *claim)
+{
+    struct addr address;
+    return claim->proof == PROOF_PSK && identity_addr(claim->identity, &address) != E_OK;
+}
+
+static enum denial check_certificate(const struct access_view *view, const struct ks_claim *claim)
+{
+    if (view->anchor_count == 0)
+        return DENIAL_CERTIFICATE_UNTRUSTED;
+    if (view->state->level < HOLDERS_LEVEL && view->proposal == NULL)
+        return DENIAL_NONE; /* At these levels the primary checks the rest (server/group/revocation.c). */
+    enum certificate_status status =
+        certificate_status(view->anchors, view->anchor_count, claim->mark, claim->cert);
+    return status == CERTIFICATE_TRUSTED   ? DENIAL_NONE
+           : status == CERTIFICATE_REVOKED ? DENIAL_CERTIFICATE_REVOKED
+                                           : DENIAL_CERTIFICATE_UNTRUSTED;
+}
+
+static enum denial check_credential(const struct access_view *view, const struct ks_claim *claim)
+{
+    struct access_key key;
+    if (claim->proof == PROOF_CERT && view->state->level >= REVOCATION_LEVEL)
+        return check_certificate(view, claim);
+    /* If the key was not recorded, any credential that could authenticate the holder counts. */
+    if (!(claim->key.known ? find_holder_key(view, claim, &key) : find_current_key(view, claim->peer, &key)))
+        return claim->proof != PROOF_PSK && view->anchor_count != 0 ? DENIAL_NONE : DENIAL_KEY_DELETED;
+    bool lost_name = view->state->level >= ADMIT_LEVEL && presents_name(claim) &&
+                     !ks_names_have(key.names, claim->identity);
+    return lost_name ? DENIAL_NAME_WITHDRAWN : DENIAL_NONE;
+}
+
+/* ---- The decision ---- */
+
+enum denial access_decide(const struct access_view *view, const struct ks_claim *claim,
+                          enum access_check check)
+{
+    const struct ks_state *state = view->state;
+    if ((check == ACCESS_REGISTER || check == ACCESS_HOLD) && bars_match(state, view->group, claim))
+        return DENIAL_BARRED;
+    if (check == ACCESS_REGISTER) {
+        struct identity known = ks_known_as(state, claim->proof, claim->peer, claim->identity);
+        if (!identity_equal(&known, claim->identity))
+            return DENIAL_NAME_CHANGED;
+    }
+    enum denial denial = check_authorization(view, claim, check);
+    if (denial != DENIAL_NONE || check == ACCESS_ENROL)
+        return denial;
+    if (check == ACCESS_REGISTER)
+        return claim->tag == ks_proof_tag(state, claim->proof, claim->peer) ? DENIAL_NONE
+                                                                            : DENIAL_CREDENTIAL_CHANGED;
+    return check_credential(view, claim);
+}

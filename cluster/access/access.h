@@ -1,0 +1,56 @@
+/* access.h - the one decision whether a peer may hold a group's keys. Start reading cluster/access here.
+ *
+ * The promise is that a party that loses authorization soon holds no key that the group uses
+ * (docs/design/security.md). Three parts keep it:
+ *
+ *   access    decides about one peer. Registration, apply and dry runs all call it.
+ *   holders   records every credential that has received a group's keys, until a group reset retires them.
+ *   revoke    applies the decision to the holders after each command, and replaces the keys if one fails.
+ *
+ * The decision reads credential (who the peer is), bars (whom an operator removed), certificate (what the trust
+ * anchors say), the branches and the group's settings. The module performs no I/O. */
+#ifndef CLUSTER_ACCESS_ACCESS_H
+#define CLUSTER_ACCESS_ACCESS_H
+
+#include "cluster/access/credential.h"
+
+/* A pre-shared key, and what the change under consideration does to it. */
+struct access_key {
+    uint8_t bits; /* the length of its prefix */
+    const char *names;
+    bool is_added;
+    bool has_new_secret;
+};
+
+/* What the decision reads. It is the committed state, but a dry run substitutes the proposed parts. */
+struct access_view {
+    const struct ks_state *state;
+    const struct ks_group *group;
+    const struct group_config *config;
+    const struct anchor_record *anchors[ANCHOR_MAX];
+    size_t anchor_count;
+    /* Finds the key for exactly this prefix. */
+    bool (*find_key)(const struct access_view *view, const struct prefix *peer, struct access_key *out);
+    const void *proposal; /* for find_key */
+};
+struct access_view access_view_of(const struct ks_state *state, const struct ks_group *group);
+bool access_find_committed_key(const struct access_view *view, const struct prefix *peer,
+                               struct access_key *out);
+
+enum access_check {
+    ACCESS_REGISTER, /* It asks for keys, so its credential must be the current one. */
+    ACCESS_HOLD,  /* It has keys. Its credential may have been replaced or have expired, but not withdrawn. */
+    ACCESS_ENROL, /* An operator asks for an enrolment token for its address. */
+    ACCESS_HOLD_IGNORING_BARS, /* for the evictions of cluster levels 2 and 3 */
+};
+enum denial access_decide(const struct access_view *view, const struct ks_claim *claim,
+                          enum access_check check);
+
+/* Returns the key of a holder that passes ACCESS_HOLD, which the change may have replaced. */
+struct key_ref access_key_after(const struct access_view *view, const struct ks_claim *claim);
+/* The part of the decision that depends only on the protocol. */
+enum denial access_check_protocol(const struct group_config *config, struct member_protocol protocol);
+/* False if 'to' certainly admits every peer that 'from' does. */
+bool access_may_narrow(const struct group_config *from, const struct group_config *to);
+
+#endif

@@ -1,0 +1,151 @@
+#include "cluster/access/affected.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/apply/ks_branch.h"
+#include "cluster/keys/member_index.h"
+
+enum { FIRST_ROOM = 8 };
+
+void affected_close(struct affected *affected)
+{
+    free(affected->hosts);
+    *affected = (struct affected){0};
+}
+
+/* Without memory, everyone is visited, which gives the same result. */
+static void add_host(struct affected *affected, const struct addr *host)
+{
+    if (affected->host_count == affected->host_room) {
+        size_t room = affected->host_room != 0 ? 2 * affected->host_room : FIRST_ROOM;
+        struct addr *hosts =
+            room <= AFFECTED_HOST_MAX ? realloc(affected->hosts, room * sizeof(*hosts)) : NULL;
+        if (hosts == NULL) {
+            affected->everyone = true;
+            return;
+        }
+        affected->hosts = hosts;
+        affected->host_room = room;
+    }
+    affected->hosts[affected->host_count++] = *host;
+    affected->is_sorted = false;
+}
+
+void affected_add_range(struct affected *affected, const struct prefix *range)
+{
+    if (range->bits == 8 * addr_len(&range->addr))
+        add_host(affected, &range->addr);
+    else if (affected->range_count < AFFECTED_RANGE_MAX)
+        affected->ranges[affected->range_count++] = *range;
+    else
+        affected->everyone = true;
+}
+
+void affected_add_identity(struct affected *affected, const struct identity *identity)
+{
+    struct addr host;
+    if (affected->identity_count > 0 && identity_equal(&affected->identity, identity))
+        return;
+    if (identity_addr(identity, &host) == E_OK)
+        add_host(affected, &host);
+    else
+        affected->name_count++;
+    if (affected->identity_count++ > 0)
+        return;
+    affected->identity = (struct identity){.type = identity->type, .len = identity->len};
+    memcpy(affected->identity.data, identity->data, identity->len);
+}
+
+void affected_add_certificate(struct affected *affected, uint64_t mark)
+{
+    affected->certificates |= affected->mark != 0 && affected->mark != mark;
+    affected->mark = mark;
+}
+
+static int compare_hosts(const void *a, const void *b)
+{
+    const struct addr *x = a, *y = b;
+    return x->family != y->family ? (int)x->family - (int)y->family : memcmp(x->bytes, y->bytes, addr_len(x));
+}
+
+static bool has_address(const struct affected *affected, const struct addr *addr)
+{
+    for (size_t i = 0; i < affected->range_count; i++)
+        if (prefix_has(&affected->ranges[i], addr))
+            return true;
+    return affected->host_count > 0 &&
+           bsearch(addr, affected->hosts, affected->host_count, sizeof(*addr), compare_hosts) != NULL;
+}
+
+static bool has_identity(const struct affected *affected, const struct ks_claim *claim)
+{
+    if (affected->identity_count != 1)
+        return affected->identity_count > 1;
+    if (identity_alike(&affected->identity, claim->identity))
+        return true;
+    if (claim->proof != PROOF_CERT || claim->cert == NULL)
+        return false;
+    if (claim->cert->names.len != 0)
+        return x509_names_has(&claim->cert->names, &affected->identity);
+    struct identity alias = ks_claim_alias(claim);
+    return identity_alike(&affected->identity, &alias);
+}
+
+static bool covers(const struct affected *affected, const struct ks_claim *claim)
+{
+    if (claim->proof != PROOF_PSK &&
+        (affected->certificates || (claim->mark != 0 && claim->mark == affected->mark)))
+        return true;
+    return (claim->proof != PROOF_CERT && has_address(affected, claim->peer)) ||
+           has_identity(affected, claim);
+}
+
+/* The index of members finds only those without a certificate, by their address. */
+static bool needs_search(const struct affected *affected, const struct ks_group *group)
+{
+    return affected->certificates || affected->range_count > 0 ||
+           (group->certified > 0 && (affected->identity_count > 0 || affected->mark != 0)) ||
+           (group->named > 0 && affected->name_count > 0);
+}
+
+static void visit_hosts(const struct affected *affected, const struct ks_group *group, holder_fn visit,
+                        void *context)
+{
+    for (size_t i = 0; i < affected->host_count; i++) {
+        const struct addr *host = &affected->hosts[i];
+        if (i > 0 && addr_equal(host, host - 1))
+            continue;
+        for (const struct ks_member *next = member_index_next_at(group, host, NULL); next != NULL;) {
+            struct ks_member *member = map_find(&group->members, ks_member_key(next));
+            next = member_index_next_at(group, host, member);
+            visit(context, &(struct holder){.member = member, .claim = ks_claim_of(&member->record)});
+        }
+    }
+}
+
+void affected_visit(struct affected *affected, const struct ks_group *group, bool everyone, holder_fn visit,
+                    void *context)
+{
+    struct holder holder = {0};
+    everyone |= affected->everyone;
+    if (!affected->is_sorted && affected->host_count > 0)
+        qsort(affected->hosts, affected->host_count, sizeof(*affected->hosts), compare_hosts);
+    affected->is_sorted = true;
+    bool search = everyone || needs_search(affected, group);
+    if (!search && affected->host_count == 0 && affected->identity_count == 0 && affected->mark == 0)
+        return;
+    /* Former members come first, so that the caller can still see whether their identity is registered. */
+    for (size_t at = 0; (holder.former = map_next(&group->former, &at)) != NULL;) {
+        holder.claim = ks_claim_of_holder(&holder.former->record);
+        if (everyone || covers(affected, &holder.claim))
+            visit(context, &holder);
+    }
+    if (!search)
+        visit_hosts(affected, group, visit, context);
+    for (size_t at = 0; search && (holder.member = map_next(&group->members, &at)) != NULL;) {
+        holder.claim = ks_claim_of(&holder.member->record);
+        if (everyone || covers(affected, &holder.claim))
+            visit(context, &holder);
+    }
+}

@@ -1,0 +1,12 @@
+#include "cluster/access/denial.h"
+
+const struct denial_info *denial_info(enum denial denial)
+{
+    static const struct denial_info denials[] = {
+        [DENIAL_NONE] = {E_OK, false, "", ""},
+#define DENIAL(id, err, trace, is_credential, text) [DENIAL_##id] = {err, is_credential, trace, text},
+#include "cluster/access/denial.def"
+#undef DENIAL
+    };
+    return &denials[denial];
+}

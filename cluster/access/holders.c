@@ -1,0 +1,278 @@
+#include "cluster/access/holders.h"
+
+#include <stddef.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/keys/timeline.h"
+#include "proto/crypto/prf.h"
+#include "storage/record_fields.h"
+
+/* ---- The table ---- */
+
+static struct bytes key_of(const struct ks_holder *holder)
+{
+    return BYTES_OF(holder->key);
+}
+
+static uint64_t checksum_of(const struct holder_record *record)
+{
+    uint8_t row[HOLDER_ROW_MAX];
+    struct writer w = writer_over(row, sizeof(row));
+    holder_record_encode(&w, record);
+    return ks_row_checksum(writer_bytes(&w));
+}
+
+err_t holders_load(struct ks_group *group, const struct holder_record *record)
+{
+    size_t len = offsetof(struct holder_record, identity.data) + record->identity.len;
+    struct ks_holder *holder = malloc(offsetof(struct ks_holder, record) + len);
+    if (holder == NULL)
+        return E_NO_MEMORY;
+    memcpy(holder->key, holder_row_key(record).data, sizeof(holder->key));
+    memcpy(&holder->record, record, len);
+    holder->record.path = record->path != NULL ? x509_path_clone(record->path) : NULL;
+    err_t err = record->path != NULL && holder->record.path == NULL
+                    ? E_NO_MEMORY
+                    : map_insert(&group->former, key_of(holder), holder);
+    if (err != E_OK)
+        ks_holder_free(holder);
+    else
+        group->former_sum += checksum_of(record);
+    return err;
+}
+
+static void erase(struct ks_apply *a, struct ks_group *group, struct ks_holder *holder)
+{
+    struct row_key key = holder_row_key(&holder->record);
+    ks_drop(a, TABLE_HOLDER, &key);
+    group->former_sum -= checksum_of(&holder->record);
+    map_remove(&group->former, key_of(holder));
+    ks_holder_free(holder);
+}
+
+void holders_set_key(struct ks_apply *a, struct ks_group *group, struct ks_holder *holder, struct key_ref key)
+{
+    group->former_sum -= checksum_of(&holder->record);
+    holder->record.key = key;
+    group->former_sum += checksum_of(&holder->record);
+    ks_put_holder(a, &holder->record);
+}
+
+void holders_remove(struct ks_apply *a, struct ks_group *group, struct ks_holder *holder)
+{
+    ks_holder_left(a, group, &holder->record);
+    erase(a, group, holder);
+}
+
+static void put_summary(const struct ks_apply *a, struct ks_group *group)
+{
+    group->holders.group_id = group->record.id;
+    ks_put_holders(a, &group->holders);
+}
+
+void holders_clear(struct ks_apply *a, struct ks_group *group)
+{
+    struct ks_holder *holder;
+    struct row_key key = group_row_key(group->record.id);
+    for (size_t at = 0; (holder = map_next(&group->former, &at)) != NULL;)
+        holders_remove(a, group, holder);
+    if (group->holders.group_id != 0)
+        ks_drop(a, TABLE_HOLDERS, &key);
+    group->holders = (struct holders_record){0};
+}
+
+void holders_put_all(const struct ks_apply *a, const struct ks_group *group)
+{
+    const struct ks_holder *holder;
+    for (size_t at = 0; (holder = map_next(&group->former, &at)) != NULL;)
+        ks_put_holder(a, &holder->record);
+    if (group->holders.group_id != 0)
+        ks_put_holders(a, &group->holders);
+}
+
+/* ---- Unknown holders ---- */
+
+static bool is_recorded(const struct ks_apply *a, const struct ks_group *group)
+{
+    return a->state->level >= HOLDERS_LEVEL && group->record.has_kek;
+}
+
+void holders_set_unknown(struct ks_apply *a, struct ks_group *group)
+{
+    if (!is_recorded(a, group))
+        return;
+    group->holders.unknown = true;
+    put_summary(a, group);
+}
+
+void holders_note_withdrawal(struct ks_apply *a, struct ks_group *group)
+{
+    if (!is_recorded(a, group))
+        return;
+    group->holders.withdrawn_ms = MAX(a->now_ms, 1);
+    put_summary(a, group);
+}
+
+/* Servers drop members in different orders, so a full table would keep different ones. It keeps none instead. */
+static void overflow(struct ks_apply *a, struct ks_group *group)
+{
+    struct ks_holder *holder;
+    for (size_t at = 0; (holder = map_next(&group->former, &at)) != NULL;)
+        erase(a, group, holder);
+    ks_left_since(a, a->now_ms);
+    group->holders.overflowed = true;
+    holders_set_unknown(a, group);
+}
+
+void holders_upgrade(struct ks_apply *a, struct ks_group *group)
+{
+    struct ks_member *member;
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
+        /* This is a guess if the keys have changed since it registered, but the holders are unknown anyway. */
+        member->record.key = ks_current_key(a->state, member->record.proof, &member->record.endpoint.addr);
+        if (member->record.key.known)
+            ks_put_member(a, group, member);
+    }
+    if (group->members.count > 0 || group->record.rekeys_sent > 0 || a->state->left.last > 0)
+        holders_set_unknown(a, group);
+}
+
+/* ---- Former members ---- */
+
+/* The ID is a digest of the credential, so that a member that returns finds its record. */
+static err_t describe(struct holder_record *out, const struct ks_group *group, const struct ks_claim *claim,
+                      uint64_t salt)
+{
+    uint8_t row[HOLDER_ROW_MAX], digest[32];
+    struct writer w = writer_over(row, sizeof(row));
+    *out =
+        (struct holder_record){.group_id = group->record.id,
+                               .last_ms = salt,
+                               .proof_mark = claim->mark,
+                               .path = claim->cert != NULL && claim->cert->until_s != 0 ? claim->cert : NULL,
+                               .proof = claim->proof,
+                               .protocol = claim->protocol,
+                               .key = claim->key,
+                               .addr = *claim->peer,
+                               .identity = {.type = claim->identity->type, .len = claim->identity->len}};
+    memcpy(out->identity.data, claim->identity->data, claim->identity->len);
+    holder_record_encode(&w, out);
+    struct bytes encoded = writer_bytes(&w);
+    err_t err = hash_parts(HASH_SHA256, &encoded, 1, digest);
+    memcpy(out->id, digest, sizeof(out->id));
+    return err;
+}
+
+static struct ks_holder *find(const struct ks_group *group, const struct holder_record *record)
+{
+    struct row_key key = holder_row_key(record);
+    return map_find(&group->former, row_key_bytes(&key));
+}
+
+struct period {
+    uint64_t first_ms, last_ms, from_ms;
+};
+
+static void add(struct ks_apply *a, struct ks_group *group, const struct ks_claim *claim,
+                struct period period)
+{
+    struct holder_record record;
+    if (!is_recorded(a, group) || group->holders.overflowed)
+        return;
+    err_t err = describe(&record, group, claim, 0);
+    if (err == E_OK && find(group, &record) != NULL) /* The key of that record has been replaced since. */
+        err = describe(&record, group, claim, period.last_ms);
+    record.first_ms = period.first_ms;
+    record.last_ms = period.last_ms;
+    record.left_ms = a->now_ms;
+    record.from_ms = period.from_ms;
+    if (err == E_OK)
+        err = holders_load(group, &record);
+    if (err == E_OK)
+        ks_put_holder(a, &record);
+    else if (err == E_EXISTS)
+        holders_set_unknown(a, group);
+    else if (err == E_FULL)
+        overflow(a, group);
+    else
+        ks_apply_fail(a, E_NO_MEMORY);
+}
+
+void holders_add(struct ks_apply *a, struct ks_group *group, const struct ks_claim *claim, uint64_t at_ms)
+{
+    add(a, group, claim, (struct period){at_ms, at_ms, at_ms});
+}
+
+static void retire(struct ks_apply *a, struct ks_group *group, const struct member_record *member,
+                   uint64_t from_ms)
+{
+    struct ks_claim claim = ks_claim_of(member);
+    if (timeline_holds_kek(group, member))
+        add(a, group, &claim, (struct period){member->first_ms, member->last_ms, from_ms});
+}
+
+void holders_member_dropped(struct ks_apply *a, struct ks_group *group, const struct ks_member *member)
+{
+    retire(a, group, &member->record, MAX(a->now_ms, ks_keys_end_ms(&group->record)));
+}
+
+static bool key_ref_equal(struct key_ref a, struct key_ref b)
+{
+    return a.known == b.known && a.replaced == b.replaced && a.bits == b.bits;
+}
+
+static uint64_t expiry_s(const struct ks_claim *claim)
+{
+    return claim->cert != NULL ? claim->cert->until_s : 0;
+}
+
+/* Two CAs with one name can issue the same mark, so the paths are compared too. */
+static bool is_same_credential(const struct ks_claim *a, const struct ks_claim *b)
+{
+    return a->proof == b->proof && addr_equal(a->peer, b->peer) && key_ref_equal(a->key, b->key) &&
+           a->protocol.gikev2 == b->protocol.gikev2 && a->protocol.has_ppk == b->protocol.has_ppk &&
+           a->mark == b->mark && expiry_s(a) == expiry_s(b) &&
+           (expiry_s(a) == 0 || memcmp(a->cert->cas, b->cert->cas, sizeof(a->cert->cas)) == 0);
+}
+
+void holders_member_registering(struct ks_apply *a, struct ks_group *group, const struct ks_member *member,
+                                const struct ks_claim *claim, bool has_kek)
+{
+    struct holder_record record;
+    if (member != NULL) {
+        struct ks_claim previous = ks_claim_of(&member->record);
+        if (has_kek && is_same_credential(&previous, claim))
+            return;
+        retire(a, group, &member->record, member->record.first_ms);
+    }
+    if (!has_kek || group->former.count == 0 || describe(&record, group, claim, 0) != E_OK)
+        return;
+    struct ks_holder *returned = find(group, &record);
+    if (returned != NULL && key_ref_equal(returned->record.key, claim->key))
+        holders_remove(a, group, returned); /* Its member entry represents it again. */
+}
+
+/* ---- Stale credentials ---- */
+
+static bool is_stale(struct ks_claim claim, uint64_t calendar_s)
+{
+    return claim.key.replaced || (expiry_s(&claim) != 0 && expiry_s(&claim) <= calendar_s);
+}
+
+bool holders_are_stale(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms)
+{
+    const struct ks_member *member;
+    const struct ks_holder *holder;
+    uint64_t calendar_s = ks_calendar_ms(state, now_ms) / 1000;
+    if (state->level < HOLDERS_LEVEL)
+        return false;
+    bool stale = group->holders.unknown;
+    for (size_t at = 0; !stale && (member = map_next(&group->members, &at)) != NULL;)
+        stale =
+            timeline_holds_kek(group, &member->record) && is_stale(ks_claim_of(&member->record), calendar_s);
+    for (size_t at = 0; !stale && (holder = map_next(&group->former, &at)) != NULL;)
+        stale = is_stale(ks_claim_of_holder(&holder->record), calendar_s);
+    return stale;
+}

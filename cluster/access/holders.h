@@ -1,0 +1,42 @@
+/* holders.h - the record of who holds a group's keys, from HOLDERS_LEVEL on.
+ *
+ * A party that has the KEK can follow every later rekey, whether or not the group still lists it. Only a group
+ * reset excludes it. The holders are therefore all registrations since the last reset:
+ *
+ *   - the members for which timeline_holds_kek() is true, and
+ *   - the former members: entries that were dropped, or overwritten with another credential or address.
+ *
+ * Where this record may be incomplete, the holders are unknown. The next withdrawal of any kind or the next KEK
+ * renewal then resets the group, which makes them known again. */
+#ifndef CLUSTER_ACCESS_HOLDERS_H
+#define CLUSTER_ACCESS_HOLDERS_H
+
+#include "cluster/access/credential.h"
+#include "cluster/state/ks_write.h"
+
+/* Must precede the deletion of a member's entry. */
+void holders_member_dropped(struct ks_apply *a, struct ks_group *group, const struct ks_member *member);
+/* Must precede a registration, which overwrites 'member' unless that is NULL. has_kek is false if the
+ * registration predates the last reset. */
+void holders_member_registering(struct ks_apply *a, struct ks_group *group, const struct ks_member *member,
+                                const struct ks_claim *claim, bool has_kek);
+/* Records a registration at at_ms that gets no member entry. */
+void holders_add(struct ks_apply *a, struct ks_group *group, const struct ks_claim *claim, uint64_t at_ms);
+/* Moves a former member to the history, because its keys are being replaced. */
+void holders_remove(struct ks_apply *a, struct ks_group *group, struct ks_holder *holder);
+void holders_set_key(struct ks_apply *a, struct ks_group *group, struct ks_holder *holder,
+                     struct key_ref key);
+/* Forgets all former members and doubts, after a group reset or before the group is deleted. */
+void holders_clear(struct ks_apply *a, struct ks_group *group);
+
+void holders_set_unknown(struct ks_apply *a, struct ks_group *group);
+void holders_note_withdrawal(struct ks_apply *a, struct ks_group *group);
+/* Whether a credential that was replaced or has expired may hold the KEK. Reads all holders. */
+bool holders_are_stale(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms);
+/* Starts the record when the cluster reaches HOLDERS_LEVEL. */
+void holders_upgrade(struct ks_apply *a, struct ks_group *group);
+
+void holders_put_all(const struct ks_apply *a, const struct ks_group *group);
+err_t holders_load(struct ks_group *group, const struct holder_record *record) MUST_USE;
+
+#endif

@@ -1,0 +1,197 @@
+#include "cluster/access/revoke.h"
+
+#include <string.h>
+
+#include "base/ignore.h"
+#include "cluster/access/access.h"
+#include "cluster/access/holders.h"
+#include "cluster/apply/ks_apply.h"
+#include "cluster/keys/timeline.h"
+
+/* ---- Reporting changes ---- */
+
+static void mark_group(struct ks_apply *a, struct ks_group *group, const struct revoke_scope *scope)
+{
+    struct affected *affected = &a->changes->affected;
+    const struct ks_member *member = scope->identity != NULL ? ks_group_member(group, scope->identity) : NULL;
+    group->pending.everyone |= scope->everyone;
+    group->pending.withdrawal |= !scope->is_renewal;
+    if (member == NULL)
+        return;
+    /* A bar extends to the certificate or address of the member that it names. */
+    const struct addr *addr = &member->record.endpoint.addr;
+    if (member->record.proof == PROOF_CERT)
+        affected_add_certificate(affected, member->record.proof_mark);
+    affected_add_range(affected, &(struct prefix){*addr, (uint8_t)(8 * addr_len(addr))});
+}
+
+/* A removed group keeps its keys in case it returns, and is reset then if it has missed a withdrawal. */
+static void mark_removed_groups(struct ks_apply *a, const struct revoke_scope *scope)
+{
+    for (size_t i = 0; i < a->state->policy.resting_count; i++) {
+        struct ks_group *group = a->state->policy.resting[i];
+        if (!group->holders.unknown)
+            holders_set_unknown(a, group);
+        if (!scope->is_renewal && group->holders.withdrawn_ms != a->now_ms)
+            holders_note_withdrawal(a, group);
+    }
+}
+
+void access_revoke(struct ks_apply *a, struct ks_group *group, const struct revoke_scope *scope)
+{
+    struct access_changes *changes = a->changes;
+    if (a->state->level < HOLDERS_LEVEL)
+        return;
+    changes->any = true;
+    changes->affected.certificates |= scope->certificates;
+    if (scope->range != NULL)
+        affected_add_range(&changes->affected, scope->range);
+    if (scope->identity != NULL)
+        affected_add_identity(&changes->affected, scope->identity);
+    if (group != NULL) {
+        mark_group(a, group, scope);
+        return;
+    }
+    for (size_t i = 0; i < a->state->group_count; i++)
+        mark_group(a, a->state->groups[i], scope);
+    mark_removed_groups(a, scope);
+}
+
+void access_key_changing(struct ks_apply *a, struct ks_psk *psk, const struct psk_record *next)
+{
+    const struct psk_record *now = &psk->record;
+    bool new_secret = !bytes_equal((struct bytes){now->psk.data, now->psk.len},
+                                   (struct bytes){next->psk.data, next->psk.len});
+    bool new_names = strcmp(now->names, next->names) != 0;
+    if (a->state->level < HOLDERS_LEVEL || (!new_secret && !new_names))
+        return;
+    if (new_secret) {
+        psk->changed_in = a->state->change_number;
+        psk->was_added = now->psk.len == 0;
+        a->changes->keys = true;
+    }
+    bool withdraws_names = new_names && now->names[0] != '\0';
+    access_revoke(a, NULL, &(struct revoke_scope){.range = &now->peer, .is_renewal = !withdraws_names});
+}
+
+/* ---- Enforcing them ---- */
+
+struct sweep {
+    struct ks_apply *a;
+    struct ks_group *group;
+    struct access_view view;
+    struct policy_hits *hits;
+    bool exposed; /* A holder of the current keys has failed. */
+};
+
+void access_count(struct policy_hits *hits, const struct ks_group *group, const struct holder *holder,
+                  enum denial denial)
+{
+    if (holder->former != NULL && ks_group_member(group, holder->claim.identity) != NULL)
+        return;
+    if (denial_info(denial)->is_credential)
+        hits->by_key++;
+    else
+        hits->by_list++;
+}
+
+/* The listener is given a temporary entry, since a former member has none. */
+static void report_former(struct sweep *s, const struct holder_record *former, enum denial denial)
+{
+    struct member_record record = {.group_id = former->group_id,
+                                   .proof = former->proof,
+                                   .proof_mark = former->proof_mark,
+                                   .endpoint.addr = former->addr,
+                                   .identity = {.type = former->identity.type, .len = former->identity.len}};
+    memcpy(record.identity.data, former->identity.data, former->identity.len);
+    struct ks_member *member = s->a->removed != NULL ? ks_member_new(&record) : NULL;
+    if (member == NULL)
+        return;
+    member->denial = denial;
+    member->is_former = true;
+    s->a->removed(s->a->context, s->group, member);
+    ks_member_free(member);
+}
+
+static void evict(struct sweep *s, const struct holder *holder, enum denial denial)
+{
+    access_count(s->hits, s->group, holder, denial);
+    if (holder->former != NULL) {
+        s->exposed = true;
+        report_former(s, &holder->former->record, denial);
+        holders_remove(s->a, s->group, holder->former);
+        return;
+    }
+    /* A member that has not registered since the last reset holds only keys that this reset deletes. */
+    s->exposed |= timeline_holds_kek(s->group, &holder->member->record);
+    holder->member->denial = denial;
+    IGNORE(ks_member_drop(s->a, s->group, &holder->member->record.identity));
+}
+
+static void update_key(struct sweep *s, const struct holder *holder)
+{
+    struct key_ref key = access_key_after(&s->view, &holder->claim);
+    if (key.replaced == holder->claim.key.replaced && key.bits == holder->claim.key.bits)
+        return;
+    if (holder->former != NULL) {
+        holders_set_key(s->a, s->group, holder->former, key);
+        return;
+    }
+    holder->member->record.key = key;
+    ks_put_member(s->a, s->group, holder->member);
+}
+
+static void decide(void *context, const struct holder *holder)
+{
+    struct sweep *s = context;
+    enum denial denial = access_decide(&s->view, &holder->claim, ACCESS_HOLD);
+    if (denial != DENIAL_NONE)
+        evict(s, holder, denial);
+    else if (s->a->changes->keys)
+        update_key(s, holder);
+}
+
+static void enforce_group(struct ks_apply *a, struct ks_group *group, struct policy_hits *hits)
+{
+    struct sweep s = {.a = a, .group = group, .view = access_view_of(a->state, group), .hits = hits};
+    bool withdrawal = group->pending.withdrawal;
+    affected_visit(&a->changes->affected, group, group->pending.everyone, decide, &s);
+    group->pending.everyone = group->pending.withdrawal = false;
+    if (withdrawal)
+        holders_note_withdrawal(a, group);
+    bool doubts = (withdrawal || s.exposed) && group->holders.unknown;
+    if (doubts)
+        apply_request_reset(a, group); /* An in-band eviction would send the new key to every member. */
+    else if (s.exposed)
+        apply_request_eviction(a, group);
+    a->result->replaces_keys |= doubts || s.exposed;
+}
+
+struct policy_hits access_enforce(struct ks_apply *a)
+{
+    struct policy_hits hits = {0};
+    if (!a->changes->any)
+        return hits;
+    for (size_t i = 0; i < a->state->group_count; i++)
+        enforce_group(a, a->state->groups[i], &hits);
+    a->state->change_number++;
+    affected_close(&a->changes->affected);
+    *a->changes = (struct access_changes){0};
+    return hits;
+}
+
+err_t ks_apply_holders_unknown(struct ks_apply *a, const struct cmd_holders_unknown *c)
+{
+    for (size_t i = 0; i < a->state->policy.resting_count; i++)
+        holders_set_unknown(a, a->state->policy.resting[i]);
+    for (size_t i = 0; i < a->state->group_count; i++) {
+        struct ks_group *group = a->state->groups[i];
+        holders_set_unknown(a, group);
+        if (group->holders.withdrawn_ms == 0 || group->holders.withdrawn_ms < c->since_ms)
+            continue;
+        if (!timeline_has_request(group, REQUEST_RESET))
+            apply_request_reset(a, group);
+        a->result->replaces_keys = true;
+    }
+    return E_OK;
+}

@@ -1,0 +1,265 @@
+#include "cluster/apply/compat/level3_policy.h"
+
+#include <stddef.h>
+#include <string.h>
+
+#include "cluster/access/access.h"
+#include "cluster/keys/member_index.h"
+
+static bool is_active(const struct level3_policy *p)
+{
+    return p->a->state->level < HOLDERS_LEVEL;
+}
+
+bool level3_lost_access(const struct ks_state *state, const struct ks_group *group,
+                        const struct member_record *member)
+{
+    struct access_view view = access_view_of(state, group);
+    struct ks_claim claim = ks_claim_of(member);
+    return access_decide(&view, &claim, ACCESS_HOLD_IGNORING_BARS) != DENIAL_NONE;
+}
+
+size_t level3_sweep(struct ks_apply *a, struct ks_group *group)
+{
+    const struct ks_member *member;
+    size_t lost = 0;
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;)
+        if (level3_lost_access(a->state, group, &member->record))
+            lost += ks_member_drop(a, group, &member->record.identity);
+    if (lost > 0)
+        apply_request_eviction(a, group);
+    return lost;
+}
+
+/* ---- The members within the changed ranges ---- */
+
+/* The current member may be dropped. */
+struct in_range {
+    const struct level3_policy *p;
+    struct ks_group *group;
+    bool all;
+    size_t at;                    /* in the members or, if all ranges are hosts, in the ranges */
+    const struct ks_member *next; /* at the current host */
+};
+
+static void add_range(struct level3_policy *p, const struct prefix *range)
+{
+    if (p->range_count < LEVEL3_RANGE_MAX)
+        p->ranges[p->range_count] = *range;
+    p->range_count++;
+}
+
+static bool only_hosts(const struct level3_policy *p)
+{
+    bool hosts = p->range_count <= LEVEL3_RANGE_MAX;
+    for (size_t i = 0; hosts && i < p->range_count; i++)
+        hosts = p->ranges[i].bits == 8 * addr_len(&p->ranges[i].addr);
+    return hosts;
+}
+
+static bool in_ranges(const struct level3_policy *p, const struct ks_member *member)
+{
+    bool found = p->range_count > LEVEL3_RANGE_MAX;
+    for (size_t i = 0; !found && i < p->range_count; i++)
+        found = prefix_has(&p->ranges[i], &member->record.endpoint.addr);
+    return found;
+}
+
+static struct ks_member *next_in_range(struct in_range *it)
+{
+    struct ks_member *member;
+    if (it->all || !only_hosts(it->p)) {
+        do
+            member = map_next(&it->group->members, &it->at);
+        while (member != NULL && !it->all && !in_ranges(it->p, member));
+        return member;
+    }
+    while (it->next == NULL && it->at < it->p->range_count)
+        it->next = member_index_next_at(it->group, &it->p->ranges[it->at++].addr, NULL);
+    if (it->next == NULL)
+        return NULL;
+    member = map_find(&it->group->members, ks_member_key(it->next));
+    it->next = member_index_next_at(it->group, &member->record.endpoint.addr, member);
+    return member;
+}
+
+/* ---- Counting ---- */
+
+static struct ks_psk *find_key(const struct ks_state *state, const struct prefix *peer)
+{
+    struct row_key key = psk_row_key(peer);
+    return map_find(&state->psks, row_key_bytes(&key));
+}
+
+static const struct ks_psk *key_of(const struct ks_state *state, const struct ks_member *member)
+{
+    const struct psk_record *psk = ks_state_psk(state, &member->record.endpoint.addr);
+    return psk != NULL ? (const struct ks_psk *)((const char *)psk - offsetof(struct ks_psk, record)) : NULL;
+}
+
+static err_t mark_key(void *context, const struct command *c)
+{
+    struct level3_policy *p = context;
+    if (c->type == CMD_ANCHOR_DELETE || p->a->state->level < LARGE_GROUP_LEVEL)
+        p->range_count = LEVEL3_RANGE_MAX + 1;
+    if (c->type == CMD_PSK_SET)
+        add_range(p, &c->u.psk_set.psk.peer);
+    if (c->type == CMD_PSK_DELETE) {
+        add_range(p, &c->u.psk_delete.peer);
+        find_key(p->a->state, &c->u.psk_delete.peer)->goes = true; /* ks_act_check has found it. */
+        p->withdraws = true;
+    }
+    return E_OK;
+}
+
+err_t level3_policy_begin(struct level3_policy *p)
+{
+    const struct ks_state *state = p->a->state;
+    if (!is_active(p))
+        return E_OK;
+    err_t err = ks_parts_each(p->plan->parts, p->plan->part_count, mark_key, p);
+    for (size_t i = 0; i < state->group_count && p->withdraws; i++) {
+        struct ks_member *member;
+        for (struct in_range it = {.p = p, .group = state->groups[i]};
+             (member = next_in_range(&it)) != NULL;) {
+            /* Level 2 also counts the holders of certificates. */
+            bool needs_key = member->record.proof != PROOF_CERT || state->level < LARGE_GROUP_LEVEL;
+            const struct ks_psk *psk = needs_key ? key_of(state, member) : NULL;
+            member->psk_deleted = psk != NULL && psk->goes;
+            p->hits.by_key += member->psk_deleted;
+        }
+    }
+    return err;
+}
+
+static uint32_t count_unlisted(const struct ks_state *state, const struct ks_group *group,
+                               const struct group_config *config)
+{
+    const struct ks_member *member;
+    uint32_t count = 0;
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
+        struct ks_claim claim = ks_claim_of(&member->record);
+        struct branch_record branch;
+        count += access_check_protocol(config, claim.protocol) != DENIAL_NONE ||
+                 (ks_config_allows(config, claim.identity, claim.cert, claim.peer) != E_OK &&
+                  ks_config_allows(&group->record.config, claim.identity, claim.cert, claim.peer) == E_OK &&
+                  !ks_branch_of(state, &claim, &branch));
+    }
+    return count;
+}
+
+void level3_policy_set_group(struct level3_policy *p, const struct ks_group *group,
+                             const struct group_config *config, uint32_t group_id)
+{
+    if (!is_active(p))
+        return;
+    bool narrows = group == NULL || access_may_narrow(&group->record.config, config);
+    if (narrows && group != NULL)
+        p->hits.by_list += count_unlisted(p->a->state, group, config);
+    if (narrows || p->a->state->level < LARGE_GROUP_LEVEL)
+        p->narrowed[p->narrowed_count++] = group_id;
+}
+
+/* Counts the members whose name the key no longer authorizes. */
+static void count_unnamed(struct level3_policy *p, const struct psk_record *old,
+                          const struct psk_record *next)
+{
+    const struct ks_state *state = p->a->state;
+    const struct level3_policy one_key = {.ranges = {next->peer}, .range_count = 1};
+    const struct ks_member *member;
+    for (size_t i = 0; i < state->group_count; i++) {
+        for (struct in_range it = {.p = &one_key, .group = state->groups[i]};
+             (member = next_in_range(&it)) != NULL;) {
+            const struct member_record *r = &member->record;
+            p->hits.by_key += r->proof == PROOF_PSK && ks_names_have(old->names, &r->identity) &&
+                              !ks_names_have(next->names, &r->identity) &&
+                              ks_state_psk(state, &r->endpoint.addr) == old;
+        }
+    }
+}
+
+void level3_policy_step(struct level3_policy *p, const struct command *c)
+{
+    if (!is_active(p))
+        return;
+    p->withdraws |= c->type == CMD_ANCHOR_DELETE;
+    if (c->type != CMD_PSK_SET)
+        return;
+    const struct psk_record *next = &c->u.psk_set.psk;
+    struct ks_psk *psk = find_key(p->a->state, &next->peer);
+    if (psk == NULL)
+        return;
+    psk->existed = true;
+    if (!psk_is_policy(&psk->record) || psk->record.names[0] == '\0')
+        return;
+    p->withdraws = true;
+    if (strcmp(psk->record.names, next->names) != 0)
+        count_unnamed(p, &psk->record, next);
+}
+
+/* ---- Evicting ---- */
+
+static void sweep_group(struct level3_policy *p, struct ks_group *group)
+{
+    const struct ks_member *member;
+    bool narrowed = false, evicted = false;
+    for (size_t i = 0; i < p->narrowed_count; i++)
+        narrowed |= p->narrowed[i] == group->record.id;
+    struct in_range it = {.p = p, .group = group, .all = narrowed};
+    while ((narrowed || p->withdraws) && (member = next_in_range(&it)) != NULL)
+        if (level3_lost_access(p->a->state, group, &member->record))
+            evicted |= ks_member_drop(p->a, group, &member->record.identity);
+    if (evicted)
+        apply_request_eviction(p->a, group);
+}
+
+/* A key that the same change adds replaces a deleted one. An older key that covers the address does not. */
+static void evict_key_holders(struct level3_policy *p, struct ks_group *group)
+{
+    struct ks_apply *a = p->a;
+    struct ks_member *member;
+    bool evicted = false;
+    for (struct in_range it = {.p = p, .group = group}; (member = next_in_range(&it)) != NULL;) {
+        const struct ks_psk *now = member->psk_deleted ? key_of(a->state, member) : NULL;
+        member->psk_deleted = false;
+        if (now != NULL && !now->added && member->record.proof == PROOF_PSK &&
+            a->state->level >= REVOCATION_LEVEL)
+            evicted |= ks_member_drop(a, group, &member->record.identity);
+    }
+    if (evicted)
+        apply_request_eviction(a, group);
+}
+
+static err_t mark_added(void *context, const struct command *c)
+{
+    struct ks_psk *psk = c->type == CMD_PSK_SET ? find_key(context, &c->u.psk_set.psk.peer) : NULL;
+    if (psk != NULL)
+        psk->added = !psk->existed;
+    return E_OK;
+}
+
+static err_t unmark_key(void *context, const struct command *c)
+{
+    struct ks_psk *psk = c->type == CMD_PSK_SET ? find_key(context, &c->u.psk_set.psk.peer) : NULL;
+    if (psk != NULL)
+        psk->added = psk->existed = false;
+    return E_OK;
+}
+
+err_t level3_policy_end(struct level3_policy *p)
+{
+    struct ks_state *state = p->a->state;
+    if (!is_active(p))
+        return E_OK;
+    err_t err = ks_parts_each(p->plan->parts, p->plan->part_count, mark_added, state);
+    for (size_t i = 0; i < state->group_count; i++)
+        sweep_group(p, state->groups[i]);
+    for (size_t i = 0; i < state->group_count && p->withdraws; i++)
+        evict_key_holders(p, state->groups[i]);
+    for (size_t i = 0; i < state->policy.resting_count && p->withdraws; i++) {
+        struct ks_member *member;
+        for (size_t at = 0; (member = map_next(&state->policy.resting[i]->members, &at)) != NULL;)
+            member->psk_deleted = false;
+    }
+    return err != E_OK ? err : ks_parts_each(p->plan->parts, p->plan->part_count, unmark_key, state);
+}
