@@ -227,6 +227,10 @@ These support GET, PUT and DELETE. Sending a GET response back with PUT changes 
 - A group is returned as a policy with `"partial": true`, which leaves unlisted groups unchanged, also in `PUT /v1/policy`.
 - A group always has an ACL. DELETE resets it to `permit ip any any`.
 - Edits of different branches never conflict. `status` is read-only. `secret` is write-only; omit it to keep the key.
+- PUT readmits a removed branch. `POST /v1/branches` does so only with `"readmit": true`, and otherwise lists it in `skipped`. If the
+  request has no `readmit` field and only that branch, it is rejected with 422.
+- DELETE lists the groups that are replacing keys in `evictions`. Access has ended when `GET /v1/evictions` shows each of them with the
+  state `done` and at least the same `request` number. Deleting a removed branch again returns 404, also with `evictions`.
 - An invalid branch returns 422 (`bad-branch`). `errors` lists up to 100 causes, each with the branch's `index` in the request.
 
 ## Changing the policy

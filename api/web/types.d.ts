@@ -37,8 +37,9 @@ export interface Member {
 }
 export interface Branch {
     identity: string; credential: 'enrolment' | 'psk' | 'certificate'; groups: string[]; site: string; labels: Record<string, string>;
-    status: { state: string; registered_in: string[] };
+    status: { state: string; registered_in: string[]; provisioned: boolean };
 }
+export interface Eviction { group: string; state: string; summary: string; ends: string | null }
 export interface Kek { cipher: string; expires: string; remaining_s: number; renewal_in_s: number | null }
 export interface Found { found: number; members: Member[]; next: string | null }
 export interface Revision { revision: number; time: string; way: string; author: string; server: string; changes: string[] }

@@ -156,11 +156,14 @@ struct change {
     bool sweep[GROUP_MAX], reset[GROUP_MAX]; /* by position in the state */
 };
 
-/* An enrolled router counts as a branch even without a row. */
-static bool is_enrolled(const struct ks_state *state, const struct branch_record *branch)
+/* Any router can be removed, even without a row. Room is reserved for members and enrolled routers. */
+static bool is_removable(const struct ks_state *state, const struct branch_record *branch)
 {
     const struct psk_record *key = ks_branch_key(state, branch);
-    return state->level >= REMOVALS_LEVEL && key != NULL && key->enrolment.is_set;
+    bool has_room = (key != NULL && key->enrolment.is_set) || bars_have_room(state, 1);
+    for (size_t i = 0; i < state->group_count && !has_room; i++)
+        has_room = ks_group_member(state->groups[i], &branch->identity) != NULL;
+    return state->level >= REMOVALS_LEVEL && has_room;
 }
 
 static err_t check_edit(struct change *change, const struct branch_edit *edit)
@@ -174,7 +177,7 @@ static err_t check_edit(struct change *change, const struct branch_edit *edit)
         return E_RANGE;
     change->previous = edit->branch.identity;
     if (edit->branch.modified_ms != (exists ? old.modified_ms : 0) ||
-        (edit->remove && !exists && !is_enrolled(state, &edit->branch)) ||
+        (edit->remove && !exists && !is_removable(state, &edit->branch)) ||
         ks_branch_conflict(state, edit) != NULL)
         return E_STALE;
     for (size_t i = 0; i < edit->branch.group_count; i++)

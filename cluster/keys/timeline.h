@@ -137,5 +137,7 @@ struct eviction_progress {
 /* Describes the group reset or TEK replacement that is requested or under way, whatever caused it. While there
  * is one, this visits all members. Below cluster level 4, it ends when the deletion is committed. */
 struct eviction_progress timeline_eviction_progress(const struct ks_group *group, uint64_t now_ms);
+/* The same without the counts, at a cost that does not depend on the number of members. */
+struct eviction_progress timeline_eviction_step(const struct ks_group *group, uint64_t now_ms);
 
 #endif

@@ -54,7 +54,7 @@ static void count_members(const struct ks_group *group, struct eviction_progress
     }
 }
 
-struct eviction_progress timeline_eviction_progress(const struct ks_group *group, uint64_t now_ms)
+struct eviction_progress timeline_eviction_step(const struct ks_group *group, uint64_t now_ms)
 {
     const struct key_replacement *r = &group->keys.replacement;
     const struct timeline t = timeline_at(group, now_ms);
@@ -70,9 +70,14 @@ struct eviction_progress timeline_eviction_progress(const struct ks_group *group
     } else if (delete_ms != 0 || (r->step == REPLACEMENT_DELETING && now_ms < r->done_ms)) {
         p.step = EVICTION_DELETING;
         p.deadline_ms = MAX(delete_ms, r->done_ms);
-    } else {
-        return p;
     }
-    count_members(group, &p);
+    return p;
+}
+
+struct eviction_progress timeline_eviction_progress(const struct ks_group *group, uint64_t now_ms)
+{
+    struct eviction_progress p = timeline_eviction_step(group, now_ms);
+    if (p.step != EVICTION_NONE)
+        count_members(group, &p);
     return p;
 }

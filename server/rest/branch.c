@@ -5,10 +5,12 @@
 
 #include "api/handlers/enrolled_branch.h"
 #include "api/view/conf_text.h"
+#include "cluster/access/bars.h"
 #include "cluster/apply/ks_act.h"
 #include "cluster/apply/ks_branch.h"
 #include "cluster/policy/policy_doc.h"
 #include "server/rest/branch_input.h"
+#include "server/rest/branch_removal.h"
 #include "server/rest/rest.h"
 
 enum { BULK_MAX = 5000, ERRORS_MAX = 100 };
@@ -18,10 +20,12 @@ struct branch_request {
     struct branch_input *inputs; /* sorted by identity */
     size_t count;
     bool remove, replace, dry_run, may_change_keys;
+    bool readmit, may_skip; /* what happens to a removed identity; with neither, it is an error */
+    struct branch_removal removal;
     bool must_exist, must_be_new; /* If-Match, If-None-Match */
     uint64_t version;             /* in If-Match, or 0 */
     /* The result of the latest evaluation: */
-    json_t *changes, *findings;
+    json_t *changes, *findings, *skipped;
     size_t changed;
     struct writer parts[POLICY_PART_MAX];
     size_t part_count;
@@ -69,16 +73,20 @@ static void parse_one(struct op *op, struct call *call)
     struct branch_request *r = op->data;
     if (!parse_common(op, call, 1))
         return;
-    r->replace = true;
+    r->replace = r->readmit = true;
     r->remove = call->method == METHOD_DELETE;
     r->must_exist = call->if_match != NULL;
     r->must_be_new = call->if_none_match != NULL;
     if (!handler_if_match(call, &r->version) || (r->must_be_new && strcmp(call->if_none_match, "*") != 0))
         reply_problem(&op->reply, PROBLEM_BAD_REQUEST,
                       "Expected the branch's ETag or * in If-Match, or * in If-None-Match");
+    else if (r->remove)
+        branch_removal_parse(&r->removal, op, call);
     else if (!branch_identity_parse(&r->inputs->identity, call->params[0]))
         reply_problem(&op->reply, PROBLEM_BAD_REQUEST, "%s: expected a unicast IP address or a domain name",
                       call->params[0]);
+    if (r->remove)
+        r->inputs->identity = r->removal.router.identity;
     const char *error = r->remove || op->reply.is_problem ? NULL : branch_input_read(r->inputs, r->body);
     if (error != NULL)
         reject(op, r->inputs, json_string(error));
@@ -96,7 +104,13 @@ static void parse_many(struct op *op, struct call *call)
     struct branch_request *r = op->data;
     const json_t *list = json_object_get(call->json, "branches");
     size_t count = json_array_size(list);
+    const json_t *readmit = json_object_get(call->json, "readmit");
     r->replace = handler_flag(call, &op->reply, "replace");
+    r->readmit = json_is_true(readmit);
+    r->may_skip =
+        readmit != NULL || count > 1; /* An older ksctl must not report success for a skipped branch. */
+    if (readmit != NULL && !json_is_boolean(readmit))
+        reply_problem(&op->reply, PROBLEM_BAD_REQUEST, "readmit: expected true or false");
     if (count == 0 || count > BULK_MAX) {
         reply_problem(&op->reply, PROBLEM_BAD_REQUEST, "branches: expected a list of 1 to %d branches",
                       BULK_MAX);
@@ -166,7 +180,7 @@ static err_t seal_secret(const struct op *op, struct bytes secret, struct branch
 static bool is_unchanged(const struct branch_record *old, const struct branch_edit *edit)
 {
     const struct branch_record *branch = &edit->branch;
-    return !edit->remove && edit->psk.len == 0 && branch_same_access(old, branch) &&
+    return edit->psk.len == 0 && branch_same_access(old, branch) &&
            identity_equal(&old->identity, &branch->identity) && bytes_equal(old->site, branch->site) &&
            bytes_equal(old->labels, branch->labels);
 }
@@ -183,15 +197,20 @@ static void describe(struct op *op, const struct branch_input *input, const stru
         json_array_append_new(
             r->findings,
             json_sprintf("branch %s: cannot authenticate until the policy has a trust anchor", name));
+    if (edit->readmit)
+        branch_readmission_findings(cluster_state(op->cluster), &branch->identity,
+                                    branch->credential == BRANCH_CERTIFICATE,
+                                    branch->credential == BRANCH_PSK && edit->psk.len == 0, r->findings);
     r->changed++;
     char *groups = json_dumps(input->groups, 0);
-    json_array_append_new(r->changes, edit->remove
-                                          ? json_sprintf("branch %s removed", name)
-                                          : json_sprintf("branch %s %s: %s%s, groups %s", name,
-                                                         branch->modified_ms == 0 ? "added" : "changed",
-                                                         branch_credential_name(branch->credential),
-                                                         edit->psk.len != 0 ? " (new key)" : "",
-                                                         groups != NULL ? groups : "?"));
+    json_array_append_new(r->changes, edit->remove ? json_sprintf("branch %s removed", name)
+                                                   : json_sprintf("branch %s %s: %s%s, groups %s", name,
+                                                                  edit->readmit              ? "readmitted"
+                                                                  : branch->modified_ms == 0 ? "added"
+                                                                                             : "changed",
+                                                                  branch_credential_name(branch->credential),
+                                                                  edit->psk.len != 0 ? " (new key)" : "",
+                                                                  groups != NULL ? groups : "?"));
     free(groups);
 }
 
@@ -229,50 +248,103 @@ static bool find_enrolled(const struct ks_state *state, const struct branch_reco
     return true;
 }
 
+/* current is the branch as the list shows it, or NULL. An enrolled router can still be created. */
+static bool meets_preconditions(struct op *op, const struct branch_record *current, bool has_row)
+{
+    const struct branch_request *r = op->data;
+    if (current != NULL
+            ? !(has_row && r->must_be_new) && (r->version == 0 || r->version == current->modified_ms)
+            : !r->must_exist)
+        return true;
+    reply_problem(&op->reply, PROBLEM_CHANGED, "The branch was added, changed or removed; read it and retry");
+    return false;
+}
+
+static err_t accept_edit(struct op *op, const struct branch_input *input, const struct branch_edit *edit)
+{
+    const char *conflict = ks_branch_conflict(cluster_state(op->cluster), edit);
+    if (conflict != NULL) {
+        reject(op, input, json_string(conflict));
+        return E_OK;
+    }
+    describe(op, input, edit);
+    return append_edit(op->data, edit);
+}
+
+static err_t evaluate_removal(struct op *op, const struct branch_input *input)
+{
+    struct branch_request *r = op->data;
+    const struct ks_state *state = cluster_state(op->cluster);
+    struct branch_record old = {0};
+    bool exists = ks_branch_find(state, &input->identity, &old);
+    const struct branch_edit edit = {.remove = true,
+                                     .branch = {.identity = input->identity, .modified_ms = old.modified_ms}};
+    bool listed = exists || find_enrolled(state, &edit.branch, &old);
+    bool in_effect =
+        !listed && (state->level < REMOVALS_LEVEL || branch_removal_is_complete(state, &input->identity));
+    if (!is_permitted(op, input, &edit) || (in_effect && r->uncertain != NULL))
+        return E_OK;
+    if (!exists)
+        branch_removal_check(&r->removal, op, listed);
+    if (op->reply.is_problem || !meets_preconditions(op, listed ? &old : NULL, exists))
+        return E_OK;
+    branch_removal_prepare(&r->removal, state, listed ? &old : NULL, r->findings);
+    return accept_edit(op, input, &edit);
+}
+
+static void skip_removed(struct op *op, const struct branch_input *input)
+{
+    struct branch_request *r = op->data;
+    char name[ID_TEXT_MAX];
+    json_t *text =
+        json_sprintf("%s was removed and is skipped; to readmit it, use --readmit with a current ksctl, or "
+                     "\"readmit\": true",
+                     identity_format(&input->identity, name));
+    if (r->may_skip) {
+        json_array_append_new(r->skipped, json_string(name));
+        json_array_append_new(r->findings, text);
+    } else {
+        reject(op, input, text);
+    }
+}
+
 static err_t evaluate(struct op *op, const struct branch_input *input)
 {
     struct branch_request *r = op->data;
     const struct ks_state *state = cluster_state(op->cluster);
     struct branch_record old = {0};
-    char name[ID_TEXT_MAX];
     bool exists = ks_branch_find(state, &input->identity, &old);
-    struct branch_edit edit = {.remove = r->remove,
+    struct branch_edit edit = {.readmit = !exists && bars_branch_removal(state, &input->identity),
                                .branch = {.identity = input->identity,
                                           .credential = input->credential,
                                           .modified_ms = old.modified_ms,
                                           .site = input->site,
                                           .labels = bytes_of_text(input->labels)}};
+    if (edit.readmit && !r->readmit) {
+        skip_removed(op, input);
+        return E_OK;
+    }
     if (!is_permitted(op, input, &edit) || !resolve_groups(op, input, &edit.branch))
         return E_OK;
     err_t err = input->secret.len != 0 ? seal_secret(op, input->secret, &edit) : E_OK;
     bool listed = exists || find_enrolled(state, &edit.branch, &old);
     /* Writing back the entry of an enrolled router must not fix its groups, but adding it as a branch does. */
     bool overwrites = exists || (listed && input->is_enrolled_entry);
-    bool in_effect = overwrites ? is_unchanged(&old, &edit) : r->remove;
-    if (err != E_OK || (in_effect && r->uncertain != NULL))
+    bool in_effect = overwrites && is_unchanged(&old, &edit);
+    if (err != E_OK || (in_effect && r->uncertain != NULL) ||
+        !meets_preconditions(op, listed ? &old : NULL, exists) || in_effect)
         return err;
-    const char *conflict = overwrites && !r->replace
-                               ? "the branch exists with other settings, and replace was not requested"
-                               : ks_branch_conflict(state, &edit);
-    if (!exists && r->remove) {
-        reply_problem(&op->reply, PROBLEM_NO_SUCH_BRANCH, "%s", identity_format(&input->identity, name));
-    } else if (listed ? (exists && r->must_be_new) || (r->version != 0 && r->version != old.modified_ms)
-                      : r->must_exist) {
-        reply_problem(&op->reply, PROBLEM_CHANGED,
-                      "The branch was added, changed or removed; read it and retry");
-    } else if (!in_effect && conflict != NULL) {
-        reject(op, input, json_string(conflict));
-    } else if (!in_effect) {
-        describe(op, input, &edit);
-        err = append_edit(r, &edit);
-    }
-    return err;
+    if (!overwrites || r->replace)
+        return accept_edit(op, input, &edit);
+    reject(op, input, json_string("the branch exists with other settings, and replace was not requested"));
+    return E_OK;
 }
 
 static void discard_evaluation(struct branch_request *r)
 {
     json_decref(r->changes);
     json_decref(r->findings);
+    json_decref(r->skipped);
     while (r->part_count > 0)
         free(r->parts[--r->part_count].buf);
     r->changed = 0;
@@ -283,9 +355,18 @@ static void discard_evaluation(struct branch_request *r)
 
 static json_t *result_json(const struct branch_request *r)
 {
-    return json_pack("{s:b, s:b, s:I, s:O, s:O}", "changed", r->changed > 0 && !r->dry_run, "dry_run",
+    return json_pack("{s:b, s:b, s:I, s:O, s:O, s:O*}", "changed", r->changed > 0 && !r->dry_run, "dry_run",
                      r->dry_run, "count", (json_int_t)r->changed, "changes", r->changes, "findings",
-                     r->findings);
+                     r->findings, "skipped", json_array_size(r->skipped) > 0 ? r->skipped : NULL);
+}
+
+/* Takes result. */
+static void reply_result(struct op *op, json_t *result)
+{
+    const struct branch_request *r = op->data;
+    reply_json(&op->reply, 200, result);
+    if (r->remove && !r->dry_run)
+        branch_removal_report(&r->removal, op);
 }
 
 static void on_committed(void *context, const struct apply_result *result)
@@ -296,7 +377,7 @@ static void on_committed(void *context, const struct apply_result *result)
     if ((err == E_STALE || err == E_MISSING) && op_restart(op))
         return;
     if (err == E_OK)
-        reply_json(&op->reply, 200, result_json(r));
+        reply_result(op, result_json(r));
     else if (err == E_NO_QUORUM && r->uncertain == NULL)
         r->uncertain = result_json(r);
     else if (err == E_LIMIT)
@@ -334,16 +415,17 @@ static err_t run(struct op *op)
     discard_evaluation(r);
     r->changes = json_array();
     r->findings = json_array();
+    r->skipped = json_array();
     err_t err = rng_fill(&rng_system, r->command.id, sizeof(r->command.id));
     for (size_t i = 0; i < r->count && err == E_OK; i++)
-        err = evaluate(op, &r->inputs[i]);
+        err = r->remove ? evaluate_removal(op, &r->inputs[i]) : evaluate(op, &r->inputs[i]);
     if (cluster_state(op->cluster)->level < BRANCH_LEVEL)
         reply_problem(&op->reply, PROBLEM_CLUSTER_LEVEL,
                       "Branches require cluster level %d; upgrade all key servers first", BRANCH_LEVEL);
     if (err != E_OK || op->reply.is_problem)
         return op_finish(op, err);
     if (r->changed == 0 || r->dry_run) {
-        reply_json(&op->reply, 200, r->uncertain != NULL ? json_incref(r->uncertain) : result_json(r));
+        reply_result(op, r->uncertain != NULL ? json_incref(r->uncertain) : result_json(r));
         return op_finish(op, E_OK);
     }
     propose_next(op, &(struct apply_result){0});
@@ -370,4 +452,4 @@ const struct op_def op_branch_put = {BRANCH, .query = one_query, .parse = parse_
                                      .fields = "identity credential groups site labels secret status"};
 const struct op_def op_branch_delete = {BRANCH, .query = one_query, .parse = parse_one};
 const struct op_def op_branches_add = {BRANCH, .query = many_query, .parse = parse_many,
-                                       .fields = "branches"};
+                                       .fields = "branches readmit"};

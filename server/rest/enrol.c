@@ -2,12 +2,15 @@
 #include <string.h>
 
 #include "cluster/access/bars.h"
+#include "cluster/access/bars.h"
+#include "server/rest/branch_removal.h"
 #include "server/rest/rest.h"
 
 struct enrol_input {
     char group[GROUP_NAME_MAX];
     struct addr member;
     char token[ENROL_TOKEN_TEXT_MAX];
+    bool readmits;
 };
 
 static void read_member(struct op *op, const char *text)
@@ -28,12 +31,19 @@ static void parse_token(struct op *op, struct call *call)
 static err_t run_token(struct op *op)
 {
     struct enrol_input *enrol = op->data;
+    const struct identity identity = identity_from_addr(&enrol->member);
+    enrol->readmits = bars_branch_removal(cluster_state(op->cluster), &identity);
     return cluster_enrol_token(op->cluster, enrol->group, &enrol->member, enrol->token, op_committed, op);
 }
 
 static json_t *render_token(struct op *op)
 {
-    return json_pack("{s:s}", "token", ((struct enrol_input *)op->data)->token);
+    const struct enrol_input *enrol = op->data;
+    const struct identity identity = identity_from_addr(&enrol->member);
+    json_t *findings = enrol->readmits ? json_array() : NULL;
+    if (findings != NULL)
+        branch_readmission_findings(cluster_state(op->cluster), &identity, true, true, findings);
+    return json_pack("{s:s, s:o*}", "token", enrol->token, "findings", findings);
 }
 
 static void explain_token(struct op *op, err_t err)

@@ -41,6 +41,8 @@ check "the enrolled one registers" netlab_wait 30 netlab_registered 1
 check "and the one of the configuration" netlab_wait 30 netlab_registered 2
 check "hosts behind them answer each other" netlab_wait 10 netlab_in h1 ping -q -c 3 -i 0.1 -W 1 192.168.14.10
 
+check "the enrolled one is listed as a branch" grep -Eq '^10.1.13.2 +enrolment +registered +G1' <(netlab_ksctl 1 branch list)
+
 # The configuration is read again: what enrolled stays.
 kill -HUP "$(cat "$NETLAB_DIR/ksd1.pid")"
 completed=$(e2e_log_count gm1 GM_REGS_COMPL)
@@ -51,4 +53,8 @@ revoked_twice() { ! netlab_ksctl 1 enrol revoke 10.1.13.2 2> /dev/null; }
 check "once" revoked_twice
 netlab_in gm1 "$NETLAB_BIN/gm-agent" -c "$conf" clear crypto gdoi > /dev/null
 check "and gets no keys any more" netlab_wait 20 bash -c "! '$NETLAB_BIN/gm-agent' -s '$NETLAB_DIR/gm1.sock' show crypto gdoi | grep -q 'Registration status *: Registered'"
+removed() { netlab_ksctl 1 json branch remove "$1" --wait | json_test "$2" > /dev/null; }
+check "a member with a key of the policy is removed" \
+    removed 10.1.14.2 '.access_ended and [.evictions[].state] == ["done"] and (.findings[0] | test("pre-shared key"))'
+check "waiting can be repeated" removed 10.1.14.2 '.access_ended and (.changed | not)'
 e2e_end

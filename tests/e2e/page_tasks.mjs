@@ -100,7 +100,11 @@ await check('the branch is removed', async () => {
     await press(`Remove ${branch}`);
     await page.locator('dialog input').fill(branch);
     await press('Remove branch');
+    await sees('Access is expected to end by');
+    await press('Close');
     await sees('No branches found');
+    await page.getByRole('link', { name: 'Removed' }).click();
+    await page.locator('tbody tr:only-child', { hasText: branch }).waitFor();
     assert.equal((await colleague(`/v1/groups/G1/members/${branch}`)).status, 404);
 });
 agent?.kill();

@@ -83,7 +83,23 @@ check "it is removed" says 'branch 10.1.13.2 removed' ctl branch remove 10.1.13.
 check "and evicted" gives '.members == []' api GET /v1/groups/G1/members
 netlab_stop gm1
 echo a-key-for-this-branch-only > gm1.conf.psk
-check "it is added again with a given key" ctl branch add 10.1.13.2 --group G1 --secret-file gm1.conf.psk
+check "it is listed as removed" says '^10.1.13.2 ' ctl branch list --removed
+check "a second removal is an error" says 'already removed' ctl branch remove 10.1.13.2
+check "so is an unknown identity" gives '.status == 404' api DELETE /v1/branches/10.1.13.3
+check "and an invalid one" gives '.status == 400' api DELETE /v1/branches/10.1.13.256
+printf '%s\n' identity,groups 10.1.13.2,G1 10.1.13.4,G1 > old.csv
+check "an import skips it" gives '.skipped == ["10.1.13.2"] and .count == 1' ctl json branch add --csv old.csv
+check "unless it readmits" gives '.skipped == null and .count == 1' ctl json branch add --csv old.csv --readmit --dry-run
+check "an older client is not told that it succeeded" \
+    gives '.status == 422' api POST /v1/branches -d '{"branches": [{"identity": "10.1.13.2", "credential": "enrolment", "groups": ["G1"]}]}'
+ctl enrol token G2 10.1.13.5 > /dev/null
+check "an enrolled router can be written back" netlab_wait 5 round_trip /v1/branches/10.1.13.5
+user=noc check "an operator cannot remove it" says 'requires crypto-officer' ctl branch remove 10.1.13.5
+check "an edit provisions it" gives .changed api PUT /v1/branches/10.1.13.5 -d "$(jq '.site = "Hull"' resource.json)"
+check "in the same groups" gives '.groups == ["G2"] and .status.provisioned' api GET /v1/branches/10.1.13.5
+ctl branch remove 10.1.13.5 > /dev/null
+check "a token readmits it" says 'is readmitted' ctl enrol token G2 10.1.13.5
+check "the first branch is readmitted with a given key" says 'is readmitted' ctl branch add 10.1.13.2 --group G1 --secret-file gm1.conf.psk
 netlab_start_gm 1
 check "and registers with that" netlab_wait 30 says 'State +: registered' ctl branch show 10.1.13.2
 check "the key is not part of the policy" gives '.psk | length == 13' api GET /v1/policy

@@ -518,7 +518,7 @@ enum exit_code client_delete(struct client *client, enum path path, const char *
     char url[URL_MAX];
     *out = NULL;
     if (make_target(client, path, "", identity, "", url))
-        return request(client, url, &(struct ask){.method = "DELETE", .send = ""}, false, out);
+        return request(client, url, &(struct ask){.method = "DELETE", .send = ""}, true, out);
     fprintf(stderr, "ksctl: an argument is too long for the request URL\n");
     return EXIT_USAGE;
 }

@@ -5,16 +5,24 @@
 
 #include "base/addr.h"
 #include "tools/ksctl/branch_csv.h"
+#include "tools/ksctl/branch_wait.h"
 #include "tools/ksctl/input_file.h"
 #include "tools/ksctl/ksctl.h"
+
+void print_findings(const json_t *response)
+{
+    size_t i;
+    json_t *line;
+    json_array_foreach(value_at(response, "findings"), i, line)
+        fprintf(stderr, "ksctl: warning: %s\n", json_string_value(line));
+}
 
 static void print_result(struct ksctl *k, const json_t *result)
 {
     size_t i;
     json_t *line;
     json_int_t count = number_at(result, "count");
-    json_array_foreach(value_at(result, "findings"), i, line)
-        fprintf(stderr, "ksctl: warning: %s\n", json_string_value(line));
+    print_findings(result);
     json_array_foreach(value_at(result, "changes"), i, line) fprintf(k->out, "%s\n", json_string_value(line));
     if (count > (json_int_t)i)
         fprintf(k->out, "and %lld more\n", (long long)count - (long long)i);
@@ -38,7 +46,7 @@ static enum exit_code finish(struct ksctl *k, enum exit_code code, json_t *respo
 struct add_options {
     json_t *fields; /* of the branch, or the defaults for a table */
     const char *csv;
-    bool replace, dry_run;
+    bool replace, readmit, dry_run;
 };
 
 /* As with psk.secret_file, the key is the file without its final line break. */
@@ -79,21 +87,19 @@ static bool read_option(struct add_options *out, int option, char *value)
     default:
         out->replace |= option == 'r';
         out->dry_run |= option == 'n';
-        return option == 'r' || option == 'n';
+        out->readmit |= option == 'a';
+        return option == 'r' || option == 'n' || option == 'a';
     }
 }
 
 static bool read_options(struct ksctl *k, struct add_options *out)
 {
-    static const struct option options[] = {{"group", required_argument, NULL, 'g'},
-                                            {"site", required_argument, NULL, 's'},
-                                            {"credential", required_argument, NULL, 'c'},
-                                            {"secret-file", required_argument, NULL, 'k'},
-                                            {"label", required_argument, NULL, 'l'},
-                                            {"csv", required_argument, NULL, 'f'},
-                                            {"replace", no_argument, NULL, 'r'},
-                                            {"dry-run", no_argument, NULL, 'n'},
-                                            {0}};
+    static const struct option options[] = {
+        {"group", required_argument, NULL, 'g'},      {"site", required_argument, NULL, 's'},
+        {"credential", required_argument, NULL, 'c'}, {"secret-file", required_argument, NULL, 'k'},
+        {"label", required_argument, NULL, 'l'},      {"csv", required_argument, NULL, 'f'},
+        {"replace", no_argument, NULL, 'r'},          {"readmit", no_argument, NULL, 'a'},
+        {"dry-run", no_argument, NULL, 'n'},          {0}};
     optind = opterr = 0;
     for (int option;
          (option = getopt_long((int)k->word_count - 1, k->words + 1, "-", options, NULL)) != -1;) {
@@ -167,11 +173,20 @@ static enum exit_code submit(struct ksctl *k, const struct add_options *options,
 {
     char query[64];
     size_t i;
-    json_t *response, *branch, *body = json_pack("{s:O}", "branches", table->branches);
+    json_t *response, *branch,
+        *body = json_pack("{s:O, s:b}", "branches", table->branches, "readmit",
+                          options->readmit || options->csv == NULL);
     json_array_foreach(table->branches, i, branch) apply_defaults(branch, options->fields);
     snprintf(query, sizeof(query), "?replace=%s&dry_run=%s", options->replace ? "true" : "false",
              options->dry_run ? "true" : "false");
     enum exit_code code = client_send(k->client, PATH_branches_add, "POST", query, "", body, &response);
+    if (code == EXIT_REFUSED && strcmp(text_at(response, "type"), "urn:quorate:problem:bad-request") == 0 &&
+        strstr(text_at(response, "detail"), "Unknown field") != NULL) {
+        /* A server of cluster level 3 does not know readmit, and always readmits. */
+        json_decref(response);
+        json_object_del(body, "readmit");
+        code = client_send(k->client, PATH_branches_add, "POST", query, "", body, &response);
+    }
     json_decref(body);
     if (code == EXIT_REFUSED)
         explain_rows(response, table, options->csv);
@@ -235,6 +250,24 @@ static enum exit_code list(struct ksctl *k, const char *filter)
     return finish(k, code, response, print_list);
 }
 
+static void print_removed(struct ksctl *k, const json_t *response)
+{
+    size_t i;
+    json_t *branch;
+    fprintf(k->out, "%-24s %s\n", "Identity", "Removed");
+    json_array_foreach(value_at(response, "branches"), i, branch)
+        fprintf(k->out, "%-24s %s%s\n", text_at(branch, "identity"), text_at(branch, "removed"),
+                true_at(branch, "partly_readmitted") ? "  (admitted to some groups)" : "");
+}
+
+static enum exit_code list_removed(struct ksctl *k, const char *argument)
+{
+    json_t *response;
+    (void)argument;
+    enum exit_code code = fetch_pages(k, PATH_removed_branches, "?limit=1000", "", &response);
+    return finish(k, code, response, print_removed);
+}
+
 static void print_branch(struct ksctl *k, const json_t *branch)
 {
     const char *key, *state = text_at(branch, "status.state");
@@ -243,6 +276,8 @@ static void print_branch(struct ksctl *k, const json_t *branch)
     fprintf(k->out, "Identity      : %s\nSite          : %s\nCredential    : %s\nGroups        : ",
             text_at(branch, "identity"), text_at(branch, "site"), text_at(branch, "credential"));
     print_names(k->out, value_at(branch, "groups"));
+    if (json_is_false(value_at(branch, "status.provisioned")))
+        fputs(" (from the groups' member lists)", k->out);
     fprintf(k->out, "\nState         : %s\nRegistered in : ", state);
     print_names(k->out, value_at(branch, "status.registered_in"));
     fprintf(k->out, "\nModified      : %s\n", text_at(branch, "status.modified"));
@@ -259,11 +294,65 @@ static enum exit_code show(struct ksctl *k, const char *identity)
     return finish(k, code, response, print_branch);
 }
 
+static void print_removal(struct ksctl *k, const json_t *result)
+{
+    const json_t *evictions = value_at(result, "evictions");
+    print_result(k, result);
+    for (size_t i = 0; i < json_array_size(evictions); i++)
+        branch_print_eviction(k->out, json_array_get(evictions, i));
+    if (json_array_size(evictions) > 0 && is_there(result, "access_ends"))
+        fprintf(k->out, "Access is expected to end by %s\n", text_at(result, "access_ends"));
+    fflush(k->out);
+}
+
 static enum exit_code remove_branch(struct ksctl *k, const char *identity)
 {
     json_t *response;
     enum exit_code code = client_delete(k->client, PATH_branch_delete, identity, &response);
-    return finish(k, code, response, print_result);
+    if (code == EXIT_REFUSED)
+        client_explain(response);
+    if (code == EXIT_DONE && !k->json) {
+        print_removal(k, response);
+        if (is_there(response, "evictions") && json_array_size(value_at(response, "evictions")) == 0)
+            fputs("Access has ended: it holds no valid keys\n", k->out);
+    } else if (k->json && response != NULL) {
+        print_json(k, response);
+    }
+    json_decref(response);
+    return code;
+}
+
+/* The problem for a branch that is already removed lists its evictions too. This resumes an interrupted wait,
+ * and covers a removal whose response was lost in a failover. */
+static enum exit_code remove_and_wait(struct ksctl *k, const char *argument)
+{
+    const char *identity = *argument != '\0' ? argument : k->words[2];
+    json_t *response;
+    enum exit_code code = client_delete(k->client, PATH_branch_delete, identity, &response);
+    if (code == EXIT_REFUSED && is_there(response, "evictions")) {
+        json_t *result =
+            json_pack("{s:b, s:b, s:i, s:[], s:[], s:O, s:O?}", "changed", false, "dry_run", false, "count",
+                      0, "changes", "findings", "evictions", value_at(response, "evictions"), "access_ends",
+                      value_at(response, "access_ends"));
+        fprintf(stderr, "ksctl: %s\n", text_at(response, "detail"));
+        json_decref(response);
+        response = result;
+        code = EXIT_DONE;
+    }
+    if (code == EXIT_REFUSED)
+        client_explain(response);
+    if (code == EXIT_DONE && !k->json)
+        print_removal(k, response);
+    if (code == EXIT_DONE)
+        code = branch_wait(k, json_object_get(response, "evictions"), k->json ? stderr : k->out);
+    if (k->json && response != NULL) {
+        json_object_set_new(response, "access_ended", json_boolean(code == EXIT_DONE));
+        print_json(k, response);
+    } else if (code == EXIT_DONE) {
+        fputs("Access has ended: it holds no valid keys\n", k->out);
+    }
+    json_decref(response);
+    return code;
 }
 
 const struct command branch_commands[] = {
@@ -275,13 +364,23 @@ const struct command branch_commands[] = {
      "  --credential TYPE    enrolment, psk or certificate\n"
      "  --secret-file FILE   the branch's own pre-shared key\n"
      "  --replace            overwrite branches that have other settings\n"
+     "  --readmit            with --csv, also add branches that were removed\n"
      "  --dry-run            check without changing anything\n"
      "CSV columns: identity, groups, site, credential, secret, label:KEY.",
      "branch add 10.1.13.2 --group G1 --site Leeds"},
     {"branch list", list, "List branches and their state", NULL},
+    {"branch list --removed", list_removed, "List removed branches", NULL},
     {"branch list TEXT", list, "Find branches by identity, site or label", "branch list region=north"},
     {"branch show IDENTITY", show, "Show a branch", "branch show 10.1.13.2"},
-    {"branch remove IDENTITY", remove_branch, "Remove a branch and revoke its access",
+    {"branch remove IDENTITY", remove_branch,
+     "Revoke a router's access to all groups\n"
+     "Works for branches, enrolled routers, and current or former members.",
      "branch remove 10.1.13.2"},
+    {"branch remove IDENTITY --wait", remove_and_wait,
+     "Revoke a router and wait until access ends\n"
+     "Exits with 0 only when the keys that it holds are deleted in every group.",
+     "branch remove 10.1.13.2 --wait"},
+    {"branch remove --wait IDENTITY", remove_and_wait, "Revoke a router and wait until access ends",
+     "branch remove --wait 10.1.13.2"},
 };
 const size_t branch_command_count = ARRAY_LEN(branch_commands);

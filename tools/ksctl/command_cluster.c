@@ -38,6 +38,8 @@ static enum exit_code post(struct ksctl *k, enum path path, const char *node, js
         print_json(k, answer);
     else if (code == EXIT_DONE)
         fprintf(k->out, "%s%s%s\n", before, member != NULL ? text_at(answer, member) : "", after);
+    if (!k->json)
+        print_findings(answer);
     json_decref(answer);
     return code;
 }

@@ -22,7 +22,8 @@ static enum exit_code put(json_t *object, const char *name, json_t *value, enum 
 
 enum exit_code fetch_pages(struct ksctl *k, enum path path, const char *first, const char *g, json_t **out)
 {
-    const char *list = path == PATH_enrolments ? "enrolments" : path == PATH_branches ? "branches" : "members";
+    bool of_branches = path == PATH_branches || path == PATH_removed_branches;
+    const char *list = path == PATH_enrolments ? "enrolments" : of_branches ? "branches" : "members";
     char query[1024];
     snprintf(query, sizeof(query), "%s", first);
     *out = NULL;

@@ -70,6 +70,7 @@ enum exit_code client_post_to(struct client *client, enum path path, const char 
 /* The same with a method, a query and If-Match ("": none); a refusal is the caller's to explain. */
 enum exit_code client_send(struct client *client, enum path path, const char *method, const char *query,
                            const char *if_match, const json_t *send, json_t **out);
+/* The caller explains a refusal. */
 enum exit_code client_delete(struct client *client, enum path path, const char *identity, json_t **out);
 /* Percent-encoded, heap; NULL: no memory. */
 char *client_escape(struct client *client, const char *text);
@@ -188,6 +189,7 @@ extern const size_t keys_command_count;
 /* command_branch.c */
 extern const struct command branch_commands[];
 extern const size_t branch_command_count;
+void print_findings(const json_t *response); /* as warnings on stderr */
 /* command_member.c */
 extern const struct command member_commands[];
 extern const size_t member_command_count;

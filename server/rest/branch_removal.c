@@ -1,0 +1,200 @@
+#include "server/rest/branch_removal.h"
+
+#include <sys/param.h>
+
+#include "api/handlers/lookup.h"
+#include "api/view/view_doc.h"
+#include "cluster/access/bars.h"
+#include "cluster/apply/ks_branch.h"
+#include "cluster/keys/tek_follow.h"
+#include "server/rest/evictions.h"
+
+/* ---- checks ---- */
+
+void branch_removal_parse(struct branch_removal *removal, struct op *op, struct call *call)
+{
+    struct identity *identity = &removal->router.identity;
+    struct branch_record branch;
+    struct psk_record key;
+    struct reply unused = {0};
+    const char *text = call->params[0];
+    bool is_valid = branch_identity_parse(identity, text);
+    err_t err = call_read(call, &unused);
+    if (err == E_OK && is_valid &&
+        (lookup_branch(call->txn, identity, &branch) ||
+         (lookup_own_key(call->txn, identity, &key) && key.enrolment.is_set)))
+        return; /* A branch needs no search of all members. */
+    if (err == E_OK)
+        err = known_router_find(call->txn, text, &removal->router);
+    if (err != E_OK)
+        reply_error(&op->reply, err, "Reading the members");
+    else if (identity->len == 0)
+        reply_problem(&op->reply, PROBLEM_BAD_REQUEST,
+                      "%s: expected a unicast IP address, a domain name or the identity of a member", text);
+}
+
+static bool find_removal(const struct ks_state *state, const struct identity *identity,
+                         struct barred_record *out)
+{
+    const struct barred_record like = {.group_id = BAR_ALL_GROUPS, .identity = *identity};
+    return bar_table_search(state, &(struct bar_search){BAR_BY_IDENTITY, &like, NULL}, out);
+}
+
+bool branch_removal_is_complete(const struct ks_state *state, const struct identity *identity)
+{
+    struct barred_record row;
+    return find_removal(state, identity, &row) && row.admitted_count == 0;
+}
+
+void branch_removal_check(const struct branch_removal *removal, struct op *op, bool is_enrolled)
+{
+    const struct ks_state *state = cluster_state(op->cluster);
+    const struct identity *identity = &removal->router.identity;
+    struct barred_record row;
+    char name[ID_TEXT_MAX];
+    bool has_key = ks_branch_key(state, &(struct branch_record){.identity = *identity}) != NULL;
+    identity_format(identity, name);
+    if (!is_enrolled && branch_removal_is_complete(state, identity)) {
+        reply_problem(&op->reply, PROBLEM_NO_SUCH_BRANCH, "%s was already removed", name);
+        branch_removal_report(removal, op);
+    } else if (!has_key && !removal->router.is_known && !find_removal(state, identity, &row)) {
+        reply_problem(&op->reply, PROBLEM_NO_SUCH_BRANCH,
+                      "%s is neither a branch nor a current or former member", name);
+    } else if (state->level < REMOVALS_LEVEL) {
+        reply_problem(
+            &op->reply, PROBLEM_NO_SUCH_BRANCH,
+            "%s is not provisioned, so removing it requires cluster level %d; use 'ksctl members remove' "
+            "and, for an enrolled key, 'ksctl enrol revoke'",
+            name, REMOVALS_LEVEL);
+    }
+}
+
+/* ---- remaining credentials ---- */
+
+static const struct psk_record *policy_key(const struct ks_state *state, const struct addr *addr)
+{
+    const struct psk_record *key = addr->family != 0 ? ks_state_psk(state, addr) : NULL;
+    return key != NULL && psk_is_policy(key) ? key : NULL;
+}
+
+static void add_key_finding(const struct psk_record *key, const char *name, json_t *findings)
+{
+    char range[PREFIX_TEXT_MAX];
+    prefix_format(&key->peer, range);
+    if (key->peer.bits == 8 * addr_len(&key->peer.addr))
+        json_array_append_new(
+            findings,
+            json_sprintf("%s still knows the pre-shared key for %s; delete that key from the policy", name,
+                         range));
+    else
+        json_array_append_new(findings,
+                              json_sprintf("%s can use the shared key for %s from another address in that "
+                                           "range; give the other members new keys and delete it",
+                                           name, range));
+}
+
+/* Completes the description of a branch, for which the members were not searched. */
+static void describe_branch(struct known_router *router, const struct ks_state *state,
+                            const struct branch_record *branch)
+{
+    static const enum member_proof proofs[] = {
+        [BRANCH_ENROLMENT] = PROOF_PSK, [BRANCH_PSK] = PROOF_PSK, [BRANCH_CERTIFICATE] = PROOF_CERT};
+    router->proof = proofs[branch->credential];
+    if (identity_addr(&branch->identity, &router->addr) != E_OK)
+        router->addr = (struct addr){0};
+    for (router->group_count = 0; router->group_count < branch->group_count; router->group_count++)
+        router->groups[router->group_count] = branch->groups[router->group_count];
+    for (size_t i = 0; i < state->group_count; i++) {
+        const struct ks_member *member = ks_group_member(state->groups[i], &branch->identity);
+        if (member != NULL) {
+            router->addr = member->record.endpoint.addr;
+            router->proof = member->record.proof;
+            router->is_known = true;
+        }
+    }
+}
+
+void branch_removal_prepare(struct branch_removal *removal, const struct ks_state *state,
+                            const struct branch_record *branch, json_t *findings)
+{
+    struct known_router *router = &removal->router;
+    char name[ID_TEXT_MAX];
+    identity_format(&router->identity, name);
+    if (branch != NULL)
+        describe_branch(router, state, branch);
+    struct addr addr = router->addr;
+    if (addr.family == 0 && identity_addr(&router->identity, &addr) != E_OK)
+        addr = (struct addr){0};
+    bool awaits_enrolment = branch != NULL && branch->credential == BRANCH_ENROLMENT && !router->is_known;
+    const struct psk_record *key =
+        router->proof != PROOF_CERT && !awaits_enrolment ? policy_key(state, &addr) : NULL;
+    if (key != NULL)
+        add_key_finding(key, name, findings);
+    else if (router->proof == PROOF_PSK && addr.family == 0)
+        json_array_append_new(
+            findings,
+            json_sprintf("%s still knows its pre-shared key; replace that key in the policy", name));
+    if (router->proof == PROOF_CERT || (router->proof == PROOF_UNKNOWN && state->anchor_count > 0))
+        json_array_append_new(
+            findings, json_sprintf("any certificate of %s stays valid until you revoke it at its CA", name));
+    removal->before_count = state->group_count;
+    for (size_t i = 0; i < state->group_count; i++) {
+        const struct ks_group *group = state->groups[i];
+        removal->before[i].group_id = group->record.id;
+        removal->before[i].asked = group->keys.asked;
+        if (group->upstream.coop.peer_count > 0 && known_router_has_group(router, group->record.id))
+            json_array_append_new(
+                findings, json_sprintf("group %s is shared with external key servers; remove %s there too",
+                                       group->record.config.name, name));
+    }
+}
+
+void branch_readmission_findings(const struct ks_state *state, const struct identity *identity,
+                                 bool by_certificate, bool by_policy_key, json_t *findings)
+{
+    struct addr addr;
+    char name[ID_TEXT_MAX];
+    json_array_append_new(
+        findings, json_sprintf("%s had been removed and is readmitted", identity_format(identity, name)));
+    if (by_certificate && state->anchor_count > 0)
+        json_array_append_new(
+            findings,
+            json_sprintf("%s: the removed router itself can return, unless its certificate was revoked",
+                         name));
+    if (by_policy_key && (identity_addr(identity, &addr) != E_OK || policy_key(state, &addr) != NULL))
+        json_array_append_new(
+            findings,
+            json_sprintf("%s: the removed router itself can return if it knows the policy's pre-shared key",
+                         name));
+}
+
+/* ---- evictions ---- */
+
+static bool is_involved(const struct branch_removal *removal, const struct ks_group *group)
+{
+    for (size_t i = 0; i < removal->before_count; i++)
+        if (removal->before[i].group_id == group->record.id && removal->before[i].asked != group->keys.asked)
+            return true;
+    return known_router_has_group(&removal->router, group->record.id);
+}
+
+/* Every key replacement in progress counts, because an earlier change may have evicted the router from a group. */
+void branch_removal_report(const struct branch_removal *removal, struct op *op)
+{
+    const struct ks_state *state = cluster_state(op->cluster);
+    uint64_t now_ms = cluster_now_ms(op->cluster), ends_ms = now_ms;
+    json_t *list = json_array();
+    for (size_t i = 0; i < state->group_count; i++) {
+        const struct ks_group *group = state->groups[i];
+        const struct eviction_progress progress = timeline_eviction_step(group, now_ms);
+        if (tek_follow_is_on(group) && is_involved(removal, group)) {
+            list = view_append(list, evictions_external_json(group));
+            ends_ms = NEVER;
+        } else if (progress.step != EVICTION_NONE) {
+            list = view_append(list, evictions_group_json(group, &progress));
+            ends_ms = MAX(ends_ms, progress.deadline_ms);
+        }
+    }
+    reply_add(&op->reply, "evictions", list);
+    reply_add(&op->reply, "access_ends", view_time(ends_ms != NEVER ? ends_ms : 0));
+}

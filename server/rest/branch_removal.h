@@ -1,0 +1,35 @@
+/* branch_removal.h - what the API checks and reports when a router is removed or readmitted. */
+#ifndef SERVER_REST_BRANCH_REMOVAL_H
+#define SERVER_REST_BRANCH_REMOVAL_H
+
+#include "api/handlers/known_router.h"
+#include "server/rest/rest.h"
+#include "storage/record_branch.h"
+
+/* Starts zeroed. */
+struct branch_removal {
+    struct known_router router;
+    struct {
+        uint32_t group_id, asked;
+    } before[GROUP_MAX]; /* each group's latest key request before the removal */
+    size_t before_count;
+};
+
+/* HTTP thread. Resolves the identity in the path, or puts a problem in op->reply. */
+void branch_removal_parse(struct branch_removal *removal, struct op *op, struct call *call);
+/* Whether the router is removed from all groups. */
+bool branch_removal_is_complete(const struct ks_state *state, const struct identity *identity);
+/* For a router without a branch row: puts a problem in op->reply if it cannot be removed. */
+void branch_removal_check(const struct branch_removal *removal, struct op *op, bool is_enrolled);
+/* Notes the state before the removal, and adds the credentials that will remain valid to findings. branch is NULL
+ * if the router is neither provisioned nor enrolled. */
+void branch_removal_prepare(struct branch_removal *removal, const struct ks_state *state,
+                            const struct branch_record *branch, json_t *findings);
+/* Adds evictions and access_ends to op->reply. */
+void branch_removal_report(const struct branch_removal *removal, struct op *op);
+
+/* Adds a notice of the readmission to findings, and the credentials with which the removed router can return. */
+void branch_readmission_findings(const struct ks_state *state, const struct identity *identity,
+                                 bool by_certificate, bool by_policy_key, json_t *findings);
+
+#endif

@@ -1,0 +1,59 @@
+#include "server/rest/evictions.h"
+
+#include "api/view/view_doc.h"
+#include "server/rest/rest.h"
+
+static const struct {
+    const char *state, *summary;
+} steps[] = {
+    [EVICTION_NONE] = {"done", "the old keys are deleted"},
+    [EVICTION_REQUESTED] = {"requested", "new keys are requested"},
+    [EVICTION_DISTRIBUTING] = {"distributing", "members are fetching the new keys"},
+    [EVICTION_SWITCHING] = {"switching", "members are switching to the new keys"},
+    [EVICTION_DELETING] = {"deleting", "members are deleting the old keys"},
+};
+
+/* Takes summary. */
+static json_t *entry_json(const struct ks_group *group, const char *state, json_t *summary,
+                          const struct eviction_progress *progress)
+{
+    return json_pack("{s:o, s:I, s:I, s:s, s:o, s:I, s:I, s:o}", "group",
+                     view_text(group->record.config.name), "handle", (json_int_t)group->record.id, "request",
+                     (json_int_t)group->keys.asked, "state", state, "summary", summary, "members",
+                     (json_int_t)group->members.count, "confirmed", (json_int_t)progress->confirmed, "ends",
+                     view_time(progress->deadline_ms));
+}
+
+json_t *evictions_group_json(const struct ks_group *group, const struct eviction_progress *progress)
+{
+    const char *text = steps[progress->step].summary;
+    json_t *summary = progress->confirmed > 0 ? json_sprintf("%s (%u of %u confirmed)", text,
+                                                             progress->confirmed, progress->members)
+                                              : json_string(text);
+    return entry_json(group, steps[progress->step].state, summary, progress);
+}
+
+json_t *evictions_external_json(const struct ks_group *group)
+{
+    return entry_json(group, "external",
+                      json_string("only the external key servers can replace its traffic keys"),
+                      &(struct eviction_progress){0});
+}
+
+/* Without a quorum, deadlines pass although no keys are replaced, so there is nothing reliable to report. */
+static err_t run_list(struct op *op)
+{
+    const struct ks_state *state = cluster_state(op->cluster);
+    if (!cluster_ready(op->cluster))
+        return E_NO_QUORUM;
+    json_t *list = json_array();
+    for (size_t i = 0; i < state->group_count; i++) {
+        const struct eviction_progress progress =
+            timeline_eviction_progress(state->groups[i], cluster_now_ms(op->cluster));
+        list = view_append(list, evictions_group_json(state->groups[i], &progress));
+    }
+    reply_json(&op->reply, 200, json_pack("{s:o}", "evictions", list));
+    return op_finish(op, E_OK);
+}
+
+const struct op_def op_evictions = {.subject = "Cluster", .run = run_list};

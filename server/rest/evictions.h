@@ -1,0 +1,14 @@
+/* evictions.h - reports how far each group is in replacing the keys that removed members hold. */
+#ifndef SERVER_REST_EVICTIONS_H
+#define SERVER_REST_EVICTIONS_H
+
+#include <jansson.h>
+
+#include "cluster/keys/timeline.h"
+
+/* Describes the progress of a group's key replacement. progress may lack the counts of members. */
+json_t *evictions_group_json(const struct ks_group *group, const struct eviction_progress *progress);
+/* Describes a group whose traffic keys only external key servers can replace. */
+json_t *evictions_external_json(const struct ks_group *group);
+
+#endif
