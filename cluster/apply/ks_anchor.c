@@ -100,6 +100,8 @@ err_t ks_apply_anchor_facts(struct ks_apply *a, const struct cmd_anchor_facts *c
     free(a->state->anchors[at]);
     a->state->anchors[at] = anchor;
     ks_put_anchor(a, &anchor->record);
+    /* Any withdrawal was reported when the anchor changed, but could not be decided without the facts. */
+    access_revoke(a, NULL, &(struct revoke_scope){.certificates = true, .is_renewal = true});
     return E_OK;
 }
 

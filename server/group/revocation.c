@@ -130,9 +130,12 @@ void revocation_tick(struct core *core)
     if (anchors == NULL)
         return;
     unsigned flight = 0;
-    bool all = state->level < CERT_BINDING_LEVEL || describe_anchors(core, anchors);
-    for (size_t i = 0; i < state->group_count; i++)
-        all &= revoke_members(core, anchors, state->groups[i], &flight);
+    bool all = true;
+    if (state->level >= CERT_BINDING_LEVEL)
+        all = describe_anchors(core, anchors);
+    else
+        for (size_t i = 0; i < state->group_count; i++)
+            all &= revoke_members(core, anchors, state->groups[i], &flight);
     free(anchors);
     trust->swept_tag = all ? tag : 0;
     trust->swept_epoch = state->cluster.coop_epoch;
