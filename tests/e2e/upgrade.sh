@@ -127,6 +127,6 @@ if [ "$new" -gt "$old" ]; then
     netlab_stop ksd3
     rm -rf "$NETLAB_DIR/ks3.data"
     netlab_start ksd3 ks3 "$QUORATE_OLD/ksd" -c "$NETLAB_DIR/ksd3.conf" --join "$(netlab_ksctl 1 cluster token)"
-    check "the older build cannot join" netlab_wait 10 e2e_log_at_least ksd3 'JOIN_FAILED.*below the cluster' 1
+    check "the older build cannot join" netlab_wait 10 e2e_log_at_least ksd3 'JOIN_FAILED.*the cluster.*level' 1
 fi
 e2e_end

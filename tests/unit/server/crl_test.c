@@ -220,6 +220,23 @@ static void a_certificate_that_was_revoked_before_the_upgrade_stays_revoked(void
     teardown(state);
 }
 
+/* The CRL is committed at the older level, which ends before the primary has evicted the member. */
+static void a_revocation_that_the_upgrade_interrupted_is_completed(void **state)
+{
+    setup_at(CERT_BINDING_LEVEL - 1);
+    rig->primary = false;
+    publish(&root, (struct pki_crl_plan){.number = 2, .revoked = &issuing});
+    assert_ok(load(COMPANY("crl_file = \"root.crl\";")));
+    rig_upgrade(rig, CERT_BINDING_LEVEL);
+    assert_int_equal(rig_g1(rig)->members.count, 1);
+    rig->primary = true;
+    rig_pass(rig, 2000);
+    assert_evicted();
+    assert_int_equal(events_since(KS_GM_CERT_REVOKED), 1);
+    assert_int_equal(rig->applied[CMD_MEMBER_REVOKED], 0);
+    teardown(state);
+}
+
 /* The other CA has the name of the issuing CA, and revokes the branch's serial number. */
 static void a_crl_of_a_ca_with_the_same_name_evicts_nobody(void **state)
 {
@@ -383,6 +400,7 @@ int main(void)
         TEST(removing_an_anchor_evicts_its_members_and_renaming_it_does_not),
         cmocka_unit_test(the_upgrade_describes_anchors_without_a_policy_change),
         cmocka_unit_test(a_certificate_that_was_revoked_before_the_upgrade_stays_revoked),
+        cmocka_unit_test(a_revocation_that_the_upgrade_interrupted_is_completed),
         TEST(a_crl_of_a_ca_with_the_same_name_evicts_nobody),
         TEST(a_certificate_with_too_many_names_is_refused),
         TEST(a_crl_is_never_rolled_back),
