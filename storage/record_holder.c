@@ -56,6 +56,13 @@ struct row_key holder_row_key(const struct holder_record *r)
     return key;
 }
 
+enum credential_age credential_age(struct key_ref key, uint64_t cert_until_s, uint64_t calendar_s)
+{
+    if (key.replaced)
+        return CREDENTIAL_REPLACED;
+    return cert_until_s != 0 && cert_until_s <= calendar_s ? CREDENTIAL_EXPIRED : CREDENTIAL_CURRENT;
+}
+
 void holders_record_fields(struct codec *c, struct holders_record *r)
 {
     codec_first_version(c);

@@ -32,6 +32,10 @@ err_t holder_record_decode(struct holder_record *out, struct bytes row) MUST_USE
 err_t holder_record_decode_path(struct holder_record *out, struct x509_path *path, struct bytes row) MUST_USE;
 struct row_key holder_row_key(const struct holder_record *r);
 
+enum credential_age { CREDENTIAL_CURRENT, CREDENTIAL_REPLACED, CREDENTIAL_EXPIRED };
+/* cert_until_s is 0 without a certificate. */
+enum credential_age credential_age(struct key_ref key, uint64_t cert_until_s, uint64_t calendar_s);
+
 /* What is known about all holders of a group. A group reset clears it. */
 struct holders_record {
     uint32_t group_id;

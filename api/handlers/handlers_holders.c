@@ -1,5 +1,5 @@
-/* handlers_holders.c - who held keys of a group at some time: members that left since, oldest first, and behind them those that are still
- * served. */
+/* handlers_holders.c - who held a group's keys at a given time: the history of members that left, then the former
+ * members that still hold keys, then the registered members. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,6 +7,7 @@
 #include "api/handlers/lookup.h"
 #include "api/http/api_calendar.h"
 #include "base/text/hex.h"
+#include "storage/record_holder.h"
 #include "storage/record_left.h"
 
 static const uint64_t AT_MS_MAX = 253402300799999; /* the end of the year 9999 */
@@ -17,9 +18,11 @@ struct holders {
     const char *group;
     uint32_t group_id; /* 0: there is none of that name any more */
     uint64_t at_ms, since_ms;
+    uint64_t calendar_s;
+    bool unknown; /* Parties that are not recorded may hold the current keys. */
     size_t limit;
     json_t *array;
-    char last[CURSOR_MAX]; /* 'l' and the key of a row of who left, or 'm' and that of a member's */
+    char last[CURSOR_MAX]; /* 'l' (history), 'f' (former member) or 'm' (member), and the key of a row */
     bool more;
     err_t err;
 };
@@ -30,6 +33,17 @@ static json_t *view_holder(const struct identity *identity, const struct addr *a
     return json_pack("{s:o, s:o, s:o, s:o, s:o, s:o}", "identity", view_identity(identity), "address",
                      view_addr(addr), "first_registered", view_time(first_ms), "last_registered",
                      view_time(last_ms), "left", view_time(left_ms), "keys_end", view_time(keys_end_ms));
+}
+
+static json_t *with_credential(const struct holders *h, json_t *holder, struct key_ref key,
+                               uint64_t cert_until_s)
+{
+    static const char *const names[] = {[CREDENTIAL_CURRENT] = "current",
+                                        [CREDENTIAL_REPLACED] = "replaced",
+                                        [CREDENTIAL_EXPIRED] = "expired"};
+    json_object_set_new(holder, "credential",
+                        json_string(names[credential_age(key, cert_until_s, h->calendar_s)]));
+    return holder;
 }
 
 /* false: the page is full, or it failed. */
@@ -65,11 +79,28 @@ static bool add_left(void *context, struct bytes key, struct bytes value)
     }
     uint64_t until_ms = r.keys_end_ms > r.left_ms ? r.keys_end_ms : r.left_ms;
     bool ours = h->group_id != 0 ? r.group_id == h->group_id : strcmp(r.group, h->group) == 0;
-    if (!ours || r.first_ms > h->at_ms || until_ms <= h->at_ms)
+    if (!ours || r.first_ms > h->at_ms || r.from_ms > h->at_ms || until_ms <= h->at_ms)
         return true;
     return !is_full(h, key) &&
            add(h, 'l', key,
                view_holder(&r.identity, &r.addr, r.first_ms, r.last_ms, r.left_ms, r.keys_end_ms));
+}
+
+static bool add_former(void *context, struct bytes key, struct bytes value)
+{
+    struct holders *h = context;
+    struct holder_record r;
+    struct x509_path path;
+    if (holder_record_decode_path(&r, &path, value) != E_OK) {
+        h->err = E_CORRUPT;
+        return false;
+    }
+    if (r.from_ms > h->at_ms)
+        return true;
+    return !is_full(h, key) &&
+           add(h, 'f', key,
+               with_credential(h, view_holder(&r.identity, &r.addr, r.first_ms, r.last_ms, r.left_ms, 0),
+                               r.key, path.until_s));
 }
 
 static bool add_member(void *context, struct bytes key, struct bytes value)
@@ -83,14 +114,16 @@ static bool add_member(void *context, struct bytes key, struct bytes value)
     if (m.first_ms > h->at_ms)
         return true;
     return !is_full(h, key) &&
-           add(h, 'm', key, view_holder(&m.identity, &m.endpoint.addr, m.first_ms, m.last_ms, 0, 0));
+           add(h, 'm', key,
+               with_credential(h, view_holder(&m.identity, &m.endpoint.addr, m.first_ms, m.last_ms, 0, 0),
+                               m.key, m.cert_until_s));
 }
 
 static bool read_cursor(const char *text, char *kind, struct row_key *out)
 {
     size_t len = strlen(text);
     *kind = text[0];
-    if (len < 3 || len % 2 != 1 || len / 2 > ROW_KEY_MAX || (text[0] != 'l' && text[0] != 'm'))
+    if (len < 3 || len % 2 != 1 || len / 2 > ROW_KEY_MAX || strchr("lfm", text[0]) == NULL)
         return false;
     out->len = (uint16_t)(len / 2);
     return hex_read(out->data, (const uint8_t *)text + 1, out->len);
@@ -111,8 +144,10 @@ static err_t read_rows(struct call *call, struct holders *h, char kind, const st
         rows = (struct bytes){start, (size_t)from->len + 1}; /* the least key behind it */
     }
     err = err == E_NOT_FOUND ? E_OK : err;
-    if (err == E_OK && h->err == E_OK && kind != 'm')
+    if (err == E_OK && h->err == E_OK && (kind == 0 || kind == 'l'))
         err = store_each(call->txn, TABLE_LEFT, rows, add_left, h);
+    if (err == E_OK && h->err == E_OK && !h->more && h->group_id != 0 && kind != 'm')
+        err = lookup_rows(call->txn, TABLE_HOLDER, h->group_id, kind == 'f' ? from : NULL, add_former, h);
     if (err == E_OK && h->err == E_OK && !h->more && h->group_id != 0)
         err = lookup_rows(call->txn, TABLE_MEMBER, h->group_id, kind == 'm' ? from : NULL, add_member, h);
     return err != E_OK ? err : h->err;
@@ -125,6 +160,12 @@ static err_t find_group(struct call *call, struct holders *h)
     if (err == E_OK)
         h->group_id = group->id;
     free(group);
+    struct row_key key = group_row_key(h->group_id);
+    struct holders_record holders;
+    struct bytes row;
+    if (err == E_OK &&
+        (err = store_get(call->txn, TABLE_HOLDERS, (struct bytes){key.data, key.len}, &row)) == E_OK)
+        h->unknown = holders_record_decode(&holders, row) != E_OK || holders.unknown;
     return err == E_NOT_FOUND ? E_OK : err;
 }
 
@@ -132,10 +173,10 @@ static err_t find_group(struct call *call, struct holders *h)
 static void tell(struct reply *reply, const struct holders *h)
 {
     reply_json(reply, 200,
-               json_pack("{s:o, s:o, s:o, s:b, s:O, s:o}", "group", view_text(h->group), "at",
+               json_pack("{s:o, s:o, s:o, s:b, s:b, s:O, s:o}", "group", view_text(h->group), "at",
                          view_time(h->at_ms), "known_since", view_time(h->since_ms), "complete",
-                         h->since_ms != 0 && h->since_ms <= h->at_ms, "holders", h->array, "next",
-                         h->more ? json_string(h->last) : json_null()));
+                         h->since_ms != 0 && h->since_ms <= h->at_ms, "holders_unknown", h->unknown,
+                         "holders", h->array, "next", h->more ? json_string(h->last) : json_null()));
 }
 
 void handle_audit_holders(struct call *call, struct reply *reply)
@@ -158,6 +199,7 @@ void handle_audit_holders(struct call *call, struct reply *reply)
                       HOLDERS_MAX);
         return;
     }
+    h.calendar_s = h.at_ms / 1000;
     h.at_ms = api_key_time_ms(h.at_ms);
     h.limit = (size_t)limit;
     h.array = json_array();

@@ -4,12 +4,16 @@
 #include "api/handlers/enrolled_branch.h"
 #include "api/handlers/handlers.h"
 #include "api/handlers/lookup.h"
+#include "api/handlers/stale_holders.h"
+#include "api/http/api_calendar.h"
 #include "storage/record_left.h"
 
 struct survey {
     struct store_txn *txn;
     struct health *health;
     struct group_record group;
+    uint64_t calendar_ms;
+    struct stale_holders stale;
     json_t *absent; /* The set of branches that have been counted. */
     err_t err;
 };
@@ -19,10 +23,12 @@ static bool add_member(void *context, struct bytes key, struct bytes value)
     struct survey *s = context;
     struct member_record member;
     (void)key;
-    if (member_record_decode(&member, value) != E_OK)
+    if (member_record_decode(&member, value) != E_OK) {
         s->err = E_CORRUPT;
-    else
-        lookup_add_health(s->txn, s->health, &member);
+        return false;
+    }
+    lookup_add_health(s->txn, s->health, &member);
+    stale_holders_add_member(&s->stale, &member);
     return s->err == E_OK;
 }
 
@@ -73,10 +79,14 @@ static bool add_group(void *context, struct bytes key, struct bytes value)
     struct row_key newest = audit_row_key(UINT64_MAX);
     (void)key;
     err_t err = group_record_decode(&s->group, value) == E_OK ? E_OK : E_CORRUPT;
+    if (err == E_OK)
+        err = stale_holders_init(&s->stale, s->txn, &s->group, s->calendar_ms);
     if (err == E_OK) {
         health_add_group(s->health, &s->group);
         err = lookup_rows(s->txn, TABLE_MEMBER, s->group.id, NULL, add_member, s);
     }
+    if (err == E_OK)
+        err = stale_holders_report(&s->stale, s->health);
     json_object_clear(s->absent);
     if (err == E_OK && s->err == E_OK)
         err =
@@ -93,6 +103,7 @@ static err_t survey(struct call *call, struct reply *reply, struct health *healt
     if (err == E_OK && call->options->store != NULL && (err = call_read(call, reply)) == E_OK) {
         s->txn = call->txn;
         s->health = health;
+        s->calendar_ms = api_calendar_ms(call->options->now_ms(call->options->context));
         s->absent = json_object();
         err = store_each(call->txn, TABLE_GROUP, (struct bytes){0}, add_group, s);
         err = err == E_OK ? s->err : err;

@@ -56,6 +56,8 @@ void health_add_group(struct health *health, const struct group_record *group);
 void health_add_member(struct health *health, const struct health_subject *subject,
                        const struct health_verdict *verdict);
 void health_add_attempts(struct health *health);
+/* Adds a note that does not affect the state. Takes the reference to text. */
+void health_add_warning(struct health *health, const char *group, const char *code, json_t *text);
 
 /* These return NULL if there is no memory. */
 json_t *health_report_json(const struct health *health);

@@ -73,3 +73,9 @@ void health_add_member(struct health *health, const struct health_subject *subje
     if (verdict->cause != CAUSE_NONE)
         health_tally(health, group, subject, verdict);
 }
+
+void health_add_warning(struct health *health, const char *group, const char *code, json_t *text)
+{
+    json_t *warning = json_pack("{s:o, s:s, s:o}", "group", view_text(group), "code", code, "text", text);
+    health->out_of_memory |= json_array_append_new(health->warnings, warning) != 0;
+}

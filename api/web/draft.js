@@ -136,6 +136,7 @@ function dryRun({ problem, outcome }) {
         outcome.rekeys?.map((/** @type {any} */ r) => h('li', mark(r.members_unable > 0 ? 'bad' : 'good',
             `${r.group}: one rekey of ${count(r.octets)} bytes`, r.fragments > 1 && ` in ${r.fragments} fragments`,
             r.members_unable > 0 && `; not supported by ${many(r.members_unable, 'member')}`))),
+        outcome.evictions?.map((/** @type {any} */ e) => h('li', mark('bad', `${e.group} evicts ${e.member}`, !e.registered && ' (an earlier registration that still holds keys)', `: ${e.why}`))),
         h('li', out > 0 ? mark('bad', h('b', `${many(out, 'registered member')} would lose access`)) : mark('good', 'No registered member loses access')));
 }
 

@@ -258,7 +258,7 @@ void holders_member_registering(struct ks_apply *a, struct ks_group *group, cons
 
 static bool is_stale(struct ks_claim claim, uint64_t calendar_s)
 {
-    return claim.key.replaced || (expiry_s(&claim) != 0 && expiry_s(&claim) <= calendar_s);
+    return credential_age(claim.key, expiry_s(&claim), calendar_s) != CREDENTIAL_CURRENT;
 }
 
 bool holders_are_stale(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms)

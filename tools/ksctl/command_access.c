@@ -255,9 +255,13 @@ static void print_holder(FILE *out, const json_t *h)
 {
     fprintf(out, "%-24s %-15s registered %s", text_at(h, "identity"), text_at(h, "address"),
             text_at(h, "first_registered"));
-    if (is_there(h, "left"))
+    if (is_there(h, "left") && is_there(h, "credential"))
+        fprintf(out, ", served until %s, holds keys until the next group reset", text_at(h, "left"));
+    else if (is_there(h, "left"))
         fprintf(out, ", served until %s, last key valid until %s", text_at(h, "left"),
                 text_at(h, "keys_end"));
+    if (is_there(h, "credential") && strcmp(text_at(h, "credential"), "current") != 0)
+        fprintf(out, ", credential %s", text_at(h, "credential"));
     fputc('\n', out);
 }
 
@@ -268,6 +272,10 @@ static void print_holders_end(FILE *out, const json_t *answer, size_t count)
     if (!true_at(answer, "complete"))
         fprintf(out, "! The list may be incomplete: there are no records of members that left before %s\n",
                 is_there(answer, "known_since") ? text_at(answer, "known_since") : "now");
+    if (true_at(answer, "holders_unknown"))
+        fputs("! Other parties may hold the current keys. The next withdrawal or KEK renewal resets the "
+              "group\n",
+              out);
 }
 
 /* time: NULL: now. */

@@ -24,6 +24,7 @@ struct ks {
     uint64_t now_ms;
     struct apply_result result;
     unsigned removed;
+    ks_member_fn on_removed; /* may be NULL */
     bool quick; /* no comparison with the rows */
     struct identity last_removed;
     char dir[64];
@@ -35,6 +36,8 @@ static inline void on_removed_member(void *context, const struct ks_group *group
     struct ks *ks = context;
     assert_int_equal(group->record.id, member->record.group_id);
     ks->removed++;
+    if (ks->on_removed != NULL)
+        ks->on_removed(ks, group, member);
     const struct identity *identity = &member->record.identity; /* has no room behind its octets */
     ks->last_removed = (struct identity){.type = identity->type, .len = identity->len};
     memcpy(ks->last_removed.data, identity->data, identity->len);

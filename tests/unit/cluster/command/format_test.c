@@ -243,11 +243,43 @@ static void draw_keys_record(struct draw *d, struct keys_record *r)
 static void draw_left_record(struct draw *d, struct left_record *r)
 {
     *r = draw_left(d);
+    r->from_ms = draw_below(d, 2) * draw_u64(d);
+}
+
+static struct key_ref draw_key_ref(struct draw *d, const struct addr *peer)
+{
+    if (draw_below(d, 2) == 0)
+        return (struct key_ref){0};
+    return (struct key_ref){true, draw_below(d, 2) == 0,
+                            (uint8_t)draw_below(d, 8 * (uint32_t)addr_len(peer) + 1)};
+}
+
+static void draw_holder_record(struct draw *d, struct holder_record *r)
+{
+    struct member_record m = draw_member(d);
+    *r = (struct holder_record){.group_id = m.group_id,
+                                .id = {(uint8_t)draw_u32(d)},
+                                .first_ms = m.first_ms,
+                                .last_ms = m.last_ms,
+                                .left_ms = draw_u64(d),
+                                .from_ms = draw_u64(d),
+                                .proof_mark = m.proof_mark,
+                                .proof = m.proof,
+                                .protocol = draw_protocol(d),
+                                .key = draw_key_ref(d, &m.endpoint.addr),
+                                .addr = m.endpoint.addr,
+                                .identity = m.identity};
+}
+
+static void draw_holders_record(struct draw *d, struct holders_record *r)
+{
+    *r = (struct holders_record){draw_u32(d), draw_below(d, 2) == 0, draw_below(d, 2) == 0, draw_u64(d)};
 }
 
 static void draw_member_record(struct draw *d, struct member_record *r)
 {
     *r = draw_member(d);
+    r->key = draw_key_ref(d, &r->endpoint.addr);
     r->confirmed_seq = draw_below(d, 3);
     r->confirmed_step = r->confirmed_seq != 0 ? 1 + draw_below(d, REPLACEMENT_DELETING) : REPLACEMENT_NONE;
     r->protocol = draw_protocol(d);
@@ -355,8 +387,11 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
     case ROW_keys_record:
         optional(l, 4, v->keys_record.replacement.step != REPLACEMENT_NONE);
         break;
+    case ROW_left_record:
+        optional(l, 4, v->left_record.from_ms != 0);
+        break;
     case ROW_member_record:
-        optional(l, 4, v->member_record.confirmed_seq != 0);
+        optional(l, 4, v->member_record.confirmed_seq != 0 || v->member_record.key.known);
         essential(l, 2, v->member_record.proof != PROOF_UNKNOWN);
         essential(l, 3, v->member_record.protocol.gikev2);
         optional(l, 3, v->member_record.path != NULL);
@@ -600,6 +635,11 @@ static void every_format_round_trips_with_only_the_fields_of_the_level(void **st
     }
 }
 
+static bool has_level4_tail(const struct format *f)
+{
+    return f->id == ROW_keys_record || f->id == ROW_left_record || f->id == ROW_member_record;
+}
+
 /* The length without an optional last field, if the row has one. */
 static size_t shortest_len(const struct format *f, size_t len)
 {
@@ -607,7 +647,18 @@ static size_t shortest_len(const struct format *f, size_t len)
         return len - sizeof(uint32_t);
     if (f->id == ROW_cluster_record && drawn.cluster_record.calendar_offset_ms != 0)
         return len - sizeof(uint64_t);
-    return len;
+    if (!has_level4_tail(f))
+        return len;
+    struct member_record *member = &drawn.member_record;
+    if (f->id == ROW_keys_record)
+        drawn.keys_record.replacement.step = REPLACEMENT_NONE;
+    if (f->id == ROW_left_record)
+        drawn.left_record.from_ms = 0;
+    if (f->id == ROW_member_record) {
+        member->key.known = false;
+        member->confirmed_seq = 0;
+    }
+    return encode(f, &drawn, CLUSTER_LEVEL, again_buf).len;
 }
 
 static void check_damage(const struct format *f, size_t len)
@@ -615,15 +666,18 @@ static void check_damage(const struct format *f, size_t len)
     const uint32_t level = CLUSTER_LEVEL;
     bool is_archive = f->id == ROW_audit_archive;
     bool has_constant = f->id == ROW_branch_record || f->id == ROW_ca_rollover || f->id == ROW_join_record;
+    size_t shortest = shortest_len(f, len);
     for (size_t cut = 0; cut < len; cut += 1 + len / CUTS_MAX) {
         uint8_t *exact = memcpy(malloc(cut + 1), full_buf, cut); /* so that ASan detects a read beyond it */
-        EXPECT((decode(f, (struct bytes){exact, cut}, &decoded) == E_OK) == (cut == shortest_len(f, len)));
+        EXPECT((decode(f, (struct bytes){exact, cut}, &decoded) == E_OK) == (cut == shortest));
         free(exact);
     }
     full_buf[len] = 0;
-    EXPECT(decode(f, (struct bytes){full_buf, len + 1}, &decoded) == (is_archive ? E_CORRUPT : E_TRAILING));
+    err_t err = decode(f, (struct bytes){full_buf, len + 1}, &decoded);
+    bool starts_tail = has_level4_tail(f) && shortest == len; /* The byte is read as an incomplete tail. */
+    EXPECT(starts_tail ? err == E_TRUNCATED || err == E_RANGE : err == (is_archive ? E_CORRUPT : E_TRAILING));
     full_buf[0] = UINT8_MAX;
-    err_t err = decode(f, (struct bytes){full_buf, len}, &decoded);
+    err = decode(f, (struct bytes){full_buf, len}, &decoded);
     EXPECT(err == (is_archive ? E_CORRUPT : has_constant ? E_RANGE : E_BAD_VERSION));
 }
 

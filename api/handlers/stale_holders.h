@@ -1,0 +1,27 @@
+/* stale_holders.h - lists, for the status, the parties that hold a group's keys with a credential that was replaced
+ * or has expired. They keep access until the next KEK renewal (cluster/access/holders.h). */
+#ifndef API_HANDLERS_STALE_HOLDERS_H
+#define API_HANDLERS_STALE_HOLDERS_H
+
+#include "api/health/health.h"
+#include "storage/store.h"
+
+enum { STALE_NAMED_MAX = 8 };
+
+struct stale_holders {
+    struct store_txn *txn;
+    const struct group_record *group;
+    uint32_t reset_seq;
+    uint64_t calendar_s;
+    size_t count, renewed; /* The renewed ones have registered again with another credential. */
+    char names[STALE_NAMED_MAX * (ID_TEXT_MAX + 2)];
+    err_t err;
+};
+
+err_t stale_holders_init(struct stale_holders *out, struct store_txn *txn, const struct group_record *group,
+                         uint64_t calendar_ms) MUST_USE;
+void stale_holders_add_member(struct stale_holders *s, const struct member_record *member);
+/* Reads the former members, and adds a warning to the report if any holder is stale. */
+err_t stale_holders_report(struct stale_holders *s, struct health *health) MUST_USE;
+
+#endif
