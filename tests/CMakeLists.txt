@@ -93,7 +93,7 @@ if(NOT QUORATE_FUZZ)
 
     # sim/product: the whole product in one program, on a simulated loop, network and disk. It brings its own
     # cluster_loop, raft_transport and join port, and the linker takes those before the library's.
-    file(GLOB sim_sources CONFIGURE_DEPENDS sim/product/*.c)
+    file(GLOB sim_sources CONFIGURE_DEPENDS sim/product/*.c sim/product/revocation/*.c)
     list(FILTER sim_sources EXCLUDE REGEX "_test\\.c$")
     add_executable(sim ${sim_sources})
     target_link_libraries(sim PRIVATE quorate_server quorate_gm)
@@ -229,6 +229,11 @@ if(NOT QUORATE_FUZZ)
         add_test(NAME sim_product_finds_${plant} COMMAND sim_fast --plant ${plant})
         set_tests_properties(sim_product_finds_${plant} PROPERTIES TIMEOUT 600)
     endforeach()
+
+    # The promise "Revoked means out". It also fails if a write operation of the REST API is not covered.
+    add_test(NAME sim_product_revocation COMMAND sim_fast --revocation --seeds 1..160)
+    add_test(NAME sim_product_sanitized_revocation COMMAND sim --revocation --seeds 161..166)
+    set_tests_properties(sim_product_revocation sim_product_sanitized_revocation PROPERTIES TIMEOUT 600)
 
     # G-IKEv2 members, alone and together with GDOI members.
     add_test(NAME sim_product_gikev2 COMMAND sim_fast --gikev2 --seeds 1..16)

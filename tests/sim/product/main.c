@@ -5,6 +5,7 @@
  *   sim --edits ...                 the same with people who change the policy at all servers (editors.c)
  *   sim --wan ...                   the same with slow disks or a slow link (wan.c)
  *   sim --gikev2 ...                the same with G-IKEv2 members, and an operator in half of the seeds (gikev2.c)
+ *   sim --revocation ...            runs that test the promise "Revoked means out" (revocation/revocation.h)
  *   sim --operator ...              the same with an operator at work (operator.c)
  *       --without ACTS              who leaves out some acts, by bit; --shorter finds out which can be */
 #define OPENSSL_SUPPRESS_DEPRECATED
@@ -18,6 +19,7 @@
 #include <unistd.h>
 
 #include "tests/sim/product/operator.h"
+#include "tests/sim/product/revocation/revocation.h"
 
 enum { FOUND = 3, PLANT_SEEDS = 400 };
 
@@ -63,10 +65,16 @@ static void watch(void)
     signal(SIGABRT, on_signal);
 }
 
+static void reseed(uint64_t seed)
+{
+    running = crypto_state = seed;
+}
+
 static void run(const struct sim_how *how, uint64_t seed, struct sim_counts *total, uint64_t *digest)
 {
     struct sim_how one = *how;
-    one.seed = running = crypto_state = seed;
+    one.seed = seed;
+    reseed(seed);
     sim_seed(&one, total, digest);
 }
 
@@ -173,7 +181,7 @@ static int run_shorter(const struct sim_how *how, uint64_t seed)
 
 static int usage(void)
 {
-    fprintf(stderr, "usage: sim --seed N | --seeds A..B [--plant NAME] [--trace] [--edits] [--wan] [--gikev2] [--operator [--without ACTS] [--shorter]]\n");
+    fprintf(stderr, "usage: sim --seed N | --seeds A..B [--plant NAME] [--trace] [--edits] [--wan] [--gikev2] [--revocation] [--operator [--without ACTS] [--shorter]]\n");
     return 2;
 }
 
@@ -181,7 +189,7 @@ int main(int argc, char **argv)
 {
     uint64_t first = 0, last = 0;
     struct sim_how how = {0};
-    bool shorter = false;
+    bool shorter = false, revocation = false;
     for (int i = 1; i < argc; i++) {
         char *end = NULL;
         if (strcmp(argv[i], "--trace") == 0) {
@@ -194,6 +202,8 @@ int main(int argc, char **argv)
             how.gikev2 = true;
         } else if (strcmp(argv[i], "--wan") == 0) {
             how.wan = true;
+        } else if (strcmp(argv[i], "--revocation") == 0) {
+            revocation = true;
         } else if (strcmp(argv[i], "--shorter") == 0) {
             shorter = true;
         } else if (strcmp(argv[i], "--without") == 0 && i + 1 < argc) {
@@ -222,6 +232,8 @@ int main(int argc, char **argv)
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (how.trace && event_add_sink(event_sink_stderr, NULL) != E_OK)
         return 1;
+    if (revocation)
+        return revocation_seeds(first, last, how.trace, reseed);
     if (shorter)
         return run_shorter(&how, first);
     return how.plant == PLANT_NONE ? run_range(&how, first, last) : run_plant(&how, first, last);

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "tests/lib/join.h"
-#include "tests/sim/product/sim.h"
+#include "tests/sim/product/revocation/revocation.h"
 
 /* Lazy: where minutes go by, most events would be signs of life. */
 enum { SIM_ELECTION_MS = 500, SIM_LAZY_MS = 3000, SIM_SEGMENT = 64 << 10, SIM_MARKER_MAX = 64 };
@@ -42,7 +42,9 @@ static bool is_healthy(void *context)
 static void on_applied(void *context, const struct command *command, const struct apply_result *result)
 {
     struct sim_server *s = context;
-    if (!s->looked) {
+    if (s->sim->revocation != NULL) {
+        revocation_applied(s, command, result);
+    } else if (!s->looked) {
         plant_applied(s, command, result);
         check_applied(s, command, result);
     }
@@ -53,7 +55,8 @@ static void on_applied(void *context, const struct command *command, const struc
 static void on_member_removed(void *context, const struct ks_group *group, const struct ks_member *member)
 {
     struct sim_server *s = context;
-    check_member_removed(s, group, member);
+    if (s->sim->revocation == NULL)
+        check_member_removed(s, group, member);
     core_member_removed(s->core, group, member);
 }
 
@@ -158,8 +161,8 @@ static err_t open_cluster(struct sim_server *s)
                                       .build = s->build,
                                       .listen = s->config.cluster,
                                       .priority = (uint8_t)(100 - 10 * s->index),
-                                      .election_ms = s->sim->op != NULL ? SIM_LAZY_MS : SIM_ELECTION_MS,
-                                      .dead_ms = s->sim->op != NULL ? SIM_LAZY_MS : 0,
+                                      .election_ms = sim_is_long(s->sim) ? SIM_LAZY_MS : SIM_ELECTION_MS,
+                                      .dead_ms = sim_is_long(s->sim) ? SIM_LAZY_MS : 0,
                                       .found = s->founder,
                                       .is_healthy = is_healthy,
                                       .context = s,

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/product/sim.h"
+#include "tests/sim/product/revocation/revocation.h"
 
 enum { SIM_POOL_MAX = 2048 };
 
@@ -23,7 +23,10 @@ static void send_one(struct sim_server *s, int to, bool cast, struct bytes datag
 static void port_send(void *context, const struct ike_path *path, struct bytes datagram)
 {
     struct sim_server *s = context;
-    send_one(s, net_end_of(s->sim, &path->peer.addr), false, datagram);
+    if (s->sim->revocation != NULL)
+        revocation_send(s, &path->peer, datagram);
+    else
+        send_one(s, net_end_of(s->sim, &path->peer.addr), false, datagram);
 }
 
 /* One datagram on the wire; whoever has joined gets it. */
@@ -44,6 +47,11 @@ static size_t port_send_many(void *context, const struct addr *local, struct byt
     struct sim_server *s = context;
     size_t to_group = addr_is_multicast(&to[0].addr) ? 1 : 0; /* members may follow behind it */
     (void)local;
+    if (s->sim->revocation != NULL) {
+        for (size_t i = 0; i < count; i++)
+            revocation_send(s, &to[i], datagram);
+        return count;
+    }
     if (to_group != 0 && send_to_group(s, &to[0], datagram) == 0)
         return 0;
     if (count > 1 && !s->sim->calm && sim_chance(s->sim, 100))
@@ -103,7 +111,7 @@ static void on_done(void *context, const struct apply_result *result)
     struct command command;
     struct reader r = reader_over((struct bytes){p->encoded, p->len});
     bool applied = result->err != E_CANCELED && result->err != E_NO_QUORUM;
-    if (applied && command_decode(&r, &command) == E_OK) {
+    if (applied && p->server->sim->revocation == NULL && command_decode(&r, &command) == E_OK) {
         plant_applied(p->server, &command, result);
         check_applied(p->server, &command, result);
         p->server->looked = true;

@@ -15,12 +15,14 @@ void sim_violation(struct sim *sim, const char *invariant, const char *format, .
 {
     va_list args;
     va_start(args, format);
-    fprintf(stderr, "\nseed %llu%s%s: %s violated at %llu ms: ", (unsigned long long)sim->seed,
+    fprintf(stderr, "%sseed %llu%s%s: %s violated at %llu ms: ", sim->revocation != NULL ? "" : "\n", (unsigned long long)sim->seed,
             sim->plant != PLANT_NONE ? " with planted " : "",
             sim->plant != PLANT_NONE ? plant_name(sim->plant) : "", invariant,
             (unsigned long long)sim->now_ms);
     vfprintf(stderr, format, args);
-    fprintf(stderr, "\n  again with: tests/sim/run %s%s--seed %llu --trace%s%s\n", sim->gikev2.enabled ? "--gikev2 " : "",
+    fputc('\n', stderr);
+    if (sim->revocation == NULL)
+        fprintf(stderr, "  again with: tests/sim/run %s%s--seed %llu --trace%s%s\n", sim->gikev2.enabled ? "--gikev2 " : "",
             sim->op != NULL ? "--operator " : sim->edits ? "--edits " : sim->wan ? "--wan " : "",
             (unsigned long long)sim->seed,
             sim->plant != PLANT_NONE ? " --plant " : "",
@@ -170,7 +172,7 @@ bool sim_step(struct sim *sim, uint64_t until_ms)
     bool live = event.lifetime == 0 || event.lifetime == lifetime_of(sim, event.end);
     event.fn(sim, event.arg, live);
     sim->counts.events++;
-    if (live)
+    if (live && sim->revocation == NULL)
         check_step(sim, event.end);
     return true;
 }
@@ -241,13 +243,18 @@ static void make_group(struct sim *sim)
         abort();
 }
 
-static void make_world(struct sim *sim)
+void sim_make_dir(struct sim *sim)
 {
     static const char *const places[] = {"/dev/shm", "/tmp"};
     const char *place = access(places[0], W_OK) == 0 ? places[0] : places[1];
     snprintf(sim->dir, sizeof(sim->dir), "%s/quorate-sim-XXXXXX", place);
     if (mkdtemp(sim->dir) == NULL)
         abort();
+}
+
+static void make_world(struct sim *sim)
+{
+    sim_make_dir(sim);
     sim->server_count = sim_chance(sim, sim->op != NULL ? 900 : 750) ? 3 : 5;
     sim->member_count = 2 + sim_below(sim, SIM_MEMBER_MAX - 1);
     sim->by_file = sim_chance(sim, 250);

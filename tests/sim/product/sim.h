@@ -16,6 +16,7 @@
  *   upgrade.c servers of two builds, and what must hold among them
  *   operator.c a run with an operator who does all he may; operator_acts.c, operator_edit.c
  *   gikev2.c  G-IKEv2 members in any run; check_gikev2.c, plant_gikev2.c
+ *   revocation/ a run that tests the promise "Revoked means out", with its own members and checks
  *   editors.c people who change the policy by acts, instead of client.c
  *   client.c  operators whose calls are recorded; linear.c judges them
  *   check.c   what must always hold, with check_wire.c, check_minority.c,
@@ -71,6 +72,7 @@ struct sim_act {
     uint64_t revision; /* 0: it was refused */
 };
 struct thief;
+struct world;
 
 /* ---- time ---- */
 
@@ -172,7 +174,15 @@ struct sim {
     size_t use_count;
     struct sim_record records[SIM_RECORD_MAX];
     size_t record_count;
+
+    struct world *revocation; /* NULL: this is not a revocation run */
 };
+
+/* In a run that lasts many minutes, the servers exchange fewer heartbeats. */
+static inline bool sim_is_long(const struct sim *sim)
+{
+    return sim->op != NULL || sim->revocation != NULL;
+}
 
 /* ---- sim.c ---- */
 
@@ -219,6 +229,7 @@ struct sim_how {
     bool gikev2;       /* with G-IKEv2 members */
 };
 void sim_seed(const struct sim_how *how, struct sim_counts *total, uint64_t *digest);
+void sim_make_dir(struct sim *sim);
 /* Blocks until it is one of the cluster. Not for events. */
 void sim_join(struct sim *sim, struct sim_server *server, struct sim_server *by);
 #define SIM_UNTIL(sim, condition)                                                                            \

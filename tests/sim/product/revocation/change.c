@@ -1,0 +1,358 @@
+/* change.c - turns a change into a REST request, and its success into a change of the model. */
+#include <stdarg.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/sim/product/revocation/world.h"
+
+enum { REPLICATION_MS = 100 };
+
+static const char narrow_range[] = "10.1.20.0/25";
+
+const char *group_name(int group)
+{
+    return group == 0 ? "G1" : "G2";
+}
+
+const char *identity_text(int identity, char out[NAME_TEXT_MAX])
+{
+    if (identity < SITES)
+        snprintf(out, NAME_TEXT_MAX, "10.1.20.%d", identity < NARROW_SITES ? 11 + identity : 131 + identity);
+    else
+        snprintf(out, NAME_TEXT_MAX, "site%d.example.net", identity - SITES);
+    return out;
+}
+
+static const char *item_text(int item, char out[NAME_TEXT_MAX])
+{
+    if (item < ITEM_NARROW_KEY)
+        return identity_text(item - ITEM_HOST_KEY, out);
+    if (item < ITEM_ANCHOR)
+        return item == ITEM_NARROW_KEY ? narrow_range : "10.1.0.0/16";
+    return item == ITEM_ANCHOR ? "first-ca" : "second-ca";
+}
+
+void change_request(struct change *change, const char *method, json_t *body, const char *format, ...)
+{
+    va_list args;
+    va_start(args, format);
+    vsnprintf(change->call.path, sizeof(change->call.path), format, args);
+    va_end(args);
+    change->call.method = method;
+    change->call.request = body;
+}
+
+static json_t *secret_json(const struct world *w, uint64_t secret)
+{
+    return secret != 0 ? json_stringn((const char *)w->secrets[secret].data, w->secrets[secret].len) : NULL;
+}
+
+/* ---- the policy ---- */
+
+void change_set(struct change *change, int item, uint64_t value)
+{
+    change->items |= 1U << item;
+    change->values.items[item] = value;
+}
+
+static bool sets(const struct change *change, int item)
+{
+    return (change->items >> item & 1) != 0;
+}
+
+static void record_revision(struct world *w, const struct change *change)
+{
+    uint64_t revision = (uint64_t)json_integer_value(json_object_get(change->call.response, "revision"));
+    if (revision <= w->revision)
+        return;
+    if (revision >= KNOWN_REVISION_MAX)
+        abort();
+    if (revision != w->revision + 1) /* The operators do not know the revisions in between. */
+        w->first_revision = revision;
+    w->revision = revision;
+    w->revisions[revision] = w->model.policy;
+}
+
+static void apply_policy(struct world *w, const struct change *change)
+{
+    struct model_policy next = w->model.policy;
+    for (int i = 0; i < ITEMS; i++)
+        next.items[i] = sets(change, i) ? change->values.items[i] : next.items[i];
+    model_set_policy(&w->model, &next);
+    record_revision(w, change);
+}
+
+static json_t *list_json(uint64_t list)
+{
+    char text[NAME_TEXT_MAX];
+    json_t *json = list != 0 ? json_array() : json_null();
+    for (int i = 0; i <= IDENTITIES; i++)
+        if ((list >> i & 1) != 0)
+            json_array_append_new(json, json_string(i < IDENTITIES ? identity_text(i, text) : narrow_range));
+    return json;
+}
+
+/* Returns a merge patch for the group, or NULL if the change does not affect it. */
+static json_t *group_json(const struct world *w, const struct change *change, int g)
+{
+    const uint64_t *values = change->values.items;
+    bool whole = sets(change, ITEM_NUMBER + g) && sets(change, ITEM_LIST + g);
+    if (sets(change, ITEM_NUMBER + g) && values[ITEM_NUMBER + g] == 0)
+        return json_null();
+    json_t *json = whole ? json_deep_copy(w->group_settings[g]) : json_object();
+    if (sets(change, ITEM_NUMBER + g))
+        json_object_set_new(json, "identity", json_integer((json_int_t)values[ITEM_NUMBER + g]));
+    if (sets(change, ITEM_LIST + g))
+        json_object_set_new(json, "members", list_json(values[ITEM_LIST + g]));
+    if (sets(change, ITEM_BRANCHES_ONLY + g))
+        json_object_set_new(json, "branches_only", json_boolean(values[ITEM_BRANCHES_ONLY + g]));
+    if (json_object_size(json) > 0)
+        return json;
+    json_decref(json);
+    return NULL;
+}
+
+static void add_entry(json_t *patch, const char *section, const char *name, json_t *entry)
+{
+    if (entry == NULL)
+        return;
+    if (json_object_get(patch, section) == NULL)
+        json_object_set_new(patch, section, json_object());
+    json_object_set_new(json_object_get(patch, section), name, entry);
+}
+
+static json_t *policy_patch(const struct world *w, const struct change *change)
+{
+    char text[NAME_TEXT_MAX];
+    const uint64_t *values = change->values.items;
+    json_t *patch = json_object();
+    for (int i = 0; i < ITEM_CRL; i++) {
+        if (!sets(change, i))
+            continue;
+        json_t *entry = values[i] == 0    ? json_null()
+                        : i < ITEM_ANCHOR ? json_pack("{s:o}", "secret", secret_json(w, values[i]))
+                                          : pki_anchor(i - ITEM_ANCHOR, values[i + CAS]);
+        add_entry(patch, i < ITEM_ANCHOR ? "psk" : "trust_anchors", item_text(i, text), entry);
+    }
+    for (int g = 0; g < GROUPS; g++)
+        add_entry(patch, "groups", group_name(g), group_json(w, change, g));
+    return patch;
+}
+
+/* PUT /v1/policy replaces the whole psk list, so the change sets every key. */
+static json_t *whole_key_list(const struct world *w, struct change *change)
+{
+    char text[NAME_TEXT_MAX];
+    json_t *list = json_array();
+    for (int i = 0; i < ITEM_ANCHOR; i++) {
+        change_set(change, i, sets(change, i) ? change->values.items[i] : w->model.policy.items[i]);
+        if (change->values.items[i] != 0)
+            json_array_append_new(list, json_pack("{s:s, s:o}", "peer", item_text(i, text), "secret",
+                                                  secret_json(w, change->values.items[i])));
+    }
+    return json_pack("{s:o}", "psk", list);
+}
+
+/* Chooses one of the routes that can express the change. */
+void change_policy(struct world *w, struct change *change)
+{
+    json_t *patch = policy_patch(w, change), *groups = json_object_get(patch, "groups");
+    bool specific = json_object_size(patch) == 1 && draw(w, 3) != 0;
+    change->apply = apply_policy;
+    if (specific && json_object_size(groups) == 1) {
+        const char *name = json_object_iter_key(json_object_iter(groups));
+        json_t *group = json_object_get(groups, name);
+        const char *method = json_is_null(group)                        ? "DELETE"
+                             : json_object_get(group, "policy") != NULL ? "PUT"
+                                                                        : "PATCH";
+        if (strcmp(method, "PUT") == 0 && json_is_null(json_object_get(group, "members")))
+            json_object_del(group, "members");
+        change_request(change, method, json_is_null(group) ? NULL : json_incref(group),
+                       "/v1/policy/groups/%s", name);
+    } else if (specific && json_object_get(patch, "psk") != NULL && draw(w, 2) == 0) {
+        change_request(change, "PUT", whole_key_list(w, change), "/v1/policy");
+    } else {
+        change_request(change, "PATCH", json_incref(patch), "/v1/policy");
+    }
+    json_decref(patch);
+}
+
+static void check_named(struct world *w, const struct change *change, const char *credential)
+{
+    char *text = json_dumps(change->call.response, JSON_COMPACT);
+    SIM_CHECK(w->sim, "names what it restores", strstr(text, credential) != NULL, "%s restored %s silently",
+              change->action, credential);
+    free(text);
+    tally("case", "rollback or undo restored a credential");
+}
+
+static void apply_reversal(struct world *w, const struct change *change)
+{
+    char text[NAME_TEXT_MAX];
+    const struct model_policy before = w->model.policy, *after = &w->model.policy;
+    if (strstr(change->action, "undo") != NULL)
+        model_undo(&w->model, &w->revisions[change->revision - 1], &w->revisions[change->revision]);
+    else
+        model_roll_back(&w->model, &w->revisions[change->revision]);
+    for (int i = 0; i < ITEM_CRL; i++)
+        if (after->items[i] != 0 && after->items[i] != before.items[i])
+            check_named(w, change, item_text(i, text));
+    for (int i = ITEM_LIST; i < ITEM_LIST + GROUPS; i++)
+        for (int identity = 0; identity < IDENTITIES && before.items[i] != 0; identity++)
+            if (((after->items[i] & ~before.items[i]) >> identity & 1) != 0)
+                check_named(w, change, identity_text(identity, text));
+    record_revision(w, change);
+}
+
+void change_reversal(struct change *change, bool undo)
+{
+    change->apply = apply_reversal;
+    change_request(change, "POST", json_pack("{s:I}", "revision", (json_int_t)change->revision),
+                   "/v1/policy/%s", undo ? "undo" : "rollback");
+}
+
+/* ---- branches ---- */
+
+static void apply_branches(struct world *w, const struct change *change)
+{
+    for (const struct branch_row *row = change->rows; row < change->rows + change->row_count; row++) {
+        if ((w->model.removed >> row->identity & 1) != 0)
+            tally("case", change->readmit ? "removed branch readmitted" : "import listed a removed branch");
+        model_put_branch(&w->model, row->identity, row->branch, row->secret, change->readmit);
+    }
+}
+
+static json_t *branch_json(const struct world *w, const struct branch_row *row)
+{
+    static const char *const kinds[] = {
+        [BY_ENROLMENT] = "enrolment", [BY_PSK] = "psk", [BY_CERTIFICATE] = "certificate"};
+    char text[NAME_TEXT_MAX];
+    json_t *groups = json_array();
+    for (int g = 0; g < GROUPS; g++)
+        if ((row->branch.groups >> g & 1) != 0)
+            json_array_append_new(groups, json_string(group_name(g)));
+    return json_pack("{s:s, s:s, s:o, s:o*}", "identity", identity_text(row->identity, text), "credential",
+                     kinds[row->branch.kind], "groups", groups, "secret", secret_json(w, row->secret));
+}
+
+void change_branches(struct world *w, struct change *change, bool bulk)
+{
+    char text[NAME_TEXT_MAX];
+    change->apply = apply_branches;
+    if (!bulk) {
+        change->readmit = true;
+        change_request(change, "PUT", branch_json(w, change->rows), "/v1/branches/%s",
+                       identity_text(change->rows->identity, text));
+        return;
+    }
+    json_t *list = json_array();
+    for (size_t i = 0; i < change->row_count; i++)
+        json_array_append_new(list, branch_json(w, &change->rows[i]));
+    change_request(
+        change, "POST",
+        json_pack("{s:o, s:o*}", "branches", list, "readmit", change->readmit ? json_true() : NULL),
+        "/v1/branches?replace=true");
+}
+
+/* ---- submitting ---- */
+
+static struct sim_server *some_server(struct world *w)
+{
+    unsigned index = draw(w, w->sim->server_count);
+    return &w->sim->servers[(int)index == w->isolated_server ? (index + 1) % w->sim->server_count : index];
+}
+
+static bool conclude(struct world *w, const struct change *change)
+{
+    const struct model before = w->model;
+    unsigned status = change->call.status;
+    char *text = w->sim->trace ? json_dumps(change->call.response, JSON_COMPACT) : NULL;
+    sim_trace(w->sim, "operator: %s: %u %.600s", change->action, status, text != NULL ? text : "");
+    free(text);
+    const char *detail = json_string_value(json_object_get(change->call.response, "detail"));
+    SIM_CHECK(w->sim, "requests are answered", status < 500, "%s: %u %s", change->action, status, detail);
+    SIM_CHECK(w->sim, "removal is never refused", status < 300 || !change->must_succeed, "%s: %u %s",
+              change->action, status, detail);
+    tally(status < 300 ? "action" : "rejected", change->action);
+    if (status >= 300)
+        return false;
+    w->action = change->action;
+    if (change->apply != NULL)
+        change->apply(w, change);
+    uint64_t busy_until_ms[GROUPS];
+    for (int g = 0; g < GROUPS; g++)
+        busy_until_ms[g] = w->groups[g].busy_until_ms;
+    oracle_update(w, &before);
+    for (int g = 0; g < GROUPS; g++)
+        if (change->resets[g] && busy_until_ms[g] == w->groups[g].busy_until_ms)
+            oracle_may_reset(w, g);
+    return true;
+}
+
+/* Returns the number of members that a dry run of the change says would lose access, or -1. */
+static json_int_t preview(struct world *w, const struct change *change)
+{
+    struct rest_call call = change->call;
+    const char *cause;
+    json_t *count;
+    snprintf(call.path, sizeof(call.path), "%.100s?dry_run=true", change->call.path);
+    json_incref(call.request);
+    call.server = some_server(w);
+    rest_start(&call);
+    SIM_UNTIL(w->sim, call.done);
+    json_int_t total = call.status == 200 ? 0 : -1;
+    json_object_foreach(json_object_get(call.response, "members_shut_out"), cause, count) total +=
+        json_integer_value(count);
+    rest_close(&call);
+    return total;
+}
+
+/* Returns the parties, by bit, that have keys and the given standing. */
+static unsigned parties_with_keys(const struct world *w, enum standing standing)
+{
+    unsigned parties = 0;
+    for (int i = 0; i < w->party_count; i++)
+        parties |= (unsigned)(w->parties[i]->standing == standing && w->parties[i]->sends != NULL) << i;
+    return parties;
+}
+
+static unsigned in_quiet_groups(const struct world *w)
+{
+    unsigned parties = 0;
+    for (int i = 0; i < w->party_count; i++)
+        parties |= (unsigned)(w->sim->now_ms > w->groups[w->parties[i]->group].busy_until_ms) << i;
+    return w->disturbed ? 0 : parties;
+}
+
+size_t change_submit(struct world *w, struct change *changes, size_t count)
+{
+    struct change *last = &changes[count - 1];
+    bool succeeded[2] = {false};
+    run_until_ready(w);
+    unsigned in_service = parties_with_keys(w, AUTHORIZED) & in_quiet_groups(w);
+    bool previewed =
+        count == 1 && in_service != 0 && strncmp(changes->call.path, "/v1/policy", strlen("/v1/policy")) == 0;
+    json_int_t announced = previewed ? preview(w, changes) : -1;
+    w->pending++;
+    for (size_t i = 0; i < count; i++) {
+        if (changes[i].call.server == NULL)
+            changes[i].call.server = some_server(w);
+        rest_start(&changes[i].call);
+    }
+    SIM_UNTIL(w->sim, changes->call.done && last->call.done);
+    size_t first = last->call.position < changes->call.position;
+    for (size_t i = 0; i < count; i++)
+        succeeded[i ^ first] = conclude(w, &changes[i ^ first]);
+    w->pending--;
+    SIM_CHECK(w->sim, "dry run shows evictions",
+              announced != 0 || (in_service & parties_with_keys(w, WITHDRAWN)) == 0,
+              "the dry run of %s showed none", changes->action);
+    run_for(w, REPLICATION_MS);
+    for (size_t i = 0; i < count; i++) {
+        if (succeeded[i] && changes[i].router.identities != 0)
+            party_add(w, &changes[i].router, changes[i].router_group);
+        rest_close(&changes[i].call);
+    }
+    parties_reconcile(w);
+    return (size_t)succeeded[0] + succeeded[1];
+}

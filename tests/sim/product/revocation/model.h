@@ -1,0 +1,83 @@
+/* model.h - who is authorized, according to the requests that the operators saw succeed.
+ * It is written from the promise "Revoked means out" and uses nothing of the product. Pure. */
+#ifndef TESTS_SIM_PRODUCT_REVOCATION_MODEL_H
+#define TESTS_SIM_PRODUCT_REVOCATION_MODEL_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Each site has two identities: its address, numbered as the site, and its name, numbered SITES higher.
+ * The wide range covers all sites, and the narrow one the first NARROW_SITES. */
+enum { SITES = 5, NARROW_SITES = 2, IDENTITIES = 2 * SITES, GROUPS = 2, CAS = 2 };
+enum { LIST_NARROW_RANGE = 1 << IDENTITIES };
+
+/* The policy is an array of items, each 0 if absent. */
+enum item {
+    ITEM_HOST_KEY,                           /* + site: the number of a secret */
+    ITEM_NARROW_KEY = ITEM_HOST_KEY + SITES, /* likewise */
+    ITEM_WIDE_KEY,                           /* likewise */
+    ITEM_ANCHOR,                             /* + CA: 1 */
+    ITEM_CRL = ITEM_ANCHOR + CAS,            /* + CA: a bit for each revoked certificate */
+    ITEM_NUMBER = ITEM_CRL + CAS,            /* + group: its identity */
+    ITEM_LIST = ITEM_NUMBER + GROUPS,        /* + group: a bit for each identity, and LIST_NARROW_RANGE */
+    ITEM_BRANCHES_ONLY = ITEM_LIST + GROUPS, /* + group: 1 */
+    ITEMS = ITEM_BRANCHES_ONLY + GROUPS,
+    OWN_KEY = ITEMS, /* not in the policy: the key of a branch, or an enrolled key */
+};
+
+struct model_policy {
+    uint64_t items[ITEMS];
+};
+
+enum branch_kind { NO_BRANCH, BY_ENROLMENT, BY_PSK, BY_CERTIFICATE };
+
+struct model_branch {
+    enum branch_kind kind;
+    unsigned groups; /* by bit */
+};
+
+struct model {
+    struct model_policy policy;
+    unsigned own_keys[SITES];
+    bool enrolled[SITES]; /* The own key came from an enrolment. */
+    struct model_branch branches[IDENTITIES];
+    unsigned removed;        /* identities, by "branch remove" */
+    unsigned barred[GROUPS]; /* identities, by "members remove" */
+};
+
+struct credential {
+    int site;
+    unsigned identities; /* all that it proves, by bit */
+    int presented;       /* the identity that its holder registers with */
+    unsigned secret;     /* 0: it is a certificate */
+    int key_item;        /* where the secret was configured */
+    int certificate, ca;
+    uint64_t expires_ms;
+};
+
+/* A stricter standing is lower. */
+enum standing {
+    WITHDRAWN,
+    REPLACED,    /* or expired */
+    UNSPECIFIED, /* The promise allows either outcome. */
+    AUTHORIZED,
+};
+
+enum standing model_standing(const struct model *model, const struct credential *credential, int group,
+                             uint64_t now_ms);
+/* Returns the item or OWN_KEY that authenticates the site's address, or -1. */
+int model_key_item(const struct model *model, int site);
+unsigned model_secret(const struct model *model, int key_item, int site);
+/* True if the change deleted the credential's key without adding one that covers its address. */
+bool model_deletes_key(const struct model *before, const struct model *after,
+                       const struct credential *credential);
+
+void model_set_policy(struct model *model, const struct model_policy *policy);
+void model_roll_back(struct model *model, const struct model_policy *target);
+void model_undo(struct model *model, const struct model_policy *before, const struct model_policy *after);
+/* secret is 0 if the request has none. */
+void model_put_branch(struct model *model, int identity, struct model_branch branch, unsigned secret,
+                      bool readmit);
+void model_remove_branch(struct model *model, int identity);
+
+#endif

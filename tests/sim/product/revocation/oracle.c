@@ -1,0 +1,247 @@
+/* oracle.c - checks the promise: "Within the stated deadline after a party loses authorization, it holds no key that
+ * an authorized gm-agent sends with or accepts. No command brings it back as a side effect." */
+#include "tests/sim/product/revocation/world.h"
+
+enum {
+    DEADLINE_MS = 120000,
+    CATCH_UP_MS = 60000, /* for a member that is back online */
+    TALK_MS = 90000, /* for an authorized member to obtain keys, which includes its longest retry interval */
+    IN_FLIGHT_MS = 5000, /* An exchange that began before a change may end this much later. */
+};
+
+static uint64_t later(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t sooner(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+/* A reset that is still in progress adds at most one more deadline. */
+static uint64_t next_deadline(const struct world *w, int group)
+{
+    uint64_t now_ms = w->sim->now_ms;
+    return sooner(later(w->groups[group].busy_until_ms, now_ms), now_ms + DEADLINE_MS) + DEADLINE_MS;
+}
+
+void oracle_may_reset(struct world *w, int group)
+{
+    w->groups[group].busy_until_ms = next_deadline(w, group);
+}
+
+/* ---- deadlines ---- */
+
+static enum standing standing_of(const struct party *p)
+{
+    enum standing standing =
+        model_standing(&p->world->model, &p->credential, p->group, p->world->sim->now_ms);
+    return p->key_deleted ? WITHDRAWN : standing;
+}
+
+void oracle_admit(struct party *p)
+{
+    p->standing = standing_of(p);
+    p->cause = "never being authorized";
+    p->reachable_ms = p->world->sim->now_ms;
+    p->deadline_ms = p->standing >= UNSPECIFIED ? TIME_NEVER : 0;
+    if (p->world->outage && p->deadline_ms == 0) { /* The isolated server may have an older policy. */
+        p->lost_ms = p->world->sim->now_ms;
+        p->deadline_ms = p->standing == WITHDRAWN ? next_deadline(p->world, p->group) : TIME_NEVER;
+        p->replaced_ms = p->standing == REPLACED ? p->lost_ms : 0;
+    }
+}
+
+static void set_standing(struct party *p, enum standing standing)
+{
+    static const char *const names[] = {"withdrawn", "replaced", "unspecified", "authorized"};
+    struct world *w = p->world;
+    uint64_t now_ms = w->sim->now_ms;
+    if (standing >= UNSPECIFIED) {
+        p->deadline_ms = TIME_NEVER;
+        p->replaced_ms = 0;
+        p->reachable_ms = now_ms;
+    } else if (p->standing >= UNSPECIFIED) {
+        p->lost_ms = p->replaced_ms = now_ms;
+    }
+    if (standing < UNSPECIFIED && standing < p->standing && p->deadline_ms > now_ms) {
+        p->cause = w->action;
+        if (standing == WITHDRAWN)
+            p->deadline_ms = sooner(p->deadline_ms, next_deadline(w, p->group));
+    }
+    p->standing = standing;
+    tally("party became", names[standing]);
+    sim_trace(w->sim, "oracle: party %d is %s, deadline %lld", p->index, names[standing],
+              (long long)p->deadline_ms);
+}
+
+void oracle_update(struct world *w, const struct model *before)
+{
+    bool resets[GROUPS] = {false};
+    for (int i = 0; i < w->party_count; i++) {
+        struct party *p = w->parties[i];
+        const struct credential *c = &p->credential;
+        bool deleted = model_deletes_key(before, &w->model, c);
+        p->key_deleted =
+            deleted || (p->key_deleted && model_secret(&w->model, c->key_item, c->site) != c->secret);
+        enum standing standing = standing_of(p);
+        resets[p->group] |=
+            deleted || (standing != p->standing && (standing == WITHDRAWN || standing == UNSPECIFIED));
+        if (standing != p->standing)
+            set_standing(p, standing);
+    }
+    for (int group = 0; group < GROUPS; group++)
+        if (resets[group])
+            oracle_may_reset(w, group);
+}
+
+/* Starts the deadline of the parties whose credential was replaced before since_ms. */
+static bool end_replaced(struct world *w, int group, uint64_t since_ms, uint64_t deadline_ms)
+{
+    bool any = false;
+    for (int i = 0; i < w->party_count; i++) {
+        struct party *p = w->parties[i];
+        if (p->group == group && p->replaced_ms != 0 && p->replaced_ms <= since_ms &&
+            p->deadline_ms == TIME_NEVER) {
+            p->deadline_ms = deadline_ms;
+            any = true;
+            tally("case", "replaced credential got its deadline");
+        }
+    }
+    return any;
+}
+
+void oracle_cleared(struct world *w, int group)
+{
+    end_replaced(w, group, w->sim->now_ms, next_deadline(w, group));
+}
+
+void oracle_saw_kek(struct party *p)
+{
+    struct world *w = p->world;
+    struct group_watch *group = &w->groups[p->group];
+    size_t position = (size_t)(p->kek - w->keyring.keys) + 1;
+    if (position <= group->newest_kek)
+        return;
+    uint64_t deadline_ms = w->sim->now_ms + DEADLINE_MS;
+    if (group->newest_kek != 0 && end_replaced(w, p->group, w->sim->now_ms - IN_FLIGHT_MS, deadline_ms))
+        group->busy_until_ms = later(group->busy_until_ms, deadline_ms);
+    group->newest_kek = position;
+}
+
+/* The backup has keys and credentials from the past, so every deadline starts again. */
+void oracle_restored(struct world *w, const struct model *before)
+{
+    oracle_update(w, before);
+    for (int i = 0; i < w->party_count; i++) {
+        struct party *p = w->parties[i];
+        p->reachable_ms = p->lost_ms = w->sim->now_ms;
+        if (p->standing < UNSPECIFIED) {
+            p->replaced_ms = w->sim->now_ms;
+            p->deadline_ms = p->standing == WITHDRAWN ? next_deadline(w, p->group) : TIME_NEVER;
+        }
+    }
+}
+
+/* Deadlines that had not passed when an outage began start again when it ends. */
+static void follow_outage(struct world *w)
+{
+    uint64_t now_ms = w->sim->now_ms;
+    bool has_primary = run_has_primary(w), was_outage = w->outage;
+    w->outage = w->isolated_server >= 0 || !has_primary;
+    if (!w->outage && !was_outage)
+        return;
+    w->disturbed = true;
+    w->recovered_ms = now_ms;
+    for (int i = 0; i < w->party_count; i++) {
+        struct party *p = w->parties[i];
+        if (p->deadline_ms != TIME_NEVER && p->deadline_ms + LOOK_MS >= now_ms)
+            p->deadline_ms = later(p->deadline_ms, next_deadline(w, p->group));
+        if (p->replaced_ms != 0)
+            p->replaced_ms = now_ms;
+    }
+    for (int group = 0; group < GROUPS; group++) {
+        if (!w->outage)
+            oracle_may_reset(w, group);
+        else if (!has_primary && w->groups[group].busy_until_ms > now_ms)
+            w->groups[group].busy_until_ms += LOOK_MS;
+    }
+}
+
+uint64_t oracle_settled_ms(const struct world *w)
+{
+    uint64_t at_ms = w->recovered_ms + TALK_MS;
+    for (int i = 0; i < w->party_count; i++) {
+        const struct party *p = w->parties[i];
+        at_ms = later(at_ms, w->groups[p->group].busy_until_ms);
+        at_ms = later(at_ms, p->deadline_ms != TIME_NEVER ? p->deadline_ms : 0);
+        at_ms = later(at_ms, p->running && p->standing == AUTHORIZED ? p->reachable_ms + TALK_MS : 0);
+    }
+    return at_ms;
+}
+
+/* ---- checks ---- */
+
+void oracle_registered(const struct party *p)
+{
+    const struct world *w = p->world;
+    uint64_t now_ms = w->sim->now_ms;
+    if (p->standing >= UNSPECIFIED || w->pending > 0)
+        return;
+    bool excused = now_ms < p->lost_ms + IN_FLIGHT_MS ||
+                   (now_ms < p->deadline_ms && (w->outage || now_ms < w->recovered_ms + IN_FLIGHT_MS));
+    SIM_CHECK(w->sim, "stays out", excused, "party %d, out by %s at %llu ms, registered after %s", p->index,
+              p->cause, (unsigned long long)p->lost_ms, w->action);
+    tally("case",
+          w->outage ? "isolated server admitted a party that is out" : "registration raced with a change");
+}
+
+static void check_key(const struct party *member, const struct known_key *key, const char *clause)
+{
+    const struct world *w = member->world;
+    for (int i = 0; key != NULL && i < w->party_count; i++) {
+        const struct party *p = w->parties[i];
+        SIM_CHECK(w->sim, clause, (key->holders >> i & 1) == 0 || w->sim->now_ms <= p->deadline_ms,
+                  "party %d, out by %s at %llu ms with deadline %llu, holds key %08x of party %d", i,
+                  p->cause, (unsigned long long)p->lost_ms, (unsigned long long)p->deadline_ms, key->spi,
+                  member->index);
+    }
+}
+
+static bool has_been_reachable(const struct party *p, uint64_t duration_ms)
+{
+    return p->running && p->standing == AUTHORIZED && p->world->sim->now_ms >= p->reachable_ms + duration_ms;
+}
+
+static void check_talks(const struct party *from, const struct party *to)
+{
+    bool accepted = false;
+    for (size_t i = 0; i < to->accept_count; i++)
+        accepted |= to->accepts[i] == from->sends;
+    SIM_CHECK(from->world->sim, "members talk", accepted, "party %d %s party %d, after %s", from->index,
+              from->sends == NULL ? "has no key to send to" : "sends with a key unknown to", to->index,
+              from->world->action);
+}
+
+void oracle_look(struct world *w)
+{
+    uint64_t now_ms = w->sim->now_ms;
+    follow_outage(w);
+    for (int i = 0; i < w->party_count && w->pending == 0; i++) {
+        struct party *p = w->parties[i];
+        if (!party_is_online(p) || p->isolated)
+            p->reachable_ms = now_ms;
+        if (!has_been_reachable(p, CATCH_UP_MS))
+            continue;
+        check_key(p, p->sends, "cannot read");
+        for (size_t j = 0; j < p->accept_count; j++)
+            check_key(p, p->accepts[j], "cannot send");
+        check_key(p, p->kek, "cannot follow rekeys");
+        if (now_ms < w->groups[p->group].busy_until_ms || now_ms < w->recovered_ms + TALK_MS)
+            continue;
+        for (int j = 0; j < w->party_count && has_been_reachable(p, TALK_MS); j++)
+            if (w->parties[j]->group == p->group && has_been_reachable(w->parties[j], TALK_MS))
+                check_talks(p, w->parties[j]);
+    }
+}

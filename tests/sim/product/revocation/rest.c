@@ -1,0 +1,185 @@
+/* rest.c - runs a request through the product's router and operations. It takes the place of the HTTP server and of
+ * server/daemon/dispatch.c, which need threads and the real clock. There is no audit record. */
+#include "server/rest/rest.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/route.h"
+#include "tests/sim/product/revocation/world.h"
+
+enum { RESTART_MS = 5, RESTART_MAX = 100 };
+
+enum row {
+#define ROUTE(name, ...) ROW_##name,
+#include "api/routes.def"
+#undef ROUTE
+    ROW_COUNT
+};
+
+static const struct {
+    const char *name;
+    enum method method;
+} routes[] = {
+#define ROUTE(name, method, ...) {#name, METHOD_##method},
+#include "api/routes.def"
+#undef ROUTE
+};
+
+static const struct op_def *const operations[ROW_COUNT] = {
+#define DRIVEN(name) [ROW_##name] = &op_##name,
+#define IRRELEVANT(name, reason)
+#include "tests/sim/product/revocation/routes.def"
+};
+
+static const char *const reasons[ROW_COUNT] = {
+#define DRIVEN(name)
+#define IRRELEVANT(name, reason) [ROW_##name] = (reason),
+#include "tests/sim/product/revocation/routes.def"
+};
+
+const char *rest_uncovered_route(bool (*has_succeeded)(const char *route))
+{
+    for (size_t i = 0; i < ROW_COUNT; i++)
+        if (routes[i].method != METHOD_GET && reasons[i] == NULL &&
+            (operations[i] == NULL || (has_succeeded != NULL && !has_succeeded(routes[i].name))))
+            return routes[i].name;
+    return NULL;
+}
+
+static struct rest_call *call_of(const struct op *op)
+{
+    return (struct rest_call *)(void *)op->server;
+}
+
+/* An operation that proposed a command finishes while that is applied. One that did not has read the state
+ * before the next command. */
+static uint64_t position_of(const struct rest_call *call)
+{
+    const struct sim_server *s = call->server;
+    const struct world *w = s->sim->revocation;
+    uint64_t index = s->cluster->applied_index + 1;
+    uint64_t offset = w->log_index[s->index] == index ? w->log_offset[s->index] + 1 : 0;
+    return index << 32 | offset << 1 | !call->running;
+}
+
+static void answer(struct rest_call *call, const struct reply *reply)
+{
+    call->done = true;
+    call->status = reply->status;
+    call->response = json_incref(reply->body);
+    call->file = sim_copy(reply->octets);
+    call->file_len = reply->octets.len;
+    call->position = position_of(call);
+}
+
+err_t op_finish(struct op *op, err_t err)
+{
+    op_render(op, err, op->cluster->applied_index);
+    answer(call_of(op), &op->reply);
+    for (size_t i = 0; i < ROW_COUNT && !op->reply.is_problem; i++)
+        if (operations[i] == op->def)
+            tally("route", routes[i].name);
+    op_free(op);
+    return E_OK;
+}
+
+static void run(struct sim *sim, void *arg, bool live)
+{
+    struct op *op = arg;
+    struct rest_call *call = call_of(op);
+    (void)sim;
+    if (!live) {
+        op_free(op);
+        return;
+    }
+    call->running = true;
+    err_t err = op->def->run(op);
+    if (err != E_OK)
+        op_finish(op, err);
+    call->running = false;
+    shell_turn_soon(call->server);
+}
+
+bool op_restart(struct op *op)
+{
+    struct sim_server *s = call_of(op)->server;
+    if (op->restarts++ == RESTART_MAX)
+        return false;
+    tally("case", "request lost a race and ran again");
+    reply_close(&op->reply);
+    sim_at(s->sim, s->sim->now_ms + RESTART_MS, s->index, run, op);
+    return true;
+}
+
+void op_committed(void *op, const struct apply_result *result)
+{
+    op_finish(op, result->err);
+}
+
+err_t op_propose(struct op *op, struct command *command)
+{
+    command->time_ms = cluster_now_ms(op->cluster);
+    return cluster_propose(op->cluster, command, op_committed, op);
+}
+
+bool op_is_abandoned(const struct op *op)
+{
+    (void)op;
+    return false;
+}
+
+const struct ksd_config *op_config(const struct op *op)
+{
+    return &call_of(op)->server->config;
+}
+
+static uint64_t cluster_time_ms(void *cluster)
+{
+    return cluster_now_ms(cluster);
+}
+
+void rest_start(struct rest_call *call)
+{
+    static const struct api_user officer = {.name = "officer", .role = ROLE_CRYPTO_OFFICER, .by_token = true};
+    static const struct operation_mark no_mark;
+    struct sim_server *s = call->server;
+    struct api_options options = {.store = cluster_store(s->cluster),
+                                  .operations = operations,
+                                  .context = s->cluster,
+                                  .now_ms = cluster_time_ms};
+    struct request request;
+    struct reply reply = {0};
+    char *body = call->request != NULL ? json_dumps(call->request, JSON_COMPACT) : NULL;
+    struct call routed = {
+        .options = &options,
+        .user = &officer,
+        .request = &request,
+        .if_match = strcmp(call->path, "/v1/policy") == 0 && strcmp(call->method, "PUT") == 0 ? "*" : NULL,
+        .body = bytes_of_text(body != NULL ? body : ""),
+        .mark = &no_mark};
+    while (strcmp(method_name(routed.method), call->method) != 0)
+        routed.method++;
+    if (request_parse(&request, call->path) != E_OK)
+        abort();
+    sim_trace(s->sim, "operator at server %d: %s %s %.400s", s->index, call->method, call->path,
+              body != NULL ? body : "");
+    struct op *op = route_run(&routed, &reply);
+    if (op != NULL) {
+        op->server = (struct server *)(void *)call;
+        op->cluster = s->cluster;
+        op->core = s->core;
+        sim_at(s->sim, s->sim->now_ms + sim_below(s->sim, RESTART_MS), s->index, run, op);
+    } else {
+        answer(call, &reply);
+    }
+    reply_close(&reply);
+    free(body);
+}
+
+void rest_close(struct rest_call *call)
+{
+    json_decref(call->request);
+    json_decref(call->response);
+    free(call->file);
+}

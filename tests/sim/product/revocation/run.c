@@ -1,0 +1,306 @@
+/* run.c - one seed: a cluster with two groups, the first routers, random actions, and the wait for the last deadline. */
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tests/sim/product/revocation/world.h"
+
+enum {
+    STEPS = 7,
+    DRAWS_MAX = 100,
+    ACTIONS_END_MS = 500000,
+    SETTLE_MS = 5000,
+    SHORT_TEK_S = 300,
+    SHORT_KEK_S = 420
+};
+
+static const struct step {
+    const char *name;
+    unsigned weight;
+    action_fn *action;
+    bool (*scenario)(struct world *w, struct target target);
+} steps[] = {
+#define ACTION(name, weight) {#name, weight, action_##name, NULL},
+#define SCENARIO(name, weight) {#name, weight, NULL, scenario_##name},
+#include "tests/sim/product/revocation/actions.def"
+};
+
+void revocation_applied(struct sim_server *s, const struct command *command,
+                        const struct apply_result *result)
+{
+    struct world *w = s->sim->revocation;
+    uint64_t index = s->cluster->applied_index + 1;
+    w->log_offset[s->index] = w->log_index[s->index] == index ? w->log_offset[s->index] + 1 : 0;
+    w->log_index[s->index] = index;
+    uint64_t position = index << 32 | w->log_offset[s->index];
+    if (position <= w->counted_position)
+        return;
+    w->counted_position = position;
+    if (command->type == CMD_KEYS_MADE && command->u.keys_made.is_reset && result->err == E_OK) {
+        w->groups[strcmp(result->group->record.config.name, group_name(0)) != 0].resets++;
+        tally("case", "group reset");
+        sim_trace(s->sim, "committed: reset of %s", result->group->record.config.name);
+    }
+}
+
+void run_for(struct world *w, uint64_t duration_ms)
+{
+    sim_run(w->sim, w->sim->now_ms + duration_ms);
+}
+
+bool run_has_primary(const struct world *w)
+{
+    for (int i = 0; i < (int)w->sim->server_count; i++) {
+        const struct sim_server *s = &w->sim->servers[i];
+        if (i != w->isolated_server && s->up && s->ready && cluster_is_primary(s->cluster))
+            return true;
+    }
+    return false;
+}
+
+static bool is_ready(const struct world *w)
+{
+    for (int i = 0; i < (int)w->sim->server_count; i++)
+        if (i != w->isolated_server && !w->sim->servers[i].ready)
+            return false;
+    return run_has_primary(w);
+}
+
+void run_until_ready(struct world *w)
+{
+    SIM_UNTIL(w->sim, is_ready(w));
+}
+
+static void on_look(struct sim *sim, void *arg, bool live)
+{
+    struct world *w = arg;
+    if (!live)
+        return;
+    if (w->pending == 0) { /* Certificates expire. */
+        const char *action = w->action;
+        w->action = "expiry";
+        oracle_update(w, &w->model);
+        w->action = action;
+    }
+    oracle_look(w);
+    parties_reconcile(w);
+    parties_exchange_traffic(w);
+    sim_at(sim, sim->now_ms + LOOK_MS, -1, on_look, w);
+}
+
+/* ---- the cluster ---- */
+
+/* The model decides when a certificate expires, so the clocks must be right. */
+void run_prepare_server(struct sim_server *s)
+{
+    s->wall_shift = 0;
+    s->config.own = pki_server(s->index);
+    s->config.ike.lifetime_s = IKE_LIFETIME_CONFIG_S;
+    snprintf(s->config.backup_key_file, sizeof(s->config.backup_key_file), "%s/backup.key", s->sim->dir);
+}
+
+void run_join_servers(struct world *w)
+{
+    struct sim *sim = w->sim;
+    struct sim_server *first = &sim->servers[0];
+    struct cluster_status status;
+    SIM_UNTIL(sim, first->ready && cluster_state(first->cluster)->node_count == 1);
+    for (unsigned i = 1; i < sim->server_count; i++)
+        sim_join(sim, &sim->servers[i], first);
+    SIM_UNTIL(sim, (cluster_status(first->cluster, &status),
+                    status.voters == sim->server_count && status.level == CLUSTER_LEVEL));
+    run_for(w, SETTLE_MS);
+}
+
+static void form_cluster(struct world *w)
+{
+    static const char key[] = "the backup key of the simulated cluster, which is long enough";
+    struct sim *sim = w->sim;
+    sim_make_dir(sim);
+    sim->server_count = draw(w, 5) < 2 ? 3 : 1;
+    sim->serve_s = MINORITY_SERVE_DEFAULT;
+    sim->now_ms = 1000;
+    sim->calm = true;
+    for (unsigned i = 0; i < sim->server_count; i++) {
+        server_init(sim, (int)i);
+        run_prepare_server(&sim->servers[i]);
+    }
+    int fd = open(sim->servers[0].config.backup_key_file, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0 || write(fd, key, strlen(key)) < 0 || close(fd) != 0)
+        abort();
+    if (sim->server_count > 1)
+        link_init(sim);
+    SIM_CHECK(sim, "formation", server_boot(&sim->servers[0]), "the first server does not start");
+    run_join_servers(w);
+}
+
+/* All timers but the lifetimes have their defaults. */
+static json_t *group_settings(struct world *w, int group)
+{
+    static const char *const protocols[] = {"gdoi", "gikev2", "both"};
+    const char *protocol = protocols[draw(w, ARRAY_LEN(protocols))];
+    bool multicast = draw(w, 2) == 0, short_lived = draw(w, 2) == 0, gcm = draw(w, 4) == 0;
+    json_t *json = json_pack("{s:s, s:s, s:[{s:s, s:s}], s:{s:s}, s:{s:s}}", "server_address", "10.1.11.2",
+                             "protocol", protocol, "policy", "src", "192.168.0.0/16", "dst", "192.168.0.0/16",
+                             "tek", "transform", gcm ? "aes128-gcm16" : "aes128-sha256", "kek", "ack",
+                             multicast && draw(w, 2) == 0 ? "none" : "sha256");
+    if (gcm)
+        json_object_set_new(json_object_get(json, "tek"), "sid_bits", json_integer(16));
+    if (short_lived) {
+        json_object_set_new(json_object_get(json, "tek"), "lifetime_s", json_integer(SHORT_TEK_S));
+        json_object_set_new(json_object_get(json, "kek"), "lifetime_s", json_integer(SHORT_KEK_S));
+    }
+    if (multicast)
+        json_object_set_new(json, "rekey",
+                            json_pack("{s:s, s:s}", "transport", "multicast", "address",
+                                      group == 0 ? "239.1.1.1" : "239.1.1.2"));
+    tally(multicast ? "multicast group with" : "unicast group with", protocol);
+    return json;
+}
+
+static void provision(struct world *w, struct target t)
+{
+    unsigned choice = draw(w, 10);
+    if (choice < 4)
+        scenario_install_certificate(w, t);
+    else if (choice < 5)
+        ACT(w, set_host_key, t);
+    else if (choice < 6)
+        ACT(w, put_branch_key, t);
+    else if (choice < 7)
+        scenario_enrol(w, t);
+    else if (!scenario_install_shared_key(w, t))
+        ACT(w, set_range_key, t);
+    t.party = w->party_count > 0 ? w->parties[w->party_count - 1] : NULL;
+    if (t.party != NULL && t.party->credential.site == t.site && draw(w, 3) == 0)
+        ACT(w, put_branch, t);
+}
+
+static void deploy(struct world *w)
+{
+    struct change change = {.action = "deploy", .must_succeed = true};
+    for (int g = 0; g < GROUPS; g++) {
+        w->group_settings[g] = group_settings(w, g);
+        change_set(&change, ITEM_NUMBER + g, 1000 * (uint64_t)(g + 1));
+        change_set(&change, ITEM_LIST + g, 0);
+    }
+    for (int ca = 0; ca < CAS; ca++)
+        change_set(&change, ITEM_ANCHOR + ca, 1);
+    change_policy(w, &change);
+    change_submit(w, &change, 1);
+    run_for(w, SETTLE_MS);
+    for (int site = 0; site < SITES; site++)
+        provision(w, (struct target){site, site < 2 || draw(w, 2) == 0 ? 0 : 1, NULL});
+    run_for(w, SETTLE_MS);
+}
+
+/* ---- the actions ---- */
+
+struct target run_target(struct world *w)
+{
+    if (w->party_count == 0 || draw(w, 10) == 0)
+        return (struct target){(int)draw(w, SITES), (int)draw(w, GROUPS), NULL};
+    struct party *p = w->parties[draw(w, (unsigned)w->party_count)];
+    return (struct target){p->credential.site, p->group, p};
+}
+
+static const struct step *draw_step(struct world *w)
+{
+    unsigned total = 0;
+    for (size_t i = 0; i < ARRAY_LEN(steps); i++)
+        total += steps[i].weight;
+    const struct step *step = steps;
+    for (unsigned at = draw(w, total); at >= step->weight; step++)
+        at -= step->weight;
+    return step;
+}
+
+/* A backup does not say which concurrent changes it contains, and a change of primary leaves their outcome unknown. */
+static bool runs_alone(const struct step *step)
+{
+    return step->action == NULL || step->action == action_backup || step->action == action_step_down;
+}
+
+static bool add_second_operator(struct world *w, struct target first, struct change *change)
+{
+    const struct step *step = draw_step(w);
+    *change = (struct change){.action = step->name};
+    return !runs_alone(step) && step->action(w, draw(w, 2) == 0 ? first : run_target(w), change);
+}
+
+static bool try_step(struct world *w)
+{
+    const struct step *step = draw_step(w);
+    struct target target = run_target(w);
+    struct change changes[2] = {{.action = step->name}};
+    if (step->scenario != NULL) {
+        bool done = step->scenario(w, target);
+        if (done)
+            tally("scenario", step->name);
+        return done;
+    }
+    if (!step->action(w, target, &changes[0]))
+        return false;
+    bool concurrent = !runs_alone(step) && add_second_operator(w, target, &changes[1]);
+    if (concurrent) /* The other operator may remove the subject first. */
+        changes[0].must_succeed = changes[1].must_succeed = false;
+    if (change_submit(w, changes, concurrent ? 2 : 1) == 2)
+        tally("case", "two operators succeeded at once");
+    if (step->action == action_step_down)
+        run_for(w, 2 * SETTLE_MS);
+    return true;
+}
+
+static void act(struct world *w)
+{
+    static const unsigned gaps_ms[] = {2000, 20000, 20000, 70000, 160000};
+    for (int i = 0; i < STEPS && w->sim->now_ms < ACTIONS_END_MS; i++) {
+        for (int draws = 0; draws < DRAWS_MAX && !try_step(w); draws++) {
+        }
+        run_for(w, 2 * SETTLE_MS * draw(w, 2));
+        parties_retry(w, 300);
+        run_for(w, draw(w, gaps_ms[draw(w, ARRAY_LEN(gaps_ms))]));
+    }
+}
+
+/* A KEK renewal or a reset starts the deadline of the credentials that were only replaced. */
+static void finish(struct world *w)
+{
+    for (int i = 0; i < w->party_count; i++) {
+        struct party *p = w->parties[i];
+        struct target t = {p->credential.site, p->group, p};
+        if (p->standing != REPLACED || p->deadline_ms != TIME_NEVER)
+            continue;
+        run_for(w, 2 * SETTLE_MS);
+        if (draw(w, 3) == 0 || !ACT(w, rotate_signing_key, t))
+            ACT(w, clear, t);
+        break;
+    }
+    run_for(w, 2 * SETTLE_MS);
+    while (w->sim->now_ms <= oracle_settled_ms(w) + 2 * LOOK_MS)
+        run_for(w, LOOK_MS);
+    parties_retry(w, 1000);
+    run_for(w, SETTLE_MS);
+    for (int i = 0; i < w->party_count; i++)
+        if (w->parties[i]->deadline_ms != TIME_NEVER && w->parties[i]->lost_ms != 0)
+            tally("deadline checked after", w->parties[i]->cause);
+}
+
+void run_seed(uint64_t seed, bool trace)
+{
+    struct sim *sim = sim_alloc(sizeof(*sim));
+    struct world *w = sim_alloc(sizeof(*w));
+    sim->seed = seed;
+    sim->random = seed * 0x2545f4914f6cdd1dU + 1;
+    sim->trace = trace;
+    sim->revocation = w;
+    w->sim = sim;
+    w->isolated_server = -1;
+    form_cluster(w);
+    sim_at(sim, sim->now_ms, -1, on_look, w);
+    deploy(w);
+    act(w);
+    finish(w);
+    sim_remove_tree(sim->dir);
+}

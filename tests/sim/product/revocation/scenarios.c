@@ -1,0 +1,415 @@
+/* scenarios.c - faults, and procedures that take several requests. */
+#include <openssl/evp.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/certs/node_key.h"
+#include "cluster/restore.h"
+#include "tests/sim/product/revocation/world.h"
+
+enum {
+    REGISTER_MS = 3000,      /* for a router that has just started */
+    REKEY_GAP_MS = 35000,    /* A rekey and its retransmissions are over. */
+    RESET_BEGINS_MS = 40000, /* A reset that was requested has begun. */
+    MINORITY_MS = 12000,     /* An isolated server has begun to serve on its own. */
+    MANY_BRANCHES = 600, /* In two groups, they exceed the 1,024 bars that cluster level 3 has room for. */
+};
+
+static bool is_in_service(const struct party *p)
+{
+    return p != NULL && p->running && p->standing == AUTHORIZED && p->sends != NULL;
+}
+
+static struct target target_of(struct party *p)
+{
+    return (struct target){p->credential.site, p->group, p};
+}
+
+/* ---- installing routers ---- */
+
+static void on_enrol_answer(void *context, struct bytes answer)
+{
+    struct rest_call *call = context;
+    call->done = true;
+    call->file = sim_copy(answer);
+    call->file_len = answer.len;
+}
+
+/* Does what "gm-agent enrol" does. Returns the number of the new secret, or 0. */
+static unsigned use_token(struct world *w, int site)
+{
+    struct sim_server *s = &w->sim->servers[w->isolated_server == 0];
+    struct enrol_token token = {0};
+    struct enrol_grant grant = {0};
+    struct rest_call call = {0};
+    struct dh_key *dh = NULL;
+    uint8_t request[ENROL_REQUEST_MAX];
+    size_t len = 0;
+    unsigned secret = 0;
+    err_t reason = E_OK;
+    if (enrol_token_parse(&token, bytes_of_text(w->tokens[site])) != E_OK ||
+        enrol_request_make(&token, &s->rng, &dh, request, &len) != E_OK)
+        abort();
+    cluster_enrol_request(s->cluster, (struct bytes){request, len}, "10.1.20.1", on_enrol_answer, &call);
+    shell_turn_soon(s);
+    SIM_UNTIL(w->sim, call.done);
+    if (enrol_answer_open(&grant, &token, dh, (struct bytes){request, len},
+                          (struct bytes){call.file, call.file_len}, &reason) == E_OK) {
+        secret = action_new_secret(w);
+        secret_copy(&w->secrets[secret], &grant.psk);
+    }
+    sim_trace(w->sim, "site %d enrols: %s", site, err_text(reason));
+    w->tokens[site][0] = '\0';
+    enrol_grant_close(&grant);
+    enrol_token_close(&token);
+    dh_key_free(dh);
+    rest_close(&call);
+    return secret;
+}
+
+/* The token may be an old one, from before the site was removed. */
+bool scenario_enrol(struct world *w, struct target t)
+{
+    if (w->tokens[t.site][0] == '\0' && !ACT(w, enrol_token, t))
+        return false;
+    const struct model before = w->model;
+    run_until_ready(w);
+    unsigned secret = use_token(w, t.site);
+    if (secret == 0)
+        return false;
+    w->action = "enrol";
+    w->model.own_keys[t.site] = secret;
+    w->model.enrolled[t.site] = true;
+    oracle_update(w, &before);
+    run_for(w, LOOK_MS);
+    struct credential credential = action_key_credential(t.site, OWN_KEY, secret);
+    party_add(w, &credential, t.group);
+    return true;
+}
+
+bool scenario_install_shared_key(struct world *w, struct target t)
+{
+    int item = model_key_item(&w->model, t.site);
+    struct credential credential = action_key_credential(t.site, item, model_secret(&w->model, item, t.site));
+    return item >= 0 && party_add(w, &credential, t.group) != NULL;
+}
+
+/* Installs an unused certificate, which has the given identities unless they are 0. */
+static bool install_certificate(struct world *w, struct target t, unsigned identities)
+{
+    unsigned first = draw(w, CERTIFICATES_PER_SITE);
+    for (unsigned i = 0; i < CERTIFICATES_PER_SITE; i++) {
+        unsigned number = (first + i) % CERTIFICATES_PER_SITE;
+        struct credential credential = pki_credential(t.site, number);
+        if ((w->issued[t.site] >> number & 1) == 0 &&
+            (identities == 0 || credential.identities == identities)) {
+            w->issued[t.site] |= 1U << number;
+            return party_add(w, &credential, t.group) != NULL;
+        }
+    }
+    return false;
+}
+
+bool scenario_install_certificate(struct world *w, struct target t)
+{
+    if (!install_certificate(w, t, 0))
+        return false;
+    if (draw(w, 3) == 0) /* The router also tries the other group. */
+        party_add(w, &w->parties[w->party_count - 1]->credential, 1 - t.group);
+    return true;
+}
+
+/* A stolen router is replaced under the same name, and its certificate is revoked afterwards. */
+bool scenario_replace_certificate(struct world *w, struct target t)
+{
+    if (!is_in_service(t.party) || t.party->credential.secret != 0 ||
+        !install_certificate(w, t, t.party->credential.identities))
+        return false;
+    run_for(w, REGISTER_MS + draw(w, REKEY_GAP_MS));
+    return ACT(w, load_crl, t);
+}
+
+/* Sites get their own keys, which not all of them install, and the shared key is deleted afterwards. */
+bool scenario_retire_shared_key(struct world *w, struct target t)
+{
+    int item =
+        is_in_service(t.party) && t.party->credential.secret != 0 ? t.party->credential.key_item : OWN_KEY;
+    if (item != ITEM_NARROW_KEY && item != ITEM_WIDE_KEY)
+        return false;
+    for (int i = w->party_count; i-- > 0;) {
+        struct party *p = w->parties[i];
+        if (p->standing == AUTHORIZED && p->credential.secret == t.party->credential.secret &&
+            draw(w, 2) == 0)
+            ACT(w, put_branch_key, target_of(p));
+        else if (p->standing == AUTHORIZED && p->credential.secret == t.party->credential.secret)
+            ACT(w, set_host_key, target_of(p));
+    }
+    run_for(w, REGISTER_MS);
+    return ACT(w, delete_key, t);
+}
+
+/* A router is removed, and a command follows that could readmit it as a side effect. */
+bool scenario_bring_back(struct world *w, struct target t)
+{
+    if (!is_in_service(t.party))
+        return false;
+    if (draw(w, 3) == 0 ? !ACT(w, remove_member, t)
+                        : !ACT(w, remove_branch, t) && !(ACT(w, put_branch, t) && ACT(w, remove_branch, t)))
+        return false;
+    run_for(w, 2 * REGISTER_MS);
+    unsigned choice = draw(w, 6);
+    bool done = choice == 0   ? ACT(w, rollback, t)
+                : choice == 1 ? ACT(w, import_branches, t)
+                : choice == 2 ? ACT(w, renumber_group, t)
+                : choice == 3 ? ACT(w, delete_group, t) && ACT(w, create_group, t)
+                : choice == 4 ? ACT(w, put_branch, t)
+                              : ACT(w, toggle_branches_only, t) && ACT(w, undo, t);
+    party_restart(t.party);
+    return done;
+}
+
+/* ---- faults ---- */
+
+static void go_offline(struct party *p, uint64_t duration_ms)
+{
+    p->offline_until_ms = p->world->sim->now_ms + duration_ms;
+    sim_trace(p->world->sim, "party %d: offline until %llu", p->index,
+              (unsigned long long)p->offline_until_ms);
+}
+
+/* A member misses part of the reset that removes another. */
+bool scenario_offline_member(struct world *w, struct target t)
+{
+    struct target other = run_target(w);
+    if (!is_in_service(t.party) || !is_in_service(other.party) || other.party == t.party ||
+        other.group != t.group || !ACT(w, withdraw, other))
+        return false;
+    run_for(w, draw(w, 2) == 0 ? 0 : draw(w, 90000));
+    go_offline(t.party, 20000 + draw(w, 100000));
+    return true;
+}
+
+/* A member misses enough rekeys to be dropped from the member list, and then loses its access. */
+bool scenario_silent_member(struct world *w, struct target t)
+{
+    enum { REKEYS = 4 };
+    if (!is_in_service(t.party))
+        return false;
+    go_offline(t.party, (uint64_t)REKEYS * REKEY_GAP_MS + REGISTER_MS);
+    for (int i = 0; i < REKEYS && ACT(w, rekey, t); i++)
+        run_for(w, REKEY_GAP_MS);
+    return ACT(w, withdraw, t);
+}
+
+bool scenario_restart_member(struct world *w, struct target t)
+{
+    if (!is_in_service(t.party))
+        return false;
+    t.party->reachable_ms = w->sim->now_ms;
+    party_restart(t.party);
+    return true;
+}
+
+static void crash(struct world *w, struct sim_server *s)
+{
+    w->disturbed = true;
+    server_crash(s, draw(w, 2) == 0, 500 + draw(w, 3000));
+    run_prepare_server(s);
+}
+
+bool scenario_restart_server(struct world *w, struct target t)
+{
+    if (draw(w, 2) == 0 && ACT(w, withdraw, t))
+        run_for(w, draw(w, 2) == 0 ? 0 : draw(w, 90000));
+    crash(w, &w->sim->servers[draw(w, w->sim->server_count)]);
+    run_for(w, MINORITY_MS);
+    return true;
+}
+
+/* A server is cut off with some routers. One of them loses its access, and registers with that server. */
+bool scenario_partition(struct world *w, struct target t)
+{
+    struct sim *sim = w->sim;
+    if (sim->server_count == 1 || !is_in_service(t.party))
+        return false;
+    run_until_ready(w);
+    w->isolated_server = (int)draw(w, sim->server_count);
+    sim->split_side = 1U << w->isolated_server;
+    sim->split_until_ms = TIME_NEVER;
+    for (int i = 0; i < w->party_count; i++)
+        w->parties[i]->isolated = w->parties[i] == t.party || draw(w, 6) == 0;
+    sim_trace(sim, "server %d is isolated with party %d", w->isolated_server, t.party->index);
+    run_for(w, MINORITY_MS);
+    /* The majority has never heard of a router that is installed now. */
+    if (draw(w, 2) == 0 && t.party->credential.secret == 0 && install_certificate(w, t, 0)) {
+        t.party = w->parties[w->party_count - 1];
+        t.party->isolated = true;
+        party_stop(t.party);
+    }
+    t.party->isolated = true;
+    party_restart(t.party);
+    ACT(w, withdraw, t);
+    run_for(w, REGISTER_MS + draw(w, 2) * draw(w, 150000));
+    party_restart(t.party);
+    run_for(w, REGISTER_MS);
+    if (draw(w, 3) != 0) {
+        tally("case", "isolated server restarted");
+        crash(w, &sim->servers[w->isolated_server]);
+        run_for(w, MINORITY_MS);
+    }
+    sim_trace(sim, "the partition ends");
+    sim->split_until_ms = 0;
+    for (int i = 0; i < w->party_count; i++)
+        w->parties[i]->isolated = false;
+    SIM_UNTIL(sim, sim->servers[w->isolated_server].ready);
+    w->isolated_server = -1;
+    run_for(w, LOOK_MS);
+    return true;
+}
+
+/* Replaces OpenSSL's scrypt, which protects backups and would take a third of the time of all runs. */
+int EVP_PBE_scrypt(const char *pass, size_t passlen, const unsigned char *salt, size_t saltlen, uint64_t N,
+                   uint64_t r, uint64_t p, uint64_t maxmem, unsigned char *key, size_t keylen)
+{
+    (void)N, (void)r, (void)p, (void)maxmem;
+    return PKCS5_PBKDF2_HMAC(pass, (int)passlen, salt, (int)saltlen, 1, EVP_sha256(), (int)keylen, key);
+}
+
+static void restore_first_server(struct world *w)
+{
+    struct sim_server *s = &w->sim->servers[0];
+    struct restore_options options = {.data_dir = s->dir,
+                                      .node_key_file = s->key,
+                                      .disk = &s->disk.ops,
+                                      .rng = &s->rng,
+                                      .clock = &s->clock};
+    struct restore_report report;
+    struct secret key = {0};
+    err_t err = backup_key_open(s->config.backup_key_file, &key);
+    if (err == E_OK)
+        err = cluster_restore(&options, (struct bytes){w->backup->file, w->backup->len}, &key, &report);
+    secret_close(&key);
+    SIM_CHECK(w->sim, "restore", err == E_OK && server_boot(s), "%s", err_text(err));
+}
+
+/* All servers are lost, and a new cluster is built from the backup. */
+bool scenario_restore(struct world *w, struct target t)
+{
+    struct sim *sim = w->sim;
+    if (w->backup == NULL && ACT(w, backup, t) && draw(w, 2) == 0) {
+        scenario_install_certificate(w, t);
+        run_for(w, REGISTER_MS);
+    }
+    if (w->backup == NULL)
+        return false;
+    const struct model before = w->model;
+    sim_trace(sim, "restoring the backup");
+    w->pending++;
+    for (unsigned i = 0; i < sim->server_count; i++)
+        server_lose(&sim->servers[i]);
+    for (unsigned i = 0; i < sim->server_count; i++) {
+        server_renew(&sim->servers[i]);
+        run_prepare_server(&sim->servers[i]);
+    }
+    w->action = "restore";
+    w->disturbed = true;
+    w->model = w->backup->model;
+    w->revision = w->backup->revision;
+    w->first_revision = w->first_revision < w->revision ? w->first_revision : w->revision;
+    w->counted_position = 0;
+    oracle_restored(w, &before);
+    run_for(w, MINORITY_MS);
+    restore_first_server(w);
+    w->pending--;
+    run_join_servers(w);
+    parties_reconcile(w);
+    if (draw(w, 2) == 0)
+        ACT(w, withdraw, target_of(w->parties[w->party_count - 1]));
+    return true;
+}
+
+/* ---- needless resets and refusals ---- */
+
+static bool is_quiet(const struct world *w, int group)
+{
+    for (int i = 0; i < w->party_count; i++) {
+        const struct party *p = w->parties[i];
+        if (p->group == group && p->standing != AUTHORIZED && p->deadline_ms > w->sim->now_ms)
+            return false;
+        if (p->group == group && p->credential.secret == 0 && p->credential.expires_ms != UINT32_MAX)
+            return false;
+    }
+    return !w->disturbed && w->model.policy.items[ITEM_NUMBER + group] != 0 &&
+           w->sim->now_ms > w->groups[group].busy_until_ms;
+}
+
+static bool remove_stranger(struct world *w, int group, const char *identity, bool must_succeed)
+{
+    struct change change = {.action = "remove_stranger", .must_succeed = must_succeed};
+    change_request(&change, "POST", NULL, "/v1/groups/%s/members/%s/remove", group_name(group), identity);
+    return change_submit(w, &change, 1) == 1;
+}
+
+bool scenario_bar_stranger(struct world *w, struct target t)
+{
+    unsigned resets = w->groups[t.group].resets;
+    if (!is_quiet(w, t.group))
+        return false;
+    if (draw(w, 2) == 0)
+        SIM_CHECK(w->sim, "invalid identities are rejected",
+                  !remove_stranger(w, t.group, "10.1.15.256", false), "10.1.15.256 was barred");
+    remove_stranger(w, t.group, draw(w, 2) == 0 ? "10.1.15.2" : "stranger.example.net", true);
+    run_for(w, RESET_BEGINS_MS);
+    SIM_CHECK(w->sim, "no needless reset", w->groups[t.group].resets == resets,
+              "barring an identity that never held keys reset %s", group_name(t.group));
+    return true;
+}
+
+/* Routers get new keys of their own, one after another. One KEK renewal may fall into that time. */
+bool scenario_renew_keys(struct world *w, struct target t)
+{
+    unsigned resets = w->groups[t.group].resets, renewed = 0;
+    if (!is_quiet(w, t.group))
+        return false;
+    for (int i = w->party_count; i-- > 0 && renewed < 3;) {
+        const struct party *p = w->parties[i];
+        struct target site = {p->credential.site, t.group, NULL};
+        if (!is_in_service(p) || p->group != t.group || p->credential.secret == 0)
+            continue;
+        bool enrolled = w->model.enrolled[site.site], own = w->model.own_keys[site.site] != 0;
+        if (enrolled ? scenario_enrol(w, site)
+            : own    ? ACT(w, put_branch_key, site)
+                     : ACT(w, set_host_key, site)) {
+            renewed++;
+            run_for(w, 2 * RESET_BEGINS_MS);
+        }
+    }
+    SIM_CHECK(w->sim, "no needless reset", w->groups[t.group].resets <= resets + 1,
+              "renewing %u keys reset %s %u times", renewed, group_name(t.group),
+              w->groups[t.group].resets - resets);
+    return renewed > 1;
+}
+
+bool scenario_retire_many(struct world *w, struct target t)
+{
+    char name[NAME_TEXT_MAX];
+    struct change import = {.action = "import_many"};
+    if (w->sim->server_count > 1 || draw(w, 4) != 0)
+        return false;
+    json_t *list = json_array();
+    for (int i = 0; i < MANY_BRANCHES; i++) {
+        snprintf(name, sizeof(name), "shop%d.example.net", i);
+        json_array_append_new(list, json_pack("{s:s, s:s, s:[s, s]}", "identity", name, "credential",
+                                              "certificate", "groups", group_name(0), group_name(1)));
+    }
+    change_request(&import, "POST", json_pack("{s:o}", "branches", list), "/v1/branches");
+    if (change_submit(w, &import, 1) == 0)
+        return false;
+    for (int i = 0; i < MANY_BRANCHES; i++) {
+        struct change change = {
+            .action = "remove_one_of_many", .must_succeed = true, .resets = {w->disturbed, w->disturbed}};
+        change_request(&change, "DELETE", NULL, "/v1/branches/shop%d.example.net", i);
+        change_submit(w, &change, 1);
+    }
+    return ACT(w, remove_member, t);
+}

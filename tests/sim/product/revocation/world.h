@@ -1,0 +1,217 @@
+/* world.h - the state and functions that the files of a revocation run share. */
+#ifndef TESTS_SIM_PRODUCT_REVOCATION_WORLD_H
+#define TESTS_SIM_PRODUCT_REVOCATION_WORLD_H
+
+#include <jansson.h>
+
+#include "tests/sim/product/revocation/keyring.h"
+#include "tests/sim/product/revocation/model.h"
+#include "tests/sim/product/revocation/revocation.h"
+
+enum {
+    PARTY_MAX = 16,
+    KNOWN_SECRET_MAX = 128,
+    KNOWN_REVISION_MAX = 128,
+    CERTIFICATES_PER_SITE = 9,
+    BULK_ROWS = 3,
+    NAME_TEXT_MAX = 48,
+    PATH_TEXT_MAX = 128,
+    LOOK_MS = 1000, /* between two checks */
+};
+
+struct party {
+    struct world *world;
+    int index, group;
+    struct credential credential;
+
+    /* The oracle's view: */
+    enum standing standing;
+    bool key_deleted;
+    const char *cause;     /* the action that cost it its authorization */
+    uint64_t lost_ms;      /* when that happened */
+    uint64_t deadline_ms;  /* from then on it must hold no key in use; TIME_NEVER: none is set */
+    uint64_t replaced_ms;  /* It waits for the first KEK renewal after this time; 0: it does not. */
+    uint64_t reachable_ms; /* since when it has been authorized and able to reach the cluster */
+    const struct known_key *accepts[TEK_TABLE_MAX], *sends, *kek;
+    size_t accept_count;
+
+    /* The router: */
+    bool running;
+    bool isolated; /* It reaches only the isolated server. */
+    uint64_t offline_until_ms, wake_ms;
+    uint32_t boots, registrations;
+    struct gm_config config;
+    struct rng_seeded seeded;
+    struct rng rng;
+    struct agent agent;
+    struct agent_effects effects;
+};
+
+struct group_watch {
+    uint64_t busy_until_ms; /* A reset may be in progress until then. */
+    size_t newest_kek;      /* its position in the keyring, plus one */
+    unsigned resets;
+};
+
+struct world {
+    struct sim *sim;
+    struct model model;
+    struct keyring keyring;
+    struct party *parties[PARTY_MAX];
+    int party_count;
+    struct group_watch groups[GROUPS];
+    const char *action;    /* the latest */
+    unsigned pending;      /* requests that the model does not reflect yet */
+    bool outage;           /* a partition or a loss of quorum */
+    uint64_t recovered_ms; /* the end of the latest one; 0: there was none */
+    bool disturbed;        /* A server has restarted, or there was an outage. */
+
+    /* What the operators know: */
+    json_t *group_settings[GROUPS]; /* those that do not affect access */
+    struct secret secrets[KNOWN_SECRET_MAX];
+    unsigned secret_count;
+    struct model_policy revisions[KNOWN_REVISION_MAX];
+    uint64_t first_revision, revision;
+    uint64_t revoked[CAS];  /* by the CA, which the cluster may not know yet */
+    unsigned issued[SITES]; /* certificates, by bit */
+    char tokens[SITES][ENROL_TOKEN_TEXT_MAX];
+    struct backup *backup;
+
+    int isolated_server; /* -1: none */
+    uint64_t log_index[SIM_SERVER_MAX],
+        log_offset[SIM_SERVER_MAX]; /* of the command that each applied last */
+    uint64_t counted_position;      /* of the newest command that any server has applied */
+};
+
+struct backup {
+    uint8_t *file;
+    size_t len;
+    struct model model;
+    uint64_t revision;
+};
+
+struct rest_call {
+    const char *method;
+    char path[PATH_TEXT_MAX];
+    json_t *request; /* may be NULL */
+    struct sim_server *server;
+    bool done;
+    unsigned status;
+    json_t *response;
+    uint8_t *file;
+    size_t file_len;
+    uint64_t position; /* orders calls as the log does */
+    bool running;      /* inside the operation's run function */
+};
+
+struct branch_row {
+    int identity;
+    struct model_branch branch;
+    unsigned secret;
+};
+
+/* One request and its meaning. */
+struct change {
+    const char *action;
+    struct rest_call call;
+    void (*apply)(struct world *world, const struct change *change); /* on success; may be NULL */
+    bool must_succeed;
+    bool resets[GROUPS]; /* It may reset the group even if no party loses its authorization. */
+    /* The arguments of apply: */
+    uint32_t items; /* by bit */
+    struct model_policy values;
+    struct branch_row rows[BULK_ROWS];
+    size_t row_count;
+    bool readmit;
+    int group, identity;
+    uint64_t revision;
+    /* A router to install on success, if its credential has identities: */
+    struct credential router;
+    int router_group;
+};
+
+/* The subject of an action: a party's site and group, or those of a router that is yet to be installed. */
+struct target {
+    int site, group;
+    struct party *party; /* may be NULL */
+};
+
+/* ---- seeds.c ---- */
+void tally(const char *what, const char *detail); /* counts an action or a case for the summary */
+
+/* ---- run.c ---- */
+void run_seed(uint64_t seed, bool trace);
+void run_for(struct world *world, uint64_t duration_ms);
+void run_until_ready(struct world *world); /* all servers but the isolated one */
+void run_join_servers(struct world *world);
+void run_prepare_server(struct sim_server *server); /* for its next boot */
+bool run_has_primary(const struct world *world);
+struct target run_target(struct world *world);
+static inline unsigned draw(struct world *world, unsigned bound)
+{
+    return sim_below(world->sim, bound);
+}
+
+/* ---- oracle.c ---- */
+void oracle_admit(struct party *party); /* a new one */
+/* Call it after each change of the model, and as time passes. */
+void oracle_update(struct world *world, const struct model *before);
+void oracle_may_reset(struct world *world, int group);
+void oracle_cleared(struct world *world, int group);
+void oracle_restored(struct world *world, const struct model *before);
+void oracle_saw_kek(struct party *party);
+void oracle_registered(const struct party *party);
+void oracle_look(struct world *world);
+uint64_t oracle_settled_ms(const struct world *world); /* when everything that is pending can be checked */
+
+/* ---- actions.c, scenarios.c ---- */
+#define ACTION(name, weight)                                                                                 \
+    bool action_##name(struct world *world, struct target target, struct change *change);
+#define SCENARIO(name, weight) bool scenario_##name(struct world *world, struct target target);
+#include "tests/sim/product/revocation/actions.def"
+typedef bool action_fn(struct world *world, struct target target, struct change *change);
+/* Returns true if the action was possible and succeeded. */
+bool action_run(struct world *world, const char *name, action_fn *action, struct target target);
+#define ACT(world, name, target) action_run((world), #name, action_##name, (target))
+unsigned action_new_secret(struct world *world);
+struct credential action_key_credential(int site, int key_item, unsigned secret);
+
+/* ---- change.c ---- */
+const char *group_name(int group);
+const char *identity_text(int identity, char out[NAME_TEXT_MAX]);
+void change_request(struct change *change, const char *method, json_t *body, const char *format, ...)
+    PRINTF_LIKE(4, 5);
+void change_set(struct change *change, int item, uint64_t value);
+/* These complete a change from its arguments. */
+void change_policy(struct world *world, struct change *change);
+void change_reversal(struct change *change, bool undo);
+void change_branches(struct world *world, struct change *change, bool bulk);
+/* Sends the requests at the same time, and applies those that succeed to the model in commit order.
+ * Returns how many did. */
+size_t change_submit(struct world *world, struct change *changes, size_t count);
+
+/* ---- rest.c ---- */
+void rest_start(struct rest_call *call);
+void rest_close(struct rest_call *call);
+/* Returns a write operation that has neither an action nor a reason to be irrelevant, or NULL. With has_succeeded, an
+ * action counts only if it has succeeded. */
+const char *rest_uncovered_route(bool (*has_succeeded)(const char *route));
+
+/* ---- party.c ---- */
+struct party *party_add(struct world *world, const struct credential *credential, int group); /* or NULL */
+void party_restart(struct party *party);
+void party_stop(struct party *party);
+bool party_is_online(const struct party *party);
+void parties_reconcile(struct world *world);
+void parties_retry(struct world *world, unsigned per_mille); /* those without authorization */
+void parties_exchange_traffic(struct world *world);
+
+/* ---- pki.c ---- */
+void pki_open(void);
+struct credential pki_credential(int site, unsigned number);
+struct x509_own *pki_member(int certificate);
+struct x509_own *pki_server(int index);
+struct x509_trust *pki_server_trust(void);
+json_t *pki_anchor(int ca, uint64_t revoked); /* an entry of trust_anchors */
+
+#endif
