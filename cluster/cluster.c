@@ -165,6 +165,7 @@ err_t cluster_open(struct cluster **out, const struct cluster_options *options)
     }
     cluster_mark_open(c);
     cluster_removed_open(c);
+    unrecorded_open(c);
     clone_open(c);
     promises_open(c);
     c->writer.octets = wal_bytes(c->wal);

@@ -120,6 +120,11 @@ bool cluster_is_primary(const struct cluster *cluster);
 /* What this server reaches of the cluster: CONTACT_MINORITY when it hears no leader and holds committed state: it was ready before,
  * or it was restarted and has the state that it stopped with, whose age its clock can tell. */
 enum ks_contact cluster_contact(const struct cluster *cluster);
+/* Must return true before keys are served without quorum. The first call starts to save a marker
+ * (node/unrecorded.h), and the result is false until that is durable. */
+bool cluster_unrecorded_begin(struct cluster *cluster);
+/* Every such registration has been committed, or 'lost' is a static text that says why some never will be. */
+void cluster_unrecorded_end(struct cluster *cluster, const char *lost);
 /* Cluster time now, milliseconds (cluster_clock.h), never below the newest committed time. */
 uint64_t cluster_now_ms(const struct cluster *cluster);
 uint64_t cluster_calendar_ms(const struct cluster *cluster); /* node/calendar.h */

@@ -17,9 +17,6 @@ bool handler_refuses_query(const struct call *call, struct reply *reply, const c
 err_t handler_group(struct call *call, struct reply *reply, struct group_record **out) MUST_USE;
 /* The same, for callers that need only the name. */
 void handler_group_name(struct call *call, struct reply *reply, char out[GROUP_NAME_MAX]);
-/* Resolves text to a registered member, a barred member, or else any address or name. */
-err_t handler_identity(struct call *call, uint32_t group_id, const char *text, struct identity *out,
-                       bool *registered) MUST_USE;
 /* The body as JSON object with no other members than these, a blank between their names; an empty one where
  * there is no body. NULL: refused. */
 json_t *handler_body(struct call *call, struct reply *reply, const char *names);

@@ -88,7 +88,7 @@ static json_t *branch_json(const struct listing *list, const struct entry *entry
         json_array_append_new(groups, json_string(group->config.name));
         if (get_row(list, TABLE_MEMBER, key, &row) == E_OK)
             json_array_append_new(registered, json_string(group->config.name));
-        barred += get_row(list, TABLE_BARRED, key, &row) == E_OK;
+        barred += lookup_barred(list->call->txn, list->groups[i]->id, &branch->identity);
     }
     bool has_key = lookup_own_key(list->call->txn, &branch->identity, &own_key) && own_key.psk.len != 0;
     const char *state = json_array_size(registered) > 0                      ? "registered"

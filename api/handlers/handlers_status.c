@@ -64,7 +64,7 @@ static bool add_if_absent(void *context, struct bytes key, struct bytes value)
     (void)key;
     if (left_record_decode(&left, value) != E_OK || left.group_id != s->group.id ||
         !is_expected(s, &left, &branch) || has_row(s->txn, TABLE_MEMBER, &left) ||
-        has_row(s->txn, TABLE_BARRED, &left) ||
+        lookup_barred(s->txn, left.group_id, &left.identity) ||
         json_object_get(s->absent, identity_format(&left.identity, name)) != NULL)
         return true;
     health_judge_absent(s->health, &left.addr, left.left_ms, &verdict);

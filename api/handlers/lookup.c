@@ -248,3 +248,17 @@ err_t lookup_member_count(struct store_txn *txn, uint32_t group_id, const uint8_
     err_t err = lookup_rows(txn, TABLE_MEMBER, group_id, NULL, count_member, &tally);
     return err != E_OK ? err : tally.err;
 }
+
+bool lookup_barred(struct store_txn *txn, uint32_t group_id, const struct identity *identity)
+{
+    struct row_key key = member_row_key(group_id, identity);
+    struct identity folded = *identity;
+    struct barred_record removal;
+    struct bytes row;
+    if (store_get(txn, TABLE_BARRED, key_bytes(&key), &row) == E_OK)
+        return true;
+    identity_fold_case(&folded);
+    key = member_row_key(BAR_ALL_GROUPS, &folded);
+    return store_get(txn, TABLE_BARRED, key_bytes(&key), &row) == E_OK &&
+           barred_record_decode(&removal, row) == E_OK && barred_record_applies(&removal, group_id);
+}

@@ -26,6 +26,8 @@ err_t lookup_last_rekey(struct store_txn *txn, uint32_t group_id, struct rekey_r
 bool lookup_branch(struct store_txn *txn, const struct identity *identity, struct branch_record *out);
 /* Reads the key or enrolment token for exactly this address. False if there is none, or the identity is a name. */
 bool lookup_own_key(struct store_txn *txn, const struct identity *identity, struct psk_record *out);
+/* Whether the group has a bar on exactly this identity, or a branch with it was removed and not admitted since. */
+bool lookup_barred(struct store_txn *txn, uint32_t group_id, const struct identity *identity);
 /* Judges a member. Its last report is left in *told; false if there is none. */
 bool lookup_health(struct store_txn *txn, struct health *health, const struct member_record *member,
                    struct told_record *told, struct health_verdict *out);

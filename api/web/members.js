@@ -12,14 +12,14 @@ const PAGE = 100, MOST = 1000;
 let before = null;
 
 /**
- * Who was put out of a group; it is no member, and nothing else tells of it.
- * @param {string} group @returns {import('./types.js').Barred[]}
+ * The first barred members and removed branches of a group that match q.
+ * @param {string} group @param {string} q @returns {import('./types.js').Barred[]}
  */
-const putOut = (group) => look(`/v1/groups/${encodeURIComponent(group)}/barred`, 5)?.barred ?? [];
+const putOut = (group, q) => look(`/v1/groups/${encodeURIComponent(group)}/barred?${new URLSearchParams({ q, limit: String(PAGE) })}`, 5)?.barred ?? [];
 
 /** @param {import('./types.js').Group[]} groups @param {string} q */
 function putOutView(groups, q) {
-    const rows = groups.flatMap((g) => putOut(g.name).filter((b) => b.identity.includes(q) || (b.address ?? '').startsWith(q)).map((b) => h('tr',
+    const rows = groups.flatMap((g) => putOut(g.name, q).map((b) => h('tr',
         h('th', { scope: 'row' }, memberLink(g.name, b.identity)), h('td', g.name), h('td.num', clock(Date.parse(b.since), Date.now())), h('td', b.by))));
     return rows.length > 0 && [h('h2', 'Barred members'), h('div.scroll', { tabindex: 0, role: 'group', 'aria-label': 'Barred members' }, h('table',
         h('thead', h('tr', h('th', 'Member'), h('th', 'Group'), h('th.num', 'Since'), h('th', 'By'))), h('tbody', rows.slice(0, PAGE))))];
@@ -92,7 +92,7 @@ export function memberPage({ path: [, group, id] }) {
     const found = look(ask, 2);
     const m = found?.members.find((other) => other.identity === id);
     if (!found) return [h('h1', id), h('p', problemOf(ask)?.detail ?? '…')];
-    const out = m ? undefined : putOut(group).find((b) => b.identity === id);
+    const out = m ? undefined : putOut(group, id).find((b) => b.identity === id);
     if (out)
         return [h('h1', id), h('p.lead', mark('bad', `Barred from ${group}`), `, since ${clock(Date.parse(out.since), now)} (${span(now - Date.parse(out.since))})`,
             out.by && `, by ${out.by}`, '. It receives no keys until you admit it again.'),

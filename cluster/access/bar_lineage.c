@@ -32,21 +32,53 @@ static size_t find_heirs(const struct ks_bars *bars, const struct group_config *
     return count;
 }
 
+static bool is_same_group(const struct former_group *former, const struct group_config *config)
+{
+    return strcmp(former->name, config->name) == 0 && identity_equal(&former->identity, &config->identity);
+}
+
+/* Such a group replaces its own entry, so an operator can always bring it back to readmit its members. */
+static bool was_deleted(const struct ks_state *state, const struct group_config *config)
+{
+    for (size_t i = 0; i < state->bars.former_count; i++) {
+        const struct former_group *former = &state->bars.former[i];
+        if (is_same_group(former, config) && ks_state_group(state, former->heir_id) == NULL)
+            return true;
+    }
+    return false;
+}
+
+/* Counts the entries that cannot be forgotten, including those that the present groups will need. */
+static size_t count_needed(const struct ks_state *state)
+{
+    size_t needed = state->group_count;
+    for (size_t i = 0; i < state->bars.former_count; i++)
+        needed += bar_table_count(state, state->bars.former[i].heir_id) > 0;
+    return needed;
+}
+
+bool bar_lineage_is_full(const struct ks_state *state)
+{
+    return count_needed(state) >= FORMER_KEPT;
+}
+
 bool bar_lineage_fits(const struct ks_state *state, const struct group_config *configs, size_t count)
 {
     uint32_t heirs[FORMER_GROUP_MAX];
-    size_t added = 0, inherited = 0, needed = state->group_count;
+    size_t added = 0, returning = 0, inherited = 0, needed = count_needed(state);
     for (size_t i = 0; i < count && state->level >= REMOVALS_LEVEL; i++) {
         if (ks_state_group_by_identity(state, &configs[i].identity) != NULL)
             continue;
         added++;
+        returning += was_deleted(state, &configs[i]);
         for (size_t n = find_heirs(&state->bars, &configs[i], heirs); n > 0; n--)
             inherited += bar_table_count(state, heirs[n - 1]);
     }
-    for (size_t i = 0; i < state->bars.former_count; i++)
-        needed += bar_table_count(state, state->bars.former[i].heir_id) > 0;
-    /* An heir can gain bars from another new group before it is copied. */
-    return added == 0 || (needed + added <= FORMER_KEPT && bars_have_room(state, added * inherited));
+    if (added == 0)
+        return true;
+    /* An heir can gain bars from another new group before it is copied, hence the product. */
+    return needed + added <= FORMER_KEPT + (added == returning ? GROUP_MAX : 0) &&
+           bars_have_room(state, added * inherited);
 }
 
 static void forget_former(struct ks_apply *a, size_t at)
@@ -141,8 +173,7 @@ err_t bar_lineage_enter(struct ks_apply *a, const struct ks_group *group)
         bool is_surplus = bars->former_count + state->group_count > FORMER_KEPT &&
                           bar_table_count(state, former->heir_id) == 0;
         /* Deleting this group will record the same again. */
-        bool is_redundant = former->heir_id == id && strcmp(former->name, group->record.config.name) == 0 &&
-                            identity_equal(&former->identity, &group->record.config.identity);
+        bool is_redundant = former->heir_id == id && is_same_group(former, &group->record.config);
         if (former->group_id == id || is_redundant || is_surplus)
             forget_former(a, at);
         else

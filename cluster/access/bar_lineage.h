@@ -13,6 +13,8 @@
 
 /* Whether there is room for the bars that the new groups among these inherit, and to record their deletion. */
 bool bar_lineage_fits(const struct ks_state *state, const struct group_config *configs, size_t count);
+/* Whether so many deleted groups have bars that no new group can be added. */
+bool bar_lineage_is_full(const struct ks_state *state);
 /* Must follow the creation or return of a group, once it has its name. E_NO_MEMORY. */
 err_t bar_lineage_enter(struct ks_apply *a, const struct ks_group *group) MUST_USE;
 /* Must accompany the deletion of a group. */

@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "base/ignore.h"
+#include "cluster/access/holders.h"
 #include "cluster/access/removals.h"
+#include "cluster/access/revoke.h"
 #include "cluster/apply/ks_apply.h"
 
 bool ks_bar_is_mirrored(const struct barred_record *bar)
@@ -84,37 +86,79 @@ bool bars_accept_unknown(const struct ks_state *state)
     return state->barred.count < BARRED_UNKNOWN_MAX && bars_have_room(state, 1);
 }
 
-static bool may_bar(const struct ks_state *state, const struct ks_group *group,
-                    const struct identity *identity)
+/* ---- commands ---- */
+
+static bool is_later(const struct holder_record *a, const struct holder_record *b)
 {
-    struct branch_record branch;
-    return ks_group_member(group, identity) != NULL || bars_accept_unknown(state) ||
-           (ks_branch_find(state, identity, &branch) && bars_have_room(state, 1));
+    return a->last_ms != b->last_ms ? a->last_ms > b->last_ms : memcmp(a->id, b->id, sizeof(a->id)) > 0;
 }
 
-/* ---- commands ---- */
+void bars_add_credentials(struct barred_record *bar, const struct addr *addr, uint64_t proof_mark)
+{
+    if (bar->addr.family == 0)
+        bar->addr = *addr;
+    if (bar->proof_mark == 0)
+        bar->proof_mark = proof_mark;
+}
+
+bool bars_add_registration(struct barred_record *bar, const struct ks_group *group,
+                           const struct identity *identity)
+{
+    const struct ks_member *member = ks_group_member(group, identity);
+    const struct holder_record *latest = NULL;
+    const struct ks_holder *former;
+    if (member != NULL) {
+        bars_add_credentials(bar, &member->record.endpoint.addr, member->record.proof_mark);
+        return true;
+    }
+    for (size_t at = 0; (former = map_next(&group->former, &at)) != NULL;)
+        if (identity_alike(&former->record.identity, identity) &&
+            (latest == NULL || is_later(&former->record, latest)))
+            latest = &former->record;
+    if (latest != NULL)
+        bars_add_credentials(bar, &latest->addr, latest->proof_mark);
+    return latest != NULL;
+}
+
+void bars_enforce(struct ks_apply *a, struct ks_group *group, const struct barred_record *bar,
+                  bool is_withdrawal)
+{
+    const struct prefix host = {bar->addr, (uint8_t)(8 * addr_len(&bar->addr))};
+    access_revoke(a, group,
+                  &(struct revoke_scope){.identity = &bar->identity,
+                                         .range = bar->addr.family != 0 ? &host : NULL,
+                                         .is_renewal = !is_withdrawal});
+    if (bar->proof_mark != 0)
+        affected_add_certificate(&a->changes->affected, bar->proof_mark);
+    /* The party may have received the traffic keys from a peer, whose holders are not recorded here. */
+    for (size_t i = 0; i < a->state->group_count; i++) {
+        struct ks_group *shared = a->state->groups[i];
+        if (shared->pending.withdrawal && shared->upstream.coop.peer_count != 0)
+            holders_set_unknown(a, shared);
+    }
+}
 
 err_t bars_add_member(struct ks_apply *a, const struct ks_group *group, const struct cmd_member_barred *c)
 {
-    const struct ks_member *member = ks_group_member(group, &c->identity);
+    const struct ks_state *state = a->state;
     struct barred_record bar;
-    if (bar_table_get(a->state, c->group_id, &c->identity, &bar)) {
-        if (a->state->level < PEER_SYNC_LEVEL || !ks_bar_is_mirrored(&bar))
+    struct branch_record branch;
+    if (bar_table_get(state, c->group_id, &c->identity, &bar)) {
+        if (state->level < PEER_SYNC_LEVEL || !ks_bar_is_mirrored(&bar))
             return E_OK;
         memcpy(bar.by, c->by, sizeof(bar.by));
         return bar_table_put(a, &bar);
     }
-    if (!may_bar(a->state, group, &c->identity))
-        return E_FULL;
     bar = (struct barred_record){.group_id = c->group_id, .identity = c->identity, .since_ms = a->now_ms};
-    if (member != NULL) {
-        bar.addr = member->record.endpoint.addr;
-        bar.proof_mark = member->record.proof_mark;
-    } else if (identity_addr(&c->identity, &bar.addr) != E_OK) {
-        bar.addr = (struct addr){0};
-    }
     memcpy(bar.by, c->by, sizeof(bar.by));
-    return bar_table_put(a, &bar);
+    bool has_registered = bars_add_registration(&bar, group, &c->identity);
+    if (!has_registered && identity_addr(&c->identity, &bar.addr) != E_OK)
+        bar.addr = (struct addr){0};
+    /* Only a member has a row reserved for it. */
+    bool is_known = has_registered || ks_branch_find(state, &c->identity, &branch);
+    bool fits = ks_group_member(group, &c->identity) != NULL ||
+                (is_known ? bars_have_room(state, 1) : bars_accept_unknown(state));
+    return fits ? bar_table_put(a, &bar) : E_FULL;
 }
 
 /* One certificate may be several members, by its several names. */
@@ -141,10 +185,15 @@ err_t ks_apply_member_barred(struct ks_apply *a, const struct cmd_member_barred 
     if (err != E_OK || !bar_table_get(a->state, c->group_id, &c->identity, &bar))
         return err;
     a->result->changed |= is_new;
+    if (a->state->level >= REMOVALS_LEVEL) {
+        bars_enforce(a, group, &bar, is_new);
+        return E_OK;
+    }
     bool dropped = ks_member_drop(a, group, &c->identity);
     dropped |= drop_namesakes(a, group, bar.proof_mark);
-    if (dropped || is_new)
-        apply_request_eviction(a, group); /* A member that was dropped for silence holds keys too. */
+    a->result->replaces_keys = dropped || is_new; /* A member that was dropped for silence holds keys too. */
+    if (a->result->replaces_keys)
+        apply_request_eviction(a, group);
     return E_OK;
 }
 
@@ -178,11 +227,12 @@ err_t ks_apply_peer_barred(struct ks_apply *a, const struct cmd_peer_barred *c)
     if (err != E_OK || !bar_table_get(a->state, c->bar.group_id, &c->bar.identity, &bar))
         return err;
     /* The peer's address and certificate keep the member from registering here under another name. */
-    if (bar.addr.family == 0)
-        bar.addr = c->addr;
-    if (bar.proof_mark == 0)
-        bar.proof_mark = c->proof_mark;
+    struct ks_group *group = ks_group_at(a->state, c->bar.group_id);
+    bars_add_credentials(&bar, &c->addr, c->proof_mark);
     err = bar_table_put(a, &bar);
-    IGNORE(drop_namesakes(a, ks_group_at(a->state, c->bar.group_id), bar.proof_mark));
+    if (a->state->level >= REMOVALS_LEVEL)
+        bars_enforce(a, group, &bar, true);
+    else
+        IGNORE(drop_namesakes(a, group, bar.proof_mark));
     return err;
 }

@@ -33,15 +33,6 @@ bool bars_branch_removal(const struct ks_state *state, const struct identity *id
            find_removal(state, BAR_BY_ADDRESS, identity, &removal);
 }
 
-/* The first address and the first certificate that are known stay. */
-static void add_credentials(struct barred_record *removal, const struct addr *addr, uint64_t proof_mark)
-{
-    if (removal->addr.family == 0)
-        removal->addr = *addr;
-    if (removal->proof_mark == 0)
-        removal->proof_mark = proof_mark;
-}
-
 /* ---- below REMOVALS_LEVEL ---- */
 
 const char *bars_removal_conflict(const struct ks_state *state)
@@ -97,7 +88,7 @@ static err_t convert_bar(struct ks_apply *a, const struct barred_record *bar)
                 removal.admitted[removal.admitted_count++] = group->id;
         }
     }
-    add_credentials(&removal, &bar->addr, bar->proof_mark);
+    bars_add_credentials(&removal, &bar->addr, bar->proof_mark);
     bar_table_delete(a, bar->group_id, &bar->identity);
     return bar_table_put(a, &removal);
 }
@@ -139,18 +130,12 @@ err_t bars_remove_branch(struct ks_apply *a, const struct branch_record *old)
     if (!find_removal(state, BAR_BY_IDENTITY, &old->identity, &removal))
         removal = new_removal(&old->identity, a->now_ms);
     removal.admitted_count = 0;
-    for (size_t i = 0; i < state->group_count; i++) {
-        const struct ks_member *member = ks_group_member(state->groups[i], &removal.identity);
-        if (member == NULL)
-            member = ks_group_member(state->groups[i], &old->identity);
-        if (member != NULL)
-            add_credentials(&removal, &member->record.endpoint.addr, member->record.proof_mark);
-    }
-    err_t err = bar_table_put(a, &removal);
     for (size_t i = 0; i < state->group_count; i++)
-        if (ks_branch_evict(a, state->groups[i], &old->identity, true) > 0)
-            apply_request_eviction(a, state->groups[i]);
-    return err;
+        if (!bars_add_registration(&removal, state->groups[i], &removal.identity))
+            bars_add_registration(&removal, state->groups[i], &old->identity);
+    /* The caller reports the withdrawal of the branch's own groups. Its address is withdrawn from all groups. */
+    bars_enforce(a, NULL, &removal, old->identity.type == ID_FQDN && removal.addr.family != 0);
+    return bar_table_put(a, &removal);
 }
 
 err_t bars_readmit_branch(struct ks_apply *a, const struct identity *identity)

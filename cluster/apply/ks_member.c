@@ -322,7 +322,8 @@ static err_t served_fits(const struct ks_state *state, const struct ks_group *gr
         return E_STALE; /* It has registered with a quorum since. */
     if (denied != E_OK)
         return denied;
-    return member == NULL && group->members.count >= group->members.max ? E_FULL : E_OK;
+    bool fits = group->members.count < group->members.max && bars_have_room(state, 1);
+    return member == NULL && !fits ? E_FULL : E_OK;
 }
 
 /* It gets no member entry, but it has the KEK unless the group has been reset since. */

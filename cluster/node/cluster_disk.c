@@ -347,6 +347,7 @@ void cluster_install_start(struct cluster *c)
 
 err_t cluster_load_state(struct cluster *c)
 {
+    unrecorded_applied(c, c->state.cluster.time_ms);
     uint64_t seed[2];
     struct store_txn *txn;
     err_t err = rng_fill(c->options.rng, (uint8_t *)seed, sizeof(seed));

@@ -94,6 +94,7 @@ bool cluster_remove_rejoined(struct cluster *c)
             continue;
         struct command command = {.type = CMD_NODE_REMOVE, .time_ms = cluster_now_ms(c)};
         memcpy(command.u.node_remove.id, peer->id, NODE_ID_LEN);
+        command.u.node_remove.absent_since_ms = unrecorded_absent_since(c, peer->id);
         return cluster_queue(c, &command, NULL, NULL) == E_OK;
     }
     return false;
@@ -153,6 +154,7 @@ err_t cluster_node_remove(struct cluster *c, const uint8_t id[NODE_ID_LEN], clus
         return E_NO_QUORUM;
     struct command command = {.type = CMD_NODE_REMOVE, .time_ms = cluster_now_ms(c)};
     memcpy(command.u.node_remove.id, id, NODE_ID_LEN);
+    command.u.node_remove.absent_since_ms = unrecorded_absent_since(c, id);
     return cluster_propose(c, &command, done, context);
 }
 

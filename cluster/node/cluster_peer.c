@@ -518,4 +518,5 @@ void cluster_peer_tick(struct cluster *c)
     promises_tick(c, now_ms);
     rejoin_tick(c, now_ms);
     cluster_wall_tick(c, now_ms);
+    unrecorded_tick(c, now_ms);
 }

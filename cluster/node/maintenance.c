@@ -187,6 +187,7 @@ void cluster_note_applied(struct cluster *c, const struct command *command, cons
 {
     char text[ADDR_TEXT_MAX];
     bool live = cluster_ready(c); /* Replayed commands are not logged again. */
+    unrecorded_applied(c, c->state.cluster.time_ms);
     if (result->err != E_OK)
         return;
     switch (command->type) {

@@ -13,6 +13,7 @@
 #include "cluster/node/proposals.h"
 #include "cluster/node/term.h"
 #include "cluster/node/timekeeper.h"
+#include "cluster/node/unrecorded.h"
 #include "cluster/node/writer.h"
 #include "cluster/rollback/rollback.h"
 
@@ -102,6 +103,7 @@ struct cluster {
     struct clone_guard clone;
     struct history history;
     struct levels levels;
+    struct unrecorded unrecorded;
 
     void (*stopped)(void *context);
     void *stopped_context;

@@ -54,6 +54,11 @@ static void end(struct going *going, const struct apply_result *result)
     if (answer.err == E_STALE && answer.revision == going->act.revision)
         snprintf(answer.why, sizeof(answer.why),
                  "a branch or enrolment that this change affects was just added");
+    if (answer.err == E_FULL && bar_lineage_is_full(going->port.state(going->port.context)))
+        snprintf(answer.why, sizeof(answer.why),
+                 "too many deleted groups have barred members; restore one and readmit its members");
+    else if (answer.err == E_FULL && !bars_have_room(going->port.state(going->port.context), 1))
+        snprintf(answer.why, sizeof(answer.why), BARS_FULL);
     policy_parts_close(&going->parts);
     policy_done_fn done = going->done;
     void *context = going->context;

@@ -192,7 +192,9 @@ err_t ks_apply_node_remove(struct ks_apply *a, const struct cmd_node_remove *c)
     state->nodes[state->node_count] = (struct node_record){0};
     if (state->level >= TOKENS_LEVEL)
         withdraw_tokens(a);
-    return E_OK;
+    if (state->level < HOLDERS_LEVEL || c->absent_since_ms == 0)
+        return E_OK;
+    return ks_apply_holders_unknown(a, &(struct cmd_holders_unknown){c->absent_since_ms});
 }
 
 err_t ks_apply_ca_set(struct ks_apply *a, const struct cmd_ca_set *c)

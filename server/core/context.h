@@ -40,6 +40,9 @@ struct core_ports {
     const uint8_t *(*node_id)(void *context);
     /* How much of the cluster is reachable. */
     enum ks_contact (*contact)(void *context);
+    /* Bracket the registrations that are served without quorum, as in cluster.h. */
+    bool (*unrecorded_begin)(void *context);
+    void (*unrecorded_end)(void *context, const char *lost);
     /* Lists the join ports of the servers that a recovery replaced. Optional. */
     size_t (*replaced)(void *context, struct endpoint *out, size_t max);
     /* Persist the digest of a rejected ksd.conf, so that a restart does not apply it. Optional. */

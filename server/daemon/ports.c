@@ -62,6 +62,16 @@ static const uint8_t *port_node_id(void *context)
     return cluster_node_id(((struct server *)context)->cluster);
 }
 
+static bool port_unrecorded_begin(void *context)
+{
+    return cluster_unrecorded_begin(((struct server *)context)->cluster);
+}
+
+static void port_unrecorded_end(void *context, const char *lost)
+{
+    cluster_unrecorded_end(((struct server *)context)->cluster, lost);
+}
+
 static enum ks_contact port_contact(void *context)
 {
     const struct server *server = context;
@@ -124,6 +134,8 @@ err_t server_core_open(struct server *server)
                                              .is_primary = port_is_primary,
                                              .cluster_now_ms = port_cluster_now_ms,
                                              .node_id = port_node_id,
+                                             .unrecorded_begin = port_unrecorded_begin,
+                                             .unrecorded_end = port_unrecorded_end,
                                              .contact = port_contact,
                                              .replaced = port_replaced,
                                              .refused_read = port_refused_read,

@@ -325,7 +325,9 @@ void admit_commit(struct core *core, const struct group_peer *peer, const struct
         log_move(core, peer, group);
         if (propose(&a, offer, sender_ids) != E_OK)
             done(context, ADMIT_RETRY, NULL);
-    } else {
+    } else if (minority_may_release(core)) {
         release_keys(&a, group, NULL);
+    } else {
+        done(context, ADMIT_RETRY, NULL);
     }
 }

@@ -105,6 +105,7 @@ struct group_manager {
         uint64_t split_ms; /* when a server was last unreachable; 0: never */
         struct map served; /* registrations to commit once quorum returns */
         size_t in_flight;
+        const char *forgotten; /* why the list is incomplete; NULL if it is complete */
     } minority;
     struct watchdog {
         const char *fault; /* NULL while healthy */
@@ -146,6 +147,8 @@ void signing_close(struct core *core);
 
 /* Returns the mode in which the group is served; CONTACT_NONE if it is not. */
 enum ks_contact minority_contact(const struct core *core, const struct ks_group *group);
+/* Whether the disk records that keys may have been served without quorum. Starts that write if necessary. */
+bool minority_may_release(const struct core *core);
 void minority_record(struct core *core, const struct cmd_member_served *command);
 void minority_tick(struct core *core);
 void minority_init(struct core *core);

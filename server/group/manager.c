@@ -195,6 +195,8 @@ static condition_set limiting_conditions(const struct core *core)
 
 bool group_is_serving(const struct core *core)
 {
+    if (core->manager->minority.serving)
+        minority_may_release(core); /* The write then overlaps with authentication. */
     return readiness_of(limiting_conditions(core)).accepts_registrations;
 }
 

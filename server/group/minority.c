@@ -4,8 +4,10 @@
  * The limit counts from when the state was last known to be current: the loss of quorum or, after a
  * restart, the newest committed time. Restarts therefore cannot extend it.
  *
- * A member that the majority removes meanwhile is still served here until the partition or the limit ends. */
+ * A member that the majority removes meanwhile is still served here until the partition or the limit ends.
+ * cluster/node/unrecorded.h covers the loss of the list. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "server/group/group_internal.h"
 
@@ -115,26 +117,56 @@ static struct bytes key_of(const struct served *s)
     return (struct bytes){s->key.data, s->key.len};
 }
 
-/* Takes ownership. A member that does not fit keeps its keys, and is recorded at its next registration. */
+bool minority_may_release(const struct core *core)
+{
+    return core->ports.unrecorded_begin(core->ports.context);
+}
+
+/* The member keeps its keys, so the cluster will be told that its holders are unknown. */
+static void forget(struct core *core, const char *reason)
+{
+    core->manager->minority.forgotten = reason;
+    core_count(core, METRIC_MINORITY_FORGOTTEN);
+}
+
+/* The list has one entry for each identity, which can stand only for one credential. */
+static void supersede(struct core *core, struct served *older, const struct served *newer)
+{
+    const struct cmd_member_served *a = &older->command, *b = &newer->command;
+    bool is_same = a->proof == b->proof && a->proof_mark == b->proof_mark && a->proof_tag == b->proof_tag &&
+                   addr_equal(&a->endpoint.addr, &b->endpoint.addr) &&
+                   a->protocol.gikev2 == b->protocol.gikev2 && a->protocol.has_ppk == b->protocol.has_ppk &&
+                   a->path.until_s == b->path.until_s &&
+                   memcmp(a->path.cas, b->path.cas, sizeof(a->path.cas)) == 0;
+    if (!is_same)
+        forget(core, "one identity registered with several credentials or from several addresses");
+    free(older);
+}
+
+/* Takes ownership. */
 static void keep(struct core *core, struct served *s)
 {
-    err_t err = map_insert(&core->manager->minority.served, key_of(s), s);
-    if (err == E_OK)
-        return;
-    if (err != E_EXISTS) /* Otherwise a newer registration has replaced it. */
-        core_count(core, METRIC_MINORITY_FORGOTTEN);
-    free(s);
+    struct map *served = &core->manager->minority.served;
+    err_t err = map_insert(served, key_of(s), s);
+    if (err == E_EXISTS) {
+        supersede(core, s, map_find(served, key_of(s)));
+    } else if (err != E_OK) {
+        forget(core, "this server's list of them was full");
+        free(s);
+    }
 }
 
 void minority_record(struct core *core, const struct cmd_member_served *command)
 {
     struct served *s = malloc(sizeof(*s));
     if (s == NULL) {
-        core_count(core, METRIC_MINORITY_FORGOTTEN);
+        forget(core, "this server ran out of memory");
         return;
     }
     *s = (struct served){core, member_row_key(command->group_id, &command->identity), *command};
-    free(map_remove(&core->manager->minority.served, key_of(s)));
+    struct served *older = map_remove(&core->manager->minority.served, key_of(s));
+    if (older != NULL)
+        supersede(core, older, s);
     keep(core, s);
 }
 
@@ -154,10 +186,12 @@ static void on_done(void *context, const struct apply_result *result)
     log_unauthorized(core, s, result->err);
     core->manager->minority.in_flight--;
     core_wake(core);
-    if (result->err == E_NO_QUORUM || result->err == E_CANCELED || result->err == E_NOT_PRIMARY)
-        keep(core, s);
+    /* Apply always names the group or reports that it is gone. Any other error came from the cluster. */
+    bool was_applied = result->err == E_OK || result->err == E_UNKNOWN_GROUP || result->group != NULL;
+    if (was_applied)
+        free(s);
     else
-        free(s); /* committed, superseded or rejected */
+        keep(core, s);
 }
 
 void minority_tick(struct core *core)
@@ -165,6 +199,10 @@ void minority_tick(struct core *core)
     struct minority *m = &core->manager->minority;
     if (!core->ready || m->contact == CONTACT_MINORITY || m->contact == CONTACT_NONE)
         return;
+    if (m->served.count == 0 && m->in_flight == 0) {
+        core->ports.unrecorded_end(core->ports.context, m->forgotten);
+        m->forgotten = NULL;
+    }
     for (size_t at = 0; m->served.count > 0 && m->in_flight < MINORITY_FLIGHT_MAX;) {
         struct served *s = map_next(&m->served, &at);
         if (s == NULL)

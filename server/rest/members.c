@@ -2,15 +2,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/handlers/named_member.h"
 #include "cluster/access/access.h"
 #include "cluster/access/bars.h"
+#include "cluster/keys/timeline.h"
 #include "server/rest/rest.h"
 
 struct member_request {
     char group[GROUP_NAME_MAX];
-    struct identity identity;
+    struct named_member member;
     char author[ACCESS_NAME_MAX];
-    bool was_registered;
+    bool replaces_keys;
     struct prefix key_range; /* of the member's pre-shared key */
     size_t key_sharers;      /* other members with that key, which a barred member could impersonate */
     struct addr peers[COOP_PEERS_MAX];
@@ -25,11 +27,13 @@ static void parse_member(struct op *op, struct call *call)
     if (handler_group(call, &op->reply, &group) != E_OK)
         return;
     memcpy(request->group, group->config.name, sizeof(request->group));
-    if (handler_identity(call, group->id, call->params[1], &request->identity, &request->was_registered) !=
-        E_OK)
+    err_t err = named_member_find(call->txn, group->id, call->params[1], &request->member);
+    if (err == E_BAD_ID)
         reply_problem(&op->reply, PROBLEM_BAD_REQUEST,
-                      "%s: expected a member's address or name, as shown in the member list",
-                      call->params[1]);
+                      "%.100s: %s; expected a member's address or name, as shown in the member list",
+                      call->params[1], request->member.fault);
+    else if (err != E_OK)
+        reply_error(&op->reply, err, "Reading the members");
     free(group);
 }
 
@@ -45,6 +49,17 @@ static void parse_remove(struct op *op, struct call *call)
         parse_member(op, call);
 }
 
+/* A request that is repeated after a change of leader finds the bar, and perhaps the reset, of its first attempt. */
+static void on_removed(void *context, const struct apply_result *result)
+{
+    struct op *op = context;
+    struct member_request *request = op->data;
+    request->replaces_keys = result->replaces_keys || (result->err == E_OK && !result->changed &&
+                                                       timeline_has_request(result->group, REQUEST_RESET));
+    request->member.known |= result->removed > 0; /* by another name in its certificate */
+    op_finish(op, result->err);
+}
+
 static err_t run_remove(struct op *op)
 {
     struct member_request *request = op->data;
@@ -52,7 +67,7 @@ static err_t run_remove(struct op *op)
     const struct ks_group *group = ks_state_group_by_name(state, request->group);
     if (group == NULL)
         return E_UNKNOWN_GROUP;
-    const struct ks_member *member = ks_group_member(group, &request->identity);
+    const struct ks_member *member = ks_group_member(group, &request->member.identity);
     if (member != NULL && member->record.proof != PROOF_CERT)
         request->key_sharers =
             ks_key_sharers(state, group, &member->record.endpoint.addr, &request->key_range);
@@ -62,9 +77,10 @@ static err_t run_remove(struct op *op)
         request->peer_mirrors[i] = announce_shares_bars(op->core, group, i);
     }
     struct command command = {.type = CMD_MEMBER_BARRED,
-                              .u.member_barred = {group->record.id, request->identity, ""}};
+                              .u.member_barred = {group->record.id, request->member.identity, ""}};
     snprintf(command.u.member_barred.by, BARRED_BY_MAX, "%.*s", BARRED_BY_MAX - 1, request->author);
-    return op_propose(op, &command);
+    command.time_ms = cluster_now_ms(op->cluster);
+    return cluster_propose(op->cluster, &command, on_removed, op);
 }
 
 static json_t *render_remove(struct op *op)
@@ -76,9 +92,10 @@ static json_t *render_remove(struct op *op)
         json_array_append_new(peers,
                               json_pack("{s:s, s:b}", "address", addr_format(&request->peers[i], range),
                                         "propagates", request->peer_mirrors[i]));
-    return json_pack("{s:s, s:s, s:b, s:s?, s:I, s:o*}", "group", request->group, "removed",
-                     identity_format(&request->identity, name), "was_registered", request->was_registered,
-                     "key_of",
+    return json_pack("{s:s, s:s, s:b, s:b, s:b, s:s?, s:I, s:o*}", "group", request->group, "removed",
+                     identity_format(&request->member.identity, name), "was_registered",
+                     request->member.registered, "known", request->member.known, "replaces_keys",
+                     request->replaces_keys, "key_of",
                      request->key_range.addr.family != 0 ? prefix_format(&request->key_range, range) : NULL,
                      "others_with_that_key", (json_int_t)request->key_sharers, "peers", peers);
 }
@@ -117,7 +134,7 @@ static err_t run_admit(struct op *op)
     if (group == NULL)
         return E_UNKNOWN_GROUP;
     struct command command = {.type = CMD_MEMBER_READMITTED,
-                              .u.member_readmitted = {group->record.id, request->identity}};
+                              .u.member_readmitted = {group->record.id, request->member.identity}};
     return op_propose(op, &command);
 }
 
@@ -126,7 +143,7 @@ static json_t *render_admit(struct op *op)
     const struct member_request *request = op->data;
     char name[ID_TEXT_MAX];
     return json_pack("{s:s, s:s}", "group", request->group, "admitted",
-                     identity_format(&request->identity, name));
+                     identity_format(&request->member.identity, name));
 }
 
 static void explain_admit(struct op *op, err_t err)
@@ -134,7 +151,7 @@ static void explain_admit(struct op *op, err_t err)
     const struct member_request *request = op->data;
     char name[ID_TEXT_MAX];
     if (err == E_NOT_FOUND)
-        op_cause(op, "%.80s is not barred from group %s", identity_format(&request->identity, name),
+        op_cause(op, "%.80s is not barred from group %s", identity_format(&request->member.identity, name),
                  request->group);
 }
 

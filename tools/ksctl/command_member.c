@@ -35,6 +35,22 @@ static void print_peers(FILE *out, const json_t *peers)
     }
 }
 
+/* An older server reports neither known nor replaces_keys, and replaces the keys for every new bar. */
+static void print_removal(FILE *out, const json_t *answer)
+{
+    const char *member = text_at(answer, "removed"), *group = text_at(answer, "group");
+    fprintf(out, "%s removed and barred from group %s. %s\n", member, group,
+            json_is_false(json_object_get(answer, "replaces_keys"))
+                ? "This command starts no key change."
+                : "The remaining members will change keys.");
+    if (json_is_false(json_object_get(answer, "was_registered")))
+        fprintf(out,
+                "Warning: this member was NOT registered in the group%s. If you meant a different member, "
+                "remove that one and undo this command with 'ksctl members admit %s %s'.\n",
+                json_is_false(json_object_get(answer, "known")) ? ", and its identity is unknown there" : "",
+                group, member);
+}
+
 static enum exit_code remove_member(struct ksctl *k, const char *argument)
 {
     char by[BY_MAX];
@@ -47,13 +63,7 @@ static enum exit_code remove_member(struct ksctl *k, const char *argument)
     if (k->json && answer != NULL) {
         print_json(k, answer);
     } else if (code == EXIT_DONE) {
-        fprintf(k->out, "%s removed and barred from group %s. The remaining members will change keys.\n",
-                text_at(answer, "removed"), text_at(answer, "group"));
-        if (json_is_false(json_object_get(answer, "was_registered")))
-            fprintf(k->out,
-                    "Warning: this member was NOT registered in the group. If you meant a different member, "
-                    "remove that one and undo this command with 'ksctl members admit %s %s'.\n",
-                    text_at(answer, "group"), text_at(answer, "removed"));
+        print_removal(k->out, answer);
         if (others > 0)
             fprintf(k->out,
                     "It used the pre-shared key for %s, which %lld other member%s: change that key too.\n",
@@ -86,7 +96,7 @@ static enum exit_code show_barred(struct ksctl *k, const char *argument)
     json_t *answer;
     size_t i;
     const json_t *one;
-    enum exit_code code = client_get(k->client, PATH_barred, argument, "", "", false, &answer);
+    enum exit_code code = fetch_pages(k, PATH_barred, "", argument, &answer);
     if (k->json && answer != NULL)
         print_json(k, answer);
     else if (code == EXIT_DONE)
@@ -100,11 +110,14 @@ static enum exit_code show_barred(struct ksctl *k, const char *argument)
 const struct command member_commands[] = {
     {"members remove GROUP MEMBER", remove_member,
      "Remove a member and bar it from registering\n"
-     "MEMBER is an address or a name. The remaining members change keys without\n"
-     "packet loss.",
+     "MEMBER is an address or a name. If it may hold the group's keys, the\n"
+     "remaining members change keys without packet loss.",
      "members remove G1 10.1.13.2"},
-    {"members admit GROUP MEMBER", admit_member, "Allow a barred member to register again",
+    {"members admit GROUP MEMBER", admit_member,
+     "Allow a barred member to register again\n"
+     "A removed branch is admitted to this group only.",
      "members admit G1 10.1.13.2"},
-    {"members barred GROUP", show_barred, "List the members barred from a group", "members barred G1"},
+    {"members barred GROUP", show_barred, "List a group's barred members and the removed branches",
+     "members barred G1"},
 };
 const size_t member_command_count = sizeof(member_commands) / sizeof(member_commands[0]);

@@ -23,7 +23,10 @@ static enum exit_code put(json_t *object, const char *name, json_t *value, enum 
 enum exit_code fetch_pages(struct ksctl *k, enum path path, const char *first, const char *g, json_t **out)
 {
     bool of_branches = path == PATH_branches || path == PATH_removed_branches;
-    const char *list = path == PATH_enrolments ? "enrolments" : of_branches ? "branches" : "members";
+    const char *list = path == PATH_enrolments ? "enrolments"
+                       : of_branches           ? "branches"
+                       : path == PATH_barred   ? "barred"
+                                               : "members";
     char query[1024];
     snprintf(query, sizeof(query), "%s", first);
     *out = NULL;
@@ -96,6 +99,19 @@ static enum exit_code fetch_member(struct ksctl *k, const char *g, const char *m
     return *out != NULL ? EXIT_DONE : no_memory();
 }
 
+/* Only a server that pages the list can filter it. An address needs no escaping. */
+static enum exit_code fetch_barred(struct ksctl *k, const char *g, const char *member, json_t **out)
+{
+    char query[64];
+    enum exit_code code = client_get(k->client, PATH_barred, g, "", "", false, out);
+    if (code != EXIT_DONE || *text_at(*out, "next") == '\0')
+        return code;
+    json_decref(*out);
+    bool is_address = member != NULL && member[strspn(member, "0123456789abcdef.:")] == '\0';
+    snprintf(query, sizeof(query), "%s%s", is_address ? "?q=" : "", is_address ? member : "");
+    return fetch_pages(k, PATH_barred, query, g, out);
+}
+
 static enum exit_code fetch_one(struct ksctl *k, json_t *group, unsigned needs, const char *member,
                                 json_t *entry)
 {
@@ -111,7 +127,7 @@ static enum exit_code fetch_one(struct ksctl *k, json_t *group, unsigned needs, 
         code = put(entry, "rekeys", part, code);
     }
     if (code == EXIT_DONE && (needs & NEED_BARRED) != 0) {
-        code = client_get(k->client, PATH_barred, g, "", "", false, &part);
+        code = fetch_barred(k, g, member, &part);
         code = put(entry, "barred", part, code);
     }
     if (code == EXIT_DONE && (needs & NEED_UPSTREAM) != 0) {

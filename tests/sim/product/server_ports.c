@@ -180,6 +180,16 @@ static uint64_t port_cluster_now_ms(void *context)
     return plant_time(s, plant_wall(s, cluster_now_ms(s->cluster)));
 }
 
+static bool port_unrecorded_begin(void *context)
+{
+    return cluster_unrecorded_begin(((struct sim_server *)context)->cluster);
+}
+
+static void port_unrecorded_end(void *context, const char *lost)
+{
+    cluster_unrecorded_end(((struct sim_server *)context)->cluster, lost);
+}
+
 static enum ks_contact port_contact(void *context)
 {
     struct sim_server *s = context;
@@ -218,6 +228,8 @@ struct core_ports server_ports(struct sim_server *s)
                                .is_primary = port_is_primary,
                                .cluster_now_ms = port_cluster_now_ms,
                                .node_id = port_node_id,
+                               .unrecorded_begin = port_unrecorded_begin,
+                               .unrecorded_end = port_unrecorded_end,
                                .contact = port_contact,
                                .refused_read = port_refused_read,
                                .refused_write = port_refused_write};

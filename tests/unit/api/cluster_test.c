@@ -109,6 +109,106 @@ static void what_is_malformed_never_reaches_the_loop(void **state)
     }
 }
 
+static void an_invalid_identity_is_rejected_with_its_cause(void **state)
+{
+    static const char *const rows[][2] = {
+        {"10.1.15.256", "not a valid IPv4 address"},
+        {"10.1.15", "not a valid IPv4 address"},
+        {"2001:db8:::1", "not a valid IPv6 address"},
+        {"10.1.15.0%2F24", "a prefix"},
+        {"239.1.1.1", "not a unicast address"},
+        {"0.0.0.0", "not a unicast address"},
+        {"shop..example.net", "empty label"},
+        {"shop.example.net.", "empty label"},
+        {"*.example.net", "wildcard"},
+        {"10.1.15.2%20", "space"},
+        {"10.1.15.2,10.1.15.3", "not a valid host name"},
+        {"@example.net", "e-mail address"},
+        {"CN=shop", "certificate subject"},
+    };
+    struct fixture *f = *state;
+    char target[128];
+    for (size_t i = 0; i < 2 * ARRAY_LEN(rows); i++) {
+        snprintf(target, sizeof(target), "/v1/groups/G1/members/%s/%s", rows[i / 2][0],
+                 i % 2 ? "admit" : "remove");
+        struct answer a = send_body(f, target, "");
+        if (a.status != 400 || strstr(a.body, rows[i / 2][1]) == NULL)
+            fail_msg("%s: %d %s", target, a.status, a.body);
+        answer_close(&a);
+        assert_nothing_asked(f);
+    }
+}
+
+static void put_bar(struct store_txn *txn, const struct barred_record *bar)
+{
+    uint8_t row[MEMBER_ROW_MAX];
+    struct writer w = writer_over(row, sizeof(row));
+    struct row_key key = member_row_key(bar->group_id, &bar->identity);
+    barred_record_encode(&w, bar);
+    store_put(txn, TABLE_BARRED, (struct bytes){key.data, key.len}, writer_bytes(&w));
+}
+
+/* Three bars with names that are not valid, and six removed branches, of which one is admitted to G1. */
+static void put_bars(struct fixture *f)
+{
+    struct group_record *g1 = fixture_g1();
+    struct store_txn *txn;
+    char name[32];
+    assert_ok(store_begin_write(f->store, &txn));
+    for (unsigned i = 0; i < 9; i++) {
+        struct barred_record bar = {.group_id = i < 3 ? g1->id : BAR_ALL_GROUPS,
+                                    .since_ms = 1700000000000,
+                                    .admitted_count = i == 5,
+                                    .admitted = {g1->id}};
+        snprintf(name, sizeof(name), i < 3 ? "10.1.%u.256" : "shop%u.example.net", i);
+        assert_ok(identity_from_text(&bar.identity, ID_FQDN, name));
+        put_bar(txn, &bar);
+    }
+    assert_ok(store_commit(txn));
+    free(g1);
+}
+
+static void an_existing_bar_can_be_named_whatever_its_identity(void **state)
+{
+    struct posted p = {.f = *state, .target = "/v1/groups/G1/members/10.1.1.256/admit", .body = ""};
+    put_bars(*state);
+    assert_int_equal(pthread_create(&p.thread, NULL, post, &p), 0);
+    fixture_finish(p.f, fixture_op(p.f), E_OK);
+    pthread_join(p.thread, NULL);
+    assert_at_text(&p.answer, "admitted", "10.1.1.256");
+    answer_close(&p.answer);
+}
+
+static void bars_and_removed_branches_are_listed_in_pages_of_any_size(void **state)
+{
+    char target[128], kinds[16];
+    put_bars(*state);
+    for (unsigned limit = 1; limit <= 9; limit++) {
+        size_t count = 0;
+        snprintf(target, sizeof(target), "/v1/groups/G1/barred?limit=%u", limit);
+        for (bool more = true; more;) {
+            struct answer a = get(*state, target);
+            const json_t *rows = at(&a, "barred");
+            assert_in_range(json_array_size(rows), 1, limit);
+            for (size_t i = 0; i < json_array_size(rows) && count < sizeof(kinds) - 1; i++)
+                kinds[count++] = json_string_value(json_object_get(json_array_get(rows, i), "kind"))[0];
+            const char *next = json_string_value(json_object_get(a.json, "next"));
+            more = next != NULL && count < sizeof(kinds) - 1;
+            snprintf(target, sizeof(target), "/v1/groups/G1/barred?limit=%u&cursor=%s", limit,
+                     more ? next : "");
+            answer_close(&a);
+        }
+        kinds[count] = '\0';
+        assert_string_equal(kinds, "mmmrrrrr");
+    }
+    struct answer a = get(*state, "/v1/groups/G1/barred?q=SHOP7");
+    assert_int_equal(json_array_size(at(&a, "barred")), 1);
+    answer_close(&a);
+    a = get(*state, "/v1/groups/G1/barred?cursor=ff");
+    assert_problem(&a, 400, "bad-request");
+    answer_close(&a);
+}
+
 static void tell_cluster(void *context, struct api_cluster *out)
 {
     (void)context;
@@ -201,6 +301,9 @@ int main(void)
     const struct CMUnitTest tests[] = {
         SERVED(outcomes_are_rendered),
         SERVED(what_is_malformed_never_reaches_the_loop),
+        SERVED(an_invalid_identity_is_rejected_with_its_cause),
+        SERVED(an_existing_bar_can_be_named_whatever_its_identity),
+        SERVED(bars_and_removed_branches_are_listed_in_pages_of_any_size),
         cmocka_unit_test_setup_teardown(without_a_cluster_there_is_nothing_to_read_yet, setup_waiting,
                                         teardown_server),
         cmocka_unit_test_setup_teardown(the_cluster_is_told, setup_cluster, teardown_server),

@@ -186,6 +186,28 @@ static void a_full_list_arrives(void **state)
         set_barred(p->there, i, true);
     pass(p, 25000);
     assert_int_equal(p->here->state.barred.count, COOP_BARS_MAX);
+    if (p->there->state.level >=
+        REMOVALS_LEVEL) { /* The oldest bars drop out of the list, but are not lifted. */
+        for (size_t i = 0; i < 10; i++)
+            set_barred(p->there, COOP_BARS_MAX + i, true);
+        pass(p, 5000);
+        assert_int_equal(p->here->state.barred.count, COOP_BARS_MAX + 10);
+    }
+    pair_close(p);
+}
+
+static void a_removed_branch_is_barred_on_the_peer_until_it_is_admitted(void **state)
+{
+    (void)state;
+    struct pair *p = open_connected(3600);
+    const struct endpoint at = branch(0);
+    const struct barred_record removal = {BAR_ALL_GROUPS, identity_from_addr(&at.addr), .addr = at.addr};
+    assert_ok(bar_table_put(&(struct ks_apply){.state = &p->there->state}, &removal));
+    pass(p, 5000);
+    assert_true(is_barred(p->here, 0));
+    set_barred(p->there, 0, false);
+    pass(p, 5000);
+    assert_false(is_barred(p->here, 0));
     pair_close(p);
 }
 
@@ -216,6 +238,7 @@ int main(void)
         cmocka_unit_test(either_side_evicts_and_readmits_without_loss),
         cmocka_unit_test(a_secondary_forwards_exposed_keys_but_not_bars),
         cmocka_unit_test(a_full_list_arrives),
+        cmocka_unit_test(a_removed_branch_is_barred_on_the_peer_until_it_is_admitted),
         cmocka_unit_test(a_level_2_peer_shares_only_live_keys),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,5 +1,6 @@
 /* engine_three_test.c - three servers, core and cluster each, in one process: a rekey engine that is stuck costs the
- * primary its role, and the next one makes the rekeys. */
+ * primary its role, and the next one makes the rekeys. A server that is absent or restarts may have served
+ * keys that nobody has recorded. */
 #include "server/core/core.h"
 #include "server/group/group_internal.h"
 #include "tests/unit/cluster/node/three_fixture.h"
@@ -84,6 +85,16 @@ static bool port_is_primary(void *context)
 static uint64_t port_now_ms(void *context)
 {
     return cluster_now_ms(((struct upper *)context)->ks->cluster);
+}
+
+static bool port_unrecorded_begin(void *context)
+{
+    return cluster_unrecorded_begin(((struct upper *)context)->ks->cluster);
+}
+
+static void port_unrecorded_end(void *context, const char *lost)
+{
+    cluster_unrecorded_end(((struct upper *)context)->ks->cluster, lost);
 }
 
 static enum ks_contact port_contact(void *context)
@@ -172,6 +183,8 @@ static void upper_open(struct upper *u, struct ks *ks)
                                              .is_primary = port_is_primary,
                                              .cluster_now_ms = port_now_ms,
                                              .node_id = port_node_id,
+                                             .unrecorded_begin = port_unrecorded_begin,
+                                             .unrecorded_end = port_unrecorded_end,
                                              .contact = port_contact}};
     assert_ok(core_open(&u->core, &options));
     ks->above = &above;
@@ -249,6 +262,84 @@ static void a_primary_whose_threads_do_not_answer_loses_the_role(void **state)
         upper_close(&u[i - 1]);
 }
 
+static const struct ks_group *g1(const struct three *t)
+{
+    return ks_state_group_by_name(cluster_state(t->ks[0].cluster), "G1");
+}
+
+/* Bars an identity that holds no keys, and returns the number of the last reset before that. */
+static uint32_t withdraw(struct three *t, uint32_t n)
+{
+    struct ks *by = &t->ks[0];
+    uint32_t reset_seq = g1(t)->keys.reset_seq;
+    struct command bar = {.type = CMD_MEMBER_BARRED,
+                          .u.member_barred = {g1(t)->record.id, identity_from_number(n), ""}};
+    repeat(by, (bar.time_ms = cluster_now_ms(by->cluster),
+                cluster_propose(by->cluster, &bar, on_ending, &ending)));
+    return reset_seq;
+}
+
+static void only_a_withdrawal_that_an_absent_server_missed_resets_the_group(void **state)
+{
+    struct three *t = *state;
+    struct upper u[SERVERS];
+    form(t, u);
+    const struct unrecorded *watch = &t->ks[0].cluster->unrecorded;
+    uint32_t reset_seq = withdraw(t, 1);
+    until(t, watch->confirmed_ms > g1(t)->holders.withdrawn_ms);
+    ks_close(&t->ks[2]);
+    uint32_t seq = seq_at(&t->ks[0]);
+    until(t, watch->settled_mono_ms > clock_mono_ms(&clock_system) && seq_at(&t->ks[0]) > seq);
+    assert_false(watch->reporting_absence || g1(t)->holders.unknown);
+    assert_int_equal(withdraw(t, 2), reset_seq);
+    until(t, g1(t)->keys.reset_seq > reset_seq && !g1(t)->holders.unknown);
+    for (size_t i = SERVERS; i > 0; i--)
+        upper_close(&u[i - 1]);
+}
+
+static void removing_an_absent_server_makes_the_holders_unknown(void **state)
+{
+    struct three *t = *state;
+    struct upper u[SERVERS];
+    uint8_t id[NODE_ID_LEN];
+    form(t, u);
+    memcpy(id, cluster_node_id(t->ks[2].cluster), NODE_ID_LEN);
+    ks_close(&t->ks[2]);
+    until(t, cluster_contact(t->ks[0].cluster) == CONTACT_SPLIT);
+    assert_false(g1(t)->holders.unknown);
+    repeat(&t->ks[0], cluster_node_remove(t->ks[0].cluster, id, on_ending, &ending));
+    assert_true(g1(t)->holders.unknown);
+    for (size_t i = SERVERS; i > 0; i--)
+        upper_close(&u[i - 1]);
+}
+
+static void a_restart_is_reported_only_if_registrations_were_uncommitted(void **state)
+{
+    struct three *t = *state;
+    struct upper u[SERVERS];
+    struct ks *third = &t->ks[2];
+    char marker[DISK_PATH_MAX];
+    form(t, u);
+    assert_ok(disk_path(marker, third->dir, UNRECORDED_FILE));
+    for (int restarts = 0; restarts <= 1; restarts++) {
+        assert_false(g1(t)->holders.unknown);
+        ks_cut_off(third);
+        assert_false(cluster_unrecorded_begin(third->cluster));
+        until(t, cluster_unrecorded_begin(third->cluster));
+        assert_int_equal(access(marker, F_OK), 0);
+        if (restarts) {
+            ks_close(third);
+            assert_ok(ks_open(third, NULL, NULL));
+        } else {
+            ks_rejoined(third);
+        }
+        until(t, access(marker, F_OK) != 0);
+    }
+    until(t, g1(t)->holders.unknown);
+    for (size_t i = SERVERS; i > 0; i--)
+        upper_close(&u[i - 1]);
+}
+
 int main(int argc, char **argv)
 {
     bool loud = argc > 1 && strcmp(argv[1], "-v") == 0;
@@ -258,6 +349,9 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         THREE(a_primary_whose_rekeys_are_not_made_loses_the_role),
         THREE(a_primary_whose_threads_do_not_answer_loses_the_role),
+        THREE(only_a_withdrawal_that_an_absent_server_missed_resets_the_group),
+        THREE(removing_an_absent_server_makes_the_holders_unknown),
+        THREE(a_restart_is_reported_only_if_registrations_were_uncommitted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

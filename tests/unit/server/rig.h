@@ -82,6 +82,9 @@ struct rig {
     size_t applied[UINT8_MAX + 1]; /* by command */
     bool refused; /* what the core keeps of a configuration over its restarts */
     uint8_t refused_digest[32];
+    bool unrecorded;     /* between the ports unrecorded_begin and unrecorded_end */
+    bool marker_pending; /* The marker has not reached the disk. */
+    unsigned losses;     /* reported to unrecorded_end */
     long fault; /* the allocation inside the core that fails, counted down; -1: none */
     bool fault_hit;
 };
@@ -187,6 +190,20 @@ static inline enum ks_contact rig_contact(void *context)
 static inline const uint8_t *rig_node_id(void *context)
 {
     return ((struct rig *)context)->node_id;
+}
+
+static inline bool rig_unrecorded_begin(void *context)
+{
+    struct rig *rig = context;
+    rig->unrecorded = true;
+    return !rig->marker_pending;
+}
+
+static inline void rig_unrecorded_end(void *context, const char *lost)
+{
+    struct rig *rig = context;
+    rig->unrecorded = false;
+    rig->losses += lost != NULL;
 }
 
 static inline bool rig_refused_read(void *context, uint8_t out[32])
@@ -344,6 +361,8 @@ static inline void rig_open_core(struct rig *rig)
                                              .cluster_now_ms = rig_wall,
                                              .node_id = rig_node_id,
                                              .contact = rig_contact,
+                                             .unrecorded_begin = rig_unrecorded_begin,
+                                             .unrecorded_end = rig_unrecorded_end,
                                              .refused_read = rig_refused_read,
                                              .refused_write = rig_refused_write}};
     assert_ok(core_open(&rig->core, &options));

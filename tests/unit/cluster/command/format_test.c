@@ -447,6 +447,8 @@ static void extend_command(struct draw *d, struct command *c)
         extend_status(d, &c->u.member_report.told);
     if (c->type == CMD_MEMBER_SERVED && draw_below(d, 4) != 0)
         extend_served(d, &c->u.member_served);
+    if (c->type == CMD_NODE_REMOVE && coin(d))
+        c->u.node_remove.absent_since_ms = draw_u64(d);
     if (c->type == CMD_NODE_SET)
         extend_node(d, &c->u.node_set.node);
     if (c->type == CMD_PSK_SET && coin(d))
@@ -489,6 +491,9 @@ static void command_levels(struct levels *l, const struct command *c)
         essential(l, 3, c->u.member_served.protocol.gikev2);
         optional(l, 3, c->u.member_served.proof_tag != 0 || c->u.member_served.path.until_s != 0);
         optional(l, 4, c->u.member_served.path.names.len != 0);
+        break;
+    case CMD_NODE_REMOVE:
+        optional(l, 4, c->u.node_remove.absent_since_ms != 0);
         break;
     case CMD_NODE_SET:
         node_levels(l, &c->u.node_set.node);

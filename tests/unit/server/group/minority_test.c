@@ -3,6 +3,7 @@
 #include "cluster/access/access.h"
 #include "cluster/keys/tek_runway.h"
 #include "cluster/state/ks_write.h"
+#include "server/group/group_internal.h"
 #include "tests/unit/server/member.h"
 
 enum { AFTER_MS = 3500 }; /* a little more than the core waits */
@@ -124,6 +125,54 @@ static void who_was_out_by_then_becomes_no_member_and_it_is_said(void **state)
     assert_int_equal(rig_g1(rig)->members.count, 0);
     assert_int_equal(events_since(KS_MINORITY_OUT), 1);
     close_all(rig, &m);
+}
+
+static void no_keys_are_served_until_the_marker_is_on_disk(void **state)
+{
+    (void)state;
+    struct rig *rig = rig_with_runway();
+    struct rig_member m;
+    cut_off(rig);
+    rig_pass(rig, AFTER_MS);
+    assert_false(rig->unrecorded);
+    rig->marker_pending = true;
+    member_init(rig, &m, 13, 2, RIG_PSK);
+    assert_ok(member_phase1(rig, &m));
+    assert_true(rig->unrecorded);
+    assert_err(member_pull(rig, &m, 3333), E_TIMEOUT);
+    assert_int_equal(rig_metric(rig, METRIC_MINORITY_REGISTRATIONS), 0);
+    member_close(&m);
+    rig->marker_pending = false;
+    member_register(rig, &m, 13, 2);
+    rig->commit = RIG_HOLD;
+    heal(rig);
+    assert_true(rig->unrecorded);
+    rig->commit = RIG_COMMIT;
+    rig_commit_all(rig, true);
+    rig_pass(rig, 3000);
+    assert_false(rig->unrecorded);
+    assert_int_equal(rig->losses, 0);
+    close_all(rig, &m);
+}
+
+static void a_replaced_or_dropped_entry_is_reported(void **state)
+{
+    (void)state;
+    for (int second = 0; second < 3; second++) { /* the same credential, another one, another identity */
+        struct rig *rig = rig_with_runway();
+        struct cmd_member_served served = {
+            .group_id = rig_g1(rig)->record.id, .identity = identity_from_number(1), .proof = PROOF_CERT};
+        cut_off(rig);
+        rig->core->manager->minority.served.max = 1;
+        minority_record(rig->core, &served);
+        served.proof_mark = second == 1;
+        served.identity = identity_from_number(second == 2 ? 2 : 1);
+        minority_record(rig->core, &served);
+        heal(rig);
+        rig_pass(rig, 2000);
+        assert_int_equal(rig->losses, second != 0);
+        rig_free(rig);
+    }
 }
 
 static void when_a_rekey_is_due_the_next_committed_key_is_told_too(void **state)
@@ -367,6 +416,8 @@ int main(void)
         cmocka_unit_test(who_was_out_by_then_becomes_no_member_and_it_is_said),
         cmocka_unit_test(when_a_rekey_is_due_the_next_committed_key_is_told_too),
         cmocka_unit_test(a_primary_that_is_cut_off_makes_no_key_and_sends_no_rekey),
+        cmocka_unit_test(no_keys_are_served_until_the_marker_is_on_disk),
+        cmocka_unit_test(a_replaced_or_dropped_entry_is_reported),
         cmocka_unit_test(an_election_is_no_split),
         cmocka_unit_test(the_service_ends_with_its_time),
         cmocka_unit_test(the_service_can_be_switched_off),

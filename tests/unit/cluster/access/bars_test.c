@@ -1,0 +1,390 @@
+/* Bars and removals last until they are lifted explicitly. The fixture compares the state with its stored rows after
+ * every command. */
+#include "cluster/access/bars.h"
+
+#include "cluster/apply/ks_apply.h"
+#include "cluster/keys/timeline.h"
+#include "tests/unit/cluster/policy/policy_fixture.h"
+
+enum { GROUPS = 3, ROUTERS = 4, STEPS = 120, SEEDS = 6 };
+
+static const char *const routers[ROUTERS] = {"10.2.2.1", "2001:db8::2", "shop.example.net",
+                                             "depot.example.net"};
+
+static struct identity identity_of(const char *text)
+{
+    struct identity identity;
+    assert_true(branch_identity_parse(&identity, text));
+    return identity;
+}
+
+static void raise_level(struct ks *ks, uint32_t level)
+{
+    assert_ok(
+        apply(ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = level}));
+}
+
+static void set_groups(struct ks *ks, const struct group_config *groups, size_t count)
+{
+    assert_ok(
+        act(ks, &(struct policy_wanted){.has_groups = true, .groups = groups, .group_count = count}).err);
+}
+
+static uint32_t id_of(const struct ks *ks, const char *group)
+{
+    assert_non_null(ks_state_group_by_name(&ks->state, group));
+    return ks_state_group_by_name(&ks->state, group)->record.id;
+}
+
+static err_t bar(struct ks *ks, const char *group, const char *router)
+{
+    return apply(ks, &(struct command){.type = CMD_MEMBER_BARRED,
+                                       .u.member_barred = {id_of(ks, group), identity_of(router), "anna"}});
+}
+
+static err_t admit(struct ks *ks, const char *group, const char *router)
+{
+    return apply(ks, &(struct command){.type = CMD_MEMBER_READMITTED,
+                                       .u.member_readmitted = {id_of(ks, group), identity_of(router)}});
+}
+
+enum action { ADD, READMIT, REMOVE };
+
+static err_t edit_branch(struct ks *ks, const char *router, enum action action)
+{
+    uint8_t buffer[BRANCH_EDIT_MAX];
+    struct writer w = writer_over(buffer, sizeof(buffer));
+    struct branch_record old;
+    struct branch_edit edit = {.branch = {.identity = identity_of(router), .credential = BRANCH_CERTIFICATE},
+                               .remove = action == REMOVE,
+                               .readmit = action == READMIT};
+    if (ks_branch_find(&ks->state, &edit.branch.identity, &old))
+        edit.branch.modified_ms = old.modified_ms;
+    branch_edit_encode(&w, &edit);
+    return apply(ks, &(struct command){.type = CMD_BRANCH_CHANGE, .u.branch_change.edits = writer_bytes(&w)});
+}
+
+static void retire(struct ks *ks, const char *router)
+{
+    assert_ok(edit_branch(ks, router, ADD));
+    assert_ok(edit_branch(ks, router, REMOVE));
+}
+
+/* The router presents another name of its certificate, from an unrelated address. */
+static bool is_out(const struct ks *ks, const char *group, const char *router)
+{
+    struct identity presented = identity_of("alias.example.net"), name = identity_of(router);
+    struct addr from = addr_v4(192, 0, 2, 1);
+    struct x509_path path = {0};
+    x509_names_add(&path.names, &presented);
+    x509_names_add(&path.names, &name);
+    struct ks_claim claim = {
+        .identity = &presented, .peer = &from, .proof = PROOF_CERT, .mark = 9, .cert = &path};
+    return bars_match(&ks->state, group_of(ks, id_of(ks, group)), &claim);
+}
+
+/* Level 3, with the group "blue", which has keys. One pre-shared key covers 10.2.0.0/16. */
+static int setup_level_3(void **state)
+{
+    assert_int_equal(ks_setup_ready(state), 0);
+    struct group_config blue = test_config("blue", 1);
+    raise_level(*state, BRANCH_LEVEL);
+    key_all(*state);
+    set_groups(*state, &blue, 1);
+    assert_ok(new_keys(*state, 1));
+    return 0;
+}
+
+static int setup(void **state)
+{
+    setup_level_3(state);
+    raise_level(*state, REMOVALS_LEVEL);
+    return 0;
+}
+
+/* ---- random histories ---- */
+
+/* What the operator believes. A group keeps its slot through every rename, renumbering and deletion. */
+struct model {
+    struct slot {
+        bool exists, barred[ROUTERS], admitted[ROUTERS];
+        struct label {
+            unsigned name, number;
+        } history[STEPS + 1];
+        size_t count;
+    } slots[GROUPS];
+    bool removed[ROUTERS];
+    unsigned next_label;
+    uint64_t random;
+};
+
+static unsigned draw(struct model *m, size_t bound)
+{
+    m->random = m->random * 6364136223846793005U + 1442695040888963407U;
+    return (unsigned)((m->random >> 33) % bound);
+}
+
+static const char *name_of(const struct slot *slot, char out[GROUP_NAME_MAX])
+{
+    snprintf(out, GROUP_NAME_MAX, "G%u", slot->history[slot->count - 1].name);
+    return out;
+}
+
+static void apply_model(struct ks *ks, const struct model *m)
+{
+    static struct group_config configs[GROUPS];
+    char name[GROUP_NAME_MAX];
+    size_t count = 0;
+    for (const struct slot *slot = m->slots; slot < m->slots + GROUPS; slot++)
+        if (slot->exists)
+            configs[count++] = test_config(name_of(slot, name), slot->history[slot->count - 1].number);
+    set_groups(ks, configs, count);
+}
+
+/* Deletes the group, or renames, renumbers or rolls it back, which also brings a deleted one back. */
+static void change_group(struct ks *ks, struct model *m, struct slot *slot)
+{
+    struct label label = slot->history[slot->count - 1];
+    unsigned how = draw(m, 4);
+    if (how == 1)
+        label.name = m->next_label++;
+    if (how == 2)
+        label.number = m->next_label++;
+    if (how == 3)
+        label = slot->history[draw(m, slot->count)];
+    slot->exists = how != 0;
+    slot->history[slot->count++] = label;
+    apply_model(ks, m);
+}
+
+static void change_router(struct ks *ks, struct model *m, struct slot *slot, unsigned r)
+{
+    char name[GROUP_NAME_MAX];
+    unsigned how = draw(m, 5);
+    if (how == 0 && slot->exists) {
+        assert_ok(bar(ks, name_of(slot, name), routers[r]));
+        slot->barred[r] = true;
+    } else if (how == 1 && slot->exists) {
+        bool was_out = slot->barred[r] || (m->removed[r] && !slot->admitted[r]);
+        assert_err(admit(ks, name_of(slot, name), routers[r]), was_out ? E_OK : E_NOT_FOUND);
+        slot->barred[r] = false;
+        slot->admitted[r] = true;
+    } else if (how == 2) {
+        retire(ks, routers[r]);
+        m->removed[r] = true;
+        for (size_t g = 0; g < GROUPS; g++)
+            m->slots[g].admitted[r] = false;
+    } else {
+        assert_ok(edit_branch(ks, routers[r], how == 3 ? READMIT : ADD));
+        m->removed[r] &= how != 3;
+    }
+}
+
+static void run_history(struct ks *ks, uint64_t seed)
+{
+    struct model m = {.next_label = 100, .random = seed};
+    char name[GROUP_NAME_MAX];
+    for (unsigned g = 0; g < GROUPS; g++)
+        m.slots[g] = (struct slot){.exists = true, .history = {{10 + g, 10 + g}}, .count = 1};
+    apply_model(ks, &m);
+    for (unsigned step = 0; step < STEPS; step++) {
+        struct slot *slot = &m.slots[draw(&m, GROUPS)];
+        ks->now_ms += draw(&m, 8) == 0 ? (uint64_t)40 * 86400000 : 1000;
+        ks->quick = step % 16 != 0;
+        if (draw(&m, 3) == 0)
+            change_group(ks, &m, slot);
+        else
+            change_router(ks, &m, slot, draw(&m, ROUTERS));
+        for (slot = m.slots; slot < m.slots + GROUPS; slot++) {
+            if (slot->exists && !ks_state_group_by_name(&ks->state, name_of(slot, name))->record.has_kek &&
+                draw(&m, 4) == 0)
+                assert_ok(new_keys(ks, id_of(ks, name))); /* A deleted group is kept while it has keys. */
+            for (unsigned r = 0; r < ROUTERS && slot->exists; r++)
+                if (is_out(ks, name_of(slot, name), routers[r]) !=
+                    (slot->barred[r] || (m.removed[r] && !slot->admitted[r])))
+                    fail_msg("seed %u, step %u: %s in %s", (unsigned)seed, step, routers[r], name);
+        }
+    }
+}
+
+static void only_a_readmission_ends_a_bar_or_a_removal(void **state)
+{
+    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
+        setup(state);
+        run_history(*state, seed);
+        ks_teardown(state);
+    }
+}
+
+/* ---- examples ---- */
+
+static void two_successors_of_a_group_are_readmitted_separately(void **state)
+{
+    struct ks *ks = *state;
+    struct group_config groups[] = {test_config("blue", 2), test_config("green", 1), test_config("red", 3)};
+    assert_ok(bar(ks, "blue", "10.2.2.1"));
+    set_groups(ks, NULL, 0);
+    set_groups(ks, groups, ARRAY_LEN(groups));
+    assert_false(is_out(ks, "red", "10.2.2.1"));
+    assert_true(is_out(ks, "blue", "10.2.2.1"));
+    assert_ok(admit(ks, "blue", "10.2.2.1"));
+    assert_true(is_out(ks, "green", "10.2.2.1"));
+}
+
+static void a_removal_covers_later_groups_and_those_with_branches_only(void **state)
+{
+    struct ks *ks = *state;
+    struct group_config groups[] = {test_config("blue", 1), test_config("green", 2)};
+    groups[0].branches_only = true;
+    set_groups(ks, groups, 1);
+    retire(ks, "Shop.example.net");
+    groups[0].branches_only = false;
+    set_groups(ks, groups, 2);
+    assert_true(is_out(ks, "blue", "shop.example.net") && is_out(ks, "green", "shop.example.net"));
+    assert_int_equal(ks->state.barred.count, 1);
+}
+
+static void the_upgrade_changes_no_access_and_makes_old_bars_durable(void **state)
+{
+    struct ks *ks = *state;
+    struct group_config groups[] = {test_config("blue", 1), test_config("green", 2), test_config("red", 3)};
+    set_groups(ks, groups, 3);
+    assert_ok(bar(ks, "red", "depot.example.net"));
+    retire(ks, "shop.example.net");
+    assert_ok(admit(ks, "green", "shop.example.net"));
+    assert_err(edit_branch(ks, "shop.example.net", READMIT), E_RANGE);
+    set_groups(ks, groups, 2);
+    raise_level(ks, REMOVALS_LEVEL);
+    groups[2] = test_config("red", 4);
+    set_groups(ks, groups, 3);
+    assert_ok(edit_branch(ks, "shop.example.net", ADD));
+    assert_true(is_out(ks, "blue", "shop.example.net") && is_out(ks, "red", "shop.example.net"));
+    assert_false(is_out(ks, "green", "shop.example.net"));
+    assert_ok(edit_branch(ks, "shop.example.net", READMIT));
+    assert_false(is_out(ks, "blue", "shop.example.net") || is_out(ks, "red", "shop.example.net"));
+    assert_true(is_out(ks, "red", "depot.example.net"));
+}
+
+static err_t issue_token(struct ks *ks, uint8_t n)
+{
+    return apply(ks, &(struct command){.type = CMD_ENROL_SET,
+                                       .u.enrol_set = {{addr_v4(10, 2, 2, n), 32}, {.group_id = 1}}});
+}
+
+static void an_enrolled_router_is_removed_as_a_branch_and_readmitted_by_a_token(void **state)
+{
+    struct ks *ks = *state;
+    struct addr router = addr_v4(10, 2, 2, 1);
+    assert_ok(issue_token(ks, 1));
+    assert_ok(edit_branch(ks, "10.2.2.1", REMOVE));
+    assert_null(ks_state_enrolled(&ks->state, &router));
+    assert_true(is_out(ks, "blue", "10.2.2.1"));
+    assert_ok(issue_token(ks, 1));
+    assert_false(is_out(ks, "blue", "10.2.2.1"));
+    assert_ok(bar(ks, "blue", "10.2.2.1"));
+    assert_ok(issue_token(ks, 1));
+    assert_true(is_out(ks, "blue", "10.2.2.1"));
+}
+
+static void a_full_table_refuses_additions_but_no_removal(void **state)
+{
+    struct ks *ks = *state;
+    ks->state.barred.max = 4;
+    assert_ok(join(ks, 1, 1));
+    assert_ok(issue_token(ks, 2));
+    assert_ok(edit_branch(ks, "shop.example.net", ADD));
+    assert_ok(bar(ks, "blue", "unknown.example.net"));
+    assert_err(bar(ks, "blue", "another.example.net"), E_FULL);
+    assert_err(join(ks, 1, 3), E_FULL);
+    assert_err(issue_token(ks, 3), E_FULL);
+    assert_err(edit_branch(ks, "depot.example.net", ADD), E_STALE);
+    assert_ok(join(ks, 1, 1));
+    assert_ok(bar(ks, "blue", "10.2.2.1"));
+    assert_ok(edit_branch(ks, "10.2.2.2", REMOVE));
+    assert_ok(edit_branch(ks, "shop.example.net", REMOVE));
+    assert_int_equal(ks->state.barred.count, 4);
+}
+
+static void groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten(void **state)
+{
+    struct ks *ks = *state;
+    struct group_config group;
+    struct policy_wanted wanted = {.has_groups = true, .groups = &group, .group_count = 1};
+    char name[GROUP_NAME_MAX];
+    uint32_t number = 1;
+    ks->quick = true;
+    for (; number <= FORMER_GROUP_MAX; number++) { /* Groups without bars are forgotten. */
+        group = test_config("blue", number);
+        set_groups(ks, &group, 1);
+    }
+    struct policy_answer answer = {0};
+    for (uint32_t barred = 0; answer.err == E_OK; barred++) {
+        assert_true(barred < FORMER_GROUP_MAX);
+        snprintf(name, sizeof(name), "G%u", barred);
+        group = test_config(name, number++);
+        answer = act(ks, &wanted);
+        if (answer.err == E_OK)
+            assert_ok(bar(ks, name, "10.2.2.1"));
+    }
+    assert_err(answer.err, E_FULL);
+    ks->quick = false;
+    assert_non_null(strstr(answer.why, "too many deleted groups"));
+    group = test_config("G0", FORMER_GROUP_MAX + 1);
+    set_groups(ks, &group, 1);
+    assert_true(is_out(ks, "G0", "10.2.2.1"));
+}
+
+static void only_a_bar_on_a_holder_replaces_the_keys(void **state)
+{
+    struct ks *ks = *state;
+    assert_ok(join(ks, 1, 1));
+    assert_ok(bar(ks, "blue", "10.2.2.9"));
+    retire(ks, "10.2.2.8");
+    assert_false(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
+    assert_ok(
+        apply(ks, &(struct command){.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(1)}}));
+    assert_ok(bar(ks, "blue", "10.2.2.1"));
+    assert_true(ks->result.replaces_keys && timeline_has_request(group_of(ks, 1), REQUEST_RESET));
+}
+
+static void the_index_finds_every_row_of_a_large_table(void **state)
+{
+    enum { ROWS = 5000 };
+    struct ks *ks = *state;
+    const struct ks_apply a = {.state = &ks->state};
+    uint8_t empty[32], digest[32];
+    assert_ok(ks_state_digest(&ks->state, empty));
+    for (uint32_t i = 1; i <= ROWS; i++)
+        assert_ok(bar_table_put(&a, &(struct barred_record){1, identity_from_number(i), .proof_mark = i}));
+    assert_ok(ks_state_digest(&ks->state, digest));
+    assert_memory_not_equal(empty, digest, sizeof(digest));
+    for (uint32_t i = 1; i <= ROWS; i++) {
+        struct identity barred = identity_from_number(i), other = identity_from_number(0);
+        struct ks_claim by_name = {.identity = &barred, .peer = &(struct addr){0}, .proof = PROOF_CERT};
+        struct ks_claim by_mark = {.identity = &other, .peer = by_name.peer, .proof = PROOF_CERT, .mark = i};
+        assert_true(bars_match(&ks->state, group_of(ks, 1), &by_name));
+        assert_true(bars_match(&ks->state, group_of(ks, 1), &by_mark));
+        assert_true(bar_table_delete(&a, 1, &barred));
+        assert_false(bars_match(&ks->state, group_of(ks, 1), &by_mark));
+    }
+    assert_ok(ks_state_digest(&ks->state, digest));
+    assert_memory_equal(empty, digest, sizeof(digest));
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, ks_teardown)
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(only_a_readmission_ends_a_bar_or_a_removal),
+        TEST(two_successors_of_a_group_are_readmitted_separately),
+        TEST(a_removal_covers_later_groups_and_those_with_branches_only),
+        cmocka_unit_test_setup_teardown(the_upgrade_changes_no_access_and_makes_old_bars_durable,
+                                        setup_level_3, ks_teardown),
+        TEST(an_enrolled_router_is_removed_as_a_branch_and_readmitted_by_a_token),
+        TEST(a_full_table_refuses_additions_but_no_removal),
+        TEST(groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten),
+        TEST(only_a_bar_on_a_holder_replaces_the_keys),
+        TEST(the_index_finds_every_row_of_a_large_table),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
