@@ -31,10 +31,11 @@ if(QUORATE_SANITIZE)
     add_compile_options(-fsanitize=${QUORATE_SANITIZE} -fno-omit-frame-pointer -fno-sanitize-recover=all)
     add_link_options(-fsanitize=${QUORATE_SANITIZE})
 endif()
-# Hundreds of tests are linked, and gold needs half of the time for each.
-find_program(QUORATE_GOLD ld.gold)
-if(QUORATE_SANITIZE MATCHES "address" AND QUORATE_GOLD AND NOT QUORATE_FUZZ)
-    add_link_options(-fuse-ld=gold)
+# Hundreds of tests are linked, and lld is several times faster than the default linker. gcc omits --as-needed
+# with sanitizers, which makes every start of a program load unused libraries.
+find_program(QUORATE_LLD ld.lld)
+if(QUORATE_SANITIZE MATCHES "address" AND QUORATE_LLD AND NOT QUORATE_FUZZ)
+    add_link_options(-fuse-ld=lld -Wl,--threads=1,--as-needed)
 endif()
 if(QUORATE_FUZZ)
     add_compile_options(-fsanitize=fuzzer-no-link)

@@ -8,7 +8,8 @@ FROM ${BASE} AS build
 COPY deploy/install-deps /src/deploy/install-deps
 RUN /src/deploy/install-deps --compile
 COPY . /src
-RUN cmake -S /src -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_RELEASE="-O2 -DNDEBUG" -DQUORATE_TESTS=OFF && \
+ARG OPTIMIZATION=-O2
+RUN cmake -S /src -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_RELEASE="$OPTIMIZATION -DNDEBUG" -DQUORATE_TESTS=OFF && \
     cmake --build /build --target ksd ksctl gm-agent && \
     strip /build/bin/ksd /build/bin/ksctl /build/bin/gm-agent && \
     mkdir /raft && cp -P /usr/lib/*/libraft.so.* /raft/

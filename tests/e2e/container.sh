@@ -7,6 +7,8 @@ E2E=qdk
 . "$(dirname "$0")/../lib/e2e.sh"
 . "$root/tests/lib/docker.sh"
 . "$root/tests/lib/container_guide.sh"
+# package.sh tests an optimized build, which takes twice as long to compile.
+[ -n "${QUORATE_LONG:-}" ] || QUORATE_BUILD_OPTIONS+=" --build-arg OPTIMIZATION=-O0"
 netlab_up 2 1
 docker_start 1
 require "a base image" docker_base 1

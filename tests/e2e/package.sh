@@ -28,6 +28,8 @@ inside() { chroot "$tree" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONT
 quiet() { "$@" >> "$dir/steps.log" 2>&1; }
 absent() { [ ! -e "$tree$1" ]; }
 
+# Less debug information and compression save CPU time and leave the programs unchanged.
+[ -n "${QUORATE_LONG:-}" ] || export DEB_CFLAGS_APPEND=-g1 DPKG_DEB_COMPRESSOR_LEVEL=1
 build() {
     if [ -n "${QUORATE_DEB:-}" ]; then cp -r "$QUORATE_DEB" "$dir/deb"; else "$root/deploy/debian/build" "$dir/deb" > "$dir/build.log" 2>&1; fi
 }

@@ -189,8 +189,10 @@ static void a_reset_has_ids_for_all_members_at_every_size(void **state)
             bool resets_now = keys_make(ks).is_reset;
             assert_int_equal(timeline_at(group, ks->now_ms).sending->spi, sent_spi);
             resets += resets_now;
-            for (unsigned i = 0; i < size && resets_now; i++)
+            for (unsigned i = 0; i < size && resets_now; i++) {
+                ks->quick = i + 1 < size; /* One comparison with the stored rows covers all members. */
                 assert_ok(come(ks, 3, (uint8_t)i, 1));
+            }
             if (group->pushing)
                 keys_pushed(ks);
         }
