@@ -22,9 +22,9 @@ struct policy_request {
     struct policy *want; /* of an act: what it is to be */
     struct policy_changes *changes;
     struct policy_changes *restores; /* of a rollback or an undo; else NULL */
-    json_t *findings;          /* of a text that was read; NULL: none */
-    enum sign_alg sign_alg;    /* to assume if the body names none */
-    struct ksd_config *parsed; /* the body, between policy_request_parse and policy_request_read */
+    json_t *findings;                /* of a text that was read; NULL: none */
+    enum sign_alg sign_alg;          /* to assume if the body names none */
+    struct ksd_config *parsed;       /* the body, between policy_request_parse and policy_request_read */
 };
 
 /* The policy of a revision; 0 is the present one. E_NOT_FOUND. The caller frees it. */
