@@ -125,8 +125,10 @@ static inline const char *header_of(const struct answer *a, const char *name, ch
     char line[128];
     snprintf(line, sizeof(line), "\r\n%s: ", name);
     const char *at = strstr(a->raw, line);
-    if (at == NULL)
+    if (at == NULL) {
         fail_msg("no header %s in: %s", name, a->raw);
+        return ""; /* Static analysis does not know that fail_msg ends the test. */
+    }
     at += strlen(line);
     snprintf(out, size, "%.*s", (int)strcspn(at, "\r"), at);
     return out;
