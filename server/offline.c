@@ -154,6 +154,7 @@ bool offline_restore(const char *file, const struct ksd_config *config, const st
     event(RESTORED, hex_text(old_id, report.head.cluster_id, SHOWN_LEN),
           (unsigned long long)report.head.index, hex_text(new_id, report.cluster_id, SHOWN_LEN));
     show(file, &report.head, len);
+    puts("  warning     access that was withdrawn after the backup is restored; repeat those revocations");
     printf("  restored in %s; start ksd, then join the other key servers as new nodes\n", config->data_dir);
     return true;
 }

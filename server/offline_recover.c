@@ -23,7 +23,7 @@ static const char consequences[] =
     "    term, then the highest index. Never recover more than one.\n"
     "  - API tokens, unused enrolment tokens and earlier policy revisions are deleted,\n"
     "    and the cluster gets a new CA. The audit log is kept.\n"
-    "  - Every group is rekeyed. AES-GCM groups drop traffic until their members have\n"
+    "  - Every group is reset. AES-GCM groups drop traffic until their members have\n"
     "    re-registered at an address or name in their server list.\n"
     "  - The other servers must join as new nodes. The old data is kept.\n";
 
