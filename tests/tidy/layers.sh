@@ -17,10 +17,13 @@ proto/gikev2:              base proto
 proto/coop:                base proto/wire proto/coop
 storage:                   base proto storage
 cluster/command:           base proto storage cluster/command
-cluster/state:             base proto storage cluster/command cluster/state
-cluster/keys:              base proto storage cluster/command cluster/state cluster/keys
+cluster/state:             base proto storage cluster/command cluster/state cluster/access/denial.h
+cluster/keys:              base proto storage cluster/command cluster/state cluster/keys cluster/access/holders.h
 cluster/apply:             base proto storage cluster/command cluster/state cluster/keys cluster/apply cluster/access
 cluster/access:            base proto storage cluster/command cluster/state cluster/keys cluster/apply cluster/access
+cluster/access/denial.h:   base cluster/access/denial.def
+cluster/access/holders.h:  cluster/state cluster/access/credential.h
+cluster/access/holders.c:  base proto storage cluster/keys/timeline.h cluster/access/holders.h
 cluster/log:               base proto storage cluster/log
 cluster/raft:              base proto storage cluster/log cluster/raft
 cluster/certs:             base proto storage cluster/log cluster/certs
