@@ -322,6 +322,7 @@ struct barred_record {
     uint64_t since_ms;
     uint64_t proof_mark;    /* of the certificate with which it was registered; 0: none */
     char by[BARRED_BY_MAX]; /* the user or peer that barred it; may be empty */
+    uint64_t proof_issuer;  /* with proof_mark, an x509_serial; 0 below CERT_BINDING_LEVEL, and from a peer */
     size_t admitted_count;
     uint32_t admitted[GROUP_MAX]; /* the groups to which an operator has admitted a removed branch */
 };

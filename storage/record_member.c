@@ -249,20 +249,22 @@ void told_row_encode(struct writer *w, uint32_t group_id, const struct identity 
 
 void barred_record_fields(struct codec *c, struct barred_record *r)
 {
-    enum { WITH_EXEMPTIONS = RECORD_VERSION + 1 };
+    enum { EXTENDED = RECORD_VERSION + 1 }; /* adds the exemptions and the issuer */
     bool exempts = codec_refuse_below(c, REMOVALS_LEVEL, r->admitted_count != 0);
-    uint8_t version = codec_version(c, exempts ? WITH_EXEMPTIONS : RECORD_VERSION, WITH_EXEMPTIONS);
+    bool extended = exempts || codec_omit_below(c, CERT_BINDING_LEVEL, r->proof_issuer != 0);
+    uint8_t version = codec_version(c, extended ? EXTENDED : RECORD_VERSION, EXTENDED);
     codec_u32(c, &r->group_id);
     codec_identity(c, &r->identity);
     codec_addr(c, &r->addr);
     codec_u64(c, &r->since_ms);
     codec_u64(c, &r->proof_mark);
     codec_text(c, r->by, sizeof(r->by));
-    if (version != WITH_EXEMPTIONS)
+    if (version != EXTENDED)
         return;
     for (size_t i = 0, n = codec_count(c, &r->admitted_count, GROUP_MAX); i < n; i++)
         codec_u32(c, &r->admitted[i]);
-    codec_require(c, r->admitted_count != 0);
+    codec_u64(c, &r->proof_issuer);
+    codec_require(c, r->admitted_count != 0 || r->proof_issuer != 0);
 }
 
 bool barred_record_applies(const struct barred_record *bar, uint32_t group_id)

@@ -130,10 +130,12 @@ static err_t grow_index(struct ks_state *state)
 static bool is_match(const struct bar_search *search, const struct barred_record *r)
 {
     const struct barred_record *like = search->like;
+    struct x509_serial barred = {r->proof_mark, r->proof_issuer},
+                       wanted = {like->proof_mark, like->proof_issuer};
     return r->group_id == like->group_id &&
            (search->field == BAR_BY_IDENTITY  ? identity_alike(&r->identity, &like->identity)
             : search->field == BAR_BY_ADDRESS ? addr_equal(&r->addr, &like->addr)
-                                              : r->proof_mark == like->proof_mark);
+                                              : x509_serial_matches(barred, wanted));
 }
 
 bool bar_table_search(const struct ks_state *state, struct bar_search *search, struct barred_record *out)

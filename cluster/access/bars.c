@@ -21,6 +21,15 @@ bool ks_is_barred(const struct ks_state *state, uint32_t group_id, const struct 
 
 /* ---- matching ---- */
 
+/* Two CAs with one name can issue the same mark. Returns 0, which matches either, if the issuer is unknown. */
+static uint64_t issuer_of(const struct ks_state *state, uint64_t mark, const struct x509_path *path)
+{
+    struct x509_serial serials[X509_PATH_SERIAL_MAX];
+    if (state->level < CERT_BINDING_LEVEL || mark == 0 || x509_path_serials(mark, path, serials) == 0)
+        return 0;
+    return serials[0].issuer;
+}
+
 static bool has_match(const struct ks_state *state, uint32_t group_id, enum bar_field field,
                       const struct barred_record *like)
 {
@@ -39,6 +48,7 @@ static bool matches_rows(const struct ks_state *state, uint32_t owner_id, uint32
     if (bar_table_count(state, owner_id) == 0)
         return false;
     struct barred_record like = {.group_id = owner_id, .addr = *claim->peer, .proof_mark = claim->mark};
+    like.proof_issuer = issuer_of(state, claim->mark, claim->cert);
     if (has_match(state, group_id, claim->proof == PROOF_CERT ? BAR_BY_CERTIFICATE : BAR_BY_ADDRESS, &like))
         return true;
     if (state->level < BRANCH_LEVEL)
@@ -101,14 +111,21 @@ void bars_add_credentials(struct barred_record *bar, const struct addr *addr, ui
         bar->proof_mark = proof_mark;
 }
 
-bool bars_add_registration(struct barred_record *bar, const struct ks_group *group,
-                           const struct identity *identity)
+static void add_registered(const struct ks_state *state, struct barred_record *bar, struct ks_claim claim)
+{
+    if (bar->proof_mark == 0)
+        bar->proof_issuer = issuer_of(state, claim.mark, claim.cert);
+    bars_add_credentials(bar, claim.peer, claim.mark);
+}
+
+bool bars_add_registration(const struct ks_state *state, struct barred_record *bar,
+                           const struct ks_group *group, const struct identity *identity)
 {
     const struct ks_member *member = ks_group_member(group, identity);
     const struct holder_record *latest = NULL;
     const struct ks_holder *former;
     if (member != NULL) {
-        bars_add_credentials(bar, &member->record.endpoint.addr, member->record.proof_mark);
+        add_registered(state, bar, ks_claim_of(&member->record));
         return true;
     }
     for (size_t at = 0; (former = map_next(&group->former, &at)) != NULL;)
@@ -116,7 +133,7 @@ bool bars_add_registration(struct barred_record *bar, const struct ks_group *gro
             (latest == NULL || is_later(&former->record, latest)))
             latest = &former->record;
     if (latest != NULL)
-        bars_add_credentials(bar, &latest->addr, latest->proof_mark);
+        add_registered(state, bar, ks_claim_of_holder(latest));
     return latest != NULL;
 }
 
@@ -151,7 +168,7 @@ err_t bars_add_member(struct ks_apply *a, const struct ks_group *group, const st
     }
     bar = (struct barred_record){.group_id = c->group_id, .identity = c->identity, .since_ms = a->now_ms};
     memcpy(bar.by, c->by, sizeof(bar.by));
-    bool has_registered = bars_add_registration(&bar, group, &c->identity);
+    bool has_registered = bars_add_registration(state, &bar, group, &c->identity);
     if (!has_registered && identity_addr(&c->identity, &bar.addr) != E_OK)
         bar.addr = (struct addr){0};
     /* Only a member has a row reserved for it. */

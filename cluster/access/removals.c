@@ -131,8 +131,8 @@ err_t bars_remove_branch(struct ks_apply *a, const struct branch_record *old)
         removal = new_removal(&old->identity, a->now_ms);
     removal.admitted_count = 0;
     for (size_t i = 0; i < state->group_count; i++)
-        if (!bars_add_registration(&removal, state->groups[i], &removal.identity))
-            bars_add_registration(&removal, state->groups[i], &old->identity);
+        if (!bars_add_registration(state, &removal, state->groups[i], &removal.identity))
+            bars_add_registration(state, &removal, state->groups[i], &old->identity);
     /* The caller reports the withdrawal of the branch's own groups. Its address is withdrawn from all groups. */
     bars_enforce(a, NULL, &removal, old->identity.type == ID_FQDN && removal.addr.family != 0);
     return bar_table_put(a, &removal);

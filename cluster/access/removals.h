@@ -7,8 +7,8 @@
 /* Fills in the address and the certificate of a bar, unless it has them already. */
 void bars_add_credentials(struct barred_record *bar, const struct addr *addr, uint64_t proof_mark);
 /* Likewise, from the identity's latest registration whose keys are still in use. False if there is none. */
-bool bars_add_registration(struct barred_record *bar, const struct ks_group *group,
-                           const struct identity *identity);
+bool bars_add_registration(const struct ks_state *state, struct barred_record *bar,
+                           const struct ks_group *group, const struct identity *identity);
 /* Reports the holders that a bar may match, in one group or in all (NULL). Only from REMOVALS_LEVEL on. */
 void bars_enforce(struct ks_apply *a, struct ks_group *group, const struct barred_record *bar,
                   bool is_withdrawal);

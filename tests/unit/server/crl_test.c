@@ -5,6 +5,8 @@
 
 #include "api/http/http_server.h"
 #include "base/text/hex.h"
+#include "cluster/access/bars.h"
+#include "cluster/access/credential.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/server/member.h"
 
@@ -251,6 +253,29 @@ static void a_crl_of_a_ca_with_the_same_name_evicts_nobody(void **state)
     assert_true(branch_registers());
 }
 
+/* An older bar does not record the CA's key, so it covers both. */
+static void a_bar_spares_the_same_serial_number_of_another_ca_with_that_name(void **state)
+{
+    for (uint32_t level = CERT_BINDING_LEVEL - 1; level <= CERT_BINDING_LEVEL; level++) {
+        setup_at(level);
+        struct addr elsewhere = addr_v4(10, 1, 99, 6), barred = addr_v4(10, 1, 99, 5);
+        struct identity other = identity_from_addr(&elsewhere);
+        struct command bar = {.type = CMD_MEMBER_BARRED,
+                              .time_ms = rig_wall(rig),
+                              .u.member_barred = {rig_g1(rig)->record.id, identity_from_addr(&barred), ""}};
+        struct x509_path path = {.until_s = PKI_NOW_S, .cas = {{.id = x509_ca_id_of(pki_der(&issuing))}}};
+        struct ks_claim claim = {.identity = &other, .peer = &elsewhere, .proof = PROOF_CERT, .cert = &path};
+        claim.mark = ks_group_member(rig_g1(rig), &bar.u.member_barred.identity)->record.proof_mark;
+        rig_apply(rig, &bar, NULL, NULL);
+        if (level < CERT_BINDING_LEVEL)
+            rig_upgrade(rig, CERT_BINDING_LEVEL);
+        assert_true(bars_match(&rig->state, rig_g1(rig), &claim));
+        path.cas[0].id = x509_ca_id_of(pki_der(&impostor));
+        assert_int_equal(bars_match(&rig->state, rig_g1(rig), &claim), level < CERT_BINDING_LEVEL);
+        teardown(state);
+    }
+}
+
 static void a_certificate_with_too_many_names_is_refused(void **state)
 {
     (void)state;
@@ -402,6 +427,7 @@ int main(void)
         cmocka_unit_test(a_certificate_that_was_revoked_before_the_upgrade_stays_revoked),
         cmocka_unit_test(a_revocation_that_the_upgrade_interrupted_is_completed),
         TEST(a_crl_of_a_ca_with_the_same_name_evicts_nobody),
+        cmocka_unit_test(a_bar_spares_the_same_serial_number_of_another_ca_with_that_name),
         TEST(a_certificate_with_too_many_names_is_refused),
         TEST(a_crl_is_never_rolled_back),
         TEST(crl_replaces_permits_one_rollback),

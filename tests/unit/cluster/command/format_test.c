@@ -161,6 +161,7 @@ static void draw_barred_record(struct draw *d, struct barred_record *r)
     *r = (struct barred_record){draw_u32(d), draw_identity(d), draw_addr(d), draw_u64(d),
                                 .proof_mark = draw_u64(d)};
     memset(r->by, 'b', draw_below(d, BARRED_BY_MAX));
+    r->proof_issuer = coin(d) ? draw_u64(d) : 0;
     r->admitted_count = coin(d) ? draw_below(d, GROUP_MAX + 1) : 0;
     for (size_t i = 0; i < r->admitted_count; i++)
         r->admitted[i] = draw_u32(d);
@@ -376,6 +377,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
         break;
     case ROW_barred_record:
         essential(l, 4, v->barred_record.admitted_count != 0);
+        optional(l, 4, v->barred_record.proof_issuer != 0);
         break;
     case ROW_cluster_record:
         essential(l, 3, v->cluster_record.calendar_offset_ms != 0);
