@@ -9,18 +9,22 @@
 
 struct census {
     bool has_foreign, has_old_agent;
+    bool has_unswitched; /* A member that holds the KEK has not confirmed that it sends with the new TEK. */
 };
 
 static struct census take_census(const struct ks_group *group)
 {
+    const struct key_replacement *r = &group->keys.replacement;
     struct census census = {0};
     const struct ks_member *member;
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
         uint8_t level = member_index_level(member);
-        if (level >= PEER_CONFIRMS || !replacement_awaits(&group->keys.replacement, &member->record))
+        if (!replacement_awaits(r, &member->record))
             continue;
+        census.has_unswitched |= timeline_holds_kek(group, &member->record) &&
+                                 replacement_confirmed(r, &member->record) < REPLACEMENT_SWITCHING;
         census.has_foreign |= level == PEER_FOREIGN;
-        census.has_old_agent |= level != PEER_FOREIGN;
+        census.has_old_agent |= level != PEER_FOREIGN && level < PEER_CONFIRMS;
     }
     return census;
 }
@@ -52,8 +56,9 @@ static void start_deleting(struct ks_group *group, struct census census, uint64_
     uint64_t deletion_ms = timing_deletion_ms(group);
     r->step = REPLACEMENT_DELETING;
     r->step_ms = now_ms;
-    /* A router sends with the old TEK until a copy of the deletion reaches it. */
-    r->reject_ms = now_ms + (census.has_foreign || census.has_old_agent ? deletion_ms : REPLACEMENT_DRAIN_MS);
+    /* A router, or a cluster that follows this one, sends with the old TEK until the deletion reaches it. */
+    bool in_use = census.has_unswitched || group->upstream.term != 0;
+    r->reject_ms = now_ms + (in_use ? deletion_ms : REPLACEMENT_DRAIN_MS);
     r->done_ms = now_ms + MAX(deletion_ms, census.has_old_agent ? REPLACEMENT_OLD_AGENT_MS : 0);
 }
 

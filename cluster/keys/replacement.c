@@ -89,15 +89,26 @@ uint32_t replacement_poll_ms(const struct ks_group *group)
     return (uint32_t)MAX(POLL_MS_MIN, group->members.count / POLLS_PER_MS);
 }
 
+/* Reports are rare while the step cannot have ended yet, and again once it has stalled. */
+static uint64_t step_wait_ms(const struct timeline *t)
+{
+    const struct keys_record *keys = &t->group->keys;
+    const struct key_replacement *r = &keys->replacement;
+    bool registering = r->step == REPLACEMENT_DISTRIBUTING && r->seq == keys->reset_seq;
+    uint64_t expected_ms = r->step_ms + (registering ? timing_reset_spread_ms(t->group) : 0);
+    if (t->now_ms < expected_ms)
+        return (expected_ms - t->now_ms) * 4 / 5; /* The member adds up to a quarter. */
+    return MIN((t->now_ms - expected_ms) / 4, POLL_STALLED_MS);
+}
+
 /* Returns 0 if the member has nothing more to learn or to confirm. */
 static uint64_t next_report_ms(const struct timeline *t, const struct member_record *member)
 {
     const struct key_replacement *r = &t->group->keys.replacement;
     uint64_t poll_ms = replacement_poll_ms(t->group);
     if (replacement_is_confirming(t->group, t->now_ms)) {
-        uint64_t waited_ms = t->now_ms - MIN(r->step_ms, t->now_ms);
         bool is_done = r->step == REPLACEMENT_DELETING && replacement_confirmed(r, member) >= r->step;
-        return is_done ? 0 : MAX(poll_ms, MIN(waited_ms / 4, POLL_STALLED_MS));
+        return is_done ? 0 : MAX(poll_ms, step_wait_ms(t));
     }
     /* One report after the deletion reveals whether the member has missed it. */
     uint64_t delete_ms = r->step < REPLACEMENT_DELETING ? tek_delete_due_ms(t) : NEVER;

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# All members of a group are called to register anew, and spread themselves over half a minute as they heard it by multicast. The operator loses
-# patience: "clear members G1 now". They hear that their keys are gone, and talk again within seconds.
+# A multicast deletes the group's KEK, but the members cannot register yet. "clear members G1 now" must still reach them under the deleted KEK.
+# They delete their keys, and talk again within seconds of reaching the server.
 set -u
 E2E=qcn
 . "$(dirname "$0")/../lib/e2e.sh"
@@ -24,11 +24,14 @@ all_talk() { talk 1 2 && talk 2 3 && talk 3 1; }
 check "all talk" netlab_wait 10 all_talk
 
 heard() { for n in 1 2 3; do e2e_log_at_least "gm$n" GM_RECV_REKEY "$1" || return 1; done; }
+unicast_blackhole() { for n in 1 2 3; do ip -n "$(netlab_ns ks1)" route "$1" blackhole "10.1.$((12 + n)).2"; done; }
+unicast_blackhole add
 check "they are called to register anew" netlab_ksctl 1 clear members G1
 check "each hears it" netlab_wait 10 heard 1
 check "traffic goes on" all_talk
 check "all keys are deleted" netlab_ksctl 1 clear members G1 now
 check "each hears that, too" netlab_wait 5 heard 2
+unicast_blackhole del
 came() { for n in 1 2 3; do e2e_log_at_least "gm$n" GM_REGS_COMPL 2 || return 1; done; }
 check "each has come within seconds" e2e_within 9 came
 check "all talk again" e2e_within 3 all_talk

@@ -7,7 +7,7 @@ E2E=qpm
 . "$(dirname "$0")/../lib/e2e.sh"
 thief=10.1.13.2
 load=${QUORATE_BUILD:-$root/build/dev}/tests/gdoi_load
-stated=$((60 + 60)) # S = 60 s + 1 s for each 100 members, and a minute for the deletion to reach all
+stated=15 # All remaining members confirm the new keys.
 
 netlab_up 3 1
 e2e_one_lan ks1 gm1 gm2 gm3
@@ -29,8 +29,8 @@ require "and so is the one that is to go" netlab_wait 30 members 3
 netlab_start ping2 h2 ping -D -i 0.05 192.168.15.10
 netlab_start ping3 h3 ping -D -i 0.05 192.168.14.10
 spis() { netlab_api 1 /v1/groups/G1/policy | jq -c '[.teks[].spi]'; }
-first_answers() { grep -q 'icmp_seq=20 ' "$NETLAB_DIR/ping2.log" && grep -q 'icmp_seq=20 ' "$NETLAB_DIR/ping3.log"; }
-require "two branches talk to each other" netlab_wait 20 first_answers
+first_answers() { grep -q 'icmp_seq=200 ' "$NETLAB_DIR/ping2.log" && grep -q 'icmp_seq=200 ' "$NETLAB_DIR/ping3.log"; }
+require "two branches talk to each other" netlab_wait 30 first_answers
 before=$(spis)
 put_out_at=$(date +%s)
 netlab_ksctl 1 members remove G1 $thief
@@ -43,7 +43,7 @@ in_use() { [ $(($(date +%s) - put_out_at)) -gt $((stated + 10)) ]; }
 check "the branches talk on" netlab_wait 60 in_use
 for n in 2 3; do
     netlab_stop ping$n INT
-    check "no packet from h$n was lost" e2e_each_answered ping$n 1000
+    check "no packet from h$n was lost" e2e_each_answered ping$n 500
 done
 netlab_stop wire
 netlab_stop thief
@@ -59,5 +59,5 @@ check "it registers again" netlab_wait 30 grep -q '^R' "$NETLAB_DIR/late.log"
 netlab_stop late
 tail -n 1 "$NETLAB_DIR/late.log"
 later() { tail -n 1 "$NETLAB_DIR/late.log" | json_test "$1"; }
-check "with keys that open what was sent last, and nothing of before" later ".read > 50 and .sealed > 1000 and .first_read > $put_out_at + 30"
+check "with keys that open what was sent last, and nothing of before" later ".read > 50 and .sealed > 500 and .first_read >= $put_out_at"
 e2e_end

@@ -1,7 +1,7 @@
 """The revocation matrix: every credential type, every way to withdraw it, and everything that it keeps open.
 
 Run by revocation.sh. Each row proves that its credential works, withdraws it, and measures when new authentication,
-open sessions and group traffic end. Sites 1 and 2 stay authorized and exchange traffic throughout.
+open sessions and group traffic in each direction end. Sites 1 and 2 stay authorized and exchange traffic throughout.
 """
 import http.client
 import json
@@ -15,12 +15,16 @@ import threading
 import time
 from pathlib import Path
 
+from one_way import Probes
+
 DIR, BIN, LAB = Path(os.environ["NETLAB_DIR"]), os.environ["NETLAB_BIN"], os.environ["NETLAB"]
 PROTOCOL = os.environ["QUORATE_PROTOCOL"]
 PKI = DIR / "pki"
 SERVERS = {1: "10.1.11.2", 2: "10.1.12.2", 3: "10.1.3.2"}
 SPARE = "10.1.4.2"
 SETUP_S = 60  # Patience for steps that have no documented deadline.
+RESET_TIMER_S = 60  # Without confirmations, a group reset activates its key only after this time.
+QUIET_S = 3  # A direction in which nothing arrives for this long has ended.
 processes, failures = {}, []
 
 
@@ -196,7 +200,6 @@ class Member:
             self.conf.write_text(self.conf.read_text() + 'protocol = "gikev2";\n')
         self.restart()
         assert bool(logged("IKEV2_SA_UP", self.name)) == (self.protocol == "gikev2")
-        start(f"ping{site}", f"h{site}", "ping", "-D", "-i", "0.25", "192.168.13.10")
 
     def configure(self, key, line):
         self.conf.write_text(re.sub(f"(?m)^{key}.*", line, self.conf.read_text()))
@@ -216,8 +219,12 @@ class Member:
     def registrations(self):
         return len(logged("GM_REGS_COMPL", self.name))
 
-    def last_reply(self):
-        return float(([0] + logged(r"\[([\d.]+)\] \d+ bytes from", f"ping{self.site}"))[-1])
+    def flows(self):
+        return {"it reads traffic": (1, self.site), "its traffic is accepted": (self.site, 1)}
+
+    def isolate(self, action):
+        """Keeps key management traffic from the router. A stolen one would ignore the order to delete its keys."""
+        run(*inside("wan"), "ip", "rule", action, "to", self.address, "ipproto", "udp", "dport", 848, "blackhole")
 
     def in_session(self):
         """A server sends rekeys to the members that it lists."""
@@ -233,11 +240,9 @@ class Member:
 
     def rotate_psk(self):
         self.replace_secret()
-        ksctl("clear", "members", "G1")
 
     def enrol_again(self):
         assert enrol(self.site, DIR / "successor/gm-agent.conf", ksctl("enrol", "token", "G1", self.address))
-        ksctl("clear", "members", "G1")
 
     def revoke_enrolment(self):
         assert re.search(f"{self.address} +G1 +enrolled +used", ksctl("enrol", "list"))
@@ -255,7 +260,6 @@ class Member:
         expiry = self.certify("root", lifetime_s=10)
         self.restart()
         assert f'member_certificate_expiry_timestamp_seconds{{group="G1"}} {expiry}' in metrics_after(expiry + 1)
-        ksctl("clear", "members", "G1")
 
     def revoke_at_root(self):
         publish("root", self.name)
@@ -481,7 +485,7 @@ class Row:
         self.title = f"{credential}, {withdrawal}"
         self.auth_s, self.session_s, self.traffic_s = auth_s, session_s, traffic_s
         self.cells = [credential, withdrawal, *(f"{s} s" if s else "-" for s in (auth_s, session_s, traffic_s))]
-        self.withdraw, self.kind = withdraw, kind
+        self.withdraw, self.kind, self.needs_clear = withdraw, kind, "`clear members`" in withdrawal
         self.holder_type = globals()[withdraw.__qualname__.split(".")[0]]
 
     def begin(self):
@@ -503,11 +507,16 @@ class Row:
         sleep_until(self.since + self.auth_s)
         report(not any(self.holder.accepted()), f"{self.title}: authentication fails after {self.auth_s} s")
 
-    def check_traffic(self, deadline_s):
-        member = self.holder
-        wait(lambda: member.last_reply() < time.time() - 5 or member.last_reply() > self.since + deadline_s, 300)
-        elapsed = member.last_reply() - self.since
-        report(elapsed <= deadline_s, f"{self.title}: traffic ends within {deadline_s} s ({elapsed:.0f} s)")
+    def count_registrations_later(self):
+        def count():
+            self.registrations = self.holder.registrations()
+        threading.Timer(max(0, self.since + self.auth_s - time.time()), count).start()
+
+    def check_traffic(self, probes, deadline_s):
+        for direction, flow in self.holder.flows().items():
+            wait(lambda: not self.since + deadline_s >= probes.last_arrival(*flow) > time.time() - QUIET_S, 300)
+            elapsed = probes.last_arrival(*flow) - self.since
+            report(elapsed <= deadline_s, f"{self.title}: {direction} for at most {deadline_s} s ({elapsed:.0f} s)")
 
 
 # Deadlines in seconds for new authentication, open sessions and group traffic.
@@ -620,19 +629,48 @@ def check_crl_updates():
            "ksctl uploads a CRL with 100,000 entries")
 
 
+def await_traffic(probes, row):
+    wait(lambda: all(probes.last_arrival(*flow) > time.time() - 1 for flow in row.holder.flows().values()) and
+         all(row.holder.in_session()))
+
+
+def evict(probes, serial):
+    """All remaining members can confirm the new keys, so no step may wait for its timer."""
+    rows = [row for row in MEMBER_ROWS if not row.needs_clear]
+    for row in rows:
+        await_traffic(probes, row)
+        row.begin()
+        row.count_registrations_later()
+        if serial:
+            row.check_traffic(probes, RESET_TIMER_S - 10)
+    for row in rows:
+        row.check_traffic(probes, RESET_TIMER_S - 10)
+
+
+def clear(probes, rows):
+    """These members may stay listed without ever confirming, in which case the timers pace the reset."""
+    for row in rows:
+        await_traffic(probes, row)
+        row.withdraw(row.holder)
+    ksctl("clear", "members", "G1")
+    for row in rows:
+        row.since = time.time()
+        row.count_registrations_later()
+        threading.Timer(RESET_TIMER_S / 3, row.holder.isolate, ["add"]).start()
+
+
 def run_matrix(serial):
     set_up()
+    probes = Probes([(1, 2), (2, 1), *(flow for row in MEMBER_ROWS for flow in row.holder.flows().values())], 0.25)
+    wait(lambda: probes.last_arrival(1, 2) and probes.last_arrival(2, 1))
+    start_time = time.time()
     slow = [row for row in MATRIX if row.withdraw is User.expire]
     threads = [threading.Thread(target=run_row, args=[row], daemon=True) for row in slow]
     for thread in threads:
         thread.start()
-    for row in MEMBER_ROWS:
-        wait(lambda: row.holder.last_reply() > time.time() - 1 and all(row.holder.in_session()))
-        row.begin()
-        threading.Timer(max(0, row.since + row.auth_s - time.time()),
-                        lambda row=row: setattr(row, "registrations", row.holder.registrations())).start()
-        if serial:
-            row.check_traffic(row.traffic_s)
+    evict(probes, serial)
+    cleared = [row for row in MEMBER_ROWS if row.needs_clear]
+    clear(probes, cleared)
     check_crl_updates()
     for row in MATRIX:
         if row.holder_type is User:
@@ -640,10 +678,15 @@ def run_matrix(serial):
                 thread.join()
         if row not in MEMBER_ROWS + slow:
             run_row(row)
-    for row in MEMBER_ROWS:  # An eviction waits for a key replacement in progress, which doubles its deadline.
-        row.check_traffic(row.traffic_s * (1 if serial else 2))
+    for row in MEMBER_ROWS:  # This also shows that no earlier row has regained access.
+        row.check_traffic(probes, row.traffic_s)
+    for row in cleared:
+        sleep_until(row.since + RESET_TIMER_S / 2)
+        row.holder.isolate("del")
     check_members_stay_out()
-    report(float(logged(r"\[([\d.]+)\] \d+ bytes", "ping2")[-1]) > time.time() - 5, "authorized traffic still flows")
+    for flow in (1, 2), (2, 1):
+        lost, sent = probes.lost(*flow, start_time)
+        report(lost == 0 and sent >= 200, f"authorized site {flow[0]} lost no packet to site {flow[1]} ({lost} of {sent})")
 
 
 def main():

@@ -6,7 +6,7 @@ set -u
 E2E=qrv
 . "$(dirname "$0")/../lib/e2e.sh"
 matrix=$root/tests/e2e/revocation.py
-export NETLAB NETLAB_DIR NETLAB_BIN
+export NETLAB NETLAB_DIR NETLAB_BIN PYTHONPATH=$root/tests/lib PYTHONDONTWRITEBYTECODE=1
 
 # The sites use 10.1.13.0 and up, so servers 3 and 4 move below them.
 netlab_ks_net() { echo "10.1.$(($1 <= 2 ? 10 + $1 : $1))"; }
@@ -27,7 +27,6 @@ for ((n = 1; n <= sites; n++)); do
 done
 
 check "every withdrawal takes effect by its deadline" netlab_in wan python3 -u "$matrix" run "$@"
-check "the two authorized sites lost no packet" e2e_each_answered ping2 200
 same_state() { netlab_ksctl 1 cluster check && sleep 1 && netlab_same 1 2 3; }
 check "all three servers have the same state" netlab_wait 10 same_state
 e2e_end

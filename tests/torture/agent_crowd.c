@@ -1,10 +1,11 @@
 /* agent_crowd.c - runs gm-agent's state machine for many members in one process, without a data path.
  *
- *   agent_crowd CONFIG CSV [--mixed]
+ *   agent_crowd CONFIG CSV [--mixed | --watch]
  *
  * CSV has a header and then one ADDRESS,SECRET line per member. The addresses must be local. The server list
  * of CONFIG is rotated for each member. A line of JSON is printed every second: see report().
- * With --mixed, every second member uses G-IKEv2 and the others use GDOI. */
+ * With --mixed, every second member uses G-IKEv2 and the others use GDOI. With --watch, a line is printed
+ * every 100 ms. Every member receives the rekeys that are sent to the first member's multicast group. */
 #include <err.h>
 #include <poll.h>
 #include <stdio.h>
@@ -20,6 +21,7 @@ enum {
     KEYS_IN_USE_MAX = 64,
     STARTS_PER_S = 300,
     TICK_MS = 20,
+    WATCH_MS = 100,
     RECEIVE_BATCH = 1024,
     SOCKET_BYTES = 64 << 20,
     LIFETIME_MS = 4 * 3600 * 1000,
@@ -40,6 +42,8 @@ static struct member *members[MEMBER_MAX], *by_address[MEMBER_MAX];
 static uint64_t wake_ms[MEMBER_MAX]; /* Separate from the members, because it is scanned on every tick. */
 static size_t count, started;
 static int udp;
+static struct addr joined;
+static uint32_t first_spi; /* the first key that all members sent with */
 
 static struct member **slot_of(const uint8_t address[4])
 {
@@ -116,11 +120,28 @@ static bool receive(void)
         return false;
     memcpy(&info, control.space + CMSG_LEN(0), sizeof(info));
     struct member *member = *slot_of((const uint8_t *)&info.ipi_addr);
-    if (member != NULL && member->index < started)
-        step(member, (struct agent_event){.kind = AGENT_EVENT_DATAGRAM,
-                                          .from = endpoint_from_sockaddr((struct sockaddr *)&from),
-                                          .datagram = {data, (size_t)len}});
+    struct agent_event event = {.kind = AGENT_EVENT_DATAGRAM,
+                                .from = endpoint_from_sockaddr((struct sockaddr *)&from),
+                                .datagram = {data, (size_t)len}};
+    if (IN_MULTICAST(ntohl(info.ipi_addr.s_addr))) {
+        event.group = joined;
+        for (size_t i = 0; i < started; i++)
+            step(members[i], event);
+    } else if (member != NULL && member->index < started) {
+        step(member, event);
+    }
     return true;
+}
+
+static void join_rekey_group(void)
+{
+    struct ip_mreq request = {0};
+    if (joined.family != 0 || started == 0)
+        return;
+    joined = agent_rekey_group(&members[0]->agent).addr;
+    memcpy(&request.imr_multiaddr, joined.bytes, sizeof(request.imr_multiaddr));
+    if (joined.family != 0 && setsockopt(udp, IPPROTO_IP, IP_ADD_MEMBERSHIP, &request, sizeof(request)) != 0)
+        err(2, "joining the rekey group");
 }
 
 static bool holds(const struct member *member, uint32_t spi)
@@ -133,17 +154,21 @@ static bool holds(const struct member *member, uint32_t spi)
 
 /* broken_pairs counts the senders and receivers that could not communicate, because the sender has no key or
  * the receiver lacks it. spi is the key that all members send with, or 0. failed_rounds is the
- * longest series of failed rounds over the server list that a member is in. */
+ * longest series of failed rounds over the server list that a member is in. first_key_senders and
+ * first_key_receivers count the members that still use first_spi. */
 static void report(void)
 {
     uint32_t spis[KEYS_IN_USE_MAX] = {0};
     size_t senders[KEYS_IN_USE_MAX] = {0}, keys = 0, registrations = 0, rekeys = 0, working_pairs = 0;
+    size_t first_senders = 0, first_receivers = 0;
     unsigned failed_rounds = 0;
     for (size_t i = 0; i < count; i++) {
         const struct agent *agent = &members[i]->agent;
         size_t k = 0;
         registrations += agent->stats.registrations;
         rekeys += agent->stats.rekeys;
+        first_senders += agent->teks.has_out && agent->teks.out_spi == first_spi;
+        first_receivers += holds(members[i], first_spi);
         failed_rounds = MAX(failed_rounds, agent->failed_rounds);
         while (k < keys && spis[k] != agent->teks.out_spi)
             k++;
@@ -159,7 +184,11 @@ static void report(void)
                 working_pairs += senders[k];
             else if (i < started) /* as if a packet with that key had arrived */
                 step(members[i], (struct agent_event){.kind = AGENT_EVENT_LACKS, .spi = spis[k]});
-    printf("{\"time\":%llu,\"registrations\":%zu,\"rekeys\":%zu,\"broken_pairs\":%zu,\"spi\":%u,\"failed_"
+    if (first_spi == 0 && senders[0] == count)
+        first_spi = spis[0];
+    printf("{\"time_ms\":%llu,\"first_key_senders\":%zu,\"first_key_receivers\":%zu,",
+           (unsigned long long)clock_wall_ms(&clock_system), first_senders, first_receivers);
+    printf("\"time\":%llu,\"registrations\":%zu,\"rekeys\":%zu,\"broken_pairs\":%zu,\"spi\":%u,\"failed_"
            "rounds\":%u}\n",
            (unsigned long long)(clock_wall_ms(&clock_system) / 1000), registrations, rekeys,
            count * count - working_pairs, senders[0] == count ? spis[0] : 0, failed_rounds);
@@ -202,7 +231,7 @@ static void open_socket(uint16_t port)
         err(2, "UDP port %u", port);
 }
 
-static void run(void)
+static void run(uint64_t report_gap_ms)
 {
     const uint64_t start_ms = clock_mono_ms(&clock_system);
     uint64_t now_ms = start_ms, tick_ms = 0, report_ms = 0;
@@ -222,7 +251,8 @@ static void run(void)
             if (wake_ms[i] <= now_ms)
                 step(members[i], (struct agent_event){.kind = AGENT_EVENT_TIMER});
         if (now_ms >= report_ms) {
-            report_ms = now_ms + 1000;
+            report_ms = now_ms + report_gap_ms;
+            join_rekey_group();
             report();
         }
     }
@@ -233,12 +263,13 @@ int main(int argc, char **argv)
     static struct gm_config common;
     struct conf_error error;
     bool mixed = argc == 4 && strcmp(argv[3], "--mixed") == 0;
-    if (argc != 3 && !mixed)
-        errx(2, "usage: agent_crowd CONFIG CSV [--mixed]");
+    bool watch = argc == 4 && strcmp(argv[3], "--watch") == 0;
+    if (argc != 3 && !mixed && !watch)
+        errx(2, "usage: agent_crowd CONFIG CSV [--mixed | --watch]");
     if (gm_config_load(&common, argv[1], &error) != E_OK)
         errx(2, "%s is invalid; check it with gm-agent -t", argv[1]);
     load_members(&common, argv[2], mixed);
     open_socket(common.local.port);
-    run();
+    run(watch ? WATCH_MS : 1000);
     return 0;
 }

@@ -1,0 +1,119 @@
+/* withdrawn_key_test.c - which registrations make a member stop accepting a TEK that they do not list. */
+#include "tests/unit/gm-agent/world.h"
+
+enum { OLD = 0x1001, NEW = 0x1002, KEEP_MS = 1000 * TEK_DELETED_KEEP_S_MIN, START_SEQ = 7 };
+
+static struct world *registered(bool foreign)
+{
+    struct world *w = world_open(1, 2);
+    w->seq = START_SEQ;
+    w->ks[0].foreign = w->ks[1].foreign = foreign;
+    world_start(w);
+    world_run(w, 2000);
+    assert_true(world_receives(w, OLD));
+    return w;
+}
+
+/* The member registers with a server that is at that sequence number and lists only NEW. */
+static void register_again(struct world *w, uint32_t seq)
+{
+    uint32_t before = w->agent.stats.registrations;
+    w->seq = seq;
+    w->policy.teks[0] = world_tek(w, NEW, 3600);
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_NEEDS_SIDS});
+    for (int i = 0; i < 600 && w->agent.stats.registrations == before; i++)
+        world_run(w, 100);
+    assert_int_equal(w->agent.stats.registrations, before + 1);
+    assert_int_equal(w->out_spi, NEW);
+}
+
+static void expect_kept(struct world *w)
+{
+    world_run(w, 1000 * (uint64_t)TEK_DELETED_KEEP_S + KEEP_MS);
+    assert_true(world_receives(w, OLD));
+    world_close(w);
+}
+
+static void expect_retired(struct world *w)
+{
+    world_run(w, KEEP_MS - 500);
+    assert_true(world_receives(w, OLD)); /* A router may still be waiting for its copy of the deletion. */
+    world_run(w, 500);
+    assert_false(world_receives(w, OLD));
+    world_close(w);
+}
+
+static void a_later_state_retires_the_keys_that_it_omits(void **state)
+{
+    (void)state;
+    struct world *w = registered(false);
+    register_again(w, START_SEQ + 2);
+    expect_retired(w);
+}
+
+static void so_does_another_server_of_the_cluster(void **state)
+{
+    (void)state;
+    struct world *w = registered(false);
+    w->ks[0].dead = true;
+    register_again(w, START_SEQ + 2);
+    expect_retired(w);
+}
+
+/* With the same sequence number, the key can only have come from the runway of a partitioned server. */
+static void a_server_that_is_not_ahead_retires_nothing(void **state)
+{
+    (void)state;
+    for (uint32_t seq = START_SEQ - 1; seq <= START_SEQ; seq++) {
+        struct world *w = registered(false);
+        register_again(w, seq);
+        expect_kept(w);
+    }
+}
+
+static void a_third_party_server_retires_nothing(void **state)
+{
+    (void)state;
+    struct world *w = registered(true);
+    register_again(w, START_SEQ + 2);
+    expect_kept(w);
+}
+
+static void the_sequence_numbers_of_another_cluster_prove_nothing(void **state)
+{
+    (void)state;
+    uint8_t private_key[SIGN_PRIVATE_MAX];
+    size_t private_len;
+    struct world *w = registered(false);
+    assert_ok(sign_key_make(SIGN_ECDSA_256, 0, private_key, &private_len, w->public_key, &w->public_len));
+    w->policy.kek = world_kek(w, 86400);
+    w->ks[0].dead = true;
+    register_again(w, START_SEQ + 2);
+    expect_kept(w);
+}
+
+static void keys_that_are_not_installed_are_not_confirmed(void **state)
+{
+    (void)state;
+    struct world *w = registered(false);
+    assert_true(key_status_proves(&w->ks[0].report.keys, &w->policy.teks[0]));
+    w->apply_err = E_IO;
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_DEVICES});
+    world_run(w, AGENT_ASK_REST_MS + 1000);
+    assert_int_equal(w->ks[0].report.keys.proven_spi, 0);
+    world_close(w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_later_state_retires_the_keys_that_it_omits),
+        cmocka_unit_test(so_does_another_server_of_the_cluster),
+        cmocka_unit_test(a_server_that_is_not_ahead_retires_nothing),
+        cmocka_unit_test(a_third_party_server_retires_nothing),
+        cmocka_unit_test(the_sequence_numbers_of_another_cluster_prove_nothing),
+        cmocka_unit_test(keys_that_are_not_installed_are_not_confirmed),
+    };
+    world_trace();
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,301 @@
+/* confirmation_test.c - real agents and a real key server replace a group's keys. At every step of the clock,
+ * each reachable agent must accept the TEK that each other one sends with. */
+#include "cluster/keys/replacement.h"
+#include "cluster/keys/schedule.h"
+#include "gm-agent/member/agent.h"
+#include "proto/ike/informational.h"
+#include "tests/unit/server/member.h"
+
+enum { AGENTS = 4, TICK_MS = 50, FAST_MS = 5000, DEADLINE_MS = 120000 };
+
+struct site {
+    struct gm_config config;
+    struct agent agent;
+    uint64_t wake_ms;
+    bool offline; /* or removed: it keeps its keys and hears nothing */
+};
+
+struct network {
+    struct rig *rig;
+    struct site sites[AGENTS];
+};
+
+static err_t accept_policy(const struct group_policy *policy, const char **why)
+{
+    (void)policy;
+    (void)why;
+    return E_OK;
+}
+
+static void step(struct rig *rig, struct site *site, struct agent_event event)
+{
+    static struct agent_effects effects;
+    struct mm_job job;
+    struct agent_event job_done = {.kind = AGENT_EVENT_JOB_DONE};
+    for (bool more = true; more;) {
+        agent_step(&site->agent, &event, rig->mono_ms, &effects);
+        for (size_t i = 0; i < effects.send_count && !site->offline; i++)
+            rig_in(rig, &site->config.local, (struct bytes){effects.sends[i].data, effects.sends[i].len});
+        if (effects.compute) {
+            job = effects.job;
+            mm_job_run(&job);
+            job_done.job = &job;
+            job_done.job_id = effects.job_id;
+        }
+        more = effects.apply || job_done.job != NULL;
+        event = effects.apply ? (struct agent_event){.kind = AGENT_EVENT_APPLIED} : job_done;
+        job_done.job = effects.apply ? job_done.job : NULL;
+    }
+    site->wake_ms = effects.wake_at_ms;
+}
+
+static bool accepts(const struct site *site, uint32_t spi)
+{
+    for (size_t i = 0; i < site->agent.teks.count; i++)
+        if (site->agent.teks.entries[i].tek.spi == spi)
+            return true;
+    return false;
+}
+
+static void tick(struct network *n)
+{
+    static uint8_t buffer[ISAKMP_MESSAGE_MAX];
+    struct agent_event event = {.kind = AGENT_EVENT_DATAGRAM, .from = n->rig->config.listen};
+    rig_pass(n->rig, TICK_MS);
+    for (struct site *site = n->sites; site < n->sites + AGENTS; site++) {
+        while (rig_out(n->rig, &site->config.local, buffer, &event.datagram))
+            if (!site->offline)
+                step(n->rig, site, event);
+        if (site->wake_ms <= n->rig->mono_ms)
+            step(n->rig, site, (struct agent_event){.kind = AGENT_EVENT_TIMER});
+    }
+}
+
+static void run(struct network *n, uint64_t ms)
+{
+    for (uint64_t passed_ms = 0; passed_ms < ms; passed_ms += TICK_MS) {
+        tick(n);
+        for (const struct site *from = n->sites; from < n->sites + AGENTS; from++)
+            for (const struct site *to = n->sites; to < n->sites + AGENTS; to++)
+                assert_true(from->offline || to->offline || accepts(to, from->agent.teks.out_spi));
+    }
+}
+
+static bool shares_a_key(const struct network *n, const struct site *removed)
+{
+    for (const struct site *site = n->sites; site < n->sites + AGENTS; site++)
+        for (size_t i = 0; i < removed->agent.teks.count && !site->offline; i++)
+            if (accepts(site, removed->agent.teks.entries[i].tek.spi))
+                return true;
+    return false;
+}
+
+/* Returns the time until no reachable agent has a TEK of that site. */
+static uint64_t await_cut_off(struct network *n, size_t removed)
+{
+    uint64_t start_ms = n->rig->mono_ms;
+    while (shares_a_key(n, &n->sites[removed]) && n->rig->mono_ms - start_ms <= DEADLINE_MS)
+        run(n, TICK_MS);
+    return n->rig->mono_ms - start_ms;
+}
+
+static struct eviction_progress progress(struct network *n)
+{
+    return timeline_eviction_progress(rig_g1(n->rig), rig_wall(n->rig));
+}
+
+static void await_step(struct network *n, enum eviction_step wanted)
+{
+    for (uint64_t passed_ms = 0; progress(n).step != wanted; passed_ms += TICK_MS) {
+        assert_true(passed_ms < FAST_MS);
+        run(n, TICK_MS);
+    }
+}
+
+static void remove_site(struct network *n, size_t i)
+{
+    struct command command = {
+        .type = CMD_MEMBER_BARRED,
+        .time_ms = rig_wall(n->rig),
+        .u.member_barred = {.group_id = rig_g1(n->rig)->record.id,
+                            .identity = identity_from_addr(&n->sites[i].config.local.addr)}};
+    n->sites[i].offline = true;
+    rig_apply(n->rig, &command, NULL, NULL);
+    assert_int_equal(progress(n).step, EVICTION_REQUESTED);
+}
+
+static struct network *network_open(uint32_t level)
+{
+    struct network *n = calloc(1, sizeof(*n));
+    assert_non_null(n);
+    struct rig *rig = n->rig = rig_ready_at(level);
+    rig->state.nodes[rig->state.node_count++] = /* Directives accompany the server list. */
+        (struct node_record){.address = rig->config.listen.addr, .cluster = {rig->config.listen.addr, 8481}};
+    for (size_t i = 0; i < AGENTS; i++) {
+        struct gm_config *c = &n->sites[i].config;
+        *c = (struct gm_config){.group = identity_from_number(3333),
+                                .local = {addr_v4(10, 1, 14, (uint8_t)(2 + i)), 848},
+                                .servers = {rig->config.listen},
+                                .server_count = 1,
+                                .reregister_before_s = 60,
+                                .retry_first_s = 2,
+                                .retry_max_s = 60,
+                                .request_timeout_s = 10,
+                                .retransmit_ms = 500};
+        assert_ok(secret_set(&c->psk, bytes_of_text(RIG_PSK)));
+        assert_ok(ike_policy_add(&c->ike, "aes256-sha256-ecp256"));
+        c->ike.lifetime_s = 86400;
+        agent_init(&n->sites[i].agent, c, &rig->rng, accept_policy);
+        step(rig, &n->sites[i], (struct agent_event){.kind = AGENT_EVENT_START});
+    }
+    for (int i = 0; i < 2000 / TICK_MS; i++)
+        tick(n);
+    assert_int_equal(rig_g1(rig)->members.count, AGENTS);
+    assert_int_equal(progress(n).step, EVICTION_NONE);
+    return n;
+}
+
+static void network_close(struct network *n)
+{
+    for (size_t i = 0; i < AGENTS; i++)
+        agent_close(&n->sites[i].agent);
+    rig_free(n->rig);
+    free(n);
+}
+
+static void confirmations_end_a_reset_within_seconds(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    remove_site(n, 0);
+    await_step(n, EVICTION_DISTRIBUTING);
+    await_step(n, EVICTION_SWITCHING);
+    await_step(n, EVICTION_DELETING);
+    await_step(n, EVICTION_NONE);
+    assert_false(shares_a_key(n, &n->sites[0]));
+    assert_int_equal(progress(n).deadline_ms, 0);
+    uint64_t reports = rig_metric(n->rig, METRIC_MEMBER_REPORTS);
+    run(n, 30000);
+    assert_in_range(rig_metric(n->rig, METRIC_MEMBER_REPORTS), reports, reports + AGENTS);
+    assert_int_equal(n->sites[1].agent.stats.registrations, 2);
+    network_close(n);
+}
+
+static void a_second_removal_follows_the_first_at_once(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    remove_site(n, 0);
+    await_step(n, EVICTION_SWITCHING);
+    remove_site(n, 1);
+    assert_in_range(await_cut_off(n, 1), 1, 2 * FAST_MS);
+    network_close(n);
+}
+
+static void a_restarted_server_continues_from_the_committed_step(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    remove_site(n, 0);
+    await_step(n, EVICTION_SWITCHING);
+    rig_kill_core(n->rig);
+    rig_open_core(n->rig);
+    core_ready(n->rig->core, true);
+    assert_in_range(await_cut_off(n, 0), 1, 3 * FAST_MS); /* The agents need new IKE SAs. */
+    network_close(n);
+}
+
+static void an_offline_member_delays_only_the_first_reset(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    uint64_t next_ms;
+    n->sites[3].offline = true;
+    remove_site(n, 0);
+    run(n, FAST_MS);
+    struct eviction_progress p = progress(n);
+    assert_true(p.step == EVICTION_DISTRIBUTING && p.members == 3 && p.confirmed == 2);
+    remove_site(n, 1);
+    assert_int_equal(schedule_rekeys(&n->rig->state, rig_wall(n->rig), &(struct rekey_due){0}, 1, &next_ms),
+                     0);
+    assert_true(next_ms > rig_wall(n->rig) + FAST_MS);
+    assert_in_range(await_cut_off(n, 1), 1000 * KEYS_RESET_S, DEADLINE_MS);
+    assert_false(shares_a_key(n, &n->sites[0]));
+    network_close(n);
+}
+
+static void the_timers_keep_the_deadline_at_every_level(void **state)
+{
+    (void)state;
+    for (uint32_t level = CONFIRMED_RESET_LEVEL - 1; level <= CONFIRMED_RESET_LEVEL; level++) {
+        struct network *n = network_open(level);
+        n->sites[3].offline = true;
+        remove_site(n, 0);
+        uint64_t deadline_ms = progress(n).deadline_ms;
+        assert_in_range(await_cut_off(n, 0), 1000 * KEYS_RESET_S, DEADLINE_MS);
+        assert_true(rig_wall(n->rig) <= deadline_ms + 1000);
+        network_close(n);
+    }
+}
+
+static void a_member_that_missed_the_deletion_catches_up(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    remove_site(n, 0);
+    await_step(n, EVICTION_SWITCHING);
+    while (accepts(&n->sites[0], n->sites[1].agent.teks.out_spi) && progress(n).step == EVICTION_SWITCHING)
+        run(n, TICK_MS);
+    n->sites[1].offline = true;
+    run(n, 35000);
+    n->sites[1].offline = false;
+    assert_true(shares_a_key(n, &n->sites[0]));
+    step(n->rig, &n->sites[1], (struct agent_event){.kind = AGENT_EVENT_NETWORK});
+    assert_in_range(await_cut_off(n, 0), 1, 3 * FAST_MS);
+    network_close(n);
+}
+
+/* The IKE SA of a member that has yet to register again stands for a removed router with the same name. */
+static void a_confirmation_needs_the_new_key(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    struct site *old = &n->sites[3];
+    old->offline = true;
+    remove_site(n, 0);
+    run(n, FAST_MS);
+    const struct tek *new_tek = &tek_table_longest(&n->sites[1].agent.teks, n->rig->mono_ms)->tek;
+    struct tek guessed = old->agent.teks.entries[0].tek;
+    guessed.spi = new_tek->spi;
+    const struct tek *const proofs[] = {&old->agent.teks.entries[0].tek, &guessed, new_tek};
+    for (uint32_t i = 0; i < ARRAY_LEN(proofs); i++) {
+        uint8_t data[REPORT_LEN_MAX], datagram[2 * REPORT_LEN_MAX];
+        struct writer body = writer_over(data, sizeof(data)), w = writer_over(datagram, sizeof(datagram));
+        struct member_report report = {.group = old->config.group,
+                                       .terms_digest = 1,
+                                       .interval_s = REPORT_INTERVAL_S,
+                                       .keys = {.out = guessed.spi, .in = {guessed.spi}, .in_count = 1}};
+        assert_ok(key_status_prove(&report.keys, proofs[i]));
+        member_report_encode(&body, &report);
+        assert_ok(
+            informational_notify(&old->agent.idle_sa, 1 + i, NOTIFY_MEMBER_REPORT, writer_bytes(&body), &w));
+        rig_in(n->rig, &old->config.local, writer_bytes(&w));
+        run(n, 2 * (uint64_t)TICK_MS);
+        assert_int_equal(progress(n).step, proofs[i] == new_tek ? EVICTION_SWITCHING : EVICTION_DISTRIBUTING);
+    }
+    network_close(n);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(confirmations_end_a_reset_within_seconds),
+        cmocka_unit_test(a_second_removal_follows_the_first_at_once),
+        cmocka_unit_test(a_restarted_server_continues_from_the_committed_step),
+        cmocka_unit_test(an_offline_member_delays_only_the_first_reset),
+        cmocka_unit_test(the_timers_keep_the_deadline_at_every_level),
+        cmocka_unit_test(a_member_that_missed_the_deletion_catches_up),
+        cmocka_unit_test(a_confirmation_needs_the_new_key),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
