@@ -27,7 +27,8 @@ static uint64_t checksum_of(const struct holder_record *record)
 err_t holders_load(struct ks_group *group, const struct holder_record *record)
 {
     size_t len = offsetof(struct holder_record, identity.data) + record->identity.len;
-    struct ks_holder *holder = malloc(offsetof(struct ks_holder, record) + len);
+    struct ks_holder *holder =
+        malloc(roundup(offsetof(struct ks_holder, record) + len, _Alignof(struct ks_holder)));
     if (holder == NULL)
         return E_NO_MEMORY;
     memcpy(holder->key, holder_row_key(record).data, sizeof(holder->key));
