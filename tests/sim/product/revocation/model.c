@@ -129,7 +129,8 @@ void model_put_branch(struct model *model, int identity, struct model_branch bra
         return;
     model->removed &= ~(1U << identity);
     model->branches[identity] = branch;
-    if (identity < SITES && (secret != 0 || branch.kind == BY_CERTIFICATE)) {
+    /* A branch keeps its own key only while its type of credential stays the same. */
+    if (identity < SITES && (secret != 0 || branch.kind != (model->enrolled[identity] ? BY_ENROLMENT : BY_PSK))) {
         model->own_keys[identity] = secret;
         model->enrolled[identity] = false;
         model_set_policy(model, &model->policy);
