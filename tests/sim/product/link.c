@@ -419,7 +419,7 @@ err_t raft_transport_send(struct raft_transport *t, const uint8_t id[NODE_ID_LEN
         return E_LIMIT;
     if (!sim->calm && sim_chance(sim, 5))
         return E_OK; /* the queue was full: the oldest went */
-    if (sim_is_long(sim) && kind == MSG_HEALTH &&
+    if (sim->op != NULL && kind == MSG_HEALTH &&
         pipe_from(sim, t->server->index, to)->healths++ % LINK_HEALTHS != 0)
         return E_OK; /* server.c: lazy */
     if (kind == MSG_RAFT)

@@ -6,6 +6,7 @@
  *   sim --wan ...                   the same with slow disks or a slow link (wan.c)
  *   sim --gikev2 ...                the same with G-IKEv2 members, and an operator in half of the seeds (gikev2.c)
  *   sim --revocation ...            runs that test the promise "Revoked means out" (revocation/revocation.h)
+ *       --only ACTION               with just this action or scenario
  *   sim --operator ...              the same with an operator at work (operator.c)
  *       --without ACTS              who leaves out some acts, by bit; --shorter finds out which can be */
 #define OPENSSL_SUPPRESS_DEPRECATED
@@ -181,7 +182,7 @@ static int run_shorter(const struct sim_how *how, uint64_t seed)
 
 static int usage(void)
 {
-    fprintf(stderr, "usage: sim --seed N | --seeds A..B [--plant NAME] [--trace] [--edits] [--wan] [--gikev2] [--revocation] [--operator [--without ACTS] [--shorter]]\n");
+    fprintf(stderr, "usage: sim --seed N | --seeds A..B [--plant NAME] [--trace] [--edits] [--wan] [--gikev2] [--revocation [--only ACTION]] [--operator [--without ACTS] [--shorter]]\n");
     return 2;
 }
 
@@ -190,6 +191,7 @@ int main(int argc, char **argv)
     uint64_t first = 0, last = 0;
     struct sim_how how = {0};
     bool shorter = false, revocation = false;
+    const char *only = NULL;
     for (int i = 1; i < argc; i++) {
         char *end = NULL;
         if (strcmp(argv[i], "--trace") == 0) {
@@ -204,6 +206,8 @@ int main(int argc, char **argv)
             how.wan = true;
         } else if (strcmp(argv[i], "--revocation") == 0) {
             revocation = true;
+        } else if (strcmp(argv[i], "--only") == 0 && i + 1 < argc) {
+            only = argv[++i];
         } else if (strcmp(argv[i], "--shorter") == 0) {
             shorter = true;
         } else if (strcmp(argv[i], "--without") == 0 && i + 1 < argc) {
@@ -233,7 +237,7 @@ int main(int argc, char **argv)
     if (how.trace && event_add_sink(event_sink_stderr, NULL) != E_OK)
         return 1;
     if (revocation)
-        return revocation_seeds(first, last, how.trace, reseed);
+        return revocation_seeds(&(struct revocation_options){first, last, how.trace, only, reseed});
     if (shorter)
         return run_shorter(&how, first);
     return how.plant == PLANT_NONE ? run_range(&how, first, last) : run_plant(&how, first, last);

@@ -130,7 +130,8 @@ void model_put_branch(struct model *model, int identity, struct model_branch bra
     model->removed &= ~(1U << identity);
     model->branches[identity] = branch;
     /* A branch keeps its own key only while its type of credential stays the same. */
-    if (identity < SITES && (secret != 0 || branch.kind != (model->enrolled[identity] ? BY_ENROLMENT : BY_PSK))) {
+    if (identity < SITES &&
+        (secret != 0 || branch.kind != (model->enrolled[identity] ? BY_ENROLMENT : BY_PSK))) {
         model->own_keys[identity] = secret;
         model->enrolled[identity] = false;
         model_set_policy(model, &model->policy);

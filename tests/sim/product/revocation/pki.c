@@ -14,6 +14,11 @@ enum {
 static struct pki_cert authorities[CAS], members[CERTIFICATES];
 static struct x509_own *member_owns[CERTIFICATES], *server_owns[SIM_SERVER_MAX];
 static struct x509_trust *server_trust;
+static struct {
+    struct bytes der;
+    X509 *x509;
+} decoded[CERTIFICATES + CAS + SIM_SERVER_MAX + 1];
+static size_t decoded_count;
 
 /* A site's certificates have its name, its address, or both, in turn. */
 struct credential pki_credential(int site, unsigned number)
@@ -26,6 +31,20 @@ struct credential pki_credential(int site, unsigned number)
                                .ca = number >= FIRST_OF_SECOND_CA,
                                .expires_ms = number == SHORT_LIVED + (unsigned)site % 2 ? SHORT_LIFE_S * 1000
                                                                                         : UINT32_MAX};
+}
+
+/* Replaces OpenSSL's function, to decode each certificate of this file only once. Decoding would take a fifth of the
+ * time of all runs. */
+X509 *d2i_X509(X509 **reuse, const unsigned char **der, long len)
+{
+    for (size_t i = 0; i < decoded_count && reuse == NULL; i++) {
+        if (bytes_equal(decoded[i].der, (struct bytes){*der, (size_t)len}) &&
+            X509_up_ref(decoded[i].x509) == 1) {
+            *der += len;
+            return decoded[i].x509;
+        }
+    }
+    return (X509 *)ASN1_item_d2i((ASN1_VALUE **)reuse, der, len, ASN1_ITEM_rptr(X509));
 }
 
 static long from_pki_now_s(uint64_t sim_ms)
@@ -45,6 +64,10 @@ static void issue(struct pki_cert *out, const struct pki_cert *issuer, const cha
                                                         : "critical,digitalSignature",
                                 .from_s = from_pki_now_s(0) - PKI_DAY_S,
                                 .until_s = from_pki_now_s(expires_ms)});
+    const uint8_t *der = out->der;
+    decoded[decoded_count].der = (struct bytes){sim_copy(pki_der(out)), out->len};
+    decoded[decoded_count].x509 = d2i_X509(NULL, &der, (long)out->len);
+    decoded_count++;
 }
 
 void pki_open(void)

@@ -18,8 +18,14 @@
 
 #include "tests/sim/product/sim.h"
 
-/* Returns the exit status. reseed seeds OpenSSL's random numbers. */
-int revocation_seeds(uint64_t first, uint64_t last, bool trace, void (*reseed)(uint64_t seed));
+struct revocation_options {
+    uint64_t first, last;
+    bool trace;
+    const char *only; /* Each run consists of this row of actions.def. NULL: of several random ones. */
+    void (*reseed)(uint64_t seed); /* seeds OpenSSL's random numbers */
+};
+
+int revocation_seeds(const struct revocation_options *options); /* returns the exit status */
 void revocation_applied(struct sim_server *server, const struct command *command,
                         const struct apply_result *result);
 void revocation_send(struct sim_server *server, const struct endpoint *to, struct bytes datagram);

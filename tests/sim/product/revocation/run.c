@@ -118,7 +118,7 @@ static void form_cluster(struct world *w)
     static const char key[] = "the backup key of the simulated cluster, which is long enough";
     struct sim *sim = w->sim;
     sim_make_dir(sim);
-    sim->server_count = draw(w, 5) < 2 ? 3 : 1;
+    sim->server_count = draw(w, 3) == 0 ? 3 : 1;
     sim->serve_s = MINORITY_SERVE_DEFAULT;
     sim->now_ms = 1000;
     sim->calm = true;
@@ -229,9 +229,8 @@ static bool add_second_operator(struct world *w, struct target first, struct cha
     return !runs_alone(step) && step->action(w, draw(w, 2) == 0 ? first : run_target(w), change);
 }
 
-static bool try_step(struct world *w)
+static bool try_step(struct world *w, const struct step *step)
 {
-    const struct step *step = draw_step(w);
     struct target target = run_target(w);
     struct change changes[2] = {{.action = step->name}};
     if (step->scenario != NULL) {
@@ -252,11 +251,24 @@ static bool try_step(struct world *w)
     return true;
 }
 
-static void act(struct world *w)
+static const struct step *find_step(const char *name)
+{
+    for (size_t i = 0; i < ARRAY_LEN(steps) && name != NULL; i++)
+        if (strcmp(steps[i].name, name) == 0)
+            return &steps[i];
+    return NULL;
+}
+
+bool run_has_step(const char *name)
+{
+    return find_step(name) != NULL;
+}
+
+static void act(struct world *w, const struct step *only)
 {
     static const unsigned gaps_ms[] = {2000, 20000, 20000, 70000, 160000};
-    for (int i = 0; i < STEPS && w->sim->now_ms < ACTIONS_END_MS; i++) {
-        for (int draws = 0; draws < DRAWS_MAX && !try_step(w); draws++) {
+    for (int i = 0; i < (only != NULL ? 1 : STEPS) && w->sim->now_ms < ACTIONS_END_MS; i++) {
+        for (int draws = 0; draws < DRAWS_MAX && !try_step(w, only != NULL ? only : draw_step(w)); draws++) {
         }
         run_for(w, 2 * SETTLE_MS * draw(w, 2));
         parties_retry(w, 300);
@@ -287,20 +299,20 @@ static void finish(struct world *w)
             tally("deadline checked after", w->parties[i]->cause);
 }
 
-void run_seed(uint64_t seed, bool trace)
+void run_seed(const struct revocation_options *options, uint64_t seed)
 {
     struct sim *sim = sim_alloc(sizeof(*sim));
     struct world *w = sim_alloc(sizeof(*w));
     sim->seed = seed;
     sim->random = seed * 0x2545f4914f6cdd1dU + 1;
-    sim->trace = trace;
+    sim->trace = options->trace;
     sim->revocation = w;
     w->sim = sim;
     w->isolated_server = -1;
     form_cluster(w);
     sim_at(sim, sim->now_ms, -1, on_look, w);
     deploy(w);
-    act(w);
+    act(w, find_step(options->only));
     finish(w);
     sim_remove_tree(sim->dir);
 }

@@ -58,13 +58,13 @@ static bool covers_routes(bool by_results)
     return route == NULL;
 }
 
-static bool passes(uint64_t seed, bool trace)
+static bool passes(const struct revocation_options *options, uint64_t seed)
 {
     int status = 0;
     fflush(stdout);
     pid_t pid = fork();
     if (pid == 0) {
-        run_seed(seed, trace);
+        run_seed(options, seed);
         fflush(stdout);
         _exit(0);
     }
@@ -96,18 +96,22 @@ static void print_summary(uint64_t seeds, uint64_t failures)
         printf("To repeat a seed: tests/sim/run --revocation --seed N --trace\n");
 }
 
-int revocation_seeds(uint64_t first, uint64_t last, bool trace, void (*reseed)(uint64_t seed))
+int revocation_seeds(const struct revocation_options *options)
 {
-    uint64_t failures = 0;
+    uint64_t failures = 0, seeds = options->last - options->first + 1;
+    if (options->only != NULL && !run_has_step(options->only)) {
+        fprintf(stderr, "--only: tests/sim/product/revocation/actions.def has no row %s\n", options->only);
+        return 2;
+    }
     tallies = mmap(NULL, sizeof(*tallies), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (tallies == MAP_FAILED || !covers_routes(false))
         return 1;
-    reseed(0);
+    options->reseed(0);
     pki_open();
-    for (uint64_t seed = first; seed <= last; seed++) {
-        reseed(seed);
-        failures += !passes(seed, trace);
+    for (uint64_t seed = options->first; seed <= options->last; seed++) {
+        options->reseed(seed);
+        failures += !passes(options, seed);
     }
-    print_summary(last - first + 1, failures);
-    return failures == 0 && covers_routes(last - first + 1 >= COVERAGE_SEEDS) ? 0 : 1;
+    print_summary(seeds, failures);
+    return failures == 0 && covers_routes(options->only == NULL && seeds >= COVERAGE_SEEDS) ? 0 : 1;
 }

@@ -140,7 +140,8 @@ struct target {
 void tally(const char *what, const char *detail); /* counts an action or a case for the summary */
 
 /* ---- run.c ---- */
-void run_seed(uint64_t seed, bool trace);
+void run_seed(const struct revocation_options *options, uint64_t seed);
+bool run_has_step(const char *name);
 void run_for(struct world *world, uint64_t duration_ms);
 void run_until_ready(struct world *world); /* all servers but the isolated one */
 void run_join_servers(struct world *world);
