@@ -8,6 +8,7 @@
 #include "cluster/access/removals.h"
 #include "cluster/access/revoke.h"
 #include "cluster/apply/ks_apply.h"
+#include "cluster/keys/tek_follow.h"
 
 bool ks_bar_is_mirrored(const struct barred_record *bar)
 {
@@ -147,10 +148,10 @@ void bars_enforce(struct ks_apply *a, struct ks_group *group, const struct barre
                                          .is_renewal = !is_withdrawal});
     if (bar->proof_mark != 0)
         affected_add_certificate(&a->changes->affected, bar->proof_mark);
-    /* The party may have received the traffic keys from a peer, whose holders are not recorded here. */
+    /* The party may have received the traffic keys from an external key server, which is not recorded here. */
     for (size_t i = 0; i < a->state->group_count; i++) {
         struct ks_group *shared = a->state->groups[i];
-        if (shared->pending.withdrawal && shared->upstream.coop.peer_count != 0)
+        if (shared->pending.withdrawal && (shared->upstream.coop.peer_count != 0 || tek_follow_is_on(shared)))
             holders_set_unknown(a, shared);
     }
 }

@@ -235,7 +235,9 @@ static const struct {
     [TABLE_OPERATION] = {2, NULL, recode_operation_record},
     [TABLE_LEFT] = {2, NULL, recode_left_record},
     [TABLE_BRANCH] = {3, NULL, recode_branch_record},
-    [TABLE_FORMER] = {4, NULL, recode_former_group},
+    [TABLE_FORMER] = {4, NULL, NULL},
+    [TABLE_HOLDER] = {4, NULL, NULL},
+    [TABLE_HOLDERS] = {4, NULL, NULL},
 };
 
 static inline void assert_written(const struct writer *w, struct bytes expected)
