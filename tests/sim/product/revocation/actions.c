@@ -298,7 +298,7 @@ bool action_import_branches(struct world *w, struct target t, struct change *cha
 
 bool action_readmit_branch(struct world *w, struct target t, struct change *change)
 {
-    unsigned removed = t.party != NULL ? w->model.removed & t.party->credential.identities : 0;
+    unsigned removed = t.party != NULL ? model_removed(&w->model) & t.party->credential.identities : 0;
     if (removed == 0)
         return false;
     change->rows[change->row_count++] = row_for(w, t);
@@ -329,8 +329,13 @@ bool action_remove_branch(struct world *w, struct target t, struct change *chang
 
 /* ---- enrolment ---- */
 
+/* A new token for a removed address is an explicit readmission, provided that the response says so. */
 static void apply_token(struct world *w, const struct change *change)
 {
+    char *text = json_dumps(change->call.response, JSON_COMPACT);
+    if (strstr(text, "readmitted") != NULL)
+        model_readmit(&w->model, change->identity);
+    free(text);
     snprintf(w->tokens[change->identity], ENROL_TOKEN_TEXT_MAX, "%s",
              json_string_value(json_object_get(change->call.response, "token")));
 }
@@ -376,6 +381,7 @@ static void apply_bar(struct world *w, const struct change *change)
 static void apply_admit(struct world *w, const struct change *change)
 {
     w->model.barred[change->group] &= ~(1U << change->identity);
+ w->model.removed[change->group] &= ~(1U << change->identity);
 }
 
 static bool request_member(struct change *change, int group, int identity, const char *verb)
@@ -396,10 +402,10 @@ bool action_remove_member(struct world *w, struct target t, struct change *chang
     return has_group(w, t.group) && request_member(change, t.group, identity_of(w, t), "remove");
 }
 
-/* It also tries removed branches, which "members admit" must not readmit. */
+/* For a removed branch, this is an explicit readmission to that one group. */
 bool action_admit_member(struct world *w, struct target t, struct change *change)
 {
-    unsigned candidates = w->model.barred[t.group] != 0 ? w->model.barred[t.group] : w->model.removed;
+    unsigned candidates = w->model.barred[t.group] != 0 ? w->model.barred[t.group] : w->model.removed[t.group];
     change->apply = apply_admit;
     return candidates != 0 && request_member(change, t.group, random_bit(w, candidates), "admit");
 }

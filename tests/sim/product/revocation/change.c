@@ -216,7 +216,7 @@ void change_reversal(struct change *change, bool undo)
 static void apply_branches(struct world *w, const struct change *change)
 {
     for (const struct branch_row *row = change->rows; row < change->rows + change->row_count; row++) {
-        if ((w->model.removed >> row->identity & 1) != 0)
+        if ((model_removed(&w->model) >> row->identity & 1) != 0)
             tally("case", change->readmit ? "removed branch readmitted" : "import listed a removed branch");
         model_put_branch(&w->model, row->identity, row->branch, row->secret, change->readmit);
     }
@@ -270,7 +270,8 @@ static bool conclude(struct world *w, const struct change *change)
     sim_trace(w->sim, "operator: %s: %u %.600s", change->action, status, text != NULL ? text : "");
     free(text);
     const char *detail = json_string_value(json_object_get(change->call.response, "detail"));
-    SIM_CHECK(w->sim, "requests are answered", status < 500, "%s: %u %s", change->action, status, detail);
+    /* The model cannot follow a change of access whose outcome is unknown. */
+    SIM_CHECK(w->sim, "requests are answered", status < 500 || change->apply == NULL, "%s: %u %s", change->action, status, detail);
     SIM_CHECK(w->sim, "removal is never refused", status < 300 || !change->must_succeed, "%s: %u %s",
               change->action, status, detail);
     tally(status < 300 ? "action" : "rejected", change->action);

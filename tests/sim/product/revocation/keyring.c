@@ -44,8 +44,10 @@ static bool decrypt(struct keyring *ring, struct recorded_rekey *rekey, struct k
     struct group_policy *policy = &message.policy;
     err_t err = gikev2 ? gikev2_open_rekey(&form->kek, &ring->reassembly, datagram, &message)
                        : push_member_open_message(form, datagram, plain, &message);
-    if (err != E_OK && err != E_AGAIN) /* A rekey that stayed unread could hide a leak. */
+    if (err != E_OK && err != E_AGAIN) { /* A rekey that stayed unread could hide a leak. */
+        fprintf(stderr, "cannot read a rekey under KEK %08x: %s\n", key->spi, err_text(err));
         abort();
+    }
     rekey->under = key;
     for (size_t i = 0; i < policy->tek_count; i++)
         rekey->carries[rekey->carried++] =

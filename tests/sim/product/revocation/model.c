@@ -76,7 +76,7 @@ static enum standing by_group(const struct model *model, const struct credential
     const uint64_t *items = model->policy.items;
     unsigned verdicts = 0;
     enum standing verdict = WITHDRAWN;
-    if (items[ITEM_NUMBER + group] == 0 || ((model->removed | model->barred[group]) & c->identities) != 0)
+    if (items[ITEM_NUMBER + group] == 0 || ((model->removed[group] | model->barred[group]) & c->identities) != 0)
         return WITHDRAWN;
     for (int i = 0; i < IDENTITIES; i++) {
         if ((c->identities >> i & 1) != 0 && model->branches[i].kind != NO_BRANCH) {
@@ -122,12 +122,26 @@ void model_undo(struct model *model, const struct model_policy *before, const st
     model_roll_back(model, &target);
 }
 
+unsigned model_removed(const struct model *model)
+{
+    unsigned removed = 0;
+    for (int group = 0; group < GROUPS; group++)
+        removed |= model->removed[group];
+    return removed;
+}
+
+void model_readmit(struct model *model, int identity)
+{
+    for (int group = 0; group < GROUPS; group++)
+        model->removed[group] &= ~(1U << identity);
+}
+
 void model_put_branch(struct model *model, int identity, struct model_branch branch, unsigned secret,
                       bool readmit)
 {
-    if ((model->removed >> identity & 1) != 0 && !readmit)
+    if ((model_removed(model) >> identity & 1) != 0 && !readmit)
         return;
-    model->removed &= ~(1U << identity);
+    model_readmit(model, identity);
     model->branches[identity] = branch;
     /* A branch keeps its own key only while its type of credential stays the same. */
     if (identity < SITES &&
@@ -141,7 +155,8 @@ void model_put_branch(struct model *model, int identity, struct model_branch bra
 void model_remove_branch(struct model *model, int identity)
 {
     model->branches[identity] = (struct model_branch){0};
-    model->removed |= 1U << identity;
+    for (int group = 0; group < GROUPS; group++)
+ model->removed[group] |= 1U << identity;
     if (identity < SITES) {
         model->own_keys[identity] = 0;
         model->enrolled[identity] = false;

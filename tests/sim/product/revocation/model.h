@@ -41,7 +41,7 @@ struct model {
     unsigned own_keys[SITES];
     bool enrolled[SITES]; /* The own key came from an enrolment. */
     struct model_branch branches[IDENTITIES];
-    unsigned removed;        /* identities, by "branch remove" */
+    unsigned removed[GROUPS]; /* identities, by "branch remove" */
     unsigned barred[GROUPS]; /* identities, by "members remove" */
 };
 
@@ -79,5 +79,7 @@ void model_undo(struct model *model, const struct model_policy *before, const st
 void model_put_branch(struct model *model, int identity, struct model_branch branch, unsigned secret,
                       bool readmit);
 void model_remove_branch(struct model *model, int identity);
+unsigned model_removed(const struct model *model); /* the identities that are removed from any group */
+void model_readmit(struct model *model, int identity);
 
 #endif

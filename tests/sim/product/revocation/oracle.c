@@ -61,7 +61,7 @@ static void set_standing(struct party *p, enum standing standing)
     if (standing >= UNSPECIFIED) {
         p->deadline_ms = TIME_NEVER;
         p->replaced_ms = 0;
-        p->reachable_ms = now_ms;
+        p->reachable_ms = now_ms + (p->running ? 1000 * (uint64_t)p->config.retry_max_s : 0);
     } else if (p->standing >= UNSPECIFIED) {
         p->lost_ms = p->replaced_ms = now_ms;
     }
@@ -231,7 +231,7 @@ void oracle_look(struct world *w)
     for (int i = 0; i < w->party_count && w->pending == 0; i++) {
         struct party *p = w->parties[i];
         if (!party_is_online(p) || p->isolated)
-            p->reachable_ms = now_ms;
+ p->reachable_ms = later(p->reachable_ms, now_ms);
         if (!has_been_reachable(p, CATCH_UP_MS))
             continue;
         check_key(p, p->sends, "cannot read");
