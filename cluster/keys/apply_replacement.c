@@ -29,12 +29,23 @@ static struct census take_census(const struct ks_group *group)
     return census;
 }
 
+/* A replacement can start before members have asked about the end of the previous one. Its TEKs therefore stay
+ * withdrawn, and reject_ms applies to them until the new replacement sets its own. */
+static void inherit_withdrawn(struct key_replacement *r, const struct key_replacement *previous)
+{
+    r->reject_ms = previous->reject_ms;
+    for (size_t i = 0; i < previous->withdrawn_count && r->withdrawn_count < GROUP_TEK_MAX; i++)
+        if (previous->withdrawn[i] != r->spi && !replacement_withdraws(r, previous->withdrawn[i]))
+            r->withdrawn[r->withdrawn_count++] = previous->withdrawn[i];
+}
+
 void apply_replacement_start(struct ks_apply *a, struct ks_group *group, const struct cmd_keys_made *c)
 {
     const struct group_record *record = &group->record;
     struct key_replacement *r = &group->keys.replacement;
     if (a->state->level < CONFIRMED_RESET_LEVEL || !(c->replaces || c->rekey.kind == REKEY_INITIAL))
         return;
+    const struct key_replacement previous = *r;
     *r = (struct key_replacement){0};
     if (!c->replaces || !c->rekey.has_tek || tek_follow_is_on(group))
         return;
@@ -48,6 +59,8 @@ void apply_replacement_start(struct ks_apply *a, struct ks_group *group, const s
     struct census census = take_census(group);
     /* Members of external key servers share the TEKs, and cannot confirm. */
     r->expedited = !census.has_foreign && !census.has_old_agent && group->upstream.term == 0;
+    if (r->expedited && previous.step >= REPLACEMENT_DELETING)
+        inherit_withdrawn(r, &previous);
 }
 
 static void start_deleting(struct ks_group *group, struct census census, uint64_t now_ms)

@@ -143,8 +143,12 @@ struct key_directive replacement_directive(const struct ks_group *group, const s
     uint64_t at_ms = reject_ms(&t);
     if (tek != NULL && tek->state == TEK_ACTIVE && replacement_withdraws(r, status->out))
         directive.send_spi = r->spi;
+    bool inherited_only = at_ms == NEVER; /* Those that the group no longer has were deleted earlier. */
+    if (inherited_only && r->reject_ms != 0)
+        at_ms = r->reject_ms;
     for (size_t i = 0; i < status->in_count && at_ms != NEVER; i++)
-        if (replacement_withdraws(r, status->in[i]))
+        if (replacement_withdraws(r, status->in[i]) &&
+            !(inherited_only && timeline_find(&t, status->in[i]) != NULL))
             directive.reject[directive.reject_count++] = status->in[i];
     if (directive.reject_count != 0)
         directive.reject_ms = (uint32_t)(MAX(at_ms, now_ms) - now_ms);

@@ -15,7 +15,8 @@ uint64_t schedule_reset_after_previous_ms(const struct timeline *t)
 static uint64_t wait_for_notice_slot(const struct timeline *t)
 {
     const struct keys_record *keys = &t->group->keys;
-    if (keys->notice_count < KEK_NOTICE_MAX)
+    bool all_registered = keys->replacement.expedited && keys->replacement.step >= REPLACEMENT_DELETING;
+    if (keys->notice_count < KEK_NOTICE_MAX || all_registered)
         return t->now_ms;
     return keys->notices[0].deadline_ms + timing_activation_ms(t->group);
 }

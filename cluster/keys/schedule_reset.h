@@ -8,7 +8,8 @@
  *                    first replaces the counter-mode TEKs with a bridge key, which needs none (sender_ids.h).
  *   Previous reset   Members are still registering again after the last one.
  *   Notice slot      A group keeps at most KEK_NOTICE_MAX KEK deletion notices. The oldest is dropped only
- *                    after its final message, which deletes all TEKs, has had time to reach the members.
+ *                    after its final message, which deletes all TEKs, has had time to reach the members,
+ *                    or after they have confirmed a later reset.
  *   Exposed TEKs     The TEKs from before the last reset must be deleted, which frees their sender IDs.
  *   TEK slot         Registrations must be able to carry the new TEK too. If a TEK is unused, a separate
  *                    rekey deletes it first; otherwise the reset waits until one becomes unused.

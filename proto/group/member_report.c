@@ -109,11 +109,11 @@ void report_answer_encode(struct writer *w, const struct report_answer *answer)
     write_u32(w, answer->seq);
     write_u8(w, answer->register_again);
     write_u64(w, answer->wall_s);
-    if (answer->cluster.count == 0)
+    if (answer->cluster.count == 0 && answer->keys.spread_ms == 0)
         return;
     server_list_write(w, &answer->cluster);
     if (answer->report_soon || answer->keys.spread_ms != 0)
-        write_u8(w, answer->report_soon);
+        write_u8(w, answer->report_soon && answer->cluster.count != 0);
     if (answer->keys.spread_ms != 0)
         key_directive_write(w, &answer->keys);
 }
@@ -132,8 +132,10 @@ err_t report_answer_decode(struct report_answer *out, struct bytes data)
         out->wall_s = read_u64(&r);
     if (r.err == E_OK && data.len > REPORT_ANSWER_LEN)
         server_list_read(&r, &out->cluster);
-    out->report_soon = out->cluster.count != 0 && reader_left(&r) > 0 && read_u8(&r) == 1;
-    if (out->cluster.count != 0 && reader_left(&r) > 0)
+    if (data.len <= REPORT_ANSWER_LEN)
+        return r.err;
+    out->report_soon = reader_left(&r) > 0 && read_u8(&r) == 1 && out->cluster.count != 0;
+    if (reader_left(&r) > 0)
         key_directive_read(&r, &out->keys);
     return r.err;
 }

@@ -65,7 +65,7 @@ struct report_answer {
     uint64_t wall_s;     /* 0: not told */
     struct server_list cluster; /* empty: not sent */
     bool report_soon;           /* the report could not be recorded; sent only with the cluster */
-    struct key_directive keys;  /* sent only with the cluster */
+    struct key_directive keys;
 };
 
 /* What is not printable becomes '?', what is too long is cut. */

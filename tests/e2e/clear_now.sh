@@ -24,14 +24,14 @@ all_talk() { talk 1 2 && talk 2 3 && talk 3 1; }
 check "all talk" netlab_wait 10 all_talk
 
 heard() { for n in 1 2 3; do e2e_log_at_least "gm$n" GM_RECV_REKEY "$1" || return 1; done; }
-unicast_blackhole() { for n in 1 2 3; do ip -n "$(netlab_ns ks1)" route "$1" blackhole "10.1.$((12 + n)).2"; done; }
-unicast_blackhole add
+require "the key server receives nothing" netlab_in ks1 nft "add table ip deaf;
+    add chain ip deaf in { type filter hook input priority 0; }; add rule ip deaf in udp dport 848 drop"
 check "they are called to register anew" netlab_ksctl 1 clear members G1
 check "each hears it" netlab_wait 10 heard 1
 check "traffic goes on" all_talk
 check "all keys are deleted" netlab_ksctl 1 clear members G1 now
 check "each hears that, too" netlab_wait 5 heard 2
-unicast_blackhole del
+netlab_in ks1 nft delete table ip deaf
 came() { for n in 1 2 3; do e2e_log_at_least "gm$n" GM_REGS_COMPL 2 || return 1; done; }
 check "each has come within seconds" e2e_within 9 came
 check "all talk again" e2e_within 3 all_talk

@@ -129,8 +129,6 @@ static struct network *network_open(uint32_t level)
     struct network *n = calloc(1, sizeof(*n));
     assert_non_null(n);
     struct rig *rig = n->rig = rig_ready_at(level);
-    rig->state.nodes[rig->state.node_count++] = /* Directives accompany the server list. */
-        (struct node_record){.address = rig->config.listen.addr, .cluster = {rig->config.listen.addr, 8481}};
     for (size_t i = 0; i < AGENTS; i++) {
         struct gm_config *c = &n->sites[i].config;
         *c = (struct gm_config){.group = identity_from_number(3333),
@@ -188,7 +186,23 @@ static void a_second_removal_follows_the_first_at_once(void **state)
     remove_site(n, 0);
     await_step(n, EVICTION_SWITCHING);
     remove_site(n, 1);
-    assert_in_range(await_cut_off(n, 1), 1, 2 * FAST_MS);
+    assert_in_range(await_cut_off(n, 0), 1, FAST_MS / 2);
+    assert_in_range(await_cut_off(n, 1), 1, FAST_MS);
+    network_close(n);
+}
+
+static void resets_in_a_row_do_not_wait_for_a_notice_slot(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    for (int i = 0; i <= KEK_NOTICE_MAX; i++) {
+        struct command command = {
+            .type = CMD_KEYS_ASKED,
+            .time_ms = rig_wall(n->rig),
+            .u.keys_asked = {.group_id = rig_g1(n->rig)->record.id, .kind = REQUEST_RESET}};
+        rig_apply(n->rig, &command, NULL, NULL);
+        await_step(n, EVICTION_DELETING);
+    }
     network_close(n);
 }
 
@@ -291,6 +305,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(confirmations_end_a_reset_within_seconds),
         cmocka_unit_test(a_second_removal_follows_the_first_at_once),
+        cmocka_unit_test(resets_in_a_row_do_not_wait_for_a_notice_slot),
         cmocka_unit_test(a_restarted_server_continues_from_the_committed_step),
         cmocka_unit_test(an_offline_member_delays_only_the_first_reset),
         cmocka_unit_test(the_timers_keep_the_deadline_at_every_level),
