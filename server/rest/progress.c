@@ -71,7 +71,7 @@ static void look_begun(struct progress *p, const struct operation *o, const stru
     uint64_t until_ms = timeline_reset_end_ms(group);
     count_registered(p, o, group);
     if (now_ms < o->in_use_ms)
-        say(p, "registering", "%u of %u members have re-registered; all switch to the new key at %s", p->done,
+        say(p, "registering", "%u of %u members have re-registered; all switch to the new key by %s", p->done,
             p->all, time_text_seconds(api_calendar_ms(o->in_use_ms), time));
     else if (p->done < p->all && now_ms < until_ms)
         say(p, "registering", "%u of %u members have re-registered; notifying the rest again", p->done,
