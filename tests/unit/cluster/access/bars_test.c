@@ -86,7 +86,8 @@ static bool is_out(const struct ks *ks, const char *group, const char *router)
 /* Level 3, with the group "blue", which has keys. One pre-shared key covers 10.2.0.0/16. */
 static int setup_level_3(void **state)
 {
-    assert_int_equal(ks_setup_ready(state), 0);
+    if (ks_setup_ready(state) != 0)
+        return -1;
     struct group_config blue = test_config("blue", 1);
     raise_level(*state, BRANCH_LEVEL);
     key_all(*state);
@@ -97,7 +98,8 @@ static int setup_level_3(void **state)
 
 static int setup(void **state)
 {
-    setup_level_3(state);
+    if (setup_level_3(state) != 0)
+        return -1;
     raise_level(*state, REMOVALS_LEVEL);
     return 0;
 }
@@ -209,11 +211,12 @@ static void run_history(struct ks *ks, uint64_t seed)
 
 static void only_a_readmission_ends_a_bar_or_a_removal(void **state)
 {
-    for (uint64_t seed = 1; seed <= SEEDS; seed++) {
-        setup(state);
+    uint64_t seed = 1;
+    for (; seed <= SEEDS && setup(state) == 0; seed++) {
         run_history(*state, seed);
         ks_teardown(state);
     }
+    assert_int_equal(seed, SEEDS + 1);
 }
 
 /* ---- examples ---- */
