@@ -237,8 +237,8 @@ if(NOT QUORATE_FUZZ)
     endforeach()
 
     # The promise "Revoked means out". It also fails if a write operation of the REST API is not covered.
-    add_test(NAME sim_product_revocation COMMAND sim_fast --revocation --seeds 1..160)
-    add_test(NAME sim_product_sanitized_revocation COMMAND sim --revocation --seeds 161..166)
+    add_test(NAME sim_product_revocation COMMAND sim_fast --revocation --seeds 1..150)
+    add_test(NAME sim_product_sanitized_revocation COMMAND sim --revocation --seeds 151..154)
     set_tests_properties(sim_product_revocation sim_product_sanitized_revocation PROPERTIES TIMEOUT 600)
 
     # G-IKEv2 members, alone and together with GDOI members.

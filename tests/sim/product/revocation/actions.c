@@ -381,7 +381,7 @@ static void apply_bar(struct world *w, const struct change *change)
 static void apply_admit(struct world *w, const struct change *change)
 {
     w->model.barred[change->group] &= ~(1U << change->identity);
- w->model.removed[change->group] &= ~(1U << change->identity);
+    w->model.removed[change->group] &= ~(1U << change->identity);
 }
 
 static bool request_member(struct change *change, int group, int identity, const char *verb)
@@ -405,7 +405,8 @@ bool action_remove_member(struct world *w, struct target t, struct change *chang
 /* For a removed branch, this is an explicit readmission to that one group. */
 bool action_admit_member(struct world *w, struct target t, struct change *change)
 {
-    unsigned candidates = w->model.barred[t.group] != 0 ? w->model.barred[t.group] : w->model.removed[t.group];
+    unsigned candidates =
+        w->model.barred[t.group] != 0 ? w->model.barred[t.group] : w->model.removed[t.group];
     change->apply = apply_admit;
     return candidates != 0 && request_member(change, t.group, random_bit(w, candidates), "admit");
 }

@@ -271,7 +271,8 @@ static bool conclude(struct world *w, const struct change *change)
     free(text);
     const char *detail = json_string_value(json_object_get(change->call.response, "detail"));
     /* The model cannot follow a change of access whose outcome is unknown. */
-    SIM_CHECK(w->sim, "requests are answered", status < 500 || change->apply == NULL, "%s: %u %s", change->action, status, detail);
+    SIM_CHECK(w->sim, "requests are answered", status < 500 || change->apply == NULL, "%s: %u %s",
+              change->action, status, detail);
     SIM_CHECK(w->sim, "removal is never refused", status < 300 || !change->must_succeed, "%s: %u %s",
               change->action, status, detail);
     tally(status < 300 ? "action" : "rejected", change->action);

@@ -32,9 +32,24 @@ static struct known_key *note_kek(struct keyring *ring, const struct kek *kek, b
     return key;
 }
 
-static bool decrypt(struct keyring *ring, struct recorded_rekey *rekey, struct known_key *key)
+/* An eavesdropper would ignore the signature. The product's decoder does not, so it is offered every signing key. */
+static err_t open_push(const struct keyring *ring, const struct push_member *form, struct bytes datagram,
+                       struct push_received *out)
 {
     uint8_t plain[ISAKMP_MESSAGE_MAX];
+    struct push_member other = *form;
+    err_t err = push_member_open_message(form, datagram, plain, out);
+    for (size_t i = ring->key_count; i-- > 0 && err == E_BAD_SIGNATURE;) {
+        if (ring->keys[i].forms[0] != NULL) {
+            other.verify = ring->keys[i].forms[0]->verify;
+            err = push_member_open_message(&other, datagram, plain, out);
+        }
+    }
+    return err;
+}
+
+static bool decrypt(struct keyring *ring, struct recorded_rekey *rekey, struct known_key *key)
+{
     struct bytes datagram = {rekey->data, rekey->len};
     bool gikev2 = gikev2_is_rekey(datagram);
     struct push_member *form = key->forms[gikev2];
@@ -43,7 +58,9 @@ static bool decrypt(struct keyring *ring, struct recorded_rekey *rekey, struct k
     struct push_received message = {0};
     struct group_policy *policy = &message.policy;
     err_t err = gikev2 ? gikev2_open_rekey(&form->kek, &ring->reassembly, datagram, &message)
-                       : push_member_open_message(form, datagram, plain, &message);
+                       : open_push(ring, form, datagram, &message);
+    if (err == E_BAD_SIGNATURE) /* No party knows its signing key yet. */
+        return false;
     if (err != E_OK && err != E_AGAIN) { /* A rekey that stayed unread could hide a leak. */
         fprintf(stderr, "cannot read a rekey under KEK %08x: %s\n", key->spi, err_text(err));
         abort();

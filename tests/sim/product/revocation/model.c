@@ -76,7 +76,8 @@ static enum standing by_group(const struct model *model, const struct credential
     const uint64_t *items = model->policy.items;
     unsigned verdicts = 0;
     enum standing verdict = WITHDRAWN;
-    if (items[ITEM_NUMBER + group] == 0 || ((model->removed[group] | model->barred[group]) & c->identities) != 0)
+    if (items[ITEM_NUMBER + group] == 0 ||
+        ((model->removed[group] | model->barred[group]) & c->identities) != 0)
         return WITHDRAWN;
     for (int i = 0; i < IDENTITIES; i++) {
         if ((c->identities >> i & 1) != 0 && model->branches[i].kind != NO_BRANCH) {
@@ -156,7 +157,7 @@ void model_remove_branch(struct model *model, int identity)
 {
     model->branches[identity] = (struct model_branch){0};
     for (int group = 0; group < GROUPS; group++)
- model->removed[group] |= 1U << identity;
+        model->removed[group] |= 1U << identity;
     if (identity < SITES) {
         model->own_keys[identity] = 0;
         model->enrolled[identity] = false;

@@ -42,7 +42,7 @@ struct model {
     bool enrolled[SITES]; /* The own key came from an enrolment. */
     struct model_branch branches[IDENTITIES];
     unsigned removed[GROUPS]; /* identities, by "branch remove" */
-    unsigned barred[GROUPS]; /* identities, by "members remove" */
+    unsigned barred[GROUPS];  /* identities, by "members remove" */
 };
 
 struct credential {

@@ -231,7 +231,7 @@ void oracle_look(struct world *w)
     for (int i = 0; i < w->party_count && w->pending == 0; i++) {
         struct party *p = w->parties[i];
         if (!party_is_online(p) || p->isolated)
- p->reachable_ms = later(p->reachable_ms, now_ms);
+            p->reachable_ms = later(p->reachable_ms, now_ms);
         if (!has_been_reachable(p, CATCH_UP_MS))
             continue;
         check_key(p, p->sends, "cannot read");
