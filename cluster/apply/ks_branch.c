@@ -324,6 +324,19 @@ static err_t apply_edit(struct change *change, const struct branch_edit *edit)
     return ks_load_branch(a->state, row_key_bytes(&key), writer_bytes(&w));
 }
 
+err_t ks_branch_readmit_for_enrolment(struct ks_apply *a, const struct identity *identity, uint32_t group_id)
+{
+    const struct branch_edit edit = {.branch = {.identity = *identity,
+                                                .credential = BRANCH_ENROLMENT,
+                                                .group_count = 1,
+                                                .groups = {group_id}},
+                                     .readmit = true};
+    struct branch_record old;
+    if (ks_branch_find(a->state, identity, &old))
+        return bars_readmit_branch(a, identity);
+    return apply_edit(&(struct change){.a = a}, &edit);
+}
+
 static err_t each_edit(struct change *change, const struct cmd_branch_change *c,
                        err_t (*visit)(struct change *change, const struct branch_edit *edit))
 {

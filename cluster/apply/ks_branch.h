@@ -29,6 +29,11 @@ size_t ks_branch_count(const struct ks_state *state, uint32_t group_id);
 size_t ks_branch_evict(struct ks_apply *a, struct ks_group *group, const struct identity *branch,
                        bool barred);
 
+/* Ends the removal of an address that has been given an enrolment token. It becomes a branch of that group, which
+ * only an enrolled key can authenticate, so the removed router's certificate or shared key stays out. */
+err_t ks_branch_readmit_for_enrolment(struct ks_apply *a, const struct identity *identity,
+                                      uint32_t group_id) MUST_USE;
+
 err_t ks_load_branch(struct ks_state *state, struct bytes key, struct bytes row) MUST_USE;
 void ks_put_branches(const struct ks_apply *a);
 

@@ -27,6 +27,10 @@ err_t ks_apply_enrol_set(struct ks_apply *a, const struct cmd_enrol_set *c)
         a->result->err = E_FULL;
     if (a->result->err != E_OK)
         return E_OK;
+    const struct identity branch = identity_from_addr(&c->peer.addr);
+    bool readmits = a->state->level >= REMOVALS_LEVEL && bars_branch_removal(a->state, &branch);
+    if (readmits && a->state->branches.count == BRANCH_MAX)
+        return E_FULL;
     err_t err = ks_psk_row(a, &c->peer, &psk);
     if (err != E_OK || psk == NULL)
         return err;
@@ -39,8 +43,7 @@ err_t ks_apply_enrol_set(struct ks_apply *a, const struct cmd_enrol_set *c)
     psk->record.enrolment.used = false;
     a->result->changed = true;
     ks_put_psk(a, psk);
-    const struct identity branch = identity_from_addr(&c->peer.addr);
-    return a->state->level >= REMOVALS_LEVEL ? bars_readmit_branch(a, &branch) : E_OK;
+    return readmits ? ks_branch_readmit_for_enrolment(a, &branch, c->enrolment.group_id) : E_OK;
 }
 
 err_t ks_enrolment_may_use(const struct enrolment *e, const uint8_t request_mac[ENROL_MAC_LEN],

@@ -46,9 +46,11 @@ void ks_group_anew(struct ks_state *state, struct ks_group *group)
         ks_sids_forget(group);
         group->keys.requests[REQUEST_RESET_NOW] = ++group->keys.asked;
     }
-    /* Parties that this state does not authorize may hold the KEK. */
-    if (state->level >= HOLDERS_LEVEL && r->has_kek)
+    /* Parties that this state does not authorize may hold the KEK, so a rekey must not carry the next one. */
+    if (state->level >= HOLDERS_LEVEL && r->has_kek) {
         group->keys.requests[REQUEST_RESET] = ++group->keys.asked;
+        return;
+    }
     /* Of no known signing key: a new KEK is due (server/group/rekey.c). One of the key before is due already, and its members verify with
      * that. */
     if (r->kek.signing_version == state->signing.version)

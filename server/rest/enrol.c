@@ -41,8 +41,10 @@ static json_t *render_token(struct op *op)
     const struct enrol_input *enrol = op->data;
     const struct identity identity = identity_from_addr(&enrol->member);
     json_t *findings = enrol->readmits ? json_array() : NULL;
-    if (findings != NULL)
-        branch_readmission_findings(cluster_state(op->cluster), &identity, true, true, findings);
+    if (findings != NULL) {
+        branch_readmission_findings(cluster_state(op->cluster), &identity, false, false, findings);
+        json_array_append_new(findings, json_string("it is now a branch that lists only this group"));
+    }
     return json_pack("{s:s, s:o*}", "token", enrol->token, "findings", findings);
 }
 

@@ -333,8 +333,10 @@ bool action_remove_branch(struct world *w, struct target t, struct change *chang
 static void apply_token(struct world *w, const struct change *change)
 {
     char *text = json_dumps(change->call.response, JSON_COMPACT);
-    if (strstr(text, "readmitted") != NULL)
+    if (strstr(text, "readmitted") != NULL) { /* That admits the router that enrols, not the removed one. */
         model_readmit(&w->model, change->identity);
+        w->model.branches[change->identity] = (struct model_branch){BY_ENROLMENT, 1U << change->group};
+    }
     free(text);
     snprintf(w->tokens[change->identity], ENROL_TOKEN_TEXT_MAX, "%s",
              json_string_value(json_object_get(change->call.response, "token")));
@@ -344,6 +346,7 @@ bool action_enrol_token(struct world *w, struct target t, struct change *change)
 {
     char text[NAME_TEXT_MAX];
     change->identity = t.site;
+    change->group = t.group;
     change->apply = apply_token;
     change_request(change, "POST", json_pack("{s:s}", "member", identity_text(t.site, text)),
                    "/v1/groups/%s/enrolments", group_name(t.group));

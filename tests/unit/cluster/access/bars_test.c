@@ -284,6 +284,13 @@ static void an_enrolled_router_is_removed_as_a_branch_and_readmitted_by_a_token(
     assert_true(is_out(ks, "blue", "10.2.2.1"));
     assert_ok(issue_token(ks, 1));
     assert_false(is_out(ks, "blue", "10.2.2.1"));
+    struct access_view view = access_view_of(&ks->state, group_of(ks, 1));
+    struct identity identity = identity_from_addr(&router);
+    for (enum member_proof proof = PROOF_PSK; proof <= PROOF_CERT;
+         proof++) { /* The removed router stays out. */
+        struct ks_claim claim = {.identity = &identity, .peer = &router, .proof = proof};
+        assert_int_equal(access_decide(&view, &claim, ACCESS_REGISTER), DENIAL_BRANCH);
+    }
     assert_ok(bar(ks, "blue", "10.2.2.1"));
     assert_ok(issue_token(ks, 1));
     assert_true(is_out(ks, "blue", "10.2.2.1"));
