@@ -47,8 +47,9 @@ static enum standing by_credential(const struct model *model, const struct crede
                                                                                          : REPLACED;
     if (items[ITEM_ANCHOR + c->ca] == 0 || (items[ITEM_CRL + c->ca] >> c->certificate & 1) != 0)
         return WITHDRAWN;
+    /* A rollback may restore an anchor with or without the CRL that it had last. */
     if (now_ms + CLOCK_TOLERANCE_MS < c->expires_ms)
-        return AUTHORIZED;
+        return (model->once_revoked >> c->certificate & 1) != 0 ? UNSPECIFIED : AUTHORIZED;
     return now_ms < c->expires_ms + CLOCK_TOLERANCE_MS ? UNSPECIFIED : REPLACED;
 }
 
@@ -90,15 +91,26 @@ static enum standing by_group(const struct model *model, const struct credential
     return items[ITEM_BRANCHES_ONLY + group] != 0 ? WITHDRAWN : by_list(items[ITEM_LIST + group], c);
 }
 
+/* Removing one name of a certificate may also keep out other credentials for its other name. */
+static enum standing by_other_name(const struct model *model, const struct credential *c, int group)
+{
+    unsigned site = 1U << c->site | 1U << (SITES + c->site);
+    return ((model->removed[group] | model->barred[group]) & model->linked & site) != 0 ? UNSPECIFIED
+                                                                                        : AUTHORIZED;
+}
+
 enum standing model_standing(const struct model *model, const struct credential *c, int group,
                              uint64_t now_ms)
 {
-    return stricter(by_credential(model, c, now_ms), by_group(model, c, group));
+    return stricter(by_credential(model, c, now_ms),
+                    stricter(by_group(model, c, group), by_other_name(model, c, group)));
 }
 
 void model_set_policy(struct model *model, const struct model_policy *policy)
 {
     model->policy = *policy;
+    for (int ca = 0; ca < CAS; ca++)
+        model->once_revoked |= policy->items[ITEM_CRL + ca];
     for (int site = 0; site < SITES; site++)
         if (model->own_keys[site] != 0)
             model->policy.items[ITEM_HOST_KEY + site] = 0;

@@ -38,6 +38,8 @@ struct model_branch {
 
 struct model {
     struct model_policy policy;
+    uint64_t once_revoked; /* certificates in any CRL that was ever loaded, by bit */
+    unsigned linked;       /* identities that a certificate in use has together with their site's other one */
     unsigned own_keys[SITES];
     bool enrolled[SITES]; /* The own key came from an enrolment. */
     struct model_branch branches[IDENTITIES];

@@ -241,6 +241,8 @@ struct party *party_add(struct world *w, const struct credential *credential, in
     p->group = group;
     p->credential = *credential;
     w->parties[w->party_count++] = p;
+    if (credential->identities != 1U << credential->presented)
+        w->model.linked |= credential->identities;
     configure(p);
     oracle_admit(p);
     tally("party with", credential_kind(p));

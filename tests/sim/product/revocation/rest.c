@@ -139,6 +139,11 @@ static uint64_t cluster_time_ms(void *cluster)
     return cluster_now_ms(cluster);
 }
 
+static void health(void *cluster, struct api_health *out)
+{
+    out->ready = cluster_ready(cluster);
+}
+
 void rest_start(struct rest_call *call)
 {
     static const struct api_user officer = {.name = "officer", .role = ROLE_CRYPTO_OFFICER, .by_token = true};
@@ -147,6 +152,7 @@ void rest_start(struct rest_call *call)
     struct api_options options = {.store = cluster_store(s->cluster),
                                   .operations = operations,
                                   .context = s->cluster,
+                                  .health = health,
                                   .now_ms = cluster_time_ms};
     struct request request;
     struct reply reply = {0};

@@ -59,17 +59,20 @@ bool run_has_primary(const struct world *w)
     return false;
 }
 
-static bool is_ready(const struct world *w)
+static bool is_ready(const struct world *w, uint64_t index)
 {
     for (int i = 0; i < (int)w->sim->server_count; i++)
-        if (i != w->isolated_server && !w->sim->servers[i].ready)
+        if (i != w->isolated_server &&
+            (!w->sim->servers[i].ready || w->sim->servers[i].cluster->applied_index < index))
             return false;
     return run_has_primary(w);
 }
 
+/* In ksd, committing a request's audit record ensures that the server has applied all earlier changes. */
 void run_until_ready(struct world *w)
 {
-    SIM_UNTIL(w->sim, is_ready(w));
+    uint64_t index = w->counted_position >> 32;
+    SIM_UNTIL(w->sim, is_ready(w, index));
 }
 
 static void on_look(struct sim *sim, void *arg, bool live)

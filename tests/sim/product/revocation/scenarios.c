@@ -193,12 +193,16 @@ bool scenario_offline_member(struct world *w, struct target t)
 bool scenario_silent_member(struct world *w, struct target t)
 {
     enum { REKEYS = 4 };
-    if (!is_in_service(t.party))
+    const char *ack =
+        json_string_value(json_object_get(json_object_get(w->group_settings[t.group], "kek"), "ack"));
+    if (!is_in_service(t.party) || strcmp(ack, "none") == 0 || (t.party->config.gikev2 && draw(w, 4) != 0))
         return false;
-    go_offline(t.party, (uint64_t)REKEYS * REKEY_GAP_MS + REGISTER_MS);
+    go_offline(t.party, UINT32_MAX);
     for (int i = 0; i < REKEYS && ACT(w, rekey, t); i++)
         run_for(w, REKEY_GAP_MS);
-    return ACT(w, withdraw, t);
+    bool withdrawn = ACT(w, delete_key, t) || ACT(w, load_crl, t) || ACT(w, withdraw, t);
+    go_offline(t.party, draw(w, REKEY_GAP_MS));
+    return withdrawn;
 }
 
 bool scenario_restart_member(struct world *w, struct target t)
@@ -314,6 +318,7 @@ bool scenario_restore(struct world *w, struct target t)
     w->action = "restore";
     w->disturbed = true;
     w->model = w->backup->model;
+    w->model.linked = before.linked;
     w->revision = w->backup->revision;
     w->first_revision = w->first_revision < w->revision ? w->first_revision : w->revision;
     w->counted_position = 0;
