@@ -99,6 +99,8 @@ check "an edit provisions it" gives .changed api PUT /v1/branches/10.1.13.5 -d "
 check "in the same groups" gives '.groups == ["G2"] and .status.provisioned' api GET /v1/branches/10.1.13.5
 ctl branch remove 10.1.13.5 > /dev/null
 check "a token readmits it" says 'is readmitted' ctl enrol token G2 10.1.13.5
+check "as a branch of that group" gives '.groups == ["G2"] and .status.provisioned' api GET /v1/branches/10.1.13.5
+ctl branch remove 10.1.13.5 > /dev/null
 check "the first branch is readmitted with a given key" says 'is readmitted' ctl branch add 10.1.13.2 --group G1 --secret-file gm1.conf.psk
 netlab_start_gm 1
 check "and registers with that" netlab_wait 30 says 'State +: registered' ctl branch show 10.1.13.2
