@@ -38,7 +38,7 @@ export function membersPage({ query: { group = '', trouble = '', q = '', upto = 
     const sick = groups.flatMap((g) => g.troubles).reduce((n, t) => n + t.members, 0);
     if (!found) return [h('h1', 'Members'), h('p', wrong?.detail ?? '…')];
     before = found;
-    const out = new Set(groups.flatMap((g) => putOut(g.name).map((b) => `${g.name} ${b.identity}`))); // since the list was made, perhaps
+    const out = new Set(groups.flatMap((g) => putOut(g.name, '').map((b) => `${g.name} ${b.identity}`))); // since the list was made, perhaps
     return [h('h1', answer ? many(found.found, 'member') : 'Searching for members', q && ` matching "${q}"`, !answer && '…'),
         h('p.tabs', membersLink({ q }, `All ${count(all)}`, !group && !trouble),
             membersLink({ q, trouble: 'any' }, `Need attention ${count(sick)}`, trouble === 'any'),
