@@ -20,6 +20,7 @@ servers=(10.1.11.2 10.1.12.2 10.1.21.2)
 eval "original_$(declare -f netlab_ksd_conf)"
 netlab_ksd_conf() {
     original_netlab_ksd_conf "$1" "$([ "$variant" = gcm ] && echo aes256-gcm16 || echo aes256-sha256)"
+    sed -i 's/members = [[(]/& "10.1.17.2",/' "$NETLAB_DIR/ksd$1.conf"
     case $variant in
     multicast) sed -i 's|rekey = {|& transport = "multicast"; address = "239.1.1.1";|' "$NETLAB_DIR/ksd$1.conf" ;;
     gikev2) sed -i 's/identity = 3333;/& protocol = "gikev2";/' "$NETLAB_DIR/ksd$1.conf" ;;
