@@ -1,5 +1,4 @@
 /* change.c - turns a change into a REST request, and its success into a change of the model. */
-#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -32,14 +31,11 @@ static const char *item_text(int item, char out[NAME_TEXT_MAX])
     return item == ITEM_ANCHOR ? "first-ca" : "second-ca";
 }
 
-void change_request(struct change *change, const char *method, json_t *body, const char *format, ...)
+char *change_begin(struct change *change, const char *method, json_t *body)
 {
-    va_list args;
-    va_start(args, format);
-    vsnprintf(change->call.path, sizeof(change->call.path), format, args);
-    va_end(args);
     change->call.method = method;
     change->call.request = body;
+    return change->call.path;
 }
 
 static json_t *secret_json(const struct world *w, uint64_t secret)
@@ -186,6 +182,21 @@ static void check_named(struct world *w, const struct change *change, const char
     tally("case", "rollback or undo restored a credential");
 }
 
+/* A branch may keep its address's key from being restored. If the key returned silently, its holder will register. */
+static void keep_unlisted_keys(struct world *w, const struct change *change,
+                               const struct model_policy *before)
+{
+    char address[NAME_TEXT_MAX], entry[2 * NAME_TEXT_MAX];
+    char *changes = json_dumps(json_object_get(change->call.response, "changes"), JSON_COMPACT);
+    for (int site = 0; site < SITES; site++) {
+        snprintf(entry, sizeof(entry), "key for %s/", identity_text(site, address));
+        if (w->model.branches[site].kind != NO_BRANCH && before->items[ITEM_HOST_KEY + site] == 0 &&
+            strstr(changes, entry) == NULL)
+            w->model.policy.items[ITEM_HOST_KEY + site] = 0;
+    }
+    free(changes);
+}
+
 static void apply_reversal(struct world *w, const struct change *change)
 {
     char text[NAME_TEXT_MAX];
@@ -194,6 +205,7 @@ static void apply_reversal(struct world *w, const struct change *change)
         model_undo(&w->model, &w->revisions[change->revision - 1], &w->revisions[change->revision]);
     else
         model_roll_back(&w->model, &w->revisions[change->revision]);
+    keep_unlisted_keys(w, change, &before);
     for (int i = 0; i < ITEM_CRL; i++)
         if (after->items[i] != 0 && after->items[i] != before.items[i])
             check_named(w, change, item_text(i, text));

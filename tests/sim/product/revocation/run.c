@@ -250,7 +250,7 @@ static bool try_step(struct world *w, const struct step *step)
     if (change_submit(w, changes, concurrent ? 2 : 1) == 2)
         tally("case", "two operators succeeded at once");
     if (step->action == action_step_down)
-        run_for(w, 2 * SETTLE_MS);
+        run_for(w, 2 * (uint64_t)SETTLE_MS);
     return true;
 }
 
@@ -273,7 +273,7 @@ static void act(struct world *w, const struct step *only)
     for (int i = 0; i < (only != NULL ? 1 : STEPS) && w->sim->now_ms < ACTIONS_END_MS; i++) {
         for (int draws = 0; draws < DRAWS_MAX && !try_step(w, only != NULL ? only : draw_step(w)); draws++) {
         }
-        run_for(w, 2 * SETTLE_MS * draw(w, 2));
+        run_for(w, 2 * (uint64_t)SETTLE_MS * draw(w, 2));
         parties_retry(w, 300);
         run_for(w, draw(w, gaps_ms[draw(w, ARRAY_LEN(gaps_ms))]));
     }
@@ -287,13 +287,13 @@ static void finish(struct world *w)
         struct target t = {p->credential.site, p->group, p};
         if (p->standing != REPLACED || p->deadline_ms != TIME_NEVER)
             continue;
-        run_for(w, 2 * SETTLE_MS);
+        run_for(w, 2 * (uint64_t)SETTLE_MS);
         if (draw(w, 3) == 0 || !ACT(w, rotate_signing_key, t))
             ACT(w, clear, t);
         break;
     }
-    run_for(w, 2 * SETTLE_MS);
-    while (w->sim->now_ms <= oracle_settled_ms(w) + 2 * LOOK_MS)
+    run_for(w, 2 * (uint64_t)SETTLE_MS);
+    while (w->sim->now_ms <= oracle_settled_ms(w) + 2 * (uint64_t)LOOK_MS)
         run_for(w, LOOK_MS);
     parties_retry(w, 1000);
     run_for(w, SETTLE_MS);

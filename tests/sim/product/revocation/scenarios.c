@@ -156,7 +156,7 @@ bool scenario_bring_back(struct world *w, struct target t)
     if (draw(w, 3) == 0 ? !ACT(w, remove_member, t)
                         : !ACT(w, remove_branch, t) && !(ACT(w, put_branch, t) && ACT(w, remove_branch, t)))
         return false;
-    run_for(w, 2 * REGISTER_MS);
+    run_for(w, 2 * (uint64_t)REGISTER_MS);
     unsigned choice = draw(w, 6);
     bool done = choice == 0   ? ACT(w, rollback, t)
                 : choice == 1 ? ACT(w, import_branches, t)
@@ -192,14 +192,21 @@ bool scenario_offline_member(struct world *w, struct target t)
 /* A member misses enough rekeys to be dropped from the member list, and then loses its access. */
 bool scenario_silent_member(struct world *w, struct target t)
 {
-    enum { REKEYS = 4 };
+    enum { REKEYS = 3 };
     const char *ack =
         json_string_value(json_object_get(json_object_get(w->group_settings[t.group], "kek"), "ack"));
     if (!is_in_service(t.party) || strcmp(ack, "none") == 0 || (t.party->config.gikev2 && draw(w, 4) != 0))
         return false;
+    ACT(w, rekey, t); /* A member that has never acknowledged a rekey is not dropped. */
+    run_for(w, REGISTER_MS);
     go_offline(t.party, UINT32_MAX);
     for (int i = 0; i < REKEYS && ACT(w, rekey, t); i++)
         run_for(w, REKEY_GAP_MS);
+    struct identity identity = gm_config_identity(&t.party->config);
+    const struct ks_group *group =
+        ks_state_group_by_name(cluster_state(w->sim->servers[0].cluster), group_name(t.group));
+    if (group != NULL && ks_group_member(group, &identity) == NULL)
+        tally("case", "silent member dropped");
     bool withdrawn = ACT(w, delete_key, t) || ACT(w, load_crl, t) || ACT(w, withdraw, t);
     go_offline(t.party, draw(w, REKEY_GAP_MS));
     return withdrawn;
@@ -386,7 +393,7 @@ bool scenario_renew_keys(struct world *w, struct target t)
             : own    ? ACT(w, put_branch_key, site)
                      : ACT(w, set_host_key, site)) {
             renewed++;
-            run_for(w, 2 * RESET_BEGINS_MS);
+            run_for(w, 2 * (uint64_t)RESET_BEGINS_MS);
         }
     }
     SIM_CHECK(w->sim, "no needless reset", w->groups[t.group].resets <= resets + 1,

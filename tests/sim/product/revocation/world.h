@@ -180,8 +180,10 @@ struct credential action_key_credential(int site, int key_item, unsigned secret)
 /* ---- change.c ---- */
 const char *group_name(int group);
 const char *identity_text(int identity, char out[NAME_TEXT_MAX]);
-void change_request(struct change *change, const char *method, json_t *body, const char *format, ...)
-    PRINTF_LIKE(4, 5);
+char *change_begin(struct change *change, const char *method,
+                   json_t *body); /* returns the buffer for the path */
+#define change_request(change, method, body, ...)                                                            \
+    snprintf(change_begin((change), (method), (body)), PATH_TEXT_MAX, __VA_ARGS__)
 void change_set(struct change *change, int item, uint64_t value);
 /* These complete a change from its arguments. */
 void change_policy(struct world *world, struct change *change);
