@@ -134,8 +134,9 @@ err_t report_answer_decode(struct report_answer *out, struct bytes data)
         server_list_read(&r, &out->cluster);
     if (data.len <= REPORT_ANSWER_LEN)
         return r.err;
-    out->report_soon = reader_left(&r) > 0 && read_u8(&r) == 1 && out->cluster.count != 0;
-    if (reader_left(&r) > 0)
+    uint8_t soon = reader_left(&r) > 0 ? read_u8(&r) : 0;
+    out->report_soon = soon == 1 && out->cluster.count != 0;
+    if (soon == out->report_soon && reader_left(&r) > 0) /* After an unknown value, the rest is unknown too. */
         key_directive_read(&r, &out->keys);
     return r.err;
 }
