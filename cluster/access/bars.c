@@ -112,11 +112,43 @@ void bars_add_credentials(struct barred_record *bar, const struct addr *addr, ui
         bar->proof_mark = proof_mark;
 }
 
+/* Whether another router has been provisioned or enrolled at the address, so that a bar must not cover it. */
+static bool has_successor(const struct ks_state *state, const struct barred_record *bar,
+                          const struct ks_claim *claim)
+{
+    struct branch_record branch = {.identity = identity_from_addr(claim->peer)};
+    if (state->level < REMOVALS_LEVEL || identity_equal(&branch.identity, &bar->identity))
+        return false;
+    const struct psk_record *key = ks_branch_key(state, &branch);
+    if (key != NULL && !psk_is_policy(key))
+        return true;
+    return claim->proof == PROOF_CERT && ks_branch_find(state, &branch.identity, &branch) &&
+           branch.credential != BRANCH_CERTIFICATE;
+}
+
 static void add_registered(const struct ks_state *state, struct barred_record *bar, struct ks_claim claim)
 {
     if (bar->proof_mark == 0)
         bar->proof_issuer = issuer_of(state, claim.mark, claim.cert);
-    bars_add_credentials(bar, claim.peer, claim.mark);
+    bars_add_credentials(bar, has_successor(state, bar, &claim) ? &(struct addr){0} : claim.peer, claim.mark);
+}
+
+/* The choice among several keys must not depend on the order of the list. */
+void bars_add_named_key(const struct ks_state *state, struct barred_record *bar)
+{
+    if (state->level < REMOVALS_LEVEL || bar->addr.family != 0)
+        return;
+    const struct ks_psk *first = NULL;
+    for (const struct ks_psk *psk = LIST_FIRST(&state->policy_psks); psk != NULL;
+         psk = LIST_NEXT(psk, link)) {
+        const struct psk_record *key = &psk->record;
+        bool is_own = key->peer.bits == 8 * addr_len(&key->peer.addr) && strchr(key->names, '*') == NULL &&
+                      ks_names_have(key->names, &bar->identity);
+        if (is_own && (first == NULL || memcmp(psk->key, first->key, sizeof(psk->key)) < 0))
+            first = psk;
+    }
+    if (first != NULL)
+        bar->addr = first->record.peer.addr;
 }
 
 bool bars_add_registration(const struct ks_state *state, struct barred_record *bar,
@@ -172,6 +204,7 @@ err_t bars_add_member(struct ks_apply *a, const struct ks_group *group, const st
     bool has_registered = bars_add_registration(state, &bar, group, &c->identity);
     if (!has_registered && identity_addr(&c->identity, &bar.addr) != E_OK)
         bar.addr = (struct addr){0};
+    bars_add_named_key(state, &bar);
     /* Only a member has a row reserved for it. */
     bool is_known = has_registered || ks_branch_find(state, &c->identity, &branch);
     bool fits = ks_group_member(group, &c->identity) != NULL ||

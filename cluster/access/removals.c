@@ -133,8 +133,11 @@ err_t bars_remove_branch(struct ks_apply *a, const struct branch_record *old)
     for (size_t i = 0; i < state->group_count; i++)
         if (!bars_add_registration(state, &removal, state->groups[i], &removal.identity))
             bars_add_registration(state, &removal, state->groups[i], &old->identity);
+    bars_add_named_key(state, &removal);
     /* The caller reports the withdrawal of the branch's own groups. Its address is withdrawn from all groups. */
     bars_enforce(a, NULL, &removal, old->identity.type == ID_FQDN && removal.addr.family != 0);
+    /* Where the holders are unknown, the router may have joined under another name before it was a branch. */
+    access_revoke(a, NULL, &(struct revoke_scope){0});
     return bar_table_put(a, &removal);
 }
 

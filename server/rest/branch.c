@@ -10,6 +10,7 @@
 #include "cluster/apply/ks_branch.h"
 #include "cluster/policy/policy_doc.h"
 #include "server/rest/branch_input.h"
+#include "server/rest/branch_members.h"
 #include "server/rest/branch_removal.h"
 #include "server/rest/rest.h"
 
@@ -314,7 +315,9 @@ static err_t evaluate(struct op *op, const struct branch_input *input)
     const struct ks_state *state = cluster_state(op->cluster);
     struct branch_record old = {0};
     bool exists = ks_branch_find(state, &input->identity, &old);
-    struct branch_edit edit = {.readmit = !exists && bars_branch_removal(state, &input->identity),
+    /* An existing branch is locked out if a removed router had its address. */
+    struct branch_edit edit = {.readmit =
+                                   (!exists || r->readmit) && bars_branch_removal(state, &input->identity),
                                .branch = {.identity = input->identity,
                                           .credential = input->credential,
                                           .modified_ms = old.modified_ms,
@@ -330,14 +333,25 @@ static err_t evaluate(struct op *op, const struct branch_input *input)
     bool listed = exists || find_enrolled(state, &edit.branch, &old);
     /* Writing back the entry of an enrolled router must not fix its groups, but adding it as a branch does. */
     bool overwrites = exists || (listed && input->is_enrolled_entry);
-    bool in_effect = overwrites && is_unchanged(&old, &edit);
+    bool is_same = overwrites && is_unchanged(&old, &edit), in_effect = is_same && !edit.readmit;
     if (err != E_OK || (in_effect && r->uncertain != NULL) ||
         !meets_preconditions(op, listed ? &old : NULL, exists) || in_effect)
         return err;
-    if (!overwrites || r->replace)
+    if (!overwrites || is_same || r->replace)
         return accept_edit(op, input, &edit);
     reject(op, input, json_string("the branch exists with other settings, and replace was not requested"));
     return E_OK;
+}
+
+static void reject_disconnecting(void *context, const struct branch_input *input,
+                                 const struct ks_group *group, const struct member_record *member)
+{
+    char name[ID_TEXT_MAX];
+    reject(
+        context, input,
+        json_sprintf("member %s of group %s has this identity in its certificate and would be disconnected; "
+                     "add the branch with the credential certificate and that group, then change it",
+                     identity_format(&member->identity, name), group->record.config.name));
 }
 
 static void discard_evaluation(struct branch_request *r)
@@ -419,6 +433,8 @@ static err_t run(struct op *op)
     err_t err = rng_fill(&rng_system, r->command.id, sizeof(r->command.id));
     for (size_t i = 0; i < r->count && err == E_OK; i++)
         err = r->remove ? evaluate_removal(op, &r->inputs[i]) : evaluate(op, &r->inputs[i]);
+    if (err == E_OK && !r->remove && r->changed > 0 && !op->reply.is_problem)
+        branch_members_check(cluster_state(op->cluster), r->inputs, r->count, reject_disconnecting, op);
     if (cluster_state(op->cluster)->level < BRANCH_LEVEL)
         reply_problem(&op->reply, PROBLEM_CLUSTER_LEVEL,
                       "Branches require cluster level %d; upgrade all key servers first", BRANCH_LEVEL);

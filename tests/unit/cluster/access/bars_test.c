@@ -296,6 +296,59 @@ static void an_enrolled_router_is_removed_as_a_branch_and_readmitted_by_a_token(
     assert_true(is_out(ks, "blue", "10.2.2.1"));
 }
 
+static err_t register_certificate(struct ks *ks, const char *name, struct addr from)
+{
+    const struct group_record *group = &group_of(ks, 1)->record;
+    struct cmd_member_admitted c = {.registered = {1,
+                                                   identity_of(name),
+                                                   {from, 848},
+                                                   .offered_generation = group->generation,
+                                                   .offered_seq = group->seq},
+                                    .proof = PROOF_CERT,
+                                    .proof_mark = from.bytes[3],
+                                    .proof_tag = ks_proof_tag(&ks->state, PROOF_CERT, &from)};
+    return apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c});
+}
+
+static bool address_is_out(const struct ks *ks, struct addr addr)
+{
+    struct identity identity = identity_from_addr(&addr);
+    return bars_match(&ks->state, group_of(ks, 1),
+                      &(struct ks_claim){.identity = &identity, .peer = &addr, .proof = PROOF_PSK});
+}
+
+static void a_removal_covers_the_address_of_the_router_but_not_its_successor(void **state)
+{
+    struct ks *ks = *state;
+    const struct policy_wanted_psk psks[] = {
+        {{addr_v4(10, 2, 2, 3), 32}, bytes_of_text("one"), "vault.example.net"},
+        {{addr_v4(10, 2, 2, 4), 32}, bytes_of_text("two"), "*.example.net"}};
+    assert_ok(act(ks, &(struct policy_wanted){.has_psks = true, .psks = psks, .psk_count = 2}).err);
+    retire(ks, "vault.example.net"); /* It has never registered. */
+    assert_true(address_is_out(ks, addr_v4(10, 2, 2, 3)));
+    assert_false(address_is_out(ks, addr_v4(10, 2, 2, 4)));
+
+    assert_ok(issue_token(ks, 2));
+    for (uint8_t n = 1; n <= 2; n++) {
+        const char *name = n == 1 ? "shop.example.net" : "depot.example.net";
+        assert_ok(register_certificate(ks, name, addr_v4(10, 2, 2, n)));
+        assert_ok(edit_branch(ks, name, REMOVE));
+        assert_int_equal(address_is_out(ks, addr_v4(10, 2, 2, n)), n == 1);
+    }
+}
+
+static void after_an_upgrade_a_removal_resets_groups_that_the_branch_does_not_list(void **state)
+{
+    struct ks *ks = *state;
+    assert_ok(edit_branch(ks, "shop.example.net", ADD));
+    assert_ok(
+        register_certificate(ks, "10.2.2.1", addr_v4(10, 2, 2, 1))); /* Its other names are not recorded. */
+    raise_level(ks, REMOVALS_LEVEL);
+    assert_false(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
+    assert_ok(edit_branch(ks, "shop.example.net", REMOVE));
+    assert_true(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
+}
+
 static void a_full_table_refuses_additions_but_no_removal(void **state)
 {
     struct ks *ks = *state;
@@ -391,6 +444,10 @@ int main(void)
         cmocka_unit_test_setup_teardown(the_upgrade_changes_no_access_and_makes_old_bars_durable,
                                         setup_level_3, ks_teardown),
         TEST(an_enrolled_router_is_removed_as_a_branch_and_readmitted_by_a_token),
+        TEST(a_removal_covers_the_address_of_the_router_but_not_its_successor),
+        cmocka_unit_test_setup_teardown(
+            after_an_upgrade_a_removal_resets_groups_that_the_branch_does_not_list, setup_level_3,
+            ks_teardown),
         TEST(a_full_table_refuses_additions_but_no_removal),
         TEST(groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten),
         TEST(only_a_bar_on_a_holder_replaces_the_keys),
