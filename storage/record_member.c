@@ -280,6 +280,8 @@ void former_group_fields(struct codec *c, struct former_group *r)
     codec_first_version(c);
     codec_u32(c, &r->group_id);
     codec_u32(c, &r->heir_id);
-    codec_name(c, r->name, sizeof(r->name));
-    codec_identity(c, &r->identity);
+    /* Either is empty once another group uses it. */
+    codec_text(c, r->name, sizeof(r->name));
+    if (codec_present(c, r->identity.len != 0))
+        codec_identity(c, &r->identity);
 }

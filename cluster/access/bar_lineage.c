@@ -4,33 +4,64 @@
 #include <string.h>
 
 #include "cluster/access/bars.h"
+#include "cluster/access/removals.h"
+#include "cluster/access/revoke.h"
 
 /* Former groups whose heir has no bars are forgotten when former and present groups together exceed this. The rest
  * of the table is a reserve for the groups of one policy change. */
 enum { FORMER_KEPT = FORMER_GROUP_MAX - 2 * GROUP_MAX };
 
-static bool is_successor(const struct former_group *former, const struct group_config *config)
+/* ---- sources ---- */
+
+/* The following two return 0 if no group is known to have used it. */
+static uint32_t owner_of_name(const struct ks_state *state, const char *name)
 {
-    return strcmp(former->name, config->name) == 0 || identity_alike(&former->identity, &config->identity);
+    const struct ks_group *group = ks_state_group_by_name(state, name);
+    for (size_t i = 0; group == NULL && i < state->bars.former_count; i++)
+        if (strcmp(state->bars.former[i].name, name) == 0)
+            return state->bars.former[i].heir_id;
+    return group != NULL ? group->record.id : 0;
 }
 
-/* Lists, without duplicates, the owners of the bars that a new group inherits. */
-static size_t find_heirs(const struct ks_bars *bars, const struct group_config *config,
-                         uint32_t out[FORMER_GROUP_MAX])
+static uint32_t owner_of_identity(const struct ks_state *state, const struct identity *identity)
 {
-    size_t count = 0;
-    for (const struct former_group *former = bars->former; former < bars->former + bars->former_count;
-         former++) {
-        if (!is_successor(former, config))
-            continue;
-        size_t at = 0;
-        while (at < count && out[at] != former->heir_id)
-            at++;
-        out[at] = former->heir_id;
-        count += at == count;
+    uint32_t alike = 0;
+    for (size_t i = 0; i < state->bars.former_count; i++) {
+        const struct former_group *former = &state->bars.former[i];
+        if (identity_equal(&former->identity, identity))
+            return former->heir_id;
+        if (identity_alike(&former->identity, identity))
+            alike = former->heir_id;
     }
-    return count;
+    return alike;
 }
+
+struct bar_lineage bar_lineage_of(const struct ks_state *state, const struct group_config *config)
+{
+    const struct ks_group *group = ks_state_group_by_identity(state, &config->identity);
+    struct bar_lineage lineage = {.config = config, .exists = group != NULL};
+    if (state->level < REMOVALS_LEVEL)
+        return lineage;
+    uint32_t by_identity = group != NULL ? group->record.id : owner_of_identity(state, &config->identity);
+    uint32_t by_name = owner_of_name(state, config->name);
+    if (by_identity != 0)
+        lineage.sources[lineage.count++] = by_identity;
+    if (by_name != 0 && by_name != by_identity)
+        lineage.sources[lineage.count++] = by_name;
+    return lineage;
+}
+
+bool bar_lineage_match(const struct ks_state *state, const struct bar_lineage *lineage, uint32_t group_id,
+                       const struct ks_claim *claim)
+{
+    for (size_t i = 0; i < lineage->count; i++)
+        if (bars_match_ids(state, lineage->sources[i],
+                           lineage->is_copy ? BAR_ALL_GROUPS : lineage->sources[i], claim))
+            return true;
+    return lineage->count == 0 && bars_match_ids(state, group_id, group_id, claim);
+}
+
+/* ---- room ---- */
 
 static bool is_same_group(const struct former_group *former, const struct group_config *config)
 {
@@ -62,23 +93,47 @@ bool bar_lineage_is_full(const struct ks_state *state)
     return count_needed(state) >= FORMER_KEPT;
 }
 
+static size_t count_inherited(const struct ks_state *state, const struct bar_lineage *lineage)
+{
+    size_t count = 0;
+    for (size_t i = lineage->exists; i < lineage->count; i++)
+        count += bar_table_count(state, lineage->sources[i]);
+    return count;
+}
+
 bool bar_lineage_fits(const struct ks_state *state, const struct group_config *configs, size_t count)
 {
-    uint32_t heirs[FORMER_GROUP_MAX];
-    size_t added = 0, returning = 0, inherited = 0, needed = count_needed(state);
+    size_t added = 0, returning = 0, inherited = 0;
     for (size_t i = 0; i < count && state->level >= REMOVALS_LEVEL; i++) {
-        if (ks_state_group_by_identity(state, &configs[i].identity) != NULL)
+        const struct ks_group *group = ks_state_group_by_identity(state, &configs[i].identity);
+        if (group != NULL && strcmp(group->record.config.name, configs[i].name) == 0)
             continue;
+        const struct bar_lineage lineage = bar_lineage_of(state, &configs[i]);
         added++;
         returning += was_deleted(state, &configs[i]);
-        for (size_t n = find_heirs(&state->bars, &configs[i], heirs); n > 0; n--)
-            inherited += bar_table_count(state, heirs[n - 1]);
+        inherited += count_inherited(state, &lineage);
     }
-    if (added == 0)
-        return true;
-    /* An heir can gain bars from another new group before it is copied, hence the product. */
-    return needed + added <= FORMER_KEPT + (added == returning ? GROUP_MAX : 0) &&
-           bars_have_room(state, added * inherited);
+    return added == 0 || (count_needed(state) + added <= FORMER_KEPT + (added == returning ? GROUP_MAX : 0) &&
+                          (inherited == 0 || bars_have_room(state, inherited)));
+}
+
+/* ---- former names and identities ---- */
+
+void bar_lineage_leave(struct ks_apply *a, const struct ks_group *group)
+{
+    struct ks_bars *bars = &a->state->bars;
+    const struct group_record *r = &group->record;
+    if (a->state->level < REMOVALS_LEVEL || bars->former_count == FORMER_GROUP_MAX)
+        return;           /* bar_lineage_fits keeps the table from filling up. */
+    uint32_t key = r->id; /* A group can have several entries, so the next unused ID serves as the key. */
+    size_t at = 0;
+    for (; at < bars->former_count && bars->former[at].group_id <= key; at++)
+        key += bars->former[at].group_id == key;
+    memmove(&bars->former[at + 1], &bars->former[at], (bars->former_count++ - at) * sizeof(bars->former[0]));
+    bars->former[at] =
+        (struct former_group){.group_id = key, .heir_id = r->id, .identity = r->config.identity};
+    memcpy(bars->former[at].name, r->config.name, GROUP_NAME_MAX);
+    ks_put_former(a, &bars->former[at]);
 }
 
 static void forget_former(struct ks_apply *a, size_t at)
@@ -90,109 +145,167 @@ static void forget_former(struct ks_apply *a, size_t at)
     memmove(&bars->former[at], &bars->former[at + 1], (bars->former_count - at) * sizeof(bars->former[0]));
 }
 
-/* The rows are collected first, because the table cannot be changed while it is being read. */
-static err_t list_rows(const struct ks_state *state, uint32_t group_id, const struct ks_barred ***out,
-                       size_t *count)
+/* Clears the names and identities that are in use again, and forgets the entries that are empty or surplus. */
+static void prune_former(struct ks_apply *a)
 {
-    const struct ks_barred *row;
-    *count = 0;
-    *out = calloc(bar_table_count(state, group_id) + 1, sizeof(struct ks_barred *));
-    if (*out == NULL)
-        return E_NO_MEMORY;
+    struct ks_state *state = a->state;
+    for (size_t at = state->bars.former_count; at-- > 0;) {
+        struct former_group *former = &state->bars.former[at];
+        bool has_name = ks_state_group_by_name(state, former->name) != NULL;
+        bool has_identity = ks_state_group_by_identity(state, &former->identity) != NULL;
+        if (has_name)
+            memset(former->name, 0, sizeof(former->name));
+        if (has_identity)
+            former->identity = (struct identity){0};
+        if (former->name[0] == '\0' && former->identity.len == 0)
+            forget_former(a, at);
+        else if (has_name || has_identity)
+            ks_put_former(a, former);
+    }
     for (size_t at = 0;
-         bar_table_count(state, group_id) > *count && (row = map_next(&state->barred, &at)) != NULL;)
-        if (row->group_id == group_id)
-            (*out)[(*count)++] = row;
-    return E_OK;
-}
-
-static err_t inherit_bars(struct ks_apply *a, uint32_t from_id, uint32_t to_id, bool moves)
-{
-    const struct ks_barred **rows;
-    struct barred_record bar, present;
-    size_t count;
-    err_t err = list_rows(a->state, from_id, &rows, &count);
-    for (size_t i = 0; i < count && err == E_OK; i++) {
-        bar_table_decode(rows[i], &bar);
-        if (moves)
-            bar_table_delete(a, from_id, &bar.identity);
-        bar.group_id = to_id;
-        if (!bar_table_get(a->state, to_id, &bar.identity, &present) || ks_bar_is_mirrored(&present))
-            err = bar_table_put(a, &bar);
+         at < state->bars.former_count && state->bars.former_count + state->group_count > FORMER_KEPT;) {
+        if (bar_table_count(state, state->bars.former[at].heir_id) == 0)
+            forget_former(a, at);
+        else
+            at++;
     }
-    free(rows);
-    return err;
 }
 
-/* A removed branch that was admitted to a group stays admitted to the group that replaces it. */
-static err_t inherit_exemptions(struct ks_apply *a, uint32_t from_id, uint32_t to_id)
+/* ---- inheritance ---- */
+
+static struct ks_group *successor(struct ks_state *state, const struct bar_lineage *lineage)
 {
-    const struct ks_barred **rows;
-    struct barred_record removal;
-    size_t count;
-    err_t err = list_rows(a->state, BAR_ALL_GROUPS, &rows, &count);
-    for (size_t i = 0; i < count && err == E_OK; i++) {
-        bar_table_decode(rows[i], &removal);
-        if (barred_record_applies(&removal, from_id))
-            continue;
-        for (size_t j = 0; j < removal.admitted_count; j++)
-            if (removal.admitted[j] == from_id)
-                removal.admitted[j] = to_id;
-        err = bar_table_put(a, &removal);
-    }
-    free(rows);
-    return err;
+    return ks_group_at(state, ks_state_group_by_identity(state, &lineage->config->identity)->record.id);
 }
 
-static err_t inherit(struct ks_apply *a, uint32_t from_id, uint32_t to_id, bool is_sole_source)
+/* Appends the rows of one group to out, as rows of another, and returns their number. */
+static size_t copy_rows(const struct ks_state *state, uint32_t from_id, uint32_t to_id,
+                        struct barred_record *out)
+{
+    size_t count = 0;
+    for (size_t at = 0;
+         count < bar_table_count(state, from_id) && bar_table_next(state, from_id, &at, &out[count]);)
+        out[count++].group_id = to_id;
+    return count;
+}
+
+/* An operator's bar replaces one that mirrors a peer's. Either keeps the credentials that only the other has. */
+static err_t add_bar(struct ks_apply *a, const struct barred_record *inherited)
+{
+    struct barred_record bar = *inherited, present;
+    bool exists = bar_table_get(a->state, bar.group_id, &bar.identity, &present);
+    if (exists) {
+        bool replaces = ks_bar_is_mirrored(&present);
+        const struct barred_record *other = replaces ? &present : inherited;
+        if (!replaces)
+            bar = present;
+        if (bar.proof_mark == 0)
+            bar.proof_issuer = other->proof_issuer;
+        bars_add_credentials(&bar, &other->addr, other->proof_mark);
+    }
+    bars_enforce(a, ks_group_at(a->state, bar.group_id), &bar, !exists);
+    return bar_table_put(a, &bar);
+}
+
+static void replace_heir(struct ks_apply *a, uint32_t from_id, uint32_t to_id)
 {
     struct ks_bars *bars = &a->state->bars;
-    bool moves = ks_state_group(a->state, from_id) == NULL;
-    for (struct former_group *former = bars->former; moves && former < bars->former + bars->former_count;
-         former++) {
+    struct barred_record bar;
+    for (size_t at = 0;
+         bar_table_count(a->state, from_id) > 0 && bar_table_next(a->state, from_id, &at, &bar);)
+        bar_table_delete(a, from_id, &bar.identity);
+    for (struct former_group *former = bars->former; former < bars->former + bars->former_count; former++) {
         if (former->heir_id == from_id) {
             former->heir_id = to_id;
             ks_put_former(a, former);
         }
     }
-    err_t err = inherit_bars(a, from_id, to_id, moves);
-    return err == E_OK && moves && is_sole_source ? inherit_exemptions(a, from_id, to_id) : err;
 }
 
-err_t bar_lineage_enter(struct ks_apply *a, const struct ks_group *group)
+/* All rows are copied before any is added, because a group can both inherit bars and pass on its own. */
+static err_t inherit_bars(struct ks_apply *a, const struct bar_lineage *lineages, size_t count)
 {
-    struct ks_state *state = a->state;
-    const struct ks_bars *bars = &state->bars;
-    uint32_t heirs[FORMER_GROUP_MAX], id = group->record.id;
-    err_t err = E_OK;
-    for (size_t i = 0, count = find_heirs(bars, &group->record.config, heirs); i < count && err == E_OK; i++)
-        if (heirs[i] != id)
-            err = inherit(a, heirs[i], id, count == 1);
-    for (size_t at = 0; at < bars->former_count;) {
-        const struct former_group *former = &bars->former[at];
-        bool is_surplus = bars->former_count + state->group_count > FORMER_KEPT &&
-                          bar_table_count(state, former->heir_id) == 0;
-        /* Deleting this group will record the same again. */
-        bool is_redundant = former->heir_id == id && is_same_group(former, &group->record.config);
-        if (former->group_id == id || is_redundant || is_surplus)
-            forget_former(a, at);
-        else
-            at++;
+    size_t room = 1, row_count = 0;
+    for (size_t i = 0; i < count; i++)
+        room += count_inherited(a->state, &lineages[i]);
+    struct barred_record *rows = calloc(room, sizeof(*rows));
+    if (rows == NULL)
+        return E_NO_MEMORY;
+    for (const struct bar_lineage *l = lineages; l < lineages + count; l++) {
+        uint32_t id = successor(a->state, l)->record.id;
+        for (size_t i = 0; i < l->count; i++)
+            if (l->sources[i] != id)
+                row_count += copy_rows(a->state, l->sources[i], id, rows + row_count);
     }
+    for (const struct bar_lineage *l = lineages; l < lineages + count; l++)
+        for (size_t i = 0; i < l->count; i++)
+            if (ks_state_group(a->state, l->sources[i]) == NULL)
+                replace_heir(a, l->sources[i], successor(a->state, l)->record.id);
+    err_t err = E_OK;
+    for (size_t i = 0; i < row_count && err == E_OK; i++)
+        err = add_bar(a, &rows[i]);
+    free(rows);
     return err;
 }
 
-void bar_lineage_leave(struct ks_apply *a, const struct ks_group *group)
+/* A removed branch is admitted to a group only if all of its sources admitted it, and never to a copy. */
+static err_t inherit_exemption(struct ks_apply *a, const struct barred_record *before,
+                               const struct bar_lineage *lineages, size_t count)
 {
-    struct ks_bars *bars = &a->state->bars;
-    const struct group_record *r = &group->record;
-    if (a->state->level < REMOVALS_LEVEL || bars->former_count == FORMER_GROUP_MAX)
-        return; /* bar_lineage_fits keeps the table from filling up. */
-    size_t at = bars->former_count++;
-    for (; at > 0 && bars->former[at - 1].group_id > r->id; at--)
-        bars->former[at] = bars->former[at - 1];
-    bars->former[at] =
-        (struct former_group){.group_id = r->id, .heir_id = r->id, .identity = r->config.identity};
-    memcpy(bars->former[at].name, r->config.name, GROUP_NAME_MAX);
-    ks_put_former(a, &bars->former[at]);
+    struct barred_record removal = *before;
+    for (const struct bar_lineage *l = lineages; l < lineages + count; l++) {
+        struct ks_group *group = successor(a->state, l);
+        bool is_exempt = !l->is_copy, was_exempt = !barred_record_applies(before, group->record.id);
+        for (size_t i = 0; i < l->count; i++)
+            is_exempt &= !barred_record_applies(before, l->sources[i]);
+        if (l->count == 0 || is_exempt == was_exempt)
+            continue;
+        removals_set_exempt(a->state, &removal, group->record.id, is_exempt);
+        if (!is_exempt)
+            bars_enforce(a, group, &removal, true);
+    }
+    return bar_table_put(a, &removal);
+}
+
+/* The rows are collected first, because the table cannot be changed while it is being read. */
+static err_t inherit_exemptions(struct ks_apply *a, const struct bar_lineage *lineages, size_t count)
+{
+    const struct ks_barred *row;
+    const struct ks_barred **rows =
+        calloc(bar_table_count(a->state, BAR_ALL_GROUPS) + 1, sizeof(struct ks_barred *));
+    struct barred_record removal;
+    size_t row_count = 0;
+    if (rows == NULL)
+        return E_NO_MEMORY;
+    for (size_t at = 0; (row = map_next(&a->state->barred, &at)) != NULL;)
+        if (row->group_id == BAR_ALL_GROUPS)
+            rows[row_count++] = row;
+    err_t err = E_OK;
+    for (size_t i = 0; i < row_count && err == E_OK; i++) {
+        bar_table_decode(rows[i], &removal);
+        if (removal.admitted_count > 0)
+            err = inherit_exemption(a, &removal, lineages, count);
+    }
+    free(rows);
+    return err;
+}
+
+err_t bar_lineage_enter(struct ks_apply *a, struct bar_lineage *lineages, size_t count)
+{
+    bool inherits = false;
+    for (struct bar_lineage *l = lineages; l < lineages + count; l++) {
+        struct ks_group *group = successor(a->state, l);
+        for (size_t i = 0; i < l->count; i++) {
+            if (l->sources[i] == group->record.id)
+                continue;
+            inherits = true;
+            l->is_copy |= !l->exists && ks_state_group(a->state, l->sources[i]) != NULL;
+            access_revoke(a, group, &(struct revoke_scope){.everyone = true, .is_renewal = true});
+        }
+    }
+    err_t err = inherits ? inherit_bars(a, lineages, count) : E_OK;
+    if (inherits && err == E_OK)
+        err = inherit_exemptions(a, lineages, count);
+    prune_former(a);
+    return err;
 }

@@ -1,9 +1,9 @@
-/* bar_lineage.h - keeps a group's bars when the group is renumbered, or deleted and created again. Pure.
+/* bar_lineage.h - makes a group's bars follow both its name and its identity. Pure.
  *
- * Bars are stored under a group ID, which a rename keeps but a new identity does not. Deleting a group therefore
- * leaves its bars in the table and records its name and identity, with the ID that owns those bars (the heir). A group
- * that is later added with that name or identity takes the bars over and becomes the heir. If the heir still exists,
- * the new group gets a copy instead, so that a readmission affects one group only.
+ * Bars are stored under a group ID, which a rename keeps but a new identity does not. A name or an identity that a
+ * group gives up is therefore recorded with the ID that owns its bars (the heir), until another group uses it. That
+ * group inherits the bars as they were before the change. If the heir was deleted, the group replaces it as heir.
+ * Otherwise it gets a copy, so that a readmission affects one group only.
  *
  * Nothing here has an effect below REMOVALS_LEVEL. */
 #ifndef CLUSTER_ACCESS_BAR_LINEAGE_H
@@ -11,13 +11,29 @@
 
 #include "cluster/state/ks_write.h"
 
-/* Whether there is room for the bars that the new groups among these inherit, and to record their deletion. */
+struct ks_claim;
+
+/* The groups whose bars a group has after a change: the last users of its name and of its identity. */
+struct bar_lineage {
+    const struct group_config *config;
+    bool exists;  /* A present group has this identity. It is the first source. */
+    bool is_copy; /* It does not exist yet, and another source outlasts the change. */
+    size_t count;
+    uint32_t sources[2];
+};
+/* Reads the state before the change, and leaves is_copy to the caller. */
+struct bar_lineage bar_lineage_of(const struct ks_state *state, const struct group_config *config);
+/* Whether a bar or a removal will keep the claimant out of the group after the change. */
+bool bar_lineage_match(const struct ks_state *state, const struct bar_lineage *lineage, uint32_t group_id,
+                       const struct ks_claim *claim);
+
+/* Whether there is room for the bars that these groups inherit, and to record the names and identities given up. */
 bool bar_lineage_fits(const struct ks_state *state, const struct group_config *configs, size_t count);
 /* Whether so many deleted groups have bars that no new group can be added. */
 bool bar_lineage_is_full(const struct ks_state *state);
-/* Must follow the creation or return of a group, once it has its name. E_NO_MEMORY. */
-err_t bar_lineage_enter(struct ks_apply *a, const struct ks_group *group) MUST_USE;
-/* Must accompany the deletion of a group. */
+/* Must accompany the deletion of a group, and precede its renaming. */
 void bar_lineage_leave(struct ks_apply *a, const struct ks_group *group);
+/* Must follow the last of the groups that a change sets. Reports the inherited bars to access_revoke(). E_NO_MEMORY. */
+err_t bar_lineage_enter(struct ks_apply *a, struct bar_lineage *lineages, size_t count) MUST_USE;
 
 #endif

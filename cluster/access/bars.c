@@ -70,10 +70,16 @@ static bool matches_rows(const struct ks_state *state, uint32_t owner_id, uint32
     return false;
 }
 
+bool bars_match_ids(const struct ks_state *state, uint32_t owner_id, uint32_t exempt_id,
+                    const struct ks_claim *claim)
+{
+    return matches_rows(state, owner_id, owner_id, claim) ||
+           matches_rows(state, BAR_ALL_GROUPS, exempt_id, claim);
+}
+
 bool bars_match(const struct ks_state *state, const struct ks_group *group, const struct ks_claim *claim)
 {
-    return matches_rows(state, group->record.id, group->record.id, claim) ||
-           matches_rows(state, BAR_ALL_GROUPS, group->record.id, claim);
+    return bars_match_ids(state, group->record.id, group->record.id, claim);
 }
 
 /* ---- room ---- */

@@ -19,6 +19,9 @@ struct ks_claim;
 
 /* Whether a bar or a removal keeps the claimant out of the group. */
 bool bars_match(const struct ks_state *state, const struct ks_group *group, const struct ks_claim *claim);
+/* The same, with the bars of one group and the exemptions of another. BAR_ALL_GROUPS has no exemptions. */
+bool bars_match_ids(const struct ks_state *state, uint32_t owner_id, uint32_t exempt_id,
+                    const struct ks_claim *claim);
 /* Whether the group has a bar on exactly this identity. Removals do not count. */
 bool ks_is_barred(const struct ks_state *state, uint32_t group_id, const struct identity *identity);
 bool ks_bar_is_mirrored(const struct barred_record *bar);

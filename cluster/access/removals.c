@@ -157,17 +157,25 @@ err_t bars_readmit_branch(struct ks_apply *a, const struct identity *identity)
     return err;
 }
 
+void removals_set_exempt(const struct ks_state *state, struct barred_record *removal, uint32_t group_id,
+                         bool is_exempt)
+{
+    size_t kept = 0;
+    for (size_t i = 0; i < removal->admitted_count; i++) /* Deleted groups make room if the list is full. */
+        if (removal->admitted[i] != group_id &&
+            (removal->admitted_count < GROUP_MAX || ks_state_group(state, removal->admitted[i]) != NULL))
+            removal->admitted[kept++] = removal->admitted[i];
+    if (is_exempt)
+        removal->admitted[kept++] = group_id;
+    removal->admitted_count = kept;
+}
+
 err_t removals_exempt(struct ks_apply *a, uint32_t group_id, const struct identity *identity)
 {
     struct barred_record removal;
     if (!find_removal(a->state, BAR_BY_IDENTITY, identity, &removal) ||
         !barred_record_applies(&removal, group_id))
         return E_NOT_FOUND;
-    size_t kept = 0;
-    for (size_t i = 0; i < removal.admitted_count; i++) /* Deleted groups make room if the list is full. */
-        if (removal.admitted_count < GROUP_MAX || ks_state_group(a->state, removal.admitted[i]) != NULL)
-            removal.admitted[kept++] = removal.admitted[i];
-    removal.admitted[kept] = group_id;
-    removal.admitted_count = kept + 1;
+    removals_set_exempt(a->state, &removal, group_id, true);
     return bar_table_put(a, &removal);
 }

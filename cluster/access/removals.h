@@ -21,5 +21,8 @@ err_t bars_add_member(struct ks_apply *a, const struct ks_group *group,
                       const struct cmd_member_barred *c) MUST_USE;
 /* Admits a removed branch to one group. E_NOT_FOUND: no removal keeps it out of that group. E_NO_MEMORY. */
 err_t removals_exempt(struct ks_apply *a, uint32_t group_id, const struct identity *identity) MUST_USE;
+/* Changes only the record. The group must exist. */
+void removals_set_exempt(const struct ks_state *state, struct barred_record *removal, uint32_t group_id,
+                         bool is_exempt);
 
 #endif

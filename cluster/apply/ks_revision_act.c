@@ -84,6 +84,8 @@ static void set_group(struct act *act, const struct group_config *config, struct
     bool was_there = group != NULL;
     if (was_there) {
         *back = (struct command){.type = CMD_GROUP_SET, .u.group_set.config = &group->record.config};
+        if (strcmp(group->record.config.name, config->name) != 0)
+            bar_lineage_leave(a, group);
     } else {
         *back = (struct command){.type = CMD_GROUP_DELETE};
         memcpy(back->u.group_delete.name, config->name, GROUP_NAME_MAX);
@@ -95,12 +97,23 @@ static void set_group(struct act *act, const struct group_config *config, struct
     a->result = &result;
     err_t err = group != NULL ? ks_group_change(a, group, config) : ks_group_create(a, config);
     a->result = own;
-    if (!was_there && err == E_OK && result.err == E_OK)
-        err = bar_lineage_enter(a, result.group);
     if (err != E_OK || result.err != E_OK)
         act->err = err == E_NO_MEMORY ? err : E_CORRUPT; /* it was checked */
     else if (result.changed || !was_there)
         note(act, CMD_GROUP_SET, result.group_id, !was_there, config->name);
+}
+
+static void change_groups(struct act *act, struct command *back)
+{
+    const struct ks_act *plan = act->plan;
+    struct bar_lineage lineages[GROUP_MAX];
+    for (size_t i = 0; i < plan->set_count; i++)
+        lineages[i] = bar_lineage_of(act->a->state, &plan->set[i]);
+    delete_groups(act, back);
+    for (size_t i = 0; i < plan->set_count && act->err == E_OK; i++)
+        set_group(act, &plan->set[i], back);
+    if (act->err == E_OK)
+        act->err = bar_lineage_enter(act->a, lineages, plan->set_count);
 }
 
 /* ---- pre-shared keys and trust anchors ---- */
@@ -210,9 +223,7 @@ static err_t make_true(struct act *act)
     struct pass pass = {.act = act, .back = back, .deletes = true};
     act->a->state->policy.effect_count = 0;
     act->err = level3_policy_begin(&act->level3);
-    delete_groups(act, back);
-    for (size_t i = 0; i < act->plan->set_count && act->err == E_OK; i++)
-        set_group(act, &act->plan->set[i], back);
+    change_groups(act, back);
     if (act->err == E_OK)
         act->err = ks_parts_each(act->plan->parts, act->plan->part_count, one, &pass);
     pass.deletes = false;

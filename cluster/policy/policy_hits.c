@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cluster/access/access.h"
+#include "cluster/access/bar_lineage.h"
 #include "cluster/access/revoke.h"
 #include "cluster/policy/policy_internal.h"
 
@@ -52,6 +53,7 @@ static void add_changed_credentials(struct affected *affected, const struct ks_s
 
 struct preview {
     struct access_view view;
+    struct bar_lineage lineage;
     struct policy_hits hits;
     policy_eviction_fn evicted;
     void *context;
@@ -63,13 +65,34 @@ static void decide(void *context, const struct holder *holder)
     struct ks_claim claim = holder->claim;
     if (p->view.state->level == REVOCATION_LEVEL) /* It evicts by the current key, without recording it. */
         claim.key = ks_current_key(p->view.state, claim.proof, claim.peer);
-    enum denial denial = access_decide(&p->view, &claim, ACCESS_HOLD);
+    enum denial denial = bar_lineage_match(p->view.state, &p->lineage, p->view.group->record.id, &claim)
+                             ? DENIAL_BARRED
+                             : access_decide(&p->view, &claim, ACCESS_HOLD_IGNORING_BARS);
     if (denial == DENIAL_NONE)
         return;
     access_count(&p->hits, p->view.group, holder, denial);
     if (p->evicted != NULL)
         p->evicted(p->context, &(struct policy_eviction){p->view.group, claim.identity, claim.peer, denial,
                                                          .is_former = holder->former != NULL});
+}
+
+static bool is_in_proposal(const struct policy *to, struct ks_group *const *groups, size_t count, uint32_t id)
+{
+    for (size_t i = 0; i < count; i++)
+        if (groups[i]->record.id == id)
+            return policy_group_of(to, &groups[i]->record.config.identity) != NULL;
+    return false;
+}
+
+static struct bar_lineage preview_lineage(const struct access_view *view, const struct policy *to)
+{
+    const struct ks_state *state = view->state;
+    struct bar_lineage l = bar_lineage_of(state, view->config);
+    for (size_t i = 0; i < l.count && !l.exists; i++)
+        if (l.sources[i] != view->group->record.id)
+            l.is_copy |= is_in_proposal(to, state->groups, state->group_count, l.sources[i]) ||
+                         is_in_proposal(to, state->policy.resting, state->policy.resting_count, l.sources[i]);
+    return l;
 }
 
 static void preview_group(struct preview *p, struct affected *affected, const struct ks_state *state,
@@ -85,11 +108,13 @@ static void preview_group(struct preview *p, struct affected *affected, const st
         for (size_t i = 0; i < to->anchor_count && i < ANCHOR_MAX; i++)
             p->view.anchors[p->view.anchor_count++] = &to->anchors[i];
     }
-    if (p->view.config != NULL)
-        affected_visit(affected, group, everyone || access_may_narrow(&group->record.config, p->view.config),
-                       decide, p);
-    else if (!everyone)
-        p->hits.by_group += (uint32_t)group->members.count;
+    if (p->view.config == NULL) {
+        p->hits.by_group += everyone ? 0 : (uint32_t)group->members.count;
+        return;
+    }
+    p->lineage = preview_lineage(&p->view, to);
+    everyone |= p->lineage.count > 1 || access_may_narrow(&group->record.config, p->view.config);
+    affected_visit(affected, group, everyone, decide, p);
 }
 
 struct policy_hits policy_preview(const struct ks_state *state, const struct policy *to,

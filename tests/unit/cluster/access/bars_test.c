@@ -6,10 +6,12 @@
 #include "cluster/keys/timeline.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
-enum { GROUPS = 3, ROUTERS = 4, STEPS = 120, SEEDS = 6 };
+enum { GROUPS = 3, ROUTERS = 5, STEPS = 160, SEEDS = 6 };
+/* The last router registers wherever it may, and is never a branch. */
+enum { HOLDER = ROUTERS - 1, HOLDER_HOST = 7 };
 
 static const char *const routers[ROUTERS] = {"10.2.2.1", "2001:db8::2", "shop.example.net",
-                                             "depot.example.net"};
+                                             "depot.example.net", "10.2.2.7"};
 
 static struct identity identity_of(const char *text)
 {
@@ -132,6 +134,9 @@ static const char *name_of(const struct slot *slot, char out[GROUP_NAME_MAX])
     return out;
 }
 
+static unsigned inherited_evictions;
+
+/* act() compares the evictions with those of the dry run. */
 static void apply_model(struct ks *ks, const struct model *m)
 {
     static struct group_config configs[GROUPS];
@@ -141,6 +146,7 @@ static void apply_model(struct ks *ks, const struct model *m)
         if (slot->exists)
             configs[count++] = test_config(name_of(slot, name), slot->history[slot->count - 1].number);
     set_groups(ks, configs, count);
+    inherited_evictions += ks->result.hits.by_list;
 }
 
 /* Deletes the group, or renames, renumbers or rolls it back, which also brings a deleted one back. */
@@ -159,10 +165,36 @@ static void change_group(struct ks *ks, struct model *m, struct slot *slot)
     apply_model(ks, m);
 }
 
+/* In one change, each of several groups gets the number of the next. The last gets the first's, or a new one. */
+static void pass_numbers(struct ks *ks, struct model *m)
+{
+    static struct slot before[GROUPS];
+    size_t first = draw(m, GROUPS), count = 2 + draw(m, GROUPS - 1);
+    bool is_cycle = draw(m, 2) == 0;
+    for (size_t i = 0; i < count; i++) {
+        before[i] = m->slots[(first + i) % GROUPS];
+        if (!before[i].exists)
+            return;
+    }
+    for (size_t i = 0; i < count; i++) {
+        struct slot *slot = &m->slots[(first + i) % GROUPS];
+        const struct slot *next = &before[(i + 1) % count];
+        bool is_new = i + 1 == count && !is_cycle;
+        slot->history[0] = (struct label){slot->history[slot->count - 1].name,
+                                          is_new ? m->next_label++ : next->history[next->count - 1].number};
+        slot->count = 1;
+        for (size_t r = 0; r < ROUTERS; r++) {
+            slot->barred[r] |= !is_new && next->barred[r];
+            slot->admitted[r] &= !is_new && next->admitted[r];
+        }
+    }
+    apply_model(ks, m);
+}
+
 static void change_router(struct ks *ks, struct model *m, struct slot *slot, unsigned r)
 {
     char name[GROUP_NAME_MAX];
-    unsigned how = draw(m, 5);
+    unsigned how = draw(m, r == HOLDER ? 2 : 5);
     if (how == 0 && slot->exists) {
         assert_ok(bar(ks, name_of(slot, name), routers[r]));
         slot->barred[r] = true;
@@ -176,10 +208,18 @@ static void change_router(struct ks *ks, struct model *m, struct slot *slot, uns
         m->removed[r] = true;
         for (size_t g = 0; g < GROUPS; g++)
             m->slots[g].admitted[r] = false;
-    } else {
+    } else if (r != HOLDER) {
         assert_ok(edit_branch(ks, routers[r], how == 3 ? READMIT : ADD));
         m->removed[r] &= how != 3;
     }
+}
+
+static void check_holder(struct ks *ks, uint32_t group_id, bool is_barred)
+{
+    if (is_barred)
+        assert_null(member_of(ks, group_id, HOLDER_HOST));
+    else if (group_of(ks, group_id)->record.has_kek && member_of(ks, group_id, HOLDER_HOST) == NULL)
+        assert_ok(join(ks, group_id, HOLDER_HOST));
 }
 
 static void run_history(struct ks *ks, uint64_t seed)
@@ -191,12 +231,18 @@ static void run_history(struct ks *ks, uint64_t seed)
     apply_model(ks, &m);
     for (unsigned step = 0; step < STEPS; step++) {
         struct slot *slot = &m.slots[draw(&m, GROUPS)];
-        ks->now_ms += draw(&m, 8) == 0 ? (uint64_t)40 * 86400000 : 1000;
+        ks->now_ms += draw(&m, 16) == 0 ? (uint64_t)40 * 86400000 : 1000;
+        ks->quick = true;
+        /* A dry run reads the time of the last command. */
+        assert_err(apply(ks, &(struct command){.type = CMD_MEMBER_READMITTED}), E_NOT_FOUND);
         ks->quick = step % 16 != 0;
-        if (draw(&m, 3) == 0)
+        unsigned how = draw(&m, 10);
+        if (how == 0)
+            pass_numbers(ks, &m);
+        else if (how < 4)
             change_group(ks, &m, slot);
         else
-            change_router(ks, &m, slot, draw(&m, ROUTERS));
+            change_router(ks, &m, slot, how < 6 ? HOLDER : draw(&m, HOLDER));
         for (slot = m.slots; slot < m.slots + GROUPS; slot++) {
             if (slot->exists && !ks_state_group_by_name(&ks->state, name_of(slot, name))->record.has_kek &&
                 draw(&m, 4) == 0)
@@ -205,6 +251,8 @@ static void run_history(struct ks *ks, uint64_t seed)
                 if (is_out(ks, name_of(slot, name), routers[r]) !=
                     (slot->barred[r] || (m.removed[r] && !slot->admitted[r])))
                     fail_msg("seed %u, step %u: %s in %s", (unsigned)seed, step, routers[r], name);
+            if (slot->exists)
+                check_holder(ks, id_of(ks, name), slot->barred[HOLDER]);
         }
     }
 }
@@ -217,6 +265,7 @@ static void only_a_readmission_ends_a_bar_or_a_removal(void **state)
         ks_teardown(state);
     }
     assert_int_equal(seed, SEEDS + 1);
+    assert_true(inherited_evictions > SEEDS);
 }
 
 /* ---- examples ---- */
@@ -232,6 +281,21 @@ static void two_successors_of_a_group_are_readmitted_separately(void **state)
     assert_true(is_out(ks, "blue", "10.2.2.1"));
     assert_ok(admit(ks, "blue", "10.2.2.1"));
     assert_true(is_out(ks, "green", "10.2.2.1"));
+}
+
+static void a_name_keeps_its_bars_until_another_group_uses_it(void **state)
+{
+    struct ks *ks = *state;
+    struct group_config groups[] = {test_config("old", 1), test_config("blue", 2)};
+    assert_ok(bar(ks, "blue", "10.2.2.1"));
+    set_groups(ks, groups, 1);
+    set_groups(ks, groups, 2);
+    assert_true(is_out(ks, "blue", "10.2.2.1"));
+    assert_ok(admit(ks, "blue", "10.2.2.1"));
+    groups[1] = test_config("blue", 3);
+    set_groups(ks, groups, 2);
+    assert_false(is_out(ks, "blue", "10.2.2.1"));
+    assert_true(is_out(ks, "old", "10.2.2.1"));
 }
 
 static void a_removal_covers_later_groups_and_those_with_branches_only(void **state)
@@ -440,6 +504,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(only_a_readmission_ends_a_bar_or_a_removal),
         TEST(two_successors_of_a_group_are_readmitted_separately),
+        TEST(a_name_keeps_its_bars_until_another_group_uses_it),
         TEST(a_removal_covers_later_groups_and_those_with_branches_only),
         cmocka_unit_test_setup_teardown(the_upgrade_changes_no_access_and_makes_old_bars_durable,
                                         setup_level_3, ks_teardown),
