@@ -1,6 +1,9 @@
 #include "server/rest/evictions.h"
 
+#include <sys/param.h>
+
 #include "api/view/view_doc.h"
+#include "cluster/state/ks_write.h"
 #include "server/rest/rest.h"
 
 static const struct {
@@ -40,6 +43,26 @@ json_t *evictions_external_json(const struct ks_group *group)
                       &(struct eviction_progress){0});
 }
 
+/* The record of a deleted group's holders is not maintained (cluster/access/revoke.c), so every such group counts. */
+uint64_t evictions_add_deleted(json_t **list, const struct ks_state *state, uint64_t now_ms)
+{
+    uint64_t last_ms = now_ms;
+    for (size_t i = 0; i < state->policy.resting_count; i++) {
+        const struct ks_group *group = state->policy.resting[i];
+        uint64_t end_ms =
+            ks_keys_end_ms(&group->record) + (uint64_t)group->record.config.deactivation_s * 1000;
+        if (group->record.tek_count == 0 || end_ms <= now_ms)
+            continue;
+        json_t *summary =
+            json_string("it was deleted or renumbered, and its members can use the old keys until they "
+                        "expire; reconfigure the other members, or restore the group, which resets it");
+        *list = view_append(*list, entry_json(group, "expiring", summary,
+                                              &(struct eviction_progress){.deadline_ms = end_ms}));
+        last_ms = MAX(last_ms, end_ms);
+    }
+    return last_ms;
+}
+
 /* Without a quorum, deadlines pass although no keys are replaced, so there is nothing reliable to report. */
 static err_t run_list(struct op *op)
 {
@@ -52,6 +75,7 @@ static err_t run_list(struct op *op)
             timeline_eviction_progress(state->groups[i], cluster_now_ms(op->cluster));
         list = view_append(list, evictions_group_json(state->groups[i], &progress));
     }
+    evictions_add_deleted(&list, state, cluster_now_ms(op->cluster));
     reply_json(&op->reply, 200, json_pack("{s:o}", "evictions", list));
     return op_finish(op, E_OK);
 }

@@ -57,4 +57,8 @@ removed() { netlab_ksctl 1 json branch remove "$1" --wait | json_test "$2" > /de
 check "a member with a key of the policy is removed" \
     removed 10.1.14.2 '.access_ended and [.evictions[].state] == ["done"] and (.findings[0] | test("pre-shared key"))'
 check "waiting can be repeated" removed 10.1.14.2 '.access_ended and (.changed | not)'
+netlab_in ks1 curl -sf -o /dev/null -X PATCH -H 'Content-Type: application/json' -d '{"identity": 4444}' \
+    http://127.0.0.1:8480/v1/policy/groups/G1
+check "access has not ended while a renumbered group has valid keys" \
+    removed 10.1.14.2 '(.access_ended | not) and [.evictions[].state] == ["expiring"] and .access_ends == .evictions[0].ends'
 e2e_end

@@ -47,9 +47,15 @@ static bool update(json_t *eviction, const json_t *groups, FILE *out)
     return true;
 }
 
+/* The keys of a deleted group can last for hours, so the command reports them instead of waiting. */
+static bool is_expiring(const json_t *eviction)
+{
+    return has_state(eviction, "expiring");
+}
+
 static bool is_pending(const json_t *eviction)
 {
-    return !has_state(eviction, "done") && !has_state(eviction, "external");
+    return !has_state(eviction, "done") && !has_state(eviction, "external") && !is_expiring(eviction);
 }
 
 static bool any(const json_t *evictions, bool (*test)(const json_t *eviction))
@@ -99,6 +105,10 @@ enum exit_code branch_wait(struct ksctl *k, json_t *evictions, FILE *out)
         if (poll_groups(k, evictions, out))
             answered_ms = clock_mono_ms(&clock_system);
     }
+    if (any(evictions, is_expiring))
+        return give_up(EXIT_REFUSED,
+                       "the keys of a deleted group have not expired; reconfigure its other members, "
+                       "or restore the group and repeat the command");
     if (any(evictions, is_unfinished))
         return give_up(EXIT_REFUSED, "remove it on the external key servers too, and replace the keys there");
     return EXIT_DONE;
