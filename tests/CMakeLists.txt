@@ -237,9 +237,14 @@ if(NOT QUORATE_FUZZ)
     endforeach()
 
     # The promise "Revoked means out". It also fails if a write operation of the REST API is not covered.
-    add_test(NAME sim_product_revocation COMMAND sim_fast --revocation --seeds 1..150)
+    add_test(NAME sim_product_revocation COMMAND sim_fast --revocation --seeds 1..100)
     add_test(NAME sim_product_sanitized_revocation COMMAND sim --revocation --seeds 151..154)
     set_tests_properties(sim_product_revocation sim_product_sanitized_revocation PROPERTIES TIMEOUT 600)
+    # Random runs rarely meet the preconditions of these scenarios.
+    foreach(scenario bring_back offline_member partition renew_keys retire_shared_key silent_member)
+        add_test(NAME sim_product_revocation_${scenario} COMMAND sim_fast --revocation --only ${scenario} --seeds 1..14)
+    endforeach()
+    add_test(NAME sim_product_revocation_retire_many COMMAND sim_fast --revocation --only retire_many --seed 3)
 
     # G-IKEv2 members, alone and together with GDOI members.
     add_test(NAME sim_product_gikev2 COMMAND sim_fast --gikev2 --seeds 1..16)

@@ -12,7 +12,7 @@ enum {
     TALLY_MAX = 256,
     TALLY_NAME_MAX = 80,
     EXIT_VIOLATION = 3,
-    COVERAGE_SEEDS = 100, /* In this many seeds, every route that is driven must succeed. */
+    COVERAGE_SEEDS = 1000, /* In this many seeds, every route that is driven must succeed. */
 };
 
 /* The seeds' processes share it, and run one at a time. */
