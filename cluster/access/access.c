@@ -139,7 +139,8 @@ static bool find_current_key(const struct access_view *view, const struct addr *
 }
 
 /* Finds the key with which the holder registered. If the change deletes it, a key that the same change adds for
- * the address replaces it. An older key that happens to cover the address does not. */
+ * the address replaces it. An older key that happens to cover the address does not. If the added key
+ * is wider than the deleted one, revoke.c also resets the group. */
 static bool find_holder_key(const struct access_view *view, const struct ks_claim *claim,
                             struct access_key *out)
 {

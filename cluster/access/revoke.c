@@ -82,6 +82,7 @@ struct sweep {
     struct access_view view;
     struct policy_hits *hits;
     bool exposed; /* A holder of the current keys has failed. */
+    bool widened; /* The key of such a holder was deleted, and one for a wider range was added. */
 };
 
 void access_count(struct policy_hits *hits, const struct ks_group *group, const struct holder *holder,
@@ -133,6 +134,9 @@ static void update_key(struct sweep *s, const struct holder *holder)
     struct key_ref key = access_key_after(&s->view, &holder->claim);
     if (key.replaced == holder->claim.key.replaced && key.bits == holder->claim.key.bits)
         return;
+    /* The holder may not know the wider key. A reset finds out, and its entry stays so that it is notified. */
+    if (key.bits < holder->claim.key.bits)
+        s->widened |= holder->former != NULL || timeline_holds_kek(s->group, &holder->member->record);
     if (holder->former != NULL) {
         holders_set_key(s->a, s->group, holder->former, key);
         return;
@@ -159,7 +163,7 @@ static void enforce_group(struct ks_apply *a, struct ks_group *group, struct pol
     group->pending.everyone = group->pending.withdrawal = false;
     if (withdrawal)
         holders_note_withdrawal(a, group);
-    bool doubts = (withdrawal || s.exposed) && group->holders.unknown;
+    bool doubts = s.widened || ((withdrawal || s.exposed) && group->holders.unknown);
     if (doubts)
         apply_request_reset(a, group); /* An in-band eviction would send the new key to every member. */
     else if (s.exposed)

@@ -241,40 +241,83 @@ err_t policy_propose(const struct policy_port *port, const struct policy_ask *as
     return err;
 }
 
+/* A noted print begins with an entry that has an all-zero name and the revision at which the file was read. Releases
+ * that do not write this entry never look it up. */
+enum { READ_NAME_LEN = POLICY_PRINT_LEN / 2, READ_VALUE_LEN = POLICY_PRINT_LEN - READ_NAME_LEN };
+
+static bool has_read_entry(struct bytes print)
+{
+    static const uint8_t name[READ_NAME_LEN];
+    return print.len >= POLICY_PRINT_LEN && memcmp(print.data, name, sizeof(name)) == 0;
+}
+
+uint64_t policy_file_read_at(const struct policy_file *file)
+{
+    if (!has_read_entry(file->print))
+        return file->revision;
+    uint64_t revision = 0;
+    for (size_t i = READ_NAME_LEN; i < POLICY_PRINT_LEN; i++)
+        revision = revision << 8 | file->print.data[i];
+    return revision;
+}
+
+struct bytes policy_file_print(const struct policy_file *file)
+{
+    struct bytes print = file->print;
+    return has_read_entry(print) ? (struct bytes){print.data + POLICY_PRINT_LEN, print.len - POLICY_PRINT_LEN}
+                                 : print;
+}
+
+err_t policy_file_note_read(const struct policy_port *port, const struct policy_file *file, uint64_t read_at,
+                            cluster_done_fn done, void *context)
+{
+    struct bytes parts = policy_file_print(file);
+    size_t head = read_at != 0 ? POLICY_PRINT_LEN : 0;
+    if (head + parts.len > (size_t)POLICY_PRINT_MAX * POLICY_PRINT_LEN)
+        parts.len = 0; /* as for any file that has too many parts */
+    struct command *command = calloc(1, sizeof(*command));
+    uint8_t *print = calloc(1, POLICY_PRINT_LEN + parts.len);
+    err_t err = command != NULL && print != NULL ? E_OK : E_NO_MEMORY;
+    if (err == E_OK) {
+        for (size_t i = 0; i < READ_VALUE_LEN; i++)
+            print[POLICY_PRINT_LEN - 1 - i] = (uint8_t)(read_at >> (8 * i));
+        if (parts.len > 0)
+            memcpy(print + head, parts.data, parts.len);
+        command->type = CMD_POLICY_FILE;
+        command->time_ms = port->cluster_now_ms(port->context);
+        command->u.policy_file.file = *file;
+        command->u.policy_file.file.print = (struct bytes){print, head + parts.len};
+        err = port->propose(port->context, command, done, context);
+    }
+    free(print);
+    free(command);
+    return err;
+}
+
 /* Sections that the file has not are printed as the cluster has them: when they come into the file, it is known what they change. */
 err_t policy_file_note(const struct policy_port *port, const struct policy *policy, const uint8_t *digest,
                        uint64_t revision, bool refused, cluster_done_fn done, void *context)
 {
     const struct policy_maker maker = policy_port_maker(port);
     struct policy *now = NULL, *all = NULL;
-    struct command *command = calloc(1, sizeof(*command));
     uint8_t *print = NULL;
     size_t len = 0;
-    err_t err = command == NULL    ? E_NO_MEMORY
-                : policy->has_psks ? policy_excerpt(&maker, NULL, 0, &now)
-                                   : policy_now(&maker, &now);
+    err_t err = policy->has_psks ? policy_excerpt(&maker, NULL, 0, &now) : policy_now(&maker, &now);
     if (err == E_OK)
         err = policy_fill(policy, now, &all);
     if (err == E_OK)
         err = policy_print(all, &print, &len);
     if (err == E_LIMIT)
         err = E_OK; /* a merge is refused then */
-    if (err == E_OK) {
-        struct policy_file *file = &command->u.policy_file.file;
-        *file = (struct policy_file){.revision = revision, .refused = refused, .print = {print, len}};
-        memcpy(file->node_id, port->node_id(port->context), NODE_ID_LEN);
-        if (digest != NULL)
-            memcpy(file->digest, digest, sizeof(file->digest));
-        else
-            err = policy_digest(&maker, policy, file->digest);
-    }
-    if (err == E_OK) {
-        command->type = CMD_POLICY_FILE;
-        command->time_ms = port->cluster_now_ms(port->context);
-        err = port->propose(port->context, command, done, context);
-    }
+    struct policy_file file = {.revision = revision, .refused = refused, .print = {print, len}};
+    memcpy(file.node_id, port->node_id(port->context), NODE_ID_LEN);
+    if (digest != NULL)
+        memcpy(file.digest, digest, sizeof(file.digest));
+    else if (err == E_OK)
+        err = policy_digest(&maker, policy, file.digest);
+    if (err == E_OK)
+        err = policy_file_note_read(port, &file, policy->read_at, done, context);
     free(print);
-    free(command);
     policy_free(now);
     policy_free(all);
     return err;

@@ -66,5 +66,13 @@ err_t policy_at(const struct policy_maker *maker, struct store_txn *txn, uint64_
  * policy, or NULL to compute it. */
 err_t policy_file_note(const struct policy_port *port, const struct policy *policy, const uint8_t *digest,
                        uint64_t revision, bool refused, cluster_done_fn done, void *context) MUST_USE;
+/* Records that the server has read the noted file again at this revision, and found it unchanged. */
+err_t policy_file_note_read(const struct policy_port *port, const struct policy_file *file, uint64_t read_at,
+                            cluster_done_fn done, void *context) MUST_USE;
+/* The revision at which the server last read the file, so any edit of it was made later. file->revision can be
+ * newer, because it also advances when the cluster's policy comes to match the loaded file. */
+uint64_t policy_file_read_at(const struct policy_file *file);
+/* The print, as policy_merge takes it. */
+struct bytes policy_file_print(const struct policy_file *file);
 
 #endif

@@ -73,9 +73,10 @@ static err_t check_successor(const struct anchor_record *old, const struct ancho
 }
 
 /* Anchors are matched by CA, not by name, so renaming or renewing an anchor does not reset its CRLs. */
-static err_t check_committed(const struct anchor_record *old, const struct policy *to, uint64_t now_s,
-                             char why[POLICY_TEXT_MAX])
+err_t policy_crl_check_against(const struct ks_state *state, const struct anchor_record *old,
+                               const struct policy *to, char why[POLICY_TEXT_MAX])
 {
+    uint64_t now_s = ks_calendar_ms(state, state->cluster.time_ms) / 1000;
     err_t err = E_OK;
     for (size_t i = 0; i < to->anchor_count && old->crl.len != 0; i++) {
         if (!policy_same_ca(old, &to->anchors[i]))
@@ -107,7 +108,6 @@ err_t policy_crl_check(const struct ks_state *state, const struct policy *to, ch
     }
     err_t err = E_OK;
     for (size_t i = 0; i < state->anchor_count && err == E_OK; i++)
-        err = check_committed(&state->anchors[i]->record, to,
-                              ks_calendar_ms(state, state->cluster.time_ms) / 1000, why);
+        err = policy_crl_check_against(state, &state->anchors[i]->record, to, why);
     return err;
 }

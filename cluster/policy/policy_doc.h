@@ -39,6 +39,7 @@ struct policy {
     uint8_t *der;
     struct signing_kind signing; /* of the key that signs rekeys */
     uint64_t written_from;       /* the revision that a file names; 0: none */
+    uint64_t read_at;            /* for policy_file_note: the revision at which the file was read; 0: none */
 };
 
 /* What a document is made with: the cluster that its keys are wrapped for. */

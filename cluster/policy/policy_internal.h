@@ -41,6 +41,9 @@ err_t policy_list_all(policy_list_fn list, const struct policy *from, const stru
 
 /* Whether two anchors have the same subject and key, as after a renewal. */
 bool policy_same_ca(const struct anchor_record *a, const struct anchor_record *b);
+/* E_CONFIG if 'to' trusts the CA of 'old' with older CRLs or without them. */
+err_t policy_crl_check_against(const struct ks_state *state, const struct anchor_record *old,
+                               const struct policy *to, char why[POLICY_TEXT_MAX]) MUST_USE;
 
 /* As policy_at, and shows the visitor each command that reverses a later revision, newest revision first. groups
  * has the groups as they are before that command. An error of the visitor ends the walk. */

@@ -61,6 +61,14 @@ static void list_psk(struct policy_changes *c, const struct policy_psk *from, co
                               name);
         name += len + strspn(name + len, " ");
     }
+    /* A router whose name the key does not list is known by its address, to which a bar on the name does not apply. */
+    for (const char *name = from != NULL ? from->names : ""; *name != '\0';) {
+        size_t len = strcspn(name, " ");
+        if (!has_word(to->names, name, len))
+            policy_change_add(c, POLICY_PSK, '~', "", "pre-shared key for %s: use by %.*s under its address",
+                              peer, (int)len, name);
+        name += len + strspn(name + len, " ");
+    }
 }
 
 /* Deleting a key exposes its range to the key of an enclosing range. */

@@ -48,6 +48,10 @@ struct core_ports {
     /* Persist the digest of a rejected ksd.conf, so that a restart does not apply it. Optional. */
     bool (*refused_read)(void *context, uint8_t out[32]);
     void (*refused_write)(void *context, const uint8_t *digest); /* NULL clears it */
+    /* For reading the policy history. Optional; without it, ksd.conf is not checked against the history. */
+    struct store *(*store)(void *context);
+    /* The calendar time at which ksd.conf was last modified, or 0 if that is unknown. Optional. */
+    uint64_t (*config_modified_ms)(const char *path);
 };
 
 struct core {

@@ -1,6 +1,7 @@
 /* ports.c - connects the protocol core and the cluster to each other, to the sockets and to the worker threads. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <systemd/sd-daemon.h>
 
 #include "server/daemon/server_parts.h"
@@ -99,6 +100,17 @@ static bool port_refused_read(void *context, uint8_t out[POLICY_DIGEST_LEN])
     return there;
 }
 
+static struct store *port_store(void *context)
+{
+    return cluster_store(((struct server *)context)->cluster);
+}
+
+static uint64_t port_config_modified_ms(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 && status.st_mtime > 0 ? (uint64_t)status.st_mtime * 1000 : 0;
+}
+
 static void on_refused_saved(struct cluster *cluster, err_t err)
 {
     (void)cluster;
@@ -138,6 +150,8 @@ err_t server_core_open(struct server *server)
                                              .unrecorded_end = port_unrecorded_end,
                                              .contact = port_contact,
                                              .replaced = port_replaced,
+                                             .store = port_store,
+                                             .config_modified_ms = port_config_modified_ms,
                                              .refused_read = port_refused_read,
                                              .refused_write = port_refused_write}};
     return core_open(&server->core, &options);

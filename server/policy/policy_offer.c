@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/policy/policy_stale.h"
 #include "server/policy/policy_offer.h"
 #include "server/policy/policy_parts.h"
 
@@ -32,6 +33,7 @@ struct look {
     struct policy_changes *changes; /* of the cluster, if it were given mine */
     const struct policy_file *base; /* NULL: none */
     uint64_t revision;
+    uint64_t read_at; /* the revision at which the file was last read from disk */
     uint8_t digest[POLICY_MAC_LEN];
     struct offer_case c;
     char why[POLICY_TEXT_MAX];
@@ -148,6 +150,8 @@ static err_t look_at(struct core *core, struct look *look)
     struct policy_maker maker = policy_maker_of(core);
     *look =
         (struct look){.revision = policy_revision(state), .base = policy_file_of(state, core_node_id(core))};
+    look->read_at =
+        core->offer->just_read || look->base == NULL ? look->revision : policy_file_read_at(look->base);
     err_t err = file_document(core, &maker, look);
     if (err == E_OK)
         err = policy_now(&maker, &look->now);
@@ -188,7 +192,7 @@ static void refuse(struct core *core, const uint8_t digest[POLICY_MAC_LEN], cons
     event(POLICY_REFUSED, core->config->path, why);
     if (digest != NULL)
         remember(core, digest);
-    core->offer->wanted = false;
+    core->offer->wanted = core->offer->just_read = false;
     core->policy_loaded = true;
 }
 
@@ -240,12 +244,21 @@ static void on_noted(void *context, const struct apply_result *result)
 }
 
 /* differs: the cluster's policy has something else than the file. */
-static void note(struct core *core, const struct policy *mine, const uint8_t *digest, uint64_t revision,
-                 bool differs)
+static void note(struct core *core, struct policy *mine, const uint8_t *digest, uint64_t revision,
+                 uint64_t read_at, bool differs)
+{
+    struct policy_port port = policy_port_of(core);
+    mine->read_at = read_at;
+    core->offer->in_flight = true;
+    if (policy_file_note(&port, mine, digest, revision, differs, on_noted, core) != E_OK)
+        core->offer->in_flight = false;
+}
+
+static void note_read(struct core *core, const struct look *look)
 {
     struct policy_port port = policy_port_of(core);
     core->offer->in_flight = true;
-    if (policy_file_note(&port, mine, digest, revision, differs, on_noted, core) != E_OK)
+    if (policy_file_note_read(&port, look->base, look->read_at, on_noted, core) != E_OK)
         core->offer->in_flight = false;
 }
 
@@ -276,9 +289,9 @@ static void on_acted(void *context, const struct policy_answer *answer)
         event(POLICY_CHANGED, (unsigned long long)answer->revision, author(core, who), going->changes,
               policy_hits_text(&answer->hits, hits));
         remember(core, NULL);
-        core->offer->wanted = false;
+        core->offer->wanted = core->offer->just_read = false;
         core->policy_loaded = true;
-        note(core, going->mine, going->digest, answer->revision, going->merged);
+        note(core, going->mine, going->digest, answer->revision, answer->revision, going->merged);
     } else if (answer->err == E_NO_QUORUM ||
                (answer->err == E_STALE && ++core->offer->rounds < OFFER_ROUND_MAX)) {
         again(core); /* somebody was faster: the next look sees what he did */
@@ -286,7 +299,7 @@ static void on_acted(void *context, const struct policy_answer *answer)
         refuse(core, going->digest, answer->why);
     }
     if (going->loads != core->offer->loads) {
-        core->offer->wanted = true; /* another file was loaded meanwhile */
+        core->offer->wanted = core->offer->just_read = true; /* another file was loaded meanwhile */
         core_wake(core);
     }
     going_free(going);
@@ -302,9 +315,43 @@ static void warn_unproven(const struct policy *want, const struct policy *now)
         event(POLICY_NAME_UNPROVEN, group->name, identity_format(&rule->identity, name));
 }
 
+/* An edit may have waited on disk since the file was last read, so it must not reverse a later revocation. */
+static bool passes_history(struct core *core, struct look *look, const struct policy *want)
+{
+    if (core->ports.store == NULL)
+        return true;
+    char why[2 * POLICY_TEXT_MAX];
+    const struct ksd_config *config = core->config;
+    struct store *store = core->ports.store(core->ports.context);
+    struct policy_maker maker = policy_maker_of(core);
+    struct policy_proposal proposal = {
+        .now = look->now,
+        .want = want,
+        .aware_of = look->base != NULL ? policy_file_read_at(look->base) : look->revision,
+        .modified_ms =
+            core->ports.config_modified_ms != NULL ? core->ports.config_modified_ms(config->path) : 0};
+    if (config->revision > proposal.aware_of && config->revision <= look->revision)
+        proposal.aware_of = config->revision;
+    err_t err = policy_stale_check(&maker, store, &proposal, look->why);
+    bool is_stale = err == E_CONFIG;
+    if (err == E_OK)
+        err = policy_stale_crl_check(maker.state, store, want, look->why);
+    if (err == E_NO_MEMORY || err == E_CRYPTO) {
+        again(core);
+    } else if (err != E_OK) {
+        snprintf(why, sizeof(why), "%s%s", look->why[0] != '\0' ? look->why : err_text(err),
+                 is_stale ? ". If that is intended, reload the file without it, then add it and reload again"
+                          : "");
+        refuse(core, look->digest, why);
+    }
+    return err == E_OK;
+}
+
 /* want: the file's policy, or that with what others changed meanwhile. */
 static void act(struct core *core, struct look *look, const struct policy *want)
 {
+    if (!passes_history(core, look, want))
+        return;
     struct policy_port port = policy_port_of(core);
     char who[AUTHOR_MAX];
     struct policy_ask ask = {.revision = look->revision,
@@ -340,7 +387,7 @@ static void show(struct core *core, const struct look *look)
 static void settle(struct core *core, struct look *look, enum offer offer)
 {
     bool known = look->c.unchanged && look->c.current && look->c.obeyed;
-    core->offer->wanted = false;
+    core->offer->wanted = core->offer->just_read = false;
     core->policy_loaded = true;
     show(core, look);
     if (offer == OFFER_SAME && core->offer->reload)
@@ -348,7 +395,9 @@ static void settle(struct core *core, struct look *look, enum offer offer)
     if (offer == OFFER_SAME)
         remember(core, NULL);
     if (offer == OFFER_BASE || (offer == OFFER_SAME && !known))
-        note(core, look->mine, look->digest, look->revision, offer == OFFER_BASE);
+        note(core, look->mine, look->digest, look->revision, look->read_at, offer == OFFER_BASE);
+    else if (look->c.unchanged && look->read_at > policy_file_read_at(look->base))
+        note_read(core, look);
 }
 
 static void merge(struct core *core, struct look *look)
@@ -356,7 +405,7 @@ static void merge(struct core *core, struct look *look)
     struct policy *both = NULL;
     struct policy_changes *conflicts = NULL, *changes = NULL;
     char parts[POLICY_TEXT_MAX], why[2 * POLICY_TEXT_MAX];
-    err_t err = policy_merge(look->base->print, look->mine, look->now, &both, &conflicts);
+    err_t err = policy_merge(policy_file_print(look->base), look->mine, look->now, &both, &conflicts);
     if (err == E_OK && both != NULL)
         err = policy_doc_check(both, look->why);
     if (err == E_OK && both != NULL)
@@ -408,6 +457,7 @@ void policy_offer_want(struct core *core, bool reload)
     struct offer_work *o = core->offer;
     o->reload = reload || (o->wanted && o->reload);
     o->wanted = true;
+    o->just_read |= reload;
     o->loads++;
     drop_cache(o);
     o->since_ms = core->now_ms;
@@ -453,6 +503,7 @@ static void give_up(struct core *core)
 {
     uint8_t digest[POLICY_MAC_LEN];
     core->offer->since_ms = core->now_ms;
+    core->offer->just_read = false;
     if (core_state(core)->initialised && is_edited(core, digest))
         refuse(core, digest,
                "this server has no quorum. Run ksctl policy apply on a key server that has quorum, or reload "
@@ -495,9 +546,12 @@ void policy_offer_applied(struct core *core)
 err_t policy_offer_open(struct core *core)
 {
     struct offer_work *o = core->offer = calloc(1, sizeof(*o));
-    if (o != NULL && core->ports.refused_read != NULL)
+    if (o == NULL)
+        return E_NO_MEMORY;
+    o->just_read = true;
+    if (core->ports.refused_read != NULL)
         o->refused = core->ports.refused_read(core->ports.context, o->refused_digest);
-    return o != NULL ? E_OK : E_NO_MEMORY;
+    return E_OK;
 }
 
 void policy_offer_close(struct core *core)

@@ -8,6 +8,7 @@ enum { OFFER_RELOAD_MS = 5000, OFFER_START_MS = 300000 }; /* how long an edited 
 
 struct offer_work {
     bool wanted, reload; /* The file awaits comparison; an operator reloaded it. */
+    bool just_read;      /* It was read from disk for this comparison. */
     bool in_flight;
     bool moved;          /* The cluster's policy changed. */
     uint64_t compare_ms; /* when to compare the file with it again */

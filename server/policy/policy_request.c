@@ -4,7 +4,9 @@
 #include <string.h>
 
 #include "api/view/view_warnings.h"
+#include "cluster/apply/ks_act.h"
 #include "cluster/keys/tek_follow.h"
+#include "cluster/policy/policy_stale.h"
 #include "server/policy/policy_request_parts.h"
 #include "storage/record_part.h"
 
@@ -161,6 +163,33 @@ static void on_done(void *context, const struct policy_answer *a)
     request_end(r);
 }
 
+/* A merge cannot see what was added and withdrawn again since its base. */
+static void reject_if_stale(struct policy_request *r, uint64_t made_for)
+{
+    char text[POLICY_TEXT_MAX], why[2 * POLICY_TEXT_MAX];
+    struct policy_proposal proposal = {.now = r->now, .want = r->want, .aware_of = made_for};
+    if (!r->input->dry_run && ks_revision_of_act(r->maker.state, r->input->act) != NULL)
+        return; /* policy_propose returns the earlier result. */
+    err_t err = policy_stale_check(&r->maker, r->store, &proposal, text);
+    if (err == E_CONFIG) {
+        snprintf(why, sizeof(why), "The change is based on revision %llu, and %s",
+                 (unsigned long long)made_for, text);
+        tell_newer(r, r->present, why);
+    } else if (err != E_OK) {
+        reply_error(r->reply, err, "Policy");
+    }
+}
+
+static void reject_older_crls(struct policy_request *r)
+{
+    char why[POLICY_TEXT_MAX];
+    err_t err = policy_stale_crl_check(r->maker.state, r->store, r->want, why);
+    if (err != E_OK && why[0] != '\0')
+        reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", why);
+    else if (err != E_OK)
+        reply_error(r->reply, err, "Policy");
+}
+
 /* Two edits since that revision: both, if they are of different parts. False: the reply says why not. */
 static bool merge(struct policy_request *r, uint64_t made_for)
 {
@@ -177,6 +206,7 @@ static bool merge(struct policy_request *r, uint64_t made_for)
     if (err == E_OK && both != NULL) {
         policy_free(r->want);
         r->want = both;
+        reject_if_stale(r, made_for);
     } else if (err == E_OK || err == E_NOT_FOUND) {
         bool told = conflicts != NULL && conflicts->count > 0;
         snprintf(why, sizeof(why), "The change is based on revision %llu, but revision %llu %s%s",
@@ -302,6 +332,8 @@ static void act(struct policy_request *r)
     }
     if (r->want != NULL && !r->reply->is_problem && r->input->groups_only)
         restrict_to_groups(r, revision);
+    if (r->want != NULL && !r->reply->is_problem && !is_reversal(r->input) && r->want->has_anchors)
+        reject_older_crls(r);
     if (r->findings == NULL)
         r->findings = json_array();
     if (r->want != NULL) {

@@ -201,6 +201,11 @@ static const uint8_t *port_node_id(void *context)
     return cluster_node_id(((struct sim_server *)context)->cluster);
 }
 
+static struct store *port_store(void *context)
+{
+    return cluster_store(((struct sim_server *)context)->cluster);
+}
+
 static bool port_refused_read(void *context, uint8_t out[32])
 {
     const struct sim_server *s = context;
@@ -231,6 +236,7 @@ struct core_ports server_ports(struct sim_server *s)
                                .unrecorded_begin = port_unrecorded_begin,
                                .unrecorded_end = port_unrecorded_end,
                                .contact = port_contact,
+                               .store = port_store,
                                .refused_read = port_refused_read,
                                .refused_write = port_refused_write};
 }

@@ -35,6 +35,8 @@ bool model_deletes_key(const struct model *before, const struct model *after, co
         unsigned secret = model_secret(after, covering[i], c->site);
         if (secret != 0 && secret != model_secret(before, covering[i], c->site))
             return false;
+        if (covering[i] == c->key_item)
+            break;
     }
     return true;
 }

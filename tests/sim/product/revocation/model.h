@@ -70,7 +70,7 @@ enum standing model_standing(const struct model *model, const struct credential 
 /* Returns the item or OWN_KEY that authenticates the site's address, or -1. */
 int model_key_item(const struct model *model, int site);
 unsigned model_secret(const struct model *model, int key_item, int site);
-/* True if the change deleted the credential's key without adding one that covers its address. */
+/* True if the change deleted the credential's key without adding one for its address that is at least as narrow. */
 bool model_deletes_key(const struct model *before, const struct model *after,
                        const struct credential *credential);
 

@@ -3,7 +3,7 @@
  *   1. A dry run names exactly the holders that the change then evicts, and both count them alike.
  *   2. After every command, no recorded holder fails the decision, although only the affected ones were checked.
  *   3. Every registration since the last group reset is recorded, unless a reset is due.
- *   4. The keys are replaced if and only if one of those registrations is evicted.
+ *   4. The keys are replaced if and only if one of those registrations is evicted, or its key gives way to a wider one.
  *   5. A KEK renewal is followed by a reset if and only if a secret that holds the KEK was replaced. */
 #include "cluster/access/revoke.h"
 
@@ -30,6 +30,7 @@ struct party {
     uint64_t mark;
     int key;          /* the index of its key in the policy, or -1 */
     unsigned version; /* of that key's secret */
+    int successor;    /* that key, or the one that replaced it when it was deleted */
 };
 struct list {
     char lines[LIST_MAX][ID_TEXT_MAX + 64];
@@ -53,7 +54,7 @@ struct world {
     bool exposed;
 };
 static struct world world;
-static unsigned denials[DENIAL_CERTIFICATE_UNTRUSTED + 1], former_evictions, stale_renewals;
+static unsigned denials[DENIAL_CERTIFICATE_UNTRUSTED + 1], former_evictions, stale_renewals, widenings;
 
 static struct addr site_addr(unsigned site)
 {
@@ -184,6 +185,7 @@ static void enter(unsigned site)
                                                    .endpoint = {p.addr, 848},
                                                    .offered_generation = group()->record.generation,
                                                    .offered_seq = group()->record.seq};
+    p.successor = p.key;
     if (apply(ks, &c) == E_OK)
         world.ledger[world.ledger_count++] = p;
 }
@@ -267,12 +269,29 @@ static int compare_lines(const void *a, const void *b)
     return strcmp(a, b);
 }
 
+static void follow_deleted_keys(const bool *was_listed)
+{
+    for (struct party *p = world.ledger; p < world.ledger + world.ledger_count; p++) {
+        int key = current_key(&p->addr);
+        if (p->successor < 0 || world.keys[p->successor].listed || key < 0 || was_listed[key])
+            continue;
+        bool is_wider = key_prefix(key).bits < key_prefix(p->successor).bits;
+        world.exposed |= is_wider;
+        widenings += is_wider && !reset_is_due();
+        p->successor = key;
+    }
+}
+
 static void change_policy(unsigned edits)
 {
     struct policy_port port = port_of(world.ks);
     struct policy_answer answer = {.err = E_INTERNAL};
+    bool was_listed[KEYS];
+    for (int key = 0; key < KEYS; key++)
+        was_listed[key] = world.keys[key].listed;
     while (edits-- > 0)
         edit_model();
+    follow_deleted_keys(was_listed);
     struct policy *policy = make_policy();
     world.previewed.count = 0;
     struct policy_hits hits = policy_preview(&world.ks->state, policy, on_previewed, &world.previewed);
@@ -412,7 +431,7 @@ static void a_dry_run_and_the_change_evict_the_same_holders(void **state)
     for (size_t i = 0; i < ARRAY_LEN(expected); i++)
         if (denials[expected[i]] == 0)
             fail_msg("no holder was evicted because %s", denial_info(expected[i])->text);
-    assert_true(former_evictions > SEEDS && stale_renewals > 0);
+    assert_true(former_evictions > SEEDS && stale_renewals > 0 && widenings > 0);
 }
 
 /* ---- Unknown holders ---- */

@@ -2,6 +2,7 @@
 #include "cluster/policy/policy_undo.h"
 
 #include "cluster/apply/ks_branch.h"
+#include "cluster/policy/policy_stale.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 #include "tests/unit/storage/random_record.h"
@@ -200,6 +201,116 @@ static void an_undo_reverses_one_revision_or_reports_a_conflict(void **state)
     assert_true(conflicts > 20 && across_later > 20);
 }
 
+/* Whether 'to' grants something that the last revision does not, but one from aware_of on did. */
+static bool model_is_stale(const struct model *history, uint64_t aware_of, uint64_t last,
+                           const struct model *to)
+{
+    for (uint64_t revision = aware_of; revision < last; revision++) {
+        struct model shared = history[last];
+        for (unsigned at = 0; at < VALUES; at++)
+            if (to->values[at] == history[revision].values[at])
+                shared.values[at] = to->values[at];
+        if (model_restores(&history[last], &shared) > 0)
+            return true;
+    }
+    return false;
+}
+
+static err_t check_stale(struct ks *ks, const struct model *now, const struct model *want, uint64_t aware_of,
+                         uint64_t modified_ms)
+{
+    struct policy_maker maker = maker_of(ks);
+    struct policy *from = build(ks, now), *to = build(ks, want);
+    err_t err = policy_stale_check(&maker, ks->store,
+                                   &(struct policy_proposal){from, to, aware_of, modified_ms}, why);
+    policy_free(from);
+    policy_free(to);
+    return err;
+}
+
+static void an_outdated_document_never_restores_withdrawn_access(void **state)
+{
+    struct ks *ks = *state;
+    static struct model history[4 * STEPS + 2];
+    unsigned stale = 0, granting = 0;
+    struct draw d;
+    draw_init(&d, 1);
+    ks->quick = true;
+    for (unsigned step = 0; step < 4 * STEPS; step++) {
+        uint64_t last = policy_revision(&ks->state), aware_of = 1 + draw_below(&d, (unsigned)last);
+        struct model next = history[last];
+        for (unsigned i = 1 + draw_below(&d, 3); i > 0; i--)
+            edit(&d, &next);
+        /* The model's anchors are not certificates, so their CAs cannot be told apart. */
+        memset(&next.values[CAS], 0, ANCHORS);
+        bool is_stale = model_is_stale(history, aware_of, last, &next);
+        assert_err(check_stale(ks, &history[last], &next, aware_of, 0), is_stale ? E_CONFIG : E_OK);
+        stale += is_stale;
+        granting += !is_stale && model_restores(&history[last], &next) > 0;
+        history[commit(ks, build(ks, &next)).revision] = next;
+    }
+    assert_true(stale > 10 && granting > 10);
+}
+
+static void a_document_older_than_the_history_grants_nothing(void **state)
+{
+    struct ks *ks = *state;
+    struct model now = {{[EXISTS] = 1}}, keyed = {{[EXISTS] = 1, [PSKS] = 1}}, tuned = {{1, [KEK] = 1}};
+    uint64_t written_ms = ks->now_ms;
+    ks->quick = true;
+    assert_ok(commit(ks, build(ks, &keyed)).err);
+    for (unsigned i = 0; i <= REVISION_KEPT; i++) {
+        ks->now_ms += REVISION_DAY_MS;
+        now.values[TEK] ^= 1;
+        assert_ok(commit(ks, build(ks, &now)).err);
+    }
+    assert_err(check_stale(ks, &now, &keyed, 1, written_ms), E_CONFIG);
+    assert_ok(check_stale(ks, &now, &keyed, 1, ks->now_ms));
+    assert_ok(check_stale(ks, &now, &tuned, 1, written_ms));
+}
+
+static err_t check_crl(struct ks *ks, struct pki_cert *ca, const struct pki_cert *revoked, long number,
+                       bool commits)
+{
+    uint8_t *der = NULL;
+    struct anchor_record anchor = {.name = {(char)('a' + number)}, .cert = pki_der(ca), .crl_digest = {1}};
+    if (number != 0)
+        anchor.crl = pki_issue_crl(ca, (struct pki_crl_plan){.number = number, .revoked = revoked}, &der);
+    struct policy want = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1};
+    err_t err = policy_stale_crl_check(&ks->state, ks->store, &want, why);
+    if (commits)
+        assert_ok(
+            act(ks, &(struct policy_wanted){.has_anchors = true, .anchors = &anchor, .anchor_count = 1}).err);
+    OPENSSL_free(der);
+    return err;
+}
+
+static void a_deleted_anchor_returns_only_knowingly_and_with_its_last_crl(void **state)
+{
+    struct ks *ks = *state;
+    struct policy_maker maker = maker_of(ks);
+    struct pki_cert ca, router;
+    struct policy *now;
+    pki_make_ca(&ca, NULL, "root");
+    pki_make_end(&router, &ca, "P-256", "DNS:a.example.net");
+    assert_ok(check_crl(ks, &ca, NULL, 1, true));
+    assert_ok(check_crl(ks, &ca, &router, 2, true));
+    uint64_t removal = act(ks, &(struct policy_wanted){.has_anchors = true}).revision;
+    for (long number = 0; number <= 3; number++)
+        assert_err(check_crl(ks, &ca, number >= 2 ? &router : NULL, number, false),
+                   number >= 2 ? E_OK : E_CONFIG);
+    struct anchor_record anchor = {.name = "renamed", .cert = pki_der(&ca)};
+    struct policy want = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1};
+    assert_ok(policy_now(&maker, &now));
+    for (uint64_t aware_of = 1; aware_of <= removal; aware_of++)
+        assert_err(
+            policy_stale_check(&maker, ks->store, &(struct policy_proposal){now, &want, aware_of, 0}, why),
+            aware_of < removal ? E_CONFIG : E_OK);
+    policy_free(now);
+    pki_close(&router);
+    pki_close(&ca);
+}
+
 /* Each letter is one entry. */
 static void lists_of(struct group_config *group, const char *acl, const char *members)
 {
@@ -249,6 +360,7 @@ static void every_kind_of_restored_access_is_named(void **state)
     static struct group_config from[2], to[2];
     static const char *const expected[] = {
         "pre-shared key for 10.2.0.0/16: name b.example.net",
+        "pre-shared key for 10.2.0.0/16: use by c.example.net under its address",
         "pre-shared key for 10.2.0.0/16: use by 10.2.2.1/32",
         "group blue: every authenticated peer (member list removed)",
         "group blue: router certificates (router_certificates on)",
@@ -256,7 +368,7 @@ static void every_kind_of_restored_access_is_named(void **state)
         "group red: members without a PPK (require_ppk off)",
         "group red: GDOI members (protocol)",
     };
-    struct policy_psk keys[] = {{{addr_v4(10, 2, 0, 0), 16}, .names = "a.example.net"},
+    struct policy_psk keys[] = {{{addr_v4(10, 2, 0, 0), 16}, .names = "a.example.net c.example.net"},
                                 {.peer = rule(1).prefix}};
     struct policy_psk wider = {keys[0].peer, .names = "a.example.net b.example.net"};
     struct policy_changes *restores;
@@ -369,6 +481,9 @@ int main(void)
 #define CASE(test) cmocka_unit_test_setup_teardown(test, policy_setup, ks_teardown)
     const struct CMUnitTest tests[] = {
         CASE(an_undo_reverses_one_revision_or_reports_a_conflict),
+        CASE(an_outdated_document_never_restores_withdrawn_access),
+        CASE(a_document_older_than_the_history_grants_nothing),
+        CASE(a_deleted_anchor_returns_only_knowingly_and_with_its_last_crl),
         CASE(lists_are_reversed_only_where_the_result_is_unambiguous),
         CASE(a_restored_anchor_has_the_last_crl_of_its_renewed_ca),
         CASE(a_policy_change_never_overrides_a_concurrent_branch),

@@ -227,6 +227,36 @@ static void a_file_counts_when_the_present_revision_is_written_into_it(void **st
     rig_free(rig);
 }
 
+static uint64_t read_at(struct rig *rig)
+{
+    return policy_file_read_at(policy_file_of(&rig->state, rig->node_id));
+}
+
+/* An edit on disk is checked against the revisions since then (cluster/policy/policy_stale.h). */
+static void only_reading_the_file_dates_it(void **state)
+{
+    (void)state;
+    struct rig *rig = founded();
+    change_elsewhere(rig, 3600, 86400);
+    change_elsewhere(rig, 7200, 86400);
+    core_ready(rig->core, false);
+    core_ready(rig->core, true);
+    rig_pass(rig, 1000);
+    assert_int_equal(policy_file_of(&rig->state, rig->node_id)->revision, 4);
+    assert_int_equal(read_at(rig), 2);
+    reload(rig);
+    assert_int_equal(read_at(rig), 4);
+    change_elsewhere(rig, 3600, 86400);
+    restart(rig);
+    assert_int_equal(read_at(rig), 5);
+    change_elsewhere(rig, 1800, 86400);
+    rig->groups[0].tek_lifetime_s = 2400;
+    reload(rig);
+    restart(rig);
+    assert_int_equal(read_at(rig), 5); /* A rejected file does not count. */
+    rig_free(rig);
+}
+
 /* There and back at one server, as at each other one. */
 static void a_file_that_is_edited_back_counts(void **state)
 {
@@ -402,6 +432,7 @@ int main(void)
         cmocka_unit_test(what_others_changed_stays_if_it_is_another_part),
         cmocka_unit_test(an_edit_back_to_what_the_file_said_is_told_or_done),
         cmocka_unit_test(a_file_counts_when_the_present_revision_is_written_into_it),
+        cmocka_unit_test(only_reading_the_file_dates_it),
         cmocka_unit_test(a_file_that_is_edited_back_counts),
         cmocka_unit_test(a_conflict_is_refused_and_does_not_come_true_later),
         cmocka_unit_test(a_file_that_the_cluster_agrees_with_by_now_can_be_edited_on),
