@@ -31,7 +31,9 @@ enum {
     AGENT_ASK_WAIT_MS = 1000,                    /* for the answer, doubled each time */
     AGENT_ASK_TRIES = 3,                         /* then we look for a key server that answers */
     AGENT_QUIET_MS = 60000,                      /* so long one that did not answer comes behind the others */
-    AGENT_HINT_ASK_MS = 30000, /* between two questions for something that anybody can forge */
+    AGENT_SEARCH_REST_MS = 30000,     /* after a search for a server with quorum that reached no server */
+    AGENT_NO_QUORUM_REST_MS = 120000, /* after one in which every server lacked a quorum */
+    AGENT_HINT_ASK_MS = 30000,        /* between two questions for something that anybody can forge */
     AGENT_HINT_REGISTER_MS =
         600000, /* the same for registrations, where nobody can be asked: each costs a sender id */
     AGENT_HINT_GRACE_MS =
@@ -158,6 +160,18 @@ struct agent_ask {
     uint64_t prompted_ms;
 };
 
+/* What is known about which key servers have current state, see agent_register.c. Sets have a bit per server. */
+struct agent_freshness {
+    uint32_t seq;            /* of the latest rekey or registration; it survives the deletion of the KEK */
+    uint32_t requested_by;   /* the server whose answer to a report made a registration necessary */
+    uint32_t without_quorum; /* the servers that said so during the current search */
+    uint64_t next_search_ms; /* No search for a server with quorum starts earlier. */
+    /* The least outdated server of this round, which is used if no other has current keys: */
+    enum { FALLBACK_NONE, FALLBACK_KNOWN, FALLBACK_IN_USE } fallback;
+    size_t fallback_server;
+    uint32_t fallback_seq;
+};
+
 /* An IKEv2 session with a key server, see agent_gikev2.c. */
 struct agent_session {
     struct ike2_session ike;
@@ -186,6 +200,7 @@ struct agent {
     uint64_t next_round_ms; /* TIME_NEVER: none is due */
     struct agent_owed owed;
     struct agent_ask ask;
+    struct agent_freshness freshness;
     uint64_t wall_s; /* seconds since 1970, as the latest event told */
     int64_t ahead_s; /* of the key server that answered last; 0 also: no answer told its time */
     bool clock_known;

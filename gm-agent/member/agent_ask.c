@@ -183,7 +183,12 @@ void agent_ask_answer(struct agent *agent, struct bytes data, uint64_t now_ms, s
         gap_ms = AGENT_ASK_SOON_MS;
     ask->at_ms = now_ms + gap_ms / 2 + agent_random(agent, gap_ms);
     agent_follow_directive(agent, &answer.keys, now_ms, out);
-    if (!lacks(agent, &answer) || agent_owes(agent))
+    agent_note_quorum(agent, !answer.no_quorum, now_ms, out);
+    if (!lacks(agent, &answer))
+        return;
+    if (!answer.no_quorum)
+        agent_note_request(agent);
+    if (agent_owes(agent))
         return;
     uint32_t ours = agent_is_in_band(agent) ? answer.seq : agent_last_seq(agent);
     const struct addr group = agent_rekey_group(agent).addr;

@@ -18,6 +18,10 @@ void agent_go_away(struct agent *agent, uint64_t now_ms);
 void agent_come_home(struct agent *agent, bool moved, uint64_t now_ms);
 /* A round for an SA alone. False: a registration is under way. */
 bool agent_greet(struct agent *agent, uint64_t now_ms, struct agent_effects *out);
+/* The server of the IKE SA has answered a report. If it has no quorum, this starts a search for one that has. */
+void agent_note_quorum(struct agent *agent, bool has_quorum, uint64_t now_ms, struct agent_effects *out);
+/* Makes the server of the IKE SA the first to try in the next round. */
+void agent_note_request(struct agent *agent);
 /* Ends the exchange in progress, if any, without counting it as a failure of the key server. */
 void agent_abort_exchange(struct agent *agent, uint64_t now_ms);
 /* It did not answer: for a while others are asked first. */

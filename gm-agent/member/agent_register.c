@@ -1,4 +1,5 @@
-/* agent_register.c - rounds over the ordered list of key servers, with exponential back-off between them. */
+/* agent_register.c - rounds over the ordered list of key servers, with exponential back-off between them.
+ * A server without quorum may offer keys that the others have deleted, so it is used only if no other answers. */
 #include <stdio.h>
 #include <string.h>
 
@@ -76,6 +77,9 @@ static size_t next_server(const struct agent *agent, uint32_t tried, uint64_t no
     for (size_t i = 0; i < count; i++)
         if ((tried >> i & 1) == 0 && has_prompted(agent, i, retrying, now_ms))
             return i;
+    for (size_t i = 0; i < count; i++)
+        if (((agent->freshness.requested_by & ~tried) >> i & 1) != 0)
+            return i;
     /* After a failure, the sender of a recent rekey is the server that is most likely to be alive. */
     for (size_t i = 0; retrying && i < count; i++)
         if ((tried >> i & 1) == 0 && now_ms - agent->stats.last_rekey_ms < AGENT_QUIET_MS &&
@@ -118,6 +122,15 @@ static void try_server(struct agent *agent, uint64_t now_ms, struct agent_effect
     agent_protocol(agent)->start(agent, server_of(agent), now_ms, out);
 }
 
+static void try_first_server(struct agent *agent, uint32_t skipped, uint64_t now_ms,
+                             struct agent_effects *out)
+{
+    agent->freshness.fallback = FALLBACK_NONE;
+    agent->tried = skipped;
+    agent->server = next_server(agent, skipped, now_ms);
+    try_server(agent, now_ms, out);
+}
+
 void agent_round_start(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
 {
     agent->next_round_ms = TIME_NEVER;
@@ -127,9 +140,7 @@ void agent_round_start(struct agent *agent, uint64_t now_ms, struct agent_effect
     agent->round_started_ms = now_ms;
     agent->refused_policy = false;
     agent->greets = false;
-    agent->tried = 0;
-    agent->server = next_server(agent, 0, now_ms);
-    try_server(agent, now_ms, out);
+    try_first_server(agent, 0, now_ms, out);
 }
 
 bool agent_greet(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
@@ -142,10 +153,44 @@ bool agent_greet(struct agent *agent, uint64_t now_ms, struct agent_effects *out
         return true;
     }
     agent->greets = true;
-    agent->tried = 0;
-    agent->server = next_server(agent, 0, now_ms);
-    try_server(agent, now_ms, out);
+    try_first_server(agent, 0, now_ms, out);
     return true;
+}
+
+static uint32_t sa_server_bit(const struct agent *agent)
+{
+    for (size_t i = 0; i < agent->config->server_count; i++)
+        if (endpoint_equal(&agent->config->servers[i], &agent->idle_peer))
+            return UINT32_C(1) << i;
+    return 0;
+}
+
+void agent_note_request(struct agent *agent)
+{
+    agent->freshness.requested_by = sa_server_bit(agent);
+}
+
+static void end_search(struct agent *agent, uint64_t next_ms)
+{
+    agent->freshness.without_quorum = 0;
+    agent->freshness.next_search_ms = next_ms;
+}
+
+/* The keys and the IKE SA stay in use until another server answers. In G-IKEv2 that is a registration. */
+void agent_note_quorum(struct agent *agent, bool has_quorum, uint64_t now_ms, struct agent_effects *out)
+{
+    struct agent_freshness *freshness = &agent->freshness;
+    if (has_quorum)
+        end_search(agent, 0);
+    if (has_quorum || now_ms < freshness->next_search_ms || agent_is_registering(agent) || agent->away)
+        return;
+    freshness->without_quorum |= sa_server_bit(agent);
+    if (next_server(agent, freshness->without_quorum, now_ms) == agent->config->server_count) {
+        end_search(agent, now_ms + AGENT_NO_QUORUM_REST_MS);
+        return;
+    }
+    agent->greets = true;
+    try_first_server(agent, freshness->without_quorum, now_ms, out);
 }
 
 void agent_round_at(struct agent *agent, uint64_t at_ms, uint64_t now_ms)
@@ -217,6 +262,26 @@ static const char *refusal(const struct registration *reg)
     return colon != NULL ? colon + 2 : reg->why;
 }
 
+static void continue_round(struct agent *agent, size_t follower, uint64_t now_ms, struct agent_effects *out)
+{
+    struct agent_freshness *freshness = &agent->freshness;
+    freshness->requested_by &= ~agent->tried;
+    agent->server = follower;
+    if (follower < agent->config->server_count) {
+        try_server(agent, now_ms, out);
+    } else if (agent->greets) {
+        if (freshness->without_quorum != 0)
+            end_search(agent, now_ms + AGENT_SEARCH_REST_MS);
+        agent_ask_unheard(agent, now_ms);
+    } else if (freshness->fallback == FALLBACK_KNOWN) {
+        freshness->fallback = FALLBACK_IN_USE;
+        agent->server = freshness->fallback_server;
+        try_server(agent, now_ms, out);
+    } else {
+        back_off(agent, now_ms);
+    }
+}
+
 void agent_attempt_failed(struct agent *agent, const struct attempt_failure *failure, uint64_t now_ms,
                           struct agent_effects *out)
 {
@@ -250,13 +315,7 @@ void agent_attempt_failed(struct agent *agent, const struct attempt_failure *fai
     agent->stuck = failure->stuck;
     agent->stuck_at = server_of(agent)->addr;
     agent_attempt_close(agent);
-    agent->server = follower;
-    if (follower < agent->config->server_count)
-        try_server(agent, now_ms, out);
-    else if (agent->greets)
-        agent_ask_unheard(agent, now_ms);
-    else
-        back_off(agent, now_ms);
+    continue_round(agent, follower, now_ms, out);
 }
 
 /* How long before the end of a key we come again: as configured, but never more than a third of its life. */
@@ -290,6 +349,39 @@ void agent_take_sa(struct agent *agent, uint32_t seq, uint64_t now_ms, struct ag
     agent_ask_greeted(agent, now_ms);
 }
 
+/* Returns why the offer is older than what this member has seen, or NULL. */
+static const char *why_outdated(const struct agent *agent, const struct group_policy *policy, uint32_t seq)
+{
+    const struct rekey_listen *listen = &agent->listen;
+    if (policy->has_kek && rekey_listen_overtook(listen, policy->kek.spi, seq, agent->reg.started_ms))
+        return NULL; /* It was current when it was made, and none of it is installed. */
+    if (policy->has_kek && rekey_listen_is_over(listen, policy->kek.spi) &&
+        !(listen->active && rekey_listen_owns(listen, BYTES_OF(policy->kek.spi))))
+        return "it offers a KEK that was deleted or replaced";
+    /* Only ksd keeps counting under a new KEK. Of its servers, only a primary, such as that of a restored cluster,
+     * answers a member that is ahead of it. */
+    if (seq < agent->freshness.seq && agent->server_checks_terms && agent_is_same_cluster(agent, policy) &&
+        (agent->freshness.requested_by >> agent->server & 1) == 0)
+        return "it lacks the latest rekey";
+    return NULL;
+}
+
+/* Returns true if an outdated offer is the best of its round. Otherwise the round may return to its server. */
+static bool settles_for(struct agent *agent, uint32_t seq, uint64_t now_ms)
+{
+    struct agent_freshness *freshness = &agent->freshness;
+    if (agent->greets)
+        return false;
+    if (freshness->fallback == FALLBACK_IN_USE)
+        return true;
+    if (freshness->fallback == FALLBACK_KNOWN && seq < freshness->fallback_seq)
+        return false;
+    freshness->fallback = FALLBACK_KNOWN;
+    freshness->fallback_server = agent->server;
+    freshness->fallback_seq = seq;
+    return next_server(agent, agent->tried, now_ms) == agent->config->server_count;
+}
+
 /* Policy, keys and SA of a finished registration become ours; only the SA if a rekey overtook the answer. */
 static err_t take_registration(struct agent *agent, const struct group_policy *policy, uint32_t seq,
                                bool *overtaken, uint64_t now_ms, struct agent_effects *out)
@@ -310,6 +402,8 @@ static err_t take_registration(struct agent *agent, const struct group_policy *p
     agent_take_sa(agent, seq, now_ms, out);
     if (*overtaken)
         return E_OK;
+    agent->freshness.seq = seq;
+    agent->freshness.requested_by = 0;
     agent->server_checks_terms = agent->ask.able;
     agent_take_policy(agent, policy, false, now_ms);
     agent_take_time(agent, policy, false, now_ms);
@@ -324,7 +418,12 @@ void agent_attempt_done(struct agent *agent, const struct group_policy *policy, 
                         struct agent_effects *out)
 {
     char ks[ADDR_TEXT_MAX], self[ADDR_TEXT_MAX];
-    const char *why = NULL;
+    const char *why = why_outdated(agent, policy, seq);
+    if (why != NULL && !settles_for(agent, seq, now_ms)) {
+        snprintf(agent->reg.why, sizeof(agent->reg.why), "the key server is out of date: %s", why);
+        agent_attempt_failed(agent, &(struct attempt_failure){.reason = E_AGAIN}, now_ms, out);
+        return;
+    }
     struct attempt_failure failed = {.reason = E_UNSUPPORTED, .stuck = STUCK_POLICY};
     if (!agent_policy_usable(agent, policy, &why)) {
         snprintf(agent->reg.why, sizeof(agent->reg.why), "unsupported policy: %s", why);

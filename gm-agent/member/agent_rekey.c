@@ -286,6 +286,8 @@ static void take_keys(struct agent *agent, const struct push_received *message, 
             agent_take_time(agent, &message->policy, true, now_ms);
         tek_table_rekey(&agent->teks, &message->policy, now_ms);
     }
+    agent->freshness.seq = message->seq;
+    agent->freshness.requested_by = 0; /* That server may lack this rekey. */
     agent_keys_pushed(agent, message, now_ms);
     tek_table_advance(&agent->teks, now_ms);
 }

@@ -72,5 +72,4 @@ void key_directive_read(struct reader *r, struct key_directive *out)
     out->send_spi = read_u32(r);
     out->reject_ms = read_u32(r);
     out->reject_count = read_spis(r, out->reject);
-    reader_require(r, out->spread_ms != 0);
 }

@@ -109,13 +109,16 @@ void report_answer_encode(struct writer *w, const struct report_answer *answer)
     write_u32(w, answer->seq);
     write_u8(w, answer->register_again);
     write_u64(w, answer->wall_s);
-    if (answer->cluster.count == 0 && answer->keys.spread_ms == 0)
+    bool has_directive = answer->keys.spread_ms != 0 || answer->no_quorum;
+    if (answer->cluster.count == 0 && !has_directive)
         return;
     server_list_write(w, &answer->cluster);
-    if (answer->report_soon || answer->keys.spread_ms != 0)
+    if (answer->report_soon || has_directive)
         write_u8(w, answer->report_soon && answer->cluster.count != 0);
-    if (answer->keys.spread_ms != 0)
+    if (has_directive)
         key_directive_write(w, &answer->keys);
+    if (answer->no_quorum)
+        write_u8(w, 1);
 }
 
 err_t report_answer_decode(struct report_answer *out, struct bytes data)
@@ -136,7 +139,11 @@ err_t report_answer_decode(struct report_answer *out, struct bytes data)
         return r.err;
     uint8_t soon = reader_left(&r) > 0 ? read_u8(&r) : 0;
     out->report_soon = soon == 1 && out->cluster.count != 0;
-    if (soon == out->report_soon && reader_left(&r) > 0) /* After an unknown value, the rest is unknown too. */
-        key_directive_read(&r, &out->keys);
+    if (soon != out->report_soon ||
+        reader_left(&r) == 0) /* After an unknown value, the rest is unknown too. */
+        return r.err;
+    key_directive_read(&r, &out->keys);
+    out->no_quorum = reader_left(&r) > 0 && read_u8(&r) == 1;
+    reader_require(&r, out->keys.spread_ms != 0 || out->no_quorum);
     return r.err;
 }

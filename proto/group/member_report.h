@@ -9,7 +9,8 @@
  *           | optionally the average time between reports in seconds (2), and then its keys (key_status.h)
  *   answer: "quorate3" | number (4) | KEK SPI (16) | newest push (4) | register again (1) | its wall clock, as above (8)
  *           | optionally the cluster's servers (server_list.h), and then optionally 1 to request an early report, else 0 (1)
- *           | optionally a directive for its keys (key_status.h) */
+ *           | optionally a directive for its keys (key_status.h), and then optionally 1 if the server has no quorum (1);
+ *           only then may the directive be empty */
 #ifndef PROTO_GROUP_MEMBER_REPORT_H
 #define PROTO_GROUP_MEMBER_REPORT_H
 
@@ -26,7 +27,7 @@ enum {
                      2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX,
     REPORT_INTERVAL_S = 240,                             /* of an agent that sends none */
     REPORT_ANSWER_LEN = 8 + 4 + KEK_SPI_LEN + 4 + 1 + 8, /* without servers */
-    REPORT_ANSWER_LEN_MAX = REPORT_ANSWER_LEN + SERVER_LIST_LEN_MAX + 1 + KEY_DIRECTIVE_LEN_MAX,
+    REPORT_ANSWER_LEN_MAX = REPORT_ANSWER_LEN + SERVER_LIST_LEN_MAX + 1 + KEY_DIRECTIVE_LEN_MAX + 1,
 };
 
 enum report_datapath {
@@ -66,6 +67,7 @@ struct report_answer {
     struct server_list cluster; /* empty: not sent */
     bool report_soon;           /* the report could not be recorded; sent only with the cluster */
     struct key_directive keys;
+    bool no_quorum; /* Other servers may have newer keys. */
 };
 
 /* What is not printable becomes '?', what is too long is cut. */

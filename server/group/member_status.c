@@ -224,8 +224,9 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
     struct report_answer answer = answer_to(core, group, member, &report);
     /* A member that was served without a quorum is not listed yet. It needs the server list most of all, because
      * it may be the router that blocks this server's Raft traffic. */
-    answer.report_soon = group != NULL && minority_contact(core, group) == CONTACT_MINORITY;
-    if (member != NULL || answer.report_soon)
+    answer.no_quorum = group != NULL && minority_contact(core, group) == CONTACT_MINORITY;
+    answer.report_soon = answer.no_quorum;
+    if (member != NULL || answer.no_quorum)
         cluster_list_fill(core, &answer.cluster);
     if (member != NULL && (!replicate(core, group, member, sender, &report) || calendar_lags(core)))
         answer.report_soon = true;

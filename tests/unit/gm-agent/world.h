@@ -36,6 +36,10 @@ struct ks {
     bool clear_refusal;   /* a clear notify instead of main mode message 2 */
     bool foreign;         /* knows RFC 6407 alone */
     bool wants_again;     /* answers reports by "register again" */
+    bool no_quorum;       /* says so in answers to reports */
+    const struct group_policy
+        *old_policy; /* It serves this and old_seq instead of the group's; may be NULL. */
+    uint32_t old_seq;
     int64_t ahead_s;      /* the member's clock, of the key servers' */
     struct x509_own *own; /* NULL: it has a pre-shared key */
     struct x509_trust *trust;

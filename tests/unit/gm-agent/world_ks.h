@@ -10,6 +10,16 @@ static inline struct bytes world_psk(bool wrong)
     return bytes_of_text(wrong ? "another secret" : "the secret of this member");
 }
 
+static inline const struct group_policy *ks_policy(const struct ks *ks)
+{
+    return ks->old_policy != NULL ? ks->old_policy : &ks->world->policy;
+}
+
+static inline uint32_t ks_seq(const struct ks *ks)
+{
+    return ks->old_policy != NULL ? ks->old_seq : ks->world->seq;
+}
+
 static inline void ks_reply(struct ks *ks, const struct endpoint *to, struct bytes request,
                             struct bytes reply)
 {
@@ -91,12 +101,12 @@ static inline void ks_pull(struct ks *ks, const struct endpoint *from, const str
     if (ks->pull.state == PULL_S_OFFERED && header->message_id == ks->pull.message_id) {
         if (pull_server_confirm(&ks->pull, &ks->sa, datagram, plain) != E_OK)
             return;
-        struct group_policy policy = w->policy;
+        struct group_policy policy = *ks_policy(ks);
         if (policy.sid_bits != 0) {
             policy.sid_count = 1;
             policy.sids[0] = w->sid + 1 + ks->registered;
         }
-        if (pull_server_deliver(&ks->pull, &ks->sa, &policy, w->seq, &reply) != E_OK)
+        if (pull_server_deliver(&ks->pull, &ks->sa, &policy, ks_seq(ks), &reply) != E_OK)
             return;
         ks->registered++;
         ks_reply(ks, from, datagram, writer_bytes(&reply));
@@ -112,7 +122,7 @@ static inline void ks_pull(struct ks *ks, const struct endpoint *from, const str
         world_send(w, &ks->address, from, writer_bytes(&reply));
         return;
     }
-    assert_ok(pull_server_offer(&ks->pull, &ks->sa, &w->net_rng, &w->policy, &dialect, &reply));
+    assert_ok(pull_server_offer(&ks->pull, &ks->sa, &w->net_rng, ks_policy(ks), &dialect, &reply));
     ks_reply(ks, from, datagram, writer_bytes(&reply));
 }
 
@@ -151,10 +161,11 @@ static inline void ks_report(struct ks *ks, const struct endpoint *from, struct 
     assert_true(identity_equal(&ks->report.group, &w->config.group));
     ks->reports++;
     struct report_answer answer = {.number = ks->report.number,
-                                   .seq = w->seq,
+                                   .seq = ks_seq(ks),
+                                   .no_quorum = ks->no_quorum,
                                    .register_again = ks->wants_again,
                                    .wall_s = (uint64_t)(WORLD_NOW_S - ks->ahead_s)};
-    memcpy(answer.kek_spi, w->policy.kek.spi, KEK_SPI_LEN);
+    memcpy(answer.kek_spi, ks_policy(ks)->kek.spi, KEK_SPI_LEN);
     answer.cluster = w->cluster;
     report_answer_encode(&b, &answer);
     assert_ok(informational_notify(&ks->sa, 1 + ks->reports, NOTIFY_REPORT_ANSWER, writer_bytes(&b), &reply));

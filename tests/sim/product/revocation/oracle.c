@@ -44,6 +44,7 @@ void oracle_admit(struct party *p)
 {
     p->standing = standing_of(p);
     p->cause = "never being authorized";
+    p->majority_deadline_ms = TIME_NEVER;
     p->reachable_ms = p->world->sim->now_ms;
     p->deadline_ms = p->standing >= UNSPECIFIED ? TIME_NEVER : 0;
     if (p->world->outage && p->deadline_ms == 0) { /* The isolated server may have an older policy. */
@@ -59,7 +60,7 @@ static void set_standing(struct party *p, enum standing standing)
     struct world *w = p->world;
     uint64_t now_ms = w->sim->now_ms;
     if (standing >= UNSPECIFIED) {
-        p->deadline_ms = TIME_NEVER;
+        p->deadline_ms = p->majority_deadline_ms = TIME_NEVER;
         p->replaced_ms = 0;
         p->reachable_ms = now_ms + (p->running ? 1000 * (uint64_t)p->config.retry_max_s : 0);
     } else if (p->standing >= UNSPECIFIED) {
@@ -144,7 +145,8 @@ void oracle_restored(struct world *w, const struct model *before)
     }
 }
 
-/* Deadlines that had not passed when an outage began start again when it ends. */
+/* Deadlines that had not passed when an outage began start again when it ends. While the majority has a primary,
+ * the members that reach it get no extension. */
 static void follow_outage(struct world *w)
 {
     uint64_t now_ms = w->sim->now_ms;
@@ -158,6 +160,8 @@ static void follow_outage(struct world *w)
         struct party *p = w->parties[i];
         if (p->deadline_ms != TIME_NEVER && p->deadline_ms + LOOK_MS >= now_ms)
             p->deadline_ms = later(p->deadline_ms, next_deadline(w, p->group));
+        p->majority_deadline_ms =
+            w->outage && has_primary ? sooner(p->majority_deadline_ms, p->deadline_ms) : TIME_NEVER;
         if (p->replaced_ms != 0)
             p->replaced_ms = now_ms;
     }
@@ -202,9 +206,10 @@ static void check_key(const struct party *member, const struct known_key *key, c
     const struct world *w = member->world;
     for (int i = 0; key != NULL && i < w->party_count; i++) {
         const struct party *p = w->parties[i];
-        SIM_CHECK(w->sim, clause, (key->holders >> i & 1) == 0 || w->sim->now_ms <= p->deadline_ms,
+        uint64_t deadline_ms = sooner(p->deadline_ms, p->majority_deadline_ms);
+        SIM_CHECK(w->sim, clause, (key->holders >> i & 1) == 0 || w->sim->now_ms <= deadline_ms,
                   "party %d, out by %s at %llu ms with deadline %llu, holds key %08x of party %d", i,
-                  p->cause, (unsigned long long)p->lost_ms, (unsigned long long)p->deadline_ms, key->spi,
+                  p->cause, (unsigned long long)p->lost_ms, (unsigned long long)deadline_ms, key->spi,
                   member->index);
     }
 }

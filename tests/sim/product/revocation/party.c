@@ -26,7 +26,8 @@ bool party_is_online(const struct party *p)
 
 static bool reaches(const struct party *p, const struct sim_server *server)
 {
-    return party_is_online(p) && p->isolated == (server->index == p->world->isolated_server);
+    return party_is_online(p) && (p->isolated ? server->index == p->world->isolated_server
+                                              : p->straddles || server->index != p->world->isolated_server);
 }
 
 static void on_delivery(struct sim *sim, void *arg, bool live)
@@ -165,7 +166,7 @@ void party_restart(struct party *p)
 {
     struct world *w = p->world;
     struct sim *sim = w->sim;
-    unsigned first = p->isolated ? (unsigned)w->isolated_server : draw(w, sim->server_count);
+    unsigned first = p->isolated || p->straddles ? (unsigned)w->isolated_server : draw(w, sim->server_count);
     party_stop(p);
     if (w->model.policy.items[ITEM_NUMBER + p->group] == 0)
         return;

@@ -247,8 +247,10 @@ bool scenario_partition(struct world *w, struct target t)
     w->isolated_server = (int)draw(w, sim->server_count);
     sim->split_side = 1U << w->isolated_server;
     sim->split_until_ms = TIME_NEVER;
-    for (int i = 0; i < w->party_count; i++)
+    for (int i = 0; i < w->party_count; i++) {
         w->parties[i]->isolated = w->parties[i] == t.party || draw(w, 6) == 0;
+        w->parties[i]->straddles = draw(w, 2) == 0;
+    }
     sim_trace(sim, "server %d is isolated with party %d", w->isolated_server, t.party->index);
     run_for(w, MINORITY_MS);
     /* The majority has never heard of a router that is installed now. */
@@ -260,7 +262,14 @@ bool scenario_partition(struct world *w, struct target t)
     t.party->isolated = true;
     party_restart(t.party);
     ACT(w, withdraw, t);
-    run_for(w, REGISTER_MS + draw(w, 2) * draw(w, 150000));
+    run_for(w, REGISTER_MS + draw(w, 2) * draw(w, 75000));
+    struct party *other = w->parties[draw(w, (unsigned)w->party_count)];
+    if (other->straddles && is_in_service(other)) {
+        tally("case", "member restarted with the isolated server as its first");
+        other->reachable_ms = sim->now_ms;
+        party_restart(other);
+    }
+    run_for(w, draw(w, 2) * 150000);
     party_restart(t.party);
     run_for(w, REGISTER_MS);
     if (draw(w, 3) != 0) {
@@ -271,7 +280,7 @@ bool scenario_partition(struct world *w, struct target t)
     sim_trace(sim, "the partition ends");
     sim->split_until_ms = 0;
     for (int i = 0; i < w->party_count; i++)
-        w->parties[i]->isolated = false;
+        w->parties[i]->isolated = w->parties[i]->straddles = false;
     SIM_UNTIL(sim, sim->servers[w->isolated_server].ready);
     w->isolated_server = -1;
     run_for(w, LOOK_MS);

@@ -117,6 +117,19 @@ static void an_answer_is_read_as_it_was_written(void **state)
         assert_int_not_equal(report_answer_decode(&heard, (struct bytes){buffer, len}), E_OK);
 }
 
+static void the_lack_of_a_quorum_is_sent_with_or_without_a_directive(void **state)
+{
+    (void)state;
+    for (uint32_t i = 0; i < 4; i++) {
+        struct report_answer sent = {.no_quorum = i % 2 != 0, .keys.spread_ms = i / 2}, received;
+        struct writer w = writer_over(buffer, sizeof(buffer));
+        report_answer_encode(&w, &sent);
+        assert_ok(report_answer_decode(&received, writer_bytes(&w)));
+        assert_int_equal(received.no_quorum, sent.no_quorum);
+        assert_int_equal(received.keys.spread_ms, sent.keys.spread_ms);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -124,6 +137,7 @@ int main(void)
         cmocka_unit_test(texts_are_always_one_line_and_fit),
         cmocka_unit_test(what_is_no_report_is_refused),
         cmocka_unit_test(an_answer_is_read_as_it_was_written),
+        cmocka_unit_test(the_lack_of_a_quorum_is_sent_with_or_without_a_directive),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,197 @@
+/* The member's first server is cut off from the others and serves old keys. */
+#include "tests/unit/gm-agent/world.h"
+
+enum { OLD_SPI = 0x1001, NEW_SPI = 0x1002, ROUND_MS = AGENT_DELETE_JITTER_MS + 1000, TIMEOUTS_MS = 25000 };
+
+static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
+static struct group_policy old_policy;
+
+static void cut_off(struct world *w, size_t server)
+{
+    old_policy = w->policy;
+    w->ks[server].old_policy = &old_policy;
+    w->ks[server].old_seq = w->seq;
+}
+
+static struct world *partitioned(uint64_t seed, bool foreign)
+{
+    struct world *w = world_open(seed, WORLD_SERVERS);
+    for (size_t i = 0; i < WORLD_SERVERS; i++)
+        w->ks[i].foreign = foreign;
+    w->seq = 5;
+    world_start(w);
+    world_run(w, 2000);
+    assert_int_equal(w->ks[0].registered, 1);
+    cut_off(w, 0);
+    return w;
+}
+
+/* The last server replaces all keys. */
+static void reset_group(struct world *w, bool notify)
+{
+    struct push_content content = {.seq = ++w->seq, .delete_count = 1};
+    struct writer writer = writer_over(push_buffer, sizeof(push_buffer));
+    memcpy(content.deletes[0].kek_spi, w->policy.kek.spi, KEK_SPI_LEN);
+    world_push_content(w, &w->policy.kek, &content, &writer);
+    if (notify)
+        world_send(w, &w->ks[2].address, &w->config.local, writer_bytes(&writer));
+    w->policy.kek = world_kek(w, 86400);
+    w->policy.teks[0] = world_tek(w, NEW_SPI, 3600);
+}
+
+static bool has_kek(const struct world *w, const struct group_policy *policy)
+{
+    return w->agent.listen.active &&
+           memcmp(w->agent.listen.member.kek.spi, policy->kek.spi, KEK_SPI_LEN) == 0;
+}
+
+static void register_again(struct world *w)
+{
+    w->agent.reregister_ms = w->now_ms;
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_TIMER});
+    world_run(w, 2000);
+}
+
+static void a_deleted_kek_is_not_taken_back(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < 4; seed++) {
+        struct world *w = partitioned(seed, seed % 2 != 0);
+        reset_group(w, true);
+        for (unsigned ms = 0; ms < ROUND_MS; ms += WORLD_LATENCY_MS) {
+            world_run(w, WORLD_LATENCY_MS);
+            assert_false(has_kek(w, &old_policy));
+        }
+        assert_true(has_kek(w, &w->policy) && world_receives(w, NEW_SPI));
+        assert_int_equal(w->ks[1].exchanges, 0); /* The sender of the notice comes first. */
+        world_close(w);
+    }
+}
+
+static void the_only_reachable_server_is_still_used(void **state)
+{
+    (void)state;
+    struct world *w = partitioned(10, false);
+    w->ks[1].dead = w->ks[2].dead = true;
+    reset_group(w, true);
+    world_run(w, ROUND_MS + TIMEOUTS_MS);
+    assert_true(has_kek(w, &old_policy));
+    assert_int_equal(w->out_spi, OLD_SPI);
+    uint32_t registrations = w->agent.stats.registrations;
+    register_again(w); /* without waiting for the others again */
+    assert_int_equal(w->agent.stats.registrations, registrations + 1);
+    world_close(w);
+}
+
+/* The member missed the notice, so only the sequence number shows that the first KEK is old. */
+static void a_later_registration_does_not_return_to_old_keys(void **state)
+{
+    (void)state;
+    struct world *w = partitioned(20, false);
+    reset_group(w, false);
+    w->ks[0].dead = true;
+    register_again(w);
+    world_run(w, 2 * AGENT_QUIET_MS);
+    assert_false(world_receives(w, OLD_SPI));
+    w->ks[0].dead = false;
+    register_again(w);
+    assert_int_equal(w->ks[0].registered, 2);
+    assert_true(has_kek(w, &w->policy));
+    assert_false(world_receives(w, OLD_SPI));
+    world_close(w);
+}
+
+static void a_server_that_lacks_a_rekey_is_passed_over(void **state)
+{
+    (void)state;
+    for (int foreign = 0; foreign < 2; foreign++) {
+        struct world *w = partitioned(30, foreign);
+        w->policy.teks[w->policy.tek_count++] = world_tek(w, NEW_SPI, 7200);
+        world_push(w, world_rekey(w, &w->policy.teks[1], push_buffer));
+        world_run(w, 100);
+        cut_off(w, 1);
+        w->ks[1].old_seq--;
+        register_again(w);
+        /* The numbers of other implementations are not compared. */
+        assert_true(endpoint_equal(&w->agent.registered_with, &w->ks[foreign ? 0 : 2].address));
+        world_close(w);
+    }
+}
+
+static void a_restarted_member_finds_the_server_with_quorum(void **state)
+{
+    (void)state;
+    struct world *w = world_open(40, WORLD_SERVERS);
+    cut_off(w, 0);
+    cut_off(w, 1);
+    w->ks[0].no_quorum = w->ks[1].no_quorum = true;
+    reset_group(w, false);
+    world_start(w);
+    world_run(w, 10000);
+    assert_true(has_kek(w, &w->policy));
+    assert_int_equal(w->ks[0].registered + w->ks[1].registered, 1);
+    world_close(w);
+}
+
+static void the_search_for_a_quorum_is_repeated_and_costs_no_keys(void **state)
+{
+    (void)state;
+    struct world *w = world_open(50, WORLD_SERVERS);
+    cut_off(w, 0);
+    w->ks[0].no_quorum = w->ks[1].dead = w->ks[2].dead = true;
+    w->config.report_interval_s = 30;
+    reset_group(w, false);
+    world_start(w);
+    world_run(w, 600000);
+    assert_int_equal(w->ks[0].exchanges, 1);
+    assert_int_equal(w->out_spi, OLD_SPI);
+    w->ks[2].dead = false;
+    world_run(w, 120000);
+    assert_true(has_kek(w, &w->policy));
+    world_close(w);
+}
+
+static void a_restored_cluster_is_accepted(void **state)
+{
+    (void)state;
+    for (uint32_t seq = 1; seq < 12; seq += 10) {
+        struct world *w = partitioned(60, false);
+        w->ks[0].old_policy = NULL;
+        reset_group(w, false);
+        w->seq = seq;
+        register_again(w);
+        assert_true(has_kek(w, &w->policy));
+        assert_int_equal(agent_last_seq(&w->agent), seq);
+        world_close(w);
+    }
+}
+
+static void a_restored_primary_that_asks_for_a_registration_gets_it_at_once(void **state)
+{
+    (void)state;
+    struct world *w = partitioned(70, false);
+    w->ks[0].old_policy = NULL;
+    w->ks[0].wants_again = w->ks[1].dead = w->ks[2].dead = true;
+    reset_group(w, false);
+    w->seq = 1;
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ASK});
+    world_run(w, AGENT_ASK_REST_MS + 2000);
+    assert_true(has_kek(w, &w->policy));
+    world_close(w);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(a_deleted_kek_is_not_taken_back),
+        cmocka_unit_test(the_only_reachable_server_is_still_used),
+        cmocka_unit_test(a_later_registration_does_not_return_to_old_keys),
+        cmocka_unit_test(a_server_that_lacks_a_rekey_is_passed_over),
+        cmocka_unit_test(a_restarted_member_finds_the_server_with_quorum),
+        cmocka_unit_test(the_search_for_a_quorum_is_repeated_and_costs_no_keys),
+        cmocka_unit_test(a_restored_cluster_is_accepted),
+        cmocka_unit_test(a_restored_primary_that_asks_for_a_registration_gets_it_at_once),
+    };
+    world_trace();
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
