@@ -25,18 +25,6 @@ static void mark_group(struct ks_apply *a, struct ks_group *group, const struct 
     affected_add_range(affected, &(struct prefix){*addr, (uint8_t)(8 * addr_len(addr))});
 }
 
-/* A removed group keeps its keys in case it returns, and is reset then if it has missed a withdrawal. */
-static void mark_removed_groups(struct ks_apply *a, const struct revoke_scope *scope)
-{
-    for (size_t i = 0; i < a->state->policy.resting_count; i++) {
-        struct ks_group *group = a->state->policy.resting[i];
-        if (!group->holders.unknown)
-            holders_set_unknown(a, group);
-        if (!scope->is_renewal && group->holders.withdrawn_ms != a->now_ms)
-            holders_note_withdrawal(a, group);
-    }
-}
-
 void access_revoke(struct ks_apply *a, struct ks_group *group, const struct revoke_scope *scope)
 {
     struct access_changes *changes = a->changes;
@@ -54,7 +42,8 @@ void access_revoke(struct ks_apply *a, struct ks_group *group, const struct revo
     }
     for (size_t i = 0; i < a->state->group_count; i++)
         mark_group(a, a->state->groups[i], scope);
-    mark_removed_groups(a, scope);
+    for (size_t i = 0; i < a->state->policy.resting_count; i++)
+        mark_group(a, a->state->policy.resting[i], scope);
 }
 
 void access_key_changing(struct ks_apply *a, struct ks_psk *psk, const struct psk_record *next)
@@ -171,6 +160,20 @@ static void enforce_group(struct ks_apply *a, struct ks_group *group, struct pol
     a->result->replaces_keys |= doubts || s.exposed;
 }
 
+/* A deleted group keeps its keys and holders in case it returns. Its request for new keys is served then. Its
+ * members were counted and reported when it was deleted. */
+static void enforce_deleted_group(struct ks_apply *a, struct ks_group *group)
+{
+    struct apply_result ignored = {0};
+    struct ks_apply quiet = *a;
+    quiet.result = &ignored;
+    quiet.removed = NULL;
+    enforce_group(&quiet, group, &ignored.hits);
+    if (ignored.replaces_keys)
+        ks_put_rest(a, group);
+    a->fatal = quiet.fatal;
+}
+
 struct policy_hits access_enforce(struct ks_apply *a)
 {
     struct policy_hits hits = {0};
@@ -178,6 +181,8 @@ struct policy_hits access_enforce(struct ks_apply *a)
         return hits;
     for (size_t i = 0; i < a->state->group_count; i++)
         enforce_group(a, a->state->groups[i], &hits);
+    for (size_t i = 0; i < a->state->policy.resting_count; i++)
+        enforce_deleted_group(a, a->state->policy.resting[i]);
     a->state->change_number++;
     affected_close(&a->changes->affected);
     *a->changes = (struct access_changes){0};

@@ -215,7 +215,7 @@ static void report_edit(struct ks_apply *a, const struct branch_record *old, con
             access_revoke(a, a->state->groups[i], &(struct revoke_scope){0});
     for (size_t i = 0; i < a->state->policy.resting_count; i++)
         if (withdraws_group(a->state->policy.resting[i], old, edit))
-            holders_note_withdrawal(a, a->state->policy.resting[i]);
+            access_revoke(a, a->state->policy.resting[i], &(struct revoke_scope){0});
 }
 
 /* ---- Evictions below HOLDERS_LEVEL ---- */

@@ -50,6 +50,18 @@ uint64_t timing_activation_ms(const struct ks_group *group)
     return 1000 * (uint64_t)timing_activation_s(group);
 }
 
+/* Returns how long a withdrawal has just waited for a rekey's retransmissions, which counts towards its deadline.
+ * Third-party routers need the whole window to register, whereas gm-agent needs only seconds. */
+static uint64_t eviction_delay_ms(const struct ks_group *group, uint64_t now_ms)
+{
+    const struct rekey_record *rekey = &group->rekey;
+    uint64_t withdrawn_ms = group->holders.withdrawn_ms;
+    if (group->limited_members > 0 || withdrawn_ms == 0 || withdrawn_ms < rekey->created_ms ||
+        withdrawn_ms > rekey->done_ms || rekey->done_ms + KEYS_LATE_MS < now_ms)
+        return 0;
+    return MIN(rekey->done_ms - rekey->created_ms, UINT64_C(1000) * KEYS_RESET_S / 3);
+}
+
 uint64_t timing_reset_window_ms(const struct ks_group *group, uint64_t now_ms)
 {
     const struct tek_record *newest = timeline_at(group, now_ms).newest;
@@ -58,7 +70,7 @@ uint64_t timing_reset_window_ms(const struct ks_group *group, uint64_t now_ms)
     uint64_t server_s = group->members.count / KEYS_RESET_PER_S;
     /* A registration carries the ACL too, so on a slow link the bandwidth sets the pace. */
     uint64_t link_s = 2 * (uint64_t)timing_delivery_s(group);
-    uint64_t window_ms = 1000 * (KEYS_RESET_S + MAX(server_s, link_s));
+    uint64_t window_ms = 1000 * (KEYS_RESET_S + MAX(server_s, link_s)) - eviction_delay_ms(group, now_ms);
     return MIN(window_ms, (tek_end_ms(newest) - now_ms) / 2);
 }
 

@@ -144,7 +144,7 @@ struct policy_eviction {
 };
 typedef void (*policy_eviction_fn)(void *context, const struct policy_eviction *eviction);
 /* Reports whom a change to 'to' would evict, and counts them as the change would. evicted may be NULL. */
-struct policy_hits policy_preview(const struct ks_state *state, const struct policy *to,
+struct policy_hits policy_preview(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
                                   policy_eviction_fn evicted, void *context);
 
 /* ---- two edits at once ---- */

@@ -117,7 +117,7 @@ static void preview_group(struct preview *p, struct affected *affected, const st
     affected_visit(affected, group, everyone, decide, p);
 }
 
-struct policy_hits policy_preview(const struct ks_state *state, const struct policy *to,
+struct policy_hits policy_preview(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
                                   policy_eviction_fn evicted, void *context)
 {
     struct preview p = {.evicted = evicted, .context = context};
@@ -127,7 +127,7 @@ struct policy_hits policy_preview(const struct ks_state *state, const struct pol
         preview_group(&p, &affected, state, state->groups[i], to, false);
     /* A removed group that returns brings its members back, and all of them are checked. */
     for (size_t i = 0; to->has_groups && i < state->policy.resting_count; i++)
-        if (ks_group_last_key_ms(&state->policy.resting[i]->record) > state->cluster.time_ms)
+        if (ks_group_last_key_ms(&state->policy.resting[i]->record) > now_ms)
             preview_group(&p, &affected, state, state->policy.resting[i], to, true);
     affected_close(&affected);
     return p.hits;

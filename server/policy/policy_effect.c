@@ -114,7 +114,7 @@ static void list_eviction(void *context, const struct policy_eviction *e)
 json_t *policy_request_evictions(const struct policy_request *r, struct policy_hits *hits)
 {
     json_t *list = json_array();
-    *hits = policy_preview(r->maker.state, r->want, list_eviction, list);
+    *hits = policy_preview(r->maker.state, r->want, core_cluster_now(r->core), list_eviction, list);
     return list;
 }
 

@@ -51,7 +51,10 @@ uint64_t evictions_add_deleted(json_t **list, const struct ks_state *state, uint
         const struct ks_group *group = state->policy.resting[i];
         uint64_t end_ms =
             ks_keys_end_ms(&group->record) + (uint64_t)group->record.config.deactivation_s * 1000;
-        if (group->record.tek_count == 0 || end_ms <= now_ms)
+        bool is_exposed = timeline_has_request(group, REQUEST_RESET) ||
+                          timeline_has_request(group, REQUEST_REPLACE) ||
+                          (group->holders.unknown && group->holders.withdrawn_ms != 0);
+        if (!is_exposed || group->record.tek_count == 0 || end_ms <= now_ms)
             continue;
         json_t *summary =
             json_string("it was deleted or renumbered, and its members can use the old keys until they "

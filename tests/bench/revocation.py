@@ -58,7 +58,7 @@ def measure(case, size, members):
     flows = [(1, 2), (2, 1), (1, REMOVED), (REMOVED, 1), (2, REMOVED), (REMOVED, 2)]
     probes = Probes(flows, 0.02)
     wait("traffic", lambda: all(probes.last_arrival(*flow) for flow in flows))
-    time.sleep(QUIET_S)  # for the first report of each member
+    wait("the first reports", lambda: request("GET", "/v1/health")["groups"][0]["members"]["unknown"] == 0)
     with without_key_servers(REMOVED), without_key_servers(OFFLINE):
         since = time.time()
         request("POST", f"/v1/groups/G1/members/10.1.{12 + REMOVED}.2/remove")

@@ -57,6 +57,10 @@ removed() { netlab_ksctl 1 json branch remove "$1" --wait | json_test "$2" > /de
 check "a member with a key of the policy is removed" \
     removed 10.1.14.2 '.access_ended and [.evictions[].state] == ["done"] and (.findings[0] | test("pre-shared key"))'
 check "waiting can be repeated" removed 10.1.14.2 '.access_ended and (.changed | not)'
+netlab_ksctl 1 members admit G1 10.1.14.2 > /dev/null
+completed=$(e2e_log_count gm2 GM_REGS_COMPL)
+netlab_in gm2 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm2.conf" clear crypto gdoi > /dev/null
+check "it returns once it is admitted" netlab_wait 20 e2e_log_at_least gm2 GM_REGS_COMPL $((completed + 1))
 netlab_in ks1 curl -sf -o /dev/null -X PATCH -H 'Content-Type: application/json' -d '{"identity": 4444}' \
     http://127.0.0.1:8480/v1/policy/groups/G1
 check "access has not ended while a renumbered group has valid keys" \

@@ -294,7 +294,8 @@ static void change_policy(unsigned edits)
     follow_deleted_keys(was_listed);
     struct policy *policy = make_policy();
     world.previewed.count = 0;
-    struct policy_hits hits = policy_preview(&world.ks->state, policy, on_previewed, &world.previewed);
+    struct policy_hits hits =
+        policy_preview(&world.ks->state, policy, world.ks->now_ms, on_previewed, &world.previewed);
     struct policy_ask ask = {.way = POLICY_BY_KSCTL, .author = "test", .policy = policy};
     assert_ok(policy_propose(&port, &ask, keep_answer, &answer));
     assert_ok(answer.err);

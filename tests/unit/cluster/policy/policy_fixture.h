@@ -67,13 +67,20 @@ static inline struct policy_answer act_as(struct ks *ks, const struct policy_wan
     struct policy *policy;
     struct policy_answer answer = {.err = E_INTERNAL};
     assert_ok(policy_make(&maker, wanted, &policy));
-    struct policy_hits ahead = policy_preview(&ks->state, policy, NULL, NULL);
+    struct policy_hits ahead = policy_preview(&ks->state, policy, ks->now_ms, NULL, NULL);
+    unsigned removed = ks->removed;
     struct policy_ask ask = {
         .id = {id}, .revision = revision, .way = POLICY_BY_KSCTL, .author = "ada", .policy = policy};
     assert_ok(policy_propose(&port, &ask, keep_answer, &answer));
     policy_free(policy);
-    if (answer.err == E_OK && answer.changed && id == 0) /* what was said before is what came of it */
+    if (answer.err != E_OK || !answer.changed || id != 0)
+        return answer;
+    /* The dry run predicts the evictions at every level, but older levels store an estimate. */
+    assert_int_equal(answer.hits.by_group, ahead.by_group);
+    if (ks->state.level >= HOLDERS_LEVEL)
         assert_memory_equal(&answer.hits, &ahead, sizeof(ahead));
+    else
+        assert_int_equal(ks->removed - removed, ahead.by_list + ahead.by_key);
     return answer;
 }
 
