@@ -43,5 +43,5 @@ export function operationsPage() {
             h('td', mark(sign(o), h('b', WHATS[o.what] ?? o.what))),
             h('td', `${o.group ?? 'Deleted group'}: ${timesIn(o.now)}`),
             h('td.num', clock(Date.parse(o.asked), now)),
-            h('td.num.quiet', o.in_use && `in use from ${second(Date.parse(o.in_use))}`)))))];
+            h('td.num.quiet', o.in_use && `in use by ${second(Date.parse(o.in_use))}`)))))];
 }

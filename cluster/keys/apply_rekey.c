@@ -4,6 +4,7 @@
 
 #include "cluster/access/holders.h"
 #include "cluster/keys/apply.h"
+#include "cluster/keys/replacement.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_delete.h"
 #include "cluster/keys/tek_follow.h"
@@ -55,7 +56,9 @@ static err_t validate(const struct ks_apply *a, const struct ks_group *group, co
         return E_STALE;
     if (r->seq == UINT32_MAX || r->generation == UINT32_MAX)
         return E_LIMIT;
-    if (rekey->seq != r->seq + (r->has_kek ? 1 : 0))
+    uint32_t next_seq = r->seq + (r->has_kek ? 1 : 0);
+    if (rekey->seq != next_seq &&
+        !(c->is_reset && rekey->seq == next_seq + replacement_seq_skip(a->state, group)))
         return E_STALE;
     if (!is_well_formed(group, c) || !sender_ids_match(group, c, a->now_ms))
         return E_RANGE;

@@ -7,6 +7,7 @@
 #include "cluster/keys/compat/level1.h"
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/rekey_terms.h"
+#include "cluster/keys/replacement.h"
 #include "cluster/keys/schedule.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_delete.h"
@@ -171,6 +172,8 @@ static err_t fill_draft(const struct draft_input *in, const struct rekey_due *du
                                         .policy_version = r->policy_version,
                                         .kind = due->kind};
     made->is_reset = due->kind == REKEY_RESET;
+    if (made->is_reset)
+        draft->command.seq += replacement_seq_skip(in->state, in->group);
     made->answers = serves_requests(&t, due) ? in->group->keys.asked : in->group->keys.made;
     made->activate_ms = in->now_ms + 1000 * delay_s;
     made->delete_count = tek_delete_list(&t, due, made->activate_ms, made->deletes);

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "cluster/keys/tek_delete.h"
+#include "cluster/keys/tek_runway.h"
 #include "cluster/keys/timing.h"
 
 enum {
@@ -10,7 +11,15 @@ enum {
     POLLS_PER_MS = 2,        /* from the whole group, at most */
     POLL_STALLED_MS = 5000,  /* A step that takes long is polled less often, down to this interval. */
     MEMBER_SPREAD_MS = 5000, /* the part of the spread that members contribute by their own jitter */
+    SEQ_SKIP = 4096,         /* more rekeys than a rollback too short for PAST_SEQ_JUMP can hide */
 };
+
+uint32_t replacement_seq_skip(const struct ks_state *state, const struct ks_group *group)
+{
+    bool may_have_forgotten =
+        state->level >= HOLDERS_LEVEL && group->holders.unknown && state->node_count <= 1;
+    return may_have_forgotten && group->record.seq < UINT32_MAX - 2 * (uint32_t)SEQ_SKIP ? SEQ_SKIP : 0;
+}
 
 bool replacement_withdraws(const struct key_replacement *replacement, uint32_t spi)
 {
@@ -66,22 +75,30 @@ uint64_t replacement_notice_spread_ms(const struct ks_group *group, uint64_t lef
     return group->keys.replacement.expedited ? MIN(left_ms / 2, server_ms) : left_ms / 2;
 }
 
-static bool accepts_withdrawn(const struct key_replacement *r, const struct key_status *status)
+/* True for a TEK that the group has no record of. A member can hold one from a history that a restore, a disk
+ * rollback or a new initialization has erased, and so can a removed router. With external key servers, it may
+ * instead be one that they have just distributed. */
+static bool is_unknown(const struct ks_group *group, uint32_t spi)
 {
-    for (size_t i = 0; i < status->in_count; i++)
-        if (replacement_withdraws(r, status->in[i]))
-            return true;
-    return false;
+    return spi != 0 && group->upstream.term == 0 && !replacement_withdraws(&group->keys.replacement, spi) &&
+           timeline_record(&group->record, spi) == NULL && tek_runway_find(&group->record, spi) == NULL;
 }
 
-enum replacement_step replacement_step_of(const struct key_replacement *replacement,
-                                          const struct key_status *status)
+static bool is_exposed(const struct ks_group *group, uint32_t spi)
 {
-    if (!tek_delete_is_listed(status->in, status->in_count, replacement->spi))
+    return replacement_withdraws(&group->keys.replacement, spi) || is_unknown(group, spi);
+}
+
+enum replacement_step replacement_step_of(const struct ks_group *group, const struct key_status *status)
+{
+    if (!tek_delete_is_listed(status->in, status->in_count, group->keys.replacement.spi))
         return REPLACEMENT_NONE;
-    if (status->out == 0 || replacement_withdraws(replacement, status->out))
+    if (status->out == 0 || is_exposed(group, status->out))
         return REPLACEMENT_DISTRIBUTING;
-    return accepts_withdrawn(replacement, status) ? REPLACEMENT_SWITCHING : REPLACEMENT_DELETING;
+    for (size_t i = 0; i < status->in_count; i++)
+        if (is_exposed(group, status->in[i]))
+            return REPLACEMENT_SWITCHING;
+    return REPLACEMENT_DELETING;
 }
 
 uint32_t replacement_poll_ms(const struct ks_group *group)
@@ -131,8 +148,44 @@ static uint64_t reject_ms(const struct timeline *t)
     return expire_ms <= t->now_ms ? expire_ms + timing_deletion_ms(t->group) : NEVER;
 }
 
+/* Returns from when a member rejects unknown TEKs, or NEVER. Others may send with one until a replacement has
+ * switched them, so it must be one that followed the loss of history, which leaves the holders unknown. */
+static uint64_t reject_unknown_ms(const struct timeline *t)
+{
+    const struct ks_group *group = t->group;
+    const struct key_replacement *r = &group->keys.replacement;
+    if (r->step == REPLACEMENT_DELETING && t->now_ms < r->done_ms)
+        return r->reject_ms;
+    uint64_t at_ms = reject_ms(t), lifetime_ms = 1000 * (uint64_t)group->record.config.tek_lifetime_s;
+    if (at_ms == NEVER || t->now_ms >= at_ms + lifetime_ms || group->holders.unknown || t->requested.reset ||
+        t->requested.reset_now)
+        return NEVER;
+    /* The member is late, or an ordinary rekey has just deleted the TEK and is still being retransmitted. */
+    return t->now_ms + timing_deletion_ms(group);
+}
+
+/* A directive has one delay. Withdrawn TEKs that are due sooner go first, and another report follows. */
+static void reject_unknown(const struct timeline *t, const struct key_status *status,
+                           struct key_directive *out)
+{
+    uint64_t at_ms = reject_unknown_ms(t);
+    if (at_ms == NEVER)
+        return;
+    uint32_t delay_ms = (uint32_t)(MAX(at_ms, t->now_ms) - t->now_ms);
+    for (size_t i = 0; i < status->in_count; i++) {
+        if (!is_unknown(t->group, status->in[i]))
+            continue;
+        if (out->reject_count != 0 && out->reject_ms != delay_ms) {
+            out->report_ms = out->report_ms != 0 ? MIN(out->report_ms, POLL_STALLED_MS) : POLL_STALLED_MS;
+            return;
+        }
+        out->reject[out->reject_count++] = status->in[i];
+        out->reject_ms = delay_ms;
+    }
+}
+
 struct key_directive replacement_directive(const struct ks_group *group, const struct member_record *member,
-                                           const struct key_status *status, uint64_t now_ms)
+                                           const struct key_status *status, bool is_current, uint64_t now_ms)
 {
     const struct key_replacement *r = &group->keys.replacement;
     struct key_directive directive = {.spread_ms = timing_reset_spread_ms(group)};
@@ -141,7 +194,8 @@ struct key_directive replacement_directive(const struct ks_group *group, const s
     const struct timeline t = timeline_at(group, now_ms);
     const struct timeline_tek *tek = timeline_find(&t, r->spi);
     uint64_t at_ms = reject_ms(&t);
-    if (tek != NULL && tek->state == TEK_ACTIVE && replacement_withdraws(r, status->out))
+    if (tek != NULL && tek->state == TEK_ACTIVE &&
+        (replacement_withdraws(r, status->out) || (is_current && is_unknown(group, status->out))))
         directive.send_spi = r->spi;
     bool inherited_only = at_ms == NEVER; /* Those that the group no longer has were deleted earlier. */
     if (inherited_only && r->reject_ms != 0)
@@ -153,5 +207,7 @@ struct key_directive replacement_directive(const struct ks_group *group, const s
     if (directive.reject_count != 0)
         directive.reject_ms = (uint32_t)(MAX(at_ms, now_ms) - now_ms);
     directive.report_ms = (uint32_t)MIN(next_report_ms(&t, member), UINT32_MAX);
+    if (is_current)
+        reject_unknown(&t, status, &directive);
     return directive;
 }

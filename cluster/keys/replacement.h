@@ -9,6 +9,7 @@
  *   SWITCHING      sends with it                      The withdrawn TEKs are deleted.
  *   DELETING       rejects the withdrawn TEKs         The replacement is done.
  *
+ * TEKs that a member reports and the group has no record of are treated like the withdrawn ones.
  * Confirmations are replicated, so any server can collect them and a new primary continues. */
 #ifndef CLUSTER_KEYS_REPLACEMENT_H
 #define CLUSTER_KEYS_REPLACEMENT_H
@@ -21,6 +22,9 @@ enum {
     REPLACEMENT_OLD_AGENT_MS = 60000 /* Agents below PEER_CONFIRMS accept a deleted TEK for this long. */
 };
 
+/* How many sequence numbers a group reset may skip. A single server that has rebooted may have forgotten rekeys
+ * (cluster/apply/ks_past.c), and members would discard a notice that reuses one of their numbers. */
+uint32_t replacement_seq_skip(const struct ks_state *state, const struct ks_group *group);
 /* True if the replacement withdraws that TEK. */
 bool replacement_withdraws(const struct key_replacement *replacement, uint32_t spi);
 /* False for a member that has missed a whole earlier group reset. It holds no live TEK, so it has no traffic to
@@ -40,12 +44,12 @@ bool replacement_confirms_push(const struct ks_group *group);
 uint64_t replacement_notice_spread_ms(const struct ks_group *group, uint64_t left_ms);
 
 /* The last step that a member's keys satisfy. The caller verifies their proof. */
-enum replacement_step replacement_step_of(const struct key_replacement *replacement,
-                                          const struct key_status *status);
+enum replacement_step replacement_step_of(const struct ks_group *group, const struct key_status *status);
 /* The shortest interval at which members report during a replacement. */
 uint32_t replacement_poll_ms(const struct ks_group *group);
-/* What a member whose keys are as in status must do, and when it reports again. */
+/* What a member whose keys are as in status must do, and when it reports again. is_current means that
+ * this server knows every TEK that the cluster has given to the member. */
 struct key_directive replacement_directive(const struct ks_group *group, const struct member_record *member,
-                                           const struct key_status *status, uint64_t now_ms);
+                                           const struct key_status *status, bool is_current, uint64_t now_ms);
 
 #endif

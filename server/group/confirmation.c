@@ -58,7 +58,7 @@ void confirmation_receive(struct core *core, const struct ks_group *group, const
                           const struct identity *sender, const struct key_status *status)
 {
     const struct key_replacement *r = &group->keys.replacement;
-    enum replacement_step step = replacement_step_of(r, status);
+    enum replacement_step step = replacement_step_of(group, status);
     if (!core_is_ready(core) || !replacement_is_confirming(group, core_cluster_now(core)) ||
         step <= replacement_confirmed(r, &member->record) || !is_proven(core, group, status))
         return;

@@ -47,6 +47,16 @@ static bool is_behind(const struct core *core, const struct ks_group *group,
            (!known && minority_contact(core, group) == CONTACT_MINORITY);
 }
 
+/* True if this server knows every TEK that the cluster has given to the member. A member's sequence number goes
+ * back only in a registration, which a server with quorum answers after applying all earlier commands. */
+static bool is_current(const struct core *core, const struct ks_group *group,
+                       const struct member_report *report)
+{
+    enum ks_contact contact = minority_contact(core, group);
+    return core_is_ready(core) && (contact == CONTACT_WHOLE || contact == CONTACT_SPLIT) &&
+           !is_ahead(group, report);
+}
+
 /* True if the member lacks only a rekey that may still be waiting for its turn on a slow link. During a key
  * replacement members report so often that some would overtake the rekey on any link. */
 static bool awaits_rekey(const struct ks_group *group, const struct member_report *report, uint64_t now_ms)
@@ -231,7 +241,8 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
     if (member != NULL && (!replicate(core, group, member, sender, &report) || calendar_lags(core)))
         answer.report_soon = true;
     if (member != NULL && report.keys.in_count != 0 && core_state(core)->level >= CONFIRMED_RESET_LEVEL) {
-        answer.keys = replacement_directive(group, &member->record, &report.keys, core_cluster_now(core));
+        answer.keys = replacement_directive(group, &member->record, &report.keys,
+                                            is_current(core, group, &report), core_cluster_now(core));
         confirmation_receive(core, group, member, sender, &report.keys);
     }
     report_answer_encode(reply, &answer);

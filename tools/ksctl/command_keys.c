@@ -8,7 +8,7 @@ static void tell_times(FILE *out, const json_t *answer)
     else if (true_at(answer, "joined"))
         fprintf(out, "The request is queued until the current key change completes.\n");
     if (is_there(answer, "in_use"))
-        fprintf(out, "gm-agent members switch to the new key from %s", text_at(answer, "in_use"));
+        fprintf(out, "gm-agent members switch to the new key by %s", text_at(answer, "in_use"));
     if (is_there(answer, "in_use") && is_there(answer, "old_end"))
         fprintf(out, "; the old keys expire at %s", text_at(answer, "old_end"));
     if (is_there(answer, "in_use"))
@@ -23,7 +23,7 @@ static void print_operation(FILE *out, const json_t *o)
     static const struct {
         const char *label, *name;
     } times[] = {
-        {"Requested", "asked"}, {"Keys created", "made"}, {"Rekey done", "told"}, {"In use from", "in_use"}};
+        {"Requested", "asked"}, {"Keys created", "made"}, {"Rekey done", "told"}, {"In use by", "in_use"}};
     fprintf(out, "Operation %lld: %s of group %s, %s\n", (long long)number_at(o, "operation"),
             text_at(o, "what"), is_there(o, "group") ? text_at(o, "group") : "(deleted)",
             text_at(o, "state"));

@@ -322,6 +322,8 @@ bool scenario_restore(struct world *w, struct target t)
     }
     if (w->backup == NULL)
         return false;
+    if (draw(w, 2) == 0 && ACT(w, rekey, t)) /* Members get a TEK that the backup lacks. */
+        run_for(w, REKEY_GAP_MS);
     const struct model before = w->model;
     sim_trace(sim, "restoring the backup");
     w->pending++;

@@ -6,7 +6,7 @@
 #include "proto/ike/informational.h"
 #include "tests/unit/server/member.h"
 
-enum { AGENTS = 4, TICK_MS = 50, FAST_MS = 5000, DEADLINE_MS = 120000 };
+enum { AGENTS = 4, TICK_MS = 50, FAST_MS = 5000, DEADLINE_MS = 120000, UNKNOWN_SPI = 0x7777 };
 
 struct site {
     struct gm_config config;
@@ -300,6 +300,110 @@ static void a_confirmation_needs_the_new_key(void **state)
     network_close(n);
 }
 
+/* All agents hold and send with a TEK of a history that the server has lost. */
+static void give_unknown_tek(struct network *n)
+{
+    static struct group_policy policy = {.tek_count = 1, .has_delays = true};
+    policy.teks[0] = tek_table_out(&n->sites[0].agent.teks)->tek;
+    policy.teks[0].spi = UNKNOWN_SPI;
+    for (struct site *site = n->sites; site < n->sites + AGENTS; site++) {
+        tek_table_rekey(&site->agent.teks, &policy, n->rig->mono_ms);
+        tek_table_activate(&site->agent.teks, UNKNOWN_SPI, n->rig->mono_ms);
+        assert_int_equal(site->agent.teks.out_spi, UNKNOWN_SPI);
+    }
+}
+
+static void report(struct network *n, size_t i)
+{
+    uint64_t reports = rig_metric(n->rig, METRIC_MEMBER_REPORTS);
+    step(n->rig, &n->sites[i], (struct agent_event){.kind = AGENT_EVENT_ASK});
+    run(n, AGENT_ASK_REST_MS + FAST_MS);
+    assert_true(rig_metric(n->rig, METRIC_MEMBER_REPORTS) > reports);
+}
+
+static void reboot(struct network *n)
+{
+    struct command command = {
+        .type = CMD_PAST_DOUBTED, .time_ms = rig_wall(n->rig), .u.past_doubted.unknown_s = 60};
+    rig_apply(n->rig, &command, NULL, NULL);
+}
+
+static void a_reset_ends_only_when_unknown_teks_are_rejected(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    give_unknown_tek(n);
+    remove_site(n, 0);
+    await_step(n, EVICTION_DELETING);
+    await_step(n, EVICTION_NONE);
+    assert_false(shares_a_key(n, &n->sites[0]));
+    network_close(n);
+}
+
+static void the_timers_also_end_unknown_teks(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    give_unknown_tek(n);
+    n->sites[3].offline = true;
+    remove_site(n, 0);
+    assert_in_range(await_cut_off(n, 0), 1000 * KEYS_RESET_S, DEADLINE_MS);
+    run(n, FAST_MS);
+    n->sites[3].offline = false;
+    step(n->rig, &n->sites[3], (struct agent_event){.kind = AGENT_EVENT_NETWORK});
+    for (int i = 0; i < DEADLINE_MS / 2 / TICK_MS; i++)
+        tick(n);
+    assert_false(shares_a_key(n, &n->sites[0]));
+    network_close(n);
+}
+
+static void a_reset_before_the_rollback_ends_no_unknown_tek(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    remove_site(n, 0);
+    run(n, DEADLINE_MS / 2);
+    give_unknown_tek(n);
+    reboot(n);
+    report(n, 1);
+    run(n, DEADLINE_MS / 2);
+    assert_true(accepts(&n->sites[1], UNKNOWN_SPI));
+    network_close(n);
+}
+
+static void a_server_that_may_lag_ends_no_unknown_tek(void **state)
+{
+    (void)state;
+    for (int has_quorum = 0; has_quorum <= 1; has_quorum++) {
+        struct network *n = network_open(CLUSTER_LEVEL);
+        remove_site(n, 0);
+        run(n, DEADLINE_MS / 2);
+        n->rig->primary = false;
+        n->rig->contact = has_quorum ? CONTACT_WHOLE : CONTACT_MINORITY;
+        core_ready(n->rig->core, has_quorum);
+        run(n, FAST_MS);
+        give_unknown_tek(n);
+        n->sites[1].agent.listen.member.last_seq += (uint32_t)has_quorum;
+        report(n, 1);
+        run(n, DEADLINE_MS / 2);
+        assert_true(accepts(&n->sites[1], UNKNOWN_SPI));
+        network_close(n);
+    }
+}
+
+static void a_reset_reaches_members_after_an_undetected_rollback(void **state)
+{
+    (void)state;
+    struct network *n = network_open(CLUSTER_LEVEL);
+    give_unknown_tek(n);
+    for (size_t i = 0; i < AGENTS; i++)
+        n->sites[i].agent.listen.member.last_seq += 3;
+    reboot(n);
+    remove_site(n, 0);
+    assert_in_range(await_cut_off(n, 0), 1, 2 * FAST_MS);
+    network_close(n);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -311,6 +415,11 @@ int main(void)
         cmocka_unit_test(the_timers_keep_the_deadline_at_every_level),
         cmocka_unit_test(a_member_that_missed_the_deletion_catches_up),
         cmocka_unit_test(a_confirmation_needs_the_new_key),
+        cmocka_unit_test(a_reset_ends_only_when_unknown_teks_are_rejected),
+        cmocka_unit_test(the_timers_also_end_unknown_teks),
+        cmocka_unit_test(a_reset_before_the_rollback_ends_no_unknown_tek),
+        cmocka_unit_test(a_server_that_may_lag_ends_no_unknown_tek),
+        cmocka_unit_test(a_reset_reaches_members_after_an_undetected_rollback),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
