@@ -141,6 +141,17 @@ static void assert_past(struct ks *ks, const struct model *models)
 }
 
 /* What goes on meanwhile: groups get keys and members, and time passes. */
+/* MEMBER_REGISTERED does not authorize the member, so its proposer must. */
+static void join_if_authorized(struct ks *ks, const struct ks_group *group, uint8_t n)
+{
+    struct access_view view = access_view_of(&ks->state, group);
+    struct identity identity = member_id(n);
+    struct addr addr = addr_v4(10, 2, 2, n);
+    if (access_decide(&view, &(struct ks_claim){.identity = &identity, .peer = &addr}, ACCESS_HOLD) ==
+        DENIAL_NONE)
+        assert_ok(join(ks, group->record.id, n));
+}
+
 static void live(struct ks *ks, struct draw *d)
 {
     for (size_t i = 0; i < ks->state.group_count; i++) {
@@ -149,7 +160,7 @@ static void live(struct ks *ks, struct draw *d)
         if (!live && draw_below(d, 3) == 0 && !ks->state.groups[i]->pushing)
             assert_ok(new_keys(ks, r->id));
         else if (live && draw_below(d, 3) == 0)
-            assert_ok(join(ks, r->id, (uint8_t)draw_below(d, PEERS)));
+            join_if_authorized(ks, ks->state.groups[i], (uint8_t)draw_below(d, PEERS));
     }
     ks->now_ms += draw_below(d, 20) == 0 ? 90000000 : draw_below(d, 5000);
 }
