@@ -306,11 +306,14 @@ static bool accepts(const struct party *p, const struct known_key *key)
     return false;
 }
 
-/* Every router sends to every other, authorized or not. A data path reports packets with an unknown SPI. */
+/* Every router sends to every other, authorized or not. A data path reports packets with an unknown SPI.
+ * One that reaches both sides of a partition gets no such help in finding the current keys. */
 void parties_exchange_traffic(struct world *w)
 {
     for (int i = 0; i < w->party_count; i++) {
         struct party *to = w->parties[i];
+        if (to->straddles && !to->isolated)
+            continue;
         for (int j = 0; j < w->party_count && to->accept_count > 0 && party_is_online(to); j++) {
             const struct party *from =
                 w->parties[((uint64_t)j + w->sim->now_ms / LOOK_MS) % (uint64_t)w->party_count];
