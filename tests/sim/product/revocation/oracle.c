@@ -158,10 +158,10 @@ static void follow_outage(struct world *w)
     w->recovered_ms = now_ms;
     for (int i = 0; i < w->party_count; i++) {
         struct party *p = w->parties[i];
-        if (p->deadline_ms != TIME_NEVER && p->deadline_ms + LOOK_MS >= now_ms)
-            p->deadline_ms = later(p->deadline_ms, next_deadline(w, p->group));
         p->majority_deadline_ms =
             w->outage && has_primary ? sooner(p->majority_deadline_ms, p->deadline_ms) : TIME_NEVER;
+        if (p->deadline_ms != TIME_NEVER && p->deadline_ms + LOOK_MS >= now_ms)
+            p->deadline_ms = later(p->deadline_ms, next_deadline(w, p->group));
         if (p->replaced_ms != 0)
             p->replaced_ms = now_ms;
     }
