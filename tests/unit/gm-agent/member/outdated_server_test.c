@@ -91,7 +91,7 @@ static void a_later_registration_does_not_return_to_old_keys(void **state)
     reset_group(w, false);
     w->ks[0].dead = true;
     register_again(w);
-    world_run(w, 2 * AGENT_QUIET_MS);
+    world_run(w, 2 * (uint64_t)AGENT_QUIET_MS);
     assert_false(world_receives(w, OLD_SPI));
     w->ks[0].dead = false;
     register_again(w);
