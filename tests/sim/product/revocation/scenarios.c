@@ -254,14 +254,16 @@ bool scenario_partition(struct world *w, struct target t)
     sim_trace(sim, "server %d is isolated with party %d", w->isolated_server, t.party->index);
     run_for(w, MINORITY_MS);
     /* The majority has never heard of a router that is installed now. */
-    if (draw(w, 2) == 0 && t.party->credential.secret == 0 && install_certificate(w, t, 0)) {
+    bool is_unknown = draw(w, 2) == 0 && t.party->credential.secret == 0 && install_certificate(w, t, 0);
+    if (is_unknown) {
         t.party = w->parties[w->party_count - 1];
         t.party->isolated = true;
         party_stop(t.party);
     }
     t.party->isolated = true;
     party_restart(t.party);
-    ACT(w, withdraw, t);
+    if (!is_unknown || !ACT(w, load_crl, t)) /* A CRL spares the other router of the site. */
+        ACT(w, withdraw, t);
     run_for(w, REGISTER_MS + draw(w, 2) * draw(w, 75000));
     struct party *other = w->parties[draw(w, (unsigned)w->party_count)];
     if (other->straddles && is_in_service(other)) {
