@@ -16,7 +16,7 @@ struct cmd_node_set {
     struct node_record node; /* Apply sets changed_ms, request and cert, and keeps an operator's priority. */
 };
 struct cmd_node_remove {
-    uint8_t id[NODE_ID_LEN]; /* E_STATE: it is the primary */
+    uint8_t id[NODE_ID_LEN];  /* E_STATE: it is the primary */
     uint64_t absent_since_ms; /* It may have served keys without quorum since this time; 0: it has not. */
 };
 struct cmd_node_priority {

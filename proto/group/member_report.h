@@ -53,8 +53,8 @@ struct member_report {
     char failure[REPORT_TEXT_MAX]; /* likewise */
     uint64_t wall_s;               /* 0: not told */
     enum group_mode mode;
-    uint64_t terms_digest; /* see policy_terms_digest; 0: neither it nor the mode was sent */
-    uint16_t interval_s;   /* 0: not sent */
+    uint64_t terms_digest;  /* see policy_terms_digest; 0: neither it nor the mode was sent */
+    uint16_t interval_s;    /* 0: not sent */
     struct key_status keys; /* sent only with interval_s */
 };
 

@@ -99,11 +99,11 @@ struct concert {
     uint64_t alone_ms;     /* the next time to see whether they can */
     struct roster members; /* ours, as they are told */
     uint64_t gathered_ms;
-    uint64_t bars;           /* tag of the announced bars; 0 until it is computed */
-    uint64_t bars_sum;       /* of the table from which it was computed */
-    bool bars_partial;       /* The group has more bars than an announcement holds. */
-    uint64_t sync_ms;        /* the next sync_tick */
-    uint64_t keys_seen;      /* summarizes the TEKs and the runway at the last one */
+    uint64_t bars;      /* tag of the announced bars; 0 until it is computed */
+    uint64_t bars_sum;  /* of the table from which it was computed */
+    bool bars_partial;  /* The group has more bars than an announcement holds. */
+    uint64_t sync_ms;   /* the next sync_tick */
+    uint64_t keys_seen; /* summarizes the TEKs and the runway at the last one */
     bool keys_changed;
 };
 

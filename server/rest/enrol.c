@@ -2,7 +2,6 @@
 #include <string.h>
 
 #include "cluster/access/bars.h"
-#include "cluster/access/bars.h"
 #include "server/rest/branch_removal.h"
 #include "server/rest/rest.h"
 

@@ -188,7 +188,8 @@ static const struct anchor_facts *company_facts(void)
 
 static void the_upgrade_describes_anchors_without_a_policy_change(void **state)
 {
-    static const char *const anchors[] = {COMPANY(""), COMPANY("crl_file = \"root.crl\";"), COMPANY(BOTH_CRLS)};
+    static const char *const anchors[] = {COMPANY(""), COMPANY("crl_file = \"root.crl\";"),
+                                          COMPANY(BOTH_CRLS)};
     for (size_t i = 0; i < ARRAY_LEN(anchors); i++) {
         setup_at(CERT_BINDING_LEVEL - 1);
         publish(&root, (struct pki_crl_plan){.number = 2, .others = 3});

@@ -264,14 +264,14 @@ bool scenario_partition(struct world *w, struct target t)
     party_restart(t.party);
     if (!is_unknown || !ACT(w, load_crl, t)) /* A CRL spares the other router of the site. */
         ACT(w, withdraw, t);
-    run_for(w, REGISTER_MS + draw(w, 2) * draw(w, 75000));
+    run_for(w, REGISTER_MS + (uint64_t)draw(w, 2) * draw(w, 75000));
     struct party *other = w->parties[draw(w, (unsigned)w->party_count)];
     if (other->straddles && is_in_service(other)) {
         tally("case", "member restarted with the isolated server as its first");
         other->reachable_ms = sim->now_ms;
         party_restart(other);
     }
-    run_for(w, draw(w, 2) * 150000);
+    run_for(w, draw(w, 2) * UINT64_C(150000));
     party_restart(t.party);
     run_for(w, REGISTER_MS);
     if (draw(w, 3) != 0) {

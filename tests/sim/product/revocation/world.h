@@ -27,18 +27,18 @@ struct party {
     /* The oracle's view: */
     enum standing standing;
     bool key_deleted;
-    const char *cause;     /* the action that cost it its authorization */
-    uint64_t lost_ms;      /* when that happened */
-    uint64_t deadline_ms;  /* from then on it must hold no key in use; TIME_NEVER: none is set */
+    const char *cause;             /* the action that cost it its authorization */
+    uint64_t lost_ms;              /* when that happened */
+    uint64_t deadline_ms;          /* from then on it must hold no key in use; TIME_NEVER: none is set */
     uint64_t majority_deadline_ms; /* during a partition, for the keys of members that reach the primary */
-    uint64_t replaced_ms;  /* It waits for the first KEK renewal after this time; 0: it does not. */
-    uint64_t reachable_ms; /* since when it has been authorized and able to reach the cluster */
+    uint64_t replaced_ms;          /* It waits for the first KEK renewal after this time; 0: it does not. */
+    uint64_t reachable_ms;         /* since when it has been authorized and able to reach the cluster */
     const struct known_key *accepts[TEK_TABLE_MAX], *sends, *kek;
     size_t accept_count;
 
     /* The router: */
     bool running;
-    bool isolated; /* It reaches only the isolated server. */
+    bool isolated;  /* It reaches only the isolated server. */
     bool straddles; /* It reaches both sides of a partition. */
     uint64_t offline_until_ms, wake_ms;
     uint32_t boots, registrations;

@@ -193,7 +193,7 @@ static void enter(unsigned site)
 static void edit_group(void)
 {
     struct group_config *config = &world.config;
-    config->rule_count = draw_below(&world.d, 2) * (3 + draw_below(&world.d, 6));
+    config->rule_count = draw_below(&world.d, 2) ? 3 + draw_below(&world.d, 6) : 0;
     for (size_t i = 0; i < config->rule_count; i++) {
         if (draw_below(&world.d, 2))
             config->rules[i] = (struct member_rule){.identity = site_name(draw_below(&world.d, SITES))};
@@ -396,8 +396,9 @@ static void step(void)
 
 static void run_history(uint64_t seed)
 {
-    void *ks;
-    assert_int_equal(keys_setup(&ks), 0);
+    void *ks = NULL;
+    if (keys_setup(&ks) != 0)
+        abort();
     world = (struct world){.ks = ks, .keys = {{true, true, 0}}, .trusted = {true, true}, .revoked = {-1, -1}};
     world.config = group()->record.config;
     world.config.protocol = GROUP_PROTOCOL_BOTH;
