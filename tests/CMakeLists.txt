@@ -241,7 +241,7 @@ if(NOT QUORATE_FUZZ)
     add_test(NAME sim_product_sanitized_revocation COMMAND sim --revocation --seeds 151..154)
     set_tests_properties(sim_product_revocation sim_product_sanitized_revocation PROPERTIES TIMEOUT 600)
     # Random runs rarely meet the preconditions of these scenarios.
-    foreach(scenario bring_back offline_member partition renew_keys retire_shared_key silent_member)
+    foreach(scenario bring_back offline_member partition renew_keys restore retire_host_key retire_shared_key silent_member)
         add_test(NAME sim_product_revocation_${scenario} COMMAND sim_fast --revocation --only ${scenario} --seeds 1..14)
     endforeach()
     add_test(NAME sim_product_revocation_retire_many COMMAND sim_fast --revocation --only retire_many --seed 3)

@@ -148,6 +148,22 @@ bool scenario_retire_shared_key(struct world *w, struct target t)
     return ACT(w, delete_key, t);
 }
 
+/* A site's key in the policy is deleted, the site becomes a branch with its own key, and a rollback follows. */
+bool scenario_retire_host_key(struct world *w, struct target t)
+{
+    if (!ACT(w, set_host_key, t))
+        return false;
+    run_for(w, REGISTER_MS);
+    struct party *p = w->parties[w->party_count - 1];
+    if (p->credential.key_item != ITEM_HOST_KEY + t.site || !ACT(w, delete_key, target_of(p)) ||
+        !ACT(w, put_branch_key, t))
+        return false;
+    run_for(w, 2 * (uint64_t)REGISTER_MS);
+    bool done = ACT(w, rollback, t);
+    party_restart(p);
+    return done;
+}
+
 /* A router is removed, and a command follows that could readmit it as a side effect. */
 bool scenario_bring_back(struct world *w, struct target t)
 {
@@ -319,7 +335,10 @@ bool scenario_restore(struct world *w, struct target t)
 {
     struct sim *sim = w->sim;
     if (w->backup == NULL && ACT(w, backup, t) && draw(w, 2) == 0) {
-        scenario_install_certificate(w, t);
+        if (draw(w, 2) == 0)
+            scenario_install_certificate(w, t);
+        else
+            ACT(w, put_branch_key, t); /* The backup does not authorize this router. */
         run_for(w, REGISTER_MS);
     }
     if (w->backup == NULL)
