@@ -244,6 +244,8 @@ if(NOT QUORATE_FUZZ)
     foreach(scenario bring_back offline_member partition renew_keys restore retire_host_key retire_shared_key silent_member)
         add_test(NAME sim_product_revocation_${scenario} COMMAND sim_fast --revocation --only ${scenario} --seeds 1..14)
     endforeach()
+    add_test(NAME sim_product_revocation_lost_registration COMMAND sim_fast --revocation --only partition --seeds 15..20)
+    add_test(NAME sim_product_revocation_recreated_group COMMAND sim_fast --revocation --only bring_back --seeds 34..40)
     add_test(NAME sim_product_revocation_retire_many COMMAND sim_fast --revocation --only retire_many --seed 3)
 
     # G-IKEv2 members, alone and together with GDOI members.

@@ -33,9 +33,9 @@ long_wait() { # SECONDS COMMAND...
 spi_of() { netlab_in "gm$1" ip xfrm policy list dir out | grep -o 'spi 0x[0-9a-f]*' | head -n 1 | cut -d' ' -f2; }
 knows() { netlab_in gm1 ip xfrm state | grep -q "$(spi_of 2)"; }
 check "site 1 has the key that site 2 sends on" knows
-ping_start others 2 3 270 0.4
+ping_start others 2 3 150 0.2
 check "site 1 is put out" netlab_in ks1 ksctl members remove G1 10.1.13.2
-check "S and a minute later it has not" long_wait 130 not knows
+check "within seconds it has not" long_wait 30 not knows
 check "its hosts reach nobody" not try_ping
 check "the others lost no packet" bash -c ". /suite/lib.sh; netlab_wait 90 ping_ended others; ping_lost_none others"
 netlab_in h2 ping -q -c 3 -i 0.2 -W 1 "$(host 1)" > /dev/null # under a key that it has not: it asks for that
