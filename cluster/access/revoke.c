@@ -124,8 +124,10 @@ static void update_key(struct sweep *s, const struct holder *holder)
     if (key.replaced == holder->claim.key.replaced && key.bits == holder->claim.key.bits)
         return;
     /* The holder may not know the wider key. A reset finds out, and its entry stays so that it is notified. */
-    if (key.bits < holder->claim.key.bits)
+    if (key.bits < holder->claim.key.bits) {
         s->widened |= holder->former != NULL || timeline_holds_kek(s->group, &holder->member->record);
+        access_count(s->hits, s->group, holder, DENIAL_CREDENTIAL_CHANGED);
+    }
     if (holder->former != NULL) {
         holders_set_key(s->a, s->group, holder->former, key);
         return;

@@ -68,6 +68,9 @@ static void decide(void *context, const struct holder *holder)
     enum denial denial = bar_lineage_match(p->view.state, &p->lineage, p->view.group->record.id, &claim)
                              ? DENIAL_BARRED
                              : access_decide(&p->view, &claim, ACCESS_HOLD_IGNORING_BARS);
+    /* If a wider key replaces its own, a reset excludes the holder unless it knows that key. */
+    if (denial == DENIAL_NONE && access_key_after(&p->view, &holder->claim).bits < holder->claim.key.bits)
+        denial = DENIAL_CREDENTIAL_CHANGED;
     if (denial == DENIAL_NONE)
         return;
     access_count(&p->hits, p->view.group, holder, denial);

@@ -83,7 +83,10 @@ void oracle_update(struct world *w, const struct model *before)
     for (int i = 0; i < w->party_count; i++) {
         struct party *p = w->parties[i];
         const struct credential *c = &p->credential;
-        bool deleted = model_deletes_key(before, &w->model, c);
+        /* Once its key has been deleted, a later key for the same range is not the party's. */
+        unsigned secret = c->secret != 0 ? model_secret(before, c->key_item, c->site) : 0;
+        p->key_gone = secret == 0 || (p->key_gone && secret != c->secret);
+        bool deleted = !p->key_gone && model_deletes_key(before, &w->model, c);
         p->key_deleted =
             deleted || (p->key_deleted && model_secret(&w->model, c->key_item, c->site) != c->secret);
         enum standing standing = standing_of(p);
@@ -125,7 +128,7 @@ void oracle_saw_kek(struct party *p)
     size_t position = (size_t)(p->kek - w->keyring.keys) + 1;
     if (position <= group->newest_kek)
         return;
-    uint64_t deadline_ms = w->sim->now_ms + DEADLINE_MS;
+    uint64_t deadline_ms = next_deadline(w, p->group);
     if (group->newest_kek != 0 && end_replaced(w, p->group, w->sim->now_ms - IN_FLIGHT_MS, deadline_ms))
         group->busy_until_ms = later(group->busy_until_ms, deadline_ms);
     group->newest_kek = position;

@@ -27,6 +27,7 @@ struct party {
     /* The oracle's view: */
     enum standing standing;
     bool key_deleted;
+    bool key_gone;                 /* Its key left the policy, perhaps with a replacement. */
     const char *cause;             /* the action that cost it its authorization */
     uint64_t lost_ms;              /* when that happened */
     uint64_t deadline_ms;          /* from then on it must hold no key in use; TIME_NEVER: none is set */

@@ -114,7 +114,8 @@ static void add_line(struct list *list, const struct identity *identity, const s
 
 static void on_previewed(void *context, const struct policy_eviction *e)
 {
-    add_line(context, e->identity, e->addr, e->is_former, e->denial);
+    if (e->denial != DENIAL_CREDENTIAL_CHANGED) /* That holder is counted, but left to the reset. */
+        add_line(context, e->identity, e->addr, e->is_former, e->denial);
 }
 
 static void on_removed(void *context, const struct ks_group *from, const struct ks_member *member)
