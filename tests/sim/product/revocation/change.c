@@ -338,6 +338,17 @@ static unsigned in_quiet_groups(const struct world *w)
     return w->disturbed ? 0 : parties;
 }
 
+/* A party that has been offline since before a reset is excluded already, so a later change need not evict it. */
+static unsigned parties_up_to_date(const struct world *w)
+{
+    unsigned parties = 0;
+    for (int i = 0; i < w->party_count; i++) {
+        const struct party *p = w->parties[i];
+        parties |= (unsigned)(party_is_online(p) || p->resets_seen == w->groups[p->group].resets) << i;
+    }
+    return parties;
+}
+
 size_t change_submit(struct world *w, struct change *changes, size_t count)
 {
     struct change *last = &changes[count - 1];
@@ -347,6 +358,7 @@ size_t change_submit(struct world *w, struct change *changes, size_t count)
     bool previewed =
         count == 1 && in_service != 0 && strncmp(changes->call.path, "/v1/policy", strlen("/v1/policy")) == 0;
     json_int_t announced = previewed ? preview(w, changes) : -1;
+    in_service &= parties_up_to_date(w);
     w->pending++;
     for (size_t i = 0; i < count; i++) {
         if (changes[i].call.server == NULL)

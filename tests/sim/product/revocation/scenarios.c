@@ -188,6 +188,8 @@ bool scenario_bring_back(struct world *w, struct target t)
 
 static void go_offline(struct party *p, uint64_t duration_ms)
 {
+    if (party_is_online(p))
+        p->resets_seen = p->world->groups[p->group].resets;
     p->offline_until_ms = p->world->sim->now_ms + duration_ms;
     sim_trace(p->world->sim, "party %d: offline until %llu", p->index,
               (unsigned long long)p->offline_until_ms);

@@ -42,6 +42,7 @@ struct party {
     bool isolated;  /* It reaches only the isolated server. */
     bool straddles; /* It reaches both sides of a partition. */
     uint64_t offline_until_ms, wake_ms;
+    unsigned resets_seen; /* of its group, when it went offline */
     uint32_t boots, registrations;
     struct gm_config config;
     struct rng_seeded seeded;
