@@ -45,8 +45,8 @@ static bool log_denial(struct core *core, const struct group_peer *peer, const s
     bool is_unlisted = denial == DENIAL_IDENTITY || denial == DENIAL_ADDRESS;
     if (is_unlisted)
         log_unproven_name(core, peer, group);
-    limited_trail(core, REGISTRATION, info->trace, NULL, name, "%s: %s",
-                  identity_format(&peer->identity, text),
+    identity_format(&peer->identity, text);
+    limited_trail(core, REGISTRATION, info->trace, NULL, name, "%s: %s", text,
                   is_unlisted && !identity_equal(&peer->identity, &peer->claimed)
                       ? "its address is not in the group's member list, and its key does not prove its name"
                       : info->text);
