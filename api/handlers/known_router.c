@@ -74,10 +74,8 @@ static bool check_holder(void *context, struct bytes key, struct bytes value)
         search->err = E_CORRUPT;
         return false;
     }
-    check_claim(
-        search, holder.group_id,
-        &(struct ks_claim){
-            .identity = &holder.identity, .peer = &holder.addr, .proof = holder.proof, .cert = holder.path});
+    const struct ks_claim claim = ks_claim_of_holder(&holder);
+    check_claim(search, holder.group_id, &claim);
     return true;
 }
 
