@@ -41,7 +41,7 @@ enum access_check {
     ACCESS_REGISTER, /* It asks for keys, so its credential must be the current one. */
     ACCESS_HOLD,  /* It has keys. Its credential may have been replaced or have expired, but not withdrawn. */
     ACCESS_ENROL, /* An operator asks for an enrolment token for its address. */
-    ACCESS_HOLD_IGNORING_BARS, /* for the evictions of cluster levels 2 and 3 */
+    ACCESS_HOLD_IGNORING_BARS, /* for levels 2 and 3, and for dry runs, which match inherited bars */
 };
 enum denial access_decide(const struct access_view *view, const struct ks_claim *claim,
                           enum access_check check);
