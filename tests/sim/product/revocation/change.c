@@ -175,14 +175,15 @@ void change_policy(struct world *w, struct change *change)
 
 static void check_named(struct world *w, const struct change *change, const char *credential)
 {
-    char *text = json_dumps(change->call.response, JSON_COMPACT);
-    SIM_CHECK(w->sim, "names what it restores", strstr(text, credential) != NULL, "%s restored %s silently",
-              change->action, credential);
+    char *text = json_dumps(json_object_get(change->call.response, "restores"), JSON_COMPACT);
+    SIM_CHECK(w->sim, "names what it restores", text != NULL && strstr(text, credential) != NULL,
+              "%s restored %s silently", change->action, credential);
     free(text);
     tally("case", "rollback or undo restored a credential");
 }
 
-/* A branch may keep its address's key from being restored. If the key returned silently, its holder will register. */
+/* A branch or an unused enrolment token may keep its address's key from being restored. If the key returned silently,
+ * its holder will register. */
 static void keep_unlisted_keys(struct world *w, const struct change *change,
                                const struct model_policy *before)
 {
@@ -190,11 +191,27 @@ static void keep_unlisted_keys(struct world *w, const struct change *change,
     char *changes = json_dumps(json_object_get(change->call.response, "changes"), JSON_COMPACT);
     for (int site = 0; site < SITES; site++) {
         snprintf(entry, sizeof(entry), "key for %s/", identity_text(site, address));
-        if (w->model.branches[site].kind != NO_BRANCH && before->items[ITEM_HOST_KEY + site] == 0 &&
-            strstr(changes, entry) == NULL)
+        bool is_claimed = w->model.branches[site].kind != NO_BRANCH || w->tokens[site][0] != '\0';
+        if (is_claimed && before->items[ITEM_HOST_KEY + site] == 0 && strstr(changes, entry) == NULL)
             w->model.policy.items[ITEM_HOST_KEY + site] = 0;
     }
     free(changes);
+}
+
+/* Naming a group that returns, perhaps under an earlier number, covers its member list. */
+static void check_group_named(struct world *w, const struct change *change, const struct model_policy *before,
+                              int group)
+{
+    char text[NAME_TEXT_MAX];
+    const uint64_t *items = w->model.policy.items;
+    uint64_t old_list = before->items[ITEM_LIST + group], added = items[ITEM_LIST + group] & ~old_list;
+    if (items[ITEM_NUMBER + group] != 0 && items[ITEM_NUMBER + group] != before->items[ITEM_NUMBER + group]) {
+        check_named(w, change, group_name(group));
+        return;
+    }
+    for (int identity = 0; identity < IDENTITIES && old_list != 0; identity++)
+        if ((added >> identity & 1) != 0)
+            check_named(w, change, identity_text(identity, text));
 }
 
 static void apply_reversal(struct world *w, const struct change *change)
@@ -209,10 +226,8 @@ static void apply_reversal(struct world *w, const struct change *change)
     for (int i = 0; i < ITEM_CRL; i++)
         if (after->items[i] != 0 && after->items[i] != before.items[i])
             check_named(w, change, item_text(i, text));
-    for (int i = ITEM_LIST; i < ITEM_LIST + GROUPS; i++)
-        for (int identity = 0; identity < IDENTITIES && before.items[i] != 0; identity++)
-            if (((after->items[i] & ~before.items[i]) >> identity & 1) != 0)
-                check_named(w, change, identity_text(identity, text));
+    for (int group = 0; group < GROUPS; group++)
+        check_group_named(w, change, &before, group);
     record_revision(w, change);
 }
 
