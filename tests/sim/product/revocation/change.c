@@ -22,7 +22,7 @@ const char *identity_text(int identity, char out[NAME_TEXT_MAX])
     return out;
 }
 
-static const char *item_text(int item, char out[NAME_TEXT_MAX])
+const char *item_text(int item, char out[NAME_TEXT_MAX])
 {
     if (item < ITEM_NARROW_KEY)
         return identity_text(item - ITEM_HOST_KEY, out);

@@ -3,8 +3,6 @@
 #include "tests/sim/product/revocation/world.h"
 
 enum {
-    DEADLINE_MS = 120000,
-    CATCH_UP_MS = 60000, /* for a member that is back online */
     TALK_MS = 90000, /* for an authorized member to obtain keys, which includes its longest retry interval */
     IN_FLIGHT_MS = 5000, /* An exchange that began before a change may end this much later. */
 };
@@ -204,17 +202,26 @@ void oracle_registered(const struct party *p)
           w->outage ? "isolated server admitted a party that is out" : "registration raced with a change");
 }
 
-static void check_key(const struct party *member, const struct known_key *key, const char *clause)
+static void check_key(const struct party *member, uint32_t parties, const struct known_key *key,
+                      const char *clause)
 {
     const struct world *w = member->world;
     for (int i = 0; key != NULL && i < w->party_count; i++) {
         const struct party *p = w->parties[i];
         uint64_t deadline_ms = sooner(p->deadline_ms, p->majority_deadline_ms);
-        SIM_CHECK(w->sim, clause, (key->holders >> i & 1) == 0 || w->sim->now_ms <= deadline_ms,
+        SIM_CHECK(w->sim, clause, ((key->holders & parties) >> i & 1) == 0 || w->sim->now_ms <= deadline_ms,
                   "party %d, out by %s at %llu ms with deadline %llu, holds key %08x of party %d", i,
                   p->cause, (unsigned long long)p->lost_ms, (unsigned long long)deadline_ms, key->spi,
                   member->index);
     }
+}
+
+static void check_keys(const struct party *member, uint32_t parties)
+{
+    check_key(member, parties, member->sends, "cannot read");
+    for (size_t i = 0; i < member->accept_count; i++)
+        check_key(member, parties, member->accepts[i], "cannot send");
+    check_key(member, parties, member->kek, "cannot follow rekeys");
 }
 
 static bool has_been_reachable(const struct party *p, uint64_t duration_ms)
@@ -240,12 +247,11 @@ void oracle_look(struct world *w)
         struct party *p = w->parties[i];
         if (!party_is_online(p) || p->isolated)
             p->reachable_ms = later(p->reachable_ms, now_ms);
+        if (p->standing == AUTHORIZED && now_ms >= p->informed_due_ms)
+            check_keys(p, p->informed_of);
         if (!has_been_reachable(p, CATCH_UP_MS))
             continue;
-        check_key(p, p->sends, "cannot read");
-        for (size_t j = 0; j < p->accept_count; j++)
-            check_key(p, p->accepts[j], "cannot send");
-        check_key(p, p->kek, "cannot follow rekeys");
+        check_keys(p, UINT32_MAX);
         if (now_ms < w->groups[p->group].busy_until_ms || now_ms < w->recovered_ms + TALK_MS)
             continue;
         for (int j = 0; j < w->party_count && has_been_reachable(p, TALK_MS); j++)

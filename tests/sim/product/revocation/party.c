@@ -24,6 +24,25 @@ bool party_is_online(const struct party *p)
     return p->world->sim->now_ms >= p->offline_until_ms;
 }
 
+bool party_is_in_service(const struct party *p)
+{
+    return p != NULL && p->running && p->standing == AUTHORIZED && p->sends != NULL;
+}
+
+struct target party_target(struct party *p)
+{
+    return (struct target){p->credential.site, p->group, p};
+}
+
+void party_go_offline(struct party *p, uint64_t duration_ms)
+{
+    if (party_is_online(p))
+        p->resets_seen = p->world->groups[p->group].resets;
+    p->offline_until_ms = p->world->sim->now_ms + duration_ms;
+    sim_trace(p->world->sim, "party %d: offline until %llu", p->index,
+              (unsigned long long)p->offline_until_ms);
+}
+
 static bool reaches(const struct party *p, const struct sim_server *server)
 {
     return party_is_online(p) && (p->isolated ? server->index == p->world->isolated_server
@@ -149,6 +168,12 @@ static void step(struct party *p, struct agent_event event)
         p->wake_ms = effects->wake_at_ms > sim->now_ms ? effects->wake_at_ms : sim->now_ms + 1;
         sim_at(sim, p->wake_ms, -1, on_wake, p);
     }
+}
+
+void party_event(struct party *p, enum agent_event_kind kind)
+{
+    if (p->running)
+        step(p, (struct agent_event){.kind = kind});
 }
 
 void party_stop(struct party *p)

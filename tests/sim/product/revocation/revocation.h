@@ -7,6 +7,8 @@
  *   run.c        one seed: the cluster, the first routers, random actions, and the wait for the last deadline
  *   actions.c    what an operator does with one request; actions.def lists these and the scenarios
  *   scenarios.c  faults, and procedures of several requests
+ *   evictions.c  scenarios that disturb one eviction at a chosen moment
+ *   conf_file.c  scenarios that reload ksd.conf
  *   change.c     turns a change into a REST request, and its success into a change of the model
  *   rest.c       runs a request through the product's router and operations
  *   party.c      a router: a gm-agent with one credential in one group

@@ -116,12 +116,45 @@ void run_join_servers(struct world *w)
     run_for(w, SETTLE_MS);
 }
 
-static void form_cluster(struct world *w)
+void run_lose_servers(struct world *w)
+{
+    struct sim *sim = w->sim;
+    for (unsigned i = 0; i < sim->server_count; i++)
+        server_lose(&sim->servers[i]);
+    for (unsigned i = 0; i < sim->server_count; i++) {
+        server_renew(&sim->servers[i]);
+        run_prepare_server(&sim->servers[i]);
+    }
+    w->disturbed = true;
+    w->counted_position = 0;
+}
+
+void run_isolate(struct world *w, int server)
+{
+    w->isolated_server = server;
+    w->sim->split_side = 1U << server;
+    w->sim->split_until_ms = TIME_NEVER;
+}
+
+void run_end_partition(struct world *w)
+{
+    struct sim *sim = w->sim;
+    sim_trace(sim, "the partition ends");
+    sim->split_until_ms = 0;
+    for (int i = 0; i < w->party_count; i++)
+        w->parties[i]->isolated = w->parties[i]->straddles = false;
+    SIM_UNTIL(sim, sim->servers[w->isolated_server].ready);
+    w->isolated_server = -1;
+    run_for(w, LOOK_MS);
+}
+
+static void form_cluster(struct world *w, const struct step *only)
 {
     static const char key[] = "the backup key of the simulated cluster, which is long enough";
     struct sim *sim = w->sim;
     sim_make_dir(sim);
-    sim->server_count = draw(w, 3) == 0 ? 3 : 1;
+    sim->server_count =
+        draw(w, 3) == 0 || (only != NULL && only->scenario == scenario_outdated_server) ? 3 : 1;
     sim->serve_s = MINORITY_SERVE_DEFAULT;
     sim->now_ms = 1000;
     sim->calm = true;
@@ -306,16 +339,17 @@ void run_seed(const struct revocation_options *options, uint64_t seed)
 {
     struct sim *sim = sim_alloc(sizeof(*sim));
     struct world *w = sim_alloc(sizeof(*w));
+    const struct step *only = find_step(options->only);
     sim->seed = seed;
     sim->random = seed * 0x2545f4914f6cdd1dU + 1;
     sim->trace = options->trace;
     sim->revocation = w;
     w->sim = sim;
     w->isolated_server = -1;
-    form_cluster(w);
+    form_cluster(w, only);
     sim_at(sim, sim->now_ms, -1, on_look, w);
     deploy(w);
-    act(w, find_step(options->only));
+    act(w, only);
     finish(w);
     sim_remove_tree(sim->dir);
 }

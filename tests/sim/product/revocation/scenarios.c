@@ -8,22 +8,8 @@
 #include "tests/sim/product/revocation/world.h"
 
 enum {
-    REGISTER_MS = 3000,      /* for a router that has just started */
-    REKEY_GAP_MS = 35000,    /* A rekey and its retransmissions are over. */
-    RESET_BEGINS_MS = 40000, /* A reset that was requested has begun. */
-    MINORITY_MS = 12000,     /* An isolated server has begun to serve on its own. */
     MANY_BRANCHES = 600, /* In two groups, they exceed the 1,024 bars that cluster level 3 has room for. */
 };
-
-static bool is_in_service(const struct party *p)
-{
-    return p != NULL && p->running && p->standing == AUTHORIZED && p->sends != NULL;
-}
-
-static struct target target_of(struct party *p)
-{
-    return (struct target){p->credential.site, p->group, p};
-}
 
 /* ---- installing routers ---- */
 
@@ -122,7 +108,7 @@ bool scenario_install_certificate(struct world *w, struct target t)
 /* A stolen router is replaced under the same name, and its certificate is revoked afterwards. */
 bool scenario_replace_certificate(struct world *w, struct target t)
 {
-    if (!is_in_service(t.party) || t.party->credential.secret != 0 ||
+    if (!party_is_in_service(t.party) || t.party->credential.secret != 0 ||
         !install_certificate(w, t, t.party->credential.identities))
         return false;
     run_for(w, REGISTER_MS + draw(w, REKEY_GAP_MS));
@@ -132,17 +118,17 @@ bool scenario_replace_certificate(struct world *w, struct target t)
 /* Sites get their own keys, which not all of them install, and the shared key is deleted afterwards. */
 bool scenario_retire_shared_key(struct world *w, struct target t)
 {
-    int item =
-        is_in_service(t.party) && t.party->credential.secret != 0 ? t.party->credential.key_item : OWN_KEY;
+    int item = party_is_in_service(t.party) && t.party->credential.secret != 0 ? t.party->credential.key_item
+                                                                               : OWN_KEY;
     if (item != ITEM_NARROW_KEY && item != ITEM_WIDE_KEY)
         return false;
     for (int i = w->party_count; i-- > 0;) {
         struct party *p = w->parties[i];
         if (p->standing == AUTHORIZED && p->credential.secret == t.party->credential.secret &&
             draw(w, 2) == 0)
-            ACT(w, put_branch_key, target_of(p));
+            ACT(w, put_branch_key, party_target(p));
         else if (p->standing == AUTHORIZED && p->credential.secret == t.party->credential.secret)
-            ACT(w, set_host_key, target_of(p));
+            ACT(w, set_host_key, party_target(p));
     }
     run_for(w, REGISTER_MS);
     return ACT(w, delete_key, t);
@@ -155,7 +141,7 @@ bool scenario_retire_host_key(struct world *w, struct target t)
         return false;
     run_for(w, REGISTER_MS);
     struct party *p = w->parties[w->party_count - 1];
-    if (p->credential.key_item != ITEM_HOST_KEY + t.site || !ACT(w, delete_key, target_of(p)) ||
+    if (p->credential.key_item != ITEM_HOST_KEY + t.site || !ACT(w, delete_key, party_target(p)) ||
         !ACT(w, put_branch_key, t))
         return false;
     run_for(w, 2 * (uint64_t)REGISTER_MS);
@@ -167,7 +153,7 @@ bool scenario_retire_host_key(struct world *w, struct target t)
 /* A router is removed, and a command follows that could readmit it as a side effect. */
 bool scenario_bring_back(struct world *w, struct target t)
 {
-    if (!is_in_service(t.party))
+    if (!party_is_in_service(t.party))
         return false;
     if (draw(w, 3) == 0 ? !ACT(w, remove_member, t)
                         : !ACT(w, remove_branch, t) && !(ACT(w, put_branch, t) && ACT(w, remove_branch, t)))
@@ -186,24 +172,15 @@ bool scenario_bring_back(struct world *w, struct target t)
 
 /* ---- faults ---- */
 
-static void go_offline(struct party *p, uint64_t duration_ms)
-{
-    if (party_is_online(p))
-        p->resets_seen = p->world->groups[p->group].resets;
-    p->offline_until_ms = p->world->sim->now_ms + duration_ms;
-    sim_trace(p->world->sim, "party %d: offline until %llu", p->index,
-              (unsigned long long)p->offline_until_ms);
-}
-
 /* A member misses part of the reset that removes another. */
 bool scenario_offline_member(struct world *w, struct target t)
 {
     struct target other = run_target(w);
-    if (!is_in_service(t.party) || !is_in_service(other.party) || other.party == t.party ||
+    if (!party_is_in_service(t.party) || !party_is_in_service(other.party) || other.party == t.party ||
         other.group != t.group || !ACT(w, withdraw, other))
         return false;
     run_for(w, draw(w, 2) == 0 ? 0 : draw(w, 90000));
-    go_offline(t.party, 20000 + draw(w, 100000));
+    party_go_offline(t.party, 20000 + draw(w, 100000));
     return true;
 }
 
@@ -213,11 +190,12 @@ bool scenario_silent_member(struct world *w, struct target t)
     enum { REKEYS = 3 };
     const char *ack =
         json_string_value(json_object_get(json_object_get(w->group_settings[t.group], "kek"), "ack"));
-    if (!is_in_service(t.party) || strcmp(ack, "none") == 0 || (t.party->config.gikev2 && draw(w, 4) != 0))
+    if (!party_is_in_service(t.party) || strcmp(ack, "none") == 0 ||
+        (t.party->config.gikev2 && draw(w, 4) != 0))
         return false;
     ACT(w, rekey, t); /* A member that has never acknowledged a rekey is not dropped. */
     run_for(w, REGISTER_MS);
-    go_offline(t.party, UINT32_MAX);
+    party_go_offline(t.party, UINT32_MAX);
     for (int i = 0; i < REKEYS && ACT(w, rekey, t); i++)
         run_for(w, REKEY_GAP_MS);
     struct identity identity = gm_config_identity(&t.party->config);
@@ -226,13 +204,13 @@ bool scenario_silent_member(struct world *w, struct target t)
     if (group != NULL && ks_group_member(group, &identity) == NULL)
         tally("case", "silent member dropped");
     bool withdrawn = ACT(w, delete_key, t) || ACT(w, load_crl, t) || ACT(w, withdraw, t);
-    go_offline(t.party, draw(w, REKEY_GAP_MS));
+    party_go_offline(t.party, draw(w, REKEY_GAP_MS));
     return withdrawn;
 }
 
 bool scenario_restart_member(struct world *w, struct target t)
 {
-    if (!is_in_service(t.party))
+    if (!party_is_in_service(t.party))
         return false;
     t.party->reachable_ms = w->sim->now_ms;
     party_restart(t.party);
@@ -259,12 +237,10 @@ bool scenario_restart_server(struct world *w, struct target t)
 bool scenario_partition(struct world *w, struct target t)
 {
     struct sim *sim = w->sim;
-    if (sim->server_count == 1 || !is_in_service(t.party))
+    if (sim->server_count == 1 || !party_is_in_service(t.party))
         return false;
     run_until_ready(w);
-    w->isolated_server = (int)draw(w, sim->server_count);
-    sim->split_side = 1U << w->isolated_server;
-    sim->split_until_ms = TIME_NEVER;
+    run_isolate(w, (int)draw(w, sim->server_count));
     for (int i = 0; i < w->party_count; i++) {
         w->parties[i]->isolated = w->parties[i] == t.party || draw(w, 6) == 0;
         w->parties[i]->straddles = draw(w, 2) == 0;
@@ -284,7 +260,7 @@ bool scenario_partition(struct world *w, struct target t)
         ACT(w, withdraw, t);
     run_for(w, REGISTER_MS + (uint64_t)draw(w, 2) * draw(w, 75000));
     struct party *other = w->parties[draw(w, (unsigned)w->party_count)];
-    if (other->straddles && is_in_service(other)) {
+    if (other->straddles && party_is_in_service(other)) {
         tally("case", "member restarted with the isolated server as its first");
         other->reachable_ms = sim->now_ms;
         party_restart(other);
@@ -297,13 +273,7 @@ bool scenario_partition(struct world *w, struct target t)
         crash(w, &sim->servers[w->isolated_server]);
         run_for(w, MINORITY_MS);
     }
-    sim_trace(sim, "the partition ends");
-    sim->split_until_ms = 0;
-    for (int i = 0; i < w->party_count; i++)
-        w->parties[i]->isolated = w->parties[i]->straddles = false;
-    SIM_UNTIL(sim, sim->servers[w->isolated_server].ready);
-    w->isolated_server = -1;
-    run_for(w, LOOK_MS);
+    run_end_partition(w);
     return true;
 }
 
@@ -350,19 +320,12 @@ bool scenario_restore(struct world *w, struct target t)
     const struct model before = w->model;
     sim_trace(sim, "restoring the backup");
     w->pending++;
-    for (unsigned i = 0; i < sim->server_count; i++)
-        server_lose(&sim->servers[i]);
-    for (unsigned i = 0; i < sim->server_count; i++) {
-        server_renew(&sim->servers[i]);
-        run_prepare_server(&sim->servers[i]);
-    }
+    run_lose_servers(w);
     w->action = "restore";
-    w->disturbed = true;
     w->model = w->backup->model;
     w->model.linked = before.linked;
     w->revision = w->backup->revision;
     w->first_revision = w->first_revision < w->revision ? w->first_revision : w->revision;
-    w->counted_position = 0;
     oracle_restored(w, &before);
     run_for(w, MINORITY_MS);
     restore_first_server(w);
@@ -370,7 +333,7 @@ bool scenario_restore(struct world *w, struct target t)
     run_join_servers(w);
     parties_reconcile(w);
     if (draw(w, 2) == 0)
-        ACT(w, withdraw, target_of(w->parties[w->party_count - 1]));
+        ACT(w, withdraw, party_target(w->parties[w->party_count - 1]));
     return true;
 }
 
@@ -420,7 +383,7 @@ bool scenario_renew_keys(struct world *w, struct target t)
     for (int i = w->party_count; i-- > 0 && renewed < 3;) {
         const struct party *p = w->parties[i];
         struct target site = {p->credential.site, t.group, NULL};
-        if (!is_in_service(p) || p->group != t.group || p->credential.secret == 0)
+        if (!party_is_in_service(p) || p->group != t.group || p->credential.secret == 0)
             continue;
         bool enrolled = w->model.enrolled[site.site], own = w->model.own_keys[site.site] != 0;
         if (enrolled ? scenario_enrol(w, site)

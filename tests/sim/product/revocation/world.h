@@ -19,6 +19,15 @@ enum {
     LOOK_MS = 1000, /* between two checks */
 };
 
+enum {
+    DEADLINE_MS = 120000,
+    CATCH_UP_MS = 60000,     /* for a member that is back online */
+    REGISTER_MS = 3000,      /* for a router that has just started */
+    REKEY_GAP_MS = 35000,    /* A rekey and its retransmissions are over. */
+    RESET_BEGINS_MS = 40000, /* A reset that was requested has begun. */
+    MINORITY_MS = 12000,     /* An isolated server has begun to serve on its own. */
+};
+
 struct party {
     struct world *world;
     int index, group;
@@ -34,6 +43,8 @@ struct party {
     uint64_t majority_deadline_ms; /* during a partition, for the keys of members that reach the primary */
     uint64_t replaced_ms;          /* It waits for the first KEK renewal after this time; 0: it does not. */
     uint64_t reachable_ms;         /* since when it has been authorized and able to reach the cluster */
+    uint32_t informed_of;          /* parties, by bit, whose eviction it learned of before it was cut off */
+    uint64_t informed_due_ms;      /* From then on, being cut off does not excuse sharing a key with them. */
     const struct known_key *accepts[TEK_TABLE_MAX], *sends, *kek;
     size_t accept_count;
 
@@ -80,6 +91,7 @@ struct world {
     unsigned issued[SITES]; /* certificates, by bit */
     char tokens[SITES][ENROL_TOKEN_TEXT_MAX];
     struct backup *backup;
+    struct config_psk file_keys[ITEM_ANCHOR + 1]; /* in the ksd.conf of one server */
 
     int isolated_server; /* -1: none */
     uint64_t log_index[SIM_SERVER_MAX],
@@ -149,6 +161,9 @@ bool run_has_step(const char *name);
 void run_for(struct world *world, uint64_t duration_ms);
 void run_until_ready(struct world *world); /* all servers but the isolated one */
 void run_join_servers(struct world *world);
+void run_lose_servers(struct world *world); /* Empty machines take their places, and are not started. */
+void run_isolate(struct world *world, int server);
+void run_end_partition(struct world *world);
 void run_prepare_server(struct sim_server *server); /* for its next boot */
 bool run_has_primary(const struct world *world);
 struct target run_target(struct world *world);
@@ -169,7 +184,7 @@ void oracle_registered(const struct party *party);
 void oracle_look(struct world *world);
 uint64_t oracle_settled_ms(const struct world *world); /* when everything that is pending can be checked */
 
-/* ---- actions.c, scenarios.c ---- */
+/* ---- actions.c, scenarios.c, evictions.c, conf_file.c ---- */
 #define ACTION(name, weight)                                                                                 \
     bool action_##name(struct world *world, struct target target, struct change *change);
 #define SCENARIO(name, weight) bool scenario_##name(struct world *world, struct target target);
@@ -184,6 +199,7 @@ struct credential action_key_credential(int site, int key_item, unsigned secret)
 /* ---- change.c ---- */
 const char *group_name(int group);
 const char *identity_text(int identity, char out[NAME_TEXT_MAX]);
+const char *item_text(int item, char out[NAME_TEXT_MAX]); /* of a key or an anchor */
 char *change_begin(struct change *change, const char *method,
                    json_t *body); /* returns the buffer for the path */
 #define change_request(change, method, body, ...)                                                            \
@@ -208,7 +224,11 @@ const char *rest_uncovered_route(bool (*has_succeeded)(const char *route));
 struct party *party_add(struct world *world, const struct credential *credential, int group); /* or NULL */
 void party_restart(struct party *party);
 void party_stop(struct party *party);
+void party_event(struct party *party, enum agent_event_kind kind); /* one without arguments */
+void party_go_offline(struct party *party, uint64_t duration_ms);
 bool party_is_online(const struct party *party);
+bool party_is_in_service(const struct party *party); /* It may be NULL. */
+struct target party_target(struct party *party);
 void parties_reconcile(struct world *world);
 void parties_retry(struct world *world, unsigned per_mille); /* those without authorization */
 void parties_exchange_traffic(struct world *world);

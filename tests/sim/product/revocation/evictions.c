@@ -1,0 +1,222 @@
+/* evictions.c - scenarios that disturb one eviction at a chosen moment. Each needs a group without other evictions,
+ * so it runs only as the single step of a run (--only). */
+#include "tests/sim/product/revocation/world.h"
+
+enum {
+    OVERLAP_MS = 100000, /* Other operations follow a withdrawal within this time. */
+    FILL_TRIES = 20,
+};
+
+static bool is_other_member(const struct party *p, struct target t)
+{
+    return party_is_in_service(p) && party_is_online(p) && p->group == t.group &&
+           p->credential.site != t.site;
+}
+
+/* Finds members of the target's group at other sites, and installs routers if there are too few. */
+static bool find_members(struct world *w, struct target t, struct party **out, size_t wanted)
+{
+    for (int tries = 0; tries < FILL_TRIES && party_is_in_service(t.party); tries++) {
+        unsigned sites = 1U << t.site;
+        size_t count = 0;
+        for (int i = 0; i < w->party_count && count < wanted; i++) {
+            struct party *p = w->parties[i];
+            if (is_other_member(p, t) && (sites >> p->credential.site & 1) == 0) {
+                sites |= 1U << p->credential.site;
+                out[count++] = p;
+            }
+        }
+        if (count == wanted)
+            return true;
+        int site = (int)draw(w, SITES);
+        if ((sites >> site & 1) == 0 && scenario_install_certificate(w, (struct target){site, t.group, NULL}))
+            run_for(w, REGISTER_MS);
+    }
+    return false;
+}
+
+/* ---- other key operations during an eviction ---- */
+
+static void other_operation(struct world *w, struct party *member)
+{
+    struct target t = party_target(member);
+    switch (draw(w, 7)) {
+    case 0:
+    case 1:
+        ACT(w, rotate_signing_key, t);
+        break;
+    case 2:
+        ACT(w, rekey, t);
+        break;
+    case 3:
+        ACT(w, edit_acl, t);
+        break;
+    case 4:
+        ACT(w, clear, t);
+        break;
+    default:
+        ACT(w, withdraw, t);
+    }
+}
+
+/* The router at this site never receives its new key, so its credential is stale. */
+static void leave_stale_credential(struct world *w, int site, int group)
+{
+    struct target t = {site, group, NULL};
+    ACT(w, put_branch_key, t);
+    run_for(w, REGISTER_MS);
+    t.party = w->parties[w->party_count - 1];
+    ACT(w, put_branch_key, t);
+    run_for(w, REGISTER_MS);
+}
+
+/* One or two key operations follow a withdrawal. None of them may delay it. */
+bool scenario_overlap(struct world *w, struct target t)
+{
+    struct party *members[3];
+    if (!find_members(w, t, members, ARRAY_LEN(members)))
+        return false;
+    struct party *silent = members[0], *subject = members[1];
+    if (draw(w, 3) != 0)
+        leave_stale_credential(w, members[2]->credential.site, t.group);
+    if (draw(w, 4) != 0)
+        party_go_offline(silent, OVERLAP_MS / 2 + draw(w, 2 * OVERLAP_MS));
+    if (!ACT(w, withdraw, t))
+        return false;
+    for (unsigned left = 1 + draw(w, 2), left_ms = OVERLAP_MS; left > 0; left--) {
+        unsigned gap_ms = draw(w, draw(w, 3) == 0 ? left_ms / 10 + 1 : left_ms);
+        run_for(w, gap_ms);
+        left_ms -= gap_ms;
+        other_operation(w, subject);
+    }
+    return true;
+}
+
+/* ---- a member loses the key servers just after it has been informed ---- */
+
+/* The member stays subject to the removed party's deadline, or to due_ms if that is later. */
+static void cut_off_informed(struct party *member, const struct party *removed, uint64_t due_ms)
+{
+    struct world *w = member->world;
+    uint64_t end_ms = (due_ms > removed->deadline_ms ? due_ms : removed->deadline_ms) + 3 * (uint64_t)LOOK_MS;
+    member->informed_of = 1U << removed->index;
+    member->informed_due_ms = due_ms;
+    party_go_offline(member, end_ms - w->sim->now_ms);
+    sim_run(w->sim, end_ms);
+    member->informed_of = 0;
+}
+
+/* A member misses a whole eviction, and its link then works for just one registration. */
+bool scenario_cut_after_registration(struct world *w, struct target t)
+{
+    struct party *members[2];
+    if (!find_members(w, t, members, ARRAY_LEN(members)))
+        return false;
+    struct party *member = members[0];
+    uint32_t registrations = member->registrations;
+    party_go_offline(member, DEADLINE_MS + draw(w, DEADLINE_MS));
+    if (!ACT(w, remove_member, t))
+        return false;
+    uint64_t limit_ms = member->offline_until_ms + CATCH_UP_MS;
+    while (member->registrations == registrations && sim_step(w->sim, limit_ms)) {
+    }
+    if (member->registrations != registrations) {
+        tally("case", "member cut off after its registration");
+        cut_off_informed(member, t.party, w->sim->now_ms + CATCH_UP_MS);
+    }
+    return true;
+}
+
+/* True if the member has received the deletion of every key that it shares with the party. */
+static bool has_all_deletions(const struct party *member, const struct party *removed)
+{
+    const struct tek_table *table = &member->agent.teks;
+    for (size_t i = 0; i < member->accept_count; i++)
+        for (const struct tek_entry *entry = table->entries; entry < table->entries + table->count; entry++)
+            if (entry->tek.spi == member->accepts[i]->spi && !entry->deleted &&
+                (member->accepts[i]->holders >> removed->index & 1) != 0)
+                return false;
+    return member->kek == NULL || (member->kek->holders >> removed->index & 1) == 0;
+}
+
+/* A silent member makes the timers pace an eviction. Another member's link fails as the deletion arrives. */
+bool scenario_cut_after_deletion(struct world *w, struct target t)
+{
+    struct party *members[2];
+    if (!find_members(w, t, members, ARRAY_LEN(members)))
+        return false;
+    struct party *member = members[0];
+    party_go_offline(members[1], DEADLINE_MS);
+    if (!ACT(w, remove_member, t))
+        return false;
+    uint64_t limit_ms = w->sim->now_ms + DEADLINE_MS;
+    while (!has_all_deletions(member, t.party) && sim_step(w->sim, limit_ms)) {
+    }
+    if (has_all_deletions(member, t.party)) {
+        tally("case", "member cut off after the deletion");
+        cut_off_informed(member, t.party, w->sim->now_ms);
+    }
+    return true;
+}
+
+/* ---- servers that lack part of the history ---- */
+
+/* A member's first server is cut off before an eviction. After the deadline, the member registers again without
+ * having been asked by a server, as it does when its sequence numbers run out. */
+bool scenario_outdated_server(struct world *w, struct target t)
+{
+    struct party *member;
+    if (!find_members(w, t, &member, 1))
+        return false;
+    run_isolate(w, net_end_of(w->sim, &member->config.servers[0].addr));
+    member->straddles = true;
+    run_for(w, MINORITY_MS);
+    if (ACT(w, remove_member, t)) {
+        run_for(w, DEADLINE_MS + draw(w, DEADLINE_MS));
+        party_event(member, AGENT_EVENT_NEEDS_SIDS);
+        run_for(w, CATCH_UP_MS);
+    }
+    run_end_partition(w);
+    return true;
+}
+
+/* Bootstraps a new cluster with the same policy. Branches, own keys and bars are lost. */
+static void rebuild_cluster(struct world *w)
+{
+    const struct model before = w->model;
+    struct change change = {.action = "deploy", .must_succeed = true};
+    run_lose_servers(w);
+    w->model = (struct model){.policy = before.policy, .linked = before.linked};
+    w->revision = w->first_revision = 0;
+    oracle_update(w, &before);
+    w->sim->servers[0].founder = true;
+    SIM_CHECK(w->sim, "formation", server_boot(&w->sim->servers[0]), "the first server does not start");
+    run_join_servers(w);
+    for (int i = 0; i < ITEMS; i++)
+        if (before.policy.items[i] != 0 || i >= ITEM_LIST)
+            change_set(&change, i, before.policy.items[i]);
+    change_policy(w, &change);
+    change_submit(w, &change, 1);
+}
+
+/* All servers are lost without a backup. Members bring TEKs to the new cluster that it has no record of, and that a
+ * router which it then removes also holds. */
+bool scenario_new_cluster(struct world *w, struct target t)
+{
+    enum { REKEYS = 3 }; /* The new cluster does not reach these sequence numbers in one eviction. */
+    struct party *member;
+    if (!find_members(w, t, &member, 1) || t.party->credential.key_item == OWN_KEY)
+        return false;
+    for (int i = 0; i < REKEYS && ACT(w, rekey, t); i++)
+        run_for(w, REKEY_GAP_MS);
+    w->pending++; /* No deadline applies until the new cluster has been told of a withdrawal. */
+    rebuild_cluster(w);
+    for (int i = 0; i < w->party_count; i++)
+        party_event(w->parties[i], AGENT_EVENT_ASK);
+    run_for(w, CATCH_UP_MS);
+    oracle_restored(w, &w->model);
+    w->pending--;
+    ACT(w, remove_member, t);
+    ACT(w, clear, ((struct target){t.site, 1 - t.group, NULL}));
+    return true;
+}
