@@ -59,7 +59,7 @@ static void other_operation(struct world *w, struct party *member)
     }
 }
 
-/* The router at this site never receives its new key, so its credential is stale. */
+/* A site gets two new keys in turn, so the router with the first has a stale credential. */
 static void leave_stale_credential(struct world *w, int site, int group)
 {
     struct target t = {site, group, NULL};

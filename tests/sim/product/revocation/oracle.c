@@ -127,7 +127,9 @@ void oracle_saw_kek(struct party *p)
     if (position <= group->newest_kek)
         return;
     uint64_t deadline_ms = next_deadline(w, p->group);
-    if (group->newest_kek != 0 && end_replaced(w, p->group, w->sim->now_ms - IN_FLIGHT_MS, deadline_ms))
+    /* A member that was offline may be the first to show a KEK that predates the replacement of a credential. */
+    uint64_t since_ms = later(group->kek_created_ms, IN_FLIGHT_MS) - IN_FLIGHT_MS;
+    if (group->newest_kek != 0 && end_replaced(w, p->group, since_ms, deadline_ms))
         group->busy_until_ms = later(group->busy_until_ms, deadline_ms);
     group->newest_kek = position;
 }

@@ -37,10 +37,18 @@ void revocation_applied(struct sim_server *s, const struct command *command,
     if (position <= w->counted_position)
         return;
     w->counted_position = position;
-    if (command->type == CMD_KEYS_MADE && command->u.keys_made.is_reset && result->err == E_OK) {
-        w->groups[strcmp(result->group->record.config.name, group_name(0)) != 0].resets++;
+    if (command->type != CMD_KEYS_MADE || result->err != E_OK)
+        return;
+    const struct group_record *record = &result->group->record;
+    struct group_watch *group = &w->groups[strcmp(record->config.name, group_name(0)) != 0];
+    if (memcmp(group->kek_spi, record->kek.spi, KEK_SPI_LEN) != 0) {
+        memcpy(group->kek_spi, record->kek.spi, KEK_SPI_LEN);
+        group->kek_created_ms = s->sim->now_ms;
+    }
+    if (command->u.keys_made.is_reset) {
+        group->resets++;
         tally("case", "group reset");
-        sim_trace(s->sim, "committed: reset of %s", result->group->record.config.name);
+        sim_trace(s->sim, "committed: reset of %s", record->config.name);
     }
 }
 

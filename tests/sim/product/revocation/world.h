@@ -63,8 +63,10 @@ struct party {
 };
 
 struct group_watch {
-    uint64_t busy_until_ms; /* A reset may be in progress until then. */
-    size_t newest_kek;      /* its position in the keyring, plus one */
+    uint64_t busy_until_ms;       /* A reset may be in progress until then. */
+    size_t newest_kek;            /* its position in the keyring, plus one */
+    uint8_t kek_spi[KEK_SPI_LEN]; /* of the newest KEK, which no member may have yet */
+    uint64_t kek_created_ms;
     unsigned resets;
 };
 
