@@ -222,10 +222,16 @@ err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c)
     return E_OK;
 }
 
-/* Members count the activation delay from receipt, so the last one switches later by the push's duration. */
+/* Members count the activation delay from receipt, so the last one switches later by the push's duration. A
+ * replacement, which may serve an eviction, does not wait for that if its members lose nothing: gm-agent keeps
+ * accepting a deleted TEK until all have the deletion, and an in-band update states the remaining delay. */
 static void postpone_adoption(struct ks_group *group, uint64_t duration_ms)
 {
     const struct group_record *r = &group->record;
+    const struct key_replacement *replacement = &group->keys.replacement;
+    if (replacement->step != REPLACEMENT_NONE && replacement->seq == r->seq &&
+        (replacement->expedited || timeline_rekeys_in_band(group)))
+        return;
     for (size_t i = 0; i < group->keys.schedule_count; i++)
         if (r->teks[i].generation == r->generation)
             group->keys.schedules[i].adopted_ms += duration_ms;

@@ -20,17 +20,9 @@ void apply_request_reset(struct ks_apply *a, struct ks_group *group)
         add_request(a, group, REQUEST_RESET);
 }
 
-/* True if no member holds a KEK, because all are rekeyed in band. */
-static bool evicts_in_band(const struct ks_group *group)
-{
-    const struct group_record *r = &group->record;
-    return r->config.protocol == GROUP_PROTOCOL_GIKEV2 && r->config.rekey_group.addr.family == 0 &&
-           r->has_kek && r->kek.group.addr.family == 0 && group->upstream.term == 0;
-}
-
 void apply_request_eviction(struct ks_apply *a, struct ks_group *group)
 {
-    if (evicts_in_band(group))
+    if (timeline_rekeys_in_band(group))
         add_request(a, group, REQUEST_REPLACE);
     else
         apply_request_reset(a, group);

@@ -16,21 +16,37 @@ static bool holds(const struct inband_held *held, uint32_t spi)
     return false;
 }
 
+static void add_key(struct inband_held *held, struct inband_key key)
+{
+    if (held->count == GROUP_TEK_MAX)
+        memmove(&held->keys[0], &held->keys[1], --held->count * sizeof(held->keys[0]));
+    held->keys[held->count++] = key;
+}
+
 static void hold(struct inband_held *held, const struct group_record *r, const struct tek *tek,
                  uint64_t now_ms)
 {
     const struct tek_record *record = timeline_record(r, tek->spi);
     if (record != NULL && record->generation > held->generation)
         held->generation = record->generation;
-    if (held->count == GROUP_TEK_MAX)
-        memmove(&held->keys[0], &held->keys[1], --held->count * sizeof(held->keys[0]));
-    held->keys[held->count++] = (struct inband_key){tek->spi, (uint32_t)(now_ms / 1000) + tek->lifetime_s};
+    add_key(held, (struct inband_key){tek->spi, (uint32_t)(now_ms / 1000) + tek->lifetime_s});
+}
+
+/* A TEK can be deleted while a member registers again for a group reset. A member that keeps the TEKs which its
+ * registration omits must still receive that deletion, so they count as held until the next update. */
+static void hold_deleted(struct inband_held *held, const struct ks_group *group)
+{
+    const struct key_replacement *r = &group->keys.replacement;
+    for (size_t i = 0; i < r->withdrawn_count && !r->expedited && r->step < REPLACEMENT_DELETING; i++)
+        if (timeline_record(&group->record, r->withdrawn[i]) == NULL)
+            add_key(held, (struct inband_key){r->withdrawn[i], UINT32_MAX});
 }
 
 void inband_init(struct inband_held *held, const struct ks_group *group, const struct group_policy *policy,
                  uint32_t seq, uint64_t now_ms)
 {
     *held = (struct inband_held){.seq = seq};
+    hold_deleted(held, group);
     for (size_t i = 0; i < policy->tek_count; i++)
         hold(held, &group->record, &policy->teks[i], now_ms);
 }

@@ -191,8 +191,13 @@ static uint64_t rule_renewal(const struct facts *f, struct rekey_due *due)
 
 static uint64_t rule_deletion(const struct facts *f, struct rekey_due *due)
 {
+    const struct timeline *t = f->t;
+    struct rekey_due requested = {0};
+    uint64_t at_ms = tek_delete_due_ms(t);
+    uint64_t replace_ms = t->requested.replace ? rule_requested_tek(f, &requested) : NEVER;
     due->kind = REKEY_DELETE;
-    return tek_delete_due_ms(f->t);
+    /* A replacement may serve an eviction, so it must not wait for this push. It carries the deletion instead. */
+    return replace_ms <= t->now_ms + timing_activation_ms(t->group) ? MAX(at_ms, replace_ms) : at_ms;
 }
 
 uint64_t schedule_group(const struct ks_state *state, const struct ks_group *group, uint64_t now_ms,

@@ -14,7 +14,8 @@
  *                      delivery time left (timing.h has an example), and likewise for the KEK. The TEK is not
  *                      renewed if a requested TEK will be active in time, and its renewal is postponed while
  *                      members register again after a group reset.
- *   7. Deletion        A TEK that is marked delete_early has become unused.
+ *   7. Deletion        A TEK that is marked delete_early has become unused. A replacement that is about to
+ *                      start under rule 5 carries the deletion instead.
  *
  * A group sends one rekey at a time; the sending, including retransmissions, is called a push. A group that
  * follows external key servers uses the rules of schedule_follow.h instead. */

@@ -16,13 +16,21 @@ static uint64_t shared_tek_adopted_ms(const struct timeline *t)
     return first_ms;
 }
 
+/* Returns from when every member learns of a deletion. Those that have yet to register after a group reset miss the
+ * rekey. A current gm-agent then learns from its registration, and an in-band member from inband_init. */
+static uint64_t deletable_ms(const struct ks_group *group)
+{
+    const struct key_replacement *r = &group->keys.replacement;
+    bool all_learn = r->expedited || (r->step != REPLACEMENT_NONE && timeline_rekeys_in_band(group));
+    return all_learn ? 0 : timeline_reset_end_ms(group);
+}
+
 uint64_t tek_delete_unused_ms(const struct timeline *t, const struct timeline_tek *tek)
 {
     /* In a following group, the TEK that takes over from a marked one can be an older one. */
     bool withdrawn = tek_follow_is_on(t->group) && tek->delete_early;
     uint64_t replaced_ms = withdrawn ? shared_tek_adopted_ms(t) : tek->superseded_ms;
-    uint64_t reset_end_ms = timeline_reset_end_ms(t->group);
-    return MAX(replaced_ms, reset_end_ms);
+    return MAX(replaced_ms, deletable_ms(t->group));
 }
 
 /* True if members send with the TEK or are going to. A marked TEK that is still pending will never be used. */

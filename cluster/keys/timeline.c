@@ -127,6 +127,13 @@ uint64_t timeline_reset_end_ms(const struct ks_group *group)
     return end_ms;
 }
 
+bool timeline_rekeys_in_band(const struct ks_group *group)
+{
+    const struct group_record *r = &group->record;
+    return r->config.protocol == GROUP_PROTOCOL_GIKEV2 && r->config.rekey_group.addr.family == 0 &&
+           r->has_kek && r->kek.group.addr.family == 0 && group->upstream.term == 0;
+}
+
 bool timeline_holds_kek(const struct ks_group *group, const struct member_record *member)
 {
     return !group->has_keys || member->seq_base >= group->keys.reset_seq;

@@ -113,6 +113,8 @@ bool timeline_has_request(const struct ks_group *group, enum key_request request
 /* Returns the end of the period in which members register again after a group reset, or 0. Until then some
  * hold only the previous KEK and cannot read rekeys. */
 uint64_t timeline_reset_end_ms(const struct ks_group *group);
+/* True if no member holds a KEK, because each is rekeyed over its own IKE SA. An eviction then needs no reset. */
+bool timeline_rekeys_in_band(const struct ks_group *group);
 /* False if the member has not registered since the last group reset. */
 bool timeline_holds_kek(const struct ks_group *group, const struct member_record *member);
 
