@@ -1,5 +1,6 @@
 /* withdrawn_test.c - a member's pre-shared key is withdrawn while its phase-1 SA lives: that SA fetches no more keys. */
 #include "cluster/access/access.h"
+#include "server/core/context.h"
 #include "tests/unit/server/member.h"
 
 enum { CUT_OFF_MS = 3500 }; /* a little more than a server that is cut off waits before it serves */
@@ -104,6 +105,33 @@ static void a_wider_key_prevents_eviction_only_as_a_replacement(void **state)
     assert_true(stays_under_a_wider_key(ADMIT_LEVEL, true)); /* Level 2 logs must replay unchanged. */
 }
 
+static void count_naming(void *count, const struct event_record *record)
+{
+    *(unsigned *)count += record->id == EV_KS_GM_BARRED && strstr(record->text, "GM 10.1.13.2 ") != NULL;
+}
+
+static void a_refusal_names_the_member_when_traces_are_rate_limited(void **state)
+{
+    (void)state;
+    struct rig *rig = rig_ready_at(CLUSTER_LEVEL);
+    struct rig_member m;
+    unsigned count = 0;
+    member_init(rig, &m, 13, 2, RIG_PSK);
+    assert_ok(member_phase1(rig, &m));
+    struct command bar = {.type = CMD_MEMBER_BARRED,
+                          .time_ms = rig_wall(rig),
+                          .u.member_barred = {rig_g1(rig)->record.id, identity_from_addr(&m.at.addr), ""}};
+    rig_apply(rig, &bar, NULL, NULL);
+    while (rate_window_allow(&rig->core->rate_limit.traces, TRACES_PER_S, rig->core->now_ms))
+        continue;
+    assert_ok(event_add_sink(count_naming, &count));
+    assert_gets_nothing(rig, &m, member_pull(rig, &m, 3333));
+    event_remove_sink(count_naming, &count);
+    assert_int_equal(count, 1);
+    member_close(&m);
+    rig_free(rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -112,6 +140,7 @@ int main(void)
         cmocka_unit_test(nor_in_the_middle_of_an_upgrade),
         cmocka_unit_test(nor_at_a_server_that_was_cut_off_meanwhile),
         cmocka_unit_test(a_wider_key_prevents_eviction_only_as_a_replacement),
+        cmocka_unit_test(a_refusal_names_the_member_when_traces_are_rate_limited),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
