@@ -50,18 +50,17 @@ uint64_t timing_activation_ms(const struct ks_group *group)
     return 1000 * (uint64_t)timing_activation_s(group);
 }
 
-/* Returns how long a withdrawal may just have waited for another rekey, which counts towards its deadline.
- * Third-party routers need the whole window to register, whereas gm-agent needs only seconds. */
+/* Returns how long a requested reset may just have waited for another rekey, which counts towards the deadline of
+ * an eviction. Third-party routers need the whole window to register, whereas gm-agent needs only seconds. */
 static uint64_t eviction_delay_ms(const struct ks_group *group, uint64_t now_ms)
 {
     const struct rekey_record *rekey = &group->rekey;
-    uint64_t withdrawn_ms = group->holders.withdrawn_ms, max_ms = UINT64_C(1000) * KEYS_RESET_S / 3;
-    if (group->limited_members > 0 || withdrawn_ms == 0)
+    uint64_t max_ms = UINT64_C(1000) * KEYS_RESET_S / 3;
+    if (group->limited_members > 0 || !timeline_has_request(group, REQUEST_RESET))
         return 0;
     if (timeline_rekeys_in_band(group) && timeline_has_request(group, REQUEST_REPLACE))
         return max_ms; /* The reset takes over an eviction that was waiting for a TEK's activation. */
-    if (withdrawn_ms < rekey->created_ms || withdrawn_ms > rekey->done_ms ||
-        rekey->done_ms + KEYS_LATE_MS < now_ms)
+    if (rekey->done_ms < rekey->created_ms || rekey->done_ms + KEYS_LATE_MS < now_ms)
         return 0;
     return MIN(rekey->done_ms - rekey->created_ms, max_ms);
 }

@@ -149,6 +149,14 @@ static void remove_member(struct run *run)
                     &(struct command){.type = CMD_MEMBER_BARRED, .u.member_barred = {1, member_id(1), ""}}));
 }
 
+/* The same for a member with a replaced credential. A KEK renewal requests this reset too. */
+static void clear_members(struct run *run)
+{
+    run->known_generation = group(run)->record.generation;
+    run->follows_rekeys = true;
+    assert_ok(keys_ask(run->ks, REQUEST_RESET));
+}
+
 static void check_deadline(uint64_t seed)
 {
     struct run run = open_run(seed, seed % 4 != 1, PEER_LEVEL);
@@ -157,7 +165,10 @@ static void check_deadline(uint64_t seed)
         operate(&run, per_minute, false);
         tick(&run);
     }
-    remove_member(&run);
+    if (seed % 3 == 0)
+        clear_members(&run);
+    else
+        remove_member(&run);
     /* Members accept a deleted TEK until the last awaited copy of the deletion has been sent. */
     uint64_t last_ms = run.ks->now_ms + DEADLINE_MS - timing_deletion_ms(group(&run));
     while (has_known_tek(&run)) {
