@@ -1,7 +1,9 @@
 #include "base/map.h"
 
 #include <assert.h>
+#include <endian.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum {
     MAP_CAP_MIN = 16,
@@ -21,7 +23,7 @@ static uint64_t rotate(uint64_t x, unsigned by)
     return x << by | x >> (64 - by);
 }
 
-static void sip_round(uint64_t v[4])
+static inline void sip_round(uint64_t v[4])
 {
     v[0] += v[1];
     v[2] += v[3];
@@ -35,7 +37,7 @@ static void sip_round(uint64_t v[4])
     v[2] = rotate(v[2], 32);
 }
 
-static void sip_absorb(uint64_t v[4], uint64_t word)
+static inline void sip_absorb(uint64_t v[4], uint64_t word)
 {
     v[3] ^= word;
     sip_round(v);
@@ -47,15 +49,15 @@ uint64_t map_hash(const uint64_t seed[2], struct bytes key)
 {
     uint64_t v[4] = {seed[0] ^ 0x736f6d6570736575u, seed[1] ^ 0x646f72616e646f6du,
                      seed[0] ^ 0x6c7967656e657261u, seed[1] ^ 0x7465646279746573u};
-    uint64_t word = 0;
-    for (size_t i = 0; i < key.len; i++) {
-        word |= (uint64_t)key.data[i] << (i % 8 * 8);
-        if (i % 8 == 7) {
-            sip_absorb(v, word);
-            word = 0;
-        }
+    size_t at = 0;
+    for (uint64_t word; key.len - at >= sizeof(word); at += sizeof(word)) {
+        memcpy(&word, key.data + at, sizeof(word));
+        sip_absorb(v, le64toh(word));
     }
-    sip_absorb(v, word | (uint64_t)key.len << 56);
+    uint64_t last = (uint64_t)key.len << 56;
+    for (; at < key.len; at++)
+        last |= (uint64_t)key.data[at] << (at % 8 * 8);
+    sip_absorb(v, last);
     v[2] ^= 0xff;
     for (int i = 0; i < 4; i++)
         sip_round(v);
@@ -108,13 +110,16 @@ static err_t rehash(struct map *map)
 {
     size_t cap = map->cap != 0 ? map->cap : MAP_CAP_MIN;
     while (map->count + 1 > cap / 2) {
-        if (cap > SIZE_MAX / 2)
+        if (cap > SIZE_MAX / 2 / sizeof(struct map_slot))
             return E_NO_MEMORY;
         cap *= 2;
     }
-    struct map_slot *slots = calloc(cap, sizeof(*slots));
+    struct map_slot *slots = malloc(cap * sizeof(*slots));
     if (slots == NULL)
         return E_NO_MEMORY;
+    /* A fresh page from calloc would fault twice, because it is read before it is written. The compiler turns
+     * malloc and memset into calloc. */
+    explicit_bzero(slots, cap * sizeof(*slots));
     for (size_t i = 0; i < map->cap; i++) {
         if (map->slots[i].value != NULL)
             *vacant_slot(slots, cap, map->slots[i].hash) = map->slots[i];
