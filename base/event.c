@@ -104,6 +104,10 @@ void event_make_printable(char *text)
     redact_credentials(text);
     unsigned char *at = (unsigned char *)text;
     while (*at != '\0') {
+        if (*at >= ' ' && *at <= '~') {
+            at++;
+            continue;
+        }
         size_t len = utf8_len(at);
         bool keep = len != 0 && !is_control(at, len);
         for (size_t i = 0; !keep && i < (len != 0 ? len : 1); i++)

@@ -69,14 +69,12 @@ static void mask(char *text, size_t len)
 void redact_credentials(char *text)
 {
     static const char *const prefixes[] = {"ksd_", "qj1.", "qe1."};
-    for (char *at = text; *at != '\0'; at++) {
+    for (char *at = text; (at = strpbrk(at, "?&kqKQ%")) != NULL; at++) {
         if (*at == '?' || *at == '&') {
             size_t len = strcspn(at + 1, "=&? ");
             if (at[1 + len] == '=' && is_secret_parameter(at + 1, len))
                 mask(at + len + 2, strcspn(at + len + 2, "& "));
         }
-        if (strchr("kqKQ%", *at) == NULL)
-            continue;
         for (size_t i = 0; i < ARRAY_LEN(prefixes); i++) {
             size_t len = match(at, prefixes[i]);
             if (len != 0)
