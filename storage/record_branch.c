@@ -21,21 +21,29 @@ bool branch_identity_parse(struct identity *out, const char *text)
     return !addr_is_multicast(&addr) && !addr_equal(&addr, &(struct addr){.family = addr.family});
 }
 
+static uint8_t folded_byte(const struct identity *identity, size_t at)
+{
+    uint8_t c = identity->data[at];
+    return identity->type == ID_FQDN && c >= 'A' && c <= 'Z' ? (uint8_t)(c - 'A' + 'a') : c;
+}
+
 struct row_key branch_row_key(const struct identity *identity)
 {
-    struct row_key key = {.len = (uint16_t)(1 + identity->len), .data = {identity->type}};
-    memcpy(key.data + 1, identity->data, identity->len);
-    for (size_t i = 1; i < key.len && identity->type == ID_FQDN; i++)
-        if (key.data[i] >= 'A' && key.data[i] <= 'Z')
-            key.data[i] += 'a' - 'A';
+    struct row_key key;
+    key.len = (uint16_t)(1 + identity->len);
+    key.data[0] = identity->type;
+    for (size_t i = 0; i < identity->len; i++)
+        key.data[1 + i] = folded_byte(identity, i);
     return key;
 }
 
+/* This is the order of the row keys. */
 int branch_order(const struct identity *a, const struct identity *b)
 {
-    struct row_key x = branch_row_key(a), y = branch_row_key(b);
-    int order = memcmp(x.data, y.data, x.len < y.len ? x.len : y.len);
-    return order != 0 ? order : x.len - y.len;
+    int order = a->type - b->type;
+    for (size_t i = 0; order == 0 && i < a->len && i < b->len; i++)
+        order = folded_byte(a, i) - folded_byte(b, i);
+    return order != 0 ? order : a->len - b->len;
 }
 
 bool branch_has_group(const struct branch_record *branch, uint32_t group_id)

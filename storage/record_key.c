@@ -3,46 +3,45 @@
 
 #include "storage/record_fields.h"
 
-static struct row_key key_of(const struct writer *w, const uint8_t *buf)
-{
-    struct row_key key = {.len = (uint16_t)w->len};
-    memcpy(key.data, buf, w->len);
-    return key;
-}
+/* Keys are built in place, and the bytes beyond len are not cleared: every lookup in a table builds one. */
 
 struct row_key group_row_key(uint32_t group_id)
 {
-    uint8_t buf[ROW_KEY_MAX];
-    struct writer w = writer_over(buf, sizeof(buf));
+    struct row_key key;
+    struct writer w = writer_over(key.data, sizeof(key.data));
     write_u32(&w, group_id);
-    return key_of(&w, buf);
+    key.len = (uint16_t)w.len;
+    return key;
 }
 
 struct row_key member_row_key(uint32_t group_id, const struct identity *identity)
 {
-    uint8_t buf[ROW_KEY_MAX];
-    struct writer w = writer_over(buf, sizeof(buf));
+    struct row_key key;
+    struct writer w = writer_over(key.data, sizeof(key.data));
     write_u32(&w, group_id);
     identity_encode(&w, identity);
-    return key_of(&w, buf);
+    key.len = (uint16_t)w.len;
+    return key;
 }
 
 struct row_key rekey_row_key(uint32_t group_id, uint32_t seq)
 {
-    uint8_t buf[ROW_KEY_MAX];
-    struct writer w = writer_over(buf, sizeof(buf));
+    struct row_key key;
+    struct writer w = writer_over(key.data, sizeof(key.data));
     write_u32(&w, group_id);
     write_u32(&w, seq);
-    return key_of(&w, buf);
+    key.len = (uint16_t)w.len;
+    return key;
 }
 
 struct row_key psk_row_key(const struct prefix *peer)
 {
-    uint8_t buf[ROW_KEY_MAX];
-    struct writer w = writer_over(buf, sizeof(buf));
+    struct row_key key;
+    struct writer w = writer_over(key.data, sizeof(key.data));
     struct codec c = codec_encoder(&w, CLUSTER_LEVEL);
     codec_prefix(&c, (struct prefix *)peer);
-    return key_of(&w, buf);
+    key.len = (uint16_t)w.len;
+    return key;
 }
 
 struct row_key node_row_key(const uint8_t node_id[NODE_ID_LEN])

@@ -208,6 +208,25 @@ static void a_change_of_several_names_evicts_only_those_that_lose_access(void **
     assert_int_equal(ks->last_removed.type, ID_FQDN);
 }
 
+static void branches_sort_like_their_row_keys(void **state)
+{
+    static const char *const sorted[] = {"10.0.0.65",     "10.0.0.97", "200.0.0.1", "a.example",
+                                         "A.example.net", "B.example", "c.example", "2001:db8::1"};
+    struct identity a, b;
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(sorted); i++) {
+        for (size_t j = 0; j < i; j++) {
+            assert_true(branch_identity_parse(&a, sorted[j]) && branch_identity_parse(&b, sorted[i]));
+            struct row_key x = branch_row_key(&a), y = branch_row_key(&b);
+            int by_bytes = memcmp(x.data, y.data, x.len < y.len ? x.len : y.len);
+            assert_true(by_bytes < 0 || (by_bytes == 0 && x.len < y.len));
+            assert_true(branch_order(&a, &b) < 0 && branch_order(&b, &a) > 0);
+        }
+    }
+    assert_true(branch_identity_parse(&a, "A.Example") && branch_identity_parse(&b, "a.example"));
+    assert_int_equal(branch_order(&a, &b), 0);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, ks_teardown)
@@ -221,6 +240,7 @@ int main(void)
         TEST(adding_a_branch_does_not_disconnect_its_member),
         TEST(one_stale_edit_rejects_the_change),
         TEST(a_restore_keeps_branches),
+        cmocka_unit_test(branches_sort_like_their_row_keys),
         cmocka_unit_test_setup_teardown(level_2_has_no_branches, ks_setup_group, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
