@@ -167,15 +167,27 @@ static err_t log_add(struct store_log *log, uint8_t table, struct bytes key, con
     return writer_end(&w);
 }
 
+/* A cursor remembers its page, so rows that arrive in order need no search from the root. */
 static int do_put(struct store_txn *txn, enum store_table table, struct bytes key, struct bytes value)
 {
     MDB_val k = val_of(key), v = val_of(value);
-    return mdb_put(txn->txn, txn->store->tables[table], &k, &v, 0);
+    MDB_cursor **cursor = &txn->put_cursors[table];
+    int rc = *cursor == NULL ? mdb_cursor_open(txn->txn, txn->store->tables[table], cursor) : 0;
+    return rc != 0 ? rc : mdb_cursor_put(*cursor, &k, &v, 0);
+}
+
+/* A deletion may free the cursor's page. */
+static void close_put_cursor(struct store_txn *txn, enum store_table table)
+{
+    if (txn->put_cursors[table] != NULL)
+        mdb_cursor_close(txn->put_cursors[table]);
+    txn->put_cursors[table] = NULL;
 }
 
 static int do_delete(struct store_txn *txn, enum store_table table, struct bytes key)
 {
     MDB_val k = val_of(key);
+    close_put_cursor(txn, table);
     int rc = mdb_del(txn->txn, txn->store->tables[table], &k, NULL);
     return rc == MDB_NOTFOUND ? 0 : rc;
 }
@@ -183,8 +195,10 @@ static int do_delete(struct store_txn *txn, enum store_table table, struct bytes
 static int do_clear(struct store_txn *txn)
 {
     int rc = 0;
-    for (int table = 0; table < STORE_TABLE_COUNT && rc == 0; table++)
+    for (int table = 0; table < STORE_TABLE_COUNT && rc == 0; table++) {
+        close_put_cursor(txn, table);
         rc = mdb_drop(txn->txn, txn->store->tables[table], 0);
+    }
     return rc;
 }
 
@@ -212,6 +226,7 @@ static int grow_once(struct store_txn *txn)
     if (txn->txn != NULL)
         mdb_txn_abort(txn->txn);
     txn->txn = NULL;
+    memset(txn->put_cursors, 0, sizeof(txn->put_cursors));
     if (store->map_len >= STORE_MAP_LAST)
         return MDB_MAP_FULL;
     pthread_mutex_lock(&store->lock);

@@ -40,6 +40,7 @@ struct store_log {
 struct store_txn {
     struct store *store;
     MDB_txn *txn;
+    MDB_cursor *put_cursors[STORE_TABLE_COUNT]; /* opened on first use; LMDB frees them when txn ends */
     bool write;
     err_t err;
     struct store_log log;

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/rng.h"
 #include "tests/lib/test.h"
 
 struct disk_dir {
@@ -328,6 +329,53 @@ static void the_map_grows_while_a_transaction_is_under_way(void **state)
     store_close(store);
 }
 
+enum { MODEL_ROWS = 2048, MODEL_VALUE_MAX = 5000 /* more than a page */ };
+
+/* lens holds the length of each row, or 0 if the row is absent. */
+static void assert_rows_match(struct store_txn *txn, const size_t lens[MODEL_ROWS])
+{
+    for (unsigned row = 0; row < MODEL_ROWS; row++) {
+        const uint8_t key[] = {(uint8_t)(row >> 8), (uint8_t)row};
+        struct bytes got;
+        assert_err(store_get(txn, TABLE_MEMBER, BYTES_OF(key), &got), lens[row] != 0 ? E_OK : E_NOT_FOUND);
+        assert_int_equal(got.len, lens[row]);
+        assert_true(got.len == 0 || got.data[0] == key[1]);
+    }
+}
+
+static void random_runs_of_puts_and_deletes_match_a_model(void **state)
+{
+    struct store *store = open_store(*state, false);
+    struct rng_seeded seeded;
+    const struct rng rng = rng_seeded_init(&seeded, 1);
+    size_t lens[MODEL_ROWS] = {0};
+    uint8_t value[MODEL_VALUE_MAX] = {0};
+    for (int round = 0; round < 20; round++) {
+        struct store_txn *txn;
+        assert_ok(store_begin_write(store, &txn));
+        assert_rows_match(txn, lens);
+        for (int run = 0; run < 20; run++) {
+            struct {
+                uint16_t first, count, action, len;
+            } draw;
+            assert_ok(rng_fill(&rng, (uint8_t *)&draw, sizeof(draw)));
+            for (unsigned i = 0; i < draw.count % 400U; i++) {
+                unsigned row = (draw.action % 2 != 0 ? draw.first + i : draw.first - i) % MODEL_ROWS;
+                const uint8_t key[] = {(uint8_t)(row >> 8), (uint8_t)row};
+                value[0] = key[1];
+                lens[row] = draw.action % 3 == 0 ? 0 : 1 + draw.len % (i % 16 == 0 ? MODEL_VALUE_MAX : 200);
+                if (lens[row] == 0)
+                    store_delete(txn, TABLE_MEMBER, BYTES_OF(key));
+                else
+                    store_put(txn, TABLE_MEMBER, BYTES_OF(key), (struct bytes){value, lens[row]});
+            }
+        }
+        assert_rows_match(txn, lens);
+        assert_ok(store_commit(txn));
+    }
+    store_close(store);
+}
+
 static void a_row_that_could_not_be_made_fails_the_transaction(void **state)
 {
     struct disk_dir *d = *state;
@@ -384,6 +432,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_snapshot_restores_every_row_and_nothing_else, setup, teardown),
         cmocka_unit_test_setup_teardown(a_damaged_snapshot_changes_nothing, setup, teardown),
         cmocka_unit_test_setup_teardown(the_map_grows_while_a_transaction_is_under_way, setup, teardown),
+        cmocka_unit_test_setup_teardown(random_runs_of_puts_and_deletes_match_a_model, setup, teardown),
         cmocka_unit_test_setup_teardown(a_row_that_could_not_be_made_fails_the_transaction, setup, teardown),
         cmocka_unit_test_setup_teardown(a_failed_allocation_fails_the_transaction_and_changes_nothing, setup,
                                         teardown),
