@@ -12,8 +12,7 @@ enum {
 
 struct stored {
     struct audit_record record;
-    uint8_t hash[ACCESS_HASH_LEN];
-    size_t len;
+    struct bytes row; /* valid until the next write */
 };
 
 struct search {
@@ -32,8 +31,8 @@ static bool visit(void *context, struct bytes key, struct bytes value)
     }
     if (search->about != 0 && search->out->record.about != search->about)
         return true;
-    search->out->len = value.len;
-    search->err = audit_row_hash(value, search->out->hash);
+    search->out->row = value;
+    search->err = E_OK;
     return false;
 }
 
@@ -66,15 +65,17 @@ static bool describes_change(const struct ks_apply *a, const struct audit_record
 static err_t archive_or_delete(struct ks_apply *a, uint64_t number)
 {
     struct audit_archive *archive = &a->state->audit.archive;
-    struct stored row = {0}, next = {0};
-    if (find(a, number, 0, &row) != E_OK || find(a, number + 1, 0, &next) != E_OK)
+    struct stored old = {0}, next = {0};
+    uint8_t hash[ACCESS_HASH_LEN];
+    if (find(a, number, 0, &old) != E_OK || find(a, number + 1, 0, &next) != E_OK ||
+        audit_row_hash(old.row, hash) != E_OK)
         return E_CORRUPT;
     archive->through = number;
-    if (memcmp(row.hash, next.record.previous, ACCESS_HASH_LEN) == 0 && !describes_change(a, &row.record)) {
+    if (memcmp(hash, next.record.previous, ACCESS_HASH_LEN) == 0 && !describes_change(a, &old.record)) {
         delete_record(a, number);
         return E_OK;
     }
-    archive->bytes += row.len;
+    archive->bytes += old.row.len;
     return audit_digest_extend(archive->digest, next.record.previous);
 }
 
@@ -93,10 +94,13 @@ static err_t expire(struct ks_apply *a)
         bool full = archive->bytes > (uint64_t)archive->max_mib << 20;
         if (audit->first > archive->through || deleted == EXPIRE_BATCH_MAX || (!expired && !full))
             return E_OK;
-        err = audit_digest_extend(archive->base, oldest.hash);
+        uint8_t hash[ACCESS_HASH_LEN];
+        err = audit_row_hash(oldest.row, hash);
+        if (err == E_OK)
+            err = audit_digest_extend(archive->base, hash);
         if (err != E_OK)
             return err;
-        archive->bytes -= oldest.len < archive->bytes ? oldest.len : archive->bytes;
+        archive->bytes -= oldest.row.len < archive->bytes ? oldest.row.len : archive->bytes;
         archive->evicted += !expired;
         delete_record(a, audit->first);
     }
