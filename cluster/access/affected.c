@@ -14,9 +14,20 @@ void affected_close(struct affected *affected)
     *affected = (struct affected){0};
 }
 
+static int compare_hosts(const void *a, const void *b)
+{
+    const struct addr *x = a, *y = b;
+    return x->family != y->family ? (int)x->family - (int)y->family : memcmp(x->bytes, y->bytes, addr_len(x));
+}
+
 /* Without memory, everyone is visited, which gives the same result. */
 static void add_host(struct affected *affected, const struct addr *host)
 {
+    /* An import adds its addresses in order, each as an identity and again for its key. */
+    int order =
+        affected->host_count > 0 ? compare_hosts(host, &affected->hosts[affected->host_count - 1]) : 1;
+    if (order == 0)
+        return;
     if (affected->host_count == affected->host_room) {
         size_t room = affected->host_room != 0 ? 2 * affected->host_room : FIRST_ROOM;
         struct addr *hosts =
@@ -29,7 +40,7 @@ static void add_host(struct affected *affected, const struct addr *host)
         affected->host_room = room;
     }
     affected->hosts[affected->host_count++] = *host;
-    affected->is_sorted = false;
+    affected->needs_sort |= order < 0;
 }
 
 void affected_add_range(struct affected *affected, const struct prefix *range)
@@ -61,12 +72,6 @@ void affected_add_certificate(struct affected *affected, uint64_t mark)
 {
     affected->certificates |= affected->mark != 0 && affected->mark != mark;
     affected->mark = mark;
-}
-
-static int compare_hosts(const void *a, const void *b)
-{
-    const struct addr *x = a, *y = b;
-    return x->family != y->family ? (int)x->family - (int)y->family : memcmp(x->bytes, y->bytes, addr_len(x));
 }
 
 static bool has_address(const struct affected *affected, const struct addr *addr)
@@ -129,9 +134,9 @@ void affected_visit(struct affected *affected, const struct ks_group *group, boo
 {
     struct holder holder = {0};
     everyone |= affected->everyone;
-    if (!affected->is_sorted && affected->host_count > 0)
+    if (affected->needs_sort)
         qsort(affected->hosts, affected->host_count, sizeof(*affected->hosts), compare_hosts);
-    affected->is_sorted = true;
+    affected->needs_sort = false;
     bool search = everyone || needs_search(affected, group);
     if (!search && affected->host_count == 0 && affected->identity_count == 0 && affected->mark == 0)
         return;

@@ -17,7 +17,7 @@ struct affected {
     size_t range_count;
     struct addr *hosts; /* on the heap */
     size_t host_count, host_room;
-    bool is_sorted;
+    bool needs_sort;
     size_t identity_count, name_count; /* identities, and those of them that are not addresses */
     struct identity identity;          /* the first */
     uint64_t mark;                     /* of a certificate; 0: none */

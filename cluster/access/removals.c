@@ -22,6 +22,8 @@ static struct barred_record new_removal(const struct identity *identity, uint64_
 static bool find_removal(const struct ks_state *state, enum bar_field field, const struct identity *identity,
                          struct barred_record *out)
 {
+    if (state->barred.count == 0)
+        return false;
     const struct barred_record like = new_removal(identity, 0);
     return bar_table_search(state, &(struct bar_search){field, &like, NULL}, out);
 }

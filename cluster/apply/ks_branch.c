@@ -76,11 +76,8 @@ size_t ks_branch_count(const struct ks_state *state, uint32_t group_id)
     return count;
 }
 
-err_t ks_load_branch(struct ks_state *state, struct bytes key, struct bytes row)
+static err_t insert_row(struct ks_state *state, struct bytes key, struct bytes row)
 {
-    struct branch_record record;
-    if (branch_record_decode(&record, row) != E_OK)
-        return E_CORRUPT;
     struct ks_branch *branch = malloc(sizeof(*branch) + key.len + row.len);
     if (branch == NULL)
         return E_NO_MEMORY;
@@ -94,6 +91,12 @@ err_t ks_load_branch(struct ks_state *state, struct bytes key, struct bytes row)
     return err == E_OK || err == E_NO_MEMORY ? err : E_CORRUPT;
 }
 
+err_t ks_load_branch(struct ks_state *state, struct bytes key, struct bytes row)
+{
+    struct branch_record record;
+    return branch_record_decode(&record, row) == E_OK ? insert_row(state, key, row) : E_CORRUPT;
+}
+
 void ks_put_branches(const struct ks_apply *a)
 {
     const struct ks_branch *branch;
@@ -103,11 +106,16 @@ void ks_put_branches(const struct ks_apply *a)
 
 /* ---- checks ---- */
 
-bool ks_branch_deletes_key(const struct ks_state *state, const struct branch_edit *edit)
+/* Here and in find_conflict, key is the result of ks_branch_key. */
+static bool deletes_key(const struct branch_edit *edit, const struct psk_record *key)
 {
-    const struct psk_record *key = ks_branch_key(state, &edit->branch);
     return key != NULL && !psk_is_policy(key) &&
            (edit->remove || edit->branch.credential != (key->of_branch ? BRANCH_PSK : BRANCH_ENROLMENT));
+}
+
+bool ks_branch_deletes_key(const struct ks_state *state, const struct branch_edit *edit)
+{
+    return deletes_key(edit, ks_branch_key(state, &edit->branch));
 }
 
 static bool disconnects_member(const struct ks_state *state, const struct branch_record *branch)
@@ -120,10 +128,10 @@ static bool disconnects_member(const struct ks_state *state, const struct branch
     return false;
 }
 
-const char *ks_branch_conflict(const struct ks_state *state, const struct branch_edit *edit)
+static const char *find_conflict(const struct ks_state *state, const struct branch_edit *edit,
+                                 const struct psk_record *key)
 {
     const struct branch_record *branch = &edit->branch;
-    const struct psk_record *key = ks_branch_key(state, branch);
     bool own_key = branch->credential == BRANCH_ENROLMENT || edit->psk.len != 0,
          is_new = branch->modified_ms == 0;
     struct prefix host;
@@ -138,10 +146,10 @@ const char *ks_branch_conflict(const struct ks_state *state, const struct branch
         return "a branch with its own key must be identified by its address";
     if (own_key && key != NULL && psk_is_policy(key))
         return "the policy has a pre-shared key for this address; use the credential psk without a secret";
-    if (is_new && ks_branch_deletes_key(state, edit))
+    if (is_new && deletes_key(edit, key))
         return "this address is enrolled; use the credential enrolment, or revoke the enrolment first";
     if (branch->credential == BRANCH_PSK && !own_key && has_address &&
-        (ks_state_psk(state, &host.addr) == NULL || ks_branch_deletes_key(state, edit)))
+        (ks_state_psk(state, &host.addr) == NULL || deletes_key(edit, key)))
         return "secret is required, because no pre-shared key covers this address";
     if (is_new && disconnects_member(state, branch))
         return "this member is registered with another credential or in another group and would be "
@@ -149,8 +157,14 @@ const char *ks_branch_conflict(const struct ks_state *state, const struct branch
     return NULL;
 }
 
+const char *ks_branch_conflict(const struct ks_state *state, const struct branch_edit *edit)
+{
+    return find_conflict(state, edit, ks_branch_key(state, &edit->branch));
+}
+
 struct change {
     struct ks_apply *a;
+    const struct ks_part *parts; /* the first of the staged parts */
     struct identity previous;
     size_t count, names, new_branches, new_keys;
     bool sweep[GROUP_MAX], reset[GROUP_MAX]; /* by position in the state */
@@ -171,6 +185,7 @@ static err_t check_edit(struct change *change, const struct branch_edit *edit)
     const struct ks_state *state = change->a->state;
     struct branch_record old;
     bool exists = ks_branch_find(state, &edit->branch.identity, &old);
+    const struct psk_record *key = ks_branch_key(state, &edit->branch);
     if (edit->readmit && state->level < REMOVALS_LEVEL)
         return E_RANGE; /* An older server cannot decode the edit. */
     if (change->count++ > 0 && (edit->remove || branch_order(&change->previous, &edit->branch.identity) >= 0))
@@ -178,13 +193,13 @@ static err_t check_edit(struct change *change, const struct branch_edit *edit)
     change->previous = edit->branch.identity;
     if (edit->branch.modified_ms != (exists ? old.modified_ms : 0) ||
         (edit->remove && !exists && !is_removable(state, &edit->branch)) ||
-        ks_branch_conflict(state, edit) != NULL)
+        find_conflict(state, edit, key) != NULL)
         return E_STALE;
     for (size_t i = 0; i < edit->branch.group_count; i++)
         if (ks_state_group(state, edit->branch.groups[i]) == NULL)
             return E_STALE;
     change->new_branches += !exists && !edit->remove;
-    change->new_keys += edit->psk.len != 0 && ks_branch_key(state, &edit->branch) == NULL;
+    change->new_keys += edit->psk.len != 0 && key == NULL;
     bool fits = state->branches.count + change->new_branches <= BRANCH_MAX &&
                 state->psks.count + change->new_keys <= PSK_ROW_MAX;
     return fits && (edit->remove || exists || bars_have_room(state, change->new_branches + change->new_keys))
@@ -304,7 +319,7 @@ static err_t apply_edit(struct change *change, const struct branch_edit *edit)
     err_t err = update_key(a, edit);
     if (err != E_OK)
         return err;
-    struct ks_branch *replaced = map_remove(&a->state->branches, row_key_bytes(&key));
+    struct ks_branch *replaced = exists ? map_remove(&a->state->branches, row_key_bytes(&key)) : NULL;
     if (replaced != NULL)
         a->state->branch_sum -= ks_row_checksum(replaced->row);
     free(replaced);
@@ -321,7 +336,7 @@ static err_t apply_edit(struct change *change, const struct branch_edit *edit)
     next.modified_ms = a->now_ms > old.modified_ms ? a->now_ms : old.modified_ms + 1;
     branch_record_encode(&w, &next);
     ks_put_row(a, TABLE_BRANCH, row_key_bytes(&key), &w);
-    return ks_load_branch(a->state, row_key_bytes(&key), writer_bytes(&w));
+    return writer_end(&w) == E_OK ? insert_row(a->state, row_key_bytes(&key), writer_bytes(&w)) : E_CORRUPT;
 }
 
 err_t ks_branch_readmit_for_enrolment(struct ks_apply *a, const struct identity *identity, uint32_t group_id)
@@ -340,11 +355,9 @@ err_t ks_branch_readmit_for_enrolment(struct ks_apply *a, const struct identity 
 static err_t each_edit(struct change *change, const struct cmd_branch_change *c,
                        err_t (*visit)(struct change *change, const struct branch_edit *edit))
 {
-    struct cmd_policy_act staged = {.part_count = c->part_count, .part_digest = c->part_digest};
-    const struct ks_part *part;
+    const struct ks_part *part = change->parts;
     struct branch_edit edit;
-    memcpy(staged.act_id, c->id, sizeof(c->id));
-    err_t err = ks_parts_find(change->a->state, &staged, &part);
+    err_t err = E_OK;
     for (size_t i = 0; i <= c->part_count && err == E_OK; i++) {
         struct reader r = reader_over(i < c->part_count ? (struct bytes){part->blob, part->len} : c->edits);
         while (err == E_OK && reader_left(&r) > 0) {
@@ -360,11 +373,15 @@ static err_t each_edit(struct change *change, const struct cmd_branch_change *c,
 err_t ks_apply_branch_change(struct ks_apply *a, const struct cmd_branch_change *c)
 {
     struct change change = {.a = a};
-    err_t err = each_edit(&change, c, check_edit);
+    struct cmd_policy_act staged = {.part_count = c->part_count, .part_digest = c->part_digest};
+    memcpy(staged.act_id, c->id, sizeof(c->id));
+    err_t err = ks_parts_find(a->state, &staged, &change.parts);
+    if (err == E_OK)
+        err = each_edit(&change, c, check_edit);
     if (err == E_OK)
         err = each_edit(&change, c, apply_edit);
     bool check_all = change.names > 1; /* one pass over the members instead of a search for each name */
-    if (err == E_OK && !check_all)
+    if (err == E_OK && !check_all && a->state->level < HOLDERS_LEVEL)
         err = each_edit(&change, c, enforce_edit);
     for (size_t i = 0; i < a->state->group_count; i++) {
         struct ks_group *group = a->state->groups[i];
