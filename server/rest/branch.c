@@ -28,6 +28,8 @@ struct branch_request {
     /* The result of the latest evaluation: */
     json_t *changes, *findings, *skipped;
     size_t changed;
+    const json_t *last_groups; /* the list that format_groups saw last, and its text */
+    char *last_groups_text;
     struct writer parts[POLICY_PART_MAX];
     size_t part_count;
     struct cmd_branch_change command; /* part_count is the number of parts proposed so far */
@@ -186,6 +188,43 @@ static bool is_unchanged(const struct branch_record *old, const struct branch_ed
            bytes_equal(old->labels, branch->labels);
 }
 
+/* Consecutive branches of an import usually have the same groups. The text is valid until the next call. */
+static const char *format_groups(struct branch_request *r, const json_t *groups)
+{
+    if (!json_equal(groups, r->last_groups)) {
+        free(r->last_groups_text);
+        r->last_groups_text = json_dumps(groups, 0);
+        r->last_groups = groups;
+    }
+    return r->last_groups_text != NULL ? r->last_groups_text : "?";
+}
+
+/* json_sprintf would format the line twice, which adds up in an import. */
+static json_t *change_line(const char *name, const struct branch_edit *edit, const char *groups)
+{
+    const char *verb = edit->readmit                   ? " readmitted: "
+                       : edit->branch.modified_ms == 0 ? " added: "
+                                                       : " changed: ";
+    const char *parts[] = {"branch ",
+                           name,
+                           verb,
+                           branch_credential_name(edit->branch.credential),
+                           edit->psk.len != 0 ? " (new key)" : "",
+                           ", groups ",
+                           groups};
+    size_t len = 0;
+    for (size_t i = 0; i < ARRAY_LEN(parts); i++)
+        len += strlen(parts[i]);
+    char *text = malloc(len + 1), *end = text;
+    if (text == NULL)
+        return NULL;
+    for (size_t i = 0; i < ARRAY_LEN(parts); i++)
+        end = stpcpy(end, parts[i]);
+    json_t *line = json_stringn(text, len);
+    free(text);
+    return line;
+}
+
 static void describe(struct op *op, const struct branch_input *input, const struct branch_edit *edit)
 {
     struct branch_request *r = op->data;
@@ -203,16 +242,9 @@ static void describe(struct op *op, const struct branch_input *input, const stru
                                     branch->credential == BRANCH_CERTIFICATE,
                                     branch->credential == BRANCH_PSK && edit->psk.len == 0, r->findings);
     r->changed++;
-    char *groups = json_dumps(input->groups, 0);
-    json_array_append_new(r->changes, edit->remove ? json_sprintf("branch %s removed", name)
-                                                   : json_sprintf("branch %s %s: %s%s, groups %s", name,
-                                                                  edit->readmit              ? "readmitted"
-                                                                  : branch->modified_ms == 0 ? "added"
-                                                                                             : "changed",
-                                                                  branch_credential_name(branch->credential),
-                                                                  edit->psk.len != 0 ? " (new key)" : "",
-                                                                  groups != NULL ? groups : "?"));
-    free(groups);
+    json_array_append_new(r->changes, edit->remove
+                                          ? json_sprintf("branch %s removed", name)
+                                          : change_line(name, edit, format_groups(r, input->groups)));
 }
 
 static err_t append_edit(struct branch_request *r, const struct branch_edit *edit)
@@ -454,6 +486,7 @@ static void close_request(struct op *op)
     discard_evaluation(r);
     json_decref(r->uncertain);
     json_wipe(r->body);
+    free(r->last_groups_text);
     free(r->inputs);
 }
 
