@@ -170,6 +170,21 @@ bool scenario_bring_back(struct world *w, struct target t)
     return done;
 }
 
+/* A token for a removed address readmits the router that enrols with it, and not the removed one. */
+bool scenario_token_after_removal(struct world *w, struct target t)
+{
+    if (!party_is_in_service(t.party) || t.party->credential.identities != 1U << t.site ||
+        t.party->credential.key_item == OWN_KEY || !ACT(w, put_branch, t) || !ACT(w, remove_branch, t))
+        return false;
+    run_for(w, 2 * (uint64_t)REGISTER_MS);
+    ACT(w, enrol_token, t);
+    party_restart(t.party);
+    run_for(w, REGISTER_MS);
+    if (draw(w, 2) == 0 && scenario_enrol(w, t))
+        party_restart(t.party);
+    return true;
+}
+
 /* ---- faults ---- */
 
 /* A member misses part of the reset that removes another. */
@@ -412,8 +427,14 @@ bool scenario_retire_many(struct world *w, struct target t)
                                               "certificate", "groups", group_name(0), group_name(1)));
     }
     change_request(&import, "POST", json_pack("{s:o}", "branches", list), "/v1/branches");
-    if (change_submit(w, &import, 1) == 0)
+    bool is_valid = !w->imported_many && w->model.policy.items[ITEM_NUMBER] != 0 &&
+                    w->model.policy.items[ITEM_NUMBER + 1] != 0;
+    if (change_submit(w, &import, 1) == 0) {
+        SIM_CHECK(w->sim, "room for removals", !is_valid, "importing %d branches failed with status %u",
+                  MANY_BRANCHES, import.call.status);
         return false;
+    }
+    w->imported_many = true;
     for (int i = 0; i < MANY_BRANCHES; i++) {
         struct change change = {
             .action = "remove_one_of_many", .must_succeed = true, .resets = {w->disturbed, w->disturbed}};

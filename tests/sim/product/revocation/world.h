@@ -93,6 +93,7 @@ struct world {
     unsigned issued[SITES]; /* certificates, by bit */
     char tokens[SITES][ENROL_TOKEN_TEXT_MAX];
     struct backup *backup;
+    bool imported_many;
     struct config_psk file_keys[ITEM_ANCHOR + 1]; /* in the ksd.conf of one server */
 
     int isolated_server; /* -1: none */
