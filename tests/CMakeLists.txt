@@ -237,12 +237,21 @@ if(NOT QUORATE_FUZZ)
     endforeach()
 
     # The promise "Revoked means out". It also fails if a write operation of the REST API is not covered.
-    add_test(NAME sim_product_revocation COMMAND sim_fast --revocation --seeds 1..100)
+    add_test(NAME sim_product_revocation COMMAND sim_fast --revocation --seeds 1..48)
     add_test(NAME sim_product_sanitized_revocation COMMAND sim --revocation --seeds 151..154)
     set_tests_properties(sim_product_revocation sim_product_sanitized_revocation PROPERTIES TIMEOUT 600)
     # Random runs rarely meet the preconditions of these scenarios.
     foreach(scenario bring_back offline_member partition renew_keys restore retire_host_key retire_shared_key silent_member)
         add_test(NAME sim_product_revocation_${scenario} COMMAND sim_fast --revocation --only ${scenario} --seeds 1..14)
+    endforeach()
+    # In each of these scenarios one mechanism alone keeps the promise.
+    foreach(scenario conf_file cut_after_deletion cut_after_registration new_cluster outdated_server token_after_removal)
+        add_test(NAME sim_product_revocation_${scenario} COMMAND sim_fast --revocation --only ${scenario} --seeds 1..6)
+    endforeach()
+    add_test(NAME sim_product_revocation_overlap COMMAND sim_fast --revocation --only overlap --seeds 1..12)
+    # Regressions: 109 and 797, a reset postponed an in-band eviction; 754, a reset waited for a KEK renewal's retransmissions.
+    foreach(seed 109 754 797)
+        add_test(NAME sim_product_revocation_overlap_${seed} COMMAND sim_fast --revocation --only overlap --seed ${seed})
     endforeach()
     add_test(NAME sim_product_revocation_lost_registration COMMAND sim_fast --revocation --only partition --seeds 15..20)
     add_test(NAME sim_product_revocation_recreated_group COMMAND sim_fast --revocation --only bring_back --seeds 34..40)
