@@ -6,6 +6,7 @@
 #include "cluster/access/holders.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/member_index.h"
+#include "cluster/keys/replacement.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
 #include "storage/record_part.h"
@@ -229,8 +230,9 @@ static void postpone_adoption(struct ks_group *group, uint64_t duration_ms)
 {
     const struct group_record *r = &group->record;
     const struct key_replacement *replacement = &group->keys.replacement;
+    bool all_keep = replacement->expedited && timing_deletion_ms(group) <= REPLACEMENT_KEEP_MS_MAX;
     if (replacement->step != REPLACEMENT_NONE && replacement->seq == r->seq &&
-        (replacement->expedited || timeline_rekeys_in_band(group)))
+        (all_keep || timeline_rekeys_in_band(group)))
         return;
     for (size_t i = 0; i < group->keys.schedule_count; i++)
         if (r->teks[i].generation == r->generation)

@@ -72,7 +72,7 @@ static void start_deleting(struct ks_group *group, struct census census, uint64_
     /* A router, or a cluster that follows this one, sends with the old TEK until the deletion reaches it. */
     bool in_use = census.has_unswitched || group->upstream.term != 0;
     r->reject_ms = now_ms + (in_use ? deletion_ms : REPLACEMENT_DRAIN_MS);
-    r->done_ms = now_ms + MAX(deletion_ms, census.has_old_agent ? REPLACEMENT_OLD_AGENT_MS : 0);
+    r->done_ms = now_ms + MAX(deletion_ms, census.has_old_agent ? REPLACEMENT_KEEP_MS_MAX : 0);
 }
 
 void apply_replacement_deleted(struct ks_apply *a, struct ks_group *group, const struct cmd_keys_made *c)

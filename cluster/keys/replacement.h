@@ -18,8 +18,9 @@
 #include "proto/group/key_status.h"
 
 enum {
-    REPLACEMENT_DRAIN_MS = 1000,     /* for packets in flight when the last member stops using a TEK */
-    REPLACEMENT_OLD_AGENT_MS = 60000 /* Agents below PEER_CONFIRMS accept a deleted TEK for this long. */
+    REPLACEMENT_DRAIN_MS = 1000, /* for packets in flight when the last member stops using a TEK */
+    /* No agent accepts a deleted TEK for longer, and those below PEER_CONFIRMS accept it for this long. */
+    REPLACEMENT_KEEP_MS_MAX = 60000,
 };
 
 /* How many sequence numbers a group reset may skip. A single server that has rebooted may have forgotten rekeys

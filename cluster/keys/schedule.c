@@ -138,7 +138,9 @@ static uint64_t rule_requested_tek(const struct facts *f, struct rekey_due *due)
 {
     const struct timeline *t = f->t;
     bool retires_sender_ids = f->sids.state == SID_RESIZING || sender_ids_block_reset(f->sids.state);
-    if (!wants_tek(f) || reset_brings_tek(f) || (retires_sender_ids && bridge_is_in_place(t)))
+    /* A replacement may serve an eviction, and the evicted member holds the bridge key. */
+    bool awaits_reset = retires_sender_ids && bridge_is_in_place(t) && !t->requested.replace;
+    if (!wants_tek(f) || reset_brings_tek(f) || awaits_reset)
         return NEVER;
     due->new_kek = rekey_terms_need_kek(f->state, &t->group->record);
     due->kind = t->policy_changed ? REKEY_POLICY : due->new_kek ? REKEY_KEK : REKEY_TEK;

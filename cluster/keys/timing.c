@@ -56,11 +56,12 @@ static uint64_t eviction_delay_ms(const struct ks_group *group, uint64_t now_ms)
 {
     const struct rekey_record *rekey = &group->rekey;
     uint64_t max_ms = UINT64_C(1000) * KEYS_RESET_S / 3;
-    if (group->limited_members > 0 || !timeline_has_request(group, REQUEST_RESET))
+    if (group->limited_members > 0)
         return 0;
-    if (timeline_rekeys_in_band(group) && timeline_has_request(group, REQUEST_REPLACE))
-        return max_ms; /* The reset takes over an eviction that was waiting for a TEK's activation. */
-    if (rekey->done_ms < rekey->created_ms || rekey->done_ms + KEYS_LATE_MS < now_ms)
+    if (timeline_has_request(group, REQUEST_REPLACE))
+        return max_ms; /* The reset may take over an eviction that was waiting for a TEK's activation. */
+    if (!timeline_has_request(group, REQUEST_RESET) || rekey->done_ms < rekey->created_ms ||
+        rekey->done_ms + KEYS_LATE_MS < now_ms)
         return 0;
     return MIN(rekey->done_ms - rekey->created_ms, max_ms);
 }

@@ -21,7 +21,7 @@ struct run {
     struct group_config config;
     bool in_band;
     uint8_t peer_level;
-    uint32_t known_generation; /* of the last rekey that the removed member can read */
+    uint32_t known_generation; /* of the last rekey that the removed member can read; 0 before the removal */
     bool follows_rekeys;
     bool is_acknowledged; /* The silent member has answered this push. */
 };
@@ -68,16 +68,18 @@ static void tick(struct run *run)
             run->known_generation = made.rekey.generation;
         if (made.is_reset)
             admit(run, MEMBERS);
+        if (made.is_reset && run->known_generation == 0)
+            admit(run, 1);
     }
 }
 
-/* A reset that is already under way at the removal extends the deadline, so none is requested before it. */
+/* A reset that is in progress at the removal extends the deadline, so most runs have none before it. */
 static void operate(struct run *run, unsigned per_minute, bool after_removal)
 {
     struct ks *ks = run->ks;
     if (draw_below(&run->d, 60000 / TICK_MS) >= per_minute)
         return;
-    switch (draw_below(&run->d, after_removal ? 6 : 4)) {
+    switch (draw_below(&run->d, after_removal ? 7 : 5)) {
     case 0:
         assert_ok(keys_ask(ks, REQUEST_REKEY));
         break;
@@ -93,6 +95,10 @@ static void operate(struct run *run, unsigned per_minute, bool after_removal)
         assert_ok(set_group(ks, &run->config));
         break;
     case 4:
+        run->config.sid_bits = run->config.sid_bits == 0 ? 0 : 24 - run->config.sid_bits; /* 8 or 16 */
+        assert_ok(set_group(ks, &run->config));
+        break;
+    case 5:
         run->config.rekey_group = (struct endpoint){addr_v4(239, 1, 1, 1), 848};
         assert_ok(set_group(ks, &run->config));
         break;
@@ -165,12 +171,14 @@ static void check_deadline(uint64_t seed)
         operate(&run, per_minute, false);
         tick(&run);
     }
+    /* A reset for a new sender ID length may be in progress, and must end first. */
+    uint64_t deadline_ms = group(&run)->keys.reset_seq != 0 ? 2 * DEADLINE_MS : DEADLINE_MS;
     if (seed % 3 == 0)
         clear_members(&run);
     else
         remove_member(&run);
     /* Members accept a deleted TEK until the last awaited copy of the deletion has been sent. */
-    uint64_t last_ms = run.ks->now_ms + DEADLINE_MS - timing_deletion_ms(group(&run));
+    uint64_t last_ms = run.ks->now_ms + deadline_ms - timing_deletion_ms(group(&run));
     while (has_known_tek(&run)) {
         if (run.ks->now_ms >= last_ms)
             fail_msg("seed %llu misses the deadline", (unsigned long long)seed);
@@ -183,7 +191,8 @@ static void check_deadline(uint64_t seed)
 static void other_key_operations_do_not_delay_a_removal(void **state)
 {
     (void)state;
-    static const uint64_t rare_seeds[] = {260, 974};
+    static const uint64_t rare_seeds[] = {484, 575,
+                                          1516}; /* Each has found a fault that the first seeds miss. */
     for (uint64_t seed = 1; seed <= SEEDS; seed++)
         check_deadline(seed);
     for (size_t i = 0; i < ARRAY_LEN(rare_seeds); i++)
@@ -214,11 +223,31 @@ static void an_older_agent_learns_of_a_deletion_during_a_reset(void **state)
     close_run(&run);
 }
 
+/* The first recipient of the deletion would reject the old TEK before the last one has stopped sending with it. */
+static void a_replacement_awaits_late_members_if_its_deletion_is_slow(void **state)
+{
+    (void)state;
+    struct run run = open_run(1, false, PEER_LEVEL);
+    run.config.retransmit_s = 30;
+    run.config.tek_lifetime_s = 3600;
+    assert_ok(set_group(run.ks, &run.config));
+    assert_ok(keys_ask(run.ks, REQUEST_REPLACE));
+    while (!group(&run)->pushing)
+        tick(&run);
+    assert_true(group(&run)->keys.replacement.expedited);
+    run.ks->now_ms += 60000;
+    keys_pushed(run.ks);
+    const struct timeline t = timeline_at(group(&run), run.ks->now_ms);
+    assert_true(t.teks[0].superseded_ms >= t.teks[t.count - 1].activate_ms + 60000);
+    close_run(&run);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(other_key_operations_do_not_delay_a_removal),
         cmocka_unit_test(an_older_agent_learns_of_a_deletion_during_a_reset),
+        cmocka_unit_test(a_replacement_awaits_late_members_if_its_deletion_is_slow),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
