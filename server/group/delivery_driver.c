@@ -1,6 +1,7 @@
 /* delivery_driver.c - runs each group's delivery (delivery.h), from the committed rekey to PUSH_DONE. */
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/ignore.h"
 #include "cluster/keys/key_material.h"
@@ -14,6 +15,8 @@
 #include "server/group/group_internal.h"
 
 enum { HURRY_MS = 2000, DONE_RETRY_MS = 1000 };
+enum { START_MS_MAX = 1000 }; /* A delivery that starts later than this after its commit had a predecessor. */
+enum { EVICTION_DEADLINE_MS = 120000 };
 enum { PUSH_KEEP_MS = 60000 }; /* A finished delivery is kept, to recognize late acknowledgements. */
 
 static err_t run_open(struct core *core, const struct ks_group *group, struct delivery **out)
@@ -212,11 +215,26 @@ bool delivery_is_committed(const struct core *core, const struct delivery *run)
     return group == NULL || !group->pushing || group->rekey.seq != run->seq;
 }
 
-/* True once this server has sent the retransmissions that a queued rekey must wait for. Those of a
- * previous primary may not have arrived, and later policy edits do not shorten the wait. */
-static bool is_repeated(const struct core *core, const struct delivery *run)
+/* Returns how many copies a previous primary has had time to send. They may not have arrived, so they count only
+ * while the deadline of an eviction is running, and only if all members can ask for what they have missed. */
+static uint64_t inherited_copies(const struct core *core, const struct ks_group *group,
+                                 const struct delivery *run)
 {
-    uint64_t repeats = run->round_count < KEYS_REPEATS_AWAITED ? run->round_count : KEYS_REPEATS_AWAITED;
+    uint64_t now_ms = core_cluster_now(core), withdrawn_ms = group->holders.withdrawn_ms;
+    uint64_t begun_ms = now_ms - (core->now_ms - run->begun_ms),
+             late_ms = group->rekey.created_ms + START_MS_MAX;
+    if (withdrawn_ms == 0 || now_ms >= withdrawn_ms + EVICTION_DEADLINE_MS || group->limited_members > 0 ||
+        begun_ms < late_ms)
+        return 0;
+    return 1 + (begun_ms - late_ms) / MAX(run->period_ms, 1);
+}
+
+/* True once the retransmissions that a queued rekey must wait for have been sent. Later policy edits do not shorten
+ * the wait. */
+static bool is_repeated(const struct core *core, const struct ks_group *group, const struct delivery *run)
+{
+    uint64_t repeats = MIN(run->round_count, KEYS_REPEATS_AWAITED);
+    repeats -= MIN(repeats, inherited_copies(core, group, run));
     bool sent =
         run->open == 0 || run->round > repeats || (run->round == repeats && run->phase != PUSH_SENDING);
     return sent && core->now_ms >= run->begun_ms + run->period_ms * repeats + 1000;
@@ -261,7 +279,7 @@ void delivery_driver_tick(struct core *core, uint64_t *next_ms)
         task->push->doubted = timeline_has_request(group, REQUEST_RESET);
         keep(core, task, group);
         if (is_hurried(core, group, task->push, next_ms) || is_confirmed(core, group, task->push) ||
-            (is_repeated(core, task->push) &&
+            (is_repeated(core, group, task->push) &&
              schedule_is_waiting(core_state(core), group, core_cluster_now(core))))
             delivery_end(task->push, core->now_ms);
         run_step(core, task, next_ms);

@@ -219,6 +219,27 @@ static void a_restarted_server_continues_from_the_committed_step(void **state)
     network_close(n);
 }
 
+/* Each new primary starts over with the rekey that the reset is waiting for. */
+static void changes_of_primary_do_not_extend_the_deadline(void **state)
+{
+    (void)state;
+    enum { CHANGES = 3, TERM_MS = 17000 };
+    struct network *n = network_open(CLUSTER_LEVEL);
+    n->sites[3].offline = true;
+    assert_ok(core_rekey(n->rig->core, "G1", NULL, NULL));
+    run(n, 1000);
+    assert_true(rig_g1(n->rig)->pushing);
+    remove_site(n, 0);
+    for (int i = 0; i < CHANGES; i++) {
+        run(n, TERM_MS);
+        rig_kill_core(n->rig);
+        rig_open_core(n->rig);
+        core_ready(n->rig->core, true);
+    }
+    assert_in_range(await_cut_off(n, 0), 1, DEADLINE_MS - CHANGES * TERM_MS);
+    network_close(n);
+}
+
 static void an_offline_member_delays_only_the_first_reset(void **state)
 {
     (void)state;
@@ -411,6 +432,7 @@ int main(void)
         cmocka_unit_test(a_second_removal_follows_the_first_at_once),
         cmocka_unit_test(resets_in_a_row_do_not_wait_for_a_notice_slot),
         cmocka_unit_test(a_restarted_server_continues_from_the_committed_step),
+        cmocka_unit_test(changes_of_primary_do_not_extend_the_deadline),
         cmocka_unit_test(an_offline_member_delays_only_the_first_reset),
         cmocka_unit_test(the_timers_keep_the_deadline_at_every_level),
         cmocka_unit_test(a_member_that_missed_the_deletion_catches_up),
