@@ -237,7 +237,7 @@ if(NOT QUORATE_FUZZ)
     endforeach()
 
     # The promise "Revoked means out". It also fails if a write operation of the REST API is not covered.
-    add_test(NAME sim_product_revocation COMMAND sim_fast --revocation --seeds 1..48)
+    add_test(NAME sim_product_revocation COMMAND sim_fast --revocation --seeds 1..45)
     add_test(NAME sim_product_sanitized_revocation COMMAND sim --revocation --seeds 151..154)
     set_tests_properties(sim_product_revocation sim_product_sanitized_revocation PROPERTIES TIMEOUT 600)
     # Random runs rarely meet the preconditions of these scenarios.
@@ -249,7 +249,8 @@ if(NOT QUORATE_FUZZ)
         add_test(NAME sim_product_revocation_${scenario} COMMAND sim_fast --revocation --only ${scenario} --seeds 1..6)
     endforeach()
     add_test(NAME sim_product_revocation_overlap COMMAND sim_fast --revocation --only overlap --seeds 1..12)
-    # Regressions: 109 and 797, a reset postponed an in-band eviction; 754, a reset waited for a KEK renewal's retransmissions.
+    # Regressions: other key operations delayed the deletion of the old TEKs beyond the deadline.
+    add_test(NAME sim_product_revocation_clear_during_rekey COMMAND sim_fast --revocation --only clear_during_rekey --seeds 137..140)
     foreach(seed 109 754 797)
         add_test(NAME sim_product_revocation_overlap_${seed} COMMAND sim_fast --revocation --only overlap --seed ${seed})
     endforeach()

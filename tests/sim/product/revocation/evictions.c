@@ -92,6 +92,22 @@ bool scenario_overlap(struct world *w, struct target t)
     return true;
 }
 
+/* The reset that excludes a stale credential has to wait for a rekey that a silent member does not acknowledge. */
+bool scenario_clear_during_rekey(struct world *w, struct target t)
+{
+    struct party *members[2];
+    if (!find_members(w, t, members, ARRAY_LEN(members)))
+        return false;
+    leave_stale_credential(w, t.site, t.group);
+    party_go_offline(members[0], 2 * (uint64_t)OVERLAP_MS);
+    ACT(w, rekey, t);
+    run_for(w, draw(w, REGISTER_MS));
+    ACT(w, clear, t);
+    run_for(w, draw(w, OVERLAP_MS));
+    other_operation(w, members[1]);
+    return true;
+}
+
 /* ---- a member loses the key servers just after it has been informed ---- */
 
 /* The member stays subject to the removed party's deadline, or to due_ms if that is later. */
