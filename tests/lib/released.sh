@@ -16,7 +16,8 @@ if [ ! -x "$bin/gm-agent" ] || [ ! -x "$bin/ksd" ] || [ ! -x "$bin/ksctl" ]; the
     mkdir -p "$place"
     git -C "$root" archive "$released" -- . ':!tests/fuzz' | tar -x -C "$place"
     cd "$place"
-    { cmake --preset release -DCMAKE_C_FLAGS_RELWITHDEBINFO=-O0 && "$root/tests/lib/released_build.py" ksd ksctl gm-agent; } > log 2>&1 ||
+    { cmake --preset release -DCMAKE_C_FLAGS_RELWITHDEBINFO=-O0 &&
+        "$root/tests/lib/unity_build.py" build/release ksd ksctl gm-agent; } > log 2>&1 ||
         { tail -n 20 log >&2; exit 1; }
 fi
 echo "$bin"

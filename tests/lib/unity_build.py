@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""released_build.py TARGET... - builds programs in a configured copy of a release, with little CPU time. Run it in the root of the copy.
+"""unity_build.py BUILD_DIR TARGET... - builds programs from scratch with little CPU time. Run it in the root of a configured source tree.
 
 At -O0 the compiler spends most of its time on headers, so sources are compiled in batches that read each header once
-(a unity build). The releases were not written for that: two files go into one batch only if their file-scope names
+(a unity build). The sources were not written for that: two files go into one batch only if their file-scope names
 cannot collide. A batch that fails anyway is split in half.
 """
 import functools
@@ -15,7 +15,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 ROOT = Path.cwd()
-BUILD = ROOT / 'build/release'
+BUILD = ROOT / sys.argv[1]
 BATCH_MAX = 40
 COMPILATION = re.compile(r'(.*) -MD -MT \S+ -MF \S+ -o (\S+) -c (.+)')
 COMMENT_OR_STRING = re.compile(r'/\*.*?\*/|"(?:\\.|[^"\\\n])*"', re.S)
@@ -72,10 +72,12 @@ def compile_batch(compiler, sources, objects):
 
 def main():
     targets, links = {}, []
-    for command in subprocess.check_output(['ninja', '-t', 'commands', *sys.argv[1:]], cwd=BUILD, text=True).splitlines():
+    for command in subprocess.check_output(['ninja', '-t', 'commands', *sys.argv[2:]], cwd=BUILD, text=True).splitlines():
         if match := COMPILATION.fullmatch(command):
             compiler, output, source = match.groups()
-            targets.setdefault((output.split('.dir/')[0], compiler), {})[Path(shlex.split(source)[0])] = output
+            # Test sources stay separate: the test library contains a main() that the linker must be able to leave out.
+            target = output if output.startswith('tests/') else output.split('.dir/')[0]
+            targets.setdefault((target, compiler), {})[Path(shlex.split(source)[0])] = output
         elif '.c.o ' in command:
             links.append(command)
         else:  # It generates a source file.
