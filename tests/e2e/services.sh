@@ -5,6 +5,7 @@ set -u
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 . "$root/tests/lib/check.sh"
 . "$root/tests/lib/debian_base.sh"
+. "$root/tests/vm/qemu.sh"
 [ "$(id -u)" = 0 ] || skip "needs root"
 cd "$root" || exit 1
 for tool in qemu-system-x86_64 debootstrap cpio depmod; do command -v $tool > /dev/null || skip "$tool is not installed"; done
@@ -58,6 +59,7 @@ mkdir -p "$tree/etc/quorate" "$tree/suite" "$tree/lib/modules"
 cp -r "$kernel/lib/modules/$version" "$tree/lib/modules/"
 rm -rf "$tree/lib/modules/$version/kernel"/{sound,drivers/{gpu,media,infiniband,scsi,ata,nvme,hv},fs}
 depmod -b "$tree" "$version" 2> /dev/null
+gcc -O1 -static tests/vm/netns_exec.c -o "$tree/usr/bin/netns_exec"
 cp deploy/netlab.sh tests/vm/guest/lib.sh tests/vm/services/*.sh "$tree/suite/"
 
 # package VERSION SOURCE PROGRAM: the agent with the units and maintainer scripts of a source tree.
@@ -90,17 +92,20 @@ UNIT
 mkdir -p "$tree/etc/systemd/system/multi-user.target.wants"
 ln -sf /lib/systemd/system/suite.service "$tree/etc/systemd/system/multi-user.target.wants/suite.service"
 rm -f "$tree/etc/systemd/system/default.target.wants" "$tree"/lib/systemd/system/getty.target.wants/* "$tree"/etc/systemd/system/getty.target.wants/*
+# The agent's units need neither these units nor the generators, which would run at every daemon-reload.
+for name in dbus.{service,socket} {systemd-logind,e2scrub_reap,systemd-update-utmp{,-runlevel}}.service timers.target; do
+    ln -s /dev/null "$tree/etc/systemd/system/$name"
+done
+rm "$tree"/lib/systemd/system-generators/*
 ln -sf /lib/systemd/system/multi-user.target "$tree/etc/systemd/system/default.target"
 ln -sf /lib/systemd/systemd "$tree/init"
-(cd "$tree" && find . -xdev | cpio -o -H newc --quiet | gzip -1) > "$work/init.cpio.gz"
+(cd "$tree" && find . -xdev | cpio -o -H newc --quiet) > "$work/init.cpio" # Uncompressed, because the emulated CPU would have to inflate it.
 rm -rf --one-file-system "$tree"
-ls -l "$work/init.cpio.gz" | awk '{ print "# initramfs: " int($5 / 1000000) " MB" }'
+ls -l "$work/init.cpio" | awk '{ print "# initramfs: " int($5 / 1000000) " MB" }'
 
-# As tests/vm/run.sh does it, but with more memory: the whole system lies in it.
-prlimit --cpu="${QUORATE_VM_LIMIT_S:-900}" nice qemu-system-x86_64 -accel tcg -icount shift=1,sleep=off -rtc clock=vm -cpu max,-cx16,la57=off -smp 1 \
-    -m 1800 -nodefaults -no-user-config -display none -serial stdio -no-reboot -kernel "$kernel"/boot/vmlinuz-* -initrd "$work/init.cpio.gz" \
-    -append "console=ttyS0 quiet loglevel=3 panic=-1 mitigations=off norandmaps nokaslr random.trust_cpu=on no_timer_check cryptomgr.notests=1 systemd.show_status=0 systemd.unified_cgroup_hierarchy=1" \
-    < /dev/null 2>&1 | stdbuf -oL tr -d '\r' | tee "$work/console.log" | grep --line-buffered -E '^(ok|NOT OK|#)'
+# The whole system is in memory.
+vm_boot "${QUORATE_VM_LIMIT_S:-900}" "$kernel" "$work/init.cpio" "systemd.show_status=0 systemd.unified_cgroup_hierarchy=1" -m 1800 |
+    tee "$work/console.log" | grep --line-buffered -E '^(ok|NOT OK|#)'
 cp "$work/console.log" build/services.console
 result=$(grep -aE '^[0-9]+ passed, [0-9]+ failed$' "$work/console.log" | tail -n 1)
 check "the suite comes to its end" [ -n "$result" ]

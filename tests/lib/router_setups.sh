@@ -52,7 +52,7 @@ new_namespaces() {
     local name
     for name in "$@"; do
         ip netns add "$NETLAB-$name"
-        ip netns exec "$NETLAB-$name" sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 \
+        netlab_in "$name" sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 \
             net.ipv6.conf.{all,default}.accept_dad=0 net.ipv4.conf.{all,default}.rp_filter=0
     done
 }

@@ -9,6 +9,7 @@
 # QUORATE_LONG=1 runs more suites, and their long forms. bench.sh and speed.sh are run by their names alone.
 set -uo pipefail
 cd "$(dirname "$(readlink -f "$0")")/../.."
+. tests/vm/qemu.sh
 suites=("$@")
 if [ $# = 0 ]; then
     suites=(branch.sh router.sh traps.sh policies.sh paths.sh gcm.sh rekeys.sh closed.sh returns.sh firewall.sh auto.sh
@@ -56,7 +57,9 @@ fi
 work=$(mktemp -d)
 mkdir "$work/tools"
 for tool in tests/vm/*.c; do
-    gcc -std=gnu11 -O1 -Wall -Werror "$tool" -o "$work/tools/$(basename "$tool" .c)" || fail "$tool does not compile"
+    static=()
+    [ "$tool" != tests/vm/netns_exec.c ] || static=(-static)
+    gcc -std=gnu11 -O1 -Wall -Werror "${static[@]}" "$tool" -o "$work/tools/$(basename "$tool" .c)" || fail "$tool does not compile"
 done
 trap 'rm -rf "$work"' EXIT
 passed=0
@@ -89,15 +92,8 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cp "$work/$2.cpio" "$work/init.cpio"
     (cd "$work" && find suite | cpio -o -H newc --quiet >> init.cpio)
     rm -f "$work/disk" && truncate -s ${out_mb}M "$work/disk"
-    # icount: the guest's clock goes by its instructions (2 ns each) and skips idle time, so a busy host makes
-    # the machine slow but never late: what a suite measures does not depend on who else is at work here.
-    # -cx16: with cmpxchg16b QEMU 7.2 corrupts the flags now and then, and the guest's allocator panics.
-    prlimit --cpu="$limit_s" nice qemu-system-x86_64 -accel tcg ${QUORATE_VM_ICOUNT--icount shift=1,sleep=off} -rtc clock=vm \
-        -cpu max,-cx16,la57=off -smp 1 -m 1024 \
-        -nodefaults -no-user-config -display none -serial stdio -no-reboot -kernel "$cache/$2"/root/boot/vmlinuz-* \
-        -drive "file=$work/disk,format=raw,if=virtio" -initrd "$work/init.cpio" \
-        -append "console=ttyS0 quiet loglevel=3 panic=-1 mitigations=off norandmaps nokaslr random.trust_cpu=on no_timer_check cryptomgr.notests=1" \
-        < /dev/null 2>&1 | stdbuf -oL tr -d '\r' | tee "$console" | sed -uE 's/^([0-9]+ passed, [0-9]+ failed)$/suite: \1/'
+    vm_boot "$limit_s" "$cache/$2/root" "$work/init.cpio" '' -m 1024 -drive "file=$work/disk,format=raw,if=virtio" |
+        tee "$console" | sed -uE 's/^([0-9]+ passed, [0-9]+ failed)$/suite: \1/'
     count "$console" || { echo "NOT OK - $1 did not come to its end"; return 1; }
     rm -rf "$out" && mkdir "$out"
     if tar -xf "$work/disk" -C "$out" 2>/dev/null && [ -e "$out/wire.pcap" ]; then

@@ -31,10 +31,9 @@ check "no packet lost from 3 to 1 over rollovers" ping_lost_none roll31
 check "the agent did not take its own changes for somebody else's" not log_at_least gm1 'changed externally' 1
 
 # Right after a takeover, so that the next key comes when the agent is back.
-sends_on() { netlab_in gm1 ip xfrm policy list dir out | grep -o 'spi 0x[0-9a-f]*' | head -n 1; }
-sends_on_another() { [ "$(sends_on)" != "$before" ]; }
-before=$(sends_on)
-check "the key that sends changes" netlab_wait 20 sends_on_another
+sends_on_another() { [ "$(sends_on 1)" != "$before" ]; }
+before=$(sends_on 1)
+prompt=1 check "the key that sends changes" netlab_wait 20 sends_on_another
 ping_start kill12 1 2 200 0.02
 netlab_stop gm1 KILL
 start_gm 1
@@ -44,11 +43,11 @@ netlab_wait 30 ping_ended kill12
 check "no packet lost while the agent was killed" ping_lost_none kill12
 
 # An upgrade: the old agent leaves what the kernel holds to the new one.
-before=$(sends_on)
-check "the key that sends changes again" netlab_wait 20 sends_on_another
+before=$(sends_on 1)
+prompt=1 check "the key that sends changes again" netlab_wait 20 sends_on_another
 ping_start hand12 1 2 200 0.02
 netlab_stop gm1 USR2
-check "after SIGUSR2 the keys are still in the kernel" test -n "$(sends_on)"
+check "after SIGUSR2 the keys are still in the kernel" test -n "$(sends_on 1)"
 check "and that is said" log_at_least gm1 'kept for the next agent' 1
 start_gm 1
 check "the new agent registers" netlab_wait 20 bash -c ". /suite/lib.sh; [ \$(grep -c GM_REGS_COMPL $NETLAB_DIR/gm1.log) -ge 3 ]"

@@ -27,21 +27,32 @@ suite_end() {
 # As in netlab.sh, by the time since power on: a suite steps the wall clock, by which bash's SECONDS goes.
 uptime_s() { cut -d. -f1 /proc/uptime; }
 netlab_wait() {
-    local now end
+    local now end netlab_polls=0
     IFS=. read -r now _ < /proc/uptime
     end=$((now + $1))
     shift
     until "$@" > /dev/null 2>&1; do
         IFS=. read -r now _ < /proc/uptime
         [ "$now" -lt "$end" ] || return 1
-        sleep 0.2
+        # Idle time costs the host nothing and each poll does, so a long wait polls less often until its deadline is near.
+        # A caller that must react at once sets "prompt".
+        if ((!${prompt:-0} && ++netlab_polls > 10 && end - now > 2)); then sleep 1; else sleep 0.2; fi
     done
 }
 
 # Starting a process is the most expensive thing under emulation, so these replacements start fewer.
 mkfifo "/tmp/idle.$$" && exec {idle}<> "/tmp/idle.$$"
 sleep() { read -rt "$1" -u "$idle" || true; }
-netlab_in() { ip netns exec "q-$1" "${@:2}"; }
+netlab_in() { netns_exec "q-$1" "${@:2}"; }
+netlab_start() {
+    netns_exec "q-$2" "${@:3}" >> "$NETLAB_DIR/$1.log" 2>&1 < /dev/null &
+    echo $! > "$NETLAB_DIR/$1.pid"
+}
+netlab_namespace() {
+    ip netns add "q-$1"
+    ip -n "q-$1" link set lo up
+    netlab_in "$1" sysctl -qw net.ipv4.conf.{all,default}.rp_filter=0 net.ipv6.conf.all.disable_ipv6=1
+}
 netlab_link() {
     at "$1" "link add $2 up type veth peer name $5 netns q-$4; addr add $3 dev $2"
     at "$4" "addr add $6 dev $5; link set $5 up"
@@ -95,7 +106,11 @@ log_count() { grep -Ec "$2" "$NETLAB_DIR/$1.log"; }
 log_at_least() { [ "$(log_count "$1" "$2")" -ge "$3" ]; }
 # ping_start NAME FROM TO COUNT INTERVAL; ping_lost_none NAME
 ping_start() { netlab_start "$1" "h$2" ping -q -p $payload -i "$5" -c "$4" -W 3 "$(host "$3")"; }
-ping_ended() { grep -q 'packet loss' "$NETLAB_DIR/$1.log"; }
+ping_ended() {
+    local text
+    read -rd '' text < "$NETLAB_DIR/$1.log"
+    [[ $text == *'packet loss'* ]]
+}
 ping_lost_none() { grep 'packet loss' "$NETLAB_DIR/$1.log"; grep -q ' 0% packet loss' "$NETLAB_DIR/$1.log" && ! grep -q duplicates "$NETLAB_DIR/$1.log"; }
 # A trap is shown with the agent of a site held, so that it repairs nothing, and its guard taken away by hand.
 held() { kill -STOP "$(cat "$NETLAB_DIR/gm$1.pid")"; }
@@ -127,11 +142,17 @@ try_ping() { netlab_in h1 ping -q -p $payload -c "${1:-3}" -i 0.2 -W 1 "${@:2}" 
 reqid() { netlab_in "gm$1" ip xfrm policy list dir "$2" | grep -o 'reqid [1-9][0-9]*' | head -n 1; }
 # rolls N [SITE...]: N rollovers, by default of sites 1 and 2 with the kernel's IPsec. The key server is asked for a key
 # as soon as all send on the one before.
-sends_on() { netlab_in "gm$1" ip xfrm policy list dir out | grep -o 'spi 0x[0-9a-f]*' | head -n 1; }
+sends_on() { [[ ! $(ip -n "q-gm$1" xfrm policy list dir out) =~ spi\ 0x[0-9a-f]* ]] || echo "${BASH_REMATCH[0]}"; }
 all_send_on() { local site; for site in "${sites[@]}"; do echo "$site $(sends_on "$site")"; done; }
-all_switched() { ! all_send_on | grep -qxF -e "$before" && ! all_send_on | grep -qx '[0-9]* '; }
+all_switched() {
+    local site spi
+    for site in "${sites[@]}"; do
+        spi=$(sends_on "$site")
+        [[ -n $spi && $before != *"$site $spi"* ]] || return 1
+    done
+}
 rolls() {
-    local count=$1 i before sites=(1 2)
+    local count=$1 prompt=1 i before sites=(1 2)
     shift
     [ $# = 0 ] || sites=("$@")
     for ((i = 0; i < count; i++)); do

@@ -53,7 +53,11 @@ dies() { # N: so often, one start after another
         netlab_wait 10 another_than "$before" || return 1
     done
 }
-another_than() { [ "$(main_pid)" != "$1" ] && [ "$(main_pid)" != 0 ] && is_active; }
+another_than() { # PID: the unit is active with another main process.
+    local state
+    state=$(systemctl show -p MainPID,ActiveState $unit)
+    [[ $state == *ActiveState=active* && $state =~ MainPID=([1-9][0-9]*) ]] && [ "${BASH_REMATCH[1]}" != "$1" ]
+}
 check "killed eight times it is started eight times" dies 8
 check "and registers" netlab_wait 60 registered
 
