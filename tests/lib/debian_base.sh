@@ -7,11 +7,17 @@ debian_mirror() {
 }
 debian_suite() { sed -n 's/^VERSION_CODENAME=//p' /etc/os-release; }
 debian_tar() { # SUITE TAR: creates TAR unless it exists
+    mkdir -p "$(dirname "$2")"
+    { flock 9 && { [ -s "$2" ] || debian_bootstrap "$@" 9>&-; }; } 9> "$2.lock" # Several scripts ask at the same time.
+}
+debian_bootstrap() { # SUITE TAR
     local tree=$2.tree.$$
-    [ -s "$2" ] && return
     mkdir -p "$tree"
     debootstrap --variant=minbase "$1" "$tree" "$(debian_mirror)" || { rm -rf --one-file-system "$tree"; return 1; }
     rm -rf "$tree"/var/cache/apt/archives/*.deb "$tree"/usr/share/{doc,man,locale}/*
+    # As in Debian's container images, which makes every installation in a copy cheaper.
+    echo 'Acquire::Languages "none";' > "$tree/etc/apt/apt.conf.d/no-languages"
+    echo force-unsafe-io > "$tree/etc/dpkg/dpkg.cfg.d/no-fsync"
     tar -C "$tree" --numeric-owner -cf "$2.$$" . && mv "$2.$$" "$2"
     rm -rf --one-file-system "$tree"
 }
