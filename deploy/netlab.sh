@@ -124,7 +124,7 @@ netlab_wait() {
     shift
     until "$@" >/dev/null 2>&1; do
         [ $SECONDS -lt $end ] || return 1
-        sleep "0.$((++netlab_polls < 20 ? 1 : 4))" # Each poll starts processes, so a long wait polls less often.
+        sleep "0.$((++netlab_polls < 5 ? 1 : netlab_polls < 14 ? 2 : 4))" # Each poll starts processes, so a long wait polls less often.
     done
 }
 
