@@ -1,18 +1,22 @@
 #!/usr/bin/env bash
 # Runs the commands of docs/getting-started/containers.md on one host, starting from an empty base image, with two branches outside
-# Docker. QUORATE_PREBUILT=1 skips compiling in the image. QUORATE_LONG=1 adds an outage longer than the key lifetime, a recovery and a restore.
+# Docker. The image gets the optimized programs of QUORATE_BUILD. QUORATE_LONG=1 compiles them in the image, and adds an outage longer than
+# the key lifetime, a recovery and a restore. QUORATE_PREBUILT=1 takes the programs from QUORATE_BIN and downloads nothing.
 # tests/long/container_guide.sh repeats this with a packaged branch, and on three hosts.
 set -u
 E2E=qdk
 . "$(dirname "$0")/../lib/e2e.sh"
 . "$root/tests/lib/docker.sh"
 . "$root/tests/lib/container_guide.sh"
-# package.sh tests an optimized build, which takes twice as long to compile.
-[ -n "${QUORATE_LONG:-}" ] || QUORATE_BUILD_OPTIONS+=" --build-arg OPTIMIZATION=-O0"
 netlab_up 2 1
 docker_start 1
 require "a base image" docker_base 1
-[ -z "${QUORATE_PREBUILT:-}" ] || docker_prebuilt "$NETLAB_BIN"
+if [ -n "${QUORATE_PREBUILT:-}" ]; then
+    docker_prebuilt "$NETLAB_BIN"
+elif [ -z "${QUORATE_LONG:-}" ] && [ -x "${QUORATE_BUILD:-}/fast/ksd" ]; then
+    # package.sh already compiles the same sources from scratch.
+    require "the build context has every source" docker_reuse_build "$QUORATE_BUILD/fast"
+fi
 
 check "an unresolvable name is rejected" rejects 1 "cannot resolve ks9.invalid" "up --address ks9.invalid"
 check "a loopback address is rejected" rejects 1 "cannot reach 127.0.0.1" "up --address 127.0.0.1"

@@ -69,6 +69,18 @@ docker_prebuilt() {
         -e 's/^FROM ${BASE}/FROM build/' "$tree/deploy/container/Dockerfile"
 }
 
+# docker_reuse_build BIN: changes the Dockerfile to compile only the base library and take the programs from BIN. It still installs the
+# build dependencies, configures the build, checks that no input of the programs is missing, and makes the final images in the usual way.
+docker_reuse_build() {
+    local file=$clone/deploy/container/Dockerfile sources
+    mkdir "$clone/deploy/programs" && cp "$1"/{ksd,ksctl,gm-agent} "$clone/deploy/programs" || return
+    # CMake finds sources by pattern, so it would not notice a directory that .dockerignore leaves out.
+    mapfile -t sources < <(ninja -C "$1/.." -t inputs ksd ksctl gm-agent | sed -n "s|^$root/\(.*\.c\)$|\1|p" | grep -v ^build/)
+    [ ${#sources[@]} -gt 0 ] && env -C "$clone" ls "${sources[@]}" > /dev/null || return
+    sed -i 's|--target ksd ksctl gm-agent |--target quorate_base \&\& mkdir -p /build/bin \&\& cp /src/deploy/programs/* /build/bin/ |' "$file"
+    grep -q deploy/programs "$file"
+}
+
 # guide_commands PAGE HEADING: prints the "sh" blocks of a section of the manual, or a failing command if there are none.
 guide_commands() {
     awk -v heading="## $2" '/^## / { wanted = $0 == heading }
