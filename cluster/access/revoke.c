@@ -193,10 +193,12 @@ struct policy_hits access_enforce(struct ks_apply *a)
 
 err_t ks_apply_holders_unknown(struct ks_apply *a, const struct cmd_holders_unknown *c)
 {
-    for (size_t i = 0; i < a->state->policy.resting_count; i++)
+    for (size_t i = 0; i < a->state->policy.resting_count && c->group_id == 0; i++)
         holders_set_unknown(a, a->state->policy.resting[i]);
     for (size_t i = 0; i < a->state->group_count; i++) {
         struct ks_group *group = a->state->groups[i];
+        if (c->group_id != 0 && c->group_id != group->record.id)
+            continue;
         holders_set_unknown(a, group);
         if (group->holders.withdrawn_ms == 0 || group->holders.withdrawn_ms < c->since_ms)
             continue;

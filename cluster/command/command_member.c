@@ -110,4 +110,5 @@ void cmd_enrol_used_fields(struct codec *c, struct cmd_enrol_used *cmd)
 void cmd_holders_unknown_fields(struct codec *c, struct cmd_holders_unknown *cmd)
 {
     codec_u64(c, &cmd->since_ms);
+    codec_u32(c, &cmd->group_id);
 }

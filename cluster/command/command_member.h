@@ -65,6 +65,7 @@ struct cmd_member_served {
 /* Resets each group that has seen a withdrawal since that time. The others are reset at their next one. */
 struct cmd_holders_unknown {
     uint64_t since_ms;
+    uint32_t group_id; /* 0: all groups */
 };
 struct cmd_member_removed {
     uint32_t group_id;

@@ -84,6 +84,19 @@ static bool is_unknown(const struct ks_group *group, uint32_t spi)
            timeline_record(&group->record, spi) == NULL && tek_runway_find(&group->record, spi) == NULL;
 }
 
+bool replacement_finds_inherited_tek(const struct ks_group *group, const struct member_record *member,
+                                     const struct key_status *status, uint64_t now_ms)
+{
+    uint64_t kept_ms = group->rekey.created_ms + timing_deletion_ms(group) + REPLACEMENT_KEEP_MS_MAX;
+    bool may_keep_deleted_tek = member->seq_base != group->record.seq && now_ms < kept_ms;
+    if (group->keys.replacement.step != REPLACEMENT_NONE || may_keep_deleted_tek)
+        return false;
+    for (size_t i = 0; i < status->in_count; i++)
+        if (is_unknown(group, status->in[i]))
+            return true;
+    return false;
+}
+
 static bool is_exposed(const struct ks_group *group, uint32_t spi)
 {
     return replacement_withdraws(&group->keys.replacement, spi) || is_unknown(group, spi);

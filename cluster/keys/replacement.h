@@ -44,6 +44,9 @@ bool replacement_confirms_push(const struct ks_group *group);
 /* The period over which a server notifies the members of a group reset whose deadline is left_ms away. */
 uint64_t replacement_notice_spread_ms(const struct ks_group *group, uint64_t left_ms);
 
+/* True if the member accepts a TEK from an earlier cluster or another key server, which no replacement has ended. */
+bool replacement_finds_inherited_tek(const struct ks_group *group, const struct member_record *member,
+                                     const struct key_status *status, uint64_t now_ms);
 /* The last step that a member's keys satisfy. The caller verifies their proof. */
 enum replacement_step replacement_step_of(const struct ks_group *group, const struct key_status *status);
 /* The shortest interval at which members report during a replacement. */

@@ -194,7 +194,7 @@ err_t ks_apply_node_remove(struct ks_apply *a, const struct cmd_node_remove *c)
         withdraw_tokens(a);
     if (state->level < HOLDERS_LEVEL || c->absent_since_ms == 0)
         return E_OK;
-    return ks_apply_holders_unknown(a, &(struct cmd_holders_unknown){c->absent_since_ms});
+    return ks_apply_holders_unknown(a, &(struct cmd_holders_unknown){.since_ms = c->absent_since_ms});
 }
 
 err_t ks_apply_ca_set(struct ks_apply *a, const struct cmd_ca_set *c)

@@ -8,7 +8,7 @@
 #include "cluster/keys/replacement.h"
 #include "server/group/group_internal.h"
 
-enum { BATCH_MS = 25 };
+enum { BATCH_MS = 25, INHERITED_GAP_MS = 1000 };
 
 static void on_committed(void *context, const struct apply_result *result)
 {
@@ -67,6 +67,24 @@ void confirmation_receive(struct core *core, const struct ks_group *group, const
                                              .registrations = member->record.registrations,
                                              .step = step,
                                              .identity = *sender});
+}
+
+bool confirmation_check_inherited(struct core *core, const struct ks_group *group,
+                                  const struct ks_member *member, const struct key_status *status)
+{
+    struct confirmations *queue = &core->manager->confirmations;
+    uint64_t now_ms = core_cluster_now(core),
+             lifetime_ms = 1000 * (uint64_t)group->record.config.tek_lifetime_s;
+    if (group->holders.unknown || !replacement_finds_inherited_tek(group, &member->record, status, now_ms))
+        return false;
+    if (core->now_ms >= queue->inherited_ms) {
+        struct command command = {.type = CMD_HOLDERS_UNKNOWN,
+                                  .time_ms = now_ms,
+                                  .u.holders_unknown = {now_ms - MIN(now_ms, lifetime_ms), group->record.id}};
+        queue->inherited_ms = core->now_ms + INHERITED_GAP_MS;
+        IGNORE(core_propose(core, &command, on_committed, NULL));
+    }
+    return true;
 }
 
 /* A step is also complete if the last member that it waits for leaves, or if the group is empty. */

@@ -76,6 +76,7 @@ struct group_manager {
         uint8_t entries[CONFIRMATION_BATCH_BYTES]; /* of the next KEYS_CONFIRMED */
         size_t len;
         uint64_t flush_ms;
+        uint64_t inherited_ms; /* earliest time for the next HOLDERS_UNKNOWN */
     } confirmations;
     struct signing {
         struct signer *signers[SIGNER_MAX];
@@ -130,6 +131,10 @@ void delivery_driver_tallied(struct core *core, const struct cmd_push_tally *tal
 void eviction_tick(struct core *core, uint64_t *next_ms);
 void confirmation_receive(struct core *core, const struct ks_group *group, const struct ks_member *member,
                           const struct identity *sender, const struct key_status *status);
+/* Nobody knows who else holds a TEK that a member brings from another cluster, so this proposes HOLDERS_UNKNOWN.
+ * Returns true until that is applied; the member must then report again. */
+bool confirmation_check_inherited(struct core *core, const struct ks_group *group,
+                                  const struct ks_member *member, const struct key_status *status);
 void confirmation_tick(struct core *core, uint64_t *next_ms);
 
 void channel_tick(struct core *core, uint64_t *next_ms);

@@ -241,8 +241,11 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
     if (member != NULL && (!replicate(core, group, member, sender, &report) || calendar_lags(core)))
         answer.report_soon = true;
     if (member != NULL && report.keys.in_count != 0 && core_state(core)->level >= CONFIRMED_RESET_LEVEL) {
-        answer.keys = replacement_directive(group, &member->record, &report.keys,
-                                            is_current(core, group, &report), core_cluster_now(core));
+        bool current = is_current(core, group, &report);
+        answer.keys =
+            replacement_directive(group, &member->record, &report.keys, current, core_cluster_now(core));
+        if (current && confirmation_check_inherited(core, group, member, &report.keys))
+            answer.report_soon = true;
         confirmation_receive(core, group, member, sender, &report.keys);
     }
     report_answer_encode(reply, &answer);

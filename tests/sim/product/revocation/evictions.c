@@ -226,16 +226,12 @@ bool scenario_new_cluster(struct world *w, struct target t)
     for (int i = 0; i < REKEYS && ACT(w, rekey, t); i++)
         run_for(w, REKEY_GAP_MS);
     w->pending++; /* No deadline applies until the new cluster has been told of a withdrawal. */
-    uint32_t registrations = t.party->registrations;
     rebuild_cluster(w);
     for (int i = 0; i < w->party_count; i++)
         party_event(w->parties[i], AGENT_EVENT_ASK);
     run_for(w, CATCH_UP_MS);
     oracle_restored(w, &w->model);
     w->pending--;
-    /* A cluster resets no group for a router that it has never seen, so the operator must. */
-    if (t.party->registrations == registrations)
-        ACT(w, clear, t);
     ACT(w, remove_member, t);
     ACT(w, clear, ((struct target){t.site, 1 - t.group, NULL}));
     return true;

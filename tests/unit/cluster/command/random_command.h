@@ -163,6 +163,7 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         return;
     case CMD_HOLDERS_UNKNOWN:
         c->u.holders_unknown.since_ms = draw_u64(d);
+        c->u.holders_unknown.group_id = draw_u32(d);
         return;
     case CMD_PAST_DOUBTED:
         c->u.past_doubted = (struct cmd_past_doubted){draw_below(d, 2) == 1, draw_u32(d)};
