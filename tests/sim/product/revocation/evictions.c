@@ -236,3 +236,20 @@ bool scenario_new_cluster(struct world *w, struct target t)
     ACT(w, clear, ((struct target){t.site, 1 - t.group, NULL}));
     return true;
 }
+
+/* An eviction waits for a rekey that an offline member misses, and the primary steps down repeatedly. */
+bool scenario_handovers(struct world *w, struct target t)
+{
+    enum { HANDOVERS = 3, TERM_MS = 17000, OFFLINE_MS = 300000 };
+    struct party *members[2];
+    if (w->sim->server_count == 1 || !find_members(w, t, members, ARRAY_LEN(members)))
+        return false;
+    party_go_offline(members[0], OFFLINE_MS);
+    if (!ACT(w, rekey, t) || !ACT(w, remove_member, t))
+        return false;
+    for (int i = 0; i < HANDOVERS; i++) {
+        run_for(w, TERM_MS);
+        ACT(w, step_down, t);
+    }
+    return true;
+}
