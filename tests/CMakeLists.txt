@@ -251,6 +251,7 @@ if(NOT QUORATE_FUZZ)
     add_test(NAME sim_product_revocation_overlap COMMAND sim_fast --revocation --only overlap --seeds 1..12)
     # Regressions: other key operations delayed the deletion of the old TEKs beyond the deadline.
     add_test(NAME sim_product_revocation_clear_during_rekey COMMAND sim_fast --revocation --only clear_during_rekey --seeds 137..140)
+    add_test(NAME sim_product_revocation_handovers COMMAND sim_fast --revocation --only handovers --seeds 5..8)
     foreach(seed 109 754 797)
         add_test(NAME sim_product_revocation_overlap_${seed} COMMAND sim_fast --revocation --only overlap --seed ${seed})
     endforeach()
