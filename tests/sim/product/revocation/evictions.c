@@ -225,7 +225,7 @@ bool scenario_new_cluster(struct world *w, struct target t)
         return false;
     for (int i = 0; i < REKEYS && ACT(w, rekey, t); i++)
         run_for(w, REKEY_GAP_MS);
-    w->pending++; /* No deadline applies until the new cluster has been told of a withdrawal. */
+    w->pending++;              /* No deadline applies until the new cluster has been told of a withdrawal. */
     if (w->sim->seed % 2 == 0) /* The new cluster never sees this router. */
         party_go_offline(t.party, 2 * (uint64_t)CATCH_UP_MS);
     rebuild_cluster(w);
