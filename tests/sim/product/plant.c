@@ -46,7 +46,7 @@ static const struct {
     /* Who was put out does not register; the others leave its KEK, each is called until it came, and the old keys are deleted. */
     [PLANT_RETURNS] = {"returns", "out", BY_OPERATOR, 0},
     [PLANT_SAME_KEK] = {"same-kek", "out", BY_OPERATOR, 0},
-    [PLANT_ONCE] = {"once", "out", BY_OPERATOR, 411},
+    [PLANT_ONCE] = {"once", "out", BY_OPERATOR, 364},
     [PLANT_KEPT] = {"kept", "out", BY_OPERATOR, 0},
     /* No start changes policy. An act is one revision, however often it is sent, and all of it comes true. */
     [PLANT_RESTART] = {"restart", "policy", BY_OPERATOR, 0},
