@@ -16,13 +16,15 @@ static uint64_t shared_tek_adopted_ms(const struct timeline *t)
     return first_ms;
 }
 
-/* Returns from when every member learns of a deletion. Those that have yet to register after a group reset miss the
- * rekey. A current gm-agent then learns from its registration, and an in-band member from inband_init. */
+/* Returns from when a TEK may be deleted after a group reset. Members that have yet to register miss the rekey, but a
+ * current gm-agent learns from its registration, and an in-band member from inband_init. Only G-IKEv2 needs that,
+ * because there a reset can start while an eviction is still in progress. */
 static uint64_t deletable_ms(const struct ks_group *group)
 {
     const struct key_replacement *r = &group->keys.replacement;
     bool all_learn = r->expedited || (r->step != REPLACEMENT_NONE && timeline_rekeys_in_band(group));
-    return all_learn ? 0 : timeline_reset_end_ms(group);
+    return all_learn && group->record.config.protocol != GROUP_PROTOCOL_GDOI ? 0
+                                                                             : timeline_reset_end_ms(group);
 }
 
 uint64_t tek_delete_unused_ms(const struct timeline *t, const struct timeline_tek *tek)
