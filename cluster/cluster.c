@@ -81,6 +81,7 @@ static void settle(struct cluster *c)
         cluster_log_start(c);
         cluster_snapshot_start(c);
         cluster_conditions_update(c);
+        confirmed_update(c);
         arm(c);
     }
     if (c->stopping)

@@ -127,6 +127,11 @@ bool cluster_unrecorded_begin(struct cluster *cluster);
 void cluster_unrecorded_end(struct cluster *cluster, const char *lost);
 /* Cluster time now, milliseconds (cluster_clock.h), never below the newest committed time. */
 uint64_t cluster_now_ms(const struct cluster *cluster);
+/* The cluster time at which a quorum last confirmed this server's state: the state contains every change that
+ * was committed before then. With a quorum, it trails cluster_now_ms by about one heartbeat. After a restart
+ * without a quorum, it is the time of the newest applied command. 0 if there is no state. */
+uint64_t cluster_confirmed_ms(const struct cluster *cluster);
+uint64_t cluster_state_age_ms(const struct cluster *cluster); /* the time since then */
 uint64_t cluster_calendar_ms(const struct cluster *cluster); /* node/calendar.h */
 
 /* The hash of the state where it was taken last, with all others: ks_state_digest after the command at index. */

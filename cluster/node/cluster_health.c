@@ -15,6 +15,7 @@ enum {
     HEALTH_TIME_SET = 4, /* trust in its clock */
     HEALTH_TIME_KEPT = 8,
     HEALTH_WENT_BACK = 16,
+    HEALTH_LACKS_QUORUM = 128,
     NORMAL_LAG_MS = 2000,
     COME_MS = 15000, /* a server that is expected may take so long */
 };
@@ -99,6 +100,7 @@ void cluster_health_send(struct cluster *c, const struct peer *only)
     write_u8(&w, HEALTH_VERSION);
     write_u8(&w, (uint8_t)((cluster_is_well(c) ? HEALTH_WELL : 0) | (c->peers.told_leads ? HEALTH_LEADS : 0) |
                            (CLUSTER_IS(c, ROLLED_BACK) ? HEALTH_WENT_BACK : 0) |
+                           (confirmed_leader_lacks_quorum(c) ? HEALTH_LACKS_QUORUM : 0) |
                            trust_flags[c->time.clock.trust]));
     write_u64(&w, c->applied_index);
     write_u64(&w, raft_node_commit(c->node));
@@ -126,12 +128,25 @@ static void hear_time(struct cluster *c, const struct peer *peer, uint8_t flags,
                                 cluster_in_contact(c));
 }
 
+/* The echo is a time on this server's clock. The first heartbeat on a connection has none, and older builds
+ * never send one. */
+static uint64_t earliest_sent_ms(const struct peer *peer, bool sends_echoes, uint32_t echo)
+{
+    int32_t delay_ms = (int32_t)((uint32_t)peer->heard_ms - echo);
+    if (echo == 0)
+        return sends_echoes ? peer->up_ms : peer->heard_ms;
+    if (delay_ms <= 0)
+        return peer->heard_ms;
+    return (uint64_t)delay_ms < peer->heard_ms - peer->up_ms ? peer->heard_ms - (uint64_t)delay_ms : peer->up_ms;
+}
+
 /* Fields that an older build does not send read as zeros. */
 static void hear_measurements(struct peer *peer, struct bytes fields)
 {
     struct reader r = reader_over(fields);
     uint32_t stamp = read_u32(&r), echo = read_u32(&r), sync_ms = read_u32(&r);
     rtt_meter_hear(&peer->meter, peer->heard_ms, stamp, echo);
+    peer->confirmation.sent_ms = earliest_sent_ms(peer, fields.len > 0, echo);
     peer->sync_ms = sync_ms < SYNC_MS_MAX ? sync_ms : SYNC_MS_MAX;
     peer->snapshot_received = read_u32(&r);
     peer->snapshot_total = read_u32(&r);
@@ -166,6 +181,8 @@ void cluster_health_take(struct cluster *c, struct peer *peer, struct bytes body
     peer->leads = (flags & HEALTH_LEADS) != 0;
     peer->went_back = (flags & HEALTH_WENT_BACK) != 0;
     peer->introduced = true;
+    peer->confirmation.term = version >= 4 ? theirs.term : raft_node_term(c->node);
+    peer->confirmation.lacks_quorum = (flags & HEALTH_LACKS_QUORUM) != 0;
     promises_on_heartbeat(c, peer, &theirs, &ours);
     cluster_level_hear(c, peer, level, cluster_level);
     if (c->dead)

@@ -86,6 +86,7 @@ struct cluster {
     bool self_proposed;
 
     struct cluster_time time;
+    struct confirmed confirmed;
     struct proposals proposals;
     struct disk_writer writer;
     struct file_queue files;

@@ -6,6 +6,7 @@
 #include "cluster/link/raft_frame.h"
 #include "cluster/link/wall_clocks.h"
 #include "cluster/node/timing.h"
+#include "cluster/status/confirmed.h"
 #include "cluster/raft/raft_node.h"
 
 struct cluster;
@@ -40,6 +41,7 @@ struct peer {
     uint64_t lost_ms; /* out of reach since then; 0: it is not */
     bool told_lost;   /* COOP_KS_UNREACH was written */
     uint64_t heard_ms, healthy_ms;
+    struct confirmation confirmation;
     uint64_t answered_ms; /* a Raft message of it came while we led */
     uint64_t applied, commit;
     bool leads;      /* it says */

@@ -73,6 +73,11 @@ static void port_unrecorded_end(void *context, const char *lost)
     cluster_unrecorded_end(((struct server *)context)->cluster, lost);
 }
 
+static uint64_t port_state_age_ms(void *context)
+{
+    return cluster_state_age_ms(((struct server *)context)->cluster);
+}
+
 static enum ks_contact port_contact(void *context)
 {
     const struct server *server = context;
@@ -148,6 +153,7 @@ err_t server_core_open(struct server *server)
                                              .node_id = port_node_id,
                                              .unrecorded_begin = port_unrecorded_begin,
                                              .unrecorded_end = port_unrecorded_end,
+                                             .state_age_ms = port_state_age_ms,
                                              .contact = port_contact,
                                              .replaced = port_replaced,
                                              .store = port_store,

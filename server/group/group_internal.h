@@ -102,7 +102,6 @@ struct group_manager {
         bool was_ready; /* at any time since startup */
         bool lost, serving;
         uint64_t since_ms; /* when the loss of quorum was noticed */
-        uint64_t lost_ms;  /* when the state was last known to be current, modulo 2^64 */
         uint64_t split_ms; /* when a server was last unreachable; 0: never */
         struct map served; /* registrations to commit once quorum returns */
         size_t in_flight;

@@ -1,8 +1,8 @@
 /* minority.c - service without quorum. For a limited time, the server answers registrations from committed
  * keys. It generates no keys or sender IDs. It records the members and commits them when quorum returns.
  *
- * The limit counts from when the state was last known to be current: the loss of quorum or, after a
- * restart, the newest committed time. Restarts therefore cannot extend it.
+ * The limit counts from when a quorum last confirmed the state (cluster_confirmed_ms), so restarts cannot
+ * extend it.
  *
  * A member that the majority removes meanwhile is still served here until the partition or the limit ends.
  * cluster/node/unrecorded.h covers the loss of the list. */
@@ -32,11 +32,16 @@ static uint64_t limit_ms(const struct core *core, const struct ks_group *group)
     return limit_s * 1000;
 }
 
-/* Returns the remaining service time. The subtraction wraps, so lost_ms may precede the clock's origin. */
-static uint64_t left_ms(const struct core *core, const struct ks_group *group, uint64_t now_ms)
+static uint64_t state_age_ms(const struct core *core)
 {
-    uint64_t gone_ms = now_ms - core->manager->minority.lost_ms, limit = limit_ms(core, group);
-    return gone_ms < limit ? limit - gone_ms : 0;
+    return core->ports.state_age_ms(core->ports.context);
+}
+
+/* Returns the remaining service time. */
+static uint64_t left_ms(const struct core *core, const struct ks_group *group)
+{
+    uint64_t age_ms = state_age_ms(core), limit = limit_ms(core, group);
+    return age_ms < limit ? limit - age_ms : 0;
 }
 
 static void log_start(const struct core *core)
@@ -44,23 +49,12 @@ static void log_start(const struct core *core)
     const struct ks_state *state = core_state(core);
     for (size_t i = 0; i < state->group_count; i++) {
         const char *name = state->groups[i]->record.config.name;
-        uint64_t left = left_ms(core, state->groups[i], core->now_ms);
+        uint64_t left = left_ms(core, state->groups[i]);
         if (left > 0)
             event(KS_MINORITY, name, (unsigned)(left / 1000));
         else
-            event(KS_MINORITY_OLD, name, (unsigned)((core->now_ms - core->manager->minority.lost_ms) / 1000));
+            event(KS_MINORITY_OLD, name, (unsigned)(state_age_ms(core) / 1000));
     }
-}
-
-static void quorum_lost(struct core *core)
-{
-    struct minority *m = &core->manager->minority;
-    m->lost = true;
-    m->since_ms = core->now_ms;
-    if (m->was_ready)
-        return; /* Keep lost_ms from the previous update, because the process may have been suspended. */
-    uint64_t now_ms = core_cluster_now(core), current_ms = core_state(core)->cluster.time_ms;
-    m->lost_ms = core->now_ms - (now_ms > current_ms ? now_ms - current_ms : 0);
 }
 
 void minority_update(struct core *core)
@@ -75,12 +69,11 @@ void minority_update(struct core *core)
         if (m->serving)
             event(KS_MINORITY_OVER, (unsigned)m->served.count);
         m->serving = m->lost = false;
-        if (m->contact != CONTACT_NONE)
-            m->lost_ms = core->now_ms;
         return;
     }
     if (!m->lost)
-        quorum_lost(core);
+        m->since_ms = core->now_ms;
+    m->lost = true;
     /* Wait long enough for an ordinary election to finish. */
     if (m->serving || core->now_ms < m->since_ms + MINORITY_AFTER_MS || core->config->minority_serve_s == 0)
         return;
@@ -92,7 +85,7 @@ enum ks_contact minority_contact(const struct core *core, const struct ks_group 
 {
     const struct minority *m = &core->manager->minority;
     if (m->contact == CONTACT_MINORITY)
-        return m->serving && left_ms(core, group, core->now_ms) > 0 ? CONTACT_MINORITY : CONTACT_NONE;
+        return m->serving && left_ms(core, group) > 0 ? CONTACT_MINORITY : CONTACT_NONE;
     /* Rekeys may miss some members after a partition, so allow one TEK lifetime for them to re-register. */
     uint64_t after_ms = (uint64_t)group->record.config.tek_lifetime_s * 1000;
     if (m->contact == CONTACT_WHOLE && m->split_ms != 0 && core->now_ms < m->split_ms + after_ms)
@@ -103,9 +96,9 @@ enum ks_contact minority_contact(const struct core *core, const struct ks_group 
 uint64_t core_minority_until_ms(const struct core *core)
 {
     const struct ks_state *state = core_state(core);
-    uint64_t now_ms = clock_mono_ms(core->clock), most_ms = 0;
+    uint64_t most_ms = 0;
     for (size_t i = 0; i < state->group_count && core->manager->minority.serving; i++) {
-        uint64_t left = left_ms(core, state->groups[i], now_ms);
+        uint64_t left = left_ms(core, state->groups[i]);
         if (left > most_ms)
             most_ms = left;
     }

@@ -190,6 +190,11 @@ static void port_unrecorded_end(void *context, const char *lost)
     cluster_unrecorded_end(((struct sim_server *)context)->cluster, lost);
 }
 
+static uint64_t port_state_age_ms(void *context)
+{
+    return cluster_state_age_ms(((struct sim_server *)context)->cluster);
+}
+
 static enum ks_contact port_contact(void *context)
 {
     struct sim_server *s = context;
@@ -235,6 +240,7 @@ struct core_ports server_ports(struct sim_server *s)
                                .node_id = port_node_id,
                                .unrecorded_begin = port_unrecorded_begin,
                                .unrecorded_end = port_unrecorded_end,
+                               .state_age_ms = port_state_age_ms,
                                .contact = port_contact,
                                .store = port_store,
                                .refused_read = port_refused_read,

@@ -97,6 +97,11 @@ static void port_unrecorded_end(void *context, const char *lost)
     cluster_unrecorded_end(((struct upper *)context)->ks->cluster, lost);
 }
 
+static uint64_t port_state_age_ms(void *context)
+{
+    return cluster_state_age_ms(((struct upper *)context)->ks->cluster);
+}
+
 static enum ks_contact port_contact(void *context)
 {
     return cluster_contact(((struct upper *)context)->ks->cluster);
@@ -185,6 +190,7 @@ static void upper_open(struct upper *u, struct ks *ks)
                                              .node_id = port_node_id,
                                              .unrecorded_begin = port_unrecorded_begin,
                                              .unrecorded_end = port_unrecorded_end,
+                                             .state_age_ms = port_state_age_ms,
                                              .contact = port_contact}};
     assert_ok(core_open(&u->core, &options));
     ks->above = &above;

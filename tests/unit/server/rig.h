@@ -65,6 +65,7 @@ struct rig {
     uint8_t node_id[NODE_ID_LEN];
     bool primary;
     enum ks_contact contact;
+    uint64_t confirmed_ms; /* when the core last saw a quorum; 0: not since it was opened */
     struct core *core;
     enum rig_commit commit;
     err_t propose_error; /* what propose answers at once */
@@ -184,7 +185,16 @@ static inline bool rig_is_primary(void *context)
 
 static inline enum ks_contact rig_contact(void *context)
 {
-    return ((struct rig *)context)->contact;
+    struct rig *rig = context;
+    if (rig->contact == CONTACT_WHOLE || rig->contact == CONTACT_SPLIT)
+        rig->confirmed_ms = rig_wall(rig);
+    return rig->contact;
+}
+
+static inline uint64_t rig_state_age_ms(void *context)
+{
+    struct rig *rig = context;
+    return rig_wall(rig) - (rig->confirmed_ms != 0 ? rig->confirmed_ms : rig->state.cluster.time_ms);
 }
 
 static inline const uint8_t *rig_node_id(void *context)
@@ -361,10 +371,12 @@ static inline void rig_open_core(struct rig *rig)
                                              .cluster_now_ms = rig_wall,
                                              .node_id = rig_node_id,
                                              .contact = rig_contact,
+                                             .state_age_ms = rig_state_age_ms,
                                              .unrecorded_begin = rig_unrecorded_begin,
                                              .unrecorded_end = rig_unrecorded_end,
                                              .refused_read = rig_refused_read,
                                              .refused_write = rig_refused_write}};
+    rig->confirmed_ms = 0;
     assert_ok(core_open(&rig->core, &options));
 }
 

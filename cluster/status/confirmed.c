@@ -1,0 +1,86 @@
+#include "cluster/status/confirmed.h"
+
+#include "cluster/node/node.h"
+
+/* Returns 0 unless the peer is a voter that was in this leader's term. */
+static uint64_t supported_ms(const struct cluster *c, const struct peer *peer)
+{
+    bool counts = raft_node_is_other_voter(c->node, peer->raft_id) &&
+                  peer->confirmation.term == raft_node_term(c->node);
+    return counts ? peer->confirmation.sent_ms : 0;
+}
+
+/* Returns the latest time at which this leader is known to have had a quorum. */
+static uint64_t quorum_ms(const struct cluster *c)
+{
+    unsigned needed = raft_node_voters(c->node) / 2; /* besides this server */
+    uint64_t latest_ms = c->confirmed.followed_ms; /* The first entry of its term was committed after that. */
+    if (!cluster_leads_and_knows(c))
+        return 0;
+    if (needed == 0)
+        return cluster_mono_ms(c);
+    for (size_t i = 0; i < c->peers.count; i++) {
+        uint64_t at_ms = supported_ms(c, &c->peers.list[i]);
+        unsigned supporters = 0;
+        for (size_t j = 0; j < c->peers.count; j++)
+            supporters += supported_ms(c, &c->peers.list[j]) >= at_ms;
+        if (supporters >= needed && at_ms > latest_ms)
+            latest_ms = at_ms;
+    }
+    return latest_ms;
+}
+
+static uint64_t confirmed_as_follower_ms(const struct cluster *c)
+{
+    const struct peer *leader = cluster_peer_by_raft(c, raft_node_leader(c->node));
+    bool counts = leader != NULL && leader->leads && !leader->confirmation.lacks_quorum &&
+                  c->applied_index >= leader->commit;
+    return counts ? leader->confirmation.sent_ms : 0;
+}
+
+static uint64_t latest_confirmation_ms(const struct cluster *c)
+{
+    uint64_t at_ms = 0;
+    if (cluster_ready(c) && !cluster_leads(c))
+        at_ms = confirmed_as_follower_ms(c);
+    else if (cluster_ready(c) && c->applied_index >= raft_node_commit(c->node))
+        at_ms = quorum_ms(c);
+    return at_ms > c->confirmed.at_ms ? at_ms : c->confirmed.at_ms;
+}
+
+void confirmed_update(struct cluster *c)
+{
+    c->confirmed.at_ms = latest_confirmation_ms(c);
+    if (!cluster_leads(c))
+        c->confirmed.followed_ms = cluster_mono_ms(c);
+}
+
+uint64_t cluster_confirmed_ms(const struct cluster *c)
+{
+    uint64_t at_ms = latest_confirmation_ms(c);
+    uint64_t mono_ms = cluster_mono_ms(c), now_ms = cluster_time_at(c, mono_ms);
+    uint64_t committed_ms = c->state.cluster.time_ms;
+    /* A command is committed after its time, so the newest applied one is a confirmation too. */
+    return at_ms != 0 && mono_ms - at_ms < now_ms - committed_ms ? now_ms - (mono_ms - at_ms) : committed_ms;
+}
+
+uint64_t cluster_state_age_ms(const struct cluster *c)
+{
+    uint64_t confirmed_ms = cluster_confirmed_ms(c), now_ms = cluster_now_ms(c);
+    return now_ms > confirmed_ms ? now_ms - confirmed_ms : 0;
+}
+
+static unsigned normal_age_ms(const struct cluster *c)
+{
+    return cluster_dead_ms(c) + cluster_election_ms(c);
+}
+
+bool confirmed_is_current(const struct cluster *c)
+{
+    return cluster_ready(c) && cluster_state_age_ms(c) < normal_age_ms(c);
+}
+
+bool confirmed_leader_lacks_quorum(const struct cluster *c)
+{
+    return cluster_leads(c) && quorum_ms(c) + normal_age_ms(c) <= cluster_mono_ms(c);
+}

@@ -1,0 +1,32 @@
+/* confirmed.h - when a quorum last confirmed this server's state (cluster_confirmed_ms in cluster.h).
+ *
+ * A leader is confirmed at the latest time at which a majority of the voters was still in its term, because no
+ * other leader can have committed anything by then. A follower is confirmed by a confirmed leader's heartbeat,
+ * once it has applied the commit index in it. Heartbeats are dated by when they were sent, so those that waited
+ * in a socket while this process was suspended confirm nothing new. */
+#ifndef CLUSTER_STATUS_CONFIRMED_H
+#define CLUSTER_STATUS_CONFIRMED_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+struct cluster;
+
+/* What a peer's last heartbeat contributes. */
+struct confirmation {
+    uint64_t sent_ms; /* on this server's monotonic clock; the heartbeat was not sent earlier */
+    uint64_t term;    /* the sender's; 0 if it cannot vouch for one */
+    bool lacks_quorum; /* The sender leads, but has not heard from a majority recently. */
+};
+
+struct confirmed {
+    uint64_t at_ms;       /* monotonic; 0 if no quorum has confirmed the state since startup */
+    uint64_t followed_ms; /* when this server was last known not to be the leader */
+};
+
+void confirmed_update(struct cluster *c); /* after each event */
+/* Whether the last confirmation is as recent as it is in a working cluster. */
+bool confirmed_is_current(const struct cluster *c);
+bool confirmed_leader_lacks_quorum(const struct cluster *c); /* false on a follower */
+
+#endif
