@@ -143,7 +143,7 @@ if(NOT QUORATE_AGENT_ONLY)
     pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls) # under libmicrohttpd
     pkg_check_modules(ZLIB REQUIRED IMPORTED_TARGET zlib)
     find_library(CSV_LIBRARY csv REQUIRED)
-    pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl)
+    pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.84)
 
     quorate_floor(quorate_storage DIRS storage LINK quorate_proto_gikev2 PkgConfig::LMDB)
     quorate_floor(quorate_cluster ROOMS cluster LINK quorate_storage PkgConfig::RAFT PkgConfig::UV PkgConfig::SSL PkgConfig::CRYPTO)

@@ -238,9 +238,13 @@ struct web_certificate {
 };
 err_t cluster_web_certificate(struct cluster *cluster, const char *names, struct web_certificate *out) MUST_USE;
 /* The whole state as it is applied here now, sealed under the key in that file (cluster/log/backup_file.h). done comes from the
- * loop, also while the cluster stops: E_OK with the file, heap, for the receiver to free; else why not. E_STATE: no usable state;
+ * loop, also while the cluster stops: E_OK with the file, heap, for the receiver to free; else why not. E_STATE: cluster_backup_refusal;
  * E_AGAIN: a backup or a snapshot is being written; E_MISSING: key_file is empty. Events tell what came of it. */
 typedef void (*cluster_backup_fn)(void *context, err_t err, uint64_t index, uint8_t *file, size_t len);
 err_t cluster_backup(struct cluster *cluster, const char *key_file, cluster_backup_fn done, void *context) MUST_USE;
+/* Why this server's state is unfit for a backup, as static text; NULL if it is fit. */
+const char *cluster_backup_refusal(const struct cluster *cluster);
+/* The age_ms of the latest backup's head. */
+uint64_t cluster_backup_age_ms(const struct cluster *cluster);
 
 #endif

@@ -40,12 +40,16 @@ static const char *backup_reason(err_t err)
 static void show(const char *file, const struct backup_head *head, size_t len)
 {
     char when[TIME_TEXT_MAX], cluster[2 * CLUSTER_ID_LEN + 1];
-    printf("%s: encrypted backup, version %d, %zu bytes, digest good\n", file, BACKUP_VERSION, len);
+    printf("%s: encrypted backup, version %u, %zu bytes, digest good\n", file, (unsigned)head->version, len);
     printf("  cluster     %s\n", hex_text(cluster, head->cluster_id, CLUSTER_ID_LEN));
     printf("  taken       %s, index %llu, term %llu\n", time_text_seconds(head->wall_ms, when),
            (unsigned long long)head->index, (unsigned long long)head->term);
     printf("  holds       %u groups, %u members, %u pre-shared keys, %u key servers\n",
            (unsigned)head->groups, (unsigned)head->members, (unsigned)head->psks, (unsigned)head->nodes);
+    if (head->age_ms != 0)
+        printf("  warning     written without a quorum at %s, %llu s later; changes in between are missing\n",
+               time_text_seconds(head->wall_ms + head->age_ms, when),
+               (unsigned long long)(head->age_ms + 999) / 1000);
 }
 
 bool offline_check(const char *file)

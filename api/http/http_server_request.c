@@ -361,6 +361,10 @@ static void add_headers(struct MHD_Response *response, const struct reply *reply
         snprintf(number, sizeof(number), "%llu", (unsigned long long)reply->applied_index);
         MHD_add_response_header(response, "X-Applied-Index", number);
     }
+    if (reply->stale_s > 0) {
+        snprintf(number, sizeof(number), "%llu", (unsigned long long)reply->stale_s);
+        MHD_add_response_header(response, "X-Stale-Seconds", number);
+    }
     if (reply->retry_after_s > 0) {
         snprintf(number, sizeof(number), "%u", reply->retry_after_s);
         MHD_add_response_header(response, "Retry-After", number);

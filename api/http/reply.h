@@ -34,6 +34,7 @@ struct reply {
     bool is_json_lines; /* the text is one JSON value per line */
     bool has_index; /* read from the store: applied_index and tag are set */
     uint64_t applied_index;
+    uint64_t stale_s;   /* X-Stale-Seconds; 0: the content is current */
     uint64_t operation; /* told as Location; 0: none */
     char tag[REPLY_TAG_MAX];     /* entity tag with its quotes; empty: none */
     char allow[REPLY_ALLOW_MAX]; /* of a 405; empty: none */

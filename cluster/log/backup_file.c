@@ -8,10 +8,15 @@
 static const uint8_t backup_magic[8] = {'Q', 'R', 'T', 'B', 'K', 'U', 'P', '1'};
 enum { KEY_PART_LEN = 4 + KEYWRAP_KEY_LEN, SEAL_VERSION = 1 };
 
+size_t backup_head_len(const struct backup_head *head)
+{
+    return head->version >= 2 ? BACKUP_HEAD_LEN : BACKUP_HEAD_LEN - BACKUP_AGE_LEN;
+}
+
 static void head_encode(struct writer *w, const struct backup_head *head)
 {
     write_bytes(w, BYTES_OF(backup_magic));
-    write_u32(w, BACKUP_VERSION);
+    write_u32(w, head->version);
     write_bytes(w, BYTES_OF(head->cluster_id));
     write_u64(w, head->index);
     write_u64(w, head->term);
@@ -21,6 +26,8 @@ static void head_encode(struct writer *w, const struct backup_head *head)
     write_u32(w, head->members);
     write_u32(w, head->psks);
     write_u32(w, head->nodes);
+    if (head->version >= 2)
+        write_u64(w, head->age_ms);
     write_u8(w, head->cost);
     write_bytes(w, BYTES_OF(head->salt));
     write_u64(w, head->sealed_len);
@@ -32,8 +39,8 @@ static err_t head_decode(struct reader *r, struct backup_head *out)
     struct bytes magic = read_bytes(r, sizeof(backup_magic));
     if (r->err == E_OK && !bytes_equal(magic, BYTES_OF(backup_magic)))
         return E_CORRUPT;
-    uint32_t version = read_u32(r);
-    if (r->err == E_OK && version != BACKUP_VERSION)
+    out->version = read_u32(r);
+    if (r->err == E_OK && (out->version < 1 || out->version > BACKUP_VERSION))
         return E_BAD_VERSION;
     read_into(r, out->cluster_id, CLUSTER_ID_LEN);
     out->index = read_u64(r);
@@ -44,6 +51,7 @@ static err_t head_decode(struct reader *r, struct backup_head *out)
     out->members = read_u32(r);
     out->psks = read_u32(r);
     out->nodes = read_u32(r);
+    out->age_ms = out->version >= 2 ? read_u64(r) : 0;
     out->cost = read_u8(r);
     read_into(r, out->salt, PASSPHRASE_SALT_LEN);
     out->sealed_len = read_u64(r);
@@ -69,12 +77,12 @@ static err_t seal_into(const struct backup_head *head, const struct secret *key,
 {
     struct wrap_key seal = {.version = SEAL_VERSION};
     struct writer w = writer_over(file, len);
-    size_t sealed_len = 0;
+    size_t head_len = backup_head_len(head), sealed_len = 0;
     head_encode(&w, head);
     err_t err = passphrase_key(secret_view(key), BYTES_OF(head->salt), head->cost, &seal.key);
     if (err == E_OK)
-        err = keywrap_seal_bytes(&seal, rng, (struct bytes){file, BACKUP_HEAD_LEN}, plain,
-                                 file + BACKUP_HEAD_LEN, &sealed_len);
+        err = keywrap_seal_bytes(&seal, rng, (struct bytes){file, head_len}, plain, file + head_len,
+                                 &sealed_len);
     struct bytes body = {file, len - BACKUP_DIGEST_LEN};
     if (err == E_OK)
         err = hash_parts(HASH_SHA256, &body, 1, file + body.len);
@@ -89,11 +97,13 @@ err_t backup_seal(struct backup_head *head, const struct secret *key, const stru
     *out_len = 0;
     if (key->len < BACKUP_KEY_MIN || data_key->key.len != KEYWRAP_KEY_LEN)
         return E_BAD_KEY;
+    if (head->version < 1 || head->version > BACKUP_VERSION)
+        return E_BAD_VERSION;
     if (stream.len > BACKUP_FILE_MAX - BACKUP_HEAD_LEN - KEY_PART_LEN - KEYWRAP_OVERHEAD - BACKUP_DIGEST_LEN)
         return E_LIMIT;
     head->cost = PASSPHRASE_COST;
     head->sealed_len = KEY_PART_LEN + stream.len + KEYWRAP_OVERHEAD;
-    size_t len = BACKUP_HEAD_LEN + (size_t)head->sealed_len + BACKUP_DIGEST_LEN, plain_len = 0;
+    size_t len = backup_head_len(head) + (size_t)head->sealed_len + BACKUP_DIGEST_LEN, plain_len = 0;
     uint8_t *plain = NULL, *file = NULL;
     err_t err = rng_fill(rng, head->salt, PASSPHRASE_SALT_LEN);
     if (err == E_OK)
@@ -123,7 +133,7 @@ err_t backup_check(struct bytes file, struct backup_head *out)
         return err;
     if (out->sealed_len < KEY_PART_LEN + KEYWRAP_OVERHEAD || out->sealed_len > BACKUP_FILE_MAX)
         return E_CORRUPT;
-    size_t len = BACKUP_HEAD_LEN + (size_t)out->sealed_len + BACKUP_DIGEST_LEN;
+    size_t len = backup_head_len(out) + (size_t)out->sealed_len + BACKUP_DIGEST_LEN;
     if (file.len != len)
         return file.len < len ? E_TRUNCATED : E_TRAILING;
     struct bytes body = {file.data, len - BACKUP_DIGEST_LEN};
@@ -158,9 +168,9 @@ err_t backup_open(struct bytes file, const struct secret *key, struct backup_hea
     if (err == E_OK && (*plain = malloc((size_t)head->sealed_len)) == NULL)
         err = E_NO_MEMORY;
     if (err == E_OK) {
-        struct bytes sealed = {file.data + BACKUP_HEAD_LEN, (size_t)head->sealed_len};
-        err =
-            keywrap_open_bytes(&seal, (struct bytes){file.data, BACKUP_HEAD_LEN}, sealed, *plain, plain_len);
+        size_t head_len = backup_head_len(head);
+        struct bytes sealed = {file.data + head_len, (size_t)head->sealed_len};
+        err = keywrap_open_bytes(&seal, (struct bytes){file.data, head_len}, sealed, *plain, plain_len);
         err = err == E_CORRUPT || err == E_BAD_KEY ? E_AUTH : err;
     }
     secret_close(&seal.key);

@@ -72,6 +72,8 @@ static void backup_done(void *context)
         event(BACKUP_TAKEN, (unsigned long long)job->head.index, (unsigned long long)job->file_len);
     else
         event(BACKUP_FAILED, job->err == E_BAD_LENGTH ? key_file_why(job->key_file, job->err, why) : err_text(job->err));
+    if (job->err == E_OK && job->head.age_ms != 0)
+        event(BACKUP_STALE, (unsigned long long)(job->head.age_ms + 999) / 1000);
     job->done(job->context, job->err, job->head.index, file, job->file_len);
 }
 
@@ -79,30 +81,51 @@ struct backup_head cluster_backup_head(const struct cluster *c)
 {
     const struct ks_state *state = &c->state;
     const struct raft_node_entry *entry = raft_node_entry(c->node, c->applied_index);
-    struct backup_head head = {.index = c->applied_index,
+    uint64_t now_ms = cluster_now_ms(c), wall_ms = clock_wall_ms(c->options.clock);
+    /* Both times move back together, because a restore derives the cluster's clock from their difference. */
+    uint64_t age_ms = cluster_state_age_ms(c), earliest_ms = wall_ms < now_ms ? wall_ms : now_ms;
+    uint64_t back_ms = age_ms < earliest_ms ? age_ms : earliest_ms;
+    struct backup_head head = {.version = state->level >= BACKUP_AGE_LEVEL ? BACKUP_VERSION : 1,
+                               .index = c->applied_index,
                                .term = entry != NULL ? entry->term : raft_node_term(c->node),
-                               .cluster_ms = cluster_now_ms(c),
-                               .wall_ms = clock_wall_ms(c->options.clock),
+                               .cluster_ms = now_ms - back_ms,
+                               .wall_ms = wall_ms - back_ms,
                                .groups = (uint32_t)state->group_count,
                                .psks = (uint32_t)state->psks.count,
                                .nodes = (uint32_t)state->node_count};
+    if (!confirmed_is_current(c))
+        head.age_ms = age_ms > 0 ? age_ms : 1;
     memcpy(head.cluster_id, state->cluster.cluster_id, CLUSTER_ID_LEN);
     for (size_t i = 0; i < state->group_count; i++)
         head.members += (uint32_t)state->groups[i]->members.count;
     return head;
 }
 
-/* A quorum is not required. A rebuilt store, however, stays at the last snapshot until a leader is heard, and a
- * backup of it would silently omit the log. */
-static bool has_usable_state(const struct cluster *c)
+/* A quorum is not required, because the backup is dated by the last confirmation. */
+const char *cluster_backup_refusal(const struct cluster *c)
 {
-    return c->have_key && c->state.initialised && (c->was_ready || !c->rebuilt) && !CLUSTER_IS(c, DIVERGED);
+    const condition_set untrusted = CONDITION_BIT(FENCED) | CONDITION_BIT(REMOVED) | RAFT_SUSPENDED |
+                                    CONDITION_BIT(DIVERGED) | CONDITION_BIT(WAS_DIVERGED);
+    condition_set found = cluster_conditions(c) & untrusted;
+    if (found != 0)
+        return condition_text(readiness_of(found).cause);
+    if (c->dead || c->stopping)
+        return condition_text(CONDITION_STOPPING);
+    /* A rebuilt store stays at the last snapshot until a leader is heard, so a backup would omit the log. */
+    if (!c->have_key || !c->state.initialised || (c->rebuilt && !c->was_ready))
+        return "this server has no confirmed state yet";
+    return NULL;
+}
+
+uint64_t cluster_backup_age_ms(const struct cluster *c)
+{
+    return c->writer.backup.head.age_ms;
 }
 
 static err_t begin(struct cluster *c, const char *key_file)
 {
     struct backup_job *job = &c->writer.backup;
-    if (c->dead || c->stopping || !has_usable_state(c))
+    if (cluster_backup_refusal(c) != NULL)
         return E_STATE;
     if (job->running || c->writer.snapshot.running || c->writer.installing)
         return E_AGAIN;
@@ -119,7 +142,8 @@ err_t cluster_backup(struct cluster *c, const char *key_file, cluster_backup_fn 
     struct backup_job *job = &c->writer.backup;
     err_t err = begin(c, key_file);
     if (err != E_OK) {
-        event(BACKUP_FAILED, err == E_MISSING ? "node.backup_key_file is not set" : err_text(err));
+        const char *reason = err == E_MISSING ? "node.backup_key_file is not set" : cluster_backup_refusal(c);
+        event(BACKUP_FAILED, reason != NULL ? reason : err_text(err));
         return err;
     }
     job->data_key.version = c->wrap->version;

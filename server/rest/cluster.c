@@ -285,6 +285,7 @@ static void on_backup(void *context, err_t err, uint64_t index, uint8_t *file, s
     if (err == E_OK)
         op->reply =
             (struct reply){.status = 200, .octets = {file, len}, .has_index = true, .applied_index = index};
+    op->reply.stale_s = err == E_OK ? (cluster_backup_age_ms(op->cluster) + 999) / 1000 : 0;
     op->reply.buffer = file;
     op_finish(op, err);
 }
@@ -296,12 +297,14 @@ static err_t run_backup(struct op *op)
 
 static void explain_backup(struct op *op, err_t err)
 {
+    const char *refusal = cluster_backup_refusal(op->cluster);
     if (err == E_MISSING || err == E_NOT_FOUND || err == E_PERMISSION || err == E_BAD_LENGTH)
         reply_problem(&op->reply, PROBLEM_CONFLICT, "Cannot use the backup key (node.backup_key_file): %s",
                       err == E_MISSING ? "it is not configured; see docs/how-to/backup-restore.md"
                                        : err_text(err));
-    else if (err == E_STATE)
-        op_cause(op, "this server has no confirmed state to back up; use another server, or ksd --recover");
+    else if (err == E_STATE && refusal != NULL)
+        op_cause(op, "no backup was written: %s; use another server, or ksd --recover if none is left",
+                 refusal);
     else if (err == E_AGAIN)
         op_cause(op, "another backup or a snapshot is being written; retry in a few seconds");
 }

@@ -539,7 +539,16 @@ static enum exit_code save(const char *file, struct bytes data)
     return EXIT_REFUSED;
 }
 
-enum exit_code client_save(struct client *client, enum path path, const char *file, size_t *len)
+static uint64_t stale_seconds(const struct client *client)
+{
+    struct curl_header *header;
+    if (curl_easy_header(client->curl, "X-Stale-Seconds", 0, CURLH_HEADER, -1, &header) != CURLHE_OK)
+        return 0;
+    return strtoull(header->value, NULL, 10);
+}
+
+enum exit_code client_save(struct client *client, enum path path, const char *file, size_t *len,
+                           uint64_t *stale_s)
 {
     char url[URL_MAX];
     struct body body = {.max = FILE_MAX};
@@ -557,6 +566,7 @@ enum exit_code client_save(struct client *client, enum path path, const char *fi
     if (status == 200 && type != NULL && strcmp(type, "application/octet-stream") == 0) {
         code = save(file, (struct bytes){(const uint8_t *)body.data, body.len});
         *len = body.len;
+        *stale_s = stale_seconds(client);
     } else {
         json_t *problem = json_loadb(body.data != NULL ? body.data : "", body.len, 0, NULL);
         tame(problem);

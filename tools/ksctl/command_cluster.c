@@ -147,8 +147,15 @@ static enum exit_code check(struct ksctl *k, const char *argument)
 static enum exit_code backup(struct ksctl *k, const char *argument)
 {
     size_t len = 0;
-    enum exit_code code = client_save(k->client, PATH_cluster_backup, argument, &len);
-    json_t *answer = json_pack("{s:s, s:I}", "file", argument, "octets", (json_int_t)len);
+    uint64_t stale_s = 0;
+    enum exit_code code = client_save(k->client, PATH_cluster_backup, argument, &len, &stale_s);
+    json_t *answer = json_pack("{s:s, s:I, s:I}", "file", argument, "octets", (json_int_t)len, "stale_s",
+                               (json_int_t)stale_s);
+    if (code == EXIT_DONE && stale_s != 0)
+        fprintf(stderr,
+                "ksctl: warning: this server has no quorum. Its state was last confirmed %llu s ago, and the "
+                "backup omits any later changes, including revocations\n",
+                (unsigned long long)stale_s);
     if (code == EXIT_DONE && k->json)
         print_json(k, answer);
     else if (code == EXIT_DONE)

@@ -75,7 +75,8 @@ enum exit_code client_delete(struct client *client, enum path path, const char *
 /* Percent-encoded, heap; NULL: no memory. */
 char *client_escape(struct client *client, const char *text);
 /* The same for an answer that is no JSON: into a new file of mode 0600, whole or not at all. Its length to *len. */
-enum exit_code client_save(struct client *client, enum path path, const char *file, size_t *len);
+enum exit_code client_save(struct client *client, enum path path, const char *file, size_t *len,
+                           uint64_t *stale_s);
 /* Says on stderr why the server refused. */
 void client_explain(const json_t *problem);
 

@@ -8,7 +8,7 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-enum { COST_AT = BACKUP_HEAD_LEN - 8 - PASSPHRASE_SALT_LEN - 1, INPUT_MAX = 8192 };
+enum { VERSION_AT = 11, COST_FROM_END = 8 + PASSPHRASE_SALT_LEN + 1, INPUT_MAX = 8192 };
 
 static struct secret key;
 
@@ -36,13 +36,14 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (key.len == 0)
         require(secret_set(&key, bytes_of_text("the key of this target")) == E_OK);
     if (backup_check(input, &head) == E_OK) /* it may be whole, but was not sealed with this key */
-        require(head.sealed_len + BACKUP_HEAD_LEN + BACKUP_DIGEST_LEN == size);
+        require(head.sealed_len + backup_head_len(&head) + BACKUP_DIGEST_LEN == size);
     if (size < BACKUP_HEAD_LEN + BACKUP_DIGEST_LEN || size > INPUT_MAX)
         return 0;
     uint8_t *file = malloc(size);
     require(file != NULL);
     memcpy(file, data, size);
-    file[COST_AT] = 1; /* a dear one would only take time */
+    head.version = file[VERSION_AT];
+    file[backup_head_len(&head) - COST_FROM_END] = 1; /* a dear one would only take time */
     struct bytes body = {file, size - BACKUP_DIGEST_LEN};
     require(hash_parts(HASH_SHA256, &body, 1, file + body.len) == E_OK);
     never_opens((struct bytes){file, size});

@@ -22,7 +22,9 @@ static int setup(void **state)
     struct made *m = calloc(1, sizeof(*m));
     struct wrap_key data_key = {.version = 7, .key.len = KEYWRAP_KEY_LEN};
     memset(data_key.key.data, 0x5a, KEYWRAP_KEY_LEN);
-    m->head = (struct backup_head){.cluster_id = {1, 2, 3},
+    m->head = (struct backup_head){.version = BACKUP_VERSION,
+                                   .cluster_id = {1, 2, 3},
+                                   .age_ms = 90000,
                                    .index = 4711,
                                    .term = 5,
                                    .cluster_ms = 1800000000000,
@@ -101,6 +103,7 @@ static void its_head_is_read_without_the_key_and_nothing_else_shows(void **state
     struct backup_head head;
     assert_ok(backup_check(file_of(m), &head));
     assert_int_equal(head.term, 5);
+    assert_int_equal(head.age_ms, 90000);
     assert_int_equal(head.groups, 2);
     assert_int_equal(head.nodes, 3);
     assert_memory_equal(head.cluster_id, m->head.cluster_id, CLUSTER_ID_LEN);
@@ -116,6 +119,21 @@ static void two_of_the_same_differ(void **state)
     assert_int_equal(other.len, m->len);
     assert_memory_not_equal(other.file + AT_COST, m->file + AT_COST, PASSPHRASE_SALT_LEN + 1);
     free(other.file);
+}
+
+static void version_1_has_no_age_and_still_opens(void **state)
+{
+    struct made *m = *state, old = *m;
+    struct wrap_key data_key = {.version = 7, .key.len = KEYWRAP_KEY_LEN};
+    struct backup_head head;
+    old.head.version = 1;
+    assert_ok(backup_seal(&old.head, &m->key, &data_key, BYTES_OF(stream), &rng_system, &old.file, &old.len));
+    assert_int_equal(old.len, m->len - BACKUP_AGE_LEN);
+    assert_ok(backup_check(file_of(&old), &head));
+    assert_int_equal(head.age_ms, 0);
+    assert_int_equal(head.wall_ms, m->head.wall_ms);
+    assert_ok(open_with(&old, &m->key));
+    free(old.file);
 }
 
 static void another_key_is_refused(void **state)
@@ -207,6 +225,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(its_head_is_read_without_the_key_and_nothing_else_shows, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(two_of_the_same_differ, setup, teardown),
+        cmocka_unit_test_setup_teardown(version_1_has_no_age_and_still_opens, setup, teardown),
         cmocka_unit_test_setup_teardown(another_key_is_refused, setup, teardown),
         cmocka_unit_test_setup_teardown(a_flipped_octet_anywhere_is_found_without_the_key, setup, teardown),
         cmocka_unit_test_setup_teardown(a_forged_head_is_found_with_the_key, setup, teardown),
