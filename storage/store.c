@@ -1,7 +1,6 @@
 #include "storage/store.h"
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "storage/store_internal.h"
 
@@ -74,54 +73,24 @@ err_t store_begin_write(struct store *store, struct store_txn **out)
     return txn_open(store, true, out);
 }
 
-static void reader_leaves(struct store *store)
-{
-    pthread_mutex_lock(&store->lock);
-    if (--store->readers == 0)
-        pthread_cond_broadcast(&store->idle);
-    pthread_mutex_unlock(&store->lock);
-}
-
 err_t store_begin_read(struct store *store, struct store_txn **out)
 {
-    pthread_mutex_lock(&store->lock);
-    while (store->growing)
-        pthread_cond_wait(&store->idle, &store->lock);
-    store->readers++;
-    pthread_mutex_unlock(&store->lock);
-    err_t err = txn_open(store, false, out);
-    if (err != E_OK)
-        reader_leaves(store);
-    return err;
+    return txn_open(store, false, out);
 }
 
 static void txn_free(struct store_txn *txn, err_t err)
 {
     if (err == E_IO || err == E_CORRUPT)
         store_spoil(txn->store);
-    if (!txn->write)
-        reader_leaves(txn->store);
-    free(txn->log.data);
     free(txn);
 }
 
 err_t store_commit(struct store_txn *txn)
 {
     err_t err = txn->err;
-    if (err == E_OK && txn->write) {
-        int rc = mdb_txn_commit(txn->txn);
-        txn->txn = NULL;
-        while (rc == MDB_MAP_FULL) {
-            err = store_grow(txn);
-            if (err != E_OK)
-                break;
-            rc = mdb_txn_commit(txn->txn);
-            txn->txn = NULL;
-        }
-        if (err == E_OK)
-            err = store_err(rc);
-    }
-    if (txn->txn != NULL)
+    if (err == E_OK && txn->write)
+        err = store_err(mdb_txn_commit(txn->txn));
+    else
         mdb_txn_abort(txn->txn);
     txn_free(txn, err);
     return err;
@@ -131,40 +100,13 @@ void store_abort(struct store_txn *txn)
 {
     if (txn == NULL)
         return;
-    if (txn->txn != NULL)
-        mdb_txn_abort(txn->txn);
+    mdb_txn_abort(txn->txn);
     txn_free(txn, txn->err);
 }
 
 err_t store_error(const struct store_txn *txn)
 {
     return txn->err;
-}
-
-/* One line of the log: table or CLEAR, key length, value length or DELETED, key, value. */
-static const uint32_t log_deleted = UINT32_MAX;
-enum { LOG_HEAD = 1 + 4 + 4, LOG_CLEAR = 255 };
-
-static err_t log_add(struct store_log *log, uint8_t table, struct bytes key, const struct bytes *value)
-{
-    size_t need = LOG_HEAD + key.len + (value != NULL ? value->len : 0);
-    if (log->cap - log->len < need) {
-        size_t cap = (log->cap + need) * 2;
-        uint8_t *data = realloc(log->data, cap);
-        if (data == NULL)
-            return E_NO_MEMORY;
-        log->data = data;
-        log->cap = cap;
-    }
-    struct writer w = writer_over(log->data + log->len, need);
-    write_u8(&w, table);
-    write_u32(&w, (uint32_t)key.len);
-    write_u32(&w, value != NULL ? (uint32_t)value->len : log_deleted);
-    write_bytes(&w, key);
-    if (value != NULL)
-        write_bytes(&w, *value);
-    log->len += need;
-    return writer_end(&w);
 }
 
 /* A cursor remembers its page, so rows that arrive in order need no search from the root. */
@@ -202,78 +144,10 @@ static int do_clear(struct store_txn *txn)
     return rc;
 }
 
-static int log_replay(struct store_txn *txn)
-{
-    struct reader r = reader_over((struct bytes){txn->log.data, txn->log.len});
-    int rc = 0;
-    while (rc == 0 && reader_left(&r) > 0) {
-        uint8_t table = read_u8(&r);
-        uint32_t key_len = read_u32(&r), value_len = read_u32(&r);
-        struct bytes key = read_bytes(&r, key_len);
-        if (table == LOG_CLEAR)
-            rc = do_clear(txn);
-        else if (value_len == log_deleted)
-            rc = do_delete(txn, table, key);
-        else
-            rc = do_put(txn, table, key, read_bytes(&r, value_len));
-    }
-    return rc;
-}
-
-static int grow_once(struct store_txn *txn)
-{
-    struct store *store = txn->store;
-    if (txn->txn != NULL)
-        mdb_txn_abort(txn->txn);
-    txn->txn = NULL;
-    memset(txn->put_cursors, 0, sizeof(txn->put_cursors));
-    if (store->map_len >= STORE_MAP_LAST)
-        return MDB_MAP_FULL;
-    pthread_mutex_lock(&store->lock);
-    store->growing = true;
-    while (store->readers > 0)
-        pthread_cond_wait(&store->idle, &store->lock);
-    int rc = mdb_env_set_mapsize(store->env, store->map_len * 2);
-    if (rc == 0)
-        store->map_len *= 2;
-    store->growing = false;
-    pthread_cond_broadcast(&store->idle);
-    pthread_mutex_unlock(&store->lock);
-    return rc != 0 ? rc : mdb_txn_begin(store->env, NULL, 0, &txn->txn);
-}
-
-err_t store_grow(struct store_txn *txn)
-{
-    int rc;
-    do {
-        rc = grow_once(txn);
-        if (rc != 0)
-            return store_err(rc);
-        rc = log_replay(txn);
-    } while (rc == MDB_MAP_FULL);
-    return store_err(rc);
-}
-
-static void change(struct store_txn *txn, enum store_table table, struct bytes key, const struct bytes *value)
-{
-    if (txn->err != E_OK)
-        return;
-    txn->err = log_add(&txn->log, (uint8_t)table, key, value);
-    if (txn->err != E_OK)
-        return;
-    int rc = value != NULL ? do_put(txn, table, key, *value) : do_delete(txn, table, key);
-    txn->err = rc == MDB_MAP_FULL ? store_grow(txn) : store_err(rc);
-}
-
 void store_clear(struct store_txn *txn)
 {
-    if (txn->err != E_OK)
-        return;
-    txn->err = log_add(&txn->log, LOG_CLEAR, (struct bytes){0}, NULL);
-    if (txn->err != E_OK)
-        return;
-    int rc = do_clear(txn);
-    txn->err = rc == MDB_MAP_FULL ? store_grow(txn) : store_err(rc);
+    if (txn->err == E_OK)
+        txn->err = store_err(do_clear(txn));
 }
 
 void store_fail(struct store_txn *txn, err_t err)
@@ -284,12 +158,14 @@ void store_fail(struct store_txn *txn, err_t err)
 
 void store_put(struct store_txn *txn, enum store_table table, struct bytes key, struct bytes value)
 {
-    change(txn, table, key, &value);
+    if (txn->err == E_OK)
+        txn->err = store_err(do_put(txn, table, key, value));
 }
 
 void store_delete(struct store_txn *txn, enum store_table table, struct bytes key)
 {
-    change(txn, table, key, NULL);
+    if (txn->err == E_OK)
+        txn->err = store_err(do_delete(txn, table, key));
 }
 
 err_t store_get(struct store_txn *txn, enum store_table table, struct bytes key, struct bytes *value)

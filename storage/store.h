@@ -36,8 +36,8 @@ void store_spoil(struct store *store);
 void store_close(struct store *store);
 
 err_t store_begin_write(struct store *store, struct store_txn **out) MUST_USE;
-err_t store_begin_read(struct store *store, struct store_txn **out) MUST_USE; /* any thread; short-lived */
-/* Commits a write (aborts it if an error stuck) or ends a read. E_FULL: the map was grown, do the batch again. */
+err_t store_begin_read(struct store *store, struct store_txn **out) MUST_USE; /* any thread; never across I/O */
+/* Commits a write (aborts it if an error stuck) or ends a read. E_FULL: the disk or the map is full. */
 err_t store_commit(struct store_txn *txn) MUST_USE;
 void store_abort(struct store_txn *txn);
 

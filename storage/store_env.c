@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -87,6 +88,18 @@ static err_t check_len(const struct store *store, size_t pages)
                : E_CORRUPT;
 }
 
+/* The map has its final size from the start, because LMDB can resize it only while no transaction is open, and
+ * the event loop would have to wait for every reader. Without MDB_WRITEMAP the size costs only address space:
+ * the file grows as pages are written. Most of a limited address space (ulimit -v) is left to the heap. */
+static size_t map_len(void)
+{
+    const rlim_t len_max = (rlim_t)64 << 30, mebibyte = 1 << 20;
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_AS, &limit) != 0 || limit.rlim_cur / 4 >= len_max)
+        return len_max;
+    return limit.rlim_cur / 4 / mebibyte * mebibyte;
+}
+
 static err_t env_open(struct store *store)
 {
     err_t err = check_len(store, META_PAGES);
@@ -101,7 +114,7 @@ static err_t env_open(struct store *store)
     if (rc == 0)
         rc = mdb_env_set_maxreaders(store->env, STORE_READER_MAX);
     if (rc == 0)
-        rc = mdb_env_set_mapsize(store->env, store->map_len);
+        rc = mdb_env_set_mapsize(store->env, map_len());
     if (rc == 0)
         rc = mdb_env_open(store->env, store->dir, MDB_NOSYNC | MDB_NOTLS, 0600);
     err = store_err(rc);
@@ -110,7 +123,6 @@ static err_t env_open(struct store *store)
         mdb_reader_check(store->env, &dead); /* slots of a process that was killed */
         MDB_envinfo info;
         mdb_env_info(store->env, &info);
-        store->map_len = info.me_mapsize;
         err = check_len(store, info.me_last_pgno + 1);
         if (err == E_OK)
             err = store_open_tables(store);
@@ -149,14 +161,9 @@ err_t store_open(struct store **out, const char *dir, bool *rebuilt)
     struct store *store = calloc(1, sizeof(*store));
     if (store == NULL)
         return E_NO_MEMORY;
-    store->map_len = STORE_MAP_FIRST;
-    pthread_mutex_init(&store->lock, NULL);
-    pthread_cond_init(&store->idle, NULL);
     int len = snprintf(store->dir, sizeof(store->dir), "%s", dir);
     err_t err = len > 0 && (size_t)len < sizeof(store->dir) ? open_or_rebuild(store) : E_LIMIT;
     if (err != E_OK) {
-        pthread_cond_destroy(&store->idle);
-        pthread_mutex_destroy(&store->lock);
         free(store);
         return err;
     }
@@ -173,7 +180,5 @@ void store_close(struct store *store)
         store_spoil(store);
     mdb_env_close(store->env);
     store_trust_end(store);
-    pthread_cond_destroy(&store->idle);
-    pthread_mutex_destroy(&store->lock);
     free(store);
 }

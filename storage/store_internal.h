@@ -3,7 +3,6 @@
 #define STORAGE_STORE_INTERNAL_H
 
 #include <lmdb.h>
-#include <pthread.h>
 #include <stdatomic.h>
 
 #include "storage/store.h"
@@ -13,28 +12,13 @@ enum {
     STORE_PATH_MAX = 4096,
     STORE_READER_MAX = 126,
 };
-#define STORE_MAP_FIRST ((size_t)256 << 20)
-#define STORE_MAP_LAST ((size_t)64 << 30)
 
 struct store {
     MDB_env *env;
     MDB_dbi tables[STORE_TABLE_COUNT];
-    size_t map_len;
     char dir[STORE_PATH_MAX];
-    /* The map may only grow while no transaction looks into it. */
-    pthread_mutex_t lock;
-    pthread_cond_t idle;
-    unsigned readers;
-    bool growing;
     const char *anew;    /* why the files were made anew at the start; NULL: they were not */
     atomic_bool spoiled; /* they are to be made anew at the next one */
-};
-
-/* What a write transaction has done, so that it can be done again after the map grew. */
-struct store_log {
-    uint8_t *data;
-    size_t len;
-    size_t cap;
 };
 
 struct store_txn {
@@ -43,7 +27,6 @@ struct store_txn {
     MDB_cursor *put_cursors[STORE_TABLE_COUNT]; /* opened on first use; LMDB frees them when txn ends */
     bool write;
     err_t err;
-    struct store_log log;
 };
 
 err_t store_err(int rc); /* an LMDB or errno code as ours */
@@ -54,8 +37,6 @@ const char *store_distrusted(const struct store *store);
 err_t store_trust_begin(
     const struct store *store) MUST_USE;   /* from now on until store_was_read nobody trusts them */
 void store_trust_end(struct store *store); /* they are closed */
-/* Ends txn->txn, makes the map larger and begins again, with everything in the log done once more. */
-err_t store_grow(struct store_txn *txn) MUST_USE;
 /* Removes every row of every table. */
 void store_clear(struct store_txn *txn);
 /* Opens the tables and checks the schema; on E_CORRUPT the files are to be made anew. */

@@ -16,8 +16,6 @@ struct stream {
 static err_t take_chunk(void *context, struct bytes chunk)
 {
     struct stream *s = context;
-    if (chunk.len > BACKUP_FILE_MAX - s->len)
-        return E_LIMIT;
     if (s->cap - s->len < chunk.len) {
         size_t cap = s->cap + s->cap / 2 + chunk.len;
         uint8_t *data = realloc(s->data, cap);
@@ -47,11 +45,11 @@ static void backup_work(void *context)
     struct backup_job *job = &c->writer.backup;
     struct stream stream = {0};
     struct secret key = {0};
-    job->err = backup_key_open(job->key_file, &key);
-    if (job->err == E_OK)
-        job->err = store_dump(job->txn, take_chunk, &stream);
-    store_abort(job->txn);
+    job->err = store_dump(job->txn, take_chunk, &stream);
+    store_abort(job->txn); /* before the key file is read, which may be slow */
     job->txn = NULL;
+    if (job->err == E_OK)
+        job->err = backup_key_open(job->key_file, &key);
     if (job->err == E_OK)
         job->err = backup_seal(&job->head, &key, &job->data_key, (struct bytes){stream.data, stream.len},
                                c->options.rng, &job->file, &job->file_len);

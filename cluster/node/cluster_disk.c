@@ -1,3 +1,4 @@
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/event.h"
@@ -193,22 +194,32 @@ void cluster_log_start(struct cluster *c)
     start_log_job(c, log_work, log_done, 1);
 }
 
-/* In the pool: reads its own view of the store, writes its own file. */
+static err_t write_snapshot(const struct cluster *c, const struct snapshot_meta *meta, struct bytes stream)
+{
+    struct snapshot_writer w;
+    err_t err = snapshot_writer_open(&w, c->wal_dir, c->disk, meta);
+    for (size_t at = 0; at < stream.len && err == E_OK; at += STORE_CHUNK_MAX) {
+        size_t len = stream.len - at < STORE_CHUNK_MAX ? stream.len - at : STORE_CHUNK_MAX;
+        err = snapshot_writer_chunk(&w, (struct bytes){stream.data + at, len});
+    }
+    err_t end = snapshot_writer_close(&w);
+    return err == E_OK ? end : err;
+}
+
+/* Runs on the snapshot thread. LMDB reuses no page while an older reader is open, so the state is copied to
+ * memory and the reader is closed before the first access to the file. */
 static void snapshot_work(void *context)
 {
     struct cluster *c = context;
     struct snapshot_job *job = &c->writer.snapshot;
-    struct snapshot_writer w;
-    job->err = snapshot_writer_open(&w, c->wal_dir, c->disk, &job->meta);
-    if (job->err == E_OK)
-        job->err = store_dump(job->txn, snapshot_writer_chunk, &w);
-    if (job->err != E_OK && w.err == E_OK)
-        w.err = job->err;
-    err_t err = snapshot_writer_close(&w);
-    if (job->err == E_OK)
-        job->err = err;
+    uint8_t *stream;
+    size_t len;
+    job->err = cluster_dump(job->txn, &stream, &len);
     store_abort(job->txn);
     job->txn = NULL;
+    if (job->err == E_OK)
+        job->err = write_snapshot(c, &job->meta, (struct bytes){stream, len});
+    free(stream);
 }
 
 static void snapshot_done(void *context)
@@ -262,24 +273,11 @@ void cluster_snapshot_start(struct cluster *c)
     cluster_loop_run(c->loop, LANE_SNAPSHOT, &job->job);
 }
 
-static err_t install_write(struct cluster *c)
-{
-    struct snapshot_writer w;
-    struct bytes stream = c->writer.install.install_stream;
-    err_t err = snapshot_writer_open(&w, c->wal_dir, c->disk, &c->writer.install.install_meta);
-    for (size_t at = 0; at < stream.len && err == E_OK; at += STORE_CHUNK_MAX) {
-        size_t len = stream.len - at < STORE_CHUNK_MAX ? stream.len - at : STORE_CHUNK_MAX;
-        err = snapshot_writer_chunk(&w, (struct bytes){stream.data + at, len});
-    }
-    err_t end = snapshot_writer_close(&w);
-    return err == E_OK ? end : err;
-}
-
 static void install_work(void *context)
 {
     struct cluster *c = context;
     struct log_job *job = &c->writer.log;
-    job->err = install_write(c);
+    job->err = write_snapshot(c, &c->writer.install.install_meta, c->writer.install.install_stream);
     if (job->err == E_OK)
         job->err = wal_batch_reset(&job->batch, c->writer.install.install_meta.index + 1);
     if (job->err == E_OK)

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/rng.h"
@@ -306,13 +307,19 @@ static void a_damaged_snapshot_changes_nothing(void **state)
     store_close(store);
 }
 
-static void the_map_grows_while_a_transaction_is_under_way(void **state)
+static void a_writer_never_waits_for_a_reader(void **state)
 {
     struct store *store = open_store(*state, false);
-    /* 300 MB into a map of 256: the transaction is done again in a larger one, and nobody notices. */
+    /* The reader is on this thread, so a writer that waited for it to grow the map would never return. */
     enum { ROWS = 300, LEN = 1 << 20 };
     put(store, "a", "before", 1);
+    struct store_txn *reader;
+    uint64_t index, term;
+    assert_ok(store_begin_read(store, &reader));
     fill(store, ROWS, LEN);
+    assert_ok(store_applied(reader, &index, &term));
+    assert_int_equal(index, 1);
+    store_abort(reader);
     assert_int_equal(applied(store), 77);
     assert_value(store, "a", "before");
     struct store_txn *txn;
@@ -326,6 +333,28 @@ static void the_map_grows_while_a_transaction_is_under_way(void **state)
         assert_int_equal(got.data[0], (uint8_t)i);
     }
     store_abort(txn);
+    store_close(store);
+}
+
+static void the_store_opens_in_a_limited_address_space(void **state)
+{
+    struct rlimit before, limit;
+    char pages[32] = "";
+    FILE *statm = fopen("/proc/self/statm", "r");
+    assert_non_null(statm);
+    assert_non_null(fgets(pages, sizeof(pages), statm));
+    fclose(statm);
+    rlim_t used = strtoull(pages, NULL, 10) * (rlim_t)sysconf(_SC_PAGESIZE), gibibyte = 1 << 30;
+    if (used > gibibyte) /* A sanitizer has reserved terabytes. */
+        skip();
+    store_close(open_store(*state, false)); /* LMDB records the full map size in the file. */
+    assert_int_equal(getrlimit(RLIMIT_AS, &before), 0);
+    limit = (struct rlimit){2 * gibibyte, before.rlim_max};
+    assert_int_equal(setrlimit(RLIMIT_AS, &limit), 0);
+    struct store *store = open_store(*state, false);
+    assert_int_equal(setrlimit(RLIMIT_AS, &before), 0);
+    put(store, "a", "one", 1);
+    assert_value(store, "a", "one");
     store_close(store);
 }
 
@@ -431,7 +460,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(a_snapshot_restores_every_row_and_nothing_else, setup, teardown),
         cmocka_unit_test_setup_teardown(a_damaged_snapshot_changes_nothing, setup, teardown),
-        cmocka_unit_test_setup_teardown(the_map_grows_while_a_transaction_is_under_way, setup, teardown),
+        cmocka_unit_test_setup_teardown(a_writer_never_waits_for_a_reader, setup, teardown),
+        cmocka_unit_test_setup_teardown(the_store_opens_in_a_limited_address_space, setup, teardown),
         cmocka_unit_test_setup_teardown(random_runs_of_puts_and_deletes_match_a_model, setup, teardown),
         cmocka_unit_test_setup_teardown(a_row_that_could_not_be_made_fails_the_transaction, setup, teardown),
         cmocka_unit_test_setup_teardown(a_failed_allocation_fails_the_transaction_and_changes_nothing, setup,

@@ -2,6 +2,8 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <poll.h>
+#include <stdatomic.h>
 
 #include "base/event.h"
 #include "tests/unit/cluster/node/node_fixture.h"
@@ -132,6 +134,69 @@ static unsigned count_files(const struct node *n, const char *begin)
         count += strncmp(entry->d_name, begin, strlen(begin)) == 0;
     closedir(dir);
     return count;
+}
+
+/* A disk on which the first write or the sync of a snapshot lasts until the test releases it. */
+struct stall {
+    bool in_sync;
+    atomic_bool reached, released;
+};
+
+static void stall_snapshot(struct stall *stall, int fd)
+{
+    char link[40], name[256] = "";
+    snprintf(link, sizeof(link), "/proc/self/fd/%d", fd);
+    if (readlink(link, name, sizeof(name) - 1) < 0 || strstr(name, "/snapshot-") == NULL)
+        return;
+    stall->reached = true;
+    while (!stall->released)
+        poll(NULL, 0, 5);
+}
+
+static ssize_t stalling_write(void *context, int fd, const void *data, size_t len, off_t at)
+{
+    struct stall *stall = context;
+    if (!stall->in_sync)
+        stall_snapshot(stall, fd);
+    return pwrite(fd, data, len, at);
+}
+
+static int stalling_sync(void *context, int fd)
+{
+    stall_snapshot(context, fd);
+    return 0;
+}
+
+static off_t store_file_len(const struct node *n)
+{
+    char path[128];
+    struct stat st;
+    snprintf(path, sizeof(path), "%s/store/data.mdb", n->dir);
+    assert_int_equal(stat(path, &st), 0);
+    return st.st_size;
+}
+
+/* While a reader is open, every commit adds several pages to the file. */
+static void a_stalled_snapshot_does_not_grow_the_store(void **state)
+{
+    enum { COMMITS = 200 };
+    struct node *n = *state;
+    n->snapshot_entries = 20;
+    for (int in_sync = 0; in_sync < 2; in_sync++) {
+        struct stall stall = {.in_sync = in_sync};
+        const struct disk disk = {.pwrite = stalling_write, .sync = stalling_sync, .context = &stall};
+        n->disk = &disk;
+        node_start(n);
+        while (!stall.reached)
+            commit_many(n, 0, 1);
+        off_t before = store_file_len(n);
+        for (unsigned i = 0; i < COMMITS; i++)
+            commit_many(n, 0, 1);
+        off_t growth = store_file_len(n) - before;
+        stall.released = true;
+        node_stop(n);
+        assert_in_range(growth, 0, COMMITS * sysconf(_SC_PAGESIZE));
+    }
 }
 
 static void a_long_log_is_cut_by_snapshots_and_comes_back(void **state)
@@ -427,6 +492,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(nothing_is_accepted_before_the_cluster_is_ready, setup, teardown),
         cmocka_unit_test_setup_teardown(what_was_proposed_before_a_stop_still_gets_its_outcome, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(a_stalled_snapshot_does_not_grow_the_store, setup, teardown),
         cmocka_unit_test_setup_teardown(a_long_log_is_cut_by_snapshots_and_comes_back, setup, teardown),
         cmocka_unit_test_setup_teardown(a_store_of_another_boot_is_filled_again, setup, teardown),
         cmocka_unit_test_setup_teardown(a_node_that_lost_a_file_does_not_start_as_a_new_one, setup, teardown),
