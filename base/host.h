@@ -32,7 +32,7 @@ struct host_addresses {
 };
 
 /* Resolves a name to addresses of the family, which may be AF_UNSPEC. An address resolves to itself.
- * Blocks, so a running server calls it on a worker thread. */
+ * Blocks, so only one-shot commands call it. Daemons use resolver.h. */
 void host_resolve(const char *host, int family, struct host_addresses *out);
 
 #endif

@@ -82,8 +82,8 @@ struct loop_group {
 
 /* A key server that the configuration names. */
 struct loop_name {
-    uv_getaddrinfo_t ask;
-    bool asks;
+    struct gm_loop *loop;
+    struct loop_lookup *lookup; /* NULL: none is in progress */
     uint64_t again_ms; /* monotonic */
 };
 

@@ -8,6 +8,7 @@
 
 #include "base/conf/saved_word.h"
 #include "base/ignore.h"
+#include "base/resolver.h"
 #include "base/secret.h"
 #include "base/trail/log_send.h"
 #include "base/trail/trail.h"
@@ -200,10 +201,16 @@ static void open_traces(const struct ksd_config *config)
     log_send_open(&config->log, "ksd");
 }
 
-/* Only a warning: a server must be able to restart during a DNS outage. */
-static void resolve_advertised_name(struct ksd_config *config)
+/* A server blocks its stop signals, so they would not interrupt host_resolve. */
+static void resolve_unless_stopped(const char *host, int family, struct host_addresses *out)
 {
-    const char *why = config_advertise_resolve(config);
+    resolver_wait(host, family, signals_stop_is_pending, out);
+}
+
+/* Only a warning: a server must be able to restart during a DNS outage. */
+static void resolve_advertised_name(struct ksd_config *config, bool serves)
+{
+    const char *why = config_advertise_resolve(config, serves ? resolve_unless_stopped : host_resolve);
     if (why != NULL)
         conf_fail(NULL, conf_notes_next(&config->notes), "node.advertise: cannot resolve %s: %s",
                   config->member_endpoint.host, why);
@@ -319,8 +326,9 @@ static bool test_keys(const struct ksd_config *config, const struct service_user
 /* With a configuration that was read. */
 static int run(struct arguments *arguments, struct ksd_config *config, const struct service_user *user, err_t locked)
 {
-    resolve_advertised_name(config);
-    if (!arguments->test && arguments->restore == NULL && !arguments->recover) {
+    bool serves = !arguments->test && arguments->restore == NULL && !arguments->recover;
+    resolve_advertised_name(config, serves);
+    if (serves) {
         IGNORE(server_web_check(&config->api)); /* Members are served even if HTTPS cannot start. */
         return serve_alone(arguments, config, locked);
     }

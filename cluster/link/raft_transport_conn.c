@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/ignore.h"
+#include "base/loop_uv_lookup.h"
 #include "cluster/link/raft_transport_uv.h"
 
 static uint64_t now_of(const struct raft_transport *t)
@@ -19,7 +20,7 @@ static struct conn *conn_make(struct raft_transport *t)
         return NULL;
     conn->transport = t;
     conn->slot = -1;
-    conn->tcp.data = conn->connect.data = conn->resolve.data = conn->write.data = conn->shutdown.data = conn;
+    conn->tcp.data = conn->connect.data = conn->write.data = conn->shutdown.data = conn;
     t->conns++;
     return conn;
 }
@@ -47,8 +48,6 @@ void conn_close(struct conn *conn)
         hub_released(t->hub, conn->slot);
         conn->slot = -1;
     }
-    if (conn->resolving && t->stopping) /* Otherwise a late answer serves the next attempt. */
-        uv_cancel((uv_req_t *)&conn->resolve); /* its callback comes in any case */
     if (conn->is_open) {
         conn->is_open = false;
         uv_close((uv_handle_t *)&conn->tcp, on_closed);
@@ -152,18 +151,22 @@ static void connect_to(struct conn *conn, struct endpoint at)
         hub_connected(t->hub, now_of(t), conn->slot, false);
 }
 
-static void on_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *list)
+static void end_lookup(struct conn *conn)
 {
-    struct conn *conn = req->data;
-    struct hub *hub = conn->transport->hub;
-    struct host_addresses found = {.error = uv_strerror(status != 0 ? status : UV_EAI_NODATA)};
-    bool late = conn->slot < 0 || hub->slots[conn->slot].state != SLOT_CONNECTING;
-    conn->resolving = false;
+    struct conn **link = &conn->transport->resolving;
+    while (*link != conn)
+        link = &(*link)->next_resolving;
+    *link = conn->next_resolving;
     conn->holds--;
-    for (const struct addrinfo *a = list; a != NULL && found.count < HOST_ADDRESS_MAX; a = a->ai_next)
-        found.list[found.count++] = endpoint_from_sockaddr(a->ai_addr).addr;
-    uv_freeaddrinfo(list);
-    hub_lookup_end(hub, conn->resolve_id, &found, late);
+}
+
+static void on_resolved(void *context, const struct host_addresses *found)
+{
+    struct conn *conn = context;
+    struct hub *hub = conn->transport->hub;
+    bool late = conn->slot < 0 || hub->slots[conn->slot].state != SLOT_CONNECTING;
+    end_lookup(conn);
+    hub_lookup_end(hub, conn->resolve_id, found, late);
     if (!late)
         connect_to(conn, hub_lookup_endpoint(hub, conn->slot));
     else if (conn->slot < 0)
@@ -172,15 +175,27 @@ static void on_resolved(uv_getaddrinfo_t *req, int status, struct addrinfo *list
 
 static void resolve(struct conn *conn, const struct transport_peer *peer)
 {
-    struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
-    if (raft_transport_listening(conn->transport).addr.family == AF_INET)
-        hints.ai_family = AF_INET;
+    struct raft_transport *t = conn->transport;
+    int family = raft_transport_listening(t).addr.family == AF_INET ? AF_INET : AF_UNSPEC;
     memcpy(conn->resolve_id, peer->id, NODE_ID_LEN);
-    conn->resolving = true;
+    conn->next_resolving = t->resolving;
+    t->resolving = conn;
     conn->holds++;
-    int status = uv_getaddrinfo(conn->transport->loop, &conn->resolve, on_resolved, peer->host, NULL, &hints);
-    if (status != 0)
-        on_resolved(&conn->resolve, status, NULL);
+    err_t err = loop_lookup_start(&conn->lookup, t->loop, peer->host, family, on_resolved, conn);
+    if (err != E_OK)
+        on_resolved(conn, &(struct host_addresses){.error = err_text(err)});
+}
+
+void conn_cancel_lookups(struct raft_transport *t)
+{
+    while (t->resolving != NULL) {
+        struct conn *conn = t->resolving;
+        t->resolving = conn->next_resolving;
+        loop_lookup_cancel(conn->lookup);
+        conn->holds--;
+        if (conn->slot < 0)
+            let_go(conn);
+    }
 }
 
 void conn_dial(struct raft_transport *t, int slot)

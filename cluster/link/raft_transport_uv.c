@@ -78,6 +78,8 @@ static void turn(uv_prepare_t *prepare)
         do_slot(t, i);
         again = again || has_more(t, i);
     }
+    if (t->stopping)
+        conn_cancel_lookups(t);
     if (t->stopping && t->conns == 0 && hub_is_idle(t->hub)) {
         close_handles(t);
         return;

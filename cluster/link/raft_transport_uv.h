@@ -22,11 +22,12 @@ struct conn {
     int slot;       /* -1: on its way out */
     unsigned holds; /* of libuv: the open handle, the name lookup */
     bool is_open;   /* tcp was initialized and not closed */
-    bool resolving, writing, shut;
+    bool writing, shut;
     size_t write_len;
     uv_tcp_t tcp;
     uv_connect_t connect;
-    uv_getaddrinfo_t resolve;
+    struct loop_lookup *lookup;
+    struct conn *next_resolving;
     uint8_t resolve_id[NODE_ID_LEN]; /* the peer whose name is being resolved */
     uv_write_t write;
     uv_shutdown_t shutdown;
@@ -44,6 +45,7 @@ struct raft_transport {
     unsigned handles;  /* open ones of the three above */
     unsigned conns;
     struct conn *slots[HUB_SLOT_MAX];
+    struct conn *resolving; /* A lookup outlives its slot, because a late answer serves the next attempt. */
     bool stopping, closed;
     void (*done)(void *context);
     void *done_context;
@@ -54,5 +56,6 @@ void conn_accept(struct raft_transport *t);
 void conn_dial(struct raft_transport *t, int slot);
 void conn_flush(struct conn *conn);
 void conn_close(struct conn *conn);
+void conn_cancel_lookups(struct raft_transport *t);
 
 #endif

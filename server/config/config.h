@@ -176,9 +176,10 @@ err_t config_advertise_read(const struct conf_node *node, struct ksd_config *con
 /* Derives the defaults of node.advertise and cluster.advertise, after both were read. */
 err_t config_advertise_complete(const struct conf_node *cluster, struct ksd_config *config,
                                 struct conf_error *error) MUST_USE;
-/* Sets member_address if node.advertise is a name other than cluster.advertise. Blocks. Returns NULL, or the
- * reason why the name has no address. */
-const char *config_advertise_resolve(struct ksd_config *config);
+/* Sets member_address if node.advertise is a name other than cluster.advertise. Returns NULL, or the reason why
+ * the name has no address. resolve has the contract of host_resolve. */
+const char *config_advertise_resolve(struct ksd_config *config,
+                                     void (*resolve)(const char *, int, struct host_addresses *));
 
 bool config_is_fqdn(const char *text); /* a name, and no address with a slip in it */
 /* One entry of the list 'groups'. sign_alg: RFC 4754 ties the hash to the curve. */

@@ -68,7 +68,8 @@ err_t config_advertise_complete(const struct conf_node *cluster, struct ksd_conf
                      addr_format(&config->cluster.addr, text));
 }
 
-const char *config_advertise_resolve(struct ksd_config *config)
+const char *config_advertise_resolve(struct ksd_config *config,
+                                     void (*resolve)(const char *, int, struct host_addresses *))
 {
     struct host_addresses found;
     const char *host = config->member_endpoint.host;
@@ -76,7 +77,7 @@ const char *config_advertise_resolve(struct ksd_config *config)
         return NULL;
     if (is_unicast(&config->listen.addr))
         config->member_address = config->listen.addr;
-    host_resolve(host, config->listen.addr.family == AF_INET ? AF_INET : AF_UNSPEC, &found);
+    resolve(host, config->listen.addr.family == AF_INET ? AF_INET : AF_UNSPEC, &found);
     for (size_t i = 0; i < found.count; i++) {
         /* Debian maps the host's own name to 127.0.1.1. */
         if (found.list[i].family != AF_INET || found.list[i].bytes[0] != IN_LOOPBACKNET) {

@@ -2,16 +2,17 @@
 
 #include <stdlib.h>
 
+#include "base/loop_uv_lookup.h"
 #include "base/tcp_ask.h"
 
 struct join_call {
     struct join_call_options options;
     struct join_call **slot; /* NULL: canceled */
     enum { CALL_DELAYED, CALL_RESOLVING, CALL_OPEN, CALL_CLOSING } state;
-    struct host_addresses found; /* belongs to the worker thread while resolving */
+    struct host_addresses found;
     size_t tried;
     struct join_reply reply;
-    uv_work_t lookup;
+    struct loop_lookup *lookup;
     uv_timer_t timer;
     uv_tcp_t tcp;
     uv_connect_t connect;
@@ -113,17 +114,11 @@ static void try_next_address(struct join_call *call)
         disconnect(call, E_IO);
 }
 
-static void resolve(uv_work_t *lookup)
+static void on_resolved(void *context, const struct host_addresses *found)
 {
-    struct join_call *call = lookup->data;
-    host_resolve(call->options.server.host, call->options.family, &call->found);
-}
-
-static void on_resolved(uv_work_t *lookup, int status)
-{
-    struct join_call *call = lookup->data;
-    (void)status; /* Lookups are never canceled. */
-    call->reply = (struct join_reply){.err = E_NOT_FOUND, .resolver_error = call->found.error};
+    struct join_call *call = context;
+    call->found = *found;
+    call->reply = (struct join_reply){.err = E_NOT_FOUND, .resolver_error = found->error};
     try_next_address(call);
 }
 
@@ -131,12 +126,10 @@ static void on_delay_over(uv_timer_t *timer)
 {
     struct join_call *call = timer->data;
     call->state = CALL_RESOLVING;
-    if (host_is_name(call->options.server.host)) {
-        uv_queue_work(timer->loop, &call->lookup, resolve, on_resolved);
-    } else { /* An address must not queue behind lookups during a DNS outage. */
-        resolve(&call->lookup);
-        on_resolved(&call->lookup, 0);
-    }
+    err_t err = loop_lookup_start(&call->lookup, timer->loop, call->options.server.host, call->options.family,
+                                  on_resolved, call);
+    if (err != E_OK)
+        on_resolved(call, &(struct host_addresses){.error = err_text(err)});
 }
 
 err_t join_call_start(struct join_call **slot, uv_loop_t *loop, const struct join_call_options *options)
@@ -151,7 +144,7 @@ err_t join_call_start(struct join_call **slot, uv_loop_t *loop, const struct joi
     write_u32(&w, (uint32_t)options->request.len);
     write_bytes(&w, options->request);
     uv_timer_init(loop, &call->timer);
-    call->timer.data = call->lookup.data = call;
+    call->timer.data = call;
     uv_update_time(loop); /* The caller may have waited for the disk. */
     uv_timer_start(&call->timer, on_delay_over, options->delay_ms, 0);
     return E_OK;
@@ -163,7 +156,8 @@ void join_call_cancel(struct join_call *call)
         return;
     *call->slot = NULL;
     call->slot = NULL;
-    if (call->state == CALL_DELAYED)
+    loop_lookup_cancel(call->lookup);
+    if (call->state == CALL_DELAYED || call->state == CALL_RESOLVING)
         finish(call);
     else
         disconnect(call, E_CANCELED);

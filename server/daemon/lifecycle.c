@@ -33,6 +33,8 @@ static void report_wait(struct server *server)
 {
     char reason[READINESS_TEXT_MAX];
     enum startup_phase phase = server->startup.phase;
+    if (phase == PHASE_WAIT_NAME && server->name.resolved_ms == 0)
+        return; /* The first lookup usually succeeds, and a join may follow it. */
     server_waiting_reason(server, reason);
     server_health_waiting(server, reason);
     err_t err = server_api_open(server);

@@ -2,6 +2,8 @@
  * leads to this process. The cluster needs that to tell a move from a clone (cluster/rollback/clone.c). */
 #include <string.h>
 
+#include "base/ignore.h"
+#include "base/loop_uv_lookup.h"
 #include "server/daemon/server_parts.h"
 
 enum { REFRESH_MS = 30000 }; /* while the server is ready; otherwise every second */
@@ -26,15 +28,15 @@ int server_peer_family(const struct server *server)
 
 /* Prefers a local address, then the current one, so that rotating DNS answers do not look like moves.
  * Returns the reason if there is no usable address. */
-static const char *choose(const struct server *server, struct addr *out)
+static const char *choose(const struct server *server, const struct host_addresses *found, struct addr *out)
 {
     const struct own_name *name = &server->name;
     const struct addr *listen = &server->config->cluster.addr;
     struct addr wildcard = {.family = listen->family};
     int best = -1;
-    for (size_t i = 0; i < name->found.count; i++) {
+    for (size_t i = 0; i < found->count; i++) {
         /* Debian maps the host's own name to 127.0.1.1, which is of no use to peers. */
-        const struct addr *addr = is_loopback(&name->found.list[i]) ? listen : &name->found.list[i];
+        const struct addr *addr = is_loopback(&found->list[i]) ? listen : &found->list[i];
         int rank = 2 * listens_at(server, addr) + addr_equal(addr, &name->address);
         if (rank > best && !addr_equal(addr, &wildcard)) {
             best = rank;
@@ -43,15 +45,16 @@ static const char *choose(const struct server *server, struct addr *out)
     }
     if (best >= 0)
         return NULL;
-    return name->found.count == 0 ? name->found.error
-                                  : "only a loopback address; correct /etc/hosts or set cluster.listen";
+    return found->count == 0 ? found->error
+                             : "only a loopback address; correct /etc/hosts or set cluster.listen";
 }
 
-static void apply_lookup(struct server *server)
+static void on_resolved(void *context, const struct host_addresses *found)
 {
+    struct server *server = context;
     struct own_name *name = &server->name;
     struct addr address = name->address;
-    const char *error = choose(server, &address);
+    const char *error = choose(server, found, &address);
     if (error != NULL && name->error == NULL)
         event(NAME_UNRESOLVED, name->host, error);
     name->error = error;
@@ -62,34 +65,21 @@ static void apply_lookup(struct server *server)
         cluster_set_address(server->cluster, &address, name->is_local);
     else if (address.family != 0)
         server_advance(server, ON_NAME_READY);
-}
-
-static void look_up(uv_work_t *work)
-{
-    struct own_name *name = &((struct server *)work->data)->name;
-    host_resolve(name->host, name->family, &name->found);
-}
-
-static void on_looked_up(uv_work_t *work, int status)
-{
-    struct server *server = work->data;
-    server->name.running = false;
-    if (status == 0 && !server_is_stopping(server))
-        apply_lookup(server);
+    else
+        server_advance(server, ON_TICK); /* reports the wait */
 }
 
 void server_name_refresh(struct server *server)
 {
     struct own_name *name = &server->name;
     bool ready = server->cluster != NULL && cluster_ready(server->cluster);
-    if (name->host[0] == '\0' || name->running ||
+    if (name->host[0] == '\0' || name->lookup != NULL ||
         (ready && clock_mono_ms(&clock_system) - name->resolved_ms < REFRESH_MS))
         return;
-    name->running = uv_queue_work(&server->loop, &name->work, look_up, on_looked_up) == 0;
+    /* After a failure, the next tick tries again. */
+    IGNORE(loop_lookup_start(&name->lookup, &server->loop, name->host, name->family, on_resolved, server));
 }
 
-/* The first lookup runs on the loop thread. A worker thread that started now would keep the capability to bind
- * the GDOI port, which the server drops once it knows its role. */
 void server_name_begin(struct server *server)
 {
     struct own_name *name = &server->name;
@@ -99,9 +89,12 @@ void server_name_begin(struct server *server)
     }
     memcpy(name->host, server->config->advertise_name, sizeof(name->host));
     name->family = server_peer_family(server);
-    name->work.data = server;
     /* A server that already has a cluster must be able to restart during a DNS outage. */
     name->address = cluster_last_endpoint(server->config->data_dir).addr;
-    look_up(&name->work);
-    apply_lookup(server);
+    server_name_refresh(server);
+}
+
+void server_name_close(struct server *server)
+{
+    loop_lookup_cancel(server->name.lookup);
 }

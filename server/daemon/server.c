@@ -258,6 +258,7 @@ err_t server_run(struct server *server)
 /* The loop ends once the handles have closed and the cluster has finished its writes. */
 void server_shut_down(struct server *server)
 {
+    server_name_close(server);
     server_join_close(server);
     server_bootstrap_close(server);
     fencing_close(&server->fencing);

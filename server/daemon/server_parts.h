@@ -48,11 +48,9 @@ struct reload {
 struct own_name {
     char host[HOST_TEXT_MAX]; /* empty: cluster.advertise is not a name */
     int family;
-    uv_work_t work;
-    bool running;
-    struct host_addresses found; /* belongs to the worker thread while running */
-    const char *error;           /* of the latest lookup, or NULL */
-    uint64_t resolved_ms;
+    struct loop_lookup *lookup; /* NULL: none is in progress */
+    const char *error;          /* of the latest lookup, or NULL */
+    uint64_t resolved_ms;       /* 0: the first lookup has not ended */
     struct addr address; /* the last known one */
     bool is_local;
 };
@@ -195,6 +193,7 @@ bool server_address_awaited(struct server *server, const struct addr *addr); /* 
 
 /* own_name.c */
 void server_name_begin(struct server *server);       /* DO_RESOLVE_NAME */
+void server_name_close(struct server *server);
 void server_name_refresh(struct server *server);     /* each second */
 int server_peer_family(const struct server *server); /* for host_resolve */
 

@@ -25,6 +25,12 @@ void signals_block(enum signal_set set)
     pthread_sigmask(SIG_SETMASK, &mask, NULL);
 }
 
+bool signals_stop_is_pending(void)
+{
+    sigset_t pending;
+    return sigpending(&pending) == 0 && (sigismember(&pending, SIGTERM) || sigismember(&pending, SIGINT));
+}
+
 int signals_open(void)
 {
     sigset_t mask;

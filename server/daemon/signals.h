@@ -5,10 +5,14 @@
 #ifndef SERVER_DAEMON_SIGNALS_H
 #define SERVER_DAEMON_SIGNALS_H
 
+#include <stdbool.h>
+
 enum signal_set { SIGNALS_NONE, SIGNALS_RELOAD, SIGNALS_ALL };
 
 /* Blocks the given signals in this thread, and unblocks the rest of the three. */
 void signals_block(enum signal_set set);
+/* True if a blocked SIGTERM or SIGINT waits to be read. */
+bool signals_stop_is_pending(void);
 int signals_open(void);   /* returns a non-blocking descriptor, or -1 */
 int signals_next(int fd); /* returns a pending signal, or 0 */
 

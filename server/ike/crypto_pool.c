@@ -7,7 +7,7 @@
 
 #include "base/sandbox.h"
 
-enum { CORES_MAX = 64, THREADS_MORE = 2 };
+enum { CORES_MAX = 64, THREADS_MORE = 1 };
 
 struct task {
     uv_work_t work;

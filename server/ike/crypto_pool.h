@@ -1,6 +1,6 @@
-/* crypto_pool.h - jobs on libuv's thread pool. Disk syncs of the cluster run there too, so at most one job
- * per core is given to libuv at once; the rest waits here, in order. The pool has two threads more than that
- * (crypto_pool_threads), so that a sync never stands behind a signature. Loop thread only. */
+/* crypto_pool.h - jobs on libuv's thread pool. At most one job per core is given to libuv at once; the rest
+ * waits here, in order. The pool has one more thread (crypto_pool_threads) for its only other user, the parser
+ * of server/daemon/offload.c. Disk writes and DNS lookups have their own threads. Loop thread only. */
 #ifndef SERVER_IKE_CRYPTO_POOL_H
 #define SERVER_IKE_CRYPTO_POOL_H
 

@@ -1,4 +1,5 @@
 /* raft_transport_test.c - two and three key servers talk over 127.0.0.1. */
+#include "tests/lib/test_dns.h"
 #include "tests/unit/cluster/link/raft_transport_fixture.h"
 
 static int setup(void **state)
@@ -38,6 +39,20 @@ static void two_servers_connect_and_talk_both_ways(void **state)
     assert_int_equal(net->nodes[0].ups, 1);
     assert_int_equal(net->nodes[1].ups, 1);
     assert_int_equal(event_count(EV_PEER_CONNECTED), events + 2);
+}
+
+static void a_blocked_lookup_delays_neither_another_peer_nor_a_stop(void **state)
+{
+    struct net *net = *state;
+    for (int i = 0; i < 3; i++)
+        node_start(net, i);
+    strcpy(net->nodes[1].self.host, "dead.test");
+    strcpy(net->nodes[2].self.host, "live.test");
+    net_introduce(net, 3);
+    run_until(net, are_connected(net, 0, 2) && test_dns_blocked == 1);
+    node_stop(net, 0);
+    assert_int_equal(test_dns_blocked, 1);
+    test_dns_release();
 }
 
 static void three_servers_make_one_connection_per_pair(void **state)
@@ -339,6 +354,8 @@ static void an_address_in_use_is_an_error(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_blocked_lookup_delays_neither_another_peer_nor_a_stop, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(two_servers_connect_and_talk_both_ways, setup, teardown),
         cmocka_unit_test_setup_teardown(three_servers_make_one_connection_per_pair, setup, teardown),
         cmocka_unit_test_setup_teardown(a_hundred_thousand_messages_arrive_in_order, setup, teardown),

@@ -1,12 +1,11 @@
 /* join_client_test.c - the join port's client against scripted replies on loopback. */
 #include "server/daemon/join_client.h"
 
-#include <dlfcn.h>
-#include <netdb.h>
 #include <poll.h>
 #include <string.h>
 
 #include "tests/lib/process_list.h"
+#include "tests/lib/test_dns.h"
 
 enum { REPLY_MAX = 4, TURN_MAX = 1000 };
 
@@ -18,17 +17,6 @@ struct scene {
     err_t err;
     char body[REPLY_MAX + 1];
 };
-
-/* Gives the name "twice.test" two addresses, which are both 127.0.0.1. */
-int getaddrinfo(const char *host, const char *service, const struct addrinfo *hints, struct addrinfo **out)
-{
-    __typeof__(getaddrinfo) *real;
-    *(void **)&real = dlsym(RTLD_NEXT, "getaddrinfo");
-    if (strcmp(host, "twice.test") != 0)
-        return real(host, service, hints, out);
-    int status = real("127.0.0.1", service, hints, out);
-    return status == 0 ? real("127.0.0.1", service, hints, &(*out)->ai_next) : status;
-}
 
 static bool is_wanted(struct bytes body)
 {
@@ -154,6 +142,32 @@ static void a_call_can_be_canceled_at_any_stage(void **state)
     }
 }
 
+static void do_nothing(uv_work_t *work)
+{
+    (void)work;
+}
+
+static void blocked_lookups_delay_neither_the_thread_pool_nor_a_cancellation(void **state)
+{
+    static const char *const hosts[] = {"dead1.test", "dead2.test", "dead3.test", "dead4.test", "dead5.test"};
+    struct scene scenes[ARRAY_LEN(hosts)]; /* libuv's pool has four threads by default. */
+    uv_work_t work;
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(hosts); i++) {
+        scene_open(&scenes[i], hosts[i], 60000);
+        uv_run(&scenes[i].loop, UV_RUN_NOWAIT);
+    }
+    test_dns_await(&test_dns_blocked, ARRAY_LEN(hosts));
+    assert_int_equal(uv_queue_work(&scenes[0].loop, &work, do_nothing, NULL), 0);
+    for (size_t i = 0; i < ARRAY_LEN(hosts); i++) {
+        join_call_cancel(scenes[i].call);
+        scene_close(&scenes[i]);
+        assert_int_equal(scenes[i].done, 0);
+    }
+    assert_int_equal(test_dns_blocked, ARRAY_LEN(hosts));
+    test_dns_release();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -161,6 +175,7 @@ int main(void)
         cmocka_unit_test(an_unwanted_reply_leads_to_the_next_address),
         cmocka_unit_test(a_silent_server_times_out),
         cmocka_unit_test(a_call_can_be_canceled_at_any_stage),
+        cmocka_unit_test(blocked_lookups_delay_neither_the_thread_pool_nor_a_cancellation),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
