@@ -120,12 +120,23 @@ static void check_exemptions(struct gm_loop *loop)
     loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_ASK});
 }
 
+/* Either this member or the sender has the wrong pseudotime, unless the packets were replayed. */
+static void check_pseudotime(struct gm_loop *loop)
+{
+    uint64_t count = loop->agent.time_window_ms != 0 ? loop_counters(loop)[DP_TIME_REPLAY].count : 0;
+    bool rejected = count > loop->look.untimely_seen;
+    loop->look.untimely_seen = count;
+    if (rejected)
+        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_UNTIMELY});
+}
+
 static void on_look(uv_timer_t *timer)
 {
     struct gm_loop *loop = timer->data;
     struct agent_event event = {.kind = AGENT_EVENT_LACKS};
     look_around(loop);
     check_exemptions(loop);
+    check_pseudotime(loop);
     loop_state_save(loop);
     if (clock_mono_ms(&clock_system) >= loop->router_ms)
         loop_router_look(loop);

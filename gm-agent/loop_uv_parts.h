@@ -67,6 +67,7 @@ struct loop_look {
     struct xfrm_socket *network;
     uint64_t cleartext_seen; /* DP_NOT_IPSEC at the last report that it caused */
     uint64_t cleartext_next_ms;
+    uint64_t untimely_seen; /* DP_TIME_REPLAY at the last look */
     uint64_t network_seen; /* devices and addresses, as one number */
     uv_poll_t poll;
     uv_timer_t timer;

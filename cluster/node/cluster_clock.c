@@ -87,9 +87,11 @@ void cluster_clock_hear(struct cluster_clock *clock, uint64_t leader, uint64_t l
 void cluster_clock_hear_peer(struct cluster_clock *clock, uint64_t peer, uint64_t time_ms, uint64_t mono_ms,
                              enum clock_trust trust, bool in_contact)
 {
+    bool far_ahead = time_ms >= cluster_clock_now(clock, mono_ms) + CLOCK_STEP_MS;
     if (trust > clock->trust)
         cluster_clock_hear(clock, peer, time_ms, mono_ms, trust);
-    else if (trust == clock->trust && trust != CLOCK_GUESS && (trust != CLOCK_SET || !in_contact))
+    else if (trust == clock->trust && trust != CLOCK_GUESS &&
+             (trust != CLOCK_SET || !in_contact || far_ahead))
         cluster_clock_floor(clock, time_ms, mono_ms);
 }
 

@@ -57,6 +57,7 @@ struct datapath_state {
     struct endpoint rekey_group; /* multicast that rekeys come to, in clear; family 0: none */
     const char *group;        /* its name, for the log; may be NULL */
     struct group_clock clock; /* pseudotime as the key server told it; may not be set */
+    uint64_t in_lead_us[TEK_TABLE_MAX]; /* The pseudotime under in[i] is this far ahead of clock. */
     uint32_t time_window_ms;  /* time-based anti-replay of the group; 0: off */
 };
 

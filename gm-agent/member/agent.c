@@ -19,6 +19,7 @@ void agent_init(struct agent *agent, const struct gm_config *config, const struc
     agent->reregister_ms = TIME_NEVER;
     agent->apply_retry_ms = TIME_NEVER;
     agent->ask.at_ms = TIME_NEVER;
+    agent->hold_until_ms = TIME_NEVER;
 }
 
 void agent_close(struct agent *agent)
@@ -117,7 +118,6 @@ static void on_clear(struct agent *agent, uint64_t now_ms, struct agent_effects 
     rekey_listen_drop(&agent->listen);
     tek_table_clear(&agent->teks);
     agent->sid_count = 0;
-    agent->clock = (struct group_clock){0};
     agent->time_window_ms = 0;
     agent->ack_len = 0;
     agent->registered = false;
@@ -181,7 +181,7 @@ static uint64_t wake_at(const struct agent *agent, uint64_t now_ms)
         return TIME_NEVER;
     uint64_t at = agent_protocol(agent)->wake_ms(agent);
     at = earlier(at, tek_table_next_ms(&agent->teks, now_ms));
-    at = earlier(at, agent->apply_retry_ms);
+    at = earlier(at, earlier(agent->apply_retry_ms, agent->hold_until_ms));
     if (!agent_is_registering(agent))
         at = earlier(at, agent->ask.at_ms);
     if (!agent_is_registering(agent) || agent->greets)
@@ -247,6 +247,9 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
     case AGENT_EVENT_LACKS:
         agent_hint(agent, event->spi, now_ms, "received packets with an unknown SPI");
         break;
+    case AGENT_EVENT_UNTIMELY:
+        agent_time_hint(agent, now_ms);
+        break;
     case AGENT_EVENT_NEEDS_SIDS:
         agent_owe_sids(agent, now_ms);
         break;
@@ -260,6 +263,8 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
         on_stop(agent, now_ms, out);
         break;
     }
+    if (event->kind != AGENT_EVENT_APPLIED)
+        agent_time_advance(agent, now_ms, out);
     if (out->apply)
         exemptions_derive(&agent->exemptions, agent->config, &agent->learned);
     out->wake_at_ms = wake_at(agent, now_ms);
@@ -322,6 +327,10 @@ void agent_datapath_state(const struct agent *agent, struct datapath_state *out)
     memset(out, 0, sizeof(*out));
     fill_policy(agent, out);
     for (size_t i = 0; i < agent->teks.count; i++) {
+        const struct key_time time = key_times_get(&agent->key_times, agent->teks.entries[i].tek.spi);
+        if (time.held)
+            continue;
+        out->in_lead_us[out->in_count] = time.lead_us;
         out->in_until_ms[out->in_count] = agent->teks.entries[i].keep_until_ms;
         out->in[out->in_count++] = &agent->teks.entries[i].tek;
     }

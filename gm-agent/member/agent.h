@@ -8,6 +8,7 @@
 #include "gm-agent/datapath/datapath.h"
 #include "gm-agent/datapath/packet/tek_table.h"
 #include "gm-agent/member/exemptions.h"
+#include "gm-agent/member/key_times.h"
 #include "proto/gdoi/member_registration.h"
 #include "proto/gdoi/rekey_listen.h"
 #include "proto/gikev2/gsa_rekey.h"
@@ -65,6 +66,7 @@ enum agent_event_kind {
     AGENT_EVENT_HOME,    /* it is there again; moved: as another one, which the configuration has now */
     AGENT_EVENT_ROUTER,  /* something on this machine is in the way: why */
     AGENT_EVENT_LACKS, /* ESP comes under a key of the group that is not here: spi, 0 if that is not known */
+    AGENT_EVENT_UNTIMELY,   /* Time-based anti-replay has rejected authentic packets. */
     AGENT_EVENT_NEEDS_SIDS, /* see datapath_ops.needs_sids */
     AGENT_EVENT_ASK,        /* somebody looks: the next report is due now */
     AGENT_EVENT_CLEAR,      /* the operator: drop the keys and register again */
@@ -251,6 +253,9 @@ struct agent {
     size_t sid_count;
     struct group_clock clock; /* pseudotime of the group */
     uint32_t time_window_ms;  /* 0: the group has no time-based anti-replay */
+    struct key_times key_times;
+    uint64_t hold_until_ms; /* when held keys are released; TIME_NEVER: none is held */
+    uint64_t time_hint_ms;  /* earliest time at which rejected packets cause another report */
     bool apply_failed;
     bool lacked_sids; /* it failed as all sender ids were used up */
     char apply_why[AGENT_WHY_MAX];
@@ -294,6 +299,8 @@ struct endpoint agent_rekey_group(const struct agent *agent);
 /* The mode in effect: the more permissive of the group's mode and datapath.direction. */
 enum group_mode agent_mode(const struct agent *agent);
 const char *agent_mode_name(const struct agent *agent);
+/* How far the pseudotime of the outbound key is ahead of the key server's; 0 if that is negligible. */
+uint64_t agent_time_lead_us(const struct agent *agent);
 /* True if a TEK or the rekey signature uses SHA-1. */
 bool agent_uses_legacy(const struct agent *agent);
 /* What the key server is told of the data path. *why: static or the agent's text, empty if it works. */

@@ -80,6 +80,9 @@ static void send_report(struct agent *agent, uint64_t now_ms, struct agent_effec
     report.terms_digest = policy_terms_digest(agent->selectors, agent->selector_count, agent->group_mode);
     report.seq = agent_last_seq(agent);
     report.keys = agent_key_status(agent, !out->apply && !agent->apply_failed, now_ms);
+    report.time = agent_time_report(agent, now_ms);
+    if (why[0] == '\0' && report.time.needs_key)
+        why = "its pseudotime is ahead of the key servers' until the group's TEK is replaced";
     if (agent->listen.active)
         memcpy(report.kek_spi, agent->listen.member.kek.spi, KEK_SPI_LEN);
     snprintf(report.backend, sizeof(report.backend), "%s", backends[agent->config->datapath.backend]);
@@ -182,6 +185,7 @@ void agent_ask_answer(struct agent *agent, struct bytes data, uint64_t now_ms, s
     if (answer.report_soon && gap_ms > AGENT_ASK_SOON_MS)
         gap_ms = AGENT_ASK_SOON_MS;
     ask->at_ms = now_ms + gap_ms / 2 + agent_random(agent, gap_ms);
+    agent_time_answer(agent, &answer, now_ms, out);
     agent_follow_directive(agent, &answer.keys, now_ms, out);
     agent_note_quorum(agent, !answer.no_quorum, now_ms, out);
     if (!lacks(agent, &answer))

@@ -14,6 +14,11 @@ uint64_t agent_deleted_keep_ms(const struct agent *agent)
     return agent->deleted_keep_ms != 0 ? agent->deleted_keep_ms : 1000 * (uint64_t)TEK_DELETED_KEEP_S;
 }
 
+uint64_t agent_report_jitter_ms(const struct agent *agent)
+{
+    return agent_random(agent, agent->reset_spread_ms / SPREAD_PARTS + 1);
+}
+
 static void note_listed(struct agent *agent, const struct group_policy *policy, uint32_t seq)
 {
     if (policy->tek_count == 0)
@@ -68,7 +73,7 @@ void agent_keys_pushed(struct agent *agent, const struct push_received *message,
         note_listed(agent, &message->policy, message->seq);
     if (!wanted || !agent->ask.able)
         return;
-    uint64_t at_ms = now_ms + agent_random(agent, agent->reset_spread_ms / SPREAD_PARTS + 1);
+    uint64_t at_ms = now_ms + agent_report_jitter_ms(agent);
     agent->ask.number = 0; /* An answer to an earlier report must not cancel this one. */
     agent->ask.at_ms = MIN(agent->ask.at_ms, at_ms);
 }
@@ -79,6 +84,7 @@ struct key_status agent_key_status(const struct agent *agent, bool installed, ui
     struct key_status status = {.out = agent_lacks_sid(agent) ? 0 : agent->teks.out_spi};
     for (size_t i = 0; i < agent->teks.count; i++)
         status.in[status.in_count++] = agent->teks.entries[i].tek.spi;
+    installed = installed && agent->hold_until_ms == TIME_NEVER;
     if (installed && newest != NULL && key_status_prove(&status, &newest->tek) != E_OK)
         status.proven_spi = 0;
     return status;

@@ -83,10 +83,21 @@ void agent_keys_registered(struct agent *agent, const struct group_policy *polic
 /* Call it after the TEKs of a rekey have been added. */
 void agent_keys_pushed(struct agent *agent, const struct push_received *message, uint64_t now_ms);
 uint64_t agent_deleted_keep_ms(const struct agent *agent);
+/* A random delay for a report that the whole group may send at once. */
+uint64_t agent_report_jitter_ms(const struct agent *agent);
 /* installed: the data path has the keys. Otherwise the status has no proof, and confirms nothing. */
 struct key_status agent_key_status(const struct agent *agent, bool installed, uint64_t now_ms);
 void agent_follow_directive(struct agent *agent, const struct key_directive *directive, uint64_t now_ms,
                             struct agent_effects *out);
+
+/* agent_time.c. Call it before the policy's TEKs are installed. pushed: it came in a rekey, which may be old. */
+void agent_take_time(struct agent *agent, const struct group_policy *policy, bool pushed, uint64_t now_ms);
+/* Releases held keys when the wait is over, or when one is needed for sending. */
+void agent_time_advance(struct agent *agent, uint64_t now_ms, struct agent_effects *out);
+struct report_time agent_time_report(const struct agent *agent, uint64_t now_ms);
+void agent_time_answer(struct agent *agent, const struct report_answer *answer, uint64_t now_ms,
+                       struct agent_effects *out);
+void agent_time_hint(struct agent *agent, uint64_t now_ms);
 
 /* agent_rekey.c: pushes. */
 /* datagram: that of the event, without a marker. */
@@ -103,8 +114,6 @@ bool agent_policy_usable(const struct agent *agent, const struct group_policy *p
 /* It was not usable. What it protects of IPv6 must not go out in clear under the keys that stay. */
 void agent_note_refused(struct agent *agent, const struct group_policy *policy, struct agent_effects *out);
 void agent_take_policy(struct agent *agent, const struct group_policy *policy, bool pushed, uint64_t now_ms);
-/* What the key server told about time-based anti-replay; pushed: in a rekey, which may be old. */
-void agent_take_time(struct agent *agent, const struct group_policy *policy, bool pushed, uint64_t now_ms);
 /* Sends and receives by keys that count, and has no sender id for them. */
 bool agent_lacks_sid(const struct agent *agent);
 /* Tells the key server why its policy cannot be used. */

@@ -159,8 +159,9 @@ static json_t *replay(const struct status_view *view)
         json_array_append_new(peers, peer(&time->peers[i]));
     for (size_t i = 0; time != NULL && time_check_history(time, i) != NULL; i++)
         json_array_append_new(history, reject(time_check_history(time, i)));
-    return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o}", "window_ms",
-                     (json_int_t)view->agent->time_window_ms, "pseudotime_us",
+    return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o}", "window_ms",
+                     (json_int_t)view->agent->time_window_ms, "key_lead_us",
+                     (json_int_t)agent_time_lead_us(view->agent), "pseudotime_us",
                      (json_int_t)group_clock_us(&view->agent->clock, view->now_ms), "accepted",
                      (json_int_t)(time != NULL ? time->accepted : 0), "rejected",
                      (json_int_t)(time != NULL ? time->rejected : 0), "max_delta_us",

@@ -49,7 +49,11 @@ static void add_time(struct text *t, const struct status_view *view)
         view->counters[DP_NO_KEY].count);
     add(t, "Time Sync Error : 0 Max time delta : %" PRIu64 ".%02u secs\n", time->max_delta_us / 1000000,
         (unsigned)(time->max_delta_us % 1000000 / 10000));
-    add(t, "Replay Window : %g secs\n\n", view->agent->time_window_ms / 1000.0);
+    add(t, "Replay Window : %g secs\n", view->agent->time_window_ms / 1000.0);
+    if (agent_time_lead_us(view->agent) != 0)
+        add(t, "The current TEK is %.2f secs ahead of the key server; waiting for a new TEK\n",
+            (double)agent_time_lead_us(view->agent) / 1e6);
+    add(t, "\n");
     add(t, "TBAR Error History (sampled at %dpak/min):\n", TIME_SAMPLES_PER_MINUTE);
     if (time->history_count == 0)
         add(t, "    No TBAR errors detected\n");

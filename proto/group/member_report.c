@@ -11,6 +11,12 @@ const char *report_datapath_name(enum report_datapath state)
     return (size_t)state < sizeof(names) / sizeof(names[0]) ? names[state] : names[0];
 }
 
+uint64_t report_time_tolerance_us(uint32_t window_ms)
+{
+    enum { WINDOW_MS_MIN = 2000 };
+    return (uint64_t)(window_ms > WINDOW_MS_MIN ? window_ms : WINDOW_MS_MIN) * 1000 / 2;
+}
+
 static bool printable(uint8_t c)
 {
     return c >= 0x20 && c < 0x7f;
@@ -63,8 +69,13 @@ void member_report_encode(struct writer *w, const struct member_report *report)
     write_u64(w, report->terms_digest);
     if (report->interval_s != 0)
         write_u16(w, report->interval_s);
-    if (report->interval_s != 0 && report->keys.in_count != 0)
-        key_status_write(w, &report->keys);
+    if (report->interval_s == 0 || report->keys.in_count == 0)
+        return;
+    key_status_write(w, &report->keys);
+    if (report->time.pseudotime_us == 0)
+        return;
+    write_u64(w, report->time.pseudotime_us);
+    write_u8(w, report->time.needs_key);
 }
 
 err_t member_report_decode(struct member_report *out, struct bytes data)
@@ -98,6 +109,9 @@ err_t member_report_decode(struct member_report *out, struct bytes data)
         out->interval_s = read_u16(&r);
     if (out->interval_s != 0 && reader_left(&r) > 0)
         key_status_read(&r, &out->keys);
+    if (out->keys.in_count != 0 && reader_left(&r) >= 9)
+        out->time.pseudotime_us = read_u64(&r);
+    out->time.needs_key = out->time.pseudotime_us != 0 && read_u8(&r) == 1;
     return r.err == E_OK ? identity_from_payload(&out->group, &group) : r.err;
 }
 
@@ -109,7 +123,7 @@ void report_answer_encode(struct writer *w, const struct report_answer *answer)
     write_u32(w, answer->seq);
     write_u8(w, answer->register_again);
     write_u64(w, answer->wall_s);
-    bool has_directive = answer->keys.spread_ms != 0 || answer->no_quorum;
+    bool has_directive = answer->keys.spread_ms != 0 || answer->no_quorum || answer->pseudotime_us != 0;
     if (answer->cluster.count == 0 && !has_directive)
         return;
     server_list_write(w, &answer->cluster);
@@ -117,8 +131,10 @@ void report_answer_encode(struct writer *w, const struct report_answer *answer)
         write_u8(w, answer->report_soon && answer->cluster.count != 0);
     if (has_directive)
         key_directive_write(w, &answer->keys);
-    if (answer->no_quorum)
-        write_u8(w, 1);
+    if (answer->no_quorum || answer->pseudotime_us != 0)
+        write_u8(w, answer->no_quorum);
+    if (answer->pseudotime_us != 0)
+        write_u64(w, answer->pseudotime_us);
 }
 
 err_t report_answer_decode(struct report_answer *out, struct bytes data)
@@ -143,7 +159,10 @@ err_t report_answer_decode(struct report_answer *out, struct bytes data)
         reader_left(&r) == 0) /* After an unknown value, the rest is unknown too. */
         return r.err;
     key_directive_read(&r, &out->keys);
-    out->no_quorum = reader_left(&r) > 0 && read_u8(&r) == 1;
-    reader_require(&r, out->keys.spread_ms != 0 || out->no_quorum);
+    uint8_t no_quorum = reader_left(&r) > 0 ? read_u8(&r) : 0;
+    out->no_quorum = no_quorum == 1;
+    if (no_quorum <= 1 && reader_left(&r) >= 8)
+        out->pseudotime_us = read_u64(&r);
+    reader_require(&r, out->keys.spread_ms != 0 || out->no_quorum || out->pseudotime_us != 0);
     return r.err;
 }

@@ -7,10 +7,12 @@
  *           back end, why the data path does not work, the latest failure of any kind | its wall clock, seconds since 1970 (8)
  *           | optionally the mode in effect (1) and the digest of the group's ACL and mode (8)
  *           | optionally the average time between reports in seconds (2), and then its keys (key_status.h)
+ *           | optionally the pseudotime under its outbound key in microseconds (8), and 1 if it needs a new key, else 0 (1)
  *   answer: "quorate3" | number (4) | KEK SPI (16) | newest push (4) | register again (1) | its wall clock, as above (8)
  *           | optionally the cluster's servers (server_list.h), and then optionally 1 to request an early report, else 0 (1)
- *           | optionally a directive for its keys (key_status.h), and then optionally 1 if the server has no quorum (1);
- *           only then may the directive be empty */
+ *           | optionally a directive for its keys (key_status.h), and then optionally 1 if the server has no quorum, else 0 (1)
+ *           | optionally the group's pseudotime in microseconds (8)
+ *           The directive may be empty only if something follows it. */
 #ifndef PROTO_GROUP_MEMBER_REPORT_H
 #define PROTO_GROUP_MEMBER_REPORT_H
 
@@ -24,10 +26,10 @@ enum {
     REPORT_BACKEND_MAX = 16, /* bytes with NUL */
     REPORT_TEXT_MAX = 96,    /* the same */
     REPORT_LEN_MAX = 8 + 4 + 2 + ID_DATA_MAX + 4 + 1 + KEK_SPI_LEN + 4 + 4 + REPORT_BACKEND_MAX +
-                     2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX,
+                     2 * REPORT_TEXT_MAX + 8 + 9 + 2 + KEY_STATUS_LEN_MAX + 9,
     REPORT_INTERVAL_S = 240,                             /* of an agent that sends none */
     REPORT_ANSWER_LEN = 8 + 4 + KEK_SPI_LEN + 4 + 1 + 8, /* without servers */
-    REPORT_ANSWER_LEN_MAX = REPORT_ANSWER_LEN + SERVER_LIST_LEN_MAX + 1 + KEY_DIRECTIVE_LEN_MAX + 1,
+    REPORT_ANSWER_LEN_MAX = REPORT_ANSWER_LEN + SERVER_LIST_LEN_MAX + 1 + KEY_DIRECTIVE_LEN_MAX + 1 + 8,
 };
 
 enum report_datapath {
@@ -39,6 +41,13 @@ enum report_datapath {
     REPORT_DATAPATH_NONE,   /* it fetches keys and touches no packet */
 };
 const char *report_datapath_name(enum report_datapath state); /* "works", "failed" ...: static */
+
+struct report_time {
+    uint64_t pseudotime_us; /* 0: not sent */
+    bool needs_key;         /* It is ahead of the key server's, and cannot step back under this key. */
+};
+/* How far a member may be ahead and still converge by running slower: half of the window, but at least 1 s. */
+uint64_t report_time_tolerance_us(uint32_t window_ms);
 
 struct member_report {
     uint32_t number; /* random; the answer has it again */
@@ -56,6 +65,7 @@ struct member_report {
     uint64_t terms_digest;  /* see policy_terms_digest; 0: neither it nor the mode was sent */
     uint16_t interval_s;    /* 0: not sent */
     struct key_status keys; /* sent only with interval_s */
+    struct report_time time; /* sent only with keys */
 };
 
 struct report_answer {
@@ -68,6 +78,7 @@ struct report_answer {
     bool report_soon;           /* the report could not be recorded; sent only with the cluster */
     struct key_directive keys;
     bool no_quorum; /* Other servers may have newer keys. */
+    uint64_t pseudotime_us; /* 0: not sent */
 };
 
 /* What is not printable becomes '?', what is too long is cut. */

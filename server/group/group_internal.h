@@ -2,6 +2,7 @@
 #ifndef SERVER_GROUP_GROUP_INTERNAL_H
 #define SERVER_GROUP_GROUP_INTERNAL_H
 
+#include "proto/group/member_report.h"
 #include "server/group/admit.h"
 #include "server/group/delivery.h"
 
@@ -31,6 +32,16 @@ struct eviction_run {
     uint64_t begun_ms, next_ms, spread_ms; /* of the current round */
 };
 
+/* Limits the rekeys that members cause by reporting another pseudotime. */
+struct time_repair {
+    struct identity witness; /* the last member that did so */
+    uint64_t witness_until_ms;
+    uint64_t alone_ms;   /* earliest time for a request that only one member supports */
+    uint64_t request_ms; /* earliest time for any request */
+    uint64_t census_ms;  /* when has_old_agent is outdated */
+    bool has_old_agent, proposed;
+};
+
 /* This server's work in progress for one group. Not replicated; times are monotonic. */
 struct group_task {
     uint32_t group_id;         /* 0: unused */
@@ -47,6 +58,7 @@ struct group_task {
     bool done_proposed;           /* PUSH_TALLY or PUSH_DONE awaits its commit. */
     struct eviction_run evictions[KEK_NOTICE_MAX];
     uint64_t step_check_ms; /* when to check next whether a key replacement can advance */
+    struct time_repair time_repair;
     struct rekey_step step;
     uint64_t step_ms; /* when step last changed */
 };
@@ -134,6 +146,9 @@ void confirmation_receive(struct core *core, const struct ks_group *group, const
  * Returns true until that is applied; the member must then report again. */
 bool confirmation_check_inherited(struct core *core, const struct ks_group *group,
                                   const struct ks_member *member, const struct key_status *status);
+/* Requests new keys if the member's pseudotime calls for them. The group must have a replay window. */
+void time_repair_report(struct core *core, const struct ks_group *group, const struct identity *sender,
+                        const struct member_report *report);
 void confirmation_tick(struct core *core, uint64_t *next_ms);
 
 void channel_tick(struct core *core, uint64_t *next_ms);

@@ -2,6 +2,7 @@
  * from its committed state. */
 #include <string.h>
 
+#include "cluster/keys/rekey_terms.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/timing.h"
 #include "proto/group/member_report.h"
@@ -248,6 +249,10 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
             answer.report_soon = true;
         confirmation_receive(core, group, member, sender, &report.keys);
     }
+    if (report.time.pseudotime_us != 0 && (member != NULL || answer.no_quorum))
+        answer.pseudotime_us = rekey_terms_time(&group->record, core_cluster_now(core)).pseudotime_us;
+    if (answer.pseudotime_us != 0 && member != NULL && is_current(core, group, &report))
+        time_repair_report(core, group, sender, &report);
     report_answer_encode(reply, &answer);
     return true;
 }

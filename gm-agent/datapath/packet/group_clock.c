@@ -33,10 +33,7 @@ int64_t group_clock_pull(struct group_clock *clock, uint64_t told_us, uint64_t a
         set(clock, mine_us, 0, now_ms); /* within what the journey explains */
         return 0;
     }
-    if (mine_us - newest_us > GROUP_CLOCK_STEP_US)
-        set(clock, newest_us, 0, now_ms);
-    else
-        set(clock, mine_us, mine_us - newest_us, now_ms);
+    set(clock, mine_us, mine_us - newest_us, now_ms);
     return -(int64_t)(mine_us - newest_us);
 }
 

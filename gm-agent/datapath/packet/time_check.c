@@ -38,7 +38,7 @@ bool time_check_accept(struct time_check *check, struct time_reject *packet, uin
     *sampled = false;
     if (check->window_ms == 0 || !check->clock.set)
         return true;
-    packet->mine_us = group_clock_us(&check->clock, now_ms);
+    packet->mine_us = group_clock_us(&check->clock, now_ms) + packet->lead_us;
     packet->window_ms = check->window_ms;
     bool older = packet->peer_us < packet->mine_us;
     uint64_t delta_us = older ? packet->mine_us - packet->peer_us : packet->peer_us - packet->mine_us;

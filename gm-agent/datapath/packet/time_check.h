@@ -20,6 +20,7 @@ enum {
 struct time_reject {
     uint64_t wall_ms;
     uint64_t mine_us, peer_us;
+    uint64_t lead_us; /* of the key, over the group clock */
     uint32_t window_ms;
     uint32_t spi;
     uint32_t sid;
@@ -52,7 +53,7 @@ struct time_check {
     uint64_t heard;
 };
 
-/* peer->spi, sid, src, dst, peer_us and wall_ms are the packet's; mine_us and window_ms are filled in. True:
+/* peer->spi, sid, src, dst, peer_us, lead_us and wall_ms are the packet's; mine_us and window_ms are filled in. True:
  * let it through (also when off). sampled: it was written down, so it may be logged too. */
 bool time_check_accept(struct time_check *check, struct time_reject *packet, uint64_t now_ms, bool *sampled);
 /* The nth newest of the history, NULL beyond its end. */

@@ -61,7 +61,7 @@ static err_t stamp_iv(struct esp_path *path, const struct esp_sa *sa, uint32_t s
             return err;
     }
     /* Without a pseudotime, the wall clock keeps the IVs of two members apart if they draw the same number. */
-    uint64_t time_us = clock->set ? group_clock_us(clock, path->mono_ms) : path->wall_ms * 1000;
+    uint64_t time_us = clock->set ? group_clock_us(clock, path->mono_ms) + sa->lead_us : path->wall_ms * 1000;
     return esp_stamp_encode(sa->stamp_key, (struct esp_stamp){path->stamp_sender, seq, time_us}, iv);
 }
 
@@ -93,9 +93,9 @@ static bool next_sid(struct esp_path *path, const struct esp_sa *sa)
 }
 
 /* The pseudotime, where it fits behind the sender id; receivers that check the time need it there. */
-static uint64_t floor_of(const struct esp_path *path)
+static uint64_t floor_of(const struct esp_path *path, const struct esp_sa *sa)
 {
-    uint64_t us = group_clock_us(&path->shared->time.clock, path->mono_ms);
+    uint64_t us = group_clock_us(&path->shared->time.clock, path->mono_ms) + sa->lead_us;
     bool fits = path->sid_bits == 0 || us >> (64 - path->sid_bits) == 0;
     return fits || path->shared->time.window_ms != 0 ? us : 0;
 }
@@ -105,7 +105,7 @@ static uint64_t floor_of(const struct esp_path *path)
 static err_t next_numbers(struct esp_path *path, const struct esp_sa *sa, uint8_t *iv, uint32_t *seq)
 {
     bool counts = tek_is_counter_mode(&sa->tek);
-    uint64_t floor_us = counts ? floor_of(path) : 0, ssiv = 0;
+    uint64_t floor_us = counts ? floor_of(path, sa) : 0, ssiv = 0;
     if (counts && path->sid_count == 0)
         return E_LIMIT;
     for (unsigned tries = 0; tries <= 2 * POLICY_SID_MAX; tries++) {
@@ -230,6 +230,7 @@ static bool is_fresh(struct esp_path *path, const struct esp_sa *sa, struct byte
     note->time = (struct time_reject){
         .wall_ms = path->wall_ms,
         .peer_us = stamp.time_us,
+        .lead_us = sa->lead_us,
         .spi = note->spi,
         .sid = stamp.sender,
         .src = note->src,

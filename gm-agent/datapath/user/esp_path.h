@@ -34,6 +34,7 @@ struct esp_sa {
     struct tek tek;
     struct esp_context *context;
     struct esp_stamp_key *stamp_key; /* AES-CBC only */
+    uint64_t lead_us;                /* see datapath_state.in_lead_us */
 };
 
 struct esp_path {

@@ -160,6 +160,8 @@ static void take_state(struct esp_path *path, const struct datapath_state *state
     path->direction = state->closed ? DATAPATH_BOTH : state->direction;
     path->shared->time.clock = state->clock;
     path->shared->time.window_ms = state->time_window_ms;
+    for (size_t i = 0; i < path->sa_count; i++)
+        path->sas[i].lead_us = state->in_lead_us[i];
     take_sids(path, state);
     esp_path_mute(path);
     for (size_t i = 0; state->out != NULL && i < path->sa_count; i++) {

@@ -137,10 +137,13 @@ static void of_two_that_know_as_well_the_later_counts_until_there_is_a_leader(vo
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms + 5300);
     cluster_clock_lead(&clock, 100);
     cluster_clock_hear_peer(&clock, 9, epoch_ms + 9000, 100, CLOCK_KEPT, false); /* knows less */
-    cluster_clock_hear_peer(&clock, 9, epoch_ms + 9000, 100, CLOCK_SET, true);   /* there is a leader */
+    cluster_clock_hear_peer(&clock, 9, epoch_ms + 7000, 100, CLOCK_SET, true);   /* there is a leader */
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms + 5300);
     cluster_clock_hear_peer(&clock, 9, epoch_ms + 9000, 100, CLOCK_SET, false);
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms + 9000);
+    /* The leader was paused, and this follower was not. */
+    cluster_clock_hear_peer(&clock, 9, epoch_ms + 9000 + CLOCK_STEP_MS, 100, CLOCK_SET, true);
+    assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms + 9000 + CLOCK_STEP_MS);
 }
 
 static void signs_that_were_long_under_way_do_not_count(void **state)

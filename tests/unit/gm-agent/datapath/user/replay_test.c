@@ -156,9 +156,9 @@ static void a_registration_that_finds_it_ahead_slows_it_down_and_never_turns_it_
     assert_int_equal(group_clock_us(&clock, 40000), 9210000 + 30000000); /* caught up */
     /* within the journey nothing is changed */
     assert_int_equal(group_clock_pull(&clock, 39205000, 39990, 40000), 0);
-    /* another pseudotime altogether is taken at once */
+    /* Only key_times_pull turns it back. */
     assert_true(group_clock_pull(&clock, 5000000, 40000, 40000) < 0);
-    assert_int_equal(group_clock_us(&clock, 40000), 5000000);
+    assert_int_equal(group_clock_us(&clock, 40000), 39210000);
 }
 
 static struct time_reject packet_at(uint64_t us, uint32_t sid)

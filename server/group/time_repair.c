@@ -1,0 +1,91 @@
+/* time_repair.c - replaces a TEK whose pseudotime differs between members
+ * (docs/design/decisions/0058-pseudotime.md). Reports never change the server's own time. */
+#include "base/event.h"
+#include "cluster/keys/member_index.h"
+#include "cluster/keys/timeline.h"
+#include "server/group/group_internal.h"
+
+enum {
+    REQUEST_GAP_MS = 10000, /* between requests, which may be lost */
+    AGREEMENT_MS = 60000,   /* A member repeats its complaint within this time. */
+    CENSUS_GAP_MS = 1000,
+};
+
+/* Agents below PEER_CONFIRMS step forward only in a rekey, and back only in a registration. */
+static bool has_old_agent(struct time_repair *repair, const struct ks_group *group, uint64_t now_ms)
+{
+    const struct ks_member *member;
+    if (now_ms < repair->census_ms)
+        return repair->has_old_agent;
+    repair->census_ms = now_ms + CENSUS_GAP_MS;
+    repair->has_old_agent = false;
+    for (size_t at = 0; !repair->has_old_agent && (member = map_next(&group->members, &at)) != NULL;) {
+        uint8_t level = member_index_level(member);
+        repair->has_old_agent = level != PEER_FOREIGN && level < PEER_CONFIRMS;
+    }
+    return repair->has_old_agent;
+}
+
+static bool needs_request(const struct ks_group *group, uint32_t spi, uint64_t cluster_ms)
+{
+    const struct timeline t = timeline_at(group, cluster_ms);
+    const struct timeline_tek *tek = timeline_find(&t, spi);
+    return tek != NULL && tek->state != TEK_EXPIRED && !tek->delete_early && !tek->exposed &&
+           !t.requested.replace && !t.requested.reset && !t.requested.reset_now;
+}
+
+/* One member's word is enough once per TEK lifetime. A second member lifts that limit. */
+static bool is_credible(struct time_repair *repair, const struct identity *sender, uint64_t now_ms)
+{
+    if (now_ms < repair->witness_until_ms && !identity_equal(&repair->witness, sender))
+        repair->alone_ms = 0;
+    repair->witness = *sender;
+    repair->witness_until_ms = now_ms + AGREEMENT_MS;
+    return now_ms >= repair->alone_ms;
+}
+
+/* A request that was lost, for example with the leader, does not count against the limit. */
+static void on_committed(void *context, const struct apply_result *result)
+{
+    struct core *core = context;
+    for (size_t i = 0; i < GROUP_MAX; i++) {
+        struct time_repair *repair = &core->manager->tasks[i].time_repair;
+        if (repair->proposed && result->err != E_OK)
+            repair->alone_ms = 0;
+        repair->proposed = false;
+    }
+    core_wake(core);
+}
+
+void time_repair_report(struct core *core, const struct ks_group *group, const struct identity *sender,
+                        const struct member_report *report)
+{
+    const struct group_config *config = &group->record.config;
+    uint64_t cluster_ms = core_cluster_now(core), theirs_us = report->time.pseudotime_us;
+    uint64_t ours_us = 1000 * ks_pseudotime_ms(&group->record, cluster_ms);
+    uint64_t tolerance_us = report_time_tolerance_us(config->replay_window_ms);
+    bool ahead = report->time.needs_key && theirs_us > ours_us + tolerance_us / 4;
+    bool behind = theirs_us < ours_us && ours_us - theirs_us > 2 * tolerance_us;
+    struct group_task *task =
+        group->has_keys && (ahead || behind) ? group_task_get(core, group->record.id) : NULL;
+    if (task == NULL)
+        return;
+    struct time_repair *repair = &task->time_repair;
+    bool mixed = has_old_agent(repair, group, core->now_ms);
+    if ((behind && !mixed) || !is_credible(repair, sender, core->now_ms) ||
+        core->now_ms < repair->request_ms || !needs_request(group, report->keys.out, cluster_ms))
+        return;
+    enum key_request kind = behind ? REQUEST_REKEY : mixed ? REQUEST_RESET : REQUEST_REPLACE;
+    struct command command = {.type = CMD_KEYS_ASKED,
+                              .time_ms = cluster_ms,
+                              .u.keys_asked = {.group_id = group->record.id, .kind = kind}};
+    repair->request_ms = core->now_ms + REQUEST_GAP_MS;
+    repair->proposed = core_propose(core, &command, on_committed, core) == E_OK;
+    if (!repair->proposed)
+        return;
+    repair->alone_ms = core->now_ms + 1000 * (uint64_t)config->tek_lifetime_s;
+    char identity[ID_TEXT_MAX];
+    event(KS_PSEUDOTIME_REKEY, config->name, identity_format(sender, identity),
+          (unsigned long long)((ahead ? theirs_us - ours_us : ours_us - theirs_us) / 1000),
+          ahead ? "ahead" : "behind");
+}
