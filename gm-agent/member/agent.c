@@ -19,7 +19,6 @@ void agent_init(struct agent *agent, const struct gm_config *config, const struc
     agent->reregister_ms = TIME_NEVER;
     agent->apply_retry_ms = TIME_NEVER;
     agent->ask.at_ms = TIME_NEVER;
-    agent->hold_until_ms = TIME_NEVER;
 }
 
 void agent_close(struct agent *agent)
@@ -181,7 +180,7 @@ static uint64_t wake_at(const struct agent *agent, uint64_t now_ms)
         return TIME_NEVER;
     uint64_t at = agent_protocol(agent)->wake_ms(agent);
     at = earlier(at, tek_table_next_ms(&agent->teks, now_ms));
-    at = earlier(at, earlier(agent->apply_retry_ms, agent->hold_until_ms));
+    at = earlier(at, agent->apply_retry_ms);
     if (!agent_is_registering(agent))
         at = earlier(at, agent->ask.at_ms);
     if (!agent_is_registering(agent) || agent->greets)
@@ -245,6 +244,7 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
         agent_ask_at(agent, now_ms);
         break;
     case AGENT_EVENT_LACKS:
+        agent_time_need_key(agent, event->spi, out);
         agent_hint(agent, event->spi, now_ms, "received packets with an unknown SPI");
         break;
     case AGENT_EVENT_UNTIMELY:
@@ -264,7 +264,7 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
         break;
     }
     if (event->kind != AGENT_EVENT_APPLIED)
-        agent_time_advance(agent, now_ms, out);
+        agent_time_need_key(agent, agent->teks.out_spi, out);
     if (out->apply)
         exemptions_derive(&agent->exemptions, agent->config, &agent->learned);
     out->wake_at_ms = wake_at(agent, now_ms);

@@ -254,8 +254,8 @@ struct agent {
     struct group_clock clock; /* pseudotime of the group */
     uint32_t time_window_ms;  /* 0: the group has no time-based anti-replay */
     struct key_times key_times;
-    uint64_t hold_until_ms; /* when held keys are released; TIME_NEVER: none is held */
-    uint64_t time_hint_ms;  /* earliest time at which rejected packets cause another report */
+    bool holds_key;        /* A new TEK is kept from the data path until the pseudotime is confirmed. */
+    uint64_t time_hint_ms; /* earliest time at which rejected packets cause another report */
     bool apply_failed;
     bool lacked_sids; /* it failed as all sender ids were used up */
     char apply_why[AGENT_WHY_MAX];

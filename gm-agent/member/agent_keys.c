@@ -84,7 +84,7 @@ struct key_status agent_key_status(const struct agent *agent, bool installed, ui
     struct key_status status = {.out = agent_lacks_sid(agent) ? 0 : agent->teks.out_spi};
     for (size_t i = 0; i < agent->teks.count; i++)
         status.in[status.in_count++] = agent->teks.entries[i].tek.spi;
-    installed = installed && agent->hold_until_ms == TIME_NEVER;
+    installed = installed && !agent->holds_key;
     if (installed && newest != NULL && key_status_prove(&status, &newest->tek) != E_OK)
         status.proven_spi = 0;
     return status;

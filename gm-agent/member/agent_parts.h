@@ -92,8 +92,8 @@ void agent_follow_directive(struct agent *agent, const struct key_directive *dir
 
 /* agent_time.c. Call it before the policy's TEKs are installed. pushed: it came in a rekey, which may be old. */
 void agent_take_time(struct agent *agent, const struct group_policy *policy, bool pushed, uint64_t now_ms);
-/* Releases held keys when the wait is over, or when one is needed for sending. */
-void agent_time_advance(struct agent *agent, uint64_t now_ms, struct agent_effects *out);
+/* A held key is released without an answer from the key server once this member or another one sends with it. */
+void agent_time_need_key(struct agent *agent, uint32_t spi, struct agent_effects *out);
 struct report_time agent_time_report(const struct agent *agent, uint64_t now_ms);
 void agent_time_answer(struct agent *agent, const struct report_answer *answer, uint64_t now_ms,
                        struct agent_effects *out);

@@ -7,7 +7,6 @@
 _Static_assert((int)KEY_TIMES_MAX >= TEK_TABLE_MAX + POLICY_TEK_MAX, "no installed TEK is forgotten");
 
 enum {
-    HOLD_MS = 3500,      /* for the answer to a report and to its first retransmission */
     HINT_GAP_MS = 10000, /* between reports that rejected packets cause */
     STALE_US = 10000000, /* After a longer step forward, the key lifetimes are refreshed too. */
 };
@@ -48,13 +47,11 @@ static int64_t pull(struct agent *agent, uint64_t told_us, uint64_t asked_ms, ui
     return step_us;
 }
 
-/* Returns when the report is sent at the latest. */
-static uint64_t report_soon(struct agent *agent, uint64_t now_ms)
+static void report_soon(struct agent *agent, uint64_t now_ms)
 {
     uint64_t at_ms = now_ms + agent_report_jitter_ms(agent);
     agent->ask.number = 0; /* An answer to an earlier report must not cancel this one. */
     agent->ask.at_ms = MIN(agent->ask.at_ms, at_ms);
-    return at_ms;
 }
 
 void agent_take_time(struct agent *agent, const struct group_policy *policy, bool pushed, uint64_t now_ms)
@@ -75,20 +72,21 @@ void agent_take_time(struct agent *agent, const struct group_policy *policy, boo
         key_times_note(&agent->key_times, agent->teks.entries[i].tek.spi, false);
     for (size_t i = 0; i < policy->tek_count; i++)
         held |= key_times_note(&agent->key_times, policy->teks[i].spi, doubtful);
-    if (held && agent->hold_until_ms == TIME_NEVER)
-        agent->hold_until_ms = report_soon(agent, now_ms) + HOLD_MS;
+    agent->holds_key |= held;
+    if (held)
+        report_soon(agent, now_ms);
 }
 
 static void release(struct agent *agent, struct agent_effects *out)
 {
-    out->apply |= agent->hold_until_ms != TIME_NEVER;
-    agent->hold_until_ms = TIME_NEVER;
+    out->apply |= agent->holds_key;
+    agent->holds_key = false;
     key_times_release(&agent->key_times);
 }
 
-void agent_time_advance(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
+void agent_time_need_key(struct agent *agent, uint32_t spi, struct agent_effects *out)
 {
-    if (now_ms >= agent->hold_until_ms || key_times_get(&agent->key_times, agent->teks.out_spi).held)
+    if (key_times_get(&agent->key_times, spi).held)
         release(agent, out);
 }
 

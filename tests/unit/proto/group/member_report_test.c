@@ -120,13 +120,15 @@ static void an_answer_is_read_as_it_was_written(void **state)
 static void the_lack_of_a_quorum_is_sent_with_or_without_a_directive(void **state)
 {
     (void)state;
-    for (uint32_t i = 0; i < 4; i++) {
-        struct report_answer sent = {.no_quorum = i % 2 != 0, .keys.spread_ms = i / 2}, received;
+    for (uint32_t i = 0; i < 8; i++) {
+        struct report_answer sent = {.no_quorum = i % 2 != 0, .keys.spread_ms = i & 2, .pseudotime_us = i & 4};
+        struct report_answer received;
         struct writer w = writer_over(buffer, sizeof(buffer));
         report_answer_encode(&w, &sent);
         assert_ok(report_answer_decode(&received, writer_bytes(&w)));
         assert_int_equal(received.no_quorum, sent.no_quorum);
         assert_int_equal(received.keys.spread_ms, sent.keys.spread_ms);
+        assert_int_equal(received.pseudotime_us, sent.pseudotime_us);
     }
 }
 

@@ -1,0 +1,402 @@
+/* time_repair_test.c - real agents with real packet paths and a real key server, each on its own clock. The checks
+ * look only at packets: whether they arrive, whether a copy arrives later, and whether an IV repeats. */
+#include <sys/param.h>
+
+#include "gm-agent/member/agent.h"
+#include "proto/ike/informational.h"
+#include "tests/unit/gm-agent/datapath/user/esp_side.h"
+#include "tests/unit/server/member.h"
+
+enum {
+    SITES = 3,
+    SEEDS = 24,
+    TICK_MS = 250,
+    PROBE_MS = 2000,
+    WINDOW_MS = 5000,
+    CONVERGED_MS = 40000,
+    HOUR_MS = 3600000,
+    CAPTURE_MAX = 4096,
+    CAPTURE_LEN = 160,
+};
+
+struct site {
+    struct gm_config config;
+    struct agent agent;
+    struct esp_path path;
+    struct clock clock;
+    uint64_t mono_ms, wake_ms;
+    unsigned starts;
+};
+
+struct capture {
+    uint8_t data[CAPTURE_LEN];
+    size_t len;
+    unsigned accepted_by[SITES]; /* the site's starts when it accepted the original; 0: it did not */
+    uint64_t accepted_ms[SITES]; /* on the site's own clock */
+};
+
+struct network {
+    struct rig *rig;
+    struct site sites[SITES];
+    bool server_paused;
+    uint64_t seed, draws;
+    struct capture captures[CAPTURE_MAX];
+    size_t capture_count;
+    unsigned lost[SITES][SITES]; /* by sender and receiver */
+};
+
+static uint64_t draw(struct network *n, uint64_t bound)
+{
+    n->draws = n->draws * 6364136223846793005u + 1442695040888963407u;
+    return (n->draws >> 33) % bound;
+}
+
+static uint64_t site_clock(void *context)
+{
+    return ((const struct site *)context)->mono_ms;
+}
+
+static void step(struct network *n, struct site *site, struct agent_event event)
+{
+    static struct agent_effects effects;
+    struct mm_job job;
+    struct agent_event job_done = {.kind = AGENT_EVENT_JOB_DONE};
+    struct datapath_state state;
+    for (bool more = true; more;) {
+        agent_step(&site->agent, &event, site->mono_ms, &effects);
+        for (size_t i = 0; i < effects.send_count && !n->server_paused; i++)
+            rig_in(n->rig, &site->config.local, (struct bytes){effects.sends[i].data, effects.sends[i].len});
+        if (effects.compute) {
+            job = effects.job;
+            mm_job_run(&job);
+            job_done.job = &job;
+            job_done.job_id = effects.job_id;
+        }
+        if (effects.apply) {
+            agent_datapath_state(&site->agent, &state);
+            assert_ok(esp_path_apply(&site->path, &state));
+        }
+        more = effects.apply || job_done.job != NULL;
+        event = effects.apply ? (struct agent_event){.kind = AGENT_EVENT_APPLIED} : job_done;
+        job_done.job = effects.apply ? job_done.job : NULL;
+    }
+    site->wake_ms = effects.wake_at_ms;
+}
+
+static void restart(struct network *n, struct site *site)
+{
+    agent_close(&site->agent);
+    esp_path_close(&site->path);
+    site->starts++;
+    agent_init(&site->agent, &site->config, &n->rig->rng, datapath_user_check);
+    esp_path_init(&site->path, &n->rig->rng, &site->clock);
+    step(n, site, (struct agent_event){.kind = AGENT_EVENT_START});
+}
+
+static void tick(struct network *n, uint64_t ms)
+{
+    static uint8_t buffer[ISAKMP_MESSAGE_MAX];
+    struct agent_event event = {.kind = AGENT_EVENT_DATAGRAM, .from = n->rig->config.listen};
+    if (!n->server_paused)
+        rig_pass(n->rig, ms);
+    for (struct site *site = n->sites; site < n->sites + SITES; site++) {
+        site->mono_ms += ms;
+        if (site->wake_ms <= site->mono_ms)
+            step(n, site, (struct agent_event){.kind = AGENT_EVENT_TIMER});
+        for (; !n->server_paused; step(n, site, event)) {
+            rig_settle(n->rig);
+            if (!rig_out(n->rig, &site->config.local, buffer, &event.datagram))
+                break;
+        }
+    }
+}
+
+/* With notify, the agent hears of a rejected packet, as it does from the event loop. */
+static bool receives(struct network *n, struct site *site, const struct capture *capture, bool notify)
+{
+    uint8_t out[CAP];
+    size_t len = 0;
+    struct esp_note note;
+    esp_path_tick(&site->path);
+    if (esp_path_decapsulate(&site->path, (struct bytes){capture->data, capture->len}, out, CAP, &len,
+                             &note) == ESP_TO_LAN)
+        return true;
+    if (notify && note.why == DP_TIME_REPLAY)
+        step(n, site, (struct agent_event){.kind = AGENT_EVENT_UNTIMELY});
+    if (notify && note.why == DP_INVALID_SPI)
+        step(n, site, (struct agent_event){.kind = AGENT_EVENT_LACKS, .spi = note.spi});
+    return false;
+}
+
+static void send_to_all(struct network *n, size_t from)
+{
+    uint8_t clear[CAP];
+    struct esp_note note;
+    assert_true(n->capture_count < CAPTURE_MAX);
+    struct capture *capture = &n->captures[n->capture_count];
+    esp_path_tick(&n->sites[from].path);
+    bool sent = esp_path_encapsulate(&n->sites[from].path, good_packet(clear, 40), capture->data, CAPTURE_LEN,
+                                     &capture->len, &note) == ESP_TO_WAN;
+    n->capture_count += sent;
+    for (size_t to = 0; to < SITES; to++) {
+        if (to == from)
+            continue;
+        bool arrived = sent && receives(n, &n->sites[to], capture, true);
+        n->lost[from][to] += !arrived;
+        capture->accepted_by[to] = arrived ? n->sites[to].starts : 0;
+        capture->accepted_ms[to] = n->sites[to].mono_ms;
+    }
+}
+
+/* A packet is in the window for twice its length at most, and a clock that is ahead runs slower. */
+static void replay_old_packets(struct network *n)
+{
+    for (const struct capture *capture = n->captures; capture < n->captures + n->capture_count; capture++) {
+        size_t to = draw(n, SITES);
+        if (capture->accepted_by[to] == n->sites[to].starts &&
+            n->sites[to].mono_ms - capture->accepted_ms[to] > 2 * WINDOW_MS * 8 / 7 &&
+            receives(n, &n->sites[to], capture, false))
+            fail_msg("seed %llu: site %zu accepts a packet again", (unsigned long long)n->seed, to);
+    }
+}
+
+static void run(struct network *n, uint64_t ms)
+{
+    for (uint64_t passed_ms = TICK_MS; passed_ms <= ms; passed_ms += TICK_MS) {
+        tick(n, TICK_MS);
+        for (size_t from = 0; from < SITES && passed_ms % PROBE_MS == 0; from++)
+            send_to_all(n, from);
+        if (passed_ms % (2 * (uint64_t)PROBE_MS) == 0)
+            replay_old_packets(n);
+    }
+}
+
+/* Time passes without traffic. */
+static void idle(struct network *n, uint64_t ms)
+{
+    for (uint64_t passed_ms = 0; passed_ms < ms; passed_ms += PROBE_MS)
+        tick(n, MIN(PROBE_MS, ms - passed_ms));
+}
+
+static void pause_server(struct network *n, uint64_t ms)
+{
+    uint64_t busy_ms = MIN(ms, 20000) / TICK_MS * TICK_MS;
+    n->server_paused = true;
+    run(n, busy_ms);
+    idle(n, ms - busy_ms);
+    n->server_paused = false;
+}
+
+static void assert_all_talk(struct network *n, uint64_t ms)
+{
+    static const unsigned none[SITES][SITES];
+    memset(n->lost, 0, sizeof(n->lost));
+    run(n, ms);
+    if (memcmp(n->lost, none, sizeof(none)) != 0)
+        fail_msg("seed %llu: packets are lost", (unsigned long long)n->seed);
+}
+
+static struct network *network_open(uint64_t seed)
+{
+    struct network *n = calloc(1, sizeof(*n));
+    assert_non_null(n);
+    struct rig *rig = n->rig = rig_new_at(CLUSTER_LEVEL);
+    n->seed = n->draws = seed;
+    rig->groups[0].replay_window_ms = WINDOW_MS;
+    rig->groups[0].replay_attribute = SAT_ATTR_REPLAY_DEFAULT;
+    if (seed % 2 != 0) {
+        rig->groups[0].suite = (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE};
+        rig->groups[0].sid_bits = 12;
+    }
+    core_ready(rig->core, true);
+    rig_pass(rig, 2000);
+    for (size_t i = 0; i < SITES; i++) {
+        struct site *site = &n->sites[i];
+        site->config = (struct gm_config){.group = identity_from_number(3333),
+                                          .local = {addr_v4(10, 1, 14, (uint8_t)(2 + i)), 848},
+                                          .servers = {rig->config.listen},
+                                          .server_count = 1,
+                                          .datapath.time_attribute = SAT_ATTR_REPLAY_DEFAULT,
+                                          .reregister_before_s = 60,
+                                          .retry_first_s = 2,
+                                          .retry_max_s = 10,
+                                          .request_timeout_s = 10,
+                                          .retransmit_ms = 500};
+        assert_ok(secret_set(&site->config.psk, bytes_of_text(RIG_PSK)));
+        assert_ok(ike_policy_add(&site->config.ike, "aes256-sha256-ecp256"));
+        site->config.ike.lifetime_s = 86400;
+        site->clock = (struct clock){site_clock, site_clock, site};
+        site->mono_ms = 1 + draw(n, HOUR_MS);
+        restart(n, site);
+    }
+    idle(n, PROBE_MS);
+    assert_all_talk(n, 10000);
+    return n;
+}
+
+static void network_close(struct network *n)
+{
+    enum { SPI_AT = 20, IV_AT = 28, IV_LEN = 8 };
+    for (const struct capture *a = n->captures; a < n->captures + n->capture_count; a++)
+        for (const struct capture *b = n->captures; b < a; b++)
+            assert_false(memcmp(a->data + IV_AT, b->data + IV_AT, IV_LEN) == 0 &&
+                         memcmp(a->data + SPI_AT, b->data + SPI_AT, 4) == 0);
+    for (size_t i = 0; i < SITES; i++) {
+        agent_close(&n->sites[i].agent);
+        esp_path_close(&n->sites[i].path);
+    }
+    rig_free(n->rig);
+    free(n);
+}
+
+static void disturb(struct network *n)
+{
+    static const uint64_t longest_ms[] = {6000, 60000, 3 * (uint64_t)HOUR_MS};
+    uint64_t ms = 1 + draw(n, longest_ms[draw(n, ARRAY_LEN(longest_ms))]);
+    struct site *site = &n->sites[draw(n, SITES)];
+    switch (n->seed / 2 % 4) {
+    case 0:
+        pause_server(n, ms);
+        break;
+    case 1: /* The server's clock jumps. */
+        rig_pass(n->rig, ms);
+        break;
+    case 2: /* One member is paused, so all other clocks advance. */
+        rig_pass(n->rig, ms);
+        for (struct site *other = n->sites; other < n->sites + SITES; other++)
+            other->mono_ms += other != site ? ms : 0;
+        break;
+    default: /* One member's clock jumps. */
+        site->mono_ms += ms;
+    }
+}
+
+static void members_converge_after_any_clock_fault(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        struct network *n = network_open(seed);
+        disturb(n);
+        run(n, PROBE_MS * draw(n, 3));
+        for (size_t i = 0; i < SITES; i++)
+            if (draw(n, 2) == 0)
+                restart(n, &n->sites[i]);
+        run(n, CONVERGED_MS);
+        assert_all_talk(n, 10000);
+        restart(n, &n->sites[draw(n, SITES)]);
+        run(n, CONVERGED_MS);
+        assert_all_talk(n, 10000);
+        network_close(n);
+    }
+}
+
+static void members_that_keep_running_lose_nothing_to_a_pause(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < 2; seed++) {
+        struct network *n = network_open(seed);
+        for (size_t round = 0; round < 3; round++) {
+            pause_server(n, 15000);
+            step(n, &n->sites[round], (struct agent_event){.kind = AGENT_EVENT_ASK});
+            assert_all_talk(n, 40000);
+            assert_int_equal(n->rig->applied[CMD_KEYS_ASKED], round + 1);
+        }
+        restart(n, &n->sites[0]);
+        idle(n, TICK_MS);
+        assert_all_talk(n, 10000);
+        network_close(n);
+    }
+}
+
+static void drift_needs_no_rekey(void **state)
+{
+    (void)state;
+    struct network *n = network_open(1);
+    for (int minute = 0; minute < 90; minute++) { /* 0.1% fast and slow: 11 s apart in the end */
+        rig_pass(n->rig, 60);
+        n->sites[1].mono_ms += 60;
+        n->sites[2].mono_ms += 120;
+        idle(n, 58000);
+        assert_all_talk(n, PROBE_MS);
+    }
+    assert_int_equal(n->rig->applied[CMD_KEYS_ASKED], 0);
+    network_close(n);
+}
+
+/* Sends a report under that site's IKE SA. */
+static void claim_time(struct network *n, struct site *site, int64_t ahead_ms)
+{
+    uint8_t data[REPORT_LEN_MAX], datagram[2 * REPORT_LEN_MAX];
+    struct writer body = writer_over(data, sizeof(data)), w = writer_over(datagram, sizeof(datagram));
+    uint64_t server_ms = ks_pseudotime_ms(&rig_g1(n->rig)->record, rig_wall(n->rig));
+    uint32_t spi = site->agent.teks.out_spi;
+    struct member_report report = {.group = site->config.group,
+                                   .terms_digest = 1,
+                                   .interval_s = REPORT_INTERVAL_S,
+                                   .keys = {.out = spi, .in = {spi}, .in_count = 1},
+                                   .time = {1000 * (server_ms + (uint64_t)ahead_ms), ahead_ms > 0}};
+    member_report_encode(&body, &report);
+    assert_ok(informational_notify(&site->agent.idle_sa, 1 + (uint32_t)draw(n, INT32_MAX),
+                                   NOTIFY_MEMBER_REPORT, writer_bytes(&body), &w));
+    rig_in(n->rig, &site->config.local, writer_bytes(&w));
+    rig_settle(n->rig);
+}
+
+static void a_lying_member_causes_one_replacement_and_moves_no_clock(void **state)
+{
+    (void)state;
+    struct network *n = network_open(1);
+    const struct site *honest = &n->sites[1];
+    uint64_t offset_us = group_clock_us(&honest->agent.clock, honest->mono_ms) - 1000 * honest->mono_ms;
+    for (int i = 0; i < 30; i++) {
+        claim_time(n, &n->sites[0], i % 2 == 0 ? HOUR_MS : -10000);
+        assert_all_talk(n, 6000);
+    }
+    assert_int_equal(n->rig->applied[CMD_KEYS_ASKED], 1);
+    assert_int_equal(group_clock_us(&honest->agent.clock, honest->mono_ms) - 1000 * honest->mono_ms,
+                     offset_us);
+    network_close(n);
+}
+
+static void a_lead_that_is_not_repaired_is_reported(void **state)
+{
+    (void)state;
+    struct network *n = network_open(0);
+    struct identity id = identity_from_addr(&n->sites[0].config.local.addr);
+    for (int round = 0; round < 2; round++) {
+        n->sites[0].mono_ms += 30000;
+        run(n, CONVERGED_MS);
+        const char *why = ks_group_member(rig_g1(n->rig), &id)->report->why;
+        assert_int_equal(strstr(why, "pseudotime") != NULL, round == 1);
+    }
+    network_close(n);
+}
+
+static void older_agents_are_made_to_register_or_sent_a_rekey(void **state)
+{
+    (void)state;
+    for (int ahead = 0; ahead < 2; ahead++) {
+        struct network *n = network_open(0);
+        struct rig_member old;
+        member_register(n->rig, &old, 13, 2);
+        struct identity id = identity_from_addr(&old.at.addr);
+        ((struct ks_member *)(uintptr_t)ks_group_member(rig_g1(n->rig), &id))->record.peer_level = PEER_MODES;
+        claim_time(n, &n->sites[0], ahead != 0 ? 10000 : -10000);
+        assert_int_not_equal(rig_g1(n->rig)->keys.requests[ahead != 0 ? REQUEST_RESET : REQUEST_REKEY], 0);
+        member_close(&old);
+        network_close(n);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(members_converge_after_any_clock_fault),
+        cmocka_unit_test(members_that_keep_running_lose_nothing_to_a_pause),
+        cmocka_unit_test(drift_needs_no_rekey),
+        cmocka_unit_test(a_lying_member_causes_one_replacement_and_moves_no_clock),
+        cmocka_unit_test(a_lead_that_is_not_repaired_is_reported),
+        cmocka_unit_test(older_agents_are_made_to_register_or_sent_a_rekey),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
