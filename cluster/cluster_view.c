@@ -145,6 +145,7 @@ size_t cluster_peers(const struct cluster *c, struct cluster_peer_status out[KS_
             out[i].level = peer->level;
             memcpy(out[i].version, peer->version, sizeof(peer->version));
             out[i].went_back = peer->went_back;
+            out[i].unverified = peer->up && location_is_suspect(c, peer);
             out[i].clock_known = cluster_wall_ahead(c, peer, &out[i].clock_ahead_ms);
             if (c->transport == NULL || raft_transport_peer_stats(c->transport, peer->id, &out[i].link) != E_OK)
                 out[i].link = (struct transport_peer_stats){0}; /* it is new, or gone in a moment */

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/event.h"
+#include "base/local_address.h"
 #include "gm-agent/loop_uv_parts.h"
 #include "gm-agent/router/router.h"
 
@@ -67,9 +68,12 @@ static int bind_socket(const struct gm_config *config, uint16_t port, int *out)
     int error = open_socket(config, out);
     if (error != 0)
         return error;
-    if (bind(*out, (struct sockaddr *)&at, len) == 0)
+    if (!local_address_exists(&local.addr, config->vrf))
+        error = EADDRNOTAVAIL;
+    else if (bind(*out, (struct sockaddr *)&at, len) != 0)
+        error = errno;
+    else
         return 0;
-    error = errno;
     close(*out);
     return error;
 }

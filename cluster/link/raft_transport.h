@@ -80,7 +80,8 @@ struct transport_handler {
     /* The last octet of it went to the socket, or it was given up (E_CANCELED, or what the source's read
      * gave). */
     void (*on_snapshot_sent)(void *context, const uint8_t id[NODE_ID_LEN], uint64_t index, err_t err);
-    /* We called a peer, it proved itself, and it would not have us. May be NULL. */
+    /* We called a peer, it proved itself, and it would not have us. While no peer is connected, another node of
+     * the cluster that answers at the peer's address may report REASON_UNKNOWN_NODE too. May be NULL. */
     void (*on_refused)(void *context, const uint8_t id[NODE_ID_LEN], enum transport_reason reason);
     /* Is that the fingerprint of a certificate of this node? Asked before anything of the peer counts. NULL: whatever the authority
      * signed for it. */
@@ -89,6 +90,8 @@ struct transport_handler {
     /* Is the process of that id which is connected one that nobody needs? Else another one of the same id is refused while the first is
      * heard. NULL: it is needed. */
     bool (*gives_way)(void *context, const uint8_t id[NODE_ID_LEN]);
+    /* The connected process of that peer has reached this one with raft_transport_call_back. May be NULL. */
+    void (*on_called_back)(void *context, const uint8_t id[NODE_ID_LEN]);
 };
 
 /* 0 everywhere: the named defaults. */
@@ -132,6 +135,11 @@ err_t raft_transport_set_peers(struct raft_transport *transport, const struct tr
                                size_t count) MUST_USE;
 /* The handler knows more now: connections that it believed for now end, if their certificate is not that node's. */
 void raft_transport_judge_again(struct raft_transport *transport);
+/* Dials a connected peer at its listed host. If the peer is the side that dials, the process that answers gets
+ * on_called_back. Otherwise the new connection competes with the open one. */
+void raft_transport_call_back(struct raft_transport *transport, const uint8_t id[NODE_ID_LEN]);
+/* Closes all connections for good, as if the process had stopped. raft_transport_stop is still required. */
+void raft_transport_leave(struct raft_transport *transport);
 /* New connections present this certificate; those that live go on. Taken, also on error. E_BAD_ID: of another
  * node or cluster. */
 err_t raft_transport_renew(struct raft_transport *transport, struct transport_tls *tls) MUST_USE;
@@ -157,6 +165,7 @@ err_t raft_transport_send_snapshot(struct raft_transport *transport, const uint8
 
 struct transport_peer_stats {
     bool connected;
+    bool at_listed_host;     /* The connection was dialed to the peer's host, or comes from its address. */
     bool slow;               /* messages were dropped and the queue has not drained since */
     uint64_t since_ms;       /* loop time of the last change */
     uint64_t sent, received; /* messages */

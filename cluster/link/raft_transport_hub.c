@@ -151,6 +151,9 @@ static void add(struct hub *hub, uint64_t now_ms, const struct transport_peer *p
             forget_seen(&hub->peers[at]);
             hub->peers[at].lookup.address = peer->last_known;
         }
+        bool renamed = strcmp(hub->peers[at].peer.host, peer->host) != 0;
+        for (int i = 0; i < HUB_SLOT_MAX && renamed; i++)
+            hub->slots[i].to_listed_host &= hub->slots[i].peer != at;
         hub->peers[at].peer = *peer;
         return;
     }
@@ -162,7 +165,7 @@ static void add(struct hub *hub, uint64_t now_ms, const struct transport_peer *p
         hub->peers[i].lookup.address = peer->last_known;
         hub->peers[i].stats.since_ms = now_ms;
         if (hub_is_called_by(hub, &hub->peers[i]))
-            hub->peers[i].next_dial_ms += HUB_ASK_MS;
+            hub->peers[i].next_dial_ms += hub->has_listed ? HUB_ASK_MS : HUB_FIRST_ASK_MS;
         return;
     }
 }
@@ -180,6 +183,7 @@ err_t hub_set_peers(struct hub *hub, uint64_t now_ms, const struct transport_pee
         if (!is_own(hub, peers[i].id))
             add(hub, now_ms, &peers[i]);
     }
+    hub->has_listed = true;
     return E_OK;
 }
 
@@ -205,6 +209,16 @@ err_t hub_peer_at(const struct hub *hub, const uint8_t id[NODE_ID_LEN], struct a
         return E_NOT_FOUND;
     *out = at.addr;
     return E_OK;
+}
+
+bool hub_is_at_listed_host(const struct hub *hub, const struct hub_peer *peer)
+{
+    struct addr remote, listed;
+    if (hub_peer_at(hub, peer->peer.id, &remote) != E_OK)
+        return peer->slot >= 0 && hub->slots[peer->slot].to_listed_host;
+    if (addr_parse(&listed, peer->peer.host) != E_OK)
+        listed = peer->peer.last_known;
+    return hub->slots[peer->slot].to_listed_host || addr_equal(&remote, &listed);
 }
 
 static struct transport_link *link_of(const struct hub *hub, int peer)
@@ -285,10 +299,18 @@ static void dial(struct hub *hub, uint64_t now_ms, int at)
     slot->state = SLOT_DIAL;
     slot->dialed = true;
     slot->peer = at;
-    peer->at_seen = peer->seen.port != 0 && !peer->at_seen;
+    peer->at_seen = peer->seen.port != 0 && !peer->at_seen && peer->slot < 0;
+    slot->to_listed_host = !peer->at_seen;
     hub_address_text(peer, slot->remote);
     slot->deadline_ms = now_ms + hub->limits.handshake_ms;
     peer->dialing = i;
+}
+
+void hub_call_back(struct hub *hub, uint64_t now_ms, const uint8_t id[NODE_ID_LEN])
+{
+    int at = hub_find(hub, id);
+    if (at >= 0 && hub->peers[at].slot >= 0 && hub->peers[at].dialing < 0 && !hub->stopping)
+        dial(hub, now_ms, at);
 }
 
 /* If we were stopped for a while ourselves, what the peers sent meanwhile still waits in the sockets. */

@@ -10,6 +10,8 @@ enum {
     HUB_SLOT_MAX = TRANSPORT_UNFINISHED_MAX + 3 * TRANSPORT_PEER_MAX,
     HUB_REMOTE_MAX = TRANSPORT_HOST_MAX + 8, /* "[host]:port" with NUL */
     HUB_ASK_MS = 10000,                      /* that a peer has not called which should: then we ask it why */
+    /* After startup, a removed server must find that out before it starts to serve without a quorum. */
+    HUB_FIRST_ASK_MS = TRANSPORT_BACKOFF_MAX_MS + 200,
     HUB_TWIN_MS = 500,     /* heard within: it lives, and another process of its id is a clone */
     HUB_DRAIN_MS = 1000,   /* for the last words of a closed connection */
     HUB_NOTICE_BURST = 32, /* events about strangers at once, then one per HUB_NOTICE_MS */
@@ -31,6 +33,8 @@ enum hub_slot_state {
 struct hub_slot {
     enum hub_slot_state state;
     bool dialed;
+    bool to_listed_host; /* dialed, and not at hub_peer.seen */
+    bool is_stranger;    /* An unknown node answered, and may say whether it knows this one. */
     bool for_now; /* BELIEF_FOR_NOW */
     int peer;     /* whose: the dialled one, or the admitted one; -1 */
     uint64_t began_ms;
@@ -80,6 +84,7 @@ struct hub {
     unsigned notices; /* left in the bucket */
     uint64_t notices_ms;
     uint64_t cert_warned_ms; /* 0: not yet */
+    bool has_listed; /* hub_set_peers has run */
     bool stopping;
 };
 
@@ -95,6 +100,7 @@ bool hub_is_idle(const struct hub *hub); /* all slots free */
 err_t hub_set_peers(struct hub *hub, uint64_t now_ms, const struct transport_peer *peers,
                     size_t count) MUST_USE;
 void hub_judge_again(struct hub *hub, uint64_t now_ms);
+void hub_call_back(struct hub *hub, uint64_t now_ms, const uint8_t id[NODE_ID_LEN]);
 err_t hub_renew(struct hub *hub, struct transport_tls *tls) MUST_USE;
 err_t hub_send(struct hub *hub, const uint8_t id[NODE_ID_LEN], uint8_t kind, struct bytes body) MUST_USE;
 err_t hub_send_snapshot(struct hub *hub, const uint8_t id[NODE_ID_LEN], uint64_t index, struct bytes message,
@@ -132,6 +138,7 @@ uint64_t hub_deadline(const struct hub *hub);
 
 /* Between the hub's files. */
 int hub_find(const struct hub *hub, const uint8_t id[NODE_ID_LEN]); /* peer, or -1 */
+bool hub_is_at_listed_host(const struct hub *hub, const struct hub_peer *peer);
 void hub_pump(struct hub *hub, uint64_t now_ms, int slot);
 void hub_close_slot(struct hub *hub, uint64_t now_ms, int slot, enum transport_reason reason);
 int hub_take_slot(struct hub *hub, uint64_t now_ms);

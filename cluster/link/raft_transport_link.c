@@ -91,6 +91,12 @@ void transport_link_admit(struct transport_link *link)
         greet(link);
 }
 
+void transport_link_listen(struct transport_link *link)
+{
+    if (link->state == LINK_IDENTIFIED)
+        link->state = LINK_GREETING;
+}
+
 void transport_link_open(struct transport_link *link, uint64_t now_ms)
 {
     if (link->state != LINK_GREETED)

@@ -98,6 +98,7 @@ enum link_event_kind transport_link_next(struct transport_link *link, uint64_t n
                                          struct link_event *out);
 
 void transport_link_admit(struct transport_link *link);
+void transport_link_listen(struct transport_link *link); /* instead: reads frames, but sends no HELLO */
 void transport_link_open(struct transport_link *link, uint64_t now_ms);
 /* From any state; tells the peer if that is possible. */
 void transport_link_close(struct transport_link *link, enum transport_reason reason);

@@ -146,6 +146,7 @@ err_t hub_peer_stats(const struct hub *hub, const uint8_t id[NODE_ID_LEN], struc
     const struct transport_link *link = peer->slot >= 0 ? hub->slots[peer->slot].link : NULL;
     if (link == NULL)
         return E_OK;
+    out->at_listed_host = hub_is_at_listed_host(hub, peer);
     out->sent += link->sent;
     out->received += link->received;
     out->sent_bytes += link->sent_bytes;

@@ -154,6 +154,8 @@ static uint64_t pause(const struct hub *hub, const struct hub_peer *peer)
 void hub_dial_failed(struct hub *hub, uint64_t now_ms, struct hub_peer *peer, enum transport_reason reason)
 {
     peer->failures++;
+    if (peer->slot >= 0)
+        return; /* A callback ends this way even when it succeeds. */
     peer->stats.dial_failures++;
     peer->stats.last = reason;
     peer->next_dial_ms = now_ms + pause(hub, peer);
@@ -203,13 +205,22 @@ static bool is_refusal(enum transport_reason reason)
     }
 }
 
-/* Only if it has shown who it is. */
+static bool has_open_connection(const struct hub *hub)
+{
+    for (int i = 0; i < TRANSPORT_PEER_MAX; i++)
+        if (hub->peers[i].used && hub->peers[i].slot >= 0)
+            return true;
+    return false;
+}
+
+/* Only if it has shown who it is. A stranger's word counts only if all known peers may have been replaced. */
 static void tell_refused(struct hub *hub, int peer, const struct hub_slot *slot, enum transport_reason reason)
 {
     uint8_t id[NODE_ID_LEN];
     memcpy(id, hub->peers[peer].peer.id, NODE_ID_LEN);
-    if (slot->link->peer_closed && memcmp(slot->link->name.node_id, id, NODE_ID_LEN) == 0 &&
-        hub->handler.on_refused != NULL)
+    bool counts = slot->is_stranger ? reason == REASON_UNKNOWN_NODE && !has_open_connection(hub)
+                                    : memcmp(slot->link->name.node_id, id, NODE_ID_LEN) == 0;
+    if (slot->link->peer_closed && counts && hub->handler.on_refused != NULL)
         hub->handler.on_refused(hub->handler.context, id, reason);
 }
 
@@ -217,12 +228,13 @@ static void tell_refused(struct hub *hub, int peer, const struct hub_slot *slot,
 static void on_closed(struct hub *hub, uint64_t now_ms, int at)
 {
     struct hub_slot *slot = &hub->slots[at];
-    enum transport_reason reason = slot->link->reason;
-    bool by_peer = slot->link->peer_closed || reason == REASON_TLS_REFUSED;
+    enum transport_reason reason = slot->is_stranger ? REASON_OTHER_NODE : slot->link->reason;
+    bool said_goodbye = slot->link->peer_closed && !slot->is_stranger;
+    bool by_peer = said_goodbye || reason == REASON_TLS_REFUSED;
     int peer = slot->peer;
     mark_drain(hub, now_ms, slot);
     bool refused = is_refusal(reason) || reason == REASON_TLS_REFUSED;
-    if (refused && !slot->link->peer_closed && !(by_peer && slot->dialed))
+    if (refused && !said_goodbye && !(by_peer && slot->dialed))
         hub_notice_refused(hub, now_ms, slot->remote, reason);
     if (peer < 0)
         return;
@@ -233,7 +245,7 @@ static void on_closed(struct hub *hub, uint64_t now_ms, int at)
     } else if (hub->peers[peer].dialing == at) {
         hub->peers[peer].dialing = -1;
         hub_dial_failed(hub, now_ms, &hub->peers[peer], reason);
-        tell_refused(hub, peer, slot, reason);
+        tell_refused(hub, peer, slot, slot->link->reason);
     }
 }
 
@@ -281,15 +293,22 @@ static bool has_twin(const struct hub *hub, uint64_t now_ms, const struct hub_pe
            (handler->gives_way == NULL || !handler->gives_way(handler->context, peer->peer.id));
 }
 
-/* Who should be called asks after a while why it is not. Its question may have been on its way, behind a link that was down as a rule, while our
- * call came through: so long it is no clone's. A dial takes the handshake's time at most, and so does what follows. */
-static bool may_have_crossed(const struct hub *hub, uint64_t now_ms, const struct hub_peer *peer)
+/* A peer that should wait to be called has dialed while it has an open connection. If both are of one process,
+ * this is a callback, or its question crossed our call. */
+static enum transport_reason on_reverse_call(const struct hub *hub, uint64_t now_ms,
+                                             const struct hub_peer *peer, const struct hub_slot *slot)
 {
-    return now_ms - hub->slots[peer->slot].link->opened_ms <= 2 * (uint64_t)hub->limits.handshake_ms;
+    if (peer->slot < 0)
+        return REASON_WRONG_DIRECTION;
+    if (slot->link->peer_hello.boot != hub->slots[peer->slot].link->peer_hello.boot)
+        return has_twin(hub, now_ms, peer) ? REASON_TWIN : REASON_WRONG_DIRECTION;
+    if (hub->handler.on_called_back != NULL)
+        hub->handler.on_called_back(hub->handler.context, slot->link->name.node_id);
+    return REASON_REPLACED;
 }
 
 /* The certificate is the cluster's: does its node belong here, and on this side? */
-static enum transport_reason judge(const struct hub *hub, uint64_t now_ms, const struct hub_slot *slot)
+static enum transport_reason judge(const struct hub *hub, const struct hub_slot *slot)
 {
     const uint8_t *id = slot->link->name.node_id;
     if (slot->dialed)
@@ -299,16 +318,19 @@ static enum transport_reason judge(const struct hub *hub, uint64_t now_ms, const
     int found = hub_find(hub, id);
     if (found < 0)
         return REASON_UNKNOWN_NODE;
-    if (memcmp(id, hub->tls->name.node_id, NODE_ID_LEN) < 0)
-        return REASON_NONE;
     const struct hub_peer *peer = &hub->peers[found];
-    return has_twin(hub, now_ms, peer) && !may_have_crossed(hub, now_ms, peer) ? REASON_TWIN
-                                                                               : REASON_WRONG_DIRECTION;
+    return hub_is_called_by(hub, peer) || peer->slot >= 0 ? REASON_NONE : REASON_WRONG_DIRECTION;
 }
 
-static void on_name(struct hub *hub, uint64_t now_ms, struct hub_slot *slot)
+static void on_name(struct hub *hub, struct hub_slot *slot)
 {
-    enum transport_reason reason = judge(hub, now_ms, slot);
+    enum transport_reason reason = judge(hub, slot);
+    slot->is_stranger = reason == REASON_OTHER_NODE && hub_find(hub, slot->link->name.node_id) < 0 &&
+                        !has_open_connection(hub);
+    if (slot->is_stranger) {
+        transport_link_listen(slot->link);
+        return;
+    }
     if (reason == REASON_NONE && !believes(hub, slot))
         reason = REASON_UNKNOWN_CERTIFICATE;
     if (reason == REASON_WRONG_DIRECTION && believes(hub, slot))
@@ -325,11 +347,15 @@ static void on_hello(struct hub *hub, uint64_t now_ms, int at)
 {
     struct hub_slot *slot = &hub->slots[at];
     int found = hub_find(hub, slot->link->name.node_id);
-    if (found < 0) { /* removed meanwhile */
+    if (found < 0 || slot->is_stranger) { /* removed meanwhile */
         transport_link_close(slot->link, REASON_UNKNOWN_NODE);
         return;
     }
     struct hub_peer *peer = &hub->peers[found];
+    if (!slot->dialed && !hub_is_called_by(hub, peer)) {
+        transport_link_close(slot->link, on_reverse_call(hub, now_ms, peer, slot));
+        return;
+    }
     if (peer->slot >= 0) {
         const struct frame_hello *now_hello = &slot->link->peer_hello;
         const struct frame_hello *old_hello = &hub->slots[peer->slot].link->peer_hello;
@@ -386,7 +412,7 @@ void hub_pump(struct hub *hub, uint64_t now_ms, int at)
         return;
     while ((kind = transport_link_next(slot->link, now_ms, &event)) != LINK_NOTHING) {
         if (kind == LINK_HAS_NAME)
-            on_name(hub, now_ms, slot);
+            on_name(hub, slot);
         else if (kind == LINK_HAS_HELLO)
             on_hello(hub, now_ms, at);
         else if (kind == LINK_HAS_CLOSED)

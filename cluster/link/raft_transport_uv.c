@@ -207,6 +207,16 @@ void raft_transport_judge_again(struct raft_transport *t)
     hub_judge_again(t->hub, uv_now(t->loop));
 }
 
+void raft_transport_call_back(struct raft_transport *t, const uint8_t id[NODE_ID_LEN])
+{
+    hub_call_back(t->hub, uv_now(t->loop), id);
+}
+
+void raft_transport_leave(struct raft_transport *t)
+{
+    hub_stop(t->hub, uv_now(t->loop));
+}
+
 err_t raft_transport_renew(struct raft_transport *t, struct transport_tls *tls)
 {
     return hub_renew(t->hub, tls);

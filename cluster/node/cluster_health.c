@@ -181,7 +181,11 @@ void cluster_health_take(struct cluster *c, struct peer *peer, struct bytes body
     peer->leads = (flags & HEALTH_LEADS) != 0;
     peer->went_back = (flags & HEALTH_WENT_BACK) != 0;
     peer->introduced = true;
-    peer->confirmation.term = version >= 4 ? theirs.term : raft_node_term(c->node);
+    location_on_heartbeat(c, peer, level);
+    bool suspect = location_is_suspect(c, peer);
+    if (suspect && theirs.entry_index > raft_node_commit(c->node))
+        theirs = (struct promise){0}; /* Nothing relies on it, and the original has not promised it. */
+    peer->confirmation.term = suspect ? 0 : version >= 4 ? theirs.term : raft_node_term(c->node);
     peer->confirmation.lacks_quorum = (flags & HEALTH_LACKS_QUORUM) != 0;
     promises_on_heartbeat(c, peer, &theirs, &ours);
     cluster_level_hear(c, peer, level, cluster_level);
@@ -189,7 +193,7 @@ void cluster_health_take(struct cluster *c, struct peer *peer, struct bytes body
         return;
     if (version >= 2)
         hear_time(c, peer, flags, time_ms);
-    if ((flags & HEALTH_WELL) != 0)
+    if ((flags & HEALTH_WELL) != 0 && !suspect)
         peer->healthy_ms = peer->heard_ms;
     cluster_reach_note(c, peer);
     bool news = peer->mark.index != mark.index;

@@ -314,6 +314,8 @@ static void take_raft(struct cluster *c, struct peer *peer, struct bytes body, s
     if (!peer->introduced)
         return; /* first it says what it remembers of us, and we of it */
     raft_node_promised_by(c->node, body, &promise);
+    if (!location_admits(c, peer, body, &promise))
+        return;
     promises_record(c, peer->id, &promise);
     err_t err = raft_node_receive(c->node, cluster_mono_ms(c), peer->raft_id, body, stream, &update);
     if (err == E_OK && cluster_leads(c))
@@ -369,6 +371,9 @@ static void on_message(void *context, const uint8_t id[NODE_ID_LEN], uint8_t kin
     case MSG_CLOCK:
         cluster_wall_take(c, peer, body);
         break;
+    case MSG_CALLED_BACK:
+        location_on_answer(peer);
+        break;
     default: /* of a newer version */
         return;
     }
@@ -402,6 +407,7 @@ static void on_up(void *context, const uint8_t id[NODE_ID_LEN])
         peer->gone_ms = 0;
         peer->level = 0;
         peer->introduced = false;
+        peer->location = (struct location){0};
         peer->meter.peer_stamp = 0;
         raft_node_snapshot_in_transit(c->node, peer->raft_id, 0, false);
         clone_on_accepted(c, peer);
@@ -438,7 +444,8 @@ static void on_refused(void *context, const uint8_t id[NODE_ID_LEN], enum transp
 
 static bool gives_way(void *context, const uint8_t id[NODE_ID_LEN])
 {
-    return promises_of(context, id).rolled_back;
+    const struct peer *peer = cluster_peer(context, id);
+    return promises_of(context, id).rolled_back || (peer != NULL && peer->location.unverified);
 }
 
 /* ---- certificates, opening ---- */
@@ -461,7 +468,7 @@ err_t cluster_transport_open(struct cluster *c)
         .clock = c->options.clock,
         .rng = c->options.rng,
         .handler = {c, on_up, on_down, on_message, on_snapshot, on_snapshot_sent, on_refused,
-                    cluster_cert_belief, gives_way},
+                    cluster_cert_belief, gives_way, location_on_called_back},
     };
     struct endpoint at = c->options.listen;
     char text[ADDR_TEXT_MAX];

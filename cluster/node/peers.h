@@ -8,6 +8,7 @@
 #include "cluster/node/timing.h"
 #include "cluster/status/confirmed.h"
 #include "cluster/raft/raft_node.h"
+#include "cluster/rollback/location.h"
 
 struct cluster;
 
@@ -25,7 +26,8 @@ enum peer_message {
     MSG_CERT_DUE,
     MSG_JOIN_ASK,   /* a rolled-back server requests a join token */
     MSG_JOIN_TOKEN, /* the answer: a token, as text */
-    MSG_CLOCK
+    MSG_CLOCK,
+    MSG_CALLED_BACK, /* The sender has received a callback (location.h). */
 };
 
 /* A server that we connect to, and what it said last. */
@@ -42,6 +44,7 @@ struct peer {
     bool told_lost;   /* COOP_KS_UNREACH was written */
     uint64_t heard_ms, healthy_ms;
     struct confirmation confirmation;
+    struct location location;
     uint64_t answered_ms; /* a Raft message of it came while we led */
     uint64_t applied, commit;
     bool leads;      /* it says */

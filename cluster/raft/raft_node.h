@@ -158,6 +158,12 @@ bool raft_node_is_other_voter(const struct raft_node *node, uint64_t id);
 void raft_node_promised(const struct raft_node *node, struct promise *out);
 /* What its disk has of that, to compare with what others remember: the last entry is the log's, whoever has it too. */
 void raft_node_kept(const struct raft_node *node, struct promise *out);
+enum raft_purpose {
+    RAFT_FOR_LEADING,   /* entries, a snapshot or a handover; also a malformed message */
+    RAFT_FOR_ELECTING,  /* a request for a vote, or its answer */
+    RAFT_FOR_FOLLOWING, /* an answer to the leader */
+};
+enum raft_purpose raft_node_purpose_of(struct bytes body);
 /* What the sender of that message gives its word for by it: a vote, or entries for this leader. term 0: nothing. */
 void raft_node_promised_by(const struct raft_node *node, struct bytes body, struct promise *out);
 

@@ -50,3 +50,17 @@ void raft_node_promised_by(const struct raft_node *node, struct bytes body, stru
     }
     raft_message_close(&message);
 }
+
+enum raft_purpose raft_node_purpose_of(struct bytes body)
+{
+    struct raft_message message;
+    enum raft_purpose purpose = RAFT_FOR_LEADING;
+    if (body.len > WORD_LEN_MAX || raft_message_decode(&message, body, (struct bytes){0}) != E_OK)
+        return purpose;
+    if (message.type == RAFT_REQUEST_VOTE || message.type == RAFT_REQUEST_VOTE_RESULT)
+        purpose = RAFT_FOR_ELECTING;
+    else if (message.type == RAFT_APPEND_ENTRIES_RESULT)
+        purpose = RAFT_FOR_FOLLOWING;
+    raft_message_close(&message);
+    return purpose;
+}

@@ -7,6 +7,8 @@
  * A server without a DNS name is suspect when its address differs from the committed one. A server with a
  * committed name may change address freely, and is suspect when the name no longer leads to it.
  *
+ * A clone that notices nothing is left to its peers (location.h).
+ *
  * The committed values are also kept in files, because after a power failure the state is that of the last
  * snapshot. Two of three servers that had moved since then would otherwise wait for a leader forever. */
 #include <stdio.h>
@@ -140,7 +142,7 @@ void clone_on_rejected(struct cluster *c, const struct peer *peer, enum transpor
         /* A process that was never ready gives up, or it would replace the original when that restarts. */
         c->clone.confirmed = now_ms - c->clone.rejected_ms >= CLONE_CONFIRM_MS && !c->was_ready;
         if (c->clone.confirmed)
-            cluster_peers_leave(c);
+            raft_transport_leave(c->transport); /* An empty peer list would report removals to the peers. */
         return;
     }
     c->clone.rejected_ms = now_ms;

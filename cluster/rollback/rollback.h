@@ -4,6 +4,7 @@
  *   promises.c  In a cluster, peers detect a rollback, and the server retires its node ID.
  *   rejoin.c    That server obtains a join token and returns under a new ID.
  *   clone.c     Of two servers with one ID, only the original takes part in Raft.
+ *   location.c  Peers count a server only at its committed address.
  *   history.c   A single server has no peers, so it compares its log with a mark (log_mark.c).
  *
  * A promise is what Raft requires a server never to forget: its term, its vote and the last entry that it

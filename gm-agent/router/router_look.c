@@ -14,6 +14,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/local_address.h"
 #include "base/ignore.h"
 #include "gm-agent/datapath/guard/topology.h"
 #include "gm-agent/datapath/kernel/netlink_route.h"
@@ -64,20 +65,12 @@ static void look_at_devices(const struct gm_config *config, struct router_report
 
 static void look_at_address(const struct gm_config *config, struct router_report *out)
 {
-    struct sockaddr_storage at;
     char text[ADDR_TEXT_MAX];
-    struct endpoint local = {.addr = config->local.addr};
-    socklen_t len = endpoint_to_sockaddr(&local, &at);
-    if (config->follows || config->vrf[0] != '\0')
-        return;
-    int fd = socket(local.addr.family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd >= 0 && bind(fd, (struct sockaddr *)&at, len) != 0)
+    if (!config->follows && config->vrf[0] == '\0' && !local_address_exists(&config->local.addr, ""))
         router_say(out,
                    "local.address %s is not assigned to any interface: see ip -br address, or omit the "
                    "setting if the address is dynamic",
-                   addr_format(&local.addr, text));
-    if (fd >= 0)
-        close(fd);
+                   addr_format(&config->local.addr, text));
 }
 
 /* By an SA of another instance, which an agent that runs does not take for its own. */

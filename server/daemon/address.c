@@ -1,23 +1,12 @@
 /* address.c - configured addresses that are not on an interface yet, as after a boot with a slow network. The
  * server waits for them instead of exiting. */
-#include <errno.h>
-#include <sys/socket.h>
-#include <unistd.h>
-
+#include "base/local_address.h"
 #include "server/daemon/server_parts.h"
 
 /* Any other problem with the address is reported when its socket is bound. */
 bool server_address_is_missing(const struct addr *addr)
 {
-    struct endpoint any_port = {*addr, 0};
-    struct sockaddr_storage sa;
-    socklen_t len = endpoint_to_sockaddr(&any_port, &sa);
-    int fd = len != 0 ? socket(addr->family, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
-    if (fd < 0)
-        return false;
-    bool missing = bind(fd, (struct sockaddr *)&sa, len) != 0 && errno == EADDRNOTAVAIL;
-    close(fd);
-    return missing;
+    return !local_address_exists(addr, "");
 }
 
 /* A clustered server may turn out to be a witness, which never needs the address for members. */

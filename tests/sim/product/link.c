@@ -12,7 +12,7 @@ struct raft_transport {
     struct sim_server *server;
     struct transport_tls *tls;
     struct transport_handler handler;
-    uint8_t peers[KS_NODE_MAX][NODE_ID_LEN];
+    struct transport_peer peers[KS_NODE_MAX];
     size_t peer_count;
     bool stopped;
 };
@@ -53,9 +53,42 @@ static void pipe_clear(struct sim_pipe *pipe)
 static bool knows(const struct raft_transport *t, const struct sim_server *other)
 {
     for (size_t i = 0; i < t->peer_count; i++)
-        if (memcmp(t->peers[i], other->node_id, NODE_ID_LEN) == 0)
+        if (memcmp(t->peers[i].id, other->node_id, NODE_ID_LEN) == 0)
             return true;
     return false;
+}
+
+/* Whether dialing the host that t lists for the other server's node ID reaches that very machine. */
+static bool is_at_listed_host(const struct raft_transport *t, const struct sim_server *other)
+{
+    char text[ADDR_TEXT_MAX];
+    bool owns_name = other->advertised.family == 0 || addr_equal(&other->advertised, &other->addr);
+    for (size_t i = 0; i < t->peer_count; i++)
+        if (memcmp(t->peers[i].id, other->node_id, NODE_ID_LEN) == 0)
+            return strcmp(t->peers[i].host, addr_format(&other->addr, text)) == 0 ||
+                   (owns_name && strcmp(t->peers[i].host, other->name) == 0);
+    return false;
+}
+
+/* Of the machines with that node ID, returns the one that is connected to self, or else the first, or -1. */
+static int server_by_id(struct sim *sim, int self, const uint8_t *id)
+{
+    int found = -1;
+    for (int i = (int)sim->server_count - 1; i >= 0; i--) {
+        if (i == self || memcmp(sim->servers[i].node_id, id, NODE_ID_LEN) != 0)
+            continue;
+        if (link_of(sim, self, i)->up || pipe_from(sim, self, i)->told)
+            return i;
+        found = i;
+    }
+    return found;
+}
+
+/* A server has one connection for each node ID. Returns the machine that holds y's at x, or -1. */
+static int twin_at(struct sim *sim, int x, int y)
+{
+    int other = server_by_id(sim, x, sim->servers[y].node_id);
+    return other >= 0 && other != y && (link_of(sim, x, other)->up || pipe_from(sim, x, other)->told) ? other : -1;
 }
 
 /* What x thinks of the certificate that y shows now. */
@@ -139,6 +172,16 @@ uint64_t link_whole_ms(struct sim *sim, int a, int b)
     return link->cut_since_ms != 0 || is_cut(sim, a, b) ? 0 : sim->now_ms - link->whole_since_ms;
 }
 
+/* Whether x can accept y now. A twin that gives way is disconnected, and y succeeds with a later attempt. */
+static bool has_room(struct sim *sim, int x, int y)
+{
+    const struct transport_handler *h = &sim->servers[x].transport->handler;
+    int twin = twin_at(sim, x, y);
+    if (twin >= 0 && h->gives_way(h->context, sim->servers[y].node_id))
+        link_break(sim, x, twin, 1);
+    return twin < 0;
+}
+
 static void look_at(struct sim *sim, int a, int b)
 {
     struct sim_link *link = link_of(sim, a, b);
@@ -152,7 +195,7 @@ static void look_at(struct sim *sim, int a, int b)
     if (link->up && cut && sim->now_ms - link->cut_since_ms >= SIM_LINK_SILENT_MS)
         link_break(sim, a, b, 1);
     if (link->up || cut || sim->now_ms < link->next_dial_ms || !may_connect(sim, a, b) ||
-        link->pipe[0].told || link->pipe[1].told)
+        link->pipe[0].told || link->pipe[1].told || !has_room(sim, a, b) || !has_room(sim, b, a))
         return;
     link->up = true;
     link->conn++;
@@ -257,14 +300,6 @@ static void on_pump(struct sim *sim, void *arg, bool live)
         message_free(m);
     }
     free(p);
-}
-
-static int server_by_id(const struct sim *sim, const uint8_t *id)
-{
-    for (int i = 0; i < (int)sim->server_count; i++)
-        if (memcmp(sim->servers[i].node_id, id, NODE_ID_LEN) == 0)
-            return i;
-    return -1;
 }
 
 static void call_at(struct sim *sim, struct pump pump, uint64_t at_ms, const struct sim_server *on, sim_fn fn)
@@ -400,7 +435,7 @@ static void check_vote_is_durable(struct sim_server *s, struct bytes message)
 static err_t connected(const struct raft_transport *t, const uint8_t *id, int *to)
 {
     struct sim *sim = t->server->sim;
-    *to = server_by_id(sim, id);
+    *to = server_by_id(sim, t->server->index, id);
     if (*to < 0 || *to == t->server->index || t->stopped)
         return E_AGAIN;
     bool up = link_of(sim, t->server->index, *to)->up && pipe_from(sim, t->server->index, *to)->told;
@@ -511,7 +546,7 @@ err_t raft_transport_set_peers(struct raft_transport *t, const struct transport_
     SIM_CHECK(t->server->sim, "I5", count <= KS_NODE_MAX, "%zu peers", count);
     t->peer_count = 0;
     for (size_t i = 0; i < count; i++)
-        memcpy(t->peers[t->peer_count++], peers[i].id, NODE_ID_LEN);
+        t->peers[t->peer_count++] = peers[i];
     return E_OK;
 }
 
@@ -526,11 +561,12 @@ err_t raft_transport_peer_at(const struct raft_transport *t, const uint8_t id[NO
 err_t raft_transport_peer_stats(const struct raft_transport *t, const uint8_t id[NODE_ID_LEN],
                                 struct transport_peer_stats *out)
 {
-    int from = server_by_id(t->server->sim, id);
+    int from = server_by_id(t->server->sim, t->server->index, id);
     if (from < 0)
         return E_NOT_FOUND;
     const struct sim_pipe *pipe = pipe_from(t->server->sim, from, t->server->index);
-    *out = (struct transport_peer_stats){.heard_ms = pipe->heard_ms,
+    *out = (struct transport_peer_stats){.at_listed_host = is_at_listed_host(t, &t->server->sim->servers[from]),
+                                         .heard_ms = pipe->heard_ms,
                                          .receiving = pipe->partial,
                                          .snapshot_received = pipe->snapshot_received,
                                          .snapshot_total = pipe->snapshot_total};
@@ -550,6 +586,19 @@ void raft_transport_judge_again(struct raft_transport *t)
             link_break(sim, self, other, 1);
         pipe->for_now = false;
     }
+}
+
+/* Without NAT, a callback reaches only a peer that at_listed_host has already verified. */
+void raft_transport_call_back(struct raft_transport *t, const uint8_t id[NODE_ID_LEN])
+{
+    (void)t;
+    (void)id;
+}
+
+void raft_transport_leave(struct raft_transport *t)
+{
+    t->stopped = true;
+    link_server_died(t->server->sim, t->server->index);
 }
 
 err_t raft_transport_renew(struct raft_transport *t, struct transport_tls *tls)

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/local_address.h"
 #include "tests/lib/join.h"
 #include "tests/sim/product/revocation/revocation.h"
 
@@ -172,6 +173,10 @@ static err_t open_cluster(struct sim_server *s)
                                       .on_fatal = on_fatal};
     if (s->sim->wan)
         options.election_ms = 0;
+    options.advertise = s->advertised.family != 0 ? s->advertised : s->addr;
+    bool is_assigned = addr_equal(&options.advertise, &s->addr);
+    memcpy(options.name, s->name, sizeof(options.name));
+    options.name_is_local = local_address_is_own((struct address_probe){is_assigned || s->nonlocal_bind, is_assigned});
     struct test_join join = {
         .at = s->join_at, .token = s->token[0] != '\0' ? s->token : NULL, .call = shell_join_call, .context = s->sim};
     return test_open_or_join(&s->cluster, &options, join);

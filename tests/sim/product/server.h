@@ -56,6 +56,10 @@ struct sim_server {
     uint32_t lifetime;
     unsigned boots; /* of its machine */
     struct addr addr;
+    /* What cluster.advertise says. A clone has the values of its original, but another addr. */
+    struct addr advertised;   /* the address, or what the name resolves to everywhere; family 0: addr */
+    char name[HOST_TEXT_MAX]; /* empty: none */
+    bool nonlocal_bind;       /* On its machine, bind() succeeds for every address. */
     char dir[SIM_PATH_MAX], key[SIM_PATH_MAX];
     uint8_t node_id[NODE_ID_LEN];            /* from its first start on */
     uint8_t past[SIM_PAST_MAX][NODE_ID_LEN]; /* of those that were here before */

@@ -1,0 +1,88 @@
+#include "cluster/rollback/location.h"
+
+#include <string.h>
+
+#include "base/event.h"
+#include "base/ignore.h"
+#include "base/text/hex.h"
+#include "cluster/node/node.h"
+
+enum {
+    CALL_INTERVAL_MS = 1000,
+    LOG_AFTER_MS = 10000, /* A server that has moved commits its new address sooner. */
+};
+
+static void log_unverified(const struct cluster *c, const struct peer *peer, const char *host)
+{
+    char id[2 * SHOWN_LEN + 1], remote[ADDR_TEXT_MAX] = "an unknown address";
+    struct addr at;
+    if (raft_transport_peer_at(c->transport, peer->id, &at) == E_OK)
+        addr_format(&at, remote);
+    event(KS_UNVERIFIED, hex_text(id, peer->id, SHOWN_LEN), remote, host, (unsigned)peer->at.port);
+}
+
+void location_on_heartbeat(struct cluster *c, struct peer *peer, uint32_t build_level)
+{
+    struct location *l = &peer->location;
+    struct transport_peer_stats link;
+    struct transport_peer listed = cluster_transport_peer(peer->id, peer->host, &peer->at);
+    uint64_t now_ms = cluster_mono_ms(c);
+    if (strcmp(l->called.host, listed.host) != 0 || l->called.port != listed.port)
+        *l = (struct location){.called = listed};
+    bool at_listed_host = raft_transport_peer_stats(c->transport, peer->id, &link) == E_OK && link.at_listed_host;
+    if (!l->unverified)
+        l->unverified_since_ms = now_ms;
+    l->unverified = build_level >= CALLBACK_LEVEL && !at_listed_host && !l->answered;
+    if (!l->unverified || now_ms < l->next_call_ms)
+        return;
+    l->next_call_ms = now_ms + CALL_INTERVAL_MS;
+    raft_transport_call_back(c->transport, peer->id);
+    if (!l->logged && location_is_suspect(c, peer) && now_ms - l->unverified_since_ms >= LOG_AFTER_MS) {
+        l->logged = true;
+        log_unverified(c, peer, listed.host);
+    }
+}
+
+void location_on_called_back(void *cluster, const uint8_t id[NODE_ID_LEN])
+{
+    struct cluster *c = cluster;
+    IGNORE(raft_transport_send(c->transport, id, MSG_CALLED_BACK, (struct bytes){0})); /* It calls again. */
+}
+
+void location_on_answer(struct peer *peer)
+{
+    peer->location.answered = true;
+    peer->location.unverified = false;
+}
+
+/* Two voters must both agree, and each has one connection per node ID, so they cannot form two majorities. */
+bool location_is_suspect(const struct cluster *c, const struct peer *peer)
+{
+    return peer->location.unverified && raft_node_voters(c->node) > 2;
+}
+
+static bool leads_without_suspects(const struct cluster *c)
+{
+    unsigned answering = 1;
+    for (size_t i = 0; i < c->peers.count; i++) {
+        const struct peer *peer = &c->peers.list[i];
+        answering += raft_node_is_other_voter(c->node, peer->raft_id) && !location_is_suspect(c, peer) &&
+                     peer->answered_ms != 0 && cluster_mono_ms(c) - peer->answered_ms < cluster_election_ms(c) / 2;
+    }
+    return answering > raft_node_voters(c->node) / 2;
+}
+
+bool location_admits(const struct cluster *c, const struct peer *peer, struct bytes message,
+                     const struct promise *promise)
+{
+    if (!location_is_suspect(c, peer))
+        return true;
+    switch (raft_node_purpose_of(message)) {
+    case RAFT_FOR_ELECTING:
+        return false;
+    case RAFT_FOR_FOLLOWING: /* It must neither commit an entry nor keep the leader in office. */
+        return promise->entry_index <= raft_node_commit(c->node) && leads_without_suspects(c);
+    default: /* Its voters have verified it, at an address that this server may not have applied yet. */
+        return true;
+    }
+}

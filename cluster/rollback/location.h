@@ -1,0 +1,37 @@
+/* location.h - a peer counts towards a quorum only at its committed address (docs/design/decisions/0023).
+ *
+ * A clone has its original's certificate, and behind NAT it cannot tell that it runs elsewhere. The committed
+ * address or name, however, leads to only one of the two. A connection is verified if this server dialed that
+ * host, if it comes from that address, or if the connected process reports this server's callback to that host.
+ *
+ * An unverified peer still receives the log, because a server that has really moved must catch up before it
+ * can propose its new address. */
+#ifndef CLUSTER_ROLLBACK_LOCATION_H
+#define CLUSTER_ROLLBACK_LOCATION_H
+
+#include "cluster/link/raft_transport.h"
+#include "cluster/raft/promise.h"
+
+struct cluster;
+struct peer;
+
+/* Of one connection. */
+struct location {
+    bool unverified;
+    bool answered; /* The peer has reported a callback to the host in 'called'. */
+    bool logged;
+    struct transport_peer called;
+    uint64_t next_call_ms, unverified_since_ms;
+};
+
+/* Call this for each heartbeat, with the level of the sender's build. Older builds count as verified. */
+void location_on_heartbeat(struct cluster *c, struct peer *peer, uint32_t build_level);
+void location_on_called_back(void *cluster, const uint8_t id[NODE_ID_LEN]);
+void location_on_answer(struct peer *peer); /* MSG_CALLED_BACK */
+/* Whether the peer must not count towards a quorum. */
+bool location_is_suspect(const struct cluster *c, const struct peer *peer);
+/* Whether Raft may receive this message. promise is what the message promises. */
+bool location_admits(const struct cluster *c, const struct peer *peer, struct bytes message,
+                     const struct promise *promise);
+
+#endif
