@@ -115,6 +115,9 @@ bool cluster_role(const struct cluster *cluster, enum node_role *out);
  * in contact with a quorum, so it may propose commands. */
 condition_set cluster_conditions(const struct cluster *cluster);
 bool cluster_ready(const struct cluster *cluster);
+/* Whether this server knows that it may not act for the cluster: it is fenced, removed, a clone, rolled back or
+ * diverged. Unlike the loss of a quorum, this does not end when a network heals. */
+bool cluster_is_excluded(const struct cluster *cluster);
 /* Is this node the primary of the committed epoch, and the leader's word for it is fresh? Only then may it push (I4). */
 bool cluster_is_primary(const struct cluster *cluster);
 /* What this server reaches of the cluster: CONTACT_MINORITY when it hears no leader and holds committed state: it was ready before,

@@ -102,9 +102,7 @@ struct backup_head cluster_backup_head(const struct cluster *c)
 /* A quorum is not required, because the backup is dated by the last confirmation. */
 const char *cluster_backup_refusal(const struct cluster *c)
 {
-    const condition_set untrusted = CONDITION_BIT(FENCED) | CONDITION_BIT(REMOVED) | RAFT_SUSPENDED |
-                                    CONDITION_BIT(DIVERGED) | CONDITION_BIT(WAS_DIVERGED);
-    condition_set found = cluster_conditions(c) & untrusted;
+    condition_set found = cluster_conditions(c) & (EXCLUDED | CONDITION_BIT(WAS_DIVERGED));
     if (found != 0)
         return condition_text(readiness_of(found).cause);
     if (c->dead || c->stopping)

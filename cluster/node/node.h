@@ -150,6 +150,7 @@ bool cluster_has_primary(const struct cluster *c); /* false in a new or restored
 /* ---- readiness: cluster/status/cluster_conditions.c ---- */
 #define CLUSTER_IS(c, name) (((c)->conditions & CONDITION_BIT(name)) != 0)
 #define RAFT_SUSPENDED (CONDITION_BIT(ROLLED_BACK) | CONDITION_BIT(CLONED))
+#define EXCLUDED (CONDITION_BIT(FENCED) | CONDITION_BIT(REMOVED) | RAFT_SUSPENDED | CONDITION_BIT(DIVERGED))
 #define MUST_REJOIN (CONDITION_BIT(ROLLED_BACK) | CONDITION_BIT(REMOVED))
 /* Sets or clears conditions. If that ends readiness, on_ready runs before this returns. */
 void cluster_conditions_set(struct cluster *c, condition_set conditions, bool hold);

@@ -8,6 +8,11 @@ bool cluster_ready(const struct cluster *c)
     return c->conditions == 0;
 }
 
+bool cluster_is_excluded(const struct cluster *c)
+{
+    return (c->conditions & EXCLUDED) != 0;
+}
+
 static const char *reason(const struct cluster *c)
 {
     if (cluster_ready(c))

@@ -71,20 +71,17 @@ static const struct api_members *count_members(struct server *server)
     return &server->members;
 }
 
-/* Returns a time at which this server knew of every revocation, or 0 if there is no new evidence. Contact with
- * the leader is not enough: a follower with a stalled disk has contact and applies nothing. */
-static uint64_t up_to_date_at(struct server *server, uint64_t applied_index)
+/* Returns the monotonic time until which API credentials are accepted. Contact with the leader is not enough: a
+ * follower with a stalled disk has contact and applies no revocation. */
+static uint64_t credentials_deadline_ms(const struct server *server, bool removed)
 {
-    if (!cluster_ready(server->cluster) || applied_index < server->catch_up_index)
+    /* The extra second lasts until the next update. */
+    uint64_t grace_ms = 1000 * ((uint64_t)server->config->api.partition_grace_s + 1);
+    uint64_t age_ms = cluster_state_age_ms(server->cluster);
+    if (removed || age_ms >= grace_ms)
         return 0;
-    struct cluster_peer_status peers[KS_NODE_MAX];
-    uint64_t reached_ms = server->catch_up_ms;
-    size_t count = cluster_peers(server->cluster, peers);
-    for (size_t i = 0; i < count; i++)
-        if (peers[i].leader)
-            server->catch_up_index = peers[i].applied_index;
-    server->catch_up_ms = clock_mono_ms(&clock_system);
-    return applied_index >= server->catch_up_index ? server->catch_up_ms : reached_ms;
+    return cluster_ready(server->cluster) ? clock_mono_ms(&clock_system) + grace_ms - age_ms
+                                          : server->credentials_until_ms;
 }
 
 void server_health_waiting(struct server *server, const char *reason)
@@ -128,11 +125,9 @@ void server_health_update(struct server *server)
     health.voters = status.voters;
     health.coop_epoch = status.coop_epoch;
     memcpy(health.node_id, cluster_node_id(server->cluster), NODE_ID_LEN);
-    uint64_t current_ms = up_to_date_at(server, status.applied_index);
+    uint64_t credentials_until_ms = credentials_deadline_ms(server, health.removed);
     pthread_mutex_lock(&server->health_lock);
-    if (current_ms != 0) /* the extra second lasts until the next update */
-        server->credentials_until_ms =
-            current_ms + 1000 * ((uint64_t)server->config->api.partition_grace_s + 1);
+    server->credentials_until_ms = credentials_until_ms;
     server->health = health;
     server->health_mono_ms = clock_mono_ms(&clock_system);
     server->health_cluster_ms = cluster_now_ms(server->cluster);

@@ -78,6 +78,11 @@ static uint64_t port_state_age_ms(void *context)
     return cluster_state_age_ms(((struct server *)context)->cluster);
 }
 
+static bool port_is_excluded(void *context)
+{
+    return cluster_is_excluded(((struct server *)context)->cluster);
+}
+
 static enum ks_contact port_contact(void *context)
 {
     const struct server *server = context;
@@ -154,6 +159,7 @@ err_t server_core_open(struct server *server)
                                              .unrecorded_begin = port_unrecorded_begin,
                                              .unrecorded_end = port_unrecorded_end,
                                              .state_age_ms = port_state_age_ms,
+                                             .is_excluded = port_is_excluded,
                                              .contact = port_contact,
                                              .replaced = port_replaced,
                                              .store = port_store,

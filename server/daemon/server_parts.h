@@ -146,7 +146,6 @@ struct server {
     uint64_t members_ms; /* of the next count */
     struct api_members members;
     bool alone_told;
-    uint64_t catch_up_index, catch_up_ms; /* The leader had applied this entry at that time. */
     atomic_uint_least64_t peers_read_ms;  /* when a client last read the peers */
     pthread_mutex_t health_lock;          /* guards the rest, which the HTTP thread reads */
     struct api_health health;

@@ -175,6 +175,13 @@ void session_send_request(struct core *core, struct session *s, struct bytes dat
     core_wake_at(core, server->timer_ms);
 }
 
+/* Such a server delivers no more rekeys, so its members must move to another one at once. */
+static bool is_out_of_service(const struct core *core)
+{
+    return core->gikev2->stopped ||
+           (core->ports.is_excluded != NULL && core->ports.is_excluded(core->ports.context));
+}
+
 /* With a request outstanding there is no room for a Delete. The member's liveness check finds out then. */
 void session_delete(struct core *core, struct session *s)
 {
@@ -182,7 +189,7 @@ void session_delete(struct core *core, struct session *s)
     struct bytes send;
     close_channels(s);
     s->deleting = true;
-    if (ike2_session_delete(&s->ike, &c, core->gikev2->stopped ? IKE2_N_SHUTTING_DOWN : 0, &send) == E_OK)
+    if (ike2_session_delete(&s->ike, &c, is_out_of_service(core) ? IKE2_N_SHUTTING_DOWN : 0, &send) == E_OK)
         session_send_request(core, s, send);
     else
         session_free(core, s);
@@ -251,7 +258,7 @@ static void maintain(struct core *core, struct session *s)
     struct bytes send;
     if (s->waiting || s->half_open || !run_timer(core, s))
         return;
-    if (core->now_ms >= s->expires_ms || !session_may_get_keys(core, s))
+    if (core->now_ms >= s->expires_ms || !session_may_get_keys(core, s) || is_out_of_service(core))
         session_delete(core, s);
     else if (core->now_ms - s->heard_ms >= IDLE_CHECK_MS &&
              ike2_session_request(&s->ike, &c, IKE2_INFORMATIONAL, (struct bytes){0}, &send) == E_OK)

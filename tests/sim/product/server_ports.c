@@ -195,6 +195,11 @@ static uint64_t port_state_age_ms(void *context)
     return cluster_state_age_ms(((struct sim_server *)context)->cluster);
 }
 
+static bool port_is_excluded(void *context)
+{
+    return cluster_is_excluded(((struct sim_server *)context)->cluster);
+}
+
 static enum ks_contact port_contact(void *context)
 {
     struct sim_server *s = context;
@@ -241,6 +246,7 @@ struct core_ports server_ports(struct sim_server *s)
                                .unrecorded_begin = port_unrecorded_begin,
                                .unrecorded_end = port_unrecorded_end,
                                .state_age_ms = port_state_age_ms,
+                               .is_excluded = port_is_excluded,
                                .contact = port_contact,
                                .store = port_store,
                                .refused_read = port_refused_read,

@@ -34,6 +34,7 @@ struct ks {
     struct cluster *cluster;
     char dir[80], key[96];
     uint16_t port;
+    struct addr elsewhere; /* If set, it listens there but advertises its usual address, as a clone behind NAT does. */
     bool ready, stopped, open, unwell;
     const struct disk *disk;
     const struct level_build *build; /* NULL: this one */
@@ -212,6 +213,10 @@ static inline err_t ks_open(struct ks *ks, const struct ks *by, const char *toke
             .found = by == NULL,
             .bootstrap_secret = ks->bootstrap_secret,
         }};
+    if (ks->elsewhere.family != 0) {
+        o->options.advertise = own_host();
+        o->options.listen.addr = ks->elsewhere;
+    }
     o->join = (struct test_join){.token = token, .reserved = ks->bootstrap_secret != NULL};
     if (by != NULL)
         o->join.at = (struct endpoint){own_host(), (uint16_t)(by->port + 1)};

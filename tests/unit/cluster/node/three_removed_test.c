@@ -29,6 +29,8 @@ static void serves_nobody(struct ks *ks)
 {
     uint64_t end_ms = clock_mono_ms(&clock_system) + DEAD_CALM_MS + 1000;
     assert_false(ks->ready);
+    assert_err(cluster_backup(ks->cluster, "backup.key", NULL, NULL), E_STATE);
+    assert_string_equal(cluster_backup_refusal(ks->cluster), condition_text(CONDITION_REMOVED));
     while (clock_mono_ms(&clock_system) < end_ms && !ks->all->late) {
         assert_int_equal(cluster_contact(ks->cluster), CONTACT_NONE);
         uv_run(&ks->all->loop, UV_RUN_ONCE);
@@ -71,6 +73,45 @@ static void one_that_was_off_meanwhile_is_told(void **state)
     serves_nobody(out);
 }
 
+/* The removed server's peers are gone too, and a server that it has never heard of runs in the place of one. */
+static void one_whose_peers_were_replaced_is_told(void **state)
+{
+    struct three *t = *state;
+    struct ks *out = &t->ks[2];
+    uint8_t id[NODE_ID_LEN], second[NODE_ID_LEN];
+    form(t);
+    memcpy(id, cluster_node_id(out->cluster), NODE_ID_LEN);
+    memcpy(second, cluster_node_id(t->ks[1].cluster), NODE_ID_LEN);
+    ks_close(out);
+    remove_from(&t->ks[0], id);
+    repeat(&t->ks[0], cluster_node_remove(t->ks[0].cluster, second, on_ending, &ending));
+    until(t, voters(&t->ks[0]) == 1);
+    ks_close(&t->ks[1]);
+    test_remove_tree(t->ks[1].dir);
+    ks_join(&t->ks[1], &t->ks[0]);
+    ks_close(&t->ks[0]);
+    assert_ok(ks_open(out, NULL, NULL));
+    until(t, is_removed(out));
+}
+
+/* Until it learns of its removal, a server dates its backups by the last confirmation. */
+static void one_that_is_cut_off_knows_the_age_of_its_state(void **state)
+{
+    struct three *t = *state;
+    struct ks *out = &t->ks[2];
+    form(t);
+    uint64_t idle_ms = cluster_now_ms(out->cluster) + 300; /* later than any command */
+    until(t, cluster_confirmed_ms(out->cluster) > idle_ms && cluster_confirmed_ms(t->ks[0].cluster) > idle_ms &&
+                 cluster_backup_head(out->cluster).age_ms == 0);
+    uint64_t cut_ms = clock_wall_ms(&clock_system);
+    ks_cut_off(out);
+    until(t, clock_wall_ms(&clock_system) > cut_ms + 1000);
+    struct backup_head head = cluster_backup_head(out->cluster);
+    assert_null(cluster_backup_refusal(out->cluster));
+    assert_true(head.wall_ms <= cut_ms + 100 && head.age_ms >= 900);
+    assert_in_range(head.cluster_ms - head.wall_ms + 1000, 0, 2000); /* Both times moved back together. */
+}
+
 /* ksctl cluster join, without a look at its data directory. */
 static void with_a_token_it_joins_again(void **state)
 {
@@ -98,6 +139,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         THREE(a_removed_server_serves_nobody),
         THREE(one_that_was_off_meanwhile_is_told),
+        THREE(one_whose_peers_were_replaced_is_told),
+        THREE(one_that_is_cut_off_knows_the_age_of_its_state),
         THREE(with_a_token_it_joins_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

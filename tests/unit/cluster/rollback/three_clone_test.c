@@ -61,9 +61,72 @@ static void a_clone_is_rejected_and_the_original_continues(void **state)
     clone_of(t, &t->ks[first_dials]);  /* the server that is dialled, which probes after a delay */
 }
 
+static bool is_suspect(struct ks *by, const struct ks *ks)
+{
+    const struct peer *peer = cluster_peer(by->cluster, cluster_node_id(ks->cluster));
+    return peer != NULL && peer->up && location_is_suspect(by->cluster, peer);
+}
+
+static struct ks *with_lowest_id(struct three *t)
+{
+    struct ks *lowest = t->ks;
+    for (struct ks *ks = t->ks; ks < t->ks + SERVERS; ks++)
+        if (memcmp(cluster_node_id(ks->cluster), cluster_node_id(lowest->cluster), NODE_ID_LEN) < 0)
+            lowest = ks;
+    return lowest;
+}
+
+static void forms_no_quorum(struct ks *clone, struct ks *peer)
+{
+    uint64_t end_ms = clock_mono_ms(&clock_system) + 3 * (uint64_t)ELECTION_CALM_MS;
+    until(peer->all, peer->ready || clock_mono_ms(&clock_system) > end_ms);
+    assert_false(peer->ready || clone->ready);
+    assert_true(is_suspect(peer, clone));
+}
+
+/* The clone advertises its original's address, so only its peers can tell that it runs elsewhere. */
+static void a_clone_behind_nat_neither_elects_nor_sustains_a_leader(void **state)
+{
+    struct three *t = *state;
+    three_form(t);
+    set_one(&t->ks[0], "zero", 4);
+    struct ks *clone = with_lowest_id(t); /* It dials both peers. */
+    struct ks *second = &t->ks[(clone - t->ks + 1) % SERVERS], *third = &t->ks[(clone - t->ks + 2) % SERVERS];
+    ks_close(clone);
+    clone->elsewhere = own_host();
+    clone->elsewhere.bytes[1] += 128;
+    assert_ok(ks_open(clone, NULL, NULL));
+    until(t, clone->ready && is_suspect(second, clone) && is_suspect(third, clone));
+    assert_false(clone_has_moved(clone->cluster));
+    set_one(clone, "one", 5); /* A server that has moved needs this much to commit its address. */
+
+    until(t, leader_of(t) != NULL);
+    struct ks *leader = leader_of(t), *follower = leader == second ? third : second;
+    assert_ptr_not_equal(leader, clone);
+    ks_close(follower);
+    struct group_config config = group_named("two", 6);
+    struct command command = {.type = CMD_GROUP_SET, .time_ms = cluster_now_ms(leader->cluster)};
+    struct ending ending = {0};
+    command.u.group_set.config = &config;
+    ending.err = cluster_propose(leader->cluster, &command, on_ending, &ending);
+    until(t, (ending.done || ending.err != E_OK) && !leader->ready);
+    assert_int_not_equal(ending.err, E_OK);
+    forms_no_quorum(clone, leader);
+
+    /* Its connections come from 127.0.0.1 in either place, so only the callback verifies the original. */
+    ks_close(clone);
+    clone->elsewhere = (struct addr){0};
+    assert_ok(ks_open(clone, NULL, NULL));
+    until(t, clone->ready && leader->ready);
+    assert_true(cluster_peer(leader->cluster, cluster_node_id(clone->cluster))->location.answered);
+}
+
 int main(int argc, char **argv)
 {
-    const struct CMUnitTest tests[] = {THREE(a_clone_is_rejected_and_the_original_continues)};
+    const struct CMUnitTest tests[] = {
+        THREE(a_clone_is_rejected_and_the_original_continues),
+        THREE(a_clone_behind_nat_neither_elects_nor_sustains_a_leader),
+    };
     if (!three_arguments(argc, argv))
         return 1;
     return cmocka_run_group_tests(tests, NULL, NULL);
