@@ -35,6 +35,7 @@ struct hub_slot {
     bool dialed;
     bool to_listed_host; /* dialed, and not at hub_peer.seen */
     bool is_stranger;    /* An unknown node answered, and may say whether it knows this one. */
+    bool is_callback;    /* accepted from the process that is already connected */
     bool for_now; /* BELIEF_FOR_NOW */
     int peer;     /* whose: the dialled one, or the admitted one; -1 */
     uint64_t began_ms;
@@ -84,7 +85,7 @@ struct hub {
     unsigned notices; /* left in the bucket */
     uint64_t notices_ms;
     uint64_t cert_warned_ms; /* 0: not yet */
-    bool has_listed; /* hub_set_peers has run */
+    bool has_listed;         /* hub_set_peers has run */
     bool stopping;
 };
 

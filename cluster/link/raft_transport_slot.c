@@ -233,7 +233,7 @@ static void on_closed(struct hub *hub, uint64_t now_ms, int at)
     bool by_peer = said_goodbye || reason == REASON_TLS_REFUSED;
     int peer = slot->peer;
     mark_drain(hub, now_ms, slot);
-    bool refused = is_refusal(reason) || reason == REASON_TLS_REFUSED;
+    bool refused = (is_refusal(reason) || reason == REASON_TLS_REFUSED) && !slot->is_callback;
     if (refused && !said_goodbye && !(by_peer && slot->dialed))
         hub_notice_refused(hub, now_ms, slot->remote, reason);
     if (peer < 0)
@@ -296,7 +296,7 @@ static bool has_twin(const struct hub *hub, uint64_t now_ms, const struct hub_pe
 /* A peer that should wait to be called has dialed while it has an open connection. If both are of one process,
  * this is a callback, or its question crossed our call. */
 static enum transport_reason on_reverse_call(const struct hub *hub, uint64_t now_ms,
-                                             const struct hub_peer *peer, const struct hub_slot *slot)
+                                             const struct hub_peer *peer, struct hub_slot *slot)
 {
     if (peer->slot < 0)
         return REASON_WRONG_DIRECTION;
@@ -304,7 +304,8 @@ static enum transport_reason on_reverse_call(const struct hub *hub, uint64_t now
         return has_twin(hub, now_ms, peer) ? REASON_TWIN : REASON_WRONG_DIRECTION;
     if (hub->handler.on_called_back != NULL)
         hub->handler.on_called_back(hub->handler.context, slot->link->name.node_id);
-    return REASON_REPLACED;
+    slot->is_callback = true;
+    return REASON_WRONG_DIRECTION;
 }
 
 /* The certificate is the cluster's: does its node belong here, and on this side? */

@@ -6,9 +6,9 @@
 #include "cluster/link/raft_frame.h"
 #include "cluster/link/wall_clocks.h"
 #include "cluster/node/timing.h"
-#include "cluster/status/confirmed.h"
 #include "cluster/raft/raft_node.h"
 #include "cluster/rollback/location.h"
+#include "cluster/status/confirmed.h"
 
 struct cluster;
 

@@ -29,7 +29,8 @@ void location_on_heartbeat(struct cluster *c, struct peer *peer, uint32_t build_
     uint64_t now_ms = cluster_mono_ms(c);
     if (strcmp(l->called.host, listed.host) != 0 || l->called.port != listed.port)
         *l = (struct location){.called = listed};
-    bool at_listed_host = raft_transport_peer_stats(c->transport, peer->id, &link) == E_OK && link.at_listed_host;
+    bool at_listed_host =
+        raft_transport_peer_stats(c->transport, peer->id, &link) == E_OK && link.at_listed_host;
     if (!l->unverified)
         l->unverified_since_ms = now_ms;
     l->unverified = build_level >= CALLBACK_LEVEL && !at_listed_host && !l->answered;
@@ -67,7 +68,8 @@ static bool leads_without_suspects(const struct cluster *c)
     for (size_t i = 0; i < c->peers.count; i++) {
         const struct peer *peer = &c->peers.list[i];
         answering += raft_node_is_other_voter(c->node, peer->raft_id) && !location_is_suspect(c, peer) &&
-                     peer->answered_ms != 0 && cluster_mono_ms(c) - peer->answered_ms < cluster_election_ms(c) / 2;
+                     peer->answered_ms != 0 &&
+                     cluster_mono_ms(c) - peer->answered_ms < cluster_election_ms(c) / 2;
     }
     return answering > raft_node_voters(c->node) / 2;
 }

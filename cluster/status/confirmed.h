@@ -14,8 +14,8 @@ struct cluster;
 
 /* What a peer's last heartbeat contributes. */
 struct confirmation {
-    uint64_t sent_ms; /* on this server's monotonic clock; the heartbeat was not sent earlier */
-    uint64_t term;    /* the sender's; 0 if it cannot vouch for one */
+    uint64_t sent_ms;  /* on this server's monotonic clock; the heartbeat was not sent earlier */
+    uint64_t term;     /* the sender's; 0 if it cannot vouch for one */
     bool lacks_quorum; /* The sender leads, but has not heard from a majority recently. */
 };
 

@@ -14,8 +14,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "base/local_address.h"
 #include "base/ignore.h"
+#include "base/local_address.h"
 #include "gm-agent/datapath/guard/topology.h"
 #include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset.h"

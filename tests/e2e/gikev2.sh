@@ -110,4 +110,12 @@ check "the group returns to GDOI" change_group 1 '{"protocol": "gdoi", "require_
 check "so the server without IKEv1 is not ready" netlab_wait 10 eval 'netlab_ksctl 2 show readyz | grep ike.ikev1'
 check "and logs why" netlab_wait 10 e2e_log_at_least ksd2 'KS_SETTINGS_CONFLICT.*ike.ikev1' 1
 check "the servers hold the same state" netlab_wait 20 netlab_same 1 2 3
+
+check "the group allows G-IKEv2 again" change_group 1 '{"protocol": "both"}'
+netlab_stop gm2
+netlab_start_gm 2
+session_at() { agent 2 show crypto ikev2 sa | grep -q "$1.*READY"; }
+check "the member has a session with the third server" netlab_wait 20 session_at 10.1.21.2
+check "that server is removed" netlab_wait 10 netlab_ksctl 1 cluster remove "$(cat "$NETLAB_DIR/ks3.data/node.id")"
+check "it hands its member over" netlab_wait 5 session_at 10.1.12.2
 e2e_end

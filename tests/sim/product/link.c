@@ -88,7 +88,8 @@ static int server_by_id(struct sim *sim, int self, const uint8_t *id)
 static int twin_at(struct sim *sim, int x, int y)
 {
     int other = server_by_id(sim, x, sim->servers[y].node_id);
-    return other >= 0 && other != y && (link_of(sim, x, other)->up || pipe_from(sim, x, other)->told) ? other : -1;
+    return other >= 0 && other != y && (link_of(sim, x, other)->up || pipe_from(sim, x, other)->told) ? other
+                                                                                                      : -1;
 }
 
 /* What x thinks of the certificate that y shows now. */
@@ -565,11 +566,12 @@ err_t raft_transport_peer_stats(const struct raft_transport *t, const uint8_t id
     if (from < 0)
         return E_NOT_FOUND;
     const struct sim_pipe *pipe = pipe_from(t->server->sim, from, t->server->index);
-    *out = (struct transport_peer_stats){.at_listed_host = is_at_listed_host(t, &t->server->sim->servers[from]),
-                                         .heard_ms = pipe->heard_ms,
-                                         .receiving = pipe->partial,
-                                         .snapshot_received = pipe->snapshot_received,
-                                         .snapshot_total = pipe->snapshot_total};
+    *out =
+        (struct transport_peer_stats){.at_listed_host = is_at_listed_host(t, &t->server->sim->servers[from]),
+                                      .heard_ms = pipe->heard_ms,
+                                      .receiving = pipe->partial,
+                                      .snapshot_received = pipe->snapshot_received,
+                                      .snapshot_total = pipe->snapshot_total};
     return E_OK;
 }
 

@@ -176,7 +176,8 @@ static err_t open_cluster(struct sim_server *s)
     options.advertise = s->advertised.family != 0 ? s->advertised : s->addr;
     bool is_assigned = addr_equal(&options.advertise, &s->addr);
     memcpy(options.name, s->name, sizeof(options.name));
-    options.name_is_local = local_address_is_own((struct address_probe){is_assigned || s->nonlocal_bind, is_assigned});
+    options.name_is_local =
+        local_address_is_own((struct address_probe){is_assigned || s->nonlocal_bind, is_assigned});
     struct test_join join = {
         .at = s->join_at, .token = s->token[0] != '\0' ? s->token : NULL, .call = shell_join_call, .context = s->sim};
     return test_open_or_join(&s->cluster, &options, join);

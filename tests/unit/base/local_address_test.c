@@ -30,9 +30,9 @@ static void only_assigned_addresses_are_local_even_if_any_can_be_bound(void **st
 {
     (void)state;
     if (unshare(CLONE_NEWNET) != 0 ||
-        system("ip link set lo up && ip link add d type veth peer name p && ip link set d up && "
-               "ip link set p up && for n in 1 2; do ip addr add 10.9.0.$n/24 dev d && "
-               "ip addr add fd00::$n/64 dev d nodad || exit; done") != 0)
+        system("ip link set lo up && ip link add d0 type veth peer name p0 && ip link set d0 up && "
+               "ip link set p0 up && for n in 1 2; do ip addr add 10.9.0.$n/24 dev d0 && "
+               "ip addr add fd00::$n/64 dev d0 nodad || exit; done") != 0)
         skip();
     check_addresses(false);
     assert_int_equal(system("sysctl -qw net.ipv4.ip_nonlocal_bind=1 net.ipv6.ip_nonlocal_bind=1"), 0);

@@ -243,7 +243,7 @@ static void a_peer_that_has_moved_is_found_where_it_calls_from(void **state)
 {
     struct pair *p = *state;
     p->moved = true;
-    pass(p, HUB_ASK_MS - 1);
+    pass(p, HUB_FIRST_ASK_MS - 1);
     assert_false(is_up(p));
     pass(p, TRANSPORT_BACKOFF_MAX_MS);
     assert_true(is_up(p));

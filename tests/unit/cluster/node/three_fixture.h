@@ -34,7 +34,8 @@ struct ks {
     struct cluster *cluster;
     char dir[80], key[96];
     uint16_t port;
-    struct addr elsewhere; /* If set, it listens there but advertises its usual address, as a clone behind NAT does. */
+    struct addr
+        elsewhere; /* If set, it listens there but advertises its usual address, as a clone behind NAT does. */
     bool ready, stopped, open, unwell;
     const struct disk *disk;
     const struct level_build *build; /* NULL: this one */

@@ -101,7 +101,8 @@ static void one_that_is_cut_off_knows_the_age_of_its_state(void **state)
     struct ks *out = &t->ks[2];
     form(t);
     uint64_t idle_ms = cluster_now_ms(out->cluster) + 300; /* later than any command */
-    until(t, cluster_confirmed_ms(out->cluster) > idle_ms && cluster_confirmed_ms(t->ks[0].cluster) > idle_ms &&
+    until(t, cluster_confirmed_ms(out->cluster) > idle_ms &&
+                 cluster_confirmed_ms(t->ks[0].cluster) > idle_ms &&
                  cluster_backup_head(out->cluster).age_ms == 0);
     uint64_t cut_ms = clock_wall_ms(&clock_system);
     ks_cut_off(out);
@@ -137,10 +138,8 @@ static void with_a_token_it_joins_again(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        THREE(a_removed_server_serves_nobody),
-        THREE(one_that_was_off_meanwhile_is_told),
-        THREE(one_whose_peers_were_replaced_is_told),
-        THREE(one_that_is_cut_off_knows_the_age_of_its_state),
+        THREE(a_removed_server_serves_nobody),        THREE(one_that_was_off_meanwhile_is_told),
+        THREE(one_whose_peers_were_replaced_is_told), THREE(one_that_is_cut_off_knows_the_age_of_its_state),
         THREE(with_a_token_it_joins_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
