@@ -191,6 +191,8 @@ struct cluster_peer_status {
     bool clock_known;
     int64_t clock_ahead_ms; /* its wall clock, of the others' */
 };
+bool cluster_is_connected(const struct cluster *cluster,
+                          const uint8_t node_id[NODE_ID_LEN]); /* or this server */
 /* The servers of the cluster as this one sees them. Returns how many. */
 size_t cluster_peers(const struct cluster *cluster, struct cluster_peer_status out[KS_NODE_MAX]);
 /* A one-time token for a new server: text to out, and committed when done runs. E_STATE without authority or not

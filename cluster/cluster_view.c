@@ -111,6 +111,14 @@ static struct catch_up catch_up_of(const struct cluster *c, uint64_t applied, ui
                                                        : (struct catch_up){0};
 }
 
+bool cluster_is_connected(const struct cluster *c, const uint8_t node_id[NODE_ID_LEN])
+{
+    for (size_t i = 0; i < c->peers.count; i++)
+        if (memcmp(c->peers.list[i].id, node_id, NODE_ID_LEN) == 0)
+            return c->peers.list[i].up;
+    return memcmp(c->node_id, node_id, NODE_ID_LEN) == 0;
+}
+
 size_t cluster_peers(const struct cluster *c, struct cluster_peer_status out[KS_NODE_MAX])
 {
     uint64_t now_ms = cluster_mono_ms(c);

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "base/err_errno.h"
@@ -152,9 +153,9 @@ static err_t put_rows(struct restore *r)
     if (err != E_OK)
         return err;
     for (enum store_table table = 0; table < STORE_TABLE_COUNT; table++)
-        if (table != TABLE_META && !(table == TABLE_AUDIT && r->source->keep_audit))
+        if (table != TABLE_META && !(table == TABLE_AUDIT && r->source->is_recovery))
             clear_table(txn, table);
-    fence_record_push(txn, &r->fence);
+    fence_record_push(txn, &r->fence, r->source->data_key, &r->new_key, r->options->rng);
     ks_restore_rows(&r->state, txn);
     store_set_applied(txn, FIRST_INDEX, FIRST_TERM);
     return store_commit(txn);
@@ -264,8 +265,14 @@ static err_t make_successor(struct restore *r, const struct backup_head *head)
     if (err != E_OK)
         return err;
     ks_restore_stagger(&r->state, wall_ms / 1000);
-    return fence_notice_make(&r->fence, head->cluster_id, r->state.cluster.cluster_id, r->source->cert,
-                             r->source->key);
+    err = fence_notice_make(&r->fence, head->cluster_id, r->state.cluster.cluster_id, r->source->cert,
+                            r->source->key);
+    if (err != E_OK || r->source->is_recovery)
+        return err;
+    r->fence.backup_ms = MAX(head->cluster_ms, r->state.cluster.time_ms);
+    r->fence.members = head->members;
+    struct bytes permit = r->source->permit;
+    return permit.len != 0 ? fence_permit_seal(&r->fence, &r->new_key, r->options->rng, permit) : E_OK;
 }
 
 /* The log before the meta file: with one and without the other no ksd starts, so a restore that was cut short
@@ -321,10 +328,14 @@ err_t cluster_restore(const struct restore_options *options, struct bytes file, 
 {
     struct wrap_key data_key = {0};
     struct restore_source source = {.data_key = &data_key};
+    struct backup_content content;
     uint8_t *plain = NULL;
     size_t plain_len = 0;
     *out = (struct restore_report){0};
-    err_t err = backup_open(file, key, &out->head, &data_key, &plain, &plain_len, &source.dump);
+    err_t err = backup_open(file, key, &out->head, &data_key, &plain, &plain_len, &content);
+    source.dump = content.stream;
+    source.permit = content.permit;
+    out->can_fence = content.permit.len != 0;
     if (err == E_OK)
         err = cluster_restore_from(options, &source, out);
     if (plain != NULL)

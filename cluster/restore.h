@@ -27,13 +27,15 @@ struct restore_source {
     const struct wrap_key *data_key;
     const struct cert *cert;    /* of one of its servers, to sign the fence notice */
     const struct cert_key *key; /* NULL: the notice is unsigned */
-    bool keep_audit;
+    struct bytes permit;        /* from a backup (cluster/join/fence.h); may be empty */
+    bool is_recovery;           /* The audit log is kept, and the old cluster is fenced at once. */
 };
 
 struct restore_report {
     struct backup_head head;
     uint8_t cluster_id[CLUSTER_ID_LEN]; /* the new one */
     struct endpoint living;             /* with E_STATE */
+    bool can_fence;                     /* The backup has a permit. */
 };
 
 /* Nothing is written before the backup has been opened and checked, and what was written is removed after an

@@ -159,6 +159,9 @@ bool offline_restore(const char *file, const struct ksd_config *config, const st
           (unsigned long long)report.head.index, hex_text(new_id, report.cluster_id, SHOWN_LEN));
     show(file, &report.head, len);
     puts("  warning     access that was withdrawn after the backup is restored; repeat those revocations");
+    if (!report.can_fence)
+        puts(
+            "  warning     this backup cannot fence the old servers; make sure that they do not start again");
     printf("  restored in %s; start ksd, then join the other key servers as new nodes\n", config->data_dir);
     return true;
 }

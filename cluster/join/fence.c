@@ -62,20 +62,49 @@ bool fence_notice_is_authentic(const struct fence_notice *notice, const struct n
     return authentic;
 }
 
-void fence_reply_encode(enum fence_verdict verdict, uint8_t out[FENCE_REPLY_LEN])
+void fence_reply_encode(struct writer *w, const struct fence_reply *reply)
 {
-    memcpy(out, magic, sizeof(magic));
-    out[sizeof(magic)] = (uint8_t)verdict;
+    write_bytes(w, BYTES_OF(magic));
+    write_u8(w, (uint8_t)reply->verdict);
+    if (reply->verdict != FENCE_REJECTED)
+        return;
+    write_u8(w, reply->never_had_quorum);
+    write_u32(w, reply->members);
 }
 
-enum fence_verdict fence_reply_decode(struct bytes reply)
+struct fence_reply fence_reply_decode(struct bytes reply)
 {
+    struct fence_reply out = {.verdict = FENCE_ABSENT};
+    struct reader r = reader_over(reply);
     if (reply.len == 0)
-        return FENCE_ABSENT;
-    if (reply.len != FENCE_REPLY_LEN || !fence_is_message(reply) ||
-        reply.data[sizeof(magic)] > FENCE_REJECTED)
-        return FENCE_UNSUPPORTED;
-    return (enum fence_verdict)reply.data[sizeof(magic)];
+        return out;
+    reader_require(&r, fence_is_message(read_bytes(&r, sizeof(magic))));
+    out.verdict = enum_decode(&r, FENCE_REJECTED);
+    if (out.verdict == FENCE_REJECTED && reader_left(&r) != 0) {
+        out.never_had_quorum = read_u8(&r) != 0;
+        out.members = read_u32(&r);
+    }
+    return reader_end(&r) == E_OK ? out : (struct fence_reply){.verdict = FENCE_UNSUPPORTED};
+}
+
+/* The record's own notice names both clusters, so it binds the permit to them. */
+err_t fence_permit_seal(struct fence_record *record, const struct wrap_key *key, const struct rng *rng,
+                        struct bytes permit)
+{
+    size_t len = 0;
+    if (permit.len > FENCE_NOTICE_MAX)
+        return E_LIMIT;
+    err_t err = keywrap_seal_bytes(key, rng, (struct bytes){record->notice, record->notice_len}, permit,
+                                   record->permit, &len);
+    record->permit_len = err == E_OK ? (uint16_t)len : 0;
+    return err;
+}
+
+err_t fence_permit_open(const struct fence_record *record, const struct wrap_key *key,
+                        uint8_t out[FENCE_NOTICE_MAX], size_t *out_len)
+{
+    return keywrap_open_bytes(key, (struct bytes){record->notice, record->notice_len},
+                              (struct bytes){record->permit, record->permit_len}, out, out_len);
 }
 
 void fence_record_set_targets(struct fence_record *record, const struct node_record *nodes, size_t count)
@@ -110,6 +139,11 @@ static void record_put(struct store_txn *txn, size_t index, const struct fence_r
         name_encode(&w, record->targets[i].host, HOST_TEXT_MAX);
         write_u16(&w, record->targets[i].port);
     }
+    if (record->backup_ms != 0) {
+        write_u64(&w, record->backup_ms);
+        write_u32(&w, record->members);
+        blob_encode(&w, record->permit, record->permit_len);
+    }
     if (writer_end(&w) != E_OK)
         store_fail(txn, E_LIMIT);
     store_put(txn, TABLE_META, (struct bytes){key.data, key.len}, writer_bytes(&w));
@@ -127,6 +161,11 @@ err_t fence_record_decode(struct fence_record *out, struct bytes row)
         name_decode(&r, out->targets[i].host, HOST_TEXT_MAX);
         out->targets[i].port = read_u16(&r);
     }
+    if (reader_left(&r) != 0) {
+        out->backup_ms = read_u64(&r);
+        out->members = read_u32(&r);
+        out->permit_len = blob_decode(&r, out->permit, sizeof(out->permit));
+    }
     return reader_end(&r);
 }
 
@@ -138,11 +177,29 @@ err_t fence_record_get(struct store_txn *txn, size_t index, struct fence_record 
     return err == E_OK ? fence_record_decode(out, row) : err;
 }
 
-void fence_record_push(struct store_txn *txn, const struct fence_record *record)
+static err_t rewrap_permit(struct fence_record *record, const struct wrap_key *old_key,
+                           const struct wrap_key *new_key, const struct rng *rng)
+{
+    uint8_t permit[FENCE_NOTICE_MAX];
+    size_t len = 0;
+    err_t err = fence_permit_open(record, old_key, permit, &len);
+    if (err == E_OK)
+        err = fence_permit_seal(record, new_key, rng, (struct bytes){permit, len});
+    secret_wipe(permit, sizeof(permit));
+    return err;
+}
+
+void fence_record_push(struct store_txn *txn, const struct fence_record *record,
+                       const struct wrap_key *old_key, const struct wrap_key *new_key, const struct rng *rng)
 {
     struct fence_record older;
-    for (size_t i = FENCE_RECORD_MAX - 1; i > 0; i--)
-        if (fence_record_get(txn, i - 1, &older) == E_OK)
-            record_put(txn, i, &older);
+    for (size_t i = FENCE_RECORD_MAX - 1; i > 0; i--) {
+        if (fence_record_get(txn, i - 1, &older) != E_OK)
+            continue;
+        err_t err = older.permit_len != 0 ? rewrap_permit(&older, old_key, new_key, rng) : E_OK;
+        if (err != E_OK)
+            store_fail(txn, err);
+        record_put(txn, i, &older);
+    }
     record_put(txn, 0, record);
 }

@@ -58,17 +58,28 @@ static err_t head_decode(struct reader *r, struct backup_head *out)
     return r->err;
 }
 
-/* Wiped by the caller: the data key and the stream, as they are sealed. */
-static err_t plain_make(const struct wrap_key *data_key, struct bytes stream, uint8_t **out, size_t *len)
+static size_t plain_len_of(const struct backup_head *head, struct backup_content content)
 {
-    *len = KEY_PART_LEN + stream.len;
+    return KEY_PART_LEN + (head->version >= 2 ? sizeof(uint16_t) + content.permit.len : 0) +
+           content.stream.len;
+}
+
+/* Wiped by the caller: the data key and the content, as they are sealed. */
+static err_t plain_make(const struct backup_head *head, const struct wrap_key *data_key,
+                        struct backup_content content, uint8_t **out, size_t *len)
+{
+    *len = plain_len_of(head, content);
     *out = malloc(*len);
     if (*out == NULL)
         return E_NO_MEMORY;
     struct writer w = writer_over(*out, *len);
     write_u32(&w, data_key->version);
     write_bytes(&w, secret_view(&data_key->key));
-    write_bytes(&w, stream);
+    if (head->version >= 2) {
+        write_u16(&w, (uint16_t)content.permit.len);
+        write_bytes(&w, content.permit);
+    }
+    write_bytes(&w, content.stream);
     return writer_end(&w);
 }
 
@@ -91,7 +102,7 @@ static err_t seal_into(const struct backup_head *head, const struct secret *key,
 }
 
 err_t backup_seal(struct backup_head *head, const struct secret *key, const struct wrap_key *data_key,
-                  struct bytes stream, const struct rng *rng, uint8_t **out, size_t *out_len)
+                  struct backup_content content, const struct rng *rng, uint8_t **out, size_t *out_len)
 {
     *out = NULL;
     *out_len = 0;
@@ -99,15 +110,17 @@ err_t backup_seal(struct backup_head *head, const struct secret *key, const stru
         return E_BAD_KEY;
     if (head->version < 1 || head->version > BACKUP_VERSION)
         return E_BAD_VERSION;
-    if (stream.len > BACKUP_FILE_MAX - BACKUP_HEAD_LEN - KEY_PART_LEN - KEYWRAP_OVERHEAD - BACKUP_DIGEST_LEN)
+    if (content.permit.len > UINT16_MAX || content.stream.len > BACKUP_FILE_MAX ||
+        plain_len_of(head, content) >
+            BACKUP_FILE_MAX - BACKUP_HEAD_LEN - KEYWRAP_OVERHEAD - BACKUP_DIGEST_LEN)
         return E_LIMIT;
     head->cost = PASSPHRASE_COST;
-    head->sealed_len = KEY_PART_LEN + stream.len + KEYWRAP_OVERHEAD;
+    head->sealed_len = plain_len_of(head, content) + KEYWRAP_OVERHEAD;
     size_t len = backup_head_len(head) + (size_t)head->sealed_len + BACKUP_DIGEST_LEN, plain_len = 0;
     uint8_t *plain = NULL, *file = NULL;
     err_t err = rng_fill(rng, head->salt, PASSPHRASE_SALT_LEN);
     if (err == E_OK)
-        err = plain_make(data_key, stream, &plain, &plain_len);
+        err = plain_make(head, data_key, content, &plain, &plain_len);
     if (err == E_OK && (file = malloc(len)) == NULL)
         err = E_NO_MEMORY;
     if (err == E_OK)
@@ -145,22 +158,26 @@ err_t backup_check(struct bytes file, struct backup_head *out)
     return out->cost >= 1 && out->cost <= PASSPHRASE_COST_MAX ? E_OK : E_RANGE;
 }
 
-static err_t plain_read(struct bytes plain, struct wrap_key *data_key, struct bytes *stream)
+static err_t plain_read(const struct backup_head *head, struct bytes plain, struct wrap_key *data_key,
+                        struct backup_content *content)
 {
     struct reader r = reader_over(plain);
     data_key->version = read_u32(&r);
     err_t err = secret_set(&data_key->key, read_bytes(&r, KEYWRAP_KEY_LEN));
-    *stream = read_rest(&r);
+    if (head->version >= 2)
+        content->permit = read_bytes(&r, read_u16(&r));
+    content->stream = read_rest(&r);
     return r.err != E_OK ? E_CORRUPT : err;
 }
 
 err_t backup_open(struct bytes file, const struct secret *key, struct backup_head *head,
-                  struct wrap_key *data_key, uint8_t **plain, size_t *plain_len, struct bytes *stream)
+                  struct wrap_key *data_key, uint8_t **plain, size_t *plain_len,
+                  struct backup_content *content)
 {
     struct wrap_key seal = {.version = SEAL_VERSION};
     *plain = NULL;
     *plain_len = 0;
-    *stream = (struct bytes){0};
+    *content = (struct backup_content){0};
     *data_key = (struct wrap_key){0};
     err_t err = backup_check(file, head);
     if (err == E_OK)
@@ -175,7 +192,7 @@ err_t backup_open(struct bytes file, const struct secret *key, struct backup_hea
     }
     secret_close(&seal.key);
     if (err == E_OK)
-        err = plain_read((struct bytes){*plain, *plain_len}, data_key, stream);
+        err = plain_read(head, (struct bytes){*plain, *plain_len}, data_key, content);
     if (err == E_OK)
         return E_OK;
     if (*plain != NULL)

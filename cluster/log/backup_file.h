@@ -8,8 +8,8 @@
  *   digest: SHA-256 over everything before it
  *
  * Sealed with AES-256-GCM under a key of scrypt over the backup key and the salt, which is new each time; the
- * head is additional data. Inside: the data key of the cluster, then the store's stream (storage/store.h),
- * whose secrets are wrapped by that key. The digest tells damage without the key; the tag tells forgery. */
+ * head is additional data. Inside: the data key of the cluster, from version 2 a fence permit behind its length
+ * (u16; cluster/join/fence.h), and the store's stream (storage/store.h), whose secrets are wrapped by that key. The digest tells damage without the key; the tag tells forgery. */
 #ifndef CLUSTER_LOG_BACKUP_FILE_H
 #define CLUSTER_LOG_BACKUP_FILE_H
 
@@ -42,18 +42,24 @@ struct backup_head {
     uint64_t sealed_len;
 };
 
+struct backup_content {
+    struct bytes stream;
+    struct bytes permit; /* may be empty; version 1 omits it */
+};
+
 size_t backup_head_len(const struct backup_head *head); /* at most BACKUP_HEAD_LEN */
 /* Draws salt and nonce; fills cost, salt and sealed_len of the head. *out is heap. E_LIMIT: longer than
  * BACKUP_FILE_MAX. */
 err_t backup_seal(struct backup_head *head, const struct secret *key, const struct wrap_key *data_key,
-                  struct bytes stream, const struct rng *rng, uint8_t **out, size_t *out_len) MUST_USE;
+                  struct backup_content content, const struct rng *rng, uint8_t **out,
+                  size_t *out_len) MUST_USE;
 /* Whole and undamaged, as far as can be said without the key? E_CORRUPT: no backup, or damaged;
  * E_BAD_VERSION; E_TRUNCATED; E_TRAILING; E_RANGE: a cost that would not be paid. */
 err_t backup_check(struct bytes file, struct backup_head *out) MUST_USE;
 /* Errors of backup_check; E_AUTH: another key, or a forged file. *plain is heap, of *plain_len octets, for
- * the caller to wipe and free; *stream is in it. */
+ * the caller to wipe and free; *content points into it. */
 err_t backup_open(struct bytes file, const struct secret *key, struct backup_head *head,
                   struct wrap_key *data_key, uint8_t **plain, size_t *plain_len,
-                  struct bytes *stream) MUST_USE;
+                  struct backup_content *content) MUST_USE;
 
 #endif

@@ -6,6 +6,7 @@
 
 #include "base/event.h"
 #include "cluster/certs/node_key.h"
+#include "cluster/join/fence.h"
 #include "cluster/node/node.h"
 
 struct stream {
@@ -38,6 +39,21 @@ err_t cluster_dump(struct store_txn *txn, uint8_t **out, size_t *out_len)
     return err;
 }
 
+/* In the pool. A backup without a permit is better than none, so a failure only leaves the permit empty. */
+static struct bytes sign_permit(const struct cluster *c, const struct backup_head *head,
+                                struct fence_record *out)
+{
+    static const uint8_t any_successor[CLUSTER_ID_LEN];
+    struct cert *cert = NULL;
+    struct cert_key *key = NULL;
+    err_t err = cluster_identity_read(c, &cert, &key);
+    if (err == E_OK)
+        err = fence_notice_make(out, head->cluster_id, any_successor, cert, key);
+    cert_free(cert);
+    cert_key_free(key);
+    return (struct bytes){out->notice, err == E_OK ? out->notice_len : 0};
+}
+
 /* In the pool. */
 static void backup_work(void *context)
 {
@@ -45,14 +61,17 @@ static void backup_work(void *context)
     struct backup_job *job = &c->writer.backup;
     struct stream stream = {0};
     struct secret key = {0};
+    struct fence_record permit = {0};
     job->err = store_dump(job->txn, take_chunk, &stream);
-    store_abort(job->txn); /* before the key file is read, which may be slow */
+    store_abort(job->txn); /* before the key files are read, which may be slow */
     job->txn = NULL;
+    struct backup_content content = {{stream.data, stream.len}, sign_permit(c, &job->head, &permit)};
     if (job->err == E_OK)
         job->err = backup_key_open(job->key_file, &key);
     if (job->err == E_OK)
-        job->err = backup_seal(&job->head, &key, &job->data_key, (struct bytes){stream.data, stream.len},
-                               c->options.rng, &job->file, &job->file_len);
+        job->err = backup_seal(&job->head, &key, &job->data_key, content, c->options.rng, &job->file,
+                               &job->file_len);
+    secret_wipe(&permit, sizeof(permit));
     free(stream.data); /* its secrets are wrapped */
     secret_close(&key);
     secret_close(&job->data_key.key);

@@ -84,6 +84,16 @@ err_t cluster_identity_load(struct cluster *c, struct cert **cert, struct cert_k
     return err == E_OK ? key_of(c, *cert, key) : err;
 }
 
+err_t cluster_identity_read(const struct cluster *c, struct cert **cert, struct cert_key **key)
+{
+    struct own_key_place place = key_place(c, c->disk);
+    bool sealed;
+    err_t err = load_named(c, "cluster.crt", cert);
+    if (err == E_OK)
+        err = own_key_load(&place, own_key_name, key, &sealed);
+    return err == E_OK && !cert_has_key(*cert, *key) ? E_BAD_KEY : err;
+}
+
 static void note_own(struct cluster *c, const struct cert *cert)
 {
     cert_describe(cert, &c->cert.shown);

@@ -92,9 +92,11 @@ err_t cluster_fence_directory(const struct disk *disk, const char *dir,
 
 static void fence(struct cluster *c, const uint8_t successor[CLUSTER_ID_LEN])
 {
+    static const uint8_t unknown[CLUSTER_ID_LEN]; /* in a permit */
     char note[FENCED_NOTE_MAX];
     cluster_save(c, cluster_removed_file, fenced_note(successor, note), NULL);
-    event(KS_FENCED, note + strlen(fenced_prefix));
+    bool is_restore = memcmp(successor, unknown, CLUSTER_ID_LEN) == 0;
+    event(KS_FENCED, is_restore ? "a restore of its backup" : note + strlen("replaced by "));
     cluster_conditions_set(c, CONDITION_BIT(FENCED) | CONDITION_BIT(REMOVED), true);
     cluster_peers_leave(c);
 }
@@ -102,14 +104,17 @@ static void fence(struct cluster *c, const uint8_t successor[CLUSTER_ID_LEN])
 void cluster_fence_request(struct cluster *c, struct bytes request, cluster_join_fn answer, void *context)
 {
     struct fence_notice notice;
-    uint8_t reply[FENCE_REPLY_LEN];
-    enum fence_verdict verdict = FENCE_ABSENT;
+    struct fence_reply reply = {.verdict = FENCE_ABSENT, .never_had_quorum = !c->was_ready};
+    uint8_t encoded[FENCE_REPLY_MAX];
+    struct writer w = writer_over(encoded, sizeof(encoded));
     if (fence_notice_decode(&notice, request) == E_OK &&
         memcmp(notice.old_id, c->state.cluster.cluster_id, CLUSTER_ID_LEN) == 0) {
         if (!CLUSTER_IS(c, FENCED) && fence_notice_is_authentic(&notice, c->state.nodes, c->state.node_count))
             fence(c, notice.new_id);
-        verdict = CLUSTER_IS(c, FENCED) ? FENCE_ACCEPTED : FENCE_REJECTED;
+        reply.verdict = CLUSTER_IS(c, FENCED) ? FENCE_ACCEPTED : FENCE_REJECTED;
     }
-    fence_reply_encode(verdict, reply);
-    answer(context, BYTES_OF(reply));
+    for (size_t i = 0; i < c->state.group_count; i++)
+        reply.members += (uint32_t)c->state.groups[i]->members.count;
+    fence_reply_encode(&w, &reply);
+    answer(context, writer_bytes(&w));
 }

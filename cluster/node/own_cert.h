@@ -19,6 +19,8 @@ struct own_cert {
 /* ---- certificates: cluster_cert.c ---- */
 /* The caller frees both, also after an error. */
 err_t cluster_identity_load(struct cluster *c, struct cert **cert, struct cert_key **key) MUST_USE;
+/* The same for any thread. It does not complete an interrupted renewal, and fails with E_BAD_KEY during one. */
+err_t cluster_identity_read(const struct cluster *c, struct cert **cert, struct cert_key **key) MUST_USE;
 err_t cluster_open_tls(struct cluster *c, struct transport_tls **out) MUST_USE;
 err_t cluster_cert_reload(struct cluster *c) MUST_USE; /* new connections use the files now on disk */
 bool cluster_cert_is_current(const struct cluster *c); /* issued by the CA that is in use */

@@ -77,7 +77,7 @@ err_t recovery_commit(struct recovery *r, struct restore_report *report)
                                     .data_key = r->old->wrap,
                                     .cert = r->cert,
                                     .key = r->key,
-                                    .keep_audit = true};
+                                    .is_recovery = true};
     options.data_dir = staging;
     *report = (struct restore_report){.head = cluster_backup_head(r->old)};
     err_t err = data_swap_begin(dir, staging);

@@ -19,6 +19,7 @@ void agent_init(struct agent *agent, const struct gm_config *config, const struc
     agent->reregister_ms = TIME_NEVER;
     agent->apply_retry_ms = TIME_NEVER;
     agent->ask.at_ms = TIME_NEVER;
+    agent->succession.query_ms = TIME_NEVER;
 }
 
 void agent_close(struct agent *agent)
@@ -61,7 +62,9 @@ static void on_datagram(struct agent *agent, const struct agent_event *event, ui
 {
     bool marker;
     trail_step();
-    agent_protocol(agent)->on_datagram(agent, event, non_esp_marker_strip(event->datagram, &marker), now_ms, out);
+    struct bytes datagram = non_esp_marker_strip(event->datagram, &marker);
+    if (!agent_on_query_reply(agent, &event->from, datagram, now_ms))
+        agent_protocol(agent)->on_datagram(agent, event, datagram, now_ms, out);
 }
 
 static void on_applied(struct agent *agent, const struct agent_event *event, uint64_t now_ms,
@@ -145,6 +148,7 @@ static void on_timer(struct agent *agent, uint64_t now_ms, struct agent_effects 
         out->apply = true;
     }
     agent_ack_flush(agent, now_ms, out);
+    agent_query_timer(agent, now_ms, out);
     /* Keys do not wait for an exchange that only serves a report. */
     if (agent->greets && (now_ms >= agent->reregister_ms || now_ms >= agent->next_round_ms))
         agent_abort_exchange(agent, now_ms);
@@ -181,6 +185,7 @@ static uint64_t wake_at(const struct agent *agent, uint64_t now_ms)
     uint64_t at = agent_protocol(agent)->wake_ms(agent);
     at = earlier(at, tek_table_next_ms(&agent->teks, now_ms));
     at = earlier(at, agent->apply_retry_ms);
+    at = earlier(at, agent->succession.query_ms);
     if (!agent_is_registering(agent))
         at = earlier(at, agent->ask.at_ms);
     if (!agent_is_registering(agent) || agent->greets)

@@ -174,6 +174,16 @@ struct agent_freshness {
     uint32_t fallback_seq;
 };
 
+/* The search for a successor of the member's cluster, see agent_succession.c. */
+struct agent_succession {
+    struct lineage current;     /* of the latest registration */
+    uint64_t query_ms, sent_ms; /* the next query and the latest */
+    size_t next_server;
+    bool repeated;  /* The first round of queries is over. */
+    unsigned hints; /* that caused queries in a row */
+    uint8_t cookie[COOKIE_LEN];
+};
+
 /* An IKEv2 session with a key server, see agent_gikev2.c. */
 struct agent_session {
     struct ike2_session ike;
@@ -203,6 +213,7 @@ struct agent {
     struct agent_owed owed;
     struct agent_ask ask;
     struct agent_freshness freshness;
+    struct agent_succession succession;
     uint64_t wall_s; /* seconds since 1970, as the latest event told */
     int64_t ahead_s; /* of the key server that answered last; 0 also: no answer told its time */
     bool clock_known;

@@ -224,6 +224,7 @@ void agent_hint(struct agent *agent, uint32_t lacks_spi, uint64_t now_ms, const 
     struct agent_ask *ask = &agent->ask;
     if (!agent->registered || agent_owes(agent))
         return;
+    agent_suspect_successor(agent, now_ms);
     if (ask->able) {
         if (ask->hint_ms != 0 && now_ms - ask->hint_ms < AGENT_HINT_ASK_MS)
             return;

@@ -39,6 +39,10 @@ static void apply_effects(struct agent *agent, uint64_t now_ms, struct agent_eff
         trail(ISAKMP, EVENT, "SA_UP", &agent->reg.server.addr, NULL, "%s, by %s", suite,
               ike_auth_name(agent->reg.sa.suite.auth));
     }
+    /* Before message 3, so that the replaced cluster does not list this member as its own. */
+    if (agent->reg.pull.state == PULL_M_AWAIT_4 &&
+        agent_refuse_replaced(agent, &agent->reg.pull.policy, now_ms, out))
+        return;
     if (effects->send)
         agent_send(out, &agent->reg.server, effects->datagram);
     if (effects->compute) {

@@ -46,8 +46,10 @@ void agent_keys_registered(struct agent *agent, const struct group_policy *polic
     uint8_t level = agent_protocol(agent)->server_level(agent);
     /* Other servers may omit TEKs that are in use, and number their rekeys in their own way. */
     agent->lists_all_teks = level >= PEER_ENTRIES;
-    if (!same_cluster || !agent->lists_all_teks)
-        tek_table_forget_seqs(&agent->teks);
+    if (lineage_supersedes(&policy->lineage, &agent->succession.current))
+        tek_table_reset_seqs(&agent->teks, 0); /* A successor's list is newer, whatever its number. */
+    else if (!same_cluster || !agent->lists_all_teks)
+        tek_table_reset_seqs(&agent->teks, TEK_SEQ_UNKNOWN);
     tek_table_register(&agent->teks, policy, now_ms);
     note_listed(agent, policy, seq);
     if (policy->tek_count != 0 && policy->tek_count < POLICY_TEK_MAX) /* A full list may be truncated. */

@@ -37,6 +37,9 @@ void agent_attempt_failed(struct agent *agent, const struct attempt_failure *fai
                           struct agent_effects *out);
 void agent_attempt_done(struct agent *agent, const struct group_policy *policy, uint32_t seq, uint64_t now_ms,
                         struct agent_effects *out);
+/* Fails the attempt and returns true if the policy is from a cluster that the member knows to be replaced. */
+bool agent_refuse_replaced(struct agent *agent, const struct group_policy *policy, uint64_t now_ms,
+                           struct agent_effects *out);
 void agent_attempt_close(struct agent *agent);
 /* Keeps the IKE SA of the successful attempt. */
 void agent_take_sa(struct agent *agent, uint32_t seq, uint64_t now_ms, struct agent_effects *out);
@@ -74,6 +77,15 @@ enum { AGENT_PROMPTED_SPI = 1 }; /* ask.lacks_spi from then until a server answe
 void agent_network(struct agent *agent, uint64_t now_ms);
 /* For show and for the next report. */
 void agent_note_failure(struct agent *agent, const char *format, ...) PRINTF_LIKE(2, 3);
+
+/* agent_succession.c. Records the cluster with which the member has registered. */
+void agent_take_lineage(struct agent *agent, const struct lineage *lineage, uint64_t now_ms);
+/* Others use keys that this member lacks, so it queries its key servers soon. */
+void agent_suspect_successor(struct agent *agent, uint64_t now_ms);
+void agent_query_timer(struct agent *agent, uint64_t now_ms, struct agent_effects *out);
+/* Returns false if the datagram is of another exchange type. */
+bool agent_on_query_reply(struct agent *agent, const struct endpoint *from, struct bytes datagram,
+                          uint64_t now_ms);
 
 /* agent_keys.c. True if the registration in progress is known to be with the same cluster as the last one. */
 bool agent_is_same_cluster(const struct agent *agent, const struct group_policy *policy);

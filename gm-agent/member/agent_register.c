@@ -358,6 +358,10 @@ static const char *why_outdated(const struct agent *agent, const struct group_po
     if (policy->has_kek && rekey_listen_is_over(listen, policy->kek.spi) &&
         !(listen->active && rekey_listen_owns(listen, BYTES_OF(policy->kek.spi))))
         return "it offers a KEK that was deleted or replaced";
+    if (lineage_supersedes(&agent->learned.successor, &policy->lineage))
+        return "a later restore or recovery superseded its cluster";
+    if (lineage_supersedes(&policy->lineage, &agent->succession.current))
+        return NULL;
     /* Only ksd keeps counting under a new KEK. Of its servers, only a primary, such as that of a restored cluster,
      * answers a member that is ahead of it. */
     if (seq < agent->freshness.seq && agent->server_checks_terms && agent_is_same_cluster(agent, policy) &&
@@ -411,13 +415,27 @@ static err_t take_registration(struct agent *agent, const struct group_policy *p
     agent->sid_count = policy->sid_count;
     memcpy(agent->sids, policy->sids, sizeof(agent->sids));
     agent_keys_registered(agent, policy, seq, same_cluster, now_ms);
+    agent_take_lineage(agent, &policy->lineage, now_ms);
     return E_OK;
+}
+
+bool agent_refuse_replaced(struct agent *agent, const struct group_policy *policy, uint64_t now_ms,
+                           struct agent_effects *out)
+{
+    if (!learned_is_replaced(&agent->learned, policy->lineage.id))
+        return false;
+    snprintf(agent->reg.why, sizeof(agent->reg.why), "its cluster was replaced by a restore or recovery");
+    agent_attempt_failed(agent, &(struct attempt_failure){.reason = E_STALE, .stuck = agent->stuck}, now_ms,
+                         out);
+    return true;
 }
 
 void agent_attempt_done(struct agent *agent, const struct group_policy *policy, uint32_t seq, uint64_t now_ms,
                         struct agent_effects *out)
 {
     char ks[ADDR_TEXT_MAX], self[ADDR_TEXT_MAX];
+    if (agent_refuse_replaced(agent, policy, now_ms, out))
+        return;
     const char *why = why_outdated(agent, policy, seq);
     if (why != NULL && !settles_for(agent, seq, now_ms)) {
         snprintf(agent->reg.why, sizeof(agent->reg.why), "the key server is out of date: %s", why);

@@ -1,7 +1,9 @@
 /* learned.c - the stored format is:
  *
  *   "qgmstat1" | group: type, length, identity | time (8) | configured servers | clusters
- *   | ACL: count (2), entries | FNV-1a checksum (4) */
+ *   | ACL: count (2), entries | succession | FNV-1a checksum (4)
+ *
+ * The succession is present only after a restore or recovery: lineage | count (1), replaced cluster IDs */
 #include "gm-agent/member/learned.h"
 
 #include <stdio.h>
@@ -46,6 +48,30 @@ bool learned_set_cluster(struct learned *learned, const struct gm_config *config
         changed = changed || !server_list_equal(&clusters[i], &learned->clusters[i]);
     memcpy(learned->clusters, clusters, sizeof(clusters));
     return changed;
+}
+
+bool learned_is_replaced(const struct learned *learned, const uint8_t cluster_id[LINEAGE_ID_LEN])
+{
+    for (size_t i = 0; i < learned->replaced_count; i++)
+        if (memcmp(learned->replaced[i], cluster_id, LINEAGE_ID_LEN) == 0)
+            return true;
+    return false;
+}
+
+bool learned_set_lineage(struct learned *learned, const struct lineage *lineage)
+{
+    for (size_t i = lineage->predecessor_count; i-- > 0;) {
+        if (learned_is_replaced(learned, lineage->predecessors[i]))
+            continue;
+        if (learned->replaced_count == LEARNED_REPLACED_MAX)
+            memmove(learned->replaced[0], learned->replaced[1], --learned->replaced_count * LINEAGE_ID_LEN);
+        memcpy(learned->replaced[learned->replaced_count++], lineage->predecessors[i], LINEAGE_ID_LEN);
+    }
+    if (lineage->predecessor_count == 0 || memcmp(learned->successor.id, lineage->id, LINEAGE_ID_LEN) == 0 ||
+        lineage_supersedes(&learned->successor, lineage))
+        return false;
+    learned->successor = *lineage;
+    return true;
 }
 
 static void append_server(struct gm_config *config, const struct listed_server *server)
@@ -134,6 +160,23 @@ static void read_acl(struct reader *r, struct learned *out)
     }
 }
 
+static void write_succession(struct writer *w, const struct learned *learned)
+{
+    lineage_write(w, &learned->successor);
+    write_u8(w, (uint8_t)learned->replaced_count);
+    for (size_t i = 0; i < learned->replaced_count; i++)
+        write_bytes(w, BYTES_OF(learned->replaced[i]));
+}
+
+static void read_succession(struct reader *r, struct learned *out)
+{
+    lineage_read(r, &out->successor);
+    size_t count = read_u8(r);
+    reader_require(r, count != 0 && count <= LEARNED_REPLACED_MAX);
+    while (out->replaced_count < count && r->err == E_OK)
+        read_into(r, out->replaced[out->replaced_count++], LINEAGE_ID_LEN);
+}
+
 void learned_encode(struct writer *w, const struct learned *learned, const struct gm_config *config)
 {
     struct server_list configured;
@@ -147,6 +190,8 @@ void learned_encode(struct writer *w, const struct learned *learned, const struc
     for (size_t i = 0; i < LEARNED_CLUSTER_MAX; i++)
         server_list_write(w, &learned->clusters[i]);
     write_acl(w, learned);
+    if (learned->replaced_count != 0)
+        write_succession(w, learned);
     write_u32(w, checksum(writer_bytes(w)));
 }
 
@@ -179,6 +224,8 @@ static err_t decode(struct learned *out, struct gm_config *config, struct bytes 
     for (size_t i = 0; i < LEARNED_CLUSTER_MAX; i++)
         server_list_read(&r, &out->clusters[i]);
     read_acl(&r, out);
+    if (reader_left(&r) > sizeof(uint32_t))
+        read_succession(&r, out);
     uint32_t sum = read_u32(&r);
     if (reader_end(&r) != E_OK || sum != checksum(bytes_slice(data, 0, data.len - sizeof(sum))))
         return E_CORRUPT;

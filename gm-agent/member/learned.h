@@ -4,14 +4,17 @@
 #define GM_AGENT_MEMBER_LEARNED_H
 
 #include "gm-agent/config/config.h"
+#include "proto/group/lineage.h"
 #include "proto/group/server_list.h"
 
 enum {
     LEARNED_CLUSTER_MAX = 2,    /* a member can list the servers of connected clusters */
+    LEARNED_REPLACED_MAX = 16,  /* the oldest is forgotten */
     LEARNED_TIME_STEP_S = 3600, /* limits writes to flash storage */
     LEARNED_SELECTOR_LEN_MAX = 2 * (1 + 16 + 1) + 6,
     LEARNED_LEN_MAX = 32 + ID_DATA_MAX + (1 + LEARNED_CLUSTER_MAX) * SERVER_LIST_LEN_MAX +
-                      POLICY_SELECTOR_MAX * LEARNED_SELECTOR_LEN_MAX,
+                      POLICY_SELECTOR_MAX * LEARNED_SELECTOR_LEN_MAX + LINEAGE_LEN_MAX + 1 +
+                      LEARNED_REPLACED_MAX * LINEAGE_ID_LEN,
 };
 
 struct learned {
@@ -19,7 +22,14 @@ struct learned {
     struct selector acl[POLICY_SELECTOR_MAX];
     size_t acl_count;
     uint64_t server_time_s; /* a recent reading of a key server's wall clock; 0: none */
+    struct lineage successor; /* the newest restored or recovered cluster with which it has registered */
+    uint8_t replaced[LEARNED_REPLACED_MAX][LINEAGE_ID_LEN]; /* the predecessors of all such clusters */
+    size_t replaced_count;
 };
+
+/* Records a registration with a cluster. Returns true if that is a successor which was not known yet. */
+bool learned_set_lineage(struct learned *learned, const struct lineage *lineage);
+bool learned_is_replaced(const struct learned *learned, const uint8_t cluster_id[LINEAGE_ID_LEN]);
 
 /* Records a cluster's current server list. Returns true if it is news. */
 bool learned_set_cluster(struct learned *learned, const struct gm_config *config,

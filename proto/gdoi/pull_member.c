@@ -99,6 +99,7 @@ static err_t on_offer(struct pull_member *next, const struct isakmp_sa *sa,
         err = E_MISSING; /* a rekey SA alone protects no traffic */
     if (err != E_OK)
         return err;
+    next->policy.lineage = lineage_find(&opened.list, PAYLOAD_VENDOR);
     memcpy(next->iv, opened.iv, CIPHER_BLOCK_MAX);
     return answer_offer(next, sa, w);
 }

@@ -89,6 +89,7 @@ err_t pull_server_offer(struct pull_server *pull, const struct isakmp_sa *sa, co
     if (err != E_OK)
         goto done;
     payload_end(&draft.chain, begun);
+    lineage_put(&draft.chain, PAYLOAD_VENDOR, &policy->lineage);
     /* HASH(2) = prf(SKEYID_a, M-ID | Ni_b | Nr | SA) */
     struct pull_nonces nonces = {.ni_b = {next.ni, next.ni_len}};
     err = pull_draft_seal(&draft, sa, pull->message_id, &nonces, next.iv);

@@ -95,6 +95,7 @@ err_t gsa_content_put(struct payload_chain *chain, const struct push_content *co
         payload_end(chain, begun);
         if (err != E_OK)
             return err;
+        lineage_put(chain, IKE2_PAYLOAD_VENDOR, &content->policy->lineage);
     }
     put_terms(chain, content);
     if (content->confirm)
@@ -189,6 +190,8 @@ err_t gsa_content_decode(struct push_received *out, const struct payload_list *p
     err_t err = out->has_policy ? take_policy(&out->policy, payloads, wrap_key, is_rekey, &refusal) : E_OK;
     if (err == E_OK && ike2_notify_find(payloads, IKE2_N_GROUP_TERMS, &terms))
         err = take_terms(out, terms);
+    if (!is_rekey)
+        out->policy.lineage = lineage_find(payloads, IKE2_PAYLOAD_VENDOR);
     out->confirm = ike2_notify_find(payloads, IKE2_N_CONFIRM_KEYS, NULL);
     for (const struct payload *p = payloads->items; err == E_OK && p < payloads->items + payloads->count; p++)
         if (p->type == IKE2_PAYLOAD_DELETE)

@@ -10,6 +10,7 @@
 #include "proto/crypto/cipher.h"
 #include "proto/crypto/esp.h"
 #include "proto/crypto/sign.h"
+#include "proto/group/lineage.h"
 #include "proto/group/selector.h"
 #include "proto/wire/numbers.h"
 
@@ -98,6 +99,7 @@ struct group_policy {
     size_t sid_count;
     struct policy_time time;
     enum group_mode mode;
+    struct lineage lineage; /* of the cluster, in a registration */
     /* Of what was decoded: */
     bool standard_form;          /* It looks like POLICY_FORM_STANDARD. */
     bool transport;              /* transport mode, which any_dialect lets pass */

@@ -4,7 +4,7 @@
 
 bool core_is_ready(const struct core *core)
 {
-    return core->ready && core_state(core)->initialised;
+    return core->ready && !core->standby && core_state(core)->initialised;
 }
 
 void core_wake(struct core *core)

@@ -45,8 +45,10 @@ struct core_ports {
     /* Bracket the registrations that are served without quorum, as in cluster.h. */
     bool (*unrecorded_begin)(void *context);
     void (*unrecorded_end)(void *context, const char *lost);
-    /* Lists the join ports of the servers that a recovery replaced. Optional. */
-    size_t (*replaced)(void *context, struct endpoint *out, size_t max);
+    /* Sends a notice to the join port of a replaced server, and calls succession_probed later unless it fails.
+     * Optional; it requires is_connected and store. */
+    err_t (*probe)(void *context, size_t probe, const struct host_port *target, struct bytes notice);
+    bool (*is_connected)(void *context, const uint8_t node_id[NODE_ID_LEN]); /* also for this server */
     /* Persist the digest of a rejected ksd.conf, so that a restart does not apply it. Optional. */
     bool (*refused_read)(void *context, uint8_t out[32]);
     void (*refused_write)(void *context, const uint8_t *digest); /* NULL clears it */
@@ -63,6 +65,8 @@ struct core {
     struct core_ports ports;
     uint64_t now_ms, wake_ms; /* monotonic times of the current event and of the next tick */
     bool ready;               /* The cluster has quorum and this server has caught up. */
+    bool standby;             /* A restored cluster must not act yet; see server/succession. */
+    bool succession_loaded;
     bool policy_loaded;       /* The policy in ksd.conf has been committed or rejected. */
     uint64_t seed[2];         /* for hash tables */
     size_t jobs;              /* in the pool */
@@ -76,19 +80,20 @@ struct core {
     struct upstream *upstream;     /* server/upstream */
     struct announcer *announcer;   /* server/announce; NULL until a group has peers */
     uint64_t announce_check_ms;    /* next check for such a group */
+    struct succession *succession; /* server/succession; NULL unless the cluster replaced another */
     struct offer_work *offer;      /* server/policy */
 };
 
 #define core_state(core) ((core)->ports.state((core)->ports.context))
 #define core_cluster_now(core) ((core)->ports.cluster_now_ms((core)->ports.context))
 #define core_calendar_s(core) (ks_calendar_ms(core_state(core), core_cluster_now(core)) / 1000)
-#define core_is_primary(core) ((core)->ports.is_primary((core)->ports.context))
+#define core_is_primary(core) (!(core)->standby && (core)->ports.is_primary((core)->ports.context))
 #define core_wrap_key(core) ((core)->ports.wrap_key((core)->ports.context))
 #define core_node_id(core) ((core)->ports.node_id((core)->ports.context))
 #define core_propose(core, ...) ((core)->ports.propose((core)->ports.context, __VA_ARGS__))
 #define core_count(core, metric) metrics_add(&(core)->metrics, metric, 1)
 
-bool core_is_ready(const struct core *core);          /* ready, and the cluster is bootstrapped */
+bool core_is_ready(const struct core *core);          /* ready, bootstrapped and not on standby */
 void core_wake(struct core *core);                    /* requests an immediate tick */
 void core_wake_at(struct core *core, uint64_t at_ms); /* or one by that time */
 /* Submits a job to the pool. On failure the job is freed. */

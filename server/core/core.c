@@ -35,6 +35,7 @@ void core_free(struct core *core)
 {
     if (core == NULL)
         return;
+    succession_close(core);
     announce_close(core);
     upstream_close(core);
     gikev2_close(core);
@@ -75,6 +76,7 @@ void core_datagram(struct core *core, const struct ike_path *from, struct bytes 
     struct bytes body;
     trail_step();
     core_enter(core);
+    succession_load(core);
     trail_about(&from->peer.addr);
     core_count(core, METRIC_DATAGRAMS_IN);
     datagram = non_esp_marker_strip(datagram, &path.marker);
@@ -82,7 +84,13 @@ void core_datagram(struct core *core, const struct ike_path *from, struct bytes 
         return; /* a NAT keepalive, or ESP (RFC 3948) */
     if (gikev2_datagram(core, &path, datagram))
         return;
-    err_t err = path.nat_port ? E_BAD_VERSION : isakmp_header_decode(&header, &body, datagram);
+    err_t err = isakmp_header_decode(&header, &body, datagram);
+    if (err == E_OK && header.exchange == EXCHANGE_SUCCESSOR) {
+        succession_query(core, &path, &header, body);
+        return;
+    }
+    if (path.nat_port)
+        err = E_BAD_VERSION;
     if (err != E_OK && ike2_header_decode(&header, datagram) == E_OK) {
         core_count(core, METRIC_MALFORMED);
         gikev2_refuse_disabled(core, &path);
@@ -135,6 +143,7 @@ void core_member_removed(struct core *core, const struct ks_group *group, const 
 void core_ready(struct core *core, bool ready)
 {
     core_enter(core);
+    succession_load(core);
     if (ready && !core->ready)
         policy_offer_want(core, false);
     core->ready = ready;
@@ -146,6 +155,8 @@ void core_tick(struct core *core)
     core_enter(core);
     uint64_t next_ms = core->now_ms + CORE_TICK_MAX_MS;
     core->wake_ms = UINT64_MAX; /* The modules may call core_wake. */
+    succession_load(core);
+    succession_tick(core);
     group_manager_tick(core, &next_ms);
     policy_offer_tick(core);
     gdoi_tick(core);

@@ -6,6 +6,7 @@
 
 #include "server/announce/announce.h"
 #include "server/gikev2/gikev2.h"
+#include "server/succession/succession.h"
 #include "server/upstream/upstream.h"
 
 enum { CORE_TICK_MAX_MS = 1000 }; /* longest interval between ticks */

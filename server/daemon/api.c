@@ -25,8 +25,6 @@ condition_set server_conditions(const struct server *server)
         conditions |= CONDITION_BIT(STARTING);
     if (server->awaited_ms != 0)
         conditions |= CONDITION_BIT(WAIT_ADDRESS);
-    if (fencing_unfenced(&server->fencing) != NULL)
-        conditions |= CONDITION_BIT(UNFENCED);
     return conditions | (witness ? CONDITION_BIT(WITNESS) : core_conditions(server->core));
 }
 
@@ -42,8 +40,8 @@ static void report_readiness(const struct server *server, struct api_health *hea
         time_text_seconds(api_calendar_ms(health->minority_ms), text);
     else if (readiness.cause == CONDITION_REKEY_STALLED)
         detail = core_engine_fault(server->core);
-    else if (readiness.cause == CONDITION_UNFENCED)
-        snprintf(text, sizeof(text), "%.64s", fencing_unfenced(&server->fencing));
+    else if (readiness.cause == CONDITION_UNFENCED || readiness.cause == CONDITION_STANDBY)
+        snprintf(text, sizeof(text), "%.64s", succession_old_server(server->core));
     health->ready = readiness.ready;
     condition_format(readiness.cause, detail, health->reason);
 }

@@ -1,24 +1,24 @@
-/* fencing.h - sends fence notices (cluster/join/fence.h) to the servers of replaced clusters, and
- * reports those that answer. */
+/* fencing.h - carries the probes of server/succession to the join ports of replaced servers. */
 #ifndef SERVER_DAEMON_FENCING_H
 #define SERVER_DAEMON_FENCING_H
 
-#include "cluster/cluster.h"
+#include "server/succession/succession.h"
 
-struct fence_probe;
+struct server;
+
+struct fence_call {
+    struct server *server;
+    struct join_call *call;
+};
 
 /* Zero-initialized by its owner. */
 struct fencing {
-    bool loaded;
-    struct fence_probe *probes;
+    struct fence_call calls[SUCCESSION_PROBE_MAX];
 };
 
-void fencing_tick(struct fencing *fencing, struct uv_loop_s *loop,
-                  const struct cluster *cluster); /* each second */
-/* The host of an old server that is running and not fenced, or NULL. */
-const char *fencing_unfenced(const struct fencing *fencing);
-/* Lists the addresses that are still being probed, and returns how many. */
-size_t fencing_targets(const struct fencing *fencing, struct endpoint *out, size_t max);
+/* Implements core_ports.probe; the context is the server. */
+err_t fencing_probe(void *context, size_t probe, const struct host_port *target,
+                    struct bytes notice) MUST_USE;
 void fencing_close(struct fencing *fencing);
 
 #endif

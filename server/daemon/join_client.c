@@ -162,8 +162,3 @@ void join_call_cancel(struct join_call *call)
     else
         disconnect(call, E_CANCELED);
 }
-
-bool join_call_is_resolving(const struct join_call *call)
-{
-    return call != NULL && call->state == CALL_RESOLVING;
-}

@@ -37,8 +37,7 @@ struct join_call;
  * runs exactly once, after this function has returned. E_NO_MEMORY. */
 err_t join_call_start(struct join_call **slot, uv_loop_t *loop,
                       const struct join_call_options *options) MUST_USE;
-/* Both accept NULL. A canceled call frees itself when the loop next runs. */
+/* Accepts NULL. A canceled call frees itself when the loop next runs. */
 void join_call_cancel(struct join_call *call);
-bool join_call_is_resolving(const struct join_call *call);
 
 #endif

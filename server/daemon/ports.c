@@ -89,9 +89,9 @@ static enum ks_contact port_contact(void *context)
     return server->udp != NULL ? cluster_contact(server->cluster) : CONTACT_NONE;
 }
 
-static size_t port_replaced(void *context, struct endpoint *out, size_t max)
+static bool port_is_connected(void *context, const uint8_t node_id[NODE_ID_LEN])
 {
-    return fencing_targets(&((struct server *)context)->fencing, out, max);
+    return cluster_is_connected(((struct server *)context)->cluster, node_id);
 }
 
 /* This is a local file, because it concerns only this server's configuration and must not need a quorum. */
@@ -161,7 +161,8 @@ err_t server_core_open(struct server *server)
                                              .state_age_ms = port_state_age_ms,
                                              .is_excluded = port_is_excluded,
                                              .contact = port_contact,
-                                             .replaced = port_replaced,
+                                             .probe = fencing_probe,
+                                             .is_connected = port_is_connected,
                                              .store = port_store,
                                              .config_modified_ms = port_config_modified_ms,
                                              .refused_read = port_refused_read,

@@ -79,7 +79,6 @@ static void tick_running(struct server *server)
     server_dispatch_resume(server);
     server_web_look(server);
     server_audit_tick(server);
-    fencing_tick(&server->fencing, &server->loop, server->cluster);
     event_numbers_keep(server->config->data_dir, &server->events_until);
 }
 

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "server/gdoi/gdoi_internal.h"
+#include "server/succession/succession.h"
 
 /* A request and the SA that protects it. */
 struct pull_call {
@@ -78,6 +79,7 @@ static void on_request(const struct pull_call *call)
     struct admit_offer offer;
     struct group_policy policy = {0};
     enum admit_result result = admit_begin(core, &call->peer, &fresh.pull.group, &offer, &policy);
+    policy.lineage = succession_lineage(core, call->peer.level);
     if (result != ADMIT_GRANTED && result != ADMIT_RETRY)
         refuse(call, result);
     else if (result == ADMIT_RETRY || !send_policy(call, &fresh, &offer, &policy))

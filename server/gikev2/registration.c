@@ -5,6 +5,7 @@
 #include "cluster/keys/inband.h"
 #include "proto/gikev2/gsa_rekey.h"
 #include "server/gikev2/gikev2_internal.h"
+#include "server/succession/succession.h"
 
 /* Holds a reference, because the session may be deleted before the commit. */
 struct commit {
@@ -147,6 +148,7 @@ static enum admit_result send_keys(struct core *core, struct session *s, const s
     struct group_policy *policy = grant->policy;
     struct channel **slot = slot_for(s, grant->group->record.id);
     policy->form = form_for(s);
+    policy->lineage = succession_lineage(core, s->peer->level);
     policy->has_kek = policy->has_kek && addr_is_multicast(&policy->rekey_dst.addr);
     if (slot == NULL || (policy->has_kek && gsa_rekey_sa_derive(&policy->kek) != E_OK))
         return ADMIT_NO_CAPACITY;

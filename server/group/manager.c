@@ -3,6 +3,7 @@
 
 #include "server/core/policy_tell.h"
 #include "server/group/group_internal.h"
+#include "server/succession/succession.h"
 
 err_t group_manager_open(struct core *core)
 {
@@ -186,6 +187,8 @@ void group_manager_member_removed(struct core *core, const struct ks_group *grou
 /* The conditions that decide whether a request is accepted. They are read for every registration. */
 static condition_set limiting_conditions(const struct core *core)
 {
+    if (core->standby)
+        return succession_conditions(core);
     if (core->manager->minority.serving && core_state(core)->initialised)
         return CONDITION_BIT(MINORITY);
     if (!core_is_ready(core))
@@ -205,7 +208,7 @@ condition_set core_conditions(const struct core *core)
     const struct ks_state *state = core_state(core);
     const char *fault = core_engine_fault(core);
     condition_set conditions = limiting_conditions(core);
-    if (conditions == CONDITION_BIT(NO_QUORUM))
+    if (conditions == CONDITION_BIT(NO_QUORUM) || core->standby)
         return conditions; /* Group management is idle. */
     if (conditions == CONDITION_BIT(MINORITY) && core_minority_until_ms(core) == 0)
         conditions |= CONDITION_BIT(MINORITY_EXPIRED);
@@ -217,7 +220,7 @@ condition_set core_conditions(const struct core *core)
     for (size_t i = 0; i < state->group_count; i++)
         if (!state->groups[i]->record.has_kek)
             conditions |= CONDITION_BIT(NO_GROUP_KEYS);
-    return conditions | settings_conflict(core);
+    return conditions | settings_conflict(core) | succession_conditions(core);
 }
 
 bool group_awaits_upstream(const struct core *core, const struct ks_group *group)

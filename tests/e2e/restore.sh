@@ -59,7 +59,7 @@ old_id=$(cluster_id_at 1)
 spis_at 1 > "$NETLAB_DIR/spis.old"
 check "hosts answer each other" netlab_wait 10 ping_h1
 
-# all are lost; of one a survivor turns up later: of the one that calls the others, as the lowest id does
+# All are lost, but one will return.
 survivor_at=$(netlab_api 1 /v1/cluster | jq -r '.nodes | sort_by(.node_id)[0].address')
 netlab_stop ksd1 KILL
 mv "$NETLAB_DIR/ks1.data" "$NETLAB_DIR/ks1.away"
@@ -133,18 +133,16 @@ check "acknowledged by both" netlab_wait 20 last_push_is_acked 2 2
 check "hosts answer each other to the end" netlab_wait 10 ping_h1
 netlab_ksctl 2 cluster status
 
-# what is left of the old cluster turns up in its place, whole, and calls
+# A server of the old cluster returns at its address.
 other=$([ "$survivor" = 3 ] && echo 2 || echo 3)
 netlab_stop "ksd$survivor"
 rm -rf "$NETLAB_DIR/ks$survivor.data"
 mv "$NETLAB_DIR/old.data" "$NETLAB_DIR/ks$survivor.data"
 mv "$NETLAB_DIR/old.key" "$NETLAB_DIR/ks$survivor.key"
 netlab_start "ksd$survivor" "ks$survivor" "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd$survivor.conf"
-check "a survivor of the old cluster is refused, and that is told" \
-    netlab_wait 20 e2e_log_at_least "ksd$other" "PEER_REFUSED: .*${survivor_at//./\\.}" 1
-grep PEER_REFUSED "$NETLAB_DIR/ksd$other.log" | tail -1
-check "the restored cluster reports it" netlab_wait 20 e2e_log_at_least "ksd$other" OLD_CLUSTER_RUNNING 1
-has_no_quorum() { netlab_api "$1" /v1/health | json_test '.servers.quorum == false and .servers.reachable == 1'; }
-check "it has no quorum" netlab_wait 10 has_no_quorum "$survivor"
-check "so it cannot generate keys" eval "! netlab_ksctl $survivor rekey G1"
+check "the restored cluster fences the survivor, because both members have moved" \
+    netlab_wait 20 e2e_log_at_least "ksd$other" OLD_SERVER_FENCED 1
+is_fenced() { netlab_ksctl "$1" show readyz 2>&1 | grep -q 'this key server is fenced'; }
+check "it serves nobody" netlab_wait 5 is_fenced "$survivor"
+check "the members have recorded the succession" e2e_log_at_least gm1 GM_SUCCESSOR 1
 e2e_end

@@ -45,10 +45,11 @@ server/ike:                base proto storage cluster server/core/job.h server/i
 server/core:               base proto storage cluster api server/config server/core
 server/core/core.h:        server
 server/core/core.c:        server
-server/group:              base proto/crypto proto/group storage cluster api server/core/context.h server/core/policy_tell.h server/group
+server/group:              base proto/crypto proto/group storage cluster api server/core/context.h server/core/policy_tell.h server/succession server/group
+server/succession:         base proto cluster server/core/context.h server/ike server/succession
 server/compat:             base cluster server/group server/compat
-server/gdoi:               base proto storage cluster api server/config server/ike server/group server/gdoi
-server/gikev2:             base proto storage cluster api server/config server/ike server/group server/gikev2
+server/gdoi:               base proto storage cluster api server/config server/ike server/succession server/group server/gdoi
+server/gikev2:             base proto storage cluster api server/config server/ike server/succession server/group server/gikev2
 server/upstream:           base proto storage cluster api server/config server/gdoi server/upstream
 server/announce:           base proto storage cluster api server/config server/gdoi server/upstream server/announce
 server/policy:             base proto storage cluster api server/config server/ike server/upstream server/core server/group server/compat server/policy

@@ -249,10 +249,10 @@ void tek_table_note_seq(struct tek_table *table, const struct group_policy *poli
     }
 }
 
-void tek_table_forget_seqs(struct tek_table *table)
+void tek_table_reset_seqs(struct tek_table *table, uint32_t seq)
 {
     for (size_t i = 0; i < table->count; i++)
-        table->entries[i].listed_seq = TEK_SEQ_UNKNOWN;
+        table->entries[i].listed_seq = seq;
 }
 
 void tek_table_retire_unlisted(struct tek_table *table, uint32_t seq, uint64_t keep_ms, uint64_t now_ms)

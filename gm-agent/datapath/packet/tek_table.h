@@ -55,7 +55,7 @@ void tek_table_retire(struct tek_table *table, uint32_t spi, uint64_t keep_ms, u
 uint64_t tek_deleted_keep_ms(const struct group_policy *policy);
 /* Records the sequence number at which a server listed the policy's keys. */
 void tek_table_note_seq(struct tek_table *table, const struct group_policy *policy, uint32_t seq);
-void tek_table_forget_seqs(struct tek_table *table);
+void tek_table_reset_seqs(struct tek_table *table, uint32_t seq); /* for every key */
 /* After a registration that lists every live key as of seq: retires the keys that were last listed earlier,
  * because a rekey since then has deleted them. A lagging server thus retires no key that it has yet to see. */
 void tek_table_retire_unlisted(struct tek_table *table, uint32_t seq, uint64_t keep_ms, uint64_t now_ms);

@@ -22,11 +22,11 @@ static void never_opens(struct bytes file)
 {
     struct backup_head head;
     struct wrap_key data_key;
-    struct bytes stream;
+    struct backup_content content;
     uint8_t *plain;
     size_t len;
-    require(backup_open(file, &key, &head, &data_key, &plain, &len, &stream) != E_OK);
-    require(plain == NULL && len == 0 && stream.len == 0 && data_key.key.len == 0);
+    require(backup_open(file, &key, &head, &data_key, &plain, &len, &content) != E_OK);
+    require(plain == NULL && len == 0 && content.stream.len == 0 && data_key.key.len == 0);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

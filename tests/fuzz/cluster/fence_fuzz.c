@@ -14,7 +14,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (fence_notice_decode(&notice, input) == E_OK &&
         fence_notice_is_authentic(&notice, &without_certificate, 1))
         abort();
-    if (fence_reply_decode(input) > FENCE_UNSUPPORTED)
+    if (fence_reply_decode(input).verdict > FENCE_UNSUPPORTED)
         abort();
     if (fence_record_decode(&record, input) == E_OK &&
         (record.target_count > FENCE_TARGET_MAX || record.notice_len > FENCE_NOTICE_MAX))

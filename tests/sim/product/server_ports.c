@@ -231,6 +231,71 @@ static void port_refused_write(void *context, const uint8_t *digest)
         memcpy(s->refused, digest, sizeof(s->refused));
 }
 
+struct probe {
+    struct sim_server *server;
+    size_t number, len;
+    int to;
+    uint8_t data[FENCE_NOTICE_MAX]; /* the notice, and then the reply */
+};
+
+static void on_probe_done(struct sim *sim, void *arg, bool live)
+{
+    struct probe *p = arg;
+    (void)sim;
+    if (live && p->server->core != NULL && !p->server->stopping) {
+        succession_probed(p->server->core, p->number, (struct bytes){p->data, p->len});
+        shell_turn_soon(p->server);
+    }
+    free(p);
+}
+
+static void on_fence_reply(void *context, struct bytes reply)
+{
+    struct probe *p = context;
+    memcpy(p->data, reply.data, reply.len);
+    p->len = reply.len;
+}
+
+static void on_probe_arrives(struct sim *sim, void *arg, bool live)
+{
+    enum { TIMEOUT_MS = 4000 };
+    struct probe *p = arg;
+    if (!live) {
+        free(p);
+        return;
+    }
+    int from = p->server->index;
+    struct sim_server *to = p->to >= 0 && p->to < SIM_SERVER_MAX ? &sim->servers[p->to] : NULL;
+    bool reaches = to != NULL && to->up && to->join != NULL && to->paused_until_ms <= sim->now_ms &&
+                   !net_is_cut(sim, from, p->to) && !net_is_cut(sim, p->to, from);
+    if (reaches) {
+        cluster_fence_request(to->cluster, (struct bytes){p->data, p->len}, on_fence_reply, p);
+        shell_turn_soon(to);
+    } else {
+        p->len = 0;
+    }
+    sim_at(sim, sim->now_ms + (reaches ? 1 : TIMEOUT_MS), from, on_probe_done, p);
+}
+
+static err_t port_probe(void *context, size_t number, const struct host_port *target, struct bytes notice)
+{
+    struct sim_server *s = context;
+    struct addr addr;
+    struct probe *p = sim_alloc(sizeof(*p));
+    p->server = s;
+    p->number = number;
+    p->to = addr_parse(&addr, target->host) == E_OK ? net_end_of(s->sim, &addr) : -1;
+    p->len = notice.len;
+    memcpy(p->data, notice.data, notice.len);
+    sim_at(s->sim, s->sim->now_ms + 2, s->index, on_probe_arrives, p);
+    return E_OK;
+}
+
+static bool port_is_connected(void *context, const uint8_t node_id[NODE_ID_LEN])
+{
+    return cluster_is_connected(((struct sim_server *)context)->cluster, node_id);
+}
+
 struct core_ports server_ports(struct sim_server *s)
 {
     return (struct core_ports){.context = s,
@@ -248,6 +313,8 @@ struct core_ports server_ports(struct sim_server *s)
                                .state_age_ms = port_state_age_ms,
                                .is_excluded = port_is_excluded,
                                .contact = port_contact,
+                               .probe = port_probe,
+                               .is_connected = port_is_connected,
                                .store = port_store,
                                .refused_read = port_refused_read,
                                .refused_write = port_refused_write};

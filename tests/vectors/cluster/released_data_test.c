@@ -369,7 +369,7 @@ static void the_backup_restores(void **state)
     struct recovery *old_directory, *new_directory;
     struct keyed_state old, new;
     struct secret key;
-    struct bytes dump;
+    struct backup_content dump;
     uint8_t *file, *plain;
     size_t file_len, plain_len;
     (void)state;
@@ -378,7 +378,7 @@ static void the_backup_restores(void **state)
     assert_ok(
         backup_open((struct bytes){file, file_len}, &key, &report.head, &old.key, &plain, &plain_len, &dump));
     assert_int_equal(report.head.index, last->index);
-    assert_dump(dump, last);
+    assert_dump(dump.stream, last);
 
     assert_ok(cluster_restore(&options, (struct bytes){file, file_len}, &key, &report));
     old.state = open_directory("data", &old_directory);

@@ -15,7 +15,8 @@ struct made {
     struct backup_head head;
 };
 
-static const uint8_t stream[] = "a stream of rows";
+static const uint8_t stream[] = "a stream of rows", permit[] = "a fence permit";
+static const struct backup_content content = {{stream, sizeof(stream)}, {permit, sizeof(permit)}};
 
 static int setup(void **state)
 {
@@ -34,7 +35,7 @@ static int setup(void **state)
                                    .psks = 4,
                                    .nodes = 3};
     if (secret_set(&m->key, bytes_of_text("correct horse battery staple")) != E_OK ||
-        backup_seal(&m->head, &m->key, &data_key, BYTES_OF(stream), &rng_system, &m->file, &m->len) != E_OK)
+        backup_seal(&m->head, &m->key, &data_key, content, &rng_system, &m->file, &m->len) != E_OK)
         return -1;
     *state = m;
     return 0;
@@ -66,7 +67,7 @@ static err_t open_with(const struct made *m, const struct secret *key)
     struct wrap_key data_key;
     uint8_t *plain;
     size_t len;
-    struct bytes got;
+    struct backup_content got;
     err_t err = backup_open(file_of(m), key, &head, &data_key, &plain, &len, &got);
     if (err != E_OK) {
         assert_null(plain);
@@ -84,9 +85,10 @@ static void what_was_sealed_comes_back(void **state)
     struct wrap_key data_key;
     uint8_t *plain;
     size_t len;
-    struct bytes got;
+    struct backup_content got;
     assert_ok(backup_open(file_of(m), &m->key, &head, &data_key, &plain, &len, &got));
-    assert_true(bytes_equal(got, BYTES_OF(stream)));
+    assert_true(bytes_equal(got.stream, BYTES_OF(stream)));
+    assert_true(bytes_equal(got.permit, BYTES_OF(permit)));
     assert_int_equal(data_key.version, 7);
     assert_int_equal(data_key.key.len, KEYWRAP_KEY_LEN);
     assert_int_equal(data_key.key.data[31], 0x5a);
@@ -108,14 +110,14 @@ static void its_head_is_read_without_the_key_and_nothing_else_shows(void **state
     assert_int_equal(head.nodes, 3);
     assert_memory_equal(head.cluster_id, m->head.cluster_id, CLUSTER_ID_LEN);
     assert_null(memmem(m->file, m->len, stream, sizeof(stream) - 1));
+    assert_null(memmem(m->file, m->len, permit, sizeof(permit) - 1));
 }
 
 static void two_of_the_same_differ(void **state)
 {
     struct made *m = *state, other = {.key.len = 0};
     struct wrap_key data_key = {.version = 7, .key.len = KEYWRAP_KEY_LEN};
-    assert_ok(
-        backup_seal(&m->head, &m->key, &data_key, BYTES_OF(stream), &rng_system, &other.file, &other.len));
+    assert_ok(backup_seal(&m->head, &m->key, &data_key, content, &rng_system, &other.file, &other.len));
     assert_int_equal(other.len, m->len);
     assert_memory_not_equal(other.file + AT_COST, m->file + AT_COST, PASSPHRASE_SALT_LEN + 1);
     free(other.file);
@@ -127,8 +129,8 @@ static void version_1_has_no_age_and_still_opens(void **state)
     struct wrap_key data_key = {.version = 7, .key.len = KEYWRAP_KEY_LEN};
     struct backup_head head;
     old.head.version = 1;
-    assert_ok(backup_seal(&old.head, &m->key, &data_key, BYTES_OF(stream), &rng_system, &old.file, &old.len));
-    assert_int_equal(old.len, m->len - BACKUP_AGE_LEN);
+    assert_ok(backup_seal(&old.head, &m->key, &data_key, content, &rng_system, &old.file, &old.len));
+    assert_int_equal(old.len, m->len - BACKUP_AGE_LEN - 2 - sizeof(permit));
     assert_ok(backup_check(file_of(&old), &head));
     assert_int_equal(head.age_ms, 0);
     assert_int_equal(head.wall_ms, m->head.wall_ms);
@@ -213,8 +215,7 @@ static void a_short_key_seals_nothing(void **state)
     uint8_t *file;
     size_t len;
     assert_ok(secret_set(&small, bytes_of_text("fifteen octets!")));
-    assert_err(backup_seal(&m->head, &small, &data_key, BYTES_OF(stream), &rng_system, &file, &len),
-               E_BAD_KEY);
+    assert_err(backup_seal(&m->head, &small, &data_key, content, &rng_system, &file, &len), E_BAD_KEY);
     assert_null(file);
 }
 

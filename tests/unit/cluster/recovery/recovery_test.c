@@ -45,7 +45,7 @@ static void recover(struct ks *ks, struct fence_record *record)
 
 static void on_reply(void *context, struct bytes reply)
 {
-    *(enum fence_verdict *)context = fence_reply_decode(reply);
+    *(enum fence_verdict *)context = fence_reply_decode(reply).verdict;
 }
 
 static enum fence_verdict deliver(struct ks *to, const struct fence_record *record)

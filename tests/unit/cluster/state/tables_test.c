@@ -138,6 +138,7 @@ static int setup(void **state)
     uint8_t *file, *plain;
     size_t file_len, plain_len;
     bool rebuilt;
+    struct backup_content content;
     (void)state;
     assert_true(mkdtemp(dir) != NULL && chdir(dir) == 0);
     snprintf(command, sizeof(command), "tar --no-same-owner -xzf '%s' backup backup.key",
@@ -146,7 +147,8 @@ static int setup(void **state)
     assert_ok(backup_key_open("backup.key", &key));
     assert_ok(disk_read("backup", BACKUP_FILE_MAX, &file, &file_len));
     assert_ok(
-        backup_open((struct bytes){file, file_len}, &key, &head, &data_key, &plain, &plain_len, &snapshot));
+        backup_open((struct bytes){file, file_len}, &key, &head, &data_key, &plain, &plain_len, &content));
+    snapshot = content.stream;
     assert_ok(store_open(&store, ".", &rebuilt));
     assert_ok(store_restore(store, snapshot));
     assert_ok(load_and_hash(NULL, NO_DAMAGE, intact_hash));

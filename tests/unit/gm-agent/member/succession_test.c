@@ -1,0 +1,102 @@
+/* Generates family trees of restored clusters, and lets a member meet their servers in random order. */
+#include "gm-agent/member/agent_parts.h"
+#include "tests/unit/gm-agent/world.h"
+
+enum { SEEDS = 12, CLUSTERS = LINEAGE_DEPTH + 1, STEPS = 8, ROUND_MS = 4000 };
+
+struct family {
+    struct lineage clusters[CLUSTERS]; /* in order of creation */
+    size_t parent[CLUSTERS];
+};
+
+static void grow(struct family *f, struct world *w)
+{
+    *f = (struct family){.clusters[0].id = {1}};
+    for (size_t i = 1; i < CLUSTERS; i++) {
+        struct lineage *child = &f->clusters[i];
+        f->parent[i] = world_random(w, i);
+        assert_ok(rng_fill(&w->net_rng, child->id, LINEAGE_ID_LEN));
+        child->since_ms = 1000 * i;
+        for (size_t at = i; at != 0; at = f->parent[at])
+            memcpy(child->predecessors[child->predecessor_count++], f->clusters[f->parent[at]].id,
+                   LINEAGE_ID_LEN);
+    }
+}
+
+static void the_clusters_of_a_family_are_ordered_by_age_and_strangers_are_not(void **state)
+{
+    (void)state;
+    struct world *w = world_open(1, 1);
+    for (unsigned round = 0; round < 200; round++) {
+        struct family f, strangers;
+        grow(&f, w);
+        grow(&strangers, w);
+        for (size_t i = 1; i < CLUSTERS; i++)
+            strangers.clusters[i].predecessors[strangers.clusters[i].predecessor_count - 1][0] = 2;
+        for (size_t a = 0; a < CLUSTERS; a++)
+            for (size_t b = 0; b < CLUSTERS; b++) {
+                assert_int_equal(lineage_supersedes(&f.clusters[a], &f.clusters[b]), a > b);
+                assert_false(b != 0 && lineage_supersedes(&f.clusters[a], &strangers.clusters[b]));
+                assert_false(lineage_supersedes(&f.clusters[a], &(struct lineage){0}));
+            }
+    }
+    world_close(w);
+}
+
+static void restart(struct world *w)
+{
+    static uint8_t file[LEARNED_LEN_MAX];
+    struct writer writer = writer_over(file, sizeof(file));
+    learned_encode(&writer, &w->agent.learned, &w->config);
+    assert_ok(writer_end(&writer));
+    agent_close(&w->agent);
+    agent_init(&w->agent, &w->config, &w->rng, datapath_user_check);
+    assert_ok(learned_decode(&w->agent.learned, &w->config, writer_bytes(&writer)));
+    world_start(w);
+    world_run(w, ROUND_MS);
+}
+
+static void a_member_never_returns_to_a_predecessor(void **state)
+{
+    (void)state;
+    static struct group_policy offers[WORLD_SERVERS];
+    unsigned refusals = 0;
+    for (uint64_t seed = 0; seed < SEEDS; seed++) {
+        struct world *w = world_open(seed, WORLD_SERVERS);
+        struct family f;
+        bool replaced[CLUSTERS] = {false};
+        grow(&f, w);
+        for (unsigned step = 0; step < STEPS; step++) {
+            size_t at[WORLD_SERVERS];
+            bool has_choice = false;
+            for (size_t i = 0; i < WORLD_SERVERS; i++) {
+                at[i] = world_random(w, CLUSTERS);
+                offers[i] = w->policy;
+                offers[i].lineage = f.clusters[at[i]];
+                w->ks[i].old_policy = &offers[i];
+                w->ks[i].registered = 0;
+                has_choice = has_choice || !replaced[at[i]];
+            }
+            restart(w);
+            assert_int_equal(w->agent.registered, has_choice);
+            for (size_t i = 0; i < WORLD_SERVERS; i++)
+                assert_false(replaced[at[i]] && w->ks[i].registered != 0);
+            refusals += replaced[at[0]];
+            size_t server = agent_server_index(&w->agent, &w->agent.registered_with.addr);
+            for (size_t c = has_choice ? at[server] : 0; c != 0; c = f.parent[c])
+                replaced[f.parent[c]] = true;
+        }
+        world_close(w);
+    }
+    assert_true(refusals >= SEEDS);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_clusters_of_a_family_are_ordered_by_age_and_strangers_are_not),
+        cmocka_unit_test(a_member_never_returns_to_a_predecessor),
+    };
+    world_trace();
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
