@@ -51,7 +51,7 @@ struct own_name {
     struct loop_lookup *lookup; /* NULL: none is in progress */
     const char *error;          /* of the latest lookup, or NULL */
     uint64_t resolved_ms;       /* 0: the first lookup has not ended */
-    struct addr address; /* the last known one */
+    struct addr address;        /* the last known one */
     bool is_local;
 };
 
@@ -191,7 +191,7 @@ bool server_address_is_missing(const struct addr *addr);
 bool server_address_awaited(struct server *server, const struct addr *addr); /* the same, and logs changes */
 
 /* own_name.c */
-void server_name_begin(struct server *server);       /* DO_RESOLVE_NAME */
+void server_name_begin(struct server *server); /* DO_RESOLVE_NAME */
 void server_name_close(struct server *server);
 void server_name_refresh(struct server *server);     /* each second */
 int server_peer_family(const struct server *server); /* for host_resolve */
