@@ -207,8 +207,10 @@ err_t cluster_enrol_token(struct cluster *cluster, const char *group, const stru
 /* The member's key and token are no more: it cannot register again. E_NOT_FOUND; errors of cluster_propose. */
 err_t cluster_enrol_revoke(struct cluster *cluster, const struct addr *member, cluster_done_fn done,
                            void *context) MUST_USE;
-/* A server leaves for good. E_NOT_FOUND; E_STATE: it is primary or leader; E_NO_QUORUM: what would be left has no
- * live majority. */
+/* Removes a server permanently. Concurrent removals are carried out and checked one after the other. Errors, now or
+ * in the result: E_NOT_FOUND; E_STATE: it is the primary or the leader, or this server is not ready; E_NO_QUORUM: no
+ * majority of the remaining voters answers; E_MISSING: no remaining server that answers can become primary; E_AGAIN:
+ * too many requests; E_TIMEOUT: the outcome is unknown. */
 err_t cluster_node_remove(struct cluster *cluster, const uint8_t id[NODE_ID_LEN], cluster_done_fn done,
                           void *context) MUST_USE;
 /* Leadership goes to that server, NULL: to the primary, and stays there for LEAD_HOLD_MS whoever is primary; done

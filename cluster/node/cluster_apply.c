@@ -67,6 +67,13 @@ static struct origin read_origin(struct reader *r, uint8_t version)
     return origin;
 }
 
+/* The configuration at an index is the same on every server, like the state. */
+static bool removes_voter(const struct cluster *c, const struct command *command)
+{
+    return command->type == CMD_NODE_REMOVE && c->state.level >= MEMBERSHIP_LEVEL &&
+           raft_node_was_voter(c->node, c->applied_index + 1, node_raft_id(command->u.node_remove.id));
+}
+
 static err_t apply_one(struct cluster *c, const struct command *command, const struct origin *origin,
                        struct store_txn *txn, bool ours)
 {
@@ -77,7 +84,11 @@ static err_t apply_one(struct cluster *c, const struct command *command, const s
         tell(c, NULL, &result, ours, 0);
         return store_error(txn);
     }
-    err_t err = ks_state_apply(&c->state, command, txn, &result, on_removed, c);
+    err_t err = E_OK;
+    if (removes_voter(c, command))
+        result.err = E_STATE;
+    else
+        err = ks_state_apply(&c->state, command, txn, &result, on_removed, c);
     if (err == E_OK)
         err = store_error(txn);
     if (err != E_OK)

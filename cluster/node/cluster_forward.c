@@ -91,26 +91,34 @@ err_t cluster_forward(struct cluster *c, const struct command *command, cluster_
     return E_OK;
 }
 
-/* On the leader. Whatever does not fit now comes again. */
-void cluster_forward_take(struct cluster *c, const uint8_t from[NODE_ID_LEN], struct bytes body)
+/* On the leader. The sender retransmits a command that fails here, for example for a level that it has applied first. */
+static err_t accept_forwarded(struct cluster *c, const uint8_t from[NODE_ID_LEN], uint64_t request,
+                              struct bytes encoded)
 {
     struct command command;
+    struct reader r = reader_over(encoded);
+    err_t err = command_decode(&r, &command);
+    if (err != E_OK)
+        return err;
+    err = reader_end(&r);
+    if (err == E_OK)
+        err = cluster_level_gate(c, &command);
+    if (err == E_OK && !membership_intercept(c, from, request, &command))
+        err = cluster_queue_bytes(c, from, request, encoded, NULL, NULL);
+    command_close(&command);
+    return err;
+}
+
+void cluster_forward_take(struct cluster *c, const uint8_t from[NODE_ID_LEN], struct bytes body)
+{
     struct reader r = reader_over(body);
     uint64_t request = read_u64(&r);
     struct bytes encoded = read_rest(&r);
     const struct node_record *node = ks_state_node(&c->state, from);
     if (r.err != E_OK || !cluster_leads(c) || node == NULL || request <= node->request)
         return;
-    struct reader check = reader_over(encoded);
-    if (command_decode(&check, &command) != E_OK)
-        return;
-    err_t gate = cluster_level_gate(c, &command);
-    command_close(&command);
-    if (gate != E_OK)
-        return; /* whoever sent it has applied more than we: it comes again */
-    if (reader_end(&check) == E_OK && cluster_queue_bytes(c, from, request, encoded, NULL, NULL) != E_OK)
-        return;
-    cluster_flush(c);
+    if (accept_forwarded(c, from, request, encoded) == E_OK)
+        cluster_flush(c);
 }
 
 void cluster_forward_applied(struct cluster *c, uint64_t request, const struct apply_result *result)
@@ -135,8 +143,7 @@ void cluster_forward_tick(struct cluster *c, uint64_t now_ms)
     for (size_t i = 0; i < c->forwards.count && again; i++) {
         struct forward *f = at(c, i);
         if (cluster_leads(c)) /* we became it */
-            again = cluster_queue_bytes(c, c->node_id, f->request, (struct bytes){f->command, f->len}, NULL,
-                                        NULL) == E_OK;
+            again = accept_forwarded(c, c->node_id, f->request, (struct bytes){f->command, f->len}) == E_OK;
         else
             send_one(c, f, now_ms);
         f->sent_ms = now_ms;

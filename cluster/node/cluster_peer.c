@@ -318,8 +318,6 @@ static void take_raft(struct cluster *c, struct peer *peer, struct bytes body, s
         return;
     promises_record(c, peer->id, &promise);
     err_t err = raft_node_receive(c->node, cluster_mono_ms(c), peer->raft_id, body, stream, &update);
-    if (err == E_OK && cluster_leads(c))
-        peer->answered_ms = cluster_mono_ms(c);
     if (err == E_OK)
         cluster_take(c, &update);
     else if (err != E_CORRUPT && err != E_LIMIT)
@@ -373,6 +371,9 @@ static void on_message(void *context, const uint8_t id[NODE_ID_LEN], uint8_t kin
         break;
     case MSG_CALLED_BACK:
         location_on_answer(peer);
+        break;
+    case MSG_REMOVAL:
+        removal_request_on_message(c, peer, body);
         break;
     default: /* of a newer version */
         return;

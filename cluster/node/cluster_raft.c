@@ -14,6 +14,7 @@ void cluster_cancel_requests(struct cluster *c)
     cluster_drop_proposals(c, E_CANCELED);
     cluster_forward_drop(c, E_CANCELED);
     cluster_lead_drop(c, E_CANCELED);
+    removal_requests_drop(c, E_CANCELED);
 }
 
 void cluster_fatal(struct cluster *c, err_t err, const char *reason)

@@ -104,8 +104,8 @@ static void maintain_as_leader(struct cluster *c)
     uint8_t primary[NODE_ID_LEN];
     bool has_ca = (!cluster_has_peers(c) && !c->options.authority) || c->state.ca.cert_len != 0;
     if (c->state.initialised && has_ca && !next_primary(c, primary)) {
-        bool changes = cluster_has_peers(c) && cluster_keep_members(c);
-        if (changes || (!cluster_level_raise(c) && !history_propose(c) && !cluster_remove_rejoined(c)))
+        membership_step(c);
+        if (!cluster_leads(c) || (!cluster_level_raise(c) && !history_propose(c)))
             return;
         c->maintenance_pending = true;
         cluster_flush(c);
@@ -152,6 +152,7 @@ void cluster_maintain(struct cluster *c)
         cluster_clock_lead(&c->time.clock, cluster_mono_ms(c));
     cluster_time_mark(c);
     update_own_record(c);
+    removal_requests_step(c);
     cluster_cert_keep(c);
     cluster_calendar_keep(c);
     cluster_ca_keep(c);

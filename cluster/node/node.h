@@ -8,6 +8,7 @@
 #include "cluster/node/forwards.h"
 #include "cluster/node/lead.h"
 #include "cluster/node/marks.h"
+#include "cluster/node/membership.h"
 #include "cluster/node/own_cert.h"
 #include "cluster/node/peers.h"
 #include "cluster/node/proposals.h"
@@ -94,6 +95,8 @@ struct cluster {
     struct peers peers;
     struct forwards forwards;
     struct lead lead;
+    struct membership membership;
+    struct removal_requests removals;
     struct marks marks;
     struct own_cert cert;
     struct authority_state authority;
@@ -178,11 +181,6 @@ bool cluster_level_raise(struct cluster *c);          /* the leader's part. true
 void cluster_level_tell_old(const struct cluster *c); /* the event of E_OLD_BUILD */
 
 /* ---- members ---- */
-bool cluster_keep_members(struct cluster *c);    /* true: something was begun */
-bool cluster_remove_rejoined(struct cluster *c); /* removes an old node ID; true if a command was queued */
-bool cluster_lives_without(
-    struct cluster *c,
-    const struct peer *peer); /* do the others have a majority, should it be silent for good? */
 err_t cluster_make_own_certificate(struct cluster *c) MUST_USE;
 /* One request; answered once, at the earliest before this returns. */
 void cluster_join_request(struct cluster *c, struct bytes request, const char *remote, cluster_join_fn answer,

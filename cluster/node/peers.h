@@ -28,6 +28,7 @@ enum peer_message {
     MSG_JOIN_TOKEN, /* the answer: a token, as text */
     MSG_CLOCK,
     MSG_CALLED_BACK, /* The sender has received a callback (location.h). */
+    MSG_REMOVAL, /* removal_request.c */
 };
 
 /* A server that we connect to, and what it said last. */
@@ -45,7 +46,6 @@ struct peer {
     uint64_t heard_ms, healthy_ms;
     struct confirmation confirmation;
     struct location location;
-    uint64_t answered_ms; /* a Raft message of it came while we led */
     uint64_t applied, commit;
     bool leads;      /* it says */
     bool went_back;  /* so says it: silent under this id */

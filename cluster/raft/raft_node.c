@@ -44,7 +44,8 @@ static uint64_t read_u64_le(struct reader *r)
     return value;
 }
 
-static void check_server(struct reader *r)
+/* Returns the ID of a voter, or 0 for another role. */
+static uint64_t check_server(struct reader *r)
 {
     uint64_t id = read_u64_le(r);
     size_t len = 0;
@@ -52,6 +53,7 @@ static void check_server(struct reader *r)
         len++;
     uint8_t role = read_u8(r);
     reader_require(r, id != 0 && len > 0 && len < RAFT_ADDRESS_MAX && role <= RAFT_SPARE);
+    return role == RAFT_VOTER ? id : 0;
 }
 
 /* Is it what raft_configuration_encode makes? libraft's decoder trusts counts and looks for the end of
@@ -66,6 +68,16 @@ static err_t check_conf(struct bytes conf)
         check_server(&r);
     reader_require(&r, reader_left(&r) < 8);
     return r.err == E_OK ? E_OK : E_CORRUPT;
+}
+
+bool raft_conf_has_voter(struct bytes conf, uint64_t id)
+{
+    struct reader r = reader_over(conf);
+    read_skip(&r, 1);
+    for (uint64_t left = read_u64_le(&r); left > 0 && r.err == E_OK; left--)
+        if (check_server(&r) == id && r.err == E_OK)
+            return true;
+    return false;
 }
 
 err_t raft_conf_decode(struct bytes conf, struct raft_configuration *out)

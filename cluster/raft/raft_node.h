@@ -112,11 +112,17 @@ enum raft_member { MEMBER_NONE, MEMBER_STANDBY, MEMBER_VOTER };
 /* The configuration that counts now, committed or not. */
 size_t raft_node_members(const struct raft_node *node, uint64_t ids[RAFT_MEMBER_MAX],
                          enum raft_member roles[RAFT_MEMBER_MAX]);
+enum raft_member raft_node_member(const struct raft_node *node, uint64_t id); /* in that configuration */
+/* In the configuration at that index, which must not precede the snapshot. */
+bool raft_node_was_voter(const struct raft_node *node, uint64_t index, uint64_t id);
+/* The last entry that the follower has reported as stored to this leader in this term; 0: none. */
+uint64_t raft_node_matched(const struct raft_node *node, uint64_t id);
 /* Voters by the log that was loaded, before the start; 0: it has no configuration. */
 unsigned raft_node_loaded_voters(const struct raft_node *node);
 bool raft_node_is_changing(const struct raft_node *node); /* is it not committed yet? */
 /* One server more, less (MEMBER_NONE) or in another role, as an entry. E_NOT_PRIMARY; E_STATE: a change is going
- * on, or there is nothing to change, or the last voter would go; E_LIMIT: RAFT_VOTER_MAX, RAFT_MEMBER_MAX. */
+ * on, or there is nothing to change, or the last voter would go; E_LIMIT: RAFT_VOTER_MAX, RAFT_MEMBER_MAX;
+ * E_AGAIN: this leader has yet to commit an entry of its own term. */
 err_t raft_node_change(struct raft_node *node, uint64_t now_ms, uint64_t id, enum raft_member role,
                        struct raft_node_update *update) MUST_USE;
 

@@ -15,6 +15,15 @@ size_t raft_node_members(const struct raft_node *node, uint64_t ids[RAFT_MEMBER_
     return count;
 }
 
+enum raft_member raft_node_member(const struct raft_node *node, uint64_t id)
+{
+    const struct raft_configuration *conf = &node->raft.configuration;
+    for (unsigned i = 0; i < conf->n; i++)
+        if (conf->servers[i].id == id)
+            return conf->servers[i].role == RAFT_VOTER ? MEMBER_VOTER : MEMBER_STANDBY;
+    return MEMBER_NONE;
+}
+
 bool raft_node_is_changing(const struct raft_node *node)
 {
     return node->raft.configuration_uncommitted_index != 0;
@@ -50,6 +59,14 @@ err_t raft_conf_change(const struct raft_node *node, uint64_t id, enum raft_memb
     return voters > RAFT_VOTER_MAX || out->n > RAFT_MEMBER_MAX ? E_LIMIT : E_OK;
 }
 
+/* Until then, an earlier leader's uncommitted change can still win an election, and its majority need not overlap
+ * with the majority of a change made now. libraft does not check this. */
+static bool has_committed_in_term(const struct raft_node *node)
+{
+    const struct raft_node_entry *entry = raft_node_entry(node, raft_node_commit(node));
+    return (entry != NULL ? entry->term : node->snapshot.term) == raft_node_term(node);
+}
+
 err_t raft_node_change(struct raft_node *node, uint64_t now_ms, uint64_t id, enum raft_member role,
                        struct raft_node_update *update)
 {
@@ -60,6 +77,8 @@ err_t raft_node_change(struct raft_node *node, uint64_t now_ms, uint64_t id, enu
         return E_NOT_PRIMARY;
     if (node->raft.configuration_uncommitted_index != 0)
         return E_STATE;
+    if (!has_committed_in_term(node))
+        return E_AGAIN;
     err_t err = raft_conf_change(node, id, role, &conf);
     if (err == E_OK)
         err = raft_node_err(raft_configuration_encode(&conf, &buf));

@@ -67,6 +67,11 @@ unsigned raft_node_loaded_voters(const struct raft_node *node)
     return voters;
 }
 
+bool raft_node_was_voter(const struct raft_node *node, uint64_t index, uint64_t id)
+{
+    return raft_conf_has_voter(conf_at(node, index).data, id);
+}
+
 err_t raft_node_snapshot_meta(const struct raft_node *node, uint64_t applied, struct snapshot_meta *out)
 {
     const struct raft *raft = &node->raft;

@@ -24,7 +24,7 @@ static struct flow *find(struct raft_node *node, uint64_t id)
     return NULL;
 }
 
-static uint64_t matched(const struct raft_node *node, uint64_t id)
+uint64_t raft_node_matched(const struct raft_node *node, uint64_t id)
 {
     raft_index index = 0;
     return raft_match_index(&node->raft, id, &index) == 0 ? index : 0;
@@ -110,7 +110,7 @@ static bool awaits_snapshot(const struct flow *flow)
 
 static void on_rejected(const struct raft_node *node, struct flow *flow, uint64_t rejected, uint64_t last)
 {
-    uint64_t match = matched(node, flow->id);
+    uint64_t match = raft_node_matched(node, flow->id);
     bool current = flow->state == FLOW_STREAM ? rejected <= flow->sent : rejected == flow->sent;
     if (!current || rejected <= match || awaits_snapshot(flow))
         return;
@@ -141,7 +141,7 @@ bool raft_flow_intercept(struct raft_node *node, const struct raft_message *mess
 {
     struct flow *flow = find(node, message->server_id);
     if (message->type == RAFT_TIMEOUT_NOW && flow != NULL &&
-        matched(node, flow->id) < entry_log_last(&node->log)) {
+        raft_node_matched(node, flow->id) < entry_log_last(&node->log)) {
         /* A follower that is still writing would ignore it. libraft repeats it after the next acknowledgement. */
         node->raft.leader_state.transferring = false;
         return true;

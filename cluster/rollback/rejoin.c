@@ -3,7 +3,7 @@
  * 1. The server requests a join token from the leader, over the connection that its old certificate opened.
  *    An operator can supply the token instead, also to a server that was removed.
  * 2. It saves the token and exits. The next process sets the old data aside and joins with the token.
- * 3. The leader removes the old ID (cluster_remove_rejoined). The old data is kept until the new ID votes. */
+ * 3. The leader removes the old ID (node/membership.c). The old data is kept until the new ID votes. */
 #include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
@@ -109,7 +109,7 @@ void rejoin_on_request(struct cluster *c, const struct peer *peer)
         return;
     if (!same_peer && c->rejoin.issued_ms != 0 && now_ms - c->rejoin.issued_ms < ISSUE_INTERVAL_MS)
         return;
-    if (!cluster_lives_without(c, peer))
+    if (!membership_keeps_quorum(c, peer->raft_id, raft_node_member(c->node, peer->raft_id)))
         return; /* The other servers must have a quorum without it, or committed entries could be lost. */
     memcpy(c->rejoin.issued_to, peer->id, NODE_ID_LEN);
     c->rejoin.issued_ms = now_ms;

@@ -55,8 +55,8 @@ bool ks_state_take_request(struct ks_state *state, struct store_txn *txn, const 
 {
     bool found;
     size_t at = node_place(state, node_id, &found);
-    if (!found)
-        return true;
+    if (!found) /* The sender was removed while its command was in flight. */
+        return state->level < MEMBERSHIP_LEVEL;
     struct ks_apply a = {.state = state, .txn = txn};
     if (request <= state->nodes[at].request)
         return false;
@@ -176,6 +176,15 @@ static void withdraw_tokens(struct ks_apply *a)
     }
 }
 
+/* The check of the primary is not enough, because an election can name a server that has just been removed. */
+static bool is_last_key_server(const struct ks_state *state, size_t at)
+{
+    for (size_t i = 0; i < state->node_count; i++)
+        if (i != at && state->nodes[i].role == NODE_VOTER)
+            return false;
+    return state->nodes[at].role == NODE_VOTER;
+}
+
 err_t ks_apply_node_remove(struct ks_apply *a, const struct cmd_node_remove *c)
 {
     struct ks_state *state = a->state;
@@ -185,6 +194,8 @@ err_t ks_apply_node_remove(struct ks_apply *a, const struct cmd_node_remove *c)
         return E_NOT_FOUND;
     if (memcmp(state->cluster.primary_id, c->id, NODE_ID_LEN) == 0)
         return E_STATE; /* another one must be primary first */
+    if (state->level >= MEMBERSHIP_LEVEL && is_last_key_server(state, at))
+        return E_MISSING;
     struct row_key key = node_row_key(c->id);
     ks_drop(a, TABLE_NODE, &key);
     state->node_count--;

@@ -98,6 +98,14 @@ static void explain_remove(struct op *op, err_t err)
     if (err == E_STATE)
         op_cause(op, "cannot remove the primary or the leader; run 'ksctl cluster step-down' and 'ksctl "
                      "cluster transfer' first");
+    else if (err == E_NO_QUORUM)
+        op_cause(op, "not removed, because no majority of the remaining voters answers; start or remove the "
+                     "unreachable servers first (see 'ksctl cluster status')");
+    else if (err == E_MISSING)
+        reply_problem(&op->reply, PROBLEM_CONFLICT,
+                      "Cannot remove the last reachable key server that can become primary");
+    else if (err == E_TIMEOUT)
+        op_cause(op, "the leader has not confirmed the removal; check 'ksctl cluster status' and retry");
 }
 
 const struct op_def op_cluster_remove = {

@@ -84,6 +84,8 @@ promises   promises
 rejoin     rejoin
 clone      clone
 lead       cluster_lead
+membership membership
+removals   removal_request
 marks      cluster_mark
 cert       cluster_cert
 authority  cluster_ca

@@ -64,7 +64,7 @@ static void deliver(struct sim *sim)
     }
 }
 
-/* ---- Membership: models cluster_member.c ---- */
+/* ---- Membership: models cluster/node/membership.c ---- */
 
 static bool hears(const struct server *leader, const struct server *s)
 {

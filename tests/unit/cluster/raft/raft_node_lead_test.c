@@ -187,7 +187,8 @@ static void one_that_has_not_heard_of_its_vote_gives_it(void **state)
 {
     struct trio *t = *state;
     make_leader(t, 0);
-    wake(t, 0);
+    submit(t, 0, 1);
+    deliver_all(t);
     change(t, 0, 2, MEMBER_STANDBY);
     wake(t, 0);
     t->cut[2] = true;
@@ -208,6 +209,33 @@ static void one_that_has_not_heard_of_its_vote_gives_it(void **state)
     assert_string_equal(raft_node_role(t->nodes[2]), "follower");
 }
 
+/* Otherwise an earlier leader's uncommitted change and this one could form two majorities that do not overlap. */
+static void a_new_leader_changes_no_membership_before_it_has_committed_in_its_term(void **state)
+{
+    struct trio *t = *state;
+    struct raft_node_update u;
+    make_leader(t, 0);
+    submit(t, 0, 1);
+    deliver_all(t);
+    wake(t, 0);
+    t->cut[0] = true;
+    t->slow_disk[2] = true; /* It votes, but acknowledges no entry. */
+    make_leader(t, 1);
+    assert_false(raft_node_is_changing(t->nodes[1]));
+    assert_err(raft_node_change(t->nodes[1], t->now_ms, t->ids[0], MEMBER_NONE, &u), E_AGAIN);
+    submit(t, 1, 2);
+    deliver_all(t);
+    assert_err(raft_node_change(t->nodes[1], t->now_ms, t->ids[0], MEMBER_NONE, &u), E_AGAIN);
+    t->slow_disk[2] = false;
+    carry_out(t, 2, &(struct raft_node_update){0});
+    deliver_all(t);
+    uint64_t before = raft_node_last(t->nodes[1]);
+    change(t, 1, 0, MEMBER_NONE);
+    assert_true(raft_node_was_voter(t->nodes[1], before, t->ids[0]));
+    assert_false(raft_node_was_voter(t->nodes[1], before + 1, t->ids[0]));
+    assert_true(raft_node_was_voter(t->nodes[1], before + 1, t->ids[2]));
+}
+
 int main(void)
 {
 #define TRIO(test) cmocka_unit_test_setup_teardown(test, setup, teardown)
@@ -222,6 +250,7 @@ int main(void)
         TRIO(one_that_abstains_stores_and_neither_votes_nor_stands),
         TRIO(a_request_that_came_too_early_is_answered),
         TRIO(one_that_has_not_heard_of_its_vote_gives_it),
+        TRIO(a_new_leader_changes_no_membership_before_it_has_committed_in_its_term),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

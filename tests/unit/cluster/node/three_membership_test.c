@@ -1,0 +1,147 @@
+/* three_membership_test.c - no removal costs the cluster its quorum, whatever else happens at the same time. */
+#include "tests/unit/cluster/node/three_fixture.h"
+
+/* Server 0 is the leader and the primary. */
+static void form(struct three *t)
+{
+    three_form(t);
+    until(t, same_state(t) && leader_of(t) == &t->ks[0] && cluster_is_primary(t->ks[0].cluster) &&
+                 t->ks[1].ready && t->ks[2].ready && !raft_node_is_changing(t->ks[0].cluster->node));
+}
+
+static void request_removal(struct ks *by, const struct ks *target, struct ending *ending)
+{
+    assert_ok(cluster_node_remove(by->cluster, cluster_node_id(target->cluster), on_ending, ending));
+}
+
+static struct command removal_of(const struct ks *target)
+{
+    struct command command = {.type = CMD_NODE_REMOVE, .time_ms = cluster_now_ms(target->cluster)};
+    memcpy(command.u.node_remove.id, cluster_node_id(target->cluster), NODE_ID_LEN);
+    return command;
+}
+
+static bool voters_have_rows(const struct ks *ks)
+{
+    uint64_t ids[RAFT_MEMBER_MAX];
+    enum raft_member roles[RAFT_MEMBER_MAX];
+    size_t count = raft_node_members(ks->cluster->node, ids, roles);
+    for (size_t i = 0; i < count; i++)
+        if (roles[i] == MEMBER_VOTER && ks_state_node_by_raft(cluster_state(ks->cluster), ids[i]) == NULL)
+            return false;
+    return true;
+}
+
+static void await_ending(struct three *t, const struct ending *ending)
+{
+    until(t, ending->done || !voters_have_rows(&t->ks[0]));
+    assert_true(voters_have_rows(&t->ks[0]));
+}
+
+static void assert_commits(struct ks *ks, unsigned server_count)
+{
+    struct group_config config = group_named("one", 1);
+    until(ks->all, voters(ks) == server_count && cluster_state(ks->cluster)->node_count == server_count);
+    set_group(ks, &config);
+}
+
+static void two_removals_at_once_leave_a_working_server(void **state)
+{
+    struct three *t = *state;
+    struct ending first = {0};
+    struct ending second = {0};
+    form(t);
+    request_removal(&t->ks[0], &t->ks[1], &first);
+    request_removal(&t->ks[0], &t->ks[2], &second);
+    await_ending(t, &second);
+    assert_true(first.done);
+    assert_ok(first.err);
+    assert_ok(second.err);
+    assert_commits(&t->ks[0], 1);
+}
+
+static void two_servers_that_remove_themselves_learn_the_outcome(void **state)
+{
+    struct three *t = *state;
+    struct ending first = {0};
+    struct ending second = {0};
+    form(t);
+    request_removal(&t->ks[1], &t->ks[1], &first);
+    request_removal(&t->ks[2], &t->ks[2], &second);
+    await_ending(t, &first);
+    await_ending(t, &second);
+    assert_ok(first.err);
+    assert_ok(second.err);
+    assert_commits(&t->ks[0], 1);
+}
+
+/* Its heartbeats are recent, so only the probe shows that the third server no longer takes part. */
+static void a_removal_that_depends_on_a_server_that_has_just_failed_is_refused(void **state)
+{
+    struct three *t = *state;
+    struct ending ending = {0};
+    form(t);
+    raft_node_silence(t->ks[2].cluster->node, true);
+    request_removal(&t->ks[1], &t->ks[1], &ending);
+    await_ending(t, &ending);
+    assert_err(ending.err, E_NO_QUORUM);
+    assert_commits(&t->ks[0], 3);
+}
+
+static void the_next_leader_restores_a_server_whose_removal_was_interrupted(void **state)
+{
+    struct three *t = *state;
+    struct ending ending = {0};
+    form(t);
+    request_removal(&t->ks[0], &t->ks[2], &ending);
+    until(t, voters(&t->ks[0]) == 2);
+    assert_non_null(row_of(&t->ks[0], &t->ks[2]));
+    ks_close(&t->ks[0]);
+    assert_err(ending.err, E_CANCELED);
+    assert_ok(ks_open(&t->ks[0], NULL, NULL));
+    until(t, t->ks[0].ready && t->ks[2].ready);
+    assert_commits(&t->ks[0], 3);
+}
+
+/* Builds below level 4 forward the command instead of asking the leader. */
+static void forwarded_removals_take_the_same_path(void **state)
+{
+    struct three *t = *state;
+    struct ending first = {0};
+    struct ending second = {0};
+    form(t);
+    struct command command = removal_of(&t->ks[2]);
+    assert_ok(cluster_propose(t->ks[1].cluster, &command, on_ending, &first));
+    await_ending(t, &first);
+    assert_ok(first.err);
+    command = removal_of(&t->ks[1]);
+    assert_ok(cluster_propose(t->ks[1].cluster, &command, on_ending, &second));
+    assert_commits(&t->ks[0], 1);
+    ks_close(&t->ks[1]);
+}
+
+static void apply_refuses_to_remove_a_voter(void **state)
+{
+    struct three *t = *state;
+    struct ending ending = {0};
+    form(t);
+    struct command command = removal_of(&t->ks[2]);
+    assert_ok(cluster_propose(t->ks[0].cluster, &command, on_ending, &ending));
+    await_ending(t, &ending);
+    assert_err(ending.err, E_STATE);
+    assert_commits(&t->ks[0], 3);
+    until(t, same_state(t));
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        THREE(two_removals_at_once_leave_a_working_server),
+        THREE(two_servers_that_remove_themselves_learn_the_outcome),
+        THREE(a_removal_that_depends_on_a_server_that_has_just_failed_is_refused),
+        THREE(the_next_leader_restores_a_server_whose_removal_was_interrupted),
+        THREE(forwarded_removals_take_the_same_path),
+        THREE(apply_refuses_to_remove_a_voter),
+    };
+    return three_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
+}
