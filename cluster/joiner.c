@@ -9,10 +9,56 @@
 #include "cluster/certs/own_key.h"
 #include "cluster/node/node.h"
 
+static const char request_file[] = "join.request";
+static const char key_file[] = "join.key";
+
 static struct own_key_place key_place(const struct joiner *joiner, const struct cluster_options *options)
 {
     return (struct own_key_place){options->disk != NULL ? options->disk : &disk_real, options->rng,
                                   options->data_dir, joiner->node_id, options->node_key_file};
+}
+
+/* Returns true if an earlier attempt saved a request that says the same. */
+static bool resume_request(struct joiner *joiner, const char *dir, const struct transport_peer *self,
+                           uint32_t level)
+{
+    struct join_request saved;
+    uint8_t *data = NULL;
+    size_t len = 0;
+    bool same = disk_read_in(dir, request_file, JOIN_REQUEST_MAX, &data, &len) == E_OK &&
+                join_request_decode(&saved, (struct bytes){data, len}) == E_OK &&
+                join_request_uses_token(&saved, &joiner->token) && saved.level == level &&
+                memcmp(saved.node_id, self->id, NODE_ID_LEN) == 0 && strcmp(saved.host, self->host) == 0 &&
+                saved.port == self->port;
+    if (same) {
+        memcpy(joiner->request, data, len);
+        joiner->request_len = len;
+    }
+    free(data);
+    return same;
+}
+
+/* Only the request that consumed a token can be repeated, so it is saved, after its key, before it is sent. */
+static err_t prepare_request(struct joiner *joiner, const struct own_key_place *place,
+                             const struct transport_peer *self, uint32_t level)
+{
+    bool sealed;
+    err_t err = own_key_load(place, key_file, &joiner->key, &sealed);
+    if (err == E_OK && resume_request(joiner, place->dir, self, level))
+        return E_OK;
+    if (err != E_OK) {
+        disk_remove_tree(place->dir, request_file);
+        err = cert_key_make(&joiner->key);
+        if (err == E_OK)
+            err = own_key_store(place, key_file, joiner->key);
+    }
+    if (err == E_OK)
+        err = join_request_make(&joiner->token, joiner->key, self, level, place->rng, joiner->request,
+                                &joiner->request_len);
+    if (err != E_OK)
+        return err;
+    return disk_replace(place->disk, place->dir, request_file,
+                        (struct bytes){joiner->request, joiner->request_len});
 }
 
 err_t joiner_init(struct joiner *joiner, const struct cluster_options *options, const char *token,
@@ -26,13 +72,14 @@ err_t joiner_init(struct joiner *joiner, const struct cluster_options *options, 
     err_t err = join_token_parse(&joiner->token, bytes_of_text(token));
     if (err == E_OK)
         err = node_id_open(place.dir, place.disk, place.rng, false, joiner->node_id);
-    if (err == E_OK)
-        err = reserved ? own_key_load(&place, OWN_KEY_FILE, &joiner->key, &sealed)
-                       : cert_key_make(&joiner->key);
+    if (err == E_OK && reserved)
+        err = own_key_load(&place, OWN_KEY_FILE, &joiner->key, &sealed);
     if (err != E_OK)
         return err;
     memcpy(self.id, joiner->node_id, NODE_ID_LEN);
     addr_format(options->advertise.family != 0 ? &options->advertise : &options->listen.addr, self.host);
+    if (!reserved)
+        return prepare_request(joiner, &place, &self, build->level);
     return join_request_make(&joiner->token, joiner->key, &self, build->level, options->rng, joiner->request,
                              &joiner->request_len);
 }
@@ -72,6 +119,10 @@ err_t joiner_receive(struct joiner *joiner, const struct cluster_options *option
         join_result_close(&result);
     } else if (err == E_REFUSED && reason != E_OK) {
         err = reason;
+    }
+    if (err == E_OK) {
+        disk_remove_tree(options->data_dir, request_file);
+        disk_remove_tree(options->data_dir, key_file);
     }
     /* After these results, a restart must not offer the same token again. */
     if (err == E_OK || err == E_AUTH || err == E_EXPIRED || err == E_REPLAY || err == E_OLD_BUILD)

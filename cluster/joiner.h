@@ -2,7 +2,8 @@
  *
  * After cluster_open has returned E_NO_CLUSTER, the caller sends the request to the join port of any server of
  * the cluster and passes the reply to joiner_receive. That stores the certificate in the data directory, and
- * the next cluster_open succeeds. A crash in between is harmless, because the certificate is written last. */
+ * the next cluster_open succeeds. A crash in between is harmless: the certificate is written last, and the next
+ * attempt with the same token repeats the saved request. */
 #ifndef CLUSTER_JOINER_H
 #define CLUSTER_JOINER_H
 

@@ -82,6 +82,15 @@ err_t join_key_of(const struct join_token *token, struct secret *key, uint8_t id
     return err;
 }
 
+bool join_request_uses_token(const struct join_request *request, const struct join_token *token)
+{
+    struct secret key = {0};
+    uint8_t id[JOIN_ID_LEN];
+    bool same = join_key_of(token, &key, id) == E_OK && memcmp(id, request->token_id, JOIN_ID_LEN) == 0;
+    secret_close(&key);
+    return same;
+}
+
 err_t join_mac(const struct secret *key, const char *direction, const struct bytes *parts, size_t count,
                uint8_t out[JOIN_MAC_LEN])
 {

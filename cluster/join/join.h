@@ -56,6 +56,7 @@ struct join_request {
     uint8_t mac[JOIN_MAC_LEN];
 };
 
+bool join_request_uses_token(const struct join_request *request, const struct join_token *token);
 /* key: the new node's own; level: of its build (level.h). E_RANGE for host or port. */
 err_t join_request_make(const struct join_token *token, const struct cert_key *key,
                         const struct transport_peer *self, uint32_t level, const struct rng *rng,

@@ -125,13 +125,14 @@ void server_token_check(struct server *server)
 
 void server_cluster_open(struct server *server)
 {
+    if (open_cluster(server, OPEN_IF_PRESENT) || use_saved_token(server))
+        return;
     err_t err = server_token_read(server, server->join.token);
     server_join_close(server);
-    if (err != E_OK) { /* An unreadable token is an error even if it turns out not to be needed. */
+    if (err != E_OK) {
         event(JOIN_FAILED, err_text(err));
         server_fail(server, ON_OPEN_FAILED, err);
-    } else if (!open_cluster(server, OPEN_IF_PRESENT) && !use_saved_token(server) &&
-               !use_configured_token(server)) {
+    } else if (!use_configured_token(server)) {
         server_advance(server, ON_EMPTY);
     }
 }

@@ -133,6 +133,36 @@ static void apply_refuses_to_remove_a_voter(void **state)
     until(t, same_state(t));
 }
 
+static void on_lost_answer(void *context, struct bytes answer)
+{
+    (void)answer;
+    *(bool *)context = true;
+}
+
+/* The first attempt stops after the cluster has consumed the token. */
+static void an_interrupted_join_resumes_with_the_same_token(void **state)
+{
+    struct three *t = *state;
+    struct ks *first = &t->ks[0];
+    struct ks *second = &t->ks[1];
+    struct joiner joiner;
+    bool answered = false;
+    assert_ok(ks_open(first, NULL, NULL));
+    until(t, first->ready && cluster_state(first->cluster)->node_count == 1);
+    make_token(first, second->token);
+    assert_err(ks_open(second, first, NULL), E_NO_CLUSTER);
+    assert_ok(joiner_init(&joiner, &second->opening.options, second->token, false));
+    cluster_join_request(first->cluster, (struct bytes){joiner.request, joiner.request_len}, "127.0.0.1",
+                         on_lost_answer, &answered);
+    until(t, answered);
+    joiner_close(&joiner);
+    assert_int_equal(cluster_state(first->cluster)->node_count, 2);
+    assert_int_equal(voters(first), 1);
+    assert_ok(ks_open(second, first, second->token));
+    assert_commits(first, 2);
+    assert_false(disk_exists(second->dir, "join.key"));
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
@@ -142,6 +172,7 @@ int main(int argc, char **argv)
         THREE(the_next_leader_restores_a_server_whose_removal_was_interrupted),
         THREE(forwarded_removals_take_the_same_path),
         THREE(apply_refuses_to_remove_a_voter),
+        THREE(an_interrupted_join_resumes_with_the_same_token),
     };
     return three_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
 }

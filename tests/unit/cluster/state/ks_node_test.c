@@ -121,6 +121,42 @@ static void a_forwarded_command_is_taken_once(void **state)
     assert_false(take(ks, 9));
 }
 
+static void raise_to_membership_level(struct ks *ks)
+{
+    struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = MEMBERSHIP_LEVEL};
+    for (size_t i = 0; i < ks->state.node_count; i++)
+        memcpy(c.u.cluster_level_set.asked[c.u.cluster_level_set.asked_count++], ks->state.nodes[i].id,
+               NODE_ID_LEN);
+    assert_ok(apply(ks, &c));
+}
+
+/* Its own NODE_SET would otherwise add it again. */
+static void a_command_that_a_removed_server_forwarded_is_ignored(void **state)
+{
+    struct ks *ks = *state;
+    assert_ok(set_node(ks, node(1, 1)));
+    assert_ok(set_node(ks, node(2, 1)));
+    assert_ok(remove_node(ks, node(1, 1)));
+    assert_true(take(ks, 7)); /* as in the releases */
+    raise_to_membership_level(ks);
+    assert_false(take(ks, 8));
+}
+
+/* The fixture's primary has no row, as after the election of a server that has just been removed. */
+static void the_last_server_that_can_become_primary_is_not_removed(void **state)
+{
+    struct ks *ks = *state;
+    struct node_record witness = node(2, 1);
+    witness.role = NODE_WITNESS;
+    assert_ok(set_node(ks, witness));
+    assert_ok(set_node(ks, node(1, 1)));
+    assert_ok(remove_node(ks, node(1, 1))); /* as in the releases */
+    assert_ok(set_node(ks, node(1, 1)));
+    raise_to_membership_level(ks);
+    assert_err(remove_node(ks, node(1, 1)), E_MISSING);
+    assert_ok(remove_node(ks, witness));
+}
+
 static void the_authority_is_set_once_and_opens_with_the_data_key(void **state)
 {
     struct ks *ks = *state;
@@ -253,6 +289,8 @@ int main(void)
         READY(a_witness_is_never_elected),
         READY(the_primary_is_not_removed),
         READY(a_forwarded_command_is_taken_once),
+        READY(a_command_that_a_removed_server_forwarded_is_ignored),
+        READY(the_last_server_that_can_become_primary_is_not_removed),
         READY(the_authority_is_set_once_and_opens_with_the_data_key),
         READY(a_join_token_brings_one_node),
         READY(an_address_is_promised_for_half_a_minute),
