@@ -318,6 +318,8 @@ static void take_raft(struct cluster *c, struct peer *peer, struct bytes body, s
         return;
     promises_record(c, peer->id, &promise);
     err_t err = raft_node_receive(c->node, cluster_mono_ms(c), peer->raft_id, body, stream, &update);
+    if (err == E_OK && cluster_leads(c))
+        peer->answered_ms = cluster_mono_ms(c);
     if (err == E_OK)
         cluster_take(c, &update);
     else if (err != E_CORRUPT && err != E_LIMIT)

@@ -32,13 +32,17 @@ static bool has_majority(const struct cluster *c, uint64_t raft_id, enum raft_me
     size_t count = raft_node_members(c->node, ids, roles);
     size_t voters = 0;
     size_t alive = 0;
+    size_t verified = 0;
     for (size_t i = 0; i < count; i++) {
         if ((ids[i] == raft_id ? role : roles[i]) != MEMBER_VOTER)
             continue;
+        const struct peer *peer = cluster_peer_by_raft(c, ids[i]);
         voters++;
         alive += is_alive(c, ids[i]);
+        verified += is_alive(c, ids[i]) && (peer == NULL || !peer->location.unverified);
     }
-    return alive > voters / 2;
+    /* Among more than two voters, a server counts only at its committed address (location.h). */
+    return (voters > 2 || raft_node_voters(c->node) > 2 ? verified : alive) > voters / 2;
 }
 
 bool membership_keeps_quorum(const struct cluster *c, uint64_t raft_id, enum raft_member role)

@@ -46,6 +46,7 @@ struct peer {
     uint64_t heard_ms, healthy_ms;
     struct confirmation confirmation;
     struct location location;
+    uint64_t answered_ms; /* a Raft message of it came while we led */
     uint64_t applied, commit;
     bool leads;      /* it says */
     bool went_back;  /* so says it: silent under this id */
