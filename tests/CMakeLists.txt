@@ -102,7 +102,8 @@ if(NOT QUORATE_FUZZ)
 
     # sim/product: the whole product in one program, on a simulated loop, network and disk. It brings its own
     # cluster_loop, raft_transport and join port, and the linker takes those before the library's.
-    file(GLOB sim_sources CONFIGURE_DEPENDS sim/product/*.c sim/product/revocation/*.c)
+    file(GLOB sim_sources CONFIGURE_DEPENDS sim/product/*.c sim/product/promise/*.c sim/product/revocation/*.c
+         sim/product/one_cluster/*.c)
     list(FILTER sim_sources EXCLUDE REGEX "_test\\.c$")
     add_executable(sim ${sim_sources})
     target_link_libraries(sim PRIVATE quorate_server quorate_gm)

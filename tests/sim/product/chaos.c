@@ -63,20 +63,26 @@ static struct sim_server *some_server(struct sim *sim)
     return s->up && !s->dying && !s->stopping ? s : NULL;
 }
 
+/* Faults strike one cluster and its members. */
+static int nth_end(int n)
+{
+    return n < SIM_CLUSTER_MAX ? n : sim_member_end(n - SIM_CLUSTER_MAX);
+}
+
 static void cut_some(struct sim *sim, bool partition)
 {
-    int ends = (int)(SIM_SERVER_MAX + sim->member_count);
+    int ends = (int)(SIM_CLUSTER_MAX + sim->member_count);
     unsigned side = sim_below(sim, 1u << ends);
     if (!partition) {
         int from = (int)sim_below(sim, (uint32_t)ends), to = (int)sim_below(sim, (uint32_t)ends);
-        sim->cut[from][to] = true;
+        sim->cut[nth_end(from)][nth_end(to)] = true;
         sim_trace(sim, "cut %d -> %d", from, to);
         return;
     }
     sim->counts.cuts++;
     for (int a = 0; a < ends; a++)
         for (int b = 0; b < ends; b++)
-            sim->cut[a][b] = (side >> a & 1) != (side >> b & 1);
+            sim->cut[nth_end(a)][nth_end(b)] = (side >> a & 1) != (side >> b & 1);
     sim_trace(sim, "partition %x", side);
 }
 

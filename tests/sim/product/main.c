@@ -6,6 +6,7 @@
  *   sim --wan ...                   the same with slow disks or a slow link (wan.c)
  *   sim --gikev2 ...                the same with G-IKEv2 members, and an operator in half of the seeds (gikev2.c)
  *   sim --revocation ...            runs that test the promise "Revoked means out" (revocation/revocation.h)
+ *   sim --one-cluster ...           runs that test the promise "One cluster" (one_cluster/one_cluster.h)
  *       --only ACTION               with just this action or scenario
  *   sim --operator ...              the same with an operator at work (operator.c)
  *       --without ACTS              who leaves out some acts, by bit; --shorter finds out which can be */
@@ -19,6 +20,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/sim/product/one_cluster/one_cluster.h"
 #include "tests/sim/product/operator.h"
 #include "tests/sim/product/revocation/revocation.h"
 
@@ -182,7 +184,7 @@ static int run_shorter(const struct sim_how *how, uint64_t seed)
 
 static int usage(void)
 {
-    fprintf(stderr, "usage: sim --seed N | --seeds A..B [--plant NAME] [--trace] [--edits] [--wan] [--gikev2] [--revocation [--only ACTION]] [--operator [--without ACTS] [--shorter]]\n");
+    fprintf(stderr, "usage: sim --seed N | --seeds A..B [--plant NAME] [--trace] [--edits] [--wan] [--gikev2] [--revocation | --one-cluster [--only ACTION]] [--operator [--without ACTS] [--shorter]]\n");
     return 2;
 }
 
@@ -190,7 +192,8 @@ int main(int argc, char **argv)
 {
     uint64_t first = 0, last = 0;
     struct sim_how how = {0};
-    bool shorter = false, revocation = false;
+    bool shorter = false;
+    int (*promise)(const struct promise_options *options) = NULL;
     const char *only = NULL;
     for (int i = 1; i < argc; i++) {
         char *end = NULL;
@@ -205,7 +208,9 @@ int main(int argc, char **argv)
         } else if (strcmp(argv[i], "--wan") == 0) {
             how.wan = true;
         } else if (strcmp(argv[i], "--revocation") == 0) {
-            revocation = true;
+            promise = revocation_seeds;
+        } else if (strcmp(argv[i], "--one-cluster") == 0) {
+            promise = one_cluster_seeds;
         } else if (strcmp(argv[i], "--only") == 0 && i + 1 < argc) {
             only = argv[++i];
         } else if (strcmp(argv[i], "--shorter") == 0) {
@@ -236,8 +241,8 @@ int main(int argc, char **argv)
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (how.trace && event_add_sink(event_sink_stderr, NULL) != E_OK)
         return 1;
-    if (revocation)
-        return revocation_seeds(&(struct revocation_options){first, last, how.trace, only, reseed});
+    if (promise != NULL)
+        return promise(&(struct promise_options){first, last, how.trace, only, reseed});
     if (shorter)
         return run_shorter(&how, first);
     return how.plant == PLANT_NONE ? run_range(&how, first, last) : run_plant(&how, first, last);

@@ -7,7 +7,8 @@
 #include <stdint.h>
 
 enum {
-    SIM_SERVER_MAX = 5,
+    SIM_SERVER_MAX = 8,  /* of all clusters together */
+    SIM_CLUSTER_MAX = 5, /* servers of one cluster */
     SIM_MEMBER_MAX = 6,
     SIM_OTHER_PUSH_MAX = 64,
     SIM_PUSH_MAX = 256, /* committed rekeys of a run */

@@ -8,7 +8,7 @@
 
 #include "base/local_address.h"
 #include "tests/lib/join.h"
-#include "tests/sim/product/revocation/revocation.h"
+#include "tests/sim/product/promise/promise.h"
 
 /* Lazy: where minutes go by, most events would be signs of life. */
 enum { SIM_ELECTION_MS = 500, SIM_LAZY_MS = 3000, SIM_SEGMENT = 64 << 10, SIM_MARKER_MAX = 64 };
@@ -43,8 +43,8 @@ static bool is_healthy(void *context)
 static void on_applied(void *context, const struct command *command, const struct apply_result *result)
 {
     struct sim_server *s = context;
-    if (s->sim->revocation != NULL) {
-        revocation_applied(s, command, result);
+    if (s->sim->promise != NULL) {
+        s->sim->promise->applied(s, command, result);
     } else if (!s->looked) {
         plant_applied(s, command, result);
         check_applied(s, command, result);
@@ -56,7 +56,7 @@ static void on_applied(void *context, const struct command *command, const struc
 static void on_member_removed(void *context, const struct ks_group *group, const struct ks_member *member)
 {
     struct sim_server *s = context;
-    if (s->sim->revocation == NULL)
+    if (s->sim->promise == NULL)
         check_member_removed(s, group, member);
     core_member_removed(s->core, group, member);
 }
@@ -217,7 +217,7 @@ bool server_boot(struct sim_server *s)
         return true;
     }
     SIM_CHECK(sim, "level", err != E_OLD_BUILD, "server %d does not start", s->index);
-    bool excused = s->disk.dead || s->disk.fails != 0;
+    bool excused = s->disk.dead || s->disk.fails != 0 || s->join_may_fail;
     SIM_CHECK(sim, "durability", excused, "server %d does not start: %s", s->index, err_text(err));
     return false;
 }

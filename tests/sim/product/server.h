@@ -86,6 +86,7 @@ struct sim_server {
     struct cluster_join *join;
     char token[JOIN_TOKEN_TEXT_MAX];
     struct endpoint join_at;
+    bool join_may_fail;
     bool turning;
     uint64_t wake_ms; /* scheduled core_tick, simulated time */
     size_t jobs;      /* in the pool */

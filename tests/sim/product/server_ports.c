@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/sim/product/revocation/revocation.h"
+#include "tests/sim/product/promise/promise.h"
 
 enum { SIM_POOL_MAX = 2048 };
 
@@ -23,8 +23,8 @@ static void send_one(struct sim_server *s, int to, bool cast, struct bytes datag
 static void port_send(void *context, const struct ike_path *path, struct bytes datagram)
 {
     struct sim_server *s = context;
-    if (s->sim->revocation != NULL)
-        revocation_send(s, &path->peer, datagram);
+    if (s->sim->promise != NULL)
+        s->sim->promise->send(s, &path->peer, datagram);
     else
         send_one(s, net_end_of(s->sim, &path->peer.addr), false, datagram);
 }
@@ -47,9 +47,9 @@ static size_t port_send_many(void *context, const struct addr *local, struct byt
     struct sim_server *s = context;
     size_t to_group = addr_is_multicast(&to[0].addr) ? 1 : 0; /* members may follow behind it */
     (void)local;
-    if (s->sim->revocation != NULL) {
+    if (s->sim->promise != NULL) {
         for (size_t i = 0; i < count; i++)
-            revocation_send(s, &to[i], datagram);
+            s->sim->promise->send(s, &to[i], datagram);
         return count;
     }
     if (to_group != 0 && send_to_group(s, &to[0], datagram) == 0)
@@ -111,7 +111,7 @@ static void on_done(void *context, const struct apply_result *result)
     struct command command;
     struct reader r = reader_over((struct bytes){p->encoded, p->len});
     bool applied = result->err != E_CANCELED && result->err != E_NO_QUORUM;
-    if (applied && p->server->sim->revocation == NULL && command_decode(&r, &command) == E_OK) {
+    if (applied && p->server->sim->promise == NULL && command_decode(&r, &command) == E_OK) {
         plant_applied(p->server, &command, result);
         check_applied(p->server, &command, result);
         p->server->looked = true;
@@ -231,7 +231,7 @@ static void port_refused_write(void *context, const uint8_t *digest)
         memcpy(s->refused, digest, sizeof(s->refused));
 }
 
-struct probe {
+struct sim_probe {
     struct sim_server *server;
     size_t number, len;
     int to;
@@ -240,7 +240,7 @@ struct probe {
 
 static void on_probe_done(struct sim *sim, void *arg, bool live)
 {
-    struct probe *p = arg;
+    struct sim_probe *p = arg;
     (void)sim;
     if (live && p->server->core != NULL && !p->server->stopping) {
         succession_probed(p->server->core, p->number, (struct bytes){p->data, p->len});
@@ -251,7 +251,7 @@ static void on_probe_done(struct sim *sim, void *arg, bool live)
 
 static void on_fence_reply(void *context, struct bytes reply)
 {
-    struct probe *p = context;
+    struct sim_probe *p = context;
     memcpy(p->data, reply.data, reply.len);
     p->len = reply.len;
 }
@@ -259,7 +259,7 @@ static void on_fence_reply(void *context, struct bytes reply)
 static void on_probe_arrives(struct sim *sim, void *arg, bool live)
 {
     enum { TIMEOUT_MS = 4000 };
-    struct probe *p = arg;
+    struct sim_probe *p = arg;
     if (!live) {
         free(p);
         return;
@@ -281,7 +281,7 @@ static err_t port_probe(void *context, size_t number, const struct host_port *ta
 {
     struct sim_server *s = context;
     struct addr addr;
-    struct probe *p = sim_alloc(sizeof(*p));
+    struct sim_probe *p = sim_alloc(sizeof(*p));
     p->server = s;
     p->number = number;
     p->to = addr_parse(&addr, target->host) == E_OK ? net_end_of(s->sim, &addr) : -1;

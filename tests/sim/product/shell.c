@@ -101,8 +101,8 @@ void cluster_loop_arm(struct cluster_loop *loop, uint64_t delay_ms)
     struct sim_server *s = loop->server;
     struct sim_timer *t = sim_alloc(sizeof(*t));
     *t = (struct sim_timer){s, ++loop->armed};
-    /* Idle ticks would take most of a revocation run, whose election timeout allows slower ones. */
-    if (s->sim->revocation != NULL && delay_ms >= HEALTH_MS / 2 && delay_ms < SLOW_TICK_MS)
+    /* Idle ticks would take most of a run that tests a promise, whose election timeout allows slower ones. */
+    if (s->sim->promise != NULL && delay_ms >= HEALTH_MS / 2 && delay_ms < SLOW_TICK_MS)
         delay_ms = SLOW_TICK_MS;
     sim_at(s->sim, s->sim->now_ms + (delay_ms < 600000 ? delay_ms : 600000), s->index, on_timer, t);
 }

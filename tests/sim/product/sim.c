@@ -7,6 +7,7 @@
 
 #include "base/map.h"
 #include "tests/sim/product/operator.h"
+#include "tests/sim/product/promise/promise.h"
 #include "tests/sim/product/thief.h"
 
 enum { PAUSE_LOOK_MS = 100 };
@@ -15,13 +16,13 @@ void sim_violation(struct sim *sim, const char *invariant, const char *format, .
 {
     va_list args;
     va_start(args, format);
-    fprintf(stderr, "%sseed %llu%s%s: %s violated at %llu ms: ", sim->revocation != NULL ? "" : "\n", (unsigned long long)sim->seed,
+    fprintf(stderr, "%sseed %llu%s%s: %s violated at %llu ms: ", sim->promise != NULL ? "" : "\n", (unsigned long long)sim->seed,
             sim->plant != PLANT_NONE ? " with planted " : "",
             sim->plant != PLANT_NONE ? plant_name(sim->plant) : "", invariant,
             (unsigned long long)sim->now_ms);
     vfprintf(stderr, format, args);
     fputc('\n', stderr);
-    if (sim->revocation == NULL)
+    if (sim->promise == NULL)
         fprintf(stderr, "  again with: tests/sim/run %s%s--seed %llu --trace%s%s\n", sim->gikev2.enabled ? "--gikev2 " : "",
             sim->op != NULL ? "--operator " : sim->edits ? "--edits " : sim->wan ? "--wan " : "",
             (unsigned long long)sim->seed,
@@ -172,8 +173,10 @@ bool sim_step(struct sim *sim, uint64_t until_ms)
     bool live = event.lifetime == 0 || event.lifetime == lifetime_of(sim, event.end);
     event.fn(sim, event.arg, live);
     sim->counts.events++;
-    if (live && sim->revocation == NULL)
+    if (live && sim->promise == NULL)
         check_step(sim, event.end);
+    else if (live && sim->promise->stepped != NULL && event.end >= 0)
+        sim->promise->stepped(&sim->servers[event.end]);
     return true;
 }
 

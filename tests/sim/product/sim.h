@@ -16,7 +16,7 @@
  *   upgrade.c servers of two builds, and what must hold among them
  *   operator.c a run with an operator who does all he may; operator_acts.c, operator_edit.c
  *   gikev2.c  G-IKEv2 members in any run; check_gikev2.c, plant_gikev2.c
- *   revocation/ a run that tests the promise "Revoked means out", with its own members and checks
+ *   promise/  runs that test a promise, with their own members and checks: revocation/, one_cluster/
  *   editors.c people who change the policy by acts, instead of client.c
  *   client.c  operators whose calls are recorded; linear.c judges them
  *   check.c   what must always hold, with check_wire.c, check_minority.c,
@@ -72,7 +72,9 @@ struct sim_act {
     uint64_t revision; /* 0: it was refused */
 };
 struct thief;
+struct sim_promise;
 struct world;
+struct estate;
 
 /* ---- time ---- */
 
@@ -175,13 +177,16 @@ struct sim {
     struct sim_record records[SIM_RECORD_MAX];
     size_t record_count;
 
-    struct world *revocation; /* NULL: this is not a revocation run */
+    /* a run that tests a promise */
+    const struct sim_promise *promise; /* NULL: it is none */
+    struct world *revocation;
+    struct estate *one_cluster;
 };
 
 /* In a run that lasts many minutes, the servers exchange fewer heartbeats. */
 static inline bool sim_is_long(const struct sim *sim)
 {
-    return sim->op != NULL || sim->revocation != NULL;
+    return sim->op != NULL || sim->promise != NULL;
 }
 
 /* ---- sim.c ---- */

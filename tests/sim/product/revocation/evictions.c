@@ -146,7 +146,7 @@ bool scenario_cut_after_registration(struct world *w, struct target t)
 /* True if the member has received the deletion of every key that it shares with the party. */
 static bool has_all_deletions(const struct party *member, const struct party *removed)
 {
-    const struct tek_table *table = &member->agent.teks;
+    const struct tek_table *table = &member->host.agent.teks;
     for (size_t i = 0; i < member->accept_count; i++)
         for (const struct tek_entry *entry = table->entries; entry < table->entries + table->count; entry++)
             if (entry->tek.spi == member->accepts[i]->spi && !entry->deleted &&
@@ -184,7 +184,7 @@ bool scenario_outdated_server(struct world *w, struct target t)
     struct party *member;
     if (!find_members(w, t, &member, 1))
         return false;
-    run_isolate(w, net_end_of(w->sim, &member->config.servers[0].addr));
+    run_isolate(w, net_end_of(w->sim, &member->host.config.servers[0].addr));
     member->straddles = true;
     run_for(w, MINORITY_MS);
     if (ACT(w, remove_member, t)) {

@@ -60,7 +60,7 @@ static void set_standing(struct party *p, enum standing standing)
     if (standing >= UNSPECIFIED) {
         p->deadline_ms = p->majority_deadline_ms = TIME_NEVER;
         p->replaced_ms = 0;
-        p->reachable_ms = now_ms + (p->running ? 1000 * (uint64_t)p->config.retry_max_s : 0);
+        p->reachable_ms = now_ms + (p->host.running ? 1000 * (uint64_t)p->host.config.retry_max_s : 0);
     } else if (p->standing >= UNSPECIFIED) {
         p->lost_ms = p->replaced_ms = now_ms;
     }
@@ -183,7 +183,7 @@ uint64_t oracle_settled_ms(const struct world *w)
         const struct party *p = w->parties[i];
         at_ms = later(at_ms, w->groups[p->group].busy_until_ms);
         at_ms = later(at_ms, p->deadline_ms != TIME_NEVER ? p->deadline_ms : 0);
-        at_ms = later(at_ms, p->running && p->standing == AUTHORIZED ? p->reachable_ms + TALK_MS : 0);
+        at_ms = later(at_ms, p->host.running && p->standing == AUTHORIZED ? p->reachable_ms + TALK_MS : 0);
     }
     return at_ms;
 }
@@ -228,7 +228,8 @@ static void check_keys(const struct party *member, uint32_t parties)
 
 static bool has_been_reachable(const struct party *p, uint64_t duration_ms)
 {
-    return p->running && p->standing == AUTHORIZED && p->world->sim->now_ms >= p->reachable_ms + duration_ms;
+    return p->host.running && p->standing == AUTHORIZED &&
+           p->world->sim->now_ms >= p->reachable_ms + duration_ms;
 }
 
 static void check_talks(const struct party *from, const struct party *to)

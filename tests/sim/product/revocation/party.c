@@ -6,18 +6,7 @@
 
 #include "tests/sim/product/revocation/world.h"
 
-enum { FIRST_PORT = 20000, DELAY_MAX_MS = 5 };
-
-struct delivery {
-    struct party *party;
-    uint32_t boots;
-    struct sim_server *server;
-    struct agent_event event;
-    struct mm_job *job;
-    uint8_t *data;
-};
-
-static void step(struct party *p, struct agent_event event);
+enum { FIRST_PORT = 20000 };
 
 bool party_is_online(const struct party *p)
 {
@@ -26,7 +15,7 @@ bool party_is_online(const struct party *p)
 
 bool party_is_in_service(const struct party *p)
 {
-    return p != NULL && p->running && p->standing == AUTHORIZED && p->sends != NULL;
+    return p != NULL && p->host.running && p->standing == AUTHORIZED && p->sends != NULL;
 }
 
 struct target party_target(struct party *p)
@@ -43,77 +32,29 @@ void party_go_offline(struct party *p, uint64_t duration_ms)
               (unsigned long long)p->offline_until_ms);
 }
 
-static bool reaches(const struct party *p, const struct sim_server *server)
+static bool reaches(const struct host *host, const struct sim_server *server)
 {
+    const struct party *p = host->context;
     return party_is_online(p) && (p->isolated ? server->index == p->world->isolated_server
                                               : p->straddles || server->index != p->world->isolated_server);
 }
 
-static void on_delivery(struct sim *sim, void *arg, bool live)
-{
-    struct delivery *d = arg;
-    struct party *p = d->party;
-    struct sim_server *s = d->server;
-    (void)sim;
-    if (live && s != NULL && s->up && !s->dying && !s->stopping) {
-        core_datagram(s->core, &(struct ike_path){.peer = p->config.local, .local = s->addr},
-                      d->event.datagram);
-        shell_turn_soon(s);
-    } else if (live && s == NULL && p->running && p->boots == d->boots) {
-        if (d->job != NULL)
-            mm_job_run(d->job);
-        step(p, d->event);
-    } else if (d->job != NULL) {
-        mm_job_close(d->job);
-    }
-    free(d->job);
-    free(d->data);
-    free(d);
-}
-
-/* Delivers the event's datagram to the server or, if that is NULL, the event to the party. */
-static void deliver(struct party *p, struct sim_server *server, struct agent_event event)
-{
-    struct sim *sim = p->world->sim;
-    struct delivery *d = sim_alloc(sizeof(*d));
-    *d = (struct delivery){p, p->boots, server, event, event.job, sim_copy(event.datagram)};
-    d->event.datagram.data = d->data;
-    sim_at(sim, sim->now_ms + 1 + sim_below(sim, DELAY_MAX_MS), -1, on_delivery, d);
-}
-
-void revocation_send(struct sim_server *s, const struct endpoint *to, struct bytes datagram)
+void parties_hear(struct sim_server *s, const struct endpoint *to, struct bytes datagram)
 {
     struct world *w = s->sim->revocation;
-    bool multicast = addr_is_multicast(&to->addr);
     if (s->dying)
         return;
     keyring_overhear(&w->keyring, datagram);
-    for (int i = 0; i < w->party_count; i++) {
-        struct party *p = w->parties[i];
-        struct endpoint listens = multicast && p->running ? agent_rekey_group(&p->agent) : p->config.local;
-        if (p->running && reaches(p, s) && endpoint_equal(&listens, to))
-            deliver(p, NULL,
-                    (struct agent_event){.kind = AGENT_EVENT_DATAGRAM,
-                                         .from = {s->addr, GDOI_PORT},
-                                         .group = multicast ? to->addr : (struct addr){0},
-                                         .datagram = datagram});
-    }
-}
-
-static void on_wake(struct sim *sim, void *arg, bool live)
-{
-    struct party *p = arg;
-    if (!live || !p->running || p->wake_ms > sim->now_ms)
-        return;
-    p->wake_ms = TIME_NEVER;
-    step(p, (struct agent_event){.kind = AGENT_EVENT_TIMER});
+    for (int i = 0; i < w->party_count; i++)
+        host_offer(&w->parties[i]->host, s, to, datagram);
 }
 
 /* This is what the data path is told, so it is what the router sends with and accepts. */
-static void install_keys(struct party *p)
+static void install_keys(struct host *host)
 {
+    struct party *p = host->context;
     struct datapath_state state;
-    agent_datapath_state(&p->agent, &state);
+    agent_datapath_state(&p->host.agent, &state);
     p->sends = NULL;
     for (p->accept_count = 0; p->accept_count < state.in_count; p->accept_count++) {
         const struct tek *tek = state.in[p->accept_count];
@@ -124,65 +65,38 @@ static void install_keys(struct party *p)
               p->sends != NULL ? p->sends->spi : 0, p->accept_count);
 }
 
-static void observe(struct party *p)
+static void observe(struct host *host)
 {
-    const struct rekey_listen *listen = &p->agent.listen;
+    struct party *p = host->context;
+    const struct rekey_listen *listen = &p->host.agent.listen;
     if (!listen->active || listen->deleted) {
         p->kek = NULL;
     } else if (p->kek == NULL || p->kek->spi != check_short_spi(listen->member.kek.spi)) {
-        p->kek = keyring_add_kek(&p->world->keyring, &listen->member.kek, p->config.gikev2, p->index);
+        p->kek = keyring_add_kek(&p->world->keyring, &listen->member.kek, p->host.config.gikev2, p->index);
         sim_trace(p->world->sim, "party %d: has KEK %08x", p->index, p->kek->spi);
         oracle_saw_kek(p);
     }
-    if (p->registrations != p->agent.stats.registrations) {
-        p->registrations = p->agent.stats.registrations;
+    if (p->registrations != p->host.agent.stats.registrations) {
+        p->registrations = p->host.agent.stats.registrations;
         sim_trace(p->world->sim, "party %d: registered", p->index);
         oracle_registered(p);
     }
 }
 
-static void step(struct party *p, struct agent_event event)
-{
-    struct sim *sim = p->world->sim;
-    struct agent_effects *effects = &p->effects;
-    event.now_s = (sim_epoch_ms + sim->now_ms) / 1000;
-    agent_step(&p->agent, &event, sim->now_ms, effects);
-    for (size_t i = 0; i < effects->send_count; i++) {
-        int server = net_end_of(sim, &effects->sends[i].to.addr);
-        if (server >= 0 && reaches(p, &sim->servers[server]))
-            deliver(p, &sim->servers[server],
-                    (struct agent_event){.datagram = {effects->sends[i].data, effects->sends[i].len}});
-    }
-    if (effects->compute) {
-        struct mm_job *job = sim_alloc(sizeof(*job));
-        *job = effects->job;
-        memset(&effects->job, 0, sizeof(effects->job));
-        deliver(p, NULL,
-                (struct agent_event){.kind = AGENT_EVENT_JOB_DONE, .job = job, .job_id = effects->job_id});
-    }
-    observe(p);
-    if (effects->apply) {
-        install_keys(p);
-        step(p, (struct agent_event){.kind = AGENT_EVENT_APPLIED});
-    } else if (effects->wake_at_ms < p->wake_ms) {
-        p->wake_ms = effects->wake_at_ms > sim->now_ms ? effects->wake_at_ms : sim->now_ms + 1;
-        sim_at(sim, p->wake_ms, -1, on_wake, p);
-    }
-}
+static const struct host_ops party_ops = {reaches, observe, install_keys};
 
 void party_event(struct party *p, enum agent_event_kind kind)
 {
-    if (p->running)
-        step(p, (struct agent_event){.kind = kind});
+    if (p->host.running)
+        host_step(&p->host, (struct agent_event){.kind = kind});
 }
 
 void party_stop(struct party *p)
 {
-    if (!p->running)
+    if (!p->host.running)
         return;
     sim_trace(p->world->sim, "party %d: stops", p->index);
-    agent_close(&p->agent);
-    p->running = false;
+    host_stop(&p->host);
     p->sends = p->kek = NULL;
     p->accept_count = 0;
 }
@@ -196,41 +110,28 @@ void party_restart(struct party *p)
     if (w->model.policy.items[ITEM_NUMBER + p->group] == 0)
         return;
     sim_trace(sim, "party %d: starts", p->index);
-    p->config.group = identity_from_number((uint32_t)w->model.policy.items[ITEM_NUMBER + p->group]);
-    p->config.server_count = sim->server_count;
+    p->host.config.group = identity_from_number((uint32_t)w->model.policy.items[ITEM_NUMBER + p->group]);
+    p->host.config.server_count = sim->server_count;
     for (unsigned i = 0; i < sim->server_count; i++)
-        p->config.servers[i] =
+        p->host.config.servers[i] =
             (struct endpoint){sim->servers[(first + i) % sim->server_count].addr, GDOI_PORT};
-    p->rng = rng_seeded_init(&p->seeded, sim_random(sim));
-    p->running = true;
-    p->boots++;
     p->registrations = 0;
-    p->wake_ms = TIME_NEVER;
-    agent_init(&p->agent, &p->config, &p->rng, datapath_user_check);
-    step(p, (struct agent_event){.kind = AGENT_EVENT_START});
+    host_start(&p->host, (struct bytes){0});
 }
 
-/* The timers are the defaults of gm-agent.conf. */
 static void configure(struct party *p)
 {
     char name[NAME_TEXT_MAX];
     const struct credential *credential = &p->credential;
-    struct gm_config *c = &p->config;
+    struct gm_config *c = &p->host.config;
     const char *protocol = json_string_value(json_object_get(p->world->group_settings[p->group], "protocol"));
-    *c = (struct gm_config){
-        .local = {addr_v4(10, 1, 30, (uint8_t)(1 + p->index)), (uint16_t)(FIRST_PORT + p->index)},
-        .datapath.backend = GM_BACKEND_NONE,
-        .gikev2 = strcmp(protocol, "both") == 0 ? draw(p->world, 2) == 0 : strcmp(protocol, "gikev2") == 0,
-        .reregister_before_s = 60,
-        .retry_first_s = 2,
-        .retry_max_s = 60,
-        .request_timeout_s = 10,
-        .retransmit_ms = 500};
-    snprintf(c->group_name, sizeof(c->group_name), "%s", group_name(p->group));
-    err_t err = ike_policy_add(&c->ike, "aes128-sha256-ecp256");
-    c->ike.lifetime_s = IKE_LIFETIME_CONFIG_S;
+    struct endpoint local = {addr_v4(10, 1, 30, (uint8_t)(1 + p->index)), (uint16_t)(FIRST_PORT + p->index)};
+    err_t err = E_OK;
+    p->host = (struct host){.sim = p->world->sim, .ops = &party_ops, .context = p};
+    host_configure(&p->host, local, group_name(p->group),
+                   strcmp(protocol, "both") == 0 ? draw(p->world, 2) == 0 : strcmp(protocol, "gikev2") == 0);
     /* A certificate that has only a name works from any address. */
-    if (err == E_OK && (credential->identities >> credential->site & 1) != 0)
+    if ((credential->identities >> credential->site & 1) != 0)
         err = addr_parse(&c->local.addr, identity_text(credential->site, name));
     if (err == E_OK && credential->presented >= SITES)
         err = identity_from_text(&c->name, ID_FQDN, identity_text(credential->presented, name));
@@ -272,11 +173,11 @@ struct party *party_add(struct world *w, const struct credential *credential, in
     configure(p);
     oracle_admit(p);
     tally("party with", credential_kind(p));
-    tally("party with", p->config.gikev2 ? "G-IKEv2" : "GDOI");
+    tally("party with", p->host.config.gikev2 ? "G-IKEv2" : "GDOI");
     sim_trace(w->sim, "party %d: %s in %s, %s %d, %s, standing %d", p->index,
               identity_text(credential->presented, name), group_name(group), credential_kind(p),
               credential->secret != 0 ? (int)credential->secret : credential->certificate,
-              p->config.gikev2 ? "G-IKEv2" : "GDOI", (int)p->standing);
+              p->host.config.gikev2 ? "G-IKEv2" : "GDOI", (int)p->standing);
     party_restart(p);
     parties_reconcile(w);
     return p;
@@ -302,11 +203,12 @@ void parties_reconcile(struct world *w)
         uint32_t number = (uint32_t)w->model.policy.items[ITEM_NUMBER + p->group];
         struct identity group = identity_from_number(number);
         if (p->standing < UNSPECIFIED) {
-            if (p->running && p->agent.stats.failures > 0 && p->accept_count == 0 && w->pending == 0)
+            if (p->host.running && p->host.agent.stats.failures > 0 && p->accept_count == 0 &&
+                w->pending == 0)
                 party_stop(p);
         } else if (is_superseded(p)) {
             party_stop(p);
-        } else if (!p->running || !identity_equal(&group, &p->config.group)) {
+        } else if (!p->host.running || !identity_equal(&group, &p->host.config.group)) {
             p->reachable_ms = w->sim->now_ms;
             party_restart(p);
         }
@@ -344,7 +246,8 @@ void parties_exchange_traffic(struct world *w)
                 w->parties[((uint64_t)j + w->sim->now_ms / LOOK_MS) % (uint64_t)w->party_count];
             if (from->group == to->group && from->sends != NULL && party_is_online(from) &&
                 from->isolated == to->isolated && !accepts(to, from->sends)) {
-                step(to, (struct agent_event){.kind = AGENT_EVENT_LACKS, .spi = from->sends->spi});
+                host_step(&to->host,
+                          (struct agent_event){.kind = AGENT_EVENT_LACKS, .spi = from->sends->spi});
                 break;
             }
         }

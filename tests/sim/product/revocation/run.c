@@ -1,8 +1,6 @@
 /* run.c - one seed: a cluster with two groups, the first routers, random actions, and the wait for the last deadline. */
-#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
 #include "tests/sim/product/revocation/world.h"
 
@@ -26,8 +24,7 @@ static const struct step {
 #include "tests/sim/product/revocation/actions.def"
 };
 
-void revocation_applied(struct sim_server *s, const struct command *command,
-                        const struct apply_result *result)
+void run_applied(struct sim_server *s, const struct command *command, const struct apply_result *result)
 {
     struct world *w = s->sim->revocation;
     uint64_t index = s->cluster->applied_index + 1;
@@ -108,7 +105,7 @@ void run_prepare_server(struct sim_server *s)
     s->wall_shift = 0;
     s->config.own = pki_server(s->index);
     s->config.ike.lifetime_s = IKE_LIFETIME_CONFIG_S;
-    snprintf(s->config.backup_key_file, sizeof(s->config.backup_key_file), "%s/backup.key", s->sim->dir);
+    backup_key_install(s);
 }
 
 void run_join_servers(struct world *w)
@@ -158,21 +155,13 @@ void run_end_partition(struct world *w)
 
 static void form_cluster(struct world *w, const struct step *only)
 {
-    static const char key[] = "the backup key of the simulated cluster, which is long enough";
     struct sim *sim = w->sim;
-    sim_make_dir(sim);
     sim->server_count =
         draw(w, 3) == 0 || (only != NULL && only->scenario == scenario_outdated_server) ? 3 : 1;
-    sim->serve_s = MINORITY_SERVE_DEFAULT;
-    sim->now_ms = 1000;
-    sim->calm = true;
     for (unsigned i = 0; i < sim->server_count; i++) {
         server_init(sim, (int)i);
         run_prepare_server(&sim->servers[i]);
     }
-    int fd = open(sim->servers[0].config.backup_key_file, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    if (fd < 0 || write(fd, key, strlen(key)) < 0 || close(fd) != 0)
-        abort();
     if (sim->server_count > 1)
         link_init(sim);
     SIM_CHECK(sim, "formation", server_boot(&sim->servers[0]), "the first server does not start");
@@ -343,14 +332,10 @@ static void finish(struct world *w)
             tally("deadline checked after", w->parties[i]->cause);
 }
 
-void run_seed(const struct revocation_options *options, uint64_t seed)
+void run_seed(struct sim *sim, const char *only_name)
 {
-    struct sim *sim = sim_alloc(sizeof(*sim));
     struct world *w = sim_alloc(sizeof(*w));
-    const struct step *only = find_step(options->only);
-    sim->seed = seed;
-    sim->random = seed * 0x2545f4914f6cdd1dU + 1;
-    sim->trace = options->trace;
+    const struct step *only = find_step(only_name);
     sim->revocation = w;
     w->sim = sim;
     w->isolated_server = -1;
@@ -359,5 +344,4 @@ void run_seed(const struct revocation_options *options, uint64_t seed)
     deploy(w);
     act(w, only);
     finish(w);
-    sim_remove_tree(sim->dir);
 }

@@ -1,10 +1,7 @@
 /* scenarios.c - faults, and procedures that take several requests. */
-#include <openssl/evp.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/certs/node_key.h"
-#include "cluster/restore.h"
 #include "tests/sim/product/revocation/world.h"
 
 enum {
@@ -206,14 +203,14 @@ bool scenario_silent_member(struct world *w, struct target t)
     const char *ack =
         json_string_value(json_object_get(json_object_get(w->group_settings[t.group], "kek"), "ack"));
     if (!party_is_in_service(t.party) || strcmp(ack, "none") == 0 ||
-        (t.party->config.gikev2 && draw(w, 4) != 0))
+        (t.party->host.config.gikev2 && draw(w, 4) != 0))
         return false;
     ACT(w, rekey, t); /* A member that has never acknowledged a rekey is not dropped. */
     run_for(w, REGISTER_MS);
     party_go_offline(t.party, UINT32_MAX);
     for (int i = 0; i < REKEYS && ACT(w, rekey, t); i++)
         run_for(w, REKEY_GAP_MS);
-    struct identity identity = gm_config_identity(&t.party->config);
+    struct identity identity = gm_config_identity(&t.party->host.config);
     const struct ks_group *group =
         ks_state_group_by_name(cluster_state(w->sim->servers[0].cluster), group_name(t.group));
     if (group != NULL && ks_group_member(group, &identity) == NULL)
@@ -292,28 +289,10 @@ bool scenario_partition(struct world *w, struct target t)
     return true;
 }
 
-/* Replaces OpenSSL's scrypt, which protects backups and would take a third of the time of all runs. */
-int EVP_PBE_scrypt(const char *pass, size_t passlen, const unsigned char *salt, size_t saltlen, uint64_t N,
-                   uint64_t r, uint64_t p, uint64_t maxmem, unsigned char *key, size_t keylen)
-{
-    (void)N, (void)r, (void)p, (void)maxmem;
-    return PKCS5_PBKDF2_HMAC(pass, (int)passlen, salt, (int)saltlen, 1, EVP_sha256(), (int)keylen, key);
-}
-
 static void restore_first_server(struct world *w)
 {
     struct sim_server *s = &w->sim->servers[0];
-    struct restore_options options = {.data_dir = s->dir,
-                                      .node_key_file = s->key,
-                                      .disk = &s->disk.ops,
-                                      .rng = &s->rng,
-                                      .clock = &s->clock};
-    struct restore_report report;
-    struct secret key = {0};
-    err_t err = backup_key_open(s->config.backup_key_file, &key);
-    if (err == E_OK)
-        err = cluster_restore(&options, (struct bytes){w->backup->file, w->backup->len}, &key, &report);
-    secret_close(&key);
+    err_t err = backup_restore(s, (struct bytes){w->backup->file, w->backup->len});
     SIM_CHECK(w->sim, "restore", err == E_OK && server_boot(s), "%s", err_text(err));
 }
 

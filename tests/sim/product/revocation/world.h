@@ -15,7 +15,6 @@ enum {
     CERTIFICATES_PER_SITE = 9,
     BULK_ROWS = 3,
     NAME_TEXT_MAX = 48,
-    PATH_TEXT_MAX = 128,
     LOOK_MS = 1000, /* between two checks */
 };
 
@@ -49,17 +48,12 @@ struct party {
     size_t accept_count;
 
     /* The router: */
-    bool running;
+    struct host host;
     bool isolated;  /* It reaches only the isolated server. */
     bool straddles; /* It reaches both sides of a partition. */
-    uint64_t offline_until_ms, wake_ms;
+    uint64_t offline_until_ms;
     unsigned resets_seen; /* of its group, when it went offline */
-    uint32_t boots, registrations;
-    struct gm_config config;
-    struct rng_seeded seeded;
-    struct rng rng;
-    struct agent agent;
-    struct agent_effects effects;
+    uint32_t registrations;
 };
 
 struct group_watch {
@@ -109,20 +103,6 @@ struct backup {
     uint64_t revision;
 };
 
-struct rest_call {
-    const char *method;
-    char path[PATH_TEXT_MAX];
-    json_t *request; /* may be NULL */
-    struct sim_server *server;
-    bool done;
-    unsigned status;
-    json_t *response;
-    uint8_t *file;
-    size_t file_len;
-    uint64_t position; /* orders calls as the log does */
-    bool running;      /* inside the operation's run function */
-};
-
 struct branch_row {
     int identity;
     struct model_branch branch;
@@ -155,11 +135,9 @@ struct target {
     struct party *party; /* may be NULL */
 };
 
-/* ---- seeds.c ---- */
-void tally(const char *what, const char *detail); /* counts an action or a case for the summary */
-
 /* ---- run.c ---- */
-void run_seed(const struct revocation_options *options, uint64_t seed);
+void run_seed(struct sim *sim, const char *only);
+void run_applied(struct sim_server *server, const struct command *command, const struct apply_result *result);
 bool run_has_step(const char *name);
 void run_for(struct world *world, uint64_t duration_ms);
 void run_until_ready(struct world *world); /* all servers but the isolated one */
@@ -216,13 +194,6 @@ void change_branches(struct world *world, struct change *change, bool bulk);
  * Returns how many did. */
 size_t change_submit(struct world *world, struct change *changes, size_t count);
 
-/* ---- rest.c ---- */
-void rest_start(struct rest_call *call);
-void rest_close(struct rest_call *call);
-/* Returns a write operation that has neither an action nor a reason to be irrelevant, or NULL. With has_succeeded, an
- * action counts only if it has succeeded. */
-const char *rest_uncovered_route(bool (*has_succeeded)(const char *route));
-
 /* ---- party.c ---- */
 struct party *party_add(struct world *world, const struct credential *credential, int group); /* or NULL */
 void party_restart(struct party *party);
@@ -232,6 +203,7 @@ void party_go_offline(struct party *party, uint64_t duration_ms);
 bool party_is_online(const struct party *party);
 bool party_is_in_service(const struct party *party); /* It may be NULL. */
 struct target party_target(struct party *party);
+void parties_hear(struct sim_server *server, const struct endpoint *to, struct bytes datagram);
 void parties_reconcile(struct world *world);
 void parties_retry(struct world *world, unsigned per_mille); /* those without authorization */
 void parties_exchange_traffic(struct world *world);

@@ -5,17 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "api/route.h"
-#include "tests/sim/product/revocation/world.h"
+#include "tests/sim/product/promise/promise.h"
 
 enum { RESTART_MS = 5, RESTART_MAX = 100 };
-
-enum row {
-#define ROUTE(name, ...) ROW_##name,
-#include "api/routes.def"
-#undef ROUTE
-    ROW_COUNT
-};
 
 static const struct {
     const char *name;
@@ -26,41 +18,19 @@ static const struct {
 #undef ROUTE
 };
 
-static const struct op_def *const operations[ROW_COUNT] = {
-#define DRIVEN(name) [ROW_##name] = &op_##name,
-#define IRRELEVANT(name, reason)
-#include "tests/sim/product/revocation/routes.def"
-};
-
-static const char *const reasons[ROW_COUNT] = {
-#define DRIVEN(name)
-#define IRRELEVANT(name, reason) [ROW_##name] = (reason),
-#include "tests/sim/product/revocation/routes.def"
-};
-
-const char *rest_uncovered_route(bool (*has_succeeded)(const char *route))
+const char *rest_route_name(enum rest_row row)
 {
-    for (size_t i = 0; i < ROW_COUNT; i++)
-        if (routes[i].method != METHOD_GET && reasons[i] == NULL &&
-            (operations[i] == NULL || (has_succeeded != NULL && !has_succeeded(routes[i].name))))
-            return routes[i].name;
-    return NULL;
+    return routes[row].name;
+}
+
+bool rest_route_writes(enum rest_row row)
+{
+    return routes[row].method != METHOD_GET;
 }
 
 static struct rest_call *call_of(const struct op *op)
 {
     return (struct rest_call *)(void *)op->server;
-}
-
-/* An operation that proposed a command finishes while that is applied. One that did not has read the state
- * before the next command. */
-static uint64_t position_of(const struct rest_call *call)
-{
-    const struct sim_server *s = call->server;
-    const struct world *w = s->sim->revocation;
-    uint64_t index = s->cluster->applied_index + 1;
-    uint64_t offset = w->log_index[s->index] == index ? w->log_offset[s->index] + 1 : 0;
-    return index << 32 | offset << 1 | !call->running;
 }
 
 static void answer(struct rest_call *call, const struct reply *reply)
@@ -70,7 +40,7 @@ static void answer(struct rest_call *call, const struct reply *reply)
     call->response = json_incref(reply->body);
     call->file = sim_copy(reply->octets);
     call->file_len = reply->octets.len;
-    call->position = position_of(call);
+    call->server->sim->promise->answered(call);
 }
 
 err_t op_finish(struct op *op, err_t err)
@@ -78,7 +48,7 @@ err_t op_finish(struct op *op, err_t err)
     op_render(op, err, op->cluster->applied_index);
     answer(call_of(op), &op->reply);
     for (size_t i = 0; i < ROW_COUNT && !op->reply.is_problem; i++)
-        if (operations[i] == op->def)
+        if (call_of(op)->server->sim->promise->operations[i] == op->def)
             tally("route", routes[i].name);
     op_free(op);
     return E_OK;
@@ -134,14 +104,42 @@ const struct ksd_config *op_config(const struct op *op)
     return &call_of(op)->server->config;
 }
 
-static uint64_t cluster_time_ms(void *cluster)
+static uint64_t cluster_time_ms(void *server)
 {
-    return cluster_now_ms(cluster);
+    return cluster_now_ms(((struct sim_server *)server)->cluster);
 }
 
-static void health(void *cluster, struct api_health *out)
+static void health(void *server, struct api_health *out)
 {
-    out->ready = cluster_ready(cluster);
+    struct sim_server *s = server;
+    struct cluster_status status;
+    enum node_role role;
+    bool witness = cluster_role(s->cluster, &role) && role == NODE_WITNESS;
+    struct readiness readiness = readiness_of(cluster_conditions(s->cluster) |
+                                              (witness ? CONDITION_BIT(WITNESS) : core_conditions(s->core)));
+    cluster_status(s->cluster, &status);
+    *out = (struct api_health){.live = true,
+                               .ready = readiness.ready,
+                               .primary = cluster_is_primary(s->cluster),
+                               .witness = witness,
+                               .removed = status.removed,
+                               .has_quorum = cluster_ready(s->cluster),
+                               .voters = status.voters};
+    condition_format(readiness.cause, "", out->reason);
+}
+
+static void peers(void *server, struct api_cluster *out)
+{
+    struct cluster_peer_status list[KS_NODE_MAX];
+    out->node_count = cluster_peers(((struct sim_server *)server)->cluster, list);
+    for (size_t i = 0; i < out->node_count; i++)
+        out->nodes[i] = (struct api_node){.node = list[i].node,
+                                          .self = list[i].self,
+                                          .primary = list[i].primary,
+                                          .connected = list[i].connected,
+                                          .heard_ms = list[i].heard_ms,
+                                          .went_back = list[i].went_back,
+                                          .entries_behind = list[i].catch_up.entries};
 }
 
 void rest_start(struct rest_call *call)
@@ -150,8 +148,9 @@ void rest_start(struct rest_call *call)
     static const struct operation_mark no_mark;
     struct sim_server *s = call->server;
     struct api_options options = {.store = cluster_store(s->cluster),
-                                  .operations = operations,
-                                  .context = s->cluster,
+                                  .operations = s->sim->promise->operations,
+                                  .context = s,
+                                  .peers = peers,
                                   .health = health,
                                   .now_ms = cluster_time_ms};
     struct request request;
@@ -168,8 +167,9 @@ void rest_start(struct rest_call *call)
         routed.method++;
     if (request_parse(&request, call->path) != E_OK)
         abort();
-    sim_trace(s->sim, "operator at server %d: %s %s %.400s", s->index, call->method, call->path,
-              body != NULL ? body : "");
+    if (routed.method != METHOD_GET)
+        sim_trace(s->sim, "operator at server %d: %s %s %.400s", s->index, call->method, call->path,
+                  body != NULL ? body : "");
     struct op *op = route_run(&routed, &reply);
     if (op != NULL) {
         op->server = (struct server *)(void *)call;

@@ -6,13 +6,12 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "tests/sim/product/revocation/world.h"
+#include "tests/sim/product/promise/promise.h"
 
 enum {
     TALLY_MAX = 256,
     TALLY_NAME_MAX = 80,
     EXIT_VIOLATION = 3,
-    COVERAGE_SEEDS = 1000, /* In this many seeds, every route that is driven must succeed. */
 };
 
 /* The seeds' processes share it, and run one at a time. */
@@ -42,29 +41,33 @@ void tally(const char *what, const char *detail)
     find_tally(what, detail)->count++;
 }
 
-static bool has_succeeded(const char *route)
+bool tally_has(const char *what, const char *detail)
 {
-    return find_tally("route", route)->count > 0;
+    return find_tally(what, detail)->count > 0;
 }
 
-static bool covers_routes(bool by_results)
+static void run(const struct sim_promise *promise, const struct promise_options *options, uint64_t seed)
 {
-    const char *route = rest_uncovered_route(by_results ? has_succeeded : NULL);
-    if (route != NULL)
-        fprintf(stderr,
-                "the write operation %s needs an action that succeeds, or a reason to be irrelevant, in "
-                "tests/sim/product/revocation/routes.def\n",
-                route);
-    return route == NULL;
+    struct sim *sim = sim_alloc(sizeof(*sim));
+    sim->seed = seed;
+    sim->random = seed * 0x2545f4914f6cdd1dU + 1;
+    sim->trace = options->trace;
+    sim->promise = promise;
+    sim->serve_s = MINORITY_SERVE_DEFAULT;
+    sim->now_ms = 1000;
+    sim->calm = true;
+    sim_make_dir(sim);
+    promise->run(sim, options->only);
+    sim_remove_tree(sim->dir);
 }
 
-static bool passes(const struct revocation_options *options, uint64_t seed)
+static bool passes(const struct sim_promise *promise, const struct promise_options *options, uint64_t seed)
 {
     int status = 0;
     fflush(stdout);
     pid_t pid = fork();
     if (pid == 0) {
-        run_seed(options, seed);
+        run(promise, options, seed);
         fflush(stdout);
         _exit(0);
     }
@@ -92,26 +95,21 @@ static void print_summary(uint64_t seeds, uint64_t failures)
            (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) +
                (double)(usage.ru_utime.tv_usec + usage.ru_stime.tv_usec) / 1e6,
            (unsigned long long)failures);
-    if (failures > 0 && seeds > 1)
-        printf("To repeat a seed: tests/sim/run --revocation --seed N --trace\n");
 }
 
-int revocation_seeds(const struct revocation_options *options)
+bool promise_seeds(const struct sim_promise *promise, const struct promise_options *options)
 {
     uint64_t failures = 0, seeds = options->last - options->first + 1;
-    if (options->only != NULL && !run_has_step(options->only)) {
-        fprintf(stderr, "--only: tests/sim/product/revocation/actions.def has no row %s\n", options->only);
-        return 2;
-    }
     tallies = mmap(NULL, sizeof(*tallies), PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-    if (tallies == MAP_FAILED || !covers_routes(false))
-        return 1;
-    options->reseed(0);
-    pki_open();
+    if (tallies == MAP_FAILED)
+        return false;
     for (uint64_t seed = options->first; seed <= options->last; seed++) {
         options->reseed(seed);
-        failures += !passes(options, seed);
+        failures += !passes(promise, options, seed);
     }
     print_summary(seeds, failures);
-    return failures == 0 && covers_routes(options->only == NULL && seeds >= COVERAGE_SEEDS) ? 0 : 1;
+    if (failures > 0 && seeds > 1)
+        printf("To repeat a seed: tests/sim/run %s%s%s --seed N --trace\n", promise->option,
+               options->only != NULL ? " --only " : "", options->only != NULL ? options->only : "");
+    return failures == 0;
 }

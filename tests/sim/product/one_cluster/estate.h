@@ -1,0 +1,205 @@
+/* estate.h - the clusters, machines and branches of a one-cluster run, and the functions that its files share.
+ * Sets of machines, branches and clusters have one bit for each. */
+#ifndef TESTS_SIM_PRODUCT_ONE_CLUSTER_ESTATE_H
+#define TESTS_SIM_PRODUCT_ONE_CLUSTER_ESTATE_H
+
+#include "tests/sim/product/one_cluster/one_cluster.h"
+
+/* The times within which the product must act. */
+enum {
+    COMMIT_WITHIN_MS = 30000,   /* A cluster commits after its servers are running and connected. */
+    TALK_WITHIN_MS = 300000,    /* All members talk after the last fault. */
+    NOTICE_WITHIN_MS = 15000,   /* Health reflects a server that is unreachable or rejects registrations. */
+    RETIRE_WITHIN_MS = 30000,   /* A removed server that reaches the cluster stops serving. */
+    FENCE_WITHIN_MS = 120000,   /* A replaced server that its successor reaches is reported, or stopped. */
+    HEALTHY_WITHIN_MS = 720000, /* Health recovers. It remembers a failed registration for ten minutes. */
+    BACKUP_SLACK_MS = 10000,    /* by which a backup may look newer than its state */
+};
+
+enum {
+    LOOK_MS = 1000, /* between two checks */
+    CLUSTERS_MAX = 12,
+    KEYS_MAX = 512,
+    INDEX_MAX = 8192,
+    PACKETS_MAX = 32768,
+    SENDER_IDS_MAX = 4096,
+    UNLISTED = SIM_SERVER_MAX - 1, /* the machine that is in no member's server list */
+    NONE = -1,
+};
+
+enum { NEEDS_PEERS = 1, NEEDS_NAMES = 2, NEEDS_REPLAY = 4 };
+
+struct known_cluster {
+    unsigned predecessors;
+    bool rehearsal;
+    uint64_t log[INDEX_MAX]; /* a hash of the first command at each index; 0: none was seen */
+};
+
+struct machine {
+    int cluster;    /* NONE: the machine is empty */
+    bool removed;   /* The operator knows that it is. */
+    bool uncertain; /* A request to remove it has an unknown outcome, or it has a clone. */
+    enum join_role role;
+
+    /* The oracle's view. A time is 0 while its condition does not hold. */
+    uint64_t confirmed_ms;               /* the latest at which a quorum can have confirmed its state */
+    uint64_t missing_ms[SIM_SERVER_MAX]; /* since when it has had no working peer on that machine */
+    uint64_t retired_ms;                 /* since when it has been able to learn of its removal */
+    uint64_t outvoted_ms; /* since when a successor with most of the members has been able to reach it */
+    uint64_t rival_ms;    /* since when it has been able to reach a predecessor that serves a member */
+    uint64_t applied_index, configuration;
+    uint32_t lifetime; /* of the process that those two belong to */
+};
+
+struct known_tek {
+    uint32_t spi;
+    unsigned clusters;                  /* that have had it in their state */
+    uint64_t latest_us[SIM_MEMBER_MAX]; /* the highest pseudotime at which each branch has accepted it */
+};
+
+struct branch {
+    struct estate *estate;
+    int index;
+    struct host host;
+    struct endpoint servers[SIM_SERVER_MAX]; /* as configured */
+    size_t server_count;
+    uint8_t state_file[LEARNED_LEN_MAX];
+    size_t state_len;
+    uint32_t registrations;
+    int cluster;   /* of its latest registration; NONE */
+    unsigned left; /* the predecessors of all clusters with which it has registered */
+
+    /* What its data path was told: */
+    struct known_tek *accepts[TEK_TABLE_MAX], *sends;
+    uint64_t lead_us[TEK_TABLE_MAX]; /* of the pseudotime under each accepted key, over the clock */
+    size_t accept_count;
+    struct group_clock clock;
+    uint32_t window_ms;
+};
+
+struct backup_copy {
+    int cluster;
+    struct bytes file;
+};
+
+struct estate {
+    struct sim *sim;
+    const char *scenario;
+    struct known_cluster *clusters[CLUSTERS_MAX];
+    int cluster_count, current;
+    struct machine machines[SIM_SERVER_MAX];
+    int listed; /* Members list the machines below this one. */
+    struct branch branches[SIM_MEMBER_MAX];
+    int branch_count;
+    bool gdoi_only, named;
+    struct backup_copy first_backup; /* from before any member registered; only for the first scenario */
+    bool undisturbed;                /* Members must talk and the current cluster must be healthy, always. */
+    void (*on_reconfigured)(struct estate *estate, int leader); /* may be NULL */
+
+    struct known_tek teks[KEYS_MAX];
+    size_t tek_count;
+    struct sent_packet {
+        const struct known_tek *tek;
+        uint64_t pseudotime_us;
+    } packets[PACKETS_MAX];
+    size_t packet_count;
+    struct sender_id_use {
+        uint32_t spi, sid, boots;
+        int branch;
+    } sender_ids[SENDER_IDS_MAX];
+    size_t sender_id_count;
+    struct host visitor; /* a router without any history */
+    int visited;
+};
+
+#define EXPECT(estate, invariant, condition, format, ...)                                                    \
+    SIM_CHECK((estate)->sim, (invariant), (condition), "%s: " format, (estate)->scenario, __VA_ARGS__)
+#define EACH(i, set)                                                                                         \
+    for (unsigned rest_##i = (set), i; rest_##i != 0 && ((i) = (unsigned)__builtin_ctz(rest_##i), true);     \
+         rest_##i &= rest_##i - 1)
+
+static inline unsigned draw(struct estate *estate, unsigned bound)
+{
+    return sim_below(estate->sim, bound);
+}
+
+static inline int count_of(unsigned set)
+{
+    return __builtin_popcount(set);
+}
+
+static inline bool succeeded(const struct rest_call *call)
+{
+    return call->status / 100 == 2;
+}
+
+/* ---- run.c ---- */
+void run_during(struct estate *estate, uint64_t duration_ms);
+int draw_one(struct estate *estate, unsigned set); /* NONE if it is empty */
+unsigned draw_some(struct estate *estate, unsigned set);
+uint64_t draw_delay_ms(struct estate *estate, unsigned max_ms); /* Short delays are the most likely. */
+void run_settle(
+    struct estate *estate); /* ends a scenario: empties all other machines and checks the result */
+#define SCENARIO(name, weight, needs) void play_##name(struct estate *estate);
+#include "tests/sim/product/one_cluster/scenarios.def"
+
+/* ---- machines.c ---- */
+unsigned machines_of(const struct estate *estate, int cluster); /* without the removed ones */
+unsigned machines_running(const struct estate *estate, unsigned set);
+unsigned machines_empty(const struct estate *estate); /* among those that members list */
+bool machines_connected(const struct estate *estate, unsigned a, unsigned b);
+int machines_leader(const struct estate *estate, unsigned set); /* NONE */
+void machines_crash(struct estate *estate, unsigned set, bool power);
+void machines_start(struct estate *estate, unsigned set);
+void machines_pause(struct estate *estate, unsigned set, uint64_t duration_ms, bool clock_stops);
+void machines_erase(struct estate *estate, unsigned set);
+void machine_prepare(struct estate *estate, int machine);
+int machine_begin_cluster(struct estate *estate, int machine, int predecessor); /* returns the cluster */
+bool machine_join(struct estate *estate, int machine, int by, enum join_role role);
+void machines_grow(struct estate *estate, int cluster, int size);
+/* Cuts these ends of the network off from the others. Cuts add up. */
+void network_split(struct estate *estate, unsigned machines, unsigned branches);
+void network_heal(struct estate *estate);
+/* The call lasts until the process ends. It takes the body, which may be NULL. */
+struct rest_call *request_start(struct estate *estate, int machine, const char *method, const char *path,
+                                json_t *body);
+struct rest_call *request(struct estate *estate, int machine, const char *method, const char *path,
+                          json_t *body); /* waits for the answer, for a limited time */
+const char *node_path(const uint8_t id[NODE_ID_LEN], const char *action, char out[PATH_TEXT_MAX]);
+struct backup_copy request_backup(struct estate *estate, int cluster);
+
+/* ---- membership.c ---- */
+/* Removes the nodes that no machine runs, and notes which machines the cluster no longer lists. */
+void membership_reconcile(struct estate *estate);
+
+/* ---- branches.c ---- */
+void branches_open(struct estate *estate, const char *protocol);
+unsigned branches_all(const struct estate *estate);
+bool branch_is_active(const struct branch *branch);
+void branches_stop(struct estate *estate, unsigned set);
+void branches_restart(struct estate *estate, unsigned set);
+void branches_restart_during(struct estate *estate, unsigned set, unsigned duration_ms);
+void branches_hear(struct sim_server *server, const struct endpoint *to, struct bytes datagram);
+bool visitor_gets_keys(struct estate *estate, int machine);
+extern const char branch_secret[];
+
+/* ---- oracle_log.c ---- */
+void log_applied(struct sim_server *server, const struct command *command, const struct apply_result *result);
+void log_stepped(struct sim_server *server);
+int expect_commit(struct estate *estate, const char *when); /* returns the machine that did */
+void expect_one_side(struct estate *estate, unsigned side, uint64_t duration_ms); /* of a partition */
+
+/* ---- oracle_keys.c ---- */
+void keys_note_state(struct estate *estate, const struct sim_server *server);
+void keys_registered(struct branch *branch, int cluster);
+void keys_installed(struct branch *branch, const struct datapath_state *state);
+void keys_look(struct estate *estate);
+void expect_talk(struct estate *estate, const char *when);
+
+/* ---- oracle_servers.c ---- */
+void servers_look(struct estate *estate);
+void expect_healthy(struct estate *estate);
+void expect_honest_backup(struct estate *estate, int machine);
+void expect_retired(struct estate *estate); /* Removed and outvoted servers serve nobody. */
+
+#endif

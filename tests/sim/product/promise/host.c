@@ -1,0 +1,149 @@
+/* host.c - a machine that runs the real gm-agent core, and its path to the key servers. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/sim/product/promise/promise.h"
+
+enum { DELAY_MAX_MS = 5 };
+
+struct delivery {
+    struct host *host;
+    uint32_t boots;
+    struct sim_server *server;
+    struct agent_event event;
+    uint8_t *data;
+};
+
+static void on_delivery(struct sim *sim, void *arg, bool live)
+{
+    struct delivery *d = arg;
+    struct host *h = d->host;
+    struct sim_server *s = d->server;
+    uint64_t paused_until_ms = s != NULL ? s->paused_until_ms : h->paused_until_ms;
+    if (live && paused_until_ms > sim->now_ms) { /* It waits in the socket's buffer. */
+        sim_at(sim, paused_until_ms, -1, on_delivery, d);
+        return;
+    }
+    if (live && s != NULL && s->up && !s->dying && !s->stopping) {
+        core_datagram(s->core, &(struct ike_path){.peer = h->config.local, .local = s->addr},
+                      d->event.datagram);
+        shell_turn_soon(s);
+    } else if (live && s == NULL && h->running && h->boots == d->boots) {
+        if (d->event.job != NULL)
+            mm_job_run(d->event.job);
+        host_step(h, d->event);
+    } else if (d->event.job != NULL) {
+        mm_job_close(d->event.job);
+    }
+    free(d->event.job);
+    free(d->data);
+    free(d);
+}
+
+/* Delivers the event's datagram to the server or, if that is NULL, the event to the host. */
+static void deliver(struct host *h, struct sim_server *server, struct agent_event event)
+{
+    struct delivery *d = sim_alloc(sizeof(*d));
+    *d = (struct delivery){h, h->boots, server, event, sim_copy(event.datagram)};
+    d->event.datagram.data = d->data;
+    sim_at(h->sim, h->sim->now_ms + 1 + sim_below(h->sim, DELAY_MAX_MS), -1, on_delivery, d);
+}
+
+void host_offer(struct host *h, const struct sim_server *from, const struct endpoint *to,
+                struct bytes datagram)
+{
+    bool multicast = addr_is_multicast(&to->addr);
+    if (!h->running || from->dying || !h->ops->reaches(h, from))
+        return;
+    struct endpoint listens = multicast ? agent_rekey_group(&h->agent) : h->config.local;
+    if (endpoint_equal(&listens, to))
+        deliver(h, NULL,
+                (struct agent_event){.kind = AGENT_EVENT_DATAGRAM,
+                                     .from = {from->addr, GDOI_PORT},
+                                     .group = multicast ? to->addr : (struct addr){0},
+                                     .datagram = datagram});
+}
+
+static void on_wake(struct sim *sim, void *arg, bool live)
+{
+    struct host *h = arg;
+    if (!live || !h->running || h->wake_ms > sim->now_ms)
+        return;
+    if (h->paused_until_ms > sim->now_ms) {
+        sim_at(sim, h->paused_until_ms, -1, on_wake, h);
+        return;
+    }
+    h->wake_ms = TIME_NEVER;
+    host_step(h, (struct agent_event){.kind = AGENT_EVENT_TIMER});
+}
+
+void host_step(struct host *h, struct agent_event event)
+{
+    struct sim *sim = h->sim;
+    struct agent_effects *effects = &h->effects;
+    event.now_s = (sim_epoch_ms + sim->now_ms) / 1000;
+    agent_step(&h->agent, &event, host_mono_ms(h), effects);
+    for (size_t i = 0; i < effects->send_count; i++) {
+        int server = net_end_of(sim, &effects->sends[i].to.addr);
+        if (server >= 0 && h->ops->reaches(h, &sim->servers[server]))
+            deliver(h, &sim->servers[server],
+                    (struct agent_event){.datagram = {effects->sends[i].data, effects->sends[i].len}});
+    }
+    if (effects->compute) {
+        struct mm_job *job = sim_alloc(sizeof(*job));
+        *job = effects->job;
+        memset(&effects->job, 0, sizeof(effects->job));
+        deliver(h, NULL,
+                (struct agent_event){.kind = AGENT_EVENT_JOB_DONE, .job = job, .job_id = effects->job_id});
+    }
+    if (!agent_is_registering(&h->agent))
+        learned_extend_servers(&h->agent.learned, &h->config);
+    h->ops->observe(h);
+    if (effects->apply) {
+        h->ops->install(h);
+        host_step(h, (struct agent_event){.kind = AGENT_EVENT_APPLIED});
+    } else if (effects->wake_at_ms != TIME_NEVER && effects->wake_at_ms + h->lost_ms < h->wake_ms) {
+        uint64_t at_ms = effects->wake_at_ms + h->lost_ms;
+        h->wake_ms = at_ms > sim->now_ms ? at_ms : sim->now_ms + 1;
+        sim_at(sim, h->wake_ms, -1, on_wake, h);
+    }
+}
+
+void host_configure(struct host *h, struct endpoint local, const char *group, bool gikev2)
+{
+    struct gm_config *c = &h->config;
+    *c = (struct gm_config){.local = local,
+                            .datapath.backend = GM_BACKEND_NONE,
+                            .gikev2 = gikev2,
+                            .reregister_before_s = 60,
+                            .retry_first_s = 2,
+                            .retry_max_s = 60,
+                            .request_timeout_s = 10,
+                            .retransmit_ms = 500};
+    snprintf(c->group_name, sizeof(c->group_name), "%s", group);
+    if (ike_policy_add(&c->ike, "aes128-sha256-ecp256") != E_OK)
+        abort();
+    c->ike.lifetime_s = IKE_LIFETIME_CONFIG_S;
+}
+
+void host_start(struct host *h, struct bytes state_file)
+{
+    h->rng = rng_seeded_init(&h->seeded, sim_random(h->sim));
+    h->running = true;
+    h->boots++;
+    h->wake_ms = TIME_NEVER;
+    agent_init(&h->agent, &h->config, &h->rng, datapath_user_check);
+    if (state_file.len > 0) {
+        err_t err = learned_decode(&h->agent.learned, &h->config, state_file);
+        SIM_CHECK(h->sim, "state file", err == E_OK, "an agent cannot read its own: %s", err_text(err));
+        exemptions_derive(&h->agent.exemptions, &h->config, &h->agent.learned);
+    }
+    host_step(h, (struct agent_event){.kind = AGENT_EVENT_START});
+}
+
+void host_stop(struct host *h)
+{
+    if (h->running)
+        agent_close(&h->agent);
+    h->running = false;
+}

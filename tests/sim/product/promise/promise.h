@@ -1,0 +1,110 @@
+/* promise.h - what the runs that test one of the product's promises (revocation/, one_cluster/) have in common.
+ *
+ *   seeds.c   runs each seed in its own process, and prints the summary
+ *   rest.c    runs a request through the product's router and operations
+ *   host.c    a machine that runs the gm-agent core, and its path to the key servers
+ *   backup.c  the backup key, and restoring a backup
+ *
+ * Such a run brings its own members and checks, in place of member.c and check.c. */
+#ifndef TESTS_SIM_PRODUCT_PROMISE_PROMISE_H
+#define TESTS_SIM_PRODUCT_PROMISE_PROMISE_H
+
+#include <jansson.h>
+
+#include "api/route.h"
+#include "tests/sim/product/sim.h"
+
+enum { PATH_TEXT_MAX = 128 };
+
+enum rest_row {
+#define ROUTE(name, ...) ROW_##name,
+#include "api/routes.def"
+#undef ROUTE
+    ROW_COUNT
+};
+
+struct promise_options {
+    uint64_t first, last;
+    bool trace;
+    const char *only;              /* the action or scenario of every run; NULL: random ones */
+    void (*reseed)(uint64_t seed); /* seeds OpenSSL's random numbers */
+};
+
+struct rest_call {
+    const char *method;
+    char path[PATH_TEXT_MAX];
+    json_t *request; /* may be NULL */
+    struct sim_server *server;
+    bool done;
+    unsigned status;
+    json_t *response;
+    uint8_t *file;
+    size_t file_len;
+    uint64_t position; /* orders calls as the log does; set by sim_promise.answered */
+    bool running;      /* inside the operation's run function */
+};
+
+struct sim_promise {
+    const char *option;                     /* of the command line */
+    const struct op_def *const *operations; /* by enum rest_row */
+    void (*run)(struct sim *sim, const char *only);
+    void (*applied)(struct sim_server *server, const struct command *command,
+                    const struct apply_result *result);
+    void (*send)(struct sim_server *server, const struct endpoint *to, struct bytes datagram);
+    void (*answered)(struct rest_call *call);
+    void (*stepped)(struct sim_server *server); /* after each of its events; may be NULL */
+};
+
+struct host;
+struct host_ops {
+    bool (*reaches)(const struct host *host, const struct sim_server *server);
+    void (*observe)(struct host *host); /* after each step of the agent */
+    void (*install)(struct host *host); /* The data path has new instructions. */
+};
+
+struct host {
+    struct sim *sim;
+    const struct host_ops *ops;
+    void *context;
+    bool running;
+    uint32_t boots;
+    uint64_t wake_ms, paused_until_ms;
+    uint64_t lost_ms; /* by how much its monotonic clock is behind simulated time */
+    struct gm_config config;
+    struct rng_seeded seeded;
+    struct rng rng;
+    struct agent agent;
+    struct agent_effects effects;
+};
+
+/* ---- seeds.c ---- */
+/* Returns true if every seed passes. */
+bool promise_seeds(const struct sim_promise *promise, const struct promise_options *options);
+void tally(const char *what, const char *detail); /* counts an action or a case for the summary */
+bool tally_has(const char *what, const char *detail);
+
+/* ---- rest.c ---- */
+void rest_start(struct rest_call *call);
+void rest_close(struct rest_call *call);
+const char *rest_route_name(enum rest_row row);
+bool rest_route_writes(enum rest_row row);
+
+/* ---- host.c ---- */
+/* Sets the timers to the defaults of gm-agent.conf. */
+void host_configure(struct host *host, struct endpoint local, const char *group, bool gikev2);
+void host_start(struct host *host, struct bytes state_file); /* which may be empty */
+void host_stop(struct host *host);
+void host_step(struct host *host, struct agent_event event);
+/* Delivers a server's datagram if it is for this host and can reach it. */
+void host_offer(struct host *host, const struct sim_server *from, const struct endpoint *to,
+                struct bytes datagram);
+static inline uint64_t host_mono_ms(const struct host *host)
+{
+    return host->sim->now_ms - host->lost_ms;
+}
+
+/* ---- backup.c ---- */
+void backup_key_install(struct sim_server *server);
+err_t backup_restore(struct sim_server *server, struct bytes file) MUST_USE; /* into its empty directory */
+
+#endif
