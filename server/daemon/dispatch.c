@@ -57,7 +57,10 @@ static void explain_cluster(struct op *op, err_t err, const struct cluster_statu
         op_cause(op,
                  "requires cluster level %u, but the cluster is at level %u; upgrade all key servers first",
                  needed, status->level);
-    } else if (err == E_NO_QUORUM && !cluster_ready(op->cluster)) {
+    } else if (err == E_NO_QUORUM && cluster_is_excluded(op->cluster)) {
+        op_cause(op, "%s; use another key server",
+                 condition_text(readiness_of(cluster_conditions(op->cluster)).cause));
+    } else if (err == E_NO_QUORUM && !cluster_ready(op->cluster) && op->cause[0] == '\0') {
         op_cause(op, "this key server is not ready; use another one, or see 'ksctl show readyz'");
     } else if (err == E_NOT_PRIMARY) {
         op_cause(op, "no primary is currently elected");

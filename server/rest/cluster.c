@@ -300,19 +300,18 @@ static void on_backup(void *context, err_t err, uint64_t index, uint8_t *file, s
 
 static err_t run_backup(struct op *op)
 {
+    const char *refusal = cluster_backup_refusal(op->cluster);
+    if (refusal != NULL)
+        op_cause(op, "%s; use another key server, or ksd --recover if none is left", refusal);
     return cluster_backup(op->cluster, op_config(op)->backup_key_file, on_backup, op);
 }
 
 static void explain_backup(struct op *op, err_t err)
 {
-    const char *refusal = cluster_backup_refusal(op->cluster);
     if (err == E_MISSING || err == E_NOT_FOUND || err == E_PERMISSION || err == E_BAD_LENGTH)
         reply_problem(&op->reply, PROBLEM_CONFLICT, "Cannot use the backup key (node.backup_key_file): %s",
                       err == E_MISSING ? "it is not configured; see docs/how-to/backup-restore.md"
                                        : err_text(err));
-    else if (err == E_STATE && refusal != NULL)
-        op_cause(op, "no backup was written: %s; use another server, or ksd --recover if none is left",
-                 refusal);
     else if (err == E_AGAIN)
         op_cause(op, "another backup or a snapshot is being written; retry in a few seconds");
 }
