@@ -11,8 +11,9 @@ err_t err_of_errno(int number)
         return E_FULL;
     case EACCES:
     case EPERM:
-    case EROFS:
         return E_PERMISSION;
+    case EROFS:
+        return E_READ_ONLY;
     case ENOENT:
     case ENODEV:
     case ESRCH:

@@ -169,6 +169,7 @@ err_t cluster_open(struct cluster **out, const struct cluster_options *options)
     unrecorded_open(c);
     clone_open(c);
     promises_open(c);
+    peer_verdicts_open(c);
     c->writer.octets = wal_bytes(c->wal);
     *out = c;
     return E_OK;

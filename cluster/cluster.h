@@ -12,7 +12,7 @@
 #include "cluster/certs/certs.h"
 #include "cluster/join/join.h"
 #include "cluster/state/ks_state.h"
-#include "cluster/status/readiness.h"
+#include "cluster/status/peer_verdicts.h"
 
 enum {
     PROPOSAL_MAX = 4 * BATCH_MAX, /* waiting or in flight; E_FULL beyond: the caller pushes back */
@@ -66,6 +66,9 @@ struct cluster_options {
     bool *error_logged; /* may be NULL; cluster_open stores whether it has logged the cause of its error */
     const struct secret *bootstrap_secret; /* borrowed, may be empty; NULL: no symmetric bootstrap */
     bool (*is_healthy)(void *context); /* may this server be primary? NULL: always */
+    /* Gives the verdict for a heartbeat, and the observations unless that is NULL. Without this callback, the
+     * verdict covers only cluster_conditions. */
+    void (*judge)(void *context, struct verdict *verdict, struct observations *observations);
     void *context;
     /* After each applied command, in order, on every node; proposer callbacks have run before. Also for what the log replays after
      * a restart, before the first on_ready(true). */

@@ -65,6 +65,8 @@ static bool tell_if_denied(const char *path)
     struct stat st;
     if (stat(path, &st) != 0 || access(path, R_OK | W_OK | (S_ISDIR(st.st_mode) ? X_OK : 0)) == 0)
         return false;
+    if (errno != EACCES) /* A read-only file system or an immutable file is not a matter of ownership. */
+        return false;
     event(FILE_DENIED, path, name_of(geteuid(), own), name_of(st.st_uid, owner),
           (unsigned)(st.st_mode & 07777));
     return true;

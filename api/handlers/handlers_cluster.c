@@ -45,7 +45,7 @@ static json_t *node_json(const struct api_node *n)
     const struct host_port *advertised = &n->node.advertised;
     char text[HOST_PORT_TEXT_MAX];
     return json_pack("{s:o, s:s, s:i, s:o, s:o, s:b, s:b, s:b, s:b, s:b, s:o, s:I, s:o, s:o, s:o, s:o, s:s?, "
-                     "s:s?, s:i, s:o}",
+                     "s:s?, s:i, s:o, s:s}",
                      "node_id", view_hex(n->node.id, NODE_ID_LEN, ""), "role", role_word(n->node.role),
                      "priority", (int)n->node.priority, "address", view_addr(&n->node.address),
                      "cluster_endpoint", view_endpoint(&n->node.cluster), "self", n->self, "primary",
@@ -57,7 +57,7 @@ static json_t *node_json(const struct api_node *n)
                      version_json(n->version), "link", n->self ? json_null() : link_json(&n->link), "host",
                      n->node.host[0] != '\0' ? n->node.host : NULL, "advertised",
                      advertised->host[0] != '\0' ? host_port_format(advertised, text) : NULL, "sync_ms",
-                     (int)n->sync_ms, "catch_up", catch_up_json(n));
+                     (int)n->sync_ms, "catch_up", catch_up_json(n), "name", n->name);
 }
 
 /* A hash that was taken at no index yet is none. */

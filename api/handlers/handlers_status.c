@@ -68,7 +68,8 @@ static bool add_if_absent(void *context, struct bytes key, struct bytes value)
         json_object_get(s->absent, identity_format(&left.identity, name)) != NULL)
         return true;
     health_judge_absent(s->health, &left.addr, left.left_ms, &verdict);
-    health_add_member(s->health, &(struct health_subject){&left.identity, left.addr, branch.site}, &verdict);
+    health_add_member(s->health, &(struct health_subject){&left.identity, left.addr, branch.site, NULL},
+                      &verdict);
     s->err = json_object_set_new_nocheck(s->absent, name, json_true()) == 0 ? E_OK : E_NO_MEMORY;
     return s->err == E_OK;
 }

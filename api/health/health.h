@@ -35,6 +35,7 @@ struct health_subject {
     const struct identity *identity; /* NULL: known only by its address. */
     struct addr address;
     struct bytes site;
+    const char *server; /* the name of a key server, or NULL */
 };
 
 struct health;

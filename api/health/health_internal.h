@@ -4,10 +4,7 @@
 
 #include "api/health/health.h"
 
-enum {
-    HEALTH_EXAMPLE_MAX = 3,
-    HEALTH_ATTEMPT_MAX = 1024,
-};
+enum { HEALTH_EXAMPLE_MAX = 3 };
 
 enum health_scope { SCOPE_SERVER, SCOPE_GROUP, SCOPE_REGISTRATION, SCOPE_MEMBER };
 
@@ -34,14 +31,20 @@ struct health_group {
     struct health_problem problems[CAUSE_NONE];
 };
 
-/* An address that has recently tried to register with this server. */
+/* An address that keeps failing to register. */
 struct health_attempt {
     struct addr address;
-    unsigned failures;
-    unsigned retransmissions; /* These three describe its latest exchange. */
-    bool authenticated, registered;
     bool attributed; /* A member's verdict covers it. */
     struct health_verdict verdict;
+};
+
+struct health_server {
+    char name[SERVER_LABEL_MAX];
+    struct addr address;
+    const uint8_t *id; /* points into the same struct health */
+    bool self;
+    struct health_verdict worst;
+    bool has_cause[CAUSE_NONE];
 };
 
 struct health {
@@ -49,7 +52,10 @@ struct health {
     struct addr only;
     struct api_health server;
     struct api_cluster cluster;
-    struct health_attempt attempts[HEALTH_ATTEMPT_MAX];
+    struct api_observations observations;
+    struct health_server servers[KS_NODE_MAX + 1];
+    size_t server_count;
+    struct health_attempt attempts[API_OBSERVATION_MAX]; /* sorted by address */
     size_t attempt_count;
     struct health_group groups[1 + GROUP_MAX]; /* The first holds problems that belong to no group. */
     size_t group_count;
@@ -63,7 +69,12 @@ void verdict_set(struct health_verdict *verdict, enum health_cause cause, const 
 void health_tally(struct health *health, struct health_group *group, const struct health_subject *subject,
                   const struct health_verdict *verdict);
 
+/* servers.c */
+void servers_judge(struct health *health);
+
 /* attempts.c */
+void observation_judge(const struct health *health, const struct observation *observation,
+                       struct health_verdict *out);
 void attempts_read(struct health *health);
 /* Returns the verdict on an address that keeps failing to register, or NULL. */
 const struct health_verdict *attempts_take(struct health *health, const struct addr *address);

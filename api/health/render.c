@@ -62,6 +62,19 @@ static json_t *group_json(const struct health_group *group)
         "degraded", (json_int_t)members[HEALTH_DEGRADED], "failed", (json_int_t)members[HEALTH_FAILED]);
 }
 
+static json_t *servers_json(const struct health *health)
+{
+    json_t *list = json_array();
+    for (const struct health_server *s = health->servers; s < health->servers + health->server_count; s++)
+        list =
+            view_append(list, json_pack("{s:s, s:o, s:b, s:s, s:s?, s:o, s:I}", "name", s->name, "node_id",
+                                        view_hex(s->id, NODE_ID_LEN, ""), "self", s->self, "state",
+                                        states[s->worst.state], "cause", health_causes[s->worst.cause].name,
+                                        "reason", view_text(s->worst.reason), "evidence_age_s",
+                                        (json_int_t)seconds_between(s->worst.evidence_ms, health->now_ms)));
+    return list;
+}
+
 json_t *health_report_json(const struct health *health)
 {
     if (health->out_of_memory)
@@ -77,10 +90,11 @@ json_t *health_report_json(const struct health *health)
     json_int_t servers = health->cluster.node_count > 0 ? (json_int_t)health->cluster.node_count : 1;
     json_int_t reachable =
         health->server.removed ? 1 : servers - health->groups[0].problems[CAUSE_PEER_UNREACHABLE].count;
-    return json_pack("{s:s, s:o, s:{s:I, s:I, s:b}, s:o, s:o, s:O}", "state", states[worst_state(health)],
-                     "now", view_time(health->now_ms), "servers", "count", servers, "reachable", reachable,
-                     "quorum", health->server.has_quorum, "groups", groups, "problems", problems, "warnings",
-                     health->warnings);
+    return json_pack("{s:s, s:o, s:{s:I, s:I, s:b, s:o}, s:o, s:o, s:O, s:I}", "state",
+                     states[worst_state(health)], "now", view_time(health->now_ms), "servers", "count",
+                     servers, "reachable", reachable, "quorum", health->server.has_quorum, "list",
+                     servers_json(health), "groups", groups, "problems", problems, "warnings",
+                     health->warnings, "omitted", (json_int_t)health->observations.omitted);
 }
 
 json_t *health_troubles_json(const struct health *health)
@@ -103,6 +117,21 @@ static void put_header(FILE *out, const char *name, const char *help)
     fprintf(out, "# HELP %s %s\n# TYPE %s gauge\n", name, help, name);
 }
 
+static void put_servers(const struct health *health, FILE *out)
+{
+    const struct health_server *first = health->servers, *end = first + health->server_count, *s;
+    put_header(out, "quorate_server_health_state",
+               "Health of each key server: 0 healthy, 1 unknown, 2 degraded, 3 failed.");
+    for (s = first; s < end; s++)
+        fprintf(out, "quorate_server_health_state{server=\"%s\"} %d\n", s->name, (int)s->worst.state);
+    put_header(out, "quorate_server_problems", "Causes that affect each key server.");
+    for (s = first; s < end; s++)
+        for (size_t cause = 0; cause < CAUSE_NONE; cause++)
+            if (s->has_cause[cause])
+                fprintf(out, "quorate_server_problems{server=\"%s\",cause=\"%s\",state=\"%s\"} 1\n", s->name,
+                        health_causes[cause].name, states[health_causes[cause].state]);
+}
+
 bool health_put_metrics(const struct health *health, FILE *out)
 {
     const struct health_group *first = health->groups + 1, *end = first + health->group_count, *g;
@@ -116,6 +145,7 @@ bool health_put_metrics(const struct health *health, FILE *out)
                         "quorate_health_problems{cause=\"%s\",scope=\"%s\",state=\"%s\",group=\"%s\"} %u\n",
                         info->name, scopes[info->scope], states[info->state], g->name,
                         g->problems[info - health_causes].count);
+    put_servers(health, out);
     put_header(out, "quorate_health_members", "Members by health state.");
     for (g = first; g < end; g++)
         for (size_t state = 0; state < HEALTH_STATE_COUNT; state++)

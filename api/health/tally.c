@@ -36,11 +36,11 @@ void verdict_set(struct health_verdict *verdict, enum health_cause cause, const 
 
 static json_t *example_json(const struct health_subject *subject, const struct health_verdict *verdict)
 {
-    return json_pack("{s:o, s:o, s:s%, s:o}", "identity",
+    return json_pack("{s:o, s:o, s:s%, s:o, s:s*}", "identity",
                      subject->identity != NULL ? view_identity(subject->identity) : json_null(), "address",
                      subject->address.family != 0 ? view_addr(&subject->address) : json_null(), "site",
                      subject->site.len > 0 ? (const char *)subject->site.data : "", subject->site.len,
-                     "detail", view_text(verdict->reason));
+                     "detail", view_text(verdict->reason), "server", subject->server);
 }
 
 void health_tally(struct health *health, struct health_group *group, const struct health_subject *subject,

@@ -6,6 +6,7 @@
 
 #include "base/addr.h"
 #include "base/event.h"
+#include "cluster/status/peer_verdicts.h"
 #include "proto/crypto/x509.h"
 #include "storage/record_access.h"
 #include "storage/store.h"
@@ -56,6 +57,11 @@ struct api_loop {
     uint64_t turns, busy_ns, cpu_max_ns;
 };
 
+/* The file system of the data directory. Zeros until it has been measured. */
+struct api_disk {
+    uint64_t free_bytes, size_bytes;
+};
+
 struct api_health {
     bool live;              /* the loop ran within the last seconds */
     bool credentials_stale; /* out of contact with the quorum for too long to rule out a revocation */
@@ -83,6 +89,8 @@ struct api_health {
     struct api_upstream upstreams[GROUP_MAX]; /* at the primary */
     size_t upstream_count;
     uint64_t minority_ms; /* no quorum, committed keys are served until then (cluster time); 0: not so */
+    struct verdict verdict; /* as sent to the other key servers; it has no findings before there is a cluster */
+    struct api_disk disk;
 };
 
 /* The connection with another key server, since this one started. */
@@ -107,6 +115,10 @@ struct api_node {
     uint8_t version[BUILD_VERSION_LEN]; /* of its build; zeros: not told */
     unsigned sync_ms;
     uint64_t entries_behind, snapshot_received, snapshot_total; /* zeros unless it is catching up */
+    char name[SERVER_LABEL_MAX];        /* unique within the cluster */
+    enum verdict_source verdict_source; /* The rest applies only to peers. */
+    struct verdict verdict;
+    uint64_t verdict_age_ms;
 };
 /* A key server or cluster outside this one that announces its state for a group (docs/reference/announcements.md); the primary alone hears it. */
 enum { API_ANNOUNCED_MAX = 64 };
@@ -145,6 +157,16 @@ struct api_cluster {
     struct api_node nodes[KS_NODE_MAX];
     size_t announced_count;
     struct api_announced announced[API_ANNOUNCED_MAX];
+    uint64_t age_ms; /* of this copy; add it to the ages in nodes */
+};
+
+/* The observations of this server and of its peers. */
+enum { API_OBSERVATION_MAX = 1536 };
+struct api_observations {
+    uint64_t age_ms; /* of this copy; add it to the ages in list */
+    size_t count;
+    size_t omitted; /* further ones that did not fit into the peers' heartbeats */
+    struct observation list[API_OBSERVATION_MAX];
 };
 
 struct api_options {
@@ -165,6 +187,7 @@ struct api_options {
     void (*health)(void *context, struct api_health *out);   /* any thread */
     void (*cluster)(void *context, struct api_cluster *out); /* any thread; NULL: no cluster is told */
     void (*peers)(void *context, struct api_cluster *out);   /* the same, without refreshing the state hash */
+    void (*observations)(void *context, struct api_observations *out); /* any thread; may be NULL */
     char *(*metrics)(
         void *context); /* any thread; text of /metrics for the caller to free; NULL: no memory */
     /* What this server shows to members, held for the caller; NULL: no certificate. Any thread; NULL: none ever. */

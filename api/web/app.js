@@ -75,7 +75,7 @@ function draw() {
 /** @param {Place} place */
 function drawFrame(place) {
     /** @type {import('./types.js').Server[]} */
-    const servers = look('/v1/cluster')?.nodes ?? [], self = servers.find((s) => s.self)?.address ?? location.host, list = problems();
+    const servers = look('/v1/cluster')?.nodes ?? [], self = servers.find((s) => s.self)?.name ?? location.host, list = problems();
     if (document.activeElement !== find) find.value = place.query.q ?? '';
     for (const a of /** @type {NodeListOf<HTMLAnchorElement>} */ (document.querySelectorAll('nav a')))
         a.ariaCurrent = a.hash.slice(2) === place.path[0] ? 'page' : null;

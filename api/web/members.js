@@ -33,7 +33,7 @@ export function membersPage({ query: { group = '', trouble = '', q = '', upto = 
     /** @type {import('./types.js').Group[]} */
     const groups = look('/v1/overview', 10)?.groups ?? [], now = Date.now();
     const servers = look('/v1/cluster', 10)?.nodes ?? [];
-    const at = (/** @type {string} */ id) => servers.find((/** @type {any} */ s) => s.node_id === id)?.address ?? id.slice(0, 8);
+    const at = (/** @type {string} */ id) => servers.find((/** @type {any} */ s) => s.node_id === id)?.name ?? id.slice(0, 8);
     const all = groups.reduce((n, g) => n + g.members, 0);
     const sick = groups.flatMap((g) => g.troubles).reduce((n, t) => n + t.members, 0);
     if (!found) return [h('h1', 'Members'), h('p', wrong?.detail ?? '…')];

@@ -47,7 +47,7 @@ export function headline(list) {
 }
 
 /** @param {Problem} p @param {import('./types.js').Example} example */
-const subject = (p, { identity, address, site }) => [p.group && identity ? memberLink(p.group, identity) : address ?? p.group, site && ` (${site})`];
+const subject = (p, { identity, address, site, server }) => [p.group && identity ? memberLink(p.group, identity) : server ?? address ?? p.group, site && ` (${site})`];
 
 /** @param {Problem} p */
 function affected(p) {
@@ -74,13 +74,14 @@ function verdict(list) {
             h('td.num.quiet', `evidence ${span(p.evidence_age_s * 1000)} old`))))));
 }
 
-/** @param {Server} s @param {number} members */
-function server(s, members) {
+/** @param {Server} s @param {number} members @param {string} state the key server's verdict */
+function serverRow(s, members, state) {
     const ahead = s.clock_ahead_ms, skew = ahead === null ? '–' : milliseconds(ahead);
     const role = s.role === 'witness' ? 'Witness' : s.primary ? h('b', 'Primary') : 'Secondary';
     return h('tr',
-        h('th', { scope: 'row' }, h('code', s.address), s.self && h('span.quiet', ' (this server)')),
+        h('th', { scope: 'row' }, h('code', s.name), s.self && h('span.quiet', ' (this server)')),
         h('td', s.self || s.connected ? [role, s.leader && ', Raft leader'] : mark('bad', 'Unreachable')),
+        h('td', mark(SIGN_OF[state], state[0].toUpperCase() + state.slice(1))),
         h('td.num', ahead !== null && Math.abs(ahead) >= SKEW_MS ? mark('warn', skew) : skew),
         h('td.num', count(members)),
         h('td.num', s.link && s.connected ? `${count(s.link.rtt_ms)} ms` : '–'),
@@ -89,14 +90,15 @@ function server(s, members) {
 
 /** What is needed first stands first: in a narrow window the links are behind the edge, the clock is not. */
 function serversView() {
-    const { servers: all, groups } = picture();
+    const { servers: all, groups, health } = picture();
+    const state = (/** @type {string} */ id) => health?.servers.list.find((s) => s.node_id === id)?.state ?? 'unknown';
     const members = (/** @type {string} */ id) => groups.reduce((n, g) => n + (g.key_servers[id] ?? 0), 0);
     return h('section',
         h('h2', 'Key servers'),
         h('div.scroll', { tabindex: 0, role: 'group', 'aria-label': 'Key servers' }, h('table',
-            h('thead', h('tr', h('th', 'Address'), h('th', 'Role'), h('th.num', 'Clock offset'), h('th.num', 'Members'),
+            h('thead', h('tr', h('th', 'Name'), h('th', 'Role'), h('th', 'Health'), h('th.num', 'Clock offset'), h('th.num', 'Members'),
                 h('th.num', 'Round trip'), h('th.num', 'Priority'))),
-            h('tbody', all.map((s) => server(s, members(s.node_id)))))));
+            h('tbody', all.map((s) => serverRow(s, members(s.node_id), state(s.node_id)))))));
 }
 
 /** @typedef {{ x: (t: number) => string, length: (ms: number) => string, hours: number[], now: number }} Axis */
@@ -222,5 +224,5 @@ export function overviewPage() {
     const list = problems();
     return [verdict(list), serversView(), groupsView(),
         attention('Members that need attention', list.filter((p) => p.scope === 'member'), 'None. Members with a problem are listed here with a suggested fix.'),
-        attention('Failed registrations', list.filter((p) => p.scope === 'registration'), 'None at this key server in the last ten minutes.')];
+        attention('Failed registrations', list.filter((p) => p.scope === 'registration'), 'None in the last ten minutes.')];
 }

@@ -1,12 +1,14 @@
 // types.d.ts - the API's answers as the page reads them.
-export interface Example { identity: string | null; address: string | null; site: string; detail: string }
+export interface Example { identity: string | null; address: string | null; site: string; detail: string; server?: string }
 export interface HealthProblem {
     state: string; cause: string; scope: string; summary: string; remedy: string; group: string | null; count: number; since: string | null;
     evidence_age_s: number; network: string | null; examples: Example[];
 }
-export interface Health { state: string; groups: { members: Record<string, number> }[]; problems: HealthProblem[] }
+export interface Health {
+    state: string; servers: { list: { node_id: string; state: string }[] }; groups: { members: Record<string, number> }[]; problems: HealthProblem[];
+}
 export interface Server {
-    node_id: string; role: string; priority: number; address: string; self: boolean; primary: boolean; leader: boolean; connected: boolean;
+    node_id: string; name: string; role: string; priority: number; address: string; self: boolean; primary: boolean; leader: boolean; connected: boolean;
     advertised: string | null; cluster_endpoint: string; went_back: boolean; heard_ms: number | null; clock_ahead_ms: number | null; link: { rtt_ms: number } | null;
 }
 export interface Key { spi: string; use: 'next' | 'in-use' | 'ending'; from: string; until: string }

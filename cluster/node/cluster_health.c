@@ -6,10 +6,12 @@
 #include "cluster/node/node.h"
 
 enum {
-    /* Version 2 added the time, 3 the levels, 4 the build and promises, 5 latencies and snapshot progress. */
-    HEALTH_VERSION = 5,
+    /* Version 2 added the time, 3 the levels, 4 the build and promises, 5 latencies and snapshot progress,
+     * and 6 the verdict. */
+    HEALTH_VERSION = 6,
     MEASUREMENTS_LEN = 5 * 4,
-    HEALTH_LEN = 2 + 8 + 8 + 8 + 32 + 8 + 4 + 4 + BUILD_VERSION_LEN + 2 * PROMISE_LEN + MEASUREMENTS_LEN,
+    HEALTH_LEN = 2 + 8 + 8 + 8 + 32 + 8 + 4 + 4 + BUILD_VERSION_LEN + 2 * PROMISE_LEN + MEASUREMENTS_LEN +
+                 2 + VERDICT_LEN_MAX,
     HEALTH_WELL = 1,
     HEALTH_LEADS = 2,
     HEALTH_TIME_SET = 4, /* trust in its clock */
@@ -56,7 +58,7 @@ bool cluster_leads_and_knows(const struct cluster *c)
 }
 
 /* What it gave its word for, and what it remembers of the receiver's. */
-static void tell(struct cluster *c, const struct peer *peer, struct writer w)
+static void tell(struct cluster *c, const struct peer *peer, struct writer w, struct bytes verdict)
 {
     struct promise promise = {0};
     if (!CLUSTER_IS(c, ROLLED_BACK) && cluster_term_is_saved(c))
@@ -70,6 +72,8 @@ static void tell(struct cluster *c, const struct peer *peer, struct writer w)
     write_u32(&w, cluster_sync_ms(c));
     write_u32(&w, (uint32_t)link.snapshot_received);
     write_u32(&w, (uint32_t)link.snapshot_total);
+    write_u16(&w, (uint16_t)verdict.len);
+    write_bytes(&w, verdict);
     IGNORE(
         raft_transport_send(c->transport, peer->id, MSG_HEALTH, writer_bytes(&w))); /* the next one will do */
 }
@@ -93,8 +97,9 @@ void cluster_health_send(struct cluster *c, const struct peer *only)
 {
     static const uint8_t trust_flags[] = {
         [CLOCK_GUESS] = 0, [CLOCK_KEPT] = HEALTH_TIME_KEPT, [CLOCK_SET] = HEALTH_TIME_SET};
-    uint8_t buf[HEALTH_LEN];
-    struct writer w = writer_over(buf, sizeof(buf));
+    uint8_t buf[HEALTH_LEN], verdict_buf[VERDICT_LEN_MAX];
+    struct writer w = writer_over(buf, sizeof(buf)), verdict = writer_over(verdict_buf, sizeof(verdict_buf));
+    peer_verdicts_write(c, &verdict, only != NULL);
     sample_commit(c);
     c->peers.told_leads = cluster_leads_and_knows(c);
     write_u8(&w, HEALTH_VERSION);
@@ -112,7 +117,7 @@ void cluster_health_send(struct cluster *c, const struct peer *only)
     write_bytes(&w, BYTES_OF(build_version));
     for (size_t i = 0; i < c->peers.count; i++)
         if (c->peers.list[i].up && (only == NULL || only == &c->peers.list[i]))
-            tell(c, &c->peers.list[i], w);
+            tell(c, &c->peers.list[i], w, writer_bytes(&verdict));
 }
 
 static void hear_time(struct cluster *c, const struct peer *peer, uint8_t flags, uint64_t time_ms)
@@ -169,12 +174,14 @@ void cluster_health_take(struct cluster *c, struct peer *peer, struct bytes body
         promise_decode(&r, &ours);
     }
     struct bytes measurements = read_bytes(&r, version >= 5 ? MEASUREMENTS_LEN : 0);
+    struct bytes verdict = read_bytes(&r, version >= 6 ? read_u16(&r) : 0);
     if (version > HEALTH_VERSION)
         read_rest(&r); /* a newer build tells more */
     if (reader_end(&r) != E_OK || version < 1)
         return;
     peer->heard_ms = cluster_mono_ms(c);
     hear_measurements(peer, measurements);
+    peer_verdicts_hear(c, peer, version >= 6 ? &verdict : NULL);
     peer->applied = applied;
     memcpy(peer->version, build, sizeof(build));
     peer->commit = commit;

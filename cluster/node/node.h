@@ -93,6 +93,7 @@ struct cluster {
     struct file_queue files;
     struct term_gate term;
     struct peers peers;
+    struct peer_verdicts verdicts;
     struct forwards forwards;
     struct lead lead;
     struct membership membership;

@@ -10,12 +10,18 @@
 enum { MESSAGE_VERSION = 1, MESSAGE_LEN = 2 + 8 + 8 + NODE_ID_LEN };
 
 /* The values are part of the message format. */
-enum verdict { VERDICT_REQUESTED, VERDICT_HAS_ROLE, VERDICT_NO_QUORUM, VERDICT_LAST_SERVER, VERDICT_COUNT };
+enum removal_verdict {
+    VERDICT_REQUESTED,
+    VERDICT_HAS_ROLE,
+    VERDICT_NO_QUORUM,
+    VERDICT_LAST_SERVER,
+    VERDICT_COUNT
+};
 
 static const err_t verdict_errors[VERDICT_COUNT] = {
     [VERDICT_HAS_ROLE] = E_STATE, [VERDICT_NO_QUORUM] = E_NO_QUORUM, [VERDICT_LAST_SERVER] = E_MISSING};
 
-static err_t send_message(struct cluster *c, const uint8_t to[NODE_ID_LEN], enum verdict verdict,
+static err_t send_message(struct cluster *c, const uint8_t to[NODE_ID_LEN], enum removal_verdict verdict,
                           uint64_t number, const uint8_t id[NODE_ID_LEN])
 {
     uint8_t buf[MESSAGE_LEN];
@@ -160,7 +166,7 @@ void removal_request_refuse(struct cluster *c, const struct removal *removal, er
         on_refusal(c, removal->number, err);
         return;
     }
-    for (enum verdict verdict = VERDICT_HAS_ROLE; verdict < VERDICT_COUNT; verdict++)
+    for (enum removal_verdict verdict = VERDICT_HAS_ROLE; verdict < VERDICT_COUNT; verdict++)
         if (verdict_errors[verdict] == err) /* Without this message, the request times out. */
             IGNORE(send_message(c, removal->requester, verdict, removal->number, removal->id));
 }

@@ -49,7 +49,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "The clock of key server {{ $labels.address }} is {{ $value }} s off relative to the other key servers"
+          summary: "The clock of key server {{ or $labels.server $labels.address }} is {{ $value }} s off relative to the other key servers"
           description: "Check NTP on that server. Certificate validation and time-based anti-replay require accurate time."
       - alert: QuorateCertificateEnds
         expr: quorate_certificate_expiry_timestamp_seconds - time() < 30 * 86400
@@ -85,20 +85,35 @@ groups:
         annotations:
           summary: "The rekey engine of {{ $labels.instance }} stalled"
           description: "Run 'ksctl show readyz' and check the server's log for that time."
+      # Every server reports on all of them, so these rules merge the reports. A server of an older release has no
+      # quorate_server_problems, and its own problems are taken from quorate_health_problems.
       - alert: QuorateFailure
-        expr: quorate_health_problems{scope=~"server|group", state="failed"} > 0
+        expr: >-
+          max by (job, server, cause, state) (quorate_server_problems{state="failed"}) > 0
+          or (quorate_health_problems{scope=~"server|group", state="failed"} > 0 unless on (job, instance, cause) quorate_server_problems)
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Key server {{ $labels.instance }} reports a failure: {{ $labels.cause }} {{ $labels.group }}"
-          description: "Run 'ksctl status' on that server for the reason and the remedy."
+          summary: "Key server {{ or $labels.server $labels.instance }} reports a failure: {{ $labels.cause }} {{ $labels.group }}"
+          description: "Run 'ksctl status' for the reason and the remedy."
       - alert: QuorateProblem
-        expr: max by (job, cause, state, group) (quorate_health_problems unless quorate_health_problems{scope=~"server|group", state="failed"}) > 0
+        expr: >-
+          max by (job, server, cause, state) (quorate_server_problems{state!="failed"}) > 0
+          or max by (job, cause, state, group) (quorate_health_problems
+          unless quorate_health_problems{scope=~"server|group", state="failed"}
+          unless on (job, instance, cause) quorate_server_problems) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} key servers or members are {{ $labels.state }}: {{ $labels.cause }} {{ $labels.group }}"
-          description: "Run 'ksctl status' for the reason and the remedy. Failed registrations appear on the servers that the member tried."
+          summary: "{{ if $labels.server }}Key server {{ $labels.server }} is{{ else }}{{ $value }} key servers or members are{{ end }} {{ $labels.state }}: {{ $labels.cause }} {{ $labels.group }}"
+          description: "Run 'ksctl status' for the reason and the remedy."
+      - alert: QuorateDiskFilling
+        expr: predict_linear(quorate_disk_free_bytes[1h], 6 * 3600) < 0 and quorate_disk_free_bytes < 0.4 * quorate_disk_size_bytes
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "At the current rate, the disk of key server {{ $labels.instance }} is full within six hours"
+          description: "A server stops when it cannot write. Free some space on the file system of node.data_dir, or enlarge it."
       - alert: QuorateHealthUnavailable
         expr: quorate_has_quorum unless quorate_health_state
         for: 5m
@@ -111,4 +126,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The last {{ $labels.key }} of group {{ $labels.group }} expires in {{ $value }} s and has not been renewed"
-          description: "Run 'ksctl status' on each server."
+          description: "Run 'ksctl status'."

@@ -90,3 +90,51 @@ tests:
             exp_annotations:
               summary: "The certificate chain of a member of group G1 expires within 30 days"
               description: "The KS_GM_CERT_EXPIRES log message names the member. Renew the certificate and make the member re-register."
+  - name: a problem that two servers report raises one alert, which names the affected server
+    interval: 1m
+    input_series:
+      - {series: 'quorate_server_problems{job="quorate",instance="a",server="ks3",cause="not-ready",state="failed"}', values: '1x20'}
+      - {series: 'quorate_server_problems{job="quorate",instance="b",server="ks3",cause="not-ready",state="failed"}', values: '1x20'}
+      - {series: 'quorate_health_problems{job="quorate",instance="a",cause="not-ready",scope="server",state="failed"}', values: '1x20'}
+      - {series: 'quorate_health_problems{job="quorate",instance="old",cause="diverged",scope="server",state="failed"}', values: '1x20'}
+      - {series: 'quorate_server_problems{job="quorate",instance="a",server="ks2",cause="disk-space",state="degraded"}', values: '1x20'}
+      - {series: 'quorate_health_problems{job="quorate",instance="a",cause="disk-space",scope="server",state="degraded"}', values: '1x20'}
+      - {series: 'quorate_health_problems{job="quorate",instance="a",cause="silent",scope="member",state="failed",group="G1"}', values: '7x20'}
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: QuorateFailure
+        exp_alerts:
+          - exp_labels: {severity: critical, job: quorate, server: ks3, cause: not-ready, state: failed}
+            exp_annotations:
+              summary: "Key server ks3 reports a failure: not-ready "
+              description: "Run 'ksctl status' for the reason and the remedy."
+          - exp_labels: {severity: critical, job: quorate, instance: old, cause: diverged, scope: server, state: failed}
+            exp_annotations:
+              summary: "Key server old reports a failure: diverged "
+              description: "Run 'ksctl status' for the reason and the remedy."
+      - eval_time: 10m
+        alertname: QuorateProblem
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorate, server: ks2, cause: disk-space, state: degraded}
+            exp_annotations:
+              summary: "Key server ks2 is degraded: disk-space "
+              description: "Run 'ksctl status' for the reason and the remedy."
+          - exp_labels: {severity: warning, job: quorate, cause: silent, state: failed, group: G1}
+            exp_annotations:
+              summary: "7 key servers or members are failed: silent G1"
+              description: "Run 'ksctl status' for the reason and the remedy."
+  - name: one disk is filling, and another is as full but stable
+    interval: 1m
+    input_series:
+      - {series: 'quorate_disk_free_bytes{job="quorate",instance="ks1"}', values: '3000-10x120'}
+      - {series: 'quorate_disk_size_bytes{job="quorate",instance="ks1"}', values: '10000x120'}
+      - {series: 'quorate_disk_free_bytes{job="quorate",instance="ks2"}', values: '2000x120'}
+      - {series: 'quorate_disk_size_bytes{job="quorate",instance="ks2"}', values: '10000x120'}
+    alert_rule_test:
+      - eval_time: 100m
+        alertname: QuorateDiskFilling
+        exp_alerts:
+          - exp_labels: {severity: warning, job: quorate, instance: ks1}
+            exp_annotations:
+              summary: "At the current rate, the disk of key server ks1 is full within six hours"
+              description: "A server stops when it cannot write. Free some space on the file system of node.data_dir, or enlarge it."

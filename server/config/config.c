@@ -10,7 +10,7 @@
 #include "cluster/cluster.h"
 
 static const char *const node_names[] = {"listen", "port", "data_dir", "node_key_file", "backup_key_file",
-                                         "advertise", NULL};
+                                         "advertise", "name", NULL};
 static const char *const cluster_names[] = {
     "listen", "port", "advertise", "priority", "election_ms", "join", "token_file", "minority_serve_s",
     "peers", "bootstrap_secret", "bootstrap_secret_file", NULL};
@@ -40,6 +40,10 @@ static err_t read_node(const struct conf_node *root, struct ksd_config *config, 
         err = read_port(node, &config->listen.port, error);
     if (err == E_OK)
         err = config_advertise_read(node, config, error);
+    if (err == E_OK)
+        err = conf_text(node, "name", false, config->name, sizeof(config->name), error);
+    if (err == E_OK && conf_has(node, "name"))
+        err = config_name_check(conf_at(node, "name"), "node.name", config->name, error);
     if (err == E_OK)
         err = conf_text(node, "data_dir", false, config->data_dir, sizeof(config->data_dir), error);
     if (err == E_OK)

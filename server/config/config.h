@@ -8,6 +8,7 @@
 #include "base/secret.h"
 #include "base/trail/log_conf.h"
 #include "cluster/join/bootstrap.h"
+#include "cluster/status/verdict.h"
 #include "proto/coop/election.h"
 #include "proto/crypto/x509.h"
 #include "proto/ike/ike_policy.h"
@@ -77,6 +78,7 @@ struct config_api {
 
 struct ksd_config {
     char path[CONFIG_PATH_MAX];
+    char name[SERVER_NAME_MAX];       /* empty: named after its host or address */
     struct endpoint listen;           /* UDP */
     struct host_port member_endpoint; /* where members reach this server; empty host: at member_address */
     struct addr member_address;       /* family 0: the address that the other key servers use */

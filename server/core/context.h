@@ -7,6 +7,7 @@
 #include "base/trail/trail.h"
 #include "cluster/policy/policy_act.h"
 #include "server/config/config.h"
+#include "server/core/attempts.h"
 #include "server/core/job.h"
 #include "server/core/metrics.h"
 #include "server/core/rate_limit.h"
@@ -73,6 +74,7 @@ struct core {
     uint64_t job_progress_ms; /* when a job last finished, or the idle pool received one */
     struct metrics metrics;
     struct rate_limit rate_limit;
+    struct attempts attempts;
 
     struct group_manager *manager; /* server/group */
     struct gdoi_server *gdoi;      /* server/gdoi */
@@ -119,6 +121,15 @@ bool core_may_log(struct core *core, enum event_id id);
         if (trail_wants(SUBJECT_##subject, LEVEL_ERROR) &&                                                   \
             rate_window_allow(&(core)->rate_limit.traces, TRACES_PER_S, (core)->now_ms))                     \
             trail(subject, ERROR, name, peer, group, __VA_ARGS__);                                           \
+    } while (0)
+
+/* Records a step or a failure of a registration for the health report. A failure is also traced. */
+#define registration_step(core, peer, step)                                                                  \
+    attempts_step(&(core)->attempts, peer, ATTEMPT_##step, (core)->now_ms)
+#define registration_failed(core, subject, name, peer, group, ...)                                           \
+    do {                                                                                                     \
+        attempts_fail(&(core)->attempts, peer, name, (core)->now_ms, __VA_ARGS__);                           \
+        limited_trail(core, subject, name, peer, group, __VA_ARGS__);                                        \
     } while (0)
 
 #endif

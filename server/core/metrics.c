@@ -28,7 +28,7 @@ const char *metric_help(enum metric metric)
     return (unsigned)metric < METRIC_COUNT ? rows[metric].help : NULL;
 }
 
-enum { METRIC_NAME_MAX = 64, NODE_TEXT_MAX = 2 * NODE_ID_LEN + 1, NODE_LABELS_MAX = 160 };
+enum { METRIC_NAME_MAX = 64, NODE_TEXT_MAX = 2 * NODE_ID_LEN + 1, NODE_LABELS_MAX = 160 + SERVER_LABEL_MAX };
 
 static void put_counter(FILE *out, const struct metrics *metrics, enum metric metric)
 {
@@ -78,6 +78,12 @@ static void put_state(FILE *out, const struct api_health *health)
     if (health->crl_due_s != 0)
         put_gauge(out, "crl_next_update_timestamp_seconds", "Earliest nextUpdate time of the committed CRLs.",
                   (double)health->crl_due_s);
+    if (health->disk.size_bytes != 0) {
+        put_gauge(out, "disk_free_bytes", "Free space in the file system of the data directory.",
+                  (double)health->disk.free_bytes);
+        put_gauge(out, "disk_size_bytes", "Size of the file system of the data directory.",
+                  (double)health->disk.size_bytes);
+    }
     put_gauge(out, "members_clock_off",
               "Members whose reported clock differs from this server's by a minute or more.",
               (double)health->members.clock_off);
@@ -140,11 +146,11 @@ static void put_upstreams(FILE *out, const struct api_health *health)
 }
 
 /* How people know a key server, and how it knows itself. */
-static const char *node_labels(const struct node_record *node, char out[NODE_LABELS_MAX])
+static const char *node_labels(const struct api_node *node, char out[NODE_LABELS_MAX])
 {
     char id[NODE_TEXT_MAX], address[ADDR_TEXT_MAX];
-    snprintf(out, NODE_LABELS_MAX, "{node=\"%s\",address=\"%s\"}", hex_text(id, node->id, NODE_ID_LEN),
-             addr_format(&node->address, address));
+    snprintf(out, NODE_LABELS_MAX, "{node=\"%s\",address=\"%s\",server=\"%s\"}",
+             hex_text(id, node->node.id, NODE_ID_LEN), addr_format(&node->node.address, address), node->name);
     return out;
 }
 
@@ -178,7 +184,7 @@ static void put_links(FILE *out, const struct api_cluster *cluster)
             if (cluster->nodes[k].self || (is_rtt && !cluster->nodes[k].connected))
                 continue; /* without a connection, the last round trip would look like a good one */
             memcpy(&value, (const char *)&cluster->nodes[k].link + links[i].at, sizeof(value));
-            fprintf(out, "quorate_%s%s %llu\n", links[i].name, node_labels(&cluster->nodes[k].node, labels),
+            fprintf(out, "quorate_%s%s %llu\n", links[i].name, node_labels(&cluster->nodes[k], labels),
                     (unsigned long long)value);
         }
     }
@@ -194,7 +200,7 @@ static void put_clocks(FILE *out, const struct api_cluster *cluster)
     for (size_t i = 0; i < cluster->node_count; i++) {
         const struct api_node *n = &cluster->nodes[i];
         if (n->clock_known)
-            fprintf(out, "quorate_clock_ahead_seconds%s %.3f\n", node_labels(&n->node, labels),
+            fprintf(out, "quorate_clock_ahead_seconds%s %.3f\n", node_labels(n, labels),
                     (double)n->clock_ahead_ms / 1000.0);
     }
 }

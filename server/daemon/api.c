@@ -5,8 +5,6 @@
 
 #include "api/http/api_calendar.h"
 #include "base/ignore.h"
-#include "base/text/time_text.h"
-#include "cluster/policy/policy_act.h"
 #include "server/daemon/server_parts.h"
 #include "server/rest/operations.h"
 
@@ -17,33 +15,35 @@ static bool has_just_started(const struct server *server)
     return clock_mono_ms(&clock_system) < server->started_ms + ALONE_AFTER_MS;
 }
 
-condition_set server_conditions(const struct server *server)
+/* Adds the conditions that only the daemon knows. The result borrows address. */
+static struct status_source source_of(const struct server *server, char address[ADDR_TEXT_MAX])
 {
-    condition_set conditions = cluster_conditions(server->cluster);
-    bool witness = server_is_witness(server);
-    if ((conditions & CONDITION_BIT(NO_QUORUM_YET)) != 0 && (witness || has_just_started(server)))
-        conditions |= CONDITION_BIT(STARTING);
-    if (server->awaited_ms != 0)
-        conditions |= CONDITION_BIT(WAIT_ADDRESS);
-    return conditions | (witness ? CONDITION_BIT(WITNESS) : core_conditions(server->core));
+    struct status_source source = {.cluster = server->cluster, .core = server->core};
+    if ((cluster_conditions(server->cluster) & CONDITION_BIT(NO_QUORUM_YET)) != 0 && has_just_started(server))
+        source.conditions |= CONDITION_BIT(STARTING);
+    if (server->awaited_ms != 0 || server->address_lost) {
+        source.conditions |= CONDITION_BIT(WAIT_ADDRESS);
+        source.details[CONDITION_WAIT_ADDRESS] = addr_format(&server->config->listen.addr, address);
+    }
+    if (server->space.warning[0] != '\0') {
+        source.conditions |= CONDITION_BIT(DISK_SPACE);
+        source.details[CONDITION_DISK_SPACE] = server->space.warning;
+    }
+    return source;
 }
 
-/* Fills in ready and reason. minority_ms must be set. */
-static void report_readiness(const struct server *server, struct api_health *health)
+condition_set server_conditions(const struct server *server)
 {
-    char text[READINESS_TEXT_MAX] = "";
-    const char *detail = text;
-    struct readiness readiness = readiness_of(server_conditions(server));
-    if (readiness.cause == CONDITION_WAIT_ADDRESS)
-        addr_format(&server->config->listen.addr, text);
-    else if (readiness.cause == CONDITION_MINORITY)
-        time_text_seconds(api_calendar_ms(health->minority_ms), text);
-    else if (readiness.cause == CONDITION_REKEY_STALLED)
-        detail = core_engine_fault(server->core);
-    else if (readiness.cause == CONDITION_UNFENCED || readiness.cause == CONDITION_STANDBY)
-        snprintf(text, sizeof(text), "%.64s", succession_old_server(server->core));
-    health->ready = readiness.ready;
-    condition_format(readiness.cause, detail, health->reason);
+    char address[ADDR_TEXT_MAX];
+    struct status_source source = source_of(server, address);
+    return status_conditions(&source);
+}
+
+void server_judge(void *server, struct verdict *verdict, struct observations *observations)
+{
+    char address[ADDR_TEXT_MAX];
+    struct status_source source = source_of(server, address);
+    status_judge(&source, verdict, observations);
 }
 
 /* Logs once why a key server without a quorum cannot start minority service. */
@@ -86,6 +86,7 @@ void server_health_waiting(struct server *server, const char *reason)
 {
     struct api_health health = {.live = true, .started_ms = server->started_wall_ms};
     snprintf(health.reason, sizeof(health.reason), "%s", reason);
+    memcpy(health.verdict.name, server->config->name, sizeof(health.verdict.name));
     pthread_mutex_lock(&server->health_lock);
     server->health = health;
     server->health_mono_ms = clock_mono_ms(&clock_system);
@@ -95,34 +96,17 @@ void server_health_waiting(struct server *server, const char *reason)
 
 void server_health_update(struct server *server)
 {
-    struct cluster_status status = {0};
-    struct api_health health = {.live = true,
-                                .primary = cluster_is_primary(server->cluster),
-                                .witness = server_is_witness(server),
-                                .started_ms = server->started_wall_ms};
+    char address[ADDR_TEXT_MAX];
+    struct status_source source = source_of(server, address);
+    struct api_health health = {.started_ms = server->started_wall_ms,
+                                .members = *count_members(server),
+                                .loop = server->meter.totals,
+                                .disk = server->space.disk};
     if (server->udp != NULL)
         health.listen = udp_endpoint(server->udp);
     api_calendar_set_offset(cluster_state(server->cluster)->cluster.calendar_offset_ms);
-    health.minority_ms = core_minority_until_ms(server->core);
-    health.members = *count_members(server);
-    health.trust_expires_s = core_trust_expires_s(server->core);
-    health.crl_due_s = core_crl_due_s(server->core);
-    health.policy_revision = policy_revision(cluster_state(server->cluster));
-    health.policy_differs = core_policy_differs(server->core);
-    core_upstream_gauges(server->core, &health);
-    cluster_status(server->cluster, &status);
-    health.removed = status.removed;
-    health.has_quorum = cluster_ready(server->cluster);
-    report_readiness(server, &health);
+    status_health(&source, &health);
     log_alone(server);
-    snprintf(health.raft_role, sizeof(health.raft_role), "%s", status.role != NULL ? status.role : "");
-    health.term = status.term;
-    health.loop = server->meter.totals;
-    health.commit_index = status.commit_index;
-    health.applied_index = status.applied_index;
-    health.voters = status.voters;
-    health.coop_epoch = status.coop_epoch;
-    memcpy(health.node_id, cluster_node_id(server->cluster), NODE_ID_LEN);
     uint64_t credentials_until_ms = credentials_deadline_ms(server, health.removed);
     pthread_mutex_lock(&server->health_lock);
     server->credentials_until_ms = credentials_until_ms;
@@ -136,60 +120,28 @@ void server_health_update(struct server *server)
 void server_peers_update(struct server *server)
 {
     struct api_cluster next = server->peers; /* only this thread writes it */
-    struct cluster_peer_status peers[KS_NODE_MAX];
-    struct cluster_status status = {0};
+    const struct status_source source = {.cluster = server->cluster, .core = server->core};
+    struct cluster_status status;
     if (server_is_stopping(server))
         return;
-    const struct ks_state *state = cluster_state(server->cluster);
+    uint64_t now_ms = clock_mono_ms(&clock_system);
     cluster_status(server->cluster, &status);
-    next.node_count = cluster_peers(server->cluster, peers);
-    for (size_t i = 0; i < next.node_count; i++) {
-        const struct transport_peer_stats *link = &peers[i].link;
-        next.nodes[i] =
-            (struct api_node){peers[i].node,
-                              peers[i].self,
-                              peers[i].primary,
-                              peers[i].leader,
-                              peers[i].connected,
-                              peers[i].heard_ms,
-                              peers[i].applied_index,
-                              peers[i].level,
-                              {link->sent, link->received, link->dropped, link->connects, link->dial_failures,
-                               link->rtt_ms, link->sent_bytes, link->received_bytes},
-                              peers[i].went_back,
-                              peers[i].clock_known,
-                              peers[i].clock_ahead_ms,
-                              {0},
-                              peers[i].sync_ms,
-                              peers[i].catch_up.entries,
-                              peers[i].catch_up.snapshot_received,
-                              peers[i].catch_up.snapshot_total};
-        memcpy(next.nodes[i].version, peers[i].version, BUILD_VERSION_LEN);
-    }
-    memcpy(next.cluster_id, state->cluster.cluster_id, CLUSTER_ID_LEN);
-    next.coop_epoch = state->cluster.coop_epoch;
-    next.term = status.term;
-    next.voters = status.voters;
-    memcpy(next.mark_hash, status.mark.hash, sizeof(next.mark_hash));
-    next.mark_index = status.mark.index;
-    next.diverged = status.diverged;
-    next.divergences = status.divergences;
-    next.went_back_from = status.went_back_from;
-    next.went_back_to = status.went_back_to;
-    next.disk_slow = status.disk_slow;
-    next.election_ms = status.election_ms;
-    next.dead_ms = status.dead_ms;
-    next.join_refused = status.join_refused;
-    next.level = status.level;
-    next.minority_ms = core_minority_until_ms(server->core);
-    next.announced_count = core_announced(server->core, next.announced);
-    bool looked_at = atomic_load(&server->peers_read_ms) + HASH_LOOK_MS > clock_mono_ms(&clock_system);
+    status_cluster(&source, &next);
+    bool looked_at = atomic_load(&server->peers_read_ms) + HASH_LOOK_MS > now_ms;
     if (looked_at && next.hash_index != status.applied_index &&
-        ks_state_digest(state, next.state_hash) == E_OK)
+        ks_state_digest(cluster_state(server->cluster), next.state_hash) == E_OK)
         next.hash_index = status.applied_index;
     pthread_mutex_lock(&server->health_lock);
     server->peers = next;
+    status_observations(&source, &server->observations);
+    server->peers_mono_ms = now_ms;
     pthread_mutex_unlock(&server->health_lock);
+}
+
+/* Requires health_lock. */
+static uint64_t peers_age_ms(const struct server *server)
+{
+    return server->peers_mono_ms != 0 ? clock_mono_ms(&clock_system) - server->peers_mono_ms : 0;
 }
 
 static void peers_copy(void *context, struct api_cluster *out)
@@ -197,6 +149,19 @@ static void peers_copy(void *context, struct api_cluster *out)
     struct server *server = context;
     pthread_mutex_lock(&server->health_lock);
     *out = server->peers;
+    out->age_ms = peers_age_ms(server);
+    pthread_mutex_unlock(&server->health_lock);
+}
+
+/* HTTP thread. */
+static void observations_copy(void *context, struct api_observations *out)
+{
+    struct server *server = context;
+    pthread_mutex_lock(&server->health_lock);
+    out->age_ms = peers_age_ms(server);
+    out->count = server->observations.count;
+    out->omitted = server->observations.omitted;
+    memcpy(out->list, server->observations.list, out->count * sizeof(out->list[0]));
     pthread_mutex_unlock(&server->health_lock);
 }
 
@@ -286,6 +251,7 @@ err_t server_api_open(struct server *server)
                                   .health = health_read,
                                   .cluster = peers_read,
                                   .peers = peers_copy,
+                                  .observations = observations_copy,
                                   .metrics = metrics_read,
                                   .own = own_read,
                                   .audit = server_audit_post,

@@ -74,6 +74,8 @@ static void tick_running(struct server *server)
         core_lost(server->core, udp_lost(server->udp) - server->lost);
         server->lost = udp_lost(server->udp);
     }
+    server->address_lost = server->udp != NULL && server_address_is_missing(&server->config->listen.addr);
+    server_disk_space_tick(server);
     server_health_update(server);
     server_peers_update(server);
     server_dispatch_resume(server);

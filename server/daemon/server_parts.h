@@ -18,6 +18,7 @@
 #include "server/daemon/startup.h"
 #include "server/ike/crypto_pool.h"
 #include "server/ike/udp.h"
+#include "server/status/status.h"
 
 enum {
     HASH_LOOK_MS = 10000,     /* The state hash is kept current for this long after a client reads it. */
@@ -53,6 +54,17 @@ struct own_name {
     uint64_t resolved_ms;       /* 0: the first lookup has not ended */
     struct addr address;        /* the last known one */
     bool is_local;
+};
+
+/* The free space of the data directory: disk_space.c. */
+struct disk_space {
+    bool running; /* While it is set, the next three belong to the worker thread. */
+    char dir[CONFIG_PATH_MAX];
+    struct api_disk measured;
+    bool few_inodes;
+    uint64_t due_ms;
+    struct api_disk disk;
+    char warning[64]; /* empty if there is enough space */
 };
 
 /* Commits the audit records that no request waits for. */
@@ -145,12 +157,16 @@ struct server {
     /* health */
     uint64_t members_ms; /* of the next count */
     struct api_members members;
+    struct disk_space space;
+    bool address_lost; /* node.listen has left its interface since the socket was bound */
     bool alone_told;
     atomic_uint_least64_t peers_read_ms;  /* when a client last read the peers */
     pthread_mutex_t health_lock;          /* guards the rest, which the HTTP thread reads */
     struct api_health health;
     struct x509_own *own; /* the configured certificate */
     struct api_cluster peers;
+    struct api_observations observations;
+    uint64_t peers_mono_ms;                     /* when those two were updated */
     uint64_t health_mono_ms, health_cluster_ms; /* the time of the last update, on both clocks */
     uint64_t credentials_until_ms;              /* monotonic end of api.partition_grace_s */
 };
@@ -184,6 +200,9 @@ struct cluster_options server_cluster_options(struct server *server); /* valid u
 
 /* offload.c: implements core_ports.offload; context is the server. */
 err_t server_offload(void *context, core_task_fn work, core_task_fn done, void *argument) MUST_USE;
+
+/* disk_space.c */
+void server_disk_space_tick(struct server *server); /* each second */
 
 /* address.c */
 const struct addr *server_first_address(const struct server *server); /* the one that startup needs */
@@ -235,6 +254,7 @@ bool server_is_witness(const struct server *server);
 err_t server_api_open(struct server *server) MUST_USE;
 void server_api_close(struct server *server);
 condition_set server_conditions(const struct server *server); /* of all components, once a cluster is open */
+void server_judge(void *server, struct verdict *verdict, struct observations *observations);
 void server_health_waiting(struct server *server, const char *reason);
 void server_health_update(struct server *server);
 void server_peers_update(struct server *server);

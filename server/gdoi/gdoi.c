@@ -65,6 +65,7 @@ bool gdoi_is_retransmission(struct core *core, struct ike_work *work, const stru
         return false;
     case ANSWER_RESEND:
         core_count(core, METRIC_ANSWERS_REPEATED);
+        registration_step(core, &path->peer.addr, RETRANSMITTED);
         if (rate_window_allow(&core->rate_limit.traces, TRACES_PER_S, core->now_ms))
             trail(ISAKMP, EVENT, "REPLY_REPEATED", &path->peer.addr, NULL,
                   "the peer retransmitted its request");
@@ -176,7 +177,7 @@ void gdoi_refuse_disabled(struct core *core, const struct ike_path *path, const 
     core_count(core, METRIC_EXCHANGE_REFUSED);
     if (header->exchange != EXCHANGE_MAIN || !core_rate_allow(core, RATE_UNVERIFIED, &path->peer.addr))
         return;
-    limited_trail(core, ISAKMP, "MM_FAILED", &path->peer.addr, NULL, "IKEv1 is disabled (ike.ikev1)");
+    registration_failed(core, ISAKMP, "MM_FAILED", &path->peer.addr, NULL, "IKEv1 is disabled (ike.ikev1)");
     limited_event(core, IKMP_MODE_FAILURE, "Main", addr_format(&path->peer.addr, text),
                   "IKEv1 is disabled (ike.ikev1)");
     gdoi_notify_clear(core, path, header, notify_for_error(E_BAD_VERSION));

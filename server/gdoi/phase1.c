@@ -12,7 +12,7 @@ static void failed(struct core *core, const struct addr *peer, const char *reaso
 {
     char text[ADDR_TEXT_MAX];
     core_count(core, METRIC_PHASE1_FAILED);
-    limited_trail(core, ISAKMP, "MM_FAILED", peer, NULL, "%s", reason);
+    registration_failed(core, ISAKMP, "MM_FAILED", peer, NULL, "%s", reason);
     limited_event(core, IKMP_MODE_FAILURE, "Main", addr_format(peer, text), reason);
 }
 
@@ -35,8 +35,8 @@ static void report(struct core *core, struct ike_sa *sa, err_t err)
     bool hint = (err == E_CERT_ID || err == E_CERT_USE) && !sa->half->mm.router_certificates;
     snprintf(why, sizeof(why), "%s%s", err_text(sa->half->last_error),
              hint ? "; for a router, see the group setting router_certificates" : "");
-    limited_trail(core, ISAKMP, sa->half->last_error == E_AUTH ? "MM_WRONG_KEY" : "MM_FAILED", &sa->peer,
-                  NULL, "%s", why);
+    registration_failed(core, ISAKMP, sa->half->last_error == E_AUTH ? "MM_WRONG_KEY" : "MM_FAILED", &sa->peer,
+                        NULL, "%s", why);
     addr_format(&sa->peer, text);
     if (err_is_certificate(err))
         limited_event(core, IKMP_INVAL_CERT, text, why);
@@ -90,6 +90,7 @@ static void established(struct core *core, struct ike_sa *sa)
     if (alone)
         delete_older_sas(core, sa, &identity);
     event(IKMP_SA_UP, peer, suite, by);
+    registration_step(core, &sa->peer, AUTHENTICATED);
     trail(ISAKMP, EVENT, "SA_UP", &sa->peer, NULL, "%s, by %s", suite, by);
 }
 
@@ -140,7 +141,7 @@ static void refused(struct core *core, const struct ike_sa *sa, err_t err, const
         return;
     }
     core_count(core, METRIC_PHASE1_UNAUTHORIZED);
-    limited_trail(core, ISAKMP, "MM_NO_KEY", &sa->peer, NULL, "no pre-shared key for this address");
+    registration_failed(core, ISAKMP, "MM_NO_KEY", &sa->peer, NULL, "no pre-shared key for this address");
     limited_event(core, IKMP_MODE_FAILURE, "Main", addr_format(&sa->peer, text),
                   "no pre-shared key for this address, and no matching certificate proposal");
 }

@@ -28,6 +28,7 @@ static void refuse(const struct pull_call *call, enum admit_result result)
     uint16_t type = result == ADMIT_DENIED ? notify_for_error(E_UNKNOWN_GROUP) : NOTIFY_NO_PROPOSAL_CHOSEN;
     if (result == ADMIT_STALE) {
         type = NOTIFY_INVALID_SPI;
+        registration_step(call->core, &call->path->peer.addr, DEFERRED);
         trail(REGISTRATION, EVENT, "REG_STALE", &call->path->peer.addr, NULL,
               "superseded by a rekey; the member must register again");
     }

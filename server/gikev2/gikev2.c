@@ -148,6 +148,7 @@ static void authenticated(struct core *core, struct session *s, const struct ike
         ike2_suite_format(&s->ike.sa.suite, suite);
         event(IKEV2_SA_UP, addr_format(&s->path.peer.addr, peer), suite, by,
               s->ike.has_ppk ? " and PPK" : "");
+        registration_step(core, &s->path.peer.addr, AUTHENTICATED);
         trail(ISAKMP, EVENT, "SA_UP", &s->path.peer.addr, NULL, "IKEv2 %s, by %s", suite, by);
     }
     gikev2_register(core, s, &effects->message);
@@ -158,7 +159,7 @@ static void failed(struct core *core, struct session *s, err_t reason)
     char text[ADDR_TEXT_MAX];
     if (err_is_certificate(reason)) {
         core_count(core, METRIC_IKEV2_FAILED);
-        limited_trail(core, ISAKMP, "IKEV2_FAILED", &s->path.peer.addr, NULL, "%s", err_text(reason));
+        registration_failed(core, ISAKMP, "IKEV2_FAILED", &s->path.peer.addr, NULL, "%s", err_text(reason));
         limited_event(core, IKMP_INVAL_CERT, addr_format(&s->path.peer.addr, text), err_text(reason));
     } else {
         session_failed(core, &s->path.peer.addr,

@@ -199,7 +199,7 @@ void session_failed(struct core *core, const struct addr *peer, const char *reas
 {
     char text[ADDR_TEXT_MAX];
     core_count(core, METRIC_IKEV2_FAILED);
-    limited_trail(core, ISAKMP, "IKEV2_FAILED", peer, NULL, "%s", reason);
+    registration_failed(core, ISAKMP, "IKEV2_FAILED", peer, NULL, "%s", reason);
     limited_event(core, IKEV2_SA_FAILED, addr_format(peer, text), reason);
 }
 

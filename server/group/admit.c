@@ -46,10 +46,10 @@ static bool log_denial(struct core *core, const struct group_peer *peer, const s
     if (is_unlisted)
         log_unproven_name(core, peer, group);
     identity_format(&peer->identity, text);
-    limited_trail(core, REGISTRATION, info->trace, NULL, name, "%s: %s", text,
-                  is_unlisted && !identity_equal(&peer->identity, &peer->claimed)
-                      ? "its address is not in the group's member list, and its key does not prove its name"
-                      : info->text);
+    registration_failed(core, REGISTRATION, info->trace, &peer->endpoint.addr, name, "%s: %s", text,
+                        is_unlisted && !identity_equal(&peer->identity, &peer->claimed)
+                            ? "its address is not in the group's member list, and its key does not prove its name"
+                            : info->text);
     if (denial == DENIAL_BARRED)
         limited_event(core, KS_GM_BARRED, text, name);
     else if (denial == access_check_protocol(&group->record.config, peer->protocol))
@@ -114,7 +114,7 @@ void admit_log_unknown_peer(struct core *core, const struct addr *peer)
 {
     char text[ADDR_TEXT_MAX];
     core_count(core, METRIC_PHASE1_UNAUTHORIZED);
-    limited_trail(core, ISAKMP, "MM_NO_KEY", peer, NULL, "no pre-shared key for this address");
+    registration_failed(core, ISAKMP, "MM_NO_KEY", peer, NULL, "no pre-shared key for this address");
     limited_event(core, KS_UNAUTHORIZED, addr_format(peer, text));
 }
 
@@ -126,8 +126,8 @@ enum admit_result admit_begin(struct core *core, const struct group_peer *peer, 
     trail_step();
     if (group == NULL) {
         identity_format(wanted, text);
-        limited_trail(core, REGISTRATION, "REG_UNKNOWN_GROUP", &peer->endpoint.addr, NULL,
-                      "requested group %s", text);
+        registration_failed(core, REGISTRATION, "REG_UNKNOWN_GROUP", &peer->endpoint.addr, NULL,
+                            "requested group %s", text);
         limited_event(core, KS_UNKNOWN_GROUP, addr_format(&peer->endpoint.addr, address), text);
     }
     if (group == NULL || !authorize(core, peer, group))
@@ -184,6 +184,7 @@ static enum admit_result classify_failure(const struct admission *a, err_t err)
     const struct addr *from = &a->peer.endpoint.addr;
     if (err == E_CANCELED || err == E_NO_QUORUM || err == E_NO_MEMORY) {
         trail(REGISTRATION, ERROR, "REG_NOT_COMMITTED", from, NULL, "%s", err_text(err));
+        registration_step(a->core, from, DEFERRED);
         return ADMIT_RETRY;
     }
     const struct ks_group *group = ks_state_group(core_state(a->core), a->group_id);
@@ -191,7 +192,7 @@ static enum admit_result classify_failure(const struct admission *a, err_t err)
         return ADMIT_STALE;
     const char *name = group->record.config.name;
     const char *why = no_room_text(a->core, group, &a->peer.identity, err, buffer);
-    limited_trail(a->core, REGISTRATION, "REG_NO_ROOM", from, name, "%s", why);
+    registration_failed(a->core, REGISTRATION, "REG_NO_ROOM", from, name, "%s", why);
     limited_event(a->core, KS_GM_NO_ROOM, identity_format(&a->peer.identity, text), name, why);
     return ADMIT_NO_CAPACITY;
 }
@@ -236,6 +237,7 @@ static void log_registered(struct core *core, const struct ks_group *group, cons
     char identity[ID_TEXT_MAX];
     char address[ADDR_TEXT_MAX];
     core_count(core, METRIC_REGISTRATIONS);
+    registration_step(core, &member->record.endpoint.addr, REGISTERED);
     trail(REGISTRATION, EVENT, "REG_DONE", &member->record.endpoint.addr, group->record.config.name,
           "%s for the group %s", identity_format(&member->record.identity, identity),
           group->record.config.name);

@@ -84,6 +84,8 @@ enum push_look {
 err_t core_push_look(const struct core *core, const char *group, char **out, size_t *count,
                      uint32_t *seq) MUST_USE;
 condition_set core_conditions(const struct core *core); /* the group manager's share of condition.def */
+/* The part of that which concerns certificates. detail, unless NULL, has READINESS_TEXT_MAX bytes. */
+condition_set certificate_conditions(const struct core *core, char *detail);
 const char *core_engine_fault(const struct core *core); /* why rekeying is stalled, or NULL */
 /* Returns the cluster time at which minority service ends, or 0 if none is in progress. */
 uint64_t core_minority_until_ms(const struct core *core);

@@ -105,10 +105,15 @@ struct group_manager {
         uint64_t version;
         uint64_t check_ms; /* next expiry check */
         uint64_t expires_s, crl_due_s;
+        uint64_t last_anchor_s; /* when the last trust anchor expires; 0: not known */
         bool expiry_known;
         uint64_t swept_tag; /* ks_proof_tag at the last revocation check */
         uint32_t swept_epoch;
     } trust;
+    struct own_validity { /* of ike.certificate, including its CA certificates */
+        uint64_t from_s, warn_s, until_s;
+        bool ca_expires_first;
+    } validity;
     struct minority {
         enum ks_contact contact;
         bool was_ready; /* at any time since startup */
@@ -177,5 +182,8 @@ void trust_applied(struct core *core, const struct command *command, const struc
 void trust_tick(struct core *core);
 void revocation_tick(struct core *core);
 void revocation_recheck(struct core *core);
+
+/* certificate_health.c */
+void certificate_reloaded(struct core *core);
 
 #endif

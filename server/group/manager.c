@@ -31,6 +31,7 @@ void group_manager_close(struct core *core)
 void group_manager_reloaded(struct core *core)
 {
     core->manager->trust.check_ms = 0;
+    certificate_reloaded(core);
     revocation_recheck(core);
 }
 
@@ -220,7 +221,8 @@ condition_set core_conditions(const struct core *core)
     for (size_t i = 0; i < state->group_count; i++)
         if (!state->groups[i]->record.has_kek)
             conditions |= CONDITION_BIT(NO_GROUP_KEYS);
-    return conditions | settings_conflict(core) | succession_conditions(core);
+    return conditions | settings_conflict(core) | succession_conditions(core) |
+           certificate_conditions(core, NULL);
 }
 
 bool group_awaits_upstream(const struct core *core, const struct ks_group *group)

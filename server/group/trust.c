@@ -174,6 +174,8 @@ static void check_anchor(struct core *core, const struct anchor_record *anchor, 
         return;
     snprintf(label, sizeof(label), "Trust anchor %s", anchor->name);
     check_expiry(core, label, facts.not_after_s, warn);
+    if (facts.not_after_s > core->manager->trust.last_anchor_s)
+        core->manager->trust.last_anchor_s = facts.not_after_s;
     if (open_index(&index, anchor) != E_OK)
         return;
     uint64_t ca_id = x509_ca_id_of(anchor->cert);
@@ -211,7 +213,7 @@ static void check_members(const struct ks_group *group, uint64_t now_s)
 static void check_all(struct core *core, const char *only)
 {
     const struct ks_state *state = core_state(core);
-    core->manager->trust.expires_s = core->manager->trust.crl_due_s = 0;
+    core->manager->trust.expires_s = core->manager->trust.crl_due_s = core->manager->trust.last_anchor_s = 0;
     core->manager->trust.expiry_known = true;
     check_own_chain(core, only == NULL);
     for (size_t i = 0; i < state->anchor_count; i++) {

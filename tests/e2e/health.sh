@@ -13,6 +13,7 @@ cd "$NETLAB_DIR" || exit 1
 umask 077
 
 # Each row: the member or server, the cause, a pattern for the reason, and the injection.
+# REST is always asked on ks1, also about ks2, ks3 and member 38, which tries only ks2.
 # Members 1 to 8 are routers. Those from 20 have no data path, and share a host.
 member_failures='
 20 no-report        no.report.for        netlab_stop gm20 KILL
@@ -30,6 +31,7 @@ member_failures='
 35 server-rejected  certificate          with_certificate ca restart s/ca.pem/stranger.pem/
 64 unauthorized     name                 restart s/port.=.848;/name="x.example";/
 65 unauthorized     member.list          restart
+38 unknown-group    group.3335           restart s/3333/3335/;s/10.1.11.2/10.1.12.2/
 66 unknown-peer     no.pre-shared        restart
 1  cleartext        receive-only         with_datapath direction="receive-only";
 2  traffic          in.cleartext         ping_from 1 2
@@ -56,7 +58,8 @@ more_member_failures='
 '
 server_failures='
 10.1.12.2 slow-disk           sync.takes     wan_sync_ms ksd2 300
-10.1.21.2 server-clock        s.ahead        set_clock ks3 3600
+10.1.21.2 server-certificate  expired        expire_certificate
+10.1.21.2 server-clock        s.ahead        skew_clock
 +10.1.21.2 catching-up        behind         fall_behind
 +10.1.21.2 server-unreachable no.connection  drop ip saddr 10.1.21.2 ip protocol tcp
 10.1.21.2 server-unreachable  no.connection  netlab_stop ksd3 KILL
@@ -121,6 +124,13 @@ misconfigure() { # MESSAGE EDIT [WRAPPER...]
     start_ks3 wrong.conf "${@:3}"
     check "the server logs $1" netlab_wait 20 grep -q "$1" ksd3.log
 }
+use_certificate() { cp "$1" ks3.pem && kill -HUP "$(< ksd3.pid)"; }
+expire_certificate() {
+    cp ks3.pem valid.pem
+    openssl x509 -in valid.pem -CA ca.pem -CAkey ca.private -days 0 -out expired.pem && use_certificate expired.pem
+    check "status names the server" netlab_wait 20 shows '(server-certificate): ks3' status
+}
+skew_clock() { use_certificate valid.pem && set_clock ks3 3600; }
 deny_access() { cp -a ks3.data denied && chown nobody denied/* && misconfigure FILE_DENIED s/ks3.data/denied/ setpriv --bounding-set=-dac_override,-dac_read_search; }
 start_other_cluster() {
     drop ip daddr 10.1.21.2 && mkdir other.data && sed 's/ks3\./other./; s/join = [^;]*;//' ksd3.conf > other.conf && start_ks3 other.conf
@@ -184,7 +194,7 @@ build_network() {
     printf '%s\n' 'address add 10.1.64.8 dev manage0' 'route add 10.1.11.2 via 10.1.63.1' | netlab_in gm8 ip -batch -
     printf 'route add %s\n' '10.1.64.8 via 10.1.63.2' {10.1.65.0/24,10.2.0.1}' dev crowd' | netlab_in wan ip -batch -
     netlab_in wan nft 'add table ip lab; add chain ip lab path { type filter hook forward priority 0; }'
-    for n in {1..8} {20..27} 30 {32..37} {64..66}; do
+    for n in {1..8} {20..27} 30 {32..38} {64..66}; do
         netlab_gm_conf "$n" 10.1.11.2
         sed -i "s/^local = { address = [^;]*/local = { address = \"$(address_of "$n")\"/" "gm$n.conf"
         echo 'report_interval_s = 5; request_timeout_s = 3; retry_max_s = 4;' >> "gm$n.conf"
@@ -205,7 +215,10 @@ start_cluster() {
         s|^groups = (|& { name = \"G6\"; identity = 8888; $common protocol = \"gikev2\"; },|
         s|^groups = (|& { name = \"G4\"; identity = 6666; $common tek = { transform = \"aes256-gcm16\"; sid_bits = 8; }; },|" ksd1.conf
     echo "trust_anchors = ( \"$PWD/ca.pem\" ); cluster = { listen = \"10.1.11.2\"; priority = 100; };" >> ksd1.conf
-    for n in 2 3; do netlab_ksd_cluster_conf $n; done
+    for n in 2 3; do
+        netlab_ksd_cluster_conf $n && issue ca ks$n "$(netlab_ks_net $n).2"
+        sed -i "s|^ike = {|& certificate = \"$PWD/ks$n.pem\"; private_key = \"$PWD/ks$n.private\";|; s|^node = {|& name = \"ks$n\";|" ksd$n.conf
+    done
     e2e_start_ksd
     netlab_wait 30 netlab_founds 1 && e2e_ready || return
     wan_start ksd2 ks2 "$NETLAB_BIN/ksd" -c "$PWD/ksd2.conf" --join "$(netlab_ksctl 1 cluster token)"
@@ -213,7 +226,7 @@ start_cluster() {
     start_with_clock ksd3 ks3 ks3 "$NETLAB_BIN/ksd" -c "$PWD/ksd3.conf" --join "$(netlab_ksctl 1 cluster token)"
     netlab_wait 30 netlab_voters 1 3
 }
-stop_members() { for name in gm{{1..8},{21..23},25,26,27,30,{32..37},{64..66}} ping{1..7} replay; do netlab_stop "$name"; done; }
+stop_members() { for name in gm{{1..8},{21..23},25,26,27,30,{32..38},{64..66}} ping{1..7} replay; do netlab_stop "$name"; done; }
 is_healthy() { netlab_api 1 "/v1/health?address=$(address_of "$n")" | json_test 'any(.groups[]; .members.healthy > 0)'; }
 all_healthy() { netlab_api 1 /v1/health | json_test '.state == "healthy" and ([.groups[].members.healthy] | add) == 14'; }
 has_acknowledged() { grep -q GM_RECV_REKEY gm20.log || { netlab_registered 20 && netlab_ksctl 1 rekey G1; false; }; }

@@ -247,11 +247,14 @@ edit() { # SECONDS
     curl -sS --unix-socket "$dir/small/data/ksd.sock" -X PATCH -H 'Content-Type: application/json' -H 'If-Match: *' \
         -d "{\"tek\": {\"lifetime_s\": $1}}" http://localhost/v1/policy/groups/G1
 }
+warns_of_disk() { curl -sS --unix-socket "$dir/small/data/ksd.sock" http://localhost/v1/health | json_test 'any(.problems[]; .cause == "disk-space")'; }
 full_disk() {
     mkdir -p "$dir/small" && mount -t tmpfs -o size=18M tmpfs "$dir/small" || return 1
     sed -i "s#\"$dir/data\"#\"$dir/small/data\"#" "$dir/ksd.conf"
     start && ready || return 1
-    dd if=/dev/zero of="$dir/small/fill" bs=4k 2> /dev/null
+    head -c $(($(df -B1 --output=avail "$dir/small" | tail -n 1) - 1000000)) /dev/zero > "$dir/small/fill"
+    netlab_wait 15 warns_of_disk || { stop KILL; return 1; }
+    cat /dev/zero >> "$dir/small/fill" 2> /dev/null
     local i
     for ((i = 0; i < 400; i++)); do
         ended && break
@@ -266,7 +269,7 @@ full_disk() {
     start && ready && stop TERM
 }
 if [ "$(id -u)" = 0 ] && unshare -m true 2> /dev/null; then
-    check "a full disk is told, and survived" full_disk
+    check "a disk that fills is reported beforehand, and survived" full_disk
     umount "$dir/small"
     config G1 G3
 fi

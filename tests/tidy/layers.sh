@@ -53,6 +53,7 @@ server/gikev2:             base proto storage cluster api server/config server/i
 server/upstream:           base proto storage cluster api server/config server/gdoi server/upstream
 server/announce:           base proto storage cluster api server/config server/gdoi server/upstream server/announce
 server/policy:             base proto storage cluster api server/config server/ike server/upstream server/core server/group server/compat server/policy
+server/status:             base proto storage cluster api server/core/core.h server/status
 server/rest:               base proto storage cluster api server/config server/core/core.h server/upstream server/policy server/rest
 server/daemon:             base proto storage cluster api server
 server:                    base proto storage cluster api server

@@ -5,23 +5,35 @@
 
 enum { GROUPS_SHOWN = 4, LINES_SHOWN = 12 };
 
+/* An older server sends no names. */
+static const char *subject_of(const json_t *example)
+{
+    if (is_there(example, "server"))
+        return text_at(example, "server");
+    return text_at(example, is_there(example, "identity") ? "identity" : "address");
+}
+
 void render_problem(FILE *out, const json_t *problem, bool with_remedy)
 {
-    const json_t *first = json_array_get(value_at(problem, "examples"), 0);
+    const json_t *examples = value_at(problem, "examples"), *first = json_array_get(examples, 0);
+    long long named = 1;
     const char *address = text_at(first, "address"), *remedy = text_at(problem, "remedy"),
                *slot = strstr(remedy, "ADDRESS");
     fprintf(out, "%-8s %s (%s): %s", text_at(problem, "state"), text_at(problem, "summary"),
-            text_at(problem, "cause"), is_there(first, "identity") ? text_at(first, "identity") : address);
+            text_at(problem, "cause"), subject_of(first));
+    for (; is_there(json_array_get(examples, (size_t)named), "server"); named++)
+        fprintf(out, ", %s", subject_of(json_array_get(examples, (size_t)named)));
     if (text_at(first, "site")[0] != '\0')
         fprintf(out, " at %s", text_at(first, "site"));
-    if (number_at(problem, "count") > 1)
-        fprintf(out, " and %lld more", (long long)number_at(problem, "count") - 1);
+    if (number_at(problem, "count") > named)
+        fprintf(out, " and %lld more", (long long)number_at(problem, "count") - named);
     if (is_there(problem, "group"))
         fprintf(out, "%sgroup %s", address[0] != '\0' ? " in " : "", text_at(problem, "group"));
     fputc('\n', out);
     if (!with_remedy)
         return;
-    fprintf(out, "         %s (evidence: %lld s old)\n", text_at(first, "detail"),
+    fprintf(out, "         %s%s%s (evidence: %lld s old)\n", named > 1 ? subject_of(first) : "",
+            named > 1 ? ": " : "", text_at(first, "detail"),
             (long long)number_at(problem, "evidence_age_s"));
     if (slot != NULL)
         fprintf(out, "         %.*s%s%s\n", (int)(slot - remedy), remedy, address, slot + strlen("ADDRESS"));
@@ -44,6 +56,16 @@ static void render_group_table(FILE *out, const json_t *groups)
         fprintf(out, "and %zu more; ksctl json status lists all\n", json_array_size(groups) - GROUPS_SHOWN);
 }
 
+static void render_servers(FILE *out, const json_t *servers)
+{
+    for (size_t i = 0; i < json_array_size(servers); i++) {
+        const json_t *server = json_array_get(servers, i);
+        fprintf(out, "%s%s%s %s%s", i == 0 ? "             " : ", ", text_at(server, "name"),
+                true_at(server, "self") ? " (this server)" : "", text_at(server, "state"),
+                i + 1 == json_array_size(servers) ? "\n" : "");
+    }
+}
+
 /* Every problem gets a line. The most serious also get their reason and remedy, as far as the screen allows. */
 static void render_status(FILE *out, const json_t *health)
 {
@@ -52,11 +74,15 @@ static void render_status(FILE *out, const json_t *health)
     fprintf(out, "Status: %s\nKey servers: %lld of %lld reachable, %s\n", text_at(health, "state"),
             (long long)number_at(health, "servers.reachable"), (long long)number_at(health, "servers.count"),
             true_at(health, "servers.quorum") ? "with quorum" : "no quorum");
+    render_servers(out, value_at(health, "servers.list"));
     if (count <= LINES_SHOWN)
         render_group_table(out, value_at(health, "groups"));
     fputs(count + json_array_size(warnings) > 0 ? "\n" : "", out);
     for (size_t i = 0; i < count; i++)
         render_problem(out, json_array_get(problems, i), count + 2 * (i + 1) <= LINES_SHOWN);
+    if (number_at(health, "omitted") > 0)
+        fprintf(out, "note     Other key servers have up to %lld more cases; ksctl status there counts them\n",
+                (long long)number_at(health, "omitted"));
     for (size_t i = 0; i < json_array_size(warnings); i++)
         fprintf(out, "note     Group %s: %s\n", text_at(json_array_get(warnings, i), "group"),
                 text_at(json_array_get(warnings, i), "text"));

@@ -31,16 +31,22 @@ static const char *clock_text(const json_t *n, char out[CLOCK_TEXT_MAX])
     return out;
 }
 
+/* An older server sends no names. */
+static const char *name_of(const json_t *node)
+{
+    return text_at(node, text_at(node, "name")[0] != '\0' ? "name" : "address");
+}
+
 static void render_delays(FILE *out, const json_t *node)
 {
     enum { SLOW_SYNC_MS = 200 };
     long long total = number_at(node, "catch_up.snapshot_bytes");
     if (number_at(node, "sync_ms") >= SLOW_SYNC_MS)
-        fprintf(out, "Slow disk  : %s, %lld ms per sync\n", text_at(node, "address"),
+        fprintf(out, "Slow disk  : %s, %lld ms per sync\n", name_of(node),
                 (long long)number_at(node, "sync_ms"));
     if (!is_there(node, "catch_up"))
         return;
-    fprintf(out, "Catching up: %s, %lld entries behind", text_at(node, "address"),
+    fprintf(out, "Catching up: %s, %lld entries behind", name_of(node),
             (long long)number_at(node, "catch_up.entries_behind"));
     if (total > 0)
         fprintf(out, ", snapshot %.0f%% of %lld kB",
@@ -48,11 +54,48 @@ static void render_delays(FILE *out, const json_t *node)
     fputc('\n', out);
 }
 
-void render_cluster(FILE *out, const json_t *cluster)
+/* The last two columns appear only if they add to the address. */
+static void render_nodes(FILE *out, const json_t *nodes)
 {
     size_t i;
     json_t *n;
     char level[LEVEL_TEXT_MAX], clock[CLOCK_TEXT_MAX];
+    bool any_advertised = false;
+    bool any_name = false;
+    int width = (int)strlen("Name");
+    json_array_foreach(nodes, i, n)
+    {
+        any_advertised |= is_there(n, "advertised");
+        any_name |= strcmp(name_of(n), text_at(n, "address")) != 0;
+        width = (int)strlen(name_of(n)) > width ? (int)strlen(name_of(n)) : width;
+    }
+    fprintf(out, "%-34s %-18s %-8s %4s %-10s %-7s %-11s %10s %5s %8s", "Node", "Address", "Role", "Prio",
+            "COOP", "Leader", "Link", "Applied", "Level", "Clock");
+    if (any_name)
+        fprintf(out, "  %-*s", any_advertised ? width : 0, "Name");
+    fputs(any_advertised ? "  Advertised\n" : "\n", out);
+    json_array_foreach(nodes, i, n)
+    {
+        fprintf(out, "%-34s %-18s %-8s %4lld %-10s %-7s %-11s %10lld %5s %8s", text_at(n, "node_id"),
+                text_at(n, "address"), text_at(n, "role"), (long long)number_at(n, "priority"), node_role(n),
+                true_at(n, "leader") ? "yes" : "no",
+                true_at(n, "went_back")   ? "rolled back"
+                : true_at(n, "self")      ? "self"
+                : true_at(n, "connected") ? "up"
+                                          : "down",
+                (long long)number_at(n, "applied_index"), level_text(n, level), clock_text(n, clock));
+        if (any_name)
+            fprintf(out, "  %-*s", is_there(n, "advertised") ? width : 0, name_of(n));
+        if (is_there(n, "advertised"))
+            fprintf(out, "  %s", text_at(n, "advertised"));
+        fputc('\n', out);
+    }
+}
+
+void render_cluster(FILE *out, const json_t *cluster)
+{
+    size_t i;
+    json_t *n;
     if (is_there(cluster, "went_back"))
         fprintf(out,
                 "Rolled back: the data directory is an older copy (entry %lld instead of %lld). The policy "
@@ -88,24 +131,7 @@ void render_cluster(FILE *out, const json_t *cluster)
     else
         fprintf(out, "State hash : %s at index %lld\n\n", text_at(cluster, "state_hash"),
                 (long long)number_at(cluster, "hash_index"));
-    bool any_advertised = false;
-    json_array_foreach(value_at(cluster, "nodes"), i, n) any_advertised |= is_there(n, "advertised");
-    fprintf(out, "%-34s %-18s %-8s %4s %-10s %-7s %-11s %10s %5s %8s%s\n", "Node", "Address", "Role", "Prio",
-            "COOP", "Leader", "Link", "Applied", "Level", "Clock", any_advertised ? "  Advertised" : "");
-    json_array_foreach(value_at(cluster, "nodes"), i, n)
-    {
-        fprintf(out, "%-34s %-18s %-8s %4lld %-10s %-7s %-11s %10lld %5s %8s", text_at(n, "node_id"),
-                text_at(n, "address"), text_at(n, "role"), (long long)number_at(n, "priority"), node_role(n),
-                true_at(n, "leader") ? "yes" : "no",
-                true_at(n, "went_back")   ? "rolled back"
-                : true_at(n, "self")      ? "self"
-                : true_at(n, "connected") ? "up"
-                                          : "down",
-                (long long)number_at(n, "applied_index"), level_text(n, level), clock_text(n, clock));
-        if (is_there(n, "advertised"))
-            fprintf(out, "  %s", text_at(n, "advertised"));
-        fputc('\n', out);
-    }
+    render_nodes(out, value_at(cluster, "nodes"));
 }
 
 void render_certs(FILE *out, const json_t *certs)

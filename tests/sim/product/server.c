@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/local_address.h"
+#include "server/status/status.h"
 #include "tests/lib/join.h"
 #include "tests/sim/product/promise/promise.h"
 
@@ -38,6 +39,12 @@ static bool is_healthy(void *context)
 {
     const struct sim_server *s = context;
     return s->up && !s->dying && !s->stopping && core_engine_fault(s->core) == NULL;
+}
+
+static void judge(void *context, struct verdict *verdict, struct observations *observations)
+{
+    const struct sim_server *s = context;
+    status_judge(&(struct status_source){.cluster = s->cluster, .core = s->core}, verdict, observations);
 }
 
 static void on_applied(void *context, const struct command *command, const struct apply_result *result)
@@ -166,6 +173,7 @@ static err_t open_cluster(struct sim_server *s)
                                       .dead_ms = sim_is_long(s->sim) ? SIM_LAZY_MS : 0,
                                       .found = s->founder,
                                       .is_healthy = is_healthy,
+                                      .judge = judge,
                                       .context = s,
                                       .on_applied = on_applied,
                                       .on_member_removed = on_member_removed,

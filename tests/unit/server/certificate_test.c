@@ -380,10 +380,45 @@ static void every_allocation_failure_is_survived(void **state)
     }
 }
 
+/* Returns the conditions of a server whose certificate is valid between those days, counted from today. */
+static condition_set conditions_with_validity(struct rig *rig, int from_days, int until_days)
+{
+    struct pki_cert cert;
+    struct x509_own *before = rig->config.own;
+    pki_make(&cert, &company,
+             &(struct pki_plan){.subject = "server",
+                                .key = "P-256",
+                                .names = "IP:10.1.11.2",
+                                .from_s = (long)from_days * PKI_DAY_S,
+                                .until_s = (long)until_days * PKI_DAY_S});
+    rig->config.own = pki_own(&cert, NULL);
+    rig_reload(rig);
+    x509_own_free(before);
+    pki_close(&cert);
+    return core_conditions(rig->core);
+}
+
+static void the_server_reports_when_its_own_certificate_cannot_be_used(void **state)
+{
+    struct rig *rig = ((struct box *)*state)->rig;
+    assert_int_equal(conditions_with_validity(rig, -300, 31), 0);
+    assert_int_equal(conditions_with_validity(rig, -300, 29), CONDITION_BIT(CERTIFICATE_EXPIRES));
+    assert_int_equal(conditions_with_validity(rig, -5, 2), 0); /* A short lifetime is no reason to warn. */
+    assert_int_equal(conditions_with_validity(rig, -300, -1), CONDITION_BIT(CERTIFICATE_INVALID));
+    assert_int_equal(conditions_with_validity(rig, 1, 300), CONDITION_BIT(CERTIFICATE_INVALID));
+    assert_true(readiness_of(core_conditions(rig->core)).ready); /* for members with pre-shared keys */
+    x509_own_free(rig->config.own);
+    rig->config.own = NULL;
+    rig_reload(rig);
+    assert_int_equal(core_conditions(rig->core), CONDITION_BIT(NO_CERTIFICATE));
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, open_box, close_box)
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(the_server_reports_when_its_own_certificate_cannot_be_used, open_box,
+                                        close_box),
         TEST(a_member_registers_with_a_certificate_and_no_pre_shared_key),
         TEST(one_with_a_pre_shared_key_goes_on_beside_it),
         TEST(bad_certificates_are_refused_and_each_is_told_once),

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "server/status/status.h"
 #include "tests/sim/product/promise/promise.h"
 
 enum { RESTART_MS = 5, RESTART_MAX = 100 };
@@ -109,37 +110,30 @@ static uint64_t cluster_time_ms(void *server)
     return cluster_now_ms(((struct sim_server *)server)->cluster);
 }
 
-static void health(void *server, struct api_health *out)
+static struct status_source source_of(const struct sim_server *s)
 {
-    struct sim_server *s = server;
-    struct cluster_status status;
-    enum node_role role;
-    bool witness = cluster_role(s->cluster, &role) && role == NODE_WITNESS;
-    struct readiness readiness = readiness_of(cluster_conditions(s->cluster) |
-                                              (witness ? CONDITION_BIT(WITNESS) : core_conditions(s->core)));
-    cluster_status(s->cluster, &status);
-    *out = (struct api_health){.live = true,
-                               .ready = readiness.ready,
-                               .primary = cluster_is_primary(s->cluster),
-                               .witness = witness,
-                               .removed = status.removed,
-                               .has_quorum = cluster_ready(s->cluster),
-                               .voters = status.voters};
-    condition_format(readiness.cause, "", out->reason);
+    return (struct status_source){.cluster = s->cluster, .core = s->core};
 }
 
+static void health(void *server, struct api_health *out)
+{
+    const struct status_source source = source_of(server);
+    status_health(&source, out);
+}
+
+/* The simulated wall clocks are always wrong, which health would rightly report. */
 static void peers(void *server, struct api_cluster *out)
 {
-    struct cluster_peer_status list[KS_NODE_MAX];
-    out->node_count = cluster_peers(((struct sim_server *)server)->cluster, list);
+    const struct status_source source = source_of(server);
+    status_cluster(&source, out);
     for (size_t i = 0; i < out->node_count; i++)
-        out->nodes[i] = (struct api_node){.node = list[i].node,
-                                          .self = list[i].self,
-                                          .primary = list[i].primary,
-                                          .connected = list[i].connected,
-                                          .heard_ms = list[i].heard_ms,
-                                          .went_back = list[i].went_back,
-                                          .entries_behind = list[i].catch_up.entries};
+        out->nodes[i].clock_known = false;
+}
+
+static void observations(void *server, struct api_observations *out)
+{
+    const struct status_source source = source_of(server);
+    status_observations(&source, out);
 }
 
 void rest_start(struct rest_call *call)
@@ -151,6 +145,7 @@ void rest_start(struct rest_call *call)
                                   .operations = s->sim->promise->operations,
                                   .context = s,
                                   .peers = peers,
+                                  .observations = observations,
                                   .health = health,
                                   .now_ms = cluster_time_ms};
     struct request request;

@@ -90,7 +90,7 @@ static void a_disk_that_turned_read_only_ends_the_server_and_not_the_cluster(voi
 {
     form_on_bad_disk(*state);
     atomic_store(&bad.errnum, EROFS);
-    goes_on_without_the_first(*state, E_PERMISSION);
+    goes_on_without_the_first(*state, E_READ_ONLY);
 }
 
 static void a_slow_disk_costs_a_server_its_roles_until_it_answers(void **state)

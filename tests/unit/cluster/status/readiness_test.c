@@ -1,5 +1,5 @@
 /* Compares the condition table with the rules of the manual, which are restated here by name: nothing below
- * reads the table's order or columns. With --all, the test visits each of the 2^31 combinations. */
+ * reads the table's order or columns. With --all, the test visits every combination. */
 #include <string.h>
 
 #include "cluster/status/readiness.h"
@@ -13,19 +13,27 @@
 #define UNUSABLE (UNTRUSTED | C(STANDBY) | C(SEEKING_OLD_CLUSTER) | C(STARTING) | BAD_STORED_STATE)
 #define OUT_OF_QUORUM (C(NO_QUORUM) | C(NO_QUORUM_YET) | C(STEPPED_DOWN) | C(INSTALLING))
 #define IN_MINORITY (C(MINORITY) | C(MINORITY_EXPIRED))
-#define GROUP_FAULT (C(NO_SIGNING_KEY) | C(NO_GROUP_KEYS) | C(NEEDS_IKEV1) | C(NEEDS_PPK))
-#define NOTE (C(WITNESS) | C(REKEY_STALLED) | C(UNFENCED))
+#define GROUP_FAULT                                                                                          \
+    (C(NO_SIGNING_KEY) | C(NO_GROUP_KEYS) | C(NEEDS_IKEV1) | C(NEEDS_PPK) | C(CERTIFICATE_UNUSABLE))
+#define WARNING (C(UNCONFIRMED) | C(DISK_SPACE) | C(NO_CERTIFICATE) | C(CERTIFICATE_EXPIRES))
+#define NOTE (C(WITNESS) | C(CERTIFICATE_INVALID) | C(REKEY_STALLED) | C(UNFENCED) | WARNING)
 
 static const condition_set every_condition = ((condition_set)1 << CONDITION_NONE) - 1;
 
 /* For each condition, those that are more important to the operator. */
 static const condition_set outranked_by[CONDITION_NONE + 1] = {
     [CONDITION_NONE] = ~(condition_set)0,
-    [CONDITION_UNFENCED] = ~C(UNFENCED),
-    [CONDITION_REKEY_STALLED] = ~NOTE | C(WITNESS),
+    [CONDITION_CERTIFICATE_EXPIRES] = ~C(CERTIFICATE_EXPIRES),
+    [CONDITION_NO_CERTIFICATE] = ~(C(CERTIFICATE_EXPIRES) | C(NO_CERTIFICATE)),
+    [CONDITION_DISK_SPACE] = ~WARNING | C(UNCONFIRMED),
+    [CONDITION_UNCONFIRMED] = ~WARNING,
+    [CONDITION_UNFENCED] = ~(C(UNFENCED) | WARNING),
+    [CONDITION_REKEY_STALLED] = ~NOTE | C(WITNESS) | C(CERTIFICATE_INVALID),
+    [CONDITION_CERTIFICATE_INVALID] = ~NOTE | C(WITNESS),
     [CONDITION_WITNESS] = ~NOTE,
-    [CONDITION_NEEDS_PPK] = ~(NOTE | C(NEEDS_PPK)),
-    [CONDITION_NEEDS_IKEV1] = ~(NOTE | C(NEEDS_PPK) | C(NEEDS_IKEV1)),
+    [CONDITION_CERTIFICATE_UNUSABLE] = ~(NOTE | C(CERTIFICATE_UNUSABLE)),
+    [CONDITION_NEEDS_PPK] = ~(NOTE | C(CERTIFICATE_UNUSABLE) | C(NEEDS_PPK)),
+    [CONDITION_NEEDS_IKEV1] = ~(NOTE | GROUP_FAULT) | C(NO_SIGNING_KEY) | C(NO_GROUP_KEYS),
     [CONDITION_NO_GROUP_KEYS] = ~(NOTE | GROUP_FAULT) | C(NO_SIGNING_KEY),
     [CONDITION_NO_SIGNING_KEY] = ~(NOTE | GROUP_FAULT),
     [CONDITION_POLICY_PENDING] = UNUSABLE | C(WORKERS_STALLED) | IN_MINORITY | OUT_OF_QUORUM,
@@ -105,8 +113,10 @@ static void every_combination_within_each_half_follows_the_rules(void **state)
     check_subsets(UNUSABLE, 0);
     check_subsets(UNUSABLE, others);
     check_subsets(others, 0);
-    for (condition_set one = 1; one <= UNUSABLE; one <<= 1)
-        check_subsets(others, one & UNUSABLE);
+    for (condition_set one = 1; one <= UNUSABLE; one <<= 1) {
+        check_subsets(others & ~NOTE, one & UNUSABLE);
+        check_subsets(NOTE, one & UNUSABLE);
+    }
 }
 
 static void the_detail_replaces_the_placeholder(void **state)

@@ -16,6 +16,7 @@ static struct api_health a_leader(void)
                                .term = 7,
                                .voters = 3,
                                .started_ms = 1500,
+                               .disk = {.free_bytes = 1000, .size_bytes = 4000},
                                .members = {.groups = {{"G1", 12, 3}}, .group_count = 1},
                                .node_id = {0xab}};
 }
@@ -24,6 +25,7 @@ static const struct api_cluster cluster = {
     .node_count = 2,
     .nodes = {{.self = true},
               {.node = {.id = {0xcd}, .address = {AF_INET, {10, 1, 12, 2}}},
+               .name = "ks2",
                .connected = true,
                .link = {.sent = 5, .dial_failures = 1, .rtt_ms = 3}}}};
 
@@ -47,6 +49,7 @@ static void counters_and_state_are_told(void **state)
     assert_line(text, "quorate_registrations_total 18446744073709551615");
     assert_line(text, "quorate_acks_total 0");
     assert_line(text, "quorate_ready 1");
+    assert_line(text, "quorate_disk_free_bytes 1000");
     assert_line(text, "quorate_primary 0");
     assert_line(text, "quorate_raft_leader 1");
     assert_line(text, "quorate_raft_term 7");
@@ -57,12 +60,12 @@ static void counters_and_state_are_told(void **state)
     assert_line(text, "quorate_build_info{version=\"" QUORATE_VERSION
                       "\",node=\"ab000000000000000000000000000000\"} 1");
     assert_line(text, "quorate_peer_messages_sent_total{node=\"cd000000000000000000000000000000\",address="
-                      "\"10.1.12.2\"} 5");
+                      "\"10.1.12.2\",server=\"ks2\"} 5");
     assert_line(text, "quorate_peer_dial_failures_total{node=\"cd000000000000000000000000000000\",address="
-                      "\"10.1.12.2\"} 1");
+                      "\"10.1.12.2\",server=\"ks2\"} 1");
     assert_line(
         text,
-        "quorate_peer_rtt_milliseconds{node=\"cd000000000000000000000000000000\",address=\"10.1.12.2\"} 3");
+        "quorate_peer_rtt_milliseconds{node=\"cd000000000000000000000000000000\",address=\"10.1.12.2\",server=\"ks2\"} 3");
     assert_null(
         strstr(text, "{node=\"00000000000000000000000000000000\"")); /* there is no connection with oneself */
     free(text);

@@ -1,0 +1,177 @@
+/* servers.c - judges each key server by its own verdict and by what this server sees of it. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/health/health_internal.h"
+
+enum { CLOCK_OFF_MS = 1000, SLOW_SYNC_MS = 200 };
+
+static const enum health_cause causes[FINDING_KIND_COUNT] = {
+    [FINDING_NOT_READY] = CAUSE_NOT_READY,
+    [FINDING_IMPAIRED] = CAUSE_IMPAIRED,
+    [FINDING_RESTARTING] = CAUSE_CATCHING_UP,
+    [FINDING_DIVERGED] = CAUSE_DIVERGED,
+    [FINDING_CERTIFICATE] = CAUSE_SERVER_CERTIFICATE,
+    [FINDING_CERTIFICATE_EXPIRES] = CAUSE_CERTIFICATE_EXPIRES,
+    [FINDING_DISK_SPACE] = CAUSE_DISK_SPACE,
+};
+
+/* Counts each cause once per server. */
+static void add(struct health *h, struct health_server *server, const struct health_verdict *verdict)
+{
+    if (server->has_cause[verdict->cause])
+        return;
+    server->has_cause[verdict->cause] = true;
+    if (verdict->state > server->worst.state)
+        server->worst = *verdict;
+    health_tally(h, h->groups, &(struct health_subject){.address = server->address, .server = server->name},
+                 verdict);
+}
+
+#define REPORT(h, server, ...)                                                                               \
+    do {                                                                                                     \
+        struct health_verdict problem = {.evidence_ms = (server)->worst.evidence_ms};                        \
+        verdict_set(&problem, __VA_ARGS__);                                                                  \
+        add(h, server, &problem);                                                                            \
+    } while (0)
+
+static uint64_t time_before(const struct health *h, uint64_t age_ms)
+{
+    return age_ms < h->now_ms ? h->now_ms - age_ms : 0;
+}
+
+/* A peer that restarts is no worse than one that is down, so a rolling upgrade is only degraded. */
+static void judge_verdict(struct health *h, struct health_server *server, const struct verdict *verdict)
+{
+    bool in_minority = verdict->ready && !verdict->has_quorum;
+    for (size_t i = 0; i < verdict->finding_count; i++) {
+        const struct finding *finding = &verdict->findings[i];
+        if (i == 0 && in_minority)
+            REPORT(h, server, CAUSE_NO_QUORUM, "%s", finding->text);
+        else if (finding->kind != FINDING_RESTARTING || !server->self)
+            REPORT(h, server, causes[finding->kind], "%s", finding->text);
+    }
+    if (!verdict->ready && verdict->finding_count == 0 && !server->self)
+        REPORT(h, server, CAUSE_NOT_READY, "it gives no reason");
+    if (verdict->disk_stalled)
+        REPORT(h, server, CAUSE_SLOW_DISK, "a sync takes too long and has not finished");
+}
+
+static void judge_measurements(struct health *h, struct health_server *server, const struct api_node *node)
+{
+    if (node->went_back)
+        REPORT(h, server, CAUSE_ROLLED_BACK, "its data directory was rolled back");
+    if (node->sync_ms >= SLOW_SYNC_MS)
+        REPORT(h, server, CAUSE_SLOW_DISK, "a sync takes %u ms or more", node->sync_ms);
+    if (node->entries_behind != 0)
+        REPORT(h, server, CAUSE_CATCHING_UP, "%llu log entries behind",
+               (unsigned long long)node->entries_behind);
+    if (node->clock_known && llabs(node->clock_ahead_ms) >= CLOCK_OFF_MS)
+        REPORT(h, server, CAUSE_SERVER_CLOCK, "%lld s %s", llabs(node->clock_ahead_ms) / 1000,
+               node->clock_ahead_ms < 0 ? "behind" : "ahead");
+}
+
+static void report_unreachable(struct health *h, struct health_server *server, const struct api_node *node)
+{
+    char text[HOST_PORT_TEXT_MAX];
+    struct host_port at = {.port = node->node.cluster.port};
+    struct health_verdict verdict = {.since_ms = time_before(h, node->heard_ms),
+                                     .evidence_ms = server->worst.evidence_ms};
+    memcpy(at.host, node->node.host, sizeof(at.host));
+    if (at.host[0] == '\0')
+        addr_format(&node->node.cluster.addr, at.host);
+    verdict_set(&verdict, CAUSE_PEER_UNREACHABLE, "this server has no connection to its cluster port, %s",
+                host_port_format(&at, text));
+    add(h, server, &verdict);
+}
+
+static void judge_peer(struct health *h, struct health_server *server, const struct api_node *node,
+                       size_t unreachable)
+{
+    uint64_t age_ms = node->verdict_age_ms + h->cluster.age_ms;
+    if (!node->connected) {
+        report_unreachable(h, server, node);
+        return;
+    }
+    if (node->verdict_source == VERDICT_RECEIVED)
+        server->worst.evidence_ms = time_before(h, age_ms);
+    judge_measurements(h, server, node);
+    if (node->verdict_source == VERDICT_UNSUPPORTED) {
+        REPORT(h, server, CAUSE_OLDER_RELEASE, "it is connected, but its release does not report its health");
+    } else if (node->verdict_source == VERDICT_MISSING) {
+        REPORT(h, server, CAUSE_SERVER_SILENT, "it is connected, but has not reported its health");
+    } else if (age_ms >= VERDICT_FRESH_MS) {
+        REPORT(h, server, CAUSE_SERVER_SILENT, "its last report is %llu s old",
+               (unsigned long long)age_ms / 1000);
+    } else {
+        judge_verdict(h, server, &node->verdict);
+        if (node->verdict.unreachable > unreachable)
+            REPORT(h, server, CAUSE_PARTITIONED, "it has no connection to %u of the other key servers",
+                   node->verdict.unreachable);
+    }
+}
+
+static void judge_self(struct health *h, struct health_server *self, bool has_primary)
+{
+    const struct api_health *own = &h->server;
+    const struct verdict *verdict = &own->verdict;
+    if (!own->live)
+        REPORT(h, self, CAUSE_NOT_READY, "its event loop is not responding");
+    else if (!own->ready && (verdict->finding_count == 0 || verdict->findings[0].kind != FINDING_CERTIFICATE))
+        REPORT(h, self, CAUSE_NOT_READY, "%s", own->reason);
+    if (!own->has_quorum && own->voters > 1)
+        REPORT(h, self, CAUSE_NO_QUORUM, "%s", own->reason);
+    else if (own->ready && !has_primary)
+        REPORT(h, self, CAUSE_NO_PRIMARY, "members keep their current keys");
+    judge_verdict(h, self, verdict);
+    if (h->cluster.diverged)
+        REPORT(h, self, CAUSE_DIVERGED, "the other servers agree on another state hash");
+}
+
+static struct health_server *add_server(struct health *h, const char *name, const struct addr *address,
+                                        const uint8_t *id, bool self)
+{
+    struct health_server *server = &h->servers[h->server_count++];
+    *server = (struct health_server){
+        .address = *address,
+        .id = id,
+        .self = self,
+        .worst = {.cause = CAUSE_NONE, .evidence_ms = time_before(h, h->cluster.age_ms)}};
+    if (name[0] != '\0')
+        snprintf(server->name, sizeof(server->name), "%s", name);
+    else if (address->family != 0)
+        addr_format(address, server->name);
+    else
+        snprintf(server->name, sizeof(server->name), "localhost");
+    return server;
+}
+
+void servers_judge(struct health *h)
+{
+    const struct api_health *own = &h->server;
+    const struct api_node *first = h->cluster.nodes, *end = first + h->cluster.node_count;
+    struct health_server *self = NULL;
+    bool has_primary = own->primary;
+    size_t unreachable = 0;
+    for (const struct api_node *node = first; node < end; node++) {
+        unreachable += !node->self && !node->connected;
+        has_primary |= node->primary && (node->self || node->connected);
+    }
+    for (const struct api_node *node = first; node < end; node++) {
+        if (own->removed && !node->self) /* Its former peers and quorum no longer matter. */
+            continue;
+        struct health_server *server =
+            add_server(h, node->name, &node->node.address, node->node.id, node->self);
+        if (!node->self)
+            judge_peer(h, server, node, unreachable);
+        else if (!own->removed)
+            judge_measurements(h, server, node);
+        self = node->self ? server : self;
+    }
+    if (self == NULL) /* It is not in the node table. */
+        self = add_server(h, own->verdict.name, &own->listen.addr, own->node_id, true);
+    if (own->removed)
+        REPORT(h, self, CAUSE_REMOVED, "%s", own->reason);
+    else
+        judge_self(h, self, has_primary);
+}

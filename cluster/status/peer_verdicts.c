@@ -1,0 +1,192 @@
+#include "cluster/status/peer_verdicts.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/event.h"
+#include "base/text/hex.h"
+#include "cluster/node/node.h"
+#include "storage/record_part.h"
+
+enum {
+    SHARE_MS = 2000, /* between two heartbeats with observations */
+    NAMES_FILE_MAX = KS_NODE_MAX * (NODE_ID_LEN + SERVER_NAME_MAX),
+    MEMBER_PORT_DEFAULT = 848,
+    ID_SHOWN_LEN = 4,
+};
+
+/* Rows of a node ID and a name. With it, a server that restarts can still name a peer that is down. */
+static const char names_file[] = "peer.names";
+
+static size_t index_of(const struct peer_verdicts *verdicts, const uint8_t id[NODE_ID_LEN])
+{
+    size_t i = 0;
+    while (i < verdicts->count && memcmp(verdicts->list[i].id, id, NODE_ID_LEN) != 0)
+        i++;
+    return i;
+}
+
+/* A full table has a row of a former peer, because there are fewer than KS_NODE_MAX others. */
+static struct peer_verdict *row_for(struct cluster *c, const uint8_t id[NODE_ID_LEN])
+{
+    struct peer_verdicts *verdicts = &c->verdicts;
+    size_t i = index_of(verdicts, id);
+    if (i < verdicts->count)
+        return &verdicts->list[i];
+    if (verdicts->count < KS_NODE_MAX)
+        verdicts->count++;
+    else
+        for (i = 0; i < KS_NODE_MAX - 1 && cluster_peer(c, verdicts->list[i].id) != NULL;)
+            i++;
+    memset(&verdicts->list[i], 0, sizeof(verdicts->list[i]));
+    memcpy(verdicts->list[i].id, id, NODE_ID_LEN);
+    return &verdicts->list[i];
+}
+
+/* A missing or damaged file costs only the names of servers that are down. */
+void peer_verdicts_open(struct cluster *c)
+{
+    uint8_t *data = NULL, id[NODE_ID_LEN];
+    size_t len = 0;
+    char name[SERVER_NAME_MAX];
+    if (disk_read_in(c->data_dir, names_file, NAMES_FILE_MAX, &data, &len) != E_OK)
+        return;
+    struct reader r = reader_over((struct bytes){data, len});
+    for (size_t i = 0; i < KS_NODE_MAX && r.err == E_OK; i++) {
+        read_into(&r, id, sizeof(id));
+        name_decode(&r, name, sizeof(name));
+        if (r.err == E_OK && server_name_is_valid(name))
+            memcpy(row_for(c, id)->verdict.name, name, sizeof(name));
+    }
+    free(data);
+}
+
+static void on_names_saved(struct cluster *c, err_t err)
+{
+    (void)c;
+    if (err != E_OK && err != E_CANCELED)
+        event(FILE_NOT_SAVED, names_file, err_text(err));
+}
+
+static void save_names(struct cluster *c)
+{
+    uint8_t buf[NAMES_FILE_MAX];
+    struct writer w = writer_over(buf, sizeof(buf));
+    for (const struct peer_verdict *row = c->verdicts.list; row < c->verdicts.list + c->verdicts.count;
+         row++) {
+        if (row->verdict.name[0] == '\0')
+            continue;
+        write_bytes(&w, BYTES_OF(row->id));
+        name_encode(&w, row->verdict.name, sizeof(row->verdict.name));
+    }
+    cluster_save(c, names_file, writer_bytes(&w), on_names_saved);
+}
+
+void cluster_verdict_begin(const struct cluster *c, struct verdict *out)
+{
+    *out = (struct verdict){.has_quorum = cluster_ready(c), .disk_stalled = c->writer.slow};
+    for (size_t i = 0; i < c->peers.count; i++)
+        if (!c->peers.list[i].up && ks_state_node(&c->state, c->peers.list[i].id) != NULL)
+            out->unreachable++;
+}
+
+void peer_verdicts_write(struct cluster *c, struct writer *w, bool is_first)
+{
+    static const char *const no_details[CONDITION_NONE];
+    struct verdict verdict;
+    struct observations observations;
+    uint64_t now_ms = cluster_mono_ms(c);
+    bool is_due = !is_first && now_ms >= c->verdicts.share_ms, share = is_first || is_due;
+    observations.count = observations.omitted = 0;
+    if (c->options.judge != NULL) {
+        c->options.judge(c->options.context, &verdict, share ? &observations : NULL);
+    } else {
+        cluster_verdict_begin(c, &verdict);
+        verdict_judge(&verdict, cluster_conditions(c), no_details);
+    }
+    if (is_due)
+        c->verdicts.share_ms = now_ms + SHARE_MS;
+    verdict_encode(w, &verdict, share ? &observations : NULL);
+}
+
+void peer_verdicts_hear(struct cluster *c, const struct peer *peer, const struct bytes *body)
+{
+    struct peer_verdict *row = row_for(c, peer->id);
+    struct verdict verdict;
+    struct observations observations;
+    bool has_observations = false;
+    row->source = body == NULL ? VERDICT_UNSUPPORTED : VERDICT_MISSING;
+    if (body == NULL || verdict_decode(&verdict, &observations, &has_observations, *body) != E_OK)
+        return;
+    bool renamed = strcmp(row->verdict.name, verdict.name) != 0;
+    row->source = VERDICT_RECEIVED;
+    row->made_ms = peer->confirmation.sent_ms; /* It may have waited while this process was paused. */
+    row->verdict = verdict;
+    if (has_observations) {
+        row->observations = observations;
+        row->observed_ms = row->made_ms;
+    }
+    if (renamed)
+        save_names(c);
+}
+
+const struct peer_verdict *cluster_peer_verdict(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
+{
+    const struct peer *peer = cluster_peer_by_raft(c, node_raft_id(id));
+    size_t i = index_of(&c->verdicts, id);
+    return peer != NULL && peer->up && peer->introduced && i < c->verdicts.count ? &c->verdicts.list[i]
+                                                                                 : NULL;
+}
+
+/* ---- names ---- */
+
+static const char *configured_name(const struct cluster *c, const struct node_record *node,
+                                   const char *own_name)
+{
+    size_t i = index_of(&c->verdicts, node->id);
+    if (cluster_is_self(c, node->id))
+        return own_name;
+    return i < c->verdicts.count ? c->verdicts.list[i].verdict.name : "";
+}
+
+static void find_duplicates(char names[KS_NODE_MAX][SERVER_LABEL_MAX], size_t count, bool out[KS_NODE_MAX])
+{
+    for (size_t i = 0; i < count; i++) {
+        out[i] = false;
+        for (size_t j = 0; j < count; j++)
+            out[i] |= i != j && strcmp(names[i], names[j]) == 0;
+    }
+}
+
+/* The default comes from the node table rather than from the host name, which containers share or change. */
+void cluster_server_names(const struct cluster *c, const char *own_name,
+                          char out[KS_NODE_MAX][SERVER_LABEL_MAX])
+{
+    const struct node_record *nodes = c->state.nodes;
+    size_t count = c->state.node_count;
+    bool is_duplicate[KS_NODE_MAX];
+    char text[ADDR_TEXT_MAX];
+    for (size_t i = 0; i < count; i++) {
+        const char *name = configured_name(c, &nodes[i], own_name);
+        name = name[0] != '\0' ? name : nodes[i].host;
+        name = name[0] != '\0' ? name : nodes[i].advertised.host;
+        snprintf(out[i], SERVER_LABEL_MAX, "%s",
+                 name[0] != '\0' ? name : addr_format(&nodes[i].address, text));
+    }
+    find_duplicates(out, count, is_duplicate);
+    for (size_t i = 0; i < count; i++) {
+        if (!is_duplicate[i] || configured_name(c, &nodes[i], own_name)[0] != '\0')
+            continue;
+        struct host_port at = {.port = nodes[i].advertised.port != 0 ? nodes[i].advertised.port
+                                                                     : MEMBER_PORT_DEFAULT};
+        memcpy(at.host, out[i], strlen(out[i]) + 1);
+        host_port_format(&at, out[i]);
+    }
+    find_duplicates(out, count, is_duplicate);
+    for (size_t i = 0; i < count; i++) {
+        size_t len = strlen(out[i]);
+        if (is_duplicate[i])
+            snprintf(out[i] + len, SERVER_LABEL_MAX - len, "/%s", hex_text(text, nodes[i].id, ID_SHOWN_LEN));
+    }
+}

@@ -1,0 +1,151 @@
+#include "cluster/status/verdict.h"
+
+#include <string.h>
+
+enum { FLAG_READY = 1, FLAG_QUORUM = 2, FLAG_DISK_STALLED = 4, FLAG_OBSERVATIONS = 8 };
+
+static enum finding_kind kind_of(enum condition condition)
+{
+    switch (condition) {
+    case CONDITION_STOPPING:
+    case CONDITION_SEEKING_OLD_CLUSTER:
+    case CONDITION_STARTING:
+    case CONDITION_NO_STATE:
+    case CONDITION_STORE_REBUILT:
+    case CONDITION_REBOOTED:
+    case CONDITION_INSTALLING:
+    case CONDITION_NO_QUORUM_YET:
+        return FINDING_RESTARTING;
+    case CONDITION_DIVERGED:
+        return FINDING_DIVERGED;
+    case CONDITION_CERTIFICATE_UNUSABLE:
+    case CONDITION_CERTIFICATE_INVALID:
+        return FINDING_CERTIFICATE;
+    case CONDITION_CERTIFICATE_EXPIRES:
+        return FINDING_CERTIFICATE_EXPIRES;
+    case CONDITION_DISK_SPACE:
+        return FINDING_DISK_SPACE;
+    default:
+        return readiness_of((condition_set)1 << condition).ready ? FINDING_IMPAIRED : FINDING_NOT_READY;
+    }
+}
+
+/* The first condition decides readiness. Of the rest, those with status 503 are mostly its consequences, whereas
+ * each one with status 200 is a separate matter. */
+void verdict_judge(struct verdict *verdict, condition_set conditions,
+                   const char *const details[CONDITION_NONE])
+{
+    struct readiness readiness = readiness_of(conditions);
+    verdict->ready = readiness.ready;
+    verdict->finding_count = 0;
+    for (condition_set rest = conditions & ~CONDITION_BIT(WITNESS);
+         rest != 0 && verdict->finding_count < VERDICT_FINDING_MAX; rest &= rest - 1) {
+        struct readiness row = readiness_of(rest);
+        if (row.cause != readiness.cause && !row.ready && kind_of(row.cause) != FINDING_CERTIFICATE)
+            continue;
+        struct finding *finding = &verdict->findings[verdict->finding_count++];
+        finding->kind = kind_of(row.cause);
+        condition_format(row.cause, details[row.cause] != NULL ? details[row.cause] : "", finding->text);
+    }
+}
+
+bool server_name_is_valid(const char *name)
+{
+    return name[strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.")] == '\0';
+}
+
+static void text_encode(struct writer *w, const char *text)
+{
+    write_u8(w, (uint8_t)strlen(text));
+    write_bytes(w, bytes_of_text(text));
+}
+
+static void text_decode(struct reader *r, char *out, size_t size)
+{
+    struct bytes text = read_bytes(r, read_u8(r));
+    size_t len = text.len < size ? text.len : size - 1;
+    for (size_t i = 0; i < len; i++)
+        out[i] = (char)(text.data[i] >= ' ' && text.data[i] <= '~' ? text.data[i] : '?');
+    out[len] = '\0';
+}
+
+static void observations_encode(struct writer *w, const struct observations *observations)
+{
+    write_u16(w, observations->omitted);
+    write_u8(w, (uint8_t)observations->count);
+    for (const struct observation *o = observations->list; o < observations->list + observations->count;
+         o++) {
+        write_u8(w, (uint8_t)o->kind);
+        write_u8(w, (uint8_t)addr_len(&o->address));
+        write_bytes(w, addr_bytes(&o->address));
+        text_encode(w, o->group);
+        write_u32(w, o->first_s);
+        write_u32(w, o->age_ms);
+        text_encode(w, o->text);
+    }
+}
+
+static void observations_decode(struct reader *r, struct observations *out)
+{
+    out->omitted = read_u16(r);
+    out->count = 0;
+    for (size_t left = read_u8(r); left > 0; left--) {
+        struct observation o = {0};
+        uint8_t kind = read_u8(r);
+        struct bytes address = read_bytes(r, read_u8(r));
+        reader_require(r, address.len == 0 || addr_from_bytes(&o.address, address) == E_OK);
+        text_decode(r, o.group, sizeof(o.group));
+        o.first_s = read_u32(r);
+        o.age_ms = read_u32(r);
+        text_decode(r, o.text, sizeof(o.text));
+        if (kind < OBSERVATION_KIND_COUNT && out->count < OBSERVATION_SHARED_MAX) {
+            o.kind = (enum observation_kind)kind;
+            out->list[out->count++] = o;
+        } else if (out->omitted < UINT16_MAX) {
+            out->omitted++;
+        }
+    }
+}
+
+void verdict_encode(struct writer *w, const struct verdict *verdict, const struct observations *observations)
+{
+    write_u8(w, (uint8_t)((verdict->ready ? FLAG_READY : 0) | (verdict->has_quorum ? FLAG_QUORUM : 0) |
+                          (verdict->disk_stalled ? FLAG_DISK_STALLED : 0) |
+                          (observations != NULL ? FLAG_OBSERVATIONS : 0)));
+    write_u8(w, verdict->unreachable);
+    text_encode(w, verdict->name);
+    write_u8(w, (uint8_t)verdict->finding_count);
+    for (size_t i = 0; i < verdict->finding_count; i++) {
+        write_u8(w, (uint8_t)verdict->findings[i].kind);
+        text_encode(w, verdict->findings[i].text);
+    }
+    if (observations != NULL)
+        observations_encode(w, observations);
+}
+
+err_t verdict_decode(struct verdict *out, struct observations *observations, bool *has_observations,
+                     struct bytes body)
+{
+    struct reader r = reader_over(body);
+    uint8_t flags = read_u8(&r);
+    *out = (struct verdict){.ready = (flags & FLAG_READY) != 0,
+                            .has_quorum = (flags & FLAG_QUORUM) != 0,
+                            .disk_stalled = (flags & FLAG_DISK_STALLED) != 0};
+    out->unreachable = read_u8(&r);
+    text_decode(&r, out->name, sizeof(out->name));
+    reader_require(&r, server_name_is_valid(out->name));
+    for (size_t left = read_u8(&r); left > 0; left--) {
+        struct finding finding = {.kind = out->ready ? FINDING_IMPAIRED : FINDING_NOT_READY};
+        uint8_t kind = read_u8(&r);
+        if (kind < FINDING_KIND_COUNT)
+            finding.kind = (enum finding_kind)kind;
+        text_decode(&r, finding.text, sizeof(finding.text));
+        if (out->finding_count < VERDICT_FINDING_MAX)
+            out->findings[out->finding_count++] = finding;
+    }
+    *has_observations = (flags & FLAG_OBSERVATIONS) != 0;
+    if (*has_observations)
+        observations_decode(&r, observations);
+    read_rest(&r);
+    return reader_end(&r);
+}

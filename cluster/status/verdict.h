@@ -1,0 +1,92 @@
+/* verdict.h - what a key server says about itself in each heartbeat. It performs no I/O.
+ *
+ * The sender turns its conditions (condition.def) into findings, each with a kind and a text. The receiver needs
+ * to know only the kinds, so a new condition reaches every server, including those of an earlier build. */
+#ifndef CLUSTER_STATUS_VERDICT_H
+#define CLUSTER_STATUS_VERDICT_H
+
+#include "base/addr.h"
+#include "cluster/status/readiness.h"
+#include "storage/record.h"
+
+enum {
+    SERVER_NAME_MAX = 64,    /* bytes of node.name, with NUL */
+    VERDICT_FRESH_MS = 5000, /* Older evidence does not make a server healthy. */
+    VERDICT_FINDING_MAX = 4,
+    OBSERVATION_TEXT_MAX = 160,
+    OBSERVATION_SHARED_MAX = 24, /* in one heartbeat */
+    VERDICT_LEN_MAX = 8 + SERVER_NAME_MAX + VERDICT_FINDING_MAX * (1 + READINESS_TEXT_MAX) +
+                      OBSERVATION_SHARED_MAX * (26 + GROUP_NAME_MAX + OBSERVATION_TEXT_MAX),
+};
+
+/* The values of both enums are sent to peers, so add new ones at the end. */
+enum finding_kind {
+    FINDING_NOT_READY, /* any condition with status 503 that has no kind of its own */
+    FINDING_IMPAIRED,  /* the same for status 200 */
+    FINDING_RESTARTING,
+    FINDING_DIVERGED,
+    FINDING_CERTIFICATE,
+    FINDING_CERTIFICATE_EXPIRES,
+    FINDING_DISK_SPACE,
+    FINDING_KIND_COUNT
+};
+
+enum observation_kind {
+    OBSERVED_WRONG_KEY,
+    OBSERVED_PHASE1,
+    OBSERVED_SERVER_REJECTED,
+    OBSERVED_REPLY_LOST,
+    OBSERVED_UNKNOWN_GROUP,
+    OBSERVED_UNAUTHORIZED,
+    OBSERVED_PROTOCOL,
+    OBSERVED_NO_CAPACITY,
+    OBSERVED_UNKNOWN_PEER,
+    OBSERVED_BARRED,
+    OBSERVED_UPSTREAM,
+    OBSERVED_PEER_CLUSTER,
+    OBSERVATION_KIND_COUNT
+};
+
+struct finding {
+    enum finding_kind kind;
+    char text[READINESS_TEXT_MAX];
+};
+
+struct verdict {
+    char name[SERVER_NAME_MAX]; /* node.name; empty if it is not set */
+    bool ready, has_quorum, disk_stalled;
+    uint8_t unreachable; /* the number of key servers to which it has no connection */
+    size_t finding_count;
+    struct finding findings[VERDICT_FINDING_MAX]; /* in order of precedence */
+};
+
+/* A problem with a member or an external key server that is not in the replicated state. */
+struct observation {
+    enum observation_kind kind;
+    struct addr address;        /* family 0: none */
+    char group[GROUP_NAME_MAX]; /* empty for a failed registration */
+    uint32_t first_s;           /* how long ago it was first seen */
+    uint32_t age_ms;            /* how long ago it was last seen */
+    char text[OBSERVATION_TEXT_MAX];
+};
+
+struct observations {
+    size_t count;
+    uint16_t omitted; /* further ones that did not fit */
+    struct observation list[OBSERVATION_SHARED_MAX];
+};
+
+/* Sets ready and the findings. details[c], unless NULL, replaces "%s" in the text of condition c. */
+void verdict_judge(struct verdict *verdict, condition_set conditions,
+                   const char *const details[CONDITION_NONE]);
+/* Letters, digits, '-', '_' and '.'. An empty name is valid. */
+bool server_name_is_valid(const char *name);
+
+/* observations may be NULL, which tells the receiver to keep the previous ones. */
+void verdict_encode(struct writer *w, const struct verdict *verdict, const struct observations *observations);
+/* Texts are made printable, and trailing fields of a later build are ignored. *has_observations says whether
+ * observations was filled. After an error the outputs must not be used. */
+err_t verdict_decode(struct verdict *out, struct observations *observations, bool *has_observations,
+                     struct bytes body) MUST_USE;
+
+#endif

@@ -1,0 +1,68 @@
+/* certificate_health.c - decides whether members that have certificates can authenticate with this server. */
+#include <stdio.h>
+
+#include "base/text/time_text.h"
+#include "server/group/group_internal.h"
+
+/* The warning starts 30 days before the expiry, but not before the last fifth of the certificate's lifetime.
+ * A short-lived certificate that is renewed on time therefore causes none. */
+enum { WARN_S = 30 * 86400, WARN_FRACTION = 5 };
+
+void certificate_reloaded(struct core *core)
+{
+    const struct x509_own *own = core->config->own;
+    struct own_validity *validity = &core->manager->validity;
+    struct x509_facts facts;
+    *validity = (struct own_validity){.until_s = UINT64_MAX, .warn_s = UINT64_MAX};
+    for (size_t i = 0; own != NULL && i < x509_own_count(own); i++) {
+        if (x509_look(x509_own_cert(own, i), &facts) != E_OK)
+            continue;
+        uint64_t life_s = facts.not_after_s > facts.not_before_s ? facts.not_after_s - facts.not_before_s : 0;
+        uint64_t warn_s =
+            facts.not_after_s - (life_s / WARN_FRACTION < WARN_S ? life_s / WARN_FRACTION : WARN_S);
+        if (facts.not_before_s > validity->from_s)
+            validity->from_s = facts.not_before_s;
+        if (warn_s < validity->warn_s)
+            validity->warn_s = warn_s;
+        if (facts.not_after_s < validity->until_s) {
+            validity->until_s = facts.not_after_s;
+            validity->ca_expires_first = i > 0;
+        }
+    }
+}
+
+static condition_set describe(condition_set condition, const char *subject, const char *verb, uint64_t time_s,
+                              char *detail)
+{
+    char time[TIME_TEXT_MAX];
+    if (detail != NULL)
+        snprintf(detail, READINESS_TEXT_MAX, "%s %s %s", subject, verb,
+                 time_text_seconds(time_s * 1000, time));
+    return condition;
+}
+
+condition_set certificate_conditions(const struct core *core, char *detail)
+{
+    const struct ks_state *state = core_state(core);
+    const struct own_validity *own = &core->manager->validity;
+    const char *first = own->ca_expires_first ? "a CA certificate in ike.certificate" : "its IKE certificate";
+    uint64_t now_s = core_calendar_s(core), anchors_s = core->manager->trust.last_anchor_s;
+    if (detail != NULL)
+        detail[0] = '\0';
+    if (state->anchor_count == 0) /* No member authenticates with a certificate. */
+        return 0;
+    if (core->config->own == NULL)
+        return CONDITION_BIT(NO_CERTIFICATE);
+    /* A load balancer must keep sending the members that have pre-shared keys. */
+    condition_set invalid =
+        state->psks.count > 0 ? CONDITION_BIT(CERTIFICATE_INVALID) : CONDITION_BIT(CERTIFICATE_UNUSABLE);
+    if (now_s > own->until_s)
+        return describe(invalid, first, "expired at", own->until_s, detail);
+    if (now_s < own->from_s)
+        return describe(invalid, "its IKE certificate chain", "is not valid until", own->from_s, detail);
+    if (anchors_s != 0 && now_s > anchors_s)
+        return describe(invalid, "the last trust anchor", "expired at", anchors_s, detail);
+    if (now_s >= own->warn_s)
+        return describe(CONDITION_BIT(CERTIFICATE_EXPIRES), first, "expires at", own->until_s, detail);
+    return 0;
+}

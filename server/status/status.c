@@ -1,0 +1,242 @@
+#include "server/status/status.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/text/time_text.h"
+#include "cluster/policy/policy_act.h"
+
+/* ---- the verdict ---- */
+
+static bool is_witness(const struct cluster *cluster)
+{
+    enum node_role role;
+    return cluster_role(cluster, &role) && role == NODE_WITNESS;
+}
+
+condition_set status_conditions(const struct status_source *source)
+{
+    condition_set conditions = cluster_conditions(source->cluster) | source->conditions;
+    if (cluster_ready(source->cluster) && cluster_state_age_ms(source->cluster) >= VERDICT_FRESH_MS)
+        conditions |= CONDITION_BIT(UNCONFIRMED);
+    if (!is_witness(source->cluster))
+        return conditions | core_conditions(source->core);
+    if ((conditions & CONDITION_BIT(NO_QUORUM_YET)) != 0)
+        conditions |= CONDITION_BIT(STARTING);
+    return conditions | CONDITION_BIT(WITNESS);
+}
+
+/* reason receives the text of /readyz. */
+static void judge(const struct status_source *source, struct verdict *out, char reason[READINESS_TEXT_MAX])
+{
+    const struct core *core = source->core;
+    const char *details[CONDITION_NONE + 1] = {0};
+    char minority[READINESS_TEXT_MAX], certificate[READINESS_TEXT_MAX];
+    condition_set conditions = status_conditions(source);
+    memcpy((void *)details, (const void *)source->details, sizeof(source->details));
+    if ((conditions & CONDITION_BIT(MINORITY)) != 0) {
+        time_text_seconds(ks_calendar_ms(core_state(core), core_minority_until_ms(core)), minority);
+        details[CONDITION_MINORITY] = minority;
+    }
+    details[CONDITION_UNFENCED] = details[CONDITION_STANDBY] = succession_old_server(core);
+    details[CONDITION_REKEY_STALLED] = core_engine_fault(core);
+    details[readiness_of(certificate_conditions(core, certificate)).cause] = certificate;
+    cluster_verdict_begin(source->cluster, out);
+    memcpy(out->name, core->config->name, sizeof(out->name));
+    verdict_judge(out, conditions, details);
+    enum condition cause = readiness_of(conditions).cause;
+    condition_format(cause, details[cause] != NULL ? details[cause] : "", reason);
+}
+
+/* ---- observations ---- */
+
+typedef void (*observe_fn)(void *context, const struct observation *observation);
+
+/* Only the primary talks to key servers outside the cluster. */
+static void observe_external(const struct core *core, observe_fn add, void *context)
+{
+    const struct ks_state *state = core_state(core);
+    struct api_announced announced[API_ANNOUNCED_MAX];
+    struct core_upstream upstream;
+    for (size_t i = 0; i < state->group_count; i++) {
+        if (!core_upstream_look(core, state->groups[i], &upstream) || upstream.in_sync)
+            continue;
+        struct observation o = {.kind = OBSERVED_UPSTREAM};
+        memcpy(o.group, state->groups[i]->record.config.name, sizeof(o.group));
+        snprintf(o.text, sizeof(o.text), "their last known key expires in %llu s",
+                 (unsigned long long)upstream.left_s);
+        add(context, &o);
+    }
+    for (size_t i = 0, count = core_announced(core, announced); i < count; i++) {
+        if (announced[i].afar || announced[i].status == COOP_ALIVE)
+            continue;
+        struct observation o = {.kind = OBSERVED_PEER_CLUSTER,
+                                .address = announced[i].address,
+                                .text = "it sends no announcements"};
+        memcpy(o.group, announced[i].group, sizeof(o.group));
+        add(context, &o);
+    }
+}
+
+static void observe(const struct core *core, observe_fn add, void *context)
+{
+    struct observation o;
+    uint64_t now_ms = clock_mono_ms(core->clock);
+    observe_external(core, add, context);
+    for (size_t at = 0; attempts_next(&core->attempts, &at, now_ms, &o);)
+        add(context, &o);
+}
+
+/* When the list is full, the most frequent kind makes room, so that a flood of one kind hides no other. */
+static void add_shared(void *context, const struct observation *observation)
+{
+    struct observations *out = context;
+    size_t counts[OBSERVATION_KIND_COUNT] = {0}, victim = 0;
+    if (out->count < OBSERVATION_SHARED_MAX) {
+        out->list[out->count++] = *observation;
+        return;
+    }
+    out->omitted++;
+    for (size_t i = 0; i < out->count; i++)
+        if (++counts[out->list[i].kind] >= counts[out->list[victim].kind])
+            victim = i;
+    if (counts[observation->kind] + 1 < counts[out->list[victim].kind])
+        out->list[victim] = *observation;
+}
+
+void status_judge(const struct status_source *source, struct verdict *verdict,
+                  struct observations *observations)
+{
+    char reason[READINESS_TEXT_MAX];
+    judge(source, verdict, reason);
+    if (observations == NULL)
+        return;
+    observations->count = observations->omitted = 0;
+    observe(source->core, add_shared, observations);
+}
+
+static void add_listed(void *context, const struct observation *observation)
+{
+    struct api_observations *out = context;
+    if (out->count < API_OBSERVATION_MAX)
+        out->list[out->count++] = *observation;
+}
+
+static uint32_t aged(uint32_t age, uint64_t more)
+{
+    return age + more < UINT32_MAX ? (uint32_t)(age + more) : UINT32_MAX;
+}
+
+void status_observations(const struct status_source *source, struct api_observations *out)
+{
+    const struct ks_state *state = cluster_state(source->cluster);
+    uint64_t now_ms = clock_mono_ms(source->core->clock);
+    out->count = out->omitted = 0;
+    out->age_ms = 0;
+    observe(source->core, add_listed, out);
+    for (size_t i = 0; i < state->node_count; i++) {
+        const struct peer_verdict *peer = cluster_peer_verdict(source->cluster, state->nodes[i].id);
+        if (peer == NULL || peer->source != VERDICT_RECEIVED)
+            continue;
+        out->omitted += peer->observations.omitted;
+        for (size_t k = 0; k < peer->observations.count; k++) {
+            struct observation o = peer->observations.list[k];
+            o.age_ms = aged(o.age_ms, now_ms - peer->observed_ms);
+            o.first_s = aged(o.first_s, (now_ms - peer->observed_ms) / 1000);
+            add_listed(out, &o);
+        }
+    }
+}
+
+/* ---- views for the API ---- */
+
+void status_health(const struct status_source *source, struct api_health *out)
+{
+    const struct core *core = source->core;
+    struct cluster_status status;
+    cluster_status(source->cluster, &status);
+    judge(source, &out->verdict, out->reason);
+    out->live = true;
+    out->ready = out->verdict.ready;
+    out->has_quorum = out->verdict.has_quorum;
+    out->primary = cluster_is_primary(source->cluster);
+    out->witness = is_witness(source->cluster);
+    out->removed = status.removed;
+    out->minority_ms = core_minority_until_ms(core);
+    out->trust_expires_s = core_trust_expires_s(core);
+    out->crl_due_s = core_crl_due_s(core);
+    out->policy_revision = policy_revision(cluster_state(source->cluster));
+    out->policy_differs = core_policy_differs(core);
+    core_upstream_gauges(core, out);
+    snprintf(out->raft_role, sizeof(out->raft_role), "%s", status.role != NULL ? status.role : "");
+    out->term = status.term;
+    out->commit_index = status.commit_index;
+    out->applied_index = status.applied_index;
+    out->voters = status.voters;
+    out->coop_epoch = status.coop_epoch;
+    memcpy(out->node_id, cluster_node_id(source->cluster), NODE_ID_LEN);
+}
+
+static void describe_node(const struct status_source *source, const struct cluster_peer_status *peer,
+                          struct api_node *out)
+{
+    const struct transport_peer_stats *link = &peer->link;
+    const struct peer_verdict *heard = cluster_peer_verdict(source->cluster, peer->node.id);
+    *out =
+        (struct api_node){.node = peer->node,
+                          .self = peer->self,
+                          .primary = peer->primary,
+                          .leader = peer->leader,
+                          .connected = peer->connected,
+                          .heard_ms = peer->heard_ms,
+                          .applied_index = peer->applied_index,
+                          .level = peer->level,
+                          .link = {link->sent, link->received, link->dropped, link->connects,
+                                   link->dial_failures, link->rtt_ms, link->sent_bytes, link->received_bytes},
+                          .went_back = peer->went_back,
+                          .clock_known = peer->clock_known,
+                          .clock_ahead_ms = peer->clock_ahead_ms,
+                          .sync_ms = peer->sync_ms,
+                          .entries_behind = peer->catch_up.entries,
+                          .snapshot_received = peer->catch_up.snapshot_received,
+                          .snapshot_total = peer->catch_up.snapshot_total};
+    memcpy(out->version, peer->version, BUILD_VERSION_LEN);
+    if (heard == NULL)
+        return;
+    out->verdict_source = heard->source;
+    out->verdict = heard->verdict;
+    out->verdict_age_ms = clock_mono_ms(source->core->clock) - heard->made_ms;
+}
+
+void status_cluster(const struct status_source *source, struct api_cluster *out)
+{
+    const struct ks_state *state = cluster_state(source->cluster);
+    struct cluster_peer_status peers[KS_NODE_MAX];
+    char names[KS_NODE_MAX][SERVER_LABEL_MAX];
+    struct cluster_status status;
+    cluster_status(source->cluster, &status);
+    cluster_server_names(source->cluster, source->core->config->name, names);
+    out->node_count = cluster_peers(source->cluster, peers);
+    for (size_t i = 0; i < out->node_count; i++) {
+        describe_node(source, &peers[i], &out->nodes[i]);
+        memcpy(out->nodes[i].name, names[i], strlen(names[i]) + 1);
+    }
+    memcpy(out->cluster_id, state->cluster.cluster_id, CLUSTER_ID_LEN);
+    out->age_ms = 0;
+    out->coop_epoch = state->cluster.coop_epoch;
+    out->term = status.term;
+    out->voters = status.voters;
+    memcpy(out->mark_hash, status.mark.hash, sizeof(out->mark_hash));
+    out->mark_index = status.mark.index;
+    out->diverged = status.diverged;
+    out->divergences = status.divergences;
+    out->went_back_from = status.went_back_from;
+    out->went_back_to = status.went_back_to;
+    out->disk_slow = status.disk_slow;
+    out->election_ms = status.election_ms;
+    out->dead_ms = status.dead_ms;
+    out->join_refused = status.join_refused;
+    out->level = status.level;
+    out->minority_ms = core_minority_until_ms(source->core);
+    out->announced_count = core_announced(source->core, out->announced);
+}

@@ -1,0 +1,179 @@
+/* The health report of ks1, for given evidence about three key servers. */
+#include "api/health/health.h"
+
+#include <string.h>
+
+#include "tests/lib/test.h"
+
+static struct api_health own;
+static struct api_cluster cluster;
+static struct api_observations observed;
+static json_t *report;
+
+static void read_own(void *context, struct api_health *out)
+{
+    (void)context;
+    *out = own;
+}
+
+static void read_cluster(void *context, struct api_cluster *out)
+{
+    (void)context;
+    *out = cluster;
+}
+
+static void read_observations(void *context, struct api_observations *out)
+{
+    (void)context;
+    *out = observed;
+}
+
+static uint64_t now_ms(void *context)
+{
+    (void)context;
+    return 1800000000000;
+}
+
+static int all_well(void **state)
+{
+    (void)state;
+    const struct verdict well = {.ready = true, .has_quorum = true};
+    own = (struct api_health){
+        .live = true, .ready = true, .has_quorum = true, .primary = true, .voters = 3, .verdict = well};
+    cluster = (struct api_cluster){.node_count = 3};
+    observed.count = 0;
+    for (uint16_t i = 0; i < 3; i++) {
+        cluster.nodes[i] =
+            (struct api_node){.node = {.address = addr_v4(10, 1, 11, 2),
+                                       .cluster = {addr_v4(127, 0, 0, 1), (uint16_t)(8481 + 2 * i)}},
+                              .self = i == 0,
+                              .connected = true,
+                              .verdict_source = VERDICT_RECEIVED,
+                              .verdict = well};
+        snprintf(cluster.nodes[i].name, sizeof(cluster.nodes[i].name), "ks%d", i + 1);
+    }
+    return 0;
+}
+
+static int free_report(void **state)
+{
+    (void)state;
+    json_decref(report);
+    return 0;
+}
+
+static const char *text_of(const json_t *object, const char *key)
+{
+    const char *text = json_string_value(json_object_get(object, key));
+    return text != NULL ? text : "";
+}
+
+static const json_t *first_of(const json_t *object, const char *key)
+{
+    return json_array_get(json_object_get(object, key), 0);
+}
+
+/* Checks the overall state and the most serious problem, and returns the latter's first example. */
+static const json_t *expect(const char *state, const char *cause, const char *server)
+{
+    const struct api_options options = {
+        .health = read_own, .peers = read_cluster, .observations = read_observations, .now_ms = now_ms};
+    struct health *health = health_open(&options, NULL);
+    assert_non_null(health);
+    health_add_attempts(health);
+    json_decref(report);
+    report = health_report_json(health);
+    health_free(health);
+    const json_t *problem = first_of(report, "problems");
+    assert_string_equal(text_of(report, "state"), state);
+    assert_string_equal(text_of(problem, "cause"), cause);
+    assert_string_equal(text_of(first_of(problem, "examples"), "server"), server);
+    return first_of(problem, "examples");
+}
+
+static void give_conditions(struct verdict *verdict, condition_set conditions)
+{
+    static const char *const no_details[CONDITION_NONE];
+    verdict_judge(verdict, conditions, no_details);
+}
+
+static void no_condition_of_any_server_is_healthy(void **state)
+{
+    expect("healthy", "", "");
+    for (size_t i = 0; i < 2 * (size_t)CONDITION_NONE; i++) {
+        enum condition condition = (enum condition)(i / 2);
+        const struct api_options options = {.health = read_own, .peers = read_cluster, .now_ms = now_ms};
+        all_well(state);
+        give_conditions(i % 2 == 0 ? &own.verdict : &cluster.nodes[2].verdict, (condition_set)1 << condition);
+        own.ready = own.verdict.ready;
+        struct health *health = health_open(&options, NULL);
+        json_t *json = health_report_json(health);
+        const json_t *example = first_of(first_of(json, "problems"), "examples");
+        assert_int_equal(strcmp(text_of(json, "state"), "healthy") == 0, condition == CONDITION_WITNESS);
+        if (condition != CONDITION_WITNESS)
+            assert_string_equal(text_of(example, "server"), i % 2 == 0 ? "ks1" : "ks3");
+        json_decref(json);
+        health_free(health);
+    }
+}
+
+static void a_rolling_upgrade_never_looks_failed(void **state)
+{
+    (void)state;
+    struct api_node *ks2 = &cluster.nodes[1];
+    ks2->verdict_source = VERDICT_UNSUPPORTED;
+    expect("unknown", "server-older-release", "ks2");
+    ks2->connected = false;
+    assert_non_null(
+        strstr(text_of(expect("degraded", "server-unreachable", "ks2"), "detail"), "127.0.0.1:8483"));
+    ks2->connected = true;
+    ks2->verdict_source = VERDICT_RECEIVED;
+    ks2->verdict.has_quorum = false;
+    give_conditions(&ks2->verdict, CONDITION_BIT(STARTING) | CONDITION_BIT(NO_QUORUM));
+    expect("degraded", "catching-up", "ks2");
+    give_conditions(&ks2->verdict, CONDITION_BIT(WAIT_ADDRESS) | CONDITION_BIT(STARTING));
+    expect("failed", "not-ready", "ks2");
+}
+
+static void a_missing_or_stale_verdict_is_unknown(void **state)
+{
+    (void)state;
+    cluster.nodes[2].verdict_age_ms = 3000;
+    expect("healthy", "", "");
+    cluster.age_ms = 2000; /* The event loop has not published a new copy. */
+    expect("unknown", "server-silent", "ks3");
+    cluster.age_ms = 0;
+    cluster.nodes[1].verdict_source = VERDICT_MISSING;
+    expect("unknown", "server-silent", "ks2");
+}
+
+static void a_broken_link_between_two_peers_is_reported(void **state)
+{
+    (void)state;
+    cluster.nodes[1].verdict.unreachable = 1;
+    expect("degraded", "server-partitioned", "ks2");
+}
+
+static void an_address_that_fails_at_several_servers_counts_once(void **state)
+{
+    (void)state;
+    const struct addr member = addr_v4(10, 1, 13, 2);
+    observed.count = 3;
+    observed.list[0] = (struct observation){.kind = OBSERVED_PHASE1, .address = member, .age_ms = 9000};
+    observed.list[1] = (struct observation){.kind = OBSERVED_UNKNOWN_PEER, .address = addr_v4(10, 9, 9, 9)};
+    observed.list[2] = (struct observation){.kind = OBSERVED_WRONG_KEY, .address = member, .age_ms = 1000};
+    assert_string_equal(text_of(expect("failed", "wrong-key", ""), "address"), "10.1.13.2");
+    assert_int_equal(json_array_size(json_object_get(report, "problems")), 2);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(no_condition_of_any_server_is_healthy, all_well),
+        cmocka_unit_test_setup(a_rolling_upgrade_never_looks_failed, all_well),
+        cmocka_unit_test_setup(a_missing_or_stale_verdict_is_unknown, all_well),
+        cmocka_unit_test_setup(a_broken_link_between_two_peers_is_reported, all_well),
+        cmocka_unit_test_setup(an_address_that_fails_at_several_servers_counts_once, all_well),
+    };
+    return cmocka_run_group_tests(tests, NULL, free_report);
+}

@@ -1,0 +1,97 @@
+#include "server/core/attempts.h"
+
+#include <string.h>
+
+#include "tests/lib/test.h"
+
+enum { MINUTE_MS = 60000 };
+
+static struct attempts table;
+static const struct addr peer = {AF_INET, {10, 1, 13, 2}};
+
+static int clear(void **state)
+{
+    (void)state;
+    memset(&table, 0, sizeof(table));
+    return 0;
+}
+
+static bool is_reported(uint64_t now_ms, struct observation *out)
+{
+    for (size_t at = 0; attempts_next(&table, &at, now_ms, out);)
+        if (addr_equal(&out->address, &peer))
+            return true;
+    return false;
+}
+
+static void two_failures_are_reported_for_ten_minutes(void **state)
+{
+    (void)state;
+    struct observation o;
+    attempts_fail(&table, &peer, "MM_FAILED", MINUTE_MS, "first");
+    assert_false(is_reported(MINUTE_MS, &o));
+    attempts_fail(&table, &peer, "MM_WRONG_KEY", 2 * MINUTE_MS, "name\n%d", 2);
+    assert_true(is_reported(3 * MINUTE_MS, &o));
+    assert_true(o.kind == OBSERVED_WRONG_KEY && o.first_s == 120 && o.age_ms == MINUTE_MS);
+    assert_string_equal(o.text, "name?2");
+    assert_false(is_reported(12 * MINUTE_MS, &o));
+    attempts_fail(&table, &peer, "MM_FAILED", 13 * MINUTE_MS, "late");
+    assert_false(is_reported(13 * MINUTE_MS, &o));
+}
+
+static void a_registration_ends_the_failure_unless_its_reply_is_lost(void **state)
+{
+    (void)state;
+    struct observation o;
+    attempts_fail(&table, &peer, "REG_BARRED", 1, "barred");
+    attempts_fail(&table, &peer, "REG_BARRED", 2, "barred");
+    for (uint64_t round = 1; round <= 3; round++) {
+        attempts_step(&table, &peer, ATTEMPT_AUTHENTICATED, round * 10);
+        attempts_step(&table, &peer, ATTEMPT_REGISTERED, round * 10);
+        assert_false(is_reported(round * 10, &o));
+        attempts_step(&table, &peer, ATTEMPT_RETRANSMITTED, round * 10);
+        attempts_step(&table, &peer, ATTEMPT_RETRANSMITTED, round * 10);
+    }
+    assert_true(is_reported(40, &o));
+    assert_int_equal(o.kind, OBSERVED_REPLY_LOST);
+}
+
+static void other_addresses_do_not_displace_a_peer_that_keeps_failing(void **state)
+{
+    (void)state;
+    struct observation o;
+    attempts_fail(&table, &peer, "MM_WRONG_KEY", 1, "wrong");
+    attempts_fail(&table, &peer, "MM_WRONG_KEY", 2, "wrong");
+    for (unsigned i = 0; i < 20 * ATTEMPT_MAX; i++) {
+        struct addr other = addr_v4(10, 2, (uint8_t)(i >> 8), (uint8_t)i);
+        attempts_step(&table, &other, ATTEMPT_AUTHENTICATED, 3);
+        for (unsigned k = 0; k < i % 3; k++)
+            attempts_fail(&table, &other, "MM_NO_KEY", 3, "unknown");
+    }
+    assert_true(is_reported(4, &o));
+    assert_int_equal(o.kind, OBSERVED_WRONG_KEY);
+}
+
+static void a_flood_of_unknown_peers_does_not_hide_a_later_failure(void **state)
+{
+    (void)state;
+    struct observation o;
+    for (unsigned i = 0; i < 20 * ATTEMPT_MAX; i++) {
+        struct addr other = addr_v4(10, 2, (uint8_t)(i >> 9), (uint8_t)(i >> 1));
+        attempts_fail(&table, &other, "MM_NO_KEY", 1, "unknown");
+    }
+    attempts_fail(&table, &peer, "MM_WRONG_KEY", 2, "wrong");
+    attempts_fail(&table, &peer, "MM_WRONG_KEY", 3, "wrong");
+    assert_true(is_reported(4, &o));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(two_failures_are_reported_for_ten_minutes, clear),
+        cmocka_unit_test_setup(a_registration_ends_the_failure_unless_its_reply_is_lost, clear),
+        cmocka_unit_test_setup(other_addresses_do_not_displace_a_peer_that_keeps_failing, clear),
+        cmocka_unit_test_setup(a_flood_of_unknown_peers_does_not_hide_a_later_failure, clear),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
