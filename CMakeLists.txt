@@ -10,6 +10,7 @@ set(CMAKE_EXPORT_COMPILE_COMMANDS ON)
 option(QUORATE_WERROR "Treat warnings as errors" OFF)
 option(QUORATE_TESTS "Build the tests" ON)
 option(QUORATE_AGENT_ONLY "Build only gm-agent, without the key server's libraries or the tests" OFF)
+option(QUORATE_SHARED_RAFT "Link libraft dynamically; the installation must then keep it at the required version" OFF)
 option(QUORATE_FUZZ "Build fuzz targets with libFuzzer (clang)" OFF)
 set(QUORATE_UNITDIR "" CACHE PATH "Where systemd's units are installed; empty: /lib/systemd/system for /usr, else lib/systemd/system below the prefix")
 set(QUORATE_SANITIZE "" CACHE STRING "Sanitizers, comma separated: address,undefined or thread")
@@ -137,7 +138,7 @@ quorate_program(gm-agent SBINDIR SOURCES gm-agent/main.c LINK quorate_gm
 
 if(NOT QUORATE_AGENT_ONLY)
     pkg_check_modules(SSL REQUIRED IMPORTED_TARGET libssl)
-    pkg_check_modules(RAFT REQUIRED IMPORTED_TARGET raft>=0.22)
+    include(tools/cmake/libraft.cmake)
     pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
     pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
     pkg_check_modules(GNUTLS REQUIRED IMPORTED_TARGET gnutls) # under libmicrohttpd
@@ -146,7 +147,7 @@ if(NOT QUORATE_AGENT_ONLY)
     pkg_check_modules(CURL REQUIRED IMPORTED_TARGET libcurl>=7.84)
 
     quorate_floor(quorate_storage DIRS storage LINK quorate_proto_gikev2 PkgConfig::LMDB)
-    quorate_floor(quorate_cluster ROOMS cluster LINK quorate_storage PkgConfig::RAFT PkgConfig::UV PkgConfig::SSL PkgConfig::CRYPTO)
+    quorate_floor(quorate_cluster ROOMS cluster LINK quorate_storage libraft ${CMAKE_DL_LIBS} PkgConfig::UV PkgConfig::SSL PkgConfig::CRYPTO)
     quorate_floor(quorate_api DIRS api api/http api/view api/health api/handlers LINK quorate_cluster PkgConfig::MICROHTTPD PkgConfig::GNUTLS PkgConfig::JANSSON
                   PkgConfig::ZLIB)
     # The page for a browser is a part of the program.

@@ -16,6 +16,7 @@
 #include "cluster/certs/node_key.h"
 #include "cluster/join/join.h"
 #include "cluster/log/disk.h"
+#include "cluster/raft/raft_node_version.h"
 #include "cluster/recovery/data_swap.h"
 #include "server/core/policy_tell.h"
 #include "server/daemon/event_numbers.h"
@@ -384,6 +385,11 @@ int main(int argc, char **argv)
     if (arguments.version) {
         printf("ksd %s\n", version_text);
         return EXIT_GOOD;
+    }
+    char why[RAFT_VERSION_WHY_MAX];
+    if (!raft_node_version_is_supported(why)) {
+        fprintf(stderr, "%sksd: %s\n", event_priority(LOG_ERR), why);
+        return EXIT_RUNTIME;
     }
     bool uses_service_user = arguments.test || arguments.restore != NULL || arguments.recover;
     if (uses_service_user || arguments.check != NULL || arguments.node_key != NULL)

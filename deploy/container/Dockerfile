@@ -2,27 +2,27 @@
 # compose.yaml. Build from the repository's top:
 #   docker build -f deploy/container/Dockerfile --target ksd -t quorate/ksd .
 #   docker build -f deploy/container/Dockerfile --target gm-agent -t quorate/gm-agent .
-ARG BASE=debian:bookworm-slim
+# BASE must be a Debian 13 image, because the package names below are those of that release.
+ARG BASE=debian:trixie-slim
 
 FROM ${BASE} AS build
 COPY deploy/install-deps /src/deploy/install-deps
 RUN /src/deploy/install-deps --compile
 COPY . /src
 ARG OPTIMIZATION=-O2
-RUN cmake -S /src -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_RELEASE="$OPTIMIZATION -DNDEBUG" -DQUORATE_TESTS=OFF && \
+RUN cmake -S /src -B /build -G Ninja -DCMAKE_BUILD_TYPE=Release -DCMAKE_C_FLAGS_RELEASE="$OPTIMIZATION -DNDEBUG" \
+        -DQUORATE_TESTS=OFF -DQUORATE_SHARED_RAFT=ON && \
     cmake --build /build --target ksd ksctl gm-agent && \
-    strip /build/bin/ksd /build/bin/ksctl /build/bin/gm-agent && \
-    mkdir /raft && cp -P /usr/lib/*/libraft.so.* /raft/
+    strip /build/bin/ksd /build/bin/ksctl /build/bin/gm-agent
 
 FROM ${BASE} AS ksd
-# libraft comes with the build: it is in backports only. The shared libraries are those that the packages depend on.
+# The shared libraries are those that the packages depend on. ksd works with one upstream version of libraft only.
 RUN apt-get update -qq && \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends curl libcap-ng0 libcap2-bin libconfig9 libcsv3 libcurl4 \
-        libjansson4 liblmdb0 libmicrohttpd12 libseccomp2 libssl3 libsystemd0 libuv1 zlib1g > /dev/null && \
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends curl libcap-ng0 libcap2-bin libconfig11 libcsv3 libcurl4t64 \
+        libjansson4 liblmdb0 libmicrohttpd12t64 'libraft0=0.22.1-*' libseccomp2 libssl3t64 libsystemd0 libuv1t64 zlib1g > /dev/null && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* && \
     groupadd -r -g 848 quorate && useradd -r -u 848 -g 848 -d /nonexistent -s /usr/sbin/nologin quorate && \
     install -d -o quorate -g quorate -m 0700 /var/lib/quorate /join && install -d /etc/quorate
-COPY --from=build /raft/ /usr/lib/
 COPY --from=build /build/bin/ksd /usr/sbin/
 COPY --from=build /build/bin/ksctl /usr/bin/
 # On the host's network, binding UDP 848 requires a capability, which a non-root user only gets from a file. This is a copy, because
@@ -41,8 +41,8 @@ FROM ${BASE} AS gm-agent
 # root, with the two capabilities that compose.yaml leaves it: what changes routes and opens raw sockets cannot be less, as
 # Docker hands no capabilities to other users. The agent gives up all others by itself.
 RUN apt-get update -qq && \
-    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends iproute2 libcap-ng0 libconfig9 \
-        libjansson4 libmnl0 libnftnl11 libseccomp2 libssl3 libsystemd0 libuv1 > /dev/null && \
+    DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends iproute2 libcap-ng0 libconfig11 \
+        libjansson4 libmnl0 libnftnl11 libseccomp2 libssl3t64 libsystemd0 libuv1t64 > /dev/null && \
     rm -rf /var/lib/apt/lists/* /var/cache/apt/* && \
     install -d /etc/quorate /run/quorate
 COPY --from=build /build/bin/gm-agent /usr/sbin/

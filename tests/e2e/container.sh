@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# Runs the commands of docs/getting-started/containers.md on one host, starting from an empty base image, with two branches outside
-# Docker. The image gets the optimized programs of QUORATE_BUILD. QUORATE_LONG=1 compiles them in the image, and adds an outage longer than
-# the key lifetime, a recovery and a restore. QUORATE_PREBUILT=1 takes the programs from QUORATE_BIN and downloads nothing.
+# Runs the commands of docs/getting-started/containers.md on one host, starting from a minimal Debian 13, with two branches outside
+# Docker. The programs are compiled in the image. QUORATE_LONG=1 optimizes them, and adds an outage longer than the key lifetime,
+# a recovery and a restore. QUORATE_PREBUILT=1 takes the programs from QUORATE_BIN and runs them on this machine's Debian release.
 # tests/long/container_guide.sh repeats this with a packaged branch, and on three hosts.
 set -u
 E2E=qdk
@@ -10,12 +10,12 @@ E2E=qdk
 . "$root/tests/lib/container_guide.sh"
 netlab_up 2 1
 docker_start 1
-require "a base image" docker_base 1
 if [ -n "${QUORATE_PREBUILT:-}" ]; then
+    require "a base image" docker_prebuilt_base 1
     docker_prebuilt "$NETLAB_BIN"
-elif [ -z "${QUORATE_LONG:-}" ] && [ -x "${QUORATE_BUILD:-}/fast/ksd" ]; then
-    # package.sh already compiles the same sources from scratch.
-    require "the build context has every source" docker_reuse_build "$QUORATE_BUILD/fast"
+else
+    require "a base image" docker_base 1
+    [ -n "${QUORATE_LONG:-}" ] || require "the Dockerfile compiles without optimization" docker_quick_build
 fi
 
 check "an unresolvable name is rejected" rejects 1 "cannot resolve ks9.invalid" "up --address ks9.invalid"
@@ -32,9 +32,13 @@ enrol_branches 1 1
 for port in 849 850; do check "the branch knows the server on port $port" grep -q "\"10.1.11.2:$port\"" "$dir/gm2.conf"; done
 
 size() { on 1 docker image inspect -f '{{.Size}}' "$1"; }
-[ -n "${QUORATE_PREBUILT:-}" ] || check "the image adds at most 40 MB" [ $(($(size quorate/ksd) - $(size debian:bookworm-slim))) -le 40000000 ]
 as() { on 1 docker exec -u "$1" quorate-ks1 "${@:2}" > /dev/null 2>&1; }
 cannot() { ! as "$@"; }
+if [ -z "${QUORATE_PREBUILT:-}" ]; then
+    check "the image adds at most 40 MB" [ $(($(size quorate/ksd) - $(size debian:trixie-slim))) -le 40000000 ]
+    check "the image is Debian 13" as 848 grep -qx VERSION_CODENAME=trixie /etc/os-release
+    check "it has Debian's libraft 0.22.1" as 848 sh -c 'ldd /usr/sbin/ksd | grep libraft && dpkg-query -W libraft0 | grep -F "0.22.1-"'
+fi
 check "ksd is process 1" as 848 grep -qx ksd /proc/1/comm
 check "ksd is not root" as 848 grep -q '^Uid:.848.848' /proc/1/status
 check "ksd has dropped its capability" as 848 grep -q '^CapPrm:.0*$' /proc/1/status

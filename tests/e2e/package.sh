@@ -28,8 +28,8 @@ inside() { chroot "$tree" env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin DEBIAN_FRONT
 quiet() { "$@" >> "$dir/steps.log" 2>&1; }
 absent() { [ ! -e "$tree$1" ]; }
 
-# Less debug information and compression save CPU time and leave the programs unchanged.
-[ -n "${QUORATE_LONG:-}" ] || export DEB_CFLAGS_APPEND=-g1 DPKG_DEB_COMPRESSOR_LEVEL=1
+# Less optimization, debug information and compression save CPU time. QUORATE_LONG=1 builds the packages exactly as users do.
+[ -n "${QUORATE_LONG:-}" ] || export DEB_CFLAGS_APPEND='-O1 -g1' DPKG_DEB_COMPRESSOR_LEVEL=1
 build() {
     if [ -n "${QUORATE_DEB:-}" ]; then cp -r "$QUORATE_DEB" "$dir/deb"; else "$root/deploy/debian/build" "$dir/deb" > "$dir/build.log" 2>&1; fi
 }
@@ -58,17 +58,17 @@ cp /etc/resolv.conf "$tree/etc/resolv.conf"
 [ ! -s /etc/hosts ] || cp /etc/hosts "$tree/etc/hosts"
 mount -t proc proc "$tree/proc"
 mkdir "$tree/deb" && cp "$dir"/deb/quorate-{server,gm-agent,cli,doc}_*.deb "$tree/deb/"
-install_all() {
-    local from
-    from=$(debian_suite)
-    if [ "$from" = bookworm ]; then
-        from=bookworm-backports
-        echo "deb $(debian_mirror) $from main" > "$tree/etc/apt/sources.list.d/backports.list"
-    fi
-    quiet inside apt-get update && quiet inside apt-get install -y --no-install-recommends -t "$from" libraft0 &&
-        quiet inside sh -c 'apt-get install -y --no-install-recommends /deb/*.deb'
-}
-require "they install" install_all
+install_all() { quiet inside apt-get update && quiet inside sh -c 'apt-get install -y --no-install-recommends /deb/*.deb'; }
+require "they install from the release's main archive alone" install_all
+field() { dpkg-deb -f "$dir"/deb/quorate-server_*.deb "$1"; }
+if [ "$(debian_suite)" = bookworm ]; then
+    check "no libraft is installed" output_lacks raft inside dpkg-query -W
+    check "the package names the source of its libraft" grep -q '^raft (= 0\.22\.1-' <(field Built-Using)
+else
+    check "the package requires libraft 0.22.1" grep -qF 'libraft0 (>= 0.22.1)' <(field Depends)
+    check "and rejects later versions" grep -qF 'libraft0 (<< 0.22.1+~)' <(field Depends)
+fi
+check "the copyright file has libraft's license" grep -q 'common-licenses/LGPL-3' "$tree/usr/share/doc/quorate-server/copyright"
 check "nothing was started" bash -c "! ls -l /proc/[0-9]*/root 2> /dev/null | grep -F ' $tree'"
 check "nothing is enabled" bash -c "! find $tree/etc/systemd -name 'ksd*' -o -name 'gm-agent*' | grep ."
 check "there is no configuration yet" absent /etc/quorate/ksd.conf
@@ -120,7 +120,9 @@ mkdir -p "$tree/var/lib/quorate" && echo state > "$tree/var/lib/quorate/mark"
 echo '# mine' >> "$tree/etc/default/ksd"
 
 upgrade() { repack "$tree/deb" && quiet inside sh -c 'dpkg -i --force-confdef --force-confold /deb/*-next.deb'; }
+users=$(grep ^quorate "$tree/etc/passwd")
 check "an upgrade" upgrade
+check "keeps the user and group IDs" same_value "$(grep ^quorate "$tree/etc/passwd")" "$users"
 check "keeps the node key" [ "$(cat "$tree/etc/quorate/node.key" 2> /dev/null)" = "$key" ]
 check "and the state" test -s "$tree/var/lib/quorate/mark"
 check "and what was changed in a conffile" grep -q '^# mine' "$tree/etc/default/ksd"

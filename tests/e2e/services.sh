@@ -49,9 +49,8 @@ machine() {
 }
 require "a Debian with systemd" machine
 
-# As the package lays it out; the library that is not in this Debian comes along.
+# As the package lays it out.
 install -s "$programs"/{ksd,gm-agent,ksctl} "$tree/usr/sbin/"
-ldd "$programs/ksd" | grep -o '/[^ ]*libraft[^ ]*' | while read -r lib; do cp -L "$lib" "$tree/usr/lib/x86_64-linux-gnu/"; done
 cp deploy/systemd/gm-agent*.service "$tree/lib/systemd/system/"
 for script in prerm postinst; do grep -v '#DEBHELPER#' deploy/debian/quorate-gm-agent.$script > "$tree/$script"; done
 chroot "$tree" adduser --system --quiet --group --no-create-home --home /nonexistent quorate-gm

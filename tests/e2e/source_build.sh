@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Building from source elsewhere: the commit in --version, the agent-only build, and install-deps on another distribution.
+# Building from source elsewhere: the commit in --version, the agent-only build, the version of libraft, and install-deps on another distribution.
 set -u
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 . "$root/tests/lib/check.sh"
@@ -40,6 +40,34 @@ agent_configures() {
         ninja -C agent -t query gm-agent > /dev/null
 }
 check "the agent configures without the key server's libraries" agent_configures
+
+rejects_libraft() { # VERSION, or "none". Reuses the agent's build directory, which saves the compiler checks.
+    rm -f pc/raft.pc
+    [ "$1" = none ] || sed "s/^Version:.*/Version: $1/" "$(pkg-config --variable pcfiledir raft)/raft.pc" > pc/raft.pc
+    ! PKG_CONFIG_PATH='' PKG_CONFIG_LIBDIR=$dir/pc cmake -DQUORATE_AGENT_ONLY=OFF agent > configured 2>&1 &&
+        tr -s ' \n' ' ' < configured | grep -qF "requires exactly libraft 0.22.1 (found: $1)"
+}
+for version in 0.22.0 0.22.2 0.22.10 none; do check "the key server does not configure with libraft $version" rejects_libraft $version; done
+
+rejects_header() {
+    mkdir include && sed 's/RAFT_VERSION_RELEASE 1$/RAFT_VERSION_RELEASE 2/' "$(pkg-config --variable includedir raft)/raft.h" > include/raft.h
+    gcc -fsyntax-only -D_GNU_SOURCE -Iinclude -I"$root" "$root/cluster/raft/raft_node_version.c" 2>&1 | grep -q 'error.*exactly libraft 0.22.1'
+}
+check "nor does it compile with the header of another version" rejects_header
+
+ksd_with_libraft() { # VERSION_NUMBER: Debian's libraft does not export its version, so a preloaded library does.
+    echo "int raft_version_number(void) { return $1; }" | gcc -shared -fPIC -xc -o version.so - &&
+        ASAN_OPTIONS=verify_asan_link_order=0 LD_PRELOAD=$dir/version.so "${QUORATE_BIN:-$root/build/dev/bin}/ksd" --make-node-key "key$1" 2> refused
+}
+ksd_with_libraft 2300
+check "ksd refuses a libraft that reports another version" [ $? = 1 -a ! -e key2300 ]
+check "and names both versions" grep -q 'libraft 0.23.0 is loaded, but exactly 0.22.1 is required' refused
+check "ksd accepts one that reports 0.22.1" ksd_with_libraft 2201
+
+rejects_source() {
+    ! QUORATE_LIBRAFT_SOURCE=$root/LICENSE "$root/deploy/install-libraft" 2> refused && grep -q 'its SHA-256 must be' refused
+}
+check "install-libraft rejects a source archive with another checksum" rejects_source
 
 lists_only() { # without package tools in PATH, any attempt to install would fail
     mkdir tools && ln -s "$(command -v fold)" "$(command -v sed)" tools/

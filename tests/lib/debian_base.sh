@@ -1,5 +1,7 @@
 # debian_base.sh - a minimal Debian system for tests that install something, created once per checkout from
 # this machine's mirror. Sourced; needs root, debootstrap and $root.
+roots=${QUORATE_ROOTS:-$root/build/roots} # SUITE.tar is the minimal system of another release.
+
 debian_mirror() {
     local url
     url=$(grep -rhoE 'https?://[^ ]+/debian/?( |$)' /etc/apt/sources.list /etc/apt/sources.list.d 2> /dev/null | head -n 1 | tr -d ' ')

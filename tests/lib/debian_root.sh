@@ -5,7 +5,6 @@
 # Roots are kept in $QUORATE_ROOTS (default build/roots), so that a second run installs and compiles only what
 # has changed. Delete that directory to start from a fresh system.
 . "$root/tests/lib/debian_base.sh"
-roots=${QUORATE_ROOTS:-$root/build/roots}
 
 debian_root() { # SUITE TREE: creates TREE unless it exists, and updates its clone
     local tree=$2

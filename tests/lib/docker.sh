@@ -44,14 +44,24 @@ trap 'docker_clean; netlab_down; rm -rf --one-file-system "$dir"' EXIT
 trap 'exit 1' INT TERM
 finish() { docker_clean; e2e_end; }
 
-# docker_base N: provides the Dockerfile's base image, and a proxy for apt because the namespace has no route out.
-docker_base() {
+# docker_proxy N: provides a proxy for apt, because the namespace has no route out.
+docker_proxy() {
     if [ ! -e "$dir/proxy.pid" ]; then
         python3 "$root/tests/lib/apt_proxy.py" serve "$dir/proxy.sock" > /dev/null 2>&1 &
         echo $! > "$dir/proxy.pid"
     fi
     netlab_start "port$1" "ks$1" python3 "$root/tests/lib/apt_proxy.py" port "$dir/proxy.sock"
-    debian_base "$dir/base.log" && on "$1" docker import "$root/build/test-base.tar" debian:bookworm-slim > /dev/null
+}
+
+# docker_base N: provides the Dockerfile's base image, a minimal Debian 13, and the proxy.
+docker_base() {
+    docker_proxy "$1"
+    debian_tar trixie "$roots/trixie.tar" > "$dir/base.log" 2>&1 && on "$1" docker import "$roots/trixie.tar" debian:trixie-slim > /dev/null
+}
+
+# docker_prebuilt_base N: provides the base image for docker_prebuilt, which is this machine's Debian release.
+docker_prebuilt_base() {
+    debian_base "$dir/base.log" && on "$1" docker import "$root/build/test-base.tar" prebuilt-base > /dev/null
 }
 
 # docker_prebuilt BIN [TREE]: rewrites the Dockerfile in TREE to take the programs from BIN, and their libraries from this machine,
@@ -60,25 +70,24 @@ docker_prebuilt() {
     local tree=${2:-$clone} out tools
     out=$tree/deploy/prebuilt
     mapfile -t tools < <(command -v setcap ip ping curl)
-    mkdir -p "$out"/{build/bin,raft,usr/local/bin,usr/lib}
+    mkdir -p "$out"/{build/bin,raft,usr/local/bin,usr/lib} # The Dockerfiles of older releases copy /raft.
     cp -L "$1"/{ksd,ksctl,gm-agent} "$out/build/bin"
     cp -L "${tools[@]}" "$out/usr/local/bin"
     ldd "$out"/build/bin/* "${tools[@]}" | awk '$2 == "=>" { print $3 }' | sort -u | xargs cp -L -t "$out/usr/lib"
     ln -sf /bin/true "$out/usr/local/bin/apt-get"
-    sed -i -e '/ AS build$/,/^$/c FROM ${BASE} AS build\nCOPY deploy/prebuilt /\nENV ASAN_OPTIONS=detect_leaks=0' \
+    sed -i -e '/ AS build$/,/^$/c FROM prebuilt-base AS build\nCOPY deploy/prebuilt /\nENV ASAN_OPTIONS=detect_leaks=0' \
         -e 's/^FROM ${BASE}/FROM build/' "$tree/deploy/container/Dockerfile"
 }
 
-# docker_reuse_build BIN: changes the Dockerfile to compile only the base library and take the programs from BIN. It still installs the
-# build dependencies, configures the build, checks that no input of the programs is missing, and makes the final images in the usual way.
-docker_reuse_build() {
-    local file=$clone/deploy/container/Dockerfile sources
-    mkdir "$clone/deploy/programs" && cp "$1"/{ksd,ksctl,gm-agent} "$clone/deploy/programs" || return
-    # CMake finds sources by pattern, so it would not notice a directory that .dockerignore leaves out.
-    mapfile -t sources < <(ninja -C "$1/.." -t inputs ksd ksctl gm-agent | sed -n "s|^$root/\(.*\.c\)$|\1|p" | grep -v ^build/)
-    [ ${#sources[@]} -gt 0 ] && env -C "$clone" ls "${sources[@]}" > /dev/null || return
-    sed -i 's|--target ksd ksctl gm-agent |--target quorate_base \&\& mkdir -p /build/bin \&\& cp /src/deploy/programs/* /build/bin/ |' "$file"
-    grep -q deploy/programs "$file"
+# docker_quick_build: changes the Dockerfile to compile without optimization and in batches, which takes a tenth of the time.
+# The compiler, the libraries and the final images stay as they are.
+docker_quick_build() {
+    local file=$clone/deploy/container/Dockerfile
+    cp "$root/tests/lib/unity_build.py" "$clone/deploy/"
+    sed -i -e 's|^RUN /src/deploy/install-deps .*|& \&\& apt-get install -y -qq --no-install-recommends python3 > /dev/null|' \
+        -e 's|^ARG OPTIMIZATION=.*|ARG OPTIMIZATION=-O0|' \
+        -e 's|cmake --build /build --target|cd /src \&\& deploy/unity_build.py /build|' "$file"
+    grep -q unity_build "$file"
 }
 
 # guide_commands PAGE HEADING: prints the "sh" blocks of a section of the manual, or a failing command if there are none.

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The demo of docs/getting-started/containers.md: first as an upgrade of a deployment of release c34edbad, then from scratch.
-# The current images are compiled by the Dockerfile, unless QUORATE_PREBUILT=1.
+# The current images are compiled by the Dockerfile, unless QUORATE_PREBUILT=1. The released images have this machine's
+# Debian release, so on Debian 12 the upgrade also moves their volumes to Debian 13.
 set -u
 E2E=qdd
 . "$(dirname "$0")/../lib/e2e.sh"
@@ -8,7 +9,8 @@ E2E=qdd
 released=$("$root/tests/lib/released.sh" c34edbad) || skip "release c34edbad cannot be built"
 netlab_up 0 1
 docker_start 1
-require "a base image" docker_base 1
+require "a base image for the release" docker_prebuilt_base 1
+[ -n "${QUORATE_PREBUILT:-}" ] || require "a base image" docker_base 1
 
 demo() {
     run_on 1 "$(guide_commands getting-started/containers.md "Run the demo" |
@@ -30,6 +32,7 @@ docker_prebuilt "$released"
 require "the released demo starts" demo
 require "it has three voters at level 2" netlab_wait 30 cluster_is ks3 '.voters == 3 and .level == 2'
 cluster=$(cluster_is ks1 .cluster_id)
+user=$(inside ks1 id)
 require "its branches stop, so that they cannot register again" compose stop gm1 gm2
 
 tar -C "$root" -c --exclude=run deploy/container | tar -x -C "$clone"
@@ -40,6 +43,7 @@ require "the current compose file starts on the old volumes and settings" compos
 for n in 1 2 3; do
     require "ks$n is upgraded, in the same cluster" netlab_wait 30 cluster_is ks$n ".cluster_id == $cluster and .level >= 3"
     check "ks$n has kept both members" [ "$(members ks$n)" = 2 ]
+    check "ks$n has the same user and group IDs" same_value "$(inside ks$n id)" "$user"
 done
 require "the guide's commands upgrade the branches" demo
 replace_all

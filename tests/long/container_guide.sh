@@ -12,7 +12,7 @@ netlab_up 2 3
 docker_prebuilt "$NETLAB_BIN"
 for n in 1 2 3; do
     docker_start $n
-    require "a base image on host $n" docker_base $n
+    require "a base image on host $n" docker_prebuilt_base $n
 done
 
 guide 2 "Start on three hosts" &

@@ -51,7 +51,7 @@ on 1 kubectl get configmap quorate -o json > "$dir/config.json"
 netlab_stop apiserver KILL
 netlab_stop etcd
 
-require "a base image" docker_base 1
+require "a base image" docker_prebuilt_base 1
 docker_prebuilt "$NETLAB_BIN"
 require "the image builds" run_on 1 "docker build -f deploy/container/Dockerfile --target ksd -t ksd . && docker network create pods"
 spec() { jq -r "$2" "$dir/container.json" | sed "s/\$(POD_NAME)/$1/"; }

@@ -2,8 +2,8 @@
 # The XFRM data path on Debian's own kernels, in virtual machines without any hardware help (QEMU TCG), so that
 # it runs anywhere: ksd, sites with the kernel's IPsec and others with the user data path, in namespaces inside.
 #   tests/vm/run.sh [SUITE[@KERNEL]...]   scripts of tests/vm/guest, a machine for each; KERNEL: 6.1 (default), 6.12
-# Takes the optimised programs of the build in QUORATE_BUILD, else builds its own. A kernel's package is fetched once into build/vm-kernel; 6.12 is of
-# bookworm-backports, for which deploy/install-deps has a source.
+# Takes the optimised programs of the build in QUORATE_BUILD, else builds its own. A kernel's package is fetched once into build/vm-kernel; 6.12 is in
+# bookworm-security.
 # What a suite lays into $NETLAB_DIR/out comes back on a disk and is checked here (check_wire.sh).
 # QUORATE_VM_LOG=FILE keeps the console of the last one, QUORATE_VM_OUT=DIR what it left.
 # QUORATE_LONG=1 runs more suites, and their long forms. bench.sh and speed.sh are run by their names alone.
@@ -30,7 +30,7 @@ done
 
 # The newest package of a series, as the metapackage names it.
 package_of() {
-    apt-cache show linux-image-cloud-amd64 | awk -v series="$1" '
+    apt-cache show "linux-image-$1-cloud-amd64" linux-image-cloud-amd64 2> /dev/null | awk -v series="$1" '
         $1 == "Version:" { hit = index($2, series ".") == 1 }
         $1 == "Depends:" && hit { print $2; exit }'
 }
@@ -67,7 +67,7 @@ failed=0
 
 prepare() { # SERIES: its kernel and its initramfs, once
     [ ! -e "$work/$1.cpio" ] || return 0
-    fetch_kernel "$1" || { echo "tests/vm: no kernel $1 can be fetched (deploy/install-deps adds backports)"; return 1; }
+    fetch_kernel "$1" || { echo "tests/vm: no kernel $1 can be fetched (run apt-get update, with bookworm-security among the sources)"; return 1; }
     bash tests/vm/initramfs.sh "$cache/$1/root" "$work/$1.cpio" "$programs/ksd" "$programs/gm-agent" \
         "$programs/ksctl" "$work"/tools/* || { echo "tests/vm: no initramfs for $1"; return 1; }
 }
