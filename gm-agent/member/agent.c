@@ -212,6 +212,7 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
         advance_keys(agent, now_ms, out);
     switch (event->kind) {
     case AGENT_EVENT_START:
+        agent_time_start(agent);
         out->apply = true; /* closed, until there is a policy */
         agent_round_start(agent, now_ms, out);
         break;
@@ -269,7 +270,7 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
         break;
     }
     if (event->kind != AGENT_EVENT_APPLIED)
-        agent_time_need_key(agent, agent->teks.out_spi, out);
+        agent_time_settle(agent, now_ms, out);
     if (out->apply)
         exemptions_derive(&agent->exemptions, agent->config, &agent->learned);
     out->wake_at_ms = wake_at(agent, now_ms);

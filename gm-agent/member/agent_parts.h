@@ -106,6 +106,9 @@ void agent_follow_directive(struct agent *agent, const struct key_directive *dir
 void agent_take_time(struct agent *agent, const struct group_policy *policy, bool pushed, uint64_t now_ms);
 /* A held key is released without an answer from the key server once this member or another one sends with it. */
 void agent_time_need_key(struct agent *agent, uint32_t spi, struct agent_effects *out);
+/* These run at the start, to restore the time from the state file, and after each event, to keep that current. */
+void agent_time_start(struct agent *agent);
+void agent_time_settle(struct agent *agent, uint64_t now_ms, struct agent_effects *out);
 struct report_time agent_time_report(const struct agent *agent, uint64_t now_ms);
 void agent_time_answer(struct agent *agent, const struct report_answer *answer, uint64_t now_ms,
                        struct agent_effects *out);

@@ -23,7 +23,8 @@ static void log_step(const struct agent *agent, const char *source, int64_t step
     trail(REPLAY, EVENT, "PSEUDOTIME", NULL, agent->config->group_name,
           "%s by the key server, local offset was %lld us, window %u ms", source, (long long)step_us,
           agent->time_window_ms);
-    if (step_us <= window_us && step_us >= -window_us)
+    bool expected = step_us > 0 && !agent->registered; /* The clock stands still during a reboot. */
+    if (expected || (step_us <= window_us && step_us >= -window_us))
         return;
     time_check_format(before_us, mine);
     time_check_format(before_us + (uint64_t)step_us, told);
@@ -88,6 +89,19 @@ void agent_time_need_key(struct agent *agent, uint32_t spi, struct agent_effects
 {
     if (key_times_get(&agent->key_times, spi).held)
         release(agent, out);
+}
+
+void agent_time_start(struct agent *agent)
+{
+    agent->clock = agent->learned.time.clock;
+    agent->key_times = agent->learned.time.keys;
+}
+
+void agent_time_settle(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
+{
+    agent_time_need_key(agent, agent->teks.out_spi, out);
+    if (agent->time_window_ms != 0)
+        time_mark_update(&agent->learned.time, &agent->clock, &agent->key_times, agent->stopped, now_ms);
 }
 
 uint64_t agent_time_lead_us(const struct agent *agent)

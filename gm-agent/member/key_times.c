@@ -30,6 +30,11 @@ void key_times_release(struct key_times *times)
         times->keys[i].held = false;
 }
 
+bool key_times_has(const struct key_times *times, uint32_t spi)
+{
+    return find(times, spi) < times->count;
+}
+
 struct key_time key_times_get(const struct key_times *times, uint32_t spi)
 {
     size_t at = find(times, spi);

@@ -26,6 +26,7 @@ struct key_times {
 /* Call it before a key is used. hold applies only to a key that is new. Returns true if the key is held. */
 bool key_times_note(struct key_times *times, uint32_t spi, bool hold);
 void key_times_release(struct key_times *times);
+bool key_times_has(const struct key_times *times, uint32_t spi);
 /* An unknown key has no lead and is not held. */
 struct key_time key_times_get(const struct key_times *times, uint32_t spi);
 

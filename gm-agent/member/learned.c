@@ -172,7 +172,7 @@ static void read_succession(struct reader *r, struct learned *out)
 {
     lineage_read(r, &out->successor);
     size_t count = read_u8(r);
-    reader_require(r, count != 0 && count <= LEARNED_REPLACED_MAX);
+    reader_require(r, (count != 0 || reader_left(r) > sizeof(uint32_t)) && count <= LEARNED_REPLACED_MAX);
     while (out->replaced_count < count && r->err == E_OK)
         read_into(r, out->replaced[out->replaced_count++], LINEAGE_ID_LEN);
 }
@@ -190,8 +190,10 @@ void learned_encode(struct writer *w, const struct learned *learned, const struc
     for (size_t i = 0; i < LEARNED_CLUSTER_MAX; i++)
         server_list_write(w, &learned->clusters[i]);
     write_acl(w, learned);
-    if (learned->replaced_count != 0)
+    if (learned->replaced_count != 0 || learned->time.clock.set)
         write_succession(w, learned);
+    if (learned->time.clock.set)
+        time_mark_write(w, &learned->time);
     write_u32(w, checksum(writer_bytes(w)));
 }
 
@@ -226,6 +228,8 @@ static err_t decode(struct learned *out, struct gm_config *config, struct bytes 
     read_acl(&r, out);
     if (reader_left(&r) > sizeof(uint32_t))
         read_succession(&r, out);
+    if (reader_left(&r) > sizeof(uint32_t))
+        time_mark_read(&r, &out->time);
     uint32_t sum = read_u32(&r);
     if (reader_end(&r) != E_OK || sum != checksum(bytes_slice(data, 0, data.len - sizeof(sum))))
         return E_CORRUPT;

@@ -4,6 +4,7 @@
 #define GM_AGENT_MEMBER_LEARNED_H
 
 #include "gm-agent/config/config.h"
+#include "gm-agent/member/time_mark.h"
 #include "proto/group/lineage.h"
 #include "proto/group/server_list.h"
 
@@ -14,7 +15,7 @@ enum {
     LEARNED_SELECTOR_LEN_MAX = 2 * (1 + 16 + 1) + 6,
     LEARNED_LEN_MAX = 32 + ID_DATA_MAX + (1 + LEARNED_CLUSTER_MAX) * SERVER_LIST_LEN_MAX +
                       POLICY_SELECTOR_MAX * LEARNED_SELECTOR_LEN_MAX + LINEAGE_LEN_MAX + 1 +
-                      LEARNED_REPLACED_MAX * LINEAGE_ID_LEN,
+                      LEARNED_REPLACED_MAX * LINEAGE_ID_LEN + TIME_MARK_LEN_MAX,
 };
 
 struct learned {
@@ -25,6 +26,7 @@ struct learned {
     struct lineage successor; /* the newest restored or recovered cluster with which it has registered */
     uint8_t replaced[LEARNED_REPLACED_MAX][LINEAGE_ID_LEN]; /* the predecessors of all such clusters */
     size_t replaced_count;
+    struct time_mark time;
 };
 
 /* Records a registration with a cluster. Returns true if that is a successor which was not known yet. */

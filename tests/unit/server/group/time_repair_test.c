@@ -25,7 +25,7 @@ struct site {
     struct esp_path path;
     struct clock clock;
     uint64_t mono_ms, wake_ms;
-    unsigned starts;
+    unsigned starts; /* without a state file */
 };
 
 struct capture {
@@ -83,12 +83,25 @@ static void step(struct network *n, struct site *site, struct agent_event event)
     site->wake_ms = effects.wake_at_ms;
 }
 
+/* Sites with an even index keep their state file, and site 2 is rebooted too. */
 static void restart(struct network *n, struct site *site)
 {
+    uint8_t file[LEARNED_LEN_MAX], boot[TIME_MARK_BOOT_LEN] = {1};
+    struct writer w = writer_over(file, sizeof(file));
+    size_t index = (size_t)(site - n->sites);
+    bool keeps_state = index % 2 == 0 && site->agent.registered;
+    if (keeps_state) {
+        step(n, site, (struct agent_event){.kind = AGENT_EVENT_STOP});
+        learned_encode(&w, &site->agent.learned, &site->config);
+    }
     agent_close(&site->agent);
     esp_path_close(&site->path);
-    site->starts++;
+    site->starts += !keeps_state;
     agent_init(&site->agent, &site->config, &n->rig->rng, datapath_user_check);
+    if (keeps_state)
+        assert_ok(learned_decode(&site->agent.learned, &site->config, writer_bytes(&w)));
+    boot[1] = index == 2 ? (uint8_t)(site->agent.learned.time.boot[1] + 1) : 0;
+    time_mark_set_boot(&site->agent.learned.time, boot, site->mono_ms);
     esp_path_init(&site->path, &n->rig->rng, &site->clock);
     step(n, site, (struct agent_event){.kind = AGENT_EVENT_START});
 }
@@ -308,6 +321,23 @@ static void members_that_keep_running_lose_nothing_to_a_pause(void **state)
     }
 }
 
+static void a_restart_does_not_reopen_the_window(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < SITES; i += 2) {
+        struct network *n = network_open(i / 2);
+        pause_server(n, 20000);
+        restart(n, &n->sites[i]);
+        tick(n, TICK_MS);
+        assert_true(n->sites[i].agent.registered);
+        for (size_t k = 0; k < n->capture_count; k++) /* Those of the last 6 s may still be in the window. */
+            assert_false(k + 4 * (size_t)SITES < n->capture_count &&
+                         receives(n, &n->sites[i], &n->captures[k], false));
+        assert_all_talk(n, 20000);
+        network_close(n);
+    }
+}
+
 static void drift_needs_no_rekey(void **state)
 {
     (void)state;
@@ -393,6 +423,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(members_converge_after_any_clock_fault),
         cmocka_unit_test(members_that_keep_running_lose_nothing_to_a_pause),
+        cmocka_unit_test(a_restart_does_not_reopen_the_window),
         cmocka_unit_test(drift_needs_no_rekey),
         cmocka_unit_test(a_lying_member_causes_one_replacement_and_moves_no_clock),
         cmocka_unit_test(a_lead_that_is_not_repaired_is_reported),

@@ -1,0 +1,29 @@
+/* time_mark.h - the pseudotime as the state file keeps it, so that a restart cannot turn it back under a TEK. Pure. */
+#ifndef GM_AGENT_MEMBER_TIME_MARK_H
+#define GM_AGENT_MEMBER_TIME_MARK_H
+
+#include "base/wire.h"
+#include "gm-agent/member/key_times.h"
+
+enum {
+    TIME_MARK_BOOT_LEN = 36,
+    TIME_MARK_LEN_MAX = TIME_MARK_BOOT_LEN + 4 * 8 + 1 + KEY_TIMES_MAX * (4 + 8),
+};
+
+struct time_mark {
+    uint8_t boot
+        [TIME_MARK_BOOT_LEN]; /* the kernel's boot ID, to which the monotonic times belong; zeros: unknown */
+    struct group_clock clock; /* not set: there is no mark */
+    uint64_t taken_ms;
+    struct key_times keys;
+};
+
+/* Takes a new mark if the old one is misleading. Unless exact is set, that is rare, to spare flash storage. */
+void time_mark_update(struct time_mark *mark, const struct group_clock *clock, const struct key_times *keys,
+                      bool exact, uint64_t now_ms);
+/* After a reboot the downtime is unknown, so the clock continues from the moment of the mark. */
+void time_mark_set_boot(struct time_mark *mark, const uint8_t boot[TIME_MARK_BOOT_LEN], uint64_t now_ms);
+void time_mark_write(struct writer *w, const struct time_mark *mark);
+void time_mark_read(struct reader *r, struct time_mark *out);
+
+#endif
