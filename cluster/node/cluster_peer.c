@@ -428,6 +428,8 @@ static void on_down(void *context, const uint8_t id[NODE_ID_LEN], enum transport
     peer->up = false;
     peer->leads = false; /* its next process says so itself */
     peer->stopped = reason == REASON_STOPPED;
+    if (reason == REASON_REMOVED)
+        removal_requests_on_dropped(c);
     cluster_removed_hear(c, peer, reason);
     clone_on_rejected(c, peer, reason);
     /* So a process that was killed or stopped ends, and not one that is slow or cut off. */

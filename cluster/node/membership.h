@@ -67,6 +67,7 @@ struct removal_request {
     uint64_t number, term; /* of the last transmission */
     uint64_t deadline_ms;
     bool forwarded; /* to an older leader; cluster_forward.c reports the outcome */
+    bool dropped;   /* This server is the one to remove, and a peer has applied that. */
     cluster_done_fn done;
     void *context;
 };
@@ -77,6 +78,7 @@ struct removal_requests {
 };
 
 void removal_requests_step(struct cluster *c); /* each turn */
+void removal_requests_on_dropped(struct cluster *c);
 void removal_requests_drop(struct cluster *c, err_t err);
 /* Tells the requester, which may be this server, why the leader refuses. Success shows in the node table. */
 void removal_request_refuse(struct cluster *c, const struct removal *removal, err_t err);

@@ -123,10 +123,13 @@ static void transmit(struct cluster *c, struct removal_request *request)
     }
 }
 
-/* A server that removes itself receives no more entries. It learns the outcome when its peers disconnect. */
-static bool is_removed(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
+/* Called when a peer has dropped this server. It gets no more entries, so it never sees its row disappear. */
+void removal_requests_on_dropped(struct cluster *c)
 {
-    return ks_state_node(&c->state, id) == NULL || (cluster_is_self(c, id) && CLUSTER_IS(c, REMOVED));
+    for (size_t i = 0; i < REMOVAL_REQUEST_MAX; i++) {
+        struct removal_request *request = &c->removals.list[i];
+        request->dropped |= request->cluster != NULL && cluster_is_self(c, request->id);
+    }
 }
 
 void removal_requests_step(struct cluster *c)
@@ -135,7 +138,7 @@ void removal_requests_step(struct cluster *c)
         struct removal_request *request = &c->removals.list[i];
         if (request->cluster == NULL || request->forwarded)
             continue;
-        if (is_removed(c, request->id))
+        if (request->dropped || ks_state_node(&c->state, request->id) == NULL)
             finish(request, E_OK);
         else if (cluster_mono_ms(c) >= request->deadline_ms)
             finish(request, cluster_ready(c) ? E_TIMEOUT : E_NO_QUORUM);

@@ -133,6 +133,36 @@ static void apply_refuses_to_remove_a_voter(void **state)
     until(t, same_state(t));
 }
 
+static void form_below_level_4(struct three *t)
+{
+    static struct level_build older;
+    older = level_own;
+    older.level = MEMBERSHIP_LEVEL - 1;
+    t->ks[0].build = &older;
+    form(t);
+}
+
+static void a_request_reaches_an_older_leader_as_a_command(void **state)
+{
+    struct three *t = *state;
+    struct ending ending = {0};
+    form_below_level_4(t);
+    request_removal(&t->ks[1], &t->ks[2], &ending);
+    await_ending(t, &ending);
+    assert_ok(ending.err);
+    assert_commits(&t->ks[0], 2);
+}
+
+static void a_voter_whose_row_an_older_leader_removed_is_dropped(void **state)
+{
+    struct three *t = *state;
+    form_below_level_4(t);
+    struct command command = removal_of(&t->ks[2]);
+    repeat(&t->ks[0], cluster_propose(t->ks[0].cluster, &command, on_ending, &ending));
+    assert_false(voters_have_rows(&t->ks[0]));
+    assert_commits(&t->ks[0], 2);
+}
+
 static void on_lost_answer(void *context, struct bytes answer)
 {
     (void)answer;
@@ -172,6 +202,8 @@ int main(int argc, char **argv)
         THREE(the_next_leader_restores_a_server_whose_removal_was_interrupted),
         THREE(forwarded_removals_take_the_same_path),
         THREE(apply_refuses_to_remove_a_voter),
+        THREE(a_request_reaches_an_older_leader_as_a_command),
+        THREE(a_voter_whose_row_an_older_leader_removed_is_dropped),
         THREE(an_interrupted_join_resumes_with_the_same_token),
     };
     return three_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
