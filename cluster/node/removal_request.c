@@ -141,7 +141,7 @@ void removal_requests_step(struct cluster *c)
         if (request->dropped || ks_state_node(&c->state, request->id) == NULL)
             finish(request, E_OK);
         else if (cluster_mono_ms(c) >= request->deadline_ms)
-            finish(request, cluster_ready(c) ? E_TIMEOUT : E_NO_QUORUM);
+            finish(request, E_TIMEOUT);
         else if (request->term != raft_node_term(c->node) && cluster_ready(c))
             transmit(c, request);
     }
