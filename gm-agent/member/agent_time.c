@@ -74,7 +74,8 @@ void agent_take_time(struct agent *agent, const struct group_policy *policy, boo
     for (size_t i = 0; i < policy->tek_count; i++)
         held |= key_times_note(&agent->key_times, policy->teks[i].spi, doubtful);
     agent->holds_key |= held;
-    if (held)
+    /* With a lead, this is probably the awaited replacement, which confirmations speed up. */
+    if (held || (pushed && agent->ask.able && agent_time_lead_us(agent) != 0))
         report_soon(agent, now_ms);
 }
 
