@@ -6,7 +6,7 @@
 
 #include "tests/sim/product/sim.h"
 
-enum { LINK_HEALTHS = 4, LINK_LOOK_MS = 100, LINK_HEAD_OF_LINE_MS = 10, SEGMENT_MAX = 1400, TCP_OVERHEAD = 52 };
+enum { LINK_HEALTHS = 4, LINK_LOOK_MS = 100, LINK_HEAD_OF_LINE_MS = 10, REFUSAL_GAP_MS = 1500, SEGMENT_MAX = 1400, TCP_OVERHEAD = 52 };
 
 struct raft_transport {
     struct sim_server *server;
@@ -135,7 +135,8 @@ static void on_tell(struct sim *sim, void *arg, bool live)
         if (now)
             h->on_up(h->context, about->node_id);
         else
-            h->on_down(h->context, about->node_id, REASON_NETWORK);
+            h->on_down(h->context, about->node_id, pipe->dismissed ? REASON_REMOVED : REASON_NETWORK);
+        pipe->dismissed = false;
         shell_turn_soon(t->to);
     }
     free(t);
@@ -183,6 +184,24 @@ static bool has_room(struct sim *sim, int x, int y)
     return twin < 0;
 }
 
+/* If y does not list x, it closes their connection or rejects x's attempt. That is how x learns of its removal. */
+static void reject_unlisted(struct sim *sim, struct sim_server *x, const struct sim_server *y)
+{
+    struct sim_link *link = link_of(sim, x->index, y->index);
+    if (!x->up || !y->up || x->transport == NULL || y->transport == NULL || x->transport->stopped ||
+        y->transport->stopped || !knows(x->transport, y) || knows(y->transport, x))
+        return;
+    if (link->up) {
+        pipe_from(sim, x->index, y->index)->dismissed = true;
+        link_break(sim, x->index, y->index, 1);
+    } else if (sim->now_ms >= link->next_dial_ms) {
+        const struct transport_handler *h = &x->transport->handler;
+        link->next_dial_ms = sim->now_ms + sim_below(sim, REFUSAL_GAP_MS);
+        h->on_refused(h->context, y->node_id, REASON_UNKNOWN_NODE);
+        shell_turn_soon(x);
+    }
+}
+
 static void look_at(struct sim *sim, int a, int b)
 {
     struct sim_link *link = link_of(sim, a, b);
@@ -195,6 +214,10 @@ static void look_at(struct sim *sim, int a, int b)
     }
     if (link->up && cut && sim->now_ms - link->cut_since_ms >= SIM_LINK_SILENT_MS)
         link_break(sim, a, b, 1);
+    if (!cut && sim->one_cluster != NULL) { /* Only these runs keep a removed server running. */
+        reject_unlisted(sim, &sim->servers[a], &sim->servers[b]);
+        reject_unlisted(sim, &sim->servers[b], &sim->servers[a]);
+    }
     if (link->up || cut || sim->now_ms < link->next_dial_ms || !may_connect(sim, a, b) ||
         link->pipe[0].told || link->pipe[1].told || !has_room(sim, a, b) || !has_room(sim, b, a))
         return;

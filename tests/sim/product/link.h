@@ -36,6 +36,7 @@ struct sim_pipe { /* one direction */
     bool partial;
     unsigned healths; /* signs of life */
     bool told;        /* the sender knows that the connection is up */
+    bool dismissed;   /* The receiver has closed the connection, because it no longer lists the sender. */
     bool for_now;     /* so the sender believes the other's certificate */
 };
 

@@ -75,6 +75,14 @@ unsigned branches_all(const struct estate *e)
     return (1U << e->branch_count) - 1;
 }
 
+unsigned branches_of(const struct estate *e, int cluster)
+{
+    unsigned set = 0;
+    EACH (i, branches_all(e))
+        set |= e->branches[i].cluster == cluster ? 1U << i : 0;
+    return set;
+}
+
 bool branch_is_active(const struct branch *b)
 {
     return b->host.running && b->host.paused_until_ms <= b->host.sim->now_ms;
@@ -86,7 +94,12 @@ void branches_stop(struct estate *e, unsigned set)
         struct branch *b = &e->branches[i];
         if (!branch_is_active(b))
             continue;
-        sim_trace(e->sim, "member %u: stops", i);
+        bool orderly = draw(e, 2) == 0, reboots = draw(e, 3) == 0;
+        sim_trace(e->sim, "member %u: %s%s", i, orderly ? "stops" : "is killed",
+                  reboots ? " and reboots" : "");
+        b->host.reboots += reboots;
+        if (orderly)
+            host_step(&b->host, (struct agent_event){.kind = AGENT_EVENT_STOP});
         if (b->host.agent.learned.acl_count != 0) {
             struct writer w = writer_over(b->state_file, sizeof(b->state_file));
             learned_encode(&w, &b->host.agent.learned, &b->host.config);

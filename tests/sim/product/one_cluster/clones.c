@@ -46,6 +46,10 @@ static void make_clone(struct estate *e, int original)
     copy_tree(from->key, to->key);
     memcpy(to->name, from->name, sizeof(to->name));
     to->advertised = e->named ? from->addr : to->addr;
+    /* All simulated machines have one boot ID, so only an earlier monotonic time marks another machine. */
+    to->boots = from->boots;
+    server_renew(to);
+    to->wall_shift = 0;
     e->machines[original].uncertain = true;
     e->machines[UNLISTED] = e->machines[original];
     sim_trace(e->sim, "server %d: is a clone of server %d", UNLISTED, original);

@@ -175,6 +175,7 @@ void membership_reconcile(struct estate *estate);
 /* ---- branches.c ---- */
 void branches_open(struct estate *estate, const char *protocol);
 unsigned branches_all(const struct estate *estate);
+unsigned branches_of(const struct estate *estate, int cluster); /* by their latest registration */
 bool branch_is_active(const struct branch *branch);
 void branches_stop(struct estate *estate, unsigned set);
 void branches_restart(struct estate *estate, unsigned set);
@@ -197,6 +198,7 @@ void keys_look(struct estate *estate);
 void expect_talk(struct estate *estate, const char *when);
 
 /* ---- oracle_servers.c ---- */
+void servers_note_facts(struct estate *estate); /* Call it when a fault ends: the next may follow at once. */
 void servers_look(struct estate *estate);
 void expect_healthy(struct estate *estate);
 void expect_honest_backup(struct estate *estate, int machine);

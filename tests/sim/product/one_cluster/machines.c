@@ -59,6 +59,7 @@ void machines_start(struct estate *e, unsigned set)
     EACH (i, set)
         if (!e->sim->servers[i].up && e->machines[i].cluster != NONE)
             EXPECT(e, "start", server_boot(&e->sim->servers[i]), "server %u does not start", i);
+    servers_note_facts(e);
 }
 
 /* Nothing reads a paused machine's clock, so it can be set back at once. */
@@ -183,6 +184,7 @@ void network_heal(struct estate *e)
 {
     sim_trace(e->sim, "the network is whole");
     memset(e->sim->cut, 0, sizeof(e->sim->cut));
+    servers_note_facts(e);
 }
 
 struct rest_call *request_start(struct estate *e, int machine, const char *method, const char *path,

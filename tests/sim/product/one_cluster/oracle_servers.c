@@ -25,19 +25,12 @@ static unsigned ready_peers(const struct estate *e, unsigned machine, unsigned s
     return set;
 }
 
-static int members_of(const struct estate *e, int cluster)
-{
-    int count = 0;
-    EACH (i, branches_all(e))
-        count += e->branches[i].cluster == cluster;
-    return count;
-}
-
 static bool is_outvoted(const struct estate *e, unsigned machine)
 {
     for (int c = 0; c < e->cluster_count; c++)
         if ((e->clusters[c]->predecessors >> e->machines[machine].cluster & 1) != 0 &&
-            2 * members_of(e, c) > e->branch_count && ready_peers(e, machine, machines_of(e, c)) != 0)
+            2 * count_of(branches_of(e, c)) > e->branch_count &&
+            ready_peers(e, machine, machines_of(e, c)) != 0)
             return true;
     return false;
 }
@@ -46,7 +39,7 @@ static bool has_rival(const struct estate *e, unsigned machine)
 {
     const struct known_cluster *own = e->clusters[e->machines[machine].cluster];
     EACH (c, own->rehearsal ? 0 : own->predecessors)
-        if (members_of(e, (int)c) > 0 && ready_peers(e, machine, machines_of(e, (int)c)) != 0)
+        if (branches_of(e, (int)c) != 0 && ready_peers(e, machine, machines_of(e, (int)c)) != 0)
             return true;
     return false;
 }
@@ -68,6 +61,12 @@ static void note_facts(struct estate *e, unsigned i)
     track(e, &m->retired_ms, m->removed && ready_peers(e, i, peers) != 0);
     track(e, &m->outvoted_ms, is_outvoted(e, i));
     track(e, &m->rival_ms, has_rival(e, i));
+}
+
+void servers_note_facts(struct estate *e)
+{
+    EACH (i, ALL_MACHINES & ~machines_of(e, NONE))
+        note_facts(e, i);
 }
 
 /* Returns why the server must not report healthy, or NULL. */
@@ -104,11 +103,9 @@ static bool reports_healthy(struct estate *e, unsigned machine, char problem[PRO
 void servers_look(struct estate *e)
 {
     char problem[PROBLEM_TEXT_MAX];
-    EACH (i, ALL_MACHINES) {
+    servers_note_facts(e);
+    EACH (i, ALL_MACHINES & ~machines_of(e, NONE)) {
         const struct machine *m = &e->machines[i];
-        if (m->cluster == NONE)
-            continue;
-        note_facts(e, i);
         if ((e->sim->now_ms / LOOK_MS + i) % HEALTH_LOOK_S != 0 || machines_running(e, 1U << i) == 0)
             continue;
         const char *trouble = known_trouble(e, m);

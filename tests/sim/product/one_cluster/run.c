@@ -51,6 +51,9 @@ void run_settle(struct estate *e)
 {
     network_heal(e);
     machines_erase(e, ((1U << SIM_SERVER_MAX) - 1) & ~machines_of(e, e->current));
+    /* A restored cluster that met its predecessor before any member moved is a rehearsal until it is restarted. */
+    if (branches_of(e, e->current) == 0)
+        machines_crash(e, machines_of(e, e->current), false);
     machines_start(e, machines_of(e, e->current));
     membership_reconcile(e);
     branches_restart(e, 1U << draw_one(e, branches_all(e)));

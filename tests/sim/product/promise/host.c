@@ -128,6 +128,7 @@ void host_configure(struct host *h, struct endpoint local, const char *group, bo
 
 void host_start(struct host *h, struct bytes state_file)
 {
+    const uint8_t boot_id[TIME_MARK_BOOT_LEN] = {1, h->reboots};
     h->rng = rng_seeded_init(&h->seeded, sim_random(h->sim));
     h->running = true;
     h->boots++;
@@ -136,8 +137,9 @@ void host_start(struct host *h, struct bytes state_file)
     if (state_file.len > 0) {
         err_t err = learned_decode(&h->agent.learned, &h->config, state_file);
         SIM_CHECK(h->sim, "state file", err == E_OK, "an agent cannot read its own: %s", err_text(err));
-        exemptions_derive(&h->agent.exemptions, &h->config, &h->agent.learned);
     }
+    time_mark_set_boot(&h->agent.learned.time, boot_id, host_mono_ms(h));
+    exemptions_derive(&h->agent.exemptions, &h->config, &h->agent.learned);
     host_step(h, (struct agent_event){.kind = AGENT_EVENT_START});
 }
 

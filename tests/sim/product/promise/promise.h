@@ -67,7 +67,8 @@ struct host {
     const struct host_ops *ops;
     void *context;
     bool running;
-    uint32_t boots;
+    uint32_t boots;  /* of the agent */
+    uint8_t reboots; /* of the machine */
     uint64_t wake_ms, paused_until_ms;
     uint64_t lost_ms; /* by how much its monotonic clock is behind simulated time */
     struct gm_config config;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/http/api_calendar.h"
 #include "server/status/status.h"
 #include "tests/sim/product/promise/promise.h"
 
@@ -121,13 +122,10 @@ static void health(void *server, struct api_health *out)
     status_health(&source, out);
 }
 
-/* The simulated wall clocks are always wrong, which health would rightly report. */
 static void peers(void *server, struct api_cluster *out)
 {
     const struct status_source source = source_of(server);
     status_cluster(&source, out);
-    for (size_t i = 0; i < out->node_count; i++)
-        out->nodes[i].clock_known = false;
 }
 
 static void observations(void *server, struct api_observations *out)
@@ -158,6 +156,7 @@ void rest_start(struct rest_call *call)
         .if_match = strcmp(call->path, "/v1/policy") == 0 && strcmp(call->method, "PUT") == 0 ? "*" : NULL,
         .body = bytes_of_text(body != NULL ? body : ""),
         .mark = &no_mark};
+    api_calendar_set_offset(cluster_state(s->cluster)->cluster.calendar_offset_ms);
     while (strcmp(method_name(routed.method), call->method) != 0)
         routed.method++;
     if (request_parse(&request, call->path) != E_OK)
