@@ -80,7 +80,9 @@ static void report_unreachable(struct health *h, struct health_server *server, c
     memcpy(at.host, node->node.host, sizeof(at.host));
     if (at.host[0] == '\0')
         addr_format(&node->node.cluster.addr, at.host);
-    verdict_set(&verdict, CAUSE_PEER_UNREACHABLE, "this server has no connection to its cluster port, %s",
+    verdict_set(&verdict, CAUSE_PEER_UNREACHABLE,
+                node->connected ? "the connected process does not answer at %s, so it may be a clone"
+                                : "this server has no connection to its cluster port, %s",
                 host_port_format(&at, text));
     add(h, server, &verdict);
 }
@@ -89,7 +91,7 @@ static void judge_peer(struct health *h, struct health_server *server, const str
                        size_t unreachable)
 {
     uint64_t age_ms = node->verdict_age_ms + h->cluster.age_ms;
-    if (!node->connected) {
+    if (!node->connected || node->unverified) {
         report_unreachable(h, server, node);
         return;
     }

@@ -109,6 +109,7 @@ struct api_node {
     uint64_t applied_index;
     uint32_t level; /* of its build; 0: not told yet */
     struct api_link link;
+    bool unverified; /* connected, but not found at its committed address */
     bool went_back; /* its disk did: it is silent under this id */
     bool clock_known;
     int64_t clock_ahead_ms;             /* its wall clock, of the others' */

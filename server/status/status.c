@@ -194,6 +194,7 @@ static void describe_node(const struct status_source *source, const struct clust
                           .link = {link->sent, link->received, link->dropped, link->connects,
                                    link->dial_failures, link->rtt_ms, link->sent_bytes, link->received_bytes},
                           .went_back = peer->went_back,
+                          .unverified = peer->unverified,
                           .clock_known = peer->clock_known,
                           .clock_ahead_ms = peer->clock_ahead_ms,
                           .sync_ms = peer->sync_ms,

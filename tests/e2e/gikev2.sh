@@ -114,6 +114,7 @@ check "the servers hold the same state" netlab_wait 20 netlab_same 1 2 3
 check "the group allows G-IKEv2 again" change_group 1 '{"protocol": "both"}'
 netlab_stop gm2
 netlab_start_gm 2
+# shellcheck disable=SC2317 # It is called through check.
 session_at() { agent 2 show crypto ikev2 sa | grep -q "$1.*READY"; }
 check "the member has a session with the third server" netlab_wait 20 session_at 10.1.21.2
 check "that server is removed" netlab_wait 10 netlab_ksctl 1 cluster remove "$(cat "$NETLAB_DIR/ks3.data/node.id")"

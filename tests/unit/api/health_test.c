@@ -117,6 +117,13 @@ static void no_condition_of_any_server_is_healthy(void **state)
     }
 }
 
+static void a_peer_that_is_not_at_its_address_counts_as_unreachable(void **state)
+{
+    (void)state;
+    cluster.nodes[1].unverified = true;
+    assert_non_null(strstr(text_of(expect("degraded", "server-unreachable", "ks2"), "detail"), "clone"));
+}
+
 static void a_rolling_upgrade_never_looks_failed(void **state)
 {
     (void)state;
@@ -171,6 +178,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(no_condition_of_any_server_is_healthy, all_well),
         cmocka_unit_test_setup(a_rolling_upgrade_never_looks_failed, all_well),
+        cmocka_unit_test_setup(a_peer_that_is_not_at_its_address_counts_as_unreachable, all_well),
         cmocka_unit_test_setup(a_missing_or_stale_verdict_is_unknown, all_well),
         cmocka_unit_test_setup(a_broken_link_between_two_peers_is_reported, all_well),
         cmocka_unit_test_setup(an_address_that_fails_at_several_servers_counts_once, all_well),
