@@ -263,6 +263,18 @@ if(NOT QUORATE_FUZZ)
     add_test(NAME sim_product_revocation_recreated_group COMMAND sim_fast --revocation --only bring_back --seeds 34..40)
     add_test(NAME sim_product_revocation_retire_many COMMAND sim_fast --revocation --only retire_many --seed 3)
 
+    # "One cluster": random combinations, and then each scenario alone. A seed takes about 0.2 s.
+    add_test(NAME sim_product_one_cluster COMMAND sim_fast --one-cluster --seeds 1..30)
+    foreach(scenario membership pause)
+        add_test(NAME sim_product_one_cluster_${scenario} COMMAND sim_fast --one-cluster --only ${scenario} --seeds 1..40)
+    endforeach()
+    foreach(scenario removed_server outage restore recover rehearsal clone)
+        add_test(NAME sim_product_one_cluster_${scenario} COMMAND sim_fast --one-cluster --only ${scenario} --seeds 1..14)
+    endforeach()
+    foreach(scenario two_restores chain way_back false_successor)
+        add_test(NAME sim_product_one_cluster_${scenario} COMMAND sim_fast --one-cluster --only ${scenario} --seeds 1..8)
+    endforeach()
+
     # G-IKEv2 members, alone and together with GDOI members.
     add_test(NAME sim_product_gikev2 COMMAND sim_fast --gikev2 --seeds 1..16)
     foreach(first RANGE 1 2000 100)
