@@ -148,6 +148,11 @@ static struct health_server *add_server(struct health *h, const char *name, cons
     return server;
 }
 
+static int by_name(const void *a, const void *b)
+{
+    return strcmp(((const struct api_node *)a)->name, ((const struct api_node *)b)->name);
+}
+
 void servers_judge(struct health *h)
 {
     const struct api_health *own = &h->server;
@@ -155,6 +160,7 @@ void servers_judge(struct health *h)
     struct health_server *self = NULL;
     bool has_primary = own->primary;
     size_t unreachable = 0;
+    qsort(h->cluster.nodes, h->cluster.node_count, sizeof(*first), by_name);
     for (const struct api_node *node = first; node < end; node++) {
         unreachable += !node->self && !node->connected;
         has_primary |= node->primary && (node->self || node->connected);

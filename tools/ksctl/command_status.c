@@ -33,8 +33,7 @@ void render_problem(FILE *out, const json_t *problem, bool with_remedy)
     if (!with_remedy)
         return;
     fprintf(out, "         %s%s%s (evidence: %lld s old)\n", named > 1 ? subject_of(first) : "",
-            named > 1 ? ": " : "", text_at(first, "detail"),
-            (long long)number_at(problem, "evidence_age_s"));
+            named > 1 ? ": " : "", text_at(first, "detail"), (long long)number_at(problem, "evidence_age_s"));
     if (slot != NULL)
         fprintf(out, "         %.*s%s%s\n", (int)(slot - remedy), remedy, address, slot + strlen("ADDRESS"));
     else
@@ -60,8 +59,10 @@ static void render_servers(FILE *out, const json_t *servers)
 {
     for (size_t i = 0; i < json_array_size(servers); i++) {
         const json_t *server = json_array_get(servers, i);
+        bool unreachable = strcmp(text_at(server, "cause"), "server-unreachable") == 0;
         fprintf(out, "%s%s%s %s%s", i == 0 ? "             " : ", ", text_at(server, "name"),
-                true_at(server, "self") ? " (this server)" : "", text_at(server, "state"),
+                true_at(server, "self") ? " (this server)" : "",
+                unreachable ? "unreachable" : text_at(server, "state"),
                 i + 1 == json_array_size(servers) ? "\n" : "");
     }
 }
@@ -81,7 +82,8 @@ static void render_status(FILE *out, const json_t *health)
     for (size_t i = 0; i < count; i++)
         render_problem(out, json_array_get(problems, i), count + 2 * (i + 1) <= LINES_SHOWN);
     if (number_at(health, "omitted") > 0)
-        fprintf(out, "note     Other key servers have up to %lld more cases; ksctl status there counts them\n",
+        fprintf(out,
+                "note     Other key servers have up to %lld more cases; ksctl status there counts them\n",
                 (long long)number_at(health, "omitted"));
     for (size_t i = 0; i < json_array_size(warnings); i++)
         fprintf(out, "note     Group %s: %s\n", text_at(json_array_get(warnings, i), "group"),

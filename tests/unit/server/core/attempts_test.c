@@ -4,7 +4,7 @@
 
 #include "tests/lib/test.h"
 
-enum { MINUTE_MS = 60000 };
+static const uint64_t minute_ms = 60000;
 
 static struct attempts table;
 static const struct addr peer = {AF_INET, {10, 1, 13, 2}};
@@ -28,15 +28,15 @@ static void two_failures_are_reported_for_ten_minutes(void **state)
 {
     (void)state;
     struct observation o;
-    attempts_fail(&table, &peer, "MM_FAILED", MINUTE_MS, "first");
-    assert_false(is_reported(MINUTE_MS, &o));
-    attempts_fail(&table, &peer, "MM_WRONG_KEY", 2 * MINUTE_MS, "name\n%d", 2);
-    assert_true(is_reported(3 * MINUTE_MS, &o));
-    assert_true(o.kind == OBSERVED_WRONG_KEY && o.first_s == 120 && o.age_ms == MINUTE_MS);
+    attempts_fail(&table, &peer, "MM_FAILED", minute_ms, "first");
+    assert_false(is_reported(minute_ms, &o));
+    attempts_fail(&table, &peer, "MM_WRONG_KEY", 2 * minute_ms, "name\n%d", 2);
+    assert_true(is_reported(3 * minute_ms, &o));
+    assert_true(o.kind == OBSERVED_WRONG_KEY && o.first_s == 120 && o.age_ms == minute_ms);
     assert_string_equal(o.text, "name?2");
-    assert_false(is_reported(12 * MINUTE_MS, &o));
-    attempts_fail(&table, &peer, "MM_FAILED", 13 * MINUTE_MS, "late");
-    assert_false(is_reported(13 * MINUTE_MS, &o));
+    assert_false(is_reported(12 * minute_ms, &o));
+    attempts_fail(&table, &peer, "MM_FAILED", 13 * minute_ms, "late");
+    assert_false(is_reported(13 * minute_ms, &o));
 }
 
 static void a_registration_ends_the_failure_unless_its_reply_is_lost(void **state)
