@@ -127,7 +127,8 @@ misconfigure() { # MESSAGE EDIT [WRAPPER...]
 use_certificate() { cp "$1" ks3.pem && kill -HUP "$(< ksd3.pid)"; }
 expire_certificate() {
     cp ks3.pem valid.pem
-    openssl x509 -in valid.pem -CA ca.pem -CAkey ca.private -days 0 -out expired.pem && use_certificate expired.pem
+    openssl req -new -key ks3.private -subj /CN=ks3 | openssl x509 -req -CA ca.pem -CAkey ca.private -days 0 -out expired.pem 2> /dev/null
+    use_certificate expired.pem
     check "status names the server" netlab_wait 20 shows '(server-certificate): ks3' status
 }
 skew_clock() { use_certificate valid.pem && set_clock ks3 3600; }
