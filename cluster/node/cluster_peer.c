@@ -118,6 +118,27 @@ static void add_unconfirmed(struct cluster *c, const struct peer *old, size_t ol
     }
 }
 
+/* Dropping such a peer earlier would tell it that it has been removed. */
+static void add_introduced(struct cluster *c, const struct peer *old, size_t old_count)
+{
+    for (size_t i = 0; i < old_count; i++)
+        if (old[i].row_index > c->applied_index && cluster_peer(c, old[i].id) == NULL)
+            add_peer(c, old, old_count, old[i].id, old[i].host, &old[i].at);
+}
+
+void cluster_peers_introduce(struct cluster *c, const struct node_record *row, uint64_t index)
+{
+    size_t count = c->peers.count;
+    if (cluster_peer(c, row->id) != NULL)
+        return;
+    add_peer(c, NULL, 0, row->id, row->host, &row->cluster);
+    if (c->peers.count == count)
+        return;
+    c->peers.list[count].row_index = index;
+    keep_peers(c, c->peers.list, count);
+    give_transport_peers(c);
+}
+
 static void tell_moved(struct cluster *c, const struct peer *old, size_t count)
 {
     char id[2 * SHOWN_LEN + 1], now[ADDR_TEXT_MAX], before[ADDR_TEXT_MAX];
@@ -157,6 +178,7 @@ void cluster_peers_refresh(struct cluster *c)
     for (size_t i = 0; i < c->state.node_count; i++)
         add_peer(c, old, count, c->state.nodes[i].id, c->state.nodes[i].host, &c->state.nodes[i].cluster);
     add_unconfirmed(c, old, count);
+    add_introduced(c, old, count);
     tell_moved(c, old, count);
     clone_save_address(c);
     promises_update_vote(c);
@@ -374,6 +396,12 @@ static void on_message(void *context, const uint8_t id[NODE_ID_LEN], uint8_t kin
     case MSG_CALLED_BACK:
         location_on_answer(peer);
         break;
+    case MSG_NODE_ASK:
+        introductions_on_request(c, peer);
+        break;
+    case MSG_NODE_ROW:
+        introductions_on_row(c, body);
+        break;
     case MSG_REMOVAL:
         removal_request_on_message(c, peer, body);
         break;
@@ -521,14 +549,21 @@ void cluster_peer_tick(struct cluster *c)
     clone_save_address(c);
     promises_update_vote(c);
     ask_key(c, now_ms);
-    for (size_t i = 0; i < c->peers.count; i++)
-        cluster_reach_note(c, &c->peers.list[i]);
+    for (size_t i = 0; i < c->peers.count; i++) {
+        struct peer *peer = &c->peers.list[i];
+        cluster_reach_note(c, peer);
+        if (peer->row_index != 0 && peer->row_index <= c->applied_index) {
+            peer->row_index = 0; /* The node table decides from now on. */
+            cluster_peers_changed(c);
+        }
+    }
     cluster_forward_tick(c, now_ms);
     cluster_lead_tick(c, now_ms);
     cluster_mark_tick(c, now_ms);
     cluster_cert_tick(c, now_ms);
     promises_tick(c, now_ms);
     rejoin_tick(c, now_ms);
+    introductions_tick(c, now_ms);
     cluster_wall_tick(c, now_ms);
     unrecorded_tick(c, now_ms);
 }

@@ -84,4 +84,10 @@ void removal_requests_drop(struct cluster *c, err_t err);
 void removal_request_refuse(struct cluster *c, const struct removal *removal, err_t err);
 void removal_request_on_message(struct cluster *c, const struct peer *from, struct bytes body);
 
+/* ---- A server that has missed a join: introductions.c ---- */
+
+void introductions_tick(struct cluster *c, uint64_t now_ms);
+void introductions_on_request(struct cluster *c, const struct peer *from);
+void introductions_on_row(struct cluster *c, struct bytes body);
+
 #endif

@@ -98,6 +98,7 @@ struct cluster {
     struct lead lead;
     struct membership membership;
     struct removal_requests removals;
+    uint64_t introductions_due_ms;
     struct marks marks;
     struct own_cert cert;
     struct authority_state authority;

@@ -29,6 +29,8 @@ enum peer_message {
     MSG_CLOCK,
     MSG_CALLED_BACK, /* The sender has received a callback (location.h). */
     MSG_REMOVAL, /* removal_request.c */
+    MSG_NODE_ASK, /* introductions.c */
+    MSG_NODE_ROW,
 };
 
 /* A server that we connect to, and what it said last. */
@@ -48,6 +50,7 @@ struct peer {
     struct location location;
     uint64_t answered_ms; /* a Raft message of it came while we led */
     uint64_t applied, commit;
+    uint64_t row_index; /* Another server had its row at this index; 0: this server knew it already. */
     bool leads;      /* it says */
     bool went_back;  /* so says it: silent under this id */
     bool introduced; /* a sign of life came on this connection: before that its Raft messages do not count */
@@ -78,6 +81,8 @@ struct transport_peer cluster_transport_peer(const uint8_t id[NODE_ID_LEN], cons
                                              const struct endpoint *at);
 err_t cluster_transport_open(struct cluster *c) MUST_USE; /* certificate, key and authority are on disk */
 void cluster_peers_changed(struct cluster *c);            /* the node table has */
+/* Connects to an unknown server, at least until this server has applied that index. */
+void cluster_peers_introduce(struct cluster *c, const struct node_record *row, uint64_t index);
 void cluster_peers_forget_levels(struct cluster *c);
 void cluster_peers_tell(struct cluster *c);    /* a sign of life is due now */
 void cluster_peers_refresh(struct cluster *c); /* from the node table */

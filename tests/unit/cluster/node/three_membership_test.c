@@ -163,6 +163,27 @@ static void a_voter_whose_row_an_older_leader_removed_is_dropped(void **state)
     assert_commits(&t->ks[0], 2);
 }
 
+static void a_server_that_has_missed_a_join_follows_the_new_server(void **state)
+{
+    struct three *t = *state;
+    struct ks *first = &t->ks[0];
+    struct ks *absent = &t->ks[1];
+    struct ks *newest = &t->ks[2];
+    assert_ok(ks_open(first, NULL, NULL));
+    until(t, first->ready && cluster_state(first->cluster)->node_count == 1);
+    make_token_for(first, JOIN_STANDBY, absent->token);
+    assert_ok(ks_open(absent, first, absent->token));
+    until(t, absent->ready);
+    ks_close(absent);
+    ks_join(newest, first);
+    until(t, voters(first) == 2 && voters(newest) == 2);
+    repeat(first, cluster_transfer(first->cluster, cluster_node_id(newest->cluster), on_ending, &ending));
+    assert_ok(ks_open(absent, NULL, NULL));
+    until(t, absent->ready);
+    assert_ptr_equal(leader_of(t), newest);
+    assert_false(CLUSTER_IS(newest->cluster, REMOVED));
+}
+
 static void on_lost_answer(void *context, struct bytes answer)
 {
     (void)answer;
@@ -204,6 +225,7 @@ int main(int argc, char **argv)
         THREE(apply_refuses_to_remove_a_voter),
         THREE(a_request_reaches_an_older_leader_as_a_command),
         THREE(a_voter_whose_row_an_older_leader_removed_is_dropped),
+        THREE(a_server_that_has_missed_a_join_follows_the_new_server),
         THREE(an_interrupted_join_resumes_with_the_same_token),
     };
     return three_arguments(argc, argv) ? cmocka_run_group_tests(tests, NULL, NULL) : 1;
