@@ -17,6 +17,7 @@ enum {
     HEALTH_TIME_SET = 4, /* trust in its clock */
     HEALTH_TIME_KEPT = 8,
     HEALTH_WENT_BACK = 16,
+    HEALTH_MOVING = 64,
     HEALTH_LACKS_QUORUM = 128,
     NORMAL_LAG_MS = 2000,
     COME_MS = 15000, /* a server that is expected may take so long */
@@ -106,6 +107,7 @@ void cluster_health_send(struct cluster *c, const struct peer *only)
     write_u8(&w, (uint8_t)((cluster_is_well(c) ? HEALTH_WELL : 0) | (c->peers.told_leads ? HEALTH_LEADS : 0) |
                            (CLUSTER_IS(c, ROLLED_BACK) ? HEALTH_WENT_BACK : 0) |
                            (confirmed_leader_lacks_quorum(c) ? HEALTH_LACKS_QUORUM : 0) |
+                           (location_is_moving(c) ? HEALTH_MOVING : 0) |
                            trust_flags[c->time.clock.trust]));
     write_u64(&w, c->applied_index);
     write_u64(&w, raft_node_commit(c->node));
@@ -189,8 +191,9 @@ void cluster_health_take(struct cluster *c, struct peer *peer, struct bytes body
     peer->went_back = (flags & HEALTH_WENT_BACK) != 0;
     peer->introduced = true;
     location_on_heartbeat(c, peer, level);
+    peer->location.moving = (flags & HEALTH_MOVING) != 0;
     bool suspect = location_is_suspect(c, peer);
-    if (suspect && theirs.entry_index > raft_node_commit(c->node))
+    if (suspect && (!peer->location.moving || theirs.entry_index > raft_node_commit(c->node)))
         theirs = (struct promise){0}; /* Nothing relies on it, and the original has not promised it. */
     peer->confirmation.term = suspect ? 0 : version >= 4 ? theirs.term : raft_node_term(c->node);
     peer->confirmation.lacks_quorum = (flags & HEALTH_LACKS_QUORUM) != 0;

@@ -56,6 +56,22 @@ void location_on_answer(struct peer *peer)
     peer->location.unverified = false;
 }
 
+static bool differs(const struct cluster *c, const char *name, const struct endpoint *at)
+{
+    struct addr own = cluster_own_address(c);
+    return strcmp(name, c->options.name) != 0 || at->port != c->options.listen.port ||
+           (name[0] == '\0' && !addr_equal(&at->addr, &own));
+}
+
+/* After a power failure, the files of clone.c are more recent than the state. */
+bool location_is_moving(const struct cluster *c)
+{
+    const struct node_record *row = ks_state_node(&c->state, c->node_id);
+    if (!c->was_ready && c->clone.endpoint.port != 0)
+        return differs(c, c->clone.name, &c->clone.endpoint);
+    return row == NULL || differs(c, row->host, &row->cluster);
+}
+
 /* Two voters must both agree, and each has one connection per node ID, so they cannot form two majorities. */
 bool location_is_suspect(const struct cluster *c, const struct peer *peer)
 {
@@ -83,7 +99,8 @@ bool location_admits(const struct cluster *c, const struct peer *peer, struct by
     case RAFT_FOR_ELECTING:
         return false;
     case RAFT_FOR_FOLLOWING: /* It must neither commit an entry nor keep the leader in office. */
-        return promise->entry_index <= raft_node_commit(c->node) && leads_without_suspects(c);
+        return peer->location.moving && promise->entry_index <= raft_node_commit(c->node) &&
+               leads_without_suspects(c);
     default: /* Its voters have verified it, at an address that this server may not have applied yet. */
         return true;
     }

@@ -4,8 +4,8 @@
  * address or name, however, leads to only one of the two. A connection is verified if this server dialed that
  * host, if it comes from that address, or if the connected process reports this server's callback to that host.
  *
- * An unverified peer still receives the log, because a server that has really moved must catch up before it
- * can propose its new address. */
+ * An unverified peer catches up only if it is configured with a new address, which it must then propose. Any
+ * other one would make promises in its original's name, and the original would appear to be rolled back. */
 #ifndef CLUSTER_ROLLBACK_LOCATION_H
 #define CLUSTER_ROLLBACK_LOCATION_H
 
@@ -19,6 +19,7 @@ struct peer;
 struct location {
     bool unverified;
     bool answered; /* The peer has reported a callback to the host in 'called'. */
+    bool moving;   /* as the peer reports */
     bool logged;
     struct transport_peer called;
     uint64_t next_call_ms, unverified_since_ms;
@@ -28,6 +29,8 @@ struct location {
 void location_on_heartbeat(struct cluster *c, struct peer *peer, uint32_t build_level);
 void location_on_called_back(void *cluster, const uint8_t id[NODE_ID_LEN]);
 void location_on_answer(struct peer *peer); /* MSG_CALLED_BACK */
+/* Whether this server is configured with another host or port than the committed one. */
+bool location_is_moving(const struct cluster *c);
 /* Whether the peer must not count towards a quorum. */
 bool location_is_suspect(const struct cluster *c, const struct peer *peer);
 /* Whether Raft may receive this message. promise is what the message promises. */

@@ -80,7 +80,7 @@ static void forms_no_quorum(struct ks *clone, struct ks *peer)
 {
     uint64_t end_ms = clock_mono_ms(&clock_system) + 3 * (uint64_t)ELECTION_CALM_MS;
     until(peer->all, peer->ready || clock_mono_ms(&clock_system) > end_ms);
-    assert_false(peer->ready || clone->ready);
+    assert_false(peer->ready || cluster_is_primary(clone->cluster));
     assert_true(is_suspect(peer, clone));
 }
 
@@ -96,13 +96,15 @@ static void a_clone_behind_nat_neither_elects_nor_sustains_a_leader(void **state
     clone->elsewhere = own_host();
     clone->elsewhere.bytes[1] += 128;
     assert_ok(ks_open(clone, NULL, NULL));
-    until(t, clone->ready && is_suspect(second, clone) && is_suspect(third, clone));
+    until(t, second->ready && third->ready && is_suspect(second, clone) && is_suspect(third, clone));
     assert_false(clone_has_moved(clone->cluster));
-    set_one(clone, "one", 5); /* A server that has moved needs this much to commit its address. */
+    set_one(second, "one", 5);
 
     until(t, leader_of(t) != NULL);
     struct ks *leader = leader_of(t), *follower = leader == second ? third : second;
     assert_ptr_not_equal(leader, clone);
+    assert_true(promises_of(leader->cluster, cluster_node_id(clone->cluster)).promise.entry_index <
+                applied_of(leader));
     ks_close(follower);
     struct group_config config = group_named("two", 6);
     struct command command = {.type = CMD_GROUP_SET, .time_ms = cluster_now_ms(leader->cluster)};
