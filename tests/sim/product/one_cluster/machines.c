@@ -82,7 +82,8 @@ void machine_prepare(struct estate *e, int machine)
     s->config.ike.lifetime_s = IKE_LIFETIME_CONFIG_S;
     s->advertised = s->addr;
     s->nonlocal_bind = true;
-    snprintf(s->name, sizeof(s->name), e->named ? "ks%d.test" : "", machine);
+    if (e->named)
+        snprintf(s->name, sizeof(s->name), "ks%d.test", machine);
     backup_key_install(s);
 }
 

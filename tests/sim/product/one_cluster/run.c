@@ -56,7 +56,7 @@ void run_settle(struct estate *e)
         machines_crash(e, machines_of(e, e->current), false);
     machines_start(e, machines_of(e, e->current));
     membership_reconcile(e);
-    branches_restart(e, 1U << draw_one(e, branches_all(e)));
+    branches_restart(e, 1U << draw(e, (unsigned)e->branch_count));
     expect_talk(e, "only one cluster is left and a member has restarted");
     expect_healthy(e);
 }
@@ -155,7 +155,7 @@ static void run_seed(struct sim *sim, const char *only)
     e->sim = sim;
     e->scenario = "deployment";
     const struct scenario *first = only != NULL ? find_scenario(only) : draw_scenario(e);
-    const struct scenario *second = only == NULL && draw(e, 3) == 0 ? draw_scenario(e) : NULL;
+    const struct scenario *second = only == NULL && draw(e, 5) == 0 ? draw_scenario(e) : NULL;
     deploy(e, first->needs | (second != NULL ? second->needs : 0));
     play(e, first);
     if (second != NULL)
