@@ -261,6 +261,8 @@ static err_t make_successor(struct restore *r, const struct backup_head *head)
     uint64_t wall_ms = clock_wall_ms(r->options->clock);
     r->fence.since_ms = head->cluster_ms + (wall_ms > head->wall_ms ? wall_ms - head->wall_ms : 0);
     fence_record_set_targets(&r->fence, r->state.nodes, r->state.node_count);
+    if (!r->source->is_recovery)
+        fence_record_describe(&r->fence, &r->state);
     err_t err = ks_restore(&r->state, r->source->data_key, &r->new_key, r->options->rng);
     if (err != E_OK)
         return err;
@@ -270,7 +272,6 @@ static err_t make_successor(struct restore *r, const struct backup_head *head)
     if (err != E_OK || r->source->is_recovery)
         return err;
     r->fence.backup_ms = MAX(head->cluster_ms, r->state.cluster.time_ms);
-    r->fence.members = head->members;
     struct bytes permit = r->source->permit;
     return permit.len != 0 ? fence_permit_seal(&r->fence, &r->new_key, r->options->rng, permit) : E_OK;
 }

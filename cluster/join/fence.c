@@ -1,7 +1,9 @@
 #include "cluster/join/fence.h"
 
 #include <string.h>
+#include <sys/param.h>
 
+#include "cluster/state/ks_state.h"
 #include "storage/record_part.h"
 
 static const uint8_t magic[8] = {'Q', 'R', 'T', 'F', 'E', 'N', 'C', '1'};
@@ -68,7 +70,7 @@ void fence_reply_encode(struct writer *w, const struct fence_reply *reply)
     write_u8(w, (uint8_t)reply->verdict);
     if (reply->verdict != FENCE_REJECTED)
         return;
-    write_u8(w, reply->never_had_quorum);
+    write_u8(w, reply->lacks_quorum);
     write_u32(w, reply->members);
 }
 
@@ -81,7 +83,7 @@ struct fence_reply fence_reply_decode(struct bytes reply)
     reader_require(&r, fence_is_message(read_bytes(&r, sizeof(magic))));
     out.verdict = enum_decode(&r, FENCE_REJECTED);
     if (out.verdict == FENCE_REJECTED && reader_left(&r) != 0) {
-        out.never_had_quorum = read_u8(&r) != 0;
+        out.lacks_quorum = read_u8(&r) != 0;
         out.members = read_u32(&r);
     }
     return reader_end(&r) == E_OK ? out : (struct fence_reply){.verdict = FENCE_UNSUPPORTED};
@@ -121,6 +123,35 @@ void fence_record_set_targets(struct fence_record *record, const struct node_rec
     }
 }
 
+uint32_t fence_largest_group(const struct ks_state *state)
+{
+    size_t largest = 0;
+    for (size_t i = 0; i < state->group_count; i++)
+        largest = MAX(largest, state->groups[i]->members.count);
+    return (uint32_t)largest;
+}
+
+static void add_service(struct fence_record *record, const struct addr *addr, uint16_t port)
+{
+    const struct addr wildcard = {.family = addr->family};
+    const struct endpoint service = {*addr, port != 0 ? port : GDOI_PORT};
+    for (size_t i = 0; i < record->service_count; i++)
+        if (endpoint_equal(&record->services[i], &service))
+            return;
+    if (!addr_equal(addr, &wildcard) && record->service_count < KS_NODE_MAX)
+        record->services[record->service_count++] = service;
+}
+
+void fence_record_describe(struct fence_record *record, const struct ks_state *state)
+{
+    record->members = fence_largest_group(state);
+    for (const struct node_record *node = state->nodes; node < state->nodes + state->node_count; node++)
+        if (node->role != NODE_WITNESS)
+            add_service(record, &node->address, node->advertised.port);
+    for (size_t i = 0; i < state->group_count; i++) /* A standalone server may have no row. */
+        add_service(record, &state->groups[i]->record.config.server_addr, 0);
+}
+
 static struct row_key record_key(size_t index)
 {
     return (struct row_key){.len = 6, .data = {'f', 'e', 'n', 'c', 'e', (uint8_t)index}};
@@ -142,6 +173,12 @@ static void record_put(struct store_txn *txn, size_t index, const struct fence_r
     if (record->backup_ms != 0) {
         write_u64(&w, record->backup_ms);
         write_u32(&w, record->members);
+        write_u8(&w, record->service_count);
+        for (size_t i = 0; i < record->service_count; i++) {
+            write_u8(&w, (uint8_t)addr_len(&record->services[i].addr));
+            write_bytes(&w, addr_bytes(&record->services[i].addr));
+            write_u16(&w, record->services[i].port);
+        }
         blob_encode(&w, record->permit, record->permit_len);
     }
     if (writer_end(&w) != E_OK)
@@ -164,6 +201,12 @@ err_t fence_record_decode(struct fence_record *out, struct bytes row)
     if (reader_left(&r) != 0) {
         out->backup_ms = read_u64(&r);
         out->members = read_u32(&r);
+        out->service_count = enum_decode(&r, KS_NODE_MAX);
+        for (size_t i = 0; i < out->service_count && r.err == E_OK; i++) {
+            struct bytes address = read_bytes(&r, read_u8(&r));
+            reader_require(&r, addr_from_bytes(&out->services[i].addr, address) == E_OK);
+            out->services[i].port = read_u16(&r);
+        }
         out->permit_len = blob_decode(&r, out->permit, sizeof(out->permit));
     }
     return reader_end(&r);

@@ -9,7 +9,7 @@
  * until it has replaced the old one (server/succession).
  *
  *   notice: magic 8 | old cluster 16 | new cluster 16 | length u16, certificate | length u16, signature
- *   reply:  magic 8 | verdict u8 | optionally, if it was rejected: never had a quorum u8 | members u32 */
+ *   reply:  magic 8 | verdict u8 | optionally, if it was rejected: no quorum u8 | members u32 */
 #ifndef CLUSTER_JOIN_FENCE_H
 #define CLUSTER_JOIN_FENCE_H
 
@@ -24,6 +24,8 @@ enum {
     FENCE_RECORD_MAX = 4,               /* replaced clusters that are remembered */
 };
 
+struct ks_state;
+
 enum fence_verdict {
     FENCE_ABSENT,      /* no server of the old cluster is at that address */
     FENCE_ACCEPTED,    /* it is fenced */
@@ -33,8 +35,8 @@ enum fence_verdict {
 
 struct fence_reply {
     enum fence_verdict verdict;
-    bool never_had_quorum; /* since the server started */
-    uint32_t members;      /* of all its groups */
+    bool lacks_quorum; /* for longer than an election takes */
+    uint32_t members;  /* of its largest group */
 };
 
 struct fence_notice {
@@ -50,8 +52,10 @@ struct fence_record {
     uint8_t target_count;
     struct host_port targets[FENCE_TARGET_MAX]; /* join ports */
     /* After a restore: */
-    uint64_t backup_ms;                                  /* key time of the backup; 0 after a recovery */
-    uint32_t members;                                    /* in the backup */
+    uint64_t backup_ms; /* key time of the backup; 0 after a recovery */
+    uint32_t members;   /* of the backup's largest group */
+    uint8_t service_count;
+    struct endpoint services[KS_NODE_MAX];               /* where the old servers served members */
     uint16_t permit_len;                                 /* 0: the backup had none */
     uint8_t permit[FENCE_NOTICE_MAX + KEYWRAP_OVERHEAD]; /* wrapped with the data key */
 };
@@ -76,6 +80,9 @@ err_t fence_permit_open(const struct fence_record *record, const struct wrap_key
                         uint8_t out[FENCE_NOTICE_MAX], size_t *out_len) MUST_USE;
 
 void fence_record_set_targets(struct fence_record *record, const struct node_record *nodes, size_t count);
+/* Fills members and services. */
+void fence_record_describe(struct fence_record *record, const struct ks_state *state);
+uint32_t fence_largest_group(const struct ks_state *state); /* returns its number of members */
 err_t fence_record_decode(struct fence_record *out, struct bytes row) MUST_USE;
 /* Index 0 is the most recently replaced cluster. E_NOT_FOUND. */
 err_t fence_record_get(struct store_txn *txn, size_t index, struct fence_record *out) MUST_USE;

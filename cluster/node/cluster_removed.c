@@ -15,6 +15,7 @@
 const char cluster_removed_file[] = "removed";
 static const char fenced_prefix[] = "replaced by cluster "; /* in that file */
 
+enum { ELECTION_ALLOWANCE_MS = 10000 };
 enum { FENCED_NOTE_MAX = sizeof(fenced_prefix) + CLUSTER_ID_LEN + CLUSTER_ID_LEN };
 
 static bool is_fenced_note(const char *dir)
@@ -104,7 +105,10 @@ static void fence(struct cluster *c, const uint8_t successor[CLUSTER_ID_LEN])
 void cluster_fence_request(struct cluster *c, struct bytes request, cluster_join_fn answer, void *context)
 {
     struct fence_notice notice;
-    struct fence_reply reply = {.verdict = FENCE_ABSENT, .never_had_quorum = !c->was_ready};
+    struct fence_reply reply = {.verdict = FENCE_ABSENT,
+                                .lacks_quorum =
+                                    !c->was_ready || cluster_state_age_ms(c) > ELECTION_ALLOWANCE_MS,
+                                .members = fence_largest_group(&c->state)};
     uint8_t encoded[FENCE_REPLY_MAX];
     struct writer w = writer_over(encoded, sizeof(encoded));
     if (fence_notice_decode(&notice, request) == E_OK &&
@@ -113,8 +117,6 @@ void cluster_fence_request(struct cluster *c, struct bytes request, cluster_join
             fence(c, notice.new_id);
         reply.verdict = CLUSTER_IS(c, FENCED) ? FENCE_ACCEPTED : FENCE_REJECTED;
     }
-    for (size_t i = 0; i < c->state.group_count; i++)
-        reply.members += (uint32_t)c->state.groups[i]->members.count;
     fence_reply_encode(&w, &reply);
     answer(context, writer_bytes(&w));
 }

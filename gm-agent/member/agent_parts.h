@@ -79,7 +79,9 @@ void agent_network(struct agent *agent, uint64_t now_ms);
 void agent_note_failure(struct agent *agent, const char *format, ...) PRINTF_LIKE(2, 3);
 
 /* agent_succession.c. Records the cluster with which the member has registered. */
-void agent_take_lineage(struct agent *agent, const struct lineage *lineage, uint64_t now_ms);
+void agent_take_lineage(struct agent *agent, const struct group_policy *policy, uint64_t now_ms);
+/* True for the rekey of a restored cluster that is not among the key servers. Its signature is valid. */
+bool agent_is_rehearsal_rekey(const struct agent *agent, const struct addr *from, uint32_t seq);
 /* Others use keys that this member lacks, so it queries its key servers soon. */
 void agent_suspect_successor(struct agent *agent, uint64_t now_ms);
 void agent_query_timer(struct agent *agent, uint64_t now_ms, struct agent_effects *out);

@@ -415,14 +415,14 @@ static err_t take_registration(struct agent *agent, const struct group_policy *p
     agent->sid_count = policy->sid_count;
     memcpy(agent->sids, policy->sids, sizeof(agent->sids));
     agent_keys_registered(agent, policy, seq, same_cluster, now_ms);
-    agent_take_lineage(agent, &policy->lineage, now_ms);
+    agent_take_lineage(agent, policy, now_ms);
     return E_OK;
 }
 
 bool agent_refuse_replaced(struct agent *agent, const struct group_policy *policy, uint64_t now_ms,
                            struct agent_effects *out)
 {
-    if (!learned_is_replaced(&agent->learned, policy->lineage.id))
+    if (!learned_is_replaced(&agent->learned, policy))
         return false;
     snprintf(agent->reg.why, sizeof(agent->reg.why), "its cluster was replaced by a restore or recovery");
     agent_attempt_failed(agent, &(struct attempt_failure){.reason = E_STALE, .stuck = agent->stuck}, now_ms,

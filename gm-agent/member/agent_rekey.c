@@ -339,6 +339,12 @@ void agent_on_push(struct agent *agent, const struct agent_event *push, struct b
     err_t why = E_OK;
     switch (agent_protocol(agent)->open_rekey(agent, datagram, now_ms, &message, &why)) {
     case REKEY_NEW:
+        if (agent_is_rehearsal_rekey(agent, &push->from.addr, message.seq)) {
+            refuse(agent, &push->from, "it is from a restored cluster that is not in the server list",
+                   now_ms);
+            agent_hint(agent, 0, now_ms, "received a rekey from a restored cluster");
+            break;
+        }
         /* Sender ids are never pushed (RFC 6407 5.6.4.4): those of the registration stay, with their length.
          */
         if (message.policy.sid_bits == 0)

@@ -19,16 +19,24 @@ enum {
     SHOWN_ID_LEN = 8,
 };
 
-void agent_take_lineage(struct agent *agent, const struct lineage *lineage, uint64_t now_ms)
+void agent_take_lineage(struct agent *agent, const struct group_policy *policy, uint64_t now_ms)
 {
+    const struct lineage *lineage = &policy->lineage;
     struct agent_succession *s = &agent->succession;
     char id[2 * SHOWN_ID_LEN + 1];
     if (memcmp(s->current.id, lineage->id, LINEAGE_ID_LEN) == 0)
         return;
     *s = (struct agent_succession){.current = *lineage,
                                    .query_ms = lineage_is_known(lineage) ? now_ms : TIME_NEVER};
-    if (learned_set_lineage(&agent->learned, lineage))
+    if (learned_set_lineage(&agent->learned, policy))
         event(GM_SUCCESSOR, agent->config->group_name, hex_text(id, lineage->id, SHOWN_ID_LEN));
+}
+
+bool agent_is_rehearsal_rekey(const struct agent *agent, const struct addr *from, uint32_t seq)
+{
+    return lineage_is_known(&agent->succession.current) && seq > agent->freshness.seq &&
+           seq - agent->freshness.seq > LINEAGE_SEQ_GAP &&
+           agent_server_index(agent, from) == agent->config->server_count;
 }
 
 void agent_suspect_successor(struct agent *agent, uint64_t now_ms)
@@ -47,7 +55,7 @@ static void send_query(const struct agent *agent, const struct endpoint *server,
     uint8_t query[NON_ESP_MARKER_LEN + LINEAGE_QUERY_LEN_MAX];
     struct writer w = writer_over(query, sizeof(query));
     write_zeros(&w, server->port == IKE2_NAT_PORT ? NON_ESP_MARKER_LEN : 0);
-    lineage_query_encode(&w, agent->succession.cookie, &agent->succession.current);
+    lineage_query_encode(&w, LINEAGE_FIND_SUCCESSOR, agent->succession.cookie, &agent->succession.current);
     agent_send(out, server, writer_bytes(&w));
 }
 

@@ -3,7 +3,8 @@
  *   "qgmstat1" | group: type, length, identity | time (8) | configured servers | clusters
  *   | ACL: count (2), entries | succession | FNV-1a checksum (4)
  *
- * The succession is present only after a restore or recovery: lineage | count (1), replaced cluster IDs */
+ * The succession is present only after a restore or recovery: lineage | checksum of the signing key (4)
+ * | count (1), replaced cluster IDs */
 #include "gm-agent/member/learned.h"
 
 #include <stdio.h>
@@ -50,7 +51,23 @@ bool learned_set_cluster(struct learned *learned, const struct gm_config *config
     return changed;
 }
 
-bool learned_is_replaced(const struct learned *learned, const uint8_t cluster_id[LINEAGE_ID_LEN])
+static uint32_t checksum(struct bytes data)
+{
+    uint32_t sum = 0x811c9dc5;
+    for (size_t i = 0; i < data.len; i++)
+        sum = (sum ^ data.data[i]) * 0x01000193;
+    return sum;
+}
+
+static uint32_t signing_key_sum(const struct group_policy *policy)
+{
+    const struct kek *kek = &policy->kek;
+    return policy->has_kek && kek->public_len != 0
+               ? checksum((struct bytes){kek->public_key, kek->public_len})
+               : 0;
+}
+
+static bool is_listed(const struct learned *learned, const uint8_t cluster_id[LINEAGE_ID_LEN])
 {
     for (size_t i = 0; i < learned->replaced_count; i++)
         if (memcmp(learned->replaced[i], cluster_id, LINEAGE_ID_LEN) == 0)
@@ -58,10 +75,20 @@ bool learned_is_replaced(const struct learned *learned, const uint8_t cluster_id
     return false;
 }
 
-bool learned_set_lineage(struct learned *learned, const struct lineage *lineage)
+bool learned_is_replaced(const struct learned *learned, const struct group_policy *policy)
 {
+    if (lineage_is_known(&policy->lineage))
+        return is_listed(learned, policy->lineage.id);
+    return learned->signing_key_sum != 0 && learned->signing_key_sum == signing_key_sum(policy);
+}
+
+bool learned_set_lineage(struct learned *learned, const struct group_policy *policy)
+{
+    const struct lineage *lineage = &policy->lineage;
+    if (lineage->predecessor_count != 0 && learned->signing_key_sum == 0)
+        learned->signing_key_sum = signing_key_sum(policy);
     for (size_t i = lineage->predecessor_count; i-- > 0;) {
-        if (learned_is_replaced(learned, lineage->predecessors[i]))
+        if (is_listed(learned, lineage->predecessors[i]))
             continue;
         if (learned->replaced_count == LEARNED_REPLACED_MAX)
             memmove(learned->replaced[0], learned->replaced[1], --learned->replaced_count * LINEAGE_ID_LEN);
@@ -106,14 +133,6 @@ uint64_t learned_time_s(const struct learned *learned, const struct gm_config *c
     bool unset = now_s < learned->server_time_s && config->own != NULL &&
                  x509_look(x509_own_cert(config->own, 0), &own) == E_OK && now_s < own.not_before_s;
     return unset ? learned->server_time_s : now_s;
-}
-
-static uint32_t checksum(struct bytes data)
-{
-    uint32_t sum = 0x811c9dc5;
-    for (size_t i = 0; i < data.len; i++)
-        sum = (sum ^ data.data[i]) * 0x01000193;
-    return sum;
 }
 
 static void write_prefix(struct writer *w, const struct prefix *prefix)
@@ -163,6 +182,7 @@ static void read_acl(struct reader *r, struct learned *out)
 static void write_succession(struct writer *w, const struct learned *learned)
 {
     lineage_write(w, &learned->successor);
+    write_u32(w, learned->signing_key_sum);
     write_u8(w, (uint8_t)learned->replaced_count);
     for (size_t i = 0; i < learned->replaced_count; i++)
         write_bytes(w, BYTES_OF(learned->replaced[i]));
@@ -171,6 +191,7 @@ static void write_succession(struct writer *w, const struct learned *learned)
 static void read_succession(struct reader *r, struct learned *out)
 {
     lineage_read(r, &out->successor);
+    out->signing_key_sum = read_u32(r);
     size_t count = read_u8(r);
     reader_require(r, (count != 0 || reader_left(r) > sizeof(uint32_t)) && count <= LEARNED_REPLACED_MAX);
     while (out->replaced_count < count && r->err == E_OK)

@@ -14,7 +14,7 @@ enum {
     LEARNED_TIME_STEP_S = 3600, /* limits writes to flash storage */
     LEARNED_SELECTOR_LEN_MAX = 2 * (1 + 16 + 1) + 6,
     LEARNED_LEN_MAX = 32 + ID_DATA_MAX + (1 + LEARNED_CLUSTER_MAX) * SERVER_LIST_LEN_MAX +
-                      POLICY_SELECTOR_MAX * LEARNED_SELECTOR_LEN_MAX + LINEAGE_LEN_MAX + 1 +
+                      POLICY_SELECTOR_MAX * LEARNED_SELECTOR_LEN_MAX + LINEAGE_LEN_MAX + 1 + 4 +
                       LEARNED_REPLACED_MAX * LINEAGE_ID_LEN + TIME_MARK_LEN_MAX,
 };
 
@@ -26,12 +26,14 @@ struct learned {
     struct lineage successor; /* the newest restored or recovered cluster with which it has registered */
     uint8_t replaced[LEARNED_REPLACED_MAX][LINEAGE_ID_LEN]; /* the predecessors of all such clusters */
     size_t replaced_count;
+    uint32_t signing_key_sum; /* of the first successor, which inherits it from its predecessor; 0: none */
     struct time_mark time;
 };
 
 /* Records a registration with a cluster. Returns true if that is a successor which was not known yet. */
-bool learned_set_lineage(struct learned *learned, const struct lineage *lineage);
-bool learned_is_replaced(const struct learned *learned, const uint8_t cluster_id[LINEAGE_ID_LEN]);
+bool learned_set_lineage(struct learned *learned, const struct group_policy *policy);
+/* True if the policy is from a predecessor. One of an older release is known only by its signing key. */
+bool learned_is_replaced(const struct learned *learned, const struct group_policy *policy);
 
 /* Records a cluster's current server list. Returns true if it is news. */
 bool learned_set_cluster(struct learned *learned, const struct gm_config *config,

@@ -79,9 +79,11 @@ struct lineage lineage_find(const struct payload_list *payloads, uint8_t vendor_
     return (struct lineage){0};
 }
 
-void lineage_query_encode(struct writer *w, const uint8_t cookie[COOKIE_LEN], const struct lineage *lineage)
+void lineage_query_encode(struct writer *w, enum lineage_question question, const uint8_t cookie[COOKIE_LEN],
+                          const struct lineage *lineage)
 {
-    struct isakmp_header header = {.version = ISAKMP_VERSION, .exchange = EXCHANGE_SUCCESSOR};
+    struct isakmp_header header = {
+        .version = ISAKMP_VERSION, .exchange = EXCHANGE_SUCCESSOR, .message_id = question};
     size_t start = w->len;
     memcpy(header.cookie_i, cookie, COOKIE_LEN);
     isakmp_header_encode(w, &header);

@@ -1,9 +1,9 @@
 /* lineage.h - a cluster's identity, and the clusters that it replaced through restores and recoveries.
  *
- * A server sends its lineage to gm-agent in a Vendor ID payload of the registration, under the IKE SA. A member
- * looks for a successor of its cluster with a query, an ISAKMP message of a private exchange type that carries the
- * same payload. Only a successor replies, with the bare header. Queries and replies are not authenticated, so a
- * reply merely tells the member where to register.
+ * A server sends its lineage to gm-agent in a Vendor ID payload of the registration, under the IKE SA. The same
+ * payload travels in a query, an ISAKMP message of a private exchange type whose message ID is the question. A
+ * server replies with the bare header if the answer is yes. Neither is authenticated, so a reply only tells a
+ * member where to register, and only makes a restored cluster more cautious.
  *
  *   payload: "quorate4" | cluster ID (16) | time of the replacement (8) | count (1) | predecessor IDs (16 each) */
 #ifndef PROTO_GROUP_LINEAGE_H
@@ -15,8 +15,14 @@
 enum {
     LINEAGE_ID_LEN = 16,
     LINEAGE_DEPTH = 4,
+    LINEAGE_SEQ_GAP = 1 << 23, /* A successor's first rekey skips more sequence numbers than this. */
     LINEAGE_LEN_MAX = LINEAGE_ID_LEN + 8 + 1 + LINEAGE_DEPTH * LINEAGE_ID_LEN,
     LINEAGE_QUERY_LEN_MAX = ISAKMP_HEADER_LEN + PAYLOAD_HEADER_LEN + 8 + LINEAGE_LEN_MAX,
+};
+
+enum lineage_question {
+    LINEAGE_FIND_SUCCESSOR, /* from a member: has your cluster superseded this one? */
+    LINEAGE_PING,           /* from a successor: is your cluster the one that this one replaced? */
 };
 
 /* All zero if it is unknown. */
@@ -38,8 +44,9 @@ void lineage_put(struct payload_chain *chain, uint8_t vendor_type, const struct 
 /* Returns an unknown lineage if the message has no valid payload. */
 struct lineage lineage_find(const struct payload_list *payloads, uint8_t vendor_type);
 
-/* Writes a query for successors of a cluster or, if lineage is NULL, the reply to one. */
-void lineage_query_encode(struct writer *w, const uint8_t cookie[COOKIE_LEN], const struct lineage *lineage);
+/* Writes a query or, if lineage is NULL, the reply to one. */
+void lineage_query_encode(struct writer *w, enum lineage_question question, const uint8_t cookie[COOKIE_LEN],
+                          const struct lineage *lineage);
 /* Returns the lineage in a message of type EXCHANGE_SUCCESSOR. It is unknown in a reply or a malformed query. */
 struct lineage lineage_query_decode(const struct isakmp_header *header, struct bytes body);
 

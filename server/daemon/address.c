@@ -3,10 +3,11 @@
 #include "base/local_address.h"
 #include "server/daemon/server_parts.h"
 
-/* Any other problem with the address is reported when its socket is bound. */
+/* With ip_nonlocal_bind, a floating address can be bound before it arrives. Any other problem with the address is
+ * reported when its socket is bound. */
 bool server_address_is_missing(const struct addr *addr)
 {
-    return !local_address_exists(addr, "");
+    return !local_address_probe(addr, "").can_bind;
 }
 
 /* A clustered server may turn out to be a witness, which never needs the address for members. */

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/ignore.h"
+#include "base/local_address.h"
 #include "base/loop_uv_lookup.h"
 #include "server/daemon/server_parts.h"
 
@@ -18,7 +19,7 @@ static bool listens_at(const struct server *server, const struct addr *addr)
 {
     const struct addr *listen = &server->config->cluster.addr;
     struct addr wildcard = {.family = listen->family};
-    return addr_equal(listen, &wildcard) ? !server_address_is_missing(addr) : addr_equal(listen, addr);
+    return (addr_equal(listen, &wildcard) || addr_equal(listen, addr)) && local_address_exists(addr, "");
 }
 
 int server_peer_family(const struct server *server)

@@ -1,5 +1,6 @@
 #include "server/succession/succession.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -8,6 +9,7 @@
 #include "cluster/state/ks_state.h"
 #include "proto/wire/vendor_id.h"
 #include "server/ike/ike_table.h"
+#include "server/succession/ping.h"
 
 _Static_assert((int)LINEAGE_ID_LEN == (int)CLUSTER_ID_LEN && (int)LINEAGE_DEPTH == (int)FENCE_RECORD_MAX,
                "a lineage lists the fence records");
@@ -38,32 +40,37 @@ struct succession {
     struct lineage lineage;
     struct probe probes[SUCCESSION_PROBE_MAX];
     size_t probe_count;
+    struct ping ping;
+    bool ping_reported;
     uint64_t look_until_ms; /* 0 before the first probe */
     bool in_service;        /* It was recovered, or a member has registered since its restore. */
-    const struct probe
-        *rival; /* the first to find the old cluster running while this one was not in service */
+    char rival[HOST_TEXT_MAX]; /* where the old cluster answered before that; empty: nowhere */
 };
 
 /* ---- Members ---- */
 
-/* Counts, up to a limit, the members that have registered since a backup; with listed, only those in it. */
-static uint32_t count_moved(const struct ks_state *state, const struct fence_record *record, bool listed,
-                            uint32_t limit)
+/* True if one group has this many members that have registered since a backup. With listed, only members that
+ * are in the backup count. Groups are not added up, because one router may belong to several. */
+static bool have_moved(const struct ks_state *state, const struct fence_record *record, bool listed,
+                       uint32_t needed)
 {
-    const struct ks_member *member;
-    uint32_t count = 0;
-    for (size_t i = 0; i < state->group_count; i++)
-        for (size_t at = 0; count < limit && (member = map_next(&state->groups[i]->members, &at)) != NULL;)
+    for (size_t i = 0; i < state->group_count; i++) {
+        const struct ks_member *member;
+        uint32_t count = 0;
+        for (size_t at = 0; count < needed && (member = map_next(&state->groups[i]->members, &at)) != NULL;)
             count += member->record.last_ms > record->backup_ms &&
                      (!listed || member->record.first_ms <= record->backup_ms);
-    return count;
+        if (count == needed)
+            return true;
+    }
+    return false;
 }
 
 /* Members that are new since the backup do not count, because a rehearsal has such members too. */
 static bool have_most_moved(const struct core *core, const struct fence_record *record, uint32_t old_members)
 {
-    uint32_t needed = MAX(MOVED_MIN, MAX(record->members, old_members) / 2 + 1);
-    return count_moved(core_state(core), record, true, needed) == needed;
+    return have_moved(core_state(core), record, true,
+                      MAX(MOVED_MIN, MAX(record->members, old_members) / 2 + 1));
 }
 
 /* ---- Loading ---- */
@@ -95,15 +102,26 @@ static err_t read_records(struct core *core, struct store_txn *txn)
 static void update_standby(struct core *core)
 {
     struct succession *s = core->succession;
-    bool awaits_probes = false;
-    s->in_service = s->in_service || count_moved(core_state(core), &s->records[0], false, 1) != 0;
+    bool awaits_probes = ping_is_starting(&s->ping);
+    s->in_service = s->in_service || have_moved(core_state(core), &s->records[0], false, 1);
     for (size_t i = 0; i < s->probe_count; i++)
         awaits_probes = awaits_probes || !(s->probes[i].finished_once || s->probes[i].retired);
     awaits_probes = awaits_probes && (s->look_until_ms == 0 || core->now_ms < s->look_until_ms);
-    bool standby = !s->in_service && (awaits_probes || s->rival != NULL);
+    bool standby = !s->in_service && (awaits_probes || s->rival[0] != '\0');
     if (core->standby && !standby)
         core_wake(core);
     core->standby = standby;
+}
+
+static void note_rival(struct core *core, const char *host)
+{
+    struct succession *s = core->succession;
+    update_standby(core);
+    if (s->in_service || s->rival[0] != '\0')
+        return;
+    snprintf(s->rival, sizeof(s->rival), "%s", host);
+    event(RESTORE_STANDBY, host);
+    update_standby(core);
 }
 
 void succession_load(struct core *core)
@@ -163,6 +181,12 @@ static void send_probe(struct core *core, struct probe *p)
     secret_wipe(permit, len);
 }
 
+static uint64_t days_since(const struct core *core, const struct fence_record *record)
+{
+    uint64_t cluster_ms = core_cluster_now(core);
+    return cluster_ms > record->since_ms ? (cluster_ms - record->since_ms) / DAY_MS : 0;
+}
+
 void succession_tick(struct core *core)
 {
     struct succession *s = core->succession;
@@ -170,11 +194,12 @@ void succession_tick(struct core *core)
         return;
     if (s->look_until_ms == 0)
         s->look_until_ms = core->now_ms + FIRST_LOOK_MS;
-    uint64_t cluster_ms = core_cluster_now(core);
+    if (days_since(core, &s->records[0]) < WATCH_DAYS)
+        ping_tick(core, &s->ping, &s->records[0], &s->lineage);
     for (struct probe *p = s->probes; p < s->probes + s->probe_count; p++) {
         if (p->running || core->now_ms < p->due_ms)
             continue;
-        uint64_t days = cluster_ms > p->record->since_ms ? (cluster_ms - p->record->since_ms) / DAY_MS : 0;
+        uint64_t days = days_since(core, p->record);
         p->due_ms = core->now_ms + (days < EARLY_DAYS ? EARLY_INTERVAL_MS : LATE_INTERVAL_MS);
         p->retired = days >= WATCH_DAYS || is_reused(core, p->target);
         if (p->retired)
@@ -199,6 +224,15 @@ static bool is_unfenced(const struct probe *p)
     return p->verdict == FENCE_REJECTED || p->verdict == FENCE_UNSUPPORTED;
 }
 
+/* Returns the host of a join port that rejects the notice, or NULL. */
+static const char *probed_server(const struct succession *s)
+{
+    for (size_t i = 0; i < s->probe_count; i++)
+        if (is_unfenced(&s->probes[i]))
+            return s->probes[i].target->host;
+    return NULL;
+}
+
 void succession_probed(struct core *core, size_t probe, struct bytes reply)
 {
     struct succession *s = core->succession;
@@ -215,16 +249,12 @@ void succession_probed(struct core *core, size_t probe, struct bytes reply)
     }
     bool is_news = answer.verdict != p->verdict;
     p->verdict = answer.verdict;
-    update_standby(core);
-    bool is_rival = is_unfenced(p) && !answer.never_had_quorum && p->record == &s->records[0];
-    if (is_rival && !s->in_service && s->rival == NULL) {
-        s->rival = p;
-        event(RESTORE_STANDBY, p->target->host);
-    } else if (is_news && is_unfenced(p) && (s->in_service || s->rival == NULL)) {
+    if (is_unfenced(p) && !answer.lacks_quorum && p->record == &s->records[0])
+        note_rival(core, p->target->host);
+    if (is_news && is_unfenced(p) && (s->in_service || s->rival[0] == '\0'))
         event(OLD_CLUSTER_RUNNING, p->target->host, why_unfenced(p));
-    } else if (is_news && p->verdict == FENCE_ACCEPTED) {
+    else if (is_news && p->verdict == FENCE_ACCEPTED)
         event(OLD_SERVER_FENCED, p->target->host);
-    }
     p->sends_permit = false;
     update_standby(core);
 }
@@ -242,19 +272,42 @@ struct lineage succession_lineage(const struct core *core, uint8_t peer_level)
     return lineage;
 }
 
+static bool is_answer_yes(const struct core *core, uint32_t question, const struct lineage *asked)
+{
+    const struct succession *s = core->succession;
+    if (question == LINEAGE_PING)
+        return asked->predecessor_count != 0 &&
+               memcmp(asked->predecessors[0], core_state(core)->cluster.cluster_id, CLUSTER_ID_LEN) == 0;
+    /* While no member has moved, the group is not split, and this may be a rehearsal. */
+    return question == LINEAGE_FIND_SUCCESSOR && s != NULL && s->in_service &&
+           lineage_supersedes(&s->lineage, asked);
+}
+
+static void take_reply(struct core *core, const struct isakmp_header *header, const struct addr *from)
+{
+    struct succession *s = core->succession;
+    if (s == NULL || !ping_take_reply(core, &s->ping, &s->lineage, header, from))
+        return;
+    note_rival(core, s->ping.host);
+    bool is_running = s->in_service && ping_is_answered(core, &s->ping);
+    if (is_running && !s->ping_reported && probed_server(s) == NULL)
+        event(OLD_CLUSTER_RUNNING, s->ping.host, "its join port does not answer");
+    s->ping_reported = is_running;
+}
+
 void succession_query(struct core *core, const struct ike_path *path, const struct isakmp_header *header,
                       struct bytes body)
 {
     uint8_t reply[ISAKMP_HEADER_LEN];
     struct writer w = writer_over(reply, sizeof(reply));
-    if (core->succession == NULL || !core_is_ready(core))
-        return;
     struct lineage asked = lineage_query_decode(header, body);
-    if (!lineage_supersedes(&core->succession->lineage, &asked) ||
-        !core_rate_allow(core, RATE_UNVERIFIED, &path->peer.addr))
-        return;
-    lineage_query_encode(&w, header->cookie_i, NULL);
-    core->ports.send(core->ports.context, path, writer_bytes(&w));
+    if (!lineage_is_known(&asked)) {
+        take_reply(core, header, &path->peer.addr);
+    } else if (core_is_ready(core) && is_answer_yes(core, header->message_id, &asked) &&
+               core_rate_allow(core, RATE_UNVERIFIED, &path->peer.addr)) {
+        lineage_query_encode(&w, (enum lineage_question)header->message_id, header->cookie_i, NULL);
+        core->ports.send(core->ports.context, path, writer_bytes(&w));
+    }
 }
 
 /* ---- Status ---- */
@@ -262,20 +315,21 @@ void succession_query(struct core *core, const struct ike_path *path, const stru
 const char *succession_old_server(const struct core *core)
 {
     const struct succession *s = core->succession;
-    if (s != NULL && core->standby && s->rival != NULL)
-        return s->rival->target->host;
-    for (size_t i = 0; s != NULL && i < s->probe_count; i++)
-        if (is_unfenced(&s->probes[i]))
-            return s->probes[i].target->host;
-    return "";
+    if (s == NULL)
+        return "";
+    if (core->standby)
+        return s->rival;
+    if (probed_server(s) != NULL)
+        return probed_server(s);
+    return ping_is_answered(core, &s->ping) ? s->ping.host : "";
 }
 
 condition_set succession_conditions(const struct core *core)
 {
-    if (!core->standby)
-        return succession_old_server(core)[0] != '\0' ? CONDITION_BIT(UNFENCED) : 0;
-    bool has_rival = core->succession != NULL && core->succession->rival != NULL;
-    return has_rival ? CONDITION_BIT(STANDBY) : CONDITION_BIT(SEEKING_OLD_CLUSTER);
+    bool has_answered = succession_old_server(core)[0] != '\0';
+    if (core->standby)
+        return has_answered ? CONDITION_BIT(STANDBY) : CONDITION_BIT(SEEKING_OLD_CLUSTER);
+    return has_answered ? CONDITION_BIT(UNFENCED) : 0;
 }
 
 size_t succession_targets(const struct core *core, struct endpoint *out, size_t max)

@@ -91,11 +91,50 @@ static void a_member_never_returns_to_a_predecessor(void **state)
     assert_true(refusals >= SEEDS);
 }
 
+static void a_predecessor_of_an_older_release_is_known_by_its_signing_key(void **state)
+{
+    (void)state;
+    static struct group_policy old;
+    struct world *w = world_open(20, WORLD_SERVERS);
+    struct family f;
+    grow(&f, w);
+    old = w->policy;
+    w->policy.lineage = f.clusters[1];
+    restart(w);
+    w->ks[0].old_policy = &old;
+    restart(w);
+    assert_true(endpoint_equal(&w->agent.registered_with, &w->ks[1].address));
+    old.kek.public_len = 0; /* Another cluster of that release is welcome. */
+    assert_false(learned_is_replaced(&w->agent.learned, &old));
+    world_close(w);
+}
+
+static void the_rekey_of_a_restored_cluster_counts_only_from_a_listed_server(void **state)
+{
+    (void)state;
+    static uint8_t buffer[ISAKMP_MESSAGE_MAX];
+    struct world *w = world_open(21, WORLD_SERVERS);
+    w->policy.lineage.id[0] = 1;
+    restart(w);
+    struct tek tek = world_tek(w, 0x1002, 3600);
+    w->seq += 1 << 24;
+    struct bytes rekey = world_rekey(w, &tek, buffer);
+    world_send(w, &(struct endpoint){addr_v4(10, 1, 99, 2), GDOI_PORT}, &w->config.local, rekey);
+    world_run(w, 100);
+    assert_false(world_receives(w, tek.spi));
+    world_push(w, rekey);
+    world_run(w, 100);
+    assert_true(world_receives(w, tek.spi));
+    world_close(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_clusters_of_a_family_are_ordered_by_age_and_strangers_are_not),
         cmocka_unit_test(a_member_never_returns_to_a_predecessor),
+        cmocka_unit_test(a_predecessor_of_an_older_release_is_known_by_its_signing_key),
+        cmocka_unit_test(the_rekey_of_a_restored_cluster_counts_only_from_a_listed_server),
     };
     world_trace();
     return cmocka_run_group_tests(tests, NULL, NULL);
