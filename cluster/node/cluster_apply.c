@@ -141,6 +141,7 @@ static err_t apply_some(struct cluster *c, uint64_t target, struct store_txn *tx
         err_t err = entry->kind == ENTRY_COMMAND ? apply_batch(c, index, entry, txn) : E_OK;
         if (err != E_OK)
             return err;
+        cluster_mark_entry_done(c);
         c->applied_index = index;
         store_set_applied(txn, index, entry->term);
     }

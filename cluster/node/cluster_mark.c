@@ -77,6 +77,14 @@ void cluster_mark_applied(struct cluster *c)
     if (ks_state_digest(&c->state, mark.hash) != E_OK)
         return;
     c->marks.own = mark;
+    c->marks.unpublished = true;
+}
+
+void cluster_mark_entry_done(struct cluster *c)
+{
+    if (!c->marks.unpublished)
+        return;
+    c->marks.unpublished = false;
     cluster_peers_tell(c);
     cluster_mark_compare(c);
 }

@@ -141,9 +141,18 @@ static void states_are_compared_by_themselves_and_on_demand(void **state)
     until(t, mark_of(&t->ks[2]).index > index);
     repeat(&t->ks[2], cluster_mark(t->ks[2].cluster, on_ending, &ending));
     until(t, marks_alike(t));
-    cluster_status(t->ks[0].cluster, &status);
-    assert_int_equal(status.divergences, 0);
-    assert_false(status.diverged);
+    index = mark_of(&t->ks[0]).index;
+    static struct ending ignored;
+    for (uint64_t i = 1; i <= 2; i++) { /* Two marks in one entry, with different times and so hashes. */
+        struct command mark = {.type = CMD_STATE_MARK, .time_ms = cluster_now_ms(t->ks[0].cluster) + 10 * i};
+        assert_ok(cluster_propose(t->ks[0].cluster, &mark, on_ending, &ignored));
+    }
+    until(t, mark_of(&t->ks[0]).index > index + 1 && marks_alike(t));
+    for (size_t i = 0; i < SERVERS; i++) {
+        cluster_status(t->ks[i].cluster, &status);
+        assert_int_equal(status.divergences, 0);
+        assert_false(status.diverged);
+    }
 }
 
 /* The first comes back while the others are away. */
