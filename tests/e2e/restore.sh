@@ -145,4 +145,17 @@ check "the restored cluster fences the survivor, because both members have moved
 is_fenced() { netlab_ksctl "$1" show readyz 2>&1 | grep -q 'this key server is fenced'; }
 check "it serves nobody" netlab_wait 5 is_fenced "$survivor"
 check "the members have recorded the succession" e2e_log_at_least gm1 GM_SUCCESSOR 1
+
+# A rehearsal beside a standalone server, which has no cluster port at which --restore could notice it.
+for name in gm1 gm2 ksd1 ksd2 ksd3; do netlab_stop $name KILL; done
+rm -rf "$NETLAB_DIR"/ks[12].data "$NETLAB_DIR"/ks[12].key "$backup"
+for n in 1 2; do netlab_ksd_conf $n; done
+netlab_start ksd1 ks1 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"
+require "a standalone server is ready" netlab_wait 30 netlab_founds 1
+require "it takes a backup" netlab_wait 10 netlab_ksctl 1 cluster backup "$backup"
+require "which is restored on another machine" restore_at 2 "$backup"
+netlab_start ksd2 ks2 "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd2.conf"
+is_on_standby() { netlab_ksctl "$1" show readyz 2>&1 | grep -q 'on standby after a restore'; }
+check "the copy goes on standby" netlab_wait 20 is_on_standby 2
+check "and the original stays ready" netlab_api 1 /readyz
 e2e_end
