@@ -127,7 +127,7 @@ bool machine_join(struct estate *e, int machine, int by, enum join_role role)
     bool joined = server_boot(s);
     s->join_may_fail = false;
     s->token[0] = '\0';
-    e->machines[machine] = (struct machine){.cluster = cluster, .role = role};
+    e->machines[machine] = (struct machine){.cluster = cluster, .role = role, .confirmed_ms = e->sim->now_ms};
     if (!joined)
         machines_erase(e, 1U << machine);
     tally(joined ? "joined as" : "failed to join as", name);
