@@ -66,11 +66,12 @@ static bool have_moved(const struct ks_state *state, const struct fence_record *
     return false;
 }
 
-/* Members that are new since the backup do not count, because a rehearsal has such members too. */
+/* One hostile member of a rehearsal could register under many names, but under only one that the backup lists. */
 static bool have_most_moved(const struct core *core, const struct fence_record *record, uint32_t old_members)
 {
-    return have_moved(core_state(core), record, true,
-                      MAX(MOVED_MIN, MAX(record->members, old_members) / 2 + 1));
+    uint32_t most = MAX(MOVED_MIN, MAX(record->members, old_members) / 2 + 1);
+    return have_moved(core_state(core), record, false, most) &&
+           have_moved(core_state(core), record, true, MIN(MOVED_MIN, record->members));
 }
 
 /* ---- Loading ---- */

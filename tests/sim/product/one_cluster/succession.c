@@ -120,6 +120,24 @@ static void replace_by_recovery(struct estate *e)
     let_members_move(e, recover(e, survivor));
 }
 
+/* A restored cluster that is on standby says so. If members refuse the old cluster, because they had moved to an
+ * earlier successor, the manual tells the operator to stop the old servers and to restart the restored one. */
+static void resolve_standby(struct estate *e)
+{
+    unsigned current = machines_of(e, e->current);
+    bool on_standby = false, has_left = false;
+    EACH (i, machines_running(e, current))
+        on_standby |= e->sim->servers[i].core->standby;
+    EACH (i, branches_all(e))
+        has_left |= (e->branches[i].left & e->clusters[e->current]->predecessors) != 0;
+    if (!on_standby || !has_left)
+        return;
+    tally("case", "the operator ended a standby");
+    machines_erase(e, ((1U << SIM_SERVER_MAX) - 1) & ~current);
+    machines_crash(e, current, false);
+    machines_start(e, current);
+}
+
 /* Some or all of the old servers return, and so do all members. */
 static void end_disaster(struct estate *e)
 {
@@ -130,6 +148,7 @@ static void end_disaster(struct estate *e)
         if (!e->branches[i].host.running)
             branches_restart(e, 1U << i);
     branches_restart_during(e, draw_some(e, branches_all(e)), RETURN_MS);
+    resolve_standby(e);
     expect_talk(e, "the old servers have returned");
     expect_retired(e);
     branches_restart(e, 1U << draw_one(e, branches_all(e)));
