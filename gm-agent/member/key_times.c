@@ -44,6 +44,9 @@ struct key_time key_times_get(const struct key_times *times, uint32_t spi)
 /* A key keeps its own time until the group clock overtakes it. */
 static void absorb_step(struct key_times *times, int64_t step_us)
 {
+    if (times->rebooted && step_us > 0)
+        step_us = 0;
+    times->rebooted = false;
     for (struct key_time *key = times->keys; key < times->keys + times->count; key++) {
         if (step_us >= 0)
             key->lead_us -= MIN(key->lead_us, (uint64_t)step_us);
@@ -70,6 +73,7 @@ int64_t key_times_pull(struct key_times *times, struct group_clock *clock, uint6
         group_clock_push(clock, told_us, now_ms);
         step_us = (int64_t)(told_us - before_us);
     } else if (step_us < 0) {
+        times->rebooted = false;
         return step_us;
     }
     absorb_step(times, step_us);

@@ -21,6 +21,8 @@ struct key_time {
 struct key_times {
     struct key_time keys[KEY_TIMES_MAX]; /* most recently noted first */
     size_t count;
+    bool
+        rebooted; /* The next step forward makes up for the downtime, during which the leads did not change. */
 };
 
 /* Call it before a key is used. hold applies only to a key that is new. Returns true if the key is held. */

@@ -12,7 +12,8 @@ static bool differ(uint64_t a_us, uint64_t b_us)
 static bool is_outdated(const struct time_mark *mark, const struct group_clock *clock,
                         const struct key_times *keys, uint64_t now_ms)
 {
-    bool outdated = !mark->clock.set || now_ms - mark->taken_ms >= AGE_MS_MAX ||
+    bool outdated = !mark->clock.set || mark->keys.rebooted != keys->rebooted ||
+                    now_ms - mark->taken_ms >= AGE_MS_MAX ||
                     differ(group_clock_us(&mark->clock, now_ms), group_clock_us(clock, now_ms));
     for (const struct key_time *key = keys->keys; key < keys->keys + keys->count && !outdated; key++)
         outdated = !key->held && (!key_times_has(&mark->keys, key->spi) ||
@@ -28,6 +29,7 @@ void time_mark_update(struct time_mark *mark, const struct group_clock *clock, c
     mark->clock = *clock;
     mark->taken_ms = now_ms;
     mark->keys.count = 0;
+    mark->keys.rebooted = keys->rebooted;
     for (size_t i = 0; i < keys->count; i++)
         if (!keys->keys[i].held)
             mark->keys.keys[mark->keys.count++] = keys->keys[i];
@@ -41,6 +43,7 @@ void time_mark_set_boot(struct time_mark *mark, const uint8_t boot[TIME_MARK_BOO
         return;
     mark->clock = (struct group_clock){
         .set = true, .base_us = group_clock_us(&mark->clock, mark->taken_ms), .base_ms = now_ms};
+    mark->keys.rebooted = true;
     mark->taken_ms = now_ms;
 }
 
@@ -51,6 +54,7 @@ void time_mark_write(struct writer *w, const struct time_mark *mark)
     write_u64(w, mark->clock.base_ms);
     write_u64(w, mark->clock.ahead_us);
     write_u64(w, mark->taken_ms);
+    write_u8(w, mark->keys.rebooted);
     write_u8(w, (uint8_t)mark->keys.count);
     for (size_t i = 0; i < mark->keys.count; i++) {
         write_u32(w, mark->keys.keys[i].spi);
@@ -66,6 +70,7 @@ void time_mark_read(struct reader *r, struct time_mark *out)
     out->clock.base_ms = read_u64(r);
     out->clock.ahead_us = read_u64(r);
     out->taken_ms = read_u64(r);
+    out->keys.rebooted = read_u8(r) != 0;
     size_t count = read_u8(r);
     reader_require(r, count <= KEY_TIMES_MAX);
     for (; out->keys.count < count && r->err == E_OK; out->keys.count++) {

@@ -7,7 +7,7 @@
 
 enum {
     TIME_MARK_BOOT_LEN = 36,
-    TIME_MARK_LEN_MAX = TIME_MARK_BOOT_LEN + 4 * 8 + 1 + KEY_TIMES_MAX * (4 + 8),
+    TIME_MARK_LEN_MAX = TIME_MARK_BOOT_LEN + 4 * 8 + 2 + KEY_TIMES_MAX * (4 + 8),
 };
 
 struct time_mark {

@@ -100,6 +100,8 @@ void branches_stop(struct estate *e, unsigned set)
         b->host.reboots += reboots;
         if (orderly)
             host_step(&b->host, (struct agent_event){.kind = AGENT_EVENT_STOP});
+        else if (reboots)
+            keys_lose_power(b);
         if (b->host.agent.learned.acl_count != 0) {
             struct writer w = writer_over(b->state_file, sizeof(b->state_file));
             learned_encode(&w, &b->host.agent.learned, &b->host.config);

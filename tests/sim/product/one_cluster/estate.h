@@ -55,6 +55,8 @@ struct known_tek {
     uint32_t spi;
     unsigned clusters;                  /* that have had it in their state */
     uint64_t latest_us[SIM_MEMBER_MAX]; /* the highest pseudotime at which each branch has accepted it */
+    uint64_t
+        kept_lead_us[SIM_MEMBER_MAX]; /* what each branch knew when it lost power; 0 once it is checked */
 };
 
 struct branch {
@@ -193,6 +195,7 @@ void expect_one_side(struct estate *estate, unsigned side, uint64_t duration_ms)
 /* ---- oracle_keys.c ---- */
 void keys_note_state(struct estate *estate, const struct sim_server *server);
 void keys_registered(struct branch *branch, int cluster);
+void keys_lose_power(const struct branch *b);
 void keys_installed(struct branch *branch, const struct datapath_state *state);
 void keys_look(struct estate *estate);
 void expect_talk(struct estate *estate, const char *when);

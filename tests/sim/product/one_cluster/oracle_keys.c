@@ -130,11 +130,25 @@ static bool is_in_window(const struct branch *to, struct sent_packet packet)
     return to->window_ms == 0 || llabs(skew_ms(to, packet)) <= to->window_ms;
 }
 
+/* Nothing records how far the clock had got, so a member cannot learn afterwards of a pause that it had not noticed.
+ * It must keep the lead that it had under each key. */
+void keys_lose_power(const struct branch *b)
+{
+    for (size_t i = 0; i < b->estate->tek_count; i++)
+        b->estate->teks[i].latest_us[b->index] = 0;
+    for (size_t i = 0; i < b->accept_count; i++)
+        b->accepts[i]->kept_lead_us[b->index] = b->lead_us[i];
+}
+
 /* An attacker has recorded every packet, and replays all of them all the time. */
 static void check_replay(const struct branch *b, struct known_tek *tek)
 {
     struct estate *e = b->estate;
     uint64_t *latest_us = &tek->latest_us[b->index], now_us = pseudotime_us(b, tek);
+    uint64_t clock_us = group_clock_us(&b->clock, host_mono_ms(&b->host));
+    EXPECT(e, "replay", now_us + REPLAY_SLACK_US >= clock_us + tek->kept_lead_us[b->index],
+           "member %d has lost its lead under key %08x in a power failure", b->index, tek->spi);
+    tek->kept_lead_us[b->index] = 0;
     if (now_us + REPLAY_SLACK_US >= *latest_us) {
         *latest_us = now_us > *latest_us ? now_us : *latest_us;
         return;
