@@ -129,7 +129,11 @@ static void a_rolling_upgrade_never_looks_failed(void **state)
     (void)state;
     struct api_node *ks2 = &cluster.nodes[1];
     ks2->verdict_source = VERDICT_UNSUPPORTED;
-    expect("unknown", "server-older-release", "ks2");
+    expect("healthy", "", "");
+    const json_t *listed = json_array_get(json_object_get(json_object_get(report, "servers"), "list"), 1);
+    assert_string_equal(text_of(listed, "state"), "unknown");
+    ks2->heard_ms = VERDICT_FRESH_MS;
+    expect("unknown", health_cause_name(CAUSE_SERVER_SILENT), "ks2");
     ks2->connected = false;
     assert_non_null(
         strstr(text_of(expect("degraded", "server-unreachable", "ks2"), "detail"), "127.0.0.1:8483"));
