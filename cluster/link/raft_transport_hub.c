@@ -217,7 +217,7 @@ bool hub_is_at_listed_host(const struct hub *hub, const struct hub_peer *peer)
     if (hub_peer_at(hub, peer->peer.id, &remote) != E_OK)
         return peer->slot >= 0 && hub->slots[peer->slot].to_listed_host;
     if (addr_parse(&listed, peer->peer.host) != E_OK)
-        listed = peer->peer.last_known;
+        listed = peer->lookup.address;
     return hub->slots[peer->slot].to_listed_host || addr_equal(&remote, &listed);
 }
 

@@ -98,18 +98,14 @@ struct backup_head cluster_backup_head(const struct cluster *c)
 {
     const struct ks_state *state = &c->state;
     const struct raft_node_entry *entry = raft_node_entry(c->node, c->applied_index);
-    uint64_t now_ms = cluster_now_ms(c), wall_ms = clock_wall_ms(c->options.clock);
-    /* Both times move back together, because a restore derives the cluster's clock from their difference. */
-    uint64_t age_ms = cluster_state_age_ms(c), earliest_ms = wall_ms < now_ms ? wall_ms : now_ms;
-    uint64_t back_ms = age_ms < earliest_ms ? age_ms : earliest_ms;
+    uint64_t age_ms = cluster_state_age_ms(c);
     struct backup_head head = {.version = state->level >= BACKUP_AGE_LEVEL ? BACKUP_VERSION : 1,
                                .index = c->applied_index,
                                .term = entry != NULL ? entry->term : raft_node_term(c->node),
-                               .cluster_ms = now_ms - back_ms,
-                               .wall_ms = wall_ms - back_ms,
                                .groups = (uint32_t)state->group_count,
                                .psks = (uint32_t)state->psks.count,
                                .nodes = (uint32_t)state->node_count};
+    confirmed_date(c, &head.cluster_ms, &head.wall_ms);
     if (!confirmed_is_current(c))
         head.age_ms = age_ms > 0 ? age_ms : 1;
     memcpy(head.cluster_id, state->cluster.cluster_id, CLUSTER_ID_LEN);

@@ -7,11 +7,11 @@
 
 enum {
     /* Version 2 added the time, 3 the levels, 4 the build and promises, 5 latencies and snapshot progress,
-     * and 6 the verdict. */
-    HEALTH_VERSION = 6,
+     * 6 the verdict, and 7 the result of address verification. */
+    HEALTH_VERSION = 7,
     MEASUREMENTS_LEN = 5 * 4,
-    HEALTH_LEN = 2 + 8 + 8 + 8 + 32 + 8 + 4 + 4 + BUILD_VERSION_LEN + 2 * PROMISE_LEN + MEASUREMENTS_LEN +
-                 2 + VERDICT_LEN_MAX,
+    HEALTH_LEN = 2 + 8 + 8 + 8 + 32 + 8 + 4 + 4 + BUILD_VERSION_LEN + 2 * PROMISE_LEN + MEASUREMENTS_LEN + 2 +
+                 VERDICT_LEN_MAX + 1,
     HEALTH_WELL = 1,
     HEALTH_LEADS = 2,
     HEALTH_TIME_SET = 4, /* trust in its clock */
@@ -75,6 +75,7 @@ static void tell(struct cluster *c, const struct peer *peer, struct writer w, st
     write_u32(&w, (uint32_t)link.snapshot_total);
     write_u16(&w, (uint16_t)verdict.len);
     write_bytes(&w, verdict);
+    write_u8(&w, location_report(c, peer));
     IGNORE(
         raft_transport_send(c->transport, peer->id, MSG_HEALTH, writer_bytes(&w))); /* the next one will do */
 }
@@ -107,8 +108,7 @@ void cluster_health_send(struct cluster *c, const struct peer *only)
     write_u8(&w, (uint8_t)((cluster_is_well(c) ? HEALTH_WELL : 0) | (c->peers.told_leads ? HEALTH_LEADS : 0) |
                            (CLUSTER_IS(c, ROLLED_BACK) ? HEALTH_WENT_BACK : 0) |
                            (confirmed_leader_lacks_quorum(c) ? HEALTH_LACKS_QUORUM : 0) |
-                           (location_is_moving(c) ? HEALTH_MOVING : 0) |
-                           trust_flags[c->time.clock.trust]));
+                           (location_is_moving(c) ? HEALTH_MOVING : 0) | trust_flags[c->time.clock.trust]));
     write_u64(&w, c->applied_index);
     write_u64(&w, raft_node_commit(c->node));
     write_u64(&w, c->marks.own.index);
@@ -144,7 +144,8 @@ static uint64_t earliest_sent_ms(const struct peer *peer, bool sends_echoes, uin
         return sends_echoes ? peer->up_ms : peer->heard_ms;
     if (delay_ms <= 0)
         return peer->heard_ms;
-    return (uint64_t)delay_ms < peer->heard_ms - peer->up_ms ? peer->heard_ms - (uint64_t)delay_ms : peer->up_ms;
+    return (uint64_t)delay_ms < peer->heard_ms - peer->up_ms ? peer->heard_ms - (uint64_t)delay_ms
+                                                             : peer->up_ms;
 }
 
 /* Fields that an older build does not send read as zeros. */
@@ -177,6 +178,7 @@ void cluster_health_take(struct cluster *c, struct peer *peer, struct bytes body
     }
     struct bytes measurements = read_bytes(&r, version >= 5 ? MEASUREMENTS_LEN : 0);
     struct bytes verdict = read_bytes(&r, version >= 6 ? read_u16(&r) : 0);
+    uint8_t location = version >= 7 ? read_u8(&r) : 0;
     if (version > HEALTH_VERSION)
         read_rest(&r); /* a newer build tells more */
     if (reader_end(&r) != E_OK || version < 1)
@@ -191,6 +193,7 @@ void cluster_health_take(struct cluster *c, struct peer *peer, struct bytes body
     peer->went_back = (flags & HEALTH_WENT_BACK) != 0;
     peer->introduced = true;
     location_on_heartbeat(c, peer, level);
+    location_on_report(c, peer, location);
     peer->location.moving = (flags & HEALTH_MOVING) != 0;
     bool suspect = location_is_suspect(c, peer);
     if (suspect && (!peer->location.moving || theirs.entry_index > raft_node_commit(c->node)))

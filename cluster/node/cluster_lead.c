@@ -104,7 +104,7 @@ static void send_lead(struct cluster *c, const struct peer *to, uint8_t what, co
 static void hand_over(struct cluster *c, const struct peer *to, bool hold)
 {
     struct raft_node_update update;
-    if (!cluster_peer_fresh(c, to) || raft_node_transferee(c->node) != 0)
+    if (!cluster_peer_fresh(c, to) || !location_can_lead(c, to) || raft_node_transferee(c->node) != 0)
         return;
     if (hold) /* before Raft's word, on the same connection */
         send_lead(c, to, LEAD_HOLD, to->id);
@@ -244,7 +244,7 @@ static void follow_primary(struct cluster *c, uint64_t now_ms)
             primary = &c->peers.list[i];
     }
     if (primary == NULL || !cluster_peer_fresh(c, primary) || now_ms - primary->healthy_ms > 2 * HEALTH_MS ||
-        primary->applied + FOLLOW_BEHIND_MAX < raft_node_commit(c->node))
+        !location_can_lead(c, primary) || primary->applied + FOLLOW_BEHIND_MAX < raft_node_commit(c->node))
         return;
     c->lead.follow_ms = now_ms + FOLLOW_AGAIN_MS;
     hand_over(c, primary, false);
@@ -264,9 +264,10 @@ void cluster_lead_watch(struct cluster *c)
 
 void cluster_lead_tick(struct cluster *c, uint64_t now_ms)
 {
+    const struct peer *to = cluster_peer_by_raft(c, c->lead.handover.to);
     find_successor(c, now_ms);
     if (c->lead.handover.to != 0 && now_ms >= c->lead.handover.limit_ms)
-        end_handover(c, E_TIMEOUT);
+        end_handover(c, to != NULL && to->up && !location_can_lead(c, to) ? E_STATE : E_TIMEOUT);
     else if (c->lead.handover.to != 0 && raft_node_transferee(c->node) == 0)
         push_handover(c);
     else

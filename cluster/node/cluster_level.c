@@ -51,6 +51,8 @@ bool cluster_level_raise(struct cluster *c)
 {
     if (c->levels.build->level <= c->state.level)
         return false;
+    if (c->state.level < CALLBACK_LEVEL && location_is_pending(c))
+        return false;
     struct cmd_cluster_level_set set = {
         0}; /* a command is larger, and this is asked in every turn of an upgrade */
     set.level = lowest(c, &set);

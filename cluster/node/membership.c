@@ -33,14 +33,21 @@ static bool has_majority(const struct cluster *c, uint64_t raft_id, enum raft_me
     size_t voters = 0;
     size_t alive = 0;
     size_t verified = 0;
+    bool votes = false;
+    bool is_doubted = false;
     for (size_t i = 0; i < count; i++) {
         if ((ids[i] == raft_id ? role : roles[i]) != MEMBER_VOTER)
             continue;
         const struct peer *peer = cluster_peer_by_raft(c, ids[i]);
         voters++;
         alive += is_alive(c, ids[i]);
-        verified += is_alive(c, ids[i]) && (peer == NULL || !peer->location.unverified);
+        votes |= ids[i] == c->raft_id;
+        if (peer != NULL && is_alive(c, ids[i])) {
+            verified += !peer->location.unverified;
+            is_doubted |= peer->location.doubted_since_ms != 0;
+        }
     }
+    verified += votes && !is_doubted;
     /* Among more than two voters, a server counts only at its committed address (location.h). */
     return (voters > 2 || raft_node_voters(c->node) > 2 ? verified : alive) > voters / 2;
 }
@@ -222,7 +229,7 @@ bool membership_intercept(struct cluster *c, const uint8_t from[NODE_ID_LEN], ui
     enter_term(c);
     /* Below MEMBERSHIP_LEVEL, this command would restore a row if it followed the removal in the log. */
     if (command->type == CMD_NODE_SET)
-        return c->applied_index < c->ready_index ||
+        return c->applied_index < c->ready_index || !location_may_set_row(c, from) ||
                (m->count > 0 && memcmp(m->queue[0].id, from, NODE_ID_LEN) == 0);
     if (command->type != CMD_NODE_REMOVE)
         return false;

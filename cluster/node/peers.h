@@ -28,8 +28,8 @@ enum peer_message {
     MSG_JOIN_TOKEN, /* the answer: a token, as text */
     MSG_CLOCK,
     MSG_CALLED_BACK, /* The sender has received a callback (location.h). */
-    MSG_REMOVAL, /* removal_request.c */
-    MSG_NODE_ASK, /* introductions.c */
+    MSG_REMOVAL,     /* removal_request.c */
+    MSG_NODE_ASK,    /* introductions.c */
     MSG_NODE_ROW,
 };
 
@@ -51,8 +51,8 @@ struct peer {
     uint64_t answered_ms; /* a Raft message of it came while we led */
     uint64_t applied, commit;
     uint64_t row_index; /* Another server had its row at this index; 0: this server knew it already. */
-    bool leads;      /* it says */
-    bool went_back;  /* so says it: silent under this id */
+    bool leads;         /* it says */
+    bool went_back;     /* so says it: silent under this id */
     bool introduced; /* a sign of life came on this connection: before that its Raft messages do not count */
     struct state_mark mark;
     uint64_t mark_told; /* index of the mark whose difference was told */

@@ -10,7 +10,21 @@
 enum {
     CALL_INTERVAL_MS = 1000,
     LOG_AFTER_MS = 10000, /* A server that has moved commits its new address sooner. */
+    DOUBTED_AFTER_MS = 3 * CALL_INTERVAL_MS,
+    REPORT_UNVERIFIED = 1,
+    REPORT_CANNOT_LEAD = 2,
 };
+
+/* Two voters must both agree, and each has one connection per node ID, so they cannot form two majorities. */
+static bool is_needed(const struct cluster *c)
+{
+    return raft_node_voters(c->node) > 2;
+}
+
+static bool is_enforced(const struct cluster *c)
+{
+    return is_needed(c) && (!c->state.initialised || c->state.level >= CALLBACK_LEVEL);
+}
 
 static void log_unverified(const struct cluster *c, const struct peer *peer, const char *host)
 {
@@ -38,7 +52,7 @@ void location_on_heartbeat(struct cluster *c, struct peer *peer, uint32_t build_
         return;
     l->next_call_ms = now_ms + CALL_INTERVAL_MS;
     raft_transport_call_back(c->transport, peer->id);
-    if (!l->logged && location_is_suspect(c, peer) && now_ms - l->unverified_since_ms >= LOG_AFTER_MS) {
+    if (!l->logged && is_needed(c) && now_ms - l->unverified_since_ms >= LOG_AFTER_MS) {
         l->logged = true;
         log_unverified(c, peer, listed.host);
     }
@@ -72,10 +86,71 @@ bool location_is_moving(const struct cluster *c)
     return row == NULL || differs(c, row->host, &row->cluster);
 }
 
-/* Two voters must both agree, and each has one connection per node ID, so they cannot form two majorities. */
 bool location_is_suspect(const struct cluster *c, const struct peer *peer)
 {
-    return peer->location.unverified && raft_node_voters(c->node) > 2;
+    return peer->location.unverified && is_enforced(c);
+}
+
+static bool is_connected_voter(const struct cluster *c, const struct peer *peer)
+{
+    return raft_node_is_other_voter(c->node, peer->raft_id) && cluster_peer_fresh(c, peer);
+}
+
+static bool is_mutually_verified(const struct peer *peer)
+{
+    return !peer->location.unverified && peer->location.doubted_since_ms == 0;
+}
+
+static bool could_be_elected(const struct cluster *c)
+{
+    unsigned votes = 1;
+    for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
+        votes += is_connected_voter(c, peer) && is_mutually_verified(peer);
+    return !is_enforced(c) || votes > raft_node_voters(c->node) / 2;
+}
+
+uint8_t location_report(const struct cluster *c, const struct peer *to)
+{
+    return (uint8_t)((to->location.unverified ? REPORT_UNVERIFIED : 0) |
+                     (could_be_elected(c) ? 0 : REPORT_CANNOT_LEAD));
+}
+
+void location_on_report(const struct cluster *c, struct peer *peer, uint8_t report)
+{
+    struct location *l = &peer->location;
+    l->cannot_lead = (report & REPORT_CANNOT_LEAD) != 0;
+    if ((report & REPORT_UNVERIFIED) == 0)
+        l->doubted_since_ms = 0;
+    else if (l->doubted_since_ms == 0)
+        l->doubted_since_ms = cluster_mono_ms(c);
+}
+
+bool location_is_doubted(const struct cluster *c)
+{
+    for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
+        if (peer->location.doubted_since_ms != 0 && is_connected_voter(c, peer) &&
+            cluster_mono_ms(c) - peer->location.doubted_since_ms >= DOUBTED_AFTER_MS)
+            return is_needed(c);
+    return false;
+}
+
+bool location_is_pending(const struct cluster *c)
+{
+    for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
+        if (is_connected_voter(c, peer) && !is_mutually_verified(peer))
+            return is_needed(c);
+    return false;
+}
+
+bool location_can_lead(const struct cluster *c, const struct peer *peer)
+{
+    return !location_is_suspect(c, peer) && !peer->location.cannot_lead;
+}
+
+bool location_may_set_row(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
+{
+    const struct peer *peer = cluster_peer_by_raft(c, node_raft_id(id));
+    return peer != NULL && peer->introduced && (peer->location.moving || !location_is_suspect(c, peer));
 }
 
 static bool leads_without_suspects(const struct cluster *c)

@@ -92,5 +92,7 @@ condition_set cluster_conditions(const struct cluster *c)
     condition_set conditions = c->conditions;
     if (CLUSTER_IS(c, ROLLED_BACK) && promises_most_rolled_back(c))
         conditions |= CONDITION_BIT(MOST_ROLLED_BACK);
+    if (location_is_doubted(c))
+        conditions |= CONDITION_BIT(UNVERIFIED);
     return c->was_ready ? conditions : conditions | CONDITION_BIT(NO_QUORUM_YET) | stored_state_defect(c);
 }

@@ -1,6 +1,13 @@
 #include "cluster/status/confirmed.h"
 
+#include <sys/param.h>
+
 #include "cluster/node/node.h"
+
+enum {
+    SETTLE_MS = 2500,    /* Heartbeats that waited during a pause arrive within this time of its end. */
+    PAUSE_MIN_MS = 1000, /* Smaller differences between the clocks are drift or slew. */
+};
 
 /* Returns 0 unless the peer is a voter that was in this leader's term. */
 static uint64_t supported_ms(const struct cluster *c, const struct peer *peer)
@@ -48,9 +55,22 @@ static uint64_t latest_confirmation_ms(const struct cluster *c)
     return at_ms > c->confirmed.at_ms ? at_ms : c->confirmed.at_ms;
 }
 
+static void read_clocks(struct cluster *c)
+{
+    struct confirmed *confirmed = &c->confirmed;
+    bool is_first = confirmed->recent.mono_ms == 0;
+    if (confirmed->at_ms == 0 || (!is_first && confirmed->at_ms < confirmed->recent.mono_ms + SETTLE_MS))
+        return;
+    uint64_t mono_ms = cluster_mono_ms(c);
+    struct clock_reading now = {mono_ms, cluster_time_at(c, mono_ms), clock_wall_ms(c->options.clock)};
+    confirmed->settled = is_first ? now : confirmed->recent;
+    confirmed->recent = now;
+}
+
 void confirmed_update(struct cluster *c)
 {
     c->confirmed.at_ms = latest_confirmation_ms(c);
+    read_clocks(c);
     if (!cluster_leads(c))
         c->confirmed.followed_ms = cluster_mono_ms(c);
 }
@@ -68,6 +88,29 @@ uint64_t cluster_state_age_ms(const struct cluster *c)
 {
     uint64_t confirmed_ms = cluster_confirmed_ms(c), now_ms = cluster_now_ms(c);
     return now_ms > confirmed_ms ? now_ms - confirmed_ms : 0;
+}
+
+/* Returns the estimate if it is earlier by more than the clocks can drift. */
+static uint64_t unless_paused(uint64_t time_ms, uint64_t estimate_ms)
+{
+    return estimate_ms + PAUSE_MIN_MS <= time_ms ? estimate_ms : time_ms;
+}
+
+void confirmed_date(const struct cluster *c, uint64_t *cluster_ms, uint64_t *wall_ms)
+{
+    const struct clock_reading *settled = &c->confirmed.settled;
+    uint64_t now_ms = cluster_now_ms(c), wall_now_ms = clock_wall_ms(c->options.clock);
+    uint64_t back_ms = MIN(cluster_state_age_ms(c), MIN(now_ms, wall_now_ms));
+    *cluster_ms = now_ms - back_ms;
+    *wall_ms = wall_now_ms - back_ms;
+    if (settled->mono_ms == 0 || raft_node_voters(c->node) == 1)
+        return; /* A sole voter misses nothing during a pause. */
+    /* A pause advances the wall clock at once, and the cluster's clock when a peer is next heard. */
+    uint64_t estimate_ms = settled->cluster_ms + (latest_confirmation_ms(c) - settled->mono_ms);
+    uint64_t dated_ms = unless_paused(*cluster_ms, MAX(estimate_ms, c->state.cluster.time_ms));
+    *wall_ms -= MIN(*cluster_ms - dated_ms, *wall_ms);
+    *wall_ms = unless_paused(*wall_ms, settled->wall_ms + (dated_ms - settled->cluster_ms));
+    *cluster_ms = dated_ms;
 }
 
 static unsigned normal_age_ms(const struct cluster *c)

@@ -19,12 +19,21 @@ struct confirmation {
     bool lacks_quorum; /* The sender leads, but has not heard from a majority recently. */
 };
 
+/* The three clocks, read at one instant. */
+struct clock_reading {
+    uint64_t mono_ms, cluster_ms, wall_ms;
+};
+
 struct confirmed {
     uint64_t at_ms;       /* monotonic; 0 if no quorum has confirmed the state since startup */
     uint64_t followed_ms; /* when this server was last known not to be the leader */
+    struct clock_reading recent, settled; /* 'settled' precedes the last confirmation by a few seconds. */
 };
 
 void confirmed_update(struct cluster *c); /* after each event */
+/* The time of the last confirmation on the cluster's clock and the wall clock, even if this server has since been
+ * paused with its monotonic clock stopped. The difference between the two is the offset that a restore needs. */
+void confirmed_date(const struct cluster *c, uint64_t *cluster_ms, uint64_t *wall_ms);
 /* Whether the last confirmation is as recent as it is in a working cluster. */
 bool confirmed_is_current(const struct cluster *c);
 bool confirmed_leader_lacks_quorum(const struct cluster *c); /* false on a follower */

@@ -99,6 +99,8 @@ static void a_clone_behind_nat_neither_elects_nor_sustains_a_leader(void **state
     until(t, second->ready && third->ready && is_suspect(second, clone) && is_suspect(third, clone));
     assert_false(clone_has_moved(clone->cluster));
     set_one(second, "one", 5);
+    assert_false(location_may_set_row(second->cluster, cluster_node_id(clone->cluster)));
+    assert_true(location_may_set_row(second->cluster, cluster_node_id(third->cluster)));
 
     until(t, leader_of(t) != NULL);
     struct ks *leader = leader_of(t), *follower = leader == second ? third : second;
@@ -123,11 +125,89 @@ static void a_clone_behind_nat_neither_elects_nor_sustains_a_leader(void **state
     assert_true(cluster_peer(leader->cluster, cluster_node_id(clone->cluster))->location.answered);
 }
 
+static bool reports_unverified(const struct ks *ks)
+{
+    return (cluster_conditions(ks->cluster) & CONDITION_BIT(UNVERIFIED)) != 0;
+}
+
+/* Its connections come from another address, so this has the effect of a firewall in front of its port. */
+static void ignore_callbacks(struct ks *ks)
+{
+    ks->cluster->transport->hub->handler.on_called_back = NULL;
+}
+
+static void an_unverified_leader_knows_it_and_keeps_the_quorum(void **state)
+{
+    struct three *t = *state;
+    three_form(t);
+    struct ks *a = with_lowest_id(t);
+    struct ks *b = &t->ks[(a - t->ks + 1) % SERVERS], *c = &t->ks[(a - t->ks + 2) % SERVERS];
+    uint8_t c_id[NODE_ID_LEN];
+    memcpy(c_id, cluster_node_id(c->cluster), NODE_ID_LEN);
+    repeat(a, cluster_priority(a->cluster, cluster_node_id(a->cluster), 200, on_ending, &ending));
+    if (!cluster_is_primary(a->cluster))
+        repeat(a, cluster_step_down(a->cluster, on_ending, &ending));
+    until(t, cluster_is_primary(a->cluster) && leader_of(t) == a);
+    assert_false(reports_unverified(a));
+
+    ignore_callbacks(a);
+    ks_close(b);
+    assert_ok(ks_open(b, NULL, NULL));
+    until(t, b->ready && is_suspect(b, a) && reports_unverified(a));
+    assert_int_equal(cluster_node_remove(a->cluster, c_id, NULL, NULL), E_NO_QUORUM);
+
+    ks_close(c);
+    until(t, cluster_peer(a->cluster, cluster_node_id(b->cluster))->location.cannot_lead);
+    repeat(a, cluster_step_down(a->cluster, on_ending, &ending));
+    struct ending transfer = {0};
+    assert_ok(cluster_transfer(a->cluster, cluster_node_id(b->cluster), on_ending, &transfer));
+    until(t, transfer.done);
+    assert_int_equal(transfer.err, E_STATE);
+    assert_true(cluster_is_primary(b->cluster) && leader_of(t) == a);
+    set_one(b, "one", 5);
+
+    a->cluster->transport->hub->handler.on_called_back = location_on_called_back;
+    until(t, !reports_unverified(a) && leader_of(t) == b);
+}
+
+static void an_upgrade_waits_for_an_unverified_server(void **state)
+{
+    static struct level_build old;
+    struct three *t = *state;
+    old = level_own;
+    old.level = CALLBACK_LEVEL - 1;
+    for (struct ks *ks = t->ks; ks < t->ks + SERVERS; ks++)
+        ks->build = &old;
+    three_form(t);
+    set_one(&t->ks[0], "zero", 4);
+    struct ks *a = with_lowest_id(t);
+    struct ks *b = &t->ks[(a - t->ks + 1) % SERVERS], *c = &t->ks[(a - t->ks + 2) % SERVERS];
+    a->build = b->build = c->build = NULL;
+    ks_close(a);
+    ks_close(b);
+    ks_close(c);
+    assert_ok(ks_open(a, NULL, NULL));
+    until(t, a->cluster->transport != NULL);
+    ignore_callbacks(a);
+    assert_ok(ks_open(b, NULL, NULL));
+    set_one(b, "one", 5); /* This needs the unverified server. */
+    assert_ok(ks_open(c, NULL, NULL));
+    until(t, c->ready && reports_unverified(a));
+    set_one(c, "two", 6);
+    set_one(c, "three", 7);
+    assert_int_equal(cluster_state(c->cluster)->level, CALLBACK_LEVEL - 1);
+
+    a->cluster->transport->hub->handler.on_called_back = location_on_called_back;
+    until(t, cluster_state(c->cluster)->level >= CALLBACK_LEVEL);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         THREE(a_clone_is_rejected_and_the_original_continues),
         THREE(a_clone_behind_nat_neither_elects_nor_sustains_a_leader),
+        THREE(an_unverified_leader_knows_it_and_keeps_the_quorum),
+        THREE(an_upgrade_waits_for_an_unverified_server),
     };
     if (!three_arguments(argc, argv))
         return 1;
