@@ -101,6 +101,11 @@ static void send_lead(struct cluster *c, const struct peer *to, uint8_t what, co
         return; /* whoever wants it says it again */
 }
 
+void cluster_lead_ask(struct cluster *c, const struct peer *leader, const uint8_t id[NODE_ID_LEN])
+{
+    send_lead(c, leader, LEAD_ASK, id);
+}
+
 static void hand_over(struct cluster *c, const struct peer *to, bool hold)
 {
     struct raft_node_update update;

@@ -39,6 +39,8 @@ unsigned cluster_rank(const struct cluster *c); /* how many connected voters pre
 bool cluster_is_well(const struct cluster *c);  /* may be primary */
 size_t cluster_signs(const struct cluster *c, uint64_t now_ms, struct coop_sign out[KS_NODE_MAX + 1]);
 void cluster_peer_gone(struct cluster *c, struct peer *peer); /* its end of the connection was closed */
+/* Asks the leader once to hand over to that server. Builds of every level understand this. */
+void cluster_lead_ask(struct cluster *c, const struct peer *leader, const uint8_t id[NODE_ID_LEN]);
 void cluster_lead_take(struct cluster *c, const struct peer *from, struct bytes body);
 void cluster_lead_begin(struct cluster *c); /* it leads from now on */
 void cluster_lead_watch(struct cluster *c); /* each turn */

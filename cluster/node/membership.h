@@ -66,8 +66,9 @@ struct removal_request {
     uint8_t id[NODE_ID_LEN];
     uint64_t number, term; /* of the last transmission */
     uint64_t deadline_ms;
-    bool forwarded; /* to an older leader; cluster_forward.c reports the outcome */
-    bool dropped;   /* This server is the one to remove, and a peer has applied that. */
+    uint64_t next_ask_ms; /* when an older leader is next asked to hand over */
+    bool forwarded;       /* to an older leader; cluster_forward.c reports the outcome */
+    bool dropped;         /* This server is the one to remove, and a peer has applied that. */
     cluster_done_fn done;
     void *context;
 };

@@ -7,7 +7,7 @@
 #include "base/ignore.h"
 #include "cluster/node/node.h"
 
-enum { MESSAGE_VERSION = 1, MESSAGE_LEN = 2 + 8 + 8 + NODE_ID_LEN };
+enum { MESSAGE_VERSION = 1, MESSAGE_LEN = 2 + 8 + 8 + NODE_ID_LEN, ASK_INTERVAL_MS = 500 };
 
 /* The values are part of the message format. */
 enum removal_verdict {
@@ -92,6 +92,33 @@ static void forward_to_older_leader(struct cluster *c, struct removal_request *r
     request->forwarded = cluster_propose(c, &command, on_forwarded, request) == E_OK;
 }
 
+/* Returns a key server that could lead and check the removal, or NULL. */
+static const struct node_record *find_newer_voter(const struct cluster *c, const uint8_t except[NODE_ID_LEN])
+{
+    for (const struct node_record *row = c->state.nodes; row < c->state.nodes + c->state.node_count; row++) {
+        const struct peer *peer = cluster_peer_by_raft(c, node_raft_id(row->id));
+        bool is_newer = cluster_is_self(c, row->id)
+                            ? c->levels.build->level >= MEMBERSHIP_LEVEL
+                            : peer != NULL && cluster_peer_fresh(c, peer) && peer->level >= MEMBERSHIP_LEVEL;
+        if (is_newer && row->role == NODE_VOTER && memcmp(row->id, except, NODE_ID_LEN) != 0 &&
+            raft_node_member(c->node, node_raft_id(row->id)) == MEMBER_VOTER)
+            return row;
+    }
+    return NULL;
+}
+
+/* It would carry out the requests of two servers at once, so it gets the command only if no other can lead. */
+static void ask_older_leader(struct cluster *c, const struct peer *leader, struct removal_request *request)
+{
+    const struct node_record *newer = find_newer_voter(c, request->id);
+    if (newer == NULL) {
+        forward_to_older_leader(c, request);
+    } else if (cluster_mono_ms(c) >= request->next_ask_ms) {
+        request->next_ask_ms = cluster_mono_ms(c) + ASK_INTERVAL_MS;
+        cluster_lead_ask(c, leader, newer->id);
+    }
+}
+
 static void enqueue(struct cluster *c, const uint8_t requester[NODE_ID_LEN], uint64_t number,
                     const uint8_t id[NODE_ID_LEN])
 {
@@ -119,7 +146,7 @@ static void transmit(struct cluster *c, struct removal_request *request)
         if (send_message(c, leader->id, VERDICT_REQUESTED, request->number, request->id) == E_OK)
             request->term = raft_node_term(c->node);
     } else if (leader != NULL && leader->level != 0) {
-        forward_to_older_leader(c, request);
+        ask_older_leader(c, leader, request);
     }
 }
 

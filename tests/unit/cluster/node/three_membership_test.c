@@ -133,19 +133,37 @@ static void apply_refuses_to_remove_a_voter(void **state)
     until(t, same_state(t));
 }
 
-static void form_below_level_4(struct three *t)
+static const struct level_build *older_build(void)
 {
     static struct level_build older;
     older = level_own;
     older.level = MEMBERSHIP_LEVEL - 1;
-    t->ks[0].build = &older;
+    return &older;
+}
+
+static void form_below_level_4(struct three *t)
+{
+    t->ks[0].build = older_build();
     form(t);
 }
 
-static void a_request_reaches_an_older_leader_as_a_command(void **state)
+static void an_older_leader_hands_over_before_a_removal(void **state)
 {
     struct three *t = *state;
     struct ending ending = {0};
+    form_below_level_4(t);
+    request_removal(&t->ks[1], &t->ks[2], &ending);
+    await_ending(t, &ending);
+    assert_ok(ending.err);
+    assert_ptr_equal(leader_of(t), &t->ks[1]);
+    assert_commits(&t->ks[0], 2);
+}
+
+static void an_older_leader_gets_the_command_if_no_newer_server_can_lead(void **state)
+{
+    struct three *t = *state;
+    struct ending ending = {0};
+    t->ks[1].build = older_build();
     form_below_level_4(t);
     request_removal(&t->ks[1], &t->ks[2], &ending);
     await_ending(t, &ending);
@@ -223,7 +241,8 @@ int main(int argc, char **argv)
         THREE(the_next_leader_restores_a_server_whose_removal_was_interrupted),
         THREE(forwarded_removals_take_the_same_path),
         THREE(apply_refuses_to_remove_a_voter),
-        THREE(a_request_reaches_an_older_leader_as_a_command),
+        THREE(an_older_leader_hands_over_before_a_removal),
+        THREE(an_older_leader_gets_the_command_if_no_newer_server_can_lead),
         THREE(a_voter_whose_row_an_older_leader_removed_is_dropped),
         THREE(a_server_that_has_missed_a_join_follows_the_new_server),
         THREE(an_interrupted_join_resumes_with_the_same_token),
