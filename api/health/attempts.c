@@ -75,14 +75,10 @@ static int compare_with_address(const void *address, const void *attempt)
     return addr_compare(address, &((const struct health_attempt *)attempt)->address);
 }
 
-const struct health_verdict *attempts_take(struct health *health, const struct addr *address)
+struct health_attempt *attempts_find(struct health *health, const struct addr *address)
 {
-    struct health_attempt *attempt =
-        bsearch(address, health->attempts, health->attempt_count, sizeof(*attempt), compare_with_address);
-    if (attempt == NULL)
-        return NULL;
-    attempt->attributed = true;
-    return &attempt->verdict;
+    return bsearch(address, health->attempts, health->attempt_count, sizeof(*health->attempts),
+                   compare_with_address);
 }
 
 void health_add_attempts(struct health *health)

@@ -76,8 +76,9 @@ void servers_judge(struct health *health);
 void observation_judge(const struct health *health, const struct observation *observation,
                        struct health_verdict *out);
 void attempts_read(struct health *health);
-/* Returns the verdict on an address that keeps failing to register, or NULL. */
-const struct health_verdict *attempts_take(struct health *health, const struct addr *address);
+/* Returns the failure of an address that keeps failing to register, or NULL. It is reported on its own unless the
+ * caller attributes it to a member. */
+struct health_attempt *attempts_find(struct health *health, const struct addr *address);
 
 static inline uint64_t seconds_between(uint64_t from_ms, uint64_t to_ms)
 {

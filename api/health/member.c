@@ -69,13 +69,28 @@ static void judge_report(const struct member_told *told, struct health_verdict *
     }
 }
 
+/* Returns the latest failure at a member's address, or NULL. A refusal that no registration has followed is not the
+ * member's if it has reported since. Then another agent on that router, or behind that NAT, is being refused. */
+static const struct health_verdict *take_attempt(struct health *health, const struct member_record *member,
+                                                 uint64_t heard_ms)
+{
+    struct health_attempt *attempt = attempts_find(health, &member->endpoint.addr);
+    if (attempt == NULL)
+        return NULL;
+    const struct health_verdict *verdict = &attempt->verdict;
+    bool is_refusal = verdict->cause == CAUSE_UNKNOWN_GROUP || verdict->cause == CAUSE_UNAUTHORIZED;
+    attempt->attributed |=
+        !is_refusal || verdict->evidence_ms > heard_ms || verdict->evidence_ms <= member->last_ms;
+    return verdict;
+}
+
 void health_judge_member(struct health *health, const struct member_record *member,
                          const struct member_told *told, struct health_verdict *out)
 {
     static const struct member_told nothing;
-    const struct health_verdict *attempt = attempts_take(health, &member->endpoint.addr);
     told = told != NULL ? told : &nothing;
     uint64_t heard_ms = told->interval_s != 0 ? api_key_time_ms(told->heard_ms) : 0;
+    const struct health_verdict *attempt = take_attempt(health, member, heard_ms);
     *out = (struct health_verdict){.cause = CAUSE_NONE,
                                    .evidence_ms = heard_ms != 0 ? heard_ms : member->last_ms};
     /* A later report or registration, possibly at another server, ends the failure. But a registration is
@@ -90,10 +105,12 @@ void health_judge_member(struct health *health, const struct member_record *memb
 void health_judge_absent(struct health *health, const struct addr *address, uint64_t left_ms,
                          struct health_verdict *out)
 {
-    const struct health_verdict *attempt = attempts_take(health, address);
+    struct health_attempt *attempt = attempts_find(health, address);
     *out = (struct health_verdict){.since_ms = left_ms, .evidence_ms = left_ms};
-    if (attempt != NULL)
-        *out = *attempt;
-    else
+    if (attempt == NULL) {
         verdict_set(out, CAUSE_ABSENT, "it was dropped from the group and has not registered again");
+        return;
+    }
+    attempt->attributed = true;
+    *out = attempt->verdict;
 }

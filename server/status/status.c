@@ -87,21 +87,27 @@ static void observe(const struct core *core, observe_fn add, void *context)
         add(context, &o);
 }
 
-/* When the list is full, the most frequent kind makes room, so that a flood of one kind hides no other. */
+/* When the list is full, the oldest of the most frequent kind makes room. A flood of one kind then hides no other,
+ * and failures that have ended hide none that continues. */
 static void add_shared(void *context, const struct observation *observation)
 {
     struct observations *out = context;
-    size_t counts[OBSERVATION_KIND_COUNT] = {0}, victim = 0;
+    size_t counts[OBSERVATION_KIND_COUNT] = {0};
+    struct observation *victim = out->list;
     if (out->count < OBSERVATION_SHARED_MAX) {
         out->list[out->count++] = *observation;
         return;
     }
     out->omitted++;
+    counts[observation->kind]++;
     for (size_t i = 0; i < out->count; i++)
-        if (++counts[out->list[i].kind] >= counts[out->list[victim].kind])
-            victim = i;
-    if (counts[observation->kind] + 1 < counts[out->list[victim].kind])
-        out->list[victim] = *observation;
+        counts[out->list[i].kind]++;
+    for (struct observation *o = out->list; o < out->list + out->count; o++)
+        if (counts[o->kind] > counts[victim->kind] ||
+            (counts[o->kind] == counts[victim->kind] && o->age_ms > victim->age_ms))
+            victim = o;
+    if (counts[observation->kind] < counts[victim->kind] || observation->age_ms < victim->age_ms)
+        *victim = *observation;
 }
 
 void status_judge(const struct status_source *source, struct verdict *verdict,

@@ -177,6 +177,32 @@ static void an_address_that_fails_at_several_servers_counts_once(void **state)
     assert_int_equal(json_array_size(json_object_get(report, "problems")), 2);
 }
 
+static void a_working_member_does_not_hide_a_refused_agent_at_its_address(void **state)
+{
+    (void)state;
+    const struct api_options options = {
+        .health = read_own, .peers = read_cluster, .observations = read_observations, .now_ms = now_ms};
+    static struct member_record member;
+    const struct member_told told = {
+        .interval_s = 240, .heard_ms = now_ms(NULL), .datapath = REPORT_DATAPATH_WORKS};
+    member.endpoint.addr = addr_v4(10, 1, 13, 2);
+    observed.count = 1;
+    observed.list[0] =
+        (struct observation){.kind = OBSERVED_UNKNOWN_GROUP, .address = member.endpoint.addr, .age_ms = 2000};
+    for (uint64_t registered_ago_ms = 1000; registered_ago_ms <= 3000; registered_ago_ms += 2000) {
+        struct health_verdict verdict;
+        struct health *health = health_open(&options, NULL);
+        member.last_ms = now_ms(NULL) - registered_ago_ms;
+        health_judge_member(health, &member, &told, &verdict);
+        health_add_attempts(health);
+        json_decref(report);
+        report = health_report_json(health);
+        health_free(health);
+        assert_int_equal(verdict.state, HEALTH_HEALTHY);
+        assert_string_equal(text_of(report, "state"), registered_ago_ms < 2000 ? "healthy" : "failed");
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -186,6 +212,7 @@ int main(void)
         cmocka_unit_test_setup(a_missing_or_stale_verdict_is_unknown, all_well),
         cmocka_unit_test_setup(a_broken_link_between_two_peers_is_reported, all_well),
         cmocka_unit_test_setup(an_address_that_fails_at_several_servers_counts_once, all_well),
+        cmocka_unit_test_setup(a_working_member_does_not_hide_a_refused_agent_at_its_address, all_well),
     };
     return cmocka_run_group_tests(tests, NULL, free_report);
 }
