@@ -101,7 +101,7 @@ void agent_time_start(struct agent *agent)
 void agent_time_settle(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
 {
     agent_time_need_key(agent, agent->teks.out_spi, out);
-    if (agent->time_window_ms != 0)
+    if (agent->time_window_ms != 0 || !agent->registered) /* The clock of the previous run goes on. */
         time_mark_update(&agent->learned.time, &agent->clock, &agent->key_times, agent->stopped, now_ms);
 }
 
