@@ -7,6 +7,8 @@ static void form(struct three *t)
     three_form(t);
     until(t, same_state(t) && leader_of(t) == &t->ks[0] && cluster_is_primary(t->ks[0].cluster) &&
                  t->ks[1].ready && t->ks[2].ready && !raft_node_is_changing(t->ks[0].cluster->node));
+    for (size_t i = 0; i < SERVERS; i++) /* Each has heard both others, so it could do without itself. */
+        until(t, membership_keeps_quorum(t->ks[i].cluster, t->ks[i].cluster->raft_id, MEMBER_NONE));
 }
 
 static void request_removal(struct ks *by, const struct ks *target, struct ending *ending)
