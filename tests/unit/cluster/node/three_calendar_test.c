@@ -155,11 +155,31 @@ static void the_calendar_follows_the_majority_of_the_clocks_that_are_set(void **
     assert_int_equal(calendar_correction_ms(1000, (uint64_t[]){now}, 1), now - 1000);
 }
 
+/* To a server whose monotonic clock stood still, a pause is a jump of the wall clock and then of the cluster's. */
+static void a_backup_after_a_pause_is_dated_before_it(void **state)
+{
+    struct three *t = form(state);
+    struct cluster *c = t->ks[1].cluster;
+    until(t, confirmed_is_current(c) && c->confirmed.at_ms != 0);
+    struct backup_head before = cluster_backup_head(c);
+    shift_days = 1;
+    for (int has_heard_a_peer = 0; has_heard_a_peer <= 1; has_heard_a_peer++) {
+        c->time.clock.base_ms += (uint64_t)(has_heard_a_peer * day_ms);
+        confirmed_update(c);
+        struct backup_head after = cluster_backup_head(c);
+        assert_in_range(after.wall_ms, before.wall_ms - 1000, before.wall_ms + 1000);
+        assert_in_range(after.cluster_ms, before.cluster_ms - 1000, before.cluster_ms + 1000);
+    }
+    c->time.clock.base_ms -= (uint64_t)day_ms;
+    until(t, cluster_backup_head(c).wall_ms > before.wall_ms + (uint64_t)day_ms);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_calendar_follows_the_majority_of_the_clocks_that_are_set),
         THREE(a_cluster_restarts_after_its_certificates_and_its_ca_expired),
+        THREE(a_backup_after_a_pause_is_dated_before_it),
         THREE(the_ca_is_renewed_before_it_expires),
         THREE(a_rotation_waits_for_every_server_and_survives_restarts),
         THREE(after_a_rotation_the_previous_ca_is_not_trusted),
