@@ -256,13 +256,23 @@ static err_t require_lost(struct restore *r, struct restore_report *out)
     return lives ? E_STATE : E_OK;
 }
 
+static void describe_old_cluster(struct fence_record *record, const struct ks_state *state)
+{
+    record->members = ks_state_largest_group(state);
+    for (const struct node_record *node = state->nodes; node < state->nodes + state->node_count; node++)
+        if (node->role != NODE_WITNESS)
+            fence_record_add_service(record, &node->address, node->advertised.port);
+    for (size_t i = 0; i < state->group_count; i++) /* A standalone server may have no row. */
+        fence_record_add_service(record, &state->groups[i]->record.config.server_addr, 0);
+}
+
 static err_t make_successor(struct restore *r, const struct backup_head *head)
 {
     uint64_t wall_ms = clock_wall_ms(r->options->clock);
     r->fence.since_ms = head->cluster_ms + (wall_ms > head->wall_ms ? wall_ms - head->wall_ms : 0);
     fence_record_set_targets(&r->fence, r->state.nodes, r->state.node_count);
     if (!r->source->is_recovery)
-        fence_record_describe(&r->fence, &r->state);
+        describe_old_cluster(&r->fence, &r->state);
     err_t err = ks_restore(&r->state, r->source->data_key, &r->new_key, r->options->rng);
     if (err != E_OK)
         return err;

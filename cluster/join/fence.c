@@ -1,9 +1,7 @@
 #include "cluster/join/fence.h"
 
 #include <string.h>
-#include <sys/param.h>
 
-#include "cluster/state/ks_state.h"
 #include "storage/record_part.h"
 
 static const uint8_t magic[8] = {'Q', 'R', 'T', 'F', 'E', 'N', 'C', '1'};
@@ -123,15 +121,7 @@ void fence_record_set_targets(struct fence_record *record, const struct node_rec
     }
 }
 
-uint32_t fence_largest_group(const struct ks_state *state)
-{
-    size_t largest = 0;
-    for (size_t i = 0; i < state->group_count; i++)
-        largest = MAX(largest, state->groups[i]->members.count);
-    return (uint32_t)largest;
-}
-
-static void add_service(struct fence_record *record, const struct addr *addr, uint16_t port)
+void fence_record_add_service(struct fence_record *record, const struct addr *addr, uint16_t port)
 {
     const struct addr wildcard = {.family = addr->family};
     const struct endpoint service = {*addr, port != 0 ? port : GDOI_PORT};
@@ -140,16 +130,6 @@ static void add_service(struct fence_record *record, const struct addr *addr, ui
             return;
     if (!addr_equal(addr, &wildcard) && record->service_count < KS_NODE_MAX)
         record->services[record->service_count++] = service;
-}
-
-void fence_record_describe(struct fence_record *record, const struct ks_state *state)
-{
-    record->members = fence_largest_group(state);
-    for (const struct node_record *node = state->nodes; node < state->nodes + state->node_count; node++)
-        if (node->role != NODE_WITNESS)
-            add_service(record, &node->address, node->advertised.port);
-    for (size_t i = 0; i < state->group_count; i++) /* A standalone server may have no row. */
-        add_service(record, &state->groups[i]->record.config.server_addr, 0);
 }
 
 static struct row_key record_key(size_t index)

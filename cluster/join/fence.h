@@ -24,8 +24,6 @@ enum {
     FENCE_RECORD_MAX = 4,               /* replaced clusters that are remembered */
 };
 
-struct ks_state;
-
 enum fence_verdict {
     FENCE_ABSENT,      /* no server of the old cluster is at that address */
     FENCE_ACCEPTED,    /* it is fenced */
@@ -80,9 +78,8 @@ err_t fence_permit_open(const struct fence_record *record, const struct wrap_key
                         uint8_t out[FENCE_NOTICE_MAX], size_t *out_len) MUST_USE;
 
 void fence_record_set_targets(struct fence_record *record, const struct node_record *nodes, size_t count);
-/* Fills members and services. */
-void fence_record_describe(struct fence_record *record, const struct ks_state *state);
-uint32_t fence_largest_group(const struct ks_state *state); /* returns its number of members */
+/* Ignores a duplicate or a wildcard address. Port 0 is the standard port. */
+void fence_record_add_service(struct fence_record *record, const struct addr *addr, uint16_t port);
 err_t fence_record_decode(struct fence_record *out, struct bytes row) MUST_USE;
 /* Index 0 is the most recently replaced cluster. E_NOT_FOUND. */
 err_t fence_record_get(struct store_txn *txn, size_t index, struct fence_record *out) MUST_USE;

@@ -108,7 +108,7 @@ void cluster_fence_request(struct cluster *c, struct bytes request, cluster_join
     struct fence_reply reply = {.verdict = FENCE_ABSENT,
                                 .lacks_quorum =
                                     !c->was_ready || cluster_state_age_ms(c) > ELECTION_ALLOWANCE_MS,
-                                .members = fence_largest_group(&c->state)};
+                                .members = ks_state_largest_group(&c->state)};
     uint8_t encoded[FENCE_REPLY_MAX];
     struct writer w = writer_over(encoded, sizeof(encoded));
     if (fence_notice_decode(&notice, request) == E_OK &&

@@ -260,3 +260,12 @@ const struct kek_record *ks_push_kek(const struct ks_group *group)
         return &r->previous_kek;
     return &r->kek;
 }
+
+uint32_t ks_state_largest_group(const struct ks_state *state)
+{
+    size_t largest = 0;
+    for (size_t i = 0; i < state->group_count; i++)
+        if (state->groups[i]->members.count > largest)
+            largest = state->groups[i]->members.count;
+    return (uint32_t)largest;
+}

@@ -238,6 +238,7 @@ void ks_state_report_effects(struct ks_state *state, ks_applied_fn applied, void
 bool ks_told_alike(const struct group_config *a, const struct group_config *b);
 
 const struct ks_group *ks_state_group(const struct ks_state *state, uint32_t group_id);
+uint32_t ks_state_largest_group(const struct ks_state *state); /* returns its number of members */
 const struct ks_group *ks_state_group_by_identity(const struct ks_state *state, const struct identity *identity);
 /* By whatever letter case a member wrote its name in; not for what is replicated. */
 const struct ks_group *ks_state_group_asked(const struct ks_state *state, const struct identity *identity);

@@ -8,6 +8,7 @@
 #include "base/event.h"
 #include "base/text/hex.h"
 #include "gm-agent/member/agent_parts.h"
+#include "proto/gdoi/lineage_message.h"
 
 enum {
     QUERY_INTERVAL_MS = 3600000,

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "proto/gdoi/lineage_message.h"
 #include "proto/gdoi/pull_message.h"
 
 static const struct payload_rule message_2 = {

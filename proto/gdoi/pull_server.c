@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "proto/gdoi/lineage_message.h"
 #include "proto/gdoi/pull_message.h"
 
 /* Vendor ids are hashed like all else and tell us nothing here. */

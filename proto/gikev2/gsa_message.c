@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "proto/gdoi/entry_list.h"
+#include "proto/gdoi/lineage_message.h"
 #include "proto/gikev2/gsa_payload.h"
 
 enum { TIME_WINDOW_MS_MAX = 100000 };

@@ -28,7 +28,7 @@ enum exchange_type {
     EXCHANGE_PULL = 32,
     EXCHANGE_PUSH = 33,
     EXCHANGE_PUSH_ACK = 35,
-    EXCHANGE_SUCCESSOR = 248, /* private use; see proto/group/lineage.h */
+    EXCHANGE_SUCCESSOR = 248, /* private use; see proto/gdoi/lineage_message.h */
 };
 
 enum payload_type {

@@ -1,10 +1,10 @@
-/* ping.h - detects a replaced cluster at the addresses where it served members (proto/group/lineage.h).
+/* ping.h - detects a replaced cluster at the addresses where it served members (proto/gdoi/lineage_message.h).
  * That works where the join ports do not: behind a firewall, and with a standalone server, which has none. */
 #ifndef SERVER_SUCCESSION_PING_H
 #define SERVER_SUCCESSION_PING_H
 
 #include "cluster/join/fence.h"
-#include "proto/group/lineage.h"
+#include "proto/gdoi/lineage_message.h"
 #include "server/core/context.h"
 
 /* Zero-initialized by its owner. Times are monotonic. */

@@ -8,7 +8,7 @@
 
 #include "cluster/join/fence.h"
 #include "cluster/status/readiness.h"
-#include "proto/group/lineage.h"
+#include "proto/gdoi/lineage_message.h"
 #include "server/core/context.h"
 
 enum { SUCCESSION_PROBE_MAX = FENCE_RECORD_MAX * FENCE_TARGET_MAX };
