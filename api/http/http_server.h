@@ -89,7 +89,8 @@ struct api_health {
     struct api_upstream upstreams[GROUP_MAX]; /* at the primary */
     size_t upstream_count;
     uint64_t minority_ms; /* no quorum, committed keys are served until then (cluster time); 0: not so */
-    struct verdict verdict; /* as sent to the other key servers; it has no findings before there is a cluster */
+    struct verdict
+        verdict; /* as sent to the other key servers; it has no findings before there is a cluster */
     struct api_disk disk;
 };
 
@@ -110,14 +111,14 @@ struct api_node {
     uint32_t level; /* of its build; 0: not told yet */
     struct api_link link;
     bool unverified; /* connected, but not found at its committed address */
-    bool went_back; /* its disk did: it is silent under this id */
+    bool went_back;  /* its disk did: it is silent under this id */
     bool clock_known;
     int64_t clock_ahead_ms;             /* its wall clock, of the others' */
     uint8_t version[BUILD_VERSION_LEN]; /* of its build; zeros: not told */
     unsigned sync_ms;
     uint64_t entries_behind, snapshot_received, snapshot_total; /* zeros unless it is catching up */
-    char name[SERVER_LABEL_MAX];        /* unique within the cluster */
-    enum verdict_source verdict_source; /* The rest applies only to peers. */
+    char name[SERVER_LABEL_MAX];                                /* unique within the cluster */
+    enum verdict_source verdict_source;                         /* The rest applies only to peers. */
     struct verdict verdict;
     uint64_t verdict_age_ms;
 };

@@ -22,7 +22,7 @@ struct learned {
     struct server_list clusters[LEARNED_CLUSTER_MAX]; /* the one that answered last comes first */
     struct selector acl[POLICY_SELECTOR_MAX];
     size_t acl_count;
-    uint64_t server_time_s; /* a recent reading of a key server's wall clock; 0: none */
+    uint64_t server_time_s;   /* a recent reading of a key server's wall clock; 0: none */
     struct lineage successor; /* the newest restored or recovered cluster with which it has registered */
     uint8_t replaced[LEARNED_REPLACED_MAX][LINEAGE_ID_LEN]; /* the predecessors of all such clusters */
     size_t replaced_count;

@@ -62,9 +62,9 @@ struct member_report {
     char failure[REPORT_TEXT_MAX]; /* likewise */
     uint64_t wall_s;               /* 0: not told */
     enum group_mode mode;
-    uint64_t terms_digest;  /* see policy_terms_digest; 0: neither it nor the mode was sent */
-    uint16_t interval_s;    /* 0: not sent */
-    struct key_status keys; /* sent only with interval_s */
+    uint64_t terms_digest;   /* see policy_terms_digest; 0: neither it nor the mode was sent */
+    uint16_t interval_s;     /* 0: not sent */
+    struct key_status keys;  /* sent only with interval_s */
     struct report_time time; /* sent only with keys */
 };
 
@@ -77,7 +77,7 @@ struct report_answer {
     struct server_list cluster; /* empty: not sent */
     bool report_soon;           /* the report could not be recorded; sent only with the cluster */
     struct key_directive keys;
-    bool no_quorum; /* Other servers may have newer keys. */
+    bool no_quorum;         /* Other servers may have newer keys. */
     uint64_t pseudotime_us; /* 0: not sent */
 };
 

@@ -160,8 +160,8 @@ struct server {
     struct disk_space space;
     bool address_lost; /* node.listen has left its interface since the socket was bound */
     bool alone_told;
-    atomic_uint_least64_t peers_read_ms;  /* when a client last read the peers */
-    pthread_mutex_t health_lock;          /* guards the rest, which the HTTP thread reads */
+    atomic_uint_least64_t peers_read_ms; /* when a client last read the peers */
+    pthread_mutex_t health_lock;         /* guards the rest, which the HTTP thread reads */
     struct api_health health;
     struct x509_own *own; /* the configured certificate */
     struct api_cluster peers;

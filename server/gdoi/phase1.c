@@ -35,8 +35,8 @@ static void report(struct core *core, struct ike_sa *sa, err_t err)
     bool hint = (err == E_CERT_ID || err == E_CERT_USE) && !sa->half->mm.router_certificates;
     snprintf(why, sizeof(why), "%s%s", err_text(sa->half->last_error),
              hint ? "; for a router, see the group setting router_certificates" : "");
-    registration_failed(core, ISAKMP, sa->half->last_error == E_AUTH ? "MM_WRONG_KEY" : "MM_FAILED", &sa->peer,
-                        NULL, "%s", why);
+    registration_failed(core, ISAKMP, sa->half->last_error == E_AUTH ? "MM_WRONG_KEY" : "MM_FAILED",
+                        &sa->peer, NULL, "%s", why);
     addr_format(&sa->peer, text);
     if (err_is_certificate(err))
         limited_event(core, IKMP_INVAL_CERT, text, why);

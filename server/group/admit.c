@@ -46,10 +46,11 @@ static bool log_denial(struct core *core, const struct group_peer *peer, const s
     if (is_unlisted)
         log_unproven_name(core, peer, group);
     identity_format(&peer->identity, text);
-    registration_failed(core, REGISTRATION, info->trace, &peer->endpoint.addr, name, "%s: %s", text,
-                        is_unlisted && !identity_equal(&peer->identity, &peer->claimed)
-                            ? "its address is not in the group's member list, and its key does not prove its name"
-                            : info->text);
+    registration_failed(
+        core, REGISTRATION, info->trace, &peer->endpoint.addr, name, "%s: %s", text,
+        is_unlisted && !identity_equal(&peer->identity, &peer->claimed)
+            ? "its address is not in the group's member list, and its key does not prove its name"
+            : info->text);
     if (denial == DENIAL_BARRED)
         limited_event(core, KS_GM_BARRED, text, name);
     else if (denial == access_check_protocol(&group->record.config, peer->protocol))

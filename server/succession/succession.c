@@ -42,8 +42,8 @@ struct succession {
     size_t probe_count;
     struct ping ping;
     bool ping_reported;
-    uint64_t look_until_ms; /* 0 before the first probe */
-    bool in_service;        /* It was recovered, or a member has registered since its restore. */
+    uint64_t look_until_ms;    /* 0 before the first probe */
+    bool in_service;           /* It was recovered, or a member has registered since its restore. */
     char rival[HOST_TEXT_MAX]; /* where the old cluster answered before that; empty: nowhere */
 };
 

@@ -121,7 +121,8 @@ static void the_lack_of_a_quorum_is_sent_with_or_without_a_directive(void **stat
 {
     (void)state;
     for (uint32_t i = 0; i < 8; i++) {
-        struct report_answer sent = {.no_quorum = i % 2 != 0, .keys.spread_ms = i & 2, .pseudotime_us = i & 4};
+        struct report_answer sent = {
+            .no_quorum = i % 2 != 0, .keys.spread_ms = i & 2, .pseudotime_us = i & 4};
         struct report_answer received;
         struct writer w = writer_over(buffer, sizeof(buffer));
         report_answer_encode(&w, &sent);
