@@ -146,6 +146,12 @@ void branches_restart_during(struct estate *e, unsigned set, unsigned duration_m
 void branches_hear(struct sim_server *s, const struct endpoint *to, struct bytes datagram)
 {
     struct estate *e = s->sim->one_cluster;
+    int cluster = e->machines[s->index].cluster;
+    int end = net_end_of(s->sim, &to->addr);
+    /* Routers other than gm-agent would accept its rekeys. */
+    if (cluster != NONE && e->clusters[cluster]->rehearsal && !e->clusters[cluster]->was_isolated)
+        EXPECT(e, "rehearsal", end >= 0 && end < SIM_SERVER_MAX, "server %d sends a datagram to members",
+               s->index);
     keys_note_state(e, s);
     EACH (i, branches_all(e))
         host_offer(&e->branches[i].host, s, to, datagram);

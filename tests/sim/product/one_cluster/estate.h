@@ -32,6 +32,7 @@ enum { NEEDS_PEERS = 1, NEEDS_NAMES = 2, NEEDS_REPLAY = 4 };
 struct known_cluster {
     unsigned predecessors;
     bool rehearsal;
+    bool was_isolated;       /* The rehearsal started where it could not reach production. */
     uint64_t log[INDEX_MAX]; /* a hash of the first command at each index; 0: none was seen */
 };
 

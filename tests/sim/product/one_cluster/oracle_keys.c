@@ -93,6 +93,9 @@ void keys_installed(struct branch *b, const struct datapath_state *state)
         teks[i] = known_tek(b->estate, state->in[i]->spi);
         if (!accepts(b, teks[i]))
             check_origin(b, teks[i]);
+        EXPECT(b->estate, "replay", state->in_lead_us[i] + REPLAY_SLACK_US >= teks[i]->kept_lead_us[b->index],
+               "member %d has lost its lead under key %08x in a power failure", b->index, teks[i]->spi);
+        teks[i]->kept_lead_us[b->index] = 0;
     }
     for (b->accept_count = 0; b->accept_count < state->in_count; b->accept_count++)
         b->accepts[b->accept_count] = teks[b->accept_count];
@@ -145,10 +148,6 @@ static void check_replay(const struct branch *b, struct known_tek *tek)
 {
     struct estate *e = b->estate;
     uint64_t *latest_us = &tek->latest_us[b->index], now_us = pseudotime_us(b, tek);
-    uint64_t clock_us = group_clock_us(&b->clock, host_mono_ms(&b->host));
-    EXPECT(e, "replay", now_us + REPLAY_SLACK_US >= clock_us + tek->kept_lead_us[b->index],
-           "member %d has lost its lead under key %08x in a power failure", b->index, tek->spi);
-    tek->kept_lead_us[b->index] = 0;
     if (now_us + REPLAY_SLACK_US >= *latest_us) {
         *latest_us = now_us > *latest_us ? now_us : *latest_us;
         return;

@@ -245,8 +245,10 @@ void play_rehearsal(struct estate *e)
     begin_undisturbed(e);
     if (isolated)
         network_split(e, 1U << UNLISTED, 0);
-    e->clusters[restore(e, UNLISTED, backup)]->rehearsal = true;
-    run_during(e, isolated ? draw(e, REHEARSAL_MS) : 0);
+    struct known_cluster *copy = e->clusters[restore(e, UNLISTED, backup)];
+    copy->rehearsal = true;
+    copy->was_isolated = isolated;
+    run_during(e, isolated ? draw_delay_ms(e, REHEARSAL_MS) : 0);
     network_heal(e);
     run_during(e, REHEARSAL_MS);
     if (draw(e, 2) == 0)
