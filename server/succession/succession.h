@@ -1,7 +1,7 @@
 /* succession.h - what a restored or recovered cluster does about the clusters that it replaced (decision 0009).
  *
  * It tells members its lineage, and probes the join ports of the old servers (cluster/join/fence.h). A restored
- * cluster may be a rehearsal, so it serves nobody if it finds the old cluster running before any member has moved,
+ * cluster may be a rehearsal, so it stays passive if it finds the old cluster running before any member has moved,
  * and it fences old servers only after most members have. */
 #ifndef SERVER_SUCCESSION_SUCCESSION_H
 #define SERVER_SUCCESSION_SUCCESSION_H

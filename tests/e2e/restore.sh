@@ -143,7 +143,7 @@ netlab_start "ksd$survivor" "ks$survivor" "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd$
 check "the restored cluster fences the survivor, because both members have moved" \
     netlab_wait 20 e2e_log_at_least "ksd$other" OLD_SERVER_FENCED 1
 is_fenced() { netlab_ksctl "$1" show readyz 2>&1 | grep -q 'this key server is fenced'; }
-check "it serves nobody" netlab_wait 5 is_fenced "$survivor"
+check "it rejects registrations" netlab_wait 5 is_fenced "$survivor"
 check "the members have recorded the succession" e2e_log_at_least gm1 GM_SUCCESSOR 1
 
 # A rehearsal beside a standalone server, which has no cluster port at which --restore could notice it.
