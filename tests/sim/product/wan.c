@@ -11,6 +11,7 @@ enum {
     SETTLE_MS = 10000,
     STABLE_MS = 10000,
     KEYS = 2400,
+    QUEUE_WAIT_MS = 50,
     SLOW_KBIT_S = 256,
     OVERHEAD_PERCENT = 130,
 };
@@ -135,6 +136,9 @@ static void catch_up(struct sim *sim, struct sim_server *leader, bool by_snapsho
     uint64_t last = raft_node_last(late->cluster->node);
     server_crash(late, false, UINT32_MAX);
     for (unsigned i = 1; i <= KEYS; i++) {
+        /* The burst is faster than some disks, and a full queue asks its callers to wait. */
+        for (unsigned ms = 0; ms < QUEUE_WAIT_MS && leader->cluster->proposals.count == PROPOSAL_MAX; ms++)
+            sim_run(sim, sim->now_ms + 1);
         set_key(leader, i);
         if (i % (by_snapshot ? 7 : 100) == 0)
             sim_run(sim, sim->now_ms + 3);
