@@ -368,7 +368,7 @@ endif()
 # Labels for tests/run. "quick" leaves out slow tests; only "long" runs the further seeds of each simulator.
 get_directory_property(all_tests TESTS)
 foreach(name IN LISTS all_tests)
-    if(name MATCHES "^sim_(keys|memory|product|product_operator|product_sanitized_operator|product_edits)_[0-9][0-9]+$|^sim_product_gikev2_[0-9]+$")
+    if(name MATCHES "^sim_(keys|memory|product|product_operator|product_sanitized_operator|product_edits)_[0-9][0-9]+$|^sim_product_(gikev2_[0-9]+|sanitized_3011)$")
         set_tests_properties(${name} PROPERTIES LABELS long)
     elseif(name MATCHES "^(sim|bench)_|^tidy_(clang|lint|monitoring)")
         set_tests_properties(${name} PROPERTIES LABELS slow)

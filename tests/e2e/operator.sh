@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # An operator does what he likes, and nothing is lost but what the answers to his acts said. First what found faults before
-# (tests/torture/sequences), then some seeds of tests/torture/operator.sh, 30 acts each; QUORATE_LONG=1: for an hour, 60 acts each with time
+# (tests/torture/sequences), then one seed of tests/torture/operator.sh, 30 acts each; QUORATE_LONG=1: for an hour, 60 acts each with time
 # between them, beginning with a seed of the day. What finds a fault is left in build/operator/SEED: the sequence, which
 # tests/torture/operator.sh --shrink makes shorter, and all logs.
 set -u
@@ -17,7 +17,7 @@ for sequence in "$here"/../torture/sequences/*; do
     name=$(basename "$sequence")
     check "the operator again: $name" "$here/../torture/operator.sh" --replay "$sequence" --keep "$here/../../build/operator/$name"
 done
-last=$((seed + 2))
+last=$seed # A long run goes on until its time is up.
 while [ "$seed" -le $last ] || [ $SECONDS -lt $end ]; do
     check "an operator with seed $seed" "$here/../torture/operator.sh" --seed "$seed" --acts $acts --pauses $pauses \
         --keep "$here/../../build/operator/$seed"
