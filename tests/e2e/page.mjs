@@ -111,7 +111,9 @@ await check('a member is put out, is found again as such, and let in', async () 
     await page.locator('dialog', { hasText: 'change that key too' }).getByRole('button', { name: 'Close' }).click();
     await sees('Barred from G1');
     await page.goto(`${url}/#/members?q=10.1.14`);
-    await page.locator('th a', { hasText: '10.1.14.2' }).click();
+    // The previous list stays while the search runs, and its links are then reused for other members.
+    await page.locator('h1', { hasText: /^(?!Searching).* matching "10\.1\.14"/ }).waitFor();
+    await page.getByRole('group', { name: 'Barred members' }).getByRole('link', { name: '10.1.14.2' }).click();
     await page.getByRole('button', { name: 'Admit 10.1.14.2…' }).click();
     await page.getByRole('button', { name: 'Admit 1 member' }).click();
     await sees('has not re-registered since it was removed');
