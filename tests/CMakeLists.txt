@@ -275,6 +275,9 @@ if(NOT QUORATE_FUZZ)
     foreach(scenario two_restores chain way_back false_successor)
         add_test(NAME sim_product_one_cluster_${scenario} COMMAND sim_fast --one-cluster --only ${scenario} --seeds 1..8)
     endforeach()
+    # A server that was down during a join, and a rehearsal that is connected during its group reset.
+    add_test(NAME sim_product_one_cluster_missed_join COMMAND sim_fast --one-cluster --only membership --seed 111)
+    add_test(NAME sim_product_one_cluster_late_rehearsal COMMAND sim_fast --one-cluster --only rehearsal --seed 25)
 
     # G-IKEv2 members, alone and together with GDOI members.
     add_test(NAME sim_product_gikev2 COMMAND sim_fast --gikev2 --seeds 1..16)
