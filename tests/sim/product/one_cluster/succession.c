@@ -12,6 +12,7 @@ enum {
     MOVE_MS = 90000,
     RETURN_MS = 40000,
     REHEARSAL_MS = 150000,
+    HANDOVER_MS = 90000,
     LIES = 24
 };
 
@@ -223,8 +224,19 @@ void play_way_back(struct estate *e)
                "member %u does not use a key of the recovered cluster", i);
 }
 
+static bool primary_leads(const struct estate *e)
+{
+    EACH (i, machines_running(e, machines_of(e, e->current)))
+        if (cluster_is_primary(e->sim->servers[i].cluster) && cluster_leads(e->sim->servers[i].cluster))
+            return true;
+    return false;
+}
+
+/* Leadership returns to the primary some time after a transfer, and the old leader is not ready for a moment. */
 static void begin_undisturbed(struct estate *e)
 {
+    for (unsigned ms = 0; ms < HANDOVER_MS && !primary_leads(e); ms += LOOK_MS)
+        run_during(e, LOOK_MS);
     expect_talk(e, "the backup was taken");
     expect_healthy(e);
     e->undisturbed = true;
