@@ -232,7 +232,7 @@ static bool primary_leads(const struct estate *e)
     return false;
 }
 
-/* Leadership returns to the primary some time after a transfer, and the old leader is not ready for a moment. */
+/* After an election, leadership returns to the primary, and the old leader is not ready for a moment. */
 static void begin_undisturbed(struct estate *e)
 {
     for (unsigned ms = 0; ms < HANDOVER_MS && !primary_leads(e); ms += LOOK_MS)
