@@ -144,6 +144,9 @@ check "the restored cluster fences the survivor, because both members have moved
     netlab_wait 20 e2e_log_at_least "ksd$other" OLD_SERVER_FENCED 1
 is_fenced() { netlab_ksctl "$1" show readyz 2>&1 | grep -q 'this key server is fenced'; }
 check "it rejects registrations" netlab_wait 5 is_fenced "$survivor"
+has_no_quorum() { netlab_api "$1" /v1/health | json_test '.servers.quorum == false and .servers.reachable == 1'; }
+check "it has no quorum" netlab_wait 10 has_no_quorum "$survivor"
+check "so it cannot generate keys" eval "! netlab_ksctl $survivor rekey G1"
 check "the members have recorded the succession" e2e_log_at_least gm1 GM_SUCCESSOR 1
 
 # A rehearsal beside a standalone server, which has no cluster port at which --restore could notice it.
