@@ -18,19 +18,18 @@ static const enum health_cause causes[OBSERVATION_KIND_COUNT] = {
     [OBSERVED_PEER_CLUSTER] = CAUSE_PEER_CLUSTER,
 };
 
-static uint64_t time_before(const struct health *health, uint64_t age_ms)
+static uint64_t observed_at(const struct health *health, uint64_t age_ms)
 {
-    age_ms += health->observations.age_ms;
-    return health->now_ms > age_ms ? health->now_ms - age_ms : 0;
+    return time_before(health, age_ms + health->observations.age_ms);
 }
 
 void observation_judge(const struct health *health, const struct observation *observation,
                        struct health_verdict *out)
 {
-    *out = (struct health_verdict){.evidence_ms = time_before(health, observation->age_ms)};
+    *out = (struct health_verdict){.evidence_ms = observed_at(health, observation->age_ms)};
     verdict_set(out, causes[observation->kind], "%s", observation->text);
     if (health_causes[out->cause].scope == SCOPE_REGISTRATION)
-        out->since_ms = time_before(health, 1000 * (uint64_t)observation->first_s);
+        out->since_ms = observed_at(health, 1000 * (uint64_t)observation->first_s);
 }
 
 static int by_address(const void *a, const void *b)

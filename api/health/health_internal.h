@@ -80,6 +80,11 @@ void attempts_read(struct health *health);
  * caller attributes it to a member. */
 struct health_attempt *attempts_find(struct health *health, const struct addr *address);
 
+static inline uint64_t time_before(const struct health *health, uint64_t age_ms)
+{
+    return age_ms < health->now_ms ? health->now_ms - age_ms : 0;
+}
+
 static inline uint64_t seconds_between(uint64_t from_ms, uint64_t to_ms)
 {
     return to_ms > from_ms ? (to_ms - from_ms) / 1000 : 0;

@@ -35,11 +35,6 @@ static void add(struct health *h, struct health_server *server, const struct hea
         add(h, server, &problem);                                                                            \
     } while (0)
 
-static uint64_t time_before(const struct health *h, uint64_t age_ms)
-{
-    return age_ms < h->now_ms ? h->now_ms - age_ms : 0;
-}
-
 /* A peer that restarts is no worse than one that is down, so a rolling upgrade is only degraded. */
 static void judge_verdict(struct health *h, struct health_server *server, const struct verdict *verdict)
 {
