@@ -13,7 +13,8 @@ modules=(drbg jitterentropy_rng hmac sha256_generic sha512_generic aes_generic a
          xfrm_user xfrm4_tunnel authenc cbc echainiv seqiv gcm ctr ghash-generic
          veth dummy tun af_packet af_packet_diag ipip
          nf_tables nft_ct nft_nat nft_masq nft_chain_nat nft_xfrm nft_objref nft_counter nft_reject_inet nft_tproxy nf_conntrack
-         virtio_pci virtio_blk vrf bridge nf_flow_table nf_flow_table_inet nft_flow_offload)
+         virtio_pci virtio_blk vrf bridge nf_flow_table nf_flow_table_inet nft_flow_offload
+         sch_htb sch_ingress cls_fw cls_u32 act_mirred vxlan br_netfilter nft_queue nfnetlink_queue nf_conntrack_netlink)
 
 mkdir -p "$root"/{bin,sbin,usr/bin,usr/sbin,proc,sys,dev,run,tmp,etc,root,suite,var/run}
 cp "$(command -v busybox)" "$root/bin/busybox"
@@ -26,7 +27,7 @@ program() {
         [ -e "$root$lib" ] || { mkdir -p "$root$(dirname "$lib")"; cp -L "$lib" "$root$lib"; }
     done
 }
-for name in bash ip nft tcpdump ping kmod chrt iperf3 "$@"; do program "$name"; done
+for name in bash ip tc nft tcpdump ping kmod chrt iperf3 "$@"; do program "$name"; done
 for name in modprobe insmod lsmod; do ln -s kmod "$root/usr/bin/$name"; done
 mkdir -p "$root/sbin" && ln -s /usr/bin/kmod "$root/sbin/modprobe" # what the kernel itself calls
 
