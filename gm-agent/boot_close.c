@@ -11,8 +11,11 @@ err_t boot_close(const struct gm_datapath_config *config, const struct datapath_
     if (config->fail_open || config->backend == GM_BACKEND_NONE)
         return E_OK;
     err_t err = guard_open(config, &guard);
-    if (err == E_OK && !guard_is_inherited(guard))
-        err = guard_apply(guard, closed);
+    static struct topology topology;
+    struct datapath_state state = *closed;
+    state.topology = &topology;
+    if (err == E_OK && !guard_is_inherited(guard) && (err = guard_read_topology(guard, &topology)) == E_OK)
+        err = guard_apply(guard, &state);
     guard_free(guard);
     return err;
 }

@@ -131,7 +131,7 @@ static err_t try_open(struct gm_loop *loop, struct datapath **out, const char **
         *why = loop->lacks;
         return E_NOT_FOUND;
     }
-    return datapath_open(config, out, why);
+    return datapath_open(config, &loop->topology, out, why);
 }
 
 static err_t wait_for_it(struct gm_loop *loop)
@@ -162,7 +162,7 @@ static err_t follow_choice(struct gm_loop *loop, struct datapath_state *state)
     struct gm_datapath_config *config = &loop->config->datapath;
     struct datapath *old = loop->datapath;
     const enum gm_backend before = config->backend;
-    backend_facts_update(&loop->facts, guard_topology(loop->guard.core));
+    backend_facts_update(&loop->facts, state->topology);
     take_choice(loop, backend_choose(&loop->facts, state));
     if (config->backend == before)
         return E_OK;
@@ -187,6 +187,8 @@ err_t loop_datapath_open(struct gm_loop *loop, char *why, size_t why_size)
     if (loop->config->datapath.automatic && backend_facts_read(&loop->facts, &loop->config->datapath) == E_OK)
         take_choice(loop, backend_choose(&loop->facts, NULL));
     err_t err = loop_guard_open(loop);
+    if (err == E_OK && loop->guard.core != NULL)
+        err = guard_read_topology(loop->guard.core, &loop->topology);
     if (err != E_OK) {
         snprintf(why, why_size, "data path: cannot open the guard's netlink sockets: %s", err_text(err));
         return err;
@@ -230,7 +232,10 @@ err_t loop_datapath_apply(struct gm_loop *loop, const struct datapath_state *wan
 {
     struct datapath_state state = *wanted;
     *why = "cannot install the guard's nftables rules";
-    err_t err = loop_guard_apply(loop, &state);
+    state.topology = &loop->topology;
+    err_t err = loop->guard.core != NULL ? guard_read_topology(loop->guard.core, &loop->topology) : E_OK;
+    if (err == E_OK)
+        err = loop_guard_apply(loop, &state);
     if (err == E_OK && loop->config->datapath.automatic && state.in_count != 0) {
         *why = "cannot change the backend";
         err = follow_choice(loop, &state);

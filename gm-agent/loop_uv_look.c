@@ -156,7 +156,7 @@ static void on_network(uv_poll_t *poll, int status, int events)
     struct gm_loop *loop = poll->data;
     bool lost;
     (void)events;
-    xfrm_socket_drain(loop->look.network, 0, pass_over, NULL, &lost);
+    netlink_socket_drain(loop->look.network, 0, pass_over, NULL, &lost);
     loop_uv_poll_again(poll, status, on_network);
     loop_datapath_follow(loop);
     uint64_t now = network_now(loop);
@@ -179,8 +179,8 @@ void loop_look_open(struct gm_loop *loop)
     uv_timer_start(&look->timer, on_look, LOOP_LOOK_SOON_MS, LOOP_LOOK_MS);
     loop->router_ms = clock_mono_ms(&clock_system) + LOOP_LOOK_MS;
     look->network_seen = network_now(loop);
-    err_t err = xfrm_socket_open(&look->network, NETLINK_ROUTE, WATCH_NETWORK);
-    if (err == E_OK && (uv_poll_init(&loop->uv, &look->poll, xfrm_socket_fd(look->network)) != 0 ||
+    err_t err = netlink_socket_open(&look->network, NETLINK_ROUTE, WATCH_NETWORK);
+    if (err == E_OK && (uv_poll_init(&loop->uv, &look->poll, netlink_socket_fd(look->network)) != 0 ||
                         uv_poll_start(&look->poll, UV_READABLE, on_network) != 0))
         err = E_IO;
     if (err != E_OK) /* then the next report finds out */
@@ -189,6 +189,6 @@ void loop_look_open(struct gm_loop *loop)
 
 void loop_look_close(struct gm_loop *loop)
 {
-    xfrm_socket_close(loop->look.network);
+    netlink_socket_close(loop->look.network);
     loop->look.network = NULL;
 }

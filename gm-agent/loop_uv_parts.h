@@ -6,7 +6,7 @@
 
 #include "gm-agent/datapath/backend_choice.h"
 #include "gm-agent/datapath/guard/guard.h"
-#include "gm-agent/datapath/kernel/xfrm_socket.h"
+#include "gm-agent/host/netlink_socket.h"
 #include "gm-agent/loop_uv.h"
 #include "gm-agent/member/path_probe.h"
 #include "gm-agent/router/router.h"
@@ -64,7 +64,7 @@ struct loop_guard {
 
 /* Signs that this member may be behind. */
 struct loop_look {
-    struct xfrm_socket *network;
+    struct netlink_socket *network;
     uint64_t cleartext_seen; /* DP_NOT_IPSEC at the last report that it caused */
     uint64_t cleartext_next_ms;
     uint64_t untimely_seen; /* DP_TIME_REPLAY at the last look */
@@ -116,6 +116,7 @@ struct gm_loop {
     struct backend_facts facts; /* with backend = "auto" */
     bool sids_used;             /* a back end has been given sender IDs */
     struct loop_guard guard;
+    struct topology topology;
     struct agent agent;
     struct agent_effects effects;
     uv_loop_t uv;

@@ -1,19 +1,19 @@
 #include "gm-agent/datapath/backend_choice.h"
 
-#include "gm-agent/datapath/guard/topology.h"
 #include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/datapath/kernel/steer.h"
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
 #include "gm-agent/datapath/xfrm/xfrm_try.h"
+#include "gm-agent/host/topology.h"
 
 static const uint8_t families[] = {AF_INET, AF_INET6};
 
 static bool has_user_routes(const struct gm_datapath_config *config)
 {
-    struct netlink_route *netlink = NULL;
-    bool has = netlink_route_open(&netlink) == E_OK &&
+    struct netlink_socket *netlink = NULL;
+    bool has = netlink_socket_open(&netlink, NETLINK_ROUTE, 0) == E_OK &&
                netlink_table_leads_by(netlink, steer_first_table(config->tun) + STEER_TABLE_GUARD, 0);
-    netlink_route_close(netlink);
+    netlink_socket_close(netlink);
     return has;
 }
 
@@ -21,19 +21,19 @@ err_t backend_facts_read(struct backend_facts *out, const struct gm_datapath_con
 {
     static const struct esp_suite cbc = {ESP_AES_CBC, 256, AUTH_HMAC_SHA256};
     static const struct esp_suite gcm = {ESP_AES_GCM_16, 256, AUTH_NONE};
-    struct xfrm_socket *xfrm = NULL, *nft = NULL;
+    struct netlink_socket *xfrm = NULL, *nft = NULL;
     struct xfrm_site site = xfrm_try_site(config);
     *out = (struct backend_facts){.user_was_active = has_user_routes(config)};
-    err_t err = xfrm_socket_open(&xfrm, NETLINK_XFRM, 0);
+    err_t err = netlink_socket_open(&xfrm, NETLINK_XFRM, 0);
     if (err == E_OK)
-        err = xfrm_socket_open(&nft, NETLINK_NETFILTER, 0);
+        err = netlink_socket_open(&nft, NETLINK_NETFILTER, 0);
     for (size_t i = 0; i < ARRAY_LEN(families) && err == E_OK; i++) {
         out->cbc[i] = xfrm_try(xfrm, &site, families[i], &cbc) == E_OK;
         out->gcm[i] = xfrm_try(xfrm, &site, families[i], &gcm) == E_OK;
         out->rules[i] = (out->cbc[i] || out->gcm[i]) && xfrm_try_rules(nft, &site, families[i]) == E_OK;
     }
-    xfrm_socket_close(xfrm);
-    xfrm_socket_close(nft);
+    netlink_socket_close(xfrm);
+    netlink_socket_close(nft);
     return err == E_PERMISSION ? err : E_OK;
 }
 

@@ -66,12 +66,13 @@ static const struct datapath_ops none_ops = {
     .close = none_close,
 };
 
-err_t datapath_open(const struct gm_datapath_config *config, struct datapath **out, const char **why)
+err_t datapath_open(const struct gm_datapath_config *config, const struct topology *topology,
+                    struct datapath **out, const char **why)
 {
     *out = NULL;
     *why = NULL;
     if (config->backend == GM_BACKEND_USER)
-        return datapath_user_open(config, out, why);
+        return datapath_user_open(config, topology, out, why);
     if (config->backend == GM_BACKEND_XFRM)
         return datapath_xfrm_open(config, out, why);
     struct none_datapath *none = calloc(1, sizeof(*none));

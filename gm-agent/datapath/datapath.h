@@ -10,6 +10,7 @@
 #include "gm-agent/datapath/packet/dscp.h"
 #include "gm-agent/datapath/packet/tek_table.h"
 #include "gm-agent/datapath/packet/time_check.h"
+#include "gm-agent/host/topology.h"
 
 enum {
     DATAPATH_FD_MAX = 10, /* descriptors that a back end wants to be polled */
@@ -22,6 +23,7 @@ enum {
 
 /* Borrowed for the time of the call. */
 struct datapath_state {
+    const struct topology *topology; /* The host snapshot, which the reconciler adds. */
     /* The group's entries, the first that matches decides: what is protected, and what is denied that. Both ways: "src behind us" and
      * "dst behind us". */
     const struct selector *selectors;
@@ -179,12 +181,12 @@ struct datapath {
 
 /* A back end as configured. Needs CAP_NET_ADMIN and CAP_NET_RAW for "user". E_PERMISSION, E_NOT_FOUND (a
  * device), E_IO, E_NO_MEMORY, with why (static text). */
-err_t datapath_open(const struct gm_datapath_config *config, struct datapath **out,
-                    const char **why) MUST_USE;
+err_t datapath_open(const struct gm_datapath_config *config, const struct topology *topology,
+                    struct datapath **out, const char **why) MUST_USE;
 /* What can be done here, tried now: the back end's own tries, or our cipher library's transforms. */
 size_t datapath_abilities(struct datapath *datapath, struct datapath_ability out[DATAPATH_ABILITY_MAX]);
-err_t datapath_user_open(const struct gm_datapath_config *config, struct datapath **out,
-                         const char **why) MUST_USE;
+err_t datapath_user_open(const struct gm_datapath_config *config, const struct topology *topology,
+                         struct datapath **out, const char **why) MUST_USE;
 err_t datapath_xfrm_open(const struct gm_datapath_config *config, struct datapath **out,
                          const char **why) MUST_USE;
 /* Takes away all that agents of this configuration have left in the kernel. No device need be there. E_PERMISSION, E_IO. */

@@ -6,11 +6,11 @@
 #include <libnftnl/rule.h>
 #include <libnftnl/set.h>
 
-#include "gm-agent/datapath/kernel/xfrm_socket.h"
+#include "gm-agent/host/netlink_socket.h"
 #include "gm-agent/router/firewall.h"
 
 struct firewall {
-    struct xfrm_socket *nft;
+    struct netlink_socket *nft;
     struct nftnl_chain *chains[FIREWALL_CHAIN_MAX];
     size_t chain_count;
     struct nftnl_rule *rules[FIREWALL_RULE_MAX];

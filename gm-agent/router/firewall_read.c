@@ -58,7 +58,7 @@ static void forget_rules(void *context)
 static struct nlmsghdr *dump(struct firewall *f, uint8_t *buffer, uint16_t type, uint16_t family)
 {
     memset(buffer, 0, REQUEST_MAX);
-    return nftnl_nlmsg_build_hdr((char *)buffer, type, family, NLM_F_DUMP, xfrm_socket_next_seq(f->nft));
+    return nftnl_nlmsg_build_hdr((char *)buffer, type, family, NLM_F_DUMP, netlink_socket_next_seq(f->nft));
 }
 
 err_t firewall_read(struct firewall **out)
@@ -68,13 +68,13 @@ err_t firewall_read(struct firewall **out)
     *out = NULL;
     if (f == NULL)
         return E_NO_MEMORY;
-    err_t err = xfrm_socket_open(&f->nft, NETLINK_NETFILTER, 0);
+    err_t err = netlink_socket_open(&f->nft, NETLINK_NETFILTER, 0);
     if (err == E_OK)
-        err = xfrm_socket_dump(f->nft, dump(f, buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC), take_chain,
-                               forget_chains, f);
+        err = netlink_socket_dump(f->nft, dump(f, buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC), take_chain,
+                                  forget_chains, f);
     if (err == E_OK)
-        err = xfrm_socket_dump(f->nft, dump(f, buffer, NFT_MSG_GETRULE, NFPROTO_UNSPEC), take_rule,
-                               forget_rules, f);
+        err = netlink_socket_dump(f->nft, dump(f, buffer, NFT_MSG_GETRULE, NFPROTO_UNSPEC), take_rule,
+                                  forget_rules, f);
     if (err == E_OK)
         err = firewall_read_legacy(f);
     if (err == E_OK && f->full)
@@ -93,7 +93,7 @@ void firewall_free(struct firewall *f)
         return;
     forget_chains(f);
     forget_rules(f);
-    xfrm_socket_close(f->nft);
+    netlink_socket_close(f->nft);
     free(f);
 }
 
@@ -127,7 +127,7 @@ struct nftnl_set *firewall_set(struct firewall *f, struct nftnl_rule *rule, cons
     struct nlmsghdr *request =
         dump(f, buffer, NFT_MSG_GETSETELEM, (uint16_t)nftnl_rule_get_u32(rule, NFTNL_RULE_FAMILY));
     nftnl_set_nlmsg_build_payload(request, e.set);
-    if (xfrm_socket_dump(f->nft, request, take_elements, forget_elements, &e) == E_OK &&
+    if (netlink_socket_dump(f->nft, request, take_elements, forget_elements, &e) == E_OK &&
         e.count <= FIREWALL_SET_MAX)
         return e.set;
     nftnl_set_free(e.set);

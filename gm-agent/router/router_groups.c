@@ -50,17 +50,17 @@ static int filter_of(const char *device)
 static void ask_filter(const struct gm_datapath_config *config, const struct addr *server,
                        struct router_report *out)
 {
-    struct netlink_route *netlink = NULL;
+    struct netlink_socket *netlink = NULL;
     struct route_hop hop;
     struct link_info link = {0};
     bool by_uplink = false;
     char text[ADDR_TEXT_MAX];
-    if (server->family != AF_INET || netlink_route_open(&netlink) != E_OK)
+    if (server->family != AF_INET || netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
         return;
     if (netlink_hop_to(netlink, NULL, server, &hop) != E_OK ||
         netlink_link_by_index(netlink, hop.index, &link) != E_OK)
         by_uplink = true; /* not known */
-    netlink_route_close(netlink);
+    netlink_socket_close(netlink);
     for (size_t i = 0; i < 1 + config->more_wan_count; i++)
         by_uplink = by_uplink || strcmp(gm_config_wan(config, i), link.name) == 0;
     for (size_t i = 0; i < 1 + config->more_wan_count && !by_uplink; i++)

@@ -16,10 +16,10 @@
 
 #include "base/ignore.h"
 #include "base/local_address.h"
-#include "gm-agent/datapath/guard/topology.h"
 #include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset.h"
 #include "gm-agent/datapath/xfrm/xfrm_try.h"
+#include "gm-agent/host/topology.h"
 #include "gm-agent/router/router_parts.h"
 
 void router_say(struct router_report *out, const char *format, ...)
@@ -74,7 +74,7 @@ static void look_at_address(const struct gm_config *config, struct router_report
 }
 
 /* By an SA of another instance, which an agent that runs does not take for its own. */
-static err_t try_esp(struct xfrm_socket *xfrm, const struct gm_datapath_config *config)
+static err_t try_esp(struct netlink_socket *xfrm, const struct gm_datapath_config *config)
 {
     struct xfrm_site site = xfrm_try_site(config);
     struct esp_suite suite = xfrm_try_suite(0);
@@ -97,7 +97,7 @@ static void look_at_forwarding(const struct gm_datapath_config *config, struct r
 
 static void look_at_kernel(const struct gm_config *config, bool tries, struct router_report *out)
 {
-    struct xfrm_socket *xfrm = NULL;
+    struct netlink_socket *xfrm = NULL;
     bool user = config->datapath.backend == GM_BACKEND_USER;
     if (is_zero("/proc/sys/net/ipv4/ip_forward"))
         router_say(
@@ -107,13 +107,13 @@ static void look_at_kernel(const struct gm_config *config, bool tries, struct ro
         look_at_forwarding(&config->datapath, out);
     if (user && access("/dev/net/tun", F_OK) != 0)
         router_say(out, "/dev/net/tun does not exist: modprobe tun");
-    err_t err = user ? E_OK : xfrm_socket_open(&xfrm, NETLINK_XFRM, 0);
+    err_t err = user ? E_OK : netlink_socket_open(&xfrm, NETLINK_XFRM, 0);
     if (err == E_OK && !user && tries)
         err = try_esp(xfrm, &config->datapath);
     if (err != E_OK && err != E_PERMISSION)
         router_say(out,
                    "kernel IPsec is unavailable: modprobe xfrm_user esp4 authenc, or set backend = \"user\"");
-    xfrm_socket_close(xfrm);
+    netlink_socket_close(xfrm);
     if (!user && xfrm_try_repeats(AF_INET))
         router_say(out, "the kernel module esp4_offload is loaded and would reuse nonces, so AES-GCM traffic "
                         "is not sent: stop gm-agent, run modprobe -r esp4_offload and start it again, or set "
@@ -124,12 +124,12 @@ static void look_at_kernel(const struct gm_config *config, bool tries, struct ro
  * ports. */
 static void look_at_rules(const struct gm_datapath_config *config, struct router_report *out)
 {
-    struct netlink_route *netlink = NULL;
+    struct netlink_socket *netlink = NULL;
     struct other_rule rules[RULE_MAX];
     struct link_info wan = {0};
     size_t count = 0;
     bool user = config->backend == GM_BACKEND_USER;
-    if ((!user && config->more_wan_count == 0) || netlink_route_open(&netlink) != E_OK)
+    if ((!user && config->more_wan_count == 0) || netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
         return;
     if (netlink_link_info(netlink, config->wan, &wan) != E_OK ||
         netlink_rules_of_others(netlink, rules, RULE_MAX, &count) != E_OK)
@@ -151,7 +151,7 @@ static void look_at_rules(const struct gm_datapath_config *config, struct router
                        "lookup %u)",
                        rules[i].priority, rules[i].table);
     }
-    netlink_route_close(netlink);
+    netlink_socket_close(netlink);
 }
 
 static void look_at_uplinks(const struct gm_datapath_config *config, const struct topology *topology,
@@ -335,10 +335,10 @@ static void look_at_firewall(const struct gm_datapath_config *config, const stru
 static struct topology *read_topology(const struct gm_datapath_config *config)
 {
     struct topology *topology = calloc(1, sizeof(*topology));
-    struct xfrm_socket *route = NULL;
-    if (topology != NULL && xfrm_socket_open(&route, NETLINK_ROUTE, 0) == E_OK)
+    struct netlink_socket *route = NULL;
+    if (topology != NULL && netlink_socket_open(&route, NETLINK_ROUTE, 0) == E_OK)
         IGNORE(topology_read(topology, config, route, NULL));
-    xfrm_socket_close(route);
+    netlink_socket_close(route);
     return topology;
 }
 

@@ -25,7 +25,7 @@ bool router_own_target(const struct prefix *range, const struct near *near, stru
     return !is_near(near, out);
 }
 
-static void ask_source(struct netlink_route *netlink, const struct near *near, const struct selector *entry,
+static void ask_source(struct netlink_socket *netlink, const struct near *near, const struct selector *entry,
                        struct router_report *out)
 {
     char range[PREFIX_TEXT_MAX], from[ADDR_TEXT_MAX], lan[ADDR_TEXT_MAX];
@@ -44,9 +44,10 @@ static void ask_source(struct netlink_route *netlink, const struct near *near, c
 void router_look_own(const struct gm_config *config, const struct selector *entries, size_t count,
                      struct router_report *out)
 {
-    struct netlink_route *netlink = NULL;
+    struct netlink_socket *netlink = NULL;
     struct near near;
-    if (!config->datapath.own_by_routes || config->vrf[0] != '\0' || netlink_route_open(&netlink) != E_OK)
+    if (!config->datapath.own_by_routes || config->vrf[0] != '\0' ||
+        netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
         return;
     if (near_read(&near, netlink, &config->datapath, false) != E_OK)
         count = 0;
@@ -54,5 +55,5 @@ void router_look_own(const struct gm_config *config, const struct selector *entr
         if (!entries[i].deny && entries[i].dst.addr.family == AF_INET &&
             !addr_is_multicast(&entries[i].dst.addr))
             ask_source(netlink, &near, &entries[i], out);
-    netlink_route_close(netlink);
+    netlink_socket_close(netlink);
 }

@@ -21,8 +21,8 @@ enum {
 struct guard {
     const struct gm_datapath_config *config;
     char table[NFT_NAME_MAX];
-    struct xfrm_socket *route, *route_watch;
-    struct xfrm_socket *nft, *nft_watch; /* NULL on a kernel without nftables. */
+    struct netlink_socket *route, *route_watch;
+    struct netlink_socket *nft, *nft_watch; /* NULL on a kernel without nftables. */
     bool inherited;
     bool inherited_open; /* An earlier run had a policy, and this one has none yet. */
     bool has_policy;
@@ -40,19 +40,19 @@ static void set_flag(const char *name, void *context)
 
 static err_t open_nftables(struct guard *guard)
 {
-    err_t err = xfrm_socket_open(&guard->nft, NETLINK_NETFILTER, 0);
+    err_t err = netlink_socket_open(&guard->nft, NETLINK_NETFILTER, 0);
     if (err != E_OK)
         return err == E_UNSUPPORTED ? E_OK : err;
     err = guard_table_read_set(guard->nft, NFPROTO_IPV4, guard->table, GUARD_SET_OPEN, set_flag,
                                &guard->inherited_open);
     if (err == E_IO || err == E_UNSUPPORTED) { /* nfnetlink answers EINVAL for a subsystem that it lacks. */
-        xfrm_socket_close(guard->nft);
+        netlink_socket_close(guard->nft);
         guard->nft = NULL;
         return E_OK;
     }
     guard_table_read_set(guard->nft, NFPROTO_IPV4, guard->table, GUARD_SET_INSIDE, set_flag,
                          &guard->inherited);
-    return xfrm_socket_open(&guard->nft_watch, NETLINK_NETFILTER, NFT_WATCH_GROUPS);
+    return netlink_socket_open(&guard->nft_watch, NETLINK_NETFILTER, NFT_WATCH_GROUPS);
 }
 
 err_t guard_open(const struct gm_datapath_config *config, struct guard **out)
@@ -63,9 +63,9 @@ err_t guard_open(const struct gm_datapath_config *config, struct guard **out)
         return E_NO_MEMORY;
     guard->config = config;
     guard_table_name(config, guard->table);
-    err_t err = xfrm_socket_open(&guard->route, NETLINK_ROUTE, 0);
+    err_t err = netlink_socket_open(&guard->route, NETLINK_ROUTE, 0);
     if (err == E_OK)
-        err = xfrm_socket_open(&guard->route_watch, NETLINK_ROUTE, ROUTE_GROUPS);
+        err = netlink_socket_open(&guard->route_watch, NETLINK_ROUTE, ROUTE_GROUPS);
     if (err == E_OK)
         err = open_nftables(guard);
     if (err == E_OK)
@@ -79,10 +79,10 @@ void guard_free(struct guard *guard)
 {
     if (guard == NULL)
         return;
-    xfrm_socket_close(guard->route);
-    xfrm_socket_close(guard->route_watch);
-    xfrm_socket_close(guard->nft);
-    xfrm_socket_close(guard->nft_watch);
+    netlink_socket_close(guard->route);
+    netlink_socket_close(guard->route_watch);
+    netlink_socket_close(guard->nft);
+    netlink_socket_close(guard->nft_watch);
     free(guard);
 }
 
@@ -91,16 +91,11 @@ bool guard_is_inherited(const struct guard *guard)
     return guard->inherited;
 }
 
-const struct topology *guard_topology(const struct guard *guard)
-{
-    return &guard->topology;
-}
-
 static err_t try_install(struct guard *guard, uint8_t *buffer, unsigned fallbacks, bool ipv6)
 {
     const struct guard_input input = {guard->config, &guard->policy, &guard->topology, fallbacks};
     struct nft_batch b;
-    nft_batch_begin(&b, buffer, BATCH_MAX, xfrm_socket_next_seq(guard->nft));
+    nft_batch_begin(&b, buffer, BATCH_MAX, netlink_socket_next_seq(guard->nft));
     nft_table_use(&b, NFPROTO_IPV4, guard->table);
     guard_rules_build(&b, &input);
     if (ipv6) {
@@ -126,25 +121,27 @@ static err_t install(struct guard *guard)
     return err == E_UNSUPPORTED ? E_IO : err;
 }
 
-/* If keep is set, the new topology replaces the stored one. */
-static err_t read_topology(struct guard *guard, bool keep, bool *changed)
+err_t guard_read_topology(struct guard *guard, struct topology *out)
 {
-    struct topology *now = malloc(sizeof(*now));
-    err_t err = now != NULL ? topology_read(now, guard->config, guard->route, guard->nft) : E_NO_MEMORY;
-    *changed = err == E_OK && memcmp((const void *)now, (const void *)&guard->topology, sizeof(*now)) != 0;
-    if (*changed && keep)
-        memcpy(&guard->topology, now, sizeof(*now));
-    free(now);
+    struct topology_peers *peers = calloc(1, sizeof(*peers));
+    if (peers == NULL)
+        return E_NO_MEMORY;
+    if (guard->nft != NULL)
+        guard_table_read_peers(guard->nft, guard->config, peers);
+    err_t err = topology_read(out, guard->config, guard->route, peers);
+    free(peers);
     return err;
 }
 
 err_t guard_apply(struct guard *guard, const struct datapath_state *state)
 {
     struct guard_policy policy;
-    bool changed;
-    err_t err = read_topology(guard, true, &changed);
-    if (err != E_OK || guard->nft == NULL)
-        return err != E_OK ? err : E_UNSUPPORTED;
+    bool changed =
+        memcmp((const void *)state->topology, (const void *)&guard->topology, sizeof(guard->topology)) != 0;
+    if (changed)
+        memcpy(&guard->topology, state->topology, sizeof(guard->topology));
+    if (guard->nft == NULL)
+        return E_UNSUPPORTED;
     guard_policy_init(&policy, guard->config, state);
     guard->inherited_open = guard->inherited_open && state->closed && policy.kernel_encrypts;
     if (guard->inherited_open && policy.acl_count != 0)
@@ -161,9 +158,9 @@ err_t guard_apply(struct guard *guard, const struct datapath_state *state)
 size_t guard_fds(const struct guard *guard, int out[GUARD_FD_MAX])
 {
     size_t count = 0;
-    out[count++] = xfrm_socket_fd(guard->route_watch);
+    out[count++] = netlink_socket_fd(guard->route_watch);
     if (guard->nft_watch != NULL)
-        out[count++] = xfrm_socket_fd(guard->nft_watch);
+        out[count++] = netlink_socket_fd(guard->nft_watch);
     return count;
 }
 
@@ -177,7 +174,7 @@ static bool discard(const struct nlmsghdr *message, void *context)
 void guard_ready(struct guard *guard)
 {
     bool lost;
-    xfrm_socket_drain(guard->route_watch, 0, discard, NULL, &lost);
+    netlink_socket_drain(guard->route_watch, 0, discard, NULL, &lost);
     if (guard->nft == NULL || !nft_table_changed(guard->nft_watch, guard->nft, guard->table) ||
         !guard->has_policy)
         return;
@@ -189,8 +186,11 @@ void guard_ready(struct guard *guard)
 
 bool guard_is_stale(struct guard *guard)
 {
-    bool changed;
-    return read_topology(guard, false, &changed) != E_OK || changed;
+    struct topology *now = malloc(sizeof(*now));
+    bool stale = now == NULL || guard_read_topology(guard, now) != E_OK ||
+                 memcmp((const void *)now, (const void *)&guard->topology, sizeof(*now)) != 0;
+    free(now);
+    return stale;
 }
 
 const struct guard_drops *guard_drops(struct guard *guard)
@@ -203,11 +203,11 @@ const struct guard_drops *guard_drops(struct guard *guard)
 err_t guard_remove(const struct gm_datapath_config *config)
 {
     char table[NFT_NAME_MAX];
-    struct xfrm_socket *nft = NULL;
+    struct netlink_socket *nft = NULL;
     guard_table_name(config, table);
-    err_t err = xfrm_socket_open(&nft, NETLINK_NETFILTER, 0);
+    err_t err = netlink_socket_open(&nft, NETLINK_NETFILTER, 0);
     if (err == E_OK)
         err = guard_table_delete(nft, table);
-    xfrm_socket_close(nft);
+    netlink_socket_close(nft);
     return err == E_UNSUPPORTED ? E_OK : err;
 }

@@ -7,7 +7,7 @@
 #define GM_AGENT_DATAPATH_GUARD_GUARD_H
 
 #include "gm-agent/datapath/datapath.h"
-#include "gm-agent/datapath/guard/topology.h"
+#include "gm-agent/host/topology.h"
 
 enum { GUARD_FD_MAX = 2 };
 
@@ -19,11 +19,10 @@ err_t guard_open(const struct gm_datapath_config *config, struct guard **out) MU
 void guard_free(struct guard *guard);
 /* True if the table existed when the guard was opened. */
 bool guard_is_inherited(const struct guard *guard);
-/* Reads the topology and replaces the rules atomically. With kernel encryption, a branch that an earlier run
+/* Replaces the rules atomically. With kernel encryption, a branch that an earlier run
  * left open stays open until the first registration. E_UNSUPPORTED: the kernel has no nftables. */
 err_t guard_apply(struct guard *guard, const struct datapath_state *state) MUST_USE;
-/* As of the latest guard_apply. */
-const struct topology *guard_topology(const struct guard *guard);
+err_t guard_read_topology(struct guard *guard, struct topology *out) MUST_USE;
 
 /* Returns the number of descriptors to poll for reading. */
 size_t guard_fds(const struct guard *guard, int out[GUARD_FD_MAX]);

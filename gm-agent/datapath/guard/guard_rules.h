@@ -12,8 +12,8 @@
 #define GM_AGENT_DATAPATH_GUARD_GUARD_RULES_H
 
 #include "gm-agent/datapath/datapath.h"
-#include "gm-agent/datapath/guard/topology.h"
 #include "gm-agent/datapath/kernel/nft_message.h"
+#include "gm-agent/host/topology.h"
 
 enum { GUARD_CLEAR_MAX = DATAPATH_EXEMPT_MAX + GM_DENY_MAX };
 

@@ -58,17 +58,17 @@ static bool on_elements(const struct nlmsghdr *message, void *context)
     return true;
 }
 
-static err_t read_set(struct xfrm_socket *nft, uint8_t family, const char *table, const char *set,
+static err_t read_set(struct netlink_socket *nft, uint8_t family, const char *table, const char *set,
                       struct name_reader *reader)
 {
     _Alignas(struct nlmsghdr) char buffer[NFT_MESSAGE_MAX] = {0};
     struct nlmsghdr *request = nftnl_nlmsg_build_hdr(buffer, NFT_MSG_GETSETELEM, family, NLM_F_DUMP, 0);
     mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_TABLE, table);
     mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_SET, set);
-    return xfrm_socket_dump(nft, request, on_elements, NULL, reader);
+    return netlink_socket_dump(nft, request, on_elements, NULL, reader);
 }
 
-err_t guard_table_read_set(struct xfrm_socket *nft, uint8_t family, const char *table, const char *set,
+err_t guard_table_read_set(struct netlink_socket *nft, uint8_t family, const char *table, const char *set,
                            guard_name_fn take, void *context)
 {
     return read_set(nft, family, table, set, &(struct name_reader){.take = take, .context = context});
@@ -96,19 +96,27 @@ static void forget_tables(void *context)
     ((struct table_list *)context)->count = 0;
 }
 
-void guard_table_read_peers(struct xfrm_socket *nft, const struct gm_datapath_config *config,
-                            guard_name_fn take, void *context)
+static void on_peer(const char *name, void *context)
+{
+    struct topology_peers *peers = context;
+    if (peers->count < TOPOLOGY_PEER_MAX)
+        memcpy(peers->names[peers->count++], name, GM_DEVICE_MAX);
+}
+
+void guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapath_config *config,
+                            struct topology_peers *out)
 {
     _Alignas(struct nlmsghdr) uint8_t buffer[NFT_MESSAGE_MAX];
     struct table_list list = {0};
     char own[NFT_NAME_MAX];
     guard_table_name(config, own);
-    if (xfrm_socket_dump(nft, nft_build_counter_dump(buffer, 0, NFPROTO_IPV4), on_table, forget_tables,
-                         &list) != E_OK)
+    out->count = 0;
+    if (netlink_socket_dump(nft, nft_build_counter_dump(buffer, 0, NFPROTO_IPV4), on_table, forget_tables,
+                            &list) != E_OK)
         return;
     for (size_t i = 0; i < list.count; i++)
         if (strcmp(list.names[i], own) != 0)
-            guard_table_read_set(nft, NFPROTO_IPV4, list.names[i], GUARD_SET_INSIDE, take, context);
+            guard_table_read_set(nft, NFPROTO_IPV4, list.names[i], GUARD_SET_INSIDE, on_peer, out);
 }
 
 struct drop_reader {
@@ -139,12 +147,12 @@ static void on_blocked(const char *name, void *context)
     snprintf(drops->interface, sizeof(drops->interface), "%s", name);
 }
 
-void guard_table_read_drops(struct xfrm_socket *nft, const char *table, struct guard_drops *out)
+void guard_table_read_drops(struct netlink_socket *nft, const char *table, struct guard_drops *out)
 {
     _Alignas(struct nlmsghdr) uint8_t buffer[NFT_MESSAGE_MAX];
     struct drop_reader reader = {.table = table};
-    if (xfrm_socket_dump(nft, nft_build_counter_dump(buffer, 0, NFPROTO_UNSPEC), on_counter, forget_counters,
-                         &reader) != E_OK)
+    if (netlink_socket_dump(nft, nft_build_counter_dump(buffer, 0, NFPROTO_UNSPEC), on_counter,
+                            forget_counters, &reader) != E_OK)
         return;
     *out = reader.drops;
     struct name_reader latest = {.take = on_blocked, .context = out};
@@ -152,21 +160,21 @@ void guard_table_read_drops(struct xfrm_socket *nft, const char *table, struct g
     read_set(nft, NFPROTO_IPV6, table, GUARD_SET_BLOCKED, &latest);
 }
 
-err_t guard_table_send(struct xfrm_socket *nft, struct nft_batch *b)
+err_t guard_table_send(struct netlink_socket *nft, struct nft_batch *b)
 {
     struct bytes batch;
     uint32_t last_seq;
     err_t err = nft_batch_finish(b, &batch, &last_seq);
-    return err == E_OK ? xfrm_socket_batch(nft, batch, last_seq) : err;
+    return err == E_OK ? netlink_socket_batch(nft, batch, last_seq) : err;
 }
 
-err_t guard_table_delete(struct xfrm_socket *nft, const char *table)
+err_t guard_table_delete(struct netlink_socket *nft, const char *table)
 {
     static const uint8_t families[] = {NFPROTO_IPV4, NFPROTO_IPV6};
     _Alignas(struct nlmsghdr) uint8_t buffer[NFT_BATCH_MIN + NFT_MESSAGE_MAX];
     for (size_t i = 0; i < ARRAY_LEN(families); i++) {
         struct nft_batch b;
-        nft_batch_begin(&b, buffer, sizeof(buffer), xfrm_socket_next_seq(nft));
+        nft_batch_begin(&b, buffer, sizeof(buffer), netlink_socket_next_seq(nft));
         nft_table_remove(&b, families[i], table);
         if (guard_table_send(nft, &b) == E_PERMISSION)
             return E_PERMISSION;

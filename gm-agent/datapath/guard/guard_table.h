@@ -4,7 +4,7 @@
 
 #include "gm-agent/datapath/datapath.h"
 #include "gm-agent/datapath/kernel/nft_message.h"
-#include "gm-agent/datapath/kernel/xfrm_socket.h"
+#include "gm-agent/host/netlink_socket.h"
 
 #define GUARD_SET_INSIDE "inside"   /* The listed LANs and the agent's own devices. */
 #define GUARD_SET_OPEN "open"       /* Holds the instance name while a policy is in force. */
@@ -15,16 +15,16 @@ typedef void (*guard_name_fn)(const char *name, void *context);
 void guard_table_name(const struct gm_datapath_config *config, char out[NFT_NAME_MAX]);
 const char *guard_table_counter(enum guard_drop reason);
 /* Calls take for each interface name in a set. E_NOT_FOUND: there is no such table or set. */
-err_t guard_table_read_set(struct xfrm_socket *nft, uint8_t family, const char *table, const char *set,
+err_t guard_table_read_set(struct netlink_socket *nft, uint8_t family, const char *table, const char *set,
                            guard_name_fn take, void *context);
-/* Calls take for the inside interfaces of all other instances. */
-void guard_table_read_peers(struct xfrm_socket *nft, const struct gm_datapath_config *config,
-                            guard_name_fn take, void *context);
+/* Reads the inside interfaces of all other instances. */
+void guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapath_config *config,
+                            struct topology_peers *out);
 /* Sums both address families. Leaves *out unchanged if the kernel does not answer. */
-void guard_table_read_drops(struct xfrm_socket *nft, const char *table, struct guard_drops *out);
+void guard_table_read_drops(struct netlink_socket *nft, const char *table, struct guard_drops *out);
 /* Finishes the batch and commits it. */
-err_t guard_table_send(struct xfrm_socket *nft, struct nft_batch *b) MUST_USE;
+err_t guard_table_send(struct netlink_socket *nft, struct nft_batch *b) MUST_USE;
 /* Deletes a table in both families. A missing table or family is not an error. */
-err_t guard_table_delete(struct xfrm_socket *nft, const char *table) MUST_USE;
+err_t guard_table_delete(struct netlink_socket *nft, const char *table) MUST_USE;
 
 #endif

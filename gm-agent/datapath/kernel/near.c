@@ -7,7 +7,7 @@ struct sides {
     uint32_t lan[GM_LAN_MAX], wan[GM_WAN_MAX], ours; /* device indices; 0: not there */
 };
 
-static err_t index_of(struct netlink_route *netlink, const char *name, uint32_t *out)
+static err_t index_of(struct netlink_socket *netlink, const char *name, uint32_t *out)
 {
     struct link_info link;
     err_t err = netlink_link_info(netlink, name, &link);
@@ -15,7 +15,7 @@ static err_t index_of(struct netlink_route *netlink, const char *name, uint32_t 
     return err == E_NOT_FOUND ? E_OK : err;
 }
 
-static err_t find_sides(struct netlink_route *netlink, const struct gm_datapath_config *config,
+static err_t find_sides(struct netlink_socket *netlink, const struct gm_datapath_config *config,
                         struct sides *out)
 {
     memset(out, 0, sizeof(*out));
@@ -44,7 +44,7 @@ static bool is_link_local(const struct prefix *prefix)
            (prefix->addr.bytes[1] & 0xc0) == 0x80;
 }
 
-err_t near_read(struct near *out, struct netlink_route *netlink, const struct gm_datapath_config *config,
+err_t near_read(struct near *out, struct netlink_socket *netlink, const struct gm_datapath_config *config,
                 bool ipv6)
 {
     static const uint8_t families[] = {AF_INET, AF_INET6};

@@ -22,7 +22,7 @@ struct near {
 };
 
 /* As it is now, comparable as octets. A device that is not there has none. */
-err_t near_read(struct near *out, struct netlink_route *netlink, const struct gm_datapath_config *config,
+err_t near_read(struct near *out, struct netlink_socket *netlink, const struct gm_datapath_config *config,
                 bool ipv6) MUST_USE;
 /* The machine's own address on a LAN that lies in the prefix; NULL: none. */
 const struct addr *near_lan_address(const struct near *near, const struct prefix *within);

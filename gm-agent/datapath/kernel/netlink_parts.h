@@ -1,4 +1,4 @@
-/* netlink_parts.h - between the netlink files: the socket, and one request with its answers. */
+/* netlink_parts.h - shared by the files that build rtnetlink requests. */
 #ifndef GM_AGENT_DATAPATH_KERNEL_NETLINK_PARTS_H
 #define GM_AGENT_DATAPATH_KERNEL_NETLINK_PARTS_H
 
@@ -8,23 +8,12 @@
 #include "gm-agent/datapath/kernel/netlink_route.h"
 
 enum {
-    NETLINK_REQUEST_MAX = 512,  /* bytes of one request */
-    NETLINK_ANSWER_MAX = 65536, /* bytes of one datagram of answers */
-    NETLINK_FLUSH_MAX = 4096,   /* rules or routes looked at in one flush */
-};
-
-struct netlink_route {
-    struct mnl_socket *socket;
-    uint32_t port;
-    uint32_t seq;
-    uint8_t answer[NETLINK_ANSWER_MAX];
+    NETLINK_REQUEST_MAX = 512, /* bytes of one request */
+    NETLINK_FLUSH_MAX = 4096,  /* rules or routes looked at in one flush */
 };
 
 /* The header of a request in buffer (NETLINK_REQUEST_MAX zeroed bytes). */
-struct nlmsghdr *netlink_begin(struct netlink_route *netlink, uint8_t *buffer, uint16_t type, uint16_t flags);
-/* Sends, and hands the answers to the callback (or NULL) until the acknowledgement or the end of the dump. */
-err_t netlink_talk(struct netlink_route *netlink, const struct nlmsghdr *message, mnl_cb_t callback,
-                   void *context);
-err_t netlink_request(struct netlink_route *netlink, const struct nlmsghdr *message);
+struct nlmsghdr *netlink_begin(struct netlink_socket *netlink, uint8_t *buffer, uint16_t type,
+                               uint16_t flags);
 
 #endif

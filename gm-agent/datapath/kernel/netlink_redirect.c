@@ -7,7 +7,7 @@
 
 #include "gm-agent/datapath/kernel/netlink_parts.h"
 
-static struct nlmsghdr *begin(struct netlink_route *netlink, uint8_t *buffer, uint16_t type,
+static struct nlmsghdr *begin(struct netlink_socket *netlink, uint8_t *buffer, uint16_t type,
                               struct tcmsg header, const char *kind)
 {
     struct nlmsghdr *message = netlink_begin(netlink, buffer, type, NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL);
@@ -16,7 +16,7 @@ static struct nlmsghdr *begin(struct netlink_route *netlink, uint8_t *buffer, ui
     return message;
 }
 
-err_t netlink_link_redirect(struct netlink_route *netlink, uint32_t from, uint32_t to)
+err_t netlink_link_redirect(struct netlink_socket *netlink, uint32_t from, uint32_t to)
 {
     _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
     const struct tcmsg qdisc = {
@@ -25,7 +25,7 @@ err_t netlink_link_redirect(struct netlink_route *netlink, uint32_t from, uint32
         .tcm_ifindex = (int)from, .tcm_parent = qdisc.tcm_handle, .tcm_info = htons(ETH_P_IP)};
     static const struct tc_u32_sel everything = {.flags = TC_U32_TERMINAL};
     const struct tc_mirred redirect = {.action = TC_ACT_STOLEN, .eaction = TCA_INGRESS_REDIR, .ifindex = to};
-    err_t err = netlink_request(netlink, begin(netlink, buffer, RTM_NEWQDISC, qdisc, "ingress"));
+    err_t err = netlink_socket_request(netlink, begin(netlink, buffer, RTM_NEWQDISC, qdisc, "ingress"));
     if (err != E_OK)
         return err;
     struct nlmsghdr *message = begin(netlink, buffer, RTM_NEWTFILTER, filter, "u32");
@@ -40,5 +40,5 @@ err_t netlink_link_redirect(struct netlink_route *netlink, uint32_t from, uint32
     mnl_attr_nest_end(message, first);
     mnl_attr_nest_end(message, actions);
     mnl_attr_nest_end(message, options);
-    return netlink_request(netlink, message);
+    return netlink_socket_request(netlink, message);
 }

@@ -10,12 +10,7 @@
 #include <stdint.h>
 
 #include "base/addr.h"
-
-enum {
-    NETLINK_ROUTE_PROTOCOL = 84, /* rtm_protocol / FRA_PROTOCOL of ours; OVN uses the same number */
-};
-
-struct netlink_route; /* a socket */
+#include "gm-agent/host/netlink_socket.h"
 
 struct link_info {
     uint32_t index;
@@ -73,67 +68,80 @@ struct near_net {
     struct addr source; /* the machine's own address there; family 0: not told (IPv6) */
 };
 
+/* A route as the kernel has it. Addresses that are absent have family 0. */
+struct table_route {
+    struct prefix dst;
+    struct addr gateway, source;
+    uint32_t index; /* Of the device; 0 also for a multipath route. */
+    uint32_t metric, mtu;
+    uint8_t type, protocol; /* RTN_*, RTPROT_* */
+};
+
 /* The next step of a way. */
 struct route_hop {
     uint32_t index;     /* device */
     uint8_t gateway[4]; /* zeros: the device itself */
 };
 
-err_t netlink_route_open(struct netlink_route **out) MUST_USE; /* E_IO, E_NO_MEMORY */
-void netlink_route_close(struct netlink_route *netlink);       /* NULL is fine */
-
 /* All return E_OK, E_PERMISSION, E_NOT_FOUND (no such device or entry), E_EXISTS, E_TIMEOUT or E_IO. */
-err_t netlink_link_info(struct netlink_route *netlink, const char *name, struct link_info *out) MUST_USE;
-err_t netlink_link_by_index(struct netlink_route *netlink, uint32_t index, struct link_info *out) MUST_USE;
-err_t netlink_link_set(struct netlink_route *netlink, uint32_t index, uint32_t mtu, bool up) MUST_USE;
+err_t netlink_link_info(struct netlink_socket *netlink, const char *name, struct link_info *out) MUST_USE;
+err_t netlink_link_by_index(struct netlink_socket *netlink, uint32_t index, struct link_info *out) MUST_USE;
+err_t netlink_link_set(struct netlink_socket *netlink, uint32_t index, uint32_t mtu, bool up) MUST_USE;
 /* Makes a device of the kind "dummy". */
-err_t netlink_link_dummy(struct netlink_route *netlink, const char *name) MUST_USE;
-err_t netlink_link_delete(struct netlink_route *netlink, uint32_t index) MUST_USE;
-err_t netlink_link_group(struct netlink_route *netlink, uint32_t index, uint32_t group) MUST_USE;
+err_t netlink_link_dummy(struct netlink_socket *netlink, const char *name) MUST_USE;
+err_t netlink_link_delete(struct netlink_socket *netlink, uint32_t index) MUST_USE;
+err_t netlink_link_group(struct netlink_socket *netlink, uint32_t index, uint32_t group) MUST_USE;
 /* master 0 releases the device. */
-err_t netlink_link_master(struct netlink_route *netlink, uint32_t index, uint32_t master) MUST_USE;
+err_t netlink_link_master(struct netlink_socket *netlink, uint32_t index, uint32_t master) MUST_USE;
 /* IPv4 frames that one device receives appear as received by the other. */
-err_t netlink_link_redirect(struct netlink_route *netlink, uint32_t from, uint32_t to) MUST_USE;
+err_t netlink_link_redirect(struct netlink_socket *netlink, uint32_t from, uint32_t to) MUST_USE;
 /* The tables of IPv4 and IPv6 are two, with one number: family is AF_INET or AF_INET6.
  * The route of a table: everything out of the device, or everything delivered here (local). */
-err_t netlink_table_default(struct netlink_route *netlink, uint8_t family, uint32_t table, uint32_t index,
+err_t netlink_table_default(struct netlink_socket *netlink, uint8_t family, uint32_t table, uint32_t index,
                             bool local) MUST_USE;
 /* The last route of a table: what no other one takes is refused. It stays when a device, and the route
  * through it, are gone: a member that was killed does not open the way for clear packets. */
-err_t netlink_table_stop(struct netlink_route *netlink, uint8_t family, uint32_t table) MUST_USE;
+err_t netlink_table_stop(struct netlink_socket *netlink, uint8_t family, uint32_t table) MUST_USE;
 /* "look elsewhere for this prefix": the table does not decide it. Adding twice is fine. */
-err_t netlink_table_throw(struct netlink_route *netlink, uint32_t table, const struct prefix *prefix,
+err_t netlink_table_throw(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix,
                           bool add) MUST_USE;
 /* A host to which packets longer than mtu are answered or cut; mtu 0: no such route any more (index 0: by
  * whatever device). */
-err_t netlink_table_narrow(struct netlink_route *netlink, uint32_t table, const struct addr *dst,
+err_t netlink_table_narrow(struct netlink_socket *netlink, uint32_t table, const struct addr *dst,
                            const struct route_hop *hop, uint32_t mtu) MUST_USE;
 /* Where the machine sends a packet of its own to dst, IPv4. E_UNSUPPORTED: no plain way (local, an IPv6 hop).
  * src may be NULL. */
-err_t netlink_hop_to(struct netlink_route *netlink, const struct addr *src, const struct addr *dst,
+err_t netlink_hop_to(struct netlink_socket *netlink, const struct addr *src, const struct addr *dst,
                      struct route_hop *out) MUST_USE;
 /* The address from which it does, if none is named. IPv4. */
-err_t netlink_source_to(struct netlink_route *netlink, const struct addr *dst, struct addr *out) MUST_USE;
+err_t netlink_source_to(struct netlink_socket *netlink, const struct addr *dst, struct addr *out) MUST_USE;
 /* The networks that the machine is directly in: the kernel's own routes of the main table. *count is at most max. */
-err_t netlink_near(struct netlink_route *netlink, uint8_t family, struct near_net *out, size_t max,
+err_t netlink_near(struct netlink_socket *netlink, uint8_t family, struct near_net *out, size_t max,
                    size_t *count) MUST_USE;
 /* A prefix by a device; source: of packets that have none yet, or NULL. */
-err_t netlink_table_lead(struct netlink_route *netlink, uint32_t table, const struct prefix *prefix,
+err_t netlink_table_lead(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix,
                          uint32_t index, const struct addr *source) MUST_USE;
+/* All routes of a table, filtered by the kernel. E_LIMIT: there are more than max, of which out has the first. */
+err_t netlink_table_dump(struct netlink_socket *netlink, uint8_t family, uint32_t table,
+                         struct table_route *out, size_t max, size_t *count) MUST_USE;
+/* Deletes exactly one route of a dump. */
+err_t netlink_table_delete(struct netlink_socket *netlink, uint32_t table,
+                           const struct table_route *found) MUST_USE;
 /* All of a table, but not its default route; at most max. */
-err_t netlink_table_routes(struct netlink_route *netlink, uint8_t family, uint32_t table,
+err_t netlink_table_routes(struct netlink_socket *netlink, uint8_t family, uint32_t table,
                            struct near_net *out, size_t max, size_t *count) MUST_USE;
 /* The route for exactly this prefix, of whatever type. */
-err_t netlink_table_drop(struct netlink_route *netlink, uint32_t table, const struct prefix *prefix) MUST_USE;
-err_t netlink_table_flush(struct netlink_route *netlink, uint8_t family, uint32_t table) MUST_USE;
+err_t netlink_table_drop(struct netlink_socket *netlink, uint32_t table,
+                         const struct prefix *prefix) MUST_USE;
+err_t netlink_table_flush(struct netlink_socket *netlink, uint8_t family, uint32_t table) MUST_USE;
 /* Is there a route of IPv4 by this device? index 0: by any. */
-bool netlink_table_leads_by(struct netlink_route *netlink, uint32_t table, uint32_t index);
+bool netlink_table_leads_by(struct netlink_socket *netlink, uint32_t table, uint32_t index);
 /* Only what netlink_table_throw put there. */
-err_t netlink_table_flush_throws(struct netlink_route *netlink, uint8_t family, uint32_t table) MUST_USE;
-err_t netlink_rule_add(struct netlink_route *netlink, const struct route_rule *rule) MUST_USE;
+err_t netlink_table_flush_throws(struct netlink_socket *netlink, uint8_t family, uint32_t table) MUST_USE;
+err_t netlink_rule_add(struct netlink_socket *netlink, const struct route_rule *rule) MUST_USE;
 /* Adds it after the other rules of its priority, even if a similar one exists. */
-err_t netlink_rule_append(struct netlink_route *netlink, const struct route_rule *rule) MUST_USE;
-err_t netlink_rule_delete(struct netlink_route *netlink, const struct route_rule *rule) MUST_USE;
+err_t netlink_rule_append(struct netlink_socket *netlink, const struct route_rule *rule) MUST_USE;
+err_t netlink_rule_delete(struct netlink_socket *netlink, const struct route_rule *rule) MUST_USE;
 /* Our rules, whoever left them: those with a table of first..last, and with a priority of "inside" (0: none), as ROUTE_RULE_INSIDE
  * looks into none of ours. At most max. With owner NULL, the rules of all programs. */
 struct rule_owner {
@@ -141,13 +149,13 @@ struct rule_owner {
     uint32_t inside;
     uint32_t mark; /* or those with this mark, whatever its last four bits are; 0: none */
 };
-err_t netlink_rules_find(struct netlink_route *netlink, uint8_t family, const struct rule_owner *owner,
+err_t netlink_rules_find(struct netlink_socket *netlink, uint8_t family, const struct rule_owner *owner,
                          struct route_rule *out, size_t max, size_t *count) MUST_USE;
 /* IPv4, in the order in which the kernel asks them; at most max. */
-err_t netlink_rules_of_others(struct netlink_route *netlink, struct other_rule *out, size_t max,
+err_t netlink_rules_of_others(struct netlink_socket *netlink, struct other_rule *out, size_t max,
                               size_t *count) MUST_USE;
 /* Deletes ours. */
-err_t netlink_rules_flush(struct netlink_route *netlink, uint8_t family,
+err_t netlink_rules_flush(struct netlink_socket *netlink, uint8_t family,
                           const struct rule_owner *owner) MUST_USE;
 bool route_rule_equal(const struct route_rule *a, const struct route_rule *b);
 
@@ -161,9 +169,9 @@ void rule_list_add(struct rule_list *list, const struct route_rule *rule);
 /* "Any address" as two halves: to the kernel a rule that lacks an address is "any rule of this priority". */
 void rule_list_add_halves(struct rule_list *list, struct route_rule rule);
 /* Puts back those that somebody deleted; returns how many. */
-size_t rule_list_repair(struct netlink_route *netlink, const struct route_rule *rules, size_t count);
+size_t rule_list_repair(struct netlink_socket *netlink, const struct route_rule *rules, size_t count);
 /* New ones first, then the old ones that are not wanted any more go. After an error the old ones stand. */
-err_t rule_list_swap(struct netlink_route *netlink, const struct route_rule *old, size_t old_count,
+err_t rule_list_swap(struct netlink_socket *netlink, const struct route_rule *old, size_t old_count,
                      const struct route_rule *wanted, size_t count) MUST_USE;
 
 #endif

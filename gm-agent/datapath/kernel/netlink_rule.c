@@ -56,26 +56,26 @@ static void put_rule(struct nlmsghdr *message, const struct route_rule *rule)
     mnl_attr_put_u32(message, FRA_SUPPRESS_IFGROUP, 0);
 }
 
-static err_t request(struct netlink_route *netlink, const struct route_rule *rule, uint16_t type,
+static err_t request(struct netlink_socket *netlink, const struct route_rule *rule, uint16_t type,
                      uint16_t flags)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
     struct nlmsghdr *message = netlink_begin(netlink, buffer, type, NLM_F_ACK | flags);
     put_rule(message, rule);
-    return netlink_request(netlink, message);
+    return netlink_socket_request(netlink, message);
 }
 
-err_t netlink_rule_add(struct netlink_route *netlink, const struct route_rule *rule)
+err_t netlink_rule_add(struct netlink_socket *netlink, const struct route_rule *rule)
 {
     return request(netlink, rule, RTM_NEWRULE, NLM_F_CREATE | NLM_F_EXCL);
 }
 
-err_t netlink_rule_append(struct netlink_route *netlink, const struct route_rule *rule)
+err_t netlink_rule_append(struct netlink_socket *netlink, const struct route_rule *rule)
 {
     return request(netlink, rule, RTM_NEWRULE, NLM_F_CREATE);
 }
 
-err_t netlink_rule_delete(struct netlink_route *netlink, const struct route_rule *rule)
+err_t netlink_rule_delete(struct netlink_socket *netlink, const struct route_rule *rule)
 {
     return request(netlink, rule, RTM_DELRULE, 0);
 }
@@ -140,35 +140,41 @@ static bool is_owned(const struct rule_owner *owner, const struct route_rule *ru
            (owner->inside != 0 && rule->priority == owner->inside);
 }
 
-static int on_rule(const struct nlmsghdr *message, void *context)
+static bool on_rule(const struct nlmsghdr *message, void *context)
 {
     struct rule_dump *dump = context;
     struct route_rule rule;
     uint8_t protocol = 0;
     if (message->nlmsg_type != RTM_NEWRULE || dump->count == dump->max ||
         mnl_nlmsg_get_payload_len(message) < sizeof(struct fib_rule_hdr))
-        return MNL_CB_OK;
+        return true;
     read_rule(message, &rule, &protocol);
     rule.foreign = protocol != NETLINK_ROUTE_PROTOCOL;
     if (dump->owner == NULL || (!rule.foreign && is_owned(dump->owner, &rule)))
         dump->out[dump->count++] = rule;
-    return MNL_CB_OK;
+    return true;
 }
 
-static err_t dump_rules(struct netlink_route *netlink, uint8_t family, mnl_cb_t callback, void *context)
+static void forget_rules(void *context)
+{
+    ((struct rule_dump *)context)->count = 0;
+}
+
+static err_t dump_rules(struct netlink_socket *netlink, uint8_t family, netlink_dump_fn callback,
+                        void (*restart)(void *), void *context)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
     struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_GETRULE, NLM_F_DUMP);
     struct fib_rule_hdr *header = mnl_nlmsg_put_extra_header(message, sizeof(*header));
     header->family = family;
-    return netlink_talk(netlink, message, callback, context);
+    return netlink_socket_dump(netlink, message, callback, restart, context);
 }
 
-err_t netlink_rules_find(struct netlink_route *netlink, uint8_t family, const struct rule_owner *owner,
+err_t netlink_rules_find(struct netlink_socket *netlink, uint8_t family, const struct rule_owner *owner,
                          struct route_rule *out, size_t max, size_t *count)
 {
     struct rule_dump dump = {owner, out, max, 0};
-    err_t err = dump_rules(netlink, family, on_rule, &dump);
+    err_t err = dump_rules(netlink, family, on_rule, forget_rules, &dump);
     *count = dump.count;
     return err;
 }
@@ -220,7 +226,7 @@ static bool is_plain(const struct nlmsghdr *message, bool *picks, uint32_t *mark
     return plain;
 }
 
-static int on_other(const struct nlmsghdr *message, void *context)
+static bool on_other(const struct nlmsghdr *message, void *context)
 {
     struct other_dump *dump = context;
     struct route_rule rule;
@@ -229,10 +235,10 @@ static int on_other(const struct nlmsghdr *message, void *context)
     bool picks;
     if (message->nlmsg_type != RTM_NEWRULE || dump->count == dump->max ||
         mnl_nlmsg_get_payload_len(message) < sizeof(struct fib_rule_hdr) || !is_plain(message, &picks, &mark))
-        return MNL_CB_OK;
+        return true;
     read_rule(message, &rule, &protocol);
     if (protocol == NETLINK_ROUTE_PROTOCOL || rule.table == RT_TABLE_LOCAL)
-        return MNL_CB_OK;
+        return true;
     dump->out[dump->count++] = (struct other_rule){.src = rule.src,
                                                    .dst = rule.dst,
                                                    .tos = rule.tos,
@@ -240,19 +246,24 @@ static int on_other(const struct nlmsghdr *message, void *context)
                                                    .table = rule.table,
                                                    .picks = picks,
                                                    .mark = mark};
-    return MNL_CB_OK;
+    return true;
 }
 
-err_t netlink_rules_of_others(struct netlink_route *netlink, struct other_rule *out, size_t max,
+static void forget_others(void *context)
+{
+    ((struct other_dump *)context)->count = 0;
+}
+
+err_t netlink_rules_of_others(struct netlink_socket *netlink, struct other_rule *out, size_t max,
                               size_t *count)
 {
     struct other_dump dump = {out, max, 0};
-    err_t err = dump_rules(netlink, AF_INET, on_other, &dump);
+    err_t err = dump_rules(netlink, AF_INET, on_other, forget_others, &dump);
     *count = dump.count;
     return err;
 }
 
-err_t netlink_rules_flush(struct netlink_route *netlink, uint8_t family, const struct rule_owner *owner)
+err_t netlink_rules_flush(struct netlink_socket *netlink, uint8_t family, const struct rule_owner *owner)
 {
     struct route_rule found[RULE_BATCH];
     for (size_t looked = 0; looked < NETLINK_FLUSH_MAX; looked += RULE_BATCH) {
@@ -315,7 +326,7 @@ void rule_list_add_halves(struct rule_list *list, struct route_rule rule)
         }
 }
 
-err_t rule_list_swap(struct netlink_route *netlink, const struct route_rule *old, size_t old_count,
+err_t rule_list_swap(struct netlink_socket *netlink, const struct route_rule *old, size_t old_count,
                      const struct route_rule *wanted, size_t count)
 {
     size_t added = 0;
@@ -342,7 +353,7 @@ err_t rule_list_swap(struct netlink_route *netlink, const struct route_rule *old
     return err;
 }
 
-size_t rule_list_repair(struct netlink_route *netlink, const struct route_rule *rules, size_t count)
+size_t rule_list_repair(struct netlink_socket *netlink, const struct route_rule *rules, size_t count)
 {
     size_t missing = 0;
     for (size_t i = 0; i < count; i++)

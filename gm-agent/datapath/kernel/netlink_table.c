@@ -29,7 +29,7 @@ static void put_metric(struct nlmsghdr *message, uint8_t family)
         mnl_attr_put_u32(message, RTA_PRIORITY, FIRST_METRIC);
 }
 
-err_t netlink_table_default(struct netlink_route *netlink, uint8_t family, uint32_t table, uint32_t index,
+err_t netlink_table_default(struct netlink_socket *netlink, uint8_t family, uint32_t table, uint32_t index,
                             bool local)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
@@ -38,20 +38,20 @@ err_t netlink_table_default(struct netlink_route *netlink, uint8_t family, uint3
     put_route(message, family, table, local ? RTN_LOCAL : RTN_UNICAST);
     put_metric(message, family);
     mnl_attr_put_u32(message, RTA_OIF, index);
-    return netlink_request(netlink, message);
+    return netlink_socket_request(netlink, message);
 }
 
-err_t netlink_table_stop(struct netlink_route *netlink, uint8_t family, uint32_t table)
+err_t netlink_table_stop(struct netlink_socket *netlink, uint8_t family, uint32_t table)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
     struct nlmsghdr *message =
         netlink_begin(netlink, buffer, RTM_NEWROUTE, NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE);
     put_route(message, family, table, RTN_PROHIBIT);
     mnl_attr_put_u32(message, RTA_PRIORITY, STOP_METRIC);
-    return netlink_request(netlink, message);
+    return netlink_socket_request(netlink, message);
 }
 
-err_t netlink_table_throw(struct netlink_route *netlink, uint32_t table, const struct prefix *prefix,
+err_t netlink_table_throw(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix,
                           bool add)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
@@ -61,10 +61,10 @@ err_t netlink_table_throw(struct netlink_route *netlink, uint32_t table, const s
     route->rtm_dst_len = prefix->bits;
     mnl_attr_put(message, RTA_DST, addr_len(&prefix->addr), prefix->addr.bytes);
     put_metric(message, prefix->addr.family);
-    return netlink_request(netlink, message);
+    return netlink_socket_request(netlink, message);
 }
 
-err_t netlink_table_lead(struct netlink_route *netlink, uint32_t table, const struct prefix *prefix,
+err_t netlink_table_lead(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix,
                          uint32_t index, const struct addr *source)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
@@ -79,10 +79,10 @@ err_t netlink_table_lead(struct netlink_route *netlink, uint32_t table, const st
     mnl_attr_put_u32(message, RTA_OIF, index);
     if (source != NULL && source->family != 0)
         mnl_attr_put(message, RTA_PREFSRC, addr_len(source), source->bytes);
-    return netlink_request(netlink, message);
+    return netlink_socket_request(netlink, message);
 }
 
-err_t netlink_table_narrow(struct netlink_route *netlink, uint32_t table, const struct addr *dst,
+err_t netlink_table_narrow(struct netlink_socket *netlink, uint32_t table, const struct addr *dst,
                            const struct route_hop *hop, uint32_t mtu)
 {
     static const uint8_t none[4];
@@ -107,10 +107,10 @@ err_t netlink_table_narrow(struct netlink_route *netlink, uint32_t table, const 
             mnl_attr_put_u32(message, RTAX_LOCK, 1u << RTAX_MTU);
         mnl_attr_nest_end(message, metrics);
     }
-    return netlink_request(netlink, message);
+    return netlink_socket_request(netlink, message);
 }
 
-static int on_hop(const struct nlmsghdr *message, void *context)
+static bool on_hop(const struct nlmsghdr *message, void *context)
 {
     struct route_hop *out = context;
     const struct rtmsg *route = mnl_nlmsg_get_payload(message);
@@ -128,11 +128,11 @@ static int on_hop(const struct nlmsghdr *message, void *context)
     }
     if (!plain)
         out->index = 0;
-    return MNL_CB_OK;
+    return true;
 }
 
-static err_t ask_way(struct netlink_route *netlink, const struct addr *src, const struct addr *dst,
-                     mnl_cb_t callback, void *out)
+static err_t ask_way(struct netlink_socket *netlink, const struct addr *src, const struct addr *dst,
+                     netlink_dump_fn callback, void *out)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
     struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_GETROUTE, NLM_F_ACK);
@@ -144,10 +144,10 @@ static err_t ask_way(struct netlink_route *netlink, const struct addr *src, cons
         route->rtm_src_len = 32;
         mnl_attr_put(message, RTA_SRC, 4, src->bytes);
     }
-    return netlink_talk(netlink, message, callback, out);
+    return netlink_socket_query(netlink, message, callback, out);
 }
 
-err_t netlink_hop_to(struct netlink_route *netlink, const struct addr *src, const struct addr *dst,
+err_t netlink_hop_to(struct netlink_socket *netlink, const struct addr *src, const struct addr *dst,
                      struct route_hop *out)
 {
     memset(out, 0, sizeof(*out));
@@ -155,7 +155,7 @@ err_t netlink_hop_to(struct netlink_route *netlink, const struct addr *src, cons
     return err == E_OK && out->index == 0 ? E_UNSUPPORTED : err;
 }
 
-static int on_source(const struct nlmsghdr *message, void *context)
+static bool on_source(const struct nlmsghdr *message, void *context)
 {
     struct addr *out = context;
     const struct nlattr *attribute;
@@ -166,10 +166,10 @@ static int on_source(const struct nlmsghdr *message, void *context)
         out->family = AF_INET;
         memcpy(out->bytes, mnl_attr_get_payload(attribute), 4);
     }
-    return MNL_CB_OK;
+    return true;
 }
 
-err_t netlink_source_to(struct netlink_route *netlink, const struct addr *dst, struct addr *out)
+err_t netlink_source_to(struct netlink_socket *netlink, const struct addr *dst, struct addr *out)
 {
     memset(out, 0, sizeof(*out));
     err_t err = ask_way(netlink, NULL, dst, on_source, out);
@@ -178,47 +178,68 @@ err_t netlink_source_to(struct netlink_route *netlink, const struct addr *dst, s
 
 enum { ROUTE_BATCH = 64 }; /* routes of one dump that are taken */
 
-struct found_route {
-    struct near_net net;
-    uint8_t type;
-};
-
 struct route_dump {
-    struct found_route routes[ROUTE_BATCH];
-    size_t count;
+    struct table_route *routes;
+    size_t max, count; /* count continues beyond max. */
 };
 
-static int on_route(const struct nlmsghdr *message, void *context)
+static void read_address(const struct nlattr *attribute, struct addr *out)
+{
+    const struct bytes value = {mnl_attr_get_payload(attribute), mnl_attr_get_payload_len(attribute)};
+    if (addr_from_bytes(out, value) != E_OK)
+        memset(out, 0, sizeof(*out));
+}
+
+static uint32_t read_mtu(const struct nlattr *metrics)
+{
+    const struct nlattr *metric;
+    mnl_attr_for_each_nested(metric, metrics)
+    {
+        if (mnl_attr_get_type(metric) == RTAX_MTU)
+            return mnl_attr_get_u32(metric);
+    }
+    return 0;
+}
+
+static bool on_route(const struct nlmsghdr *message, void *context)
 {
     struct route_dump *dump = context;
     const struct rtmsg *route = mnl_nlmsg_get_payload(message);
     const struct nlattr *attribute;
-    struct found_route found = {.type = route->rtm_type};
-    struct prefix *prefix = &found.net.prefix;
-    prefix->addr.family = route->rtm_family;
-    prefix->bits = route->rtm_dst_len;
-    const size_t len = addr_len(&prefix->addr);
-    if (message->nlmsg_type != RTM_NEWROUTE || route->rtm_dst_len > 8 * len || dump->count == ROUTE_BATCH)
-        return MNL_CB_OK;
+    if (message->nlmsg_type != RTM_NEWROUTE || dump->count++ >= dump->max)
+        return true;
+    struct table_route *found = &dump->routes[dump->count - 1];
+    memset(found, 0, sizeof(*found));
+    found->dst.addr.family = route->rtm_family;
+    found->dst.bits = route->rtm_dst_len;
+    found->type = route->rtm_type;
+    found->protocol = route->rtm_protocol;
     mnl_attr_for_each(attribute, message, sizeof(*route))
     {
         uint16_t type = mnl_attr_get_type(attribute);
-        size_t got = mnl_attr_get_payload_len(attribute);
-        if (type == RTA_DST && got == len)
-            memcpy(prefix->addr.bytes, mnl_attr_get_payload(attribute), len);
-        else if (type == RTA_OIF && got == 4)
-            found.net.index = mnl_attr_get_u32(attribute);
-        else if (type == RTA_PREFSRC && got == len) {
-            found.net.source.family = route->rtm_family;
-            memcpy(found.net.source.bytes, mnl_attr_get_payload(attribute), len);
-        }
+        if (type == RTA_DST)
+            read_address(attribute, &found->dst.addr);
+        else if (type == RTA_GATEWAY)
+            read_address(attribute, &found->gateway);
+        else if (type == RTA_PREFSRC)
+            read_address(attribute, &found->source);
+        else if (type == RTA_OIF)
+            found->index = mnl_attr_get_u32(attribute);
+        else if (type == RTA_PRIORITY)
+            found->metric = mnl_attr_get_u32(attribute);
+        else if (type == RTA_METRICS)
+            found->mtu = read_mtu(attribute);
     }
-    dump->routes[dump->count++] = found;
-    return MNL_CB_OK;
+    return true;
 }
 
-/* The first ROUTE_BATCH routes of a table; type and protocol 0: any. The kernel filters. */
-static err_t dump_routes(struct netlink_route *netlink, uint8_t family, uint32_t table, uint8_t type,
+static void forget_routes(void *context)
+{
+    ((struct route_dump *)context)->count = 0;
+}
+
+/* type and protocol 0: any. The kernel filters. */
+static err_t dump_routes(struct netlink_socket *netlink, uint8_t family, uint32_t table, uint8_t type,
                          uint8_t protocol, struct route_dump *out)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
@@ -229,41 +250,51 @@ static err_t dump_routes(struct netlink_route *netlink, uint8_t family, uint32_t
     route->rtm_type = type;
     mnl_attr_put_u32(message, RTA_TABLE, table);
     out->count = 0;
-    err_t err = netlink_talk(netlink, message, on_route, out);
-    return err == E_NOT_FOUND ? E_OK : err; /* a table that nobody used yet */
+    err_t err = netlink_socket_dump(netlink, message, on_route, forget_routes, out);
+    return err == E_NOT_FOUND ? E_OK : err; /* The table has never been used. */
 }
 
-static err_t dump_nets(struct netlink_route *netlink, uint8_t family, uint32_t table, uint8_t type,
+err_t netlink_table_dump(struct netlink_socket *netlink, uint8_t family, uint32_t table,
+                         struct table_route *out, size_t max, size_t *count)
+{
+    struct route_dump dump = {.routes = out, .max = max};
+    err_t err = dump_routes(netlink, family, table, RTN_UNSPEC, 0, &dump);
+    *count = dump.count < max ? dump.count : max;
+    return err == E_OK && dump.count > max ? E_LIMIT : err;
+}
+
+static err_t dump_nets(struct netlink_socket *netlink, uint8_t family, uint32_t table, uint8_t type,
                        uint8_t protocol, struct near_net *out, size_t max, size_t *count)
 {
-    struct route_dump dump;
+    struct table_route routes[ROUTE_BATCH];
+    struct route_dump dump = {.routes = routes, .max = ROUTE_BATCH};
     *count = 0;
     err_t err = dump_routes(netlink, family, table, type, protocol, &dump);
-    for (size_t i = 0; i < dump.count && err == E_OK && *count < max; i++)
-        if (dump.routes[i].net.prefix.bits != 0)
-            out[(*count)++] = dump.routes[i].net;
+    for (size_t i = 0; i < dump.count && i < dump.max && err == E_OK && *count < max; i++)
+        if (routes[i].dst.bits != 0)
+            out[(*count)++] = (struct near_net){routes[i].dst, routes[i].index, routes[i].source};
     return err;
 }
 
-err_t netlink_near(struct netlink_route *netlink, uint8_t family, struct near_net *out, size_t max,
+err_t netlink_near(struct netlink_socket *netlink, uint8_t family, struct near_net *out, size_t max,
                    size_t *count)
 {
     return dump_nets(netlink, family, RT_TABLE_MAIN, RTN_UNICAST, RTPROT_KERNEL, out, max, count);
 }
 
-err_t netlink_table_routes(struct netlink_route *netlink, uint8_t family, uint32_t table,
+err_t netlink_table_routes(struct netlink_socket *netlink, uint8_t family, uint32_t table,
                            struct near_net *out, size_t max, size_t *count)
 {
     return dump_nets(netlink, family, table, RTN_UNSPEC, 0, out, max, count);
 }
 
-static int on_any(const struct nlmsghdr *message, void *context)
+static bool on_any(const struct nlmsghdr *message, void *context)
 {
     *(bool *)context = *(bool *)context || message->nlmsg_type == RTM_NEWROUTE;
-    return MNL_CB_OK;
+    return true;
 }
 
-bool netlink_table_leads_by(struct netlink_route *netlink, uint32_t table, uint32_t index)
+bool netlink_table_leads_by(struct netlink_socket *netlink, uint32_t table, uint32_t index)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
     struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_GETROUTE, NLM_F_DUMP);
@@ -273,31 +304,36 @@ bool netlink_table_leads_by(struct netlink_route *netlink, uint32_t table, uint3
     mnl_attr_put_u32(message, RTA_TABLE, table);
     if (index != 0)
         mnl_attr_put_u32(message, RTA_OIF, index);
-    return netlink_talk(netlink, message, on_any, &found) == E_OK && found;
+    return netlink_socket_dump(netlink, message, on_any, NULL, &found) == E_OK && found;
 }
 
-static err_t delete_route(struct netlink_route *netlink, uint32_t table, const struct found_route *found)
+err_t netlink_table_delete(struct netlink_socket *netlink, uint32_t table, const struct table_route *found)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
     struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_DELROUTE, NLM_F_ACK);
-    struct rtmsg *route = put_route(message, found->net.prefix.addr.family, table, found->type);
+    struct rtmsg *route = put_route(message, found->dst.addr.family, table, found->type);
     route->rtm_scope = RT_SCOPE_NOWHERE; /* any */
-    route->rtm_protocol = RTPROT_UNSPEC;
-    route->rtm_dst_len = found->net.prefix.bits;
-    if (found->net.prefix.bits != 0)
-        mnl_attr_put(message, RTA_DST, addr_len(&found->net.prefix.addr), found->net.prefix.addr.bytes);
-    return netlink_request(netlink, message);
+    route->rtm_protocol = found->protocol;
+    route->rtm_dst_len = found->dst.bits;
+    if (found->dst.bits != 0)
+        mnl_attr_put(message, RTA_DST, addr_len(&found->dst.addr), found->dst.addr.bytes);
+    if (found->metric != 0)
+        mnl_attr_put_u32(message, RTA_PRIORITY, found->metric);
+    if (found->index != 0 && found->type == RTN_UNICAST)
+        mnl_attr_put_u32(message, RTA_OIF, found->index);
+    return netlink_socket_request(netlink, message);
 }
 
-static err_t flush(struct netlink_route *netlink, uint8_t family, uint32_t table, uint8_t type)
+static err_t flush(struct netlink_socket *netlink, uint8_t family, uint32_t table, uint8_t type)
 {
-    struct route_dump dump;
+    struct table_route routes[ROUTE_BATCH];
+    struct route_dump dump = {.routes = routes, .max = ROUTE_BATCH};
     for (unsigned looked = 0; looked < NETLINK_FLUSH_MAX; looked += ROUTE_BATCH) {
         err_t err = dump_routes(netlink, family, table, type, 0, &dump);
         if (err != E_OK || dump.count == 0)
             return err;
-        for (size_t i = 0; i < dump.count; i++) {
-            err = delete_route(netlink, table, &dump.routes[i]);
+        for (size_t i = 0; i < dump.count && i < dump.max; i++) {
+            err = netlink_table_delete(netlink, table, &dump.routes[i]);
             if (err != E_OK && err != E_NOT_FOUND)
                 return err;
         }
@@ -305,18 +341,18 @@ static err_t flush(struct netlink_route *netlink, uint8_t family, uint32_t table
     return E_LIMIT;
 }
 
-err_t netlink_table_flush(struct netlink_route *netlink, uint8_t family, uint32_t table)
+err_t netlink_table_flush(struct netlink_socket *netlink, uint8_t family, uint32_t table)
 {
     return flush(netlink, family, table, RTN_UNSPEC);
 }
 
-err_t netlink_table_flush_throws(struct netlink_route *netlink, uint8_t family, uint32_t table)
+err_t netlink_table_flush_throws(struct netlink_socket *netlink, uint8_t family, uint32_t table)
 {
     return flush(netlink, family, table, RTN_THROW);
 }
 
-err_t netlink_table_drop(struct netlink_route *netlink, uint32_t table, const struct prefix *prefix)
+err_t netlink_table_drop(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix)
 {
-    const struct found_route any = {.net = {.prefix = *prefix}};
-    return delete_route(netlink, table, &any);
+    const struct table_route any = {.dst = *prefix};
+    return netlink_table_delete(netlink, table, &any);
 }

@@ -43,11 +43,11 @@ static bool note_table(const struct nlmsghdr *message, void *context)
     return true;
 }
 
-bool nft_table_changed(struct xfrm_socket *watch, const struct xfrm_socket *nft, const char *table)
+bool nft_table_changed(struct netlink_socket *watch, const struct netlink_socket *nft, const char *table)
 {
     struct table_change change = {.table = table};
     bool lost = false;
-    xfrm_socket_drain(watch, xfrm_socket_port(nft), note_table, &change, &lost);
+    netlink_socket_drain(watch, netlink_socket_port(nft), note_table, &change, &lost);
     return change.ours || lost;
 }
 
@@ -73,12 +73,13 @@ static void forget(void *context)
     memset(((struct look *)context)->packets, 0, sizeof(((struct look *)context)->packets));
 }
 
-void nft_counters_dump(struct xfrm_socket *nft, uint8_t *buffer, const char *table, uint64_t out[NFT_COUNTER_COUNT])
+void nft_counters_dump(struct netlink_socket *nft, uint8_t *buffer, const char *table,
+                       uint64_t out[NFT_COUNTER_COUNT])
 {
     struct look look;
     memset(&look, 0, sizeof(look));
     snprintf(look.table, sizeof(look.table), "%s", table);
     struct nlmsghdr *request = nft_build_counter_dump(buffer, 0, NFPROTO_UNSPEC);
-    if (xfrm_socket_dump(nft, request, take_counter, forget, &look) == E_OK)
+    if (netlink_socket_dump(nft, request, take_counter, forget, &look) == E_OK)
         memcpy(out, look.packets, sizeof(look.packets));
 }

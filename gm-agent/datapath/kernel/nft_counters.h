@@ -4,7 +4,7 @@
 
 #include <linux/netfilter/nfnetlink.h>
 
-#include "gm-agent/datapath/kernel/xfrm_socket.h"
+#include "gm-agent/host/netlink_socket.h"
 
 enum { NFT_WATCH_GROUPS = 1 << (NFNLGRP_NFTABLES - 1) }; /* of the socket that watches */
 
@@ -18,10 +18,10 @@ enum nft_counter_id {
 const char *nft_counter_name(enum nft_counter_id id);
 
 /* Takes what has come in: did anybody but the requests of nft change the table, or may have, since messages were lost? */
-bool nft_table_changed(struct xfrm_socket *watch, const struct xfrm_socket *nft, const char *table);
+bool nft_table_changed(struct netlink_socket *watch, const struct netlink_socket *nft, const char *table);
 /* Sums over the families of the table. buffer: NFT_MESSAGE_MAX octets. out stays as it is when the kernel does not
  * tell. */
-void nft_counters_dump(struct xfrm_socket *nft, uint8_t *buffer, const char *table,
+void nft_counters_dump(struct netlink_socket *nft, uint8_t *buffer, const char *table,
                        uint64_t out[NFT_COUNTER_COUNT]);
 
 #endif

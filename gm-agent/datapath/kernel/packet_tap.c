@@ -10,6 +10,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "gm-agent/host/socket_buffer.h"
+
 #include "base/compiler.h"
 #include "gm-agent/datapath/packet/ip_fields.h"
 #include "gm-agent/datapath/packet/ip_packet.h"
@@ -90,8 +92,8 @@ err_t packet_tap_open(enum packet_tap kind, int buffer, int *out)
     *out = socket(AF_PACKET, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (*out < 0)
         return errno == EPERM ? E_PERMISSION : E_IO;
-    if (setsockopt(*out, SOL_SOCKET, SO_ATTACH_FILTER, &programs[kind], sizeof(programs[kind])) == 0 &&
-        setsockopt(*out, SOL_SOCKET, SO_RCVBUFFORCE, &buffer, sizeof(buffer)) == 0)
+    socket_buffer_set(*out, SO_RCVBUF, buffer);
+    if (setsockopt(*out, SOL_SOCKET, SO_ATTACH_FILTER, &programs[kind], sizeof(programs[kind])) == 0)
         return E_OK;
     close(*out);
     *out = -1;

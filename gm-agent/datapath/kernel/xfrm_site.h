@@ -21,7 +21,7 @@ struct xfrm_site {
     struct xfrm_uplink wan[GM_WAN_MAX];
     size_t wan_count;
     struct xfrm_uplink
-        own; /* what the machine sends without an address goes by it (own_way.h); index 0: there is none */
+        own; /* what the machine sends without an address goes by it (local_source.h); index 0: there is none */
     char vrf[GM_DEVICE_MAX]; /* that the uplinks are enslaved to; empty: none */
     uint32_t vrf_index;
     uint32_t table;      /* of the routes by the uplinks: the VRF's, or main */

@@ -211,35 +211,11 @@ void user_serve(struct user_datapath *dp, int fd)
                                         : from_guard);
 }
 
-static bool pass_over(const struct nlmsghdr *message, void *context)
-{
-    (void)message;
-    (void)context;
-    return true;
-}
-
-/* Our own changes come by here as well, and find all in place. */
-static void repair_rules(struct user_datapath *dp)
-{
-    bool lost;
-    char text[96];
-    xfrm_socket_drain(dp->watch_rules, 0, pass_over, NULL, &lost);
-    size_t missing = steering_repair(dp->steering);
-    if (missing == 0)
-        return;
-    snprintf(text, sizeof(text), "%zu routing policy rules were deleted externally; restored", missing);
-    event(DATAPATH_STATE, "user", text);
-}
-
 static void user_ready(struct datapath *datapath, int fd)
 {
     struct user_datapath *dp = (struct user_datapath *)datapath;
     if (fd == dp->dhcp.replies) {
         dhcp_mirror_serve(&dp->dhcp, dp->netlink, dp->topology, dp->config->tun, dp->uplinks.primary);
-        return;
-    }
-    if (fd == xfrm_socket_fd(dp->watch_rules)) {
-        repair_rules(dp);
         return;
     }
     user_serve(dp, fd);
@@ -254,9 +230,8 @@ static size_t user_fds(const struct datapath *datapath, int out[DATAPATH_FD_MAX]
     out[2] = dp->guard;
     out[3] = dp->wan_group;
     out[4] = dp->wan_icmp;
-    out[5] = xfrm_socket_fd(dp->watch_rules);
-    out[6] = dp->dhcp.replies;
-    size_t count = 7;
+    out[5] = dp->dhcp.replies;
+    size_t count = 6;
     if (dp->ipv6) {
         out[count++] = dp->moderation6.ready_fd;
         out[count++] = dp->wan_icmp6;
@@ -307,10 +282,7 @@ static err_t user_apply(struct datapath *datapath, const struct datapath_state *
         *why = "cannot install the keys";
         return err;
     }
-    if ((err = topology_read(dp->topology, dp->config, dp->route, dp->nft)) != E_OK) {
-        *why = "cannot read the interfaces and routes";
-        return err;
-    }
+    memcpy(dp->topology, state->topology, sizeof(*dp->topology));
     /* The rules follow the policy even without an uplink. Keys are in place before packets are led to them. */
     err_t uplinks = follow_uplinks(dp, state, why);
     if ((err = steering_apply(dp->steering, state)) != E_OK && uplinks == E_OK) {
@@ -333,10 +305,8 @@ static void user_close(struct datapath *datapath)
     user_lanes_close(dp);
     steering_free(dp->steering, datapath->keep && !dp->config->fail_open);
     free(dp->topology);
-    xfrm_socket_close(dp->watch_rules);
-    xfrm_socket_close(dp->route);
-    xfrm_socket_close(dp->nft);
-    netlink_route_close(dp->netlink);
+    netlink_socket_close(dp->nft);
+    netlink_socket_close(dp->netlink);
     user_fds_close(dp);
     send_store_close(&dp->store);
     esp_path_close(&dp->path);
@@ -372,7 +342,8 @@ static const struct datapath_ops user_ops = {
     .lanes = user_lanes_list,
 };
 
-err_t datapath_user_open(const struct gm_datapath_config *config, struct datapath **out, const char **why)
+err_t datapath_user_open(const struct gm_datapath_config *config, const struct topology *topology,
+                         struct datapath **out, const char **why)
 {
     struct user_datapath *dp = calloc(1, sizeof(*dp));
     *out = NULL;
@@ -382,7 +353,10 @@ err_t datapath_user_open(const struct gm_datapath_config *config, struct datapat
     dp->base.ops = &user_ops;
     dp->config = config;
     user_fds_none(dp);
-    err_t err = user_open_path(dp, why);
+    dp->topology = malloc(sizeof(*dp->topology));
+    if (dp->topology != NULL)
+        memcpy(dp->topology, topology, sizeof(*dp->topology));
+    err_t err = dp->topology != NULL ? user_open_path(dp, why) : E_NO_MEMORY;
     if (err == E_OK)
         err = user_open_devices(dp, why);
     if (err != E_OK) {

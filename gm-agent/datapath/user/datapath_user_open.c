@@ -13,6 +13,7 @@
 #include "gm-agent/datapath/kernel/packet_tap.h"
 #include "gm-agent/datapath/kernel/tun.h"
 #include "gm-agent/datapath/user/datapath_user_parts.h"
+#include "gm-agent/host/socket_buffer.h"
 
 static void close_fd(int fd)
 {
@@ -75,21 +76,19 @@ err_t user_open_path(struct user_datapath *dp, const char **why)
 
 err_t user_raw_socket(int family, int protocol, int option, int *out)
 {
-    int size = SOCKET_BUFFER;
     *out = socket(family, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, protocol);
     if (*out < 0)
         return errno == EPERM ? E_PERMISSION : errno == EAFNOSUPPORT ? E_UNSUPPORTED : E_IO;
-    if (setsockopt(*out, SOL_SOCKET, option, &size, sizeof(size)) != 0)
-        return E_PERMISSION;
+    socket_buffer_set(*out, option, SOCKET_BUFFER);
     return E_OK;
 }
 
 err_t user_open_raw(struct user_datapath *dp)
 {
     const int no = 0, yes = 1;
-    err_t err = user_raw_socket(AF_INET, IPPROTO_RAW, SO_SNDBUFFORCE, &dp->wan_out);
+    err_t err = user_raw_socket(AF_INET, IPPROTO_RAW, SO_SNDBUF, &dp->wan_out);
     if (err == E_OK)
-        err = user_raw_socket(AF_INET, IPPROTO_ESP, SO_RCVBUFFORCE, &dp->wan_in);
+        err = user_raw_socket(AF_INET, IPPROTO_ESP, SO_RCVBUF, &dp->wan_in);
     if (err == E_OK)
         err = moderation_init(&dp->moderation, dp->wan_in);
     /* What we send to a group is not for this machine, and must not be routed by it once more. */
@@ -103,18 +102,11 @@ err_t user_open_raw(struct user_datapath *dp)
 
 static err_t open_netlink(struct user_datapath *dp)
 {
-    dp->topology = calloc(1, sizeof(*dp->topology));
-    err_t err = dp->topology != NULL ? netlink_route_open(&dp->netlink) : E_NO_MEMORY;
-    if (err == E_OK)
-        err = xfrm_socket_open(&dp->route, NETLINK_ROUTE, 0);
-    if (err == E_OK)
-        err = xfrm_socket_open(&dp->watch_rules, NETLINK_ROUTE, NETLINK_RULE_GROUPS);
+    err_t err = netlink_socket_open(&dp->netlink, NETLINK_ROUTE, 0);
     if (err != E_OK)
         return err;
-    err = xfrm_socket_open(&dp->nft, NETLINK_NETFILTER, 0);
-    if (err != E_OK && err != E_UNSUPPORTED)
-        return err;
-    return topology_read(dp->topology, dp->config, dp->route, dp->nft);
+    err = netlink_socket_open(&dp->nft, NETLINK_NETFILTER, 0);
+    return err == E_UNSUPPORTED ? E_OK : err;
 }
 
 err_t user_open_devices(struct user_datapath *dp, const char **why)
@@ -158,7 +150,7 @@ err_t user_open_devices(struct user_datapath *dp, const char **why)
                          (struct steering_devices){tun.index, guard.index, dp->ipv6}, &dp->steering);
 }
 
-err_t user_delete_old_table(struct xfrm_socket *nft, const struct gm_datapath_config *config)
+err_t user_delete_old_table(struct netlink_socket *nft, const struct gm_datapath_config *config)
 {
     char table[NFT_NAME_MAX];
     snprintf(table, sizeof(table), "quorate_%s", config->tun);
@@ -167,14 +159,14 @@ err_t user_delete_old_table(struct xfrm_socket *nft, const struct gm_datapath_co
 
 err_t datapath_user_sweep(const struct gm_datapath_config *config)
 {
-    struct netlink_route *netlink = NULL;
-    struct xfrm_socket *nft = NULL;
-    err_t err = netlink_route_open(&netlink);
+    struct netlink_socket *netlink = NULL;
+    struct netlink_socket *nft = NULL;
+    err_t err = netlink_socket_open(&netlink, NETLINK_ROUTE, 0);
     if (err == E_OK)
         err = steering_sweep(netlink, config);
-    if (err == E_OK && xfrm_socket_open(&nft, NETLINK_NETFILTER, 0) == E_OK)
+    if (err == E_OK && netlink_socket_open(&nft, NETLINK_NETFILTER, 0) == E_OK)
         err = user_delete_old_table(nft, config);
-    xfrm_socket_close(nft);
-    netlink_route_close(netlink);
+    netlink_socket_close(nft);
+    netlink_socket_close(netlink);
     return err;
 }

@@ -2,7 +2,6 @@
 #ifndef GM_AGENT_DATAPATH_USER_DATAPATH_USER_PARTS_H
 #define GM_AGENT_DATAPATH_USER_DATAPATH_USER_PARTS_H
 
-#include "gm-agent/datapath/kernel/xfrm_socket.h"
 #include "gm-agent/datapath/packet/path_mtu.h"
 #include "gm-agent/datapath/user/coalesce.h"
 #include "gm-agent/datapath/user/datapath_user_lane.h"
@@ -11,6 +10,7 @@
 #include "gm-agent/datapath/user/moderation.h"
 #include "gm-agent/datapath/user/send_store.h"
 #include "gm-agent/datapath/user/steering.h"
+#include "gm-agent/host/netlink_socket.h"
 
 enum {
     BATCH = COALESCE_MAX,    /* packets in one go */
@@ -41,11 +41,10 @@ struct user_datapath {
     struct datapath base;
     const struct gm_datapath_config *config;
     struct esp_path path;
-    struct netlink_route *netlink;
-    struct xfrm_socket *route, *nft; /* nft is NULL without nftables */
+    struct netlink_socket *netlink;
+    struct netlink_socket *nft;      /* nft is NULL without nftables */
     struct topology *topology;       /* heap; as of the latest apply */
     struct steering *steering;
-    struct xfrm_socket *watch_rules; /* policy rules */
     struct user_uplinks uplinks;
     struct dhcp_mirror dhcp;
     bool applied;
@@ -93,10 +92,10 @@ void user_serve(struct user_datapath *dp, int fd);
 err_t user_open_path(struct user_datapath *dp, const char **why) MUST_USE;
 err_t user_open_devices(struct user_datapath *dp, const char **why) MUST_USE;
 err_t user_open_raw(struct user_datapath *dp) MUST_USE; /* wan_in and wan_out, of each lane */
-/* A raw socket with a buffer (SO_RCVBUFFORCE, SO_SNDBUFFORCE) of SOCKET_BUFFER. */
+/* A raw socket with a buffer (SO_RCVBUF, SO_SNDBUF) of SOCKET_BUFFER. */
 err_t user_raw_socket(int family, int protocol, int option, int *out) MUST_USE;
 /* Deletes the nftables table of the xfrm back end or of an earlier release. nft may be NULL. */
-err_t user_delete_old_table(struct xfrm_socket *nft, const struct gm_datapath_config *config) MUST_USE;
+err_t user_delete_old_table(struct netlink_socket *nft, const struct gm_datapath_config *config) MUST_USE;
 void user_fds_none(struct user_datapath *dp);
 void user_fds_close(struct user_datapath *dp);
 

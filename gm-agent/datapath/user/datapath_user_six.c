@@ -18,7 +18,7 @@ enum {
 
 err_t user_six_open_out(struct user_datapath *dp)
 {
-    err_t err = user_raw_socket(AF_INET6, IPPROTO_RAW, SO_SNDBUFFORCE, &dp->wan_out6);
+    err_t err = user_raw_socket(AF_INET6, IPPROTO_RAW, SO_SNDBUF, &dp->wan_out6);
     return err == E_UNSUPPORTED ? E_OK : err;
 }
 
@@ -27,7 +27,7 @@ err_t user_six_open_in(struct user_datapath *dp)
     const int yes = 1;
     if (dp->wan_out6 < 0)
         return E_OK;
-    err_t err = user_raw_socket(AF_INET6, IPPROTO_ESP, SO_RCVBUFFORCE, &dp->wan_in6);
+    err_t err = user_raw_socket(AF_INET6, IPPROTO_ESP, SO_RCVBUF, &dp->wan_in6);
     if (err != E_OK)
         return err;
     if (setsockopt(dp->wan_in6, IPPROTO_IPV6, IPV6_RECVPKTINFO, &yes, sizeof(yes)) != 0 ||

@@ -25,7 +25,7 @@ static void close_fd(int *fd)
     *fd = -1;
 }
 
-static void create_tap(struct dhcp_mirror *mirror, struct netlink_route *netlink, const char *tun,
+static void create_tap(struct dhcp_mirror *mirror, struct netlink_socket *netlink, const char *tun,
                        uint32_t uplink)
 {
     char name[GM_DEVICE_MAX + 1];
@@ -57,7 +57,7 @@ static bool is_for_router(const struct topology *topology, struct bytes raw)
     return false;
 }
 
-void dhcp_mirror_serve(struct dhcp_mirror *mirror, struct netlink_route *netlink,
+void dhcp_mirror_serve(struct dhcp_mirror *mirror, struct netlink_socket *netlink,
                        const struct topology *topology, const char *tun, uint32_t uplink)
 {
     /* Two locally administered MAC addresses, and the EtherType of IPv4. */

@@ -7,8 +7,8 @@
 #ifndef GM_AGENT_DATAPATH_USER_DHCP_MIRROR_H
 #define GM_AGENT_DATAPATH_USER_DHCP_MIRROR_H
 
-#include "gm-agent/datapath/guard/topology.h"
 #include "gm-agent/datapath/kernel/netlink_route.h"
+#include "gm-agent/host/topology.h"
 
 struct dhcp_mirror {
     int replies;     /* A packet socket on the TUN device, or -1. */
@@ -18,7 +18,7 @@ struct dhcp_mirror {
 
 err_t dhcp_mirror_open(struct dhcp_mirror *mirror, uint32_t tun_index) MUST_USE;
 /* Handles a bounded batch of replies. */
-void dhcp_mirror_serve(struct dhcp_mirror *mirror, struct netlink_route *netlink,
+void dhcp_mirror_serve(struct dhcp_mirror *mirror, struct netlink_socket *netlink,
                        const struct topology *topology, const char *tun, uint32_t uplink);
 void dhcp_mirror_close(struct dhcp_mirror *mirror);
 

@@ -23,7 +23,7 @@ struct block {
 };
 
 struct steering {
-    struct netlink_route *netlink;
+    struct netlink_socket *netlink;
     const struct gm_datapath_config *config;
     const struct topology *topology;
     struct steering_devices devices;
@@ -307,7 +307,7 @@ static err_t inherit(struct steering *s, uint8_t family)
     return err;
 }
 
-err_t steering_open(struct netlink_route *netlink, const struct gm_datapath_config *config,
+err_t steering_open(struct netlink_socket *netlink, const struct gm_datapath_config *config,
                     const struct topology *topology, struct steering_devices devices, struct steering **out)
 {
     struct steering *s = malloc(sizeof(*s));
@@ -343,7 +343,7 @@ static err_t sweep_family(const struct steering *s, uint8_t family)
     return err;
 }
 
-err_t steering_sweep(struct netlink_route *netlink, const struct gm_datapath_config *config)
+err_t steering_sweep(struct netlink_socket *netlink, const struct gm_datapath_config *config)
 {
     const struct steering s = {
         .netlink = netlink, .config = config, .tables = steer_first_table(config->tun)};

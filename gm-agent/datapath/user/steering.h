@@ -16,7 +16,7 @@ struct steering_devices {
 struct steering;
 
 /* The arguments must outlive the result. The rules of an earlier run stay until the first steering_apply. */
-err_t steering_open(struct netlink_route *netlink, const struct gm_datapath_config *config,
+err_t steering_open(struct netlink_socket *netlink, const struct gm_datapath_config *config,
                     const struct topology *topology, struct steering_devices devices,
                     struct steering **out) MUST_USE;
 err_t steering_apply(struct steering *steering, const struct datapath_state *state) MUST_USE;
@@ -25,6 +25,6 @@ size_t steering_repair(struct steering *steering);
 /* With keep, everything stays in the kernel. Accepts NULL. */
 void steering_free(struct steering *steering, bool keep);
 /* Deletes what any agent with this configuration has left. */
-err_t steering_sweep(struct netlink_route *netlink, const struct gm_datapath_config *config) MUST_USE;
+err_t steering_sweep(struct netlink_socket *netlink, const struct gm_datapath_config *config) MUST_USE;
 
 #endif

@@ -144,11 +144,11 @@ static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *
 static size_t xfrm_fds(const struct datapath *datapath, int out[DATAPATH_FD_MAX])
 {
     const struct xfrm_datapath *dp = (const struct xfrm_datapath *)datapath;
-    out[0] = xfrm_socket_fd(dp->watch_xfrm);
-    out[1] = xfrm_socket_fd(dp->watch_nft);
-    out[2] = xfrm_socket_fd(dp->watch_route);
+    out[0] = netlink_socket_fd(dp->watch_xfrm);
+    out[1] = netlink_socket_fd(dp->watch_nft);
+    out[2] = netlink_socket_fd(dp->watch_route);
     out[3] = dp->watch_clock;
-    out[4] = xfrm_socket_fd(dp->mtu6.log);
+    out[4] = netlink_socket_fd(dp->mtu6.log);
     return xfrm_mtu_fds(&dp->mtu, out, 5);
 }
 
@@ -215,22 +215,22 @@ static void xfrm_ready(struct datapath *datapath, int fd)
     bool lost = false;
     if (xfrm_mtu_ready(dp, fd))
         return;
-    if (fd == xfrm_socket_fd(dp->mtu6.log)) {
+    if (fd == netlink_socket_fd(dp->mtu6.log)) {
         xfrm_mtu6_ready(dp);
     } else if (fd == dp->watch_clock) {
         clock_watch_again(fd);
         if (dp->applied)
             repair_xfrm(dp);
-    } else if (fd == xfrm_socket_fd(dp->watch_xfrm)) {
+    } else if (fd == netlink_socket_fd(dp->watch_xfrm)) {
         bool changed = false;
-        xfrm_socket_drain(dp->watch_xfrm, xfrm_socket_port(dp->xfrm), note_change, &changed, &lost);
+        netlink_socket_drain(dp->watch_xfrm, netlink_socket_port(dp->xfrm), note_change, &changed, &lost);
         if ((changed || lost) && dp->applied)
             repair_xfrm(dp);
-    } else if (fd == xfrm_socket_fd(dp->watch_route)) {
+    } else if (fd == netlink_socket_fd(dp->watch_route)) {
         bool changed = false;
-        xfrm_socket_drain(dp->watch_route, xfrm_socket_port(dp->route), note_change, &changed, &lost);
+        netlink_socket_drain(dp->watch_route, netlink_socket_port(dp->route), note_change, &changed, &lost);
         if ((changed || lost) && dp->applied) {
-            if (dp->own.device != 0 && own_way_repair(&dp->own) != 0)
+            if (dp->own.device != 0 && local_source_repair(&dp->own) != 0)
                 event(DATAPATH_STATE, "xfrm", "routing policy rules were deleted externally; restored");
             look_at_devices(dp);
         }
@@ -263,13 +263,13 @@ static void xfrm_close(struct datapath *datapath)
     xfrm_mtu_close(dp);
     xfrm_own_close(dp);
     xfrm_probe_close(dp);
-    xfrm_socket_close(dp->xfrm);
-    xfrm_socket_close(dp->mtu6.log);
-    xfrm_socket_close(dp->nft);
-    xfrm_socket_close(dp->route);
-    xfrm_socket_close(dp->watch_xfrm);
-    xfrm_socket_close(dp->watch_nft);
-    xfrm_socket_close(dp->watch_route);
+    netlink_socket_close(dp->xfrm);
+    netlink_socket_close(dp->mtu6.log);
+    netlink_socket_close(dp->nft);
+    netlink_socket_close(dp->route);
+    netlink_socket_close(dp->watch_xfrm);
+    netlink_socket_close(dp->watch_nft);
+    netlink_socket_close(dp->watch_route);
     if (dp->watch_clock >= 0)
         close(dp->watch_clock);
     xfrm_kernel_close(&dp->kernel);
@@ -299,18 +299,18 @@ static err_t open_sockets(struct xfrm_datapath *dp, const char **why)
 {
     err_t err;
     *why = "cannot open the XFRM netlink socket (modprobe xfrm_user)";
-    if ((err = xfrm_socket_open(&dp->xfrm, NETLINK_XFRM, 0)) != E_OK ||
-        (err = xfrm_socket_open(&dp->watch_xfrm, NETLINK_XFRM, WATCH_XFRM)) != E_OK)
+    if ((err = netlink_socket_open(&dp->xfrm, NETLINK_XFRM, 0)) != E_OK ||
+        (err = netlink_socket_open(&dp->watch_xfrm, NETLINK_XFRM, WATCH_XFRM)) != E_OK)
         return err;
     *why = "cannot open the nftables netlink socket";
-    if ((err = xfrm_socket_open(&dp->nft, NETLINK_NETFILTER, 0)) != E_OK ||
-        (err = xfrm_socket_open(&dp->mtu6.log, NETLINK_NETFILTER, 0)) != E_OK ||
-        (err = xfrm_socket_open(&dp->watch_nft, NETLINK_NETFILTER, NFT_WATCH_GROUPS)) != E_OK)
+    if ((err = netlink_socket_open(&dp->nft, NETLINK_NETFILTER, 0)) != E_OK ||
+        (err = netlink_socket_open(&dp->mtu6.log, NETLINK_NETFILTER, 0)) != E_OK ||
+        (err = netlink_socket_open(&dp->watch_nft, NETLINK_NETFILTER, NFT_WATCH_GROUPS)) != E_OK)
         return err;
     *why = "cannot open the routing socket";
-    if ((err = xfrm_socket_open(&dp->route, NETLINK_ROUTE, 0)) != E_OK)
+    if ((err = netlink_socket_open(&dp->route, NETLINK_ROUTE, 0)) != E_OK)
         return err;
-    if ((err = xfrm_socket_open(&dp->watch_route, NETLINK_ROUTE, WATCH_ROUTE)) != E_OK)
+    if ((err = netlink_socket_open(&dp->watch_route, NETLINK_ROUTE, WATCH_ROUTE)) != E_OK)
         return err;
     *why = "cannot monitor the system clock";
     return clock_watch_open(&dp->watch_clock);

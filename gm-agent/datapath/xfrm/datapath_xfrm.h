@@ -4,11 +4,11 @@
 #ifndef GM_AGENT_DATAPATH_XFRM_DATAPATH_XFRM_H
 #define GM_AGENT_DATAPATH_XFRM_DATAPATH_XFRM_H
 
-#include "gm-agent/datapath/kernel/own_way.h"
-#include "gm-agent/datapath/kernel/xfrm_socket.h"
+#include "gm-agent/datapath/kernel/local_source.h"
 #include "gm-agent/datapath/packet/path_mtu.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset.h"
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
+#include "gm-agent/host/netlink_socket.h"
 
 /* Sums over SAs that are gone. */
 struct xfrm_totals {
@@ -25,7 +25,7 @@ struct xfrm_stat {
 
 /* Path MTU of single hosts, where ESP may not be fragmented (datapath_xfrm_mtu.c). */
 struct xfrm_mtu {
-    struct netlink_route *netlink; /* NULL: off */
+    struct netlink_socket *netlink; /* NULL: off */
     int complaints[GM_WAN_MAX];    /* a tap for each uplink; -1: not open */
     int timer;                     /* for what was learnt to be looked at again; -1: not open */
     struct path_mtu table;
@@ -34,7 +34,7 @@ struct xfrm_mtu {
 };
 
 struct xfrm_mtu6 {
-    struct xfrm_socket *log;
+    struct netlink_socket *log;
     bool listens;
     uint16_t learned; /* the lowest reported MTU; 0: none */
     uint64_t until_ms;
@@ -45,12 +45,12 @@ struct xfrm_datapath {
     const struct gm_datapath_config *config;
     struct xfrm_site site;
     bool track, labels; /* those of xfrm_site, tried when it was opened */
-    struct xfrm_socket *xfrm;
-    struct xfrm_socket *nft;
-    struct xfrm_socket *route;
-    struct xfrm_socket *watch_xfrm; /* told of changes by others */
-    struct xfrm_socket *watch_nft;
-    struct xfrm_socket *watch_route; /* devices and addresses */
+    struct netlink_socket *xfrm;
+    struct netlink_socket *nft;
+    struct netlink_socket *route;
+    struct netlink_socket *watch_xfrm; /* told of changes by others */
+    struct netlink_socket *watch_nft;
+    struct netlink_socket *watch_route; /* devices and addresses */
     int watch_clock;                 /* the kernel counts the lives of SAs by the wall clock; -1: not open */
     struct xfrm_kernel kernel;       /* as of the latest look */
     struct xfrm_plan plan;           /* as of the latest apply */
@@ -70,7 +70,7 @@ struct xfrm_datapath {
     struct xfrm_diff diff;
     struct xfrm_mtu mtu;
     struct xfrm_mtu6 mtu6;
-    struct own_way own;
+    struct local_source own;
     bool told_own; /* that there is no device for it */
     struct xfrm_totals gone;
     struct xfrm_stat stat_before;

@@ -17,17 +17,17 @@ struct host_route {
     bool local;
 };
 
-static struct nlmsghdr *begin(struct xfrm_socket *socket, uint8_t *buffer, uint16_t type, bool add)
+static struct nlmsghdr *begin(struct netlink_socket *socket, uint8_t *buffer, uint16_t type, bool add)
 {
     memset(buffer, 0, REQUEST_MAX);
     struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
     message->nlmsg_type = type;
     message->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK | (add ? NLM_F_CREATE | NLM_F_REPLACE : 0);
-    message->nlmsg_seq = xfrm_socket_next_seq(socket);
+    message->nlmsg_seq = netlink_socket_next_seq(socket);
     return message;
 }
 
-static err_t change_route(struct xfrm_socket *socket, const struct host_route *route, bool add)
+static err_t change_route(struct netlink_socket *socket, const struct host_route *route, bool add)
 {
     uint8_t buffer[REQUEST_MAX];
     struct nlmsghdr *message = begin(socket, buffer, add ? RTM_NEWROUTE : RTM_DELROUTE, add);
@@ -47,12 +47,12 @@ static err_t change_route(struct xfrm_socket *socket, const struct host_route *r
         mnl_attr_put_u32(message, RTAX_MTU, route->mtu);
         mnl_attr_nest_end(message, metrics);
     }
-    return xfrm_socket_request(socket, message);
+    return netlink_socket_request(socket, message);
 }
 
 /* Prevents address resolution for an anchor. The Ethernet address is not used: unicast is routed again, and
  * multicast gets the address of its group at egress. */
-static err_t change_neighbour(struct xfrm_socket *socket, const struct host_route *route, bool add)
+static err_t change_neighbour(struct netlink_socket *socket, const struct host_route *route, bool add)
 {
     static const uint8_t nobody[6] = {0x02};
     uint8_t buffer[REQUEST_MAX];
@@ -63,7 +63,7 @@ static err_t change_neighbour(struct xfrm_socket *socket, const struct host_rout
     head->ndm_state = NUD_PERMANENT;
     mnl_attr_put(message, NDA_DST, addr_len(&route->dst), route->dst.bytes);
     mnl_attr_put(message, NDA_LLADDR, sizeof(nobody), nobody);
-    return xfrm_socket_request(socket, message);
+    return netlink_socket_request(socket, message);
 }
 
 /* The kernel derives the MTU that it advertises to hosts from the route to the anchor. */

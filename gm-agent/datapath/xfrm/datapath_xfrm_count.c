@@ -73,13 +73,13 @@ static void forget_tally(void *context)
 static void read_tally(struct xfrm_datapath *dp, const char *table)
 {
     struct tally all = {.table = table};
-    if (xfrm_socket_dump(dp->nft, nft_build_counter_dump(dp->scratch, 0, AF_UNSPEC), take_tally, forget_tally,
-                         &all) != E_OK)
+    if (netlink_socket_dump(dp->nft, nft_build_counter_dump(dp->scratch, 0, AF_UNSPEC), take_tally,
+                            forget_tally, &all) != E_OK)
         return;
     for (int i = 0; i < ((dp->table_parts & NFT_PART_IPV6) != 0 ? 4 : 2); i++) {
         struct tally tally = {.table = table};
         struct nlmsghdr *request = nft_tally_dump(dp->scratch, i < 2 ? AF_INET : AF_INET6, table, i % 2 == 0);
-        if (xfrm_socket_dump(dp->nft, request, take_tally, forget_tally, &tally) != E_OK)
+        if (netlink_socket_dump(dp->nft, request, take_tally, forget_tally, &tally) != E_OK)
             return;
         dscp_add(&all.sum, &tally.sum);
     }

@@ -66,7 +66,8 @@ err_t xfrm_kernel_read_sas(struct xfrm_datapath *dp)
     uint8_t buffer[XFRM_MESSAGE_MAX];
     struct look look = {dp, E_OK};
     forget_sas(&look);
-    err_t err = xfrm_socket_dump(dp->xfrm, xfrm_build_dump(buffer, 0, XFRM_MSG_GETSA), take_sa, forget_sas, &look);
+    err_t err =
+        netlink_socket_dump(dp->xfrm, xfrm_build_dump(buffer, 0, XFRM_MSG_GETSA), take_sa, forget_sas, &look);
     return err != E_OK ? err : look.err;
 }
 
@@ -83,14 +84,15 @@ err_t xfrm_kernel_read(struct xfrm_datapath *dp)
     if (err != E_OK)
         return err;
     const struct nlmsghdr *request = xfrm_build_dump(buffer, 0, XFRM_MSG_GETPOLICY);
-    err = xfrm_socket_dump(dp->xfrm, request, take_policy, forget_policies, &look);
+    err = netlink_socket_dump(dp->xfrm, request, take_policy, forget_policies, &look);
     return err != E_OK ? err : look.err;
 }
 
 err_t xfrm_sa_add(struct xfrm_datapath *dp, const struct xfrm_sa *sa)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
-    err_t err = xfrm_socket_request(dp->xfrm, xfrm_build_sa(buffer, xfrm_socket_next_seq(dp->xfrm), sa));
+    err_t err =
+        netlink_socket_request(dp->xfrm, xfrm_build_sa(buffer, netlink_socket_next_seq(dp->xfrm), sa));
     secret_wipe(buffer, sizeof(buffer));
     return err;
 }
@@ -103,7 +105,8 @@ static err_t set_ends(struct xfrm_datapath *dp)
     for (size_t i = 0; i < dp->diff.end_sa_count && err == E_OK; i++) {
         struct xfrm_sa *sa = &dp->plan.sas[dp->diff.end_sas[i].sa];
         sa->lifetime_s = dp->diff.end_sas[i].lifetime_s;
-        err = xfrm_socket_request(dp->xfrm, xfrm_build_sa_lifetime(buffer, xfrm_socket_next_seq(dp->xfrm), sa));
+        err = netlink_socket_request(dp->xfrm,
+                                     xfrm_build_sa_lifetime(buffer, netlink_socket_next_seq(dp->xfrm), sa));
         err = err == E_NOT_FOUND ? E_OK : err;
     }
     secret_wipe(buffer, sizeof(buffer));
@@ -114,7 +117,7 @@ err_t xfrm_sa_delete(struct xfrm_datapath *dp, const struct xfrm_sa *sa)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
     err_t err =
-        xfrm_socket_request(dp->xfrm, xfrm_build_sa_delete(buffer, xfrm_socket_next_seq(dp->xfrm), sa));
+        netlink_socket_request(dp->xfrm, xfrm_build_sa_delete(buffer, netlink_socket_next_seq(dp->xfrm), sa));
     return err == E_NOT_FOUND ? E_OK : err;
 }
 
@@ -136,14 +139,15 @@ static err_t delete_sa(struct xfrm_datapath *dp, size_t at)
 err_t xfrm_policy_put(struct xfrm_datapath *dp, const struct xfrm_policy *policy)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
-    return xfrm_socket_request(dp->xfrm, xfrm_build_policy(buffer, xfrm_socket_next_seq(dp->xfrm), policy));
+    return netlink_socket_request(dp->xfrm,
+                                  xfrm_build_policy(buffer, netlink_socket_next_seq(dp->xfrm), policy));
 }
 
 err_t xfrm_policy_delete(struct xfrm_datapath *dp, const struct xfrm_policy *policy)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
-    err_t err = xfrm_socket_request(dp->xfrm,
-                                    xfrm_build_policy_delete(buffer, xfrm_socket_next_seq(dp->xfrm), policy));
+    err_t err = netlink_socket_request(
+        dp->xfrm, xfrm_build_policy_delete(buffer, netlink_socket_next_seq(dp->xfrm), policy));
     return err == E_NOT_FOUND ? E_OK : err;
 }
 
@@ -242,16 +246,16 @@ void xfrm_kernel_clear(struct xfrm_datapath *dp)
                 failed = E_IO;
         (void)failed;
     }
-    if (nft_ruleset_remove(&dp->site, xfrm_socket_next_seq(dp->nft), dp->scratch, NFT_RULESET_MAX, &batch,
+    if (nft_ruleset_remove(&dp->site, netlink_socket_next_seq(dp->nft), dp->scratch, NFT_RULESET_MAX, &batch,
                            &last_seq) == E_OK &&
-        xfrm_socket_batch(dp->nft, batch, last_seq) == E_OK)
+        netlink_socket_batch(dp->nft, batch, last_seq) == E_OK)
         dp->table_made = false;
 }
 
 static err_t make_anew(struct xfrm_datapath *dp)
 {
     xfrm_nft_counters_read(dp); /* what can still be read of the table that goes */
-    err_t err = xfrm_socket_batch(dp->nft, (struct bytes){dp->fresh, dp->fresh_len}, dp->fresh_seq);
+    err_t err = netlink_socket_batch(dp->nft, (struct bytes){dp->fresh, dp->fresh_len}, dp->fresh_seq);
     if (err != E_OK)
         return err;
     for (int i = 0; i < NFT_COUNTER_COUNT; i++) {
@@ -268,7 +272,8 @@ static err_t make_anew(struct xfrm_datapath *dp)
 err_t xfrm_rules_update(struct xfrm_datapath *dp, bool fresh)
 {
     if (!fresh && dp->parts == dp->table_parts &&
-        xfrm_socket_batch(dp->nft, (struct bytes){dp->ruleset, dp->ruleset_len}, dp->ruleset_seq) == E_OK) {
+        netlink_socket_batch(dp->nft, (struct bytes){dp->ruleset, dp->ruleset_len}, dp->ruleset_seq) ==
+            E_OK) {
         dp->table_made = true;
         return E_OK;
     }

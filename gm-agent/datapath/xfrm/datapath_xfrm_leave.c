@@ -15,8 +15,8 @@
 static err_t set_lifetime(struct xfrm_datapath *dp, const struct xfrm_sa *sa)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
-    err_t err =
-        xfrm_socket_request(dp->xfrm, xfrm_build_sa_lifetime(buffer, xfrm_socket_next_seq(dp->xfrm), sa));
+    err_t err = netlink_socket_request(dp->xfrm,
+                                       xfrm_build_sa_lifetime(buffer, netlink_socket_next_seq(dp->xfrm), sa));
     secret_wipe(buffer, sizeof(buffer));
     return err == E_NOT_FOUND ? E_OK : err;
 }
@@ -119,11 +119,11 @@ err_t datapath_xfrm_sweep(const struct gm_datapath_config *config)
         return E_NO_MEMORY;
     dp->config = config;
     dp->scratch = calloc(1, NFT_RULESET_MAX);
-    err_t err = dp->scratch == NULL ? E_NO_MEMORY : xfrm_socket_open(&dp->nft, NETLINK_NETFILTER, 0);
+    err_t err = dp->scratch == NULL ? E_NO_MEMORY : netlink_socket_open(&dp->nft, NETLINK_NETFILTER, 0);
     if (err == E_OK)
-        err = xfrm_socket_open(&dp->xfrm, NETLINK_XFRM, 0);
+        err = netlink_socket_open(&dp->xfrm, NETLINK_XFRM, 0);
     if (err == E_OK)
-        err = xfrm_socket_open(&dp->route, NETLINK_ROUTE, 0);
+        err = netlink_socket_open(&dp->route, NETLINK_ROUTE, 0);
     if (err == E_OK) {
         bool whole = xfrm_site_read(&dp->site, config, &why) == E_OK;
         xfrm_kernel_clear(dp);
@@ -134,9 +134,9 @@ err_t datapath_xfrm_sweep(const struct gm_datapath_config *config)
     }
     if (err == E_OK && dp->kernel.sa_count + dp->kernel.policy_count != 0)
         err = E_IO;
-    xfrm_socket_close(dp->xfrm);
-    xfrm_socket_close(dp->nft);
-    xfrm_socket_close(dp->route);
+    netlink_socket_close(dp->xfrm);
+    netlink_socket_close(dp->nft);
+    netlink_socket_close(dp->route);
     xfrm_kernel_close(&dp->kernel);
     free(dp->scratch);
     free(dp);

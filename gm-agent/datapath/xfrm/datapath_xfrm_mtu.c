@@ -27,7 +27,7 @@ err_t xfrm_mtu_open(struct xfrm_datapath *dp, const char **why)
     if (dp->site.vrf_index != 0)
         return E_UNSUPPORTED;
     *why = "cannot listen for ICMP Fragmentation Needed messages";
-    err_t err = netlink_route_open(&dp->mtu.netlink);
+    err_t err = netlink_socket_open(&dp->mtu.netlink, NETLINK_ROUTE, 0);
     if (err != E_OK)
         return err;
     dp->mtu.timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
@@ -121,7 +121,7 @@ static err_t narrow(struct xfrm_datapath *dp, const struct addr *dst, uint32_t i
 {
     struct route_hop hop;
     bool uplink = false;
-    /* A lookup without a source would match the rules of own_way.h. */
+    /* A lookup without a source would match the rules of local_source.h. */
     const struct addr src = xfrm_plan_address(&dp->site, AF_INET, XFRM_LOCAL);
     err_t err = netlink_hop_to(dp->mtu.netlink, &src, dst, &hop);
     if (err != E_OK)
@@ -211,7 +211,7 @@ void xfrm_mtu_close(struct xfrm_datapath *dp)
         (void)rules; /* what does not go now goes at the next start */
         (void)table;
     }
-    netlink_route_close(dp->mtu.netlink);
+    netlink_socket_close(dp->mtu.netlink);
     for (size_t i = 0; i < GM_WAN_MAX; i++)
         if (dp->mtu.complaints[i] >= 0)
             close(dp->mtu.complaints[i]);

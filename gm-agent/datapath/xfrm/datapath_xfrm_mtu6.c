@@ -22,11 +22,11 @@ err_t xfrm_mtu6_listen(struct xfrm_datapath *dp)
     struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
     message->nlmsg_type = NFNL_SUBSYS_ULOG << 8 | NFULNL_MSG_CONFIG;
     message->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK;
-    message->nlmsg_seq = xfrm_socket_next_seq(dp->mtu6.log);
+    message->nlmsg_seq = netlink_socket_next_seq(dp->mtu6.log);
     struct nfgenmsg *head = mnl_nlmsg_put_extra_header(message, sizeof(*head));
     head->res_id = htons(NFT_RULESET_LOG_GROUP + dp->site.number);
     mnl_attr_put(message, NFULA_CFG_CMD, sizeof(command), &command);
-    err_t err = xfrm_socket_request(dp->mtu6.log, message);
+    err_t err = netlink_socket_request(dp->mtu6.log, message);
     dp->mtu6.listens = err == E_OK;
     return err;
 }
@@ -70,7 +70,7 @@ static bool on_message(const struct nlmsghdr *message, void *context)
 void xfrm_mtu6_ready(struct xfrm_datapath *dp)
 {
     bool lost; /* the router repeats its message for the next large packet */
-    xfrm_socket_drain(dp->mtu6.log, xfrm_socket_port(dp->mtu6.log), on_message, dp, &lost);
+    netlink_socket_drain(dp->mtu6.log, netlink_socket_port(dp->mtu6.log), on_message, dp, &lost);
 }
 
 void xfrm_mtu6_expire(struct xfrm_datapath *dp)

@@ -6,22 +6,22 @@
 
 err_t xfrm_own_open(struct xfrm_datapath *dp, const char **why)
 {
-    struct netlink_route *netlink = NULL;
+    struct netlink_socket *netlink = NULL;
     *why = "cannot open the routing socket";
-    err_t err = netlink_route_open(&netlink);
+    err_t err = netlink_socket_open(&netlink, NETLINK_ROUTE, 0);
     if (err != E_OK)
         return err;
-    dp->own = (struct own_way){.netlink = netlink,
-                               .config = dp->config,
-                               .table = steer_first_table(dp->config->tun) + STEER_TABLE_OWN};
+    dp->own = (struct local_source){.netlink = netlink,
+                                    .config = dp->config,
+                                    .table = steer_first_table(dp->config->tun) + STEER_TABLE_OWN};
     *why = "cannot read the routing policy rules";
-    return own_way_open(&dp->own);
+    return local_source_open(&dp->own);
 }
 
 /* Nothing is changed where it is as it should be: each change comes back as news about devices. */
 static err_t make_device(struct xfrm_datapath *dp, struct link_info *link)
 {
-    struct netlink_route *netlink = dp->own.netlink;
+    struct netlink_socket *netlink = dp->own.netlink;
     err_t err = netlink_link_info(netlink, dp->config->tun, link);
     if (err == E_NOT_FOUND && (err = netlink_link_dummy(netlink, dp->config->tun)) == E_OK)
         err = netlink_link_info(netlink, dp->config->tun, link);
@@ -51,11 +51,11 @@ err_t xfrm_own_apply(struct xfrm_datapath *dp, const struct datapath_state *stat
     if (dp->own.device == 0)
         return E_OK;
     *why = "the kernel rejected the policy rules for locally originated packets";
-    err_t err = own_way_look(&dp->own);
-    return err == E_OK ? own_way_apply(&dp->own, state) : err;
+    err_t err = local_source_look(&dp->own);
+    return err == E_OK ? local_source_apply(&dp->own, state) : err;
 }
 
-static void delete_device(struct netlink_route *netlink, const char *name)
+static void delete_device(struct netlink_socket *netlink, const char *name)
 {
     struct link_info link;
     if (netlink_link_info(netlink, name, &link) == E_OK && link.dummy)
@@ -64,22 +64,22 @@ static void delete_device(struct netlink_route *netlink, const char *name)
 
 void xfrm_own_close(struct xfrm_datapath *dp)
 {
-    struct netlink_route *netlink = dp->own.netlink;
+    struct netlink_socket *netlink = dp->own.netlink;
     if (netlink == NULL)
         return;
     if (dp->base.keep) {
-        own_way_forget(&dp->own);
+        local_source_forget(&dp->own);
     } else {
-        own_way_close(&dp->own);
+        local_source_close(&dp->own);
         delete_device(netlink, dp->config->tun);
     }
-    netlink_route_close(netlink);
+    netlink_socket_close(netlink);
 }
 
 void xfrm_own_sweep(const struct gm_datapath_config *config)
 {
-    struct netlink_route *netlink = NULL;
-    if (netlink_route_open(&netlink) == E_OK)
+    struct netlink_socket *netlink = NULL;
+    if (netlink_socket_open(&netlink, NETLINK_ROUTE, 0) == E_OK)
         delete_device(netlink, config->tun);
-    netlink_route_close(netlink);
+    netlink_socket_close(netlink);
 }

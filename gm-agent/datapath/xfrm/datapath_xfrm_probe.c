@@ -36,14 +36,14 @@ void xfrm_probe_close(struct xfrm_datapath *dp)
 
 static err_t route_to_device(const struct xfrm_datapath *dp, const char *name, uint8_t family)
 {
-    struct netlink_route *route = NULL;
+    struct netlink_socket *route = NULL;
     struct link_info link;
-    err_t err = netlink_route_open(&route);
+    err_t err = netlink_socket_open(&route, NETLINK_ROUTE, 0);
     if (err == E_OK)
         err = netlink_link_info(route, name, &link);
     if (err == E_OK && !link.up)
         err = netlink_link_set(route, link.index, link.mtu, true);
-    netlink_route_close(route);
+    netlink_socket_close(route);
     return err == E_OK ? xfrm_probe_routes_add(dp, family, link.index) : err;
 }
 

@@ -81,7 +81,7 @@ static err_t read_wan(int fd, struct xfrm_site *site, const struct gm_datapath_c
 }
 
 /* All uplinks are in one VRF, or none is: our end of the tunnels is an address in it. */
-static err_t read_vrf(struct netlink_route *netlink, struct xfrm_site *site, const char **why)
+static err_t read_vrf(struct netlink_socket *netlink, struct xfrm_site *site, const char **why)
 {
     bool first = true;
     for (size_t i = 0; i < site->wan_count; i++) {
@@ -110,12 +110,12 @@ static err_t read_vrf(struct netlink_route *netlink, struct xfrm_site *site, con
 
 static err_t look_around(struct xfrm_site *site, const char **why)
 {
-    struct netlink_route *netlink = NULL;
+    struct netlink_socket *netlink = NULL;
     *why = "cannot open the routing socket";
-    err_t err = netlink_route_open(&netlink);
+    err_t err = netlink_socket_open(&netlink, NETLINK_ROUTE, 0);
     if (err == E_OK)
         err = read_vrf(netlink, site, why);
-    netlink_route_close(netlink);
+    netlink_socket_close(netlink);
     return err;
 }
 

@@ -61,16 +61,17 @@ err_t xfrm_try_sa(const struct xfrm_site *site, uint8_t family, const struct esp
     return err == E_OK ? secret_set(&out->integrity, (struct bytes){key, esp_integrity_len(suite)}) : err;
 }
 
-err_t xfrm_try(struct xfrm_socket *xfrm, const struct xfrm_site *site, uint8_t family,
+err_t xfrm_try(struct netlink_socket *xfrm, const struct xfrm_site *site, uint8_t family,
                const struct esp_suite *suite)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
     struct xfrm_sa sa;
     err_t err = xfrm_try_sa(site, family, suite, &sa);
     if (err == E_OK)
-        err = xfrm_socket_request(xfrm, xfrm_build_sa(buffer, xfrm_socket_next_seq(xfrm), &sa));
+        err = netlink_socket_request(xfrm, xfrm_build_sa(buffer, netlink_socket_next_seq(xfrm), &sa));
     if (err == E_OK) /* it may have expired */
-        IGNORE(xfrm_socket_request(xfrm, xfrm_build_sa_delete(buffer, xfrm_socket_next_seq(xfrm), &sa)));
+        IGNORE(
+            netlink_socket_request(xfrm, xfrm_build_sa_delete(buffer, netlink_socket_next_seq(xfrm), &sa)));
     xfrm_sa_close(&sa);
     return err;
 }
@@ -83,23 +84,24 @@ struct xfrm_site xfrm_try_site(const struct gm_datapath_config *config)
     return site;
 }
 
-static err_t try_batch(struct xfrm_socket *nft, const struct xfrm_site *site, uint8_t *buffer)
+static err_t try_batch(struct netlink_socket *nft, const struct xfrm_site *site, uint8_t *buffer)
 {
     const struct prefix nobody = {{.family = AF_INET6}, 128};
     const struct selector permit = {.src = nobody, .dst = nobody};
     const struct datapath_state state = {.selectors = &permit, .selector_count = 1};
     struct bytes batch;
     uint32_t last_seq;
-    err_t err = nft_ruleset_build(site, &state, true, xfrm_socket_next_seq(nft), buffer, NFT_RULESET_MAX,
+    err_t err = nft_ruleset_build(site, &state, true, netlink_socket_next_seq(nft), buffer, NFT_RULESET_MAX,
                                   &batch, &last_seq);
     if (err == E_OK)
-        err = xfrm_socket_batch(nft, batch, last_seq);
+        err = netlink_socket_batch(nft, batch, last_seq);
     if (err == E_OK)
-        err = nft_ruleset_remove(site, xfrm_socket_next_seq(nft), buffer, NFT_RULESET_MAX, &batch, &last_seq);
-    return err == E_OK ? xfrm_socket_batch(nft, batch, last_seq) : err;
+        err = nft_ruleset_remove(site, netlink_socket_next_seq(nft), buffer, NFT_RULESET_MAX, &batch,
+                                 &last_seq);
+    return err == E_OK ? netlink_socket_batch(nft, batch, last_seq) : err;
 }
 
-err_t xfrm_try_rules(struct xfrm_socket *nft, struct xfrm_site *site, uint8_t family)
+err_t xfrm_try_rules(struct netlink_socket *nft, struct xfrm_site *site, uint8_t family)
 {
     uint8_t *buffer = malloc(NFT_RULESET_MAX);
     err_t err = E_NO_MEMORY;

@@ -66,7 +66,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct xfrm_stat stat;
     uint32_t seq = 0;
     unsigned count = 0;
-    err_t err;
     uint8_t *copy = malloc(size + 1); /* aligned, and of the exact size but for the NUL of the text */
     if (copy == NULL)
         return 0;
@@ -74,7 +73,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         memcpy(copy, data, size);
     if (size >= NLMSG_HDRLEN)
         memcpy(&seq, copy + 8, sizeof(seq));
-    xfrm_reply_walk((struct bytes){copy, size}, seq, take, &count, &err);
+    netlink_reply_walk(&(struct netlink_reply){.seq = seq, .take = take, .context = &count},
+                       (struct bytes){copy, size});
     uint32_t sid;
     if (size != 0 && xfrm_probe_read((struct bytes){copy, size}, seq, copy[0] % 33, &sid))
         require(size >= 36 && (copy[0] % 33 == 32 || sid >> copy[0] % 33 == 0));

@@ -23,7 +23,7 @@
 #include "gm-agent/datapath/kernel/steer.h"
 #include "gm-agent/datapath/packet/ip_fields.h"
 #include "gm-agent/datapath/packet/ip_packet.h"
-#include "tests/lib/test.h"
+#include "tests/unit/gm-agent/snapshot.h"
 
 enum node { H1, GM1, WAN, GM2, H2, NODE_COUNT };
 enum { DEADLINE_MS = 5000, PORT = 7777 };
@@ -111,6 +111,19 @@ static UNUSED struct tek make_tek(uint32_t spi, uint8_t transform)
     return t;
 }
 
+/* Applies the state in the member's namespace, with a new snapshot. */
+static UNUSED err_t apply_state(struct net *net, struct datapath *dp, struct datapath_state state,
+                                const char **why)
+{
+    int here = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
+    enter(net, dp == net->gm2 ? GM2 : GM1);
+    state.topology = snapshot(&net->config);
+    err_t err = dp->ops->apply(dp, &state, why);
+    assert_int_equal(setns(here, CLONE_NEWNET), 0);
+    close(here);
+    return err;
+}
+
 static UNUSED void apply(struct net *net, struct datapath *dp, uint32_t sid, const struct tek *out)
 {
     const char *why = NULL;
@@ -122,7 +135,7 @@ static UNUSED void apply(struct net *net, struct datapath *dp, uint32_t sid, con
                                    .sid_bits = 8,
                                    .sids = &sid,
                                    .sid_count = 1};
-    assert_ok(dp->ops->apply(dp, &state, &why));
+    assert_ok(apply_state(net, dp, state, &why));
 }
 
 static UNUSED struct datapath *open_member(struct net *net, enum node node)
@@ -130,7 +143,7 @@ static UNUSED struct datapath *open_member(struct net *net, enum node node)
     struct datapath *dp = NULL;
     const char *why = NULL;
     enter(net, node);
-    err_t err = datapath_open(&net->config, &dp, &why);
+    err_t err = datapath_open(&net->config, snapshot(&net->config), &dp, &why);
     if (err != E_OK)
         fail_msg("%s: %s", why, err_text(err));
     return dp;

@@ -9,6 +9,12 @@ static struct gm_datapath_config config;
 static struct guard *guard;
 static int raw[2] = {-1, -1};
 
+static err_t apply_to(struct guard *which, const struct gm_datapath_config *of, struct datapath_state *state)
+{
+    state->topology = snapshot(of);
+    return guard_apply(which, state);
+}
+
 static int tear_down(void **state)
 {
     (void)state;
@@ -108,9 +114,10 @@ static void random_acls_drop_exactly_what_they_protect(void **state)
         for (size_t i = 0; i < ENTRIES; i++)
             acl[i] = model_entry(&r, six);
         acl[0].deny = true;
-        assert_ok(guard_apply(
-            guard, &(struct datapath_state){
-                       .denies = acl, .deny_count = 1, .selectors = acl + 1, .selector_count = ENTRIES - 1}));
+        assert_ok(apply_to(
+            guard, &config,
+            &(struct datapath_state){
+                .denies = acl, .deny_count = 1, .selectors = acl + 1, .selector_count = ENTRIES - 1}));
         for (unsigned i = 0; i < PACKETS; i++) {
             struct model_packet p = model_packet(&r, six);
             if (p.protocol == IPPROTO_ESP || p.protocol == IPPROTO_ICMP || p.protocol == IPPROTO_ICMPV6)
@@ -136,11 +143,12 @@ static void ports_exempt_neither_later_fragments_nor_new_connections(void **stat
         struct selector any = six != 0 ? any6 : any4, exempt = any;
         exempt.protocol = IPPROTO_TCP;
         exempt.src_port = 8481;
-        assert_ok(guard_apply(guard, &(struct datapath_state){.closed = true,
-                                                              .last_acl = &any,
-                                                              .last_acl_count = 1,
-                                                              .exempt = &exempt,
-                                                              .exempt_count = 1}));
+        assert_ok(apply_to(guard, &config,
+                           &(struct datapath_state){.closed = true,
+                                                    .last_acl = &any,
+                                                    .last_acl_count = 1,
+                                                    .exempt = &exempt,
+                                                    .exempt_count = 1}));
         struct model_packet reply = flow(six != 0, IPPROTO_TCP, 8481, 22);
         assert_false(is_dropped(&reply, PLAIN));
         assert_true(is_dropped(&reply, TCP_SYN));
@@ -156,7 +164,7 @@ static void the_table_is_restored_and_can_be_saved(void **state)
     struct model_packet p = flow(false, IPPROTO_UDP, 1, 2);
     struct datapath_state open = {.selectors = &any4, .selector_count = 1};
     config.backend = GM_BACKEND_XFRM;
-    assert_ok(guard_apply(guard, &open));
+    assert_ok(apply_to(guard, &config, &open));
     run("saved=$(nft list ruleset) && nft flush ruleset && echo \"$saved\" | nft -f -");
     assert_true(is_dropped(&p, PLAIN));
     guard_ready(guard);
@@ -166,7 +174,7 @@ static void the_table_is_restored_and_can_be_saved(void **state)
     guard_ready(guard);
     assert_true(is_dropped(&p, PLAIN));
     open.direction = DATAPATH_RECEIVE_ONLY;
-    assert_ok(guard_apply(guard, &open));
+    assert_ok(apply_to(guard, &config, &open));
     assert_false(is_dropped(&p, PLAIN));
     assert_ok(guard_remove(&config));
     run("test -z \"$(nft list tables)\"");
@@ -179,11 +187,11 @@ static void a_restart_with_kernel_encryption_keeps_the_acl(void **state)
     struct model_packet p = flow(false, IPPROTO_UDP, 1, 2);
     config.backend = GM_BACKEND_XFRM;
     assert_false(guard_is_inherited(guard));
-    assert_ok(guard_apply(guard, &(struct datapath_state){.selectors = &any4, .selector_count = 1}));
+    assert_ok(apply_to(guard, &config, &(struct datapath_state){.selectors = &any4, .selector_count = 1}));
     guard_free(guard);
     assert_ok(guard_open(&config, &guard));
     assert_true(guard_is_inherited(guard));
-    assert_ok(guard_apply(guard, &(struct datapath_state){.closed = true}));
+    assert_ok(apply_to(guard, &config, &(struct datapath_state){.closed = true}));
     assert_true(is_dropped(&p, PLAIN));
     assert_int_equal(guard_drops(guard)->packets[GUARD_DROP_ROUTE], 1);
 }
@@ -191,8 +199,8 @@ static void a_restart_with_kernel_encryption_keeps_the_acl(void **state)
 static void assert_role_changes_to(const char *name, enum link_role role)
 {
     assert_true(guard_is_stale(guard));
-    assert_ok(guard_apply(guard, &(struct datapath_state){.closed = true}));
-    const struct topology_link *link = topology_find(guard_topology(guard), name);
+    assert_ok(apply_to(guard, &config, &(struct datapath_state){.closed = true}));
+    const struct topology_link *link = topology_find(snapshot(&config), name);
     assert_true(link != NULL && link->role == role);
 }
 
@@ -208,7 +216,7 @@ static void roles_follow_routes_and_other_instances(void **state)
     run("ip route add 10.8.0.0/16 via 10.9.0.2 table 7");
     assert_role_changes_to("sink", LINK_TRANSIT);
     assert_ok(guard_open(&second, &other));
-    assert_ok(guard_apply(other, &(struct datapath_state){.closed = true}));
+    assert_ok(apply_to(other, &second, &(struct datapath_state){.closed = true}));
     guard_free(other);
     assert_role_changes_to("sink", LINK_PEER);
     assert_ok(guard_remove(&second));
@@ -228,12 +236,13 @@ static void the_largest_policy_fits(void **state)
     for (config.lan_count = 0; config.lan_count < GM_LAN_MAX; config.lan_count++)
         snprintf(config.lan[config.lan_count], GM_DEVICE_MAX, "vlan%u", (unsigned)config.lan_count);
     run("seq -f 'address add fd07:%%g::1/64 dev sink nodad' 500 | ip -batch -");
-    assert_ok(guard_apply(guard, &(struct datapath_state){.selectors = entries,
-                                                          .selector_count = POLICY_SELECTOR_MAX,
-                                                          .denies = entries,
-                                                          .deny_count = GM_DENY_MAX,
-                                                          .exempt = entries,
-                                                          .exempt_count = DATAPATH_EXEMPT_MAX}));
+    assert_ok(apply_to(guard, &config,
+                       &(struct datapath_state){.selectors = entries,
+                                                .selector_count = POLICY_SELECTOR_MAX,
+                                                .denies = entries,
+                                                .deny_count = GM_DENY_MAX,
+                                                .exempt = entries,
+                                                .exempt_count = DATAPATH_EXEMPT_MAX}));
     struct model_packet p = flow(true, IPPROTO_UDP, 1, 2);
     assert_true(is_dropped(&p, LATER_FRAGMENT));
 }

@@ -1,6 +1,6 @@
 /* Messages to the kernel's XFRM: byte for byte as iproute2 sends them, and what comes back. */
 #include "gm-agent/datapath/kernel/xfrm_message.h"
-#include "gm-agent/datapath/kernel/xfrm_socket.h"
+#include "gm-agent/host/netlink_socket.h"
 
 #include <errno.h>
 #include <libmnl/libmnl.h>
@@ -249,16 +249,20 @@ static void answers_are_walked_message_by_message(void **state)
     };
     struct bytes datagram = {(const uint8_t *)messages, sizeof(messages)};
     unsigned count = 0;
-    err_t err;
+    const struct netlink_reply start = {.seq = 7, .take = take_count, .context = &count};
+    struct netlink_reply reply = start;
     (void)state;
-    assert_int_equal(xfrm_reply_walk(datagram, 7, take_count, &count, &err), XFRM_REPLY_DONE);
+    netlink_reply_walk(&reply, datagram);
+    assert_true(reply.done && !reply.interrupted);
     assert_int_equal(count, 1);
-    assert_ok(err);
+    assert_ok(reply.verdict);
     messages[0].nlmsg_flags = NLM_F_DUMP_INTR;
-    assert_int_equal(xfrm_reply_walk(datagram, 7, take_count, &count, &err), XFRM_REPLY_INTERRUPTED);
-    assert_int_equal(
-        xfrm_reply_walk(bytes_slice(datagram, NLMSG_HDRLEN, NLMSG_HDRLEN), 7, take_count, &count, &err),
-        XFRM_REPLY_MORE);
+    reply = start;
+    netlink_reply_walk(&reply, datagram);
+    assert_true(reply.done && reply.interrupted);
+    reply = start;
+    netlink_reply_walk(&reply, bytes_slice(datagram, NLMSG_HDRLEN, NLMSG_HDRLEN));
+    assert_false(reply.done);
 }
 
 /* Found by fuzzing: such a length counted as negative, and the walk did not move on. */
@@ -266,11 +270,10 @@ static void a_length_beyond_two_gigabytes_ends_the_walk(void **state)
 {
     struct nlmsghdr message = {.nlmsg_len = UINT32_MAX, .nlmsg_type = XFRM_MSG_NEWSA, .nlmsg_seq = 7};
     unsigned count = 0;
-    err_t err;
+    struct netlink_reply reply = {.seq = 7, .take = take_count, .context = &count};
     (void)state;
-    assert_int_equal(xfrm_reply_walk((struct bytes){(const uint8_t *)&message, sizeof(message)}, 7,
-                                     take_count, &count, &err),
-                     XFRM_REPLY_MORE);
+    netlink_reply_walk(&reply, (struct bytes){(const uint8_t *)&message, sizeof(message)});
+    assert_false(reply.done);
     assert_int_equal(count, 0);
 }
 
@@ -293,12 +296,11 @@ static void errors_of_the_kernel_are_told_apart(void **state)
                  {-2147483647 - 1, E_IO}};
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        err_t err;
+        struct netlink_reply reply = {.seq = 1};
         message.error.error = cases[i].number;
-        assert_int_equal(
-            xfrm_reply_walk((struct bytes){(const uint8_t *)&message, sizeof(message)}, 1, NULL, NULL, &err),
-            XFRM_REPLY_DONE);
-        assert_err(err, cases[i].err);
+        netlink_reply_walk(&reply, (struct bytes){(const uint8_t *)&message, sizeof(message)});
+        assert_true(reply.done);
+        assert_err(reply.verdict, cases[i].err);
     }
 }
 

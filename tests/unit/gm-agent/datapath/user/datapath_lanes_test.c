@@ -20,7 +20,7 @@ static void apply_all(struct net *net, unsigned key, bool alone)
                                        .sid_bits = SID_BITS,
                                        .sids = sids[i],
                                        .sid_count = SID_COUNT};
-        assert_ok(members[i]->ops->apply(members[i], &state, &why));
+        assert_ok(apply_state(net, members[i], state, &why));
     }
 }
 

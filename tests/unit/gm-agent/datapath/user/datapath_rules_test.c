@@ -182,39 +182,6 @@ static void a_policy_of_any_protocol_is_added_and_taken_away_beside_others(void 
     net_close(net);
 }
 
-/* The kernel drops its news when they are not fetched in time, and says so as an error of the socket: what was in them is looked up. */
-static void rules_that_went_with_lost_news_come_back(void **state)
-{
-    (void)state;
-    if (!can_do())
-        skip();
-    struct net *net = net_open();
-    int fds[DATAPATH_FD_MAX], small = 1, domain;
-    unsigned overrun = 0;
-    size_t count = net->gm1->ops->fds(net->gm1, fds);
-    for (size_t i = 0; i < count; i++) {
-        socklen_t len = sizeof(domain);
-        if (getsockopt(fds[i], SOL_SOCKET, SO_DOMAIN, &domain, &len) == 0 && domain == AF_NETLINK)
-            assert_int_equal(setsockopt(fds[i], SOL_SOCKET, SO_RCVBUF, &small, sizeof(small)), 0);
-    }
-    enter(net, GM1);
-    run("for i in $(seq 100); do echo rule add pref 7 lookup 7; echo rule del pref 7; done | ip -batch - && "
-        "ip rule list | sed -n 's/^\\(84[0-9]*\\):.*/rule del pref \\1/p' | ip -batch -");
-    assert_int_equal(rules_of_ours(net, GM1), 0);
-    for (size_t i = 0; i < count; i++) {
-        struct pollfd polled = {.fd = fds[i]};
-        overrun += poll(&polled, 1, 0) == 1 && (polled.revents & POLLERR) != 0;
-    }
-    assert_int_not_equal(overrun, 0);
-    enter(net, GM1);
-    for (size_t i = 0; i < count; i++) /* as the loop does at an error */
-        net->gm1->ops->ready(net->gm1, fds[i]);
-    if (net->gm1->stale)
-        apply(net, net->gm1, 1, &net->teks[0]);
-    assert_int_equal(rules_of_ours(net, GM1), 6);
-    net_close(net);
-}
-
 static void a_device_that_is_not_there_is_named(void **state)
 {
     (void)state;
@@ -227,7 +194,7 @@ static void a_device_that_is_not_there_is_named(void **state)
     strcpy(net->config.tun, "gdoi9");
     enter(net, GM1);
     run("ip route del default"); /* Otherwise wan0 serves as an unlisted uplink. */
-    assert_err(datapath_open(&net->config, &dp, &why), E_NOT_FOUND);
+    assert_err(datapath_open(&net->config, snapshot(&net->config), &dp, &why), E_NOT_FOUND);
     assert_non_null(strstr(why, "WAN"));
     assert_null(dp);
     net_close(net);
@@ -242,7 +209,6 @@ int main(void)
         cmocka_unit_test(a_changed_policy_changes_the_rules),
         cmocka_unit_test(a_policy_of_any_address_is_added_and_taken_away_beside_others),
         cmocka_unit_test(a_policy_of_any_protocol_is_added_and_taken_away_beside_others),
-        cmocka_unit_test(rules_that_went_with_lost_news_come_back),
         cmocka_unit_test(a_device_that_is_not_there_is_named),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

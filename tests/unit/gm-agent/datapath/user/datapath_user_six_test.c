@@ -316,7 +316,7 @@ static void nothing_leaves_without_a_key_or_a_policy(void **state)
     for (unsigned i = 0; i < 5; i++)
         six_send(six.h1, H2_SIX, "x", 1);
     assert_false(serve_until(six.net, six.h2, 200));
-    assert_ok(six.net->gm1->ops->apply(six.net->gm1, &closed, &why));
+    assert_ok(apply_state(six.net, six.net->gm1, closed, &why));
     for (unsigned i = 0; i < 5; i++) {
         six_send(six.h1, H2_SIX, "x", 1);
         six_send(six.h1, "2001:db8:114::1", "x", 1);

@@ -177,7 +177,7 @@ static void apply_closed(struct net *net, bool closed)
                                    .in = {&net->teks[0]},
                                    .in_count = closed ? 0 : 1,
                                    .out = closed ? NULL : &net->teks[0]};
-    assert_ok(net->gm1->ops->apply(net->gm1, &state, &why));
+    assert_ok(apply_state(net, net->gm1, state, &why));
 }
 
 static void send_to_port(int fd, const char *address, uint16_t port)

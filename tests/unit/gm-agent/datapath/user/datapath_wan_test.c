@@ -13,7 +13,7 @@ static err_t apply_anew(struct net *net, const char **why)
                                    .sid_bits = 8,
                                    .sids = sids,
                                    .sid_count = ARRAY_LEN(sids)};
-    return net->gm1->ops->apply(net->gm1, &state, why);
+    return apply_state(net, net->gm1, state, why);
 }
 
 static void make_wan_anew(struct net *net)

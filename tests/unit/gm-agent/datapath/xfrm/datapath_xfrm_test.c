@@ -268,7 +268,7 @@ static void a_missing_device_is_named(void **state)
     const char *why = NULL;
     (void)state;
     memcpy(config.wan, "nope", 5);
-    assert_err(datapath_open(&config, &dp, &why), E_NOT_FOUND);
+    assert_err(datapath_open(&config, snapshot(&config), &dp, &why), E_NOT_FOUND);
     assert_non_null(strstr(why, "WAN"));
     assert_null(dp);
 }

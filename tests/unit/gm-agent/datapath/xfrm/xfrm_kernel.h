@@ -13,6 +13,7 @@
 #include "gm-agent/datapath/datapath.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 #include "tests/unit/gm-agent/datapath/xfrm/xfrm_fixture.h"
+#include "tests/unit/gm-agent/snapshot.h"
 
 enum { OUTPUT_MAX = 65536, DEADLINE_MS = 5000 };
 
@@ -75,7 +76,7 @@ static inline int teardown(void **state)
 static inline void open_it(void)
 {
     const char *why = NULL;
-    err_t err = datapath_open(&config, &dp, &why);
+    err_t err = datapath_open(&config, snapshot(&config), &dp, &why);
     if (err != E_OK)
         fail_msg("%s: %s", why, err_text(err));
 }
@@ -89,6 +90,7 @@ static inline void no_keys(void)
 static inline err_t apply(const char **why)
 {
     *why = NULL;
+    f.state.topology = snapshot(&config);
     return dp->ops->apply(dp, &f.state, why);
 }
 

@@ -1,5 +1,5 @@
-/* own_way.c - between inside networks, and from the machine itself. */
-#include "gm-agent/datapath/kernel/own_way.h"
+/* local_source.c - between inside networks, and from the machine itself. */
+#include "gm-agent/datapath/kernel/local_source.h"
 
 #include <linux/rtnetlink.h>
 #include <stdio.h>
@@ -13,9 +13,9 @@
 static const struct prefix no_source_yet = {.addr = {.family = AF_INET}, .bits = 32};
 static const char self[] = "lo";
 
-static uint32_t priority_inside(const struct own_way *way)
+static uint32_t priority_inside(const struct local_source *way)
 {
-    return OWN_WAY_PRIORITY_INSIDE + (way->table >> 2 & 15);
+    return LOCAL_SOURCE_PRIORITY_INSIDE + (way->table >> 2 & 15);
 }
 
 static struct route_rule rule_of(const char *iif, const struct prefix *src, const struct prefix *dst,
@@ -34,40 +34,42 @@ static const struct selector *permit_at(const struct datapath_state *state, size
 }
 
 /* Without a policy what the machine itself sends is not touched, or it could never register. */
-static bool leads_own(const struct own_way *way, const struct datapath_state *state)
+static bool leads_own(const struct local_source *way, const struct datapath_state *state)
 {
     return !state->closed && state->direction != DATAPATH_RECEIVE_ONLY && !way->config->own_by_routes;
 }
 
 /* Does the kernel choose an address of a LAN for what has none, as the entry's source? */
-static bool gives_source(const struct own_way *way, const struct selector *entry)
+static bool gives_source(const struct local_source *way, const struct selector *entry)
 {
     return entry->src.addr.family == AF_INET && near_lan_address(&way->near, &entry->src) != NULL;
 }
 
-static void add_permit(struct rule_list *list, const struct own_way *way, const struct selector *entry)
+static void add_permit(struct rule_list *list, const struct local_source *way, const struct selector *entry)
 {
     struct route_rule rule = rule_of(self, &no_source_yet, &entry->dst, priority_inside(way), RT_TABLE_MAIN);
     rule.action = ROUTE_RULE_INSIDE;
     rule_list_add_halves(list, rule);
-    rule =
-        rule_of(self, &no_source_yet, &entry->dst, OWN_WAY_PRIORITY_OWN + (entry->protocol != 0), way->table);
+    rule = rule_of(self, &no_source_yet, &entry->dst, LOCAL_SOURCE_PRIORITY_OWN + (entry->protocol != 0),
+                   way->table);
     rule.ip_protocol = entry->protocol;
     rule_list_add_halves(list, rule);
 }
 
 /* Only an exemption for any source address and port can apply to an unbound socket. */
-static void add_exemption(struct rule_list *list, const struct own_way *way, const struct selector *entry)
+static void add_exemption(struct rule_list *list, const struct local_source *way,
+                          const struct selector *entry)
 {
     const struct prefix any = {.addr.family = AF_INET};
-    struct route_rule end = rule_of(self, &any, &any, OWN_WAY_PRIORITY_END, way->table);
-    struct route_rule jump = rule_of(self, &no_source_yet, &entry->dst, OWN_WAY_PRIORITY_EXEMPT, way->table);
+    struct route_rule end = rule_of(self, &any, &any, LOCAL_SOURCE_PRIORITY_END, way->table);
+    struct route_rule jump =
+        rule_of(self, &no_source_yet, &entry->dst, LOCAL_SOURCE_PRIORITY_EXEMPT, way->table);
     if (entry->src.bits != 0 || entry->src_port != 0)
         return;
     end.action = ROUTE_RULE_NOTHING;
     rule_list_add(list, &end);
     jump.action = ROUTE_RULE_JUMP;
-    jump.to = OWN_WAY_PRIORITY_END;
+    jump.to = LOCAL_SOURCE_PRIORITY_END;
     jump.ip_protocol = entry->protocol;
     jump.dst_port = entry->dst_port;
     rule_list_add_halves(list, jump);
@@ -83,10 +85,10 @@ static bool needs_rules_per_entry(const struct datapath_state *state)
     return false;
 }
 
-size_t own_way_rules(const struct own_way *way, const struct datapath_state *state,
-                     struct route_rule out[OWN_WAY_RULE_MAX])
+size_t local_source_rules(const struct local_source *way, const struct datapath_state *state,
+                          struct route_rule out[LOCAL_SOURCE_RULE_MAX])
 {
-    struct rule_list list = {.rules = out, .max = OWN_WAY_RULE_MAX};
+    struct rule_list list = {.rules = out, .max = LOCAL_SOURCE_RULE_MAX};
     const bool per_entry = needs_rules_per_entry(state);
     struct selector cover = {0};
     for (size_t i = 0; i < state->selector_count && leads_own(way, state); i++) {
@@ -118,7 +120,7 @@ static void add_route(struct route_list *list, const struct prefix *dst, bool le
     for (size_t i = 0; i < list->count; i++)
         if (prefix_equal(&list->routes[i].dst, dst))
             return;
-    if (list->count == OWN_WAY_ROUTE_MAX)
+    if (list->count == LOCAL_SOURCE_ROUTE_MAX)
         return;
     struct own_route *route = &list->routes[list->count++];
     memset(route, 0, sizeof(*route));
@@ -147,7 +149,7 @@ static bool is_decided(const struct datapath_state *state, size_t n)
 }
 
 /* An entry that lets pass only some protocol or port is left to the data path. */
-static void add_entry(struct route_list *list, const struct own_way *way, const struct selector *entry)
+static void add_entry(struct route_list *list, const struct local_source *way, const struct selector *entry)
 {
     const struct addr *source = near_lan_address(&way->near, &entry->src);
     if (source == NULL)
@@ -158,8 +160,8 @@ static void add_entry(struct route_list *list, const struct own_way *way, const 
         add_route(list, &entry->dst, false, NULL);
 }
 
-size_t own_way_routes(const struct own_way *way, const struct datapath_state *state,
-                      struct own_route out[OWN_WAY_ROUTE_MAX])
+size_t local_source_routes(const struct local_source *way, const struct datapath_state *state,
+                           struct own_route out[LOCAL_SOURCE_ROUTE_MAX])
 {
     struct route_list list = {.routes = out};
     if (!leads_own(way, state))
@@ -178,13 +180,13 @@ size_t own_way_routes(const struct own_way *way, const struct datapath_state *st
     return list.count;
 }
 
-static struct rule_owner owner_of(const struct own_way *way)
+static struct rule_owner owner_of(const struct local_source *way)
 {
     return (struct rule_owner){way->table, way->table, priority_inside(way), 0};
 }
 
 /* They hold until the first policy. */
-static err_t take_over_routes(struct own_way *way, uint8_t family)
+static err_t take_over_routes(struct local_source *way, uint8_t family)
 {
     struct near_net nets[NEAR_MAX];
     size_t count = 0;
@@ -196,19 +198,19 @@ static err_t take_over_routes(struct own_way *way, uint8_t family)
     return err;
 }
 
-err_t own_way_open(struct own_way *way)
+err_t local_source_open(struct local_source *way)
 {
     const struct rule_owner owner = owner_of(way);
-    way->rules = calloc(OWN_WAY_RULE_MAX, sizeof(*way->rules));
+    way->rules = calloc(LOCAL_SOURCE_RULE_MAX, sizeof(*way->rules));
     if (way->rules == NULL)
         return E_NO_MEMORY;
-    err_t err =
-        netlink_rules_find(way->netlink, AF_INET, &owner, way->rules, OWN_WAY_RULE_MAX, &way->rule_count);
+    err_t err = netlink_rules_find(way->netlink, AF_INET, &owner, way->rules, LOCAL_SOURCE_RULE_MAX,
+                                   &way->rule_count);
     return err == E_OK ? take_over_routes(way, AF_INET) : err;
 }
 
 /* A group that somebody gave a device is as good. */
-static err_t mark_lans(struct own_way *way, uint32_t from, uint32_t to)
+static err_t mark_lans(struct local_source *way, uint32_t from, uint32_t to)
 {
     for (size_t i = 0; i < way->config->lan_count; i++) {
         struct link_info lan;
@@ -221,7 +223,7 @@ static err_t mark_lans(struct own_way *way, uint32_t from, uint32_t to)
     return E_OK;
 }
 
-static err_t put_routes(struct own_way *way, const struct own_route *routes, size_t count)
+static err_t put_routes(struct local_source *way, const struct own_route *routes, size_t count)
 {
     err_t err = E_OK;
     for (size_t i = 0; i < count && err == E_OK; i++) {
@@ -242,7 +244,7 @@ static bool has_route(const struct own_route *routes, size_t count, const struct
     return false;
 }
 
-static err_t drop_routes(struct own_way *way, const struct own_route *kept, size_t count)
+static err_t drop_routes(struct local_source *way, const struct own_route *kept, size_t count)
 {
     for (size_t i = 0; i < way->route_count; i++) {
         if (has_route(kept, count, &way->routes[i].dst))
@@ -254,22 +256,22 @@ static err_t drop_routes(struct own_way *way, const struct own_route *kept, size
     return E_OK;
 }
 
-err_t own_way_look(struct own_way *way)
+err_t local_source_look(struct local_source *way)
 {
     return near_read(&way->near, way->netlink, way->config, false);
 }
 
-err_t own_way_apply(struct own_way *way, const struct datapath_state *state)
+err_t local_source_apply(struct local_source *way, const struct datapath_state *state)
 {
-    struct own_route routes[OWN_WAY_ROUTE_MAX];
-    struct route_rule *rules = calloc(OWN_WAY_RULE_MAX, sizeof(*rules));
+    struct own_route routes[LOCAL_SOURCE_ROUTE_MAX];
+    struct route_rule *rules = calloc(LOCAL_SOURCE_RULE_MAX, sizeof(*rules));
     if (rules == NULL)
         return E_NO_MEMORY;
     size_t route_count = 0, rule_count = 0;
-    err_t err = mark_lans(way, 0, OWN_WAY_GROUP);
+    err_t err = mark_lans(way, 0, LOCAL_SOURCE_GROUP);
     if (err == E_OK) {
-        route_count = own_way_routes(way, state, routes);
-        rule_count = own_way_rules(way, state, rules);
+        route_count = local_source_routes(way, state, routes);
+        rule_count = local_source_rules(way, state, rules);
         err = put_routes(way, routes, route_count);
     }
     if (err == E_OK)
@@ -290,7 +292,7 @@ err_t own_way_apply(struct own_way *way, const struct datapath_state *state)
     return E_OK;
 }
 
-size_t own_way_repair(struct own_way *way)
+size_t local_source_repair(struct local_source *way)
 {
     size_t missing = rule_list_repair(way->netlink, way->rules, way->rule_count);
     if (missing != 0)
@@ -298,20 +300,20 @@ size_t own_way_repair(struct own_way *way)
     return missing;
 }
 
-void own_way_forget(struct own_way *way)
+void local_source_forget(struct local_source *way)
 {
     free(way->rules);
     memset(way, 0, sizeof(*way));
 }
 
-void own_way_close(struct own_way *way)
+void local_source_close(struct local_source *way)
 {
     if (way->rules == NULL)
         return;
     const struct rule_owner owner = owner_of(way);
     /* What cannot be undone now, the next start takes over. */
-    IGNORE(mark_lans(way, OWN_WAY_GROUP, 0));
+    IGNORE(mark_lans(way, LOCAL_SOURCE_GROUP, 0));
     IGNORE(netlink_rules_flush(way->netlink, AF_INET, &owner));
     IGNORE(netlink_table_flush(way->netlink, AF_INET, way->table));
-    own_way_forget(way);
+    local_source_forget(way);
 }

@@ -1,5 +1,5 @@
 /* What the machine itself sends, and what stays inside: which rules and routes lead it. */
-#include "gm-agent/datapath/kernel/own_way.h"
+#include "gm-agent/datapath/kernel/local_source.h"
 
 #include <linux/rtnetlink.h>
 #include <stdio.h>
@@ -8,8 +8,8 @@
 #include "gm-agent/datapath/packet/ip_packet.h"
 #include "tests/lib/test.h"
 
-static struct route_rule rules[OWN_WAY_RULE_MAX];
-static struct own_route routes[OWN_WAY_ROUTE_MAX];
+static struct route_rule rules[LOCAL_SOURCE_RULE_MAX];
+static struct own_route routes[LOCAL_SOURCE_ROUTE_MAX];
 
 static struct prefix prefix(const char *text)
 {
@@ -23,7 +23,7 @@ static struct selector selector(const char *src, const char *dst, bool deny)
     return (struct selector){.src = prefix(src), .dst = prefix(dst), .deny = deny};
 }
 
-static void add_near(struct own_way *way, const char *net, const char *source, enum near_side side)
+static void add_near(struct local_source *way, const char *net, const char *source, enum near_side side)
 {
     struct near_place *place = &way->near.places[way->near.count++];
     place->net.prefix = prefix(net);
@@ -35,9 +35,9 @@ static void add_near(struct own_way *way, const char *net, const char *source, e
 static const struct gm_datapath_config config = {
     .wan = "wan0", .tun = "gdoi0", .lan = {"lan0"}, .lan_count = 1};
 
-static struct own_way branch(void)
+static struct local_source branch(void)
 {
-    struct own_way way = {.config = &config, .table = 100, .device = 7};
+    struct local_source way = {.config = &config, .table = 100, .device = 7};
     add_near(&way, "10.1.13.0/24", "10.1.13.2", NEAR_WAN);
     add_near(&way, "10.2.13.0/24", "10.2.13.1", NEAR_LAN);
     add_near(&way, "10.3.13.0/24", "10.3.13.1", NEAR_UNNAMED);
@@ -73,10 +73,10 @@ static const struct route_rule *decides(size_t count, const char *iif, const cha
 static void the_machine_s_packets_go_the_group_s_way(void **state)
 {
     (void)state;
-    struct own_way way = branch();
+    struct local_source way = branch();
     struct selector s = selector("10.0.0.0/8", "10.0.0.0/8", false);
     struct datapath_state wanted = {.selectors = &s, .selector_count = 1};
-    size_t count = own_way_rules(&way, &wanted, rules);
+    size_t count = local_source_rules(&way, &wanted, rules);
     assert_int_equal(decides(count, "lo", "0.0.0.0", "10.9.0.1", false)->table, 100);
     assert_null(decides(count, "lo", "10.1.13.2", "10.9.0.1", false)); /* it is managed there */
     assert_null(decides(count, "lo", "0.0.0.0", "198.51.100.1", false));
@@ -86,10 +86,10 @@ static void the_machine_s_packets_go_the_group_s_way(void **state)
 static void inside_routes_come_first(void **state)
 {
     (void)state;
-    struct own_way way = branch();
+    struct local_source way = branch();
     struct selector s = selector("10.0.0.0/8", "10.0.0.0/8", false);
     struct datapath_state wanted = {.selectors = &s, .selector_count = 1};
-    size_t count = own_way_rules(&way, &wanted, rules);
+    size_t count = local_source_rules(&way, &wanted, rules);
     static const char *const senders[][2] = {{"lo", "0.0.0.0"}};
     for (size_t i = 0; i < ARRAY_LEN(senders); i++) {
         const struct route_rule *rule = decides(count, senders[i][0], senders[i][1], "10.99.0.1", true);
@@ -102,30 +102,30 @@ static void inside_routes_come_first(void **state)
 static void without_a_policy_the_machine_speaks_as_ever(void **state)
 {
     (void)state;
-    struct own_way way = branch();
+    struct local_source way = branch();
     struct selector s = selector("0.0.0.0/0", "0.0.0.0/0", false);
     struct datapath_state wanted = {.selectors = &s, .selector_count = 1, .closed = true};
-    size_t count = own_way_rules(&way, &wanted, rules);
+    size_t count = local_source_rules(&way, &wanted, rules);
     assert_null(decides(count, "lo", "0.0.0.0", "10.9.0.1", true));
-    assert_int_equal(own_way_routes(&way, &wanted, routes), 0);
+    assert_int_equal(local_source_routes(&way, &wanted, routes), 0);
     wanted.closed = false;
     wanted.direction = DATAPATH_RECEIVE_ONLY;
-    assert_null(decides(own_way_rules(&way, &wanted, rules), "lo", "0.0.0.0", "10.9.0.1", true));
+    assert_null(decides(local_source_rules(&way, &wanted, rules), "lo", "0.0.0.0", "10.9.0.1", true));
 }
 
 /* Each rule of it, whichever, would slow down all packets (docs/design/decisions/0028). */
 static void where_routes_name_the_source_there_is_no_rule(void **state)
 {
     (void)state;
-    struct own_way way = branch();
+    struct local_source way = branch();
     struct gm_datapath_config by_routes = config;
     struct selector s = selector("10.0.0.0/8", "10.0.0.0/8", false);
     struct datapath_state wanted = {.selectors = &s, .selector_count = 1};
-    assert_int_equal(own_way_rules(&way, &wanted, rules), 2);
+    assert_int_equal(local_source_rules(&way, &wanted, rules), 2);
     way.config = &by_routes;
     by_routes.own_by_routes = true;
-    assert_int_equal(own_way_rules(&way, &wanted, rules), 0);
-    assert_int_equal(own_way_routes(&way, &wanted, routes), 0);
+    assert_int_equal(local_source_rules(&way, &wanted, rules), 0);
+    assert_int_equal(local_source_routes(&way, &wanted, routes), 0);
 }
 
 static const struct own_route *route_to(size_t count, const char *text)
@@ -143,12 +143,12 @@ static const struct own_route *route_to(size_t count, const char *text)
 static void what_has_no_source_gets_that_of_a_lan(void **state)
 {
     (void)state;
-    struct own_way way = branch();
+    struct local_source way = branch();
     struct selector s = selector("10.0.0.0/8", "10.0.0.0/8", false);
     struct datapath_state wanted = {.selectors = &s, .selector_count = 1};
     struct addr lan;
     assert_ok(addr_parse(&lan, "10.2.13.1"));
-    size_t count = own_way_routes(&way, &wanted, routes);
+    size_t count = local_source_routes(&way, &wanted, routes);
     assert_true(route_to(count, "10.9.0.1")->leads);
     assert_true(addr_equal(&route_to(count, "10.9.0.1")->source, &lan));
     assert_false(route_to(count, "10.1.13.1")->leads); /* the provider's router */
@@ -156,19 +156,19 @@ static void what_has_no_source_gets_that_of_a_lan(void **state)
     assert_null(route_to(count, "198.51.100.1"));
     /* No LAN lies in the policy: the kernel chooses as ever. */
     s.src = prefix("10.77.0.0/16");
-    assert_null(decides(own_way_rules(&way, &wanted, rules), "lo", "0.0.0.0", "10.9.0.1", true));
+    assert_null(decides(local_source_rules(&way, &wanted, rules), "lo", "0.0.0.0", "10.9.0.1", true));
 }
 
 static void what_is_denied_first_goes_as_ever(void **state)
 {
     (void)state;
-    struct own_way way = branch();
+    struct local_source way = branch();
     struct selector s[4] = {
         selector("10.0.0.0/8", "10.1.11.0/24", true), selector("10.0.0.0/8", "10.4.0.0/16", false),
         selector("10.0.0.0/8", "10.4.4.0/24", true), selector("10.0.0.0/8", "10.0.0.0/8", false)};
     struct selector local = selector("0.0.0.0/0", "10.5.0.0/16", false);
     struct datapath_state wanted = {.selectors = s, .selector_count = 4, .denies = &local, .deny_count = 1};
-    size_t count = own_way_routes(&way, &wanted, routes);
+    size_t count = local_source_routes(&way, &wanted, routes);
     assert_false(route_to(count, "10.1.11.2")->leads);
     assert_true(route_to(count, "10.4.4.1")->leads); /* a permit came before */
     assert_false(route_to(count, "10.5.0.1")->leads);
@@ -179,16 +179,16 @@ static void the_largest_policy_fits(void **state)
 {
     (void)state;
     static struct selector s[POLICY_SELECTOR_MAX];
-    struct own_way way = branch();
+    struct local_source way = branch();
     for (size_t i = 0; i < POLICY_SELECTOR_MAX; i++) {
         s[i] = selector("0.0.0.0/0", "0.0.0.0/0", false);
         s[i].dst = (struct prefix){.addr = addr_v4(10, (uint8_t)i, 0, 0), .bits = 16};
     }
     struct datapath_state wanted = {.selectors = s, .selector_count = POLICY_SELECTOR_MAX};
-    assert_int_equal(own_way_rules(&way, &wanted, rules), 2);
+    assert_int_equal(local_source_rules(&way, &wanted, rules), 2);
     s[0].protocol = IPPROTO_TCP;
-    size_t count = own_way_rules(&way, &wanted, rules);
-    assert_true(count < OWN_WAY_RULE_MAX);
+    size_t count = local_source_rules(&way, &wanted, rules);
+    assert_true(count < LOCAL_SOURCE_RULE_MAX);
     char last[32];
     snprintf(last, sizeof(last), "10.%d.0.1", POLICY_SELECTOR_MAX - 1);
     assert_int_equal(decides(count, "lo", "0.0.0.0", last, false)->table, 100);
@@ -197,12 +197,12 @@ static void the_largest_policy_fits(void **state)
 static void key_server_traffic_keeps_its_source(void **state)
 {
     (void)state;
-    struct own_way way = branch();
+    struct local_source way = branch();
     struct selector s = selector("0.0.0.0/0", "0.0.0.0/0", false),
                     server = selector("0.0.0.0/0", "10.9.0.2", false);
     struct datapath_state wanted = {
         .selectors = &s, .selector_count = 1, .exempt = &server, .exempt_count = 1};
-    size_t count = own_way_rules(&way, &wanted, rules);
+    size_t count = local_source_rules(&way, &wanted, rules);
     assert_null(decides(count, "lo", "0.0.0.0", "10.9.0.2", false));
     assert_non_null(decides(count, "lo", "0.0.0.0", "10.9.0.3", false));
 }

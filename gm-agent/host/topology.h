@@ -1,6 +1,6 @@
 /* topology.h - the router's interfaces and addresses, classified from the viewpoint of one agent instance. */
-#ifndef GM_AGENT_DATAPATH_GUARD_TOPOLOGY_H
-#define GM_AGENT_DATAPATH_GUARD_TOPOLOGY_H
+#ifndef GM_AGENT_HOST_TOPOLOGY_H
+#define GM_AGENT_HOST_TOPOLOGY_H
 
 #include "gm-agent/config/config.h"
 
@@ -9,6 +9,8 @@ enum {
     TOPOLOGY_LINK_MAX = 4096,
     TOPOLOGY_ADDRESS_MAX = 2048,
     TOPOLOGY_TABLE_MAX = 64,
+    TOPOLOGY_MTU_ROUTE_MAX = 256,
+    TOPOLOGY_PEER_MAX = 4096,
 };
 
 enum link_role {
@@ -46,23 +48,38 @@ struct topology_address {
     uint32_t link; /* Position in links. */
 };
 
+/* A unicast route through an uplink that has an MTU metric. A multipath route has one entry per next hop. */
+struct topology_mtu_route {
+    struct prefix dst;
+    uint32_t index; /* Of the interface. */
+    uint32_t table;
+    uint32_t mtu;
+};
+
+/* The LANs and devices of the other agent instances. */
+struct topology_peers {
+    size_t count;
+    char names[TOPOLOGY_PEER_MAX][GM_DEVICE_MAX];
+};
+
 /* Can be compared with memcmp. Omits unused interfaces, link-local addresses and those of other VRFs. */
 struct topology {
     char vrf[GM_DEVICE_MAX]; /* Of the listed interfaces; empty for the default VRF. */
     bool vrf_known;          /* False until one of them is up, as at boot. */
     uint32_t vrf_index;
     uint32_t table; /* The VRF's routing table, or the main table. */
-    size_t link_count, address_count, uplink_table_count;
+    size_t link_count, address_count, uplink_table_count, mtu_route_count;
     struct topology_link links[TOPOLOGY_LINK_MAX];
     struct topology_address addresses[TOPOLOGY_ADDRESS_MAX];
     uint32_t uplink_tables[TOPOLOGY_TABLE_MAX]; /* Routing tables with a route through an uplink. */
+    struct topology_mtu_route mtu_routes[TOPOLOGY_MTU_ROUTE_MAX];
 };
 
-struct xfrm_socket;
+struct netlink_socket;
 
-/* route and nft are request sockets; nft is NULL on a kernel without nftables. Errors leave *out unchanged. */
-err_t topology_read(struct topology *out, const struct gm_datapath_config *config, struct xfrm_socket *route,
-                    struct xfrm_socket *nft) MUST_USE;
+/* route is a request socket; peers may be NULL. Errors leave *out unchanged. */
+err_t topology_read(struct topology *out, const struct gm_datapath_config *config,
+                    struct netlink_socket *route, const struct topology_peers *peers) MUST_USE;
 const struct topology_link *topology_find(const struct topology *topology, const char *name);
 /* True for LINK_WAN and LINK_TRANSIT. */
 bool topology_is_uplink(const struct topology_link *link);

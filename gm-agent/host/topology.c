@@ -1,5 +1,5 @@
 /* topology.c - dumps links, addresses and routes, and assigns each interface its role. */
-#include "gm-agent/datapath/guard/topology.h"
+#include "gm-agent/host/topology.h"
 
 #include <libmnl/libmnl.h>
 #include <linux/rtnetlink.h>
@@ -8,9 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gm-agent/datapath/guard/guard_table.h"
-#include "gm-agent/datapath/kernel/netlink_route.h"
-#include "gm-agent/datapath/kernel/xfrm_socket.h"
+#include "gm-agent/host/netlink_socket.h"
 
 enum { REQUEST_MAX = 64 };
 
@@ -83,6 +81,22 @@ bool topology_is_uplink(const struct topology_link *link)
     return link->role == LINK_WAN || link->role == LINK_TRANSIT;
 }
 
+/* Keeps the links sorted by index. An interrupted dump may report a link twice. */
+static struct topology_link *insert_link(struct topology *t, uint32_t index)
+{
+    struct topology_link *link = link_at(t, index);
+    if (link == NULL) {
+        size_t at = t->link_count;
+        while (at > 0 && t->links[at - 1].index > index)
+            at--;
+        link = &t->links[at];
+        memmove(link + 1, link, (t->link_count++ - at) * sizeof(*link));
+    }
+    memset(link, 0, sizeof(*link));
+    link->index = index;
+    return link;
+}
+
 static bool on_link(const struct nlmsghdr *message, void *context)
 {
     struct topology *t = context;
@@ -92,9 +106,8 @@ static bool on_link(const struct nlmsghdr *message, void *context)
         return true;
     const struct nlattr *info = attribute_of(message, size, IFLA_LINKINFO);
     const char *kind = text_of(nested(info, IFLA_INFO_KIND));
-    struct topology_link *link = &t->links[t->link_count++];
+    struct topology_link *link = insert_link(t, (uint32_t)header->ifi_index);
     snprintf(link->name, sizeof(link->name), "%s", text_of(attribute_of(message, size, IFLA_IFNAME)));
-    link->index = (uint32_t)header->ifi_index;
     link->master = number_of(attribute_of(message, size, IFLA_MASTER));
     link->mtu = number_of(attribute_of(message, size, IFLA_MTU));
     if (strcmp(kind, "macvlan") == 0 && attribute_of(message, size, IFLA_LINK_NETNSID) == NULL)
@@ -165,12 +178,23 @@ static enum link_role role_of(struct topology *t, const struct gm_datapath_confi
     return parent != NULL && listed_role(config, parent->name) == LINK_WAN ? LINK_WAN : LINK_STUB;
 }
 
-static void on_peer_name(const char *name, void *context)
+static void mark_peer(struct topology *t, const char *name)
 {
-    struct topology *t = context;
     const struct topology_link *link = topology_find(t, name);
     if (link != NULL && link->role == LINK_STUB && strcmp(name, "lo") != 0)
         t->links[link - t->links].role = LINK_PEER;
+}
+
+static void drop_repeated_address(struct topology *t)
+{
+    struct topology_address *last = &t->addresses[t->address_count - 1];
+    for (const struct topology_address *other = t->addresses; other < last; other++)
+        if (other->link == last->link && addr_equal(&other->local, &last->local) &&
+            prefix_equal(&other->network, &last->network)) {
+            memset(last, 0, sizeof(*last));
+            t->address_count--;
+            return;
+        }
 }
 
 /* Stores the interface index in link, until drop_unused_links converts it to a position. */
@@ -200,6 +224,7 @@ static bool on_address(const struct nlmsghdr *message, void *context)
     address->tentative = (header->ifa_flags & IFA_F_TENTATIVE) != 0;
     address->link = link->index;
     link->has_address = true;
+    drop_repeated_address(t);
     return true;
 }
 
@@ -232,6 +257,31 @@ static void note_next_hop(struct topology *t, const struct rtmsg *route, uint32_
         t->uplink_tables[t->uplink_table_count++] = table;
 }
 
+/* A link may turn out to be an uplink later in the dump, so drop_unused_links makes the final selection. */
+static void note_mtu(struct topology *t, const struct nlmsghdr *message, uint32_t table, uint32_t index)
+{
+    const struct rtmsg *route = mnl_nlmsg_get_payload(message);
+    uint32_t mtu = number_of(nested(attribute_of(message, sizeof(*route), RTA_METRICS), RTAX_MTU));
+    const struct topology_link *link = mtu != 0 ? link_at(t, index) : NULL;
+    if (link == NULL || (link->role != LINK_STUB && !topology_is_uplink(link)) ||
+        t->mtu_route_count == TOPOLOGY_MTU_ROUTE_MAX)
+        return;
+    struct topology_mtu_route *entry = &t->mtu_routes[t->mtu_route_count++];
+    if (!read_address(attribute_of(message, sizeof(*route), RTA_DST), &entry->dst.addr))
+        entry->dst.addr.family = route->rtm_family;
+    entry->dst.bits = route->rtm_dst_len;
+    entry->index = index;
+    entry->table = table;
+    entry->mtu = mtu;
+}
+
+static void forget_mtu_routes(void *context)
+{
+    struct topology *t = context;
+    memset(t->mtu_routes, 0, sizeof(t->mtu_routes));
+    t->mtu_route_count = 0;
+}
+
 static bool on_route(const struct nlmsghdr *message, void *context)
 {
     const struct rtmsg *route = mnl_nlmsg_get_payload(message);
@@ -248,7 +298,9 @@ static bool on_route(const struct nlmsghdr *message, void *context)
     if (hops == NULL) {
         bool gateway =
             attribute_of(message, size, RTA_GATEWAY) != NULL || attribute_of(message, size, RTA_VIA) != NULL;
-        note_next_hop(context, route, table, number_of(attribute_of(message, size, RTA_OIF)), gateway);
+        uint32_t index = number_of(attribute_of(message, size, RTA_OIF));
+        note_next_hop(context, route, table, index, gateway);
+        note_mtu(context, message, table, index);
         return true;
     }
     struct rtnexthop hop;
@@ -257,6 +309,7 @@ static bool on_route(const struct nlmsghdr *message, void *context)
         if (hop.rtnh_len < sizeof(hop))
             break;
         note_next_hop(context, route, table, (uint32_t)hop.rtnh_ifindex, true);
+        note_mtu(context, message, table, (uint32_t)hop.rtnh_ifindex);
     }
     return true;
 }
@@ -265,6 +318,12 @@ static bool on_route(const struct nlmsghdr *message, void *context)
 static void drop_unused_links(struct topology *t)
 {
     size_t kept = 0;
+    for (size_t i = 0; i < t->mtu_route_count; i++)
+        if (topology_is_uplink(link_at(t, t->mtu_routes[i].index)))
+            memmove(&t->mtu_routes[kept++], &t->mtu_routes[i], sizeof(t->mtu_routes[0]));
+    memset(&t->mtu_routes[kept], 0, (t->mtu_route_count - kept) * sizeof(t->mtu_routes[0]));
+    t->mtu_route_count = kept;
+    kept = 0;
     for (size_t i = 0; i < t->link_count; i++) {
         struct topology_link *link = &t->links[i];
         bool unused = link->role == LINK_STUB && !link->has_address;
@@ -280,7 +339,9 @@ static void drop_unused_links(struct topology *t)
         t->addresses[i].link = (uint32_t)(link_at(t, t->addresses[i].link) - t->links);
 }
 
-static err_t dump(struct xfrm_socket *route, uint16_t type, size_t header, xfrm_dump_fn take,
+/* Under continuous change, no dump may complete undisturbed. Several are then merged, so an entry is missing
+ * only if all of them skipped it. The change also causes a notification, and thus another read. */
+static err_t dump(struct netlink_socket *route, uint16_t type, size_t header, netlink_dump_fn take,
                   void (*restart)(void *), struct topology *t)
 {
     _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX] = {0};
@@ -288,33 +349,38 @@ static err_t dump(struct xfrm_socket *route, uint16_t type, size_t header, xfrm_
     request->nlmsg_type = type;
     request->nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
     mnl_nlmsg_put_extra_header(request, header);
-    return xfrm_socket_dump(route, request, take, restart, t);
+    if (type == RTM_GETLINK)
+        mnl_attr_put_u32(request, IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS);
+    err_t err = netlink_socket_dump(route, request, take, restart, t);
+    if (err == E_STALE && type != RTM_GETROUTE)
+        err = netlink_socket_dump(route, request, take, NULL, t);
+    return err == E_STALE ? E_OK : err;
 }
 
-static err_t read_all(struct topology *t, const struct gm_datapath_config *config, struct xfrm_socket *route,
-                      struct xfrm_socket *nft)
+static err_t read_all(struct topology *t, const struct gm_datapath_config *config,
+                      struct netlink_socket *route, const struct topology_peers *peers)
 {
     err_t err = dump(route, RTM_GETLINK, sizeof(struct ifinfomsg), on_link, forget_links, t);
     if (err != E_OK)
         return err;
-    qsort(t->links, t->link_count, sizeof(t->links[0]), compare_links);
     find_vrf(t, config);
     for (size_t i = 0; i < t->link_count; i++) {
         const struct topology_link *parent = link_at(t, t->links[i].parent);
         t->links[i].role = role_of(t, config, &t->links[i]);
         t->links[i].on_lan = parent != NULL && listed_role(config, parent->name) == LINK_LAN;
     }
-    if (nft != NULL)
-        guard_table_read_peers(nft, config, on_peer_name, t);
+    for (size_t i = 0; peers != NULL && i < peers->count; i++)
+        mark_peer(t, peers->names[i]);
     err = dump(route, RTM_GETADDR, sizeof(struct ifaddrmsg), on_address, forget_addresses, t);
-    return err == E_OK ? dump(route, RTM_GETROUTE, sizeof(struct rtmsg), on_route, NULL, t) : err;
+    return err == E_OK ? dump(route, RTM_GETROUTE, sizeof(struct rtmsg), on_route, forget_mtu_routes, t)
+                       : err;
 }
 
-err_t topology_read(struct topology *out, const struct gm_datapath_config *config, struct xfrm_socket *route,
-                    struct xfrm_socket *nft)
+err_t topology_read(struct topology *out, const struct gm_datapath_config *config,
+                    struct netlink_socket *route, const struct topology_peers *peers)
 {
     struct topology *t = calloc(1, sizeof(*t));
-    err_t err = t != NULL ? read_all(t, config, route, nft) : E_NO_MEMORY;
+    err_t err = t != NULL ? read_all(t, config, route, peers) : E_NO_MEMORY;
     if (err == E_OK) {
         drop_unused_links(t);
         memcpy(out, t, sizeof(*t));

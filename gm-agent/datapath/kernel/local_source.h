@@ -1,0 +1,61 @@
+/* local_source.h - gives the router's unbound IPv4 sockets and ICMP errors a LAN source address, so that the kernel's
+ * IPsec policies match. Routing rules for lookups without a source, in this order:
+ *
+ *   exempt   control traffic keeps its normal route and source
+ *   inside   so does traffic with a specific route through a LAN, which the kernel recognizes by link group
+ *   own      other traffic to protected destinations uses a table whose routes specify the source
+ *
+ * Any routing rule slows down forwarding, so own_source = "routes" installs none (decisions/0028). */
+#ifndef GM_AGENT_DATAPATH_KERNEL_LOCAL_SOURCE_H
+#define GM_AGENT_DATAPATH_KERNEL_LOCAL_SOURCE_H
+
+#include "gm-agent/datapath/datapath.h"
+#include "gm-agent/datapath/kernel/near.h"
+
+enum {
+    LOCAL_SOURCE_PRIORITY_EXEMPT = 8440,
+    LOCAL_SOURCE_PRIORITY_INSIDE = 8448, /* and the 15 behind it: one for each agent of a machine */
+    LOCAL_SOURCE_PRIORITY_OWN = 8490,    /* and one more for selectors of one IP protocol */
+    LOCAL_SOURCE_PRIORITY_END = 8499,    /* where "exempt" jumps to */
+    LOCAL_SOURCE_RULE_MAX = 4 * POLICY_SELECTOR_MAX + 2 * DATAPATH_EXEMPT_MAX + 1,
+    LOCAL_SOURCE_ROUTE_MAX = 2 * NEAR_MAX + POLICY_SELECTOR_MAX + GM_DENY_MAX,
+    LOCAL_SOURCE_GROUP = 8484, /* of inside devices */
+};
+
+struct own_route {
+    struct prefix dst;
+    bool leads;         /* by the device; else it is decided elsewhere */
+    struct addr source; /* family 0: none */
+};
+
+struct local_source {
+    struct netlink_socket *netlink;
+    const struct gm_datapath_config *config;
+    uint32_t table;
+    uint32_t device;          /* that it leads to */
+    struct near near;         /* as of the latest look */
+    struct route_rule *rules; /* LOCAL_SOURCE_RULE_MAX, heap */
+    size_t rule_count;
+    struct own_route routes[LOCAL_SOURCE_ROUTE_MAX];
+    size_t route_count;
+};
+
+/* Takes over what a killed agent left. E_NO_MEMORY, and those of netlink_route.h. */
+err_t local_source_open(
+    struct local_source *way) MUST_USE; /* the fields up to device are set by the caller */
+/* First: what is near now. */
+err_t local_source_look(struct local_source *way) MUST_USE;
+err_t local_source_apply(struct local_source *way, const struct datapath_state *state) MUST_USE;
+size_t local_source_repair(struct local_source *way); /* returns the number of rules restored */
+/* Fine on a zeroed struct, as is the next. */
+void local_source_close(struct local_source *way);
+void local_source_forget(
+    struct local_source *way); /* all that is in the kernel stays as it is, for the next agent */
+
+/* Pure. */
+size_t local_source_rules(const struct local_source *way, const struct datapath_state *state,
+                          struct route_rule out[LOCAL_SOURCE_RULE_MAX]);
+size_t local_source_routes(const struct local_source *way, const struct datapath_state *state,
+                           struct own_route out[LOCAL_SOURCE_ROUTE_MAX]);
+
+#endif

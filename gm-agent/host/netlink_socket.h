@@ -1,0 +1,63 @@
+/* netlink_socket.h - the agent's netlink socket, for any family: requests, dumps, nftables batches and
+ * notifications. Calls wait for the kernel, which answers immediately. Changes need CAP_NET_ADMIN. */
+#ifndef GM_AGENT_HOST_NETLINK_SOCKET_H
+#define GM_AGENT_HOST_NETLINK_SOCKET_H
+
+#include <linux/netlink.h>
+#include <stdbool.h>
+
+#include "base/err.h"
+#include "base/wire.h"
+
+enum {
+    NETLINK_SOCKET_ANSWER_MAX = 65536, /* Bytes in one datagram from the kernel. */
+    NETLINK_SOCKET_TIMEOUT_S = 2,
+    NETLINK_SOCKET_DUMP_TRIES = 8,
+    NETLINK_ROUTE_PROTOCOL = 84, /* Marks the agent's routes and rules. OVN uses the same number. */
+};
+
+struct netlink_socket;
+
+/* Receives one message. After it returns false, the remaining messages are discarded. */
+typedef bool (*netlink_dump_fn)(const struct nlmsghdr *message, void *context);
+
+/* groups is a bit mask of multicast groups, or 0 for a request socket. Routing dumps are filtered by the
+ * kernel. E_UNSUPPORTED: the kernel lacks the family. */
+err_t netlink_socket_open(struct netlink_socket **out, int family, uint32_t groups) MUST_USE;
+/* Wipes what was received. Accepts NULL. */
+void netlink_socket_close(struct netlink_socket *s);
+int netlink_socket_fd(const struct netlink_socket *s);
+uint32_t netlink_socket_port(const struct netlink_socket *s);
+uint32_t netlink_socket_next_seq(struct netlink_socket *s);
+
+/* The message needs NLM_F_ACK and a sequence number of this socket. Returns the kernel's verdict. */
+err_t netlink_socket_request(struct netlink_socket *s, const struct nlmsghdr *message) MUST_USE;
+/* The same for a request that has an answer. */
+err_t netlink_socket_query(struct netlink_socket *s, const struct nlmsghdr *message, netlink_dump_fn take,
+                           void *context) MUST_USE;
+/* A dump that a concurrent change interrupts is read to its end and repeated, after a call of restart (which
+ * may be NULL). E_STALE: every try was interrupted, and the last one may have missed or repeated entries. */
+err_t netlink_socket_dump(struct netlink_socket *s, const struct nlmsghdr *request, netlink_dump_fn take,
+                          void (*restart)(void *context), void *context) MUST_USE;
+/* Commits an nftables batch atomically. last_seq numbers its last message with NLM_F_ACK. E_LIMIT: the batch
+ * exceeds the send buffer. */
+err_t netlink_socket_batch(struct netlink_socket *s, struct bytes batch, uint32_t last_seq) MUST_USE;
+/* Reads a bounded number of notifications, except those that own_port caused (0: skips none). Returns false if
+ * more are waiting. Sets *lost if the kernel dropped some. */
+bool netlink_socket_drain(struct netlink_socket *s, uint32_t own_port, netlink_dump_fn take, void *context,
+                          bool *lost);
+
+/* The progress of one request. The functions below are pure and accept any bytes aligned to 4. */
+struct netlink_reply {
+    uint32_t seq;
+    netlink_dump_fn take; /* May be NULL. */
+    void *context;
+    bool done, interrupted;
+    err_t verdict;
+};
+
+/* Returns the next complete message and advances *left, or returns NULL. */
+const struct nlmsghdr *netlink_reply_next(struct bytes *left);
+void netlink_reply_walk(struct netlink_reply *reply, struct bytes datagram);
+
+#endif
