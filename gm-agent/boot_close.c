@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "gm-agent/datapath/guard/guard.h"
+#include "gm-agent/datapath/policy_build.h"
 
 err_t boot_close(const struct gm_datapath_config *config, const struct datapath_state *closed)
 {
@@ -12,10 +13,14 @@ err_t boot_close(const struct gm_datapath_config *config, const struct datapath_
         return E_OK;
     err_t err = guard_open(config, &guard);
     static struct topology topology;
+    static struct policy_list rules;
     struct datapath_state state = *closed;
     state.topology = &topology;
-    if (err == E_OK && !guard_is_inherited(guard) && (err = guard_read_topology(guard, &topology)) == E_OK)
+    state.rules = &rules;
+    if (err == E_OK && !guard_is_inherited(guard) && (err = guard_read_topology(guard, &topology)) == E_OK) {
+        policy_build(&rules, &state, config);
         err = guard_apply(guard, &state);
+    }
     guard_free(guard);
     return err;
 }

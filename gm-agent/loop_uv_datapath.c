@@ -7,6 +7,7 @@
 
 #include "base/event.h"
 #include "base/loop_uv_poll.h"
+#include "gm-agent/datapath/policy_build.h"
 #include "gm-agent/loop_uv_parts.h"
 #include "gm-agent/router/router.h"
 
@@ -178,6 +179,7 @@ static err_t follow_choice(struct gm_loop *loop, struct datapath_state *state)
         state->sid_count = loop->agent.sid_count = 0;
     /* A back end that never opened leaves the state of the previous run. */
     err = before == GM_BACKEND_USER ? datapath_user_sweep(config) : datapath_xfrm_sweep(config);
+    policy_build(&loop->rules, state, config); /* The exemptions depend on the back end. */
     return err == E_OK ? loop_guard_apply(loop, state) : err;
 }
 
@@ -234,6 +236,8 @@ err_t loop_datapath_apply(struct gm_loop *loop, const struct datapath_state *wan
     *why = "cannot install the guard's nftables rules";
     state.topology = &loop->topology;
     err_t err = loop->guard.core != NULL ? guard_read_topology(loop->guard.core, &loop->topology) : E_OK;
+    policy_build(&loop->rules, &state, &loop->config->datapath);
+    state.rules = &loop->rules;
     if (err == E_OK)
         err = loop_guard_apply(loop, &state);
     if (err == E_OK && loop->config->datapath.automatic && state.in_count != 0) {

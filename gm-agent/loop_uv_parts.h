@@ -117,6 +117,7 @@ struct gm_loop {
     bool sids_used;             /* a back end has been given sender IDs */
     struct loop_guard guard;
     struct topology topology;
+    struct policy_list rules;
     struct agent agent;
     struct agent_effects effects;
     uv_loop_t uv;

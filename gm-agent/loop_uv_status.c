@@ -96,6 +96,7 @@ void loop_status_look(struct gm_loop *loop, struct status_view *out)
         .agent = &loop->agent,
         .counters = loop_counters(loop),
         .backend = loop->datapath->ops->name,
+        .topology = loop->guard.core != NULL ? &loop->topology : NULL,
         .now_ms = clock_mono_ms(&clock_system),
         .probe = loop->probe.core.count != 0 ? &loop->probe.core : NULL,
         .log = loop->log,

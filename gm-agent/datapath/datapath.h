@@ -8,6 +8,7 @@
 
 #include "gm-agent/config/config.h"
 #include "gm-agent/datapath/packet/dscp.h"
+#include "gm-agent/datapath/packet/policy.h"
 #include "gm-agent/datapath/packet/tek_table.h"
 #include "gm-agent/datapath/packet/time_check.h"
 #include "gm-agent/host/topology.h"
@@ -23,6 +24,8 @@ enum {
 
 /* Borrowed for the time of the call. */
 struct datapath_state {
+    /* Decides what is protected. policy_build derives it from the other fields before the state is applied. */
+    const struct policy_list *rules;
     const struct topology *topology; /* The host snapshot, which the reconciler adds. */
     /* The group's entries, the first that matches decides: what is protected, and what is denied that. Both ways: "src behind us" and
      * "dst behind us". */
@@ -51,6 +54,10 @@ struct datapath_state {
      * covers all fragments of a matching datagram. Entries are not mirrored and precede all others. */
     const struct selector *exempt;
     size_t exempt_count;
+    const struct policy_entry
+        *control; /* The exemptions for the agent, the key servers and fail_close_allow. */
+    size_t control_count;
+    bool needs_dns, needs_ntp; /* To register: a key server is configured by name; certificates are used. */
     /* Only while closed: the last known ACL. What it denies passes, and what it permits is dropped, the
      * router's own packets included. It may be outdated, so it does not open anything by omission. */
     const struct selector *last_acl;

@@ -97,6 +97,11 @@ static struct topology_link *insert_link(struct topology *t, uint32_t index)
     return link;
 }
 
+bool topology_is_local(const struct topology_link *link)
+{
+    return link->role != LINK_WAN && !link->has_default;
+}
+
 static bool on_link(const struct nlmsghdr *message, void *context)
 {
     struct topology *t = context;

@@ -83,6 +83,8 @@ err_t topology_read(struct topology *out, const struct gm_datapath_config *confi
 const struct topology_link *topology_find(const struct topology *topology, const char *name);
 /* True for LINK_WAN and LINK_TRANSIT. */
 bool topology_is_uplink(const struct topology_link *link);
+/* True if protected cleartext may be exchanged with the connected networks of this interface. */
+bool topology_is_local(const struct topology_link *link);
 /* An address within the prefix that the router can use as the source of protected traffic, or NULL. */
 const struct addr *topology_lan_address(const struct topology *topology, const struct prefix *within);
 

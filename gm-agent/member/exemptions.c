@@ -11,36 +11,77 @@ static struct prefix host_or_any(const struct addr *address, uint8_t family)
     return prefix;
 }
 
-static void add(struct exemptions *out, const struct selector *entry)
+static void add(struct exemptions *out, enum policy_origin origin, unsigned paths, struct selector match)
 {
+    match.deny = true;
     for (size_t i = out->closed_only; i < out->count; i++)
-        if (selector_equal(&out->entries[i], entry))
+        if (selector_equal(&out->entries[i].match, &match)) {
+            out->entries[i].paths |= (uint8_t)paths;
             return;
-    if (out->count < DATAPATH_EXEMPT_MAX)
-        out->entries[out->count++] = *entry;
+        }
+    if (out->count == POLICY_CONTROL_MAX)
+        return;
+    /* A forged source port must not open a connection. */
+    const bool replies_only = match.protocol == IPPROTO_TCP && match.dst_port == 0;
+    out->selectors[out->count] = match;
+    out->entries[out->count++] =
+        (struct policy_entry){match, POLICY_CLEAR, origin, (uint8_t)paths, .replies_only = replies_only};
 }
 
-/* Adds both directions. The service must be fully specified; the peer's address and port may be absent. */
-static void add_flow(struct exemptions *out, uint8_t protocol, struct endpoint service, struct endpoint peer)
+/* Describes the packets from peer to service. The service must be fully specified; the peer's address and port
+ * may be absent. */
+static bool describe(struct selector *out, uint8_t protocol, struct endpoint service, struct endpoint peer)
 {
-    uint8_t family = service.addr.family;
+    const uint8_t family = service.addr.family;
     const struct addr unspecified = {.family = family};
-    if (addr_equal(&service.addr, &unspecified) || service.port == 0 ||
-        (peer.addr.family != 0 && peer.addr.family != family))
+    *out = (struct selector){host_or_any(&peer.addr, family), host_or_any(&service.addr, family), protocol,
+                             peer.port, .dst_port = service.port};
+    return !addr_equal(&service.addr, &unspecified) && service.port != 0 &&
+           (peer.addr.family == 0 || peer.addr.family == family);
+}
+
+/* A service of this router. */
+static void add_own(struct exemptions *out, enum policy_origin origin, struct endpoint service,
+                    struct endpoint peer)
+{
+    struct selector request;
+    if (!describe(&request, IPPROTO_UDP, service, peer))
         return;
-    struct prefix here = host_or_any(&service.addr, family), there = host_or_any(&peer.addr, family);
-    add(out, &(struct selector){.src = there,
-                                .dst = here,
-                                .protocol = protocol,
-                                .src_port = peer.port,
-                                .dst_port = service.port,
-                                .deny = true});
-    add(out, &(struct selector){.src = here,
-                                .dst = there,
-                                .protocol = protocol,
-                                .src_port = service.port,
-                                .dst_port = peer.port,
-                                .deny = true});
+    add(out, origin, POLICY_INBOUND, request);
+    add(out, origin, POLICY_OUTBOUND, selector_mirror(&request));
+}
+
+/* The service and its peer may each be on either side of this router. */
+static void add_tcp(struct exemptions *out, enum policy_origin origin, struct endpoint service,
+                    struct addr peer)
+{
+    struct selector request;
+    if (!describe(&request, IPPROTO_TCP, service, (struct endpoint){.addr = peer}))
+        return;
+    add(out, origin, POLICY_ANY_PATH, request);
+    add(out, origin, POLICY_ANY_PATH, selector_mirror(&request));
+}
+
+/* A server behind this router answers any port, because its members may be behind NAT. The source of an inbound
+ * packet can be forged, so members behind this router are reached only on the ports of key management. */
+static void add_server_port(struct exemptions *out, struct endpoint server)
+{
+    struct selector request;
+    if (!describe(&request, IPPROTO_UDP, server, anyone))
+        return;
+    struct selector reply = selector_mirror(&request);
+    add(out, POLICY_OF_KEY_SERVER, POLICY_ANY_PATH, request);
+    add(out, POLICY_OF_KEY_SERVER, POLICY_OUTBOUND, reply);
+    reply.dst_port = GDOI_PORT;
+    add(out, POLICY_OF_KEY_SERVER, POLICY_INBOUND, reply);
+    reply.dst_port = server.port;
+    add(out, POLICY_OF_KEY_SERVER, POLICY_INBOUND, reply);
+}
+
+static void add_server(struct exemptions *out, struct endpoint server)
+{
+    add_server_port(out, server);
+    add_server_port(out, (struct endpoint){server.addr, NATT_PORT}); /* NAT traversal moves to this port. */
 }
 
 static void add_cluster(struct exemptions *out, const struct server_list *cluster)
@@ -49,33 +90,35 @@ static void add_cluster(struct exemptions *out, const struct server_list *cluste
     for (const struct listed_server *server = first; server < end; server++) {
         /* A branch that enrols has no keys yet, and the address of a server that joins is not known. */
         struct endpoint join = {server->raft.addr, (uint16_t)(server->raft.port + 1)};
-        add_flow(out, IPPROTO_UDP, server->gdoi, anyone);
+        add_server(out, server->gdoi);
         if (server->gdoi.addr.family != 0)
-            add_flow(out, IPPROTO_TCP, join, anyone);
+            add_tcp(out, POLICY_OF_ENROLMENT, join, anyone.addr);
     }
     for (const struct listed_server *server = first; server < end; server++)
         for (const struct listed_server *peer = first; peer < end; peer++)
             if (peer != server && peer->raft.addr.family != 0)
-                add_flow(out, IPPROTO_TCP, server->raft, (struct endpoint){.addr = peer->raft.addr});
+                add_tcp(out, POLICY_OF_RAFT, server->raft, peer->raft.addr);
     for (size_t i = 0; i < cluster->replaced_count; i++)
         for (const struct listed_server *peer = first; peer < end; peer++)
             if (peer->raft.addr.family != 0)
-                add_flow(out, IPPROTO_TCP, cluster->replaced[i], (struct endpoint){.addr = peer->raft.addr});
+                add_tcp(out, POLICY_OF_RAFT, cluster->replaced[i], peer->raft.addr);
 }
 
 void exemptions_derive(struct exemptions *out, const struct gm_config *config, const struct learned *learned)
 {
     out->count = out->closed_only = config->datapath.fail_close_allow_count;
     for (size_t i = 0; i < out->count; i++) {
-        out->entries[i] = config->datapath.fail_close_allow[i];
-        out->entries[i].deny = true;
+        out->selectors[i] = config->datapath.fail_close_allow[i];
+        out->selectors[i].deny = true;
+        out->entries[i] = (struct policy_entry){out->selectors[i], POLICY_CLEAR, POLICY_OF_FAIL_CLOSE_ALLOW,
+                                                .paths = POLICY_ANY_PATH};
     }
-    add_flow(out, IPPROTO_UDP, config->local, anyone);
+    add_own(out, POLICY_OF_AGENT, config->local, anyone);
     if (config->local.addr.family == AF_INET) /* Leases are renewed by unicast, fixed ones too. */
-        add_flow(out, IPPROTO_UDP, (struct endpoint){config->local.addr, DHCP_CLIENT_PORT},
-                 (struct endpoint){.port = DHCP_SERVER_PORT});
+        add_own(out, POLICY_OF_DHCP, (struct endpoint){config->local.addr, DHCP_CLIENT_PORT},
+                (struct endpoint){.port = DHCP_SERVER_PORT});
     for (size_t i = 0; i < config->server_count - config->learned_count; i++)
-        add_flow(out, IPPROTO_UDP, config->servers[i], anyone);
+        add_server(out, config->servers[i]);
     for (size_t i = 0; i < LEARNED_CLUSTER_MAX; i++)
         add_cluster(out, &learned->clusters[i]);
 }
@@ -84,7 +127,12 @@ void exemptions_fill_state(const struct exemptions *exemptions, const struct gm_
                            const struct learned *learned, struct datapath_state *state)
 {
     size_t skipped = state->closed ? 0 : exemptions->closed_only;
-    state->exempt = exemptions->entries + skipped;
+    state->control = exemptions->entries + skipped;
+    state->control_count = exemptions->count - skipped;
+    state->needs_ntp = config->own != NULL;
+    for (size_t i = 0; i < config->server_count; i++)
+        state->needs_dns = state->needs_dns || config->server_hosts[i][0] != '\0';
+    state->exempt = exemptions->selectors + skipped;
     state->exempt_count = exemptions->count - skipped;
     state->denies = config->datapath.deny;
     state->deny_count = config->datapath.deny_count;

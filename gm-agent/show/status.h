@@ -53,6 +53,7 @@ struct status_view {
     const struct agent *agent;
     const struct datapath_counter *counters; /* DP_COUNTER_COUNT */
     const char *backend;
+    const struct topology *topology;          /* NULL: not known */
     uint64_t now_ms;                          /* monotonic */
     const struct datapath_ability *abilities; /* for "show crypto eli" */
     size_t ability_count;

@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "gm-agent/datapath/packet/policy.h"
 #include "gm-agent/datapath/packet/selector_text.h"
+#include "gm-agent/datapath/policy_build.h"
 #include "gm-agent/show/status.h"
 #include "proto/crypto/esp.h"
 
@@ -86,14 +86,10 @@ static size_t number_of(const struct policy_list *list, size_t entry, size_t *al
 /* The list as the data path has it: closed means that everything is to be protected and no key is there. */
 static bool look_at_policy(struct walk *w)
 {
-    static const char *const origins[] = {"for key management", "of this member", "of the group"};
     const struct datapath_state *s = &w->state;
-    if (policy_list_build(&w->list, s->denies, s->deny_count, s->closed ? policy_everything : s->selectors,
-                          s->closed ? POLICY_EVERYTHING : s->selector_count) != E_OK) {
-        drop(w, DP_NO_POLICY, "the policy has more entries than the data path can hold");
-        return false;
-    }
-    w->policy = policy_interpret(&w->list, &w->request->packet);
+    policy_build(&w->list, s, &w->agent->config->datapath);
+    w->policy = policy_interpret(&w->list, &w->request->packet,
+                                 w->request->from == TRACE_LAN ? POLICY_FORWARD_OUT : POLICY_FORWARD_IN);
     if (w->policy.action == POLICY_NONE) {
         step(w, "policy", "none of %zu entries matches", w->list.count);
         return true;
@@ -101,11 +97,16 @@ static bool look_at_policy(struct walk *w)
     const struct policy_entry *e = &w->list.entries[w->policy.entry];
     char text[SELECTOR_TEXT_MAX];
     size_t all, number = number_of(&w->list, w->policy.entry, &all);
-    if (s->closed && e->origin == POLICY_OF_GROUP)
+    if (e->action == POLICY_BLOCK)
         step(w, "policy", "no policy yet: only key management traffic and local deny entries pass");
     else
-        step(w, "policy", "entry %zu of %zu %s: %s %s", number, all, origins[e->origin],
+        step(w, "policy", "entry %zu of %zu %s: %s %s", number, all,
+             policy_is_exemption(e)         ? "of the exemptions"
+             : e->origin == POLICY_OF_LOCAL ? "of this member"
+                                            : "of the group",
              e->action == POLICY_PROTECT ? "permit" : "deny", selector_format(&e->match, text));
+    if (e->action == POLICY_BLOCK)
+        w->policy.action = POLICY_PROTECT;
     return true;
 }
 
@@ -184,8 +185,9 @@ static bool group_protects(const struct walk *w)
 {
     for (size_t i = 0; i < w->state.selector_count; i++) {
         struct policy_list one = {.count = w->state.selectors[i].deny ? 0 : 1};
-        one.entries[0] = (struct policy_entry){w->state.selectors[i], POLICY_PROTECT, POLICY_OF_GROUP};
-        if (policy_interpret(&one, &w->request->packet).action == POLICY_PROTECT)
+        one.entries[0] = (struct policy_entry){w->state.selectors[i], POLICY_PROTECT, POLICY_OF_GROUP,
+                                               .paths = POLICY_ANY_PATH};
+        if (policy_interpret(&one, &w->request->packet, POLICY_FORWARD_IN).action == POLICY_PROTECT)
             return true;
     }
     return false;

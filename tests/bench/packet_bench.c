@@ -7,6 +7,7 @@
 
 #include "gm-agent/datapath/user/esp_path.h"
 #include "tests/bench/bench.h"
+#include "tests/lib/with_rules.h"
 
 enum { RING = 4096, CAP = 4096, REPLAY_WINDOW = 64, SELECTORS = 20 };
 
@@ -99,7 +100,8 @@ static void apply(struct packet_bench *b, struct esp_path *path, const struct rn
                                    .sids = &sid,
                                    .sid_count = 1};
     esp_path_init(path, rng, &clock_system);
-    need(esp_path_set_replay(path, REPLAY_WINDOW) == E_OK && esp_path_apply(path, &state) == E_OK, "apply");
+    need(esp_path_set_replay(path, REPLAY_WINDOW) == E_OK && esp_path_apply(path, with_rules(&state)) == E_OK,
+         "apply");
     path->time_held = true; /* as the loop does for a batch */
     esp_path_tick(path);
 }

@@ -1,68 +1,72 @@
-/* policy.c - the list of entries, and what it says read plainly. */
+/* policy.c - the rule list and its reference interpreter. */
 #include "gm-agent/datapath/packet/policy.h"
 
 #include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <string.h>
 
-static const uint16_t control_ports[] = {GDOI_PORT, IKE_PORT, NATT_PORT};
+enum { TCP_FLAGS_OFFSET = 13 };
 
 const struct selector policy_everything[POLICY_EVERYTHING] = {
     {.src.addr.family = AF_INET, .dst.addr.family = AF_INET},
     {.src.addr.family = AF_INET6, .dst.addr.family = AF_INET6},
 };
 
-static err_t add(struct policy_list *out, const struct selector *match, enum policy_action action,
-                 enum policy_origin origin)
+/* Copies field by field, so that the padding stays zero. */
+void policy_list_add(struct policy_list *list, const struct policy_entry *entry)
 {
-    if (out->count == POLICY_ENTRY_MAX)
-        return E_LIMIT;
-    out->entries[out->count++] = (struct policy_entry){*match, action, origin};
-    return E_OK;
+    if (list->count == POLICY_ENTRY_MAX)
+        return;
+    struct policy_entry *out = &list->entries[list->count++];
+    out->match.src = entry->match.src;
+    out->match.dst = entry->match.dst;
+    out->match.protocol = entry->match.protocol;
+    out->match.src_port = entry->match.src_port;
+    out->match.dst_port = entry->match.dst_port;
+    out->match.deny = entry->action == POLICY_CLEAR;
+    out->action = entry->action;
+    out->origin = entry->origin;
+    out->paths = entry->paths;
+    out->icmp_type = entry->icmp_type;
+    out->replies_only = entry->replies_only;
 }
 
-err_t policy_list_build(struct policy_list *out, const struct selector *denies, size_t deny_count,
-                        const struct selector *selectors, size_t selector_count)
+bool policy_is_exemption(const struct policy_entry *entry)
 {
-    err_t err = E_OK;
-    out->count = 0;
-    if (deny_count > POLICY_LOCAL_MAX || selector_count > POLICY_SELECTOR_MAX)
-        return E_LIMIT;
-    for (size_t i = 0; i < ARRAY_LEN(control_ports) && err == E_OK; i++) {
-        struct selector s = {.protocol = IP_PROTOCOL_UDP, .dst_port = control_ports[i]};
-        err = add(out, &s, POLICY_CLEAR, POLICY_OF_CONTROL);
-        s = (struct selector){.protocol = IP_PROTOCOL_UDP, .src_port = control_ports[i]};
-        if (err == E_OK)
-            err = add(out, &s, POLICY_CLEAR, POLICY_OF_CONTROL);
-    }
-    for (size_t i = 0; i < deny_count && err == E_OK; i++)
-        err = add(out, &denies[i], POLICY_CLEAR, POLICY_OF_LOCAL);
-    for (size_t i = 0; i < selector_count && err == E_OK; i++)
-        err = add(out, &selectors[i], selectors[i].deny ? POLICY_CLEAR : POLICY_PROTECT, POLICY_OF_GROUP);
-    return err;
+    return entry->origin < POLICY_OF_LOCAL;
 }
 
-err_t policy_check(const struct policy_list *list, const struct policy_ability *ability, const char **why,
-                   size_t *entry)
+bool policy_needs_transport(const struct policy_entry *entry)
 {
-    *why = NULL;
-    for (*entry = 0; *entry < list->count; (*entry)++) {
-        const struct policy_entry *e = &list->entries[*entry];
-        if (e->origin == POLICY_OF_CONTROL)
-            continue;
-        if (*entry >= ability->entries_max)
-            *why = "more entries than this data path can hold";
-        else if (e->action == POLICY_CLEAR)
-            continue; /* what is left alone needs no ability */
-        else if (e->match.src.addr.family == AF_INET6 && !ability->ipv6)
-            *why = "IPv6 selectors are not supported by this data path";
-        else if (addr_is_multicast(&e->match.dst.addr) && e->match.dst.addr.family == AF_INET6)
-            *why = "IPv6 multicast selectors are not supported by this data path";
-        else if (addr_is_multicast(&e->match.dst.addr) && !ability->multicast)
-            *why = "multicast selectors are not supported by this data path";
-        if (*why != NULL)
-            return E_UNSUPPORTED;
-    }
-    return E_OK;
+    return entry->match.src_port != 0 || entry->match.dst_port != 0 || entry->icmp_type != 0 ||
+           entry->replies_only;
+}
+
+bool policy_matters(const struct policy_list *list, size_t at, unsigned paths)
+{
+    const struct policy_entry *entry = &list->entries[at];
+    paths &= entry->paths;
+    if (paths == 0 || entry->action != POLICY_CLEAR)
+        return paths != 0;
+    for (const struct policy_entry *later = entry + 1; later < list->entries + list->count; later++)
+        if (later->action != POLICY_CLEAR && (later->paths & paths) != 0 &&
+            selector_meets(&entry->match, &later->match))
+            return true;
+    return false;
+}
+
+static uint8_t transport_byte(const struct ip_packet *packet, size_t at)
+{
+    return packet->header_len + at < packet->whole.len ? packet->whole.data[packet->header_len + at] : 0;
+}
+
+bool policy_qualifies(uint8_t icmp_type, bool replies_only, const struct ip_packet *packet)
+{
+    if (icmp_type != 0)
+        return transport_byte(packet, 0) == icmp_type;
+    if (replies_only && packet->protocol == IP_PROTOCOL_TCP)
+        return (transport_byte(packet, TCP_FLAGS_OFFSET) & (TH_SYN | TH_ACK)) != TH_SYN;
+    return !replies_only || packet->dst_port >= POLICY_EPHEMERAL_PORT_MIN;
 }
 
 static bool within(const struct prefix *prefix, const struct addr *address)
@@ -79,23 +83,26 @@ static bool within(const struct prefix *prefix, const struct addr *address)
     return true;
 }
 
-static bool ports_match(const struct policy_entry *e, const struct ip_packet *packet)
+static bool transport_matches(const struct policy_entry *e, const struct ip_packet *packet)
 {
     const struct selector *s = &e->match;
-    if (s->src_port == 0 && s->dst_port == 0)
+    if (!policy_needs_transport(e))
         return true;
     if (!packet->first_fragment)
-        return e->action == POLICY_PROTECT;
-    return packet->has_ports && (s->src_port == 0 || s->src_port == packet->src_port) &&
-           (s->dst_port == 0 || s->dst_port == packet->dst_port);
+        return e->action != POLICY_CLEAR;
+    return (s->src_port == 0 || (packet->has_ports && s->src_port == packet->src_port)) &&
+           (s->dst_port == 0 || (packet->has_ports && s->dst_port == packet->dst_port)) &&
+           policy_qualifies(e->icmp_type, e->replies_only, packet);
 }
 
-struct policy_verdict policy_interpret(const struct policy_list *list, const struct ip_packet *packet)
+struct policy_verdict policy_interpret(const struct policy_list *list, const struct ip_packet *packet,
+                                       enum policy_path path)
 {
     for (size_t i = 0; i < list->count; i++) {
         const struct policy_entry *e = &list->entries[i];
-        if (within(&e->match.src, &packet->src) && within(&e->match.dst, &packet->dst) &&
-            (e->match.protocol == 0 || e->match.protocol == packet->protocol) && ports_match(e, packet))
+        if ((e->paths & path) != 0 && within(&e->match.src, &packet->src) &&
+            within(&e->match.dst, &packet->dst) &&
+            (e->match.protocol == 0 || e->match.protocol == packet->protocol) && transport_matches(e, packet))
             return (struct policy_verdict){e->action, (uint16_t)i};
     }
     return (struct policy_verdict){POLICY_NONE, POLICY_ENTRY_MAX};

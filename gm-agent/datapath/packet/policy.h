@@ -1,10 +1,10 @@
-/* policy.h - which packets are protected: an ordered list of entries, the first that matches decides (RFC
- * 4301 4.4.1). In front stand the entries of the key management itself, which always pass in clear (UDP 848,
- * 500, 4500), then the local deny entries, then what the group downloaded, which permits and denies in its order. policy_interpret reads the list as
- * it is written; policy_compile makes of it what the packet path runs: numbers instead of prefixes, without
- * entries that cannot be reached, and a cache of flows. Both give the same verdict for every packet. Pure.
- * Fragments behind the first carry no ports: to an entry that protects they count as matching, to one that
- * lets pass they do not, so that none goes out in clear by mistake. */
+/* policy.h - the rule list, which decides what may cross an uplink in cleartext. Pure.
+ *
+ * The first entry that matches a packet on its path decides (RFC 4301 4.4.1), and a packet without a match
+ * passes in cleartext. policy_build.h creates the list. The guard, the back ends and "trace" translate it and
+ * add nothing. policy_interpret defines its meaning; policy_compile and policy_run give the same verdicts faster.
+ *
+ * Non-initial fragments have no ports. An entry with ports or qualifiers can protect them, but not exempt them. */
 #ifndef GM_AGENT_DATAPATH_PACKET_POLICY_H
 #define GM_AGENT_DATAPATH_PACKET_POLICY_H
 
@@ -12,21 +12,71 @@
 #include "proto/gdoi/group_policy.h"
 
 enum {
-    POLICY_CONTROL_MAX = 6, /* three ports, each at either end */
-    POLICY_LOCAL_MAX = 64,  /* local deny entries */
-    POLICY_ENTRY_MAX = POLICY_CONTROL_MAX + POLICY_LOCAL_MAX + POLICY_SELECTOR_MAX,
+    POLICY_CONTROL_MAX = 448, /* Exemptions for the agent, the key servers and fail_close_allow. */
+    POLICY_ROUTER_MAX = 256,  /* Exemptions for the link and the uplinks' addresses. */
+    POLICY_LOCAL_MAX = 32,    /* Local deny entries. */
+    POLICY_EVERYTHING = 2,    /* One entry for each address family. */
+    POLICY_ENTRY_MAX =
+        POLICY_CONTROL_MAX + POLICY_ROUTER_MAX + POLICY_LOCAL_MAX + POLICY_SELECTOR_MAX + POLICY_EVERYTHING,
     POLICY_CACHE = 1024, /* flows remembered */
+    POLICY_EPHEMERAL_PORT_MIN = 32768,
 };
 
-enum policy_action { POLICY_NONE, POLICY_PROTECT, POLICY_CLEAR };
-enum policy_origin { POLICY_OF_CONTROL, POLICY_OF_LOCAL, POLICY_OF_GROUP };
+enum policy_action {
+    POLICY_NONE,
+    POLICY_PROTECT, /* Outbound packets are encrypted. Inbound cleartext is dropped. */
+    POLICY_CLEAR,
+    POLICY_BLOCK, /* Dropped, because the member has no policy for it. */
+};
+
+/* How a packet crosses an uplink. While the member is open, the two outbound paths differ only in POLICY_OF_ESP
+ * and POLICY_OF_CLOSED, so a back end that cannot tell them apart translates POLICY_FORWARD_OUT. */
+enum policy_path {
+    POLICY_FORWARD_OUT = 1,
+    POLICY_SENT = 2, /* By the router itself. */
+    POLICY_FORWARD_IN = 4,
+    POLICY_RECEIVED = 8, /* By the router itself. */
+    POLICY_OUTBOUND = POLICY_FORWARD_OUT | POLICY_SENT,
+    POLICY_INBOUND = POLICY_FORWARD_IN | POLICY_RECEIVED,
+    POLICY_FORWARDED = POLICY_FORWARD_OUT | POLICY_FORWARD_IN,
+    POLICY_ANY_PATH = POLICY_OUTBOUND | POLICY_INBOUND,
+};
+
+/* Why an entry exists. Those before POLICY_OF_LOCAL are the exemptions, which precede all other entries. */
+enum policy_origin {
+    POLICY_OF_LINK,
+    POLICY_OF_MEMBERSHIP,
+    POLICY_OF_NEIGHBOUR,
+    POLICY_OF_ESP,
+    POLICY_OF_AGENT,
+    POLICY_OF_KEY_SERVER,
+    POLICY_OF_RAFT,
+    POLICY_OF_ENROLMENT,
+    POLICY_OF_REKEY,
+    POLICY_OF_DHCP,
+    POLICY_OF_IKE,
+    POLICY_OF_SSH,
+    POLICY_OF_DNS,
+    POLICY_OF_NTP,
+    POLICY_OF_FAIL_CLOSE_ALLOW,
+    POLICY_OF_LOCAL,
+    POLICY_OF_GROUP,
+    POLICY_OF_LAST_ACL, /* While closed: its permit entries block. */
+    POLICY_OF_CLOSED,   /* Blocks the remaining forwarded traffic of one address family. */
+};
 
 struct policy_entry {
-    struct selector match; /* family 0 in src and dst: any address of any family */
+    struct selector match; /* match.deny is set if the action is POLICY_CLEAR. */
     enum policy_action action;
     enum policy_origin origin;
+    /* A mask of enum policy_path. The member's direction removes paths from the permit entries, all of them in
+     * receive-only mode. They still say which ESP packets are accepted. */
+    uint8_t paths;
+    uint8_t icmp_type; /* Of ICMPv6; 0: any. */
+    bool replies_only; /* TCP: anything but an initial SYN. UDP, inbound only: to an ephemeral port. */
 };
 
+/* Can be compared with memcmp if it was zeroed and then filled by policy_list_add. */
 struct policy_list {
     struct policy_entry entries[POLICY_ENTRY_MAX];
     size_t count;
@@ -51,6 +101,9 @@ struct policy_rule {
     uint16_t src_port, dst_port;
     uint8_t protocol;
     uint8_t action;
+    uint8_t paths;
+    uint8_t icmp_type;
+    bool replies_only;
     uint16_t entry;
 };
 
@@ -60,8 +113,8 @@ struct policy_flow {
     uint16_t src_port, dst_port;
     uint8_t protocol;
     uint8_t ports; /* enum of the compiler: has ports, has none, later fragment */
+    uint8_t path;  /* 0: this cache slot is empty */
     struct policy_verdict verdict;
-    bool known;
 };
 
 struct policy_program {
@@ -71,30 +124,28 @@ struct policy_program {
     struct policy_flow cache[POLICY_CACHE];
 };
 
-/* Before there is a policy everything of both families counts as protected. */
-enum { POLICY_EVERYTHING = 2 };
 extern const struct selector policy_everything[POLICY_EVERYTHING];
 
-/* What a back end can do. */
-struct policy_ability {
-    bool ipv6;
-    bool multicast; /* IPv4; IPv6 groups are not supported anywhere yet */
-    size_t entries_max;
-};
-
-/* Control entries, local denies, then the group's entries in their order. E_LIMIT: too many. */
-err_t policy_list_build(struct policy_list *out, const struct selector *denies, size_t deny_count,
-                        const struct selector *selectors, size_t selector_count) MUST_USE;
-/* The list as a back end of that ability can have it. E_UNSUPPORTED, with why (static text) and the entry. */
-err_t policy_check(const struct policy_list *list, const struct policy_ability *ability, const char **why,
-                   size_t *entry) MUST_USE;
-struct policy_verdict policy_interpret(const struct policy_list *list, const struct ip_packet *packet);
+/* Appends a copy of the entry, unless the list is full. */
+void policy_list_add(struct policy_list *list, const struct policy_entry *entry);
+bool policy_is_exemption(const struct policy_entry *entry);
+/* True if the entry has ports or qualifiers, which a non-initial fragment does not show. */
+bool policy_needs_transport(const struct policy_entry *entry);
+/* True if omitting the entry at this position could change what happens to a packet on one of the paths.
+ * An exemption or deny entry matters only if it overlaps a later entry that protects or blocks. */
+bool policy_matters(const struct policy_list *list, size_t at, unsigned paths);
+/* Checks an entry's qualifiers. A packet without contents counts as a reply, and has no ICMPv6 type. */
+bool policy_qualifies(uint8_t icmp_type, bool replies_only, const struct ip_packet *packet);
+/* path is a single path. */
+struct policy_verdict policy_interpret(const struct policy_list *list, const struct ip_packet *packet,
+                                       enum policy_path path);
 void policy_compile(const struct policy_list *list, struct policy_program *out);
-struct policy_verdict policy_run(struct policy_program *program, const struct ip_packet *packet);
+struct policy_verdict policy_run(struct policy_program *program, const struct ip_packet *packet,
+                                 enum policy_path path);
 /* Does any entry protect it, whatever stands before that entry? So a member that let go of a deny entry later
  * than its peers still understands them. */
 bool policy_may_protect(const struct policy_program *program, const struct ip_packet *packet);
-/* Is it between addresses of a downloaded or local entry at all? */
+/* Do its addresses match an entry that protects or blocks? */
 bool policy_names_addresses(const struct policy_program *program, const struct ip_packet *packet);
 /* Widens the prefixes of *cover, which starts zeroed, to include those of an entry of the same family. */
 void policy_cover(struct selector *cover, const struct selector *entry);

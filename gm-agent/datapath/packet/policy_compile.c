@@ -55,6 +55,9 @@ static bool rule_of(const struct policy_entry *entry, size_t index, struct polic
                                 .dst_port = s->dst_port,
                                 .protocol = s->protocol,
                                 .action = (uint8_t)entry->action,
+                                .paths = entry->paths,
+                                .icmp_type = entry->icmp_type,
+                                .replies_only = entry->replies_only,
                                 .entry = (uint16_t)index};
     return number_prefix(&s->src, &out->src, &out->src_mask, &out->family) &&
            number_prefix(&s->dst, &out->dst, &out->dst_mask, &out->family);
@@ -63,6 +66,11 @@ static bool rule_of(const struct policy_entry *entry, size_t index, struct polic
 static bool has_ports(const struct policy_rule *r)
 {
     return r->src_port != 0 || r->dst_port != 0;
+}
+
+static bool has_qualifier(const struct policy_rule *r)
+{
+    return r->icmp_type != 0 || r->replies_only;
 }
 
 static bool port_covers(uint16_t wide, uint16_t narrow)
@@ -74,6 +82,8 @@ static bool port_covers(uint16_t wide, uint16_t narrow)
  * whoever sends us such packets protected is understood (policy_may_protect). */
 static bool covers(const struct policy_rule *wide, const struct policy_rule *narrow)
 {
+    if (has_qualifier(wide) || (narrow->paths & ~wide->paths) != 0)
+        return false;
     if ((wide->family != 0 && wide->family != narrow->family) ||
         !equal(both(wide->src_mask, narrow->src_mask), wide->src_mask) ||
         !equal(both(narrow->src, wide->src_mask), wide->src) ||
@@ -84,7 +94,7 @@ static bool covers(const struct policy_rule *wide, const struct policy_rule *nar
         return false;
     if (!port_covers(wide->src_port, narrow->src_port) || !port_covers(wide->dst_port, narrow->dst_port))
         return false;
-    return wide->action == POLICY_PROTECT || narrow->action == POLICY_CLEAR;
+    return wide->action == narrow->action || narrow->action == POLICY_CLEAR;
 }
 
 void policy_compile(const struct policy_list *list, struct policy_program *out)
@@ -115,10 +125,10 @@ static bool flow_matches(const struct policy_rule *r, const struct policy_flow *
 {
     if (!addresses_match(r, flow) || (r->protocol != 0 && r->protocol != flow->protocol))
         return false;
+    if (flow->ports == LATER_FRAGMENT)
+        return r->action != POLICY_CLEAR || (!has_ports(r) && !has_qualifier(r));
     if (!has_ports(r))
         return true;
-    if (flow->ports == LATER_FRAGMENT)
-        return r->action == POLICY_PROTECT;
     return flow->ports == HAS_PORTS && (r->src_port == 0 || r->src_port == flow->src_port) &&
            (r->dst_port == 0 || r->dst_port == flow->dst_port);
 }
@@ -138,11 +148,17 @@ static struct policy_flow flow_of(const struct ip_packet *packet)
     };
 }
 
-static struct policy_verdict decide(const struct policy_program *program, const struct policy_flow *flow)
+/* Clears *cacheable if a qualifier was consulted, because other packets of the flow may differ in it. */
+static struct policy_verdict decide(const struct policy_program *program, const struct policy_flow *flow,
+                                    const struct ip_packet *packet, bool *cacheable)
 {
-    for (size_t i = 0; i < program->count; i++)
-        if (flow_matches(&program->rules[i], flow))
-            return (struct policy_verdict){program->rules[i].action, program->rules[i].entry};
+    for (const struct policy_rule *r = program->rules; r < program->rules + program->count; r++) {
+        if ((r->paths & flow->path) == 0 || !flow_matches(r, flow))
+            continue;
+        *cacheable = *cacheable && !has_qualifier(r);
+        if (policy_qualifies(r->icmp_type, r->replies_only, packet))
+            return (struct policy_verdict){r->action, r->entry};
+    }
     return (struct policy_verdict){POLICY_NONE, POLICY_ENTRY_MAX};
 }
 
@@ -157,17 +173,20 @@ static size_t place_of(const struct policy_flow *flow)
     return (size_t)(hash >> 40) % POLICY_CACHE;
 }
 
-struct policy_verdict policy_run(struct policy_program *program, const struct ip_packet *packet)
+struct policy_verdict policy_run(struct policy_program *program, const struct ip_packet *packet,
+                                 enum policy_path path)
 {
     struct policy_flow flow = flow_of(packet);
     struct policy_flow *held = &program->cache[place_of(&flow)];
-    if (held->known && held->family == flow.family && equal(held->src, flow.src) &&
+    if (held->path == path && held->family == flow.family && equal(held->src, flow.src) &&
         equal(held->dst, flow.dst) && held->src_port == flow.src_port && held->dst_port == flow.dst_port &&
         held->protocol == flow.protocol && held->ports == flow.ports)
         return held->verdict;
-    flow.verdict = decide(program, &flow);
-    flow.known = true;
-    *held = flow;
+    bool cacheable = true;
+    flow.path = (uint8_t)path;
+    flow.verdict = decide(program, &flow, packet, &cacheable);
+    if (cacheable)
+        *held = flow;
     return flow.verdict;
 }
 
@@ -184,7 +203,7 @@ bool policy_names_addresses(const struct policy_program *program, const struct i
 {
     struct policy_flow flow = flow_of(packet);
     for (size_t i = 0; i < program->count; i++)
-        if (program->rules[i].action == POLICY_PROTECT && addresses_match(&program->rules[i], &flow))
+        if (program->rules[i].action != POLICY_CLEAR && addresses_match(&program->rules[i], &flow))
             return true;
     return false;
 }

@@ -14,16 +14,12 @@
 
 err_t datapath_user_check(const struct group_policy *policy, const char **why)
 {
-    static const struct policy_ability ability = {
-        .ipv6 = true, .multicast = true, .entries_max = POLICY_ENTRY_MAX};
-    struct policy_list list;
-    size_t entry;
     *why = NULL;
-    err_t err = policy_list_build(&list, NULL, 0, policy->selectors, policy->selector_count);
-    if (err == E_OK)
-        err = policy_check(&list, &ability, why, &entry);
-    if (err != E_OK)
-        return E_UNSUPPORTED;
+    for (size_t i = 0; i < policy->selector_count; i++) {
+        const struct selector *entry = &policy->selectors[i];
+        if (!entry->deny && entry->dst.addr.family == AF_INET6 && addr_is_multicast(&entry->dst.addr))
+            *why = "IPv6 multicast selectors are not supported by this data path";
+    }
     for (size_t i = 0; i < policy->tek_count; i++)
         if (esp_key_len(&policy->teks[i].suite) == 0)
             *why = "the transform is not supported by this data path";

@@ -40,7 +40,7 @@ static void take_addresses(struct esp_note *note, const struct ip_packet *packet
 
 bool esp_path_protects(struct esp_path *path, const struct ip_packet *packet)
 {
-    return policy_run(&path->program, packet).action == POLICY_PROTECT;
+    return policy_run(&path->program, packet, POLICY_FORWARD_OUT).action == POLICY_PROTECT;
 }
 
 /* A first fragment that is too short for its ports could slip past a selector with ports (RFC 1858), and so
@@ -166,17 +166,17 @@ enum esp_verdict esp_path_encapsulate(struct esp_path *path, struct bytes raw, u
         return ESP_IGNORE; /* of the kernel's own making, as on any device */
     look_at_clock(path);
     take_addresses(note, &inner);
-    struct policy_verdict verdict = policy_run(&path->program, &inner);
+    struct policy_verdict verdict = policy_run(&path->program, &inner, POLICY_FORWARD_OUT);
     note->entry = verdict.entry;
     if (verdict.action == POLICY_NONE && !policy_names_addresses(&path->program, &inner))
         return drop(path, DP_NO_POLICY, note); /* nothing leads it here: a route of somebody else's */
     if (hides_ports(&inner))
         return drop(path, DP_MALFORMED, note);
-    if (verdict.action != POLICY_PROTECT || path->direction == DATAPATH_RECEIVE_ONLY) {
+    if (verdict.action == POLICY_NONE || verdict.action == POLICY_CLEAR) {
         esp_path_count(path, DP_BYPASS, &inner.src, &inner.dst);
         return ESP_PASS;
     }
-    if (!path->has_out)
+    if (!path->has_out || verdict.action == POLICY_BLOCK)
         return drop(path, DP_NO_KEY, note);
     note->spi = path->sas[path->out].spi;
     esp_path_count(path, DP_ENCAPS, &inner.src, &inner.dst);
@@ -291,7 +291,7 @@ enum esp_verdict esp_path_decapsulate(struct esp_path *path, struct bytes raw, u
     struct reader r = reader_over(esp);
     note->spi = read_u32(&r);
     struct esp_sa *sa = find_sa(path, note->spi);
-    if (sa == NULL && policy_run(&path->program, &outer).action == POLICY_CLEAR) {
+    if (sa == NULL && policy_run(&path->program, &outer, POLICY_FORWARD_IN).action == POLICY_CLEAR) {
         esp_path_count(path, DP_BYPASS, &outer.src, &outer.dst);
         return ESP_PASS; /* IPsec of the hosts themselves, which the policy leaves alone */
     }
@@ -312,11 +312,10 @@ enum esp_verdict esp_path_guard(struct esp_path *path, struct bytes raw, struct 
         return ESP_IGNORE;
     look_at_clock(path);
     take_addresses(note, &packet);
-    struct policy_verdict verdict = policy_run(&path->program, &packet);
+    struct policy_verdict verdict = policy_run(&path->program, &packet, POLICY_FORWARD_IN);
     note->entry = verdict.entry;
     /* Without a policy yet, rules of the last run led it here, and they knew why. */
-    bool refused = !path->has_policy ? verdict.action != POLICY_CLEAR
-                                     : verdict.action == POLICY_PROTECT && path->direction == DATAPATH_BOTH;
+    bool refused = verdict.action == POLICY_NONE ? !path->has_policy : verdict.action != POLICY_CLEAR;
     if (refused || hides_ports(&packet))
         return drop(path, DP_NOT_IPSEC, note);
     esp_path_count(path, DP_BYPASS, &packet.src, &packet.dst);

@@ -39,10 +39,8 @@ struct esp_sa {
 
 struct esp_path {
     struct esp_path *shared; /* whose ledger, keep, replay and time are used: its own, or another's */
-    struct policy_list policy;
     struct policy_program program;
     bool has_policy;
-    enum datapath_direction direction;
     struct esp_sa sas[TEK_TABLE_MAX];
     size_t sa_count;
     bool has_out;

@@ -115,31 +115,6 @@ static struct esp_sa *find_same(struct esp_path *path, const struct tek *tek)
     return NULL;
 }
 
-/* While the branch is closed, everything that the last ACL does not deny is protected, and there is no key. */
-static size_t closed_acl(const struct datapath_state *state, struct selector out[POLICY_SELECTOR_MAX])
-{
-    size_t count = 0;
-    for (; count < state->last_acl_count && count < POLICY_SELECTOR_MAX - POLICY_EVERYTHING; count++)
-        out[count] = state->last_acl[count];
-    memcpy(out + count, policy_everything, sizeof(policy_everything));
-    return count + POLICY_EVERYTHING;
-}
-
-static err_t take_policy(struct esp_path *path, const struct datapath_state *state)
-{
-    struct selector closed[POLICY_SELECTOR_MAX];
-    const struct selector *selectors = state->closed ? closed : state->selectors;
-    size_t count = state->closed ? closed_acl(state, closed) : state->selector_count;
-    struct policy_list list;
-    err_t err = policy_list_build(&list, state->denies, state->deny_count, selectors, count);
-    if (err != E_OK)
-        return err;
-    path->policy = list;
-    path->has_policy = count != 0;
-    policy_compile(&path->policy, &path->program);
-    return E_OK;
-}
-
 static void take_sids(struct esp_path *path, const struct datapath_state *state)
 {
     size_t count = state->sid_count < POLICY_SID_MAX ? state->sid_count : POLICY_SID_MAX;
@@ -156,8 +131,8 @@ static void take_sids(struct esp_path *path, const struct datapath_state *state)
 
 static void take_state(struct esp_path *path, const struct datapath_state *state)
 {
-    /* A closed door is closed for members on their way to the group too. */
-    path->direction = state->closed ? DATAPATH_BOTH : state->direction;
+    policy_compile(state->rules, &path->program);
+    path->has_policy = state->closed || state->selector_count != 0;
     path->shared->time.clock = state->clock;
     path->shared->time.window_ms = state->time_window_ms;
     for (size_t i = 0; i < path->sa_count; i++)
@@ -191,8 +166,6 @@ err_t esp_path_apply(struct esp_path *path, const struct datapath_state *state)
             count += err == E_OK;
         }
     }
-    if (err == E_OK)
-        err = take_policy(path, state);
     if (err != E_OK) {
         for (size_t i = 0; i < count; i++)
             if (!kept[i])

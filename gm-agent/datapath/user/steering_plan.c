@@ -351,7 +351,7 @@ size_t steering_plan_routes(const struct steering_input *input, struct steering_
         const struct topology_address *address = &topology->addresses[i];
         const struct topology_link *link = &topology->links[address->link];
         add_local(&list,
-                  link->role != LINK_WAN && link->up ? address->network : host_prefix(&address->local));
+                  topology_is_local(link) && link->up ? address->network : host_prefix(&address->local));
         if (link->role == LINK_WAN)
             add_route(&list, (struct steering_route){.table = STEER_TABLE_OWN, .dst = address->network});
     }

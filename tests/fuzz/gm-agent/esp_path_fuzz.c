@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "gm-agent/datapath/user/esp_path.h"
+#include "tests/lib/with_rules.h"
 
 enum { CAP = 8192, INNER_MAX = 4000 };
 
@@ -60,7 +61,7 @@ static void start(void)
                                    .sid_bits = 8,
                                    .sids = &sid,
                                    .sid_count = 1};
-    must(esp_path_apply(&path, &state) == E_OK);
+    must(esp_path_apply(&path, with_rules(&state)) == E_OK);
     must(esp_context_open(&cbc.suite, secret_view(&cbc.key), secret_view(&cbc.integrity), &sealer) == E_OK);
 }
 

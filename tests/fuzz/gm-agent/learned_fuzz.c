@@ -24,7 +24,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     exemptions_derive(&exemptions, &config, &learned);
     for (size_t i = 0; i < exemptions.count; i++) {
-        const struct selector *s = &exemptions.entries[i];
+        const struct selector *s = &exemptions.entries[i].match;
         if ((s->src.bits < 32 || s->src_port == 0) && (s->dst.bits < 32 || s->dst_port == 0))
             abort(); /* Every exemption names one host and its port. */
     }

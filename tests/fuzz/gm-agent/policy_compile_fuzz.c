@@ -6,6 +6,7 @@
 #include "gm-agent/datapath/packet/policy.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset.h"
 #include "gm-agent/datapath/xfrm/xfrm_plan.h"
+#include "tests/lib/with_rules.h"
 
 enum {
     DENIES_MAX = 12,
@@ -75,9 +76,9 @@ static struct ip_packet take_packet(struct reader *r, const struct policy_list *
 static bool protected_somewhere(const struct policy_list *list, const struct ip_packet *packet)
 {
     for (size_t i = 0; i < list->count; i++) {
-        struct policy_list one = {.count = 1};
+        static struct policy_list one = {.count = 1};
         one.entries[0] = list->entries[i];
-        if (policy_interpret(&one, packet).action == POLICY_PROTECT)
+        if (policy_interpret(&one, packet, POLICY_FORWARD_OUT).action == POLICY_PROTECT)
             return true;
     }
     return false;
@@ -86,9 +87,9 @@ static bool protected_somewhere(const struct policy_list *list, const struct ip_
 static void same_verdict(const struct policy_list *list, struct policy_program *program,
                          const struct ip_packet *packet)
 {
-    struct policy_verdict plain = policy_interpret(list, packet);
+    struct policy_verdict plain = policy_interpret(list, packet, POLICY_FORWARD_OUT);
     for (int cached = 0; cached < 2; cached++) {
-        struct policy_verdict ran = policy_run(program, packet);
+        struct policy_verdict ran = policy_run(program, packet, POLICY_FORWARD_OUT);
         must(ran.action == plain.action && ran.entry == plain.entry);
     }
     must(policy_may_protect(program, packet) == protected_somewhere(list, packet));
@@ -111,7 +112,7 @@ static void kernels(const struct selector *denies, size_t deny_count, const stru
     struct xfrm_plan plan;
     struct bytes batch;
     uint32_t last = 0;
-    must(xfrm_plan_make(&plan, &site, &state) == E_OK);
+    must(xfrm_plan_make(&plan, &site, with_rules(&state)) == E_OK);
     must(plan.policy_count <= XFRM_PLAN_POLICY_MAX);
     for (size_t i = 0; i < plan.policy_count; i++)
         for (size_t k = 0; k < i; k++)
@@ -128,7 +129,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct reader r = reader_over((struct bytes){data, size});
     size_t deny_count = take_selectors(&r, denies, DENIES_MAX);
     size_t count = take_selectors(&r, selectors, SELECTORS_MAX);
-    must(policy_list_build(&list, denies, deny_count, selectors, count) == E_OK);
+    struct datapath_state state = {
+        .selectors = selectors, .selector_count = count, .denies = denies, .deny_count = deny_count};
+    list = *with_rules(&state)->rules;
     policy_compile(&list, &program);
     must(program.count + program.unreachable <= list.count);
     for (size_t i = 0; i < PACKETS_MAX && reader_left(&r) >= PACKET_SEED; i++) {

@@ -23,6 +23,7 @@
 #include "gm-agent/datapath/kernel/steer.h"
 #include "gm-agent/datapath/packet/ip_fields.h"
 #include "gm-agent/datapath/packet/ip_packet.h"
+#include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/snapshot.h"
 
 enum node { H1, GM1, WAN, GM2, H2, NODE_COUNT };
@@ -118,7 +119,7 @@ static UNUSED err_t apply_state(struct net *net, struct datapath *dp, struct dat
     int here = open("/proc/thread-self/ns/net", O_RDONLY | O_CLOEXEC);
     enter(net, dp == net->gm2 ? GM2 : GM1);
     state.topology = snapshot(&net->config);
-    err_t err = dp->ops->apply(dp, &state, why);
+    err_t err = dp->ops->apply(dp, with_rules(&state), why);
     assert_int_equal(setns(here, CLONE_NEWNET), 0);
     close(here);
     return err;

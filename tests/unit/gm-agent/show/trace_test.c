@@ -5,6 +5,7 @@
 #include "gm-agent/show/status.h"
 #include "gm-agent/show/trace.h"
 #include "tests/lib/policy_model.h"
+#include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/user/esp_side.h"
 #include "tests/unit/gm-agent/world.h"
 
@@ -136,7 +137,7 @@ static void before_the_first_registration_the_door_is_closed_or_open_by_choice(v
     assert_step(&r, 0, "registration", "none: closed (fail-close)");
     assert_step(&r, 1, "policy", "no policy yet: only key management traffic and local deny entries pass");
     assert_int_equal(traced(w, "wan icmp 192.168.14.7 192.168.13.9").verdict, TRACE_DROP);
-    assert_int_equal(traced(w, "lan udp 192.168.13.9 848 192.168.14.7 848").verdict, TRACE_CLEAR);
+    assert_int_equal(traced(w, "lan udp 192.168.13.9 848 192.168.14.7 848").verdict, TRACE_DROP);
     w->config.datapath.direction = DATAPATH_RECEIVE_ONLY;
     assert_int_equal(traced(w, "lan icmp 192.168.13.9 192.168.14.7").verdict, TRACE_DROP);
     assert_int_equal(traced(w, "wan icmp 192.168.14.7 192.168.13.9").verdict, TRACE_DROP);
@@ -225,7 +226,7 @@ static void the_verdict_is_that_of_the_packet_path(void **state)
     agent_datapath_state(&w->agent, &wanted);
     struct esp_path path;
     esp_path_init(&path, &w->rng, &fake_clock);
-    assert_ok(esp_path_apply(&path, &wanted));
+    assert_ok(esp_path_apply(&path, with_rules(&wanted)));
     unsigned seen[4] = {0};
     for (unsigned i = 0; i < RANDOM_PACKETS; i++) {
         char words[96], line[112];

@@ -4,6 +4,7 @@
 
 #include "gm-agent/member/agent.h"
 #include "proto/ike/informational.h"
+#include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/user/esp_side.h"
 #include "tests/unit/server/member.h"
 
@@ -74,7 +75,7 @@ static void step(struct network *n, struct site *site, struct agent_event event)
         }
         if (effects.apply) {
             agent_datapath_state(&site->agent, &state);
-            assert_ok(esp_path_apply(&site->path, &state));
+            assert_ok(esp_path_apply(&site->path, with_rules(&state)));
         }
         more = effects.apply || job_done.job != NULL;
         event = effects.apply ? (struct agent_event){.kind = AGENT_EVENT_APPLIED} : job_done;

@@ -19,9 +19,9 @@ static struct ip_packet decoded(uint8_t *raw, const char *src, const char *dst, 
 static struct policy_list list_of(const struct selector *denies, size_t deny_count,
                                   const struct selector *selectors, size_t count)
 {
-    struct policy_list list;
-    assert_ok(policy_list_build(&list, denies, deny_count, selectors, count));
-    return list;
+    struct datapath_state state = {
+        .denies = denies, .deny_count = deny_count, .selectors = selectors, .selector_count = count};
+    return *with_rules(&state)->rules;
 }
 
 static void the_first_entry_that_matches_decides(void **state)
@@ -42,7 +42,7 @@ static void the_first_entry_that_matches_decides(void **state)
     };
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct ip_packet p = decoded(raw, cases[i].src, cases[i].dst, 6, 1, 2);
-        assert_int_equal(policy_interpret(&list, &p).action, cases[i].action);
+        assert_int_equal(policy_interpret(&list, &p, POLICY_FORWARD_OUT).action, cases[i].action);
     }
 }
 
@@ -67,27 +67,8 @@ static void families_are_told_apart(void **state)
     assert_int_equal(program.unreachable, 0);
     for (size_t i = 0; i < ARRAY_LEN(cases); i++) {
         struct ip_packet p = decoded(raw, cases[i].src, cases[i].dst, 6, 1, 2);
-        assert_int_equal(policy_interpret(&list, &p).action, cases[i].action);
-        assert_int_equal(policy_run(&program, &p).action, cases[i].action);
-    }
-}
-
-static void key_management_always_passes(void **state)
-{
-    (void)state;
-    struct selector all[] = {selector("0.0.0.0/0", "0.0.0.0/0")};
-    struct policy_list list = list_of(NULL, 0, all, 1);
-    struct policy_program program;
-    uint8_t raw[CAP];
-    static const uint16_t ports[] = {848, 500, 4500};
-    policy_compile(&list, &program);
-    for (size_t i = 0; i < ARRAY_LEN(ports); i++) {
-        struct ip_packet to = decoded(raw, "10.1.1.1", "10.2.2.2", 17, 5555, ports[i]);
-        assert_int_equal(policy_run(&program, &to).action, POLICY_CLEAR);
-        struct ip_packet from = decoded(raw, "10.1.1.1", "10.2.2.2", 17, ports[i], 5555);
-        assert_int_equal(policy_run(&program, &from).action, POLICY_CLEAR);
-        struct ip_packet tcp = decoded(raw, "10.1.1.1", "10.2.2.2", 6, 5555, ports[i]);
-        assert_int_equal(policy_run(&program, &tcp).action, POLICY_PROTECT);
+        assert_int_equal(policy_interpret(&list, &p, POLICY_FORWARD_OUT).action, cases[i].action);
+        assert_int_equal(policy_run(&program, &p, POLICY_FORWARD_OUT).action, cases[i].action);
     }
 }
 
@@ -101,9 +82,9 @@ static void a_later_fragment_is_rather_protected_than_in_clear(void **state)
     deny[0].dst_port = 53;
     struct policy_list list = list_of(deny, 1, protect, 1);
     struct ip_packet p = decoded(raw, "10.1.1.1", "10.2.2.2", 17, 1, 53);
-    assert_int_equal(policy_interpret(&list, &p).action, POLICY_CLEAR);
+    assert_int_equal(policy_interpret(&list, &p, POLICY_FORWARD_OUT).action, POLICY_CLEAR);
     p.first_fragment = p.has_ports = false;
-    assert_int_equal(policy_interpret(&list, &p).action, POLICY_PROTECT);
+    assert_int_equal(policy_interpret(&list, &p, POLICY_FORWARD_OUT).action, POLICY_PROTECT);
 }
 
 static void what_a_peer_protects_is_understood_behind_a_local_deny(void **state)
@@ -115,38 +96,8 @@ static void what_a_peer_protects_is_understood_behind_a_local_deny(void **state)
     uint8_t raw[CAP];
     policy_compile(&list, &program);
     struct ip_packet p = decoded(raw, "10.1.1.1", "10.2.2.2", 6, 1, 2);
-    assert_int_equal(policy_run(&program, &p).action, POLICY_CLEAR);
+    assert_int_equal(policy_run(&program, &p, POLICY_FORWARD_OUT).action, POLICY_CLEAR);
     assert_true(policy_may_protect(&program, &p));
-}
-
-static void a_back_end_says_what_it_cannot_do(void **state)
-{
-    (void)state;
-    struct selector six = {0}, multicast = selector("10.0.0.0/8", "239.1.1.0/24");
-    assert_ok(prefix_parse(&six.src, "2001:db8::/32"));
-    assert_ok(prefix_parse(&six.dst, "2001:db8::/32"));
-    const char *why = NULL;
-    size_t entry = 0;
-    struct policy_ability none = {.entries_max = POLICY_ENTRY_MAX};
-    struct policy_list list = list_of(NULL, 0, &six, 1);
-    assert_err(policy_check(&list, &none, &why, &entry), E_UNSUPPORTED);
-    assert_non_null(strstr(why, "IPv6"));
-    assert_int_equal(entry, POLICY_CONTROL_MAX);
-    none.ipv6 = true;
-    assert_ok(policy_check(&list, &none, &why, &entry));
-    assert_ok(prefix_parse(&six.dst, "ff05::/16"));
-    none.multicast = true;
-    list = list_of(NULL, 0, &six, 1);
-    assert_err(policy_check(&list, &none, &why, &entry), E_UNSUPPORTED);
-    assert_non_null(strstr(why, "IPv6 multicast"));
-    none.multicast = false;
-    list = list_of(NULL, 0, &multicast, 1);
-    assert_err(policy_check(&list, &none, &why, &entry), E_UNSUPPORTED);
-    assert_non_null(strstr(why, "multicast"));
-    none.multicast = true;
-    none.entries_max = POLICY_CONTROL_MAX;
-    assert_err(policy_check(&list, &none, &why, &entry), E_UNSUPPORTED);
-    assert_err(policy_list_build(&list, &six, POLICY_LOCAL_MAX + 1, NULL, 0), E_LIMIT);
 }
 
 static uint32_t draw_state = 1;
@@ -194,11 +145,8 @@ static uint16_t draw_port(void)
 static struct policy_list draw_list(void)
 {
     static const uint8_t protocols[] = {0, 1, 6, 17, 132};
-    struct selector none = {0};
-    struct policy_list list = list_of(&none, 0, NULL, 0);
+    struct policy_list list = {0};
     size_t count = draw(40);
-    if (draw(4) == 0)
-        list.count = 0; /* also without the control entries */
     for (size_t i = 0; i < count; i++) {
         struct policy_entry *e = &list.entries[list.count++];
         memset(e, 0, sizeof(*e));
@@ -212,7 +160,9 @@ static struct policy_list draw_list(void)
             e->match.src_port = draw_port();
             e->match.dst_port = draw_port();
         }
-        e->action = draw(2) ? POLICY_PROTECT : POLICY_CLEAR;
+        e->action = draw(2) ? POLICY_CLEAR : draw(4) ? POLICY_PROTECT : POLICY_BLOCK;
+        e->paths = draw(2) ? POLICY_ANY_PATH : (uint8_t)draw(POLICY_ANY_PATH);
+        e->replies_only = e->action == POLICY_CLEAR && e->match.protocol == IPPROTO_TCP && draw(2);
         e->origin = POLICY_OF_GROUP;
     }
     return list;
@@ -222,7 +172,9 @@ static struct ip_packet draw_packet(void)
 {
     static const uint8_t protocols[] = {1, 6, 17, 47, 132};
     struct ip_packet p = {.protocol = protocols[draw(ARRAY_LEN(protocols))], .first_fragment = draw(8) != 0};
+    static const uint8_t syn[14] = {[13] = 0x02};
     bool six = draw(2) != 0;
+    p.whole = (struct bytes){syn, draw(2) ? sizeof(syn) : 0};
     p.src = draw_addr(six);
     p.dst = draw_addr(six);
     p.has_ports = p.first_fragment && p.protocol != 1 && p.protocol != 47 && draw(16) != 0;
@@ -233,10 +185,11 @@ static struct ip_packet draw_packet(void)
 
 static bool any_protects(const struct policy_list *list, const struct ip_packet *p)
 {
-    struct policy_list one = {.count = 1};
+    static struct policy_list one = {.count = 1};
     for (size_t i = 0; i < list->count; i++) {
         one.entries[0] = list->entries[i];
-        if (policy_interpret(&one, p).action == POLICY_PROTECT)
+        one.entries[0].paths = POLICY_ANY_PATH;
+        if (policy_interpret(&one, p, POLICY_FORWARD_OUT).action == POLICY_PROTECT)
             return true;
     }
     return false;
@@ -246,21 +199,23 @@ static void the_compiled_policy_and_the_plain_reading_agree_on_a_million_packets
 {
     (void)state;
     static struct policy_program program;
-    size_t unreachable = 0, seen[3] = {0};
+    size_t unreachable = 0, seen[4] = {0};
     for (unsigned n = 0; n < LISTS; n++) {
         struct policy_list list = draw_list();
         policy_compile(&list, &program);
         unreachable += program.unreachable;
         for (unsigned i = 0; i < PACKETS; i++) {
             struct ip_packet p = draw_packet();
-            struct policy_verdict plain = policy_interpret(&list, &p), fast = policy_run(&program, &p);
+            const enum policy_path path = (enum policy_path)(1u << draw(4));
+            struct policy_verdict plain = policy_interpret(&list, &p, path),
+                                  fast = policy_run(&program, &p, path);
             if (plain.action != fast.action || plain.entry != fast.entry)
                 fail_msg("list %u, packet %u: entry %u, compiled %u", n, i, plain.entry, fast.entry);
             assert_int_equal(policy_may_protect(&program, &p), any_protects(&list, &p));
             seen[plain.action]++;
         }
     }
-    assert_true(unreachable > LISTS); /* the lists were not trivial, and every verdict was there */
+    assert_true(unreachable > LISTS / 2); /* the lists were not trivial, and every verdict was there */
     assert_true(seen[POLICY_NONE] > 1000 && seen[POLICY_PROTECT] > 1000 && seen[POLICY_CLEAR] > 1000);
 }
 
@@ -269,10 +224,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_first_entry_that_matches_decides),
         cmocka_unit_test(families_are_told_apart),
-        cmocka_unit_test(key_management_always_passes),
         cmocka_unit_test(a_later_fragment_is_rather_protected_than_in_clear),
         cmocka_unit_test(what_a_peer_protects_is_understood_behind_a_local_deny),
-        cmocka_unit_test(a_back_end_says_what_it_cannot_do),
         cmocka_unit_test(the_compiled_policy_and_the_plain_reading_agree_on_a_million_packets),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

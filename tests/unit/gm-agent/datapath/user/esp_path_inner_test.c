@@ -1,4 +1,5 @@
 /* The packet path: what is allowed inside, what stays clear, what is left alone. */
+#include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/user/esp_side.h"
 
 /* A sealed packet with an inner packet of the caller's choice, and an outer header of hostA -> hostB. */
@@ -176,7 +177,7 @@ static void a_closed_door_is_closed_in_every_direction_of_a_migration(void **sta
     for (int direction = DATAPATH_BOTH; direction <= DATAPATH_RECEIVE_ONLY; direction++) {
         struct side *a = side_open(&g, 1);
         struct datapath_state closed = {.closed = true, .direction = (enum datapath_direction)direction};
-        assert_ok(esp_path_apply(&a->path, &closed));
+        assert_ok(esp_path_apply(&a->path, with_rules(&closed)));
         struct bytes p = good_packet(raw, 100);
         assert_int_equal(side_out(a, p, out, &out_len, &note), ESP_DROP);
         assert_int_equal(note.why, DP_NO_KEY);

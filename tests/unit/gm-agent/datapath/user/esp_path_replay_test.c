@@ -1,4 +1,5 @@
 /* The packet path against captured packets: per-sender windows, and time that no wall clock can move. */
+#include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/user/esp_side.h"
 
 enum { PACKETS = 3000, START_US = 500000000 };
@@ -43,7 +44,7 @@ static void member_apply(struct pair *p, struct member *m, uint32_t sid)
                                    .sid_count = 1,
                                    .clock = m->group,
                                    .time_window_ms = p->window_ms};
-    assert_ok(esp_path_apply(&m->side->path, &state));
+    assert_ok(esp_path_apply(&m->side->path, with_rules(&state)));
 }
 
 static void member_open(struct pair *p, struct member *m, uint32_t sid, uint64_t boot_ms)
@@ -306,12 +307,12 @@ static void a_used_up_sender_id_gives_way_to_the_next_one(void **state)
     uint8_t clear[CAP], esp[CAP];
     size_t len = 0;
     struct esp_note note;
-    assert_ok(esp_path_apply(&a->path, &wanted));
+    assert_ok(esp_path_apply(&a->path, with_rules(&wanted)));
     a->path.ledger.counters[a->path.counter].ssiv = (UINT64_C(1) << 52) - 2;
     for (unsigned i = 0; i < 3; i++) {
         assert_int_equal(side_out(a, good_packet(clear, 100), esp, &len, &note), ESP_TO_WAN);
         assert_int_equal(esp[28] << 4 | esp[29] >> 4, i == 0 ? 5 : 6);
-        assert_ok(esp_path_apply(&a->path, &wanted)); /* it stays so over the next apply */
+        assert_ok(esp_path_apply(&a->path, with_rules(&wanted))); /* it stays so over the next apply */
     }
     side_close(a);
 }

@@ -1,4 +1,5 @@
 /* The packet path with IPv6: the same as with IPv4, under the hosts' own header. */
+#include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/user/esp_side.h"
 
 static void packets_of_every_length_go_through_in_both_modes(void **state)
@@ -157,11 +158,11 @@ static void without_a_policy_nothing_of_ipv6_leaves(void **state)
     uint8_t clear[CAP], esp[CAP];
     size_t len = 0;
     struct esp_note note;
-    assert_ok(esp_path_apply(&a->path, &closed));
+    assert_ok(esp_path_apply(&a->path, with_rules(&closed)));
     assert_int_equal(side_out(a, six_packet(clear, 100), esp, &len, &note), ESP_DROP);
     assert_int_equal(note.why, DP_NO_KEY);
     struct bytes gdoi = packet(clear, "2001:db8:13::10", "2001:db8:14::10", 17, 848, 848, 100);
-    assert_int_equal(side_out(a, gdoi, esp, &len, &note), ESP_PASS);
+    assert_int_equal(side_out(a, gdoi, esp, &len, &note), ESP_DROP);
     side_close(a);
 }
 

@@ -1,4 +1,5 @@
 /* The packet path: sealing and opening, counters and keys. */
+#include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/user/esp_side.h"
 
 static void packets_of_every_length_go_through_in_every_suite(void **state)
@@ -241,9 +242,9 @@ static void a_key_that_cannot_be_used_leaves_all_as_it_was(void **state)
     bad.key.len = 5;
     struct datapath_state wanted = {
         .selectors = g.selectors, .selector_count = 1, .in = {&g.teks[0], &bad}, .in_count = 2, .out = &bad};
-    assert_err(esp_path_apply(&a->path, &wanted), E_BAD_KEY);
+    assert_err(esp_path_apply(&a->path, with_rules(&wanted)), E_BAD_KEY);
     assert_int_equal(side_out(a, good_packet(clear, 100), esp, &len, &note), ESP_TO_WAN);
-    assert_int_equal(a->path.policy.count, POLICY_CONTROL_MAX + 2);
+    assert_true(a->path.has_policy);
     side_close(a);
 }
 
@@ -263,7 +264,7 @@ static void no_memory_leaves_all_as_it_was(void **state)
                                     .out = &g.teks[0]};
     for (long n = 0;; n++) {
         heap_fault_after(n);
-        err_t err = esp_path_apply(&a->path, &wanted);
+        err_t err = esp_path_apply(&a->path, with_rules(&wanted));
         bool hit = heap_fault_hit();
         heap_fault_after(-1);
         if (!hit) {

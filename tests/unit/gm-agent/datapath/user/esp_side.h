@@ -8,6 +8,7 @@
 
 #include "gm-agent/datapath/user/esp_path.h"
 #include "tests/lib/test.h"
+#include "tests/lib/with_rules.h"
 
 enum { CAP = 4096 };
 
@@ -77,7 +78,7 @@ static UNUSED void side_apply(struct side *side, const struct group *g, const st
     state.sid_bits = g->sid_bits;
     state.sids = &sid;
     state.sid_count = g->sid_bits != 0 ? 1 : 0;
-    assert_ok(esp_path_apply(&side->path, &state));
+    assert_ok(esp_path_apply(&side->path, with_rules(&state)));
 }
 
 static UNUSED struct side *side_open(const struct group *g, uint32_t sid)

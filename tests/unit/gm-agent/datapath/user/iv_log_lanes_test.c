@@ -1,6 +1,7 @@
 /* The IV log of members with several threads: eight members of four lanes each, ten million packets, sender
  * ids that change lanes while the member runs, and restarts that know only what was written down: no IV twice
  * under a key. */
+#include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/user/iv_log.h"
 
 enum { LANES = 4, RESTARTS = 8, HANDOVERS = 4 };
@@ -67,7 +68,7 @@ static void hand_over(struct member *m, const struct group *g, unsigned turn, bo
     for (size_t i = 0; i < LANES; i++) {
         uint32_t sid = m->first_sid + (uint32_t)(i + turn) % LANES;
         struct datapath_state state = state_of(g, &sid, pseudotime);
-        assert_ok(esp_path_apply(&m->lanes[i].path, &state));
+        assert_ok(esp_path_apply(&m->lanes[i].path, with_rules(&state)));
     }
 }
 
@@ -138,12 +139,12 @@ static void two_lanes_never_send_by_one_sender_id(void **state)
     struct datapath_state state_of_both = state_of(&g, &sid, false);
     start(&m);
     for (size_t i = 0; i < 2; i++)
-        assert_ok(esp_path_apply(&m.lanes[i].path, &state_of_both));
+        assert_ok(esp_path_apply(&m.lanes[i].path, with_rules(&state_of_both)));
     assert_int_equal(esp_path_encapsulate(&m.lanes[0].path, sent, esp, CAP, &len, &note), ESP_TO_WAN);
     assert_int_equal(esp_path_encapsulate(&m.lanes[1].path, sent, esp, CAP, &len, &note), ESP_DROP);
     assert_int_equal(note.why, DP_NO_KEY);
     esp_path_mute(&m.lanes[0].path);
-    assert_ok(esp_path_apply(&m.lanes[1].path, &state_of_both));
+    assert_ok(esp_path_apply(&m.lanes[1].path, with_rules(&state_of_both)));
     assert_int_equal(esp_path_encapsulate(&m.lanes[1].path, sent, esp, CAP, &len, &note), ESP_TO_WAN);
     assert_int_equal(esp_path_encapsulate(&m.lanes[0].path, sent, esp, CAP, &len, &note), ESP_DROP);
     stop(&m);

@@ -1,5 +1,6 @@
 /* Eight members, ten million packets, restarts and clock steps: no IV twice under a key. Every other member
  * comes back from a restart with a new sender id; the rest keep theirs and have only what they wrote down. */
+#include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/user/iv_log.h"
 
 enum { RESTART_EVERY = 4999 };
@@ -29,7 +30,7 @@ static void box_start(struct box *box, const struct group *g, bool pseudotime)
     send_ledger_encode(&w, &box->disk);
     assert_ok(send_ledger_decode(&path->ledger, writer_bytes(&w)));
     struct datapath_state state = state_of(g, &box->sid, pseudotime);
-    assert_ok(esp_path_apply(path, &state));
+    assert_ok(esp_path_apply(path, with_rules(&state)));
 }
 
 static size_t run(const struct group *g, uint64_t *ivs, bool pseudotime)

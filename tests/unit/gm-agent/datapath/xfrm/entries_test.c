@@ -6,6 +6,7 @@
 #include "gm-agent/datapath/packet/ip_packet.h"
 #include "gm-agent/datapath/packet/policy.h"
 #include "tests/lib/policy_model.h"
+#include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/xfrm/xfrm_fixture.h"
 
 #if defined(__OPTIMIZE__) && !defined(__SANITIZE_ADDRESS__)
@@ -68,25 +69,26 @@ static void the_user_back_end_does_what_the_list_says(void **state)
 {
     (void)state;
     static struct policy_program program;
-    static struct policy_list list;
     size_t protected = 0;
     for (uint32_t seed = 1; seed <= SEEDS; seed++) {
         struct model_random r = model_seed(seed);
         bool six = seed % 4 == 0;
         struct lists l = draw_lists(&r, six);
-        assert_ok(policy_list_build(&list, l.local, l.locals, l.group, l.groups));
-        policy_compile(&list, &program);
+        struct datapath_state acl = {
+            .denies = l.local, .deny_count = l.locals, .selectors = l.group, .selector_count = l.groups};
+        policy_compile(with_rules(&acl)->rules, &program);
         for (unsigned i = 0; i < PACKETS; i++) {
             uint8_t raw[RAW];
             struct ip_packet packet;
             struct model_packet p = model_packet(&r, six);
             bool wanted = model_protects(l.all, l.count, &p);
             assert_ok(ip_packet_decode(&packet, raw_of(&p, raw)));
-            struct policy_verdict verdict = policy_run(&program, &packet);
+            struct policy_verdict verdict = policy_run(&program, &packet, POLICY_FORWARD_OUT);
             if ((verdict.action == POLICY_PROTECT) != wanted)
                 differs(seed, i, "the compiled list", wanted);
             size_t by = model_decides(l.all, l.count, &p);
-            assert_int_equal(verdict.entry, by == l.count ? POLICY_ENTRY_MAX : POLICY_CONTROL_MAX + by);
+            assert_int_equal(verdict.entry,
+                             by == l.count ? POLICY_ENTRY_MAX : acl.rules->count - l.count + by);
             protected += wanted;
         }
     }

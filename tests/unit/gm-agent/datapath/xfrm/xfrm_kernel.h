@@ -12,6 +12,7 @@
 
 #include "gm-agent/datapath/datapath.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
+#include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/datapath/xfrm/xfrm_fixture.h"
 #include "tests/unit/gm-agent/snapshot.h"
 
@@ -91,7 +92,7 @@ static inline err_t apply(const char **why)
 {
     *why = NULL;
     f.state.topology = snapshot(&config);
-    return dp->ops->apply(dp, &f.state, why);
+    return dp->ops->apply(dp, with_rules(&f.state), why);
 }
 
 static inline void apply_ok(void)
