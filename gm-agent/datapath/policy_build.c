@@ -10,7 +10,7 @@ enum {
     DHCP_CLIENT_PORT = 68,
     NTP_PORT = 123,
     FIXED_ENTRY_MAX = 24,
-    ADDRESS_ENTRY_MAX = 14,
+    ADDRESS_ENTRY_MAX = 16,
 };
 
 _Static_assert(FIXED_ENTRY_MAX + POLICY_BUILD_ADDRESS_MAX * ADDRESS_ENTRY_MAX <= POLICY_ROUTER_MAX &&
@@ -24,6 +24,13 @@ static void exempt(struct policy_list *out, enum policy_origin origin, unsigned 
     entry.action = POLICY_CLEAR;
     entry.origin = origin;
     entry.paths = (uint8_t)paths;
+    entry.match.deny = true;
+    for (size_t i = 0; i < out->count && policy_is_exemption(&entry); i++) {
+        const struct policy_entry *same = &out->entries[i];
+        if (same->origin == origin && (paths & ~same->paths) == 0 && same->icmp_type == entry.icmp_type &&
+            selector_equal(&same->match, &entry.match))
+            return;
+    }
     policy_list_add(out, &entry);
 }
 
@@ -103,6 +110,7 @@ static void add_uplink_address(struct policy_list *out, const struct datapath_st
     const struct prefix own = {*address, (uint8_t)(8 * addr_len(address))};
     if (!state->closed)
         add_addressing(out, own, POLICY_OUTBOUND);
+    add_service(out, POLICY_OF_AGENT, own, IPPROTO_UDP, GDOI_PORT, 0); /* Other instances use it too. */
     add_service(out, POLICY_OF_IKE, own, IPPROTO_UDP, IKE_PORT, 0);
     add_service(out, POLICY_OF_IKE, own, IPPROTO_UDP, NATT_PORT, 0);
     if (ssh || state->closed)

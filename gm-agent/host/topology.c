@@ -12,6 +12,8 @@
 
 enum { REQUEST_MAX = 64 };
 
+enum { DEFAULT_ROUTE_BITS_MAX = 3 }; /* 0.0.0.0/1 and 2000::/3 serve as default routes too. */
+
 static const struct nlattr *attribute_of(const struct nlmsghdr *message, size_t header, uint16_t type)
 {
     const struct nlattr *attribute;
@@ -99,7 +101,7 @@ static struct topology_link *insert_link(struct topology *t, uint32_t index)
 
 bool topology_is_local(const struct topology_link *link)
 {
-    return link->role != LINK_WAN && !link->has_default;
+    return link->role != LINK_WAN && !link->upstream;
 }
 
 static bool on_link(const struct nlmsghdr *message, void *context)
@@ -229,6 +231,11 @@ static bool on_address(const struct nlmsghdr *message, void *context)
     address->tentative = (header->ifa_flags & IFA_F_TENTATIVE) != 0;
     address->link = link->index;
     link->has_address = true;
+    if (link->role == LINK_STUB && !link->loopback && !link->on_lan && header->ifa_family == AF_INET &&
+        (header->ifa_flags & IFA_F_PERMANENT) == 0) {
+        link->role = LINK_TRANSIT;
+        link->upstream = true;
+    }
     drop_repeated_address(t);
     return true;
 }
@@ -240,9 +247,26 @@ static void forget_addresses(void *context)
     t->address_count = 0;
 }
 
-static void note_next_hop(struct topology *t, const struct rtmsg *route, uint32_t table, uint32_t index,
+/* An internal router announces networks next to the link's own, whereas a provider's routes include it. */
+static bool is_summary(const struct topology *t, const struct nlmsghdr *message, uint32_t index, bool gateway)
+{
+    const struct rtmsg *route = mnl_nlmsg_get_payload(message);
+    struct prefix dst = {.bits = route->rtm_dst_len};
+    if (dst.bits <= DEFAULT_ROUTE_BITS_MAX)
+        return true;
+    if (!gateway || !read_address(attribute_of(message, sizeof(*route), RTA_DST), &dst.addr))
+        return false;
+    for (size_t i = 0; i < t->address_count; i++)
+        if (t->addresses[i].link == index && dst.bits < t->addresses[i].network.bits &&
+            prefix_covers(&dst, &t->addresses[i].network))
+            return true;
+    return false;
+}
+
+static void note_next_hop(struct topology *t, const struct nlmsghdr *message, uint32_t table, uint32_t index,
                           bool gateway)
 {
+    const struct rtmsg *route = mnl_nlmsg_get_payload(message);
     struct topology_link *link = link_at(t, index);
     if (link == NULL || link->loopback)
         return;
@@ -255,6 +279,8 @@ static void note_next_hop(struct topology *t, const struct rtmsg *route, uint32_
         return;
     link->has_route[route->rtm_family == AF_INET6] = true;
     link->has_default = link->has_default || route->rtm_dst_len == 0;
+    if (link->role == LINK_TRANSIT && !link->upstream)
+        link->upstream = is_summary(t, message, index, gateway);
     for (size_t i = 0; i < t->uplink_table_count; i++)
         if (t->uplink_tables[i] == table)
             return;
@@ -304,7 +330,7 @@ static bool on_route(const struct nlmsghdr *message, void *context)
         bool gateway =
             attribute_of(message, size, RTA_GATEWAY) != NULL || attribute_of(message, size, RTA_VIA) != NULL;
         uint32_t index = number_of(attribute_of(message, size, RTA_OIF));
-        note_next_hop(context, route, table, index, gateway);
+        note_next_hop(context, message, table, index, gateway);
         note_mtu(context, message, table, index);
         return true;
     }
@@ -313,7 +339,7 @@ static bool on_route(const struct nlmsghdr *message, void *context)
         memcpy(&hop, (const uint8_t *)mnl_attr_get_payload(hops) + at, sizeof(hop));
         if (hop.rtnh_len < sizeof(hop))
             break;
-        note_next_hop(context, route, table, (uint32_t)hop.rtnh_ifindex, true);
+        note_next_hop(context, message, table, (uint32_t)hop.rtnh_ifindex, true);
         note_mtu(context, message, table, (uint32_t)hop.rtnh_ifindex);
     }
     return true;

@@ -38,6 +38,7 @@ struct topology_link {
     bool point_to_point;
     bool has_address;
     bool has_default;
+    bool upstream;     /* Unlisted, but evidently attached to a provider's network: see topology_is_local. */
     bool has_route[2]; /* To another router: IPv4, IPv6. */
 };
 
@@ -83,7 +84,9 @@ err_t topology_read(struct topology *out, const struct gm_datapath_config *confi
 const struct topology_link *topology_find(const struct topology *topology, const char *name);
 /* True for LINK_WAN and LINK_TRANSIT. */
 bool topology_is_uplink(const struct topology_link *link);
-/* True if protected cleartext may be exchanged with the connected networks of this interface. */
+/* True if protected cleartext may be exchanged with the connected networks of this interface.
+ * False for a WAN interface, and for an unlisted one with a default route, with a route that summarizes its own
+ * network, or with a leased IPv4 address, which a DHCP client adds before the routes. */
 bool topology_is_local(const struct topology_link *link);
 /* An address within the prefix that the router can use as the source of protected traffic, or NULL. */
 const struct addr *topology_lan_address(const struct topology *topology, const struct prefix *within);

@@ -1,4 +1,3 @@
-/* guard_acl.c - translates the ACL and its exemptions to nftables rules, with the semantics of policy.h. */
 #include "gm-agent/datapath/guard/guard_acl.h"
 
 #include <linux/netfilter.h>
@@ -11,112 +10,89 @@
 #include "gm-agent/datapath/kernel/nft_match.h"
 #include "gm-agent/datapath/packet/policy.h"
 
-enum { QUOTE_AT = 8, IP6_NEXT_HEADER_AT = 6 };
+enum { QUOTE_AT = 8, IP6_NEXT_HEADER_AT = 6, DST_PORT_AT = 2 };
 
 static bool is_ipv6(const struct nft_batch *b)
 {
     return b->family == NFPROTO_IPV6;
 }
 
-/* Non-initial fragments have no ports: an entry with ports can protect them, but cannot exempt them. */
-static void add_entry(struct nft_batch *b, const char *chain, struct selector entry, bool fragment,
-                      const char *target)
+bool guard_acl_is_closed(const struct nft_batch *b, const struct guard_policy *policy)
 {
-    bool has_ports = entry.src_port != 0 || entry.dst_port != 0;
-    if (!nft_in_family(b, &entry) || (fragment && has_ports && entry.deny))
-        return;
-    if (fragment)
-        entry.src_port = entry.dst_port = 0;
-    nft_rule_begin(b, chain);
-    nft_match_selector(b, &entry);
-    nft_rule_finish(b, entry.deny ? NF_ACCEPT : NFT_GOTO, entry.deny ? NULL : target);
+    return is_ipv6(b) ? policy->ipv6_closed : policy->closed;
 }
 
-/* No router forwards these destinations. */
-static void accept_link_scope(struct nft_batch *b, const char *chain)
+/* If the kernel still encrypts for an earlier run, the list is that of a closed member but forwarding is open.
+ * Forwarded packets are then blocked only where the router's own would be. */
+static bool applies(const struct nft_batch *b, const struct guard_policy *policy,
+                    const struct policy_entry *entry, enum policy_path path)
 {
-    static const struct prefix scopes[] = {
-        {{AF_INET, {224}}, 24},
-        {{AF_INET, {255, 255, 255, 255}}, 32},
-        {{AF_INET6, {0xfe, 0x80}}, 10},
-        {{AF_INET6, {0xff, 0x02}}, 16},
-    };
-    for (size_t i = 0; i < ARRAY_LEN(scopes); i++) {
-        struct selector entry = {.src.addr.family = scopes[i].addr.family, .dst = scopes[i], .deny = true};
-        add_entry(b, chain, entry, false, NULL);
-    }
+    if (entry->action == POLICY_BLOCK && !guard_acl_is_closed(b, policy))
+        path = (path & POLICY_OUTBOUND) != 0 ? POLICY_SENT : POLICY_RECEIVED;
+    return nft_in_family(b, &entry->match) && (entry->paths & path) != 0;
 }
 
-/* IGMP, MLD and neighbour discovery can carry global addresses. */
-static void accept_link_protocols(struct nft_batch *b, const char *chain)
-{
-    if (!is_ipv6(b)) {
-        nft_rule_begin(b, chain);
-        nft_match_transport(b, IPPROTO_IGMP);
-        nft_rule_finish(b, NF_ACCEPT, NULL);
-        return;
-    }
-    for (uint8_t type = MLD_LISTENER_QUERY; type <= ND_NEIGHBOR_ADVERT; type++) {
-        nft_rule_begin(b, chain);
-        nft_match_transport(b, IPPROTO_ICMPV6);
-        nft_match_transport_byte(b, 0, UINT8_MAX, type);
-        nft_rule_finish(b, NF_ACCEPT, NULL);
-    }
-}
-
-/* The user back end passes all key management in cleartext. The kernel passes only the router's own. */
-static void accept_key_management(struct nft_batch *b, const char *chain, const struct guard_policy *policy)
-{
-    static const uint16_t ports[] = {GDOI_PORT, IKE_PORT, NATT_PORT};
-    nft_chain_new(b, "key_management", NULL);
-    for (size_t i = 0; i < 2 * ARRAY_LEN(ports); i++) {
-        nft_rule_begin(b, "key_management");
-        nft_match_transport(b, IPPROTO_UDP);
-        nft_match_port(b, i % 2 == 0 ? 0 : 2, ports[i / 2]);
-        nft_rule_finish(b, NF_ACCEPT, NULL);
-    }
-    nft_rule_begin(b, chain);
-    if (policy->kernel_encrypts && !policy->closed)
-        nft_match_source_in(b, "own");
-    nft_rule_finish(b, NFT_JUMP, "key_management");
-}
-
-/* A forged source port must not open a connection, so such an entry admits only replies. */
-static void accept_tcp_replies(struct nft_batch *b, const char *chain, const struct selector *entry)
+static void match_qualifiers(struct nft_batch *b, const struct policy_entry *entry)
 {
     const uint8_t mask = TH_SYN | TH_ACK, syn = TH_SYN;
-    if (!nft_in_family(b, entry))
-        return;
+    if (entry->icmp_type != 0) {
+        nft_match_transport_byte(b, 0, UINT8_MAX, entry->icmp_type);
+    } else if (entry->replies_only && entry->match.protocol == IPPROTO_TCP) {
+        nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS_AT, 1, NFT_REG_1);
+        nft_mask(b, NFT_REG_1, &mask, 1);
+        nft_compare(b, NFT_REG_1, false, &syn, 1);
+    } else if (entry->replies_only) {
+        nft_match_transport_byte(b, DST_PORT_AT, EPHEMERAL_PORT_BIT, EPHEMERAL_PORT_BIT);
+    }
+}
+
+static void add_entry(struct nft_batch *b, const char *chain, const struct policy_entry *entry,
+                      const char *target)
+{
+    const bool clear = entry->action == POLICY_CLEAR;
     nft_rule_begin(b, chain);
-    nft_match_selector(b, entry);
-    nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS_AT, 1, NFT_REG_1);
-    nft_mask(b, NFT_REG_1, &mask, 1);
-    nft_compare(b, NFT_REG_1, false, &syn, 1);
-    nft_rule_finish(b, NF_ACCEPT, NULL);
+    nft_match_selector(b, &entry->match);
+    match_qualifiers(b, entry);
+    nft_rule_finish(b, clear ? NF_ACCEPT : NFT_GOTO, clear ? NULL : target);
+}
+
+static void add_fragment_entry(struct nft_batch *b, const char *chain, struct policy_entry entry,
+                               const char *target)
+{
+    if (entry.action == POLICY_CLEAR && policy_needs_transport(&entry))
+        return;
+    entry.match.src_port = entry.match.dst_port = 0;
+    add_entry(b, chain, &entry, target);
+}
+
+/* Most exemptions apply to both paths of a direction, and are stored once. */
+static bool is_shared(const struct policy_entry *entry, unsigned direction)
+{
+    return policy_is_exemption(entry) && (entry->paths & direction) == direction;
+}
+
+static const char *shared_chain(unsigned direction)
+{
+    return direction == POLICY_OUTBOUND ? "exempt_out" : "exempt_in";
 }
 
 void guard_acl_exemptions(struct nft_batch *b, const struct guard_policy *policy)
 {
-    nft_chain_new(b, "exempt", NULL);
-    nft_chain_new(b, "exempt_fragment", NULL);
-    accept_link_scope(b, "exempt");
-    accept_link_scope(b, "exempt_fragment");
-    accept_link_protocols(b, "exempt");
-    accept_key_management(b, "exempt", policy);
-    for (size_t i = 0; i < policy->clear_count; i++) {
-        const struct selector *entry = &policy->clear[i];
-        if (i < policy->exempt_count && entry->protocol == IPPROTO_TCP && entry->src_port != 0 &&
-            entry->dst_port == 0)
-            accept_tcp_replies(b, "exempt", entry);
-        else
-            add_entry(b, "exempt", *entry, false, NULL);
-        add_entry(b, "exempt_fragment", *entry, true, NULL);
+    static const unsigned directions[] = {POLICY_OUTBOUND, POLICY_INBOUND};
+    for (size_t d = 0; d < ARRAY_LEN(directions); d++) {
+        nft_chain_new(b, shared_chain(directions[d]), NULL);
+        for (size_t i = 0; i < policy->rules.count; i++) {
+            const struct policy_entry *entry = &policy->rules.entries[i];
+            if (nft_in_family(b, &entry->match) && is_shared(entry, directions[d]))
+                add_entry(b, shared_chain(directions[d]), entry, NULL);
+        }
     }
 }
 
-void guard_acl_chain(struct nft_batch *b, const char *chain, const struct selector *acl, size_t count,
-                     const char *target)
+void guard_acl_chain(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
+                     enum policy_path path, const char *target)
 {
+    const unsigned direction = (path & POLICY_OUTBOUND) != 0 ? POLICY_OUTBOUND : POLICY_INBOUND;
     char fragments[NFT_NAME_MAX];
     snprintf(fragments, sizeof(fragments), "%s_fragment", chain);
     nft_chain_new(b, chain, NULL);
@@ -124,11 +100,43 @@ void guard_acl_chain(struct nft_batch *b, const char *chain, const struct select
     nft_rule_begin(b, chain);
     nft_match_later_fragment(b);
     nft_rule_finish(b, NFT_GOTO, fragments);
-    nft_rule_always(b, chain, NFT_JUMP, "exempt");
-    nft_rule_always(b, fragments, NFT_JUMP, "exempt_fragment");
-    for (size_t i = 0; i < count; i++) {
-        add_entry(b, chain, acl[i], false, target);
-        add_entry(b, fragments, acl[i], true, target);
+    nft_rule_always(b, chain, NFT_JUMP, shared_chain(direction));
+    for (size_t i = 0; i < policy->rules.count; i++) {
+        const struct policy_entry *entry = &policy->rules.entries[i];
+        if (!applies(b, policy, entry, path))
+            continue;
+        if (!is_shared(entry, direction))
+            add_entry(b, chain, entry, target);
+        add_fragment_entry(b, fragments, *entry, target);
+    }
+}
+
+void guard_acl_permits(struct nft_batch *b, const char *chain, const struct guard_policy *policy, int verdict,
+                       const char *target)
+{
+    for (size_t i = 0; i < policy->rules.count; i++) {
+        const struct policy_entry *entry = &policy->rules.entries[i];
+        if (entry->action == POLICY_CLEAR || !applies(b, policy, entry, POLICY_SENT))
+            continue;
+        nft_rule_begin(b, chain);
+        nft_match_selector(b, &entry->match);
+        nft_rule_finish(b, verdict, target);
+    }
+}
+
+void guard_acl_unbound(struct nft_batch *b, const char *chain, const struct guard_input *in,
+                       const char *target)
+{
+    nft_rule_always(b, chain, NFT_JUMP, shared_chain(POLICY_OUTBOUND));
+    for (size_t i = 0; i < in->policy->rules.count; i++) {
+        struct policy_entry entry = in->policy->rules.entries[i];
+        if (!applies(b, in->policy, &entry, POLICY_SENT) || is_shared(&entry, POLICY_OUTBOUND))
+            continue;
+        if (topology_lan_address(in->topology, &entry.match.src) != NULL)
+            entry.match.src.bits = 0;
+        else if (entry.action != POLICY_CLEAR)
+            continue;
+        add_entry(b, chain, &entry, target);
     }
 }
 
@@ -150,8 +158,6 @@ static void add_quoted_entry(struct nft_batch *b, const char *chain, const struc
 {
     const bool six = is_ipv6(b);
     const uint32_t ports_at = QUOTE_AT + (six ? IP6_HEADER_LEN : IP_HEADER_LEN);
-    if (!nft_in_family(b, entry))
-        return;
     nft_rule_begin(b, chain);
     match_quoted_prefix(b, six ? IP6_SRC_AT : IP_SRC_AT, &entry->src);
     match_quoted_prefix(b, six ? IP6_DST_AT : IP_DST_AT, &entry->dst);
@@ -182,8 +188,11 @@ void guard_acl_quoted(struct nft_batch *b, const char *chain, const struct guard
         return_for_type(b, chain, UINT8_MAX, ICMP_ECHO);
         return_for_type(b, chain, UINT8_MAX, ICMP_ECHOREPLY);
     }
-    for (size_t i = 0; i < policy->clear_count; i++)
-        add_quoted_entry(b, chain, &policy->clear[i], target);
-    for (size_t i = 0; i < policy->acl_count; i++)
-        add_quoted_entry(b, chain, &policy->acl[i], target);
+    /* The error leaves, and the packet that it quotes has arrived. */
+    for (size_t i = 0; i < policy->rules.count; i++) {
+        const struct policy_entry *entry = &policy->rules.entries[i];
+        if (entry->icmp_type == 0 &&
+            applies(b, policy, entry, entry->action == POLICY_CLEAR ? POLICY_FORWARD_IN : POLICY_SENT))
+            add_quoted_entry(b, chain, &entry->match, target);
+    }
 }

@@ -1,4 +1,4 @@
-/* guard_rules.c - decides by interface and address which packets the ACL applies to. */
+/* guard_rules.c - decides by interface and address which packets the rule list applies to. */
 #include "gm-agent/datapath/guard/guard_rules.h"
 
 #include <linux/netfilter.h>
@@ -14,43 +14,33 @@
 #include "gm-agent/datapath/kernel/nft_match.h"
 
 enum {
+    PRIORITY_BEFORE_DECRYPTION = -395, /* After reassembly. */
+    PRIORITY_HAIRPIN = 98,
     PRIORITY_BEFORE_NAT = 99,
     PRIORITY_AFTER_NAT = 300,
     PRIORITY_AFTER_FILTER = 20,
     BLOCKED_TIMEOUT_MS = 4000, /* Slightly longer than "explain" watches the counters. */
     STEER_MARK_BASE = 0x47000000,
-    EPHEMERAL_PORT_BIT = 0x80, /* In the high byte: ports from 32768. */
 };
 
-/* Copies field by field, so that the padding stays zero. */
-static size_t copy_entries(struct selector *out, size_t max, const struct selector *entries, size_t count,
-                           bool deny)
-{
-    size_t i = 0;
-    for (; i < count && i < max; i++) {
-        out[i].src = entries[i].src;
-        out[i].dst = entries[i].dst;
-        out[i].protocol = entries[i].protocol;
-        out[i].src_port = entries[i].src_port;
-        out[i].dst_port = entries[i].dst_port;
-        out[i].deny = deny || entries[i].deny;
-    }
-    return i;
-}
+/* Tags in the security mark, which firewalls rarely set, carry what a later hook cannot see. */
+enum tag {
+    TAG_NONE = 0,
+    TAG_PROTECTED = 0x67000000, /* Before source NAT. The remaining bits carry the packet mark for xfrm. */
+    TAG_SWITCHED = 0x68000000,  /* It leaves through the bridge on which it arrived. */
+};
+static const uint32_t tag_mask = 0xff000000, tag_rest = 0x00ffffff;
 
 void guard_policy_init(struct guard_policy *out, const struct gm_datapath_config *config,
                        const struct datapath_state *state)
 {
     memset(out, 0, sizeof(*out));
-    out->exempt_count =
-        copy_entries(out->clear, DATAPATH_EXEMPT_MAX, state->exempt, state->exempt_count, true);
-    out->clear_count = out->exempt_count + copy_entries(out->clear + out->exempt_count, GM_DENY_MAX,
-                                                        state->denies, state->deny_count, true);
-    if (state->direction != DATAPATH_RECEIVE_ONLY)
-        out->acl_count =
-            copy_entries(out->acl, POLICY_SELECTOR_MAX, state->closed ? state->last_acl : state->selectors,
-                         state->closed ? state->last_acl_count : state->selector_count, false);
-    out->direction = state->direction;
+    for (size_t i = 0; i < state->rules->count; i++) {
+        const struct policy_entry *entry = &state->rules->entries[i];
+        policy_list_add(&out->rules, entry);
+        out->acl_count += (entry->origin == POLICY_OF_GROUP || entry->origin == POLICY_OF_LAST_ACL) &&
+                          state->direction != DATAPATH_RECEIVE_ONLY;
+    }
     out->kernel_encrypts = config->backend != GM_BACKEND_USER;
     out->closed = state->closed;
     out->ipv6_closed = state->closed || (state->ipv6_closed && out->kernel_encrypts);
@@ -68,7 +58,13 @@ static uint8_t family_of(const struct nft_batch *b)
 
 static bool is_closed(const struct nft_batch *b, const struct guard_input *in)
 {
-    return family_of(b) == AF_INET6 ? in->policy->ipv6_closed : in->policy->closed;
+    return guard_acl_is_closed(b, in->policy);
+}
+
+static const struct prefix *multicast_of(const struct nft_batch *b)
+{
+    static const struct prefix multicast4 = {{AF_INET, {224}}, 4}, multicast6 = {{AF_INET6, {0xff}}, 8};
+    return family_of(b) == AF_INET ? &multicast4 : &multicast6;
 }
 
 static bool in_vrf(const struct guard_input *in)
@@ -141,8 +137,8 @@ static void accept_ipsec(struct nft_batch *b, const struct guard_input *in, cons
  * Listed interfaces are added by name, because they may not exist yet. */
 static void add_interface_sets(struct nft_batch *b, const struct guard_input *in)
 {
-    static const char *const sets[] = {GUARD_SET_INSIDE, GUARD_SET_OPEN, "trusted", "wan",
-                                       "uplinks",        "members",      "peers",   "foreign"};
+    static const char *const sets[] = {GUARD_SET_INSIDE, GUARD_SET_OPEN, "trusted", "uplinks",
+                                       "members",        "peers",        "foreign"};
     char filter[GM_DEVICE_MAX + 1];
     for (size_t i = 0; i < ARRAY_LEN(sets); i++) {
         nft_name_set_new(b, sets[i], 0);
@@ -165,7 +161,7 @@ static void add_interface_sets(struct nft_batch *b, const struct guard_input *in
         nft_set_add_name(b, "members", in->config->lan[i]);
     }
     for (size_t i = 0; i <= in->config->more_wan_count; i++) {
-        nft_set_add_name(b, "wan", gm_config_wan(in->config, i));
+        nft_set_add_name(b, "uplinks", gm_config_wan(in->config, i));
         nft_set_add_name(b, "members", gm_config_wan(in->config, i));
     }
     for (size_t i = 0; i < in->topology->link_count; i++) {
@@ -182,10 +178,9 @@ static void add_interface_sets(struct nft_batch *b, const struct guard_input *in
     }
 }
 
-/* An uplink's own address is used to manage the router. The kernel back end applies the ACL to it if the uplink is listed. */
 static void add_address_sets(struct nft_batch *b, const struct guard_input *in)
 {
-    static const char *const sets[] = {"own", "own_uplink", "management"};
+    static const char *const sets[] = {"own", "own_uplink"};
     for (size_t i = 0; i < ARRAY_LEN(sets); i++) {
         nft_address_set_new(b, sets[i]);
         nft_set_flush(b, sets[i]);
@@ -196,11 +191,8 @@ static void add_address_sets(struct nft_batch *b, const struct guard_input *in)
         if (address->local.family != family_of(b))
             continue;
         nft_set_add_key(b, "own", addr_bytes(&address->local));
-        if (!topology_is_uplink(link))
-            continue;
-        nft_set_add_key(b, "own_uplink", addr_bytes(&address->local));
-        if (link->role == LINK_WAN && (!in->policy->kernel_encrypts || in->policy->closed))
-            nft_set_add_key(b, "management", addr_bytes(&address->local));
+        if (topology_is_uplink(link))
+            nft_set_add_key(b, "own_uplink", addr_bytes(&address->local));
     }
 }
 
@@ -254,62 +246,68 @@ static void add_scope_chain(struct nft_batch *b, const struct guard_input *in)
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
-static bool is_unlisted(const struct topology_link *link)
+/* Returns the interface if the address belongs to a local network that is not listed in datapath.lan. */
+static const struct topology_link *unlisted_local(const struct nft_batch *b, const struct guard_input *in,
+                                                  const struct topology_address *address)
 {
-    return !link->loopback && (link->role == LINK_STUB || link->role == LINK_TRANSIT);
+    const struct topology_link *link = &in->topology->links[address->link];
+    const bool unlisted = !link->loopback && (link->role == LINK_STUB || link->role == LINK_TRANSIT);
+    return address->local.family == family_of(b) && unlisted && topology_is_local(link) ? link : NULL;
 }
 
-static void accept_via(struct nft_batch *b, const char *chain, const struct prefix *network, bool destination,
+static void accept_via(struct nft_batch *b, const char *chain, const struct prefix *network,
                        const char *device)
 {
     nft_rule_begin(b, chain);
-    match_network(b, network, destination);
+    match_network(b, network, true);
     nft_match_device(b, NFT_META_OIFNAME, device, true);
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
-/* "connected" accepts the networks of unlisted interfaces. For the router's own packets, "neighbours" accepts
- * the networks of the WAN interfaces, and "managed" accepts the uplinks' addresses as the source. */
-static void add_local_chains(struct nft_batch *b, const struct guard_input *in)
+/* Creates the chains for accept_staying, which accepts what is not leaving this instance's site. */
+static void add_site_chains(struct nft_batch *b, const struct guard_input *in)
 {
-    static const struct prefix multicast4 = {{AF_INET, {224}}, 4}, multicast6 = {{AF_INET6, {0xff}}, 8};
+    add_scope_chain(b, in);
     nft_chain_new(b, "connected", NULL);
-    nft_chain_new(b, "neighbours", NULL);
-    nft_chain_new(b, "managed", NULL);
-    nft_rule_begin(b, "managed");
-    nft_match_source_in(b, "management");
-    nft_rule_finish(b, NF_ACCEPT, NULL);
-    if (!in->policy->kernel_encrypts || in->policy->closed)
-        nft_rule_always(b, "managed", NFT_JUMP, "neighbours");
     for (size_t i = 0; i < in->topology->address_count; i++) {
         const struct topology_address *address = &in->topology->addresses[i];
-        const struct topology_link *link = &in->topology->links[address->link];
-        const struct prefix host = {address->local, (uint8_t)(8 * addr_len(&address->local))};
-        if (address->local.family != family_of(b) || (link->role != LINK_WAN && !is_unlisted(link)))
-            continue;
-        accept_via(b, link->role == LINK_WAN ? "neighbours" : "connected", &address->network, true,
-                   link->name);
-        if (link->role == LINK_STUB)
-            accept_via(b, "connected", family_of(b) == AF_INET ? &multicast4 : &multicast6, true, link->name);
-        if (link->role == LINK_TRANSIT)
-            accept_via(b, "managed", &host, false, link->name);
+        const struct topology_link *link = unlisted_local(b, in, address);
+        if (link != NULL)
+            accept_via(b, "connected", &address->network, link->name);
+        if (link != NULL && link->role == LINK_STUB)
+            accept_via(b, "connected", multicast_of(b), link->name);
     }
+}
+
+static void accept_staying(struct nft_batch *b, const char *chain)
+{
+    nft_rule_always(b, chain, NFT_JUMP, "connected");
+    nft_rule_always(b, chain, NFT_JUMP, "unrelated");
+}
+
+/* Ends the chain: the list decides about what leaves for outside. */
+static void check_outbound(struct nft_batch *b, const struct guard_input *in, const char *chain,
+                           const char *acl, enum policy_path path, const char *target)
+{
+    guard_acl_chain(b, acl, in->policy, path, target);
+    accept_staying(b, chain);
+    nft_rule_always(b, chain, NFT_GOTO, acl);
+}
+
+static const char *outbound_drop(const struct nft_batch *b, const struct guard_input *in)
+{
+    return guard_table_counter(is_closed(b, in) ? GUARD_DROP_CLOSED : GUARD_DROP_ROUTE);
 }
 
 static void add_egress_chain(struct nft_batch *b, const struct guard_input *in)
 {
-    guard_acl_chain(b, "acl_out", in->policy->acl, in->policy->acl_count,
-                    guard_table_counter(is_closed(b, in) ? GUARD_DROP_CLOSED : GUARD_DROP_ROUTE));
+    guard_acl_chain(b, "acl_out", in->policy, POLICY_SENT, outbound_drop(b, in));
     guard_acl_quoted(b, "quoted", in->policy, guard_table_counter(GUARD_DROP_QUOTED));
     nft_chain_new(b, "egress", NULL);
-    nft_rule_always(b, "egress", NFT_JUMP, "connected");
-    nft_rule_always(b, "egress", NFT_JUMP, "unrelated");
+    accept_staying(b, "egress");
     nft_rule_begin(b, "egress");
     nft_match_transport(b, family_of(b) == AF_INET6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP);
     nft_rule_finish(b, NFT_JUMP, "quoted");
-    nft_rule_begin(b, "egress");
-    nft_match_source_in(b, "own");
-    nft_rule_finish(b, NFT_JUMP, "managed");
     nft_rule_always(b, "egress", NFT_GOTO, "acl_out");
 }
 
@@ -324,44 +322,55 @@ static void check_initiator(struct nft_batch *b, uint8_t protocol, uint32_t at, 
 }
 
 /* Routing rules cannot choose a LAN source address within one VRF, and the kernel back end has none for IPv6.
- * An unbound socket gets the uplink's address and would escape the ACL.
- * Flows that the router opens this way are dropped; its replies pass. */
+ * An unbound socket gets the uplink's address and would escape the ACL. Flows that the router opens this way
+ * are dropped, except to the uplink's own network, where that address is the right one. Its replies pass. */
 static void add_unbound_rules(struct nft_batch *b, const struct guard_input *in)
 {
-    struct selector acl[POLICY_SELECTOR_MAX];
     const bool six = family_of(b) == AF_INET6;
-    size_t count = 0;
-    for (size_t i = 0; i < in->policy->acl_count; i++) {
-        acl[count] = in->policy->acl[i];
-        if (topology_lan_address(in->topology, &acl[count].src) != NULL)
-            acl[count++].src.bits = 0;
-        else if (acl[count].deny)
-            count++;
-    }
-    guard_acl_chain(b, "acl_unbound", acl, count, guard_table_counter(GUARD_DROP_SOURCE));
     nft_chain_new(b, "unbound", NULL);
-    nft_rule_always(b, "unbound", NFT_JUMP, "connected");
-    nft_rule_always(b, "unbound", NFT_JUMP, "neighbours");
-    nft_rule_always(b, "unbound", NFT_GOTO, "acl_unbound");
+    guard_acl_permits(b, "unbound", in->policy, NFT_RETURN, NULL);
+    for (size_t i = 0; i < in->topology->address_count; i++) {
+        const struct topology_address *address = &in->topology->addresses[i];
+        const struct topology_link *link = &in->topology->links[address->link];
+        if (address->local.family == family_of(b) && topology_is_uplink(link))
+            accept_via(b, "unbound", &address->network, link->name);
+    }
+    guard_acl_unbound(b, "unbound", in, guard_table_counter(GUARD_DROP_SOURCE));
     check_initiator(b, IPPROTO_TCP, TCP_FLAGS_AT, TH_SYN | TH_ACK, TH_SYN);
     check_initiator(b, IPPROTO_UDP, 0, EPHEMERAL_PORT_BIT, EPHEMERAL_PORT_BIT);
     check_initiator(b, six ? IPPROTO_ICMPV6 : IPPROTO_ICMP, 0, UINT8_MAX,
                     six ? ICMP6_ECHO_REQUEST : ICMP_ECHO);
 }
 
-/* Source NAT can take a packet out of the kernel's IPsec policy. Such packets are recognized by a tag in the
- * security mark, which firewalls rarely set. The remaining bits carry the packet mark for the back end. */
-static const uint32_t tag = 0x67000000, tag_mask = 0xff000000, tag_rest = 0x00ffffff;
-
 static uint32_t tag_key(const struct guard_input *in)
 {
     return (in->fallbacks & GUARD_FALLBACK_NO_SECMARK) != 0 ? NFT_META_PRIORITY : NFT_META_SECMARK;
 }
 
-static void tag_ipsec(struct nft_batch *b, const struct guard_input *in)
+/* nft(8) cannot read rules with tags, so they must follow nft_comment_begin. */
+static void match_tag(struct nft_batch *b, const struct guard_input *in, uint32_t tag)
 {
-    nft_rule_begin(b, "before_nat");
-    nft_match_flag(b, true, 1);
+    nft_load_meta(b, tag_key(in), NFT_REG_1);
+    nft_mask(b, NFT_REG_1, &tag_mask, sizeof(tag));
+    nft_compare(b, NFT_REG_1, true, &tag, sizeof(tag));
+}
+
+static void begin_tagged(struct nft_batch *b, const struct guard_input *in, const char *chain, uint32_t tag)
+{
+    nft_rule_begin(b, chain);
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    match_tag(b, in, tag);
+}
+
+static void set_tag(struct nft_batch *b, const struct guard_input *in, uint32_t tag)
+{
+    nft_immediate(b, NFT_REG_1, &tag, sizeof(tag));
+    nft_store_meta(b, tag_key(in), NFT_REG_1);
+}
+
+static void finish_protected(struct nft_batch *b, const struct guard_input *in)
+{
+    const uint32_t tag = TAG_PROTECTED;
     nft_comment_begin(b, NFT_META_OIFNAME);
     nft_load_meta(b, NFT_META_MARK, NFT_REG_1);
     nft_mask_flip(b, NFT_REG_1, &tag_rest, &tag, sizeof(tag));
@@ -369,15 +378,18 @@ static void tag_ipsec(struct nft_batch *b, const struct guard_input *in)
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
-static void drop_tagged(struct nft_batch *b, const struct guard_input *in)
+/* With br_netfilter, switched frames traverse the IP hooks. These bridges need rules that let them pass. */
+static bool is_guarded_bridge(const struct topology_link *link)
 {
-    nft_rule_begin(b, "after_nat");
-    nft_match_device_in(b, NFT_META_OIFNAME, "members");
-    nft_comment_begin_loaded(b);
-    nft_load_meta(b, tag_key(in), NFT_REG_1);
-    nft_mask(b, NFT_REG_1, &tag_mask, sizeof(tag));
-    nft_compare(b, NFT_REG_1, true, &tag, sizeof(tag));
-    nft_rule_finish(b, NFT_GOTO, guard_table_counter(GUARD_DROP_NAT));
+    return link->bridge && (link->role == LINK_STUB || topology_is_uplink(link));
+}
+
+static bool has_guarded_bridge(const struct guard_input *in)
+{
+    for (size_t i = 0; i < in->topology->link_count; i++)
+        if (is_guarded_bridge(&in->topology->links[i]))
+            return true;
+    return false;
 }
 
 static void begin_postrouting(struct nft_batch *b, const struct guard_input *in, const char *chain,
@@ -386,8 +398,18 @@ static void begin_postrouting(struct nft_batch *b, const struct guard_input *in,
     const bool tags = priority == PRIORITY_BEFORE_NAT && in->policy->kernel_encrypts &&
                       (in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0;
     nft_chain_new(b, chain, &(struct nft_hook){"filter", NF_INET_POST_ROUTING, priority, NULL});
-    if (tags) /* This comes first because the hosts' own ESP needs the tag too. */
-        tag_ipsec(b, in);
+    if (has_guarded_bridge(in)) {
+        begin_tagged(b, in, chain, TAG_SWITCHED);
+        if (priority ==
+            PRIORITY_AFTER_NAT) /* If the bridge port is a tunnel, the outer packet would inherit it. */
+            set_tag(b, in, TAG_NONE);
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+    }
+    if (tags) { /* This precedes the next rule because the hosts' own ESP needs the tag too. */
+        nft_rule_begin(b, chain);
+        nft_match_flag(b, true, 1);
+        finish_protected(b, in);
+    }
     accept_esp(b, chain); /* ESP is the most frequent case, because only cleartext is coalesced. */
     if (!tags)
         accept_ipsec(b, in, chain, true);
@@ -398,17 +420,63 @@ static void begin_postrouting(struct nft_batch *b, const struct guard_input *in,
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
-static void add_postrouting(struct nft_batch *b, const struct guard_input *in)
+/* True if the user back end may still encrypt a packet between before_nat and after_nat. */
+static bool encrypts_late(const struct guard_input *in)
+{
+    return !in->policy->kernel_encrypts && !in->policy->closed;
+}
+
+static void add_before_nat(struct nft_batch *b, const struct guard_input *in)
 {
     begin_postrouting(b, in, "before_nat", PRIORITY_BEFORE_NAT);
     if ((in_vrf(in) || (in->policy->kernel_encrypts && family_of(b) == AF_INET6)) &&
         !in->config->own_by_routes)
         add_unbound_rules(b, in);
-    nft_rule_always(b, "before_nat", NFT_GOTO, "egress");
+    if (!encrypts_late(in)) {
+        nft_rule_always(b, "before_nat", NFT_GOTO, "egress");
+        return;
+    }
+    nft_chain_new(b, "tag", NULL);
+    nft_rule_begin(b, "tag");
+    finish_protected(b, in);
+    check_outbound(b, in, "before_nat", "acl_tag", POLICY_SENT, "tag");
+}
+
+/* A packet that is still tagged was not encrypted. If the ACL no longer matches it, source NAT is the cause. */
+static void add_after_nat(struct nft_batch *b, const struct guard_input *in)
+{
+    nft_chain_new(b, "unencrypted", NULL);
+    if (encrypts_late(in))
+        guard_acl_permits(b, "unencrypted", in->policy, NFT_GOTO, guard_table_counter(GUARD_DROP_ROUTE));
+    nft_rule_always(b, "unencrypted", NFT_GOTO, guard_table_counter(GUARD_DROP_NAT));
     begin_postrouting(b, in, "after_nat", PRIORITY_AFTER_NAT);
-    if (in->policy->kernel_encrypts)
-        drop_tagged(b, in);
+    nft_rule_begin(b, "after_nat");
+    if (in->policy->kernel_encrypts) /* The tag is on whatever any IPsec software encrypts. */
+        nft_match_device_in(b, NFT_META_OIFNAME, "members");
+    else
+        nft_load_meta(b, NFT_META_OIFNAME, NFT_REG_1);
+    nft_comment_begin_loaded(b);
+    match_tag(b, in, TAG_PROTECTED);
+    nft_rule_finish(b, NFT_GOTO, "unencrypted");
     nft_rule_always(b, "after_nat", NFT_GOTO, "egress");
+}
+
+void guard_rules_build_divert(struct nft_batch *b, const struct guard_input *input, int32_t priority,
+                              const char *target)
+{
+    add_interface_sets(b, input);
+    add_site_chains(b, input);
+    guard_acl_exemptions(b, input->policy);
+    begin_postrouting(b, input, "divert", priority);
+    if (!encrypts_late(input))
+        return;
+    /* The ACL still matches, so the guard needs no tag, and the ESP packet must not carry it into a tunnel. */
+    nft_chain_new(b, "untag", NULL);
+    begin_tagged(b, input, "untag", TAG_PROTECTED);
+    set_tag(b, input, TAG_NONE);
+    nft_rule_end(b);
+    nft_rule_always(b, "untag", NFT_GOTO, target);
+    check_outbound(b, input, "divert", "acl_out", POLICY_SENT, "untag");
 }
 
 /* Postrouting can tell neither forwarded packets from the router's own, nor the hosts' ESP from the group's. */
@@ -422,31 +490,105 @@ static void add_from_inside_chain(struct nft_batch *b, const struct guard_input 
     }
     accept_ipsec(b, in, "from_inside", true);
     accept_devices(b, "from_inside", NFT_META_OIFNAME, GUARD_SET_INSIDE);
-    nft_rule_always(b, "from_inside", NFT_JUMP, "egress");
-    if (is_closed(b, in))
-        nft_rule_always(b, "from_inside", NFT_GOTO, guard_table_counter(GUARD_DROP_CLOSED));
+    check_outbound(b, in, "from_inside", "acl_forward", POLICY_FORWARD_OUT, outbound_drop(b, in));
 }
 
-static void add_local_sources(struct nft_batch *b, const struct guard_input *in)
+/* Passes packets from unlisted local networks to target. Without one, accepts them, in a chain for uplinks. */
+static void add_local_sources(struct nft_batch *b, const struct guard_input *in, const char *chain,
+                              uint32_t key, const char *target)
 {
     for (size_t i = 0; i < in->topology->address_count; i++) {
         const struct topology_address *address = &in->topology->addresses[i];
-        const struct topology_link *link = &in->topology->links[address->link];
-        if (address->local.family != family_of(b) || !is_unlisted(link))
+        const struct topology_link *link = unlisted_local(b, in, address);
+        if (link == NULL || (target == NULL && !topology_is_uplink(link)))
+            continue;
+        nft_rule_begin(b, chain);
+        match_network(b, &address->network, false);
+        nft_match_device(b, key, link->name, true);
+        nft_rule_finish(b, target != NULL ? NFT_GOTO : NF_ACCEPT, target);
+    }
+}
+
+/* The user back end decrypts multicast in the prerouting hook. Later hooks cannot tell the result from cleartext. */
+static bool decrypts_multicast(const struct nft_batch *b, const struct guard_input *in)
+{
+    const struct selector multicast = {.src.addr.family = family_of(b), .dst = *multicast_of(b)};
+    for (size_t i = 0; i < in->policy->rules.count && encrypts_late(in); i++) {
+        const struct policy_entry *entry = &in->policy->rules.entries[i];
+        if (entry->action == POLICY_PROTECT && selector_meets(&entry->match, &multicast))
+            return true;
+    }
+    return false;
+}
+
+static void begin_uplink_multicast(struct nft_batch *b, const char *chain, uint32_t key)
+{
+    nft_rule_begin(b, chain);
+    match_network(b, multicast_of(b), true);
+    match_esp(b, false);
+    nft_match_device_in(b, key, "uplinks");
+}
+
+/* The router's own multicast is looped back as if it arrived. IPv4 rejects this source address from the wire. */
+static void accept_looped_back(struct nft_batch *b, const char *chain)
+{
+    if (family_of(b) != AF_INET)
+        return;
+    nft_rule_begin(b, chain);
+    match_network(b, multicast_of(b), true);
+    nft_match_source_in(b, "own");
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+}
+
+static void add_multicast_in(struct nft_batch *b, const struct guard_input *in)
+{
+    nft_chain_new(b, "multicast", NULL);
+    accept_ipsec(b, in, "multicast", false);
+    accept_looped_back(b, "multicast");
+    add_local_sources(b, in, "multicast", NFT_META_IIFNAME, NULL);
+    nft_rule_always(b, "multicast", NFT_GOTO, "acl_in");
+    nft_chain_new(b, "multicast_in",
+                  &(struct nft_hook){"filter", NF_INET_PRE_ROUTING, PRIORITY_BEFORE_DECRYPTION, NULL});
+    begin_uplink_multicast(b, "multicast_in", NFT_META_IIFNAME);
+    nft_rule_finish(b, NFT_GOTO, "multicast");
+}
+
+/* In the forward hook, a switched frame looks like a packet that is routed back into its bridge, so both are
+ * tagged. In postrouting, only the routed packet has an input interface; it loses the tag and is checked there.
+ * In a VRF, a routed packet has the VRF device as its input interface and is never tagged. */
+static void add_bridges(struct nft_batch *b, const struct guard_input *in)
+{
+    static const uint32_t no_device = 0;
+    for (size_t i = 0; i < in->topology->link_count; i++) {
+        if (!is_guarded_bridge(&in->topology->links[i]))
             continue;
         nft_rule_begin(b, "transit");
-        match_network(b, &address->network, false);
-        nft_match_device(b, ingress_key(in), link->name, true);
-        if (link->has_default) /* Neighbours on a backup uplink must not inject packets into the VPN. */
-            nft_match_device(b, NFT_META_OIFNAME, in->config->tun, false);
-        nft_rule_finish(b, NFT_GOTO, "from_inside");
+        if ((in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0)
+            nft_match_flag(b, true, 0);
+        nft_match_device(b, NFT_META_IIFNAME, in->topology->links[i].name, true);
+        nft_match_device(b, NFT_META_OIFNAME, in->topology->links[i].name, true);
+        nft_comment_begin_loaded(b);
+        set_tag(b, in, TAG_SWITCHED);
+        nft_rule_finish(b, NF_ACCEPT, NULL);
     }
+    if (in_vrf(in))
+        return;
+    nft_chain_new(b, "hairpin", &(struct nft_hook){"filter", NF_INET_POST_ROUTING, PRIORITY_HAIRPIN, NULL});
+    begin_tagged(b, in, "hairpin", TAG_SWITCHED);
+    nft_load_meta(b, NFT_META_IIF, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, false, &no_device, sizeof(no_device));
+    set_tag(b, in, TAG_NONE);
+    nft_rule_finish(b, NFT_GOTO, "from_outside");
 }
 
 static void add_forward(struct nft_batch *b, const struct guard_input *in)
 {
     char filter[GM_DEVICE_MAX + 1];
     snprintf(filter, sizeof(filter), "%sg", in->config->tun);
+    nft_chain_new(b, "from_outside", NULL);
+    add_local_sources(b, in, "from_outside", ingress_key(in), "from_inside");
+    nft_rule_always(b, "from_outside", NFT_JUMP, "unrelated");
+    nft_rule_always(b, "from_outside", NFT_GOTO, "acl_in");
     nft_chain_new(b, "transit", &(struct nft_hook){"filter", NF_INET_FORWARD, PRIORITY_AFTER_FILTER, NULL});
     if ((in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0) {
         nft_rule_begin(b, "transit");
@@ -469,26 +611,33 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
     nft_rule_begin(b, "transit"); /* The user back end filters and logs these packets itself. */
     nft_match_device(b, NFT_META_OIFNAME, filter, true);
     nft_rule_finish(b, NF_ACCEPT, NULL);
-    add_local_sources(b, in);
-    nft_rule_always(b, "transit", NFT_JUMP, "unrelated");
-    if (is_closed(b, in) || in->policy->direction == DATAPATH_BOTH)
-        nft_rule_always(b, "transit", NFT_JUMP, "acl_in");
-    if (is_closed(b, in))
-        nft_rule_always(b, "transit", NFT_GOTO, guard_table_counter(GUARD_DROP_INBOUND));
+    if (has_guarded_bridge(in))
+        add_bridges(b, in);
+    if (decrypts_multicast(b, in)) {
+        begin_uplink_multicast(b, "transit", ingress_key(in));
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+    }
+    nft_rule_always(b, "transit", NFT_GOTO, "from_outside");
 }
 
 static void add_input(struct nft_batch *b, const struct guard_input *in)
 {
-    nft_chain_new(b, "from_wan", NULL);
-    nft_rule_always(b, "from_wan", NFT_JUMP, "key_management");
-    nft_rule_always(b, "from_wan", NFT_GOTO, "acl_in");
+    guard_acl_chain(b, "acl_received", in->policy, POLICY_RECEIVED, guard_table_counter(GUARD_DROP_INBOUND));
+    nft_chain_new(b, "from_uplink", NULL);
+    if (decrypts_multicast(b, in)) {
+        begin_uplink_multicast(b, "from_uplink", ingress_key(in));
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+    }
+    accept_looped_back(b, "from_uplink");
+    add_local_sources(b, in, "from_uplink", ingress_key(in), NULL);
+    nft_rule_always(b, "from_uplink", NFT_GOTO, "acl_received");
     nft_chain_new(b, "to_router",
                   &(struct nft_hook){"filter", NF_INET_LOCAL_IN, PRIORITY_AFTER_FILTER, NULL});
     accept_esp(b, "to_router");
     accept_ipsec(b, in, "to_router", false);
     nft_rule_begin(b, "to_router");
-    nft_match_device_in(b, ingress_key(in), "wan");
-    nft_rule_finish(b, NFT_GOTO, "from_wan");
+    nft_match_device_in(b, ingress_key(in), "uplinks");
+    nft_rule_finish(b, NFT_GOTO, "from_uplink");
 }
 
 static void finish_with_mark(struct nft_batch *b, uint32_t mark)
@@ -509,10 +658,9 @@ static void add_vrf_steering(struct nft_batch *b, const struct guard_input *in)
 
     nft_chain_new(b, "mark_own", NULL);
     nft_rule_always(b, "mark_own", NFT_JUMP, "connected");
-    nft_rule_always(b, "mark_own", NFT_JUMP, "managed");
     nft_rule_begin(b, "mark_own");
     finish_with_mark(b, guard_mark(in->config, GUARD_MARK_OWN));
-    guard_acl_chain(b, "acl_own", in->policy->acl, in->policy->acl_count, "mark_own");
+    guard_acl_chain(b, "acl_own", in->policy, POLICY_SENT, "mark_own");
     nft_chain_new(b, "steer_own",
                   &(struct nft_hook){"route", NF_INET_LOCAL_OUT, PRIORITY_AFTER_FILTER, NULL});
     accept_esp(b, "steer_own");
@@ -525,10 +673,9 @@ static void add_vrf_steering(struct nft_batch *b, const struct guard_input *in)
 /* Only the first fragment of a GDOI message shows the ports that exempt it. */
 static bool needs_reassembly(const struct nft_batch *b, const struct guard_policy *policy)
 {
-    for (size_t i = 0; i < policy->exempt_count; i++) {
-        const struct selector *entry = &policy->clear[i];
-        if (nft_in_family(b, entry) && entry->protocol == IPPROTO_UDP &&
-            entry->src.bits == 8 * addr_len(&entry->src.addr))
+    for (size_t i = 0; i < policy->rules.count; i++) {
+        const struct policy_entry *entry = &policy->rules.entries[i];
+        if (nft_in_family(b, &entry->match) && entry->origin == POLICY_OF_KEY_SERVER)
             return true;
     }
     return false;
@@ -557,15 +704,16 @@ void guard_rules_build(struct nft_batch *b, const struct guard_input *input)
     add_address_sets(b, input);
     add_drop_chains(b, input);
     guard_acl_exemptions(b, policy);
-    guard_acl_chain(b, "acl_in", policy->acl, policy->acl_count, guard_table_counter(GUARD_DROP_INBOUND));
-    add_scope_chain(b, input);
-    add_local_chains(b, input);
+    guard_acl_chain(b, "acl_in", policy, POLICY_FORWARD_IN, guard_table_counter(GUARD_DROP_INBOUND));
+    add_site_chains(b, input);
     add_egress_chain(b, input);
-    add_postrouting(b, input);
+    add_before_nat(b, input);
+    add_after_nat(b, input);
     add_from_inside_chain(b, input);
     add_forward(b, input);
-    if (policy->kernel_encrypts && !policy->closed && policy->direction == DATAPATH_BOTH)
-        add_input(b, input);
+    add_input(b, input);
+    if (decrypts_multicast(b, input))
+        add_multicast_in(b, input);
     if (!policy->kernel_encrypts && in_vrf(input))
         add_vrf_steering(b, input);
     if (needs_reassembly(b, policy) && (input->fallbacks & GUARD_FALLBACK_NO_DEFRAG) == 0)

@@ -1,11 +1,14 @@
 /* guard_rules.h - the guard's nftables rules for one address family. Pure.
  *
+ * The rule list (policy.h) decides what is protected. These rules decide where it applies:
+ *
  *   before_nat, after_nat  Postrouting hook, which every routed packet passes. ESP and packets that the
- *                          kernel is about to encrypt are accepted; all others go to "egress".
- *   egress                 Accepts local destinations and other instances' traffic, then applies the ACL.
- *   transit                Forward hook. Applies the ACL to cleartext from outside. While the branch is
- *                          closed, it also drops what the ACL does not mention.
- *   to_router              Input hook, with kernel encryption: applies the ACL to cleartext from the WAN.
+ *                          kernel is about to encrypt are accepted; all others go to "egress". With the user
+ *                          back end, before_nat only tags, because the packet may yet be encrypted.
+ *   egress                 Accepts local destinations and other instances' traffic, then applies the list.
+ *   transit, to_router     Forward and input hooks. Apply the list to cleartext from outside.
+ *   multicast_in           Prerouting hook. The same for multicast, before the user back end decrypts any.
+ *   hairpin                Postrouting hook. The same for packets that are routed back into their bridge.
  *   steer_in, steer_own    For the user back end in a VRF, where routing rules cannot tell the interfaces
  *                          apart: mark inbound ESP and the router's own protected packets. */
 #ifndef GM_AGENT_DATAPATH_GUARD_GUARD_RULES_H
@@ -15,14 +18,10 @@
 #include "gm-agent/datapath/kernel/nft_message.h"
 #include "gm-agent/host/topology.h"
 
-enum { GUARD_CLEAR_MAX = DATAPATH_EXEMPT_MAX + GM_DENY_MAX };
-
 /* The part of a datapath_state that the guard enforces. Can be compared with memcmp. */
 struct guard_policy {
-    struct selector clear[GUARD_CLEAR_MAX]; /* The exemptions, followed by the local deny entries. */
-    struct selector acl[POLICY_SELECTOR_MAX];
-    size_t exempt_count, clear_count, acl_count;
-    enum datapath_direction direction;
+    struct policy_list rules;
+    size_t acl_count; /* Entries of the group's or the last known ACL; 0 in receive-only mode. */
     bool closed, ipv6_closed;
     bool kernel_encrypts;
 };
@@ -50,5 +49,10 @@ void guard_policy_init(struct guard_policy *out, const struct gm_datapath_config
 uint32_t guard_mark(const struct gm_datapath_config *config, enum guard_mark kind);
 /* Creates the batch's current table, or replaces its contents and keeps its counters. */
 void guard_rules_build(struct nft_batch *b, const struct guard_input *input);
+/* For a second table, which encrypts what the guard would drop. Adds sets and chains to the batch's current table,
+ * which must have no rules. A postrouting chain with this priority, between 100 and 299, sends protected cleartext
+ * that is leaving for outside to the existing chain target. input->fallbacks must be those of the guard's table. */
+void guard_rules_build_divert(struct nft_batch *b, const struct guard_input *input, int32_t priority,
+                              const char *target);
 
 #endif

@@ -13,7 +13,7 @@
 
 enum {
     POLICY_CONTROL_MAX = 448, /* Exemptions for the agent, the key servers and fail_close_allow. */
-    POLICY_ROUTER_MAX = 256,  /* Exemptions for the link and the uplinks' addresses. */
+    POLICY_ROUTER_MAX = 280,  /* Exemptions for the link and the uplinks' addresses. */
     POLICY_LOCAL_MAX = 32,    /* Local deny entries. */
     POLICY_EVERYTHING = 2,    /* One entry for each address family. */
     POLICY_ENTRY_MAX =
