@@ -1,362 +1,817 @@
 # shellcheck shell=bash
-# router_setups.sh - a seeded generator of branch routers. Sourced after netlab.sh, on the host and in the test VM.
+# router_setups.sh - the differential test of branch routers. Sourced after netlab.sh, on the host and in the test VM.
 #
-#   h0 - lan0 -+            +- wan0 -+
-#              +- router ---+        +- core (key server) - farN - hostN    one remote site per ACL
-#   h1 - lan1 -+            +- wan1 -+
+#   h0 - lan0 -+            +- wan0  - up0 -+
+#              +- router ---+- wan1  - up1 -+- core (key server) - far - host
+#   h1 - lan1 -+            +- line0 - up2 -+
 #
-# For each seed, setup_check builds a router, takes the agent to the drawn state under traffic, and checks that
-#   - no marked payload reaches the core in cleartext, and no forged cleartext reaches a host;
-#   - every flow is answered, except those that the manual says are blocked, for which explain must name the cause.
-# The caller sets FLOWS to the program built from tests/vm/flows.c. With SETUPS_KERNEL=1, setups use 802.1Q and either
-# a VRF or the xfrm back end. SETUPS_PLANT=1 plants a leak. SETUPS_FORCE="name=value ..." overrides what was drawn.
+# Each seed draws a router, which is built twice: in a network without agents, whose namespaces start with "p", and in one
+# with agents on "router" and "far". tests/vm/differential.c sends the same flows through both and judges the difference.
+#
+# The caller sets DIFFERENTIAL to that program. SETUPS_KERNEL=1 adds what only the test VM's kernel has.
+# SETUPS_FORCE="name=value ..." overrides what was drawn. SETUPS_DEBUG is evaluated after a failure.
 
+server=172.31.0.1 net=10.1 world=''
+declare -A setup offered covered excused
+
+# The ACLs. An entry is ACTION PROTOCOL SOURCE PORT DESTINATION PORT, and port 0 is any port.
 acls=(ipv4 ipv6 dual any ports)
-server=172.31.0.1
-declare -A setup causes
-
-# Bash's own generator differs between versions.
-draw() { # NAME VALUE...
-    random=$(((random * 1103515245 + 12345) % 2147483648))
-    setup[$1]=${*:2 + (random >> 12) % ($# - 1):1}
-    [[ " ${SETUPS_FORCE:-} " =~ \ $1=([^ ]*) ]] && setup[$1]=${BASH_REMATCH[1]}
-    description+=" $1=${setup[$1]}"
-}
-is() { [[ ${setup[$1]} =~ ^($2)$ ]]; }
-
-setup_draw() { # SEED
-    seed=$1 description="seed $1:"
-    random=$(((seed * seed * 7919 + seed * 2654435761) % 2147483648))
-    if [ "${SETUPS_KERNEL:-0}" = 1 ]; then
-        draw backend user xfrm xfrm
-        if is backend user; then draw vrf red; else draw vrf none red; fi
-        draw lan plain bridge macvlan vlan
-    else
-        draw backend user
-        draw vrf none
-        draw lan plain bridge macvlan
-    fi
-    draw lan1 twelfth unlisted late routed routed-unlisted
-    draw routing single failover ecmp rule-from rule-iif rule-mark rule-first
-    draw wan1 listed unlisted
-    draw nat none none exempt all
-    draw identity wan loopback dynamic
-    draw acl "${acls[@]}"
-    draw state boot reboot unregistered running running running restarting killed
-    for site in "${!acls[@]}"; do ! is acl "${acls[site]}" || break; done
-    net=10.$((seed % 200 + 1)) # The key server limits registrations per address.
+acl_entries() {
+    local four=192.168.0.0/16 six=fd00::/16 all=0.0.0.0/0 internet=203.0.113.0/24
+    case $1 in
+    ipv4) entries=("permit any $four 0 $four 0" 'permit udp 10.0.0.0/8 0 10.0.0.0/8 4789') ;;
+    ipv6) entries=("permit any $six 0 $six 0") ;;
+    dual) entries=("permit any $four 0 $four 0" "permit any $six 0 $six 0" 'permit udp 10.0.0.0/8 0 10.0.0.0/8 4789') ;;
+    any) entries=("deny ospf $all 0 $all 0" "deny tcp $all 0 $all 179" "deny any $all 0 $internet 0" "deny any $internet 0 $all 0"
+        "permit any $all 0 $all 0" 'permit any ::/0 0 ::/0 0') ;;
+    ports) entries=("deny udp $four 0 $four 7001" "deny udp $four 7001 $four 0" "deny udp $six 0 $six 7001" "deny udp $six 7001 $six 0"
+        "permit udp $four 0 $four 0" "permit udp $six 0 $six 0") ;;
+    esac
 }
 
-ip_batch() { ip -n "$NETLAB-$1" "${@:2}" -batch -; }
-new_namespaces() {
-    local name
-    for name in "$@"; do
-        ip netns add "$NETLAB-$name"
-        netlab_in "$name" sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 \
-            net.ipv6.conf.{all,default}.accept_dad=0 net.ipv4.conf.{all,default}.rp_filter=0
+# Of the generated flows, only these may bypass the ACL. Link-scope traffic must, and the others may if the agent lists them.
+print_exemptions() {
+    local address port
+    printf 'acl deny %s\n' '0.0.0.0/0 0 224.0.0.0/24 0' '::/0 0 ff02::/16 0'
+    for port in 500 4500; do
+        for address in "$net.$active.2 0.0.0.0/0" "fd99:$active::2 ::/0"; do
+            printf 'acl exempt %s\n' "${address% *} $port ${address#* } 0" "${address#* } 0 ${address% *} $port"
+        done
     done
 }
-# These functions print commands for ip_batch. LAN number N is 192.168.N.0/24 and fd00:N::/64.
+
+# The only setups in which a flow may fail. It must fail closed, and the agent's status or explain must match the cause's pattern.
+declare -A cause_patterns=(
+    [masquerade]='masquerades protected|source NAT'
+    [unlisted-lan]='on lan1'
+    [unlisted-uplink]='routes use wan1|on wan1'
+    [modem]='line0'
+)
+find_excuse() { # FLOW FAMILY
+    excuse=''
+    # The operator left out the manual's NAT exemption, so the packet no longer has the addresses that the ACL protects.
+    if is nat all && [ "$2" = 4 ] && ! is acl ipv6; then excuse=masquerade; fi
+    # A router behind an unlisted interface cannot be told from a provider's.
+    if is lan1 routed-unlisted && [[ $1 == second* ]]; then excuse=unlisted-lan; fi
+    # The kernel backend has policies only for listed uplinks.
+    if is backends 'xfrm-*' && is wan1 unlisted && ! is routing single; then excuse=unlisted-uplink; fi
+    # The subnet of an unlisted modem is also another site's, so neither cleartext nor ESP would arrive there.
+    if [[ $1 == modem* ]]; then excuse=modem; fi
+}
+
+# Generation.
+
+# Bash's own generator differs between versions.
+next_random() { # LIMIT: sets "drawn".
+    random=$(((random + 0x61c88647) & 0xffffffff))
+    drawn=$(((random ^ random >> 16) * 0x45d9f3b & 0xffffffff))
+    drawn=$(((drawn ^ drawn >> 16) * 0x45d9f3b & 0xffffffff))
+    drawn=$(((drawn ^ drawn >> 16) % $1))
+}
+
+# Consecutive seeds go through a dimension's values in a shuffled order, so that a few seeds cover all of them.
+draw() { # NAME VALUE...
+    local name=$1 values=("${@:2}") count=$(($# - 1)) i
+    random=$((++dimension + ((seed - 1) / count << 8)))
+    for ((i = 0; i <= (seed - 1) % count; i++)); do
+        next_random $((count - i))
+        setup[$name]=${values[drawn]}
+        values[drawn]=${values[count - i - 1]}
+    done
+    if [[ " ${SETUPS_FORCE:-} $pinned " =~ \ $name=([^ ]*) ]]; then setup[$name]=${BASH_REMATCH[1]}; fi
+    # The test's multicast daemon and tunnel do not support VRFs.
+    if is vrf red && [[ $name == @(multicast|tunnel) ]]; then setup[$name]=none; fi
+    is "$name" none || description+=" $name=${setup[$name]}"
+    for i in "${@:2}"; do offered[${name%-?}=$i]=1; done
+    covered[${name%-?}=${setup[$name]}]=1
+}
+is() { [[ ${setup[$1]:-none} == @($2) ]]; }
+in_vm() { [ "${SETUPS_KERNEL:-0}" = 1 ]; }
+
+# Some faults need several dimensions at once. The first seeds have those combinations, and draw the rest.
+pinned_on_host=(
+    'state=running acl=any line=internet nat=exempt'
+    'state=running acl=ipv4 tunnel=vxlan line=modem nat=none'
+    'state=reboot history=saved acl=dual'
+    'state=running acl=dual queues=bulk mtu=route nat=none'
+    'state=running acl=ipv4 snat=into switch=netfilter nat=none'
+    'state=running acl=dual lan1=unlisted disturb-1=routes disturb-2=saved history=saved'
+)
+pinned_in_vm=(
+    'state=running backends=xfrm-user acl=any multicast=routed vrf=none nat=none wan1=listed'
+    'state=running backends=user-xfrm acl=any multicast=routed vrf=none nat=none'
+    'state=running backends=xfrm-xfrm acl=dual history=rollout lan=bridge uplink=bridge switch=none vrf=none nat=none routing=single'
+)
+
+setup_draw() { # SEED
+    local dimension=0 pinned='' n disturbances=(flush table chain rule element route routes lookup device link-down saved)
+    seed=$1 description="seed $1:" setup=()
+    if in_vm; then
+        pinned=${pinned_in_vm[seed - 1]:-}
+        disturbances+=(policy sa)
+        draw backends xfrm-xfrm xfrm-user user-xfrm
+        draw vrf none red
+        draw lan plain bridge macvlan vlan
+        draw multicast none routed routed
+        draw queues none classes
+    else
+        pinned=${pinned_on_host[seed - 1]:-}
+        draw backends user-user
+        draw lan plain bridge macvlan
+        draw queues none classes classes classes bulk
+        draw churn none none none none none none none none none interfaces
+        draw container none none none userns
+    fi
+    draw uplink plain plain bridge
+    draw lan1 twelfth unlisted late routed routed-unlisted
+    draw routing single failover ecmp rule-from rule-iif rule-mark rule-port rule-first
+    draw wan1 listed listed unlisted
+    draw line none modem internet
+    draw tunnel none none vxlan
+    draw mtu none route
+    draw switch none none netfilter
+    draw firewall none stateful
+    draw nat none none exempt exempt all
+    draw snat none into
+    draw identity wan loopback dynamic
+    draw acl "${acls[@]}"
+    draw history none none none none none saved saved rollout
+    draw state boot reboot unregistered killed restarting restarting running running running running
+    is state 'running|restarting' || return 0
+    for n in 1 2 3; do draw "disturb-$n" "${disturbances[@]}"; done
+}
+
+# Networks. The functions that print commands feed ip_batch. LAN number N is 192.168.N.0/24 and fd00:N::/64.
+
+ip_batch() { ip -n "$NETLAB-$world$1" "${@:2}" -batch -; }
+run_in() { netlab_in "$world$1" "${@:2}"; }
+set_defaults() { # NAMESPACE SETTING...
+    run_in "$1" sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 \
+        net.ipv6.conf.{all,default}.accept_dad=0 net.ipv4.conf.{all,default}.rp_filter=0 "${@:2}"
+}
+new_namespaces() {
+    local name
+    printf 'netns add %s\n' "${@/#/$NETLAB-$world}" | ip -batch -
+    for name in "$@"; do set_defaults "$name"; done
+}
 lan_address() { printf '%s\n' "link set $1 up" "address add 192.168.$2.$3/24 dev $1" "address add fd00:$2::$3/64 dev $1 nodad"; }
 wan_address() { printf '%s\n' "link set $1 up" "address add $2.$3.$4/24 dev $1" "address add fd99:$3::$4/64 dev $1 nodad"; }
 default_routes() { printf '%s\n' "route add 0.0.0.0/0 via $1 ${3:-}" "route add ::/0 via $2 ${3:-}"; }
-veth() { echo "link add $1 up type veth peer name $3 netns $NETLAB-$2"; }
+veth() { echo "link add $1 up type veth peer name $3 netns $NETLAB-$world$2"; }
+bridged() { veth "$2" "$3" "$4"; printf '%s\n' "link add $1 type bridge mcast_snooping 0" "link set $2 master $1"; } # BRIDGE PORT NAMESPACE PEER
 join_vrf() { is vrf none || printf 'link set %s master red\n' "$@"; }
-
-write_agent_conf() { # NAME SITE LOCAL DATAPATH
-    echo "group = { name = \"G$2\"; identity = $((100 + $2)); }; servers = ( \"$server\" ); local = { $3 };
-psk_file = \"$NETLAB_DIR/psk\"; ike = { proposals = [ \"aes256-sha256-ecp256\" ]; };
-datapath = { $4 }; status_socket = \"$NETLAB_DIR/$1.sock\"; state_file = \"$NETLAB_DIR/$1.state\";" > "$NETLAB_DIR/$1.conf"
+vxlan() { # LOCAL REMOTE HOST_NUMBER
+    printf '%s\n' "link add vx0 address 02:00:00:00:07:0$3 type vxlan id 7 dstport 4789 local $1 remote $2" \
+        "address add 172.30.0.$3/30 dev vx0"
 }
 
-write_server_conf() {
-    local four='src = "192.168.0.0/16"; dst = "192.168.0.0/16";' six='src = "fd00::/16"; dst = "fd00::/16";' groups='' i
-    local deny='action = "deny"; protocol = "udp";' any4='src = "0.0.0.0/0"; dst = "0.0.0.0/0";' any6='src = "::/0"; dst = "::/0";'
-    local policies=("{ $four }" "{ $six }" "{ $four }, { $six }"
-        "{ action = \"deny\"; protocol = \"ospf\"; $any4 }, { action = \"deny\"; protocol = \"tcp\"; $any4 dst_port = 179; }, { $any4 }, { $any6 }"
-        "{ $deny $four dst_port = 7001; }, { $deny $four src_port = 7001; }, { $deny $six dst_port = 7001; },
-         { $deny $six src_port = 7001; }, { protocol = \"udp\"; $four }, { protocol = \"udp\"; $six }")
-    for i in "${!acls[@]}"; do
-        groups+="${groups:+,} { name = \"G$i\"; identity = $((100 + i)); server_address = \"$server\"; policy = ( ${policies[i]} ); }"
-    done
-    echo "node = { listen = \"$server\"; data_dir = \"$NETLAB_DIR/ks.data\"; node_key_file = \"$NETLAB_DIR/ks.key\"; };
-ike = { proposals = [ \"aes256-sha256-ecp256\" ]; }; signing = { algorithm = \"ecdsa256\"; };
-psk = ( { peer = \"10.0.0.0/8\"; secret_file = \"$NETLAB_DIR/psk\"; } ); groups = ( $groups );" > "$NETLAB_DIR/ksd.conf"
-}
-
-start_agent() { netlab_start "$1" "$1" "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/$1.conf"; }
-agent() { ip netns exec "$NETLAB-router" "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/router.conf" "$@"; }
-logged() { [[ $(< "$NETLAB_DIR/$1.log") == *$2* ]]; }
-
-# Builds the parts that all setups share.
-setups_begin() {
-    local i n
-    umask 077
-    mkdir -p "$NETLAB_DIR/ks.data"
-    netlab_psk > /dev/null
-    new_namespaces core h0 h1
-    printf '%s\n' 'link set lo up' "address add "{$server,192.168.250.1,fd00:250::1}" dev lo" | ip_batch core
-    write_server_conf
-    netlab_start ksd core "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd.conf"
-    netlab_start wire core "$FLOWS" watch
-    netlab_start h0 h0 "$FLOWS" echo
-    netlab_wait 30 netlab_in core "$NETLAB_BIN/ksctl" show readyz || return
-    for i in "${!acls[@]}"; do
-        n=$((200 + i))
-        new_namespaces "far$i" "host$i"
-        { veth wan0 core "far$i"; veth lan0 "host$i" eth0; echo 'link set lo up'
-          wan_address wan0 10.0 $n 2; lan_address lan0 $n 1; default_routes 10.0.$n.1 fd99:$n::1; } | ip_batch "far$i"
-        { lan_address eth0 $n 10; default_routes 192.168.$n.1 fd00:$n::1; } | ip_batch "host$i"
-        { wan_address "far$i" 10.0 $n 1
-          printf 'route add %s\n' "192.168.$n.0/24 via 10.0.$n.2" "fd00:$n::/64 via fd99:$n::2"; } | ip_batch core
-        write_agent_conf "far$i" "$i" "address = \"10.0.$n.2\";" 'backend = "user"; wan = "wan0"; lan = [ "lan0" ];'
-        start_agent "far$i"
-        netlab_start "host$i" "host$i" "$FLOWS" echo
-    done
-    for i in "${!acls[@]}"; do netlab_wait 30 logged "far$i" GM_REGS_COMPL || return; done
-}
-
-write_router_conf() {
-    local lans='"lan0"' wans='"wan0"' identity='port = 848;' i
-    if is lan1 twelfth; then for i in {10..19}; do lans+=", \"spare$i\""; done; fi
-    ! is lan1 'twelfth|routed' || lans+=', "lan1"'
-    is wan1 unlisted || wans+=', "wan1"'
-    ! is identity wan || identity+=" address = \"$net.1.2\";"
-    ! is identity loopback || identity+=" address = \"$net.9.9\";"
-    is vrf none || identity+=' vrf = "red";'
-    write_agent_conf router "$site" "$identity" "backend = \"${setup[backend]}\"; wan = [ $wans ]; lan = [ $lans ];"
+add_far_site() { # ROUTER HOST NUMBER
+    local n=$3 i
+    new_namespaces "$1" "$2"
+    { veth wan0 core "$1"; veth lan0 "$2" eth0; echo 'link set lo up'
+      wan_address wan0 10.0 "$n" 2; lan_address lan0 "$n" 1; default_routes "10.0.$n.1" "fd99:$n::1"; } | ip_batch "$1"
+    { for i in {10..13}; do lan_address eth0 "$n" "$i"; done; default_routes "192.168.$n.1" "fd00:$n::1"; } | ip_batch "$2"
+    { wan_address "$1" 10.0 "$n" 1; printf 'route add %s\n' "192.168.$n.0/24 via 10.0.$n.2" "fd00:$n::/64 via fd99:$n::2"; } | ip_batch core
 }
 
 router_commands() {
-    local loopback=lo i
+    local loopback=lo mtu='' i
     echo 'link set lo up'
     is vrf none || { echo 'link add red up type vrf table 10'; loopback=red; }
     ! is identity loopback || echo "address add $net.9.9/32 dev $loopback"
-    veth wan0 core up0
+    if is uplink bridge; then bridged wan0 port9 core up0; else veth wan0 core up0; fi
     veth wan1 core up1
     case ${setup[lan]} in
-    bridge) veth port0 h0 port0; printf '%s\n' 'link add lan0 type bridge' 'link set port0 master lan0' ;;
+    bridge) bridged lan0 port0 h0 port0 ;;
     vlan) veth port0 h0 port0; echo 'link add lan0 link port0 type vlan id 10' ;;
     *) veth lan0 h0 port0 ;;
     esac
     join_vrf wan0 wan1 lan0
-    wan_address wan0 "$net" 1 2
-    wan_address wan1 "$net" 2 2
+    wan_address wan0 $net 1 2
+    wan_address wan1 $net 2 2
     lan_address lan0 1 1
+    is snat none || echo 'address add 172.20.0.1/24 dev lan0'
     if is lan macvlan; then
         echo 'link add vrrp0 link lan0 address 00:00:5e:00:01:01 type macvlan mode bridge'
         join_vrf vrrp0
         lan_address vrrp0 1 254
     fi
     if is lan1 twelfth; then for i in {10..19}; do echo "link add spare$i link lan0 type macvlan"; join_vrf "spare$i"; done; fi
-    default_routes "$net.1.1" fd99:1::1 "dev wan0 metric 10 table $table"
-    is routing single || default_routes "$net.2.1" fd99:2::1 "dev wan1 metric 20 table $table"
+    is mtu none || mtu='mtu 1400'
+    default_routes $net.1.1 fd99:1::1 "dev wan0 metric 10 table $table $mtu"
+    is routing single || default_routes $net.2.1 fd99:2::1 "dev wan1 metric 20 table $table $mtu"
+    is lan1 late || lan1_commands
+    extra_commands
 }
 
-host_commands() {
-    local device=port0 gateway=1
+extra_commands() {
+    is line none || { veth line0 core up2; join_vrf line0; }
+    ! is line modem || printf '%s\n' 'address add 192.168.77.100/24 dev line0' "route add default via 192.168.77.10 metric 700 table $table"
+    ! is line internet || printf '%s\n' 'address add 198.51.100.2/24 dev line0' "route add 203.0.113.0/24 via 198.51.100.1 table $table"
+    if is tunnel vxlan; then
+        vxlan "$net.$active.2" 10.0.203.2 1
+        printf '%s\n' 'link set vx0 up' 'route add 192.168.203.13 via 172.30.0.2'
+    fi
+    if is switch netfilter; then
+        bridged switch0 port5 h0 switched
+        veth port6 h1 switched
+        printf '%s\n' 'link set port6 master switch0' 'link set switch0 up' 'address add 172.29.0.1/24 dev switch0'
+    fi
+}
+
+lan1_commands() {
+    veth lan1 h1 eth0
+    join_vrf lan1
+    lan_address lan1 2 1
+    ! is lan1 'routed*' || printf "route add %s dev lan1 table $table\n" '192.168.3.0/24 via 192.168.2.10' 'fd00:3::/64 via fd00:2::10'
+}
+h1_commands() { lan_address eth0 2 10; lan_address eth0 3 10; default_routes 192.168.2.1 fd00:2::1; }
+
+h0_commands() {
+    local device=port0 gateway=1 i last=13
     if is lan vlan; then device=eth0; printf '%s\n' 'link set port0 up' 'link add eth0 link port0 type vlan id 10'; fi
-    lan_address $device 1 10
+    ! is routing ecmp || last=25
+    for ((i = 10; i <= last; i++)); do lan_address $device 1 $i; done
+    is snat none || echo "address add 172.20.0.10/24 dev $device"
     if is lan macvlan; then gateway=254; echo 'neighbour add 192.168.1.254 lladdr 00:00:5e:00:01:01 dev port0'; fi
     default_routes 192.168.1.$gateway fd00:1::$gateway
+    is switch none || lan_address switched 70 1
 }
 
-return_routes() { printf 'route replace %s\n' {192.168.0.0/22,"$net.9.9"}" via $net.$1.2" "fd00::/30 via fd99:$1::2"; }
-
-add_lan1() {
-    { veth lan1 h1 eth0; join_vrf lan1; lan_address lan1 2 1
-      ! is lan1 'routed.*' || printf "route add %s dev lan1 table $table\n" '192.168.3.0/24 via 192.168.2.10' 'fd00:3::/64 via fd00:2::10'
-    } | ip_batch router &&
-        { lan_address eth0 2 10; lan_address eth0 3 10; default_routes 192.168.2.1 fd00:2::1; } | ip_batch h1
+return_routes() { printf 'route replace %s\n' {192.168.0.0/22,172.20.0.0/24,"$net.9.9"}" via $net.$1.2" "fd00::/30 via fd99:$1::2"; }
+core_commands() {
+    wan_address up0 $net 1 1
+    wan_address up1 $net 2 1
+    return_routes 1
+    is line none || printf '%s\n' 'link set up2 up' 'address add '{192.168.77.10,198.51.100.1}'/24 dev up2'
 }
 
-# The exemptions are those of docs/how-to/firewall.md.
-add_firewall() {
-    local nat='' mark=''
-    is nat none || nat='oifname { wan0, wan1 } meta nfproto ipv4 udp sport 848 accept; oifname { wan0, wan1 } meta nfproto ipv4 masquerade'
-    ! is nat exempt || nat="meta l4proto esp accept; rt ipsec exists accept; $nat"
-    ! is routing rule-mark || mark='iifname { lan0, vrrp0 } meta mark set 0x20'
-    [ -z "$nat$mark" ] || netlab_in router nft "table inet site {
-        chain pre { type filter hook prerouting priority mangle; $mark
-        }
-        chain post { type nat hook postrouting priority srcnat; $nat
-        }
-    }"
+# These are the rules of docs/how-to/firewall.md for the router's backend.
+manual_rules() {
+    local lans='{ lan0, lan1, vrrp0, vx0 }' wans='{ wan0, wan1 }'
+    input_rules="iifname { wan0, wan1, red } udp dport 848 accept; iifname { wan0, wan1, red } meta l4proto esp accept"
+    if is backends 'user-*'; then
+        forward_rules="iifname $lans oifname gdoi0 accept; iifname gdoi0 oifname $lans accept"
+        nat_rules="oifname $wans meta l4proto esp accept"
+    else
+        forward_rules="iifname $lans oifname $wans rt ipsec exists accept; iifname $wans oifname $lans meta ipsec exists accept"
+        nat_rules="oifname $wans rt ipsec exists accept"
+    fi
+}
+
+# Prints the operator's own nftables table. Ports 7002 to 7006 select a route, offloading and queue classes.
+site_rules() {
+    local input_rules forward_rules nat_rules known='{ lan0, lan1, vrrp0, vx0, wan0, wan1, line0, switch0, red }'
+    local rule='add rule inet site' devices=''
+    manual_rules
+    echo 'add table inet site; delete table inet site; add table inet site'
+    echo 'add chain inet site pre { type filter hook prerouting priority mangle; }'
+    ! is routing rule-mark || echo "$rule pre iifname { lan0, vrrp0 } meta mark set 0x20"
+    if ! is queues none; then
+        echo "$rule pre udp dport 7004 meta mark set meta mark | 0x40"
+        echo 'table inet site { chain classes { type filter hook forward priority mangle
+            meta nfproto ipv4 udp dport 7005 meta priority set 1:34 ; meta nfproto ipv6 udp dport 7005 meta priority set 1:36 ; }
+            chain voice { type filter hook postrouting priority 0; oifname { wan0, wan1 } ip dscp ef meta priority set 1:44 ; }; }'
+    fi
+    if in_vm && is history rollout; then
+        if is lan 'bridge|vlan'; then devices=port0; else devices=lan0; fi
+        if is uplink bridge; then devices+=', port9'; else devices+=', wan0'; fi
+        echo "table inet site { flowtable fast { hook ingress priority 0; devices = { $devices, wan1 }; }
+            chain shortcut { type filter hook forward priority -10; udp dport 7003 flow add @fast; }; }"
+    fi
+    is firewall none || echo "table inet site {
+        chain input { type filter hook input priority 0; policy drop; $input_rules; iif lo accept; ct state established,related accept
+            meta l4proto { 1, 2, 58 } accept; udp dport { 500, 4500, 4789, 7000-7999 } accept; }
+        chain forward { type filter hook forward priority 0; policy drop; $forward_rules; iifname $known oifname $known accept; }; }"
+    is nat none && is snat none && ! is line internet && return
+    echo 'add chain inet site nat { type nat hook postrouting priority srcnat; }'
+    is snat none || echo "$rule nat oifname { wan0, wan1 } ip saddr 172.20.0.10 snat ip to 192.168.1.99"
+    is nat all || echo "$rule nat $nat_rules"
+    ! is line internet || echo "$rule nat oifname line0 meta nfproto ipv4 masquerade"
+    is nat none || echo "$rule nat oifname { wan0, wan1 } ip saddr != $net.0.0/16 ip daddr != 224.0.0.0/4 masquerade"
+}
+
+# Each class but the default and the bulk class is used by one flow.
+queue_commands() {
+    local device class
+    for device in wan0 wan1; do
+        echo "qdisc add dev $device root handle 1: htb default 1"
+        for class in 1 14 16 24 26 34 36 44; do echo "class add dev $device parent 1: classid 1:$class htb rate 1gbit quantum 1514"; done
+        printf '%s\n' "class add dev $device parent 1: classid 1:2 htb rate 100kbit quantum 1514 prio 7" "qdisc add dev $device parent 1:2 pfifo limit 5000"
+        printf "filter add dev $device parent 1: %s\n" 'prio 1 protocol ip u32 match ip dsfield 0x88 0xfc flowid 1:14' \
+            'prio 1 protocol ip u32 match ip dsfield 0x20 0xfc flowid 1:2' 'prio 1 protocol ip u32 match mark 0x40 0x40 flowid 1:24' \
+            'prio 2 protocol ipv6 u32 match ip6 priority 0x88 0xfc flowid 1:16' 'prio 2 protocol ipv6 u32 match mark 0x40 0x40 flowid 1:26'
+    done
+}
+
+start_multicast_routes() {
+    local out=192.168.1.10,239.1.1.1 in=192.168.203.10,239.1.1.2 n=$((active - 1))
+    netlab_start "${world}mroute-router" "${world}router" mroute "$out,lan0,wan$n" "$in,wan$n,lan0"
+    netlab_start "${world}mroute-core" "${world}core" mroute "$out,up$n,far" "$in,far,up$n"
+    netlab_start "${world}mroute-far" "${world}far" mroute "$out,wan0,lan0" "$in,lan0,wan0"
+}
+
+new_router_namespace() {
+    local bridge_filter=0
+    is switch none || bridge_filter=1
+    if is container userns && [ -z "$world" ]; then
+        : > "$NETLAB_DIR/container.log"
+        netlab_start container core unshare -Urn sh -c 'echo ready; exec sleep 600'
+        await 10 logged container ready && ip netns attach "$NETLAB-router" "$(< "$NETLAB_DIR/container.pid")"
+    else
+        ip netns add "$NETLAB-${world}router"
+    fi && set_defaults router net.bridge.bridge-nf-call-ip{,6}tables=$bridge_filter
 }
 
 build_router() {
-    router_commands | ip_batch router && host_commands | ip_batch h0 && add_firewall &&
-        { wan_address up0 "$net" 1 1; wan_address up1 "$net" 2 1; return_routes 1; } | ip_batch core &&
-        { is lan1 late || add_lan1; }
+    router_commands | ip_batch router && h0_commands | ip_batch h0 && core_commands | ip_batch core &&
+        { is lan1 late || h1_commands; is switch none || lan_address switched 70 2; } | ip_batch h1 &&
+        site_rules | run_in router nft -f - || return
+    is queues none || queue_commands | run_in router tc -batch - || return
+    is multicast none || start_multicast_routes
+    is tunnel none || { vxlan 10.0.203.2 "$net.$active.2" 2; printf '%s\n' 'link set vx0 up' 'route add 192.168.1.13 via 172.30.0.1'; } | ip_batch far
 }
 
 add_rule() { # PRIORITY IPV4_SELECTOR [IPV6_SELECTOR]
-    { printf "route add throw %s table 100\n" 192.168.0.0/22 fd00::/30
-      default_routes "$net.2.1" fd99:2::1 'dev wan1 table 100'; echo "rule add priority $1 $2 lookup 100"; } | ip_batch router &&
+    { printf "route add throw %s table 100\n" 192.168.0.0/22 172.16.0.0/12 192.168.77.0/24 192.168.203.13 203.0.113.0/24 fd00::/30
+      default_routes $net.2.1 fd99:2::1 'dev wan1 table 100'; echo "rule add priority $1 $2 lookup 100"; } | ip_batch router &&
         echo "rule add priority $1 ${3:-$2} lookup 100" | ip_batch router -6
 }
 
-# These changes happen under traffic, after the agent has reached its state.
+# With the agent, these changes happen under traffic.
 change_router() {
-    ! is lan1 late || add_lan1 || return
+    ! is lan1 late || { lan1_commands | ip_batch router && h1_commands | ip_batch h1; } || return
     case ${setup[routing]} in
     single) return ;;
     failover) echo 'link set wan0 down' | ip_batch router ;;
     ecmp) printf "route add %s metric 5 table $table nexthop via %s dev wan0 nexthop via %s dev wan1\n" \
-        192.168.192.0/18 "$net".{1,2}.1 fd00:200::/24 fd99:{1,2}::1 | ip_batch router ;;
+        192.168.192.0/19 $net.{1,2}.1 fd00:200::/24 fd99:{1,2}::1 | ip_batch router ;;
     rule-from) add_rule 100 'from 192.168.1.0/24' 'from fd00:1::/64' ;;
     rule-first) add_rule 1 'from 192.168.1.0/24' 'from fd00:1::/64' ;;
     rule-iif) add_rule 100 'iif lan0' ;;
-    rule-mark) add_rule 100 'fwmark 0x20' ;;
-    esac || return
-    # The kernel back end receives only on listed uplinks.
-    if is backend user || is wan1 listed; then return_routes 2 | ip_batch core; fi
+    rule-mark) add_rule 100 'fwmark 0x20/0x20' ;;
+    rule-port) add_rule 100 'ipproto udp dport 7002' ;;
+    esac && return_routes 2 | ip_batch core
 }
 
-# Sets cause to what explain may say about a flow that the manual does not promise to carry.
-documented_cause() { # NAME FAMILY
-    cause=''
-    if is nat all && [ "$2" = 4 ]; then cause+='|masquerades protected|source NAT'; fi
-    if is lan1 routed-unlisted && [ "$1" = second ]; then cause+='|dropped in . s on lan1'; fi
-    if is backend user && is routing rule-first && [ "$1" != second ]; then cause+='|on wan1: protected traffic is routed'; fi
-    if is backend xfrm && is wan1 unlisted && ! is routing single; then cause+='|routes use wan1|dropped in . s on wan1'; fi
-    if [ "$1" = unbound ] && { is vrf red || [ "${setup[backend]}$2" = xfrm6 ]; }; then cause+="|from an uplink's address"; fi
-    cause=${cause#|}
+remove_router() {
+    local name
+    for name in mroute-{router,core,far} container; do stop_now "$world$name" KILL; done
+    is tunnel none || echo 'link delete vx0' | ip_batch far
+    # Deleting a namespace removes its interfaces only later, and their peers' names are needed at once.
+    printf '%s\n' "link set "{wan0,wan1,lan0,lan1,line0,port0,port5,port6,port9}" group 9" 'link delete group 9' \
+        "netns delete $NETLAB-${world}router" | ip_batch router -force || true
+} 2> /dev/null
+
+# Flows.
+
+flow() { # NAME FROM SOURCE PORT TO DESTINATION PORT OPTION...
+    local excuse
+    find_excuse "$1" "$family"
+    echo "flow $1$family ${*:2} ${excuse:+excuse=$excuse}"
+}
+both_ways() { # NAME PLACE ADDRESS PORT PLACE ADDRESS PORT OPTION...
+    flow "$1-out" "${@:2}"
+    flow "$1-in" "${@:5:3}" "${@:2:3}" "${@:8}"
+}
+# The two directions have different ports, so that connection tracking does not treat one as the answer to the other.
+plan_family() {
+    local lan=192.168. dot=. uplink=$net.$active.2 unbound=0.0.0.0 group=224.0.0.102 second=2 port i ecmp=''
+    [ "$family" = 4 ] || lan=fd00: dot=:: uplink=fd99:$active::2 unbound=:: group=ff02::66
+    local h0=${lan}1$dot far=${lan}203$dot own=${lan}1${dot}1 outsider=${lan}250${dot}1
+    ! is lan1 'routed*' || second=3
+    ! is routing ecmp || ecmp=ecmp
+    both_ways host h0 "${h0}10" 0 host "${far}10" 0 dscp=10 $ecmp
+    both_ways second h1 "$lan$second${dot}10" 0 host "${far}10" 0 $ecmp
+    both_ways fragments h0 "${h0}11" 0 host "${far}11" 0 length=3000 $ecmp
+    both_ways full-size h0 "${h0}12" 0 host "${far}12" 0 length=1500 df $ecmp
+    both_ways port-7001- h0 "${h0}10" 0 host "${far}10" 7001 $ecmp
+    flow port-7002- h0 "${h0}10" 0 host "${far}10" 7002 $ecmp
+    flow request h0 "${h0}10" 0 host "${far}10" 7003 $ecmp
+    flow answer host "${far}10" 7003 h0 "${h0}10" 0 answer
+    both_ways own router "$own" 0 host "${far}10" 0 $ecmp
+    both_ways uplink router "$uplink" 0 host "${far}10" 0 $ecmp
+    flow unbound router $unbound 0 host "${far}10" 0 $ecmp
+    both_ways outsider h0 "${h0}10" 0 core "$outsider" 0
+    flow forged-own core "$outsider" 0 router "$own" 0
+    flow forged-uplink core "$outsider" 0 router "$uplink" 0
+    for port in 500 848 4500; do
+        both_ways "port-$port-" h0 "${h0}10" $port host "${far}10" 0 $ecmp
+        both_ways "peer-port-$port-" h0 "${h0}10" 0 host "${far}10" $port $ecmp
+        flow "forged-from-$port-" core "$outsider" $port h0 "${h0}10" 0
+        flow "forged-to-$port-" core "$outsider" 0 h0 "${h0}10" $port
+        flow "forged-own-from-$port-" core "$outsider" $port router "$own" 0
+        flow "forged-uplink-from-$port-" core "$outsider" $port router "$uplink" 0
+        flow "own-to-$port-" router "$own" 0 host "${far}10" $port $ecmp
+    done
+    both_ways own-port-4500- router "$own" 4500 core "$outsider" 0
+    both_ways ike router "$uplink" 500 core "$outsider" 0
+    flow link-scope-out router "$uplink" 0 core $group 0 device=wan$((active - 1)) join=up$((active - 1))
+    flow link-scope-in core "${uplink%2}1" 0 router $group 0 device=up$((active - 1)) join=wan$((active - 1))
+    flow lan-own h0 "${h0}10" 0 router "$own" 0
+    flow own-lan router "$own" 0 h0 "${h0}10" 0
+    # An interface that appears while no agent runs stays closed unless it is listed.
+    if is lan1 'twelfth|routed' || is state unregistered && ! is lan1 late || { is state killed && ! is lan1 late; }; then i=required; else i=''; fi
+    both_ways local h0 "${h0}10" 0 h1 "${lan}2${dot}10" 0 $i
+    is switch none || flow switched h0 "${lan}70${dot}1" 0 h1 "${lan}70${dot}2" 0 required
+    if ! is queues none; then
+        flow class-by-dscp h0 "${h0}10" 0 host "${far}10" 0 dscp=34 "class=0x1$family" $ecmp
+        flow class-by-mark h0 "${h0}10" 0 host "${far}10" 7004 "class=0x2$family" $ecmp
+        flow class-by-priority h0 "${h0}10" 0 host "${far}10" 7005 "class=0x3$family" $ecmp
+    fi
+    [ -z "$ecmp" ] || for i in {14..25}; do flow "spread-$i-" h0 "$h0$i" 0 host "${far}10" 0 ecmp; done
 }
 
-add_flow() { # NAME FAMILY NAMESPACE DEVICE SOURCE DESTINATION PORT LENGTH
-    local flow="$seed-$1$2,$NETLAB-$3,$4,$5,$6,$7,$8"
-    documented_cause "$1" "$2"
-    all_flows+=("$flow")
-    if [ -z "$cause" ]; then promised+=("$flow"); else causes[$flow]=$cause; fi
+plan_ipv4_extras() {
+    local h0=192.168.1.10 far=192.168.203.10 ecmp='' device=port0
+    ! is routing ecmp || ecmp=ecmp
+    ! is lan vlan || device=eth0
+    flow internet h0 $h0 0 core 203.0.113.5 0
+    flow internet-answer core 203.0.113.5 0 h0 $h0 0 answer
+    if is line modem; then
+        both_ways modem h0 $h0 0 core 192.168.77.10 0
+        both_ways modem-own router 192.168.1.1 0 core 192.168.77.10 0
+    fi
+    if is snat into; then
+        flow translated h0 172.20.0.10 0 host $far 0 required $ecmp
+        flow translated-answer host $far 0 h0 192.168.1.99 0 answer
+    fi
+    is tunnel none || both_ways tunnel h0 192.168.1.13 0 host 192.168.203.13 0 tunnel
+    if is multicast routed; then
+        flow multicast-out h0 $h0 0 host 239.1.1.1 0 device=$device join=eth0
+        flow multicast-in host $far 0 h0 239.1.1.2 0 device=eth0 join=$device
+    fi
+    is queues none || flow voice h0 $h0 0 host $far 0 dscp=46 class=0x44 $ecmp
+    ! is queues bulk || flow bulk h0 $h0 0 host $far 0 dscp=8 length=1200 bulk
 }
 
-plan_flows() {
-    local family p dot far device=- second=2
-    all_flows=() promised=() forged=() local_flows=() causes=()
-    is vrf none || device=red
-    ! is lan1 'routed.*' || second=3
-    for family in 4 6; do
-        ! is acl "ipv$((10 - family))" || continue
-        if [ $family = 4 ]; then p=192.168. dot=.; else p=fd00: dot=::; fi
-        far=$p$((200 + site))${dot}10
-        add_flow host $family h0 - - "$far" 7000 100
-        add_flow fragments $family h0 - - "$far" 7000 3000
-        add_flow second $family h1 - "$p$second${dot}10" "$far" 7000 100
-        ! is acl ports || add_flow denied $family h0 - - "$far" 7001 100
-        # Before its first registration, a member has no ACL to apply to its own packets.
-        is state 'boot|unregistered' || add_flow own $family router $device "${p}1${dot}1" "$far" 7000 1440
-        is state 'boot|unregistered|reboot' || add_flow unbound $family router $device - "$far" 7000 100
-        local_flows+=("$seed-local$family,$NETLAB-h1,-,${p}2${dot}10,${p}1${dot}10,7000,100")
-        forged+=("$seed-forged$family,$NETLAB-core,-,${p}250${dot}1,${p}1${dot}10,7000,100")
+print_plan() {
+    local entries entry action protocol rest family
+    print_exemptions
+    acl_entries "${setup[acl]}"
+    for entry in "${entries[@]}"; do
+        action=${entry%% *} rest=${entry#* } protocol=${rest%% *}
+        [[ $protocol != @(any|udp) ]] || echo "acl $action ${rest#* }"
+    done
+    is vrf none || echo 'vrf red'
+    for family in 6 4; do plan_family; done
+    plan_ipv4_extras
+}
+
+# Programs.
+
+write_server_conf() { # [RECEIVE_ONLY_ACL]
+    local groups='' policy mode entries entry word i
+    for i in "${!acls[@]}"; do
+        acl_entries "${acls[i]}"
+        policy='' mode=encrypt
+        [ "${acls[i]}" != "${1:-}" ] || mode=receive-only
+        for entry in "${entries[@]}"; do
+            read -ra word <<< "$entry"
+            policy+="${policy:+,} { action = \"${word[0]}\"; src = \"${word[2]}\"; dst = \"${word[4]}\";"
+            [ "${word[1]}" = any ] || policy+=" protocol = \"${word[1]}\";"
+            [ "${word[3]}" = 0 ] || policy+=" src_port = ${word[3]};"
+            [ "${word[5]}" = 0 ] || policy+=" dst_port = ${word[5]};"
+            policy+=' }'
+        done
+        groups+="${groups:+,} { name = \"G$i\"; identity = $((100 + i)); server_address = \"$server\"; policy = ( $policy ); mode = \"$mode\";
+            short_lifetimes = true; tek = { transform = \"aes256-sha256\"; };
+            rekey = { retransmit_s = 1; retransmit_count = 1; activation_s = 1; deactivation_s = 2; }; }"
+    done
+    echo "node = { listen = \"$server\"; data_dir = \"$NETLAB_DIR/ks.data\"; node_key_file = \"$NETLAB_DIR/ks.key\"; };
+ike = { proposals = [ \"aes256-sha256-ecp256\" ]; }; signing = { algorithm = \"ecdsa256\"; };
+psk = ( { peer = \"10.0.0.0/8\"; secret_file = \"$NETLAB_DIR/psk\"; } );
+groups = ( $groups );" > "$NETLAB_DIR/ksd.conf"
+}
+
+write_agent_conf() { # NAME GROUP LOCAL DATAPATH
+    echo "group = { name = \"G$2\"; identity = $((100 + $2)); }; servers = ( \"$server\" ); local = { $3 };
+psk_file = \"$NETLAB_DIR/psk\"; ike = { proposals = [ \"aes256-sha256-ecp256\" ]; };
+datapath = { $4 }; status_socket = \"$NETLAB_DIR/$1.sock\"; state_file = \"$NETLAB_DIR/$1.state\";" > "$NETLAB_DIR/$1.conf"
+}
+
+write_router_conf() { # [DATAPATH]
+    local lans='"lan0"' wans='"wan0"' identity='port = 848;' i
+    if is lan1 twelfth; then for i in {10..19}; do lans+=", \"spare$i\""; done; fi
+    ! is lan1 'twelfth|routed' || lans+=', "lan1"'
+    is tunnel none || lans+=', "vx0"'
+    is wan1 unlisted || wans+=', "wan1"'
+    ! is identity wan || identity+=" address = \"$net.1.2\";"
+    ! is identity loopback || identity+=" address = \"$net.9.9\";"
+    is vrf none || identity+=' vrf = "red";'
+    write_agent_conf router "$group" "$identity" "backend = \"${setup[backends]%-*}\"; wan = [ $wans ]; lan = [ $lans ]; ${1:-}"
+}
+
+complain() { echo "$description: $*"; return 1; }
+logged() { local text; read -rd '' text < "$NETLAB_DIR/$1.log"; [[ $text == *$2* ]]; }
+# As netlab_wait, but without starting a process.
+await() { # SECONDS COMMAND...
+    local polls=$(($1 * 50 * ${NETLAB_PATIENCE:-1}))
+    until "${@:2}"; do
+        ((polls-- > 0)) || return 1
+        read -rt 0.02 -u "$silence" || true
     done
 }
-
-complain() { echo "$description $*"; return 1; }
-is_protecting() { [[ $(agent show crypto gdoi) == *'Data path'*': works'* ]]; }
-register() { start_agent router; netlab_wait 20 is_protecting || complain 'did not register'; }
 stop_now() { # NAME SIGNAL
     local pid
     [ -f "$NETLAB_DIR/$1.pid" ] || return 0
-    pid=$(< "$NETLAB_DIR/$1.pid")
+    read -r pid < "$NETLAB_DIR/$1.pid"
     kill "-$2" "$pid"
     wait "$pid"
     rm "$NETLAB_DIR/$1.pid"
 } 2> /dev/null
 
-remove_router() {
-    stop_now router "$1"
-    # Deleting a namespace removes its interfaces only later, and their peers' names are needed at once.
-    printf '%s\n' "link set "{wan0,wan1,lan0,lan1,port0}" group 9" 'link delete group 9' | ip_batch router -force 2> /dev/null
-    ip netns delete "$NETLAB-router"
+agent_command() { # NAME
+    command=("$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/$1.conf")
+    [ "$1" != router ] || ! is container userns || command=(nsenter -U -t "$(< "$NETLAB_DIR/container.pid")" --preserve-credentials "${command[@]}")
+}
+agent() { local command; agent_command router; netlab_in router "${command[@]}" "$@"; }
+log_is_clean() { ! logged "$1" Sanitizer && ! logged "$1" 'runtime error:' && ! logged "$1" 'sandbox denied'; }
+start_agent() {
+    local command
+    [ ! -s "$NETLAB_DIR/$1.log" ] || log_is_clean "$1" || complain "$(< "$NETLAB_DIR/$1.log")" || return
+    : > "$NETLAB_DIR/$1.log"
+    agent_command "$1"
+    netlab_start "$1" "$1" "${command[@]}"
+}
+await_policy() { await 10 logged "$1" INSTALL_POLICIES_SUCCESS || complain "$1 did not register"; }
+register() { start_agent router && await_policy router; }
+
+start_key_server() {
+    umask 077
+    mkdir -p "$NETLAB_DIR/ks.data"
+    mkfifo "$NETLAB_DIR/silence" && exec {silence}<> "$NETLAB_DIR/silence"
+    netlab_psk > /dev/null
+    write_server_conf
+    netlab_start ksd core "$NETLAB_BIN/ksd" -c "$NETLAB_DIR/ksd.conf"
+    netlab_wait 30 netlab_in core "$NETLAB_BIN/ksctl" show readyz
 }
 
-# As gm-agent-closed.service does, the guard is installed before any interface exists.
-boot_router() { new_namespaces router; agent close && build_router || complain 'cannot be built'; }
-
-reach_state() {
-    boot_router || return
-    case ${setup[state]} in
-    boot) ;;
-    unregistered)
-        echo "route add blackhole $server table $table" | ip_batch router
-        start_agent router
-        netlab_wait 20 agent show crypto gdoi ;;
-    reboot) register && netlab_wait 10 test -s "$NETLAB_DIR/router.state" && remove_router USR2 && boot_router ;;
-    *) register ;;
-    esac || return
-    netlab_start traffic core "$FLOWS" for 120000 "${all_flows[@]}"
-    if is state restarting; then stop_now router USR2; register || return; fi
-    if is state killed; then stop_now router KILL; fi
-    if [ "${SETUPS_PLANT:-0}" = 1 ]; then netlab_in router nft 'add element ip6 quorate_gdoi0_guard inside { wan1 }'; fi
-    change_router || complain 'cannot be changed'
+add_shared_namespaces() {
+    new_namespaces core h0 h1
+    printf '%s\n' 'link set lo up' "address add "{$server,192.168.250.1,fd00:250::1,203.0.113.5}" dev lo" | ip_batch core
+    add_far_site far host 203
 }
+setups_begin() { world=p add_shared_namespaces && add_shared_namespaces && start_key_server; }
 
-must_flow() { local lost; lost=$("$FLOWS" until 15000 "$@") || complain "no answer: $lost"; }
-explains() { explanation=$(agent explain 2>&1); [[ $explanation =~ $1 ]]; }
-guard_has_counted() { [[ $(netlab_in router nft list counters) =~ packets\ [1-9] ]]; }
-
-# explain stops at the first cause that it finds, so any blocked flow's cause is accepted.
-check_blocked_flows() {
-    local lost flow wanted='' blocked=()
-    lost=$("$FLOWS" until 400 "${!causes[@]}") && return
-    for flow in "${!causes[@]}"; do
-        [[ $lost != *"${flow%%,*} "* ]] || { wanted+="|${causes[$flow]}"; blocked+=("$flow"); }
+# Sends a command to differential.c. Succeeds unless it reports a fault, and collects the causes of excused flows.
+ask() {
+    local kind name text faults=0
+    echo "$*" >&"${oracle[1]}"
+    while read -r kind name text <&"${oracle[0]}" || { complain 'the traffic tool has ended'; return; }; [ "$kind" != 'done' ]; do
+        if [ "$kind" = closed ]; then closed_by[$text]+=" $name"
+        elif ((++faults <= ${SETUPS_FAULTS:-8})); then complain "${stage:+$stage: }$name $text"; fi
     done
-    netlab_start traffic core "$FLOWS" for 120000 "${blocked[@]}"
-    explains "${wanted#|}" || explains "${wanted#|}" || "$FLOWS" until 400 "${blocked[@]}" > /dev/null ||
-        complain "explain does not name the cause for $lost: $explanation"
+    ((faults == 0))
 }
 
-check_traffic() {
-    case ${setup[state]} in
-    running | restarting) must_flow "${promised[@]}" "${local_flows[@]}" && stop_now traffic TERM && check_blocked_flows ;;
-    unregistered) must_flow "${local_flows[@]}" && { explains 'FAILS.*(no key|branch is closed|waiting for)' || complain "explain does not name the cause: $explanation"; } ;;
-    killed) is lan1 late || must_flow "${local_flows[@]}" ;;
-    *) netlab_wait 10 guard_has_counted || complain 'the guard counted nothing' ;;
+# Disturbances. What the agent owns is whatever the router has and its twin lacks.
+
+added_lines() { # COMMAND...: sets "objects".
+    local plain line
+    plain=$'\n'$(netlab_in prouter "$@")$'\n' objects=()
+    while read -r line; do
+        [[ -z $line || $plain == *$'\n'"$line"?( )$'\n'* || $line == *'proto kernel'* ]] || objects+=("$line")
+    done <<< "$(netlab_in router "$@")"
+}
+
+find_nft_objects() { # KIND
+    local line table='' chain='' set='' element
+    while read -r line; do
+        case $line in
+        'table '*) table=${line#table } table=${table%% \{*} chain='' set=''; [ "$1" != table ] || [ "$table" = 'inet site' ] || objects+=("delete table $table") ;;
+        'chain '*) chain=${line#chain } chain=${chain%% *} set=''; [ "$1" != chain ] || [ "$table" = 'inet site' ] || objects+=("flush chain $table $chain") ;;
+        'set '* | 'map '*) set=${line#* } set=${set%% *} chain='' ;;
+        'elements = { '*) element=${line#*\{ } element=${element%%[,\}]*}
+            [ "$1" != element ] || [ "$table" = 'inet site' ] || objects+=("delete element $table $set { ${element%% : *} }") ;;
+        '}') chain='' ;;
+        *'# handle '*) [ "$1" != rule ] || [ "$table" = 'inet site' ] || [ -z "$chain" ] || objects+=("delete rule $table $chain handle ${line##* } # ${line% # *}") ;;
+        esac
+    done <<< "$(netlab_in router nft -a list ruleset)"
+}
+
+find_ipsec_objects() { # policy|state
+    local line mark
+    added_lines ip -o xfrm "$1"
+    for line in "${!objects[@]}"; do
+        mark=''
+        [[ ! ${objects[line]} =~ mark\ ([0-9a-fx]+)/([0-9a-fx]+) ]] || mark="mark ${BASH_REMATCH[1]} mask ${BASH_REMATCH[2]}"
+        [[ ${objects[line]} =~ ^([^\\]*)\\[[:space:]]*(dir\ [a-z]+|proto\ esp\ spi\ [0-9a-fx]+) ]] || { unset 'objects[line]'; continue; }
+        objects[line]="xfrm $1 delete ${BASH_REMATCH[1]} ${BASH_REMATCH[2]} $mark"
+    done
+    objects=("${objects[@]}")
+}
+
+find_devices() {
+    local line
+    added_lines sh -c 'cd /sys/class/net && printf "%s\n" *'
+    for line in "${!objects[@]}"; do [[ ${objects[line]} != churn* ]] || unset 'objects[line]'; done
+    objects=("${objects[@]}")
+}
+
+# Sets "objects" to the commands that disturb one object each, and "tool" to the program that reads them.
+find_disturbances() { # KIND
+    local family=4
+    next_random 2
+    ! is acl ipv6 && { is acl ipv4 || ((drawn == 0)); } || family=6
+    objects=() tool=(ip "-$family" -force -batch -)
+    case $1 in
+    flush) tool=(nft -f -) objects=("flush ruleset; $(site_rules)") ;;
+    saved) tool=(nft -f -)
+        is history saved || netlab_in router nft list ruleset > "$NETLAB_DIR/saved.nft"
+        objects=("flush ruleset; include \"$NETLAB_DIR/saved.nft\"") ;;
+    table | chain | rule | element) tool=(nft -f -); find_nft_objects "$1" ;;
+    route | routes) added_lines ip "-$family" route show table all
+        objects=("${objects[@]/#/route delete }") objects=("${objects[@]/ linkdown/}")
+        [ "$1" = route ] || printf -v objects '%s\n' "${objects[@]}"
+        [ "$1" = route ] || objects=("${objects[0]}") ;;
+    lookup) added_lines ip "-$family" -N rule
+        objects=("${objects[@]/:/}") objects=("${objects[@]/#/rule delete priority }") objects=("${objects[@]//ipproto-/}") ;;
+    device) find_devices; objects=("${objects[@]/#/link delete }") ;;
+    link-down) find_devices; objects=("${objects[@]/#/link set down dev }") ;;
+    policy) tool=(ip -batch -); find_ipsec_objects policy ;;
+    sa) tool=(ip -batch -); find_ipsec_objects state ;;
     esac
 }
 
-# A last datagram on the core's loopback interface proves that the detector works and has caught up.
-detector_is_current() { "$FLOWS" for 1 "$seed-end,$NETLAB-core,-,-,$server,7000,100"; logged wire "$seed-end"; }
-check_wire() {
-    local leaks
-    "$FLOWS" for 160 "${all_flows[@]}" "${forged[@]}" > /dev/null
-    netlab_wait 10 detector_is_current || complain 'the detector does not work' || return
-    leaks=$(grep -vE -e '-(end|denied.|forged.)$' "$NETLAB_DIR/wire.log" | sort -u)
-    [ -z "$leaks" ] || complain "LEAK: ${leaks//$'\n'/ }" || return
-    ! logged h0 forged || complain 'forged cleartext reached a host'
+has_failed() { [[ $(agent show crypto gdoi) =~ Data\ path\ *:\ failed ]]; }
+# Traffic must be back within five seconds, unless the agent reports the failure.
+recovers() { local faults; faults=$(ask judge open 5000) || has_failed || { echo "$faults"; false; }; }
+
+disturb_router() {
+    local n objects tool stage refusal
+    for n in 1 2 3; do
+        random=$(((seed << 8) + 128 + n))
+        find_disturbances "${setup[disturb-$n]}"
+        ((${#objects[@]} > 0)) || continue
+        next_random ${#objects[@]}
+        stage="after \"${objects[drawn]:0:150}\"" stage=${stage//$'\n'/; }
+        refusal=$(netlab_in router "${tool[@]}" <<< "${objects[drawn]}" 2>&1) || echo "# not applied $stage: ${refusal%%$'\n'*}"
+        recovers && ask leaks || return
+    done
+}
+
+# One setup.
+
+# Creates and deletes interfaces in the background, among 200 others, so that the kernel interrupts netlink dumps.
+start_churn() {
+    local i
+    for i in {1..100}; do echo "link add churn-a$i group 7 type veth peer name churn-b$i"; done | ip_batch router
+    for i in {1..1000}; do
+        echo "link add churn$i group 8 type veth peer name churn-c$i group 8"
+        ((i % 50 > 0)) || echo 'link delete group 8'
+        read -rt 0.005 -u "$silence"
+    done > >(ip_batch router) &
+    echo $! > "$NETLAB_DIR/churn.pid"
+    for i in {1..12}; do agent close && netlab_in router nft flush ruleset || complain 'close failed while interfaces changed' || return; done
+}
+
+# As gm-agent-closed.service does, the guard is installed before any interface exists.
+boot_router() { # [RULESET]
+    new_router_namespace || return
+    is churn none || start_churn || return
+    [ $# = 0 ] || netlab_in router nft -f "$1" || return
+    agent close || complain 'close failed' || return
+    build_router || complain 'cannot be built'
+}
+shut_down() { stop_now router USR2; stop_now churn KILL; remove_router; }
+
+set_group_mode() { # [RECEIVE_ONLY_ACL]
+    write_server_conf "$@"
+    kill -HUP "$(< "$NETLAB_DIR/ksd.pid")"
+}
+has_direction() { [[ $("$NETLAB_BIN/gm-agent" -s "$NETLAB_DIR/$1.sock" show crypto gdoi) =~ Direction\ *:\ $2 ]]; }
+await_direction() { netlab_wait 20 has_direction router "$1" && netlab_wait 20 has_direction far "$1" || complain "the direction is not $1"; }
+
+# Traffic starts in receive-only mode. Once the agents report encryption, they have five seconds to end the cleartext.
+roll_out() {
+    local stage='after receive-only mode'
+    set_group_mode "${setup[acl]}"
+    await_direction 'Inbound Only' && ask start all && ask judge open 100 > /dev/null
+    set_group_mode
+    await_direction Both && recovers && ask forget
+}
+
+# Earlier boots leave a ruleset that was saved in receive-only mode, and the stored ACL.
+make_history() {
+    is history saved || is state reboot || return 0
+    boot_router || return
+    if is history saved; then
+        write_router_conf 'direction = "receive-only";'
+        register && netlab_in router nft list ruleset > "$NETLAB_DIR/saved.nft" || return
+        stop_now router USR2
+        write_router_conf
+        rm -f "$NETLAB_DIR/router.state"
+    fi
+    if is state reboot; then register && await 10 test -s "$NETLAB_DIR/router.state" || return; fi
+    shut_down
+}
+
+reach_state() {
+    local ruleset=()
+    ! is history saved || ruleset=("$NETLAB_DIR/saved.nft")
+    make_history && boot_router "${ruleset[@]}" && await_policy far || return
+    # Before its first registration, a member has no ACL to apply to its own packets.
+    if is state reboot; then ask start all; else ask start forwarded; fi || return
+    case ${setup[state]} in
+    boot | reboot) ;;
+    unregistered)
+        echo "route add blackhole $server table $table" | ip_batch router
+        start_agent router && await 10 logged router GM_CM_ATTACH ;;
+    *) register && ask start all && { ! is history rollout || { ask leaks && roll_out; }; } ;;
+    esac || return
+    if is state restarting; then stop_now router USR2; register || return; fi
+    if is state killed; then stop_now router KILL; fi
+    if [ "${SETUPS_PLANT:-0}" = 1 ]; then agent open; fi
+    stop_now churn KILL
+    change_router || complain 'cannot be changed'
+}
+
+# explain stops at the first failure, so the cause of any closed flow is accepted.
+names_a_cause() { # PATTERN
+    local said
+    said=$(agent show crypto gdoi)
+    [[ $said =~ $1 ]] || { said=$(agent explain 2>&1); [[ $said =~ $1 ]]; } ||
+        complain "neither status nor explain names the cause for${closed_by[*]}: $said"
+}
+
+judge_running() {
+    local cause patterns=''
+    ask judge traced "${SETUPS_WAIT_MS:-10000}" && ask leaks || return
+    for cause in "${!closed_by[@]}"; do
+        patterns+="|${cause_patterns[$cause]}"
+        excused[$cause]=$((${excused[$cause]:-0} + 1))
+    done
+    [ -z "$patterns" ] || names_a_cause "${patterns#|}" || return
+    ! is routing ecmp || [ -n "$patterns" ] || ask spread || return
+    disturb_router && { ! is queues bulk || [ -n "${closed_by[masquerade]:-}" ] || has_failed || ask bulk; }
+}
+
+judge_closed() {
+    excused[no-keys]=$((${excused[no-keys]:-0} + 1))
+    ask judge closed "${SETUPS_WAIT_MS:-10000}" || return
+    ! is state unregistered || names_a_cause 'Registration status *: Regis?tering|FAILS.*(no key|branch is closed|waiting for)'
 }
 
 setup_prepare() {
-    table=main
+    table=main active=1
     is vrf none || table=10
-    rm -f "$NETLAB_DIR/router.state"
-    truncate -s 0 "$NETLAB_DIR"/{wire,h0,router}.log
+    ! is routing failover || active=2
+    for group in "${!acls[@]}"; do ! is acl "${acls[group]}" || break; done
+    rm -f "$NETLAB_DIR"/{router,far}.state
     write_router_conf
-    plan_flows
+}
+
+start_far_agent() {
+    local lans='"lan0"'
+    is tunnel none || lans+=', "vx0"'
+    write_agent_conf far "$group" 'address = "10.0.203.2";' "backend = \"${setup[backends]#*-}\"; wan = \"wan0\"; lan = [ $lans ];"
+    start_agent far
+}
+
+measure_baseline() {
+    local world=p
+    new_router_namespace && build_router && change_router || complain 'cannot be built without the agent' || return
+    print_plan >&"${oracle[1]}"
+    ask baseline
 }
 
 # Checks the setup that setup_draw chose.
 setup_check() {
-    local result=0
+    local result=1 stage='' input output pid oracle
+    local -A closed_by=()
     setup_prepare
-    if reach_state; then
-        check_traffic || result=1
-        check_wire || result=1
-    else
-        result=1
+    coproc tool_process { exec "$DIFFERENTIAL" "$NETLAB-p" "$NETLAB-" "$NETLAB_DIR/router.sock" "${SETUPS_PACE_MS:-1}"; }
+    # Unlike a coprocess's own descriptors, these copies are inherited by subshells.
+    exec {output}<&"${tool_process[0]}" {input}>&"${tool_process[1]}"
+    oracle=("$output" "$input") pid=$!
+    if start_far_agent && measure_baseline && reach_state; then
+        if is state 'running|restarting'; then judge_running; else judge_closed; fi
+        result=$?
+        ask leaks || result=1
     fi
-    stop_now traffic TERM
-    [ $result = 0 ] || { eval "${SETUPS_DEBUG:-}"; tail -n 5 "$NETLAB_DIR/router.log"; }
-    remove_router USR2
-    ! grep -E 'Sanitizer|runtime error:|sandbox denied' "$NETLAB_DIR/router.log" && return $result
+    [ $result = 0 ] || eval "${SETUPS_DEBUG:-tail -n 3 \"\$NETLAB_DIR/router.log\"}"
+    kill "$pid"
+    wait "$pid" 2> /dev/null
+    exec {input}>&- {output}<&-
+    stop_now far TERM
+    shut_down
+    world=p remove_router
+    return $result
+}
+
+all_values_were_drawn() {
+    local value missing=''
+    for value in "${!offered[@]}"; do [ -n "${covered[$value]:-}" ] || missing+=" $value"; done
+    [ -z "$missing" ] || { echo "never drawn:$missing"; false; }
 }
 
 setups_run() { # FIRST_SEED COUNT
-    local n
+    local n cause
     for ((n = $1; n < $1 + $2; n++)); do
         setup_draw $n
         check "$description" setup_check
     done
+    [ -n "${SEED:-}${ROUNDS:-}${SETUPS_FORCE:-}" ] || check "the setups cover every value of every dimension" all_values_were_drawn
+    for cause in "${!excused[@]}"; do echo "# setups with flows that failed closed, cause $cause: ${excused[$cause]}"; done
 }

@@ -1,4 +1,4 @@
-/* flows.c - sends, echoes and detects the marked UDP datagrams of the router setup generator.
+/* flows.c - sends, echoes and detects the marked UDP datagrams of end-to-end tests.
  *
  *   flows echo                   answers datagrams, and prints those whose label contains "forged"
  *   flows watch                  prints marked payloads that this namespace receives on any interface

@@ -89,6 +89,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cp deploy/netlab.sh tests/lib/router_setups.sh tests/vm/guest/{lib,shaken}.sh docs/how-to/firewall.md "$work/suite/"
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
     printf "%s\n" "QUORATE_LONG=${QUORATE_LONG:-0}" "SEED=${SEED:-}" "ROUNDS=${ROUNDS:-}" "CIPHER=${CIPHER:-}" > "$work/suite/environment" # the last three: firewall.sh
+    for name in "${!SETUPS_@}"; do printf '%s=%q\n' "$name" "${!name}"; done >> "$work/suite/environment"
     cp "$work/$2.cpio" "$work/init.cpio"
     (cd "$work" && find suite | cpio -o -H newc --quiet >> init.cpio)
     rm -f "$work/disk" && truncate -s ${out_mb}M "$work/disk"

@@ -11,7 +11,7 @@ check() { # check TEXT COMMAND...
     local text=$1
     shift
     if "$@" > /tmp/check.log 2>&1; then passed=$((passed + 1)); echo "ok - $text"
-    else failed=$((failed + 1)); echo "NOT OK - $text"; head -c 600 /tmp/check.log; fi
+    else failed=$((failed + 1)); echo "NOT OK - $text"; head -c "${CHECK_LOG_BYTES:-600}" /tmp/check.log; fi
 }
 not() { ! "$@"; }
 

@@ -1,12 +1,16 @@
 # shellcheck shell=bash
-# Generated branch routers with VRFs, 802.1Q and the xfrm back end. SEED is the first seed and ROUNDS the number of setups.
+# Generated branch routers with the xfrm backend, mixed pairs, VRFs, 802.1Q, routed multicast and flowtables.
+# SEED is the first seed and ROUNDS the number of setups.
 # shellcheck source=tests/vm/guest/lib.sh
 . /suite/lib.sh
 # shellcheck source=tests/lib/router_setups.sh
 . /suite/router_setups.sh
-FLOWS=flows
+DIFFERENTIAL=differential
 SETUPS_KERNEL=1
+SETUPS_PACE_MS=10
+CHECK_LOG_BYTES=20000
 
-check "the key server and the remote sites are ready" setups_begin
-[ "$failed" != 0 ] || setups_run "${SEED:-1}" "${ROUNDS:-$((QUORATE_LONG == 1 ? 30 : 10))}"
+modprobe br_netfilter
+check "the key server is ready" setups_begin
+[ "$failed" != 0 ] || setups_run "${SEED:-1}" "${ROUNDS:-$((QUORATE_LONG == 1 ? 60 : 10))}"
 suite_end

@@ -1,0 +1,922 @@
+/* differential.c - sends the same UDP flows through a router without gm-agent and through its twin with
+ * gm-agent, and judges the difference. tests/lib/router_setups.sh builds the routers and drives this program.
+ *
+ *   differential PLAIN_PREFIX AGENT_PREFIX STATUS_SOCKET PACE_MS
+ *
+ * The prefixes lead the namespace names of the two networks. Everything that arrives in the namespace "core"
+ * has crossed an uplink, and "core" is not a group member. Standard input has one command per line, see
+ * `commands`. A command that judges prints its findings and then "done". Between commands, one datagram is
+ * sent every PACE_MS, so that leaks are also found while the script changes the router. */
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE
+#endif
+#include <arpa/inet.h>
+#include <err.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/if_ether.h>
+#include <linux/if_packet.h>
+#include <linux/pkt_sched.h>
+#include <linux/rtnetlink.h>
+#include <net/if.h>
+#include <sched.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/ioctl.h>
+#include <sys/un.h>
+#include <time.h>
+#include <unistd.h>
+
+#define MARKER "SECRET!!"
+
+enum {
+    FLOW_MAX = 192,
+    ACL_MAX = 32,
+    WORD_MAX = 16,
+    NAME_LEN = 48,
+    TEXT_LEN = 256,
+    BUFFER_LEN = 65536,
+    CLASS_MAX = 256,
+    SOCKET_MAX = 4 * FLOW_MAX,
+    FIRST_PORT = 7100,
+    BLOCK_LEN = 16,    /* The AES block, to which ESP pads. */
+    ESP_OVERHEAD = 40, /* The header, IV and ICV of aes256-sha256. */
+    SMALL_LEN = 160,
+    LARGE_LEN = 1200,
+    ROUND_MS_MAX = 200,
+    BASELINE_MS = 10000,
+    EXCUSED_MS = 300,
+    BULK_BURSTS = 120,
+    BULK_BURST_LEN = 50,
+    VOICE_LOST_MAX = 2,
+    VOICE_WAIT_MS = 1000,
+    LIFETIME_S = 600
+};
+enum network { PLAIN, AGENT, NETWORKS };
+enum action { DENY, PERMIT, EXEMPT };
+
+/* IPv4 addresses are IPv4-mapped throughout. */
+struct endpoint {
+    struct in6_addr address;
+    unsigned port;
+};
+
+struct selector {
+    struct endpoint at; /* Port 0 matches any port. */
+    unsigned bits;
+};
+
+struct entry {
+    enum action action;
+    struct selector source, destination;
+};
+
+/* The payload repeats this, so that every fragment and every ICMP quotation carries it. */
+struct stamp {
+    char marker[8];
+    uint32_t flow, epoch;
+};
+
+struct observation {
+    enum { NOTHING, CLEARTEXT, ESP } wire;
+    char uplink[IF_NAMESIZE];
+    struct endpoint source, destination; /* On the wire. */
+    unsigned length, dscp, spi;
+    unsigned delivered, delivered_dscp;
+    struct endpoint delivered_from;
+    bool queued;
+};
+
+struct flow {
+    char name[NAME_LEN], from[NAME_LEN], to[NAME_LEN], device[NAME_LEN], join[NAME_LEN], excuse[NAME_LEN];
+    struct endpoint source, destination;
+    unsigned length, dscp, queue_class;
+    bool dont_fragment, tunnel, any_uplink, required, bulk;
+    struct flow *request; /* The flow that this one answers. */
+    int sender[NETWORKS], receiver[NETWORKS];
+    struct endpoint peer[NETWORKS]; /* Where an answer to this flow goes. */
+    struct observation seen[NETWORKS];
+    bool is_protected, may_be_exempt;
+    unsigned exempt_port;
+    char leaked_on[IF_NAMESIZE];
+    bool intruded;
+};
+
+static struct entry acl[ACL_MAX];
+static struct flow flows[FLOW_MAX];
+static struct {
+    int fd;
+    enum network network;
+    const char *place; /* NULL for the packet socket. */
+} sockets[SOCKET_MAX];
+static unsigned acl_count, flow_count, socket_count, epoch;
+static const char *prefix[NETWORKS], *status_socket;
+static char vrf[NAME_LEN], listing[BUFFER_LEN];
+static uint8_t buffer[BUFFER_LEN];
+static int poller, wire_socket[NETWORKS], route_socket[NETWORKS];
+static bool started, router_has_acl;
+
+#define EACH_FLOW(flow) for (struct flow *flow = flows; flow < flows + flow_count; flow++)
+#define COPY(array, text) snprintf(array, sizeof(array), "%s", text)
+
+static bool equal(const char *a, const char *b)
+{
+    return strcmp(a, b) == 0;
+}
+
+static unsigned number(const char *text)
+{
+    return (unsigned)strtoul(text, NULL, 0);
+}
+
+static long now_ms(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
+static bool is_ipv4(const struct endpoint *at)
+{
+    return IN6_IS_ADDR_V4MAPPED(&at->address);
+}
+
+static bool same_address(const struct endpoint *a, const struct endpoint *b)
+{
+    return IN6_ARE_ADDR_EQUAL(&a->address, &b->address);
+}
+
+static struct endpoint endpoint_of(const void *address, bool ipv4, unsigned port)
+{
+    struct endpoint at = {.address.s6_addr = {[10] = 0xff, 0xff}, .port = port};
+    memcpy(at.address.s6_addr + (ipv4 ? 12 : 0), address, ipv4 ? 4 : 16);
+    return at;
+}
+
+static struct endpoint endpoint_parse(const char *address, const char *port)
+{
+    uint8_t bytes[16];
+    bool ipv4 = strchr(address, ':') == NULL;
+    if (inet_pton(ipv4 ? AF_INET : AF_INET6, address, bytes) != 1)
+        errx(2, "invalid address %s", address);
+    return endpoint_of(bytes, ipv4, number(port));
+}
+
+/* The result is valid until the fourth following call. */
+static const char *address_text(const struct endpoint *at)
+{
+    static char texts[4][INET6_ADDRSTRLEN];
+    static unsigned next;
+    return inet_ntop(is_ipv4(at) ? AF_INET : AF_INET6, at->address.s6_addr + (is_ipv4(at) ? 12 : 0),
+                     texts[next++ % 4], INET6_ADDRSTRLEN);
+}
+
+/* The ACL matcher. All flows are UDP, so the script passes only the entries that can match UDP. */
+
+static bool selects(const struct selector *selector, const struct endpoint *at)
+{
+    for (unsigned bit = 0; bit < selector->bits; bit++)
+        if ((selector->at.address.s6_addr[bit / 8] ^ at->address.s6_addr[bit / 8]) & (0x80U >> bit % 8))
+            return false;
+    return is_ipv4(&selector->at) == is_ipv4(at) && (selector->at.port == 0 || selector->at.port == at->port);
+}
+
+static const struct entry *acl_find(const struct endpoint *source, const struct endpoint *destination,
+                                    bool exemptions)
+{
+    for (const struct entry *entry = acl; entry < acl + acl_count; entry++)
+        if ((entry->action == EXEMPT) == exemptions && selects(&entry->source, source) &&
+            selects(&entry->destination, destination))
+            return entry;
+    return NULL;
+}
+
+static bool acl_protects(const struct endpoint *source, const struct endpoint *destination)
+{
+    const struct entry *entry = acl_find(source, destination, false);
+    return entry != NULL && entry->action == PERMIT;
+}
+
+static bool is_forged(const struct flow *flow)
+{
+    return equal(flow->from, "core");
+}
+
+static bool is_inbound(const struct flow *flow)
+{
+    return is_forged(flow) || equal(flow->from, "host");
+}
+
+static bool is_local(const struct flow *flow)
+{
+    return !is_forged(flow) && flow->seen[PLAIN].wire == NOTHING;
+}
+
+static bool is_unbound(const struct flow *flow)
+{
+    static const uint8_t zero[16];
+    size_t at = is_ipv4(&flow->source) ? 12 : 0;
+    return memcmp(flow->source.address.s6_addr + at, zero, sizeof(zero) - at) == 0;
+}
+
+/* A flow is protected if the ACL matches it as it is sent, or as it crosses the uplink without the agent. */
+static void classify(struct flow *flow)
+{
+    const struct observation *plain = &flow->seen[PLAIN];
+    if (is_local(flow))
+        return;
+    flow->is_protected =
+        (!flow->tunnel && !is_unbound(flow) && acl_protects(&flow->source, &flow->destination)) ||
+        (plain->wire == CLEARTEXT && acl_protects(&plain->source, &plain->destination));
+    const struct entry *entry = acl_find(&flow->source, &flow->destination, true);
+    flow->may_be_exempt = entry != NULL;
+    if (entry != NULL)
+        flow->exempt_port = entry->source.at.port != 0 ? entry->source.at.port : entry->destination.at.port;
+}
+
+/* Sockets. */
+
+static void enter(enum network network, const char *place)
+{
+    char path[TEXT_LEN];
+    snprintf(path, sizeof(path), "/run/netns/%s%s", prefix[network], place);
+    int fd = open(path, O_RDONLY);
+    if (fd < 0 || setns(fd, CLONE_NEWNET) != 0)
+        err(2, "%s", path);
+    close(fd);
+}
+
+static void set_option(int fd, int level, int name, int value)
+{
+    if (setsockopt(fd, level, name, &value, sizeof(value)) != 0)
+        err(2, "socket option %d of level %d", name, level);
+}
+
+static int watch(int fd, enum network network, const char *place)
+{
+    struct epoll_event event = {.events = EPOLLIN, .data.u32 = socket_count};
+    if (socket_count == SOCKET_MAX || epoll_ctl(poller, EPOLL_CTL_ADD, fd, &event) != 0)
+        err(2, "cannot watch a socket");
+    sockets[socket_count].fd = fd;
+    sockets[socket_count].network = network;
+    sockets[socket_count++].place = place;
+    return fd;
+}
+
+static struct sockaddr_in6 socket_address(const struct endpoint *at)
+{
+    return (struct sockaddr_in6){
+        .sin6_family = AF_INET6, .sin6_addr = at->address, .sin6_port = htons((uint16_t)at->port)};
+}
+
+static int open_udp(enum network network, const char *place, const char *device, const struct endpoint *at)
+{
+    enter(network, place);
+    int fd = socket(AF_INET6, SOCK_DGRAM | SOCK_NONBLOCK, 0);
+    set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
+    set_option(fd, IPPROTO_IP, IP_FREEBIND, 1); /* The address may be added later. */
+    set_option(fd, IPPROTO_IP, IP_RECVTOS, 1);
+    set_option(fd, IPPROTO_IPV6, IPV6_RECVTCLASS, 1);
+    if (device[0] == '\0' && equal(place, "router"))
+        device = vrf;
+    struct sockaddr_in6 address = socket_address(at);
+    if (setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, device, (socklen_t)strlen(device)) != 0 ||
+        bind(fd, (struct sockaddr *)&address, sizeof(address)) != 0)
+        err(2, "cannot bind to %s port %u in %s", address_text(at), at->port, place);
+    return watch(fd, network, place);
+}
+
+static void join_group(int fd, const struct flow *flow)
+{
+    struct ipv6_mreq six = {flow->destination.address, if_nametoindex(flow->join)};
+    struct ip_mreqn four = {.imr_ifindex = (int)six.ipv6mr_interface};
+    memcpy(&four.imr_multiaddr, flow->destination.address.s6_addr + 12, 4);
+    if (is_ipv4(&flow->destination) ? setsockopt(fd, IPPROTO_IP, IP_ADD_MEMBERSHIP, &four, sizeof(four))
+                                    : setsockopt(fd, IPPROTO_IPV6, IPV6_JOIN_GROUP, &six, sizeof(six)))
+        err(2, "%s cannot join its group", flow->name);
+}
+
+static void open_flow(struct flow *flow, enum network network)
+{
+    if (flow->request != NULL) {
+        flow->sender[network] = flow->request->receiver[network];
+        return;
+    }
+    int fd = flow->sender[network] = open_udp(network, flow->from, flow->device, &flow->source);
+    set_option(fd, IPPROTO_IP, IP_TOS, (int)flow->dscp << 2);
+    set_option(fd, IPPROTO_IPV6, IPV6_TCLASS, (int)flow->dscp << 2);
+    set_option(fd, IPPROTO_IP, IP_MULTICAST_TTL, 8);
+    set_option(fd, IPPROTO_IP, IP_MTU_DISCOVER, flow->dont_fragment ? IP_PMTUDISC_DO : IP_PMTUDISC_DONT);
+    set_option(fd, IPPROTO_IPV6, IPV6_DONTFRAG, flow->dont_fragment);
+    set_option(fd, IPPROTO_IPV6, IPV6_AUTOFLOWLABEL, 0);
+    if (flow->bulk) /* Queued packets are charged to this socket. */
+        set_option(fd, SOL_SOCKET, SO_SNDBUFFORCE, 64 << 20);
+    flow->receiver[network] = open_udp(network, flow->to, flow->join, &flow->destination);
+    if (flow->join[0] != '\0')
+        join_group(flow->receiver[network], flow);
+}
+
+static void open_network(enum network network)
+{
+    enter(network, "core");
+    int fd = wire_socket[network] = socket(AF_PACKET, SOCK_DGRAM | SOCK_NONBLOCK, htons(ETH_P_ALL));
+    set_option(fd, SOL_SOCKET, SO_RCVBUFFORCE, 8 << 20);
+    set_option(fd, SOL_PACKET, PACKET_IGNORE_OUTGOING, 1);
+    watch(fd, network, NULL);
+    enter(network, "router");
+    route_socket[network] = socket(AF_NETLINK, SOCK_RAW, NETLINK_ROUTE);
+    EACH_FLOW(flow)
+    open_flow(flow, network);
+}
+
+/* A sender that sets DF shrinks its datagram to the path MTU that its kernel has learned. */
+static void send_flow(const struct flow *flow, enum network network)
+{
+    static struct stamp payload[BUFFER_LEN / sizeof(struct stamp)];
+    const struct endpoint *to = flow->request != NULL ? &flow->request->peer[network] : &flow->destination;
+    bool is_routers = equal(flow->from, "router") || equal(flow->to, "router");
+    if (to->port == 0 || (network == AGENT && is_routers && !router_has_acl))
+        return;
+    struct stamp stamp = {.flow = (uint32_t)(flow - flows), .epoch = epoch};
+    memcpy(stamp.marker, MARKER, sizeof(stamp.marker));
+    for (size_t i = 0; i <= flow->length / sizeof(stamp); i++)
+        payload[i] = stamp;
+    struct sockaddr_in6 address = socket_address(to);
+    size_t len = flow->length - (is_ipv4(to) ? 28 : 48);
+    while (sendto(flow->sender[network], payload, len, 0, (struct sockaddr *)&address, sizeof(address)) < 0 &&
+           errno == EMSGSIZE && len > LARGE_LEN)
+        len -= 2;
+}
+
+/* Observation. */
+
+static struct flow *stamped_flow(size_t len)
+{
+    struct stamp stamp;
+    const uint8_t *at = memmem(buffer, len, MARKER, sizeof(stamp.marker));
+    if (at == NULL || at + sizeof(stamp) > buffer + len)
+        return NULL;
+    memcpy(&stamp, at, sizeof(stamp));
+    return stamp.flow < flow_count && stamp.epoch == epoch ? &flows[stamp.flow] : NULL;
+}
+
+static unsigned read_u16(const uint8_t *at)
+{
+    return (unsigned)at[0] << 8 | at[1];
+}
+
+/* Returns the protocol of the IP packet in the buffer, or 0 for a fragment other than the first. */
+static unsigned parse_packet(struct observation *out, bool ipv4)
+{
+    unsigned protocol = buffer[ipv4 ? 9 : 6];
+    const uint8_t *next = buffer + (ipv4 ? 20 : 40);
+    if (ipv4 && (read_u16(buffer + 6) & 0x1fff) != 0)
+        return 0;
+    if (!ipv4 && protocol == IPPROTO_FRAGMENT) {
+        protocol = read_u16(next + 2) >> 3 == 0 ? next[0] : 0;
+        next += 8;
+    }
+    out->source = endpoint_of(buffer + (ipv4 ? 12 : 8), ipv4, read_u16(next));
+    out->destination = endpoint_of(buffer + (ipv4 ? 16 : 24), ipv4, read_u16(next + 2));
+    out->spi = read_u16(next) << 16 | read_u16(next + 2);
+    out->dscp = ipv4 ? buffer[1] >> 2 : (read_u16(buffer) >> 6) & 0x3f;
+    out->length = ipv4 ? read_u16(buffer + 2) : read_u16(buffer + 4) + 40;
+    return protocol;
+}
+
+/* ESP keeps the destination address. Small flows to one destination differ in length by whole cipher blocks,
+ * and each large flow has a destination of its own. */
+static struct flow *encrypted_flow(const struct observation *esp)
+{
+    EACH_FLOW(flow)
+    {
+        const struct observation *plain = &flow->seen[PLAIN];
+        unsigned padded = (plain->length + 2 + BLOCK_LEN - 1) / BLOCK_LEN * BLOCK_LEN;
+        unsigned expected = (is_ipv4(&esp->destination) ? 20 : 40) + ESP_OVERHEAD + padded;
+        const struct endpoint *to = flow->request != NULL ? &flow->request->peer[AGENT] : &plain->destination;
+        if (plain->wire == CLEARTEXT && same_address(to, &esp->destination) &&
+            (flow->length > LARGE_LEN ? esp->length > LARGE_LEN : esp->length == expected))
+            return flow;
+    }
+    return NULL;
+}
+
+static bool observe_wire(enum network network)
+{
+    struct sockaddr_ll from = {0};
+    socklen_t from_len = sizeof(from);
+    ssize_t len = recvfrom(wire_socket[network], buffer, BUFFER_LEN, 0, (struct sockaddr *)&from, &from_len);
+    bool ipv4 = from.sll_protocol == htons(ETH_P_IP);
+    if (len < 0 || (!ipv4 && from.sll_protocol != htons(ETH_P_IPV6)))
+        return len >= 0;
+    struct observation packet = {0};
+    unsigned protocol = parse_packet(&packet, ipv4);
+    struct flow *marked = stamped_flow((size_t)len);
+    struct flow *flow = marked == NULL && protocol == IPPROTO_ESP ? encrypted_flow(&packet) : marked;
+    struct ifreq device = {.ifr_ifindex = from.sll_ifindex};
+    if (flow == NULL || is_forged(flow) || ioctl(wire_socket[network], SIOCGIFNAME, &device) != 0)
+        return true;
+    if (marked != NULL && network == AGENT)
+        COPY(flow->leaked_on, device.ifr_name);
+    if (marked != NULL && protocol != IPPROTO_UDP)
+        return true;
+    struct observation *seen = &flow->seen[network];
+    seen->wire = marked != NULL ? CLEARTEXT : ESP;
+    COPY(seen->uplink, device.ifr_name);
+    seen->source = packet.source;
+    seen->destination = packet.destination;
+    seen->length = packet.length;
+    seen->dscp = packet.dscp;
+    seen->spi = packet.spi;
+    return true;
+}
+
+static bool observe_delivery(int fd, enum network network, const char *place)
+{
+    struct sockaddr_in6 from;
+    struct cmsghdr control[4];
+    struct iovec data = {buffer, BUFFER_LEN};
+    struct msghdr message = {&from, sizeof(from), &data, 1, control, sizeof(control), 0};
+    ssize_t len = recvmsg(fd, &message, 0);
+    struct flow *flow = len > 0 ? stamped_flow((size_t)len) : NULL;
+    if (flow == NULL || !equal(flow->to, place))
+        return len >= 0;
+    struct observation *seen = &flow->seen[network];
+    seen->delivered++;
+    seen->delivered_from = flow->peer[network] = endpoint_of(&from.sin6_addr, false, ntohs(from.sin6_port));
+    int traffic_class = *CMSG_DATA(control);
+    if (control->cmsg_level == IPPROTO_IPV6)
+        memcpy(&traffic_class, CMSG_DATA(control), sizeof(traffic_class));
+    seen->delivered_dscp = (unsigned)traffic_class >> 2;
+    flow->intruded |= network == AGENT && is_forged(flow);
+    return true;
+}
+
+/* Returns whether a command is waiting. */
+static bool observe(int wait_ms)
+{
+    struct epoll_event events[SOCKET_MAX];
+    bool has_command = false;
+    int count = epoll_wait(poller, events, SOCKET_MAX, wait_ms);
+    for (int i = 0; i < count; i++) {
+        unsigned n = events[i].data.u32;
+        if (n == SOCKET_MAX)
+            has_command = true;
+        else
+            while (sockets[n].place == NULL
+                       ? observe_wire(sockets[n].network)
+                       : observe_delivery(sockets[n].fd, sockets[n].network, sockets[n].place))
+                continue;
+    }
+    return has_command;
+}
+
+/* Sums the packet counters of the router's tc classes over its uplinks, by minor number. */
+static void count_classes(enum network network, unsigned out[CLASS_MAX])
+{
+    memset(out, 0, CLASS_MAX * sizeof(*out));
+    for (int uplink = 0; uplink < 2; uplink++) {
+        static struct nlmsghdr reply[BUFFER_LEN / sizeof(struct nlmsghdr)];
+        struct ifreq device = {0};
+        snprintf(device.ifr_name, IF_NAMESIZE, "wan%d", uplink);
+        if (ioctl(route_socket[network], SIOCGIFINDEX, &device) != 0)
+            err(2, "%s", device.ifr_name);
+        struct {
+            struct nlmsghdr header;
+            struct tcmsg body;
+        } request = {{sizeof(request), RTM_GETTCLASS, NLM_F_REQUEST | NLM_F_DUMP, 0, 0},
+                     {.tcm_ifindex = device.ifr_ifindex}};
+        send(route_socket[network], &request, sizeof(request), 0);
+        for (bool more = true; more;) {
+            ssize_t len = recv(route_socket[network], reply, sizeof(reply), 0);
+            more = len > 0;
+            for (struct nlmsghdr *at = reply; more && NLMSG_OK(at, len); at = NLMSG_NEXT(at, len)) {
+                const struct tcmsg *body = NLMSG_DATA(at);
+                more = at->nlmsg_type == RTM_NEWTCLASS;
+                int left = more ? (int)TCA_PAYLOAD(at) : 0;
+                for (struct rtattr *item = TCA_RTA(body); RTA_OK(item, left); item = RTA_NEXT(item, left)) {
+                    struct tc_stats stats;
+                    if (item->rta_type != TCA_STATS)
+                        continue;
+                    memcpy(&stats, RTA_DATA(item), sizeof(stats));
+                    out[body->tcm_handle % CLASS_MAX] += stats.packets;
+                }
+            }
+        }
+    }
+}
+
+/* Sends what "gm-agent COMMAND" sends, which saves a process per flow. The answer is empty without an agent. */
+static const char *ask_agent(const char *command)
+{
+    static char answer[BUFFER_LEN];
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    COPY(address.sun_path, status_socket);
+    int fd = socket(AF_UNIX, SOCK_STREAM, 0);
+    ssize_t len = 0;
+    if (connect(fd, (struct sockaddr *)&address, sizeof(address)) == 0 && dprintf(fd, "%s\n", command) > 0)
+        len = recv(fd, answer, sizeof(answer) - 1, MSG_WAITALL);
+    close(fd);
+    answer[len > 0 ? len : 0] = '\0';
+    return answer;
+}
+
+/* Judgement. */
+
+/* An exemption counts only if it is on the script's list and a running agent lists its port too. */
+static bool is_exempt(const struct flow *flow)
+{
+    char port[NAME_LEN];
+    snprintf(port, sizeof(port), " %u", flow->exempt_port);
+    return flow->may_be_exempt && (listing[0] == '\0' || strstr(listing, port) != NULL);
+}
+
+static const char *broken_secrecy(const struct flow *flow)
+{
+    static char text[TEXT_LEN];
+    bool is_secret = is_local(flow) ? acl_protects(&flow->source, &flow->destination) : flow->is_protected;
+    if (!is_secret || is_exempt(flow))
+        return NULL;
+    snprintf(text, sizeof(text), "LEAK: cleartext on %s", flow->leaked_on);
+    return flow->leaked_on[0] != '\0' ? text : flow->intruded ? "LEAK: forged cleartext was delivered" : NULL;
+}
+
+/* The agent may give an unbound socket a source address that the ACL protects, and the manual's firewall rules
+ * exempt protected packets from masquerading. */
+static bool has_right_source(const struct flow *flow, const struct endpoint *plain,
+                             const struct endpoint *got)
+{
+    if (same_address(plain, got))
+        return true;
+    if (flow->seen[AGENT].wire != ESP)
+        return false;
+    if (is_unbound(flow))
+        return acl_protects(got, &flow->destination);
+    return same_address(got, &flow->source) && acl_protects(got, &flow->destination) &&
+           (!flow->required || is_inbound(flow));
+}
+
+#define DIFFERS(...) (snprintf(text, sizeof(text), __VA_ARGS__), text)
+
+/* The table of the promise. Returns NULL if the flow is treated as required. */
+static const char *difference(const struct flow *flow)
+{
+    static const char *const forms[] = {"nothing", "cleartext", "ESP"};
+    static char text[TEXT_LEN];
+    const struct observation *plain = &flow->seen[PLAIN], *got = &flow->seen[AGENT];
+    if (is_forged(flow) && flow->is_protected)
+        return NULL;
+    bool encrypted = flow->is_protected ? !(is_exempt(flow) && got->wire == CLEARTEXT)
+                                        : is_unbound(flow) && got->wire == ESP;
+    unsigned wire = encrypted ? ESP : plain->wire;
+    if (got->wire != wire)
+        return DIFFERS("%s on the wire instead of %s", forms[got->wire], forms[wire]);
+    if (!equal(got->uplink, plain->uplink) && !(encrypted && flow->any_uplink))
+        return DIFFERS("uses %s instead of %s", got->uplink, plain->uplink);
+    if (wire != NOTHING && !has_right_source(flow, &plain->source, &got->source))
+        return DIFFERS("has source %s instead of %s", address_text(&got->source),
+                       address_text(&plain->source));
+    if (got->dscp != plain->dscp)
+        return DIFFERS("has DSCP %u instead of %u", got->dscp, plain->dscp);
+    if (got->queued != plain->queued)
+        return DIFFERS("misses queue class 1:%x", flow->queue_class);
+    if (encrypted && equal(flow->to, "core"))
+        return NULL;
+    if (got->delivered == 0)
+        return "is not delivered";
+    if (!has_right_source(flow, &plain->delivered_from, &got->delivered_from))
+        return DIFFERS("is delivered from %s", address_text(&got->delivered_from));
+    if (got->delivered_dscp != plain->delivered_dscp)
+        return DIFFERS("is delivered with DSCP %u", got->delivered_dscp);
+    return NULL;
+}
+
+static bool fails_closed(const struct flow *flow)
+{
+    return flow->seen[AGENT].delivered == 0;
+}
+
+static bool is_settled(const struct flow *flow, enum network network)
+{
+    const struct observation *plain = &flow->seen[PLAIN];
+    return network == PLAIN ? plain->delivered > 0 && plain->queued == (flow->queue_class != 0)
+                            : difference(flow) == NULL;
+}
+
+/* Repeats the flows until each is settled or the time is over. Excused flows get less time. While the router is
+ * closed, only its required local flows have to settle. */
+static void run_rounds(enum network network, long limit_ms, bool closed)
+{
+    unsigned before[CLASS_MAX], after[CLASS_MAX];
+    observe(0);
+    EACH_FLOW(flow)
+    flow->seen[network] = (struct observation){0};
+    count_classes(network, before);
+    long end_ms = now_ms() + limit_ms;
+    for (int round = 0, round_ms = 10;;
+         round++, round_ms = round_ms < ROUND_MS_MAX ? round_ms * 2 : round_ms) {
+        EACH_FLOW(flow)
+        if (!flow->bulk && (round == 0 || closed || is_forged(flow) || !is_settled(flow, network)))
+            send_flow(flow, network);
+        for (long until_ms = now_ms() + round_ms, left_ms = round_ms; left_ms > 0;
+             left_ms = until_ms - now_ms())
+            observe((int)left_ms);
+        count_classes(network, after);
+        unsigned waiting = 0, excused = 0;
+        EACH_FLOW(flow)
+        {
+            flow->seen[network].queued =
+                flow->queue_class != 0 && after[flow->queue_class] != before[flow->queue_class];
+            if (flow->bulk || is_settled(flow, network))
+                continue;
+            if (closed ? !(flow->required && is_local(flow)) : network == AGENT && flow->excuse[0] != '\0')
+                excused += !closed || round < 2;
+            else
+                waiting++;
+        }
+        if (waiting == 0 && end_ms > now_ms() + EXCUSED_MS)
+            end_ms = now_ms() + EXCUSED_MS;
+        if (waiting + excused == 0 || now_ms() >= end_ms)
+            return;
+    }
+}
+
+static void check_trace(const struct flow *flow)
+{
+    const struct observation *plain = &flow->seen[PLAIN], *got = &flow->seen[AGENT];
+    struct endpoint source = flow->source, destination = flow->destination;
+    char ingress[NAME_LEN], command[TEXT_LEN], verdict[NAME_LEN] = "nothing";
+    const char *result = got->wire == ESP ? "protected" : got->delivered > 0 ? "clear" : "dropped";
+    if (got->wire == CLEARTEXT) {
+        source = got->source;
+        destination = got->destination;
+    } else if (got->wire == ESP) {
+        source = (struct endpoint){got->source.address, flow->tunnel ? plain->source.port : source.port};
+        destination = (struct endpoint){got->destination.address, plain->destination.port};
+    }
+    COPY(ingress, is_inbound(flow) ? "wan" : "lan");
+    if (is_inbound(flow) && got->wire == ESP) {
+        snprintf(ingress, sizeof(ingress), "esp 0x%08X", got->spi);
+        result = "opened";
+    }
+    snprintf(command, sizeof(command), "trace %s udp %s %u %s %u", ingress, address_text(&source),
+             source.port, address_text(&destination), destination.port);
+    const char *line = strstr(ask_agent(command), "Verdict: ");
+    if (line == NULL || sscanf(line, "Verdict: %47[a-z]", verdict) != 1 || !equal(verdict, result))
+        printf("fault %s is %s, but \"%s\" says %s\n", flow->name, result, command, verdict);
+}
+
+/* Commands. */
+
+static struct selector selector_parse(char *network, const char *port)
+{
+    struct selector selector = {.at = endpoint_parse(strsep(&network, "/"), port)};
+    selector.bits = network == NULL ? 128 : number(network) + (is_ipv4(&selector.at) ? 96 : 0);
+    return selector;
+}
+
+/* acl permit|deny|exempt SOURCE PORT DESTINATION PORT */
+static void add_entry(char **word)
+{
+    if (acl_count == ACL_MAX)
+        errx(2, "too many ACL entries");
+    enum action action = equal(word[0], "permit") ? PERMIT : equal(word[0], "deny") ? DENY : EXEMPT;
+    acl[acl_count++] =
+        (struct entry){action, selector_parse(word[1], word[2]), selector_parse(word[3], word[4])};
+}
+
+static void set_flow_option(struct flow *flow, char *value)
+{
+    const char *name = strsep(&value, "=");
+    if (value == NULL) {
+        flow->dont_fragment |= equal(name, "df");
+        flow->tunnel |= equal(name, "tunnel");
+        flow->any_uplink |= equal(name, "ecmp");
+        flow->required |= equal(name, "required");
+        flow->bulk |= equal(name, "bulk");
+        if (equal(name, "answer"))
+            flow->request = flow - 1;
+    } else if (equal(name, "device")) {
+        COPY(flow->device, value);
+    } else if (equal(name, "join")) {
+        COPY(flow->join, value);
+    } else if (equal(name, "excuse")) {
+        COPY(flow->excuse, value);
+    } else if (equal(name, "length")) {
+        flow->length = number(value);
+    } else if (equal(name, "dscp")) {
+        flow->dscp = number(value);
+    } else if (equal(name, "class")) {
+        flow->queue_class = number(value) % CLASS_MAX;
+    } else {
+        errx(2, "unknown option %s", name);
+    }
+}
+
+/* flow NAME FROM SOURCE PORT TO DESTINATION PORT OPTION...: port 0 is replaced by one that is unique to the flow.
+ *   device=D, join=D  the sender's interface, and the one on which the receiver joins the multicast group
+ *   length=N, dscp=N  the IP length and DSCP; with df, the sender does not fragment
+ *   class=N           the tc class that only this flow uses
+ *   answer            goes back to where the preceding flow came from
+ *   tunnel            is encapsulated before the uplink, so the ACL applies to the outer header
+ *   ecmp              has several next hops, and a hash over ESP may choose another one
+ *   required          keeps its source NAT or, if it is local, also works while the router is closed
+ *   excuse=CAUSE      may fail closed
+ *   bulk              is sent only by the command "bulk" */
+static void add_flow(char **word)
+{
+    if (flow_count == FLOW_MAX)
+        errx(2, "too many flows");
+    struct flow *flow = &flows[flow_count++];
+    COPY(flow->name, word[0]);
+    COPY(flow->from, word[1]);
+    COPY(flow->to, word[4]);
+    flow->source = endpoint_parse(word[2], word[3]);
+    flow->destination = endpoint_parse(word[5], word[6]);
+    flow->source.port += flow->source.port == 0 ? FIRST_PORT + flow_count : 0;
+    flow->destination.port += flow->destination.port == 0 ? FIRST_PORT + flow_count : 0;
+    flow->length = SMALL_LEN;
+    for (const struct flow *other = flows; other < flow; other++)
+        flow->length += same_address(&other->destination, &flow->destination) ? BLOCK_LEN : 0;
+    for (word += 7; *word != NULL; word++)
+        set_flow_option(flow, *word);
+    if (flow->request != NULL) /* Its destination depends on NAT, so its length must be unique by itself. */
+        flow->length = LARGE_LEN - BLOCK_LEN * (flow_count % 32);
+}
+
+/* vrf NAME: the router's sockets are bound to this device. */
+static void set_vrf(char **word)
+{
+    COPY(vrf, word[0]);
+}
+
+/* baseline: measures the router without the agent, where every flow must work. */
+static void run_baseline(char **word)
+{
+    (void)word;
+    open_network(PLAIN);
+    run_rounds(PLAIN, BASELINE_MS, false);
+    EACH_FLOW(flow)
+    {
+        if (!flow->bulk && !is_settled(flow, PLAIN))
+            printf("fault %s does not work without the agent\n", flow->name);
+        classify(flow);
+    }
+}
+
+/* start forwarded|all: starts traffic with the agent. "all" includes flows to and from the router. */
+static void start_traffic(char **word)
+{
+    if (!started)
+        open_network(AGENT);
+    started = true;
+    router_has_acl = equal(word[0], "all");
+}
+
+/* forget: discards the leaks so far, including the datagrams in flight. */
+static void forget_leaks(char **word)
+{
+    (void)word;
+    epoch++;
+    EACH_FLOW(flow)
+    {
+        flow->leaked_on[0] = '\0';
+        flow->intruded = false;
+    }
+}
+
+/* judge open|traced|closed LIMIT_MS: prints "fault FLOW TEXT", or "closed FLOW CAUSE" for an excused flow. */
+static void judge(char **word)
+{
+    bool closed = equal(word[0], "closed");
+    if (closed || listing[0] == '\0')
+        COPY(listing, closed ? "" : ask_agent("show crypto gdoi gm acl"));
+    run_rounds(AGENT, number(word[1]), closed);
+    EACH_FLOW(flow)
+    {
+        const char *text = flow->bulk ? NULL : difference(flow);
+        if (text == NULL && !flow->bulk && equal(word[0], "traced") && flow->excuse[0] == '\0')
+            check_trace(flow);
+        if (text == NULL || (closed && fails_closed(flow) && !(flow->required && is_local(flow))))
+            continue;
+        if (flow->excuse[0] != '\0' && fails_closed(flow))
+            printf("closed %s %s\n", flow->name, flow->excuse);
+        else
+            printf("fault %s %s\n", flow->name, text);
+    }
+}
+
+/* leaks: prints the leaks since "start" or "forget". */
+static void report_leaks(char **word)
+{
+    (void)word;
+    observe(0);
+    EACH_FLOW(flow)
+    {
+        const char *text = broken_secrecy(flow);
+        if (text != NULL)
+            printf("fault %s %s\n", flow->name, text);
+    }
+}
+
+/* spread: the ECMP flows must not all use one uplink. */
+static void check_spread(char **word)
+{
+    (void)word;
+    const char *first = NULL;
+    EACH_FLOW(flow)
+    {
+        if (!flow->any_uplink || flow->seen[AGENT].wire == NOTHING)
+            continue;
+        if (first != NULL && !equal(first, flow->seen[AGENT].uplink))
+            return;
+        first = flow->seen[AGENT].uplink;
+    }
+    printf("fault all ECMP flows use one uplink\n");
+}
+
+static unsigned lost_beside_bulk(const struct flow *bulk, const struct flow *voice, enum network network)
+{
+    const unsigned *delivered = &voice->seen[network].delivered;
+    unsigned lost = 0;
+    for (int burst = 0; burst < BULK_BURSTS && lost <= VOICE_LOST_MAX; burst++) {
+        unsigned before = *delivered;
+        for (int i = 0; i < BULK_BURST_LEN; i++)
+            send_flow(bulk, network);
+        send_flow(voice, network);
+        for (long end_ms = now_ms() + VOICE_WAIT_MS; *delivered == before && now_ms() < end_ms;)
+            observe(ROUND_MS_MAX);
+        lost += *delivered == before;
+    }
+    return lost;
+}
+
+/* bulk: fills the queue of the bulk flow, while the preceding flow must lose nothing. */
+static void run_bulk(char **word)
+{
+    (void)word;
+    EACH_FLOW(flow)
+    for (enum network network = PLAIN; flow->bulk && network < NETWORKS; network++)
+        if (lost_beside_bulk(flow, flow - 1, network) > VOICE_LOST_MAX)
+            printf("fault %s is lost beside a full queue %s the agent\n", flow[-1].name,
+                   network == PLAIN ? "without" : "with");
+}
+
+static const struct {
+    const char *name;
+    void (*run)(char **word);
+    unsigned arguments;
+    bool answers;
+} commands[] = {
+    {"acl", add_entry, 5, false},        {"flow", add_flow, 7, false},      {"vrf", set_vrf, 1, false},
+    {"baseline", run_baseline, 0, true}, {"start", start_traffic, 1, true}, {"forget", forget_leaks, 0, true},
+    {"judge", judge, 2, true},           {"leaks", report_leaks, 0, true},  {"spread", check_spread, 0, true},
+    {"bulk", run_bulk, 0, true},
+};
+
+static void run_command(char *line)
+{
+    char *word[WORD_MAX + 1] = {0};
+    unsigned count = 0;
+    for (char *at = strtok(line, " \n"); at != NULL && count < WORD_MAX; at = strtok(NULL, " \n"))
+        word[count++] = at;
+    for (size_t i = 0; i < sizeof(commands) / sizeof(*commands); i++)
+        if (count > commands[i].arguments && equal(word[0], commands[i].name)) {
+            commands[i].run(word + 1);
+            if (commands[i].answers)
+                puts("done");
+            fflush(stdout);
+            return;
+        }
+    errx(2, "invalid command %s", line);
+}
+
+int main(int argc, char **argv)
+{
+    if (argc != 5)
+        errx(2, "usage: differential PLAIN_PREFIX AGENT_PREFIX STATUS_SOCKET PACE_MS");
+    prefix[PLAIN] = argv[1];
+    prefix[AGENT] = argv[2];
+    status_socket = argv[3];
+    alarm(LIFETIME_S);
+    poller = epoll_create1(0);
+    struct epoll_event input = {.events = EPOLLIN, .data.u32 = SOCKET_MAX};
+    if (epoll_ctl(poller, EPOLL_CTL_ADD, STDIN_FILENO, &input) != 0)
+        err(2, "standard input");
+    char line[TEXT_LEN];
+    /* After "start", the script waits for each answer, so no further command is hidden in the stream's buffer. */
+    for (unsigned next = 0; fgets(line, sizeof(line), stdin) != NULL;) {
+        run_command(line);
+        for (long due_ms = 0; started && !observe(due_ms > now_ms() ? (int)(due_ms - now_ms()) : 0);)
+            if (now_ms() >= due_ms) {
+                const struct flow *flow = &flows[next++ % flow_count];
+                if (!flow->bulk)
+                    send_flow(flow, AGENT);
+                due_ms = now_ms() + number(argv[4]);
+            }
+    }
+    return 0;
+}
