@@ -131,6 +131,7 @@ static void answer(struct status_client *client)
     view.abilities = abilities;
     view.ability_count = ability_count;
     view.line = client->line;
+    view.route_lookup = route_lookup;
     struct ip_traffic traffic;
     if (command == STATUS_SHOW_TRAFFIC && ip_traffic_read(&traffic) == E_OK)
         view.traffic = &traffic;

@@ -3,6 +3,7 @@
 #ifndef GM_AGENT_SHOW_STATUS_H
 #define GM_AGENT_SHOW_STATUS_H
 
+#include "gm-agent/host/route_lookup.h"
 #include "gm-agent/member/agent.h"
 #include "gm-agent/member/path_probe.h"
 
@@ -54,6 +55,7 @@ struct status_view {
     const struct datapath_counter *counters; /* DP_COUNTER_COUNT */
     const char *backend;
     const struct topology *topology;          /* NULL: not known */
+    uint32_t (*route_lookup)(const struct route_query *query); /* NULL: routes are not known */
     uint64_t now_ms;                          /* monotonic */
     const struct datapath_ability *abilities; /* for "show crypto eli" */
     size_t ability_count;

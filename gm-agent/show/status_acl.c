@@ -2,7 +2,75 @@
 #include "gm-agent/show/status_acl.h"
 
 #include "gm-agent/datapath/packet/selector_text.h"
+#include "gm-agent/datapath/policy_build.h"
 #include "gm-agent/show/status_guide.h"
+
+static const struct {
+    const char *name, *reason;
+} exemptions[POLICY_OF_LOCAL] = {
+    [POLICY_OF_LINK] = {"link", "link-local traffic, which no router forwards"},
+    [POLICY_OF_MEMBERSHIP] = {"membership", "multicast group membership (IGMP, MLD)"},
+    [POLICY_OF_NEIGHBOUR] = {"neighbour", "this router's neighbour discovery"},
+    [POLICY_OF_ESP] = {"esp", "this router's ESP, which is already encrypted"},
+    [POLICY_OF_AGENT] = {"agent", "registration and rekeys of this router's agents"},
+    [POLICY_OF_KEY_SERVER] = {"key_server", "registration and rekeys of a key server"},
+    [POLICY_OF_RAFT] = {"raft", "replication and fencing between key servers"},
+    [POLICY_OF_ENROLMENT] = {"enrolment", "enrolment and joins at a key server"},
+    [POLICY_OF_REKEY] = {"rekey", "multicast rekeys"},
+    [POLICY_OF_DHCP] = {"dhcp", "this router's DHCP client"},
+    [POLICY_OF_IKE] = {"ike", "other IKE software on this router"},
+    [POLICY_OF_SSH] = {"ssh", "management access to an uplink's address"},
+    [POLICY_OF_DNS] = {"dns", "resolving key server names, while closed"},
+    [POLICY_OF_NTP] = {"ntp", "setting the clock for certificates, while closed"},
+    [POLICY_OF_FAIL_CLOSE_ALLOW] = {"fail_close_allow", "datapath.fail_close_allow, while closed"},
+};
+
+const char *status_acl_reason(enum policy_origin origin)
+{
+    return origin < POLICY_OF_LOCAL ? exemptions[origin].reason : "";
+}
+
+void status_acl_rules(const struct status_view *view, struct datapath_state *state, struct policy_list *rules)
+{
+    agent_datapath_state(view->agent, state);
+    state->topology = view->topology;
+    state->rules = rules;
+    policy_build(rules, state, &view->agent->config->datapath);
+}
+
+static const char *direction_of(const struct policy_entry *entry)
+{
+    if ((entry->paths & POLICY_INBOUND) == 0)
+        return "out";
+    return (entry->paths & POLICY_OUTBOUND) == 0 ? "in" : "both";
+}
+
+static bool is_router_only(const struct policy_entry *entry)
+{
+    return (entry->paths & POLICY_FORWARDED) == 0;
+}
+
+/* Each line starts with margin. The entries are grouped by reason. */
+static void add_exemptions(struct text *t, const struct policy_list *rules, const char *margin)
+{
+    char text[SELECTOR_TEXT_MAX];
+    add(t, "%s Exemptions In Effect:\n", margin);
+    for (enum policy_origin origin = 0; origin < POLICY_OF_LOCAL; origin++) {
+        bool first = true;
+        for (const struct policy_entry *e = rules->entries; e < rules->entries + rules->count; e++) {
+            if (e->origin != origin)
+                continue;
+            if (first)
+                add(t, "%s  For %s:\n", margin, exemptions[origin].reason);
+            first = false;
+            add(t, "%s   pass %s (%s", margin, selector_format(&e->match, text), direction_of(e));
+            if (e->icmp_type != 0)
+                add(t, ", type %u", e->icmp_type);
+            add(t, "%s%s%s)\n", e->match.src.addr.family == AF_INET6 ? ", IPv6" : "",
+                is_router_only(e) ? ", not forwarded" : "", e->replies_only ? ", replies only" : "");
+        }
+    }
+}
 
 void status_acl_add(struct text *t, const struct agent *agent)
 {
@@ -11,15 +79,6 @@ void status_acl_add(struct text *t, const struct agent *agent)
     for (size_t i = 0; i < agent->selector_count; i++)
         add(t, "   access-list   %s %s\n", agent->selectors[i].deny ? "deny" : "permit",
             selector_format(&agent->selectors[i], entry));
-}
-
-static void add_section(struct text *t, const char *title, const struct selector *entries, size_t count)
-{
-    char entry[SELECTOR_TEXT_MAX];
-    if (count != 0)
-        add(t, " %s:\n", title);
-    for (size_t i = 0; i < count; i++)
-        add(t, "   %s %s\n", entries[i].deny ? "pass" : "drop", selector_format(&entries[i], entry));
 }
 
 size_t status_acl_text(const struct status_view *view, enum status_command command, char *out, size_t cap)
@@ -35,6 +94,12 @@ size_t status_acl_text(const struct status_view *view, enum status_command comma
     add(&t, " ACL Configured Locally:\n");
     for (size_t i = 0; i < config->datapath.deny_count; i++)
         add(&t, "   access-list   deny %s\n", selector_format(&config->datapath.deny[i], entry));
+    if (command == STATUS_SHOW_ACL_LOCAL)
+        return t.len;
+    struct datapath_state state;
+    struct policy_list rules;
+    status_acl_rules(view, &state, &rules);
+    add_exemptions(&t, &rules, "!"); /* IOS has no such section, so it is a comment. */
     return t.len;
 }
 
@@ -42,10 +107,16 @@ size_t status_acl_exempt_text(const struct status_view *view, char *out, size_t 
 {
     struct text t = {out, cap, 0};
     struct datapath_state state;
-    agent_datapath_state(view->agent, &state);
+    struct policy_list rules;
+    char entry[SELECTOR_TEXT_MAX];
+    status_acl_rules(view, &state, &rules);
     add(&t, "Group Name: %s\n", view->agent->config->group_name);
-    add_section(&t, "Exemptions In Effect", state.exempt, state.exempt_count);
-    add_section(&t, "Last Known ACL, Applied While Closed", state.last_acl, state.last_acl_count);
+    add_exemptions(&t, &rules, "");
+    if (state.last_acl_count != 0)
+        add(&t, " Last Known ACL, Applied While Closed:\n");
+    for (size_t i = 0; i < state.last_acl_count; i++)
+        add(&t, "   %s %s\n", state.last_acl[i].deny ? "pass" : "drop",
+            selector_format(&state.last_acl[i], entry));
     return t.len;
 }
 
@@ -65,16 +136,35 @@ static json_t *entries_json(const struct selector *entries, size_t count)
     return list;
 }
 
+static json_t *exemptions_json(const struct policy_list *rules)
+{
+    json_t *list = json_array();
+    for (const struct policy_entry *e = rules->entries; e < rules->entries + rules->count; e++) {
+        if (!policy_is_exemption(e))
+            continue;
+        json_t *entry = entry_json(&e->match, true);
+        json_t *more =
+            json_pack("{s:s, s:s, s:s, s:b, s:b, s:i}", "origin", exemptions[e->origin].name, "reason",
+                      exemptions[e->origin].reason, "direction", direction_of(e), "forwarded",
+                      !is_router_only(e), "replies_only", e->replies_only, "icmp_type", e->icmp_type);
+        json_object_update(entry, more);
+        json_decref(more);
+        json_array_append_new(list, entry);
+    }
+    return list;
+}
+
 json_t *status_acl_json(const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     const struct gm_datapath_config *config = &agent->config->datapath;
     json_t *group = entries_json(agent->selectors, agent->selector_count), *local = json_array();
     struct datapath_state state;
-    agent_datapath_state(agent, &state);
+    struct policy_list rules;
+    status_acl_rules(view, &state, &rules);
     for (size_t i = 0; i < config->deny_count; i++)
         json_array_append_new(local, entry_json(&config->deny[i], true));
     return json_pack("{s:o, s:o, s:o, s:o}", "entries", group, "local", local, "exempt",
-                     entries_json(state.exempt, state.exempt_count), "last_known",
+                     exemptions_json(&rules), "last_known",
                      entries_json(state.last_acl, state.last_acl_count));
 }

@@ -41,7 +41,7 @@ size_t status_trace_text(const struct status_view *view, char *out, size_t cap)
     if (trace_parse(status_words(view->line, words), &request, &why) != E_OK) {
         fprintf(f, "%% trace: %s\n", why);
     } else {
-        trace_run(view->agent, &request, view->now_ms, &result);
+        trace_run(view, &request, &result);
         put_packet(f, &request);
         put_result(f, &result);
     }
@@ -56,7 +56,7 @@ json_t *status_trace_json(const struct status_view *view)
     const char *why;
     if (trace_parse(status_words(view->line, words), &request, &why) != E_OK)
         return json_pack("{s:s}", "error", why);
-    trace_run(view->agent, &request, view->now_ms, &result);
+    trace_run(view, &request, &result);
     json_t *steps = json_array();
     for (size_t i = 0; i < result.count; i++)
         json_array_append_new(

@@ -8,12 +8,14 @@
 #include <string.h>
 
 #include "gm-agent/datapath/packet/selector_text.h"
-#include "gm-agent/datapath/policy_build.h"
-#include "gm-agent/show/status.h"
+#include "gm-agent/host/topology.h"
+#include "gm-agent/show/status_acl.h"
 #include "proto/crypto/esp.h"
 
 struct walk {
+    const struct status_view *view;
     const struct agent *agent;
+    const struct topology *topology; /* May be NULL. */
     const struct trace_request *request;
     uint64_t now_ms;
     struct datapath_state state;
@@ -83,31 +85,86 @@ static size_t number_of(const struct policy_list *list, size_t entry, size_t *al
     return number;
 }
 
-/* The list as the data path has it: closed means that everything is to be protected and no key is there. */
+/* Returns the interface that has this address, or NULL. With neighbours, also one whose network contains it. */
+static const struct topology_link *link_of(const struct walk *w, const struct addr *address, bool neighbours)
+{
+    const struct topology_address *best = NULL;
+    for (size_t i = 0; w->topology != NULL && i < w->topology->address_count; i++) {
+        const struct topology_address *own = &w->topology->addresses[i];
+        if (addr_equal(&own->local, address))
+            return &w->topology->links[own->link];
+        if (neighbours && w->topology->links[own->link].up && prefix_has(&own->network, address) &&
+            (best == NULL || own->network.bits > best->network.bits))
+            best = own;
+    }
+    return best != NULL ? &w->topology->links[best->link] : NULL;
+}
+
+static enum policy_path path_of(const struct walk *w)
+{
+    const struct ip_packet *packet = &w->request->packet;
+    if (w->request->from == TRACE_LAN)
+        return link_of(w, &packet->src, false) != NULL ? POLICY_SENT : POLICY_FORWARD_OUT;
+    return link_of(w, &packet->dst, false) != NULL ? POLICY_RECEIVED : POLICY_FORWARD_IN;
+}
+
+/* Returns the interface on which an outbound packet leaves, or NULL if that is unknown or the back end's. */
+static const struct topology_link *egress_of(const struct walk *w)
+{
+    const struct ip_packet *packet = &w->request->packet;
+    const struct topology *topology = w->topology;
+    if (topology == NULL || w->view->route_lookup == NULL || addr_is_multicast(&packet->dst))
+        return NULL;
+    struct route_query query = {.src = packet->src, .dst = packet->dst, .vrf = topology->vrf_index};
+    if (path_of(w) == POLICY_FORWARD_OUT) {
+        const struct topology_link *ingress = link_of(w, &packet->src, true);
+        if (ingress == NULL)
+            ingress = topology_find(topology, w->agent->config->datapath.lan[0]);
+        if (ingress == NULL)
+            return NULL;
+        query.iif = ingress->index;
+    }
+    const uint32_t oif = w->view->route_lookup(&query);
+    for (size_t i = 0; i < topology->link_count; i++)
+        if (topology->links[i].index == oif)
+            return &topology->links[i];
+    return NULL;
+}
+
+/* The member's direction can suspend a permit entry, which is then still the one to show. */
+static struct policy_verdict matching_entry(const struct walk *w)
+{
+    struct policy_list all = w->list;
+    for (size_t i = 0; i < all.count; i++)
+        if (all.entries[i].action == POLICY_PROTECT)
+            all.entries[i].paths = POLICY_ANY_PATH;
+    return policy_interpret(&all, &w->request->packet, path_of(w));
+}
+
+/* Returns true if a permit entry of the group matches. */
 static bool look_at_policy(struct walk *w)
 {
-    const struct datapath_state *s = &w->state;
-    policy_build(&w->list, s, &w->agent->config->datapath);
-    w->policy = policy_interpret(&w->list, &w->request->packet,
-                                 w->request->from == TRACE_LAN ? POLICY_FORWARD_OUT : POLICY_FORWARD_IN);
-    if (w->policy.action == POLICY_NONE) {
-        step(w, "policy", "none of %zu entries matches", w->list.count);
-        return true;
+    const struct policy_verdict match = matching_entry(w);
+    w->policy = policy_interpret(&w->list, &w->request->packet, path_of(w));
+    if (match.action == POLICY_NONE) {
+        step(w, "policy", "no entry matches");
+        return false;
     }
-    const struct policy_entry *e = &w->list.entries[w->policy.entry];
+    const struct policy_entry *e = &w->list.entries[match.entry];
     char text[SELECTOR_TEXT_MAX];
-    size_t all, number = number_of(&w->list, w->policy.entry, &all);
-    if (e->action == POLICY_BLOCK)
-        step(w, "policy", "no policy yet: only key management traffic and local deny entries pass");
+    size_t all, number = number_of(&w->list, match.entry, &all);
+    selector_format(&e->match, text);
+    if (e->origin == POLICY_OF_CLOSED)
+        step(w, "policy", "no policy yet: only exempt traffic and deny entries are forwarded");
+    else if (policy_is_exemption(e))
+        step(w, "policy", "exempt for %s: %s", status_acl_reason(e->origin), text);
     else
-        step(w, "policy", "entry %zu of %zu %s: %s %s", number, all,
-             policy_is_exemption(e)         ? "of the exemptions"
-             : e->origin == POLICY_OF_LOCAL ? "of this member"
-                                            : "of the group",
-             e->action == POLICY_PROTECT ? "permit" : "deny", selector_format(&e->match, text));
-    if (e->action == POLICY_BLOCK)
-        w->policy.action = POLICY_PROTECT;
-    return true;
+        step(w, "policy", "entry %zu of %zu of %s: %s %s", number, all,
+             e->origin == POLICY_OF_LOCAL   ? "this member"
+             : e->origin == POLICY_OF_GROUP ? "the group"
+                                            : "the last known ACL",
+             e->action == POLICY_CLEAR ? "deny" : "permit", text);
+    return match.action == POLICY_PROTECT;
 }
 
 static void look_at_direction(struct walk *w)
@@ -156,46 +213,112 @@ static void protect(struct walk *w)
                w->agent->config->datapath.wan[0] != '\0' ? w->agent->config->datapath.wan : "here");
 }
 
-static void from_lan(struct walk *w)
+static void pass(struct walk *w)
 {
-    if (w->policy.action == POLICY_PROTECT)
-        look_at_direction(w);
-    if (w->policy.action != POLICY_PROTECT)
-        decide(w, TRACE_CLEAR, "the policy does not protect it");
-    else if (w->state.direction == DATAPATH_RECEIVE_ONLY)
-        decide(w, TRACE_CLEAR, "this member is in receive-only mode");
+    const struct policy_entry *e =
+        w->policy.action == POLICY_CLEAR ? &w->list.entries[w->policy.entry] : NULL;
+    if (e != NULL && policy_is_exemption(e))
+        decide(w, TRACE_CLEAR, "it is exempt: %s", status_acl_reason(e->origin));
     else
-        protect(w);
+        decide(w, TRACE_CLEAR, "the policy does not protect it");
 }
 
-static void from_wan(struct walk *w)
+/* Returns true if the packet crosses no uplink. */
+static bool stays_in_site(struct walk *w, const struct topology_link *egress)
 {
-    if (w->policy.action == POLICY_PROTECT)
-        look_at_direction(w);
-    if (w->policy.action != POLICY_PROTECT)
-        decide(w, TRACE_CLEAR, "the policy does not protect it");
-    else if (w->state.direction == DATAPATH_BOTH)
-        drop(w, DP_NOT_IPSEC, "the policy requires encryption, but the packet is cleartext");
+    const struct addr *dst = &w->request->packet.dst;
+    const struct topology_link *connected = link_of(w, dst, true);
+    if (link_of(w, dst, false) != NULL)
+        decide(w, TRACE_CLEAR, "it is addressed to this router");
+    else if (egress != NULL && (egress->role == LINK_LAN || egress->role == LINK_PEER))
+        decide(w, TRACE_CLEAR, "it stays within the site, on %s", egress->name);
+    else if (connected != NULL && topology_is_local(connected) && (egress == NULL || egress == connected))
+        decide(w, TRACE_CLEAR, "it stays within the site, on %s", connected->name);
     else
-        decide(w, TRACE_CLEAR, "this member also accepts cleartext");
+        return false;
+    return true;
 }
 
-/* Whatever stands before: a peer may not know of a local entry. */
-static bool group_protects(const struct walk *w)
+/* The guard's drop_source: the router opens a flow from an uplink's address that a LAN address would protect. */
+static bool escapes_acl(const struct walk *w)
 {
-    for (size_t i = 0; i < w->state.selector_count; i++) {
-        struct policy_list one = {.count = w->state.selectors[i].deny ? 0 : 1};
-        one.entries[0] = (struct policy_entry){w->state.selectors[i], POLICY_PROTECT, POLICY_OF_GROUP,
-                                               .paths = POLICY_ANY_PATH};
-        if (policy_interpret(&one, &w->request->packet, POLICY_FORWARD_IN).action == POLICY_PROTECT)
+    const struct gm_datapath_config *config = &w->agent->config->datapath;
+    struct ip_packet packet = w->request->packet;
+    const struct topology_link *source = link_of(w, &packet.src, false),
+                               *near = link_of(w, &packet.dst, true);
+    const bool opens = packet.has_ports
+                           ? packet.protocol != IPPROTO_SCTP && packet.src_port >= POLICY_EPHEMERAL_PORT_MIN
+                           : packet.protocol == IPPROTO_ICMP || packet.protocol == IPPROTO_ICMPV6;
+    if (source == NULL || !topology_is_uplink(source) || near != NULL || !opens || config->own_by_routes ||
+        w->policy.action != POLICY_NONE ||
+        (w->topology->vrf[0] == '\0' &&
+         (config->backend != GM_BACKEND_XFRM || packet.src.family != AF_INET6)))
+        return false;
+    for (size_t i = 0; i < w->list.count; i++) {
+        const struct addr *lan = topology_lan_address(w->topology, &w->list.entries[i].match.src);
+        if (lan == NULL || w->list.entries[i].action == POLICY_CLEAR)
+            continue;
+        packet.src = *lan;
+        const enum policy_action action = policy_interpret(&w->list, &packet, POLICY_SENT).action;
+        if (action == POLICY_PROTECT || action == POLICY_BLOCK)
             return true;
     }
     return false;
 }
 
+static void from_lan(struct walk *w)
+{
+    const struct topology_link *egress = egress_of(w);
+    if (stays_in_site(w, egress))
+        return;
+    const bool permitted = look_at_policy(w);
+    if (permitted)
+        look_at_direction(w);
+    if (w->policy.action == POLICY_BLOCK)
+        drop(w, DP_NO_KEY, "this member is closed until it has a policy");
+    else if (w->policy.action == POLICY_PROTECT && egress != NULL && egress->role != LINK_WAN &&
+             w->agent->config->datapath.backend == GM_BACKEND_XFRM)
+        drop(w, DP_NO_KEY, "it is routed through an interface that is not listed in datapath.wan");
+    else if (w->policy.action == POLICY_PROTECT)
+        protect(w);
+    else if (permitted)
+        decide(w, TRACE_CLEAR, "this member is in receive-only mode");
+    else if (escapes_acl(w))
+        drop(w, DP_NO_KEY, "it would escape the ACL; send it from a LAN address");
+    else
+        pass(w);
+}
+
+static void from_wan(struct walk *w)
+{
+    const bool permitted = look_at_policy(w);
+    if (permitted)
+        look_at_direction(w);
+    if (w->policy.action == POLICY_PROTECT || w->policy.action == POLICY_BLOCK)
+        drop(w, DP_NOT_IPSEC, "the policy requires encryption, but the packet is cleartext");
+    else if (permitted)
+        decide(w, TRACE_CLEAR, "this member also accepts cleartext");
+    else
+        pass(w);
+}
+
+/* Earlier entries do not matter, because the sender may not know a local deny entry. */
+static bool group_protects(const struct walk *w)
+{
+    struct policy_list permits = {0};
+    for (size_t i = 0; i < w->list.count; i++) {
+        struct policy_entry entry = w->list.entries[i];
+        entry.paths = POLICY_ANY_PATH;
+        if (entry.action == POLICY_PROTECT)
+            policy_list_add(&permits, &entry);
+    }
+    return policy_interpret(&permits, &w->request->packet, POLICY_FORWARD_IN).action == POLICY_PROTECT;
+}
+
 static void from_esp(struct walk *w)
 {
     const struct tek_entry *entry = entry_of(w->agent, w->request->spi);
+    look_at_policy(w);
     if (entry == NULL) {
         step(w, "key", "no key has SPI 0x%08X", w->request->spi);
         drop(w, DP_INVALID_SPI, "unknown SPI: the key has expired or has not been received yet");
@@ -223,21 +346,17 @@ static void look_at_datapath(struct walk *w)
     }
 }
 
-void trace_run(const struct agent *agent, const struct trace_request *request, uint64_t now_ms,
-               struct trace_result *out)
+void trace_run(const struct status_view *view, const struct trace_request *request, struct trace_result *out)
 {
-    struct walk w = {.agent = agent, .request = request, .now_ms = now_ms, .out = out};
+    struct walk w = {.view = view,
+                     .agent = view->agent,
+                     .topology = view->topology,
+                     .request = request,
+                     .now_ms = view->now_ms,
+                     .out = out};
     *out = (struct trace_result){0};
-    agent_datapath_state(agent, &w.state);
-    if (w.state.closed)
-        w.state.direction = DATAPATH_BOTH;
+    status_acl_rules(view, &w.state, &w.list);
     look_at_registration(&w);
-    if (ip_packet_is_of_link(&request->packet)) {
-        decide(&w, TRACE_CLEAR, "link-local traffic is never encrypted");
-        return;
-    }
-    if (!look_at_policy(&w))
-        return;
     switch (request->from) {
     case TRACE_LAN:
         from_lan(&w);

@@ -1,6 +1,6 @@
 /* trace.h - "gm-agent trace ...": which way one packet would take here, step by step: what is known of the
  * group, the entry that decides, the direction of the member, the key, the size on the wire, the verdict.
- * Asked of the core's state, so that nothing is sent and nothing is counted. Pure; never a key.
+ * It reads the rule list (policy.h) and the topology. Nothing is sent or counted, and no key is shown.
  *
  *   trace lan tcp 10.1.0.10 1234 10.2.0.10 443 [size N]    a clear packet from the protected side
  *   trace wan icmp 10.2.0.10 10.1.0.10                     a clear packet from the WAN
@@ -10,10 +10,10 @@
 #define GM_AGENT_SHOW_TRACE_H
 
 #include "gm-agent/datapath/packet/ip_packet.h"
-#include "gm-agent/member/agent.h"
+#include "gm-agent/show/status.h"
 
 enum {
-    TRACE_STEP_MAX = 6,
+    TRACE_STEP_MAX = 7,
     TRACE_TEXT_MAX = 224,     /* bytes with NUL of a line */
     TRACE_SIZE_DEFAULT = 100, /* octets of a clear packet, header included, when no size is given */
 };
@@ -49,8 +49,7 @@ struct trace_result {
 
 /* words: what follows "trace". E_RANGE with why (static text): a word is missing, unknown or wrong. */
 err_t trace_parse(const char *words, struct trace_request *out, const char **why) MUST_USE;
-void trace_run(const struct agent *agent, const struct trace_request *request, uint64_t now_ms,
-               struct trace_result *out);
+void trace_run(const struct status_view *view, const struct trace_request *request, struct trace_result *out);
 const char *
 trace_verdict_name(enum trace_verdict verdict); /* "protected", "opened", "clear", "dropped", "unknown" */
 

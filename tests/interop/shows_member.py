@@ -113,7 +113,7 @@ GM_REPLAY = Reader(
     own=['Replay Window : ', r'Peers \(', 'sid 0x', 'Counter Replay:', 'Window : ', 'Senders known : ', r'Input Error Packets : \d+$'])
 DOWNLOADED = ['ACL Downloaded From KS {server:addr}:', Many('downloaded', 'access-list {entry:entry}')]
 LOCAL = ['ACL Configured Locally:', Many('local', 'access-list {entry:entry}')]
-GM_ACL = Reader(Many('groups', 'Group Name: {name:name}', *DOWNLOADED, *LOCAL, least=1))
+GM_ACL = Reader(Many('groups', 'Group Name: {name:name}', *DOWNLOADED, *LOCAL, least=1), own=['! '])
 GM_ACL_DOWNLOAD = Reader(Many('groups', 'Group Name: {name:name}', *DOWNLOADED, least=1))
 GM_ACL_LOCAL = Reader(Many('groups', 'Group Name: {name:name}', *LOCAL, least=1))
 SENDER_IDS = ['GM Sender ID (SID) Information for Group {name:name}:',

@@ -66,7 +66,7 @@ gm-agent/datapath/user:    base proto gm-agent/config gm-agent/host gm-agent/dat
 gm-agent/datapath/xfrm:    base proto gm-agent/config gm-agent/host gm-agent/datapath/datapath.h gm-agent/datapath/policy_build.h gm-agent/datapath/packet gm-agent/datapath/kernel gm-agent/datapath/guard gm-agent/datapath/xfrm
 gm-agent/datapath:         base proto gm-agent/config gm-agent/host gm-agent/datapath
 gm-agent/member:           base proto gm-agent/config gm-agent/datapath/datapath.h gm-agent/datapath/packet gm-agent/member
-gm-agent/show:             base proto gm-agent/config gm-agent/datapath/datapath.h gm-agent/datapath/policy_build.h gm-agent/datapath/packet gm-agent/member gm-agent/show
+gm-agent/show:             base proto gm-agent/config gm-agent/host/topology.h gm-agent/host/route_lookup.h gm-agent/datapath/datapath.h gm-agent/datapath/policy_build.h gm-agent/datapath/packet gm-agent/member gm-agent/show
 gm-agent/explain:          base proto gm-agent/config gm-agent/datapath/datapath.h gm-agent/datapath/packet gm-agent/member gm-agent/show gm-agent/explain
 gm-agent/router:           base proto gm-agent/config gm-agent/host gm-agent/datapath gm-agent/router
 gm-agent:                  base proto gm-agent

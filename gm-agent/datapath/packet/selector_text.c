@@ -5,7 +5,6 @@
 
 #include "base/text/ip_protocol.h"
 
-/* A prefix of family 0 (the entries of the key management) is any address as well. */
 static void put_address(FILE *f, const struct prefix *prefix, uint16_t port)
 {
     char text[ADDR_TEXT_MAX];

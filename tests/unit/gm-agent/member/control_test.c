@@ -1,4 +1,5 @@
 /* The control path of a member: learned servers, exemptions, stored state and retransmission timers. */
+#include "tests/lib/with_rules.h"
 #include "tests/unit/gm-agent/world.h"
 
 static uint8_t stored[LEARNED_LEN_MAX];
@@ -10,19 +11,24 @@ static struct endpoint at(const char *text)
     return endpoint;
 }
 
-static bool passes(const struct world *w, uint8_t protocol, const char *from, const char *to)
+static bool passes_on(const struct world *w, enum policy_path path, uint8_t protocol, const char *from,
+                      const char *to)
 {
     struct datapath_state state;
-    const struct selector packet = {.src = {at(from).addr, 32},
-                                    .dst = {at(to).addr, 32},
-                                    .protocol = protocol,
-                                    .src_port = at(from).port,
-                                    .dst_port = at(to).port};
+    const struct ip_packet packet = {.src = at(from).addr,
+                                     .dst = at(to).addr,
+                                     .protocol = protocol,
+                                     .first_fragment = true,
+                                     .has_ports = true,
+                                     .src_port = at(from).port,
+                                     .dst_port = at(to).port};
     agent_datapath_state(&w->agent, &state);
-    for (size_t i = 0; i < state.exempt_count; i++)
-        if (selector_covers(&state.exempt[i], &packet))
-            return true;
-    return false;
+    return policy_interpret(with_rules(&state)->rules, &packet, path).action == POLICY_CLEAR;
+}
+
+static bool passes(const struct world *w, uint8_t protocol, const char *from, const char *to)
+{
+    return passes_on(w, POLICY_FORWARD_OUT, protocol, from, to);
 }
 
 /* Two servers and a witness, of which the member's configuration has the first. */
@@ -62,6 +68,11 @@ static void only_control_traffic_is_exempt(void **state)
     assert_true(passes(w, IPPROTO_TCP, "10.1.21.2:8481", "10.1.11.2:4000"));
     assert_true(passes(w, IPPROTO_TCP, "10.9.9.9:4000", "10.1.11.2:8482"));
     assert_true(passes(w, IPPROTO_UDP, "10.1.20.2:68", "10.9.9.9:67"));
+    assert_true(passes_on(w, POLICY_FORWARD_IN, IPPROTO_UDP, "10.9.9.9:61000", "10.1.12.2:4500"));
+    assert_true(passes_on(w, POLICY_RECEIVED, IPPROTO_UDP, "10.1.12.2:4500", "10.1.20.2:848"));
+    assert_true(passes_on(w, POLICY_FORWARD_IN, IPPROTO_UDP, "10.1.12.2:848", "10.9.9.9:848"));
+    assert_false(passes_on(w, POLICY_FORWARD_IN, IPPROTO_UDP, "10.1.12.2:848", "10.9.9.9:4000"));
+    assert_false(passes_on(w, POLICY_RECEIVED, IPPROTO_UDP, "10.1.12.2:848", "10.1.20.2:161"));
     assert_false(passes(w, IPPROTO_UDP, "10.8.8.8:848", "10.9.9.9:848"));
     assert_false(passes(w, IPPROTO_UDP, "10.9.9.9:848", "10.1.21.2:848"));
     assert_false(passes(w, IPPROTO_UDP, "10.8.8.8:68", "10.9.9.9:67"));

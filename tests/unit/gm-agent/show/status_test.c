@@ -106,6 +106,9 @@ static void the_acl_has_permits_and_denies_in_order_and_local_ones_apart(void **
     w->config.datapath.deny_count = 1;
     struct status_view view = view_of(w);
     status_text(&view, STATUS_SHOW_ACL, answer, sizeof(answer));
+    assert_has("!  For registration and rekeys of a key server:\n!   pass udp any host 10.1.11.2 port = 848 "
+               "(both)\n");
+    *strchr(answer, '!') = '\0';
     assert_string_equal(answer, "Group Name: G1\n ACL Downloaded From KS 10.1.11.2:\n"
                                 "   access-list   deny ospf any any\n"
                                 "   access-list   permit ip 192.168.13.0 0.0.0.255 192.168.14.0 0.0.0.255\n"
@@ -115,6 +118,9 @@ static void the_acl_has_permits_and_denies_in_order_and_local_ones_apart(void **
     json_t *root = json_loadb(answer, len, 0, NULL), *entries = json_object_get(root, "entries");
     assert_int_equal(json_array_size(entries), 2);
     assert_string_equal(json_string_value(json_object_get(json_array_get(entries, 0), "action")), "deny");
+    json_t *exempt = json_array_get(json_object_get(root, "exempt"), 0);
+    assert_string_equal(json_string_value(json_object_get(exempt, "dst")), "224.0.0.0/24");
+    assert_string_equal(json_string_value(json_object_get(exempt, "origin")), "link");
     json_decref(root);
     len = status_json(&view, STATUS_SHOW_GM, answer, sizeof(answer));
     root = json_loadb(answer, len, 0, NULL);

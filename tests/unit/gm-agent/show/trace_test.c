@@ -12,6 +12,14 @@
 enum { RANDOM_PACKETS = 20000 };
 
 static char answer[STATUS_ANSWER_MAX];
+static const struct topology *router;
+static uint32_t egress;
+
+static uint32_t fixed_route(const struct route_query *query)
+{
+    (void)query;
+    return egress;
+}
 
 static struct trace_result traced(const struct world *w, const char *words)
 {
@@ -20,7 +28,10 @@ static struct trace_result traced(const struct world *w, const char *words)
     const char *why = NULL;
     if (trace_parse(words, &request, &why) != E_OK)
         fail_msg("%s: %s", words, why);
-    trace_run(&w->agent, &request, w->now_ms, &result);
+    trace_run(
+        &(struct status_view){
+            .agent = &w->agent, .now_ms = w->now_ms, .topology = router, .route_lookup = fixed_route},
+        &request, &result);
     return result;
 }
 
@@ -135,7 +146,7 @@ static void before_the_first_registration_the_door_is_closed_or_open_by_choice(v
     struct trace_result r = traced(w, "lan icmp 192.168.13.9 192.168.14.7");
     assert_int_equal(r.verdict, TRACE_DROP);
     assert_step(&r, 0, "registration", "none: closed (fail-close)");
-    assert_step(&r, 1, "policy", "no policy yet: only key management traffic and local deny entries pass");
+    assert_step(&r, 1, "policy", "no policy yet: only exempt traffic and deny entries are forwarded");
     assert_int_equal(traced(w, "wan icmp 192.168.14.7 192.168.13.9").verdict, TRACE_DROP);
     assert_int_equal(traced(w, "lan udp 192.168.13.9 848 192.168.14.7 848").verdict, TRACE_DROP);
     w->config.datapath.direction = DATAPATH_RECEIVE_ONLY;
@@ -184,6 +195,54 @@ static void a_deny_entry_of_the_group_is_named(void **state)
     assert_int_equal(traced(w, "esp 0x1001 ospf 192.168.13.9 192.168.14.7").verdict, TRACE_OPEN);
     w->agent.selectors[1].deny = true;
     assert_int_equal(traced(w, "esp 0x1001 ospf 192.168.13.9 192.168.14.7").verdict, TRACE_DROP);
+    world_close(w);
+}
+
+static void the_routers_addresses_and_routes_decide_where_the_list_applies(void **state)
+{
+    (void)state;
+    enum { UNKNOWN, WAN, LAN, MODEM };
+    static const struct topology topology = {
+        .links = {{"wan0", WAN, .role = LINK_WAN, .up = true},
+                  {"lan0", LAN, .role = LINK_LAN, .up = true},
+                  {"lte0", MODEM, .role = LINK_TRANSIT, .up = true, .upstream = true}},
+        .addresses = {{{AF_INET, {10, 1, 20, 2}}, {{AF_INET, {10, 1, 20}}, 24}, .link = 0},
+                      {{AF_INET, {192, 168, 13, 1}}, {{AF_INET, {192, 168, 13}}, 24}, .link = 1},
+                      {{AF_INET, {192, 168, 14, 1}}, {{AF_INET, {192, 168, 14}}, 24}, .link = 2}},
+        .link_count = 3,
+        .address_count = 3};
+    static const struct {
+        const char *words;
+        uint32_t egress;
+        enum trace_verdict user, xfrm;
+    } cases[] = {
+        {"lan udp 10.1.20.2 50000 10.1.20.1 4789", WAN, TRACE_PROTECT, TRACE_PROTECT},
+        {"lan udp 10.1.20.2 500 10.9.9.9 500", WAN, TRACE_CLEAR, TRACE_CLEAR},
+        {"lan udp 192.168.13.9 4500 10.9.9.9 4500", WAN, TRACE_PROTECT, TRACE_PROTECT},
+        {"wan udp 10.9.9.9 4500 10.1.20.2 161", UNKNOWN, TRACE_DROP, TRACE_DROP},
+        {"wan udp 10.1.11.2 848 192.168.13.9 7000", UNKNOWN, TRACE_DROP, TRACE_DROP},
+        {"wan udp 10.1.11.2 848 10.1.20.2 848", UNKNOWN, TRACE_CLEAR, TRACE_CLEAR},
+        {"wan tcp 10.9.9.9 40000 10.1.20.2 22", UNKNOWN, TRACE_CLEAR, TRACE_DROP},
+        {"wan tcp 10.9.9.9 40000 192.168.13.1 22", UNKNOWN, TRACE_DROP, TRACE_DROP},
+        {"lan icmp 192.168.13.9 10.1.20.2", UNKNOWN, TRACE_CLEAR, TRACE_CLEAR},
+        {"lan icmp 192.168.13.1 192.168.13.9", UNKNOWN, TRACE_CLEAR, TRACE_CLEAR},
+        {"lan icmp 192.168.13.9 172.16.0.1", LAN, TRACE_CLEAR, TRACE_CLEAR},
+        {"lan icmp 192.168.13.9 192.168.14.7", MODEM, TRACE_PROTECT, TRACE_DROP},
+        {"lan ospf 10.1.20.2 224.0.0.5", UNKNOWN, TRACE_CLEAR, TRACE_CLEAR},
+        {"lan udp 192.168.13.9 1 239.1.1.1 2", LAN, TRACE_PROTECT, TRACE_PROTECT},
+    };
+    struct world *w = world_registered(29);
+    w->agent.selectors[0] = selector("0.0.0.0/0", "0.0.0.0/0");
+    router = &topology;
+    for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
+        const bool user = i % 2 == 0;
+        w->config.datapath.backend = user ? GM_BACKEND_USER : GM_BACKEND_XFRM;
+        egress = cases[i / 2].egress;
+        struct trace_result r = traced(w, cases[i / 2].words);
+        if (r.verdict != (user ? cases[i / 2].user : cases[i / 2].xfrm))
+            fail_msg("%s with %s: %s", cases[i / 2].words, user ? "user" : "xfrm", r.why);
+    }
+    router = NULL;
     world_close(w);
 }
 
@@ -324,6 +383,7 @@ int main(void)
         cmocka_unit_test(what_would_be_dropped_names_its_counter),
         cmocka_unit_test(before_the_first_registration_the_door_is_closed_or_open_by_choice),
         cmocka_unit_test(local_entries_and_the_direction_are_told),
+        cmocka_unit_test(the_routers_addresses_and_routes_decide_where_the_list_applies),
         cmocka_unit_test(a_deny_entry_of_the_group_is_named),
         cmocka_unit_test(the_verdict_is_that_of_the_packet_path),
         cmocka_unit_test(the_answer_is_text_or_json_and_never_has_a_key),
