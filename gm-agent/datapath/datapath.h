@@ -14,7 +14,7 @@
 #include "gm-agent/host/topology.h"
 
 enum {
-    DATAPATH_FD_MAX = 10, /* descriptors that a back end wants to be polled */
+    DATAPATH_FD_MAX = 12, /* descriptors that a back end wants to be polled */
     DATAPATH_EXEMPT_MAX = 320,
 };
 

@@ -313,6 +313,18 @@ static void forget_mtu_routes(void *context)
     t->mtu_route_count = 0;
 }
 
+static void note_default(struct topology *t, const struct nlmsghdr *message, uint32_t table, uint32_t index)
+{
+    const struct rtmsg *route = mnl_nlmsg_get_payload(message);
+    const struct topology_link *link = link_at(t, index);
+    if (route->rtm_dst_len != 0 || table != t->table || link == NULL || !topology_is_uplink(link))
+        return;
+    struct topology_default *best = &t->default_route[route->rtm_family == AF_INET6];
+    const uint32_t metric = number_of(attribute_of(message, sizeof(*route), RTA_PRIORITY));
+    if (best->index == 0 || metric < best->metric || (metric == best->metric && link->role == LINK_WAN))
+        *best = (struct topology_default){index, metric};
+}
+
 static bool on_route(const struct nlmsghdr *message, void *context)
 {
     const struct rtmsg *route = mnl_nlmsg_get_payload(message);
@@ -332,6 +344,7 @@ static bool on_route(const struct nlmsghdr *message, void *context)
         uint32_t index = number_of(attribute_of(message, size, RTA_OIF));
         note_next_hop(context, message, table, index, gateway);
         note_mtu(context, message, table, index);
+        note_default(context, message, table, index);
         return true;
     }
     struct rtnexthop hop;
@@ -341,6 +354,7 @@ static bool on_route(const struct nlmsghdr *message, void *context)
             break;
         note_next_hop(context, message, table, (uint32_t)hop.rtnh_ifindex, true);
         note_mtu(context, message, table, (uint32_t)hop.rtnh_ifindex);
+        note_default(context, message, table, (uint32_t)hop.rtnh_ifindex);
     }
     return true;
 }

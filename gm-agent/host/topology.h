@@ -69,6 +69,9 @@ struct topology {
     bool vrf_known;          /* False until one of them is up, as at boot. */
     uint32_t vrf_index;
     uint32_t table; /* The VRF's routing table, or the main table. */
+    struct topology_default {
+        uint32_t index, metric;
+    } default_route[2]; /* That table's preferred one, for IPv4 and IPv6. A listed uplink wins a tie. */
     size_t link_count, address_count, uplink_table_count, mtu_route_count;
     struct topology_link links[TOPOLOGY_LINK_MAX];
     struct topology_address addresses[TOPOLOGY_ADDRESS_MAX];

@@ -392,12 +392,12 @@ static bool has_guarded_bridge(const struct guard_input *in)
     return false;
 }
 
-static void begin_postrouting(struct nft_batch *b, const struct guard_input *in, const char *chain,
-                              int32_t priority)
+/* Accepts what is encrypted or not yet leaving. priority is that of the guard's chain, or 0 for another one. */
+static void accept_harmless(struct nft_batch *b, const struct guard_input *in, const char *chain,
+                            int32_t priority)
 {
     const bool tags = priority == PRIORITY_BEFORE_NAT && in->policy->kernel_encrypts &&
                       (in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0;
-    nft_chain_new(b, chain, &(struct nft_hook){"filter", NF_INET_POST_ROUTING, priority, NULL});
     if (has_guarded_bridge(in)) {
         begin_tagged(b, in, chain, TAG_SWITCHED);
         if (priority ==
@@ -420,7 +420,14 @@ static void begin_postrouting(struct nft_batch *b, const struct guard_input *in,
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
-/* True if the user back end may still encrypt a packet between before_nat and after_nat. */
+static void begin_postrouting(struct nft_batch *b, const struct guard_input *in, const char *chain,
+                              int32_t priority)
+{
+    nft_chain_new(b, chain, &(struct nft_hook){"filter", NF_INET_POST_ROUTING, priority, NULL});
+    accept_harmless(b, in, chain, priority);
+}
+
+/* True if the user back end takes packets from the hooks. */
 static bool encrypts_late(const struct guard_input *in)
 {
     return !in->policy->kernel_encrypts && !in->policy->closed;
@@ -432,51 +439,38 @@ static void add_before_nat(struct nft_batch *b, const struct guard_input *in)
     if ((in_vrf(in) || (in->policy->kernel_encrypts && family_of(b) == AF_INET6)) &&
         !in->config->own_by_routes)
         add_unbound_rules(b, in);
-    if (!encrypts_late(in)) {
-        nft_rule_always(b, "before_nat", NFT_GOTO, "egress");
-        return;
-    }
-    nft_chain_new(b, "tag", NULL);
-    nft_rule_begin(b, "tag");
-    finish_protected(b, in);
-    check_outbound(b, in, "before_nat", "acl_tag", POLICY_SENT, "tag");
+    nft_rule_always(b, "before_nat", NFT_GOTO, "egress");
 }
 
-/* A packet that is still tagged was not encrypted. If the ACL no longer matches it, source NAT is the cause. */
+/* A packet that is still tagged was taken out of the kernel's IPsec policy by source NAT. */
 static void add_after_nat(struct nft_batch *b, const struct guard_input *in)
 {
-    nft_chain_new(b, "unencrypted", NULL);
-    if (encrypts_late(in))
-        guard_acl_permits(b, "unencrypted", in->policy, NFT_GOTO, guard_table_counter(GUARD_DROP_ROUTE));
-    nft_rule_always(b, "unencrypted", NFT_GOTO, guard_table_counter(GUARD_DROP_NAT));
     begin_postrouting(b, in, "after_nat", PRIORITY_AFTER_NAT);
-    nft_rule_begin(b, "after_nat");
-    if (in->policy->kernel_encrypts) /* The tag is on whatever any IPsec software encrypts. */
-        nft_match_device_in(b, NFT_META_OIFNAME, "members");
-    else
-        nft_load_meta(b, NFT_META_OIFNAME, NFT_REG_1);
-    nft_comment_begin_loaded(b);
-    match_tag(b, in, TAG_PROTECTED);
-    nft_rule_finish(b, NFT_GOTO, "unencrypted");
+    if (in->policy->kernel_encrypts) {
+        nft_rule_begin(b, "after_nat");
+        nft_match_device_in(b, NFT_META_OIFNAME,
+                            "members"); /* The tag is on whatever any IPsec software encrypts. */
+        nft_comment_begin_loaded(b);
+        match_tag(b, in, TAG_PROTECTED);
+        nft_rule_finish(b, NFT_GOTO, guard_table_counter(GUARD_DROP_NAT));
+    }
     nft_rule_always(b, "after_nat", NFT_GOTO, "egress");
 }
 
-void guard_rules_build_divert(struct nft_batch *b, const struct guard_input *input, int32_t priority,
-                              const char *target)
+void guard_rules_begin_divert(struct nft_batch *b, const struct guard_input *input)
 {
     add_interface_sets(b, input);
     add_site_chains(b, input);
     guard_acl_exemptions(b, input->policy);
-    begin_postrouting(b, input, "divert", priority);
-    if (!encrypts_late(input))
-        return;
-    /* The ACL still matches, so the guard needs no tag, and the ESP packet must not carry it into a tunnel. */
-    nft_chain_new(b, "untag", NULL);
-    begin_tagged(b, input, "untag", TAG_PROTECTED);
-    set_tag(b, input, TAG_NONE);
-    nft_rule_end(b);
-    nft_rule_always(b, "untag", NFT_GOTO, target);
-    check_outbound(b, input, "divert", "acl_out", POLICY_SENT, "untag");
+}
+
+void guard_rules_add_divert(struct nft_batch *b, const struct guard_input *input, const char *chain,
+                            const char *target)
+{
+    char acl[NFT_NAME_MAX / 2];
+    snprintf(acl, sizeof(acl), "acl_%s", chain);
+    accept_harmless(b, input, chain, 0);
+    check_outbound(b, input, chain, acl, POLICY_SENT, target);
 }
 
 /* Postrouting can tell neither forwarded packets from the router's own, nor the hosts' ESP from the group's. */

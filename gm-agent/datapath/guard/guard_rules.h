@@ -3,8 +3,7 @@
  * The rule list (policy.h) decides what is protected. These rules decide where it applies:
  *
  *   before_nat, after_nat  Postrouting hook, which every routed packet passes. ESP and packets that the
- *                          kernel is about to encrypt are accepted; all others go to "egress". With the user
- *                          back end, before_nat only tags, because the packet may yet be encrypted.
+ *                          kernel is about to encrypt are accepted; all others go to "egress".
  *   egress                 Accepts local destinations and other instances' traffic, then applies the list.
  *   transit, to_router     Forward and input hooks. Apply the list to cleartext from outside.
  *   multicast_in           Prerouting hook. The same for multicast, before the user back end decrypts any.
@@ -49,10 +48,11 @@ void guard_policy_init(struct guard_policy *out, const struct gm_datapath_config
 uint32_t guard_mark(const struct gm_datapath_config *config, enum guard_mark kind);
 /* Creates the batch's current table, or replaces its contents and keeps its counters. */
 void guard_rules_build(struct nft_batch *b, const struct guard_input *input);
-/* For a second table, which encrypts what the guard would drop. Adds sets and chains to the batch's current table,
- * which must have no rules. A postrouting chain with this priority, between 100 and 299, sends protected cleartext
- * that is leaving for outside to the existing chain target. input->fallbacks must be those of the guard's table. */
-void guard_rules_build_divert(struct nft_batch *b, const struct guard_input *input, int32_t priority,
-                              const char *target);
+/* For a second table, which takes what the guard would drop. Adds the shared sets and chains to the batch's
+ * current table, which must have no rules. */
+void guard_rules_begin_divert(struct nft_batch *b, const struct guard_input *input);
+/* Completes a postrouting chain there: protected cleartext that is leaving the site goes to the chain target. */
+void guard_rules_add_divert(struct nft_batch *b, const struct guard_input *input, const char *chain,
+                            const char *target);
 
 #endif

@@ -71,7 +71,7 @@ static void add_exemption(struct rule_list *list, const struct local_source *way
     jump.action = ROUTE_RULE_JUMP;
     jump.to = LOCAL_SOURCE_PRIORITY_END;
     jump.ip_protocol = entry->protocol;
-    jump.dst_port = entry->dst_port;
+    jump.dst_ports = (struct port_range){entry->dst_port, entry->dst_port};
     rule_list_add_halves(list, jump);
 }
 

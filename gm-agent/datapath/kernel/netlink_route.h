@@ -31,6 +31,11 @@ enum route_rule_action {
     ROUTE_RULE_INSIDE, /* the same, but neither default routes count nor those by devices of group 0, where all are at first */
     ROUTE_RULE_JUMP,    /* go on at the rule of priority "to" */
     ROUTE_RULE_NOTHING, /* where one may go on */
+    ROUTE_RULE_REJECT,  /* Only read from the kernel: blackhole, unreachable or prohibit. */
+};
+
+struct port_range {
+    uint16_t first, last; /* 0: any port. */
 };
 
 /* "packets that come in on iif from src to dst [of protocol]: look into table". Both prefixes are of one
@@ -46,8 +51,11 @@ struct route_rule {
     uint32_t priority;
     uint32_t table; /* also of a jump, which it marks as ours */
     uint32_t to;
-    uint32_t mark;               /* of the packet; 0: any */
-    uint16_t src_port, dst_port; /* 0: any. Not read back from the kernel. */
+    uint32_t mark, mark_mask; /* A mask of 0 stands for all bits, or for any mark if that is 0 too. */
+    struct port_range src_ports, dst_ports;
+    bool invert;
+    bool follows_default;        /* No prefix length is suppressed. Set it only with ROUTE_RULE_INSIDE. */
+    bool opaque;                 /* Read from the kernel, with selectors that this struct cannot hold. */
     bool l3mdev;                 /* Matches only within VRFs. */
     bool foreign;                /* Read from the kernel, and not made by an agent. */
 };
@@ -95,10 +103,7 @@ err_t netlink_link_group(struct netlink_socket *netlink, uint32_t index, uint32_
 err_t netlink_link_master(struct netlink_socket *netlink, uint32_t index, uint32_t master) MUST_USE;
 /* IPv4 frames that one device receives appear as received by the other. */
 err_t netlink_link_redirect(struct netlink_socket *netlink, uint32_t from, uint32_t to) MUST_USE;
-/* The tables of IPv4 and IPv6 are two, with one number: family is AF_INET or AF_INET6.
- * The route of a table: everything out of the device, or everything delivered here (local). */
-err_t netlink_table_default(struct netlink_socket *netlink, uint8_t family, uint32_t table, uint32_t index,
-                            bool local) MUST_USE;
+/* The tables of IPv4 and IPv6 are two, with one number: family is AF_INET or AF_INET6. */
 /* The last route of a table: what no other one takes is refused. It stays when a device, and the route
  * through it, are gone: a member that was killed does not open the way for clear packets. */
 err_t netlink_table_stop(struct netlink_socket *netlink, uint8_t family, uint32_t table) MUST_USE;
@@ -124,6 +129,9 @@ err_t netlink_table_lead(struct netlink_socket *netlink, uint32_t table, const s
 /* All routes of a table, filtered by the kernel. E_LIMIT: there are more than max, of which out has the first. */
 err_t netlink_table_dump(struct netlink_socket *netlink, uint8_t family, uint32_t table,
                          struct table_route *out, size_t max, size_t *count) MUST_USE;
+/* Adds a route without a gateway, or replaces the one with its destination and metric. */
+err_t netlink_table_put(struct netlink_socket *netlink, uint32_t table,
+                        const struct table_route *wanted) MUST_USE;
 /* Deletes exactly one route of a dump. */
 err_t netlink_table_delete(struct netlink_socket *netlink, uint32_t table,
                            const struct table_route *found) MUST_USE;

@@ -7,17 +7,15 @@
 enum { RULE_BATCH = 64 }; /* rules that one pass of a flush deletes */
 
 static const uint8_t actions[] = {
-    [ROUTE_RULE_LOOKUP] = FR_ACT_TO_TBL,
-    [ROUTE_RULE_INSIDE] = FR_ACT_TO_TBL,
-    [ROUTE_RULE_JUMP] = FR_ACT_GOTO,
-    [ROUTE_RULE_NOTHING] = FR_ACT_NOP,
+    [ROUTE_RULE_LOOKUP] = FR_ACT_TO_TBL,   [ROUTE_RULE_INSIDE] = FR_ACT_TO_TBL,
+    [ROUTE_RULE_JUMP] = FR_ACT_GOTO,       [ROUTE_RULE_NOTHING] = FR_ACT_NOP,
+    [ROUTE_RULE_REJECT] = FR_ACT_PROHIBIT,
 };
 
-static void put_port(struct nlmsghdr *message, uint16_t type, uint16_t port)
+static void put_ports(struct nlmsghdr *message, uint16_t type, struct port_range ports)
 {
-    const struct fib_rule_port_range range = {port, port};
-    if (port != 0)
-        mnl_attr_put(message, type, sizeof(range), &range);
+    if (ports.first != 0)
+        mnl_attr_put(message, type, sizeof(ports), &ports);
 }
 
 static void put_rule(struct nlmsghdr *message, const struct route_rule *rule)
@@ -26,14 +24,15 @@ static void put_rule(struct nlmsghdr *message, const struct route_rule *rule)
     header->family = rule->src.addr.family;
     header->action = actions[rule->action];
     header->tos = rule->tos;
+    header->flags = rule->invert ? FIB_RULE_INVERT : 0;
     header->table = RT_TABLE_UNSPEC;
     header->src_len = rule->src.bits;
     header->dst_len = rule->dst.bits;
     mnl_attr_put_u32(message, FRA_TABLE, rule->table);
     mnl_attr_put_u32(message, FRA_PRIORITY, rule->priority);
     mnl_attr_put_u8(message, FRA_PROTOCOL, NETLINK_ROUTE_PROTOCOL);
-    put_port(message, FRA_SPORT_RANGE, rule->src_port);
-    put_port(message, FRA_DPORT_RANGE, rule->dst_port);
+    put_ports(message, FRA_SPORT_RANGE, rule->src_ports);
+    put_ports(message, FRA_DPORT_RANGE, rule->dst_ports);
     if (rule->l3mdev)
         mnl_attr_put_u8(message, FRA_L3MDEV, 1);
     if (rule->iif[0] != '\0')
@@ -48,11 +47,14 @@ static void put_rule(struct nlmsghdr *message, const struct route_rule *rule)
         mnl_attr_put_u8(message, FRA_IP_PROTO, rule->ip_protocol);
     if (rule->mark != 0)
         mnl_attr_put_u32(message, FRA_FWMARK, rule->mark);
+    if (rule->mark_mask != 0)
+        mnl_attr_put_u32(message, FRA_FWMASK, rule->mark_mask);
     if (rule->action == ROUTE_RULE_JUMP)
         mnl_attr_put_u32(message, FRA_GOTO, rule->to);
     if (rule->action != ROUTE_RULE_INSIDE)
         return;
-    mnl_attr_put_u32(message, FRA_SUPPRESS_PREFIXLEN, 0);
+    if (!rule->follows_default)
+        mnl_attr_put_u32(message, FRA_SUPPRESS_PREFIXLEN, 0);
     mnl_attr_put_u32(message, FRA_SUPPRESS_IFGROUP, 0);
 }
 
@@ -97,9 +99,12 @@ static void read_rule(const struct nlmsghdr *message, struct route_rule *out, ui
     out->src.addr.family = out->dst.addr.family = header->family;
     out->table = header->table;
     out->tos = header->tos;
-    out->action = header->action == FR_ACT_GOTO  ? ROUTE_RULE_JUMP
-                  : header->action == FR_ACT_NOP ? ROUTE_RULE_NOTHING
-                                                 : ROUTE_RULE_LOOKUP;
+    out->action = header->action == FR_ACT_GOTO     ? ROUTE_RULE_JUMP
+                  : header->action == FR_ACT_NOP    ? ROUTE_RULE_NOTHING
+                  : header->action == FR_ACT_TO_TBL ? ROUTE_RULE_LOOKUP
+                                                    : ROUTE_RULE_REJECT;
+    out->invert = (header->flags & FIB_RULE_INVERT) != 0;
+    out->follows_default = true;
     mnl_attr_for_each(attribute, message, sizeof(*header))
     {
         size_t len = mnl_attr_get_payload_len(attribute);
@@ -129,6 +134,14 @@ static void read_rule(const struct nlmsghdr *message, struct route_rule *out, ui
             memcpy(out->iif, value, len - 1);
         else if (type == FRA_OIFNAME && len > 1 && len <= sizeof(out->oif))
             memcpy(out->oif, value, len - 1);
+        else if (type == FRA_FWMASK && len == 4)
+            out->mark_mask = mnl_attr_get_u32(attribute);
+        else if (type == FRA_SUPPRESS_PREFIXLEN && len == 4)
+            out->follows_default = mnl_attr_get_u32(attribute) == UINT32_MAX;
+        else if ((type == FRA_SPORT_RANGE || type == FRA_DPORT_RANGE) && len == sizeof(struct port_range))
+            memcpy(type == FRA_SPORT_RANGE ? &out->src_ports : &out->dst_ports, value, len);
+        else if (type == FRA_UID_RANGE || type == FRA_TUN_ID || (type > FRA_DPORT_RANGE && len != 2))
+            out->opaque = true; /* Newer kernels add a 16-bit mask to each single port. */
     }
 }
 
@@ -280,13 +293,25 @@ err_t netlink_rules_flush(struct netlink_socket *netlink, uint8_t family, const 
     return E_LIMIT;
 }
 
+static uint32_t mark_mask_of(const struct route_rule *rule)
+{
+    return rule->mark != 0 && rule->mark_mask == 0 ? UINT32_MAX : rule->mark_mask;
+}
+
+static bool same_ports(struct port_range a, struct port_range b)
+{
+    return a.first == b.first && a.last == b.last;
+}
+
 bool route_rule_equal(const struct route_rule *a, const struct route_rule *b)
 {
     return strcmp(a->iif, b->iif) == 0 && strcmp(a->oif, b->oif) == 0 && prefix_equal(&a->src, &b->src) &&
            prefix_equal(&a->dst, &b->dst) && a->ip_protocol == b->ip_protocol && a->priority == b->priority &&
            a->table == b->table && a->action == b->action && a->to == b->to && a->mark == b->mark &&
-           a->tos == b->tos && a->src_port == b->src_port && a->dst_port == b->dst_port &&
-           a->l3mdev == b->l3mdev;
+           a->tos == b->tos && a->l3mdev == b->l3mdev && a->invert == b->invert && a->opaque == b->opaque &&
+           mark_mask_of(a) == mark_mask_of(b) && same_ports(a->src_ports, b->src_ports) &&
+           same_ports(a->dst_ports, b->dst_ports) &&
+           (a->action != ROUTE_RULE_INSIDE || a->follows_default == b->follows_default);
 }
 
 static bool has_rule(const struct route_rule *rules, size_t count, const struct route_rule *rule)

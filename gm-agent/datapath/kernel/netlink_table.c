@@ -29,15 +29,32 @@ static void put_metric(struct nlmsghdr *message, uint8_t family)
         mnl_attr_put_u32(message, RTA_PRIORITY, FIRST_METRIC);
 }
 
-err_t netlink_table_default(struct netlink_socket *netlink, uint8_t family, uint32_t table, uint32_t index,
-                            bool local)
+static void put_mtu(struct nlmsghdr *message, uint8_t family, uint32_t mtu)
+{
+    struct nlattr *metrics = mnl_attr_nest_start(message, RTA_METRICS);
+    mnl_attr_put_u32(message, RTAX_MTU, mtu);
+    if (family == AF_INET6) /* Otherwise it does not apply to forwarded packets. */
+        mnl_attr_put_u32(message, RTAX_LOCK, 1u << RTAX_MTU);
+    mnl_attr_nest_end(message, metrics);
+}
+
+err_t netlink_table_put(struct netlink_socket *netlink, uint32_t table, const struct table_route *wanted)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
     struct nlmsghdr *message =
         netlink_begin(netlink, buffer, RTM_NEWROUTE, NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE);
-    put_route(message, family, table, local ? RTN_LOCAL : RTN_UNICAST);
-    put_metric(message, family);
-    mnl_attr_put_u32(message, RTA_OIF, index);
+    struct rtmsg *route = put_route(message, wanted->dst.addr.family, table, wanted->type);
+    route->rtm_dst_len = wanted->dst.bits;
+    if (wanted->type == RTN_UNICAST) /* Otherwise the gateway of a new route could resolve to it. */
+        route->rtm_scope = RT_SCOPE_UNIVERSE;
+    mnl_attr_put(message, RTA_DST, addr_len(&wanted->dst.addr), wanted->dst.addr.bytes);
+    mnl_attr_put_u32(message, RTA_PRIORITY, wanted->metric);
+    if (wanted->index != 0)
+        mnl_attr_put_u32(message, RTA_OIF, wanted->index);
+    if (wanted->source.family != 0)
+        mnl_attr_put(message, RTA_PREFSRC, addr_len(&wanted->source), wanted->source.bytes);
+    if (wanted->mtu != 0)
+        put_mtu(message, wanted->dst.addr.family, wanted->mtu);
     return netlink_socket_request(netlink, message);
 }
 
@@ -101,11 +118,7 @@ err_t netlink_table_narrow(struct netlink_socket *netlink, uint32_t table, const
     if (mtu == 0) {
         route->rtm_scope = RT_SCOPE_NOWHERE; /* any */
     } else {
-        struct nlattr *metrics = mnl_attr_nest_start(message, RTA_METRICS);
-        mnl_attr_put_u32(message, RTAX_MTU, mtu);
-        if (dst->family == AF_INET6) /* else it is not for what is forwarded */
-            mnl_attr_put_u32(message, RTAX_LOCK, 1u << RTAX_MTU);
-        mnl_attr_nest_end(message, metrics);
+        put_mtu(message, dst->family, mtu);
     }
     return netlink_socket_request(netlink, message);
 }

@@ -5,6 +5,8 @@
 #include <libnftnl/rule.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/xt_NFQUEUE.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "gm-agent/datapath/kernel/nft_message.h"
@@ -250,6 +252,27 @@ void nft_copy_to_group(struct nft_batch *b, uint16_t group)
         return;
     nftnl_expr_set_u16(e, NFTNL_EXPR_LOG_GROUP, group);
     nftnl_expr_set_u16(e, NFTNL_EXPR_LOG_QTHRESHOLD, 1);
+}
+
+void nft_queue(struct nft_batch *b, uint16_t number, bool xtables)
+{
+    struct nftnl_expr *e = add(b, xtables ? "target" : "queue");
+    if (e == NULL)
+        return;
+    if (!xtables) {
+        nftnl_expr_set_u16(e, NFTNL_EXPR_QUEUE_NUM, number);
+        return;
+    }
+    struct xt_NFQ_info *info =
+        calloc(1, sizeof(uint64_t)); /* Padded as xtables expects. The expression frees it. */
+    if (info == NULL) {
+        b->err = E_NO_MEMORY;
+        return;
+    }
+    info->queuenum = number;
+    nftnl_expr_set_u32(e, NFTNL_EXPR_TG_REV, 0);
+    set_data(b, e, NFTNL_EXPR_TG_NAME, "NFQUEUE", sizeof("NFQUEUE"));
+    set_data(b, e, NFTNL_EXPR_TG_INFO, info, sizeof(uint64_t));
 }
 
 void nft_count(struct nft_batch *b, const char *counter)

@@ -101,6 +101,16 @@ void nft_table_claim(struct nft_batch *b)
     table_message(b, NFT_MSG_NEWTABLE, NLM_F_CREATE | NLM_F_EXCL);
 }
 
+void nft_table_own(struct nft_batch *b)
+{
+    struct nlmsghdr *message = begin(b, NFT_MSG_NEWTABLE, NLM_F_CREATE);
+    if (message == NULL)
+        return;
+    mnl_attr_put_strz(message, NFTA_TABLE_NAME, b->table);
+    mnl_attr_put_u32(message, NFTA_TABLE_FLAGS, htonl(NFT_TABLE_F_OWNER));
+    end(b, message);
+}
+
 void nft_table_delete(struct nft_batch *b)
 {
     table_message(b, NFT_MSG_DELTABLE, 0);

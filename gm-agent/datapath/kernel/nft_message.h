@@ -52,6 +52,8 @@ err_t nft_batch_finish(struct nft_batch *b, struct bytes *out, uint32_t *last_se
 void nft_table_use(struct nft_batch *b, uint8_t family, const char *name);
 void nft_table_new(struct nft_batch *b);   /* no error when it is there */
 void nft_table_claim(struct nft_batch *b); /* the kernel refuses the batch (E_EXISTS) when it is there */
+/* Like nft_table_new, but only the sending socket may change the table, which ends when that is closed. */
+void nft_table_own(struct nft_batch *b);
 void nft_table_delete(struct nft_batch *b);
 /* Takes a table of this family away; no error when it is not there. */
 void nft_table_remove(struct nft_batch *b, uint8_t family, const char *name);
@@ -112,6 +114,8 @@ void nft_map_lookup(struct nft_batch *b, const char *map, uint32_t key_reg, uint
 void nft_load_inbound_spi(struct nft_batch *b, uint32_t reg);
 /* Copies the packet to the listener of an NFLOG group. */
 void nft_copy_to_group(struct nft_batch *b, uint16_t group);
+/* Passes the packet to the listener of a queue, or drops it without one. xtables uses the NFQUEUE target instead. */
+void nft_queue(struct nft_batch *b, uint16_t number, bool xtables);
 void nft_count(struct nft_batch *b, const char *counter);
 /* At the counter of the element that is in reg; the kernel adds it when it is not there. */
 void nft_count_by(struct nft_batch *b, uint32_t reg, const char *set);

@@ -100,15 +100,18 @@ err_t packet_tap_open(enum packet_tap kind, int buffer, int *out)
     return E_IO;
 }
 
+err_t packet_tap_all_multicast(int fd, uint32_t device_index)
+{
+    const struct packet_mreq all = {.mr_ifindex = (int)device_index, .mr_type = PACKET_MR_ALLMULTI};
+    return setsockopt(fd, SOL_PACKET, PACKET_ADD_MEMBERSHIP, &all, sizeof(all)) == 0 ? E_OK : E_IO;
+}
+
 err_t packet_tap_listen(enum packet_tap kind, int fd, uint32_t device_index)
 {
-    struct packet_mreq all = {.mr_ifindex = (int)device_index, .mr_type = PACKET_MR_ALLMULTI};
     uint16_t protocol = kind == TAP_TOO_BIG_6 ? ETH_P_IPV6 : ETH_P_IP;
     struct sockaddr_ll at = {.sll_family = AF_PACKET, .sll_protocol = htons(protocol)};
     at.sll_ifindex = (int)device_index;
-    bool heard =
-        kind != TAP_GROUP_ESP || setsockopt(fd, SOL_PACKET, PACKET_ADD_MEMBERSHIP, &all, sizeof(all)) == 0;
-    if (heard && bind(fd, (struct sockaddr *)&at, sizeof(at)) == 0)
+    if (bind(fd, (struct sockaddr *)&at, sizeof(at)) == 0)
         return E_OK;
     return errno == EPERM ? E_PERMISSION : E_IO;
 }

@@ -11,15 +11,17 @@
 #include "base/err.h"
 
 enum packet_tap {
-    TAP_GROUP_ESP, /* protocol 50 to 224.0.0.0/4; while listening the device takes all multicast */
-    TAP_TOO_BIG,   /* ICMP type 3 code 4 */
-    TAP_TOO_BIG_6, /* ICMPv6 type 2, without extension headers */
+    TAP_GROUP_ESP,  /* protocol 50 to 224.0.0.0/4 */
+    TAP_TOO_BIG,    /* ICMP type 3 code 4 */
+    TAP_TOO_BIG_6,  /* ICMPv6 type 2, without extension headers */
     TAP_DHCP_RELAY, /* UDP to port 67, for dhcp_mirror.h */
 };
 
 /* Hears nothing yet. buffer: octets. Non-blocking; needs CAP_NET_RAW and CAP_NET_ADMIN. E_PERMISSION, E_IO.
  */
 err_t packet_tap_open(enum packet_tap kind, int buffer, int *out) MUST_USE;
+/* The device accepts all multicast frames while fd is open. */
+err_t packet_tap_all_multicast(int fd, uint32_t device_index) MUST_USE;
 /* From now on reads give packets from the IP header on. */
 err_t packet_tap_listen(enum packet_tap kind, int fd, uint32_t device_index) MUST_USE;
 

@@ -40,68 +40,21 @@ void user_count_lost(struct user_datapath *dp, const uint8_t *packet)
     esp_path_count(&dp->path, DP_SEND_ERROR, &src, &dst);
 }
 
-union destination {
-    struct sockaddr_in v4;
-    struct sockaddr_in6 v6;
-};
-
-/* Packets of ours have whole headers. */
-static socklen_t destination_of(const uint8_t *packet, union destination *out)
-{
-    memset(out, 0, sizeof(*out));
-    if (packet[0] >> 4 == 4) {
-        out->v4.sin_family = AF_INET;
-        memcpy(&out->v4.sin_addr, packet + 16, 4);
-        return sizeof(out->v4);
-    }
-    out->v6.sin6_family = AF_INET6;
-    memcpy(&out->v6.sin6_addr, packet + 24, 16);
-    return sizeof(out->v6);
-}
-
-/* How many of the queue, from the nth on, are of one family. */
-static size_t run_of_family(const struct user_datapath *dp, size_t n)
-{
-    size_t end = n + 1;
-    while (end < dp->queued && dp->out[end][0] >> 4 == dp->out[n][0] >> 4)
-        end++;
-    return end - n;
-}
-
 static void flush_wan(struct user_datapath *dp)
 {
-    struct mmsghdr messages[BATCH];
-    struct iovec parts[BATCH];
-    union destination to[BATCH];
-    struct user_control control[BATCH];
-    memset(messages, 0, sizeof(messages));
-    for (size_t i = 0; i < dp->queued; i++) {
-        parts[i] = (struct iovec){dp->out[i], dp->out_len[i]};
-        messages[i].msg_hdr.msg_name = &to[i];
-        messages[i].msg_hdr.msg_namelen = destination_of(dp->out[i], &to[i]);
-        messages[i].msg_hdr.msg_iov = &parts[i];
-        messages[i].msg_hdr.msg_iovlen = 1;
-        user_wan_route(dp, dp->out[i], &messages[i].msg_hdr, &control[i]);
-    }
     for (size_t done = 0; done < dp->queued;) {
-        int fd = dp->out[done][0] >> 4 == 4 ? dp->wan_out : dp->wan_out6;
-        int sent = sendmmsg(fd, messages + done, (unsigned)run_of_family(dp, done), MSG_DONTWAIT);
-        if (sent > 0) {
-            done += (size_t)sent;
-            continue;
-        }
-        if (sent < 0 && errno == EINTR)
-            continue;
-        user_count_lost(dp, dp->out[done]);
-        done++; /* that one is lost, as on a full link */
+        size_t sent = raw_send(&dp->wan_out, dp->to_wan + done, dp->queued - done);
+        if (sent == 0)
+            user_count_lost(dp, dp->out[done++]);
+        done += sent;
     }
     dp->queued = 0;
 }
 
-void user_queue_wan(struct user_datapath *dp, size_t len)
+void user_queue_wan(struct user_datapath *dp, size_t len, struct raw_route route)
 {
-    dp->out_len[dp->queued++] = len;
-    if (dp->queued == BATCH)
+    dp->to_wan[dp->queued] = (struct raw_packet){dp->out[dp->queued], len, route};
+    if (++dp->queued == BATCH)
         flush_wan(dp);
 }
 
@@ -214,8 +167,12 @@ static void user_ready(struct datapath *datapath, int fd)
         dhcp_mirror_serve(&dp->dhcp, dp->netlink, dp->topology, dp->config->tun, dp->uplinks.primary);
         return;
     }
-    user_serve(dp, fd);
-    user_mtu_age(dp);
+    if (dp->table != NULL && fd == packet_queue_fd(dp->caught))
+        serve(dp, user_from_caught);
+    else if (dp->table != NULL && fd == packet_queue_fd(dp->marked))
+        serve(dp, user_from_marked);
+    else
+        user_serve(dp, fd);
 }
 
 static size_t user_fds(const struct datapath *datapath, int out[DATAPATH_FD_MAX])
@@ -232,18 +189,22 @@ static size_t user_fds(const struct datapath *datapath, int out[DATAPATH_FD_MAX]
         out[count++] = dp->moderation6.ready_fd;
         out[count++] = dp->wan_icmp6;
     }
+    if (dp->table != NULL) {
+        out[count++] = packet_queue_fd(dp->caught);
+        out[count++] = packet_queue_fd(dp->marked);
+    }
     return count;
 }
 
-/* Once there is a group in the policy. It stays: what no policy names any more is dropped by the path. */
-static err_t hear_groups(struct user_datapath *dp, const struct datapath_state *state)
+/* Multicast routes from the TUN device do not make the uplink accept all groups, so the packet socket does.
+ * It also receives their ESP if the kernel has no queues. Once started, it keeps listening. */
+static err_t hear_groups(struct user_datapath *dp, const struct policy_list *rules)
 {
-    bool wanted = false;
-    for (size_t i = 0; i < state->selector_count; i++)
-        wanted = wanted || (!state->selectors[i].deny && addr_is_multicast(&state->selectors[i].dst.addr));
-    if (!wanted || dp->hears_groups)
+    if (dp->hears_groups || !queue_table_wants_multicast(rules))
         return E_OK;
-    err_t err = packet_tap_listen(TAP_GROUP_ESP, dp->wan_group, dp->uplinks.primary);
+    err_t err = packet_tap_all_multicast(dp->wan_group, dp->uplinks.primary);
+    if (err == E_OK && dp->table == NULL)
+        err = packet_tap_listen(TAP_GROUP_ESP, dp->wan_group, dp->uplinks.primary);
     dp->hears_groups = err == E_OK;
     return err;
 }
@@ -253,20 +214,36 @@ static err_t follow_uplinks(struct user_datapath *dp, const struct datapath_stat
     err_t err = user_wan_follow(dp, why);
     if (err != E_OK)
         return err;
-    if ((err = hear_groups(dp, state)) != E_OK) {
+    if ((err = hear_groups(dp, state->rules)) != E_OK)
         *why = "cannot receive multicast on the WAN interface";
-        return err;
-    }
-    err = user_mtu_set(dp, user_six_wanted(state));
-    if (err != E_OK)
-        *why = err == E_UNSUPPORTED ? "the WAN MTU is too small for protected IPv6 packets of 1280 bytes"
-                                    : "cannot set the MTU of the TUN interface";
+    else if ((err = user_mtu_choose(dp, user_six_wanted(state))) != E_OK)
+        *why = "the WAN MTU is too small for protected IPv6 packets of 1280 bytes";
     return err;
+}
+
+/* The queues come first, because the routing rules may leave traffic to them. */
+static err_t divert(struct user_datapath *dp, const struct datapath_state *state, const char **why)
+{
+    struct steering_limits limits;
+    struct steering_input input = {.config = dp->config,
+                                   .topology = dp->topology,
+                                   .rules = state->rules,
+                                   .limits = &limits,
+                                   .devices = {dp->tun_index, dp->filter_index, dp->ipv6}};
+    const err_t queues =
+        dp->table != NULL ? queue_table_apply(dp->table, state, dp->ipv6, &input.catches) : E_OK;
+    user_mtu_limits(dp, &limits);
+    const err_t rules = steering_apply(dp->steering, &input);
+    if (rules != E_OK || queues != E_OK)
+        *why = rules != E_OK ? "the kernel rejected the routing policy rules"
+                             : "the kernel rejected the nftables rules for the packet queues";
+    return rules != E_OK ? rules : queues;
 }
 
 static err_t user_apply(struct datapath *datapath, const struct datapath_state *state, const char **why)
 {
     struct user_datapath *dp = (struct user_datapath *)datapath;
+    const char *diversion = NULL;
     *why = NULL;
     snprintf(dp->group, sizeof(dp->group), "%s", state->group != NULL ? state->group : "");
     esp_path_tick(&dp->path);
@@ -278,11 +255,19 @@ static err_t user_apply(struct datapath *datapath, const struct datapath_state *
         *why = "cannot install the keys";
         return err;
     }
+    if (dp->table != NULL &&
+        memcmp((void *)dp->topology, (const void *)state->topology, sizeof(*dp->topology)) != 0)
+        queue_table_invalidate(dp->table);
     memcpy(dp->topology, state->topology, sizeof(*dp->topology));
     /* The rules follow the policy even without an uplink. Keys are in place before packets are led to them. */
-    err_t uplinks = follow_uplinks(dp, state, why);
-    if ((err = steering_apply(dp->steering, state)) != E_OK && uplinks == E_OK) {
-        *why = "the kernel rejected the routing policy rules";
+    const err_t uplinks = follow_uplinks(dp, state, why);
+    if ((err = user_devices_sync(dp)) != E_OK) {
+        *why = err == E_NOT_FOUND ? "a TUN interface was deleted or renamed"
+                                  : "cannot configure the TUN interfaces";
+        return err;
+    }
+    if ((err = divert(dp, state, &diversion)) != E_OK && uplinks == E_OK) {
+        *why = diversion;
         return err;
     }
     if (!dp->applied)
@@ -299,6 +284,8 @@ static void user_close(struct datapath *datapath)
 {
     struct user_datapath *dp = (struct user_datapath *)datapath;
     user_lanes_close(dp);
+    user_queues_close(dp);
+    flow_classes_free(dp->classes);
     steering_free(dp->steering, datapath->keep && !dp->config->fail_open);
     free(dp->topology);
     netlink_socket_close(dp->nft);
@@ -352,7 +339,8 @@ err_t datapath_user_open(const struct gm_datapath_config *config, const struct t
     dp->topology = malloc(sizeof(*dp->topology));
     if (dp->topology != NULL)
         memcpy(dp->topology, topology, sizeof(*dp->topology));
-    err_t err = dp->topology != NULL ? user_open_path(dp, why) : E_NO_MEMORY;
+    dp->classes = flow_classes_new();
+    err_t err = dp->topology != NULL && dp->classes != NULL ? user_open_path(dp, why) : E_NO_MEMORY;
     if (err == E_OK)
         err = user_open_devices(dp, why);
     if (err != E_OK) {

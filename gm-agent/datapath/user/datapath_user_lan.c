@@ -8,27 +8,26 @@
 #include "gm-agent/datapath/user/datapath_user_parts.h"
 #include "gm-agent/datapath/user/segment.h"
 
-static void protect(struct user_datapath *dp, struct bytes packet)
+enum esp_verdict user_encrypt(struct user_datapath *dp, struct bytes packet, struct raw_route route)
 {
     struct esp_note note;
     size_t len = 0;
-    switch (esp_path_encapsulate(&dp->path, packet, dp->out[dp->queued], PACKET_MAX, &len, &note)) {
-    case ESP_TO_WAN:
-        user_queue_wan(dp, len);
-        break;
-    case ESP_PASS: /* of the prefixes, but not of the ports that the policy names */
-        if (packet.len > PACKET_MAX)
-            break;
-        memcpy(dp->out[dp->queued], packet.data, packet.len);
-        user_queue_wan(dp, packet.len);
-        break;
-    case ESP_DROP:
+    enum esp_verdict verdict =
+        esp_path_encapsulate(&dp->path, packet, dp->out[dp->queued], PACKET_MAX, &len, &note);
+    if (verdict == ESP_TO_WAN)
+        user_queue_wan(dp, len, route);
+    else if (verdict == ESP_DROP)
         user_log_note(dp, &note);
-        break;
-    case ESP_TO_LAN:
-    case ESP_IGNORE:
-        break;
-    }
+    return verdict;
+}
+
+/* Unprotected packets get here only by the router's own routes, or if routing rules cannot see their ports. */
+static void protect(struct user_datapath *dp, struct bytes packet, struct raw_route route)
+{
+    if (user_encrypt(dp, packet, route) != ESP_PASS || packet.len > PACKET_MAX)
+        return;
+    memcpy(dp->out[dp->queued], packet.data, packet.len);
+    user_queue_wan(dp, packet.len, route);
 }
 
 bool user_from_lan(struct user_datapath *dp)
@@ -45,8 +44,9 @@ bool user_from_lan(struct user_datapath *dp)
             esp_path_count(&dp->path, DP_MALFORMED, &nobody, &nobody);
             continue;
         }
+        const struct raw_route route = user_wan_route(dp, (struct bytes){segment.packet, segment.len});
         for (; segment_next(&segment, dp->piece, sizeof(dp->piece), &piece); packets++)
-            protect(dp, piece);
+            protect(dp, piece, route);
     }
     return true;
 }

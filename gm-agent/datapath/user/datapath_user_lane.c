@@ -76,6 +76,7 @@ static err_t open_lane(struct user_datapath *dp, struct user_lane *lane)
         return E_NO_MEMORY;
     user_fds_none(own);
     own->config = dp->config;
+    own->classes = dp->classes;
     esp_path_init(&own->path, &rng_system, &clock_system);
     own->path.time_held = true;
     esp_path_share(&own->path, &dp->path);

@@ -1,4 +1,4 @@
-/* datapath_user_mtu.c - narrow ways become routes into the TUN that say so. */
+/* datapath_user_mtu.c - the MTU of cleartext: from the uplinks, their routes and the errors of routers. */
 #include <string.h>
 
 #include "base/event.h"
@@ -28,25 +28,23 @@ static void tell_too_narrow(const struct user_datapath *dp, const struct path_mt
     event(PATH_MTU_TOO_NARROW, addr_format(&hint->dst, dst), (uint32_t)hint->mtu, needed);
 }
 
-static uint32_t out_table(const struct user_datapath *dp)
+/* IPv6 hosts cannot go below 1280 bytes. */
+static uint32_t inner_mtu(const struct user_datapath *dp, uint8_t family, uint32_t outer)
 {
-    return steer_first_table(dp->config->tun) + STEER_TABLE_OUT;
+    const size_t inner = esp_path_inner_mtu(&dp->path, family, outer < PACKET_MAX ? outer : PACKET_MAX);
+    return family == AF_INET6 && inner < IP6_MTU_MIN ? IP6_MTU_MIN : (uint32_t)inner;
 }
 
+/* The next apply turns it into a route. */
 static void take(void *context, const struct path_mtu_hint *hint)
 {
     struct user_datapath *dp = context;
-    const struct route_hop tun = {.index = dp->tun_index};
     if (!is_about_us(dp, hint) || !path_mtu_learn(&dp->mtu, &hint->dst, hint->mtu, dp->path.mono_ms))
         return;
-    uint32_t inner = (uint32_t)esp_path_inner_mtu(&dp->path, hint->dst.family, hint->mtu);
-    if (hint->dst.family == AF_INET6 && inner < IP6_MTU_MIN) {
+    if (hint->dst.family == AF_INET6 && esp_path_inner_mtu(&dp->path, AF_INET6, hint->mtu) < IP6_MTU_MIN)
         tell_too_narrow(dp, hint);
-        inner = IP6_MTU_MIN;
-    }
-    path_mtu_log(
-        hint, inner,
-        netlink_table_narrow(dp->netlink, out_table(dp), &hint->dst, &tun, inner));
+    path_mtu_log(hint, inner_mtu(dp, hint->dst.family, hint->mtu), E_OK);
+    dp->base.stale = true;
 }
 
 bool user_mtu_batch(struct user_datapath *dp)
@@ -59,19 +57,49 @@ bool user_mtu_batch_6(struct user_datapath *dp)
     return packet_tap_complaints(dp->wan_icmp6, take, dp);
 }
 
-void user_mtu_age(struct user_datapath *dp)
+static void add_limit(const struct user_datapath *dp, struct steering_limits *out, struct prefix dst,
+                      uint32_t outer)
 {
-    struct addr dst;
-    if (dp->path.mono_ms < dp->mtu_age_ms)
-        return;
-    dp->mtu_age_ms = dp->path.mono_ms + PATH_MTU_AGE_MS;
-    while (path_mtu_forget(&dp->mtu, dp->path.mono_ms, &dst)) {
-        /* Gone already is fine: then it does not narrow anything. */
-        const struct route_hop tun = {.index = dp->tun_index};
-        err_t err = netlink_table_narrow(dp->netlink, out_table(dp), &dst, &tun, 0);
-        if (err != E_OK && err != E_NOT_FOUND)
-            event(DATAPATH_ERROR, "path MTU", err_text(err));
+    const uint32_t mtu = inner_mtu(dp, dst.addr.family, outer);
+    if (mtu < dp->tun_mtu)
+        out->entries[out->count++] = (struct steering_limit){dst, mtu};
+}
+
+void user_mtu_limits(struct user_datapath *dp, struct steering_limits *out)
+{
+    struct addr expired;
+    while (path_mtu_forget(&dp->mtu, dp->path.mono_ms, &expired))
+        ;
+    out->count = 0;
+    for (size_t i = 0; i < dp->topology->mtu_route_count; i++) {
+        const struct topology_mtu_route *route = &dp->topology->mtu_routes[i];
+        const uint32_t pinned = dp->uplinks.pinned[route->dst.addr.family == AF_INET6];
+        if (pinned == 0 || pinned == route->index)
+            add_limit(dp, out, route->dst, route->mtu);
     }
+    for (size_t i = 0; i < dp->mtu.count; i++) {
+        const struct addr *host = &dp->mtu.hosts[i].dst;
+        add_limit(dp, out, (struct prefix){*host, (uint8_t)(8 * addr_len(host))}, dp->mtu.hosts[i].mtu);
+    }
+}
+
+static uint32_t lower(uint32_t mtu, uint32_t other)
+{
+    return other != 0 && other < mtu ? other : mtu;
+}
+
+size_t user_mtu_via(const struct user_datapath *dp, uint32_t uplink, const struct addr *dst)
+{
+    const struct topology *topology = dp->topology;
+    uint32_t outer = dp->uplinks.mtu;
+    for (size_t i = 0; i < topology->link_count; i++)
+        if (topology->links[i].index == uplink)
+            outer = topology->links[i].mtu;
+    for (size_t i = 0; i < topology->mtu_route_count; i++)
+        if (topology->mtu_routes[i].index == uplink && prefix_has(&topology->mtu_routes[i].dst, dst))
+            outer = lower(outer, topology->mtu_routes[i].mtu);
+    const uint32_t inner = inner_mtu(dp, dst->family, lower(outer, path_mtu_find(&dp->mtu, dst)));
+    return dst->family == AF_INET6 && dp->config->mtu < IP6_MTU_MIN ? inner : lower(inner, dp->config->mtu);
 }
 
 uint32_t user_mtu_fits(const struct datapath *datapath, const struct addr *dst)
@@ -84,7 +112,7 @@ uint32_t user_mtu_fits(const struct datapath *datapath, const struct addr *dst)
 /* The TUN is as long as a clear packet may be, so that the kernel tells hosts in time (fragmentation needed,
  * packet too big). With IPv6 in the policy it goes by the longer header; less than 1280 octets would take
  * IPv6 from the device. */
-err_t user_mtu_set(struct user_datapath *dp, bool six)
+err_t user_mtu_choose(struct user_datapath *dp, bool six)
 {
     uint32_t mtu = dp->config->mtu;
     if (mtu == 0)
@@ -92,10 +120,6 @@ err_t user_mtu_set(struct user_datapath *dp, bool six)
                                            dp->uplinks.mtu < PACKET_MAX ? dp->uplinks.mtu : PACKET_MAX);
     if (six && mtu < IP6_MTU_MIN)
         return E_UNSUPPORTED;
-    if (mtu == dp->tun_mtu)
-        return E_OK;
-    err_t err = netlink_link_set(dp->netlink, dp->tun_index, mtu, true);
-    if (err == E_OK)
-        dp->tun_mtu = mtu;
-    return err;
+    dp->tun_mtu = mtu;
+    return E_OK;
 }

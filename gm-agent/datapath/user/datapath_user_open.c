@@ -23,8 +23,9 @@ static void close_fd(int fd)
 
 void user_fds_none(struct user_datapath *dp)
 {
-    dp->tun = dp->guard = dp->wan_in = dp->wan_out = dp->wan_group = dp->wan_icmp = -1;
-    dp->wan_in6 = dp->wan_out6 = dp->wan_icmp6 = -1;
+    dp->tun = dp->guard = dp->wan_in = dp->wan_group = dp->wan_icmp = -1;
+    dp->wan_in6 = dp->wan_icmp6 = -1;
+    dp->wan_out = RAW_SENDER_CLOSED;
     dp->store.lock = dp->dhcp.replies = dp->dhcp.tap = -1;
     dp->moderation = dp->moderation6 = MODERATION_NONE;
 }
@@ -38,8 +39,7 @@ void user_fds_close(struct user_datapath *dp)
     close_fd(dp->wan_icmp);
     close_fd(dp->wan_in6);
     close_fd(dp->wan_icmp6);
-    close_fd(dp->wan_out6);
-    close_fd(dp->wan_out);
+    raw_sender_close(&dp->wan_out);
     moderation_close(&dp->moderation);
     moderation_close(&dp->moderation6);
     dhcp_mirror_close(&dp->dhcp);
@@ -74,30 +74,21 @@ err_t user_open_path(struct user_datapath *dp, const char **why)
     return err;
 }
 
-err_t user_raw_socket(int family, int protocol, int option, int *out)
+err_t user_esp_socket(int family, int *out)
 {
-    *out = socket(family, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, protocol);
+    *out = socket(family, SOCK_RAW | SOCK_NONBLOCK | SOCK_CLOEXEC, IPPROTO_ESP);
     if (*out < 0)
         return errno == EPERM ? E_PERMISSION : errno == EAFNOSUPPORT ? E_UNSUPPORTED : E_IO;
-    socket_buffer_set(*out, option, SOCKET_BUFFER);
+    socket_buffer_set(*out, SO_RCVBUF, SOCKET_BUFFER);
     return E_OK;
 }
 
 err_t user_open_raw(struct user_datapath *dp)
 {
-    const int no = 0, yes = 1;
-    err_t err = user_raw_socket(AF_INET, IPPROTO_RAW, SO_SNDBUF, &dp->wan_out);
+    err_t err = raw_sender_open(&dp->wan_out);
     if (err == E_OK)
-        err = user_raw_socket(AF_INET, IPPROTO_ESP, SO_RCVBUF, &dp->wan_in);
-    if (err == E_OK)
-        err = moderation_init(&dp->moderation, dp->wan_in);
-    /* What we send to a group is not for this machine, and must not be routed by it once more. */
-    if (err == E_OK && setsockopt(dp->wan_out, IPPROTO_IP, IP_MULTICAST_LOOP, &no, sizeof(no)) != 0)
-        err = E_IO;
-    /* Of a fragmented datagram that the policy denies by port, only the first fragment is sent in cleartext. */
-    if (err == E_OK && setsockopt(dp->wan_out, IPPROTO_IP, IP_NODEFRAG, &yes, sizeof(yes)) != 0)
-        err = E_IO;
-    return err == E_OK ? user_six_open_out(dp) : err;
+        err = user_esp_socket(AF_INET, &dp->wan_in);
+    return err == E_OK ? moderation_init(&dp->moderation, dp->wan_in) : err;
 }
 
 static err_t open_netlink(struct user_datapath *dp)
@@ -107,6 +98,29 @@ static err_t open_netlink(struct user_datapath *dp)
         return err;
     err = netlink_socket_open(&dp->nft, NETLINK_NETFILTER, 0);
     return err == E_UNSUPPORTED ? E_OK : err;
+}
+
+static err_t sync_device(const struct user_datapath *dp, uint32_t index, const char *name, uint32_t mtu,
+                         uint32_t master)
+{
+    struct link_info link;
+    err_t err = netlink_link_by_index(dp->netlink, index, &link);
+    if (err != E_OK || strcmp(link.name, name) != 0)
+        return err != E_OK ? err : E_NOT_FOUND;
+    if (link.master != master)
+        err = netlink_link_master(dp->netlink, index, master);
+    if (err == E_OK && (!link.up || link.mtu != mtu))
+        err = netlink_link_set(dp->netlink, index, mtu, true);
+    tun_relax(name);
+    return err;
+}
+
+err_t user_devices_sync(const struct user_datapath *dp)
+{
+    char filter[GM_DEVICE_MAX + 1];
+    snprintf(filter, sizeof(filter), "%sg", dp->config->tun);
+    err_t err = sync_device(dp, dp->tun_index, dp->config->tun, dp->tun_mtu, dp->topology->vrf_index);
+    return err == E_OK ? sync_device(dp, dp->filter_index, filter, PACKET_MAX, 0) : err;
 }
 
 err_t user_open_devices(struct user_datapath *dp, const char **why)
@@ -135,19 +149,20 @@ err_t user_open_devices(struct user_datapath *dp, const char **why)
     *why = "cannot configure the interfaces through netlink";
     if ((err = open_netlink(dp)) != E_OK ||
         (err = netlink_link_info(dp->netlink, dp->config->tun, &tun)) != E_OK ||
-        (err = netlink_link_info(dp->netlink, guard_name, &guard)) != E_OK ||
-        (err = netlink_link_set(dp->netlink, guard.index, PACKET_MAX, true)) != E_OK)
+        (err = netlink_link_info(dp->netlink, guard_name, &guard)) != E_OK)
         return err;
     dp->tun_index = tun.index;
+    dp->filter_index = guard.index;
+    user_queues_open(dp);
     *why = "cannot open the queues and sockets of the worker threads";
     if ((err = user_lanes_open(dp)) != E_OK || (err = user_wan_follow(dp, why)) != E_OK)
         return err;
     *why = "cannot configure the TUN interface";
-    if ((err = user_mtu_set(dp, false)) != E_OK || (err = dhcp_mirror_open(&dp->dhcp, tun.index)) != E_OK)
+    if ((err = user_mtu_choose(dp, false)) != E_OK || (err = user_devices_sync(dp)) != E_OK ||
+        (err = dhcp_mirror_open(&dp->dhcp, tun.index)) != E_OK)
         return err;
     *why = "cannot set up the policy routing tables";
-    return steering_open(dp->netlink, dp->config, dp->topology,
-                         (struct steering_devices){tun.index, guard.index, dp->ipv6}, &dp->steering);
+    return steering_open(dp->netlink, dp->config, &dp->steering);
 }
 
 err_t user_delete_old_table(struct netlink_socket *nft, const struct gm_datapath_config *config)

@@ -2,12 +2,15 @@
 #ifndef GM_AGENT_DATAPATH_USER_DATAPATH_USER_PARTS_H
 #define GM_AGENT_DATAPATH_USER_DATAPATH_USER_PARTS_H
 
+#include "gm-agent/datapath/kernel/packet_queue.h"
 #include "gm-agent/datapath/packet/path_mtu.h"
 #include "gm-agent/datapath/user/coalesce.h"
 #include "gm-agent/datapath/user/datapath_user_lane.h"
 #include "gm-agent/datapath/user/dhcp_mirror.h"
 #include "gm-agent/datapath/user/esp_path.h"
 #include "gm-agent/datapath/user/moderation.h"
+#include "gm-agent/datapath/user/queue_table.h"
+#include "gm-agent/datapath/user/raw_sender.h"
 #include "gm-agent/datapath/user/send_store.h"
 #include "gm-agent/datapath/user/steering.h"
 #include "gm-agent/host/netlink_socket.h"
@@ -29,6 +32,7 @@ struct user_uplinks {
     uint32_t pinned[2]; /* Carries all ESP of IPv4 and of IPv6; 0: routing decides. */
     uint32_t listen;    /* The receiving sockets are bound to it. */
     uint32_t vrf;
+    uint32_t by_source; /* Nonzero if the source address can affect the route. */
     uint32_t mtu; /* The smallest of the uplinks that ESP may leave through. */
 };
 
@@ -49,19 +53,23 @@ struct user_datapath {
     struct dhcp_mirror dhcp;
     bool applied;
     uint32_t tun_index;
+    uint32_t filter_index; /* of the device behind guard */
     uint32_t tun_mtu;
     int tun;
     int guard;
-    int wan_out;   /* raw, headers are ours */
+    struct raw_sender wan_out;
+    struct flow_classes *classes;         /* shared by all lanes */
+    struct packet_queue *caught, *marked; /* the first lane's; NULL without NFQUEUE */
+    struct queue_table *table;            /* likewise */
+    uint32_t fragment_id;
     int wan_in;    /* raw ESP */
     int wan_group; /* ESP to multicast groups */
     int wan_icmp;  /* complaints of routers */
     bool ipv6;     /* this kernel has it; else these are -1 */
-    int wan_out6, wan_in6, wan_icmp6;
+    int wan_in6, wan_icmp6;
     struct moderation moderation, moderation6; /* Polled instead of wan_in and wan_in6. */
     bool told_forwarding; /* that IPv6 is not forwarded */
     struct path_mtu mtu;
-    uint64_t mtu_age_ms;  /* when to look for what is old */
     bool hears_groups;    /* wan_group does */
     uint32_t unknown_spi; /* that a packet of the group came under; 0: none since somebody asked */
     struct send_store store;
@@ -80,7 +88,7 @@ struct user_datapath {
     uint8_t piece[PACKET_MAX];
     uint8_t in[BATCH][PACKET_MAX];
     uint8_t out[BATCH][PACKET_MAX];
-    size_t out_len[BATCH];
+    struct raw_packet to_wan[BATCH];
 };
 
 /* datapath_user.c: what a lane needs. A bounded batch from one descriptor; all that it made has been sent
@@ -92,25 +100,35 @@ void user_serve(struct user_datapath *dp, int fd);
 err_t user_open_path(struct user_datapath *dp, const char **why) MUST_USE;
 err_t user_open_devices(struct user_datapath *dp, const char **why) MUST_USE;
 err_t user_open_raw(struct user_datapath *dp) MUST_USE; /* wan_in and wan_out, of each lane */
-/* A raw socket with a buffer (SO_RCVBUF, SO_SNDBUF) of SOCKET_BUFFER. */
-err_t user_raw_socket(int family, int protocol, int option, int *out) MUST_USE;
+err_t user_esp_socket(int family, int *out) MUST_USE;
+/* Restores the settings of both TUN devices. E_NOT_FOUND: one was deleted or renamed. */
+err_t user_devices_sync(const struct user_datapath *dp) MUST_USE;
 /* Deletes the nftables table of the xfrm back end or of an earlier release. nft may be NULL. */
 err_t user_delete_old_table(struct netlink_socket *nft, const struct gm_datapath_config *config) MUST_USE;
 void user_fds_none(struct user_datapath *dp);
 void user_fds_close(struct user_datapath *dp);
 
 /* datapath_user.c: out[queued] has a packet of that length for the WAN. */
-void user_queue_wan(struct user_datapath *dp, size_t len);
+void user_queue_wan(struct user_datapath *dp, size_t len, struct raw_route route);
 /* A packet, of which at least the addresses are there, that the kernel did not take. */
 void user_count_lost(struct user_datapath *dp, const uint8_t *packet);
 
 /* datapath_user_lan.c: one batch from the protected side. False: nothing is left. */
 bool user_from_lan(struct user_datapath *dp);
+/* Queues the packet's ESP for the WAN if the verdict is ESP_TO_WAN, and logs a drop. */
+enum esp_verdict user_encrypt(struct user_datapath *dp, struct bytes packet, struct raw_route route);
 /* Where the next packet for the hosts is to be put; then it waits for others of its flow until
  * user_flush_lan. Nothing may be queued for the WAN meanwhile: they share their room. */
 uint8_t *user_lan_room(struct user_datapath *dp);
 void user_to_lan(struct user_datapath *dp, uint8_t *packet, size_t len);
 void user_flush_lan(struct user_datapath *dp);
+
+/* datapath_user_queue.c: packets from the nftables queues. Without them in the kernel, dp->table stays NULL. */
+void user_queues_open(struct user_datapath *dp);
+void user_queues_close(struct user_datapath *dp);
+/* One batch of each queue. False: nothing is left. */
+bool user_from_caught(struct user_datapath *dp);
+bool user_from_marked(struct user_datapath *dp);
 
 /* datapath_user_log.c: one line of each kind now and then; the counters have all of them. */
 void user_log_note(struct user_datapath *dp, const struct esp_note *note);
@@ -120,7 +138,6 @@ void user_take_esp(struct user_datapath *dp, struct bytes packet);
 
 /* datapath_user_six.c: IPv6 sockets: each lane sends and receives by its own, the first hears complaints as
  * well. Where the kernel has no IPv6, none, and ipv6 is false. */
-err_t user_six_open_out(struct user_datapath *dp) MUST_USE;
 err_t user_six_open_in(struct user_datapath *dp) MUST_USE;
 err_t user_six_open(struct user_datapath *dp) MUST_USE;
 /* After the devices were made: ipv6 becomes false where IPv6 is off on this machine and cannot be switched on for the TUN, as in
@@ -139,18 +156,19 @@ bool user_six_batch(struct user_datapath *dp);
 err_t user_wan_follow(struct user_datapath *dp, const char **why) MUST_USE;
 /* False if a received message did not arrive on one of this instance's uplinks. */
 bool user_wan_accepts(const struct user_datapath *dp, struct msghdr *message);
-/* If routing chooses the uplink, passes it the packet's source, for policy rules and ECMP. */
-void user_wan_route(const struct user_datapath *dp, const uint8_t *packet, struct msghdr *message,
-                    struct user_control *control);
+/* The route of a packet from the TUN device. */
+struct raw_route user_wan_route(const struct user_datapath *dp, struct bytes packet);
 
 /* datapath_user_mtu.c: a batch of complaints; hosts are answered by the kernel from then on. False: nothing
  * is left. */
 bool user_mtu_batch(struct user_datapath *dp);
 bool user_mtu_batch_6(struct user_datapath *dp);
-/* What was learnt long ago is forgotten. */
 uint32_t user_mtu_fits(const struct datapath *datapath, const struct addr *dst);
-void user_mtu_age(struct user_datapath *dp);
+/* The longest cleartext packet whose ESP fits through this uplink to the destination. */
+size_t user_mtu_via(const struct user_datapath *dp, uint32_t uplink, const struct addr *dst);
+/* The MTUs of routes and of learned paths, after forgetting the old ones. */
+void user_mtu_limits(struct user_datapath *dp, struct steering_limits *out);
 /* The TUN's own MTU, with IPv6 in the policy or without. E_UNSUPPORTED: the WAN is too narrow for IPv6. */
-err_t user_mtu_set(struct user_datapath *dp, bool six) MUST_USE;
+err_t user_mtu_choose(struct user_datapath *dp, bool six) MUST_USE;
 
 #endif

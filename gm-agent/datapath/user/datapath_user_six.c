@@ -16,18 +16,12 @@ enum {
     CLASS_SHIFT = 20,
 };
 
-err_t user_six_open_out(struct user_datapath *dp)
-{
-    err_t err = user_raw_socket(AF_INET6, IPPROTO_RAW, SO_SNDBUF, &dp->wan_out6);
-    return err == E_UNSUPPORTED ? E_OK : err;
-}
-
 err_t user_six_open_in(struct user_datapath *dp)
 {
     const int yes = 1;
-    if (dp->wan_out6 < 0)
+    if (!raw_sender_has_ipv6(&dp->wan_out))
         return E_OK;
-    err_t err = user_raw_socket(AF_INET6, IPPROTO_ESP, SO_RCVBUF, &dp->wan_in6);
+    err_t err = user_esp_socket(AF_INET6, &dp->wan_in6);
     if (err != E_OK)
         return err;
     if (setsockopt(dp->wan_in6, IPPROTO_IPV6, IPV6_RECVPKTINFO, &yes, sizeof(yes)) != 0 ||
@@ -66,7 +60,7 @@ err_t user_six_settle(struct user_datapath *dp, const char *guard, const char **
     event(DATAPATH_STATE, "user", "IPv6 is disabled on this host: only IPv4 is protected");
     dp->ipv6 = false;
     moderation_close(&dp->moderation6);
-    int *fds[] = {&dp->wan_out6, &dp->wan_in6, &dp->wan_icmp6};
+    int *fds[] = {&dp->wan_in6, &dp->wan_icmp6};
     for (size_t i = 0; i < ARRAY_LEN(fds); i++) {
         close(*fds[i]);
         *fds[i] = -1;

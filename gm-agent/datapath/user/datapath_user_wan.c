@@ -5,22 +5,25 @@
 
 #include "base/err_errno.h"
 #include "gm-agent/datapath/kernel/packet_tap.h"
+#include "gm-agent/datapath/packet/ip_fields.h"
 #include "gm-agent/datapath/user/datapath_user_parts.h"
 
-/* A single listed WAN interface carries all ESP while it is usable, even if another route is preferred.
- * NULL: routing decides. */
+/* Routing chooses the uplink, with one exception: a single listed WAN interface carries all ESP while it is
+ * usable and the preferred default route uses another one, which typically leads to the Internet. */
 static const struct topology_link *pinned_uplink(const struct user_datapath *dp, bool six)
 {
     const struct topology *topology = dp->topology;
     const struct topology_link *wan = topology_find(topology, dp->config->wan);
+    bool alternatives = false;
     if (wan == NULL || dp->config->more_wan_count != 0)
         return NULL;
-    if (wan->running && (wan->has_route[six] || wan->point_to_point))
-        return wan;
     for (size_t i = 0; i < topology->link_count; i++)
-        if (&topology->links[i] != wan && topology->links[i].has_route[six])
-            return NULL;
-    return wan;
+        alternatives = alternatives || (&topology->links[i] != wan && topology->links[i].has_route[six]);
+    if (!alternatives)
+        return wan;
+    const uint32_t preferred = topology->default_route[six].index;
+    const bool usable = wan->running && (wan->has_route[six] || wan->point_to_point);
+    return usable && (preferred == 0 ? !wan->has_route[six] : preferred != wan->index) ? wan : NULL;
 }
 
 static void choose_uplinks(const struct user_datapath *dp, struct user_uplinks *out)
@@ -29,6 +32,7 @@ static void choose_uplinks(const struct user_datapath *dp, struct user_uplinks *
     unsigned best = 0;
     memset(out, 0, sizeof(*out));
     out->vrf = topology->vrf_index;
+    out->by_source = topology->uplink_table_count > 1;
     for (size_t six = 0; six < 2; six++) {
         const struct topology_link *pinned = pinned_uplink(dp, six != 0);
         out->pinned[six] = pinned != NULL ? pinned->index : 0;
@@ -60,16 +64,11 @@ static err_t set_option(int fd, int level, int option, uint32_t value)
 
 static err_t bind_lane(struct user_datapath *lane, const struct user_uplinks *uplinks)
 {
-    const int in[] = {lane->wan_in, lane->wan_in6}, out[] = {lane->wan_out, lane->wan_out6};
     err_t err = set_option(lane->wan_in, IPPROTO_IP, IP_PKTINFO, uplinks->listen == 0);
-    if (err == E_OK) /* The hosts' addresses serve as sources in route lookups. */
-        err = set_option(lane->wan_out6, IPPROTO_IPV6, IPV6_FREEBIND, 1);
-    for (size_t six = 0; six < 2 && err == E_OK; six++) {
-        err = set_option(in[six], SOL_SOCKET, SO_BINDTOIFINDEX, uplinks->listen);
-        if (err == E_OK)
-            err = set_option(out[six], SOL_SOCKET, SO_BINDTOIFINDEX,
-                             uplinks->pinned[six] != 0 ? uplinks->pinned[six] : uplinks->vrf);
-    }
+    if (err == E_OK)
+        err = set_option(lane->wan_in, SOL_SOCKET, SO_BINDTOIFINDEX, uplinks->listen);
+    if (err == E_OK)
+        err = set_option(lane->wan_in6, SOL_SOCKET, SO_BINDTOIFINDEX, uplinks->listen);
     if (err == E_OK)
         lane->uplinks = *uplinks;
     return err;
@@ -81,8 +80,6 @@ static err_t bind_all(struct user_datapath *dp, const struct user_uplinks *uplin
     err_t err = packet_tap_listen(TAP_TOO_BIG, dp->wan_icmp, errors_on);
     if (err == E_OK && dp->ipv6)
         err = packet_tap_listen(TAP_TOO_BIG_6, dp->wan_icmp6, errors_on);
-    if (err == E_OK && uplinks->vrf != dp->uplinks.vrf)
-        err = netlink_link_master(dp->netlink, dp->tun_index, uplinks->vrf);
     for (size_t i = 0; i < dp->lane_count && err == E_OK; i++) {
         pthread_mutex_lock(&dp->lanes[i].lock);
         err = bind_lane(dp->lanes[i].dp, uplinks);
@@ -123,26 +120,18 @@ bool user_wan_accepts(const struct user_datapath *dp, struct msghdr *message)
     return false;
 }
 
-void user_wan_route(const struct user_datapath *dp, const uint8_t *packet, struct msghdr *message,
-                    struct user_control *control)
+struct raw_route user_wan_route(const struct user_datapath *dp, struct bytes packet)
 {
-    const bool six = packet[0] >> 4 == 6;
-    struct in_pktinfo info = {0};
-    struct in6_pktinfo info6 = {0};
-    if (dp->uplinks.pinned[six] != 0)
-        return;
-    if (six)
-        memcpy(&info6.ipi6_addr, packet + 8, sizeof(info6.ipi6_addr));
-    else if ((packet[16] & 0xf0) == 0xe0)
-        info.ipi_ifindex = (int)dp->uplinks.primary;
-    else
-        memcpy(&info.ipi_spec_dst, packet + 12, sizeof(info.ipi_spec_dst));
-    const size_t len = six ? sizeof(info6) : sizeof(info);
-    const struct cmsghdr header = {.cmsg_len = CMSG_LEN(len),
-                                   .cmsg_level = six ? IPPROTO_IPV6 : IPPROTO_IP,
-                                   .cmsg_type = six ? IPV6_PKTINFO : IP_PKTINFO};
-    memcpy(control->bytes, &header, sizeof(header));
-    memcpy(control->bytes + CMSG_LEN(0), six ? (const void *)&info6 : (const void *)&info, len);
-    message->msg_control = control->bytes;
-    message->msg_controllen = CMSG_LEN(len);
+    struct raw_route route = {.flow = flow_classes_find(dp->classes, packet, dp->path.mono_ms)};
+    if (packet.len < IP_HEADER_LEN)
+        return route;
+    const bool six = ip_is_v6(packet.data);
+    const uint32_t pinned = dp->uplinks.pinned[six];
+    if (!six && IN_MULTICAST(field_u32(packet.data + IP4_AT_DST))) {
+        route.device = dp->uplinks.primary;
+        return route;
+    }
+    route.device = pinned != 0 ? pinned : dp->uplinks.vrf;
+    route.by_source = pinned == 0 || dp->uplinks.by_source != 0;
+    return route;
 }

@@ -1,17 +1,19 @@
 /* steering.c - installs, moves and removes the user back end's rule blocks and routes. */
 #include "gm-agent/datapath/user/steering.h"
 
+#include <linux/rtnetlink.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/event.h"
 #include "base/ignore.h"
 
 enum {
     PRIORITY_LIMIT = 8489,
     RELEASED_PRIORITY_INSIDE = 8448, /* Earlier releases used one of 16 priorities from here. */
     LAN_GROUP = 8484,                /* The link group by which rules recognize routes to a LAN. */
-    LOOPBACK_INDEX = 1,
     DUMP_MAX = 8 * STEERING_RULE_MAX,
+    ROUTE_DUMP_MAX = 2 * STEERING_ROUTE_MAX,
 };
 
 static const uint8_t families[] = {AF_INET, AF_INET6};
@@ -25,22 +27,17 @@ struct block {
 struct steering {
     struct netlink_socket *netlink;
     const struct gm_datapath_config *config;
-    const struct topology *topology;
-    struct steering_devices devices;
     uint32_t tables;
-    bool applied, had_policy;
     struct block blocks[ARRAY_LEN(families)];
-    struct steering_route *routes; /* Heap. */
-    size_t route_count;
     /* What the rules of an earlier run protected. It stands in for a last ACL that was not saved. */
     struct selector inherited[POLICY_SELECTOR_MAX];
     size_t inherited_count;
 };
 
-static size_t family_count(const struct steering *s)
-{
-    return s->devices.ipv6 ? 2 : 1;
-}
+/* Only the used part becomes resident. */
+struct route_scratch {
+    struct table_route wanted[STEERING_ROUTE_MAX], found[ROUTE_DUMP_MAX];
+};
 
 /* The caller frees out->rules, also after an error. */
 static err_t dump_rules(const struct steering *s, uint8_t family, struct rule_list *out)
@@ -59,7 +56,7 @@ static bool names_our_table(const struct steering *s, const struct route_rule *r
 /* Rules that cannot name one of our tables belong to the block that they are in. */
 static bool is_ours(const struct steering *s, const struct rule_list *all, const struct route_rule *rule)
 {
-    if (rule->foreign || (rule->action != ROUTE_RULE_INSIDE && !rule->l3mdev))
+    if (rule->foreign || steer_is_table(rule->table))
         return names_our_table(s, rule);
     bool shared = false;
     for (size_t i = 0; i < all->count; i++) {
@@ -110,16 +107,22 @@ static uint32_t free_block(const struct rule_list *all, uint32_t limit)
 }
 
 /* The priority that the block must precede. A rule with no room before it is left to the guard. */
-static uint32_t priority_limit(const struct steering *s, const struct block *block,
-                               const struct rule_list *all)
+static uint32_t priority_limit(const struct steering_input *input, const struct rule_list *all)
 {
     for (size_t i = 0; i < all->count && all->rules[i].priority < PRIORITY_LIMIT; i++) {
         const struct route_rule *rule = &all->rules[i];
-        if (rule->foreign && steering_plan_is_diverted(s->topology, block->rules, block->count, rule) &&
-            free_block(all, rule->priority) != 0)
+        if (steering_plan_is_diverted(input, rule) && free_block(all, rule->priority) != 0)
             return rule->priority;
     }
     return PRIORITY_LIMIT;
+}
+
+static struct route_rule placed(struct route_rule rule, uint32_t priority)
+{
+    rule.priority += priority;
+    if (rule.action == ROUTE_RULE_JUMP)
+        rule.to += priority;
+    return rule;
 }
 
 static err_t install_block(const struct steering *s, struct block *block, const struct rule_list *all,
@@ -132,40 +135,39 @@ static err_t install_block(const struct steering *s, struct block *block, const 
         priority = free_block(all, limit);
     err_t err = priority != 0 ? E_OK : E_LIMIT;
     for (size_t i = 0; i < block->count && err == E_OK; i++) {
-        struct route_rule rule = block->rules[i];
-        rule.priority += priority;
-        rule.to += priority;
+        const struct route_rule rule = placed(block->rules[i], priority);
         err = netlink_rule_append(s->netlink, &rule);
     }
     block->priority = err == E_OK && block->count != 0 ? priority : 0;
     return err;
 }
 
-static err_t sync_block(struct steering *s, size_t f, size_t *missing)
+/* The kernel lists the rules by priority, and within a priority in the order of their creation. */
+static bool is_intact(const struct block *block, const struct rule_list *all)
 {
-    struct block *block = &s->blocks[f];
-    struct rule_list all;
-    size_t present = 0, intruders = 0;
-    err_t err = dump_rules(s, families[f], &all);
-    for (size_t i = 0; i < all.count; i++)
-        if (in_block(&all.rules[i], block->priority))
-            ++*(is_ours(s, &all, &all.rules[i]) ? &present : &intruders);
-    if (err == E_OK && block->priority != 0 && present < block->count)
-        *missing += block->count - present;
-    uint32_t limit = priority_limit(s, block, &all);
-    if (err == E_OK && (present != block->count || intruders != 0 || block->priority > limit))
-        err = install_block(s, block, &all, limit);
-    if (err == E_OK)
-        err = delete_rules(s, &all, block->priority);
-    free(all.rules);
-    return err;
+    size_t at = 0;
+    while (at < all->count && all->rules[at].priority < block->priority)
+        at++;
+    for (uint32_t step = 0; step < STEERING_STEPS; step++)
+        for (size_t i = 0; i < block->count; i++) {
+            const struct route_rule wanted = placed(block->rules[i], block->priority);
+            if (block->rules[i].priority != step)
+                continue;
+            if (at == all->count || all->rules[at].foreign || !route_rule_equal(&all->rules[at++], &wanted))
+                return false;
+        }
+    return at == all->count || !in_block(&all->rules[at], block->priority);
 }
 
-static err_t plan_block(struct block *block, const struct steering_input *input, uint8_t family)
+/* A block that differs from the installed one gets priority 0. */
+static err_t plan_block(struct block *block, const struct steering_input *input, uint8_t family,
+                        struct rule_list later, uint32_t limit)
 {
     struct route_rule *rules = malloc(STEERING_RULE_MAX * sizeof(*rules));
     size_t count = 0;
-    err_t err = rules != NULL ? steering_plan_rules(input, family, rules, &count) : E_NO_MEMORY;
+    for (; later.count != 0 && later.rules->priority < limit; later.count--)
+        later.rules++;
+    err_t err = rules != NULL ? steering_plan_rules(input, family, &later, rules, &count) : E_NO_MEMORY;
     bool same = count == block->count;
     for (size_t i = 0; i < count && same; i++)
         same = route_rule_equal(&rules[i], &block->rules[i]);
@@ -178,65 +180,99 @@ static err_t plan_block(struct block *block, const struct steering_input *input,
     return E_OK;
 }
 
-/* IPv6 may be disabled on lo, so its local route uses the TUN device. */
-static err_t put_defaults(const struct steering *s, uint8_t family)
+static err_t sync_block(const struct steering *s, struct block *block, const struct rule_list *all,
+                        uint32_t limit)
 {
-    uint32_t vrf = s->topology->vrf_index;
-    uint32_t local = family == AF_INET6 ? s->devices.tun : vrf != 0 ? vrf : LOOPBACK_INDEX;
+    const bool damaged = block->priority != 0 && !is_intact(block, all);
     err_t err = E_OK;
-    for (uint32_t table = STEER_TABLE_GUARD; table <= STEER_TABLE_OWN && err == E_OK; table++)
-        err = netlink_table_stop(s->netlink, family, s->tables + table);
-    if (err != E_OK)
-        return err;
-    err = netlink_table_default(s->netlink, family, s->tables + STEER_TABLE_IN, local, true);
-    if (err == E_OK)
-        err = netlink_table_default(s->netlink, family, s->tables + STEER_TABLE_GUARD, s->devices.filter,
-                                    false);
-    if (err == E_OK)
-        err = netlink_table_default(s->netlink, family, s->tables + STEER_TABLE_OUT, s->devices.tun, false);
-    /* A device with an MTU below 1280 has no IPv6, which matters only if the policy protects it. */
-    return family == AF_INET6 && (!s->had_policy || s->blocks[1].count == 0) ? E_OK : err;
+    if (damaged || block->priority == 0 || block->priority > limit)
+        err = install_block(s, block, all, limit);
+    if (damaged && err == E_OK)
+        event(DATAPATH_STATE, "user", "routing policy rules were changed or deleted externally; restored");
+    return err == E_OK ? delete_rules(s, all, block->priority) : err;
 }
 
-static err_t put_routes(const struct steering *s)
+static bool same_place(const struct table_route *a, const struct table_route *b)
 {
-    err_t err = E_OK;
-    for (size_t f = 0; f < family_count(s) && err == E_OK; f++)
-        err = put_defaults(s, families[f]);
-    for (size_t i = 0; i < s->route_count && err == E_OK; i++) {
-        const struct steering_route *route = &s->routes[i];
-        uint32_t table = s->tables + route->table;
-        if (route->dst.addr.family == AF_INET6 && !s->devices.ipv6)
-            continue;
-        err = route->to_tun
-                  ? netlink_table_lead(s->netlink, table, &route->dst, s->devices.tun, &route->source)
-                  : netlink_table_throw(s->netlink, table, &route->dst, true);
-    }
-    return err;
+    return a->metric == b->metric && prefix_equal(&a->dst, &b->dst);
 }
 
-static bool has_route(const struct steering *s, const struct steering_route *route)
+/* The kernel reports lo as the device of IPv6 routes that have none. */
+static bool same_route(const struct table_route *a, const struct table_route *b)
 {
-    for (size_t i = 0; i < s->route_count; i++)
-        if (s->routes[i].table == route->table && prefix_equal(&s->routes[i].dst, &route->dst))
+    return same_place(a, b) && a->type == b->type && a->protocol == b->protocol && a->mtu == b->mtu &&
+           (a->index == b->index || a->type == RTN_THROW || a->type == RTN_PROHIBIT) &&
+           addr_equal(&a->source, &b->source) && addr_equal(&a->gateway, &b->gateway);
+}
+
+static bool has_route(const struct table_route *routes, size_t count, const struct table_route *route)
+{
+    for (size_t i = 0; i < count; i++)
+        if (same_route(&routes[i], route))
             return true;
     return false;
 }
 
-static err_t apply_routes(struct steering *s, const struct steering_input *input)
+/* Continues after an error, so that one route cannot keep out the final prohibit route. */
+static err_t sync_table(const struct steering *s, const struct steering_input *input, uint8_t family,
+                        enum steer_table table, struct route_scratch *routes)
 {
-    struct steering_route *old = s->routes, *routes = malloc(STEERING_ROUTE_MAX * sizeof(*routes));
-    size_t old_count = s->route_count;
-    if (routes == NULL)
-        return E_NO_MEMORY;
-    s->routes = routes;
-    s->route_count = steering_plan_routes(input, routes);
-    err_t err = put_routes(s);
-    for (size_t i = 0; i < old_count; i++)
-        if (!has_route(s, &old[i])) /* It may have gone with its source address. */
-            IGNORE(netlink_table_drop(s->netlink, s->tables + old[i].table, &old[i].dst));
-    free(old);
+    const uint32_t id = s->tables + table;
+    const size_t wanted = steering_plan_routes(input, family, table, routes->wanted);
+    size_t found = 0;
+    bool changed = false;
+    err_t err = netlink_table_dump(s->netlink, family, id, routes->found, ROUTE_DUMP_MAX, &found);
+    for (size_t i = 0; i < wanted; i++) {
+        if (has_route(routes->found, found, &routes->wanted[i]))
+            continue;
+        const err_t put = netlink_table_put(s->netlink, id, &routes->wanted[i]);
+        err = err != E_OK ? err : put;
+        changed = true;
+    }
+    if (changed && err == E_OK)
+        err = netlink_table_dump(s->netlink, family, id, routes->found, ROUTE_DUMP_MAX, &found);
+    for (size_t i = 0; i < found && err == E_OK; i++)
+        if (!has_route(routes->wanted, wanted, &routes->found[i])) {
+            err = netlink_table_delete(s->netlink, id, &routes->found[i]);
+            err = err == E_NOT_FOUND ? E_OK : err;
+        }
     return err;
+}
+
+static err_t sync_tables(const struct steering *s, const struct steering_input *input, uint8_t family)
+{
+    struct route_scratch *routes = malloc(sizeof(*routes));
+    err_t err = routes != NULL ? E_OK : E_NO_MEMORY;
+    for (enum steer_table table = STEER_TABLE_IN; table <= STEER_TABLE_OWN && routes != NULL; table++) {
+        const err_t synced = sync_table(s, input, family, table, routes);
+        err = err != E_OK ? err : synced;
+    }
+    free(routes);
+    return err;
+}
+
+/* A device with an MTU below 1280 has no IPv6, which matters only if the policy protects it. */
+static bool needs_routes(const struct steering_input *input, uint8_t family)
+{
+    for (size_t i = 0; i < input->rules->count; i++)
+        if (input->rules->entries[i].action == POLICY_PROTECT &&
+            input->rules->entries[i].match.src.addr.family == family)
+            return true;
+    return family == AF_INET;
+}
+
+static err_t sync_family(struct steering *s, const struct steering_input *input, size_t f)
+{
+    struct rule_list all;
+    const err_t routes = sync_tables(s, input, families[f]);
+    err_t err = dump_rules(s, families[f], &all);
+    const uint32_t limit = priority_limit(input, &all);
+    if (err == E_OK)
+        err = plan_block(&s->blocks[f], input, families[f], all, limit);
+    if (err == E_OK)
+        err = sync_block(s, &s->blocks[f], &all, limit);
+    free(all.rules);
+    return err == E_OK && needs_routes(input, families[f]) ? routes : err;
 }
 
 /* A group that the operator has assigned works as well. */
@@ -253,44 +289,45 @@ static err_t move_lans(const struct steering *s, uint32_t from, uint32_t to)
     return E_OK;
 }
 
-err_t steering_apply(struct steering *steering, const struct datapath_state *state)
+/* Returns a list on the heap if the inherited entries apply, or else NULL. They end with the first ACL. */
+static struct policy_list *with_inherited(struct steering *s, const struct policy_list *rules)
 {
-    struct datapath_state steered = *state;
-    const struct steering_input input = {steering->config, steering->topology, &steered};
-    size_t missing = 0;
-    if (state->last_acl_count == 0 && !steering->had_policy) {
-        steered.last_acl = steering->inherited;
-        steered.last_acl_count = steering->inherited_count;
-    }
+    for (size_t i = 0; i < rules->count; i++)
+        if (rules->entries[i].origin == POLICY_OF_GROUP || rules->entries[i].origin == POLICY_OF_LAST_ACL)
+            s->inherited_count = 0;
+    struct policy_list *list = s->inherited_count != 0 ? calloc(1, sizeof(*list)) : NULL;
+    size_t at = 0;
+    if (list == NULL)
+        return NULL;
+    for (; at < rules->count && rules->entries[at].origin != POLICY_OF_CLOSED; at++)
+        policy_list_add(list, &rules->entries[at]);
+    for (size_t i = 0; i < s->inherited_count; i++)
+        policy_list_add(list, &(struct policy_entry){s->inherited[i], POLICY_BLOCK, POLICY_OF_LAST_ACL,
+                                                     .paths = POLICY_ANY_PATH});
+    for (; at < rules->count; at++)
+        policy_list_add(list, &rules->entries[at]);
+    return list;
+}
+
+err_t steering_apply(struct steering *steering, const struct steering_input *input)
+{
+    struct policy_list *extended = with_inherited(steering, input->rules);
+    struct steering_input steered = *input;
+    if (extended != NULL)
+        steered.rules = extended;
     err_t err = move_lans(steering, 0, LAN_GROUP);
-    for (size_t f = 0; f < family_count(steering) && err == E_OK; f++) {
-        err = plan_block(&steering->blocks[f], &input, families[f]);
-        if (err == E_OK && !steering->applied)
-            err = netlink_table_flush_throws(steering->netlink, families[f],
-                                             steering->tables + STEER_TABLE_OUT);
-        if (err == E_OK && !steering->had_policy && !state->closed)
-            err = netlink_table_flush_throws(steering->netlink, families[f],
-                                             steering->tables + STEER_TABLE_OWN);
+    for (size_t f = 0; f < (input->devices.ipv6 ? 2 : 1); f++) {
+        const err_t synced = sync_family(steering, &steered, f);
+        err = err != E_OK ? err : synced;
     }
-    steering->applied = true;
-    steering->had_policy = steering->had_policy || !state->closed;
-    if (err == E_OK)
-        err = apply_routes(steering, &input);
-    for (size_t f = 0; f < family_count(steering) && err == E_OK; f++)
-        err = sync_block(steering, f, &missing);
+    free(extended);
     return err;
 }
 
-size_t steering_repair(struct steering *steering)
+/* The plan derives these rules from the others. In IPv6 they cannot be told from a permit for any source. */
+static bool is_for_unbound(const struct route_rule *rule)
 {
-    size_t missing = 0;
-    /* A block that could not be installed waits for the next apply: each attempt causes notifications. */
-    for (size_t f = 0; f < family_count(steering); f++)
-        if (steering->blocks[f].priority != 0)
-            IGNORE(sync_block(steering, f, &missing));
-    if (missing != 0)
-        IGNORE(put_routes(steering));
-    return missing;
+    return prefix_equal(&rule->src, &(struct prefix){{.family = AF_INET}, 32});
 }
 
 static err_t inherit(struct steering *s, uint8_t family)
@@ -299,31 +336,25 @@ static err_t inherit(struct steering *s, uint8_t family)
     err_t err = dump_rules(s, family, &all);
     for (size_t i = 0; i < all.count && s->inherited_count < POLICY_SELECTOR_MAX; i++) {
         const struct route_rule *rule = &all.rules[i];
-        if (!rule->foreign && rule->action == ROUTE_RULE_LOOKUP && rule->table == s->tables + STEER_TABLE_OWN)
+        if (!rule->foreign && rule->action == ROUTE_RULE_LOOKUP &&
+            rule->table == s->tables + STEER_TABLE_OWN && !is_for_unbound(rule))
             s->inherited[s->inherited_count++] =
-                (struct selector){.src = rule->src, .dst = rule->dst, .protocol = rule->ip_protocol};
+                (struct selector){rule->src, rule->dst, rule->ip_protocol, rule->src_ports.first,
+                                  .dst_port = rule->dst_ports.first};
     }
     free(all.rules);
     return err;
 }
 
 err_t steering_open(struct netlink_socket *netlink, const struct gm_datapath_config *config,
-                    const struct topology *topology, struct steering_devices devices, struct steering **out)
+                    struct steering **out)
 {
     struct steering *s = malloc(sizeof(*s));
     if (s == NULL)
         return E_NO_MEMORY;
-    *s = (struct steering){.netlink = netlink,
-                           .config = config,
-                           .topology = topology,
-                           .devices = devices,
-                           .tables = steer_first_table(config->tun)};
-    err_t err = E_OK;
-    for (size_t f = 0; f < family_count(s) && err == E_OK; f++) {
-        err = inherit(s, families[f]);
-        if (err == E_OK)
-            err = put_defaults(s, families[f]);
-    }
+    *s = (struct steering){.netlink = netlink, .config = config, .tables = steer_first_table(config->tun)};
+    err_t err = inherit(s, AF_INET);
+    IGNORE(inherit(s, AF_INET6)); /* The kernel may have no IPv6. */
     if (err == E_OK)
         *out = s;
     else
@@ -360,6 +391,5 @@ void steering_free(struct steering *steering, bool keep)
         IGNORE(steering_sweep(steering->netlink, steering->config));
     for (size_t f = 0; f < ARRAY_LEN(families); f++)
         free(steering->blocks[f].rules);
-    free(steering->routes);
     free(steering);
 }

@@ -8,20 +8,13 @@
 
 #include "gm-agent/datapath/user/steering_plan.h"
 
-struct steering_devices {
-    uint32_t tun, filter; /* Interface indices. */
-    bool ipv6;
-};
-
 struct steering;
 
-/* The arguments must outlive the result. The rules of an earlier run stay until the first steering_apply. */
+/* netlink and config must outlive the result. The rules of an earlier run stay until the first steering_apply. */
 err_t steering_open(struct netlink_socket *netlink, const struct gm_datapath_config *config,
-                    const struct topology *topology, struct steering_devices devices,
                     struct steering **out) MUST_USE;
-err_t steering_apply(struct steering *steering, const struct datapath_state *state) MUST_USE;
-/* Call when routing rules have changed. Returns the number of our rules that had been deleted. */
-size_t steering_repair(struct steering *steering);
+/* Compares the kernel's rules and routes with the plan, and changes only what differs. */
+err_t steering_apply(struct steering *steering, const struct steering_input *input) MUST_USE;
 /* With keep, everything stays in the kernel. Accepts NULL. */
 void steering_free(struct steering *steering, bool keep);
 /* Deletes what any agent with this configuration has left. */

@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "gm-agent/datapath/policy_build.h"
 #include "gm-agent/datapath/user/steering_plan.h"
 #include "tests/lib/test.h"
 
@@ -11,9 +12,11 @@ static struct topology topology;
 
 static size_t plan(const struct selector *acl, size_t count)
 {
+    static struct policy_list list;
     const struct datapath_state state = {.selectors = acl, .selector_count = count};
-    assert_ok(steering_plan_rules(&(struct steering_input){&config, &topology, &state}, acl->src.addr.family,
-                                  rules, &count));
+    const struct steering_input input = {.config = &config, .topology = &topology, .rules = &list};
+    policy_build(&list, &state, &config);
+    assert_ok(steering_plan_rules(&input, acl->src.addr.family, &(struct rule_list){0}, rules, &count));
     return count;
 }
 
@@ -25,42 +28,11 @@ static struct selector selector(const char *src, const char *dst, uint8_t protoc
     return s;
 }
 
-static void permits_that_differ_in_ports_share_their_rules(void **state)
-{
-    (void)state;
-    const struct selector acl[] = {selector("10.0.0.0/8", "10.0.0.0/8", IPPROTO_TCP, 80),
-                                   selector("10.0.0.0/8", "10.0.0.0/8", IPPROTO_TCP, 443)};
-    assert_int_equal(plan(acl, 1), plan(acl, 2));
-}
-
 static void multicast_is_left_to_multicast_routes(void **state)
 {
     (void)state;
     const struct selector entry = selector("10.0.0.0/8", "239.0.0.0/8", 0, 0);
     assert_int_equal(plan(&entry, 1), 0);
-}
-
-static void ipv6_permits_match_any_protocol(void **state)
-{
-    (void)state;
-    const struct selector entry = selector("fd00::/16", "fd00::/16", IPPROTO_TCP, 80);
-    size_t count = plan(&entry, 1);
-    assert_int_not_equal(count, 0);
-    for (size_t i = 0; i < count; i++)
-        assert_int_not_equal(rules[i].ip_protocol, IPPROTO_TCP);
-}
-
-static void only_rules_from_protected_hosts_to_an_uplink_divert(void **state)
-{
-    (void)state;
-    const struct selector entry = selector("10.0.0.0/8", "10.0.0.0/8", 0, 0);
-    struct route_rule other = {.src = entry.src, .dst.addr.family = AF_INET, .table = 100};
-    size_t count = plan(&entry, 1);
-    assert_false(steering_plan_is_diverted(&topology, rules, count, &other));
-    topology.uplink_tables[topology.uplink_table_count++] = 100;
-    assert_true(steering_plan_is_diverted(&topology, rules, count, &other));
-    assert_ok(prefix_parse(&other.src, "172.16.0.0/12"));
-    assert_false(steering_plan_is_diverted(&topology, rules, count, &other));
 }
 
 static void each_lan_adds_one_rule_to_the_largest_policy(void **state)
@@ -110,10 +82,7 @@ static void policies_that_the_back_end_cannot_do_are_named(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(permits_that_differ_in_ports_share_their_rules),
         cmocka_unit_test(multicast_is_left_to_multicast_routes),
-        cmocka_unit_test(ipv6_permits_match_any_protocol),
-        cmocka_unit_test(only_rules_from_protected_hosts_to_an_uplink_divert),
         cmocka_unit_test(each_lan_adds_one_rule_to_the_largest_policy),
         cmocka_unit_test(tables_are_the_same_after_a_restart_and_others_for_another_device),
         cmocka_unit_test(policies_that_the_back_end_cannot_do_are_named),

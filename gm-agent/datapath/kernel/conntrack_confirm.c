@@ -1,0 +1,138 @@
+/* conntrack_confirm.c - translates an unconfirmed connection into a ctnetlink request. */
+#include "gm-agent/datapath/kernel/conntrack_confirm.h"
+
+#include <arpa/inet.h>
+#include <libmnl/libmnl.h>
+#include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nf_conntrack_tcp.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_conntrack.h>
+
+enum {
+    CONNECTION_MAX = 1024,
+    REQUEST_MAX = 4 * CONNECTION_MAX,
+    TIMEOUT_S = 30, /* The next packet sets the protocol's own timeout. */
+};
+
+/* The attribute types of one end of a tuple. */
+struct end {
+    uint16_t address, port;
+};
+
+struct request {
+    struct nlmsghdr *message;
+    struct bytes original, reply;
+    struct end source, destination;
+    bool icmp;
+};
+
+/* The value of an attribute, or an empty view. */
+static struct bytes find(struct bytes attributes, uint16_t type)
+{
+    const struct nlattr *attr; /* The macro depends on this name. */
+    if (attributes.len == 0)
+        return attributes;
+    mnl_attr_for_each_payload((void *)(uintptr_t)attributes.data, attributes.len)
+    {
+        if (mnl_attr_get_type(attr) == type)
+            return (struct bytes){mnl_attr_get_payload(attr), mnl_attr_get_payload_len(attr)};
+    }
+    return (struct bytes){0};
+}
+
+static void put(const struct request *r, uint16_t type, struct bytes value)
+{
+    if (value.len != 0)
+        mnl_attr_put(r->message, type, value.len, value.data);
+}
+
+/* The reply tuple before NAT. The kernel applies the translations to it. */
+static void put_inverse(const struct request *r)
+{
+    const struct bytes addresses = find(r->original, CTA_TUPLE_IP),
+                       ports = find(r->original, CTA_TUPLE_PROTO);
+    struct nlattr *tuple = mnl_attr_nest_start(r->message, CTA_TUPLE_REPLY);
+    struct nlattr *part = mnl_attr_nest_start(r->message, CTA_TUPLE_IP);
+    put(r, r->source.address, find(addresses, r->destination.address));
+    put(r, r->destination.address, find(addresses, r->source.address));
+    mnl_attr_nest_end(r->message, part);
+    part = mnl_attr_nest_start(r->message, CTA_TUPLE_PROTO);
+    for (uint16_t type = CTA_PROTO_NUM; type <= CTA_PROTO_MAX; type++)
+        if (type != r->source.port && type != r->destination.port)
+            put(r, type, find(find(r->reply, CTA_TUPLE_PROTO), type));
+    put(r, r->source.port, find(ports, r->destination.port));
+    if (!r->icmp)
+        put(r, r->destination.port, find(ports, r->source.port));
+    mnl_attr_nest_end(r->message, part);
+    mnl_attr_nest_end(r->message, tuple);
+}
+
+/* Translates to one end of the reply tuple. */
+static void put_nat(const struct request *r, uint16_t type, struct end to)
+{
+    const struct bytes address = find(find(r->reply, CTA_TUPLE_IP), to.address);
+    struct nlattr *nat = mnl_attr_nest_start(r->message, type);
+    put(r, address.len == sizeof(struct in_addr) ? CTA_NAT_V4_MINIP : CTA_NAT_V6_MINIP, address);
+    if (!r->icmp || type == CTA_NAT_SRC) {
+        struct nlattr *ports = mnl_attr_nest_start(r->message, CTA_NAT_PROTO);
+        put(r, CTA_PROTONAT_PORT_MIN, find(find(r->reply, CTA_TUPLE_PROTO), to.port));
+        mnl_attr_nest_end(r->message, ports);
+    }
+    mnl_attr_nest_end(r->message, nat);
+}
+
+/* The entry has not seen the first packet's window scale, so it cannot check sequence numbers. */
+static void put_tcp(const struct request *r, struct bytes tcp)
+{
+    const struct nf_ct_tcp_flags liberal = {IP_CT_TCP_FLAG_BE_LIBERAL, IP_CT_TCP_FLAG_BE_LIBERAL};
+    struct nlattr *info = mnl_attr_nest_start(r->message, CTA_PROTOINFO);
+    struct nlattr *fields = mnl_attr_nest_start(r->message, CTA_PROTOINFO_TCP);
+    put(r, CTA_PROTOINFO_TCP_STATE, find(tcp, CTA_PROTOINFO_TCP_STATE));
+    mnl_attr_put(r->message, CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, sizeof(liberal), &liberal);
+    mnl_attr_put(r->message, CTA_PROTOINFO_TCP_FLAGS_REPLY, sizeof(liberal), &liberal);
+    mnl_attr_nest_end(r->message, fields);
+    mnl_attr_nest_end(r->message, info);
+}
+
+static void describe(struct request *r, uint8_t family, struct bytes connection)
+{
+    const bool six = family == AF_INET6;
+    const uint16_t id = six ? CTA_PROTO_ICMPV6_ID : CTA_PROTO_ICMP_ID;
+    r->original = find(connection, CTA_TUPLE_ORIG);
+    r->reply = find(connection, CTA_TUPLE_REPLY);
+    r->icmp = find(find(r->original, CTA_TUPLE_PROTO), id).len != 0;
+    r->source = (struct end){six ? CTA_IP_V6_SRC : CTA_IP_V4_SRC, r->icmp ? id : CTA_PROTO_SRC_PORT};
+    r->destination = (struct end){six ? CTA_IP_V6_DST : CTA_IP_V4_DST, r->icmp ? id : CTA_PROTO_DST_PORT};
+}
+
+err_t conntrack_confirm(struct netlink_socket *netfilter, uint8_t family, struct bytes connection)
+{
+    struct reader status_field = reader_over(find(connection, CTA_STATUS));
+    const uint32_t status = read_u32(&status_field);
+    if (connection.len == 0 || (status & IPS_CONFIRMED) != 0)
+        return E_OK;
+    if (connection.len > CONNECTION_MAX)
+        return E_LIMIT;
+    _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX] = {0};
+    struct request r = {.message = mnl_nlmsg_put_header(buffer)};
+    r.message->nlmsg_type = NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_NEW;
+    r.message->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL;
+    r.message->nlmsg_seq = netlink_socket_next_seq(netfilter);
+    struct nfgenmsg *header = mnl_nlmsg_put_extra_header(r.message, sizeof(*header));
+    header->nfgen_family = family;
+    describe(&r, family, connection);
+    put(&r, CTA_TUPLE_ORIG | NLA_F_NESTED, r.original);
+    put_inverse(&r);
+    if ((status & IPS_DST_NAT) != 0)
+        put_nat(&r, CTA_NAT_DST, r.source);
+    if ((status & IPS_SRC_NAT) != 0)
+        put_nat(&r, CTA_NAT_SRC, r.destination);
+    const struct bytes tcp = find(find(connection, CTA_PROTOINFO), CTA_PROTOINFO_TCP);
+    if (tcp.len != 0)
+        put_tcp(&r, tcp);
+    put(&r, CTA_ZONE, find(connection, CTA_ZONE));
+    put(&r, CTA_MARK, find(connection, CTA_MARK));
+    mnl_attr_put_u32(r.message, CTA_TIMEOUT, htonl(TIMEOUT_S));
+    const err_t err = netlink_socket_request(netfilter, r.message);
+    return err == E_EXISTS ? E_OK : err;
+}

@@ -1,0 +1,284 @@
+/* queue_table.c - builds and installs the rules of queue_table.h. */
+#include "gm-agent/datapath/user/queue_table.h"
+
+#include <arpa/inet.h>
+#include <libnftnl/common.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "gm-agent/datapath/guard/guard_rules.h"
+#include "gm-agent/datapath/guard/guard_table.h"
+#include "gm-agent/datapath/kernel/nft_match.h"
+#include "gm-agent/datapath/packet/ip_fields.h"
+#include "gm-agent/datapath/user/flow_class.h"
+
+enum {
+    QUEUE_NUMBER_BASE = 8480,
+    PRIORITY_MULTICAST = -390, /* After reassembly and the guard, before connection tracking. */
+    PRIORITY_UNTRACK = -300,
+    PRIORITY_EARLY = 97,
+    PRIORITY_LATE = 299,
+    BATCH_MAX = 6 << 20, /* Only the used part becomes resident. */
+    TOS_PRIORITY_MASK = 0x18,
+    TOS_PRIORITY_STEP = 0x08,
+};
+
+/* What the kernel may lack, in addition to the guard's fallbacks. */
+enum {
+    LACKS_QUEUE_EXPRESSION = GUARD_FALLBACK_ALL + 1,
+    LACKS_NOTRACK = 2 * LACKS_QUEUE_EXPRESSION,
+    LACKS_ANY = GUARD_FALLBACK_NO_SECMARK | GUARD_FALLBACK_NO_IPSEC | LACKS_QUEUE_EXPRESSION | LACKS_NOTRACK,
+};
+
+/* Can be compared with memcmp. */
+struct wanted {
+    struct guard_policy policy;
+    uint32_t spis[TEK_TABLE_MAX];
+    bool ipv6, offloads;
+};
+
+struct queue_table {
+    const struct gm_datapath_config *config;
+    struct netlink_socket *owner;
+    char name[NFT_NAME_MAX];
+    bool translates, installed;
+    unsigned lacks;
+    struct wanted wanted;
+};
+
+static const uint32_t zero;
+
+uint16_t queue_number(const struct gm_datapath_config *config, enum packet_queue_kind kind)
+{
+    return (uint16_t)(QUEUE_NUMBER_BASE + 2 * gm_config_instance(config) + (kind == PACKET_QUEUE_HEADERS));
+}
+
+static const struct selector multicast = {.src.addr.family = AF_INET, .dst = {{AF_INET, {224}}, 4}};
+
+bool queue_table_wants_multicast(const struct policy_list *rules)
+{
+    for (size_t i = 0; i < rules->count; i++)
+        if (rules->entries[i].action == POLICY_PROTECT &&
+            selector_meets(&rules->entries[i].match, &multicast))
+            return true;
+    return false;
+}
+
+static void match_meta(struct nft_batch *b, uint32_t key, bool equal, uint32_t value)
+{
+    nft_load_meta(b, key, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, equal, &value, sizeof(value));
+}
+
+/* A saved ruleset shows the verdict as a comment, because not every kernel can load what nft(8) prints. */
+static void finish_in_queue(struct nft_batch *b, const struct queue_table *t, enum packet_queue_kind kind)
+{
+    nft_comment_begin(b, NFT_META_IIFNAME);
+    nft_queue(b, queue_number(t->config, kind), (t->lacks & LACKS_QUEUE_EXPRESSION) != 0);
+    nft_rule_end(b);
+}
+
+static void return_if_default_priority(struct nft_batch *b, uint8_t tos)
+{
+    static const uint8_t mask = TOS_PRIORITY_MASK;
+    nft_rule_begin(b, "classified");
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    match_meta(b, NFT_META_MARK, true, zero);
+    match_meta(b, NFT_META_PRIORITY, true, flow_default_priority(tos));
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP4_AT_TOS, 1, NFT_REG_1);
+    nft_mask(b, NFT_REG_1, &mask, 1);
+    nft_compare(b, NFT_REG_1, true, &tos, 1);
+    nft_rule_finish(b, NFT_RETURN, NULL);
+}
+
+static void add_classified(struct nft_batch *b, const struct queue_table *t)
+{
+    static const uint32_t keys[] = {NFT_META_MARK, NFT_META_PRIORITY};
+    nft_chain_new(b, "classified", NULL);
+    nft_rule_begin(b, "classified");
+    nft_match_device(b, NFT_META_OIFNAME, t->config->tun, false);
+    nft_rule_finish(b, NFT_RETURN, NULL);
+    nft_rule_begin(b, "classified"); /* With this mark, ESP would return to the TUN device. */
+    match_meta(b, NFT_META_MARK, true, guard_mark(t->config, GUARD_MARK_OWN));
+    nft_rule_finish(b, NFT_RETURN, NULL);
+    for (uint8_t tos = TOS_PRIORITY_STEP; b->family == NFPROTO_IPV4 && tos <= TOS_PRIORITY_MASK;
+         tos += TOS_PRIORITY_STEP)
+        return_if_default_priority(b, tos);
+    nft_rule_begin(b, "classified");
+    finish_in_queue(b, t, PACKET_QUEUE_HEADERS);
+    for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
+        nft_rule_begin(b, "late");
+        match_meta(b, keys[i], false, zero);
+        nft_rule_finish(b, NFT_JUMP, "classified");
+    }
+}
+
+/* A decrypted packet without a route to a LAN would loop. The guard counts it, unless it has just been flushed.
+ * A flowtable would take over a forwarded flow after its first packets, and send the rest in cleartext. */
+static void add_catch(struct nft_batch *b, const struct queue_table *t, const char *chain, bool late)
+{
+    nft_chain_new(b, chain, NULL);
+    nft_rule_begin(b, chain);
+    nft_match_device(b, NFT_META_IIFNAME, t->config->tun, true);
+    nft_rule_finish(b, late ? NF_DROP : NF_ACCEPT, NULL);
+    if (late && !t->translates)
+        return;
+    if (t->wanted.offloads && b->family == NFPROTO_IPV4) {
+        nft_rule_begin(b, chain);
+        nft_match_prefixes(b, &multicast);
+        finish_in_queue(b, t, PACKET_QUEUE_WHOLE);
+    }
+    nft_rule_begin(b, chain);
+    if (t->wanted.offloads)
+        match_meta(b, NFT_META_IIF, true, zero);
+    finish_in_queue(b, t, PACKET_QUEUE_WHOLE);
+}
+
+static void add_untrack(struct nft_batch *b, const struct queue_table *t)
+{
+    nft_chain_new(b, "untrack", &(struct nft_hook){"filter", NF_INET_LOCAL_OUT, PRIORITY_UNTRACK, NULL});
+    for (size_t i = 0; i < TEK_TABLE_MAX && t->wanted.spis[i] != 0; i++) {
+        const uint32_t spi = htonl(t->wanted.spis[i]);
+        nft_rule_begin(b, "untrack");
+        nft_match_transport(b, IPPROTO_ESP);
+        nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, 0, sizeof(spi), NFT_REG_1);
+        nft_compare(b, NFT_REG_1, true, &spi, sizeof(spi));
+        nft_notrack(b);
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+    }
+}
+
+static void add_multicast(struct nft_batch *b, const struct queue_table *t)
+{
+    nft_chain_new(b, "multicast",
+                  &(struct nft_hook){"filter", NF_INET_PRE_ROUTING, PRIORITY_MULTICAST, NULL});
+    nft_rule_begin(b, "multicast");
+    nft_match_prefixes(b, &multicast);
+    nft_match_protocol(b, IPPROTO_ESP, true);
+    nft_match_device_in(b, NFT_META_IIFNAME, "uplinks");
+    finish_in_queue(b, t, PACKET_QUEUE_WHOLE);
+}
+
+static void build(struct nft_batch *b, const struct queue_table *t, const struct topology *topology,
+                  uint8_t family)
+{
+    const struct guard_input input = {t->config, &t->wanted.policy, topology, t->lacks & GUARD_FALLBACK_ALL};
+    nft_table_use(b, family, t->name);
+    nft_table_own(b);
+    nft_rules_flush(b);
+    guard_rules_begin_divert(b, &input);
+    nft_chain_new(b, "early", &(struct nft_hook){"filter", NF_INET_POST_ROUTING, PRIORITY_EARLY, NULL});
+    nft_chain_new(b, "late", &(struct nft_hook){"filter", NF_INET_POST_ROUTING, PRIORITY_LATE, NULL});
+    add_classified(b, t);
+    add_catch(b, t, "catch_early", false);
+    add_catch(b, t, "catch_late", true);
+    guard_rules_add_divert(b, &input, "early", "catch_early");
+    guard_rules_add_divert(b, &input, "late", "catch_late");
+    if ((t->lacks & LACKS_NOTRACK) == 0)
+        add_untrack(b, t);
+    if (family == NFPROTO_IPV4 && queue_table_wants_multicast(&t->wanted.policy.rules))
+        add_multicast(b, t);
+}
+
+static err_t install(struct queue_table *t, const struct topology *topology)
+{
+    uint8_t *buffer = malloc(BATCH_MAX);
+    struct nft_batch b;
+    if (buffer == NULL)
+        return E_NO_MEMORY;
+    nft_batch_begin(&b, buffer, BATCH_MAX, netlink_socket_next_seq(t->owner));
+    build(&b, t, topology, NFPROTO_IPV4);
+    if (t->wanted.ipv6)
+        build(&b, t, topology, NFPROTO_IPV6);
+    const err_t err = guard_table_send(t->owner, &b);
+    free(buffer);
+    return err;
+}
+
+/* The kernel does not say which feature it lacks, so each combination is tried with an empty policy. */
+static err_t find_features(struct queue_table *t)
+{
+    struct topology *empty = calloc(1, sizeof(*empty));
+    err_t err = E_NO_MEMORY;
+    t->wanted.spis[0] = 1;
+    for (unsigned lacks = 0; lacks <= LACKS_ANY && empty != NULL && err != E_OK; lacks++)
+        if ((lacks & ~(unsigned)LACKS_ANY) == 0) {
+            t->lacks = lacks;
+            err = install(t, empty);
+        }
+    free(empty);
+    return err;
+}
+
+err_t queue_table_open(const struct gm_datapath_config *config, bool translates, struct queue_table **out)
+{
+    struct queue_table *t = calloc(1, sizeof(*t));
+    *out = NULL;
+    if (t == NULL)
+        return E_NO_MEMORY;
+    t->config = config;
+    t->translates = translates;
+    /* nft(8) ignores the final space when it reads a saved ruleset. It then creates a table of its own, which
+     * ends with it, instead of failing on this one and leaving the router without its firewall. */
+    snprintf(t->name, sizeof(t->name), "quorate_%s_queue ", config->tun);
+    err_t err = netlink_socket_open(&t->owner, NETLINK_NETFILTER, 0);
+    if (err == E_OK)
+        err = find_features(t);
+    if (err == E_OK)
+        *out = t;
+    else
+        queue_table_close(t);
+    return err;
+}
+
+void queue_table_close(struct queue_table *table)
+{
+    if (table != NULL)
+        netlink_socket_close(table->owner);
+    free(table);
+}
+
+void queue_table_invalidate(struct queue_table *table)
+{
+    table->installed = false;
+}
+
+static bool on_flowtable(const struct nlmsghdr *message, void *context)
+{
+    (void)message;
+    *(bool *)context = true;
+    return true;
+}
+
+static bool has_flowtable(struct netlink_socket *nft)
+{
+    _Alignas(struct nlmsghdr) char buffer[NFT_MESSAGE_MAX] = {0};
+    bool found = false;
+    const struct nlmsghdr *request =
+        nftnl_nlmsg_build_hdr(buffer, NFT_MSG_GETFLOWTABLE, NFPROTO_UNSPEC, NLM_F_DUMP, 0);
+    return netlink_socket_dump(nft, request, on_flowtable, NULL, &found) != E_OK || found;
+}
+
+err_t queue_table_apply(struct queue_table *table, const struct datapath_state *state, bool ipv6,
+                        bool *forwarded)
+{
+    struct wanted *wanted = calloc(1, sizeof(*wanted));
+    if (wanted == NULL)
+        return E_NO_MEMORY;
+    guard_policy_init(&wanted->policy, table->config, state);
+    for (size_t i = 0; i < state->in_count; i++)
+        wanted->spis[i] = state->in[i]->spi;
+    wanted->ipv6 = ipv6;
+    wanted->offloads = has_flowtable(table->owner);
+    if (memcmp((const void *)wanted, (const void *)&table->wanted, sizeof(*wanted)) != 0)
+        table->installed = false;
+    memcpy(&table->wanted, wanted, sizeof(*wanted));
+    free(wanted);
+    const err_t err = table->installed ? E_OK : install(table, state->topology);
+    table->installed = err == E_OK;
+    *forwarded = table->installed && !table->wanted.offloads && !state->closed;
+    return err;
+}

@@ -1,0 +1,32 @@
+/* queue_table.h - the nftables table that passes packets to the user back end after routing.
+ *
+ *   early, late  Postrouting, before and after source NAT: queue protected cleartext that is leaving the site.
+ *   classified   Queues the headers of packets for the TUN device that have a mark or a priority.
+ *   multicast    Prerouting: queues multicast ESP from the uplinks.
+ *   untrack      Output: exempts the agent's ESP from connection tracking, and thereby from NAT.
+ *
+ * A netlink socket owns the table, so no other program can change or flush it, and it ends with the agent.
+ * The guard follows both postrouting chains and drops what they did not take. */
+#ifndef GM_AGENT_DATAPATH_USER_QUEUE_TABLE_H
+#define GM_AGENT_DATAPATH_USER_QUEUE_TABLE_H
+
+#include "gm-agent/datapath/datapath.h"
+#include "gm-agent/datapath/kernel/packet_queue.h"
+
+struct queue_table;
+
+uint16_t queue_number(const struct gm_datapath_config *config, enum packet_queue_kind kind);
+bool queue_table_wants_multicast(const struct policy_list *rules);
+
+/* config must outlive the table. Packets that source NAT moves into the ACL are queued only with translates. */
+err_t queue_table_open(const struct gm_datapath_config *config, bool translates,
+                       struct queue_table **out) MUST_USE;
+/* Accepts NULL. */
+void queue_table_close(struct queue_table *table);
+/* Call when the topology has changed. */
+void queue_table_invalidate(struct queue_table *table);
+/* Replaces the rules if they are outdated. *forwarded says whether they queue forwarded unicast. */
+err_t queue_table_apply(struct queue_table *table, const struct datapath_state *state, bool ipv6,
+                        bool *forwarded) MUST_USE;
+
+#endif
