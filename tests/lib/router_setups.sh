@@ -9,7 +9,8 @@
 # with agents on "router" and "far". tests/vm/differential.c sends the same flows through both and judges the difference.
 #
 # The caller sets DIFFERENTIAL to that program. SETUPS_KERNEL=1 adds what only the test VM's kernel has.
-# SETUPS_FORCE="name=value ..." overrides what was drawn. SETUPS_DEBUG is evaluated after a failure.
+# SETUPS_FORCE="name=value ..." overrides what was drawn, and SETUPS_FLOWS="pattern|..." selects flows by name.
+# SETUPS_FAULTS is the number of faults to print per check, and SETUPS_DEBUG is evaluated after a failure.
 
 server=172.31.0.1 net=10.1 world=''
 declare -A setup offered covered excused
@@ -350,7 +351,7 @@ change_router() {
     rule-first) add_rule 1 'from 192.168.1.0/24' 'from fd00:1::/64' ;;
     rule-iif) add_rule 100 'iif lan0' ;;
     rule-mark) add_rule 100 'fwmark 0x20/0x20' ;;
-    rule-port) add_rule 100 'ipproto udp dport 7002' ;;
+    rule-port) add_rule 100 'ipproto 17 dport 7002' ;;
     esac && return_routes 2 | ip_batch core
 }
 
@@ -367,6 +368,7 @@ remove_router() {
 
 flow() { # NAME FROM SOURCE PORT TO DESTINATION PORT OPTION...
     local excuse
+    [[ $1$family == @(${SETUPS_FLOWS:-*}) ]] || return 0
     find_excuse "$1" "$family"
     echo "flow $1$family ${*:2} ${excuse:+excuse=$excuse}"
 }
@@ -568,10 +570,12 @@ ask() {
 # Disturbances. What the agent owns is whatever the router has and its twin lacks.
 
 added_lines() { # COMMAND...: sets "objects".
-    local plain line
-    plain=$'\n'$(netlab_in prouter "$@")$'\n' objects=()
+    local line
+    local -A plain=()
+    objects=()
+    while read -r line; do plain[=$line]=1; done <<< "$(netlab_in prouter "$@")"
     while read -r line; do
-        [[ -z $line || $plain == *$'\n'"$line"?( )$'\n'* || $line == *'proto kernel'* ]] || objects+=("$line")
+        [[ -z $line || -n ${plain[=$line]:-} || $line == *'proto kernel'* ]] || objects+=("$line")
     done <<< "$(netlab_in router "$@")"
 }
 
