@@ -41,8 +41,7 @@ struct datapath_state {
     const uint32_t *sids;
     size_t sid_count;
     /* No policy is known (before the first registration, or after the keys have ended): selector_count is 0,
-     * and nothing but UDP 848, 500, 4500 and the local deny entries may be forwarded between LAN and WAN.
-     * What the machine itself sends and gets is not touched. */
+     * and only exempt and denied traffic is forwarded between LAN and WAN. */
     bool closed;
     /* The group's policy protects IPv6 and was refused, so that older keys hold without it: IPv6 between LAN and WAN is closed
      * in the same way. Back ends that can do IPv6 themselves leave it alone. */
@@ -54,8 +53,8 @@ struct datapath_state {
      * covers all fragments of a matching datagram. Entries are not mirrored and precede all others. */
     const struct selector *exempt;
     size_t exempt_count;
-    const struct policy_entry
-        *control; /* The exemptions for the agent, the key servers and fail_close_allow. */
+    /* The exemptions for the agent, the key servers and fail_close_allow. */
+    const struct policy_entry *control;
     size_t control_count;
     bool needs_dns, needs_ntp; /* To register: a key server is configured by name; certificates are used. */
     /* Only while closed: the last known ACL. What it denies passes, and what it permits is dropped, the
@@ -101,7 +100,7 @@ enum datapath_counter_id {
 enum guard_drop {
     GUARD_DROP_CLOSED,  /* The member has no policy. */
     GUARD_DROP_ROUTE,   /* It was routed to an uplink without passing the back end. */
-    GUARD_DROP_NAT,     /* Source NAT took it out of the kernel's IPsec policy. */
+    GUARD_DROP_NAT,     /* Source NAT took it out of the ACL. */
     GUARD_DROP_SOURCE,  /* The router sent it in a VRF without a LAN source address. */
     GUARD_DROP_QUOTED,  /* It is an ICMP error that quotes a protected packet. */
     GUARD_DROP_INBOUND, /* It arrived from outside in cleartext. */

@@ -14,7 +14,9 @@ new_router() { # ACL
     setup_prepare
 }
 router() { netlab_in router "$@"; }
-pings() { netlab_wait 5 netlab_in "$1" ping -c 1 -W 1 "${@:2}"; }
+# No server listens, so a reset shows that the port is reachable in both directions.
+is_reachable() { netlab_in core timeout 1 bash -c ": < /dev/tcp/$1/$2" 2>&1 | grep -q refused; }
+is_unreachable() { ! is_reachable "$@"; }
 must_flow() { "$FLOWS" until 15000 "$@"; }
 # A last datagram on the core's loopback interface proves that the detector works and has caught up.
 check_wire() { "$FLOWS" for 1 "end,$NETLAB-core,-,-,$server,7000,100" > /dev/null; await 10 logged wire end && ! grep -v end "$NETLAB_DIR/wire.log"; }
@@ -41,8 +43,9 @@ require "the key server and the remote sites are ready" start_sites
 new_router any
 boot_router
 require "a router registers" register
-check "the uplink's IPv4 address can be managed in cleartext" pings core -I $server "$net.1.2"
-check "so can its IPv6 address" pings core -I fd00:250::1 fd99:1::2
+check "SSH reaches the uplink's IPv4 address in cleartext" netlab_wait 5 is_reachable "$net.1.2" 22
+check "and its IPv6 address" netlab_wait 5 is_reachable fd99:1::2 22
+check "other ports do not" is_unreachable "$net.1.2" 23
 router sysctl -qw net.ipv4.conf.{wan0,lan0,lan1}.rp_filter=1
 check "traffic flows with strict reverse path filtering" must_flow "${promised[@]}"
 

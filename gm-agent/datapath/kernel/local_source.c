@@ -58,13 +58,15 @@ static void add_permit(struct rule_list *list, const struct local_source *way, c
 
 /* Only an exemption for any source address and port can apply to an unbound socket. */
 static void add_exemption(struct rule_list *list, const struct local_source *way,
-                          const struct selector *entry)
+                          const struct policy_entry *exemption)
 {
+    const struct selector *entry = &exemption->match;
     const struct prefix any = {.addr.family = AF_INET};
     struct route_rule end = rule_of(self, &any, &any, LOCAL_SOURCE_PRIORITY_END, way->table);
     struct route_rule jump =
         rule_of(self, &no_source_yet, &entry->dst, LOCAL_SOURCE_PRIORITY_EXEMPT, way->table);
-    if (entry->src.bits != 0 || entry->src_port != 0)
+    if (!policy_is_exemption(exemption) || (exemption->paths & POLICY_OUTBOUND) != POLICY_OUTBOUND ||
+        entry->src.bits != 0 || entry->src_port != 0 || addr_is_multicast(&entry->dst.addr))
         return;
     end.action = ROUTE_RULE_NOTHING;
     rule_list_add(list, &end);
@@ -95,9 +97,9 @@ size_t local_source_rules(const struct local_source *way, const struct datapath_
         const struct selector *entry = permit_at(state, i);
         if (entry == NULL || !gives_source(way, entry))
             continue;
-        for (size_t k = 0; k < state->exempt_count; k++)
-            if (selector_meets(&state->exempt[k], entry))
-                add_exemption(&list, way, &state->exempt[k]);
+        for (size_t k = 0; k < state->rules->count; k++)
+            if (selector_meets(&state->rules->entries[k].match, entry))
+                add_exemption(&list, way, &state->rules->entries[k]);
         if (per_entry)
             add_permit(&list, way, entry);
         else

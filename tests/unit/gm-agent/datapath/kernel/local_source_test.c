@@ -1,5 +1,6 @@
 /* What the machine itself sends, and what stays inside: which rules and routes lead it. */
 #include "gm-agent/datapath/kernel/local_source.h"
+#include "tests/lib/with_rules.h"
 
 #include <linux/rtnetlink.h>
 #include <stdio.h>
@@ -76,7 +77,7 @@ static void the_machine_s_packets_go_the_group_s_way(void **state)
     struct local_source way = branch();
     struct selector s = selector("10.0.0.0/8", "10.0.0.0/8", false);
     struct datapath_state wanted = {.selectors = &s, .selector_count = 1};
-    size_t count = local_source_rules(&way, &wanted, rules);
+    size_t count = local_source_rules(&way, with_rules(&wanted), rules);
     assert_int_equal(decides(count, "lo", "0.0.0.0", "10.9.0.1", false)->table, 100);
     assert_null(decides(count, "lo", "10.1.13.2", "10.9.0.1", false)); /* it is managed there */
     assert_null(decides(count, "lo", "0.0.0.0", "198.51.100.1", false));
@@ -89,7 +90,7 @@ static void inside_routes_come_first(void **state)
     struct local_source way = branch();
     struct selector s = selector("10.0.0.0/8", "10.0.0.0/8", false);
     struct datapath_state wanted = {.selectors = &s, .selector_count = 1};
-    size_t count = local_source_rules(&way, &wanted, rules);
+    size_t count = local_source_rules(&way, with_rules(&wanted), rules);
     static const char *const senders[][2] = {{"lo", "0.0.0.0"}};
     for (size_t i = 0; i < ARRAY_LEN(senders); i++) {
         const struct route_rule *rule = decides(count, senders[i][0], senders[i][1], "10.99.0.1", true);
@@ -105,12 +106,13 @@ static void without_a_policy_the_machine_speaks_as_ever(void **state)
     struct local_source way = branch();
     struct selector s = selector("0.0.0.0/0", "0.0.0.0/0", false);
     struct datapath_state wanted = {.selectors = &s, .selector_count = 1, .closed = true};
-    size_t count = local_source_rules(&way, &wanted, rules);
+    size_t count = local_source_rules(&way, with_rules(&wanted), rules);
     assert_null(decides(count, "lo", "0.0.0.0", "10.9.0.1", true));
     assert_int_equal(local_source_routes(&way, &wanted, routes), 0);
     wanted.closed = false;
     wanted.direction = DATAPATH_RECEIVE_ONLY;
-    assert_null(decides(local_source_rules(&way, &wanted, rules), "lo", "0.0.0.0", "10.9.0.1", true));
+    assert_null(
+        decides(local_source_rules(&way, with_rules(&wanted), rules), "lo", "0.0.0.0", "10.9.0.1", true));
 }
 
 /* Each rule of it, whichever, would slow down all packets (docs/design/decisions/0028). */
@@ -121,10 +123,10 @@ static void where_routes_name_the_source_there_is_no_rule(void **state)
     struct gm_datapath_config by_routes = config;
     struct selector s = selector("10.0.0.0/8", "10.0.0.0/8", false);
     struct datapath_state wanted = {.selectors = &s, .selector_count = 1};
-    assert_int_equal(local_source_rules(&way, &wanted, rules), 2);
+    assert_int_equal(local_source_rules(&way, with_rules(&wanted), rules), 2);
     way.config = &by_routes;
     by_routes.own_by_routes = true;
-    assert_int_equal(local_source_rules(&way, &wanted, rules), 0);
+    assert_int_equal(local_source_rules(&way, with_rules(&wanted), rules), 0);
     assert_int_equal(local_source_routes(&way, &wanted, routes), 0);
 }
 
@@ -156,7 +158,8 @@ static void what_has_no_source_gets_that_of_a_lan(void **state)
     assert_null(route_to(count, "198.51.100.1"));
     /* No LAN lies in the policy: the kernel chooses as ever. */
     s.src = prefix("10.77.0.0/16");
-    assert_null(decides(local_source_rules(&way, &wanted, rules), "lo", "0.0.0.0", "10.9.0.1", true));
+    assert_null(
+        decides(local_source_rules(&way, with_rules(&wanted), rules), "lo", "0.0.0.0", "10.9.0.1", true));
 }
 
 static void what_is_denied_first_goes_as_ever(void **state)
@@ -185,9 +188,9 @@ static void the_largest_policy_fits(void **state)
         s[i].dst = (struct prefix){.addr = addr_v4(10, (uint8_t)i, 0, 0), .bits = 16};
     }
     struct datapath_state wanted = {.selectors = s, .selector_count = POLICY_SELECTOR_MAX};
-    assert_int_equal(local_source_rules(&way, &wanted, rules), 2);
+    assert_int_equal(local_source_rules(&way, with_rules(&wanted), rules), 2);
     s[0].protocol = IPPROTO_TCP;
-    size_t count = local_source_rules(&way, &wanted, rules);
+    size_t count = local_source_rules(&way, with_rules(&wanted), rules);
     assert_true(count < LOCAL_SOURCE_RULE_MAX);
     char last[32];
     snprintf(last, sizeof(last), "10.%d.0.1", POLICY_SELECTOR_MAX - 1);
@@ -200,9 +203,10 @@ static void key_server_traffic_keeps_its_source(void **state)
     struct local_source way = branch();
     struct selector s = selector("0.0.0.0/0", "0.0.0.0/0", false),
                     server = selector("0.0.0.0/0", "10.9.0.2", false);
+    const struct policy_entry exempt = {server, POLICY_CLEAR, POLICY_OF_KEY_SERVER, .paths = POLICY_ANY_PATH};
     struct datapath_state wanted = {
-        .selectors = &s, .selector_count = 1, .exempt = &server, .exempt_count = 1};
-    size_t count = local_source_rules(&way, &wanted, rules);
+        .selectors = &s, .selector_count = 1, .control = &exempt, .control_count = 1};
+    size_t count = local_source_rules(&way, with_rules(&wanted), rules);
     assert_null(decides(count, "lo", "0.0.0.0", "10.9.0.2", false));
     assert_non_null(decides(count, "lo", "0.0.0.0", "10.9.0.3", false));
 }
