@@ -171,7 +171,14 @@ static void what_policy_does_not_name_stays_clear(void **state)
 static void apply_closed(struct net *net, bool closed)
 {
     const char *why = NULL;
+    const struct policy_entry server = {
+        {{.addr.family = AF_INET}, {addr_v4(10, 1, 14, 1), 32}, IPPROTO_UDP, .dst_port = GDOI_PORT},
+        POLICY_CLEAR,
+        POLICY_OF_KEY_SERVER,
+        .paths = POLICY_ANY_PATH};
     struct datapath_state state = {.closed = closed,
+                                   .control = &server,
+                                   .control_count = 1,
                                    .selectors = net->selectors,
                                    .selector_count = closed ? 0 : net->selector_count,
                                    .in = {&net->teks[0]},
@@ -198,6 +205,7 @@ static void before_there_is_a_policy_only_key_management_leaves(void **state)
         apply_closed(net, true);
         send_to(net->h1, "192.168.14.10", "x", 1, 0);
         send_to(net->h1, "10.1.14.1", "x", 1, 0); /* of no policy at all */
+        send_to_port(net->h1, "192.168.14.10", 848); /* not a key server */
         nothing_leaves(net, 200);
         send_to_port(net->h1, "10.1.14.1", 848);
         assert_false(serve_until(net, net->h2, 200));
