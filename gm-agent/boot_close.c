@@ -1,43 +1,64 @@
 #include "gm-agent/boot_close.h"
 
-#include <fcntl.h>
-#include <unistd.h>
+#include <linux/rtnetlink.h>
+#include <stdlib.h>
 
+#include "base/ignore.h"
 #include "gm-agent/datapath/guard/guard.h"
+#include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/datapath/policy_build.h"
 
-err_t boot_close(const struct gm_datapath_config *config, const struct datapath_state *closed)
+enum { CLOSE_TRIES = 3 };
+
+struct inputs {
+    struct topology_peers peers;
+    struct topology topology;
+    struct policy_list rules;
+};
+
+/* The boot unit may not connect to the status socket, but a TUN device has a carrier only while it is open. */
+static bool user_backend_runs(struct netlink_socket *route, const struct gm_datapath_config *config)
 {
-    struct guard *guard = NULL;
+    struct link_info link;
+    return route != NULL && netlink_link_info(route, config->tun, &link) == E_OK && link.open_tun;
+}
+
+/* Without a snapshot, the guard treats every unlisted interface as an uplink, which is safe. */
+static err_t install(struct guard *guard, struct netlink_socket *route,
+                     const struct gm_datapath_config *config, struct datapath_state state)
+{
+    struct inputs *in = calloc(1, sizeof(*in));
+    bool changed;
+    if (in == NULL)
+        return E_NO_MEMORY;
+    in->topology.table = RT_TABLE_MAIN;
+    IGNORE(guard_read_peers(guard, &in->peers, &changed));
+    if (route != NULL)
+        IGNORE(topology_read(&in->topology, config, route, &in->peers));
+    state.topology = &in->topology;
+    state.rules = &in->rules;
+    policy_build(&in->rules, &state, config);
+    err_t err = guard_apply(guard, &state);
+    free(in);
+    return err;
+}
+
+err_t boot_close(const struct gm_datapath_config *config, const struct datapath_state *closed,
+                 bool agent_answers)
+{
+    struct netlink_socket *route = NULL;
+    err_t err = E_IO;
     if (config->fail_open || config->backend == GM_BACKEND_NONE)
         return E_OK;
-    err_t err = guard_open(config, &guard);
-    static struct topology topology;
-    static struct policy_list rules;
-    struct datapath_state state = *closed;
-    state.topology = &topology;
-    state.rules = &rules;
-    if (err == E_OK && !guard_is_inherited(guard) && (err = guard_read_topology(guard, &topology)) == E_OK) {
-        policy_build(&rules, &state, config);
-        err = guard_apply(guard, &state);
+    IGNORE(netlink_socket_open(&route, NETLINK_ROUTE, 0));
+    const bool agent_runs = agent_answers || user_backend_runs(route, config);
+    for (unsigned i = 0; i < CLOSE_TRIES && err != E_OK; i++) {
+        struct guard *guard = NULL;
+        err = guard_open(config, datapath_xfrm_has_policy(config), &guard);
+        if (err == E_OK && !(agent_runs && guard_is_inherited(guard)))
+            err = install(guard, route, config, *closed);
+        guard_free(guard);
     }
-    guard_free(guard);
+    netlink_socket_close(route);
     return err;
-}
-
-static err_t write_zero(const char *path)
-{
-    int fd = open(path, O_WRONLY | O_CLOEXEC);
-    if (fd < 0)
-        return access(path, F_OK) != 0 ? E_NOT_FOUND : E_PERMISSION;
-    err_t err = write(fd, "0\n", 2) == 2 ? E_OK : E_IO;
-    close(fd);
-    return err;
-}
-
-err_t boot_close_forwarding(void)
-{
-    err_t err = write_zero("/proc/sys/net/ipv4/ip_forward");
-    err_t six = write_zero("/proc/sys/net/ipv6/conf/all/forwarding");
-    return err == E_OK && six != E_NOT_FOUND ? six : err;
 }

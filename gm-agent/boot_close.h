@@ -1,15 +1,14 @@
-/* boot_close.h - a branch that forwards nothing from the start of the machine until its agent runs ("gm-agent close", in a unit that
- * is before the network). The rules are those that the agent has before its first registration, in the table that it will use, by the
- * names of devices that need not be there yet. It replaces them by its own in one step, so no packet gets past between. */
+/* boot_close.h - "gm-agent close": blocks the branch's traffic from early boot until the agent runs.
+ *
+ * It installs the guard that a starting agent would install, naming interfaces that need not exist yet. */
 #ifndef GM_AGENT_BOOT_CLOSE_H
 #define GM_AGENT_BOOT_CLOSE_H
 
 #include "gm-agent/datapath/datapath.h"
 
-/* Rules that an agent has made stay as they are, and with fail_close = false or without a data path none are made: E_OK. Else what
- * guard_apply returns. */
-err_t boot_close(const struct gm_datapath_config *config, const struct datapath_state *closed) MUST_USE;
-/* When the rules cannot be made: nothing at all is forwarded. E_PERMISSION, E_NOT_FOUND, E_IO. */
-err_t boot_close_forwarding(void) MUST_USE;
+/* Replaces an existing table unless a running agent maintains it; agent_answers says that its status socket is
+ * open. Does nothing with fail_close = false or without a data path. Returns the errors of guard_apply. */
+err_t boot_close(const struct gm_datapath_config *config, const struct datapath_state *closed,
+                 bool agent_answers) MUST_USE;
 
 #endif

@@ -86,11 +86,16 @@ static void watch_certificate(struct gm_loop *loop)
         event(GM_CERT_EXPIRES, days);
 }
 
+void loop_timer_step(struct gm_loop *loop)
+{
+    watch_certificate(loop);
+    loop_step(loop,
+              &(struct agent_event){.kind = AGENT_EVENT_TIMER, .now_s = clock_wall_ms(&clock_system) / 1000});
+}
+
 static void on_timer(uv_timer_t *timer)
 {
-    watch_certificate(timer->data);
-    loop_step(timer->data,
-              &(struct agent_event){.kind = AGENT_EVENT_TIMER, .now_s = clock_wall_ms(&clock_system) / 1000});
+    loop_timer_step(timer->data);
 }
 
 static void set_timer(struct gm_loop *loop)
@@ -109,10 +114,12 @@ static void tell_systemd(struct gm_loop *loop, uint32_t registrations_before, bo
 {
     char ks[ADDR_TEXT_MAX];
     const struct agent *agent = &loop->agent;
-    if (agent->stats.registrations == registrations_before && agent->apply_failed == failed_before)
+    const bool failed = agent->apply_failed || agent->obstacle != NULL;
+    if (agent->stats.registrations == registrations_before && failed == failed_before)
         return;
-    if (agent->apply_failed)
-        sd_notifyf(0, "STATUS=Data path failed: %s", agent->apply_why);
+    if (failed)
+        sd_notifyf(0, "STATUS=Data path failed: %s",
+                   agent->apply_failed ? agent->apply_why : agent->obstacle);
     else if (agent->registered)
         sd_notifyf(0, "STATUS=Registered with %s, group %s",
                    addr_format(&loop->agent.registered_with.addr, ks), loop->config->group_name);
@@ -121,7 +128,7 @@ static void tell_systemd(struct gm_loop *loop, uint32_t registrations_before, bo
 void loop_step(struct gm_loop *loop, const struct agent_event *event)
 {
     uint32_t registrations = loop->agent.stats.registrations;
-    bool failed = loop->agent.apply_failed;
+    bool failed = loop->agent.apply_failed || loop->agent.obstacle != NULL;
     agent_step(&loop->agent, event, clock_mono_ms(&clock_system), &loop->effects);
     for (;;) {
         send_all(loop);
@@ -129,16 +136,13 @@ void loop_step(struct gm_loop *loop, const struct agent_event *event)
             start_job(loop);
         if (!loop->effects.apply)
             break;
-        struct datapath_state state;
-        struct agent_event applied = {.kind = AGENT_EVENT_APPLIED};
-        agent_datapath_state(&loop->agent, &state);
-        applied.err = loop_datapath_apply(loop, &state, &applied.why);
+        const struct agent_event applied = loop_datapath_apply(loop);
         agent_step(&loop->agent, &applied, clock_mono_ms(&clock_system), &loop->effects);
         loop_state_save(loop);
     }
     if (!agent_is_registering(&loop->agent)) /* A round refers to servers by their position. */
         learned_extend_servers(&loop->agent.learned, loop->config);
-    loop_group_follow(loop, event->kind == AGENT_EVENT_DEVICES);
+    loop_group_follow(loop, false);
     if (!loop->stopping)
         set_timer(loop);
     tell_systemd(loop, registrations, failed);
@@ -201,8 +205,8 @@ static err_t fail(char *why, size_t why_size, const char *what, int number)
     return number == UV_EACCES || number == UV_EPERM ? E_PERMISSION : E_IO;
 }
 
-err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, struct event_ring *log, char *why,
-                   size_t why_size)
+err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *config_path,
+                   struct event_ring *log, char *why, size_t why_size)
 {
     struct gm_loop *loop = calloc(1, sizeof(*loop));
     *out = NULL;
@@ -214,6 +218,7 @@ err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, struct event_
         return E_NO_MEMORY;
     }
     loop->config = config;
+    loop->config_path = config_path;
     loop->log = log;
     uv_timer_init(&loop->uv, &loop->timer);
     uv_signal_init(&loop->uv, &loop->sigterm);
@@ -226,7 +231,9 @@ err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, struct event_
     loop_state_load(loop);
     err_t err = loop_datapath_open(loop, why, why_size);
     if (err == E_OK) {
-        loop->agent.check = config->datapath.automatic ? datapath_user_check : loop->datapath->ops->check;
+        loop->agent.check = !config->datapath.automatic && config->datapath.backend == GM_BACKEND_XFRM
+                                ? datapath_xfrm_check
+                                : datapath_user_check;
         err = loop_address_open(loop, why, why_size);
     }
     if (err == E_OK)
@@ -294,14 +301,7 @@ void gm_loop_free(struct gm_loop *loop)
     uv_run(&loop->uv, UV_RUN_DEFAULT);
     uv_loop_close(&loop->uv);
     loop_probe_close(loop);
-    loop_look_close(loop);
-    if (loop->datapath != NULL) {
-        if (loop->ran)
-            event(GM_CM_DETACH, loop->config->group_name);
-        loop->datapath->keep = loop->hands_over || !loop->ran; /* a start that fails opens nothing */
-        loop->datapath->ops->close(loop->datapath);
-    }
-    loop_guard_close(loop);
+    loop_datapath_close(loop);
     agent_close(&loop->agent);
     secret_wipe(&loop->effects, sizeof(loop->effects));
     free(loop);

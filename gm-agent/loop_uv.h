@@ -10,8 +10,8 @@ struct gm_loop;
 
 /* Opens the data path, binds local address:port and the status socket. Devices and addresses that are not there are waited for. config
  * and log (the last lines, for show; NULL: none are kept) outlive the loop, and its local address follows the machine's where it names none. E_IO, E_PERMISSION, E_NO_MEMORY; why names what and why (buffer of the caller). */
-err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, struct event_ring *log, char *why,
-                   size_t why_size) MUST_USE;
+err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *config_path,
+                   struct event_ring *log, char *why, size_t why_size) MUST_USE;
 /* Until SIGTERM, SIGINT or SIGUSR2. True: by SIGUSR2, so the data path is to be kept for the next agent. */
 bool gm_loop_run(struct gm_loop *loop);
 /* With the data path. NULL is fine. */

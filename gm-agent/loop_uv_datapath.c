@@ -1,84 +1,74 @@
-/* loop_uv_datapath.c - the data path on the loop. Devices, addresses and modules may come later than the agent: until then the branch is
- * closed, and the agent registers all the same, so that its key server knows why it carries nothing. */
-#include <net/if.h>
+/* loop_uv_datapath.c - runs the reconciler on the loop, and polls the backend's descriptors. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/event.h"
 #include "base/loop_uv_poll.h"
-#include "gm-agent/datapath/policy_build.h"
+#include "gm-agent/forwarding.h"
 #include "gm-agent/loop_uv_parts.h"
-#include "gm-agent/router/router.h"
 
-/* Stands for the back end that is not open yet. */
-struct late_datapath {
-    struct datapath base;
-    struct datapath_counter counters[DP_COUNTER_COUNT];
-};
-
-static err_t late_apply(struct datapath *datapath, const struct datapath_state *state, const char **why)
+/* The member hears only of changes in the outcome. */
+static bool is_news(const struct agent *agent, const struct agent_event *applied)
 {
-    (void)datapath;
-    (void)state;
-    *why = "not open yet";
-    return E_NOT_FOUND;
+    const char *why = applied->why != NULL ? applied->why : err_text(applied->err);
+    return applied->sids_lost || applied->obstacle != agent->obstacle ||
+           (applied->err != E_OK) != agent->apply_failed ||
+           (applied->err != E_OK && strncmp(agent->apply_why, why, AGENT_WHY_MAX - 1) != 0);
 }
 
-static size_t late_fds(const struct datapath *datapath, int out[DATAPATH_FD_MAX])
+static void on_due(uv_timer_t *timer)
 {
-    (void)datapath;
-    (void)out;
-    return 0;
+    struct gm_loop *loop = timer->data;
+    struct loop_datapath *dp = &loop->datapath;
+    if (clock_mono_ms(&clock_system) >=
+        loop->effects.wake_at_ms) /* Keys may have expired during a suspend. */
+        loop_timer_step(loop);
+    if (clock_mono_ms(&clock_system) >= reconciler_due_ms(dp->reconciler)) {
+        const struct agent_event applied = loop_datapath_apply(loop);
+        if (is_news(&loop->agent, &applied))
+            loop_step(loop, &applied);
+    }
+    const bool read = dp->host_read, changed = dp->host_changed;
+    dp->host_read = dp->host_changed = false;
+    if (read)
+        loop_look_at_host(loop, changed);
+    loop_datapath_schedule(loop);
 }
 
-static void late_ready(struct datapath *datapath, int fd)
+void loop_datapath_schedule(struct gm_loop *loop)
 {
-    (void)datapath;
-    (void)fd;
+    struct loop_datapath *dp = &loop->datapath;
+    const uint64_t now_ms = clock_mono_ms(&clock_system);
+    const uint64_t due_ms = dp->host_read ? 0 : reconciler_due_ms(dp->reconciler);
+    if (loop->stopping)
+        return;
+    uv_update_time(&loop->uv);
+    uv_timer_start(&dp->timer, on_due, due_ms > now_ms ? due_ms - now_ms : 1, 0);
 }
 
-static const struct datapath_counter *late_counters(const struct datapath *datapath)
-{
-    return ((const struct late_datapath *)datapath)->counters;
-}
-
-static void late_close(struct datapath *datapath)
-{
-    free(datapath);
-}
-
-static const struct datapath_ops late_user = {.name = "user",
-                                              .check = datapath_user_check,
-                                              .apply = late_apply,
-                                              .fds = late_fds,
-                                              .ready = late_ready,
-                                              .counters = late_counters,
-                                              .close = late_close};
-static const struct datapath_ops late_xfrm = {.name = "xfrm",
-                                              .check = datapath_xfrm_check,
-                                              .apply = late_apply,
-                                              .fds = late_fds,
-                                              .ready = late_ready,
-                                              .counters = late_counters,
-                                              .close = late_close};
-
-static bool is_late(const struct gm_loop *loop)
-{
-    return loop->datapath->ops->apply == late_apply;
-}
-
-static void on_poll(uv_poll_t *poll, int status, int events)
+static void on_notification(uv_poll_t *poll, int status, int events)
 {
     struct gm_loop *loop = poll->data;
+    (void)events;
+    reconciler_notified(loop->datapath.reconciler);
+    loop_uv_poll_again(poll, status, on_notification);
+    if (!loop->datapath.host_read)
+        loop_datapath_schedule(loop);
+}
+
+static void on_backend_ready(uv_poll_t *poll, int status, int events)
+{
+    struct gm_loop *loop = poll->data;
+    struct datapath *backend = loop_backend(loop);
+    const bool was_stale = backend->stale;
     int fd;
     if ((status != 0 || (events & UV_READABLE) != 0) && uv_fileno((uv_handle_t *)poll, &fd) == 0)
-        loop->datapath->ops->ready(loop->datapath, fd);
-    loop_uv_poll_again(poll, status, on_poll);
-    if (loop->datapath->stale) {
-        loop->datapath->stale = false;
-        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_DEVICES});
-    }
+        backend->ops->ready(backend, fd);
+    loop_uv_poll_again(poll, status, on_backend_ready);
+    if (backend->stale && !was_stale)
+        loop_datapath_schedule(loop);
 }
 
 static void on_closed(uv_handle_t *handle)
@@ -86,190 +76,104 @@ static void on_closed(uv_handle_t *handle)
     free(handle);
 }
 
-void loop_datapath_unwatch(struct gm_loop *loop)
+void loop_datapath_unwatch(void *context)
 {
-    while (loop->poll_count > 0)
-        uv_close((uv_handle_t *)loop->polls[--loop->poll_count], on_closed);
+    struct loop_datapath *dp = &((struct gm_loop *)context)->datapath;
+    while (dp->poll_count > 0)
+        uv_close((uv_handle_t *)dp->polls[--dp->poll_count], on_closed);
+    dp->attached = false;
 }
 
-/* Those that are not watched yet. */
-static err_t open_polls(struct gm_loop *loop)
+/* Adds the descriptors that are not polled yet. */
+static err_t watch_backend(struct gm_loop *loop)
 {
+    struct loop_datapath *dp = &loop->datapath;
+    const struct datapath *backend = loop_backend(loop);
     int fds[DATAPATH_FD_MAX];
-    size_t count = loop->datapath->ops->fds(loop->datapath, fds);
-    while (loop->poll_count < count) {
+    if (backend == NULL)
+        return E_OK;
+    if (!dp->attached)
+        event(GM_CM_ATTACH, loop->config->group_name);
+    dp->attached = true;
+    for (size_t count = backend->ops->fds(backend, fds); dp->poll_count < count;) {
         uv_poll_t *poll = calloc(1, sizeof(*poll));
-        if (poll == NULL || uv_poll_init(&loop->uv, poll, fds[loop->poll_count]) != 0) {
+        if (poll == NULL || uv_poll_init(&loop->uv, poll, fds[dp->poll_count]) != 0) {
             free(poll);
             return E_IO;
         }
         poll->data = loop;
-        uv_poll_start(poll, UV_READABLE, on_poll); /* fails only where it is closing */
-        loop->polls[loop->poll_count++] = poll;
+        uv_poll_start(poll, UV_READABLE, on_backend_ready); /* This fails only for a closing handle. */
+        dp->polls[dp->poll_count++] = poll;
     }
     return E_OK;
 }
 
-/* The TUN and its guard. */
-static void find_devices(const struct gm_loop *loop, unsigned out[2])
+struct agent_event loop_datapath_apply(struct gm_loop *loop)
 {
-    char guard[GM_DEVICE_MAX + 1];
-    out[0] = out[1] = 0;
-    if (loop->config->datapath.backend != GM_BACKEND_USER || is_late(loop))
-        return;
-    snprintf(guard, sizeof(guard), "%sg", loop->config->datapath.tun);
-    out[0] = if_nametoindex(loop->config->datapath.tun);
-    out[1] = if_nametoindex(guard);
-}
-
-/* Without a look at the devices first, each try would make a TUN and take it away again. */
-static err_t try_open(struct gm_loop *loop, struct datapath **out, const char **why)
-{
-    const struct gm_datapath_config *config = &loop->config->datapath;
-    char lacks[ROUTER_TEXT_MAX];
-    if (!router_has_a_way(config) && router_lacks_device(config, lacks)) {
-        snprintf(loop->lacks, sizeof(loop->lacks), "waiting for %s", lacks);
-        *why = loop->lacks;
-        return E_NOT_FOUND;
+    struct loop_datapath *dp = &loop->datapath;
+    struct datapath_state wanted;
+    agent_datapath_state(&loop->agent, &wanted);
+    struct reconcile_outcome outcome = reconciler_apply(dp->reconciler, &wanted);
+    if (watch_backend(loop) != E_OK && outcome.err == E_OK) {
+        outcome.err = E_IO;
+        outcome.why = "cannot poll its sockets";
     }
-    return datapath_open(config, &loop->topology, out, why);
-}
-
-static err_t wait_for_it(struct gm_loop *loop)
-{
-    struct late_datapath *late = calloc(1, sizeof(*late));
-    if (late == NULL)
-        return E_NO_MEMORY;
-    late->base.ops = loop->config->datapath.backend == GM_BACKEND_XFRM ? &late_xfrm : &late_user;
-    loop->datapath = &late->base;
-    return E_OK;
-}
-
-static void take_choice(struct gm_loop *loop, struct backend_choice choice)
-{
-    struct gm_datapath_config *config = &loop->config->datapath;
-    char text[160];
-    snprintf(text, sizeof(text), "selected because %s", choice.reason);
-    if (config->backend_reason == NULL || choice.backend != config->backend)
-        event(DATAPATH_STATE, choice.backend == GM_BACKEND_XFRM ? "xfrm" : "user", text);
-    config->backend = choice.backend;
-    config->backend_reason = choice.reason;
-}
-
-/* Closes the back end if "auto" now prefers the other one. The guard blocks protected traffic until that one
- * works. Counters do not carry over, so neither may sender IDs: state and the agent lose theirs. */
-static err_t follow_choice(struct gm_loop *loop, struct datapath_state *state)
-{
-    struct gm_datapath_config *config = &loop->config->datapath;
-    struct datapath *old = loop->datapath;
-    const enum gm_backend before = config->backend;
-    backend_facts_update(&loop->facts, state->topology);
-    take_choice(loop, backend_choose(&loop->facts, state));
-    if (config->backend == before)
-        return E_OK;
-    err_t err = wait_for_it(loop);
-    if (err != E_OK) {
-        config->backend = before;
-        return err;
+    if (outcome.err == E_OK && !dp->was_applied) {
+        dp->was_applied = true;
+        if (loop->config->datapath.backend != GM_BACKEND_NONE && forwarding_restore(loop->config_path))
+            event(DATAPATH_STATE, "guard",
+                  "IP forwarding, which gm-agent close had disabled, is enabled again");
     }
-    loop_datapath_unwatch(loop);
-    memset(loop->devices, 0, sizeof(loop->devices));
-    old->ops->close(old);
-    if (loop->sids_used)
-        state->sid_count = loop->agent.sid_count = 0;
-    /* A back end that never opened leaves the state of the previous run. */
-    err = before == GM_BACKEND_USER ? datapath_user_sweep(config) : datapath_xfrm_sweep(config);
-    policy_build(&loop->rules, state, config); /* The exemptions depend on the back end. */
-    return err == E_OK ? loop_guard_apply(loop, state) : err;
+    dp->host_read = dp->host_read || outcome.host_read;
+    dp->host_changed = dp->host_changed || outcome.host_changed;
+    loop_datapath_schedule(loop);
+    return (struct agent_event){.kind = AGENT_EVENT_APPLIED,
+                                .err = outcome.err,
+                                .why = outcome.why,
+                                .obstacle = outcome.obstacle,
+                                .sids_lost = outcome.sids_lost};
 }
 
 err_t loop_datapath_open(struct gm_loop *loop, char *why, size_t why_size)
 {
+    struct loop_datapath *dp = &loop->datapath;
     const char *text = NULL;
-    if (loop->config->datapath.automatic && backend_facts_read(&loop->facts, &loop->config->datapath) == E_OK)
-        take_choice(loop, backend_choose(&loop->facts, NULL));
-    err_t err = loop_guard_open(loop);
-    if (err == E_OK && loop->guard.core != NULL)
-        err = guard_read_topology(loop->guard.core, &loop->topology);
-    if (err != E_OK) {
-        snprintf(why, why_size, "data path: cannot open the guard's netlink sockets: %s", err_text(err));
-        return err;
+    int fds[HOST_MONITOR_FD_MAX];
+    uv_timer_init(&loop->uv, &dp->timer);
+    dp->timer.data = loop;
+    err_t err = reconciler_open(&loop->config->datapath, loop_datapath_unwatch, loop, &dp->reconciler, &text);
+    const size_t count = err == E_OK ? reconciler_fds(dp->reconciler, fds) : 0;
+    for (size_t i = 0; i < count && err == E_OK; i++) {
+        dp->notifications[i].data = loop;
+        text = "cannot poll its sockets";
+        if (uv_poll_init(&loop->uv, &dp->notifications[i], fds[i]) != 0 ||
+            uv_poll_start(&dp->notifications[i], UV_READABLE, on_notification) != 0)
+            err = E_IO;
     }
-    err = try_open(loop, &loop->datapath, &text);
-    if (err != E_OK && err != E_PERMISSION && err != E_NO_MEMORY)
-        return wait_for_it(loop);
     if (err == E_OK)
-        err = open_polls(loop);
-    if (err == E_OK) {
-        find_devices(loop, loop->devices);
-        event(DATAPATH_STATE, loop->datapath->ops->name, "ready, waiting for policy");
-        event(GM_CM_ATTACH, loop->config->group_name);
-    } else {
+        err = watch_backend(loop);
+    if (err != E_OK)
         snprintf(why, why_size, "data path: %s: %s", text != NULL ? text : "failed", err_text(err));
-    }
     return err;
 }
 
-static err_t open_and_apply(struct gm_loop *loop, const struct datapath_state *state, const char **why)
+void loop_datapath_close(struct gm_loop *loop)
 {
-    struct datapath *opened = NULL;
-    if (is_late(loop)) {
-        err_t err = try_open(loop, &opened, why);
-        if (err != E_OK)
-            return err;
-        loop->datapath->ops->close(loop->datapath);
-        loop->datapath = opened;
-        find_devices(loop, loop->devices);
-        event(DATAPATH_STATE, opened->ops->name, "ready");
-        event(GM_CM_ATTACH, loop->config->group_name);
-    }
-    *why = "cannot poll its sockets";
-    if (open_polls(loop) != E_OK)
-        return E_IO;
-    *why = NULL;
-    return loop->datapath->ops->apply(loop->datapath, state, why);
+    const struct gm_datapath_config *config = &loop->config->datapath;
+    const bool keep = loop->hands_over || !loop->ran; /* A start that fails must not open the branch. */
+    const bool opens = config->fail_open && config->backend == GM_BACKEND_USER && loop->ran;
+    if (loop->ran)
+        event(GM_CM_DETACH, loop->config->group_name);
+    reconciler_free(loop->datapath.reconciler, keep, keep && !opens);
 }
 
-err_t loop_datapath_apply(struct gm_loop *loop, const struct datapath_state *wanted, const char **why)
+struct datapath *loop_backend(const struct gm_loop *loop)
 {
-    struct datapath_state state = *wanted;
-    *why = "cannot install the guard's nftables rules";
-    state.topology = &loop->topology;
-    err_t err = loop->guard.core != NULL ? guard_read_topology(loop->guard.core, &loop->topology) : E_OK;
-    policy_build(&loop->rules, &state, &loop->config->datapath);
-    state.rules = &loop->rules;
-    if (err == E_OK)
-        err = loop_guard_apply(loop, &state);
-    if (err == E_OK && loop->config->datapath.automatic && state.in_count != 0) {
-        *why = "cannot change the backend";
-        err = follow_choice(loop, &state);
-    }
-    loop->sids_used |= state.sid_count != 0;
-    if (err == E_OK)
-        err = open_and_apply(loop, &state, why);
-    if (state.sid_count == wanted->sid_count)
-        return err;
-    *why = "the new backend needs new sender IDs";
-    return E_FULL;
+    return reconciler_backend(loop->datapath.reconciler);
 }
 
-bool loop_datapath_watches(const struct gm_loop *loop)
+const struct datapath_counter *loop_counters(struct gm_loop *loop)
 {
-    return loop->config->datapath.backend == GM_BACKEND_XFRM && !is_late(loop);
-}
-
-/* Counters of the keys went with it, so none of them may be sent on any more: the agent registers anew. */
-void loop_datapath_follow(struct gm_loop *loop)
-{
-    unsigned now[2];
-    struct datapath *gone = loop->datapath;
-    find_devices(loop, now);
-    if (memcmp(now, loop->devices, sizeof(now)) == 0 || wait_for_it(loop) != E_OK)
-        return;
-    event(DATAPATH_ERROR, "device", "its kernel configuration was deleted externally; recreating it");
-    memset(loop->devices, 0, sizeof(loop->devices));
-    loop_datapath_unwatch(loop);
-    gone->keep = true;
-    gone->ops->close(gone);
-    loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_CLEAR});
+    reconciler_counters(loop->datapath.reconciler, loop->datapath.counters, &loop->datapath.drops);
+    return loop->datapath.counters;
 }

@@ -26,7 +26,7 @@ static void on_watched(uv_timer_t *timer)
         status.router[i] = loop->router.lines[i];
     struct explain_view view = {.status = &status,
                                 .before = client->before,
-                                .drops = loop->guard.drops,
+                                .drops = loop->datapath.drops,
                                 .drops_before = client->drops_before,
                                 .fragments_lost = fragments_lost() - client->lost_before};
     explain_member(&view, &explain);
@@ -39,7 +39,7 @@ void loop_explain(struct status_client *client)
     struct gm_loop *loop = client->loop;
     uv_read_stop((uv_stream_t *)&client->pipe);
     memcpy(client->before, loop_counters(loop), sizeof(client->before));
-    client->drops_before = loop->guard.drops;
+    client->drops_before = loop->datapath.drops;
     client->lost_before = fragments_lost();
     loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_ASK});
     uv_timer_start(&client->timer, on_watched, EXPLAIN_WATCH_MS, 0); /* fails only where it is closing */

@@ -4,11 +4,9 @@
 
 #include <uv.h>
 
-#include "gm-agent/datapath/backend_choice.h"
-#include "gm-agent/datapath/guard/guard.h"
-#include "gm-agent/host/netlink_socket.h"
 #include "gm-agent/loop_uv.h"
 #include "gm-agent/member/path_probe.h"
+#include "gm-agent/reconciler.h"
 #include "gm-agent/router/router.h"
 #include "gm-agent/show/status.h"
 #include "gm-agent/show/status_socket.h"
@@ -52,24 +50,24 @@ struct loop_probe {
     uv_timer_t timer;
 };
 
-struct loop_guard {
-    struct guard *core; /* NULL without a data path. */
-    uv_poll_t polls[GUARD_FD_MAX];
+struct loop_datapath {
+    struct reconciler *reconciler;
     uv_timer_t timer;
-    uint64_t next_check_ms;   /* Monotonic. */
-    bool warned;              /* The log says that nftables is unavailable. */
+    uv_poll_t notifications[HOST_MONITOR_FD_MAX];
+    uv_poll_t *polls[DATAPATH_FD_MAX]; /* Of the backend; heap. */
+    size_t poll_count;
+    bool attached;                /* The log says that a backend is open. */
+    bool was_applied;             /* A pass has succeeded. */
+    bool host_read, host_changed; /* Since the last loop_look_at_host. */
     struct guard_drops drops; /* As of the latest loop_counters. */
     struct datapath_counter counters[DP_COUNTER_COUNT];
 };
 
 /* Signs that this member may be behind. */
 struct loop_look {
-    struct netlink_socket *network;
     uint64_t cleartext_seen; /* DP_NOT_IPSEC at the last report that it caused */
     uint64_t cleartext_next_ms;
     uint64_t untimely_seen; /* DP_TIME_REPLAY at the last look */
-    uint64_t network_seen; /* devices and addresses, as one number */
-    uv_poll_t poll;
     uv_timer_t timer;
 };
 
@@ -112,12 +110,8 @@ struct gm_loop {
     struct loop_name names[GM_SERVER_MAX];
     struct gm_config *config; /* its local address may change */
     struct event_ring *log;   /* NULL: none */
-    struct datapath *datapath;
-    struct backend_facts facts; /* with backend = "auto" */
-    bool sids_used;             /* a back end has been given sender IDs */
-    struct loop_guard guard;
-    struct topology topology;
-    struct policy_list rules;
+    const char *config_path;
+    struct loop_datapath datapath;
     struct agent agent;
     struct agent_effects effects;
     uv_loop_t uv;
@@ -127,7 +121,6 @@ struct gm_loop {
     char waits[ROUTER_TEXT_MAX];      /* for what, as the log has it; empty: nothing */
     struct router_report router;      /* as of the latest look */
     uint64_t router_ms;               /* monotonic: when the next one is due */
-    char lacks[ROUTER_TEXT_MAX + 16]; /* the same of the data path alone */
     struct loop_group group;
     struct loop_look look;
     uv_timer_t timer;
@@ -137,9 +130,6 @@ struct gm_loop {
     uv_signal_t sighup;
     uv_timer_t watchdog;
     uv_pipe_t status;
-    uv_poll_t *polls[DATAPATH_FD_MAX]; /* heap */
-    size_t poll_count;
-    unsigned devices[2];    /* indices of those that the user back end made; 0: none */
     uint64_t watch_cert_ms; /* monotonic: when its end is looked at again */
     bool has_status;
     bool ran;
@@ -157,22 +147,19 @@ void loop_state_save(struct gm_loop *loop); /* if it has changed, or the last wr
 err_t loop_probe_open(struct gm_loop *loop, char *why, size_t why_size) MUST_USE;
 void loop_probe_close(struct gm_loop *loop);
 
-/* loop_uv_guard.c */
-err_t loop_guard_open(struct gm_loop *loop) MUST_USE;
-err_t loop_guard_apply(struct gm_loop *loop, const struct datapath_state *state) MUST_USE;
+/* loop_uv_datapath.c */
+err_t loop_datapath_open(struct gm_loop *loop, char *why, size_t why_size) MUST_USE;
+/* Runs a pass of the reconciler, and returns its outcome as an event for the member. */
+struct agent_event loop_datapath_apply(struct gm_loop *loop);
+void loop_datapath_schedule(struct gm_loop *loop);
+/* Stops polling the backend. context is the loop. */
+void loop_datapath_unwatch(void *context);
 /* Opens the branch, unless the agent hands over to a successor or failed to start. */
-void loop_guard_close(struct gm_loop *loop);
+void loop_datapath_close(struct gm_loop *loop);
+/* NULL while none is open. */
+struct datapath *loop_backend(const struct gm_loop *loop);
 /* The back end's counters plus the guard's drops. */
 const struct datapath_counter *loop_counters(struct gm_loop *loop);
-
-/* loop_uv_datapath.c: one that cannot be opened yet is opened by the first apply that can. */
-err_t loop_datapath_open(struct gm_loop *loop, char *why, size_t why_size) MUST_USE;
-err_t loop_datapath_apply(struct gm_loop *loop, const struct datapath_state *wanted,
-                          const char **why) MUST_USE;
-void loop_datapath_unwatch(struct gm_loop *loop);
-bool loop_datapath_watches(const struct gm_loop *loop); /* the machine's devices, by itself */
-/* Somebody may have deleted a device that it made: then it is opened anew. */
-void loop_datapath_follow(struct gm_loop *loop);
 
 /* loop_uv_name.c: key servers that the configuration names. Looks up what is due; the agent is told of what is new. */
 void loop_names_follow(struct gm_loop *loop);
@@ -193,7 +180,8 @@ void loop_udp_close(uv_udp_t *udp); /* NULL is fine */
 
 /* loop_uv_look.c */
 void loop_look_open(struct gm_loop *loop);
-void loop_look_close(struct gm_loop *loop);
+/* Call after the snapshot has been read again. */
+void loop_look_at_host(struct gm_loop *loop, bool changed);
 /* What is in the way on this machine; what is new is logged, and told to the key server. */
 void loop_router_look(struct gm_loop *loop);
 
@@ -202,6 +190,7 @@ void loop_group_follow(struct gm_loop *loop, bool devices);
 void loop_group_close(struct gm_loop *loop);
 
 void loop_step(struct gm_loop *loop, const struct agent_event *event);
+void loop_timer_step(struct gm_loop *loop);
 /* Of either socket. */
 void loop_on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *buffer);
 void loop_on_datagram(uv_udp_t *udp, ssize_t got, const uv_buf_t *buffer, const struct sockaddr *from,

@@ -5,7 +5,6 @@
 #include <netinet/in.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -19,14 +18,15 @@
 enum { ECHO_REPLY = 0, ECHO_REQUEST = 8, ICMP_HEADER = 8, ANSWERS_MAX = 16 };
 
 /* Our address in the first LAN. */
-static bool lan_address(const struct gm_loop *loop, int fd, struct sockaddr_in *out)
+static bool lan_address(const struct gm_loop *loop, struct sockaddr_in *out)
 {
-    struct ifreq answer;
-    memset(&answer, 0, sizeof(answer));
-    memcpy(answer.ifr_name, loop->config->datapath.lan[0], sizeof(answer.ifr_name));
-    if (ioctl(fd, SIOCGIFADDR, &answer) != 0)
+    const struct topology *topology = reconciler_snapshot(loop->datapath.reconciler);
+    const struct addr *addr =
+        topology_ipv4_of(topology, topology_find(topology, loop->config->datapath.lan[0]));
+    if (addr == NULL)
         return false;
-    memcpy(out, &answer.ifr_addr, sizeof(*out));
+    *out = (struct sockaddr_in){.sin_family = AF_INET};
+    memcpy(&out->sin_addr, addr->bytes, sizeof(out->sin_addr));
     return true;
 }
 
@@ -43,8 +43,7 @@ static bool aim(struct gm_loop *loop, size_t target)
     if (setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, device, (socklen_t)strlen(device) + 1) != 0)
         return false;
     if (!loop->probe.bound[target]) {
-        if (!lan_address(loop, fd, &from) ||
-            setsockopt(fd, IPPROTO_IP, IP_MTU_DISCOVER, &df, sizeof(df)) != 0 ||
+        if (!lan_address(loop, &from) || setsockopt(fd, IPPROTO_IP, IP_MTU_DISCOVER, &df, sizeof(df)) != 0 ||
             bind(fd, (struct sockaddr *)&from, sizeof(from)) != 0)
             return false;
         loop->probe.bound[target] = true;
@@ -61,7 +60,8 @@ static uint32_t fits(void *context, size_t target)
     socklen_t len = sizeof(mtu);
     if (!aim(loop, target) || getsockopt(probe->fds[target], IPPROTO_IP, IP_MTU, &mtu, &len) != 0 || mtu <= 0)
         return 0;
-    uint32_t known = loop->datapath->ops->fits != NULL ? loop->datapath->ops->fits(loop->datapath, addr) : 0;
+    const struct datapath *backend = loop_backend(loop);
+    uint32_t known = backend != NULL && backend->ops->fits != NULL ? backend->ops->fits(backend, addr) : 0;
     return known != 0 && known < (uint32_t)mtu ? known : (uint32_t)mtu;
 }
 

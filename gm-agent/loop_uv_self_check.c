@@ -23,7 +23,7 @@ static void evaluate(uv_timer_t *timer)
     loop_status_look(loop, &status);
     explain_member(&(struct explain_view){.status = &status,
                                           .before = check->before,
-                                          .drops = loop->guard.drops,
+                                          .drops = loop->datapath.drops,
                                           .drops_before = check->drops_before},
                    &explain);
     const struct explain_step *last = &explain.steps[explain.count - 1];
@@ -44,7 +44,7 @@ static void begin(uv_timer_t *timer)
 {
     struct gm_loop *loop = timer->data;
     memcpy(loop->self_check.before, loop_counters(loop), sizeof(loop->self_check.before));
-    loop->self_check.drops_before = loop->guard.drops;
+    loop->self_check.drops_before = loop->datapath.drops;
     uv_timer_start(timer, evaluate, EXPLAIN_WATCH_MS, 0);
 }
 

@@ -57,6 +57,11 @@ static uint32_t mtu_of(const char *device)
 /* Behind the counters. */
 static void look_at_dataplane(const struct datapath *datapath, struct status_view *view)
 {
+    if (datapath == NULL)
+        return;
+    view->has_replay = datapath->ops->replay != NULL;
+    if (view->has_replay)
+        datapath->ops->replay(datapath, &view->replay);
     view->has_dscp = datapath->ops->dscp != NULL;
     if (view->has_dscp)
         datapath->ops->dscp(datapath, &view->dscp);
@@ -91,12 +96,15 @@ static void answer_debug(struct status_client *client)
 
 void loop_status_look(struct gm_loop *loop, struct status_view *out)
 {
+    const enum gm_backend backend = loop->config->datapath.backend;
     loop_waits_tell(loop);
     *out = (struct status_view){
         .agent = &loop->agent,
         .counters = loop_counters(loop),
-        .backend = loop->datapath->ops->name,
-        .topology = loop->guard.core != NULL ? &loop->topology : NULL,
+        .backend = backend == GM_BACKEND_NONE   ? "none"
+                   : backend == GM_BACKEND_XFRM ? "xfrm"
+                                                : "user",
+        .topology = backend != GM_BACKEND_NONE ? reconciler_snapshot(loop->datapath.reconciler) : NULL,
         .now_ms = clock_mono_ms(&clock_system),
         .probe = loop->probe.core.count != 0 ? &loop->probe.core : NULL,
         .log = loop->log,
@@ -125,7 +133,7 @@ static void answer(struct status_client *client)
     struct datapath_ability abilities[DATAPATH_ABILITY_MAX];
     size_t ability_count = 0;
     if (command == STATUS_SHOW_ELI || command == STATUS_SHOW_ELI_DETAIL)
-        ability_count = datapath_abilities(loop->datapath, abilities);
+        ability_count = datapath_abilities(loop_backend(loop), abilities);
     struct status_view view;
     loop_status_look(loop, &view);
     view.abilities = abilities;
@@ -139,10 +147,7 @@ static void answer(struct status_client *client)
         view.wan_mtu = mtu_of(loop->config->datapath.wan);
     if (command == STATUS_SHOW_GDOI || command == STATUS_SHOW_GM || command == STATUS_SHOW_GROUP)
         look_at_router(loop, &view);
-    view.has_replay = loop->datapath->ops->replay != NULL;
-    if (view.has_replay)
-        loop->datapath->ops->replay(loop->datapath, &view.replay);
-    look_at_dataplane(loop->datapath, &view);
+    look_at_dataplane(loop_backend(loop), &view);
     size_t len = json ? status_json(&view, command, client->answer, sizeof(client->answer))
                       : status_text(&view, command, client->answer, sizeof(client->answer));
     loop_status_answer(client, len);

@@ -19,6 +19,7 @@
 #include "gm-agent/config/enrol.h"
 #include "gm-agent/config/instance.h"
 #include "gm-agent/datapath/backend_choice.h"
+#include "gm-agent/forwarding.h"
 #include "gm-agent/loop_uv.h"
 #include "gm-agent/router/router.h"
 #include "gm-agent/show/capture.h"
@@ -208,12 +209,12 @@ static int capture(const char *config_path, int count, char **words)
 }
 
 /* Without a configuration that can be read nobody knows what must not pass. */
-static int close_all(void)
+static int close_all(const char *config_path)
 {
-    err_t err = boot_close_forwarding();
+    err_t err = forwarding_disable(config_path);
     if (err == E_OK)
-        fprintf(stderr, "gm-agent: ALL FORWARDING IS DISABLED; fix the error, then set net.ipv4.ip_forward "
-                        "and net.ipv6.conf.all.forwarding to 1\n");
+        fprintf(stderr, "gm-agent: ALL FORWARDING IS DISABLED; fix the error, then run gm-agent close "
+                        "again or start the agent\n");
     else
         fprintf(stderr, "gm-agent: cannot disable forwarding: %s: BRANCH TRAFFIC MAY LEAVE IN CLEARTEXT\n",
                 err_text(err));
@@ -226,7 +227,7 @@ static int close_branch(const char *config_path)
     struct conf_error error;
     if (gm_config_load(&config, config_path, &error) != E_OK) {
         complain(&error);
-        return close_all();
+        return close_all(config_path);
     }
     static struct learned learned;
     static struct exemptions exemptions;
@@ -236,12 +237,15 @@ static int close_branch(const char *config_path)
         fprintf(stderr, "gm-agent: ignoring state file %s: %s\n", config.state_file, why);
     exemptions_derive(&exemptions, &config, &learned);
     exemptions_fill_state(&exemptions, &config, &learned, &closed);
-    err_t err = boot_close(&config.datapath, &closed);
+    err_t err = boot_close(&config.datapath, &closed,
+                           config.status_socket[0] != '\0' && status_answered(config.status_socket));
     gm_config_close(&config);
+    if (err == E_OK && forwarding_restore(config_path))
+        printf("gm-agent: forwarding, which an earlier failure had disabled, is enabled again\n");
     if (err == E_OK)
         return EXIT_FINE;
     fprintf(stderr, "gm-agent: the kernel rejected the nftables rules: %s\n", err_text(err));
-    return close_all();
+    return close_all(config_path);
 }
 
 /* The opposite of the above, and of a stop, which leaves the branch closed. */
@@ -288,7 +292,7 @@ static void close_log(struct event_ring *ring)
     event_ring_free(ring);
 }
 
-static int run(struct gm_config *config)
+static int run(struct gm_config *config, const char *path)
 {
     char why_loop[256];
     struct gm_loop *loop = NULL;
@@ -297,7 +301,7 @@ static int run(struct gm_config *config)
         event(MEMORY_NOT_LOCKED, "mlockall or setting the core dump limit failed");
     struct event_ring *log = open_log(config);
     event(STARTED, "gm-agent", QUORATE_VERSION, config->group_name);
-    err_t err = gm_loop_open(&loop, config, log, why_loop, sizeof(why_loop));
+    err_t err = gm_loop_open(&loop, config, path, log, why_loop, sizeof(why_loop));
     if (err != E_OK) {
         close_log(log);
         fprintf(stderr, "gm-agent: %s\n", why_loop);
@@ -366,7 +370,7 @@ static int load_and_run(const char *path, bool is_instance, bool only_check)
     else if (config.status_socket[0] != '\0' && status_answered(config.status_socket))
         code = refuse_second(config.status_socket);
     else
-        code = run(&config);
+        code = run(&config, path);
     if (only_check)
         tell_router(&config);
     gm_config_close(&config);

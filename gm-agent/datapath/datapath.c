@@ -74,7 +74,7 @@ err_t datapath_open(const struct gm_datapath_config *config, const struct topolo
     if (config->backend == GM_BACKEND_USER)
         return datapath_user_open(config, topology, out, why);
     if (config->backend == GM_BACKEND_XFRM)
-        return datapath_xfrm_open(config, out, why);
+        return datapath_xfrm_open(config, topology, out, why);
     struct none_datapath *none = calloc(1, sizeof(*none));
     if (none == NULL)
         return E_NO_MEMORY;
@@ -107,7 +107,7 @@ static err_t try_library(const struct esp_suite *suite)
 
 size_t datapath_abilities(struct datapath *datapath, struct datapath_ability out[DATAPATH_ABILITY_MAX])
 {
-    if (datapath->ops->abilities != NULL)
+    if (datapath != NULL && datapath->ops->abilities != NULL)
         return datapath->ops->abilities(datapath, out);
     for (size_t i = 0; i < xfrm_try_count(); i++) {
         struct esp_suite suite = xfrm_try_suite(i);

@@ -145,7 +145,8 @@ struct datapath_ops {
     const char *name;
     /* Can this back end do the policy at all? E_UNSUPPORTED and why as text (static) if not. Pure. */
     err_t (*check)(const struct group_policy *policy, const char **why);
-    /* Make the state so. On an error the old state is kept as far as the kernel lets it. */
+    /* Compares the kernel with the state and corrects it. It runs after every notification and every few
+     * seconds, so it must change nothing if all is in place. On an error, the old state is kept if possible. */
     err_t (*apply)(struct datapath *datapath, const struct datapath_state *state, const char **why);
     /* Descriptors to poll for reading; returns how many. They stay the same until close. */
     size_t (*fds)(const struct datapath *datapath, int out[DATAPATH_FD_MAX]);
@@ -180,8 +181,7 @@ struct datapath {
     /* Set before close: routes, rules and keys in the kernel stay for the agent that follows (an upgrade).
      * For "user" only the rules stay: its TUN device ends with it. */
     bool keep;
-    /* Set by a back end's ready: devices or addresses are not what the latest apply found. The shell has the
-     * agent apply anew, and clears it. */
+    /* Set by a back end that needs an apply at once. The reconciler clears it. */
     bool stale;
 };
 
@@ -189,16 +189,19 @@ struct datapath {
  * device), E_IO, E_NO_MEMORY, with why (static text). */
 err_t datapath_open(const struct gm_datapath_config *config, const struct topology *topology,
                     struct datapath **out, const char **why) MUST_USE;
-/* What can be done here, tried now: the back end's own tries, or our cipher library's transforms. */
+/* What can be done here, tried now: the back end's own tries, or our cipher library's transforms.
+ * datapath may be NULL. */
 size_t datapath_abilities(struct datapath *datapath, struct datapath_ability out[DATAPATH_ABILITY_MAX]);
 err_t datapath_user_open(const struct gm_datapath_config *config, const struct topology *topology,
                          struct datapath **out, const char **why) MUST_USE;
-err_t datapath_xfrm_open(const struct gm_datapath_config *config, struct datapath **out,
-                         const char **why) MUST_USE;
+err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct topology *topology,
+                         struct datapath **out, const char **why) MUST_USE;
 /* Takes away all that agents of this configuration have left in the kernel. No device need be there. E_PERMISSION, E_IO. */
 err_t datapath_sweep(const struct gm_datapath_config *config) MUST_USE;
 err_t datapath_user_sweep(const struct gm_datapath_config *config) MUST_USE;
 err_t datapath_xfrm_sweep(const struct gm_datapath_config *config) MUST_USE;
+/* True if the kernel has IPsec policies that this instance installed for a group policy. */
+bool datapath_xfrm_has_policy(const struct gm_datapath_config *config);
 /* Policies that the user back end can do; also used for "none", so that both refuse the same. */
 err_t datapath_user_check(const struct group_policy *policy, const char **why);
 err_t datapath_xfrm_check(const struct group_policy *policy, const char **why);

@@ -4,6 +4,7 @@
 #include <libmnl/libmnl.h>
 #include <linux/rtnetlink.h>
 #include <net/if.h>
+#include <net/if_arp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -121,6 +122,7 @@ static bool on_link(const struct nlmsghdr *message, void *context)
         link->parent = number_of(attribute_of(message, size, IFLA_LINK));
     if (strcmp(kind, "vrf") == 0)
         link->vrf_table = number_of(nested(nested(info, IFLA_INFO_DATA), IFLA_VRF_TABLE));
+    link->ethernet = header->ifi_type == ARPHRD_ETHER;
     link->up = (header->ifi_flags & IFF_UP) != 0;
     link->running = (header->ifi_flags & IFF_RUNNING) != 0;
     link->loopback =
@@ -411,6 +413,8 @@ static err_t read_all(struct topology *t, const struct gm_datapath_config *confi
     find_vrf(t, config);
     for (size_t i = 0; i < t->link_count; i++) {
         const struct topology_link *parent = link_at(t, t->links[i].parent);
+        const struct topology_link *vrf = vrf_of(t, &t->links[i]);
+        t->links[i].vrf_index = vrf != NULL ? vrf->index : 0;
         t->links[i].role = role_of(t, config, &t->links[i]);
         t->links[i].on_lan = parent != NULL && listed_role(config, parent->name) == LINK_LAN;
     }
@@ -448,4 +452,13 @@ const struct addr *topology_lan_address(const struct topology *topology, const s
             unlisted = &address->local;
     }
     return unlisted;
+}
+
+const struct addr *topology_ipv4_of(const struct topology *topology, const struct topology_link *link)
+{
+    for (size_t i = 0; i < topology->address_count; i++)
+        if (&topology->links[topology->addresses[i].link] == link &&
+            topology->addresses[i].local.family == AF_INET)
+            return &topology->addresses[i].local;
+    return NULL;
 }

@@ -29,9 +29,11 @@ struct topology_link {
     uint32_t master;
     uint32_t parent;    /* Set for a macvlan. */
     uint32_t vrf_table; /* Set for a VRF device. */
+    uint32_t vrf_index; /* Of the VRF that it is in; 0: the default VRF. */
     uint32_t mtu;
     enum link_role role;
     bool up, running;
+    bool ethernet;
     bool loopback; /* Includes dummy and VRF devices. */
     bool bridge;
     bool on_lan; /* A macvlan on a listed LAN, such as a VRRP virtual MAC. */
@@ -93,5 +95,8 @@ bool topology_is_uplink(const struct topology_link *link);
 bool topology_is_local(const struct topology_link *link);
 /* An address within the prefix that the router can use as the source of protected traffic, or NULL. */
 const struct addr *topology_lan_address(const struct topology *topology, const struct prefix *within);
+
+/* The first IPv4 address of an interface, or NULL. */
+const struct addr *topology_ipv4_of(const struct topology *topology, const struct topology_link *link);
 
 #endif

@@ -71,6 +71,14 @@ static void on_applied(struct agent *agent, const struct agent_event *event, uin
                        struct agent_effects *out)
 {
     char ks[ADDR_TEXT_MAX], self[ADDR_TEXT_MAX];
+    if (event->sids_lost)
+        agent->sid_count = 0;
+    if (event->obstacle != agent->obstacle) {
+        if (event->obstacle != NULL)
+            event(DATAPATH_ERROR, "forwarding", event->obstacle);
+        agent->obstacle = event->obstacle;
+        agent_ask_at(agent, now_ms);
+    }
     if (event->err != E_OK) {
         const char *why = event->why != NULL ? event->why : err_text(event->err);
         if (!agent->apply_failed || strncmp(agent->apply_why, why, AGENT_WHY_MAX - 1) != 0) {
@@ -227,10 +235,6 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
         break;
     case AGENT_EVENT_APPLIED:
         on_applied(agent, event, now_ms, out);
-        break;
-    case AGENT_EVENT_DEVICES:
-        out->apply = true;
-        agent_network(agent, now_ms);
         break;
     case AGENT_EVENT_SERVERS:
         out->apply = true;

@@ -58,13 +58,12 @@ enum agent_event_kind {
     AGENT_EVENT_TIMER,
     AGENT_EVENT_DATAGRAM, /* from, group, datagram */
     AGENT_EVENT_JOB_DONE, /* job (consumed), job_id */
-    AGENT_EVENT_APPLIED,  /* answer to effects.apply: err, why */
-    AGENT_EVENT_DEVICES, /* the data path is to be made anew: the machine's devices or addresses have changed */
-    AGENT_EVENT_SERVERS, /* the name of a key server has resolved to a new address */
-    AGENT_EVENT_NETWORK, /* they have changed, maybe for the better */
-    AGENT_EVENT_AWAY,    /* our address is not there: nobody can be asked */
-    AGENT_EVENT_HOME,    /* it is there again; moved: as another one, which the configuration has now */
-    AGENT_EVENT_ROUTER,  /* something on this machine is in the way: why */
+    AGENT_EVENT_APPLIED,  /* follows effects.apply, or a repair: err, why, obstacle, sids_lost */
+    AGENT_EVENT_SERVERS,  /* the name of a key server has resolved to a new address */
+    AGENT_EVENT_NETWORK,  /* interfaces, addresses or routes have changed, maybe for the better */
+    AGENT_EVENT_AWAY,     /* our address is not there: nobody can be asked */
+    AGENT_EVENT_HOME,     /* it is there again; moved: as another one, which the configuration has now */
+    AGENT_EVENT_ROUTER,   /* something on this machine is in the way: why */
     AGENT_EVENT_LACKS, /* ESP comes under a key of the group that is not here: spi, 0 if that is not known */
     AGENT_EVENT_UNTIMELY,   /* Time-based anti-replay has rejected authentic packets. */
     AGENT_EVENT_NEEDS_SIDS, /* see datapath_ops.needs_sids */
@@ -84,6 +83,8 @@ struct agent_event {
     uint64_t job_id;
     err_t err;
     const char *why;
+    const char *obstacle; /* static text, or NULL: see reconcile_outcome */
+    bool sids_lost;
     uint32_t spi;
     bool moved;
 };
@@ -270,6 +271,7 @@ struct agent {
     bool apply_failed;
     bool lacked_sids; /* it failed as all sender ids were used up */
     char apply_why[AGENT_WHY_MAX];
+    const char *obstacle; /* The keys are installed, but the router does not forward. */
     uint64_t apply_retry_ms;
 
     /* the acknowledgement that waits: for the data path, then for its jitter */

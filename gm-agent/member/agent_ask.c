@@ -23,8 +23,8 @@ enum report_datapath agent_datapath_report(const struct agent *agent, const char
     *why = "";
     if (agent->config->datapath.backend == GM_BACKEND_NONE)
         return REPORT_DATAPATH_NONE;
-    if (agent->apply_failed) {
-        *why = agent->apply_why;
+    if (agent->apply_failed || agent->obstacle != NULL) {
+        *why = agent->apply_failed ? agent->apply_why : agent->obstacle;
         return REPORT_DATAPATH_FAILED;
     }
     agent_datapath_state(agent, &state);

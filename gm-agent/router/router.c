@@ -2,27 +2,12 @@
 
 #include <net/if.h>
 #include <stdio.h>
-#include <string.h>
-#include <sys/ioctl.h>
-#include <sys/socket.h>
-#include <unistd.h>
+
+#include "gm-agent/host/interface.h"
 
 bool router_has_device(const char *name)
 {
     return if_nametoindex(name) != 0;
-}
-
-static bool has_ipv4(const char *name)
-{
-    struct ifreq question;
-    memset(&question, 0, sizeof(question));
-    memcpy(question.ifr_name, name, strnlen(name, IFNAMSIZ - 1));
-    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd < 0)
-        return false;
-    bool has = ioctl(fd, SIOCGIFADDR, &question) == 0;
-    close(fd);
-    return has;
 }
 
 /* One uplink that is there and has an address is enough. */
@@ -33,7 +18,7 @@ static bool lacks_uplink(const struct gm_datapath_config *config, char out[ROUTE
         const char *name = gm_config_wan(config, i);
         if (!router_has_device(name))
             continue;
-        if (!needs_address || has_ipv4(name))
+        if (!needs_address || interface_ipv4(name, &(struct prefix){0}))
             return false;
         if (!there)
             snprintf(out, ROUTER_TEXT_MAX, "an IPv4 address on the WAN interface %s", name);

@@ -3,6 +3,7 @@
 #define GM_AGENT_ROUTER_H
 
 #include "gm-agent/config/config.h"
+#include "gm-agent/host/topology.h"
 
 enum { ROUTER_TEXT_MAX = 256 }; /* bytes with NUL */
 
@@ -38,12 +39,11 @@ void router_look_groups(const struct gm_config *config, const struct router_grou
  * protected? */
 bool router_groups_stay(const struct gm_datapath_config *config, const char *vifs);
 
-struct near;
 /* With own_source = "routes": which of the group's entries (what they permit) lack a route that gives the machine's own packets a LAN's
  * address. */
-void router_look_own(const struct gm_config *config, const struct selector *entries, size_t count,
-                     struct router_report *out);
+void router_look_own(const struct gm_config *config, const struct topology *topology,
+                     const struct selector *entries, size_t count, struct router_report *out);
 /* Pure. An address of the range behind other routers, to ask for the way there. False: none is known. */
-bool router_own_target(const struct prefix *range, const struct near *near, struct addr *out);
+bool router_own_target(const struct prefix *range, const struct topology *topology, struct addr *out);
 
 #endif

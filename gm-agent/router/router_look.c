@@ -3,7 +3,6 @@
 /* Before the kernel's own. */
 #include <net/if.h>
 #include <netinet/in.h>
-#include <sys/ioctl.h>
 
 #include <linux/netfilter.h>
 #include <linux/rtnetlink.h>
@@ -19,6 +18,7 @@
 #include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset.h"
 #include "gm-agent/datapath/xfrm/xfrm_try.h"
+#include "gm-agent/host/interface.h"
 #include "gm-agent/host/topology.h"
 #include "gm-agent/router/router_parts.h"
 
@@ -192,18 +192,12 @@ static struct firewall_packet packet_of(const char *in, const char *out, uint8_t
 /* The address of the host here, at that place: of it the LAN's network is known. */
 static void know_host(struct firewall_packet *packet, size_t at, const char *lan)
 {
-    struct ifreq address = {0}, mask = {0};
-    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    memcpy(address.ifr_name, lan, strnlen(lan, IFNAMSIZ - 1));
-    memcpy(mask.ifr_name, lan, strnlen(lan, IFNAMSIZ - 1));
-    if (fd >= 0 && ioctl(fd, SIOCGIFADDR, &address) == 0 && ioctl(fd, SIOCGIFNETMASK, &mask) == 0) {
-        memcpy(packet->header + at, &((const struct sockaddr_in *)&address.ifr_addr)->sin_addr, 4);
-        for (size_t i = 0; i < 4; i++)
-            packet->known[at + i] =
-                ((const uint8_t *)&((const struct sockaddr_in *)&mask.ifr_netmask)->sin_addr)[i] == 0xff;
-    }
-    if (fd >= 0)
-        close(fd);
+    struct prefix own;
+    if (!interface_ipv4(lan, &own))
+        return;
+    memcpy(packet->header + at, own.addr.bytes, 4);
+    for (size_t i = 0; i < 4; i++)
+        packet->known[at + i] = own.bits >= 8 * (i + 1);
 }
 
 struct firewall_packet router_rekey(const char *in)

@@ -2,36 +2,36 @@
 #include <netinet/in.h>
 #include <string.h>
 
-#include "gm-agent/datapath/kernel/near.h"
+#include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/router/router_parts.h"
 
-static bool is_near(const struct near *near, const struct addr *addr)
+static bool is_near(const struct topology *topology, const struct addr *addr)
 {
-    for (size_t i = 0; i < near->count; i++)
-        if (prefix_has(&near->places[i].net.prefix, addr))
+    for (size_t i = 0; i < topology->address_count; i++)
+        if (prefix_has(&topology->addresses[i].network, addr))
             return true;
     return false;
 }
 
-bool router_own_target(const struct prefix *range, const struct near *near, struct addr *out)
+bool router_own_target(const struct prefix *range, const struct topology *topology, struct addr *out)
 {
     uint8_t mask[16];
     memcpy(out, &range->addr, sizeof(*out));
-    if (!is_near(near, out))
+    if (!is_near(topology, out))
         return true;
     prefix_mask(range, mask);
     for (size_t i = 0; i < addr_len(out); i++)
         out->bytes[i] |= (uint8_t)~mask[i];
-    return !is_near(near, out);
+    return !is_near(topology, out);
 }
 
-static void ask_source(struct netlink_socket *netlink, const struct near *near, const struct selector *entry,
-                       struct router_report *out)
+static void ask_source(struct netlink_socket *netlink, const struct topology *topology,
+                       const struct selector *entry, struct router_report *out)
 {
     char range[PREFIX_TEXT_MAX], from[ADDR_TEXT_MAX], lan[ADDR_TEXT_MAX];
-    const struct addr *ours = near_lan_address(near, &entry->src);
+    const struct addr *ours = topology_lan_address(topology, &entry->src);
     struct addr target, source;
-    if (ours == NULL || !router_own_target(&entry->dst, near, &target) ||
+    if (ours == NULL || !router_own_target(&entry->dst, topology, &target) ||
         netlink_source_to(netlink, &target, &source) != E_OK || prefix_has(&entry->src, &source))
         return;
     prefix_format(&entry->dst, range);
@@ -41,19 +41,16 @@ static void ask_source(struct netlink_socket *netlink, const struct near *near, 
                range, addr_format(&source, from), range, addr_format(ours, lan));
 }
 
-void router_look_own(const struct gm_config *config, const struct selector *entries, size_t count,
-                     struct router_report *out)
+void router_look_own(const struct gm_config *config, const struct topology *topology,
+                     const struct selector *entries, size_t count, struct router_report *out)
 {
     struct netlink_socket *netlink = NULL;
-    struct near near;
     if (!config->datapath.own_by_routes || config->vrf[0] != '\0' ||
         netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
         return;
-    if (near_read(&near, netlink, &config->datapath, false) != E_OK)
-        count = 0;
     for (size_t i = 0; i < count; i++)
         if (!entries[i].deny && entries[i].dst.addr.family == AF_INET &&
             !addr_is_multicast(&entries[i].dst.addr))
-            ask_source(netlink, &near, &entries[i], out);
+            ask_source(netlink, topology, &entries[i], out);
     netlink_socket_close(netlink);
 }

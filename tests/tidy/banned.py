@@ -19,6 +19,9 @@ CALLS = re.compile(
     r"(?<![\w.>])(strcpy|strcat|sprintf|vsprintf|gets|strtok|rand|srand|random|srandom|rand_r|drand48"
     r"|atoi|atol|atoll|atof|alloca|system|popen|tmpnam|mktemp)\s*\("
 )
+# The agent has one view of its host. Enrolment runs before there is a configuration to classify interfaces by.
+HOST_QUERIES = re.compile(r"\b(getifaddrs|SIOCGIF\w+|RTMGRP_\w+|RTNLGRP_\w+|NFNLGRP_\w+|XFRMGRP_\w+|SO_\w+BUFFORCE)\b")
+HOST_QUERY_HOMES = ("gm-agent/host/", "gm-agent/config/enrol.c")
 IGNORED = re.compile(r"\(void\)!?\w+\(")
 # jq 1.6 exits with 0 on empty input, so such a check passes when the server does not answer.
 JQ_EXIT_STATUS = re.compile(r"""\bjq(\s+("[^"]*"|'[^']*'|[^\s|;&)"']+))*?\s+(-[a-zA-Z]*e[a-zA-Z]*|--exit-status)(\s|$)""")
@@ -150,6 +153,8 @@ def check(root, hosts):
             for number, line in enumerate(stripped, 1):
                 for match in CALLS.finditer(line):
                     yield path, number, match.group(1) + " is not called here"
+                if floor == "gm-agent" and not path.startswith(HOST_QUERY_HOMES) and HOST_QUERIES.search(line):
+                    yield path, number, HOST_QUERIES.search(line).group(1) + " belongs in gm-agent/host"
                 if IGNORED.search(line) and path != "base/ignore.h":
                     yield path, number, "a result left alone on purpose is IGNORE(call) of base/ignore.h, and why"
         if floor == "tests" and not path.startswith("tests/tidy/") and (is_code or "." not in os.path.basename(path)):
@@ -164,6 +169,8 @@ PLANTED = [
     ("proto/wire/a.h", "static int f(void) { return atoi (x); }"),
     ("server/a.c", "    int x = rand();"),
     ("gm-agent/a.c", '    f("/* no comment "); system("reboot"); /* */'),
+    ("gm-agent/router/a.c", "    ioctl(fd, SIOCGIFMTU, &request);"),
+    ("gm-agent/b.c", "    open_watcher(RTMGRP_LINK);"),
     ("storage/a.c", "    (void)unlink(path);"),
     ("cluster/a.c", "    int x; // TO" + "DO: later"),
     ("deploy/run.sh", "# FIX" + "ME"),

@@ -2,31 +2,31 @@
 #include "gm-agent/datapath/guard/guard.h"
 
 #include <linux/netfilter.h>
-#include <linux/rtnetlink.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/event.h"
+#include "base/ignore.h"
 #include "gm-agent/datapath/guard/guard_rules.h"
 #include "gm-agent/datapath/guard/guard_table.h"
-#include "gm-agent/datapath/kernel/nft_counters.h"
+#include "gm-agent/host/nft_table.h"
 
 enum {
-    ROUTE_GROUPS =
-        RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR | RTMGRP_IPV4_ROUTE | RTMGRP_IPV6_ROUTE,
     BATCH_MAX = 6 << 20, /* Bytes for the largest policy and topology. Only the used part becomes resident. */
 };
 
 struct guard {
     const struct gm_datapath_config *config;
-    char table[NFT_NAME_MAX];
-    struct netlink_socket *route, *route_watch;
-    struct netlink_socket *nft, *nft_watch; /* NULL on a kernel without nftables. */
+    struct nft_table table;
+    struct netlink_socket *nft; /* NULL on a kernel without nftables. */
     bool inherited;
     bool inherited_open; /* An earlier run had a policy, and this one has none yet. */
     bool has_policy;
-    bool installed; /* The kernel's table reflects policy and topology. */
+    bool has_committed;
+    bool installed;             /* The table that was last committed reflects policy and topology. */
+    struct guard_drops counted; /* By the current table, as last read. */
+    struct guard_drops earlier; /* By tables that were replaced. */
     struct guard_drops drops;
     struct guard_policy policy;
     struct topology topology;
@@ -38,36 +38,35 @@ static void set_flag(const char *name, void *context)
     *(bool *)context = true;
 }
 
-static err_t open_nftables(struct guard *guard)
+static err_t open_nftables(struct guard *guard, bool kernel_has_policy)
 {
     err_t err = netlink_socket_open(&guard->nft, NETLINK_NETFILTER, 0);
     if (err != E_OK)
         return err == E_UNSUPPORTED ? E_OK : err;
-    err = guard_table_read_set(guard->nft, NFPROTO_IPV4, guard->table, GUARD_SET_OPEN, set_flag,
+    err = guard_table_read_set(guard->nft, NFPROTO_IPV4, guard->table.name, GUARD_SET_OPEN, set_flag,
                                &guard->inherited_open);
     if (err == E_IO || err == E_UNSUPPORTED) { /* nfnetlink answers EINVAL for a subsystem that it lacks. */
         netlink_socket_close(guard->nft);
         guard->nft = NULL;
         return E_OK;
     }
-    guard_table_read_set(guard->nft, NFPROTO_IPV4, guard->table, GUARD_SET_INSIDE, set_flag,
+    guard_table_read_set(guard->nft, NFPROTO_IPV4, guard->table.name, GUARD_SET_INSIDE, set_flag,
                          &guard->inherited);
-    return netlink_socket_open(&guard->nft_watch, NETLINK_NETFILTER, NFT_WATCH_GROUPS);
+    guard->inherited_open = guard->inherited_open && kernel_has_policy;
+    if (guard->inherited_open)
+        nft_table_adopt(&guard->table, guard->nft);
+    return E_OK;
 }
 
-err_t guard_open(const struct gm_datapath_config *config, struct guard **out)
+err_t guard_open(const struct gm_datapath_config *config, bool kernel_has_policy, struct guard **out)
 {
     struct guard *guard = calloc(1, sizeof(*guard));
     *out = NULL;
     if (guard == NULL)
         return E_NO_MEMORY;
     guard->config = config;
-    guard_table_name(config, guard->table);
-    err_t err = netlink_socket_open(&guard->route, NETLINK_ROUTE, 0);
-    if (err == E_OK)
-        err = netlink_socket_open(&guard->route_watch, NETLINK_ROUTE, ROUTE_GROUPS);
-    if (err == E_OK)
-        err = open_nftables(guard);
+    guard_table_name(config, guard->table.name);
+    err_t err = open_nftables(guard, kernel_has_policy);
     if (err == E_OK)
         *out = guard;
     else
@@ -79,10 +78,7 @@ void guard_free(struct guard *guard)
 {
     if (guard == NULL)
         return;
-    netlink_socket_close(guard->route);
-    netlink_socket_close(guard->route_watch);
     netlink_socket_close(guard->nft);
-    netlink_socket_close(guard->nft_watch);
     free(guard);
 }
 
@@ -95,41 +91,67 @@ static err_t try_install(struct guard *guard, uint8_t *buffer, unsigned fallback
 {
     const struct guard_input input = {guard->config, &guard->policy, &guard->topology, fallbacks};
     struct nft_batch b;
+    struct bytes batch;
+    uint32_t last_seq;
     nft_batch_begin(&b, buffer, BATCH_MAX, netlink_socket_next_seq(guard->nft));
-    nft_table_use(&b, NFPROTO_IPV4, guard->table);
+    nft_table_use(&b, NFPROTO_IPV4, guard->table.name);
     guard_rules_build(&b, &input);
     if (ipv6) {
-        nft_table_use(&b, NFPROTO_IPV6, guard->table);
+        nft_table_use(&b, NFPROTO_IPV6, guard->table.name);
         guard_rules_build(&b, &input);
     }
-    return guard_table_send(guard->nft, &b);
+    err_t err = nft_batch_finish(&b, &batch, &last_seq);
+    return err == E_OK ? nft_table_commit(&guard->table, guard->nft, batch, last_seq,
+                                          (fallbacks & GUARD_FALLBACK_RECREATE) != 0)
+                       : err;
 }
 
-/* The kernel does not say which feature it lacks, so each combination of fallbacks is tried in turn. */
-static err_t install(struct guard *guard)
+static err_t try_families(struct guard *guard, uint8_t *buffer, unsigned fallbacks)
+{
+    err_t err = try_install(guard, buffer, fallbacks, true);
+    if (err != E_OK && access("/proc/net/route", F_OK) == 0 && access("/proc/net/if_inet6", F_OK) != 0)
+        err = try_install(guard, buffer, fallbacks, false); /* This kernel has no IPv6. */
+    return err;
+}
+
+/* The kernel does not say which feature it lacks, so each combination of fallbacks is tried in turn. Only an
+ * intact table can be updated in place. */
+static err_t install(struct guard *guard, enum nft_table_state state)
 {
     uint8_t *buffer = malloc(BATCH_MAX);
     err_t err = E_NO_MEMORY;
+    if (state != NFT_TABLE_CHANGED)
+        guard_table_read_drops(guard->nft, guard->table.name, &guard->counted);
     for (unsigned fallbacks = 0; fallbacks <= GUARD_FALLBACK_ALL && buffer != NULL && err != E_OK;
          fallbacks++) {
-        err = try_install(guard, buffer, fallbacks, true);
-        if (err != E_OK && access("/proc/net/route", F_OK) == 0 && access("/proc/net/if_inet6", F_OK) != 0)
-            err = try_install(guard, buffer, fallbacks, false); /* This kernel has no IPv6. */
+        const bool recreates = (fallbacks & GUARD_FALLBACK_RECREATE) != 0;
+        if (recreates || state == NFT_TABLE_INTACT)
+            err = try_families(guard, buffer, fallbacks);
+        for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT && recreates && err == E_OK; reason++) {
+            guard->earlier.packets[reason] += guard->counted.packets[reason];
+            guard->counted.packets[reason] = 0;
+        }
     }
     free(buffer);
     guard->installed = err == E_OK;
     return err == E_UNSUPPORTED ? E_IO : err;
 }
 
-err_t guard_read_topology(struct guard *guard, struct topology *out)
+static err_t synchronize(struct guard *guard)
 {
-    struct topology_peers *peers = calloc(1, sizeof(*peers));
-    if (peers == NULL)
-        return E_NO_MEMORY;
-    if (guard->nft != NULL)
-        guard_table_read_peers(guard->nft, guard->config, peers);
-    err_t err = topology_read(out, guard->config, guard->route, peers);
-    free(peers);
+    const enum nft_table_state state = nft_table_check(&guard->table, guard->nft);
+    const bool relies_on_inherited = guard->inherited_open && guard->policy.closed; /* No ACL was saved. */
+    const bool was_installed = guard->installed || relies_on_inherited;
+    if (state == NFT_TABLE_INTACT && was_installed)
+        return E_OK;
+    guard->inherited_open = guard->inherited_open && !relies_on_inherited;
+    err_t err =
+        install(guard, guard->has_committed || state == NFT_TABLE_CHANGED ? state : NFT_TABLE_UNKNOWN);
+    guard->has_committed = guard->has_committed || err == E_OK;
+    if (state == NFT_TABLE_CHANGED && was_installed)
+        event(DATAPATH_STATE, "guard",
+              err == E_OK ? "the nftables table was changed externally; restored"
+                          : "the nftables table was changed externally and cannot be restored");
     return err;
 }
 
@@ -150,53 +172,36 @@ err_t guard_apply(struct guard *guard, const struct datapath_state *state)
         guard->installed = false;
     memcpy(&guard->policy, &policy, sizeof(policy));
     guard->has_policy = true;
-    if (guard->inherited_open && policy.closed)
-        return E_OK; /* Only the inherited table knows the ACL. */
-    return guard->installed ? E_OK : install(guard);
+    return synchronize(guard);
 }
 
-size_t guard_fds(const struct guard *guard, int out[GUARD_FD_MAX])
+void guard_repair(struct guard *guard)
 {
-    size_t count = 0;
-    out[count++] = netlink_socket_fd(guard->route_watch);
-    if (guard->nft_watch != NULL)
-        out[count++] = netlink_socket_fd(guard->nft_watch);
-    return count;
+    if (guard->has_policy)
+        IGNORE(synchronize(guard));
 }
 
-static bool discard(const struct nlmsghdr *message, void *context)
+err_t guard_read_peers(struct guard *guard, struct topology_peers *peers, bool *changed)
 {
-    (void)message;
-    (void)context;
-    return true;
-}
-
-void guard_ready(struct guard *guard)
-{
-    bool lost;
-    netlink_socket_drain(guard->route_watch, 0, discard, NULL, &lost);
-    if (guard->nft == NULL || !nft_table_changed(guard->nft_watch, guard->nft, guard->table) ||
-        !guard->has_policy)
-        return;
-    guard->inherited_open = guard->inherited_open && !guard->policy.closed;
-    event(DATAPATH_STATE, "guard",
-          install(guard) == E_OK ? "the nftables table was changed externally; restored"
-                                 : "the nftables table was changed externally and cannot be restored");
-}
-
-bool guard_is_stale(struct guard *guard)
-{
-    struct topology *now = malloc(sizeof(*now));
-    bool stale = now == NULL || guard_read_topology(guard, now) != E_OK ||
-                 memcmp((const void *)now, (const void *)&guard->topology, sizeof(*now)) != 0;
+    *changed = false;
+    if (guard->nft == NULL)
+        return E_OK;
+    struct topology_peers *now = calloc(1, sizeof(*now));
+    err_t err = now != NULL ? guard_table_read_peers(guard->nft, guard->config, now) : E_NO_MEMORY;
+    *changed = err == E_OK && memcmp(now, peers, sizeof(*now)) != 0;
+    if (*changed)
+        memcpy(peers, now, sizeof(*now));
     free(now);
-    return stale;
+    return err;
 }
 
 const struct guard_drops *guard_drops(struct guard *guard)
 {
     if (guard->nft != NULL)
-        guard_table_read_drops(guard->nft, guard->table, &guard->drops);
+        guard_table_read_drops(guard->nft, guard->table.name, &guard->counted);
+    guard->drops = guard->counted;
+    for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++)
+        guard->drops.packets[reason] += guard->earlier.packets[reason];
     return &guard->drops;
 }
 
@@ -206,8 +211,10 @@ err_t guard_remove(const struct gm_datapath_config *config)
     struct netlink_socket *nft = NULL;
     guard_table_name(config, table);
     err_t err = netlink_socket_open(&nft, NETLINK_NETFILTER, 0);
-    if (err == E_OK)
+    if (err == E_OK) {
+        nft_table_delete_copy(nft, table);
         err = guard_table_delete(nft, table);
+    }
     netlink_socket_close(nft);
     return err == E_UNSUPPORTED ? E_OK : err;
 }

@@ -7,6 +7,7 @@
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 void guard_table_name(const struct gm_datapath_config *config, char out[NFT_NAME_MAX])
@@ -103,20 +104,26 @@ static void on_peer(const char *name, void *context)
         memcpy(peers->names[peers->count++], name, GM_DEVICE_MAX);
 }
 
-void guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapath_config *config,
-                            struct topology_peers *out)
+static int compare_names(const void *left, const void *right)
+{
+    return strcmp(left, right);
+}
+
+err_t guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapath_config *config,
+                             struct topology_peers *out)
 {
     _Alignas(struct nlmsghdr) uint8_t buffer[NFT_MESSAGE_MAX];
     struct table_list list = {0};
     char own[NFT_NAME_MAX];
     guard_table_name(config, own);
     out->count = 0;
-    if (netlink_socket_dump(nft, nft_build_counter_dump(buffer, 0, NFPROTO_IPV4), on_table, forget_tables,
-                            &list) != E_OK)
-        return;
-    for (size_t i = 0; i < list.count; i++)
+    err_t err = netlink_socket_dump(nft, nft_build_counter_dump(buffer, 0, NFPROTO_IPV4), on_table,
+                                    forget_tables, &list);
+    for (size_t i = 0; i < list.count && (err == E_OK || err == E_NOT_FOUND); i++)
         if (strcmp(list.names[i], own) != 0)
-            guard_table_read_set(nft, NFPROTO_IPV4, list.names[i], GUARD_SET_INSIDE, on_peer, out);
+            err = guard_table_read_set(nft, NFPROTO_IPV4, list.names[i], GUARD_SET_INSIDE, on_peer, out);
+    qsort(out->names, out->count, sizeof(out->names[0]), compare_names);
+    return err == E_NOT_FOUND ? E_OK : err;
 }
 
 struct drop_reader {

@@ -17,9 +17,9 @@ const char *guard_table_counter(enum guard_drop reason);
 /* Calls take for each interface name in a set. E_NOT_FOUND: there is no such table or set. */
 err_t guard_table_read_set(struct netlink_socket *nft, uint8_t family, const char *table, const char *set,
                            guard_name_fn take, void *context);
-/* Reads the inside interfaces of all other instances. */
-void guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapath_config *config,
-                            struct topology_peers *out);
+/* Reads the inside interfaces of all other instances, in sorted order. */
+err_t guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapath_config *config,
+                             struct topology_peers *out);
 /* Sums both address families. Leaves *out unchanged if the kernel does not answer. */
 void guard_table_read_drops(struct netlink_socket *nft, const char *table, struct guard_drops *out);
 /* Finishes the batch and commits it. */

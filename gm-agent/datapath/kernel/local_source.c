@@ -1,4 +1,4 @@
-/* local_source.c - between inside networks, and from the machine itself. */
+/* local_source.c - plans the rules and routes, and keeps them in the kernel. */
 #include "gm-agent/datapath/kernel/local_source.h"
 
 #include <linux/rtnetlink.h>
@@ -9,6 +9,7 @@
 #include "base/ignore.h"
 #include "gm-agent/datapath/kernel/steer.h"
 #include "gm-agent/datapath/packet/policy.h"
+#include "gm-agent/host/digest.h"
 
 static const struct prefix no_source_yet = {.addr = {.family = AF_INET}, .bits = 32};
 static const char self[] = "lo";
@@ -40,9 +41,9 @@ static bool leads_own(const struct local_source *way, const struct datapath_stat
 }
 
 /* Does the kernel choose an address of a LAN for what has none, as the entry's source? */
-static bool gives_source(const struct local_source *way, const struct selector *entry)
+static bool gives_source(const struct topology *topology, const struct selector *entry)
 {
-    return entry->src.addr.family == AF_INET && near_lan_address(&way->near, &entry->src) != NULL;
+    return entry->src.addr.family == AF_INET && topology_lan_address(topology, &entry->src) != NULL;
 }
 
 static void add_permit(struct rule_list *list, const struct local_source *way, const struct selector *entry)
@@ -95,7 +96,7 @@ size_t local_source_rules(const struct local_source *way, const struct datapath_
     struct selector cover = {0};
     for (size_t i = 0; i < state->selector_count && leads_own(way, state); i++) {
         const struct selector *entry = permit_at(state, i);
-        if (entry == NULL || !gives_source(way, entry))
+        if (entry == NULL || !gives_source(state->topology, entry))
             continue;
         for (size_t k = 0; k < state->rules->count; k++)
             if (selector_meets(&state->rules->entries[k].match, entry))
@@ -151,10 +152,10 @@ static bool is_decided(const struct datapath_state *state, size_t n)
 }
 
 /* An entry that lets pass only some protocol or port is left to the data path. */
-static void add_entry(struct route_list *list, const struct local_source *way, const struct selector *entry)
+static void add_entry(struct route_list *list, const struct topology *topology, const struct selector *entry)
 {
-    const struct addr *source = near_lan_address(&way->near, &entry->src);
-    if (source == NULL)
+    const struct addr *source = topology_lan_address(topology, &entry->src);
+    if (source == NULL || source->family != AF_INET)
         return;
     if (!entry->deny)
         add_route(list, &entry->dst, true, source);
@@ -168,47 +169,25 @@ size_t local_source_routes(const struct local_source *way, const struct datapath
     struct route_list list = {.routes = out};
     if (!leads_own(way, state))
         return 0;
-    for (size_t i = 0; i < way->near.count; i++)
-        if (way->near.places[i].side != NEAR_OURS)
-            add_route(&list, &way->near.places[i].net.prefix, false, NULL);
+    for (size_t i = 0; i < state->topology->address_count; i++) {
+        const struct topology_address *address = &state->topology->addresses[i];
+        if (address->local.family == AF_INET && state->topology->links[address->link].up)
+            add_route(&list, &address->network, false, NULL);
+    }
     for (size_t i = 0; i < state->deny_count; i++) {
         struct selector deny = state->denies[i];
         deny.deny = true;
-        add_entry(&list, way, &deny);
+        add_entry(&list, state->topology, &deny);
     }
     for (size_t i = 0; i < state->selector_count; i++)
         if (!addr_is_multicast(&state->selectors[i].dst.addr) && !is_decided(state, i))
-            add_entry(&list, way, &state->selectors[i]);
+            add_entry(&list, state->topology, &state->selectors[i]);
     return list.count;
 }
 
 static struct rule_owner owner_of(const struct local_source *way)
 {
     return (struct rule_owner){way->table, way->table, priority_inside(way), 0};
-}
-
-/* They hold until the first policy. */
-static err_t take_over_routes(struct local_source *way, uint8_t family)
-{
-    struct near_net nets[NEAR_MAX];
-    size_t count = 0;
-    err_t err = netlink_table_routes(way->netlink, family, way->table, nets, NEAR_MAX, &count);
-    if (err == E_OK && count == NEAR_MAX) /* there may be more */
-        return netlink_table_flush(way->netlink, family, way->table);
-    for (size_t i = 0; i < count && err == E_OK; i++)
-        way->routes[way->route_count++] = (struct own_route){.dst = nets[i].prefix};
-    return err;
-}
-
-err_t local_source_open(struct local_source *way)
-{
-    const struct rule_owner owner = owner_of(way);
-    way->rules = calloc(LOCAL_SOURCE_RULE_MAX, sizeof(*way->rules));
-    if (way->rules == NULL)
-        return E_NO_MEMORY;
-    err_t err = netlink_rules_find(way->netlink, AF_INET, &owner, way->rules, LOCAL_SOURCE_RULE_MAX,
-                                   &way->rule_count);
-    return err == E_OK ? take_over_routes(way, AF_INET) : err;
 }
 
 /* A group that somebody gave a device is as good. */
@@ -225,97 +204,105 @@ static err_t mark_lans(struct local_source *way, uint32_t from, uint32_t to)
     return E_OK;
 }
 
-static err_t put_routes(struct local_source *way, const struct own_route *routes, size_t count)
+struct comparison {
+    struct own_route routes[LOCAL_SOURCE_ROUTE_MAX];
+    struct table_route found_routes[2 * LOCAL_SOURCE_ROUTE_MAX];
+    struct route_rule rules[LOCAL_SOURCE_RULE_MAX], found_rules[2 * LOCAL_SOURCE_RULE_MAX];
+    size_t route_count, found_route_count, rule_count, found_rule_count;
+};
+
+static bool is_route(const struct local_source *way, const struct own_route *wanted,
+                     const struct table_route *found)
+{
+    if (!prefix_equal(&wanted->dst, &found->dst) || found->metric != 0)
+        return false;
+    return wanted->leads ? found->type == RTN_UNICAST && found->index == way->device && found->mtu == 0 &&
+                               found->gateway.family == 0 && addr_equal(&found->source, &wanted->source)
+                         : found->type == RTN_THROW;
+}
+
+static err_t put_routes(struct local_source *way, const struct comparison *c)
 {
     err_t err = E_OK;
-    for (size_t i = 0; i < count && err == E_OK; i++) {
-        if (!routes[i].leads)
-            err = netlink_table_throw(way->netlink, way->table, &routes[i].dst, true);
-        else
-            err =
-                netlink_table_lead(way->netlink, way->table, &routes[i].dst, way->device, &routes[i].source);
+    for (size_t i = 0; i < c->route_count && err == E_OK; i++) {
+        const struct own_route *route = &c->routes[i];
+        bool present = false;
+        for (size_t k = 0; k < c->found_route_count && !present; k++)
+            present = is_route(way, route, &c->found_routes[k]);
+        if (!present)
+            err = route->leads
+                      ? netlink_table_lead(way->netlink, way->table, &route->dst, way->device, &route->source)
+                      : netlink_table_throw(way->netlink, way->table, &route->dst, true);
     }
     return err;
 }
 
-static bool has_route(const struct own_route *routes, size_t count, const struct prefix *dst)
+static err_t read_routes(struct local_source *way, struct comparison *c)
 {
-    for (size_t i = 0; i < count; i++)
-        if (prefix_equal(&routes[i].dst, dst))
-            return true;
-    return false;
+    err_t err = netlink_table_dump(way->netlink, AF_INET, way->table, c->found_routes,
+                                   ARRAY_LEN(c->found_routes), &c->found_route_count);
+    return err == E_LIMIT ? E_OK : err; /* Later calls delete the rest. */
 }
 
-static err_t drop_routes(struct local_source *way, const struct own_route *kept, size_t count)
+static err_t delete_other_routes(struct local_source *way, struct comparison *c)
 {
-    for (size_t i = 0; i < way->route_count; i++) {
-        if (has_route(kept, count, &way->routes[i].dst))
-            continue;
-        err_t err = netlink_table_drop(way->netlink, way->table, &way->routes[i].dst);
-        if (err != E_OK && err != E_NOT_FOUND)
-            return err;
+    err_t err = read_routes(way, c);
+    for (size_t k = 0; k < c->found_route_count && (err == E_OK || err == E_NOT_FOUND); k++) {
+        bool wanted = false;
+        for (size_t i = 0; i < c->route_count && !wanted; i++)
+            wanted = is_route(way, &c->routes[i], &c->found_routes[k]);
+        if (!wanted)
+            err = netlink_table_delete(way->netlink, way->table, &c->found_routes[k]);
     }
-    return E_OK;
+    return err == E_NOT_FOUND ? E_OK : err;
 }
 
-err_t local_source_look(struct local_source *way)
+static err_t apply_rules(struct local_source *way, struct comparison *c, bool *repaired)
 {
-    return near_read(&way->near, way->netlink, way->config, false);
-}
-
-err_t local_source_apply(struct local_source *way, const struct datapath_state *state)
-{
-    struct own_route routes[LOCAL_SOURCE_ROUTE_MAX];
-    struct route_rule *rules = calloc(LOCAL_SOURCE_RULE_MAX, sizeof(*rules));
-    if (rules == NULL)
-        return E_NO_MEMORY;
-    size_t route_count = 0, rule_count = 0;
-    err_t err = mark_lans(way, 0, LOCAL_SOURCE_GROUP);
-    if (err == E_OK) {
-        route_count = local_source_routes(way, state, routes);
-        rule_count = local_source_rules(way, state, rules);
-        err = put_routes(way, routes, route_count);
-    }
+    const struct rule_owner owner = owner_of(way);
+    uint64_t digest = DIGEST_START;
+    err_t err = netlink_rules_find(way->netlink, AF_INET, &owner, c->found_rules, ARRAY_LEN(c->found_rules),
+                                   &c->found_rule_count);
     if (err == E_OK)
-        err = rule_list_swap(way->netlink, way->rules, way->rule_count, rules, rule_count);
-    if (err == E_OK)
-        err = drop_routes(way, routes, route_count);
-    if (err != E_OK) {
-        free(rules);
+        err = rule_list_swap(way->netlink, c->found_rules, c->found_rule_count, c->rules, c->rule_count);
+    if (err != E_OK)
         return err;
-    }
-    /* Rules of an earlier run are read without their ports, so deleting them may have hit wanted ones. */
-    rule_list_repair(way->netlink, rules, rule_count);
-    free(way->rules);
-    way->rules = rules;
-    way->rule_count = rule_count;
-    memcpy(way->routes, routes, route_count * sizeof(routes[0]));
-    way->route_count = route_count;
+    for (size_t i = 0; i < c->rule_count; i++)
+        digest = digest_add(digest, &c->rules[i].dst, sizeof(c->rules[i].dst));
+    /* Absent selectors are wildcards in a deletion, which may therefore have hit a wanted rule. */
+    if (digest != way->applied)
+        rule_list_repair(way->netlink, c->rules, c->rule_count);
+    *repaired = digest == way->applied && c->found_rule_count < c->rule_count;
+    way->applied = digest;
     return E_OK;
 }
 
-size_t local_source_repair(struct local_source *way)
+err_t local_source_apply(struct local_source *way, const struct datapath_state *state, bool *repaired)
 {
-    size_t missing = rule_list_repair(way->netlink, way->rules, way->rule_count);
-    if (missing != 0)
-        IGNORE(put_routes(way, way->routes, way->route_count));
-    return missing;
-}
-
-void local_source_forget(struct local_source *way)
-{
-    free(way->rules);
-    memset(way, 0, sizeof(*way));
+    struct comparison *c = malloc(sizeof(*c));
+    *repaired = false;
+    if (c == NULL)
+        return E_NO_MEMORY;
+    c->route_count = local_source_routes(way, state, c->routes);
+    c->rule_count = local_source_rules(way, state, c->rules);
+    err_t err = mark_lans(way, 0, LOCAL_SOURCE_GROUP);
+    if (err == E_OK)
+        err = read_routes(way, c);
+    if (err == E_OK)
+        err = put_routes(way, c);
+    if (err == E_OK)
+        err = apply_rules(way, c, repaired);
+    if (err == E_OK)
+        err = delete_other_routes(way, c);
+    free(c);
+    return err;
 }
 
 void local_source_close(struct local_source *way)
 {
-    if (way->rules == NULL)
-        return;
     const struct rule_owner owner = owner_of(way);
-    /* What cannot be undone now, the next start takes over. */
+    /* The next start takes over whatever cannot be removed now. */
     IGNORE(mark_lans(way, LOCAL_SOURCE_GROUP, 0));
     IGNORE(netlink_rules_flush(way->netlink, AF_INET, &owner));
     IGNORE(netlink_table_flush(way->netlink, AF_INET, way->table));
-    local_source_forget(way);
 }

@@ -10,7 +10,7 @@
 #define GM_AGENT_DATAPATH_KERNEL_LOCAL_SOURCE_H
 
 #include "gm-agent/datapath/datapath.h"
-#include "gm-agent/datapath/kernel/near.h"
+#include "gm-agent/datapath/kernel/netlink_route.h"
 
 enum {
     LOCAL_SOURCE_PRIORITY_EXEMPT = 8440,
@@ -18,7 +18,7 @@ enum {
     LOCAL_SOURCE_PRIORITY_OWN = 8490,    /* and one more for selectors of one IP protocol */
     LOCAL_SOURCE_PRIORITY_END = 8499,    /* where "exempt" jumps to */
     LOCAL_SOURCE_RULE_MAX = 4 * POLICY_SELECTOR_MAX + 2 * POLICY_CONTROL_MAX + 1,
-    LOCAL_SOURCE_ROUTE_MAX = 2 * NEAR_MAX + POLICY_SELECTOR_MAX + GM_DENY_MAX,
+    LOCAL_SOURCE_ROUTE_MAX = TOPOLOGY_ADDRESS_MAX + POLICY_SELECTOR_MAX + GM_DENY_MAX,
     LOCAL_SOURCE_GROUP = 8484, /* of inside devices */
 };
 
@@ -32,25 +32,16 @@ struct local_source {
     struct netlink_socket *netlink;
     const struct gm_datapath_config *config;
     uint32_t table;
-    uint32_t device;          /* that it leads to */
-    struct near near;         /* as of the latest look */
-    struct route_rule *rules; /* LOCAL_SOURCE_RULE_MAX, heap */
-    size_t rule_count;
-    struct own_route routes[LOCAL_SOURCE_ROUTE_MAX];
-    size_t route_count;
+    uint32_t device;  /* that it leads to */
+    uint64_t applied; /* A digest of the rules that were last installed. */
 };
 
-/* Takes over what a killed agent left. E_NO_MEMORY, and those of netlink_route.h. */
-err_t local_source_open(
-    struct local_source *way) MUST_USE; /* the fields up to device are set by the caller */
-/* First: what is near now. */
-err_t local_source_look(struct local_source *way) MUST_USE;
-err_t local_source_apply(struct local_source *way, const struct datapath_state *state) MUST_USE;
-size_t local_source_repair(struct local_source *way); /* returns the number of rules restored */
-/* Fine on a zeroed struct, as is the next. */
+/* Compares the rules, the routes and the LANs' link groups with the kernel's, and corrects them. Sets *repaired
+ * if rules had been deleted since the last call. */
+err_t local_source_apply(struct local_source *way, const struct datapath_state *state,
+                         bool *repaired) MUST_USE;
+/* Removes all of it. */
 void local_source_close(struct local_source *way);
-void local_source_forget(
-    struct local_source *way); /* all that is in the kernel stays as it is, for the next agent */
 
 /* Pure. */
 size_t local_source_rules(const struct local_source *way, const struct datapath_state *state,

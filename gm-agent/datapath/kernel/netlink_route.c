@@ -27,6 +27,7 @@ static void read_kind(const struct nlattr *info, struct link_info *out)
         else if (mnl_attr_get_type(attribute) == IFLA_INFO_DATA)
             data = attribute;
     }
+    out->open_tun = strcmp(kind, "tun") == 0;
     out->dummy = strcmp(kind, "dummy") == 0;
     if (strcmp(kind, "vrf") != 0 || data == NULL)
         return;
@@ -61,6 +62,7 @@ static bool on_link(const struct nlmsghdr *message, void *context)
             read_kind(attribute, out);
     }
     out->name[sizeof(out->name) - 1] = '\0';
+    out->open_tun = out->open_tun && (link->ifi_flags & IFF_RUNNING) != 0;
     return true;
 }
 

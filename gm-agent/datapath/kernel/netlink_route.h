@@ -19,12 +19,10 @@ struct link_info {
     uint32_t vrf_table; /* it is a VRF, and this is its table; else 0 */
     uint32_t group;
     bool dummy; /* of that kind */
+    bool open_tun; /* A TUN device that a process has open. */
     char name[IF_NAMESIZE];
     bool up;
 };
-
-/* Of a socket that hears of changed policy rules: RTNLGRP_IPV4_RULE, RTNLGRP_IPV6_RULE. */
-enum { NETLINK_RULE_GROUPS = 1 << 7 | 1 << 18 };
 
 enum route_rule_action {
     ROUTE_RULE_LOOKUP, /* look into table */
@@ -67,13 +65,6 @@ struct other_rule {
     uint32_t priority, table;
     bool picks;    /* by what ESP does not show: where the packet came in, its protocol or ports */
     uint32_t mark; /* that it asks for; 0: for none */
-};
-
-/* A network that a device is directly in. */
-struct near_net {
-    struct prefix prefix;
-    uint32_t index;     /* of the device */
-    struct addr source; /* the machine's own address there; family 0: not told (IPv6) */
 };
 
 /* A route as the kernel has it. Addresses that are absent have family 0. */
@@ -120,9 +111,6 @@ err_t netlink_hop_to(struct netlink_socket *netlink, const struct addr *src, con
                      struct route_hop *out) MUST_USE;
 /* The address from which it does, if none is named. IPv4. */
 err_t netlink_source_to(struct netlink_socket *netlink, const struct addr *dst, struct addr *out) MUST_USE;
-/* The networks that the machine is directly in: the kernel's own routes of the main table. *count is at most max. */
-err_t netlink_near(struct netlink_socket *netlink, uint8_t family, struct near_net *out, size_t max,
-                   size_t *count) MUST_USE;
 /* A prefix by a device; source: of packets that have none yet, or NULL. */
 err_t netlink_table_lead(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix,
                          uint32_t index, const struct addr *source) MUST_USE;
@@ -135,9 +123,6 @@ err_t netlink_table_put(struct netlink_socket *netlink, uint32_t table,
 /* Deletes exactly one route of a dump. */
 err_t netlink_table_delete(struct netlink_socket *netlink, uint32_t table,
                            const struct table_route *found) MUST_USE;
-/* All of a table, but not its default route; at most max. */
-err_t netlink_table_routes(struct netlink_socket *netlink, uint8_t family, uint32_t table,
-                           struct near_net *out, size_t max, size_t *count) MUST_USE;
 /* The route for exactly this prefix, of whatever type. */
 err_t netlink_table_drop(struct netlink_socket *netlink, uint32_t table,
                          const struct prefix *prefix) MUST_USE;

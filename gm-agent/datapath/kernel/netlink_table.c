@@ -1,4 +1,4 @@
-/* netlink_table.c - routes of our own tables, and the kernel's own of the main table. */
+/* netlink_table.c - routes of our own tables, and lookups. */
 #include <string.h>
 
 #include "gm-agent/datapath/kernel/netlink_parts.h"
@@ -274,31 +274,6 @@ err_t netlink_table_dump(struct netlink_socket *netlink, uint8_t family, uint32_
     err_t err = dump_routes(netlink, family, table, RTN_UNSPEC, 0, &dump);
     *count = dump.count < max ? dump.count : max;
     return err == E_OK && dump.count > max ? E_LIMIT : err;
-}
-
-static err_t dump_nets(struct netlink_socket *netlink, uint8_t family, uint32_t table, uint8_t type,
-                       uint8_t protocol, struct near_net *out, size_t max, size_t *count)
-{
-    struct table_route routes[ROUTE_BATCH];
-    struct route_dump dump = {.routes = routes, .max = ROUTE_BATCH};
-    *count = 0;
-    err_t err = dump_routes(netlink, family, table, type, protocol, &dump);
-    for (size_t i = 0; i < dump.count && i < dump.max && err == E_OK && *count < max; i++)
-        if (routes[i].dst.bits != 0)
-            out[(*count)++] = (struct near_net){routes[i].dst, routes[i].index, routes[i].source};
-    return err;
-}
-
-err_t netlink_near(struct netlink_socket *netlink, uint8_t family, struct near_net *out, size_t max,
-                   size_t *count)
-{
-    return dump_nets(netlink, family, RT_TABLE_MAIN, RTN_UNICAST, RTPROT_KERNEL, out, max, count);
-}
-
-err_t netlink_table_routes(struct netlink_socket *netlink, uint8_t family, uint32_t table,
-                           struct near_net *out, size_t max, size_t *count)
-{
-    return dump_nets(netlink, family, table, RTN_UNSPEC, 0, out, max, count);
 }
 
 static bool on_any(const struct nlmsghdr *message, void *context)

@@ -1,4 +1,4 @@
-/* nft_counters.c - a dump of all counters, of which ours are taken; changes by others. */
+/* nft_counters.c - a dump of all counters, of which ours are taken. */
 #include "gm-agent/datapath/kernel/nft_counters.h"
 
 #include <libmnl/libmnl.h>
@@ -18,37 +18,6 @@ static const char *const counter_names[NFT_COUNTER_COUNT] = {
 const char *nft_counter_name(enum nft_counter_id id)
 {
     return (unsigned)id < NFT_COUNTER_COUNT ? counter_names[id] : "?";
-}
-
-struct table_change {
-    const char *table;
-    bool ours;
-};
-
-/* Attribute 1 is the table's name in messages about tables, chains, rules, sets and objects alike. */
-static bool note_table(const struct nlmsghdr *message, void *context)
-{
-    struct table_change *change = context;
-    const struct nlattr *attribute;
-    if (message->nlmsg_len < NLMSG_HDRLEN + sizeof(struct nfgenmsg) ||
-        message->nlmsg_len % NLMSG_ALIGNTO != 0)
-        return true;
-    mnl_attr_for_each(attribute, message, sizeof(struct nfgenmsg))
-    {
-        size_t len = strlen(change->table) + 1;
-        if (mnl_attr_get_type(attribute) == NFTA_TABLE_NAME && mnl_attr_get_payload_len(attribute) == len &&
-            memcmp(mnl_attr_get_payload(attribute), change->table, len) == 0)
-            change->ours = true;
-    }
-    return true;
-}
-
-bool nft_table_changed(struct netlink_socket *watch, const struct netlink_socket *nft, const char *table)
-{
-    struct table_change change = {.table = table};
-    bool lost = false;
-    netlink_socket_drain(watch, netlink_socket_port(nft), note_table, &change, &lost);
-    return change.ours || lost;
 }
 
 struct look {

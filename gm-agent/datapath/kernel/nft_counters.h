@@ -1,12 +1,10 @@
-/* nft_counters.h - what the kernel says of a table of ours: its counters, and that somebody changed it. */
+/* nft_counters.h - the counters of the xfrm back end's table. */
 #ifndef GM_AGENT_DATAPATH_KERNEL_NFT_COUNTERS_H
 #define GM_AGENT_DATAPATH_KERNEL_NFT_COUNTERS_H
 
 #include <linux/netfilter/nfnetlink.h>
 
 #include "gm-agent/host/netlink_socket.h"
-
-enum { NFT_WATCH_GROUPS = 1 << (NFNLGRP_NFTABLES - 1) }; /* of the socket that watches */
 
 /* Counters by name, each in the family where it counts. */
 enum nft_counter_id {
@@ -17,8 +15,6 @@ enum nft_counter_id {
 };
 const char *nft_counter_name(enum nft_counter_id id);
 
-/* Takes what has come in: did anybody but the requests of nft change the table, or may have, since messages were lost? */
-bool nft_table_changed(struct netlink_socket *watch, const struct netlink_socket *nft, const char *table);
 /* Sums over the families of the table. buffer: NFT_MESSAGE_MAX octets. out stays as it is when the kernel does not
  * tell. */
 void nft_counters_dump(struct netlink_socket *nft, uint8_t *buffer, const char *table,

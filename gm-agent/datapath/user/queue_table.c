@@ -14,6 +14,7 @@
 #include "gm-agent/datapath/kernel/nft_match.h"
 #include "gm-agent/datapath/packet/ip_fields.h"
 #include "gm-agent/datapath/user/flow_class.h"
+#include "gm-agent/host/nft_table.h"
 
 enum {
     QUEUE_NUMBER_BASE = 8480,
@@ -193,7 +194,9 @@ static err_t install(struct queue_table *t, const struct topology *topology)
     build(&b, t, topology, NFPROTO_IPV4);
     if (t->wanted.ipv6)
         build(&b, t, topology, NFPROTO_IPV6);
-    const err_t err = guard_table_send(t->owner, &b);
+    err_t err = guard_table_send(t->owner, &b);
+    if (err == E_LIMIT && b.err == E_OK)
+        err = nft_table_commit_in_pieces(t->owner, t->name, (struct bytes){b.data, b.len});
     free(buffer);
     return err;
 }

@@ -1,10 +1,6 @@
 /* datapath_xfrm.c - the XFRM back end: the kernel encrypts, we keep its tables. */
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 
-#include <libmnl/libmnl.h>
-#include <linux/netfilter/nf_tables.h>
-#include <linux/netfilter/nfnetlink.h>
-#include <linux/rtnetlink.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,10 +9,9 @@
 #include "base/event.h"
 #include "gm-agent/datapath/kernel/clock_watch.h"
 #include "gm-agent/datapath/kernel/nft_counters.h"
+#include "gm-agent/host/digest.h"
 
 enum {
-    WATCH_XFRM = XFRMGRP_SA | XFRMGRP_POLICY | XFRMGRP_EXPIRE,
-    WATCH_ROUTE = RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR | NETLINK_RULE_GROUPS,
     RULESET_SEQ = 1, /* always the same, so that batches can be compared */
 };
 
@@ -61,8 +56,34 @@ static bool compare(struct xfrm_datapath *dp)
     return sends;
 }
 
+static uint64_t digest_of(const struct xfrm_plan *plan)
+{
+    uint64_t digest = digest_add(DIGEST_START, plan->policies, plan->policy_count * sizeof(*plan->policies));
+    for (size_t i = 0; i < plan->sa_count; i++)
+        digest = digest_add(digest, &plan->sas[i].spi, sizeof(plan->sas[i].spi));
+    return digest;
+}
+
+/* Call if the plan is unchanged. An SA that expires or runs out of sequence numbers is no external change. */
+static void log_repair(const struct xfrm_datapath *dp, err_t err, const char *why)
+{
+    char text[160];
+    size_t sas = dp->diff.replace_sa_count + dp->diff.add_sa_count + dp->diff.drop_sa_count;
+    size_t policies = dp->diff.put_policy_count + dp->diff.drop_policy_count;
+    bool expected = xfrm_plan_outlived(&dp->plan, &dp->kernel.now);
+    for (size_t i = 0; i < dp->kernel.sa_count; i++)
+        expected = expected || (xfrm_sa_needs_sid(&dp->site, &dp->kernel.sas[i]) &&
+                                dp->kernel.usage[i].sequence >= DATAPATH_SEQUENCE_WORN);
+    if (expected || sas + policies == 0)
+        return;
+    snprintf(text, sizeof(text), "%zu SAs and %zu policies were changed externally; %s", sas, policies,
+             err == E_OK ? "restored" : why);
+    event(DATAPATH_STATE, "xfrm", text);
+}
+
 static err_t look_and_update(struct xfrm_datapath *dp, const char **why)
 {
+    const uint64_t plan = digest_of(&dp->plan);
     *why = "cannot read the kernel's SAs and policies";
     bool again = false;
     err_t err = xfrm_kernel_read(dp);
@@ -75,6 +96,9 @@ static err_t look_and_update(struct xfrm_datapath *dp, const char **why)
     xfrm_plan_settle(&dp->plan, &dp->kernel);
     bool sends = compare(dp);
     err = xfrm_kernel_update(dp, why);
+    if (plan == dp->installed_plan)
+        log_repair(dp, err, *why);
+    dp->installed_plan = err == E_OK && sends ? plan : 0;
     if (err != E_OK && xfrm_kernel_fail_close(dp) != E_OK)
         *why = "the kernel rejected policies and rules";
     if (err != E_OK || sends)
@@ -83,9 +107,10 @@ static err_t look_and_update(struct xfrm_datapath *dp, const char **why)
     return E_FULL;
 }
 
-static err_t read_site(const struct xfrm_datapath *dp, struct xfrm_site *out, const char **why)
+static err_t read_site(const struct xfrm_datapath *dp, const struct topology *topology, struct xfrm_site *out,
+                       const char **why)
 {
-    err_t err = xfrm_site_read(out, dp->config, why);
+    err_t err = xfrm_site_read(out, dp, topology, why);
     out->track = dp->track;
     out->path_mtu6 = dp->mtu6.learned;
     out->labels = dp->labels;
@@ -99,10 +124,12 @@ static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *
     struct xfrm_plan plan;
     /* What an earlier run left is stricter than a closed door, and lets its packets through: it stays until
      * the first policy of this run. */
-    if (state->closed && dp->taken_over && !dp->applied)
-        return E_OK;
+    if (state->closed && dp->taken_over && !dp->applied) {
+        *why = "the rules of the previous run are missing and cannot be restored";
+        return dp->rules_known ? xfrm_rules_update(dp) : E_OK;
+    }
     xfrm_own_prepare(dp, state);
-    err_t err = read_site(dp, &site, why);
+    err_t err = read_site(dp, state->topology, &site, why);
     if (err != E_OK)
         return err;
     err = xfrm_plan_make(&plan, &site, state);
@@ -130,8 +157,9 @@ static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *
     if (mtu == E_OK && (mtu = xfrm_mtu6_listen(dp)) != E_OK)
         why_not = "cannot listen for ICMPv6 Packet Too Big messages (modprobe nfnetlink_log)";
     err = look_and_update(dp, why);
-    if (err == E_OK && xfrm_rules_save(dp) != E_OK && !dp->rules_known)
+    if (err == E_OK && dp->saved != dp->committed && xfrm_rules_save(dp) != E_OK && !dp->rules_known)
         event(DATAPATH_STATE, "xfrm", "cannot save the rules for the next agent process");
+    dp->saved = err == E_OK ? dp->committed : 0;
     dp->rules_known = dp->rules_known || err == E_OK;
     if (err == E_OK)
         err = xfrm_own_apply(dp, state, why);
@@ -144,101 +172,21 @@ static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *
 static size_t xfrm_fds(const struct datapath *datapath, int out[DATAPATH_FD_MAX])
 {
     const struct xfrm_datapath *dp = (const struct xfrm_datapath *)datapath;
-    out[0] = netlink_socket_fd(dp->watch_xfrm);
-    out[1] = netlink_socket_fd(dp->watch_nft);
-    out[2] = netlink_socket_fd(dp->watch_route);
-    out[3] = dp->watch_clock;
-    out[4] = netlink_socket_fd(dp->mtu6.log);
-    return xfrm_mtu_fds(&dp->mtu, out, 5);
-}
-
-static bool note_change(const struct nlmsghdr *message, void *context)
-{
-    (void)message;
-    *(bool *)context = true;
-    return true;
-}
-
-/* Puts back what somebody changed, and sets the SAs' ends right when the clock was set. Keys that ended while the machine slept do
- * not come back: the agent has to look at its own. */
-static void repair_xfrm(struct xfrm_datapath *dp)
-{
-    char text[160];
-    const char *why = NULL;
-    if (xfrm_kernel_read(dp) != E_OK)
-        return;
-    if (!compare(dp)) { /* only the agent can get sender IDs */
-        dp->base.stale = true;
-        return;
-    }
-    if (xfrm_plan_outlived(&dp->plan, &dp->kernel.now))
-        dp->base.stale = true;
-    if (xfrm_diff_empty(&dp->diff))
-        return;
-    size_t sas = dp->diff.replace_sa_count + dp->diff.add_sa_count + dp->diff.drop_sa_count;
-    size_t policies = dp->diff.put_policy_count + dp->diff.drop_policy_count;
-    err_t err = xfrm_kernel_update(dp, &why);
-    if (err != E_OK)
-        dp->base.stale = true; /* the agent can do more: get other sender ids */
-    if (sas + policies == 0 && err == E_OK)
-        return;
-    snprintf(text, sizeof(text), "%zu SAs and %zu policies were changed externally; %s", sas, policies,
-             err == E_OK ? "restored" : why);
-    event(DATAPATH_STATE, "xfrm", text);
-}
-
-static void repair_rules(struct xfrm_datapath *dp)
-{
-    err_t err = xfrm_rules_update(dp, false);
-    event(DATAPATH_STATE, "xfrm",
-          err == E_OK ? "the nftables table was changed externally; restored"
-                      : "the nftables table was changed externally and cannot be restored");
-}
-
-/* A device that was down has lost its routes, whatever else is as before. */
-static void look_at_devices(struct xfrm_datapath *dp)
-{
-    struct xfrm_site now;
-    const char *why = NULL;
-    err_t err = read_site(dp, &now, &why);
-    if (err == E_OK && memcmp(&now, &dp->site, sizeof(now)) == 0)
-        err = xfrm_anchor_add(dp);
-    else
-        dp->base.stale = true;
-    if (err != E_OK)
-        event(DATAPATH_ERROR, "devices", why != NULL ? why : err_text(err));
+    out[0] = dp->watch_clock;
+    out[1] = netlink_socket_fd(dp->mtu6.log);
+    return xfrm_mtu_fds(&dp->mtu, out, 2);
 }
 
 static void xfrm_ready(struct datapath *datapath, int fd)
 {
     struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
-    bool lost = false;
     if (xfrm_mtu_ready(dp, fd))
         return;
-    if (fd == netlink_socket_fd(dp->mtu6.log)) {
-        xfrm_mtu6_ready(dp);
-    } else if (fd == dp->watch_clock) {
+    if (fd == dp->watch_clock) {
         clock_watch_again(fd);
-        if (dp->applied)
-            repair_xfrm(dp);
-    } else if (fd == netlink_socket_fd(dp->watch_xfrm)) {
-        bool changed = false;
-        netlink_socket_drain(dp->watch_xfrm, netlink_socket_port(dp->xfrm), note_change, &changed, &lost);
-        if ((changed || lost) && dp->applied)
-            repair_xfrm(dp);
-    } else if (fd == netlink_socket_fd(dp->watch_route)) {
-        bool changed = false;
-        netlink_socket_drain(dp->watch_route, netlink_socket_port(dp->route), note_change, &changed, &lost);
-        if ((changed || lost) && dp->applied) {
-            if (dp->own.device != 0 && local_source_repair(&dp->own) != 0)
-                event(DATAPATH_STATE, "xfrm", "routing policy rules were deleted externally; restored");
-            look_at_devices(dp);
-        }
+        datapath->stale = true; /* The SA lifetimes must be corrected. */
     } else {
-        char table[NFT_NAME_MAX];
-        nft_ruleset_table(&dp->site, table);
-        if (nft_table_changed(dp->watch_nft, dp->nft, table) && (dp->applied || dp->rules_known))
-            repair_rules(dp);
+        xfrm_mtu6_ready(dp);
     }
 }
 
@@ -267,9 +215,6 @@ static void xfrm_close(struct datapath *datapath)
     netlink_socket_close(dp->mtu6.log);
     netlink_socket_close(dp->nft);
     netlink_socket_close(dp->route);
-    netlink_socket_close(dp->watch_xfrm);
-    netlink_socket_close(dp->watch_nft);
-    netlink_socket_close(dp->watch_route);
     if (dp->watch_clock >= 0)
         close(dp->watch_clock);
     xfrm_kernel_close(&dp->kernel);
@@ -299,24 +244,21 @@ static err_t open_sockets(struct xfrm_datapath *dp, const char **why)
 {
     err_t err;
     *why = "cannot open the XFRM netlink socket (modprobe xfrm_user)";
-    if ((err = netlink_socket_open(&dp->xfrm, NETLINK_XFRM, 0)) != E_OK ||
-        (err = netlink_socket_open(&dp->watch_xfrm, NETLINK_XFRM, WATCH_XFRM)) != E_OK)
+    if ((err = netlink_socket_open(&dp->xfrm, NETLINK_XFRM, 0)) != E_OK)
         return err;
     *why = "cannot open the nftables netlink socket";
     if ((err = netlink_socket_open(&dp->nft, NETLINK_NETFILTER, 0)) != E_OK ||
-        (err = netlink_socket_open(&dp->mtu6.log, NETLINK_NETFILTER, 0)) != E_OK ||
-        (err = netlink_socket_open(&dp->watch_nft, NETLINK_NETFILTER, NFT_WATCH_GROUPS)) != E_OK)
+        (err = netlink_socket_open(&dp->mtu6.log, NETLINK_NETFILTER, 0)) != E_OK)
         return err;
     *why = "cannot open the routing socket";
     if ((err = netlink_socket_open(&dp->route, NETLINK_ROUTE, 0)) != E_OK)
-        return err;
-    if ((err = netlink_socket_open(&dp->watch_route, NETLINK_ROUTE, WATCH_ROUTE)) != E_OK)
         return err;
     *why = "cannot monitor the system clock";
     return clock_watch_open(&dp->watch_clock);
 }
 
-err_t datapath_xfrm_open(const struct gm_datapath_config *config, struct datapath **out, const char **why)
+err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct topology *topology,
+                         struct datapath **out, const char **why)
 {
     struct xfrm_datapath *dp = calloc(1, sizeof(*dp));
     *out = NULL;
@@ -336,25 +278,26 @@ err_t datapath_xfrm_open(const struct gm_datapath_config *config, struct datapat
     if (err == E_OK)
         err = open_sockets(dp, why);
     if (err == E_OK)
-        err = xfrm_site_read(&dp->site, config, why);
+        err = xfrm_site_read(&dp->site, dp, topology, why);
     if (err == E_OK)
         xfrm_find_rules(dp);
     if (err == E_OK)
         err = xfrm_mtu_open(dp, why);
     if (err == E_OK)
-        err = xfrm_own_open(dp, why);
+        xfrm_own_open(dp);
     if (err == E_OK && (err = xfrm_kernel_read(dp)) != E_OK)
         *why = "cannot read the kernel's SAs and policies";
     if (err != E_OK) {
         xfrm_close(&dp->base);
         return err;
     }
+    nft_ruleset_table(&dp->site, dp->table.name);
     dp->taken_over = dp->kernel.policy_count != 0;
     if (dp->taken_over)
         event(DATAPATH_STATE, "xfrm",
               "policies and keys of the previous run are still active and were taken over");
     dp->rules_known = dp->taken_over && xfrm_rules_load(dp) == E_OK;
-    if (dp->rules_known && xfrm_rules_update(dp, false) != E_OK)
+    if (dp->rules_known && xfrm_rules_update(dp) != E_OK)
         event(DATAPATH_ERROR, "xfrm", "the rules of the previous run are missing and cannot be restored");
     if (xfrm_kernel_return(dp) != E_OK)
         event(DATAPATH_ERROR, "xfrm", "the keys of the previous run expire in 30 seconds");

@@ -8,7 +8,7 @@
 #include "gm-agent/datapath/packet/path_mtu.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset.h"
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
-#include "gm-agent/host/netlink_socket.h"
+#include "gm-agent/host/nft_table.h"
 
 /* Sums over SAs that are gone. */
 struct xfrm_totals {
@@ -29,8 +29,6 @@ struct xfrm_mtu {
     int complaints[GM_WAN_MAX];    /* a tap for each uplink; -1: not open */
     int timer;                     /* for what was learnt to be looked at again; -1: not open */
     struct path_mtu table;
-    struct route_rule rules[2 * GM_LAN_MAX]; /* that are in force */
-    size_t rule_count;
 };
 
 struct xfrm_mtu6 {
@@ -48,9 +46,6 @@ struct xfrm_datapath {
     struct netlink_socket *xfrm;
     struct netlink_socket *nft;
     struct netlink_socket *route;
-    struct netlink_socket *watch_xfrm; /* told of changes by others */
-    struct netlink_socket *watch_nft;
-    struct netlink_socket *watch_route; /* devices and addresses */
     int watch_clock;                 /* the kernel counts the lives of SAs by the wall clock; -1: not open */
     struct xfrm_kernel kernel;       /* as of the latest look */
     struct xfrm_plan plan;           /* as of the latest apply */
@@ -58,6 +53,10 @@ struct xfrm_datapath {
     bool taken_over;                 /* something of an earlier run was there */
     bool rules_known;                /* ruleset and fresh are its rules, or ours */
     bool table_made;
+    struct nft_table table;
+    uint64_t committed, saved;   /* Digests of the ruleset in the kernel and in rules_file. */
+    uint64_t installed_plan;     /* A digest of the plan, if the last apply succeeded. */
+    uint32_t anchor_mtu6;        /* Of the IPv6 routes to the anchors. */
     unsigned parts, table_parts; /* nft_ruleset_parts: of the latest state, and of the table as it is */
     bool reviewed;               /* xfrm_probe_review has run */
     bool route_made;
@@ -87,25 +86,25 @@ struct xfrm_datapath {
 };
 
 /* datapath_xfrm_site.c: devices. */
-/* Reads indices, addresses and MTUs as they are now. E_NOT_FOUND with why: no such device, or no address; of
+/* Fills in indices, addresses and MTUs. E_NOT_FOUND with why: no such device, or no address; of
  * several uplinks one is enough. */
-err_t xfrm_site_read(struct xfrm_site *site, const struct gm_datapath_config *config,
+err_t xfrm_site_read(struct xfrm_site *site, const struct xfrm_datapath *dp, const struct topology *topology,
                      const char **why) MUST_USE;
 
 /* datapath_xfrm_anchor.c: routes through each uplink that is up, and through the probe interface. */
-err_t xfrm_anchor_add(const struct xfrm_datapath *dp) MUST_USE;
+err_t xfrm_anchor_add(struct xfrm_datapath *dp) MUST_USE;
 void xfrm_anchor_remove(const struct xfrm_datapath *dp);
 err_t xfrm_probe_routes_add(const struct xfrm_datapath *dp, uint8_t family, uint32_t index) MUST_USE;
 
 /* datapath_xfrm_own.c: what the machine sends without an address, its ICMP errors among them, goes by a device of its own, where the
  * kernel encrypts it. Not in a VRF. */
-err_t xfrm_own_open(struct xfrm_datapath *dp, const char **why) MUST_USE;
+void xfrm_own_open(struct xfrm_datapath *dp);
 /* The device, before the site is read. A kernel that has none of the kind is told of in the log, once. */
 void xfrm_own_prepare(struct xfrm_datapath *dp, const struct datapath_state *state);
 /* Once its policies are in the kernel. */
 err_t xfrm_own_apply(struct xfrm_datapath *dp, const struct datapath_state *state, const char **why) MUST_USE;
 void xfrm_own_close(struct xfrm_datapath *dp);
-void xfrm_own_sweep(const struct gm_datapath_config *config); /* the device of an agent that is gone */
+void xfrm_own_sweep(struct xfrm_datapath *dp); /* the device of an agent that is gone */
 
 /* datapath_xfrm_mtu.c: nothing is done unless the configuration lets ESP have DF. */
 err_t xfrm_mtu_open(struct xfrm_datapath *dp, const char **why) MUST_USE;
@@ -146,8 +145,8 @@ err_t xfrm_kernel_return(struct xfrm_datapath *dp) MUST_USE;
 /* Where the configuration has a rules_file: for an agent that takes over before it knows a policy, and finds the rules gone. */
 err_t xfrm_rules_save(const struct xfrm_datapath *dp) MUST_USE;
 err_t xfrm_rules_load(struct xfrm_datapath *dp) MUST_USE;
-/* The nftables batch: replaces, or makes anew if that fails or is asked for. */
-err_t xfrm_rules_update(struct xfrm_datapath *dp, bool fresh) MUST_USE;
+/* Commits the nftables rules unless the kernel has exactly those. A table that is not intact is recreated. */
+err_t xfrm_rules_update(struct xfrm_datapath *dp) MUST_USE;
 
 err_t xfrm_sa_add(struct xfrm_datapath *dp, const struct xfrm_sa *sa) MUST_USE;
 err_t xfrm_sa_delete(struct xfrm_datapath *dp, const struct xfrm_sa *sa) MUST_USE; /* gone already is fine */

@@ -17,20 +17,24 @@ struct host_route {
     bool local;
 };
 
-static struct nlmsghdr *begin(struct netlink_socket *socket, uint8_t *buffer, uint16_t type, bool add)
+enum change { DELETE = 0, CREATE = NLM_F_CREATE, REPLACE = NLM_F_CREATE | NLM_F_REPLACE };
+
+static struct nlmsghdr *begin(struct netlink_socket *socket, uint8_t *buffer, uint16_t type,
+                              enum change change)
 {
     memset(buffer, 0, REQUEST_MAX);
     struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
     message->nlmsg_type = type;
-    message->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK | (add ? NLM_F_CREATE | NLM_F_REPLACE : 0);
+    message->nlmsg_flags = (uint16_t)(NLM_F_REQUEST | NLM_F_ACK | change);
     message->nlmsg_seq = netlink_socket_next_seq(socket);
     return message;
 }
 
-static err_t change_route(struct netlink_socket *socket, const struct host_route *route, bool add)
+static err_t change_route(struct netlink_socket *socket, const struct host_route *route, enum change change)
 {
+    const bool add = change != DELETE;
     uint8_t buffer[REQUEST_MAX];
-    struct nlmsghdr *message = begin(socket, buffer, add ? RTM_NEWROUTE : RTM_DELROUTE, add);
+    struct nlmsghdr *message = begin(socket, buffer, add ? RTM_NEWROUTE : RTM_DELROUTE, change);
     struct rtmsg *head = mnl_nlmsg_put_extra_header(message, sizeof(*head));
     head->rtm_family = route->dst.family;
     head->rtm_dst_len = (uint8_t)(8 * addr_len(&route->dst));
@@ -50,13 +54,27 @@ static err_t change_route(struct netlink_socket *socket, const struct host_route
     return netlink_socket_request(socket, message);
 }
 
+/* The kernel does the comparison, because a dump of the main table can be large. Replacing an identical IPv4
+ * route changes nothing, whereas for IPv6 it causes a notification. */
+static err_t ensure_route(struct netlink_socket *socket, const struct host_route *route, bool mtu_changed)
+{
+    if (route->dst.family == AF_INET || mtu_changed)
+        return change_route(socket, route, REPLACE);
+    err_t err = change_route(socket, route, CREATE);
+    if (err != E_OK)
+        return err == E_EXISTS ? E_OK : err;
+    IGNORE(change_route(socket, route, DELETE)); /* Another route with this metric may precede the new one. */
+    return change_route(socket, route, REPLACE);
+}
+
 /* Prevents address resolution for an anchor. The Ethernet address is not used: unicast is routed again, and
  * multicast gets the address of its group at egress. */
 static err_t change_neighbour(struct netlink_socket *socket, const struct host_route *route, bool add)
 {
     static const uint8_t nobody[6] = {0x02};
     uint8_t buffer[REQUEST_MAX];
-    struct nlmsghdr *message = begin(socket, buffer, add ? RTM_NEWNEIGH : RTM_DELNEIGH, add);
+    struct nlmsghdr *message =
+        begin(socket, buffer, add ? RTM_NEWNEIGH : RTM_DELNEIGH, add ? REPLACE : DELETE);
     struct ndmsg *head = mnl_nlmsg_put_extra_header(message, sizeof(*head));
     head->ndm_family = route->dst.family;
     head->ndm_ifindex = (int)route->index;
@@ -113,19 +131,23 @@ static err_t add_uplink(const struct xfrm_datapath *dp, const struct xfrm_uplink
         if ((targets[i].family == AF_INET6 && !ipv6) || (targets[i].which == XFRM_SPARE && dp->sid_bits == 0))
             continue;
         const struct host_route route = route_of(dp, at, targets[i].family, targets[i].which);
-        err = change_route(dp->route, &route, true);
+        err = ensure_route(dp->route, &route, dp->anchor_mtu6 != anchor_mtu(dp, AF_INET6));
         if (err == E_OK && wan->ethernet && !route.local)
             err = change_neighbour(dp->route, &route, true);
     }
     return err;
 }
 
-err_t xfrm_anchor_add(const struct xfrm_datapath *dp)
+err_t xfrm_anchor_add(struct xfrm_datapath *dp)
 {
     err_t err = E_OK;
     for (uint32_t i = 0; i < dp->site.wan_count && err == E_OK; i++)
         err = add_uplink(dp, &dp->site.wan[i], i);
-    return err == E_OK ? add_uplink(dp, &dp->site.own, METRIC_OWN) : err;
+    if (err == E_OK)
+        err = add_uplink(dp, &dp->site.own, METRIC_OWN);
+    if (err == E_OK)
+        dp->anchor_mtu6 = anchor_mtu(dp, AF_INET6);
+    return err;
 }
 
 void xfrm_anchor_remove(const struct xfrm_datapath *dp)
@@ -133,7 +155,7 @@ void xfrm_anchor_remove(const struct xfrm_datapath *dp)
     for (uint32_t at = 0; at < dp->site.wan_count; at++)
         for (size_t i = 0; i < ARRAY_LEN(targets); i++) {
             const struct host_route route = route_of(dp, at, targets[i].family, targets[i].which);
-            IGNORE(change_route(dp->route, &route, false)); /* they may not exist */
+            IGNORE(change_route(dp->route, &route, DELETE)); /* they may not exist */
             IGNORE(change_neighbour(dp->route, &route, false));
         }
 }
@@ -145,7 +167,7 @@ err_t xfrm_probe_routes_add(const struct xfrm_datapath *dp, uint8_t family, uint
     err_t err = E_OK;
     for (enum xfrm_address which = XFRM_ANCHOR; which <= XFRM_SPARE && err == E_OK; which++) {
         route.dst = xfrm_plan_address(&dp->site, family, which);
-        err = change_route(dp->route, &route, true);
+        err = change_route(dp->route, &route, REPLACE);
     }
     return err;
 }

@@ -3,7 +3,9 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/event.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
+#include "gm-agent/host/digest.h"
 
 void xfrm_kernel_close(struct xfrm_kernel *kernel)
 {
@@ -193,7 +195,7 @@ err_t xfrm_kernel_update(struct xfrm_datapath *dp, const char **why)
     }
     if (err == E_OK) {
         *why = "the kernel rejected the nftables rules";
-        err = xfrm_rules_update(dp, false);
+        err = xfrm_rules_update(dp);
     }
     if (err == E_OK) {
         *why = "the kernel rejected an outbound SA";
@@ -215,7 +217,7 @@ err_t xfrm_kernel_update(struct xfrm_datapath *dp, const char **why)
 
 err_t xfrm_kernel_fail_close(struct xfrm_datapath *dp)
 {
-    err_t first = dp->table_made ? E_OK : xfrm_rules_update(dp, false);
+    err_t first = dp->table_made ? E_OK : xfrm_rules_update(dp);
     for (size_t i = 0; i < dp->plan.policy_count; i++) {
         struct xfrm_policy policy = dp->plan.policies[i];
         bool there = false;
@@ -255,7 +257,8 @@ void xfrm_kernel_clear(struct xfrm_datapath *dp)
 static err_t make_anew(struct xfrm_datapath *dp)
 {
     xfrm_nft_counters_read(dp); /* what can still be read of the table that goes */
-    err_t err = netlink_socket_batch(dp->nft, (struct bytes){dp->fresh, dp->fresh_len}, dp->fresh_seq);
+    err_t err =
+        nft_table_commit(&dp->table, dp->nft, (struct bytes){dp->fresh, dp->fresh_len}, dp->fresh_seq, true);
     if (err != E_OK)
         return err;
     for (int i = 0; i < NFT_COUNTER_COUNT; i++) {
@@ -269,13 +272,22 @@ static err_t make_anew(struct xfrm_datapath *dp)
     return E_OK;
 }
 
-err_t xfrm_rules_update(struct xfrm_datapath *dp, bool fresh)
+err_t xfrm_rules_update(struct xfrm_datapath *dp)
 {
-    if (!fresh && dp->parts == dp->table_parts &&
-        netlink_socket_batch(dp->nft, (struct bytes){dp->ruleset, dp->ruleset_len}, dp->ruleset_seq) ==
-            E_OK) {
-        dp->table_made = true;
+    const uint64_t wanted = digest_add(DIGEST_START, dp->fresh, dp->fresh_len);
+    const enum nft_table_state state = nft_table_check(&dp->table, dp->nft);
+    err_t err = E_STALE;
+    if (state == NFT_TABLE_INTACT && wanted == dp->committed)
         return E_OK;
-    }
-    return make_anew(dp);
+    if (state == NFT_TABLE_INTACT && dp->parts == dp->table_parts)
+        err = nft_table_commit(&dp->table, dp->nft, (struct bytes){dp->ruleset, dp->ruleset_len},
+                               dp->ruleset_seq, false);
+    if (err != E_OK)
+        err = make_anew(dp);
+    if (state == NFT_TABLE_CHANGED && dp->committed != 0)
+        event(DATAPATH_STATE, "xfrm",
+              err == E_OK ? "the nftables table was changed externally; restored"
+                          : "the nftables table was changed externally and cannot be restored");
+    dp->committed = err == E_OK ? wanted : 0;
+    return err;
 }

@@ -10,6 +10,7 @@
 #include "base/err_errno.h"
 #include "base/file_read.h"
 #include "base/file_save.h"
+#include "base/ignore.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 
 static err_t set_lifetime(struct xfrm_datapath *dp, const struct xfrm_sa *sa)
@@ -124,12 +125,15 @@ err_t datapath_xfrm_sweep(const struct gm_datapath_config *config)
         err = netlink_socket_open(&dp->xfrm, NETLINK_XFRM, 0);
     if (err == E_OK)
         err = netlink_socket_open(&dp->route, NETLINK_ROUTE, 0);
+    struct topology *topology = calloc(1, sizeof(*topology));
+    if (err == E_OK)
+        err = topology != NULL ? topology_read(topology, config, dp->route, NULL) : E_NO_MEMORY;
     if (err == E_OK) {
-        bool whole = xfrm_site_read(&dp->site, config, &why) == E_OK;
+        bool whole = xfrm_site_read(&dp->site, dp, topology, &why) == E_OK;
         xfrm_kernel_clear(dp);
         if (whole)
             xfrm_anchor_remove(dp);
-        xfrm_own_sweep(config);
+        xfrm_own_sweep(dp);
         err = xfrm_kernel_read(dp);
     }
     if (err == E_OK && dp->kernel.sa_count + dp->kernel.policy_count != 0)
@@ -138,7 +142,35 @@ err_t datapath_xfrm_sweep(const struct gm_datapath_config *config)
     netlink_socket_close(dp->nft);
     netlink_socket_close(dp->route);
     xfrm_kernel_close(&dp->kernel);
+    free(topology);
     free(dp->scratch);
     free(dp);
     return err;
+}
+
+struct policy_search {
+    struct xfrm_site site;
+    bool found;
+};
+
+static bool on_policy(const struct nlmsghdr *message, void *context)
+{
+    struct policy_search *search = context;
+    struct xfrm_policy policy;
+    search->found = xfrm_parse_policy(&policy, message) == E_OK && policy.action == XFRM_PROTECT &&
+                    xfrm_plan_owns_policy(&search->site, &policy);
+    return !search->found;
+}
+
+bool datapath_xfrm_has_policy(const struct gm_datapath_config *config)
+{
+    uint8_t buffer[XFRM_MESSAGE_MAX];
+    struct policy_search search = {0};
+    struct netlink_socket *xfrm = NULL;
+    memcpy(search.site.instance, config->tun, sizeof(search.site.instance));
+    if (config->backend != GM_BACKEND_USER && netlink_socket_open(&xfrm, NETLINK_XFRM, 0) == E_OK)
+        IGNORE(netlink_socket_dump(xfrm, xfrm_build_dump(buffer, 0, XFRM_MSG_GETPOLICY), on_policy, NULL,
+                                   &search));
+    netlink_socket_close(xfrm);
+    return search.found;
 }

@@ -61,6 +61,8 @@ static size_t wanted_rules(const struct xfrm_datapath *dp, struct route_rule out
     return count;
 }
 
+static void look_again(struct xfrm_datapath *dp);
+
 err_t xfrm_mtu_apply(struct xfrm_datapath *dp, const char **why)
 {
     if (dp->mtu.netlink == NULL)
@@ -71,15 +73,15 @@ err_t xfrm_mtu_apply(struct xfrm_datapath *dp, const char **why)
             packet_tap_listen(TAP_TOO_BIG, dp->mtu.complaints[i], dp->site.wan[i].index) != E_OK)
             return E_IO;
     *why = "the kernel rejected the path MTU rules";
-    if (dp->mtu.rule_count != 0)
-        return E_OK;
-    size_t count = wanted_rules(dp, dp->mtu.rules);
+    struct route_rule rules[2 * GM_LAN_MAX];
+    size_t count = wanted_rules(dp, rules);
     for (size_t i = 0; i < count; i++) {
-        err_t err = netlink_rule_add(dp->mtu.netlink, &dp->mtu.rules[i]);
+        err_t err = netlink_rule_add(dp->mtu.netlink, &rules[i]);
         if (err != E_OK && err != E_EXISTS)
             return err;
     }
-    dp->mtu.rule_count = count;
+    if (dp->mtu.table.count != 0)
+        look_again(dp);
     return E_OK;
 }
 

@@ -1,32 +1,32 @@
 /* datapath_xfrm_own.c - the machine's own packets that have no address yet. */
+#include <string.h>
+
 #include "base/event.h"
 #include "base/ignore.h"
 #include "gm-agent/datapath/kernel/steer.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 
-err_t xfrm_own_open(struct xfrm_datapath *dp, const char **why)
+void xfrm_own_open(struct xfrm_datapath *dp)
 {
-    struct netlink_socket *netlink = NULL;
-    *why = "cannot open the routing socket";
-    err_t err = netlink_socket_open(&netlink, NETLINK_ROUTE, 0);
-    if (err != E_OK)
-        return err;
-    dp->own = (struct local_source){.netlink = netlink,
+    dp->own = (struct local_source){.netlink = dp->route,
                                     .config = dp->config,
                                     .table = steer_first_table(dp->config->tun) + STEER_TABLE_OWN};
-    *why = "cannot read the routing policy rules";
-    return local_source_open(&dp->own);
 }
 
-/* Nothing is changed where it is as it should be: each change comes back as news about devices. */
+/* Changes only what differs, because each change causes a notification and another apply. */
 static err_t make_device(struct xfrm_datapath *dp, struct link_info *link)
 {
-    struct netlink_socket *netlink = dp->own.netlink;
+    struct netlink_socket *netlink = dp->route;
+    if (dp->own.device != 0 && netlink_link_by_index(netlink, dp->own.device, link) == E_OK && link->dummy &&
+        strcmp(link->name, dp->config->tun) != 0)
+        IGNORE(netlink_link_delete(netlink, link->index)); /* It was renamed. */
     err_t err = netlink_link_info(netlink, dp->config->tun, link);
     if (err == E_NOT_FOUND && (err = netlink_link_dummy(netlink, dp->config->tun)) == E_OK)
         err = netlink_link_info(netlink, dp->config->tun, link);
     if (err == E_OK && !link->dummy)
         return E_EXISTS;
+    if (err == E_OK && link->master != 0)
+        err = netlink_link_master(netlink, link->index, 0);
     if (err == E_OK && (!link->up || link->mtu != dp->site.wan_mtu))
         err = netlink_link_set(netlink, link->index, dp->site.wan_mtu, true);
     return err;
@@ -48,38 +48,27 @@ void xfrm_own_prepare(struct xfrm_datapath *dp, const struct datapath_state *sta
 
 err_t xfrm_own_apply(struct xfrm_datapath *dp, const struct datapath_state *state, const char **why)
 {
+    bool repaired;
     if (dp->own.device == 0)
         return E_OK;
     *why = "the kernel rejected the policy rules for locally originated packets";
-    err_t err = local_source_look(&dp->own);
-    return err == E_OK ? local_source_apply(&dp->own, state) : err;
+    err_t err = local_source_apply(&dp->own, state, &repaired);
+    if (repaired)
+        event(DATAPATH_STATE, "xfrm", "routing policy rules were deleted externally; restored");
+    return err;
 }
 
-static void delete_device(struct netlink_socket *netlink, const char *name)
+void xfrm_own_sweep(struct xfrm_datapath *dp)
 {
     struct link_info link;
-    if (netlink_link_info(netlink, name, &link) == E_OK && link.dummy)
-        IGNORE(netlink_link_delete(netlink, link.index)); /* the next start takes it over */
+    if (netlink_link_info(dp->route, dp->config->tun, &link) == E_OK && link.dummy)
+        IGNORE(netlink_link_delete(dp->route, link.index)); /* the next start takes it over */
 }
 
 void xfrm_own_close(struct xfrm_datapath *dp)
 {
-    struct netlink_socket *netlink = dp->own.netlink;
-    if (netlink == NULL)
+    if (dp->own.netlink == NULL || dp->base.keep)
         return;
-    if (dp->base.keep) {
-        local_source_forget(&dp->own);
-    } else {
-        local_source_close(&dp->own);
-        delete_device(netlink, dp->config->tun);
-    }
-    netlink_socket_close(netlink);
-}
-
-void xfrm_own_sweep(const struct gm_datapath_config *config)
-{
-    struct netlink_socket *netlink = NULL;
-    if (netlink_socket_open(&netlink, NETLINK_ROUTE, 0) == E_OK)
-        delete_device(netlink, config->tun);
-    netlink_socket_close(netlink);
+    local_source_close(&dp->own);
+    xfrm_own_sweep(dp);
 }

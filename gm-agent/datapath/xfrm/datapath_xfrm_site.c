@@ -1,46 +1,39 @@
-/* datapath_xfrm_site.c - the devices as they are. */
+/* datapath_xfrm_site.c - derives the back end's view of the uplinks from the host snapshot. */
 #include <errno.h>
 #include <linux/rtnetlink.h>
-#include <net/if.h>
-#include <net/if_arp.h>
-#include <stdio.h>
 #include <string.h>
-#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "gm-agent/datapath/kernel/tun.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 
-/* One question about a device by ioctl. */
-static bool ask(int fd, unsigned long question, const char *name, struct ifreq *out)
+/* An interface that does not exist keeps only its name. */
+static void read_uplink(const struct topology *topology, struct xfrm_uplink *wan)
 {
-    memset(out, 0, sizeof(*out));
-    memcpy(out->ifr_name, name, strnlen(name, IFNAMSIZ - 1));
-    return ioctl(fd, question, out) == 0;
+    const struct topology_link *link = topology_find(topology, wan->name);
+    if (link == NULL)
+        return;
+    const struct addr *addr = topology_ipv4_of(topology, link);
+    if (addr != NULL)
+        memcpy(wan->addr, addr->bytes, sizeof(wan->addr));
+    wan->index = link->index;
+    wan->mtu = link->mtu;
+    wan->ethernet = link->ethernet;
+    wan->up = link->up;
+    wan->ipv6 = tun_ipv6_is_on(wan->name);
 }
 
-/* Keeps no more than the name of a device that is not there. */
-static void read_uplink(int fd, struct xfrm_uplink *wan)
+/* The snapshot omits the agent's own devices. */
+static void read_own(struct netlink_socket *route, struct xfrm_uplink *own)
 {
-    struct ifreq index, answer;
-    struct xfrm_uplink found;
-    memset(&found, 0, sizeof(found)); /* sites are compared as octets */
-    memcpy(found.name, wan->name, sizeof(found.name));
-    if (!ask(fd, SIOCGIFINDEX, wan->name, &index) || !ask(fd, SIOCGIFMTU, wan->name, &answer))
+    struct link_info link;
+    if (netlink_link_info(route, own->name, &link) != E_OK)
         return;
-    found.mtu = (uint32_t)answer.ifr_mtu;
-    if (!ask(fd, SIOCGIFHWADDR, wan->name, &answer))
-        return;
-    found.ethernet = answer.ifr_hwaddr.sa_family == ARPHRD_ETHER;
-    if (!ask(fd, SIOCGIFFLAGS, wan->name, &answer))
-        return;
-    found.up = (answer.ifr_flags & IFF_UP) != 0;
-    if (ask(fd, SIOCGIFADDR, wan->name, &answer))
-        memcpy(found.addr, &((const struct sockaddr_in *)&answer.ifr_addr)->sin_addr, 4);
-    found.ipv6 = tun_ipv6_is_on(wan->name);
-    found.index = (uint32_t)index.ifr_ifindex;
-    memcpy(wan, &found, sizeof(found));
+    own->index = link.index;
+    own->mtu = link.mtu;
+    own->up = link.up;
+    own->ipv6 = tun_ipv6_is_on(own->name);
 }
 
 /* Our end of the tunnels: as configured, or of the first uplink that is up. The kernel delivers nothing to
@@ -61,14 +54,14 @@ static bool choose_address(struct xfrm_site *site, const struct gm_datapath_conf
     return false;
 }
 
-static err_t read_wan(int fd, struct xfrm_site *site, const struct gm_datapath_config *config,
-                      const char **why)
+static err_t read_wan(const struct topology *topology, struct xfrm_site *site,
+                      const struct gm_datapath_config *config, const char **why)
 {
     bool there = false;
     for (size_t i = 0; i < 1 + config->more_wan_count; i++) {
         struct xfrm_uplink *wan = &site->wan[site->wan_count++];
         memcpy(wan->name, gm_config_wan(config, i), sizeof(wan->name));
-        read_uplink(fd, wan);
+        read_uplink(topology, wan);
         if (wan->index != 0 && (!there || wan->mtu < site->wan_mtu))
             site->wan_mtu = wan->mtu;
         there = there || wan->index != 0;
@@ -81,42 +74,22 @@ static err_t read_wan(int fd, struct xfrm_site *site, const struct gm_datapath_c
 }
 
 /* All uplinks are in one VRF, or none is: our end of the tunnels is an address in it. */
-static err_t read_vrf(struct netlink_socket *netlink, struct xfrm_site *site, const char **why)
+static err_t read_vrf(const struct topology *topology, struct xfrm_site *site, const char **why)
 {
-    bool first = true;
+    const struct topology_link *first = NULL;
     for (size_t i = 0; i < site->wan_count; i++) {
-        struct link_info wan, master = {.vrf_table = 0};
-        if (site->wan[i].index == 0)
-            continue;
-        *why = "cannot read the VRF of the WAN interface";
-        err_t err = netlink_link_by_index(netlink, site->wan[i].index, &wan);
-        if (err == E_OK && wan.master != 0)
-            err = netlink_link_by_index(netlink, wan.master, &master);
-        if (err != E_OK)
-            return err;
-        uint32_t index = master.vrf_table != 0 ? master.index : 0;
+        const struct topology_link *wan = topology_find(topology, site->wan[i].name);
         *why = "the uplinks are in different VRFs: one agent serves one VRF";
-        if (!first && index != site->vrf_index)
+        if (wan != NULL && first != NULL && wan->vrf_index != first->vrf_index)
             return E_UNSUPPORTED;
-        if (first && index != 0) {
-            memcpy(site->vrf, master.name, sizeof(site->vrf));
-            site->vrf_index = index;
-            site->table = master.vrf_table;
-        }
-        first = false;
+        first = first != NULL ? first : wan;
+    }
+    if (first != NULL && first->vrf_index != 0) {
+        memcpy(site->vrf, topology->vrf, sizeof(site->vrf));
+        site->vrf_index = topology->vrf_index;
+        site->table = topology->table;
     }
     return E_OK;
-}
-
-static err_t look_around(struct xfrm_site *site, const char **why)
-{
-    struct netlink_socket *netlink = NULL;
-    *why = "cannot open the routing socket";
-    err_t err = netlink_socket_open(&netlink, NETLINK_ROUTE, 0);
-    if (err == E_OK)
-        err = read_vrf(netlink, site, why);
-    netlink_socket_close(netlink);
-    return err;
 }
 
 /* Switched on or off, now or later: in the kernel at all. */
@@ -129,8 +102,10 @@ static bool has_ipv6(void)
     return has;
 }
 
-err_t xfrm_site_read(struct xfrm_site *site, const struct gm_datapath_config *config, const char **why)
+err_t xfrm_site_read(struct xfrm_site *site, const struct xfrm_datapath *dp, const struct topology *topology,
+                     const char **why)
 {
+    const struct gm_datapath_config *config = dp->config;
     memset(site, 0, sizeof(*site));
     site->table = RT_TABLE_MAIN;
     memcpy(site->instance, config->tun, sizeof(site->instance));
@@ -139,17 +114,11 @@ err_t xfrm_site_read(struct xfrm_site *site, const struct gm_datapath_config *co
     site->inner_mtu = config->mtu;
     site->number = gm_config_instance(config);
     memcpy(site->own.name, config->tun, sizeof(site->own.name));
-    *why = "cannot open a socket to query interfaces";
-    int fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (fd < 0)
-        return E_IO;
     site->ipv6 = has_ipv6();
-    err_t err = read_wan(fd, site, config, why);
-    read_uplink(fd, &site->own);
-    site->own.ethernet = false; /* it asks for no neighbours */
-    close(fd);
+    read_own(dp->route, &site->own);
+    err_t err = read_wan(topology, site, config, why);
     if (err == E_OK)
-        err = look_around(site, why);
+        err = read_vrf(topology, site, why);
     if (err == E_OK)
         *why = NULL;
     return err;

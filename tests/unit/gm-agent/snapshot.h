@@ -13,7 +13,7 @@ static UNUSED const struct topology *snapshot(const struct gm_datapath_config *o
     struct netlink_socket *route, *nft;
     assert_ok(netlink_socket_open(&route, NETLINK_ROUTE, 0));
     assert_ok(netlink_socket_open(&nft, NETLINK_NETFILTER, 0));
-    guard_table_read_peers(nft, of, &peers);
+    assert_ok(guard_table_read_peers(nft, of, &peers));
     assert_ok(topology_read(&topology, of, route, &peers));
     netlink_socket_close(route);
     netlink_socket_close(nft);

@@ -233,7 +233,7 @@ static void a_policy_that_this_machine_cannot_do(void **state)
     world_close(w);
     w = world_registered(2);
     w->apply_err = E_UNSUPPORTED;
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_DEVICES});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
     fails_at(w, "Data path installed", "cannot install keys and rules: test");
     world_close(w);
 }

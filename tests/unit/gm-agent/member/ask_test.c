@@ -48,7 +48,7 @@ static void a_data_path_that_fails_is_told_and_that_it_works_again(void **state)
     struct world *w = world_registered(2);
     world_run(w, 20000);
     w->apply_err = E_IO;
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_DEVICES});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
     world_run(w, 1000);
     assert_int_equal(w->ks[0].report.datapath, REPORT_DATAPATH_FAILED);
     assert_string_equal(w->ks[0].report.why, "test");

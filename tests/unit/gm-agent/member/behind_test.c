@@ -56,7 +56,7 @@ static void without_a_sender_id_that_is_left_it_registers_once(void **state)
     struct world *w = world_registered(1);
     w->agent.sid_bits = 8;
     w->apply_err = E_FULL;
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_DEVICES});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
     assert_string_equal(w->agent.owed.why, "sender IDs exhausted");
     world_run(w, 10000);
     assert_int_equal(w->ks[0].registered, 2);
@@ -75,7 +75,7 @@ static void sender_ids_that_helped_are_asked_for_again_at_once(void **state)
     for (unsigned i = 2; i < 6; i++) {
         w->agent.sid_bits = 8;
         w->full_until = i;
-        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_DEVICES});
+        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
         world_run(w, 2000);
         assert_int_equal(w->ks[0].registered, i);
     }

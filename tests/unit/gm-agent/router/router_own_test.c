@@ -2,20 +2,19 @@
 #include <sched.h>
 #include <stdlib.h>
 
-#include "gm-agent/datapath/kernel/near.h"
 #include "gm-agent/router/router.h"
 
-#include "tests/lib/test.h"
+#include "tests/unit/gm-agent/snapshot.h"
 
 static const char *target(const char *range, const char *lan)
 {
     static char text[ADDR_TEXT_MAX];
-    struct near near = {.count = 1};
+    static struct topology topology = {.address_count = 1};
     struct prefix prefix;
     struct addr out;
     assert_ok(prefix_parse(&prefix, range));
-    assert_ok(prefix_parse(&near.places[0].net.prefix, lan));
-    return router_own_target(&prefix, &near, &out) ? addr_format(&out, text) : "none";
+    assert_ok(prefix_parse(&topology.addresses[0].network, lan));
+    return router_own_target(&prefix, &topology, &out) ? addr_format(&out, text) : "none";
 }
 
 /* Only there the range's route decides. */
@@ -36,7 +35,7 @@ static struct router_report look(void)
     struct router_report report = {0};
     assert_ok(prefix_parse(&entry.src, "192.168.0.0/16"));
     assert_ok(prefix_parse(&entry.dst, "192.168.0.0/16"));
-    router_look_own(&config, &entry, 1, &report);
+    router_look_own(&config, snapshot(&config.datapath), &entry, 1, &report);
     return report;
 }
 

@@ -83,7 +83,7 @@ static void a_data_path_that_failed_is_not_registered_and_well(void **state)
     assert_has("\"clock_ahead_s\": -7325");
     w->agent.ahead_s = 0;
     w->apply_err = E_UNSUPPORTED;
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_DEVICES});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
     status_text(&view, STATUS_SHOW_GM, answer, sizeof(answer));
     assert_has("       Registration status   : Incomplete\n");
     assert_has("       Data path             : failed (user): test\n       Last failure          : data "

@@ -358,7 +358,7 @@ static void a_data_path_that_does_not_work_is_no_verdict(void **state)
         "esp 0x1001 icmp 192.168.14.10 192.168.13.10", "lan icmp 172.16.0.1 172.17.0.1"};
     struct world *w = world_registered(77);
     w->apply_err = E_UNSUPPORTED;
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_DEVICES});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
     for (size_t i = 0; i < ARRAY_LEN(packets); i++) {
         struct trace_result r = traced(w, packets[i]);
         assert_int_equal(r.verdict, TRACE_UNKNOWN);
@@ -366,7 +366,7 @@ static void a_data_path_that_does_not_work_is_no_verdict(void **state)
         assert_null(strstr(r.why, "as ESP"));
     }
     w->apply_err = E_OK;
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_DEVICES});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
     assert_int_equal(traced(w, "lan icmp 172.16.0.1 172.17.0.1").verdict, TRACE_CLEAR);
     w->config.datapath.backend = GM_BACKEND_NONE;
     assert_int_equal(traced(w, packets[0]).verdict, TRACE_UNKNOWN);

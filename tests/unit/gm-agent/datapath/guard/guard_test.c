@@ -47,7 +47,7 @@ static void set_up(void)
         .backend = GM_BACKEND_USER, .tun = "gdoi0", .wan = "wan0", .lan = {"lan0"}, .lan_count = 1};
     raw[0] = socket(AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_RAW);
     raw[1] = socket(AF_INET6, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_RAW);
-    assert_ok(guard_open(&config, &guard));
+    assert_ok(guard_open(&config, false, &guard));
 }
 
 static void write_header(struct writer *w, const struct model_packet *p, size_t len, bool later_fragment)
@@ -372,11 +372,11 @@ static void the_table_is_restored_and_can_be_saved(void **state)
     assert_ok(apply_to(guard, &config, &open));
     run("saved=$(nft list ruleset) && nft flush ruleset && echo \"$saved\" | nft -f -");
     assert_true(is_dropped(&p, PLAIN));
-    guard_ready(guard);
+    guard_repair(guard);
     assert_true(is_dropped(&p, PLAIN));
     run("nft flush ruleset");
     assert_false(is_dropped(&p, PLAIN));
-    guard_ready(guard);
+    guard_repair(guard);
     assert_true(is_dropped(&p, PLAIN));
     open.direction = DATAPATH_RECEIVE_ONLY;
     assert_ok(apply_to(guard, &config, &open));
@@ -394,7 +394,7 @@ static void a_restart_with_kernel_encryption_keeps_the_acl(void **state)
     assert_false(guard_is_inherited(guard));
     assert_ok(apply_to(guard, &config, &(struct datapath_state){.selectors = &any4, .selector_count = 1}));
     guard_free(guard);
-    assert_ok(guard_open(&config, &guard));
+    assert_ok(guard_open(&config, true, &guard));
     assert_true(guard_is_inherited(guard));
     assert_ok(apply_to(guard, &config, &(struct datapath_state){.closed = true}));
     assert_true(is_dropped(&p, PLAIN));
@@ -403,7 +403,6 @@ static void a_restart_with_kernel_encryption_keeps_the_acl(void **state)
 
 static void assert_role_changes_to(const char *name, enum link_role role)
 {
-    assert_true(guard_is_stale(guard));
     assert_ok(apply_to(guard, &config, &(struct datapath_state){.closed = true}));
     const struct topology_link *link = topology_find(snapshot(&config), name);
     assert_true(link != NULL && link->role == role);
@@ -420,7 +419,7 @@ static void roles_follow_routes_and_other_instances(void **state)
     assert_role_changes_to("sink", LINK_STUB);
     run("ip route add 10.8.0.0/16 via 10.9.0.2 table 7");
     assert_role_changes_to("sink", LINK_TRANSIT);
-    assert_ok(guard_open(&second, &other));
+    assert_ok(guard_open(&second, false, &other));
     assert_ok(apply_to(other, &second, &(struct datapath_state){.closed = true}));
     guard_free(other);
     assert_role_changes_to("sink", LINK_PEER);

@@ -24,13 +24,14 @@ static struct selector selector(const char *src, const char *dst, bool deny)
     return (struct selector){.src = prefix(src), .dst = prefix(dst), .deny = deny};
 }
 
-static void add_near(struct local_source *way, const char *net, const char *source, enum near_side side)
+static struct topology topology;
+
+static void add_link(const char *net, const char *own, enum link_role role)
 {
-    struct near_place *place = &way->near.places[way->near.count++];
-    place->net.prefix = prefix(net);
-    place->side = side;
-    if (source != NULL)
-        assert_ok(addr_parse(&place->net.source, source));
+    struct topology_address *address = &topology.addresses[topology.address_count++];
+    *address = (struct topology_address){.network = prefix(net), .link = (uint32_t)topology.link_count};
+    assert_ok(addr_parse(&address->local, own));
+    topology.links[topology.link_count++] = (struct topology_link){.role = role, .up = true};
 }
 
 static const struct gm_datapath_config config = {
@@ -39,9 +40,10 @@ static const struct gm_datapath_config config = {
 static struct local_source branch(void)
 {
     struct local_source way = {.config = &config, .table = 100, .device = 7};
-    add_near(&way, "10.1.13.0/24", "10.1.13.2", NEAR_WAN);
-    add_near(&way, "10.2.13.0/24", "10.2.13.1", NEAR_LAN);
-    add_near(&way, "10.3.13.0/24", "10.3.13.1", NEAR_UNNAMED);
+    topology.link_count = topology.address_count = 0;
+    add_link("10.1.13.0/24", "10.1.13.2", LINK_WAN);
+    add_link("10.2.13.0/24", "10.2.13.1", LINK_LAN);
+    add_link("10.3.13.0/24", "10.3.13.1", LINK_STUB);
     return way;
 }
 
@@ -76,7 +78,7 @@ static void the_machine_s_packets_go_the_group_s_way(void **state)
     (void)state;
     struct local_source way = branch();
     struct selector s = selector("10.0.0.0/8", "10.0.0.0/8", false);
-    struct datapath_state wanted = {.selectors = &s, .selector_count = 1};
+    struct datapath_state wanted = {.topology = &topology, .selectors = &s, .selector_count = 1};
     size_t count = local_source_rules(&way, with_rules(&wanted), rules);
     assert_int_equal(decides(count, "lo", "0.0.0.0", "10.9.0.1", false)->table, 100);
     assert_null(decides(count, "lo", "10.1.13.2", "10.9.0.1", false)); /* it is managed there */
@@ -89,7 +91,7 @@ static void inside_routes_come_first(void **state)
     (void)state;
     struct local_source way = branch();
     struct selector s = selector("10.0.0.0/8", "10.0.0.0/8", false);
-    struct datapath_state wanted = {.selectors = &s, .selector_count = 1};
+    struct datapath_state wanted = {.topology = &topology, .selectors = &s, .selector_count = 1};
     size_t count = local_source_rules(&way, with_rules(&wanted), rules);
     static const char *const senders[][2] = {{"lo", "0.0.0.0"}};
     for (size_t i = 0; i < ARRAY_LEN(senders); i++) {
@@ -105,7 +107,8 @@ static void without_a_policy_the_machine_speaks_as_ever(void **state)
     (void)state;
     struct local_source way = branch();
     struct selector s = selector("0.0.0.0/0", "0.0.0.0/0", false);
-    struct datapath_state wanted = {.selectors = &s, .selector_count = 1, .closed = true};
+    struct datapath_state wanted = {
+        .topology = &topology, .selectors = &s, .selector_count = 1, .closed = true};
     size_t count = local_source_rules(&way, with_rules(&wanted), rules);
     assert_null(decides(count, "lo", "0.0.0.0", "10.9.0.1", true));
     assert_int_equal(local_source_routes(&way, &wanted, routes), 0);
@@ -122,7 +125,7 @@ static void where_routes_name_the_source_there_is_no_rule(void **state)
     struct local_source way = branch();
     struct gm_datapath_config by_routes = config;
     struct selector s = selector("10.0.0.0/8", "10.0.0.0/8", false);
-    struct datapath_state wanted = {.selectors = &s, .selector_count = 1};
+    struct datapath_state wanted = {.topology = &topology, .selectors = &s, .selector_count = 1};
     assert_int_equal(local_source_rules(&way, with_rules(&wanted), rules), 2);
     way.config = &by_routes;
     by_routes.own_by_routes = true;
@@ -147,7 +150,7 @@ static void what_has_no_source_gets_that_of_a_lan(void **state)
     (void)state;
     struct local_source way = branch();
     struct selector s = selector("10.0.0.0/8", "10.0.0.0/8", false);
-    struct datapath_state wanted = {.selectors = &s, .selector_count = 1};
+    struct datapath_state wanted = {.topology = &topology, .selectors = &s, .selector_count = 1};
     struct addr lan;
     assert_ok(addr_parse(&lan, "10.2.13.1"));
     size_t count = local_source_routes(&way, &wanted, routes);
@@ -170,7 +173,8 @@ static void what_is_denied_first_goes_as_ever(void **state)
         selector("10.0.0.0/8", "10.1.11.0/24", true), selector("10.0.0.0/8", "10.4.0.0/16", false),
         selector("10.0.0.0/8", "10.4.4.0/24", true), selector("10.0.0.0/8", "10.0.0.0/8", false)};
     struct selector local = selector("0.0.0.0/0", "10.5.0.0/16", false);
-    struct datapath_state wanted = {.selectors = s, .selector_count = 4, .denies = &local, .deny_count = 1};
+    struct datapath_state wanted = {
+        .topology = &topology, .selectors = s, .selector_count = 4, .denies = &local, .deny_count = 1};
     size_t count = local_source_routes(&way, &wanted, routes);
     assert_false(route_to(count, "10.1.11.2")->leads);
     assert_true(route_to(count, "10.4.4.1")->leads); /* a permit came before */
@@ -187,7 +191,8 @@ static void the_largest_policy_fits(void **state)
         s[i] = selector("0.0.0.0/0", "0.0.0.0/0", false);
         s[i].dst = (struct prefix){.addr = addr_v4(10, (uint8_t)i, 0, 0), .bits = 16};
     }
-    struct datapath_state wanted = {.selectors = s, .selector_count = POLICY_SELECTOR_MAX};
+    struct datapath_state wanted = {
+        .topology = &topology, .selectors = s, .selector_count = POLICY_SELECTOR_MAX};
     assert_int_equal(local_source_rules(&way, with_rules(&wanted), rules), 2);
     s[0].protocol = IPPROTO_TCP;
     size_t count = local_source_rules(&way, with_rules(&wanted), rules);
@@ -205,7 +210,7 @@ static void key_server_traffic_keeps_its_source(void **state)
                     server = selector("0.0.0.0/0", "10.9.0.2", false);
     const struct policy_entry exempt = {server, POLICY_CLEAR, POLICY_OF_KEY_SERVER, .paths = POLICY_ANY_PATH};
     struct datapath_state wanted = {
-        .selectors = &s, .selector_count = 1, .control = &exempt, .control_count = 1};
+        .topology = &topology, .selectors = &s, .selector_count = 1, .control = &exempt, .control_count = 1};
     size_t count = local_source_rules(&way, with_rules(&wanted), rules);
     assert_null(decides(count, "lo", "0.0.0.0", "10.9.0.2", false));
     assert_non_null(decides(count, "lo", "0.0.0.0", "10.9.0.3", false));

@@ -1,5 +1,5 @@
 /* Several uplinks of the XFRM back end on the real kernel: each is guarded, whether it is there or not, and
- * what goes and comes is noticed. */
+ * what goes and comes is followed. */
 #include "tests/unit/gm-agent/datapath/xfrm/xfrm_kernel.h"
 
 static void second_uplink_there(void)
@@ -23,16 +23,6 @@ static void open_two(void)
     f.state.selector_count = 1;
     open_it();
     apply_ok();
-}
-
-/* The kernel tells of a device, and the agent would apply anew. */
-static bool becomes_stale(void)
-{
-    for (int waited = 0; waited < DEADLINE_MS && !dp->stale; waited += 50)
-        becomes("true", "");
-    bool stale = dp->stale;
-    dp->stale = false;
-    return stale;
 }
 
 static void each_uplink_drops_and_has_a_way_to_the_anchor(void **state)
@@ -62,12 +52,10 @@ static void a_device_that_comes_and_goes_is_noticed(void **state)
     open_two(); /* without the second one */
     assert_false(has("ip xfrm policy list dir out", "dev wan2"));
     second_uplink_there();
-    assert_true(becomes_stale());
     apply_ok();
     assert_true(has("ip xfrm policy list dir out", "dev wan2 \n"));
     assert_true(has("nft list ruleset", "hook egress device \"wan2\""));
     run("ip link del wan2");
-    assert_true(becomes_stale());
     apply_ok();
     assert_false(has("ip route show 100.127.0.1", "wan2"));
     assert_true(has("ip xfrm policy list dir out", "dev wan \n"));
@@ -80,12 +68,10 @@ static void a_device_that_was_down_gets_its_route_back(void **state)
     open_it();
     apply_ok();
     run("ip link set wan down");
-    assert_true(becomes_stale());
     apply_ok(); /* nothing can be sent there, but all the rest can be set */
     assert_true(has("ip xfrm policy list dir out", "dev wan \n"));
     assert_false(has("ip route show 100.127.0.1", "wan"));
     run("ip link set wan up");
-    assert_true(becomes_stale());
     apply_ok();
     assert_true(has("ip route show 100.127.0.1", "dev wan"));
 }
@@ -98,13 +84,13 @@ static void the_tunnels_end_at_an_uplink_that_is_up_or_where_configured(void **s
     second_uplink_there();
     open_two();
     run("ip link set wan down");
-    assert_ok(xfrm_site_read(&site, &config, &why));
+    assert_ok(xfrm_site_read(&site, (struct xfrm_datapath *)dp, snapshot(&config), &why));
     assert_memory_equal(site.wan_addr, "\x64\x40\x02\x01", 4);
     config.address = addr_v4(10, 9, 9, 9);
-    assert_ok(xfrm_site_read(&site, &config, &why));
+    assert_ok(xfrm_site_read(&site, (struct xfrm_datapath *)dp, snapshot(&config), &why));
     assert_memory_equal(site.wan_addr, "\x0a\x09\x09\x09", 4);
     run("ip link del wan; ip link del wan2");
-    assert_err(xfrm_site_read(&site, &config, &why), E_NOT_FOUND);
+    assert_err(xfrm_site_read(&site, (struct xfrm_datapath *)dp, snapshot(&config), &why), E_NOT_FOUND);
 }
 
 int main(void)

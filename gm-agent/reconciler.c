@@ -1,0 +1,297 @@
+/* reconciler.c - one pass over the guard and the backend, and the backend's life cycle. */
+#include "gm-agent/reconciler.h"
+
+#include <net/if.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/event.h"
+#include "gm-agent/datapath/backend_choice.h"
+#include "gm-agent/datapath/guard/guard.h"
+#include "gm-agent/datapath/policy_build.h"
+#include "gm-agent/forwarding.h"
+#include "gm-agent/reconcile_pace.h"
+#include "gm-agent/router/router.h"
+
+enum { DEVICE_COUNT = 2 };
+
+struct reconciler {
+    struct gm_datapath_config *config;
+    struct host_monitor *monitor;
+    struct guard *guard; /* NULL without a data path. */
+    struct datapath *backend;
+    void (*on_close)(void *context);
+    void *context;
+    struct backend_facts facts;
+    struct reconcile_pace pace;
+    unsigned devices[DEVICE_COUNT]; /* Indices of the user backend's TUN devices when it was opened. */
+    err_t read_err;                 /* Of the latest attempt to read the snapshot. */
+    bool peers_stale;
+    bool sids_used;   /* The backend has been given sender IDs. */
+    bool awaits_sids; /* Those were lost, and the member has no new ones yet. */
+    bool warned;      /* The log says that nftables is unavailable. */
+    char waits[ROUTER_TEXT_MAX + 16];
+    struct topology_peers peers;
+    struct policy_list rules;
+};
+
+static uint64_t now_ms(void)
+{
+    return clock_mono_ms(&clock_system);
+}
+
+static void read_host(struct reconciler *r, struct reconcile_outcome *outcome)
+{
+    if (r->peers_stale && r->guard != NULL) {
+        bool changed = false;
+        r->peers_stale = guard_read_peers(r->guard, &r->peers, &changed) != E_OK;
+        reconcile_pace_notify(&r->pace, changed ? HOST_LINKS : 0, now_ms());
+    }
+    const uint64_t start_ms = now_ms();
+    if (start_ms < r->pace.read_due_ms)
+        return;
+    r->read_err = host_monitor_refresh(r->monitor, &r->peers, &outcome->host_changed);
+    outcome->host_read = true;
+    reconcile_pace_read(&r->pace, r->read_err != E_OK, start_ms, now_ms());
+}
+
+static void find_devices(const struct gm_datapath_config *config, unsigned out[DEVICE_COUNT])
+{
+    char filter[GM_DEVICE_MAX + 1];
+    snprintf(filter, sizeof(filter), "%sg", config->tun);
+    out[0] = if_nametoindex(config->tun);
+    out[1] = if_nametoindex(filter);
+}
+
+static err_t open_backend(struct reconciler *r, const char *text, const char **why)
+{
+    char lacks[ROUTER_TEXT_MAX];
+    /* Without this check, each attempt would create and delete a TUN device. */
+    if (!router_has_a_way(r->config) && router_lacks_device(r->config, lacks)) {
+        snprintf(r->waits, sizeof(r->waits), "waiting for %s", lacks);
+        *why = r->waits;
+        return E_NOT_FOUND;
+    }
+    err_t err = datapath_open(r->config, host_snapshot(r->monitor), &r->backend, why);
+    if (err != E_OK)
+        return err;
+    find_devices(r->config, r->devices);
+    event(DATAPATH_STATE, r->backend->ops->name, text);
+    return E_OK;
+}
+
+/* The send counters end with the backend, so its sender IDs must never be used again. */
+static void close_backend(struct reconciler *r, bool keep, struct reconcile_outcome *outcome)
+{
+    if (r->backend == NULL)
+        return;
+    r->on_close(r->context);
+    r->backend->keep = keep;
+    r->backend->ops->close(r->backend);
+    r->backend = NULL;
+    outcome->sids_lost = outcome->sids_lost || r->sids_used;
+    r->sids_used = false;
+}
+
+static void close_if_devices_are_gone(struct reconciler *r, struct reconcile_outcome *outcome)
+{
+    unsigned devices[DEVICE_COUNT];
+    if (r->backend == NULL || r->config->backend != GM_BACKEND_USER)
+        return;
+    find_devices(r->config, devices);
+    if (memcmp(devices, r->devices, sizeof(devices)) == 0)
+        return;
+    event(DATAPATH_ERROR, "device", "its kernel configuration was deleted externally; recreating it");
+    close_backend(r, true, outcome);
+}
+
+static err_t apply_guard(struct reconciler *r, const struct datapath_state *state, const char **why)
+{
+    policy_build(&r->rules, state, r->config);
+    *why = "cannot install the guard's nftables rules";
+    err_t err = r->guard != NULL ? guard_apply(r->guard, state) : E_OK;
+    if (err != E_UNSUPPORTED || r->config->backend != GM_BACKEND_USER)
+        return err;
+    if (!r->warned)
+        event(DATAPATH_STATE, "guard",
+              "nftables is unavailable: protected traffic that bypasses the routing rules, such as "
+              "multicast, leaves in cleartext");
+    r->warned = true;
+    return E_OK;
+}
+
+static void take_choice(struct gm_datapath_config *config, struct backend_choice choice)
+{
+    char text[160];
+    snprintf(text, sizeof(text), "selected because %s", choice.reason);
+    if (config->backend_reason == NULL || choice.backend != config->backend)
+        event(DATAPATH_STATE, choice.backend == GM_BACKEND_XFRM ? "xfrm" : "user", text);
+    config->backend = choice.backend;
+    config->backend_reason = choice.reason;
+}
+
+/* Closes the backend if "auto" now prefers the other one. The guard blocks protected traffic meanwhile. */
+static err_t follow_choice(struct reconciler *r, const struct datapath_state *state,
+                           struct reconcile_outcome *outcome)
+{
+    const enum gm_backend before = r->config->backend;
+    backend_facts_update(&r->facts, state->topology);
+    take_choice(r->config, backend_choose(&r->facts, state));
+    if (r->config->backend == before)
+        return E_OK;
+    close_backend(r, false, outcome);
+    outcome->why = "cannot change the backend";
+    /* A backend that never opened leaves the state of the previous run. */
+    err_t err = before == GM_BACKEND_USER ? datapath_user_sweep(r->config) : datapath_xfrm_sweep(r->config);
+    return err == E_OK ? apply_guard(r, state, &outcome->why) : err;
+}
+
+static err_t apply_backend(struct reconciler *r, struct datapath_state *state,
+                           struct reconcile_outcome *outcome)
+{
+    close_if_devices_are_gone(r, outcome);
+    if (outcome->sids_lost)
+        state->sid_count = 0;
+    r->awaits_sids = (r->awaits_sids || outcome->sids_lost) && state->sid_count == 0;
+    err_t err = r->backend == NULL ? open_backend(r, "ready", &outcome->why) : E_OK;
+    if (err != E_OK)
+        return err;
+    r->sids_used = r->sids_used || state->sid_count != 0;
+    r->backend->stale = false;
+    outcome->why = NULL;
+    err = r->backend->ops->apply(r->backend, state, &outcome->why);
+    if (!r->awaits_sids || state->out == NULL || !tek_is_counter_mode(state->out))
+        return err;
+    outcome->why = "the new backend needs new sender IDs";
+    return E_FULL;
+}
+
+static err_t apply(struct reconciler *r, struct datapath_state *state, struct reconcile_outcome *outcome)
+{
+    err_t err = apply_guard(r, state, &outcome->why);
+    if (err == E_OK && r->config->automatic && state->in_count != 0)
+        err = follow_choice(r, state, outcome);
+    if (err == E_OK)
+        err = apply_backend(r, state, outcome);
+    if (r->guard == NULL)
+        return err;
+    if (err == E_OK)
+        outcome->obstacle = forwarding_fault(state);
+    if (r->read_err == E_OK)
+        return err;
+    outcome->why = "cannot read the interfaces and routes";
+    return r->read_err;
+}
+
+static unsigned drain(struct reconciler *r)
+{
+    const unsigned changes = host_monitor_drain(r->monitor);
+    r->peers_stale = r->peers_stale || (changes & HOST_NFTABLES) != 0;
+    /* Cleartext can leak while the guard is damaged, so it does not wait for a pass. */
+    if ((changes & HOST_NFTABLES) != 0 && r->guard != NULL)
+        guard_repair(r->guard);
+    return changes;
+}
+
+struct reconcile_outcome reconciler_apply(struct reconciler *r, const struct datapath_state *wanted)
+{
+    struct reconcile_outcome outcome = {0};
+    struct datapath_state state = *wanted;
+    reconciler_notified(r);
+    read_host(r, &outcome);
+    const uint64_t start_ms = now_ms();
+    state.topology = host_snapshot(r->monitor);
+    state.rules = &r->rules;
+    outcome.err = apply(r, &state, &outcome);
+    const unsigned changes = drain(r);
+    reconcile_pace_passed(&r->pace, outcome.err != E_OK, changes, start_ms, now_ms());
+    return outcome;
+}
+
+size_t reconciler_fds(const struct reconciler *r, int out[HOST_MONITOR_FD_MAX])
+{
+    return host_monitor_fds(r->monitor, out);
+}
+
+void reconciler_notified(struct reconciler *r)
+{
+    const unsigned changes = drain(r);
+    reconcile_pace_notify(&r->pace, changes, now_ms());
+}
+
+uint64_t reconciler_due_ms(const struct reconciler *r)
+{
+    return r->backend != NULL && r->backend->stale ? 0 : r->pace.due_ms;
+}
+
+struct datapath *reconciler_backend(const struct reconciler *r)
+{
+    return r->backend;
+}
+
+const struct topology *reconciler_snapshot(const struct reconciler *r)
+{
+    return host_snapshot(r->monitor);
+}
+
+void reconciler_counters(struct reconciler *r, struct datapath_counter out[DP_COUNTER_COUNT],
+                         struct guard_drops *drops)
+{
+    memset(out, 0, DP_COUNTER_COUNT * sizeof(*out));
+    if (r->backend != NULL)
+        memcpy(out, r->backend->ops->counters(r->backend), DP_COUNTER_COUNT * sizeof(*out));
+    *drops = r->guard != NULL ? *guard_drops(r->guard) : (struct guard_drops){0};
+    for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++)
+        out[reason == GUARD_DROP_INBOUND ? DP_NOT_IPSEC : DP_NO_KEY].count += drops->packets[reason];
+}
+
+static err_t open_parts(struct reconciler *r, const char **why)
+{
+    struct gm_datapath_config *config = r->config;
+    if (config->automatic && backend_facts_read(&r->facts, config) == E_OK)
+        take_choice(config, backend_choose(&r->facts, NULL));
+    *why = "cannot open the netlink sockets";
+    err_t err = host_monitor_open(config, &r->monitor);
+    if (err == E_OK && config->backend != GM_BACKEND_NONE)
+        err = guard_open(config, datapath_xfrm_has_policy(config), &r->guard);
+    if (err != E_OK)
+        return err;
+    read_host(r, &(struct reconcile_outcome){0});
+    err = open_backend(r, "ready, waiting for policy", why);
+    return err == E_PERMISSION || err == E_NO_MEMORY ? err : E_OK;
+}
+
+err_t reconciler_open(struct gm_datapath_config *config, void (*on_close)(void *context), void *context,
+                      struct reconciler **out, const char **why)
+{
+    struct reconciler *r = calloc(1, sizeof(*r));
+    *out = NULL;
+    *why = NULL;
+    if (r == NULL)
+        return E_NO_MEMORY;
+    r->config = config;
+    r->on_close = on_close;
+    r->context = context;
+    r->peers_stale = true;
+    err_t err = open_parts(r, why);
+    if (err == E_OK)
+        *out = r;
+    else
+        reconciler_free(r, true, true);
+    return err;
+}
+
+void reconciler_free(struct reconciler *r, bool keep_backend, bool keep_guard)
+{
+    if (r == NULL)
+        return;
+    close_backend(r, keep_backend, &(struct reconcile_outcome){0});
+    err_t err = r->guard != NULL && !keep_guard ? guard_remove(r->config) : E_OK;
+    if (err != E_OK)
+        event(DATAPATH_ERROR, "guard", err_text(err));
+    guard_free(r->guard);
+    host_monitor_free(r->monitor);
+    free(r);
+}

@@ -1,0 +1,45 @@
+/* reconciler.h - makes the kernel match the member's wanted state (decisions/0060).
+ *
+ * A pass takes one snapshot of the host, selects the backend, builds the rule list, and applies the guard and
+ * then the backend. Both compare what they own by content, so a pass that finds everything in place changes
+ * nothing. The reconciler says when the next pass is due; the caller runs it. */
+#ifndef GM_AGENT_RECONCILER_H
+#define GM_AGENT_RECONCILER_H
+
+#include "gm-agent/datapath/datapath.h"
+#include "gm-agent/host/monitor.h"
+
+struct reconcile_outcome {
+    err_t err;
+    const char *why;      /* The cause of err; may be NULL. Valid until the next pass. */
+    const char *obstacle; /* Static text if everything is applied but traffic cannot flow, or NULL. */
+    bool sids_lost;       /* Their counters went with a backend. The member must forget its sender IDs. */
+    bool host_read;       /* The snapshot was read again... */
+    bool host_changed;    /* ...and differs from the previous one. */
+};
+
+struct reconciler;
+
+/* config must outlive the reconciler, which updates its backend if that is "auto". A backend that cannot be
+ * opened yet is opened by a later pass. on_close is called before the descriptors of a backend are closed. */
+err_t reconciler_open(struct gm_datapath_config *config, void (*on_close)(void *context), void *context,
+                      struct reconciler **out, const char **why) MUST_USE;
+/* The flags leave the respective kernel state for the next agent. Accepts NULL. */
+void reconciler_free(struct reconciler *r, bool keep_backend, bool keep_guard);
+
+struct reconcile_outcome reconciler_apply(struct reconciler *r, const struct datapath_state *wanted);
+/* Returns the number of descriptors to poll for reading. Call reconciler_notified when one is ready. */
+size_t reconciler_fds(const struct reconciler *r, int out[HOST_MONITOR_FD_MAX]);
+void reconciler_notified(struct reconciler *r);
+/* The monotonic time of the next pass. */
+uint64_t reconciler_due_ms(const struct reconciler *r);
+
+/* NULL while no backend is open. */
+struct datapath *reconciler_backend(const struct reconciler *r);
+/* Valid until the next pass. */
+const struct topology *reconciler_snapshot(const struct reconciler *r);
+/* The backend's counters plus the guard's drops, which *drops lists by reason. */
+void reconciler_counters(struct reconciler *r, struct datapath_counter out[DP_COUNTER_COUNT],
+                         struct guard_drops *drops);
+
+#endif

@@ -1,0 +1,287 @@
+/* The reconciler on the real kernel: after any owned object is disturbed, the kernel's own listing must return
+ * to what it was. Skipped without the privileges. */
+#include "gm-agent/reconciler.h"
+
+#include "gm-agent/boot_close.h"
+#include "gm-agent/forwarding.h"
+#include "gm-agent/reconcile_pace.h"
+#include "tests/unit/gm-agent/netns.h"
+
+#define GUARD "ip quorate_gdoi0_guard"
+#define XFRM "ip quorate_gdoi0"
+
+enum { LISTING_MAX = 1 << 20, QUIET_MS = 60 };
+
+static struct gm_datapath_config config;
+static struct reconciler *reconciler;
+static struct selector acl;
+static struct tek tek;
+static struct datapath_state wanted;
+static struct reconcile_outcome outcome;
+static unsigned closes;
+
+static void on_close(void *context)
+{
+    (void)context;
+    closes++;
+}
+
+static uint64_t now_ms(void)
+{
+    return clock_mono_ms(&clock_system);
+}
+
+/* Runs one pass when it is due. Returns false if none is due within wait_ms. */
+static bool step(uint64_t wait_ms)
+{
+    const uint64_t end_ms = now_ms() + wait_ms;
+    while (now_ms() < reconciler_due_ms(reconciler)) {
+        int fds[HOST_MONITOR_FD_MAX];
+        struct pollfd polls[HOST_MONITOR_FD_MAX];
+        const size_t count = reconciler_fds(reconciler, fds);
+        for (size_t i = 0; i < count; i++)
+            polls[i] = (struct pollfd){.fd = fds[i], .events = POLLIN};
+        if (poll(polls, count, 5) > 0)
+            reconciler_notified(reconciler);
+        else if (now_ms() >= end_ms)
+            return false;
+    }
+    outcome = reconciler_apply(reconciler, &wanted);
+    return true;
+}
+
+/* Passes must cease: one that changes something causes another. */
+static void settle(void)
+{
+    for (unsigned i = 0; reconciler_due_ms(reconciler) < now_ms() + RECONCILE_PERIOD_MS * 3 / 4; i++) {
+        assert_true(i < 8);
+        assert_true(step(DEADLINE_MS));
+    }
+}
+
+static void start(enum gm_backend backend)
+{
+    const char *why;
+    if (!can_do())
+        skip();
+    assert_int_equal(unshare(CLONE_NEWNET), 0);
+    run("sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.default.addr_gen_mode=1 && ip link set lo up");
+    run("ip link add wan0 up type veth peer name far0 && ip link add lan0 up type veth peer name far1");
+    run("ip link set far0 up && ip link set far1 up && ip address add 192.168.13.1/24 dev lan0");
+    run("ip address add 10.1.13.2/24 dev wan0 && ip route add default via 10.1.13.1");
+    config = (struct gm_datapath_config){.backend = backend, .tun = "gdoi0", .wan = "wan0", .lan = {"lan0"}};
+    config.lan_count = config.threads = 1;
+    config.anchor = addr_v4(100, 127, 0, 1);
+    assert_ok(prefix_parse(&acl.src, "192.168.0.0/16"));
+    acl.dst = acl.src;
+    wanted = (struct datapath_state){.selectors = &acl, .selector_count = 1};
+    closes = 0;
+    assert_ok(reconciler_open(&config, on_close, NULL, &reconciler, &why));
+    outcome = reconciler_apply(reconciler, &wanted);
+    settle();
+    assert_ok(outcome.err);
+}
+
+static int stop(void **state)
+{
+    (void)state;
+    reconciler_free(reconciler, false, false);
+    reconciler = NULL;
+    return 0;
+}
+
+/* Sorted, and without the numbers that differ when an object is recreated. */
+static void list_kernel(char out[LISTING_MAX])
+{
+    FILE *pipe =
+        popen("{ nft -s list ruleset | sed 's/, */\\n/g; s/elements = {\\| }$//g'; ip -o xfrm policy;"
+              "  ip rule; ip route show table all; ip neigh show nud permanent; ip -o link; } |"
+              "sed -E 's/^[[:space:]]*([0-9]+:)?//; s/goto [0-9]+|state [A-Z]+|qdisc [a-z_]+//g' | sort",
+              "r");
+    assert_non_null(pipe);
+    out[fread(out, 1, LISTING_MAX - 1, pipe)] = '\0';
+    assert_int_equal(pclose(pipe), 0);
+}
+
+static void assert_repairs(const char *const *commands, size_t count)
+{
+    static char before[LISTING_MAX], after[LISTING_MAX];
+    list_kernel(before);
+    for (size_t i = 0; i < count; i++) {
+        run("%s", commands[i]);
+        const uint64_t end_ms = now_ms() + DEADLINE_MS;
+        do {
+            if (now_ms() > end_ms)
+                fail_msg("not repaired: %s", commands[i]);
+            step(QUIET_MS);
+            list_kernel(after);
+        } while (strcmp(before, after) != 0);
+    }
+    settle();
+    assert_ok(outcome.err);
+}
+
+static void the_guard_is_compared_by_content(void **state)
+{
+    static const char *const commands[] = {
+        "nft flush ruleset",
+        "nft add table " GUARD " '{ flags dormant; }'",
+        "nft chain " GUARD " after_nat '{ policy drop; }'",
+        "nft insert rule " GUARD " egress accept",
+        "nft flush chain " GUARD " egress",
+        "nft add chain " GUARD " extra '{ type filter hook forward priority 0; policy drop; }'",
+        "nft add element " GUARD " inside '{ wan0 }'",
+        "nft delete element " GUARD " inside '{ lan0 }'",
+        "nft delete table ip6 quorate_gdoi0_guard",
+        "saved=$(nft list ruleset | sed s/192.168/172.16/g) && nft flush ruleset && echo \"$saved\" | nft -f "
+        "-",
+    };
+    (void)state;
+    start(GM_BACKEND_XFRM);
+    assert_repairs(commands, ARRAY_LEN(commands));
+}
+
+static void the_xfrm_backend_is_compared_by_content(void **state)
+{
+    static const char *const commands[] = {
+        "ip xfrm policy flush",
+        "ip xfrm policy deleteall dir out",
+        "nft flush chain " XFRM " stash",
+        "nft add table " XFRM " '{ flags dormant; }'",
+        "ip route del 100.127.0.1",
+        "ip route replace 100.127.0.1 dev lan0",
+        "ip link set wan0 down && ip link set wan0 up && ip route add default via 10.1.13.1",
+    };
+    (void)state;
+    start(GM_BACKEND_XFRM);
+    assert_repairs(commands, ARRAY_LEN(commands));
+}
+
+static void the_user_backend_is_compared_by_content(void **state)
+{
+    static const char *const commands[] = {
+        "ip link del gdoi0",
+        "ip link set gdoi0 down && ip link set gdoi0 name other",
+        "ip link set gdoi0 down",
+        "ip link set gdoi0 mtu 1300",
+        "ip link set lan0 group default",
+        "ip route flush table all proto 84",
+        "ip rule flush protocol 84",
+    };
+    (void)state;
+    start(GM_BACKEND_USER);
+    assert_repairs(commands, ARRAY_LEN(commands));
+}
+
+static void lost_notifications_still_cause_a_repair(void **state)
+{
+    int fds[HOST_MONITOR_FD_MAX];
+    const int small = 1;
+    static const char *const commands[] = {
+        "for i in $(seq 100); do echo add table ip t$i\\; delete table ip t$i; done | nft -f - &&"
+        "nft flush chain " GUARD " egress"};
+    (void)state;
+    start(GM_BACKEND_XFRM);
+    for (size_t i = 0, count = reconciler_fds(reconciler, fds); i < count; i++)
+        assert_int_equal(setsockopt(fds[i], SOL_SOCKET, SO_RCVBUF, &small, sizeof(small)), 0);
+    assert_repairs(commands, 1);
+}
+
+static void sender_ids_end_with_their_backend(void **state)
+{
+    static const uint32_t sids[] = {1, 2};
+    (void)state;
+    start(GM_BACKEND_USER);
+    tek = make_tek(0x1002, ESP_AES_GCM_16);
+    wanted.in[wanted.in_count++] = wanted.out = &tek;
+    wanted.sid_bits = 8;
+    wanted.sids = &sids[0];
+    wanted.sid_count = 1;
+    assert_ok(reconciler_apply(reconciler, &wanted).err);
+    run("ip link del gdoi0");
+    outcome = reconciler_apply(reconciler, &wanted);
+    assert_true(outcome.sids_lost && outcome.err == E_FULL && closes == 1);
+    wanted.sid_count = 0;
+    outcome = reconciler_apply(reconciler, &wanted);
+    assert_true(!outcome.sids_lost && outcome.err == E_FULL);
+    wanted.sids = &sids[1];
+    wanted.sid_count = 1;
+    assert_ok(reconciler_apply(reconciler, &wanted).err);
+}
+
+static void forwarding_returns_when_every_instance_is_closed(void **state)
+{
+    (void)state;
+    start(GM_BACKEND_XFRM);
+    assert_null(outcome.obstacle);
+    assert_ok(forwarding_disable("a.conf"));
+    assert_ok(forwarding_disable("b.conf"));
+    assert_true(step(DEADLINE_MS));
+    assert_non_null(strstr(outcome.obstacle, "gm-agent close"));
+    assert_false(forwarding_restore("a.conf"));
+    assert_true(forwarding_restore("/etc/b.conf"));
+    assert_null(reconciler_apply(reconciler, &wanted).obstacle);
+    run("test $(sysctl -n net.ipv6.conf.all.forwarding) = 0 && sysctl -qw net.ipv4.ip_forward=0");
+    assert_false(forwarding_restore("a.conf"));
+    assert_non_null(strstr(reconciler_apply(reconciler, &wanted).obstacle, "is not forwarded"));
+}
+
+static void close_trusts_no_saved_ruleset(void **state)
+{
+    static const char is_open[] = "nft list set " GUARD " open | grep -q elements";
+    const struct datapath_state closed = {.closed = true};
+    start(GM_BACKEND_XFRM);
+    reconciler_free(reconciler, true, true);
+    reconciler = NULL;
+    assert_ok(boot_close(&config, &closed, false)); /* A restart. */
+    run("%s && ip xfrm policy flush", is_open);
+    assert_ok(boot_close(&config, &closed, true));
+    run("%s", is_open);
+    assert_ok(boot_close(&config, &closed, false)); /* Only the ruleset is left, as after a boot. */
+    run("! %s", is_open);
+    start(GM_BACKEND_USER);
+    assert_ok(boot_close(&config, &closed, false));
+    run("%s", is_open);
+    stop(state);
+}
+
+/* Each failed pass causes notifications, as when a device is created and deleted again. */
+static void failures_and_route_churn_are_throttled(void **state)
+{
+    struct reconcile_pace failing = {0}, churning = {0};
+    unsigned passes = 0, reads = 0;
+    (void)state;
+    for (uint64_t at_ms = 1000; at_ms < 61000; at_ms++) {
+        if (at_ms >= failing.due_ms) {
+            passes++;
+            reconcile_pace_read(&failing, false, at_ms, at_ms);
+            reconcile_pace_passed(&failing, true, HOST_LINKS, at_ms, at_ms);
+        }
+        reconcile_pace_notify(&churning, HOST_ROUTES, at_ms);
+        assert_true(churning.due_ms <= at_ms + RECONCILE_GAP_MS_MAX);
+        if (at_ms < churning.due_ms)
+            continue;
+        if (at_ms >= churning.read_due_ms) {
+            reads++;
+            reconcile_pace_read(&churning, false, at_ms - 250, at_ms);
+        }
+        reconcile_pace_passed(&churning, false, 0, at_ms, at_ms);
+    }
+    assert_in_range(passes, 60000 / RECONCILE_PERIOD_MS, 60000 / RECONCILE_PERIOD_MS + 6);
+    assert_in_range(reads, 10, 13);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_teardown(the_guard_is_compared_by_content, stop),
+        cmocka_unit_test_teardown(the_xfrm_backend_is_compared_by_content, stop),
+        cmocka_unit_test_teardown(the_user_backend_is_compared_by_content, stop),
+        cmocka_unit_test_teardown(lost_notifications_still_cause_a_repair, stop),
+        cmocka_unit_test_teardown(sender_ids_end_with_their_backend, stop),
+        cmocka_unit_test_teardown(forwarding_returns_when_every_instance_is_closed, stop),
+        cmocka_unit_test_teardown(close_trusts_no_saved_ruleset, stop),
+        cmocka_unit_test(failures_and_route_churn_are_throttled),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
