@@ -33,10 +33,11 @@ acl_entries() {
 # Of the generated flows, only these may bypass the ACL. Link-scope traffic must, and the others may if the agent lists them.
 print_exemptions() {
     local address port
-    printf 'acl deny %s\n' '0.0.0.0/0 0 224.0.0.0/24 0' '::/0 0 ff02::/16 0'
-    for port in 500 4500; do
-        for address in "$net.$active.2 0.0.0.0/0" "fd99:$active::2 ::/0"; do
-            printf 'acl exempt %s\n' "${address% *} $port ${address#* } 0" "${address#* } 0 ${address% *} $port"
+    printf 'acl deny any %s\n' '0.0.0.0/0 0 224.0.0.0/24 0' '::/0 0 ff02::/16 0'
+    for address in "$net.$active.2 0.0.0.0/0" "fd99:$active::2 ::/0"; do
+        echo "acl exempt tcp ${address#* } 0 ${address% *} 22"
+        for port in 500 4500; do
+            printf 'acl exempt udp %s\n' "${address% *} $port ${address#* } 0" "${address#* } 0 ${address% *} $port"
         done
     done
 }
@@ -58,6 +59,11 @@ find_excuse() { # FLOW FAMILY
     if is backends 'xfrm-*' && is wan1 unlisted && ! is routing single; then excuse=unlisted-uplink; fi
     # The subnet of an unlisted modem is also another site's, so neither cleartext nor ESP would arrive there.
     if [[ $1 == modem* ]]; then excuse=modem; fi
+}
+# A router without keys may also drop whatever crosses an uplink (the cause "no-keys"), and traffic of an unlisted interface
+# that no agent has seen, because it could be an uplink.
+local_flows_may_close() {
+    is lan1 late && ! is state unregistered || { is state 'boot|reboot' && { is lan macvlan || is lan1 '*unlisted'; }; }
 }
 
 # Generation.
@@ -147,7 +153,7 @@ setup_draw() { # SEED
 ip_batch() { ip -n "$NETLAB-$world$1" "${@:2}" -batch -; }
 run_in() { netlab_in "$world$1" "${@:2}"; }
 set_defaults() { # NAMESPACE SETTING...
-    run_in "$1" sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 \
+    run_in "$1" sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1 net.ipv4.tcp_fastopen=3 \
         net.ipv6.conf.{all,default}.accept_dad=0 net.ipv4.conf.{all,default}.rp_filter=0 "${@:2}"
 }
 new_namespaces() {
@@ -282,7 +288,7 @@ site_rules() {
     fi
     is firewall none || echo "table inet site {
         chain input { type filter hook input priority 0; policy drop; $input_rules; iif lo accept; ct state established,related accept
-            meta l4proto { 1, 2, 58 } accept; udp dport { 500, 4500, 4789, 7000-7999 } accept; }
+            meta l4proto { 1, 2, 58 } accept; th dport { 22, 500, 4500, 4789, 7000-7999 } accept; }
         chain forward { type filter hook forward priority 0; policy drop; $forward_rules; iifname $known oifname $known accept; }; }"
     is nat none && is snat none && ! is line internet && return
     echo 'add chain inet site nat { type nat hook postrouting priority srcnat; }'
@@ -346,7 +352,7 @@ change_router() {
     single) return ;;
     failover) echo 'link set wan0 down' | ip_batch router ;;
     ecmp) printf "route add %s metric 5 table $table nexthop via %s dev wan0 nexthop via %s dev wan1\n" \
-        192.168.192.0/19 $net.{1,2}.1 fd00:200::/24 fd99:{1,2}::1 | ip_batch router ;;
+        192.168.192.0/19 $net.{1,2}.1 fd00:203::/32 fd99:{1,2}::1 | ip_batch router ;;
     rule-from) add_rule 100 'from 192.168.1.0/24' 'from fd00:1::/64' ;;
     rule-first) add_rule 1 'from 192.168.1.0/24' 'from fd00:1::/64' ;;
     rule-iif) add_rule 100 'iif lan0' ;;
@@ -378,7 +384,7 @@ both_ways() { # NAME PLACE ADDRESS PORT PLACE ADDRESS PORT OPTION...
 }
 # The two directions have different ports, so that connection tracking does not treat one as the answer to the other.
 plan_family() {
-    local lan=192.168. dot=. uplink=$net.$active.2 unbound=0.0.0.0 group=224.0.0.102 second=2 port i ecmp=''
+    local lan=192.168. dot=. uplink=$net.$active.2 unbound=0.0.0.0 group=224.0.0.102 second=2 port i ecmp='' required=''
     [ "$family" = 4 ] || lan=fd00: dot=:: uplink=fd99:$active::2 unbound=:: group=ff02::66
     local h0=${lan}1$dot far=${lan}203$dot own=${lan}1${dot}1 outsider=${lan}250${dot}1
     ! is lan1 'routed*' || second=3
@@ -387,7 +393,7 @@ plan_family() {
     both_ways second h1 "$lan$second${dot}10" 0 host "${far}10" 0 $ecmp
     both_ways fragments h0 "${h0}11" 0 host "${far}11" 0 length=3000 $ecmp
     both_ways full-size h0 "${h0}12" 0 host "${far}12" 0 length=1500 df $ecmp
-    both_ways port-7001- h0 "${h0}10" 0 host "${far}10" 7001 $ecmp
+    both_ways port-7001 h0 "${h0}10" 0 host "${far}10" 7001 $ecmp
     flow port-7002- h0 "${h0}10" 0 host "${far}10" 7002 $ecmp
     flow request h0 "${h0}10" 0 host "${far}10" 7003 $ecmp
     flow answer host "${far}10" 7003 h0 "${h0}10" 0 answer
@@ -398,24 +404,32 @@ plan_family() {
     flow forged-own core "$outsider" 0 router "$own" 0
     flow forged-uplink core "$outsider" 0 router "$uplink" 0
     for port in 500 848 4500; do
-        both_ways "port-$port-" h0 "${h0}10" $port host "${far}10" 0 $ecmp
-        both_ways "peer-port-$port-" h0 "${h0}10" 0 host "${far}10" $port $ecmp
+        both_ways "port-$port" h0 "${h0}10" $port host "${far}10" 0 $ecmp
+        both_ways "peer-port-$port" h0 "${h0}10" 0 host "${far}10" $port $ecmp
         flow "forged-from-$port-" core "$outsider" $port h0 "${h0}10" 0
         flow "forged-to-$port-" core "$outsider" 0 h0 "${h0}10" $port
         flow "forged-own-from-$port-" core "$outsider" $port router "$own" 0
         flow "forged-uplink-from-$port-" core "$outsider" $port router "$uplink" 0
         flow "own-to-$port-" router "$own" 0 host "${far}10" $port $ecmp
     done
-    both_ways own-port-4500- router "$own" 4500 core "$outsider" 0
+    both_ways own-port-4500 router "$own" 4500 core "$outsider" 0
+    flow dhcp h0 "${h0}10" 68 host "${far}10" 67 $ecmp
+    flow dhcp-relay router "$own" 67 host "${far}10" 67 $ecmp
+    flow forged-dhcp core "$outsider" 67 h0 "${h0}10" 68
+    both_ways ssh h0 "${h0}10" 22 host "${far}10" 0 tcp $ecmp
+    flow bgp h0 "${h0}10" 0 host "${far}10" 179 tcp $ecmp
+    flow forged-ssh core "$outsider" 22 h0 "${h0}10" 22 tcp
+    flow forged-own-ssh core "$outsider" 0 router "$own" 22 tcp
+    flow forged-uplink-tcp core "$outsider" 22 router "$uplink" 0 tcp
+    flow management core "$outsider" 0 router "$uplink" 22 tcp
     both_ways ike router "$uplink" 500 core "$outsider" 0
     flow link-scope-out router "$uplink" 0 core $group 0 device=wan$((active - 1)) join=up$((active - 1))
     flow link-scope-in core "${uplink%2}1" 0 router $group 0 device=up$((active - 1)) join=wan$((active - 1))
     flow lan-own h0 "${h0}10" 0 router "$own" 0
     flow own-lan router "$own" 0 h0 "${h0}10" 0
-    # An interface that appears while no agent runs stays closed unless it is listed.
-    if is lan1 'twelfth|routed' || is state unregistered && ! is lan1 late || { is state killed && ! is lan1 late; }; then i=required; else i=''; fi
-    both_ways local h0 "${h0}10" 0 h1 "${lan}2${dot}10" 0 $i
-    is switch none || flow switched h0 "${lan}70${dot}1" 0 h1 "${lan}70${dot}2" 0 required
+    local_flows_may_close || required=required
+    both_ways local h0 "${h0}10" 0 h1 "${lan}2${dot}10" 0 $required
+    is switch none || flow switched h0 "${lan}70${dot}1" 0 h1 "${lan}70${dot}2" 0 required switched
     if ! is queues none; then
         flow class-by-dscp h0 "${h0}10" 0 host "${far}10" 0 dscp=34 "class=0x1$family" $ecmp
         flow class-by-mark h0 "${h0}10" 0 host "${far}10" 7004 "class=0x2$family" $ecmp
@@ -448,13 +462,10 @@ plan_ipv4_extras() {
 }
 
 print_plan() {
-    local entries entry action protocol rest family
+    local entries family
     print_exemptions
     acl_entries "${setup[acl]}"
-    for entry in "${entries[@]}"; do
-        action=${entry%% *} rest=${entry#* } protocol=${rest%% *}
-        [[ $protocol != @(any|udp) ]] || echo "acl $action ${rest#* }"
-    done
+    printf 'acl %s\n' "${entries[@]}"
     is vrf none || echo 'vrf red'
     for family in 6 4; do plan_family; done
     plan_ipv4_extras
@@ -591,7 +602,7 @@ find_nft_objects() { # KIND
         '}') chain='' ;;
         *'# handle '*) [ "$1" != rule ] || [ "$table" = 'inet site' ] || [ -z "$chain" ] || objects+=("delete rule $table $chain handle ${line##* } # ${line% # *}") ;;
         esac
-    done <<< "$(netlab_in router nft -a list ruleset)"
+    done <<< "$(netlab_in router nft -a list ruleset 2> /dev/null)"
 }
 
 find_ipsec_objects() { # policy|state
@@ -622,7 +633,7 @@ find_disturbances() { # KIND
     case $1 in
     flush) tool=(nft -f -) objects=("flush ruleset; $(site_rules)") ;;
     saved) tool=(nft -f -)
-        is history saved || netlab_in router nft list ruleset > "$NETLAB_DIR/saved.nft"
+        is history saved || netlab_in router nft list ruleset 2> /dev/null > "$NETLAB_DIR/saved.nft"
         objects=("flush ruleset; include \"$NETLAB_DIR/saved.nft\"") ;;
     table | chain | rule | element) tool=(nft -f -); find_nft_objects "$1" ;;
     route | routes) added_lines ip "-$family" route show table all
@@ -687,13 +698,14 @@ set_group_mode() { # [RECEIVE_ONLY_ACL]
 has_direction() { [[ $("$NETLAB_BIN/gm-agent" -s "$NETLAB_DIR/$1.sock" show crypto gdoi) =~ Direction\ *:\ $2 ]]; }
 await_direction() { netlab_wait 20 has_direction router "$1" && netlab_wait 20 has_direction far "$1" || complain "the direction is not $1"; }
 
-# Traffic starts in receive-only mode. Once the agents report encryption, they have five seconds to end the cleartext.
+# Flows are established in receive-only mode. Once the agents report encryption, they have five seconds to end the cleartext.
 roll_out() {
     local stage='after receive-only mode'
     set_group_mode "${setup[acl]}"
-    await_direction 'Inbound Only' && ask start all && ask judge open 100 > /dev/null
+    await_direction 'Inbound Only' && { ask judge open 100 > /dev/null || true; }
+    local reached=$?
     set_group_mode
-    await_direction Both && recovers && ask forget
+    await_direction Both && ((reached == 0)) && recovers && ask forget
 }
 
 # Earlier boots leave a ruleset that was saved in receive-only mode, and the stored ACL.
@@ -702,7 +714,7 @@ make_history() {
     boot_router || return
     if is history saved; then
         write_router_conf 'direction = "receive-only";'
-        register && netlab_in router nft list ruleset > "$NETLAB_DIR/saved.nft" || return
+        register && netlab_in router nft list ruleset 2> /dev/null > "$NETLAB_DIR/saved.nft" || return
         stop_now router USR2
         write_router_conf
         rm -f "$NETLAB_DIR/router.state"
@@ -722,7 +734,7 @@ reach_state() {
     unregistered)
         echo "route add blackhole $server table $table" | ip_batch router
         start_agent router && await 10 logged router GM_CM_ATTACH ;;
-    *) register && ask start all && { ! is history rollout || { ask leaks && roll_out; }; } ;;
+    *) register && ask start all ;;
     esac || return
     if is state restarting; then stop_now router USR2; register || return; fi
     if is state killed; then stop_now router KILL; fi
@@ -748,6 +760,7 @@ judge_running() {
     done
     [ -z "$patterns" ] || names_a_cause "${patterns#|}" || return
     ! is routing ecmp || [ -n "$patterns" ] || ask spread || return
+    ! is history rollout || roll_out || return
     disturb_router && { ! is queues bulk || [ -n "${closed_by[masquerade]:-}" ] || has_failed || ask bulk; }
 }
 

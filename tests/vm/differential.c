@@ -1,4 +1,4 @@
-/* differential.c - sends the same UDP flows through a router without gm-agent and through its twin with
+/* differential.c - sends the same flows through a router without gm-agent and through its twin with
  * gm-agent, and judges the difference. tests/lib/router_setups.sh builds the routers and drives this program.
  *
  *   differential PLAIN_PREFIX AGENT_PREFIX STATUS_SOCKET PACE_MS
@@ -19,6 +19,7 @@
 #include <linux/pkt_sched.h>
 #include <linux/rtnetlink.h>
 #include <net/if.h>
+#include <netinet/tcp.h>
 #include <sched.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -33,7 +34,7 @@
 #define MARKER "SECRET!!"
 
 enum {
-    FLOW_MAX = 192,
+    FLOW_MAX = 256,
     ACL_MAX = 32,
     WORD_MAX = 16,
     NAME_LEN = 48,
@@ -42,8 +43,9 @@ enum {
     CLASS_MAX = 256,
     SOCKET_MAX = 4 * FLOW_MAX,
     FIRST_PORT = 7100,
-    BLOCK_LEN = 16,    /* The AES block, to which ESP pads. */
-    ESP_OVERHEAD = 40, /* The header, IV and ICV of aes256-sha256. */
+    BLOCK_LEN = 16,     /* The AES block, to which ESP pads. */
+    ESP_OVERHEAD = 40,  /* The header, IV and ICV of aes256-sha256. */
+    SYN_EXTRA_LEN = 32, /* By which the header of a SYN exceeds that of UDP. */
     SMALL_LEN = 160,
     LARGE_LEN = 1200,
     ROUND_MS_MAX = 200,
@@ -71,6 +73,7 @@ struct selector {
 
 struct entry {
     enum action action;
+    bool udp, tcp;
     struct selector source, destination;
 };
 
@@ -94,7 +97,7 @@ struct flow {
     char name[NAME_LEN], from[NAME_LEN], to[NAME_LEN], device[NAME_LEN], join[NAME_LEN], excuse[NAME_LEN];
     struct endpoint source, destination;
     unsigned length, dscp, queue_class;
-    bool dont_fragment, tunnel, any_uplink, required, bulk;
+    bool tcp, dont_fragment, tunnel, any_uplink, required, switched, bulk;
     struct flow *request; /* The flow that this one answers. */
     int sender[NETWORKS], receiver[NETWORKS];
     struct endpoint peer[NETWORKS]; /* Where an answer to this flow goes. */
@@ -111,6 +114,7 @@ static struct {
     int fd;
     enum network network;
     const char *place; /* NULL for the packet socket. */
+    bool listens;
 } sockets[SOCKET_MAX];
 static unsigned acl_count, flow_count, socket_count, epoch;
 static const char *prefix[NETWORKS], *status_socket;
@@ -174,7 +178,7 @@ static const char *address_text(const struct endpoint *at)
                      texts[next++ % 4], INET6_ADDRSTRLEN);
 }
 
-/* The ACL matcher. All flows are UDP, so the script passes only the entries that can match UDP. */
+/* The ACL matcher. */
 
 static bool selects(const struct selector *selector, const struct endpoint *at)
 {
@@ -184,19 +188,19 @@ static bool selects(const struct selector *selector, const struct endpoint *at)
     return is_ipv4(&selector->at) == is_ipv4(at) && (selector->at.port == 0 || selector->at.port == at->port);
 }
 
-static const struct entry *acl_find(const struct endpoint *source, const struct endpoint *destination,
-                                    bool exemptions)
+static const struct entry *acl_find(bool tcp, const struct endpoint *source,
+                                    const struct endpoint *destination, bool exemptions)
 {
     for (const struct entry *entry = acl; entry < acl + acl_count; entry++)
-        if ((entry->action == EXEMPT) == exemptions && selects(&entry->source, source) &&
-            selects(&entry->destination, destination))
+        if ((entry->action == EXEMPT) == exemptions && (tcp ? entry->tcp : entry->udp) &&
+            selects(&entry->source, source) && selects(&entry->destination, destination))
             return entry;
     return NULL;
 }
 
-static bool acl_protects(const struct endpoint *source, const struct endpoint *destination)
+static bool acl_protects(bool tcp, const struct endpoint *source, const struct endpoint *destination)
 {
-    const struct entry *entry = acl_find(source, destination, false);
+    const struct entry *entry = acl_find(tcp, source, destination, false);
     return entry != NULL && entry->action == PERMIT;
 }
 
@@ -229,9 +233,9 @@ static void classify(struct flow *flow)
     if (is_local(flow))
         return;
     flow->is_protected =
-        (!flow->tunnel && !is_unbound(flow) && acl_protects(&flow->source, &flow->destination)) ||
-        (plain->wire == CLEARTEXT && acl_protects(&plain->source, &plain->destination));
-    const struct entry *entry = acl_find(&flow->source, &flow->destination, true);
+        (!flow->tunnel && !is_unbound(flow) && acl_protects(flow->tcp, &flow->source, &flow->destination)) ||
+        (plain->wire == CLEARTEXT && acl_protects(flow->tcp, &plain->source, &plain->destination));
+    const struct entry *entry = acl_find(flow->tcp, &flow->source, &flow->destination, true);
     flow->may_be_exempt = entry != NULL;
     if (entry != NULL)
         flow->exempt_port = entry->source.at.port != 0 ? entry->source.at.port : entry->destination.at.port;
@@ -255,15 +259,15 @@ static void set_option(int fd, int level, int name, int value)
         err(2, "socket option %d of level %d", name, level);
 }
 
-static int watch(int fd, enum network network, const char *place)
+static void watch(int fd, enum network network, const char *place, bool listens)
 {
     struct epoll_event event = {.events = EPOLLIN, .data.u32 = socket_count};
     if (socket_count == SOCKET_MAX || epoll_ctl(poller, EPOLL_CTL_ADD, fd, &event) != 0)
         err(2, "cannot watch a socket");
     sockets[socket_count].fd = fd;
     sockets[socket_count].network = network;
+    sockets[socket_count].listens = listens;
     sockets[socket_count++].place = place;
-    return fd;
 }
 
 static struct sockaddr_in6 socket_address(const struct endpoint *at)
@@ -272,10 +276,19 @@ static struct sockaddr_in6 socket_address(const struct endpoint *at)
         .sin6_family = AF_INET6, .sin6_addr = at->address, .sin6_port = htons((uint16_t)at->port)};
 }
 
-static int open_udp(enum network network, const char *place, const char *device, const struct endpoint *at)
+/* TCP uses Fast Open without a cookie, so that a SYN carries the payload and each direction can be tested alone. */
+static int open_socket(enum network network, const char *place, const char *device, const struct endpoint *at,
+                       bool tcp)
 {
+    static const struct linger reset = {.l_onoff = 1};
     enter(network, place);
-    int fd = socket(AF_INET6, SOCK_DGRAM | SOCK_NONBLOCK, 0);
+    int fd = socket(AF_INET6, (tcp ? SOCK_STREAM : SOCK_DGRAM) | SOCK_NONBLOCK, 0);
+    if (tcp) {
+        set_option(fd, SOL_SOCKET, SO_REUSEPORT, 1);
+        set_option(fd, IPPROTO_TCP, TCP_FASTOPEN_NO_COOKIE, 1);
+        setsockopt(fd, SOL_SOCKET, SO_LINGER, &reset, sizeof(reset));
+    }
+    set_option(fd, IPPROTO_IPV6, IPV6_AUTOFLOWLABEL, 0);
     set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
     set_option(fd, IPPROTO_IP, IP_FREEBIND, 1); /* The address may be added later. */
     set_option(fd, IPPROTO_IP, IP_RECVTOS, 1);
@@ -286,7 +299,7 @@ static int open_udp(enum network network, const char *place, const char *device,
     if (setsockopt(fd, SOL_SOCKET, SO_BINDTODEVICE, device, (socklen_t)strlen(device)) != 0 ||
         bind(fd, (struct sockaddr *)&address, sizeof(address)) != 0)
         err(2, "cannot bind to %s port %u in %s", address_text(at), at->port, place);
-    return watch(fd, network, place);
+    return fd;
 }
 
 static void join_group(int fd, const struct flow *flow)
@@ -305,18 +318,26 @@ static void open_flow(struct flow *flow, enum network network)
         flow->sender[network] = flow->request->receiver[network];
         return;
     }
-    int fd = flow->sender[network] = open_udp(network, flow->from, flow->device, &flow->source);
+    int fd = flow->receiver[network] =
+        open_socket(network, flow->to, flow->join, &flow->destination, flow->tcp);
+    if (flow->tcp) {
+        set_option(fd, IPPROTO_TCP, TCP_FASTOPEN, SOMAXCONN);
+        listen(fd, SOMAXCONN);
+    }
+    watch(fd, network, flow->to, flow->tcp);
+    if (flow->join[0] != '\0')
+        join_group(fd, flow);
+    if (flow->tcp)
+        return;
+    fd = flow->sender[network] = open_socket(network, flow->from, flow->device, &flow->source, false);
+    watch(fd, network, flow->from, false);
     set_option(fd, IPPROTO_IP, IP_TOS, (int)flow->dscp << 2);
     set_option(fd, IPPROTO_IPV6, IPV6_TCLASS, (int)flow->dscp << 2);
     set_option(fd, IPPROTO_IP, IP_MULTICAST_TTL, 8);
     set_option(fd, IPPROTO_IP, IP_MTU_DISCOVER, flow->dont_fragment ? IP_PMTUDISC_DO : IP_PMTUDISC_DONT);
     set_option(fd, IPPROTO_IPV6, IPV6_DONTFRAG, flow->dont_fragment);
-    set_option(fd, IPPROTO_IPV6, IPV6_AUTOFLOWLABEL, 0);
     if (flow->bulk) /* Queued packets are charged to this socket. */
         set_option(fd, SOL_SOCKET, SO_SNDBUFFORCE, 64 << 20);
-    flow->receiver[network] = open_udp(network, flow->to, flow->join, &flow->destination);
-    if (flow->join[0] != '\0')
-        join_group(flow->receiver[network], flow);
 }
 
 static void open_network(enum network network)
@@ -325,7 +346,7 @@ static void open_network(enum network network)
     int fd = wire_socket[network] = socket(AF_PACKET, SOCK_DGRAM | SOCK_NONBLOCK, htons(ETH_P_ALL));
     set_option(fd, SOL_SOCKET, SO_RCVBUFFORCE, 8 << 20);
     set_option(fd, SOL_PACKET, PACKET_IGNORE_OUTGOING, 1);
-    watch(fd, network, NULL);
+    watch(fd, network, NULL, false);
     enter(network, "router");
     route_socket[network] = socket(AF_NETLINK, SOCK_RAW, NETLINK_ROUTE);
     EACH_FLOW(flow)
@@ -346,6 +367,12 @@ static void send_flow(const struct flow *flow, enum network network)
         payload[i] = stamp;
     struct sockaddr_in6 address = socket_address(to);
     size_t len = flow->length - (is_ipv4(to) ? 28 : 48);
+    if (flow->tcp) {
+        int fd = open_socket(network, flow->from, flow->device, &flow->source, true);
+        sendto(fd, payload, len - SYN_EXTRA_LEN, MSG_FASTOPEN, (struct sockaddr *)&address, sizeof(address));
+        close(fd);
+        return;
+    }
     while (sendto(flow->sender[network], payload, len, 0, (struct sockaddr *)&address, sizeof(address)) < 0 &&
            errno == EMSGSIZE && len > LARGE_LEN)
         len -= 2;
@@ -421,7 +448,7 @@ static bool observe_wire(enum network network)
         return true;
     if (marked != NULL && network == AGENT)
         COPY(flow->leaked_on, device.ifr_name);
-    if (marked != NULL && protocol != IPPROTO_UDP)
+    if (marked != NULL && protocol != IPPROTO_UDP && protocol != IPPROTO_TCP)
         return true;
     struct observation *seen = &flow->seen[network];
     seen->wire = marked != NULL ? CLEARTEXT : ESP;
@@ -434,13 +461,17 @@ static bool observe_wire(enum network network)
     return true;
 }
 
-static bool observe_delivery(int fd, enum network network, const char *place)
+static bool observe_delivery(int fd, enum network network, const char *place, bool listens)
 {
-    struct sockaddr_in6 from;
-    struct cmsghdr control[4];
+    struct sockaddr_in6 from = {0};
+    socklen_t from_len = sizeof(from);
+    struct cmsghdr control[4] = {0};
     struct iovec data = {buffer, BUFFER_LEN};
     struct msghdr message = {&from, sizeof(from), &data, 1, control, sizeof(control), 0};
-    ssize_t len = recvmsg(fd, &message, 0);
+    int connection = listens ? accept4(fd, (struct sockaddr *)&from, &from_len, SOCK_NONBLOCK) : -1;
+    ssize_t len = connection >= 0 ? recv(connection, buffer, BUFFER_LEN, 0) : recvmsg(fd, &message, 0);
+    if (connection >= 0)
+        close(connection);
     struct flow *flow = len > 0 ? stamped_flow((size_t)len) : NULL;
     if (flow == NULL || !equal(flow->to, place))
         return len >= 0;
@@ -466,9 +497,9 @@ static bool observe(int wait_ms)
         if (n == SOCKET_MAX)
             has_command = true;
         else
-            while (sockets[n].place == NULL
-                       ? observe_wire(sockets[n].network)
-                       : observe_delivery(sockets[n].fd, sockets[n].network, sockets[n].place))
+            while (sockets[n].place == NULL ? observe_wire(sockets[n].network)
+                                            : observe_delivery(sockets[n].fd, sockets[n].network,
+                                                               sockets[n].place, sockets[n].listens))
                 continue;
     }
     return has_command;
@@ -537,7 +568,8 @@ static bool is_exempt(const struct flow *flow)
 static const char *broken_secrecy(const struct flow *flow)
 {
     static char text[TEXT_LEN];
-    bool is_secret = is_local(flow) ? acl_protects(&flow->source, &flow->destination) : flow->is_protected;
+    bool is_secret =
+        is_local(flow) ? acl_protects(flow->tcp, &flow->source, &flow->destination) : flow->is_protected;
     if (!is_secret || is_exempt(flow))
         return NULL;
     snprintf(text, sizeof(text), "LEAK: cleartext on %s", flow->leaked_on);
@@ -554,8 +586,8 @@ static bool has_right_source(const struct flow *flow, const struct endpoint *pla
     if (flow->seen[AGENT].wire != ESP)
         return false;
     if (is_unbound(flow))
-        return acl_protects(got, &flow->destination);
-    return same_address(got, &flow->source) && acl_protects(got, &flow->destination) &&
+        return acl_protects(flow->tcp, got, &flow->destination);
+    return same_address(got, &flow->source) && acl_protects(flow->tcp, got, &flow->destination) &&
            (!flow->required || is_inbound(flow));
 }
 
@@ -574,7 +606,8 @@ static const char *difference(const struct flow *flow)
     unsigned wire = encrypted ? ESP : plain->wire;
     if (got->wire != wire)
         return DIFFERS("%s on the wire instead of %s", forms[got->wire], forms[wire]);
-    if (!equal(got->uplink, plain->uplink) && !(encrypted && flow->any_uplink))
+    bool is_rerouted = flow->any_uplink || (is_unbound(flow) && !same_address(&got->source, &plain->source));
+    if (!equal(got->uplink, plain->uplink) && !(encrypted && is_rerouted))
         return DIFFERS("uses %s instead of %s", got->uplink, plain->uplink);
     if (wire != NOTHING && !has_right_source(flow, &plain->source, &got->source))
         return DIFFERS("has source %s instead of %s", address_text(&got->source),
@@ -662,8 +695,8 @@ static void check_trace(const struct flow *flow)
         snprintf(ingress, sizeof(ingress), "esp 0x%08X", got->spi);
         result = "opened";
     }
-    snprintf(command, sizeof(command), "trace %s udp %s %u %s %u", ingress, address_text(&source),
-             source.port, address_text(&destination), destination.port);
+    snprintf(command, sizeof(command), "trace %s %s %s %u %s %u", ingress, flow->tcp ? "tcp" : "udp",
+             address_text(&source), source.port, address_text(&destination), destination.port);
     const char *line = strstr(ask_agent(command), "Verdict: ");
     if (line == NULL || sscanf(line, "Verdict: %47[a-z]", verdict) != 1 || !equal(verdict, result))
         printf("fault %s is %s, but \"%s\" says %s\n", flow->name, result, command, verdict);
@@ -678,14 +711,15 @@ static struct selector selector_parse(char *network, const char *port)
     return selector;
 }
 
-/* acl permit|deny|exempt SOURCE PORT DESTINATION PORT */
+/* acl permit|deny|exempt PROTOCOL SOURCE PORT DESTINATION PORT */
 static void add_entry(char **word)
 {
     if (acl_count == ACL_MAX)
         errx(2, "too many ACL entries");
     enum action action = equal(word[0], "permit") ? PERMIT : equal(word[0], "deny") ? DENY : EXEMPT;
-    acl[acl_count++] =
-        (struct entry){action, selector_parse(word[1], word[2]), selector_parse(word[3], word[4])};
+    bool any = equal(word[1], "any");
+    acl[acl_count++] = (struct entry){action, any || equal(word[1], "udp"), any || equal(word[1], "tcp"),
+                                      selector_parse(word[2], word[3]), selector_parse(word[4], word[5])};
 }
 
 static void set_flow_option(struct flow *flow, char *value)
@@ -693,9 +727,11 @@ static void set_flow_option(struct flow *flow, char *value)
     const char *name = strsep(&value, "=");
     if (value == NULL) {
         flow->dont_fragment |= equal(name, "df");
+        flow->tcp |= equal(name, "tcp");
         flow->tunnel |= equal(name, "tunnel");
         flow->any_uplink |= equal(name, "ecmp");
         flow->required |= equal(name, "required");
+        flow->switched |= equal(name, "switched");
         flow->bulk |= equal(name, "bulk");
         if (equal(name, "answer"))
             flow->request = flow - 1;
@@ -720,10 +756,12 @@ static void set_flow_option(struct flow *flow, char *value)
  *   device=D, join=D  the sender's interface, and the one on which the receiver joins the multicast group
  *   length=N, dscp=N  the IP length and DSCP; with df, the sender does not fragment
  *   class=N           the tc class that only this flow uses
+ *   tcp               is a TCP SYN with payload instead of a UDP datagram
  *   answer            goes back to where the preceding flow came from
  *   tunnel            is encapsulated before the uplink, so the ACL applies to the outer header
  *   ecmp              has several next hops, and a hash over ESP may choose another one
  *   required          keeps its source NAT or, if it is local, also works while the router is closed
+ *   switched          crosses a bridge, so trace does not apply
  *   excuse=CAUSE      may fail closed
  *   bulk              is sent only by the command "bulk" */
 static void add_flow(char **word)
@@ -798,7 +836,8 @@ static void judge(char **word)
     EACH_FLOW(flow)
     {
         const char *text = flow->bulk ? NULL : difference(flow);
-        if (text == NULL && !flow->bulk && equal(word[0], "traced") && flow->excuse[0] == '\0')
+        if (text == NULL && !flow->bulk && !flow->switched && equal(word[0], "traced") &&
+            flow->excuse[0] == '\0')
             check_trace(flow);
         if (text == NULL || (closed && fails_closed(flow) && !(flow->required && is_local(flow))))
             continue;
@@ -871,7 +910,7 @@ static const struct {
     unsigned arguments;
     bool answers;
 } commands[] = {
-    {"acl", add_entry, 5, false},        {"flow", add_flow, 7, false},      {"vrf", set_vrf, 1, false},
+    {"acl", add_entry, 6, false},        {"flow", add_flow, 7, false},      {"vrf", set_vrf, 1, false},
     {"baseline", run_baseline, 0, true}, {"start", start_traffic, 1, true}, {"forget", forget_leaks, 0, true},
     {"judge", judge, 2, true},           {"leaks", report_leaks, 0, true},  {"spread", check_spread, 0, true},
     {"bulk", run_bulk, 0, true},
