@@ -590,18 +590,22 @@ added_lines() { # COMMAND...: sets "objects".
     done <<< "$(netlab_in router "$@")"
 }
 
+# JSON can name every table, while the text syntax cannot.
 find_nft_objects() { # KIND
-    local line table='' chain='' set='' element
+    local line kind command family table='' name='' in=''
     while read -r line; do
+        kind=''
         case $line in
-        'table '*) table=${line#table } table=${table%% \{*} chain='' set=''; [ "$1" != table ] || [ "$table" = 'inet site' ] || objects+=("delete table $table") ;;
-        'chain '*) chain=${line#chain } chain=${chain%% *} set=''; [ "$1" != chain ] || [ "$table" = 'inet site' ] || objects+=("flush chain $table $chain") ;;
-        'set '* | 'map '*) set=${line#* } set=${set%% *} chain='' ;;
-        'elements = { '*) element=${line#*\{ } element=${element%%[,\}]*}
-            [ "$1" != element ] || [ "$table" = 'inet site' ] || objects+=("delete element $table $set { ${element%% : *} }") ;;
-        '}') chain='' ;;
-        *'# handle '*) [ "$1" != rule ] || [ "$table" = 'inet site' ] || [ -z "$chain" ] || objects+=("delete rule $table $chain handle ${line##* } # ${line% # *}") ;;
+        'table '*) line=${line#table } family=${line%% *} table=${line#* } table=${table% \{*} name=''
+            in="\"family\":\"$family\",\"table\":\"$table\""
+            kind=table command="{\"delete\":{\"table\":{\"family\":\"$family\",\"name\":\"$table\"}}}" ;;
+        'chain '*) name=${line#chain } name=${name% \{*} kind=chain command="{\"flush\":{\"chain\":{$in,\"name\":\"$name\"}}}" ;;
+        *'{ # handle '*) name=${line#* } name=${name% \{*} ;;
+        'elements = { '*) line=${line#*\{ } kind=element command="delete element $family $table $name { ${line%%[,\}]*} }" ;;
+        *'# handle '*) kind=rule command="{\"delete\":{\"rule\":{$in,\"chain\":\"$name\",\"handle\":${line##* }}}}" ;;
         esac
+        [ "$kind" = "$1" ] && [ "$table" != site ] || continue
+        if [ "$kind" = element ]; then objects+=("$command"); else objects+=("{\"nftables\":[$command]}"); fi
     done <<< "$(netlab_in router nft -a list ruleset 2> /dev/null)"
 }
 
@@ -635,7 +639,8 @@ find_disturbances() { # KIND
     saved) tool=(nft -f -)
         is history saved || netlab_in router nft list ruleset 2> /dev/null > "$NETLAB_DIR/saved.nft"
         objects=("flush ruleset; include \"$NETLAB_DIR/saved.nft\"") ;;
-    table | chain | rule | element) tool=(nft -f -); find_nft_objects "$1" ;;
+    table | chain | rule) tool=(nft -j -f -); find_nft_objects "$1" ;;
+    element) tool=(nft -f -); find_nft_objects element ;;
     route | routes) added_lines ip "-$family" route show table all
         objects=("${objects[@]/#/route delete }") objects=("${objects[@]/ linkdown/}")
         [ "$1" = route ] || printf -v objects '%s\n' "${objects[@]}"
