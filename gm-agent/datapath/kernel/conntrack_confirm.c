@@ -7,10 +7,13 @@
 #include <linux/netfilter/nf_conntrack_tcp.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
+#include <netinet/ip_icmp.h>
+#include <stdio.h>
+#include <string.h>
 
 enum {
-    CONNECTION_MAX = 1024,
-    REQUEST_MAX = 4 * CONNECTION_MAX,
+    REQUEST_MAX = 4 * CONNTRACK_DESCRIPTION_MAX,
+    ICMP_ID_AT = 4,
     TIMEOUT_S = 30, /* The next packet sets the protocol's own timeout. */
 };
 
@@ -111,7 +114,7 @@ err_t conntrack_confirm(struct netlink_socket *netfilter, uint8_t family, struct
     const uint32_t status = read_u32(&status_field);
     if (connection.len == 0 || (status & IPS_CONFIRMED) != 0)
         return E_OK;
-    if (connection.len > CONNECTION_MAX)
+    if (connection.len > CONNTRACK_DESCRIPTION_MAX)
         return E_LIMIT;
     _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX] = {0};
     struct request r = {.message = mnl_nlmsg_put_header(buffer)};
@@ -135,4 +138,64 @@ err_t conntrack_confirm(struct netlink_socket *netfilter, uint8_t family, struct
     mnl_attr_put_u32(r.message, CTA_TIMEOUT, htonl(TIMEOUT_S));
     const err_t err = netlink_socket_request(netfilter, r.message);
     return err == E_EXISTS ? E_OK : err;
+}
+
+bool conntrack_is_active(void)
+{
+    FILE *count = fopen("/proc/sys/net/netfilter/nf_conntrack_count", "re");
+    if (count == NULL)
+        return false;
+    const int first = fgetc(count);
+    fclose(count);
+    return first != '0' && first != EOF;
+}
+
+/* For ICMP, the identifier is taken from the source. */
+static void put_tuple(struct nlmsghdr *message, uint16_t type, uint8_t protocol,
+                      const struct conntrack_source *from, const struct conntrack_source *to)
+{
+    struct nlattr *tuple = mnl_attr_nest_start(message, type),
+                  *part = mnl_attr_nest_start(message, CTA_TUPLE_IP);
+    mnl_attr_put(message, CTA_IP_V4_SRC, sizeof(from->address), from->address);
+    mnl_attr_put(message, CTA_IP_V4_DST, sizeof(to->address), to->address);
+    mnl_attr_nest_end(message, part);
+    part = mnl_attr_nest_start(message, CTA_TUPLE_PROTO);
+    mnl_attr_put_u8(message, CTA_PROTO_NUM, protocol);
+    if (protocol == IPPROTO_ICMP) {
+        mnl_attr_put(message, CTA_PROTO_ICMP_ID, sizeof(from->port), from->port);
+        mnl_attr_put_u8(message, CTA_PROTO_ICMP_TYPE, type == CTA_TUPLE_ORIG ? ICMP_ECHO : ICMP_ECHOREPLY);
+        mnl_attr_put_u8(message, CTA_PROTO_ICMP_CODE, 0);
+    } else {
+        mnl_attr_put(message, CTA_PROTO_SRC_PORT, sizeof(from->port), from->port);
+        mnl_attr_put(message, CTA_PROTO_DST_PORT, sizeof(to->port), to->port);
+    }
+    mnl_attr_nest_end(message, part);
+    mnl_attr_nest_end(message, tuple);
+}
+
+struct bytes conntrack_describe(uint8_t buffer[CONNTRACK_DESCRIPTION_MAX], const struct ip_packet *packet,
+                                const struct conntrack_source *before_nat)
+{
+    const bool icmp = packet->protocol == IPPROTO_ICMP;
+    struct reader ports = reader_over(bytes_slice(packet->whole, packet->header_len, packet->whole.len));
+    struct conntrack_source source = {0}, destination = {0};
+    memcpy(source.address, packet->src.bytes, sizeof(source.address));
+    memcpy(destination.address, packet->dst.bytes, sizeof(destination.address));
+    read_skip(&ports, icmp ? ICMP_ID_AT : 0);
+    read_into(&ports, source.port, sizeof(source.port));
+    read_into(&ports, destination.port, sizeof(destination.port));
+    if (icmp)
+        memcpy(destination.port, source.port, sizeof(source.port));
+    struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
+    put_tuple(message, CTA_TUPLE_ORIG, packet->protocol, before_nat, &destination);
+    put_tuple(message, CTA_TUPLE_REPLY, packet->protocol, &destination, &source);
+    mnl_attr_put_u32(message, CTA_STATUS, htonl(IPS_SRC_NAT));
+    if (packet->protocol == IPPROTO_TCP) {
+        struct nlattr *info = mnl_attr_nest_start(message, CTA_PROTOINFO);
+        struct nlattr *fields = mnl_attr_nest_start(message, CTA_PROTOINFO_TCP);
+        mnl_attr_put_u8(message, CTA_PROTOINFO_TCP_STATE, TCP_CONNTRACK_SYN_SENT);
+        mnl_attr_nest_end(message, fields);
+        mnl_attr_nest_end(message, info);
+    }
+    return (struct bytes){mnl_nlmsg_get_payload(message), mnl_nlmsg_get_payload_len(message)};
 }

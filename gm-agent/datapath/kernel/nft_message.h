@@ -94,6 +94,8 @@ void nft_store_payload(struct nft_batch *b, uint32_t base, uint32_t offset, uint
 /* Loads from an IPv6 extension header; the rule ends if the packet has none of this type. */
 void nft_load_extension(struct nft_batch *b, uint8_t type, uint32_t offset, uint32_t len, uint32_t reg);
 void nft_load_ct(struct nft_batch *b, uint32_t key, uint32_t reg);
+/* Loads a field of the connection's original direction. */
+void nft_load_ct_original(struct nft_batch *b, uint32_t key, uint32_t reg);
 void nft_load_rt(struct nft_batch *b, uint32_t key, uint32_t reg);
 void nft_load_xfrm_reqid(struct nft_batch *b, bool outbound, uint32_t reg);
 void nft_mask(struct nft_batch *b, uint32_t reg, const void *mask, uint32_t len);

@@ -221,19 +221,28 @@ static err_t follow_uplinks(struct user_datapath *dp, const struct datapath_stat
     return err;
 }
 
+err_t user_steer(struct user_datapath *dp)
+{
+    struct steering_limits limits;
+    user_mtu_limits(dp, &limits);
+    return steering_apply(dp->steering,
+                          &(struct steering_input){.config = dp->config,
+                                                   .topology = dp->topology,
+                                                   .rules = &dp->rules,
+                                                   .limits = &limits,
+                                                   .devices = {dp->tun_index, dp->filter_index, dp->ipv6},
+                                                   .catches = dp->catches});
+}
+
 /* The queues come first, because the routing rules may leave traffic to them. */
 static err_t divert(struct user_datapath *dp, const struct datapath_state *state, const char **why)
 {
-    struct steering_limits limits;
-    struct steering_input input = {.config = dp->config,
-                                   .topology = dp->topology,
-                                   .rules = state->rules,
-                                   .limits = &limits,
-                                   .devices = {dp->tun_index, dp->filter_index, dp->ipv6}};
     const err_t queues =
-        dp->table != NULL ? queue_table_apply(dp->table, state, dp->ipv6, &input.catches) : E_OK;
-    user_mtu_limits(dp, &limits);
-    const err_t rules = steering_apply(dp->steering, &input);
+        dp->table != NULL ? queue_table_apply(dp->table, state, dp->ipv6, &dp->catches) : E_OK;
+    dp->rules.count = 0;
+    for (size_t i = 0; i < state->rules->count; i++)
+        policy_list_add(&dp->rules, &state->rules->entries[i]);
+    const err_t rules = user_steer(dp);
     if (rules != E_OK || queues != E_OK)
         *why = rules != E_OK ? "the kernel rejected the routing policy rules"
                              : "the kernel rejected the nftables rules for the packet queues";

@@ -35,7 +35,6 @@ static uint32_t inner_mtu(const struct user_datapath *dp, uint8_t family, uint32
     return family == AF_INET6 && inner < IP6_MTU_MIN ? IP6_MTU_MIN : (uint32_t)inner;
 }
 
-/* The next apply turns it into a route. */
 static void take(void *context, const struct path_mtu_hint *hint)
 {
     struct user_datapath *dp = context;
@@ -44,17 +43,27 @@ static void take(void *context, const struct path_mtu_hint *hint)
     if (hint->dst.family == AF_INET6 && esp_path_inner_mtu(&dp->path, AF_INET6, hint->mtu) < IP6_MTU_MIN)
         tell_too_narrow(dp, hint);
     path_mtu_log(hint, inner_mtu(dp, hint->dst.family, hint->mtu), E_OK);
-    dp->base.stale = true;
+    dp->learned_mtu = true;
+}
+
+static bool learn_from(struct user_datapath *dp, int fd)
+{
+    const bool more = packet_tap_complaints(fd, take, dp);
+    const err_t err = dp->learned_mtu ? user_steer(dp) : E_OK;
+    if (err != E_OK)
+        event(DATAPATH_ERROR, "path MTU", err_text(err));
+    dp->learned_mtu = false;
+    return more;
 }
 
 bool user_mtu_batch(struct user_datapath *dp)
 {
-    return packet_tap_complaints(dp->wan_icmp, take, dp);
+    return learn_from(dp, dp->wan_icmp);
 }
 
 bool user_mtu_batch_6(struct user_datapath *dp)
 {
-    return packet_tap_complaints(dp->wan_icmp6, take, dp);
+    return learn_from(dp, dp->wan_icmp6);
 }
 
 static void add_limit(const struct user_datapath *dp, struct steering_limits *out, struct prefix dst,

@@ -49,6 +49,9 @@ struct user_datapath {
     struct netlink_socket *nft;      /* nft is NULL without nftables */
     struct topology *topology;       /* heap; as of the latest apply */
     struct steering *steering;
+    struct policy_list rules; /* as of the latest apply */
+    bool catches;             /* see steering_input */
+    bool learned_mtu;         /* not yet in the routes */
     struct user_uplinks uplinks;
     struct dhcp_mirror dhcp;
     bool applied;
@@ -94,6 +97,9 @@ struct user_datapath {
 /* datapath_user.c: what a lane needs. A bounded batch from one descriptor; all that it made has been sent
  * after that. */
 void user_serve(struct user_datapath *dp, int fd);
+
+/* Brings the routing rules and routes up to date with the latest apply and the learned MTUs. */
+err_t user_steer(struct user_datapath *dp) MUST_USE;
 
 /* datapath_user_open.c: the first lane's path with its ledger, then all devices and sockets. After an error why (static
  * text, or NULL) says what could not be opened; what is open then is left to user_close. */

@@ -80,7 +80,10 @@ static void send_oversized(struct user_datapath *dp, const struct ip_packet *pac
 static struct queue_verdict on_caught(const struct queued_packet *queued, void *context)
 {
     struct user_datapath *dp = context;
-    const struct raw_route route = {.device = queued->out_device, .flow = {queued->mark, queued->priority}};
+    _Alignas(struct nlmsghdr) uint8_t description[CONNTRACK_DESCRIPTION_MAX];
+    struct raw_route route = {.device = queued->out_device, .flow = {queued->mark, queued->priority}};
+    struct bytes connection = queued->connection;
+    struct conntrack_source before_nat;
     struct ip_packet packet;
     if (queued->inbound)
         return decrypt_multicast(dp, queued->data);
@@ -88,7 +91,12 @@ static struct queue_verdict on_caught(const struct queued_packet *queued, void *
         esp_path_count(&dp->path, DP_MALFORMED, &packet.src, &packet.dst);
         return drop_packet;
     }
-    if (conntrack_confirm(dp->nft, packet.src.family, queued->connection) != E_OK) {
+    route.by_source = !addr_is_multicast(&packet.dst);
+    if (packet.src.family == AF_INET && queue_table_read_source(queued, &before_nat)) {
+        connection = conntrack_describe(description, &packet, &before_nat);
+        route.flow = (struct flow_class){.priority = flow_default_priority(packet.tos)};
+    }
+    if (conntrack_confirm(dp->nft, packet.src.family, connection) != E_OK) {
         user_count_lost(dp, packet.whole.data);
         return drop_packet;
     }

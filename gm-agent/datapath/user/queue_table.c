@@ -4,6 +4,7 @@
 #include <arpa/inet.h>
 #include <libnftnl/common.h>
 #include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_tables.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -39,18 +40,20 @@ struct wanted {
     struct guard_policy policy;
     uint32_t spis[TEK_TABLE_MAX];
     bool ipv6, offloads;
+    bool stores_source; /* This would turn connection tracking on, so it waits until the router uses that. */
 };
 
 struct queue_table {
     const struct gm_datapath_config *config;
     struct netlink_socket *owner;
     char name[NFT_NAME_MAX];
-    bool translates, installed;
+    bool has_connections, installed;
     unsigned lacks;
     struct wanted wanted;
 };
 
 static const uint32_t zero;
+static const uint8_t source_flag[4] = {0, 0, 0x47, 0x51}; /* Follows the port in the priority. */
 
 uint16_t queue_number(const struct gm_datapath_config *config, enum packet_queue_kind kind)
 {
@@ -117,6 +120,31 @@ static void add_classified(struct nft_batch *b, const struct queue_table *t)
     }
 }
 
+static void store_source(struct nft_batch *b, const char *chain)
+{
+    static const uint32_t mask = IPS_CONFIRMED | IPS_SRC_NAT, new_translated = IPS_SRC_NAT;
+    static const uint8_t port_mask[4] = {0xff, 0xff};
+    nft_rule_begin(b, chain);
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    nft_load_ct(b, NFT_CT_STATUS, NFT_REG_1);
+    nft_mask(b, NFT_REG_1, &mask, sizeof(mask));
+    nft_compare(b, NFT_REG_1, true, &new_translated, sizeof(new_translated));
+    nft_load_ct_original(b, NFT_CT_SRC_IP, NFT_REG_1);
+    nft_store_meta(b, NFT_META_MARK, NFT_REG_1);
+    nft_load_ct_original(b, NFT_CT_PROTO_SRC, NFT_REG_1);
+    nft_mask_flip(b, NFT_REG_1, port_mask, source_flag, sizeof(source_flag));
+    nft_store_meta(b, NFT_META_PRIORITY, NFT_REG_1);
+    nft_rule_end(b);
+}
+
+bool queue_table_read_source(const struct queued_packet *packet, struct conntrack_source *out)
+{
+    const uint8_t *priority = (const uint8_t *)&packet->priority;
+    memcpy(out->address, &packet->mark, sizeof(out->address));
+    memcpy(out->port, priority, sizeof(out->port));
+    return packet->connection.len == 0 && priority[2] == source_flag[2] && priority[3] == source_flag[3];
+}
+
 /* A decrypted packet without a route to a LAN would loop. The guard counts it, unless it has just been flushed.
  * A flowtable would take over a forwarded flow after its first packets, and send the rest in cleartext. */
 static void add_catch(struct nft_batch *b, const struct queue_table *t, const char *chain, bool late)
@@ -125,8 +153,10 @@ static void add_catch(struct nft_batch *b, const struct queue_table *t, const ch
     nft_rule_begin(b, chain);
     nft_match_device(b, NFT_META_IIFNAME, t->config->tun, true);
     nft_rule_finish(b, late ? NF_DROP : NF_ACCEPT, NULL);
-    if (late && !t->translates)
+    if (late && !t->has_connections && (!t->wanted.stores_source || b->family != NFPROTO_IPV4))
         return;
+    if (late && !t->has_connections)
+        store_source(b, chain);
     if (t->wanted.offloads && b->family == NFPROTO_IPV4) {
         nft_rule_begin(b, chain);
         nft_match_prefixes(b, &multicast);
@@ -216,14 +246,15 @@ static err_t find_features(struct queue_table *t)
     return err;
 }
 
-err_t queue_table_open(const struct gm_datapath_config *config, bool translates, struct queue_table **out)
+err_t queue_table_open(const struct gm_datapath_config *config, bool has_connections,
+                       struct queue_table **out)
 {
     struct queue_table *t = calloc(1, sizeof(*t));
     *out = NULL;
     if (t == NULL)
         return E_NO_MEMORY;
     t->config = config;
-    t->translates = translates;
+    t->has_connections = has_connections;
     /* nft(8) ignores the final space when it reads a saved ruleset. It then creates a table of its own, which
      * ends with it, instead of failing on this one and leaving the router without its firewall. */
     snprintf(t->name, sizeof(t->name), "quorate_%s_queue ", config->tun);
@@ -275,6 +306,7 @@ err_t queue_table_apply(struct queue_table *table, const struct datapath_state *
     for (size_t i = 0; i < state->in_count; i++)
         wanted->spis[i] = state->in[i]->spi;
     wanted->ipv6 = ipv6;
+    wanted->stores_source = !table->has_connections && (table->wanted.stores_source || conntrack_is_active());
     wanted->offloads = has_flowtable(table->owner);
     if (memcmp((const void *)wanted, (const void *)&table->wanted, sizeof(*wanted)) != 0)
         table->installed = false;

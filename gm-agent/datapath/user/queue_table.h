@@ -11,6 +11,7 @@
 #define GM_AGENT_DATAPATH_USER_QUEUE_TABLE_H
 
 #include "gm-agent/datapath/datapath.h"
+#include "gm-agent/datapath/kernel/conntrack_confirm.h"
 #include "gm-agent/datapath/kernel/packet_queue.h"
 
 struct queue_table;
@@ -18,8 +19,12 @@ struct queue_table;
 uint16_t queue_number(const struct gm_datapath_config *config, enum packet_queue_kind kind);
 bool queue_table_wants_multicast(const struct policy_list *rules);
 
-/* config must outlive the table. Packets that source NAT moves into the ACL are queued only with translates. */
-err_t queue_table_open(const struct gm_datapath_config *config, bool translates,
+/* Without has_connections, the rules put the original source of a translated connection's first packet in place
+ * of its mark and priority. Returns false for other packets. */
+bool queue_table_read_source(const struct queued_packet *packet, struct conntrack_source *out);
+
+/* config must outlive the table. has_connections: see packet_queue.h. */
+err_t queue_table_open(const struct gm_datapath_config *config, bool has_connections,
                        struct queue_table **out) MUST_USE;
 /* Accepts NULL. */
 void queue_table_close(struct queue_table *table);

@@ -330,6 +330,7 @@ static bool is_for_unbound(const struct route_rule *rule)
     return prefix_equal(&rule->src, &(struct prefix){{.family = AF_INET}, 32});
 }
 
+/* Notes what the rules of an earlier run protect, and makes them block it until the first apply. */
 static err_t inherit(struct steering *s, uint8_t family)
 {
     struct rule_list all;
@@ -343,6 +344,8 @@ static err_t inherit(struct steering *s, uint8_t family)
                                   .dst_port = rule->dst_ports.first};
     }
     free(all.rules);
+    for (uint32_t table = STEER_TABLE_GUARD; table <= STEER_TABLE_OWN && err == E_OK; table++)
+        err = netlink_table_stop(s->netlink, family, s->tables + table);
     return err;
 }
 

@@ -69,7 +69,7 @@ static void rules_and_routes_go_with_the_agent(void **state)
     if (!can_do())
         skip();
     struct net *net = net_open();
-    assert_int_equal(rules_of_ours(net, GM1), 6);
+    assert_int_equal(rules_of_ours(net, GM1), 5);
     net->gm1->ops->close(net->gm1);
     net->gm1 = NULL;
     assert_int_equal(rules_of_ours(net, GM1), 0);
@@ -98,9 +98,9 @@ static void leftovers_of_a_killed_agent_are_replaced(void **state)
     run("ip rule add iif lan0 pref 8400 lookup 77"); /* somebody else's */
     run("ip route add local default dev lo table %u proto 84", table + STEER_TABLE_IN);
     net->gm1 = open_member(net, GM1);
-    assert_route(net, GM1, "192.168.200.10 from 192.168.13.10 iif lan0", "dev gdoi0 "); /* dropped there */
+    run("ip route get 192.168.200.10 from 192.168.13.10 iif lan0 2>&1 | grep -q 'Permission denied'");
     apply(net, net->gm1, 1, &net->teks[0]);
-    assert_int_equal(rules_of_ours(net, GM1), 6);
+    assert_int_equal(rules_of_ours(net, GM1), 5);
     enter(net, GM1);
     run("ip rule list | grep -q 'lookup 77'");
     exchange(net, 100);
@@ -119,7 +119,7 @@ static void a_changed_policy_changes_the_rules(void **state)
     assert_ok(prefix_parse(&net->selectors[1].dst, "192.168.13.0/24"));
     net->selector_count = 2;
     apply(net, net->gm1, 1, &net->teks[0]);
-    assert_int_equal(rules_of_ours(net, GM1), 11);
+    assert_int_equal(rules_of_ours(net, GM1), 9);
     exchange(net, 100);
     net_close(net);
 }
@@ -155,7 +155,7 @@ static void a_policy_of_any_address_is_added_and_taken_away_beside_others(void *
         apply(net, net->gm1, 1, &net->teks[0]); /* only the narrow one is left */
         assert_route(net, GM1, far, "dev gdoi0 ");
         assert_route(net, GM1, "198.51.100.7 from 192.168.13.10 iif lan0", "dev wan0 ");
-        assert_int_equal(rules_of_ours(net, GM1), 6);
+        assert_int_equal(rules_of_ours(net, GM1), 5);
     }
     net_close(net);
 }

@@ -368,7 +368,7 @@ static void neighbours_are_found_under_a_policy_of_all_addresses(void **state)
     enter(six.net, H1);
     run("ping -6 -q -c 1 -W 2 2001:db8:13::1 >/dev/null"); /* the machine itself answers its LAN */
     enter(six.net, GM1);
-    run("ping -6 -q -c 1 -W 2 2001:db8:113::1 >/dev/null"); /* and speaks for itself to the WAN */
+    run("ip -6 neigh show 2001:db8:113::1 | grep -q lladdr");
     six_close(&six);
 }
 

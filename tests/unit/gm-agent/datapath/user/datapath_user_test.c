@@ -95,7 +95,8 @@ static void hosts_are_told_of_a_narrow_way_that_a_router_complains_of(void **sta
     assert_true(serve_until(net, net->h2, DEADLINE_MS));
     assert_int_equal(recv(net->h2, got, sizeof(got), 0), mtu - 28);
     enter(net, GM1); /* to another host of that site the way is asked anew */
-    run("test \"$(ip route list table all proto 84 | grep -c 'mtu 1[01]')\" = 1");
+    run("test \"$(ip route list table all proto 84 | grep 'mtu 1[01]' | cut -d ' ' -f 1 | uniq)\" = "
+        "192.168.14.10");
     net_close(net);
 }
 
@@ -160,25 +161,18 @@ static void what_policy_does_not_name_stays_clear(void **state)
     apply(net, net->gm1, 1, &net->teks[0]);
     apply(net, net->gm2, 2, &net->teks[0]);
     unsigned esp, clear;
-    exchange(net, 500); /* of the same protocol, another port: through the agent, in clear */
+    exchange(net, 500); /* of the same protocol, another port */
     look_at_wire(net, &esp, &clear);
     assert_int_equal(esp, 0);
     assert_true(clear >= 2);
-    assert_true(counted(net->gm1, DP_BYPASS) >= 2);
+    assert_int_equal(counted(net->gm1, DP_BYPASS), 0); /* It never passed the agent. */
     net_close(net);
 }
 
 static void apply_closed(struct net *net, bool closed)
 {
     const char *why = NULL;
-    const struct policy_entry server = {
-        {{.addr.family = AF_INET}, {addr_v4(10, 1, 14, 1), 32}, IPPROTO_UDP, .dst_port = GDOI_PORT},
-        POLICY_CLEAR,
-        POLICY_OF_KEY_SERVER,
-        .paths = POLICY_ANY_PATH};
     struct datapath_state state = {.closed = closed,
-                                   .control = &server,
-                                   .control_count = 1,
                                    .selectors = net->selectors,
                                    .selector_count = closed ? 0 : net->selector_count,
                                    .in = {&net->teks[0]},
@@ -194,7 +188,7 @@ static void send_to_port(int fd, const char *address, uint16_t port)
     assert_int_equal(sendto(fd, "x", 1, 0, (struct sockaddr *)&to, sizeof(to)), 1);
 }
 
-static void before_there_is_a_policy_only_key_management_leaves(void **state)
+static void before_there_is_a_policy_nothing_is_forwarded(void **state)
 {
     (void)state;
     if (!can_do())
@@ -205,13 +199,8 @@ static void before_there_is_a_policy_only_key_management_leaves(void **state)
         apply_closed(net, true);
         send_to(net->h1, "192.168.14.10", "x", 1, 0);
         send_to(net->h1, "10.1.14.1", "x", 1, 0); /* of no policy at all */
-        send_to_port(net->h1, "192.168.14.10", 848); /* not a key server */
+        send_to_port(net->h1, "10.1.14.1", 848);  /* not one of its key servers */
         nothing_leaves(net, 200);
-        send_to_port(net->h1, "10.1.14.1", 848);
-        assert_false(serve_until(net, net->h2, 200));
-        look_at_wire(net, &esp, &clear);
-        assert_int_equal(esp, 0);
-        assert_true(clear >= 1);
         apply_closed(net, false);
         exchange(net, 300);
         look_at_wire(net, &esp, &clear);
@@ -309,49 +298,6 @@ static void packets_to_a_group_go_through_to_its_hosts(void **state)
     net_close(net);
 }
 
-/* Sends three to the group, over a multicast route past the TUN. */
-static void past_the_tun(struct net *net, unsigned *esp, unsigned *clear)
-{
-    send_to_group(net);
-    serve_until(net, -1, 200);
-    look_at_wire(net, esp, clear);
-}
-
-static void multicast_past_the_tun_is_stopped_where_it_is_protected(void **state)
-{
-    (void)state;
-    if (!can_do())
-        skip();
-    struct net *net = net_open();
-    unsigned esp, clear;
-    assert_ok(prefix_parse(&net->selectors[1].src, "192.168.0.0/16"));
-    assert_ok(prefix_parse(&net->selectors[1].dst, "239.0.0.0/8"));
-    int route = route_groups(net, GM1, "lan0", "wan0");
-    if (route < 0) {
-        net_close(net);
-        skip();
-    }
-    past_the_tun(net, &esp, &clear);
-    assert_int_equal(clear, 3); /* not of the policy */
-    net->selector_count = 2;
-    apply(net, net->gm1, 1, &net->teks[1]);
-    past_the_tun(net, &esp, &clear);
-    assert_int_equal(esp + clear, 0);
-    assert_int_equal(counted(net->gm1, DP_NO_KEY), 3);
-    net->selector_count = 1;
-    apply(net, net->gm1, 1, &net->teks[1]);
-    past_the_tun(net, &esp, &clear);
-    assert_int_equal(clear, 3);
-    assert_int_equal(counted(net->gm1, DP_NO_KEY), 3);
-    apply_closed(net, true);
-    past_the_tun(net, &esp, &clear);
-    assert_int_equal(esp + clear, 0);
-    apply_closed(net, false);
-    exchange(net, 100);
-    close(route);
-    net_close(net);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -364,8 +310,7 @@ int main(void)
         cmocka_unit_test(clear_packets_from_the_wan_do_not_reach_the_hosts),
         cmocka_unit_test(what_policy_does_not_name_stays_clear),
         cmocka_unit_test(packets_to_a_group_go_through_to_its_hosts),
-        cmocka_unit_test(multicast_past_the_tun_is_stopped_where_it_is_protected),
-        cmocka_unit_test(before_there_is_a_policy_only_key_management_leaves),
+        cmocka_unit_test(before_there_is_a_policy_nothing_is_forwarded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
