@@ -120,31 +120,39 @@ static void look_at_kernel(const struct gm_config *config, bool tries, struct ro
                         "backend = \"user\"");
 }
 
-/* ESP has the hosts' addresses and DSCP, with the kernel's IPsec also the mark, but shows neither where a packet came in nor its protocol and
- * ports. */
+static void look_at_esp_routing(struct router_report *out)
+{
+    struct netlink_socket *netlink = NULL;
+    struct esp_routing routing;
+    if (netlink_socket_open(&netlink, NETLINK_ROUTE, 0) == E_OK &&
+        esp_routing_read(&routing, netlink) == E_OK && routing.unsupported != 0)
+        router_say(
+            out,
+            "the policy rule with priority %u does not apply to ESP: rules on interfaces, protocols or "
+            "ports cannot use not or goto, or select more than five tables; match by a mark instead",
+            routing.unsupported);
+    netlink_socket_close(netlink);
+}
+
+/* ESP has the hosts' addresses and DSCP, but shows neither where a packet came in nor its protocol and ports. */
 static void look_at_rules(const struct gm_datapath_config *config, struct router_report *out)
 {
     struct netlink_socket *netlink = NULL;
     struct other_rule rules[RULE_MAX];
     struct link_info wan = {0};
     size_t count = 0;
-    bool user = config->backend == GM_BACKEND_USER;
-    if ((!user && config->more_wan_count == 0) || netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
+    if (config->backend != GM_BACKEND_USER)
+        look_at_esp_routing(out);
+    if (config->backend != GM_BACKEND_USER || netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
         return;
     if (netlink_link_info(netlink, config->wan, &wan) != E_OK ||
         netlink_rules_of_others(netlink, rules, RULE_MAX, &count) != E_OK)
         count = 0;
     for (size_t i = 0; i < count; i++) {
-        bool follows = !rules[i].picks && (user ? rules[i].mark == 0 : rules[i].mark <= NFT_RULESET_MARKS);
+        bool follows = !rules[i].picks && rules[i].mark == 0;
         if (follows || rules[i].table == RT_TABLE_MAIN || !netlink_table_leads_by(netlink, rules[i].table, 0))
             continue;
-        if (!user)
-            router_say(out,
-                       "the policy rule with priority %u does not apply to ESP because it matches an "
-                       "interface, protocol, port or mark above 0xffffff: match by source (ip rule add from "
-                       "NETWORK lookup %u) or by a lower mark",
-                       rules[i].priority, rules[i].table);
-        else if (!netlink_table_leads_by(netlink, rules[i].table, wan.index))
+        if (!netlink_table_leads_by(netlink, rules[i].table, wan.index))
             router_say(out,
                        "the policy rule with priority %u selects another uplink, but does not apply to "
                        "ESP: list both uplinks in datapath.wan and match by source (ip rule add from NETWORK "

@@ -9,7 +9,7 @@ root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 
 modules=(drbg jitterentropy_rng hmac sha256_generic sha512_generic aes_generic aesni_intel sha256-ssse3 sha512-ssse3
-         esp4 esp6 esp4_offload nft_hash nft_log nfnetlink_log macvlan 8021q pcrypt crypto_user
+         esp4 esp6 esp4_offload nft_hash nft_dup_ipv4 nft_log nfnetlink_log macvlan 8021q pcrypt crypto_user
          xfrm_user xfrm4_tunnel authenc cbc echainiv seqiv gcm ctr ghash-generic
          veth dummy tun af_packet af_packet_diag ipip
          nf_tables nft_ct nft_nat nft_masq nft_chain_nat nft_xfrm nft_objref nft_counter nft_reject_inet nft_tproxy nf_conntrack

@@ -174,6 +174,17 @@ void nft_compare(struct nft_batch *b, uint32_t reg, bool equal, const void *valu
     set_data(b, e, NFTNL_EXPR_CMP_DATA, value, len);
 }
 
+void nft_within(struct nft_batch *b, uint32_t reg, const void *first, const void *last, uint32_t len)
+{
+    struct nftnl_expr *e = add(b, "range");
+    if (e == NULL)
+        return;
+    nftnl_expr_set_u32(e, NFTNL_EXPR_RANGE_SREG, reg);
+    nftnl_expr_set_u32(e, NFTNL_EXPR_RANGE_OP, NFT_RANGE_EQ);
+    set_data(b, e, NFTNL_EXPR_RANGE_FROM_DATA, first, len);
+    set_data(b, e, NFTNL_EXPR_RANGE_TO_DATA, last, len);
+}
+
 void nft_lookup(struct nft_batch *b, uint32_t reg, const char *set)
 {
     struct nftnl_expr *e = add(b, "lookup");
@@ -203,6 +214,15 @@ void nft_store_mss(struct nft_batch *b, uint32_t reg)
     nftnl_expr_set_u32(e, NFTNL_EXPR_EXTHDR_OFFSET, TCP_OPTION_MSS_VALUE_AT);
     nftnl_expr_set_u32(e, NFTNL_EXPR_EXTHDR_LEN, 2);
     nftnl_expr_set_u32(e, NFTNL_EXPR_EXTHDR_SREG, reg);
+}
+
+void nft_duplicate(struct nft_batch *b, uint32_t address_reg, uint32_t index_reg)
+{
+    struct nftnl_expr *e = add(b, "dup");
+    if (e == NULL)
+        return;
+    nftnl_expr_set_u32(e, NFTNL_EXPR_DUP_SREG_ADDR, address_reg);
+    nftnl_expr_set_u32(e, NFTNL_EXPR_DUP_SREG_DEV, index_reg);
 }
 
 void nft_notrack(struct nft_batch *b)

@@ -101,9 +101,12 @@ void nft_load_xfrm_reqid(struct nft_batch *b, bool outbound, uint32_t reg);
 void nft_mask(struct nft_batch *b, uint32_t reg, const void *mask, uint32_t len);
 void nft_mask_flip(struct nft_batch *b, uint32_t reg, const void *mask, const void *flip, uint32_t len);
 void nft_compare(struct nft_batch *b, uint32_t reg, bool equal, const void *value, uint32_t len);
+void nft_within(struct nft_batch *b, uint32_t reg, const void *first, const void *last, uint32_t len);
 void nft_lookup(struct nft_batch *b, uint32_t reg, const char *set);
 void nft_immediate(struct nft_batch *b, uint32_t reg, const void *value, uint32_t len);
 void nft_store_mss(struct nft_batch *b, uint32_t reg);
+/* Sends a copy of an IPv4 packet through the next hop and interface in the registers. */
+void nft_duplicate(struct nft_batch *b, uint32_t address_reg, uint32_t index_reg);
 void nft_notrack(struct nft_batch *b);
 /* A transparent proxy to the port (2 octets) in reg; fragments of the table's family are put together in the whole
  * network namespace as long as such a rule exists, whether a packet ever comes to it or not. */

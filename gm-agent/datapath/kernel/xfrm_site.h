@@ -3,6 +3,7 @@
 #define GM_AGENT_DATAPATH_KERNEL_XFRM_SITE_H
 
 #include "gm-agent/config/config.h"
+#include "gm-agent/datapath/kernel/esp_routing.h"
 
 /* A device towards the WAN. */
 struct xfrm_uplink {
@@ -30,10 +31,12 @@ struct xfrm_site {
     uint8_t anchor[4];   /* an address that nobody has */
     bool track;          /* this kernel puts fragments together only where it tracks connections */
     bool labels;         /* this kernel's packets have a security mark (CONFIG_NETWORK_SECMARK) */
+    bool duplicates;     /* this kernel has nft_dup_ipv4 */
     bool ipv6;           /* this kernel has it */
     bool copy_df;        /* ESP may be fragmented only if what is in it may */
     uint32_t path_mtu6;  /* learned for ESP over IPv6; 0: none */
     uint32_t inner_mtu;  /* as configured; 0: as long as fits */
+    struct esp_routing routing;
 };
 
 #endif

@@ -114,6 +114,9 @@ static err_t read_site(const struct xfrm_datapath *dp, const struct topology *to
     out->track = dp->track;
     out->path_mtu6 = dp->mtu6.learned;
     out->labels = dp->labels;
+    out->duplicates = dp->duplicates;
+    if (err == E_OK && (err = esp_routing_read(&out->routing, dp->route)) != E_OK)
+        *why = "cannot read the routing policy rules";
     return err;
 }
 
@@ -163,6 +166,8 @@ static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *
     dp->rules_known = dp->rules_known || err == E_OK;
     if (err == E_OK)
         err = xfrm_own_apply(dp, state, why);
+    if (err == E_OK && (err = esp_routing_apply(&dp->site.routing, dp->route)) != E_OK)
+        *why = "the kernel rejected the routing policy rules for ESP";
     if (err != E_OK || mtu == E_OK)
         return err;
     *why = why_not;

@@ -42,7 +42,7 @@ struct xfrm_datapath {
     struct datapath base;
     const struct gm_datapath_config *config;
     struct xfrm_site site;
-    bool track, labels; /* those of xfrm_site, tried when it was opened */
+    bool track, labels, duplicates; /* those of xfrm_site, tried when it was opened */
     struct netlink_socket *xfrm;
     struct netlink_socket *nft;
     struct netlink_socket *route;
@@ -164,7 +164,7 @@ bool xfrm_needs_sids(struct datapath *datapath);
 void xfrm_probe_close(struct xfrm_datapath *dp);
 
 /* datapath_xfrm_try.c */
-/* What the rules have to do without in this kernel: sets dp->track and dp->labels. */
+/* What the rules have to do without in this kernel: sets dp->track, labels and duplicates. */
 void xfrm_find_rules(struct xfrm_datapath *dp);
 size_t xfrm_abilities(struct datapath *datapath, struct datapath_ability out[DATAPATH_ABILITY_MAX]);
 

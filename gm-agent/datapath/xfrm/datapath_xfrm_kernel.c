@@ -4,6 +4,7 @@
 
 #include "base/clock.h"
 #include "base/event.h"
+#include "base/ignore.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 #include "gm-agent/host/digest.h"
 
@@ -252,6 +253,7 @@ void xfrm_kernel_clear(struct xfrm_datapath *dp)
                            &last_seq) == E_OK &&
         netlink_socket_batch(dp->nft, batch, last_seq) == E_OK)
         dp->table_made = false;
+    IGNORE(esp_routing_apply(NULL, dp->route)); /* No packet matches them without the table. */
 }
 
 static err_t make_anew(struct xfrm_datapath *dp)

@@ -13,6 +13,7 @@ void xfrm_find_rules(struct xfrm_datapath *dp)
     bool works = xfrm_try_rules(dp->nft, &trial, AF_INET) == E_OK; /* a failure is reported by apply */
     dp->track = works && trial.track;
     dp->labels = trial.labels;
+    dp->duplicates = trial.duplicates;
 }
 
 static err_t try_tun(const struct xfrm_datapath *dp)

@@ -17,21 +17,9 @@ enum {
     IP6_NEXT_HEADER_AT = 6,
     SPI_SET_ID = 1,
     SPI_TYPE = 7, /* nft(8)'s number for how elements are shown: as addresses, which have four octets, too */
-    NETDEV_EGRESS = 1, /* NF_NETDEV_EGRESS, since 5.16 */
 };
 
-const char nft_spi_set[] = "spis", nft_defrag_chain[] = "defrag";
-const char *const nft_egress_chains[GM_WAN_MAX] = {"egress", "egress1", "egress2", "egress3"};
-
-/* mark . mark : ipv6_addr . ipv6_addr */
-const struct nft_map nft_pair_map = {.name = "pairs",
-                                     .id = 4,
-                                     .key_type = 19 << 6 | 19,
-                                     .key_len = 8,
-                                     .data_type = 8 << 6 | 8,
-                                     .data_len = 32,
-                                     .size = 1 << 18,
-                                     .timeout_ms = 2000};
+const char nft_spi_set[] = "spis", nft_defrag_chain[] = "defrag", nft_rerouted_chain[] = "rerouted";
 
 struct chain {
     const char *name;
@@ -48,11 +36,16 @@ static const struct chain chains[] = {
     {nft_defrag_chain, {"filter", NF_INET_PRE_ROUTING, -150, NULL}},
     {"stash", {"filter", NF_INET_POST_ROUTING, 350, NULL}},
     {"restore", {"route", NF_INET_LOCAL_OUT, -450, NULL}},
+    {nft_rerouted_chain, {"filter", NF_INET_LOCAL_OUT, -449, NULL}},
     {.name = "decrypted"},
     {.name = "received"},
     {.name = "unknown_spi"},
     {.name = "encrypting"},
-    {.name = "unmarked"},
+    {.name = "mapped"},
+    {.name = "multicast"},
+    {.name = "to_group"},
+    {.name = "groups"},
+    {.name = "unprotected"},
     {.name = "own"},
     {.name = "mss"},
 };
@@ -114,23 +107,30 @@ static void rule_mss(struct nft_batch *b, const struct xfrm_site *site, const st
 
 static bool is_hooked(const struct chain *chain, const struct xfrm_site *site)
 {
-    return chain->hook.type != NULL && (site->track || chain->name != nft_defrag_chain);
+    return chain->hook.type != NULL && (site->track || chain->name != nft_defrag_chain) &&
+           (nft_ruleset_reroutes(site) || chain->name != nft_rerouted_chain);
+}
+
+bool nft_ruleset_reroutes(const struct xfrm_site *site)
+{
+    const struct esp_routing *routing = &site->routing;
+    return routing->by_transport || routing->condition_count != 0 ||
+           (routing->by_mark && site->wan_count > 1);
 }
 
 unsigned nft_ruleset_parts(const struct xfrm_site *site, const struct datapath_state *state)
 {
     unsigned parts = NFT_PART_IPV4;
-    if (site->ipv6 && xfrm_plan_protects(state, AF_INET6))
+    if (site->ipv6 && xfrm_plan_cover(state->rules, AF_INET6).src.addr.family != 0)
         parts |= NFT_PART_IPV6;
-    for (size_t i = 0; i < state->selector_count; i++)
-        if (!state->selectors[i].deny && addr_is_multicast(&state->selectors[i].dst.addr))
-            parts |= NFT_PART_MULTICAST;
+    if (nft_ruleset_reroutes(site))
+        parts |= NFT_PART_REROUTE;
     return parts;
 }
 
 static void remove_tables(struct nft_batch *b, const struct xfrm_site *site, const char *table)
 {
-    nft_table_remove(b, NFPROTO_NETDEV, table);
+    nft_table_remove(b, NFPROTO_NETDEV, table); /* Release f5960a88 had one for multicast. */
     nft_table_remove(b, NFPROTO_IPV4, table);
     if (site->ipv6)
         nft_table_remove(b, NFPROTO_IPV6, table);
@@ -157,8 +157,7 @@ static void fill_ip(struct nft_batch *b, const struct xfrm_site *site, const str
         for (size_t i = 0; i < ARRAY_LEN(chains); i++)
             nft_chain_new(b, chains[i].name, is_hooked(&chains[i], site) ? &chains[i].hook : NULL);
         nft_tally_new(b);
-        if (b->family == NFPROTO_IPV6)
-            nft_map_new(b, &nft_pair_map);
+        nft_rules_pair_map(b, site);
     } else {
         nft_set_flush(b, nft_spi_set);
     }
@@ -168,18 +167,6 @@ static void fill_ip(struct nft_batch *b, const struct xfrm_site *site, const str
     rule_mss(b, site, state);
     nft_rules_in(b, site, state);
     nft_rules_out(b, site, state);
-}
-
-static void fill_netdev(struct nft_batch *b, const struct xfrm_site *site, bool fresh)
-{
-    for (size_t i = 0; i < site->wan_count; i++) {
-        const struct nft_hook egress = {"filter", NETDEV_EGRESS, 0, site->wan[i].name};
-        if (site->wan[i].index == 0)
-            continue;
-        if (fresh)
-            nft_chain_new(b, nft_egress_chains[i], &egress);
-        nft_rules_egress(b, site, i);
-    }
 }
 
 err_t nft_ruleset_build(const struct xfrm_site *site, const struct datapath_state *state, bool fresh,
@@ -197,10 +184,6 @@ err_t nft_ruleset_build(const struct xfrm_site *site, const struct datapath_stat
     if ((parts & NFT_PART_IPV6) != 0) {
         begin_table(&b, NFPROTO_IPV6, table, fresh);
         fill_ip(&b, site, state, fresh);
-    }
-    if ((parts & NFT_PART_MULTICAST) != 0) {
-        begin_table(&b, NFPROTO_NETDEV, table, fresh);
-        fill_netdev(&b, site, fresh);
     }
     return nft_batch_finish(&b, out, last_seq);
 }

@@ -3,10 +3,12 @@
  *
  *   inward     prerouting: redirects ESP with a known SPI to the inbound SA
  *   decrypted  checks decrypted packets against the ACL
- *   stash      postrouting: saves the addresses of a packet that is about to be encrypted
- *   restore    output: writes them into the ESP packet
+ *   stash      postrouting: saves the addresses, mark and priority of a packet that is about to be encrypted
+ *   restore    output: gives them to the ESP packet, which the kernel then routes again
+ *   rerouted   output: undoes changes that were made only for that route lookup
+ *   multicast  postrouting: restores multicast, which cannot be routed again
  *
- * The mark, priority and security mark of an encrypted packet are overwritten. */
+ * The security mark of an encrypted packet is overwritten. */
 #ifndef GM_AGENT_DATAPATH_XFRM_NFT_RULESET_H
 #define GM_AGENT_DATAPATH_XFRM_NFT_RULESET_H
 
@@ -16,15 +18,16 @@
 
 enum {
     NFT_RULESET_RULE_OCTETS = 1024, /* room for one rule */
-    NFT_RULESET_MARKS =
-        0xffffff, /* of a packet's mark, what its ESP has, too, where there are several uplinks */
-    NFT_RULESET_MAX = (4 * (POLICY_SELECTOR_MAX + GM_DENY_MAX) + 256) * NFT_RULESET_RULE_OCTETS,
+    NFT_RULESET_MAX =
+        (POLICY_ENTRY_MAX + 4 * (POLICY_SELECTOR_MAX + GM_DENY_MAX) + 320) * NFT_RULESET_RULE_OCTETS,
     NFT_RULESET_LOG_GROUP = 8480, /* plus the instance number */
 };
 
 /* Hooks cost time for every packet, so they exist only if the ACL needs them. A change requires a fresh batch. */
-enum { NFT_PART_IPV4 = 1 /* always */, NFT_PART_IPV6 = 2, NFT_PART_MULTICAST = 4 };
+enum { NFT_PART_IPV4 = 1 /* always */, NFT_PART_IPV6 = 2, NFT_PART_REROUTE = 4 };
 unsigned nft_ruleset_parts(const struct xfrm_site *site, const struct datapath_state *state);
+/* True if the router's routing rules need ESP to be routed with another mark or protocol than it leaves with. */
+bool nft_ruleset_reroutes(const struct xfrm_site *site);
 void nft_ruleset_table(const struct xfrm_site *site, char out[NFT_NAME_MAX]);
 /* fresh: everything is made anew, counters from zero. Else rules and SPIs are replaced, which fails when the
  * table is not there. Either way the kernel changes from one to the other at once. seq: of the first message.

@@ -91,15 +91,15 @@ static void rules_unknown_spi(struct nft_batch *b, const struct xfrm_site *site,
         nft_match_address(b, IP_DST_AT, ours[i]);
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
-    for (size_t i = 0; i < state->deny_count; i++)
-        if (has_esp(&state->denies[i]))
-            rule_unknown_spi(b, &state->denies[i], true);
-    for (size_t i = 0; i < state->selector_count; i++)
-        if (has_esp(&state->selectors[i]))
-            rule_unknown_spi(b, &state->selectors[i], state->selectors[i].deny);
-    for (size_t i = 0; i < state->selector_count; i++)
-        if (!has_esp(&state->selectors[i]) && !state->selectors[i].deny)
-            rule_unknown_spi(b, &state->selectors[i], false);
+    const struct policy_entry *first = state->rules->entries, *end = first + state->rules->count;
+    for (const struct policy_entry *entry = first; entry < end; entry++)
+        if (has_esp(&entry->match) &&
+            (entry->action == POLICY_PROTECT ||
+             (entry->action == POLICY_CLEAR && (entry->paths & POLICY_FORWARD_IN) != 0)))
+            rule_unknown_spi(b, &entry->match, entry->action == POLICY_CLEAR);
+    for (const struct policy_entry *entry = first; entry < end; entry++)
+        if (!has_esp(&entry->match) && entry->action == POLICY_PROTECT)
+            rule_unknown_spi(b, &entry->match, false);
 }
 
 static int by_address(const void *left, const void *right)
@@ -151,9 +151,10 @@ static void rules_decrypted(struct nft_batch *b, const struct xfrm_site *site,
             nft_match_loaded_device(b, site->wan[i].name, false);
         nft_rules_drop(b, NFT_COUNTER_NO_POLICY);
     }
-    for (size_t i = 0; i < state->selector_count; i++)
-        if (!state->selectors[i].deny && nft_in_family(b, &state->selectors[i]))
-            permits[count++] = state->selectors[i];
+    for (size_t i = 0; i < state->rules->count && count < ARRAY_LEN(permits); i++)
+        if (state->rules->entries[i].action == POLICY_PROTECT &&
+            nft_in_family(b, &state->rules->entries[i].match))
+            permits[count++] = state->rules->entries[i].match;
     if (count > PERMITS_PER_CHAIN)
         rules_many_permits(b, permits, count);
     else

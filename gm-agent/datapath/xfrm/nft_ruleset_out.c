@@ -8,137 +8,417 @@
 #include "gm-agent/datapath/xfrm/nft_tally.h"
 
 enum {
-    ETHER_DST_AT = 0,
     FLOW_LABEL_END_AT = 3,
-    PRIORITY_REG = NFT_REG32_08, /* adjacent, and clear of the two registers that hold IPv6 addresses */
-    MARK_REG = NFT_REG32_09,
+    PAIR_MAX = 1 << 18,
+    PAIR_TIMEOUT_MS = 2000,
+    KEY_REG = NFT_REG32_12, /* The packet's priority and mark, after the registers of the longest record. */
+    KEY_MARK_REG = NFT_REG32_13,
 };
 
+/* The words of a record in the map, after the two addresses. */
+enum field { FIELD_PRIORITY, FIELD_MARK, FIELD_ROUTING_MARK };
+
+static const char pair_map[] = "pairs";
+static const struct prefix groups = {{AF_INET, {224}}, 4};
 static const uint32_t zero, esp_mark = XFRM_PLAN_ESP_MARK;
 
-/* IPv4 addresses fit into the priority and the mark. An IPv6 pair goes into a map under a 64-bit hash, which the
- * packet carries instead. Either way the packet itself determines its addresses, so a cipher may delay or
- * reorder packets. */
-static void stash(struct nft_batch *b)
+static bool is_ipv6(const struct nft_batch *b)
 {
-    if (b->family == NFPROTO_IPV6) {
-        nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP6_SRC_AT, nft_pair_map.data_len, NFT_REG_1);
-        nft_hash(b, NFT_REG_1, nft_pair_map.data_len, PRIORITY_REG);
-        nft_hash(b, NFT_REG_1, nft_pair_map.data_len, MARK_REG);
-        nft_map_update(b, nft_pair_map.name, PRIORITY_REG, NFT_REG_1);
-    } else {
-        nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_SRC_AT, 4, PRIORITY_REG);
-        nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_DST_AT, 4, MARK_REG);
-    }
-    nft_store_meta(b, NFT_META_PRIORITY, PRIORITY_REG);
-    nft_store_meta(b, NFT_META_MARK, MARK_REG);
+    return b->family == NFPROTO_IPV6;
 }
 
-static void rules_stash(struct nft_batch *b, const struct xfrm_site *site, const struct datapath_state *state)
+static uint32_t pair_at(const struct nft_batch *b)
+{
+    return is_ipv6(b) ? IP6_SRC_AT : IP_SRC_AT;
+}
+
+static uint32_t pair_len(const struct nft_batch *b)
+{
+    return is_ipv6(b) ? 32 : 8;
+}
+
+static uint32_t field_reg(const struct nft_batch *b, enum field field)
+{
+    return NFT_REG32_00 + pair_len(b) / 4 + field;
+}
+
+static bool uses_routing_mark(const struct xfrm_site *site)
+{
+    return nft_ruleset_reroutes(site) && site->labels;
+}
+
+static uint32_t record_len(const struct nft_batch *b, const struct xfrm_site *site)
+{
+    return pair_len(b) + 4 * (uses_routing_mark(site) ? 3 : 2);
+}
+
+void nft_rules_pair_map(struct nft_batch *b, const struct xfrm_site *site)
+{
+    enum { ID = 4, TYPE_BITS = 6, TYPE_IPV4 = 7, TYPE_IPV6 = 8, TYPE_MARK = 19 }; /* Types of nft(8). */
+    const uint32_t address = is_ipv6(b) ? TYPE_IPV6 : TYPE_IPV4;
+    struct nft_map map = {.name = pair_map,
+                          .id = ID,
+                          .key_type = TYPE_MARK << TYPE_BITS | TYPE_MARK,
+                          .key_len = 8,
+                          .data_type = address << TYPE_BITS | address,
+                          .data_len = record_len(b, site),
+                          .size = PAIR_MAX,
+                          .timeout_ms = PAIR_TIMEOUT_MS};
+    for (uint32_t len = pair_len(b); len < map.data_len; len += 4)
+        map.data_type = map.data_type << TYPE_BITS | TYPE_MARK;
+    nft_map_new(b, &map);
+}
+
+static void match_word(struct nft_batch *b, uint32_t key, uint32_t mask, bool zeros)
+{
+    nft_load_meta(b, key, NFT_REG_1);
+    if (mask != UINT32_MAX)
+        nft_mask(b, NFT_REG_1, &mask, sizeof(mask));
+    nft_compare(b, NFT_REG_1, zeros, &zero, sizeof(zero));
+}
+
+static void change_word(struct nft_batch *b, uint32_t key, uint32_t keep, uint32_t set)
+{
+    keep &= ~set;
+    nft_load_meta(b, key, NFT_REG_1);
+    nft_mask_flip(b, NFT_REG_1, &keep, &set, sizeof(set));
+    nft_store_meta(b, key, NFT_REG_1);
+}
+
+/* The priority and the mark are free to hold the addresses if both are zero. */
+static void stash_inline(struct nft_batch *b, const struct xfrm_site *site, bool multicast)
+{
+    static const uint8_t high_bits = 0xf0;
+    match_word(b, NFT_META_MARK, UINT32_MAX, true);
+    match_word(b, NFT_META_PRIORITY, UINT32_MAX, true);
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    if (uses_routing_mark(site))
+        match_word(b, NFT_META_SECMARK, UINT32_MAX, true);
+    if (multicast) {
+        nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_DST_AT, 1, NFT_REG_1);
+        nft_mask(b, NFT_REG_1, &high_bits, 1);
+        nft_compare(b, NFT_REG_1, false, groups.addr.bytes, 1);
+    }
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_SRC_AT, 4, KEY_REG);
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_DST_AT, 4, KEY_MARK_REG);
+}
+
+/* Otherwise a record goes into the map under a hash, which the packet carries instead. For IPv4 the first byte
+ * of the mark is then zero, unlike that of a destination address, and for multicast the whole mark is. */
+static void stash_in_map(struct nft_batch *b, const struct xfrm_site *site, bool group)
+{
+    static const uint8_t keep[4] = {0, 0xfe, 0xff, 0xff}, set[4] = {0, 1};
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, pair_at(b), pair_len(b), NFT_REG_1);
+    nft_load_meta(b, NFT_META_PRIORITY, field_reg(b, FIELD_PRIORITY));
+    nft_load_meta(b, NFT_META_MARK, field_reg(b, FIELD_MARK));
+    if (uses_routing_mark(site))
+        nft_load_meta(b, NFT_META_SECMARK, field_reg(b, FIELD_ROUTING_MARK));
+    nft_hash(b, NFT_REG_1, record_len(b, site), KEY_REG);
+    if (group)
+        nft_immediate(b, KEY_MARK_REG, &zero, sizeof(zero));
+    else
+        nft_hash(b, NFT_REG_1, pair_len(b), KEY_MARK_REG);
+    if (!group && !is_ipv6(b))
+        nft_mask_flip(b, KEY_MARK_REG, keep, set, sizeof(set));
+    nft_map_update(b, pair_map, KEY_REG, NFT_REG_1);
+}
+
+static void store_key(struct nft_batch *b)
+{
+    nft_store_meta(b, NFT_META_PRIORITY, KEY_REG);
+    nft_store_meta(b, NFT_META_MARK, KEY_MARK_REG);
+}
+
+static void rule_condition(struct nft_batch *b, const struct esp_condition *condition)
+{
+    nft_rule_begin(b, "encrypting");
+    nft_match_selector(b, &condition->match);
+    if (condition->iif[0] != '\0')
+        nft_match_device(b, NFT_META_IIFNAME, condition->iif, true);
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    for (uint32_t i = 0; i < 2; i++)
+        if (condition->ports[i][0] != 0) {
+            const uint16_t first = htons(condition->ports[i][0]), last = htons(condition->ports[i][1]);
+            nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, 2 * i, 2, NFT_REG_1);
+            nft_within(b, NFT_REG_1, &first, &last, sizeof(first));
+        }
+    change_word(b, NFT_META_SECMARK, ~ESP_ROUTING_TAG_MASK, ESP_ROUTING_TAG | condition->bit);
+    nft_rule_end(b);
+}
+
+/* Computes the mark that ESP is routed with, in the security mark. The guard has saved the low bits of the
+ * packet's mark there, before later rules could change it. */
+static void rules_routing_mark(struct nft_batch *b, const struct xfrm_site *site)
+{
+    nft_rule_begin(b, "encrypting");
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    change_word(b, NFT_META_SECMARK, ESP_ROUTING_MARK_MASK, 0);
+    nft_rule_end(b);
+    for (size_t i = 0; i < site->routing.condition_count; i++)
+        if (nft_in_family(b, &site->routing.conditions[i].match))
+            rule_condition(b, &site->routing.conditions[i]);
+    nft_rule_begin(b, "encrypting"); /* Without a tag, there is room for the whole mark. */
+    match_word(b, NFT_META_MARK, ~ESP_ROUTING_MARK_MASK, false);
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    match_word(b, NFT_META_SECMARK, ESP_ROUTING_TAG_MASK, true);
+    nft_load_meta(b, NFT_META_MARK, NFT_REG_1);
+    nft_store_meta(b, NFT_META_SECMARK, NFT_REG_1);
+    nft_rule_end(b);
+}
+
+/* IPsec policies select forwarded multicast by its group alone. A packet that the list does not protect cannot
+ * leave that route, so a copy is sent instead. */
+static void rules_unprotected_multicast(struct nft_batch *b, const struct xfrm_site *site,
+                                        const struct policy_list *rules)
+{
+    nft_rule_always(b, "to_group", NFT_JUMP, "groups");
+    for (size_t i = 0; i < rules->count; i++) {
+        const struct policy_entry *entry = &rules->entries[i];
+        const bool clear = entry->action == POLICY_CLEAR;
+        if (!xfrm_plan_is_multicast(entry) || (clear && entry->match.protocol == IPPROTO_TCP))
+            continue;
+        nft_rule_begin(b, "groups");
+        nft_match_selector(b, &entry->match);
+        nft_rule_finish(b, clear ? NFT_GOTO : NFT_RETURN, clear ? "unprotected" : NULL);
+    }
+    nft_rule_always(b, "groups", NFT_GOTO, "unprotected");
+    nft_rule_begin(b, "unprotected");
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    nft_immediate(b, NFT_REG_1, &zero, sizeof(zero));
+    nft_store_meta(b, site->labels ? NFT_META_SECMARK : NFT_META_PRIORITY, NFT_REG_1); /* The guard's tag. */
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_DST_AT, 4, NFT_REG_1);
+    nft_load_meta(b, NFT_META_OIF, NFT_REG_2);
+    nft_duplicate(b, NFT_REG_1, NFT_REG_2);
+    nft_rule_finish(b, NF_DROP, NULL);
+}
+
+static void rules_stash_multicast(struct nft_batch *b, const struct xfrm_site *site,
+                                  const struct policy_list *rules)
+{
+    nft_rule_begin(b, "encrypting");
+    nft_match_prefix(b, IP_DST_AT, &groups);
+    nft_rule_finish(b, NFT_GOTO, "to_group");
+    if (site->duplicates)
+        rules_unprotected_multicast(b, site, rules);
+    nft_rule_begin(b, "to_group");
+    stash_in_map(b, site, true);
+    store_key(b);
+    nft_tally_count(b, true);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+    nft_rule_begin(b, "to_group");
+    nft_rules_drop(b, NFT_COUNTER_ANCHOR);
+}
+
+/* Counting DSCP 0 is cheaper, so there are two rules. */
+static void rules_stash_by(struct nft_batch *b, const struct xfrm_site *site, bool mapped, bool multicast)
+{
+    for (int any_dscp = 0; any_dscp < 2; any_dscp++) {
+        nft_rule_begin(b, "encrypting");
+        if (!any_dscp)
+            nft_tally_match_default(b);
+        if (mapped)
+            stash_in_map(b, site, false);
+        else
+            stash_inline(b, site, multicast);
+        store_key(b);
+        (any_dscp ? nft_tally_count : nft_tally_count_default)(b, true);
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+    }
+}
+
+/* The packet itself determines what is restored, so a cipher may delay or reorder packets. */
+static void rules_stash(struct nft_batch *b, const struct xfrm_site *site, const struct datapath_state *state,
+                        bool multicast)
 {
     nft_rule_begin(b, "stash");
     nft_match_reqid(b, true, xfrm_plan_reqid_out(site));
     nft_rule_finish(b, NFT_GOTO, "encrypting");
-    if (state->sid_bits != 0) { /* probes are not counted */
+    if (state->sid_bits != 0) { /* Probes are not counted. */
         nft_rule_begin(b, "encrypting");
         nft_rules_match_dst(b, site, XFRM_PROBE);
-        nft_comment_begin(b, NFT_META_OIFNAME);
-        stash(b);
+        stash_in_map(b, site, false);
+        store_key(b);
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
     nft_rules_clamp(b, "encrypting");
-    nft_rule_begin(b, "encrypting");
-    nft_tally_match_default(b);
-    nft_comment_begin(b, NFT_META_OIFNAME);
-    stash(b);
-    nft_tally_count_default(b, true);
-    nft_rule_finish(b, NF_ACCEPT, NULL);
-    nft_rule_begin(b, "encrypting");
-    nft_comment_begin(b, NFT_META_OIFNAME);
-    stash(b);
-    nft_tally_count(b, true);
-    nft_rule_finish(b, NF_ACCEPT, NULL);
-    nft_rule_begin(b, "encrypting"); /* the map is full */
+    if (uses_routing_mark(site))
+        rules_routing_mark(b, site);
+    if (!is_ipv6(b))
+        rules_stash_by(b, site, false, multicast);
+    if (multicast)
+        rules_stash_multicast(b, site, state->rules);
+    rules_stash_by(b, site, true, multicast);
+    nft_rule_begin(b, "encrypting"); /* The map is full. */
     nft_rules_drop(b, NFT_COUNTER_ANCHOR);
 }
 
-/* With several uplinks, the guard has saved the packet's mark in its security mark. ESP gets it back for the
- * policy rules that chose the uplink. */
-static void restore(struct nft_batch *b, const struct xfrm_site *site)
+/* The key is loaded where the record's priority and mark will be, because nft(8) fails to list a rule that reads
+ * a register which only a longer value has filled. */
+static void load_key(struct nft_batch *b, uint32_t first, uint32_t second)
 {
-    static const uint32_t marks = NFT_RULESET_MARKS;
-    bool keeps_mark = site->labels && site->wan_count > 1;
     nft_comment_begin(b, NFT_META_OIFNAME);
-    nft_load_meta(b, NFT_META_PRIORITY, PRIORITY_REG);
-    nft_load_meta(b, NFT_META_MARK, MARK_REG);
-    if (b->family == NFPROTO_IPV6) {
-        nft_map_lookup(b, nft_pair_map.name, PRIORITY_REG, NFT_REG_1);
-        nft_store_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP6_SRC_AT, nft_pair_map.data_len, NFT_REG_1, false);
-    } else {
-        nft_compare(b, MARK_REG, false, &zero, sizeof(zero));
-        nft_store_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_SRC_AT, 8, PRIORITY_REG, true);
-    }
-    nft_immediate(b, PRIORITY_REG, &zero, sizeof(zero));
-    if (keeps_mark) {
-        nft_load_meta(b, NFT_META_SECMARK, MARK_REG);
-        nft_mask(b, MARK_REG, &marks, sizeof(marks));
-    } else {
-        nft_immediate(b, MARK_REG, b->family == NFPROTO_IPV4 ? &esp_mark : &zero, sizeof(zero));
-    }
-    nft_store_meta(b, NFT_META_MARK, MARK_REG);
-    nft_store_meta(b, NFT_META_PRIORITY, PRIORITY_REG);
-    if (site->labels) /* it would follow the packet into other network namespaces */
-        nft_store_meta(b, NFT_META_SECMARK, PRIORITY_REG);
+    nft_load_meta(b, first, field_reg(b, FIELD_PRIORITY));
+    nft_load_meta(b, second, field_reg(b, FIELD_MARK));
 }
 
-static void match_stashed_group(struct nft_batch *b)
+static void load_record(struct nft_batch *b)
 {
-    static const uint8_t mask[4] = {0xf0}, groups[4] = {224};
-    nft_load_meta(b, NFT_META_MARK, NFT_REG_1);
-    nft_mask(b, NFT_REG_1, mask, sizeof(mask));
-    nft_compare(b, NFT_REG_1, true, groups, sizeof(groups));
+    nft_map_lookup(b, pair_map, field_reg(b, FIELD_PRIORITY), NFT_REG_1);
 }
 
-static void begin_anchored(struct nft_batch *b, const char *chain, const struct xfrm_site *site, bool spare)
+static void store_pair(struct nft_batch *b, uint32_t reg)
 {
-    nft_rule_begin(b, chain);
+    nft_store_payload(b, NFT_PAYLOAD_NETWORK_HEADER, pair_at(b), pair_len(b), reg, !is_ipv6(b));
+}
+
+/* The security mark would follow the packet into other network namespaces. */
+static void store_class(struct nft_batch *b, const struct xfrm_site *site)
+{
+    nft_store_meta(b, NFT_META_PRIORITY, field_reg(b, FIELD_PRIORITY));
+    nft_store_meta(b, NFT_META_MARK, field_reg(b, FIELD_MARK));
+    if (!site->labels)
+        return;
+    nft_immediate(b, KEY_REG, &zero, sizeof(zero));
+    nft_store_meta(b, NFT_META_SECMARK, KEY_REG);
+}
+
+/* Routing rejects multicast from an address that is not local, so the packet stays on the anchor's route until
+ * postrouting. That route has no gateway, and the kernel derives the link address from the restored destination.
+ * Meanwhile the packet has the anchor as its source too, so that no routing rule diverts it. Its key moves to the security
+ * mark, which firewalls rarely set. */
+static void rules_restore_multicast(struct nft_batch *b, const struct xfrm_site *site)
+{
+    const uint32_t carrier = site->labels ? NFT_META_SECMARK : NFT_META_PRIORITY;
+    nft_rule_begin(b, "mapped");
+    match_word(b, NFT_META_MARK, UINT32_MAX, true);
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    nft_load_meta(b, NFT_META_PRIORITY, NFT_REG_1);
+    nft_store_meta(b, carrier, NFT_REG_1);
+    nft_immediate(b, NFT_REG_1, site->anchor, sizeof(site->anchor));
+    nft_store_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_SRC_AT, 4, NFT_REG_1, true);
+    nft_immediate(b, NFT_REG_1, &esp_mark, sizeof(esp_mark));
+    nft_store_meta(b, NFT_META_MARK, NFT_REG_1);
+    nft_notrack(b);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+
+    nft_rule_begin(b, "stash");
+    nft_match_address(b, IP_SRC_AT, site->anchor);
+    nft_rules_match_next(b, IPPROTO_ESP, true);
+    nft_rule_finish(b, NFT_GOTO, "multicast");
+    nft_rule_begin(b, "multicast");
+    load_key(b, carrier, NFT_META_MARK);
+    nft_immediate(b, field_reg(b, FIELD_MARK), &zero, sizeof(zero));
+    load_record(b);
+    store_pair(b, NFT_REG_1);
+    store_class(b, site);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+    nft_rule_begin(b, "multicast");
+    nft_rules_drop(b, NFT_COUNTER_ANCHOR);
+}
+
+static void store_protocol(struct nft_batch *b, uint8_t protocol)
+{
+    if (is_ipv6(b))
+        return;
+    nft_immediate(b, NFT_REG_1, &protocol, 1);
+    nft_store_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_PROTOCOL_AT, 1, NFT_REG_1, false);
+}
+
+/* If any IPv4 routing rule matches on protocols or ports, the kernel applies IPsec policies when it routes ESP
+ * again, unless the protocol is zero. It therefore is until "rerouted". The key moves out of the mark. */
+static void restore_from_map(struct nft_batch *b, const struct xfrm_site *site)
+{
+    load_key(b, NFT_META_PRIORITY, NFT_META_MARK);
+    if (uses_routing_mark(site)) {
+        nft_store_meta(b, NFT_META_SECMARK, field_reg(b, FIELD_PRIORITY));
+        nft_store_meta(b, NFT_META_PRIORITY, field_reg(b, FIELD_MARK));
+        nft_immediate(b, field_reg(b, FIELD_ROUTING_MARK), &zero, sizeof(zero)); /* For nft(8), as above. */
+    }
+    load_record(b);
+    store_pair(b, NFT_REG_1);
+    if (uses_routing_mark(site))
+        nft_store_meta(b, NFT_META_MARK, field_reg(b, FIELD_ROUTING_MARK));
+    else
+        store_class(b, site);
+    if (nft_ruleset_reroutes(site))
+        store_protocol(b, 0);
+    nft_notrack(b); /* Otherwise it could be masqueraded. */
+}
+
+static void match_known_spi(struct nft_batch *b)
+{
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, 0, 4, NFT_REG_1);
+    nft_lookup(b, NFT_REG_1, nft_spi_set);
+}
+
+static void rule_rerouted(struct nft_batch *b, const struct xfrm_site *site)
+{
+    nft_rule_begin(b, nft_rerouted_chain);
+    nft_rules_match_next(b, is_ipv6(b) ? IPPROTO_ESP : 0, true);
+    if (site->labels) {
+        load_key(b, NFT_META_SECMARK, NFT_META_PRIORITY);
+        load_record(b);
+        store_class(b, site);
+    } else {
+        match_known_spi(b);
+    }
+    store_protocol(b, IPPROTO_ESP);
+    nft_rule_end(b);
+}
+
+static void restore_inline(struct nft_batch *b, const struct xfrm_site *site)
+{
+    const uint32_t priority = field_reg(b, FIELD_PRIORITY), mark = field_reg(b, FIELD_MARK);
+    load_key(b, NFT_META_PRIORITY, NFT_META_MARK);
+    nft_compare(b, mark, false, &zero, 1);
+    store_pair(b, priority);
+    nft_immediate(b, priority, &zero, sizeof(zero));
+    nft_immediate(b, mark, &esp_mark, sizeof(esp_mark));
+    nft_store_meta(b, NFT_META_PRIORITY, priority);
+    nft_store_meta(b, NFT_META_MARK, mark);
+    if (site->labels)
+        nft_store_meta(b, NFT_META_SECMARK, priority);
+    nft_notrack(b);
+}
+
+static void rules_mapped(struct nft_batch *b, const struct xfrm_site *site, bool multicast)
+{
+    if (multicast)
+        rules_restore_multicast(b, site);
+    nft_rule_begin(b, "mapped");
+    restore_from_map(b, site);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+    nft_rule_begin(b, "mapped");
+    nft_rules_drop(b, NFT_COUNTER_ANCHOR);
+}
+
+static void begin_anchored(struct nft_batch *b, const struct xfrm_site *site, bool spare)
+{
+    nft_rule_begin(b, "restore");
     nft_rules_match_dst(b, site, spare ? XFRM_SPARE : XFRM_ANCHOR);
     nft_rules_match_next(b, IPPROTO_ESP, true);
 }
 
-static void rules_restore(struct nft_batch *b, const struct xfrm_site *site,
-                          const struct datapath_state *state)
+static void rules_restore(struct nft_batch *b, const struct xfrm_site *site, bool multicast)
 {
-    bool multicast = b->family == NFPROTO_IPV4 && (nft_ruleset_parts(site, state) & NFT_PART_MULTICAST) != 0;
-    bool marks = b->family == NFPROTO_IPV4 && site->wan_count > 1;
-    nft_rule_begin(b, "unmarked");
-    nft_load_meta(b, NFT_META_MARK, NFT_REG_1);
-    nft_compare(b, NFT_REG_1, true, &zero, sizeof(zero));
-    nft_immediate(b, NFT_REG_1, &esp_mark, sizeof(esp_mark));
-    nft_store_meta(b, NFT_META_MARK, NFT_REG_1);
-    nft_rule_end(b);
     for (int spare = 0; spare < 2; spare++) {
-        if (multicast) { /* restored at egress */
-            begin_anchored(b, "restore", site, spare);
-            match_stashed_group(b);
-            nft_notrack(b);
-            nft_rule_finish(b, NF_ACCEPT, NULL);
-        }
-        begin_anchored(b, "restore", site, spare);
-        restore(b, site);
-        nft_notrack(b); /* or it could be masqueraded */
-        nft_rule_finish(b, marks ? NFT_GOTO : NF_ACCEPT, marks ? "unmarked" : NULL);
-        begin_anchored(b, "restore", site, spare);
-        nft_rules_drop(b, NFT_COUNTER_ANCHOR);
+        begin_anchored(b, site, spare);
+        (is_ipv6(b) ? restore_from_map : restore_inline)(b, site);
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+        begin_anchored(b, site, spare);
+        nft_rule_finish(b, NFT_GOTO, "mapped");
     }
+    rules_mapped(b, site, multicast);
+    if (nft_ruleset_reroutes(site))
+        rule_rerouted(b, site);
     if (site->vrf_index == 0)
         return;
     /* A VRF runs the hook twice and resets connection tracking in between. */
     nft_rule_begin(b, "restore");
     nft_rules_match_next(b, IPPROTO_ESP, true);
-    nft_comment_begin(b, NFT_META_OIFNAME);
-    nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, 0, 4, NFT_REG_1);
-    nft_lookup(b, NFT_REG_1, nft_spi_set);
+    match_known_spi(b);
     nft_notrack(b);
     nft_rule_end(b);
 }
@@ -170,7 +450,7 @@ static void rules_own_ipv6(struct nft_batch *b, const struct xfrm_site *site,
                            const struct datapath_state *state)
 {
     static const uint8_t all = 0xff, bit = 1, type_mask = 0xfc, link_types[] = {132, 136};
-    struct selector cover = {0};
+    const struct selector cover = xfrm_plan_cover(state->rules, AF_INET6);
     for (size_t i = 0; i < ARRAY_LEN(link_types); i++) {
         nft_rule_begin(b, "own");
         nft_match_transport(b, IPPROTO_ICMPV6);
@@ -180,9 +460,6 @@ static void rules_own_ipv6(struct nft_batch *b, const struct xfrm_site *site,
         nft_compare(b, NFT_REG_1, true, &link_types[i], 1);
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
-    for (size_t i = 0; i < state->selector_count; i++)
-        if (!state->selectors[i].deny && nft_in_family(b, &state->selectors[i]))
-            policy_cover(&cover, &state->selectors[i]);
     for (size_t i = 0; i < site->wan_count; i++) {
         nft_rule_begin(b, "own");
         nft_match_prefixes(b, &cover);
@@ -197,8 +474,9 @@ static void rules_own_ipv6(struct nft_batch *b, const struct xfrm_site *site,
 
 void nft_rules_out(struct nft_batch *b, const struct xfrm_site *site, const struct datapath_state *state)
 {
-    rules_stash(b, site, state);
-    rules_restore(b, site, state);
+    const bool multicast = !is_ipv6(b) && xfrm_plan_protects_multicast(state->rules);
+    rules_stash(b, site, state, multicast);
+    rules_restore(b, site, multicast);
     nft_rule_begin(b, "restore");
     nft_rules_match_next(b, IPPROTO_ESP, false);
     nft_match_flag(b, true, 0);
@@ -207,36 +485,4 @@ void nft_rules_out(struct nft_batch *b, const struct xfrm_site *site, const stru
         rules_own_ipv6(b, site, state);
     else
         rules_own_ipv4(b, site);
-}
-
-/* 01:00:5e and the low 23 bits of the group (RFC 1112 6.4). */
-static void store_multicast_mac(struct nft_batch *b)
-{
-    static const uint8_t prefix[4] = {0x01, 0x00, 0x5e, 0x00}, low[4] = {0x00, 0x7f, 0xff, 0xff};
-    nft_immediate(b, NFT_REG_1, prefix, sizeof(prefix));
-    nft_store_payload(b, NFT_PAYLOAD_LL_HEADER, ETHER_DST_AT, 3, NFT_REG_1, false);
-    /* The group again, from octet 17 of the header, behind its first octet. */
-    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_DST_AT + 1, 3, NFT_REG_1);
-    nft_mask(b, NFT_REG_1, low + 1, 3);
-    nft_store_payload(b, NFT_PAYLOAD_LL_HEADER, ETHER_DST_AT + 3, 3, NFT_REG_1, false);
-}
-
-void nft_rules_egress(struct nft_batch *b, const struct xfrm_site *site, size_t uplink)
-{
-    const uint16_t ip = htons(0x0800);
-    nft_rule_begin(b, nft_egress_chains[uplink]);
-    nft_load_meta(b, NFT_META_PROTOCOL, NFT_REG_1);
-    nft_compare(b, NFT_REG_1, false, &ip, sizeof(ip));
-    nft_verdict(b, NF_ACCEPT, NULL);
-    nft_rule_end(b);
-    for (int spare = 0; spare < 2; spare++) {
-        begin_anchored(b, nft_egress_chains[uplink], site, spare);
-        match_stashed_group(b);
-        restore(b, site);
-        if (site->wan[uplink].ethernet)
-            store_multicast_mac(b);
-        nft_rule_finish(b, NF_ACCEPT, NULL);
-        begin_anchored(b, nft_egress_chains[uplink], site, spare);
-        nft_rules_drop(b, NFT_COUNTER_ANCHOR);
-    }
 }

@@ -7,9 +7,7 @@
 
 extern const char nft_spi_set[];      /* of the keys that are received on */
 extern const char nft_defrag_chain[]; /* has a hook only with site->track */
-extern const struct nft_map nft_pair_map;
-/* One for each uplink: a chain of the family netdev hangs at a device. */
-extern const char *const nft_egress_chains[GM_WAN_MAX];
+extern const char nft_rerouted_chain[]; /* has a hook only with nft_ruleset_reroutes */
 
 /* Parts of rules, for the address family of the current table. */
 uint8_t nft_rules_family(const struct nft_batch *b);
@@ -22,7 +20,7 @@ void nft_rules_clamp(struct nft_batch *b, const char *chain);
 
 void nft_rules_in(struct nft_batch *b, const struct xfrm_site *site, const struct datapath_state *state);
 void nft_rules_out(struct nft_batch *b, const struct xfrm_site *site, const struct datapath_state *state);
-/* The current table is that of netdev. */
-void nft_rules_egress(struct nft_batch *b, const struct xfrm_site *site, size_t uplink);
+/* Creates the map that nft_rules_out uses. */
+void nft_rules_pair_map(struct nft_batch *b, const struct xfrm_site *site);
 
 #endif

@@ -1,7 +1,6 @@
 /* xfrm_plan.c - what the kernel must have. */
 #include "gm-agent/datapath/xfrm/xfrm_plan.h"
 
-#include <netinet/icmp6.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,16 +11,17 @@ enum {
     PRIORITY_OURS = 0x40000000,
     PRIORITY_INSTANCE = 0x3fff, /* bits of the instance, above those of the order */
     ORDER_FIRST = 0,
-    ORDER_LOCAL = 1, /* exemptions */
+    ORDER_LOOP = 1, /* Policies that prevent loops. */
     ORDER_INBOUND = 2,
     INNER_MTU_MIN = 576,
 };
 
-_Static_assert(XFRM_PLAN_ORDER_ENTRIES + 2 * POLICY_SELECTOR_MAX <= XFRM_PLAN_ORDER_TURN &&
+_Static_assert(XFRM_PLAN_ORDER_ENTRIES + XFRM_PLAN_ENTRY_MAX <= XFRM_PLAN_ORDER_TURN &&
                    2 * XFRM_PLAN_ORDER_TURN <= 1 << XFRM_PLAN_ORDER_BITS,
                "there is room for two lists");
 
 static const char default_instance[] = "gdoi0";
+static const struct selector multicast = {.src.addr.family = AF_INET, .dst = {{AF_INET, {224}}, 4}};
 
 static uint32_t instance_hash(const char *instance)
 {
@@ -64,10 +64,29 @@ struct addr xfrm_plan_address(const struct xfrm_site *site, uint8_t family, enum
     return addr;
 }
 
-bool xfrm_plan_protects(const struct datapath_state *state, uint8_t family)
+struct selector xfrm_plan_cover(const struct policy_list *rules, uint8_t family)
 {
-    for (size_t i = 0; i < state->selector_count; i++)
-        if (!state->selectors[i].deny && state->selectors[i].src.addr.family == family)
+    struct selector cover = {0};
+    for (size_t i = 0; i < rules->count; i++)
+        if (rules->entries[i].action == POLICY_PROTECT && rules->entries[i].match.src.addr.family == family)
+            policy_cover(&cover, &rules->entries[i].match);
+    return cover;
+}
+
+static bool encrypts(const struct policy_entry *entry)
+{
+    return entry->action == POLICY_PROTECT && (entry->paths & POLICY_FORWARD_OUT) != 0;
+}
+
+bool xfrm_plan_is_multicast(const struct policy_entry *entry)
+{
+    return (entry->paths & POLICY_FORWARD_OUT) != 0 && selector_meets(&entry->match, &multicast);
+}
+
+bool xfrm_plan_protects_multicast(const struct policy_list *rules)
+{
+    for (size_t i = 0; i < rules->count; i++)
+        if (encrypts(&rules->entries[i]) && xfrm_plan_is_multicast(&rules->entries[i]))
             return true;
     return false;
 }
@@ -177,17 +196,14 @@ static void add_out(struct xfrm_plan *plan, const struct xfrm_site *site, const 
 static void add_family(struct xfrm_plan *plan, const struct xfrm_site *site,
                        const struct datapath_state *state, uint8_t family)
 {
-    struct selector cover = {0};
-    for (size_t i = 0; i < state->selector_count; i++)
-        if (!state->selectors[i].deny && state->selectors[i].src.addr.family == family)
-            policy_cover(&cover, &state->selectors[i]);
+    const struct selector cover = xfrm_plan_cover(state->rules, family);
     if (cover.src.addr.family == 0)
         return;
     for (size_t i = 0; i < state->in_count; i++)
         add_sa(plan, site, state->in[i], family, state->in_until_ms[i], false);
     if (state->out != NULL)
         add_sa(plan, site, state->out, family, state->out_until_ms, true);
-    struct xfrm_policy policy = from_selector(site, &cover, ORDER_LOCAL);
+    struct xfrm_policy policy = from_selector(site, &cover, ORDER_LOOP);
     if (family == AF_INET) {
         /* If any routing rule of the router matches on protocols or ports, the kernel applies IPsec policies
          * when it reroutes our ESP, and would encrypt it again. */
@@ -214,53 +230,63 @@ static void add_family(struct xfrm_plan *plan, const struct xfrm_site *site,
     add_policy(plan, &policy);
 }
 
-/* Every policy slows down lookups, so one that overrides no permit is omitted. */
-static void add_pass(struct xfrm_plan *plan, const struct xfrm_site *site, const struct datapath_state *state,
-                     const struct selector *selector)
+/* Every policy slows down lookups, so an entry that passes cleartext is omitted unless it overrides a permit. */
+static bool overrides_permit(const struct policy_list *rules, size_t at, const struct selector *match)
 {
-    for (size_t i = 0; i < state->selector_count; i++) {
-        struct selector entry = state->selectors[i];
-        if (addr_is_multicast(&entry.dst.addr)) /* it also has a policy for any source */
-            entry.src = (struct prefix){.addr.family = entry.src.addr.family};
-        if (!entry.deny && selector_meets(selector, &entry)) {
-            add_to_uplinks(plan, site, from_selector(site, selector, ORDER_LOCAL));
-            return;
-        }
-    }
+    for (size_t i = at + 1; i < rules->count; i++)
+        if (encrypts(&rules->entries[i]) && selector_meets(match, &rules->entries[i].match))
+            return true;
+    return false;
 }
 
-/* Forwarded multicast is asked for with no source. It may pass whatever its source is only if none of the group's permits
- * behind would have it; else it is protected, which every member takes. */
-static bool denies_all_sources(const struct datapath_state *state, size_t at)
+/* True if later permits protect nothing to these groups that the entry does not pass. */
+static bool passes_groups(const struct policy_list *rules, size_t at, const struct selector *groups)
 {
-    struct selector any = state->selectors[at];
-    any.src = (struct prefix){.addr.family = AF_INET};
-    for (size_t i = at + 1; i < state->selector_count; i++) {
-        const struct selector *permit = &state->selectors[i];
-        if (!permit->deny && selector_meets(&any, permit) &&
-            !prefix_covers(&state->selectors[at].src, &permit->src))
+    const struct selector *entry = &rules->entries[at].match;
+    for (size_t i = at + 1; i < rules->count; i++) {
+        const struct selector *permit = &rules->entries[i].match;
+        if (encrypts(&rules->entries[i]) && selector_meets(groups, permit) &&
+            (!prefix_covers(&entry->src, &permit->src) || policy_needs_transport(&rules->entries[at]) ||
+             (entry->protocol != 0 && entry->protocol != permit->protocol)))
             return false;
     }
-    return true;
+    return overrides_permit(rules, at, groups);
 }
 
-static void add_entry(struct xfrm_plan *plan, const struct xfrm_site *site,
-                      const struct datapath_state *state, size_t at)
+/* The kernel looks up forwarded multicast as IP-in-IP from the uplink's address, so only the group is known. It is
+ * selected if any of its traffic is protected, and nftables releases the rest. */
+static void add_forwarded_multicast(struct xfrm_plan *plan, const struct xfrm_site *site,
+                                    const struct datapath_state *state, size_t at, uint32_t order)
 {
-    const struct selector *selector = &state->selectors[at];
-    uint32_t order = XFRM_PLAN_ORDER_ENTRIES + (uint32_t)(2 * at);
-    bool multicast = selector->dst.addr.family == AF_INET && addr_is_multicast(&selector->dst.addr);
-    struct selector any = *selector;
-    any.src = (struct prefix){.addr.family = AF_INET};
-    if (selector->deny) {
-        add_to_uplinks(plan, site, from_selector(site, selector, order));
-        if (multicast && denies_all_sources(state, at))
-            add_to_uplinks(plan, site, from_selector(site, &any, order + 1));
-    } else if (state->direction != DATAPATH_RECEIVE_ONLY) {
-        add_out(plan, site, state, from_selector(site, selector, order));
-        if (multicast)
-            add_out(plan, site, state, from_selector(site, &any, order + 1));
-    }
+    const struct policy_entry *entry = &state->rules->entries[at];
+    struct selector groups = multicast;
+    if (!xfrm_plan_is_multicast(entry))
+        return;
+    if (entry->match.dst.bits > groups.dst.bits)
+        groups.dst = entry->match.dst;
+    struct xfrm_policy policy = from_selector(site, &groups, order);
+    policy.protocol = IPPROTO_IPIP;
+    if (encrypts(entry))
+        add_out(plan, site, state, policy);
+    else if (entry->action == POLICY_CLEAR && passes_groups(state->rules, at, &groups))
+        add_to_uplinks(plan, site, policy);
+}
+
+/* Blocking is left to the guard. It also drops what an exemption for replies passes too much, since selectors
+ * cannot match TCP flags. */
+static void add_entry(struct xfrm_plan *plan, const struct xfrm_site *site,
+                      const struct datapath_state *state, size_t at, uint32_t order)
+{
+    const struct policy_entry *entry = &state->rules->entries[at];
+    struct xfrm_policy policy = from_selector(site, &entry->match, order);
+    if ((entry->paths & POLICY_FORWARD_OUT) == 0 || (!site->ipv6 && entry->match.src.addr.family != AF_INET))
+        return;
+    if (entry->icmp_type != 0) /* The kernel matches it as the source port. */
+        policy.src_port = entry->icmp_type;
+    if (encrypts(entry))
+        add_out(plan, site, state, policy);
+    else if (entry->action == POLICY_CLEAR && overrides_permit(state->rules, at, &entry->match))
+        add_to_uplinks(plan, site, policy);
 }
 
 size_t xfrm_plan_our_addresses(const struct xfrm_site *site, uint8_t out[XFRM_OUR_ADDRESS_MAX][4])
@@ -278,53 +304,20 @@ size_t xfrm_plan_our_addresses(const struct xfrm_site *site, uint8_t out[XFRM_OU
     return count;
 }
 
-/* The router's own GDOI and IKE pass in cleartext, and so does the IGMP that joins the rekey group. */
-static void add_control(struct xfrm_plan *plan, const struct xfrm_site *site,
-                        const struct datapath_state *state, const uint8_t ours[4])
-{
-    static const uint16_t ports[XFRM_CONTROL_PORT_COUNT] = {848, 500, 4500};
-    const struct prefix src = {addr_v4(ours[0], ours[1], ours[2], ours[3]), 32};
-    const struct prefix any = {.addr.family = AF_INET}, groups = {addr_v4(224, 0, 0, 0), 4};
-    for (size_t i = 0; i < ARRAY_LEN(ports); i++) {
-        add_pass(plan, site, state, &(struct selector){src, any, IPPROTO_UDP, .dst_port = ports[i]});
-        add_pass(plan, site, state, &(struct selector){src, any, IPPROTO_UDP, .src_port = ports[i]});
-    }
-    if (state->rekey_group.addr.family == AF_INET)
-        add_pass(plan, site, state, &(struct selector){src, groups, .protocol = IPPROTO_IGMP});
-}
-
-/* Unlike ARP, neighbor discovery is subject to IPsec policies. The kernel matches the ICMP type as a port. */
-static void add_ipv6_link(struct xfrm_plan *plan, const struct xfrm_site *site,
-                          const struct datapath_state *state)
-{
-    const struct prefix any = {.addr.family = AF_INET6};
-    const struct prefix link = {{AF_INET6, {0xfe, 0x80}}, 64}, link_groups = {{AF_INET6, {0xff, 0x02}}, 96};
-    add_pass(plan, site, state, &(struct selector){.src = link, .dst = any});
-    add_pass(plan, site, state, &(struct selector){.src = any, .dst = link});
-    add_pass(plan, site, state, &(struct selector){.src = any, .dst = link_groups});
-    add_pass(plan, site, state,
-             &(struct selector){any, any, IPPROTO_ICMPV6, .src_port = ND_NEIGHBOR_SOLICIT});
-    add_pass(plan, site, state, &(struct selector){any, any, IPPROTO_ICMPV6, .src_port = ND_NEIGHBOR_ADVERT});
-}
-
 err_t xfrm_plan_make(struct xfrm_plan *out, const struct xfrm_site *site, const struct datapath_state *state)
 {
     memset(out, 0, sizeof(*out));
     out->policies = calloc(XFRM_PLAN_POLICY_MAX, sizeof(*out->policies));
     if (out->policies == NULL)
         return E_NO_MEMORY;
-    uint8_t ours[XFRM_OUR_ADDRESS_MAX][4];
-    for (size_t i = 0, count = xfrm_plan_our_addresses(site, ours); i < count; i++)
-        add_control(out, site, state, ours[i]);
-    if (site->ipv6)
-        add_ipv6_link(out, site, state);
-    for (size_t i = 0; i < state->exempt_count; i++)
-        add_pass(out, site, state, &state->exempt[i]);
-    for (size_t i = 0; i < state->deny_count; i++)
-        add_pass(out, site, state, &state->denies[i]);
-    for (size_t i = 0; i < state->selector_count; i++)
-        if (site->ipv6 || state->selectors[i].src.addr.family == AF_INET)
-            add_entry(out, site, state, i);
+    /* Entries that add no policy take no number, so that they do not renumber the others. */
+    uint32_t order = XFRM_PLAN_ORDER_ENTRIES;
+    for (int pass = 0; pass < 2; pass++)
+        for (size_t i = 0; i < state->rules->count; i++) {
+            size_t before = out->policy_count;
+            (pass == 0 ? add_forwarded_multicast : add_entry)(out, site, state, i, order);
+            order += out->policy_count != before;
+        }
     add_family(out, site, state, AF_INET);
     if (site->ipv6)
         add_family(out, site, state, AF_INET6);

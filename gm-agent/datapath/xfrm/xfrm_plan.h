@@ -7,9 +7,8 @@
  *   IN, FWD      one optional policy each, covering all permits. They only make the kernel accept decrypted
  *                packets; nftables checks the ACL. All agents of a router use the same inbound reqid, so it
  *                does not matter whose policy the kernel selects.
- * For each ACL entry and uplink, an OUT policy encrypts, drops (no key) or passes (deny).
- * A multicast selector has its OUT policy a second time from any source: the kernel's multicast forwarding
- * asks with no source at all. */
+ * For each entry of the rule list and each uplink, an OUT policy encrypts, drops (no key) or passes. Entries that
+ * overlap 224.0.0.0/4 have a second policy for forwarded multicast, and those policies come first. */
 #ifndef GM_AGENT_DATAPATH_XFRM_XFRM_PLAN_H
 #define GM_AGENT_DATAPATH_XFRM_XFRM_PLAN_H
 
@@ -22,16 +21,14 @@
 enum {
     XFRM_PLAN_SA_MAX = 2 * (TEK_TABLE_MAX + 1),
     XFRM_PLAN_ESP_MARK = 0x08000000, /* of our IPv4 ESP, unless it keeps the mark of the inner packet */
-    XFRM_CONTROL_PORT_COUNT = 3,
-    XFRM_PLAN_CONTROL_MAX =
-        7 * (1 + GM_WAN_MAX) + 12, /* key management, IGMP, IPv6 link traffic, IN and FWD */
-    XFRM_PLAN_POLICY_MAX =
-        (2 * POLICY_SELECTOR_MAX + GM_DENY_MAX + DATAPATH_EXEMPT_MAX + XFRM_PLAN_CONTROL_MAX) *
-        (GM_WAN_MAX + 1),
+    XFRM_PLAN_FIXED_MAX = 4,         /* For each uplink: IN, FWD and the policies that prevent loops. */
+    /* Control entries name ports or apply only while closed, so they have no second policy for multicast. */
+    XFRM_PLAN_ENTRY_MAX = 2 * POLICY_ENTRY_MAX - POLICY_CONTROL_MAX,
+    XFRM_PLAN_POLICY_MAX = (XFRM_PLAN_ENTRY_MAX + XFRM_PLAN_FIXED_MAX) * (GM_WAN_MAX + 1),
     XFRM_KERNEL_SA_MAX = 4 * XFRM_PLAN_SA_MAX,         /* of ours, found in the kernel */
     XFRM_KERNEL_POLICY_MAX = 2 * XFRM_PLAN_POLICY_MAX, /* likewise */
     XFRM_PLAN_ORDER_BITS = 12,                         /* of a priority: the order among our policies */
-    XFRM_PLAN_ORDER_ENTRIES = 64,                      /* from here on: those of the group's entries */
+    XFRM_PLAN_ORDER_ENTRIES = 64,                      /* from here on: those of the rule list */
     XFRM_PLAN_ORDER_TURN = 2048,                       /* and the second place for them (xfrm_turn.c) */
 };
 
@@ -81,7 +78,11 @@ enum xfrm_address {
     XFRM_LOCAL,  /* our end of the SAs; for IPv4, the WAN address */
 };
 struct addr xfrm_plan_address(const struct xfrm_site *site, uint8_t family, enum xfrm_address which);
-bool xfrm_plan_protects(const struct datapath_state *state, uint8_t family);
+/* Prefixes that include all permit entries of the family. They have family 0 if there are none. */
+struct selector xfrm_plan_cover(const struct policy_list *rules, uint8_t family);
+/* True if the entry applies to some outbound IPv4 multicast. */
+bool xfrm_plan_is_multicast(const struct policy_entry *entry);
+bool xfrm_plan_protects_multicast(const struct policy_list *rules);
 
 uint32_t xfrm_plan_owner(const struct xfrm_site *site);
 uint32_t xfrm_plan_reqid_in(void);

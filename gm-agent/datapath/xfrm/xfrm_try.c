@@ -86,9 +86,14 @@ struct xfrm_site xfrm_try_site(const struct gm_datapath_config *config)
 
 static err_t try_batch(struct netlink_socket *nft, const struct xfrm_site *site, uint8_t *buffer)
 {
-    const struct prefix nobody = {{.family = AF_INET6}, 128};
-    const struct selector permit = {.src = nobody, .dst = nobody};
-    const struct datapath_state state = {.selectors = &permit, .selector_count = 1};
+    static struct policy_list rules = {.count = 2};
+    const struct datapath_state state = {.rules = &rules};
+    for (size_t i = 0; i < rules.count; i++) { /* No packet matches them, but they need every kind of rule. */
+        const struct prefix nobody =
+            i == 0 ? (struct prefix){addr_v4(224, 0, 0, 0), 32} : (struct prefix){{.family = AF_INET6}, 128};
+        rules.entries[i] = (struct policy_entry){
+            .match = {.src = nobody, .dst = nobody}, .action = POLICY_PROTECT, .paths = POLICY_ANY_PATH};
+    }
     struct bytes batch;
     uint32_t last_seq;
     err_t err = nft_ruleset_build(site, &state, true, netlink_socket_next_seq(nft), buffer, NFT_RULESET_MAX,
@@ -106,9 +111,10 @@ err_t xfrm_try_rules(struct netlink_socket *nft, struct xfrm_site *site, uint8_t
     uint8_t *buffer = malloc(NFT_RULESET_MAX);
     err_t err = E_NO_MEMORY;
     site->ipv6 = family == AF_INET6;
-    for (int lacks = 0; lacks < 4 && buffer != NULL && err != E_OK; lacks++) {
-        site->track = (lacks & 1) != 0;
-        site->labels = (lacks & 2) == 0;
+    for (int lacks = 0; lacks < 8 && buffer != NULL && err != E_OK; lacks++) {
+        site->duplicates = (lacks & 1) == 0;
+        site->track = (lacks & 2) != 0;
+        site->labels = (lacks & 4) == 0;
         err = try_batch(nft, site, buffer);
     }
     free(buffer);

@@ -26,7 +26,7 @@ err_t xfrm_try(struct netlink_socket *xfrm, const struct xfrm_site *site, uint8_
                const struct esp_suite *suite) MUST_USE;
 /* An instance whose trial SAs and rules neither affect traffic nor belong to a running agent. */
 struct xfrm_site xfrm_try_site(const struct gm_datapath_config *config);
-/* Installs and removes the rules of that instance, and sets site->track and site->labels to what worked. */
+/* Installs and removes the rules of that instance, and sets site->track, labels and duplicates to what worked. */
 err_t xfrm_try_rules(struct netlink_socket *nft, struct xfrm_site *site, uint8_t family) MUST_USE;
 
 /* Is the module esp4_offload (esp6_offload) loaded? An SA that is made while it is gives the parts of a long packet numbers by itself, and then

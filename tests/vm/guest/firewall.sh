@@ -24,19 +24,50 @@ both_ways() { pings 2 1 && pings 1 2; }
 check "ping, both ways" netlab_wait 10 both_ways
 check "gm-agent -t has nothing to say" says_nothing
 
-# Policy routing sends the LAN by the second uplink: ESP has the hosts' addresses and mark, and no device of arrival.
-by_second() { [ "$(seen wan gm1b 'ip proto 50 and src host 192.168.13.10' try_ping)" = 3 ]; }
+# ESP leaves through the uplink that the routing rules choose for the cleartext, with the same mark and priority.
 ip -n q-gm1 route add default via 10.2.13.1 table 100
-page 'Policy routing' > /tmp/lines
-check "the page's lines for a mark are good" gm1 bash -e /tmp/lines
-check "policy routing by mark: ESP leaves there, too" by_second
+gm1 nft -f - << 'NFT'
+table ip ways {
+    chain pre {
+        type filter hook prerouting priority mangle
+        udp dport 7001 meta mark set 0x81000020
+        udp dport 7002-7004 meta mark set 0x20
+    }
+    chain post {
+        type filter hook postrouting priority 110
+        udp dport 7001 meta priority set 1:10
+        udp dport 7003 meta mark set 7
+    }
+    chain last { type filter hook postrouting priority 500; }
+}
+NFT
+datagram() { netlab_in h1 bash -c "echo x > /dev/udp/192.168.14.10/$1"; }
+counted() { gm1 nft list chain ip ways last | grep 'packets [1-9]'; }
+leaves() { # PORT UPLINK MATCH...: the datagram's ESP matches after all of the agent's chains.
+    gm1 nft "flush chain ip ways last; add rule ip ways last ip protocol esp ip saddr 192.168.13.10 oifname $2 ${*:3} counter"
+    datagram "$1" && counted
+}
+soon() { netlab_wait 5 "$@"; }
+check "ESP keeps all bits of the mark, and the priority" leaves 7001 wan0 meta mark 0x81000020 meta priority 1:10
+at gm1 'rule add pref 200 fwmark 0x20 lookup 100'
+check "ESP follows a rule on the mark" soon leaves 7002 wan1 meta mark 0x20
+check "even if the mark changes after routing" soon leaves 7003 wan1 meta mark 7
+at gm1 'rule add pref 190 ipproto 17 dport 7004-7005 lookup 101; rule add pref 191 ipproto 17 dport 7005 lookup 100'
+check "ESP follows a rule on ports, past one whose table is empty" soon leaves 7005 wan1 meta mark 0
+check "and a later rule on the mark" leaves 7004 wan1 meta mark 0x20
+check "other marked traffic keeps its uplink" leaves 7001 wan0 meta mark 0x81000020 meta priority 1:10
+check "and so does unmarked traffic" leaves 7000 wan0
+at gm1 'rule add pref 195 iif lan0 lookup 100'
+check "ESP follows a rule on the input interface" soon leaves 7000 wan1
 check "and hosts reach each other" both_ways
 check "gm-agent -t has nothing to say" says_nothing
-ip -n q-gm1 rule del pref 200
-check "without the rule it leaves by the first one" not by_second
-ip -n q-gm1 rule add pref 200 iif lan0 lookup 100
-check "by device of arrival: gm-agent -t says that ESP does not follow" bash -c "ip netns exec q-gm1 gm-agent -t -c $NETLAB_DIR/gm1.conf | grep 'this router: the policy rule with priority 200 '"
-ip -n q-gm1 rule del pref 200
+check "the ruleset can be saved and loaded" gm1 bash -c 'nft list ruleset > /tmp/saved && nft -c -f /tmp/saved'
+at gm1 'rule add pref 196 not iif lan0 lookup 101'
+check "gm-agent -t reports a rule that ESP cannot follow" grep 'policy rule with priority 196 ' <(says)
+for priority in 190 191 195 196 200; do at gm1 "rule del pref $priority"; done
+no_copies() { ! ip -n q-gm1 rule | grep 'fwmark 0xa'; }
+check "the agent removes its copies of the rules" soon no_copies
+check "ESP returns to the first uplink" leaves 7002 wan0 meta mark 0x20
 gm1 nft delete table ip ways
 
 gm1 sysctl -qw net.ipv4.ip_forward=0

@@ -1,11 +1,12 @@
 # paths.sh - long packets, fragments and multicast (docs/design/data-path.md): each trap first without what prevents it. Two
-# branches with the kernel's IPsec, multicast routes from site 1 to site 2.
+# branches with the kernel's IPsec, "permit ip any any", and multicast routes from site 1 to site 2.
 . /suite/lib.sh
 
 netlab_up 2 1
 netlab_psk > /dev/null
 ksd_conf aes256-sha256
-sed -i 's|policy = (|policy = ( { src = "192.168.0.0/16"; dst = "239.0.0.0/8"; },|' "$NETLAB_DIR/ksd1.conf"
+sed -i 's|192.168.0.0/16|0.0.0.0/0|g' "$NETLAB_DIR/ksd1.conf"
+acl '{ action = "deny"; src = "0.0.0.0/0"; dst = "0.0.0.0/0"; protocol = "udp"; dst_port = 5000; }, { src = "0.0.0.0/0"; dst = "232.0.0.0/8"; }'
 for i in 1 2; do
     netlab_gm_conf $i 10.1.11.2
     use_xfrm $i
@@ -83,24 +84,21 @@ check "site 2 routes multicast" route gm2 wan0,lan0
 cast() { netlab_in h1 ping -q -c 3 -i 0.2 -W 1 -t 8 239.1.1.1; }
 clear_cast="dst host 239.1.1.1 and not ip proto 50"
 esp_cast="src host 192.168.13.10 and dst host 239.1.1.1 and ip proto 50"
-any="src 0.0.0.0/0 dst 239.0.0.0/8 dev wan0 dir out"
 check "a host of site 2 gets what is sent to the group" [ "$(seen h2 eth0 "$clear_cast" cast)" = 3 ]
 check "on the WAN it is ESP to the group" [ "$(seen wan gm1 "$esp_cast" cast)" = 3 ]
-held 1
-gm1 ip xfrm policy delete $any
-check "the guard alone stops it" [ "$(seen wan gm1 "$clear_cast" cast)" = 0 ]
-unguard 1
-check "trap: without a policy for any source multicast leaves in clear" [ "$(seen wan gm1 "$clear_cast" cast)" -gt 0 ]
-let_go 1 "$rules" "$policies"
-check "with the policy it is ESP again" [ "$(seen wan gm1 "$esp_cast" cast)" = 3 ]
+check "with the group's Ethernet address" [ "$(netlab_count "$NETLAB_DIR/seen.pcap" 'ether dst 01:00:5e:01:01:01')" = 3 ]
+long_cast() { netlab_in h1 ping -q -c 2 -i 0.2 -W 0.1 -t 8 -M dont -s 2000 239.1.1.1; }
+check "fragmented multicast arrives" [ "$(seen h2 eth0 "$clear_cast" long_cast)" = 4 ]
+loads_at_boot() { gm1 nft list ruleset > /tmp/saved && netlab_in ks1 nft -c -f /tmp/saved; } # That namespace has no wan0.
+check "the saved ruleset loads before the uplink exists" loads_at_boot
 
-# 6. the output hook cannot route multicast: its addresses are restored on the device
-held 1
-gm1 nft flush chain netdev quorate_gdoi0 egress
-check "trap: without that chain multicast goes to the anchor" [ "$(seen wan gm1 'dst host 100.127.0.1' cast)" -gt 0 ]
-let_go 1 "$rules"
-check "with it it arrives" [ "$(seen h2 eth0 "$clear_cast" cast)" = 3 ]
-check "and nothing goes to the anchor" [ "$(seen wan gm1 'dst host 100.127.0.1' cast)" = 0 ]
+# 6. The list also decides for multicast: a denied port and link-local groups pass in cleartext.
+netlab_in h1 nft 'add table ip t; add chain ip t o { type filter hook output priority 0; }; add rule ip t o udp dport 5000 ip ttl set 8'
+denied_cast() { netlab_in h1 bash -c 'echo x > /dev/udp/239.1.1.1/5000'; sleep 0.2; }
+check "multicast to a denied port leaves once, in cleartext" [ "$(seen wan gm1 'dst 239.1.1.1 and udp port 5000' denied_cast)" = 1 ]
+check "and not as ESP" [ "$(netlab_count "$NETLAB_DIR/seen.pcap" "$esp_cast")" = 0 ]
+hello() { gm1 ping -q -c 2 -i 0.1 -W 0.1 -I wan0 224.0.0.5; }
+check "link-local multicast leaves in cleartext" [ "$(seen wan gm1 'dst 224.0.0.5 and icmp' hello)" = 2 ]
 
 # 7. multicast forwarding asks no policy about what comes in
 ip -n q-wan addr add 192.168.13.10/32 dev lo

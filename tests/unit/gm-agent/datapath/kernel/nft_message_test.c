@@ -74,10 +74,14 @@ static void what_does_not_fit_is_an_error(void **state)
     uint32_t last;
     (void)state;
     fixture_init(&f);
-    assert_err(nft_ruleset_build(&f.site, &f.state, true, 1, buffer, NFT_BATCH_MIN - 1, &batch, &last),
-               E_FULL);
-    assert_err(nft_ruleset_build(&f.site, &f.state, true, 1, buffer, NFT_BATCH_MIN, &batch, &last), E_FULL);
-    assert_ok(nft_ruleset_build(&f.site, &f.state, true, 1, buffer, sizeof(buffer), &batch, &last));
+    assert_err(
+        nft_ruleset_build(&f.site, with_rules(&f.state), true, 1, buffer, NFT_BATCH_MIN - 1, &batch, &last),
+        E_FULL);
+    assert_err(
+        nft_ruleset_build(&f.site, with_rules(&f.state), true, 1, buffer, NFT_BATCH_MIN, &batch, &last),
+        E_FULL);
+    assert_ok(
+        nft_ruleset_build(&f.site, with_rules(&f.state), true, 1, buffer, sizeof(buffer), &batch, &last));
     struct nft_batch b;
     uint32_t keys[NFT_SET_ELEM_MAX + 1] = {0};
     nft_batch_begin(&b, buffer, sizeof(buffer), 1);
@@ -105,7 +109,8 @@ static void the_largest_policy_fits(void **state)
     f.state.deny_count = GM_DENY_MAX;
     f.state.selectors = many;
     f.state.selector_count = POLICY_SELECTOR_MAX;
-    assert_ok(nft_ruleset_build(&f.site, &f.state, true, 1, buffer, sizeof(buffer), &batch, &last));
+    assert_ok(
+        nft_ruleset_build(&f.site, with_rules(&f.state), true, 1, buffer, sizeof(buffer), &batch, &last));
     assert_true(message_count(batch) > 2 * POLICY_SELECTOR_MAX);
 }
 
@@ -119,12 +124,8 @@ static void what_comes_in_by_no_uplink_is_let_alone(void **state)
     fixture_init(&f);
     f.site.wan_count = 2;
     f.site.wan[1] = (struct xfrm_uplink){.name = "wan2", .index = 4, .addr = {100, 64, 2, 1}};
-    assert_ok(nft_ruleset_build(&f.site, &f.state, true, 1, buffer, sizeof(buffer), &batch, &last));
-    assert_null(rule_at(batch, "egress1", 0)); /* for multicast alone */
-    struct selector groups = fixture_selector("10.0.0.0/8", "239.0.0.0/8");
-    f.state.selectors = &groups;
-    f.state.selector_count = 1;
-    assert_ok(nft_ruleset_build(&f.site, &f.state, true, 1, buffer, sizeof(buffer), &batch, &last));
+    assert_ok(
+        nft_ruleset_build(&f.site, with_rules(&f.state), true, 1, buffer, sizeof(buffer), &batch, &last));
 #define NOT_FROM(name_hex)                                                                                   \
     "3800 0180 0800 0100 636d7000" /* "cmp": register 1 is not */                                            \
     "2c00 0280 0800 0100 00000001 0800 0200 00000001"                                                        \
@@ -135,11 +136,6 @@ static void what_comes_in_by_no_uplink_is_let_alone(void **state)
                           NOT_FROM("77616e00") NOT_FROM("77616e32")));
     assert_non_null(rule_at(batch, "inward", 3)); /* one for each, and the ways to "decrypted" and "unknown_spi" */
     assert_null(rule_at(batch, "inward", 4));
-    assert_non_null(rule_at(batch, "egress1", 0));
-    f.site.wan[1].index = 0; /* unplugged: no chain can hang at it, but it is guarded by its name */
-    assert_ok(nft_ruleset_build(&f.site, &f.state, true, 1, buffer, sizeof(buffer), &batch, &last));
-    assert_null(rule_at(batch, "egress1", 0));
-    assert_non_null(rule_at(batch, "inward", 3));
 }
 
 /* Registers a proxy at a port that is 0, in a chain that has no hook: only that it is there matters. */
@@ -150,7 +146,8 @@ static void fragments_are_put_together_without_tracking(void **state)
     uint32_t last;
     (void)state;
     fixture_init(&f);
-    assert_ok(nft_ruleset_build(&f.site, &f.state, true, 1, buffer, sizeof(buffer), &batch, &last));
+    assert_ok(
+        nft_ruleset_build(&f.site, with_rules(&f.state), true, 1, buffer, sizeof(buffer), &batch, &last));
     assert_true(has_bytes(rule_at(batch, "defrag", 0),
                           "2c00 0180 0e00 0100 696d6d65 64696174 6500 0000" /* "immediate" */
                           "1800 0280 0800 0100 00000001 0c00 0280 0600 0100 0000 0000"
@@ -160,7 +157,8 @@ static void fragments_are_put_together_without_tracking(void **state)
     assert_false(chain_has_hook(batch, "defrag"));
     assert_true(chain_has_hook(batch, "inward"));
     f.site.track = true; /* "ct state invalid", where every packet comes by */
-    assert_ok(nft_ruleset_build(&f.site, &f.state, true, 1, buffer, sizeof(buffer), &batch, &last));
+    assert_ok(
+        nft_ruleset_build(&f.site, with_rules(&f.state), true, 1, buffer, sizeof(buffer), &batch, &last));
     assert_true(has_bytes(rule_at(batch, "defrag", 0), "0700 0100 63740000")); /* "ct" */
     assert_true(chain_has_hook(batch, "defrag"));
 }
@@ -173,12 +171,15 @@ static void the_same_state_gives_the_same_batch(void **state)
     uint32_t last;
     (void)state;
     fixture_init(&f);
-    assert_ok(nft_ruleset_build(&f.site, &f.state, false, 1, buffer, sizeof(buffer), &first, &last));
-    assert_ok(nft_ruleset_build(&f.site, &f.state, false, 1, again, sizeof(again), &second, &last));
+    assert_ok(
+        nft_ruleset_build(&f.site, with_rules(&f.state), false, 1, buffer, sizeof(buffer), &first, &last));
+    assert_ok(
+        nft_ruleset_build(&f.site, with_rules(&f.state), false, 1, again, sizeof(again), &second, &last));
     assert_true(bytes_equal(first, second));
     f.state.in[1] = &f.teks[1];
     f.state.in_count = 2;
-    assert_ok(nft_ruleset_build(&f.site, &f.state, false, 1, again, sizeof(again), &second, &last));
+    assert_ok(
+        nft_ruleset_build(&f.site, with_rules(&f.state), false, 1, again, sizeof(again), &second, &last));
     assert_false(bytes_equal(first, second)); /* a new SPI */
 }
 
@@ -191,7 +192,8 @@ static void failing_memory_is_reported(void **state)
     fixture_init(&f);
     for (long n = 0;; n++) {
         heap_fault_after(n);
-        err_t err = nft_ruleset_build(&f.site, &f.state, true, 1, buffer, sizeof(buffer), &batch, &last);
+        err_t err =
+            nft_ruleset_build(&f.site, with_rules(&f.state), true, 1, buffer, sizeof(buffer), &batch, &last);
         int hit = heap_fault_hit();
         heap_fault_after(-1);
         if (!hit) {

@@ -24,20 +24,15 @@ static void the_rules_are_as_meant(void **state)
 {
     static const char *const rules[] = {
         "iifname \"wan\" iifname != \"-\" # quorate\" esp spi @spis ip daddr set 100.64.1.1 notrack accept",
-        "ip daddr 100.127.0.1 ip protocol esp counter name \"anchor\" drop",
+        "ip daddr 100.127.0.1 ip protocol esp goto mapped",
         "@nh,96,64 set meta priority",
         "meta priority set ip saddr meta mark set ip daddr",
         "type route hook output priority -450",
-        "hook egress device \"wan\"",
         "tcp option maxseg size set",
     };
     (void)state;
     no_keys();
     open_it();
-    apply_ok();
-    assert_false(has("nft list ruleset", "egress")); /* nobody pays for what is not needed */
-    f.selectors[1] = fixture_selector("10.0.0.0/8", "239.0.0.0/8");
-    f.state.selector_count = 2;
     apply_ok();
     run("nft list ruleset");
     for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++)
@@ -52,11 +47,14 @@ static void saved_rules_can_be_loaded(void **state)
     const char *why;
     f.state.sid_bits = 8;
     f.selectors[f.state.selector_count++] = fixture_selector("fd00::/16", "fd00::/16");
+    f.selectors[f.state.selector_count++] = fixture_selector("0.0.0.0/0", "0.0.0.0/0");
+    run("ip rule add iif lan ipproto udp dport 5000-5010 lookup 100; ip -6 rule add iif lan lookup 100");
     open_it();
     IGNORE(apply(&why)); /* the rules are installed even if the kernel has no ESP */
     assert_true(has("nft list table ip6 quorate_gdoi0", "goto decrypted"));
-    run("nft list ruleset > /run/quorate-saved-$PPID; nft -c -f /run/quorate-saved-$PPID 2>&1 | grep -A3 -m4 "
-        "Error; rm /run/quorate-saved-$PPID");
+    run("nft list ruleset 2>&1 > /run/quorate-saved-$PPID; unshare -n nft -c -f /run/quorate-saved-$PPID "
+        "2>&1 | "
+        "grep -A3 -m4 Error; rm /run/quorate-saved-$PPID");
     assert_string_equal(output, "");
 }
 

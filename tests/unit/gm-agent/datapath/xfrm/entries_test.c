@@ -142,7 +142,7 @@ static void the_kernel_s_policies_say_what_the_list_says(void **state)
         struct fixture f = fixture_of(&l);
         struct xfrm_plan plan;
         fixture_keys(&f);
-        assert_ok(xfrm_plan_make(&plan, &f.site, &f.state));
+        assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
         for (unsigned i = 0; i < PACKETS / 10; i++) {
             struct model_packet p = model_packet(&r, seed % 2 == 0);
             bool wanted = model_protects(l.all, l.count, &p);
@@ -150,6 +150,69 @@ static void the_kernel_s_policies_say_what_the_list_says(void **state)
                 differs(seed, i, "the way out", wanted);
             if (wanted && !protects(chosen(plan.policies, plan.policy_count, XFRM_POLICY_FWD, 5, &p)))
                 differs(seed, i, "the way in", wanted);
+        }
+        xfrm_plan_close(&plan);
+    }
+}
+
+static bool encrypts(const struct xfrm_plan *plan, const struct model_packet *packet)
+{
+    return protects(chosen(plan->policies, plan->policy_count, XFRM_POLICY_OUT, 3, packet));
+}
+
+static bool list_protects(const struct policy_list *rules, const struct model_packet *p)
+{
+    uint8_t raw[RAW];
+    struct ip_packet packet;
+    assert_ok(ip_packet_decode(&packet, raw_of(p, raw)));
+    return policy_interpret(rules, &packet, POLICY_FORWARD_OUT).action == POLICY_PROTECT;
+}
+
+static struct selector draw_wide_entry(struct model_random *r)
+{
+    static const char *const sources[] = {"0.0.0.0/0", "10.0.0.0/8", "100.64.1.1/32"};
+    static const char *const destinations[] = {"0.0.0.0/0",   "128.0.0.0/1",  "224.0.0.0/4",
+                                               "239.0.0.0/8", "239.1.1.1/32", "10.0.0.0/8"};
+    struct selector entry = fixture_selector(sources[model_draw(r, ARRAY_LEN(sources))],
+                                             destinations[model_draw(r, ARRAY_LEN(destinations))]);
+    entry.deny = model_draw(r, 2) == 0;
+    entry.protocol = model_draw(r, 2) == 0 ? IPPROTO_UDP : 0;
+    entry.dst_port = entry.protocol != 0 && model_draw(r, 2) == 0 ? 5000 : 0;
+    return entry;
+}
+
+/* The kernel looks up forwarded multicast as IP-in-IP from the uplink's address. */
+static void exemptions_pass_and_every_protected_group_is_selected(void **state)
+{
+    (void)state;
+    const struct addr uplink = addr_v4(100, 64, 1, 1), link_local = addr_v4(224, 0, 0, 5);
+    const struct addr sources[] = {uplink, addr_v4(10, 0, 0, 1), addr_v4(192, 0, 2, 1)};
+    const struct addr groups[] = {link_local, addr_v4(239, 1, 1, 1), addr_v4(239, 2, 2, 2),
+                                  addr_v4(232, 0, 0, 1)};
+    static const uint8_t protocols[] = {IPPROTO_UDP, IPPROTO_IGMP, IPPROTO_ICMP};
+    static const uint16_t ports[] = {5000, 5001, GDOI_PORT};
+    for (uint32_t seed = 1; seed <= SEEDS; seed++) {
+        struct model_random r = model_seed(seed);
+        struct lists l = {.groups = 1 + model_draw(&r, 5)};
+        for (size_t i = 0; i < l.groups; i++)
+            l.group[i] = draw_wide_entry(&r);
+        struct fixture f = fixture_of(&l);
+        struct xfrm_plan plan;
+        fixture_keys(&f);
+        f.state.rekey_group = (struct endpoint){groups[1], GDOI_PORT};
+        assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
+        for (unsigned i = 0; i < 60; i++) {
+            struct model_packet p = {.src = sources[model_draw(&r, ARRAY_LEN(sources))],
+                                     .dst = groups[model_draw(&r, ARRAY_LEN(groups))],
+                                     .protocol = protocols[model_draw(&r, ARRAY_LEN(protocols))],
+                                     .dst_port = ports[model_draw(&r, ARRAY_LEN(ports))]};
+            const struct model_packet lookup = {.src = uplink, .dst = p.dst, .protocol = IPPROTO_IPIP};
+            bool wanted = list_protects(f.state.rules, &p);
+            if (encrypts(&plan, &p) != wanted)
+                differs(seed, i, "the router's own lookup", wanted);
+            if (wanted ? !encrypts(&plan, &lookup)
+                       : addr_equal(&p.dst, &link_local) && encrypts(&plan, &lookup))
+                differs(seed, i, "multicast forwarding", wanted);
         }
         xfrm_plan_close(&plan);
     }
@@ -217,7 +280,7 @@ static void a_new_list_takes_over_without_a_moment_of_neither(void **state)
             struct xfrm_plan plan;
             size_t step = 0;
             fixture_keys(&f);
-            assert_ok(xfrm_plan_make(&plan, &f.site, &f.state));
+            assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
             for (unsigned i = 0; i < PROBES; i++) {
                 probes.packets[i] = model_packet(&r, false);
                 probes.before[i] = change != 0 && protects(chosen(kernel.policies, kernel.policy_count,
@@ -268,6 +331,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_user_back_end_does_what_the_list_says),
         cmocka_unit_test(the_kernel_s_policies_say_what_the_list_says),
+        cmocka_unit_test(exemptions_pass_and_every_protected_group_is_selected),
         cmocka_unit_test(a_new_list_takes_over_without_a_moment_of_neither),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -15,7 +15,7 @@ static struct xfrm_diff diff;
 static void make(void)
 {
     xfrm_plan_close(&plan);
-    assert_ok(xfrm_plan_make(&plan, &f.site, &f.state));
+    assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
 }
 
 /* The kernel's timer, as net/xfrm/xfrm_state.c has it: seconds left, in 64 bits that wrap. */

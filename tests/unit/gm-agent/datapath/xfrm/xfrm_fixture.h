@@ -6,6 +6,7 @@
 
 #include "gm-agent/datapath/xfrm/xfrm_plan.h"
 #include "tests/lib/test.h"
+#include "tests/lib/with_rules.h"
 
 struct fixture {
     struct xfrm_site site;

@@ -31,7 +31,7 @@ static int teardown(void **state)
 static void make(void)
 {
     xfrm_plan_close(&plan);
-    assert_ok(xfrm_plan_make(&plan, &f.site, &f.state));
+    assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
 }
 
 /* The kernel as it is when the plan has been carried out. */
@@ -107,18 +107,6 @@ static void each_uplink_has_its_way_out_and_all_share_the_tunnels(void **state)
     make();
     assert_int_equal(plan.policy_count, 5);
     assert_null(find(XFRM_POLICY_OUT, 4));
-}
-
-static void control_traffic_leaves_by_every_uplink_with_every_address(void **state)
-{
-    (void)state;
-    second_uplink();
-    f.selectors[0] = fixture_selector("100.64.2.0/24", "10.0.0.0/8"); /* only the second one's address */
-    make();
-    size_t count = 0;
-    for (size_t i = 0; i < plan.policy_count; i++)
-        count += plan.policies[i].action == XFRM_PASS && plan.policies[i].protocol == IPPROTO_UDP;
-    assert_int_equal(count, 2 * 2 * XFRM_CONTROL_PORT_COUNT);
 }
 
 static void in_migration_clear_packets_are_taken_too(void **state)
@@ -211,54 +199,6 @@ static void an_sa_with_another_key_under_the_same_spi_is_replaced(void **state)
     assert_int_equal(diff.drop_sa_count, 0);
 }
 
-static void multicast_is_also_asked_for_without_a_source(void **state)
-{
-    (void)state;
-    f.selectors[0] = fixture_selector("10.0.0.0/8", "239.0.0.0/8");
-    make();
-    unsigned out = 0, any_source = 0;
-    for (size_t i = 0; i < plan.policy_count; i++) {
-        out += plan.policies[i].tmpl_spi != 0;
-        any_source += plan.policies[i].dir == XFRM_POLICY_OUT && plan.policies[i].src.bits == 0;
-    }
-    assert_int_equal(out, 2);
-    assert_int_equal(any_source, 1);
-}
-
-static void our_own_control_traffic_has_a_way_out(void **state)
-{
-    (void)state;
-    make();
-    assert_int_equal(plan.policy_count, 5); /* no exceptions where none are needed */
-    f.selectors[0] = fixture_selector("0.0.0.0/0", "0.0.0.0/0");
-    make();
-    assert_int_equal(plan.policy_count, 5 + 2 * XFRM_CONTROL_PORT_COUNT);
-    for (size_t i = 0; i < 2 * XFRM_CONTROL_PORT_COUNT; i++) {
-        const struct xfrm_policy *pass = &plan.policies[i];
-        assert_int_equal(pass->action, XFRM_PASS);
-        assert_int_equal(pass->src.bits, 32); /* never a host behind us */
-        assert_int_equal(pass->protocol, IPPROTO_UDP);
-        assert_true(pass->priority < plan.policies[plan.policy_count - 5].priority);
-    }
-}
-
-static void igmp_passes_in_clear_while_rekeys_come_to_a_group(void **state)
-{
-    (void)state;
-    f.selectors[0] = fixture_selector("0.0.0.0/0", "0.0.0.0/0");
-    make();
-    size_t before = plan.policy_count;
-    f.state.rekey_group = (struct endpoint){addr_v4(239, 1, 1, 1), 848};
-    make();
-    assert_int_equal(plan.policy_count, before + 1);
-    const struct xfrm_policy *igmp = &plan.policies[2 * XFRM_CONTROL_PORT_COUNT];
-    assert_int_equal(igmp->protocol, IPPROTO_IGMP);
-    assert_int_equal(igmp->action, XFRM_PASS);
-    assert_int_equal(igmp->src.bits, 32);
-    assert_int_equal(igmp->dst.addr.bytes[0], 224);
-    assert_true(igmp->priority < plan.policies[plan.policy_count - 5].priority);
-}
-
 static void a_local_exception_comes_before_the_selector(void **state)
 {
     struct selector deny = fixture_selector("10.0.0.0/8", "10.0.0.0/8");
@@ -308,7 +248,7 @@ static void the_largest_policy_fits(void **state)
     for (size_t i = 0; i < plan.policy_count; i++)
         if (plan.policies[i].priority > highest)
             highest = plan.policies[i].priority;
-    assert_true((highest & ((1u << XFRM_PLAN_ORDER_BITS) - 1)) >= 2 * (POLICY_SELECTOR_MAX - 1));
+    assert_true((highest & ((1u << XFRM_PLAN_ORDER_BITS) - 1)) >= POLICY_SELECTOR_MAX);
     assert_true(xfrm_plan_owns_policy(&f.site, &plan.policies[plan.policy_count - 1]));
 }
 
@@ -328,7 +268,7 @@ static void it_survives_having_no_memory(void **state)
     (void)state;
     struct xfrm_plan none;
     heap_fault_after(0);
-    err_t err = xfrm_plan_make(&none, &f.site, &f.state);
+    err_t err = xfrm_plan_make(&none, &f.site, with_rules(&f.state));
     heap_fault_after(-1);
     assert_err(err, E_NO_MEMORY);
     xfrm_plan_close(&none);
@@ -396,15 +336,11 @@ int main(void)
         TEST(one_key_makes_two_tunnels),
         TEST(a_selector_is_guarded_in_three_directions),
         TEST(each_uplink_has_its_way_out_and_all_share_the_tunnels),
-        TEST(control_traffic_leaves_by_every_uplink_with_every_address),
         TEST(in_migration_clear_packets_are_taken_too),
         TEST(without_a_key_that_sends_the_same_places_drop),
         TEST(what_is_there_already_is_left_alone),
         TEST(a_new_key_receives_first_and_sends_later),
         TEST(an_sa_with_another_key_under_the_same_spi_is_replaced),
-        TEST(multicast_is_also_asked_for_without_a_source),
-        TEST(our_own_control_traffic_has_a_way_out),
-        TEST(igmp_passes_in_clear_while_rekeys_come_to_a_group),
         TEST(a_local_exception_comes_before_the_selector),
         TEST(agents_of_one_machine_do_not_touch_each_other),
         TEST(the_largest_policy_fits),

@@ -96,7 +96,7 @@ static void the_probe_policy_is_ours_and_comes_first(void **state)
     assert_true(xfrm_plan_owns_policy(&f.site, &policy)); /* so the next start removes what was left */
     assert_true(xfrm_probe_is_policy(&f.site, &policy));
     assert_int_equal(policy.tmpl_spi, 0x1000);
-    assert_ok(xfrm_plan_make(&plan, &f.site, &f.state));
+    assert_ok(xfrm_plan_make(&plan, &f.site, with_rules(&f.state)));
     for (size_t i = 0; i < plan.policy_count; i++) {
         assert_true(policy.priority < plan.policies[i].priority);
         assert_false(xfrm_probe_is_policy(&f.site, &plan.policies[i]));
