@@ -263,8 +263,8 @@ static void hosts_are_told_of_a_narrow_way_that_a_router_complains_of(void **sta
     int mtu = provoke(&six, 1352);
     assert_in_range(mtu, 1400 - 110, 1400 - 40 - 8);
     six_one_way(&six, six.h1, six.h2, H2_SIX, (size_t)mtu - 48);
-    enter(six.net, GM1);
-    run("test \"$(ip -6 route list table all | grep -c '" H2_SIX ".*lock 1[23]')\" = 1 || "
+    enter(six.net, GM1); /* one route for forwarded packets, and one for the router's */
+    run("test \"$(ip -6 route list table all | grep -c '" H2_SIX ".*lock 1[23]')\" = 2 || "
         "{ ip -6 route list table all >&2; false; }");
     six_close(&six);
 }
