@@ -482,6 +482,13 @@ static void add_from_inside_chain(struct nft_batch *b, const struct guard_input 
         match_esp(b, false);
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
+    /* If a blocked packet reached the TUN device, its connection would be recorded without the uplink's NAT. */
+    if (is_closed(b, in) && !in->policy->kernel_encrypts) {
+        nft_chain_new(b, "acl_forward", NULL);
+        nft_rule_begin(b, "from_inside");
+        nft_match_device(b, NFT_META_OIFNAME, in->config->tun, true);
+        nft_rule_finish(b, NFT_GOTO, "acl_forward");
+    }
     accept_ipsec(b, in, "from_inside", true);
     accept_devices(b, "from_inside", NFT_META_OIFNAME, GUARD_SET_INSIDE);
     check_outbound(b, in, "from_inside", "acl_forward", POLICY_FORWARD_OUT, outbound_drop(b, in));
