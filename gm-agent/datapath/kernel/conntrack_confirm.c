@@ -60,7 +60,7 @@ static void put_inverse(const struct request *r)
     put(r, r->destination.address, find(addresses, r->source.address));
     mnl_attr_nest_end(r->message, part);
     part = mnl_attr_nest_start(r->message, CTA_TUPLE_PROTO);
-    for (uint16_t type = CTA_PROTO_NUM; type <= CTA_PROTO_MAX; type++)
+    for (uint16_t type = CTA_PROTO_NUM; type <= (uint16_t)CTA_PROTO_MAX; type++)
         if (type != r->source.port && type != r->destination.port)
             put(r, type, find(find(r->reply, CTA_TUPLE_PROTO), type));
     put(r, r->source.port, find(ports, r->destination.port));
