@@ -52,7 +52,7 @@ static const struct {
     {"close",
      "Block LAN-WAN traffic until the agent starts\n"
      "Run at boot by gm-agent-closed.service. If the configuration cannot be read,\n"
-     "all IP forwarding is disabled.",
+     "all IP forwarding is disabled until close succeeds or the agent starts.",
      NULL, COMMAND_LINE_CLOSE},
     {"open",
      "Unblock a stopped member; traffic is unencrypted\n"

@@ -60,4 +60,7 @@ refused() { ! close_branch 2> "$NETLAB_DIR/said"; }
 check "with a configuration that cannot be read it fails" refused
 check "says where, and what follows" grep -q 'ALL FORWARDING IS DISABLED' "$NETLAB_DIR/said"
 check "and nothing is forwarded" [ "$(netlab_in gm1 cat /proc/sys/net/ipv4/ip_forward)" = 0 ]
+sed -i /^nonsense/d "$NETLAB_DIR/gm1.conf"
+netlab_start_gm 1
+check "the next agent enables forwarding again" netlab_wait 30 ping_h2
 e2e_end

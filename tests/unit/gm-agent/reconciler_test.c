@@ -95,7 +95,8 @@ static void list_kernel(char out[LISTING_MAX])
 {
     FILE *pipe =
         popen("{ nft -s list ruleset | sed 's/, */\\n/g; s/elements = {\\| }$//g'; ip -o xfrm policy;"
-              "  ip rule; ip route show table all; ip neigh show nud permanent; ip -o link; } |"
+              "  ip rule; ip route show table all; ip neigh show nud permanent; ip -o link;"
+              "  sysctl net.ipv4.conf.gdoi0.rp_filter 2>&1; } |"
               "sed -E 's/^[[:space:]]*([0-9]+:)?//; s/goto [0-9]+|state [A-Z]+|qdisc [a-z_]+//g' | sort",
               "r");
     assert_non_null(pipe);
@@ -164,6 +165,7 @@ static void the_user_backend_is_compared_by_content(void **state)
         "ip link set gdoi0 down && ip link set gdoi0 name other",
         "ip link set gdoi0 down",
         "ip link set gdoi0 mtu 1300",
+        "sysctl -qw net.ipv4.conf.gdoi0.rp_filter=1",
         "ip link set lan0 group default",
         "ip route flush table all proto 84",
         "ip rule flush protocol 84",

@@ -21,6 +21,8 @@ shake_rules() {
     local pref
     for pref in $(in1 rule list | grep -o '^84[0-9]*'); do in1 rule del pref "$pref"; done
 }
+shake_routes() { in1 route flush table all proto 84; }
+shake_device() { in1 link del gdoi0; }
 again() { sleep 0.2; netlab_start gm1 gm1 "$@" -c "$NETLAB_DIR/gm1.conf"; } # RestartSec of the unit
 shake_restart() { netlab_stop gm1 USR2; again gm-agent; }
 shake_upgrade() { # the program is another file
@@ -53,7 +55,7 @@ shake_stick() { # the second uplink is pulled out and put in again
     in1 link del wan1
     netlab_link wan gm1b 10.2.13.1/24 gm1 wan1 10.2.13.2/24
 }
-kinds=(firewall restart upgrade kill policies keys rules lan address uplink stick)
+kinds=(firewall restart upgrade kill policies keys rules routes device lan address uplink stick)
 all=()
 for ((i = 0; i < rounds; i++)); do all+=("${kinds[@]}"); done
 for ((i = ${#all[@]} - 1; i > 0; i--)); do
