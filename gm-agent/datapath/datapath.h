@@ -15,7 +15,6 @@
 
 enum {
     DATAPATH_FD_MAX = 12, /* descriptors that a back end wants to be polled */
-    DATAPATH_EXEMPT_MAX = 320,
 };
 
 /* A sender ID is replaced after three quarters of its sequence numbers. At 10 million packets per second, the
@@ -48,11 +47,6 @@ struct datapath_state {
     bool ipv6_closed;
     const struct selector *denies; /* local: pass in clear whatever the group says */
     size_t deny_count;
-    /* Control traffic, and the fail-close exceptions while they apply. In every state, own and forwarded
-     * packets that match are routed normally, sent in cleartext, and accepted with or without ESP. An entry
-     * covers all fragments of a matching datagram. Entries are not mirrored and precede all others. */
-    const struct selector *exempt;
-    size_t exempt_count;
     /* The exemptions for the agent, the key servers and fail_close_allow. */
     const struct policy_entry *control;
     size_t control_count;

@@ -23,7 +23,6 @@ static void add(struct exemptions *out, enum policy_origin origin, unsigned path
         return;
     /* A forged source port must not open a connection. */
     const bool replies_only = match.protocol == IPPROTO_TCP && match.dst_port == 0;
-    out->selectors[out->count] = match;
     out->entries[out->count++] =
         (struct policy_entry){match, POLICY_CLEAR, origin, (uint8_t)paths, .replies_only = replies_only};
 }
@@ -107,12 +106,9 @@ static void add_cluster(struct exemptions *out, const struct server_list *cluste
 void exemptions_derive(struct exemptions *out, const struct gm_config *config, const struct learned *learned)
 {
     out->count = out->closed_only = config->datapath.fail_close_allow_count;
-    for (size_t i = 0; i < out->count; i++) {
-        out->selectors[i] = config->datapath.fail_close_allow[i];
-        out->selectors[i].deny = true;
-        out->entries[i] = (struct policy_entry){out->selectors[i], POLICY_CLEAR, POLICY_OF_FAIL_CLOSE_ALLOW,
-                                                .paths = POLICY_ANY_PATH};
-    }
+    for (size_t i = 0; i < out->count; i++)
+        out->entries[i] = (struct policy_entry){config->datapath.fail_close_allow[i], POLICY_CLEAR,
+                                                POLICY_OF_FAIL_CLOSE_ALLOW, .paths = POLICY_ANY_PATH};
     add_own(out, POLICY_OF_AGENT, config->local, anyone);
     if (config->local.addr.family == AF_INET) /* Leases are renewed by unicast, fixed ones too. */
         add_own(out, POLICY_OF_DHCP, (struct endpoint){config->local.addr, DHCP_CLIENT_PORT},
@@ -132,8 +128,6 @@ void exemptions_fill_state(const struct exemptions *exemptions, const struct gm_
     state->needs_ntp = config->own != NULL;
     for (size_t i = 0; i < config->server_count; i++)
         state->needs_dns = state->needs_dns || config->server_hosts[i][0] != '\0';
-    state->exempt = exemptions->selectors + skipped;
-    state->exempt_count = exemptions->count - skipped;
     state->denies = config->datapath.deny;
     state->deny_count = config->datapath.deny_count;
     state->last_acl = learned->acl;

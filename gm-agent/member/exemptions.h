@@ -7,7 +7,6 @@
 
 struct exemptions {
     struct policy_entry entries[POLICY_CONTROL_MAX];
-    struct selector selectors[POLICY_CONTROL_MAX]; /* The same, for datapath_state.exempt. */
     size_t count;
     size_t closed_only; /* the leading entries, which are datapath.fail_close_allow */
 };

@@ -124,7 +124,9 @@ check "it is counted" netlab_wait 5 counted 2 no_key 5
 before=$(counter 2 not_ipsec)
 netlab_in wan ping -6 -q -c 3 -i 0.1 -W 1 -I 2001:db8:99::1 "$(site 2)::10" > /dev/null
 check "what comes from outside as well" netlab_wait 5 counted 2 not_ipsec $((before + 3))
-check "the member's own IPv6 works" netlab_in gm2 ping -6 -q -c 1 -W 3 2001:db8:fff2::1
+netlab_in wan ip address add fd99::1/64 dev gm2 nodad
+netlab_in gm2 ip address add fd99::2/64 dev wan0 nodad
+check "the member's own IPv6 works outside the last ACL" netlab_wait 5 netlab_in gm2 ping -6 -q -c 1 -W 1 -I fd99::2 fd99::1
 check "also on the LAN" netlab_in gm2 ping -6 -q -c 1 -W 3 "$(site 2)::10"
 netlab_stop shut INT
 netlab_stop gm2x

@@ -289,7 +289,7 @@ static void plan_default_vrf(struct plan *p)
     for (const struct topology_link *link = links; link < end; link++) {
         struct route_rule bound = {0}; /* A socket that is bound to an uplink cannot use the TUN device. */
         memcpy(bound.oif, link->name, sizeof(bound.oif));
-        if (link->role == LINK_WAN || link->role == LINK_PEER || link->has_default)
+        if (link->role == LINK_PEER || !topology_is_local(link))
             skip(p, link->name, everything);
         if (topology_is_uplink(link))
             skip(p, own_packets, bound);
