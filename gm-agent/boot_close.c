@@ -3,12 +3,13 @@
 #include <linux/rtnetlink.h>
 #include <stdlib.h>
 
+#include "base/event.h"
 #include "base/ignore.h"
 #include "gm-agent/datapath/guard/guard.h"
 #include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/datapath/policy_build.h"
 
-enum { CLOSE_TRIES = 3 };
+enum { CLOSE_TRIES = 3, SWEEP_STEP_MAX = 1 << 16 };
 
 struct inputs {
     struct topology_peers peers;
@@ -39,6 +40,11 @@ static err_t install(struct guard *guard, struct netlink_socket *route,
     state.rules = &in->rules;
     policy_build(&in->rules, &state, config);
     err_t err = guard_apply(guard, &state);
+    const char *why = NULL;
+    for (unsigned i = 0; i < SWEEP_STEP_MAX && err == E_OK && guard_sweep_flows(guard, &why) == E_AGAIN; i++)
+        continue;
+    if (why != NULL)
+        event(DATAPATH_ERROR, "guard", why);
     free(in);
     return err;
 }

@@ -29,6 +29,7 @@ struct reconciler {
     unsigned devices[DEVICE_COUNT]; /* Indices of the user backend's TUN devices when it was opened. */
     err_t read_err;                 /* Of the latest attempt to read the snapshot. */
     bool peers_stale;
+    bool sweeps;      /* The guard has more offloaded connections to look at. */
     bool sids_used;   /* The backend has been given sender IDs. */
     bool awaits_sids; /* Those were lost, and the member has no new ones yet. */
     bool warned;      /* The log says that nftables is unavailable. */
@@ -179,6 +180,7 @@ static err_t apply(struct reconciler *r, struct datapath_state *state, struct re
         return err;
     if (err == E_OK)
         outcome->obstacle = forwarding_fault(state);
+    r->sweeps = guard_sweep_flows(r->guard, &outcome->obstacle) == E_AGAIN;
     if (r->read_err == E_OK)
         return err;
     outcome->why = "cannot read the interfaces and routes";
@@ -223,7 +225,7 @@ void reconciler_notified(struct reconciler *r)
 
 uint64_t reconciler_due_ms(const struct reconciler *r)
 {
-    return r->backend != NULL && r->backend->stale ? 0 : r->pace.due_ms;
+    return r->sweeps || (r->backend != NULL && r->backend->stale) ? 0 : r->pace.due_ms;
 }
 
 struct datapath *reconciler_backend(const struct reconciler *r)

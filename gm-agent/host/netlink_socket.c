@@ -159,17 +159,27 @@ static err_t send_all(struct netlink_socket *s, const void *data, size_t len)
     }
 }
 
+err_t netlink_socket_send(struct netlink_socket *s, const struct nlmsghdr *request)
+{
+    return send_all(s, request, request->nlmsg_len);
+}
+
+err_t netlink_socket_receive(struct netlink_socket *s, struct netlink_reply *reply)
+{
+    struct bytes datagram;
+    err_t err = receive(s, 0, &datagram);
+    if (err == E_OK)
+        netlink_reply_walk(reply, datagram);
+    return err;
+}
+
 err_t netlink_socket_query(struct netlink_socket *s, const struct nlmsghdr *message, netlink_dump_fn take,
                            void *context)
 {
     struct netlink_reply reply = {.seq = message->nlmsg_seq, .take = take, .context = context};
     err_t err = send_all(s, message, message->nlmsg_len);
-    for (unsigned i = 0; err == E_OK && !reply.done; i++) {
-        struct bytes datagram;
-        err = i < ANSWERS_MAX ? receive(s, 0, &datagram) : E_LIMIT;
-        if (err == E_OK)
-            netlink_reply_walk(&reply, datagram);
-    }
+    for (unsigned i = 0; err == E_OK && !reply.done; i++)
+        err = i < ANSWERS_MAX ? netlink_socket_receive(s, &reply) : E_LIMIT;
     s->unfinished = !reply.done;
     if (err != E_OK)
         return err == E_AGAIN ? E_TIMEOUT : err == E_FULL ? E_STALE : err;

@@ -60,4 +60,8 @@ struct netlink_reply {
 const struct nlmsghdr *netlink_reply_next(struct bytes *left);
 void netlink_reply_walk(struct netlink_reply *reply, struct bytes datagram);
 
+/* For a long dump that is read in steps, on a socket of its own. Each receive handles one datagram. */
+err_t netlink_socket_send(struct netlink_socket *s, const struct nlmsghdr *request) MUST_USE;
+err_t netlink_socket_receive(struct netlink_socket *s, struct netlink_reply *reply) MUST_USE;
+
 #endif

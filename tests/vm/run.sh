@@ -13,7 +13,7 @@ cd "$(dirname "$(readlink -f "$0")")/../.."
 suites=("$@")
 if [ $# = 0 ]; then
     suites=(branch.sh router.sh traps.sh policies.sh paths.sh gcm.sh rekeys.sh closed.sh returns.sh firewall.sh auto.sh
-            vrfs.sh setups.sh dual.sh@6.12)
+            offload.sh vrfs.sh setups.sh dual.sh@6.12)
     [ "${QUORATE_LONG:-0}" != 1 ] || suites+=(dual.sh vrfs.sh@6.12 branch.sh@6.12 pmtu.sh rollout.sh entries.sh rollover.sh rollover.sh@6.12 gcm.sh@6.12 uplinks.sh traps.sh@6.12)
 fi
 # In CPU seconds, so that a busy host cannot fail a suite. Each needs about 60, and a long form up to 450.

@@ -8,6 +8,7 @@
 
 #include "base/event.h"
 #include "base/ignore.h"
+#include "gm-agent/datapath/guard/flow_offload.h"
 #include "gm-agent/datapath/guard/guard_rules.h"
 #include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/host/nft_table.h"
@@ -28,6 +29,9 @@ struct guard {
     struct guard_drops counted; /* By the current table, as last read. */
     struct guard_drops earlier; /* By tables that were replaced. */
     struct guard_drops drops;
+    bool flowtables; /* The firewall has one. */
+    bool claims_flows;
+    struct flow_sweep sweep;
     struct guard_policy policy;
     struct topology topology;
 };
@@ -78,6 +82,7 @@ void guard_free(struct guard *guard)
 {
     if (guard == NULL)
         return;
+    flow_sweep_close(&guard->sweep);
     netlink_socket_close(guard->nft);
     free(guard);
 }
@@ -89,7 +94,8 @@ bool guard_is_inherited(const struct guard *guard)
 
 static err_t try_install(struct guard *guard, uint8_t *buffer, unsigned fallbacks, bool ipv6)
 {
-    const struct guard_input input = {guard->config, &guard->policy, &guard->topology, fallbacks};
+    const struct guard_input input = {guard->config, &guard->policy, &guard->topology, fallbacks,
+                                      guard->claims_flows};
     struct nft_batch b;
     struct bytes batch;
     uint32_t last_seq;
@@ -137,16 +143,37 @@ static err_t install(struct guard *guard, enum nft_table_state state)
     return err == E_UNSUPPORTED ? E_IO : err;
 }
 
+/* The rest of the guard is installed even if the kernel rejects the chains that claim connections. */
+static err_t install_and_claim(struct guard *guard, enum nft_table_state state)
+{
+    if (guard->claims_flows != guard->flowtables && state == NFT_TABLE_INTACT)
+        state = NFT_TABLE_UNKNOWN;
+    guard->claims_flows = guard->flowtables;
+    err_t err = install(guard, state);
+    if (err != E_OK && guard->claims_flows) {
+        guard->claims_flows = false;
+        err = install(guard, NFT_TABLE_UNKNOWN);
+    }
+    if (guard->flowtables)
+        flow_sweep_request(&guard->sweep, &guard->policy, state != NFT_TABLE_INTACT);
+    else
+        flow_sweep_close(&guard->sweep);
+    return err;
+}
+
 static err_t synchronize(struct guard *guard)
 {
+    const bool had_flowtables = guard->flowtables;
+    IGNORE(flow_offload_detect(guard->nft, &guard->flowtables)); /* The next pass tries again. */
     const enum nft_table_state state = nft_table_check(&guard->table, guard->nft);
     const bool relies_on_inherited = guard->inherited_open && guard->policy.closed; /* No ACL was saved. */
     const bool was_installed = guard->installed || relies_on_inherited;
-    if (state == NFT_TABLE_INTACT && was_installed)
+    if (state == NFT_TABLE_INTACT && was_installed &&
+        (relies_on_inherited || guard->flowtables == had_flowtables))
         return E_OK;
     guard->inherited_open = guard->inherited_open && !relies_on_inherited;
-    err_t err =
-        install(guard, guard->has_committed || state == NFT_TABLE_CHANGED ? state : NFT_TABLE_UNKNOWN);
+    err_t err = install_and_claim(
+        guard, guard->has_committed || state == NFT_TABLE_CHANGED ? state : NFT_TABLE_UNKNOWN);
     guard->has_committed = guard->has_committed || err == E_OK;
     if (state == NFT_TABLE_CHANGED && was_installed)
         event(DATAPATH_STATE, "guard",
@@ -179,6 +206,22 @@ void guard_repair(struct guard *guard)
 {
     if (guard->has_policy)
         IGNORE(synchronize(guard));
+}
+
+err_t guard_sweep_flows(struct guard *guard, const char **why)
+{
+    err_t err = flow_sweep_step(&guard->sweep);
+    if (err != E_OK && err != E_AGAIN) {
+        *why =
+            "cannot remove protected connections from the firewall's flowtable, which bypasses encryption: "
+            "load nf_conntrack_netlink, or delete the flowtable";
+    } else if (guard->has_committed && guard->flowtables && !guard->claims_flows) {
+        *why =
+            "cannot keep protected connections out of the firewall's flowtable, which bypasses encryption: "
+            "load nft_ct and nft_flow_offload, or delete the flowtable";
+        return err == E_OK ? E_UNSUPPORTED : err;
+    }
+    return err;
 }
 
 err_t guard_read_peers(struct guard *guard, struct topology_peers *peers, bool *changed)

@@ -24,6 +24,9 @@ bool guard_is_inherited(const struct guard *guard);
 err_t guard_apply(struct guard *guard, const struct datapath_state *state) MUST_USE;
 /* Restores the table if another program has changed it. The next guard_apply reports a failure. */
 void guard_repair(struct guard *guard);
+/* Call after guard_apply: takes protected connections out of flowtables, a bounded number at a time. E_AGAIN:
+ * call again soon. Sets *why to static text if such connections may bypass the guard. */
+err_t guard_sweep_flows(struct guard *guard, const char **why) MUST_USE;
 /* Updates *peers from the tables of the other instances. An error leaves it unchanged. */
 err_t guard_read_peers(struct guard *guard, struct topology_peers *peers, bool *changed) MUST_USE;
 /* Packets dropped, including those that an inherited table had counted. */

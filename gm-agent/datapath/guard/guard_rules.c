@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "gm-agent/datapath/guard/flow_offload.h"
 #include "gm-agent/datapath/guard/guard_acl.h"
 #include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
@@ -590,7 +591,9 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
     add_local_sources(b, in, "from_outside", ingress_key(in), "from_inside");
     nft_rule_always(b, "from_outside", NFT_JUMP, "unrelated");
     nft_rule_always(b, "from_outside", NFT_GOTO, "acl_in");
-    nft_chain_new(b, "transit", &(struct nft_hook){"filter", NF_INET_FORWARD, PRIORITY_AFTER_FILTER, NULL});
+    /* A packet that is dropped must not get its connection offloaded first. */
+    const int32_t priority = in->claims_flows ? FLOW_OFFLOAD_PRIORITY : PRIORITY_AFTER_FILTER;
+    nft_chain_new(b, "transit", &(struct nft_hook){"filter", NF_INET_FORWARD, priority, NULL});
     if ((in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0) {
         nft_rule_begin(b, "transit");
         nft_match_flag(b, false, 1);
@@ -713,6 +716,8 @@ void guard_rules_build(struct nft_batch *b, const struct guard_input *input)
     add_from_inside_chain(b, input);
     add_forward(b, input);
     add_input(b, input);
+    if (input->claims_flows)
+        flow_offload_rules(b, policy);
     if (decrypts_multicast(b, input))
         add_multicast_in(b, input);
     if (!policy->kernel_encrypts && in_vrf(input))

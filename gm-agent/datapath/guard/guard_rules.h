@@ -38,6 +38,7 @@ struct guard_input {
     const struct guard_policy *policy;
     const struct topology *topology;
     unsigned fallbacks;
+    bool claims_flows; /* See flow_offload.h. A change requires a new table. */
 };
 
 enum guard_mark { GUARD_MARK_ESP, GUARD_MARK_OWN };

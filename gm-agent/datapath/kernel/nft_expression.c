@@ -115,6 +115,23 @@ void nft_load_ct_original(struct nft_batch *b, uint32_t key, uint32_t reg)
     nftnl_expr_set_u32(e, NFTNL_EXPR_CT_DREG, reg);
 }
 
+void nft_load_ct_of(struct nft_batch *b, uint32_t key, uint8_t direction, uint32_t reg)
+{
+    struct nftnl_expr *e = add(b, "ct");
+    if (e == NULL)
+        return;
+    nftnl_expr_set_u32(e, NFTNL_EXPR_CT_KEY, key);
+    nftnl_expr_set_u8(e, NFTNL_EXPR_CT_DIR, direction);
+    nftnl_expr_set_u32(e, NFTNL_EXPR_CT_DREG, reg);
+}
+
+void nft_flow_add(struct nft_batch *b, const char *flowtable)
+{
+    struct nftnl_expr *e = add(b, "flow_offload");
+    if (e != NULL && nftnl_expr_set_str(e, NFTNL_EXPR_FLOW_TABLE_NAME, flowtable) != 0)
+        b->err = E_NO_MEMORY;
+}
+
 void nft_load_rt(struct nft_batch *b, uint32_t key, uint32_t reg)
 {
     struct nftnl_expr *e = add(b, "rt");

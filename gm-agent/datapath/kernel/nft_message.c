@@ -256,6 +256,20 @@ void nft_map_new(struct nft_batch *b, const struct nft_map *map)
     end(b, message);
 }
 
+void nft_flowtable_new(struct nft_batch *b, const char *name)
+{
+    struct nlmsghdr *message = begin(b, NFT_MSG_NEWFLOWTABLE, NLM_F_CREATE);
+    if (message == NULL)
+        return;
+    mnl_attr_put_strz(message, NFTA_FLOWTABLE_TABLE, b->table);
+    mnl_attr_put_strz(message, NFTA_FLOWTABLE_NAME, name);
+    struct nlattr *hook = mnl_attr_nest_start(message, NFTA_FLOWTABLE_HOOK);
+    mnl_attr_put_u32(message, NFTA_FLOWTABLE_HOOK_NUM, htonl(NF_NETDEV_INGRESS));
+    mnl_attr_put_u32(message, NFTA_FLOWTABLE_HOOK_PRIORITY, 0);
+    mnl_attr_nest_end(message, hook);
+    end(b, message);
+}
+
 void nft_set_flush(struct nft_batch *b, const char *name)
 {
     struct nlmsghdr *message = begin(b, NFT_MSG_DELSETELEM, 0);

@@ -75,6 +75,8 @@ struct nft_map {
     uint32_t id, key_type, key_len, data_type, data_len, size, timeout_ms;
 };
 void nft_map_new(struct nft_batch *b, const struct nft_map *map);
+/* A flowtable without interfaces, which therefore forwards nothing. */
+void nft_flowtable_new(struct nft_batch *b, const char *name);
 void nft_set_flush(struct nft_batch *b, const char *name);
 /* count keys of 4 octets each, in network order; at most NFT_SET_ELEM_MAX, E_LIMIT. */
 void nft_set_add(struct nft_batch *b, const char *name, const uint32_t *keys, size_t count);
@@ -96,6 +98,8 @@ void nft_load_extension(struct nft_batch *b, uint8_t type, uint32_t offset, uint
 void nft_load_ct(struct nft_batch *b, uint32_t key, uint32_t reg);
 /* Loads a field of the connection's original direction. */
 void nft_load_ct_original(struct nft_batch *b, uint32_t key, uint32_t reg);
+void nft_load_ct_of(struct nft_batch *b, uint32_t key, uint8_t direction, uint32_t reg);
+void nft_flow_add(struct nft_batch *b, const char *flowtable);
 void nft_load_rt(struct nft_batch *b, uint32_t key, uint32_t reg);
 void nft_load_xfrm_reqid(struct nft_batch *b, bool outbound, uint32_t reg);
 void nft_mask(struct nft_batch *b, uint32_t reg, const void *mask, uint32_t len);

@@ -196,7 +196,8 @@ static void add_multicast(struct nft_batch *b, const struct queue_table *t)
 static void build(struct nft_batch *b, const struct queue_table *t, const struct topology *topology,
                   uint8_t family)
 {
-    const struct guard_input input = {t->config, &t->wanted.policy, topology, t->lacks & GUARD_FALLBACK_ALL};
+    const struct guard_input input = {t->config, &t->wanted.policy, topology, t->lacks & GUARD_FALLBACK_ALL,
+                                      false};
     nft_table_use(b, family, t->name);
     nft_table_own(b);
     nft_rules_flush(b);

@@ -1,0 +1,261 @@
+/* flow_offload_sweep.c - takes protected connections out of flowtables, through connection tracking. */
+#include <arpa/inet.h>
+#include <libmnl/libmnl.h>
+#include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nf_conntrack_tcp.h>
+#include <linux/netfilter/nfnetlink.h>
+#include <linux/netfilter/nfnetlink_conntrack.h>
+#include <string.h>
+
+#include "base/ignore.h"
+#include "gm-agent/datapath/guard/flow_offload.h"
+
+enum {
+    STEP_DATAGRAMS = 8, /* Each holds up to about 150 connections. */
+    REQUEST_MAX = 1024,
+    COPIED_MAX = 128, /* Bytes of an attribute that is copied into a request. */
+    TCP_TIMEOUT_S =
+        3600, /* Until the next packet. The kernel hides the timeout of an offloaded connection. */
+    OTHER_TIMEOUT_S = 120,
+};
+
+struct connection {
+    const struct nlattr *attributes[CTA_MAX + 1];
+    struct endpoint ends[2][2]; /* The source and destination of the original direction, then of the reply. */
+    uint32_t status;
+    uint8_t family, protocol;
+};
+
+static const struct nlattr *find_nested(const struct nlattr *nest, uint16_t type)
+{
+    const struct nlattr *attribute;
+    if (nest == NULL)
+        return NULL;
+    mnl_attr_for_each_nested(attribute, nest)
+    {
+        if (mnl_attr_get_type(attribute) == type)
+            return attribute;
+    }
+    return NULL;
+}
+
+static void read_value(const struct nlattr *attribute, void *out, size_t len)
+{
+    if (attribute != NULL && mnl_attr_get_payload_len(attribute) == len)
+        memcpy(out, mnl_attr_get_payload(attribute), len);
+}
+
+static uint16_t address_type(uint8_t family, int destination)
+{
+    return (uint16_t)((family == AF_INET ? CTA_IP_V4_SRC : CTA_IP_V6_SRC) + destination);
+}
+
+static void parse(struct connection *out, const struct nlmsghdr *message)
+{
+    const struct nlattr *attribute;
+    *out = (struct connection){.family =
+                                   ((const struct nfgenmsg *)mnl_nlmsg_get_payload(message))->nfgen_family};
+    mnl_attr_for_each(attribute, message, sizeof(struct nfgenmsg))
+    {
+        if (mnl_attr_get_type(attribute) <= CTA_MAX && mnl_attr_get_payload_len(attribute) <= COPIED_MAX)
+            out->attributes[mnl_attr_get_type(attribute)] = attribute;
+    }
+    read_value(out->attributes[CTA_STATUS], &out->status, sizeof(out->status));
+    out->status = ntohl(out->status);
+    for (int i = 0; i < 4; i++) {
+        const struct nlattr *tuple = out->attributes[CTA_TUPLE_ORIG + i / 2];
+        const struct nlattr *transport = find_nested(tuple, CTA_TUPLE_PROTO);
+        struct endpoint *end = &out->ends[i / 2][i % 2];
+        end->addr.family = out->family;
+        read_value(find_nested(find_nested(tuple, CTA_TUPLE_IP), address_type(out->family, i % 2)),
+                   end->addr.bytes, addr_len(&end->addr));
+        read_value(find_nested(transport, CTA_PROTO_NUM), &out->protocol, 1);
+        read_value(find_nested(transport, (uint16_t)(CTA_PROTO_SRC_PORT + i % 2)), &end->port, 2);
+        end->port = ntohs(end->port);
+    }
+}
+
+static bool is_guarded(const struct guard_policy *policy, const struct ip_packet *packet,
+                       enum policy_path path)
+{
+    const struct policy_verdict verdict = policy_interpret(&policy->rules, packet, path);
+    if (verdict.action == POLICY_BLOCK && policy->rules.entries[verdict.entry].origin == POLICY_OF_CLOSED)
+        return packet->src.family == AF_INET ? policy->closed : policy->ipv6_closed;
+    return verdict.action == POLICY_PROTECT || verdict.action == POLICY_BLOCK;
+}
+
+/* Looks at both directions, before and after source NAT. */
+static bool is_protected(const struct guard_policy *policy, const struct connection *c)
+{
+    for (int i = 0; i < 4; i++) {
+        const struct endpoint *opposite = c->ends[1 - i / 2],
+                              *from = i % 2 == 0 ? c->ends[i / 2] : opposite + 1;
+        const struct ip_packet packet = {.src = from->addr,
+                                         .dst = opposite->addr,
+                                         .protocol = c->protocol,
+                                         .first_fragment = true,
+                                         .has_ports = c->protocol != IPPROTO_GRE,
+                                         .src_port = from->port,
+                                         .dst_port = opposite->port};
+        if (is_guarded(policy, &packet, POLICY_FORWARD_OUT) || is_guarded(policy, &packet, POLICY_FORWARD_IN))
+            return true;
+    }
+    return false;
+}
+
+static struct nlmsghdr *begin(struct netlink_socket *socket, uint8_t buffer[REQUEST_MAX], uint16_t type,
+                              uint16_t flags, uint8_t family)
+{
+    struct nlmsghdr *message = mnl_nlmsg_put_header(memset(buffer, 0, REQUEST_MAX));
+    message->nlmsg_type = NFNL_SUBSYS_CTNETLINK << 8 | type;
+    message->nlmsg_flags = NLM_F_REQUEST | flags;
+    message->nlmsg_seq = netlink_socket_next_seq(socket);
+    ((struct nfgenmsg *)mnl_nlmsg_put_extra_header(message, sizeof(struct nfgenmsg)))->nfgen_family = family;
+    return message;
+}
+
+static void copy(struct nlmsghdr *message, const struct nlattr *attribute)
+{
+    if (attribute != NULL)
+        mnl_attr_put(message, attribute->nla_type, mnl_attr_get_payload_len(attribute),
+                     mnl_attr_get_payload(attribute));
+}
+
+/* The kernel expects the reply before NAT, and applies the translations to it. */
+static void put_reply(struct nlmsghdr *message, const struct connection *c)
+{
+    struct nlattr *tuple = mnl_attr_nest_start(message, CTA_TUPLE_REPLY);
+    struct nlattr *nest = mnl_attr_nest_start(message, CTA_TUPLE_IP);
+    for (int i = 0; i < 2; i++)
+        mnl_attr_put(message, address_type(c->family, i), addr_len(&c->ends[0][0].addr),
+                     c->ends[0][1 - i].addr.bytes);
+    mnl_attr_nest_end(message, nest);
+    nest = mnl_attr_nest_start(message, CTA_TUPLE_PROTO);
+    mnl_attr_put_u8(message, CTA_PROTO_NUM, c->protocol);
+    mnl_attr_put_u16(message, CTA_PROTO_SRC_PORT, htons(c->ends[0][1].port));
+    mnl_attr_put_u16(message, CTA_PROTO_DST_PORT, htons(c->ends[0][0].port));
+    mnl_attr_nest_end(message, nest);
+    copy(message, find_nested(c->attributes[CTA_TUPLE_REPLY], CTA_TUPLE_ZONE));
+    mnl_attr_nest_end(message, tuple);
+}
+
+static void put_nat(struct nlmsghdr *message, uint16_t type, const struct endpoint *to)
+{
+    struct nlattr *nat = mnl_attr_nest_start(message, type);
+    mnl_attr_put(message, to->addr.family == AF_INET ? CTA_NAT_V4_MINIP : CTA_NAT_V6_MINIP,
+                 addr_len(&to->addr), to->addr.bytes);
+    struct nlattr *ports = mnl_attr_nest_start(message, CTA_NAT_PROTO);
+    mnl_attr_put_u16(message, CTA_PROTONAT_PORT_MIN, htons(to->port));
+    mnl_attr_nest_end(message, ports);
+    mnl_attr_nest_end(message, nat);
+}
+
+/* Offloaded packets have not updated the windows, so they must not be checked. */
+static void put_established(struct nlmsghdr *message)
+{
+    const struct nf_ct_tcp_flags liberal = {IP_CT_TCP_FLAG_BE_LIBERAL, IP_CT_TCP_FLAG_BE_LIBERAL};
+    struct nlattr *info = mnl_attr_nest_start(message, CTA_PROTOINFO);
+    struct nlattr *tcp = mnl_attr_nest_start(message, CTA_PROTOINFO_TCP);
+    mnl_attr_put_u8(message, CTA_PROTOINFO_TCP_STATE, TCP_CONNTRACK_ESTABLISHED);
+    mnl_attr_put(message, CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, sizeof(liberal), &liberal);
+    mnl_attr_put(message, CTA_PROTOINFO_TCP_FLAGS_REPLY, sizeof(liberal), &liberal);
+    mnl_attr_nest_end(message, tcp);
+    mnl_attr_nest_end(message, info);
+}
+
+static err_t recreate(struct netlink_socket *socket, const struct connection *c)
+{
+    _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX];
+    struct nlmsghdr *message =
+        begin(socket, buffer, IPCTNL_MSG_CT_NEW, NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL, c->family);
+    copy(message, c->attributes[CTA_TUPLE_ORIG]);
+    copy(message, c->attributes[CTA_ZONE]);
+    copy(message, c->attributes[CTA_MARK]);
+    copy(message, c->attributes[CTA_LABELS]);
+    put_reply(message, c);
+    mnl_attr_put_u32(message, CTA_STATUS, htonl(c->status & (IPS_CONFIRMED | IPS_SEEN_REPLY | IPS_ASSURED)));
+    mnl_attr_put_u32(message, CTA_TIMEOUT,
+                     htonl(c->protocol == IPPROTO_TCP ? TCP_TIMEOUT_S : OTHER_TIMEOUT_S));
+    if ((c->status & IPS_SRC_NAT) != 0)
+        put_nat(message, CTA_NAT_SRC, &c->ends[1][1]);
+    if ((c->status & IPS_DST_NAT) != 0)
+        put_nat(message, CTA_NAT_DST, &c->ends[1][0]);
+    if (c->protocol == IPPROTO_TCP)
+        put_established(message);
+    return netlink_socket_request(socket, message);
+}
+
+static bool on_connection(const struct nlmsghdr *message, void *context)
+{
+    struct flow_sweep *sweep = context;
+    _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX];
+    struct connection c;
+    if (mnl_nlmsg_get_payload_len(message) < sizeof(struct nfgenmsg))
+        return true;
+    parse(&c, message);
+    /* A request without a tuple would delete every connection. */
+    if ((c.status & IPS_OFFLOAD) == 0 || c.attributes[CTA_TUPLE_ORIG] == NULL ||
+        !is_protected(&sweep->policy, &c) || (sweep->has_swept && is_protected(&sweep->swept, &c)))
+        return true;
+    struct nlmsghdr *request = begin(sweep->requests, buffer, IPCTNL_MSG_CT_DELETE, NLM_F_ACK, c.family);
+    copy(request, c.attributes[CTA_TUPLE_ORIG]);
+    copy(request, c.attributes[CTA_ZONE]);
+    copy(request, c.attributes[CTA_ID]);
+    err_t err = netlink_socket_request(sweep->requests, request);
+    if (err == E_OK)
+        IGNORE(recreate(sweep->requests, &c)); /* Otherwise the next packet creates an entry. */
+    else if (err != E_NOT_FOUND)
+        sweep->err = err == E_AGAIN ? E_IO : err;
+    return true;
+}
+
+static err_t start(struct flow_sweep *sweep)
+{
+    _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX];
+    err_t err = netlink_socket_open(&sweep->dump, NETLINK_NETFILTER, 0);
+    if (err == E_OK)
+        err = netlink_socket_open(&sweep->requests, NETLINK_NETFILTER, 0);
+    if (err != E_OK)
+        return err;
+    struct nlmsghdr *request = begin(sweep->dump, buffer, IPCTNL_MSG_CT_GET, NLM_F_DUMP, AF_UNSPEC);
+    mnl_attr_put_u32(request, CTA_STATUS, htonl(IPS_OFFLOAD)); /* Older kernels ignore this filter. */
+    sweep->reply = (struct netlink_reply){.seq = request->nlmsg_seq, .take = on_connection, .context = sweep};
+    sweep->err = E_OK;
+    return netlink_socket_send(sweep->dump, request);
+}
+
+void flow_sweep_close(struct flow_sweep *sweep)
+{
+    netlink_socket_close(sweep->dump);
+    netlink_socket_close(sweep->requests);
+    sweep->dump = sweep->requests = NULL;
+    sweep->needed = false;
+}
+
+void flow_sweep_request(struct flow_sweep *sweep, const struct guard_policy *policy, bool interrupted)
+{
+    if (!interrupted && memcmp((const void *)policy, (const void *)&sweep->policy, sizeof(*policy)) == 0)
+        return;
+    sweep->has_swept = sweep->has_swept && !interrupted && !sweep->needed;
+    flow_sweep_close(sweep);
+    memcpy(&sweep->policy, policy, sizeof(*policy));
+    sweep->needed = true;
+}
+
+err_t flow_sweep_step(struct flow_sweep *sweep)
+{
+    if (!sweep->needed)
+        return E_OK;
+    err_t err = sweep->dump == NULL ? start(sweep) : E_OK;
+    for (unsigned i = 0; i < STEP_DATAGRAMS && err == E_OK && !sweep->reply.done; i++)
+        err = netlink_socket_receive(sweep->dump, &sweep->reply);
+    if (err == E_OK && !sweep->reply.done)
+        return E_AGAIN;
+    if (err == E_OK)
+        err = sweep->reply.verdict != E_OK ? sweep->reply.verdict : sweep->err;
+    flow_sweep_close(sweep);
+    sweep->needed = err != E_OK;
+    sweep->has_swept = err == E_OK;
+    memcpy(&sweep->swept, &sweep->policy, sizeof(sweep->swept));
+    return err == E_AGAIN ? E_TIMEOUT : err;
+}
