@@ -36,10 +36,12 @@ void loop_router_look(struct gm_loop *loop)
     struct router_report now;
     const struct router_groups groups = groups_of(&loop->agent);
     loop->router_ms = clock_mono_ms(&clock_system) + LOOP_ROUTER_MS;
-    router_look(loop->config, false, &now); /* devices: loop_waits */
+    const struct topology *topology = reconciler_snapshot(loop->datapath.reconciler);
+    router_look(loop->config, topology, false, &now); /* devices: loop_waits */
+    router_look_rules(&loop->config->datapath, topology, loop->agent.selectors, loop->agent.selector_count,
+                      &now);
     router_look_groups(loop->config, &groups, &now);
-    router_look_own(loop->config, reconciler_snapshot(loop->datapath.reconciler), loop->agent.selectors,
-                    loop->agent.selector_count, &now);
+    router_look_own(loop->config, topology, loop->agent.selectors, loop->agent.selector_count, &now);
     for (size_t i = 0; i < now.count; i++) {
         if (has_line(&loop->router, now.lines[i]))
             continue;

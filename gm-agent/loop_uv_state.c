@@ -6,7 +6,6 @@
 
 #include "base/clock.h"
 #include "base/event.h"
-#include "base/file_save.h"
 #include "gm-agent/loop_uv_parts.h"
 #include "gm-agent/state_file.h"
 
@@ -35,7 +34,7 @@ static void write_file(uv_work_t *work)
 {
     struct gm_loop *loop = work->data;
     struct loop_state *state = &loop->state;
-    err_t err = file_save(loop->config->state_file, (struct bytes){state->data, state->len}, NULL);
+    err_t err = state_file_save(loop->config, (struct bytes){state->data, state->len});
     state->error = err == E_OK ? 0 : errno;
 }
 

@@ -27,6 +27,8 @@
 #include "gm-agent/show/status.h"
 #include "gm-agent/show/status_socket.h"
 #include "gm-agent/state_file.h"
+#include "gm-agent/upgrade/older_agent.h"
+#include "gm-agent/upgrade/upgrade_notices.h"
 
 enum {
     EXIT_FINE = 0,
@@ -110,7 +112,7 @@ static int ask(const char *socket_path, const char *config_path, const char *com
         if (code != EXIT_FINE)
             return code;
     }
-    err_t err = status_ask(path, command);
+    err_t err = status_ask(path, command, stdout);
     if (err == E_OK)
         return EXIT_FINE;
     fprintf(stderr, "gm-agent: %s: %s\n", path,
@@ -324,14 +326,24 @@ static int run(struct gm_config *config, const char *path)
 static void tell_router(struct gm_config *config)
 {
     static struct router_report report;
+    static struct topology topology;
+    static struct learned learned;
     struct backend_facts facts;
     if (config->datapath.automatic && backend_facts_read(&facts, &config->datapath) == E_OK)
         config->datapath.backend = backend_choose(&facts, NULL).backend;
-    router_look(config, true, &report);
+    state_file_load(&learned, config); /* Without it, the ACL is unknown. */
+    const bool upgrades = older_agent_find(config, &learned, state_file_is_older(config));
+    router_read_topology(&topology, &config->datapath);
+    router_look(config, &topology, true, &report);
+    router_look_rules(&config->datapath, &topology, learned.acl, learned.acl_count, &report);
+    if (config->datapath.backend != GM_BACKEND_NONE)
+        router_look_unlisted(&topology, learned.acl, learned.acl_count, &report);
     for (size_t i = 0; i < report.count; i++)
         printf("this router: %s\n", report.lines[i]);
     if (!report.whole)
         printf("this router: cannot read the firewall rules; run this check as root\n");
+    if (upgrades)
+        upgrade_notices_print(config, &learned, &topology, stdout);
 }
 
 /* It would find the port taken only after it had taken over the keys in the kernel, and leave them to end within half a minute. */

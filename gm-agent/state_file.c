@@ -2,10 +2,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/file_read.h"
+#include "base/file_save.h"
 
 const char *state_file_load(struct learned *out, struct gm_config *config)
 {
@@ -21,4 +23,22 @@ const char *state_file_load(struct learned *out, struct gm_config *config)
     if (why == NULL && learned_decode(out, config, (struct bytes){data, len}) == E_CORRUPT)
         why = "damaged or in an unknown format";
     return why;
+}
+
+/* The mark is a separate file, because older agents reject a state file with additional fields. */
+#define MARK_SUFFIX ".upgraded"
+
+err_t state_file_save(const struct gm_config *config, struct bytes content)
+{
+    char mark[sizeof(config->state_file) + sizeof(MARK_SUFFIX)];
+    snprintf(mark, sizeof(mark), "%s" MARK_SUFFIX, config->state_file);
+    err_t err = file_save(config->state_file, content, NULL);
+    return err == E_OK && access(mark, F_OK) != 0 ? file_save(mark, bytes_of_text(""), NULL) : err;
+}
+
+bool state_file_is_older(const struct gm_config *config)
+{
+    char mark[sizeof(config->state_file) + sizeof(MARK_SUFFIX)];
+    snprintf(mark, sizeof(mark), "%s" MARK_SUFFIX, config->state_file);
+    return access(config->state_file, F_OK) == 0 && access(mark, F_OK) != 0;
 }

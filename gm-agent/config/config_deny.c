@@ -47,11 +47,21 @@ err_t config_read_deny(const struct conf_node *datapath, struct gm_datapath_conf
                         &out->fail_close_allow_count, error);
 }
 
+/* Both ends of BFD, VXLAN and Geneve send to the well-known port, and neither replies from it. */
+static struct selector reverse_of(const struct selector *entry)
+{
+    static const uint16_t ports[] = {3784, 4784, 4789, 6081, 8472};
+    for (size_t i = 0; i < ARRAY_LEN(ports); i++)
+        if (entry->protocol == IPPROTO_UDP && entry->src_port == 0 && entry->dst_port == ports[i])
+            return (struct selector){entry->dst, entry->src, IPPROTO_UDP, .dst_port = ports[i]};
+    return selector_mirror(entry);
+}
+
 void config_check_mirrors(const struct conf_node *root, struct gm_config *config)
 {
     const struct gm_datapath_config *datapath = &config->datapath;
     for (size_t i = 0; i < datapath->deny_count; i++) {
-        struct selector mirror = selector_mirror(&datapath->deny[i]);
+        struct selector mirror = reverse_of(&datapath->deny[i]);
         bool covered = addr_is_multicast(&mirror.src.addr);
         for (size_t k = 0; k < datapath->deny_count; k++)
             covered = covered || selector_covers(&datapath->deny[k], &mirror);

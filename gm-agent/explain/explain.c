@@ -357,9 +357,10 @@ static void ask_guard(struct asked *a)
                                "bind the program to a LAN address, or set one as src on the VRF's route"},
         [GUARD_DROP_QUOTED] = {"cleartext ICMP errors would quote protected packets",
                                "look for unreachable hosts or a small MTU in the LAN"},
-        [GUARD_DROP_INBOUND] = {"packets arrive in cleartext, but the policy requires encryption",
-                                "if the interface is internal, add it to datapath.lan; otherwise run "
-                                "gm-agent explain at the sending site"},
+        [GUARD_DROP_INBOUND] =
+            {"packets arrive in cleartext, but the policy requires encryption",
+             "if the interface is internal, add it to datapath.lan; if the sender is not a "
+             "member, add datapath.deny entries; otherwise run gm-agent explain at the sending site"},
     };
     const struct guard_drops *now = &a->view->drops, *before = &a->view->drops_before;
     say(a, EXPLAIN_GOOD, "no packets dropped");
@@ -391,8 +392,8 @@ static void ask_esp(struct asked *a)
             "packets from %s to %s arrive in cleartext and are dropped because the policy requires "
             "encryption",
             addr_format(&clear->last_src, src), addr_format(&clear->last_dst, dst));
-        advise(a, "run gm-agent explain at the sending site: a local deny entry matches, or the traffic "
-                  "bypasses the member");
+        advise(a, "run gm-agent explain at the sending site: a local deny entry matches, the traffic "
+                  "bypasses the member, or an older agent exempts it (docs/how-to/upgrade.md)");
     } else if (sent != 0 && got == 0) {
         say(a, EXPLAIN_FAILS,
             "%" PRIu64 " ESP packets sent in %d s, the last to %s, and none received: ESP is dropped in "

@@ -23,7 +23,16 @@ struct router_report {
 };
 
 /* Forwarding, modules, and the firewall: what it surely drops or masquerades. IPv4. devices: those that are missing, and addresses, too. */
-void router_look(const struct gm_config *config, bool devices, struct router_report *out);
+void router_look(const struct gm_config *config, const struct topology *topology, bool devices,
+                 struct router_report *out);
+/* Adds the policy rules that route traffic which the ACL protects into a conflict. */
+void router_look_rules(const struct gm_datapath_config *config, const struct topology *topology,
+                       const struct selector *entries, size_t count, struct router_report *out);
+/* Adds the unlisted interfaces that may be uplinks, but whose protected networks count as local. */
+void router_look_unlisted(const struct topology *topology, const struct selector *entries, size_t count,
+                          struct router_report *out);
+/* For commands that have no reconciler. *out stays unchanged if the kernel cannot be queried. */
+void router_read_topology(struct topology *out, const struct gm_datapath_config *config);
 
 /* What of the group goes by multicast. */
 struct router_groups {

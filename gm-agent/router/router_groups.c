@@ -89,7 +89,7 @@ bool router_groups_stay(const struct gm_datapath_config *config, const char *vif
     bool lan = false, out = config->backend == GM_BACKEND_USER && has_vif(vifs, config->tun);
     for (size_t i = 0; i < config->lan_count; i++)
         lan = lan || has_vif(vifs, config->lan[i]);
-    for (size_t i = 0; i < 1 + config->more_wan_count && config->backend == GM_BACKEND_XFRM; i++)
+    for (size_t i = 0; i < 1 + config->more_wan_count; i++)
         out = out || has_vif(vifs, gm_config_wan(config, i));
     return lan && !out;
 }
@@ -106,8 +106,7 @@ static void look_at_vifs(const struct gm_datapath_config *config, struct router_
         router_say(out,
                    "protected multicast is not routed through %s, so it does not reach the group: add %s to "
                    "the multicast routing (smcroute, pimd)",
-                   config->backend == GM_BACKEND_USER ? config->tun : config->wan,
-                   config->backend == GM_BACKEND_USER ? config->tun : config->wan);
+                   config->wan, config->wan);
 }
 
 void router_look_groups(const struct gm_config *config, const struct router_groups *groups,

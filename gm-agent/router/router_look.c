@@ -5,20 +5,16 @@
 #include <netinet/in.h>
 
 #include <linux/netfilter.h>
-#include <linux/rtnetlink.h>
 #include <stdarg.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/ignore.h"
 #include "base/local_address.h"
-#include "gm-agent/datapath/kernel/netlink_route.h"
-#include "gm-agent/datapath/xfrm/nft_ruleset.h"
+#include "base/text/ip_protocol.h"
 #include "gm-agent/datapath/xfrm/xfrm_try.h"
-#include "gm-agent/host/interface.h"
 #include "gm-agent/host/topology.h"
 #include "gm-agent/router/router_parts.h"
 
@@ -35,12 +31,6 @@ void router_say(struct router_report *out, const char *format, ...)
     if (out->count < ROUTER_LINE_MAX)
         memcpy(out->lines[out->count++], line, sizeof(line));
 }
-
-enum {
-    RULE_MAX = 32, /* of the router's policy rules that are looked at */
-    SRC_AT = 12,
-    DST_AT = 16,
-};
 
 static bool is_zero(const char *path)
 {
@@ -120,48 +110,6 @@ static void look_at_kernel(const struct gm_config *config, bool tries, struct ro
                         "backend = \"user\"");
 }
 
-static void look_at_esp_routing(struct router_report *out)
-{
-    struct netlink_socket *netlink = NULL;
-    struct esp_routing routing;
-    if (netlink_socket_open(&netlink, NETLINK_ROUTE, 0) == E_OK &&
-        esp_routing_read(&routing, netlink) == E_OK && routing.unsupported != 0)
-        router_say(
-            out,
-            "the policy rule with priority %u does not apply to ESP: rules on interfaces, protocols or "
-            "ports cannot use not or goto, or select more than five tables; match by a mark instead",
-            routing.unsupported);
-    netlink_socket_close(netlink);
-}
-
-/* ESP has the hosts' addresses and DSCP, but shows neither where a packet came in nor its protocol and ports. */
-static void look_at_rules(const struct gm_datapath_config *config, struct router_report *out)
-{
-    struct netlink_socket *netlink = NULL;
-    struct other_rule rules[RULE_MAX];
-    struct link_info wan = {0};
-    size_t count = 0;
-    if (config->backend != GM_BACKEND_USER)
-        look_at_esp_routing(out);
-    if (config->backend != GM_BACKEND_USER || netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
-        return;
-    if (netlink_link_info(netlink, config->wan, &wan) != E_OK ||
-        netlink_rules_of_others(netlink, rules, RULE_MAX, &count) != E_OK)
-        count = 0;
-    for (size_t i = 0; i < count; i++) {
-        bool follows = !rules[i].picks && rules[i].mark == 0;
-        if (follows || rules[i].table == RT_TABLE_MAIN || !netlink_table_leads_by(netlink, rules[i].table, 0))
-            continue;
-        if (!netlink_table_leads_by(netlink, rules[i].table, wan.index))
-            router_say(out,
-                       "the policy rule with priority %u selects another uplink, but does not apply to "
-                       "ESP: list both uplinks in datapath.wan and match by source (ip rule add from NETWORK "
-                       "lookup %u)",
-                       rules[i].priority, rules[i].table);
-    }
-    netlink_socket_close(netlink);
-}
-
 static void look_at_uplinks(const struct gm_datapath_config *config, const struct topology *topology,
                             struct router_report *out)
 {
@@ -188,32 +136,46 @@ static void look_at_uplinks(const struct gm_datapath_config *config, const struc
                    unlisted->name);
 }
 
-/* From a host to another one. */
-static struct firewall_packet packet_of(const char *in, const char *out, uint8_t protocol)
+static void put_prefix(struct firewall_packet *packet, size_t at, const struct prefix *prefix)
 {
+    memcpy(packet->header + at, prefix->addr.bytes, 4);
+    memset(packet->known + at, true, prefix->addr.family == AF_INET ? prefix->bits / 8 : 0);
+}
+
+static void put_port(struct firewall_packet *packet, size_t at, uint16_t port)
+{
+    packet->header[at] = (uint8_t)(port >> 8);
+    packet->header[at + 1] = (uint8_t)port;
+    memset(packet->known + at, port != 0, sizeof(port));
+}
+
+struct firewall_packet router_packet(const char *in, const char *out, const struct selector *flow)
+{
+    enum { PROTOCOL_AT = 9, SRC_AT = 12, DST_AT = 16, PORTS_AT = 20 };
     struct firewall_packet packet = {.in = in, .out = out, .header = {[0] = 0x45, [8] = 62}};
-    packet.header[9] = protocol;
-    packet.known[0] = packet.known[9] = true;
+    packet.header[PROTOCOL_AT] = flow->protocol != 0 ? flow->protocol : IPPROTO_TCP;
+    packet.known[0] = packet.known[PROTOCOL_AT] = true;
+    put_prefix(&packet, SRC_AT, &flow->src);
+    put_prefix(&packet, DST_AT, &flow->dst);
+    put_port(&packet, PORTS_AT, flow->src_port);
+    put_port(&packet, PORTS_AT + 2, flow->dst_port);
     return packet;
 }
 
-/* The address of the host here, at that place: of it the LAN's network is known. */
-static void know_host(struct firewall_packet *packet, size_t at, const char *lan)
+struct prefix router_network(const struct topology *topology, const char *device)
 {
-    struct prefix own;
-    if (!interface_ipv4(lan, &own))
-        return;
-    memcpy(packet->header + at, own.addr.bytes, 4);
-    for (size_t i = 0; i < 4; i++)
-        packet->known[at + i] = own.bits >= 8 * (i + 1);
+    for (size_t i = 0; i < topology->address_count; i++) {
+        const struct topology_address *address = &topology->addresses[i];
+        if (address->local.family == AF_INET && strcmp(topology->links[address->link].name, device) == 0)
+            return address->network;
+    }
+    return (struct prefix){.addr.family = AF_INET};
 }
 
 struct firewall_packet router_rekey(const char *in)
 {
-    struct firewall_packet packet = packet_of(in, NULL, IPPROTO_UDP);
-    const uint8_t ports[4] = {848 >> 8, 848 & 0xff, 848 >> 8, 848 & 0xff};
-    memcpy(packet.header + 20, ports, sizeof(ports));
-    memset(packet.known + 20, true, sizeof(ports));
+    struct firewall_packet packet =
+        router_packet(in, NULL, &(struct selector){.protocol = IPPROTO_UDP, GDOI_PORT, GDOI_PORT});
     packet.to_us = true;
     return packet;
 }
@@ -240,7 +202,8 @@ static void ask_in(struct firewall *firewall, const char *wan, bool user, struct
 {
     struct firewall_place at;
     char what[96], nft[96], old[96];
-    struct firewall_packet esp = packet_of(wan, NULL, IPPROTO_ESP), keys = router_rekey(wan);
+    struct firewall_packet esp = router_packet(wan, NULL, &(struct selector){.protocol = IPPROTO_ESP}),
+                           keys = router_rekey(wan);
     esp.to_us = !user;
     if (firewall_drops(firewall, NF_INET_LOCAL_IN, &esp, &at) ||
         firewall_drops(firewall, NF_INET_PRE_ROUTING, &esp, &at)) {
@@ -257,53 +220,71 @@ static void ask_in(struct firewall *firewall, const char *wan, bool user, struct
     }
 }
 
-static void ask_forward(struct firewall *firewall, const char *from, const char *to, bool outward,
-                        bool from_ipsec, bool to_ipsec, struct router_report *out)
+enum { MATCH_TEXT_MAX = 128 }; /* Holds any IPv4 flow. */
+
+/* Writes the match for an IPv4 flow, in the syntax of nft or of iptables. */
+static void describe_flow(const struct selector *flow, bool nft, char out[MATCH_TEXT_MAX])
 {
-    struct firewall_place at;
-    char what[96], nft[96], old[96];
-    struct firewall_packet packet = packet_of(from, to, IPPROTO_TCP);
-    packet.from_ipsec = from_ipsec;
-    packet.to_ipsec = to_ipsec;
-    know_host(&packet, outward ? SRC_AT : DST_AT, outward ? from : to);
-    if (!firewall_drops(firewall, NF_INET_FORWARD, &packet, &at))
-        return;
-    snprintf(what, sizeof(what), "the firewall drops protected traffic from %s to %s", from, to);
-    snprintf(nft, sizeof(nft), "iifname %s oifname %s%s", from, to,
-             from_ipsec ? " meta ipsec exists"
-             : to_ipsec ? " rt ipsec exists"
-                        : "");
-    snprintf(old, sizeof(old), "-i %s -o %s%s", from, to,
-             from_ipsec ? " -m policy --dir in --pol ipsec"
-             : to_ipsec ? " -m policy --dir out --pol ipsec"
-                        : "");
-    router_name_rule(out, what, &at, nft, old);
+    char src[PREFIX_TEXT_MAX], dst[PREFIX_TEXT_MAX], protocol[IP_PROTOCOL_TEXT_MAX];
+    int len = snprintf(out, MATCH_TEXT_MAX, nft ? " ip saddr %s ip daddr %s" : " -s %s -d %s",
+                       prefix_format(&flow->src, src), prefix_format(&flow->dst, dst));
+    if (ip_protocol_has_ports(flow->protocol))
+        len += snprintf(out + len, MATCH_TEXT_MAX - (size_t)len, nft ? " ip protocol %s" : " -p %s",
+                        ip_protocol_format(flow->protocol, protocol));
+    else if (flow->protocol != 0)
+        len += snprintf(out + len, MATCH_TEXT_MAX - (size_t)len, nft ? " ip protocol %u" : " -p %u",
+                        flow->protocol);
+    if (flow->src_port != 0)
+        len += snprintf(out + len, MATCH_TEXT_MAX - (size_t)len, nft ? " th sport %u" : " --sport %u",
+                        flow->src_port);
+    if (flow->dst_port != 0)
+        snprintf(out + len, MATCH_TEXT_MAX - (size_t)len, nft ? " th dport %u" : " --dport %u",
+                 flow->dst_port);
 }
 
-/* What leaves: with "user" ESP that has the hosts' addresses already, else what the kernel is about to encrypt. */
-static void ask_source(struct firewall *firewall, const char *lan, const char *wan, bool user,
-                       struct router_report *out)
+void router_ask_path(struct firewall *firewall, const char *traffic, const struct firewall_packet *packet,
+                     const struct selector *flow, struct router_report *out)
 {
     struct firewall_place at;
-    char what[96], nft[96], old[96];
-    struct firewall_packet packet = packet_of(NULL, wan, user ? IPPROTO_ESP : IPPROTO_TCP);
-    packet.to_ipsec = !user;
-    know_host(&packet, SRC_AT, lan);
-    if (!firewall_masquerades(firewall, &packet, &at))
-        return;
-    snprintf(what, sizeof(what), "the firewall masquerades protected traffic to %s", wan);
-    snprintf(nft, sizeof(nft), "oifname %s %s", wan, user ? "meta l4proto esp" : "rt ipsec exists");
-    snprintf(old, sizeof(old), "-o %s %s", wan, user ? "-p esp" : "-m policy --dir out --pol ipsec");
-    router_name_rule(out, what, &at, nft, old);
+    char nft_match[MATCH_TEXT_MAX] = "", old_match[MATCH_TEXT_MAX] = "";
+    char what[ROUTER_TEXT_MAX], nft[ROUTER_TEXT_MAX], old[ROUTER_TEXT_MAX];
+    if (flow != NULL) {
+        describe_flow(flow, true, nft_match);
+        describe_flow(flow, false, old_match);
+    }
+    if (packet->from_ipsec || packet->to_ipsec) {
+        snprintf(nft_match, sizeof(nft_match), " %s ipsec exists", packet->to_ipsec ? "rt" : "meta");
+        snprintf(old_match, sizeof(old_match), " -m policy --dir %s --pol ipsec",
+                 packet->to_ipsec ? "out" : "in");
+    }
+    if (packet->in == NULL && firewall_masquerades(firewall, packet, &at)) {
+        snprintf(what, sizeof(what), "the firewall masquerades %s to %s", traffic, packet->out);
+        snprintf(nft, sizeof(nft), "oifname %s%s", packet->out, nft_match);
+        snprintf(old, sizeof(old), "-o %s%s", packet->out, old_match);
+        router_name_rule(out, what, &at, nft, old);
+    } else if (packet->in != NULL && firewall_drops(firewall, NF_INET_FORWARD, packet, &at)) {
+        snprintf(what, sizeof(what), "the firewall drops %s from %s to %s", traffic, packet->in, packet->out);
+        snprintf(nft, sizeof(nft), "iifname %s oifname %s%s", packet->in, packet->out, nft_match);
+        snprintf(old, sizeof(old), "-i %s -o %s%s", packet->in, packet->out, old_match);
+        router_name_rule(out, what, &at, nft, old);
+    }
 }
 
-static void ask_lan(struct firewall *firewall, const struct gm_datapath_config *config, const char *lan,
-                    const char *wan, struct router_report *out)
+/* Checks both directions. With "user", the uplink sees only ESP, which is untracked and so exempt from NAT. */
+static void ask_lan(struct firewall *firewall, const struct gm_datapath_config *config,
+                    const struct topology *topology, const char *lan, const char *wan,
+                    struct router_report *out)
 {
-    bool user = config->backend == GM_BACKEND_USER;
-    ask_source(firewall, lan, wan, user, out);
-    ask_forward(firewall, lan, user ? config->tun : wan, true, false, !user, out);
-    ask_forward(firewall, user ? config->tun : wan, lan, false, !user, false, out);
+    const bool user = config->backend == GM_BACKEND_USER;
+    const struct selector sent = {.src = router_network(topology, lan)}, received = selector_mirror(&sent);
+    struct firewall_packet outbound = router_packet(lan, user ? config->tun : wan, &sent);
+    struct firewall_packet inbound = router_packet(outbound.out, lan, &received);
+    struct firewall_packet leaving = router_packet(NULL, wan, &sent);
+    leaving.to_ipsec = outbound.to_ipsec = inbound.from_ipsec = !user;
+    if (!user)
+        router_ask_path(firewall, "protected traffic", &leaving, NULL, out);
+    router_ask_path(firewall, "protected traffic", &outbound, NULL, out);
+    router_ask_path(firewall, "protected traffic", &inbound, NULL, out);
 }
 
 /* Unlisted uplinks matter only while they stand in for the WAN interface. */
@@ -320,7 +301,7 @@ static void look_at_firewall(const struct gm_datapath_config *config, const stru
         const char *wan = gm_config_wan(config, i);
         ask_in(firewall, wan, user, out);
         for (size_t k = 0; k < config->lan_count; k++)
-            ask_lan(firewall, config, config->lan[k], wan, out);
+            ask_lan(firewall, config, topology, config->lan[k], wan, out);
     }
     const struct topology_link *wan = topology_find(topology, config->wan);
     for (size_t i = 0; i < topology->link_count && (wan == NULL || !wan->has_route[0]); i++) {
@@ -328,23 +309,21 @@ static void look_at_firewall(const struct gm_datapath_config *config, const stru
         if (link->role != LINK_TRANSIT || !link->has_default)
             continue;
         ask_in(firewall, link->name, user, out);
-        ask_lan(firewall, config, config->lan[0], link->name, out);
+        ask_lan(firewall, config, topology, config->lan[0], link->name, out);
     }
     firewall_free(firewall);
 }
 
-/* The result is empty if the kernel cannot be queried. The caller frees it. */
-static struct topology *read_topology(const struct gm_datapath_config *config)
+void router_read_topology(struct topology *out, const struct gm_datapath_config *config)
 {
-    struct topology *topology = calloc(1, sizeof(*topology));
     struct netlink_socket *route = NULL;
-    if (topology != NULL && netlink_socket_open(&route, NETLINK_ROUTE, 0) == E_OK)
-        IGNORE(topology_read(topology, config, route, NULL));
+    if (netlink_socket_open(&route, NETLINK_ROUTE, 0) == E_OK)
+        IGNORE(topology_read(out, config, route, NULL));
     netlink_socket_close(route);
-    return topology;
 }
 
-void router_look(const struct gm_config *config, bool devices, struct router_report *out)
+void router_look(const struct gm_config *config, const struct topology *topology, bool devices,
+                 struct router_report *out)
 {
     memset(out, 0, sizeof(*out));
     out->whole = true;
@@ -355,12 +334,6 @@ void router_look(const struct gm_config *config, bool devices, struct router_rep
     if (devices)
         look_at_devices(config, out);
     look_at_kernel(config, devices, out);
-    struct topology *topology = read_topology(&config->datapath);
-    out->whole = topology != NULL;
-    if (topology == NULL)
-        return;
     look_at_firewall(&config->datapath, topology, out); /* explain shows only the first finding. */
     look_at_uplinks(&config->datapath, topology, out);
-    look_at_rules(&config->datapath, out);
-    free(topology);
 }

@@ -10,7 +10,7 @@
 #include "base/err_errno.h"
 #include "gm-agent/show/status_socket.h"
 
-static err_t copy_answer(int fd)
+static err_t copy_answer(int fd, FILE *out)
 {
     char buffer[4096];
     for (;;) {
@@ -20,8 +20,8 @@ static err_t copy_answer(int fd)
         if (got < 0)
             return err_of_errno(errno);
         if (got == 0)
-            return fflush(stdout) == 0 ? E_OK : E_IO;
-        if (fwrite(buffer, 1, (size_t)got, stdout) != (size_t)got)
+            return fflush(out) == 0 ? E_OK : E_IO;
+        if (fwrite(buffer, 1, (size_t)got, out) != (size_t)got)
             return E_IO;
     }
 }
@@ -37,7 +37,7 @@ bool status_answered(const char *path)
     return answered;
 }
 
-err_t status_ask(const char *path, const char *command)
+err_t status_ask(const char *path, const char *command, FILE *out)
 {
     struct sockaddr_un name = {.sun_family = AF_UNIX};
     struct timeval timeout = {.tv_sec = STATUS_CLIENT_TIMEOUT_MS / 1000};
@@ -53,7 +53,7 @@ err_t status_ask(const char *path, const char *command)
         send(fd, command, strlen(command), MSG_NOSIGNAL) < 0 || send(fd, "\n", 1, MSG_NOSIGNAL) < 0)
         err = errno == ECONNREFUSED ? E_NOT_FOUND : err_of_errno(errno);
     if (err == E_OK)
-        err = copy_answer(fd);
+        err = copy_answer(fd, out);
     close(fd);
     return err;
 }

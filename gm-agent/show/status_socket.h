@@ -5,6 +5,7 @@
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdio.h>
 
 #include "base/err.h"
 
@@ -15,9 +16,9 @@ enum {
 
 #define STATUS_TRACES ".traces" /* behind the socket's path: the event traces, for whoever may open it */
 
-/* Client side: sends the command, writes the answer to stdout. E_NOT_FOUND (no agent there), E_PERMISSION,
+/* Client side: sends the command, writes the answer to out. E_NOT_FOUND (no agent there), E_PERMISSION,
  * E_IO, E_TIMEOUT. */
-err_t status_ask(const char *path, const char *command) MUST_USE;
+err_t status_ask(const char *path, const char *command, FILE *out) MUST_USE;
 
 /* Does an agent run there? */
 bool status_answered(const char *path);

@@ -36,6 +36,15 @@ bool selector_meets(const struct selector *a, const struct selector *b)
            number_meets(a->dst_port, b->dst_port);
 }
 
+struct selector selector_intersection(const struct selector *a, const struct selector *b)
+{
+    return (struct selector){.src = a->src.bits >= b->src.bits ? a->src : b->src,
+                             .dst = a->dst.bits >= b->dst.bits ? a->dst : b->dst,
+                             .protocol = a->protocol != 0 ? a->protocol : b->protocol,
+                             .src_port = a->src_port != 0 ? a->src_port : b->src_port,
+                             .dst_port = a->dst_port != 0 ? a->dst_port : b->dst_port};
+}
+
 struct selector selector_mirror(const struct selector *entry)
 {
     return (struct selector){entry->dst,      entry->src,      entry->protocol,

@@ -23,6 +23,8 @@ bool selector_equal(const struct selector *a, const struct selector *b);
 bool selector_covers(const struct selector *wide, const struct selector *narrow);
 /* Is there a packet that both match? */
 bool selector_meets(const struct selector *a, const struct selector *b);
+/* The packets that both match. The selectors must meet. */
+struct selector selector_intersection(const struct selector *a, const struct selector *b);
 /* The same entry for the return traffic. */
 struct selector selector_mirror(const struct selector *entry);
 /* Converts a range of IPv4 or IPv6 addresses. E_UNSUPPORTED unless it is a prefix. */

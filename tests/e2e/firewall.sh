@@ -62,7 +62,7 @@ table ip nat {
 }
 NFT
 check "nftables: it stops them" stopped
-for why in 'drops ESP from wan0' 'drops rekeys' 'drops protected traffic from lan0 to gdoi0' 'drops protected traffic from gdoi0 to lan0' 'masquerades'; do
+for why in 'drops ESP from wan0' 'drops rekeys' 'drops protected traffic from lan0 to gdoi0' 'drops protected traffic from gdoi0 to lan0'; do
     check "nftables: gm-agent -t: the firewall $why" says_why "$why"
 done
 shows() { "$NETLAB_BIN/gm-agent" -c "$dir/gm1.conf" show crypto gdoi | grep 'This router *: the firewall drops ESP'; }
@@ -72,6 +72,16 @@ key_server_knows() { netlab_api 1 /v1/groups/G1/members | json_test '.members[] 
 check "and the key server" netlab_wait 15 key_server_knows
 check "nftables: the lines are good" apply nftables
 mended nftables
+# The manual of release f5960a88 gave these rules, and called it harmless to drop cleartext between lan0 and wan0.
+gm1 nft -f - << 'NFT'
+flush table inet filter
+insert rule inet filter input iifname wan0 udp dport 848 accept
+insert rule inet filter input iifname wan0 meta l4proto esp accept
+insert rule inet filter forward iifname lan0 oifname gdoi0 accept
+insert rule inet filter forward iifname gdoi0 oifname lan0 accept
+insert rule ip nat postrouting oifname wan0 meta l4proto esp accept
+NFT
+check "nftables: the rules of release f5960a88 alone carry protected traffic" ping_h2
 gm1 nft delete table inet filter
 gm1 nft delete table ip nat
 
@@ -99,7 +109,7 @@ old -A INPUT -m conntrack --ctstate ESTABLISHED,RELATED -j ACCEPT
 old -A INPUT ! -i lo -g GUESTS
 old -t nat -A POSTROUTING -s 192.168.13.0/24 -o wan0 -j MASQUERADE
 check "iptables-legacy: it stops them" stopped
-for why in 'drops ESP from wan0: iptables-legacy -t filter -I INPUT' 'drops protected traffic from gdoi0 to lan0' 'masquerades'; do
+for why in 'drops ESP from wan0: iptables-legacy -t filter -I INPUT' 'drops protected traffic from gdoi0 to lan0'; do
     check "iptables-legacy: gm-agent -t: the firewall $why" says_why "$why"
 done
 lines_of iptables | sed 's/^iptables/iptables-legacy/' > "$dir/old.lines"
@@ -121,26 +131,26 @@ gm1 sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.lan0.forwarding=0
 check "none from the LAN: show says so" shows_line 'net.ipv4.conf.lan0.forwarding is 0'
 gm1 sysctl -qw net.ipv4.conf.lan0.forwarding=1
 gm1 ip rule add pref 200 iif lan0 lookup 100
-check "policy routing that chooses among nothing is no matter" says_nothing
-gm1 ip link add lte0 type veth peer name lte1
-gm1 ip link set lte0 up
-gm1 ip link set lte1 up
-gm1 ip route add default dev lte0 table 100
-check "policy routing to another uplink: show says that ESP does not follow" shows_line 'the policy rule with priority 200'
-sed -e 's/backend = "user"/backend = "xfrm"/' -e 's/wan = "wan0"/wan = [ "wan0", "lte0" ]/' "$dir/gm1.conf" > "$dir/xfrm.conf"
-chmod 600 "$dir/xfrm.conf"
-says_for_xfrm() { gm1 "$NETLAB_BIN/gm-agent" -t -c "$dir/xfrm.conf" 2>&1 | grep 'this router: the policy rule with priority 200 does not apply to ESP.*match by source'; }
-check "nor with the kernel's IPsec and both uplinks" says_for_xfrm
+gm1 nft -f - << 'NFT'
+table ip edge {
+    chain forward { type filter hook forward priority 0; oifname "wan0" drop; }
+    chain postrouting { type nat hook postrouting priority 100; oifname "wan0" masquerade; }
+}
+NFT
+check "a policy rule with an empty table is no conflict" says_nothing
+gm1 ip route add default via 10.1.13.1 table 100
+check "a policy rule that selects an uplink: the firewall stops them" netlab_wait 5 stopped
+check "show says so" shows_line 'the firewall drops protected traffic under policy rule 200 from lan0 to wan0'
+says
+check "the suggested rule is valid" gm1 sh -ec "$(grep -o 'nft insert .*' "$dir/said")"
+check "with it, hosts answer each other despite masquerading" ping_h2
+check "and gm-agent -t has nothing to say" says_nothing
+gm1 nft delete table ip edge
 gm1 ip rule del pref 200
-gm1 ip rule add pref 200 fwmark 0x20 lookup 100
-says_nothing_for_xfrm() { ! says_for_xfrm; }
-check "which follows a mark" says_nothing_for_xfrm
-check "the back end user does not" shows_line 'the policy rule with priority 200'
-gm1 ip rule del pref 200
-gm1 ip rule add pref 200 from 192.168.13.0/24 lookup 100
-check "a rule by source is no matter" bash -c "! ip netns exec $(netlab_ns gm1) $NETLAB_BIN/gm-agent -t -c $dir/xfrm.conf 2>&1 | grep 'policy rule'"
-gm1 ip rule del pref 200
-gm1 ip link del lte0
+netlab_link gm1 modem0 192.168.8.2/24 wan modem0 192.168.8.1/24
+gm1 ip route add 198.51.100.0/24 via 192.168.8.1
+check "an unlisted interface that may be an uplink is named" says_line 'protected traffic to 192.168.8.0/24 leaves in cleartext through modem0'
+gm1 ip link del modem0
 
 # Those that come as programs: in a Debian of their own, with the router's network. It is made once for a checkout.
 tree=$dir/tree

@@ -69,6 +69,7 @@ gm-agent/member:           base proto gm-agent/config gm-agent/datapath/datapath
 gm-agent/show:             base proto gm-agent/config gm-agent/host/topology.h gm-agent/host/route_lookup.h gm-agent/datapath/datapath.h gm-agent/datapath/policy_build.h gm-agent/datapath/packet gm-agent/member gm-agent/show
 gm-agent/explain:          base proto gm-agent/config gm-agent/datapath/datapath.h gm-agent/datapath/packet gm-agent/member gm-agent/show gm-agent/explain
 gm-agent/router:           base proto gm-agent/config gm-agent/host gm-agent/datapath gm-agent/router
+gm-agent/upgrade:          base proto gm-agent/config gm-agent/host gm-agent/datapath gm-agent/member gm-agent/show gm-agent/router gm-agent/upgrade
 gm-agent:                  base proto gm-agent
 tools/coop-learn:          base proto tools/coop-learn
 tools/hooks:               base tools/hooks

@@ -58,15 +58,6 @@ struct route_rule {
     bool foreign;                /* Read from the kernel, and not made by an agent. */
 };
 
-/* "look into table" as somebody else has it, for what is forwarded. */
-struct other_rule {
-    struct prefix src, dst;
-    uint8_t tos;
-    uint32_t priority, table;
-    bool picks;    /* by what ESP does not show: where the packet came in, its protocol or ports */
-    uint32_t mark; /* that it asks for; 0: for none */
-};
-
 /* A route as the kernel has it. Addresses that are absent have family 0. */
 struct table_route {
     struct prefix dst;
@@ -144,9 +135,6 @@ struct rule_owner {
 };
 err_t netlink_rules_find(struct netlink_socket *netlink, uint8_t family, const struct rule_owner *owner,
                          struct route_rule *out, size_t max, size_t *count) MUST_USE;
-/* IPv4, in the order in which the kernel asks them; at most max. */
-err_t netlink_rules_of_others(struct netlink_socket *netlink, struct other_rule *out, size_t max,
-                              size_t *count) MUST_USE;
 /* Deletes ours. */
 err_t netlink_rules_flush(struct netlink_socket *netlink, uint8_t family,
                           const struct rule_owner *owner) MUST_USE;

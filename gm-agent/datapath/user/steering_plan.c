@@ -183,8 +183,7 @@ bool steering_plan_is_diverted(const struct steering_input *input, const struct 
     return leads_to_uplink(input->topology, rule) && affects_protected(input, rule);
 }
 
-/* The route lookup for ESP has the packet's addresses and mark, and nothing else. */
-static bool is_hidden_from_esp(const struct route_rule *rule)
+bool steering_plan_is_hidden_from_esp(const struct route_rule *rule)
 {
     return (rule->iif[0] != '\0' && strcmp(rule->iif, own_packets) != 0) || rule->ip_protocol != 0 ||
            rule->tos != 0 || rule->src_ports.first != 0 || rule->dst_ports.first != 0;
@@ -196,8 +195,9 @@ static size_t effective_count(const struct plan *p)
     for (size_t i = 0; i < p->later->count; i++) {
         const struct route_rule *rule = &p->later->rules[i];
         const bool ordinary = rule->table == RT_TABLE_MAIN && rule->src.bits == 0 && rule->dst.bits == 0 &&
-                              rule->mark_mask == 0 && rule->iif[0] == '\0' && !is_hidden_from_esp(rule) &&
-                              rule->follows_default && !rule->opaque;
+                              rule->mark_mask == 0 && rule->iif[0] == '\0' &&
+                              !steering_plan_is_hidden_from_esp(rule) && rule->follows_default &&
+                              !rule->opaque;
         if (rule->foreign && (rule->l3mdev ? p->in->topology->vrf[0] != '\0' : ordinary))
             return i;
     }
@@ -206,7 +206,7 @@ static size_t effective_count(const struct plan *p)
 
 static bool is_left_to_queue(const struct plan *p, const struct route_rule *rule)
 {
-    return p->in->catches && is_hidden_from_esp(rule) && affects_protected(p->in, rule) &&
+    return p->in->catches && steering_plan_is_hidden_from_esp(rule) && affects_protected(p->in, rule) &&
            (rule->action == ROUTE_RULE_JUMP || leads_to_uplink(p->in->topology, rule));
 }
 

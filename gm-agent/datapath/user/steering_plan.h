@@ -54,6 +54,8 @@ struct steering_input {
 
 /* True if another program's rule could send protected traffic to an uplink, so that the block must precede it. */
 bool steering_plan_is_diverted(const struct steering_input *input, const struct route_rule *rule);
+/* True if the rule matches on more than addresses and marks, which are all that the route lookup for ESP has. */
+bool steering_plan_is_hidden_from_esp(const struct route_rule *rule);
 /* later holds the kernel's rules that will follow the block. E_LIMIT: more than STEERING_RULE_MAX rules. */
 err_t steering_plan_rules(const struct steering_input *input, uint8_t family, const struct rule_list *later,
                           struct route_rule out[STEERING_RULE_MAX], size_t *count) MUST_USE;

@@ -14,12 +14,13 @@ static struct gm_datapath_config branch(enum gm_backend backend)
         .backend = backend, .wan = "wan0", .tun = "gdoi0", .lan = {"lan0"}, .lan_count = 1};
 }
 
-static void with_the_user_back_end_it_must_go_to_the_tun(void **state)
+static void with_the_user_back_end_it_must_go_to_an_uplink_or_the_tun(void **state)
 {
     (void)state;
     const struct gm_datapath_config config = branch(GM_BACKEND_USER);
-    assert_true(router_groups_stay(&config, HEAD LAN WAN));
-    assert_false(router_groups_stay(&config, HEAD LAN WAN TUN));
+    assert_true(router_groups_stay(&config, HEAD LAN));
+    assert_false(router_groups_stay(&config, HEAD LAN WAN));
+    assert_false(router_groups_stay(&config, HEAD LAN TUN));
 }
 
 static void with_the_kernel_s_ipsec_it_must_go_to_an_uplink(void **state)
@@ -42,7 +43,7 @@ static void a_router_that_routes_none_of_its_lans_is_left_alone(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(with_the_user_back_end_it_must_go_to_the_tun),
+        cmocka_unit_test(with_the_user_back_end_it_must_go_to_an_uplink_or_the_tun),
         cmocka_unit_test(with_the_kernel_s_ipsec_it_must_go_to_an_uplink),
         cmocka_unit_test(a_router_that_routes_none_of_its_lans_is_left_alone),
     };

@@ -1,0 +1,133 @@
+/* upgrade_own.c - finds the router's own traffic that the releases left in cleartext and the ACL now protects. */
+#include <linux/netlink.h>
+
+#include "gm-agent/datapath/kernel/netlink_route.h"
+#include "gm-agent/datapath/packet/selector_text.h"
+#include "gm-agent/upgrade/own_flows.h"
+#include "gm-agent/upgrade/upgrade_parts.h"
+
+enum { NOTICE_MAX = 64, DHCP_SERVER_PORT = 67, DHCP_CLIENT_PORT = 68, DHCP6_CLIENT_PORT = 546 };
+
+struct own_check {
+    const struct upgrade *upgrade;
+    struct netlink_socket *route; /* May be NULL. */
+    struct selector printed[NOTICE_MAX];
+    size_t count;
+    bool omitted, omitted_warning;
+};
+
+/* The releases applied no ACL to the addresses and networks of these interfaces. */
+static bool was_exempt(const struct upgrade *upgrade, const struct topology_link *link)
+{
+    return link->role == LINK_TRANSIT || (link->role == LINK_WAN && upgrade->user);
+}
+
+/* They also passed the ports of key management, and "user" accepted all cleartext for the router. */
+static bool was_cleartext(const struct upgrade *upgrade, const struct topology_address *own,
+                          const struct selector *out)
+{
+    const struct topology *topology = upgrade->topology;
+    const uint16_t port = out->protocol == IPPROTO_UDP ? out->dst_port : 0;
+    if (port == IKE_PORT || port == GDOI_PORT || port == NATT_PORT ||
+        (upgrade->user && !upgrade_protects(upgrade, out, POLICY_SENT)))
+        return true;
+    for (size_t i = 0; i < topology->address_count; i++) {
+        const struct topology_address *address = &topology->addresses[i];
+        if (was_exempt(upgrade, &topology->links[address->link]) &&
+            (address == own || prefix_covers(&address->network, &out->dst)))
+            return true;
+    }
+    return false;
+}
+
+/* True if the router reaches the peer without crossing an uplink. */
+static bool is_inside(const struct own_check *check, const struct selector *flow)
+{
+    const struct topology *topology = check->upgrade->topology;
+    struct route_hop hop = {0};
+    if (flow->dst.bits == 0)
+        return false;
+    for (size_t i = 0; i < topology->address_count; i++) {
+        const struct topology_address *address = &topology->addresses[i];
+        if (addr_equal(&address->local, &flow->dst.addr) ||
+            (topology_is_local(&topology->links[address->link]) &&
+             prefix_covers(&address->network, &flow->dst)))
+            return true;
+    }
+    if (check->route == NULL || flow->dst.addr.family != AF_INET ||
+        netlink_hop_to(check->route, &flow->src.addr, &flow->dst.addr, &hop) != E_OK)
+        return false;
+    for (size_t i = 0; i < topology->link_count; i++)
+        if (topology->links[i].index == hop.index)
+            return topology->links[i].role == LINK_LAN;
+    return false;
+}
+
+static void check_flow(struct own_check *check, const struct own_flow *flow, const struct selector *out)
+{
+    const struct upgrade *upgrade = check->upgrade;
+    const bool finds_servers = flow->kind == OWN_FLOW_RESOLVER && upgrade->state->needs_dns;
+    const bool warning = flow->kind == OWN_FLOW_SESSION || flow->kind == OWN_FLOW_PEERING || finds_servers;
+    struct selector in = selector_mirror(out);
+    char text[SELECTOR_TEXT_MAX];
+    if (flow->same_port) {
+        in.src_port = 0;
+        in.dst_port = out->dst_port;
+    }
+    for (size_t i = 0; i < check->count; i++)
+        if (selector_equal(&check->printed[i], out))
+            return;
+    if ((!upgrade_protects(upgrade, out, POLICY_SENT) && !upgrade_protects(upgrade, &in, POLICY_RECEIVED)) ||
+        is_inside(check, out))
+        return;
+    if (check->count == NOTICE_MAX) {
+        check->omitted = true;
+        check->omitted_warning = check->omitted_warning || warning;
+        return;
+    }
+    check->printed[check->count++] = *out;
+    fprintf(upgrade->out,
+            "upgrade%s: %s%s (%s): the ACL will protect it. To keep it in cleartext, add to datapath.deny:\n",
+            warning ? " warning" : "", flow->name, finds_servers ? " for the key servers" : "",
+            selector_format(out, text));
+    upgrade_print_denies(upgrade, out, &in, false);
+}
+
+/* The rule list exempts these protocols, but more narrowly than their sockets suggest. */
+static bool is_control(const struct upgrade *upgrade, const struct selector *out)
+{
+    return out->protocol == IPPROTO_UDP &&
+           (out->src_port == upgrade->config->local.port || out->src_port == DHCP_SERVER_PORT ||
+            out->src_port == DHCP_CLIENT_PORT || out->src_port == DHCP6_CLIENT_PORT);
+}
+
+/* An unbound IPv6 socket may also accept IPv4, so an unbound flow is checked for every address. */
+static void on_flow(const struct own_flow *flow, void *context)
+{
+    struct own_check *check = context;
+    const struct topology *topology = check->upgrade->topology;
+    for (size_t i = 0; i < topology->address_count && !is_control(check->upgrade, &flow->out); i++) {
+        const struct addr *own = &topology->addresses[i].local;
+        const bool unbound = flow->out.src.bits == 0 && flow->out.dst.bits == 0;
+        const bool dual_stack = unbound && flow->out.src.addr.family == AF_INET6 && flow->out.src_port != 0;
+        struct selector out = flow->out;
+        out.src = (struct prefix){*own, (uint8_t)(8 * addr_len(own))};
+        out.dst.addr.family = own->family;
+        if ((dual_stack || prefix_has(&flow->out.src, own)) &&
+            was_cleartext(check->upgrade, &topology->addresses[i], &out))
+            check_flow(check, flow, &out);
+    }
+}
+
+void upgrade_print_own(const struct upgrade *upgrade)
+{
+    struct own_check check = {.upgrade = upgrade};
+    if (netlink_socket_open(&check.route, NETLINK_ROUTE, 0) != E_OK || !own_flows_read(on_flow, &check))
+        fprintf(upgrade->out,
+                "upgrade warning: cannot list this router's sockets and tunnels; check them with ss -tuan\n");
+    if (check.omitted)
+        fprintf(upgrade->out,
+                "upgrade%s: further sessions or services are affected; add these entries and check again\n",
+                check.omitted_warning ? " warning" : "");
+    netlink_socket_close(check.route);
+}

@@ -1,0 +1,25 @@
+/* upgrade_parts.h - shared by the files that print upgrade notices. */
+#ifndef GM_AGENT_UPGRADE_UPGRADE_PARTS_H
+#define GM_AGENT_UPGRADE_UPGRADE_PARTS_H
+
+#include <stdio.h>
+
+#include "gm-agent/datapath/datapath.h"
+
+struct upgrade {
+    const struct gm_config *config;
+    const struct topology *topology;
+    const struct datapath_state *state; /* As this version will apply it. */
+    bool user;                          /* The backend is "user". */
+    FILE *out;
+};
+
+/* True if the rule list protects some packet of the flow on one of the paths. */
+bool upgrade_protects(const struct upgrade *upgrade, const struct selector *flow, unsigned paths);
+/* Prints the remedy line: both entries in the syntax of datapath.deny or, with group set, of a group's policy. */
+void upgrade_print_denies(const struct upgrade *upgrade, const struct selector *out,
+                          const struct selector *in, bool group);
+/* Prints the notices about the router's own sessions, services and tunnels. */
+void upgrade_print_own(const struct upgrade *upgrade);
+
+#endif
