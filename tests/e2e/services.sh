@@ -61,20 +61,26 @@ depmod -b "$tree" "$version" 2> /dev/null
 gcc -O1 -static tests/vm/netns_exec.c -o "$tree/usr/bin/netns_exec"
 cp deploy/netlab.sh tests/vm/guest/lib.sh tests/vm/services/*.sh "$tree/suite/"
 
-# package VERSION SOURCE PROGRAM: the agent with the units and maintainer scripts of a source tree.
+# package NAME VERSION SOURCE PROGRAM: the agent with the units and maintainer scripts of a source tree.
 package() {
     local dir=$work/package$1 script
-    install -Ds "$3" "$dir/usr/sbin/gm-agent"
-    install -Dm 644 -t "$dir/lib/systemd/system" "$2"/deploy/systemd/gm-agent*.service
-    for script in postinst prerm postrm; do install -D "$2/deploy/debian/quorate-gm-agent.$script" "$dir/DEBIAN/$script"; done
-    printf '%s\n' 'Package: quorate-gm-agent' "Version: $1" 'Architecture: amd64' 'Maintainer: Quorate' 'Description: test' > "$dir/DEBIAN/control"
+    install -Ds "$4" "$dir/usr/sbin/gm-agent"
+    install -Dm 644 -t "$dir/lib/systemd/system" "$3"/deploy/systemd/gm-agent*.service
+    for script in postinst prerm postrm; do install -D "$3/deploy/debian/quorate-gm-agent.$script" "$dir/DEBIAN/$script"; done
+    printf '%s\n' 'Package: quorate-gm-agent' "Version: $2" 'Architecture: amd64' 'Maintainer: Quorate' 'Description: test' > "$dir/DEBIAN/control"
     dpkg-deb -Znone -b "$dir" "$tree/suite/$1.deb" > /dev/null
 }
-if released=$(tests/lib/released.sh c34edbad) || [ -n "${CI:-}" ]; then
-    require "a package of release c34edbad" package 1 "$released/../../.." "$released/gm-agent"
-    require "a package of this tree" package 2 . "$programs/gm-agent"
+releases=f5960a88
+[ "${QUORATE_LONG:-0}" != 1 ] || releases+=' c34edbad' # The long form also downgrades.
+if released=$(tests/lib/released.sh f5960a88) || [ -n "${CI:-}" ]; then
+    install -s "$released/gm-agent" "$tree/suite/f5960a88"
+    for release in $releases; do
+        released=$(tests/lib/released.sh "$release")
+        require "a package of release $release" package "$release" 1 "$released/../../.." "$released/gm-agent"
+    done
+    require "a package of this tree" package new 2 . "$programs/gm-agent"
 fi
-echo 'QUORATE_LONG=0' > "$tree/suite/environment"
+printf '%s\n' "QUORATE_LONG=${QUORATE_LONG:-0}" "RELEASES='$releases'" > "$tree/suite/environment"
 cat > "$tree/lib/systemd/system/suite.service" << 'UNIT'
 [Unit]
 After=multi-user.target

@@ -1,29 +1,97 @@
 # shellcheck shell=bash
-# upgrade.sh - sourced by suite.sh: dpkg upgrades site 1 from release c34edbad while hosts and the router send.
-runs_new_program() { registered && [ "/proc/$(main_pid)/exe" -ef /usr/sbin/gm-agent ]; }
+# upgrade.sh - sourced by suite.sh: dpkg upgrades site 1 from a release while hosts and the router send.
+# Site 2 keeps running release f5960a88.
+runs_installed_program() { registered && [ "/proc/$(main_pid)/exe" -ef /usr/sbin/gm-agent ]; }
 dpkg_in_site() { nsenter --net=/run/netns/q-gm1 dpkg "$@"; }
+install_package() { dpkg -i "/suite/$1.deb" > /tmp/dpkg.out 2>&1; } # As an operator does, outside the unit's namespace.
+router_pings() { reach gm1 -I 192.168.13.1 "$(host 2)"; }
+both_ping() { pings 1 2 && router_pings; }
+kernel_state() {
+    { at gm1 'rule show; route show table all; xfrm policy list'; gm1 ip -6 rule; gm1 nft -s list ruleset; gm1 ls /sys/class/net; } | sort
+}
+state_is() { kernel_state | diff "$1" -; }
 
-for backend in xfrm user; do
-    sed -i "s/backend = \"[a-z]*\"/backend = \"$backend\"/" /etc/quorate/gm-agent.conf
-    rm -rf /run/quorate/* /var/lib/quorate-gm/* "$NETLAB_DIR"/{host,router}.log
-    check "$backend: release c34edbad is installed" dpkg_in_site -i /suite/1.deb
+start_release() { # COMMIT BACKEND
+    sed -i "s/backend = \"[a-z]*\"/backend = \"$2\"/" /etc/quorate/gm-agent.conf
+    rm -rf /run/quorate/* /var/lib/quorate-gm/*
+    check "$label: the release is installed" dpkg_in_site -i "/suite/$1.deb"
     systemctl daemon-reload
     systemctl start gm-agent
-    check "$backend: it carries traffic" netlab_wait 15 pings 1 2
+    check "$label: it carries traffic" netlab_wait 15 pings 1 2
+}
+
+# An administrator's session to port 2222 of the uplink address, which the ACL protects. Each echo adds a line to the log.
+start_session() {
+    # shellcheck disable=SC2016
+    netlab_start server gm1 perl -MIO::Socket::INET -e '$l = IO::Socket::INET->new(LocalPort => 2222, Listen => 1); $c = $l->accept; print $c $_ while <$c>'
+    netlab_wait 10 gm1 grep -q :08AE /proc/net/tcp
+    # shellcheck disable=SC2016
+    netlab_start session wan perl -MIO::Socket::INET -e '$| = 1; $c = IO::Socket::INET->new("10.1.13.2:2222"); while (print $c "echo\n") { print scalar <$c>; sleep 1 }'
+}
+session_works() { netlab_wait 10 log_at_least session echo $(($(log_count session echo) + 1)); }
+
+hold_restart() {
+    local before entries
+    before=$(main_pid)
+    start_session
+    check "$label: a session to the uplink address works" session_works
+    check "$label: the package is upgraded during the session" install_package new
+    sed 's/^/# /' /tmp/dpkg.out
+    check "$label: the package warns about the session" grep 'gm-agent.service: upgrade warning: .*established session.* 2222' /tmp/dpkg.out
+    check "$label: and says how to proceed" grep 'systemctl restart gm-agent.service' /tmp/dpkg.out
+    check "$label: the new boot unit runs" systemctl restart gm-agent-closed
+    check "$label: the release still carries traffic" pings 1 2
+    check "$label: in the same process" [ "$(main_pid)" = "$before" ]
+    entries=$(grep -A 1 'established session' /tmp/dpkg.out | tail -n 1)
+    sed -i "s|^datapath = {|& deny = ($entries);|" /etc/quorate/gm-agent.conf
+}
+
+replace_under_traffic() { # PACKAGE
+    rm -f "$NETLAB_DIR"/{host,router}.log
     netlab_capture wire wan gm1
     ping_start host 1 2 1000 0.01
     netlab_start router gm1 ping -q -i 0.01 -p "${payload:?}" -I 192.168.13.1 "$(host 2)"
-    check "$backend: the package is upgraded" dpkg_in_site -i /suite/2.deb
-    check "$backend: the new agent registers" netlab_wait 15 runs_new_program
-    check "$backend: and carries traffic" netlab_wait 10 pings 1 2
-    check "$backend: hosts were sending throughout" not ping_ended host
+    check "$label: package $1 is installed" install_package "$1"
+    check "$label: its agent registers" netlab_wait 15 runs_installed_program
+    check "$label: and carries the traffic of hosts and router" netlab_wait 10 both_ping
+    check "$label: hosts were sending throughout" not ping_ended host
     netlab_stop router
     wait "$(< "$NETLAB_DIR/host.pid")"
     netlab_stop wire INT
     echo "# $(grep transmitted "$NETLAB_DIR/host.log")"
-    [ $backend = user ] || check "$backend: no packet was lost" grep -q ' 1000 received' "$NETLAB_DIR/host.log"
-    check "$backend: the capture has their ESP" [ "$(esp_packets wire 1 2)" -gt 500 ]
-    check "$backend: and no cleartext" not grep -qaF 'SECRET!!' "$NETLAB_DIR/wire.pcap"
-    check "$backend: the package is removed" dpkg_in_site -r quorate-gm-agent
-    check "$backend: nothing of either version is left" [ -z "$(left; at gm1 'rule show protocol 84' | grep '^84')" ]
+    check "$label: the capture has their ESP" [ "$(esp_packets wire 1 2)" -gt 500 ]
+    check "$label: and no cleartext" not grep -qaF 'SECRET!!' "$NETLAB_DIR/wire.pcap"
+}
+
+compare_with_clean_start() {
+    kernel_state > /tmp/upgraded
+    systemctl stop gm-agent
+    gm1 gm-agent open > /dev/null
+    check "$label: nothing of either version is left after 'open'" [ -z "$(left; at gm1 'rule show protocol 84' | grep '^84')" ]
+    systemctl start gm-agent
+    netlab_wait 15 registered
+    check "$label: the kernel state equals that of a clean start" netlab_wait 5 state_is /tmp/upgraded
+    state_is /tmp/upgraded | sed 's/^/# /'
+}
+
+netlab_stop gm2
+netlab_start gm2 gm2 /suite/f5960a88 -c "$NETLAB_DIR/gm2.conf"
+for release in ${RELEASES:?}; do
+    for backend in xfrm user; do
+        label="$release, $backend"
+        start_release "$release" $backend
+        [ "$label" != 'f5960a88, user' ] || hold_restart
+        replace_under_traffic new
+        [ $backend = user ] || check "$label: no packet was lost" grep -q ' 1000 received' "$NETLAB_DIR/host.log"
+        if [ "$label" = 'f5960a88, user' ]; then
+            check "$label: the suggested entries keep the session" session_works
+            netlab_stop session
+            netlab_stop server
+        fi
+        compare_with_clean_start
+        [ "$QUORATE_LONG$release" != 1f5960a88 ] || replace_under_traffic f5960a88
+        [ "$QUORATE_LONG$release" != 1f5960a88 ] || check "$label: the package is upgraded again" install_package new
+        check "$label: the package is removed" dpkg_in_site -r quorate-gm-agent
+        check "$label: and leaves nothing" [ -z "$(left; at gm1 'rule show protocol 84' | grep '^84')" ]
+    done
 done
