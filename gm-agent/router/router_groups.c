@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "gm-agent/datapath/kernel/netlink_route.h"
-#include "gm-agent/router/router_parts.h"
+#include "gm-agent/router/router_checks.h"
 
 enum { VIF_TEXT_MAX = 4096, STRICT = 1, DST_AT = 16 };
 

@@ -16,7 +16,7 @@
 #include "base/text/ip_protocol.h"
 #include "gm-agent/datapath/xfrm/xfrm_try.h"
 #include "gm-agent/host/topology.h"
-#include "gm-agent/router/router_parts.h"
+#include "gm-agent/router/router_checks.h"
 
 void router_say(struct router_report *out, const char *format, ...)
 {

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "gm-agent/datapath/kernel/netlink_route.h"
-#include "gm-agent/router/router_parts.h"
+#include "gm-agent/router/router_checks.h"
 
 static bool is_near(const struct topology *topology, const struct addr *addr)
 {

@@ -6,7 +6,7 @@
 
 #include "gm-agent/datapath/kernel/esp_routing.h"
 #include "gm-agent/datapath/user/steering_plan.h"
-#include "gm-agent/router/router_parts.h"
+#include "gm-agent/router/router_checks.h"
 
 struct rule_check {
     const struct gm_datapath_config *config;

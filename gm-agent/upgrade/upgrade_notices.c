@@ -7,7 +7,7 @@
 #include "gm-agent/datapath/packet/selector_text.h"
 #include "gm-agent/datapath/policy_build.h"
 #include "gm-agent/member/exemptions.h"
-#include "gm-agent/router/router_parts.h"
+#include "gm-agent/router/router_checks.h"
 #include "gm-agent/upgrade/upgrade_parts.h"
 
 #define GROUP_REMEDY "Until all sites are upgraded, add to the top of the group's ACL:\n"

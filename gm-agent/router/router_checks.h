@@ -1,6 +1,6 @@
-/* router_parts.h - report lines and test packets, for the checks of this host and of an upgrade. */
-#ifndef GM_AGENT_ROUTER_ROUTER_PARTS_H
-#define GM_AGENT_ROUTER_ROUTER_PARTS_H
+/* router_checks.h - report lines and test packets, for the checks of this host and of an upgrade. */
+#ifndef GM_AGENT_ROUTER_ROUTER_CHECKS_H
+#define GM_AGENT_ROUTER_ROUTER_CHECKS_H
 
 #include "base/compiler.h"
 #include "gm-agent/router/firewall.h"
