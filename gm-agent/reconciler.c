@@ -32,6 +32,7 @@ struct reconciler {
     bool sweeps;      /* The guard has more offloaded connections to look at. */
     bool sids_used;   /* The backend has been given sender IDs. */
     bool awaits_sids; /* Those were lost, and the member has no new ones yet. */
+    bool sends_clear; /* The latest state was receive-only. */
     bool warned;      /* The log says that nftables is unavailable. */
     char waits[ROUTER_TEXT_MAX + 16];
     struct topology_peers peers;
@@ -171,6 +172,12 @@ static err_t apply_backend(struct reconciler *r, struct datapath_state *state,
 
 static err_t apply(struct reconciler *r, struct datapath_state *state, struct reconcile_outcome *outcome)
 {
+    /* When encryption is turned on, a guard that came first would drop traffic until the backend follows. */
+    if (r->sends_clear && state->direction != DATAPATH_RECEIVE_ONLY && r->backend != NULL) {
+        policy_build(&r->rules, state, r->config);
+        (void)apply_backend(r, state, outcome); /* An error recurs below. */
+    }
+    r->sends_clear = state->direction == DATAPATH_RECEIVE_ONLY;
     err_t err = apply_guard(r, state, &outcome->why);
     if (err == E_OK && r->config->automatic && state->in_count != 0)
         err = follow_choice(r, state, outcome);
