@@ -265,6 +265,34 @@ static void add_outbound(struct plan *p, unsigned paths)
     }
 }
 
+static bool diverts_source(const struct plan *p, const struct addr *source)
+{
+    for (size_t i = 0; i < p->count; i++)
+        if (is_diverting(&p->entries[i], AF_INET, POLICY_SENT) &&
+            prefix_has(&p->entries[i].match.src, source))
+            return true;
+    return false;
+}
+
+/* With strict reverse path filtering, the kernel answers an ARP request only if the route back uses the same
+ * interface. That lookup has no protocol, which a rule cannot match. From an uplink's address, the common
+ * protocols are therefore steered by name, and the others are left to the queue. */
+static void keep_arp_working(struct plan *p)
+{
+    static const uint8_t protocols[] = {IPPROTO_TCP, IPPROTO_UDP, IPPROTO_ICMP, IPPROTO_GRE, IPPROTO_IPIP};
+    const struct topology *topology = p->in->topology;
+    for (size_t i = 0; i < topology->address_count && p->family == AF_INET; i++) {
+        const struct topology_address *address = &topology->addresses[i];
+        const struct prefix own = {address->local, 32};
+        if (!topology_is_uplink(&topology->links[address->link]) || !diverts_source(p, &address->local))
+            continue;
+        for (size_t k = 0; k < ARRAY_LEN(protocols); k++)
+            jump(p, own_packets, (struct route_rule){.src = own, .ip_protocol = protocols[k]},
+                 STEERING_OUTBOUND);
+        skip(p, own_packets, (struct route_rule){.src = own});
+    }
+}
+
 /* Listed interfaces are matched by name, so that the rules also cover one that is re-created. */
 static void plan_default_vrf(struct plan *p)
 {
@@ -294,6 +322,7 @@ static void plan_default_vrf(struct plan *p)
         if (topology_is_uplink(link))
             skip(p, own_packets, bound);
     }
+    keep_arp_working(p);
     add_unbound(p);
     add_outbound(p, POLICY_OUTBOUND);
 }
