@@ -319,7 +319,11 @@ static void note_default(struct topology *t, const struct nlmsghdr *message, uin
 {
     const struct rtmsg *route = mnl_nlmsg_get_payload(message);
     const struct topology_link *link = link_at(t, index);
-    if (route->rtm_dst_len != 0 || table != t->table || link == NULL || !topology_is_uplink(link))
+    if (route->rtm_dst_len != 0 || table != t->table || link == NULL)
+        return;
+    if (link->role == LINK_LAN)
+        t->lan_has_default[route->rtm_family == AF_INET6] = true;
+    if (!topology_is_uplink(link))
         return;
     struct topology_default *best = &t->default_route[route->rtm_family == AF_INET6];
     const uint32_t metric = number_of(attribute_of(message, sizeof(*route), RTA_PRIORITY));

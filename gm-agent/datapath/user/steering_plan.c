@@ -85,12 +85,26 @@ static void lookup(struct plan *p, const char *iif, struct route_rule rule, enum
     add(p, iif, rule);
 }
 
+/* True if a default route uses a listed LAN and no uplink has a route, as when a site's other router has taken
+ * over. That router would encrypt ESP a second time, so it must receive cleartext. */
+static bool only_lan_has_routes(const struct topology *topology, bool six)
+{
+    for (size_t i = 0; i < topology->link_count; i++) {
+        const struct topology_link *link = &topology->links[i];
+        if (topology_is_uplink(link) && link->running && (link->has_route[six] || link->point_to_point))
+            return false;
+    }
+    return topology->lan_has_default[six];
+}
+
 /* Follows a route of the table only if it uses a listed LAN. */
 static void lookup_inside(struct plan *p, const char *iif, struct route_rule rule, uint32_t table)
 {
     rule.action = ROUTE_RULE_INSIDE;
     rule.table = table;
     rule.to = 0;
+    if (table == p->in->topology->table && only_lan_has_routes(p->in->topology, p->family == AF_INET6))
+        rule.follows_default = true;
     add(p, iif, rule);
 }
 

@@ -49,6 +49,30 @@ static void each_lan_adds_one_rule_to_the_largest_policy(void **state)
     assert_int_equal(plan(acl, ARRAY_LEN(acl)), without + GM_LAN_MAX);
 }
 
+static bool follows_lan_default(void)
+{
+    const struct selector entry = selector("0.0.0.0/0", "0.0.0.0/0", 0, 0);
+    bool follows = false;
+    for (size_t i = 0, count = plan(&entry, 1); i < count; i++)
+        follows = follows || (rules[i].action == ROUTE_RULE_INSIDE && rules[i].follows_default);
+    return follows;
+}
+
+static void a_default_route_through_a_lan_is_followed_only_while_no_uplink_has_a_route(void **state)
+{
+    (void)state;
+    topology.link_count = 1;
+    topology.links[0] = (struct topology_link){.name = "wan0", .role = LINK_WAN, .running = true};
+    assert_false(follows_lan_default());
+    topology.lan_has_default[0] = true;
+    assert_true(follows_lan_default());
+    topology.links[0].has_route[0] = true;
+    assert_false(follows_lan_default());
+    topology.links[0].running = false;
+    assert_true(follows_lan_default());
+    memset(&topology, 0, sizeof(topology));
+}
+
 static void tables_are_the_same_after_a_restart_and_others_for_another_device(void **state)
 {
     (void)state;
@@ -84,6 +108,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(multicast_is_left_to_multicast_routes),
         cmocka_unit_test(each_lan_adds_one_rule_to_the_largest_policy),
+        cmocka_unit_test(a_default_route_through_a_lan_is_followed_only_while_no_uplink_has_a_route),
         cmocka_unit_test(tables_are_the_same_after_a_restart_and_others_for_another_device),
         cmocka_unit_test(policies_that_the_back_end_cannot_do_are_named),
     };
