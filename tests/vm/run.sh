@@ -12,9 +12,9 @@ cd "$(dirname "$(readlink -f "$0")")/../.."
 . tests/vm/qemu.sh
 suites=("$@")
 if [ $# = 0 ]; then
-    suites=(branch.sh router.sh traps.sh policies.sh paths.sh gcm.sh rekeys.sh closed.sh returns.sh firewall.sh auto.sh
+    suites=(branch.sh router.sh traps.sh two_routers.sh gcm.sh rekeys.sh closed.sh returns.sh firewall.sh auto.sh
             offload.sh vrfs.sh setups.sh dual.sh@6.12)
-    [ "${QUORATE_LONG:-0}" != 1 ] || suites+=(dual.sh vrfs.sh@6.12 branch.sh@6.12 pmtu.sh rollout.sh entries.sh rollover.sh rollover.sh@6.12 gcm.sh@6.12 uplinks.sh traps.sh@6.12)
+    [ "${QUORATE_LONG:-0}" != 1 ] || suites+=(policies.sh paths.sh dual.sh vrfs.sh@6.12 branch.sh@6.12 pmtu.sh rollout.sh entries.sh rollover.sh rollover.sh@6.12 gcm.sh@6.12 uplinks.sh traps.sh@6.12)
 fi
 # In CPU seconds, so that a busy host cannot fail a suite. Each needs about 60, and a long form up to 450.
 limit_s=${QUORATE_VM_LIMIT_S:-$([ "${QUORATE_LONG:-0}" = 1 ] && echo 3000 || echo 600)}
@@ -89,9 +89,10 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cp deploy/netlab.sh tests/lib/router_setups.sh tests/vm/guest/{lib,shaken}.sh docs/how-to/firewall.md "$work/suite/"
     cp "tests/vm/guest/$1" "$work/suite/run.sh" || return 1
     printf "%s\n" "QUORATE_LONG=${QUORATE_LONG:-0}" "SEED=${SEED:-}" "ROUNDS=${ROUNDS:-}" "CIPHER=${CIPHER:-}" > "$work/suite/environment" # the last three: firewall.sh
-    for name in "${!SETUPS_@}"; do printf '%s=%q\n' "$name" "${!name}"; done >> "$work/suite/environment"
+    for name in "${!SETUPS_@}" "${!TWO_ROUTERS_@}"; do printf '%s=%q\n' "$name" "${!name}"; done >> "$work/suite/environment"
     cp "$work/$2.cpio" "$work/init.cpio"
     (cd "$work" && find suite | cpio -o -H newc --quiet >> init.cpio)
+    [ "$1" != two_routers.sh ] || tests/vm/two_routers_files.sh >> "$work/init.cpio" || return 1
     rm -f "$work/disk" && truncate -s ${out_mb}M "$work/disk"
     vm_boot "$limit_s" "$cache/$2/root" "$work/init.cpio" '' -m 1024 -drive "file=$work/disk,format=raw,if=virtio" |
         tee "$console" | sed -uE 's/^([0-9]+ passed, [0-9]+ failed)$/suite: \1/'
