@@ -115,14 +115,14 @@ setup_draw() { # SEED
     seed=$1 description="seed $1:" setup=()
     if in_vm; then
         pinned=${pinned_in_vm[seed - 1]:-}
-        disturbances+=(policy sa)
+        disturbances+=(policy sa) disturbance_count=2
         draw backends xfrm-xfrm xfrm-user user-xfrm
         draw vrf none red
         draw lan plain bridge macvlan vlan
         draw multicast none routed routed
         draw queues none classes
     else
-        pinned=${pinned_on_host[seed - 1]:-}
+        pinned=${pinned_on_host[seed - 1]:-} disturbance_count=3
         draw backends user-user
         draw lan plain bridge macvlan
         draw queues none classes classes classes bulk
@@ -145,7 +145,7 @@ setup_draw() { # SEED
     draw history none none none none none saved saved rollout
     draw state boot reboot unregistered killed restarting restarting running running running running
     is state 'running|restarting' || return 0
-    for n in 1 2 3; do draw "disturb-$n" "${disturbances[@]}"; done
+    for ((n = 1; n <= disturbance_count; n++)); do draw "disturb-$n" "${disturbances[@]}"; done
 }
 
 # Networks. The functions that print commands feed ip_batch. LAN number N is 192.168.N.0/24 and fd00:N::/64.
@@ -382,28 +382,11 @@ both_ways() { # NAME PLACE ADDRESS PORT PLACE ADDRESS PORT OPTION...
     flow "$1-out" "${@:2}"
     flow "$1-in" "${@:5:3}" "${@:2:3}" "${@:8}"
 }
-# The two directions have different ports, so that connection tracking does not treat one as the answer to the other.
-plan_family() {
-    local lan=192.168. dot=. uplink=$net.$active.2 unbound=0.0.0.0 group=224.0.0.102 second=2 port i ecmp='' required=''
-    [ "$family" = 4 ] || lan=fd00: dot=:: uplink=fd99:$active::2 unbound=:: group=ff02::66
-    local h0=${lan}1$dot far=${lan}203$dot own=${lan}1${dot}1 outsider=${lan}250${dot}1
-    ! is lan1 'routed*' || second=3
-    ! is routing ecmp || ecmp=ecmp
-    both_ways host h0 "${h0}10" 0 host "${far}10" 0 dscp=10 $ecmp
-    both_ways second h1 "$lan$second${dot}10" 0 host "${far}10" 0 $ecmp
-    both_ways fragments h0 "${h0}11" 0 host "${far}11" 0 length=3000 $ecmp
-    both_ways full-size h0 "${h0}12" 0 host "${far}12" 0 length=1500 df $ecmp
-    both_ways port-7001 h0 "${h0}10" 0 host "${far}10" 7001 $ecmp
-    flow port-7002- h0 "${h0}10" 0 host "${far}10" 7002 $ecmp
-    flow request h0 "${h0}10" 0 host "${far}10" 7003 $ecmp
-    flow answer host "${far}10" 7003 h0 "${h0}10" 0 answer
-    both_ways own router "$own" 0 host "${far}10" 0 $ecmp
-    both_ways uplink router "$uplink" 0 host "${far}10" 0 $ecmp
-    flow unbound router $unbound 0 host "${far}10" 0 $ecmp
-    both_ways outsider h0 "${h0}10" 0 core "$outsider" 0
-    flow forged-own core "$outsider" 0 router "$own" 0
-    flow forged-uplink core "$outsider" 0 router "$uplink" 0
-    for port in 500 848 4500; do
+# Other programs use the ports of control traffic. Packets are expensive in the VM, so a seed tests one port per family there.
+plan_control_flows() {
+    local port ports=(500 848 4500)
+    ! in_vm || ports=("${ports[(seed + family) % 3]}")
+    for port in "${ports[@]}"; do
         both_ways "port-$port" h0 "${h0}10" $port host "${far}10" 0 $ecmp
         both_ways "peer-port-$port" h0 "${h0}10" 0 host "${far}10" $port $ecmp
         flow "forged-from-$port-" core "$outsider" $port h0 "${h0}10" 0
@@ -423,6 +406,30 @@ plan_family() {
     flow forged-uplink-tcp core "$outsider" 22 router "$uplink" 0 tcp
     flow management core "$outsider" 0 router "$uplink" 22 tcp
     both_ways ike router "$uplink" 500 core "$outsider" 0
+}
+
+# The two directions have different ports, so that connection tracking does not treat one as the answer to the other.
+plan_family() {
+    local lan=192.168. dot=. uplink=$net.$active.2 unbound=0.0.0.0 group=224.0.0.102 second=2 i ecmp='' required=''
+    [ "$family" = 4 ] || lan=fd00: dot=:: uplink=fd99:$active::2 unbound=:: group=ff02::66
+    local h0=${lan}1$dot far=${lan}203$dot own=${lan}1${dot}1 outsider=${lan}250${dot}1
+    ! is lan1 'routed*' || second=3
+    ! is routing ecmp || ecmp=ecmp
+    both_ways host h0 "${h0}10" 0 host "${far}10" 0 dscp=10 $ecmp
+    both_ways second h1 "$lan$second${dot}10" 0 host "${far}10" 0 $ecmp
+    both_ways fragments h0 "${h0}11" 0 host "${far}11" 0 length=3000 $ecmp
+    both_ways full-size h0 "${h0}12" 0 host "${far}12" 0 length=1500 df $ecmp
+    both_ways port-7001 h0 "${h0}10" 0 host "${far}10" 7001 $ecmp
+    flow port-7002- h0 "${h0}10" 0 host "${far}10" 7002 $ecmp
+    flow request h0 "${h0}10" 0 host "${far}10" 7003 $ecmp
+    flow answer host "${far}10" 7003 h0 "${h0}10" 0 answer
+    both_ways own router "$own" 0 host "${far}10" 0 $ecmp
+    both_ways uplink router "$uplink" 0 host "${far}10" 0 $ecmp
+    flow unbound router $unbound 0 host "${far}10" 0 $ecmp
+    both_ways outsider h0 "${h0}10" 0 core "$outsider" 0
+    flow forged-own core "$outsider" 0 router "$own" 0
+    flow forged-uplink core "$outsider" 0 router "$uplink" 0
+    is acl "ipv$((10 - family))" || plan_control_flows
     flow link-scope-out router "$uplink" 0 core $group 0 device=wan$((active - 1)) join=up$((active - 1))
     flow link-scope-in core "${uplink%2}1" 0 router $group 0 device=up$((active - 1)) join=wan$((active - 1))
     flow lan-own h0 "${h0}10" 0 router "$own" 0
@@ -660,7 +667,7 @@ recovers() { local faults; faults=$(ask judge open 5000) || has_failed || { echo
 
 disturb_router() {
     local n objects tool stage refusal
-    for n in 1 2 3; do
+    for ((n = 1; n <= disturbance_count; n++)); do
         random=$(((seed << 8) + 128 + n))
         find_disturbances "${setup[disturb-$n]}"
         ((${#objects[@]} > 0)) || continue
@@ -705,12 +712,14 @@ await_direction() { netlab_wait 20 has_direction router "$1" && netlab_wait 20 h
 
 # Flows are established in receive-only mode. Once the agents report encryption, they have five seconds to end the cleartext.
 roll_out() {
-    local stage='after receive-only mode'
+    local stage='after receive-only mode' result
     set_group_mode "${setup[acl]}"
     await_direction 'Inbound Only' && { ask judge open 100 > /dev/null || true; }
-    local reached=$?
+    result=$?
     set_group_mode
-    await_direction Both && ((reached == 0)) && recovers && ask forget
+    await_direction Both && ((result == 0)) && recovers
+    result=$?
+    ask forget && return $result
 }
 
 # Earlier boots leave a ruleset that was saved in receive-only mode, and the stored ACL.

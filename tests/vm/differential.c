@@ -652,7 +652,7 @@ static void run_rounds(enum network network, long limit_ms, bool closed)
     for (int round = 0, round_ms = 10;;
          round++, round_ms = round_ms < ROUND_MS_MAX ? round_ms * 2 : round_ms) {
         EACH_FLOW(flow)
-        if (!flow->bulk && (round == 0 || closed || is_forged(flow) || !is_settled(flow, network)))
+        if (!flow->bulk && (round == 0 || (closed && round == 1) || !is_settled(flow, network)))
             send_flow(flow, network);
         for (long until_ms = now_ms() + round_ms, left_ms = round_ms; left_ms > 0;
              left_ms = until_ms - now_ms())

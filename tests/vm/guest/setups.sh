@@ -7,10 +7,11 @@
 . /suite/router_setups.sh
 DIFFERENTIAL=differential
 SETUPS_KERNEL=1
-SETUPS_PACE_MS=10
+SETUPS_PACE_MS=20
 CHECK_LOG_BYTES=20000
 
 modprobe br_netfilter
+ln -s /proc/self/fd/0 /dev/stdin # "nft -j" opens it.
 check "the key server is ready" setups_begin
 [ "$failed" != 0 ] || setups_run "${SEED:-1}" "${ROUNDS:-$((QUORATE_LONG == 1 ? 60 : 10))}"
 suite_end
