@@ -41,18 +41,13 @@ sends() { [ "$(netlab_in h2 ping -q -c 1 -W 1 192.168.13.10 | grep -c ' 0% packe
 require "hosts reach each other" netlab_wait 10 sends
 netlab_capture wire wan gm1
 
-check "the router speaks from its LAN address" pings gm1 -I 192.168.13.1 192.168.14.10
-check "and when it names no address" pings gm1 192.168.14.10
-check "its LAN address answers" pings h2 192.168.13.1
-check "it reaches its own LAN" pings gm1 192.168.13.10
-check "and what is behind an inner router" pings gm1 192.168.99.10
+check "an unbound socket of the router reaches the other site" pings gm1 192.168.14.10
+check "the router reaches what is behind an inner router" pings gm1 192.168.99.10
 check "and the device that nobody named" pings gm1 192.168.50.10
 check "and the WAN beside it" pings gm1 10.1.13.1
 check "a LAN host reaches the inner network" pings h1 192.168.99.10
 check "and is reached from it" pings deep 192.168.13.10
 check "the inner network reaches the other site" pings deep 192.168.14.10
-check "a LAN host reaches the device that nobody named" pings h1 192.168.50.10
-check "and is reached from it" pings dmz 192.168.13.10
 
 # Errors of the router quote the packet that they are about.
 errors() { netlab_in h2 ping -c 2 -i 0.2 -W 1 -p $word "$@"; }
@@ -76,9 +71,6 @@ pings gm1 -I 192.168.13.1 192.168.14.10 > /dev/null
 check "a rule of somebody else that leads the router's packets to the WAN: they are counted" leaks 3
 netlab_in gm1 ip rule del pref 1
 check "without it they are protected again" pings gm1 -I 192.168.13.1 192.168.14.10
-saved=$NETLAB_DIR/saved.nft
-netlab_in gm1 nft list ruleset > "$saved"
-check "the router's rules can be saved and loaded" netlab_in gm1 nft -f "$saved"
 
 # The line to the WAN is gone, and routing takes one that nobody named.
 netlab_namespace lte

@@ -108,6 +108,11 @@ pinned_in_vm=(
     'state=running backends=xfrm-user acl=any multicast=routed vrf=none nat=none wan1=listed'
     'state=running backends=user-xfrm acl=any multicast=routed vrf=none nat=none'
     'state=running backends=xfrm-xfrm acl=dual history=rollout lan=bridge uplink=bridge switch=none vrf=none nat=none routing=single'
+    'state=restarting backends=xfrm-xfrm acl=dual routing=ecmp wan1=listed queues=classes mtu=route'
+    'state=killed'
+    'state=revived history=none'
+    'state=running routing=rule-first disturb-2=element'
+    'state=reboot history=saved'
 )
 
 setup_draw() { # SEED
@@ -143,8 +148,8 @@ setup_draw() { # SEED
     draw identity wan loopback dynamic
     draw acl "${acls[@]}"
     draw history none none none none none saved saved rollout
-    draw state boot reboot unregistered killed restarting restarting running running running running
-    is state 'running|restarting' || return 0
+    draw state boot reboot unregistered killed revived restarting running running running running
+    is state 'running|restarting|revived' || return 0
     for ((n = 1; n <= disturbance_count; n++)); do draw "disturb-$n" "${disturbances[@]}"; done
 }
 
@@ -750,8 +755,9 @@ reach_state() {
         start_agent router && await 10 logged router GM_CM_ATTACH ;;
     *) register && ask start all ;;
     esac || return
-    if is state restarting; then stop_now router USR2; register || return; fi
-    if is state killed; then stop_now router KILL; fi
+    if is state restarting; then stop_now router USR2; fi
+    if is state 'killed|revived'; then stop_now router KILL; fi
+    if is state 'restarting|revived'; then register || return; fi
     if [ "${SETUPS_PLANT:-0}" = 1 ]; then agent open; fi
     stop_now churn KILL
     change_router || complain 'cannot be changed'
@@ -817,7 +823,7 @@ setup_check() {
     exec {output}<&"${tool_process[0]}" {input}>&"${tool_process[1]}"
     oracle=("$output" "$input") pid=$!
     if start_far_agent && measure_baseline && reach_state; then
-        if is state 'running|restarting'; then judge_running; else judge_closed; fi
+        if is state 'running|restarting|revived'; then judge_running; else judge_closed; fi
         result=$?
         ask leaks || result=1
     fi
@@ -833,6 +839,8 @@ setup_check() {
 
 all_values_were_drawn() {
     local value missing=''
+    # These states use no backend, so the setups on the host are enough.
+    ! in_vm || covered+=([state=boot]=1 [state=unregistered]=1)
     for value in "${!offered[@]}"; do [ -n "${covered[$value]:-}" ] || missing+=" $value"; done
     [ -z "$missing" ] || { echo "never drawn:$missing"; false; }
 }

@@ -605,7 +605,9 @@ static const char *difference(const struct flow *flow)
                                         : is_unbound(flow) && got->wire == ESP;
     unsigned wire = encrypted ? ESP : plain->wire;
     if (got->wire != wire)
-        return DIFFERS("%s on the wire instead of %s", forms[got->wire], forms[wire]);
+        return got->wire == NOTHING ? DIFFERS("is not on the wire as %s", forms[wire])
+                                    : DIFFERS("is on the wire as %s from %s instead of %s", forms[got->wire],
+                                              address_text(&got->source), forms[wire]);
     bool is_rerouted = flow->any_uplink || (is_unbound(flow) && !same_address(&got->source, &plain->source));
     if (!equal(got->uplink, plain->uplink) && !(encrypted && is_rerouted))
         return DIFFERS("uses %s instead of %s", got->uplink, plain->uplink);

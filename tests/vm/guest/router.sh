@@ -43,24 +43,16 @@ check "hosts reach each other" netlab_wait 10 pings 1 2
 
 netlab_capture wire wan gm1
 asks() { netlab_in "$1" ping -q -c 2 -i 0.1 -W 2 -p $payload "${@:2}" | grep -q ' 0% packet loss'; }
-check "the router speaks from its LAN address" asks gm1 -I 192.168.13.1 192.168.14.10
-check "and when it names no address" asks gm1 192.168.14.10
-check "its LAN address answers" asks h2 192.168.13.1
+check "an unbound socket of the router reaches the other site" asks gm1 192.168.14.10
 no_rules() { ! ip -N -n q-gm2 rule | grep 'proto 84'; }
 check "a router whose routes name the address has no policy rules" no_rules
 check "and speaks when it names none" asks gm2 192.168.13.10
-check "it reaches its own LAN" asks gm1 192.168.13.10
-check "and what is behind an inner router" asks gm1 192.168.99.10
+check "the router reaches what is behind an inner router" asks gm1 192.168.99.10
 check "and the device that nobody named" asks gm1 192.168.50.10
 check "and the WAN beside it" asks gm1 10.1.13.1
 check "a LAN host reaches the inner network" asks h1 192.168.99.10
 check "and is reached from it" asks deep 192.168.13.10
 check "the inner network reaches the other site" asks deep 192.168.14.10
-check "a LAN host reaches the device that nobody named" asks h1 192.168.50.10
-check "and is reached from it" asks dmz 192.168.13.10
-check "what is there reaches the other site" asks dmz 192.168.14.10
-check "two LANs reach each other" asks h1b 192.168.13.10
-check "the second one reaches the other site" asks h1b 192.168.14.10
 
 # Errors of the router quote the packet that they are about.
 errors() { netlab_in h2 ping -c 2 -i 0.2 -W 1 -p $payload "$@"; }
@@ -94,12 +86,6 @@ gm1 nft 'add table ip nat; add chain ip nat post { type nat hook postrouting pri
 check "behind a masquerade with the exception for IPsec, too" tcp 400K
 gm1 nft delete table inet qos
 gm1 nft delete table ip nat
-saved=$NETLAB_DIR/saved.nft
-gm1 nft list ruleset > "$saved"
-before=$(log_count gm1 "$rules")
-check "the router's rules can be saved and loaded" gm1 nft -f "$saved"
-check "ours are put right again" netlab_wait 10 log_at_least gm1 "$rules" $((before + 1))
-check "and traffic goes on" netlab_wait 10 pings 1 2
 
 # The line to the WAN is gone, and routing takes one that nobody named.
 netlab_capture lte gm1 lte0
