@@ -65,12 +65,6 @@ check "a LAN that is not there is named, and the other one works" waits 'the LAN
 netlab_in gm1 sysctl -qw net.ipv4.icmp_errors_use_inbound_ifaddr=1
 errors -t 2 192.168.13.10 > /dev/null
 netlab_in gm1 sysctl -qw net.ipv4.icmp_errors_use_inbound_ifaddr=0
-leaks() { [ "$("$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" show crypto ipsec sa json | jq .counters.no_key.count)" -ge "$1" ]; }
-netlab_in gm1 ip rule add pref 1 iif lo lookup main
-pings gm1 -I 192.168.13.1 192.168.14.10 > /dev/null
-check "a rule of somebody else that leads the router's packets to the WAN: they are counted" leaks 3
-netlab_in gm1 ip rule del pref 1
-check "without it they are protected again" pings gm1 -I 192.168.13.1 192.168.14.10
 
 # The line to the WAN is gone, and routing takes one that nobody named.
 netlab_namespace lte

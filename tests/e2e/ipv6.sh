@@ -66,6 +66,7 @@ netlab_wait 40 grep -q 'packet loss' "$NETLAB_DIR/ping12.log"
 grep -h 'packet loss' "$NETLAB_DIR/ping12.log"
 check "no packet lost" grep -q ' 0% packet loss' "$NETLAB_DIR/ping12.log"
 check "through rekeys" e2e_log_at_least gm1 SA_TEK_UPDATED 3
+check "and datagrams that the hosts cut" ping6 -c 3 -i 0.2 -W 3 -s 4000 -M want
 netlab_wait 5 wire_has 1400
 netlab_stop wan INT
 check "ESP with the hosts' own addresses" [ "$(hosts "ip6 proto 50 and src $(site 1)::10 and dst $(site 2)::10")" -ge 700 ]
