@@ -121,7 +121,8 @@ void netlink_reply_walk(struct netlink_reply *reply, struct bytes datagram)
 /* E_AGAIN: no datagram is waiting. E_FULL: datagrams were lost. */
 static err_t receive(struct netlink_socket *s, int flags, struct bytes *out)
 {
-    struct sockaddr_nl from;
+    struct sockaddr_nl from = {0};
+    *out = (struct bytes){0};
     for (;;) {
         socklen_t from_len = sizeof(from);
         ssize_t got = recvfrom(netlink_socket_fd(s), s->answer, sizeof(s->answer), flags | MSG_TRUNC,

@@ -63,13 +63,13 @@ void nft_table_delete_copy(struct netlink_socket *nft, const char *name)
     uint32_t families;
     snprintf(copy, sizeof(copy), "%c%s", COPY_INITIAL, name + 1);
     IGNORE(nft_table_families(nft, copy, &families)); /* The next commit tries again. */
-    for (uint16_t family = 0; family < NFPROTO_NUMPROTO; family++) {
+    for (unsigned family = 0; family < NFPROTO_NUMPROTO; family++) {
         _Alignas(struct nlmsghdr) char buffer[FRAME_MAX] = {0};
         if ((families >> family & 1) == 0)
             continue;
         struct nlmsghdr *message =
-            nftnl_nlmsg_build_hdr(buffer + nftnl_batch_begin(buffer, 0)->nlmsg_len, NFT_MSG_DELTABLE, family,
-                                  0, netlink_socket_next_seq(nft));
+            nftnl_nlmsg_build_hdr(buffer + nftnl_batch_begin(buffer, 0)->nlmsg_len, NFT_MSG_DELTABLE,
+                                  (uint16_t)family, 0, netlink_socket_next_seq(nft));
         mnl_attr_put_strz(message, NFTA_TABLE_NAME, copy);
         IGNORE(finish_and_send(nft, buffer, message));
     }
