@@ -633,6 +633,18 @@ find_ipsec_objects() { # policy|state
     objects=("${objects[@]}")
 }
 
+find_routes() { # FAMILY: also sets "changed" to commands that replace a route.
+    local line metric
+    added_lines ip "-$1" route show table all
+    objects=("${objects[@]/ linkdown/}")
+    for line in "${objects[@]}"; do
+        metric=''
+        [[ ! $line =~ metric\ [0-9]+ ]] || metric=${BASH_REMATCH[0]}
+        [[ ! $line =~ (default|[0-9a-f]*[.:][^ ]*).*(table\ [0-9]+\ proto\ [^ ]+) ]] ||
+            changed+=("route replace blackhole ${BASH_REMATCH[1]} ${BASH_REMATCH[2]} $metric")
+    done
+}
+
 find_devices() {
     local line
     added_lines sh -c 'cd /sys/class/net && printf "%s\n" *'
@@ -642,7 +654,7 @@ find_devices() {
 
 # Sets "objects" to the commands that disturb one object each, and "tool" to the program that reads them.
 find_disturbances() { # KIND
-    local family=4
+    local family=4 changed=()
     next_random 2
     ! is acl ipv6 && { is acl ipv4 || ((drawn == 0)); } || family=6
     objects=() tool=(ip "-$family" -force -batch -)
@@ -653,15 +665,14 @@ find_disturbances() { # KIND
         objects=("flush ruleset; include \"$NETLAB_DIR/saved.nft\"") ;;
     table | chain | rule) tool=(nft -j -f -); find_nft_objects "$1" ;;
     element) tool=(nft -f -); find_nft_objects element ;;
-    route | routes) added_lines ip "-$family" route show table all
-        objects=("${objects[@]/#/route delete }") objects=("${objects[@]/ linkdown/}")
-        [ "$1" = route ] || printf -v objects '%s\n' "${objects[@]}"
-        [ "$1" = route ] || objects=("${objects[0]}") ;;
+    route) find_routes $family; objects=("${objects[@]/#/route delete }" "${changed[@]}") ;;
+    routes) find_routes $family; ((${#objects[@]} == 0)) || objects=("$(printf 'route delete %s\n' "${objects[@]}")") ;;
     lookup) added_lines ip "-$family" -N rule
         objects=("${objects[@]/:/}") objects=("${objects[@]/#/rule delete priority }") objects=("${objects[@]//ipproto-/}") ;;
     device) find_devices; objects=("${objects[@]/#/link delete }") ;;
     link-down) find_devices; objects=("${objects[@]/#/link set down dev }") ;;
-    policy) tool=(ip -batch -); find_ipsec_objects policy ;;
+    policy) tool=(ip -batch -); find_ipsec_objects policy
+        changed=("${objects[@]/delete/update}") objects+=("${changed[@]/%/ action block}") ;;
     sa) tool=(ip -batch -); find_ipsec_objects state ;;
     esac
 }
@@ -670,6 +681,14 @@ has_failed() { [[ $(agent show crypto gdoi) =~ Data\ path\ *:\ failed ]]; }
 # Traffic must be back within five seconds, unless the agent reports the failure.
 recovers() { local faults; faults=$(ask judge open 5000) || has_failed || { echo "$faults"; false; }; }
 
+# Shows whether a leak was confined to the time before the repair.
+leaks_after_repair() {
+    local stage='and one second later'
+    read -rt 1 -u "$silence"
+    ask forget && ask judge open 0 > /dev/null
+    ask leaks
+}
+
 disturb_router() {
     local n objects tool stage refusal
     for ((n = 1; n <= disturbance_count; n++)); do
@@ -677,9 +696,10 @@ disturb_router() {
         find_disturbances "${setup[disturb-$n]}"
         ((${#objects[@]} > 0)) || continue
         next_random ${#objects[@]}
-        stage="after \"${objects[drawn]:0:150}\"" stage=${stage//$'\n'/; }
+        stage=${objects[drawn]%%[;$'\n']*} stage="after ${setup[disturb-$n]} (${stage//\"/})"
         refusal=$(netlab_in router "${tool[@]}" <<< "${objects[drawn]}" 2>&1) || echo "# not applied $stage: ${refusal%%$'\n'*}"
-        recovers && ask leaks || return
+        recovers || return
+        ask leaks || { leaks_after_repair; return 1; }
     done
 }
 
