@@ -441,7 +441,8 @@ plan_family() {
     flow own-lan router "$own" 0 h0 "${h0}10" 0
     local_flows_may_close || required=required
     both_ways local h0 "${h0}10" 0 h1 "${lan}2${dot}10" 0 $required
-    is switch none || flow switched h0 "${lan}70${dot}1" 0 h1 "${lan}70${dot}2" 0 required switched
+    if is state 'boot|reboot'; then required=''; else required=required; fi # No agent has seen the bridge yet.
+    is switch none || flow switched h0 "${lan}70${dot}1" 0 h1 "${lan}70${dot}2" 0 switched $required
     if ! is queues none; then
         flow class-by-dscp h0 "${h0}10" 0 host "${far}10" 0 dscp=34 "class=0x1$family" $ecmp
         flow class-by-mark h0 "${h0}10" 0 host "${far}10" 7004 "class=0x2$family" $ecmp
@@ -616,7 +617,7 @@ find_nft_objects() { # KIND
         'elements = { '*) line=${line#*\{ } kind=element command="delete element $family $table $name { ${line%%[,\}]*} }" ;;
         *'# handle '*) kind=rule command="{\"delete\":{\"rule\":{$in,\"chain\":\"$name\",\"handle\":${line##* }}}}" ;;
         esac
-        [ "$kind" = "$1" ] && [ "$table" != site ] || continue
+        [[ $kind == "$1" && $table != site && ($kind != element || $table != *' ') ]] || continue
         if [ "$kind" = element ]; then objects+=("$command"); else objects+=("{\"nftables\":[$command]}"); fi
     done <<< "$(netlab_in router nft -a list ruleset 2> /dev/null)"
 }
