@@ -328,7 +328,7 @@ new_router_namespace() {
     is switch none || bridge_filter=1
     if is container userns && [ -z "$world" ]; then
         : > "$NETLAB_DIR/container.log"
-        netlab_start container core unshare -Urn sh -c 'echo ready; exec sleep 600'
+        netlab_start container core unshare -Urn bash -c "echo ready; read -rt 600 -u $silence"
         await 10 logged container ready && ip netns attach "$NETLAB-router" "$(< "$NETLAB_DIR/container.pid")"
     else
         ip netns add "$NETLAB-${world}router"
