@@ -270,10 +270,10 @@ static void add_outbound(struct plan *p, unsigned paths)
             continue;
         }
         lookup_inside(p, any_interface, rule, p->in->topology->table);
-        if ((entry->paths & paths & POLICY_SENT) != 0)
+        const bool sent = (entry->paths & paths & POLICY_SENT) != 0;
+        if (sent)
             lookup(p, own_packets, rule, STEER_TABLE_OWN);
-        else
-            skip(p, own_packets, everything);
+        skip(p, own_packets, sent ? rule : everything);
         if ((entry->paths & POLICY_FORWARD_OUT) != 0)
             lookup(p, any_interface, rule, STEER_TABLE_OUT);
     }
