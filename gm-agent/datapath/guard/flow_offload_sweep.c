@@ -2,21 +2,18 @@
 #include <arpa/inet.h>
 #include <libmnl/libmnl.h>
 #include <linux/netfilter/nf_conntrack_common.h>
-#include <linux/netfilter/nf_conntrack_tcp.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <string.h>
 
 #include "base/ignore.h"
 #include "gm-agent/datapath/guard/flow_offload.h"
+#include "gm-agent/datapath/kernel/conntrack.h"
 
 enum {
     STEP_DATAGRAMS = 8, /* Each holds up to about 150 connections. */
     REQUEST_MAX = 1024,
     COPIED_MAX = 128, /* Bytes of an attribute that is copied into a request. */
-    TCP_TIMEOUT_S =
-        3600, /* Until the next packet. The kernel hides the timeout of an offloaded connection. */
-    OTHER_TIMEOUT_S = 120,
 };
 
 struct connection {
@@ -121,70 +118,6 @@ static void copy(struct nlmsghdr *message, const struct nlattr *attribute)
                      mnl_attr_get_payload(attribute));
 }
 
-/* The kernel expects the reply before NAT, and applies the translations to it. */
-static void put_reply(struct nlmsghdr *message, const struct connection *c)
-{
-    struct nlattr *tuple = mnl_attr_nest_start(message, CTA_TUPLE_REPLY);
-    struct nlattr *nest = mnl_attr_nest_start(message, CTA_TUPLE_IP);
-    for (int i = 0; i < 2; i++)
-        mnl_attr_put(message, address_type(c->family, i), addr_len(&c->ends[0][0].addr),
-                     c->ends[0][1 - i].addr.bytes);
-    mnl_attr_nest_end(message, nest);
-    nest = mnl_attr_nest_start(message, CTA_TUPLE_PROTO);
-    mnl_attr_put_u8(message, CTA_PROTO_NUM, c->protocol);
-    mnl_attr_put_u16(message, CTA_PROTO_SRC_PORT, htons(c->ends[0][1].port));
-    mnl_attr_put_u16(message, CTA_PROTO_DST_PORT, htons(c->ends[0][0].port));
-    mnl_attr_nest_end(message, nest);
-    copy(message, find_nested(c->attributes[CTA_TUPLE_REPLY], CTA_TUPLE_ZONE));
-    mnl_attr_nest_end(message, tuple);
-}
-
-static void put_nat(struct nlmsghdr *message, uint16_t type, const struct endpoint *to)
-{
-    struct nlattr *nat = mnl_attr_nest_start(message, type);
-    mnl_attr_put(message, to->addr.family == AF_INET ? CTA_NAT_V4_MINIP : CTA_NAT_V6_MINIP,
-                 addr_len(&to->addr), to->addr.bytes);
-    struct nlattr *ports = mnl_attr_nest_start(message, CTA_NAT_PROTO);
-    mnl_attr_put_u16(message, CTA_PROTONAT_PORT_MIN, htons(to->port));
-    mnl_attr_nest_end(message, ports);
-    mnl_attr_nest_end(message, nat);
-}
-
-/* Offloaded packets have not updated the windows, so they must not be checked. */
-static void put_established(struct nlmsghdr *message)
-{
-    const struct nf_ct_tcp_flags liberal = {IP_CT_TCP_FLAG_BE_LIBERAL, IP_CT_TCP_FLAG_BE_LIBERAL};
-    struct nlattr *info = mnl_attr_nest_start(message, CTA_PROTOINFO);
-    struct nlattr *tcp = mnl_attr_nest_start(message, CTA_PROTOINFO_TCP);
-    mnl_attr_put_u8(message, CTA_PROTOINFO_TCP_STATE, TCP_CONNTRACK_ESTABLISHED);
-    mnl_attr_put(message, CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, sizeof(liberal), &liberal);
-    mnl_attr_put(message, CTA_PROTOINFO_TCP_FLAGS_REPLY, sizeof(liberal), &liberal);
-    mnl_attr_nest_end(message, tcp);
-    mnl_attr_nest_end(message, info);
-}
-
-static err_t recreate(struct netlink_socket *socket, const struct connection *c)
-{
-    _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX];
-    struct nlmsghdr *message =
-        begin(socket, buffer, IPCTNL_MSG_CT_NEW, NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL, c->family);
-    copy(message, c->attributes[CTA_TUPLE_ORIG]);
-    copy(message, c->attributes[CTA_ZONE]);
-    copy(message, c->attributes[CTA_MARK]);
-    copy(message, c->attributes[CTA_LABELS]);
-    put_reply(message, c);
-    mnl_attr_put_u32(message, CTA_STATUS, htonl(c->status & (IPS_CONFIRMED | IPS_SEEN_REPLY | IPS_ASSURED)));
-    mnl_attr_put_u32(message, CTA_TIMEOUT,
-                     htonl(c->protocol == IPPROTO_TCP ? TCP_TIMEOUT_S : OTHER_TIMEOUT_S));
-    if ((c->status & IPS_SRC_NAT) != 0)
-        put_nat(message, CTA_NAT_SRC, &c->ends[1][1]);
-    if ((c->status & IPS_DST_NAT) != 0)
-        put_nat(message, CTA_NAT_DST, &c->ends[1][0]);
-    if (c->protocol == IPPROTO_TCP)
-        put_established(message);
-    return netlink_socket_request(socket, message);
-}
-
 static bool on_connection(const struct nlmsghdr *message, void *context)
 {
     struct flow_sweep *sweep = context;
@@ -202,8 +135,10 @@ static bool on_connection(const struct nlmsghdr *message, void *context)
     copy(request, c.attributes[CTA_ZONE]);
     copy(request, c.attributes[CTA_ID]);
     err_t err = netlink_socket_request(sweep->requests, request);
-    if (err == E_OK)
-        IGNORE(recreate(sweep->requests, &c)); /* Otherwise the next packet creates an entry. */
+    const struct bytes attributes = {mnl_nlmsg_get_payload_offset(message, sizeof(struct nfgenmsg)),
+                                     mnl_nlmsg_get_payload_len(message) - sizeof(struct nfgenmsg)};
+    if (err == E_OK) /* If this fails, the next packet creates an entry. */
+        IGNORE(conntrack_create(sweep->requests, c.family, attributes));
     else if (err != E_NOT_FOUND)
         sweep->err = err == E_AGAIN ? E_IO : err;
     return true;

@@ -105,16 +105,6 @@ void nft_load_ct(struct nft_batch *b, uint32_t key, uint32_t reg)
     nftnl_expr_set_u32(e, NFTNL_EXPR_CT_DREG, reg);
 }
 
-void nft_load_ct_original(struct nft_batch *b, uint32_t key, uint32_t reg)
-{
-    struct nftnl_expr *e = add(b, "ct");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_CT_KEY, key);
-    nftnl_expr_set_u8(e, NFTNL_EXPR_CT_DIR, 0);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_CT_DREG, reg);
-}
-
 void nft_load_ct_of(struct nft_batch *b, uint32_t key, uint8_t direction, uint32_t reg)
 {
     struct nftnl_expr *e = add(b, "ct");

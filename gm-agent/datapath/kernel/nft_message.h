@@ -96,8 +96,7 @@ void nft_store_payload(struct nft_batch *b, uint32_t base, uint32_t offset, uint
 /* Loads from an IPv6 extension header; the rule ends if the packet has none of this type. */
 void nft_load_extension(struct nft_batch *b, uint8_t type, uint32_t offset, uint32_t len, uint32_t reg);
 void nft_load_ct(struct nft_batch *b, uint32_t key, uint32_t reg);
-/* Loads a field of the connection's original direction. */
-void nft_load_ct_original(struct nft_batch *b, uint32_t key, uint32_t reg);
+/* Loads a field of one direction of the connection. */
 void nft_load_ct_of(struct nft_batch *b, uint32_t key, uint8_t direction, uint32_t reg);
 void nft_flow_add(struct nft_batch *b, const char *flowtable);
 void nft_load_rt(struct nft_batch *b, uint32_t key, uint32_t reg);

@@ -3,7 +3,7 @@
 #include <sys/uio.h>
 
 #include "base/event.h"
-#include "gm-agent/datapath/kernel/conntrack_confirm.h"
+#include "gm-agent/datapath/kernel/conntrack.h"
 #include "gm-agent/datapath/packet/ip_oversize.h"
 #include "gm-agent/datapath/user/datapath_user_parts.h"
 

@@ -2,15 +2,16 @@
 #include "gm-agent/datapath/user/queue_table.h"
 
 #include <arpa/inet.h>
-#include <libnftnl/common.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <linux/netfilter/nf_tables.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "gm-agent/datapath/guard/guard_rules.h"
+#include "base/ignore.h"
+#include "gm-agent/datapath/guard/flow_offload.h"
 #include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
 #include "gm-agent/datapath/packet/ip_fields.h"
@@ -129,9 +130,9 @@ static void store_source(struct nft_batch *b, const char *chain)
     nft_load_ct(b, NFT_CT_STATUS, NFT_REG_1);
     nft_mask(b, NFT_REG_1, &mask, sizeof(mask));
     nft_compare(b, NFT_REG_1, true, &new_translated, sizeof(new_translated));
-    nft_load_ct_original(b, NFT_CT_SRC_IP, NFT_REG_1);
+    nft_load_ct_of(b, NFT_CT_SRC_IP, IP_CT_DIR_ORIGINAL, NFT_REG_1);
     nft_store_meta(b, NFT_META_MARK, NFT_REG_1);
-    nft_load_ct_original(b, NFT_CT_PROTO_SRC, NFT_REG_1);
+    nft_load_ct_of(b, NFT_CT_PROTO_SRC, IP_CT_DIR_ORIGINAL, NFT_REG_1);
     nft_mask_flip(b, NFT_REG_1, port_mask, source_flag, sizeof(source_flag));
     nft_store_meta(b, NFT_META_PRIORITY, NFT_REG_1);
     nft_rule_end(b);
@@ -145,8 +146,7 @@ bool queue_table_read_source(const struct queued_packet *packet, struct conntrac
     return packet->connection.len == 0 && priority[2] == source_flag[2] && priority[3] == source_flag[3];
 }
 
-/* A decrypted packet without a route to a LAN would loop. The guard counts it, unless it has just been flushed.
- * A flowtable would take over a forwarded flow after its first packets, and send the rest in cleartext. */
+/* A decrypted packet without a route to a LAN would loop. The guard counts it, unless it has just been flushed. */
 static void add_catch(struct nft_batch *b, const struct queue_table *t, const char *chain, bool late)
 {
     nft_chain_new(b, chain, NULL);
@@ -157,14 +157,7 @@ static void add_catch(struct nft_batch *b, const struct queue_table *t, const ch
         return;
     if (late && !t->has_connections)
         store_source(b, chain);
-    if (t->wanted.offloads && b->family == NFPROTO_IPV4) {
-        nft_rule_begin(b, chain);
-        nft_match_prefixes(b, &multicast);
-        finish_in_queue(b, t, PACKET_QUEUE_WHOLE);
-    }
     nft_rule_begin(b, chain);
-    if (t->wanted.offloads)
-        match_meta(b, NFT_META_IIF, true, zero);
     finish_in_queue(b, t, PACKET_QUEUE_WHOLE);
 }
 
@@ -209,6 +202,8 @@ static void build(struct nft_batch *b, const struct queue_table *t, const struct
     add_catch(b, t, "catch_late", true);
     guard_rules_add_divert(b, &input, "early", "catch_early");
     guard_rules_add_divert(b, &input, "late", "catch_late");
+    if (t->wanted.offloads) /* The guard does the same, but a reload of the firewall removes its claims. */
+        flow_offload_rules(b, &t->wanted.policy);
     if ((t->lacks & LACKS_NOTRACK) == 0)
         add_untrack(b, t);
     if (family == NFPROTO_IPV4 && queue_table_wants_multicast(&t->wanted.policy.rules))
@@ -281,22 +276,6 @@ void queue_table_invalidate(struct queue_table *table)
     table->installed = false;
 }
 
-static bool on_flowtable(const struct nlmsghdr *message, void *context)
-{
-    (void)message;
-    *(bool *)context = true;
-    return true;
-}
-
-static bool has_flowtable(struct netlink_socket *nft)
-{
-    _Alignas(struct nlmsghdr) char buffer[NFT_MESSAGE_MAX] = {0};
-    bool found = false;
-    const struct nlmsghdr *request =
-        nftnl_nlmsg_build_hdr(buffer, NFT_MSG_GETFLOWTABLE, NFPROTO_UNSPEC, NLM_F_DUMP, 0);
-    return netlink_socket_dump(nft, request, on_flowtable, NULL, &found) != E_OK || found;
-}
-
 err_t queue_table_apply(struct queue_table *table, const struct datapath_state *state, bool ipv6,
                         bool *forwarded)
 {
@@ -308,13 +287,14 @@ err_t queue_table_apply(struct queue_table *table, const struct datapath_state *
         wanted->spis[i] = state->in[i]->spi;
     wanted->ipv6 = ipv6;
     wanted->stores_source = !table->has_connections && (table->wanted.stores_source || conntrack_is_active());
-    wanted->offloads = has_flowtable(table->owner);
+    wanted->offloads = table->wanted.offloads;
+    IGNORE(flow_offload_detect(table->owner, &wanted->offloads)); /* The next pass tries again. */
     if (memcmp((const void *)wanted, (const void *)&table->wanted, sizeof(*wanted)) != 0)
         table->installed = false;
     memcpy(&table->wanted, wanted, sizeof(*wanted));
     free(wanted);
     const err_t err = table->installed ? E_OK : install(table, state->topology);
     table->installed = err == E_OK;
-    *forwarded = table->installed && !table->wanted.offloads && !state->closed;
+    *forwarded = table->installed && !state->closed;
     return err;
 }

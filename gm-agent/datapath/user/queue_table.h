@@ -11,7 +11,7 @@
 #define GM_AGENT_DATAPATH_USER_QUEUE_TABLE_H
 
 #include "gm-agent/datapath/datapath.h"
-#include "gm-agent/datapath/kernel/conntrack_confirm.h"
+#include "gm-agent/datapath/kernel/conntrack.h"
 #include "gm-agent/datapath/kernel/packet_queue.h"
 
 struct queue_table;
@@ -30,7 +30,7 @@ err_t queue_table_open(const struct gm_datapath_config *config, bool has_connect
 void queue_table_close(struct queue_table *table);
 /* Call when the topology has changed. */
 void queue_table_invalidate(struct queue_table *table);
-/* Replaces the rules if they are outdated. *forwarded says whether they queue forwarded unicast. */
+/* Replaces the rules if they are outdated. *forwarded says whether forwarded traffic can be left to them. */
 err_t queue_table_apply(struct queue_table *table, const struct datapath_state *state, bool ipv6,
                         bool *forwarded) MUST_USE;
 

@@ -1,5 +1,5 @@
-/* conntrack_confirm.c - translates an unconfirmed connection into a ctnetlink request. */
-#include "gm-agent/datapath/kernel/conntrack_confirm.h"
+/* conntrack.c - translates the description of a connection into a ctnetlink request. */
+#include "gm-agent/datapath/kernel/conntrack.h"
 
 #include <arpa/inet.h>
 #include <libmnl/libmnl.h>
@@ -14,7 +14,9 @@
 enum {
     REQUEST_MAX = 4 * CONNTRACK_DESCRIPTION_MAX,
     ICMP_ID_AT = 4,
-    TIMEOUT_S = 30, /* The next packet sets the protocol's own timeout. */
+    /* The next packet sets the protocol's own timeout. */
+    TIMEOUT_S = 120,
+    ESTABLISHED_TIMEOUT_S = 3600,
 };
 
 /* The attribute types of one end of a tuple. */
@@ -67,6 +69,7 @@ static void put_inverse(const struct request *r)
     if (!r->icmp)
         put(r, r->destination.port, find(ports, r->source.port));
     mnl_attr_nest_end(r->message, part);
+    put(r, CTA_TUPLE_ZONE, find(r->reply, CTA_TUPLE_ZONE));
     mnl_attr_nest_end(r->message, tuple);
 }
 
@@ -84,13 +87,13 @@ static void put_nat(const struct request *r, uint16_t type, struct end to)
     mnl_attr_nest_end(r->message, nat);
 }
 
-/* The entry has not seen the first packet's window scale, so it cannot check sequence numbers. */
-static void put_tcp(const struct request *r, struct bytes tcp)
+/* The entry does not know the windows, so it must not check sequence numbers. */
+static void put_tcp(const struct request *r, uint8_t state)
 {
     const struct nf_ct_tcp_flags liberal = {IP_CT_TCP_FLAG_BE_LIBERAL, IP_CT_TCP_FLAG_BE_LIBERAL};
     struct nlattr *info = mnl_attr_nest_start(r->message, CTA_PROTOINFO);
     struct nlattr *fields = mnl_attr_nest_start(r->message, CTA_PROTOINFO_TCP);
-    put(r, CTA_PROTOINFO_TCP_STATE, find(tcp, CTA_PROTOINFO_TCP_STATE));
+    mnl_attr_put_u8(r->message, CTA_PROTOINFO_TCP_STATE, state);
     mnl_attr_put(r->message, CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, sizeof(liberal), &liberal);
     mnl_attr_put(r->message, CTA_PROTOINFO_TCP_FLAGS_REPLY, sizeof(liberal), &liberal);
     mnl_attr_nest_end(r->message, fields);
@@ -108,12 +111,32 @@ static void describe(struct request *r, uint8_t family, struct bytes connection)
     r->destination = (struct end){six ? CTA_IP_V6_DST : CTA_IP_V4_DST, r->icmp ? id : CTA_PROTO_DST_PORT};
 }
 
-err_t conntrack_confirm(struct netlink_socket *netfilter, uint8_t family, struct bytes connection)
+static uint32_t status_of(struct bytes connection)
 {
-    struct reader status_field = reader_over(find(connection, CTA_STATUS));
-    const uint32_t status = read_u32(&status_field);
-    if (connection.len == 0 || (status & IPS_CONFIRMED) != 0)
-        return E_OK;
+    struct reader status = reader_over(find(connection, CTA_STATUS));
+    return read_u32(&status);
+}
+
+/* The kernel omits the TCP state of an offloaded connection. */
+static void put_state(const struct request *r, struct bytes connection)
+{
+    const struct bytes protocol = find(find(r->original, CTA_TUPLE_PROTO), CTA_PROTO_NUM);
+    const struct bytes known =
+        find(find(find(connection, CTA_PROTOINFO), CTA_PROTOINFO_TCP), CTA_PROTOINFO_TCP_STATE);
+    const uint32_t status = status_of(connection) & (IPS_CONFIRMED | IPS_SEEN_REPLY | IPS_ASSURED);
+    const uint8_t state = known.len != 0 ? known.data[0] : TCP_CONNTRACK_ESTABLISHED;
+    const bool tcp = protocol.len != 0 && protocol.data[0] == IPPROTO_TCP;
+    if (tcp)
+        put_tcp(r, state);
+    if (status != 0)
+        mnl_attr_put_u32(r->message, CTA_STATUS, htonl(status));
+    mnl_attr_put_u32(r->message, CTA_TIMEOUT,
+                     htonl(tcp && state == TCP_CONNTRACK_ESTABLISHED ? ESTABLISHED_TIMEOUT_S : TIMEOUT_S));
+}
+
+err_t conntrack_create(struct netlink_socket *netfilter, uint8_t family, struct bytes connection)
+{
+    const uint32_t status = status_of(connection);
     if (connection.len > CONNTRACK_DESCRIPTION_MAX)
         return E_LIMIT;
     _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX] = {0};
@@ -130,13 +153,18 @@ err_t conntrack_confirm(struct netlink_socket *netfilter, uint8_t family, struct
         put_nat(&r, CTA_NAT_DST, r.source);
     if ((status & IPS_SRC_NAT) != 0)
         put_nat(&r, CTA_NAT_SRC, r.destination);
-    const struct bytes tcp = find(find(connection, CTA_PROTOINFO), CTA_PROTOINFO_TCP);
-    if (tcp.len != 0)
-        put_tcp(&r, tcp);
+    put_state(&r, connection);
     put(&r, CTA_ZONE, find(connection, CTA_ZONE));
     put(&r, CTA_MARK, find(connection, CTA_MARK));
-    mnl_attr_put_u32(r.message, CTA_TIMEOUT, htonl(TIMEOUT_S));
-    const err_t err = netlink_socket_request(netfilter, r.message);
+    put(&r, CTA_LABELS, find(connection, CTA_LABELS));
+    return netlink_socket_request(netfilter, r.message);
+}
+
+err_t conntrack_confirm(struct netlink_socket *netfilter, uint8_t family, struct bytes connection)
+{
+    if (connection.len == 0 || (status_of(connection) & IPS_CONFIRMED) != 0)
+        return E_OK;
+    const err_t err = conntrack_create(netfilter, family, connection);
     return err == E_EXISTS ? E_OK : err;
 }
 

@@ -1,9 +1,6 @@
-/* conntrack_confirm.h - keeps connection tracking intact for packets that a queue takes away.
- *
- * The kernel records a connection only when its first packet leaves the last hook. If that packet is dropped
- * and sent as ESP instead, replies would be neither translated nor recognized by a stateful firewall. */
-#ifndef GM_AGENT_DATAPATH_KERNEL_CONNTRACK_CONFIRM_H
-#define GM_AGENT_DATAPATH_KERNEL_CONNTRACK_CONFIRM_H
+/* conntrack.h - creates connection tracking entries from the kernel's own description of a connection. */
+#ifndef GM_AGENT_DATAPATH_KERNEL_CONNTRACK_H
+#define GM_AGENT_DATAPATH_KERNEL_CONNTRACK_H
 
 #include "gm-agent/datapath/packet/ip_packet.h"
 #include "gm-agent/host/netlink_socket.h"
@@ -21,8 +18,11 @@ bool conntrack_is_active(void);
  * source before NAT. */
 struct bytes conntrack_describe(uint8_t buffer[CONNTRACK_DESCRIPTION_MAX], const struct ip_packet *packet,
                                 const struct conntrack_source *before_nat);
-/* Creates the entry that queued_packet.connection describes, with its NAT, unless it is recorded already.
+/* Creates an entry with the NAT, zone, mark and labels that the ctnetlink attributes in connection describe.
  * family is AF_INET or AF_INET6, and netfilter a request socket. */
+err_t conntrack_create(struct netlink_socket *netfilter, uint8_t family, struct bytes connection) MUST_USE;
+/* The same for a queued packet, unless its connection is recorded already. The kernel records one only when its
+ * first packet leaves the last hook, so the replies to a dropped packet would not be translated or recognized. */
 err_t conntrack_confirm(struct netlink_socket *netfilter, uint8_t family, struct bytes connection) MUST_USE;
 
 #endif
