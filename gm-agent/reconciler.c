@@ -33,6 +33,7 @@ struct reconciler {
     bool sids_used;   /* The backend has been given sender IDs. */
     bool awaits_sids; /* Those were lost, and the member has no new ones yet. */
     bool sends_clear; /* The latest state was receive-only. */
+    bool closed;      /* The latest state was. */
     bool warned;      /* The log says that nftables is unavailable. */
     char waits[ROUTER_TEXT_MAX + 16];
     struct topology_peers peers;
@@ -170,14 +171,29 @@ static err_t apply_backend(struct reconciler *r, struct datapath_state *state,
     return E_FULL;
 }
 
+/* When encryption is turned on, a guard that came first would drop traffic until the backend follows. When the
+ * branch opens, it would let unprotected flows into the TUN device, where they are recorded without their NAT. */
+static bool backend_goes_first(struct reconciler *r, const struct datapath_state *state)
+{
+    if (r->backend == NULL || state->closed)
+        return false;
+    if (r->config->automatic) {
+        backend_facts_update(&r->facts, state->topology);
+        if (backend_choose(&r->facts, state).backend != r->config->backend)
+            return false;
+    }
+    return (r->sends_clear && state->direction != DATAPATH_RECEIVE_ONLY) ||
+           (r->closed && r->config->backend == GM_BACKEND_USER);
+}
+
 static err_t apply(struct reconciler *r, struct datapath_state *state, struct reconcile_outcome *outcome)
 {
-    /* When encryption is turned on, a guard that came first would drop traffic until the backend follows. */
-    if (r->sends_clear && state->direction != DATAPATH_RECEIVE_ONLY && r->backend != NULL) {
+    if (backend_goes_first(r, state)) {
         policy_build(&r->rules, state, r->config);
         (void)apply_backend(r, state, outcome); /* An error recurs below. */
     }
     r->sends_clear = state->direction == DATAPATH_RECEIVE_ONLY;
+    r->closed = state->closed;
     err_t err = apply_guard(r, state, &outcome->why);
     if (err == E_OK && r->config->automatic && state->in_count != 0)
         err = follow_choice(r, state, outcome);
@@ -267,6 +283,8 @@ static err_t open_parts(struct reconciler *r, const char **why)
         err = guard_open(config, datapath_xfrm_has_policy(config), &r->guard);
     if (err != E_OK)
         return err;
+    if (r->guard != NULL)
+        guard_keep_backup(r->guard);
     read_host(r, &(struct reconcile_outcome){0});
     err = open_backend(r, "ready, waiting for policy", why);
     return err == E_PERMISSION || err == E_NO_MEMORY ? err : E_OK;

@@ -11,6 +11,7 @@
 #include "gm-agent/datapath/guard/flow_offload.h"
 #include "gm-agent/datapath/guard/guard_rules.h"
 #include "gm-agent/datapath/guard/guard_table.h"
+#include "gm-agent/datapath/kernel/conntrack.h"
 #include "gm-agent/host/nft_table.h"
 
 enum {
@@ -31,6 +32,10 @@ struct guard {
     struct guard_drops drops;
     bool flowtables; /* The firewall has one. */
     bool claims_flows;
+    unsigned fallbacks; /* Of the table that was last committed. */
+    bool has_ipv6;
+    bool keeps_backup, backup_is_current;
+    bool translates; /* Connections have been tracked, so source NAT is possible. */
     struct flow_sweep sweep;
     struct guard_policy policy;
     struct topology topology;
@@ -94,8 +99,10 @@ bool guard_is_inherited(const struct guard *guard)
 
 static err_t try_install(struct guard *guard, uint8_t *buffer, unsigned fallbacks, bool ipv6)
 {
-    const struct guard_input input = {guard->config, &guard->policy, &guard->topology, fallbacks,
-                                      guard->claims_flows};
+    const struct guard_input input = {guard->config, &guard->policy,      &guard->topology,
+                                      fallbacks,     guard->claims_flows, false};
+    guard->fallbacks = fallbacks;
+    guard->has_ipv6 = ipv6;
     struct nft_batch b;
     struct bytes batch;
     uint32_t last_seq;
@@ -148,6 +155,7 @@ static err_t install_and_claim(struct guard *guard, enum nft_table_state state)
 {
     if (guard->claims_flows != guard->flowtables && state == NFT_TABLE_INTACT)
         state = NFT_TABLE_UNKNOWN;
+    guard->backup_is_current = guard->backup_is_current && guard->claims_flows == guard->flowtables;
     guard->claims_flows = guard->flowtables;
     err_t err = install(guard, state);
     if (err != E_OK && guard->claims_flows) {
@@ -159,6 +167,56 @@ static err_t install_and_claim(struct guard *guard, enum nft_table_state state)
     else
         flow_sweep_close(&guard->sweep);
     return err;
+}
+
+static err_t commit_backup(struct guard *guard, const char *name, uint8_t *buffer, unsigned fallbacks)
+{
+    const struct guard_input input = {guard->config, &guard->policy,      &guard->topology,
+                                      fallbacks,     guard->claims_flows, true};
+    struct nft_batch b;
+    struct bytes batch;
+    uint32_t last_seq;
+    nft_batch_begin(&b, buffer, BATCH_MAX, netlink_socket_next_seq(guard->nft));
+    for (int six = 0; six <= guard->has_ipv6; six++) {
+        nft_table_use(&b, six != 0 ? NFPROTO_IPV6 : NFPROTO_IPV4, name);
+        guard_rules_build_backup(&b, &input, guard->translates);
+    }
+    err_t err = nft_batch_finish(&b, &batch, &last_seq);
+    if (err != E_OK)
+        return err;
+    err = netlink_socket_batch(guard->nft, batch, last_seq);
+    return err == E_LIMIT ? nft_table_commit_in_pieces(guard->nft, name, batch) : err;
+}
+
+/* An outdated backup could block traffic, so one that cannot be updated is deleted. */
+static void update_backup(struct guard *guard)
+{
+    const bool translates = guard->translates || conntrack_is_active();
+    if (!guard->keeps_backup || !guard->installed ||
+        (guard->backup_is_current && translates == guard->translates))
+        return;
+    char name[NFT_NAME_MAX];
+    uint8_t *buffer = malloc(BATCH_MAX);
+    guard_table_owned_name(guard->config, "backup", name);
+    guard->translates = translates;
+    guard->backup_is_current = true;
+    err_t err = buffer != NULL ? commit_backup(guard, name, buffer,
+                                               guard->fallbacks & ~(unsigned)GUARD_FALLBACK_RECREATE)
+                               : E_NO_MEMORY;
+    if (err != E_OK && buffer != NULL)
+        err = commit_backup(guard, name, buffer, guard->fallbacks | GUARD_FALLBACK_RECREATE);
+    free(buffer);
+    if (err == E_OK)
+        return;
+    IGNORE(guard_table_delete(guard->nft, name));
+    event(DATAPATH_STATE, "guard",
+          "cannot install the backup table (needs Linux 5.13): cleartext may pass while the firewall is "
+          "reloaded");
+}
+
+void guard_keep_backup(struct guard *guard)
+{
+    guard->keeps_backup = true;
 }
 
 static err_t synchronize(struct guard *guard)
@@ -199,7 +257,10 @@ err_t guard_apply(struct guard *guard, const struct datapath_state *state)
         guard->installed = false;
     memcpy(&guard->policy, &policy, sizeof(policy));
     guard->has_policy = true;
-    return synchronize(guard);
+    guard->backup_is_current = guard->backup_is_current && guard->installed;
+    const err_t err = synchronize(guard);
+    update_backup(guard);
+    return err;
 }
 
 void guard_repair(struct guard *guard)

@@ -79,6 +79,14 @@ static uint32_t ingress_key(const struct guard_input *in)
     return in_vrf(in) ? NFT_META_SDIFNAME : NFT_META_IIFNAME;
 }
 
+/* Priority 100 is source NAT, which the backup's chain must precede as well. */
+static void add_hook(struct nft_batch *b, const struct guard_input *in, const char *chain, uint32_t hook,
+                     int32_t priority)
+{
+    const bool later = in->backup && priority != PRIORITY_BEFORE_NAT && priority != PRIORITY_HAIRPIN;
+    nft_chain_new(b, chain, &(struct nft_hook){"filter", hook, later ? priority + 1 : priority, NULL});
+}
+
 static void match_network(struct nft_batch *b, const struct prefix *network, bool destination)
 {
     const struct prefix any = {.addr.family = network->addr.family};
@@ -200,11 +208,16 @@ static void add_address_sets(struct nft_batch *b, const struct guard_input *in)
 /* Each reason has a counter and a chain of the same name. */
 static void add_drop_chains(struct nft_batch *b, const struct guard_input *in)
 {
-    nft_name_set_new(b, GUARD_SET_BLOCKED, BLOCKED_TIMEOUT_MS);
+    if (!in->backup)
+        nft_name_set_new(b, GUARD_SET_BLOCKED, BLOCKED_TIMEOUT_MS);
     for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++) {
         const char *name = guard_table_counter(reason);
-        nft_counter_new(b, name);
         nft_chain_new(b, name, NULL);
+        if (in->backup) {
+            nft_rule_always(b, name, NF_DROP, NULL);
+            continue;
+        }
+        nft_counter_new(b, name);
         if (reason != GUARD_DROP_QUOTED) { /* A separate rule, because a full set ends the rule. */
             nft_rule_begin(b, name);
             nft_load_meta(b, reason == GUARD_DROP_INBOUND ? ingress_key(in) : NFT_META_OIFNAME, NFT_REG_1);
@@ -424,7 +437,7 @@ static void accept_harmless(struct nft_batch *b, const struct guard_input *in, c
 static void begin_postrouting(struct nft_batch *b, const struct guard_input *in, const char *chain,
                               int32_t priority)
 {
-    nft_chain_new(b, chain, &(struct nft_hook){"filter", NF_INET_POST_ROUTING, priority, NULL});
+    add_hook(b, in, chain, NF_INET_POST_ROUTING, priority);
     accept_harmless(b, in, chain, priority);
 }
 
@@ -443,10 +456,32 @@ static void add_before_nat(struct nft_batch *b, const struct guard_input *in)
     nft_rule_always(b, "before_nat", NFT_GOTO, "egress");
 }
 
+/* The guard has removed the tag. A switched frame has neither an input interface nor the router's address. */
+static void accept_switched(struct nft_batch *b, const struct guard_input *in)
+{
+    static const uint32_t no_device = 0;
+    nft_chain_new(b, "switched", NULL);
+    nft_rule_begin(b, "switched");
+    nft_match_source_in(b, "own");
+    nft_rule_finish(b, NFT_RETURN, NULL);
+    nft_rule_always(b, "switched", NF_ACCEPT, NULL);
+    for (size_t i = 0; i < in->topology->link_count; i++) {
+        if (!is_guarded_bridge(&in->topology->links[i]))
+            continue;
+        nft_rule_begin(b, "after_nat");
+        nft_load_meta(b, NFT_META_IIF, NFT_REG_1);
+        nft_compare(b, NFT_REG_1, true, &no_device, sizeof(no_device));
+        nft_match_device(b, NFT_META_OIFNAME, in->topology->links[i].name, true);
+        nft_rule_finish(b, NFT_JUMP, "switched");
+    }
+}
+
 /* A packet that is still tagged was taken out of the kernel's IPsec policy by source NAT. */
 static void add_after_nat(struct nft_batch *b, const struct guard_input *in)
 {
     begin_postrouting(b, in, "after_nat", PRIORITY_AFTER_NAT);
+    if (in->backup)
+        accept_switched(b, in);
     if (in->policy->kernel_encrypts) {
         nft_rule_begin(b, "after_nat");
         nft_match_device_in(b, NFT_META_OIFNAME,
@@ -549,8 +584,7 @@ static void add_multicast_in(struct nft_batch *b, const struct guard_input *in)
     accept_looped_back(b, "multicast");
     add_local_sources(b, in, "multicast", NFT_META_IIFNAME, NULL);
     nft_rule_always(b, "multicast", NFT_GOTO, "acl_in");
-    nft_chain_new(b, "multicast_in",
-                  &(struct nft_hook){"filter", NF_INET_PRE_ROUTING, PRIORITY_BEFORE_DECRYPTION, NULL});
+    add_hook(b, in, "multicast_in", NF_INET_PRE_ROUTING, PRIORITY_BEFORE_DECRYPTION);
     begin_uplink_multicast(b, "multicast_in", NFT_META_IIFNAME);
     nft_rule_finish(b, NFT_GOTO, "multicast");
 }
@@ -575,7 +609,7 @@ static void add_bridges(struct nft_batch *b, const struct guard_input *in)
     }
     if (in_vrf(in))
         return;
-    nft_chain_new(b, "hairpin", &(struct nft_hook){"filter", NF_INET_POST_ROUTING, PRIORITY_HAIRPIN, NULL});
+    add_hook(b, in, "hairpin", NF_INET_POST_ROUTING, PRIORITY_HAIRPIN);
     begin_tagged(b, in, "hairpin", TAG_SWITCHED);
     nft_load_meta(b, NFT_META_IIF, NFT_REG_1);
     nft_compare(b, NFT_REG_1, false, &no_device, sizeof(no_device));
@@ -593,7 +627,7 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
     nft_rule_always(b, "from_outside", NFT_GOTO, "acl_in");
     /* A packet that is dropped must not get its connection offloaded first. */
     const int32_t priority = in->claims_flows ? FLOW_OFFLOAD_PRIORITY : PRIORITY_AFTER_FILTER;
-    nft_chain_new(b, "transit", &(struct nft_hook){"filter", NF_INET_FORWARD, priority, NULL});
+    add_hook(b, in, "transit", NF_INET_FORWARD, priority);
     if ((in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0) {
         nft_rule_begin(b, "transit");
         nft_match_flag(b, false, 1);
@@ -624,6 +658,7 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
     nft_rule_always(b, "transit", NFT_GOTO, "from_outside");
 }
 
+/* As for forwarded packets, an interface that is not known to be local may be an uplink. */
 static void add_input(struct nft_batch *b, const struct guard_input *in)
 {
     guard_acl_chain(b, "acl_received", in->policy, POLICY_RECEIVED, guard_table_counter(GUARD_DROP_INBOUND));
@@ -633,15 +668,24 @@ static void add_input(struct nft_batch *b, const struct guard_input *in)
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
     accept_looped_back(b, "from_uplink");
-    add_local_sources(b, in, "from_uplink", ingress_key(in), NULL);
+    nft_chain_new(b, "from_local", NULL);
+    nft_rule_always(b, "from_local", NF_ACCEPT, NULL);
+    add_local_sources(b, in, "from_uplink", ingress_key(in), "from_local");
+    nft_rule_always(b, "from_uplink", NFT_JUMP, "unrelated");
     nft_rule_always(b, "from_uplink", NFT_GOTO, "acl_received");
-    nft_chain_new(b, "to_router",
-                  &(struct nft_hook){"filter", NF_INET_LOCAL_IN, PRIORITY_AFTER_FILTER, NULL});
+    add_hook(b, in, "to_router", NF_INET_LOCAL_IN, PRIORITY_AFTER_FILTER);
     accept_esp(b, "to_router");
     accept_ipsec(b, in, "to_router", false);
-    nft_rule_begin(b, "to_router");
+    accept_devices(b, "to_router", ingress_key(in), "trusted");
+    accept_devices(b, "to_router", NFT_META_IIFNAME, GUARD_SET_INSIDE);
+    nft_rule_begin(b, "to_router"); /* The router's own packets, also within a VRF. */
+    nft_match_source_in(b, "own");
     nft_match_device_in(b, ingress_key(in), "uplinks");
     nft_rule_finish(b, NFT_GOTO, "from_uplink");
+    nft_rule_begin(b, "to_router");
+    nft_match_source_in(b, "own");
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+    nft_rule_always(b, "to_router", NFT_GOTO, "from_uplink");
 }
 
 static void finish_with_mark(struct nft_batch *b, uint32_t mark)
@@ -697,12 +741,9 @@ static void add_reassembly(struct nft_batch *b)
     nft_rule_end(b);
 }
 
-void guard_rules_build(struct nft_batch *b, const struct guard_input *input)
+static void add_filters(struct nft_batch *b, const struct guard_input *input, bool before_nat)
 {
     const struct guard_policy *policy = input->policy;
-    if ((input->fallbacks & GUARD_FALLBACK_RECREATE) != 0)
-        nft_table_remove(b, b->family, b->table);
-    nft_table_new(b);
     nft_rules_flush(b);
     add_interface_sets(b, input);
     add_address_sets(b, input);
@@ -711,7 +752,8 @@ void guard_rules_build(struct nft_batch *b, const struct guard_input *input)
     guard_acl_chain(b, "acl_in", policy, POLICY_FORWARD_IN, guard_table_counter(GUARD_DROP_INBOUND));
     add_site_chains(b, input);
     add_egress_chain(b, input);
-    add_before_nat(b, input);
+    if (before_nat)
+        add_before_nat(b, input);
     add_after_nat(b, input);
     add_from_inside_chain(b, input);
     add_forward(b, input);
@@ -720,6 +762,26 @@ void guard_rules_build(struct nft_batch *b, const struct guard_input *input)
         flow_offload_rules(b, policy);
     if (decrypts_multicast(b, input))
         add_multicast_in(b, input);
+}
+
+/* Every hook costs time for each packet. The user back end takes protected packets before NAT itself. */
+void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input, bool translates)
+{
+    struct guard_input backup = *input;
+    backup.backup = true;
+    if ((input->fallbacks & GUARD_FALLBACK_RECREATE) != 0)
+        nft_table_remove(b, b->family, b->table);
+    nft_table_own(b);
+    add_filters(b, &backup, translates && input->policy->kernel_encrypts);
+}
+
+void guard_rules_build(struct nft_batch *b, const struct guard_input *input)
+{
+    const struct guard_policy *policy = input->policy;
+    if ((input->fallbacks & GUARD_FALLBACK_RECREATE) != 0)
+        nft_table_remove(b, b->family, b->table);
+    nft_table_new(b);
+    add_filters(b, input, true);
     if (!policy->kernel_encrypts && in_vrf(input))
         add_vrf_steering(b, input);
     if (needs_reassembly(b, policy) && (input->fallbacks & GUARD_FALLBACK_NO_DEFRAG) == 0)

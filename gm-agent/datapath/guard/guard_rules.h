@@ -39,6 +39,7 @@ struct guard_input {
     const struct topology *topology;
     unsigned fallbacks;
     bool claims_flows; /* See flow_offload.h. A change requires a new table. */
+    bool backup;       /* Set by guard_rules_build_backup. */
 };
 
 enum guard_mark { GUARD_MARK_ESP, GUARD_MARK_OWN };
@@ -49,6 +50,9 @@ void guard_policy_init(struct guard_policy *out, const struct gm_datapath_config
 uint32_t guard_mark(const struct gm_datapath_config *config, enum guard_mark kind);
 /* Creates the batch's current table, or replaces its contents and keeps its counters. */
 void guard_rules_build(struct nft_batch *b, const struct guard_input *input);
+/* The same rules without counters, in a table that the sending socket owns. They follow the guard's, and so decide
+ * only while another program has deleted or changed those. translates: the router may use source NAT. */
+void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input, bool translates);
 /* For a second table, which takes what the guard would drop. Adds the shared sets and chains to the batch's
  * current table, which must have no rules. */
 void guard_rules_begin_divert(struct nft_batch *b, const struct guard_input *input);

@@ -15,6 +15,14 @@ void guard_table_name(const struct gm_datapath_config *config, char out[NFT_NAME
     snprintf(out, NFT_NAME_MAX, "quorate_%s_guard", config->tun);
 }
 
+/* nft(8) ignores the final space when it reads a saved ruleset. It then creates a table of its own, which ends
+ * with it, instead of failing on the agent's and leaving the router without its firewall. */
+void guard_table_owned_name(const struct gm_datapath_config *config, const char *purpose,
+                            char out[NFT_NAME_MAX])
+{
+    snprintf(out, NFT_NAME_MAX, "quorate_%s_%.6s ", config->tun, purpose);
+}
+
 const char *guard_table_counter(enum guard_drop reason)
 {
     static const char *const names[GUARD_DROP_COUNT] = {

@@ -13,6 +13,9 @@
 typedef void (*guard_name_fn)(const char *name, void *context);
 
 void guard_table_name(const struct gm_datapath_config *config, char out[NFT_NAME_MAX]);
+/* The name of a table that the running agent owns. */
+void guard_table_owned_name(const struct gm_datapath_config *config, const char *purpose,
+                            char out[NFT_NAME_MAX]);
 const char *guard_table_counter(enum guard_drop reason);
 /* Calls take for each interface name in a set. E_NOT_FOUND: there is no such table or set. */
 err_t guard_table_read_set(struct netlink_socket *nft, uint8_t family, const char *table, const char *set,

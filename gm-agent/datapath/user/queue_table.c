@@ -6,12 +6,10 @@
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <linux/netfilter/nf_tables.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/ignore.h"
-#include "gm-agent/datapath/guard/flow_offload.h"
+#include "gm-agent/datapath/guard/guard_rules.h"
 #include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
 #include "gm-agent/datapath/packet/ip_fields.h"
@@ -40,7 +38,7 @@ enum {
 struct wanted {
     struct guard_policy policy;
     uint32_t spis[TEK_TABLE_MAX];
-    bool ipv6, offloads;
+    bool ipv6;
     bool stores_source; /* This would turn connection tracking on, so it waits until the router uses that. */
 };
 
@@ -190,7 +188,7 @@ static void build(struct nft_batch *b, const struct queue_table *t, const struct
                   uint8_t family)
 {
     const struct guard_input input = {t->config, &t->wanted.policy, topology, t->lacks & GUARD_FALLBACK_ALL,
-                                      false};
+                                      false, false};
     nft_table_use(b, family, t->name);
     nft_table_own(b);
     nft_rules_flush(b);
@@ -202,8 +200,6 @@ static void build(struct nft_batch *b, const struct queue_table *t, const struct
     add_catch(b, t, "catch_late", true);
     guard_rules_add_divert(b, &input, "early", "catch_early");
     guard_rules_add_divert(b, &input, "late", "catch_late");
-    if (t->wanted.offloads) /* The guard does the same, but a reload of the firewall removes its claims. */
-        flow_offload_rules(b, &t->wanted.policy);
     if ((t->lacks & LACKS_NOTRACK) == 0)
         add_untrack(b, t);
     if (family == NFPROTO_IPV4 && queue_table_wants_multicast(&t->wanted.policy.rules))
@@ -251,9 +247,7 @@ err_t queue_table_open(const struct gm_datapath_config *config, bool has_connect
         return E_NO_MEMORY;
     t->config = config;
     t->has_connections = has_connections;
-    /* nft(8) ignores the final space when it reads a saved ruleset. It then creates a table of its own, which
-     * ends with it, instead of failing on this one and leaving the router without its firewall. */
-    snprintf(t->name, sizeof(t->name), "quorate_%s_queue ", config->tun);
+    guard_table_owned_name(config, "queue", t->name);
     err_t err = netlink_socket_open(&t->owner, NETLINK_NETFILTER, 0);
     if (err == E_OK)
         err = find_features(t);
@@ -287,8 +281,6 @@ err_t queue_table_apply(struct queue_table *table, const struct datapath_state *
         wanted->spis[i] = state->in[i]->spi;
     wanted->ipv6 = ipv6;
     wanted->stores_source = !table->has_connections && (table->wanted.stores_source || conntrack_is_active());
-    wanted->offloads = table->wanted.offloads;
-    IGNORE(flow_offload_detect(table->owner, &wanted->offloads)); /* The next pass tries again. */
     if (memcmp((const void *)wanted, (const void *)&table->wanted, sizeof(*wanted)) != 0)
         table->installed = false;
     memcpy(&table->wanted, wanted, sizeof(*wanted));
