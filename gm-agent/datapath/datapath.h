@@ -103,7 +103,9 @@ enum guard_drop {
 
 struct guard_drops {
     uint64_t packets[GUARD_DROP_COUNT];
-    char interface[GM_DEVICE_MAX]; /* Where a packet was dropped in the last seconds; may be empty. */
+    char
+        interface[GM_DEVICE_MAX]; /* Where an outbound packet was dropped in the last seconds; may be empty. */
+    char inbound_interface[GM_DEVICE_MAX];
 };
 
 const char *datapath_counter_name(enum datapath_counter_id id); /* "encaps", "no_key" ...: static */

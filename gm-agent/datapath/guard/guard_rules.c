@@ -208,8 +208,10 @@ static void add_address_sets(struct nft_batch *b, const struct guard_input *in)
 /* Each reason has a counter and a chain of the same name. */
 static void add_drop_chains(struct nft_batch *b, const struct guard_input *in)
 {
-    if (!in->backup)
+    if (!in->backup) {
         nft_name_set_new(b, GUARD_SET_BLOCKED, BLOCKED_TIMEOUT_MS);
+        nft_name_set_new(b, GUARD_SET_REFUSED, BLOCKED_TIMEOUT_MS);
+    }
     for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++) {
         const char *name = guard_table_counter(reason);
         nft_chain_new(b, name, NULL);
@@ -221,7 +223,8 @@ static void add_drop_chains(struct nft_batch *b, const struct guard_input *in)
         if (reason != GUARD_DROP_QUOTED) { /* A separate rule, because a full set ends the rule. */
             nft_rule_begin(b, name);
             nft_load_meta(b, reason == GUARD_DROP_INBOUND ? ingress_key(in) : NFT_META_OIFNAME, NFT_REG_1);
-            nft_set_update(b, NFT_REG_1, GUARD_SET_BLOCKED);
+            nft_set_update(b, NFT_REG_1,
+                           reason == GUARD_DROP_INBOUND ? GUARD_SET_REFUSED : GUARD_SET_BLOCKED);
             nft_rule_end(b);
         }
         nft_rule_begin(b, name);

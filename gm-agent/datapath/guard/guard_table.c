@@ -158,8 +158,14 @@ static void forget_counters(void *context)
 
 static void on_blocked(const char *name, void *context)
 {
-    struct guard_drops *drops = context;
-    snprintf(drops->interface, sizeof(drops->interface), "%s", name);
+    snprintf(context, GM_DEVICE_MAX, "%s", name);
+}
+
+static void read_latest(struct netlink_socket *nft, const char *table, const char *set, char *out)
+{
+    struct name_reader latest = {.take = on_blocked, .context = out};
+    read_set(nft, NFPROTO_IPV4, table, set, &latest);
+    read_set(nft, NFPROTO_IPV6, table, set, &latest);
 }
 
 void guard_table_read_drops(struct netlink_socket *nft, const char *table, struct guard_drops *out)
@@ -170,9 +176,8 @@ void guard_table_read_drops(struct netlink_socket *nft, const char *table, struc
                             forget_counters, &reader) != E_OK)
         return;
     *out = reader.drops;
-    struct name_reader latest = {.take = on_blocked, .context = out};
-    read_set(nft, NFPROTO_IPV4, table, GUARD_SET_BLOCKED, &latest);
-    read_set(nft, NFPROTO_IPV6, table, GUARD_SET_BLOCKED, &latest);
+    read_latest(nft, table, GUARD_SET_BLOCKED, out->interface);
+    read_latest(nft, table, GUARD_SET_REFUSED, out->inbound_interface);
 }
 
 err_t guard_table_send(struct netlink_socket *nft, struct nft_batch *b)

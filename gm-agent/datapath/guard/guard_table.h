@@ -8,7 +8,8 @@
 
 #define GUARD_SET_INSIDE "inside"   /* The listed LANs and the agent's own devices. */
 #define GUARD_SET_OPEN "open"       /* Holds the instance name while a policy is in force. */
-#define GUARD_SET_BLOCKED "blocked" /* Interfaces on which packets were dropped recently. */
+#define GUARD_SET_BLOCKED "blocked" /* Interfaces on which outbound packets were dropped recently. */
+#define GUARD_SET_REFUSED "refused" /* The same for inbound packets. */
 
 typedef void (*guard_name_fn)(const char *name, void *context);
 

@@ -312,7 +312,8 @@ static void each_drop_of_the_guard_is_named_with_its_interface(void **state)
     struct status_view status = {.agent = &w->agent, .counters = now, .backend = "user", .now_ms = w->now_ms};
     for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++) {
         char text[8192];
-        struct explain_view view = {.status = &status, .drops.interface = "lte0"};
+        struct explain_view view = {.status = &status,
+                                    .drops = {.interface = "lte0", .inbound_interface = "lte0"}};
         view.drops_before.packets[reason] = 5;
         view.drops.packets[reason] = 12;
         explain_member(&view, &explain);
