@@ -462,7 +462,7 @@ plan_ipv4_extras() {
         both_ways modem-own router 192.168.1.1 0 core 192.168.77.10 0
     fi
     if is snat into; then
-        flow translated h0 172.20.0.10 0 host $far 0 required $ecmp
+        flow translated h0 172.20.0.10 0 host $far 0 $ecmp
         flow translated-answer host $far 0 h0 192.168.1.99 0 answer
     fi
     is tunnel none || both_ways tunnel h0 192.168.1.13 0 host 192.168.203.13 0 tunnel

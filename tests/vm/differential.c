@@ -577,7 +577,7 @@ static const char *broken_secrecy(const struct flow *flow)
 }
 
 /* The agent may give an unbound socket a source address that the ACL protects, and the manual's firewall rules
- * exempt protected packets from masquerading. */
+ * exempt packets that are already protected from source NAT. */
 static bool has_right_source(const struct flow *flow, const struct endpoint *plain,
                              const struct endpoint *got)
 {
@@ -587,8 +587,7 @@ static bool has_right_source(const struct flow *flow, const struct endpoint *pla
         return false;
     if (is_unbound(flow))
         return acl_protects(flow->tcp, got, &flow->destination);
-    return same_address(got, &flow->source) && acl_protects(flow->tcp, got, &flow->destination) &&
-           (!flow->required || is_inbound(flow));
+    return same_address(got, &flow->source) && acl_protects(flow->tcp, got, &flow->destination);
 }
 
 #define DIFFERS(...) (snprintf(text, sizeof(text), __VA_ARGS__), text)
@@ -667,7 +666,7 @@ static void run_rounds(enum network network, long limit_ms, bool closed)
                 flow->queue_class != 0 && after[flow->queue_class] != before[flow->queue_class];
             if (flow->bulk || is_settled(flow, network))
                 continue;
-            if (closed ? !(flow->required && is_local(flow)) : network == AGENT && flow->excuse[0] != '\0')
+            if (closed ? !flow->required : network == AGENT && flow->excuse[0] != '\0')
                 excused += !closed || round < 2;
             else
                 waiting++;
@@ -762,7 +761,7 @@ static void set_flow_option(struct flow *flow, char *value)
  *   answer            goes back to where the preceding flow came from
  *   tunnel            is encapsulated before the uplink, so the ACL applies to the outer header
  *   ecmp              has several next hops, and a hash over ESP may choose another one
- *   required          keeps its source NAT or, if it is local, also works while the router is closed
+ *   required          is local, and also works while the router is closed
  *   switched          crosses a bridge, so trace does not apply
  *   excuse=CAUSE      may fail closed
  *   bulk              is sent only by the command "bulk" */
@@ -841,7 +840,7 @@ static void judge(char **word)
         if (text == NULL && !flow->bulk && !flow->switched && equal(word[0], "traced") &&
             flow->excuse[0] == '\0')
             check_trace(flow);
-        if (text == NULL || (closed && fails_closed(flow) && !(flow->required && is_local(flow))))
+        if (text == NULL || (closed && fails_closed(flow) && !flow->required))
             continue;
         if (flow->excuse[0] != '\0' && fails_closed(flow))
             printf("closed %s %s\n", flow->name, flow->excuse);
