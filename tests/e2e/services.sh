@@ -71,7 +71,7 @@ package() {
     dpkg-deb -Znone -b "$dir" "$tree/suite/$1.deb" > /dev/null
 }
 releases=f5960a88
-[ "${QUORATE_LONG:-0}" != 1 ] || releases+=' c34edbad' # The long form also downgrades.
+[ "${QUORATE_LONG:-0}" != 1 ] || releases+=' c34edbad' # The long form also downgrades, and compares with a clean start.
 if released=$(tests/lib/released.sh f5960a88) || [ -n "${CI:-}" ]; then
     install -s "$released/gm-agent" "$tree/suite/f5960a88"
     for release in $releases; do

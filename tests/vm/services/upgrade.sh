@@ -6,8 +6,10 @@ dpkg_in_site() { nsenter --net=/run/netns/q-gm1 dpkg "$@"; }
 install_package() { dpkg -i "/suite/$1.deb" > /tmp/dpkg.out 2>&1; } # As an operator does, outside the unit's namespace.
 router_pings() { reach gm1 -I 192.168.13.1 "$(host 2)"; }
 both_ping() { pings 1 2 && router_pings; }
+# Omits what depends on history: the agent alternates between two ranges of priorities, and keeps a route of another scope.
 kernel_state() {
-    { at gm1 'rule show; route show table all; xfrm policy list'; gm1 ip -6 rule; gm1 nft -s list ruleset; gm1 ls /sys/class/net; } | sort
+    { at gm1 'rule show; route show table all; xfrm policy list'; gm1 ip -6 rule; gm1 nft -s list ruleset; gm1 ls /sys/class/net; } |
+        sed -E 's/(dir out priority) [0-9]+/\1/; s/^84[0-9]{2}://; s/goto 84[0-9]{2}/goto/; s/ scope link//' | sort
 }
 state_is() { kernel_state | diff "$1" -; }
 
@@ -88,9 +90,11 @@ for release in ${RELEASES:?}; do
             netlab_stop session
             netlab_stop server
         fi
-        compare_with_clean_start
-        [ "$QUORATE_LONG$release" != 1f5960a88 ] || replace_under_traffic f5960a88
-        [ "$QUORATE_LONG$release" != 1f5960a88 ] || check "$label: the package is upgraded again" install_package new
+        [ "$QUORATE_LONG" != 1 ] || compare_with_clean_start
+        if [ "$QUORATE_LONG" = 1 ] && [ "$release" = f5960a88 ]; then
+            replace_under_traffic f5960a88
+            check "$label: the package is upgraded again" install_package new
+        fi
         check "$label: the package is removed" dpkg_in_site -r quorate-gm-agent
         check "$label: and leaves nothing" [ -z "$(left; at gm1 'rule show protocol 84' | grep '^84')" ]
     done
