@@ -40,6 +40,8 @@ void loop_router_look(struct gm_loop *loop)
     router_look(loop->config, topology, false, &now); /* devices: loop_waits */
     router_look_rules(&loop->config->datapath, topology, loop->agent.selectors, loop->agent.selector_count,
                       &now);
+    router_look_nat(&loop->config->datapath, topology, loop->agent.selectors, loop->agent.selector_count,
+                    &now);
     router_look_groups(loop->config, &groups, &now);
     router_look_own(loop->config, topology, loop->agent.selectors, loop->agent.selector_count, &now);
     for (size_t i = 0; i < now.count; i++) {

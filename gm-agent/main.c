@@ -336,6 +336,7 @@ static void tell_router(struct gm_config *config)
     router_read_topology(&topology, &config->datapath);
     router_look(config, &topology, true, &report);
     router_look_rules(&config->datapath, &topology, learned.acl, learned.acl_count, &report);
+    router_look_nat(&config->datapath, &topology, learned.acl, learned.acl_count, &report);
     if (config->datapath.backend != GM_BACKEND_NONE)
         router_look_unlisted(&topology, learned.acl, learned.acl_count, &report);
     for (size_t i = 0; i < report.count; i++)

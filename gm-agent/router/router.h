@@ -28,6 +28,9 @@ void router_look(const struct gm_config *config, const struct topology *topology
 /* Adds the policy rules that route traffic which the ACL protects into a conflict. */
 void router_look_rules(const struct gm_datapath_config *config, const struct topology *topology,
                        const struct selector *entries, size_t count, struct router_report *out);
+/* Adds the source NAT rules on an uplink that would translate protected traffic without the agent. */
+void router_look_nat(const struct gm_datapath_config *config, const struct topology *topology,
+                     const struct selector *entries, size_t count, struct router_report *out);
 /* Adds the unlisted interfaces that may be uplinks, but whose protected networks count as local. */
 void router_look_unlisted(const struct topology *topology, const struct selector *entries, size_t count,
                           struct router_report *out);

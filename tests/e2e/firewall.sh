@@ -39,6 +39,14 @@ e2e_start 7200 86400
 check "without a firewall hosts answer each other" netlab_wait 10 ping_h2
 check "and gm-agent -t has nothing to say" says_nothing
 
+names_bypassed_nat() { says; grep "this router: source NAT to $1 does not apply to protected traffic" "$dir/said"; }
+gm1 nft 'add table ip t; add chain ip t n { type nat hook postrouting priority 100; }; add rule ip t n oifname wan0 snat to 192.168.13.99'
+gm1 iptables-nft -t nat -A POSTROUTING -o wan0 -s 192.168.13.0/24 -j NETMAP --to 192.168.113.0/24
+for to in 192.168.13.99 192.168.113.0; do check "source NAT to $to within the ACL is named" names_bypassed_nat $to; done
+gm1 nft 'flush table ip nat; add rule ip t n oifname gdoi0 snat to 192.168.13.99'
+check "but not with a rule for gdoi0" says_nothing
+gm1 nft 'delete table ip t; delete table ip nat'
+
 gm1 nft -f - << 'NFT'
 table inet filter {
     chain input {

@@ -586,7 +586,15 @@ static void add_multicast_in(struct nft_batch *b, const struct guard_input *in)
     accept_ipsec(b, in, "multicast", false);
     accept_looped_back(b, "multicast");
     add_local_sources(b, in, "multicast", NFT_META_IIFNAME, NULL);
-    nft_rule_always(b, "multicast", NFT_GOTO, "acl_in");
+    if (in_vrf(in)) { /* The usual chain notes the interface in a way that this hook does not allow. */
+        nft_chain_new(b, "drop_multicast", NULL);
+        nft_rule_begin(b, "drop_multicast");
+        if (!in->backup)
+            nft_count(b, guard_table_counter(GUARD_DROP_INBOUND));
+        nft_rule_finish(b, NF_DROP, NULL);
+        guard_acl_chain(b, "acl_multicast", in->policy, POLICY_FORWARD_IN, "drop_multicast");
+    }
+    nft_rule_always(b, "multicast", NFT_GOTO, in_vrf(in) ? "acl_multicast" : "acl_in");
     add_hook(b, in, "multicast_in", NF_INET_PRE_ROUTING, PRIORITY_BEFORE_DECRYPTION);
     begin_uplink_multicast(b, "multicast_in", NFT_META_IIFNAME);
     nft_rule_finish(b, NFT_GOTO, "multicast");
