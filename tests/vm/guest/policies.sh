@@ -32,7 +32,8 @@ start_gm 1
 check "site 1's agent runs, fail-closed" netlab_wait 10 gm1 nft list table $table
 check "closed: nothing leaves" [ "$(seen wan gm1 "$to_site2" try_ping)" = 0 ]
 check "and that is counted" counter_above 1 no_key 0
-check "but UDP 848 of a member behind it does" [ "$(seen wan gm1 "$to_site2 and udp port 848" udp_from h1 "$(host 2)" 848)" = 1 ]
+check "nor does UDP 848 to a host" [ "$(seen wan gm1 "$to_site2 and udp port 848" udp_from h1 "$(host 2)" 848)" = 0 ]
+check "but UDP 848 to the key server does" [ "$(seen wan gm1 "src host $(host 1) and udp port 848" udp_from h1 10.1.11.2 848)" = 1 ]
 
 netlab_start ksd1 ks1 ksd -c "$NETLAB_DIR/ksd1.conf"
 start_gm 2
@@ -113,10 +114,10 @@ heard() { gm1 nft list chain ip watch in | grep -o 'packets [0-9]*' | cut -d' ' 
 ask() { netlab_in ks1 ksctl rekey G1; }
 heard_more() { [ "$(heard)" -gt "$1" ]; }
 held 1
-gm1 ip xfrm policy delete src 10.1.13.2 dst 0.0.0.0/0 proto 17 dport 500 dev wan0 dir out
-check "trap: without its exception IKE is encrypted" [ "$(seen wan gm1 'ip proto 50' udp_from gm1 10.1.11.2 500)" = 1 ]
+gm1 ip xfrm policy delete src 0.0.0.0/0 dst 10.1.11.2 proto 17 dport 4500 dev wan0 dir out
+check "trap: without its exception IKE is encrypted" [ "$(seen wan gm1 'ip proto 50' udp_from gm1 10.1.11.2 4500)" = 1 ]
 let_go 1 "$policies"
-check "with them it says it in clear" [ "$(seen wan gm1 'udp dst port 500' udp_from gm1 10.1.11.2 500)" -ge 1 ]
+check "with them it says it in clear" [ "$(seen wan gm1 'udp dst port 4500' udp_from gm1 10.1.11.2 4500)" -ge 1 ]
 before=$(heard)
 check "another key is asked for" netlab_wait 20 ask
 check "and heard of" netlab_wait 10 heard_more "$before"
