@@ -236,11 +236,12 @@ check_start() {
 check_failures() {
     netlab_stop vrrp2
     expect "keepalived stops on gm2" 3 3 2
-    ip_batch wan 'link set gm3 down'
+    # The carrier stays up, so OSPF later forms its adjacency again under a policy that has not been touched.
+    netlab_in wan nft add rule ip provider broken iifname gm3 drop
     start_vrrp 2
     must "without its uplink, gm3 uses the iBGP routes" netlab_wait 30 has_route gm3 10.1.11.0/24 'dev lan0 proto bgp'
     expect "the backup's uplink fails" 2 2 2
-    ip_batch wan 'link set gm3 up'
+    netlab_in wan nft flush chain ip provider broken
     must "gm3 uses its uplink again" netlab_wait 40 routes_are_learned
 
     netlab_in wan nft add rule ip provider broken iifname gm2 drop

@@ -2,6 +2,7 @@
 #include <arpa/inet.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
+#include <string.h>
 
 #include "gm-agent/datapath/kernel/nft_match.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset_parts.h"
@@ -423,18 +424,49 @@ static void rules_restore(struct nft_batch *b, const struct xfrm_site *site, boo
     nft_rule_end(b);
 }
 
+/* A raw socket that supplies its own IP header, as OSPF daemons do, looks up IPsec policies with protocol 255
+ * and so misses a deny entry for its protocol. Changing the mark repeats the lookup with the real protocol. */
+static bool rules_raw_sockets(struct nft_batch *b, const struct policy_list *rules, const uint32_t *mark)
+{
+    static const uint8_t class_mask = 0xf0, multicast_class = 0xe0;
+    static const uint8_t ordinary[] = {0, IPPROTO_ICMP, IPPROTO_IGMP, IPPROTO_TCP, IPPROTO_UDP, IPPROTO_ESP};
+    bool added = false;
+    for (size_t i = 0; i < rules->count; i++) {
+        const struct policy_entry *entry = &rules->entries[i];
+        if (entry->action != POLICY_CLEAR || !nft_in_family(b, &entry->match) ||
+            memchr(ordinary, entry->match.protocol, sizeof(ordinary)) != NULL)
+            continue;
+        nft_rule_begin(b, "restore");
+        nft_rules_match_next(b, entry->match.protocol, true);
+        nft_match_prefixes(b, &entry->match);
+        nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, IP_DST_AT, 1, NFT_REG_1);
+        nft_mask(b, NFT_REG_1, &class_mask, 1);
+        nft_compare(b, NFT_REG_1, false, &multicast_class, 1);
+        nft_load_meta(b, NFT_META_MARK, NFT_REG_1);
+        nft_compare(b, NFT_REG_1, true, &zero, sizeof(zero));
+        nft_immediate(b, NFT_REG_1, mark, sizeof(*mark));
+        nft_store_meta(b, NFT_META_MARK, NFT_REG_1);
+        nft_rule_end(b);
+        added = true;
+    }
+    return added;
+}
+
 /* A packet that got its source on our own interface and needs no encryption is routed again. Changing the mark
  * causes that. */
-static void rules_own_ipv4(struct nft_batch *b, const struct xfrm_site *site)
+static void rules_own_ipv4(struct nft_batch *b, const struct xfrm_site *site,
+                           const struct datapath_state *state)
 {
     static const uint32_t passes = 0x67646f69;
-    if (site->own.index == 0)
+    if (!rules_raw_sockets(b, state->rules, &passes) && site->own.index == 0)
         return;
-    nft_rule_begin(b, "own");
-    nft_match_device(b, NFT_META_OIFNAME, site->own.name, true);
-    nft_immediate(b, NFT_REG_1, &passes, sizeof(passes));
-    nft_store_meta(b, NFT_META_MARK, NFT_REG_1);
-    nft_rule_end(b);
+    if (site->own.index != 0) {
+        nft_rule_begin(b, "own");
+        nft_match_device(b, NFT_META_OIFNAME, site->own.name, true);
+        nft_immediate(b, NFT_REG_1, &passes, sizeof(passes));
+        nft_store_meta(b, NFT_META_MARK, NFT_REG_1);
+        nft_rule_end(b);
+    }
     nft_rule_begin(b, "stash");
     nft_load_meta(b, NFT_META_MARK, NFT_REG_1);
     nft_compare(b, NFT_REG_1, true, &passes, sizeof(passes));
@@ -484,5 +516,5 @@ void nft_rules_out(struct nft_batch *b, const struct xfrm_site *site, const stru
     if (b->family == NFPROTO_IPV6)
         rules_own_ipv6(b, site, state);
     else
-        rules_own_ipv4(b, site);
+        rules_own_ipv4(b, site, state);
 }

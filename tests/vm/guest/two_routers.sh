@@ -8,5 +8,5 @@ finish() { suite_end; exit; }
 echo 'frrvty:x:0:' >> /etc/group
 mkdir -p /var/tmp
 # shellcheck disable=SC2086
-two_routers_run ${TWO_ROUTERS_BACKENDS:-xfrm user user}
+two_routers_run ${TWO_ROUTERS_BACKENDS:-user xfrm user}
 finish
