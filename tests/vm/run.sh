@@ -7,6 +7,7 @@
 # What a suite lays into $NETLAB_DIR/out comes back on a disk and is checked here (check_wire.sh).
 # QUORATE_VM_LOG=FILE keeps the console of the last one, QUORATE_VM_OUT=DIR what it left.
 # QUORATE_LONG=1 runs more suites, and their long forms. bench.sh and speed.sh are run by their names alone.
+# QUORATE_BASELINE=FILE names another gm-agent, which speed.sh then compares with.
 set -uo pipefail
 cd "$(dirname "$(readlink -f "$0")")/../.."
 . tests/vm/qemu.sh
@@ -61,6 +62,7 @@ for tool in tests/vm/*.c; do
     [ "$tool" != tests/vm/netns_exec.c ] || static=(-static)
     gcc -std=gnu11 -O1 -Wall -Werror "${static[@]}" "$tool" -o "$work/tools/$(basename "$tool" .c)" || fail "$tool does not compile"
 done
+[ -z "${QUORATE_BASELINE:-}" ] || cp "$QUORATE_BASELINE" "$work/tools/gm-agent-baseline"
 trap 'rm -rf "$work"' EXIT
 passed=0
 failed=0

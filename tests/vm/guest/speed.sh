@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # speed.sh - one TCP stream with AES-GCM through the xfrm backend, relative to an ordinary tunnel, for both address
 # families, with and without GRO. Prints the medians of ROUNDS runs and asserts nothing about time.
+# With QUORATE_BASELINE, it compares with that agent instead, and also with AES-CBC.
 # Not run by default: tests/vm/run.sh speed.sh
 . /suite/lib.sh
 rounds=${ROUNDS:-3}
@@ -17,14 +18,15 @@ median_kbit() {
         awk '/receiver/ { print $7 }' | sort -n | sed -n "$(((rounds + 1) / 2))p"
 }
 measure() { # NAME ADDRESS...
-    local to gro rate
+    local to gro rate permille
     for to in "${@:2}"; do
         check "$1 reaches $to" netlab_wait 10 reach h1 -s 1452 "$to" # the host learns the path MTU
         for gro in on off; do
             for i in 1 2; do netlab_in gm$i gro $gro wan0 lan0; done
             rate=$(median_kbit "$to")
             : "${reference[$to$gro]:=$rate}"
-            echo "$1, $to, GRO $gro: $((rate / 1000)) Mbit/s, $(((200 * rate / ${reference[$to$gro]} + 1) / 2)) % of the tunnel"
+            permille=$(((2000 * rate / ${reference[$to$gro]} + 1) / 2))
+            echo "$1, $to, GRO $gro: $((rate / 1000)) Mbit/s, $((permille / 10)).$((permille % 10)) % of the ${against:-tunnel}"
         done
     done
 }
@@ -57,6 +59,21 @@ measure_unguarded() {
     for site in 1 2; do let_go $site; done
 }
 both=(192.168.14.10 fd00:2::10)
+
+if command -v gm-agent-baseline > /dev/null; then
+    against=baseline
+    modprobe -q sha256-ssse3
+    start_gm() { netlab_start "gm$1" "gm$1" "$agent" -c "$NETLAB_DIR/gm$1.conf"; }
+    for i in 1 2; do netlab_gm_conf $i 10.1.11.2 && use_xfrm $i; done
+    for cipher in gcm cbc; do
+        reference=()
+        if [ $cipher = gcm ]; then gcm_group; else ksd_conf aes256-sha256; fi
+        acl "$permit6"
+        for agent in gm-agent-baseline gm-agent; do measure_group "$agent, $cipher" "${both[@]}"; done
+    done
+    suite_end
+    exit
+fi
 
 for i in 1 2; do
     k=$((3 - i))
