@@ -25,9 +25,12 @@ static struct router_groups groups_of(const struct agent *agent)
 {
     struct router_groups groups = {.rekeys = agent_rekey_group(agent).addr,
                                    .server = agent->registered_with.addr};
-    for (size_t i = 0; i < agent->selector_count; i++)
-        groups.protects = groups.protects ||
-                          (!agent->selectors[i].deny && addr_is_multicast(&agent->selectors[i].dst.addr));
+    static const struct selector multicast = {.src.addr.family = AF_INET, .dst = {{AF_INET, {224}}, 4}};
+    for (size_t i = 0; i < agent->selector_count; i++) {
+        const struct selector *entry = &agent->selectors[i];
+        groups.protects = groups.protects || (!entry->deny && addr_is_multicast(&entry->dst.addr));
+        groups.covers = groups.covers || (!entry->deny && selector_meets(entry, &multicast));
+    }
     return groups;
 }
 

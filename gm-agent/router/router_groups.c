@@ -94,7 +94,7 @@ bool router_groups_stay(const struct gm_datapath_config *config, const char *vif
     return lan && !out;
 }
 
-static void look_at_vifs(const struct gm_datapath_config *config, struct router_report *out)
+static void look_at_vifs(const struct gm_datapath_config *config, const struct router_groups *groups, struct router_report *out)
 {
     char vifs[VIF_TEXT_MAX] = "";
     FILE *file = fopen("/proc/net/ip_mr_vif", "re");
@@ -102,7 +102,13 @@ static void look_at_vifs(const struct gm_datapath_config *config, struct router_
     if (file != NULL)
         fclose(file);
     vifs[len] = '\0';
-    if (router_groups_stay(config, vifs))
+    size_t uplinks = 0;
+    for (size_t i = 0; i < 1 + config->more_wan_count; i++)
+        uplinks += has_vif(vifs, gm_config_wan(config, i));
+    if (uplinks > 1 && config->backend == GM_BACKEND_XFRM)
+        router_say(out, "several uplinks route multicast, but xfrm sends protected multicast only through the "
+                        "first of them: route it through one uplink, or set backend = \"user\"");
+    if (groups->protects && router_groups_stay(config, vifs))
         router_say(out,
                    "protected multicast is not routed through %s, so it does not reach the group: add %s to "
                    "the multicast routing (smcroute, pimd)",
@@ -116,8 +122,8 @@ void router_look_groups(const struct gm_config *config, const struct router_grou
     struct firewall *firewall = NULL;
     if (datapath->backend == GM_BACKEND_NONE)
         return;
-    if (groups->protects)
-        look_at_vifs(datapath, out);
+    if (groups->covers)
+        look_at_vifs(datapath, groups, out);
     if (groups->rekeys.family != AF_INET)
         return;
     ask_filter(datapath, &groups->server, out);

@@ -102,6 +102,13 @@ void tun_relax(const char *name)
     write_switch(path, "0");
 }
 
+bool tun_routes_multicast(const char *name)
+{
+    char path[128];
+    snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/mc_forwarding", name);
+    return access(path, F_OK) == 0 && read_switch(path) != '0';
+}
+
 bool tun_ipv6_is_on(const char *name)
 {
     char path[128];

@@ -27,6 +27,8 @@ void tun_relax(const char *name);
 /* Has that device IPv6 ("default": one that is made now)? tun_relax switches it on where it may; in a container /proc/sys
  * often cannot be written. */
 bool tun_ipv6_is_on(const char *name);
+/* True if the interface takes part in IPv4 multicast routing. */
+bool tun_routes_multicast(const char *name);
 /* Does the kernel forward a family at all (AF_INET, AF_INET6)? Without that no packet of a host gets here. */
 bool tun_forwarding(uint8_t family);
 

@@ -21,6 +21,7 @@ struct xfrm_site {
     uint8_t number;               /* gm_config_instance */
     struct xfrm_uplink wan[GM_WAN_MAX];
     size_t wan_count;
+    uint32_t multicast_wan; /* Position of the first uplink that routes multicast, or 0. */
     struct xfrm_uplink
         own; /* what the machine sends without an address goes by it (local_source.h); index 0: there is none */
     char vrf[GM_DEVICE_MAX]; /* that the uplinks are enslaved to; empty: none */

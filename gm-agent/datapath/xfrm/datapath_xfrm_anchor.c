@@ -68,7 +68,7 @@ static err_t ensure_route(struct netlink_socket *socket, const struct host_route
 }
 
 /* Prevents address resolution for an anchor. The Ethernet address is not used: unicast is routed again, and
- * multicast gets the address of its group at egress. */
+ * multicast is sent to the address of its group. */
 static err_t change_neighbour(struct netlink_socket *socket, const struct host_route *route, bool add)
 {
     static const uint8_t nobody[6] = {0x02};
@@ -95,21 +95,23 @@ static uint32_t anchor_mtu(const struct xfrm_datapath *dp, uint8_t family)
         return IP6_HEADER_LEN + (uint32_t)esp_sealed_len(&sa->suite, inner);
     }
     if (sa == NULL || inner == 0)
-        return 0;
+        return family == AF_INET && dp->site.copy_df ? dp->site.wan_mtu : 0;
     uint32_t outer = IP_HEADER_LEN + (uint32_t)esp_sealed_len(&sa->suite, inner);
     return outer < dp->site.wan_mtu ? outer : 0;
 }
 
-/* Each uplink has its own routes, so that they outlast the loss of another uplink. */
+/* Each uplink has its own routes, so that they outlast the loss of another uplink. Multicast leaves by the
+ * preferred one, so the uplink that routes multicast exchanges its metric with the first. */
 static struct host_route route_of(const struct xfrm_datapath *dp, uint32_t at, uint8_t family,
                                   enum xfrm_address which)
 {
     const struct xfrm_site *site = &dp->site;
     bool local = which == XFRM_LOCAL;
+    const uint32_t first = family == AF_INET ? site->multicast_wan : 0;
     return (struct host_route){.dst = xfrm_plan_address(site, family, which),
                                .index = at == METRIC_OWN ? site->own.index : site->wan[at].index,
                                .table = local && site->vrf_index == 0 ? RT_TABLE_LOCAL : site->table,
-                               .metric = at,
+                               .metric = at == first ? 0 : at == 0 ? first : at,
                                .mtu = local ? 0 : anchor_mtu(dp, family),
                                .local = local};
 }
@@ -154,9 +156,11 @@ void xfrm_anchor_remove(const struct xfrm_datapath *dp)
 {
     for (uint32_t at = 0; at < dp->site.wan_count; at++)
         for (size_t i = 0; i < ARRAY_LEN(targets); i++) {
-            const struct host_route route = route_of(dp, at, targets[i].family, targets[i].which);
-            IGNORE(change_route(dp->route, &route, DELETE)); /* they may not exist */
-            IGNORE(change_neighbour(dp->route, &route, false));
+            struct host_route route = route_of(dp, at, targets[i].family, targets[i].which);
+            IGNORE(change_neighbour(dp->route, &route, false)); /* they may not exist */
+            if (route.dst.family == AF_INET) /* Any uplink may have had this metric. */
+                route.index = 0;
+            IGNORE(change_route(dp->route, &route, DELETE));
         }
 }
 

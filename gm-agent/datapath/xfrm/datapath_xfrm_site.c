@@ -66,6 +66,13 @@ static err_t read_wan(const struct topology *topology, struct xfrm_site *site,
             site->wan_mtu = wan->mtu;
         there = there || wan->index != 0;
     }
+    for (uint32_t i = (uint32_t)site->wan_count; i-- > 0;)
+        if (site->wan[i].up && tun_routes_multicast(site->wan[i].name))
+            site->multicast_wan = i;
+    /* ESP that may not be fragmented must also fit the MTU of its route. */
+    for (size_t i = 0; i < topology->mtu_route_count && config->copy_df; i++)
+        if (topology->mtu_routes[i].dst.addr.family == AF_INET && topology->mtu_routes[i].mtu < site->wan_mtu)
+            site->wan_mtu = topology->mtu_routes[i].mtu;
     *why = "the WAN interface does not exist";
     if (!there)
         return E_NOT_FOUND;

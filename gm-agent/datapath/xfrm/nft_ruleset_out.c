@@ -372,6 +372,7 @@ static void rule_rerouted(struct nft_batch *b, const struct xfrm_site *site)
 static void restore_inline(struct nft_batch *b, const struct xfrm_site *site)
 {
     const uint32_t priority = field_reg(b, FIELD_PRIORITY), mark = field_reg(b, FIELD_MARK);
+    nft_rules_match_next(b, IPPROTO_ESP, true);
     load_key(b, NFT_META_PRIORITY, NFT_META_MARK);
     nft_compare(b, mark, false, &zero, 1);
     store_pair(b, priority);
@@ -399,7 +400,6 @@ static void begin_anchored(struct nft_batch *b, const struct xfrm_site *site, bo
 {
     nft_rule_begin(b, "restore");
     nft_rules_match_dst(b, site, spare ? XFRM_SPARE : XFRM_ANCHOR);
-    nft_rules_match_next(b, IPPROTO_ESP, true);
 }
 
 static void rules_restore(struct nft_batch *b, const struct xfrm_site *site, bool multicast)
@@ -409,6 +409,7 @@ static void rules_restore(struct nft_batch *b, const struct xfrm_site *site, boo
         (is_ipv6(b) ? restore_from_map : restore_inline)(b, site);
         nft_rule_finish(b, NF_ACCEPT, NULL);
         begin_anchored(b, site, spare);
+        nft_rules_match_next(b, IPPROTO_ESP, true);
         nft_rule_finish(b, NFT_GOTO, "mapped");
     }
     rules_mapped(b, site, multicast);

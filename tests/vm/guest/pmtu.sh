@@ -9,6 +9,12 @@ for i in 1 2; do netlab_gm_conf $i 10.1.11.2; use_xfrm $i; done
 sed -i 's/backend = "xfrm"/backend = "xfrm"; df = "copy"/' "$NETLAB_DIR/gm1.conf"
 start_all 1 2
 check "ping 1 to 2" pings 1 2
+at gm1 'route add 192.168.14.0/24 via 10.1.13.1 mtu 1400'
+fits_route() { netlab_in h1 ping -q -M do -s 1372 -c 1 -W 0.2 192.168.14.10; netlab_in h1 ip route get 192.168.14.10 | grep 'mtu 13'; }
+check "the host is told what fits the MTU of the site's own route" netlab_wait 10 fits_route
+check "and such packets pass" pings 1 2 2 -M do -s $(($(fits_route | grep -o 'mtu [0-9]*' | cut -d' ' -f2) - 28))
+at gm1 'route del 192.168.14.0/24'
+at h1 'route flush cache'
 # Narrow for what the router forwards; a smaller device would also drop what it receives, and say nothing.
 for i in 1 2; do ip -n "$(netlab_ns wan)" route replace 192.168.$((12 + i)).0/24 via 10.1.$((12 + i)).2 mtu 1300; done
 
