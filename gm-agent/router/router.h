@@ -42,7 +42,7 @@ struct router_groups {
     struct addr rekeys; /* where rekeys come to; family 0: to our own address */
     struct addr server; /* that sends them */
     bool protects;      /* the policy protects multicast of hosts */
-    bool covers; /* A permit entry overlaps the multicast range, as "permit ip any any" does. */
+    bool covers;        /* A permit entry overlaps the multicast range, as "permit ip any any" does. */
 };
 
 /* Adds what keeps it away. */

@@ -94,7 +94,8 @@ bool router_groups_stay(const struct gm_datapath_config *config, const char *vif
     return lan && !out;
 }
 
-static void look_at_vifs(const struct gm_datapath_config *config, const struct router_groups *groups, struct router_report *out)
+static void look_at_vifs(const struct gm_datapath_config *config, const struct router_groups *groups,
+                         struct router_report *out)
 {
     char vifs[VIF_TEXT_MAX] = "";
     FILE *file = fopen("/proc/net/ip_mr_vif", "re");
@@ -106,8 +107,9 @@ static void look_at_vifs(const struct gm_datapath_config *config, const struct r
     for (size_t i = 0; i < 1 + config->more_wan_count; i++)
         uplinks += has_vif(vifs, gm_config_wan(config, i));
     if (uplinks > 1 && config->backend == GM_BACKEND_XFRM)
-        router_say(out, "several uplinks route multicast, but xfrm sends protected multicast only through the "
-                        "first of them: route it through one uplink, or set backend = \"user\"");
+        router_say(out,
+                   "several uplinks route multicast, but xfrm sends protected multicast only through the "
+                   "first of them: route it through one uplink, or set backend = \"user\"");
     if (groups->protects && router_groups_stay(config, vifs))
         router_say(out,
                    "protected multicast is not routed through %s, so it does not reach the group: add %s to "

@@ -111,7 +111,9 @@ static struct host_route route_of(const struct xfrm_datapath *dp, uint32_t at, u
     return (struct host_route){.dst = xfrm_plan_address(site, family, which),
                                .index = at == METRIC_OWN ? site->own.index : site->wan[at].index,
                                .table = local && site->vrf_index == 0 ? RT_TABLE_LOCAL : site->table,
-                               .metric = at == first ? 0 : at == 0 ? first : at,
+                               .metric = at == first ? 0
+                                         : at == 0   ? first
+                                                     : at,
                                .mtu = local ? 0 : anchor_mtu(dp, family),
                                .local = local};
 }
@@ -158,7 +160,7 @@ void xfrm_anchor_remove(const struct xfrm_datapath *dp)
         for (size_t i = 0; i < ARRAY_LEN(targets); i++) {
             struct host_route route = route_of(dp, at, targets[i].family, targets[i].which);
             IGNORE(change_neighbour(dp->route, &route, false)); /* they may not exist */
-            if (route.dst.family == AF_INET) /* Any uplink may have had this metric. */
+            if (route.dst.family == AF_INET)                    /* Any uplink may have had this metric. */
                 route.index = 0;
             IGNORE(change_route(dp->route, &route, DELETE));
         }

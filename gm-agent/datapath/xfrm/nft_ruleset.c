@@ -20,6 +20,7 @@ enum {
 };
 
 const char nft_spi_set[] = "spis", nft_defrag_chain[] = "defrag", nft_rerouted_chain[] = "rerouted";
+const char nft_arrival_chain[] = "arrival";
 
 struct chain {
     const char *name;
@@ -30,10 +31,11 @@ struct chain {
  * seldom is asked last. The kernel needs about 50 instructions for an expression, 150 for a chain and 200 for the name of a device.
  *
  * Restoring comes before any other output chain, so that these see the packet as it leaves. Stashing comes last, behind the marks of
- * others. Packets of a flowtable pass no forward hook, so none is used. */
+ * others. */
 static const struct chain chains[] = {
     {"inward", {"filter", NF_INET_PRE_ROUTING, -350, NULL}},
     {nft_defrag_chain, {"filter", NF_INET_PRE_ROUTING, -150, NULL}},
+    {nft_arrival_chain, {"filter", NF_INET_FORWARD, 350, NULL}},
     {"stash", {"filter", NF_INET_POST_ROUTING, 350, NULL}},
     {"restore", {"route", NF_INET_LOCAL_OUT, -450, NULL}},
     {nft_rerouted_chain, {"filter", NF_INET_LOCAL_OUT, -449, NULL}},
@@ -108,7 +110,13 @@ static void rule_mss(struct nft_batch *b, const struct xfrm_site *site, const st
 static bool is_hooked(const struct chain *chain, const struct xfrm_site *site)
 {
     return chain->hook.type != NULL && (site->track || chain->name != nft_defrag_chain) &&
-           (nft_ruleset_reroutes(site) || chain->name != nft_rerouted_chain);
+           (nft_ruleset_reroutes(site) || chain->name != nft_rerouted_chain) &&
+           (nft_ruleset_notes_arrivals(site) || chain->name != nft_arrival_chain);
+}
+
+bool nft_ruleset_notes_arrivals(const struct xfrm_site *site)
+{
+    return site->vrf_index != 0 && site->routing.condition_count != 0;
 }
 
 bool nft_ruleset_reroutes(const struct xfrm_site *site)
@@ -125,6 +133,8 @@ unsigned nft_ruleset_parts(const struct xfrm_site *site, const struct datapath_s
         parts |= NFT_PART_IPV6;
     if (nft_ruleset_reroutes(site))
         parts |= NFT_PART_REROUTE;
+    if (nft_ruleset_notes_arrivals(site))
+        parts |= NFT_PART_ARRIVALS;
     return parts;
 }
 

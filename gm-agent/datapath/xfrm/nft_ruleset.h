@@ -24,7 +24,7 @@ enum {
 };
 
 /* Hooks cost time for every packet, so they exist only if the ACL needs them. A change requires a fresh batch. */
-enum { NFT_PART_IPV4 = 1 /* always */, NFT_PART_IPV6 = 2, NFT_PART_REROUTE = 4 };
+enum { NFT_PART_IPV4 = 1 /* always */, NFT_PART_IPV6 = 2, NFT_PART_REROUTE = 4, NFT_PART_ARRIVALS = 8 };
 unsigned nft_ruleset_parts(const struct xfrm_site *site, const struct datapath_state *state);
 /* True if the router's routing rules need ESP to be routed with another mark or protocol than it leaves with. */
 bool nft_ruleset_reroutes(const struct xfrm_site *site);

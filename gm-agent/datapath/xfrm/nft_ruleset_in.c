@@ -138,12 +138,31 @@ static void rules_many_permits(struct nft_batch *b, struct selector *permits, si
     }
 }
 
+/* A VRF runs the prerouting hook again after destination NAT, when the addresses may no longer match the list. */
+static void rules_once_in_vrf(struct nft_batch *b)
+{
+    static const uint32_t checked = 0x64000000, none = 0;
+    for (int first = 0; first < 2; first++) {
+        nft_rule_begin(b, "decrypted");
+        nft_comment_begin(b, NFT_META_IIFNAME);
+        if (!first) {
+            nft_load_meta(b, NFT_META_SECMARK, NFT_REG_1);
+            nft_compare(b, NFT_REG_1, true, &checked, sizeof(checked));
+        }
+        nft_immediate(b, NFT_REG_1, first ? &checked : &none, sizeof(none));
+        nft_store_meta(b, NFT_META_SECMARK, NFT_REG_1);
+        nft_rule_finish(b, first ? NFT_CONTINUE : NF_ACCEPT, NULL);
+    }
+}
+
 /* Any permit accepts a packet, because the sender may not know of a deny entry. */
 static void rules_decrypted(struct nft_batch *b, const struct xfrm_site *site,
                             const struct datapath_state *state)
 {
     struct selector permits[POLICY_SELECTOR_MAX];
     size_t count = 0;
+    if (site->vrf_index != 0 && site->labels)
+        rules_once_in_vrf(b);
     if (site->vrf_index != 0) { /* SAs are global, and another VRF may have the same WAN address */
         nft_rule_begin(b, "decrypted");
         nft_match_device(b, NFT_META_IIFNAME, site->vrf, false);

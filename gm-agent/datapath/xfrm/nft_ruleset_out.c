@@ -19,7 +19,7 @@ enum {
 /* The words of a record in the map, after the two addresses. */
 enum field { FIELD_PRIORITY, FIELD_MARK, FIELD_ROUTING_MARK };
 
-static const char pair_map[] = "pairs";
+static const char pair_map[] = "pairs", arrival_map[] = "arrivals";
 static const struct prefix groups = {{AF_INET, {224}}, 4};
 static const uint32_t zero, esp_mark = XFRM_PLAN_ESP_MARK;
 
@@ -67,6 +67,15 @@ void nft_rules_pair_map(struct nft_batch *b, const struct xfrm_site *site)
                           .timeout_ms = PAIR_TIMEOUT_MS};
     for (uint32_t len = pair_len(b); len < map.data_len; len += 4)
         map.data_type = map.data_type << TYPE_BITS | TYPE_MARK;
+    nft_map_new(b, &map);
+    if (!nft_ruleset_notes_arrivals(site))
+        return;
+    map.name = arrival_map;
+    map.id++;
+    map.key_type = (address << TYPE_BITS | address) << TYPE_BITS | TYPE_MARK;
+    map.key_len = pair_len(b) + 4;
+    map.data_type = TYPE_MARK;
+    map.data_len = 4;
     nft_map_new(b, &map);
 }
 
@@ -131,13 +140,36 @@ static void store_key(struct nft_batch *b)
     nft_store_meta(b, NFT_META_MARK, KEY_MARK_REG);
 }
 
-static void rule_condition(struct nft_batch *b, const struct esp_condition *condition)
+static void load_arrival(struct nft_batch *b, uint32_t number)
 {
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, pair_at(b), pair_len(b), NFT_REG_1);
+    nft_immediate(b, field_reg(b, FIELD_PRIORITY), &number, sizeof(number));
+}
+
+/* In a VRF, only the forward hook knows the real input interface. It notes the addresses that came through it. */
+static void rule_condition(struct nft_batch *b, const struct xfrm_site *site, uint32_t number)
+{
+    const struct esp_condition *condition = &site->routing.conditions[number];
+    const bool noted = nft_ruleset_notes_arrivals(site) && condition->iif[0] != '\0' &&
+                       strcmp(condition->iif, site->vrf) != 0;
+    if (noted) {
+        nft_rule_begin(b, nft_arrival_chain);
+        nft_match_flag(b, true, 1);
+        nft_match_device(b, NFT_META_SDIFNAME, condition->iif, true);
+        nft_comment_begin_loaded(b);
+        load_arrival(b, number);
+        nft_map_update(b, arrival_map, NFT_REG_1, field_reg(b, FIELD_PRIORITY));
+        nft_rule_end(b);
+    }
     nft_rule_begin(b, "encrypting");
     nft_match_selector(b, &condition->match);
-    if (condition->iif[0] != '\0')
+    if (condition->iif[0] != '\0' && !noted)
         nft_match_device(b, NFT_META_IIFNAME, condition->iif, true);
     nft_comment_begin(b, NFT_META_OIFNAME);
+    if (noted) {
+        load_arrival(b, number);
+        nft_map_lookup(b, arrival_map, NFT_REG_1, NFT_REG_1);
+    }
     for (uint32_t i = 0; i < 2; i++)
         if (condition->ports[i][0] != 0) {
             const uint16_t first = htons(condition->ports[i][0]), last = htons(condition->ports[i][1]);
@@ -156,9 +188,9 @@ static void rules_routing_mark(struct nft_batch *b, const struct xfrm_site *site
     nft_comment_begin(b, NFT_META_OIFNAME);
     change_word(b, NFT_META_SECMARK, ESP_ROUTING_MARK_MASK, 0);
     nft_rule_end(b);
-    for (size_t i = 0; i < site->routing.condition_count; i++)
+    for (uint32_t i = 0; i < site->routing.condition_count; i++)
         if (nft_in_family(b, &site->routing.conditions[i].match))
-            rule_condition(b, &site->routing.conditions[i]);
+            rule_condition(b, site, i);
     nft_rule_begin(b, "encrypting"); /* Without a tag, there is room for the whole mark. */
     match_word(b, NFT_META_MARK, ~ESP_ROUTING_MARK_MASK, false);
     nft_comment_begin(b, NFT_META_OIFNAME);

@@ -8,6 +8,9 @@
 extern const char nft_spi_set[];      /* of the keys that are received on */
 extern const char nft_defrag_chain[]; /* has a hook only with site->track */
 extern const char nft_rerouted_chain[]; /* has a hook only with nft_ruleset_reroutes */
+extern const char nft_arrival_chain[];  /* has a hook only with nft_ruleset_notes_arrivals */
+
+bool nft_ruleset_notes_arrivals(const struct xfrm_site *site);
 
 /* Parts of rules, for the address family of the current table. */
 uint8_t nft_rules_family(const struct nft_batch *b);

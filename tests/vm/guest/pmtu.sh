@@ -14,6 +14,8 @@ fits_route() { netlab_in h1 ping -q -M do -s 1372 -c 1 -W 0.2 192.168.14.10; net
 check "the host is told what fits the MTU of the site's own route" netlab_wait 10 fits_route
 check "and such packets pass" pings 1 2 2 -M do -s $(($(fits_route | grep -o 'mtu [0-9]*' | cut -d' ' -f2) - 28))
 at gm1 'route del 192.168.14.0/24'
+widened() { ip -n q-gm1 route show 100.127.0.1 | grep 'mtu 1500'; }
+check "the limit ends with the route" netlab_wait 10 widened
 at h1 'route flush cache'
 # Narrow for what the router forwards; a smaller device would also drop what it receives, and say nothing.
 for i in 1 2; do ip -n "$(netlab_ns wan)" route replace 192.168.$((12 + i)).0/24 via 10.1.$((12 + i)).2 mtu 1300; done
