@@ -51,6 +51,9 @@ if(CMAKE_BUILD_TYPE STREQUAL "Release" OR CMAKE_BUILD_TYPE STREQUAL "RelWithDebI
     add_compile_definitions(_FORTIFY_SOURCE=2)
     add_compile_options(-fPIE)
     add_link_options(-pie -Wl,-z,relro,-z,now)
+    # The protocol libraries hold both roles, and each program needs only one.
+    add_compile_options(-ffunction-sections -fdata-sections)
+    add_link_options(-Wl,--gc-sections)
 endif()
 
 find_package(PkgConfig REQUIRED)
