@@ -55,6 +55,7 @@ struct xfrm_datapath {
     bool table_made;
     struct nft_table table;
     uint64_t committed, saved;   /* Digests of the ruleset in the kernel and in rules_file. */
+    uint64_t inherited_layout;   /* xfrm_rules_layout of a table that was taken over; 0: none. */
     uint64_t installed_plan;     /* A digest of the plan, if the last apply succeeded. */
     uint32_t anchor_mtu6;        /* Of the IPv6 routes to the anchors. */
     unsigned parts, table_parts; /* nft_ruleset_parts: of the latest state, and of the table as it is */
@@ -145,6 +146,8 @@ err_t xfrm_kernel_return(struct xfrm_datapath *dp) MUST_USE;
 /* Where the configuration has a rules_file: for an agent that takes over before it knows a policy, and finds the rules gone. */
 err_t xfrm_rules_save(const struct xfrm_datapath *dp) MUST_USE;
 err_t xfrm_rules_load(struct xfrm_datapath *dp) MUST_USE;
+/* A digest of the chains, sets and counters in fresh. Rules can be replaced in place while it is the same. */
+uint64_t xfrm_rules_layout(const struct xfrm_datapath *dp);
 /* Commits the nftables rules unless the kernel has exactly those. A table that is not intact is recreated. */
 err_t xfrm_rules_update(struct xfrm_datapath *dp) MUST_USE;
 

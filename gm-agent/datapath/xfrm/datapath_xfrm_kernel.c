@@ -1,4 +1,6 @@
 /* datapath_xfrm_kernel.c - looks into the kernel's tables and makes them as planned. */
+#include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -274,14 +276,30 @@ static err_t make_anew(struct xfrm_datapath *dp)
     return E_OK;
 }
 
+uint64_t xfrm_rules_layout(const struct xfrm_datapath *dp)
+{
+    struct bytes left = {dp->fresh, dp->fresh_len};
+    uint64_t digest = DIGEST_START;
+    for (const struct nlmsghdr *message; (message = netlink_reply_next(&left)) != NULL;) {
+        const unsigned type = NFNL_MSG_TYPE(message->nlmsg_type);
+        if (type != NFT_MSG_NEWRULE && type != NFT_MSG_NEWSETELEM)
+            digest = digest_add(digest, message + 1, message->nlmsg_len - sizeof(*message));
+    }
+    return digest;
+}
+
 err_t xfrm_rules_update(struct xfrm_datapath *dp)
 {
     const uint64_t wanted = digest_add(DIGEST_START, dp->fresh, dp->fresh_len);
     const enum nft_table_state state = nft_table_check(&dp->table, dp->nft);
     err_t err = E_STALE;
-    if (state == NFT_TABLE_INTACT && wanted == dp->committed)
+    if (state == NFT_TABLE_INTACT && wanted == dp->committed) {
+        dp->table_made = true; /* Possibly by the previous run. */
+        dp->table_parts = dp->parts;
         return E_OK;
-    if (state == NFT_TABLE_INTACT && dp->parts == dp->table_parts)
+    }
+    if (state == NFT_TABLE_INTACT &&
+        (dp->parts == dp->table_parts || xfrm_rules_layout(dp) == dp->inherited_layout))
         err = nft_table_commit(&dp->table, dp->nft, (struct bytes){dp->ruleset, dp->ruleset_len},
                                dp->ruleset_seq, false);
     if (err != E_OK)
@@ -291,5 +309,9 @@ err_t xfrm_rules_update(struct xfrm_datapath *dp)
               err == E_OK ? "the nftables table was changed externally; restored"
                           : "the nftables table was changed externally and cannot be restored");
     dp->committed = err == E_OK ? wanted : 0;
+    if (err == E_OK) {
+        dp->table_parts = dp->parts;
+        dp->inherited_layout = 0;
+    }
     return err;
 }

@@ -12,6 +12,7 @@
 #include "base/file_save.h"
 #include "base/ignore.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
+#include "gm-agent/host/digest.h"
 
 static err_t set_lifetime(struct xfrm_datapath *dp, const struct xfrm_sa *sa)
 {
@@ -52,7 +53,8 @@ err_t xfrm_kernel_return(struct xfrm_datapath *dp)
     return err;
 }
 
-/* The rules as batches for the kernel, which are no secret. */
+/* The rules as batches for the kernel, which are no secret. The digest of the table follows them, so that the
+ * next agent need not recreate an intact table, which can lose a packet. Earlier releases wrote no digest. */
 struct kept_rules {
     uint32_t len, seq, fresh_len, fresh_seq;
 };
@@ -61,7 +63,8 @@ err_t xfrm_rules_save(const struct xfrm_datapath *dp)
 {
     const struct kept_rules head = {(uint32_t)dp->ruleset_len, dp->ruleset_seq, (uint32_t)dp->fresh_len,
                                     dp->fresh_seq};
-    size_t len = sizeof(head) + dp->ruleset_len + dp->fresh_len;
+    size_t len = sizeof(head) + dp->ruleset_len + dp->fresh_len + sizeof(struct nft_digest);
+    const struct nft_digest digest = dp->table.known ? dp->table.digest : (struct nft_digest){0};
     if (dp->config->rules_file[0] == '\0')
         return E_OK;
     uint8_t *all = malloc(len);
@@ -70,6 +73,7 @@ err_t xfrm_rules_save(const struct xfrm_datapath *dp)
     memcpy(all, &head, sizeof(head));
     memcpy(all + sizeof(head), dp->ruleset, dp->ruleset_len);
     memcpy(all + sizeof(head) + dp->ruleset_len, dp->fresh, dp->fresh_len);
+    memcpy(all + len - sizeof(digest), &digest, sizeof(digest));
     err_t err = file_save(dp->config->rules_file, (struct bytes){all, len}, NULL);
     free(all);
     return err;
@@ -81,8 +85,9 @@ static err_t take_rules(struct xfrm_datapath *dp, struct bytes all)
     if (all.len < sizeof(head))
         return E_CORRUPT;
     memcpy(&head, all.data, sizeof(head));
+    const size_t len = sizeof(head) + head.len + head.fresh_len;
     if (head.len > NFT_RULESET_MAX || head.fresh_len > NFT_RULESET_MAX ||
-        all.len != sizeof(head) + head.len + head.fresh_len)
+        (all.len != len && all.len != len + sizeof(struct nft_digest)))
         return E_CORRUPT;
     memcpy(dp->ruleset, all.data + sizeof(head), head.len);
     memcpy(dp->fresh, all.data + sizeof(head) + head.len, head.fresh_len);
@@ -90,12 +95,20 @@ static err_t take_rules(struct xfrm_datapath *dp, struct bytes all)
     dp->ruleset_seq = head.seq;
     dp->fresh_len = head.fresh_len;
     dp->fresh_seq = head.fresh_seq;
+    dp->committed = digest_add(DIGEST_START, dp->fresh, dp->fresh_len);
+    if (all.len == len) {
+        nft_table_adopt(&dp->table, dp->nft); /* The first policy replaces that release's rules. */
+    } else {
+        memcpy(&dp->table.digest, all.data + len, sizeof(dp->table.digest));
+        dp->table.known = true;
+        dp->inherited_layout = xfrm_rules_layout(dp);
+    }
     return E_OK;
 }
 
 err_t xfrm_rules_load(struct xfrm_datapath *dp)
 {
-    const size_t cap = sizeof(struct kept_rules) + 2 * NFT_RULESET_MAX;
+    const size_t cap = sizeof(struct kept_rules) + 2 * NFT_RULESET_MAX + sizeof(struct nft_digest);
     size_t len = 0;
     if (dp->config->rules_file[0] == '\0')
         return E_NOT_FOUND;

@@ -187,20 +187,30 @@ static void a_changed_policy_replaces_the_old_one(void **state)
 /* As a killed agent leaves it: the next one finds it and changes nothing. */
 static void a_restart_takes_over(void **state)
 {
+    static const char listing[] = "ip -o xfrm policy; nft -a list table ip quorate_gdoi0 | grep ^table";
     char before[OUTPUT_MAX];
     (void)state;
     no_keys();
+    snprintf(config.rules_file, sizeof(config.rules_file), "/run/quorate-rules-%d", (int)getpid());
     open_it();
     apply_ok();
-    memcpy(before, run("ip -o xfrm policy"), sizeof(before));
+    memcpy(before, run(listing), sizeof(before));
     struct datapath *killed = dp;
     open_it();
     apply_ok();
-    assert_string_equal(run("ip -o xfrm policy"), before);
+    assert_string_equal(run(listing), before);
+    struct datapath *second = dp;
+    f.selectors[0] = fixture_selector("172.16.0.0/12", "172.16.0.0/12");
+    open_it();
+    apply_ok(); /* Other rules do not need another table either. */
+    assert_non_null(strstr(run(listing), strstr(before, "table ip")));
+    second->keep = true;
+    second->ops->close(second);
     assert_true(has("nft list ruleset", "counter name \"no_policy\" drop"));
     killed->ops->close(killed); /* only for its memory; it takes all away, which the other one restores */
     apply_ok();
     assert_true(has("ip xfrm policy; nft list ruleset", "counter name \"no_policy\" drop"));
+    assert_int_equal(unlink(config.rules_file), 0);
 }
 
 /* Either the kernel has ESP and takes the keys, or it has none and everything protected is dropped. */
