@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/event.h"
+#include "base/ignore.h"
 #include "gm-agent/datapath/backend_choice.h"
 #include "gm-agent/datapath/guard/guard.h"
 #include "gm-agent/datapath/policy_build.h"
@@ -190,7 +191,7 @@ static err_t apply(struct reconciler *r, struct datapath_state *state, struct re
 {
     if (backend_goes_first(r, state)) {
         policy_build(&r->rules, state, r->config);
-        (void)apply_backend(r, state, outcome); /* An error recurs below. */
+        IGNORE(apply_backend(r, state, outcome)); /* An error recurs below. */
     }
     r->sends_clear = state->direction == DATAPATH_RECEIVE_ONLY;
     r->closed = state->closed;
