@@ -363,7 +363,9 @@ change_router() {
     rule-iif) add_rule 100 'iif lan0' ;;
     rule-mark) add_rule 100 'fwmark 0x20/0x20' ;;
     rule-port) add_rule 100 'ipproto 17 dport 7002' ;;
-    esac && return_routes 2 | ip_batch core
+    esac || return
+    # After a failover, rekeys must still reach a member whose identity is the first uplink's address.
+    { return_routes 2; ! is routing failover || echo "route add $net.1.2 via $net.2.2"; } | ip_batch core
 }
 
 remove_router() {
