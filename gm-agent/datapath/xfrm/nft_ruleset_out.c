@@ -68,7 +68,7 @@ void nft_rules_pair_map(struct nft_batch *b, const struct xfrm_site *site)
     for (uint32_t len = pair_len(b); len < map.data_len; len += 4)
         map.data_type = map.data_type << TYPE_BITS | TYPE_MARK;
     nft_map_new(b, &map);
-    if (!nft_ruleset_notes_arrivals(site))
+    if (is_ipv6(b) || !nft_ruleset_notes_arrivals(site))
         return;
     map.name = arrival_map;
     map.id++;
@@ -146,11 +146,12 @@ static void load_arrival(struct nft_batch *b, uint32_t number)
     nft_immediate(b, field_reg(b, FIELD_PRIORITY), &number, sizeof(number));
 }
 
-/* In a VRF, only the forward hook knows the real input interface. It notes the addresses that came through it. */
+/* In a VRF, IPv4 rules see the real input interface, but postrouting does not. The forward hook therefore notes the
+ * addresses that came through it. */
 static void rule_condition(struct nft_batch *b, const struct xfrm_site *site, uint32_t number)
 {
     const struct esp_condition *condition = &site->routing.conditions[number];
-    const bool noted = nft_ruleset_notes_arrivals(site) && condition->iif[0] != '\0' &&
+    const bool noted = !is_ipv6(b) && nft_ruleset_notes_arrivals(site) && condition->iif[0] != '\0' &&
                        strcmp(condition->iif, site->vrf) != 0;
     if (noted) {
         nft_rule_begin(b, nft_arrival_chain);
