@@ -77,7 +77,7 @@ held 1
 gm1 ip xfrm policy delete $all dev wan1 dir out
 unguard 1
 ip -n q-gm1 route replace 192.168.14.0/24 via 10.2.13.1
-check "trap: by an uplink without a policy of its own packets leave in clear" [ "$(seen wan gm1b "$to_site2" try_ping)" -gt 0 ]
+check "without that uplink's policy and the guard, the backup guard stops cleartext" [ "$(seen wan gm1b "$to_site2" try_ping)" = 0 ]
 let_go 1 "$rules" "$policies"
 check "with it none does" [ "$(seen wan gm1b "$to_site2" try_ping)" = 0 ]
 check "and packets pass as ESP" pings 1 2
@@ -102,7 +102,7 @@ inject() { netlab_in wan ping -q -c 3 -i 0.2 -W 1 -I 192.168.13.77 "$(host 2)"; 
 reached() { seen h2 eth0 'src host 192.168.13.77' inject; }
 held 2
 unguard 2
-check "trap: without the rule clear packets from the WAN reach the host" [ "$(reached)" -gt 0 ]
+check "without the guard, the backup guard stops cleartext from the WAN" [ "$(reached)" = 0 ]
 let_go 2 "$rules"
 check "clear packets from the WAN are stopped again" [ "$(reached)" = 0 ]
 check "by the rule, which counts them" counter_above 2 not_ipsec 2
@@ -114,7 +114,7 @@ heard() { gm1 nft list chain ip watch in | grep -o 'packets [0-9]*' | cut -d' ' 
 ask() { netlab_in ks1 ksctl rekey G1; }
 heard_more() { [ "$(heard)" -gt "$1" ]; }
 held 1
-gm1 ip xfrm policy delete src 0.0.0.0/0 dst 10.1.11.2 proto 17 dport 4500 dev wan0 dir out
+gm1 ip xfrm policy deleteall dst 10.1.11.2/32 dir out
 check "trap: without its exception IKE is encrypted" [ "$(seen wan gm1 'ip proto 50' udp_from gm1 10.1.11.2 4500)" = 1 ]
 let_go 1 "$policies"
 check "with them it says it in clear" [ "$(seen wan gm1 'udp dst port 4500' udp_from gm1 10.1.11.2 4500)" -ge 1 ]
