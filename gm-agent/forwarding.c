@@ -1,5 +1,6 @@
 #include "gm-agent/forwarding.h"
 
+#include <dirent.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,27 +10,60 @@
 #include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/host/digest.h"
 
+/* The records in these tables are IPv4 host routes, for both families. */
+enum {
+    INSTANCE_TABLE = 0x46ffff04, /* The instances for which "close" has failed. */
+    GLOBAL_TABLE = 0x46ffff06,   /* The families whose global setting was 1. */
+    SETTING_PATH_MAX = 96,
+};
+
 static const struct family {
     uint8_t number;
-    uint32_t table; /* Holds the records, which are IPv4 host routes for both families. */
-    const char *setting, *off, *disabled_by_close;
+    const char *directory, *setting, *off, *disabled_by_close;
 } families[] = {
-    {AF_INET, 0x46ffff04, "/proc/sys/net/ipv4/ip_forward",
+    {AF_INET, "/proc/sys/net/ipv4/conf", "/proc/sys/net/ipv4/ip_forward",
      "net.ipv4.ip_forward is 0, so LAN traffic is not forwarded",
      "net.ipv4.ip_forward is 0, because gm-agent close failed for an instance"},
-    {AF_INET6, 0x46ffff06, "/proc/sys/net/ipv6/conf/all/forwarding",
+    {AF_INET6, "/proc/sys/net/ipv6/conf", "/proc/sys/net/ipv6/conf/all/forwarding",
      "net.ipv6.conf.all.forwarding is 0, so IPv6 LAN traffic is not forwarded",
      "net.ipv6.conf.all.forwarding is 0, because gm-agent close failed for an instance"},
 };
+static const struct family *const ipv4 = &families[0];
+
+/* An interface is recorded, by index, only if restoring the global setting would not restore its value. */
+static const struct interface_setting {
+    const struct family *family;
+    const char *name;
+    bool follows_global; /* Enabling the global setting enables this one. */
+    uint32_t tables[2];  /* For the values 0 and 1. */
+} interface_settings[] = {
+    {&families[0], "forwarding", true, {0x46ffff10, 0x46ffff11}},
+    {&families[1], "forwarding", true, {0x46ffff12, 0x46ffff13}},
+    {&families[1], "force_forwarding", false, {0x46ffff14, 0x46ffff15}},
+};
+
+/* The first character of the value, or 0 if it cannot be read. */
+static char get(const char *setting)
+{
+    char value = 0;
+    int fd = open(setting, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return 0;
+    if (read(fd, &value, 1) != 1)
+        value = 0;
+    close(fd);
+    return value;
+}
 
 static bool is_off(const char *setting)
 {
-    char value = '1';
-    int fd = open(setting, O_RDONLY | O_CLOEXEC);
-    bool off = fd >= 0 && read(fd, &value, 1) == 1 && value == '0';
-    if (fd >= 0)
-        close(fd);
-    return off;
+    return get(setting) == '0';
+}
+
+static bool is_on(const char *setting)
+{
+    const char value = get(setting);
+    return value != 0 && value != '0';
 }
 
 static err_t set(const char *setting, bool on)
@@ -42,50 +76,164 @@ static err_t set(const char *setting, bool on)
     return err;
 }
 
-/* Only the file name counts, so the command may be run from any directory. */
-static struct prefix record_of(const char *config_path)
+static const char *path_of(char out[SETTING_PATH_MAX], const struct family *family, const char *interface,
+                           const char *name)
 {
-    const char *slash = strrchr(config_path, '/'), *name = slash != NULL ? slash + 1 : config_path;
-    const uint64_t digest = digest_add(DIGEST_START, name, strlen(name));
+    snprintf(out, SETTING_PATH_MAX, "%s/%.*s/%s", family->directory, IF_NAMESIZE, interface, name);
+    return out;
+}
+
+static struct prefix record_of_number(uint32_t number)
+{
     struct prefix record = {.addr.family = AF_INET, .bits = 32};
-    memcpy(record.addr.bytes, &digest, 4);
+    memcpy(record.addr.bytes, &number, sizeof(number));
     return record;
 }
 
-static bool is_recorded(struct netlink_socket *route, const struct family *family)
+/* Only the file name counts, so the command may be run from any directory. */
+static uint32_t instance_of(const char *config_path)
 {
-    return route != NULL && netlink_table_leads_by(route, family->table, 0);
+    const char *slash = strrchr(config_path, '/'), *name = slash != NULL ? slash + 1 : config_path;
+    return (uint32_t)digest_add(DIGEST_START, name, strlen(name));
+}
+
+/* Closing matters more than the record, so errors are ignored and route may be NULL. */
+static void add_record(struct netlink_socket *route, uint32_t table, uint32_t number)
+{
+    const struct prefix record = record_of_number(number);
+    if (route != NULL)
+        IGNORE(netlink_table_throw(route, table, &record, true));
+}
+
+/* Returns true if the record existed. */
+static bool delete_record(struct netlink_socket *route, uint32_t table, uint32_t number)
+{
+    const struct prefix record = record_of_number(number);
+    return netlink_table_throw(route, table, &record, false) == E_OK;
+}
+
+static bool has_failed_instance(struct netlink_socket *route)
+{
+    return route != NULL && netlink_table_leads_by(route, INSTANCE_TABLE, 0);
+}
+
+/* Includes "default", which new interfaces inherit; its index is 0. Returns NULL at the end. */
+static const char *next_interface(DIR *directory)
+{
+    for (const struct dirent *entry = readdir(directory); entry != NULL; entry = readdir(directory))
+        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
+            strcmp(entry->d_name, "all") != 0)
+            return entry->d_name;
+    return NULL;
+}
+
+static bool find_index(struct netlink_socket *route, const char *interface, uint32_t *out)
+{
+    struct link_info link = {0};
+    const bool found = route != NULL && (strcmp(interface, "default") == 0 ||
+                                         netlink_link_info(route, interface, &link) == E_OK);
+    *out = link.index;
+    return found;
+}
+
+static void record_interfaces(struct netlink_socket *route, const struct interface_setting *setting)
+{
+    const bool implied = setting->follows_global && is_on(setting->family->setting);
+    DIR *directory = opendir(setting->family->directory);
+    if (directory == NULL)
+        return;
+    for (const char *name = next_interface(directory); name != NULL; name = next_interface(directory)) {
+        char path[SETTING_PATH_MAX];
+        uint32_t index;
+        const bool on = is_on(path_of(path, setting->family, name, setting->name));
+        if (on != implied && find_index(route, name, &index))
+            add_record(route, setting->tables[on], index);
+    }
+    closedir(directory);
+}
+
+/* Writing 0 to ip_forward does not reach the interfaces if it is 0 already. */
+static err_t disable_interfaces(const struct interface_setting *setting)
+{
+    err_t first = E_OK;
+    DIR *directory = opendir(setting->family->directory);
+    if (directory == NULL)
+        return setting->family != ipv4 && access(setting->family->directory, F_OK) != 0 ? E_OK : E_IO;
+    for (const char *name = next_interface(directory); name != NULL; name = next_interface(directory)) {
+        char path[SETTING_PATH_MAX];
+        const err_t err =
+            is_off(path_of(path, setting->family, name, setting->name)) ? E_OK : set(path, false);
+        if (first == E_OK && err != E_NOT_FOUND)
+            first = err;
+    }
+    closedir(directory);
+    return first;
+}
+
+/* Returns true if it has enabled the setting for an interface. */
+static bool restore_interfaces(struct netlink_socket *route, const struct interface_setting *setting, bool on)
+{
+    bool enabled = false;
+    DIR *directory = opendir(setting->family->directory);
+    if (directory == NULL)
+        return false;
+    for (const char *name = next_interface(directory); name != NULL; name = next_interface(directory)) {
+        char path[SETTING_PATH_MAX];
+        uint32_t index;
+        if (find_index(route, name, &index) && delete_record(route, setting->tables[on], index) &&
+            set(path_of(path, setting->family, name, setting->name), on) == E_OK)
+            enabled = on;
+    }
+    closedir(directory);
+    IGNORE(netlink_table_flush_throws(route, AF_INET, setting->tables[on])); /* Of deleted interfaces. */
+    return enabled;
 }
 
 err_t forwarding_disable(const char *config_path)
 {
-    const struct prefix record = record_of(config_path);
     struct netlink_socket *route = NULL;
     err_t first = E_OK;
-    IGNORE(netlink_socket_open(&route, NETLINK_ROUTE, 0)); /* Closing matters more than the record. */
+    IGNORE(netlink_socket_open(&route, NETLINK_ROUTE, 0));
+    add_record(route, INSTANCE_TABLE, instance_of(config_path));
+    for (size_t i = 0; i < ARRAY_LEN(interface_settings); i++)
+        record_interfaces(route, &interface_settings[i]);
     for (const struct family *family = families; family < families + ARRAY_LEN(families); family++) {
-        if (route != NULL && (!is_off(family->setting) || is_recorded(route, family)))
-            IGNORE(netlink_table_throw(route, family->table, &record, true));
-        err_t err = set(family->setting, false);
-        if (first == E_OK && (err != E_NOT_FOUND || family->number == AF_INET))
+        if (is_on(family->setting))
+            add_record(route, GLOBAL_TABLE, family->number);
+        const err_t err = set(family->setting, false);
+        if (first == E_OK && (err != E_NOT_FOUND || family == ipv4))
             first = err;
+    }
+    for (size_t i = 0; i < ARRAY_LEN(interface_settings); i++) {
+        const err_t err = disable_interfaces(&interface_settings[i]);
+        first = first == E_OK ? err : first;
     }
     netlink_socket_close(route);
     return first;
 }
 
+static bool restore_settings(struct netlink_socket *route)
+{
+    bool enabled = false;
+    for (const struct family *family = families; family < families + ARRAY_LEN(families); family++)
+        if (delete_record(route, GLOBAL_TABLE, family->number))
+            enabled = set(family->setting, true) == E_OK || enabled;
+    for (size_t i = 0; i < ARRAY_LEN(interface_settings); i++) {
+        restore_interfaces(route, &interface_settings[i], false);
+        enabled = restore_interfaces(route, &interface_settings[i], true) || enabled;
+    }
+    return enabled;
+}
+
 bool forwarding_restore(const char *config_path)
 {
-    const struct prefix record = record_of(config_path);
     struct netlink_socket *route = NULL;
-    bool restored = false;
     if (netlink_socket_open(&route, NETLINK_ROUTE, 0) != E_OK)
         return false;
-    for (const struct family *family = families; family < families + ARRAY_LEN(families); family++)
-        if (netlink_table_throw(route, family->table, &record, false) == E_OK && !is_recorded(route, family))
-            restored = set(family->setting, true) == E_OK || restored;
+    const bool enabled = delete_record(route, INSTANCE_TABLE, instance_of(config_path)) &&
+                         !has_failed_instance(route) && restore_settings(route);
     netlink_socket_close(route);
-    return restored;
+    return enabled;
 }
 
 static bool protects(const struct datapath_state *state, uint8_t family)
@@ -102,29 +250,82 @@ static bool strands_lans(const struct topology *topology, const struct family *f
     bool used = false;
     for (size_t i = 0; i < topology->address_count; i++) {
         const struct topology_link *link = &topology->links[topology->addresses[i].link];
-        char setting[64];
+        char path[SETTING_PATH_MAX];
         if (link->role != LINK_LAN || topology->addresses[i].local.family != family->number)
             continue;
-        snprintf(setting, sizeof(setting), "/proc/sys/net/ipv4/conf/%s/forwarding", link->name);
-        if (!is_off(family->number == AF_INET ? setting : family->setting))
+        if (!is_off(family == ipv4 ? path_of(path, family, link->name, "forwarding") : family->setting))
             return false;
         used = true;
     }
     return used;
 }
 
-const char *forwarding_fault(const struct datapath_state *state)
+static const char *lan_fault(const struct topology *topology, const struct family *family)
 {
-    for (const struct family *family = families; family < families + ARRAY_LEN(families); family++) {
-        struct netlink_socket *route = NULL;
-        if (!protects(state, family->number) || !strands_lans(state->topology, family))
+    struct netlink_socket *route = NULL;
+    if (!strands_lans(topology, family))
+        return NULL;
+    if (!is_off(family->setting))
+        return "net.ipv4.conf.*.forwarding is 0 on every LAN interface";
+    IGNORE(netlink_socket_open(&route, NETLINK_ROUTE, 0));
+    const char *why = has_failed_instance(route) ? family->disabled_by_close : family->off;
+    netlink_socket_close(route);
+    return why;
+}
+
+static bool a_lan_forwards_ipv4(const struct topology *topology)
+{
+    char path[SETTING_PATH_MAX];
+    for (size_t i = 0; i < topology->link_count; i++)
+        if (topology->links[i].role == LINK_LAN &&
+            is_on(path_of(path, ipv4, topology->links[i].name, "forwarding")))
+            return true;
+    return false;
+}
+
+/* Decrypted packets enter through the TUN device. IPv6 needs only the global setting. */
+static const char *repair_tun(const struct topology *topology, const char *tun)
+{
+    char path[SETTING_PATH_MAX];
+    if (!is_off(path_of(path, ipv4, tun, "forwarding")) || !a_lan_forwards_ipv4(topology) ||
+        set(path, true) == E_OK)
+        return NULL;
+    return "net.ipv4.conf.*.forwarding is 0 on the TUN device, and the agent cannot change it";
+}
+
+/* IPv6 has no disable_xfrm setting. */
+static const char *xfrm_fault(const struct topology *topology)
+{
+    static const char disabled[] =
+        "net.ipv4.conf.*.disable_xfrm is 1 for an uplink, so the kernel does not encrypt";
+    char path[SETTING_PATH_MAX];
+    if (is_on(path_of(path, ipv4, "all", "disable_xfrm")))
+        return disabled;
+    for (size_t i = 0; i < topology->link_count; i++) {
+        const struct topology_link *link = &topology->links[i];
+        if (link->role != LINK_WAN && !(topology_is_uplink(link) && link->has_default))
             continue;
-        if (!is_off(family->setting))
-            return "net.ipv4.conf.*.forwarding is 0 on every LAN interface";
-        IGNORE(netlink_socket_open(&route, NETLINK_ROUTE, 0));
-        const char *why = is_recorded(route, family) ? family->disabled_by_close : family->off;
-        netlink_socket_close(route);
-        return why;
+        if (is_on(path_of(path, ipv4, link->name, "disable_xfrm")))
+            return disabled;
+        if (link->role == LINK_WAN && is_off(path_of(path, ipv4, link->name, "forwarding")) &&
+            a_lan_forwards_ipv4(topology))
+            return "net.ipv4.conf.*.forwarding is 0 on an uplink, so decrypted traffic is not forwarded";
     }
     return NULL;
+}
+
+const char *forwarding_reconcile(const struct datapath_state *state, const struct gm_datapath_config *config)
+{
+    const char *why = NULL;
+    for (const struct family *family = families; family < families + ARRAY_LEN(families) && why == NULL;
+         family++) {
+        if (!protects(state, family->number))
+            continue;
+        why = lan_fault(state->topology, family);
+        if (why == NULL && config->backend == GM_BACKEND_XFRM && family == ipv4)
+            why = xfrm_fault(state->topology);
+        if (why == NULL && config->backend == GM_BACKEND_USER && family == ipv4)
+            why = repair_tun(state->topology, config->tun);
+    }
+    return why;
 }

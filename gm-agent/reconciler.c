@@ -203,7 +203,7 @@ static err_t apply(struct reconciler *r, struct datapath_state *state, struct re
     if (r->guard == NULL)
         return err;
     if (err == E_OK)
-        outcome->obstacle = forwarding_fault(state);
+        outcome->obstacle = forwarding_reconcile(state, r->config);
     r->sweeps = guard_sweep_flows(r->guard, &outcome->obstacle) == E_AGAIN;
     if (r->read_err == E_OK)
         return err;

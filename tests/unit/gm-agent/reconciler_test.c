@@ -228,6 +228,56 @@ static void forwarding_returns_when_every_instance_is_closed(void **state)
     assert_non_null(strstr(reconciler_apply(reconciler, &wanted).obstacle, "is not forwarded"));
 }
 
+/* The names of the forwarding settings that are 1. */
+static void list_forwarding(char out[LISTING_MAX])
+{
+    FILE *pipe = popen("grep -l 1 /proc/sys/net/ipv[46]/conf/*/*forwarding", "r");
+    assert_non_null(pipe);
+    out[fread(out, 1, LISTING_MAX - 1, pipe)] = '\0';
+    pclose(pipe);
+}
+
+static void forwarding_is_disabled_and_restored_per_interface(void **state)
+{
+    static const char *const setups[] = {
+        "sysctl -qw net.ipv4.conf.far0.forwarding=0",
+        "sysctl -qw net.ipv4.ip_forward=0 net.ipv4.conf.lan0.forwarding=1 net.ipv4.conf.default.forwarding=1 "
+        "&& "
+        "sysctl -qew net.ipv6.conf.lan0.force_forwarding=1 net.ipv6.conf.wan0.forwarding=1",
+    };
+    char before[LISTING_MAX], after[LISTING_MAX];
+    start(GM_BACKEND_XFRM);
+    for (size_t i = 0; i < ARRAY_LEN(setups); i++) {
+        run("%s", setups[i]);
+        list_forwarding(before);
+        assert_ok(forwarding_disable("a.conf"));
+        assert_ok(forwarding_disable("a.conf"));
+        list_forwarding(after);
+        assert_string_equal(after, "");
+        assert_true(forwarding_restore("a.conf"));
+        list_forwarding(after);
+        assert_string_equal(after, before);
+    }
+    stop(state);
+}
+
+static void settings_that_stop_protected_traffic_are_repaired_or_reported(void **state)
+{
+    start(GM_BACKEND_USER);
+    run("sysctl -qw net.ipv4.conf.gdoi0.forwarding=0");
+    assert_null(reconciler_apply(reconciler, &wanted).obstacle);
+    run("test $(sysctl -n net.ipv4.conf.gdoi0.forwarding) = 1 && sysctl -qw net.ipv4.ip_forward=0");
+    assert_non_null(reconciler_apply(reconciler, &wanted).obstacle);
+    run("test $(sysctl -n net.ipv4.conf.gdoi0.forwarding) = 0");
+    stop(state);
+    start(GM_BACKEND_XFRM);
+    run("sysctl -qw net.ipv4.conf.wan0.disable_xfrm=1");
+    assert_non_null(strstr(reconciler_apply(reconciler, &wanted).obstacle, "disable_xfrm"));
+    run("sysctl -qw net.ipv4.conf.wan0.disable_xfrm=0 net.ipv4.conf.wan0.forwarding=0");
+    assert_non_null(strstr(reconciler_apply(reconciler, &wanted).obstacle, "forwarding is 0 on an uplink"));
+    stop(state);
+}
+
 static void close_trusts_no_saved_ruleset(void **state)
 {
     static const char is_open[] = "nft list set " GUARD " open | grep -q elements";
@@ -282,6 +332,8 @@ int main(void)
         cmocka_unit_test_teardown(lost_notifications_still_cause_a_repair, stop),
         cmocka_unit_test_teardown(sender_ids_end_with_their_backend, stop),
         cmocka_unit_test_teardown(forwarding_returns_when_every_instance_is_closed, stop),
+        cmocka_unit_test_teardown(forwarding_is_disabled_and_restored_per_interface, stop),
+        cmocka_unit_test_teardown(settings_that_stop_protected_traffic_are_repaired_or_reported, stop),
         cmocka_unit_test_teardown(close_trusts_no_saved_ruleset, stop),
         cmocka_unit_test(failures_and_route_churn_are_throttled),
     };
