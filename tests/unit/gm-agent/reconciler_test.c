@@ -134,8 +134,8 @@ static void the_guard_is_compared_by_content(void **state)
         "nft add element " GUARD " inside '{ wan0 }'",
         "nft delete element " GUARD " inside '{ lan0 }'",
         "nft delete table ip6 quorate_gdoi0_guard",
-        "saved=$(nft list ruleset | sed s/192.168/172.16/g) && nft flush ruleset && echo \"$saved\" | nft -f "
-        "-",
+        ("saved=$(nft list ruleset | sed s/192.168/172.16/g) && nft flush ruleset && "
+         "echo \"$saved\" | nft -f -"),
     };
     (void)state;
     start(GM_BACKEND_XFRM);
