@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/file_read.h"
@@ -25,20 +26,43 @@ const char *state_file_load(struct learned *out, struct gm_config *config)
     return why;
 }
 
-/* The mark is a separate file, because older agents reject a state file with additional fields. */
+/* The mark is a separate file, because older agents reject a state file with additional fields. It holds the
+ * state file's modification time, so it becomes invalid when an older agent rewrites that file after a rollback. */
 #define MARK_SUFFIX ".upgraded"
+
+enum { STAMP_MAX = 48 };
+
+static bool read_stamp(const char *path, char out[STAMP_MAX])
+{
+    struct stat status;
+    if (stat(path, &status) != 0)
+        return false;
+    snprintf(out, STAMP_MAX, "%lld.%09ld\n", (long long)status.st_mtim.tv_sec, (long)status.st_mtim.tv_nsec);
+    return true;
+}
 
 err_t state_file_save(const struct gm_config *config, struct bytes content)
 {
-    char mark[sizeof(config->state_file) + sizeof(MARK_SUFFIX)];
+    char mark[sizeof(config->state_file) + sizeof(MARK_SUFFIX)], stamp[STAMP_MAX];
     snprintf(mark, sizeof(mark), "%s" MARK_SUFFIX, config->state_file);
     err_t err = file_save(config->state_file, content, NULL);
-    return err == E_OK && access(mark, F_OK) != 0 ? file_save(mark, bytes_of_text(""), NULL) : err;
+    if (err != E_OK)
+        return err;
+    return read_stamp(config->state_file, stamp) ? file_save(mark, bytes_of_text(stamp), NULL) : E_IO;
 }
 
 bool state_file_is_older(const struct gm_config *config)
 {
-    char mark[sizeof(config->state_file) + sizeof(MARK_SUFFIX)];
+    char mark[sizeof(config->state_file) + sizeof(MARK_SUFFIX)], stamp[STAMP_MAX];
+    uint8_t marked[STAMP_MAX];
+    size_t len = 0;
     snprintf(mark, sizeof(mark), "%s" MARK_SUFFIX, config->state_file);
-    return access(config->state_file, F_OK) == 0 && access(mark, F_OK) != 0;
+    if (!read_stamp(config->state_file, stamp))
+        return false;
+    int fd = open(mark, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    if (fd < 0)
+        return true;
+    const err_t err = file_read(fd, marked, sizeof(marked), &len);
+    close(fd);
+    return err != E_OK || !bytes_equal((struct bytes){marked, len}, bytes_of_text(stamp));
 }

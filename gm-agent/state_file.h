@@ -9,7 +9,7 @@
 const char *state_file_load(struct learned *out, struct gm_config *config);
 /* Blocks. Errors are those of file_save, with errno. */
 err_t state_file_save(const struct gm_config *config, struct bytes content) MUST_USE;
-/* True if the file exists and only release f5960a88 has written it. */
+/* True if the file exists and release f5960a88 was the last to write it. */
 bool state_file_is_older(const struct gm_config *config);
 
 #endif

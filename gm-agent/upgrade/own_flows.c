@@ -99,7 +99,7 @@ static void on_udp(struct flow_reader *reader, struct selector socket, unsigned 
         report(reader, OWN_FLOW_SERVICE, "client socket", socket, false);
     } else if (client && reader->has_wireguard) {
         report(reader, OWN_FLOW_PEERING, "socket that WireGuard may use", socket, false);
-    } else if (!client) {
+    } else if (!client || socket.src.bits != 0) { /* Clients rarely bind to an address. */
         report(reader, OWN_FLOW_SERVICE, "service", socket, false);
     }
 }
@@ -242,6 +242,28 @@ static bool read_tunnels(struct flow_reader *reader)
     return err == E_OK;
 }
 
+static void report_resolver(struct flow_reader *reader, struct prefix server)
+{
+    report(reader, OWN_FLOW_RESOLVER, "name resolution",
+           (struct selector){{.addr.family = server.addr.family}, server, IPPROTO_UDP, .dst_port = DNS_PORT},
+           false);
+}
+
+/* A local resolver may query any server. The stub of systemd-resolved lists its servers in another file. */
+static void on_name_server(struct flow_reader *reader, struct prefix server)
+{
+    static const struct prefix loopback4 = {{AF_INET, {127}}, 8}, loopback6 = {{AF_INET6, {[15] = 1}}, 128};
+    static const struct prefix stub = {{AF_INET, {127, 0, 0, 53}}, 32};
+    if (prefix_has(&stub, &server.addr))
+        return;
+    if (prefix_has(&loopback4, &server.addr) || prefix_has(&loopback6, &server.addr)) {
+        report_resolver(reader, (struct prefix){.addr.family = AF_INET});
+        report_resolver(reader, (struct prefix){.addr.family = AF_INET6});
+    } else {
+        report_resolver(reader, server);
+    }
+}
+
 static void read_resolvers(struct flow_reader *reader, const char *path)
 {
     char line[TEXT_LINE_MAX], text[ADDR_TEXT_MAX];
@@ -251,10 +273,7 @@ static void read_resolvers(struct flow_reader *reader, const char *path)
         return;
     while (fgets(line, sizeof(line), file) != NULL)
         if (sscanf(line, "nameserver %63s", text) == 1 && addr_parse(&server, text) == E_OK)
-            report(reader, OWN_FLOW_RESOLVER, "name resolution",
-                   (struct selector){
-                       {.addr.family = server.family}, prefix_of(server), IPPROTO_UDP, .dst_port = DNS_PORT},
-                   false);
+            on_name_server(reader, prefix_of(server));
     fclose(file);
 }
 

@@ -60,6 +60,7 @@ check "the resolver gets a notice" reports '^upgrade: name resolution \(udp host
 
 for port in 22 2222 2223 2224; do serve gm1 tcp 0.0.0.0 $port; done
 serve gm1 udp 0.0.0.0 3784
+serve gm1 udp 10.1.13.2 60001
 serve wan tcp 10.1.13.1 179
 serve wan udp 10.1.13.1 53
 serve h2 udp 0.0.0.0 500
@@ -87,6 +88,7 @@ for line in \
     ' warning: BFD session \(udp host 10.1.13.2 any port = 3784\)' \
     ' warning: tunnel vx0 \(udp host 10.1.13.2 host 10.1.14.2 port = 4789\)' \
     ': service \(tcp host 10.1.13.2 port = 2224 any\)' \
+    ': service \(udp host 10.1.13.2 port = 60001 any\)' \
     ': .*uplink address 10.1.13.2' ': .*ports 500, 848 and 4500' ': .*192.168.8.0/24 on the unlisted uplink lte0' \
     ': denied traffic \(tcp any any port = 8080\)'; do
     check "upgrade$line" reports "^upgrade$line"
@@ -99,6 +101,10 @@ sed 's/^servers = ( /&"ks.test", /' "$dir/gm1.conf" > "$dir/named.conf"
 chmod 600 "$dir/named.conf"
 run_check "$dir/named.conf"
 check "the resolver holds the restart if a key server has a name" reports '^upgrade warning: name resolution for the key servers'
+echo 'nameserver 127.0.0.1' > "$dir/resolv.conf"
+run_check "$dir/named.conf"
+check "so does a local resolver" reports '^upgrade warning: name resolution .*10.1.13.2 any port = 53'
+echo 'nameserver 10.1.13.1' > "$dir/resolv.conf"
 
 sed -n '/^groups/,$p; /^psk/p' "$dir/ksd1.conf" | sed "s|policy = (|&$group,|" > "$dir/groups.conf"
 chmod 600 "$dir/groups.conf"
@@ -120,4 +126,7 @@ check "the running new agent gets no notice" has_no_notice
 netlab_wait 10 test -e "$dir/gm1.sock.state.upgraded"
 netlab_stop gm1
 check "nor does the stopped one" has_no_notice
+cp "$dir/gm1.sock.state" "$dir/rewritten" && mv "$dir/rewritten" "$dir/gm1.sock.state" # As the release does when it starts.
+run_check
+check "after a rollback, the notices return" reports '^upgrade: service'
 e2e_end
