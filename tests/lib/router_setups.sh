@@ -317,7 +317,9 @@ queue_commands() {
 }
 
 start_multicast_routes() {
-    local out=192.168.1.10,239.1.1.1 in=192.168.203.10,239.1.1.2 n=$((active - 1))
+    local out=192.168.1.10,239.1.1.1 in=192.168.203.10,239.1.1.2 n=$((active - 1)) name
+    # Multicast forwarding keeps the checksum state that connection tracking computes, and a veth passes it to the receiver.
+    for name in router far; do run_in $name sysctl -qw net.netfilter.nf_conntrack_checksum=0; done
     netlab_start "${world}mroute-router" "${world}router" mroute "$out,lan0,wan$n" "$in,wan$n,lan0"
     netlab_start "${world}mroute-core" "${world}core" mroute "$out,up$n,far" "$in,far,up$n"
     netlab_start "${world}mroute-far" "${world}far" mroute "$out,wan0,lan0" "$in,lan0,wan0"

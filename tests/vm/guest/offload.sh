@@ -1,6 +1,7 @@
 # shellcheck shell=bash
 # offload.sh - a flowtable does not carry protected connections past the agent. Site 1 uses xfrm and site 2 uses user.
 # The interfaces are bridges, because the kernel then keeps offloaded connections even when routes change.
+# shellcheck source=tests/vm/guest/lib.sh
 . /suite/lib.sh
 
 netlab_up 2 1

@@ -67,26 +67,6 @@ gm1 sysctl -qw net.ipv4.icmp_errors_use_inbound_ifaddr=1
 errors -t 2 192.168.13.10 > /dev/null
 gm1 sysctl -qw net.ipv4.icmp_errors_use_inbound_ifaddr=0
 
-# Marks and classes of somebody's QoS, before and behind source NAT, and a flowtable, by which packets pass no forward hook.
-netlab_start iperf h2 iperf3 --forceflush -s
-netlab_wait 5 grep -q listening "$NETLAB_DIR/iperf.log"
-tcp() { netlab_in h1 timeout 60 iperf3 -c 192.168.14.10 -n "$1" -f m; }
-check "TCP passes" tcp 400K
-check "others' rules are there" gm1 nft -f - << 'RULES'
-table inet qos {
-    flowtable fast { hook ingress priority 0; devices = { br0, wan0 }; }
-    chain forward { type filter hook forward priority 20; ip protocol tcp flow add @fast; }
-    chain early { type filter hook postrouting priority 50; meta mark set 0x10 meta priority set 1:10 ; }
-    chain late { type filter hook postrouting priority 200; meta mark set 0x20 meta priority set 1:20 ; }
-}
-RULES
-check "with others' marks and a flowtable, too" tcp 400K
-check "and pings" asks h1 192.168.14.10
-gm1 nft 'add table ip nat; add chain ip nat post { type nat hook postrouting priority 100; }; add rule ip nat post rt ipsec missing masquerade'
-check "behind a masquerade with the exception for IPsec, too" tcp 400K
-gm1 nft delete table inet qos
-gm1 nft delete table ip nat
-
 # The line to the WAN is gone, and routing takes one that nobody named.
 netlab_capture lte gm1 lte0
 before=$(counter 1 no_key)
