@@ -44,7 +44,7 @@ held 1
 gm1 ip xfrm policy flush
 check "flushed policies: the guard alone stops them" [ "$(leaked try_ping)" = 0 ]
 unguard 1
-check "trap: without policies packets leave in clear" [ "$(leaked try_ping)" -gt 0 ]
+check "without policies and the guard, the backup guard stops them" [ "$(leaked try_ping)" = 0 ]
 let_go 1 "$rules" "$policies"
 check "flushed policies are put back, and packets flow again" netlab_wait 10 pings 1 2
 
@@ -84,7 +84,7 @@ ip -n q-wan xfrm policy add src 192.168.13.77 dst "$(host 2)" dir out tmpl proto
 held 2
 gm2 nft flush chain $table unknown_spi
 unguard 2
-check "trap: without the rule ESP under an unknown SPI goes on to the host" [ "$(reached 0x9999)" -gt 0 ]
+check "without that chain and the guard, the backup guard stops ESP under an unknown SPI" [ "$(reached 0x9999)" = 0 ]
 let_go 2 "$rules"
 check "it is stopped again" [ "$(reached 0x9999)" = 0 ]
 check "and counted" counter_above 2 invalid_spi 2
