@@ -331,10 +331,27 @@ static void note_default(struct topology *t, const struct nlmsghdr *message, uin
         *best = (struct topology_default){index, metric};
 }
 
+static void note_reject(struct topology *t, const struct nlmsghdr *message)
+{
+    const struct rtmsg *route = mnl_nlmsg_get_payload(message);
+    struct prefix dst = {.bits = route->rtm_dst_len};
+    if (route->rtm_type < RTN_BLACKHOLE || route->rtm_type > RTN_PROHIBIT ||
+        t->reject_count == TOPOLOGY_REJECT_MAX ||
+        number_of(attribute_of(message, sizeof(*route), RTA_TABLE)) != t->table ||
+        !read_address(attribute_of(message, sizeof(*route), RTA_DST), &dst.addr))
+        return;
+    for (size_t i = 0; i < t->reject_count; i++)
+        if (prefix_equal(&t->rejects[i], &dst))
+            return;
+    t->rejects[t->reject_count++] = dst;
+}
+
 static bool on_route(const struct nlmsghdr *message, void *context)
 {
     const struct rtmsg *route = mnl_nlmsg_get_payload(message);
     const size_t size = sizeof(*route);
+    if (mnl_nlmsg_get_payload_len(message) >= size)
+        note_reject(context, message);
     if (mnl_nlmsg_get_payload_len(message) < size || route->rtm_type != RTN_UNICAST ||
         (route->rtm_flags & RTM_F_CLONED) != 0 ||
         (route->rtm_family != AF_INET && route->rtm_family != AF_INET6))

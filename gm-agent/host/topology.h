@@ -10,6 +10,7 @@ enum {
     TOPOLOGY_ADDRESS_MAX = 2048,
     TOPOLOGY_TABLE_MAX = 64,
     TOPOLOGY_MTU_ROUTE_MAX = 256,
+    TOPOLOGY_REJECT_MAX = 32,
     TOPOLOGY_PEER_MAX = 4096,
 };
 
@@ -79,6 +80,8 @@ struct topology {
     struct topology_link links[TOPOLOGY_LINK_MAX];
     struct topology_address addresses[TOPOLOGY_ADDRESS_MAX];
     uint32_t uplink_tables[TOPOLOGY_TABLE_MAX]; /* Routing tables with a route through an uplink. */
+    size_t reject_count;
+    struct prefix rejects[TOPOLOGY_REJECT_MAX]; /* Blackhole, unreachable and prohibit routes of table. */
     struct topology_mtu_route mtu_routes[TOPOLOGY_MTU_ROUTE_MAX];
 };
 

@@ -15,6 +15,8 @@ void router_name_rule(struct router_report *out, const char *what, const struct 
 struct firewall_packet router_packet(const char *in, const char *out, const struct selector *flow);
 /* The first IPv4 network of an interface, or 0.0.0.0/0. */
 struct prefix router_network(const struct topology *topology, const char *device);
+/* True if the interface uses strict reverse path filtering. */
+bool router_filters_strictly(const char *device);
 /* Reports a forwarded packet that the firewall drops or, if it has no input interface, masquerades. The
  * suggested rule is limited to flow, which may be NULL. */
 void router_ask_path(struct firewall *firewall, const char *traffic, const struct firewall_packet *packet,

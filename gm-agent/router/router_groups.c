@@ -30,7 +30,7 @@ static void ask_firewall(struct firewall *firewall, const char *wan, const struc
 }
 
 /* The kernel takes the larger of "all" and the device's. */
-static int filter_of(const char *device)
+bool router_filters_strictly(const char *device)
 {
     char path[96];
     int most = 0;
@@ -43,7 +43,7 @@ static int filter_of(const char *device)
             fclose(file);
         most = digit > most ? digit : most;
     }
-    return most;
+    return most == STRICT;
 }
 
 /* A strict filter takes a key server's multicast only from where unicast to it goes. */
@@ -64,7 +64,7 @@ static void ask_filter(const struct gm_datapath_config *config, const struct add
     for (size_t i = 0; i < 1 + config->more_wan_count; i++)
         by_uplink = by_uplink || strcmp(gm_config_wan(config, i), link.name) == 0;
     for (size_t i = 0; i < 1 + config->more_wan_count && !by_uplink; i++)
-        if (filter_of(gm_config_wan(config, i)) == STRICT)
+        if (router_filters_strictly(gm_config_wan(config, i)))
             router_say(out,
                        "rp_filter drops multicast rekeys from %s because the route to key server %s uses %s: "
                        "sysctl -w net/ipv4/conf/%s/rp_filter=2",

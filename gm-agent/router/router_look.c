@@ -71,6 +71,17 @@ static err_t try_esp(struct netlink_socket *xfrm, const struct gm_datapath_confi
     return xfrm_try(xfrm, &site, AF_INET, &suite);
 }
 
+static bool a_lan_forwards(const struct gm_datapath_config *config)
+{
+    char path[96];
+    for (size_t i = 0; i < config->lan_count; i++) {
+        snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/forwarding", config->lan[i]);
+        if (access(path, F_OK) == 0 && !is_zero(path))
+            return true;
+    }
+    return false;
+}
+
 /* Switched off for one device. */
 static void look_at_forwarding(const struct gm_datapath_config *config, struct router_report *out)
 {
@@ -89,7 +100,7 @@ static void look_at_kernel(const struct gm_config *config, bool tries, struct ro
 {
     struct netlink_socket *xfrm = NULL;
     bool user = config->datapath.backend == GM_BACKEND_USER;
-    if (is_zero("/proc/sys/net/ipv4/ip_forward"))
+    if (is_zero("/proc/sys/net/ipv4/ip_forward") && !a_lan_forwards(&config->datapath))
         router_say(
             out,
             "net.ipv4.ip_forward is 0, so LAN traffic is not forwarded: sysctl -w net.ipv4.ip_forward=1");

@@ -72,6 +72,13 @@ static void check_rule(struct rule_check *check, const struct route_rule *rule)
             continue;
         for (size_t k = 0; k < check->config->lan_count; k++)
             check_lan(check, rule, check->config->lan[k], link->name);
+        /* ESP is delivered to the router, so its reverse path does not start at a LAN. */
+        if (rule->iif[0] != '\0' && link->index != check->topology->default_route[0].index &&
+            router_filters_strictly(link->name))
+            router_say(check->out,
+                       "rp_filter drops ESP from %s, which only policy rule %u selects: "
+                       "sysctl -w net/ipv4/conf/%s/rp_filter=2",
+                       link->name, rule->priority, link->name);
     }
 }
 

@@ -149,6 +149,8 @@ setup_draw() { # SEED
     draw acl "${acls[@]}"
     draw history none none none none none saved saved rollout
     draw state boot reboot unregistered killed revived restarting running running running running
+    dimension=100 draw reverse-path none loose
+    dimension=101 draw aggregate none blackhole
     is state 'running|restarting|revived' || return 0
     for ((n = 1; n <= disturbance_count; n++)); do draw "disturb-$n" "${disturbances[@]}"; done
 }
@@ -326,7 +328,8 @@ start_multicast_routes() {
 }
 
 new_router_namespace() {
-    local bridge_filter=0
+    local bridge_filter=0 path_filter=0
+    is reverse-path none || path_filter=2
     is switch none || bridge_filter=1
     if is container userns && [ -z "$world" ]; then
         : > "$NETLAB_DIR/container.log"
@@ -334,7 +337,7 @@ new_router_namespace() {
         await 10 logged container ready && ip netns attach "$NETLAB-router" "$(< "$NETLAB_DIR/container.pid")"
     else
         ip netns add "$NETLAB-${world}router"
-    fi && set_defaults router net.bridge.bridge-nf-call-ip{,6}tables=$bridge_filter
+    fi && set_defaults router net.bridge.bridge-nf-call-ip{,6}tables=$bridge_filter net.ipv4.conf.all.rp_filter=$path_filter
 }
 
 build_router() {
@@ -347,7 +350,8 @@ build_router() {
 }
 
 add_rule() { # PRIORITY IPV4_SELECTOR [IPV6_SELECTOR]
-    { printf "route add throw %s table 100\n" 192.168.0.0/22 172.16.0.0/12 192.168.77.0/24 192.168.203.13 203.0.113.0/24 fd00::/30
+    { is aggregate none || ! is routing 'rule-from|rule-first' || printf "route add blackhole %s table $table\n" 192.168.203.11 fd00:203::11
+      printf "route add throw %s table 100\n" 192.168.0.0/22 172.16.0.0/12 192.168.77.0/24 192.168.203.13 203.0.113.0/24 fd00::/30
       default_routes $net.2.1 fd99:2::1 'dev wan1 table 100'; echo "rule add priority $1 $2 lookup 100"; } | ip_batch router &&
         echo "rule add priority $1 ${3:-$2} lookup 100" | ip_batch router -6
 }
@@ -621,7 +625,7 @@ find_nft_objects() { # KIND
         'elements = { '*) line=${line#*\{ } kind=element command="delete element $family $table $name { ${line%%[,\}]*} }" ;;
         *'# handle '*) kind=rule command="{\"delete\":{\"rule\":{$in,\"chain\":\"$name\",\"handle\":${line##* }}}}" ;;
         esac
-        [[ $kind == "$1" && $table != site && ($kind != element || $table != *' ') ]] || continue
+        [[ $kind == "$1" && $table != site && $table != *' ' ]] || continue # Only its owner can change a table of the latter kind.
         if [ "$kind" = element ]; then objects+=("$command"); else objects+=("{\"nftables\":[$command]}"); fi
     done <<< "$(netlab_in router nft -a list ruleset 2> /dev/null)"
 }
@@ -780,8 +784,14 @@ reach_state() {
         start_agent router && await 10 logged router GM_CM_ATTACH ;;
     *) register && ask start all ;;
     esac || return
+    # The xfrm backend repeats these rules for ESP, which needs a running agent.
+    if is state killed && is backends 'xfrm-*' && is routing 'rule-iif|rule-port'; then
+        change_router && ask judge open "${SETUPS_WAIT_MS:-10000}" || return
+        stop_now router KILL
+        return 0
+    fi
     if is state restarting; then stop_now router USR2; fi
-    if is state 'killed|revived'; then stop_now router KILL; fi
+    if is state 'killed|revived'; then await 10 test -s "$NETLAB_DIR/router.state" && stop_now router KILL || return; fi
     if is state 'restarting|revived'; then register || return; fi
     if [ "${SETUPS_PLANT:-0}" = 1 ]; then agent open; fi
     stop_now churn KILL

@@ -414,6 +414,18 @@ static unsigned parse_packet(struct observation *out, bool ipv4)
     return protocol;
 }
 
+/* A tunnel also carries its own neighbour discovery, in packets that could have the length of another flow's. */
+static bool is_between_tunnel_ends(const struct observation *packet)
+{
+    EACH_FLOW(flow)
+    {
+        if (flow->tunnel && same_address(&flow->seen[PLAIN].source, &packet->source) &&
+            same_address(&flow->seen[PLAIN].destination, &packet->destination))
+            return true;
+    }
+    return false;
+}
+
 /* ESP keeps the destination address. Small flows to one destination differ in length by whole cipher blocks,
  * and each large flow has a destination of its own. */
 static struct flow *encrypted_flow(const struct observation *esp)
@@ -425,6 +437,7 @@ static struct flow *encrypted_flow(const struct observation *esp)
         unsigned expected = (is_ipv4(&esp->destination) ? 20 : 40) + ESP_OVERHEAD + padded;
         const struct endpoint *to = flow->request != NULL ? &flow->request->peer[AGENT] : &plain->destination;
         if (plain->wire == CLEARTEXT && same_address(to, &esp->destination) &&
+            (flow->tunnel || !is_between_tunnel_ends(esp)) &&
             (flow->length > LARGE_LEN ? esp->length > LARGE_LEN : esp->length == expected))
             return flow;
     }

@@ -35,7 +35,7 @@ struct guard {
     unsigned fallbacks; /* Of the table that was last committed. */
     bool has_ipv6;
     bool keeps_backup, backup_is_current;
-    bool translates; /* Connections have been tracked, so source NAT is possible. */
+    bool translates; /* Connections have been tracked, or no agent will notice when they are. */
     struct flow_sweep sweep;
     struct guard_policy policy;
     struct topology topology;
@@ -100,7 +100,8 @@ bool guard_is_inherited(const struct guard *guard)
 static err_t try_install(struct guard *guard, uint8_t *buffer, unsigned fallbacks, bool ipv6)
 {
     const struct guard_input input = {guard->config, &guard->policy,      &guard->topology,
-                                      fallbacks,     guard->claims_flows, false};
+                                      fallbacks,     guard->claims_flows, guard->translates,
+                                      false};
     guard->fallbacks = fallbacks;
     guard->has_ipv6 = ipv6;
     struct nft_batch b;
@@ -172,14 +173,15 @@ static err_t install_and_claim(struct guard *guard, enum nft_table_state state)
 static err_t commit_backup(struct guard *guard, const char *name, uint8_t *buffer, unsigned fallbacks)
 {
     const struct guard_input input = {guard->config, &guard->policy,      &guard->topology,
-                                      fallbacks,     guard->claims_flows, true};
+                                      fallbacks,     guard->claims_flows, guard->translates,
+                                      true};
     struct nft_batch b;
     struct bytes batch;
     uint32_t last_seq;
     nft_batch_begin(&b, buffer, BATCH_MAX, netlink_socket_next_seq(guard->nft));
     for (int six = 0; six <= guard->has_ipv6; six++) {
         nft_table_use(&b, six != 0 ? NFPROTO_IPV6 : NFPROTO_IPV4, name);
-        guard_rules_build_backup(&b, &input, guard->translates);
+        guard_rules_build_backup(&b, &input);
     }
     err_t err = nft_batch_finish(&b, &batch, &last_seq);
     if (err != E_OK)
@@ -191,14 +193,11 @@ static err_t commit_backup(struct guard *guard, const char *name, uint8_t *buffe
 /* An outdated backup could block traffic, so one that cannot be updated is deleted. */
 static void update_backup(struct guard *guard)
 {
-    const bool translates = guard->translates || conntrack_is_active();
-    if (!guard->keeps_backup || !guard->installed ||
-        (guard->backup_is_current && translates == guard->translates))
+    if (!guard->keeps_backup || !guard->installed || guard->backup_is_current)
         return;
     char name[NFT_NAME_MAX];
     uint8_t *buffer = malloc(BATCH_MAX);
     guard_table_owned_name(guard->config, "backup", name);
-    guard->translates = translates;
     guard->backup_is_current = true;
     err_t err = buffer != NULL ? commit_backup(guard, name, buffer,
                                                guard->fallbacks & ~(unsigned)GUARD_FALLBACK_RECREATE)
@@ -257,6 +256,10 @@ err_t guard_apply(struct guard *guard, const struct datapath_state *state)
         guard->installed = false;
     memcpy(&guard->policy, &policy, sizeof(policy));
     guard->has_policy = true;
+    if (!guard->translates && ((policy.closed && !guard->keeps_backup) || conntrack_is_active())) {
+        guard->translates = true;
+        guard->installed = false;
+    }
     guard->backup_is_current = guard->backup_is_current && guard->installed;
     const err_t err = synchronize(guard);
     update_backup(guard);

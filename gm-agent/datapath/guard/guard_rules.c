@@ -2,6 +2,8 @@
 #include "gm-agent/datapath/guard/guard_rules.h"
 
 #include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
+#include <linux/netfilter/nf_conntrack_tuple_common.h>
 #include <linux/netfilter/nf_tables.h>
 #include <netinet/icmp6.h>
 #include <netinet/ip_icmp.h>
@@ -16,6 +18,7 @@
 
 enum {
     PRIORITY_BEFORE_DECRYPTION = -395, /* After reassembly. */
+    PRIORITY_BEFORE_DNAT = -110,
     PRIORITY_HAIRPIN = 98,
     PRIORITY_BEFORE_NAT = 99,
     PRIORITY_AFTER_NAT = 300,
@@ -450,12 +453,27 @@ static bool encrypts_late(const struct guard_input *in)
     return !in->policy->kernel_encrypts && !in->policy->closed;
 }
 
+void guard_rules_defer_dnat(struct nft_batch *b, const struct guard_input *input, const char *chain)
+{
+    static const uint32_t translated = IPS_DST_NAT, none = 0;
+    if (!input->translates || !encrypts_late(input))
+        return;
+    nft_rule_begin(b, chain);
+    nft_load_ct(b, NFT_CT_STATUS, NFT_REG_1);
+    nft_mask(b, NFT_REG_1, &translated, sizeof(translated));
+    nft_compare(b, NFT_REG_1, false, &none, sizeof(none));
+    nft_load_ct(b, NFT_CT_DIRECTION, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, true, &(uint8_t){IP_CT_DIR_REPLY}, 1);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+}
+
 static void add_before_nat(struct nft_batch *b, const struct guard_input *in)
 {
     begin_postrouting(b, in, "before_nat", PRIORITY_BEFORE_NAT);
     if ((in_vrf(in) || (in->policy->kernel_encrypts && family_of(b) == AF_INET6)) &&
         !in->config->own_by_routes)
         add_unbound_rules(b, in);
+    guard_rules_defer_dnat(b, in, "before_nat");
     nft_rule_always(b, "before_nat", NFT_GOTO, "egress");
 }
 
@@ -580,21 +598,46 @@ static void accept_looped_back(struct nft_batch *b, const char *chain)
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
+/* Ends a chain of the prerouting hook, where the usual drop chain cannot note the interface of a VRF. */
+static void check_before_routing(struct nft_batch *b, const struct guard_input *in, const char *chain,
+                                 const char *acl, enum policy_path path)
+{
+    const char *counted = guard_table_counter(GUARD_DROP_INBOUND);
+    if (in_vrf(in)) {
+        nft_chain_new(b, "drop_unrouted", NULL);
+        nft_rule_begin(b, "drop_unrouted");
+        if (!in->backup)
+            nft_count(b, counted);
+        nft_rule_finish(b, NF_DROP, NULL);
+    }
+    guard_acl_chain(b, acl, in->policy, path, in_vrf(in) ? "drop_unrouted" : counted);
+    nft_rule_always(b, chain, NFT_GOTO, acl);
+}
+
+/* Later hooks see only the address to which a port of the router is forwarded. */
+static void add_before_dnat(struct nft_batch *b, const struct guard_input *in)
+{
+    const bool six = family_of(b) == AF_INET6;
+    nft_chain_new(b, "to_own", NULL);
+    accept_ipsec(b, in, "to_own", false);
+    add_local_sources(b, in, "to_own", NFT_META_IIFNAME, NULL);
+    check_before_routing(b, in, "to_own", "acl_to_own", POLICY_RECEIVED);
+    add_hook(b, in, "before_dnat", NF_INET_PRE_ROUTING, PRIORITY_BEFORE_DNAT);
+    accept_esp(b, "before_dnat");
+    nft_rule_begin(b, "before_dnat");
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, six ? IP6_DST_AT : IP_DST_AT, six ? 16 : 4, NFT_REG_1);
+    nft_lookup(b, NFT_REG_1, "own");
+    nft_match_device_in(b, NFT_META_IIFNAME, "uplinks");
+    nft_rule_finish(b, NFT_GOTO, "to_own");
+}
+
 static void add_multicast_in(struct nft_batch *b, const struct guard_input *in)
 {
     nft_chain_new(b, "multicast", NULL);
     accept_ipsec(b, in, "multicast", false);
     accept_looped_back(b, "multicast");
     add_local_sources(b, in, "multicast", NFT_META_IIFNAME, NULL);
-    if (in_vrf(in)) { /* The usual chain notes the interface in a way that this hook does not allow. */
-        nft_chain_new(b, "drop_multicast", NULL);
-        nft_rule_begin(b, "drop_multicast");
-        if (!in->backup)
-            nft_count(b, guard_table_counter(GUARD_DROP_INBOUND));
-        nft_rule_finish(b, NF_DROP, NULL);
-        guard_acl_chain(b, "acl_multicast", in->policy, POLICY_FORWARD_IN, "drop_multicast");
-    }
-    nft_rule_always(b, "multicast", NFT_GOTO, in_vrf(in) ? "acl_multicast" : "acl_in");
+    check_before_routing(b, in, "multicast", "acl_multicast", POLICY_FORWARD_IN);
     add_hook(b, in, "multicast_in", NF_INET_PRE_ROUTING, PRIORITY_BEFORE_DECRYPTION);
     begin_uplink_multicast(b, "multicast_in", NFT_META_IIFNAME);
     nft_rule_finish(b, NFT_GOTO, "multicast");
@@ -769,6 +812,8 @@ static void add_filters(struct nft_batch *b, const struct guard_input *input, bo
     add_from_inside_chain(b, input);
     add_forward(b, input);
     add_input(b, input);
+    if (input->translates)
+        add_before_dnat(b, input);
     if (input->claims_flows)
         flow_offload_rules(b, policy);
     if (decrypts_multicast(b, input))
@@ -776,14 +821,14 @@ static void add_filters(struct nft_batch *b, const struct guard_input *input, bo
 }
 
 /* Every hook costs time for each packet. The user back end takes protected packets before NAT itself. */
-void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input, bool translates)
+void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input)
 {
     struct guard_input backup = *input;
     backup.backup = true;
     if ((input->fallbacks & GUARD_FALLBACK_RECREATE) != 0)
         nft_table_remove(b, b->family, b->table);
     nft_table_own(b);
-    add_filters(b, &backup, translates && input->policy->kernel_encrypts);
+    add_filters(b, &backup, input->translates && input->policy->kernel_encrypts);
 }
 
 void guard_rules_build(struct nft_batch *b, const struct guard_input *input)

@@ -126,6 +126,18 @@ err_t netlink_link_master(struct netlink_socket *netlink, uint32_t index, uint32
     return set_number(netlink, index, IFLA_MASTER, master);
 }
 
+err_t netlink_link_host_address(struct netlink_socket *netlink, uint32_t index, const struct addr *address)
+{
+    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
+    struct nlmsghdr *message =
+        netlink_begin(netlink, buffer, RTM_NEWADDR, NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL);
+    *(struct ifaddrmsg *)mnl_nlmsg_put_extra_header(message, sizeof(struct ifaddrmsg)) = (struct ifaddrmsg){
+        .ifa_family = AF_INET, .ifa_prefixlen = 32, .ifa_scope = RT_SCOPE_HOST, .ifa_index = index};
+    mnl_attr_put(message, IFA_LOCAL, addr_len(address), address->bytes);
+    const err_t err = netlink_socket_request(netlink, message);
+    return err == E_EXISTS ? E_OK : err;
+}
+
 err_t netlink_link_dummy(struct netlink_socket *netlink, const char *name)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};

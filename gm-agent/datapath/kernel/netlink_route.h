@@ -81,6 +81,9 @@ err_t netlink_link_set(struct netlink_socket *netlink, uint32_t index, uint32_t 
 err_t netlink_link_dummy(struct netlink_socket *netlink, const char *name) MUST_USE;
 err_t netlink_link_delete(struct netlink_socket *netlink, uint32_t index) MUST_USE;
 err_t netlink_link_group(struct netlink_socket *netlink, uint32_t index, uint32_t group) MUST_USE;
+/* Adds an IPv4 address with host scope, which the kernel never chooses as a source. It may exist already. */
+err_t netlink_link_host_address(struct netlink_socket *netlink, uint32_t index,
+                                const struct addr *address) MUST_USE;
 /* master 0 releases the device. */
 err_t netlink_link_master(struct netlink_socket *netlink, uint32_t index, uint32_t master) MUST_USE;
 /* IPv4 frames that one device receives appear as received by the other. */

@@ -89,13 +89,17 @@ static char read_switch(const char *path)
     return value;
 }
 
+bool tun_filters_reverse_path(void)
+{
+    return read_switch("/proc/sys/net/ipv4/conf/all/rp_filter") != '0';
+}
+
 void tun_relax(const char *name)
 {
     char path[128];
     /* The kernel takes the larger of "all" and the device's: 1 strict, 2 loose. */
-    char all = read_switch("/proc/sys/net/ipv4/conf/all/rp_filter");
     snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/rp_filter", name);
-    write_switch(path, all == '0' ? "0" : "2");
+    write_switch(path, tun_filters_reverse_path() ? "2" : "0");
     snprintf(path, sizeof(path), "/proc/sys/net/ipv6/conf/%s/addr_gen_mode", name);
     write_switch(path, "1"); /* none */
     snprintf(path, sizeof(path), "/proc/sys/net/ipv6/conf/%s/disable_ipv6", name);

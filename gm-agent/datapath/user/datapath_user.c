@@ -78,10 +78,10 @@ void user_take_esp(struct user_datapath *dp, struct bytes packet)
     } else if (verdict == ESP_TO_LAN) {
         user_to_lan(dp, room, len);
     } else if (verdict == ESP_DROP) {
-        if (note.why == DP_INVALID_SPI)
-            dp->unknown_spi = note.spi;
         user_log_note(dp, &note);
     }
+    if (note.why == DP_INVALID_SPI)
+        dp->unknown_spi = note.spi;
 }
 
 static bool from_esp(struct user_datapath *dp, int fd)

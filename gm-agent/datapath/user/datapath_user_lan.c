@@ -21,10 +21,12 @@ enum esp_verdict user_encrypt(struct user_datapath *dp, struct bytes packet, str
     return verdict;
 }
 
-/* Unprotected packets get here only by the router's own routes, or if routing rules cannot see their ports. */
+/* Unprotected packets get here by multicast routes, or if routing rules cannot see their ports. Any other was
+ * protected when it was routed, and source NAT has taken it out of the ACL since. */
 static void protect(struct user_datapath *dp, struct bytes packet, struct raw_route route)
 {
-    if (user_encrypt(dp, packet, route) != ESP_PASS || packet.len > PACKET_MAX)
+    if (user_encrypt(dp, packet, route) != ESP_PASS || packet.len > PACKET_MAX ||
+        !esp_path_may_bypass(&dp->path, packet))
         return;
     memcpy(dp->out[dp->queued], packet.data, packet.len);
     user_queue_wan(dp, packet.len, route);

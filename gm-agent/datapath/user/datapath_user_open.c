@@ -120,6 +120,10 @@ err_t user_devices_sync(const struct user_datapath *dp)
     char filter[GM_DEVICE_MAX + 1];
     snprintf(filter, sizeof(filter), "%sg", dp->config->tun);
     err_t err = sync_device(dp, dp->tun_index, dp->config->tun, dp->tun_mtu, dp->topology->vrf_index);
+    /* On an interface without an address, even loose reverse path filtering is strict. */
+    const struct addr placeholder = addr_v4(127, 84, 84, (uint8_t)(1 + gm_config_instance(dp->config)));
+    if (err == E_OK && tun_filters_reverse_path())
+        err = netlink_link_host_address(dp->netlink, dp->tun_index, &placeholder);
     return err == E_OK ? sync_device(dp, dp->filter_index, filter, PACKET_MAX, 0) : err;
 }
 

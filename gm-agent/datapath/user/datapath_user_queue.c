@@ -51,6 +51,8 @@ static struct queue_verdict decrypt_multicast(struct user_datapath *dp, struct b
     struct esp_note note;
     size_t len = 0;
     const enum esp_verdict verdict = esp_path_decapsulate(&dp->path, esp, dp->piece, PACKET_MAX, &len, &note);
+    if (note.why == DP_INVALID_SPI)
+        dp->unknown_spi = note.spi;
     if (verdict == ESP_DROP) {
         user_log_note(dp, &note);
         return drop_packet;

@@ -32,7 +32,8 @@ static void choose_uplinks(const struct user_datapath *dp, struct user_uplinks *
     unsigned best = 0;
     memset(out, 0, sizeof(*out));
     out->vrf = topology->vrf_index;
-    out->by_source = topology->uplink_table_count > 1;
+    out->by_source = topology->uplink_table_count > 1 ||
+                     (topology->uplink_table_count == 1 && topology->uplink_tables[0] != topology->table);
     for (size_t six = 0; six < 2; six++) {
         const struct topology_link *pinned = pinned_uplink(dp, six != 0);
         out->pinned[six] = pinned != NULL ? pinned->index : 0;

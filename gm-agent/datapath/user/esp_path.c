@@ -190,6 +190,24 @@ enum esp_verdict esp_path_encapsulate(struct esp_path *path, struct bytes raw, u
     return ESP_TO_WAN;
 }
 
+bool esp_path_may_bypass(struct esp_path *path, struct bytes raw)
+{
+    struct ip_packet packet;
+    if (ip_packet_decode(&packet, raw) != E_OK)
+        return false;
+    const uint16_t entry = policy_run(&path->program, &packet, POLICY_FORWARD_OUT).entry;
+    bool may = addr_is_multicast(&packet.dst) ||
+               (packet.protocol == IP_PROTOCOL_ESP && policy_names_addresses(&path->program, &packet));
+    for (const struct policy_rule *r = path->program.rules; r < path->program.rules + path->program.count;
+         r++)
+        may = may || (r->entry == entry && (r->src_port != 0 || r->dst_port != 0 || r->icmp_type != 0));
+    if (!may) {
+        path->counters[DP_BYPASS].count--;
+        esp_path_count(path, DP_NO_POLICY, &packet.src, &packet.dst);
+    }
+    return may;
+}
+
 static struct esp_sa *find_sa(struct esp_path *path, uint32_t spi)
 {
     for (size_t i = 0; i < path->sa_count; i++)
@@ -299,8 +317,13 @@ enum esp_verdict esp_path_decapsulate(struct esp_path *path, struct bytes raw, u
         return ESP_IGNORE; /* ordinary IPsec of this machine */
     if (outer.fragment || r.err != E_OK || cap < esp.len)
         return drop(path, DP_MALFORMED, note);
-    if (sa == NULL)
-        return drop(path, DP_INVALID_SPI, note);
+    if (sa == NULL) { /* If the ACL does not protect ESP, it may be the hosts' own or show a missed rekey. */
+        drop(path, DP_INVALID_SPI, note);
+        return policy_run(&path->program, &outer, POLICY_FORWARD_OUT).action == POLICY_NONE &&
+                       !policy_may_protect(&path->program, &outer)
+                   ? ESP_PASS
+                   : ESP_DROP;
+    }
     return open_with(path, sa, &outer, esp, out, out_len, note);
 }
 

@@ -107,6 +107,9 @@ enum esp_verdict esp_path_decapsulate(struct esp_path *path, struct bytes raw, u
 /* A clear packet from the WAN with addresses of the policy: dropped if a selector protects it, else passed
  * on. */
 enum esp_verdict esp_path_guard(struct esp_path *path, struct bytes raw, struct esp_note *note);
+/* For a packet that esp_path_encapsulate passed: true if it is multicast, ESP or exempt by its ports. Otherwise it is
+ * counted as DP_NO_POLICY instead of DP_BYPASS. */
+bool esp_path_may_bypass(struct esp_path *path, struct bytes raw);
 /* Does the policy ask for protection? */
 bool esp_path_protects(struct esp_path *path, const struct ip_packet *packet);
 void esp_path_count(struct esp_path *path, enum datapath_counter_id id, const struct addr *src,

@@ -30,8 +30,7 @@ enum {
 /* What the kernel may lack, in addition to the guard's fallbacks. */
 enum {
     LACKS_QUEUE_EXPRESSION = GUARD_FALLBACK_ALL + 1,
-    LACKS_NOTRACK = 2 * LACKS_QUEUE_EXPRESSION,
-    LACKS_ANY = GUARD_FALLBACK_NO_SECMARK | GUARD_FALLBACK_NO_IPSEC | LACKS_QUEUE_EXPRESSION | LACKS_NOTRACK,
+    LACKS_ANY = GUARD_FALLBACK_NO_SECMARK | GUARD_FALLBACK_NO_IPSEC | LACKS_QUEUE_EXPRESSION,
 };
 
 /* Can be compared with memcmp. */
@@ -39,7 +38,7 @@ struct wanted {
     struct guard_policy policy;
     uint32_t spis[TEK_TABLE_MAX];
     bool ipv6;
-    bool stores_source; /* This would turn connection tracking on, so it waits until the router uses that. */
+    bool translates; /* See guard_input. */
 };
 
 struct queue_table {
@@ -151,7 +150,7 @@ static void add_catch(struct nft_batch *b, const struct queue_table *t, const ch
     nft_rule_begin(b, chain);
     nft_match_device(b, NFT_META_IIFNAME, t->config->tun, true);
     nft_rule_finish(b, late ? NF_DROP : NF_ACCEPT, NULL);
-    if (late && !t->has_connections && (!t->wanted.stores_source || b->family != NFPROTO_IPV4))
+    if (late && !t->has_connections && (!t->wanted.translates || b->family != NFPROTO_IPV4))
         return;
     if (late && !t->has_connections)
         store_source(b, chain);
@@ -159,12 +158,12 @@ static void add_catch(struct nft_batch *b, const struct queue_table *t, const ch
     finish_in_queue(b, t, PACKET_QUEUE_WHOLE);
 }
 
-static void add_untrack(struct nft_batch *b, const struct queue_table *t)
+static void add_untrack(struct nft_batch *b, const struct queue_table *t, const char *chain, uint32_t hook)
 {
-    nft_chain_new(b, "untrack", &(struct nft_hook){"filter", NF_INET_LOCAL_OUT, PRIORITY_UNTRACK, NULL});
+    nft_chain_new(b, chain, &(struct nft_hook){"filter", hook, PRIORITY_UNTRACK, NULL});
     for (size_t i = 0; i < TEK_TABLE_MAX && t->wanted.spis[i] != 0; i++) {
         const uint32_t spi = htonl(t->wanted.spis[i]);
-        nft_rule_begin(b, "untrack");
+        nft_rule_begin(b, chain);
         nft_match_transport(b, IPPROTO_ESP);
         nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, 0, sizeof(spi), NFT_REG_1);
         nft_compare(b, NFT_REG_1, true, &spi, sizeof(spi));
@@ -187,8 +186,9 @@ static void add_multicast(struct nft_batch *b, const struct queue_table *t)
 static void build(struct nft_batch *b, const struct queue_table *t, const struct topology *topology,
                   uint8_t family)
 {
-    const struct guard_input input = {t->config, &t->wanted.policy, topology, t->lacks & GUARD_FALLBACK_ALL,
-                                      false, false};
+    const struct guard_input input = {
+        t->config, &t->wanted.policy,    topology, t->lacks & GUARD_FALLBACK_ALL,
+        false,     t->wanted.translates, false};
     nft_table_use(b, family, t->name);
     nft_table_own(b);
     nft_rules_flush(b);
@@ -196,12 +196,16 @@ static void build(struct nft_batch *b, const struct queue_table *t, const struct
     nft_chain_new(b, "early", &(struct nft_hook){"filter", NF_INET_POST_ROUTING, PRIORITY_EARLY, NULL});
     nft_chain_new(b, "late", &(struct nft_hook){"filter", NF_INET_POST_ROUTING, PRIORITY_LATE, NULL});
     add_classified(b, t);
+    nft_chain_new(b, "catch_early", NULL);
+    guard_rules_defer_dnat(b, &input, "catch_early");
     add_catch(b, t, "catch_early", false);
     add_catch(b, t, "catch_late", true);
     guard_rules_add_divert(b, &input, "early", "catch_early");
     guard_rules_add_divert(b, &input, "late", "catch_late");
-    if ((t->lacks & LACKS_NOTRACK) == 0)
-        add_untrack(b, t);
+    if (t->wanted.translates) {
+        add_untrack(b, t, "untrack_out", NF_INET_LOCAL_OUT);
+        add_untrack(b, t, "untrack_in", NF_INET_PRE_ROUTING);
+    }
     if (family == NFPROTO_IPV4 && queue_table_wants_multicast(&t->wanted.policy.rules))
         add_multicast(b, t);
 }
@@ -228,7 +232,6 @@ static err_t find_features(struct queue_table *t)
 {
     struct topology *empty = calloc(1, sizeof(*empty));
     err_t err = E_NO_MEMORY;
-    t->wanted.spis[0] = 1;
     for (unsigned lacks = 0; lacks <= LACKS_ANY && empty != NULL && err != E_OK; lacks++)
         if ((lacks & ~(unsigned)LACKS_ANY) == 0) {
             t->lacks = lacks;
@@ -280,7 +283,7 @@ err_t queue_table_apply(struct queue_table *table, const struct datapath_state *
     for (size_t i = 0; i < state->in_count; i++)
         wanted->spis[i] = state->in[i]->spi;
     wanted->ipv6 = ipv6;
-    wanted->stores_source = !table->has_connections && (table->wanted.stores_source || conntrack_is_active());
+    wanted->translates = table->wanted.translates || conntrack_is_active();
     if (memcmp((const void *)wanted, (const void *)&table->wanted, sizeof(*wanted)) != 0)
         table->installed = false;
     memcpy(&table->wanted, wanted, sizeof(*wanted));

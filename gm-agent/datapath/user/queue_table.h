@@ -3,7 +3,7 @@
  *   early, late  Postrouting, before and after source NAT: queue protected cleartext that is leaving the site.
  *   classified   Queues the headers of packets for the TUN device that have a mark or a priority.
  *   multicast    Prerouting: queues multicast ESP from the uplinks.
- *   untrack      Output: exempts the agent's ESP from connection tracking, and thereby from NAT.
+ *   untrack      Output and prerouting: exempts the group's ESP from connection tracking, and thereby from NAT.
  *
  * A netlink socket owns the table, so no other program can change or flush it, and it ends with the agent.
  * The guard follows both postrouting chains and drops what they did not take. */

@@ -120,19 +120,6 @@ static void add_inbound_esp(struct plan *p, const char *iif, uint32_t mark)
     }
 }
 
-static void add_inbound_cleartext(struct plan *p, const char *wan)
-{
-    for (size_t i = 0; i < p->count; i++) {
-        if (!is_needed(p, i, POLICY_FORWARD_IN))
-            continue;
-        if (p->entries[i].action == POLICY_CLEAR)
-            skip(p, wan, selectors_of(&p->entries[i]));
-        else
-            lookup(p, wan, selectors_of(&p->entries[i]), STEER_TABLE_GUARD);
-    }
-    skip(p, wan, everything);
-}
-
 static bool is_own_address(const struct topology *topology, const struct prefix *prefix)
 {
     for (size_t i = 0; i < topology->address_count; i++)
@@ -224,6 +211,29 @@ static bool is_left_to_queue(const struct plan *p, const struct route_rule *rule
            (rule->action == ROUTE_RULE_JUMP || leads_to_uplink(p->in->topology, rule));
 }
 
+static bool leaves_to_queue(const struct plan *p)
+{
+    for (size_t i = 0, count = effective_count(p); i < count; i++)
+        if (is_left_to_queue(p, &p->later->rules[i]))
+            return true;
+    return false;
+}
+
+/* These rules would also catch the reverse path check of traffic that is left to the queue. The guard then
+ * drops the cleartext without a log message. */
+static void add_inbound_cleartext(struct plan *p, const char *wan)
+{
+    for (size_t i = 0, count = leaves_to_queue(p) ? 0 : p->count; i < count; i++) {
+        if (!is_needed(p, i, POLICY_FORWARD_IN))
+            continue;
+        if (p->entries[i].action == POLICY_CLEAR)
+            skip(p, wan, selectors_of(&p->entries[i]));
+        else
+            lookup(p, wan, selectors_of(&p->entries[i]), STEER_TABLE_GUARD);
+    }
+    skip(p, wan, everything);
+}
+
 /* ESP for a caught packet is bound to its uplink, whose gateway may be only in that rule's table. */
 static void add_gateways(struct plan *p)
 {
@@ -241,6 +251,53 @@ static void add_gateways(struct plan *p)
     }
 }
 
+/* The lookup for LAN routes cannot ignore a blackhole route of the ordinary table, but this rule would. */
+static void skip_rejected(struct plan *p, struct route_rule rule)
+{
+    const struct topology *topology = p->in->topology;
+    const struct prefix selected = rule.dst;
+    for (size_t i = 0; i < topology->reject_count && !rule.invert; i++) {
+        if (!overlap(&topology->rejects[i], &selected))
+            continue;
+        rule.dst = topology->rejects[i].bits > selected.bits ? topology->rejects[i] : selected;
+        skip(p, rule.iif, rule);
+    }
+}
+
+static bool has_esp(const struct selector *match)
+{
+    return match->protocol == 0 || match->protocol == IPPROTO_ESP;
+}
+
+/* True if one of the first count entries leaves some of this ESP in cleartext. */
+static bool exempts_esp(const struct plan *p, size_t count, const struct route_rule *esp)
+{
+    for (const struct policy_entry *entry = p->entries; entry < p->entries + count; entry++)
+        if (entry->action == POLICY_CLEAR && (entry->paths & POLICY_FORWARD_OUT) != 0 &&
+            is_unicast(entry, p->family) && has_esp(&entry->match) && overlap(&entry->match.src, &esp->src) &&
+            overlap(&entry->match.dst, &esp->dst))
+            return true;
+    return false;
+}
+
+/* The hosts' own ESP takes the TUN device even if it is not protected. Otherwise the kernel would find a rule
+ * of add_inbound_esp when it checks the source, and drop the packet. The queue cannot take that ESP either,
+ * because it cannot tell it from the agent's. */
+static void add_hosts_esp(struct plan *p)
+{
+    const bool queues = leaves_to_queue(p);
+    for (size_t i = 0; i < p->count; i++) {
+        const struct policy_entry *entry = &p->entries[i];
+        const struct route_rule esp = {
+            .src = entry->match.dst, .dst = entry->match.src, .ip_protocol = IPPROTO_ESP};
+        if (entry->action == POLICY_CLEAR || !is_unicast(entry, p->family) ||
+            (!queues && has_esp(&entry->match) && !exempts_esp(p, i, &esp)))
+            continue;
+        lookup_inside(p, any_interface, esp, p->in->topology->table);
+        lookup(p, any_interface, esp, STEER_TABLE_OUT);
+    }
+}
+
 /* Repeats the effect of the router's own rules, which the block would otherwise hide from protected traffic. */
 static void add_router_rules(struct plan *p)
 {
@@ -252,6 +309,8 @@ static void add_router_rules(struct plan *p)
             skip(p, rule->iif, *rule);
         else if (rule->action == ROUTE_RULE_LOOKUP)
             lookup_inside(p, rule->iif, *rule, rule->table);
+        if (p->in->catches && rule->action == ROUTE_RULE_LOOKUP && leads_to_uplink(p->in->topology, rule))
+            skip_rejected(p, *rule);
     }
 }
 
@@ -259,6 +318,8 @@ static void add_router_rules(struct plan *p)
 static void add_outbound(struct plan *p, unsigned paths)
 {
     p->step = STEERING_OUTBOUND;
+    if (p->in->catches)
+        add_hosts_esp(p);
     add_router_rules(p);
     for (size_t i = 0; i < p->count; i++) {
         const struct policy_entry *entry = &p->entries[i];

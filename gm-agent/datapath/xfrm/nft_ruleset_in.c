@@ -97,9 +97,14 @@ static void rules_unknown_spi(struct nft_batch *b, const struct xfrm_site *site,
             (entry->action == POLICY_PROTECT ||
              (entry->action == POLICY_CLEAR && (entry->paths & POLICY_FORWARD_IN) != 0)))
             rule_unknown_spi(b, &entry->match, entry->action == POLICY_CLEAR);
-    for (const struct policy_entry *entry = first; entry < end; entry++)
-        if (!has_esp(&entry->match) && entry->action == POLICY_PROTECT)
-            rule_unknown_spi(b, &entry->match, false);
+    for (const struct policy_entry *entry = first; entry < end; entry++) {
+        if (has_esp(&entry->match) || entry->action != POLICY_PROTECT || !nft_in_family(b, &entry->match))
+            continue;
+        nft_rule_begin(b, "unknown_spi"); /* It may also be the hosts' own, which the ACL leaves alone. */
+        nft_match_prefixes(b, &entry->match);
+        nft_count(b, nft_counter_name(NFT_COUNTER_INVALID_SPI));
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+    }
 }
 
 static int by_address(const void *left, const void *right)

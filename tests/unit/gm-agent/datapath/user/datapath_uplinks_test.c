@@ -40,7 +40,6 @@ static void each_uplink_drops_and_has_a_way_to_the_anchor(void **state)
         output,
         "iifname \"wan2\" iifname != \"-\" # quorate\" esp spi @spis ip daddr set 100.64.1.1 notrack"));
     assert_non_null(strstr(output, "iifname != \"wan\" iifname != \"wan2\" accept"));
-    assert_true(has("nft list ruleset", "hook egress device \"wan2\""));
     dp->ops->close(dp);
     dp = NULL;
     assert_string_equal(run("ip xfrm policy; nft list ruleset; ip route show 100.127.0.1; ip neigh"), "");
@@ -54,7 +53,6 @@ static void a_device_that_comes_and_goes_is_noticed(void **state)
     second_uplink_there();
     apply_ok();
     assert_true(has("ip xfrm policy list dir out", "dev wan2 \n"));
-    assert_true(has("nft list ruleset", "hook egress device \"wan2\""));
     run("ip link del wan2");
     apply_ok();
     assert_false(has("ip route show 100.127.0.1", "wan2"));

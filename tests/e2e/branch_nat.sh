@@ -1,0 +1,80 @@
+#!/usr/bin/env bash
+# The user backend with what router_setups.sh cannot generate: destination NAT, connections that were translated
+# before the agent started, and the hosts' own ESP.
+set -u
+E2E=qbn
+# shellcheck source=tests/lib/e2e.sh
+. "$(dirname "$0")/../lib/e2e.sh"
+
+marker=4d41524b45442121 # MARKED!!
+far_host=192.168.14.10
+gm1() { netlab_in gm1 "$@"; }
+pings() { netlab_in "$1" ping -q -c 2 -i 0.05 -W 0.5 -p $marker "${@:2}"; }
+send_esp() { netlab_in h1 python3 -c "import socket; socket.socket(socket.AF_INET, socket.SOCK_RAW, 50).sendto(b'MARKED!!' * 9, ('$far_host', 0))"; }
+is_marked() { grep -aq MARKED "$NETLAB_DIR/$1.pcap"; }
+# The capture is complete once it holds a later ping from the router's uplink.
+stays_off_the_wire() { # COMMAND...
+    netlab_capture wire wan gm1 || return
+    "$@"
+    gm1 ping -q -c 1 -W 2 -p 4c415354 10.1.13.1 && netlab_wait 5 grep -aq LAST "$NETLAB_DIR/wire.pcap" || return
+    netlab_stop wire
+    ! is_marked wire
+}
+esp_arrives() {
+    netlab_capture esp h2 eth0 esp && send_esp && netlab_wait 5 is_marked esp
+    local result=$?
+    netlab_stop esp
+    return $result
+}
+echoes_received() { netlab_in "$1" nstat -asz IcmpInEchos | awk '/IcmpInEchos/ { print $2 }'; }
+explains() { gm1 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" explain | grep -q "$1"; }
+
+netlab_up 2 1
+netlab_psk > /dev/null
+netlab_ksd_conf 1
+all='"0.0.0.0/0"' uplinks='"10.1.0.0/16"'
+sed -i "s|policy = (.*|policy = ( { action = \"deny\"; protocol = \"esp\"; src = $all; dst = $all; }, \
+{ action = \"deny\"; src = $uplinks; dst = $all; }, { action = \"deny\"; src = $all; dst = $uplinks; }, { src = $all; dst = $all; } );|" \
+    "$NETLAB_DIR/ksd1.conf"
+for n in 1 2; do netlab_gm_conf $n 10.1.11.2; done
+netlab_namespace container
+netlab_link gm1 dock0 172.17.0.1/24 container eth0 172.17.0.2/24
+netlab_in container ip route add default via 172.17.0.1
+netlab_link wan gm1b 10.1.23.1/24 gm1 wan1 10.1.23.2/24
+sed -i 's/wan = "wan0"/wan = [ "wan0", "wan1" ]/' "$NETLAB_DIR/gm1.conf"
+gm1 nft -f - << 'NFT'
+table ip nat {
+    chain pre { type nat hook prerouting priority -100; ip daddr 192.168.13.1 dnat to 172.17.0.2; ip daddr 192.168.13.200 dnat to 192.168.13.10; }
+    chain post { type nat hook postrouting priority 100; oifname "wan0" snat to 10.1.13.2; }
+}
+NFT
+require "a connection is translated before the agent starts" pings h1 -e 7 $far_host
+require "the container is reached through the router's address" pings h2 192.168.13.1
+
+e2e_start_ksd
+require "the key server is ready" e2e_ready
+netlab_start_gm 1
+require "gm1 is registered" netlab_wait 30 netlab_registered 1
+before=$(echoes_received container)
+pings h2 192.168.13.1 > /dev/null
+check "cleartext for a protected address is not forwarded to the container" [ "$(echoes_received container)" = "$before" ]
+netlab_start_gm 2
+require "hosts reach each other" netlab_wait 30 pings h1 $far_host
+check "encrypted traffic reaches the container" pings h2 192.168.13.1
+check "the older connection does not leave in cleartext" stays_off_the_wire pings h1 -e 7 $far_host
+check "a host is reached at its translated address" pings h2 192.168.13.200
+check "the hosts' own ESP is delivered" esp_arrives
+
+gm1 nft add rule ip nat post oifname gdoi0 masquerade
+check "traffic that is masqueraded out of the ACL does not leave in cleartext" stays_off_the_wire pings h1 -e 8 $far_host
+gm1 nft flush chain ip nat post
+
+gm1 ip route add default via 10.1.23.1 table 100
+gm1 ip rule add pref 200 iif lan0 lookup 100
+uses_wan1() { [[ $(gm1 ip route get $far_host from 192.168.13.10 iif lan0) == *'dev wan1'* ]]; }
+require "a rule on the input interface selects the second uplink" netlab_wait 5 uses_wan1
+check "the translated address is still reached" netlab_wait 5 pings h2 192.168.13.200
+check "the hosts' own ESP is still delivered" esp_arrives
+gm1 sysctl -qw net.ipv4.conf.wan1.rp_filter=1
+check "explain names strict reverse path filtering on that uplink" explains 'rp_filter drops ESP from wan1'
+e2e_end
