@@ -129,8 +129,6 @@ static void add_uplinks(struct policy_list *out, const struct datapath_state *st
                         const struct gm_datapath_config *config)
 {
     const struct topology *topology = state->topology;
-    /* With "auto", a change of backend must not cut management access. */
-    const bool ssh = config->automatic || config->backend == GM_BACKEND_USER;
     size_t count = 0;
     for (int listed = 1; listed >= 0; listed--)
         for (size_t i = 0; i < topology->address_count && count < POLICY_BUILD_ADDRESS_MAX; i++) {
@@ -139,14 +137,9 @@ static void add_uplinks(struct policy_list *out, const struct datapath_state *st
             const bool wan = link->role == LINK_WAN || addr_equal(&address->local, &config->address);
             if (listed != 0 ? !wan : wan || !topology_is_uplink(link))
                 continue;
-            add_uplink_address(out, state, &address->local, !wan || ssh);
+            add_uplink_address(out, state, &address->local, !wan || config->backend == GM_BACKEND_USER);
             count++;
         }
-    /* At boot, the uplinks' addresses are not known yet. These entries match no forwarded packet. */
-    for (size_t i = 0; i < POLICY_EVERYTHING && state->closed && count == 0; i++)
-        exempt_exchange(out, POLICY_OF_SSH, POLICY_SENT,
-                        (struct selector){policy_everything[i].src, policy_everything[i].dst, IPPROTO_TCP,
-                                          .src_port = SSH_PORT});
 }
 
 static void add_acl(struct policy_list *out, const struct selector *acl, size_t count, struct policy_entry permit)

@@ -63,18 +63,4 @@ check "and nothing is forwarded" [ "$(netlab_in gm1 cat /proc/sys/net/ipv4/ip_fo
 sed -i /^nonsense/d "$NETLAB_DIR/gm1.conf"
 netlab_start_gm 1
 check "the next agent enables forwarding again" netlab_wait 30 ping_h2
-
-# At boot, the uplink gets its address after the branch is closed. Nothing listens, so a reachable port refuses.
-is_reachable() { netlab_in wan timeout 0.5 bash -c "exec 3<> /dev/tcp/$1/$2" 2>&1 | grep -q refused; } # ADDRESS PORT
-is_blocked() { ! is_reachable "$@"; }
-netlab_stop gm1
-netlab_in gm1 ip address flush dev wan0
-check "it closes without an uplink address" close_branch
-netlab_in gm1 ip address add 10.1.13.2/24 dev wan0
-netlab_in gm1 ip route add default via 10.1.13.1
-netlab_in wan ip address add 192.168.99.1/32 dev lo # Within the ACL.
-netlab_in wan ip route replace 192.168.13.0/24 via 10.1.13.2 src 192.168.99.1
-check "SSH reaches the router" is_reachable 192.168.13.1 22
-check "another port does not" is_blocked 192.168.13.1 23
-check "SSH is not forwarded" is_blocked 192.168.13.10 22
 e2e_end

@@ -233,7 +233,6 @@ static void the_routers_addresses_and_routes_decide_where_the_list_applies(void 
     };
     struct world *w = world_registered(29);
     w->agent.selectors[0] = selector("0.0.0.0/0", "0.0.0.0/0");
-    w->config.datapath.automatic = false;
     router = &topology;
     for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
         const bool user = i % 2 == 0;
@@ -243,9 +242,6 @@ static void the_routers_addresses_and_routes_decide_where_the_list_applies(void 
         if (r.verdict != (user ? cases[i / 2].user : cases[i / 2].xfrm))
             fail_msg("%s with %s: %s", cases[i / 2].words, user ? "user" : "xfrm", r.why);
     }
-    w->config.datapath.automatic = true; /* It has chosen xfrm. */
-    egress = UNKNOWN;
-    assert_int_equal(traced(w, "wan tcp 10.9.9.9 40000 10.1.20.2 22").verdict, TRACE_CLEAR);
     router = NULL;
     world_close(w);
 }
