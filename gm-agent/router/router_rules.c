@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gm-agent/datapath/kernel/conntrack.h"
 #include "gm-agent/datapath/kernel/esp_routing.h"
 #include "gm-agent/datapath/user/steering_plan.h"
 #include "gm-agent/router/router_checks.h"
@@ -82,6 +83,21 @@ static void check_rule(struct rule_check *check, const struct route_rule *rule)
     }
 }
 
+static void check_bridges(const struct rule_check *check)
+{
+    if (!conntrack_is_active() || !conntrack_refuses_bridged())
+        return;
+    for (size_t i = 0; i < check->topology->link_count; i++) {
+        const struct topology_link *link = &check->topology->links[i];
+        if (link->bridge && link->role == LINK_LAN)
+            router_say(
+                check->out,
+                "br_netfilter drops connections from %s that a rule on iif or ports routes, or that only "
+                "source NAT makes protected: sysctl -w net.bridge.bridge-nf-call-ip{,6}tables=0",
+                link->name);
+    }
+}
+
 static void check_user(struct rule_check *check)
 {
     struct route_rule *rules = malloc(STEERING_RULE_MAX * sizeof(*rules));
@@ -91,6 +107,7 @@ static void check_user(struct rule_check *check)
         for (size_t i = 0; i < count; i++)
             check_rule(check, &rules[i]);
     free(rules);
+    check_bridges(check);
 }
 
 void router_look_rules(const struct gm_datapath_config *config, const struct topology *topology,

@@ -12,7 +12,7 @@
 # SETUPS_FORCE="name=value ..." overrides what was drawn, and SETUPS_FLOWS="pattern|..." selects flows by name.
 # SETUPS_FAULTS is the number of faults to print per check, and SETUPS_DEBUG is evaluated after a failure.
 
-server=172.31.0.1 net=10.1 world=''
+server=172.31.0.1 net=10.1 world='' kernel_release=$(uname -r)
 declare -A setup offered covered excused
 
 # The ACLs. An entry is ACTION PROTOCOL SOURCE PORT DESTINATION PORT, and port 0 is any port.
@@ -48,6 +48,7 @@ declare -A cause_patterns=(
     [unlisted-lan]='routes use lan1|on lan1'
     [unlisted-uplink]='routes use wan1|on wan1'
     [modem]='line0'
+    [bridge]='br_netfilter drops connections from lan0'
 )
 find_excuse() { # FLOW FAMILY
     excuse=''
@@ -57,6 +58,9 @@ find_excuse() { # FLOW FAMILY
     if is lan1 routed-unlisted && [[ $1 == second* ]]; then excuse=unlisted-lan; fi
     # The kernel backend has policies only for listed uplinks.
     if is backends 'xfrm-*' && is wan1 unlisted && ! is routing single; then excuse=unlisted-uplink; fi
+    # Linux 7 does not queue the first packet of a tracked connection that has passed br_netfilter.
+    if is backends 'user-*' && is lan bridge && is switch netfilter && ((${kernel_release%%.*} >= 7)) &&
+        { is routing rule-iif || [[ $1 == translated* ]] || { is routing rule-port && [[ $1 == port-7002* ]]; }; }; then excuse=bridge; fi
     # The subnet of an unlisted modem is also another site's, so neither cleartext nor ESP would arrive there.
     if [[ $1 == modem* ]]; then excuse=modem; fi
 }

@@ -9,7 +9,9 @@
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <netinet/ip_icmp.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
+#include <sys/utsname.h>
 
 enum {
     REQUEST_MAX = 4 * CONNTRACK_DESCRIPTION_MAX,
@@ -168,14 +170,27 @@ err_t conntrack_confirm(struct netlink_socket *netfilter, uint8_t family, struct
     return err == E_EXISTS ? E_OK : err;
 }
 
+static bool is_nonzero(const char *path)
+{
+    FILE *file = fopen(path, "re");
+    if (file == NULL)
+        return false;
+    const int first = fgetc(file);
+    fclose(file);
+    return first != '0' && first != EOF;
+}
+
 bool conntrack_is_active(void)
 {
-    FILE *count = fopen("/proc/sys/net/netfilter/nf_conntrack_count", "re");
-    if (count == NULL)
-        return false;
-    const int first = fgetc(count);
-    fclose(count);
-    return first != '0' && first != EOF;
+    return is_nonzero("/proc/sys/net/netfilter/nf_conntrack_count");
+}
+
+bool conntrack_refuses_bridged(void)
+{
+    struct utsname system;
+    return (is_nonzero("/proc/sys/net/bridge/bridge-nf-call-iptables") ||
+            is_nonzero("/proc/sys/net/bridge/bridge-nf-call-ip6tables")) &&
+           uname(&system) == 0 && strtol(system.release, NULL, 10) >= 7;
 }
 
 /* For ICMP, the identifier is taken from the source. */

@@ -14,6 +14,9 @@ struct conntrack_source {
 
 /* True if this network namespace tracks connections already. */
 bool conntrack_is_active(void);
+/* True if br_netfilter is enabled and the kernel is Linux 7 or later. It then drops a packet from a bridge
+ * instead of queueing it, until its connection is confirmed. */
+bool conntrack_refuses_bridged(void);
 /* For kernels whose queues do not describe connections: describes the one that an IPv4 packet opens, given its
  * source before NAT. */
 struct bytes conntrack_describe(uint8_t buffer[CONNTRACK_DESCRIPTION_MAX], const struct ip_packet *packet,

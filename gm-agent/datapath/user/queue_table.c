@@ -39,6 +39,7 @@ struct wanted {
     uint32_t spis[TEK_TABLE_MAX];
     bool ipv6;
     bool translates; /* See guard_input. */
+    bool refuses_bridged; /* See conntrack.h. */
 };
 
 struct queue_table {
@@ -96,6 +97,18 @@ static void return_if_default_priority(struct nft_batch *b, uint8_t tos)
     nft_rule_finish(b, NFT_RETURN, NULL);
 }
 
+/* The first packet of such a connection loses its mark and priority, but is not dropped. */
+static void return_if_unconfirmed(struct nft_batch *b)
+{
+    static const uint32_t confirmed = IPS_CONFIRMED;
+    nft_rule_begin(b, "classified");
+    nft_match_device(b, NFT_META_IIFKIND, "bridge", true);
+    nft_load_ct(b, NFT_CT_STATUS, NFT_REG_1);
+    nft_mask(b, NFT_REG_1, &confirmed, sizeof(confirmed));
+    nft_compare(b, NFT_REG_1, true, &zero, sizeof(zero));
+    nft_rule_finish(b, NFT_RETURN, NULL);
+}
+
 static void add_classified(struct nft_batch *b, const struct queue_table *t)
 {
     static const uint32_t keys[] = {NFT_META_MARK, NFT_META_PRIORITY};
@@ -109,6 +122,8 @@ static void add_classified(struct nft_batch *b, const struct queue_table *t)
     for (uint8_t tos = TOS_PRIORITY_STEP; b->family == NFPROTO_IPV4 && tos <= TOS_PRIORITY_MASK;
          tos += TOS_PRIORITY_STEP)
         return_if_default_priority(b, tos);
+    if (t->wanted.refuses_bridged)
+        return_if_unconfirmed(b);
     nft_rule_begin(b, "classified");
     finish_in_queue(b, t, PACKET_QUEUE_HEADERS);
     for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
@@ -284,6 +299,7 @@ err_t queue_table_apply(struct queue_table *table, const struct datapath_state *
         wanted->spis[i] = state->in[i]->spi;
     wanted->ipv6 = ipv6;
     wanted->translates = table->wanted.translates || conntrack_is_active();
+    wanted->refuses_bridged = wanted->translates && conntrack_refuses_bridged();
     if (memcmp((const void *)wanted, (const void *)&table->wanted, sizeof(*wanted)) != 0)
         table->installed = false;
     memcpy(&table->wanted, wanted, sizeof(*wanted));
