@@ -430,6 +430,8 @@ static bool is_between_tunnel_ends(const struct observation *packet)
  * and each large flow has a destination of its own. */
 static struct flow *encrypted_flow(const struct observation *esp)
 {
+    if (esp->dscp >= 48) /* An ICMP error, because no flow uses network control. */
+        return NULL;
     EACH_FLOW(flow)
     {
         const struct observation *plain = &flow->seen[PLAIN];
