@@ -234,6 +234,7 @@ err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *c
         loop->agent.check = !config->datapath.automatic && config->datapath.backend == GM_BACKEND_XFRM
                                 ? datapath_xfrm_check
                                 : datapath_user_check;
+        loop_state_inherit_acl(loop);
         err = loop_address_open(loop, why, why_size);
     }
     if (err == E_OK)
@@ -272,11 +273,11 @@ static void start_watchdog(struct gm_loop *loop)
 bool gm_loop_run(struct gm_loop *loop)
 {
     loop->ran = true;
-    loop_names_follow(loop);
     loop_waits_tell(loop);
     if (loop->away)
         loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_AWAY});
     loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_START});
+    loop_names_follow(loop);          /* The exemption for DNS is installed by now. */
     uv_run(&loop->uv, UV_RUN_NOWAIT); /* report ready only once the loop has run inside the sandbox */
     if (loop->stopping)
         return loop->hands_over;

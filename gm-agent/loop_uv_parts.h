@@ -94,6 +94,7 @@ struct loop_state {
     int error;
     size_t len;
     uint8_t data[LEARNED_LEN_MAX];
+    bool acl_inherited; /* See loop_state_inherit_acl. */
 };
 
 struct loop_self_check {
@@ -141,6 +142,7 @@ struct gm_loop {
 
 /* loop_uv_state.c */
 void loop_state_load(struct gm_loop *loop);
+void loop_state_inherit_acl(struct gm_loop *loop); /* Call once the backend is selected. */
 void loop_state_save(struct gm_loop *loop); /* if it has changed, or the last write failed */
 
 /* loop_uv_probe.c */

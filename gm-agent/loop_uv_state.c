@@ -30,6 +30,18 @@ void loop_state_load(struct gm_loop *loop)
     exemptions_derive(&loop->agent.exemptions, loop->config, &loop->agent.learned);
 }
 
+/* While the kernel enforces the previous run's ACL, the guard needs it to add the exemptions of a closed member,
+ * even if the configuration now names other servers. */
+void loop_state_inherit_acl(struct gm_loop *loop)
+{
+    const struct gm_datapath_config *config = &loop->config->datapath;
+    if (loop->agent.learned.acl_count != 0 || config->backend != GM_BACKEND_XFRM ||
+        !datapath_xfrm_has_policy(config))
+        return;
+    state_file_load_stale_acl(&loop->agent.learned, loop->config);
+    loop->state.acl_inherited = true;
+}
+
 static void write_file(uv_work_t *work)
 {
     struct gm_loop *loop = work->data;
@@ -57,6 +69,8 @@ void loop_state_save(struct gm_loop *loop)
     struct writer w = writer_over(data, sizeof(data));
     struct loop_state *state = &loop->state;
     if (state->writing || loop->config->state_file[0] == '\0' || loop->agent.learned.acl_count == 0)
+        return;
+    if (state->acl_inherited && loop->agent.stats.registrations == 0) /* It may not be these servers' ACL. */
         return;
     learned_encode(&w, &loop->agent.learned, loop->config);
     bool current = !state->failed && bytes_equal(writer_bytes(&w), (struct bytes){state->data, state->len});

@@ -10,20 +10,39 @@
 #include "base/file_read.h"
 #include "base/file_save.h"
 
+/* Returns the reason for a failure, or NULL. */
+static const char *read_state(const struct gm_config *config, uint8_t data[LEARNED_LEN_MAX], size_t *len,
+                              bool *exists)
+{
+    /* At boot, root reads this from a directory that the agent's user owns. */
+    int fd = open(config->state_file, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
+    *exists = fd >= 0;
+    if (fd < 0)
+        return errno == ENOENT ? NULL : strerror(errno);
+    const char *why = file_read(fd, data, LEARNED_LEN_MAX, len) == E_OK ? NULL : strerror(errno);
+    close(fd);
+    return why;
+}
+
 const char *state_file_load(struct learned *out, struct gm_config *config)
 {
     uint8_t data[LEARNED_LEN_MAX];
     size_t len = 0;
+    bool exists;
     memset(out, 0, sizeof(*out));
-    /* At boot, root reads this from a directory that the agent's user owns. */
-    int fd = open(config->state_file, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    if (fd < 0)
-        return errno == ENOENT ? NULL : strerror(errno);
-    const char *why = file_read(fd, data, sizeof(data), &len) == E_OK ? NULL : strerror(errno);
-    close(fd);
-    if (why == NULL && learned_decode(out, config, (struct bytes){data, len}) == E_CORRUPT)
+    const char *why = read_state(config, data, &len, &exists);
+    if (why == NULL && exists && learned_decode(out, config, (struct bytes){data, len}) == E_CORRUPT)
         why = "damaged or in an unknown format";
     return why;
+}
+
+void state_file_load_stale_acl(struct learned *out, struct gm_config *config)
+{
+    uint8_t data[LEARNED_LEN_MAX];
+    size_t len = 0;
+    bool exists;
+    if (read_state(config, data, &len, &exists) == NULL && exists)
+        learned_decode_stale_acl(out, config, (struct bytes){data, len});
 }
 
 /* The mark is a separate file, because older agents reject a state file with additional fields. It holds the

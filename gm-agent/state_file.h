@@ -7,6 +7,8 @@
 /* See learned_decode. A missing file, or one for another configuration, gives empty state. Returns NULL, or
  * the reason why the file cannot be used; the state is then empty too. */
 const char *state_file_load(struct learned *out, struct gm_config *config);
+/* See learned_decode_stale_acl. */
+void state_file_load_stale_acl(struct learned *out, struct gm_config *config);
 /* Blocks. Errors are those of file_save, with errno. */
 err_t state_file_save(const struct gm_config *config, struct bytes content) MUST_USE;
 /* True if the file exists and release f5960a88 was the last to write it. */

@@ -179,6 +179,8 @@ struct datapath {
     bool keep;
     /* Set by a back end that needs an apply at once. The reconciler clears it. */
     bool stale;
+    /* Set by a back end while the policy and keys of the previous run apply instead of the closed state. */
+    bool inherited;
 };
 
 /* A back end as configured. Needs CAP_NET_ADMIN and CAP_NET_RAW for "user". E_PERMISSION, E_NOT_FOUND (a

@@ -273,3 +273,12 @@ err_t learned_decode(struct learned *out, struct gm_config *config, struct bytes
         memset(out, 0, sizeof(*out));
     return err;
 }
+
+void learned_decode_stale_acl(struct learned *out, struct gm_config *config, struct bytes data)
+{
+    struct learned stored = {0};
+    if (decode(&stored, config, data) != E_STALE)
+        return;
+    memcpy(out->acl, stored.acl, sizeof(out->acl));
+    out->acl_count = stored.acl_count;
+}

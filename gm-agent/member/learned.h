@@ -48,5 +48,7 @@ void learned_encode(struct writer *w, const struct learned *learned, const struc
 /* Also restores those addresses and extends the server list. E_CORRUPT; E_STALE if the data is for another
  * group or shares no server with the configuration. After an error *out is empty and config is unchanged. */
 err_t learned_decode(struct learned *out, struct gm_config *config, struct bytes data) MUST_USE;
+/* If learned_decode rejects data as belonging to another group or other servers, sets only the ACL of out. */
+void learned_decode_stale_acl(struct learned *out, struct gm_config *config, struct bytes data);
 
 #endif

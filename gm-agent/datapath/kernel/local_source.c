@@ -298,6 +298,44 @@ err_t local_source_apply(struct local_source *way, const struct datapath_state *
     return err;
 }
 
+static bool leads_everywhere(const struct comparison *c)
+{
+    for (size_t i = 0; i < c->found_route_count; i++)
+        if (c->found_routes[i].dst.bits == 0 && c->found_routes[i].type == RTN_UNICAST)
+            return true;
+    return false;
+}
+
+static err_t add_service_rules(struct local_source *way, const struct policy_list *rules,
+                               struct comparison *c)
+{
+    const struct rule_owner owner = owner_of(way);
+    struct rule_list list = {.rules = c->rules, .max = LOCAL_SOURCE_RULE_MAX};
+    err_t err = netlink_rules_find(way->netlink, AF_INET, &owner, list.rules, list.max, &list.count);
+    const size_t inherited = list.count;
+    for (size_t i = 0; i < rules->count; i++) {
+        struct policy_entry entry = rules->entries[i];
+        if ((entry.origin != POLICY_OF_DNS && entry.origin != POLICY_OF_NTP) ||
+            entry.match.src.addr.family != AF_INET)
+            continue;
+        entry.match.src.bits = 0;
+        add_exemption(&list, way, &entry);
+    }
+    return err == E_OK ? rule_list_swap(way->netlink, list.rules, inherited, list.rules, list.count) : err;
+}
+
+err_t local_source_take_over(struct local_source *way, const struct datapath_state *state)
+{
+    struct comparison *c = malloc(sizeof(*c));
+    if (c == NULL)
+        return E_NO_MEMORY;
+    err_t err = read_routes(way, c);
+    if (err == E_OK && leads_everywhere(c))
+        err = add_service_rules(way, state->rules, c);
+    free(c);
+    return err;
+}
+
 void local_source_close(struct local_source *way)
 {
     const struct rule_owner owner = owner_of(way);

@@ -40,6 +40,9 @@ struct local_source {
  * if rules had been deleted since the last call. */
 err_t local_source_apply(struct local_source *way, const struct datapath_state *state,
                          bool *repaired) MUST_USE;
+/* Keeps the previous run's rules. If they give a LAN address to packets for any destination, adds rules so that
+ * exempt DNS and NTP queries get an uplink's address. The next local_source_apply removes these. */
+err_t local_source_take_over(struct local_source *way, const struct datapath_state *state) MUST_USE;
 /* Removes all of it. */
 void local_source_close(struct local_source *way);
 

@@ -120,17 +120,26 @@ static err_t read_site(const struct xfrm_datapath *dp, const struct topology *to
     return err;
 }
 
+/* The previous run's rules, policies and SAs keep traffic flowing until this run has a policy. */
+static err_t keep_inherited(struct xfrm_datapath *dp, const struct datapath_state *state, const char **why)
+{
+    *why = "the rules of the previous run are missing and cannot be restored";
+    err_t err = dp->rules_known ? xfrm_rules_update(dp) : E_OK;
+    if (err != E_OK)
+        return err;
+    *why = "cannot add the exemptions to the policies of the previous run";
+    err = xfrm_kernel_take_over(dp, state->rules);
+    return err == E_OK && dp->site.own.index != 0 ? local_source_take_over(&dp->own, state) : err;
+}
+
 static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *state, const char **why)
 {
     struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
     struct xfrm_site site;
     struct xfrm_plan plan;
-    /* What an earlier run left is stricter than a closed door, and lets its packets through: it stays until
-     * the first policy of this run. */
-    if (state->closed && dp->taken_over && !dp->applied) {
-        *why = "the rules of the previous run are missing and cannot be restored";
-        return dp->rules_known ? xfrm_rules_update(dp) : E_OK;
-    }
+    datapath->inherited = state->closed && dp->taken_over && !dp->applied;
+    if (datapath->inherited)
+        return keep_inherited(dp, state, why);
     xfrm_own_prepare(dp, state);
     err_t err = read_site(dp, state->topology, &site, why);
     if (err != E_OK)

@@ -134,6 +134,8 @@ void xfrm_kernel_close(struct xfrm_kernel *kernel);
 /* Carries out the difference: what receives first, then rules, what sends, policies; old keys last. A missing
  * entry that was to go is fine. */
 err_t xfrm_kernel_update(struct xfrm_datapath *dp, const char **why) MUST_USE;
+/* Installs the policies of xfrm_plan_take_over and leaves the SAs alone. */
+err_t xfrm_kernel_take_over(struct xfrm_datapath *dp, const struct policy_list *rules) MUST_USE;
 /* Policies of the plan that have no place in the kernel yet go there, in their dropping form: after a failure
  * nothing that is protected leaves in clear. */
 err_t xfrm_kernel_fail_close(struct xfrm_datapath *dp) MUST_USE;

@@ -218,6 +218,19 @@ err_t xfrm_kernel_update(struct xfrm_datapath *dp, const char **why)
     return err;
 }
 
+err_t xfrm_kernel_take_over(struct xfrm_datapath *dp, const struct policy_list *rules)
+{
+    err_t err = xfrm_kernel_read(dp);
+    if (err != E_OK)
+        return err;
+    xfrm_plan_close(&dp->plan);
+    err = xfrm_plan_take_over(&dp->plan, &dp->site, rules, &dp->kernel);
+    if (err != E_OK)
+        return err;
+    xfrm_plan_diff(&dp->diff, &dp->plan, &dp->kernel);
+    return change_policies(dp);
+}
+
 err_t xfrm_kernel_fail_close(struct xfrm_datapath *dp)
 {
     err_t first = dp->table_made ? E_OK : xfrm_rules_update(dp);

@@ -13,6 +13,7 @@ enum {
     ORDER_FIRST = 0,
     ORDER_LOOP = 1, /* Policies that prevent loops. */
     ORDER_INBOUND = 2,
+    ORDER_TAKEOVER = 3, /* Exemptions that precede the policies of the previous run. */
     INNER_MTU_MIN = 576,
 };
 
@@ -321,6 +322,48 @@ err_t xfrm_plan_make(struct xfrm_plan *out, const struct xfrm_site *site, const 
     add_family(out, site, state, AF_INET);
     if (site->ipv6)
         add_family(out, site, state, AF_INET6);
+    return E_OK;
+}
+
+/* fail_close_allow is left out, because it can match forwarded traffic that the previous run encrypts. */
+static bool applies_on_takeover(const struct policy_entry *entry)
+{
+    return (entry->paths & POLICY_SENT) != 0 &&
+           (entry->origin == POLICY_OF_SSH || entry->origin == POLICY_OF_DNS ||
+            entry->origin == POLICY_OF_NTP);
+}
+
+static bool overrides_inherited(const struct xfrm_kernel *kernel, const struct selector *match)
+{
+    for (size_t i = 0; i < kernel->policy_count; i++) {
+        const struct xfrm_policy *policy = &kernel->policies[i];
+        const struct selector selector = {policy->src, policy->dst, policy->protocol, policy->src_port,
+                                          .dst_port = policy->dst_port};
+        if (policy->dir == XFRM_POLICY_OUT && policy->action != XFRM_PASS && selector_meets(match, &selector))
+            return true;
+    }
+    return false;
+}
+
+err_t xfrm_plan_take_over(struct xfrm_plan *out, const struct xfrm_site *site,
+                          const struct policy_list *rules, const struct xfrm_kernel *kernel)
+{
+    memset(out, 0, sizeof(*out));
+    out->policies = calloc(XFRM_KERNEL_POLICY_MAX, sizeof(*out->policies));
+    if (out->policies == NULL)
+        return E_NO_MEMORY;
+    for (size_t i = 0; i < kernel->policy_count; i++)
+        if (kernel->policies[i].priority != priority_of(site, ORDER_TAKEOVER))
+            out->policies[out->policy_count++] = kernel->policies[i];
+    if (out->policy_count > XFRM_PLAN_POLICY_MAX) {
+        xfrm_plan_close(out);
+        return E_LIMIT;
+    }
+    for (size_t i = 0; i < rules->count; i++) {
+        const struct policy_entry *entry = &rules->entries[i];
+        if (applies_on_takeover(entry) && overrides_inherited(kernel, &entry->match))
+            add_to_uplinks(out, site, from_selector(site, &entry->match, ORDER_TAKEOVER));
+    }
     return E_OK;
 }
 

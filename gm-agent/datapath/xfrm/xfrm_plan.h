@@ -96,6 +96,10 @@ bool xfrm_plan_owns_policy(const struct xfrm_site *site, const struct xfrm_polic
 /* out is filled anew. E_NO_MEMORY. */
 err_t xfrm_plan_make(struct xfrm_plan *out, const struct xfrm_site *site,
                      const struct datapath_state *state) MUST_USE;
+/* The plan until registration, without SAs: the previous run's policies, preceded by the exemptions of a closed
+ * member for SSH, DNS and NTP. E_NO_MEMORY, E_LIMIT. */
+err_t xfrm_plan_take_over(struct xfrm_plan *out, const struct xfrm_site *site,
+                          const struct policy_list *rules, const struct xfrm_kernel *kernel) MUST_USE;
 void xfrm_plan_close(struct xfrm_plan *plan); /* wipes; fine on a zeroed struct */
 /* Once the kernel was read, before the diff: the group's entries go where they change at once (xfrm_turn.c). */
 void xfrm_plan_settle(struct xfrm_plan *plan, const struct xfrm_kernel *kernel);

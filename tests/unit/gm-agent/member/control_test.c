@@ -156,6 +156,11 @@ static void damaged_or_unrelated_state_is_not_used(void **state)
     w->config.group = identity_from_number(4444);
     assert_int_equal(learned_decode(learned, &w->config, data), E_STALE);
     assert_int_equal(learned->acl_count + learned->clusters[0].count, 0);
+    learned_decode_stale_acl(learned, &w->config, bytes_slice(data, 0, data.len - 1));
+    assert_int_equal(learned->acl_count, 0);
+    learned_decode_stale_acl(learned, &w->config, data);
+    assert_int_not_equal(learned->acl_count, 0);
+    assert_int_equal(learned->clusters[0].count, 0);
     world_close(w);
 }
 

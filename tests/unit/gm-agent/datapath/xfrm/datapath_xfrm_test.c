@@ -157,6 +157,34 @@ static void what_is_taken_over_is_not_closed(void **state)
     assert_true(has("ip xfrm policy list dir out", "action block"));
 }
 
+static void a_takeover_exempts_dns_until_registration(void **state)
+{
+    (void)state;
+    f.selectors[0] = fixture_selector("0.0.0.0/0", "0.0.0.0/0");
+    f.state.needs_dns = true;
+    no_keys();
+    open_it();
+    apply_ok();
+    const size_t before = count_policies("src "), blocking = count_policies("action block");
+    dp->keep = true;
+    dp->ops->close(dp);
+    be_closed();
+    f.state.last_acl = f.selectors;
+    f.state.last_acl_count = 1;
+    open_it();
+    apply_ok();
+    apply_ok();
+    assert_true(dp->inherited);
+    assert_true(has("ip xfrm policy", "src 100.64.1.1/32 dst 0.0.0.0/0 proto udp dport 53 dev wan"));
+    assert_int_equal(count_policies("action block"), blocking);
+    f.state.closed = false;
+    f.state.selector_count = 1;
+    apply_ok();
+    assert_false(dp->inherited);
+    assert_int_equal(count_policies("src "), before);
+    assert_false(has("ip xfrm policy; ip rule", "dport 53"));
+}
+
 static void other_peoples_entries_stay(void **state)
 {
     (void)state;
@@ -332,6 +360,7 @@ int main(void)
         TEST(all_is_gone_after_the_end),
         TEST(if_asked_to_it_leaves_all_in_force),
         TEST(what_is_taken_over_is_not_closed),
+        TEST(a_takeover_exempts_dns_until_registration),
         TEST(other_peoples_entries_stay),
         TEST(a_changed_policy_replaces_the_old_one),
         TEST(a_restart_takes_over),
