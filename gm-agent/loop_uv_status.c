@@ -140,6 +140,7 @@ static void answer(struct status_client *client)
     view.ability_count = ability_count;
     view.line = client->line;
     view.route_lookup = route_lookup;
+    view.inherited = loop_backend(loop) != NULL && loop_backend(loop)->inherited;
     struct ip_traffic traffic;
     if (command == STATUS_SHOW_TRAFFIC && ip_traffic_read(&traffic) == E_OK)
         view.traffic = &traffic;

@@ -67,6 +67,8 @@ static void look_at_registration(struct walk *w)
     if (agent->registered)
         step(w, "registration", "policy of group %s from key server %s, %zu keys", agent->config->group_name,
              addr_format(&agent->registered_with.addr, ks), agent->teks.count);
+    else if (w->view->inherited)
+        step(w, "registration", "none: the policy and keys of the previous run still apply");
     else
         step(w, "registration", "none: %s",
              w->state.closed ? "closed (fail-close)" : "open (fail_close = false)");
@@ -154,7 +156,9 @@ static bool look_at_policy(struct walk *w)
     char text[SELECTOR_TEXT_MAX];
     size_t all, number = number_of(&w->list, match.entry, &all);
     selector_format(&e->match, text);
-    if (e->origin == POLICY_OF_CLOSED)
+    if (e->origin == POLICY_OF_CLOSED && w->view->inherited)
+        step(w, "policy", "no known entry matches");
+    else if (e->origin == POLICY_OF_CLOSED)
         step(w, "policy", "no policy yet: only exempt traffic and deny entries are forwarded");
     else if (policy_is_exemption(e))
         step(w, "policy", "exempt for %s: %s", status_acl_reason(e->origin), text);
@@ -331,6 +335,21 @@ static void from_esp(struct walk *w)
         decide(w, TRACE_OPEN, "forwarded if the integrity and anti-replay checks pass");
 }
 
+/* After a restart, the kernel has the previous run's policy and keys, which this agent does not know. */
+static void look_at_takeover(struct walk *w)
+{
+    if (!w->view->inherited || w->policy.action == POLICY_NONE)
+        return;
+    const enum policy_origin origin = w->list.entries[w->policy.entry].origin;
+    if (w->request->from == TRACE_ESP)
+        decide(w, TRACE_UNKNOWN, "decrypted if the previous run left a valid key with this SPI");
+    else if (origin == POLICY_OF_LAST_ACL && w->policy.action == POLICY_BLOCK &&
+             w->request->from == TRACE_LAN && w->state.direction != DATAPATH_RECEIVE_ONLY)
+        decide(w, TRACE_UNKNOWN, "encrypted with the previous run's key until it expires, then dropped");
+    else if (w->policy.action == POLICY_BLOCK || origin == POLICY_OF_FAIL_CLOSE_ALLOW)
+        decide(w, TRACE_UNKNOWN, "the previous run's policy decides until this member has registered");
+}
+
 /* What was found holds for a data path that does its work. */
 static void look_at_datapath(struct walk *w)
 {
@@ -368,5 +387,6 @@ void trace_run(const struct status_view *view, const struct trace_request *reque
         from_esp(&w);
         break;
     }
+    look_at_takeover(&w);
     look_at_datapath(&w);
 }

@@ -14,6 +14,7 @@ enum { RANDOM_PACKETS = 20000 };
 static char answer[STATUS_ANSWER_MAX];
 static const struct topology *router;
 static uint32_t egress;
+static bool inherited;
 
 static uint32_t fixed_route(const struct route_query *query)
 {
@@ -28,10 +29,12 @@ static struct trace_result traced(const struct world *w, const char *words)
     const char *why = NULL;
     if (trace_parse(words, &request, &why) != E_OK)
         fail_msg("%s: %s", words, why);
-    trace_run(
-        &(struct status_view){
-            .agent = &w->agent, .now_ms = w->now_ms, .topology = router, .route_lookup = fixed_route},
-        &request, &result);
+    trace_run(&(struct status_view){.agent = &w->agent,
+                                    .now_ms = w->now_ms,
+                                    .topology = router,
+                                    .route_lookup = fixed_route,
+                                    .inherited = inherited},
+              &request, &result);
     return result;
 }
 
@@ -157,6 +160,22 @@ static void before_the_first_registration_the_door_is_closed_or_open_by_choice(v
     r = traced(w, "lan icmp 192.168.13.9 192.168.14.7");
     assert_int_equal(r.verdict, TRACE_CLEAR);
     assert_step(&r, 0, "registration", "none: open (fail_close = false)");
+    world_close(w);
+}
+
+static void after_a_takeover_traffic_is_not_reported_as_dropped(void **state)
+{
+    (void)state;
+    struct world *w = world_open(23, 1);
+    inherited = true;
+    const struct trace_result lan = traced(w, "lan icmp 192.168.13.9 192.168.14.7"),
+                              esp = traced(w, "esp 0x1001 icmp 192.168.14.7 192.168.13.9"),
+                              exempt = traced(w, "lan icmp 192.168.13.9 224.0.0.5");
+    inherited = false;
+    assert_step(&lan, 0, "registration", "none: the policy and keys of the previous run still apply");
+    assert_int_equal(lan.verdict, TRACE_UNKNOWN);
+    assert_int_equal(esp.verdict, TRACE_UNKNOWN);
+    assert_int_equal(exempt.verdict, TRACE_CLEAR);
     world_close(w);
 }
 
@@ -382,6 +401,7 @@ int main(void)
         cmocka_unit_test(ipv6_packets_are_followed_alike),
         cmocka_unit_test(what_would_be_dropped_names_its_counter),
         cmocka_unit_test(before_the_first_registration_the_door_is_closed_or_open_by_choice),
+        cmocka_unit_test(after_a_takeover_traffic_is_not_reported_as_dropped),
         cmocka_unit_test(local_entries_and_the_direction_are_told),
         cmocka_unit_test(the_routers_addresses_and_routes_decide_where_the_list_applies),
         cmocka_unit_test(a_deny_entry_of_the_group_is_named),
