@@ -19,7 +19,8 @@ _Static_assert(FIXED_ENTRY_MAX + POLICY_BUILD_ADDRESS_MAX * ADDRESS_ENTRY_MAX <=
 
 static const struct prefix any4 = {.addr.family = AF_INET}, any6 = {.addr.family = AF_INET6};
 
-static void exempt(struct policy_list *out, enum policy_origin origin, unsigned paths, struct policy_entry entry)
+static void exempt(struct policy_list *out, enum policy_origin origin, unsigned paths,
+                   struct policy_entry entry)
 {
     entry.action = POLICY_CLEAR;
     entry.origin = origin;
@@ -34,7 +35,8 @@ static void exempt(struct policy_list *out, enum policy_origin origin, unsigned 
     policy_list_add(out, &entry);
 }
 
-static void exempt_match(struct policy_list *out, enum policy_origin origin, unsigned paths, struct selector match)
+static void exempt_match(struct policy_list *out, enum policy_origin origin, unsigned paths,
+                         struct selector match)
 {
     exempt(out, origin, paths, (struct policy_entry){.match = match});
 }
@@ -64,8 +66,9 @@ static void add_link(struct policy_list *out)
     exempt_match(out, POLICY_OF_LINK, POLICY_OUTBOUND, (struct selector){.src = link_local, .dst = any6});
     exempt_match(out, POLICY_OF_MEMBERSHIP, POLICY_ANY_PATH,
                  (struct selector){.src = any4, .dst = groups4, .protocol = IPPROTO_IGMP});
-    exempt_icmp6(out, POLICY_OF_MEMBERSHIP, POLICY_INBOUND, (struct selector){.src = link_local, .dst = groups6},
-                 MLD_LISTENER_QUERY, MLD_LISTENER_REDUCTION);
+    exempt_icmp6(out, POLICY_OF_MEMBERSHIP, POLICY_INBOUND,
+                 (struct selector){.src = link_local, .dst = groups6}, MLD_LISTENER_QUERY,
+                 MLD_LISTENER_REDUCTION);
     exempt_icmp6(out, POLICY_OF_NEIGHBOUR, POLICY_RECEIVED, (struct selector){.src = any6, .dst = any6},
                  ND_ROUTER_ADVERT, ND_NEIGHBOR_ADVERT);
     for (size_t i = 0; i < POLICY_EVERYTHING; i++) {
@@ -80,7 +83,8 @@ static void exempt_exchange(struct policy_list *out, enum policy_origin origin, 
                             struct selector sent)
 {
     exempt(out, origin, outbound,
-           (struct policy_entry){.match = sent, .replies_only = sent.protocol == IPPROTO_TCP && sent.dst_port == 0});
+           (struct policy_entry){.match = sent,
+                                 .replies_only = sent.protocol == IPPROTO_TCP && sent.dst_port == 0});
     exempt(out, origin, POLICY_RECEIVED,
            (struct policy_entry){.match = selector_mirror(&sent), .replies_only = sent.src_port == 0});
 }
@@ -92,12 +96,13 @@ static void add_addressing(struct policy_list *out, struct prefix own, unsigned 
         exempt_icmp6(out, POLICY_OF_NEIGHBOUR, outbound, (struct selector){.src = own, .dst = any6},
                      ND_NEIGHBOR_SOLICIT, ND_NEIGHBOR_ADVERT);
     else
-        exempt_exchange(out, POLICY_OF_DHCP, outbound,
-                        (struct selector){own, any4, IPPROTO_UDP, DHCP_CLIENT_PORT, .dst_port = DHCP_SERVER_PORT});
+        exempt_exchange(
+            out, POLICY_OF_DHCP, outbound,
+            (struct selector){own, any4, IPPROTO_UDP, DHCP_CLIENT_PORT, .dst_port = DHCP_SERVER_PORT});
 }
 
-static void add_service(struct policy_list *out, enum policy_origin origin, struct prefix own, uint8_t protocol,
-                        uint16_t own_port, uint16_t peer_port)
+static void add_service(struct policy_list *out, enum policy_origin origin, struct prefix own,
+                        uint8_t protocol, uint16_t own_port, uint16_t peer_port)
 {
     const struct prefix any = {.addr.family = own.addr.family};
     exempt_exchange(out, origin, POLICY_OUTBOUND,
@@ -142,7 +147,8 @@ static void add_uplinks(struct policy_list *out, const struct datapath_state *st
         }
 }
 
-static void add_acl(struct policy_list *out, const struct selector *acl, size_t count, struct policy_entry permit)
+static void add_acl(struct policy_list *out, const struct selector *acl, size_t count,
+                    struct policy_entry permit)
 {
     for (size_t i = 0; i < count && i < POLICY_SELECTOR_MAX; i++) {
         permit.match = acl[i];
@@ -160,11 +166,13 @@ static void add_group(struct policy_list *out, const struct datapath_state *stat
                                                                              : 0;
     if (state->closed)
         add_acl(out, state->last_acl, state->last_acl_count,
-                (struct policy_entry){
-                    .action = POLICY_BLOCK, .origin = POLICY_OF_LAST_ACL, .paths = enforced | POLICY_FORWARDED});
+                (struct policy_entry){.action = POLICY_BLOCK,
+                                      .origin = POLICY_OF_LAST_ACL,
+                                      .paths = enforced | POLICY_FORWARDED});
     else
-        add_acl(out, state->selectors, state->selector_count,
-                (struct policy_entry){.action = POLICY_PROTECT, .origin = POLICY_OF_GROUP, .paths = enforced});
+        add_acl(
+            out, state->selectors, state->selector_count,
+            (struct policy_entry){.action = POLICY_PROTECT, .origin = POLICY_OF_GROUP, .paths = enforced});
     for (size_t i = 0; i < POLICY_EVERYTHING; i++)
         if (state->closed || (ipv6_closed && policy_everything[i].src.addr.family == AF_INET6))
             policy_list_add(out, &(struct policy_entry){policy_everything[i], POLICY_BLOCK, POLICY_OF_CLOSED,
@@ -183,9 +191,10 @@ void policy_build(struct policy_list *out, const struct datapath_state *state,
     for (size_t i = 0; i < state->control_count && i < POLICY_CONTROL_MAX; i++)
         policy_list_add(out, &state->control[i]);
     if (state->rekey_group.addr.family == AF_INET)
-        exempt_match(out, POLICY_OF_REKEY, POLICY_ANY_PATH,
-                     (struct selector){any4, {state->rekey_group.addr, 32}, IPPROTO_UDP,
-                                       .dst_port = state->rekey_group.port});
+        exempt_match(
+            out, POLICY_OF_REKEY, POLICY_ANY_PATH,
+            (struct selector){
+                any4, {state->rekey_group.addr, 32}, IPPROTO_UDP, .dst_port = state->rekey_group.port});
     if (state->topology != NULL)
         add_uplinks(out, state, config);
     for (size_t i = 0; i < state->deny_count && i < POLICY_LOCAL_MAX; i++)

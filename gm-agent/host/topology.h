@@ -74,7 +74,7 @@ struct topology {
     uint32_t table; /* The VRF's routing table, or the main table. */
     struct topology_default {
         uint32_t index, metric;
-    } default_route[2]; /* That table's preferred one, for IPv4 and IPv6. A listed uplink wins a tie. */
+    } default_route[2];      /* That table's preferred one, for IPv4 and IPv6. A listed uplink wins a tie. */
     bool lan_has_default[2]; /* That table has a default route through a listed LAN. */
     size_t link_count, address_count, uplink_table_count, mtu_route_count;
     struct topology_link links[TOPOLOGY_LINK_MAX];

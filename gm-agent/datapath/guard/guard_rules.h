@@ -41,7 +41,7 @@ struct guard_input {
     bool claims_flows; /* See flow_offload.h. A change requires a new table. */
     bool
         translates; /* The router may use NAT. The rules for that cost time, and can turn on connection tracking. */
-    bool backup;       /* Set by guard_rules_build_backup. */
+    bool backup; /* Set by guard_rules_build_backup. */
 };
 
 enum guard_mark { GUARD_MARK_ESP, GUARD_MARK_OWN };

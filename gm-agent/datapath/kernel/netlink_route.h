@@ -18,7 +18,7 @@ struct link_info {
     uint32_t master;    /* index of the device that it is enslaved to; 0: none */
     uint32_t vrf_table; /* it is a VRF, and this is its table; else 0 */
     uint32_t group;
-    bool dummy; /* of that kind */
+    bool dummy;    /* of that kind */
     bool open_tun; /* A TUN device that a process has open. */
     char name[IF_NAMESIZE];
     bool up;
@@ -52,10 +52,10 @@ struct route_rule {
     uint32_t mark, mark_mask; /* A mask of 0 stands for all bits, or for any mark if that is 0 too. */
     struct port_range src_ports, dst_ports;
     bool invert;
-    bool follows_default;        /* No prefix length is suppressed. Set it only with ROUTE_RULE_INSIDE. */
-    bool opaque;                 /* Read from the kernel, with selectors that this struct cannot hold. */
-    bool l3mdev;                 /* Matches only within VRFs. */
-    bool foreign;                /* Read from the kernel, and not made by an agent. */
+    bool follows_default; /* No prefix length is suppressed. Set it only with ROUTE_RULE_INSIDE. */
+    bool opaque;          /* Read from the kernel, with selectors that this struct cannot hold. */
+    bool l3mdev;          /* Matches only within VRFs. */
+    bool foreign;         /* Read from the kernel, and not made by an agent. */
 };
 
 /* A route as the kernel has it. Addresses that are absent have family 0. */

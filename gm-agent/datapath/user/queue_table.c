@@ -38,7 +38,7 @@ struct wanted {
     struct guard_policy policy;
     uint32_t spis[TEK_TABLE_MAX];
     bool ipv6;
-    bool translates; /* See guard_input. */
+    bool translates;      /* See guard_input. */
     bool refuses_bridged; /* See conntrack.h. */
 };
 
