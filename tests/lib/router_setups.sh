@@ -52,8 +52,8 @@ declare -A cause_patterns=(
 )
 find_excuse() { # FLOW FAMILY
     excuse=''
-    # The operator left out the manual's NAT exemption, so the packet no longer has the addresses that the ACL protects.
-    if is nat all && [ "$2" = 4 ] && ! is acl ipv6; then excuse=masquerade; fi
+    # The operator left out the manual's NAT exemption for xfrm, so the packet no longer has the addresses that the ACL protects.
+    if is nat all && is backends 'xfrm-*' && [ "$2" = 4 ] && ! is acl ipv6; then excuse=masquerade; fi
     # A router behind an unlisted interface cannot be told from a provider's.
     if is lan1 routed-unlisted && [[ $1 == second* ]]; then excuse=unlisted-lan; fi
     # The kernel backend has policies only for listed uplinks.
