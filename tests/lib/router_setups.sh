@@ -464,7 +464,7 @@ plan_family() {
 }
 
 plan_ipv4_extras() {
-    local h0=192.168.1.10 far=192.168.203.10 ecmp='' device=port0
+    local h0=192.168.1.10 far=192.168.203.10 ecmp='' device=port0 uplink
     ! is routing ecmp || ecmp=ecmp
     ! is lan vlan || device=eth0
     flow internet h0 $h0 0 core 203.0.113.5 0
@@ -474,7 +474,9 @@ plan_ipv4_extras() {
         both_ways modem-own router 192.168.1.1 0 core 192.168.77.10 0
     fi
     if is snat into; then
-        flow translated h0 172.20.0.10 0 host $far 0 $ecmp
+        # The kernel looks up the IPsec policy again after NAT, when the input interface no longer selects a route.
+        if is backends 'xfrm-*' && is routing rule-iif; then uplink=ecmp; else uplink=$ecmp; fi
+        flow translated h0 172.20.0.10 0 host $far 0 $uplink
         flow translated-answer host $far 0 h0 192.168.1.99 0 answer
     fi
     is tunnel none || both_ways tunnel h0 192.168.1.13 0 host 192.168.203.13 0 tunnel

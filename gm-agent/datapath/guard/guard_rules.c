@@ -695,9 +695,11 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
     }
     if (!is_closed(b, in))
         shortcut_only_lan(b, in, "transit", ingress_key(in));
-    for (int i = 0; i < (in_vrf(in) ? 2 : 1); i++) {
+    /* At boot, the interfaces have not joined their VRF yet. */
+    const bool expects_vrf = in_vrf(in) || (!in->topology->vrf_known && in->config->vrf[0] != '\0');
+    for (int i = expects_vrf ? 0 : 1; i < 2; i++) {
         nft_rule_begin(b, "transit");
-        nft_match_device_in(b, i == 0 ? ingress_key(in) : NFT_META_IIFNAME, "trusted");
+        nft_match_device_in(b, i == 0 ? NFT_META_SDIFNAME : NFT_META_IIFNAME, "trusted");
         nft_rule_finish(b, NFT_GOTO, "from_inside");
     }
     nft_rule_begin(b, "transit"); /* The user back end filters and logs these packets itself. */
