@@ -474,8 +474,8 @@ plan_ipv4_extras() {
         both_ways modem-own router 192.168.1.1 0 core 192.168.77.10 0
     fi
     if is snat into; then
-        # The kernel looks up the IPsec policy again after NAT, when the input interface no longer selects a route.
-        if is backends 'xfrm-*' && is routing rule-iif; then uplink=ecmp; else uplink=$ecmp; fi
+        # The kernel encrypts this flow after NAT, and routes it again by its new source and without its input interface.
+        if is backends 'xfrm-*' && is routing 'rule-iif|rule-from|rule-first'; then uplink=ecmp; else uplink=$ecmp; fi
         flow translated h0 172.20.0.10 0 host $far 0 $uplink
         flow translated-answer host $far 0 h0 192.168.1.99 0 answer
     fi
