@@ -62,7 +62,7 @@ static void add(struct plan *p, const char *iif, struct route_rule rule)
     rule.priority = p->step;
     rule.foreign = false;
     memset(rule.iif, 0, sizeof(rule.iif));
-    memcpy(rule.iif, iif, strnlen(iif, sizeof(rule.iif) - 1));
+    snprintf(rule.iif, sizeof(rule.iif), "%.*s", (int)sizeof(rule.iif) - 1, iif);
     rule_list_add(&p->list, &rule);
 }
 
