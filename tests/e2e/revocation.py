@@ -259,7 +259,8 @@ class Member:
     def expire(self):
         expiry = self.certify("root", lifetime_s=10)
         self.restart()
-        assert f'member_certificate_expiry_timestamp_seconds{{group="G1"}} {expiry}' in metrics_after(expiry + 1)
+        # The server counts its members at most every ten seconds.
+        wait(lambda: f'member_certificate_expiry_timestamp_seconds{{group="G1"}} {expiry}' in metrics_after(expiry + 1))
 
     def revoke_at_root(self):
         publish("root", self.name)
