@@ -260,3 +260,16 @@ bool netlink_socket_drain(struct netlink_socket *s, uint32_t own_port, netlink_d
     }
     return false;
 }
+
+const struct nlattr *netlink_nested(const struct nlattr *nest, uint16_t type)
+{
+    const struct nlattr *attribute;
+    if (nest == NULL)
+        return NULL;
+    mnl_attr_for_each_nested(attribute, nest)
+    {
+        if (mnl_attr_get_type(attribute) == type)
+            return attribute;
+    }
+    return NULL;
+}

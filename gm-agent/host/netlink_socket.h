@@ -58,6 +58,8 @@ struct netlink_reply {
 
 /* Returns the next complete message and advances *left, or returns NULL. */
 const struct nlmsghdr *netlink_reply_next(struct bytes *left);
+/* The first attribute of this type within nest, which may be NULL. Returns NULL if there is none. */
+const struct nlattr *netlink_nested(const struct nlattr *nest, uint16_t type);
 void netlink_reply_walk(struct netlink_reply *reply, struct bytes datagram);
 
 /* For a long dump that is read in steps, on a socket of its own. Each receive handles one datagram. */

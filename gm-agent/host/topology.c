@@ -26,19 +26,6 @@ static const struct nlattr *attribute_of(const struct nlmsghdr *message, size_t 
     return NULL;
 }
 
-static const struct nlattr *nested(const struct nlattr *nest, uint16_t type)
-{
-    const struct nlattr *attribute;
-    if (nest == NULL)
-        return NULL;
-    mnl_attr_for_each_nested(attribute, nest)
-    {
-        if (mnl_attr_get_type(attribute) == type)
-            return attribute;
-    }
-    return NULL;
-}
-
 static uint32_t number_of(const struct nlattr *attribute)
 {
     return attribute != NULL && mnl_attr_validate(attribute, MNL_TYPE_U32) == 0 ? mnl_attr_get_u32(attribute)
@@ -113,7 +100,7 @@ static bool on_link(const struct nlmsghdr *message, void *context)
     if (mnl_nlmsg_get_payload_len(message) < size || t->link_count == TOPOLOGY_LINK_MAX)
         return true;
     const struct nlattr *info = attribute_of(message, size, IFLA_LINKINFO);
-    const char *kind = text_of(nested(info, IFLA_INFO_KIND));
+    const char *kind = text_of(netlink_nested(info, IFLA_INFO_KIND));
     struct topology_link *link = insert_link(t, (uint32_t)header->ifi_index);
     snprintf(link->name, sizeof(link->name), "%s", text_of(attribute_of(message, size, IFLA_IFNAME)));
     link->master = number_of(attribute_of(message, size, IFLA_MASTER));
@@ -121,7 +108,7 @@ static bool on_link(const struct nlmsghdr *message, void *context)
     if (strcmp(kind, "macvlan") == 0 && attribute_of(message, size, IFLA_LINK_NETNSID) == NULL)
         link->parent = number_of(attribute_of(message, size, IFLA_LINK));
     if (strcmp(kind, "vrf") == 0)
-        link->vrf_table = number_of(nested(nested(info, IFLA_INFO_DATA), IFLA_VRF_TABLE));
+        link->vrf_table = number_of(netlink_nested(netlink_nested(info, IFLA_INFO_DATA), IFLA_VRF_TABLE));
     link->ethernet = header->ifi_type == ARPHRD_ETHER;
     link->up = (header->ifi_flags & IFF_UP) != 0;
     link->running = (header->ifi_flags & IFF_RUNNING) != 0;
@@ -294,7 +281,7 @@ static void note_next_hop(struct topology *t, const struct nlmsghdr *message, ui
 static void note_mtu(struct topology *t, const struct nlmsghdr *message, uint32_t table, uint32_t index)
 {
     const struct rtmsg *route = mnl_nlmsg_get_payload(message);
-    uint32_t mtu = number_of(nested(attribute_of(message, sizeof(*route), RTA_METRICS), RTAX_MTU));
+    uint32_t mtu = number_of(netlink_nested(attribute_of(message, sizeof(*route), RTA_METRICS), RTAX_MTU));
     const struct topology_link *link = mtu != 0 ? link_at(t, index) : NULL;
     if (link == NULL || (link->role != LINK_STUB && !topology_is_uplink(link)) ||
         t->mtu_route_count == TOPOLOGY_MTU_ROUTE_MAX)

@@ -23,19 +23,6 @@ struct connection {
     uint8_t family, protocol;
 };
 
-static const struct nlattr *find_nested(const struct nlattr *nest, uint16_t type)
-{
-    const struct nlattr *attribute;
-    if (nest == NULL)
-        return NULL;
-    mnl_attr_for_each_nested(attribute, nest)
-    {
-        if (mnl_attr_get_type(attribute) == type)
-            return attribute;
-    }
-    return NULL;
-}
-
 static void read_value(const struct nlattr *attribute, void *out, size_t len)
 {
     if (attribute != NULL && mnl_attr_get_payload_len(attribute) == len)
@@ -61,13 +48,13 @@ static void parse(struct connection *out, const struct nlmsghdr *message)
     out->status = ntohl(out->status);
     for (int i = 0; i < 4; i++) {
         const struct nlattr *tuple = out->attributes[CTA_TUPLE_ORIG + i / 2];
-        const struct nlattr *transport = find_nested(tuple, CTA_TUPLE_PROTO);
+        const struct nlattr *transport = netlink_nested(tuple, CTA_TUPLE_PROTO);
         struct endpoint *end = &out->ends[i / 2][i % 2];
         end->addr.family = out->family;
-        read_value(find_nested(find_nested(tuple, CTA_TUPLE_IP), address_type(out->family, i % 2)),
+        read_value(netlink_nested(netlink_nested(tuple, CTA_TUPLE_IP), address_type(out->family, i % 2)),
                    end->addr.bytes, addr_len(&end->addr));
-        read_value(find_nested(transport, CTA_PROTO_NUM), &out->protocol, 1);
-        read_value(find_nested(transport, (uint16_t)(CTA_PROTO_SRC_PORT + i % 2)), &end->port, 2);
+        read_value(netlink_nested(transport, CTA_PROTO_NUM), &out->protocol, 1);
+        read_value(netlink_nested(transport, (uint16_t)(CTA_PROTO_SRC_PORT + i % 2)), &end->port, 2);
         end->port = ntohs(end->port);
     }
 }
