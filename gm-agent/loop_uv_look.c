@@ -45,7 +45,7 @@ void loop_router_look(struct gm_loop *loop)
                       &now);
     router_look_nat(&loop->config->datapath, topology, loop->agent.selectors, loop->agent.selector_count,
                     &now);
-    router_look_groups(loop->config, &groups, &now);
+    router_look_groups(loop->config, topology, &groups, &now);
     router_look_own(loop->config, topology, loop->agent.selectors, loop->agent.selector_count, &now);
     for (size_t i = 0; i < now.count; i++) {
         if (has_line(&loop->router, now.lines[i]))

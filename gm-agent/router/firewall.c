@@ -90,13 +90,19 @@ static bool becomes(struct firewall *f, unsigned hook, const struct firewall_pac
 bool firewall_drops(struct firewall *f, unsigned hook, const struct firewall_packet *packet,
                     struct firewall_place *where)
 {
-    return becomes(f, hook, packet, MAY_DROP, where);
+    struct firewall_packet seen = *packet;
+    if (f->vrf[0] != '\0' && hook != NF_INET_PRE_ROUTING)
+        seen.master = f->vrf;
+    const bool drops = becomes(f, hook, &seen, MAY_DROP, where);
+    where->master = seen.master;
+    return drops;
 }
 
 bool firewall_masquerades(struct firewall *f, const struct firewall_packet *packet,
                           struct firewall_place *where)
 {
     f->untracked = false;
+    where->master = NULL;
     for (size_t i = 0; i < f->chain_count && packet->in == NULL; i++)
         if (is_at(f->chains[i], NF_INET_LOCAL_OUT))
             walk(f, f->chains[i], nftnl_chain_get_str(f->chains[i], NFTNL_CHAIN_NAME), packet, 0);

@@ -27,6 +27,7 @@ struct firewall_packet {
     bool known[FIREWALL_HEADER_LEN];     /* by octet: others may be anything */
     bool from_ipsec, to_ipsec;           /* the kernel has decrypted it, or is about to encrypt it */
     bool to_us;                          /* its destination is an address of this machine */
+    const char *master;                  /* The VRF device that the hook shows instead of in, or NULL. */
 };
 
 struct firewall;
@@ -34,10 +35,12 @@ struct firewall;
 /* The chain that decided. */
 struct firewall_place {
     char family[8], table[FIREWALL_NAME_MAX], chain[FIREWALL_NAME_MAX];
+    const char *master; /* As in the packet. */
 };
 
-/* E_PERMISSION, E_UNSUPPORTED (no nftables), E_LIMIT, E_NO_MEMORY, E_IO. */
-err_t firewall_read(struct firewall **out) MUST_USE;
+/* vrf names the VRF of the packets' interfaces, or is empty, and must outlive the result.
+ * E_PERMISSION, E_UNSUPPORTED (no nftables), E_LIMIT, E_NO_MEMORY, E_IO. */
+err_t firewall_read(const char *vrf, struct firewall **out) MUST_USE;
 void firewall_free(struct firewall *firewall); /* NULL is fine */
 /* hook: NF_INET_LOCAL_IN ... Surely dropped there? */
 bool firewall_drops(struct firewall *firewall, unsigned hook, const struct firewall_packet *packet,

@@ -10,6 +10,7 @@
 #include "gm-agent/router/firewall.h"
 
 struct firewall {
+    const char *vrf;
     struct netlink_socket *nft;
     struct nftnl_chain *chains[FIREWALL_CHAIN_MAX];
     size_t chain_count;

@@ -61,13 +61,14 @@ static struct nlmsghdr *dump(struct firewall *f, uint8_t *buffer, uint16_t type,
     return nftnl_nlmsg_build_hdr((char *)buffer, type, family, NLM_F_DUMP, netlink_socket_next_seq(f->nft));
 }
 
-err_t firewall_read(struct firewall **out)
+err_t firewall_read(const char *vrf, struct firewall **out)
 {
     uint8_t buffer[REQUEST_MAX];
     struct firewall *f = calloc(1, sizeof(*f));
     *out = NULL;
     if (f == NULL)
         return E_NO_MEMORY;
+    f->vrf = vrf;
     err_t err = netlink_socket_open(&f->nft, NETLINK_NETFILTER, 0);
     if (err == E_OK)
         err = netlink_socket_dump(f->nft, dump(f, buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC), take_chain,

@@ -137,18 +137,22 @@ static void put_name(struct registers *r, uint32_t number, const char *device)
 static void on_meta(struct registers *r, const struct nftnl_expr *e, const struct firewall_packet *packet)
 {
     uint32_t number = nftnl_expr_get_u32(e, NFTNL_EXPR_META_DREG), index;
+    const char *in = packet->master != NULL ? packet->master : packet->in;
     uint8_t octet;
     if (!nftnl_expr_is_set(e, NFTNL_EXPR_META_DREG))
         return; /* sets a mark or the like */
     switch (nftnl_expr_get_u32(e, NFTNL_EXPR_META_KEY)) {
     case NFT_META_IIFNAME:
-        put_name(r, number, packet->in);
+        put_name(r, number, in);
+        break;
+    case NFT_META_SDIFNAME:
+        put_name(r, number, packet->master != NULL ? packet->in : NULL);
         break;
     case NFT_META_OIFNAME:
         put_name(r, number, packet->out);
         break;
     case NFT_META_IIF:
-        index = packet->in != NULL ? if_nametoindex(packet->in) : 0;
+        index = in != NULL ? if_nametoindex(in) : 0;
         put(r, number, &index, sizeof(index));
         break;
     case NFT_META_OIF:

@@ -46,8 +46,8 @@ struct router_groups {
 };
 
 /* Adds what keeps it away. */
-void router_look_groups(const struct gm_config *config, const struct router_groups *groups,
-                        struct router_report *out);
+void router_look_groups(const struct gm_config *config, const struct topology *topology,
+                        const struct router_groups *groups, struct router_report *out);
 /* Pure. vifs: the text of /proc/net/ip_mr_vif. Does the machine route multicast of its LANs, but by no uplink through which it would be
  * protected? */
 bool router_groups_stay(const struct gm_datapath_config *config, const char *vifs);

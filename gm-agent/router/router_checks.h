@@ -8,9 +8,10 @@
 
 /* Each line once. */
 void router_say(struct router_report *out, const char *format, ...) PRINTF_LIKE(2, 3);
-/* "what: COMMAND", with the command that lets it pass: in the words of nft, or of iptables where its tables are so called. */
+/* "what: COMMAND", with the command that lets it pass: in the words of nft, or of iptables where its tables are so called.
+ * in is the input interface, or NULL, and the last arguments are the rule's other matches. */
 void router_name_rule(struct router_report *out, const char *what, const struct firewall_place *at,
-                      const char *nft, const char *iptables);
+                      const char *in, const char *nft, const char *iptables);
 /* A packet of an IPv4 flow. It is TCP if the flow names no protocol. */
 struct firewall_packet router_packet(const char *in, const char *out, const struct selector *flow);
 /* The first IPv4 network of an interface, or 0.0.0.0/0. */

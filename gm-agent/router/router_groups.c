@@ -24,9 +24,9 @@ static void ask_firewall(struct firewall *firewall, const char *wan, const struc
         return;
     addr_format(group, text);
     snprintf(what, sizeof(what), "the firewall drops multicast rekeys from %s", wan);
-    snprintf(nft, sizeof(nft), "iifname %s ip daddr %s udp dport 848", wan, text);
-    snprintf(old, sizeof(old), "-i %s -d %s -p udp --dport 848", wan, text);
-    router_name_rule(out, what, &at, nft, old);
+    snprintf(nft, sizeof(nft), "ip daddr %s udp dport 848", text);
+    snprintf(old, sizeof(old), "-d %s -p udp --dport 848", text);
+    router_name_rule(out, what, &at, wan, nft, old);
 }
 
 /* The kernel takes the larger of "all" and the device's. */
@@ -117,8 +117,8 @@ static void look_at_vifs(const struct gm_datapath_config *config, const struct r
                    config->wan, config->wan);
 }
 
-void router_look_groups(const struct gm_config *config, const struct router_groups *groups,
-                        struct router_report *out)
+void router_look_groups(const struct gm_config *config, const struct topology *topology,
+                        const struct router_groups *groups, struct router_report *out)
 {
     const struct gm_datapath_config *datapath = &config->datapath;
     struct firewall *firewall = NULL;
@@ -129,7 +129,7 @@ void router_look_groups(const struct gm_config *config, const struct router_grou
     if (groups->rekeys.family != AF_INET)
         return;
     ask_filter(datapath, &groups->server, out);
-    if (firewall_read(&firewall) != E_OK)
+    if (firewall_read(topology->vrf, &firewall) != E_OK)
         return;
     for (size_t i = 0; i < 1 + datapath->more_wan_count; i++)
         ask_firewall(firewall, gm_config_wan(datapath, i), &groups->rekeys, out);

@@ -193,41 +193,46 @@ struct firewall_packet router_rekey(const char *in)
 
 /* The rule in the words in which its table was written. */
 void router_name_rule(struct router_report *out, const char *what, const struct firewall_place *at,
-                      const char *nft, const char *iptables)
+                      const char *in, const char *nft, const char *iptables)
 {
+    const bool legacy = strncmp(at->table, FIREWALL_LEGACY, sizeof(FIREWALL_LEGACY) - 1) == 0;
     bool old = strcmp(at->family, "ip") == 0 &&
                (strcmp(at->table, "filter") == 0 || strcmp(at->table, "nat") == 0) && at->chain[0] >= 'A' &&
                at->chain[0] <= 'Z'; /* as iptables calls them */
-    if (strncmp(at->table, FIREWALL_LEGACY, sizeof(FIREWALL_LEGACY) - 1) == 0)
-        router_say(out, "%s: iptables-legacy -t %s -I %s %s -j ACCEPT", what,
-                   at->table + sizeof(FIREWALL_LEGACY) - 1, at->chain, iptables);
+    const char *key = legacy || old ? "-i" : at->master != NULL ? "meta sdifname" : "iifname";
+    char input[ROUTER_TEXT_MAX / 4] = "";
+    if (in != NULL)
+        snprintf(input, sizeof(input), "%s %s ", key, in);
+    if ((legacy || old) && at->master != NULL) /* A rule for the VRF device would also open the uplinks. */
+        router_say(out, "%s: iptables sees the VRF %s as its input interface; see docs/how-to/firewall.md",
+                   what, at->master);
+    else if (legacy)
+        router_say(out, "%s: iptables-legacy -t %s -I %s %s%s -j ACCEPT", what,
+                   at->table + sizeof(FIREWALL_LEGACY) - 1, at->chain, input, iptables);
     else if (old)
-        router_say(out, "%s: iptables -t %s -I %s %s -j ACCEPT", what, at->table, at->chain, iptables);
+        router_say(out, "%s: iptables -t %s -I %s %s%s -j ACCEPT", what, at->table, at->chain, input,
+                   iptables);
     else
-        router_say(out, "%s: nft insert rule %s %s %s %s accept", what, at->family, at->table, at->chain,
-                   nft);
+        router_say(out, "%s: nft insert rule %s %s %s %s%s accept", what, at->family, at->table, at->chain,
+                   input, nft);
 }
 
 /* With "user" ESP is still addressed to a host. */
 static void ask_in(struct firewall *firewall, const char *wan, bool user, struct router_report *out)
 {
     struct firewall_place at;
-    char what[96], nft[96], old[96];
+    char what[96];
     struct firewall_packet esp = router_packet(wan, NULL, &(struct selector){.protocol = IPPROTO_ESP}),
                            keys = router_rekey(wan);
     esp.to_us = !user;
     if (firewall_drops(firewall, NF_INET_LOCAL_IN, &esp, &at) ||
         firewall_drops(firewall, NF_INET_PRE_ROUTING, &esp, &at)) {
         snprintf(what, sizeof(what), "the firewall drops ESP from %s", wan);
-        snprintf(nft, sizeof(nft), "iifname %s meta l4proto esp", wan);
-        snprintf(old, sizeof(old), "-i %s -p esp", wan);
-        router_name_rule(out, what, &at, nft, old);
+        router_name_rule(out, what, &at, wan, "meta l4proto esp", "-p esp");
     }
     if (firewall_drops(firewall, NF_INET_LOCAL_IN, &keys, &at)) {
         snprintf(what, sizeof(what), "the firewall drops rekeys from %s", wan);
-        snprintf(nft, sizeof(nft), "iifname %s udp dport 848", wan);
-        snprintf(old, sizeof(old), "-i %s -p udp --dport 848", wan);
-        router_name_rule(out, what, &at, nft, old);
+        router_name_rule(out, what, &at, wan, "udp dport 848", "-p udp --dport 848");
     }
 }
 
@@ -268,17 +273,15 @@ void router_ask_path(struct firewall *firewall, const char *traffic, const struc
         snprintf(old_match, sizeof(old_match), " -m policy --dir %s --pol ipsec",
                  packet->to_ipsec ? "out" : "in");
     }
-    if (packet->in == NULL && firewall_masquerades(firewall, packet, &at)) {
+    if (packet->in == NULL && firewall_masquerades(firewall, packet, &at))
         snprintf(what, sizeof(what), "the firewall masquerades %s to %s", traffic, packet->out);
-        snprintf(nft, sizeof(nft), "oifname %s%s", packet->out, nft_match);
-        snprintf(old, sizeof(old), "-o %s%s", packet->out, old_match);
-        router_name_rule(out, what, &at, nft, old);
-    } else if (packet->in != NULL && firewall_drops(firewall, NF_INET_FORWARD, packet, &at)) {
+    else if (packet->in != NULL && firewall_drops(firewall, NF_INET_FORWARD, packet, &at))
         snprintf(what, sizeof(what), "the firewall drops %s from %s to %s", traffic, packet->in, packet->out);
-        snprintf(nft, sizeof(nft), "iifname %s oifname %s%s", packet->in, packet->out, nft_match);
-        snprintf(old, sizeof(old), "-i %s -o %s%s", packet->in, packet->out, old_match);
-        router_name_rule(out, what, &at, nft, old);
-    }
+    else
+        return;
+    snprintf(nft, sizeof(nft), "oifname %s%s", packet->out, nft_match);
+    snprintf(old, sizeof(old), "-o %s%s", packet->out, old_match);
+    router_name_rule(out, what, &at, packet->in, nft, old);
 }
 
 /* Checks both directions. With "user", the uplink sees only ESP, which is untracked and so exempt from NAT. */
@@ -304,7 +307,7 @@ static void look_at_firewall(const struct gm_datapath_config *config, const stru
 {
     struct firewall *firewall = NULL;
     bool user = config->backend == GM_BACKEND_USER;
-    err_t err = firewall_read(&firewall);
+    err_t err = firewall_read(topology->vrf, &firewall);
     out->whole = err == E_OK || err == E_UNSUPPORTED;
     if (err != E_OK)
         return;
@@ -322,6 +325,8 @@ static void look_at_firewall(const struct gm_datapath_config *config, const stru
         ask_in(firewall, link->name, user, out);
         ask_lan(firewall, config, topology, config->lan[0], link->name, out);
     }
+    if (out->count > ROUTER_LINE_MAX / 2) /* Many interfaces must not crowd out the other checks. */
+        out->count = ROUTER_LINE_MAX / 2;
     firewall_free(firewall);
 }
 

@@ -91,7 +91,7 @@ void router_look_nat(const struct gm_datapath_config *config, const struct topol
     struct firewall *firewall = NULL;
     char text[ADDR_TEXT_MAX];
     size_t found = 0;
-    if (config->backend != GM_BACKEND_USER || count == 0 || firewall_read(&firewall) != E_OK)
+    if (config->backend != GM_BACKEND_USER || count == 0 || firewall_read(topology->vrf, &firewall) != E_OK)
         return;
     for (size_t i = 0; i < firewall->rule_count && found < TRANSLATION_MAX; i++) {
         all[found].rule = firewall->rules[i];

@@ -52,7 +52,7 @@ static void check_lan(struct rule_check *check, const struct route_rule *rule, c
             return;
         if (entry->deny || !selector_meets(entry, &sent))
             continue;
-        if (check->firewall == NULL && firewall_read(&check->firewall) != E_OK)
+        if (check->firewall == NULL && firewall_read(check->topology->vrf, &check->firewall) != E_OK)
             return;
         const struct selector flow = selector_intersection(entry, &sent);
         const struct firewall_packet packet = router_packet(lan, uplink, &flow);
@@ -92,9 +92,9 @@ static void check_bridges(const struct rule_check *check)
         if (link->bridge && link->role == LINK_LAN)
             router_say(
                 check->out,
-                "br_netfilter drops connections from %s that a rule on iif or ports routes, or that only "
+                "br_netfilter drops connections from %s that a policy rule routes past %s, or that only "
                 "source NAT makes protected: sysctl -w net.bridge.bridge-nf-call-ip{,6}tables=0",
-                link->name);
+                link->name, check->config->tun);
     }
 }
 
@@ -102,12 +102,12 @@ static void check_user(struct rule_check *check)
 {
     struct route_rule *rules = malloc(STEERING_RULE_MAX * sizeof(*rules));
     size_t count = 0;
+    check_bridges(check);
     if (rules != NULL &&
         netlink_rules_find(check->netlink, AF_INET, NULL, rules, STEERING_RULE_MAX, &count) == E_OK)
         for (size_t i = 0; i < count; i++)
             check_rule(check, &rules[i]);
     free(rules);
-    check_bridges(check);
 }
 
 void router_look_rules(const struct gm_datapath_config *config, const struct topology *topology,

@@ -190,7 +190,7 @@ static void print_diverted(const struct upgrade *upgrade)
 {
     const struct policy_list *rules = upgrade->state->rules;
     struct firewall *firewall = NULL;
-    if (!upgrade->user || firewall_read(&firewall) != E_OK)
+    if (!upgrade->user || firewall_read(upgrade->topology->vrf, &firewall) != E_OK)
         return;
     for (size_t i = 0; i < rules->count; i++) {
         const struct policy_entry *permit = &rules->entries[i];

@@ -45,6 +45,13 @@ check "fragments pass" netlab_wait 10 both h1 2 -s 3000
 check "neither agent changed the other's state" not grep externally "$NETLAB_DIR"/gm[14].log
 warns() { gm-agent -c "$NETLAB_DIR/gm$1.conf" show crypto gdoi | grep 'This router'; }
 for i in 1 2 4; do check "agent $i reports no routing conflict" not warns $i; done
+netlab_in gm1 nft 'table inet fw { chain input { type filter hook input priority 0; policy drop; meta l4proto { 1, 58 } accept; }
+    chain forward { type filter hook forward priority 0; policy drop; iifname lan0 accept; iifname wan0 accept; }; }'
+check "firewall rules on iifname do not apply in a VRF" not reach h1 "$(host 2)"
+suggested() { for i in 1 4; do netlab_in gm1 gm-agent -c "$NETLAB_DIR/gm$i.conf" -t; done | sed -n 's/^this router: .*: nft //p'; }
+netlab_in gm1 nft "$(suggested)"
+check "the rules that -t suggests do" both h1 2
+for i in 1 4; do check "and agent $i reports no conflict with them" not warns $i; done
 netlab_stop wire
 check "no payload was in cleartext" not has_word 'SECRET!!' "$NETLAB_DIR/wire.pcap"
 netlab_stop gm1
