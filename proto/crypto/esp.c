@@ -20,11 +20,19 @@ struct layout {
     uint8_t align;
 };
 
+/* Setting an IV costs OpenSSL as much as encrypting a small packet. A CBC context therefore continues from the last
+ * ciphertext block, and the first plaintext block is corrected for the difference from the packet's IV. */
+struct cbc_chain {
+    uint8_t last[CBC_BLOCK];
+    bool started;
+};
+
 struct esp_context {
     struct layout layout;
     uint8_t salt[GCM_SALT_LEN];
     EVP_CIPHER_CTX *sealer;
     EVP_CIPHER_CTX *opener;
+    struct cbc_chain sealed, opened;
     struct hmac_state hmac;
 };
 
@@ -174,12 +182,39 @@ void esp_context_free(struct esp_context *context)
     free(context);
 }
 
-/* New IV, old key; for GCM also the additional data SPI | seq (RFC 4106 5). */
-static int start(const struct esp_context *context, EVP_CIPHER_CTX *cipher, const uint8_t *head,
-                 const uint8_t *iv)
+static void xor_block(uint8_t *block, const uint8_t *with)
 {
-    if (context->layout.hash != HASH_NONE)
-        return EVP_CipherInit_ex2(cipher, NULL, NULL, iv, -1, NULL) == 1;
+    for (size_t i = 0; i < CBC_BLOCK; i++)
+        block[i] ^= with[i];
+}
+
+/* Transforms len bytes, at least one block. With encryption, in and out are the same. */
+static bool run_cbc(EVP_CIPHER_CTX *cipher, struct cbc_chain *chain, const uint8_t *iv, const uint8_t *in,
+                    uint8_t *out, size_t len)
+{
+    const bool encrypts = EVP_CIPHER_CTX_is_encrypting(cipher) == 1;
+    uint8_t difference[CBC_BLOCK];
+    int done = 0;
+    if (!chain->started && EVP_CipherInit_ex2(cipher, NULL, NULL, chain->last, -1, NULL) != 1)
+        return false;
+    for (size_t i = 0; i < CBC_BLOCK; i++)
+        difference[i] = chain->last[i] ^ iv[i];
+    if (encrypts)
+        xor_block(out, difference);
+    else
+        memcpy(chain->last, in + len - CBC_BLOCK, CBC_BLOCK);
+    chain->started = EVP_CipherUpdate(cipher, out, &done, in, (int)len) == 1;
+    if (encrypts)
+        memcpy(chain->last, out + len - CBC_BLOCK, CBC_BLOCK);
+    else
+        xor_block(out, difference);
+    return chain->started;
+}
+
+/* Sets a new IV, and the additional data SPI | seq (RFC 4106 5). */
+static int start_gcm(const struct esp_context *context, EVP_CIPHER_CTX *cipher, const uint8_t *head,
+                     const uint8_t *iv)
+{
     uint8_t nonce[GCM_SALT_LEN + GCM_IV_LEN];
     int done = 0;
     memcpy(nonce, context->salt, GCM_SALT_LEN);
@@ -192,12 +227,13 @@ static int encrypt_text(struct esp_context *context, uint8_t *packet, uint8_t *t
 {
     const struct layout *l = &context->layout;
     int done = 0;
-    if (!start(context, context->sealer, packet, packet + ESP_HEADER_LEN) ||
-        EVP_CipherUpdate(context->sealer, text, &done, text, (int)len) != 1)
-        return 0;
     if (l->hash == HASH_NONE)
-        return EVP_CipherFinal_ex(context->sealer, text + len, &done) == 1 &&
+        return start_gcm(context, context->sealer, packet, packet + ESP_HEADER_LEN) &&
+               EVP_CipherUpdate(context->sealer, text, &done, text, (int)len) == 1 &&
+               EVP_CipherFinal_ex(context->sealer, text + len, &done) == 1 &&
                EVP_CIPHER_CTX_ctrl(context->sealer, EVP_CTRL_AEAD_GET_TAG, l->icv_len, text + len) == 1;
+    if (!run_cbc(context->sealer, &context->sealed, packet + ESP_HEADER_LEN, text, text, len))
+        return 0;
     uint8_t mac[HASH_LEN_MAX];
     hmac_state_mac(&context->hmac, (struct bytes){packet, (size_t)(text - packet) + len}, mac);
     memcpy(text + len, mac, l->icv_len);
@@ -246,12 +282,13 @@ static err_t decrypt_text(struct esp_context *context, struct bytes packet, uint
         hmac_state_mac(&context->hmac, (struct bytes){packet.data, packet.len - l->icv_len}, icv);
         if (!secret_equal((struct bytes){icv, l->icv_len}, (struct bytes){text + len, l->icv_len}))
             return E_AUTH;
+        return run_cbc(context->opener, &context->opened, packet.data + ESP_HEADER_LEN, text, out, len)
+                   ? E_OK
+                   : provider_failed();
     }
-    if (!start(context, context->opener, packet.data, packet.data + ESP_HEADER_LEN) ||
+    if (!start_gcm(context, context->opener, packet.data, packet.data + ESP_HEADER_LEN) ||
         EVP_CipherUpdate(context->opener, out, &done, text, (int)len) != 1)
         return provider_failed();
-    if (l->hash != HASH_NONE)
-        return E_OK;
     memcpy(icv, text + len, l->icv_len);
     if (EVP_CIPHER_CTX_ctrl(context->opener, EVP_CTRL_AEAD_SET_TAG, l->icv_len, icv) != 1)
         return provider_failed();
