@@ -53,14 +53,18 @@ declare -A cause_patterns=(
 find_excuse() { # FLOW FAMILY
     excuse=''
     # The operator left out the manual's NAT exemption for xfrm, so the packet no longer has the addresses that the ACL protects.
-    if is nat all && is backends 'xfrm-*' && [ "$2" = 4 ] && ! is acl ipv6; then excuse=masquerade; fi
+    # If the ACL also protects the result, it has the first uplink's address, whichever uplink the rules select.
+    if is nat all && is backends 'xfrm-*' && [ "$2" = 4 ] && ! is acl ipv6; then
+        excuse=masquerade
+        ! is acl any || is routing 'single|failover' || excuse+=' misrouted'
+    fi
     # A router behind an unlisted interface cannot be told from a provider's.
     if is lan1 routed-unlisted && [[ $1 == second* ]]; then excuse=unlisted-lan; fi
     # The kernel backend has policies only for listed uplinks.
     if is backends 'xfrm-*' && is wan1 unlisted && ! is routing single; then excuse=unlisted-uplink; fi
     # Linux 7 does not queue the first packet of a tracked connection that has passed br_netfilter.
     if is backends 'user-*' && is lan bridge && is switch netfilter && ((${kernel_release%%.*} >= 7)) &&
-        { is routing rule-iif || [[ $1 == translated* ]] || { is routing rule-port && [[ $1 == port-7002* ]]; }; }; then excuse=bridge; fi
+        { is routing 'rule-iif|rule-first' || [[ $1 == translated* ]] || { is routing rule-port && [[ $1 == port-7002* ]]; }; }; then excuse=bridge; fi
     # The subnet of an unlisted modem is also another site's, so neither cleartext nor ESP would arrive there.
     if [[ $1 == modem* ]]; then excuse=modem; fi
 }
@@ -266,13 +270,14 @@ core_commands() {
 
 # These are the rules of docs/how-to/firewall.md for the router's backend.
 manual_rules() {
-    local lans='{ lan0, lan1, vrrp0, vx0 }' wans='{ wan0, wan1 }'
-    input_rules="iifname { wan0, wan1, red } udp dport 848 accept; iifname { wan0, wan1, red } meta l4proto esp accept"
+    local lans='{ lan0, lan1, vrrp0, vx0 }' wans='{ wan0, wan1 }' from=iifname
+    is vrf none || from='meta sdifname'
+    input_rules="$from $wans udp dport 848 accept; $from $wans meta l4proto esp accept"
     if is backends 'user-*'; then
-        forward_rules="iifname $lans oifname gdoi0 accept; iifname gdoi0 oifname $lans accept"
+        forward_rules="$from $lans oifname gdoi0 accept; $from gdoi0 oifname $lans accept"
         nat_rules="oifname $wans meta l4proto esp accept"
     else
-        forward_rules="iifname $lans oifname $wans rt ipsec exists accept; iifname $wans oifname $lans meta ipsec exists accept"
+        forward_rules="$from $lans oifname $wans rt ipsec exists accept; $from $wans oifname $lans meta ipsec exists accept"
         nat_rules="oifname $wans rt ipsec exists accept"
     fi
 }
@@ -469,6 +474,7 @@ plan_ipv4_extras() {
     ! is lan vlan || device=eth0
     flow internet h0 $h0 0 core 203.0.113.5 0
     flow internet-answer core 203.0.113.5 0 h0 $h0 0 answer
+    ! is acl any || flow forged-server core $server 4500 h0 $h0 0
     if is line modem; then
         both_ways modem h0 $h0 0 core 192.168.77.10 0
         both_ways modem-own router 192.168.1.1 0 core 192.168.77.10 0

@@ -97,7 +97,7 @@ struct flow {
     char name[NAME_LEN], from[NAME_LEN], to[NAME_LEN], device[NAME_LEN], join[NAME_LEN], excuse[NAME_LEN];
     struct endpoint source, destination;
     unsigned length, dscp, queue_class;
-    bool tcp, dont_fragment, tunnel, any_uplink, required, switched, bulk;
+    bool tcp, dont_fragment, tunnel, any_uplink, required, switched, bulk, misrouted;
     struct flow *request; /* The flow that this one answers. */
     int sender[NETWORKS], receiver[NETWORKS];
     struct endpoint peer[NETWORKS]; /* Where an answer to this flow goes. */
@@ -623,7 +623,9 @@ static const char *difference(const struct flow *flow)
                                     : DIFFERS("is on the wire as %s from %s instead of %s", forms[got->wire],
                                               address_text(&got->source), forms[wire]);
     bool is_rerouted = flow->any_uplink || (is_unbound(flow) && !same_address(&got->source, &plain->source));
-    if (!equal(got->uplink, plain->uplink) && !(encrypted && is_rerouted))
+    /* The kernel hashes IPv6 fragments differently once any routing rule has matched on protocols. */
+    bool is_rehashed = flow->any_uplink && flow->length > ETH_DATA_LEN && !is_ipv4(&flow->destination);
+    if (!equal(got->uplink, plain->uplink) && !(encrypted && is_rerouted) && !is_rehashed)
         return DIFFERS("uses %s instead of %s", got->uplink, plain->uplink);
     if (wire != NOTHING && !has_right_source(flow, &plain->source, &got->source))
         return DIFFERS("has source %s instead of %s", address_text(&got->source),
@@ -749,6 +751,7 @@ static void set_flow_option(struct flow *flow, char *value)
         flow->required |= equal(name, "required");
         flow->switched |= equal(name, "switched");
         flow->bulk |= equal(name, "bulk");
+        flow->misrouted |= equal(name, "misrouted");
         if (equal(name, "answer"))
             flow->request = flow - 1;
     } else if (equal(name, "device")) {
@@ -779,6 +782,7 @@ static void set_flow_option(struct flow *flow, char *value)
  *   required          is local, and also works while the router is closed
  *   switched          crosses a bridge, so trace does not apply
  *   excuse=CAUSE      may fail closed
+ *   misrouted         may, for that cause, also be encrypted with another uplink or source address
  *   bulk              is sent only by the command "bulk" */
 static void add_flow(char **word)
 {
@@ -830,7 +834,7 @@ static void start_traffic(char **word)
     router_has_acl = equal(word[0], "all");
 }
 
-/* forget: discards the leaks so far, including the datagrams in flight. */
+/* forget: discards the leaks so far, including the datagrams in flight and the addresses that are being answered. */
 static void forget_leaks(char **word)
 {
     (void)word;
@@ -839,6 +843,7 @@ static void forget_leaks(char **word)
     {
         flow->leaked_on[0] = '\0';
         flow->intruded = false;
+        flow->peer[AGENT].port = 0;
     }
 }
 
@@ -857,7 +862,8 @@ static void judge(char **word)
             check_trace(flow);
         if (text == NULL || (closed && fails_closed(flow) && !flow->required))
             continue;
-        if (flow->excuse[0] != '\0' && fails_closed(flow))
+        if (flow->excuse[0] != '\0' &&
+            (fails_closed(flow) || (flow->misrouted && flow->seen[AGENT].wire == ESP)))
             printf("closed %s %s\n", flow->name, flow->excuse);
         else
             printf("fault %s %s\n", flow->name, text);
