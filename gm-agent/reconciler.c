@@ -115,7 +115,10 @@ static err_t apply_guard(struct reconciler *r, const struct datapath_state *stat
 {
     policy_build(&r->rules, state, r->config);
     *why = "cannot install the guard's nftables rules";
-    err_t err = r->guard != NULL ? guard_apply(r->guard, state) : E_OK;
+    if (r->guard == NULL)
+        return E_OK;
+    guard_keep_backup(r->guard, r->backend != NULL && r->backend->guards_outbound);
+    err_t err = guard_apply(r->guard, state);
     if (err != E_UNSUPPORTED || r->config->backend != GM_BACKEND_USER)
         return err;
     if (!r->warned)
@@ -284,8 +287,6 @@ static err_t open_parts(struct reconciler *r, const char **why)
         err = guard_open(config, datapath_xfrm_has_policy(config), &r->guard);
     if (err != E_OK)
         return err;
-    if (r->guard != NULL)
-        guard_keep_backup(r->guard);
     read_host(r, &(struct reconcile_outcome){0});
     err = open_backend(r, "ready, waiting for policy", why);
     return err == E_PERMISSION || err == E_NO_MEMORY ? err : E_OK;

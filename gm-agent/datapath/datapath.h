@@ -181,6 +181,8 @@ struct datapath {
     bool stale;
     /* Set by a back end while the policy and keys of the previous run apply instead of the closed state. */
     bool inherited;
+    /* Set by a back end while rules that no other program can change keep protected cleartext from leaving. */
+    bool guards_outbound;
 };
 
 /* A back end as configured. Needs CAP_NET_ADMIN and CAP_NET_RAW for "user". E_PERMISSION, E_NOT_FOUND (a

@@ -35,6 +35,8 @@ struct guard {
     unsigned fallbacks; /* Of the table that was last committed. */
     bool has_ipv6;
     bool keeps_backup, backup_is_current;
+    bool inbound_only;    /* See guard_keep_backup. */
+    bool backup_outbound; /* The backup has postrouting chains. */
     bool translates; /* Connections have been tracked, or no agent will notice when they are. */
     struct flow_sweep sweep;
     struct guard_policy policy;
@@ -181,7 +183,7 @@ static err_t commit_backup(struct guard *guard, const char *name, uint8_t *buffe
     nft_batch_begin(&b, buffer, BATCH_MAX, netlink_socket_next_seq(guard->nft));
     for (int six = 0; six <= guard->has_ipv6; six++) {
         nft_table_use(&b, six != 0 ? NFPROTO_IPV6 : NFPROTO_IPV4, name);
-        guard_rules_build_backup(&b, &input);
+        guard_rules_build_backup(&b, &input, guard->backup_outbound);
     }
     err_t err = nft_batch_finish(&b, &batch, &last_seq);
     if (err != E_OK)
@@ -193,16 +195,19 @@ static err_t commit_backup(struct guard *guard, const char *name, uint8_t *buffe
 /* An outdated backup could block traffic, so one that cannot be updated is deleted. */
 static void update_backup(struct guard *guard)
 {
-    if (!guard->keeps_backup || !guard->installed || guard->backup_is_current)
+    const bool outbound = !guard->inbound_only || guard->policy.closed || guard->translates;
+    const bool same_hooks = outbound == guard->backup_outbound;
+    if (!guard->keeps_backup || !guard->installed || (guard->backup_is_current && same_hooks))
         return;
     char name[NFT_NAME_MAX];
     uint8_t *buffer = malloc(BATCH_MAX);
     guard_table_owned_name(guard->config, "backup", name);
     guard->backup_is_current = true;
-    err_t err = buffer != NULL ? commit_backup(guard, name, buffer,
-                                               guard->fallbacks & ~(unsigned)GUARD_FALLBACK_RECREATE)
-                               : E_NO_MEMORY;
-    if (err != E_OK && buffer != NULL)
+    guard->backup_outbound = outbound;
+    err_t err = E_NO_MEMORY;
+    if (buffer != NULL && same_hooks)
+        err = commit_backup(guard, name, buffer, guard->fallbacks & ~(unsigned)GUARD_FALLBACK_RECREATE);
+    if (buffer != NULL && err != E_OK)
         err = commit_backup(guard, name, buffer, guard->fallbacks | GUARD_FALLBACK_RECREATE);
     free(buffer);
     if (err == E_OK)
@@ -213,8 +218,9 @@ static void update_backup(struct guard *guard)
           "reloaded");
 }
 
-void guard_keep_backup(struct guard *guard)
+void guard_keep_backup(struct guard *guard, bool inbound_only)
 {
+    guard->inbound_only = inbound_only;
     guard->keeps_backup = true;
 }
 

@@ -25,6 +25,8 @@ enum {
     PRIORITY_AFTER_FILTER = 20,
     BLOCKED_TIMEOUT_MS = 4000, /* Slightly longer than "explain" watches the counters. */
     STEER_MARK_BASE = 0x47000000,
+    COMPARED_LANS_MAX = 4, /* For more names, a set lookup is cheaper. */
+    IP6_NEXT_HEADER_AT = 6,
 };
 
 /* Tags in the security mark, which firewalls rarely set, carry what a later hook cannot see. */
@@ -122,17 +124,26 @@ static void accept_esp(struct nft_batch *b, const char *chain)
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
-/* Most branches have one LAN, and comparing a name is cheaper than the set lookup that follows. */
-static void shortcut_only_lan(struct nft_batch *b, const struct guard_input *in, const char *chain,
-                              uint32_t key)
+/* Most packets are ESP, or are exchanged with the first LANs. A base chain therefore accepts those by its policy, and
+ * passes all others to a second chain. One rule that fails is the cheapest thing for the kernel to evaluate. */
+static void begin_unless_esp(struct nft_batch *b, const char *chain)
 {
-    if (in->config->lan_count != 1 || !in->policy->kernel_encrypts)
-        return;
+    static const uint8_t esp = IPPROTO_ESP;
+    const uint32_t at = family_of(b) == AF_INET6 ? IP6_NEXT_HEADER_AT : IP_PROTOCOL_AT;
     nft_rule_begin(b, chain);
-    nft_match_device(b, key, in->config->lan[0], true);
-    if (key != NFT_META_OIFNAME)
-        match_esp(b, false);
-    nft_rule_finish(b, NF_ACCEPT, NULL);
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, at, sizeof(esp), NFT_REG_1);
+    nft_compare(b, NFT_REG_1, false, &esp, sizeof(esp));
+}
+
+static void match_unless_lan(struct nft_batch *b, const struct guard_input *in, uint32_t key, bool or_tun)
+{
+    if (in->config->lan_count == 0 && !or_tun)
+        return;
+    nft_load_meta(b, key, NFT_REG_1);
+    if (or_tun)
+        nft_match_loaded_device(b, in->config->tun, false);
+    for (size_t i = 0; i < in->config->lan_count && i < COMPARED_LANS_MAX; i++)
+        nft_match_loaded_device(b, in->config->lan[i], false);
 }
 
 /* Accepts what the kernel will encrypt (outbound) or has decrypted. */
@@ -305,35 +316,32 @@ static void accept_staying(struct nft_batch *b, const char *chain)
     nft_rule_always(b, chain, NFT_JUMP, "unrelated");
 }
 
-/* Ends the chain: the list decides about what leaves for outside. */
-static void check_outbound(struct nft_batch *b, const struct guard_input *in, const char *chain,
-                           const char *acl, enum policy_path path, const char *target)
-{
-    guard_acl_chain(b, acl, in->policy, path, target);
-    accept_staying(b, chain);
-    nft_rule_always(b, chain, NFT_GOTO, acl);
-}
-
 static const char *outbound_drop(const struct nft_batch *b, const struct guard_input *in)
 {
     return guard_table_counter(is_closed(b, in) ? GUARD_DROP_CLOSED : GUARD_DROP_ROUTE);
 }
 
+static void check_quotes(struct nft_batch *b, const struct guard_input *in, const char *chain,
+                         const char *target)
+{
+    guard_acl_quoted(b, "quoted", in->policy, target);
+    nft_rule_begin(b, chain);
+    nft_match_transport(b, family_of(b) == AF_INET6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP);
+    nft_rule_finish(b, NFT_JUMP, "quoted");
+}
+
 static void add_egress_chain(struct nft_batch *b, const struct guard_input *in)
 {
     guard_acl_chain(b, "acl_out", in->policy, POLICY_SENT, outbound_drop(b, in));
-    guard_acl_quoted(b, "quoted", in->policy, guard_table_counter(GUARD_DROP_QUOTED));
     nft_chain_new(b, "egress", NULL);
     accept_staying(b, "egress");
-    nft_rule_begin(b, "egress");
-    nft_match_transport(b, family_of(b) == AF_INET6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP);
-    nft_rule_finish(b, NFT_JUMP, "quoted");
+    check_quotes(b, in, "egress", guard_table_counter(GUARD_DROP_QUOTED));
     nft_rule_always(b, "egress", NFT_GOTO, "acl_out");
 }
 
 static void check_initiator(struct nft_batch *b, uint8_t protocol, uint32_t at, uint8_t mask, uint8_t value)
 {
-    nft_rule_begin(b, "before_nat");
+    nft_rule_begin(b, "leaving");
     nft_match_source_in(b, "own_uplink");
     nft_match_device_in(b, NFT_META_OIFNAME, "uplinks");
     nft_match_transport(b, protocol);
@@ -412,16 +420,17 @@ static bool has_guarded_bridge(const struct guard_input *in)
     return false;
 }
 
-/* Accepts what is encrypted or not yet leaving. priority is that of the guard's chain, or 0 for another one. */
+/* Completes a postrouting chain, and creates the chain rest for what is neither encrypted nor staying inside.
+ * priority is that of the guard's chain, or 0 for another one. */
 static void accept_harmless(struct nft_batch *b, const struct guard_input *in, const char *chain,
-                            int32_t priority)
+                            const char *rest, int32_t priority)
 {
-    const bool tags = priority == PRIORITY_BEFORE_NAT && in->policy->kernel_encrypts &&
-                      (in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0;
+    const bool ipsec = in->policy->kernel_encrypts && (in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0;
+    const bool tags = priority == PRIORITY_BEFORE_NAT && ipsec;
     if (has_guarded_bridge(in)) {
         begin_tagged(b, in, chain, TAG_SWITCHED);
-        if (priority ==
-            PRIORITY_AFTER_NAT) /* If the bridge port is a tunnel, the outer packet would inherit it. */
+        /* If the bridge port is a tunnel, the outer packet would inherit the tag. */
+        if (priority == PRIORITY_AFTER_NAT)
             set_tag(b, in, TAG_NONE);
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
@@ -430,21 +439,18 @@ static void accept_harmless(struct nft_batch *b, const struct guard_input *in, c
         nft_match_flag(b, true, 1);
         finish_protected(b, in);
     }
-    accept_esp(b, chain); /* ESP is the most frequent case, because only cleartext is coalesced. */
-    if (!tags)
-        accept_ipsec(b, in, chain, true);
-    shortcut_only_lan(b, in, chain, NFT_META_OIFNAME);
-    accept_devices(b, chain, NFT_META_OIFNAME, GUARD_SET_INSIDE);
-    nft_rule_begin(b, chain); /* The packet passes this hook again with the real interface. */
+    nft_chain_new(b, rest, NULL);
+    begin_unless_esp(b, chain);
+    if (ipsec && !tags)
+        nft_match_flag(b, true, 0);
+    match_unless_lan(b, in, NFT_META_OIFNAME, !in->policy->kernel_encrypts);
+    nft_rule_finish(b, NFT_GOTO, rest);
+    accept_devices(b, rest, NFT_META_OIFNAME, GUARD_SET_INSIDE);
+    accept_esp(b, rest); /* It may follow an IPv6 extension header. */
+    accept_ipsec(b, in, rest, true);
+    nft_rule_begin(b, rest); /* The packet passes this hook again with the real interface. */
     nft_match_device(b, NFT_META_OIFKIND, "vrf", true);
     nft_rule_finish(b, NF_ACCEPT, NULL);
-}
-
-static void begin_postrouting(struct nft_batch *b, const struct guard_input *in, const char *chain,
-                              int32_t priority)
-{
-    add_hook(b, in, chain, NF_INET_POST_ROUTING, priority);
-    accept_harmless(b, in, chain, priority);
 }
 
 /* True if the user back end takes packets from the hooks. */
@@ -469,12 +475,13 @@ void guard_rules_defer_dnat(struct nft_batch *b, const struct guard_input *input
 
 static void add_before_nat(struct nft_batch *b, const struct guard_input *in)
 {
-    begin_postrouting(b, in, "before_nat", PRIORITY_BEFORE_NAT);
+    add_hook(b, in, "before_nat", NF_INET_POST_ROUTING, PRIORITY_BEFORE_NAT);
+    accept_harmless(b, in, "before_nat", "leaving", PRIORITY_BEFORE_NAT);
     if ((in_vrf(in) || (in->policy->kernel_encrypts && family_of(b) == AF_INET6)) &&
         !in->config->own_by_routes)
         add_unbound_rules(b, in);
-    guard_rules_defer_dnat(b, in, "before_nat");
-    nft_rule_always(b, "before_nat", NFT_GOTO, "egress");
+    guard_rules_defer_dnat(b, in, "leaving");
+    nft_rule_always(b, "leaving", NFT_GOTO, "egress");
 }
 
 /* The guard has removed the tag. A switched frame has neither an input interface nor the router's address. */
@@ -489,7 +496,7 @@ static void accept_switched(struct nft_batch *b, const struct guard_input *in)
     for (size_t i = 0; i < in->topology->link_count; i++) {
         if (!is_guarded_bridge(&in->topology->links[i]))
             continue;
-        nft_rule_begin(b, "after_nat");
+        nft_rule_begin(b, "translated");
         nft_load_meta(b, NFT_META_IIF, NFT_REG_1);
         nft_compare(b, NFT_REG_1, true, &no_device, sizeof(no_device));
         nft_match_device(b, NFT_META_OIFNAME, in->topology->links[i].name, true);
@@ -500,18 +507,19 @@ static void accept_switched(struct nft_batch *b, const struct guard_input *in)
 /* A packet that is still tagged was taken out of the kernel's IPsec policy by source NAT. */
 static void add_after_nat(struct nft_batch *b, const struct guard_input *in)
 {
-    begin_postrouting(b, in, "after_nat", PRIORITY_AFTER_NAT);
+    add_hook(b, in, "after_nat", NF_INET_POST_ROUTING, PRIORITY_AFTER_NAT);
+    accept_harmless(b, in, "after_nat", "translated", PRIORITY_AFTER_NAT);
     if (in->backup)
         accept_switched(b, in);
     if (in->policy->kernel_encrypts) {
-        nft_rule_begin(b, "after_nat");
+        nft_rule_begin(b, "translated");
         nft_match_device_in(b, NFT_META_OIFNAME,
                             "members"); /* The tag is on whatever any IPsec software encrypts. */
         nft_comment_begin_loaded(b);
         match_tag(b, in, TAG_PROTECTED);
         nft_rule_finish(b, NFT_GOTO, guard_table_counter(GUARD_DROP_NAT));
     }
-    nft_rule_always(b, "after_nat", NFT_GOTO, "egress");
+    nft_rule_always(b, "translated", NFT_GOTO, "egress");
 }
 
 void guard_rules_begin_divert(struct nft_batch *b, const struct guard_input *input)
@@ -522,12 +530,17 @@ void guard_rules_begin_divert(struct nft_batch *b, const struct guard_input *inp
 }
 
 void guard_rules_add_divert(struct nft_batch *b, const struct guard_input *input, const char *chain,
-                            const char *target)
+                            const char *target, bool quotes)
 {
-    char acl[NFT_NAME_MAX / 2];
+    char rest[NFT_NAME_MAX / 2], acl[NFT_NAME_MAX / 2];
+    snprintf(rest, sizeof(rest), "leaving_%s", chain);
     snprintf(acl, sizeof(acl), "acl_%s", chain);
-    accept_harmless(b, input, chain, 0);
-    check_outbound(b, input, chain, acl, POLICY_SENT, target);
+    accept_harmless(b, input, chain, rest, 0);
+    guard_acl_chain(b, acl, input->policy, POLICY_SENT, target);
+    accept_staying(b, rest);
+    if (quotes)
+        check_quotes(b, input, rest, target);
+    nft_rule_always(b, rest, NFT_GOTO, acl);
 }
 
 /* Postrouting can tell neither forwarded packets from the router's own, nor the hosts' ESP from the group's. */
@@ -548,7 +561,9 @@ static void add_from_inside_chain(struct nft_batch *b, const struct guard_input 
     }
     accept_ipsec(b, in, "from_inside", true);
     accept_devices(b, "from_inside", NFT_META_OIFNAME, GUARD_SET_INSIDE);
-    check_outbound(b, in, "from_inside", "acl_forward", POLICY_FORWARD_OUT, outbound_drop(b, in));
+    guard_acl_chain(b, "acl_forward", in->policy, POLICY_FORWARD_OUT, outbound_drop(b, in));
+    accept_staying(b, "from_inside");
+    nft_rule_always(b, "from_inside", NFT_GOTO, "acl_forward");
 }
 
 /* Passes packets from unlisted local networks to target. Without one, accepts them, in a chain for uplinks. */
@@ -652,7 +667,7 @@ static void add_bridges(struct nft_batch *b, const struct guard_input *in)
     for (size_t i = 0; i < in->topology->link_count; i++) {
         if (!is_guarded_bridge(&in->topology->links[i]))
             continue;
-        nft_rule_begin(b, "transit");
+        nft_rule_begin(b, "forwarded");
         if ((in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0)
             nft_match_flag(b, true, 0);
         nft_match_device(b, NFT_META_IIFNAME, in->topology->links[i].name, true);
@@ -671,6 +686,24 @@ static void add_bridges(struct nft_batch *b, const struct guard_input *in)
     nft_rule_finish(b, NFT_GOTO, "from_outside");
 }
 
+/* While forwarding is open, postrouting checks what comes from inside, unless it is ESP. */
+static void add_transit(struct nft_batch *b, const struct guard_input *in)
+{
+    /* A packet that is dropped must not get its connection offloaded first. */
+    const int32_t priority = in->claims_flows ? FLOW_OFFLOAD_PRIORITY : PRIORITY_AFTER_FILTER;
+    add_hook(b, in, "transit", NF_INET_FORWARD, priority);
+    nft_rule_begin(b, "transit");
+    if (!is_closed(b, in)) {
+        if (in->policy->kernel_encrypts && (in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0)
+            nft_match_flag(b, false, 0);
+        match_unless_lan(b, in, ingress_key(in), !in->policy->kernel_encrypts && !in_vrf(in));
+        nft_rule_finish(b, NFT_GOTO, "forwarded");
+        nft_rule_begin(b, "transit");
+        match_esp(b, true);
+    }
+    nft_rule_finish(b, NFT_GOTO, "forwarded");
+}
+
 static void add_forward(struct nft_batch *b, const struct guard_input *in)
 {
     char filter[GM_DEVICE_MAX + 1];
@@ -679,30 +712,27 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
     add_local_sources(b, in, "from_outside", ingress_key(in), "from_inside");
     nft_rule_always(b, "from_outside", NFT_JUMP, "unrelated");
     nft_rule_always(b, "from_outside", NFT_GOTO, "acl_in");
-    /* A packet that is dropped must not get its connection offloaded first. */
-    const int32_t priority = in->claims_flows ? FLOW_OFFLOAD_PRIORITY : PRIORITY_AFTER_FILTER;
-    add_hook(b, in, "transit", NF_INET_FORWARD, priority);
+    nft_chain_new(b, "forwarded", NULL);
+    add_transit(b, in);
     if ((in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0) {
-        nft_rule_begin(b, "transit");
+        nft_rule_begin(b, "forwarded");
         nft_match_flag(b, false, 1);
         nft_rule_finish(b, NFT_GOTO, "from_inside");
     }
     if (in_vrf(in) && !in->policy->kernel_encrypts) { /* Decrypted, but no LAN has a route for it. */
-        nft_rule_begin(b, "transit");
+        nft_rule_begin(b, "forwarded");
         nft_match_device(b, NFT_META_OIFNAME, in->config->tun, true);
         nft_match_device(b, NFT_META_SDIFNAME, in->config->tun, true);
         nft_rule_finish(b, NFT_GOTO, guard_table_counter(GUARD_DROP_ROUTE));
     }
-    if (!is_closed(b, in))
-        shortcut_only_lan(b, in, "transit", ingress_key(in));
     /* At boot, the interfaces have not joined their VRF yet. */
     const bool expects_vrf = in_vrf(in) || (!in->topology->vrf_known && in->config->vrf[0] != '\0');
     for (int i = expects_vrf ? 0 : 1; i < 2; i++) {
-        nft_rule_begin(b, "transit");
+        nft_rule_begin(b, "forwarded");
         nft_match_device_in(b, i == 0 ? NFT_META_SDIFNAME : NFT_META_IIFNAME, "trusted");
         nft_rule_finish(b, NFT_GOTO, "from_inside");
     }
-    nft_rule_begin(b, "transit"); /* The user back end filters and logs these packets itself. */
+    nft_rule_begin(b, "forwarded"); /* The user back end filters and logs these packets itself. */
     nft_match_device(b, NFT_META_OIFNAME, filter, true);
     nft_rule_finish(b, NF_ACCEPT, NULL);
     if (has_guarded_bridge(in))
@@ -711,7 +741,7 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
         begin_uplink_multicast(b, "transit", ingress_key(in));
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
-    nft_rule_always(b, "transit", NFT_GOTO, "from_outside");
+    nft_rule_always(b, "forwarded", NFT_GOTO, "from_outside");
 }
 
 /* As for forwarded packets, an interface that is not known to be local may be an uplink. */
@@ -730,18 +760,21 @@ static void add_input(struct nft_batch *b, const struct guard_input *in)
     nft_rule_always(b, "from_uplink", NFT_JUMP, "unrelated");
     nft_rule_always(b, "from_uplink", NFT_GOTO, "acl_received");
     add_hook(b, in, "to_router", NF_INET_LOCAL_IN, PRIORITY_AFTER_FILTER);
-    accept_esp(b, "to_router");
-    accept_ipsec(b, in, "to_router", false);
-    accept_devices(b, "to_router", ingress_key(in), "trusted");
-    accept_devices(b, "to_router", NFT_META_IIFNAME, GUARD_SET_INSIDE);
-    nft_rule_begin(b, "to_router"); /* The router's own packets, also within a VRF. */
+    nft_chain_new(b, "received", NULL);
+    begin_unless_esp(b, "to_router");
+    nft_rule_finish(b, NFT_GOTO, "received");
+    accept_esp(b, "received");
+    accept_ipsec(b, in, "received", false);
+    accept_devices(b, "received", ingress_key(in), "trusted");
+    accept_devices(b, "received", NFT_META_IIFNAME, GUARD_SET_INSIDE);
+    nft_rule_begin(b, "received"); /* The router's own packets, also within a VRF. */
     nft_match_source_in(b, "own");
     nft_match_device_in(b, ingress_key(in), "uplinks");
     nft_rule_finish(b, NFT_GOTO, "from_uplink");
-    nft_rule_begin(b, "to_router");
+    nft_rule_begin(b, "received");
     nft_match_source_in(b, "own");
     nft_rule_finish(b, NF_ACCEPT, NULL);
-    nft_rule_always(b, "to_router", NFT_GOTO, "from_uplink");
+    nft_rule_always(b, "received", NFT_GOTO, "from_uplink");
 }
 
 static void finish_with_mark(struct nft_batch *b, uint32_t mark)
@@ -797,7 +830,15 @@ static void add_reassembly(struct nft_batch *b)
     nft_rule_end(b);
 }
 
-static void add_filters(struct nft_batch *b, const struct guard_input *input, bool before_nat)
+static void add_postrouting(struct nft_batch *b, const struct guard_input *input, bool before_nat)
+{
+    add_egress_chain(b, input);
+    if (before_nat)
+        add_before_nat(b, input);
+    add_after_nat(b, input);
+}
+
+static void add_filters(struct nft_batch *b, const struct guard_input *input)
 {
     const struct guard_policy *policy = input->policy;
     nft_rules_flush(b);
@@ -807,10 +848,6 @@ static void add_filters(struct nft_batch *b, const struct guard_input *input, bo
     guard_acl_exemptions(b, policy);
     guard_acl_chain(b, "acl_in", policy, POLICY_FORWARD_IN, guard_table_counter(GUARD_DROP_INBOUND));
     add_site_chains(b, input);
-    add_egress_chain(b, input);
-    if (before_nat)
-        add_before_nat(b, input);
-    add_after_nat(b, input);
     add_from_inside_chain(b, input);
     add_forward(b, input);
     add_input(b, input);
@@ -823,14 +860,16 @@ static void add_filters(struct nft_batch *b, const struct guard_input *input, bo
 }
 
 /* Every hook costs time for each packet. The user back end takes protected packets before NAT itself. */
-void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input)
+void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input, bool outbound)
 {
     struct guard_input backup = *input;
     backup.backup = true;
     if ((input->fallbacks & GUARD_FALLBACK_RECREATE) != 0)
         nft_table_remove(b, b->family, b->table);
     nft_table_own(b);
-    add_filters(b, &backup, input->translates && input->policy->kernel_encrypts);
+    add_filters(b, &backup);
+    if (outbound)
+        add_postrouting(b, &backup, input->translates && input->policy->kernel_encrypts);
 }
 
 void guard_rules_build(struct nft_batch *b, const struct guard_input *input)
@@ -839,7 +878,8 @@ void guard_rules_build(struct nft_batch *b, const struct guard_input *input)
     if ((input->fallbacks & GUARD_FALLBACK_RECREATE) != 0)
         nft_table_remove(b, b->family, b->table);
     nft_table_new(b);
-    add_filters(b, input, true);
+    add_filters(b, input);
+    add_postrouting(b, input, true);
     if (!policy->kernel_encrypts && in_vrf(input))
         add_vrf_steering(b, input);
     if (needs_reassembly(b, policy) && (input->fallbacks & GUARD_FALLBACK_NO_DEFRAG) == 0)

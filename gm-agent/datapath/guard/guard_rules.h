@@ -39,9 +39,8 @@ struct guard_input {
     const struct topology *topology;
     unsigned fallbacks;
     bool claims_flows; /* See flow_offload.h. A change requires a new table. */
-    bool
-        translates; /* The router may use NAT. The rules for that cost time, and can turn on connection tracking. */
-    bool backup; /* Set by guard_rules_build_backup. */
+    bool translates; /* The router may use NAT. Rules for that cost time, and turn on connection tracking. */
+    bool backup;     /* Set by guard_rules_build_backup. */
 };
 
 enum guard_mark { GUARD_MARK_ESP, GUARD_MARK_OWN };
@@ -53,15 +52,16 @@ uint32_t guard_mark(const struct gm_datapath_config *config, enum guard_mark kin
 /* Creates the batch's current table, or replaces its contents and keeps its counters. */
 void guard_rules_build(struct nft_batch *b, const struct guard_input *input);
 /* The same rules without counters, in a table that the sending socket owns. They follow the guard's, and so decide
- * only while another program has deleted or changed those. */
-void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input);
+ * only while another program has deleted or changed those. A change of outbound requires a new table. */
+void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input, bool outbound);
 /* For a second table, which takes what the guard would drop. Adds the shared sets and chains to the batch's
  * current table, which must have no rules. */
 void guard_rules_begin_divert(struct nft_batch *b, const struct guard_input *input);
 /* With the user back end, accepts replies to forwarded ports, which get their final source only from NAT. */
 void guard_rules_defer_dnat(struct nft_batch *b, const struct guard_input *input, const char *chain);
-/* Completes a postrouting chain there: protected cleartext that is leaving the site goes to the chain target. */
+/* Completes a postrouting chain there: protected cleartext that is leaving the site goes to the chain target.
+ * With quotes, so do ICMP errors that quote a protected packet. */
 void guard_rules_add_divert(struct nft_batch *b, const struct guard_input *input, const char *chain,
-                            const char *target);
+                            const char *target, bool quotes);
 
 #endif

@@ -158,14 +158,19 @@ bool queue_table_read_source(const struct queued_packet *packet, struct conntrac
     return packet->connection.len == 0 && priority[2] == source_flag[2] && priority[3] == source_flag[3];
 }
 
-/* A decrypted packet without a route to a LAN would loop. The guard counts it, unless it has just been flushed. */
+/* A decrypted packet without a route to a LAN would loop. The guard counts what the late chain drops before that
+ * chain sees it, unless the guard has just been flushed. */
 static void add_catch(struct nft_batch *b, const struct queue_table *t, const char *chain, bool late)
 {
     nft_chain_new(b, chain, NULL);
     nft_rule_begin(b, chain);
     nft_match_device(b, NFT_META_IIFNAME, t->config->tun, true);
     nft_rule_finish(b, late ? NF_DROP : NF_ACCEPT, NULL);
-    if (late && !t->has_connections && (!t->wanted.translates || b->family != NFPROTO_IPV4))
+    if (late && !t->has_connections && !t->wanted.translates) {
+        nft_rule_always(b, chain, NF_DROP, NULL);
+        return;
+    }
+    if (late && !t->has_connections && b->family != NFPROTO_IPV4)
         return;
     if (late && !t->has_connections)
         store_source(b, chain);
@@ -215,8 +220,8 @@ static void build(struct nft_batch *b, const struct queue_table *t, const struct
     guard_rules_defer_dnat(b, &input, "catch_early");
     add_catch(b, t, "catch_early", false);
     add_catch(b, t, "catch_late", true);
-    guard_rules_add_divert(b, &input, "early", "catch_early");
-    guard_rules_add_divert(b, &input, "late", "catch_late");
+    guard_rules_add_divert(b, &input, "early", "catch_early", false);
+    guard_rules_add_divert(b, &input, "late", "catch_late", !t->wanted.translates);
     if (t->wanted.translates) {
         add_untrack(b, t, "untrack_out", NF_INET_LOCAL_OUT);
         add_untrack(b, t, "untrack_in", NF_INET_PRE_ROUTING);
@@ -281,6 +286,11 @@ void queue_table_close(struct queue_table *table)
     if (table != NULL)
         netlink_socket_close(table->owner);
     free(table);
+}
+
+bool queue_table_guards(const struct queue_table *table)
+{
+    return table->installed && !table->wanted.translates;
 }
 
 void queue_table_invalidate(struct queue_table *table)
