@@ -2,10 +2,12 @@
  *
  * The rule list (policy.h) decides what is protected. These rules decide where it applies:
  *
- *   before_nat, after_nat  Postrouting hook, which every routed packet passes. ESP and packets that the
- *                          kernel is about to encrypt are accepted; all others go to "egress".
+ *   before_nat, after_nat  Postrouting hook, which every routed packet passes. ESP, packets that the kernel is
+ *                          about to encrypt and those for a LAN are accepted. The others go through "leaving"
+ *                          and "translated" to "egress".
  *   egress                 Accepts local destinations and other instances' traffic, then applies the list.
- *   transit, to_router     Forward and input hooks. Apply the list to cleartext from outside.
+ *   transit, to_router     Forward and input hooks. Through "forwarded" and "received", they apply the list to
+ *                          cleartext from outside.
  *   multicast_in           Prerouting hook. The same for multicast, before the user back end decrypts any.
  *   hairpin                Postrouting hook. The same for packets that are routed back into their bridge.
  *   steer_in, steer_own    For the user back end in a VRF, where routing rules cannot tell the interfaces

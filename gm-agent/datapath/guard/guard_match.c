@@ -1,0 +1,153 @@
+/* guard_match.c - conditions, tags and hooks that the guard's chains share. */
+#include <netinet/in.h> /* Before the kernel's headers. */
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+
+#include "gm-agent/datapath/guard/guard_parts.h"
+#include "gm-agent/datapath/kernel/nft_match.h"
+
+enum {
+    COMPARED_LANS_MAX = 4, /* For more names, a set lookup is cheaper. */
+    IP6_NEXT_HEADER_AT = 6,
+};
+
+static const uint32_t tag_mask = 0xff000000, tag_rest = 0x00ffffff;
+
+uint8_t guard_family(const struct nft_batch *b)
+{
+    return b->family == NFPROTO_IPV6 ? AF_INET6 : AF_INET;
+}
+
+const struct prefix *guard_multicast(const struct nft_batch *b)
+{
+    static const struct prefix multicast4 = {{AF_INET, {224}}, 4}, multicast6 = {{AF_INET6, {0xff}}, 8};
+    return guard_family(b) == AF_INET ? &multicast4 : &multicast6;
+}
+
+bool guard_in_vrf(const struct guard_input *in)
+{
+    return in->topology->vrf[0] != '\0';
+}
+
+uint32_t guard_ingress_key(const struct guard_input *in)
+{
+    return guard_in_vrf(in) ? NFT_META_SDIFNAME : NFT_META_IIFNAME;
+}
+
+bool guard_encrypts_late(const struct guard_input *in)
+{
+    return !in->policy->kernel_encrypts && !in->policy->closed;
+}
+
+void guard_add_hook(struct nft_batch *b, const struct guard_input *in, const char *chain, uint32_t hook,
+                    int32_t priority)
+{
+    const bool later = in->backup && priority != PRIORITY_BEFORE_NAT && priority != PRIORITY_HAIRPIN;
+    nft_chain_new(b, chain, &(struct nft_hook){"filter", hook, later ? priority + 1 : priority, NULL});
+}
+
+void guard_match_network(struct nft_batch *b, const struct prefix *network, bool destination)
+{
+    const struct prefix any = {.addr.family = network->addr.family};
+    nft_match_prefixes(
+        b, &(struct selector){.src = destination ? any : *network, .dst = destination ? *network : any});
+}
+
+void guard_accept_devices(struct nft_batch *b, const char *chain, uint32_t key, const char *set)
+{
+    nft_rule_begin(b, chain);
+    nft_match_device_in(b, key, set);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+}
+
+void guard_match_esp(struct nft_batch *b, bool equal)
+{
+    const uint8_t esp = IPPROTO_ESP;
+    if (guard_family(b) == AF_INET) { /* The kernel evaluates this form inline. */
+        nft_match_protocol(b, esp, equal);
+        return;
+    }
+    nft_load_meta(b, NFT_META_L4PROTO, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, equal, &esp, sizeof(esp));
+}
+
+void guard_accept_esp(struct nft_batch *b, const char *chain)
+{
+    nft_rule_begin(b, chain);
+    guard_match_esp(b, true);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+}
+
+void guard_begin_unless_esp(struct nft_batch *b, const char *chain)
+{
+    static const uint8_t esp = IPPROTO_ESP;
+    const uint32_t at = guard_family(b) == AF_INET6 ? IP6_NEXT_HEADER_AT : IP_PROTOCOL_AT;
+    nft_rule_begin(b, chain);
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, at, sizeof(esp), NFT_REG_1);
+    nft_compare(b, NFT_REG_1, false, &esp, sizeof(esp));
+}
+
+void guard_match_unless_lan(struct nft_batch *b, const struct guard_input *in, uint32_t key, bool or_tun)
+{
+    if (in->config->lan_count == 0 && !or_tun)
+        return;
+    nft_load_meta(b, key, NFT_REG_1);
+    if (or_tun)
+        nft_match_loaded_device(b, in->config->tun, false);
+    for (size_t i = 0; i < in->config->lan_count && i < COMPARED_LANS_MAX; i++)
+        nft_match_loaded_device(b, in->config->lan[i], false);
+}
+
+void guard_accept_ipsec(struct nft_batch *b, const struct guard_input *in, const char *chain, bool outbound)
+{
+    if ((in->fallbacks & GUARD_FALLBACK_NO_IPSEC) != 0)
+        return;
+    nft_rule_begin(b, chain);
+    nft_match_flag(b, outbound, 1);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+}
+
+void guard_accept_via(struct nft_batch *b, const char *chain, const struct prefix *network,
+                      const char *device)
+{
+    nft_rule_begin(b, chain);
+    guard_match_network(b, network, true);
+    nft_match_device(b, NFT_META_OIFNAME, device, true);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+}
+
+static uint32_t tag_key(const struct guard_input *in)
+{
+    return (in->fallbacks & GUARD_FALLBACK_NO_SECMARK) != 0 ? NFT_META_PRIORITY : NFT_META_SECMARK;
+}
+
+void guard_match_tag(struct nft_batch *b, const struct guard_input *in, uint32_t tag)
+{
+    nft_load_meta(b, tag_key(in), NFT_REG_1);
+    nft_mask(b, NFT_REG_1, &tag_mask, sizeof(tag));
+    nft_compare(b, NFT_REG_1, true, &tag, sizeof(tag));
+}
+
+void guard_begin_tagged(struct nft_batch *b, const struct guard_input *in, const char *chain, uint32_t tag)
+{
+    nft_rule_begin(b, chain);
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    guard_match_tag(b, in, tag);
+}
+
+void guard_set_tag(struct nft_batch *b, const struct guard_input *in, uint32_t tag)
+{
+    nft_immediate(b, NFT_REG_1, &tag, sizeof(tag));
+    nft_store_meta(b, tag_key(in), NFT_REG_1);
+}
+
+void guard_finish_protected(struct nft_batch *b, const struct guard_input *in)
+{
+    const uint32_t tag = TAG_PROTECTED;
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    nft_load_meta(b, NFT_META_MARK, NFT_REG_1);
+    nft_mask_flip(b, NFT_REG_1, &tag_rest, &tag, sizeof(tag));
+    nft_store_meta(b, tag_key(in), NFT_REG_1);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+}

@@ -1,0 +1,142 @@
+/* guard_site.c - the sets and chains that tell the site from its uplinks, and from other instances. */
+#include <netinet/in.h> /* Before the kernel's headers. */
+
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+#include <stdio.h>
+
+#include "gm-agent/datapath/guard/guard_parts.h"
+#include "gm-agent/datapath/guard/guard_table.h"
+#include "gm-agent/datapath/kernel/nft_match.h"
+
+void guard_add_interface_sets(struct nft_batch *b, const struct guard_input *in)
+{
+    static const char *const sets[] = {GUARD_SET_INSIDE, GUARD_SET_OPEN, "trusted", "uplinks",
+                                       "members",        "peers",        "foreign"};
+    char filter[GM_DEVICE_MAX + 1];
+    for (size_t i = 0; i < ARRAY_LEN(sets); i++) {
+        nft_name_set_new(b, sets[i], 0);
+        nft_set_flush(b, sets[i]);
+    }
+    snprintf(filter, sizeof(filter), "%sg", in->config->tun);
+    nft_set_add_name(b, GUARD_SET_INSIDE, "lo");
+    nft_set_add_name(b, GUARD_SET_INSIDE, in->config->tun);
+    nft_set_add_name(b, GUARD_SET_INSIDE, filter);
+    nft_set_add_name(b, "trusted", in->config->tun);
+    if (!in->policy->closed)
+        nft_set_add_name(b, GUARD_SET_OPEN, in->config->tun);
+    if (guard_in_vrf(in))
+        nft_set_add_name(b, "members", in->topology->vrf);
+    else if (!in->topology->vrf_known && in->config->vrf[0] != '\0')
+        nft_set_add_name(b, "members", in->config->vrf); /* Guarded as well as the default VRF. */
+    for (size_t i = 0; i < in->config->lan_count; i++) {
+        nft_set_add_name(b, GUARD_SET_INSIDE, in->config->lan[i]);
+        nft_set_add_name(b, "trusted", in->config->lan[i]);
+        nft_set_add_name(b, "members", in->config->lan[i]);
+    }
+    for (size_t i = 0; i <= in->config->more_wan_count; i++) {
+        nft_set_add_name(b, "uplinks", gm_config_wan(in->config, i));
+        nft_set_add_name(b, "members", gm_config_wan(in->config, i));
+    }
+    for (size_t i = 0; i < in->topology->link_count; i++) {
+        const struct topology_link *link = &in->topology->links[i];
+        nft_set_add_name(b,
+                         link->role == LINK_PEER      ? "peers"
+                         : link->role == LINK_FOREIGN ? "foreign"
+                                                      : "members",
+                         link->name);
+        if (link->on_lan && link->role == LINK_STUB)
+            nft_set_add_name(b, "trusted", link->name);
+        if (topology_is_uplink(link))
+            nft_set_add_name(b, "uplinks", link->name);
+    }
+}
+
+void guard_add_address_sets(struct nft_batch *b, const struct guard_input *in)
+{
+    static const char *const sets[] = {"own", "own_uplink"};
+    for (size_t i = 0; i < ARRAY_LEN(sets); i++) {
+        nft_address_set_new(b, sets[i]);
+        nft_set_flush(b, sets[i]);
+    }
+    for (size_t i = 0; i < in->topology->address_count; i++) {
+        const struct topology_address *address = &in->topology->addresses[i];
+        const struct topology_link *link = &in->topology->links[address->link];
+        if (address->local.family != guard_family(b))
+            continue;
+        nft_set_add_key(b, "own", addr_bytes(&address->local));
+        if (topology_is_uplink(link))
+            nft_set_add_key(b, "own_uplink", addr_bytes(&address->local));
+    }
+}
+
+/* Accepts traffic that belongs to another instance or stays within other VRFs. */
+static void add_scope_chain(struct nft_batch *b, const struct guard_input *in)
+{
+    static const uint32_t keys[] = {NFT_META_IIFNAME, NFT_META_OIFNAME}, no_device = 0;
+    nft_chain_new(b, "unrelated", NULL);
+    for (size_t i = 0; i < ARRAY_LEN(keys); i++)
+        guard_accept_devices(b, "unrelated", keys[i], "peers");
+    for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
+        nft_rule_begin(b, "unrelated");
+        nft_match_device_in(b, keys[i], "members");
+        nft_rule_finish(b, NFT_RETURN, NULL);
+    }
+    if (guard_in_vrf(in)) {
+        nft_rule_always(b, "unrelated", NF_ACCEPT, NULL);
+        return;
+    }
+    nft_rule_begin(b, "unrelated");
+    nft_match_device(b, NFT_META_IIFKIND, "vrf", true);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+    nft_rule_begin(b, "unrelated");
+    nft_match_device_in(b, NFT_META_OIFNAME, "foreign");
+    nft_match_device_in(b, NFT_META_IIFNAME, "foreign");
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+    nft_rule_begin(b, "unrelated");
+    nft_match_device_in(b, NFT_META_OIFNAME, "foreign");
+    nft_load_meta(b, NFT_META_IIF, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, true, &no_device, sizeof(no_device));
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+}
+
+const struct topology_link *guard_unlisted_local(const struct nft_batch *b, const struct guard_input *in,
+                                                 const struct topology_address *address)
+{
+    const struct topology_link *link = &in->topology->links[address->link];
+    const bool unlisted = !link->loopback && (link->role == LINK_STUB || link->role == LINK_TRANSIT);
+    return address->local.family == guard_family(b) && unlisted && topology_is_local(link) ? link : NULL;
+}
+
+void guard_add_site_chains(struct nft_batch *b, const struct guard_input *in)
+{
+    add_scope_chain(b, in);
+    nft_chain_new(b, "connected", NULL);
+    for (size_t i = 0; i < in->topology->address_count; i++) {
+        const struct topology_address *address = &in->topology->addresses[i];
+        const struct topology_link *link = guard_unlisted_local(b, in, address);
+        if (link != NULL)
+            guard_accept_via(b, "connected", &address->network, link->name);
+        if (link != NULL && link->role == LINK_STUB)
+            guard_accept_via(b, "connected", guard_multicast(b), link->name);
+    }
+}
+
+void guard_accept_staying(struct nft_batch *b, const char *chain)
+{
+    nft_rule_always(b, chain, NFT_JUMP, "connected");
+    nft_rule_always(b, chain, NFT_JUMP, "unrelated");
+}
+
+bool guard_covers_bridge(const struct topology_link *link)
+{
+    return link->bridge && (link->role == LINK_STUB || topology_is_uplink(link));
+}
+
+bool guard_has_bridge(const struct guard_input *in)
+{
+    for (size_t i = 0; i < in->topology->link_count; i++)
+        if (guard_covers_bridge(&in->topology->links[i]))
+            return true;
+    return false;
+}
