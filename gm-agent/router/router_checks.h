@@ -22,6 +22,8 @@ bool router_filters_strictly(const char *device);
  * suggested rule is limited to flow, which may be NULL. */
 void router_ask_path(struct firewall *firewall, const char *traffic, const struct firewall_packet *packet,
                      const struct selector *flow, struct router_report *out);
+/* For the xfrm back end. The guard claims protected connections, but each claim lapses for an instant. */
+void router_ask_offload(const struct firewall *firewall, struct router_report *out);
 struct firewall_packet router_rekey(const char *in); /* to this machine, as it comes in by the device */
 
 #endif

@@ -311,6 +311,8 @@ static void look_at_firewall(const struct gm_datapath_config *config, const stru
     out->whole = err == E_OK || err == E_UNSUPPORTED;
     if (err != E_OK)
         return;
+    if (!user)
+        router_ask_offload(firewall, out);
     for (size_t i = 0; i < 1 + config->more_wan_count; i++) {
         const char *wan = gm_config_wan(config, i);
         ask_in(firewall, wan, user, out);

@@ -133,6 +133,17 @@ static void print_link_multicast(const struct upgrade *upgrade)
     }
 }
 
+/* The older "user" backend ignores such a route, and drops protected traffic while it has no uplink. */
+static void print_lan_default(const struct upgrade *upgrade)
+{
+    if (upgrade->user && (upgrade->topology->lan_has_default[0] || upgrade->topology->lan_has_default[1]))
+        fputs(
+            "upgrade: while no uplink has a route, protected traffic will follow the default route through a "
+            "LAN interface in cleartext. If that gateway is not a member, move its interface to "
+            "datapath.wan.\n",
+            upgrade->out);
+}
+
 static bool is_dropped(struct firewall *firewall, const char *in, const char *out,
                        const struct selector *flow)
 {
@@ -236,5 +247,6 @@ void upgrade_notices_print(const struct gm_config *config, const struct learned 
         print_address(&upgrade, &topology->addresses[i]);
     print_ike_ports(&upgrade);
     print_link_multicast(&upgrade);
+    print_lan_default(&upgrade);
     print_diverted(&upgrade);
 }

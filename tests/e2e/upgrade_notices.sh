@@ -56,7 +56,12 @@ for n in 1 2; do NETLAB_BIN=$released netlab_start_gm $n; done
 for n in 1 2; do require "site $n registers with the release" netlab_wait 30 netlab_registered $n; done
 run_check
 check "without sessions or tunnels, nothing holds the restart" not reports '^upgrade warning'
+check "an ordinary LAN gets no notice" not reports 'default route'
+gm1 ip route add default via 192.168.13.10 metric 950
+run_check
+check "a default route through the LAN does" reports '^upgrade: .*default route through a LAN'
 check "the resolver gets a notice" reports '^upgrade: name resolution \(udp host 10.1.13.2 host 10.1.13.1 port = 53\)'
+gm1 ip route delete default metric 950
 
 for port in 22 2222 2223 2224; do serve gm1 tcp 0.0.0.0 $port; done
 serve gm1 udp 0.0.0.0 3784
