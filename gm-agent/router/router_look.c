@@ -199,11 +199,12 @@ void router_name_rule(struct router_report *out, const char *what, const struct 
     bool old = strcmp(at->family, "ip") == 0 &&
                (strcmp(at->table, "filter") == 0 || strcmp(at->table, "nat") == 0) && at->chain[0] >= 'A' &&
                at->chain[0] <= 'Z'; /* as iptables calls them */
-    const char *key = legacy || old ? "-i" : at->master != NULL ? "meta sdifname" : "iifname";
+    const bool hidden = at->master != NULL && in != NULL && strcmp(in, at->master) != 0;
+    const char *key = legacy || old ? "-i" : hidden ? "meta sdifname" : "iifname";
     char input[ROUTER_TEXT_MAX / 4] = "";
     if (in != NULL)
         snprintf(input, sizeof(input), "%s %s ", key, in);
-    if ((legacy || old) && at->master != NULL) /* A rule for the VRF device would also open the uplinks. */
+    if ((legacy || old) && hidden) /* A rule for the VRF device would also open the uplinks. */
         router_say(out, "%s: iptables sees the VRF %s as its input interface; see docs/how-to/firewall.md",
                    what, at->master);
     else if (legacy)
@@ -294,6 +295,8 @@ static void ask_lan(struct firewall *firewall, const struct gm_datapath_config *
     struct firewall_packet outbound = router_packet(lan, user ? config->tun : wan, &sent);
     struct firewall_packet inbound = router_packet(outbound.out, lan, &received);
     struct firewall_packet leaving = router_packet(NULL, wan, &sent);
+    if (!user && topology->vrf[0] != '\0') /* The kernel passes decrypted packets to the VRF device. */
+        inbound.in = topology->vrf;
     leaving.to_ipsec = outbound.to_ipsec = inbound.from_ipsec = !user;
     if (!user)
         router_ask_path(firewall, "protected traffic", &leaving, NULL, out);

@@ -277,7 +277,7 @@ manual_rules() {
         forward_rules="$from $lans oifname gdoi0 accept; $from gdoi0 oifname $lans accept"
         nat_rules="oifname $wans meta l4proto esp accept"
     else
-        forward_rules="$from $lans oifname $wans rt ipsec exists accept; $from $wans oifname $lans meta ipsec exists accept"
+        forward_rules="$from $lans oifname $wans rt ipsec exists accept; iifname { wan0, wan1, red } oifname $lans meta ipsec exists accept"
         nat_rules="oifname $wans rt ipsec exists accept"
     fi
 }

@@ -73,7 +73,7 @@ check "protected datagrams arrive" [ "$(seen h2 eth0 'udp port 9000' send h1 192
 check "forged replies reach the router" [ "$(seen gm1 wan0 'udp and src 192.168.14.10' send wan 192.168.13.10)" = 3 ]
 check "but not the host" [ "$(seen h1 eth0 'udp port 9000' send wan 192.168.13.10)" = 0 ]
 check "nor do they cause cleartext" [ "$(seen wan gm1 'udp port 9000' send h1 192.168.14.10)" = 0 ]
-warns() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep 'can offload a protected connection'; }
+warns() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep 'This router.*can offload a protected connection'; }
 check "the rule that could still offload one is reported" warns
 gm1 nft 'flush chain ip firewall forward
     add rule ip firewall forward meta l4proto { tcp, udp } rt ipsec missing flow add @fast; add rule ip firewall forward ct state invalid drop'
