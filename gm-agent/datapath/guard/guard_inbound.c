@@ -207,7 +207,7 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
     if (guard_has_bridge(in))
         add_bridges(b, in);
     if (decrypts_multicast(b, in)) {
-        begin_uplink_multicast(b, "transit", guard_ingress_key(in));
+        begin_uplink_multicast(b, "forwarded", guard_ingress_key(in));
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
     nft_rule_always(b, "forwarded", NFT_GOTO, "from_outside");
