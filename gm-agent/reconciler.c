@@ -91,6 +91,8 @@ static void close_backend(struct reconciler *r, bool keep, struct reconcile_outc
 {
     if (r->backend == NULL)
         return;
+    if (r->guard != NULL)
+        guard_keep_backup(r->guard, false);
     r->on_close(r->context);
     r->backend->keep = keep;
     r->backend->ops->close(r->backend);

@@ -111,6 +111,7 @@ pinned_on_host=(
     'state=running acl=dual queues=bulk mtu=route nat=none'
     'state=running acl=ipv4 snat=into switch=netfilter nat=none'
     'state=running acl=dual lan1=unlisted disturb-1=routes disturb-2=saved history=saved'
+    'state=running acl=dual routing=rule-iif nat=none snat=none line=none firewall=none history=none churn=none disturb-1=device'
 )
 pinned_in_vm=(
     'state=running backends=xfrm-user acl=any multicast=routed vrf=none nat=none wan1=listed'
@@ -710,6 +711,13 @@ leaks_after_repair() {
     ask leaks
 }
 
+# Overlaps a repair that takes the agent some time.
+reload_firewall() {
+    local i ruleset
+    ruleset="flush ruleset; $(site_rules)"
+    for i in 1 2 3; do netlab_in router nft -f - <<< "$ruleset"; read -rt 0.02 -u "$silence" || true; done
+}
+
 disturb_router() {
     local n objects tool stage refusal
     for ((n = 1; n <= disturbance_count; n++)); do
@@ -719,6 +727,7 @@ disturb_router() {
         next_random ${#objects[@]}
         stage=${objects[drawn]%%[;$'\n']*} stage="after ${setup[disturb-$n]} (${stage//\"/})"
         refusal=$(netlab_in router "${tool[@]}" <<< "${objects[drawn]}" 2>&1) || echo "# not applied $stage: ${refusal%%$'\n'*}"
+        ! is "disturb-$n" device || reload_firewall
         recovers || return
         ask leaks || { leaks_after_repair; return 1; }
     done

@@ -222,6 +222,7 @@ void guard_keep_backup(struct guard *guard, bool inbound_only)
 {
     guard->inbound_only = inbound_only;
     guard->keeps_backup = true;
+    update_backup(guard);
 }
 
 static err_t synchronize(struct guard *guard)

@@ -17,7 +17,7 @@ err_t guard_open(const struct gm_datapath_config *config, bool kernel_has_policy
                  struct guard **out) MUST_USE;
 /* The table stays in the kernel. Accepts NULL. */
 void guard_free(struct guard *guard);
-/* From the next guard_apply until guard_free, a copy of the rules is kept that no other program can change.
+/* From the first guard_apply until guard_free, a copy of the rules is kept that no other program can change.
  * With inbound_only, the copy saves the time of its postrouting chains while forwarding is open. */
 void guard_keep_backup(struct guard *guard, bool inbound_only);
 /* True if the table existed when the guard was opened. */

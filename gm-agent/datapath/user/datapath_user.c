@@ -255,6 +255,7 @@ static err_t user_apply(struct datapath *datapath, const struct datapath_state *
     struct user_datapath *dp = (struct user_datapath *)datapath;
     const char *diversion = NULL;
     *why = NULL;
+    dp->base.guards_outbound = false; /* After an error, the queue table may be outdated. */
     snprintf(dp->group, sizeof(dp->group), "%s", state->group != NULL ? state->group : "");
     esp_path_tick(&dp->path);
     err_t err = user_six_check(dp, state, why);
