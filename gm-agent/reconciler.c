@@ -319,6 +319,8 @@ void reconciler_free(struct reconciler *r, bool keep_backend, bool keep_guard)
     if (r == NULL)
         return;
     close_backend(r, keep_backend, &(struct reconcile_outcome){0});
+    if (r->guard != NULL && keep_guard)
+        guard_leave(r->guard);
     err_t err = r->guard != NULL && !keep_guard ? guard_remove(r->config) : E_OK;
     if (err != E_OK)
         event(DATAPATH_ERROR, "guard", err_text(err));

@@ -77,4 +77,27 @@ check "the translated address is still reached" netlab_wait 5 pings h2 192.168.1
 check "the hosts' own ESP is still delivered" esp_arrives
 gm1 sysctl -qw net.ipv4.conf.wan1.rp_filter=1
 check "explain names strict reverse path filtering on that uplink" explains 'rp_filter drops ESP from wan1'
+
+# Site 2 has not tracked any connection so far. Its guard must check the first one that is translated.
+checks_before_dnat() { netlab_in gm2 nft list chain ip quorate_gdoi0_guard before_dnat; }
+forwards_no_cleartext() {
+    before=$(echoes_received h2)
+    pings wan -I 172.20.0.1 192.168.14.1
+    [ "$(echoes_received h2)" = "$before" ]
+}
+forward_port() { netlab_in gm2 nft 'table ip nat { chain pre { type nat hook prerouting priority -100; ip daddr 192.168.14.1 dnat to 10.1.99.10; }; }'; }
+netlab_in wan ip address add 172.20.0.1/32 dev lo
+netlab_in h2 ip address add 10.1.99.10/32 dev eth0
+netlab_in gm2 ip route add 10.1.99.10 dev lan0
+netlab_stop gm2 USR2
+forward_port
+check "a port forward that is added while the agent is stopped admits no cleartext" forwards_no_cleartext
+netlab_in gm2 nft flush ruleset
+netlab_start_gm 2
+require "site 2 registers without NAT rules" netlab_wait 30 netlab_registered 2
+forward_port
+check "a running agent notices the first NAT rule" netlab_wait 3 checks_before_dnat
+check "and its port forward admits no cleartext" forwards_no_cleartext
+gm1 sysctl -qw net.ipv4.conf.wan1.rp_filter=0
+check "but encrypted traffic" netlab_wait 10 pings h1 192.168.14.1
 e2e_end

@@ -37,7 +37,8 @@ struct guard {
     bool keeps_backup, backup_is_current;
     bool inbound_only;    /* See guard_keep_backup. */
     bool backup_outbound; /* The backup has postrouting chains. */
-    bool translates; /* Connections have been tracked, or no agent will notice when they are. */
+    bool tracks;          /* Connections have been tracked. */
+    bool translates;      /* The router may use NAT, or no agent will notice when it does. */
     struct flow_sweep sweep;
     struct guard_policy policy;
     struct topology topology;
@@ -99,11 +100,20 @@ bool guard_is_inherited(const struct guard *guard)
     return guard->inherited;
 }
 
+static struct guard_input input_of(const struct guard *guard, unsigned fallbacks)
+{
+    return (struct guard_input){.config = guard->config,
+                                .policy = &guard->policy,
+                                .topology = &guard->topology,
+                                .fallbacks = fallbacks,
+                                .claims_flows = guard->claims_flows,
+                                .tracks = guard->tracks,
+                                .translates = guard->translates};
+}
+
 static err_t try_install(struct guard *guard, uint8_t *buffer, unsigned fallbacks, bool ipv6)
 {
-    const struct guard_input input = {guard->config, &guard->policy,      &guard->topology,
-                                      fallbacks,     guard->claims_flows, guard->translates,
-                                      false};
+    const struct guard_input input = input_of(guard, fallbacks);
     guard->fallbacks = fallbacks;
     guard->has_ipv6 = ipv6;
     struct nft_batch b;
@@ -174,9 +184,7 @@ static err_t install_and_claim(struct guard *guard, enum nft_table_state state)
 
 static err_t commit_backup(struct guard *guard, const char *name, uint8_t *buffer, unsigned fallbacks)
 {
-    const struct guard_input input = {guard->config, &guard->policy,      &guard->topology,
-                                      fallbacks,     guard->claims_flows, guard->translates,
-                                      true};
+    const struct guard_input input = input_of(guard, fallbacks);
     struct nft_batch b;
     struct bytes batch;
     uint32_t last_seq;
@@ -225,8 +233,16 @@ void guard_keep_backup(struct guard *guard, bool inbound_only)
     update_backup(guard);
 }
 
+static void expect_nat(struct guard *guard)
+{
+    guard->translates = true;
+    guard->installed = guard->backup_is_current = false;
+}
+
 static err_t synchronize(struct guard *guard)
 {
+    if (!guard->translates && (guard->tracks || !guard->keeps_backup || guard_table_finds_nat(guard->nft)))
+        expect_nat(guard);
     const bool had_flowtables = guard->flowtables;
     IGNORE(flow_offload_detect(guard->nft, &guard->flowtables)); /* The next pass tries again. */
     const enum nft_table_state state = nft_table_check(&guard->table, guard->nft);
@@ -263,8 +279,8 @@ err_t guard_apply(struct guard *guard, const struct datapath_state *state)
         guard->installed = false;
     memcpy(&guard->policy, &policy, sizeof(policy));
     guard->has_policy = true;
-    if (!guard->translates && ((policy.closed && !guard->keeps_backup) || conntrack_is_active())) {
-        guard->translates = true;
+    if (!guard->tracks && conntrack_is_active()) {
+        guard->tracks = true;
         guard->installed = false;
     }
     guard->backup_is_current = guard->backup_is_current && guard->installed;
@@ -277,6 +293,13 @@ void guard_repair(struct guard *guard)
 {
     if (guard->has_policy)
         IGNORE(synchronize(guard));
+}
+
+void guard_leave(struct guard *guard)
+{
+    if (!guard->translates)
+        expect_nat(guard);
+    guard_repair(guard);
 }
 
 err_t guard_sweep_flows(struct guard *guard, const char **why)

@@ -27,6 +27,8 @@ bool guard_is_inherited(const struct guard *guard);
 err_t guard_apply(struct guard *guard, const struct datapath_state *state) MUST_USE;
 /* Restores the table if another program has changed it. The next guard_apply reports a failure. */
 void guard_repair(struct guard *guard);
+/* Call before the agent exits. Adds the hooks for NAT, which it can no longer add when they are needed. */
+void guard_leave(struct guard *guard);
 /* Call after guard_apply: takes protected connections out of flowtables, a bounded number at a time. E_AGAIN:
  * call again soon. Sets *why to static text if such connections may bypass the guard. */
 err_t guard_sweep_flows(struct guard *guard, const char **why) MUST_USE;

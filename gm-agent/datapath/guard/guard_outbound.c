@@ -105,7 +105,7 @@ static void accept_harmless(struct nft_batch *b, const struct guard_input *in, c
 void guard_rules_defer_dnat(struct nft_batch *b, const struct guard_input *input, const char *chain)
 {
     static const uint32_t translated = IPS_DST_NAT, none = 0;
-    if (!input->translates || !guard_encrypts_late(input))
+    if (!input->tracks || !guard_encrypts_late(input))
         return;
     nft_rule_begin(b, chain);
     nft_load_ct(b, NFT_CT_STATUS, NFT_REG_1);

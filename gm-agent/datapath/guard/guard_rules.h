@@ -41,7 +41,8 @@ struct guard_input {
     const struct topology *topology;
     unsigned fallbacks;
     bool claims_flows; /* See flow_offload.h. A change requires a new table. */
-    bool translates; /* The router may use NAT. Rules for that cost time, and turn on connection tracking. */
+    bool tracks;       /* Connections are tracked. Rules that rely on it would otherwise turn tracking on. */
+    bool translates;   /* The router may use NAT. The hooks for that cost time. */
     bool backup;     /* Set by guard_rules_build_backup. */
 };
 

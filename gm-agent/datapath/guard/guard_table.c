@@ -6,6 +6,7 @@
 #include <libnftnl/set.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
+#include <linux/netfilter/nfnetlink.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -132,6 +133,27 @@ err_t guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapat
             err = guard_table_read_set(nft, NFPROTO_IPV4, list.names[i], GUARD_SET_INSIDE, on_peer, out);
     qsort(out->names, out->count, sizeof(out->names[0]), compare_names);
     return err == E_NOT_FOUND ? E_OK : err;
+}
+
+static bool on_chain(const struct nlmsghdr *message, void *context)
+{
+    const struct nlattr *attribute;
+    mnl_attr_for_each(attribute, message, sizeof(struct nfgenmsg))
+    {
+        if (mnl_attr_get_type(attribute) == NFTA_CHAIN_TYPE &&
+            mnl_attr_validate(attribute, MNL_TYPE_NUL_STRING) == 0 &&
+            strcmp(mnl_attr_get_str(attribute), "nat") == 0)
+            *(bool *)context = true;
+    }
+    return true;
+}
+
+bool guard_table_finds_nat(struct netlink_socket *nft)
+{
+    _Alignas(struct nlmsghdr) char buffer[2 * NLMSG_HDRLEN] = {0};
+    bool found = false;
+    struct nlmsghdr *request = nftnl_nlmsg_build_hdr(buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC, NLM_F_DUMP, 0);
+    return netlink_socket_dump(nft, request, on_chain, NULL, &found) != E_OK || found;
 }
 
 struct drop_reader {

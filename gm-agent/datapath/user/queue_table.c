@@ -38,7 +38,7 @@ struct wanted {
     struct guard_policy policy;
     uint32_t spis[TEK_TABLE_MAX];
     bool ipv6;
-    bool translates;      /* See guard_input. */
+    bool tracks;          /* See guard_input. */
     bool refuses_bridged; /* See conntrack.h. */
 };
 
@@ -166,7 +166,7 @@ static void add_catch(struct nft_batch *b, const struct queue_table *t, const ch
     nft_rule_begin(b, chain);
     nft_match_device(b, NFT_META_IIFNAME, t->config->tun, true);
     nft_rule_finish(b, late ? NF_DROP : NF_ACCEPT, NULL);
-    if (late && !t->has_connections && !t->wanted.translates) {
+    if (late && !t->has_connections && !t->wanted.tracks) {
         nft_rule_always(b, chain, NF_DROP, NULL);
         return;
     }
@@ -206,9 +206,8 @@ static void add_multicast(struct nft_batch *b, const struct queue_table *t)
 static void build(struct nft_batch *b, const struct queue_table *t, const struct topology *topology,
                   uint8_t family)
 {
-    const struct guard_input input = {
-        t->config, &t->wanted.policy,    topology, t->lacks & GUARD_FALLBACK_ALL,
-        false,     t->wanted.translates, false};
+    const struct guard_input input = {t->config, &t->wanted.policy, topology, t->lacks & GUARD_FALLBACK_ALL,
+                                      .tracks = t->wanted.tracks};
     nft_table_use(b, family, t->name);
     nft_table_own(b);
     nft_rules_flush(b);
@@ -221,8 +220,8 @@ static void build(struct nft_batch *b, const struct queue_table *t, const struct
     add_catch(b, t, "catch_early", false);
     add_catch(b, t, "catch_late", true);
     guard_rules_add_divert(b, &input, "early", "catch_early", false);
-    guard_rules_add_divert(b, &input, "late", "catch_late", !t->wanted.translates);
-    if (t->wanted.translates) {
+    guard_rules_add_divert(b, &input, "late", "catch_late", !t->wanted.tracks);
+    if (t->wanted.tracks) {
         add_untrack(b, t, "untrack_out", NF_INET_LOCAL_OUT);
         add_untrack(b, t, "untrack_in", NF_INET_PRE_ROUTING);
     }
@@ -290,7 +289,7 @@ void queue_table_close(struct queue_table *table)
 
 bool queue_table_guards(const struct queue_table *table)
 {
-    return table->installed && !table->wanted.translates;
+    return table->installed && !table->wanted.tracks;
 }
 
 void queue_table_invalidate(struct queue_table *table)
@@ -308,8 +307,8 @@ err_t queue_table_apply(struct queue_table *table, const struct datapath_state *
     for (size_t i = 0; i < state->in_count; i++)
         wanted->spis[i] = state->in[i]->spi;
     wanted->ipv6 = ipv6;
-    wanted->translates = table->wanted.translates || conntrack_is_active();
-    wanted->refuses_bridged = wanted->translates && conntrack_refuses_bridged();
+    wanted->tracks = table->wanted.tracks || conntrack_is_active();
+    wanted->refuses_bridged = wanted->tracks && conntrack_refuses_bridged();
     if (memcmp((const void *)wanted, (const void *)&table->wanted, sizeof(*wanted)) != 0)
         table->installed = false;
     memcpy(&table->wanted, wanted, sizeof(*wanted));
