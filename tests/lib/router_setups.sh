@@ -114,7 +114,7 @@ pinned_on_host=(
     'state=running acl=dual routing=rule-iif nat=none snat=none line=none firewall=none history=none churn=none disturb-1=device'
 )
 pinned_in_vm=(
-    'state=running backends=xfrm-user acl=any multicast=routed vrf=none nat=none wan1=listed'
+    'state=running backends=xfrm-user acl=any multicast=routed vrf=none nat=none wan1=listed history=rollout'
     'state=running backends=user-xfrm acl=any multicast=routed vrf=none nat=none'
     'state=running backends=xfrm-xfrm acl=dual history=rollout lan=bridge uplink=bridge switch=none vrf=none nat=none routing=single'
     'state=restarting backends=xfrm-xfrm acl=dual routing=ecmp wan1=listed queues=classes mtu=route'
@@ -444,8 +444,9 @@ plan_family() {
     both_ways full-size h0 "${h0}12" 0 host "${far}12" 0 length=1500 df $ecmp
     both_ways port-7001 h0 "${h0}10" 0 host "${far}10" 7001 $ecmp
     flow port-7002- h0 "${h0}10" 0 host "${far}10" 7002 $ecmp
-    flow request h0 "${h0}10" 0 host "${far}10" 7003 $ecmp
-    flow answer host "${far}10" 7003 h0 "${h0}10" 0 answer
+    flow request h0 "${h0}10" 7007 host "${far}10" 7003 $ecmp
+    flow answer host "${far}10" 7003 h0 "${h0}10" 7007 answer
+    ! is history rollout || flow forged-answer core "${far}10" 7003 h0 "${h0}10" 7007
     both_ways own router "$own" 0 host "${far}10" 0 $ecmp
     both_ways uplink router "$uplink" 0 host "${far}10" 0 $ecmp
     flow unbound router $unbound 0 host "${far}10" 0 $ecmp
@@ -765,11 +766,17 @@ set_group_mode() { # [RECEIVE_ONLY_ACL]
 has_direction() { [[ $("$NETLAB_BIN/gm-agent" -s "$NETLAB_DIR/$1.sock" show crypto gdoi) =~ Direction\ *:\ $2 ]]; }
 await_direction() { netlab_wait 20 has_direction router "$1" && netlab_wait 20 has_direction far "$1" || complain "the direction is not $1"; }
 
+# The guard has claimed the existing connections. In another zone, the firewall can offload them.
+renew_connections() {
+    ! in_vm || netlab_in router nft 'table inet site { chain zone { type filter hook prerouting priority raw
+        udp dport 7003 ct zone set 1; udp sport 7003 ct zone set 1; }; }'
+}
+
 # Flows are established in receive-only mode. Once the agents report encryption, they have five seconds to end the cleartext.
 roll_out() {
     local stage='after receive-only mode' result
     set_group_mode "${setup[acl]}"
-    await_direction 'Inbound Only' && { ask judge open 100 > /dev/null || true; }
+    await_direction 'Inbound Only' && renew_connections && { ask judge open 100 > /dev/null || true; }
     result=$?
     set_group_mode
     await_direction Both && ((result == 0)) && recovers
