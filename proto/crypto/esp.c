@@ -252,7 +252,7 @@ err_t esp_seal(struct esp_context *context, uint32_t spi, uint32_t seq, const ui
         return E_FULL;
     size_t len = text_len(l, inner.len);
     uint8_t *text = out + ESP_HEADER_LEN + l->iv_len;
-    if (inner.len != 0)
+    if (inner.len != 0 && inner.data != text)
         memmove(text, inner.data, inner.len); /* inner may lie in out, at best where it is going to be */
     struct writer w = writer_over(out, ESP_HEADER_LEN);
     write_u32(&w, spi);

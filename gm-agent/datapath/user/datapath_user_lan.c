@@ -5,6 +5,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "gm-agent/datapath/packet/ip_fields.h"
 #include "gm-agent/datapath/user/datapath_user_parts.h"
 #include "gm-agent/datapath/user/segment.h"
 
@@ -28,7 +29,7 @@ static void protect(struct user_datapath *dp, struct bytes packet, struct raw_ro
     if (user_encrypt(dp, packet, route) != ESP_PASS || packet.len > PACKET_MAX ||
         !esp_path_may_bypass(&dp->path, packet))
         return;
-    memcpy(dp->out[dp->queued], packet.data, packet.len);
+    memmove(dp->out[dp->queued], packet.data, packet.len);
     user_queue_wan(dp, packet.len, route);
 }
 
@@ -47,7 +48,8 @@ bool user_from_lan(struct user_datapath *dp)
             continue;
         }
         const struct raw_route route = user_wan_route(dp, (struct bytes){segment.packet, segment.len});
-        for (; segment_next(&segment, dp->piece, sizeof(dp->piece), &piece); packets++)
+        const size_t at = esp_path_payload_at(&dp->path, ip_is_v6(segment.packet));
+        for (; segment_next(&segment, dp->out[dp->queued] + at, PACKET_MAX - at, &piece); packets++)
             protect(dp, piece, route);
     }
     return true;

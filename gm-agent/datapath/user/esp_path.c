@@ -190,6 +190,12 @@ enum esp_verdict esp_path_encapsulate(struct esp_path *path, struct bytes raw, u
     return ESP_TO_WAN;
 }
 
+size_t esp_path_payload_at(const struct esp_path *path, bool six)
+{
+    const size_t iv_len = path->has_out ? esp_iv_len(&path->sas[path->out].tek.suite) : 0;
+    return ip_outer_len(six ? AF_INET6 : AF_INET) + ESP_HEADER_LEN + iv_len;
+}
+
 bool esp_path_may_bypass(struct esp_path *path, struct bytes raw)
 {
     struct ip_packet packet;

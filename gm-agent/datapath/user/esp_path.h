@@ -100,6 +100,8 @@ err_t esp_path_apply(struct esp_path *path, const struct datapath_state *state) 
 /* A packet from the protected side. out has room for raw.len + IP_OUTER_MAX + ESP_OVERHEAD_MAX octets. */
 enum esp_verdict esp_path_encapsulate(struct esp_path *path, struct bytes raw, uint8_t *out, size_t cap,
                                       size_t *out_len, struct esp_note *note);
+/* The offset in out at which esp_path_encapsulate encrypts a packet. One that already lies there is not copied. */
+size_t esp_path_payload_at(const struct esp_path *path, bool six);
 /* A packet from the WAN with protocol 50, IP header included. out has room for raw.len. ESP_PASS: of the hosts themselves, and the
  * policy denies it. */
 enum esp_verdict esp_path_decapsulate(struct esp_path *path, struct bytes raw, uint8_t *out, size_t cap,
