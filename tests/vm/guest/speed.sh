@@ -45,18 +45,17 @@ measure_group() {
     measure "$@"
     stop_all
 }
-# The upper bound for this design: no guard and no inbound ACL check. The agents are paused, or they would restore both.
+# The upper bound for this design: no guard and no inbound ACL check. The agents are killed, which also ends the backup.
 measure_unguarded() {
     local site family
     for site in 1 2; do
-        held $site
+        netlab_stop gm$site KILL
         for family in ip ip6; do
             check "site $site has no $family checks" netlab_in gm$site nft \
                 "delete table $family quorate_gdoi0_guard; flush chain $family quorate_gdoi0 decrypted"
         done
     done
     measure unguarded "$@"
-    for site in 1 2; do let_go $site; done
 }
 both=(192.168.14.10 fd00:2::10)
 

@@ -168,6 +168,34 @@ static void every_suite_carries_payloads_of_every_length(void **state)
     }
 }
 
+/* A CBC context continues from its previous packet. A new context has none, and the documents' packets check that. */
+static void a_packet_does_not_depend_on_earlier_ones(void **state)
+{
+    (void)state;
+    static uint8_t alone[2048];
+    for (size_t n = 0; n < ARRAY_LEN(suites); n++) {
+        struct esp_context *used = open_counting(&suites[n], 9);
+        for (uint32_t i = 1; i < 100; i++) {
+            struct esp_context *fresh = open_counting(&suites[n], 9);
+            const struct bytes payload = {inner, i * 37 % 200};
+            uint8_t iv[ESP_IV_MAX], next_header = 0;
+            size_t len = 0;
+            memset(iv, (int)i, sizeof(iv));
+            memset(inner, (int)(3 * i), payload.len);
+            assert_ok(esp_seal(fresh, 1, i, iv, 4, payload, alone, sizeof(alone), &len));
+            assert_ok(esp_seal(used, 1, i, iv, 4, payload, packet, sizeof(packet), &len));
+            assert_memory_equal(packet, alone, len);
+            esp_context_free(fresh);
+            if (i % 3 == 0) /* The network loses it. */
+                continue;
+            assert_ok(esp_open(used, (struct bytes){alone, len}, opened, &len, &next_header));
+            assert_int_equal(len, payload.len);
+            assert_memory_equal(opened, inner, len);
+        }
+        esp_context_free(used);
+    }
+}
+
 /* RFC 4868 2.3: the first half of the HMAC over SPI .. ciphertext. */
 static void the_cbc_icv_is_half_of_the_hmac(void **state)
 {
@@ -248,6 +276,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(packets_equal_those_of_the_documents),
         cmocka_unit_test(every_suite_carries_payloads_of_every_length),
+        cmocka_unit_test(a_packet_does_not_depend_on_earlier_ones),
         cmocka_unit_test(the_cbc_icv_is_half_of_the_hmac),
         cmocka_unit_test(a_short_buffer_is_left_alone),
         cmocka_unit_test(a_payload_may_be_sealed_where_it_lies),
