@@ -291,7 +291,7 @@ static int open_socket(enum network network, const char *place, const char *devi
     set_option(fd, IPPROTO_IPV6, IPV6_AUTOFLOWLABEL, 0);
     set_option(fd, SOL_SOCKET, SO_REUSEADDR, 1);
     set_option(fd, IPPROTO_IP, IP_FREEBIND, 1); /* The address may be added later. */
-    if (equal(place, "core")) /* It forges other sites' addresses. */
+    if (equal(place, "core"))                   /* It forges other sites' addresses. */
         set_option(fd, IPPROTO_IP, IP_TRANSPARENT, 1);
     set_option(fd, IPPROTO_IP, IP_RECVTOS, 1);
     set_option(fd, IPPROTO_IPV6, IPV6_RECVTCLASS, 1);

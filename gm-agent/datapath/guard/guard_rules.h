@@ -43,7 +43,7 @@ struct guard_input {
     bool claims_flows; /* See flow_offload.h. A change requires a new table. */
     bool tracks;       /* Connections are tracked. Rules that rely on it would otherwise turn tracking on. */
     bool translates;   /* The router may use NAT. The hooks for that cost time. */
-    bool backup;     /* Set by guard_rules_build_backup. */
+    bool backup;       /* Set by guard_rules_build_backup. */
 };
 
 enum guard_mark { GUARD_MARK_ESP, GUARD_MARK_OWN };
