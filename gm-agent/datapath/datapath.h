@@ -181,7 +181,7 @@ struct datapath {
     bool stale;
     /* Set by a back end while the policy and keys of the previous run apply instead of the closed state. */
     bool inherited;
-    /* Set by a back end while rules that no other program can change keep protected cleartext from leaving. */
+    /* Set by a back end while rules that no other program can change take protected cleartext in postrouting. */
     bool guards_outbound;
 };
 

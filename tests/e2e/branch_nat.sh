@@ -100,4 +100,18 @@ check "a running agent notices the first NAT rule" netlab_wait 3 checks_before_d
 check "and its port forward admits no cleartext" forwards_no_cleartext
 gm1 sysctl -qw net.ipv4.conf.wan1.rp_filter=0
 check "but encrypted traffic" netlab_wait 10 pings h1 192.168.14.1
+
+# Another device takes the TUN device's name, so site 1 has no backend. Its guard is then deleted before it can react.
+signal_gm1() { kill "-$1" "$(< "$NETLAB_DIR/gm1.pid")"; }
+has_failed() { gm1 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep 'Data path *: failed'; }
+gm1 ip route replace default via 10.1.13.1 table 100
+gm1 nft add rule ip nat post oifname wan0 masquerade
+signal_gm1 STOP
+gm1 sh -c 'ip link delete gdoi0; ip link add gdoi0 type bridge'
+signal_gm1 CONT
+require "the backend cannot be recreated" netlab_wait 5 has_failed
+signal_gm1 STOP
+gm1 nft delete table ip quorate_gdoi0_guard
+check "the backup alone keeps masqueraded traffic off the wire" stays_off_the_wire pings h1 -e 9 $far_host
+signal_gm1 CONT
 e2e_end

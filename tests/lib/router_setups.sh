@@ -767,8 +767,9 @@ has_direction() { [[ $("$NETLAB_BIN/gm-agent" -s "$NETLAB_DIR/$1.sock" show cryp
 await_direction() { netlab_wait 20 has_direction router "$1" && netlab_wait 20 has_direction far "$1" || complain "the direction is not $1"; }
 
 # The guard has claimed the existing connections. In another zone, the firewall can offload them.
+# With masquerading they would also be translated, and a connection keeps that binding.
 renew_connections() {
-    ! in_vm || netlab_in router nft 'table inet site { chain zone { type filter hook prerouting priority raw
+    ! in_vm || ! is nat none || netlab_in router nft 'table inet site { chain zone { type filter hook prerouting priority raw
         udp dport 7003 ct zone set 1; udp sport 7003 ct zone set 1; }; }'
 }
 

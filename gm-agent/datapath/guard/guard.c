@@ -35,10 +35,10 @@ struct guard {
     unsigned fallbacks; /* Of the table that was last committed. */
     bool has_ipv6;
     bool keeps_backup, backup_is_current;
-    bool inbound_only;    /* See guard_keep_backup. */
-    bool backup_outbound; /* The backup has postrouting chains. */
-    bool tracks;          /* Connections have been tracked. */
-    bool translates;      /* The router may use NAT, or no agent will notice when it does. */
+    bool backend_guards; /* See guard_keep_backup. */
+    enum guard_checks backup_checks;
+    bool tracks;     /* Connections have been tracked. */
+    bool translates; /* The router may use NAT, or no agent will notice when it does. */
     struct flow_sweep sweep;
     struct guard_policy policy;
     struct topology topology;
@@ -191,7 +191,7 @@ static err_t commit_backup(struct guard *guard, const char *name, uint8_t *buffe
     nft_batch_begin(&b, buffer, BATCH_MAX, netlink_socket_next_seq(guard->nft));
     for (int six = 0; six <= guard->has_ipv6; six++) {
         nft_table_use(&b, six != 0 ? NFPROTO_IPV6 : NFPROTO_IPV4, name);
-        guard_rules_build_backup(&b, &input, guard->backup_outbound);
+        guard_rules_build_backup(&b, &input, guard->backup_checks);
     }
     err_t err = nft_batch_finish(&b, &batch, &last_seq);
     if (err != E_OK)
@@ -200,18 +200,26 @@ static err_t commit_backup(struct guard *guard, const char *name, uint8_t *buffe
     return err == E_LIMIT ? nft_table_commit_in_pieces(guard->nft, name, batch) : err;
 }
 
+/* With NAT, the backend may leave a translated packet to the guard. */
+static enum guard_checks checks_for_backup(const struct guard *guard)
+{
+    if (guard->backend_guards && !guard->policy.closed)
+        return guard->translates ? GUARD_CHECKS_AFTER_NAT : GUARD_CHECKS_NONE;
+    return guard->translates ? GUARD_CHECKS_AROUND_NAT : GUARD_CHECKS_AFTER_NAT;
+}
+
 /* An outdated backup could block traffic, so one that cannot be updated is deleted. */
 static void update_backup(struct guard *guard)
 {
-    const bool outbound = !guard->inbound_only || guard->policy.closed || guard->translates;
-    const bool same_hooks = outbound == guard->backup_outbound;
+    const enum guard_checks checks = checks_for_backup(guard);
+    const bool same_hooks = checks == guard->backup_checks;
     if (!guard->keeps_backup || !guard->installed || (guard->backup_is_current && same_hooks))
         return;
     char name[NFT_NAME_MAX];
     uint8_t *buffer = malloc(BATCH_MAX);
     guard_table_owned_name(guard->config, "backup", name);
     guard->backup_is_current = true;
-    guard->backup_outbound = outbound;
+    guard->backup_checks = checks;
     err_t err = E_NO_MEMORY;
     if (buffer != NULL && same_hooks)
         err = commit_backup(guard, name, buffer, guard->fallbacks & ~(unsigned)GUARD_FALLBACK_RECREATE);
@@ -226,9 +234,9 @@ static void update_backup(struct guard *guard)
           "reloaded");
 }
 
-void guard_keep_backup(struct guard *guard, bool inbound_only)
+void guard_keep_backup(struct guard *guard, bool backend_guards)
 {
-    guard->inbound_only = inbound_only;
+    guard->backend_guards = backend_guards;
     guard->keeps_backup = true;
     update_backup(guard);
 }

@@ -18,8 +18,8 @@ err_t guard_open(const struct gm_datapath_config *config, bool kernel_has_policy
 /* The table stays in the kernel. Accepts NULL. */
 void guard_free(struct guard *guard);
 /* From the first guard_apply until guard_free, a copy of the rules is kept that no other program can change.
- * With inbound_only, the copy saves the time of its postrouting chains while forwarding is open. */
-void guard_keep_backup(struct guard *guard, bool inbound_only);
+ * backend_guards is guards_outbound of datapath.h, and lets the copy omit postrouting chains. */
+void guard_keep_backup(struct guard *guard, bool backend_guards);
 /* True if the table existed when the guard was opened. */
 bool guard_is_inherited(const struct guard *guard);
 /* Replaces the rules atomically if they differ from the state. With kernel encryption, a branch that an earlier

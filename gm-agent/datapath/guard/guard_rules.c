@@ -93,8 +93,7 @@ static void add_filters(struct nft_batch *b, const struct guard_input *input)
         flow_offload_rules(b, input->policy);
 }
 
-/* Every hook costs time for each packet. The user back end takes protected packets before NAT itself. */
-void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input, bool outbound)
+void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input, enum guard_checks checks)
 {
     struct guard_input backup = *input;
     backup.backup = true;
@@ -102,8 +101,8 @@ void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *inp
         nft_table_remove(b, b->family, b->table);
     nft_table_own(b);
     add_filters(b, &backup);
-    if (outbound)
-        guard_add_postrouting(b, &backup, input->translates && input->policy->kernel_encrypts);
+    if (checks != GUARD_CHECKS_NONE)
+        guard_add_postrouting(b, &backup, checks == GUARD_CHECKS_AROUND_NAT);
 }
 
 void guard_rules_build(struct nft_batch *b, const struct guard_input *input)

@@ -46,6 +46,9 @@ struct guard_input {
     bool backup;       /* Set by guard_rules_build_backup. */
 };
 
+/* The postrouting chains of a table. Every hook costs time for each packet. */
+enum guard_checks { GUARD_CHECKS_NONE, GUARD_CHECKS_AFTER_NAT, GUARD_CHECKS_AROUND_NAT };
+
 enum guard_mark { GUARD_MARK_ESP, GUARD_MARK_OWN };
 
 void guard_policy_init(struct guard_policy *out, const struct gm_datapath_config *config,
@@ -55,8 +58,8 @@ uint32_t guard_mark(const struct gm_datapath_config *config, enum guard_mark kin
 /* Creates the batch's current table, or replaces its contents and keeps its counters. */
 void guard_rules_build(struct nft_batch *b, const struct guard_input *input);
 /* The same rules without counters, in a table that the sending socket owns. They follow the guard's, and so decide
- * only while another program has deleted or changed those. A change of outbound requires a new table. */
-void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input, bool outbound);
+ * only while another program has deleted or changed those. A change of checks requires a new table. */
+void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input, enum guard_checks checks);
 /* For a second table, which takes what the guard would drop. Adds the shared sets and chains to the batch's
  * current table, which must have no rules. */
 void guard_rules_begin_divert(struct nft_batch *b, const struct guard_input *input);

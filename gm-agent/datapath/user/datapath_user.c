@@ -239,7 +239,7 @@ static err_t divert(struct user_datapath *dp, const struct datapath_state *state
 {
     const err_t queues =
         dp->table != NULL ? queue_table_apply(dp->table, state, dp->ipv6, &dp->catches) : E_OK;
-    dp->base.guards_outbound = dp->table != NULL && queue_table_guards(dp->table);
+    dp->base.guards_outbound = dp->catches;
     dp->rules.count = 0;
     for (size_t i = 0; i < state->rules->count; i++)
         policy_list_add(&dp->rules, &state->rules->entries[i]);

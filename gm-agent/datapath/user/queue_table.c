@@ -287,11 +287,6 @@ void queue_table_close(struct queue_table *table)
     free(table);
 }
 
-bool queue_table_guards(const struct queue_table *table)
-{
-    return table->installed && !table->wanted.tracks;
-}
-
 void queue_table_invalidate(struct queue_table *table)
 {
     table->installed = false;

@@ -28,8 +28,6 @@ err_t queue_table_open(const struct gm_datapath_config *config, bool has_connect
                        struct queue_table **out) MUST_USE;
 /* Accepts NULL. */
 void queue_table_close(struct queue_table *table);
-/* True if the rules let nothing leave that the guard would drop in postrouting. */
-bool queue_table_guards(const struct queue_table *table);
 /* Call when the topology has changed. */
 void queue_table_invalidate(struct queue_table *table);
 /* Replaces the rules if they are outdated. *forwarded says whether forwarded traffic can be left to them. */
