@@ -845,7 +845,7 @@ judge_running() {
     [ -z "$patterns" ] || names_a_cause "${patterns#|}" || return
     ! is routing ecmp || [ -n "$patterns" ] || ask spread || return
     ! is history rollout || roll_out || return
-    disturb_router && { ! is queues bulk || [ -n "${closed_by[masquerade]:-}" ] || has_failed || ask bulk; }
+    disturb_router && { ! is queues bulk || [[ ${closed_by[*]} == *voice4* ]] || has_failed || ask bulk; }
 }
 
 judge_closed() {
