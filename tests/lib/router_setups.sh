@@ -106,7 +106,7 @@ in_vm() { [ "${SETUPS_KERNEL:-0}" = 1 ]; }
 # Some faults need several dimensions at once. The first seeds have those combinations, and draw the rest.
 pinned_on_host=(
     'state=running acl=any line=internet nat=exempt'
-    'state=running acl=ipv4 tunnel=vxlan line=modem nat=none'
+    'state=running acl=ipv4 tunnel=vxlan line=modem nat=none disturb-3=added-rules'
     'state=reboot history=saved acl=dual'
     'state=running acl=dual queues=bulk mtu=route nat=none'
     'state=running acl=ipv4 snat=into switch=netfilter nat=none'
@@ -115,7 +115,7 @@ pinned_on_host=(
 )
 pinned_in_vm=(
     'state=running backends=xfrm-user acl=any multicast=routed vrf=none nat=none wan1=listed history=rollout'
-    'state=running backends=user-xfrm acl=any multicast=routed vrf=none nat=none'
+    'state=running backends=user-xfrm acl=any multicast=routed vrf=none nat=none disturb-2=added-rules'
     'state=running backends=xfrm-xfrm acl=dual history=rollout lan=bridge uplink=bridge switch=none vrf=none nat=none routing=single'
     'state=restarting backends=xfrm-xfrm acl=dual routing=ecmp wan1=listed queues=classes mtu=route'
     'state=killed'
@@ -635,6 +635,7 @@ find_nft_objects() { # KIND
             in="\"family\":\"$family\",\"table\":\"$table\""
             kind=table command="{\"delete\":{\"table\":{\"family\":\"$family\",\"name\":\"$table\"}}}" ;;
         'chain '*) name=${line#chain } name=${name% \{*} kind=chain command="{\"flush\":{\"chain\":{$in,\"name\":\"$name\"}}}" ;;
+        'type '*' hook '*) kind=hook command="{\"insert\":{\"rule\":{$in,\"chain\":\"$name\",\"expr\":[{\"drop\":null}]}}}" ;;
         *'{ # handle '*) name=${line#* } name=${name% \{*} ;;
         'elements = { '*) line=${line#*\{ } kind=element command="delete element $family $table $name { ${line%%[,\}]*} }" ;;
         *'# handle '*) kind=rule command="{\"delete\":{\"rule\":{$in,\"chain\":\"$name\",\"handle\":${line##* }}}}" ;;
@@ -687,6 +688,7 @@ find_disturbances() { # KIND
         is history saved || netlab_in router nft list ruleset 2> /dev/null > "$NETLAB_DIR/saved.nft"
         objects=("flush ruleset; include \"$NETLAB_DIR/saved.nft\"") ;;
     table | chain | rule) tool=(nft -j -f -); find_nft_objects "$1" ;;
+    added-rules) tool=(nft -j -f -); find_nft_objects hook ;;
     element) tool=(nft -f -); find_nft_objects element ;;
     route) find_routes $family; objects=("${objects[@]/#/route delete }" "${changed[@]}") ;;
     routes) find_routes $family; ((${#objects[@]} == 0)) || objects=("$(printf 'route delete %s\n' "${objects[@]}")") ;;
