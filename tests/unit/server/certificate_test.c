@@ -324,8 +324,8 @@ static void what_expires_is_told_in_time(void **state)
     assert_int_equal(core_trust_expires_s(box->rig->core), PKI_NOW_S + 31 * PKI_DAY_S);
     rig_pass(box->rig, (uint64_t)2 * PKI_DAY_S * 1000);
     assert_in_range(events_since(TRUST_EXPIRES), 1, 2); /* once a day, from 30 days before */
-    box->rig->mono_ms +=
-        (uint64_t)28 * PKI_DAY_S * 1000; /* Skips the timers of four weeks, which take 20 s to run. */
+    /* Skips the timers of four weeks, which take 20 s to run. */
+    box->rig->mono_ms += (uint64_t)28 * PKI_DAY_S * 1000;
     rig_pass(box->rig, (uint64_t)2 * PKI_DAY_S * 1000);
     assert_int_not_equal(events_since(TRUST_EXPIRED), 0);
     pki_close(&soon);
