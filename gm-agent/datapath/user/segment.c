@@ -109,12 +109,15 @@ bool segment_next(struct segment *segment, uint8_t *room, size_t cap, struct byt
         s->end = true;
         return false;
     }
-    memcpy(room, s->packet, s->head_len);
-    memcpy(room + s->head_len, s->packet + s->next, payload);
-    write_ip_header(s, room, len);
-    write_transport(s, room, len, s->end);
+    uint8_t *piece = s->packet + s->next - s->head_len; /* The headers overwrite the previous piece's end. */
+    if (s->done == 0)
+        memcpy(room, s->packet, s->head_len);
+    else
+        memcpy(piece, room, s->head_len);
+    write_ip_header(s, piece, len);
+    write_transport(s, piece, len, s->end);
     s->next += payload;
     s->done++;
-    *out = (struct bytes){room, len};
+    *out = (struct bytes){piece, len};
     return true;
 }

@@ -18,7 +18,7 @@ enum {
 #endif
 
 struct segment {
-    uint8_t *packet; /* borrowed; its checksum is finished in place when it is not cut */
+    uint8_t *packet; /* borrowed, and changed in place */
     size_t len;
     size_t transport_at;
     size_t head_len; /* IP and transport header, in front of each piece */
@@ -32,7 +32,8 @@ struct segment {
 /* A frame as it was read. E_TRUNCATED, E_BAD_LENGTH (headers that do not fit), E_UNSUPPORTED (a kind that we
  * did not ask the kernel for). */
 err_t segment_open(struct segment *segment, uint8_t *frame, size_t len) MUST_USE;
-/* The next packet: in room, or where it lay. False: that was all, or cap is short. */
+/* The next packet, which is built within the frame and is valid until the next call. room has cap bytes, and
+ * keeps the original headers between calls. False: there are no more, or the packet is longer than cap. */
 bool segment_next(struct segment *segment, uint8_t *room, size_t cap, struct bytes *out);
 
 #endif
