@@ -67,6 +67,18 @@ pkg_check_modules(NFTNL REQUIRED IMPORTED_TARGET libnftnl)
 pkg_check_modules(CAPNG REQUIRED IMPORTED_TARGET libcap-ng)
 pkg_check_modules(SECCOMP REQUIRED IMPORTED_TARGET libseccomp)
 pkg_check_modules(SYSTEMD REQUIRED IMPORTED_TARGET libsystemd)
+# intel-ipsec-mb is optional and loaded at run time. Its header is also visible to cross compilers.
+include(CheckCSourceCompiles)
+check_c_source_compiles("#include <intel-ipsec-mb.h>
+    #if !defined __x86_64__ || IMB_VERSION_NUM < IMB_VERSION(1, 3, 0)
+    #error
+    #endif
+    int main(void) { return 0; }" QUORATE_HAS_IPSEC_MB)
+if(QUORATE_HAS_IPSEC_MB)
+    add_compile_definitions(QUORATE_IPSEC_MB)
+else()
+    unset(QUORATE_HAS_IPSEC_MB CACHE) # The header may be installed later.
+endif()
 
 # quorate_floor(NAME DIR... [LINK lib...] [EXCLUDE file...]): a static library of every .c in the folders.
 function(quorate_floor name)
@@ -94,7 +106,7 @@ endfunction()
 
 quorate_floor(quorate_base DIRS base base/conf base/text base/trail LINK PkgConfig::LIBCONFIG PkgConfig::CAPNG PkgConfig::SECCOMP Threads::Threads)
 quorate_floor(quorate_proto_wire DIRS proto/wire LINK quorate_base)
-quorate_floor(quorate_proto_crypto DIRS proto/crypto LINK quorate_proto_wire PkgConfig::CRYPTO)
+quorate_floor(quorate_proto_crypto DIRS proto/crypto LINK quorate_proto_wire PkgConfig::CRYPTO ${CMAKE_DL_LIBS})
 quorate_floor(quorate_proto_ike DIRS proto/ike LINK quorate_proto_wire quorate_proto_crypto)
 quorate_floor(quorate_proto_gdoi DIRS proto/group proto/gdoi LINK quorate_proto_ike)
 quorate_floor(quorate_proto_gikev2 DIRS proto/ikev2 proto/gikev2 LINK quorate_proto_gdoi)

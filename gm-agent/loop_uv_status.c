@@ -138,6 +138,7 @@ static void answer(struct status_client *client)
     loop_status_look(loop, &view);
     view.abilities = abilities;
     view.ability_count = ability_count;
+    view.engine = datapath_engine(loop_backend(loop));
     view.line = client->line;
     view.route_lookup = route_lookup;
     view.inherited = loop_backend(loop) != NULL && loop_backend(loop)->inherited;

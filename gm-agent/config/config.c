@@ -284,6 +284,7 @@ static void narrow_backend(const struct conf_node *datapath, struct gm_datapath_
         {"replay_window", "datapath.replay_window is set", GM_BACKEND_USER},
         {"counter_file", "datapath.counter_file is set", GM_BACKEND_USER},
         {"threads", "datapath.threads is set", GM_BACKEND_USER},
+        {"engine", "datapath.engine is set", GM_BACKEND_USER},
         {"df", "datapath.df is set", GM_BACKEND_XFRM},
         {"address", "datapath.address is set", GM_BACKEND_XFRM},
         {"own_source", "datapath.own_source is set", GM_BACKEND_XFRM},
@@ -303,9 +304,10 @@ static err_t read_datapath(const struct conf_node *root, struct gm_datapath_conf
                            struct conf_error *error)
 {
     static const char *const keys[] = {
-        "backend", "wan",        "lan",     "tun",           "mtu",       "anchor",         "address",
-        "deny",    "fail_close", "revert",  "replay_window", "direction", "time_attribute", "counter_file",
-        "df",      "probe",      "offload", "threads",       "own_source", "fail_close_allow", NULL};
+        "backend", "wan",        "lan",     "tun",           "mtu",        "anchor",           "address",
+        "deny",    "fail_close", "revert",  "replay_window", "direction",  "time_attribute",   "counter_file",
+        "df",      "probe",      "offload", "threads",       "own_source", "fail_close_allow", "engine",
+        NULL};
     static const char *const backends[] = {"user", "none", "xfrm", "auto", NULL};
     const struct conf_node *datapath = NULL;
     err_t err = conf_group(root, "datapath", &datapath, error);

@@ -67,6 +67,7 @@ struct gm_datapath_config {
     bool copy_df; /* xfrm: ESP has DF as the packet in it; default: never, so that routers may fragment it */
     bool own_by_routes; /* xfrm: routes, not our policy rules, give this machine's own packets a LAN's address */
     bool offload; /* user: the kernel hands us long packets to cut, and takes joined ones */
+    bool openssl_only; /* user: do not use intel-ipsec-mb even if it is installed */
     uint32_t threads; /* user: that share the packets, the loop's own among them */
     uint32_t mtu;     /* bytes; 0: WAN MTU less the ESP overhead */
     bool fail_open;   /* before the first registration everything passes in clear; default: nothing does */

@@ -79,14 +79,16 @@ err_t config_read_traffic(const struct conf_node *datapath, struct gm_datapath_c
     static const char *const df_words[] = {"clear", "copy", NULL};
     static const char *const sources[] = {"rules", "routes", NULL};
     static const char *const directions[] = {"both", "inbound-optional", "receive-only", NULL};
+    static const char *const engines[] = {"auto", "openssl", NULL};
     bool fail_close = true;
     out->offload = true;
     out->threads = 1;
-    unsigned direction = DATAPATH_BOTH, df = 0, source = 0;
+    unsigned direction = DATAPATH_BOTH, df = 0, source = 0, engine = 0;
     uint32_t attribute = SAT_ATTR_REPLAY_DEFAULT;
     err_t err;
     if ((err = conf_bool(datapath, "fail_close", false, &fail_close, error)) != E_OK ||
         (err = conf_bool(datapath, "offload", false, &out->offload, error)) != E_OK ||
+        (err = conf_word(datapath, "engine", false, engines, &engine, error)) != E_OK ||
         (err = conf_u32(datapath, "threads", false, 1, GM_THREAD_MAX, &out->threads, error)) != E_OK ||
         (err = conf_bool(datapath, "revert", false, &out->revert, error)) != E_OK ||
         (err = conf_word(datapath, "direction", false, directions, &direction, error)) != E_OK ||
@@ -99,6 +101,7 @@ err_t config_read_traffic(const struct conf_node *datapath, struct gm_datapath_c
         return err;
     out->fail_open = !fail_close;
     out->copy_df = df != 0;
+    out->openssl_only = engine != 0;
     out->own_by_routes = source != 0;
     out->direction = (enum datapath_direction)direction;
     out->time_attribute = (uint16_t)attribute;
@@ -113,6 +116,8 @@ err_t config_read_traffic(const struct conf_node *datapath, struct gm_datapath_c
                          "df: requires backend \"xfrm\"; backend \"user\" always copies the DF bit");
     if (out->backend != GM_BACKEND_XFRM && out->own_by_routes)
         return conf_fail(datapath, error, "own_source: \"routes\" requires backend \"xfrm\"");
+    if (out->backend != GM_BACKEND_USER && out->openssl_only)
+        return conf_fail(datapath, error, "engine: \"openssl\" requires backend \"user\"");
     if (out->backend != GM_BACKEND_USER &&
         (out->replay_window != 0 || out->counter_file[0] != '\0' || out->threads != 1))
         return conf_fail(datapath, error,

@@ -8,11 +8,22 @@
 #include "gm-agent/datapath/xfrm/xfrm_try.h"
 
 static const char *const counter_names[DP_COUNTER_COUNT] = {
-    [DP_ENCAPS] = "encaps",         [DP_ENCRYPT] = "encrypt",           [DP_DECAPS] = "decaps",
-    [DP_DECRYPT] = "decrypt",       [DP_VERIFY_ERROR] = "verify_error", [DP_INVALID_SPI] = "invalid_spi",
-    [DP_REPLAY] = "replay",         [DP_NO_POLICY] = "no_policy",       [DP_NOT_IPSEC] = "not_ipsec",
-    [DP_NO_KEY] = "no_key",         [DP_MALFORMED] = "malformed",       [DP_BYPASS] = "bypass",
-    [DP_SEND_ERROR] = "send_error", [DP_TIME_REPLAY] = "time_replay",
+    [DP_ENCAPS] = "encaps",
+    [DP_ENCRYPT] = "encrypt",
+    [DP_DECAPS] = "decaps",
+    [DP_DECRYPT] = "decrypt",
+    [DP_VERIFY_ERROR] = "verify_error",
+    [DP_INVALID_SPI] = "invalid_spi",
+    [DP_REPLAY] = "replay",
+    [DP_NO_POLICY] = "no_policy",
+    [DP_NOT_IPSEC] = "not_ipsec",
+    [DP_NO_KEY] = "no_key",
+    [DP_MALFORMED] = "malformed",
+    [DP_BYPASS] = "bypass",
+    [DP_SEND_ERROR] = "send_error",
+    [DP_TIME_REPLAY] = "time_replay",
+    [DP_QUEUE_DROP_OUT] = "queue_drop_out",
+    [DP_QUEUE_DROP_IN] = "queue_drop_in",
 };
 
 const char *datapath_counter_name(enum datapath_counter_id id)
@@ -99,7 +110,7 @@ static err_t try_library(const struct esp_suite *suite)
 {
     static const uint8_t key[SECRET_LEN_MAX];
     struct esp_context *context = NULL;
-    err_t err = esp_context_open(suite, (struct bytes){key, esp_key_len(suite)},
+    err_t err = esp_context_open(ESP_ENGINE_OPENSSL, suite, (struct bytes){key, esp_key_len(suite)},
                                  (struct bytes){key, esp_integrity_len(suite)}, &context);
     esp_context_free(context);
     return err;
@@ -115,4 +126,10 @@ size_t datapath_abilities(struct datapath *datapath, struct datapath_ability out
         out[i].err = try_library(&suite);
     }
     return xfrm_try_count();
+}
+
+struct datapath_engine datapath_engine(const struct datapath *datapath)
+{
+    return datapath != NULL && datapath->ops->engine != NULL ? datapath->ops->engine(datapath)
+                                                             : (struct datapath_engine){.name = "none"};
 }

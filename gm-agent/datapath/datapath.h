@@ -86,7 +86,9 @@ enum datapath_counter_id {
     DP_MALFORMED,
     DP_BYPASS, /* of the prefixes, but not of the ports of a selector: passed on in clear */
     DP_SEND_ERROR,
-    DP_TIME_REPLAY, /* the pseudotime is out of the window */
+    DP_TIME_REPLAY,    /* the pseudotime is out of the window */
+    DP_QUEUE_DROP_OUT, /* Dropped before encryption, because the worker could not keep up. */
+    DP_QUEUE_DROP_IN,  /* Likewise, before decryption. */
     DP_COUNTER_COUNT,
 };
 
@@ -137,6 +139,12 @@ struct datapath_lane {
     bool sends;       /* gets packets from the protected side */
 };
 
+/* What encrypts the packets. Both texts are static. */
+struct datapath_engine {
+    const char *name;
+    const char *reason; /* Why no faster one is used; may be NULL. */
+};
+
 struct datapath_ops {
     const char *name;
     /* Can this back end do the policy at all? E_UNSUPPORTED and why as text (static) if not. Pure. */
@@ -169,6 +177,7 @@ struct datapath_ops {
     bool (*needs_sids)(struct datapath *datapath);
     /* Its threads; returns how many. */
     size_t (*lanes)(const struct datapath *datapath, struct datapath_lane out[GM_THREAD_MAX]);
+    struct datapath_engine (*engine)(const struct datapath *datapath);
 };
 
 /* The first member of every back end's struct. */
@@ -192,6 +201,8 @@ err_t datapath_open(const struct gm_datapath_config *config, const struct topolo
 /* What can be done here, tried now: the back end's own tries, or our cipher library's transforms.
  * datapath may be NULL. */
 size_t datapath_abilities(struct datapath *datapath, struct datapath_ability out[DATAPATH_ABILITY_MAX]);
+/* The name is "none" if datapath is NULL or touches no packets. */
+struct datapath_engine datapath_engine(const struct datapath *datapath);
 err_t datapath_user_open(const struct gm_datapath_config *config, const struct topology *topology,
                          struct datapath **out, const char **why) MUST_USE;
 err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct topology *topology,

@@ -60,6 +60,7 @@ struct status_view {
     uint64_t now_ms;                          /* monotonic */
     const struct datapath_ability *abilities; /* for "show crypto eli" */
     size_t ability_count;
+    struct datapath_engine engine;
     bool has_replay; /* the back end can tell */
     struct datapath_replay replay;
     bool has_dscp; /* likewise */

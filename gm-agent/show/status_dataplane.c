@@ -31,6 +31,8 @@ static void put_lanes(FILE *f, const struct status_view *view)
         fprintf(f, "    %2zu: #pkts encaps %" PRIu64 ", #pkts decaps %" PRIu64 ", %s\n", i + 1,
                 view->lanes[i].out, view->lanes[i].in,
                 view->lanes[i].sends ? "sends and receives" : "receives");
+    fprintf(f, "Queue drops : outbound %" PRIu64 ", inbound %" PRIu64 "\n",
+            view->counters[DP_QUEUE_DROP_OUT].count, view->counters[DP_QUEUE_DROP_IN].count);
 }
 
 /* As on routers. What has no counter there is counted by nobody here: tags, and errors of the machine's own. */

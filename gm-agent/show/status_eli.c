@@ -36,6 +36,10 @@ size_t status_eli_text(const struct status_view *view, bool detail, char *out, s
     fprintf(f, " Data path     : %s\n Capability    : ", view->backend);
     name_those_that_work(f, view);
     fprintf(f, " Tested        : %zu, working: %zu\n", view->ability_count, good);
+    if (view->engine.reason != NULL)
+        fprintf(f, " Engine        : %s (%s)\n", view->engine.name, view->engine.reason);
+    else if (view->engine.name != NULL)
+        fprintf(f, " Engine        : %s\n", view->engine.name);
     for (size_t i = 0; i < view->ability_count && detail; i++) {
         bool fine = view->abilities[i].err == E_OK;
         fprintf(f, "  %-32s %s%s\n", view->abilities[i].name,
@@ -52,5 +56,6 @@ json_t *status_eli_json(const struct status_view *view)
         json_array_append_new(list, json_pack("{s:s, s:b, s:s}", "name", one->name, "works", one->err == E_OK,
                                               "why", one->err == E_OK ? "" : err_text(one->err)));
     }
-    return json_pack("{s:s, s:o}", "backend", view->backend, "abilities", list);
+    return json_pack("{s:s, s:o, s:s?, s:s?}", "backend", view->backend, "abilities", list, "engine",
+                     view->engine.name, "engine_reason", view->engine.reason);
 }

@@ -5,6 +5,8 @@
 
 #include <string.h>
 
+#include "proto/crypto/provider.h"
+
 enum { BLOCK_MAX = 128, PAD_INNER = 0x36, PAD_OUTER = 0x5c };
 
 static void sha_init(union sha_state *sha, enum hash_alg alg)
@@ -61,13 +63,29 @@ bool hmac_state_init(struct hmac_state *state, enum hash_alg alg, struct bytes k
     if (alg < HASH_SHA1 || alg > HASH_SHA512 || key.len > block_len)
         return false;
     state->alg = alg;
+    state->provided = NULL;
+    if (!provider_is_default()) {
+        state->provided = provider_hmac(alg);
+        return state->provided != NULL && EVP_MAC_init(state->provided, key.data, key.len, NULL) == 1;
+    }
     absorb_key(&state->inner, alg, key, PAD_INNER, block_len);
     absorb_key(&state->outer, alg, key, PAD_OUTER, block_len);
     return true;
 }
 
-void hmac_state_mac(const struct hmac_state *state, struct bytes data, uint8_t *out)
+void hmac_state_close(struct hmac_state *state)
 {
+    EVP_MAC_CTX_free(state->provided);
+    secret_wipe(state, sizeof(*state));
+}
+
+bool hmac_state_mac(const struct hmac_state *state, struct bytes data, uint8_t *out)
+{
+    size_t len = 0;
+    if (state->provided != NULL)
+        return EVP_MAC_init(state->provided, NULL, 0, NULL) == 1 &&
+               EVP_MAC_update(state->provided, data.data, data.len) == 1 &&
+               EVP_MAC_final(state->provided, out, &len, HASH_LEN_MAX) == 1;
     union sha_state work = state->inner;
     sha_update(&work, state->alg, data.data, data.len);
     sha_final(&work, state->alg, out);
@@ -75,4 +93,5 @@ void hmac_state_mac(const struct hmac_state *state, struct bytes data, uint8_t *
     sha_update(&work, state->alg, out, hash_len(state->alg));
     sha_final(&work, state->alg, out);
     secret_wipe(&work, sizeof(work));
+    return true;
 }

@@ -3,7 +3,9 @@
 #include <openssl/core_names.h>
 #include <openssl/err.h>
 #include <openssl/params.h>
+#include <openssl/provider.h>
 #include <pthread.h>
+#include <string.h>
 
 /* A fetch takes locks and looks names up; at a microsecond a piece that would cost more than the small hashes
  * do. */
@@ -70,6 +72,20 @@ const EVP_CIPHER *provider_cipher(enum provider_cipher cipher)
 {
     pthread_once(&once, fetch_all);
     return cipher < PROVIDER_CIPHER_COUNT ? ciphers[cipher] : NULL;
+}
+
+static bool is_default(const OSSL_PROVIDER *provider)
+{
+    return provider != NULL && strcmp(OSSL_PROVIDER_get0_name(provider), "default") == 0;
+}
+
+bool provider_is_default(void)
+{
+    const EVP_CIPHER *cbc = provider_cipher(PROVIDER_AES_CBC_256),
+                     *gcm = provider_cipher(PROVIDER_AES_GCM_256);
+    const EVP_MD *sha = provider_md(HASH_SHA256);
+    return cbc != NULL && gcm != NULL && sha != NULL && is_default(EVP_CIPHER_get0_provider(cbc)) &&
+           is_default(EVP_CIPHER_get0_provider(gcm)) && is_default(EVP_MD_get0_provider(sha));
 }
 
 EVP_MAC_CTX *provider_hmac(enum hash_alg alg)

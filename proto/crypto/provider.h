@@ -27,6 +27,8 @@ enum provider_cipher {
 /* NULL if the provider lacks the algorithm. Borrowed; valid for the life of the process. */
 const EVP_MD *provider_md(enum hash_alg alg);
 const EVP_CIPHER *provider_cipher(enum provider_cipher cipher);
+/* True if AES and SHA-2 come from OpenSSL's default provider, and not from the FIPS one or an accelerator's. */
+bool provider_is_default(void);
 /* A fresh HMAC context with its digest set and no key; the caller frees it. NULL on failure. */
 EVP_MAC_CTX *provider_hmac(enum hash_alg alg);
 /* E_CRYPTO (or the given error), after emptying OpenSSL's per-thread error queue: what is left there would

@@ -10,9 +10,9 @@
 #include <string.h>
 
 #include "proto/crypto/dh.h"
-#include "proto/crypto/esp.h"
 #include "proto/crypto/sign.h"
 #include "tests/bench/bench.h"
+#include "tests/lib/esp_single.h"
 
 enum { PACKET = 1408, BUFFER = PACKET + ESP_OVERHEAD_MAX };
 
@@ -267,7 +267,7 @@ static void bench_esp(const struct esp_suite *suite, const EVP_CIPHER *cipher, c
     uint8_t key[36] = {1};
     uint8_t integrity[32] = {2};
     memset(&b, 0, sizeof(b));
-    need(esp_context_open(suite, (struct bytes){key, esp_key_len(suite)},
+    need(esp_context_open(ESP_ENGINE_OPENSSL, suite, (struct bytes){key, esp_key_len(suite)},
                           (struct bytes){integrity, esp_integrity_len(suite)}, &b.context) == E_OK,
          "esp_context_open");
     bool gcm = suite->auth == AUTH_NONE;

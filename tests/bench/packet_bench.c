@@ -5,8 +5,8 @@
 #include <openssl/evp.h>
 #include <string.h>
 
-#include "gm-agent/datapath/user/esp_path.h"
 #include "tests/bench/bench.h"
+#include "tests/lib/esp_single.h"
 #include "tests/lib/with_rules.h"
 
 enum { RING = 4096, CAP = 4096, REPLAY_WINDOW = 64, SELECTORS = 20 };

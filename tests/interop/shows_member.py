@@ -137,7 +137,8 @@ GM_DATAPLANE = Reader(
     Many('groups', 'Data-plane statistics for group {name:name}:',
          *[f'#pkts {left}' + (': ' if left == 'internal err (send)' else ' : ') + f'{{a{i}:count}} #pkts {right} : {{b{i}:count}}'
            for i, (left, right) in enumerate(DATAPLANE_PAIRS)], least=1),
-    own=['Data path : ', '#pkts encaps : ', 'Classes ', 'none seen', r'\w+ +\( *\d+\): #pkts', 'not counted', 'Threads : ', r'\d+: #pkts'])
+    own=['Data path : ', '#pkts encaps : ', 'Classes ', 'none seen', r'\w+ +\( *\d+\): #pkts', 'not counted', 'Threads : ', r'\d+: #pkts',
+         'Queue drops : '])
 
 REKEY_SA = Reader('GETVPN REKEY SA', 'dst src conn-id status', Many('sas', '{dst:addr} {src:addr} {conn:count} {status:word}'))
 REKEY_SA_DETAIL = Reader(

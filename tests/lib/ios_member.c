@@ -17,6 +17,7 @@
 #include "proto/gdoi/member_registration.h"
 #include "proto/gdoi/rekey_listen.h"
 #include "proto/wire/vendor_id.h"
+#include "tests/lib/esp_single.h"
 
 enum {
     SWITCH_MS = 30000,     /* The TEK that expires first is used until this much of it is left. */
@@ -86,8 +87,8 @@ static void install(struct router *r, const struct group_policy *policy)
         require(r->key_count < KEYS_MAX, "store another TEK");
         struct key *key = &r->keys[r->key_count++];
         *key = (struct key){.spi = tek->spi, .end_ms = r->now_ms + life_ms, .suite = tek->suite};
-        err_t err =
-            esp_context_open(&tek->suite, secret_view(&tek->key), secret_view(&tek->integrity), &key->esp);
+        err_t err = esp_context_open(ESP_ENGINE_OPENSSL, &tek->suite, secret_view(&tek->key),
+                                     secret_view(&tek->integrity), &key->esp);
         require(err == E_OK, "use the transform");
         r->lifetime_ms = life_ms > r->lifetime_ms ? life_ms : r->lifetime_ms;
         printf("TEK %08x for %u s\n", tek->spi, tek->lifetime_s);

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/crypto/esp.h"
+#include "tests/lib/esp_single.h"
 #include "tests/torture/load.h"
 
 enum {
@@ -60,8 +60,8 @@ void load_thief_learn(const struct group_policy *policy)
         if (has_tek(tek->spi))
             continue;
         teks[tek_count].spi = tek->spi;
-        if (esp_context_open(&tek->suite, secret_view(&tek->key), secret_view(&tek->integrity),
-                             &teks[tek_count].context) == E_OK)
+        if (esp_context_open(ESP_ENGINE_OPENSSL, &tek->suite, secret_view(&tek->key),
+                             secret_view(&tek->integrity), &teks[tek_count].context) == E_OK)
             tek_count++;
     }
 }

@@ -176,7 +176,7 @@ static void add_verdict(struct packet_queue *queue, uint32_t id, struct queue_ve
     queue->verdicts_len += message->nlmsg_len;
 }
 
-bool packet_queue_serve(struct packet_queue *queue, packet_queue_fn decide, void *context)
+void packet_queue_serve(struct packet_queue *queue, packet_queue_fn decide, void *context)
 {
     unsigned count = 0;
     for (; count < BATCH_MAX; count++) {
@@ -194,5 +194,4 @@ bool packet_queue_serve(struct packet_queue *queue, packet_queue_fn decide, void
             add_verdict(queue, id, decide(&packet, context));
     }
     send_verdicts(queue);
-    return count == BATCH_MAX;
 }

@@ -39,7 +39,7 @@ void packet_queue_close(struct packet_queue *queue);
 int packet_queue_fd(const struct packet_queue *queue);
 /* False if the kernel never fills queued_packet.connection. */
 bool packet_queue_has_connections(const struct packet_queue *queue);
-/* Handles a bounded batch. Returns true if more packets may be waiting. */
-bool packet_queue_serve(struct packet_queue *queue, packet_queue_fn decide, void *context);
+/* Handles a bounded batch. */
+void packet_queue_serve(struct packet_queue *queue, packet_queue_fn decide, void *context);
 
 #endif

@@ -26,7 +26,7 @@ err_t datapath_user_check(const struct group_policy *policy, const char **why)
     return *why == NULL ? E_OK : E_UNSUPPORTED;
 }
 
-void user_count_lost(struct user_datapath *dp, const uint8_t *packet)
+void user_count(struct user_datapath *dp, enum datapath_counter_id id, const uint8_t *packet)
 {
     struct addr src = {.family = AF_INET}, dst = {.family = AF_INET};
     if (packet[0] >> 4 == 6) {
@@ -37,140 +37,41 @@ void user_count_lost(struct user_datapath *dp, const uint8_t *packet)
         memcpy(src.bytes, packet + 12, 4);
         memcpy(dst.bytes, packet + 16, 4);
     }
-    esp_path_count(&dp->path, DP_SEND_ERROR, &src, &dst);
+    esp_path_count(&dp->path, id, &src, &dst);
 }
 
-static void flush_wan(struct user_datapath *dp)
-{
-    for (size_t done = 0; done < dp->queued;) {
-        size_t sent = raw_send(&dp->wan_out, dp->to_wan + done, dp->queued - done);
-        if (sent == 0)
-            user_count_lost(dp, dp->out[done++]);
-        done += sent;
-    }
-    dp->queued = 0;
-}
-
-void user_queue_wan(struct user_datapath *dp, size_t len, struct raw_route route)
-{
-    dp->to_wan[dp->queued] = (struct raw_packet){dp->out[dp->queued], len, route};
-    if (++dp->queued == BATCH)
-        flush_wan(dp);
-}
-
-/* Groups come by a socket of their own; a machine that is a member gets them by the other one as well. */
-static bool is_of(const struct user_datapath *dp, int fd, struct bytes packet)
-{
-    bool group = packet.len >= IP_HEADER_LEN && (packet.data[16] & 0xf0) == 0xe0;
-    return group == (fd == dp->wan_group);
-}
-
-void user_take_esp(struct user_datapath *dp, struct bytes packet)
-{
-    struct esp_note note;
-    size_t len = 0;
-    uint8_t *room = user_lan_room(dp);
-    enum esp_verdict verdict = esp_path_decapsulate(&dp->path, packet, room, PACKET_MAX, &len, &note);
-    if (verdict == ESP_PASS &&
-        !addr_is_multicast(&note.dst)) { /* groups have their own way: multicast routes */
-        memcpy(room, packet.data, packet.len);
-        user_to_lan(dp, room, packet.len);
-    } else if (verdict == ESP_TO_LAN) {
-        user_to_lan(dp, room, len);
-    } else if (verdict == ESP_DROP) {
-        user_log_note(dp, &note);
-    }
-    if (note.why == DP_INVALID_SPI)
-        dp->unknown_spi = note.spi;
-}
-
-static bool from_esp(struct user_datapath *dp, int fd)
-{
-    struct mmsghdr messages[BATCH];
-    struct iovec parts[BATCH];
-    struct user_control control[BATCH];
-    memset(messages, 0, sizeof(messages));
-    for (size_t i = 0; i < BATCH; i++) {
-        messages[i].msg_hdr.msg_control = control[i].bytes;
-        messages[i].msg_hdr.msg_controllen = sizeof(control[i].bytes);
-        parts[i] = (struct iovec){dp->in[i], PACKET_MAX};
-        messages[i].msg_hdr.msg_iov = &parts[i];
-        messages[i].msg_hdr.msg_iovlen = 1;
-    }
-    int got = recvmmsg(fd, messages, BATCH, MSG_DONTWAIT, NULL);
-    for (int i = 0; i < got; i++) {
-        struct bytes packet = {dp->in[i], messages[i].msg_len};
-        if (is_of(dp, fd, packet) && (fd == dp->wan_group || user_wan_accepts(dp, &messages[i].msg_hdr)))
-            user_take_esp(dp, packet);
-    }
-    return got == BATCH;
-}
-
-static bool from_wan(struct user_datapath *dp)
-{
-    return from_esp(dp, dp->wan_in);
-}
-
-static bool from_group(struct user_datapath *dp)
-{
-    return from_esp(dp, dp->wan_group);
-}
-
-static bool from_guard(struct user_datapath *dp)
-{
-    for (unsigned i = 0; i < BATCH; i++) {
-        ssize_t got = read(dp->guard, dp->in[dp->to_lan.packet_count], PACKET_MAX);
-        if (got <= 0)
-            return false;
-        struct esp_note note;
-        enum esp_verdict verdict =
-            esp_path_guard(&dp->path, (struct bytes){dp->in[dp->to_lan.packet_count], (size_t)got}, &note);
-        if (verdict == ESP_PASS)
-            user_to_lan(dp, dp->in[dp->to_lan.packet_count], (size_t)got);
-        else if (verdict == ESP_DROP)
-            user_log_note(dp, &note);
-    }
-    return true;
-}
-
-/* Returns true if all input has been read and some of it was coalesced, which indicates a bulk transfer. */
-static bool serve(struct user_datapath *dp, bool (*batch)(struct user_datapath *))
-{
-    bool more = true;
-    esp_path_tick(&dp->path);
-    for (unsigned i = 0; i < BATCHES_MAX && more; i++)
-        more = batch(dp);
-    const bool coalesced = dp->to_lan.frame_count < dp->to_lan.packet_count;
-    flush_wan(dp);
-    user_flush_lan(dp);
-    return coalesced && !more;
-}
-
+/* Only one batch is processed in each direction, so that the other descriptors wait no longer than that. */
 void user_serve(struct user_datapath *dp, int fd)
 {
-    if (fd == dp->moderation.ready_fd)
-        moderation_rearm(&dp->moderation, serve(dp, from_wan));
-    else if (fd == dp->moderation6.ready_fd)
-        moderation_rearm(&dp->moderation6, serve(dp, user_six_batch));
-    else
-        serve(dp, fd == dp->tun         ? user_from_lan
-                  : fd == dp->wan_group ? from_group
-                  : fd == dp->wan_icmp  ? user_mtu_batch
-                  : fd == dp->wan_icmp6 ? user_mtu_batch_6
-                                        : from_guard);
+    esp_path_tick(&dp->path);
+    if (fd == dp->moderation.ready_fd) {
+        moderation_rearm(&dp->moderation, user_receive(dp, dp->wan_in));
+    } else if (fd == dp->moderation6.ready_fd) {
+        moderation_rearm(&dp->moderation6, user_receive(dp, dp->wan_in6));
+    } else if (fd == dp->wan_group) {
+        user_receive(dp, fd);
+    } else if (fd == dp->tun) {
+        user_read_tun(dp);
+        user_send_batch(dp);
+    } else if (fd == dp->backlog.fd) {
+        user_deliver_batch(dp);
+        user_send_batch(dp);
+    } else if (fd == dp->wan_icmp || fd == dp->wan_icmp6) {
+        user_mtu_learn(dp, fd);
+    } else if (fd == dp->guard) {
+        user_filter_cleartext(dp);
+    } else {
+        user_queues_serve(dp, fd);
+        user_send_batch(dp);
+    }
+    user_backlog_signal(&dp->backlog);
 }
 
 static void user_ready(struct datapath *datapath, int fd)
 {
     struct user_datapath *dp = (struct user_datapath *)datapath;
-    if (fd == dp->dhcp.replies) {
+    if (fd == dp->dhcp.replies)
         dhcp_mirror_serve(&dp->dhcp, dp->netlink, dp->topology, dp->config->tun, dp->uplinks.primary);
-        return;
-    }
-    if (dp->table != NULL && fd == packet_queue_fd(dp->caught))
-        serve(dp, user_from_caught);
-    else if (dp->table != NULL && fd == packet_queue_fd(dp->marked))
-        serve(dp, user_from_marked);
     else
         user_serve(dp, fd);
 }
@@ -184,7 +85,8 @@ static size_t user_fds(const struct datapath *datapath, int out[DATAPATH_FD_MAX]
     out[3] = dp->wan_group;
     out[4] = dp->wan_icmp;
     out[5] = dp->dhcp.replies;
-    size_t count = 6;
+    out[6] = dp->backlog.fd;
+    size_t count = 7;
     if (dp->ipv6) {
         out[count++] = dp->moderation6.ready_fd;
         out[count++] = dp->wan_icmp6;
@@ -320,6 +222,12 @@ static void user_replay(const struct datapath *datapath, struct datapath_replay 
     pthread_mutex_unlock(&path->fresh_lock);
 }
 
+static struct datapath_engine user_engine(const struct datapath *datapath)
+{
+    const struct user_datapath *dp = (const struct user_datapath *)datapath;
+    return (struct datapath_engine){esp_engine_name(dp->path.engine), dp->engine_reason};
+}
+
 static const struct datapath_ops user_ops = {
     .name = "user",
     .check = datapath_user_check,
@@ -334,6 +242,7 @@ static const struct datapath_ops user_ops = {
     .lacks = user_lanes_lack,
     .needs_sids = user_lanes_need_sids,
     .lanes = user_lanes_list,
+    .engine = user_engine,
 };
 
 err_t datapath_user_open(const struct gm_datapath_config *config, const struct topology *topology,

@@ -13,7 +13,7 @@
 #include "gm-agent/datapath/kernel/tun.h"
 #include "gm-agent/datapath/user/datapath_user_parts.h"
 
-enum { LANE_FDS = 4 };
+enum { LANE_FDS = 5 };
 
 static void *run(void *context)
 {
@@ -23,6 +23,7 @@ static void *run(void *context)
         {lane->dp->tun, POLLIN, 0},
         {lane->dp->moderation.ready_fd, POLLIN, 0},
         {lane->dp->moderation6.ready_fd, POLLIN, 0}, /* -1 where there is no IPv6 */
+        {lane->dp->backlog.fd, POLLIN, 0},
     };
     IGNORE(prctl(PR_SET_NAME, "gm-packets")); /* for whoever looks at the processors */
     while (!atomic_load(&lane->stop)) {
@@ -79,6 +80,7 @@ static err_t open_lane(struct user_datapath *dp, struct user_lane *lane)
     own->classes = dp->classes;
     esp_path_init(&own->path, &rng_system, &clock_system);
     own->path.time_held = true;
+    own->path.engine = dp->path.engine;
     esp_path_share(&own->path, &dp->path);
     err_t err = tun_open_queue(dp->config->tun, &own->tun);
     if (err == E_OK)
@@ -161,6 +163,8 @@ static err_t apply_to_lane(struct user_datapath *dp, size_t index, const struct 
     user_lane_part(state, index + 1, senders, &part, sids);
     esp_path_tick(&lane->dp->path);
     memcpy(lane->dp->group, dp->group, sizeof(dp->group));
+    if (index + 1 >= senders)
+        flow_queue_clear(lane->dp->backlog.outbound); /* The lane gets no key for these packets. */
     err_t err = esp_path_apply(&lane->dp->path, &part);
     if (err == E_OK)
         err = start(lane);

@@ -46,24 +46,13 @@ static void take(void *context, const struct path_mtu_hint *hint)
     dp->learned_mtu = true;
 }
 
-static bool learn_from(struct user_datapath *dp, int fd)
+void user_mtu_learn(struct user_datapath *dp, int fd)
 {
-    const bool more = packet_tap_complaints(fd, take, dp);
+    packet_tap_complaints(fd, take, dp);
     const err_t err = dp->learned_mtu ? user_steer(dp) : E_OK;
     if (err != E_OK)
         event(DATAPATH_ERROR, "path MTU", err_text(err));
     dp->learned_mtu = false;
-    return more;
-}
-
-bool user_mtu_batch(struct user_datapath *dp)
-{
-    return learn_from(dp, dp->wan_icmp);
-}
-
-bool user_mtu_batch_6(struct user_datapath *dp)
-{
-    return learn_from(dp, dp->wan_icmp6);
 }
 
 static void add_limit(const struct user_datapath *dp, struct steering_limits *out, struct prefix dst,

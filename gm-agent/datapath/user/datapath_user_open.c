@@ -24,7 +24,7 @@ static void close_fd(int fd)
 void user_fds_none(struct user_datapath *dp)
 {
     dp->tun = dp->guard = dp->wan_in = dp->wan_group = dp->wan_icmp = -1;
-    dp->wan_in6 = dp->wan_icmp6 = -1;
+    dp->wan_in6 = dp->wan_icmp6 = dp->backlog.fd = -1;
     dp->wan_out = RAW_SENDER_CLOSED;
     dp->store.lock = dp->dhcp.replies = dp->dhcp.tap = -1;
     dp->moderation = dp->moderation6 = MODERATION_NONE;
@@ -40,6 +40,7 @@ void user_fds_close(struct user_datapath *dp)
     close_fd(dp->wan_in6);
     close_fd(dp->wan_icmp6);
     raw_sender_close(&dp->wan_out);
+    user_backlog_close(&dp->backlog);
     moderation_close(&dp->moderation);
     moderation_close(&dp->moderation6);
     dhcp_mirror_close(&dp->dhcp);
@@ -59,6 +60,10 @@ err_t user_open_path(struct user_datapath *dp, const char **why)
 {
     esp_path_init(&dp->path, &rng_system, &clock_system);
     dp->path.time_held = true;
+    if (dp->config->openssl_only)
+        dp->engine_reason = "selected by datapath.engine";
+    else
+        dp->path.engine = esp_engine_best(&dp->engine_reason);
     err_t err = esp_path_set_replay(&dp->path, dp->config->replay_window);
     if (err != E_OK || dp->config->counter_file[0] == '\0')
         return err;
@@ -85,7 +90,9 @@ err_t user_esp_socket(int family, int *out)
 
 err_t user_open_raw(struct user_datapath *dp)
 {
-    err_t err = raw_sender_open(&dp->wan_out);
+    err_t err = user_backlog_open(dp);
+    if (err == E_OK)
+        err = raw_sender_open(&dp->wan_out);
     if (err == E_OK)
         err = user_esp_socket(AF_INET, &dp->wan_in);
     return err == E_OK ? moderation_init(&dp->moderation, dp->wan_in) : err;

@@ -8,6 +8,7 @@
 #include "gm-agent/datapath/user/datapath_user_lane.h"
 #include "gm-agent/datapath/user/dhcp_mirror.h"
 #include "gm-agent/datapath/user/esp_path.h"
+#include "gm-agent/datapath/user/flow_queue.h"
 #include "gm-agent/datapath/user/moderation.h"
 #include "gm-agent/datapath/user/queue_table.h"
 #include "gm-agent/datapath/user/raw_sender.h"
@@ -16,13 +17,17 @@
 #include "gm-agent/host/netlink_socket.h"
 
 enum {
-    BATCH = COALESCE_MAX,    /* packets in one go */
-    BATCHES_MAX = 8,         /* goes before other descriptors have their turn */
-    PACKET_MAX = 10240,      /* octets: a TUN of at most 9000, and ESP around it */
-    SOCKET_BUFFER = 4 << 20, /* octets */
+    BATCH = ESP_BATCH_MAX, /* Packets that are processed together. */
+    /* For each batch, a worker reads up to this many packets or TUN frames, and stops once it has this many segments. */
+    READS_MAX = 4 * BATCH,
+    SEGMENTS_MAX = 16 * BATCH,
+    PACKET_MAX = FLOW_QUEUE_PACKET_MAX, /* A TUN device's MTU of at most 9,000 bytes, and ESP around it. */
+    SOCKET_BUFFER = 4 << 20,            /* octets */
     ICMP_BUFFER = 64 << 10,
     USER_UPLINK_MAX = 64,
 };
+
+_Static_assert((int)BATCH <= COALESCE_MAX, "coalesce_add never runs out of room");
 
 /* Interface indices; 0: none. */
 struct user_uplinks {
@@ -41,10 +46,19 @@ struct user_control {
     _Alignas(struct cmsghdr) uint8_t bytes[CMSG_SPACE(sizeof(struct in6_pktinfo))];
 };
 
+struct user_backlog {
+    struct flow_queue *outbound, *inbound;
+    struct flow_classifier classifier;
+    int fd; /* Readable while a packet waits in either queue. */
+    bool signalled;
+};
+
 struct user_datapath {
     struct datapath base;
     const struct gm_datapath_config *config;
     struct esp_path path;
+    const char *engine_reason; /* See datapath_engine. */
+    struct user_backlog backlog;
     struct netlink_socket *netlink;
     struct netlink_socket *nft;      /* nft is NULL without nftables */
     struct topology *topology;       /* heap; as of the latest apply */
@@ -85,17 +99,15 @@ struct user_datapath {
     uint16_t shard_bits;
     struct datapath_counter counters[DP_COUNTER_COUNT]; /* of all lanes, when they were asked for */
     struct time_check time_seen;                        /* the same */
-    size_t queued;                                      /* packets in out, to be sent */
     struct coalesce to_lan;                             /* packets in out or in, to be written to the TUN */
     uint8_t frame[SEGMENT_FRAME_MAX];
     uint8_t piece[PACKET_MAX];
-    uint8_t in[BATCH][PACKET_MAX];
+    uint8_t in[BATCH][PACKET_MAX + 2 * FLOW_QUEUE_MARGIN];
     uint8_t out[BATCH][PACKET_MAX];
-    struct raw_packet to_wan[BATCH];
+    struct esp_packet batch[BATCH];
 };
 
-/* datapath_user.c: what a lane needs. A bounded batch from one descriptor; all that it made has been sent
- * after that. */
+/* datapath_user.c: does a bounded amount of work for a readable descriptor. */
 void user_serve(struct user_datapath *dp, int fd);
 
 /* Brings the routing rules and routes up to date with the latest apply and the learned MTUs. */
@@ -105,7 +117,7 @@ err_t user_steer(struct user_datapath *dp) MUST_USE;
  * text, or NULL) says what could not be opened; what is open then is left to user_close. */
 err_t user_open_path(struct user_datapath *dp, const char **why) MUST_USE;
 err_t user_open_devices(struct user_datapath *dp, const char **why) MUST_USE;
-err_t user_open_raw(struct user_datapath *dp) MUST_USE; /* wan_in and wan_out, of each lane */
+err_t user_open_raw(struct user_datapath *dp) MUST_USE; /* wan_in, wan_out and backlog, of each lane */
 err_t user_esp_socket(int family, int *out) MUST_USE;
 /* Restores the settings of both TUN devices. E_NOT_FOUND: one was deleted or renamed. */
 err_t user_devices_sync(const struct user_datapath *dp) MUST_USE;
@@ -114,33 +126,38 @@ err_t user_delete_old_table(struct netlink_socket *nft, const struct gm_datapath
 void user_fds_none(struct user_datapath *dp);
 void user_fds_close(struct user_datapath *dp);
 
-/* datapath_user.c: out[queued] has a packet of that length for the WAN. */
-void user_queue_wan(struct user_datapath *dp, size_t len, struct raw_route route);
-/* A packet, of which at least the addresses are there, that the kernel did not take. */
-void user_count_lost(struct user_datapath *dp, const uint8_t *packet);
+/* datapath_user.c: counts a packet, of which at least the IP header is present. */
+void user_count(struct user_datapath *dp, enum datapath_counter_id id, const uint8_t *packet);
 
-/* datapath_user_lan.c: one batch from the protected side. False: nothing is left. */
-bool user_from_lan(struct user_datapath *dp);
-/* Queues the packet's ESP for the WAN if the verdict is ESP_TO_WAN, and logs a drop. */
-enum esp_verdict user_encrypt(struct user_datapath *dp, struct bytes packet, struct raw_route route);
-/* Where the next packet for the hosts is to be put; then it waits for others of its flow until
- * user_flush_lan. Nothing may be queued for the WAN meanwhile: they share their room. */
-uint8_t *user_lan_room(struct user_datapath *dp);
-void user_to_lan(struct user_datapath *dp, uint8_t *packet, size_t len);
-void user_flush_lan(struct user_datapath *dp);
+/* datapath_user_backlog.c. Call close after an error too. */
+err_t user_backlog_open(struct user_datapath *dp) MUST_USE;
+void user_backlog_close(struct user_backlog *backlog);
+/* Brings the descriptor up to date with the queues. */
+void user_backlog_signal(struct user_backlog *backlog);
+
+/* datapath_user_outbound.c: the first two add to the outbound backlog, and the third takes a batch from it. */
+void user_read_tun(struct user_datapath *dp);
+void user_encrypt_later(struct user_datapath *dp, struct bytes packet, struct raw_route route);
+void user_send_batch(struct user_datapath *dp);
+
+/* datapath_user_inbound.c: reads an ESP socket and delivers a batch. True: the backlog is gone and some packets were
+ * coalesced, which indicates a bulk transfer. */
+bool user_receive(struct user_datapath *dp, int fd);
+/* Takes a batch from the inbound backlog. True: some packets were coalesced. */
+bool user_deliver_batch(struct user_datapath *dp);
+/* Logs a drop, and remembers an unknown SPI. */
+void user_note_inbound(struct user_datapath *dp, const struct esp_packet *packet);
+/* Passes or drops a batch from the guard device. */
+void user_filter_cleartext(struct user_datapath *dp);
 
 /* datapath_user_queue.c: packets from the nftables queues. Without them in the kernel, dp->table stays NULL. */
 void user_queues_open(struct user_datapath *dp);
 void user_queues_close(struct user_datapath *dp);
-/* One batch of each queue. False: nothing is left. */
-bool user_from_caught(struct user_datapath *dp);
-bool user_from_marked(struct user_datapath *dp);
+/* Handles one batch from the queue with this descriptor. */
+void user_queues_serve(struct user_datapath *dp, int fd);
 
 /* datapath_user_log.c: one line of each kind now and then; the counters have all of them. */
 void user_log_note(struct user_datapath *dp, const struct esp_note *note);
-
-/* datapath_user.c: an ESP packet from the WAN, IP header included. */
-void user_take_esp(struct user_datapath *dp, struct bytes packet);
 
 /* datapath_user_six.c: IPv6 sockets: each lane sends and receives by its own, the first hears complaints as
  * well. Where the kernel has no IPv6, none, and ipv6 is false. */
@@ -154,8 +171,9 @@ bool user_six_wanted(const struct datapath_state *state);
 /* E_UNSUPPORTED, with why (static text): the group does, and the kernel has none. Says once in the log when
  * the kernel forwards none. */
 err_t user_six_check(struct user_datapath *dp, const struct datapath_state *state, const char **why) MUST_USE;
-/* A batch of ESP; the kernel takes the IPv6 header off, here it is put back. */
-bool user_six_batch(struct user_datapath *dp);
+/* Reads ESP into dp->batch, restores the IPv6 headers that the kernel removed, and returns the number of packets.
+ * more: the socket may hold others. */
+size_t user_six_batch(struct user_datapath *dp, bool *more);
 
 /* datapath_user_wan.c: binds the sockets of all lanes to the current uplinks. E_NOT_FOUND: there is none.
  * why is set to static text after an error. */
@@ -165,10 +183,8 @@ bool user_wan_accepts(const struct user_datapath *dp, struct msghdr *message);
 /* The route of a packet from the TUN device. */
 struct raw_route user_wan_route(const struct user_datapath *dp, struct bytes packet);
 
-/* datapath_user_mtu.c: a batch of complaints; hosts are answered by the kernel from then on. False: nothing
- * is left. */
-bool user_mtu_batch(struct user_datapath *dp);
-bool user_mtu_batch_6(struct user_datapath *dp);
+/* datapath_user_mtu.c: reads a batch of routers' ICMP errors. From then on, the kernel answers the hosts. */
+void user_mtu_learn(struct user_datapath *dp, int fd);
 uint32_t user_mtu_fits(const struct datapath *datapath, const struct addr *dst);
 /* The longest cleartext packet whose ESP fits through this uplink to the destination. */
 size_t user_mtu_via(const struct user_datapath *dp, uint32_t uplink, const struct addr *dst);

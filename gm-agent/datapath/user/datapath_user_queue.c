@@ -36,31 +36,24 @@ void user_queues_close(struct user_datapath *dp)
     dp->caught = dp->marked = NULL;
 }
 
-/* user_to_lan cannot be used here, because it shares its buffers with the packets for the WAN. */
 static void write_to_tun(struct user_datapath *dp, uint8_t *packet, size_t len)
 {
     struct virtio_net_hdr head = {0};
     const struct iovec parts[] = {{&head, sizeof(head)}, {packet, len}};
     if (writev(dp->tun, parts, ARRAY_LEN(parts)) < 0)
-        user_count_lost(dp, packet);
+        user_count(dp, DP_SEND_ERROR, packet);
 }
 
 /* Multicast routes may name the uplink or the TUN device as their input, so the packet arrives on both. */
 static struct queue_verdict decrypt_multicast(struct user_datapath *dp, struct bytes esp)
 {
-    struct esp_note note;
-    size_t len = 0;
-    const enum esp_verdict verdict = esp_path_decapsulate(&dp->path, esp, dp->piece, PACKET_MAX, &len, &note);
-    if (note.why == DP_INVALID_SPI)
-        dp->unknown_spi = note.spi;
-    if (verdict == ESP_DROP) {
-        user_log_note(dp, &note);
-        return drop_packet;
-    }
-    if (verdict != ESP_TO_LAN)
-        return accept_packet;
-    write_to_tun(dp, dp->piece, len);
-    return (struct queue_verdict){true, {dp->piece, len}};
+    struct esp_packet packet = {.in = esp, .out = dp->piece, .cap = PACKET_MAX};
+    esp_path_decapsulate_batch(&dp->path, &packet, 1);
+    user_note_inbound(dp, &packet);
+    if (packet.verdict != ESP_TO_LAN)
+        return packet.verdict == ESP_DROP ? drop_packet : accept_packet;
+    write_to_tun(dp, packet.out, packet.len);
+    return (struct queue_verdict){true, {packet.out, packet.len}};
 }
 
 /* The kernel checked the cleartext against the uplink's MTU, but its ESP is longer. An IPv6 datagram may
@@ -75,7 +68,7 @@ static void send_oversized(struct user_datapath *dp, const struct ip_packet *pac
             return;
     }
     for (size_t len; (len = ip_fragment_next(&fragmenter, dp->piece, mtu)) != 0;)
-        user_encrypt(dp, (struct bytes){dp->piece, len}, route);
+        user_encrypt_later(dp, (struct bytes){dp->piece, len}, route);
 }
 
 /* The packet is encrypted or lost, even if the rule list has changed since it was queued. */
@@ -99,14 +92,14 @@ static struct queue_verdict on_caught(const struct queued_packet *queued, void *
         route.flow = (struct flow_class){.priority = flow_default_priority(packet.tos)};
     }
     if (conntrack_confirm(dp->nft, packet.src.family, connection) != E_OK) {
-        user_count_lost(dp, packet.whole.data);
+        user_count(dp, DP_SEND_ERROR, packet.whole.data);
         return drop_packet;
     }
     const size_t mtu = user_mtu_via(dp, queued->out_device, &packet.dst);
     if (packet.whole.len > mtu)
         send_oversized(dp, &packet, queued->forwarded, route, mtu);
     else
-        user_encrypt(dp, packet.whole, route);
+        user_encrypt_later(dp, packet.whole, route);
     return drop_packet;
 }
 
@@ -124,12 +117,10 @@ static struct queue_verdict on_marked(const struct queued_packet *queued, void *
     return accept_packet;
 }
 
-bool user_from_caught(struct user_datapath *dp)
+void user_queues_serve(struct user_datapath *dp, int fd)
 {
-    return packet_queue_serve(dp->caught, on_caught, dp);
-}
-
-bool user_from_marked(struct user_datapath *dp)
-{
-    return packet_queue_serve(dp->marked, on_marked, dp);
+    if (dp->table != NULL && fd == packet_queue_fd(dp->caught))
+        packet_queue_serve(dp->caught, on_caught, dp);
+    else if (dp->table != NULL && fd == packet_queue_fd(dp->marked))
+        packet_queue_serve(dp->marked, on_marked, dp);
 }

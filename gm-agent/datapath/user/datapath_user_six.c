@@ -114,8 +114,9 @@ static bool read_control(struct msghdr *message, struct addr *dst, uint32_t *tra
     return told;
 }
 
-bool user_six_batch(struct user_datapath *dp)
+size_t user_six_batch(struct user_datapath *dp, bool *more)
 {
+    size_t count = 0;
     struct mmsghdr messages[BATCH];
     struct iovec parts[BATCH];
     struct sockaddr_in6 from[BATCH];
@@ -140,7 +141,8 @@ bool user_six_batch(struct user_datapath *dp)
         memcpy(src.bytes, &from[i].sin6_addr, 16);
         ip6_header_write(dp->in[i], &src, &dst, traffic_class << CLASS_SHIFT, IP_PROTOCOL_ESP,
                          messages[i].msg_len);
-        user_take_esp(dp, (struct bytes){dp->in[i], IP6_HEADER_LEN + messages[i].msg_len});
+        dp->batch[count++].in = (struct bytes){dp->in[i], IP6_HEADER_LEN + messages[i].msg_len};
     }
-    return got == BATCH;
+    *more = got == BATCH;
+    return count;
 }

@@ -1,6 +1,7 @@
-/* esp_path.c - sealing and opening of single packets. */
+/* esp_path.c - decides each packet's fate, before and after the cipher. */
 #include "gm-agent/datapath/user/esp_path_parts.h"
 
+#include <assert.h>
 #include <string.h>
 
 static void look_at_clock(struct esp_path *path)
@@ -132,39 +133,35 @@ static err_t next_numbers(struct esp_path *path, const struct esp_sa *sa, uint8_
     return E_LIMIT;
 }
 
-static err_t seal(struct esp_path *path, const struct ip_packet *inner, uint8_t *out, size_t cap,
-                  size_t *out_len)
+/* Writes the outer header and assigns the sequence number and IV. */
+static err_t plan_sealing(struct esp_path *path, const struct ip_packet *inner, struct esp_packet *packet,
+                          uint8_t *iv, struct esp_sealing *out)
 {
-    struct esp_sa *sa = &path->sas[path->out];
+    const struct esp_sa *sa = &path->sas[path->out];
     const size_t outer_len = ip_outer_len(inner->src.family);
-    uint8_t iv[ESP_IV_MAX];
-    uint32_t seq = 0;
-    if (cap < outer_len)
+    const size_t esp_len = esp_sealed_len(&sa->tek.suite, inner->whole.len);
+    if (outer_len + esp_len > packet->cap || outer_len + esp_len > IP_PACKET_MAX)
         return E_FULL;
-    err_t err = next_numbers(path, sa, iv, &seq);
-    if (err != E_OK)
-        return err;
-    size_t esp_len = 0;
-    err = esp_seal(sa->context, sa->spi, seq, iv, ip_inner_protocol(inner->src.family), inner->whole,
-                   out + outer_len, cap - outer_len, &esp_len);
-    if (err != E_OK)
-        return err;
-    if (outer_len + esp_len > IP_PACKET_MAX)
-        return E_FULL;
-    ip_outer_write(out, inner, esp_len, path->ip_id++);
-    *out_len = outer_len + esp_len;
-    return E_OK;
+    *out = (struct esp_sealing){.spi = sa->spi,
+                                .iv = iv,
+                                .next_header = ip_inner_protocol(inner->src.family),
+                                .inner = inner->whole,
+                                .out = packet->out + outer_len,
+                                .cap = esp_len};
+    const err_t err = next_numbers(path, sa, iv, &out->seq);
+    if (err == E_OK)
+        ip_outer_write(packet->out, inner, esp_len, path->ip_id++);
+    return err;
 }
 
-enum esp_verdict esp_path_encapsulate(struct esp_path *path, struct bytes raw, uint8_t *out, size_t cap,
-                                      size_t *out_len, struct esp_note *note)
+/* With ESP_TO_WAN, iv and sealing describe the work that remains. */
+static enum esp_verdict classify_outbound(struct esp_path *path, struct esp_packet *packet, uint8_t *iv,
+                                          struct esp_sealing *sealing)
 {
+    struct esp_note *note = &packet->note;
     struct ip_packet inner;
-    *out_len = 0;
-    memset(note, 0, sizeof(*note));
-    if (ip_packet_decode(&inner, raw) != E_OK || ip_packet_is_of_link(&inner))
+    if (ip_packet_decode(&inner, packet->in) != E_OK || ip_packet_is_of_link(&inner))
         return ESP_IGNORE; /* of the kernel's own making, as on any device */
-    look_at_clock(path);
     take_addresses(note, &inner);
     struct policy_verdict verdict = policy_run(&path->program, &inner, POLICY_FORWARD_OUT);
     note->entry = verdict.entry;
@@ -181,22 +178,44 @@ enum esp_verdict esp_path_encapsulate(struct esp_path *path, struct bytes raw, u
     note->spi = path->sas[path->out].spi;
     esp_path_count(path, DP_ENCAPS, &inner.src, &inner.dst);
     dscp_count(path->dscp.out, inner.tos, inner.whole.len);
-    err_t err = seal(path, &inner, out, cap, out_len);
-    if (err == E_LIMIT)
-        return drop(path, DP_NO_KEY, note);
-    if (err != E_OK)
-        return drop(path, DP_SEND_ERROR, note);
-    esp_path_count(path, DP_ENCRYPT, &inner.src, &inner.dst);
-    return ESP_TO_WAN;
+    const err_t err = plan_sealing(path, &inner, packet, iv, sealing);
+    return err == E_OK ? ESP_TO_WAN : drop(path, err == E_LIMIT ? DP_NO_KEY : DP_SEND_ERROR, note);
 }
 
-size_t esp_path_payload_at(const struct esp_path *path, bool six)
+static void clear_results(struct esp_packet *packet)
 {
-    const size_t iv_len = path->has_out ? esp_iv_len(&path->sas[path->out].tek.suite) : 0;
-    return ip_outer_len(six ? AF_INET6 : AF_INET) + ESP_HEADER_LEN + iv_len;
+    packet->len = 0;
+    memset(&packet->note, 0, sizeof(packet->note));
 }
 
-bool esp_path_may_bypass(struct esp_path *path, struct bytes raw)
+void esp_path_encapsulate_batch(struct esp_path *path, struct esp_packet *packets, size_t count)
+{
+    struct esp_sealing sealings[ESP_BATCH_MAX];
+    struct esp_packet *owners[ESP_BATCH_MAX];
+    uint8_t ivs[ESP_BATCH_MAX][ESP_IV_MAX];
+    size_t planned = 0;
+    assert(count <= ESP_BATCH_MAX);
+    look_at_clock(path);
+    for (struct esp_packet *packet = packets; packet < packets + count; packet++) {
+        clear_results(packet);
+        if ((packet->verdict = classify_outbound(path, packet, ivs[planned], &sealings[planned])) ==
+            ESP_TO_WAN)
+            owners[planned++] = packet;
+    }
+    if (planned != 0)
+        esp_seal_batch(path->sas[path->out].context, sealings, planned);
+    for (size_t i = 0; i < planned; i++) {
+        struct esp_packet *packet = owners[i];
+        if (sealings[i].err != E_OK) {
+            packet->verdict = drop(path, DP_SEND_ERROR, &packet->note);
+            continue;
+        }
+        packet->len = (size_t)(sealings[i].out - packet->out) + sealings[i].len;
+        esp_path_count(path, DP_ENCRYPT, &packet->note.src, &packet->note.dst);
+    }
+}
+
+bool esp_path_may_bypass(struct esp_path *path, struct bytes raw, bool must_encrypt)
 {
     struct ip_packet packet;
     if (ip_packet_decode(&packet, raw) != E_OK)
@@ -207,6 +226,7 @@ bool esp_path_may_bypass(struct esp_path *path, struct bytes raw)
     for (const struct policy_rule *r = path->program.rules; r < path->program.rules + path->program.count;
          r++)
         may = may || (r->entry == entry && (r->src_port != 0 || r->dst_port != 0 || r->icmp_type != 0));
+    may = may && !must_encrypt;
     if (!may) {
         path->counters[DP_BYPASS].count--;
         esp_path_count(path, DP_NO_POLICY, &packet.src, &packet.dst);
@@ -224,7 +244,7 @@ static struct esp_sa *find_sa(struct esp_path *path, uint32_t spi)
 
 /* The inner packet must be of the same two hosts (nobody else can have put them there: header preservation),
  * and of the policy; trailing octets are traffic-flow padding (RFC 4303 2.7). */
-static bool inner_allowed(struct esp_path *path, const struct ip_packet *outer, const struct ip_packet *inner)
+static bool inner_allowed(struct esp_path *path, const struct esp_note *outer, const struct ip_packet *inner)
 {
     return addr_equal(&outer->src, &inner->src) && addr_equal(&outer->dst, &inner->dst) &&
            !hides_ports(inner) &&
@@ -271,45 +291,59 @@ static bool is_fresh(struct esp_path *path, const struct esp_sa *sa, struct byte
     return fresh;
 }
 
-static enum esp_verdict open_with(struct esp_path *path, struct esp_sa *sa, const struct ip_packet *outer,
-                                  struct bytes esp, uint8_t *out, size_t *out_len, struct esp_note *note)
+struct replay_id esp_path_sender_of(struct esp_path *path, struct bytes raw)
 {
-    uint8_t next_header = 0;
-    size_t plain_len = 0;
-    err_t err = esp_open(sa->context, esp, out, &plain_len, &next_header);
-    if (err == E_AUTH)
-        return drop(path, DP_VERIFY_ERROR, note);
-    if (err != E_OK)
-        return drop(path, DP_MALFORMED, note);
-    esp_path_count(path, DP_DECRYPT, &note->src, &note->dst);
-    if (!is_fresh(path, sa, esp, note))
-        return ESP_DROP;
-    if (next_header == IP_PROTOCOL_NONE)
-        return ESP_IGNORE;
+    struct ip_packet outer;
+    if (ip_packet_decode(&outer, raw) != E_OK)
+        return (struct replay_id){0};
+    struct reader r = reader_over(bytes_slice(outer.whole, outer.header_len, outer.whole.len));
+    const struct esp_sa *sa = find_sa(path, read_u32(&r));
+    if (sa == NULL || sa->stamp_key != NULL || path->sid_bits == 0)
+        return replay_id_of(&outer.src);
+    read_skip(&r, 4); /* sequence number */
+    return (struct replay_id){0, read_u64(&r) >> (64 - path->sid_bits)};
+}
+
+/* A packet that waits for decryption. */
+struct inbound {
+    struct esp_packet *packet;
+    const struct esp_sa *sa;
+    uint8_t outer_tos;
+};
+
+static enum esp_verdict check_opened(struct esp_path *path, const struct inbound *inbound,
+                                     const struct esp_opening *opened)
+{
+    struct esp_note *note = &inbound->packet->note;
     struct ip_packet inner;
-    if (ip_packet_decode(&inner, (struct bytes){out, plain_len}) != E_OK ||
-        next_header != ip_inner_protocol(inner.src.family))
+    if (opened->err != E_OK)
+        return drop(path, opened->err == E_AUTH ? DP_VERIFY_ERROR : DP_MALFORMED, note);
+    esp_path_count(path, DP_DECRYPT, &note->src, &note->dst);
+    if (!is_fresh(path, inbound->sa, opened->packet, note))
+        return ESP_DROP;
+    if (opened->next_header == IP_PROTOCOL_NONE)
+        return ESP_IGNORE;
+    if (ip_packet_decode(&inner, (struct bytes){opened->out, opened->len}) != E_OK ||
+        opened->next_header != ip_inner_protocol(inner.src.family))
         return drop(path, DP_MALFORMED, note);
-    if (!inner_allowed(path, outer, &inner))
+    if (!inner_allowed(path, note, &inner))
         return drop(path, DP_NO_POLICY, note);
-    if (!ip_ecn_decapsulate(out, inner.header_len, outer->tos))
+    if (!ip_ecn_decapsulate(opened->out, inner.header_len, inbound->outer_tos))
         return drop(path, DP_MALFORMED, note);
-    *out_len = inner.whole.len;
+    inbound->packet->len = inner.whole.len;
     esp_path_count(path, DP_DECAPS, &note->src, &note->dst);
     dscp_count(path->dscp.in, inner.tos, inner.whole.len);
     return ESP_TO_LAN;
 }
 
-enum esp_verdict esp_path_decapsulate(struct esp_path *path, struct bytes raw, uint8_t *out, size_t cap,
-                                      size_t *out_len, struct esp_note *note)
+/* With ESP_TO_LAN, inbound and opening describe the work that remains. */
+static enum esp_verdict classify_inbound(struct esp_path *path, struct esp_packet *packet,
+                                         struct inbound *inbound, struct esp_opening *opening)
 {
+    struct esp_note *note = &packet->note;
     struct ip_packet outer;
-    *out_len = 0;
-    memset(note, 0, sizeof(*note));
-    err_t err = ip_packet_decode(&outer, raw);
-    if (err != E_OK || outer.protocol != IP_PROTOCOL_ESP)
+    if (ip_packet_decode(&outer, packet->in) != E_OK || outer.protocol != IP_PROTOCOL_ESP)
         return ESP_IGNORE;
-    look_at_clock(path);
     take_addresses(note, &outer);
     struct bytes esp = bytes_slice(outer.whole, outer.header_len, outer.whole.len);
     struct reader r = reader_over(esp);
@@ -321,7 +355,7 @@ enum esp_verdict esp_path_decapsulate(struct esp_path *path, struct bytes raw, u
     }
     if (sa == NULL && !policy_names_addresses(&path->program, &outer))
         return ESP_IGNORE; /* ordinary IPsec of this machine */
-    if (outer.fragment || r.err != E_OK || cap < esp.len)
+    if (outer.fragment || r.err != E_OK || packet->cap < esp.len)
         return drop(path, DP_MALFORMED, note);
     if (sa == NULL) { /* If the ACL does not protect ESP, it may be the hosts' own or show a missed rekey. */
         drop(path, DP_INVALID_SPI, note);
@@ -330,7 +364,31 @@ enum esp_verdict esp_path_decapsulate(struct esp_path *path, struct bytes raw, u
                    ? ESP_PASS
                    : ESP_DROP;
     }
-    return open_with(path, sa, &outer, esp, out, out_len, note);
+    *inbound = (struct inbound){packet, sa, outer.tos};
+    *opening = (struct esp_opening){.packet = esp, .out = packet->out};
+    return ESP_TO_LAN;
+}
+
+void esp_path_decapsulate_batch(struct esp_path *path, struct esp_packet *packets, size_t count)
+{
+    struct esp_opening openings[ESP_BATCH_MAX];
+    struct inbound inbound[ESP_BATCH_MAX];
+    size_t planned = 0;
+    assert(count <= ESP_BATCH_MAX);
+    look_at_clock(path);
+    for (struct esp_packet *packet = packets; packet < packets + count; packet++) {
+        clear_results(packet);
+        if ((packet->verdict = classify_inbound(path, packet, &inbound[planned], &openings[planned])) ==
+            ESP_TO_LAN)
+            planned++;
+    }
+    for (size_t first = 0, end = 0; first < planned; first = end) { /* During a rekey, two keys are in use. */
+        while (end < planned && inbound[end].sa == inbound[first].sa)
+            end++;
+        esp_open_batch(inbound[first].sa->context, openings + first, end - first);
+    }
+    for (size_t i = 0; i < planned; i++)
+        inbound[i].packet->verdict = check_opened(path, &inbound[i], &openings[i]);
 }
 
 enum esp_verdict esp_path_guard(struct esp_path *path, struct bytes raw, struct esp_note *note)

@@ -1,4 +1,4 @@
-/* esp_path.h - one packet in, one packet out: the user data path without sockets (docs/design/data-path.md, RFC 4303,
+/* esp_path.h - the user data path without sockets (docs/design/data-path.md, RFC 4303,
  * RFC 5374 3.1, RFC 6054). Wire format: IP[hostA -> hostB, proto 50] ESP(SPI, seq) IV, IP[hostA -> hostB] ...,
  * ICV; IPv6 in IPv6, IPv4 in IPv4. No allocation per packet; any bytes are fine. A path is used by one thread
  * at a time. Several paths may be one member, each with a thread of its own: they share what senders and
@@ -39,6 +39,7 @@ struct esp_sa {
 
 struct esp_path {
     struct esp_path *shared; /* whose ledger, keep, replay and time are used: its own, or another's */
+    enum esp_engine engine;  /* For keys that are added from now on. */
     struct policy_program program;
     bool has_policy;
     struct esp_sa sas[TEK_TABLE_MAX];
@@ -83,6 +84,16 @@ struct esp_note {
     struct time_reject time;
 };
 
+struct esp_packet {
+    struct bytes in; /* With its IP header. */
+    uint8_t *out;    /* Overlaps no other buffer of the batch, except as esp_path_headers_len describes. */
+    size_t cap;
+    /* Results. */
+    enum esp_verdict verdict;
+    size_t len; /* Of out, with ESP_TO_WAN and ESP_TO_LAN. */
+    struct esp_note note;
+};
+
 void esp_path_init(struct esp_path *path, const struct rng *rng, const struct clock *clock);
 void esp_path_close(struct esp_path *path); /* wipes; those that share it go first */
 /* From now on path uses the replay windows, the time check and the ledger of with, which lives longer. Then
@@ -97,21 +108,18 @@ err_t esp_path_set_replay(struct esp_path *path, uint32_t window) MUST_USE;
 /* New policy and keys; contexts of keys that stay are kept. On an error nothing has changed. E_NO_MEMORY,
  * E_BAD_KEY ... */
 err_t esp_path_apply(struct esp_path *path, const struct datapath_state *state) MUST_USE;
-/* A packet from the protected side. out has room for raw.len + IP_OUTER_MAX + ESP_OVERHEAD_MAX octets. */
-enum esp_verdict esp_path_encapsulate(struct esp_path *path, struct bytes raw, uint8_t *out, size_t cap,
-                                      size_t *out_len, struct esp_note *note);
-/* The offset in out at which esp_path_encapsulate encrypts a packet. One that already lies there is not copied. */
-size_t esp_path_payload_at(const struct esp_path *path, bool six);
-/* A packet from the WAN with protocol 50, IP header included. out has room for raw.len. ESP_PASS: of the hosts themselves, and the
- * policy denies it. */
-enum esp_verdict esp_path_decapsulate(struct esp_path *path, struct bytes raw, uint8_t *out, size_t cap,
-                                      size_t *out_len, struct esp_note *note);
+/* Up to ESP_BATCH_MAX packets from the protected side. Each out needs in.len + IP_OUTER_MAX + ESP_OVERHEAD_MAX bytes. */
+void esp_path_encapsulate_batch(struct esp_path *path, struct esp_packet *packets, size_t count);
+/* Up to ESP_BATCH_MAX packets from the WAN with protocol 50. Each out needs in.len bytes. ESP_PASS is the verdict on
+ * the hosts' own ESP, if the policy denies it. */
+void esp_path_decapsulate_batch(struct esp_path *path, struct esp_packet *packets, size_t count);
 /* A clear packet from the WAN with addresses of the policy: dropped if a selector protects it, else passed
  * on. */
 enum esp_verdict esp_path_guard(struct esp_path *path, struct bytes raw, struct esp_note *note);
-/* For a packet that esp_path_encapsulate passed: true if it is multicast, ESP or exempt by its ports. Otherwise it is
- * counted as DP_NO_POLICY instead of DP_BYPASS. */
-bool esp_path_may_bypass(struct esp_path *path, struct bytes raw);
+/* For a packet that encapsulation passed: true if it is multicast, ESP or exempt by its ports, which routing rules
+ * cannot tell apart. Any other was protected when it was routed, and source NAT or a new policy has taken it out of the
+ * ACL since. It is counted as DP_NO_POLICY instead of DP_BYPASS, and so is any packet with must_encrypt. */
+bool esp_path_may_bypass(struct esp_path *path, struct bytes raw, bool must_encrypt);
 /* Does the policy ask for protection? */
 bool esp_path_protects(struct esp_path *path, const struct ip_packet *packet);
 void esp_path_count(struct esp_path *path, enum datapath_counter_id id, const struct addr *src,
@@ -119,6 +127,10 @@ void esp_path_count(struct esp_path *path, enum datapath_counter_id id, const st
 /* The longest clear packet of a family whose ESP packet fits into wan_mtu octets, over all suites that are in
  * use (the largest overhead of any when there are none yet). */
 size_t esp_path_inner_mtu(const struct esp_path *path, uint8_t family, size_t wan_mtu);
+/* Inbound packets with different results use different anti-replay windows. The packet is not authenticated. */
+struct replay_id esp_path_sender_of(struct esp_path *path, struct bytes raw);
+/* The length of the headers in front of an encapsulated packet. With out this far before in, nothing is copied. */
+size_t esp_path_headers_len(const struct esp_path *path, uint8_t family);
 /* See datapath_ops.needs_sids. Without a replay window the sequence number may wrap. */
 bool esp_path_needs_sids(const struct esp_path *path);
 

@@ -88,11 +88,11 @@ static bool same_tek(const struct tek *a, const struct tek *b)
            secret_equal(secret_view(&a->integrity), secret_view(&b->integrity));
 }
 
-static err_t sa_open(struct esp_sa *sa, const struct tek *tek)
+static err_t sa_open(struct esp_sa *sa, enum esp_engine engine, const struct tek *tek)
 {
     memset(sa, 0, sizeof(*sa));
-    err_t err =
-        esp_context_open(&tek->suite, secret_view(&tek->key), secret_view(&tek->integrity), &sa->context);
+    err_t err = esp_context_open(engine, &tek->suite, secret_view(&tek->key), secret_view(&tek->integrity),
+                                 &sa->context);
     if (err == E_OK && !tek_is_counter_mode(tek))
         err = esp_stamp_key_open(secret_view(&tek->integrity), &sa->stamp_key);
     if (err != E_OK) {
@@ -161,7 +161,7 @@ err_t esp_path_apply(struct esp_path *path, const struct datapath_state *state)
             fresh[count] = *old;
             kept[count++] = true;
         } else {
-            err = sa_open(&fresh[count], state->in[i]);
+            err = sa_open(&fresh[count], path->engine, state->in[i]);
             kept[count] = false;
             count += err == E_OK;
         }
@@ -194,6 +194,12 @@ err_t esp_path_apply(struct esp_path *path, const struct datapath_state *state)
 static size_t inner_mtu_of(const struct esp_suite *suite, uint8_t family, size_t wan_mtu)
 {
     return wan_mtu > ip_outer_len(family) ? esp_inner_len_max(suite, wan_mtu - ip_outer_len(family)) : 0;
+}
+
+size_t esp_path_headers_len(const struct esp_path *path, uint8_t family)
+{
+    const size_t iv_len = path->has_out ? esp_iv_len(&path->sas[path->out].tek.suite) : 0;
+    return ip_outer_len(family) + ESP_HEADER_LEN + iv_len;
 }
 
 size_t esp_path_inner_mtu(const struct esp_path *path, uint8_t family, size_t wan_mtu)

@@ -239,6 +239,12 @@ static void xfrm_close(struct datapath *datapath)
     free(dp);
 }
 
+static struct datapath_engine xfrm_engine(const struct datapath *datapath)
+{
+    (void)datapath;
+    return (struct datapath_engine){.name = "kernel"};
+}
+
 static const struct datapath_ops xfrm_ops = {
     .name = "xfrm",
     .check = datapath_xfrm_check,
@@ -252,6 +258,7 @@ static const struct datapath_ops xfrm_ops = {
     .dscp = xfrm_dscp,
     .lacks = xfrm_lacks,
     .needs_sids = xfrm_needs_sids,
+    .engine = xfrm_engine,
 };
 
 static err_t open_sockets(struct xfrm_datapath *dp, const char **why)

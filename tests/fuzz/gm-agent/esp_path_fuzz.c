@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gm-agent/datapath/user/esp_path.h"
+#include "tests/lib/esp_single.h"
 #include "tests/lib/with_rules.h"
 
 enum { CAP = 8192, INNER_MAX = 4000 };
@@ -62,7 +62,8 @@ static void start(void)
                                    .sids = &sid,
                                    .sid_count = 1};
     must(esp_path_apply(&path, with_rules(&state)) == E_OK);
-    must(esp_context_open(&cbc.suite, secret_view(&cbc.key), secret_view(&cbc.integrity), &sealer) == E_OK);
+    must(esp_context_open(ESP_ENGINE_OPENSSL, &cbc.suite, secret_view(&cbc.key), secret_view(&cbc.integrity),
+                          &sealer) == E_OK);
 }
 
 /* A delivered packet is well-formed and of the policy, and between the same hosts as the outer one. */

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/crypto/esp.h"
 #include "proto/crypto/prf.h"
+#include "tests/lib/esp_single.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -73,7 +73,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         return 0;
     size_t which = data[0] % ARRAY_LEN(suites);
     struct esp_context *context = NULL;
-    check(esp_context_open(&suites[which], (struct bytes){keys, esp_key_len(&suites[which])},
+    check(esp_context_open(ESP_ENGINE_OPENSSL, &suites[which],
+                           (struct bytes){keys, esp_key_len(&suites[which])},
                            (struct bytes){integrity, esp_integrity_len(&suites[which])}, &context) == E_OK);
     memcpy(packet, data + 1, size - 1);
     if (data[0] & FORGE)

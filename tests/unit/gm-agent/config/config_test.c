@@ -188,6 +188,8 @@ static void every_mistake_names_its_line(void **state)
         {"datapath", XFRM "time_attribute = 14; };", 5, "32001"},
         {"datapath", XFRM "replay_window = 64; };", 5, "user"},
         {"datapath", XFRM "threads = 2; };", 5, "user"},
+        {"datapath", XFRM "engine = \"openssl\"; };", 5, "user"},
+        {"datapath", USER "engine = \"fast\"; };", 5, "openssl"},
         {"datapath", USER "threads = 9; };", 5, "1 to 8"},
         {"datapath", USER "threads = 0; };", 5, "1 to 8"},
         {"datapath", USER "replay_window = 100; };", 5, "multiple of 64"},

@@ -10,6 +10,8 @@ static char answer[STATUS_ANSWER_MAX];
 static struct status_view view_of(const struct world *w)
 {
     static const struct datapath_counter counters[DP_COUNTER_COUNT] = {
+        [DP_QUEUE_DROP_OUT] = {.count = 21},
+        [DP_QUEUE_DROP_IN] = {.count = 22},
         [DP_ENCAPS] = {.count = 7},
         [DP_INVALID_SPI] = {.count = 2, .first_src = {AF_INET, {192, 168, 14, 10}}}};
     return (struct status_view){
@@ -311,7 +313,8 @@ static void dataplane_shows_the_classes_that_were_seen_and_the_threads(void **st
         "    EF    (46): #pkts encaps 3, #bytes encaps 300, #pkts decaps 0, #bytes decaps 0\n"
         "Threads : 2\n"
         "     1: #pkts encaps 5, #pkts decaps 6, sends and receives\n"
-        "     2: #pkts encaps 0, #pkts decaps 9, receives\n");
+        "     2: #pkts encaps 0, #pkts decaps 9, receives\n"
+        "Queue drops : outbound 21, inbound 22\n");
     size_t len = status_json(&view, STATUS_SHOW_DATAPLANE, answer, sizeof(answer));
     json_t *root = json_loadb(answer, len, 0, NULL);
     json_t *encaps = json_object_get(json_object_get(root, "dscp"), "encaps");

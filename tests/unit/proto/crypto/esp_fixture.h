@@ -2,7 +2,7 @@
 #ifndef TESTS_UNIT_PROTO_CRYPTO_ESP_FIXTURE_H
 #define TESTS_UNIT_PROTO_CRYPTO_ESP_FIXTURE_H
 
-#include "proto/crypto/esp.h"
+#include "tests/lib/esp_single.h"
 #include "tests/lib/test.h"
 
 enum { PACKET_MAX = ESP_PAYLOAD_MAX + ESP_OVERHEAD_MAX };
@@ -27,7 +27,7 @@ static struct esp_context *open_counting(const struct esp_suite *suite, uint8_t 
     struct esp_context *context = NULL;
     for (size_t i = 0; i < sizeof(k); i++)
         k[i] = (uint8_t)(first + i);
-    assert_ok(esp_context_open(suite, (struct bytes){k, esp_key_len(suite)},
+    assert_ok(esp_context_open(ESP_ENGINE_OPENSSL, suite, (struct bytes){k, esp_key_len(suite)},
                                (struct bytes){k + 64, esp_integrity_len(suite)}, &context));
     return context;
 }

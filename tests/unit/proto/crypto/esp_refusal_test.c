@@ -84,7 +84,7 @@ static err_t open_forged(const uint8_t block[16])
     uint8_t mac[HASH_LEN_MAX];
     size_t len = 0;
     uint8_t next_header = 0;
-    assert_ok(esp_context_open(&suite, BYTES_OF(key), BYTES_OF(integrity), &context));
+    assert_ok(esp_context_open(ESP_ENGINE_OPENSSL, &suite, BYTES_OF(key), BYTES_OF(integrity), &context));
     memset(packet, 0, ESP_HEADER_LEN);
     memcpy(packet + 8, iv, 16);
     memcpy(packet + 24, block, 16);
@@ -147,7 +147,8 @@ static void unknown_suites_are_refused(void **state)
         assert_int_equal(esp_iv_len(&unknown[n]), 0);
         assert_int_equal(esp_icv_len(&unknown[n]), 0);
         assert_int_equal(esp_sealed_len(&unknown[n], 10), 0);
-        assert_err(esp_context_open(&unknown[n], BYTES_OF(key), BYTES_OF(key), &context), E_UNSUPPORTED);
+        assert_err(esp_context_open(ESP_ENGINE_OPENSSL, &unknown[n], BYTES_OF(key), BYTES_OF(key), &context),
+                   E_UNSUPPORTED);
         assert_null(context);
     }
 }
@@ -163,15 +164,21 @@ static void keys_of_wrong_lengths_are_refused(void **state)
         struct bytes key = {k, key_len};
         struct bytes integrity = {k, integrity_len};
         assert_int_equal(key_len, suites[n].key_bits / 8 + (suites[n].transform == ESP_AES_CBC ? 0 : 4));
-        assert_err(esp_context_open(&suites[n], (struct bytes){k, key_len - 1}, integrity, &context),
+        assert_err(esp_context_open(ESP_ENGINE_OPENSSL, &suites[n], (struct bytes){k, key_len - 1}, integrity,
+                                    &context),
                    E_BAD_KEY);
-        assert_err(esp_context_open(&suites[n], (struct bytes){k, key_len + 1}, integrity, &context),
+        assert_err(esp_context_open(ESP_ENGINE_OPENSSL, &suites[n], (struct bytes){k, key_len + 1}, integrity,
+                                    &context),
                    E_BAD_KEY);
-        assert_err(esp_context_open(&suites[n], (struct bytes){NULL, 0}, integrity, &context), E_BAD_KEY);
-        assert_err(esp_context_open(&suites[n], key, (struct bytes){k, integrity_len + 1}, &context),
+        assert_err(
+            esp_context_open(ESP_ENGINE_OPENSSL, &suites[n], (struct bytes){NULL, 0}, integrity, &context),
+            E_BAD_KEY);
+        assert_err(esp_context_open(ESP_ENGINE_OPENSSL, &suites[n], key, (struct bytes){k, integrity_len + 1},
+                                    &context),
                    E_BAD_KEY);
         if (integrity_len != 0)
-            assert_err(esp_context_open(&suites[n], key, (struct bytes){k, integrity_len - 1}, &context),
+            assert_err(esp_context_open(ESP_ENGINE_OPENSSL, &suites[n], key,
+                                        (struct bytes){k, integrity_len - 1}, &context),
                        E_BAD_KEY);
         assert_null(context);
     }
@@ -183,7 +190,8 @@ static void a_failed_allocation_is_reported(void **state)
     const uint8_t k[36] = {0};
     struct esp_context *context = NULL;
     heap_fault_after(0);
-    err_t err = esp_context_open(&suites[2], BYTES_OF(k), (struct bytes){NULL, 0}, &context);
+    err_t err =
+        esp_context_open(ESP_ENGINE_OPENSSL, &suites[2], BYTES_OF(k), (struct bytes){NULL, 0}, &context);
     assert_int_equal(heap_fault_hit(), 1);
     heap_fault_after(-1);
     assert_err(err, E_NO_MEMORY);

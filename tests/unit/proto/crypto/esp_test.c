@@ -10,8 +10,8 @@ static struct esp_context *open_hex(const struct esp_suite *suite, const char *k
     uint8_t k[64];
     uint8_t a[64];
     struct esp_context *context = NULL;
-    assert_ok(
-        esp_context_open(suite, hex(key_hex, k, sizeof(k)), hex(integrity_hex, a, sizeof(a)), &context));
+    assert_ok(esp_context_open(ESP_ENGINE_OPENSSL, suite, hex(key_hex, k, sizeof(k)),
+                               hex(integrity_hex, a, sizeof(a)), &context));
     return context;
 }
 

@@ -11,7 +11,8 @@ static size_t seal_raw(const struct tek *t, const uint8_t outer_of[20], struct b
     size_t len = 0;
     struct ip_packet like;
     assert_ok(ip_packet_decode(&like, (struct bytes){outer_of, (size_t)(outer_of[2] << 8 | outer_of[3])}));
-    assert_ok(esp_context_open(&t->suite, secret_view(&t->key), secret_view(&t->integrity), &context));
+    assert_ok(esp_context_open(ESP_ENGINE_OPENSSL, &t->suite, secret_view(&t->key),
+                               secret_view(&t->integrity), &context));
     assert_ok(esp_seal(context, t->spi, 1, iv, next_header, inner, out + 20, CAP - 20, &len));
     esp_context_free(context);
     ip_outer_write(out, &like, len, 7);

@@ -60,7 +60,7 @@ static void one_family_does_not_travel_in_the_other(void **state)
     g.selector_count = 3;
     struct side *b = side_open(&g, 2);
     struct esp_context *context = NULL;
-    assert_ok(esp_context_open(&g.teks[0].suite, secret_view(&g.teks[0].key),
+    assert_ok(esp_context_open(ESP_ENGINE_OPENSSL, &g.teks[0].suite, secret_view(&g.teks[0].key),
                                secret_view(&g.teks[0].integrity), &context));
     const struct {
         bool outer_six, inner_six;

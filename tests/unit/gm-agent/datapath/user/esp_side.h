@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gm-agent/datapath/user/esp_path.h"
+#include "tests/lib/esp_single.h"
 #include "tests/lib/test.h"
 #include "tests/lib/with_rules.h"
 
