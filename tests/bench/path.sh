@@ -1,136 +1,142 @@
 #!/usr/bin/env bash
-# The user data path with its system calls: host to host through two gm-agents and a WAN router, in network namespaces, beside plain
-# forwarding, wireguard-go and OpenVPN over the same namespaces and the bare cipher, all in one run. Prints one line of JSON per
-# measurement and a table at the end, where "ours is" says how many times as much our path carries; asserts nothing about time.
-# The other two are Debian's (apt-get install wireguard-go wireguard-tools openvpn); who is missing is named and left out.
-#   tests/bench/path.sh [SECONDS PER LINE, default 5] [TRANSFORM, default aes256-gcm16] [DATAPATH WORDS, as "threads = 2;"]
-# All namespaces share this machine's cores, so figures are ratios of one run and not what a site with its own machine would see.
-# cpu_us: processor time of the sending and of the receiving agent (or its like) for each packet on the WAN, what the kernel does in their calls included;
-# that is also what router and receiver do with it, as the next namespace takes a packet over within the sender's call.
+# Throughput and latency of the user backend between two sites, relative to a peer in the same round. Asserts nothing about time.
+#   tests/bench/path.sh [ROUNDS [VARIANT...]]     default: 10 rounds of wireguard-go cbc gcm cbc-openssl gcm-openssl
+# Each variant has its own namespaces, and the order is shuffled in each round. Ratios are relative to the first variant.
+#   wireguard-go                  Debian 13's (0.0.20231211), which is fetched into build/wireguard-go
+#   cbc, gcm                      gm-agent with default settings and AES-256-CBC with HMAC-SHA-256, or AES-256-GCM
+#   cbc-openssl, gcm-openssl      the same with engine = "openssl"
+#   cbc-baseline, gcm-baseline    the gm-agent that QUORATE_BASELINE names, such as the last release's
+# TESTS selects among these, and a ping runs beside each. DURATION is in seconds, and DATAPATH adds settings such as "threads = 2;".
+#   tcp      one TCP stream
+#   small    as many 100-byte datagrams as the host can send
+#   paced    one TCP stream at 300 Mbit/s
+#   wan      four TCP streams with a round trip of 50 ms, for three times the duration
+# All namespaces share this machine's cores. CPU time is that of both daemons, including the kernel's work in their system calls.
 set -u
-cd "$(dirname "$(readlink -f "$0")")/../.."
-seconds=${1:-5}
-transform=${2:-aes256-gcm16}
-words=${3:-}
-: "${QUORATE_BIN:=$PWD/build/bench/bin}"
-bench=$(find "$(dirname "$QUORATE_BIN")" -name packet_bench -type f -perm -u+x | head -n 1)
-E2E=qpath
-. tests/lib/e2e.sh
-target=192.168.14.10
+baseline=${QUORATE_BASELINE:+$(realpath "$QUORATE_BASELINE")}
+cd "$(dirname "$(readlink -f "$0")")/../.." || exit
+root=$PWD rounds=${1:-10} variants=("${@:2}")
+((${#variants[@]} > 0)) || variants=(wireguard-go cbc gcm cbc-openssl gcm-openssl)
+: "${QUORATE_BIN:=$root/build/bench/bin}" "${TESTS:=tcp small paced wan}" "${DURATION:=3}"
+NETLAB_BIN=$QUORATE_BIN NETLAB_PATIENCE=4
+. deploy/netlab.sh
+. tests/lib/debian_base.sh
+. tests/lib/wan.sh
+target=192.168.14.10 work=$(mktemp -d)
 
-device=q$$ # of the others' tunnels
+fail() { echo "tests/bench/path.sh: $*" >&2; exit 1; }
+use() { variant=${variants[$1]} NETLAB=qpath$$v$1 NETLAB_DIR=$work/$1; }
+trap 'for i in "${!variants[@]}"; do use "$i"; netlab_down; done; rm -rf "$work"' EXIT
 
-ticks() { awk '{ print $14 + $15 }' "/proc/$(cat "$NETLAB_DIR/$1.pid")/stat"; }
-counter() { "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/$1.conf" show crypto ipsec sa json | jq ".counters.$2.count"; }
-wan_packets() { netlab_in "$1" cat "/sys/class/net/wan0/statistics/$2_packets"; }
-# packets PATH: sent by the first site, received by the second
-packets() { if [ "$1" = esp ]; then echo "$(counter gm1 encaps) $(counter gm2 decaps)"; else echo "$(wan_packets gm1 tx) $(wan_packets gm2 rx)"; fi; }
-load() { cut -d' ' -f1 /proc/loadavg; }
+# A veth pair would carry packets of 64 kB. A real WAN carries 1,500 bytes, and the router's network card coalesces them.
+use_wire_size_packets() { # SITE
+    netlab_in "gm$1" ethtool -K wan0 tso off tx-udp-segmentation off gro on > /dev/null &&
+        netlab_in wan ethtool -K "gm$1" tso off tx-udp-segmentation off > /dev/null
+}
 
-# run LABEL PATH IPERF-WORDS...: host 1 to host 2.
-run() {
-    local label=$1 path=$2 json t1 t2 p1 p2 before
-    shift 2
+start_wireguard() { # INDEX
+    local n device tree=$root/build/wireguard-go
+    [ -d "$tree" ] || { debian_unpack "$work/apt" trixie "$(dpkg --print-architecture)" "$tree.$$" wireguard-go && mv -T "$tree.$$" "$tree"; } ||
+        fail "cannot fetch wireguard-go"
+    for n in 1 2; do (umask 077; wg genkey > "$NETLAB_DIR/wg$n") || fail "wg is missing (apt-get install wireguard-tools)"; done
+    for n in 1 2; do
+        device=w$$v$1-$n
+        netlab_start "gm$n" "gm$n" "$tree/usr/bin/wireguard-go" -f "$device"
+        netlab_wait 10 test -S "/var/run/wireguard/$device.sock" || return
+        netlab_in "gm$n" wg set "$device" listen-port 51820 private-key "$NETLAB_DIR/wg$n" \
+            peer "$(wg pubkey < "$NETLAB_DIR/wg$((3 - n))")" endpoint "10.1.$((15 - n)).2:51820" allowed-ips 192.168.0.0/16
+        netlab_in "gm$n" ip link set "$device" mtu 1440 up
+        netlab_in "gm$n" ip route add "192.168.$((15 - n)).0/24" dev "$device"
+    done
+}
+
+start_agents() {
+    local n transform=aes256-sha256 agent=$QUORATE_BIN/gm-agent settings=${DATAPATH:-}
+    [[ $variant != gcm* ]] || transform=aes256-gcm16
+    [[ $variant != *-openssl ]] || settings+=' engine = "openssl";'
+    [[ $variant != *-baseline ]] || agent=${baseline:?QUORATE_BASELINE is not set}
+    netlab_psk > /dev/null
+    netlab_ksd_conf 1 $transform
+    netlab_start ksd1 ks1 "$QUORATE_BIN/ksd" -c "$NETLAB_DIR/ksd1.conf"
+    netlab_wait 20 netlab_api 1 /readyz || return
+    for n in 1 2; do
+        netlab_gm_conf $n 10.1.11.2
+        sed -i "s|backend = \"user\";|& $settings|" "$NETLAB_DIR/gm$n.conf"
+        netlab_start gm$n gm$n "$agent" -c "$NETLAB_DIR/gm$n.conf"
+    done
+    netlab_wait 20 netlab_registered 1 && netlab_wait 20 netlab_registered 2 || return
+    echo "$variant: $("$agent" -c "$NETLAB_DIR/gm1.conf" show crypto eli json | jq -r '.engine // "OpenSSL"')"
+}
+
+start_variant() { # INDEX
+    local host
+    use "$1"
+    [[ $variant == @(wireguard-go|@(cbc|gcm)?(-openssl|-baseline)) ]] || fail "unknown variant $variant"
+    netlab_up 2 1
+    use_wire_size_packets 1 && use_wire_size_packets 2 || return
+    if [ "$variant" = wireguard-go ]; then start_wireguard "$1"; else start_agents; fi || return
+    for host in h1 h2; do # The buffers must hold 50 ms of traffic.
+        netlab_in $host sysctl -qw net.ipv4.tcp_no_metrics_save=1 net.ipv4.tcp_{r,w}mem='4096 131072 33554432'
+    done
+    netlab_wait 10 netlab_in h1 ping -c 1 -W 1 $target || return
+    netlab_in h1 ping -c 1 -W 0.2 -M 'do' -s 1472 $target &> /dev/null || true # The host learns the path MTU.
+}
+
+cpu_ns() { cat "/proc/"{"$(< "$NETLAB_DIR/gm1.pid")","$(< "$NETLAB_DIR/gm2.pid")"}/task/*/schedstat | awk '{ n += $1 } END { printf "%.0f\n", n }'; }
+
+measure() { # TEST ROUND SECONDS IPERF_OPTION...
+    local cpu json
+    rm -f "$NETLAB_DIR"/{iperf,ping}.log
     netlab_start iperf h2 iperf3 -s -1 --forceflush
-    netlab_wait 5 grep -q listening "$NETLAB_DIR/iperf.log"
-    before=$(load)
-    if [ "$path" != plain ]; then t1=$(ticks gm1); t2=$(ticks gm2); read -r p1 p2 <<< "$(packets "$path")"; fi
-    json=$(netlab_in h1 iperf3 -c "$target" -t "$seconds" -J "$@")
+    netlab_wait 5 grep -q listening "$NETLAB_DIR/iperf.log" || return
+    cpu=$(cpu_ns)
+    # With a shorter interval, ping would poll the clock and take CPU time from the variants that answer quickly.
+    netlab_start ping h1 ping -n -i 0.05 -w "$3" $target
+    json=$(netlab_in h1 timeout $(($3 + 30)) iperf3 -c $target -t "$3" -J "${@:4}") || return
+    cpu=$(($(cpu_ns) - cpu))
+    netlab_stop ping INT
     netlab_stop iperf
-    rm -f "$NETLAB_DIR/iperf.log"
-    local out
-    out=$(jq -c --arg l "$label" --arg p "$path" --arg load "$before" '{what: $l, path: $p, load: ($load | tonumber),
-        mbit_s: ((.end.sum_received.bits_per_second // .end.sum.bits_per_second) / 1e6 | round), lost_percent: .end.sum.lost_percent,
-        retransmits: .end.sum_sent.retransmits}' <<< "$json")
-    if [ "$path" != plain ]; then
-        local q1 q2
-        read -r q1 q2 <<< "$(packets "$path")"
-        t1=$(($(ticks gm1) - t1)); t2=$(($(ticks gm2) - t2)); p1=$((q1 - p1)); p2=$((q2 - p2))
-        out=$(jq -c --argjson t1 "$t1" --argjson t2 "$t2" --argjson p1 "$p1" --argjson p2 "$p2" --argjson hz "$(getconf CLK_TCK)" '. + {
-            sent: $p1, received: $p2, cpu_us_out: (if $p1 > 0 then $t1 / $hz * 1e8 / $p1 | round / 100 else null end),
-            cpu_us_in: (if $p2 > 0 then $t2 / $hz * 1e8 / $p2 | round / 100 else null end)}' <<< "$out")
-    fi
-    echo "$out" | tee -a "$NETLAB_DIR/results"
-}
-# UDP: as much as the host can send, so most of it may be lost in front of the first router. With a larger buffer nothing is lost at the
-# other host, which would say more of its place on the processor than of the path.
-all() {
-    run tcp "$1"
-    run tcp-4 "$1" -P 4
-    run udp-1400 "$1" -u -b 0 -l 1400 -w 4M
-    run udp-100 "$1" -u -b 0 -l 100 -w 4M
+    # A unit is a delivered datagram, or 1,400 delivered bytes of TCP. Pings that are still under way at the end are not lost.
+    jq -c --arg variant "$variant" --arg test "$1" --argjson round "$2" --argjson cpu $cpu \
+        --argjson pings "[$(sed -nE 's/.*icmp_seq=([0-9]+) .*time=([0-9.]+).*/[\1,\2]/p' "$NETLAB_DIR/ping.log" | paste -sd,)]" '
+        (.end.sum_received.bytes / (if $test == "small" then 100 else 1400 end)) as $units | ($pings | map(.[1]) | sort) as $rtt |
+        {$variant, $test, $round, mbit_s: (.end.sum_received.bits_per_second / 1e6), kpps: ($units / .end.sum_received.seconds / 1e3),
+         cpu_us: ($cpu / $units / 1e3), ping_ms: $rtt[$rtt | length / 2 | floor], ping_max_ms: $rtt[-1],
+         ping_loss: (100 - 100 * ($pings | length) / ($pings | map(.[0]) | max // 1)), tcp_rtt_ms: ((.end.streams[0].sender.mean_rtt // 0) / 1e3)}' <<< "$json"
 }
 
-wan_of() { echo "10.1.$((12 + $1)).2"; }
-# tunnel NAME: starts it with "start_NAME SITE OTHER SITE", measures it and takes it down.
-tunnel() {
-    local n
-    for n in 1 2; do "start_$1" $n $((3 - n)); done
-    for n in 1 2; do
-        netlab_wait 10 netlab_in gm$n ip link show "$device-$n"
-        "up_$1" $n $((3 - n))
-        ip -n "$(netlab_ns gm$n)" route add "192.168.$((15 - n)).0/24" dev "$device-$n"
+run_rounds() { # TEST
+    local round i options=("$DURATION" -C cubic)
+    case $1 in
+    tcp) ;;
+    small) options=("$DURATION" -u -b 0 -l 100 -w 4M) ;;
+    paced) options+=(--fq-rate 300M) ;;
+    wan) options=($((3 * DURATION)) -C cubic -P 4)
+        # Only the acknowledgements are delayed, which takes little CPU time.
+        for i in "${!variants[@]}"; do use "$i"; wan_delay wan gm2 50 || fail "cannot delay packets"; done ;;
+    *) fail "unknown test $1" ;;
+    esac
+    for ((round = 0; round < rounds; round++)); do
+        for i in $(shuf -e "${!variants[@]}"); do
+            use "$i"
+            measure "$1" $round "${options[@]}" >> "$work/results" || fail "$variant failed in the test $1"
+        done
     done
-    if netlab_wait 20 netlab_in h1 ping -c 1 -W 1 "$target"; then all "$1"; else echo "$1 carries nothing:"; tail -n 5 "$NETLAB_DIR/gm1.log"; fi
-    for n in 1 2; do netlab_stop gm$n; rm -f "$NETLAB_DIR/gm$n.log"; done
 }
-start_wireguard-go() { netlab_start "gm$1" "gm$1" wireguard-go -f "$device-$1"; }
-up_wireguard-go() { # 1440: what fits into the WAN's 1500
-    netlab_wait 10 test -S "/var/run/wireguard/$device-$1.sock"
-    netlab_in "gm$1" wg set "$device-$1" listen-port 51820 private-key "$NETLAB_DIR/wg$1" \
-        peer "$(wg pubkey < "$NETLAB_DIR/wg$2")" endpoint "$(wan_of "$2"):51820" allowed-ips 192.168.0.0/16
-    ip -n "$(netlab_ns "gm$1")" link set "$device-$1" mtu 1440 up
-}
-fingerprint() { openssl x509 -in "$NETLAB_DIR/ovpn$1.crt" -noout -fingerprint -sha256 | cut -d= -f2; }
-start_openvpn() {
-    local role=(--tls-client)
-    [ "$1" = 2 ] || role=(--tls-server --dh none)
-    netlab_start "gm$1" "gm$1" openvpn --dev "$device-$1" --dev-type tun --proto udp --port 1194 --remote "$(wan_of "$2")" \
-        --ifconfig "10.99.0.$1" "10.99.0.$2" --data-ciphers AES-256-GCM --cert "$NETLAB_DIR/ovpn$1.crt" --key "$NETLAB_DIR/ovpn$1.key" \
-        --peer-fingerprint "$(fingerprint "$2")" "${role[@]}"
-}
-up_openvpn() { netlab_wait 10 grep -q 'Initialization Sequence Completed' "$NETLAB_DIR/gm$1.log"; }
 
-netlab_up 2 1
-all plain
-if command -v wireguard-go wg > /dev/null; then
-    for n in 1 2; do (umask 077; wg genkey > "$NETLAB_DIR/wg$n"); done
-    tunnel wireguard-go
-else
-    echo "wireguard-go or wireguard-tools is not installed: left out" >&2
-fi
-if command -v openvpn > /dev/null; then
-    for n in 1 2; do
-        openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj "/CN=$n" \
-            -keyout "$NETLAB_DIR/ovpn$n.key" -out "$NETLAB_DIR/ovpn$n.crt" 2> /dev/null
-    done
-    tunnel openvpn
-else
-    echo "openvpn is not installed: left out" >&2
-fi
-netlab_psk > /dev/null
-netlab_ksd_conf 1 "$transform" 7200 86400
-for n in 1 2; do
-    netlab_gm_conf $n 10.1.11.2
-    sed -i "s|backend = \"user\";|& $words|" "$NETLAB_DIR/gm$n.conf"
+for i in "${!variants[@]}"; do
+    start_variant "$i" || { tail -n 5 "$NETLAB_DIR"/*.log >&2; fail "$variant carries no traffic"; }
 done
-e2e_start_ksd
-check "the key server is ready" e2e_ready
-for n in 1 2; do
-    netlab_start gm$n gm$n "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm$n.conf"
-    check "gm$n is registered" netlab_wait 30 netlab_registered $n
-done
-[ "$failed" = 0 ] || { e2e_end; exit 1; }
-all esp
-if [ -n "$bench" ]; then "$bench" 0.3 2> /dev/null | jq -c 'select(.operation | test("1408")) + {what: .operation, path: "bare cipher"}' | tee -a "$NETLAB_DIR/results"; fi
+[[ $TESTS != *'wan '* ]] || fail "wan must be the last test, because its delay stays"
+for test in $TESTS; do run_rounds "$test"; done
 
-jq -rs 'def of($path): map(select(.path == $path)) | map({(.what): .mbit_s}) | add;
-    def ratio($a; $b): if $b > 0 then $a / $b * 1000 | round / 1000 else "-" end;
-    of("plain") as $plain | of("esp") as $ours |
-    ["what", "path", "Mbit/s", "of plain", "ours is", "cpu us out", "cpu us in", "lost %", "load"],
-    (map(select(.path != "plain" and .path != "bare cipher")) | group_by(.what)[] | sort_by(.path != "esp")[] |
-        [.what, (if .path == "esp" then "gm-agent" else .path end), .mbit_s, ratio(.mbit_s; $plain[.what]), ratio($ours[.what]; .mbit_s),
-        .cpu_us_out, .cpu_us_in, (.lost_percent // 0 | . * 10 | round / 10), .load]),
-    (.[] | select(.path == "bare cipher") | [.what, .path, "-", "-", "-", .ours_ns / 1000, .bare_ns / 1000, "-", "-"]) | @tsv' "$NETLAB_DIR/results" |
-    column -t -s "$(printf '\t')" >&2
-e2e_end > /dev/null
+jq -rs --arg peer "${variants[0]}" '
+    def median: sort | (.[(length - 1) / 2 | floor] + .[length / 2 | floor]) / 2;
+    def short: . * 100 | round / 100;
+    def ratios($peers; f): map(. as $row | (f // 1e9) / ($peers[$row.round] | f // 1e9)) | sort;
+    def spread: "\(median | short) (\(.[length / 4 | floor] | short)-\(.[length * 3 / 4 | floor] | short))";
+    ["test", "variant", "Mbit/s", "kpps", "CPU us", "ping ms", "max ms", "lost %", "TCP RTT ms", "rate ratio (quartiles)", "ping ratio"],
+    (group_by(.test)[] | map(select(.variant == $peer)) as $peers | group_by(.variant)[] |
+        [.[0].test, .[0].variant,
+         (("mbit_s", "kpps", "cpu_us", "ping_ms", "ping_max_ms", "ping_loss", "tcp_rtt_ms") as $key | map(.[$key] // 1e9) | median | short),
+         (ratios($peers; .kpps) | spread), (ratios($peers; .ping_ms) | median | short)]) | @tsv' "$work/results" | column -t -s $'\t'
