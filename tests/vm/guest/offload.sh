@@ -57,7 +57,8 @@ check "the connection is still in cleartext" [ "$(seen wan gm1 'tcp port 7100' c
 cp /tmp/wide.conf "$NETLAB_DIR/ksd1.conf"
 kill -HUP "$(cat "$NETLAB_DIR/ksd1.pid")"
 netlab_wait 10 netlab_in ks1 ksctl rekey G1
-encrypts() { [ "$(seen wan gm1 'ip proto 50' pings 1 2 1)" = 2 ]; }
+# The conversation continues meanwhile, between the routers' addresses.
+encrypts() { [ "$(seen wan gm1 'ip proto 50 and host 192.168.13.10' pings 1 2 1)" = 2 ]; }
 check "the ACL grows" netlab_wait 60 encrypts
 check "the connection survives, with its NAT at both sites" continues protected
 for i in 1 2; do check "site $i sends none of it in cleartext" [ "$(seen wan gm$i 'tcp port 7100' continues protected)" = 0 ]; done
