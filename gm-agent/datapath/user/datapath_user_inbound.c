@@ -80,7 +80,7 @@ static bool deliver(struct user_datapath *dp, size_t count)
         if (packet->verdict == ESP_TO_LAN) {
             coalesce_add(&dp->to_lan, packet->out, packet->len);
         } else if (packet->verdict == ESP_PASS && !addr_is_multicast(&packet->note.dst)) {
-            /* Multicast routes forward the groups' ESP. */
+            /* Multicast routes forward the groups' ESP. Coalescing needs a writable copy. */
             memcpy(packet->out, packet->in.data, packet->in.len);
             coalesce_add(&dp->to_lan, packet->out, packet->in.len);
         }

@@ -251,6 +251,17 @@ static bool inner_allowed(struct esp_path *path, const struct esp_note *outer, c
            (esp_path_protects(path, inner) || policy_may_protect(&path->program, inner));
 }
 
+/* The sender ID in the IV of a counter mode, or else the source address. */
+static struct replay_id sender_of(const struct esp_path *path, const struct esp_sa *sa,
+                                  const struct addr *src, struct bytes esp)
+{
+    struct reader r = reader_over(esp);
+    if (sa == NULL || sa->stamp_key != NULL || path->sid_bits == 0)
+        return replay_id_of(src);
+    read_skip(&r, ESP_HEADER_LEN);
+    return (struct replay_id){0, read_u64(&r) >> (64 - path->sid_bits)};
+}
+
 /* Behind the ICV: is it of this time, and the first of its number? The IV says who sent it and when. */
 static bool is_fresh(struct esp_path *path, const struct esp_sa *sa, struct bytes esp, struct esp_note *note)
 {
@@ -260,16 +271,14 @@ static bool is_fresh(struct esp_path *path, const struct esp_sa *sa, struct byte
     struct esp_path *shared = path->shared;
     if (shared->time.window_ms == 0 && shared->replay.window == 0)
         return true;
-    struct replay_id sender = replay_id_of(&note->src);
+    struct replay_id sender = sender_of(path, sa, &note->src, esp);
     struct esp_stamp stamp = {0};
     if (sa->stamp_key != NULL) {
         stamp = esp_stamp_decode(sa->stamp_key, esp.data + ESP_HEADER_LEN, note->seq);
         sender.high ^= stamp.sender;
     } else if (path->sid_bits != 0) {
-        uint64_t iv = read_u64(&r);
-        stamp.sender = (uint32_t)(iv >> (64 - path->sid_bits));
-        stamp.time_us = iv & (UINT64_MAX >> path->sid_bits);
-        sender = (struct replay_id){0, stamp.sender};
+        stamp.sender = (uint32_t)sender.low;
+        stamp.time_us = read_u64(&r) & (UINT64_MAX >> path->sid_bits);
     }
     note->time = (struct time_reject){
         .wall_ms = path->wall_ms,
@@ -296,12 +305,9 @@ struct replay_id esp_path_sender_of(struct esp_path *path, struct bytes raw)
     struct ip_packet outer;
     if (ip_packet_decode(&outer, raw) != E_OK)
         return (struct replay_id){0};
-    struct reader r = reader_over(bytes_slice(outer.whole, outer.header_len, outer.whole.len));
-    const struct esp_sa *sa = find_sa(path, read_u32(&r));
-    if (sa == NULL || sa->stamp_key != NULL || path->sid_bits == 0)
-        return replay_id_of(&outer.src);
-    read_skip(&r, 4); /* sequence number */
-    return (struct replay_id){0, read_u64(&r) >> (64 - path->sid_bits)};
+    const struct bytes esp = bytes_slice(outer.whole, outer.header_len, outer.whole.len);
+    struct reader r = reader_over(esp);
+    return sender_of(path, find_sa(path, read_u32(&r)), &outer.src, esp);
 }
 
 /* A packet that waits for decryption. */
