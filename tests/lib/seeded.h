@@ -5,10 +5,12 @@
 #include <stdlib.h>
 
 #include "base/compiler.h"
+#include "base/rng.h"
 #include "tests/lib/test.h"
 
 static unsigned long long seeded_seed;
-static uint64_t seeded_state;
+static struct rng_seeded seeded_state;
+static struct rng seeded_rng;
 
 /* Fails the test with a formatted message and the seed. */
 #define seeded_check(condition, format, ...)                                                                 \
@@ -23,29 +25,26 @@ UNUSED static int seeded_setup(void **state)
     const char *text = getenv("QUORATE_TEST_SEED");
     (void)state;
     seeded_seed = text != NULL ? strtoull(text, NULL, 0) : 1;
-    seeded_state = seeded_seed;
+    seeded_rng = rng_seeded_init(&seeded_state, seeded_seed);
     return 0;
 }
 
-/* SplitMix64. */
+UNUSED static void seeded_fill(uint8_t *out, size_t len)
+{
+    assert_ok(rng_fill(&seeded_rng, out, len));
+}
+
 UNUSED static uint64_t seeded_next(void)
 {
-    uint64_t z = seeded_state += 0x9e3779b97f4a7c15u;
-    z = (z ^ z >> 30) * 0xbf58476d1ce4e5b9u;
-    z = (z ^ z >> 27) * 0x94d049bb133111ebu;
-    return z ^ z >> 31;
+    uint64_t value;
+    seeded_fill((uint8_t *)&value, sizeof(value));
+    return value;
 }
 
 /* From 0 to bound - 1. */
 UNUSED static size_t seeded_below(size_t bound)
 {
     return (size_t)(seeded_next() % bound);
-}
-
-UNUSED static void seeded_fill(uint8_t *out, size_t len)
-{
-    for (size_t i = 0; i < len; i++)
-        out[i] = (uint8_t)seeded_next();
 }
 
 #endif
