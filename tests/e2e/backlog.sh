@@ -23,6 +23,11 @@ elif role == 'bulk':
     udp.bind(('', 5001))
     for n in range(1, number + 1):
         udp.sendto(b'%-1200d' % n, address)
+elif role == 'scan':
+    for n in range(1, number + 1):
+        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as connection:
+            connection.bind(('', 6000 + n))
+            connection.sendto(b'%-1200d' % n, address)
 else:
     udp.bind((os.environ.get('PHONE', ''), 0))
     udp.setsockopt(socket.IPPROTO_IP, socket.IP_TOS, number)
@@ -33,7 +38,7 @@ signal() { kill "-$1" "$(cat "$NETLAB_DIR/gm$2.pid")"; }
 is_stopped() { ! grep -qs '^State:.[^T]' "/proc/$(cat "$NETLAB_DIR/gm$1.pid")"/task/*/status; }
 pause() { signal STOP "$1" && netlab_wait 5 is_stopped "$1"; }
 crossed_wan() { [ "$(netlab_in gm2 nft list counter ip seen packets_in | awk '$1 == "packets" { print $2 }')" -ge "$1" ]; }
-send() { # SITE PACKETS bulk COUNT|voice TOS: returns when that many packets wait for the site's agent.
+send() { # SITE PACKETS bulk COUNT|scan COUNT|voice TOS: returns when that many packets wait for the site's agent.
     netlab_in h1 python3 "$NETLAB_DIR/traffic.py" "$3" "$4" && { [ "$1" = 1 ] || netlab_wait 10 crossed_wan "$2"; }
 }
 
@@ -43,16 +48,19 @@ burst() {
     netlab_start received h2 python3 "$NETLAB_DIR/traffic.py" receive $((BULK + 1))
     netlab_wait 10 e2e_log_at_least received ready 1 || return
     netlab_in gm2 nft reset counter ip seen packets_in > /dev/null
-    pause "$1" && send "$1" $BULK bulk $BULK && send "$1" $((BULK + 1)) voice "$2"
+    pause "$1" && send "$1" $BULK "${LOAD:-bulk}" $BULK && send "$1" $((BULK + 1)) voice "$2"
     signal CONT "$1"
     netlab_wait 10 e2e_log_at_least received . $((BULK + 2))
     netlab_stop received
     position=$(grep -v ready "$NETLAB_DIR/received.log" | grep -n voice | cut -d: -f1)
     echo "# the voice packet arrived as number $position"
-    [ -n "$position" ] && [ "$(grep -x '[0-9]*' "$NETLAB_DIR/received.log")" = "$(seq $BULK)" ]
+    # Packets of different connections may overtake each other.
+    [ -n "$position" ] && [ "$(grep -x '[0-9]*' "$NETLAB_DIR/received.log" | if [ "${LOAD:-}" = scan ]; then sort -n; else cat; fi)" = "$(seq $BULK)" ]
 }
 # A new bulk flow may send two packets first, and the receiver coalesces later ones of the same batch with them.
 overtakes() { burst "$@" && ((position <= BATCH)); }
+# A host has 64 flows, however many connections it opens.
+overtakes_scan() { LOAD=scan burst "$@" && ((position <= 2 * 64 + BATCH)); }
 
 restart() { # DATAPATH_SETTINGS
     local n
@@ -71,6 +79,7 @@ netlab_in gm2 nft 'add table ip seen; add counter ip seen packets_in; add chain 
 require "the sites exchange traffic" netlab_wait 30 netlab_in h1 ping -c 1 -W 0.3 192.168.14.10
 netlab_in h1 ip address add 192.168.13.11/32 dev lo
 PHONE=192.168.13.11 check "another host's unmarked voice overtakes the backlog of the sending agent" overtakes 1 0
+PHONE=192.168.13.11 check "and part of a port scan" overtakes_scan 1 0
 check "voice that is marked EF overtakes the backlog of the receiving agent" overtakes 2 $EF
 restart 'threads = 2;'
 check "with worker threads, it does so when sending" overtakes 1 $EF

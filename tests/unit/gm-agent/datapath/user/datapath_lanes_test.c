@@ -1,4 +1,5 @@
 /* The user back end with several threads on the real kernel; also what ThreadSanitizer is to look at. */
+#include "gm-agent/datapath/user/datapath_user_parts.h"
 #include "tests/unit/gm-agent/netns.h"
 
 enum { THREADS = 4, SID_COUNT = 4, FLOWS = 24, ROUNDS = 40, SID_BITS = 8 };
@@ -167,6 +168,25 @@ static void keys_without_sender_ids_are_sent_on_by_one(void **state)
     close_flows(net, flows);
 }
 
+/* Counting them as packets without a key would report a fault that the member does not have. */
+static void the_backlog_of_a_worker_that_stops_sending_counts_as_queue_drops(void **state)
+{
+    static const uint8_t packet[28] = {0x45, 0, 0, 28, [8] = 64, IP_PROTOCOL_UDP, [12] = 192, 168, 13, 10, 192, 168, 14, 10};
+    (void)state;
+    int flows[FLOWS];
+    struct net *net = open_flows(64, flows);
+    struct user_lane *worker = ((struct user_datapath *)net->gm1)->lanes;
+    apply_all(net, 1, true);
+    pthread_mutex_lock(&worker->lock);
+    for (unsigned i = 0; i < 4 * BATCH; i++)
+        user_encrypt_later(worker->dp, (struct bytes){packet, sizeof(packet)}, (struct raw_route){0});
+    pthread_mutex_unlock(&worker->lock);
+    apply_all(net, 0, false);
+    assert_int_equal(counted(net->gm1, DP_QUEUE_DROP_OUT) + counted(net->gm1, DP_ENCAPS), 4 * BATCH);
+    assert_int_equal(counted(net->gm1, DP_NO_KEY), 0);
+    close_flows(net, flows);
+}
+
 /* What came before there was a key lies in no thread's queue: it would reach the hosts late, once for each.
  */
 static void what_came_before_the_first_key_is_gone(void **state)
@@ -212,6 +232,7 @@ int main(void)
         cmocka_unit_test(replay_windows_hold_good_packets_no_less),
         cmocka_unit_test(key_changes_under_traffic_lose_nothing),
         cmocka_unit_test(keys_without_sender_ids_are_sent_on_by_one),
+        cmocka_unit_test(the_backlog_of_a_worker_that_stops_sending_counts_as_queue_drops),
         cmocka_unit_test(what_came_before_the_first_key_is_gone),
         cmocka_unit_test(without_a_key_no_thread_sends),
     };

@@ -178,6 +178,29 @@ static void ipsec_of_the_hosts_passes_where_the_policy_denies_it(void **state)
     side_close(b);
 }
 
+static void a_packet_that_was_queued_for_encryption_never_bypasses(void **state)
+{
+    (void)state;
+    struct group g = group_cbc();
+    g.selectors[2] = g.selectors[0];
+    g.selectors[0].deny = true;
+    g.selectors[0].protocol = IP_PROTOCOL_UDP;
+    g.selectors[0].dst_port = 6000;
+    g.selector_count = 3;
+    struct side *side = side_open(&g, 1);
+    for (uint64_t must_encrypt = 0; must_encrypt <= 1; must_encrypt++) {
+        uint8_t clear[CAP], esp[CAP];
+        size_t len = 0;
+        struct esp_note note;
+        const struct bytes exempt = good_packet(clear, 100);
+        assert_int_equal(side_out(side, exempt, esp, &len, &note), ESP_PASS);
+        assert_int_equal(esp_path_may_bypass(&side->path, exempt, must_encrypt), !must_encrypt);
+        assert_int_equal(counted(side, DP_BYPASS), 1);
+        assert_int_equal(counted(side, DP_NO_POLICY), must_encrypt);
+    }
+    side_close(side);
+}
+
 static void cut_packets_are_dropped(void **state)
 {
     (void)state;
@@ -306,6 +329,7 @@ int main(void)
         cmocka_unit_test(without_a_key_protected_packets_are_dropped_and_counted),
         cmocka_unit_test(every_flipped_bit_of_an_esp_packet_is_noticed),
         cmocka_unit_test(ipsec_of_the_hosts_passes_where_the_policy_denies_it),
+        cmocka_unit_test(a_packet_that_was_queued_for_encryption_never_bypasses),
         cmocka_unit_test(cut_packets_are_dropped),
         cmocka_unit_test(rollover_loses_nothing_while_sides_switch_at_different_times),
         cmocka_unit_test(a_key_that_cannot_be_used_leaves_all_as_it_was),
