@@ -5,11 +5,13 @@
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
+#include <sys/prctl.h>
 #include <syslog.h>
 #include <unistd.h>
 
 #include "base/clock.h"
 #include "base/event.h"
+#include "base/ignore.h"
 #include "base/sandbox.h"
 #include "base/text/rounds.h"
 #include "base/trail/log_send.h"
@@ -299,6 +301,8 @@ static int run(struct gm_config *config, const char *path)
     char why_loop[256];
     struct gm_loop *loop = NULL;
     signal(SIGPIPE, SIG_IGN);
+    /* Queues and thread stacks are mostly unused, and a huge page would lock 2 MB for each touched part. */
+    IGNORE(prctl(PR_SET_THP_DISABLE, 1, 0, 0, 0));
     if (secret_harden_process() != E_OK)
         event(MEMORY_NOT_LOCKED, "mlockall or setting the core dump limit failed");
     struct event_ring *log = open_log(config);

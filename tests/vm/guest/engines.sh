@@ -37,6 +37,7 @@ for transform in "${transforms[@]}"; do
         check "$transform: single packets pass between xfrm and site $site" pings 1 $site
         for size in 57 1300; do check "$transform: so do batches with $size bytes of payload" burst_is_answered $site $size; done
     done
+    check "the queues take no huge pages" grep 'AnonHugePages: *0 kB' "/proc/$(cat "$NETLAB_DIR/gm3.pid")/smaps_rollup"
     for name in gm1 gm2 gm3 ksd1; do netlab_stop $name; done
     rm -rf "$NETLAB_DIR"/gm?.log "$NETLAB_DIR/ks1.data"
 done
