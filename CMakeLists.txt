@@ -1,6 +1,6 @@
 # Quorate: one static library per floor, three binaries, tests. See docs/design/architecture.md for the arrows.
 cmake_minimum_required(VERSION 3.25)
-project(quorate VERSION 0.1.0 LANGUAGES C)
+project(quorate LANGUAGES C) # The version is in base/version.h.
 
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_STANDARD_REQUIRED ON)
@@ -15,9 +15,7 @@ option(QUORATE_FUZZ "Build fuzz targets with libFuzzer (clang)" OFF)
 set(QUORATE_UNITDIR "" CACHE PATH "Where systemd's units are installed; empty: /lib/systemd/system for /usr, else lib/systemd/system below the prefix")
 set(QUORATE_SANITIZE "" CACHE STRING "Sanitizers, comma separated: address,undefined or thread")
 
-add_compile_definitions(
-  _GNU_SOURCE QUORATE_VERSION="${PROJECT_VERSION}"
-  QUORATE_VERSION_OCTETS=${PROJECT_VERSION_MAJOR},${PROJECT_VERSION_MINOR},${PROJECT_VERSION_PATCH})
+add_compile_definitions(_GNU_SOURCE)
 if(CMAKE_SIZEOF_VOID_P EQUAL 4)
     add_compile_definitions(_FILE_OFFSET_BITS=64)
 endif()

@@ -170,7 +170,6 @@ struct cluster_status {
     uint32_t level; /* of the cluster */
     uint32_t level_refused; /* what the last command needed that was refused for its level; 0: none was */
 };
-static const uint8_t build_version[BUILD_VERSION_LEN] = {QUORATE_VERSION_OCTETS};
 
 /* How far a connected server lags. All zeros once it is up to date. */
 struct catch_up {

@@ -1,5 +1,6 @@
 #include <string.h>
 
+#include "base/version.h"
 #include "cluster/node/node.h"
 
 const struct ks_state *cluster_state(const struct cluster *c)
@@ -138,7 +139,7 @@ size_t cluster_peers(const struct cluster *c, struct cluster_peer_status out[KS_
             out[i].sync_ms = cluster_sync_ms(c);
             out[i].connected = true;
             out[i].primary = cluster_is_primary(c);
-            memcpy(out[i].version, build_version, sizeof(build_version));
+            memcpy(out[i].version, (const uint8_t[]){QUORATE_VERSION_OCTETS}, BUILD_VERSION_LEN);
             out[i].went_back = CLUSTER_IS(c, ROLLED_BACK);
             out[i].heard_ms = 0;
             out[i].level = c->levels.build->level;

@@ -8,6 +8,7 @@
 #include "api/view/view_warnings.h"
 #include "base/ignore.h"
 #include "base/text/ip_traffic.h"
+#include "base/version.h"
 
 static json_t *raft_json(const struct api_health *health)
 {

@@ -3,6 +3,7 @@
 
 #include "base/event.h"
 #include "base/ignore.h"
+#include "base/version.h"
 #include "cluster/node/node.h"
 
 enum {
@@ -116,7 +117,8 @@ void cluster_health_send(struct cluster *c, const struct peer *only)
     write_u64(&w, cluster_now_ms(c));
     write_u32(&w, c->levels.build->level);
     write_u32(&w, c->state.level);
-    write_bytes(&w, BYTES_OF(build_version));
+    static const uint8_t version[BUILD_VERSION_LEN] = {QUORATE_VERSION_OCTETS};
+    write_bytes(&w, BYTES_OF(version));
     for (size_t i = 0; i < c->peers.count; i++)
         if (c->peers.list[i].up && (only == NULL || only == &c->peers.list[i]))
             tell(c, &c->peers.list[i], w, writer_bytes(&verdict));

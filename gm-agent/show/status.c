@@ -1,6 +1,7 @@
 /* status.c - answers as text. */
 #include "gm-agent/show/status.h"
 
+#include "base/version.h"
 #include "gm-agent/show/status_acl.h"
 #include "gm-agent/show/status_dataplane.h"
 #include "gm-agent/show/status_eli.h"

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/text/hex.h"
+#include "base/version.h"
 #include "gm-agent/show/status.h"
 #include "gm-agent/show/status_acl.h"
 #include "gm-agent/show/status_dataplane.h"

@@ -7,6 +7,7 @@
 #include "base/text/ikev2_text.h"
 #include "base/text/ip_protocol.h"
 #include "base/text/isakmp_text.h"
+#include "base/version.h"
 #include "gm-agent/show/status_guide.h"
 
 const char *status_addr(const struct addr *addr, char out[ADDR_TEXT_MAX])

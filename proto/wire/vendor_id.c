@@ -1,5 +1,7 @@
 #include "proto/wire/vendor_id.h"
 
+#include "base/version.h"
+
 /* A row: what we send, how much of it must match, and which lengths are seen. */
 static const struct row {
     enum vendor_id id;

@@ -8,6 +8,7 @@
 
 #include "api/http/http_server.h"
 #include "base/text/hex.h"
+#include "base/version.h"
 
 static const struct {
     const char *name;

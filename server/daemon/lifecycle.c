@@ -2,6 +2,7 @@
  * API and the service manager. An action delivers its outcome as another event, at once or from a callback. */
 #include <systemd/sd-daemon.h>
 
+#include "base/version.h"
 #include "server/daemon/server_parts.h"
 
 static const char *operator_hint(const struct server *server)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/view/view.h"
+#include "base/version.h"
 #include "proto/wire/vendor_id.h"
 #include "server/upstream/findings.h"
 #include "storage/group_setting.h"

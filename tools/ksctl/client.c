@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/version.h"
 #include "tools/ksctl/ksctl.h"
 #include "base/file_save.h"
 #include "base/ignore.h"

@@ -3,6 +3,7 @@
 #include <pthread.h>
 #include <sys/stat.h>
 
+#include "base/version.h"
 #include "tests/unit/api/ksctl_run.h"
 
 /* Two key servers: this one, which is primary, and one that has told everything but its version. */
@@ -59,11 +60,22 @@ static void write_golden(const char *path, const struct run *run)
     fclose(file);
 }
 
+/* The golden files give the server the version of the fixture's members, so that a release does not change them. */
+static void use_fixture_version(char *text)
+{
+    static const char current[] = " " QUORATE_VERSION, fixture[] = " 0.1.0";
+    for (char *at = text; (at = strstr(at, current)) != NULL; at += strlen(fixture)) {
+        memmove(at + strlen(fixture), at + strlen(current), strlen(at + strlen(current)) + 1);
+        memcpy(at, fixture, strlen(fixture));
+    }
+}
+
 static void assert_golden(const struct fixture *f, const char *line, const char *name)
 {
     char path[4096];
     snprintf(path, sizeof(path), "%s/tests/unit/api/golden/%s.txt", QUORATE_SOURCE_DIR, name);
     struct run run = ksctl(f, line);
+    use_fixture_version(run.out);
     if (run.code == 0 && getenv("QUORATE_GOLDEN") != NULL)
         write_golden(path, &run);
     char *golden = read_file(path);
@@ -175,7 +187,7 @@ static void a_key_that_waits_for_its_turn_has_its_whole_life(void **state)
 static void a_lone_server_is_shown_as_one(void **state)
 {
     struct run run = ksctl(*state, "show crypto gdoi feature");
-    assert_non_null(strstr(run.out, "Feature Supported\n        10.1.11.2        0.1.0          Yes\n\n    Group Member ID"));
+    assert_non_null(strstr(run.out, "Feature Supported\n        10.1.11.2        " QUORATE_VERSION "          Yes\n\n    Group Member ID"));
     run_close(&run);
     run = ksctl(*state, "show crypto gdoi ks detail");
     assert_non_null(strstr(run.out, "        Local Priority       : 1\n        Local KS Status      : Alive\n"));

@@ -1,6 +1,8 @@
 /* A member's reports, and what it learns by their answers: a lost rekey is found out without another rekey. */
 #include "tests/unit/gm-agent/world.h"
 
+#include "base/version.h"
+
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
 
 /* The group has one more key, and this member does not hear of it. */

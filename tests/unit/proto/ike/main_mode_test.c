@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/version.h"
 #include "proto/wire/notify.h"
 #include "proto/wire/vendor_id.h"
 #include "tests/unit/proto/ike/exchange.h"

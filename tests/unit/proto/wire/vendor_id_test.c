@@ -1,5 +1,6 @@
 #include "tests/lib/test.h"
 
+#include "base/version.h"
 #include "proto/wire/vendor_id.h"
 
 static uint8_t raw[64];

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/http/http_server.h"
+#include "base/version.h"
 #include "server/core/metrics.h"
 #include "server/daemon/loop_meter.h"
 #include "tests/lib/test.h"
