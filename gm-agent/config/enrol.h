@@ -11,8 +11,6 @@
 #include "proto/ike/enrol.h"
 
 enum {
-    ENROL_PORT = 8482, /* where key servers take requests to join, unless --server says more */
-    ENROL_ASK_MAX = 4, /* --server options */
     ENROL_CONFIG_MAX = 4096,
     ENROL_PATH_MAX = 240, /* bytes with NUL */
 };

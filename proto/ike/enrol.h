@@ -31,6 +31,8 @@
 
 enum {
     ENROL_VERSION = 1,
+    ENROL_PORT = 8482, /* The default TCP port. */
+    ENROL_ASK_MAX = 4, /* The number of servers that one enrolment command can name. */
     ENROL_SECRET_LEN = 32,
     ENROL_ID_LEN = 16,
     ENROL_MAC_LEN = 32,

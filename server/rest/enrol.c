@@ -3,6 +3,7 @@
 
 #include "cluster/access/bars.h"
 #include "server/rest/branch_removal.h"
+#include "server/rest/enrol_command.h"
 #include "server/rest/rest.h"
 
 struct enrol_input {
@@ -39,12 +40,18 @@ static json_t *render_token(struct op *op)
 {
     const struct enrol_input *enrol = op->data;
     const struct identity identity = identity_from_addr(&enrol->member);
+    const struct ks_state *state = cluster_state(op->cluster);
+    char command[ENROL_COMMAND_MAX];
     json_t *findings = enrol->readmits ? json_array() : NULL;
     if (findings != NULL) {
-        branch_readmission_findings(cluster_state(op->cluster), &identity, false, false, findings);
+        branch_readmission_findings(state, &identity, false, false, findings);
         json_array_append_new(findings, json_string("it is now a branch that lists only this group"));
     }
-    return json_pack("{s:s, s:o*}", "token", enrol->token, "findings", findings);
+    enrol_command_format(state->nodes, state->node_count, enrol->token, command);
+    json_t *reply =
+        json_pack("{s:s, s:s, s:o*}", "token", enrol->token, "command", command, "findings", findings);
+    secret_wipe(command, sizeof(command));
+    return reply;
 }
 
 static void explain_token(struct op *op, err_t err)

@@ -13,11 +13,11 @@ rejects() { # N MESSAGE ARGUMENTS
 api() { netlab_in wan "${with_hosts[@]}" bash -c "$1 -fsS --noproxy '*' -m 20" | json_test "$2" > /dev/null; }
 is_whole() { api "$1" '.voters == 3 and [.nodes[] | .self or .connected] == [true, true, true]'; }
 
-# enrol_branch BRANCH HOST: runs the printed line with the agent of the build.
+# enrol_branch BRANCH HOST: runs the printed line with the agent of the build. Its last word, --start, needs systemd.
 enrol_branch() {
     local words
     read -ra words < <(printed "$2" 'gm-agent enrol') || return 1
-    netlab_in "gm$1" "${with_hosts[@]}" "$NETLAB_BIN/gm-agent" -c "$dir/gm$1.conf" "${words[@]:1}" || return 1
+    netlab_in "gm$1" "${with_hosts[@]}" "$NETLAB_BIN/gm-agent" -c "$dir/gm$1.conf" "${words[@]:1:${#words[@]}-2}" || return 1
     sed -i "s|/run/quorate/gm-agent.sock|$dir/gm$1.sock|" "$dir/gm$1.conf"
     netlab_start "gm$1" "gm$1" "${with_hosts[@]}" "$NETLAB_BIN/gm-agent" -c "$dir/gm$1.conf"
 }

@@ -5,6 +5,7 @@
 
 #include "base/addr.h"
 #include "tools/ksctl/branch_csv.h"
+#include "tools/ksctl/branch_enrol.h"
 #include "tools/ksctl/branch_wait.h"
 #include "tools/ksctl/input_file.h"
 #include "tools/ksctl/ksctl.h"
@@ -210,6 +211,19 @@ static enum exit_code add(struct ksctl *k, const char *argument)
     return code;
 }
 
+static void print_command(struct ksctl *k, const json_t *response)
+{
+    fprintf(k->out, "%s\n", text_at(response, "command"));
+    print_findings(response);
+}
+
+static enum exit_code enrol_command(struct ksctl *k, const char *address)
+{
+    json_t *response;
+    enum exit_code code = branch_enrol_request(k, k->words[2], address, &response);
+    return finish(k, code, response, print_command);
+}
+
 /* ---- list, show, remove ---- */
 
 static int print_names(FILE *out, const json_t *names)
@@ -284,7 +298,7 @@ static void print_branch(struct ksctl *k, const json_t *branch)
     json_object_foreach(json_object_get(branch, "labels"), key, value)
         fprintf(k->out, "Label         : %s=%s\n", key, json_string_value(value));
     if (strcmp(state, "not-enrolled") == 0 && group != NULL)
-        fprintf(k->out, "Next step     : ksctl enrol token %s %s\n", group, text_at(branch, "identity"));
+        fprintf(k->out, "Next step     : ksctl enrol command %s %s\n", group, text_at(branch, "identity"));
 }
 
 static enum exit_code show(struct ksctl *k, const char *identity)
@@ -368,6 +382,11 @@ const struct command branch_commands[] = {
      "  --dry-run            check without changing anything\n"
      "CSV columns: identity, groups, site, credential, secret, label:KEY.",
      "branch add 10.1.13.2 --group G1 --site Leeds"},
+    {"enrol command GROUP ADDRESS", enrol_command,
+     "Print the command that enrols and starts a branch\n"
+     "ADDRESS is the branch's WAN address. Run the command there, as root. It\n"
+     "contains a new one-time token, which is valid for 24 hours.",
+     "enrol command G1 10.1.13.2"},
     {"branch list", list, "List branches and their state", NULL},
     {"branch list --removed", list_removed, "List removed branches", NULL},
     {"branch list TEXT", list, "Find branches by identity, site or label", "branch list region=north"},

@@ -247,7 +247,7 @@ const struct command cluster_commands[] = {
      "cluster backup /var/backups/quorate.backup"},
     {"enrol token GROUP ADDRESS", enrol_token,
      "Create a one-time enrolment token for a member\n"
-     "The token is valid for 24 hours. Pass it to \"gm-agent enrol\" on the member.",
+     "Prints only the token, for scripts. See also \"enrol command\".",
      "enrol token G1 10.1.13.2"},
     {"enrol list", enrol_list, "List enrolled keys and unused enrolment tokens", NULL},
     {"enrol revoke ADDRESS", enrol_revoke,
