@@ -91,6 +91,7 @@ follow how-to/monitoring 'Set up Prometheus'
 follow how-to/branches 'Add a branch with a token'
 follow how-to/branches 'Add a branch with a token' 's/^gm1#/gm2#/; s/10.1.13/10.1.14/'
 require "the branches reach each other" connected
+follow how-to/monitoring 'Check members'
 
 follow how-to/policy 'Change the ACL' '1!d'
 ACL=$(blocks conf how-to/policy 'Change the ACL') perl -0pi -e 's/\bpolicy = \(.*?\);/$ENV{ACL}/s' "$dir/ks1/groups.conf"
