@@ -12,8 +12,11 @@
 
 /* The records in these tables are IPv4 host routes, for both families. */
 enum {
-    INSTANCE_TABLE = 0x46ffff04, /* The instances for which "close" has failed. */
-    GLOBAL_TABLE = 0x46ffff06,   /* The families whose global setting was 1. */
+    INSTANCE_TABLE = 0x46ffff04,     /* The instances for which "close" has failed. */
+    GLOBAL_TABLE = 0x46ffff06,       /* The families whose global setting was 1. */
+    ENABLED_IPV4_TABLE = 0x46ffff16, /* The interfaces on which an agent has enabled IPv4 forwarding. */
+    ENABLED_IPV6_TABLE = 0x46ffff17, /* Not empty if an agent has enabled IPv6 forwarding. */
+    ACCEPT_RA_TABLE = 0x46ffff18,    /* The interfaces whose accept_ra an agent has changed from 1 to 2. */
     SETTING_PATH_MAX = 96,
 };
 
@@ -28,7 +31,7 @@ static const struct family {
      "net.ipv6.conf.all.forwarding is 0, so IPv6 LAN traffic is not forwarded",
      "net.ipv6.conf.all.forwarding is 0, because gm-agent close failed for an instance"},
 };
-static const struct family *const ipv4 = &families[0];
+static const struct family *const ipv4 = &families[0], *const ipv6 = &families[1];
 
 /* An interface is recorded, by index, only if restoring the global setting would not restore its value. */
 static const struct interface_setting {
@@ -66,14 +69,19 @@ static bool is_on(const char *setting)
     return value != 0 && value != '0';
 }
 
-static err_t set(const char *setting, bool on)
+static err_t set_digit(const char *setting, char digit)
 {
     int fd = open(setting, O_WRONLY | O_CLOEXEC);
     if (fd < 0)
         return access(setting, F_OK) != 0 ? E_NOT_FOUND : E_PERMISSION;
-    err_t err = write(fd, on ? "1\n" : "0\n", 2) == 2 ? E_OK : E_IO;
+    err_t err = write(fd, &digit, 1) == 1 ? E_OK : E_IO;
     close(fd);
     return err;
+}
+
+static err_t set(const char *setting, bool on)
+{
+    return set_digit(setting, on ? '1' : '0');
 }
 
 static const char *path_of(char out[SETTING_PATH_MAX], const struct family *family, const char *interface,
@@ -236,12 +244,17 @@ bool forwarding_restore(const char *config_path)
     return enabled;
 }
 
-static bool protects(const struct datapath_state *state, uint8_t family)
+static bool permits(const struct selector *entries, size_t count, uint8_t family)
 {
-    for (size_t i = 0; i < state->selector_count; i++)
-        if (!state->selectors[i].deny && state->selectors[i].src.addr.family == family)
+    for (size_t i = 0; i < count; i++)
+        if (!entries[i].deny && entries[i].src.addr.family == family)
             return true;
     return false;
+}
+
+static bool protects(const struct datapath_state *state, uint8_t family)
+{
+    return permits(state->selectors, state->selector_count, family);
 }
 
 /* IPv4 forwarding can be enabled for single interfaces. */
@@ -258,6 +271,112 @@ static bool strands_lans(const struct topology *topology, const struct family *f
         used = true;
     }
     return used;
+}
+
+/* A family that the ACL does not mention would be forwarded entirely in cleartext. The last known ACL counts
+ * too, because a key server behind this member needs forwarding before anyone can register. */
+static bool needs_forwarding(const struct datapath_state *state, const struct gm_datapath_config *config,
+                             const struct family *family)
+{
+    return protects(state, family->number) ||
+           permits(state->last_acl, state->last_acl_count, family->number) ||
+           (config->fail_open && state->selector_count == 0 && family == ipv4);
+}
+
+/* Without the record, removing the package would leave the setting behind, so the record comes first. */
+static void change(struct netlink_socket *route, uint32_t table, uint32_t number, const char *setting,
+                   char digit)
+{
+    const struct prefix record = record_of_number(number);
+    if (netlink_table_throw(route, table, &record, true) == E_OK && set_digit(setting, digit) != E_OK)
+        delete_record(route, table, number);
+}
+
+/* Other interfaces and VRFs have no guard of this instance, and keep their setting. */
+static void enable_ipv4(struct netlink_socket *route, const struct topology *topology)
+{
+    char path[SETTING_PATH_MAX];
+    for (size_t i = 0; i < topology->link_count; i++) {
+        const struct topology_link *link = &topology->links[i];
+        const bool is_guarded = link->role == LINK_LAN || link->role == LINK_WAN || link->on_lan ||
+                                link->index == topology->vrf_index;
+        if (is_guarded && is_off(path_of(path, ipv4, link->name, "forwarding")))
+            change(route, ENABLED_IPV4_TABLE, link->index, path, '1');
+    }
+}
+
+/* IPv6 has only a global switch, so an agent in a VRF leaves it alone. A forwarding interface drops the default
+ * route that it learned from router advertisements unless accept_ra is 2. */
+static void enable_ipv6(struct netlink_socket *route, const struct topology *topology)
+{
+    char path[SETTING_PATH_MAX];
+    const bool enables = topology->vrf_known && topology->vrf_index == 0 && strands_lans(topology, ipv6);
+    if (!enables && !netlink_table_leads_by(route, ENABLED_IPV6_TABLE, 0))
+        return;
+    for (size_t i = 0; i < topology->link_count; i++) {
+        const struct topology_link *link = &topology->links[i];
+        const bool listens = link->role == LINK_WAN || (enables && link->role != LINK_LAN &&
+                                                        link->role != LINK_AGENT && !link->loopback);
+        if (listens && get(path_of(path, ipv6, link->name, "accept_ra")) == '1')
+            change(route, ACCEPT_RA_TABLE, link->index, path, '2');
+    }
+    if (enables)
+        change(route, ENABLED_IPV6_TABLE, AF_INET6, ipv6->setting, '1');
+}
+
+/* An instance whose "close" has failed has no guard, and relies on forwarding being off. */
+static void enable(const struct datapath_state *state, const struct gm_datapath_config *config)
+{
+    struct netlink_socket *route = NULL;
+    if (netlink_socket_open(&route, NETLINK_ROUTE, 0) == E_OK && !has_failed_instance(route)) {
+        if (needs_forwarding(state, config, ipv4))
+            enable_ipv4(route, state->topology);
+        if (needs_forwarding(state, config, ipv6))
+            enable_ipv6(route, state->topology);
+    }
+    netlink_socket_close(route);
+}
+
+/* A record is deleted only once its setting is restored, so that a failed attempt can be repeated. */
+static err_t revert_interfaces(struct netlink_socket *route, uint32_t table, const struct family *family,
+                               const char *name, bool value)
+{
+    err_t err = E_OK;
+    if (!netlink_table_leads_by(route, table, 0))
+        return E_OK;
+    DIR *directory = opendir(family->directory);
+    if (directory == NULL)
+        return E_IO;
+    for (const char *link = next_interface(directory); link != NULL && err == E_OK;
+         link = next_interface(directory)) {
+        char path[SETTING_PATH_MAX];
+        uint32_t index;
+        if (find_index(route, link, &index) && delete_record(route, table, index))
+            err = set(path_of(path, family, link, name), value);
+        if (err != E_OK)
+            add_record(route, table, index);
+    }
+    closedir(directory);
+    return err == E_OK ? netlink_table_flush_throws(route, AF_INET, table) : err;
+}
+
+err_t forwarding_revert(bool *changed)
+{
+    struct netlink_socket *route = NULL;
+    err_t err = netlink_socket_open(&route, NETLINK_ROUTE, 0);
+    if (err != E_OK)
+        return err;
+    const bool had_ipv6 = netlink_table_leads_by(route, ENABLED_IPV6_TABLE, 0);
+    *changed = had_ipv6 || netlink_table_leads_by(route, ENABLED_IPV4_TABLE, 0);
+    err = revert_interfaces(route, ENABLED_IPV4_TABLE, ipv4, "forwarding", false);
+    if (err == E_OK && had_ipv6)
+        err = set(ipv6->setting, false);
+    if (err == E_OK) {
+        delete_record(route, ENABLED_IPV6_TABLE, AF_INET6);
+        err = revert_interfaces(route, ACCEPT_RA_TABLE, ipv6, "accept_ra", true);
+    }
+    netlink_socket_close(route);
+    return err;
 }
 
 static const char *lan_fault(const struct topology *topology, const struct family *family)
@@ -317,6 +436,8 @@ static const char *xfrm_fault(const struct topology *topology)
 const char *forwarding_reconcile(const struct datapath_state *state, const struct gm_datapath_config *config)
 {
     const char *why = NULL;
+    if (config->enable_forwarding)
+        enable(state, config);
     for (const struct family *family = families; family < families + ARRAY_LEN(families) && why == NULL;
          family++) {
         if (!protects(state, family->number))

@@ -1,8 +1,10 @@
-/* forwarding.h - IP forwarding, which "gm-agent close" disables if it cannot install the guard.
+/* forwarding.h - IP forwarding, which the agent enables behind the guard (datapath.enable_forwarding), and
+ * "gm-agent close" disables if it cannot install the guard. Nothing is written to sysctl.d, so a host that
+ * boots without the agent does not forward.
  *
- * It records the settings as routes in tables that no rule uses, because its unit may write no files and its
- * configuration may be unreadable. Like the setting, the record belongs to the network namespace and ends with
- * a reboot. An instance is identified by the name of its configuration file. */
+ * Changed settings are recorded as routes in tables that no rule uses, because the unit of "close" may
+ * write no files and its configuration may be unreadable. Like the setting, the record belongs to the network
+ * namespace and ends with a reboot. An instance is identified by the name of its configuration file. */
 #ifndef GM_AGENT_FORWARDING_H
 #define GM_AGENT_FORWARDING_H
 
@@ -13,8 +15,12 @@ err_t forwarding_disable(const char *config_path) MUST_USE;
 /* Deletes this instance's record, and enables what was enabled before unless another instance has one too.
  * Returns true if it has enabled forwarding. */
 bool forwarding_restore(const char *config_path);
-/* Enables forwarding on the TUN device if a LAN forwards. Returns static text if another kernel setting stops
- * the traffic of an address family that the ACL protects, or NULL. */
+/* Undoes what enable_forwarding has changed, for all instances. *changed says whether forwarding was
+ * disabled. After an error, the guard must stay. */
+err_t forwarding_revert(bool *changed) MUST_USE;
+/* Call only while the guard is installed. Applies enable_forwarding, and enables forwarding on the TUN device
+ * if a LAN forwards. Returns static text if another kernel setting stops the traffic of an address family that
+ * the ACL protects, or NULL. */
 const char *forwarding_reconcile(const struct datapath_state *state, const struct gm_datapath_config *config);
 
 #endif

@@ -18,19 +18,16 @@
 #include "base/trail/trail.h"
 #include "base/version.h"
 #include "gm-agent/boot_close.h"
-#include "gm-agent/config/enrol.h"
 #include "gm-agent/config/instance.h"
-#include "gm-agent/datapath/backend_choice.h"
+#include "gm-agent/enrol_command.h"
 #include "gm-agent/forwarding.h"
+#include "gm-agent/host_check.h"
 #include "gm-agent/loop_uv.h"
-#include "gm-agent/router/router.h"
 #include "gm-agent/show/capture.h"
 #include "gm-agent/show/command_line.h"
 #include "gm-agent/show/status.h"
 #include "gm-agent/show/status_socket.h"
 #include "gm-agent/state_file.h"
-#include "gm-agent/upgrade/older_agent.h"
-#include "gm-agent/upgrade/upgrade_notices.h"
 
 enum {
     EXIT_FINE = 0,
@@ -40,7 +37,6 @@ enum {
     EXIT_HANDED_OVER = 75, /* SIGUSR2: the next one may follow at once (RestartForceExitStatus in the unit) */
 };
 
-#define DEFAULT_CONFIG "/etc/quorate/gm-agent.conf"
 #define DEFAULT_SOCKET "/run/quorate/gm-agent.sock"
 #define DEFAULT_SOCKETS "/run/quorate/gm-*.sock"
 
@@ -253,19 +249,24 @@ static int close_branch(const char *config_path)
 }
 
 /* The opposite of the above, and of a stop, which leaves the branch closed. */
-static int open_branch(const char *config_path)
+static int open_branch(const char *config_path, bool stops_forwarding)
 {
     static struct gm_config config;
     struct conf_error error;
     if (gm_config_load(&config, config_path, &error) != E_OK)
         return complain(&error);
     bool runs = config.status_socket[0] != '\0' && status_answered(config.status_socket);
-    err_t err = runs ? E_OK : datapath_sweep(&config.datapath);
+    bool stopped = false;
+    err_t err = !runs && stops_forwarding ? forwarding_revert(&stopped) : E_OK;
+    if (!runs && err == E_OK)
+        err = datapath_sweep(&config.datapath);
     gm_config_close(&config);
     if (runs)
         fprintf(stderr, "gm-agent: cannot open the branch while the agent is running; stop it first\n");
     else if (err != E_OK)
         fprintf(stderr, "gm-agent: cannot remove rules, routes or keys: %s\n", err_text(err));
+    else if (stopped)
+        printf("gm-agent: THE BRANCH IS OPEN, but the IP forwarding that the agent enabled is disabled again\n");
     else
         printf("gm-agent: THE BRANCH IS OPEN: from now on its traffic leaves in cleartext\n");
     return !runs && err == E_OK ? EXIT_FINE : EXIT_RUNTIME;
@@ -326,31 +327,6 @@ static int run(struct gm_config *config, const char *path)
     return keep ? EXIT_HANDED_OVER : EXIT_FINE;
 }
 
-/* What the configuration cannot know. None of it makes the configuration wrong. */
-static void tell_router(struct gm_config *config)
-{
-    static struct router_report report;
-    static struct topology topology;
-    static struct learned learned;
-    struct backend_facts facts;
-    if (config->datapath.automatic && backend_facts_read(&facts, &config->datapath) == E_OK)
-        config->datapath.backend = backend_choose(&facts, NULL).backend;
-    state_file_load(&learned, config); /* Without it, the ACL is unknown. */
-    const bool upgrades = older_agent_find(config, &learned, state_file_is_older(config));
-    router_read_topology(&topology, &config->datapath);
-    router_look(config, &topology, true, &report);
-    router_look_rules(&config->datapath, &topology, learned.acl, learned.acl_count, &report);
-    router_look_nat(&config->datapath, &topology, learned.acl, learned.acl_count, &report);
-    if (config->datapath.backend != GM_BACKEND_NONE)
-        router_look_unlisted(&topology, learned.acl, learned.acl_count, &report);
-    for (size_t i = 0; i < report.count; i++)
-        printf("this router: %s\n", report.lines[i]);
-    if (!report.whole)
-        printf("this router: cannot read the firewall rules; run this check as root\n");
-    if (upgrades)
-        upgrade_notices_print(config, &learned, &topology, stdout);
-}
-
 /* It would find the port taken only after it had taken over the keys in the kernel, and leave them to end within half a minute. */
 static int refuse_second(const char *socket_path)
 {
@@ -370,6 +346,7 @@ static int refuse_conflict(const char *path, const char *other)
 static int load_and_run(const char *path, bool is_instance, bool only_check)
 {
     char other[INSTANCE_PATH_MAX];
+    static struct router_report report;
     static struct gm_config config;
     struct conf_error error;
     if (gm_config_load(&config, path, &error) != E_OK)
@@ -389,7 +366,7 @@ static int load_and_run(const char *path, bool is_instance, bool only_check)
     else
         code = run(&config, path);
     if (only_check)
-        tell_router(&config);
+        host_check_report(&config, &report, stdout);
     gm_config_close(&config);
     return code;
 }
@@ -399,7 +376,7 @@ static int command(const char *config_path, const char *instance, const char *so
 {
     char line[STATUS_COMMAND_MAX];
     struct trail_request traces;
-    const char *config = config_path != NULL ? config_path : DEFAULT_CONFIG;
+    const char *config = config_path != NULL ? config_path : GM_DEFAULT_CONFIG;
     switch (command_line_read(words, (size_t)count, line, &traces)) {
     case COMMAND_LINE_DONE:
         return EXIT_FINE;
@@ -414,7 +391,9 @@ static int command(const char *config_path, const char *instance, const char *so
     case COMMAND_LINE_CLOSE:
         return count == 1 ? close_branch(config) : usage(stderr, EXIT_USAGE);
     case COMMAND_LINE_OPEN:
-        return count == 1 ? open_branch(config) : usage(stderr, EXIT_USAGE);
+        return count == 1 || (count == 2 && strcmp(words[1], "--revert-forwarding") == 0)
+                   ? open_branch(config, count == 2)
+                   : usage(stderr, EXIT_USAGE);
     case COMMAND_LINE_ENROL:
         return enrol_command(config, instance, count, words);
     case COMMAND_LINE_HELP:
@@ -489,5 +468,5 @@ int main(int argc, char **argv)
         return usage(stderr, EXIT_USAGE);
     if (event_add_sink(event_sink_stderr, NULL) != E_OK)
         return EXIT_RUNTIME;
-    return load_and_run(config_path != NULL ? config_path : DEFAULT_CONFIG, instance != NULL, only_check);
+    return load_and_run(config_path != NULL ? config_path : GM_DEFAULT_CONFIG, instance != NULL, only_check);
 }

@@ -70,6 +70,7 @@ struct gm_datapath_config {
     bool openssl_only; /* user: do not use intel-ipsec-mb even if it is installed */
     uint32_t threads; /* user: that share the packets, the loop's own among them */
     uint32_t mtu;     /* bytes; 0: WAN MTU less the ESP overhead */
+    bool enable_forwarding; /* The agent enables IP forwarding once the guard is installed. */
     bool fail_open;   /* before the first registration everything passes in clear; default: nothing does */
     bool revert; /* when all keys have ended, go back to that state; default: the policy stays, all it names
                     is dropped */

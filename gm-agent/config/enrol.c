@@ -5,11 +5,13 @@
 #include <ifaddrs.h>
 #include <net/if.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/conf/saved_word.h"
 #include "base/tcp_ask.h"
+#include "base/text/hex.h"
 #include "gm-agent/config/config_parts.h"
 #include "gm-agent/config/instance.h"
 
@@ -18,23 +20,14 @@ enum {
     ASK_LIMIT_MS = 10000, /* of one question */
     DEVICE_COUNT_MAX = 1024,
 };
-enum { EXIT_OK = 0, EXIT_FAILED = 1 };
-
-struct asked {
-    struct host_port servers[ENROL_ASK_MAX];
-    size_t server_count;
-    struct enrol_token token;
-    struct enrol_site site;
-    const char *config_path;
-    bool force;
-};
+enum { TIMEOUT_S_DEFAULT = 60, TIMEOUT_S_MAX = 3600 };
 
 static void usage(void)
 {
     fprintf(stderr,
             "usage: gm-agent [-c FILE | -i NAME] enrol --server HOST[:PORT] --token TOKEN|- [--vrf NAME]\n"
             "           [--lan INTERFACE]... [--wan INTERFACE] [--backend auto|user|xfrm|none]\n"
-            "           [--protocol gdoi|gikev2] [--force]\n");
+            "           [--protocol gdoi|gikev2] [--force] [--start [--timeout SECONDS]]\n");
 }
 
 static bool complain(const char *what, const char *value)
@@ -46,7 +39,7 @@ static bool complain(const char *what, const char *value)
 /* ---- options ---- */
 
 /* Everybody can read the words of a command in the list of processes. "-": from standard input, where nothing shows it at any time. */
-static bool read_token(struct asked *a, char *shown)
+static bool read_token(struct enrol_job *a, char *shown)
 {
     char line[ENROL_TOKEN_TEXT_MAX + 2];
     bool is_read = strcmp(shown, "-") == 0;
@@ -55,11 +48,10 @@ static bool read_token(struct asked *a, char *shown)
     err_t err = enrol_token_parse(&a->token, bytes_of_text(is_read ? line : shown));
     secret_wipe(line, sizeof(line));
     secret_wipe(shown, strlen(shown));
-    return err == E_OK ||
-           complain("--token: invalid token; copy the whole output of \"ksctl enrol token\"", "");
+    return err == E_OK || complain("--token: invalid token; copy the whole command from the key server", "");
 }
 
-static bool add_server(struct asked *a, const char *text)
+static bool add_server(struct enrol_job *a, const char *text)
 {
     if (a->server_count == ENROL_ASK_MAX)
         return complain("--server: too many key servers", "");
@@ -77,7 +69,16 @@ static bool name_device(char out[GM_DEVICE_MAX], const char *text)
     return true;
 }
 
-static bool take_option(struct asked *a, int option, char *value)
+static bool read_timeout(struct enrol_job *a, const char *text)
+{
+    char *end;
+    const unsigned long seconds = strtoul(text, &end, 10);
+    a->timeout_s = (unsigned)seconds;
+    return (*end == '\0' && seconds >= 1 && seconds <= TIMEOUT_S_MAX) ||
+           complain("--timeout: expected 1 to 3600 seconds", text);
+}
+
+static bool take_option(struct enrol_job *a, int option, char *value)
 {
     switch (option) {
     case 's':
@@ -99,13 +100,18 @@ static bool take_option(struct asked *a, int option, char *value)
         a->site.gikev2 = strcmp(value, "gikev2") == 0;
         return a->site.gikev2 || strcmp(value, "gdoi") == 0 ||
                complain("--protocol: expected gdoi or gikev2", value);
+    case 'S':
+        a->start = true;
+        return true;
+    case 'T':
+        return read_timeout(a, value);
     default:
         a->force = true;
         return true;
     }
 }
 
-static bool read_options(struct asked *a, int count, char **words)
+static bool read_options(struct enrol_job *a, int count, char **words)
 {
     static const struct option options[] = {{"server", required_argument, NULL, 's'},
                                             {"token", required_argument, NULL, 't'},
@@ -115,6 +121,8 @@ static bool read_options(struct asked *a, int count, char **words)
                                             {"backend", required_argument, NULL, 'b'},
                                             {"protocol", required_argument, NULL, 'p'},
                                             {"force", no_argument, NULL, 'f'},
+                                            {"start", no_argument, NULL, 'S'},
+                                            {"timeout", required_argument, NULL, 'T'},
                                             {NULL, 0, NULL, 0}};
     int option;
     optind = 0; /* a new list of words */
@@ -185,7 +193,7 @@ static bool look_at_devices(struct enrol_site *site, const struct ifaddrs *list)
     return true;
 }
 
-static bool look_around(struct asked *a)
+static bool look_around(struct enrol_job *a)
 {
     struct ifaddrs *list = NULL;
     a->site.member = a->token.member;
@@ -208,7 +216,7 @@ static bool look_around(struct asked *a)
 /* ---- the question ---- */
 
 /* One server, with the one request of this run. */
-static err_t ask_one(const struct asked *a, const struct endpoint *at, const struct dh_key *dh,
+static err_t ask_one(const struct enrol_job *a, const struct endpoint *at, const struct dh_key *dh,
                      struct bytes request, struct enrol_grant *grant)
 {
     uint8_t answer[ENROL_ANSWER_MAX];
@@ -226,7 +234,7 @@ static bool may_go_better(err_t err)
     return err == E_TIMEOUT || err == E_IO || err == E_NO_QUORUM || err == E_NOT_PRIMARY || err == E_LIMIT;
 }
 
-static err_t ask_all(const struct asked *a, struct enrol_grant *grant, struct addr *answered)
+static err_t ask_all(const struct enrol_job *a, struct enrol_grant *grant, struct addr *answered)
 {
     struct dh_key *dh = NULL;
     uint8_t request[ENROL_REQUEST_MAX];
@@ -247,8 +255,9 @@ static err_t ask_all(const struct asked *a, struct enrol_grant *grant, struct ad
         }
         if (err == E_OK)
             break;
-        fprintf(stderr, "gm-agent: %s: %s\n", host_port_format(at, text),
-                found.count > 0 ? err_text(err) : found.error);
+        fprintf(stderr, "gm-agent: %s: %s%s\n", host_port_format(at, text),
+                found.count > 0 ? err_text(err) : found.error,
+                err == E_REPLAY ? "; the token has been used, so create a new one on the key server" : "");
         if (!may_go_better(err))
             break;
     }
@@ -289,36 +298,55 @@ static void replace_unusable_names(struct enrol_grant *grant)
     }
 }
 
-static int enrol(struct asked *a)
+bool enrol_job_run(const struct enrol_job *job)
 {
     struct enrol_grant grant = {0};
     struct conf_error error = {0};
     struct addr answered = {0};
-    if (ask_all(a, &grant, &answered) != E_OK)
-        return EXIT_FAILED;
+    if (job->is_enrolled) {
+        printf("Already enrolled with this token. To change a setting, edit %s.\n", job->config_path);
+        return true;
+    }
+    if (ask_all(job, &grant, &answered) != E_OK)
+        return false;
     put_first(&grant, &answered);
     replace_unusable_names(&grant);
-    err_t err = enrol_install(&a->site, &grant, a->config_path, &error);
+    err_t err = enrol_install(&job->site, &grant, job->config_path, &error);
     if (err == E_OK)
-        printf(
-            "Enrolled in group %s; wrote %s and %s. Start the agent: systemctl enable --now gm-agent%s%s\n",
-            grant.group, a->config_path, a->site.psk_path, a->site.instance != NULL ? "@" : "",
-            a->site.instance != NULL ? a->site.instance : "");
+        printf("Enrolled in group %s; wrote %s and %s.\n", grant.group, job->config_path, job->site.psk_path);
     else
-        fprintf(stderr,
-                "gm-agent: %s: %s\n"
-                "The token has been used; create a new one with \"ksctl enrol token\".\n",
+        fprintf(stderr, "gm-agent: %s: %s\nThe token has been used; create a new one on the key server.\n",
                 error.file, error.message);
     enrol_grant_close(&grant);
-    return err == E_OK ? EXIT_OK : EXIT_FAILED;
+    return err == E_OK;
 }
 
-int enrol_command(const char *config_path, const char *instance, int count, char **words)
+static bool identify_token(struct enrol_job *job)
 {
-    struct asked a = {.config_path = config_path, .site.instance = instance, .site.backend = "auto"};
-    int code = EXIT_FAILED;
-    if (read_options(&a, count, words) && look_around(&a))
-        code = enrol(&a);
-    enrol_token_close(&a.token);
-    return code;
+    struct secret key = {0};
+    uint8_t id[ENROL_ID_LEN];
+    const err_t err = enrol_token_key(&job->token, &key, id);
+    secret_close(&key);
+    if (err != E_OK)
+        return complain("--token", err_text(err));
+    hex_text(job->site.token_id, id, sizeof(id));
+    return true;
+}
+
+bool enrol_job_init(struct enrol_job *job, const char *config_path, const char *instance, int count,
+                    char **words)
+{
+    *job = (struct enrol_job){.config_path = config_path,
+                              .timeout_s = TIMEOUT_S_DEFAULT,
+                              .site.instance = instance,
+                              .site.backend = "auto"};
+    if (!read_options(job, count, words) || !identify_token(job))
+        return false;
+    job->is_enrolled = job->start && enrol_is_installed(&job->site, config_path);
+    return job->is_enrolled || look_around(job);
+}
+
+void enrol_job_close(struct enrol_job *job)
+{
+    enrol_token_close(&job->token);
 }

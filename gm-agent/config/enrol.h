@@ -1,9 +1,8 @@
-/* enrol.h - "gm-agent enrol": with a one-time token of a key server, one command makes a machine a member. It
- * asks for a pre-shared key (proto/ike/enrol.h), and writes that and a configuration file. Nothing is asked
- * that could not be used: what the file needs is looked for first, as the token serves once.
+/* enrol.h - exchanges a one-time token for a pre-shared key (proto/ike/enrol.h), and writes the key and a
+ * configuration file. The enrol_job functions print their errors.
  *
- *   enrol.c       the command: options, devices, the question
- *   enrol_file.c  the configuration as text, and both files in place */
+ *   enrol.c       options, interface detection and the request
+ *   enrol_file.c  the configuration text and the two files */
 #ifndef GM_AGENT_CONFIG_ENROL_H
 #define GM_AGENT_CONFIG_ENROL_H
 
@@ -27,11 +26,27 @@ struct enrol_site {
     char lan[GM_LAN_MAX][GM_DEVICE_MAX];
     size_t lan_count;
     char psk_path[ENROL_PATH_MAX];
+    char token_id[2 * ENROL_ID_LEN + 1]; /* Not secret. It identifies the token that produced the file. */
 };
 
-/* "enrol --server ADDRESS --token TOKEN ...": words[0] is "enrol". Returns the exit code; says what is wrong.
- */
-int enrol_command(const char *config_path, const char *instance, int count, char **words);
+struct enrol_job {
+    struct host_port servers[ENROL_ASK_MAX];
+    size_t server_count;
+    struct enrol_token token;
+    struct enrol_site site;
+    const char *config_path;
+    unsigned timeout_s;
+    bool force, start;
+    bool is_enrolled; /* The command is being repeated: this token has already produced the configuration. */
+};
+
+/* Reads the options, where words[0] is "enrol", and detects the interfaces. Call enrol_job_close in any case. */
+bool enrol_job_init(struct enrol_job *job, const char *config_path, const char *instance, int count,
+                    char **words) MUST_USE;
+/* Uses the token and writes the files, unless the job is_enrolled. */
+bool enrol_job_run(const struct enrol_job *job) MUST_USE;
+/* Wipes the token. */
+void enrol_job_close(struct enrol_job *job);
 
 /* The text of gm-agent.conf. E_UNSUPPORTED: the group's identity has no place in the file; E_FULL. */
 err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant *grant,
@@ -40,5 +55,11 @@ err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant 
  * loaded before it takes its place, error says what is wrong with it. */
 err_t enrol_install(const struct enrol_site *site, const struct enrol_grant *grant, const char *config_path,
                     struct conf_error *error) MUST_USE;
+/* Writes, loads and deletes temporary files with a placeholder key, which shows that enrol_install can
+ * succeed. On success the caller closes *out. */
+err_t enrol_rehearse(const struct enrol_site *site, const char *config_path, struct gm_config *out,
+                     struct conf_error *error) MUST_USE;
+/* True if the file was written with the site's token. */
+bool enrol_is_installed(const struct enrol_site *site, const char *config_path);
 
 #endif

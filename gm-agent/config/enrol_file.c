@@ -68,8 +68,9 @@ err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant 
     out[0] = '\0';
     put(out,
         "# Written by \"gm-agent enrol\". See gm-agent.conf(5).\n"
+        "# Token ID: %s\n"
         "group = { name = \"%s\"; identity = ",
-        grant->group);
+        site->token_id, grant->group);
     err_t err = put_identity(out, &grant->identity);
     if (err != E_OK)
         return err;
@@ -86,7 +87,7 @@ err_t enrol_config_text(const struct enrol_site *site, const struct enrol_grant 
         put(out, "wan = \"%s\"; lan = [ ", site->wan);
         for (size_t i = 0; i < site->lan_count; i++)
             put(out, "%s\"%s\"", i > 0 ? ", " : "", site->lan[i]);
-        put(out, " ]; ");
+        put(out, " ]; enable_forwarding = true; ");
     }
     if (site->tun[0] != '\0')
         put(out, "tun = \"%s\"; ", site->tun);
@@ -134,8 +135,44 @@ err_t enrol_install(const struct enrol_site *site, const struct enrol_grant *gra
     if (file_save_beside(config_path, bytes_of_text(text), readers(&id), new_path) != E_OK)
         return fail(error, config_path, strerror(errno));
     err = gm_config_load(&config, new_path, error);
-    if (err != E_OK)
+    if (err != E_OK) {
+        unlink(new_path);
         return err;
+    }
     gm_config_close(&config);
     return file_save_rename(new_path, config_path) == E_OK ? E_OK : fail(error, config_path, strerror(errno));
+}
+
+err_t enrol_rehearse(const struct enrol_site *site, const char *config_path, struct gm_config *out,
+                     struct conf_error *error)
+{
+    char path[FILE_SAVE_PATH_MAX];
+    struct enrol_site trial = *site;
+    struct enrol_grant grant = {.group = "trial", .identity = identity_from_number(1), .server_count = 1};
+    snprintf(path, sizeof(path), "%s.trial", config_path);
+    snprintf(trial.psk_path, sizeof(trial.psk_path), "%s.try", config_path);
+    err_t err = addr_parse(&grant.servers[0], site->member.family == AF_INET ? "192.0.2.1" : "2001:db8::1");
+    if (err == E_OK)
+        err = secret_set(&grant.psk, bytes_of_text(site->token_id));
+    if (err == E_OK)
+        err = enrol_install(&trial, &grant, path, error);
+    if (err == E_OK)
+        err = gm_config_load(out, path, error);
+    enrol_grant_close(&grant);
+    unlink(trial.psk_path);
+    unlink(path);
+    return err;
+}
+
+bool enrol_is_installed(const struct enrol_site *site, const char *config_path)
+{
+    char text[ENROL_CONFIG_MAX];
+    FILE *file = fopen(config_path, "re");
+    if (file == NULL)
+        return false;
+    text[fread(text, 1, sizeof(text) - 1, file)] = '\0';
+    fclose(file);
+    const bool found = strstr(text, site->token_id) != NULL;
+    secret_wipe(text, sizeof(text)); /* A configuration can contain a key. */
+    return found;
 }

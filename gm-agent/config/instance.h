@@ -5,6 +5,8 @@
 
 #include "gm-agent/config/config.h"
 
+#define GM_DEFAULT_CONFIG "/etc/quorate/gm-agent.conf"
+
 enum {
     INSTANCE_NAME_MAX = 33, /* bytes with NUL */
     INSTANCE_PATH_MAX = 256,

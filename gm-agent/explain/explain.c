@@ -439,9 +439,16 @@ bool explain_fails(const struct explain *explain)
     return explain->count != 0 && explain->steps[explain->count - 1].verdict == EXPLAIN_FAILS;
 }
 
+#define FAILS_MARK "FAILS"
+
+bool explain_text_fails(const char *text)
+{
+    return strstr(text, " " FAILS_MARK "  ") != NULL;
+}
+
 size_t explain_text(const struct explain *explain, char *out, size_t cap)
 {
-    static const char *const marks[] = {"ok", "-", "?", "FAILS"};
+    static const char *const marks[] = {"ok", "-", "?", FAILS_MARK};
     size_t len = 0;
     for (size_t i = 0; i < explain->count && len < cap; i++) {
         const struct explain_step *step = &explain->steps[i];

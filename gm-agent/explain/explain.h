@@ -41,6 +41,8 @@ void explain_member(const struct explain_view *view, struct explain *out);
 /* Does the last step fail? */
 bool explain_fails(const struct explain *explain);
 size_t explain_text(const struct explain *explain, char *out, size_t cap);
+/* The same verdict, from the output of explain_text. */
+bool explain_text_fails(const char *text);
 size_t explain_json(const struct explain *explain, char *out, size_t cap);
 
 #endif

@@ -82,10 +82,14 @@ static bool a_lan_forwards(const struct gm_datapath_config *config)
     return false;
 }
 
-/* Switched off for one device. */
 static void look_at_forwarding(const struct gm_datapath_config *config, struct router_report *out)
 {
     char path[96];
+    if (is_zero("/proc/sys/net/ipv4/ip_forward") && !a_lan_forwards(config)) {
+        router_say(out, "net.ipv4.ip_forward is 0, so LAN traffic is not forwarded: set "
+                        "datapath.enable_forwarding = true in gm-agent.conf");
+        return;
+    }
     for (size_t i = 0; i < config->lan_count; i++) {
         snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/forwarding", config->lan[i]);
         if (is_zero(path))
@@ -100,11 +104,7 @@ static void look_at_kernel(const struct gm_config *config, bool tries, struct ro
 {
     struct netlink_socket *xfrm = NULL;
     bool user = config->datapath.backend == GM_BACKEND_USER;
-    if (is_zero("/proc/sys/net/ipv4/ip_forward") && !a_lan_forwards(&config->datapath))
-        router_say(
-            out,
-            "net.ipv4.ip_forward is 0, so LAN traffic is not forwarded: sysctl -w net.ipv4.ip_forward=1");
-    else
+    if (!config->datapath.enable_forwarding)
         look_at_forwarding(&config->datapath, out);
     if (user && access("/dev/net/tun", F_OK) != 0)
         router_say(out, "/dev/net/tun does not exist: modprobe tun");

@@ -59,16 +59,23 @@ static const struct {
      "Removes the rules, routes and keys that the agent left in the kernel.\n"
      "Refused while the agent is running.",
      NULL, COMMAND_LINE_OPEN},
+    {"open --revert-forwarding",
+     "Also disable the forwarding that agents enabled\n"
+     "Undoes datapath.enable_forwarding before the rules are removed.",
+     NULL, COMMAND_LINE_OPEN},
     {"enrol ...",
      "Enrol this host and write its configuration\n"
      "--server HOST[:PORT]     key server (required; up to 4; default port 8482)\n"
-     "--token TOKEN            from \"ksctl enrol token\" (required; - reads stdin)\n"
+     "--token TOKEN            one-time token (required; - reads stdin)\n"
+     "--start                  also start the service and wait for registration\n"
+     "--timeout SECONDS        how long --start waits (default 60)\n"
      "--lan INTERFACE          protected interface (repeatable; default: detect)\n"
      "--wan INTERFACE          uplink interface (default: detect)\n"
      "--vrf NAME               VRF of the interfaces and the key servers\n"
      "--backend BACKEND        auto (default), user, xfrm or none\n"
+     "--protocol PROTOCOL      gdoi (default) or gikev2\n"
      "--force                  overwrite an existing configuration",
-     "enrol --server 10.1.11.2 --token -", COMMAND_LINE_ENROL},
+     "enrol --server 10.1.11.2 --token - --start", COMMAND_LINE_ENROL},
     {"help", "Show an overview of the commands and options", NULL, COMMAND_LINE_HELP},
 };
 

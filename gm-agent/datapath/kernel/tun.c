@@ -119,9 +119,3 @@ bool tun_ipv6_is_on(const char *name)
     snprintf(path, sizeof(path), "/proc/sys/net/ipv6/conf/%s/disable_ipv6", name);
     return access(path, F_OK) == 0 && read_switch(path) == '0';
 }
-
-bool tun_forwarding(uint8_t family)
-{
-    return read_switch(family == AF_INET6 ? "/proc/sys/net/ipv6/conf/all/forwarding"
-                                          : "/proc/sys/net/ipv4/ip_forward") != '0';
-}

@@ -31,7 +31,5 @@ bool tun_filters_reverse_path(void);
 bool tun_ipv6_is_on(const char *name);
 /* True if the interface takes part in IPv4 multicast routing. */
 bool tun_routes_multicast(const char *name);
-/* Does the kernel forward a family at all (AF_INET, AF_INET6)? Without that no packet of a host gets here. */
-bool tun_forwarding(uint8_t family);
 
 #endif

@@ -268,8 +268,6 @@ err_t datapath_user_open(const struct gm_datapath_config *config, const struct t
         user_close(&dp->base);
         return err;
     }
-    if (!tun_forwarding(AF_INET))
-        event(DATAPATH_STATE, "user", "net.ipv4.ip_forward is 0: LAN traffic is not forwarded");
     *out = &dp->base;
     return E_OK;
 }

@@ -85,7 +85,6 @@ struct user_datapath {
     bool ipv6;     /* this kernel has it; else these are -1 */
     int wan_in6, wan_icmp6;
     struct moderation moderation, moderation6; /* Polled instead of wan_in and wan_in6. */
-    bool told_forwarding; /* that IPv6 is not forwarded */
     struct path_mtu mtu;
     bool hears_groups;    /* wan_group does */
     uint32_t unknown_spi; /* that a packet of the group came under; 0: none since somebody asked */

@@ -84,10 +84,6 @@ err_t user_six_check(struct user_datapath *dp, const struct datapath_state *stat
         *why = "the policy protects IPv6, which is disabled or unavailable on this host";
         return E_UNSUPPORTED;
     }
-    if (!dp->told_forwarding && !tun_forwarding(AF_INET6)) {
-        event(DATAPATH_STATE, "user", "net.ipv6.conf.all.forwarding is 0: IPv6 LAN traffic is not forwarded");
-        dp->told_forwarding = true;
-    }
     return E_OK;
 }
 

@@ -261,6 +261,53 @@ static void forwarding_is_disabled_and_restored_per_interface(void **state)
     stop(state);
 }
 
+static void assert_forwarding(const char *ipv4_interfaces, int ipv6, int accept_ra)
+{
+    run("cd /proc/sys/net/ipv4/conf && test \"$(grep -l 1 */forwarding | cut -d/ -f1 | xargs)\" = '%s'",
+        ipv4_interfaces);
+    run("test $(sysctl -n net.ipv6.conf.all.forwarding) = %d", ipv6);
+    run("test $(sysctl -n net.ipv6.conf.wan0.accept_ra) = %d", accept_ra);
+}
+
+static void forwarding_is_enabled_for_protected_families_and_reverted(void **state)
+{
+    struct selector both[2];
+    bool changed = false;
+    start(GM_BACKEND_USER);
+    run("sysctl -qw net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0 net.ipv6.conf.wan0.accept_ra=1");
+    run("ip address add 2001:db8:13::1/64 dev lan0 nodad");
+    config.enable_forwarding = true;
+    wanted = (struct datapath_state){.closed = true};
+    assert_ok(reconciler_apply(reconciler, &wanted).err);
+    assert_forwarding("", 0, 1);
+
+    wanted = (struct datapath_state){.selectors = &acl, .selector_count = 1};
+    assert_ok(forwarding_disable("unguarded.conf"));
+    assert_non_null(reconciler_apply(reconciler, &wanted).obstacle);
+    assert_forwarding("", 0, 1);
+    assert_false(forwarding_restore("unguarded.conf"));
+    assert_null(reconciler_apply(reconciler, &wanted).obstacle);
+    assert_forwarding("gdoi0 lan0 wan0", 0, 1);
+
+    both[0] = both[1] = acl;
+    assert_ok(prefix_parse(&both[1].src, "2001:db8::/32"));
+    both[1].dst = both[1].src;
+    wanted = (struct datapath_state){.selectors = both, .selector_count = 2};
+    assert_true(step(DEADLINE_MS));
+    settle();
+    assert_ok(outcome.err);
+    assert_forwarding("gdoi0 lan0 wan0", 1, 2);
+
+    stop(state);
+    assert_ok(forwarding_revert(&changed));
+    assert_true(changed);
+    assert_forwarding("", 0, 1);
+    run("sysctl -qw net.ipv4.conf.lan0.forwarding=1");
+    assert_ok(forwarding_revert(&changed));
+    assert_false(changed);
+    assert_forwarding("lan0", 0, 1);
+}
+
 static void settings_that_stop_protected_traffic_are_repaired_or_reported(void **state)
 {
     start(GM_BACKEND_USER);
@@ -333,6 +380,7 @@ int main(void)
         cmocka_unit_test_teardown(sender_ids_end_with_their_backend, stop),
         cmocka_unit_test_teardown(forwarding_returns_when_every_instance_is_closed, stop),
         cmocka_unit_test_teardown(forwarding_is_disabled_and_restored_per_interface, stop),
+        cmocka_unit_test_teardown(forwarding_is_enabled_for_protected_families_and_reverted, stop),
         cmocka_unit_test_teardown(settings_that_stop_protected_traffic_are_repaired_or_reported, stop),
         cmocka_unit_test_teardown(close_trusts_no_saved_ruleset, stop),
         cmocka_unit_test(failures_and_route_churn_are_throttled),

@@ -1,0 +1,191 @@
+#include "gm-agent/enrol_command.h"
+
+#include <fcntl.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <systemd/sd-daemon.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "gm-agent/config/enrol.h"
+#include "gm-agent/config/instance.h"
+#include "gm-agent/explain/explain.h"
+#include "gm-agent/host_check.h"
+#include "gm-agent/show/status_socket.h"
+
+enum { UNIT_NAME_MAX = sizeof("gm-agent@") + INSTANCE_NAME_MAX, POLL_US = 200000 };
+
+/* Returns true if the command succeeds. Its errors go to the terminal. */
+static bool systemctl(const char *verb, const char *unit)
+{
+    char program[] = "systemctl", quiet[] = "--quiet", action[sizeof("restart")], name[UNIT_NAME_MAX];
+    char *const arguments[] = {program, quiet, action, name, NULL};
+    posix_spawn_file_actions_t files;
+    pid_t child = 0;
+    int status = 0;
+    snprintf(action, sizeof(action), "%s", verb);
+    snprintf(name, sizeof(name), "%s", unit);
+    fflush(stdout);
+    if (posix_spawn_file_actions_init(&files) != 0)
+        return false;
+    const bool started =
+        posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0) == 0 &&
+        posix_spawnp(&child, program, &files, NULL, arguments, environ) == 0;
+    posix_spawn_file_actions_destroy(&files);
+    return started && waitpid(child, &status, 0) == child && status == 0;
+}
+
+static bool is_read_by_unit(const struct enrol_job *job)
+{
+    char path[INSTANCE_PATH_MAX] = GM_DEFAULT_CONFIG;
+    return (job->site.instance == NULL || instance_config_path(job->site.instance, path)) &&
+           strcmp(path, job->config_path) == 0;
+}
+
+static const char *service_obstacle(const struct enrol_job *job, const char *unit)
+{
+    if (geteuid() != 0)
+        return "--start must be run as root";
+    if (sd_booted() <= 0)
+        return "--start requires systemd; omit the option and start gm-agent yourself";
+    if (!is_read_by_unit(job))
+        return "the service does not read the file given with -c; omit either -c or --start";
+    if (!systemctl("cat", unit))
+        return "the service is not installed; install the quorate-gm-agent package, or omit --start";
+    return NULL;
+}
+
+/* A token works only once, so whatever can be known in advance is checked first. */
+static bool check_host(const struct enrol_job *job, const char *unit)
+{
+    static struct gm_config config;
+    struct conf_error error = {0};
+    const char *why = job->start ? service_obstacle(job, unit) : NULL;
+    if (why == NULL && !job->is_enrolled) {
+        if (enrol_rehearse(&job->site, job->config_path, &config, &error) != E_OK) {
+            fprintf(stderr, "gm-agent: cannot create %s: %s\nThe token has not been used.\n",
+                    job->config_path, error.message);
+            return false;
+        }
+        why = job->start ? host_check_obstacle(&config) : NULL;
+        gm_config_close(&config);
+    }
+    if (why != NULL)
+        fprintf(stderr, "gm-agent: %s\n%s", why, job->is_enrolled ? "" : "The token has not been used.\n");
+    return why == NULL;
+}
+
+static void print_remaining_steps(const struct enrol_job *job, const char *unit, struct gm_config *config)
+{
+    static struct router_report report;
+    const bool runs = status_answered(config->status_socket);
+    host_check_report(config, &report, NULL);
+    puts("Remaining steps:");
+    for (size_t i = 0; i < report.count; i++)
+        printf("  - %s\n", report.lines[i]);
+    if (runs && is_read_by_unit(job) && sd_booted() > 0)
+        printf("  - Restart the agent: systemctl restart %s\n", unit);
+    else if (runs)
+        puts("  - Restart the agent");
+    else if (is_read_by_unit(job) && sd_booted() > 0)
+        printf("  - Start the agent: systemctl enable --now %s\n", unit);
+    else
+        printf("  - Start the agent, now and at every boot: gm-agent -c %s\n", job->config_path);
+    if (config->datapath.enable_forwarding)
+        puts("The agent enables IP forwarding once its fail-close rules are in place.");
+}
+
+/* Returns the answer, which the caller frees, or NULL. */
+static char *query(const char *socket_path, const char *command)
+{
+    char *text = NULL;
+    size_t len = 0;
+    FILE *out = open_memstream(&text, &len);
+    if (out == NULL)
+        return NULL;
+    const err_t err = status_ask(socket_path, command, out);
+    if (fclose(out) == 0 && err == E_OK && len != 0)
+        return text;
+    free(text);
+    return NULL;
+}
+
+/* "Incomplete" means that the agent has registered and its data path has failed, which "explain" reports. */
+static bool wait_for_registration(const char *socket_path, unsigned timeout_s)
+{
+    const uint64_t deadline_ms = clock_mono_ms(&clock_system) + (1000 * (uint64_t)timeout_s);
+    bool registered = false;
+    while (!registered && clock_mono_ms(&clock_system) < deadline_ms) {
+        usleep(POLL_US);
+        char *status = query(socket_path, "show crypto gdoi");
+        registered = status != NULL &&
+                     (strstr(status, ": Registered\n") != NULL || strstr(status, ": Incomplete\n") != NULL);
+        free(status);
+    }
+    return registered;
+}
+
+/* "restart" also starts a stopped agent, and makes a running one read its new key without losing traffic. */
+static bool start(const struct enrol_job *job, const char *unit, struct gm_config *config)
+{
+    static struct router_report report;
+    host_check_report(config, &report, NULL);
+    for (size_t i = 0; i < report.count; i++)
+        printf("Warning: %s\n", report.lines[i]);
+    if (!systemctl("enable", unit) || !systemctl("restart", unit)) {
+        fprintf(stderr, "gm-agent: cannot start the service; see journalctl -u %s\n", unit);
+        return false;
+    }
+    printf("Enabled and started %s. Waiting up to %u s for registration.\n\n", unit, job->timeout_s);
+    fflush(stdout);
+    const bool registered = wait_for_registration(config->status_socket, job->timeout_s);
+    char *verdict = query(config->status_socket, "explain");
+    const bool passes = registered && verdict != NULL && !explain_text_fails(verdict);
+    if (verdict != NULL)
+        printf("%s\n", verdict);
+    fflush(stdout);
+    if (passes)
+        puts("The branch is registered, and no check failed.");
+    else if (verdict == NULL)
+        fprintf(stderr, "gm-agent: the agent does not respond; see journalctl -u %s\n", unit);
+    else if (registered)
+        fputs("gm-agent: the branch is registered, but a check failed\n", stderr);
+    else
+        fprintf(stderr, "gm-agent: not registered after %u s; the agent keeps trying\n", job->timeout_s);
+    free(verdict);
+    return passes;
+}
+
+static bool finish(const struct enrol_job *job, const char *unit)
+{
+    static struct gm_config config;
+    struct conf_error error;
+    bool done = gm_config_load(&config, job->config_path, &error) == E_OK;
+    if (done) {
+        if (job->start)
+            done = start(job, unit, &config);
+        else
+            print_remaining_steps(job, unit, &config);
+        gm_config_close(&config);
+    } else {
+        fprintf(stderr, "%s:%u: %s\n", error.file, error.line, error.message);
+    }
+    if (!done && job->start)
+        fputs("The enrolment is saved. Correct the cause, then repeat the same command.\n", stderr);
+    return done;
+}
+
+int enrol_command(const char *config_path, const char *instance, int count, char **words)
+{
+    struct enrol_job job;
+    char unit[UNIT_NAME_MAX];
+    snprintf(unit, sizeof(unit), "gm-agent%s%s", instance != NULL ? "@" : "",
+             instance != NULL ? instance : "");
+    const bool enrolled = enrol_job_init(&job, config_path, instance, count, words) &&
+                          check_host(&job, unit) && enrol_job_run(&job);
+    enrol_job_close(&job);
+    return enrolled && finish(&job, unit) ? EXIT_SUCCESS : EXIT_FAILURE;
+}
