@@ -25,7 +25,14 @@ check "a token for an address of another machine is not used here" refused "$oth
 check "and it says so" says 'not configured on this host'
 check "a token with another secret is refused" refused "${token/qe1.????/qe1.0000}"
 check "and it says so" says 'authentication failed'
+check "options that give no valid configuration are refused" refused "$token" --wan wan0 --lan wan0
+check "before the token is used" says 'The token has not been used'
+conf=$NETLAB_DIR/missing/gm1.conf check "so is a file that cannot be written" refused "$token"
+check "and --start with a file that no service reads" refused "$token" --start
+check "none of these leaves a file" [ -z "$(find "$NETLAB_DIR" -name 'gm1.conf*')" ]
+netlab_in gm1 sysctl -qw net.ipv4.ip_forward=0 # as on a new Debian system
 check "one command" enrol "$token" --wan wan0 --lan lan0
+check "it lists the remaining step" grep -q -- "- Start the agent.*gm-agent -c $conf$" "$NETLAB_DIR/enrol.log"
 check "the files are private" [ "$(stat -c %a "$conf" "$conf.psk" | tr -d '\n' | tr -d 640)" = "" ]
 check "a file that is there is not overwritten" refused "$token"
 check "the token serves once" refused "$token" --force
@@ -65,4 +72,35 @@ netlab_in ks1 curl -sf -o /dev/null -X PATCH -H 'Content-Type: application/json'
     http://127.0.0.1:8480/v1/policy/groups/G1
 check "access has not ended while a renumbered group has valid keys" \
     removed 10.1.14.2 '(.access_ended | not) and [.evictions[].state] == ["expiring"] and .access_ends == .evictions[0].ends'
+
+# An import that also writes the enrolment commands.
+cd "$NETLAB_DIR" || exit 1
+printf '%s\n' identity,groups,site '10.2.0.1,G1,"=1+1;=2+2"' 10.2.0.2,G1,007 '10.2.0.3,G1,"Köln, ""Nord"""' 10.2.9.9,G1,removed \
+    shop.example.net,G1,certificate > branches.csv
+for n in {1..20}; do echo "10.2.1.$n,G1,Depot"; done >> branches.csv
+netlab_ksctl 1 branch add 10.2.9.9 --group G1 > /dev/null
+netlab_ksctl 1 branch remove 10.2.9.9 > /dev/null
+import=(branch add --csv branches.csv --enrol-commands commands.csv)
+imports() { netlab_ksctl 1 "${import[@]}" "$@" >> import.log 2>&1; }
+does_not() { ! "$@"; }
+rows() { python3 -c 'import csv, json; print(json.dumps(list(csv.DictReader(open("commands.csv", encoding="utf-8-sig")))))' | json_test "$1" > /dev/null; }
+fills_the_disk() { (trap '' XFSZ && ulimit -f 1 && netlab_ksctl 1 "${import[@]}" 2>&1) | grep 'repeat the command with --append'; }
+check "a dry run succeeds" imports --dry-run
+check "and leaves no file" test ! -e commands.csv
+check "a full disk stops the import's commands" fills_the_disk
+check "and leaves complete rows" rows 'length >= 3 and length < 23 and all(.command | endswith(" --start"))'
+cp commands.csv first.csv
+check "the file is not overwritten" does_not imports
+check "or changed" cmp commands.csv first.csv
+check "--append completes it" imports --append
+check "and keeps the earlier rows" cmp -n "$(stat -c %s first.csv)" commands.csv first.csv
+check "each branch that awaits enrolment has one row" rows 'length == 23 and (map(.identity) | unique | length == 23 and all(startswith("10.2.")))'
+check "text stays text" rows '[.[:3][].site] == ["\u0027=1+1;\u0027=2+2", "\u0027007", "Köln, \"Nord\""]'
+check "only the owner can read it" [ "$(stat -c %a commands.csv)" = 600 ]
+check "the removed branch stays removed" grep -q '^10.2.9.9 ' <(netlab_ksctl 1 branch list --removed)
+netlab_in gm2 ip address add 10.2.0.1/32 dev wan0
+first_token=$(grep -om 1 'qe1[0-9a-f.]*' commands.csv)
+check "a token from before the interruption works" \
+    netlab_in gm2 "$NETLAB_BIN/gm-agent" -c "$PWD/imported.conf" enrol --server 10.1.11.2 --token "$first_token"
+cd "$root" || exit 1
 e2e_end

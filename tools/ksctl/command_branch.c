@@ -46,8 +46,8 @@ static enum exit_code finish(struct ksctl *k, enum exit_code code, json_t *respo
 
 struct add_options {
     json_t *fields; /* of the branch, or the defaults for a table */
-    const char *csv;
-    bool replace, readmit, dry_run;
+    const char *csv, *commands;
+    bool replace, readmit, dry_run, append;
 };
 
 /* As with psk.secret_file, the key is the file without its final line break. */
@@ -85,6 +85,12 @@ static bool read_option(struct add_options *out, int option, char *value)
     case 'f':
         out->csv = value;
         return true;
+    case 'e':
+        out->commands = value;
+        return true;
+    case 'p':
+        out->append = true;
+        return true;
     default:
         out->replace |= option == 'r';
         out->dry_run |= option == 'n';
@@ -100,7 +106,8 @@ static bool read_options(struct ksctl *k, struct add_options *out)
         {"credential", required_argument, NULL, 'c'}, {"secret-file", required_argument, NULL, 'k'},
         {"label", required_argument, NULL, 'l'},      {"csv", required_argument, NULL, 'f'},
         {"replace", no_argument, NULL, 'r'},          {"readmit", no_argument, NULL, 'a'},
-        {"dry-run", no_argument, NULL, 'n'},          {0}};
+        {"dry-run", no_argument, NULL, 'n'},          {"enrol-commands", required_argument, NULL, 'e'},
+        {"append", no_argument, NULL, 'p'},           {0}};
     optind = opterr = 0;
     for (int option;
          (option = getopt_long((int)k->word_count - 1, k->words + 1, "-", options, NULL)) != -1;) {
@@ -114,6 +121,10 @@ static bool read_options(struct ksctl *k, struct add_options *out)
     }
     if (is_there(out->fields, "identity") == (out->csv != NULL)) {
         fprintf(stderr, "ksctl: expected either an identity or --csv FILE; see 'ksctl branch add --help'\n");
+        return false;
+    }
+    if (out->append && out->commands == NULL) {
+        fprintf(stderr, "ksctl: --append requires --enrol-commands FILE\n");
         return false;
     }
     if (out->csv == NULL && k->group == NULL && !is_there(out->fields, "groups")) {
@@ -169,8 +180,29 @@ static void explain_rows(const json_t *problem, const struct branch_table *table
     fprintf(stderr, "ksctl: no branches were added\n");
 }
 
+/* The import is reported first, because it stands even if a token cannot be created. */
+static enum exit_code issue_commands(struct ksctl *k, struct command_file *file, const json_t *branches,
+                                     json_t *result)
+{
+    if (!k->json)
+        print_result(k, result);
+    fflush(k->out);
+    const enum exit_code code = command_file_fill(file, k, branches);
+    json_object_set_new(result, "commands_written", json_integer((json_int_t)file->written));
+    if (k->json)
+        print_json(k, result);
+    else if (file->written != 0)
+        fprintf(k->out, "Wrote %zu enrolment command%s to %s, valid for 24 hours\n", file->written,
+                file->written == 1 ? "" : "s", file->path);
+    else if (code == EXIT_DONE)
+        fputs("No further branch awaits an enrolment command\n", k->out);
+    json_decref(result);
+    return code;
+}
+
+/* file is NULL unless enrolment commands are to be written. */
 static enum exit_code submit(struct ksctl *k, const struct add_options *options,
-                             const struct branch_table *table)
+                             const struct branch_table *table, struct command_file *file)
 {
     char query[64];
     size_t i;
@@ -191,6 +223,8 @@ static enum exit_code submit(struct ksctl *k, const struct add_options *options,
     json_decref(body);
     if (code == EXIT_REFUSED)
         explain_rows(response, table, options->csv);
+    if (code == EXIT_DONE && file != NULL && !options->dry_run)
+        return issue_commands(k, file, table->branches, response);
     return finish(k, code, response, print_result);
 }
 
@@ -204,7 +238,12 @@ static enum exit_code add(struct ksctl *k, const char *argument)
         table.branches = json_pack("[{}]");
     else if (valid)
         valid = read_table(&table, options.csv);
-    enum exit_code code = valid ? submit(k, &options, &table) : EXIT_USAGE;
+    struct command_file file = {.fd = -1};
+    if (valid && options.commands != NULL)
+        valid = command_file_open(&file, options.commands, options.append);
+    enum exit_code code =
+        valid ? submit(k, &options, &table, options.commands != NULL ? &file : NULL) : EXIT_USAGE;
+    command_file_close(&file);
     json_decref(table.branches);
     json_decref(table.rows);
     json_decref(options.fields);
@@ -379,6 +418,8 @@ const struct command branch_commands[] = {
      "  --secret-file FILE   the branch's own pre-shared key\n"
      "  --replace            overwrite branches that have other settings\n"
      "  --readmit            with --csv, also add branches that were removed\n"
+     "  --enrol-commands FILE  save each branch's enrolment command in a new CSV file\n"
+     "  --append             complete that file after an interruption\n"
      "  --dry-run            check without changing anything\n"
      "CSV columns: identity, groups, site, credential, secret, label:KEY.",
      "branch add 10.1.13.2 --group G1 --site Leeds"},
