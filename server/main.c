@@ -255,7 +255,7 @@ static int serve_alone(struct arguments *arguments, struct ksd_config *config, e
 {
     int fd;
     if (data_lock(config->data_dir, &fd) != E_OK) {
-        fprintf(stderr, "%sksd: %s: the data directory is in use by another ksd (see systemctl status ksd)\n",
+        fprintf(stderr, "%sksd: %s: the data directory is in use by another ksd; stop that one first\n",
                 event_priority(LOG_ERR), config->data_dir);
         config_free(config);
         return EXIT_RUNTIME;

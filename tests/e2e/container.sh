@@ -26,10 +26,17 @@ check "a mistyped branch address is rejected" rejects 1 "--branch requires" "up 
 check "rejected commands leave nothing behind" test ! -e "$dir/d1/etc"
 
 require "guide: start on one host" guide 1 "Start on one host"
+[ -n "${QUORATE_PREBUILT:-}" ] || check "the build shows its progress" grep -q 'Compiling: [1-9]0%' "$dir/out1.log"
 curl=$(printed 1 curl)
 for port in 8443 8444 8445; do check "the printed curl line works on port $port" netlab_wait 5 is_whole "${curl/:8443/:$port}"; done
 enrol_branches 1 1
 for port in 849 850; do check "the branch knows the server on port $port" grep -q "\"10.1.11.2:$port\"" "$dir/gm2.conf"; done
+check "ksd names the command that replaces --recover" run_on 1 "! ksd --recover 2> said && grep -F 'container/quorate recover' said"
+printf '%s\n' identity,groups,site 10.1.15.2,G1,Leeds > "$clone/branches.csv"
+check "guide: enrol many branches" guide 1 "Enrol many branches"
+check "the file is private" [ "$(stat -c %a "$clone/commands.csv")" = 600 ]
+check "and has the same command as the script prints" \
+    grep -q '"gm-agent enrol --server 10.1.11.2\(:848[46]\)\? --server .* --token qe1.* --start"' "$clone/commands.csv"
 
 size() { on 1 docker image inspect -f '{{.Size}}' "$1"; }
 as() { on 1 docker exec -u "$1" quorate-ks1 "${@:2}" > /dev/null 2>&1; }

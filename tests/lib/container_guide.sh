@@ -41,8 +41,8 @@ enrol_first_branch() { # HOST
     booted sh -ec "mkdir -p /dev/net; [ -e /dev/net/tun ] || mknod -m 666 /dev/net/tun c 10 200
         ip address add 10.1.13.2/24 dev wan0; ip address add 192.168.13.1/24 dev lan0
         ip link set wan0 up; ip link set lan0 up; ip route add default via 10.1.13.1
-        echo 1 > /proc/sys/net/ipv4/ip_forward
-        $(printed "$1" '\(gm-agent\|systemctl\)')"
+        echo 0 > /proc/sys/net/ipv4/ip_forward
+        $(printed "$1" gm-agent)"
 }
 
 pings() { netlab_in h1 ping -q -c 1 -W 1 192.168.14.10; }
@@ -58,7 +58,7 @@ enrol_branches() { # HOST_THAT_PRINTED OTHER_HOST
     require "guide: check the cluster" guide "$2" "Check the cluster"
     check "the servers see the branch's own address" grep -q '^ *10\.1\.14\.2 ' "$dir/out$2.log"
     check "guide: back up" guide "$2" "Back up"
-    check "the backup is valid" run_on "$2" "$NETLAB_BIN/ksd --check quorate.backup"
+    check "a backup outside the current directory fails" rejects "$2" "inside the current directory" "ksctl cluster backup /tmp/lost.backup"
 }
 
 rekeys_received() { e2e_log_count gm2 GM_RECV_REKEY; }

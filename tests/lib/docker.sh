@@ -19,7 +19,7 @@ with_hosts=(sh -c 'mount --bind "$0" /etc/hosts && exec "$@"' "$dir/hosts")
 
 on() { # N COMMAND...
     nsenter -t "$(cat "$dir/docker$1.pid")" -n -m env -C "$clone" "HOME=$dir" "DOCKER_HOST=unix://$dir/d$1/sock" \
-        "QUORATE_DIR=$dir/d$1/etc" "${@:2}"
+        "QUORATE_DIR=$dir/d$1/etc" "QUORATE_BIN_DIR=$dir/d$1/bin" "PATH=$dir/d$1/bin:$PATH" "${@:2}"
 }
 
 docker_start() { # N

@@ -129,7 +129,7 @@ static void ask_server(struct asked *a)
     const json_t *out = node_out(a->facts->cluster);
     if (a->facts->health == NULL)
         say(a, step, "fails",
-            "run journalctl -u ksd on the key server; members fail over to the other key servers",
+            "read the key server's log (ksctl show events); members fail over to the other key servers",
             "ksd is not responding");
     else if (!true_at(a->facts->health, "ready"))
         say(a, step, "fails", "run ksctl cluster status; other key servers may still accept registrations",
