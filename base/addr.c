@@ -191,7 +191,7 @@ bool prefix_has(const struct prefix *prefix, const struct addr *addr)
 {
     if (addr_len(addr) == 0 || prefix->addr.family != addr->family)
         return false;
-    for (size_t i = 0; i < addr_len(addr); i++) {
+    for (size_t i = 0; i < addr_len(addr) && i * 8 < prefix->bits; i++) {
         if (((addr->bytes[i] ^ prefix->addr.bytes[i]) & mask_byte(prefix->bits, i)) != 0)
             return false;
     }

@@ -258,6 +258,8 @@ curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json
 - `dry_run=true` reports the changes without applying them. The history names the authenticated user; `author` is an unverified
   note, kept in the audit log and, for local users, in the history. `act` is an ID of
   32 random hexadecimal digits; requests with the same ID are applied only once.
+- `previewed=N`, where N is the `revision` of a dry run, returns 409 (`newer-revision`) if the policy has changed since. The change then has
+  the effect that the dry run reported, or none. Unlike `If-Match`, it does not affect how the body is merged.
 
 | Response field | Meaning |
 |---|---|
@@ -265,9 +267,23 @@ curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json
 | `changed` | False for a dry run, or if the policy already matched. |
 | `count`, `changes` | The number of changes, and their descriptions. A long list is truncated. |
 | `findings` | Warnings, such as pre-shared keys under 20 characters, redundant ACL entries or member names that no credential authorizes. |
-| `warnings` | Conditions of the groups that `ksctl status` keeps reporting, such as legacy algorithms. |
+| `warnings` | Conditions of the groups that `ksctl status` keeps reporting, such as legacy algorithms, and `protection-lost` for each group in which this change reduces protection. |
+| `coverage` | The effect on traffic; see below. |
 | `members_shut_out` | Registered members that lose their group, member list entry or key. |
 | `arrives` | For each affected group, when the change is sent (`told`, after pending retransmissions) and when a new lifetime applies. |
+
+`coverage` compares the packets that each group encrypts before and after the change. Its `groups` lists the groups with a difference.
+
+| Field of `coverage` | Meaning |
+|---|---|
+| `loses_protection` | Traffic stops being encrypted, members start to accept cleartext, or the change is too large to rule out the first. Each group also has this field. |
+| `complete` | False if the lists were cut short by the [limits](limits.md). The listed regions are still correct. |
+| `summary` | The first regions of each list as lines of text, as `ksctl` and the audit log show them. |
+| `groups[].stops`, `starts` | The regions that stop and start being encrypted. A group that is `deleted` or in `receive-only` mode encrypts nothing. |
+| `groups[].one_way` | Regions of unicast traffic that the change touches, and that are encrypted although their replies are not. |
+| `groups[].accepts_cleartext` | The mode changes from `encrypt` to `passive` or `receive-only`. |
+
+A region is the packets that match `src`, `dst`, `protocol`, `src_port` and `dst_port` (0 matches any number) and no selector in `except`. Regions can overlap.
 
 An invalid policy returns 422 (`bad-policy`) with the location in `place`, such as `groups[0].policy[3].src`.
 

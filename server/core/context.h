@@ -3,6 +3,8 @@
 #ifndef SERVER_CORE_CONTEXT_H
 #define SERVER_CORE_CONTEXT_H
 
+#include <jansson.h>
+
 #include "base/clock.h"
 #include "base/trail/trail.h"
 #include "cluster/policy/policy_act.h"
@@ -57,6 +59,8 @@ struct core_ports {
     struct store *(*store)(void *context);
     /* The calendar time at which ksd.conf was last modified, or 0 if that is unknown. Optional. */
     uint64_t (*config_modified_ms)(const char *path);
+    /* Adds a change that no API request made to the audit log; lines is an array of strings. Optional. */
+    void (*audit)(void *context, const char *who, const char *what, const json_t *lines);
 };
 
 struct core {

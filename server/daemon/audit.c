@@ -189,6 +189,9 @@ void server_audit_end(struct server *server, const struct op *op, err_t err)
             add_lines(server, &a, "", json_object_get(op->reply.body, "changes"));
             add_lines(server, &a, "restores access: ", json_object_get(op->reply.body, "restores"));
         }
+        if (a.is_change)
+            add_lines(server, &a, "",
+                      json_object_get(json_object_get(op->reply.body, "coverage"), "summary"));
         server_audit_log(&a, a.about);
         submit(server, &a, (struct bytes){kept, len});
     } else if ((op->flags & OP_AUDIT_AFTER) != 0) {
@@ -212,6 +215,16 @@ void server_audit_post(void *context, const struct audit_record *record, bool ex
         server_audit_log(record, 0);
     enqueue(server, *record);
     uv_async_send(&server->mail_wake);
+}
+
+void server_audit_change(void *context, const char *who, const char *what, const json_t *lines)
+{
+    struct audit_record a = {.kind = AUDIT_DONE, .role = ROLE_CRYPTO_OFFICER, .is_change = true};
+    snprintf(a.who, sizeof(a.who), "%s", who);
+    snprintf(a.what, sizeof(a.what), "%s", what);
+    add_lines(context, &a, "", lines);
+    server_audit_log(&a, 0);
+    submit(context, &a, (struct bytes){0});
 }
 
 void server_audit_flush(struct server *server)

@@ -165,6 +165,7 @@ err_t server_core_open(struct server *server)
                                              .is_connected = port_is_connected,
                                              .store = port_store,
                                              .config_modified_ms = port_config_modified_ms,
+                                             .audit = server_audit_change,
                                              .refused_read = port_refused_read,
                                              .refused_write = port_refused_write}};
     return core_open(&server->core, &options);

@@ -274,6 +274,8 @@ err_t server_audit_begin(struct server *server, struct op *op, cluster_done_fn d
 void server_audit_end(struct server *server, const struct op *op, err_t err); /* records the outcome */
 void server_audit_log(const struct audit_record *record, uint64_t number);
 void server_audit_post(void *server, const struct audit_record *record, bool excess); /* api_options.audit */
+/* core_ports.audit */
+void server_audit_change(void *server, const char *who, const char *what, const json_t *lines);
 void server_audit_flush(struct server *server); /* proposes queued records */
 void server_audit_tick(struct server *server);  /* each second */
 void server_audit_close(struct server *server); /* saves queued records for the next start */

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/view/view_coverage.h"
 #include "cluster/policy/policy_stale.h"
 #include "server/policy/policy_offer.h"
 #include "server/policy/policy_parts.h"
@@ -206,11 +207,13 @@ struct offer_going {
     bool merged; /* with what others changed */
     unsigned loads;
     char changes[CHANGES_TEXT_MAX];
+    json_t *coverage;
 };
 
 static void going_free(struct offer_going *going)
 {
     policy_free(going->mine);
+    json_decref(going->coverage);
     free(going);
 }
 
@@ -219,10 +222,13 @@ static struct offer_going *going_new(struct core *core, struct look *look, const
 {
     struct policy_changes *changes = NULL;
     struct offer_going *going = calloc(1, sizeof(*going));
-    if (going == NULL || policy_compare(look->now, want, &changes) != E_OK) {
+    json_t *coverage = view_coverage(look->now, want);
+    if (going == NULL || coverage == NULL || policy_compare(look->now, want, &changes) != E_OK) {
+        json_decref(coverage);
         free(going);
         return NULL;
     }
+    going->coverage = coverage;
     going->merged = want != look->mine;
     policy_changes_text(changes, going->changes, sizeof(going->changes));
     free(changes);
@@ -288,6 +294,7 @@ static void on_acted(void *context, const struct policy_answer *answer)
     if (answer->err == E_OK) {
         event(POLICY_CHANGED, (unsigned long long)answer->revision, author(core, who), going->changes,
               policy_hits_text(&answer->hits, hits));
+        policy_coverage_record(core, answer->revision, "ksd.conf", going->coverage);
         remember(core, NULL);
         core->offer->wanted = core->offer->just_read = false;
         core->policy_loaded = true;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/view/view_coverage.h"
 #include "api/view/view_warnings.h"
 #include "cluster/apply/ks_act.h"
 #include "cluster/keys/tek_follow.h"
@@ -19,6 +20,7 @@ static void request_end(struct policy_request *r)
     free(r->changes);
     free(r->restores);
     json_decref(r->findings);
+    json_decref(r->coverage);
     r->done(r->context, r->raced);
     free(r);
 }
@@ -97,11 +99,12 @@ static void tell_newer(struct policy_request *r, uint64_t present, const char *w
 
 json_t *policy_request_outcome(const struct policy_request *r)
 {
-    json_t *warnings = json_array();
+    json_t *warnings = view_coverage_warnings(json_array(), r->coverage);
     for (size_t i = 0; r->want != NULL && i < r->want->group_count; i++)
         warnings = view_warnings(warnings, &r->want->groups[i]);
-    return json_pack("{s:I, s:o, s:O, s:o}", "count", (json_int_t)r->changes->count, "changes",
-                     view_doc_changes(r->changes), "findings", r->findings, "warnings", warnings);
+    return json_pack("{s:I, s:o, s:O, s:o, s:O}", "count", (json_int_t)r->changes->count, "changes",
+                     view_doc_changes(r->changes), "findings", r->findings, "warnings", warnings, "coverage",
+                     r->coverage);
 }
 
 static void answer(struct policy_request *r, uint64_t revision, bool changed, const struct policy_hits *hits)
@@ -136,6 +139,7 @@ static void tell_changed(const struct policy_request *r, const struct policy_ans
     event(POLICY_CHANGED, (unsigned long long)a->revision,
           r->input->author[0] != '\0' ? r->input->author : "a local request", changes,
           policy_hits_text(&a->hits, hits));
+    policy_coverage_log(a->revision, r->coverage);
     if (r->restores != NULL && r->restores->count > 0)
         event(POLICY_ACCESS_RESTORED, (unsigned long long)a->revision,
               policy_changes_text(r->restores, changes, sizeof(changes)));
@@ -160,6 +164,8 @@ static void on_done(void *context, const struct policy_answer *a)
                       "Upgrade all key servers to this version before making this policy change");
     else
         reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", a->why);
+    if (a->err == E_NO_QUORUM) /* The change may still commit, so the audit log needs its effect. */
+        reply_add(r->reply, "coverage", json_incref(r->coverage));
     request_end(r);
 }
 
@@ -287,6 +293,9 @@ static void propose(struct policy_request *r, enum policy_way way, uint64_t revi
         .revision = revision, .way = way, .author = r->input->author, .policy = r->want, .now = r->now};
     memcpy(ask.id, r->input->act, sizeof(ask.id));
     err_t err = policy_compare_all(r->now, r->want, &r->changes);
+    r->coverage = view_coverage(r->now, r->want);
+    if (err == E_OK && r->coverage == NULL)
+        err = E_NO_MEMORY;
     if (err == E_OK && r->input->dry_run) {
         char why[POLICY_TEXT_MAX];
         struct policy_hits hits;
@@ -314,6 +323,13 @@ static bool is_reversal(const struct policy_input *input)
     return input->verb == POLICY_ROLLBACK || input->verb == POLICY_UNDO;
 }
 
+/* A repeated request finds its own revision; policy_propose then returns the earlier result. */
+static bool is_preview_outdated(const struct policy_request *r)
+{
+    return r->input->previewed != 0 && r->input->previewed != r->present &&
+           ks_revision_of_act(r->maker.state, r->input->act) == NULL;
+}
+
 static void act(struct policy_request *r)
 {
     uint64_t made_for = 0, revision = 0;
@@ -323,6 +339,8 @@ static void act(struct policy_request *r)
     } else if (r->present == 0) {
         reply_problem(r->reply, PROBLEM_CLUSTER_LEVEL,
                       "Upgrade all key servers to this version before making this policy change");
+    } else if (is_preview_outdated(r)) {
+        tell_newer(r, r->present, "The policy changed after the preview; preview the change again");
     } else if (is_reversal(r->input)) {
         policy_request_reverse(r);
         revision = r->input->match != 0 ? r->input->match : r->present;

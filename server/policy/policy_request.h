@@ -31,6 +31,7 @@ struct policy_input {
     bool acl;                   /* SHOW: only the group's ACL */
     bool has_match;             /* If-Match was sent, or the act says which revision it was made for */
     uint64_t match;             /* that one */
+    uint64_t previewed; /* the revision that a dry run reported, which must still be current; 0: none */
     bool dry_run;
     char author[POLICY_AUTHOR_TEXT_MAX]; /* see user_attribution() */
     bool claims_author;                  /* the request had an author parameter */

@@ -23,6 +23,7 @@ struct policy_request {
     struct policy_changes *changes;
     struct policy_changes *restores; /* of a rollback or an undo; else NULL */
     json_t *findings;                /* of a text that was read; NULL: none */
+    json_t *coverage;                /* view_coverage of now and want */
     enum sign_alg sign_alg;          /* to assume if the body names none */
     struct ksd_config *parsed;       /* the body, between policy_request_parse and policy_request_read */
 };

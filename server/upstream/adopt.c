@@ -4,10 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/view/view_coverage.h"
 #include "cluster/keys/timeline.h"
 #include "cluster/policy/policy_act.h"
 #include "proto/group/policy_review.h"
 #include "proto/wire/vendor_id.h"
+#include "server/policy/policy_parts.h"
 #include "server/upstream/take.h"
 #include "server/upstream/upstream_internal.h"
 
@@ -15,6 +17,7 @@ struct adopting {
     struct core *core;
     uint64_t id;
     char words[GROUP_NAME_MAX + ADDR_TEXT_MAX + 64];
+    json_t *coverage;
 };
 
 const char *upstream_unadoptable(const struct group_policy *told)
@@ -35,9 +38,12 @@ static void on_adopted(void *context, const struct policy_answer *answer)
     free(context);
     a.core->now_ms = clock_mono_ms(a.core->clock);
     core_wake(a.core);
-    if (answer->err == E_OK && answer->changed)
+    if (answer->err == E_OK && answer->changed) {
         event(POLICY_CHANGED, (unsigned long long)answer->revision, "upstream.policy = \"adopt\"", a.words,
               "no registered member loses access");
+        policy_coverage_record(a.core, answer->revision, "upstream", a.coverage);
+    }
+    json_decref(a.coverage);
     bool lost = answer->err == E_STALE || answer->err == E_NO_QUORUM; /* then it is asked for again */
     upstream_adopted(a.core, a.id, answer->err, lost ? NULL : err_text(answer->err));
 }
@@ -45,11 +51,13 @@ static void on_adopted(void *context, const struct policy_answer *answer)
 static err_t act(struct core *core, const struct ks_group *group, const struct group_policy *told,
                  const struct adopting *a)
 {
-    struct policy *want = NULL;
+    struct policy *now = NULL, *want = NULL;
     const struct policy_port port = policy_port_of(core);
     const struct policy_maker maker = policy_port_maker(&port);
     struct adopting *going = malloc(sizeof(*going));
-    err_t err = going != NULL ? policy_now(&maker, &want) : E_NO_MEMORY;
+    err_t err = going != NULL ? policy_excerpt(&maker, NULL, 0, &now) : E_NO_MEMORY;
+    if (err == E_OK)
+        err = policy_now(&maker, &want);
     for (size_t i = 0; err == E_OK && i < want->group_count; i++) {
         struct group_config *config = &want->groups[i];
         if (!identity_equal(&config->identity, &group->record.config.identity))
@@ -62,12 +70,17 @@ static err_t act(struct core *core, const struct ks_group *group, const struct g
                                    .author = "upstream",
                                    .words = a->words,
                                    .policy = want};
+    json_t *coverage = err == E_OK ? view_coverage(now, want) : NULL;
     if (err == E_OK) {
         *going = *a;
-        err = policy_propose(&port, &ask, on_adopted, going);
+        going->coverage = coverage;
+        err = coverage != NULL ? policy_propose(&port, &ask, on_adopted, going) : E_NO_MEMORY;
     }
-    if (err != E_OK)
+    if (err != E_OK) {
+        json_decref(coverage);
         free(going);
+    }
+    policy_free(now);
     policy_free(want);
     return err;
 }

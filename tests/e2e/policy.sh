@@ -180,5 +180,40 @@ check "the key is deleted again" ctl undo 16
 check "the address becomes a branch with its own key" netlab_ksctl 3 branch add 10.9.0.1 --group G1 --secret-file "$NETLAB_DIR/psk"
 check "a rollback succeeds" ctl rollback 10
 check "without replacing that key" says 'key for 10.9.0.1 is not restored'
+
+# ---- losing protection; tests/e2e/coverage.sh checks the calculation ----
+mark
+typo=$NETLAB_DIR/typo.conf
+before=$(revision 3)
+stops='stops being encrypted: ip 192.168.0.0/16 -> 192.168.0.0/16'
+ctl export "$typo"
+sed -i 's/dst = "192.168/dst = "192.169/' "$typo"
+check "on a terminal, a declined loss of protection fails" fails on_terminal n apply "$typo"
+check "after naming the traffic" says "$stops"
+check "and changes nothing" revision_is 3 "$before"
+# Answers only after another change, which makes the first preview obsolete.
+overtaken() {
+    : > "$NETLAB_DIR/out"
+    {
+        netlab_wait 10 says 'Apply it' && patch '{"groups": {"G1": {"tek": {"lifetime_s": 6200}}}}'
+        printf 'y\ny\n'
+    } | netlab_in ks3 script -qefc "$NETLAB_BIN/ksctl policy apply $typo" /dev/null > "$NETLAB_DIR/out"
+}
+check "a confirmed change is applied" overtaken
+check "after a second preview, because another change came first" says 'previewing again'
+check "which is kept" netlab_wait 5 all_have tek.lifetime_s 6200
+check "the log reports the loss" netlab_wait 5 said 3 'POLICY_PROTECTION_LOST.*group G1'
+check "as does the audit log" netlab_wait 5 said 3 "API_AUDIT.*$stops"
+check "a script is not asked" ctl undo $((before + 2))
+check "but warned" says 'Warning: group G1: protection is lost: ip 192.168.0.0/16 -> 192.169.0.0/16'
+check "--yes skips the question for a file" on_terminal n apply "$typo" --over $((before + 3)) --yes
+check "the typo is undone" ctl undo $((before + 4))
+ctl export "$typo"
+sed -i 's/dst = "192.168/dst = "192.170/' "$typo"
+sed -i '/^psk = /d;/^groups = (/,/^);/d' "$(conf 3)"
+sed -n '/^revision/p;/^groups = (/,/^);/p' "$typo" >> "$(conf 3)"
+reload 3
+audited() { netlab_api 2 '/v1/audit' | jq -e --arg text "$stops" 'any(.records[]; .who == "ksd.conf" and (.text | contains($text)))'; }
+check "a reload that loses protection is in the cluster's audit log" netlab_wait 10 audited
 check "no secret is in a log" fails grep -q "$(netlab_psk)" "$NETLAB_DIR"/ksd?.log
 e2e_end

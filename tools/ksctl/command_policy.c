@@ -134,7 +134,7 @@ static void render_arrivals(struct ksctl *k, const json_t *answer)
         if (life[0] != '\0')
             fprintf(k->out,
                     "Group %s uses the new key lifetime from %s, when the current keys expire. To apply it "
-                    "now without packet loss: ksctl clear members %s\n",
+                    "now: ksctl clear members %s\n",
                     name, life, name);
     }
 }
@@ -145,6 +145,23 @@ static void render_restores(FILE *out, const json_t *answer)
     json_t *line;
     json_array_foreach(value_at(answer, "restores"), i, line)
         fprintf(out, "Restores access: %s\n", json_string_value(line));
+}
+
+static void render_coverage(FILE *out, const json_t *answer)
+{
+    size_t i;
+    json_t *line, *group;
+    const json_t *summary = value_at(answer, "coverage.summary");
+    if (json_array_size(summary) > 0)
+        fputs("Effect on traffic:\n", out);
+    json_array_foreach(summary, i, line) fprintf(out, "  %s\n", json_string_value(line));
+    json_array_foreach(value_at(answer, "coverage.groups"), i, group)
+    {
+        if (json_array_size(value_at(group, "starts")) == 0)
+            continue;
+        fputs("  Encrypted traffic reaches only destinations behind a member of the group.\n", out);
+        break;
+    }
 }
 
 static void render_outcome(struct ksctl *k, const json_t *answer)
@@ -166,6 +183,7 @@ static void render_outcome(struct ksctl *k, const json_t *answer)
         fprintf(k->out, "Revision %lld, %lld change%s:\n", revision, count, count == 1 ? "" : "s");
     json_array_foreach(value_at(answer, "changes"), i, line)
         fprintf(k->out, "  %s\n", json_string_value(line));
+    render_coverage(k->out, answer);
     json_array_foreach(value_at(answer, "findings"), i, line)
         fprintf(k->out, "Note: %s\n", json_string_value(line));
     render_restores(k->out, answer);
@@ -182,34 +200,109 @@ static void render_outcome(struct ksctl *k, const json_t *answer)
         fprintf(k->out, "To undo: ksctl policy undo %lld\n", revision);
 }
 
-/* Sent again with the same id if its fate is unknown: it happens once. */
-static enum exit_code act(struct ksctl *k, enum path path, const char *method, const json_t *body,
-                          const char *over, bool dry_run)
+enum approval {
+    APPROVAL_ASK, /* on a terminal, if the change loses protection or restores access */
+    APPROVAL_GIVEN,
+    APPROVAL_DRY_RUN,
+};
+
+struct change {
+    enum path path;
+    const char *method;
+    const json_t *body;
+    char match[32]; /* If-Match; empty: none */
+};
+
+/* Sent again with the same ID if its outcome is unknown, so that it is applied once. */
+static enum exit_code send_change(struct ksctl *k, const struct change *change, const char *option,
+                                  json_t **answer)
 {
-    char who[AUTHOR_MAX], id[2 * ACT_LEN + 1], match[32] = "", query[512];
+    char who[AUTHOR_MAX], id[2 * ACT_LEN + 1], query[512];
     uint8_t raw[ACT_LEN] = {0};
-    json_t *answer = NULL;
     enum exit_code code = EXIT_REFUSED;
+    json_decref(*answer);
+    *answer = NULL;
     if (getrandom(raw, sizeof(raw), 0) != (ssize_t)sizeof(raw))
         return EXIT_REFUSED;
     author(who);
     char *escaped = client_escape(k->client, who);
     snprintf(query, sizeof(query), "?act=%s&author=%s%s", hex_text(id, raw, sizeof(raw)),
-             escaped != NULL ? escaped : "", dry_run ? "&dry_run=true" : "");
+             escaped != NULL ? escaped : "", option);
     free(escaped);
-    if (over != NULL)
-        snprintf(match, sizeof(match), "\"%.20s\"", over);
     for (int i = 0; i < TRIES; i++) {
-        json_decref(answer);
-        code = client_send(k->client, path, method, query, match, body, &answer);
-        const char *type = text_at(answer, "type");
-        if (code != EXIT_REFUSED || strstr(type, ":outcome-unknown") == NULL)
+        json_decref(*answer);
+        code =
+            client_send(k->client, change->path, change->method, query, change->match, change->body, answer);
+        if (code != EXIT_REFUSED || strstr(text_at(*answer, "type"), ":outcome-unknown") == NULL)
             break;
     }
-    if (code == EXIT_REFUSED)
+    return code;
+}
+
+static bool is_conflict(const json_t *answer)
+{
+    return strstr(text_at(answer, "type"), ":newer-revision") != NULL;
+}
+
+static bool is_confirmed(const json_t *preview)
+{
+    char line[16] = "";
+    bool loses = true_at(preview, "coverage.loses_protection");
+    bool restores = json_array_size(value_at(preview, "restores")) > 0;
+    if (!loses && !restores)
+        return true;
+    render_coverage(stderr, preview);
+    render_restores(stderr, preview);
+    fprintf(stderr, "This change %s%s%s. Apply it? [y/N] ", loses ? "reduces protection" : "",
+            loses && restores ? " and " : "", restores ? "restores access" : "");
+    if (fgets(line, sizeof(line), stdin) != NULL)
+        line[strcspn(line, "\r\n")] = '\0';
+    if (strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0)
+        return true;
+    fputs("ksctl: not confirmed; nothing was changed\n", stderr);
+    return false;
+}
+
+/* The change is bound to the previewed revision, so that it has no effect that the user did not see. If another change
+ * comes between them, the preview is repeated. */
+static enum exit_code preview_and_send(struct ksctl *k, struct change change, json_t **answer)
+{
+    for (int i = 1;; i++) {
+        char option[48] = "";
+        enum exit_code code = send_change(k, &change, "&dry_run=true", answer);
+        if (code != EXIT_DONE)
+            return code;
+        if (!is_confirmed(*answer)) {
+            json_decref(*answer);
+            *answer = NULL;
+            return EXIT_REFUSED;
+        }
+        long long revision = (long long)number_at(*answer, "revision");
+        struct change bound = change;
+        /* An older server reports no coverage and rejects the parameter. If-Match would stop it merging a file. */
+        if (value_at(*answer, "coverage") != NULL)
+            snprintf(option, sizeof(option), "&previewed=%lld", revision);
+        else if (change.path != PATH_policy_put)
+            snprintf(bound.match, sizeof(bound.match), "\"%lld\"", revision);
+        else
+            fputs("ksctl: this key server is too old to report the effect on traffic\n", stderr);
+        code = send_change(k, &bound, option, answer);
+        if (i == TRIES || !is_conflict(*answer) || number_at(*answer, "revision") == revision)
+            return code;
+        fputs("ksctl: the policy changed after the preview; previewing again\n", stderr);
+    }
+}
+
+static enum exit_code act(struct ksctl *k, const struct change *change, enum approval approval)
+{
+    json_t *answer = NULL;
+    enum exit_code code =
+        approval == APPROVAL_ASK && isatty(STDIN_FILENO) && isatty(STDERR_FILENO)
+            ? preview_and_send(k, *change, &answer)
+            : send_change(k, change, approval == APPROVAL_DRY_RUN ? "&dry_run=true" : "", &answer);
+    if (code == EXIT_REFUSED && answer != NULL)
         client_explain(answer);
-    if (code == EXIT_REFUSED && strstr(text_at(answer, "type"), ":newer-revision") != NULL &&
-        path == PATH_policy_put)
+    if (code == EXIT_REFUSED && is_conflict(answer) && change->path == PATH_policy_put)
         fprintf(stderr,
                 "ksctl: the current revision is %lld; review 'ksctl policy history', then add '--over %lld' "
                 "to override it\n",
@@ -220,6 +313,14 @@ static enum exit_code act(struct ksctl *k, enum path path, const char *method, c
         render_outcome(k, answer);
     json_decref(answer);
     return code;
+}
+
+/* The optional last word of a command, which may be abbreviated. */
+static enum approval approval_at(const struct ksctl *k, size_t word)
+{
+    if ((size_t)k->word_count <= word)
+        return APPROVAL_ASK;
+    return strncmp(k->words[word], "--y", 3) == 0 ? APPROVAL_GIVEN : APPROVAL_DRY_RUN;
 }
 
 /* As its editor saved it: JSON takes UTF-8 alone. Keys that it names go as they are. */
@@ -239,7 +340,7 @@ static bool make_plain(struct input_file *file, const char *path)
     return true;
 }
 
-static enum exit_code apply_file(struct ksctl *k, const char *path, const char *over, bool dry_run)
+static enum exit_code apply_file(struct ksctl *k, const char *path, const char *over, enum approval approval)
 {
     struct input_file file;
     if (!input_file_open(&file, path) || !make_plain(&file, path))
@@ -251,76 +352,37 @@ static enum exit_code apply_file(struct ksctl *k, const char *path, const char *
         fprintf(stderr, "ksctl: %s: is not UTF-8 text\n", path);
     json_t *body = json_pack("{s:s, s:o, s:o}", "name", path, "conf", text, "files", files);
     input_file_close(&file);
-    enum exit_code code = body != NULL ? act(k, PATH_policy_put, "PUT", body, over, dry_run) : EXIT_REFUSED;
+    struct change change = {.path = PATH_policy_put, .method = "PUT", .body = body};
+    if (over != NULL)
+        snprintf(change.match, sizeof(change.match), "\"%.20s\"", over);
+    enum exit_code code = body != NULL ? act(k, &change, approval) : EXIT_REFUSED;
     json_decref(body);
     return code;
 }
 
 static enum exit_code apply(struct ksctl *k, const char *argument)
 {
-    return apply_file(k, argument, NULL, false);
-}
-
-static enum exit_code apply_dry(struct ksctl *k, const char *argument)
-{
     (void)argument;
-    return apply_file(k, k->words[2], NULL, true);
+    return apply_file(k, k->words[2], NULL, approval_at(k, 3));
 }
 
 static enum exit_code apply_over(struct ksctl *k, const char *argument)
 {
-    return apply_file(k, k->words[2], argument, false);
-}
-
-static enum exit_code apply_over_dry(struct ksctl *k, const char *argument)
-{
     (void)argument;
-    return apply_file(k, k->words[2], k->words[4], true);
-}
-
-static bool is_confirmed(void)
-{
-    char line[16] = "";
-    fputs("Restore this access? [y/N] ", stderr);
-    if (fgets(line, sizeof(line), stdin) != NULL)
-        line[strcspn(line, "\r\n")] = '\0';
-    if (strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0)
-        return true;
-    fputs("ksctl: not confirmed; nothing was changed\n", stderr);
-    return false;
-}
-
-/* The change is bound to the previewed revision, so that it cannot restore more than was confirmed. */
-static enum exit_code confirm_and_reverse(struct ksctl *k, enum path path, const json_t *body)
-{
-    char revision[24];
-    json_t *preview = NULL;
-    enum exit_code code = client_send(k->client, path, "POST", "?dry_run=true", "", body, &preview);
-    if (code == EXIT_REFUSED)
-        client_explain(preview);
-    if (code != EXIT_DONE && k->json && preview != NULL)
-        print_json(k, preview);
-    render_restores(stderr, preview);
-    if (json_array_size(value_at(preview, "restores")) > 0 && !is_confirmed())
-        code = EXIT_REFUSED;
-    snprintf(revision, sizeof(revision), "%lld", (long long)number_at(preview, "revision"));
-    json_decref(preview);
-    return code == EXIT_DONE ? act(k, path, "POST", body, revision, false) : code;
+    return apply_file(k, k->words[2], k->words[4], approval_at(k, 5));
 }
 
 /* An argument that is not a number is sent unchanged, and the server reports the error. */
 static enum exit_code reverse(struct ksctl *k, enum path path)
 {
     char *end;
-    const char *number = k->words[2], *option = k->word_count > 3 ? k->words[3] : NULL;
+    const char *number = k->words[2];
     long long revision = strtoll(number, &end, 10);
     bool is_number = *number >= '0' && *number <= '9' && *end == '\0';
-    bool dry_run = option != NULL && strncmp(option, "--y", 3) != 0; /* Options may be abbreviated. */
     json_t *body = is_number ? json_pack("{s:I}", "revision", (json_int_t)revision)
                              : json_pack("{s:s}", "revision", number);
-    enum exit_code code = option == NULL && isatty(STDIN_FILENO) && isatty(STDERR_FILENO)
-                              ? confirm_and_reverse(k, path, body)
-                              : act(k, path, "POST", body, NULL, dry_run);
+    enum exit_code code =
+        act(k, &(struct change){.path = path, .method = "POST", .body = body}, approval_at(k, 3));
     json_decref(body);
     return code;
 }
@@ -450,16 +512,21 @@ const struct command policy_commands[] = {
     {"policy apply FILE", apply,
      "Apply a policy file to the cluster\n"
      "FILE uses ksd.conf syntax. Files that it refers to are read on this host.\n"
-     "Refused if it conflicts with a newer revision.",
+     "Refused if it conflicts with a newer revision.\n"
+     "On a terminal, asks for confirmation if this reduces protection.",
      "policy apply groups.conf"},
-    {"policy apply FILE --dry-run", apply_dry, "Preview the changes in a policy file",
+    {"policy apply FILE --dry-run", apply, "Preview the changes in a policy file",
      "policy apply groups.conf --dry-run"},
+    {"policy apply FILE --yes", apply, "Apply a policy file without asking for confirmation",
+     "policy apply groups.conf --yes"},
     {"policy apply FILE --over N", apply_over,
      "Apply a policy file, overriding revision N\n"
      "N must be the current revision.",
      "policy apply groups.conf --over 4"},
-    {"policy apply FILE --over N --dry-run", apply_over_dry, "Preview overriding revision N",
+    {"policy apply FILE --over N --dry-run", apply_over, "Preview overriding revision N",
      "policy apply groups.conf --over 4 --dry-run"},
+    {"policy apply FILE --over N --yes", apply_over, "Override revision N without asking for confirmation",
+     "policy apply groups.conf --over 4 --yes"},
     {"policy diff", diff, "Show the changes in the latest revision", NULL},
     {"policy diff N", diff, "Show the changes since revision N", "policy diff 3"},
     {"policy diff N M", diff_two, "Compare two policy revisions", "policy diff 3 5"},
@@ -467,7 +534,7 @@ const struct command policy_commands[] = {
     {"policy history", history, "List policy revisions with authors and changes", NULL},
     {"policy rollback N", rollback,
      "Restore revision N as a new revision\n"
-     "On a terminal, asks for confirmation if this restores access.",
+     "On a terminal, asks for confirmation if this reduces protection or restores access.",
      "policy rollback 3"},
     {"policy rollback N --dry-run", rollback, "Preview a rollback to revision N",
      "policy rollback 3 --dry-run"},
@@ -476,7 +543,7 @@ const struct command policy_commands[] = {
     {"policy undo N", undo,
      "Reverse revision N and keep later changes\n"
      "Refused if a later revision changed the same setting or entry.\n"
-     "On a terminal, asks for confirmation if this restores access.",
+     "On a terminal, asks for confirmation if this reduces protection or restores access.",
      "policy undo 4"},
     {"policy undo N --dry-run", undo, "Preview undoing revision N", "policy undo 4 --dry-run"},
     {"policy undo N --yes", undo, "Undo without asking for confirmation", "policy undo 4 --yes"},

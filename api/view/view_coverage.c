@@ -1,0 +1,235 @@
+#include "api/view/view_coverage.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "api/view/view_doc.h"
+#include "base/text/ip_protocol.h"
+#include "proto/group/coverage.h"
+
+enum {
+    SELECTOR_TEXT_MAX = IP_PROTOCOL_TEXT_MAX + 2 * (PREFIX_TEXT_MAX + 16),
+    TEXT_EXCEPTION_MAX = 3, /* exceptions named in the text of a region */
+    REGION_TEXT_MAX = (1 + TEXT_EXCEPTION_MAX) * SELECTOR_TEXT_MAX + 64,
+    SUMMARY_REGION_MAX = 4, /* regions of one list named in the summary */
+};
+
+static const char stops_label[] = "stops being encrypted";
+static const char cleartext_line[] = "members start to accept cleartext";
+static const char unproven_line[] =
+    "the change is too large to check completely; traffic that is not listed may stop being encrypted";
+
+/* ---- regions ---- */
+
+static void print_side(FILE *out, const struct prefix *prefix, uint16_t port)
+{
+    char text[PREFIX_TEXT_MAX];
+    fputs(prefix_format(prefix, text), out);
+    if (port != 0)
+        fprintf(out, " port %u", port);
+}
+
+/* An exception that has the addresses of its region does not repeat them. */
+static void print_selector(FILE *out, const struct selector *s, const struct selector *region)
+{
+    char protocol[IP_PROTOCOL_TEXT_MAX];
+    fputs(ip_protocol_format(s->protocol, protocol), out);
+    if (region != NULL && prefix_equal(&s->src, &region->src) && prefix_equal(&s->dst, &region->dst)) {
+        if (s->src_port != 0)
+            fprintf(out, " from port %u", s->src_port);
+        if (s->dst_port != 0)
+            fprintf(out, " to port %u", s->dst_port);
+        return;
+    }
+    fputc(' ', out);
+    print_side(out, &s->src, s->src_port);
+    fputs(" -> ", out);
+    print_side(out, &s->dst, s->dst_port);
+}
+
+static json_t *region_text(const struct coverage_region *region)
+{
+    char text[REGION_TEXT_MAX] = "";
+    FILE *out = fmemopen(text, sizeof(text), "w");
+    if (out == NULL)
+        return NULL;
+    print_selector(out, &region->match, NULL);
+    for (size_t i = 0; i < region->exception_count && i < TEXT_EXCEPTION_MAX; i++) {
+        fputs(i == 0 ? " except " : ", ", out);
+        print_selector(out, &region->exceptions[i], &region->match);
+    }
+    if (region->exception_count > TEXT_EXCEPTION_MAX)
+        fprintf(out, " and %zu more", region->exception_count - TEXT_EXCEPTION_MAX);
+    return fclose(out) == 0 ? json_string(text) : NULL;
+}
+
+static json_t *view_match(const struct selector *s)
+{
+    char src[PREFIX_TEXT_MAX], dst[PREFIX_TEXT_MAX];
+    return json_pack("{s:s, s:s, s:i, s:i, s:i}", "src", prefix_format(&s->src, src), "dst",
+                     prefix_format(&s->dst, dst), "protocol", s->protocol, "src_port", s->src_port,
+                     "dst_port", s->dst_port);
+}
+
+static json_t *view_region(const struct coverage_region *region)
+{
+    json_t *object = view_match(&region->match), *exceptions = json_array();
+    for (size_t i = 0; i < region->exception_count; i++)
+        exceptions = view_append(exceptions, view_match(&region->exceptions[i]));
+    if (json_object_set_new(object, "except", exceptions) == 0 &&
+        json_object_set_new(object, "text", region_text(region)) == 0)
+        return object;
+    json_decref(object);
+    return NULL;
+}
+
+struct collector {
+    struct coverage_walk walk;
+    size_t selector_count;
+    json_t *list;
+    bool complete; /* for the current group */
+};
+
+static bool collect(void *context, const struct coverage_region *region)
+{
+    struct collector *c = context;
+    c->selector_count += 1 + region->exception_count;
+    if (c->selector_count > COVERAGE_SELECTOR_MAX && json_array_size(c->list) > 0)
+        return false;
+    c->list = view_append(c->list, view_region(region));
+    return c->list != NULL;
+}
+
+typedef bool (*coverage_fn)(struct coverage_acl, struct coverage_acl, struct coverage_walk *);
+
+static json_t *view_regions(struct collector *c, coverage_fn find, struct coverage_acl a,
+                            struct coverage_acl b)
+{
+    c->list = json_array();
+    c->walk.visit = collect;
+    c->walk.context = c;
+    if (!find(a, b, &c->walk))
+        c->complete = false;
+    return c->list;
+}
+
+/* ---- groups ---- */
+
+struct comparison {
+    struct collector stops, others;
+    json_t *groups, *summary;
+    bool loses_protection, complete;
+};
+
+static struct coverage_acl encrypted_by(const struct group_config *config)
+{
+    if (config == NULL || config->mode == GROUP_MODE_RECEIVE_ONLY)
+        return (struct coverage_acl){0};
+    return (struct coverage_acl){config->selectors, config->selector_count};
+}
+
+static const char *text_of(const json_t *regions, size_t index)
+{
+    return json_string_value(json_object_get(json_array_get(regions, index), "text"));
+}
+
+static void summarize(struct comparison *c, const char *group, const char *line)
+{
+    c->summary = view_append(c->summary, json_sprintf("group %s: %s", group, line));
+}
+
+static void summarize_regions(struct comparison *c, const char *group, const char *label,
+                              const json_t *regions)
+{
+    size_t count = json_array_size(regions);
+    for (size_t i = 0; i < count && i < SUMMARY_REGION_MAX; i++)
+        c->summary =
+            view_append(c->summary, json_sprintf("group %s: %s: %s", group, label, text_of(regions, i)));
+    if (count > SUMMARY_REGION_MAX)
+        c->summary = view_append(c->summary, json_sprintf("group %s: %s: %zu more selectors", group, label,
+                                                          count - SUMMARY_REGION_MAX));
+}
+
+/* One of the configurations may be NULL. */
+static void compare_group(struct comparison *c, const struct group_config *from,
+                          const struct group_config *to)
+{
+    const char *name = to != NULL ? to->name : from->name;
+    struct coverage_acl before = encrypted_by(from), after = encrypted_by(to);
+    c->stops.complete = c->others.complete = true;
+    json_t *stops = view_regions(&c->stops, coverage_subtract, before, after);
+    json_t *starts = view_regions(&c->others, coverage_subtract, after, before);
+    json_t *one_way = view_regions(&c->others, coverage_one_way, before, after);
+    bool accepts_cleartext =
+        from != NULL && to != NULL && from->mode == GROUP_MODE_ENCRYPT && to->mode != GROUP_MODE_ENCRYPT;
+    bool loses = json_array_size(stops) > 0 || accepts_cleartext || !c->stops.complete;
+    bool differs = loses || json_array_size(starts) > 0 || !c->others.complete;
+    c->loses_protection |= loses;
+    c->complete &= c->stops.complete && c->others.complete;
+    summarize_regions(c, name, stops_label, stops);
+    if (!c->stops.complete)
+        summarize(c, name, unproven_line);
+    if (accepts_cleartext)
+        summarize(c, name, cleartext_line);
+    summarize_regions(c, name, "starts being encrypted", starts);
+    if (differs)
+        summarize_regions(c, name, "is encrypted, but its replies are not", one_way);
+    if (!c->others.complete)
+        summarize(c, name, "the change is too large to list all traffic that starts being encrypted");
+    json_t *group = json_pack("{s:s, s:b, s:b, s:b, s:o, s:o, s:o}", "group", name, "loses_protection", loses,
+                              "deleted", to == NULL, "accepts_cleartext", accepts_cleartext, "stops", stops,
+                              "starts", starts, "one_way", one_way);
+    if (differs || group == NULL)
+        c->groups = view_append(c->groups, group);
+    else
+        json_decref(group);
+}
+
+/* Members know a group by its identity, not by its name. */
+static const struct group_config *counterpart(const struct policy *policy, const struct group_config *config)
+{
+    for (size_t i = 0; i < policy->group_count; i++)
+        if (identity_equal(&policy->groups[i].identity, &config->identity))
+            return &policy->groups[i];
+    return NULL;
+}
+
+json_t *view_coverage(const struct policy *before, const struct policy *after)
+{
+    struct comparison c = {.stops.walk.budget = COVERAGE_COMPARISON_MAX,
+                           .others.walk.budget = COVERAGE_COMPARISON_MAX,
+                           .groups = json_array(),
+                           .summary = json_array(),
+                           .complete = true};
+    for (size_t i = 0; after->has_groups && i < before->group_count; i++)
+        compare_group(&c, &before->groups[i], counterpart(after, &before->groups[i]));
+    for (size_t i = 0; after->has_groups && i < after->group_count; i++)
+        if (counterpart(before, &after->groups[i]) == NULL)
+            compare_group(&c, NULL, &after->groups[i]);
+    return json_pack("{s:b, s:b, s:o, s:o}", "loses_protection", c.loses_protection, "complete", c.complete,
+                     "summary", c.summary, "groups", c.groups);
+}
+
+static json_t *loss_text(const json_t *group)
+{
+    const json_t *stops = json_object_get(group, "stops");
+    if (json_array_size(stops) > 0)
+        return json_sprintf("protection is lost: %s %s%s", text_of(stops, 0), stops_label,
+                            json_array_size(stops) > 1 ? ", as does other traffic" : "");
+    if (json_is_true(json_object_get(group, "accepts_cleartext")))
+        return json_sprintf("protection is lost: %s", cleartext_line);
+    return json_string(unproven_line);
+}
+
+json_t *view_coverage_warnings(json_t *list, const json_t *coverage)
+{
+    size_t i;
+    json_t *group;
+    json_array_foreach(json_object_get(coverage, "groups"), i, group)
+    {
+        if (json_is_true(json_object_get(group, "loses_protection")))
+            list = view_append(list, json_pack("{s:O, s:s, s:o}", "group", json_object_get(group, "group"),
+                                               "code", "protection-lost", "text", loss_text(group)));
+    }
+    return list;
+}
