@@ -191,11 +191,11 @@ bool prefix_has(const struct prefix *prefix, const struct addr *addr)
 {
     if (addr_len(addr) == 0 || prefix->addr.family != addr->family)
         return false;
-    for (size_t i = 0; i < addr_len(addr) && i * 8 < prefix->bits; i++) {
-        if (((addr->bytes[i] ^ prefix->addr.bytes[i]) & mask_byte(prefix->bits, i)) != 0)
-            return false;
-    }
-    return true;
+    size_t last = addr_len(addr) - 1;
+    if (prefix->bits / 8 < last)
+        last = prefix->bits / 8;
+    return ((addr->bytes[last] ^ prefix->addr.bytes[last]) & mask_byte(prefix->bits, last)) == 0 &&
+           memcmp(addr->bytes, prefix->addr.bytes, last) == 0;
 }
 
 bool prefix_equal(const struct prefix *a, const struct prefix *b)

@@ -1,14 +1,14 @@
 #include "api/view/view_coverage.h"
 
+#include <ctype.h>
 #include <stdio.h>
-#include <string.h>
 
 #include "api/view/view_doc.h"
 #include "base/text/ip_protocol.h"
 #include "proto/group/coverage.h"
 
 enum {
-    SELECTOR_TEXT_MAX = IP_PROTOCOL_TEXT_MAX + 2 * (PREFIX_TEXT_MAX + 16),
+    SELECTOR_TEXT_MAX = IP_PROTOCOL_TEXT_MAX + 2 * (PREFIX_TEXT_MAX + 24),
     TEXT_EXCEPTION_MAX = 3, /* exceptions named in the text of a region */
     REGION_TEXT_MAX = (1 + TEXT_EXCEPTION_MAX) * SELECTOR_TEXT_MAX + 64,
     SUMMARY_REGION_MAX = 4, /* regions of one list named in the summary */
@@ -33,7 +33,8 @@ static void print_side(FILE *out, const struct prefix *prefix, uint16_t port)
 static void print_selector(FILE *out, const struct selector *s, const struct selector *region)
 {
     char protocol[IP_PROTOCOL_TEXT_MAX];
-    fputs(ip_protocol_format(s->protocol, protocol), out);
+    const char *name = ip_protocol_format(s->protocol, protocol);
+    fprintf(out, "%s%s", isdigit((unsigned char)name[0]) ? "protocol " : "", name);
     if (region != NULL && prefix_equal(&s->src, &region->src) && prefix_equal(&s->dst, &region->dst)) {
         if (s->src_port != 0)
             fprintf(out, " from port %u", s->src_port);
@@ -86,8 +87,8 @@ static json_t *view_region(const struct coverage_region *region)
 struct collector {
     struct coverage_walk walk;
     size_t selector_count;
-    json_t *list;
-    bool complete; /* for the current group */
+    json_t *list; /* of the current group, as is the next field */
+    bool complete;
 };
 
 static bool collect(void *context, const struct coverage_region *region)
@@ -108,15 +109,19 @@ static json_t *view_regions(struct collector *c, coverage_fn find, struct covera
     c->list = json_array();
     c->walk.visit = collect;
     c->walk.context = c;
-    if (!find(a, b, &c->walk))
-        c->complete = false;
+    c->complete = find(a, b, &c->walk);
     return c->list;
+}
+
+static bool is_empty(const struct collector *c)
+{
+    return c->complete && c->list != NULL && json_array_size(c->list) == 0;
 }
 
 /* ---- groups ---- */
 
 struct comparison {
-    struct collector stops, others;
+    struct collector stops, starts, one_way;
     json_t *groups, *summary;
     bool loses_protection, complete;
 };
@@ -138,16 +143,18 @@ static void summarize(struct comparison *c, const char *group, const char *line)
     c->summary = view_append(c->summary, json_sprintf("group %s: %s", group, line));
 }
 
-static void summarize_regions(struct comparison *c, const char *group, const char *label,
-                              const json_t *regions)
+static void summarize_regions(struct comparison *c, const char *group, const struct collector *found,
+                              const char *label, const char *if_incomplete)
 {
-    size_t count = json_array_size(regions);
+    size_t count = json_array_size(found->list);
     for (size_t i = 0; i < count && i < SUMMARY_REGION_MAX; i++)
         c->summary =
-            view_append(c->summary, json_sprintf("group %s: %s: %s", group, label, text_of(regions, i)));
+            view_append(c->summary, json_sprintf("group %s: %s: %s", group, label, text_of(found->list, i)));
     if (count > SUMMARY_REGION_MAX)
-        c->summary = view_append(c->summary, json_sprintf("group %s: %s: %zu more selectors", group, label,
-                                                          count - SUMMARY_REGION_MAX));
+        c->summary = view_append(
+            c->summary, json_sprintf("group %s: %s: and %zu more", group, label, count - SUMMARY_REGION_MAX));
+    if (!found->complete)
+        summarize(c, group, if_incomplete);
 }
 
 /* One of the configurations may be NULL. */
@@ -156,33 +163,30 @@ static void compare_group(struct comparison *c, const struct group_config *from,
 {
     const char *name = to != NULL ? to->name : from->name;
     struct coverage_acl before = encrypted_by(from), after = encrypted_by(to);
-    c->stops.complete = c->others.complete = true;
     json_t *stops = view_regions(&c->stops, coverage_subtract, before, after);
-    json_t *starts = view_regions(&c->others, coverage_subtract, after, before);
-    json_t *one_way = view_regions(&c->others, coverage_one_way, before, after);
+    json_t *starts = view_regions(&c->starts, coverage_subtract, after, before);
     bool accepts_cleartext =
         from != NULL && to != NULL && from->mode == GROUP_MODE_ENCRYPT && to->mode != GROUP_MODE_ENCRYPT;
-    bool loses = json_array_size(stops) > 0 || accepts_cleartext || !c->stops.complete;
-    bool differs = loses || json_array_size(starts) > 0 || !c->others.complete;
+    bool loses = !is_empty(&c->stops) || accepts_cleartext;
+    if (!loses && is_empty(&c->starts)) {
+        json_decref(stops);
+        json_decref(starts);
+        return;
+    }
+    json_t *one_way = view_regions(&c->one_way, coverage_one_way, before, after);
     c->loses_protection |= loses;
-    c->complete &= c->stops.complete && c->others.complete;
-    summarize_regions(c, name, stops_label, stops);
-    if (!c->stops.complete)
-        summarize(c, name, unproven_line);
+    c->complete &= c->stops.complete && c->starts.complete && c->one_way.complete;
+    summarize_regions(c, name, &c->stops, stops_label, unproven_line);
     if (accepts_cleartext)
         summarize(c, name, cleartext_line);
-    summarize_regions(c, name, "starts being encrypted", starts);
-    if (differs)
-        summarize_regions(c, name, "is encrypted, but its replies are not", one_way);
-    if (!c->others.complete)
-        summarize(c, name, "the change is too large to list all traffic that starts being encrypted");
+    summarize_regions(c, name, &c->starts, "starts being encrypted",
+                      "the change is too large to list all traffic that starts being encrypted");
+    summarize_regions(c, name, &c->one_way, "is encrypted, but its replies are not",
+                      "the ACL is too large to list all traffic that is encrypted in one direction only");
     json_t *group = json_pack("{s:s, s:b, s:b, s:b, s:o, s:o, s:o}", "group", name, "loses_protection", loses,
                               "deleted", to == NULL, "accepts_cleartext", accepts_cleartext, "stops", stops,
                               "starts", starts, "one_way", one_way);
-    if (differs || group == NULL)
-        c->groups = view_append(c->groups, group);
-    else
-        json_decref(group);
+    c->groups = view_append(c->groups, group);
 }
 
 /* Members know a group by its identity, not by its name. */
@@ -197,7 +201,8 @@ static const struct group_config *counterpart(const struct policy *policy, const
 json_t *view_coverage(const struct policy *before, const struct policy *after)
 {
     struct comparison c = {.stops.walk.budget = COVERAGE_COMPARISON_MAX,
-                           .others.walk.budget = COVERAGE_COMPARISON_MAX,
+                           .starts.walk.budget = COVERAGE_COMPARISON_MAX,
+                           .one_way.walk.budget = COVERAGE_COMPARISON_MAX,
                            .groups = json_array(),
                            .summary = json_array(),
                            .complete = true};

@@ -6,9 +6,9 @@
 
 #include "cluster/policy/policy_doc.h"
 
-/* Each bound applies once to the traffic that stops being encrypted, and once to the other lists together. */
+/* Each bound applies to one kind of list (stops, starts or one_way), over all groups together. */
 enum {
-    COVERAGE_COMPARISON_MAX = 1000000,
+    COVERAGE_COMPARISON_MAX = 400000,
     COVERAGE_SELECTOR_MAX = 1024, /* regions and exceptions; the first region of a list is always shown */
 };
 

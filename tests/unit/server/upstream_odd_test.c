@@ -443,12 +443,14 @@ static void its_entries_are_adopted(void **state)
     follow(&o);
     assert_true(selector_equal(&rig_g1(o.here)->record.config.selectors[0], &o.policy.selectors[0]));
     assert_int_equal(events_since(POLICY_CHANGED), 1);
+    size_t losses = events_since(POLICY_PROTECTION_LOST);
     o.policy.selectors[0].src.bits = 18; /* it changes them again */
     add_tek(&o, fixture_cbc);
     push(&o, &o.policy, &o.policy.kek);
     assert_true(selector_equal(&rig_g1(o.here)->record.config.selectors[0], &o.policy.selectors[0]));
     assert_int_equal(rig_g1(o.here)->upstream.taken_count, 3);
     assert_int_equal(events_since(KS_UPSTREAM_REFUSED), 0);
+    assert_int_equal(events_since(POLICY_PROTECTION_LOST), losses + 1);
     odd_close(&o);
 }
 
