@@ -69,21 +69,21 @@ static void render_nodes(FILE *out, const json_t *nodes)
         any_name |= strcmp(name_of(n), text_at(n, "address")) != 0;
         width = (int)strlen(name_of(n)) > width ? (int)strlen(name_of(n)) : width;
     }
-    fprintf(out, "%-34s %-18s %-8s %4s %-10s %-7s %-11s %10s %5s %8s", "Node", "Address", "Role", "Prio",
-            "COOP", "Leader", "Link", "Applied", "Level", "Clock");
+    fprintf(out, "%-34s %-18s %-8s %4s %-10s %-7s %-11s %10s %7s %5s %8s", "Node", "Address", "Role", "Prio",
+            "COOP", "Leader", "Link", "Applied", "Version", "Level", "Clock");
     if (any_name)
         fprintf(out, "  %-*s", any_advertised ? width : 0, "Name");
     fputs(any_advertised ? "  Advertised\n" : "\n", out);
     json_array_foreach(nodes, i, n)
     {
-        fprintf(out, "%-34s %-18s %-8s %4lld %-10s %-7s %-11s %10lld %5s %8s", text_at(n, "node_id"),
+        fprintf(out, "%-34s %-18s %-8s %4lld %-10s %-7s %-11s %10lld %7s %5s %8s", text_at(n, "node_id"),
                 text_at(n, "address"), text_at(n, "role"), (long long)number_at(n, "priority"), node_role(n),
                 true_at(n, "leader") ? "yes" : "no",
                 true_at(n, "went_back")   ? "rolled back"
                 : true_at(n, "self")      ? "self"
                 : true_at(n, "connected") ? "up"
                                           : "down",
-                (long long)number_at(n, "applied_index"), level_text(n, level), clock_text(n, clock));
+                (long long)number_at(n, "applied_index"), is_there(n, "version") ? text_at(n, "version") : "-", level_text(n, level), clock_text(n, clock));
         if (any_name)
             fprintf(out, "  %-*s", is_there(n, "advertised") ? width : 0, name_of(n));
         if (is_there(n, "advertised"))

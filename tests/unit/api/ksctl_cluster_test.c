@@ -11,6 +11,7 @@ static void tell_young(void *context, struct api_cluster *out)
         out->nodes[i] =
             (struct api_node){.node = {.role = NODE_VOTER, .priority = 10}, .level = i == 0 ? 13 : 0,
                               .clock_known = i == 0, .clock_ahead_ms = -7200001};
+    memcpy(out->nodes[0].version, "\1\12\3", BUILD_VERSION_LEN);
     if (out->minority_ms == 0)
         return;
     out->hash_index = out->mark_index = 7;
@@ -41,9 +42,9 @@ static void levels_and_clocks_are_shown(void **state)
     struct run run = ksctl(*state, "cluster status");
     assert_int_equal(run.code, 0);
     assert_non_null(strstr(run.out, "Level      : 12\n"));
-    assert_non_null(strstr(run.out, "Applied Level    Clock\n"));
-    assert_non_null(strstr(run.out, " 0    13  -2:00 h\n"));
-    assert_non_null(strstr(run.out, " 0     -        -\n")); /* not heard */
+    assert_non_null(strstr(run.out, "Applied Version Level    Clock\n"));
+    assert_non_null(strstr(run.out, " 0  1.10.3    13  -2:00 h\n"));
+    assert_non_null(strstr(run.out, " 0       -     -        -\n")); /* not heard */
     run_close(&run);
 }
 
