@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# Building from source elsewhere: the commit in --version, the agent-only build, the version of libraft, and install-deps on another distribution.
+# Building from source elsewhere: the commit in --version, the agent-only build, the version of libraft, install-deps on another distribution,
+# and the checks that deploy/release makes before it compiles.
 set -u
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 . "$root/tests/lib/check.sh"
@@ -78,4 +79,21 @@ lists_only() { # without package tools in PATH, any attempt to install would fai
 check "on another distribution install-deps only lists the dependencies" lists_only
 "$root/deploy/install-deps" --typo 2> /dev/null
 check "install-deps rejects an unknown option" [ $? = 2 ]
+
+export GNUPGHOME=$dir/gnupg
+mkdir -m 0700 "$GNUPGHOME"
+new_key() { gpg --batch --quiet --passphrase '' "${@:3}" --quick-generate-key "$1" ed25519 sign "$2" 2> /dev/null; } # USER_ID EXPIRY OPTION...
+new_key '<good@example.net>' never
+new_key '<expired@example.net>' 1d --faked-system-time 20200101T000000
+release_refuses() { # MESSAGE ARGUMENT...
+    ! "$root/deploy/release" "${@:2}" > refused 2>&1 && grep -q -- "$1" refused && [ ! -e release ]
+}
+check "a release needs a key" release_refuses "--key is required" release
+check "that exists" release_refuses "no secret key 'other@example.net'" --key other@example.net release
+check "is unambiguous" release_refuses "matches several keys" --key example.net release
+check "and can sign" release_refuses "cannot sign" --key expired@example.net release
+check "it needs a URL that apt accepts" release_refuses "--url must begin" --key good@example.net --url apt.example.net release
+check "and overwrites nothing" release_refuses "not an empty directory" --key good@example.net archive
+DOCKER_HOST=unix://$dir/no-docker check "its image needs Docker" release_refuses "--no-image" --key good@example.net release
+gpgconf --kill gpg-agent
 check_end

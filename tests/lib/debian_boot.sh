@@ -1,18 +1,19 @@
 # shellcheck shell=bash
 # debian_boot.sh - a Debian tree with systemd as its first process, in namespaces of its own: services run as on a machine, with a journal.
-# Sourced; needs root. It has a loopback interface and no network.
+# Sourced; needs root. Unless it joins a network namespace, it has only a loopback interface.
 boot_cgroup=
 boot_pid= # of unshare
 
-# debian_boot TREE LOG: false where this machine lets nobody make a cgroup, or systemd does not come up.
+# debian_boot TREE LOG [NETNS]: false where this machine lets nobody make a cgroup, or systemd does not come up.
 debian_boot() {
-    local tree=$1 base
+    local tree=$1 base network=(unshare --net)
+    [ -z "${3:-}" ] || network=(nsenter "--net=/run/netns/$3" unshare)
     base=$(awk '$3 == "cgroup2" { print $2; exit }' /proc/mounts)
-    [ -n "$base" ] && mkdir "$base/quorate-boot-$$" 2> /dev/null || return 1
-    boot_cgroup=$base/quorate-boot-$$
+    [ -n "$base" ] && mkdir "$base/quorate-boot-$$${3:+-$3}" 2> /dev/null || return 1
+    boot_cgroup=$base/quorate-boot-$$${3:+-$3}
     (
         echo "$BASHPID" > "$boot_cgroup/cgroup.procs"
-        exec unshare --mount --pid --fork --kill-child --cgroup --uts --ipc --net --propagation private bash -s "$tree"
+        exec "${network[@]}" --mount --pid --fork --kill-child --cgroup --uts --ipc --propagation private bash -s "$tree"
     ) > "$2" 2>&1 <<'BOOT' &
 set -e
 cd "$1" && mount --bind . . && cd "$1"
