@@ -97,6 +97,8 @@ typedef void (*cluster_saved_fn)(struct cluster *cluster, err_t err);
 void cluster_save(struct cluster *cluster, const char *name, struct bytes content, cluster_saved_fn done);
 void cluster_unlink(struct cluster *cluster, const char *name, cluster_saved_fn done);
 
+/* Logs a fatal error as CRYPTO_FAILED or STORAGE_FAILED, according to its cause. */
+void cluster_log_failure(const char *object, err_t err);
 /* Updates options.advertise and options.name_is_local after the name was resolved again. */
 void cluster_set_address(struct cluster *cluster, const struct addr *address, bool name_is_local);
 /* The last committed cluster endpoint of the server that owns the directory; zeros if there is none. */

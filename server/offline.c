@@ -146,6 +146,10 @@ bool offline_restore(const char *file, const struct ksd_config *config, const st
                      "key server %s of that cluster is still running. To replace a lost server, use ksctl "
                      "cluster join; to restore, stop all servers first",
                      endpoint_format(&report.living, living));
+        else if (err == E_UNSUPPORTED && passphrase_cost() == PASSPHRASE_PBKDF2)
+            snprintf(why, sizeof(why),
+                     "the backup needs scrypt, which OpenSSL's configuration does not provide; enable the "
+                     "default provider for this command");
         else if (err != E_OK)
             snprintf(why, sizeof(why), "%s", backup_reason(err));
     }

@@ -9,6 +9,7 @@
 
 #include "base/text/hex.h"
 #include "cluster/certs/certs_ssl.h"
+#include "proto/crypto/failure.h"
 
 static const char uri_scheme[] = "quorate:";
 enum {
@@ -19,8 +20,7 @@ _Static_assert((int)URI_LEN < CERT_URI_MAX, "a name fits its text");
 
 err_t cert_refused(err_t err)
 {
-    ERR_clear_error();
-    return err;
+    return crypto_failure_note(err);
 }
 
 bool cert_name_equal(const struct cert_name *a, const struct cert_name *b)

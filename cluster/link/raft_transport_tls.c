@@ -24,14 +24,19 @@ static int choose_alpn(SSL *ssl, const unsigned char **out, unsigned char *out_l
     return SSL_TLSEXT_ERR_OK;
 }
 
-/* Prefers the post-quantum hybrid group, which needs OpenSSL 3.5; older versions reject the first list. The
- * second key share (*) lets a peer without the group answer without an extra round trip. */
+/* OpenSSL rejects a list that has an unavailable group: the post-quantum hybrid needs version 3.5, and the FIPS
+ * provider may lack X25519. Every list and every release has P-256, so any two servers have a group in common.
+ * A second key share (*) lets a peer without the hybrid answer without an extra round trip. */
 static bool set_groups(SSL_CTX *context)
 {
-    ERR_set_mark();
-    bool hybrid = SSL_CTX_set1_groups_list(context, "*X25519MLKEM768/*X25519:P-256") == 1;
-    ERR_pop_to_mark();
-    return hybrid || SSL_CTX_set1_groups_list(context, "X25519:P-256") == 1;
+    static const char *const lists[] = {"*X25519MLKEM768/*X25519:P-256", "*X25519MLKEM768/*P-256",
+                                        "X25519:P-256", "P-256"};
+    for (size_t i = 0; i < ARRAY_LEN(lists); i++) {
+        ERR_clear_error();
+        if (SSL_CTX_set1_groups_list(context, lists[i]) == 1)
+            return true;
+    }
+    return false;
 }
 
 static bool set_protocol(SSL_CTX *context)
@@ -96,7 +101,7 @@ err_t transport_tls_open(struct transport_tls **out, const struct cert *cert, co
         goto failed;
     cert_serial(cert, tls->serial);
     tls->expires_s = cert_seconds_left(cert, 0);
-    err = E_NO_MEMORY;
+    err = E_CRYPTO;
     tls->context = SSL_CTX_new(TLS_method());
     if (tls->context == NULL)
         goto failed;

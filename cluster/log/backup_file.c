@@ -114,7 +114,7 @@ err_t backup_seal(struct backup_head *head, const struct secret *key, const stru
         plain_len_of(head, content) >
             BACKUP_FILE_MAX - BACKUP_HEAD_LEN - KEYWRAP_OVERHEAD - BACKUP_DIGEST_LEN)
         return E_LIMIT;
-    head->cost = PASSPHRASE_COST;
+    head->cost = passphrase_cost();
     head->sealed_len = plain_len_of(head, content) + KEYWRAP_OVERHEAD;
     size_t len = backup_head_len(head) + (size_t)head->sealed_len + BACKUP_DIGEST_LEN, plain_len = 0;
     uint8_t *plain = NULL, *file = NULL;
@@ -155,7 +155,7 @@ err_t backup_check(struct bytes file, struct backup_head *out)
         return err;
     if (memcmp(digest, file.data + body.len, BACKUP_DIGEST_LEN) != 0)
         return E_CORRUPT;
-    return out->cost >= 1 && out->cost <= PASSPHRASE_COST_MAX ? E_OK : E_RANGE;
+    return passphrase_cost_is_valid(out->cost) ? E_OK : E_RANGE;
 }
 
 static err_t plain_read(const struct backup_head *head, struct bytes plain, struct wrap_key *data_key,

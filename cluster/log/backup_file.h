@@ -7,7 +7,7 @@
  *   sealed: version u32 | nonce 12 | ciphertext | tag 16 (proto/crypto/keywrap.h)
  *   digest: SHA-256 over everything before it
  *
- * Sealed with AES-256-GCM under a key of scrypt over the backup key and the salt, which is new each time; the
+ * Sealed with AES-256-GCM under a key derived from the backup key and the salt, which is new each time; the
  * head is additional data. Inside: the data key of the cluster, from version 2 a fence permit behind its length
  * (u16; cluster/join/fence.h), and the store's stream (storage/store.h), whose secrets are wrapped by that key. The digest tells damage without the key; the tag tells forgery. */
 #ifndef CLUSTER_LOG_BACKUP_FILE_H
@@ -37,7 +37,7 @@ struct backup_head {
     /* How much later the backup was written; 0 if the state was current. Version 1 does not store it. */
     uint64_t age_ms;
     uint32_t groups, members, psks, nodes;
-    uint8_t cost; /* of scrypt */
+    uint8_t cost; /* selects the key derivation (passphrase.h) */
     uint8_t salt[PASSPHRASE_SALT_LEN];
     uint64_t sealed_len;
 };

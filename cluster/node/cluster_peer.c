@@ -507,7 +507,8 @@ err_t cluster_transport_open(struct cluster *c)
     char text[ADDR_TEXT_MAX];
     err_t err = cluster_open_tls(c, &options.tls);
     if (err != E_OK) {
-        event(STORAGE_FAILED, "node certificate", err_text(err));
+        cluster_log_failure(err == E_CRYPTO ? "cluster TLS" : "node certificate", err);
+        c->open_error_logged = err == E_CRYPTO;
         return err;
     }
     err = raft_transport_open(&c->transport, &options);

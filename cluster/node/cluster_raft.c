@@ -3,6 +3,7 @@
 
 #include "base/event.h"
 #include "cluster/node/node.h"
+#include "proto/crypto/failure.h"
 
 bool cluster_leads(const struct cluster *c)
 {
@@ -17,6 +18,14 @@ void cluster_cancel_requests(struct cluster *c)
     removal_requests_drop(c, E_CANCELED);
 }
 
+void cluster_log_failure(const char *object, err_t err)
+{
+    if (err == E_CRYPTO)
+        event(CRYPTO_FAILED, object, crypto_failure_text());
+    else
+        event(STORAGE_FAILED, object, err_text(err));
+}
+
 void cluster_fatal(struct cluster *c, err_t err, const char *reason)
 {
     if (c->dead)
@@ -25,7 +34,7 @@ void cluster_fatal(struct cluster *c, err_t err, const char *reason)
     if (err == E_OLD_BUILD)
         cluster_level_tell_old(c);
     else if (err != E_STALE || (c->conditions & MUST_REJOIN) == 0) /* Otherwise the cause was logged. */
-        event(STORAGE_FAILED, reason, err_text(err));
+        cluster_log_failure(reason, err);
     c->failure = reason;
     cluster_conditions_set(c, CONDITION_BIT(STOPPING), true);
     cluster_cancel_requests(c);

@@ -7,6 +7,8 @@
 #include <pthread.h>
 #include <string.h>
 
+#include "proto/crypto/failure.h"
+
 /* A fetch takes locks and looks names up; at a microsecond a piece that would cost more than the small hashes
  * do. */
 static pthread_once_t once = PTHREAD_ONCE_INIT;
@@ -103,6 +105,5 @@ err_t provider_failed(void)
 
 err_t provider_refused(err_t err)
 {
-    ERR_clear_error();
-    return err;
+    return crypto_failure_note(err);
 }

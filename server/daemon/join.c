@@ -38,7 +38,7 @@ err_t server_token_read(const struct server *server, char out[JOIN_TOKEN_TEXT_MA
 void server_log_storage_error(const struct server *server, err_t err)
 {
     if (err != E_PERMISSION || !data_owner_tell_denied(server->config->data_dir))
-        event(STORAGE_FAILED, server->config->data_dir, err_text(err));
+        cluster_log_failure(err == E_CRYPTO ? "keys and certificates" : server->config->data_dir, err);
 }
 
 /* ---- ending an attempt ---- */

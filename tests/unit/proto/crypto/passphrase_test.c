@@ -12,6 +12,18 @@ static void a_passphrase_gives_the_key_of_the_rfc(void **state)
     secret_close(&key);
 }
 
+/* The expected key is from Python's hashlib.pbkdf2_hmac. Stored backups depend on it. */
+static void the_fallback_is_pbkdf2(void **state)
+{
+    struct secret key;
+    (void)state;
+    assert_int_equal(passphrase_cost(), PASSPHRASE_COST);
+    assert_ok(passphrase_key(bytes_of_text("pleaseletmein"), bytes_of_text("SodiumChloride16"),
+                             PASSPHRASE_PBKDF2, &key));
+    assert_bytes(secret_view(&key), "ddb470196f70749635970bc362e2349a6be805ce774553d9801d7e7b37408393");
+    secret_close(&key);
+}
+
 static void another_salt_or_cost_gives_another_key(void **state)
 {
     struct secret a, b;
@@ -39,6 +51,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_passphrase_gives_the_key_of_the_rfc),
+        cmocka_unit_test(the_fallback_is_pbkdf2),
         cmocka_unit_test(another_salt_or_cost_gives_another_key),
         cmocka_unit_test(a_cost_that_nobody_should_pay_is_refused),
     };
