@@ -90,7 +90,7 @@ function drawFrame(place) {
         button.disabled = true;
         button.title = `Requires the ${may[0]} role; ${user.name} has the ${user.role} role`;
     }
-    const others = servers.filter((s) => !s.self && s.connected).map((s) => s.address);
+    const others = servers.filter((s) => !s.self && s.connected).map((s) => (s.name === s.address ? s.name : `${s.address} (${s.name})`));
     const warning = `${self} has not responded since ${second(link.answered)}; the data shown is from that time. `
         + (others.length ? `Open this page at ${others.join(' or ')}.` : 'No other key server was reachable.');
     lost.hidden = !isLost();

@@ -24,10 +24,10 @@ enum {
     COME_MS = 15000, /* a server that is expected may take so long */
 };
 
-static void tell_groups(const struct cluster *c, const struct addr *addr, bool reach)
+static void tell_groups(const struct cluster *c, const struct peer *peer, bool reach)
 {
-    char text[ADDR_TEXT_MAX];
-    addr_format(addr, text);
+    char text[KS_NODE_TEXT_MAX];
+    ks_state_node_text(&c->state, peer->id, &peer->at.addr, text);
     for (size_t i = 0; i < c->state.group_count; i++) {
         if (reach)
             event(COOP_KS_REACH, text, c->state.groups[i]->record.config.name);
@@ -47,7 +47,7 @@ void cluster_reach_note(struct cluster *c, struct peer *peer)
     if (lost == peer->told_lost || (lost && is_expected && now_ms - peer->lost_ms < COME_MS))
         return;
     peer->told_lost = lost;
-    tell_groups(c, &peer->at.addr, !lost);
+    tell_groups(c, peer, !lost);
 }
 
 /* A new leader knows what is committed only once the first entry of its own term is: until then its commit

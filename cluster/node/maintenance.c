@@ -165,15 +165,16 @@ void cluster_maintain(struct cluster *c)
 
 /* ---- Applied commands ---- */
 
-static const char *address_of(const struct cluster *c, const uint8_t id[NODE_ID_LEN], char out[ADDR_TEXT_MAX])
+static const char *address_of(const struct cluster *c, const uint8_t id[NODE_ID_LEN],
+                              char out[KS_NODE_TEXT_MAX])
 {
     const struct node_record *node = ks_state_node(&c->state, id);
-    return node != NULL ? addr_format(&node->address, out) : "Unknown";
+    return node != NULL ? ks_state_node_text(&c->state, id, &node->address, out) : "Unknown";
 }
 
 static void log_election(struct cluster *c, const struct cluster_record *before)
 {
-    char now[ADDR_TEXT_MAX], old[ADDR_TEXT_MAX];
+    char now[KS_NODE_TEXT_MAX], old[KS_NODE_TEXT_MAX];
     const char *now_text = address_of(c, c->state.cluster.primary_id, now);
     const char *old_text = address_of(c, before->primary_id, old);
     for (size_t i = 0; i < c->state.group_count; i++) {
@@ -186,7 +187,7 @@ static void log_election(struct cluster *c, const struct cluster_record *before)
 void cluster_note_applied(struct cluster *c, const struct command *command, const struct apply_result *result,
                           const struct cluster_record *before)
 {
-    char text[ADDR_TEXT_MAX];
+    char text[KS_NODE_TEXT_MAX];
     bool live = cluster_ready(c); /* Replayed commands are not logged again. */
     unrecorded_applied(c, c->state.cluster.time_ms);
     if (result->err != E_OK)
@@ -225,14 +226,15 @@ void cluster_note_applied(struct cluster *c, const struct command *command, cons
         for (size_t i = 0; i < c->peers.count; i++) {
             if (memcmp(c->peers.list[i].id, command->u.node_remove.id, NODE_ID_LEN) != 0)
                 continue;
-            addr_format(&c->peers.list[i].at.addr, text);
+            ks_state_node_text(&c->state, c->peers.list[i].id, &c->peers.list[i].at.addr, text);
             for (size_t j = 0; j < c->state.group_count && live; j++)
                 event(COOP_KS_REMOVE, text, c->state.groups[j]->record.config.name);
         }
         break;
     case CMD_JOIN_TOKEN_USED:
         cluster_peers_changed(c);
-        addr_format(&command->u.join_token_used.node.address, text);
+        ks_state_node_text(&c->state, command->u.join_token_used.node.id,
+                           &command->u.join_token_used.node.address, text);
         for (size_t i = 0; i < c->state.group_count && live; i++)
             event(COOP_KS_ADD, text, c->state.groups[i]->record.config.name);
         break;

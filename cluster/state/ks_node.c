@@ -2,6 +2,7 @@
  * state. Token ids and node ids have the same length and lie in their arrays in ascending order. */
 #include <string.h>
 
+#include "base/text/hex.h"
 #include "cluster/state/ks_write.h"
 
 enum { COMING_MS = 30000 }; /* so long a newcomer may take from its token to its first word */
@@ -32,6 +33,19 @@ const struct node_record *ks_state_node(const struct ks_state *state, const uint
     bool found;
     size_t at = node_place(state, id, &found);
     return found ? &state->nodes[at] : NULL;
+}
+
+const char *ks_state_node_text(const struct ks_state *state, const uint8_t id[NODE_ID_LEN],
+                               const struct addr *address, char out[KS_NODE_TEXT_MAX])
+{
+    bool is_shared = false;
+    for (const struct node_record *node = state->nodes; node < state->nodes + state->node_count; node++)
+        is_shared |= memcmp(node->id, id, NODE_ID_LEN) != 0 &&
+                     (addr_equal(&node->address, address) || addr_equal(&node->cluster.addr, address));
+    addr_format(address, out);
+    if (is_shared)
+        hex_text(stpcpy(out + strlen(out), "/"), id, KS_NODE_ID_SHOWN_LEN);
+    return out;
 }
 
 const struct node_record *ks_state_node_by_raft(const struct ks_state *state, uint64_t raft_id)

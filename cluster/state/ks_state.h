@@ -245,6 +245,11 @@ const struct ks_group *ks_state_group_asked(const struct ks_state *state, const 
 const struct ks_group *ks_state_group_by_name(const struct ks_state *state, const char *name);
 const struct ks_member *ks_group_member(const struct ks_group *group, const struct identity *identity);
 const struct node_record *ks_state_node(const struct ks_state *state, const uint8_t id[NODE_ID_LEN]);
+/* Names a key server in a message: its address, followed by "/" and the start of its node ID if another server has
+ * the same address. The server need not be in the node table any more. Returns out. */
+enum { KS_NODE_ID_SHOWN_LEN = 4, KS_NODE_TEXT_MAX = ADDR_TEXT_MAX + 1 + 2 * KS_NODE_ID_SHOWN_LEN };
+const char *ks_state_node_text(const struct ks_state *state, const uint8_t id[NODE_ID_LEN],
+                               const struct addr *address, char out[KS_NODE_TEXT_MAX]);
 const struct node_record *ks_state_node_by_raft(const struct ks_state *state, uint64_t raft_id);
 /* The group's clock (RFC 6407 has none; GETVPN's pseudotime): milliseconds of the cluster's clock since the group was made. */
 uint64_t ks_pseudotime_ms(const struct group_record *group, uint64_t cluster_now_ms);

@@ -13,7 +13,6 @@ enum {
     SHARE_MS = 2000, /* between two heartbeats with observations */
     NAMES_FILE_MAX = KS_NODE_MAX * (NODE_ID_LEN + SERVER_NAME_MAX),
     MEMBER_PORT_DEFAULT = 848,
-    ID_SHOWN_LEN = 4,
 };
 
 /* Rows of a node ID and a name. With it, a server that restarts can still name a peer that is down. */
@@ -187,6 +186,7 @@ void cluster_server_names(const struct cluster *c, const char *own_name,
     for (size_t i = 0; i < count; i++) {
         size_t len = strlen(out[i]);
         if (is_duplicate[i])
-            snprintf(out[i] + len, SERVER_LABEL_MAX - len, "/%s", hex_text(text, nodes[i].id, ID_SHOWN_LEN));
+            snprintf(out[i] + len, SERVER_LABEL_MAX - len, "/%s",
+                     hex_text(text, nodes[i].id, KS_NODE_ID_SHOWN_LEN));
     }
 }

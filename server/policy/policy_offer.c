@@ -271,11 +271,12 @@ static void note_read(struct core *core, const struct look *look)
 /* "reload at 10.1.11.2" */
 static const char *author(struct core *core, char out[AUTHOR_MAX])
 {
-    char text[ADDR_TEXT_MAX];
+    char text[KS_NODE_TEXT_MAX];
     const struct node_record *self = ks_state_node(core_state(core), core_node_id(core));
     bool known = self != NULL && self->address.family != 0;
-    addr_format(known ? &self->address : &core->config->listen.addr, text);
-    snprintf(out, AUTHOR_MAX, "%s at %.50s", core->offer->reload ? "reload" : "start", text);
+    ks_state_node_text(core_state(core), core_node_id(core),
+                       known ? &self->address : &core->config->listen.addr, text);
+    snprintf(out, AUTHOR_MAX, "%s at %.53s", core->offer->reload ? "reload" : "start", text);
     return out;
 }
 

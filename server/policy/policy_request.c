@@ -45,14 +45,14 @@ err_t policy_request_at(struct policy_request *r, uint64_t revision, struct poli
 static void tell_no_quorum(struct policy_request *r)
 {
     const struct ks_state *state = r->maker.state;
-    char others[200] = "", text[ADDR_TEXT_MAX];
+    char others[200] = "", text[KS_NODE_TEXT_MAX];
     size_t len = 0;
     for (size_t i = 0; i < state->node_count; i++) {
         const struct node_record *node = &state->nodes[i];
         if (memcmp(node->id, r->core->ports.node_id(r->core->ports.context), NODE_ID_LEN) != 0 &&
-            len + ADDR_TEXT_MAX + 2 < sizeof(others))
+            len + KS_NODE_TEXT_MAX + 2 < sizeof(others))
             len += (size_t)snprintf(others + len, sizeof(others) - len, "%s%s", len > 0 ? ", " : "",
-                                    addr_format(&node->address, text));
+                                    ks_state_node_text(state, node->id, &node->address, text));
     }
     reply_problem(r->reply, PROBLEM_NO_QUORUM, "This key server has no quorum; nothing was changed.%s%s",
                   len > 0 ? " Try another key server: " : "", others);

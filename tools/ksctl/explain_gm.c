@@ -142,7 +142,7 @@ static void ask_server(struct asked *a)
         say(a, step, "odd", "ksctl show readyz", "%s", reason);
     else if (out != NULL)
         say(a, step, "odd", "check that server and the network path to it; the cluster continues without it",
-            "serving members, but key server %s is unreachable", text_at(out, "address"));
+            "serving members, but key server %s is unreachable", node_name(out));
     else
         say(a, step, "good", "", "serving members");
 }
@@ -159,7 +159,7 @@ static void ask_clocks(struct asked *a)
         say(a, "Clocks of key servers", "odd",
             "check NTP on that server (chronyc tracking, timedatectl); keys use cluster time, but "
             "certificate validation uses the local clock",
-            "the clock of %s is off by %lld s", text_at(node, "address"), (long long)ahead_ms / 1000);
+            "the clock of %s is off by %lld s", node_name(node), (long long)ahead_ms / 1000);
     }
 }
 

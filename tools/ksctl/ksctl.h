@@ -146,6 +146,7 @@ void render_pki_certificates(FILE *out, const json_t *trust);
 /* render_server.c: key servers by what the cluster tells of them. */
 const json_t *node_by_id(const json_t *cluster, const char *node_id); /* NULL: it is none of the cluster */
 const json_t *node_self(const json_t *cluster);                       /* NULL: no cluster yet */
+const char *node_name(const json_t *node);                            /* unique within the cluster */
 const char *node_role(const json_t *node);                            /* "Primary", "Secondary", "Witness" */
 const char *node_status(const json_t *node);                          /* "Alive", "Dead" */
 long long node_handle(const char *node_id);    /* routers number their key servers: the first four octets */

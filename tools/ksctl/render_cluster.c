@@ -31,22 +31,16 @@ static const char *clock_text(const json_t *n, char out[CLOCK_TEXT_MAX])
     return out;
 }
 
-/* An older server sends no names. */
-static const char *name_of(const json_t *node)
-{
-    return text_at(node, text_at(node, "name")[0] != '\0' ? "name" : "address");
-}
-
 static void render_delays(FILE *out, const json_t *node)
 {
     enum { SLOW_SYNC_MS = 200 };
     long long total = number_at(node, "catch_up.snapshot_bytes");
     if (number_at(node, "sync_ms") >= SLOW_SYNC_MS)
-        fprintf(out, "Slow disk  : %s, %lld ms per sync\n", name_of(node),
+        fprintf(out, "Slow disk  : %s, %lld ms per sync\n", node_name(node),
                 (long long)number_at(node, "sync_ms"));
     if (!is_there(node, "catch_up"))
         return;
-    fprintf(out, "Catching up: %s, %lld entries behind", name_of(node),
+    fprintf(out, "Catching up: %s, %lld entries behind", node_name(node),
             (long long)number_at(node, "catch_up.entries_behind"));
     if (total > 0)
         fprintf(out, ", snapshot %.0f%% of %lld kB",
@@ -66,8 +60,8 @@ static void render_nodes(FILE *out, const json_t *nodes)
     json_array_foreach(nodes, i, n)
     {
         any_advertised |= is_there(n, "advertised");
-        any_name |= strcmp(name_of(n), text_at(n, "address")) != 0;
-        width = (int)strlen(name_of(n)) > width ? (int)strlen(name_of(n)) : width;
+        any_name |= strcmp(node_name(n), text_at(n, "address")) != 0;
+        width = (int)strlen(node_name(n)) > width ? (int)strlen(node_name(n)) : width;
     }
     fprintf(out, "%-34s %-18s %-8s %4s %-10s %-7s %-11s %10s %7s %5s %8s", "Node", "Address", "Role", "Prio",
             "COOP", "Leader", "Link", "Applied", "Version", "Level", "Clock");
@@ -85,7 +79,7 @@ static void render_nodes(FILE *out, const json_t *nodes)
                                           : "down",
                 (long long)number_at(n, "applied_index"), is_there(n, "version") ? text_at(n, "version") : "-", level_text(n, level), clock_text(n, clock));
         if (any_name)
-            fprintf(out, "  %-*s", is_there(n, "advertised") ? width : 0, name_of(n));
+            fprintf(out, "  %-*s", is_there(n, "advertised") ? width : 0, node_name(n));
         if (is_there(n, "advertised"))
             fprintf(out, "  %s", text_at(n, "advertised"));
         fputc('\n', out);

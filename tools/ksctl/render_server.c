@@ -21,6 +21,12 @@ const json_t *node_self(const json_t *cluster)
     return NULL;
 }
 
+/* An older server sends no names. */
+const char *node_name(const json_t *node)
+{
+    return text_at(node, text_at(node, "name")[0] != '\0' ? "name" : "address");
+}
+
 const char *node_role(const json_t *node)
 {
     if (strcmp(text_at(node, "role"), "witness") == 0)

@@ -6,6 +6,7 @@
 
 #include "tests/lib/test.h"
 #include "tools/ksctl/explain_gm.c" /* of the program, not of a library */
+#include "tools/ksctl/render_server.c"
 #include "tools/ksctl/value.c"
 
 #define WELL "{\"ready\": true, \"reason\": \"\"}"

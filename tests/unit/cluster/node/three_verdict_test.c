@@ -49,6 +49,21 @@ static void names_are_unique_and_known_for_a_server_that_is_down(void **state)
     assert_true(has_name(&t->ks[0], third, "leeds"));
 }
 
+static void a_message_adds_the_node_id_only_to_a_shared_address(void **state)
+{
+    struct three *t = *state;
+    char text[KS_NODE_TEXT_MAX], expected[KS_NODE_TEXT_MAX], address[ADDR_TEXT_MAX];
+    three_form(t);
+    const struct ks_state *replicated = cluster_state(t->ks[0].cluster);
+    const uint8_t *id = cluster_node_id(t->ks[2].cluster);
+    const struct addr *shared = &ks_state_node(replicated, id)->cluster.addr;
+    struct addr unique = addr_v4(192, 0, 2, 1);
+    snprintf(expected, sizeof(expected), "%.15s/%02x%02x%02x%02x", addr_format(shared, address), id[0], id[1],
+             id[2], id[3]);
+    assert_string_equal(ks_state_node_text(replicated, id, shared, text), expected);
+    assert_string_equal(ks_state_node_text(replicated, id, &unique, text), "192.0.2.1");
+}
+
 static void the_heartbeat_of_an_older_release_has_no_verdict(void **state)
 {
     struct three *t = *state;
@@ -68,6 +83,7 @@ int main(int argc, char **argv)
         return 1;
     const struct CMUnitTest tests[] = {
         THREE(names_are_unique_and_known_for_a_server_that_is_down),
+        THREE(a_message_adds_the_node_id_only_to_a_shared_address),
         THREE(the_heartbeat_of_an_older_release_has_no_verdict),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
