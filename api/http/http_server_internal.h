@@ -54,6 +54,7 @@ struct exchange {
     bool by_trusted_proxy;
     bool is_remote; /* over TLS or through any proxy, and so without the rights of a local user */
     struct api_user user;
+    const char *subject_problem;         /* why a trusted client certificate names no user, or NULL */
     uint8_t token_hash[ACCESS_HASH_LEN]; /* of the token that gives the user its role */
     char target[TARGET_MAX + 2];         /* as sent; one octet longer than TARGET_MAX when it was longer */
     bool begun;                          /* the headers were looked at */
@@ -140,6 +141,8 @@ void http_done(struct exchange *x);
 uint64_t http_now_ms(void); /* monotonic */
 void http_on_connection(void *door, struct MHD_Connection *connection, void **slot,
                         enum MHD_ConnectionNotificationCode code);
+/* Extends the deadline if the len bytes just added to the body complete another HTTP_PROGRESS_MIN. */
+void http_body_progressed(struct exchange *x, size_t len);
 /* These three need the lock. A held connection has no deadline. */
 void http_hold(struct exchange *x, bool hold);
 void http_connection_rearm(struct http_server *server, struct http_connection *slot);

@@ -137,21 +137,34 @@ static bool is_trusted(struct http_server *server, gnutls_x509_crt_t *chain, uns
     return verified && status == 0;
 }
 
+/* CAs differ in the order of attributes, so with several common names none can be assumed to name the user.
+ * GnuTLS fails if the name does not fit, and returns one that contains a NUL as "#" and hex digits. */
+static const char *read_user_name(gnutls_x509_crt_t cert, char name[ACCESS_NAME_MAX])
+{
+    size_t len = ACCESS_NAME_MAX, other_len = 0;
+    if (gnutls_x509_crt_get_dn_by_oid(cert, GNUTLS_OID_X520_COMMON_NAME, 1, 1, NULL, &other_len) !=
+        GNUTLS_E_REQUESTED_DATA_NOT_AVAILABLE)
+        return "has more than one common name (CN)";
+    if (gnutls_x509_crt_get_dn_by_oid(cert, GNUTLS_OID_X520_COMMON_NAME, 0, 0, name, &len) != 0 ||
+        strnlen(name, ACCESS_NAME_MAX) != len || name[0] == '#')
+        return "has no common name (CN) that can be the name of a token";
+    return NULL;
+}
+
 /* The handshake proves possession of the key. The chain is verified on every use, against the current CAs. */
 bool http_tls_user(struct exchange *x, char name[ACCESS_NAME_MAX])
 {
     gnutls_session_t session = session_of(x->connection);
     gnutls_x509_crt_t chain[CHAIN_MAX] = {0};
     unsigned count = 0;
-    size_t len = ACCESS_NAME_MAX;
     const gnutls_datum_t *peers = session != NULL ? gnutls_certificate_get_peers(session, &count) : NULL;
     bool valid = peers != NULL && count > 0 && count <= CHAIN_MAX;
     for (unsigned i = 0; valid && i < count; i++)
         valid = gnutls_x509_crt_init(&chain[i]) == 0 &&
                 gnutls_x509_crt_import(chain[i], &peers[i], GNUTLS_X509_FMT_DER) == 0;
-    valid = valid && is_trusted(x->server, chain, count) &&
-            gnutls_x509_crt_get_dn_by_oid(chain[0], GNUTLS_OID_X520_COMMON_NAME, 0, 0, name, &len) == 0;
+    valid = valid && is_trusted(x->server, chain, count);
+    x->subject_problem = valid ? read_user_name(chain[0], name) : NULL;
     for (unsigned i = 0; i < CHAIN_MAX && chain[i] != NULL; i++)
         gnutls_x509_crt_deinit(chain[i]);
-    return valid;
+    return valid && x->subject_problem == NULL;
 }

@@ -225,6 +225,12 @@ void http_check_role(struct exchange *x)
         look_who(x);
     if (user_may(x->user.role, need))
         return;
+    if (x->user.role == ROLE_NOBODY && x->subject_problem != NULL) {
+        reply_problem(&x->reply, PROBLEM_NOT_PROVEN,
+                      "The client certificate %s; use one whose only CN is the user's name, or send a token",
+                      x->subject_problem);
+        return;
+    }
     if (x->user.role == ROLE_NOBODY) {
         reply_problem(
             &x->reply, PROBLEM_NOT_PROVEN,
