@@ -25,7 +25,8 @@ enum {
     HTTP_MAIL_TIMEOUT_MS = 5000, /* then 503, the outcome being unknown */
     HTTP_REQUEST_TIMEOUT_MS =
         15000, /* from connection or last answer to the end of the next one; then the connection is cut, */
-    HTTP_READ_MIN = 262144, /* unless its client has read so many octets of the answer meanwhile */
+    HTTP_PROGRESS_MIN =
+        16384, /* unless this many bytes of an authorized body or a response were transferred */
 };
 
 /* How the server is; written by the loop under a lock of its own, copied by the API. */

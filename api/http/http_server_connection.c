@@ -38,6 +38,19 @@ void http_hold(struct exchange *x, bool hold)
         http_connection_rearm(x->server, slot);
 }
 
+void http_body_progressed(struct exchange *x, size_t len)
+{
+    const union MHD_ConnectionInfo *info =
+        MHD_get_connection_info(x->connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
+    struct http_connection *slot = info != NULL ? info->socket_context : NULL;
+    if (slot == NULL || x->body_len % HTTP_PROGRESS_MIN >= len)
+        return;
+    pthread_mutex_lock(&x->server->lock);
+    if (slot->deadline_ms != UINT64_MAX)
+        http_connection_rearm(x->server, slot);
+    pthread_mutex_unlock(&x->server->lock);
+}
+
 /* Of a client that does not read what it was sent, the kernel would keep that for as long as it likes: it is thrown away. */
 static void cut(struct http_connection *c)
 {
@@ -132,7 +145,7 @@ static bool reads_on(struct http_connection *c)
         return false;
     uint64_t more = info.tcpi_bytes_acked - c->taken;
     c->taken = info.tcpi_bytes_acked;
-    return more >= HTTP_READ_MIN;
+    return more >= HTTP_PROGRESS_MIN;
 }
 
 void http_connections_expire(struct http_server *server, uint64_t now, uint64_t *next)

@@ -222,6 +222,7 @@ static void take_body(struct exchange *x, const char *data, size_t len)
         return;
     memcpy(x->body + x->body_len, data, len);
     x->body_len += len;
+    http_body_progressed(x, len);
 }
 
 enum MHD_Result http_on_request(void *server, struct MHD_Connection *connection, const char *url,

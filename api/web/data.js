@@ -4,7 +4,9 @@
 /** @typedef {{ value: any, tag: string, problem: ?Problem, every: number, asked: number, looked: number, turn: number, busy: boolean }} Answer */
 
 const REFUSED_MS = 300e3; // a role does not change while one looks, and each attempt is logged
-const FORGET_MS = 60e3, ANSWER_MS = 10e3, TOKEN = 'quorate-token';
+const FORGET_MS = 60e3, TOKEN = 'quorate-token';
+// A request fails when it stalls. fetch() does not report upload progress, so a body is allowed the time that a slow link needs.
+const STALL_MS = 10e3, SLOW_LINK_BYTES_PER_MS = 1;
 /** @type {Map<string, Answer>} */
 const answers = new Map();
 let turn = 0; // of asking: what nobody has looked at since the last one is not asked for
@@ -19,12 +21,21 @@ export const isLost = () => !link.wantsToken && Date.now() - link.answered >= LO
 export const clusterNow = () => Date.now() + link.ahead;
 
 /** @param {string} path @param {RequestInit} [options] */
-function ask(path, options = {}) {
+async function ask(path, options = {}) {
     const headers = new Headers(options.headers), token = sessionStorage.getItem(TOKEN);
     if (token) headers.set('Authorization', `Bearer ${token}`);
     const stop = new AbortController();
-    setTimeout(() => stop.abort(), ANSWER_MS);
-    return fetch(path, { ...options, headers, cache: 'no-store', credentials: 'omit', signal: stop.signal });
+    let timer = setTimeout(() => stop.abort(), STALL_MS + String(options.body ?? '').length / SLOW_LINK_BYTES_PER_MS);
+    const response = await fetch(path, { ...options, headers, cache: 'no-store', credentials: 'omit', signal: stop.signal });
+    if (response.status !== 200 || !response.body) return response;
+    const watch = new TransformStream({
+        transform(chunk, next) {
+            clearTimeout(timer);
+            timer = setTimeout(() => stop.abort(), STALL_MS);
+            next.enqueue(chunk);
+        },
+    });
+    return new Response(response.body.pipeThrough(watch), response);
 }
 
 /**

@@ -11,6 +11,8 @@
 #include "base/rng.h"
 #include "base/secret.h"
 #include "base/text/hex.h"
+#include "tools/ksctl/server_url.h"
+#include "tools/ksctl/transfer_progress.h"
 
 enum {
     URL_MAX = 4096,
@@ -19,7 +21,7 @@ enum {
     SERVER_MAX = 16,
     FAILOVER_ROUNDS = 3, /* through the server list, a second apart: enough for an election */
     CONNECT_MS = 5000,
-    ANSWER_MS = 30000,
+    STALL_S = 30, /* A transfer may take any time, but fails after this long without data. */
     EXPECT_MAX = 1024 * 1024, /* octets beyond which curl asks before it sends */
     SOCKET_PATH_MAX = 108,    /* bytes with NUL (sun_path) */
 };
@@ -27,10 +29,9 @@ enum {
 struct client {
     CURL *curl;
     char socket[SOCKET_PATH_MAX]; /* empty: by the port */
-    char server[512];             /* without a slash at the end */
+    struct server_url url;
     bool looked;                  /* for the socket */
     const struct profile *profile;
-    bool secure;
     char list[PROFILE_TEXT_MAX]; /* the text of servers */
     const char *servers[SERVER_MAX];
     size_t server_count, current;
@@ -58,29 +59,23 @@ static const char *socket_of(const char *server)
     return strcmp(server, ksctl_default_server) == 0 && access(packaged_socket, W_OK) == 0 ? packaged_socket : "";
 }
 
-/* A token goes nowhere in clear. */
-static bool is_near(const char *server)
-{
-    return strncmp(server, "http://127.", 11) == 0 || strncmp(server, "http://[::1]", 12) == 0 || strncmp(server, "http://localhost", 16) == 0;
-}
-
 static enum exit_code select_server(struct client *client, size_t index)
 {
     const struct profile *profile = client->profile;
     const char *server = client->servers[index];
     const char *socket = socket_of(server);
-    if (server[0] == '/')
-        server = ksctl_default_server;
-    size_t len = strlen(server);
-    while (len > 0 && server[len - 1] == '/')
-        len--;
-    bool secure = strncmp(server, "https://", 8) == 0;
-    if ((!secure && strncmp(server, "http://", 7) != 0) || len <= (secure ? 8 : 7)) {
-        fprintf(stderr, "ksctl: %s: expected http://ADDRESS:PORT, https://ADDRESS:PORT, or the path of a socket\n", server);
+    struct server_url url;
+    const char *invalid = server_url_parse(&url, server[0] == '/' ? ksctl_default_server : server);
+    if (invalid != NULL) {
+        const char *userinfo_end = strrchr(server, '@'); /* It may contain a password. */
+        fprintf(stderr,
+                "ksctl: %s: expected http://ADDRESS:PORT, https://ADDRESS:PORT, or the path of a socket (%s)\n",
+                userinfo_end != NULL ? userinfo_end + 1 : server, invalid);
         return EXIT_USAGE;
     }
-    if (!secure && profile->token[0] != '\0' && !is_near(server)) {
-        fprintf(stderr, "ksctl: %s: refusing to send a token over plain HTTP; use an https:// URL\n", server);
+    if (!url.is_https && !url.is_loopback && (profile->token[0] != '\0' || url.has_userinfo)) {
+        fprintf(stderr, "ksctl: %s: refusing to send a %s over plain HTTP; use an https:// URL\n", url.shown,
+                profile->token[0] != '\0' ? "token" : "user name or password");
         return EXIT_USAGE;
     }
     if (strlen(socket) >= sizeof(client->socket)) {
@@ -88,10 +83,9 @@ static enum exit_code select_server(struct client *client, size_t index)
         return EXIT_UNREACHABLE;
     }
     client->current = index;
-    snprintf(client->server, sizeof(client->server), "%.*s", (int)len, server);
+    client->url = url;
     memcpy(client->socket, socket, strlen(socket) + 1);
-    client->secure = secure;
-    client->looked = secure || profile->token[0] != '\0'; /* there everything is taken at the port */
+    client->looked = url.is_https || profile->token[0] != '\0'; /* there everything is taken at the port */
     return EXIT_DONE;
 }
 
@@ -112,7 +106,7 @@ enum exit_code client_open(struct client **out, const struct profile *profile)
 {
     struct client *client = calloc(1, sizeof(*client));
     *out = NULL;
-    if (client == NULL || curl_global_init(strstr(profile->server, "https://") != NULL ? CURL_GLOBAL_SSL : CURL_GLOBAL_NOTHING) != 0 ||
+    if (client == NULL || curl_global_init(CURL_GLOBAL_DEFAULT) != 0 ||
         (client->curl = curl_easy_init()) == NULL) {
         fprintf(stderr, "ksctl: cannot start the HTTP client\n");
         free(client);
@@ -243,7 +237,14 @@ struct ask {
 static void explain_failure(const struct client *client, CURLcode code)
 {
     bool by_socket = client->socket[0] != '\0';
-    fprintf(stderr, "ksctl: %s: %s\n", by_socket ? client->socket : client->server,
+    curl_off_t elapsed_us = 0;
+    curl_easy_getinfo(client->curl, CURLINFO_TOTAL_TIME_T, &elapsed_us);
+    if (code == CURLE_OPERATION_TIMEDOUT && elapsed_us / 1000000 >= STALL_S) {
+        fprintf(stderr, "ksctl: %s: timed out: no data was transferred for %d s\n",
+                by_socket ? client->socket : client->url.shown, STALL_S);
+        return;
+    }
+    fprintf(stderr, "ksctl: %s: %s\n", by_socket ? client->socket : client->url.shown,
             by_socket && access(client->socket, W_OK) != 0 && errno == EACCES
                 ? "permission denied; run as root or join the socket's group (adduser USER quorate)"
                 : curl_easy_strerror(code));
@@ -272,7 +273,7 @@ static struct curl_slist *set_security(const struct client *client, CURL *curl)
     const struct profile *p = client->profile;
     char line[PROFILE_TEXT_MAX + 32];
     struct curl_slist *headers = NULL;
-    if (client->secure) {
+    if (client->url.is_https) {
         curl_easy_setopt(curl, CURLOPT_SSLVERSION, (long)CURL_SSLVERSION_TLSv1_3);
         if (p->ca[0] != '\0') {
             curl_easy_setopt(curl, CURLOPT_CAINFO, p->ca);
@@ -301,23 +302,24 @@ static enum exit_code ask_once(struct client *client, const char *target, const 
                               long *status)
 {
     const char *send = ask->send;
-    char match[64], url[sizeof(client->server) + URL_MAX];
-    snprintf(url, sizeof(url), "%s%s", client->server, target);
+    char match[64], url[SERVER_URL_MAX + URL_MAX];
+    snprintf(url, sizeof(url), "%s%s", client->url.base, target);
     CURL *curl = client->curl;
     curl_easy_reset(curl);
     struct curl_slist *headers = set_security(client, curl);
     curl_easy_setopt(curl, CURLOPT_URL, url);
-    curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, client->secure ? "https" : "http");
+    curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, client->url.is_https ? "https" : "http");
     if (client->socket[0] != '\0')
         curl_easy_setopt(curl, CURLOPT_UNIX_SOCKET_PATH, client->socket);
     curl_easy_setopt(curl, CURLOPT_NOPROXY, "*");
     curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
     curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT_MS, (long)CONNECT_MS);
-    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)ANSWER_MS);
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
+    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, (long)STALL_S);
     curl_easy_setopt(curl, CURLOPT_USERAGENT, "ksctl/" QUORATE_VERSION);
     curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, take_body);
     curl_easy_setopt(curl, CURLOPT_WRITEDATA, body);
-    if (client->secure) /* on the same machine it would cost more than it saves */
+    if (client->url.is_https) /* on the same machine it would cost more than it saves */
         curl_easy_setopt(curl, CURLOPT_ACCEPT_ENCODING, "gzip");
     if (send != NULL)
         curl_easy_setopt(curl, CURLOPT_POSTFIELDS, send);
@@ -334,7 +336,10 @@ static enum exit_code ask_once(struct client *client, const char *target, const 
     if (ask->method != NULL)
         curl_easy_setopt(curl, CURLOPT_CUSTOMREQUEST, ask->method);
     curl_easy_setopt(curl, CURLOPT_HTTPHEADER, headers);
+    struct transfer_progress progress;
+    transfer_progress_begin(&progress, curl);
     CURLcode code = curl_easy_perform(curl);
+    transfer_progress_end(&progress);
     curl_slist_free_all(headers);
     if (code != CURLE_OK) {
         if (!ask->quiet)
@@ -408,7 +413,8 @@ static enum exit_code perform(struct client *client, const char *target, const s
         if (attempt == attempts || (code == EXIT_DONE && !another_server_may_help(body, *status)))
             return code;
         if (code == EXIT_DONE)
-            fprintf(stderr, "ksctl: %s: HTTP %ld; trying the next server\n", client->servers[client->current], *status);
+            fprintf(stderr, "ksctl: %s: HTTP %ld; trying the next server\n",
+                    client->socket[0] != '\0' ? client->socket : client->url.shown, *status);
         if (attempt % count == 0)
             sleep(1);
         IGNORE(select_server(client, (client->current + 1) % count));
@@ -453,7 +459,7 @@ static enum exit_code request(struct client *client, const char *url, const stru
         fprintf(stderr,
                 "ksctl: %s: the response (HTTP %ld) is not a JSON object; check that the URL points to a key "
                 "server\n",
-                client->server, status);
+                client->url.shown, status);
         return EXIT_UNREACHABLE;
     }
     if (status >= 200 && status < 300)
