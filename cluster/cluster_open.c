@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/event.h"
+#include "base/secret_path.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/node/node.h"
 
@@ -93,7 +94,8 @@ static err_t open_keys(struct cluster *c, bool first)
         err = node_key_open(c->options.node_key_file, c->disk, rng, first, &node_key);
         if (err != E_OK) {
             char why[KEY_FILE_WHY_MAX];
-            event(NODE_KEY_FAILED, c->options.node_key_file, key_file_why(c->options.node_key_file, err, why));
+            event(NODE_KEY_FAILED, secret_path_text(c->options.node_key_file),
+                  key_file_why(c->options.node_key_file, err, why));
             c->open_error_logged = true;
             return err == E_NOT_FOUND ? E_CORRUPT : err;
         }

@@ -11,6 +11,7 @@
 
 #include "base/conf/conf.h"
 #include "base/err_errno.h"
+#include "base/secret_path.h"
 #include "cluster/certs/node_key.h"
 
 static const char packaged_name[] = "quorate", packaged_dir[] = "/var/lib/quorate";
@@ -90,7 +91,7 @@ err_t service_user_check_key(const struct service_user *user, const struct ksd_c
     snprintf(error->message, sizeof(error->message),
              "node.node_key_file \"%.120s\": %s for the ksd service user. Remove this setting to use the "
              "root-owned key that systemd passes to the service",
-             config->node_key_file, err_text(err));
+             secret_path_text(config->node_key_file), err_text(err));
     return E_CONFIG;
 }
 

@@ -10,6 +10,7 @@
 #include "base/conf/saved_text.h"
 #include "base/conf/saved_word.h"
 #include "base/file_read.h"
+#include "base/secret_path.h"
 #include "gm-agent/config/config_parts.h"
 
 enum {
@@ -29,7 +30,8 @@ static err_t read_file(const struct conf_node *root, const char *key, const char
         int why = errno;
         if (fd >= 0)
             close(fd);
-        return conf_fail(root, error, "%s: %s cannot be read: %s", key, path, strerror(why));
+        return conf_fail(root, error, "%s: %s cannot be read: %s", key,
+                         forbidden == SECRET_MODE ? secret_path_text(path) : path, strerror(why));
     }
     *len = 0;
     *out = NULL;

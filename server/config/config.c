@@ -26,6 +26,13 @@ static err_t read_port(const struct conf_node *node, uint16_t *port, struct conf
     return err;
 }
 
+/* ksd creates a missing node key file, so a pasted key would become the name of a file. */
+static bool is_pasted_key(const char *value)
+{
+    size_t digits = strspn(value, "0123456789abcdefABCDEF");
+    return digits == 2 * (size_t)KEYWRAP_KEY_LEN && value[digits] == '\0' && access(value, F_OK) != 0;
+}
+
 static err_t read_node(const struct conf_node *root, struct ksd_config *config, struct conf_error *error)
 {
     const struct conf_node *node = NULL;
@@ -49,6 +56,9 @@ static err_t read_node(const struct conf_node *root, struct ksd_config *config, 
     if (err == E_OK)
         err = conf_text(node, "node_key_file", false, config->node_key_file, sizeof(config->node_key_file),
                         error);
+    if (err == E_OK && is_pasted_key(config->node_key_file))
+        return conf_fail(conf_at(node, "node_key_file"), error,
+                         "node.node_key_file: expected the name of a file, found a key");
     if (err == E_OK)
         err = conf_text(node, "backup_key_file", false, config->backup_key_file,
                         sizeof(config->backup_key_file), error);

@@ -10,6 +10,7 @@
 #include "base/conf/saved_word.h"
 #include "base/file_read.h"
 #include "base/secret.h"
+#include "base/secret_path.h"
 
 /* NULL: it is as it should be. */
 static const char *wrong_with(int fd, const struct config_file *kind, struct stat *st)
@@ -30,7 +31,7 @@ static err_t take_sent(const struct ksd_config *config, const struct conf_node *
         i++;
     if (i == config->sent_count)
         return conf_fail(node, error, "%s \"%.120s\": the request does not include the content of this file",
-                         kind->key, path);
+                         kind->key, kind->secret ? secret_path_hidden : path);
     struct bytes data = config->sent[i].data;
     if (data.len > kind->max)
         return conf_fail(node, error, "%s \"%.120s\": expected %s", kind->key, path, kind->large);
@@ -52,7 +53,8 @@ err_t config_file_read(const struct ksd_config *config, const struct conf_node *
     struct stat st = {0};
     int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
     if (fd < 0)
-        return conf_fail(node, error, "%s: cannot open \"%.120s\": %s", kind->key, path, strerror(errno));
+        return conf_fail(node, error, "%s: cannot open \"%.120s\": %s", kind->key,
+                         kind->secret ? secret_path_text(path) : path, strerror(errno));
     const char *wrong = wrong_with(fd, kind, &st);
     size_t cap = (size_t)st.st_size;
     uint8_t *data = wrong == NULL ? malloc(cap + 1) : NULL;

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/conf/saved_word.h"
+#include "base/secret_path.h"
 #include "server/config/config.h"
 
 static err_t read_advertise(const struct conf_node *node, struct ksd_config *config, struct conf_error *error)
@@ -119,8 +120,8 @@ static err_t read_secret(const struct conf_node *node, struct ksd_config *config
         if (fd < 0 && errno == ENOENT)
             return E_OK; /* The file may be deleted once the cluster exists. */
         if (fd < 0)
-            return conf_fail(node, error, "cluster.bootstrap_secret_file: cannot read %s: %s", path,
-                             strerror(errno));
+            return conf_fail(node, error, "cluster.bootstrap_secret_file: cannot read %s: %s",
+                             secret_path_text(path), strerror(errno));
         err = saved_word_read(fd, text, sizeof(text));
         close(fd);
     }

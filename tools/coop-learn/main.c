@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/file_read.h"
 #include "base/sandbox.h"
+#include "base/secret_path.h"
 #include "base/version.h"
 #include "tools/coop-learn/transcript.h"
 
@@ -205,7 +206,8 @@ static int learn_all(struct options *o)
     int code = EXIT_FAILED, fd = -1;
     err_t err = read_psk(o->psk_file, &psk);
     if (err != E_OK) {
-        fail(o->psk_file, err == E_IO ? strerror(errno) : "expected one line of at most 128 bytes");
+        fail(secret_path_text(o->psk_file),
+             err == E_IO ? strerror(errno) : "expected one line of at most 128 bytes");
         goto done;
     }
     umask(077); /* keys stand in it */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/addr.h"
+#include "base/secret_path.h"
 #include "tools/ksctl/branch_csv.h"
 #include "tools/ksctl/branch_enrol.h"
 #include "tools/ksctl/branch_wait.h"
@@ -54,7 +55,7 @@ struct add_options {
 static json_t *read_secret(const char *path)
 {
     struct input_file file;
-    if (!input_file_open(&file, path))
+    if (!input_file_open_secret(&file, path))
         return NULL;
     size_t len = file.len;
     while (len > 0 && (file.text[len - 1] == '\n' || file.text[len - 1] == '\r'))
@@ -115,7 +116,7 @@ static bool read_options(struct ksctl *k, struct add_options *out)
             k->json = true;
         } else if (!read_option(out, option, optarg)) {
             fprintf(stderr, "ksctl: invalid argument '%s'; see 'ksctl branch add --help'\n",
-                    k->words[optind]);
+                    option == 'k' ? secret_path_text(optarg) : k->words[optind]);
             return false;
         }
     }

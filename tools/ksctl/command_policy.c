@@ -25,12 +25,12 @@ enum {
 /* ---- files ---- */
 
 /* Its content in hex, under its name. */
-static bool attach(json_t *files, const char *path)
+static bool attach(json_t *files, const char *path, bool is_secret)
 {
     struct input_file file;
     if (json_object_get(files, path) != NULL)
         return true;
-    if (!input_file_open(&file, path))
+    if (!(is_secret ? input_file_open_secret(&file, path) : input_file_open(&file, path)))
         return false;
     char *hex = malloc(2 * file.len + 1);
     bool done =
@@ -48,16 +48,17 @@ static bool attach_named(json_t *files, const struct conf_node *item, const char
     char path[CONF_TEXT_MAX] = "";
     struct conf_error error;
     const struct conf_node *list = NULL;
+    bool is_secret = strcmp(name, "secret_file") == 0;
     if (conf_is_list(item, name) && conf_list(item, name, &list, &error) == E_OK) {
         for (size_t i = 0; i < conf_count(list); i++)
             if (conf_item_text(conf_item(list, i), path, sizeof(path), &error) == E_OK &&
-                !attach(files, path))
+                !attach(files, path, is_secret))
                 return false;
         return true;
     }
     if (conf_text(item, name, false, path, sizeof(path), &error) != E_OK || path[0] == '\0')
         return true; /* the server says what is wrong with it */
-    return attach(files, path);
+    return attach(files, path, is_secret);
 }
 
 /* All that the text names. */
@@ -78,7 +79,7 @@ static bool attach_all(json_t *files, const char *name, const struct input_file 
     if (conf_list(conf_root(conf), "trust_anchors", &list, &error) == E_OK)
         for (size_t i = 0; (item = conf_item(list, i)) != NULL && good; i++) {
             if (conf_count(item) == 0 && conf_item_text(item, path, sizeof(path), &error) == E_OK)
-                good = attach(files, path);
+                good = attach(files, path, false);
             else
                 good = attach_named(files, item, "file") && attach_named(files, item, "crl_file");
         }

@@ -10,6 +10,7 @@
 
 #include "base/file_read.h"
 #include "base/secret.h"
+#include "base/secret_path.h"
 
 enum { FILE_MAX = 11 << 20 };
 
@@ -21,7 +22,7 @@ void input_file_close(struct input_file *file)
     *file = (struct input_file){0};
 }
 
-bool input_file_open(struct input_file *out, const char *path)
+static bool read_file(struct input_file *out, const char *path, const char *shown)
 {
     struct stat st = {0};
     *out = (struct input_file){0};
@@ -41,7 +42,17 @@ bool input_file_open(struct input_file *out, const char *path)
         close(fd);
     if (why == NULL)
         return true;
-    fprintf(stderr, "ksctl: %s: %s\n", path, why);
+    fprintf(stderr, "ksctl: %s: %s\n", shown, why);
     input_file_close(out);
     return false;
+}
+
+bool input_file_open(struct input_file *out, const char *path)
+{
+    return read_file(out, path, path);
+}
+
+bool input_file_open_secret(struct input_file *out, const char *path)
+{
+    return read_file(out, path, secret_path_text(path));
 }

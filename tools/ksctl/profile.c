@@ -9,6 +9,7 @@
 #include "base/conf/conf.h"
 #include "base/conf/saved_word.h"
 #include "base/secret.h"
+#include "base/secret_path.h"
 #include "tools/ksctl/ksctl.h"
 
 static const char *const names[] = {"server", "ca", "pin", "cert", "token", "token_file", NULL};
@@ -69,7 +70,7 @@ static enum exit_code read_token(struct profile *p)
 {
     int fd = open(p->token_file, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
-        return wrong(p->token_file, strerror(errno));
+        return wrong(secret_path_text(p->token_file), strerror(errno));
     err_t err = saved_word_read(fd, p->token, sizeof(p->token));
     close(fd);
     return err == E_OK
