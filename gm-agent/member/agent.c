@@ -77,7 +77,7 @@ static void on_applied(struct agent *agent, const struct agent_event *event, uin
         if (event->obstacle != NULL)
             event(DATAPATH_ERROR, "forwarding", event->obstacle);
         agent->obstacle = event->obstacle;
-        agent_ask_at(agent, now_ms);
+        agent_report_change(agent, now_ms);
     }
     if (event->err != E_OK) {
         const char *why = event->why != NULL ? event->why : err_text(event->err);
@@ -86,7 +86,7 @@ static void on_applied(struct agent *agent, const struct agent_event *event, uin
             trail(INFRA, ERROR, "POLICY_FAILED", NULL, agent->config->group_name, "%s", why);
             snprintf(agent->apply_why, sizeof(agent->apply_why), "%s", why);
             agent_note_failure(agent, "data path: %s", why);
-            agent_ask_at(agent, now_ms);
+            agent_report_change(agent, now_ms);
             agent->lacked_sids = event->err == E_FULL && agent->sid_bits != 0;
             if (agent->lacked_sids) /* a registration brings new ones */
                 agent_owe(agent, 0, AGENT_ASK_WAIT_MS, now_ms, "sender IDs exhausted");
@@ -100,7 +100,7 @@ static void on_applied(struct agent *agent, const struct agent_event *event, uin
         if (agent->lacked_sids)
             agent->owed.paid_ms = 0; /* that registration did help: the next one need not wait */
         agent->lacked_sids = false;
-        agent_ask_at(agent, now_ms);
+        agent_report_change(agent, now_ms);
     }
     trail(INFRA, DETAIL, "POLICY_APPLIED", NULL, agent->config->group_name, "%zu keys, %zu entries", agent->teks.count,
           agent->selector_count);
@@ -251,7 +251,7 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
         break;
     case AGENT_EVENT_ROUTER:
         agent_note_failure(agent, "%s", event->why);
-        agent_ask_at(agent, now_ms);
+        agent_report_change(agent, now_ms);
         break;
     case AGENT_EVENT_LACKS:
         agent_time_need_key(agent, event->spi, out);
@@ -264,7 +264,7 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
         agent_owe_sids(agent, now_ms);
         break;
     case AGENT_EVENT_ASK:
-        agent_ask_at(agent, now_ms);
+        agent_report_change(agent, now_ms);
         break;
     case AGENT_EVENT_CLEAR:
         on_clear(agent, now_ms, out);

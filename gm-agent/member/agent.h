@@ -152,6 +152,7 @@ struct agent_owed {
 /* Reports to the key server, see agent_ask.c. */
 struct agent_ask {
     bool able;        /* the key server of the latest phase 1 takes them */
+    bool is_outdated; /* The status has changed since the latest report was sent. */
     uint64_t at_ms;   /* the next one */
     uint64_t sent_ms; /* the latest; 0: none */
     uint32_t number;  /* of the one that waits for its answer; 0: none */

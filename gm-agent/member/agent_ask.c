@@ -54,6 +54,12 @@ void agent_ask_at(struct agent *agent, uint64_t at_ms)
         ask->at_ms = at_ms;
 }
 
+void agent_report_change(struct agent *agent, uint64_t now_ms)
+{
+    agent->ask.is_outdated = true;
+    agent_ask_at(agent, now_ms);
+}
+
 /* Packets may have come under a key just before it was here. */
 static uint32_t lacked_now(const struct agent *agent)
 {
@@ -95,6 +101,7 @@ static void send_report(struct agent *agent, uint64_t now_ms, struct agent_effec
         agent_protocol(agent)->notify(agent, NOTICE_REPORT, writer_bytes(&w), now_ms, out);
     ask->number = report.number;
     ask->sent_ms = now_ms;
+    ask->is_outdated = false;
 }
 
 void agent_ask_timer(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
@@ -185,6 +192,8 @@ void agent_ask_answer(struct agent *agent, struct bytes data, uint64_t now_ms, s
     if (answer.report_soon && gap_ms > AGENT_ASK_SOON_MS)
         gap_ms = AGENT_ASK_SOON_MS;
     ask->at_ms = now_ms + gap_ms / 2 + agent_random(agent, gap_ms);
+    if (ask->is_outdated)
+        agent_ask_at(agent, now_ms);
     agent_time_answer(agent, &answer, now_ms, out);
     agent_follow_directive(agent, &answer.keys, now_ms, out);
     agent_note_quorum(agent, !answer.no_quorum, now_ms, out);

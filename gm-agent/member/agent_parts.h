@@ -63,6 +63,8 @@ void agent_owed_paid(struct agent *agent, uint64_t started_ms, uint64_t now_ms);
 
 /* agent_ask.c. The next report is due then at the latest, if the key server takes any. */
 void agent_ask_at(struct agent *agent, uint64_t at_ms);
+/* Reports a change of status soon, even if an earlier report still awaits its answer. */
+void agent_report_change(struct agent *agent, uint64_t now_ms);
 void agent_ask_timer(struct agent *agent, uint64_t now_ms, struct agent_effects *out);
 void agent_ask_greeted(struct agent *agent, uint64_t now_ms); /* there is a new phase-1 SA */
 void agent_ask_unheard(struct agent *agent, uint64_t now_ms); /* nobody made one with us */

@@ -26,7 +26,10 @@ check "a mistyped branch address is rejected" rejects 1 "--branch requires" "up 
 check "rejected commands leave nothing behind" test ! -e "$dir/d1/etc"
 
 require "guide: start on one host" guide 1 "Start on one host"
-[ -n "${QUORATE_PREBUILT:-}" ] || check "the build shows its progress" grep -q 'Compiling: [1-9]0%' "$dir/out1.log"
+if [ -z "${QUORATE_PREBUILT:-}" ]; then
+    check "the build shows its steps" grep -q 'Installing the build tools' "$dir/out1.log"
+    [ -z "${QUORATE_LONG:-}" ] || check "and the progress of the compilation" grep -q 'Compiling: 50%' "$dir/out1.log"
+fi
 curl=$(printed 1 curl)
 for port in 8443 8444 8445; do check "the printed curl line works on port $port" netlab_wait 5 is_whole "${curl/:8443/:$port}"; done
 enrol_branches 1 1

@@ -65,6 +65,24 @@ static void a_data_path_that_fails_is_told_and_that_it_works_again(void **state)
     world_close(w);
 }
 
+static void a_failure_while_a_report_is_in_flight_is_reported_promptly(void **state)
+{
+    (void)state;
+    struct world *w = world_registered(2);
+    world_run(w, 20000);
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ASK});
+    world_run(w, 1);
+    assert_int_not_equal(w->agent.ask.number, 0);
+    w->apply_err = E_IO;
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
+    world_run(w, AGENT_ASK_REST_MS + AGENT_ASK_WAIT_MS);
+    assert_int_equal(w->ks[0].report.datapath, REPORT_DATAPATH_FAILED);
+    const unsigned reports = w->ks[0].reports;
+    world_run(w, 4 * AGENT_ASK_REST_MS);
+    assert_int_equal(w->ks[0].reports, reports);
+    world_close(w);
+}
+
 static void a_rekey_that_was_lost_is_found_out_within_minutes(void **state)
 {
     (void)state;
@@ -362,6 +380,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_registration_is_followed_by_a_report),
         cmocka_unit_test(a_data_path_that_fails_is_told_and_that_it_works_again),
+        cmocka_unit_test(a_failure_while_a_report_is_in_flight_is_reported_promptly),
         cmocka_unit_test(a_rekey_that_was_lost_is_found_out_within_minutes),
         cmocka_unit_test(reports_do_not_delay_the_registration_before_expiry),
         cmocka_unit_test(the_sender_of_a_rekey_is_tried_after_the_first_failure),
