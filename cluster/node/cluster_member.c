@@ -128,7 +128,7 @@ static void refuse(const struct joining *j, err_t why)
     uint8_t answer[JOIN_ANSWER_MAX];
     size_t len = 0;
     if (cluster_tell_refusal(j->c))
-        event(JOIN_REFUSED, j->remote, err_text(why));
+        event(JOIN_REFUSED, j->remote, why == E_DUPLICATE ? join_why(why) : err_text(why));
     if (why == E_STATE || why == E_CANCELED || why == E_NOT_PRIMARY)
         why = E_NO_QUORUM; /* the leader changes: whoever asks again is heard */
     if (join_refusal_make(why, answer, &len) != E_OK)
