@@ -26,6 +26,7 @@ struct sim_operator {
     bool unsure;           /* the last one's answer was lost: it came true, or not */
     uint64_t gap_until_ms; /* all keys were deleted, as the answer said: no traffic until then */
     unsigned asking;       /* edits that have no answer yet */
+    bool removing;         /* The removal of a server has no answer yet. */
     unsigned edits;        /* all that were asked for */
     uint64_t decided_ms;   /* the last answer */
 };

@@ -157,6 +157,13 @@ static bool can_lose_one(struct sim *sim)
     return whole;
 }
 
+static void on_removed(void *context, const struct apply_result *result)
+{
+    struct sim *sim = context;
+    sim->op->removing = false;
+    sim_trace(sim, "  answer: %s", err_text(result->err));
+}
+
 /* One that has no role, and the others are told that it does not come back. */
 static void lose_server(struct sim *sim)
 {
@@ -164,7 +171,8 @@ static void lose_server(struct sim *sim)
     if (s == primary || raft_node_is_leader(s->cluster->node))
         return;
     server_lose(s);
-    err_t err = cluster_node_remove(primary->cluster, s->node_id, ignore, NULL);
+    err_t err = cluster_node_remove(primary->cluster, s->node_id, on_removed, sim);
+    sim->op->removing = err == E_OK;
     sim_trace(sim, "  its removal: %s", err_text(err));
     shell_turn_soon(primary);
 }
@@ -177,9 +185,10 @@ static struct sim_server *gone(struct sim *sim)
     return NULL;
 }
 
+/* A removal revokes unused join tokens, so the operator awaits its answer (docs/how-to/replace-server.md). */
 static bool lacks_one(struct sim *sim)
 {
-    return gone(sim) != NULL && has_primary(sim);
+    return gone(sim) != NULL && !sim->op->removing && has_primary(sim);
 }
 
 static void join_server(struct sim *sim)
@@ -191,6 +200,7 @@ static void join_server(struct sim *sim)
 
 void operator_repair(struct sim *sim)
 {
+    SIM_UNTIL(sim, !sim->op->removing);
     if (lacks_one(sim))
         join_server(sim);
 }

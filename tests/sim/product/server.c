@@ -277,6 +277,7 @@ static void let_go(struct sim_server *s)
     if (s->cluster != NULL) {
         cluster_drop_proposals(s->cluster, E_CANCELED);
         cluster_forward_drop(s->cluster, E_CANCELED);
+        removal_requests_drop(s->cluster, E_CANCELED);
         cluster_free(s->cluster);
     }
     s->cluster = NULL;
