@@ -289,8 +289,10 @@ if(NOT QUORATE_FUZZ)
         set_tests_properties(sim_product_gikev2_${first} PROPERTIES TIMEOUT 600)
     endforeach()
     # Regressions: 32, members took the start of a liveness hint for a non-ESP marker; 107, failover took longer than the
-    # activation delay; 197, the rekey that ends multicast was never sent to a group without GDOI members.
-    foreach(seed 32 107 197 1247)
+    # activation delay; 197, the rekey that ends multicast was never sent to a group without GDOI members; 1767, the
+    # simulator replaced a server before its removal was answered; 1925, a registration delivered a TEK that the other
+    # members already rejected.
+    foreach(seed 32 107 197 1247 1767 1925)
         add_test(NAME sim_product_found_gikev2_${seed} COMMAND sim_fast --gikev2 --operator --seed ${seed})
     endforeach()
     foreach(plant hasty-auth hasty-rekey open-channel no-ppk same-message-id resealed no-liveness)

@@ -135,7 +135,7 @@ static void fill_content(const struct ks_group *group, const struct rekey_due *d
     struct push_content *push = &draft->content;
     bool delete_all = due->old_teks == OLD_TEKS_DELETE_NOW;
     push->seq = draft->command.seq;
-    for (size_t i = 0; i < draft->made.delete_count && !delete_all; i++)
+    for (size_t i = 0; i < draft->made.delete_count && !delete_all && due->kind != REKEY_RESET; i++)
         push->deletes[push->delete_count++] =
             (struct push_delete){.protocol = SAT_ESP, .tek_spi = draft->made.deletes[i]};
     if (due->kind != REKEY_RESET) {

@@ -42,11 +42,21 @@ static void hold_deleted(struct inband_held *held, const struct ks_group *group)
             add_key(held, (struct inband_key){r->withdrawn[i], UINT32_MAX});
 }
 
+/* A registration omits these too, and their deletion is still to come. */
+static void hold_rejected(struct inband_held *held, const struct ks_group *group, uint64_t now_ms)
+{
+    const struct timeline t = timeline_at(group, now_ms);
+    for (const struct timeline_tek *tek = t.teks; tek < t.teks + t.count; tek++)
+        if (tek->rejected && tek->state != TEK_EXPIRED)
+            add_key(held, (struct inband_key){tek->record->spi, (uint32_t)(tek->expire_ms / 1000)});
+}
+
 void inband_init(struct inband_held *held, const struct ks_group *group, const struct group_policy *policy,
                  uint32_t seq, uint64_t now_ms)
 {
     *held = (struct inband_held){.seq = seq};
     hold_deleted(held, group);
+    hold_rejected(held, group, now_ms);
     for (size_t i = 0; i < policy->tek_count; i++)
         hold(held, &group->record, &policy->teks[i], now_ms);
 }

@@ -27,7 +27,8 @@ static void select_teks(const struct timeline *t, enum ks_contact contact, struc
 {
     out->count = 0;
     for (const struct timeline_tek *tek = t->teks; tek < t->teks + t->count; tek++)
-        if (tek->state != TEK_EXPIRED && !tek->obsolete && has_current_sender_ids(t->group, tek->record))
+        if (tek->state != TEK_EXPIRED && !tek->obsolete && !tek->rejected &&
+            has_current_sender_ids(t->group, tek->record))
             out->teks[out->count++] = *tek->record;
     struct tek_record runway[RUNWAY_MAX];
     size_t count = tek_runway_list(&t->group->record, contact, runway);

@@ -9,6 +9,9 @@
  *   SWITCHING      sends with it                      The withdrawn TEKs are deleted.
  *   DELETING       rejects the withdrawn TEKs         The replacement is done.
  *
+ * The rekey that deletes the withdrawn TEKs may have to wait for an earlier one. Members reject them regardless,
+ * so from DELETING on, registrations omit them (timeline_tek.rejected).
+ *
  * TEKs that a member reports and the group has no record of are treated like the withdrawn ones.
  * Confirmations are replicated, so any server can collect them and a new primary continues. */
 #ifndef CLUSTER_KEYS_REPLACEMENT_H

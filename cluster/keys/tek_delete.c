@@ -71,8 +71,14 @@ size_t tek_delete_list(const struct timeline *t, const struct rekey_due *due, ui
     const struct timeline_tek *tek, *end = t->teks + t->count;
     bool delete_all = due->old_teks == OLD_TEKS_DELETE_NOW;
     size_t count = 0;
-    if (due->kind == REKEY_RESET && !delete_all)
-        return 0; /* Members that are registering again would miss deletions, so a slot was freed before. */
+    if (due->kind == REKEY_RESET && !delete_all) {
+        /* Members that are registering again would miss deletions, so a slot was freed before. A rejected TEK
+         * needs no message, and must go now because the reset's own replacement would deliver it again. */
+        for (tek = t->teks; tek < end; tek++)
+            if (tek->rejected && tek->state != TEK_EXPIRED)
+                out[count++] = tek->record->spi;
+        return count;
+    }
     for (tek = t->teks; tek < end; tek++) {
         if (tek->state == TEK_EXPIRED)
             continue;

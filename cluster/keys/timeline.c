@@ -7,6 +7,17 @@ static bool is_requested(const struct keys_record *keys, enum key_request reques
     return keys->requests[request] > keys->made;
 }
 
+/* Once the deletion is committed, a TEK with the same SPI can only be one that an upstream server still uses. */
+static bool is_rejected(const struct key_replacement *r, uint32_t spi)
+{
+    if (!r->expedited || r->step < REPLACEMENT_DELETING || r->delete_seq != 0)
+        return false;
+    for (size_t i = 0; i < r->withdrawn_count; i++)
+        if (r->withdrawn[i] == spi)
+            return true;
+    return false;
+}
+
 /* Apply keeps keys->schedules in the order of record->teks (apply_align_schedules). */
 static void read_records(struct timeline *t, const struct group_record *record,
                          const struct keys_record *keys)
@@ -22,6 +33,7 @@ static void read_records(struct timeline *t, const struct group_record *record,
         t->teks[i].delete_early = keys->schedules[i].delete_early;
         t->teks[i].overflowed = keys->schedules[i].overflowed;
         t->teks[i].exposed = tek->generation < keys->reset_generation;
+        t->teks[i].rejected = is_rejected(&keys->replacement, tek->spi);
     }
     if (keys == NULL)
         return;
@@ -56,7 +68,7 @@ static void derive_states(struct timeline *t)
         if (tek->state == TEK_EXPIRED)
             continue;
         t->live_count++;
-        t->useful_count += !tek->obsolete;
+        t->useful_count += !tek->obsolete && !tek->rejected;
         if (t->newest == NULL)
             t->newest = tek->record;
         if (!sending_is_final)

@@ -72,6 +72,7 @@ struct timeline_tek {
     bool overflowed;   /* A registration could not carry it together with the older TEKs (tek_limit.h). */
     bool exposed;      /* It predates the last group reset, so a removed member may hold it. */
     bool obsolete;     /* It is superseded and expiring or expired, so registrations omit it. */
+    bool rejected; /* Members reject it ahead of its deletion (replacement.h), so registrations omit it. */
 };
 
 /* Borrows from the records, and is valid until the next command is applied. Times are cluster time. */
@@ -81,7 +82,7 @@ struct timeline {
     struct timeline_tek teks[GROUP_TEK_MAX]; /* oldest first */
     size_t count;
     size_t live_count;                /* not expired */
-    size_t useful_count;              /* neither expired nor obsolete */
+    size_t useful_count;              /* not expired, obsolete or rejected */
     const struct tek_record *newest;  /* the newest live TEK, or NULL */
     const struct tek_record *sending; /* the newest live TEK that is not pending, else the oldest live one */
     uint64_t reset_activate_ms;       /* when the TEK of the last group reset is activated */

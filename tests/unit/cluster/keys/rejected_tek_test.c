@@ -1,0 +1,144 @@
+/* Once all members have confirmed that they send with a replacement TEK, they are told to reject the old one. The
+ * rekey that deletes it comes later, and no registration in between may deliver it. */
+#include "cluster/keys/inband.h"
+#include "cluster/keys/key_download.h"
+#include "cluster/keys/tek_limit.h"
+#include "proto/wire/vendor_id.h"
+#include "tests/unit/cluster/keys/keys_fixture.h"
+
+enum { CONFIRMATION_LEN_MAX = 512 };
+
+static const struct ks_group *group(struct ks *ks)
+{
+    return group_of(ks, 1);
+}
+
+static void admit_agent(struct ks *ks)
+{
+    const struct group_record *r = &group(ks)->record;
+    const struct addr addr = addr_v4(10, 2, 2, 1);
+    struct command c = {.type = CMD_MEMBER_ADMITTED};
+    c.u.member_admitted =
+        (struct cmd_member_admitted){.registered = {.group_id = 1,
+                                                    .identity = member_id(1),
+                                                    .endpoint = {addr, 848},
+                                                    .offered_generation = r->generation,
+                                                    .offered_seq = r->seq},
+                                     .proof = PROOF_PSK,
+                                     .proof_tag = ks_proof_tag(&ks->state, PROOF_PSK, &addr),
+                                     .peer_level = PEER_LEVEL};
+    assert_ok(apply(ks, &c));
+}
+
+static void confirm(struct ks *ks, enum replacement_step step)
+{
+    uint8_t buffer[CONFIRMATION_LEN_MAX];
+    struct writer w = writer_over(buffer, sizeof(buffer));
+    struct key_confirmation confirmation = {
+        .group_id = 1, .seq = group(ks)->keys.replacement.seq, .step = step, .identity = member_id(1)};
+    confirmation.registrations = ks_group_member(group(ks), &confirmation.identity)->record.registrations;
+    key_confirmation_encode(&w, &confirmation);
+    assert_ok(apply(
+        ks, &(struct command){.type = CMD_KEYS_CONFIRMED, .u.keys_confirmed.entries = writer_bytes(&w)}));
+    assert_int_equal(group(ks)->keys.replacement.step, step + 1);
+}
+
+/* Returns the SPI of the old TEK. */
+static uint32_t start_replacement(struct ks *ks)
+{
+    uint32_t old_spi = group(ks)->record.teks[0].spi;
+    assert_ok(apply(
+        ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = CLUSTER_LEVEL}));
+    admit_agent(ks);
+    ks->now_ms += 60000;
+    assert_ok(keys_ask(ks, REQUEST_REPLACE));
+    keys_make(ks);
+    confirm(ks, REPLACEMENT_DISTRIBUTING);
+    return old_spi;
+}
+
+static bool is_delivered(struct ks *ks, uint8_t peer_level, uint32_t spi)
+{
+    struct group_policy policy;
+    bool found = false;
+    assert_ok(key_download_build(&ks->state, group(ks), &ks->wrap, NULL, peer_level, CONTACT_WHOLE,
+                                 ks->now_ms, &policy));
+    for (size_t i = 0; i < policy.tek_count; i++)
+        found |= policy.teks[i].spi == spi;
+    group_policy_close(&policy);
+    return found;
+}
+
+static void a_registration_omits_a_rejected_tek(void **state)
+{
+    struct ks *ks = *state;
+    uint32_t old_spi = start_replacement(ks), new_spi = group(ks)->keys.replacement.spi;
+    assert_true(is_delivered(ks, PEER_FOREIGN, old_spi)); /* The agent may still send with it. */
+    confirm(ks, REPLACEMENT_SWITCHING);
+    for (int done = 0; done < 2; done++) {
+        if (done)
+            confirm(ks, REPLACEMENT_DELETING);
+        for (unsigned level = PEER_FOREIGN; level <= PEER_LEVEL; level++) {
+            assert_false(is_delivered(ks, (uint8_t)level, old_spi));
+            assert_true(is_delivered(ks, (uint8_t)level, new_spi));
+        }
+    }
+}
+
+/* The reset comes before the deletion, and starts a replacement of its own. */
+static void a_group_reset_does_not_bring_it_back(void **state)
+{
+    struct ks *ks = *state;
+    uint32_t old_spi = start_replacement(ks), new_spi = group(ks)->keys.replacement.spi;
+    confirm(ks, REPLACEMENT_SWITCHING);
+    keys_pushed(ks);
+    assert_ok(keys_ask(ks, REQUEST_RESET));
+    assert_true(keys_make(ks).is_reset);
+    assert_false(is_delivered(ks, PEER_FOREIGN, old_spi));
+    assert_true(is_delivered(ks, PEER_FOREIGN, new_spi));
+}
+
+/* A second copy of the new TEK would restart the router's counters. */
+static void a_router_with_room_for_one_tek_gets_the_new_one_once(void **state)
+{
+    struct ks *ks = *state;
+    start_replacement(ks);
+    ks->state.groups[0]->limited_teks = 1;
+    assert_true(tek_limit_defers_to_push(group(ks), PEER_FOREIGN, ks->now_ms));
+    confirm(ks, REPLACEMENT_SWITCHING);
+    assert_int_equal(group(ks)->limited_teks, 1);
+    assert_false(tek_limit_defers_to_push(group(ks), PEER_FOREIGN, ks->now_ms));
+}
+
+/* It may hold the old TEK from its previous registration. */
+static void an_in_band_member_still_receives_the_deletion(void **state)
+{
+    static struct inband_update update;
+    struct ks *ks = *state;
+    struct inband_held held;
+    struct group_policy policy;
+    uint32_t old_spi = start_replacement(ks);
+    confirm(ks, REPLACEMENT_SWITCHING);
+    assert_ok(key_download_standard(&ks->state, group(ks), &ks->wrap, NULL, ks->now_ms, &policy));
+    inband_init(&held, group(ks), &policy, group(ks)->record.seq, ks->now_ms);
+    group_policy_close(&policy);
+    keys_pushed(ks);
+    keys_make(ks);
+    assert_ok(inband_next(&ks->state, group(ks), &ks->wrap, CONTACT_WHOLE, ks->now_ms, &held, &update));
+    assert_int_equal(update.content.delete_count, 1);
+    assert_int_equal(update.content.deletes[0].tek_spi, old_spi);
+    group_policy_close(&update.policy);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(a_registration_omits_a_rejected_tek, keys_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(a_group_reset_does_not_bring_it_back, keys_setup, ks_teardown),
+        cmocka_unit_test_setup_teardown(a_router_with_room_for_one_tek_gets_the_new_one_once, keys_setup,
+                                        ks_teardown),
+        cmocka_unit_test_setup_teardown(an_in_band_member_still_receives_the_deletion, keys_setup,
+                                        ks_teardown),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
