@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "api/handlers/handlers.h"
+#include "api/http/body_limits.h"
 
 struct route {
     enum method method;
@@ -84,6 +85,13 @@ bool route_has_flag(enum method method, const struct request *request, enum rout
     return route != NULL && (route->flags & flag) != 0;
 }
 
+size_t route_body_max(enum method method, const struct request *request)
+{
+    char allow[REPLY_ALLOW_MAX];
+    const struct route *route = find_route(&(struct call){.method = method, .request = request}, allow);
+    return body_limits_of(route != NULL ? route->flags : 0)->bytes_max;
+}
+
 /* The tag names the cluster and the applied index: rows are the same wherever both are. It is weak, since
  * seconds that remain are told too. */
 static void set_tag(struct call *call, struct reply *reply)
@@ -149,6 +157,8 @@ static struct op *parse_operation(const struct op_def *def, struct call *call, s
 static struct op *run_route(const struct route *route, struct call *call, struct reply *reply)
 {
     struct op *op = NULL;
+    if (call->method != METHOD_GET && !body_scan(call->body, body_limits_of(route->flags), reply))
+        return NULL;
     if (call->method != METHOD_GET && call->if_match != NULL && strcmp(call->if_match, "*") != 0 &&
         (route->flags & ROUTE_VERSIONED) == 0)
         reply_problem(reply, PROBLEM_CHANGED, "This resource is not versioned; omit If-Match");

@@ -17,7 +17,12 @@ enum route_flag {
     ROUTE_VERSIONED = 1 << 0,      /* evaluates If-Match */
     ROUTE_WITHOUT_QUORUM = 1 << 1, /* accepts a token whose revocation cannot be checked, for alerts on quorum loss */
     ROUTE_VARIES_BY_ROLE = 1 << 2, /* shows more to higher roles, so local users must be identified */
-    ROUTE_LARGE_BODY = 1 << 3,     /* accepts up to HTTP_POLICY_MAX bytes */
+    /* These select the limits of the body in api/http/body_limits.c. Without one, only a small body is accepted. */
+    ROUTE_BODY_POLICY = 1 << 3,
+    ROUTE_BODY_PATCH = 1 << 4,
+    ROUTE_BODY_GROUP = 1 << 5,
+    ROUTE_BODY_ACL = 1 << 6,
+    ROUTE_BODY_BRANCHES = 1 << 7,
 };
 
 /* One request on its way through a handler. */
@@ -43,6 +48,7 @@ err_t call_read(struct call *call, struct reply *reply) MUST_USE;
 /* What its user must be. A path or method that is not there: a viewer. */
 enum need route_need(enum method method, const struct request *request);
 bool route_has_flag(enum method method, const struct request *request, enum route_flag flag);
+size_t route_body_max(enum method method, const struct request *request); /* bytes */
 /* Completes the reply and returns NULL, or returns an operation for the event loop. */
 struct op *route_run(struct call *call, struct reply *reply);
 /* Who has that answer already gets 304 instead. if_none_match: NULL if there was none. */

@@ -1,5 +1,6 @@
 /* main.c - ksd: arguments, configuration, process-wide set-up. */
 #include <getopt.h>
+#include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -365,6 +366,15 @@ static err_t read_as(const struct service_user *user, const struct arguments *ar
     return err;
 }
 
+/* glibc would otherwise raise these thresholds to 32 and 64 MiB once a large buffer is freed, and each thread would
+ * keep the memory of its largest request. */
+static void release_large_buffers(void)
+{
+    enum { MAPPED_MIN = 4 << 20 };
+    mallopt(M_MMAP_THRESHOLD, MAPPED_MIN);
+    mallopt(M_TRIM_THRESHOLD, 2 * MAPPED_MIN);
+}
+
 int main(int argc, char **argv)
 {
     signals_block(SIGNALS_ALL);
@@ -374,6 +384,7 @@ int main(int argc, char **argv)
     struct conf_error error;
     err_t locked = secret_harden_process(); /* before the first secret is read */
     signal(SIGPIPE, SIG_IGN); /* a peer that closes while we write is an error of that write, no more */
+    release_large_buffers();
     if (!arguments_read(argc, argv, &arguments)) {
         fputs(usage, stderr);
         return EXIT_CONFIG;

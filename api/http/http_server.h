@@ -19,7 +19,7 @@ enum {
     HTTP_PROXY_MAX = 8,
     HTTP_BODY_MAX = 65536, /* octets of a request body; 413 beyond */
     HTTP_POLICY_MAX =
-        24 << 20,         /* with ROUTE_LARGE_BODY: all keys, anchors and groups that a cluster can have */
+        24 << 20,         /* for a policy or branches: all keys, anchors and groups that a cluster can have */
     HTTP_LARGE_MAX = 8,   /* bodies above HTTP_BODY_MAX at once; 503 beyond */
     API_REASON_MAX = 128, /* octets of the text, NUL included */
     HTTP_MAIL_TIMEOUT_MS = 5000, /* then 503, the outcome being unknown */

@@ -28,6 +28,15 @@ void *http_on_target(void *context, const char *target, struct MHD_Connection *c
     return x;
 }
 
+static void release_body(struct exchange *x)
+{
+    if (x->body != NULL)
+        secret_wipe(x->body, x->body_len); /* a policy may bring pre-shared keys */
+    free(x->body);
+    x->body = NULL;
+    x->body_len = x->body_cap = 0;
+}
+
 void http_on_completed(void *context, struct MHD_Connection *connection, void **exchange,
                        enum MHD_RequestTerminationCode code)
 {
@@ -40,9 +49,7 @@ void http_on_completed(void *context, struct MHD_Connection *connection, void **
     bool was_large = x->is_large;
     http_stream_close(x);
     reply_close(&x->reply);
-    if (x->body != NULL)
-        secret_wipe(x->body, x->body_cap); /* a policy may bring pre-shared keys */
-    free(x->body);
+    release_body(x);
     free(x);
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(connection, MHD_CONNECTION_INFO_SOCKET_CONTEXT);
@@ -130,11 +137,6 @@ static bool has_room(struct exchange *x, uint64_t len)
     return x->is_large;
 }
 
-static size_t body_max(const struct exchange *x)
-{
-    return route_has_flag(x->method, &x->request, ROUTE_LARGE_BODY) ? HTTP_POLICY_MAX : HTTP_BODY_MAX;
-}
-
 /* Makes room for a body of len bytes, or puts the problem in the reply. Bodies can contain keys, so a buffer is
  * wiped rather than reallocated. */
 static void reserve_body(struct exchange *x, uint64_t len)
@@ -142,7 +144,8 @@ static void reserve_body(struct exchange *x, uint64_t len)
     if (len <= x->body_cap)
         return;
     const char *type = header(x, "Content-Type");
-    size_t max = body_max(x), cap = len > 2 * x->body_cap ? (size_t)len : 2 * x->body_cap;
+    size_t max = route_body_max(x->method, &x->request);
+    size_t cap = len > 2 * x->body_cap ? (size_t)len : 2 * x->body_cap;
     uint8_t *body = NULL;
     cap = cap < max ? cap : max;
     if (len > max)
@@ -269,6 +272,8 @@ enum MHD_Result http_on_request(void *server, struct MHD_Connection *connection,
         http_describe(x, (op->flags & OP_SECRET_BODY) == 0, &op->audit);
         op->mark = x->mark;
     }
+    if (op != NULL)
+        release_body(x); /* The operation has parsed it. */
     if (op != NULL && http_defer(x, op))
         return MHD_YES;
     if (x->method != METHOD_GET && !x->reply.is_problem)

@@ -24,7 +24,7 @@ struct output {
 void conf_text_close(struct conf_text *text)
 {
     if (text->data != NULL)
-        secret_wipe(text->data, text->cap);
+        secret_wipe(text->data, text->len);
     free(text->data);
     *text = (struct conf_text){0};
 }
@@ -37,7 +37,7 @@ static err_t make_room(struct conf_text *text, size_t more)
         return E_OK;
     while (cap - text->len <= more)
         cap *= 2;
-    char *grown = cap <= TEXT_MAX ? malloc(cap) : NULL;
+    char *grown = malloc(cap);
     if (grown == NULL)
         return E_NO_MEMORY;
     if (text->len > 0)
@@ -50,6 +50,11 @@ static err_t make_room(struct conf_text *text, size_t more)
 
 static void put(struct output *o, const char *data, size_t len)
 {
+    if (o->err == E_OK && len >= TEXT_MAX - o->text->len) {
+        snprintf(o->why, CONF_TEXT_WHY_MAX,
+                 "the body: expected a policy of at most 16 MiB in ksd.conf syntax");
+        o->err = E_RANGE;
+    }
     if (o->err == E_OK)
         o->err = make_room(o->text, len);
     if (o->err != E_OK)

@@ -108,7 +108,7 @@ static err_t parse_plain(struct conf_file *file, const char *text, size_t len, s
         err = fail_file(error, file->path, scan.line, "%s", scan.what);
     else if (config_read_string(&file->config, prepared) != CONFIG_TRUE)
         err = fail_syntax(file, &scan, error);
-    secret_wipe(prepared, 2 * len + 1);
+    secret_wipe(prepared, scan.out_len);
     free(prepared);
     return err;
 }
@@ -123,8 +123,9 @@ static err_t parse(struct conf_file *file, const char *text, size_t len, struct 
     char *plain = malloc(room);
     if (plain == NULL)
         return E_NO_MEMORY;
-    err_t err = parse_plain(file, plain, saved_text(saved, (uint8_t *)plain), error);
-    secret_wipe(plain, room);
+    size_t plain_len = saved_text(saved, (uint8_t *)plain);
+    err_t err = parse_plain(file, plain, plain_len, error);
+    secret_wipe(plain, plain_len);
     free(plain);
     return err;
 }

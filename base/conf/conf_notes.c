@@ -13,7 +13,11 @@ void conf_notes_key(struct conf_notes *notes, const struct conf_node *node, cons
                     struct bytes key)
 {
     char odd[SAVED_ODD_MAX];
-    if (saved_key_odd(key, odd) != NULL)
+    if (saved_key_odd(key, odd) == NULL)
+        return;
+    if (notes->count >= CONF_NOTE_MAX)
+        notes->count++; /* Finding the place of a key costs a search of its list. */
+    else
         conf_fail(node, conf_notes_next(notes),
                   "%s: the key %s; it is used as is, so the peer's key must match exactly. If you correct "
                   "it, change both ends",

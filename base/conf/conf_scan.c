@@ -93,18 +93,32 @@ static bool wants_value(const struct conf_scan *scan)
            (in_list(scan) && scan->last != CONF_LAST_VALUE && scan->last != CONF_LAST_STRING);
 }
 
-/* libconfig makes one string of two neighbours: in a list that is a slip, and one name where two were meant. */
-static err_t check_neighbour(struct conf_scan *scan)
+static err_t count_one(struct conf_scan *scan, unsigned *count, unsigned max, const char *what)
+{
+    if (++*count <= max)
+        return E_OK;
+    snprintf(scan->said, sizeof(scan->said), "more than %u %s", max, what);
+    return refuse(scan, scan->said);
+}
+
+/* Counts the token if it is a value. libconfig joins adjacent strings, which in a list would hide a missing comma. */
+static err_t begin_token(struct conf_scan *scan)
 {
     bool follows = scan->last == CONF_LAST_VALUE || scan->last == CONF_LAST_STRING;
-    return in_list(scan) && follows ? refuse(scan, "missing comma") : E_OK;
+    if (in_list(scan) && follows)
+        return refuse(scan, "missing comma");
+    err_t err = wants_value(scan) ? count_one(scan, &scan->values, CONF_VALUES_MAX, "values") : E_OK;
+    if (err != E_OK || !in_list(scan))
+        return err;
+    return count_one(scan, &scan->names[scan->depth],
+                     scan->depth == 1 ? CONF_ENTRIES_MAX : CONF_NESTED_ENTRIES_MAX, "entries in one list");
 }
 
 /* Where a closing quote was forgotten, or is one of a word processor, the next opening one closes, and text follows at once. */
 static err_t copy_string(struct conf_scan *scan)
 {
     unsigned begin = scan->line;
-    err_t err = check_neighbour(scan);
+    err_t err = begin_token(scan);
     if (err != E_OK)
         return err;
     copy_one(scan);
@@ -162,7 +176,9 @@ static err_t copy_bracket(struct conf_scan *scan, char c)
         scan->depth -= scan->depth > 0;
         scan->last = CONF_LAST_VALUE;
     } else {
-        err_t err = check_neighbour(scan);
+        err_t err = begin_token(scan);
+        if (err == E_OK)
+            err = count_one(scan, &scan->containers, CONF_CONTAINERS_MAX, "groups and lists");
         if (err != E_OK)
             return err;
         if (scan->depth == CONF_DEPTH_MAX)
@@ -181,7 +197,7 @@ static err_t copy_sign(struct conf_scan *scan, char c)
     bool names = c == '=' || c == ':';
     if (scan->last == CONF_LAST_SIGN)
         return refuse(scan, "missing value");
-    if (names && ++scan->names[scan->depth] > CONF_NAMES_MAX)
+    if (names && !in_list(scan) && ++scan->names[scan->depth] > CONF_NAMES_MAX)
         return refuse(scan, "more than 128 settings in one group");
     scan->last = names ? CONF_LAST_SIGN : c == ',' ? CONF_LAST_COMMA : CONF_LAST_OTHER;
     scan->comma = scan->out_len;
@@ -200,7 +216,7 @@ static void copy_name(struct conf_scan *scan)
 static err_t copy_bare(struct conf_scan *scan, char c, char next)
 {
     bool is_value = wants_value(scan);
-    err_t err = check_neighbour(scan);
+    err_t err = begin_token(scan);
     if (err == E_OK && !in_list(scan) && scan->last == CONF_LAST_COMMA && is_one_of(c, digits))
         return refuse(scan, "a number must not contain a comma");
     if (err == E_OK && is_value &&
@@ -262,7 +278,7 @@ err_t conf_scan(struct conf_scan *scan)
     scan->at = 0;
     scan->line = 1;
     scan->what = NULL;
-    scan->depth = 0;
+    scan->depth = scan->containers = scan->values = 0;
     scan->kinds[0] = '{';
     scan->names[0] = 0;
     scan->last = CONF_LAST_OTHER;

@@ -12,6 +12,11 @@
 enum {
     CONF_NAMES_MAX =
         128, /* settings of one group, as the message says: libconfig compares each with all before it */
+    /* libconfig builds the whole tree before a setting is checked. These bounds admit the largest policy. */
+    CONF_ENTRIES_MAX = 32768,       /* of a list at the top level */
+    CONF_NESTED_ENTRIES_MAX = 4096, /* of any other list */
+    CONF_CONTAINERS_MAX = 65536,    /* groups and lists in the file */
+    CONF_VALUES_MAX = 2500000,      /* settings and list entries in the file */
     CONF_SAID_MAX = 120,
 };
 
@@ -35,7 +40,8 @@ struct conf_scan {
     unsigned depth;                     /* of what is open where scanning stands: { ( [ */
     unsigned opened[CONF_DEPTH_MAX];    /* the line of each */
     char kinds[CONF_DEPTH_MAX + 1];     /* and its bracket; [0]: the file itself */
-    unsigned names[CONF_DEPTH_MAX + 1]; /* settings in it so far */
+    unsigned names[CONF_DEPTH_MAX + 1]; /* settings or list entries in it so far */
+    unsigned containers, values;        /* in the file so far */
     enum conf_last last;                /* what stands before, blanks and comments aside */
     size_t comma;                       /* where the last one stands in out */
 };

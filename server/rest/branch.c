@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "api/handlers/enrolled_branch.h"
+#include "api/http/body_limits.h"
 #include "api/view/conf_text.h"
 #include "cluster/access/bars.h"
 #include "cluster/apply/ks_act.h"
@@ -14,7 +15,7 @@
 #include "server/rest/branch_removal.h"
 #include "server/rest/rest.h"
 
-enum { BULK_MAX = 5000, ERRORS_MAX = 100 };
+enum { BULK_MAX = BODY_BRANCHES_MAX, ERRORS_MAX = 100 };
 
 struct branch_request {
     json_t *body;
