@@ -218,26 +218,45 @@ static err_t begin(const struct policy_port *port, const struct policy_ask *ask,
     return E_OK;
 }
 
+/* As policy_fill, but borrows the sections instead of copying them. */
+static struct policy policy_filled(const struct policy *policy, const struct policy *now)
+{
+    const struct policy *groups = policy->has_groups ? policy : now, *psks = policy->has_psks ? policy : now,
+                        *anchors = policy->has_anchors ? policy : now;
+    return (struct policy){.has_groups = true,
+                           .has_psks = true,
+                           .has_anchors = true,
+                           .has_signing = true,
+                           .groups = groups->groups,
+                           .group_count = groups->group_count,
+                           .psks = psks->psks,
+                           .psk_count = psks->psk_count,
+                           .anchors = anchors->anchors,
+                           .anchor_count = anchors->anchor_count,
+                           .signing = policy->has_signing ? policy->signing : now->signing};
+}
+
 err_t policy_propose(const struct policy_port *port, const struct policy_ask *ask, policy_done_fn done,
                      void *context)
 {
     const struct policy_maker maker = policy_port_maker(port);
-    struct policy *built = NULL, *to = NULL;
-    struct policy_changes *changes = NULL;
+    struct policy *built = NULL;
+    struct policy_changes *compared = NULL;
     struct policy_answer answer;
     err_t err = ask->now == NULL ? policy_now(&maker, &built) : E_OK;
+    if (err != E_OK)
+        return err;
     const struct policy *now = ask->now != NULL ? ask->now : built;
-    if (err == E_OK)
-        err = policy_fill(ask->policy, now, &to);
-    if (err == E_OK)
-        err = policy_compare(now, to, &changes);
-    if (err == E_OK && is_settled(port, ask, changes, to, &answer))
+    const struct policy to = policy_filled(ask->policy, now);
+    if (ask->changes == NULL)
+        err = policy_compare(now, &to, &compared);
+    const struct policy_changes *changes = ask->changes != NULL ? ask->changes : compared;
+    if (err == E_OK && is_settled(port, ask, changes, &to, &answer))
         done(context, &answer);
     else if (err == E_OK)
-        err = begin(port, ask, now, to, changes, done, context);
+        err = begin(port, ask, now, &to, changes, done, context);
     policy_free(built);
-    policy_free(to);
-    free(changes);
+    free(compared);
     return err;
 }
 

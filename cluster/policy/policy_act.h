@@ -33,6 +33,7 @@ struct policy_ask {
     const char *words;  /* NULL: the changes themselves */
     const struct policy *policy;
     const struct policy *now; /* policy_now at the current revision, if the caller has it; else NULL */
+    const struct policy_changes *changes; /* from now to policy, if the caller has compared them; else NULL */
 };
 
 struct policy_answer {

@@ -31,28 +31,23 @@ const struct group_config *policy_group_of(const struct policy *policy, const st
     return NULL;
 }
 
-bool policy_has_rule(const struct group_config *config, const struct member_rule *rule)
-{
-    for (size_t i = 0; i < config->rule_count; i++)
-        if (member_rule_equal(&config->rules[i], rule))
-            return true;
-    return false;
-}
-
 static void compare_members(struct policy_changes *c, const struct group_config *from,
                             const struct group_config *to)
 {
     char text[ID_TEXT_MAX];
+    struct policy_rule_set old, new;
+    policy_rule_set_init(&old, from);
+    policy_rule_set_init(&new, to);
     if ((from->rule_count == 0) != (to->rule_count == 0))
         policy_change_add(c, POLICY_MEMBER, '~', to->name, "group %s: %s", to->name,
                           to->rule_count == 0 ? "member list removed; any authenticated peer may register"
                                               : "member list added; only listed peers may register");
     for (size_t i = 0; i < from->rule_count; i++)
-        if (!policy_has_rule(to, &from->rules[i]))
+        if (!policy_rule_set_has(&new, &from->rules[i]))
             policy_change_add(c, POLICY_MEMBER, '-', to->name, "group %s: member %s removed", to->name,
                               member_rule_format(&from->rules[i], text));
     for (size_t i = 0; i < to->rule_count; i++)
-        if (!policy_has_rule(from, &to->rules[i]))
+        if (!policy_rule_set_has(&old, &to->rules[i]))
             policy_change_add(c, POLICY_MEMBER, '+', to->name, "group %s: member %s added", to->name,
                               member_rule_format(&to->rules[i], text));
 }
@@ -80,7 +75,8 @@ static void compare_groups(struct policy_changes *c, const struct policy *from, 
     for (size_t i = 0; i < to->group_count; i++) {
         const struct group_config *group = &to->groups[i], *before = policy_group_of(from, &group->identity);
         if (before != NULL) {
-            compare_group(c, before, group);
+            if (!group_config_equal(before, group))
+                compare_group(c, before, group);
         } else {
             policy_change_add(c, POLICY_GROUP, '+', group->name, "group %s added, identity %s", group->name,
                               identity_format(&group->identity, text));

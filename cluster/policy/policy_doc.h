@@ -80,16 +80,14 @@ err_t policy_append_keys(struct policy *to,
 /* Digests up to 'count' committed keys that policy_now would otherwise have to decrypt. True if more remain. */
 bool policy_digest_keys(const struct policy_maker *maker, size_t count);
 void policy_free(struct policy *policy); /* NULL is fine */
+/* The key for exactly this range, or NULL. */
+const struct policy_psk *policy_psk_of(const struct policy *policy, const struct prefix *peer);
 
 /* Of the whole, keyed: tells whether two are the same, also over restarts, and to nobody what is in them. An absent section
  * counts as such, and so does the revision that a file names: who writes it there wants to be heard. */
 err_t policy_digest(const struct policy_maker *maker, const struct policy *policy,
                     uint8_t out[POLICY_MAC_LEN]) MUST_USE;
 
-/* A name in a group's list by which nobody can come: no pre-shared key may claim it, and there is no trust anchor. *at: where to look on, 0 at the
- * first; NULL: no more. now: has the sections that policy lacks. */
-const struct member_rule *policy_unproven(const struct policy *policy, const struct policy *now, size_t *at,
-                                          const struct group_config **group);
 /* Could a cluster have it? E_OK, or an error with the reason in why: two groups of one name or identity, too many of something. What
  * a single group may say is looked at by who reads it. */
 err_t policy_doc_check(const struct policy *policy, char why[POLICY_TEXT_MAX]) MUST_USE;

@@ -5,6 +5,7 @@
 #include "base/compiler.h"
 #include "cluster/command/command.h"
 #include "cluster/policy/policy_doc.h"
+#include "cluster/policy/policy_rule_set.h"
 #include "storage/group_setting.h"
 #include "storage/store.h"
 
@@ -28,9 +29,7 @@ enum { POLICY_SIGNING_TEXT_MAX = 24 };
 const char *policy_signing_format(const struct signing_kind *kind, char out[POLICY_SIGNING_TEXT_MAX]);
 const struct group_config *policy_group_of(const struct policy *policy,
                                            const struct identity *identity); /* or NULL */
-bool policy_has_rule(const struct group_config *config, const struct member_rule *rule);
 /* These return NULL if the policy has no such element. */
-const struct policy_psk *policy_psk_of(const struct policy *policy, const struct prefix *peer);
 const struct policy_psk *policy_psk_enclosing(const struct policy *policy, const struct prefix *peer);
 const struct anchor_record *policy_anchor_of(const struct policy *policy, const char *name);
 /* Collects all that 'list' adds, however much that is. The caller frees *out. */

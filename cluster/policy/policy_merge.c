@@ -76,13 +76,16 @@ static void merge_entries(struct merge *m, struct group_config *out, const struc
 static void join_lists(struct merge *m, struct group_config *out, const struct group_config *mine)
 {
     size_t kept = 0;
+    struct policy_rule_set set;
+    policy_rule_set_init(&set, mine);
     for (size_t i = 0; i < out->rule_count; i++)
-        if (policy_has_rule(mine, &out->rules[i]) ||
+        if (policy_rule_set_has(&set, &out->rules[i]) ||
             !part_find(m->base, part_of_rule(out, &out->rules[i])).there)
             out->rules[kept++] = out->rules[i];
     out->rule_count = kept;
+    policy_rule_set_init(&set, out);
     for (size_t i = 0; i < mine->rule_count; i++) {
-        if (policy_has_rule(out, &mine->rules[i]) ||
+        if (policy_rule_set_has(&set, &mine->rules[i]) ||
             part_find(m->base, part_of_rule(out, &mine->rules[i])).there)
             continue;
         if (out->rule_count == GROUP_RULE_MAX ||

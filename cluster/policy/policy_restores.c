@@ -27,8 +27,10 @@ static void list_group(struct policy_changes *c, const struct group_config *from
         if (widenings[i].applies)
             policy_change_add(c, POLICY_SETTING, '~', to->name, "group %s: %s", to->name, widenings[i].peers);
     bool was_open = from->rule_count == 0 && !from->branches_only;
+    struct policy_rule_set old;
+    policy_rule_set_init(&old, from);
     for (size_t i = 0; i < to->rule_count && !was_open; i++)
-        if (!policy_has_rule(from, &to->rules[i]))
+        if (!policy_rule_set_has(&old, &to->rules[i]))
             policy_change_add(c, POLICY_MEMBER, '+', to->name, "group %s: member %s", to->name,
                               member_rule_format(&to->rules[i], text));
 }

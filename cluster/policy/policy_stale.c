@@ -68,6 +68,11 @@ static err_t report(const struct stale *s, uint64_t revision, const char *grant)
     return E_CONFIG;
 }
 
+static int by_text(const void *a, const void *b)
+{
+    return strcmp(((const struct policy_change *)a)->text, ((const struct policy_change *)b)->text);
+}
+
 /* The three documents contain one key or group. Fails if want and old both grant something that now does not. */
 static err_t check_shared_grants(const struct stale *s, uint64_t revision, const struct policy *now,
                                  const struct policy *want, const struct policy *old)
@@ -76,10 +81,12 @@ static err_t check_shared_grants(const struct stale *s, uint64_t revision, const
     err_t err = policy_restores(now, want, &wanted);
     if (err == E_OK)
         err = policy_restores(now, old, &withdrawn);
+    if (err == E_OK)
+        qsort(withdrawn->items, withdrawn->listed, sizeof(withdrawn->items[0]), by_text);
     for (size_t i = 0; err == E_OK && i < wanted->listed; i++)
-        for (size_t j = 0; err == E_OK && j < withdrawn->listed; j++)
-            if (strcmp(wanted->items[i].text, withdrawn->items[j].text) == 0)
-                err = report(s, revision, wanted->items[i].text);
+        if (bsearch(&wanted->items[i], withdrawn->items, withdrawn->listed, sizeof(wanted->items[0]),
+                    by_text) != NULL)
+            err = report(s, revision, wanted->items[i].text);
     free(wanted);
     free(withdrawn);
     return err;

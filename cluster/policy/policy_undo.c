@@ -68,18 +68,14 @@ static bool adds_or_removes_list(struct edit e)
 static const struct member_rule *find_shared_rule(const struct group_config *has,
                                                   const struct group_config *lacks, struct edit e)
 {
-    size_t next = 0; /* Matching in order first keeps the usual case linear. */
-    for (size_t i = 0; i < has->rule_count; i++) {
-        const struct member_rule *rule = &has->rules[i];
-        size_t at = next;
-        while (at < lacks->rule_count && !member_rule_equal(rule, &lacks->rules[at]))
-            at++;
-        if (at < lacks->rule_count)
-            next = at + 1;
-        else if (!policy_has_rule(lacks, rule) &&
-                 policy_has_rule(e.from, rule) != policy_has_rule(e.to, rule))
+    struct policy_rule_set lacking, from, to;
+    policy_rule_set_init(&lacking, lacks);
+    policy_rule_set_init(&from, e.from);
+    policy_rule_set_init(&to, e.to);
+    for (const struct member_rule *rule = has->rules; rule < has->rules + has->rule_count; rule++)
+        if (!policy_rule_set_has(&lacking, rule) &&
+            policy_rule_set_has(&from, rule) != policy_rule_set_has(&to, rule))
             return rule;
-    }
     return NULL;
 }
 
@@ -169,12 +165,15 @@ static err_t reverse_members(const struct undo *u, struct edit e, struct group_c
         return E_OK;
     }
     size_t kept = 0, listed = group->rule_count;
+    struct policy_rule_set from, to;
+    policy_rule_set_init(&from, e.from);
+    policy_rule_set_init(&to, e.to);
     for (size_t i = 0; i < listed; i++)
-        if (policy_has_rule(e.from, &group->rules[i]) || !policy_has_rule(e.to, &group->rules[i]))
+        if (policy_rule_set_has(&from, &group->rules[i]) || !policy_rule_set_has(&to, &group->rules[i]))
             group->rules[kept++] = group->rules[i];
     group->rule_count = kept;
     for (size_t i = 0; i < e.from->rule_count; i++) {
-        if (policy_has_rule(e.to, &e.from->rules[i]))
+        if (policy_rule_set_has(&to, &e.from->rules[i]))
             continue;
         if (group->rule_count == GROUP_RULE_MAX)
             return CONFLICT("group %s would have more than %d member entries", group->name, GROUP_RULE_MAX);

@@ -58,6 +58,9 @@ struct config_sent {
     struct bytes data;
 };
 
+/* A list of them must be sorted with this function. */
+int config_sent_compare(const void *a, const void *b);
+
 /* The section 'api'. */
 enum { API_REMOTE_MAX = 4, API_NAMES_MAX = 1024 };
 enum { API_PROXY_MAX = 8 };

@@ -22,17 +22,22 @@ static const char *wrong_with(int fd, const struct config_file *kind, struct sta
     return (uint64_t)st->st_size > kind->max ? kind->large : NULL;
 }
 
+int config_sent_compare(const void *a, const void *b)
+{
+    return strcmp(((const struct config_sent *)a)->path, ((const struct config_sent *)b)->path);
+}
+
 static err_t take_sent(const struct ksd_config *config, const struct conf_node *node,
                        const struct config_file *kind, const char *path, uint8_t **out, size_t *len,
                        struct conf_error *error)
 {
-    size_t i = 0;
-    while (i < config->sent_count && strcmp(config->sent[i].path, path) != 0)
-        i++;
-    if (i == config->sent_count)
+    const struct config_sent wanted = {.path = path}, *sent = NULL;
+    if (config->sent_count > 0)
+        sent = bsearch(&wanted, config->sent, config->sent_count, sizeof(wanted), config_sent_compare);
+    if (sent == NULL)
         return conf_fail(node, error, "%s \"%.120s\": the request does not include the content of this file",
                          kind->key, kind->secret ? secret_path_hidden : path);
-    struct bytes data = config->sent[i].data;
+    struct bytes data = sent->data;
     if (data.len > kind->max)
         return conf_fail(node, error, "%s \"%.120s\": expected %s", kind->key, path, kind->large);
     *out = malloc(data.len + 1);

@@ -7,12 +7,13 @@
 #include <string.h>
 
 #include "api/view/view_coverage.h"
+#include "base/ignore.h"
+#include "cluster/policy/policy_names.h"
 #include "cluster/policy/policy_stale.h"
 #include "server/policy/policy_offer.h"
 #include "server/policy/policy_parts.h"
 
 enum { OFFER_RETRY_MS = 1000, OFFER_ROUND_MAX = 8 };
-enum { KEYS_PER_TURN = 2000 };
 enum { COMPARE_DELAY_MS = 1000 }; /* With a long key list, a series of changes shares one comparison. */
 enum { CHANGES_TEXT_MAX = 360, AUTHOR_MAX = POLICY_AUTHOR_MAX, UNPROVEN_TOLD_MAX = 8 };
 
@@ -96,22 +97,10 @@ static void cache_file(struct core *core, struct look *look)
 static err_t cache_more_keys(struct core *core)
 {
     struct offer_work *o = core->offer;
-    struct ksd_config slice = *core->config;
-    struct policy *part = NULL;
     char why[POLICY_TEXT_MAX];
-    size_t done = o->cached != NULL ? o->cached->psk_count : 0, left = slice.psk_count - done;
-    slice.psks += done;
-    slice.psk_count = left < KEYS_PER_TURN ? left : KEYS_PER_TURN;
-    if (o->cached == NULL) {
+    if (o->cached == NULL)
         o->cached_key_version = policy_maker_of(core).wrap->version;
-        return policy_of_config(core, &slice, &o->cached, why);
-    }
-    slice.group_count = slice.anchor_count = 0;
-    err_t err = policy_of_config(core, &slice, &part, why);
-    if (err == E_OK)
-        err = policy_append_keys(o->cached, part);
-    policy_free(part);
-    return err;
+    return policy_of_config_step(core, core->config, &o->cached, why);
 }
 
 /* Spreads the cryptography for a long key list over several turns of the event loop. Returns false when
@@ -313,14 +302,12 @@ static void on_acted(void *context, const struct policy_answer *answer)
     going_free(going);
 }
 
-static void warn_unproven(const struct policy *want, const struct policy *now)
+static bool warn_unproven(void *context, const struct group_config *group, const struct identity *name)
 {
-    const struct group_config *group;
-    const struct member_rule *rule;
-    char name[ID_TEXT_MAX];
-    for (size_t at = 0, told = 0;
-         told < UNPROVEN_TOLD_MAX && (rule = policy_unproven(want, now, &at, &group)) != NULL; told++)
-        event(POLICY_NAME_UNPROVEN, group->name, identity_format(&rule->identity, name));
+    size_t *count = context;
+    char text[ID_TEXT_MAX];
+    event(POLICY_NAME_UNPROVEN, group->name, identity_format(name, text));
+    return ++*count < UNPROVEN_TOLD_MAX;
 }
 
 /* An edit may have waited on disk since the file was last read, so it must not reverse a later revocation. */
@@ -373,7 +360,8 @@ static void act(struct core *core, struct look *look, const struct policy *want)
         return;
     }
     core->offer->in_flight = true;
-    warn_unproven(want, look->now); /* First, because an immediate rejection frees want. */
+    /* First, because an immediate rejection frees want. */
+    IGNORE(policy_unproven(want, look->now, NULL, warn_unproven, &(size_t){0}));
     if (policy_propose(&port, &ask, on_acted, going) == E_OK)
         return;
     core->offer->in_flight = false;

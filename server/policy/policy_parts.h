@@ -13,6 +13,13 @@ struct policy_maker policy_maker_of(struct core *core);
 err_t policy_of_config(struct core *core, const struct ksd_config *config, struct policy **out,
                        char why[POLICY_TEXT_MAX]) MUST_USE;
 
+enum { KEYS_PER_TURN = 2000 }; /* that are encrypted or decrypted in one turn of the event loop */
+
+/* As policy_of_config, for the next KEYS_PER_TURN keys. *out starts as NULL and is complete when it has all keys.
+ * The caller frees it, also after an error. */
+err_t policy_of_config_step(struct core *core, const struct ksd_config *config, struct policy **out,
+                            char why[POLICY_TEXT_MAX]) MUST_USE;
+
 /* The changes, as many as have room, with "; " between them; "and 7 more". Returns out. */
 const char *policy_changes_text(const struct policy_changes *changes, char *out, size_t size);
 

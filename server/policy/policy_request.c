@@ -7,11 +7,13 @@
 #include "api/view/view_warnings.h"
 #include "cluster/apply/ks_act.h"
 #include "cluster/keys/tek_follow.h"
+#include "cluster/policy/policy_names.h"
 #include "cluster/policy/policy_stale.h"
+#include "cluster/policy/policy_undo.h"
 #include "server/policy/policy_request_parts.h"
 #include "storage/record_part.h"
 
-static void request_end(struct policy_request *r)
+void policy_request_end(struct policy_request *r)
 {
     config_free(r->parsed);
     policy_free(r->now);
@@ -21,6 +23,8 @@ static void request_end(struct policy_request *r)
     free(r->restores);
     json_decref(r->findings);
     json_decref(r->coverage);
+    json_decref(r->outcome);
+    free(r->omitted_names);
     r->done(r->context, r->raced);
     free(r);
 }
@@ -58,19 +62,14 @@ static void tell_no_quorum(struct policy_request *r)
                   len > 0 ? " Try another key server: " : "", others);
 }
 
-static void find_unproven(struct policy_request *r)
+static bool add_unproven(void *findings, const struct group_config *group, const struct identity *name)
 {
-    const struct group_config *group;
-    const struct member_rule *rule;
-    char name[ID_TEXT_MAX];
-    for (size_t at = 0; (rule = policy_unproven(r->want, r->now, &at, &group)) != NULL;) {
-        if (policy_request_omits_name(r, &rule->identity))
-            continue;
-        json_array_append_new(r->findings,
-                              json_sprintf("group %s: no member can register as %s: no psk entry lists it in "
-                                           "names, and there is no trust anchor",
-                                           group->name, identity_format(&rule->identity, name)));
-    }
+    char text[ID_TEXT_MAX];
+    json_array_append_new(findings,
+                          json_sprintf("group %s: no member can register as %s: no psk entry lists it in "
+                                       "names, and there is no trust anchor",
+                                       group->name, identity_format(name, text)));
+    return true;
 }
 
 /* Key servers outside the cluster use the same traffic keys, and have entries of their own. */
@@ -109,7 +108,7 @@ json_t *policy_request_outcome(const struct policy_request *r)
 
 static void answer(struct policy_request *r, uint64_t revision, bool changed, const struct policy_hits *hits)
 {
-    json_t *body = policy_request_outcome(r);
+    json_t *body = json_incref(r->outcome);
     json_t *head =
         json_pack("{s:I, s:b, s:b, s:{s:I, s:I, s:I}}", "revision", (json_int_t)revision, "changed",
                   (int)changed, "dry_run", (int)r->input->dry_run, "members_shut_out", //
@@ -166,7 +165,7 @@ static void on_done(void *context, const struct policy_answer *a)
         reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", a->why);
     if (a->err == E_NO_QUORUM) /* The change may still commit, so the audit log needs its effect. */
         reply_add(r->reply, "coverage", json_incref(r->coverage));
-    request_end(r);
+    policy_request_end(r);
 }
 
 /* A merge cannot see what was added and withdrawn again since its base. */
@@ -286,38 +285,6 @@ static void restrict_to_groups(struct policy_request *r, uint64_t revision)
     free(changes);
 }
 
-static void propose(struct policy_request *r, enum policy_way way, uint64_t revision)
-{
-    struct policy_port port = policy_port_of(r->core);
-    struct policy_ask ask = {
-        .revision = revision, .way = way, .author = r->input->author, .policy = r->want, .now = r->now};
-    memcpy(ask.id, r->input->act, sizeof(ask.id));
-    err_t err = policy_compare_all(r->now, r->want, &r->changes);
-    r->coverage = view_coverage(r->now, r->want);
-    if (err == E_OK && r->coverage == NULL)
-        err = E_NO_MEMORY;
-    if (err == E_OK && r->input->dry_run) {
-        char why[POLICY_TEXT_MAX];
-        struct policy_hits hits;
-        json_t *evictions = policy_request_evictions(r, &hits);
-        if (policy_verify(r->maker.state, r->want, r->now, why) != E_OK)
-            reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", why);
-        else
-            answer(r, r->present, false, &hits);
-        if (!r->reply->is_problem)
-            json_object_set(r->reply->body, "evictions", evictions);
-        json_decref(evictions);
-        request_end(r);
-        return;
-    }
-    if (err == E_OK)
-        err = policy_propose(&port, &ask, on_done, r);
-    if (err == E_OK)
-        return;
-    reply_error(r->reply, err, "Policy");
-    request_end(r);
-}
-
 static bool is_reversal(const struct policy_input *input)
 {
     return input->verb == POLICY_ROLLBACK || input->verb == POLICY_UNDO;
@@ -330,52 +297,100 @@ static bool is_preview_outdated(const struct policy_request *r)
            ks_revision_of_act(r->maker.state, r->input->act) == NULL;
 }
 
-static void act(struct policy_request *r)
+/* ---- the steps of a change, last to first ---- */
+
+static void preview(struct policy_request *r)
 {
-    uint64_t made_for = 0, revision = 0;
-    enum policy_way way = POLICY_BY_ROLLBACK;
-    if (!r->core->ready && !r->input->dry_run) {
-        tell_no_quorum(r);
-    } else if (r->present == 0) {
-        reply_problem(r->reply, PROBLEM_CLUSTER_LEVEL,
-                      "Upgrade all key servers to this version before making this policy change");
-    } else if (is_preview_outdated(r)) {
-        tell_newer(r, r->present, "The policy changed after the preview; preview the change again");
-    } else if (is_reversal(r->input)) {
-        policy_request_reverse(r);
-        revision = r->input->match != 0 ? r->input->match : r->present;
-    } else if (policy_request_read(r, &made_for)) {
-        way = json_object_get(r->input->body, "conf") != NULL ? POLICY_BY_KSCTL : POLICY_BY_REST;
-        revision = revision_for(r, made_for);
-    }
-    if (r->want != NULL && !r->reply->is_problem && r->input->groups_only)
-        restrict_to_groups(r, revision);
-    if (r->want != NULL && !r->reply->is_problem && !is_reversal(r->input) && r->want->has_anchors)
-        reject_older_crls(r);
-    if (r->findings == NULL)
-        r->findings = json_array();
-    if (r->want != NULL) {
-        find_unproven(r);
-        find_parted(r);
-    }
-    if (r->reply->is_problem)
-        request_end(r);
+    char why[POLICY_TEXT_MAX];
+    struct policy_hits hits;
+    json_t *evictions = policy_request_evictions(r, &hits);
+    if (policy_verify(r->maker.state, r->want, r->now, why) != E_OK)
+        reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", why);
     else
-        propose(r, way, revision);
+        answer(r, r->present, false, &hits);
+    if (!r->reply->is_problem)
+        json_object_set(r->reply->body, "evictions", evictions);
+    json_decref(evictions);
+    policy_request_end(r);
 }
 
-/* The request was evaluated against r->now, which can go out of date while a large body is parsed. */
-static void on_parsed(void *argument)
+static void propose(struct policy_request *r)
 {
-    struct policy_request *r = argument;
-    uint64_t present = policy_revision(r->maker.state);
-    r->raced = !r->reply->is_problem && present != r->present;
-    if (r->raced)
-        tell_newer(r, present, "The policy changed while this request was being parsed; send it again");
-    if (r->reply->is_problem)
-        request_end(r);
+    struct policy_port port = policy_port_of(r->core);
+    struct policy_ask ask = {.revision = r->revision,
+                             .way = is_reversal(r->input)                             ? POLICY_BY_ROLLBACK
+                                    : json_object_get(r->input->body, "conf") != NULL ? POLICY_BY_KSCTL
+                                                                                      : POLICY_BY_REST,
+                             .author = r->input->author,
+                             .policy = r->want,
+                             .now = r->now,
+                             .changes = r->changes};
+    memcpy(ask.id, r->input->act, sizeof(ask.id));
+    err_t err = policy_propose(&port, &ask, on_done, r);
+    if (err == E_OK)
+        return;
+    reply_error(r->reply, err, "Policy");
+    policy_request_end(r);
+}
+
+/* Any thread: everything that follows from the two documents alone. */
+static void compare(struct policy_request *r)
+{
+    err_t err = policy_unproven(r->want, r->now, r->omitted_names, add_unproven, r->findings);
+    if (err == E_OK && is_reversal(r->input))
+        err = policy_restores(r->now, r->want, &r->restores);
+    if (err == E_OK)
+        err = policy_compare_all(r->now, r->want, &r->changes);
+    if (err == E_OK && (r->coverage = view_coverage(r->now, r->want)) == NULL)
+        err = E_NO_MEMORY;
+    if (err == E_OK)
+        r->outcome = policy_request_outcome(r);
     else
-        act(r);
+        reply_error(r->reply, err, "Policy");
+}
+
+static void check(struct policy_request *r)
+{
+    if (is_reversal(r->input))
+        r->revision = r->input->match != 0 ? r->input->match : r->present;
+    else
+        r->revision = revision_for(r, r->made_for);
+    if (!r->reply->is_problem && r->input->groups_only)
+        restrict_to_groups(r, r->revision);
+    if (!r->reply->is_problem && !is_reversal(r->input) && r->want->has_anchors)
+        reject_older_crls(r);
+    if (r->reply->is_problem) {
+        policy_request_end(r);
+        return;
+    }
+    find_parted(r);
+    r->is_large = r->is_large || policy_request_is_large(r, r->want);
+    policy_request_step(r, compare, r->input->dry_run ? preview : propose);
+}
+
+static void build(struct policy_request *r)
+{
+    if (!r->core->ready && !r->input->dry_run)
+        tell_no_quorum(r);
+    else if (r->present == 0)
+        reply_problem(r->reply, PROBLEM_CLUSTER_LEVEL,
+                      "Upgrade all key servers to this version before making this policy change");
+    else if (is_preview_outdated(r))
+        tell_newer(r, r->present, "The policy changed after the preview; preview the change again");
+    else if (is_reversal(r->input))
+        policy_request_reverse(r);
+    else
+        policy_request_read(r);
+    policy_request_step(r, NULL, r->parsed != NULL ? build : check);
+}
+
+static void start(struct policy_request *r)
+{
+    enum sign_alg alg = ks_signing_kind(r->maker.state).alg;
+    r->sign_alg = alg != SIGN_NONE ? alg : r->core->config->sign_alg;
+    r->is_large =
+        policy_request_is_large(r, r->now) || (r->base != NULL && policy_request_is_large(r, r->base));
+    policy_request_step(r, is_reversal(r->input) ? NULL : policy_request_parse, build);
 }
 
 err_t policy_request(struct core *core, struct store *store, const struct policy_input *input,
@@ -389,20 +404,18 @@ err_t policy_request(struct core *core, struct store *store, const struct policy
     err_t err = core_state(core)->initialised ? policy_request_load(r) : E_NO_QUORUM;
     if (err != E_OK) {
         reply_error(reply, err, "Policy");
-        request_end(r);
+        policy_request_end(r);
     } else if (input->verb == POLICY_SHOW || input->verb == POLICY_DIFF || input->verb == POLICY_HISTORY) {
         (input->verb == POLICY_SHOW   ? policy_request_show
          : input->verb == POLICY_DIFF ? policy_request_diff
                                       : policy_request_history)(r);
-        request_end(r);
-    } else if (is_reversal(input)) {
-        act(r);
-    } else if (input->revision != 0 && !r->excerpt &&
+        policy_request_end(r);
+    } else if (!is_reversal(input) && input->revision != 0 && !r->excerpt &&
                policy_request_at(r, input->revision, &r->base) != E_OK) {
         tell_newer(r, r->present, "The base revision is not available; read the resource again");
-        request_end(r);
+        policy_request_end(r);
     } else {
-        policy_request_parse(r, on_parsed);
+        start(r);
     }
     return E_OK;
 }

@@ -37,6 +37,7 @@ struct policy_input {
     bool claims_author;                  /* the request had an author parameter */
     bool groups_only;                    /* the user may change nothing but groups */
     uint8_t act[POLICY_ACT_LEN];         /* zeros: none was told */
+    size_t body_len;                     /* bytes, as sent */
     json_t *body; /* for a PATCH of a group, JSON null deletes it and NULL resets its ACL */
 };
 

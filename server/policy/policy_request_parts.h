@@ -6,6 +6,9 @@
 #include "server/policy/policy_parts.h"
 #include "server/policy/policy_request.h"
 
+struct policy_request;
+typedef void (*policy_step_fn)(struct policy_request *r);
+
 struct policy_request {
     struct core *core;
     struct store *store;
@@ -25,26 +28,38 @@ struct policy_request {
     json_t *findings;                /* of a text that was read; NULL: none */
     json_t *coverage;                /* view_coverage of now and want */
     enum sign_alg sign_alg;          /* to assume if the body names none */
-    struct ksd_config *parsed;       /* the body, between policy_request_parse and policy_request_read */
+    struct ksd_config *parsed;       /* the body, until policy_request_read has finished */
+    uint64_t made_for;               /* the revision that the body says it is based on, or 0 */
+    uint64_t revision;               /* that the change is proposed for */
+    char *omitted_names; /* authorized by the keys outside the excerpt, space-separated; or NULL */
+    size_t omitted_names_len;
+    json_t *outcome;           /* of policy_request_outcome */
+    bool is_large;             /* Its steps run in separate turns of the event loop. */
+    policy_step_fn work, next; /* of the current step */
 };
 
 /* The policy of a revision; 0 is the present one. E_NOT_FOUND. The caller frees it. */
 err_t policy_request_at(struct policy_request *r, uint64_t revision, struct policy **out) MUST_USE;
 /* policy_request_scope.c: fills r->now with as much of the current policy as the request needs. */
 err_t policy_request_load(struct policy_request *r) MUST_USE;
-/* Whether a pre-shared key that is not part of the excerpt authorizes the name. */
-bool policy_request_omits_name(const struct policy_request *r, const struct identity *name);
+/* Frees the request and calls its done. */
+void policy_request_end(struct policy_request *r);
+/* policy_request_step.c: calls work, which may be NULL, and then next. If the reply has a problem by then, or the
+ * policy has changed, it ends the request instead. For a large request, work runs on another thread, where it must
+ * not use r->core, r->maker or r->store, and next runs in a later turn of the event loop. */
+void policy_request_step(struct policy_request *r, policy_step_fn work, policy_step_fn next);
+/* Whether the body, or a document that the request works on, is too large for one turn. */
+bool policy_request_is_large(const struct policy_request *r, const struct policy *policy);
 /* policy_request_show.c: fill the reply. */
 void policy_request_show(struct policy_request *r);
 void policy_request_diff(struct policy_request *r);
 void policy_request_history(struct policy_request *r);
-/* policy_request_read.c: parses the body into r->parsed or puts the problem in the reply, then calls next. A large body is
- * parsed on another thread. */
-void policy_request_parse(struct policy_request *r, core_task_fn next);
-/* r->want of what was parsed, and *made_for, the revision that it says it was written
- * from; 0: it says none. False: the reply says what is wrong. */
-bool policy_request_read(struct policy_request *r, uint64_t *made_for);
-/* policy_request_reverse.c: sets r->want and r->restores for a rollback or an undo, or puts the problem in the reply. */
+/* policy_request_read.c: parses the body into r->parsed or puts the problem in the reply. Any thread. */
+void policy_request_parse(struct policy_request *r);
+/* Builds the next part of r->want from r->parsed, or puts the problem in the reply. After the last part, it sets
+ * r->made_for and frees r->parsed. */
+void policy_request_read(struct policy_request *r);
+/* policy_request_reverse.c: sets r->want for a rollback or an undo, or puts the problem in the reply. */
 void policy_request_reverse(struct policy_request *r);
 /* policy_effect.c: of a look before an act, one for each group whose members must be told: [{"group", "octets", "fragments", ...}]. */
 json_t *policy_request_effects(const struct policy_request *r);
@@ -53,7 +68,7 @@ json_t *policy_request_evictions(const struct policy_request *r, struct policy_h
 
 /* Behind an act, one for each group whose members notice it: [{"group", "members", "told", "lifetime_from"}]. */
 json_t *policy_request_arrivals(const struct policy_request *r);
-/* What an act changes: {"changes": [...], "findings": [...]}. */
+/* What an act changes: {"changes": [...], "findings": [...]}. Any thread. */
 json_t *policy_request_outcome(const struct policy_request *r);
 
 #endif

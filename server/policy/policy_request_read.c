@@ -6,10 +6,9 @@
 #include "api/view/conf_text.h"
 #include "base/text/hex.h"
 #include "proto/group/policy_review.h"
+#include "server/policy/policy_patch.h"
 #include "server/policy/policy_request_parts.h"
 #include "storage/record_copy.h"
-
-enum { INLINE_TEXT_MAX = 256 * 1024 }; /* bytes of strings in a body that is parsed on the event loop */
 
 /* The files that came along, by the names that the text has for them. */
 struct sent_files {
@@ -45,6 +44,7 @@ static err_t take_sent(const json_t *files, struct sent_files *sent)
             !hex_read(data, (const uint8_t *)json_string_value(value), len))
             return E_RANGE;
     }
+    qsort(sent->items, sent->count, sizeof(*sent->items), config_sent_compare);
     return E_OK;
 }
 
@@ -95,13 +95,6 @@ static void read_text(struct policy_request *r, const struct config_text *text, 
         reply_error(r->reply, err, "Policy");
 }
 
-/* Where the text says nothing of it. */
-static enum sign_alg sign_alg_of(const struct policy_request *r)
-{
-    enum sign_alg alg = ks_signing_kind(r->maker.state).alg;
-    return alg != SIGN_NONE ? alg : r->core->config->sign_alg;
-}
-
 static void read_file(struct policy_request *r)
 {
     const json_t *body = r->input->body, *conf = json_object_get(body, "conf");
@@ -142,93 +135,6 @@ static void read_json(struct policy_request *r, const json_t *doc)
     conf_text_close(&conf);
 }
 
-/* ---- changes of what is there (RFC 7396): the lists count as objects by name ---- */
-
-static void merge_patch(json_t *to, json_t *patch)
-{
-    const char *name;
-    json_t *value;
-    json_object_foreach(patch, name, value)
-    {
-        if (json_is_object(value) && !json_is_object(json_object_get(to, name)))
-            json_object_set_new(to, name, json_object());
-        json_t *old = json_object_get(to, name);
-        if (json_is_null(value))
-            json_object_del(to, name);
-        else if (json_is_object(value) && json_is_object(old))
-            merge_patch(old, value);
-        else
-            json_object_set(to, name, value);
-    }
-}
-
-/* "10.1.13.2" and "10.1.13.2/32" are one peer. */
-static bool same_name(const char *a, const char *b)
-{
-    struct prefix x, y;
-    return strcmp(a, b) == 0 ||
-           (prefix_parse(&x, a) == E_OK && prefix_parse(&y, b) == E_OK && prefix_equal(&x, &y));
-}
-
-static size_t find_item(const json_t *list, const char *key, const char *name)
-{
-    size_t i = 0;
-    while (i < json_array_size(list)) {
-        const char *have = json_string_value(json_object_get(json_array_get(list, i), key));
-        if (have != NULL && same_name(have, name))
-            break;
-        i++;
-    }
-    return i;
-}
-
-static void patch_item(json_t *list, const char *key, const char *name, json_t *patch)
-{
-    size_t at = find_item(list, key, name);
-    json_t *item = json_array_get(list, at);
-    if (json_is_null(patch)) {
-        json_array_remove(list, at);
-        return;
-    }
-    if (item == NULL) {
-        item = json_object();
-        json_object_set_new(item, key, json_string(name));
-        json_array_append_new(list, item);
-    }
-    if (json_object_get(patch, "secret") != NULL || json_object_get(patch, "secret_file") != NULL)
-        json_object_del(item, "keep"); /* the request supplies a new key */
-    merge_patch(item, patch);
-}
-
-/* False: a member that is not of a policy. */
-static bool patch_doc(json_t *doc, json_t *patch)
-{
-    static const struct {
-        const char *list, *key;
-    } rows[] = {{"groups", "name"}, {"psk", "peer"}, {"trust_anchors", "name"}};
-    const char *list, *name;
-    json_t *items, *item;
-    json_object_foreach(patch, list, items)
-    {
-        size_t i = 0;
-        if (strcmp(list, "signing") == 0 && json_is_object(items)) {
-            json_object_set(doc, list, items);
-            continue;
-        }
-        while (i < ARRAY_LEN(rows) && strcmp(rows[i].list, list) != 0)
-            i++;
-        if (i == ARRAY_LEN(rows) || !json_is_object(items))
-            return false;
-        json_object_foreach(items, name, item)
-        {
-            if (!json_is_object(item) && !json_is_null(item))
-                return false;
-            patch_item(json_object_get(doc, list), rows[i].key, name, item);
-        }
-    }
-    return true;
-}
-
 /* A group cannot be without an ACL, so deleting it protects all traffic of the address families in use. */
 static json_t *default_acl(const struct policy *policy, const char *name)
 {
@@ -251,14 +157,15 @@ static void read_patch(struct policy_request *r)
     base.has_psks = json_object_get(patch, "psk") != NULL; /* these can be large */
     base.has_anchors = json_object_get(patch, "trust_anchors") != NULL;
     json_t *doc = view_doc(&base);
-    bool there = *group == '\0' || find_item(json_object_get(doc, "groups"), "name", group) <
-                                       json_array_size(json_object_get(doc, "groups"));
-    bool good = doc != NULL && patch != NULL;
-    if (!good)
-        reply_error(r->reply, E_NO_MEMORY, "Policy");
+    bool there = *group == '\0';
+    for (size_t i = 0; i < base.group_count; i++)
+        there = there || strcmp(base.groups[i].name, group) == 0;
+    err_t err = doc != NULL && patch != NULL ? policy_patch_apply(doc, patch) : E_NO_MEMORY;
+    if (err == E_NO_MEMORY)
+        reply_error(r->reply, err, "Policy");
     else if (!there)
         reply_problem(r->reply, PROBLEM_NO_SUCH_GROUP, "%s", group);
-    else if (!patch_doc(doc, patch))
+    else if (err != E_OK)
         reply_problem(
             r->reply, PROBLEM_BAD_REQUEST,
             "The body must contain signing, groups, psk or trust_anchors, each an object of changes keyed by "
@@ -290,10 +197,8 @@ static const char *find_local_setting(json_t *object)
     return found;
 }
 
-/* May run on any thread, so it must not use r->core or r->maker. */
-static void parse(void *argument)
+void policy_request_parse(struct policy_request *r)
 {
-    struct policy_request *r = argument;
     if (r->input->verb == POLICY_PATCH)
         read_patch(r);
     else if (json_object_get(r->input->body, "conf") != NULL)
@@ -305,39 +210,8 @@ static void parse(void *argument)
         reply_problem(r->reply, PROBLEM_BAD_POLICY,
                       "%s: cannot be set by this request; settings outside the policy belong in ksd.conf",
                       ignored);
-}
-
-static size_t text_len(json_t *json)
-{
-    size_t i, len = json_string_length(json);
-    const char *name;
-    json_t *child;
-    json_array_foreach(json, i, child) len += text_len(child);
-    json_object_foreach(json, name, child) len += text_len(child);
-    return len;
-}
-
-/* A patch of one key is parsed together with the others in r->now. */
-static bool is_large(const struct policy_request *r)
-{
-    const json_t *psk = json_object_get(r->input->body, "psk");
-    size_t keys = json_is_object(psk) ? r->now->psk_count + json_object_size(psk) : json_array_size(psk);
-    return keys > POLICY_PSK_MANY || text_len(r->input->body) > INLINE_TEXT_MAX;
-}
-
-void policy_request_parse(struct policy_request *r, core_task_fn next)
-{
-    const struct core_ports *ports = &r->core->ports;
-    r->sign_alg = sign_alg_of(r);
-    if (ports->offload == NULL || !is_large(r)) {
-        parse(r);
-    } else {
-        err_t err = ports->offload(ports->context, parse, next, r);
-        if (err == E_OK)
-            return;
-        reply_error(r->reply, err, "Policy");
-    }
-    next(r);
+    if (!r->reply->is_problem)
+        r->findings = findings_of(r->parsed);
 }
 
 /* Completes a partial document with the other groups of the revision that it is based on. */
@@ -366,23 +240,21 @@ static err_t add_other_groups(struct policy_request *r, uint64_t revision, char 
     return policy_doc_check(want, why);
 }
 
-bool policy_request_read(struct policy_request *r, uint64_t *made_for)
+void policy_request_read(struct policy_request *r)
 {
     char why[POLICY_TEXT_MAX];
-    if (r->parsed == NULL)
-        return false;
-    *made_for = r->input->verb == POLICY_PATCH ? r->input->revision : r->parsed->revision;
-    if (*made_for == 0 && (r->input->verb == POLICY_PATCH || r->parsed->partial))
-        *made_for = r->present;
-    r->findings = findings_of(r->parsed);
-    err_t err = policy_of_config(r->core, r->parsed, &r->want, why);
+    err_t err = policy_of_config_step(r->core, r->parsed, &r->want, why);
+    if (err == E_OK && r->want->psk_count < r->parsed->psk_count)
+        return;
+    r->made_for = r->input->verb == POLICY_PATCH ? r->input->revision : r->parsed->revision;
+    if (r->made_for == 0 && (r->input->verb == POLICY_PATCH || r->parsed->partial))
+        r->made_for = r->present;
     if (err == E_OK && r->parsed->partial && r->parsed->has_groups)
-        err = add_other_groups(r, *made_for, why);
+        err = add_other_groups(r, r->made_for, why);
     config_free(r->parsed);
     r->parsed = NULL;
     if (err == E_NO_MEMORY)
         reply_error(r->reply, err, "Policy");
     else if (err != E_OK)
         reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", why);
-    return err == E_OK;
 }

@@ -42,10 +42,8 @@ void policy_request_reverse(struct policy_request *r)
     bool is_undo = r->input->verb == POLICY_UNDO;
     r->findings = json_array();
     err_t err = is_undo ? find_inverse(r, why) : policy_request_at(r, revision, &r->want);
-    if (err == E_OK) {
+    if (err == E_OK)
         keep_own_keys(r);
-        err = policy_restores(r->now, r->want, &r->restores);
-    }
     if (err == E_NOT_FOUND && is_undo)
         reply_problem(r->reply, PROBLEM_NO_SUCH_REVISION,
                       "Revision %llu or its predecessor is not in the history", revision);

@@ -1,6 +1,8 @@
 /* policy_request_scope.c - limits a request to the pre-shared keys that it concerns, so that the cost of a
  * patch does not depend on the length of the list. */
-#include "cluster/access/access.h"
+#include <stdlib.h>
+#include <string.h>
+
 #include "server/policy/policy_request_parts.h"
 
 /* A dry run counts affected members and a merge compares revisions, so both need whole documents. */
@@ -26,6 +28,25 @@ static bool read_peers(json_t *patch, struct prefix *out)
     return true;
 }
 
+/* The names are copied because they are evaluated on another thread. */
+static err_t copy_omitted_names(struct policy_request *r)
+{
+    const struct ks_state *state = r->maker.state;
+    char *end = r->omitted_names = malloc(state->policy_psk_count * PSK_NAMES_MAX + 1);
+    if (end == NULL)
+        return E_NO_MEMORY;
+    for (const struct ks_psk *psk = LIST_FIRST(&state->policy_psks); psk != NULL;
+         psk = LIST_NEXT(psk, link)) {
+        if (psk->record.names[0] == '\0' || policy_psk_of(r->now, &psk->record.peer) != NULL)
+            continue;
+        end = stpcpy(end, psk->record.names);
+        *end++ = ' ';
+    }
+    *end = '\0';
+    r->omitted_names_len = (size_t)(end - r->omitted_names);
+    return E_OK;
+}
+
 err_t policy_request_load(struct policy_request *r)
 {
     struct prefix peers[POLICY_PSK_MANY];
@@ -33,22 +54,8 @@ err_t policy_request_load(struct policy_request *r)
     size_t count = json_object_size(patch), listed = r->maker.state->policy_psk_count;
     r->excerpt = listed > POLICY_PSK_MANY && listed + count <= PSK_MAX && count <= ARRAY_LEN(peers) &&
                  needs_few_keys(r) && read_peers(patch, peers);
-    return r->excerpt ? policy_excerpt(&r->maker, peers, count, &r->now) : policy_now(&r->maker, &r->now);
-}
-
-static bool has_key(const struct policy *policy, const struct prefix *peer)
-{
-    for (size_t i = 0; i < policy->psk_count; i++)
-        if (prefix_equal(&policy->psks[i].peer, peer))
-            return true;
-    return false;
-}
-
-bool policy_request_omits_name(const struct policy_request *r, const struct identity *name)
-{
-    const struct ks_psk *psk = r->excerpt ? LIST_FIRST(&r->maker.state->policy_psks) : NULL;
-    for (; psk != NULL; psk = LIST_NEXT(psk, link))
-        if (ks_names_have(psk->record.names, name) && !has_key(r->now, &psk->record.peer))
-            return true;
-    return false;
+    if (!r->excerpt)
+        return policy_now(&r->maker, &r->now);
+    err_t err = policy_excerpt(&r->maker, peers, count, &r->now);
+    return err == E_OK && r->input->verb == POLICY_PATCH ? copy_omitted_names(r) : err;
 }

@@ -70,6 +70,26 @@ err_t policy_of_config(struct core *core, const struct ksd_config *config, struc
     return err;
 }
 
+err_t policy_of_config_step(struct core *core, const struct ksd_config *config, struct policy **out,
+                            char why[POLICY_TEXT_MAX])
+{
+    struct ksd_config slice = *config;
+    struct policy *part = NULL;
+    size_t done = *out != NULL ? (*out)->psk_count : 0, left = config->psk_count - done;
+    slice.psk_count = left < KEYS_PER_TURN ? left : KEYS_PER_TURN;
+    if (*out == NULL)
+        return policy_of_config(core, &slice, out, why);
+    slice.psks += done;
+    slice.group_count = slice.anchor_count = 0;
+    err_t err = policy_of_config(core, &slice, &part, why);
+    if (err == E_OK)
+        err = policy_append_keys(*out, part);
+    if (err != E_OK && why[0] == '\0')
+        snprintf(why, POLICY_TEXT_MAX, "%s", err_text(err));
+    policy_free(part);
+    return err;
+}
+
 const char *policy_changes_text(const struct policy_changes *changes, char *out, size_t size)
 {
     enum { MORE_MAX = 24 }; /* octets of "; and 1024 more" */

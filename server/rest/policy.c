@@ -106,6 +106,7 @@ static void parse_change(struct op *op, struct call *call)
 {
     struct policy_input *input = op->data;
     input->verb = call->method == METHOD_PUT ? POLICY_PUT : POLICY_PATCH;
+    input->body_len = call->body.len;
     read_options(call, &op->reply, input);
     if (call->json == NULL)
         read_body(call, &op->reply, input);

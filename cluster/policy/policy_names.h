@@ -1,0 +1,17 @@
+/* policy_names.h - finds names in member lists that no member can authenticate as: no pre-shared key authorizes
+ * them, and there is no trust anchor. Pure. */
+#ifndef CLUSTER_POLICY_POLICY_NAMES_H
+#define CLUSTER_POLICY_POLICY_NAMES_H
+
+#include "cluster/policy/policy_doc.h"
+
+/* Returns false to stop the search. */
+typedef bool (*policy_unproven_fn)(void *context, const struct group_config *group,
+                                   const struct identity *name);
+
+/* Reports them in the order of the policy. now supplies absent sections. other_names is a space-separated list of
+ * further authorized names, or NULL. E_NO_MEMORY. */
+err_t policy_unproven(const struct policy *policy, const struct policy *now, const char *other_names,
+                      policy_unproven_fn report, void *context) MUST_USE;
+
+#endif

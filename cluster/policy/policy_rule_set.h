@@ -1,0 +1,17 @@
+/* policy_rule_set.h - a group's member list, sorted so that two lists can be compared in O(n log n). */
+#ifndef CLUSTER_POLICY_POLICY_RULE_SET_H
+#define CLUSTER_POLICY_POLICY_RULE_SET_H
+
+#include "storage/record.h"
+
+/* It borrows the group's rules, which must not change while it is used. */
+struct policy_rule_set {
+    const struct member_rule *sorted[GROUP_RULE_MAX];
+    size_t count;
+};
+
+void policy_rule_set_init(struct policy_rule_set *out, const struct group_config *group);
+/* Whether the list has an entry for which member_rule_equal is true. */
+bool policy_rule_set_has(const struct policy_rule_set *set, const struct member_rule *rule);
+
+#endif
