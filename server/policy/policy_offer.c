@@ -10,6 +10,7 @@
 #include "base/ignore.h"
 #include "cluster/policy/policy_names.h"
 #include "cluster/policy/policy_stale.h"
+#include "server/group/coverage_log.h"
 #include "server/policy/policy_offer.h"
 #include "server/policy/policy_parts.h"
 
@@ -284,7 +285,7 @@ static void on_acted(void *context, const struct policy_answer *answer)
     if (answer->err == E_OK) {
         event(POLICY_CHANGED, (unsigned long long)answer->revision, author(core, who), going->changes,
               policy_hits_text(&answer->hits, hits));
-        policy_coverage_record(core, answer->revision, "ksd.conf", going->coverage);
+        coverage_log_and_audit(core, answer->revision, "ksd.conf", going->coverage);
         remember(core, NULL);
         core->offer->wanted = core->offer->just_read = false;
         core->policy_loaded = true;

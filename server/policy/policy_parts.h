@@ -27,11 +27,6 @@ const char *policy_changes_text(const struct policy_changes *changes, char *out,
 enum { POLICY_HITS_TEXT_MAX = 140 };
 const char *policy_hits_text(const struct policy_hits *hits, char out[POLICY_HITS_TEXT_MAX]);
 
-/* policy_coverage.c. Both log each loss of protection in the result of view_coverage. The second also audits it, for
- * changes that no API request made. */
-void policy_coverage_log(uint64_t revision, const json_t *coverage);
-void policy_coverage_record(struct core *core, uint64_t revision, const char *origin, const json_t *coverage);
-
 /* ---- a file is an offer ---- */
 
 /* What is known of this server's file when it is looked at. */

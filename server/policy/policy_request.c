@@ -10,6 +10,7 @@
 #include "cluster/policy/policy_names.h"
 #include "cluster/policy/policy_stale.h"
 #include "cluster/policy/policy_undo.h"
+#include "server/group/coverage_log.h"
 #include "server/policy/policy_request_parts.h"
 #include "storage/record_part.h"
 
@@ -138,7 +139,7 @@ static void tell_changed(const struct policy_request *r, const struct policy_ans
     event(POLICY_CHANGED, (unsigned long long)a->revision,
           r->input->author[0] != '\0' ? r->input->author : "a local request", changes,
           policy_hits_text(&a->hits, hits));
-    policy_coverage_log(a->revision, r->coverage);
+    coverage_log(a->revision, r->coverage);
     if (r->restores != NULL && r->restores->count > 0)
         event(POLICY_ACCESS_RESTORED, (unsigned long long)a->revision,
               policy_changes_text(r->restores, changes, sizeof(changes)));

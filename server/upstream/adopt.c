@@ -9,7 +9,7 @@
 #include "cluster/policy/policy_act.h"
 #include "proto/group/policy_review.h"
 #include "proto/wire/vendor_id.h"
-#include "server/policy/policy_parts.h"
+#include "server/group/coverage_log.h"
 #include "server/upstream/take.h"
 #include "server/upstream/upstream_internal.h"
 
@@ -41,7 +41,7 @@ static void on_adopted(void *context, const struct policy_answer *answer)
     if (answer->err == E_OK && answer->changed) {
         event(POLICY_CHANGED, (unsigned long long)answer->revision, "upstream.policy = \"adopt\"", a.words,
               "no registered member loses access");
-        policy_coverage_record(a.core, answer->revision, "upstream", a.coverage);
+        coverage_log_and_audit(a.core, answer->revision, "upstream", a.coverage);
     }
     json_decref(a.coverage);
     bool lost = answer->err == E_STALE || answer->err == E_NO_QUORUM; /* then it is asked for again */

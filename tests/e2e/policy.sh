@@ -213,7 +213,7 @@ sed -i 's/dst = "192.168/dst = "192.170/' "$typo"
 sed -i '/^psk = /d;/^groups = (/,/^);/d' "$(conf 3)"
 sed -n '/^revision/p;/^groups = (/,/^);/p' "$typo" >> "$(conf 3)"
 reload 3
-audited() { netlab_api 2 '/v1/audit' | jq -e --arg text "$stops" 'any(.records[]; .who == "ksd.conf" and (.text | contains($text)))'; }
+audited() { netlab_api 2 '/v1/audit' | json_test --arg text "$stops" 'any(.records[]; .who == "ksd.conf" and (.text | contains($text)))'; }
 check "a reload that loses protection is in the cluster's audit log" netlab_wait 10 audited
 check "no secret is in a log" fails grep -q "$(netlab_psk)" "$NETLAB_DIR"/ksd?.log
 e2e_end

@@ -50,7 +50,7 @@ server/succession:         base proto cluster server/core/context.h server/ike s
 server/compat:             base cluster server/group server/compat
 server/gdoi:               base proto storage cluster api server/config server/ike server/succession server/group server/gdoi
 server/gikev2:             base proto storage cluster api server/config server/ike server/succession server/group server/gikev2
-server/upstream:           base proto storage cluster api server/config server/gdoi server/upstream
+server/upstream:           base proto storage cluster api server/config server/group/coverage_log.h server/gdoi server/upstream
 server/announce:           base proto storage cluster api server/config server/gdoi server/upstream server/announce
 server/policy:             base proto storage cluster api server/config server/ike server/upstream server/core server/group server/compat server/policy
 server/status:             base proto storage cluster api server/core/core.h server/status

@@ -1,10 +1,10 @@
-/* policy_coverage.c - records what a committed policy change does to traffic. */
+#include "server/group/coverage_log.h"
+
 #include <stdio.h>
 
 #include "api/view/view_coverage.h"
-#include "server/policy/policy_parts.h"
 
-void policy_coverage_log(uint64_t revision, const json_t *coverage)
+void coverage_log(uint64_t revision, const json_t *coverage)
 {
     size_t i;
     json_t *warning, *warnings = view_coverage_warnings(json_array(), coverage);
@@ -17,11 +17,11 @@ void policy_coverage_log(uint64_t revision, const json_t *coverage)
     json_decref(warnings);
 }
 
-void policy_coverage_record(struct core *core, uint64_t revision, const char *origin, const json_t *coverage)
+void coverage_log_and_audit(struct core *core, uint64_t revision, const char *origin, const json_t *coverage)
 {
     char what[sizeof("policy revision 18446744073709551615")];
     snprintf(what, sizeof(what), "policy revision %llu", (unsigned long long)revision);
-    policy_coverage_log(revision, coverage);
+    coverage_log(revision, coverage);
     if (core->ports.audit != NULL && json_is_true(json_object_get(coverage, "loses_protection")))
         core->ports.audit(core->ports.context, origin, what, json_object_get(coverage, "summary"));
 }
