@@ -11,7 +11,7 @@ import { memberPage, membersPage } from './members.js';
 import { operationsPage } from './operations.js';
 import { headline, overviewPage, problems } from './overview.js';
 import { policyPage } from './policy.js';
-import { mark, second } from './words.js';
+import { ksctlHint, mark, second } from './words.js';
 
 /** @typedef {import('./types.js').Place} Place */
 
@@ -45,7 +45,7 @@ function signInPage() {
     return h('form', { id: 'sign-in' }, h('h1', 'Sign in'),
         h('input', { hidden: true, autocomplete: 'username', value: 'quorate' }), // for password managers
         h('label', 'Token', h('input', { name: 'token', type: 'password', required: true, autocomplete: 'current-password' })),
-        h('p', 'To create a token, run this on a key server: ', h('code', 'ksctl token create NAME --role viewer')),
+        h('p', 'To create a token, run ', ksctlHint('token create NAME --role viewer'), '.'),
         link.refused && h('p', { role: 'alert' }, mark('bad', link.refused)),
         h('button', 'Sign in'));
 }

@@ -31,11 +31,14 @@ export const select = (attributes, options, chosen) => h('select', { ...attribut
     Object.entries(options).map(([value, label]) => h('option', { value, selected: value === chosen }, label)));
 
 /**
- * A table that scrolls sideways in a narrow window.
- * @param {string} label @param {string[]} headings @param {Child} rows
+ * A table that scrolls sideways in a narrow window. Inside .cards, its rows wrap instead, and each cell is labelled with its heading.
+ * @param {string} label @param {string[]} headings @param {Element[]} rows
  */
-export const table = (label, headings, rows) => h('div.scroll', { tabindex: 0, role: 'group', 'aria-label': label },
-    h('table', h('thead', h('tr', headings.map((heading) => h('th', heading)))), h('tbody', rows)));
+export function table(label, headings, rows) {
+    for (const row of rows) [...row.children].forEach((cell, i) => cell.setAttribute('data-label', headings[i] ?? ''));
+    return h('div.scroll', { tabindex: 0, role: 'group', 'aria-label': label },
+        h('table', h('thead', h('tr', headings.map((heading) => h('th', heading)))), h('tbody', rows)));
+}
 
 /** @param {Element} field */
 const initialValue = (field) => (field instanceof HTMLTextAreaElement ? field.defaultValue : field.getAttribute('value'));
@@ -56,6 +59,7 @@ export function morph(old, now) {
     if (!(old instanceof Element) || !(now instanceof Element)) return;
     const value = initialValue(now), field = /** @type {HTMLInputElement} */ (old);
     if (value !== null && value !== initialValue(old) && value !== field.value) field.value = value; // An edited field ignores its markup.
+    if (old instanceof HTMLDetailsElement) now.toggleAttribute('open', old.open);
     for (const { name } of [...old.attributes]) if (!now.hasAttribute(name)) old.removeAttribute(name);
     for (const { name, value: text } of now.attributes) if (old.getAttribute(name) !== text) old.setAttribute(name, text);
     const was = [...old.childNodes], is = [...now.childNodes];

@@ -2,25 +2,26 @@
 import { OPERATORS, act, look, redraw } from './data.js';
 import { h } from './dom.js';
 import { merge } from './merge.js';
-import { count, many, mark } from './words.js';
+import { outcomeView } from './outcome.js';
+import { mark } from './words.js';
 
 const TYPING_PAUSE_MS = 400;
 
 /** @param {any} resource */
 export const asText = (resource) => JSON.stringify({ ...resource, revision: undefined }, null, 2);
-/** @param {any} outcome */
-export const shutOut = (outcome) => Object.values(/** @type {Record<string, number>} */ (outcome?.members_shut_out ?? {})).reduce((n, more) => n + more, 0);
 
 export class Draft {
     text = '';
     /** The resource at revision `base`, from which the edit began. */
     original = '';
     base = 0;
-    /** @type {any} */
+    /** @type {import('./types.js').Outcome | null} The dry run of `text` at `base`. */
     outcome = null;
     /** @type {import('./types.js').Problem | null} */
     problem = null;
     timer = 0;
+    /** @type {(text: string) => string | null} Names what the user must still fill in before a dry run. */
+    missing = () => null;
 
     /** @param {string} path */
     constructor(path) { this.path = path; }
@@ -47,31 +48,35 @@ export class Draft {
         const user = look('/v1/user', 30), denied = user?.by_token && !OPERATORS.includes(user.role); // Each attempt would be audited.
         this.text = text;
         this.outcome = null;
-        this.problem = denied ? { status: 403, title: `A dry run requires the operator role; ${user.name} has the ${user.role} role` } : null;
+        const reason = denied ? `A dry run requires the operator role; ${user.name} has the ${user.role} role` : this.missing(text);
+        this.problem = reason ? { status: 0, title: reason } : null;
         clearTimeout(this.timer);
-        if (!denied && text !== this.original) this.timer = setTimeout(() => this.preview(), TYPING_PAUSE_MS);
+        if (!reason && text !== this.original) this.timer = setTimeout(() => this.preview(), TYPING_PAUSE_MS);
     }
 
-    /** @param {string} query @param {number} base */
-    async send(query, base) {
+    /** @param {string} query @param {string} text @param {number} base */
+    async send(query, text, base) {
         try {
-            return await act('PUT', this.path + query, JSON.parse(this.text), { 'If-Match': `"${base}"` });
+            return await act('PUT', this.path + query, JSON.parse(text), { 'If-Match': `"${base}"` });
         } catch (error) {
             return { ok: false, body: { status: 0, title: 'Invalid JSON', detail: String(error) } };
         }
     }
 
     async preview() {
-        const { text, base } = this, { ok, body } = await this.send('?dry_run=true', base);
+        const { text, base } = this, { ok, body } = await this.send('?dry_run=true', text, base);
         if (text !== this.text || base !== this.base) return;
         [this.outcome, this.problem] = ok ? [body, null] : [null, body];
         redraw();
     }
 
-    /** @param {number} base The revision whose dry run the user has confirmed. */
-    async apply(base) {
-        const answer = await this.send('', base);
-        if (answer.ok) Object.assign(this, { original: this.text, base: answer.body.revision, outcome: null });
+    /**
+     * Applies exactly what was previewed. The server refuses it if the policy has changed since.
+     * @param {string} text @param {number} base
+     */
+    async apply(text, base) {
+        const answer = await this.send(`?previewed=${base}`, text, base);
+        if (answer.ok) Object.assign(this, { original: text, text, base: answer.body.revision, outcome: null });
         return answer;
     }
 
@@ -129,15 +134,7 @@ function dryRun({ problem, outcome }) {
     if (problem)
         return h('p', { role: 'status' }, mark('bad', problem.place && h('code', problem.place), problem.place && ': ', problem.detail ?? problem.title));
     if (!outcome) return h('p', { role: 'status' }, mark('wait', 'Checking the draft'));
-    const out = shutOut(outcome);
-    return h('ul.plain', { role: 'status' },
-        outcome.changes.map((/** @type {string} */ line) => h('li', line)),
-        [...outcome.findings, ...outcome.warnings ?? []].map((/** @type {any} */ finding) => h('li', mark('warn', typeof finding === 'string' ? finding : finding.text ?? JSON.stringify(finding)))),
-        outcome.rekeys?.map((/** @type {any} */ r) => h('li', mark(r.members_unable > 0 ? 'bad' : 'good',
-            `${r.group}: one rekey of ${count(r.octets)} bytes`, r.fragments > 1 && ` in ${r.fragments} fragments`,
-            r.members_unable > 0 && `; not supported by ${many(r.members_unable, 'member')}`))),
-        outcome.evictions?.map((/** @type {any} */ e) => h('li', mark('bad', `${e.group} evicts ${e.member}`, !e.registered && ' (an earlier registration that still holds keys)', `: ${e.why}`))),
-        h('li', out > 0 ? mark('bad', h('b', `${many(out, 'registered member')} would lose access`)) : mark('good', 'No registered member loses access')));
+    return h('div', { role: 'status' }, outcomeView(outcome));
 }
 
 /**
@@ -148,6 +145,6 @@ export function reviewView(draft, revision, format) {
     const edited = draft.text !== draft.original;
     if (edited && revision > draft.base) return h('section', h('h2', 'Concurrent change'), conflictView(draft, revision, format));
     return h('section', edited && [h('h2', 'Dry run'), dryRun(draft)],
-        h('p.buttons', h('button.act', { 'data-ask': 'apply', 'data-on': draft.path, disabled: !draft.outcome?.changed && !draft.outcome?.count }, 'Apply…'),
+        h('p.buttons', h('button.act', { 'data-ask': 'apply', 'data-on': draft.path, disabled: !draft.outcome?.count }, 'Apply…'),
             edited && resolveButton(draft, 'discard', 'Discard draft')));
 }

@@ -1,4 +1,5 @@
 // members.js - search over all members, and the page of one: where it is stuck, and what to do.
+import { unregisteredBranches } from './branches.js';
 import { look, lookEvents, problemOf } from './data.js';
 import { h } from './dom.js';
 import { memberLink, membersLink } from './overview.js';
@@ -36,15 +37,16 @@ export function membersPage({ query: { group = '', trouble = '', q = '', upto = 
     const at = (/** @type {string} */ id) => servers.find((/** @type {any} */ s) => s.node_id === id)?.name ?? id.slice(0, 8);
     const all = groups.reduce((n, g) => n + g.members, 0);
     const sick = groups.flatMap((g) => g.troubles).reduce((n, t) => n + t.members, 0);
+    const branches = q && !trouble ? unregisteredBranches(q, group) : [];
     if (!found) return [h('h1', 'Members'), h('p', wrong?.detail ?? '…')];
     before = found;
     const out = new Set(groups.flatMap((g) => putOut(g.name, '').map((b) => `${g.name} ${b.identity}`))); // since the list was made, perhaps
-    return [h('h1', answer ? many(found.found, 'member') : 'Searching for members', q && ` matching "${q}"`, !answer && '…'),
+    return [h('h1', answer ? many(found.found, 'registered member') : 'Searching for members', q && ` matching "${q}"`, !answer && '…'),
         h('p.tabs', membersLink({ q }, `All ${count(all)}`, !group && !trouble),
             membersLink({ q, trouble: 'any' }, `Need attention ${count(sick)}`, trouble === 'any'),
             groups.map((g) => membersLink({ q, group: g.name }, `${g.name} ${count(g.members)}`, group === g.name && !trouble)),
             trouble && trouble !== 'any' && membersLink({ q, group, trouble }, `Cause: ${trouble}`, true)),
-        answer && found.found === 0 && h('p', 'No matching members. If a member has never registered, ',
+        answer && found.found === 0 && branches?.length === 0 && h('p', 'No matching members. If a member has never registered, ',
             h('a', { href: `#/events?q=${encodeURIComponent(q)}` }, 'search the events for it'), '.'),
         found.found > 0 && h('div.scroll', { tabindex: 0, role: 'group', 'aria-label': 'Members' }, h('table',
             h('thead', h('tr', h('th', 'Member'), h('th', 'Site'), h('th', 'State'), h('th', 'Mode'), h('th.num', 'Since'), h('th', 'Address'),
@@ -62,6 +64,7 @@ export function membersPage({ query: { group = '', trouble = '', q = '', upto = 
             membersLink({ q, group, trouble, upto: String(found.members.length + PAGE) }, `Show ${PAGE} more`),
             ` of ${count(found.found)}, or narrow the search.`),
         found.next && found.members.length >= MOST && h('p', `Showing the first ${count(MOST)} of ${count(found.found)}. Narrow the search to see the rest.`),
+        branches,
         !trouble && putOutView(groups.filter((g) => !group || g.name === group), q)];
 }
 

@@ -3,7 +3,7 @@
 import { clusterNow, isLost, link, look, problemOf } from './data.js';
 import { h } from './dom.js';
 import { lastOf, operationView } from './operations.js';
-import { SIGN_OF, clock, count, madeBy, many, mark, milliseconds, second, span, timesIn } from './words.js';
+import { SIGN_OF, clock, count, ksctlHint, madeBy, many, mark, milliseconds, second, span, timesIn } from './words.js';
 
 /** @typedef {import('./types.js').Group} Group */
 /** @typedef {import('./types.js').Server} Server */
@@ -195,7 +195,7 @@ const group = (axis, g) => h('tbody',
 
 /** All groups share one axis, so that their keys can be compared: an hour back, and as far ahead as a key lives, four hours at most. */
 function groupsView() {
-    const { groups: all, now } = picture();
+    const { groups: all, now, known } = picture();
     const last = Math.max(now + HOUR / 4, ...all.flatMap((g) => g.keys.map((k) => Date.parse(k.until))));
     const ahead = Math.min(4 * HOUR, last - now), from = now - ahead / 4, whole = ahead * 5 / 4;
     const length = (/** @type {number} */ ms) => `${(ms / whole * 100).toFixed(2)}%`, x = (/** @type {number} */ t) => length(t - from);
@@ -203,7 +203,7 @@ function groupsView() {
     const hours = Array.from({ length: Math.floor(whole / step) }, (_, n) => (Math.floor(from / step) + n + 1) * step);
     const axis = { x, length, hours, now };
     return h('section', h('h2', 'Groups and keys'),
-        all.length === 0 && h('p', problemOf('/v1/overview')?.detail ?? 'No groups are configured. Add one with ksctl policy apply FILE.'),
+        all.length === 0 && h('p', problemOf('/v1/overview')?.detail ?? (known ? ['No groups are configured. To add one, run ', ksctlHint('policy apply FILE'), '.'] : '…')),
         all.length > 0 && h('table.groups',
             h('thead', h('tr', h('th', 'Key'), h('th', 'SPI'), h('th.num', 'From'), h('th.num', 'Until'),
                 h('th', h('svg.line', { 'aria-hidden': 'true' }, hours.map((t) => h('text', { x: x(t), y: '1.4em' }, clock(t, t))))))),
@@ -224,5 +224,6 @@ export function overviewPage() {
     const list = problems();
     return [verdict(list), serversView(), groupsView(),
         attention('Members that need attention', list.filter((p) => p.scope === 'member'), 'None. Members with a problem are listed here with a suggested fix.'),
-        attention('Failed registrations', list.filter((p) => p.scope === 'registration'), 'None in the last ten minutes.')];
+        attention('Failed registrations', list.filter((p) => p.scope === 'registration'), 'None in the last ten minutes.'),
+        list.some((p) => p.remedy.includes('ksctl')) && h('p.quiet.more', 'Run the ', h('code', 'ksctl'), ' commands on a key server or its Docker host.')];
 }

@@ -3,7 +3,7 @@ import { look, problemOf } from './data.js';
 import { h } from './dom.js';
 import { draftOf, reviewView } from './draft.js';
 import { diff } from './merge.js';
-import { clock, madeBy } from './words.js';
+import { clock, ksctlHint, madeBy } from './words.js';
 
 /** @typedef {import('./types.js').Revision} Revision */
 
@@ -73,7 +73,7 @@ export function policyPage({ path: [, id] }) {
     const asked = '/v1/policy/revisions?limit=64';
     /** @type {Revision[] | undefined} */
     const all = look(asked)?.revisions;
-    if (!all?.length) return [h('h1', 'Policy'), h('p', problemOf(asked)?.detail ?? 'No policy is configured. Create one with ksctl policy apply FILE.')];
+    if (!all?.length) return [h('h1', 'Policy'), h('p', problemOf(asked)?.detail ?? (all ? ['No policy is configured. To create one, run ', ksctlHint('policy apply FILE'), '.'] : '…'))];
     const at = Math.max(0, all.findIndex((r) => String(r.revision) === id));
     const item = (/** @type {string | number} */ to, /** @type {boolean} */ current, /** @type {string} */ title, /** @type {import('./dom.js').Child[]} */ ...text) =>
         h('li', h('a', { href: `#/policy/${to}`, 'aria-current': current && 'true' }, h('b', title), ...text));

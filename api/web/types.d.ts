@@ -41,6 +41,15 @@ export interface Branch {
     identity: string; credential: 'enrolment' | 'psk' | 'certificate'; groups: string[]; site: string; labels: Record<string, string>;
     status: { state: string; registered_in: string[]; provisioned: boolean };
 }
+export interface Traffic { text: string }
+export interface Coverage {
+    loses_protection: boolean; complete: boolean; groups: { group: string; accepts_cleartext: boolean; stops: Traffic[]; starts: Traffic[]; one_way: Traffic[] }[];
+}
+export interface Outcome {
+    revision: number; count: number; changes: string[]; findings: string[]; restores?: string[]; coverage: Coverage;
+    warnings: { group: string; code: string; text: string }[]; evictions?: { group: string; member: string; registered: boolean; why: string }[];
+    members_shut_out: Record<string, number>; rekeys?: { group: string; octets: number; fragments: number; members_unable: number }[];
+}
 export interface Eviction { group: string; state: string; summary: string; ends: string | null }
 export interface Kek { cipher: string; expires: string; remaining_s: number; renewal_in_s: number | null }
 export interface Found { found: number; members: Member[]; next: string | null }

@@ -45,6 +45,31 @@ const SIGNS = { bad: '✕', warn: '▲', good: '✓', wait: '○', none: '–' }
 export const mark = (state, ...words) =>
     h(`span.mark.${state}`, h('span.sign', { 'aria-hidden': 'true' }, SIGNS[state]), ' ', ...words);
 
+const ITEMS_SHOWN = 4;
+/**
+ * A list that shows its first items and expands to the rest.
+ * @param {(string | Element)[]} items
+ */
+export function shortList(items) {
+    const list = (/** @type {(string | Element)[]} */ part) => h('ul.plain', part.map((item) => h('li', item)));
+    const shown = items.length > ITEMS_SHOWN + 1 ? ITEMS_SHOWN : items.length;
+    return h('div.short', list(items.slice(0, shown)),
+        shown < items.length && h('details', h('summary', `${count(items.length - shown)} more`), list(items.slice(shown))));
+}
+/** @param {string[]} [findings] */
+export const findingsView = (findings = []) => findings.length > 0 && shortList(findings.map((text) => mark('warn', text)));
+
+/**
+ * Says where a ksctl command runs, because the reader is at a browser.
+ * @param {string} words
+ */
+export const ksctlHint = (words) => h('span', h('code', `ksctl ${words}`), ' on a key server or its Docker host');
+
+/** @type {Record<string, string>} */
+export const CREDENTIALS = { enrolment: 'Enrolment token', certificate: 'Certificate', psk: 'Existing pre-shared key' };
+/** @param {Record<string, string>} labels */
+export const labelsText = (labels) => Object.entries(labels).map((label) => label.join('=')).join(', ');
+
 /** @type {Record<string, State>} */
 export const SIGN_OF = { healthy: 'good', unknown: 'wait', degraded: 'warn', failed: 'bad' };
 

@@ -15,7 +15,7 @@ await page.screenshot({ path: `${shots}/overview.png`, fullPage: true });
 let answered, again;
 await check('a rekey says first whom it hits, and is done only behind a yes', async () => {
     await page.getByRole('button', { name: 'Rekey G1…' }).click();
-    await page.getByText(`Affects ${Number(members).toLocaleString('en')} members`).waitFor();
+    await page.getByText(`Sends a new traffic key to ${Number(members).toLocaleString('en')} members`).waitFor();
     await page.getByRole('button', { name: 'Cancel' }).click();
     await page.getByRole('button', { name: 'Rekey G1…' }).click();
     // Both are there while the rekey goes on, and a busy machine may come late: they are looked for from now on.
@@ -56,6 +56,13 @@ await check('a member is found by a part of its address', async () => {
     await page.screenshot({ path: `${shots}/member.png`, fullPage: true });
 });
 
+await check('the dry run of a mistyped prefix names the traffic that stops being encrypted', async () => {
+    await page.goto(`${url}/#/acl`);
+    await page.getByLabel('Destination, entry 1').fill('192.169.0.0/16');
+    await page.locator('[data-coverage=stops]', { hasText: '192.168.0.0/16 -> 192.168.0.0/16' }).waitFor();
+    await page.screenshot({ path: `${shots}/policy.png`, fullPage: true });
+    await page.getByRole('button', { name: 'Discard draft' }).click();
+});
 await check('a draft of the policy is tried out while one types, and applied', async () => {
     await page.goto(`${url}/#/policy/draft`);
     const before = Number((await page.locator('h1', { hasText: 'is active' }).textContent()).match(/\d+/)[0]);
@@ -66,7 +73,7 @@ await check('a draft of the policy is tried out while one types, and applied', a
     await draft.fill(text.replace(/"lifetime_s": 7200/, '"lifetime_s": 5400'));
     await page.getByText('No registered member loses access').waitFor();
     await page.locator('tr.new mark', { hasText: '5400' }).waitFor();
-    await page.screenshot({ path: `${shots}/policy.png`, fullPage: true });
+    await page.screenshot({ path: `${shots}/draft.png`, fullPage: true });
     const ask = () => page.getByRole('button', { name: 'Apply…' }).click();
     const apply = () => page.locator('dialog').getByRole('button', { name: 'Apply', exact: true }).click();
     await ask();
@@ -75,7 +82,7 @@ await check('a draft of the policy is tried out while one types, and applied', a
     await apply();
     await page.locator('dialog', { hasText: 'Policy revision conflict' }).getByRole('button', { name: 'Cancel' }).click();
     await page.getByRole('button', { name: 'Merge into draft' }).click();
-    await page.locator('[role=status] .good').first().waitFor();
+    await sees('The same traffic is encrypted as before');
     if (!/"retransmit_count": 7/.test(await draft.inputValue())) throw new Error('it would undo what came meanwhile');
     await ask();
     await apply();

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The page for a browser, as an operator uses it: looks, rekeys, searches a member, edits the policy, sees a key server die. Its sources pass
-# the type checker and the linter. CROWD=2000 SHOTS=DIR by hand, to look at it.
+# the type checker and the linter. CROWD=2000 SHOTS=DIR by hand, to look at it. docs/pictures holds two of these screenshots.
 set -u
 E2E=qpage
 NETLAB_QUICK=1
@@ -41,6 +41,7 @@ netlab_wait 200 killed
 netlab_stop ksd3 KILL
 netlab_wait 60 over
 check "concurrent edits merge without undoing each other" node "$root/tests/e2e/page_merge.mjs"
+check "the web UI reads CSV files as ksctl does" node "$root/tests/e2e/page_csv.mjs" "$NETLAB_BIN/ksctl" "$NETLAB_DIR"
 OFFICER_TOKEN=$(netlab_ksctl 1 token create security --role crypto-officer | tail -n 1)
 export OFFICER_TOKEN NETLAB_DIR NETLAB_BIN
 daily_tasks() { netlab_in ks1 node "$root/tests/e2e/page_tasks.mjs" "$(netlab_ns gm3)" >> "$NETLAB_DIR/page.log" 2>&1; }

@@ -1,0 +1,91 @@
+// branch_csv.js - reads a table of branches in the format of "ksctl branch add --csv". The server validates the values.
+import { CsvError, decodeText, readRows, trim } from './csv.js';
+
+/** @typedef {{ identity?: string, groups?: string[], site?: string, credential?: string, secret?: string, labels?: Record<string, string> }} BranchInput */
+/** @typedef {{ branches: BranchInput[], rows: number[], skippedColumns: number[] }} BranchTable Rows and columns count from 1. */
+
+const COLUMN_MAX = 64, SEPARATORS = [',', ';', '\t', '|'], SPACES = ' \t\r\n\f\v\u00a0', IGNORED = '#';
+const HEADINGS = ['identity', 'credential', 'groups', 'site', 'secret'];
+
+/** @param {string} text */
+const lowerAscii = (text) => text.replace(/[A-Z]/g, (letter) => letter.toLowerCase());
+/** @param {string} cell */
+const headingOf = (cell) => lowerAscii(trim(cell, SPACES)).replace(/^group$/, 'groups').replace(/^label: +/, 'label:');
+/** @param {number} row @param {number} index @param {string} reason */
+const cellError = (row, index, reason) => new CsvError(`row ${row}, column ${index + 1}: ${reason}`);
+
+/** @param {string[]} headings @param {number} row @param {BranchTable} table */
+const columnsOf = (headings, row, table) => headings.map((heading, i) => {
+    if (heading === '') return heading;
+    if (!HEADINGS.includes(heading) && !heading.startsWith('label:')) {
+        if (!heading.startsWith(IGNORED)) table.skippedColumns.push(i + 1);
+        return IGNORED;
+    }
+    if (headings.indexOf(heading) < i) throw cellError(row, i, 'duplicate heading');
+    return heading;
+});
+
+/** @param {string[]} cells @param {string[]} columns @param {number} row */
+function branchOf(cells, columns, row) {
+    /** @type {BranchInput} */
+    const branch = {};
+    cells.forEach((cell, i) => {
+        const text = trim(cell, SPACES), column = columns[i];
+        if (text === '' || column === IGNORED) return;
+        if (!column) throw cellError(row, i, 'the column has no heading; quote a cell that contains the separator');
+        if (column === 'secret' && text !== cell) throw cellError(row, i, 'the secret begins or ends with a space');
+        if ((column + text).includes('\ufffd')) throw cellError(row, i, 'the text is not UTF-8; save the file as "CSV UTF-8"');
+        if (column.startsWith('label:')) branch.labels = { ...branch.labels, [column.slice('label:'.length)]: text };
+        else if (column === 'groups') branch.groups = text.split(/[ ,;\t\r\n]+/).filter(Boolean);
+        else Object.assign(branch, { [column]: column === 'credential' ? lowerAscii(text) : text });
+    });
+    return branch;
+}
+
+/**
+ * Returns null if no row has an identity heading with this separator. Rows above the header are titles.
+ * @param {string} text @param {string} separator
+ */
+function readTable(text, separator) {
+    /** @type {BranchTable} */
+    const table = { branches: [], rows: [], skippedColumns: [] };
+    let columns = null, row = 0;
+    try {
+        for (const cells of readRows(text, separator)) {
+            row++;
+            if (columns) {
+                const branch = branchOf(cells, columns, row);
+                if (Object.keys(branch).length === 0) continue;
+                table.branches.push(branch);
+                table.rows.push(row);
+            } else {
+                const headings = cells.slice(0, COLUMN_MAX).map(headingOf);
+                if (!headings.includes('identity')) continue;
+                columns = headings; // From here on, errors concern the right separator.
+                columns = columnsOf(headings, row, table);
+            }
+        }
+    } catch (error) {
+        if (columns) throw error;
+    }
+    return columns && table;
+}
+
+/** @param {BranchInput} branch */
+const defaultCredential = ({ identity = '', secret }) => (secret ? 'psk' : /^(\d+(\.\d+){3}|[\da-f]*:[\da-f:.]+)$/i.test(identity) ? 'enrolment' : 'certificate');
+
+/**
+ * Throws a CsvError that names the place of the first fault.
+ * @param {Uint8Array} bytes @returns {BranchTable}
+ */
+export function readBranches(bytes) {
+    const text = decodeText(bytes);
+    for (const separator of SEPARATORS) {
+        const table = readTable(text, separator);
+        if (!table) continue;
+        if (table.branches.length === 0) throw new CsvError('no branches found below the header row');
+        for (const branch of table.branches) branch.credential ??= defaultCredential(branch);
+        return table;
+    }
+    throw new CsvError('no header row found; expected one such as identity,groups,site');
+}
