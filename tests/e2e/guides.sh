@@ -11,15 +11,24 @@ token=
 node_id=
 
 # shellcheck disable=SC2016
-enter=(unshare --mount env "PATH=$NETLAB_BIN:$PATH" bash -ec
+enter=(unshare --mount env "PATH=$dir/bin:$NETLAB_BIN:$PATH" bash -ec
     'for d in etc run var/lib var/backups; do mount -n --bind "$0/$d" "/$d"; done; cd "$0"; eval "$1"')
 namespace() { echo "${1/witness/ks4}"; }
 create_machine() {
-    mkdir -p "$dir/$1"/{etc/quorate,run/{ksd,quorate},var/{backups,lib/quorate{,-gm}}}
+    mkdir -p "$dir/$1"/{etc/quorate,run/{ksd,quorate,systemd/system},var/{backups,lib/quorate{,-gm}}}
     cp /etc/ld.so.cache "$dir/$1/etc"
     printf '%s:x:0:0::/:/bin/sh\n' root quorate quorate-gm > "$dir/$1/etc/passwd"
     printf '%s:x:0:\n' root quorate quorate-gm > "$dir/$1/etc/group"
 }
+# "gm-agent enrol --start" runs "systemctl --quiet VERB UNIT" inside the machine. enrol_start.sh tests it with the real systemd.
+install -D /dev/stdin "$dir/bin/systemctl" <<EOF
+#!/bin/bash
+[ "\$2" = restart ] || exit 0
+. "$root/deploy/netlab.sh"
+NETLAB_DIR=$dir netlab_stop "\${PWD##*/}" USR2
+RUNTIME_DIRECTORY=/run/quorate "\$3" >> "\$PWD.log" 2>&1 &
+echo \$! > "\$PWD.pid"
+EOF
 on() { # MACHINE COMMAND
     local unit=${2##* } probe='ksctl show livez' runtime=/run/ksd stop=TERM
     [ "$unit" != gm-agent ] || { probe='gm-agent show crypto gdoi' runtime=/run/quorate stop=USR2; }
@@ -59,7 +68,7 @@ step() { # PROMPT_LINE EXPECTED: queries are polled, changes run once
     "${retry[@]}" attempt "${1%%#*}" "$command" "$2"
     status=$?
     sed 's/^/#   /' "$dir/output"
-    [[ $2 != q[je]1...* ]] || token=$(grep -oE -m1 'q[je]1\.[^ ]+' "$dir/output")
+    [[ $2 != *q[je]1...* ]] || token=$(grep -oE -m1 'q[je]1\.[^ ]+' "$dir/output")
     return $status
 }
 follow() { # PAGE HEADING [SED_SCRIPT]
@@ -88,8 +97,9 @@ require "three servers vote" netlab_wait 20 netlab_voters 1 3
 follow how-to/monitoring 'Check health'
 follow how-to/monitoring 'Set up Prometheus'
 
-follow how-to/branches 'Add a branch with a token'
-follow how-to/branches 'Add a branch with a token' 's/^gm1#/gm2#/; s/10.1.13/10.1.14/'
+any_servers='s/^gm-agent enrol --server 10.1.11.2/gm-agent enrol --server .../' # The printed command names all servers of the cluster.
+follow how-to/branches 'Add a branch with a token' "$any_servers"
+follow how-to/branches 'Add a branch with a token' "$any_servers; s/^gm1#/gm2#/; s/10.1.13/10.1.14/"
 require "the branches reach each other" connected
 follow how-to/monitoring 'Check members'
 
