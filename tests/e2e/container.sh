@@ -34,6 +34,7 @@ curl=$(printed 1 curl)
 for port in 8443 8444 8445; do check "the printed curl line works on port $port" netlab_wait 5 is_whole "${curl/:8443/:$port}"; done
 enrol_branches 1 1
 for port in 849 850; do check "the branch knows the server on port $port" grep -q "\"10.1.11.2:$port\"" "$dir/gm2.conf"; done
+check "ksd names the command that replaces -t" run_on 1 "! ksd -t 2> said && grep -F 'compose run' said"
 check "ksd names the command that replaces --recover" run_on 1 "! ksd --recover 2> said && grep -F 'container/quorate recover' said"
 printf '%s\n' identity,groups,site 10.1.15.2,G1,Leeds > "$clone/branches.csv"
 check "guide: enrol many branches" guide 1 "Enrol many branches"

@@ -265,6 +265,18 @@ static void print_holder(FILE *out, const json_t *h)
     fputc('\n', out);
 }
 
+/* A member that registered again has several rows. */
+static size_t count_members(const json_t *holders)
+{
+    size_t i;
+    json_t *holder, *names = json_object();
+    json_array_foreach(holders, i, holder)
+        json_object_set_new(names, text_at(holder, "identity"), json_null());
+    size_t count = names != NULL ? json_object_size(names) : json_array_size(holders);
+    json_decref(names);
+    return count;
+}
+
 static void print_holders_end(FILE *out, const json_t *answer, size_t count)
 {
     fprintf(out, "%zu members held keys of group %s at %s\n", count, text_at(answer, "group"),
@@ -305,7 +317,7 @@ static enum exit_code holders(struct ksctl *k, const char *time)
             print_json(k, answer);
         else {
             json_array_foreach(all, i, h) print_holder(k->out, h);
-            print_holders_end(k->out, answer, json_array_size(all));
+            print_holders_end(k->out, answer, count_members(all));
         }
     }
     json_decref(all);

@@ -192,7 +192,7 @@ static void ask_phase1(struct asked *a)
     else if (strcmp(name, "MM_WRONG_KEY") == 0)
         say(a, "Phase 1", "fails",
             "correct the member's key (psk or psk_file in gm-agent.conf) to match the policy, or enrol "
-            "it again (ksctl enrol token)",
+            "it again (ksctl enrol command)",
             "the pre-shared keys differ (last attempt at %s)", text_at(failed, "time"));
     else if (strcmp(name, "MM_NO_KEY") == 0 && a->barred != NULL)
         say(a, "Phase 1", "fails", "to readmit the member, run ksctl members admit and enrol it again",
@@ -200,7 +200,7 @@ static void ask_phase1(struct asked *a)
             text_at(a->barred, "since"));
     else if (strcmp(name, "MM_NO_KEY") == 0)
         say(a, "Phase 1", "fails",
-            "if the member is yours, enrol it (ksctl enrol token) or add its address to psk in the policy",
+            "if the member is yours, enrol it (ksctl enrol command) or add its address to psk in the policy",
             "no pre-shared key is configured for this address (last attempt at %s)", text_at(failed, "time"));
     else
         say(a, "Phase 1", "fails",
