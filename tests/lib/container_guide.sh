@@ -38,8 +38,7 @@ enrol_first_branch() { # HOST
     cp "$dir/hosts" "$tree/etc/hosts"
     debian_boot "$tree" "$dir/boot.log" || return 1
     for device in wan0 lan0; do netlab_in gm1 ip link set $device netns "$(pgrep -P "$boot_pid")"; done
-    booted sh -ec "mkdir -p /dev/net; [ -e /dev/net/tun ] || mknod -m 666 /dev/net/tun c 10 200
-        ip address add 10.1.13.2/24 dev wan0; ip address add 192.168.13.1/24 dev lan0
+    booted sh -ec "ip address add 10.1.13.2/24 dev wan0; ip address add 192.168.13.1/24 dev lan0
         ip link set wan0 up; ip link set lan0 up; ip route add default via 10.1.13.1
         echo 0 > /proc/sys/net/ipv4/ip_forward
         $(printed "$1" gm-agent)"

@@ -23,6 +23,7 @@ mount -t cgroup2 cgroup2 sys/fs/cgroup
 mount -t tmpfs -o mode=755 tmpfs run
 mount -t tmpfs tmpfs tmp
 mount -t tmpfs -o mode=755 tmpfs dev
+mkdir dev/net
 while read -r name major minor; do mknod -m 666 "dev/$name" c "$major" "$minor"; done <<'NODES'
 null 1 3
 zero 1 5
@@ -30,6 +31,7 @@ full 1 7
 random 1 8
 urandom 1 9
 tty 5 0
+net/tun 10 200
 NODES
 ln -s /proc/self/fd dev/fd
 ln -s pts/ptmx dev/ptmx

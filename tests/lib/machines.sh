@@ -32,15 +32,16 @@ machine_start() { # NAME: replaces an earlier machine of that name
     machine_stop "$1"
     cp -a "$dir/template" "$dir/$1" || return
     machine_proxy "$1"
-    netlab_in "$1" sysctl -qw net.ipv4.ip_forward=0
     machine_boot "$1"
 }
 
 machine_boot() { # NAME
     local status=0 boot_pid='' boot_cgroup=''
+    # Debian boots without forwarding. Only a change of this setting resets every interface.
+    netlab_in "$1" sysctl -qw net.ipv4.ip_forward=1 net.ipv4.ip_forward=0
     debian_boot "$dir/$1" "$dir/boot-$1.out" "$(netlab_ns "$1")" || status=1
     machine_pid[$1]=$boot_pid machine_cgroup[$1]=$boot_cgroup
-    [ $status = 0 ] && on "$1" 'mkdir -p /dev/net; [ -e /dev/net/tun ] || mknod -m 666 /dev/net/tun c 10 200'
+    return $status
 }
 
 machine_halt() { # NAME

@@ -75,14 +75,14 @@ rejects_altered_repository() { # MACHINE
     return $status
 }
 
+without_values() { sed -E 's/( --server [^ ]+)+/ --server/; s/--token [^ ]+/--token/' <<< "$1"; }
 # The README's two commands, with the printed line in place of the abbreviated one.
 add_branch() { # N
     local line commands
     run ks1 "$(readme "Add a branch" | sed "s/10.1.13.2/10.1.$((12 + $1)).2/")" || return
     line=$(grep '^ *gm-agent enrol' "$dir/ks1.out") || return
     mapfile -t commands < <(readme "Add a branch" 2)
-    # shellcheck disable=SC2053 # In the README, "..." stands for omitted text.
-    [[ ${#commands[@]} = 2 && gm-agent${line#*gm-agent} = ${commands[1]//.../*} ]] ||
+    [[ ${#commands[@]} = 2 && $(without_values "$line") = "$(without_values "${commands[1]}")" ]] ||
         { echo "# the printed line differs from the README: $line"; return 1; }
     run "gm$1" "${commands[0]}" && run "gm$1" "$line" && sed 's/^/# /' "$dir/gm$1.out"
 }
@@ -118,7 +118,6 @@ step_deploy() {
 
     on gm2 "systemctl stop gm-agent"
     machine_halt gm2
-    netlab_in gm2 sysctl -qw net.ipv4.ip_forward=0
     require "branch 2 boots again" machine_boot gm2
     check "traffic resumes without a command" netlab_wait 30 pings
 
