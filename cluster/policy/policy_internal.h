@@ -5,6 +5,7 @@
 #include "base/compiler.h"
 #include "cluster/command/command.h"
 #include "cluster/policy/policy_doc.h"
+#include "cluster/policy/policy_history.h"
 #include "cluster/policy/policy_rule_set.h"
 #include "storage/group_setting.h"
 #include "storage/store.h"
@@ -48,7 +49,7 @@ err_t policy_crl_check_against(const struct ks_state *state, const struct anchor
  * has the groups as they are before that command. An error of the visitor ends the walk. */
 typedef err_t (*policy_visit_fn)(void *context, uint64_t revision, const struct command *back,
                                  const struct policy *groups);
-err_t policy_walk_back(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
+err_t policy_walk_back(const struct policy_history *history, struct store_txn *txn, uint64_t revision,
                        policy_visit_fn visit, void *context, struct policy **out) MUST_USE;
 
 /* ---- the commands of an act: policy_parts.c ---- */

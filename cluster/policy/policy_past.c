@@ -16,7 +16,7 @@ struct old_psk {
 };
 
 struct past {
-    const struct policy_maker *maker;
+    const struct policy_history *history;
     struct policy *policy; /* being led back; its anchors borrow from der, from the state and from rows */
     size_t group_cap;      /* entries allocated in policy->groups */
     struct anchor_record anchors[ANCHOR_MAX];
@@ -86,7 +86,7 @@ static err_t put_group(struct past *past, const struct group_config *config)
  * had, under any name or certificate. A certificate that is trusted now keeps what it has. */
 static const struct anchor_record *find_last_crl(const struct past *past, const struct anchor_record *anchor)
 {
-    for (size_t i = 0; i < past->maker->state->anchor_count; i++)
+    for (size_t i = 0; i < past->history->now->anchor_count; i++)
         if (bytes_equal(past->lists[i].cert, anchor->cert))
             return &past->lists[i];
     for (size_t i = 0; i < past->list_count; i++)
@@ -179,7 +179,7 @@ static err_t merge_psks(struct past *past, const struct policy *now, struct poli
         if (i < now->psk_count && policy_psk_order(&now->psks[i], &at) == 0)
             i++;
         if (old->record.psk.len > 0)
-            err = policy_add_wrapped(past->maker, out, &old->record);
+            err = policy_add_wrapped(past->history->maker, out, &old->record);
     }
     while (i < now->psk_count)
         out->psks[out->psk_count++] = now->psks[i++];
@@ -264,7 +264,7 @@ static err_t settle(struct past *past, const struct policy *now, struct policy *
 
 static err_t go_back(struct past *past, struct store_txn *txn)
 {
-    for (past->at = policy_revision(past->maker->state); past->at > past->to; past->at--) {
+    for (past->at = past->history->newest; past->at > past->to; past->at--) {
         struct revision_record record;
         struct row_key key = revision_row_key(past->at);
         struct bytes row;
@@ -277,31 +277,42 @@ static err_t go_back(struct past *past, struct store_txn *txn)
     return E_OK;
 }
 
-static bool is_kept(const struct ks_state *state, uint64_t revision)
+struct policy_history policy_history_of(const struct policy_maker *maker, const struct policy *now)
 {
-    const struct ks_policy *policy = &state->policy;
-    if (revision != 0 && revision == policy_revision(state))
-        return true;
-    return policy->revision_count > 0 && revision >= policy->revisions[0].number && revision <= policy->last;
+    const struct ks_policy *policy = &maker->state->policy;
+    uint64_t newest = policy_revision(maker->state);
+    return (struct policy_history){maker, now,
+                                   policy->revision_count > 0 ? policy->revisions[0].number : newest, newest};
 }
 
 err_t policy_at(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
                 struct policy **out)
 {
-    return policy_walk_back(maker, txn, revision, NULL, NULL, out);
-}
-
-err_t policy_walk_back(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
-                       policy_visit_fn visit, void *context, struct policy **out)
-{
-    struct past past = {.maker = maker, .to = revision, .visit = visit, .context = context};
     struct policy *now = NULL;
     *out = NULL;
-    if (!is_kept(maker->state, revision))
-        return E_NOT_FOUND;
     err_t err = policy_now(maker, &now);
+    const struct policy_history history = policy_history_of(maker, now);
     if (err == E_OK)
-        err = policy_room(&past.policy, now->group_count, 0, 0, 0);
+        err = policy_history_at(&history, txn, revision, out);
+    policy_free(now);
+    return err;
+}
+
+err_t policy_history_at(const struct policy_history *history, struct store_txn *txn, uint64_t revision,
+                        struct policy **out)
+{
+    return policy_walk_back(history, txn, revision, NULL, NULL, out);
+}
+
+err_t policy_walk_back(const struct policy_history *history, struct store_txn *txn, uint64_t revision,
+                       policy_visit_fn visit, void *context, struct policy **out)
+{
+    struct past past = {.history = history, .to = revision, .visit = visit, .context = context};
+    const struct policy *now = history->now;
+    *out = NULL;
+    if (revision == 0 || revision < history->oldest || revision > history->newest)
+        return E_NOT_FOUND;
+    err_t err = policy_room(&past.policy, now->group_count, 0, 0, 0);
     if (err == E_OK) {
         past.policy->signing = now->signing;
         past.policy->group_count = past.group_cap = now->group_count;
@@ -317,7 +328,6 @@ err_t policy_walk_back(const struct policy_maker *maker, struct store_txn *txn, 
     if (err == E_OK)
         err = settle(&past, now, out);
     policy_free(past.policy);
-    policy_free(now);
     free(past.psks);
     free(past.lists);
     return err;

@@ -17,7 +17,7 @@
 
 struct undo {
     struct policy *before, *after; /* the revision that is undone */
-    struct policy *now;
+    const struct policy *now;
     char *why;
 };
 
@@ -252,20 +252,18 @@ static err_t reverse(const struct undo *u, struct policy **out)
     return err == E_OK && policy_doc_check(policy, u->why) != E_OK ? E_CONFIG : err;
 }
 
-err_t policy_undo(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
-                  struct policy **out, char why[POLICY_TEXT_MAX])
+err_t policy_history_undo(const struct policy_history *history, struct store_txn *txn, uint64_t revision,
+                          struct policy **out, char why[POLICY_TEXT_MAX])
 {
-    struct undo u = {.why = why};
+    struct undo u = {.now = history->now, .why = why};
     struct policy *walked = NULL;
     *out = NULL;
     why[0] = '\0';
-    err_t err = policy_at(maker, txn, revision - 1, &u.before);
+    err_t err = policy_history_at(history, txn, revision - 1, &u.before);
     if (err == E_OK)
-        err = policy_at(maker, txn, revision, &u.after);
+        err = policy_history_at(history, txn, revision, &u.after);
     if (err == E_OK)
-        err = policy_walk_back(maker, txn, revision, check_later, &u, &walked);
-    if (err == E_OK)
-        err = policy_now(maker, &u.now);
+        err = policy_walk_back(history, txn, revision, check_later, &u, &walked);
     if (err == E_OK)
         err = reverse(&u, out);
     if (err != E_OK) {
@@ -275,6 +273,5 @@ err_t policy_undo(const struct policy_maker *maker, struct store_txn *txn, uint6
     policy_free(walked);
     policy_free(u.before);
     policy_free(u.after);
-    policy_free(u.now);
     return err;
 }

@@ -15,6 +15,7 @@ enum {
     DELAY_NOTED_MS = 5000, /* a record committed later than this states when it occurred */
     DELAY_NOTE_MAX = 48,   /* bytes reserved for that note */
     REPORT_MS = 60000,
+    LINES_PER_TURN = 2000, /* of an outcome */
 };
 
 void server_audit_log(const struct audit_record *a, uint64_t number)
@@ -172,33 +173,80 @@ static void add_line(struct server *server, struct audit_record *a, const char *
     snprintf(a->text + len, sizeof(a->text) - len, "%s%s%s", len > 0 ? "; " : "", label, line);
 }
 
-static void add_lines(struct server *server, struct audit_record *a, const char *label, const json_t *lines)
+/* Adds at most *budget lines, starting with line *next. Returns false if some remain. */
+static bool add_lines(struct server *server, struct audit_record *a, const char *label, const json_t *lines,
+                      size_t *next, size_t *budget)
 {
-    for (size_t i = 0; i < json_array_size(lines); i++)
-        if (json_is_string(json_array_get(lines, i)))
-            add_line(server, a, label, json_string_value(json_array_get(lines, i)));
+    for (; *next < json_array_size(lines) && *budget > 0; ++*next, --*budget)
+        if (json_is_string(json_array_get(lines, *next)))
+            add_line(server, a, label, json_string_value(json_array_get(lines, *next)));
+    return *next == json_array_size(lines);
 }
 
-void server_audit_end(struct server *server, const struct op *op, err_t err)
+/* The outcome of a request while it is being recorded. */
+struct outcome {
+    struct op *op;
+    void (*done)(struct op *op);
+    struct audit_record record;
+    size_t next_change, next_restore, next_coverage;
+};
+
+/* Returns false if more than budget lines remained. */
+static bool record_outcome(struct outcome *o, size_t budget)
 {
-    struct audit_record a = outcome_of(op, err);
+    struct server *server = o->op->server;
+    struct audit_record *a = &o->record;
+    const json_t *body = o->op->reply.body, *success = a->kind == AUDIT_DONE ? body : NULL;
+    const json_t *coverage = a->is_change ? json_object_get(body, "coverage") : NULL;
     uint8_t kept[OPERATION_ANSWER_MAX];
-    if (op->audit.number != 0) {
-        size_t len = a.kind == AUDIT_DONE ? idempotency_seal(op, kept) : 0;
-        if (a.kind == AUDIT_DONE) {
-            add_lines(server, &a, "", json_object_get(op->reply.body, "changes"));
-            add_lines(server, &a, "restores access: ", json_object_get(op->reply.body, "restores"));
+    if (!add_lines(server, a, "", json_object_get(success, "changes"), &o->next_change, &budget) ||
+        !add_lines(server, a, "restores access: ", json_object_get(success, "restores"), &o->next_restore,
+                   &budget) ||
+        !add_lines(server, a, "", json_object_get(coverage, "summary"), &o->next_coverage, &budget))
+        return false;
+    size_t len = a->kind == AUDIT_DONE ? idempotency_seal(o->op, kept) : 0;
+    server_audit_log(a, a->about);
+    submit(server, a, (struct bytes){kept, len});
+    return true;
+}
+
+static void continue_outcome(void *argument);
+
+/* Continues in a later turn of the loop if it can, and otherwise records the rest at once. */
+static void advance_outcome(struct outcome *o)
+{
+    if (!record_outcome(o, LINES_PER_TURN)) {
+        struct outcome *copy = malloc(sizeof(*copy));
+        if (copy != NULL) {
+            *copy = *o;
+            if (server_offload(o->op->server, NULL, continue_outcome, copy) == E_OK)
+                return;
         }
-        if (a.is_change)
-            add_lines(server, &a, "",
-                      json_object_get(json_object_get(op->reply.body, "coverage"), "summary"));
-        server_audit_log(&a, a.about);
-        submit(server, &a, (struct bytes){kept, len});
-    } else if ((op->flags & OP_AUDIT_AFTER) != 0) {
-        server_audit_log(&a, 0);
-        enqueue(server, a);
+        free(copy);
+        record_outcome(o, SIZE_MAX);
+    }
+    o->done(o->op);
+}
+
+static void continue_outcome(void *argument)
+{
+    advance_outcome(argument);
+    free(argument);
+}
+
+void server_audit_end(struct server *server, struct op *op, err_t err, void (*done)(struct op *op))
+{
+    struct outcome outcome = {.op = op, .done = done, .record = outcome_of(op, err)};
+    if (op->audit.number != 0) {
+        advance_outcome(&outcome);
+        return;
+    }
+    if ((op->flags & OP_AUDIT_AFTER) != 0) {
+        server_audit_log(&outcome.record, 0);
+        enqueue(server, outcome.record);
         server_audit_flush(server);
     }
+    done(op);
 }
 
 /* ---- records written after the fact ---- */
@@ -222,7 +270,7 @@ void server_audit_change(void *context, const char *who, const char *what, const
     struct audit_record a = {.kind = AUDIT_DONE, .role = ROLE_CRYPTO_OFFICER, .is_change = true};
     snprintf(a.who, sizeof(a.who), "%s", who);
     snprintf(a.what, sizeof(a.what), "%s", what);
-    add_lines(context, &a, "", lines);
+    add_lines(context, &a, "", lines, &(size_t){0}, &(size_t){SIZE_MAX});
     server_audit_log(&a, 0);
     submit(context, &a, (struct bytes){0});
 }

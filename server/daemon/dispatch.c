@@ -83,6 +83,20 @@ bool op_is_abandoned(const struct op *op)
     return op->server->mailbox == NULL;
 }
 
+/* Changes become visible to readers at the end of the loop iteration, so the reply waits until then. */
+static void send_reply(struct op *op)
+{
+    struct server *server = op->server;
+    struct dispatcher *d = &server->dispatcher;
+    if (op_is_abandoned(op)) {
+        op_free(op);
+        return;
+    }
+    d->finished[d->finished_count++] = op;
+    if (d->finished_count == MAILBOX_MAX || !server_is_running(server))
+        server_dispatch_flush(server);
+}
+
 err_t op_finish(struct op *op, err_t err)
 {
     struct server *server = op->server;
@@ -106,12 +120,13 @@ err_t op_finish(struct op *op, err_t err)
         explain_cluster(op, err, &status);
     }
     op_render(op, err, status.applied_index);
-    server_audit_end(server, op, err);
-    /* Changes become visible to readers at the end of the loop iteration, so the reply waits until then. */
-    d->finished[d->finished_count++] = op;
-    if (d->finished_count == MAILBOX_MAX || !server_is_running(server))
-        server_dispatch_flush(server);
+    server_audit_end(server, op, err, send_reply);
     return E_OK;
+}
+
+bool op_yield(struct op *op, core_task_fn next)
+{
+    return server_offload(op->server, NULL, next, op) == E_OK;
 }
 
 void op_committed(void *op, const struct apply_result *result)

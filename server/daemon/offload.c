@@ -17,7 +17,8 @@ struct offload {
 static void on_work(uv_work_t *request)
 {
     struct offload *task = request->data;
-    task->work(task->argument);
+    if (task->work != NULL)
+        task->work(task->argument);
 }
 
 static void on_done(uv_work_t *request, int status)

@@ -198,7 +198,7 @@ void server_shut_down(struct server *server);               /* DO_SHUT_DOWN */
 err_t server_core_open(struct server *server) MUST_USE;
 struct cluster_options server_cluster_options(struct server *server); /* valid until the next reload */
 
-/* offload.c: implements core_ports.offload; context is the server. */
+/* offload.c: implements core_ports.offload; context is the server. With NULL as work, it only defers done. */
 err_t server_offload(void *context, core_task_fn work, core_task_fn done, void *argument) MUST_USE;
 
 /* disk_space.c */
@@ -271,7 +271,8 @@ void server_dispatch_close(struct server *server);
 
 /* audit.c: proposes the record of a request, and calls done with op as the context. */
 err_t server_audit_begin(struct server *server, struct op *op, cluster_done_fn done) MUST_USE;
-void server_audit_end(struct server *server, const struct op *op, err_t err); /* records the outcome */
+/* Records the outcome and calls done, in a later turn if the list of changes is long. */
+void server_audit_end(struct server *server, struct op *op, err_t err, void (*done)(struct op *op));
 void server_audit_log(const struct audit_record *record, uint64_t number);
 void server_audit_post(void *server, const struct audit_record *record, bool excess); /* api_options.audit */
 /* core_ports.audit */

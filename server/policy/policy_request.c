@@ -14,19 +14,32 @@
 #include "server/policy/policy_request_parts.h"
 #include "storage/record_part.h"
 
-void policy_request_end(struct policy_request *r)
+/* Any thread. */
+static void free_documents(void *argument)
 {
+    struct policy_request *r = argument;
     config_free(r->parsed);
     policy_free(r->now);
     policy_free(r->base);
     policy_free(r->want);
     free(r->changes);
     free(r->restores);
+    free(r->omitted_names);
+    policy_reversal_free(r->reversal);
+}
+
+/* Returning large documents to the system takes tens of milliseconds, so the worker thread does it. */
+void policy_request_end(struct policy_request *r)
+{
+    const struct core_ports *ports = &r->core->ports;
     json_decref(r->findings);
     json_decref(r->coverage);
     json_decref(r->outcome);
-    free(r->omitted_names);
     r->done(r->context, r->raced);
+    if (r->is_large && ports->offload != NULL &&
+        ports->offload(ports->context, free_documents, free, r) == E_OK)
+        return;
+    free_documents(r);
     free(r);
 }
 
@@ -120,8 +133,6 @@ static void answer(struct policy_request *r, uint64_t revision, bool changed, co
         body = NULL;
     }
     json_decref(head);
-    if (body != NULL && r->restores != NULL)
-        json_object_set_new(body, "restores", view_doc_changes(r->restores));
     if (body != NULL && r->input->dry_run)
         json_object_set_new(body, "rekeys", policy_request_effects(r));
     if (body != NULL && changed)
@@ -348,14 +359,18 @@ static void compare(struct policy_request *r)
         r->outcome = policy_request_outcome(r);
     else
         reply_error(r->reply, err, "Policy");
+    if (r->restores != NULL)
+        json_object_set_new(r->outcome, "restores", view_doc_changes(r->restores));
 }
 
 static void check(struct policy_request *r)
 {
-    if (is_reversal(r->input))
+    if (is_reversal(r->input)) {
+        policy_request_keep_own_keys(r);
         r->revision = r->input->match != 0 ? r->input->match : r->present;
-    else
+    } else {
         r->revision = revision_for(r, r->made_for);
+    }
     if (!r->reply->is_problem && r->input->groups_only)
         restrict_to_groups(r, r->revision);
     if (!r->reply->is_problem && !is_reversal(r->input) && r->want->has_anchors)
@@ -379,18 +394,20 @@ static void build(struct policy_request *r)
     else if (is_preview_outdated(r))
         tell_newer(r, r->present, "The policy changed after the preview; preview the change again");
     else if (is_reversal(r->input))
-        policy_request_reverse(r);
+        policy_request_prepare_reversal(r);
     else
         policy_request_read(r);
-    policy_request_step(r, NULL, r->parsed != NULL ? build : check);
+    policy_request_step(r, r->reversal != NULL ? policy_request_reverse : NULL,
+                        r->parsed != NULL ? build : check);
 }
 
 static void start(struct policy_request *r)
 {
     enum sign_alg alg = ks_signing_kind(r->maker.state).alg;
     r->sign_alg = alg != SIGN_NONE ? alg : r->core->config->sign_alg;
-    r->is_large =
-        policy_request_is_large(r, r->now) || (r->base != NULL && policy_request_is_large(r, r->base));
+    /* The size of an earlier revision is not known before it is rebuilt. */
+    r->is_large = is_reversal(r->input) || policy_request_is_large(r, r->now) ||
+                  (r->base != NULL && policy_request_is_large(r, r->base));
     policy_request_step(r, is_reversal(r->input) ? NULL : policy_request_parse, build);
 }
 

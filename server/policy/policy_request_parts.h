@@ -33,9 +33,10 @@ struct policy_request {
     uint64_t revision;               /* that the change is proposed for */
     char *omitted_names; /* authorized by the keys outside the excerpt, space-separated; or NULL */
     size_t omitted_names_len;
-    json_t *outcome;           /* of policy_request_outcome */
-    bool is_large;             /* Its steps run in separate turns of the event loop. */
-    policy_step_fn work, next; /* of the current step */
+    json_t *outcome;                  /* of policy_request_outcome */
+    struct policy_reversal *reversal; /* of a rollback or an undo */
+    bool is_large;                    /* Its steps run in separate turns of the event loop. */
+    policy_step_fn work, next;        /* of the current step */
 };
 
 /* The policy of a revision; 0 is the present one. E_NOT_FOUND. The caller frees it. */
@@ -46,7 +47,7 @@ err_t policy_request_load(struct policy_request *r) MUST_USE;
 void policy_request_end(struct policy_request *r);
 /* policy_request_step.c: calls work, which may be NULL, and then next. If the reply has a problem by then, or the
  * policy has changed, it ends the request instead. For a large request, work runs on another thread, where it must
- * not use r->core, r->maker or r->store, and next runs in a later turn of the event loop. */
+ * not use r->core or r->maker, and next runs in a later turn of the event loop. */
 void policy_request_step(struct policy_request *r, policy_step_fn work, policy_step_fn next);
 /* Whether the body, or a document that the request works on, is too large for one turn. */
 bool policy_request_is_large(const struct policy_request *r, const struct policy *policy);
@@ -59,8 +60,12 @@ void policy_request_parse(struct policy_request *r);
 /* Builds the next part of r->want from r->parsed, or puts the problem in the reply. After the last part, it sets
  * r->made_for and frees r->parsed. */
 void policy_request_read(struct policy_request *r);
-/* policy_request_reverse.c: sets r->want for a rollback or an undo, or puts the problem in the reply. */
+/* policy_request_reverse.c: the three steps that set r->want for a rollback or an undo, or put the problem in the
+ * reply. The second can run on any thread. */
+void policy_request_prepare_reversal(struct policy_request *r);
 void policy_request_reverse(struct policy_request *r);
+void policy_request_keep_own_keys(struct policy_request *r);
+void policy_reversal_free(struct policy_reversal *reversal); /* NULL is fine */
 /* policy_effect.c: of a look before an act, one for each group whose members must be told: [{"group", "octets", "fragments", ...}]. */
 json_t *policy_request_effects(const struct policy_request *r);
 /* Lists the first holders that the change would evict, and counts all of them. */

@@ -1,24 +1,61 @@
 /* policy_request_reverse.c - determines the policy that a rollback or an undo proposes. */
+#include <stdlib.h>
+
 #include "cluster/apply/ks_act.h"
-#include "cluster/policy/policy_undo.h"
+#include "cluster/policy/policy_history.h"
 #include "server/policy/policy_request_parts.h"
 
-static err_t find_inverse(struct policy_request *r, char why[POLICY_TEXT_MAX])
+/* What the worker thread needs, copied from the state that the event loop keeps changing. */
+struct policy_reversal {
+    struct ks_state state; /* Only its cluster record is set. */
+    struct wrap_key wrap;
+    struct policy_maker maker;
+    struct policy_history history;
+    bool is_undo;
+    uint64_t revision;
+};
+
+void policy_reversal_free(struct policy_reversal *reversal)
 {
+    if (reversal != NULL)
+        secret_close(&reversal->wrap.key);
+    free(reversal);
+}
+
+void policy_request_prepare_reversal(struct policy_request *r)
+{
+    struct policy_reversal *v = r->reversal = calloc(1, sizeof(*v));
+    if (v == NULL) {
+        reply_error(r->reply, E_NO_MEMORY, "Policy");
+        return;
+    }
+    v->state.cluster = r->maker.state->cluster;
+    v->wrap = *r->maker.wrap;
+    v->maker = (struct policy_maker){.state = &v->state, .wrap = &v->wrap};
+    v->history = policy_history_of(&r->maker, r->now);
+    v->history.maker = &v->maker;
+    /* A repeated undo would conflict with its own revision. policy_propose returns the earlier result. */
+    bool is_repeated = r->input->verb == POLICY_UNDO && !r->input->dry_run &&
+                       ks_revision_of_act(r->maker.state, r->input->act) != NULL;
+    v->is_undo = r->input->verb == POLICY_UNDO && !is_repeated;
+    v->revision = is_repeated ? r->present : r->input->revision;
+}
+
+static err_t rebuild(struct policy_request *r, char why[POLICY_TEXT_MAX])
+{
+    const struct policy_reversal *v = r->reversal;
     struct store_txn *txn = NULL;
-    /* A repeated request would conflict with its own revision. policy_propose returns the earlier result. */
-    if (!r->input->dry_run && ks_revision_of_act(r->maker.state, r->input->act) != NULL)
-        return policy_now(&r->maker, &r->want);
     err_t err = store_begin_read(r->store, &txn);
     if (err != E_OK)
         return err;
-    err = policy_undo(&r->maker, txn, r->input->revision, &r->want, why);
+    err = v->is_undo ? policy_history_undo(&v->history, txn, v->revision, &r->want, why)
+                     : policy_history_at(&v->history, txn, v->revision, &r->want);
     store_abort(txn);
     return err;
 }
 
 /* An address may have received a key of its own since the policy last had one for it. */
-static void keep_own_keys(struct policy_request *r)
+void policy_request_keep_own_keys(struct policy_request *r)
 {
     struct policy *want = r->want;
     char text[ADDR_TEXT_MAX];
@@ -41,9 +78,7 @@ void policy_request_reverse(struct policy_request *r)
     unsigned long long revision = r->input->revision;
     bool is_undo = r->input->verb == POLICY_UNDO;
     r->findings = json_array();
-    err_t err = is_undo ? find_inverse(r, why) : policy_request_at(r, revision, &r->want);
-    if (err == E_OK)
-        keep_own_keys(r);
+    err_t err = rebuild(r, why);
     if (err == E_NOT_FOUND && is_undo)
         reply_problem(r->reply, PROBLEM_NO_SUCH_REVISION,
                       "Revision %llu or its predecessor is not in the history", revision);

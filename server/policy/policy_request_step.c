@@ -48,7 +48,7 @@ void policy_request_step(struct policy_request *r, policy_step_fn work, policy_s
     const struct core_ports *ports = &r->core->ports;
     r->work = work;
     r->next = next;
-    if (ports->offload == NULL || !r->is_large) {
+    if (ports->offload == NULL || !r->is_large || r->reply->is_problem) {
         run_work(r);
     } else {
         err_t err = ports->offload(ports->context, run_work, resume, r);

@@ -15,7 +15,7 @@
 #include "server/rest/branch_removal.h"
 #include "server/rest/rest.h"
 
-enum { BULK_MAX = BODY_BRANCHES_MAX, ERRORS_MAX = 100 };
+enum { BULK_MAX = BODY_BRANCHES_MAX, ERRORS_MAX = 100, BRANCHES_PER_TURN = 1000 };
 
 struct branch_request {
     json_t *body;
@@ -28,7 +28,7 @@ struct branch_request {
     uint64_t version;             /* in If-Match, or 0 */
     /* The result of the latest evaluation: */
     json_t *changes, *findings, *skipped;
-    size_t changed;
+    size_t evaluated, changed;
     const json_t *last_groups; /* the list that format_groups saw last, and its text */
     char *last_groups_text;
     struct writer parts[POLICY_PART_MAX];
@@ -394,7 +394,7 @@ static void discard_evaluation(struct branch_request *r)
     json_decref(r->skipped);
     while (r->part_count > 0)
         free(r->parts[--r->part_count].buf);
-    r->changed = 0;
+    r->evaluated = r->changed = 0;
     r->command = (struct cmd_branch_change){0};
 }
 
@@ -456,16 +456,19 @@ static void propose_next(void *context, const struct apply_result *previous)
         op_finish(op, err);
 }
 
-static err_t run(struct op *op)
+static void resume(void *argument);
+
+/* The state can change between two turns, as it can before the commit, which checks every edit again. */
+static err_t evaluate_rest(struct op *op)
 {
     struct branch_request *r = op->data;
-    discard_evaluation(r);
-    r->changes = json_array();
-    r->findings = json_array();
-    r->skipped = json_array();
-    err_t err = rng_fill(&rng_system, r->command.id, sizeof(r->command.id));
-    for (size_t i = 0; i < r->count && err == E_OK; i++)
-        err = r->remove ? evaluate_removal(op, &r->inputs[i]) : evaluate(op, &r->inputs[i]);
+    err_t err = E_OK;
+    while (r->evaluated < r->count && err == E_OK) {
+        const struct branch_input *input = &r->inputs[r->evaluated++];
+        err = r->remove ? evaluate_removal(op, input) : evaluate(op, input);
+        if (err == E_OK && r->evaluated % BRANCHES_PER_TURN == 0 && op_yield(op, resume))
+            return E_OK;
+    }
     if (err == E_OK && !r->remove && r->changed > 0 && !op->reply.is_problem)
         branch_members_check(cluster_state(op->cluster), r->inputs, r->count, reject_disconnecting, op);
     if (cluster_state(op->cluster)->level < BRANCH_LEVEL)
@@ -479,6 +482,26 @@ static err_t run(struct op *op)
     }
     propose_next(op, &(struct apply_result){0});
     return E_OK;
+}
+
+static void resume(void *argument)
+{
+    struct op *op = argument;
+    if (op_is_abandoned(op))
+        op_finish(op, E_CANCELED);
+    else
+        evaluate_rest(op);
+}
+
+static err_t run(struct op *op)
+{
+    struct branch_request *r = op->data;
+    discard_evaluation(r);
+    r->changes = json_array();
+    r->findings = json_array();
+    r->skipped = json_array();
+    err_t err = rng_fill(&rng_system, r->command.id, sizeof(r->command.id));
+    return err == E_OK ? evaluate_rest(op) : err;
 }
 
 static void close_request(struct op *op)

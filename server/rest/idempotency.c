@@ -24,6 +24,13 @@ err_t idempotency_blind(const struct cluster *cluster, struct operation_mark *ma
     return err;
 }
 
+/* Stops the encoder once the writer is full. */
+static int append(const char *text, size_t len, void *writer)
+{
+    write_bytes(writer, (struct bytes){(const uint8_t *)text, len});
+    return writer_end(writer) == E_OK ? 0 : -1;
+}
+
 size_t idempotency_seal(const struct op *op, uint8_t out[OPERATION_ANSWER_MAX])
 {
     const struct cluster *cluster = op->cluster;
@@ -34,17 +41,16 @@ size_t idempotency_seal(const struct op *op, uint8_t out[OPERATION_ANSWER_MAX])
         return 0;
     json_t *all = json_pack("{s:i, s:I, s:O}", "status", (int)reply->status, "index",
                             (json_int_t)(reply->has_index ? reply->applied_index : 0), "body", reply->body);
-    char *text = json_dumps(all, JSON_COMPACT);
+    uint8_t text[OPERATION_ANSWER_MAX - KEYWRAP_OVERHEAD];
+    struct writer w = writer_over(text, sizeof(text));
+    /* Only operations with OP_DEDUPLICATES have longer replies. */
+    bool fits = json_dump_callback(all, append, &w, JSON_COMPACT) == 0 && writer_end(&w) == E_OK;
     json_decref(all);
-    if (text == NULL)
-        return 0;
-    struct bytes plain = bytes_of_text(text);
-    if (plain.len + KEYWRAP_OVERHEAD > OPERATION_ANSWER_MAX ||
+    if (!fits ||
         keywrap_seal_bytes(cluster_wrap_key(cluster), &rng_system, context_of(cluster, &op->mark, context),
-                           plain, out, &len) != E_OK)
-        len = 0; /* only operations with OP_DEDUPLICATES have longer replies */
-    secret_wipe(text, plain.len);
-    free(text);
+                           writer_bytes(&w), out, &len) != E_OK)
+        len = 0;
+    secret_wipe(text, sizeof(text));
     return len;
 }
 

@@ -11,6 +11,8 @@
 err_t op_finish(struct op *op, err_t err);
 /* Schedules run again, after losing a race with another change. False: too many attempts; finish it. */
 bool op_restart(struct op *op);
+/* Calls next with op in a later turn of the event loop, even during shutdown. False: it will not be called. */
+bool op_yield(struct op *op, core_task_fn next);
 /* A cluster_done_fn that finishes the operation. */
 void op_committed(void *op, const struct apply_result *result);
 /* Timestamps and proposes the command, and finishes the operation when it is applied. */

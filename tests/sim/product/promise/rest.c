@@ -73,6 +73,13 @@ static void run(struct sim *sim, void *arg, bool live)
     shell_turn_soon(call->server);
 }
 
+/* The simulator has no worker thread, so an operation does all its work in one step. */
+bool op_yield(struct op *op, core_task_fn next)
+{
+    (void)op, (void)next;
+    return false;
+}
+
 bool op_restart(struct op *op)
 {
     struct sim_server *s = call_of(op)->server;

@@ -1,4 +1,5 @@
 /* Undoing one revision, checked against a model in which a policy is a flat array of independent values. */
+#include "cluster/policy/policy_history.h"
 #include "cluster/policy/policy_undo.h"
 
 #include "cluster/apply/ks_branch.h"
@@ -87,7 +88,11 @@ static err_t undo(struct ks *ks, uint64_t revision, struct policy **out)
     struct policy_maker maker = maker_of(ks);
     struct store_txn *txn;
     assert_ok(store_begin_read(ks->store, &txn));
-    err_t err = policy_undo(&maker, txn, revision, out, why);
+    struct policy *now = NULL;
+    assert_ok(policy_now(&maker, &now));
+    const struct policy_history history = policy_history_of(&maker, now);
+    err_t err = policy_history_undo(&history, txn, revision, out, why);
+    policy_free(now);
     store_abort(txn);
     return err;
 }
