@@ -175,7 +175,7 @@ API_GUIDE = r"""
 ## Limits
 
 - A request body must be `application/json`, or `application/merge-patch+json` for PATCH, and may be chunked. The limit is
-  65536 bytes, or 24 MiB for a policy or a list of branches.
+  65536 bytes, or 24 MiB for a policy or a list of branches; see [all limits](limits.md#api-requests).
 - A client has 15 seconds from connecting, or from the previous response, to send a request and read the response.
   Reading 256 kB in that time extends the deadline by another 15 seconds.
 - With 192 or more connections open, a new connection closes the one that has been slowest to send its request.
@@ -249,6 +249,7 @@ curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json
 
 - `PUT` replaces each list in the body and leaves omitted lists unchanged. `PATCH` (RFC 7396) uses objects keyed by name or
   peer: `{"psk": {"10.1.13.2": {"secret": "..."}, "10.1.14.2": null}}`.
+  Nested objects are merged, including `signing`; a change to ECDSA also removes `signing.bits`.
 - Concurrent PATCH requests are applied one after another. Settings outside the policy, such as `coop` and `upstream`, return 422.
   In the text of a configuration file, those two produce a warning, and the sections for one server are skipped.
 - Send certificates as PEM text (`certificate`, `crl`). The server never reads a local file named in a request.

@@ -1,0 +1,88 @@
+"""bodies.py DIRECTORY - called by bodies.sh."""
+import json
+import pathlib
+import re
+import sys
+import time
+
+from request_bodies import LARGE, LARGEST, ROUTES, Server, many_names, oversized, policy, policy_patch
+
+server = Server(sys.argv[1])
+PROC = pathlib.Path(f"/proc/{server.pid}")
+REFUSAL_ROW = "{:<44} {:8.2f} {:8.0f} {:14.1f}"
+
+
+def cpu_ms(threads="*"):
+    return sum(int(path.read_text().split()[0]) for path in PROC.glob(f"task/{threads}/schedstat")) / 1e6
+
+
+def longest_turn_ms():
+    """Waits until the loop has finished what follows a change, and the metrics are fresh."""
+    before = None
+    while before is None or cpu_ms() - before > 30:
+        before = cpu_ms()
+        time.sleep(2)
+    metrics = server.request("GET", "/metrics")[1].decode()
+    return float(re.search(r"^quorate_loop_turn_cpu_max_seconds (\S+)", metrics, re.M)[1]) * 1e3
+
+
+def refuse(route, body, idle):
+    """Returns seconds, CPU ms, and the peak memory in relation to the body."""
+    (PROC / "clear_refs").write_text("5")  # Resets the peak.
+    start, cpu = time.monotonic(), cpu_ms()
+    status, response = server.send(route, body)
+    if status not in (400, 422):
+        sys.exit(f"NOT OK - {route.name}: {status} {response}")
+    return time.monotonic() - start, cpu_ms() - cpu, (server.memory("VmHWM") - idle) / len(body)
+
+
+def refusals():
+    print(f"{'Worst refusal of an oversized body':<44} {'seconds':>8} {'CPU ms':>8} {'memory / body':>14}")
+    idle = server.memory("VmRSS")
+    for route in (route for route in ROUTES.values() if route.size == LARGE):
+        print(REFUSAL_ROW.format(route.name, *map(max, zip(*(refuse(route, body, idle) for _, body in oversized(route))))))
+    print(f"Longest loop turn: {longest_turn_ms():.0f} ms of CPU")
+
+
+def accept(what, route, document, dry_run):
+    body = json.dumps(document).encode()
+    cpu, loop = cpu_ms(), cpu_ms(server.pid)
+    status, response = server.send(route, body, dry_run)
+    if status != 200:
+        sys.exit(f"NOT OK - {what}: {status} {response}")
+    cpu, loop = cpu_ms() - cpu, cpu_ms(server.pid) - loop
+    print(f"{what + ', dry run' * dry_run:<44} {len(body):9} {cpu:8.0f} {loop:8.0f} {longest_turn_ms():24.0f}", flush=True)
+    return cpu
+
+
+def acceptances():
+    """The server reports only the longest turn since its start, so the most expensive requests come last."""
+    print(f"{'Valid request':<44} {'bytes':>9} {'CPU ms':>8} {'on loop':>8} {'longest turn so far, ms':>24}")
+    put, patch = ROUTES["policy_put"], ROUTES["policy_patch"]
+    quarter = accept("policy_put, a quarter", put, policy(0, 1 / 4), True)
+    whole = accept("policy_put", put, policy(0), True)
+    server.send(patch, json.dumps({"psk": {"10.1.0.0/16": None}}))  # The lab's own key would be one too many.
+    for quarters in range(1, 5):
+        accept(f"policy_patch, adds quarter {quarters}", patch, policy_patch(0, quarters / 4), False)
+    cases = [(name + " as a file" * (make.__name__ == "policy_file"), ROUTES[name], make(edition + 1))
+             for edition, (name, make) in enumerate(LARGEST)]
+    for case in cases:
+        accept(*case, True)
+    revision = server.request("GET", "/v1/policy/revisions?limit=1")[1]["revision"]
+    for name in "policy_undo", "policy_rollback":
+        accept(name, ROUTES[name], {"revision": revision - 1}, True)
+    for case in reversed(cases):
+        accept(*case, False)
+    accept("policy_rollback", ROUTES["policy_rollback"], {"revision": revision}, False)
+    print(f"CPU time of the largest policy / a quarter of it: {whole / quarter:.1f} (linear: 4)")
+
+
+def invalid_within_limits():
+    body = json.dumps(many_names(128), separators=",:").encode()
+    figures = refuse(ROUTES["policy_put"], body, server.memory("VmRSS"))
+    print(REFUSAL_ROW.format(f"Invalid, but within the counts: {len(body) / 1e6:.0f} MB", *figures))
+
+
+refusals()
+acceptances()
+invalid_within_limits()

@@ -1,0 +1,78 @@
+"""request_limits.py PART DIRECTORY - called by request_limits.sh. Prints each failure."""
+import json
+import re
+import resource
+import sys
+import time
+
+from request_bodies import BRANCHES, EXAMPLES, LARGE_ROUTES, LARGEST, ROUTES, SMALL, Server, many_names, many_names_file, oversized, padded
+
+server = Server(sys.argv[2])
+failures = []
+
+
+def expect(good, route, what, status, response):
+    if not good:
+        failures.append(f"NOT OK - {route.method} {route.path}, {what}: {status} {str(response)[:300]}")
+
+
+def cap_memory(more):
+    """The server can allocate only this many bytes more than it has now."""
+    resource.prlimit(server.pid, resource.RLIMIT_DATA, (server.memory("VmData") + more, resource.RLIM_INFINITY))
+
+
+def refusals():
+    for size in sorted({route.size for route in ROUTES.values()}):
+        cap_memory(4 * size + (2 << 20))
+        for route in (route for route in ROUTES.values() if route.size == size):
+            status, response = server.send(route, None, headers={"Content-Length": str(size + 1)})
+            expect(status == 413, route, "one byte too many", status, response)
+            for what, body in oversized(route):
+                status, response = server.send(route, body)
+                names_limit = any(words in str(response) for words in ("at most", "the limit is", "more than", "larger than"))
+                expect(status in (400, 422) and names_limit, route, what, status, response)
+            status, response = server.send(route, b"\xff" * size)
+            expect(status in (400, 422), route, "not JSON", status, response)
+
+
+def small_bodies():
+    for route in ROUTES.values():
+        if route.size == SMALL:
+            status, response = server.send(route, padded(route, EXAMPLES.get(route.name, {})))
+            expect(status < 300 or status in (404, 409), route, "the largest body", status, response)
+
+
+def audited_import():
+    """The server evaluates and audits an import of this size over several turns of its event loop."""
+    route, missing = ROUTES["branches_add"], {f"b{i}.example.net" for i in range(BRANCHES)}
+    branches = [{"identity": name, "credential": "certificate", "groups": ["G1"]} for name in missing]
+    status, response = server.send(route, json.dumps({"branches": branches}))
+    after, deadline = 0, time.monotonic() + 60
+    while missing and status == 200 and time.monotonic() < deadline:
+        for record in server.request("GET", f"/v1/audit?after={after}&limit=1000")[1]["records"]:
+            missing -= set(re.findall(r"branch (\S+) added", record["text"]))
+            after = record["number"]
+        time.sleep(0.1)
+    expect(not missing, route, f"{len(missing)} branches are not in the audit log", status, response)
+
+
+def large_bodies():
+    assert {name for name, _ in LARGEST} == LARGE_ROUTES
+    cap_memory(1 << 30)
+    for edition, (name, make) in enumerate(LARGEST):
+        route = ROUTES[name]
+        body = padded(route, make(edition))
+        counts = []
+        for dry_run in True, False:
+            status, response = server.send(route, body if dry_run else body.rstrip(), dry_run)
+            expect(status == 200 and response["changed"] != dry_run, route, f"the largest body, dry_run={dry_run}", status, response)
+            counts.append(response.get("count", 0))
+        expect(counts[0] == counts[1] > 0, route, "changes in the dry run and in the change", status, counts)
+    route = ROUTES["policy_put"]
+    for document in many_names(50), many_names_file():  # More names in JSON would exceed 16 MiB in ksd.conf syntax.
+        status, response = server.send(route, padded(route, document).rstrip(), dry_run=True)
+        expect(status == 200, route, "the most values", status, response)
+
+
+{"refusals": refusals, "small": small_bodies, "import": audited_import, "large": large_bodies}[sys.argv[1]]()
+sys.exit("\n".join(failures) or 0)
