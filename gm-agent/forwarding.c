@@ -305,21 +305,40 @@ static void enable_ipv4(struct netlink_socket *route, const struct topology *top
     }
 }
 
-/* IPv6 has only a global switch, so an agent in a VRF leaves it alone. A forwarding interface drops the default
- * route that it learned from router advertisements unless accept_ra is 2. */
-static void enable_ipv6(struct netlink_socket *route, const struct topology *topology)
+/* The topology omits interfaces that have no address yet, and those may be waiting for an advertisement. */
+static bool may_be_uplink(const struct topology *topology, const char *tun, const char *name)
 {
-    char path[SETTING_PATH_MAX];
-    const bool enables = topology->vrf_known && topology->vrf_index == 0 && strands_lans(topology, ipv6);
-    if (!enables && !netlink_table_leads_by(route, ENABLED_IPV6_TABLE, 0))
+    const struct topology_link *link = topology_find(topology, name);
+    if (link != NULL)
+        return link->role != LINK_LAN && link->role != LINK_PEER && !link->on_lan && !link->loopback;
+    return strcmp(name, "default") != 0 && strcmp(name, "lo") != 0 && strncmp(name, tun, strlen(tun)) != 0;
+}
+
+/* A forwarding interface learns no address or route from router advertisements unless accept_ra is 2. */
+static void keep_advertisements(struct netlink_socket *route, const struct topology *topology,
+                                const char *tun)
+{
+    DIR *directory = opendir(ipv6->directory);
+    if (directory == NULL)
         return;
-    for (size_t i = 0; i < topology->link_count; i++) {
-        const struct topology_link *link = &topology->links[i];
-        const bool listens = link->role == LINK_WAN || (enables && link->role != LINK_LAN &&
-                                                        link->role != LINK_AGENT && !link->loopback);
-        if (listens && get(path_of(path, ipv6, link->name, "accept_ra")) == '1')
-            change(route, ACCEPT_RA_TABLE, link->index, path, '2');
+    for (const char *name = next_interface(directory); name != NULL; name = next_interface(directory)) {
+        char path[SETTING_PATH_MAX];
+        uint32_t index;
+        if (may_be_uplink(topology, tun, name) && get(path_of(path, ipv6, name, "accept_ra")) == '1' &&
+            find_index(route, name, &index))
+            change(route, ACCEPT_RA_TABLE, index, path, '2');
     }
+    closedir(directory);
+}
+
+/* IPv6 has only a global switch, so an agent in a VRF leaves it alone. */
+static void enable_ipv6(struct netlink_socket *route, const struct topology *topology, const char *tun)
+{
+    if (!topology->vrf_known || topology->vrf_index != 0)
+        return;
+    const bool enables = strands_lans(topology, ipv6);
+    if (enables || netlink_table_leads_by(route, ENABLED_IPV6_TABLE, 0))
+        keep_advertisements(route, topology, tun);
     if (enables)
         change(route, ENABLED_IPV6_TABLE, AF_INET6, ipv6->setting, '1');
 }
@@ -332,7 +351,7 @@ static void enable(const struct datapath_state *state, const struct gm_datapath_
         if (needs_forwarding(state, config, ipv4))
             enable_ipv4(route, state->topology);
         if (needs_forwarding(state, config, ipv6))
-            enable_ipv6(route, state->topology);
+            enable_ipv6(route, state->topology, config->tun);
     }
     netlink_socket_close(route);
 }
@@ -433,10 +452,11 @@ static const char *xfrm_fault(const struct topology *topology)
     return NULL;
 }
 
-const char *forwarding_reconcile(const struct datapath_state *state, const struct gm_datapath_config *config)
+const char *forwarding_reconcile(const struct datapath_state *state, const struct gm_datapath_config *config,
+                                 bool is_guarded)
 {
     const char *why = NULL;
-    if (config->enable_forwarding)
+    if (config->enable_forwarding && is_guarded)
         enable(state, config);
     for (const struct family *family = families; family < families + ARRAY_LEN(families) && why == NULL;
          family++) {

@@ -18,9 +18,10 @@ bool forwarding_restore(const char *config_path);
 /* Undoes what enable_forwarding has changed, for all instances. *changed says whether forwarding was
  * disabled. After an error, the guard must stay. */
 err_t forwarding_revert(bool *changed) MUST_USE;
-/* Call only while the guard is installed. Applies enable_forwarding, and enables forwarding on the TUN device
- * if a LAN forwards. Returns static text if another kernel setting stops the traffic of an address family that
- * the ACL protects, or NULL. */
-const char *forwarding_reconcile(const struct datapath_state *state, const struct gm_datapath_config *config);
+/* Applies enable_forwarding if the guard is installed, and enables forwarding on the TUN device if a LAN
+ * forwards. Returns static text if another kernel setting stops the traffic of an address family that the ACL
+ * protects, or NULL. */
+const char *forwarding_reconcile(const struct datapath_state *state, const struct gm_datapath_config *config,
+                                 bool is_guarded);
 
 #endif

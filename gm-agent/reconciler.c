@@ -35,6 +35,7 @@ struct reconciler {
     bool awaits_sids; /* Those were lost, and the member has no new ones yet. */
     bool sends_clear; /* The latest state was receive-only. */
     bool closed;      /* The latest state was. */
+    bool is_guarded;  /* The latest pass installed the guard. */
     bool warned;      /* The log says that nftables is unavailable. */
     char waits[ROUTER_TEXT_MAX + 16];
     struct topology_peers peers;
@@ -121,6 +122,7 @@ static err_t apply_guard(struct reconciler *r, const struct datapath_state *stat
         return E_OK;
     guard_keep_backup(r->guard, r->backend != NULL && r->backend->guards_outbound);
     err_t err = guard_apply(r->guard, state);
+    r->is_guarded = err == E_OK;
     if (err != E_UNSUPPORTED || r->config->backend != GM_BACKEND_USER)
         return err;
     if (!r->warned)
@@ -208,7 +210,7 @@ static err_t apply(struct reconciler *r, struct datapath_state *state, struct re
     if (r->guard == NULL)
         return err;
     if (err == E_OK)
-        outcome->obstacle = forwarding_reconcile(state, r->config);
+        outcome->obstacle = forwarding_reconcile(state, r->config, r->is_guarded);
     r->sweeps = guard_sweep_flows(r->guard, &outcome->obstacle) == E_AGAIN;
     if (r->read_err == E_OK)
         return err;
@@ -314,10 +316,22 @@ err_t reconciler_open(struct gm_datapath_config *config, void (*on_close)(void *
     return err;
 }
 
+/* Forwarding that an agent enabled must not outlive the guard. Other running instances enable theirs again. */
+static bool revert_forwarding(const struct gm_datapath_config *config)
+{
+    bool changed;
+    if (!config->enable_forwarding || config->fail_open || forwarding_revert(&changed) == E_OK)
+        return true;
+    event(DATAPATH_ERROR, "guard", "cannot disable IP forwarding, so the fail-close rules stay in place");
+    return false;
+}
+
 void reconciler_free(struct reconciler *r, bool keep_backend, bool keep_guard)
 {
     if (r == NULL)
         return;
+    if (r->guard != NULL && !keep_backend && !keep_guard)
+        keep_guard = !revert_forwarding(r->config);
     close_backend(r, keep_backend, &(struct reconcile_outcome){0});
     if (r->guard != NULL && keep_guard)
         guard_leave(r->guard);

@@ -72,6 +72,9 @@ netlab_in ks1 curl -sf -o /dev/null -X PATCH -H 'Content-Type: application/json'
     http://127.0.0.1:8480/v1/policy/groups/G1
 check "access has not ended while a renumbered group has valid keys" \
     removed 10.1.14.2 '(.access_ended | not) and [.evictions[].state] == ["expiring"] and .access_ends == .evictions[0].ends'
+netlab_stop gm1
+check "an agent that is terminated disables the forwarding that it enabled" \
+    [ "$(netlab_in gm1 sysctl -n net.ipv4.conf.lan0.forwarding)" = 0 ]
 
 # An import that also writes the enrolment commands.
 cd "$NETLAB_DIR" || exit 1

@@ -298,9 +298,21 @@ static void forwarding_is_enabled_for_protected_families_and_reverted(void **sta
     assert_ok(outcome.err);
     assert_forwarding("gdoi0 lan0 wan0", 1, 2);
 
-    stop(state);
+    run("ip link add late0 type veth peer name late1 && sysctl -qw net.ipv6.conf.late0.accept_ra=1");
+    assert_ok(reconciler_apply(reconciler, &wanted).err);
+    run("test $(sysctl -n net.ipv6.conf.late0.accept_ra) = 2");
+
     assert_ok(forwarding_revert(&changed));
     assert_true(changed);
+    assert_forwarding("gdoi0", 0, 1);
+    run("test $(sysctl -n net.ipv6.conf.late0.accept_ra) = 1 && ip link delete late0");
+    wanted.topology = reconciler_snapshot(reconciler);
+    assert_non_null(forwarding_reconcile(&wanted, &config, false));
+    assert_forwarding("gdoi0", 0, 1);
+    assert_ok(reconciler_apply(reconciler, &wanted).err);
+    assert_forwarding("gdoi0 lan0 wan0", 1, 2);
+
+    stop(state);
     assert_forwarding("", 0, 1);
     run("sysctl -qw net.ipv4.conf.lan0.forwarding=1");
     assert_ok(forwarding_revert(&changed));
