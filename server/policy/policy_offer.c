@@ -8,6 +8,7 @@
 
 #include "api/view/view_coverage.h"
 #include "base/ignore.h"
+#include "cluster/apply/ks_act.h"
 #include "cluster/policy/policy_names.h"
 #include "cluster/policy/policy_stale.h"
 #include "server/group/coverage_log.h"
@@ -198,6 +199,7 @@ struct offer_going {
     unsigned loads;
     char changes[CHANGES_TEXT_MAX];
     json_t *coverage;
+    uint8_t id[POLICY_ACT_ID_LEN];
 };
 
 static void going_free(struct offer_going *going)
@@ -213,7 +215,9 @@ static struct offer_going *going_new(struct core *core, struct look *look, const
     struct policy_changes *changes = NULL;
     struct offer_going *going = calloc(1, sizeof(*going));
     json_t *coverage = view_coverage(look->now, want);
-    if (going == NULL || coverage == NULL || policy_compare(look->now, want, &changes) != E_OK) {
+    if (going == NULL || coverage == NULL ||
+        rng_fill(policy_maker_of(core).rng, going->id, sizeof(going->id)) != E_OK ||
+        policy_compare(look->now, want, &changes) != E_OK) {
         json_decref(coverage);
         free(going);
         return NULL;
@@ -282,6 +286,11 @@ static void on_acted(void *context, const struct policy_answer *answer)
     struct core *core = going->core;
     char who[AUTHOR_MAX], hits[POLICY_HITS_TEXT_MAX];
     core->offer->in_flight = false;
+    if (answer->err == E_NO_QUORUM) {
+        json_decref(core->offer->unsettled_coverage);
+        core->offer->unsettled_coverage = json_incref(going->coverage);
+        memcpy(core->offer->unsettled_id, going->id, sizeof(going->id));
+    }
     if (answer->err == E_OK) {
         event(POLICY_CHANGED, (unsigned long long)answer->revision, author(core, who), going->changes,
               policy_hits_text(&answer->hits, hits));
@@ -360,6 +369,7 @@ static void act(struct core *core, struct look *look, const struct policy *want)
         again(core);
         return;
     }
+    memcpy(ask.id, going->id, sizeof(ask.id));
     core->offer->in_flight = true;
     /* First, because an immediate rejection frees want. */
     IGNORE(policy_unproven(want, look->now, NULL, warn_unproven, &(size_t){0}));
@@ -507,6 +517,20 @@ static void give_up(struct core *core)
                "this one later");
 }
 
+/* A proposal can commit although this server was cut off before it heard the result. */
+static void audit_if_committed(struct core *core)
+{
+    struct offer_work *o = core->offer;
+    const struct ks_revision *revision =
+        o->unsettled_coverage != NULL ? ks_revision_of_act(core_state(core), o->unsettled_id) : NULL;
+    if (revision == NULL)
+        return;
+    json_t *coverage = o->unsettled_coverage;
+    o->unsettled_coverage = NULL;
+    coverage_log_and_audit(core, revision->number, "ksd.conf", coverage);
+    json_decref(coverage);
+}
+
 void policy_offer_tick(struct core *core)
 {
     struct offer_work *o = core->offer;
@@ -518,6 +542,8 @@ void policy_offer_tick(struct core *core)
         return;
     }
     bool ready = core_is_ready(core);
+    if (ready)
+        audit_if_committed(core);
     if (o->in_flight || core->now_ms < o->retry_ms)
         return;
     bool due = ready && (o->wanted || (o->moved && core->now_ms >= o->compare_ms));
@@ -553,8 +579,10 @@ err_t policy_offer_open(struct core *core)
 
 void policy_offer_close(struct core *core)
 {
-    if (core->offer != NULL)
+    if (core->offer != NULL) {
         drop_cache(core->offer);
+        json_decref(core->offer->unsettled_coverage);
+    }
     free(core->offer);
 }
 

@@ -24,6 +24,9 @@ struct offer_work {
     bool incomplete;             /* cached still lacks keys or its digest. */
     uint32_t cached_key_version; /* of the data key */
     struct level1_policy level1;
+    /* Of the latest proposal whose outcome was lost with the quorum. The coverage is NULL if there is none. */
+    uint8_t unsettled_id[POLICY_ACT_ID_LEN];
+    json_t *unsettled_coverage;
 };
 
 err_t policy_offer_open(struct core *core) MUST_USE;

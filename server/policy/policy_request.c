@@ -363,6 +363,26 @@ static void compare(struct policy_request *r)
         json_object_set_new(r->outcome, "restores", view_doc_changes(r->restores));
 }
 
+/* The reply to a repeated request describes the revision that the first one made, including any loss of
+ * protection. policy_propose changes nothing for it. */
+static void recall_earlier_change(struct policy_request *r)
+{
+    const struct ks_revision *earlier = ks_revision_of_act(r->maker.state, r->input->act);
+    struct policy *before = NULL, *after = NULL;
+    if (r->input->dry_run || r->store == NULL || earlier == NULL || earlier->number <= 1)
+        return;
+    if (policy_request_at(r, earlier->number - 1, &before) != E_OK ||
+        policy_request_at(r, earlier->number, &after) != E_OK) {
+        policy_free(before);
+        return;
+    }
+    policy_free(r->now);
+    policy_free(r->want);
+    r->now = before;
+    r->want = after;
+    r->is_large = r->is_large || policy_request_is_large(r, before);
+}
+
 static void check(struct policy_request *r)
 {
     if (is_reversal(r->input)) {
@@ -379,6 +399,7 @@ static void check(struct policy_request *r)
         policy_request_end(r);
         return;
     }
+    recall_earlier_change(r);
     find_parted(r);
     r->is_large = r->is_large || policy_request_is_large(r, r->want);
     policy_request_step(r, compare, r->input->dry_run ? preview : propose);

@@ -208,6 +208,14 @@ check "a script is not asked" ctl undo $((before + 2))
 check "but warned" says 'Warning: group G1: protection is lost: ip 192.168.0.0/16 -> 192.169.0.0/16'
 check "--yes skips the question for a file" on_terminal n apply "$typo" --over $((before + 3)) --yes
 check "the typo is undone" ctl undo $((before + 4))
+undo_loses() {
+    netlab_in ks3 curl -fsS -H 'Content-Type: application/json' -d "{\"revision\": $((before + 5))}" \
+        'http://127.0.0.1:8480/v1/policy/undo?act=0123456789abcdef0123456789abcdef' |
+        json_test ".revision == $((before + 6)) and .count > 0 and .warnings[0].code == \"protection-lost\""
+}
+check "the API warns of a loss" undo_loses
+check "also in its reply to a repeated request" undo_loses
+check "which is undone" ctl undo $((before + 6))
 ctl export "$typo"
 sed -i 's/dst = "192.168/dst = "192.170/' "$typo"
 sed -i '/^psk = /d;/^groups = (/,/^);/d' "$(conf 3)"

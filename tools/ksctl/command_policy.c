@@ -140,6 +140,13 @@ static void render_arrivals(struct ksctl *k, const json_t *answer)
     }
 }
 
+static void render_changes(FILE *out, const json_t *answer)
+{
+    size_t i;
+    json_t *line;
+    json_array_foreach(value_at(answer, "changes"), i, line) fprintf(out, "  %s\n", json_string_value(line));
+}
+
 static void render_restores(FILE *out, const json_t *answer)
 {
     size_t i;
@@ -182,8 +189,7 @@ static void render_outcome(struct ksctl *k, const json_t *answer)
                 count == 1 ? "" : "s");
     else
         fprintf(k->out, "Revision %lld, %lld change%s:\n", revision, count, count == 1 ? "" : "s");
-    json_array_foreach(value_at(answer, "changes"), i, line)
-        fprintf(k->out, "  %s\n", json_string_value(line));
+    render_changes(k->out, answer);
     render_coverage(k->out, answer);
     json_array_foreach(value_at(answer, "findings"), i, line)
         fprintf(k->out, "Note: %s\n", json_string_value(line));
@@ -250,12 +256,19 @@ static bool is_confirmed(const json_t *preview)
     char line[16] = "";
     bool loses = true_at(preview, "coverage.loses_protection");
     bool restores = json_array_size(value_at(preview, "restores")) > 0;
-    if (!loses && !restores)
+    bool unchecked = value_at(preview, "coverage") == NULL && number_at(preview, "count") > 0;
+    if (!loses && !restores && !unchecked)
         return true;
+    if (unchecked)
+        render_changes(stderr, preview);
     render_coverage(stderr, preview);
     render_restores(stderr, preview);
-    fprintf(stderr, "This change %s%s%s. Apply it? [y/N] ", loses ? "reduces protection" : "",
-            loses && restores ? " and " : "", restores ? "restores access" : "");
+    if (unchecked)
+        fputs("This key server is too old to report the effect of this change on traffic", stderr);
+    else
+        fprintf(stderr, "This change %s%s%s", loses ? "reduces protection" : "",
+                loses && restores ? " and " : "", restores ? "restores access" : "");
+    fputs(". Apply it? [y/N] ", stderr);
     if (fgets(line, sizeof(line), stdin) != NULL)
         line[strcspn(line, "\r\n")] = '\0';
     if (strcasecmp(line, "y") == 0 || strcasecmp(line, "yes") == 0)
@@ -285,8 +298,6 @@ static enum exit_code preview_and_send(struct ksctl *k, struct change change, js
             snprintf(option, sizeof(option), "&previewed=%lld", revision);
         else if (change.path != PATH_policy_put)
             snprintf(bound.match, sizeof(bound.match), "\"%lld\"", revision);
-        else
-            fputs("ksctl: this key server is too old to report the effect on traffic\n", stderr);
         code = send_change(k, &bound, option, answer);
         if (i == TRIES || !is_conflict(*answer) || number_at(*answer, "revision") == revision)
             return code;

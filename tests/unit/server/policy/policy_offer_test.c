@@ -333,6 +333,36 @@ static void without_a_quorum_an_edit_is_refused_and_stays_refused(void **state)
     rig_free(rig);
 }
 
+static void drop_result(void *context, const struct apply_result *result)
+{
+    (void)context;
+    (void)result;
+}
+
+static void a_loss_of_protection_is_recorded_even_if_the_result_is_lost(void **state)
+{
+    (void)state;
+    struct rig *rig = founded();
+    rig->commit = RIG_HOLD;
+    assert_ok(prefix_parse(&rig->groups[0].selectors[0].dst, "192.169.0.0/16"));
+    reload(rig);
+    while (revision(rig) == 2) {
+        assert_int_equal(rig->proposal_count, 1);
+        const struct rig_proposal proposal = rig->proposals[0];
+        rig->proposals[0].done = drop_result;
+        rig_commit_all(rig, false);
+        rig->propose_error = revision(rig) == 2 ? E_OK : E_NO_QUORUM;
+        proposal.done(proposal.context, &(struct apply_result){.err = rig->propose_error});
+    }
+    assert_int_equal(events_since(POLICY_PROTECTION_LOST), 0);
+    rig->propose_error = E_OK;
+    rig->commit = RIG_COMMIT;
+    rig_pass(rig, 3000);
+    assert_int_equal(revision(rig), 3);
+    assert_int_equal(events_since(POLICY_PROTECTION_LOST), 1);
+    rig_free(rig);
+}
+
 /* Its file is two years old. */
 static void others_may_join_before_the_first_file_counts(void **state)
 {
@@ -437,6 +467,7 @@ int main(void)
         cmocka_unit_test(a_conflict_is_refused_and_does_not_come_true_later),
         cmocka_unit_test(a_file_that_the_cluster_agrees_with_by_now_can_be_edited_on),
         cmocka_unit_test(without_a_quorum_an_edit_is_refused_and_stays_refused),
+        cmocka_unit_test(a_loss_of_protection_is_recorded_even_if_the_result_is_lost),
         cmocka_unit_test(others_may_join_before_the_first_file_counts),
         cmocka_unit_test(a_server_that_joined_is_not_obeyed),
         cmocka_unit_test(a_failover_makes_no_other_signing_key),
