@@ -80,6 +80,8 @@ void host_check_report(struct gm_config *config, struct router_report *out, FILE
     router_look_nat(&config->datapath, &topology, learned.acl, learned.acl_count, out);
     if (config->datapath.backend != GM_BACKEND_NONE)
         router_look_unlisted(&topology, learned.acl, learned.acl_count, out);
+    if (config->datapath.enable_forwarding)
+        router_look_exposed(&topology, out);
     if (print == NULL)
         return;
     for (size_t i = 0; i < out->count; i++)

@@ -34,6 +34,8 @@ void router_look_nat(const struct gm_datapath_config *config, const struct topol
 /* Adds the unlisted interfaces that may be uplinks, but whose protected networks count as local. */
 void router_look_unlisted(const struct topology *topology, const struct selector *entries, size_t count,
                           struct router_report *out);
+/* Adds the unlisted networks that do not forward, but that enable_forwarding makes reachable. */
+void router_look_exposed(const struct topology *topology, struct router_report *out);
 /* For commands that have no reconciler. *out stays unchanged if the kernel cannot be queried. */
 void router_read_topology(struct topology *out, const struct gm_datapath_config *config);
 

@@ -100,6 +100,22 @@ static void look_at_forwarding(const struct gm_datapath_config *config, struct r
     }
 }
 
+void router_look_exposed(const struct topology *topology, struct router_report *out)
+{
+    char path[96];
+    for (size_t i = 0; i < topology->link_count; i++) {
+        const struct topology_link *link = &topology->links[i];
+        snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/forwarding", link->name);
+        if ((link->role == LINK_STUB || link->role == LINK_TRANSIT) && link->has_address && !link->loopback &&
+            !link->on_lan && is_zero(path))
+            router_say(
+                out,
+                "with forwarding, packets from the LAN and WAN can be routed to %s, but not back: add it to "
+                "datapath.lan or datapath.wan, or block that traffic in the firewall",
+                link->name);
+    }
+}
+
 static void look_at_kernel(const struct gm_config *config, bool tries, struct router_report *out)
 {
     struct netlink_socket *xfrm = NULL;

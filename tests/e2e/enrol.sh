@@ -31,7 +31,11 @@ conf=$NETLAB_DIR/missing/gm1.conf check "so is a file that cannot be written" re
 check "and --start with a file that no service reads" refused "$token" --start
 check "none of these leaves a file" [ -z "$(find "$NETLAB_DIR" -name 'gm1.conf*')" ]
 netlab_in gm1 sysctl -qw net.ipv4.ip_forward=0 # as on a new Debian system
+netlab_namespace management
+netlab_link gm1 mgmt0 172.20.0.1/24 management eth0 172.20.0.10/24
 check "one command" enrol "$token" --wan wan0 --lan lan0
+check "it names the network that forwarding makes reachable" grep -q 'can be routed to mgmt0' "$NETLAB_DIR/enrol.log"
+netlab_in gm1 ip link del mgmt0
 check "it lists the remaining step" grep -q -- "- Start the agent.*gm-agent -c $conf$" "$NETLAB_DIR/enrol.log"
 check "the files are private" [ "$(stat -c %a "$conf" "$conf.psk" | tr -d '\n' | tr -d 640)" = "" ]
 check "a file that is there is not overwritten" refused "$token"
