@@ -23,7 +23,8 @@ import { clock, many, mark, shortList } from './words.js';
 
 const dialog = /** @type {HTMLDialogElement} */ (document.getElementById('ask'));
 dialog.addEventListener('close', () => dialog.open || dialog.replaceChildren()); // It may contain an enrolment token.
-dialog.addEventListener('cancel', (event) => dialog.querySelector('form[aria-busy]') && event.preventDefault()); // The result may contain tokens.
+// A running action keeps its dialog, because the result may contain tokens. Cancelling the cancel event would stop only the first Escape.
+addEventListener('keydown', (event) => event.key === 'Escape' && dialog.querySelector('form[aria-busy]') && event.preventDefault());
 /** @param {string} name @returns {import('./types.js').Group | undefined} */
 const group = (name) => look('/v1/overview')?.groups.find((/** @type {any} */ g) => g.name === name);
 /** @param {string} name */

@@ -1,5 +1,5 @@
 // branch_forms.js - the dialogs that add and edit a branch.
-import { act, branchPath, look } from './data.js';
+import { act, branchPath, look, send } from './data.js';
 import { h, select } from './dom.js';
 import { commandView, createEnrolment } from './enrolment.js';
 import { CREDENTIALS, findingsView, mark } from './words.js';
@@ -83,7 +83,7 @@ function consequences({ identity, credential, groups }, settings, changes) {
  * @param {string} identity @returns {Promise<Question>}
  */
 export async function editBranch(identity) {
-    const title = `Edit branch ${identity}`, button = 'Save', found = await act('GET', branchPath(identity));
+    const title = `Edit branch ${identity}`, button = 'Save', found = await send('GET', branchPath(identity));
     if (!found.ok) return { title, problem: found.body };
     /** @type {Branch} */
     const branch = found.body;

@@ -130,18 +130,27 @@ export function renewAll(changed) {
 }
 
 /**
- * A change. Everything is asked for again behind it.
+ * Sends one request, and leaves the cached answers as they are.
  * @param {string} method @param {string} path @param {unknown} [body] @param {Record<string, string>} [more] @returns {Promise<{ ok: boolean, body: any, tag?: string }>}
  */
-export async function act(method, path, body, more = {}) {
+export async function send(method, path, body, more = {}) {
     const headers = body === undefined ? more : { 'Content-Type': 'application/json', ...more };
     try {
         const response = await ask(path, { method, headers, body: body === undefined ? undefined : JSON.stringify(body) });
-        for (const answer of answers.values()) answer.asked = 0;
         return { ok: response.ok, body: await response.json(), tag: response.headers.get('ETag') ?? undefined };
     } catch {
         return { ok: false, body: { title: 'The key server did not respond', detail: 'The change may still have been applied. Check on another key server before you retry' } };
     }
+}
+
+/**
+ * Sends a change, after which all answers are renewed.
+ * @type {typeof send}
+ */
+export async function act(...request) {
+    const reply = await send(...request);
+    for (const answer of answers.values()) answer.asked = 0;
+    return reply;
 }
 
 /**

@@ -132,7 +132,7 @@ function conflictView(draft, revision, format) {
 /** @param {Draft} draft */
 function dryRun({ problem, outcome }) {
     if (problem)
-        return h('p', { role: 'status' }, mark('bad', problem.place && h('code', problem.place), problem.place && ': ', problem.detail ?? problem.title));
+        return h('p', { role: 'status' }, mark('bad', problem.place && !problem.detail?.startsWith(problem.place) && `${problem.place}: `, problem.detail ?? problem.title));
     if (!outcome) return h('p', { role: 'status' }, mark('wait', 'Checking the draft'));
     return h('div', { role: 'status' }, outcomeView(outcome));
 }

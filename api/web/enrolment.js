@@ -1,17 +1,18 @@
 // enrolment.js - issues enrolment commands, and presents them for copying or as a file. The server composes each command.
 import { writeRows } from './csv.js';
-import { act, branchPath } from './data.js';
+import { branchPath, send } from './data.js';
 import { h } from './dom.js';
 import { count, many, mark, shortList } from './words.js';
 
 /** @typedef {{ rows: string[][], failures: string[], unissued: number }} Batch */
 
+const PROGRESS_STEP = 10;
 const SECRET_NOTE = 'works once, expires in 24 hours and is not shown again';
 /** These statuses concern one branch. After any other, the remaining requests would fail too. */
 const BRANCH_STATUSES = [404, 409, 422];
 
 /** @param {string} group @param {string} member */
-export const createEnrolment = (group, member) => act('POST', `/v1/groups/${encodeURIComponent(group)}/enrolments`, { member });
+export const createEnrolment = (group, member) => send('POST', `/v1/groups/${encodeURIComponent(group)}/enrolments`, { member });
 
 /**
  * Browsers offer navigator.clipboard only in a secure context, and can deny it. The text stays selected for copying manually.
@@ -45,8 +46,8 @@ export async function issueCommands(identities, progress) {
     /** @type {Batch} */
     const batch = { rows: [], failures: [], unissued: 0 };
     for (const [i, identity] of identities.entries()) {
-        progress(`Issuing enrolment commands: ${count(i)} of ${count(identities.length)}`);
-        const found = await act('GET', branchPath(identity)), branch = found.body;
+        if (i % PROGRESS_STEP === 0) progress(`Issuing enrolment commands: ${count(i)} of ${count(identities.length)}`);
+        const found = await send('GET', branchPath(identity)), branch = found.body;
         if (found.ok ? branch.status.state !== 'not-enrolled' : branch.status === 404) continue;
         const { ok, body } = !found.ok ? found
             : branch.groups.length > 0 ? await createEnrolment(branch.groups[0], branch.identity) : { ok: false, body: { status: 422, detail: 'it has no group' } };

@@ -304,7 +304,12 @@ await check('a faulty CSV file is reported by row, and a preview imports nothing
 await page.setViewportSize({ width: 1280, height: 600 });
 await check('the import issues its commands as a file, and does not readmit a removed branch', async () => {
     await shoot('import');
+    const held = new Promise((resolve) => page.route('**/enrolments', resolve, { times: 1 }));
     await press('Import');
+    const route = await held;
+    for (let i = 0; i < 3; i++) await page.keyboard.press('Escape');
+    assert.ok(await dialog.getByText('Issuing enrolment commands').isVisible());
+    await route.continue();
     const download = page.waitForEvent('download');
     await press('Download 2 enrolment commands');
     assert.equal(readFileSync(await (await download).path(), 'utf8').replaceAll(/gm-agent enrol [^"]* --start/g, 'COMMAND'),
