@@ -154,7 +154,7 @@ const struct command keys_commands[] = {
      "rekey G1 replace-now"},
     {"clear members GROUP", clear_members,
      "Make all members re-register for new keys\n"
-     "Traffic continues without packet loss.",
+     "The old keys stay in use meanwhile.",
      "clear members G1"},
     {"clear members GROUP now", clear_members_now,
      "Delete all keys immediately; interrupts traffic\n"

@@ -111,7 +111,7 @@ const struct command member_commands[] = {
     {"members remove GROUP MEMBER", remove_member,
      "Remove a member and bar it from registering\n"
      "MEMBER is an address or a name. If it may hold the group's keys, the\n"
-     "remaining members change keys without packet loss.",
+     "remaining members receive new keys before the old ones are deleted.",
      "members remove G1 10.1.13.2"},
     {"members admit GROUP MEMBER", admit_member,
      "Allow a barred member to register again\n"
