@@ -22,11 +22,11 @@ void policy_rule_set_init(struct policy_rule_set *out, const struct group_config
 {
     for (out->count = 0; out->count < group->rule_count; out->count++)
         out->sorted[out->count] = &group->rules[out->count];
-    qsort((void *)out->sorted, out->count, sizeof(out->sorted[0]), by_rule);
+    qsort((void *)out->sorted, out->count, sizeof(void *), by_rule);
 }
 
 bool policy_rule_set_has(const struct policy_rule_set *set, const struct member_rule *rule)
 {
-    return bsearch((const void *)&rule, (const void *)set->sorted, set->count, sizeof(set->sorted[0]),
-                   by_rule) != NULL;
+    return bsearch((const void *)&rule, (const void *)set->sorted, set->count, sizeof(void *), by_rule) !=
+           NULL;
 }

@@ -15,7 +15,7 @@ enum {
     DELAY_NOTED_MS = 5000, /* a record committed later than this states when it occurred */
     DELAY_NOTE_MAX = 48,   /* bytes reserved for that note */
     REPORT_MS = 60000,
-    LINES_PER_TURN = 2000, /* of an outcome */
+    LINES_PER_TURN = 250, /* of an outcome */
 };
 
 void server_audit_log(const struct audit_record *a, uint64_t number)

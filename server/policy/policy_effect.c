@@ -16,6 +16,7 @@ enum {
     NAMED_MAX = 256,     /* members of one group; all are counted */
     FRAGMENT_LEN = 1480, /* of IPv4 over Ethernet, behind its header */
     UDP_HEADER_LEN = 8,
+    GROUPS_PER_TURN = 8, /* The preview of a rekey costs a signature. */
     WHY_MAX = 200 + POLICY_UNTOLD_TEXT_MAX,
 };
 
@@ -89,18 +90,19 @@ static bool restricts_protocol(const struct group_config *from, const struct gro
            (to->require_ppk && !from->require_ppk);
 }
 
-json_t *policy_request_effects(const struct policy_request *r)
+bool policy_request_add_effects(struct policy_request *r)
 {
-    json_t *list = json_array();
-    for (size_t i = 0; r->want->has_groups && i < r->want->group_count; i++) {
-        const struct group_config *config = &r->want->groups[i];
+    size_t count = r->want->has_groups ? r->want->group_count : 0;
+    size_t end = json_array_size(r->effects) + GROUPS_PER_TURN;
+    while (r->previewed_groups < count && json_array_size(r->effects) < end) {
+        const struct group_config *config = &r->want->groups[r->previewed_groups++];
         const struct ks_group *group = ks_state_group_by_identity(r->maker.state, &config->identity);
         if (group != NULL && group->record.has_kek &&
             (!ks_told_alike(&group->record.config, config) ||
              restricts_protocol(&group->record.config, config)))
-            json_array_append_new(list, effect_on(r->core, group, config));
+            json_array_append_new(r->effects, effect_on(r->core, group, config));
     }
-    return list;
+    return r->previewed_groups == count;
 }
 
 static void list_eviction(void *context, const struct policy_eviction *e)

@@ -35,6 +35,7 @@ void policy_request_end(struct policy_request *r)
     json_decref(r->findings);
     json_decref(r->coverage);
     json_decref(r->outcome);
+    json_decref(r->effects);
     r->done(r->context, r->raced);
     if (r->is_large && ports->offload != NULL &&
         ports->offload(ports->context, free_documents, free, r) == E_OK)
@@ -134,7 +135,7 @@ static void answer(struct policy_request *r, uint64_t revision, bool changed, co
     }
     json_decref(head);
     if (body != NULL && r->input->dry_run)
-        json_object_set_new(body, "rekeys", policy_request_effects(r));
+        json_object_set(body, "rekeys", r->effects);
     if (body != NULL && changed)
         json_object_set_new(body, "arrives", policy_request_arrivals(r));
     reply_json(r->reply, 200, body);
@@ -326,6 +327,13 @@ static void preview(struct policy_request *r)
     policy_request_end(r);
 }
 
+static void preview_rekeys(struct policy_request *r)
+{
+    if (r->effects == NULL)
+        r->effects = json_array();
+    policy_request_step(r, NULL, policy_request_add_effects(r) ? preview : preview_rekeys);
+}
+
 static void propose(struct policy_request *r)
 {
     struct policy_port port = policy_port_of(r->core);
@@ -402,7 +410,7 @@ static void check(struct policy_request *r)
     recall_earlier_change(r);
     find_parted(r);
     r->is_large = r->is_large || policy_request_is_large(r, r->want);
-    policy_request_step(r, compare, r->input->dry_run ? preview : propose);
+    policy_request_step(r, compare, r->input->dry_run ? preview_rekeys : propose);
 }
 
 static void build(struct policy_request *r)

@@ -35,8 +35,10 @@ struct policy_request {
     size_t omitted_names_len;
     json_t *outcome;                  /* of policy_request_outcome */
     struct policy_reversal *reversal; /* of a rollback or an undo */
-    bool is_large;                    /* Its steps run in separate turns of the event loop. */
-    policy_step_fn work, next;        /* of the current step */
+    json_t *effects;                  /* of the first previewed_groups groups of want */
+    size_t previewed_groups;
+    bool is_large;             /* Its steps run in separate turns of the event loop. */
+    policy_step_fn work, next; /* of the current step */
 };
 
 /* The policy of a revision; 0 is the present one. E_NOT_FOUND. The caller frees it. */
@@ -66,8 +68,9 @@ void policy_request_prepare_reversal(struct policy_request *r);
 void policy_request_reverse(struct policy_request *r);
 void policy_request_keep_own_keys(struct policy_request *r);
 void policy_reversal_free(struct policy_reversal *reversal); /* NULL is fine */
-/* policy_effect.c: of a look before an act, one for each group whose members must be told: [{"group", "octets", "fragments", ...}]. */
-json_t *policy_request_effects(const struct policy_request *r);
+/* policy_effect.c: for a dry run, adds {"group", "octets", "fragments", ...} to r->effects for the next few groups
+ * that need a rekey. Returns false if groups remain. */
+bool policy_request_add_effects(struct policy_request *r);
 /* Lists the first holders that the change would evict, and counts all of them. */
 json_t *policy_request_evictions(const struct policy_request *r, struct policy_hits *hits);
 

@@ -17,11 +17,13 @@ def cpu_ms(threads="*"):
 
 
 def longest_turn_ms():
-    """Waits until the loop has finished what follows a change, and the metrics are fresh."""
-    before = None
-    while before is None or cpu_ms() - before > 30:
-        before = cpu_ms()
-        time.sleep(2)
+    """Waits until the server has been nearly idle for two seconds, so that the metrics cover what follows a change."""
+    deadline = time.monotonic() + 120
+    busy_at, cpu = time.monotonic(), cpu_ms()
+    while time.monotonic() < min(busy_at + 2, deadline):
+        time.sleep(0.1)
+        if cpu_ms() - cpu > 30:
+            busy_at, cpu = time.monotonic(), cpu_ms()
     metrics = server.request("GET", "/metrics")[1].decode()
     return float(re.search(r"^quorate_loop_turn_cpu_max_seconds (\S+)", metrics, re.M)[1]) * 1e3
 
