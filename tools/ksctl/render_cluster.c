@@ -63,27 +63,44 @@ static void render_nodes(FILE *out, const json_t *nodes)
         any_name |= strcmp(node_name(n), text_at(n, "address")) != 0;
         width = (int)strlen(node_name(n)) > width ? (int)strlen(node_name(n)) : width;
     }
-    fprintf(out, "%-34s %-18s %-8s %4s %-10s %-7s %-11s %10s %7s %5s %8s", "Node", "Address", "Role", "Prio",
-            "COOP", "Leader", "Link", "Applied", "Version", "Level", "Clock");
+    fprintf(out, "%-34s %-18s %-8s %4s %-10s %-7s %-11s %10s %5s %8s", "Node", "Address", "Role", "Prio",
+            "COOP", "Leader", "Link", "Applied", "Level", "Clock");
     if (any_name)
         fprintf(out, "  %-*s", any_advertised ? width : 0, "Name");
     fputs(any_advertised ? "  Advertised\n" : "\n", out);
     json_array_foreach(nodes, i, n)
     {
-        fprintf(out, "%-34s %-18s %-8s %4lld %-10s %-7s %-11s %10lld %7s %5s %8s", text_at(n, "node_id"),
+        fprintf(out, "%-34s %-18s %-8s %4lld %-10s %-7s %-11s %10lld %5s %8s", text_at(n, "node_id"),
                 text_at(n, "address"), text_at(n, "role"), (long long)number_at(n, "priority"), node_role(n),
                 true_at(n, "leader") ? "yes" : "no",
                 true_at(n, "went_back")   ? "rolled back"
                 : true_at(n, "self")      ? "self"
                 : true_at(n, "connected") ? "up"
                                           : "down",
-                (long long)number_at(n, "applied_index"), is_there(n, "version") ? text_at(n, "version") : "-", level_text(n, level), clock_text(n, clock));
+                (long long)number_at(n, "applied_index"), level_text(n, level), clock_text(n, clock));
         if (any_name)
             fprintf(out, "  %-*s", is_there(n, "advertised") ? width : 0, node_name(n));
         if (is_there(n, "advertised"))
             fprintf(out, "  %s", text_at(n, "advertised"));
         fputc('\n', out);
     }
+}
+
+static void render_versions(FILE *out, const json_t *nodes)
+{
+    size_t i;
+    json_t *n;
+    bool differ = false;
+    json_array_foreach(nodes, i, n)
+        differ |= strcmp(text_at(n, "version"), text_at(json_array_get(nodes, 0), "version")) != 0;
+    fputs("Version    :", out);
+    for (i = 0; i < (differ ? json_array_size(nodes) : 1); i++) {
+        n = json_array_get(nodes, i);
+        fprintf(out, "%s %s", i > 0 ? "," : "", is_there(n, "version") ? text_at(n, "version") : "unknown");
+        if (differ)
+            fprintf(out, " (%s)", node_name(n));
+    }
+    fputc('\n', out);
 }
 
 void render_cluster(FILE *out, const json_t *cluster)
@@ -107,6 +124,7 @@ void render_cluster(FILE *out, const json_t *cluster)
     fprintf(out, "Raft term  : %lld\n", (long long)number_at(cluster, "term"));
     fprintf(out, "Voters     : %lld\n", (long long)number_at(cluster, "voters"));
     fprintf(out, "Level      : %lld\n", (long long)number_at(cluster, "level"));
+    render_versions(out, value_at(cluster, "nodes"));
     if (is_there(cluster, "minority"))
         fprintf(out, "Minority   : no quorum, serving committed keys until %s\n",
                 text_at(cluster, "minority.until"));

@@ -42,9 +42,11 @@ static void levels_and_clocks_are_shown(void **state)
     struct run run = ksctl(*state, "cluster status");
     assert_int_equal(run.code, 0);
     assert_non_null(strstr(run.out, "Level      : 12\n"));
-    assert_non_null(strstr(run.out, "Applied Version Level    Clock\n"));
-    assert_non_null(strstr(run.out, " 0  1.10.3    13  -2:00 h\n"));
-    assert_non_null(strstr(run.out, " 0       -     -        -\n")); /* not heard */
+    assert_non_null(strstr(run.out, "Applied Level    Clock\n"));
+    assert_non_null(strstr(run.out, "Version    : 1.10.3 ("));
+    assert_non_null(strstr(run.out, "), unknown ("));
+    assert_non_null(strstr(run.out, " 0    13  -2:00 h\n"));
+    assert_non_null(strstr(run.out, " 0     -        -\n")); /* not heard */
     run_close(&run);
 }
 
