@@ -20,6 +20,7 @@ enum op_flag {
     OP_SLOW = 1 << 6,         /* gets a longer timeout */
     OP_NO_CLUSTER = 1 << 7,   /* also runs before this server has a cluster */
     OP_SERIAL = 1 << 8, /* runs after the previous such operation has finished, because they would conflict */
+    OP_BACKGROUND = 1 << 9, /* waits while the worker thread is busy, unless it is OP_SERIAL */
 };
 
 struct call;

@@ -151,7 +151,9 @@ static void run(struct op *op)
     bool serial = (op->flags & OP_SERIAL) != 0;
     if (serial && d->serial == NULL)
         d->serial = op;
-    err_t err = !serial || d->serial == op ? op->def->run(op) : enqueue(op) ? E_OK : E_FULL;
+    bool waits =
+        serial ? d->serial != op : (op->flags & OP_BACKGROUND) != 0 && server_offload_is_busy(op->server);
+    err_t err = !waits ? op->def->run(op) : enqueue(op) ? E_OK : E_FULL;
     if (err != E_OK)
         op_finish(op, err);
 }

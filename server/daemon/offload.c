@@ -4,7 +4,10 @@
 
 #include "server/daemon/server_parts.h"
 
-enum { OFFLOAD_MAX = 8 }; /* tasks that run or wait */
+enum {
+    OFFLOAD_MAX = 16, /* tasks that run or wait */
+    OFFLOAD_BUSY = 8, /* The other places are kept for changes and reloads. */
+};
 
 struct offload {
     uv_work_t request;
@@ -29,7 +32,17 @@ static void on_done(uv_work_t *request, int status)
     if (task->next != NULL)
         uv_queue_work(request->loop, &task->next->request, on_work, on_done);
     task->done(task->argument);
+    if (task->server->dispatcher.held_count > 0 && !server_offload_is_busy(task->server))
+        task->server->dispatcher.resume_due = true;
     free(task);
+}
+
+bool server_offload_is_busy(const struct server *server)
+{
+    size_t count = 0;
+    for (const struct offload *task = server->offloads; task != NULL; task = task->next)
+        count++;
+    return count >= OFFLOAD_BUSY;
 }
 
 err_t server_offload(void *context, core_task_fn work, core_task_fn done, void *argument)

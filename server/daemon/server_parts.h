@@ -200,6 +200,7 @@ struct cluster_options server_cluster_options(struct server *server); /* valid u
 
 /* offload.c: implements core_ports.offload; context is the server. With NULL as work, it only defers done. */
 err_t server_offload(void *context, core_task_fn work, core_task_fn done, void *argument) MUST_USE;
+bool server_offload_is_busy(const struct server *server); /* OP_BACKGROUND operations then wait */
 
 /* disk_space.c */
 void server_disk_space_tick(struct server *server); /* each second */

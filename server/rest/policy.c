@@ -111,7 +111,7 @@ static void parse_change(struct op *op, struct call *call)
     if (call->json == NULL)
         read_body(call, &op->reply, input);
     if (input->dry_run)
-        op->flags &= ~(OP_QUORUM | OP_SERIAL);
+        op->flags = (op->flags & ~(OP_QUORUM | OP_SERIAL)) | OP_BACKGROUND;
 }
 
 static void parse_group_change(struct op *op, struct call *call)
@@ -190,8 +190,11 @@ static void parse_acl_put(struct op *op, struct call *call)
         reply_problem(&op->reply, PROBLEM_BAD_REQUEST, "entries: expected a list of ACL entries");
 }
 
-static void on_done(void *op, bool raced)
+static void on_done(void *context, bool raced)
 {
+    struct op *op = context;
+    if (raced) /* A series of changes would otherwise restart a long dry run until it times out. */
+        op->flags |= OP_SERIAL;
     if (!raced || !op_restart(op))
         op_finish(op, E_OK);
 }

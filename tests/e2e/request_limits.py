@@ -4,8 +4,10 @@ import re
 import resource
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
-from request_bodies import BRANCHES, EXAMPLES, LARGE_ROUTES, LARGEST, ROUTES, SMALL, Server, many_names, many_names_file, oversized, padded
+from request_bodies import BRANCHES, EXAMPLES, KEYS, LARGE_ROUTES, LARGEST, ROUTES, SMALL, Server
+from request_bodies import many_names, many_names_file, oversized, padded, policy_patch
 
 server = Server(sys.argv[2])
 failures = []
@@ -56,6 +58,31 @@ def audited_import():
     expect(not missing, route, f"{len(missing)} branches are not in the audit log", status, response)
 
 
+def overlapping():
+    """With this many keys, even a small dry run uses the worker thread."""
+    cap_memory(1 << 30)
+    patch, group = ROUTES["policy_patch"], ROUTES["policy_group_patch"]
+
+    def keys(edition, fraction):
+        return json.dumps({"psk": policy_patch(edition, fraction)["psk"]})
+
+    def set_lifetime(seconds, dry_run=False):
+        status, response = server.send(group, json.dumps({"tek": {"lifetime_s": seconds}}), dry_run)
+        expect(status == 200, group, f"among other requests, dry_run={dry_run}", status, response)
+
+    status, response = server.send(patch, keys(90, 0.15))
+    expect(status == 200, patch, "many keys", status, response)
+    with ThreadPoolExecutor(24) as pool:
+        list(pool.map(set_lifetime, range(3000, 3024), [True] * 23 + [False]))
+        dry_run, seconds = pool.submit(server.send, patch, keys(91, 0.75), True), 4000
+        while not dry_run.done():
+            set_lifetime(seconds := seconds + 1)
+            time.sleep(0.05)
+    status, response = dry_run.result()
+    changes = 2 * KEYS * 0.75  # one for each secret, and one for each name
+    expect(status == 200 and response["count"] == changes, patch, "a dry run during a series of changes", status, response)
+
+
 def large_bodies():
     assert {name for name, _ in LARGEST} == LARGE_ROUTES
     cap_memory(1 << 30)
@@ -74,5 +101,5 @@ def large_bodies():
         expect(status == 200, route, "the most values", status, response)
 
 
-{"refusals": refusals, "small": small_bodies, "import": audited_import, "large": large_bodies}[sys.argv[1]]()
+{"refusals": refusals, "small": small_bodies, "import": audited_import, "overlap": overlapping, "large": large_bodies}[sys.argv[1]]()
 sys.exit("\n".join(failures) or 0)

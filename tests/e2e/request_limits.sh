@@ -12,6 +12,7 @@ netlab_psk > /dev/null
 require "the server is ready" netlab_cluster 1
 check "oversized bodies are refused within four times their size" send refusals
 check "the audit log names every branch of the largest import" send import
+check "overlapping dry runs and changes all succeed" send overlap
 check "the largest policies and lists of branches are accepted" send large
 check "the other routes accept their largest body" send small
 check "the server is still alive" netlab_api 1 /livez
