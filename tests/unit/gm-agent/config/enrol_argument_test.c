@@ -7,12 +7,15 @@ static void assert_hidden(const char *option, const char *token)
     struct mute_server server;
     struct listed listed;
     char at[32], given[ENROL_TOKEN_TEXT_MAX + 16];
+    char directory[] = "/tmp/enrol_argument.XXXXXX", path[sizeof(directory) + sizeof("/gm-agent.conf")];
+    assert_non_null(mkdtemp(directory));
+    snprintf(path, sizeof(path), "%s/gm-agent.conf", directory);
     mute_server_open(&server);
     snprintf(at, sizeof(at), "127.0.0.1:%u", server.port);
     snprintf(given, sizeof(given), "%s%s", option, token);
     char *words[] = {(char *)(uintptr_t) "gm-agent",
                      (char *)(uintptr_t) "-c",
-                     (char *)(uintptr_t) "/nowhere/gm-agent.conf",
+                     path,
                      (char *)(uintptr_t) "enrol",
                      (char *)(uintptr_t) "--backend",
                      (char *)(uintptr_t) "none",
@@ -29,6 +32,7 @@ static void assert_hidden(const char *option, const char *token)
     assert_true(is_listed(&listed, at));
     assert_unlisted(&listed, token);
     close(server.listener);
+    assert_int_equal(rmdir(directory), 0); /* An interrupted enrolment leaves no file. */
 }
 
 static void the_list_of_processes_shows_no_token(void **state)
