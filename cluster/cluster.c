@@ -2,31 +2,10 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <sys/mman.h>
 
 #include "base/event.h"
-#include "base/ignore.h"
+#include "cluster/key_page.h"
 #include "cluster/node/node.h"
-
-/* The key in a page of its own, kept out of swap and core dumps where the limits allow. */
-static struct wrap_key *wrap_key_alloc(void)
-{
-    void *page =
-        mmap(NULL, sizeof(struct wrap_key), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
-    if (page == MAP_FAILED)
-        return NULL;
-    IGNORE(mlock(page, sizeof(struct wrap_key)));
-    IGNORE(madvise(page, sizeof(struct wrap_key), MADV_DONTDUMP));
-    return page;
-}
-
-static void wrap_key_free(struct wrap_key *wrap)
-{
-    if (wrap == NULL)
-        return;
-    secret_close(&wrap->key);
-    munmap(wrap, sizeof(*wrap));
-}
 
 static void arm(struct cluster *c)
 {

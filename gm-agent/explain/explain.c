@@ -235,7 +235,7 @@ static void ask_rekeyed(struct asked *a)
     } else if (a->agent->owed.since_ms != 0) {
         say(a, EXPLAIN_FAILS, "the keys are out of date: %s. The member will re-register automatically",
             a->agent->owed.why);
-        advise(a, "run this command again in 30 seconds");
+        advise(a, "run gm-agent explain again in 30 seconds");
     } else if (stats->replayed_ms != 0 && a->status->now_ms - stats->replayed_ms < 600000) {
         say(a, EXPLAIN_ODD,
             "rejected an old rekey from %s (%u in total): it was replayed, or that server was rolled back",
@@ -402,7 +402,7 @@ static void ask_esp(struct asked *a)
         advise(a, "check the route to that address and filters on IP protocol 50 between the sites; "
                   "gm-agent explain on the remote member shows whether ESP arrives");
     } else if (sent == 0 && got == 0) {
-        say(a, EXPLAIN_OPEN, "no traffic in %d s: run this command again during a ping to another branch",
+        say(a, EXPLAIN_OPEN, "no traffic in %d s: run gm-agent explain during a ping to another branch",
             EXPLAIN_WATCH_MS / 1000);
     } else {
         say(a, EXPLAIN_GOOD, "%" PRIu64 " sent, %" PRIu64 " received in %d s", sent, got,

@@ -2,13 +2,14 @@
 #include <stdlib.h>
 
 #include "cluster/apply/ks_act.h"
+#include "cluster/key_page.h"
 #include "cluster/policy/policy_history.h"
 #include "server/policy/policy_request_parts.h"
 
 /* What the worker thread needs, copied from the state that the event loop keeps changing. */
 struct policy_reversal {
     struct ks_state state; /* Only its cluster record is set. */
-    struct wrap_key wrap;
+    struct wrap_key *wrap;
     struct policy_maker maker;
     struct policy_history history;
     bool is_undo;
@@ -18,20 +19,22 @@ struct policy_reversal {
 void policy_reversal_free(struct policy_reversal *reversal)
 {
     if (reversal != NULL)
-        secret_close(&reversal->wrap.key);
+        wrap_key_free(reversal->wrap);
     free(reversal);
 }
 
 void policy_request_prepare_reversal(struct policy_request *r)
 {
     struct policy_reversal *v = r->reversal = calloc(1, sizeof(*v));
-    if (v == NULL) {
+    if (v != NULL)
+        v->wrap = wrap_key_alloc();
+    if (v == NULL || v->wrap == NULL) {
         reply_error(r->reply, E_NO_MEMORY, "Policy");
         return;
     }
     v->state.cluster = r->maker.state->cluster;
-    v->wrap = *r->maker.wrap;
-    v->maker = (struct policy_maker){.state = &v->state, .wrap = &v->wrap};
+    *v->wrap = *r->maker.wrap;
+    v->maker = (struct policy_maker){.state = &v->state, .wrap = v->wrap};
     v->history = policy_history_of(&r->maker, r->now);
     v->history.maker = &v->maker;
     /* A repeated undo would conflict with its own revision. policy_propose returns the earlier result. */
