@@ -25,13 +25,15 @@ void policy_reversal_free(struct policy_reversal *reversal)
 
 void policy_request_prepare_reversal(struct policy_request *r)
 {
-    struct policy_reversal *v = r->reversal = calloc(1, sizeof(*v));
+    struct policy_reversal *v = calloc(1, sizeof(*v));
     if (v != NULL)
         v->wrap = wrap_key_alloc();
     if (v == NULL || v->wrap == NULL) {
+        free(v);
         reply_error(r->reply, E_NO_MEMORY, "Policy");
         return;
     }
+    r->reversal = v;
     v->state.cluster = r->maker.state->cluster;
     *v->wrap = *r->maker.wrap;
     v->maker = (struct policy_maker){.state = &v->state, .wrap = v->wrap};

@@ -1,4 +1,6 @@
 /* enrol_argument_test.c - gm-agent enrol --token TOKEN: the list of processes shows no token while it waits for the answer. */
+#include <stdlib.h>
+
 #include "proto/ike/enrol.h"
 #include "tests/lib/process_list.h"
 
