@@ -77,10 +77,10 @@ netlab_start flood h1 ping -q -i 0.01 192.168.14.10
 line=$(netlab_ksctl 1 enrol command G1 10.1.13.2)
 check "ksctl prints the command" grep -Eqx 'gm-agent enrol --server 10.1.11.2 --token qe1[0-9a-f.]+ --start' <<< "$line"
 require "the package installs" ends_with 0 'Setting up' 'dpkg -i /agent.deb'
+booted mv /dev/net/tun /dev/net/hidden
 check "a host without a TUN device is refused" ends_with 1 '/dev/net/tun does not exist' "$line --backend user"
 check "and stays unconfigured" test ! -e "$tree/etc/quorate/gm-agent.conf"
-printf '%s\n' 'd /dev/net' 'c /dev/net/tun 0666 - - - 10:200' > "$tree/etc/tmpfiles.d/tun.conf"
-booted systemd-tmpfiles --create tun.conf
+booted mv /dev/net/hidden /dev/net/tun
 
 netlab_in wan nft 'table ip block { chain in { type filter hook forward priority 0; ip saddr 10.1.13.2 udp dport 848 drop; }; }'
 check "a blocked registration fails after the timeout" ends_with 1 'not registered after 1 s' "$line --timeout 1"
