@@ -147,6 +147,9 @@ static void reload_done(void *argument)
 
 static void reload(struct server *server)
 {
+    /* Parsing can take seconds or fail, and a replaced client CA must lose its trust in either case. */
+    if (server_is_running(server) && server->http != NULL)
+        server_web_load_client_cas(server);
     if (server->reload.running) {
         server->reload.again = true;
         return;

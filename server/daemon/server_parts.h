@@ -263,6 +263,8 @@ void server_own_show(struct server *server, struct x509_own *own); /* holds a re
 
 /* web.c: each second, opens the HTTPS listeners that are still missing. */
 void server_web_look(struct server *server);
+/* Reads the client CA file of the configuration in use. Requires server->http. */
+void server_web_load_client_cas(struct server *server);
 
 /* dispatch.c */
 err_t server_api_bind(struct server *server) MUST_USE; /* opens the mailbox */

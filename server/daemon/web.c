@@ -176,7 +176,7 @@ static err_t open_texts(struct server *server, struct web_texts *out)
 }
 
 /* An unusable file leaves no CA trusted: the previous one may have been replaced because it is compromised. */
-static void load_client_cas(struct server *server)
+void server_web_load_client_cas(struct server *server)
 {
     const char *path = server->config->api.client_authority_file;
     char *pem = NULL, text[WHY_MAX];
@@ -218,7 +218,7 @@ static void look_again(struct server *server)
         return;
     server->web_basis = basis;
     server->web_due_ms = now_ms + WEB_LOOK_MS;
-    load_client_cas(server);
+    server_web_load_client_cas(server);
     if (server->web_open == 0)
         return;
     endpoint_format(&api->remote[0], at);

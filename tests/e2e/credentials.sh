@@ -117,8 +117,12 @@ check "API: a JSON policy" hides 'not shown' put_policy "{\"psk\": [{\"peer\": \
 check "API: a policy file" hides 'not shown' put_policy "$(jq -Rs '{conf: ., name: "policy.conf"}' "$dir/policy.conf")"
 
 sed -i "s|secret\(_file\)\? = \"[^\"]*\"|secret_file = \"$secret\"|" "$dir/ksd1.conf"
+check "the client CA is trusted before the reload" prints '^jane, viewer' with_subject /CN=jane
+cp "$dir/ca.pem" "$dir/users.pem"
 kill -HUP "$(cat "$dir/ksd1.pid")"
 check "the log explains a rejected reload" netlab_wait 10 hides 'cannot open.*not shown' cat "$dir/ksd1.log"
+check "a replaced client CA loses its trust although the reload is rejected" prints 'Authentication required' \
+    netlab_ksctl 2 -s https://10.1.11.2:8443 --ca "$dir/ca.pem" --cert "$dir/client.pem" show user
 check "the audit log has the requests without the secret" netlab_wait 10 hides 'failed.*not shown' local_ksctl audit
 check "so does show tech" hides 'not shown' local_ksctl show tech
 e2e_end
