@@ -19,6 +19,8 @@ sites_communicate() { "$FLOWS" until $((${1:-15} * NETLAB_PATIENCE * 1000)) "${p
 start_traffic() { netlab_start traffic wan "$FLOWS" outages 3000 "${probes[@]/%,14?0/,100}"; }
 # expect_outage LOG [PATTERN]: the manual states an outage for what has just happened, so its lines are set aside.
 expect_outage() { grep -E -- "${2:-.}" "$1.log" >> expected; }
+# The watcher probes less often than sites_communicate. It restarts, so that it cannot report an outage that has already ended.
+expect_site_outages() { stop_now traffic TERM; expect_outage traffic; start_traffic; }
 no_outage() { ! { cat traffic.log; grep -v '"broken_pairs":0,' branches.log; } | grep -vxF -m 5 -f expected; }
 branches_say() { tail -n 1 branches.log | json_test "$1"; }
 branches_have_keys() { netlab_wait "$((60 + REFNET_BRANCHES / 100))" branches_say '.broken_pairs == 0' && expect_outage branches; }
@@ -61,7 +63,7 @@ refnet_start branches
 require "the other branches register" branches_have_keys
 check "health shows that every member sends cleartext" all_have cleartext
 check "the sites communicate in receive-only mode" sites_communicate
-expect_outage traffic # An agent is closed from its start until it has registered.
+expect_site_outages # An agent is closed from its start until it has registered.
 require "the group becomes passive" edit_policy s/receive-only/passive/
 check "every member follows" all_have passive
 netlab_start wire wan "$FLOWS" watch
@@ -130,7 +132,7 @@ step_power() {
     check "health reports the branches as healthy" healthy 150 "$members"
     check "only once they have keys" netlab_wait 1 branches_say '.broken_pairs == 0'
     expect_outage branches
-    expect_outage traffic
+    expect_site_outages
     check "DHCP works again" gets_lease
 }
 
@@ -185,7 +187,7 @@ step_restart() {
         refnet_start "$name"
         check "the sites communicate after $name restarts" sites_communicate 40
     done
-    expect_outage traffic # A restarted agent is closed until it has registered.
+    expect_site_outages # A restarted agent is closed until it has registered.
     for n in 1 2 3; do
         netlab_stop ks$n
         refnet_start ks$n
