@@ -36,6 +36,9 @@ enrol_branches 1 1
 for port in 849 850; do check "the branch knows the server on port $port" grep -q "\"10.1.11.2:$port\"" "$dir/gm2.conf"; done
 check "ksd names the command that replaces -t" run_on 1 "! ksd -t 2> said && grep -F 'compose run' said"
 check "ksd names the command that replaces --recover" run_on 1 "! ksd --recover 2> said && grep -F 'container/quorate recover' said"
+check "ksctl refuses a command that is meant for another cluster" \
+    run_on 1 "! KSCTL_PROFILE=staging ksctl branch list 2> said && grep -F 'unset KSCTL_SERVER' said"
+check "ksctl leaves a script's input unread" run_on 1 "echo next | { ksctl show livez; grep next; }"
 printf '%s\n' identity,groups,site 10.1.15.2,G1,Leeds > "$clone/branches.csv"
 check "guide: enrol many branches" guide 1 "Enrol many branches"
 check "the file is private" [ "$(stat -c %a "$clone/commands.csv")" = 600 ]
