@@ -55,12 +55,15 @@ export function trim(text, characters) {
     return text.slice(start, end);
 }
 
+/** These start with a letter, but an English spreadsheet converts them to a Boolean or a date. */
+const SPELLED_VALUE = /^(true$|false$|(jan(uary)?|feb(ruary)?|mar(ch)?|apr(il)?|may|june?|july?|aug(ust)?|sep(t|tember)?|oct(ober)?|(nov|dec)(ember)?)[ ./-]?\d)/i;
+
 /**
  * A leading apostrophe stops a spreadsheet from reading a formula, a number or a date, which quotation marks do not.
  * Some locales split a line at semicolons, so the text after one is a cell too.
  * @param {string} text
  */
-const textCell = (text) => `"${text.replace(/^(?=\P{L})|[;\t](?= *[^\p{L} ])/gu, "$&'").replaceAll('"', '""')}"`;
+const textCell = (text) => `"${text.replace(/^(?=\P{L})|[;\t](?= *[^\p{L} ])/gu, "$&'").replace(SPELLED_VALUE, "'$&").replaceAll('"', '""')}"`;
 
 /**
  * The first column is written as it is, so it must hold validated keys. The byte-order mark makes Excel read the file as UTF-8.

@@ -84,7 +84,7 @@ check "an agent that is terminated disables the forwarding that it enabled" \
 cd "$NETLAB_DIR" || exit 1
 printf '%s\n' identity,groups,site '10.2.0.1,G1,"=1+1;=2+2"' 10.2.0.2,G1,007 '10.2.0.3,G1,"Köln, ""Nord"""' 10.2.9.9,G1,removed \
     shop.example.net,G1,certificate > branches.csv
-for n in {1..20}; do echo "10.2.1.$n,G1,Depot"; done >> branches.csv
+for n in {1..20}; do echo "10.2.1.$n,G1,Mar $n"; done >> branches.csv
 netlab_ksctl 1 branch add 10.2.9.9 --group G1 > /dev/null
 netlab_ksctl 1 branch remove 10.2.9.9 > /dev/null
 import=(branch add --csv branches.csv --enrol-commands commands.csv)
@@ -102,7 +102,7 @@ check "or changed" cmp commands.csv first.csv
 check "--append completes it" imports --append
 check "and keeps the earlier rows" cmp -n "$(stat -c %s first.csv)" commands.csv first.csv
 check "each branch that awaits enrolment has one row" rows 'length == 23 and (map(.identity) | unique | length == 23 and all(startswith("10.2.")))'
-check "text stays text" rows '[.[:3][].site] == ["\u0027=1+1;\u0027=2+2", "\u0027007", "Köln, \"Nord\""]'
+check "text stays text" rows '[.[:4][].site] == ["\u0027=1+1;\u0027=2+2", "\u0027007", "Köln, \"Nord\"", "\u0027Mar 1"]'
 check "only the owner can read it" [ "$(stat -c %a commands.csv)" = 600 ]
 check "the removed branch stays removed" grep -q '^10.2.9.9 ' <(netlab_ksctl 1 branch list --removed)
 netlab_in gm2 ip address add 10.2.0.1/32 dev wan0

@@ -78,5 +78,6 @@ recorder.close();
 assert.ok(accepted > FILES / 3 && accepted < FILES, `${accepted} of ${FILES} files were accepted`);
 
 const written = (text) => writeRows(['key', 'text'], [['k', text]]).replace('\ufeffkey,text\r\nk,', '');
-for (const text of ['=1+1', '+1', '-1', '@A1', ' =A1', '＝A1', '007', '1/2']) assert.equal(written(text), `"'${text}"\r\n`);
+for (const text of ['=1+1', '+1', '-1', '@A1', ' =A1', '＝A1', '007', '1/2', 'Mar 1', 'SEPT2', 'TRUE']) assert.equal(written(text), `"'${text}"\r\n`);
+assert.equal(written('Market 1'), '"Market 1"\r\n');
 assert.equal(written('Köln "Süd", 2; b;=A1'), '"Köln ""Süd"", 2; b;\'=A1"\r\n');

@@ -3,6 +3,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
@@ -105,11 +106,19 @@ static bool starts_with_letter(const char *text)
     return isalpha(first) || (first >= 0xc3 && first != 0xef);
 }
 
+/* These start with a letter, but an English spreadsheet converts them to a Boolean or a date. */
+static bool is_spelled_value(const char *text)
+{
+    return fnmatch("@(true|false|@(jan?(uary)|feb?(ruary)|mar?(ch)|apr?(il)|may|jun?(e)|jul?(y)|aug?(ust)|"
+                   "sep?(t|tember)|oct?(ober)|nov?(ember)|dec?(ember))?([ ./-])[0-9]*)",
+                   text, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
+}
+
 /* A leading apostrophe stops a spreadsheet from reading a formula, a number or a date. Some locales split a
  * line at semicolons instead of commas, so the text after one is a cell too. */
 static void put_text_cell(FILE *row, const char *text)
 {
-    fputs(*text == '\0' || starts_with_letter(text) ? ",\"" : ",\"'", row);
+    fputs(*text == '\0' || (starts_with_letter(text) && !is_spelled_value(text)) ? ",\"" : ",\"'", row);
     for (const char *at = text; *at != '\0'; at++) {
         fputc(*at, row);
         const char *next = at + 1 + strspn(at + 1, " ");
