@@ -205,8 +205,9 @@ err_t cluster_token_make(struct cluster *cluster, enum join_role role, char out[
                          cluster_done_fn done, void *context) MUST_USE;
 /* A one-time token with which a member of that address fetches a pre-shared key and the group's name; as above.
  * E_UNKNOWN_GROUP; E_NOT_AUTHORIZED: the group's member list has no such address; E_EXISTS: the address has a key of
- * a configuration; E_STATE: not ready, or no port to ask at. */
-err_t cluster_enrol_token(struct cluster *cluster, const char *group, const struct addr *member,
+ * a configuration; E_STATE: not ready, or no port to ask at. Without readmit, the result is E_NOT_AUTHORIZED if the
+ * address is a removed branch when the command is applied. */
+err_t cluster_enrol_token(struct cluster *cluster, const char *group, const struct addr *member, bool readmit,
                           char out[ENROL_TOKEN_TEXT_MAX], cluster_done_fn done, void *context) MUST_USE;
 /* The member's key and token are no more: it cannot register again. E_NOT_FOUND; errors of cluster_propose. */
 err_t cluster_enrol_revoke(struct cluster *cluster, const struct addr *member, cluster_done_fn done,

@@ -31,7 +31,7 @@ export const BRANCH_ACTS = {
     enrol(on) {
         const [group, identity] = JSON.parse(on);
         return { title: `Enrol ${identity}`, button: 'Create token', says: ['Creates a one-time token with which the branch fetches its own key.'],
-            run: () => createEnrolment(group, identity), told: (result) => [findingsView(result.findings), commandView(identity, result.command)] };
+            run: () => createEnrolment(group, identity), told: (result) => commandView(identity, result.command) };
     },
     removeBranch: (identity) => ({ title: `Remove branch ${identity}`, button: 'Remove branch', type: identity, told: removalOutcome,
         run: () => act('DELETE', branchPath(identity)),

@@ -12,7 +12,7 @@ const SECRET_NOTE = 'works once, expires in 24 hours and is not shown again';
 const BRANCH_STATUSES = [404, 409, 422];
 
 /** @param {string} group @param {string} member */
-export const createEnrolment = (group, member) => send('POST', `/v1/groups/${encodeURIComponent(group)}/enrolments`, { member });
+export const createEnrolment = (group, member) => send('POST', `/v1/groups/${encodeURIComponent(group)}/enrolments`, { member, readmit: false });
 
 /**
  * Browsers offer navigator.clipboard only in a secure context, and can deny it. The text stays selected for copying manually.
@@ -39,7 +39,7 @@ export function commandView(identity, command) {
 }
 
 /**
- * Issues a command for each branch that awaits enrolment. The state is read first because a token would readmit a removed address.
+ * Issues a command for each branch that awaits enrolment.
  * @param {string[]} identities @param {(text: string) => void} progress @returns {Promise<Batch>}
  */
 export async function issueCommands(identities, progress) {

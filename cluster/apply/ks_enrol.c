@@ -29,6 +29,10 @@ err_t ks_apply_enrol_set(struct ks_apply *a, const struct cmd_enrol_set *c)
         return E_OK;
     const struct identity branch = identity_from_addr(&c->peer.addr);
     bool readmits = a->state->level >= REMOVALS_LEVEL && bars_branch_removal(a->state, &branch);
+    if (readmits && c->keeps_removal) {
+        a->result->err = E_NOT_AUTHORIZED;
+        return E_OK;
+    }
     if (readmits && a->state->branches.count == BRANCH_MAX)
         return E_FULL;
     err_t err = ks_psk_row(a, &c->peer, &psk);

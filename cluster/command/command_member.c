@@ -97,6 +97,9 @@ void cmd_enrol_set_fields(struct codec *c, struct cmd_enrol_set *cmd)
 {
     codec_prefix(c, &cmd->peer);
     codec_enrolment(c, &cmd->enrolment);
+    if (codec_implied(c, &cmd->keeps_removal,
+                      codec_tail(c, codec_omit_below(c, REMOVALS_LEVEL, cmd->keeps_removal))))
+        codec_constant(c, 1);
 }
 
 void cmd_enrol_used_fields(struct codec *c, struct cmd_enrol_used *cmd)

@@ -86,6 +86,7 @@ struct cmd_member_report {
 struct cmd_enrol_set {
     struct prefix peer;         /* one address; E_EXISTS: it has a configured key */
     struct enrolment enrolment; /* not used yet */
+    bool keeps_removal;         /* A removed address is E_NOT_AUTHORIZED instead of being readmitted. */
 };
 struct cmd_enrol_used {
     struct prefix peer;

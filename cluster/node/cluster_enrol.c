@@ -52,7 +52,7 @@ static err_t may_enrol(const struct cluster *c, const struct ks_group *group, co
     return access_decide(&view, &claim, ACCESS_ENROL) == DENIAL_NONE ? E_OK : E_NOT_AUTHORIZED;
 }
 
-err_t cluster_enrol_token(struct cluster *c, const char *name, const struct addr *member,
+err_t cluster_enrol_token(struct cluster *c, const char *name, const struct addr *member, bool readmit,
                           char out[ENROL_TOKEN_TEXT_MAX], cluster_done_fn done, void *context)
 {
     const struct ks_group *group = ks_state_group_by_name(&c->state, name);
@@ -66,6 +66,7 @@ err_t cluster_enrol_token(struct cluster *c, const char *name, const struct addr
     if (err != E_OK)
         return err;
     set->peer = host_of(member);
+    set->keeps_removal = !readmit;
     set->enrolment = (struct enrolment){.is_set = true,
                                         .group_id = group->record.id,
                                         .expires_ms = command.time_ms + ENROL_TOKEN_MINUTES * 60000u};

@@ -10,7 +10,7 @@ struct enrol_input {
     char group[GROUP_NAME_MAX];
     struct addr member;
     char token[ENROL_TOKEN_TEXT_MAX];
-    bool readmits;
+    bool may_readmit, readmits;
 };
 
 static void read_member(struct op *op, const char *text)
@@ -22,18 +22,30 @@ static void read_member(struct op *op, const char *text)
 static void parse_token(struct op *op, struct call *call)
 {
     struct enrol_input *enrol = op->data;
-    if (snprintf(enrol->group, GROUP_NAME_MAX, "%s", call->params[0]) >= GROUP_NAME_MAX)
+    const json_t *readmit = json_object_get(call->json, "readmit");
+    enrol->may_readmit = !json_is_false(readmit);
+    if (readmit != NULL && !json_is_boolean(readmit))
+        reply_problem(&op->reply, PROBLEM_BAD_REQUEST, "readmit: expected true or false");
+    else if (snprintf(enrol->group, GROUP_NAME_MAX, "%s", call->params[0]) >= GROUP_NAME_MAX)
         reply_problem(&op->reply, PROBLEM_NO_SUCH_GROUP, "%s", call->params[0]);
     else
         read_member(op, json_string_value(json_object_get(call->json, "member")));
 }
 
+static bool is_removed(const struct op *op)
+{
+    const struct enrol_input *enrol = op->data;
+    const struct identity identity = identity_from_addr(&enrol->member);
+    return bars_branch_removal(cluster_state(op->cluster), &identity);
+}
+
+/* A removal that is committed after this point stands, because the reply would not report the readmission. */
 static err_t run_token(struct op *op)
 {
     struct enrol_input *enrol = op->data;
-    const struct identity identity = identity_from_addr(&enrol->member);
-    enrol->readmits = bars_branch_removal(cluster_state(op->cluster), &identity);
-    return cluster_enrol_token(op->cluster, enrol->group, &enrol->member, enrol->token, op_committed, op);
+    enrol->readmits = enrol->may_readmit && is_removed(op);
+    return cluster_enrol_token(op->cluster, enrol->group, &enrol->member, enrol->readmits, enrol->token,
+                               op_committed, op);
 }
 
 static json_t *render_token(struct op *op)
@@ -64,6 +76,8 @@ static void explain_token(struct op *op, err_t err)
         op_cause(op, BARS_FULL);
     else if (err == E_EXISTS)
         op_cause(op, "that address already has a pre-shared key and does not need to enrol");
+    else if (err == E_NOT_AUTHORIZED && !enrol->readmits && is_removed(op))
+        op_cause(op, "that branch has been removed; to readmit it, use ksctl enrol command");
     else if (err == E_NOT_AUTHORIZED)
         op_cause(op,
                  "that address is not in the member list of group %s, nor a branch of it with the credential "
@@ -75,7 +89,7 @@ const struct op_def op_enrol_token = {
     .subject = "Enrolment",
     .flags = OP_QUORUM,
     .size = sizeof(struct enrol_input),
-    .fields = "member",
+    .fields = "member readmit",
     .parse = parse_token,
     .run = run_token,
     .render = render_token,

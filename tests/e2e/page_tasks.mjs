@@ -319,6 +319,17 @@ await check('the import issues its commands as a file, and does not readmit a re
     assert.deepEqual((await read('/v1/branches')).branches.map((b) => [b.identity, b.site, b.credential]),
         [['10.1.15.7', '=1+1', 'enrolment'], ['10.1.15.8', 'Köln; "Süd"', 'enrolment'], ['shop7.example.net', 'York', 'certificate']]);
 });
+await check('a removal during an import stands', async () => {
+    await previewCsv('identity\n10.1.15.6\n', 'Issue enrolment commands');
+    const held = new Promise((resolve) => page.route('**/enrolments', resolve, { times: 1 }));
+    await press('Import');
+    const route = await held;
+    await colleague('/v1/branches/10.1.15.6', 'DELETE');
+    await route.continue();
+    await sees('that branch has been removed');
+    await press('Close');
+    assert.equal((await colleague('/v1/branches/10.1.15.6')).status, 404);
+});
 await check('an import replaces a branch only on request', async () => {
     await previewCsv('identity,site\n10.1.15.7,Hull\n');
     await sees('Row 2: the branch exists with other settings');

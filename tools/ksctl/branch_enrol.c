@@ -18,12 +18,14 @@
 /* The byte order mark makes Excel read the file as UTF-8. */
 static const char header[] = "\xef\xbb\xbfidentity,group,site,command\r\n";
 
-enum exit_code branch_enrol_request(struct ksctl *k, const char *group, const char *address, json_t **out)
+enum exit_code branch_enrol_request(struct ksctl *k, const char *group, const char *address, bool readmit,
+                                    json_t **out)
 {
-    json_t *body = json_pack("{s:s}", "member", address);
+    json_t *body = json_pack("{s:s, s:o*}", "member", address, "readmit", readmit ? NULL : json_false());
     enum exit_code code = client_post(k->client, PATH_enrol_token, group, body, out);
     json_decref(body);
-    if (code != EXIT_DONE || is_there(*out, "command"))
+    if (code == EXIT_DONE ? is_there(*out, "command")
+                          : strstr(text_at(*out, "detail"), "Unknown field") == NULL)
         return code;
     fputs("ksctl: this key server is too old to provide the enrolment command; upgrade it, or use "
           "'ksctl enrol token'\n",
@@ -149,7 +151,7 @@ static bool write_row(struct command_file *file, const json_t *branch, const cha
     return written;
 }
 
-/* A token would readmit a removed branch, so the branch's state is read first. */
+/* Skips a branch that is removed, enrolled or already in the file. */
 static enum exit_code add_branch(struct command_file *file, struct ksctl *k, const char *identity)
 {
     json_t *branch = NULL, *response = NULL;
@@ -162,7 +164,7 @@ static enum exit_code add_branch(struct command_file *file, struct ksctl *k, con
     } else if (code == EXIT_DONE && group != NULL &&
                strcmp(text_at(branch, "status.state"), "not-enrolled") == 0 &&
                json_object_get(file->listed, text_at(branch, "identity")) == NULL) {
-        code = branch_enrol_request(k, group, identity, &response);
+        code = branch_enrol_request(k, group, identity, false, &response);
         if (code == EXIT_DONE && !write_row(file, branch, group, text_at(response, "command")))
             code = EXIT_REFUSED;
         file->written += code == EXIT_DONE;

@@ -5,7 +5,8 @@
 #include "tools/ksctl/ksctl.h"
 
 /* Creates a token, and explains a refusal. The caller releases *out, whose "command" is set on success. */
-enum exit_code branch_enrol_request(struct ksctl *k, const char *group, const char *address, json_t **out);
+enum exit_code branch_enrol_request(struct ksctl *k, const char *group, const char *address, bool readmit,
+                                    json_t **out);
 
 /* A CSV file of mode 0600 with one enrolment command per branch. The functions print their errors. */
 struct command_file {

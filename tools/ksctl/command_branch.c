@@ -260,7 +260,7 @@ static void print_command(struct ksctl *k, const json_t *response)
 static enum exit_code enrol_command(struct ksctl *k, const char *address)
 {
     json_t *response;
-    enum exit_code code = branch_enrol_request(k, k->words[2], address, &response);
+    enum exit_code code = branch_enrol_request(k, k->words[2], address, true, &response);
     return finish(k, code, response, print_command);
 }
 

@@ -305,7 +305,7 @@ static void enrol(const char *member, bool used)
     struct enrolment token = {.is_set = true, .group_id = CBC, .id = {peer.addr.bytes[3]}};
     token.key = wrap(WRAP_ENROL, BYTES_OF(token.id), "enrolment token of a test vector");
     token.expires_ms = now_ms() + 24 * HOUR_MS;
-    ACCEPT(ENROL_SET, enrol_set, peer, token);
+    ACCEPT(ENROL_SET, enrol_set, .peer = peer, .enrolment = token);
     if (used)
         ACCEPT(ENROL_USED, enrol_used, peer, {token.id[0]}, {0x4d}, psk(peer).psk);
 }

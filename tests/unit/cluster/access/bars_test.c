@@ -335,7 +335,7 @@ static void the_upgrade_changes_no_access_and_makes_old_bars_durable(void **stat
 static err_t issue_token(struct ks *ks, uint8_t n)
 {
     return apply(ks, &(struct command){.type = CMD_ENROL_SET,
-                                       .u.enrol_set = {{addr_v4(10, 2, 2, n), 32}, {.group_id = 1}}});
+                                       .u.enrol_set = {{addr_v4(10, 2, 2, n), 32}, {.group_id = 1}, false}});
 }
 
 static void an_enrolled_router_is_removed_as_a_branch_and_readmitted_by_a_token(void **state)
@@ -344,6 +344,9 @@ static void an_enrolled_router_is_removed_as_a_branch_and_readmitted_by_a_token(
     struct addr router = addr_v4(10, 2, 2, 1);
     assert_ok(issue_token(ks, 1));
     assert_ok(edit_branch(ks, "10.2.2.1", REMOVE));
+    struct command overtaken = {.type = CMD_ENROL_SET,
+                                .u.enrol_set = {{router, 32}, {.group_id = 1}, .keeps_removal = true}};
+    assert_err(apply(ks, &overtaken), E_NOT_AUTHORIZED);
     assert_null(ks_state_enrolled(&ks->state, &router));
     assert_true(is_out(ks, "blue", "10.2.2.1"));
     assert_ok(issue_token(ks, 1));

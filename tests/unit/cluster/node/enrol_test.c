@@ -44,7 +44,7 @@ static void on_reply(void *context, struct bytes answer)
 static void member_make(struct member *m, struct ks *by, const struct addr *address)
 {
     char text[ENROL_TOKEN_TEXT_MAX];
-    repeat(by, cluster_enrol_token(by->cluster, "G1", address, text, on_ending, &ending));
+    repeat(by, cluster_enrol_token(by->cluster, "G1", address, false, text, on_ending, &ending));
     assert_ok(enrol_token_parse(&m->token, bytes_of_text(text)));
     assert_ok(enrol_request_make(&m->token, &rng_system, &m->dh, m->request, &m->len));
 }
@@ -122,10 +122,10 @@ static void who_may_not_enrol_is_refused_at_the_token(void **state)
     config.rule_count = 1;
     config.rules[0] = (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 0, 0, 0), 8}};
     set_group(ks, &config);
-    assert_err(cluster_enrol_token(ks->cluster, "G2", &inside, text, NULL, NULL), E_UNKNOWN_GROUP);
-    assert_err(cluster_enrol_token(ks->cluster, "G1", &outside, text, NULL, NULL), E_NOT_AUTHORIZED);
+    assert_err(cluster_enrol_token(ks->cluster, "G2", &inside, false, text, NULL, NULL), E_UNKNOWN_GROUP);
+    assert_err(cluster_enrol_token(ks->cluster, "G1", &outside, false, text, NULL, NULL), E_NOT_AUTHORIZED);
     assert_err(cluster_enrol_revoke(ks->cluster, &inside, NULL, NULL), E_NOT_FOUND);
-    repeat(ks, cluster_enrol_token(ks->cluster, "G1", &inside, text, on_ending, &ending));
+    repeat(ks, cluster_enrol_token(ks->cluster, "G1", &inside, false, text, on_ending, &ending));
     repeat(ks, cluster_enrol_revoke(ks->cluster, &inside, on_ending, &ending));
     assert_null(ks_state_enrolled(cluster_state(ks->cluster), &inside));
 }
