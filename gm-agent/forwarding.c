@@ -370,8 +370,11 @@ static err_t revert_interfaces(struct netlink_socket *route, uint32_t table, con
          link = next_interface(directory)) {
         char path[SETTING_PATH_MAX];
         uint32_t index;
-        if (find_index(route, link, &index) && delete_record(route, table, index))
-            err = set(path_of(path, family, link, name), value);
+        if (!find_index(route, link, &index) || !delete_record(route, table, index))
+            continue;
+        if (table == ENABLED_IPV4_TABLE)
+            delete_record(route, interface_settings[0].tables[1], index);
+        err = set(path_of(path, family, link, name), value);
         if (err != E_OK)
             add_record(route, table, index);
     }
@@ -379,6 +382,8 @@ static err_t revert_interfaces(struct netlink_socket *route, uint32_t table, con
     return err == E_OK ? netlink_table_flush_throws(route, AF_INET, table) : err;
 }
 
+/* A failed "close" may have saved values that an agent had set. Those records are deleted too, or
+ * forwarding_restore would enable forwarding that nothing reverts. */
 err_t forwarding_revert(bool *changed)
 {
     struct netlink_socket *route = NULL;
@@ -388,8 +393,10 @@ err_t forwarding_revert(bool *changed)
     const bool had_ipv6 = netlink_table_leads_by(route, ENABLED_IPV6_TABLE, 0);
     *changed = had_ipv6 || netlink_table_leads_by(route, ENABLED_IPV4_TABLE, 0);
     err = revert_interfaces(route, ENABLED_IPV4_TABLE, ipv4, "forwarding", false);
-    if (err == E_OK && had_ipv6)
+    if (err == E_OK && had_ipv6) {
+        delete_record(route, GLOBAL_TABLE, AF_INET6);
         err = set(ipv6->setting, false);
+    }
     if (err == E_OK) {
         delete_record(route, ENABLED_IPV6_TABLE, AF_INET6);
         err = revert_interfaces(route, ACCEPT_RA_TABLE, ipv6, "accept_ra", true);

@@ -316,11 +316,12 @@ err_t reconciler_open(struct gm_datapath_config *config, void (*on_close)(void *
     return err;
 }
 
-/* Forwarding that an agent enabled must not outlive the guard. Other running instances enable theirs again. */
+/* Forwarding that an agent enabled must not outlive the guard, even if enable_forwarding has been turned off
+ * since. Other running instances enable theirs again. */
 static bool revert_forwarding(const struct gm_datapath_config *config)
 {
     bool changed;
-    if (!config->enable_forwarding || config->fail_open || forwarding_revert(&changed) == E_OK)
+    if (config->fail_open || forwarding_revert(&changed) == E_OK)
         return true;
     event(DATAPATH_ERROR, "guard", "cannot disable IP forwarding, so the fail-close rules stay in place");
     return false;

@@ -312,6 +312,14 @@ static void forwarding_is_enabled_for_protected_families_and_reverted(void **sta
     assert_ok(reconciler_apply(reconciler, &wanted).err);
     assert_forwarding("gdoi0 lan0 wan0", 1, 2);
 
+    assert_ok(forwarding_disable("a.conf"));
+    assert_ok(forwarding_revert(&changed));
+    assert_true(forwarding_restore("a.conf"));
+    assert_forwarding("gdoi0", 0, 1);
+    assert_ok(reconciler_apply(reconciler, &wanted).err);
+    assert_forwarding("gdoi0 lan0 wan0", 1, 2);
+
+    config.enable_forwarding = false; /* As after a restart with an edited file. */
     stop(state);
     assert_forwarding("", 0, 1);
     run("sysctl -qw net.ipv4.conf.lan0.forwarding=1");
