@@ -274,12 +274,14 @@ static bool strands_lans(const struct topology *topology, const struct family *f
 }
 
 /* A family that the ACL does not mention would be forwarded entirely in cleartext. The last known ACL counts
- * too, because a key server behind this member needs forwarding before anyone can register. */
+ * too, because a key server behind this member needs forwarding before anyone can register, and so do
+ * the entries that must pass before the first registration. */
 static bool needs_forwarding(const struct datapath_state *state, const struct gm_datapath_config *config,
                              const struct family *family)
 {
     return protects(state, family->number) ||
            permits(state->last_acl, state->last_acl_count, family->number) ||
+           permits(config->fail_close_allow, config->fail_close_allow_count, family->number) ||
            (config->fail_open && state->selector_count == 0 && family == ipv4);
 }
 

@@ -280,6 +280,11 @@ static void forwarding_is_enabled_for_protected_families_and_reverted(void **sta
     wanted = (struct datapath_state){.closed = true};
     assert_ok(reconciler_apply(reconciler, &wanted).err);
     assert_forwarding("", 0, 1);
+    config.fail_close_allow[config.fail_close_allow_count++] = acl;
+    assert_ok(reconciler_apply(reconciler, &wanted).err);
+    assert_forwarding("lan0 wan0", 0, 1);
+    config.fail_close_allow_count = 0;
+    assert_ok(forwarding_revert(&changed));
 
     wanted = (struct datapath_state){.selectors = &acl, .selector_count = 1};
     assert_ok(forwarding_disable("unguarded.conf"));
