@@ -174,7 +174,10 @@ static bool finish(const struct enrol_job *job, const char *unit)
         fprintf(stderr, "%s:%u: %s\n", error.file, error.line, error.message);
     }
     if (!done && job->start)
-        fputs("The enrolment is saved. Correct the cause, then repeat the same command.\n", stderr);
+        fputs(
+            "The enrolment is saved. Correct the cause, then repeat the same command.\n"
+            "If the cluster has lost this branch's key, as after a restore, use a new token with --force.\n",
+            stderr);
     return done;
 }
 

@@ -93,10 +93,12 @@ static bool take_option(struct enrol_job *a, int option, char *value)
         return (a->site.lan_count < GM_LAN_MAX || complain("--lan: too many interfaces", "")) &&
                name_device(a->site.lan[a->site.lan_count++], value);
     case 'b':
+        a->has_backend = true;
         a->site.backend = value;
         return strcmp(value, "auto") == 0 || strcmp(value, "user") == 0 || strcmp(value, "xfrm") == 0 ||
                strcmp(value, "none") == 0 || complain("--backend: expected auto, user, xfrm or none", value);
     case 'p':
+        a->has_protocol = true;
         a->site.gikev2 = strcmp(value, "gikev2") == 0;
         return a->site.gikev2 || strcmp(value, "gdoi") == 0 ||
                complain("--protocol: expected gdoi or gikev2", value);
@@ -151,7 +153,8 @@ static bool is_in_scope(const struct enrol_site *site, const char *device)
     return site->vrf[0] == '\0' || access(path, F_OK) == 0;
 }
 
-/* The device with the member's address is the WAN; the only other one that is up with an address the LAN. */
+/* The device with the member's address is the WAN; the only other one with an address is the LAN. Devices that
+ * are down count, or a management interface would be chosen while the LAN is down. */
 static bool look_at_devices(struct enrol_site *site, const struct ifaddrs *list)
 {
     char text[ADDR_TEXT_MAX], lan[GM_DEVICE_MAX] = "", wan[GM_DEVICE_MAX] = "";
@@ -179,8 +182,8 @@ static bool look_at_devices(struct enrol_site *site, const struct ifaddrs *list)
     seen = 0;
     for (const struct ifaddrs *i = list; i != NULL && seen < DEVICE_COUNT_MAX; i = i->ifa_next, seen++) {
         if (i->ifa_addr == NULL || i->ifa_addr->sa_family != AF_INET || (i->ifa_flags & IFF_LOOPBACK) != 0 ||
-            (i->ifa_flags & IFF_UP) == 0 || strlen(i->ifa_name) >= GM_DEVICE_MAX ||
-            strcmp(i->ifa_name, site->wan) == 0 || !is_in_scope(site, i->ifa_name))
+            strlen(i->ifa_name) >= GM_DEVICE_MAX || strcmp(i->ifa_name, site->wan) == 0 ||
+            !is_in_scope(site, i->ifa_name))
             continue;
         several |= lan[0] != '\0' && strcmp(lan, i->ifa_name) != 0;
         memcpy(lan, i->ifa_name, strlen(i->ifa_name) + 1);
@@ -234,6 +237,13 @@ static bool may_go_better(err_t err)
     return err == E_TIMEOUT || err == E_IO || err == E_NO_QUORUM || err == E_NOT_PRIMARY || err == E_LIMIT;
 }
 
+static const char *remedy_for(err_t err)
+{
+    if (err == E_AUTH || err == E_EXPIRED)
+        return "; the token is expired, replaced or unknown, so create a new one on the key server";
+    return err == E_REPLAY ? "; the token has been used, so create a new one on the key server" : "";
+}
+
 static err_t ask_all(const struct enrol_job *a, struct enrol_grant *grant, struct addr *answered)
 {
     struct dh_key *dh = NULL;
@@ -256,8 +266,7 @@ static err_t ask_all(const struct enrol_job *a, struct enrol_grant *grant, struc
         if (err == E_OK)
             break;
         fprintf(stderr, "gm-agent: %s: %s%s\n", host_port_format(at, text),
-                found.count > 0 ? err_text(err) : found.error,
-                err == E_REPLAY ? "; the token has been used, so create a new one on the key server" : "");
+                found.count > 0 ? err_text(err) : found.error, remedy_for(err));
         if (!may_go_better(err))
             break;
     }
@@ -298,15 +307,73 @@ static void replace_unusable_names(struct enrol_grant *grant)
     }
 }
 
+static bool has_same_lans(const struct enrol_site *site, const struct gm_datapath_config *saved)
+{
+    for (size_t i = 0; i < saved->lan_count; i++) {
+        size_t k = 0;
+        while (k < site->lan_count && strcmp(site->lan[k], saved->lan[i]) != 0)
+            k++;
+        if (k == site->lan_count)
+            return false;
+    }
+    return site->lan_count == saved->lan_count;
+}
+
+/* Returns the name of an option that was given and contradicts the saved configuration, or NULL. */
+static const char *differing_option(const struct enrol_job *job, const struct gm_config *saved)
+{
+    const struct enrol_site *site = &job->site;
+    const struct gm_datapath_config *datapath = &saved->datapath;
+    const char *backend = datapath->automatic || datapath->backend_reason != NULL ? "auto"
+                          : datapath->backend == GM_BACKEND_USER                  ? "user"
+                          : datapath->backend == GM_BACKEND_XFRM                  ? "xfrm"
+                                                                                  : "none";
+    if (job->has_backend && strcmp(site->backend, backend) != 0)
+        return "backend";
+    if (job->has_protocol && site->gikev2 != saved->gikev2)
+        return "protocol";
+    if (site->vrf[0] != '\0' && strcmp(site->vrf, saved->vrf) != 0)
+        return "vrf";
+    if (strcmp(site->backend, "none") == 0) /* It uses no interfaces. */
+        return NULL;
+    if (site->wan[0] != '\0' && strcmp(site->wan, datapath->wan) != 0)
+        return "wan";
+    return site->lan_count > 0 && !has_same_lans(site, datapath) ? "lan" : NULL;
+}
+
+/* The token is used up, so the file cannot be written again. The caller reports a file that does not load. */
+static bool keep_saved(const struct enrol_job *job)
+{
+    struct gm_config saved;
+    struct conf_error error;
+    const char *option = NULL;
+    if (gm_config_load(&saved, job->config_path, &error) == E_OK) {
+        option = differing_option(job, &saved);
+        gm_config_close(&saved);
+    }
+    printf("Already enrolled with this token. To change a setting, edit %s.\n", job->config_path);
+    fflush(stdout);
+    if (option != NULL)
+        fprintf(stderr, "gm-agent: --%s differs from the saved configuration; edit the file or omit the option\n",
+                option);
+    return option == NULL;
+}
+
+static void print_interfaces(const struct enrol_site *site)
+{
+    printf("WAN: %s; LAN:", site->wan);
+    for (size_t i = 0; i < site->lan_count; i++)
+        printf(" %s", site->lan[i]);
+    puts("");
+}
+
 bool enrol_job_run(const struct enrol_job *job)
 {
     struct enrol_grant grant = {0};
     struct conf_error error = {0};
     struct addr answered = {0};
-    if (job->is_enrolled) {
-        printf("Already enrolled with this token. To change a setting, edit %s.\n", job->config_path);
-        return true;
-    }
+    if (job->is_enrolled)
+        return keep_saved(job);
     if (ask_all(job, &grant, &answered) != E_OK)
         return false;
     put_first(&grant, &answered);
@@ -317,6 +384,8 @@ bool enrol_job_run(const struct enrol_job *job)
     else
         fprintf(stderr, "gm-agent: %s: %s\nThe token has been used; create a new one on the key server.\n",
                 error.file, error.message);
+    if (err == E_OK && job->site.lan_count > 0)
+        print_interfaces(&job->site);
     enrol_grant_close(&grant);
     return err == E_OK;
 }

@@ -37,13 +37,14 @@ struct enrol_job {
     const char *config_path;
     unsigned timeout_s;
     bool force, start;
+    bool has_backend, has_protocol; /* The option was given. */
     bool is_enrolled; /* The command is being repeated: this token has already produced the configuration. */
 };
 
 /* Reads the options, where words[0] is "enrol", and detects the interfaces. Call enrol_job_close in any case. */
 bool enrol_job_init(struct enrol_job *job, const char *config_path, const char *instance, int count,
                     char **words) MUST_USE;
-/* Uses the token and writes the files, unless the job is_enrolled. */
+/* Uses the token and writes the files. If the job is_enrolled, only checks that its options match the file. */
 bool enrol_job_run(const struct enrol_job *job) MUST_USE;
 /* Wipes the token. */
 void enrol_job_close(struct enrol_job *job);

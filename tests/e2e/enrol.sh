@@ -24,7 +24,7 @@ other=$(netlab_ksctl 1 enrol token G1 10.1.13.77)
 check "a token for an address of another machine is not used here" refused "$other"
 check "and it says so" says 'not configured on this host'
 check "a token with another secret is refused" refused "${token/qe1.????/qe1.0000}"
-check "and it says so" says 'authentication failed'
+check "and it says so" says 'authentication failed; .*create a new one'
 check "options that give no valid configuration are refused" refused "$token" --wan wan0 --lan wan0
 check "before the token is used" says 'The token has not been used'
 conf=$NETLAB_DIR/missing/gm1.conf check "so is a file that cannot be written" refused "$token"
@@ -33,7 +33,12 @@ check "none of these leaves a file" [ -z "$(find "$NETLAB_DIR" -name 'gm1.conf*'
 netlab_in gm1 sysctl -qw net.ipv4.ip_forward=0 # as on a new Debian system
 netlab_namespace management
 netlab_link gm1 mgmt0 172.20.0.1/24 management eth0 172.20.0.10/24
+netlab_in gm1 ip link set lan0 down
+check "a management interface is not mistaken for a LAN that is down" refused "$token"
+check "the command asks for the LAN" says 'specify it with --lan'
+netlab_in gm1 ip link set lan0 up
 check "one command" enrol "$token" --wan wan0 --lan lan0
+check "it names the interfaces" grep -qx 'WAN: wan0; LAN: lan0' "$NETLAB_DIR/enrol.log"
 check "it names the network that forwarding makes reachable" grep -q 'can be routed to mgmt0' "$NETLAB_DIR/enrol.log"
 netlab_in gm1 ip link del mgmt0
 check "it lists the remaining step" grep -q -- "- Start the agent.*gm-agent -c $conf$" "$NETLAB_DIR/enrol.log"

@@ -85,6 +85,11 @@ booted mv /dev/net/hidden /dev/net/tun
 netlab_in wan nft 'table ip block { chain in { type filter hook forward priority 0; ip saddr 10.1.13.2 udp dport 848 drop; }; }'
 check "a blocked registration fails after the timeout" ends_with 1 'not registered after 1 s' "$line --timeout 1"
 check "with the diagnosis" grep -q '^Key server reachable' "$work/output"
+check "and the remedy for a lost key" grep -q 'new token with --force' "$work/output"
+for option in '--lan lo' '--lan lan0 --lan lo' '--wan lo' '--vrf lo' '--backend user' '--protocol gikev2'; do
+    check "a repetition with $option is refused" ends_with 1 "${option%% *} differs" "$line --timeout 1 --force $option"
+done
+check "one with the saved values is not" ends_with 1 'not registered after 1 s' "$line --timeout 1 --lan lan0 --wan wan0 --backend auto --protocol gdoi"
 netlab_in wan nft delete table ip block
 require "the other branch registers" netlab_wait 30 netlab_registered 2
 require "the same command then succeeds" ends_with 0 '^The branch is registered' "$line"
