@@ -110,7 +110,7 @@ void router_look_exposed(const struct topology *topology, struct router_report *
             !link->on_lan && is_zero(path))
             router_say(
                 out,
-                "with forwarding, packets from the LAN and WAN can be routed to %s, but not back: add it to "
+                "with forwarding, packets from the LAN and WAN can be routed to %s: add it to "
                 "datapath.lan or datapath.wan, or block that traffic in the firewall",
                 link->name);
     }
@@ -137,6 +137,23 @@ static void look_at_kernel(const struct gm_config *config, bool tries, struct ro
                         "backend = \"user\"");
 }
 
+/* enable_forwarding leaves unlisted interfaces alone, because one may lead to a management network. */
+static void look_at_backup_uplinks(const struct gm_datapath_config *config, const struct topology *topology,
+                                   bool wan_is_routed, struct router_report *out)
+{
+    char path[96];
+    for (size_t i = 0; i < topology->link_count; i++) {
+        const struct topology_link *link = &topology->links[i];
+        if (link->role != LINK_TRANSIT || !link->has_route[0] || topology_is_local(link) ||
+            (wan_is_routed && link->index != topology->default_route[0].index))
+            continue;
+        snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/forwarding", link->name);
+        if (is_zero(path) && a_lan_forwards(config))
+            router_say(out, "the uplink %s does not forward, so unprotected traffic fails: add it to datapath.wan%s",
+                       link->name, config->enable_forwarding ? "" : " and set datapath.enable_forwarding");
+    }
+}
+
 static void look_at_uplinks(const struct gm_datapath_config *config, const struct topology *topology,
                             struct router_report *out)
 {
@@ -148,6 +165,8 @@ static void look_at_uplinks(const struct gm_datapath_config *config, const struc
         if (link->role == LINK_TRANSIT && unlisted == NULL)
             unlisted = link;
     }
+    if (config->backend == GM_BACKEND_USER)
+        look_at_backup_uplinks(config, topology, routed, out);
     if (config->backend == GM_BACKEND_USER && wan != NULL && !routed && unlisted != NULL)
         router_say(out, "no route uses %s, so ESP follows the routes through unlisted interfaces such as %s",
                    config->wan, unlisted->name);

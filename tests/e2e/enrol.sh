@@ -39,7 +39,7 @@ check "the command asks for the LAN" says 'specify it with --lan'
 netlab_in gm1 ip link set lan0 up
 check "one command" enrol "$token" --wan wan0 --lan lan0
 check "it names the interfaces" grep -qx 'WAN: wan0; LAN: lan0' "$NETLAB_DIR/enrol.log"
-check "it names the network that forwarding makes reachable" grep -q 'can be routed to mgmt0' "$NETLAB_DIR/enrol.log"
+check "it names the network that forwarding makes reachable" grep -q 'can be routed to mgmt0: ' "$NETLAB_DIR/enrol.log"
 netlab_in gm1 ip link del mgmt0
 check "it lists the remaining step" grep -q -- "- Start the agent.*gm-agent -c $conf$" "$NETLAB_DIR/enrol.log"
 check "the files are private" [ "$(stat -c %a "$conf" "$conf.psk" | tr -d '\n' | tr -d 640)" = "" ]
@@ -56,6 +56,13 @@ netlab_start gm2 gm2 "$NETLAB_BIN/gm-agent" -c "$NETLAB_DIR/gm2.conf"
 check "the enrolled one registers" netlab_wait 30 netlab_registered 1
 check "and the one of the configuration" netlab_wait 30 netlab_registered 2
 check "hosts behind them answer each other" netlab_wait 10 netlab_in h1 ping -q -c 3 -i 0.1 -W 1 192.168.14.10
+
+agent_says() { netlab_in gm1 "$NETLAB_BIN/gm-agent" -c "$conf" "${@:2}" | grep -- "$1"; }
+netlab_link wan backup 10.9.0.1/24 gm1 wan1 10.9.0.2/24
+netlab_in gm1 ip route replace default via 10.9.0.1
+check "an unlisted uplink that does not forward is reported" netlab_wait 15 agent_says 'uplink wan1 does not forward' explain
+netlab_in gm1 ip route replace default via 10.1.13.1
+netlab_in gm1 ip link del wan1
 
 check "the enrolled one is listed as a branch" grep -Eq '^10.1.13.2 +enrolment +registered +G1' <(netlab_ksctl 1 branch list)
 
