@@ -295,16 +295,33 @@ static void change(struct netlink_socket *route, uint32_t table, uint32_t number
 }
 
 /* Other interfaces and VRFs have no guard of this instance, and keep their setting. */
+static bool lacks_ipv4(const struct topology *topology, const struct topology_link *link,
+                       char path[SETTING_PATH_MAX])
+{
+    const bool is_guarded = link->role == LINK_LAN || link->role == LINK_WAN || link->on_lan ||
+                            link->index == topology->vrf_index;
+    return is_guarded && is_off(path_of(path, ipv4, link->name, "forwarding"));
+}
+
 static void enable_ipv4(struct netlink_socket *route, const struct topology *topology)
 {
     char path[SETTING_PATH_MAX];
-    for (size_t i = 0; i < topology->link_count; i++) {
-        const struct topology_link *link = &topology->links[i];
-        const bool is_guarded = link->role == LINK_LAN || link->role == LINK_WAN || link->on_lan ||
-                                link->index == topology->vrf_index;
-        if (is_guarded && is_off(path_of(path, ipv4, link->name, "forwarding")))
-            change(route, ENABLED_IPV4_TABLE, link->index, path, '1');
-    }
+    for (size_t i = 0; i < topology->link_count; i++)
+        if (lacks_ipv4(topology, &topology->links[i], path))
+            change(route, ENABLED_IPV4_TABLE, topology->links[i].index, path, '1');
+}
+
+void forwarding_print_disabled(const struct topology *topology)
+{
+    static const char format[] =
+        "IPv%d forwarding is disabled on %s; to forward in cleartext, run: sysctl -w %s=1\n";
+    const size_t prefix_len = strlen("/proc/sys/");
+    char path[SETTING_PATH_MAX];
+    for (size_t i = 0; i < topology->link_count; i++)
+        if (lacks_ipv4(topology, &topology->links[i], path))
+            printf(format, 4, topology->links[i].name, path + prefix_len);
+    if (strands_lans(topology, ipv6))
+        printf(format, 6, "this host", ipv6->setting + prefix_len);
 }
 
 /* The topology omits interfaces that have no address yet, and those may be waiting for an advertisement. */

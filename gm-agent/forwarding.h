@@ -18,6 +18,8 @@ bool forwarding_restore(const char *config_path);
 /* Undoes what enable_forwarding has changed, for all instances. *changed says whether forwarding was
  * disabled. After an error, the guard must stay. */
 err_t forwarding_revert(bool *changed) MUST_USE;
+/* Prints each disabled setting that the LANs need, with the command that enables it. */
+void forwarding_print_disabled(const struct topology *topology);
 /* Applies enable_forwarding if the guard is installed, and enables forwarding on the TUN device if a LAN
  * forwards. Returns static text if another kernel setting stops the traffic of an address family that the ACL
  * protects, or NULL. */

@@ -251,6 +251,7 @@ static int close_branch(const char *config_path)
 /* The opposite of the above, and of a stop, which leaves the branch closed. */
 static int open_branch(const char *config_path, bool stops_forwarding)
 {
+    static struct topology topology;
     static struct gm_config config;
     struct conf_error error;
     if (gm_config_load(&config, config_path, &error) != E_OK)
@@ -260,6 +261,7 @@ static int open_branch(const char *config_path, bool stops_forwarding)
     err_t err = !runs && stops_forwarding ? forwarding_revert(&stopped) : E_OK;
     if (!runs && err == E_OK)
         err = datapath_sweep(&config.datapath);
+    router_read_topology(&topology, &config.datapath);
     gm_config_close(&config);
     if (runs)
         fprintf(stderr, "gm-agent: cannot open the branch while the agent is running; stop it first\n");
@@ -268,8 +270,11 @@ static int open_branch(const char *config_path, bool stops_forwarding)
     else if (stopped)
         printf("gm-agent: THE BRANCH IS OPEN, but the IP forwarding that the agent enabled is disabled again\n");
     else
-        printf("gm-agent: THE BRANCH IS OPEN: from now on its traffic leaves in cleartext\n");
-    return !runs && err == E_OK ? EXIT_FINE : EXIT_RUNTIME;
+        printf("gm-agent: THE BRANCH IS OPEN: any traffic that it sends or forwards is in cleartext\n");
+    if (runs || err != E_OK)
+        return EXIT_RUNTIME;
+    forwarding_print_disabled(&topology);
+    return EXIT_FINE;
 }
 
 /* What is kept of the log, and who gets it besides. */

@@ -91,6 +91,9 @@ check "access has not ended while a renumbered group has valid keys" \
 netlab_stop gm1
 check "an agent that is terminated disables the forwarding that it enabled" \
     [ "$(netlab_in gm1 sysctl -n net.ipv4.conf.lan0.forwarding)" = 0 ]
+agent_says 'forwarding is disabled' open | sed 's/.*run: //' | netlab_in gm1 sh > /dev/null
+check "the commands that open prints restore forwarding" netlab_wait 5 netlab_in h1 ping -q -c 1 -W 1 10.1.11.2
+check "and are then no longer printed" output_lacks sysctl agent_says . open
 
 # An import that also writes the enrolment commands.
 cd "$NETLAB_DIR" || exit 1

@@ -107,7 +107,9 @@ check "and the key server reports it" e2e_within 5 server_says 'ip_forward is 0'
 booted sh -c 'sed -i "s/enable_forwarding = false/enable_forwarding = true/" /etc/quorate/gm-agent.conf; systemctl restart gm-agent'
 check "the setting corrects it" netlab_wait 30 pings
 
+booted sysctl -qw net.ipv4.ip_forward=1 # As Docker does.
 check "removing the package disables forwarding" ends_with 0 'forwarding .* is disabled again' 'dpkg -r quorate-gm-agent'
+check "and prints how to enable it" grep -q 'sysctl -w net/ipv4/conf/lan0/forwarding=1' "$work/output"
 check "no rule is left" [ "$(booted nft list tables; echo $?)" = 0 ]
 check "the LAN is cut off" is_cut_off
 require "the branch reboots without the package" reboot_branch
