@@ -199,10 +199,11 @@ static bool record_outcome(struct outcome *o, size_t budget)
     const json_t *body = o->op->reply.body, *success = a->kind == AUDIT_DONE ? body : NULL;
     const json_t *coverage = a->is_change ? json_object_get(body, "coverage") : NULL;
     uint8_t kept[OPERATION_ANSWER_MAX];
-    if (!add_lines(server, a, "", json_object_get(success, "changes"), &o->next_change, &budget) ||
+    /* The effects on security come first, because a crash loses the lines that are not yet committed. */
+    if (!add_lines(server, a, "", json_object_get(coverage, "summary"), &o->next_coverage, &budget) ||
         !add_lines(server, a, "restores access: ", json_object_get(success, "restores"), &o->next_restore,
                    &budget) ||
-        !add_lines(server, a, "", json_object_get(coverage, "summary"), &o->next_coverage, &budget))
+        !add_lines(server, a, "", json_object_get(success, "changes"), &o->next_change, &budget))
         return false;
     size_t len = a->kind == AUDIT_DONE ? idempotency_seal(o->op, kept) : 0;
     server_audit_log(a, a->about);

@@ -42,6 +42,8 @@ static void on_adopted(void *context, const struct policy_answer *answer)
         event(POLICY_CHANGED, (unsigned long long)answer->revision, "upstream.policy = \"adopt\"", a.words,
               "no registered member loses access");
         coverage_log_and_audit(a.core, answer->revision, "upstream", a.coverage);
+    } else if (answer->err == E_NO_QUORUM) { /* The change may still commit. */
+        coverage_audit(a.core, "upstream", "policy change with unknown outcome", a.coverage);
     }
     json_decref(a.coverage);
     bool lost = answer->err == E_STALE || answer->err == E_NO_QUORUM; /* then it is asked for again */
