@@ -191,6 +191,10 @@ sed -i 's/dst = "192.168/dst = "192.169/' "$typo"
 check "on a terminal, a declined loss of protection fails" fails on_terminal n apply "$typo"
 check "after naming the traffic" says "$stops"
 check "and changes nothing" revision_is 3 "$before"
+denies=$(printf '{ action = "deny"; protocol = "tcp"; dst_port = %d; }, ' {1..5})
+netlab_ksctl 3 policy export | sed "s/\bpolicy = (/& $denies/" > "$NETLAB_DIR/denies.conf"
+check "a long list of losses is declined" fails on_terminal n apply "$NETLAB_DIR/denies.conf"
+check "after saying how to see all of it" says 'To list the rest'
 # Answers only after another change, which makes the first preview obsolete.
 overtaken() {
     : > "$NETLAB_DIR/out"
@@ -205,7 +209,7 @@ check "which is kept" netlab_wait 5 all_have tek.lifetime_s 6200
 check "the log reports the loss" netlab_wait 5 said 3 'POLICY_PROTECTION_LOST.*group G1'
 check "as does the audit log" netlab_wait 5 said 3 "API_AUDIT.*$stops"
 check "a script is not asked" ctl undo $((before + 2))
-check "but warned" says 'Warning: group G1: protection is lost: ip 192.168.0.0/16 -> 192.169.0.0/16'
+check "but warned on stderr" grep -q 'Warning: group G1: protection is lost: ip 192.168.0.0/16 -> 192.169.0.0/16' "$NETLAB_DIR/err"
 check "--yes skips the question for a file" on_terminal n apply "$typo" --over $((before + 3)) --yes
 check "the typo is undone" ctl undo $((before + 4))
 undo_loses() {

@@ -162,7 +162,16 @@ static void render_coverage(FILE *out, const json_t *answer)
     const json_t *summary = value_at(answer, "coverage.summary");
     if (json_array_size(summary) > 0)
         fputs("Effect on traffic:\n", out);
-    json_array_foreach(summary, i, line) fprintf(out, "  %s\n", json_string_value(line));
+    bool abridged = false;
+    json_array_foreach(summary, i, line)
+    {
+        const char *text = json_is_string(line) ? json_string_value(line) : "",
+                   *last_word = strrchr(text, ' ');
+        fprintf(out, "  %s\n", text);
+        abridged |= last_word != NULL && strcmp(last_word, " more") == 0;
+    }
+    if (abridged && true_at(answer, "dry_run"))
+        fputs("  To list the rest, repeat the command as: ksctl json policy ... --dry-run\n", out);
     json_array_foreach(value_at(answer, "coverage.groups"), i, group)
     {
         if (json_array_size(value_at(group, "starts")) == 0)
@@ -305,6 +314,7 @@ static enum exit_code preview_and_send(struct ksctl *k, struct change change, js
     }
 }
 
+/* A script that captures stderr may still have a terminal as its input, and must not wait for an answer. */
 static enum exit_code act(struct ksctl *k, const struct change *change, enum approval approval)
 {
     json_t *answer = NULL;

@@ -11,7 +11,11 @@ void render_warnings(FILE *out, const json_t *object)
     json_t *warning, *line;
     json_array_foreach(value_at(object, "warnings"), i, warning)
     {
-        fprintf(out, "Warning: group %s: %s\n", text_at(warning, "group"), text_at(warning, "text"));
+        /* A script that discards the output must still see a loss of protection. */
+        bool is_loss = strcmp(text_at(warning, "code"), "protection-lost") == 0;
+        if (is_loss)
+            fflush(out);
+        fprintf(is_loss ? stderr : out, "Warning: group %s: %s\n", text_at(warning, "group"), text_at(warning, "text"));
         json_array_foreach(value_at(warning, "local_acl"), k, line)
             fprintf(out, "  %s\n", json_is_string(line) ? json_string_value(line) : "");
     }
