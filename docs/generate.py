@@ -280,9 +280,10 @@ curl --unix-socket /run/ksd/ksd.sock -X PATCH -H 'Content-Type: application/json
 | `loses_protection` | Traffic stops being encrypted, members start to accept cleartext, or the change is too large to rule out the first. Each group also has this field. |
 | `complete` | False if the lists were cut short by the [limits](limits.md). The listed regions are still correct. |
 | `summary` | The first regions of each list as lines of text, as `ksctl` and the audit log show them. |
-| `groups[].stops`, `starts` | The regions that stop and start being encrypted. A group that is `deleted` or in `receive-only` mode encrypts nothing. |
+| `groups[].stops`, `starts` | The regions that stop and start being encrypted on any member, widest first. A `deleted` group encrypts nothing. In `receive-only` mode, only members that ignore the mode encrypt, and the `text` of the region says so. |
 | `groups[].one_way` | Regions of unicast traffic that the change touches, and that are encrypted although their replies are not. |
 | `groups[].accepts_cleartext` | The mode changes from `encrypt` to `passive` or `receive-only`. |
+| `groups[].drops_cleartext` | The mode changes from `passive` or `receive-only` to `encrypt`. |
 
 A region is the packets that match `src`, `dst`, `protocol`, `src_port` and `dst_port` (0 matches any number) and no selector in `except`. Regions can overlap.
 

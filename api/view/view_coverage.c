@@ -10,8 +10,11 @@
 enum {
     SELECTOR_TEXT_MAX = IP_PROTOCOL_TEXT_MAX + 2 * (PREFIX_TEXT_MAX + 24),
     TEXT_EXCEPTION_MAX = 3, /* exceptions named in the text of a region */
-    REGION_TEXT_MAX = (1 + TEXT_EXCEPTION_MAX) * SELECTOR_TEXT_MAX + 64,
+    REGION_TEXT_MAX = (1 + TEXT_EXCEPTION_MAX) * SELECTOR_TEXT_MAX + 128,
     SUMMARY_REGION_MAX = 4, /* regions of one list named in the summary */
+    /* This part of the budget is divided equally, so that no group can leave the later ones without any. */
+    RESERVED_COMPARISONS = COVERAGE_COMPARISON_MAX / 2,
+    SHARED_COMPARISONS = COVERAGE_COMPARISON_MAX - RESERVED_COMPARISONS,
 };
 
 static const char stops_label[] = "stops being encrypted";
@@ -48,7 +51,7 @@ static void print_selector(FILE *out, const struct selector *s, const struct sel
     print_side(out, &s->dst, s->dst_port);
 }
 
-static json_t *region_text(const struct coverage_region *region)
+static json_t *region_text(const struct coverage_region *region, bool receive_only)
 {
     char text[REGION_TEXT_MAX] = "";
     FILE *out = fmemopen(text, sizeof(text), "w");
@@ -61,6 +64,8 @@ static json_t *region_text(const struct coverage_region *region)
     }
     if (region->exception_count > TEXT_EXCEPTION_MAX)
         fprintf(out, " and %zu more", region->exception_count - TEXT_EXCEPTION_MAX);
+    if (receive_only)
+        fputs(" (only on members that ignore receive-only mode)", out);
     return fclose(out) == 0 ? json_string(text) : NULL;
 }
 
@@ -72,44 +77,80 @@ static json_t *view_match(const struct selector *s)
                      "dst_port", s->dst_port);
 }
 
-static json_t *view_region(const struct coverage_region *region)
+static json_t *view_region(const struct coverage_region *region, bool receive_only)
 {
     json_t *object = view_match(&region->match), *exceptions = json_array();
     for (size_t i = 0; i < region->exception_count; i++)
         exceptions = view_append(exceptions, view_match(&region->exceptions[i]));
     if (json_object_set_new(object, "except", exceptions) == 0 &&
-        json_object_set_new(object, "text", region_text(region)) == 0)
+        json_object_set_new(object, "text", region_text(region, receive_only)) == 0)
         return object;
     json_decref(object);
     return NULL;
 }
 
+/* The number of header bits that a selector fixes. An IPv6 address has the same weight as an IPv4 address. */
+static uint8_t specificity(const struct selector *s)
+{
+    int address_bits = (s->src.bits + s->dst.bits) / (s->src.addr.family == AF_INET6 ? 4 : 1);
+    return (uint8_t)(address_bits + (s->protocol != 0 ? 8 : 0) + (s->src_port != 0 ? 16 : 0) +
+                     (s->dst_port != 0 ? 16 : 0));
+}
+
 struct collector {
     struct coverage_walk walk;
+    size_t group_count; /* that share the budget */
     size_t selector_count;
-    json_t *list; /* of the current group, as is the next field */
-    bool complete;
+    json_t *list; /* of the current group, as are the next fields */
+    uint8_t specificities[COVERAGE_SELECTOR_MAX];
+    bool receive_only, complete;
 };
 
+/* Keeps the widest regions first, because summaries show only the start of a list. */
 static bool collect(void *context, const struct coverage_region *region)
 {
     struct collector *c = context;
+    size_t index = json_array_size(c->list);
     c->selector_count += 1 + region->exception_count;
-    if (c->selector_count > COVERAGE_SELECTOR_MAX && json_array_size(c->list) > 0)
+    if (c->selector_count > COVERAGE_SELECTOR_MAX && index > 0)
         return false;
-    c->list = view_append(c->list, view_region(region));
-    return c->list != NULL;
+    uint8_t added = specificity(&region->match);
+    for (; index > 0 && c->specificities[index - 1] > added; index--)
+        c->specificities[index] = c->specificities[index - 1];
+    c->specificities[index] = added;
+    if (json_array_insert_new(c->list, index, view_region(region, c->receive_only)) == 0)
+        return true;
+    json_decref(c->list);
+    c->list = NULL;
+    return false;
+}
+
+static bool is_receive_only(const struct group_config *config)
+{
+    return config != NULL && config->mode == GROUP_MODE_RECEIVE_ONLY;
+}
+
+static struct coverage_acl acl_of(const struct group_config *config)
+{
+    return config != NULL ? (struct coverage_acl){config->selectors, config->selector_count}
+                          : (struct coverage_acl){0};
 }
 
 typedef bool (*coverage_fn)(struct coverage_acl, struct coverage_acl, struct coverage_walk *);
 
-static json_t *view_regions(struct collector *c, coverage_fn find, struct coverage_acl a,
-                            struct coverage_acl b)
+/* Lists traffic that some member encrypts under config, compared with other. Either may be NULL. In receive-only
+ * mode, current agents encrypt nothing, but routers and older agents ignore the mode and follow the ACL. */
+static json_t *view_regions(struct collector *c, coverage_fn find, const struct group_config *config,
+                            const struct group_config *other)
 {
     c->list = json_array();
+    c->receive_only = is_receive_only(config);
     c->walk.visit = collect;
     c->walk.context = c;
-    c->complete = find(a, b, &c->walk);
+    if (config != NULL)
+        c->walk.budget += RESERVED_COMPARISONS / (int64_t)c->group_count;
+    c->complete =
+        find(acl_of(config), acl_of(is_receive_only(other) && !c->receive_only ? NULL : other), &c->walk);
     return c->list;
 }
 
@@ -125,13 +166,6 @@ struct comparison {
     json_t *groups, *summary;
     bool loses_protection, complete;
 };
-
-static struct coverage_acl encrypted_by(const struct group_config *config)
-{
-    if (config == NULL || config->mode == GROUP_MODE_RECEIVE_ONLY)
-        return (struct coverage_acl){0};
-    return (struct coverage_acl){config->selectors, config->selector_count};
-}
 
 static const char *text_of(const json_t *regions, size_t index)
 {
@@ -162,30 +196,34 @@ static void compare_group(struct comparison *c, const struct group_config *from,
                           const struct group_config *to)
 {
     const char *name = to != NULL ? to->name : from->name;
-    struct coverage_acl before = encrypted_by(from), after = encrypted_by(to);
-    json_t *stops = view_regions(&c->stops, coverage_subtract, before, after);
-    json_t *starts = view_regions(&c->starts, coverage_subtract, after, before);
+    json_t *stops = view_regions(&c->stops, coverage_subtract, from, to);
+    json_t *starts = view_regions(&c->starts, coverage_subtract, to, from);
     bool accepts_cleartext =
         from != NULL && to != NULL && from->mode == GROUP_MODE_ENCRYPT && to->mode != GROUP_MODE_ENCRYPT;
+    bool drops_cleartext =
+        from != NULL && to != NULL && from->mode != GROUP_MODE_ENCRYPT && to->mode == GROUP_MODE_ENCRYPT;
     bool loses = !is_empty(&c->stops) || accepts_cleartext;
-    if (!loses && is_empty(&c->starts)) {
+    if (!loses && !drops_cleartext && is_empty(&c->starts)) {
         json_decref(stops);
         json_decref(starts);
         return;
     }
-    json_t *one_way = view_regions(&c->one_way, coverage_one_way, before, after);
+    json_t *one_way = view_regions(&c->one_way, coverage_one_way, to, from);
     c->loses_protection |= loses;
     c->complete &= c->stops.complete && c->starts.complete && c->one_way.complete;
     summarize_regions(c, name, &c->stops, stops_label, unproven_line);
     if (accepts_cleartext)
         summarize(c, name, cleartext_line);
+    if (drops_cleartext)
+        summarize(c, name, "members start to drop cleartext that the ACL permits");
     summarize_regions(c, name, &c->starts, "starts being encrypted",
                       "the change is too large to list all traffic that starts being encrypted");
     summarize_regions(c, name, &c->one_way, "is encrypted, but its replies are not",
                       "the ACL is too large to list all traffic that is encrypted in one direction only");
-    json_t *group = json_pack("{s:s, s:b, s:b, s:b, s:o, s:o, s:o}", "group", name, "loses_protection", loses,
-                              "deleted", to == NULL, "accepts_cleartext", accepts_cleartext, "stops", stops,
-                              "starts", starts, "one_way", one_way);
+    json_t *group =
+        json_pack("{s:s, s:b, s:b, s:b, s:b, s:o, s:o, s:o}", "group", name, "loses_protection", loses,
+                  "deleted", to == NULL, "accepts_cleartext", accepts_cleartext, "drops_cleartext",
+                  drops_cleartext, "stops", stops, "starts", starts, "one_way", one_way);
     c->groups = view_append(c->groups, group);
 }
 
@@ -200,9 +238,9 @@ static const struct group_config *counterpart(const struct policy *policy, const
 
 json_t *view_coverage(const struct policy *before, const struct policy *after)
 {
-    struct comparison c = {.stops.walk.budget = COVERAGE_COMPARISON_MAX,
-                           .starts.walk.budget = COVERAGE_COMPARISON_MAX,
-                           .one_way.walk.budget = COVERAGE_COMPARISON_MAX,
+    struct comparison c = {.stops = {.walk.budget = SHARED_COMPARISONS, .group_count = before->group_count},
+                           .starts = {.walk.budget = SHARED_COMPARISONS, .group_count = after->group_count},
+                           .one_way = {.walk.budget = SHARED_COMPARISONS, .group_count = after->group_count},
                            .groups = json_array(),
                            .summary = json_array(),
                            .complete = true};

@@ -21,9 +21,12 @@ const coverageView = ({ groups, complete, loses_protection: losesProtection }) =
         h('li', { 'data-coverage': key }, mark(state, h('b', `${title} in ${g.group}.`), ` ${meaning}`), shortList(g[key].map(({ text }) => h('code', text)))))),
     ...groups.filter((g) => g.accepts_cleartext).map((g) =>
         h('li', { 'data-coverage': 'cleartext' }, mark('bad', h('b', `Members of ${g.group} start to accept unencrypted traffic.`)))),
+    ...groups.filter((g) => g.drops_cleartext).map((g) =>
+        h('li', { 'data-coverage': 'drops' }, mark('warn', h('b', `Members of ${g.group} start to drop unencrypted traffic that the ACL permits.`),
+            ' A site that does not encrypt yet is cut off.'))),
     !complete && h('li', mark(losesProtection ? 'bad' : 'warn', 'The difference is too large to list completely.',
         losesProtection && ' Traffic that is not listed may stop being encrypted.')),
-    complete && groups.length === 0 && h('li', mark('none', 'The same traffic is encrypted as before.'))];
+    complete && groups.length === 0 && h('li', mark('none', 'The policy selects the same traffic for encryption as before.'))];
 
 /**
  * The protection-lost warning is left out, because it only summarizes the coverage.

@@ -43,7 +43,8 @@ export interface Branch {
 }
 export interface Traffic { text: string }
 export interface Coverage {
-    loses_protection: boolean; complete: boolean; groups: { group: string; accepts_cleartext: boolean; stops: Traffic[]; starts: Traffic[]; one_way: Traffic[] }[];
+    loses_protection: boolean; complete: boolean;
+    groups: { group: string; accepts_cleartext: boolean; drops_cleartext: boolean; stops: Traffic[]; starts: Traffic[]; one_way: Traffic[] }[];
 }
 export interface Outcome {
     revision: number; count: number; changes: string[]; findings: string[]; restores?: string[]; coverage: Coverage;

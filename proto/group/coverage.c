@@ -14,10 +14,11 @@ struct entry_list {
 
 struct subtraction {
     struct coverage_walk *walk;
-    struct coverage_acl changed[2]; /* Only packets that match one of these entries can be affected. */
-    bool includes_replies;          /* So can their replies. */
-    struct entry_list earlier;      /* entries of both ACLs that precede the current pair */
-    struct entry_list opposed;      /* those of them with the opposite action */
+    struct entry_list changed; /* Only packets that match one of these entries can be affected. */
+    bool includes_replies;     /* So can their replies. */
+    size_t common;             /* number of entries with which both operands begin */
+    struct entry_list earlier; /* entries of both ACLs that precede the current pair */
+    struct entry_list opposed; /* those of them with the opposite action */
 };
 
 static bool meets(struct coverage_walk *walk, const struct selector *a, const struct selector *b)
@@ -86,12 +87,14 @@ static unsigned occupied_halves(const struct selector *box, bool source, const s
 static bool is_hidden(struct coverage_walk *walk, const struct selector *box, const struct selector **entries,
                       size_t count)
 {
+    if (walk->budget < 0)
+        return true;
     count = keep_candidates(walk, box, entries, count);
     for (size_t i = 0; i < count; i++)
         if (covers(walk, entries[i], box))
             return true;
-    if (count == 0 || walk->budget < 0)
-        return count != 0;
+    if (count == 0)
+        return false;
     unsigned halves = occupied_halves(box, true, entries, count);
     bool source = halves != 0;
     if (!source)
@@ -110,12 +113,11 @@ static bool is_hidden(struct coverage_walk *walk, const struct selector *box, co
 static bool is_affected(struct subtraction *s, const struct selector *box)
 {
     const struct selector reply = selector_mirror(box);
-    for (size_t list = 0; list < 2; list++)
-        for (size_t i = 0; i < s->changed[list].count; i++) {
-            const struct selector *entry = &s->changed[list].entries[i];
-            if (meets(s->walk, entry, box) || (s->includes_replies && meets(s->walk, entry, &reply)))
-                return true;
-        }
+    for (size_t i = 0; i < s->changed.count; i++) {
+        const struct selector *entry = s->changed.items[i];
+        if (meets(s->walk, entry, box) || (s->includes_replies && meets(s->walk, entry, &reply)))
+            return true;
+    }
     return false;
 }
 
@@ -140,11 +142,11 @@ static bool report(struct subtraction *s, const struct selector *box)
         return s->walk->budget >= 0;
     struct selector exceptions[EARLIER_MAX];
     struct coverage_region region = {.match = *box, .exceptions = exceptions};
-    for (size_t i = 0; i < s->opposed.count; i++)
+    for (size_t i = 0; i < s->opposed.count && s->walk->budget >= 0; i++)
         if (meets(s->walk, s->opposed.items[i], box))
             region.exception_count = add_exception(s->walk, exceptions, region.exception_count,
                                                    selector_intersection(s->opposed.items[i], box));
-    return s->walk->visit(s->walk->context, &region);
+    return s->walk->budget >= 0 && s->walk->visit(s->walk->context, &region);
 }
 
 static void add_earlier(struct subtraction *s, const struct selector *entry, bool opposed)
@@ -173,7 +175,10 @@ static bool subtract_from_permit(struct subtraction *s, struct coverage_acl a, s
             add_earlier(s, &a.entries[i], a.entries[i].deny);
     for (size_t i = 0; i < b.count; i++) {
         const struct selector *entry = &b.entries[i];
-        if (!meets(s->walk, entry, permit))
+        if (s->walk->budget < 0)
+            return false;
+        /* A deny that both ACLs begin with is already among the earlier entries. */
+        if ((entry->deny && i < s->common) || !meets(s->walk, entry, permit))
             continue;
         if (entry->deny) {
             const struct selector box = selector_intersection(permit, entry);
@@ -191,9 +196,9 @@ static bool subtract_from_permit(struct subtraction *s, struct coverage_acl a, s
 
 static bool subtract(struct subtraction *s, struct coverage_acl a, struct coverage_acl b)
 {
-    if (s->changed[0].count + s->changed[1].count == 0)
+    if (s->changed.count == 0)
         return true;
-    for (size_t i = 0; i < a.count; i++) {
+    for (size_t i = s->common; i < a.count; i++) {
         if (a.entries[i].deny)
             continue;
         if (s->walk->budget < 0 || (is_affected(s, &a.entries[i]) && !subtract_from_permit(s, a, i, b)))
@@ -202,29 +207,35 @@ static bool subtract(struct subtraction *s, struct coverage_acl a, struct covera
     return true;
 }
 
-/* Removes the entries with which both ACLs begin or end. */
-static void find_changed(struct coverage_acl out[2], struct coverage_acl a, struct coverage_acl b)
+/* Lists the entries between the common beginning and end of the ACLs, and returns the length of that beginning.
+ * Only a permit of a or a deny of b can leave a packet encrypted by a alone, but any entry can affect a reply. */
+static size_t find_changed(struct subtraction *s, struct coverage_acl a, struct coverage_acl b)
 {
-    while (a.count > 0 && b.count > 0 && selector_equal(a.entries, b.entries)) {
-        a = (struct coverage_acl){a.entries + 1, a.count - 1};
-        b = (struct coverage_acl){b.entries + 1, b.count - 1};
-    }
-    while (a.count > 0 && b.count > 0 && selector_equal(&a.entries[a.count - 1], &b.entries[b.count - 1])) {
+    size_t common = 0;
+    while (common < a.count && common < b.count && selector_equal(&a.entries[common], &b.entries[common]))
+        common++;
+    while (a.count > common && b.count > common &&
+           selector_equal(&a.entries[a.count - 1], &b.entries[b.count - 1])) {
         a.count--;
         b.count--;
     }
-    out[0] = a;
-    out[1] = b;
+    for (size_t i = common; i < a.count; i++)
+        if (!a.entries[i].deny || s->includes_replies)
+            s->changed.items[s->changed.count++] = &a.entries[i];
+    for (size_t i = common; i < b.count; i++)
+        if (b.entries[i].deny || s->includes_replies)
+            s->changed.items[s->changed.count++] = &b.entries[i];
+    return common;
 }
 
 bool coverage_subtract(struct coverage_acl a, struct coverage_acl b, struct coverage_walk *walk)
 {
     struct subtraction s = {.walk = walk};
-    find_changed(s.changed, a, b);
+    s.common = find_changed(&s, a, b);
     return subtract(&s, a, b);
 }
 
-bool coverage_one_way(struct coverage_acl before, struct coverage_acl after, struct coverage_walk *walk)
+bool coverage_one_way(struct coverage_acl after, struct coverage_acl before, struct coverage_walk *walk)
 {
     static const struct prefix any4 = {{AF_INET, {0}}, 0}, multicast4 = {{AF_INET, {224}}, 4};
     static const struct prefix any6 = {{AF_INET6, {0}}, 0}, multicast6 = {{AF_INET6, {0xff}}, 8};
@@ -236,6 +247,6 @@ bool coverage_one_way(struct coverage_acl before, struct coverage_acl after, str
     for (size_t i = 0; i < after.count; i++)
         answered[MULTICAST_ENTRIES + i] = selector_mirror(&after.entries[i]);
     struct subtraction s = {.walk = walk, .includes_replies = true};
-    find_changed(s.changed, before, after);
+    find_changed(&s, before, after);
     return subtract(&s, after, (struct coverage_acl){answered, MULTICAST_ENTRIES + after.count});
 }

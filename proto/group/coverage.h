@@ -29,6 +29,6 @@ struct coverage_walk {
 bool coverage_subtract(struct coverage_acl a, struct coverage_acl b, struct coverage_walk *walk);
 /* Visits unicast packets that 'after' encrypts although it does not encrypt their replies. Regions that no changed
  * entry touches are omitted. */
-bool coverage_one_way(struct coverage_acl before, struct coverage_acl after, struct coverage_walk *walk);
+bool coverage_one_way(struct coverage_acl after, struct coverage_acl before, struct coverage_walk *walk);
 
 #endif

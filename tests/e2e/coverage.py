@@ -202,7 +202,7 @@ class Test:
         expect(warned == coverage["loses_protection"], f"the protection-lost warning is {'present' if warned else 'missing'}")
         expect(coverage["summary"] or not warned, "protection is lost, but the summary is empty")
         self.seen.update(["replies", "loss" if warned else "no loss", "complete" if coverage["complete"] else "incomplete"])
-        self.seen.update(key for group in coverage["groups"] for key in (*KINDS, "deleted", "accepts_cleartext") if group[key])
+        self.seen.update(key for group in coverage["groups"] for key in (*KINDS, "deleted", "accepts_cleartext", "drops_cleartext") if group[key])
         if sum(len(group.acl) for group in (*before.values(), *after.values())) < ALWAYS_COMPLETE_ENTRIES:
             self.try_mutants(before, after, coverage)
 
@@ -224,6 +224,8 @@ class Test:
         expect(logged == coverage["loses_protection"], f"POLICY_PROTECTION_LOST was {'logged' if logged else 'not logged'}")
         for line in coverage["summary"] if coverage["loses_protection"] else []:
             expect(line in audit, f"the audit log lacks the line '{line}'. It has: {audit}")
+        if coverage["loses_protection"]:
+            expect(f"\n{coverage['summary'][0]}" in audit, f"the outcome does not begin with the effect on traffic: {audit}")
 
     def run(self, change, apply=True):
         server, before, after, preview = self.server, self.server.policy, change.after, {}
@@ -266,11 +268,39 @@ class Test:
         self.replace_policy({n: Group(f"{n}-" + "long-name-" * 2, "encrypt", small_acl(self.rng)) for n in range(GROUPS_MAX)})
         self.replace_policy({})
 
+    def limits(self):
+        """Neither the length of the summary nor the budget of comparisons may hide a loss or invent one."""
+        def permit(src, dst="10.0.0.0/8"):
+            return (Entry(True, Selector(Prefix.parse(src), Prefix.parse(dst))),)
+
+        def groups(count, acl):
+            return {n: Group(f"G{n}", "encrypt", acl) for n in range(count)}
+
+        def preview(policy):
+            return self.server.request("PUT", "/v1/policy?dry_run=true", policy_json(policy))["coverage"]
+
+        def install(policy):
+            self.server.request("PUT", "/v1/policy", policy_json(policy))
+            self.server.read_policy()
+
+        everywhere, wide = Prefix.parse("0.0.0.0/0"), permit("10.0.0.0/7")
+        denies = tuple(Entry(False, Selector(everywhere, everywhere, 6, 0, 100 + n)) for n in range(50))
+        permits = sum((permit(f"10.{n}.0.0/16") for n in range(100)), ())
+        install(groups(1, permits[:5] + permit("172.16.0.0/12")))
+        expect("172.16.0.0/12" in preview({})["summary"][0], "the summary does not begin with the widest region")
+        for count, head, tail in ((1, denies, permits), (GROUPS_MAX, denies[:10], permits[:30])):
+            install(groups(count, head + tail))
+            for name, acl in (("appending a permit", head + tail + wide), ("merging permits", head + wide), ("removing a deny", head[1:] + tail)):
+                expect(not preview(groups(count, acl))["loses_protection"], f"{name} in {count} groups is reported as a loss")
+        coverage = preview(groups(GROUPS_MAX - 1, head[::-1] + tail[::-1]))
+        expect(not coverage["complete"], "reordering all groups no longer exhausts the budget")
+        expect(any(group["deleted"] and group["stops"] for group in coverage["groups"]), "other groups hide the traffic of a deleted group")
+
     def check_totals(self):
         """Fails if the run was too uniform to show anything."""
         print("# " + ", ".join(f"{name}: {count}" for name, count in sorted(self.seen.items())))
         for name in (*KINDS, "deleted", "accepts_cleartext", "loss", "no loss", "add group", "undo", "rollback", "rename", "PUT policy", "PUT ACL",
-                     "PATCH policy", "PUT group", "mode", "renumber", "DELETE group", "DELETE ACL"):
+                     "PATCH policy", "PUT group", "mode", "renumber", "DELETE group", "DELETE ACL", "drops_cleartext"):
             expect(self.seen[name], f"no case of: {name}")
         for name in SOMETIMES_HARMLESS + ALWAYS_WRONG:
             exact, sampled = self.rejected_by_classes[name], self.rejected_by_packets[name]
@@ -286,6 +316,7 @@ def main():
         test.small_changes(count)
         for _ in range(1 + count // 500):
             test.large_changes()
+        test.limits()
         test.check_totals()
     except Mismatch as mismatch:
         sys.exit(f"NOT OK - {mismatch}")

@@ -82,7 +82,7 @@ await check('a draft of the policy is tried out while one types, and applied', a
     await apply();
     await page.locator('dialog', { hasText: 'Policy revision conflict' }).getByRole('button', { name: 'Cancel' }).click();
     await page.getByRole('button', { name: 'Merge into draft' }).click();
-    await sees('The same traffic is encrypted as before');
+    await sees('The policy selects the same traffic for encryption as before');
     if (!/"retransmit_count": 7/.test(await draft.inputValue())) throw new Error('it would undo what came meanwhile');
     await ask();
     await apply();

@@ -168,6 +168,12 @@ await check('a mode change and the deletion of a group require confirmation', as
     await difference('stops').getByText('10.2.0.0/16').waitFor();
     await apply('unencrypted');
 });
+await check('a return to the encrypt mode warns that cleartext is dropped', async () => {
+    assert.ok((await colleague('/v1/policy/groups/G1', 'PATCH', { mode: 'passive' })).ok);
+    await editDraft(({ groups: [group] }) => { group.mode = 'encrypt'; });
+    await difference('drops').getByText('G1').waitFor();
+    await apply();
+});
 await check('signing out forgets the token', async () => {
     await press('Sign out');
     await field('Token').waitFor();

@@ -1,6 +1,7 @@
 """Checks the "coverage" field of a reply against the policies before and after the change. It shares no algorithm with the key server.
 
-A group encrypts a packet if the first matching ACL entry is a permit and the mode is not receive-only. Two independent checks apply this
+A member encrypts a packet if the first matching ACL entry is a permit, unless it is an agent and the mode is receive-only. Routers ignore
+the mode. The reply must list what changes for either kind of member. Two independent checks apply this
 definition: check_packets to random and boundary packets, and check_classes to every class of packets that the selectors can distinguish.
 
 A policy is a dictionary from group identity to Group."""
@@ -82,6 +83,9 @@ Region = namedtuple("Region", "selector exceptions")
 
 
 class Group(namedtuple("Group", "name mode acl")):
+    def on_router(self):
+        return self._replace(mode="encrypt") if self.mode == "receive-only" else self
+
     def encrypts(self, packet):
         return self.mode != "receive-only" and next((entry.permit for entry in self.acl if entry.selector.matches(packet)), False)
 
@@ -100,12 +104,24 @@ class Comparison:
         self.old, self.new, self.item = old, new, item
         self.name = new.name or old.name
         self.accepts_cleartext = old.mode == "encrypt" and new.mode in ("passive", "receive-only")
+        self.drops_cleartext = new.mode == "encrypt" and old.mode in ("passive", "receive-only")
         self.regions = {kind: [Region(Selector.parse(region), [Selector.parse(exception) for exception in region["except"]])
                                for region in (item[kind] if item else [])] for kind in KINDS}
         selectors = [entry.selector for entry in old.acl + new.acl]
         for regions in self.regions.values():
             selectors += [selector for region in regions for selector in (region.selector, *region.exceptions)]
         self.selectors = list(dict.fromkeys(selectors))
+
+    def expected(self, encrypted, one_way):
+        """Returns the packets that each list may and must include. Both functions map a group to a set of packets, as bits."""
+        allowed, newly_one_way = dict.fromkeys(KINDS, 0), 0
+        for old, new in {(self.old, self.new), (self.old.on_router(), self.new.on_router())}:
+            was, now, unanswered = encrypted(old), encrypted(new), one_way(new)
+            allowed["stops"] |= was & ~now
+            allowed["starts"] |= now & ~was
+            allowed["one_way"] |= unanswered
+            newly_one_way |= unanswered & ~one_way(old)
+        return allowed, {**allowed, "one_way": newly_one_way}
 
 
 def comparisons(before, after, coverage):
@@ -151,9 +167,7 @@ def check_packets(before, after, coverage, rng, count):
             continue
         for _ in range(count):
             packet = random_packet(rng, group.selectors)
-            was, now, one_way = group.old.encrypts(packet), group.new.encrypts(packet), group.new.is_one_way(packet)
-            allowed = {"stops": was and not now, "starts": now and not was, "one_way": one_way}
-            required = {**allowed, "one_way": one_way and not group.old.is_one_way(packet)}
+            allowed, required = group.expected(lambda g: int(g.encrypts(packet)), lambda g: int(g.is_one_way(packet)))
             for kind, regions in group.regions.items():
                 if any(region.selector.matches(packet) and not any(e.matches(packet) for e in region.exceptions) for region in regions):
                     expect(allowed[kind], f"group {group.name}: {kind} wrongly includes {packet}")
@@ -226,23 +240,26 @@ class Classes:
 def check_group(group, complete):
     """Returns whether the group loses protection."""
     classes = Classes(group.selectors)
-    was, now, one_way = classes.encrypted(group.old), classes.encrypted(group.new), classes.one_way(group.new)
-    allowed = {"stops": was & ~now, "starts": now & ~was, "one_way": one_way}
-    required = {**allowed, "one_way": one_way & ~classes.one_way(group.old)}
+    allowed, required = group.expected(classes.encrypted, classes.one_way)
     for kind, regions in group.regions.items():
         listed = 0
+        routers_only = (group.old if kind == "stops" else group.new).mode == "receive-only"
         for index, region in enumerate(regions):
             bits = classes.in_region(region)
             expect(bits, f"group {group.name}: {kind}[{index}] is empty")
             expect(group.item[kind][index]["text"], f"group {group.name}: {kind}[{index}] has no text")
+            expect(("ignore receive-only" in group.item[kind][index]["text"]) == routers_only,
+                   f"group {group.name}: {kind}[{index}] names the wrong members")
             listed |= bits
         classes.expect_none(listed & ~allowed[kind], f"group {group.name}: {kind} wrongly includes")
         if complete:
             classes.expect_none(required[kind] & ~listed, f"group {group.name}: {kind} omits")
-    reported = bool(group.item) and group.item["accepts_cleartext"]
-    expect(reported == group.accepts_cleartext, f"group {group.name}: accepts_cleartext is {reported}")
+    for flag in ("accepts_cleartext", "drops_cleartext"):
+        reported = bool(group.item) and group.item[flag]
+        expect(reported == getattr(group, flag), f"group {group.name}: {flag} is {reported}")
     if complete and group.item:
-        expect(was != now or group.accepts_cleartext, f"group {group.name} is listed without a difference")
+        expect(allowed["stops"] or allowed["starts"] or group.accepts_cleartext or group.drops_cleartext,
+               f"group {group.name} is listed without a difference")
     return bool(allowed["stops"]) or group.accepts_cleartext
 
 
