@@ -39,6 +39,10 @@ check "ksd names the command that replaces --recover" run_on 1 "! ksd --recover 
 check "ksctl refuses a command that is meant for another cluster" \
     run_on 1 "! KSCTL_PROFILE=staging ksctl branch list 2> said && grep -F 'unset KSCTL_SERVER' said"
 check "ksctl leaves a script's input unread" run_on 1 "echo next | { ksctl show livez; grep next; }"
+check "on a terminal, a loss of protection can be declined although the output is redirected" run_on 1 "
+    ksctl policy export > before.conf; sed s/192.168/192.169/ before.conf > typo.conf
+    echo n | script -qc 'ksctl policy apply typo.conf > said' /dev/null | grep -F 'stops being encrypted'
+    ksctl policy export | cmp - before.conf"
 printf '%s\n' identity,groups,site 10.1.15.2,G1,Leeds > "$clone/branches.csv"
 check "guide: enrol many branches" guide 1 "Enrol many branches"
 check "the file is private" [ "$(stat -c %a "$clone/commands.csv")" = 600 ]

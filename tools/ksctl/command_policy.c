@@ -315,11 +315,16 @@ static enum exit_code preview_and_send(struct ksctl *k, struct change change, js
 }
 
 /* A script that captures stderr may still have a terminal as its input, and must not wait for an answer. */
+static bool is_interactive(void)
+{
+    return getenv("KSCTL_INTERACTIVE") != NULL || (isatty(STDIN_FILENO) && isatty(STDERR_FILENO));
+}
+
 static enum exit_code act(struct ksctl *k, const struct change *change, enum approval approval)
 {
     json_t *answer = NULL;
     enum exit_code code =
-        approval == APPROVAL_ASK && isatty(STDIN_FILENO) && isatty(STDERR_FILENO)
+        approval == APPROVAL_ASK && is_interactive()
             ? preview_and_send(k, *change, &answer)
             : send_change(k, change, approval == APPROVAL_DRY_RUN ? "&dry_run=true" : "", &answer);
     if (code == EXIT_REFUSED && answer != NULL)
