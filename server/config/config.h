@@ -132,6 +132,7 @@ struct ksd_config {
     size_t sent_count;
     bool is_sent;
     bool tolerate_bad_crl; /* See config_read_at_start. */
+    size_t sent_budget;    /* bytes of certificates and CRLs that may still be read from sent */
 };
 
 #define CONFIG_PATH_DEFAULT "/etc/quorate/ksd.conf"

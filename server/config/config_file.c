@@ -27,7 +27,7 @@ int config_sent_compare(const void *a, const void *b)
     return strcmp(((const struct config_sent *)a)->path, ((const struct config_sent *)b)->path);
 }
 
-static err_t take_sent(const struct ksd_config *config, const struct conf_node *node,
+static err_t take_sent(struct ksd_config *config, const struct conf_node *node,
                        const struct config_file *kind, const char *path, uint8_t **out, size_t *len,
                        struct conf_error *error)
 {
@@ -40,6 +40,13 @@ static err_t take_sent(const struct ksd_config *config, const struct conf_node *
     struct bytes data = sent->data;
     if (data.len > kind->max)
         return conf_fail(node, error, "%s \"%.120s\": expected %s", kind->key, path, kind->large);
+    size_t cost = kind->secret ? 0 : data.len;
+    if (cost > config->sent_budget)
+        return conf_fail(node, error,
+                         "%s \"%.120s\": the file references add up to more than %d times the size of the "
+                         "files; remove repeated references",
+                         kind->key, path, CONFIG_SENT_REUSE_MAX);
+    config->sent_budget -= cost;
     *out = malloc(data.len + 1);
     if (*out == NULL)
         return E_NO_MEMORY;
@@ -49,7 +56,7 @@ static err_t take_sent(const struct ksd_config *config, const struct conf_node *
     return E_OK;
 }
 
-err_t config_file_read(const struct ksd_config *config, const struct conf_node *node,
+err_t config_file_read(struct ksd_config *config, const struct conf_node *node,
                        const struct config_file *kind, const char *path, uint8_t **out, size_t *len,
                        struct conf_error *error)
 {

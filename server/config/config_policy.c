@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "server/config/config.h"
+#include "server/config/config_file.h"
 
 const char *const config_root_names[] = {"node",          "api",    "cluster",  "ike", "signing", "psk",
                                          "trust_anchors", "groups", "revision", "log", "partial", NULL};
@@ -118,6 +119,8 @@ err_t config_policy_read(struct ksd_config **out, const struct config_text *text
     config->is_sent = true;
     config->sent = text->sent;
     config->sent_count = text->sent_count;
+    for (size_t i = 0; i < text->sent_count; i++)
+        config->sent_budget += CONFIG_SENT_REUSE_MAX * text->sent[i].data.len;
     err = conf_only(conf_root(file), config_root_names, error);
     if (err == E_OK)
         err = config_sections_read(conf_root(file), config, error);

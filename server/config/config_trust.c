@@ -76,9 +76,8 @@ static err_t find_in(const struct conf_node *node, const struct config_file *kin
                      count == 0 ? x509_file_hint(data, hint) : "");
 }
 
-static err_t find(const struct ksd_config *config, const struct conf_node *node,
-                  const struct config_file *kind, const char *path, size_t max, struct found *found,
-                  struct conf_error *error)
+static err_t find(struct ksd_config *config, const struct conf_node *node, const struct config_file *kind,
+                  const char *path, size_t max, struct found *found, struct conf_error *error)
 {
     uint8_t *data = NULL;
     size_t len = 0;
