@@ -55,6 +55,9 @@ struct op {
     const struct op_def *def;
     unsigned flags; /* def->flags, unless parse has changed them */
     void *data;     /* the operation's own request and result type; starts zeroed and is wiped */
+    /* Optional: the field of data that holds a large parsed body. The dispatcher wipes it on the worker thread and
+     * sets it to NULL before it replies. */
+    json_t **large_body;
     struct reply reply;
     char cause[OP_CAUSE_MAX];
     struct audit_record audit;  /* number is 0 until the record is committed */

@@ -2,6 +2,7 @@
  * execution, outcome record, reply. It knows operations only by their descriptors. */
 #include <string.h>
 
+#include "api/view/conf_text.h"
 #include "server/daemon/server_parts.h"
 #include "server/rest/idempotency.h"
 #include "server/rest/rest.h"
@@ -84,8 +85,9 @@ bool op_is_abandoned(const struct op *op)
 }
 
 /* Changes become visible to readers at the end of the loop iteration, so the reply waits until then. */
-static void send_reply(struct op *op)
+static void queue_reply(void *argument)
 {
+    struct op *op = argument;
     struct server *server = op->server;
     struct dispatcher *d = &server->dispatcher;
     if (op_is_abandoned(op)) {
@@ -95,6 +97,22 @@ static void send_reply(struct op *op)
     d->finished[d->finished_count++] = op;
     if (d->finished_count == MAILBOX_MAX || !server_is_running(server))
         server_dispatch_flush(server);
+}
+
+/* Worker thread. */
+static void wipe_large_body(void *argument)
+{
+    struct op *op = argument;
+    json_wipe(*op->large_body);
+    *op->large_body = NULL;
+}
+
+/* The reply waits until the body is freed, so that a client cannot make parsed bodies accumulate. */
+static void send_reply(struct op *op)
+{
+    if (op->large_body == NULL || !server_is_running(op->server) ||
+        server_offload(op->server, wipe_large_body, queue_reply, op) != E_OK)
+        queue_reply(op);
 }
 
 err_t op_finish(struct op *op, err_t err)

@@ -5,8 +5,8 @@
 #include "server/daemon/server_parts.h"
 
 enum {
-    OFFLOAD_MAX = 16, /* tasks that run or wait */
-    OFFLOAD_BUSY = 8, /* The other places are kept for changes and reloads. */
+    OFFLOAD_MAX = 24, /* tasks that run or wait */
+    OFFLOAD_BUSY = 8, /* A dry run ends with two tasks. The other places are for changes and reloads. */
 };
 
 struct offload {

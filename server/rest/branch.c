@@ -61,6 +61,8 @@ static bool parse_common(struct op *op, struct call *call, size_t count)
 {
     struct branch_request *r = op->data;
     r->body = json_incref(call->json);
+    if (call->body.len > HTTP_BODY_MAX)
+        op->large_body = &r->body;
     r->may_change_keys = user_may(call->user->role, NEED_CRYPTO_OFFICER);
     r->dry_run = handler_flag(call, &op->reply, "dry_run");
     if (r->dry_run)

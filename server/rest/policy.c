@@ -107,6 +107,8 @@ static void parse_change(struct op *op, struct call *call)
     struct policy_input *input = op->data;
     input->verb = call->method == METHOD_PUT ? POLICY_PUT : POLICY_PATCH;
     input->body_len = call->body.len;
+    if (call->body.len > HTTP_BODY_MAX)
+        op->large_body = &input->body;
     read_options(call, &op->reply, input);
     if (call->json == NULL)
         read_body(call, &op->reply, input);
