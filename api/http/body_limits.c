@@ -6,7 +6,13 @@
 
 enum {
     SETTINGS_MAX = 256, /* values in an object, apart from the lists that have a rule */
-    FIELDS_MAX = 16,    /* values in an ACL entry or a pre-shared key */
+
+    /* These leave room for a mistake, which the handler describes better. */
+    FIELDS_MAX = 8, /* values in an ACL entry or a pre-shared key */
+    BRANCH_FIELDS_MAX = 16,
+    BRANCH_LABEL_COUNT_MAX = 32,
+    BRANCH_LIST_MAX = 2 * GROUP_MAX, /* values in the groups or the status of a branch */
+
     FILES_MAX = 2 * PSK_MAX,
     PATCH_FACTOR = 2, /* A patch can delete every entry of a list and add as many. */
     CONTAINERS_MAX = 65536,
@@ -28,6 +34,9 @@ enum {
 #define GROUPS(max) LIST("groups", max, SETTINGS_MAX, RULES(GROUP_LISTS))
 #define PSKS(max) LIST("psk", max, FIELDS_MAX, RULES(RULE("names", PSK_NAMES_MAX / 2, NULL)))
 #define ANCHORS(max) RULE("trust_anchors", max, RULES(LONG_STRINGS("*", SETTINGS_MAX)))
+#define BRANCH_LISTS                                                                                         \
+    RULE("groups", BRANCH_LIST_MAX, NULL), RULE("labels", BRANCH_LABEL_COUNT_MAX, NULL),                     \
+        RULE("status", BRANCH_LIST_MAX, NULL)
 
 #define LARGE(refusal, ...)                                                                                  \
     {                                                                                                        \
@@ -44,7 +53,7 @@ static const struct body_limits patch = LARGE(PROBLEM_BAD_POLICY, GROUPS(GROUP_M
 static const struct body_limits group = LARGE(PROBLEM_BAD_POLICY, GROUP_LISTS, GROUPS(GROUP_MAX));
 static const struct body_limits acl = LARGE(PROBLEM_BAD_POLICY, ACL("entries"));
 static const struct body_limits branches =
-    LARGE(PROBLEM_BAD_REQUEST, LIST("branches", BODY_BRANCHES_MAX, SETTINGS_MAX, NULL));
+    LARGE(PROBLEM_BAD_REQUEST, LIST("branches", BODY_BRANCHES_MAX, BRANCH_FIELDS_MAX, RULES(BRANCH_LISTS)));
 
 const struct body_limits *body_limits_of(unsigned flags)
 {

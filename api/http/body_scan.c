@@ -23,7 +23,7 @@ struct scan {
     size_t at;
     const struct body_limits *limits;
     struct reply *reply;
-    uint32_t containers;
+    uint32_t containers, values;
     size_t depth;
     struct frame frames[BODY_DEPTH_MAX];
 };
@@ -93,6 +93,8 @@ static bool reject(const struct scan *s, size_t depth, uint32_t max, const char 
 static bool count_value(struct scan *s)
 {
     struct frame *frame = &s->frames[s->depth - 1], *owner = &s->frames[frame->owner];
+    if (++s->values > BODY_VALUES_MAX)
+        return reject(s, 0, BODY_VALUES_MAX, "values in total");
     frame->entries++;
     if (++owner->counted <= owner->rule->entries_max)
         return true;

@@ -7,9 +7,10 @@
 #include "api/http/reply.h"
 
 enum {
-    BODY_DEPTH_MAX = 16,    /* nested objects and arrays */
-    BODY_TOKEN_MAX = 65536, /* bytes of a name, number or string, as written */
-    BODY_TEXT_MAX = 256,    /* bytes with NUL of a place in an error */
+    BODY_DEPTH_MAX = 16,      /* nested objects and arrays */
+    BODY_TOKEN_MAX = 65536,   /* bytes of a name, number or string, as written */
+    BODY_VALUES_MAX = 500000, /* in the whole body, because the limits of nested lists multiply */
+    BODY_TEXT_MAX = 256,      /* bytes with NUL of a place in an error */
 };
 
 /* The limit of one object or array. The values in a child that has no rule of its own count towards the same

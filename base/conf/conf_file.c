@@ -97,12 +97,13 @@ static err_t fail_syntax(const struct conf_file *file, const struct conf_scan *s
     return fail_file(error, file->path, line, "%s", config_error_text(&file->config));
 }
 
-static err_t parse_plain(struct conf_file *file, const char *text, size_t len, struct conf_error *error)
+static err_t parse_plain(struct conf_file *file, const char *text, size_t len, bool is_sent,
+                         struct conf_error *error)
 {
     char *prepared = malloc(2 * len + 1);
     if (prepared == NULL)
         return E_NO_MEMORY;
-    struct conf_scan scan = {.text = text, .len = len, .out = prepared};
+    struct conf_scan scan = {.text = text, .len = len, .is_sent = is_sent, .out = prepared};
     err_t err = conf_scan(&scan);
     if (err != E_OK)
         err = fail_file(error, file->path, scan.line, "%s", scan.what);
@@ -113,7 +114,8 @@ static err_t parse_plain(struct conf_file *file, const char *text, size_t len, s
     return err;
 }
 
-static err_t parse(struct conf_file *file, const char *text, size_t len, struct conf_error *error)
+static err_t parse(struct conf_file *file, const char *text, size_t len, bool is_sent,
+                   struct conf_error *error)
 {
     struct bytes saved = {(const uint8_t *)text, len};
     const char *kind = saved_kind(saved);
@@ -124,7 +126,7 @@ static err_t parse(struct conf_file *file, const char *text, size_t len, struct 
     if (plain == NULL)
         return E_NO_MEMORY;
     size_t plain_len = saved_text(saved, (uint8_t *)plain);
-    err_t err = parse_plain(file, plain, plain_len, error);
+    err_t err = parse_plain(file, plain, plain_len, is_sent, error);
     secret_wipe(plain, plain_len);
     free(plain);
     return err;
@@ -147,7 +149,7 @@ static err_t load(struct conf_file *file, const char *path, struct conf_error *e
     if (file_read(fd, (uint8_t *)text, size, &len) != E_OK)
         err = fail_file(error, path, 0, "cannot be read: %s", strerror(errno));
     else
-        err = parse(file, text, len, error);
+        err = parse(file, text, len, false, error);
     secret_wipe(text, size);
 done:
     free(text);
@@ -167,7 +169,7 @@ static err_t open_any(struct conf_file **out, const char *path, const char *text
         return E_NO_MEMORY;
     snprintf(file->path, sizeof(file->path), "%s", path);
     config_init(&file->config);
-    err_t err = text != NULL ? parse(file, text, len, error) : load(file, path, error);
+    err_t err = text != NULL ? parse(file, text, len, true, error) : load(file, path, error);
     if (err == E_NO_MEMORY)
         IGNORE(fail_file(error, path, 0, "%s", err_text(err)));
     if (err != E_OK) {

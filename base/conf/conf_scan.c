@@ -107,7 +107,8 @@ static err_t begin_token(struct conf_scan *scan)
     bool follows = scan->last == CONF_LAST_VALUE || scan->last == CONF_LAST_STRING;
     if (in_list(scan) && follows)
         return refuse(scan, "missing comma");
-    err_t err = wants_value(scan) ? count_one(scan, &scan->values, CONF_VALUES_MAX, "values") : E_OK;
+    unsigned values_max = scan->is_sent ? CONF_SENT_VALUES_MAX : CONF_VALUES_MAX;
+    err_t err = wants_value(scan) ? count_one(scan, &scan->values, values_max, "values") : E_OK;
     if (err != E_OK || !in_list(scan))
         return err;
     return count_one(scan, &scan->names[scan->depth],
@@ -197,8 +198,10 @@ static err_t copy_sign(struct conf_scan *scan, char c)
     bool names = c == '=' || c == ':';
     if (scan->last == CONF_LAST_SIGN)
         return refuse(scan, "missing value");
-    if (names && !in_list(scan) && ++scan->names[scan->depth] > CONF_NAMES_MAX)
-        return refuse(scan, "more than 128 settings in one group");
+    unsigned names_max = scan->is_sent ? CONF_SENT_NAMES_MAX : CONF_NAMES_MAX;
+    if (names && !in_list(scan) &&
+        count_one(scan, &scan->names[scan->depth], names_max, "settings in one group") != E_OK)
+        return E_CONFIG;
     scan->last = names ? CONF_LAST_SIGN : c == ',' ? CONF_LAST_COMMA : CONF_LAST_OTHER;
     scan->comma = scan->out_len;
     copy_one(scan);
@@ -206,10 +209,15 @@ static err_t copy_sign(struct conf_scan *scan, char c)
 }
 
 /* Names of settings are in small letters; people and their editors begin them with a capital. */
-static void copy_name(struct conf_scan *scan)
+static err_t copy_name(struct conf_scan *scan)
 {
-    for (size_t i = scan->out_len, end = i + copy_run(scan, name_rest); i < end; i++)
+    size_t start = scan->out_len;
+    scan->name_bytes += copy_run(scan, name_rest);
+    if (scan->is_sent && scan->name_bytes > CONF_SENT_NAME_BYTES_MAX)
+        return refuse(scan, "more than 2 MiB of setting names");
+    for (size_t i = start; i < scan->out_len; i++)
         scan->out[i] = (char)tolower((unsigned char)scan->out[i]);
+    return E_OK;
 }
 
 /* Letters and digits without quotes: a name, or a value. */
@@ -228,9 +236,8 @@ static err_t copy_bare(struct conf_scan *scan, char c, char next)
     if (is_one_of(c, digits) || (is_one_of(c, "+-") && is_one_of(next, digits)))
         return copy_number(scan);
     if (!is_value && is_one_of(c, name_rest))
-        copy_name(scan);
-    else
-        copy_run(scan, is_one_of(c, float_rest) && !is_one_of(c, "eE") ? float_rest : name_rest);
+        return copy_name(scan);
+    copy_run(scan, is_one_of(c, float_rest) && !is_one_of(c, "eE") ? float_rest : name_rest);
     return E_OK;
 }
 
@@ -276,6 +283,7 @@ err_t conf_scan(struct conf_scan *scan)
 {
     scan->out_len = 0;
     scan->at = 0;
+    scan->name_bytes = 0;
     scan->line = 1;
     scan->what = NULL;
     scan->depth = scan->containers = scan->values = 0;

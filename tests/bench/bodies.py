@@ -4,26 +4,23 @@ import pathlib
 import re
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
-from request_bodies import LARGE, LARGEST, ROUTES, Server, many_names, oversized, policy, policy_patch
+from request_bodies import LARGE, LARGEST, ROUTES, Server, compact, invalid_within_limits, oversized, policy, policy_patch, repeated_crl
 
 server = Server(sys.argv[1])
 PROC = pathlib.Path(f"/proc/{server.pid}")
 REFUSAL_ROW = "{:<44} {:8.2f} {:8.0f} {:14.1f}"
 
 
-def cpu_ms(threads="*"):
-    return sum(int(path.read_text().split()[0]) for path in PROC.glob(f"task/{threads}/schedstat")) / 1e6
-
-
 def longest_turn_ms():
     """Waits until the server has been nearly idle for two seconds, so that the metrics cover what follows a change."""
     deadline = time.monotonic() + 120
-    busy_at, cpu = time.monotonic(), cpu_ms()
+    busy_at, cpu = time.monotonic(), server.cpu_ms()
     while time.monotonic() < min(busy_at + 2, deadline):
         time.sleep(0.1)
-        if cpu_ms() - cpu > 30:
-            busy_at, cpu = time.monotonic(), cpu_ms()
+        if server.cpu_ms() - cpu > 30:
+            busy_at, cpu = time.monotonic(), server.cpu_ms()
     metrics = server.request("GET", "/metrics")[1].decode()
     return float(re.search(r"^quorate_loop_turn_cpu_max_seconds (\S+)", metrics, re.M)[1]) * 1e3
 
@@ -31,11 +28,11 @@ def longest_turn_ms():
 def refuse(route, body, idle):
     """Returns seconds, CPU ms, and the peak memory in relation to the body."""
     (PROC / "clear_refs").write_text("5")  # Resets the peak.
-    start, cpu = time.monotonic(), cpu_ms()
+    start, cpu = time.monotonic(), server.cpu_ms()
     status, response = server.send(route, body)
     if status not in (400, 422):
         sys.exit(f"NOT OK - {route.name}: {status} {response}")
-    return time.monotonic() - start, cpu_ms() - cpu, (server.memory("VmHWM") - idle) / len(body)
+    return time.monotonic() - start, server.cpu_ms() - cpu, (server.memory("VmHWM") - idle) / len(body)
 
 
 def refusals():
@@ -48,11 +45,11 @@ def refusals():
 
 def accept(what, route, document, dry_run):
     body = json.dumps(document).encode()
-    cpu, loop = cpu_ms(), cpu_ms(server.pid)
+    cpu, loop = server.cpu_ms(), server.cpu_ms(server.pid)
     status, response = server.send(route, body, dry_run)
     if status != 200:
         sys.exit(f"NOT OK - {what}: {status} {response}")
-    cpu, loop = cpu_ms() - cpu, cpu_ms(server.pid) - loop
+    cpu, loop = server.cpu_ms() - cpu, server.cpu_ms(server.pid) - loop
     print(f"{what + ', dry run' * dry_run:<44} {len(body):9} {cpu:8.0f} {loop:8.0f} {longest_turn_ms():24.0f}", flush=True)
     return cpu
 
@@ -79,12 +76,32 @@ def acceptances():
     print(f"CPU time of the largest policy / a quarter of it: {whole / quarter:.1f} (linear: 4)")
 
 
-def invalid_within_limits():
-    body = json.dumps(many_names(128), separators=",:").encode()
-    figures = refuse(ROUTES["policy_put"], body, server.memory("VmRSS"))
-    print(REFUSAL_ROW.format(f"Invalid, but within the counts: {len(body) / 1e6:.0f} MB", *figures))
+def slowest_livez(request):
+    """Seconds, while the request is in progress."""
+    slowest = 0
+    while not request.done():
+        start = time.monotonic()
+        if server.request("GET", "/livez")[0] != 200:
+            sys.exit("NOT OK - /livez")
+        slowest = max(slowest, time.monotonic() - start)
+        time.sleep(0.05)
+    return slowest
+
+
+def invalid_bodies(idle):
+    """The peak memory includes what the allocator has kept from earlier rows."""
+    print(f"{'Invalid body within the limits':<44} {'seconds':>8} {'CPU ms':>8} {'peak MB':>8} {'/livez, s':>10} {'longest turn so far, ms':>24}")
+    for what, name, document in ("32 references to a CRL", "policy_put", repeated_crl(32, 50000)), *invalid_within_limits():
+        body = compact(document)
+        with ThreadPoolExecutor(1) as pool:
+            request = pool.submit(refuse, ROUTES[name], body, idle)
+            livez = slowest_livez(request)
+        seconds, cpu, ratio = request.result()
+        size = len(body) / 1e6
+        label = f"{what}, {size:.1f} MB"
+        print(f"{label:<44} {seconds:8.2f} {cpu:8.0f} {ratio * size:8.0f} {livez:10.2f} {longest_turn_ms():24.0f}", flush=True)
 
 
 refusals()
+invalid_bodies(server.memory("VmRSS"))
 acceptances()
-invalid_within_limits()

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # What large request bodies cost one key server: the time and memory of refusing oversized ones (targets: 1 s and four times
-# the body), and the longest turn of the event loop for the largest valid ones (target: 100 ms of CPU).
+# the body), and the longest turn of the event loop for the largest invalid and valid ones (target: 100 ms of CPU).
 # Prints figures and asserts nothing about time. Needs root.
 set -eu
 cd "$(dirname "$(readlink -f "$0")")/../.."

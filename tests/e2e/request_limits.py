@@ -7,7 +7,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from request_bodies import BRANCHES, EXAMPLES, KEYS, LARGE_ROUTES, LARGEST, ROUTES, SMALL, Server
-from request_bodies import many_names, many_names_file, oversized, padded, policy_patch
+from request_bodies import compact, keys_patch, most_values, oversized, padded, policy_patch, repeated_crl
 
 server = Server(sys.argv[2])
 failures = []
@@ -35,6 +35,31 @@ def refusals():
                 expect(status in (400, 422) and names_limit, route, what, status, response)
             status, response = server.send(route, b"\xff" * size)
             expect(status in (400, 422), route, "not JSON", status, response)
+
+
+def file_references():
+    cap_memory(1 << 30)
+    route = ROUTES["policy_put"]
+    for references in 3, 4, 32:
+        status, response = server.send(route, compact(repeated_crl(references, 1000)), dry_run=True)
+        good = status == 200 if references == 3 else status == 422 and "repeated references" in response["detail"]
+        expect(good, route, f"{references} references to one CRL", status, response)
+    keys = ",".join(f'{{peer="10.9.0.{i}";secret_file="key";}}' for i in range(200))
+    status, response = server.send(route, compact({"conf": f"psk=({keys});", "files": {"key": "6b" * 32}}), dry_run=True)
+    expect(status == 200, route, "keys that share a file", status, response)
+
+
+def release_off_loop():
+    """Freeing this body takes about a tenth of the request's CPU time. The loop has other work too, so one good attempt suffices."""
+    cap_memory(1 << 30)
+    route, body = ROUTES["policy_patch"], compact(keys_patch(KEYS, 26))
+    for _ in range(5):
+        total, loop = server.cpu_ms(), server.cpu_ms(server.pid)
+        status, response = server.send(route, body, dry_run=True)
+        share = (server.cpu_ms(server.pid) - loop) / (server.cpu_ms() - total)
+        if status == 422 and share < 0.04:
+            return
+    expect(False, route, f"the event loop used {share:.0%} of the CPU time", status, response)
 
 
 def small_bodies():
@@ -96,10 +121,11 @@ def large_bodies():
             counts.append(response.get("count", 0))
         expect(counts[0] == counts[1] > 0, route, "changes in the dry run and in the change", status, counts)
     route = ROUTES["policy_put"]
-    for document in many_names(50), many_names_file():  # More names in JSON would exceed 16 MiB in ksd.conf syntax.
+    for document in most_values():
         status, response = server.send(route, padded(route, document).rstrip(), dry_run=True)
         expect(status == 200, route, "the most values", status, response)
 
 
-{"refusals": refusals, "small": small_bodies, "import": audited_import, "overlap": overlapping, "large": large_bodies}[sys.argv[1]]()
+{"refusals": refusals, "small": small_bodies, "import": audited_import, "overlap": overlapping,
+ "files": file_references, "release": release_off_loop, "large": large_bodies}[sys.argv[1]]()
 sys.exit("\n".join(failures) or 0)

@@ -11,6 +11,8 @@ netlab_up 0 1
 netlab_psk > /dev/null
 require "the server is ready" netlab_cluster 1
 check "oversized bodies are refused within four times their size" send refusals
+check "repeated references to an attached file are limited" send files
+check "a large body is freed outside the event loop" send release
 check "the audit log names every branch of the largest import" send import
 check "overlapping dry runs and changes all succeed" send overlap
 check "the largest policies and lists of branches are accepted" send large

@@ -8,9 +8,12 @@ import json
 import pathlib
 import re
 import socket
+import subprocess
+import tempfile
 
 SMALL, LARGE, CONF = 65536, 24 << 20, 16 << 20
 GROUPS, ACL_ENTRIES, MEMBERS, KEYS, BRANCHES = 64, 256, 1024, 16384, 5000
+VALUES = 500000
 LARGE_ROUTES = {"policy_put", "policy_patch", "policy_group_put", "policy_group_patch", "policy_acl_put", "branches_add"}
 OPENAPI = json.loads((pathlib.Path(__file__).parents[2] / "docs/openapi.json").read_text())
 
@@ -61,7 +64,7 @@ def named(opening, size):
 
 
 def oversized(route):
-    """Yields (description, body). Each body is nearly as long as the route allows, and exceeds another limit."""
+    """Yields (description, body). Each body is within the route's size limit, and exceeds another limit."""
     size = route.size
     yield "nested arrays", b"[" * size
     yield "nested objects", b'{"a":' * (size // 5)
@@ -79,6 +82,64 @@ def oversized(route):
         for what, item in ("groups", "{},"), ("numbers", "1,"), ("lists", "(%s())," % ("()," * 1000)):
             yield f"conf with many {what}", json.dumps({"conf": "psk=(%s);" % (item * ((CONF - 9) // len(item)))}).encode()
         yield "conf that is too long", json.dumps({"conf": " " * (size - 16)}).encode()
+    for what, document in multiplied(route):
+        yield what, compact(document)
+
+
+def compact(document):
+    return json.dumps(document, separators=",:").encode()
+
+
+def conf_list(entry, count):
+    return {"conf": "psk=(%s);" % ",".join([entry] * count)}
+
+
+def conf_block(settings, prefix="a"):
+    return "{%s}" % "".join(f"{prefix}{i}=1;" for i in range(settings))
+
+
+def keys_patch(count, names):
+    return {"psk": {f"10.200.{i >> 8}.{i & 255}": {"names": [""] * names} for i in range(count)}}
+
+
+def multiplied(route):
+    """Yields (description, document). No list is too long, but together they exceed a limit."""
+    if route.name == "policy_put":
+        yield "many names for every key", many_names(127)
+        yield "conf with many lists of numbers", conf_list("(%s1)" % ("1," * 4000), 620)
+        yield "conf with long setting names", conf_list(conf_block(32, "a" * 28), VALUES // 33)
+        for settings in 32, 128:
+            yield f"conf with {settings} settings for every key", conf_list(conf_block(settings), KEYS)
+    if route.name == "policy_patch":
+        yield "many names for every key", keys_patch(2 * KEYS - 8, 128)
+    if route.name == "branches_add":
+        yield "many fields in every branch", {"branches": [{f"{i:x}": "" for i in range(256)}] * BRANCHES}
+        yield "long lists in every branch", {"branches": [{"groups": [""] * 128, "status": [""] * 126}] * BRANCHES}
+
+
+def repeated_crl(references, entries):
+    """A trust anchor that refers to the same attached CRL several times."""
+    with tempfile.TemporaryDirectory() as name:
+        directory = pathlib.Path(name)
+        (directory / "conf").write_text("[ca]\ndefault_ca=d\n[d]\ndatabase=index\ndefault_md=sha256\ndefault_crl_days=9\n")
+        (directory / "index").write_text("".join(f"R\t400101000000Z\t200101000000Z\t1{i:07X}\tunknown\t/CN=a\n" for i in range(entries)))
+        for command in ("req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out ca -subj /CN=ca",
+                        "ca -config conf -gencrl -keyfile key -cert ca -out crl"):
+            subprocess.run(["openssl", *command.split()], cwd=directory, check=True, capture_output=True)
+        return {"conf": conf_value({"trust_anchors": [{"file": "ca", "crl_file": ["crl"] * references}]})[1:-1],
+                "files": {file: (directory / file).read_bytes().hex() for file in ("ca", "crl")}}
+
+
+def invalid_within_limits():
+    """Yields (description, route name, document) for the most expensive bodies that must be parsed to be refused."""
+    yield "key names", "policy_patch", keys_patch(2 * KEYS - 8, VALUES // (2 * KEYS) - 2)
+    yield "conf numbers", "policy_put", conf_list("(%s1)" % ("1," * 3998), VALUES // 4000 - 1)
+    yield "conf settings", "policy_put", conf_list(conf_block(32, "aa"), VALUES // 33)
+    yield "branch fields", "branches_add", {"branches": [{"status": {f"{i:x}": "" for i in range(VALUES // BRANCHES - 3)}}] * BRANCHES}
+    yield "one string", "policy_put", {"conf": 'a="%s";' % ("a" * (CONF - 8))}
+    document = policy(0)
+    document["groups"][-1]["members"][-1] = "not a name"
+    yield "last entry of the largest policy", "policy_put", document
 
 
 # ---- valid bodies: two editions differ in every entry, and fraction shortens the longest lists ----
@@ -120,12 +181,14 @@ def policy_file(edition):
 
 
 def many_names(count):
-    """Every key has this many names. With 127, no valid policy has more values."""
+    """Every key has this many names."""
     return {"psk": [{"peer": f"10.200.{i >> 8}.{i & 255}", "secret": "k" * 20, "names": ["a"] * count} for i in range(KEYS)]}
 
 
-def many_names_file():
-    return {"conf": conf_value(many_names(127))[1:-1]}
+def most_values():
+    """The largest groups and 15 names for every key, as JSON and as a file."""
+    document = {**policy(0), **many_names(15)}
+    return document, {"conf": conf_value(document)[1:-1]}
 
 
 def branches(edition):
@@ -184,6 +247,10 @@ class Server:
 
     def send(self, route, body, dry_run=False, headers=None):
         return self.request(route.method, route.path + "?dry_run=true" * dry_run, body, headers)
+
+    def cpu_ms(self, threads="*"):
+        """The ID of the event loop's thread is self.pid."""
+        return sum(int(path.read_text().split()[0]) for path in pathlib.Path(f"/proc/{self.pid}").glob(f"task/{threads}/schedstat")) / 1e6
 
     def memory(self, field):
         return int(re.search(rf"{field}:\s*(\d+)", pathlib.Path(f"/proc/{self.pid}/status").read_text())[1]) * 1024

@@ -131,6 +131,21 @@ static void too_many_settings_of_one_group_are_refused_at_once(void **state)
     assert_int_equal(s.line, 129);
 }
 
+static void only_sent_text_has_the_stricter_limit_on_values(void **state)
+{
+    (void)state;
+    static char text[3 * CONF_SENT_VALUES_MAX], copy[2 * sizeof(text) + 1];
+    char *end = stpcpy(text, "a=((");
+    for (unsigned i = 1; i <= CONF_SENT_VALUES_MAX; i++)
+        end = stpcpy(end, i % CONF_NESTED_ENTRIES_MAX == 0 ? "1),(" : "1,");
+    end = stpcpy(end, "));");
+    struct conf_scan s = {.text = text, .len = (size_t)(end - text), .out = copy};
+    assert_ok(conf_scan(&s));
+    s.is_sent = true;
+    assert_err(conf_scan(&s), E_CONFIG);
+    assert_string_equal(s.what, "more than 500000 values");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -138,6 +153,7 @@ int main(void)
         cmocka_unit_test(what_would_be_read_wrongly_is_refused_on_its_line),
         cmocka_unit_test(what_people_write_is_understood_or_named),
         cmocka_unit_test(too_many_settings_of_one_group_are_refused_at_once),
+        cmocka_unit_test(only_sent_text_has_the_stricter_limit_on_values),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
