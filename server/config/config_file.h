@@ -6,8 +6,9 @@
 #include "server/config/config.h"
 
 /* Each reference to a file in a request is processed separately, so all references together may cover only this
- * multiple of the bytes sent. Secrets are exempt: they are short, and many keys can share one. */
-enum { CONFIG_SENT_REUSE_MAX = 3 };
+ * multiple of the bytes sent, plus an allowance for small files. Secrets are exempt: they are short, and many keys
+ * can share one. */
+enum { CONFIG_SENT_REUSE_MAX = 3, CONFIG_SENT_ALLOWANCE = 1 << 20 };
 
 /* What a file may be, and what the errors say that was expected. */
 struct config_file {

@@ -119,6 +119,7 @@ err_t config_policy_read(struct ksd_config **out, const struct config_text *text
     config->is_sent = true;
     config->sent = text->sent;
     config->sent_count = text->sent_count;
+    config->sent_budget = CONFIG_SENT_ALLOWANCE;
     for (size_t i = 0; i < text->sent_count; i++)
         config->sent_budget += CONFIG_SENT_REUSE_MAX * text->sent[i].data.len;
     err = conf_only(conf_root(file), config_root_names, error);

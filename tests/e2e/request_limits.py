@@ -40,9 +40,9 @@ def refusals():
 def file_references():
     cap_memory(1 << 30)
     route = ROUTES["policy_put"]
-    for references in 3, 4, 32:
-        status, response = server.send(route, compact(repeated_crl(references, 1000)), dry_run=True)
-        good = status == 200 if references == 3 else status == 422 and "repeated references" in response["detail"]
+    for references, entries, accepted in (3, 2000, True), (32, 10, True), (32, 2000, False):
+        status, response = server.send(route, compact(repeated_crl(references, entries)), dry_run=True)
+        good = status == 200 if accepted else status == 422 and "repeated references" in response["detail"]
         expect(good, route, f"{references} references to one CRL", status, response)
     keys = ",".join(f'{{peer="10.9.0.{i}";secret_file="key";}}' for i in range(200))
     status, response = server.send(route, compact({"conf": f"psk=({keys});", "files": {"key": "6b" * 32}}), dry_run=True)
