@@ -146,7 +146,7 @@ void affected_visit(struct affected *affected, const struct ks_group *group, boo
         if (everyone || covers(affected, &holder.claim))
             visit(context, &holder);
     }
-    if (!search)
+    if (!search && group->members.count > 0)
         visit_hosts(affected, group, visit, context);
     for (size_t at = 0; search && (holder.member = map_next(&group->members, &at)) != NULL;) {
         holder.claim = ks_claim_of(&holder.member->record);

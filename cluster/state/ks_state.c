@@ -175,6 +175,8 @@ const struct ks_group *ks_state_group_by_name(const struct ks_state *state, cons
 
 const struct ks_member *ks_group_member(const struct ks_group *group, const struct identity *identity)
 {
+    if (group->members.count == 0)
+        return NULL; /* An import looks up every branch in every group. */
     struct row_key key = member_row_key(group->record.id, identity);
     return map_find(&group->members, row_key_bytes(&key));
 }
