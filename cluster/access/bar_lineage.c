@@ -36,14 +36,21 @@ static uint32_t owner_of_identity(const struct ks_state *state, const struct ide
     return alike;
 }
 
-struct bar_lineage bar_lineage_of(const struct ks_state *state, const struct group_config *config)
+struct group_label group_label_of(const struct group_config *config)
 {
-    const struct ks_group *group = ks_state_group_by_identity(state, &config->identity);
-    struct bar_lineage lineage = {.config = config, .exists = group != NULL};
+    struct group_label label = {.identity = config->identity};
+    memcpy(label.name, config->name, sizeof(label.name));
+    return label;
+}
+
+struct bar_lineage bar_lineage_of(const struct ks_state *state, const struct group_label *label)
+{
+    const struct ks_group *group = ks_state_group_by_identity(state, &label->identity);
+    struct bar_lineage lineage = {.identity = label->identity, .exists = group != NULL};
     if (state->level < REMOVALS_LEVEL)
         return lineage;
-    uint32_t by_identity = group != NULL ? group->record.id : owner_of_identity(state, &config->identity);
-    uint32_t by_name = owner_of_name(state, config->name);
+    uint32_t by_identity = group != NULL ? group->record.id : owner_of_identity(state, &label->identity);
+    uint32_t by_name = owner_of_name(state, label->name);
     if (by_identity != 0)
         lineage.sources[lineage.count++] = by_identity;
     if (by_name != 0 && by_name != by_identity)
@@ -63,17 +70,17 @@ bool bar_lineage_match(const struct ks_state *state, const struct bar_lineage *l
 
 /* ---- room ---- */
 
-static bool is_same_group(const struct former_group *former, const struct group_config *config)
+static bool is_same_group(const struct former_group *former, const struct group_label *label)
 {
-    return strcmp(former->name, config->name) == 0 && identity_equal(&former->identity, &config->identity);
+    return strcmp(former->name, label->name) == 0 && identity_equal(&former->identity, &label->identity);
 }
 
 /* Such a group replaces its own entry, so an operator can always bring it back to readmit its members. */
-static bool was_deleted(const struct ks_state *state, const struct group_config *config)
+static bool was_deleted(const struct ks_state *state, const struct group_label *label)
 {
     for (size_t i = 0; i < state->bars.former_count; i++) {
         const struct former_group *former = &state->bars.former[i];
-        if (is_same_group(former, config) && ks_state_group(state, former->heir_id) == NULL)
+        if (is_same_group(former, label) && ks_state_group(state, former->heir_id) == NULL)
             return true;
     }
     return false;
@@ -101,16 +108,16 @@ static size_t count_inherited(const struct ks_state *state, const struct bar_lin
     return count;
 }
 
-bool bar_lineage_fits(const struct ks_state *state, const struct group_config *configs, size_t count)
+bool bar_lineage_fits(const struct ks_state *state, const struct group_label *labels, size_t count)
 {
     size_t added = 0, returning = 0, inherited = 0;
     for (size_t i = 0; i < count && state->level >= REMOVALS_LEVEL; i++) {
-        const struct ks_group *group = ks_state_group_by_identity(state, &configs[i].identity);
-        if (group != NULL && strcmp(group->record.config.name, configs[i].name) == 0)
+        const struct ks_group *group = ks_state_group_by_identity(state, &labels[i].identity);
+        if (group != NULL && strcmp(group->record.config.name, labels[i].name) == 0)
             continue;
-        const struct bar_lineage lineage = bar_lineage_of(state, &configs[i]);
+        const struct bar_lineage lineage = bar_lineage_of(state, &labels[i]);
         added++;
-        returning += was_deleted(state, &configs[i]);
+        returning += was_deleted(state, &labels[i]);
         inherited += count_inherited(state, &lineage);
     }
     return added == 0 || (count_needed(state) + added <= FORMER_KEPT + (added == returning ? GROUP_MAX : 0) &&
@@ -175,7 +182,7 @@ static void prune_former(struct ks_apply *a)
 
 static struct ks_group *successor(struct ks_state *state, const struct bar_lineage *lineage)
 {
-    return ks_group_at(state, ks_state_group_by_identity(state, &lineage->config->identity)->record.id);
+    return ks_group_at(state, ks_state_group_by_identity(state, &lineage->identity)->record.id);
 }
 
 /* Appends the rows of one group to out, as rows of another, and returns their number. */

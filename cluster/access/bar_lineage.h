@@ -13,22 +13,28 @@
 
 struct ks_claim;
 
+struct group_label {
+    char name[GROUP_NAME_MAX];
+    struct identity identity;
+};
+struct group_label group_label_of(const struct group_config *config);
+
 /* The groups whose bars a group has after a change: the last users of its name and of its identity. */
 struct bar_lineage {
-    const struct group_config *config;
+    struct identity identity;
     bool exists;  /* A present group has this identity. It is the first source. */
     bool is_copy; /* It does not exist yet, and another source outlasts the change. */
     size_t count;
     uint32_t sources[2];
 };
 /* Reads the state before the change, and leaves is_copy to the caller. */
-struct bar_lineage bar_lineage_of(const struct ks_state *state, const struct group_config *config);
+struct bar_lineage bar_lineage_of(const struct ks_state *state, const struct group_label *label);
 /* Whether a bar or a removal will keep the claimant out of the group after the change. */
 bool bar_lineage_match(const struct ks_state *state, const struct bar_lineage *lineage, uint32_t group_id,
                        const struct ks_claim *claim);
 
 /* Whether there is room for the bars that these groups inherit, and to record the names and identities given up. */
-bool bar_lineage_fits(const struct ks_state *state, const struct group_config *configs, size_t count);
+bool bar_lineage_fits(const struct ks_state *state, const struct group_label *labels, size_t count);
 /* Whether so many deleted groups have bars that no new group can be added. */
 bool bar_lineage_is_full(const struct ks_state *state);
 /* Must accompany the deletion of a group, and precede its renaming. */

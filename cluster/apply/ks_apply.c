@@ -133,8 +133,9 @@ err_t ks_apply_group_set(struct ks_apply *a, const struct cmd_group_set *c)
     }
     if (named != NULL)
         return ks_group_change(a, ks_group_at(a->state, named->record.id), config);
-    struct bar_lineage lineage = bar_lineage_of(a->state, config);
-    err_t err = bar_lineage_fits(a->state, config, 1) ? ks_group_create(a, config) : E_FULL;
+    const struct group_label label = group_label_of(config);
+    struct bar_lineage lineage = bar_lineage_of(a->state, &label);
+    err_t err = bar_lineage_fits(a->state, &label, 1) ? ks_group_create(a, config) : E_FULL;
     return err == E_OK && a->result->created ? bar_lineage_enter(a, &lineage, 1) : err;
 }
 

@@ -18,6 +18,12 @@ struct act {
     err_t err; /* what this server cannot survive */
 };
 
+struct pass {
+    struct act *act;
+    struct command *back;
+    bool deletes;
+};
+
 /* ---- the way back ---- */
 
 static void add_undo(struct act *act, const struct command *command)
@@ -103,6 +109,14 @@ static void set_group(struct act *act, const struct group_config *config, struct
         note(act, CMD_GROUP_SET, result.group_id, !was_there, config->name);
 }
 
+static err_t visit_group(void *context, const struct command *command)
+{
+    struct pass *pass = context;
+    if (command->type == CMD_GROUP_SET)
+        set_group(pass->act, command->u.group_set.config, pass->back);
+    return pass->act->err;
+}
+
 static void change_groups(struct act *act, struct command *back)
 {
     const struct ks_act *plan = act->plan;
@@ -110,8 +124,8 @@ static void change_groups(struct act *act, struct command *back)
     for (size_t i = 0; i < plan->set_count; i++)
         lineages[i] = bar_lineage_of(act->a->state, &plan->set[i]);
     delete_groups(act, back);
-    for (size_t i = 0; i < plan->set_count && act->err == E_OK; i++)
-        set_group(act, &plan->set[i], back);
+    if (act->err == E_OK)
+        act->err = ks_act_each(plan->groups, visit_group, &(struct pass){.act = act, .back = back});
     if (act->err == E_OK)
         act->err = bar_lineage_enter(act->a, lineages, plan->set_count);
 }
@@ -186,12 +200,6 @@ static err_t put_in(struct act *act, const struct command *c, struct command *ba
     }
 }
 
-struct pass {
-    struct act *act;
-    struct command *back;
-    bool deletes;
-};
-
 static err_t one(void *context, const struct command *command)
 {
     struct pass *pass = context;
@@ -224,11 +232,11 @@ static err_t make_true(struct act *act)
     act->a->state->policy.effect_count = 0;
     act->err = level3_policy_begin(&act->level3);
     change_groups(act, back);
-    if (act->err == E_OK)
-        act->err = ks_parts_each(act->plan->parts, act->plan->part_count, one, &pass);
+    if (act->err == E_OK && act->plan->deletes_credentials)
+        act->err = ks_act_each(act->plan->credentials, one, &pass);
     pass.deletes = false;
     if (act->err == E_OK)
-        act->err = ks_parts_each(act->plan->parts, act->plan->part_count, one, &pass);
+        act->err = ks_act_each(act->plan->credentials, one, &pass);
     if (act->err == E_OK)
         evict(act);
     ks_signing_settle(act->a);

@@ -7,13 +7,14 @@
 
 #include "cluster/apply/ks_act.h"
 #include "cluster/apply/ks_branch.h"
-#include "storage/record_copy.h"
 
 enum stage { STAGE_DELETE, STAGE_GROUP, STAGE_PSK, STAGE_ANCHOR, STAGE_SIGNING };
 
 struct check {
     const struct ks_state *state;
     struct ks_act *act;
+    struct reader commands;
+    size_t credentials_len; /* bytes after the last group command */
     enum stage stage;
     struct row_key last; /* of the stage, for keys and anchors */
     size_t psks, policy_psks, anchors;
@@ -57,11 +58,7 @@ static err_t look_group(struct check *check, const struct group_config *config)
         return E_FULL;
     if (ks_act_sets(act, &config->identity))
         return E_EXISTS;
-    struct group_config *set = realloc(act->set, (act->set_count + 1) * sizeof(*set));
-    if (set == NULL)
-        return E_NO_MEMORY;
-    act->set = set;
-    group_config_copy(&act->set[act->set_count++], config);
+    act->set[act->set_count++] = group_label_of(config);
     return E_OK;
 }
 
@@ -108,6 +105,9 @@ static err_t look_anchor(struct check *check, const char *name, bool goes)
 static err_t look(void *context, const struct command *c)
 {
     struct check *check = context;
+    if (c->type == CMD_GROUP_DELETE || c->type == CMD_GROUP_SET)
+        check->credentials_len = reader_left(&check->commands);
+    check->act->deletes_credentials |= c->type == CMD_PSK_DELETE || c->type == CMD_ANCHOR_DELETE;
     switch (c->type) {
     case CMD_GROUP_DELETE:
         return look_delete(check, c->u.group_delete.name);
@@ -175,16 +175,42 @@ static err_t check_branches(const struct ks_state *state, const struct ks_act *a
     return E_OK;
 }
 
+static err_t visit_commands(struct reader *r, ks_sub_fn each, void *context)
+{
+    struct command command;
+    err_t err = E_OK;
+    while (err == E_OK && reader_left(r) > 0) {
+        if (command_decode(r, &command) != E_OK)
+            return r->err == E_NO_MEMORY ? E_NO_MEMORY : E_RANGE;
+        err = each(context, &command);
+        command_close(&command);
+    }
+    return err;
+}
+
+err_t ks_act_each(struct bytes commands, ks_sub_fn each, void *context)
+{
+    struct reader r = reader_over(commands);
+    return visit_commands(&r, each, context);
+}
+
 err_t ks_act_check(const struct ks_state *state, const struct ks_part *parts, uint16_t part_count,
                    struct ks_act *out)
 {
-    *out = (struct ks_act){.parts = parts, .part_count = part_count};
+    size_t len;
+    *out = (struct ks_act){.joined = ks_parts_join(parts, part_count, &len)};
+    if (out->joined == NULL)
+        return E_NO_MEMORY;
     struct check check = {.state = state,
                           .act = out,
+                          .commands = reader_over((struct bytes){out->joined, len}),
+                          .credentials_len = len,
                           .psks = state->psks.count,
                           .policy_psks = state->policy_psk_count,
                           .anchors = state->anchor_count};
-    err_t err = ks_parts_each(parts, part_count, look, &check);
+    err_t err = visit_commands(&check.commands, look, &check);
+    out->groups = (struct bytes){out->joined, len - check.credentials_len};
+    out->credentials = (struct bytes){out->joined + out->groups.len, check.credentials_len};
     if (err == E_OK)
         err = check_names(state, out);
     if (err == E_OK && state->level >= REMOVALS_LEVEL)
@@ -197,6 +223,6 @@ err_t ks_act_check(const struct ks_state *state, const struct ks_part *parts, ui
 
 void ks_act_close(struct ks_act *act)
 {
-    free(act->set);
-    act->set = NULL;
+    free(act->joined);
+    act->joined = NULL;
 }

@@ -143,8 +143,7 @@ err_t ks_parts_find(const struct ks_state *state, const struct cmd_policy_act *c
     return digest == c->part_digest ? E_OK : E_MISSING;
 }
 
-/* A command may span parts, so they are decoded as one. Returns NULL if out of memory. */
-static uint8_t *join_parts(const struct ks_part *first, uint16_t count, size_t *len)
+uint8_t *ks_parts_join(const struct ks_part *first, uint16_t count, size_t *len)
 {
     const struct ks_part *part = first;
     *len = 0;
@@ -157,26 +156,4 @@ static uint8_t *join_parts(const struct ks_part *first, uint16_t count, size_t *
     for (part = first; count > 0; count--, part = part->next)
         write_bytes(&w, (struct bytes){part->blob, part->len});
     return joined;
-}
-
-err_t ks_parts_each(const struct ks_part *first, uint16_t count, ks_sub_fn each, void *context)
-{
-    size_t len;
-    uint8_t *joined = join_parts(first, count, &len);
-    if (joined == NULL)
-        return E_NO_MEMORY;
-    struct command *command = malloc(sizeof(*command));
-    struct reader r = reader_over((struct bytes){joined, len});
-    err_t err = command != NULL ? E_OK : E_NO_MEMORY;
-    while (err == E_OK && reader_left(&r) > 0) {
-        if (command_decode(&r, command) != E_OK) {
-            err = r.err == E_NO_MEMORY ? E_NO_MEMORY : E_RANGE;
-            break;
-        }
-        err = each(context, command);
-        command_close(command);
-    }
-    free(command);
-    free(joined);
-    return err;
 }

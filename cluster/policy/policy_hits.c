@@ -90,7 +90,8 @@ static bool is_in_proposal(const struct policy *to, struct ks_group *const *grou
 static struct bar_lineage preview_lineage(const struct access_view *view, const struct policy *to)
 {
     const struct ks_state *state = view->state;
-    struct bar_lineage l = bar_lineage_of(state, view->config);
+    const struct group_label label = group_label_of(view->config);
+    struct bar_lineage l = bar_lineage_of(state, &label);
     for (size_t i = 0; i < l.count && !l.exists; i++)
         if (l.sources[i] != view->group->record.id)
             l.is_copy |= is_in_proposal(to, state->groups, state->group_count, l.sources[i]) ||

@@ -117,7 +117,7 @@ err_t level3_policy_begin(struct level3_policy *p)
     const struct ks_state *state = p->a->state;
     if (!is_active(p))
         return E_OK;
-    err_t err = ks_parts_each(p->plan->parts, p->plan->part_count, mark_key, p);
+    err_t err = ks_act_each(p->plan->credentials, mark_key, p);
     for (size_t i = 0; i < state->group_count && p->withdraws; i++) {
         struct ks_member *member;
         for (struct in_range it = {.p = p, .group = state->groups[i]};
@@ -251,7 +251,7 @@ err_t level3_policy_end(struct level3_policy *p)
     struct ks_state *state = p->a->state;
     if (!is_active(p))
         return E_OK;
-    err_t err = ks_parts_each(p->plan->parts, p->plan->part_count, mark_added, state);
+    err_t err = ks_act_each(p->plan->credentials, mark_added, state);
     for (size_t i = 0; i < state->group_count; i++)
         sweep_group(p, state->groups[i]);
     for (size_t i = 0; i < state->group_count && p->withdraws; i++)
@@ -261,5 +261,5 @@ err_t level3_policy_end(struct level3_policy *p)
         for (size_t at = 0; (member = map_next(&state->policy.resting[i]->members, &at)) != NULL;)
             member->psk_deleted = false;
     }
-    return err != E_OK ? err : ks_parts_each(p->plan->parts, p->plan->part_count, unmark_key, state);
+    return err != E_OK ? err : ks_act_each(p->plan->credentials, unmark_key, state);
 }
