@@ -82,6 +82,8 @@ struct group_manager {
     struct channel_group *channels[GROUP_MAX]; /* NULL: unused */
     struct rekey_request *requests;
     size_t request_count;
+    uint32_t unreviewed[GROUP_MAX]; /* IDs of changed groups whose ACL warnings are not logged yet */
+    size_t unreviewed_count;
     condition_set conflict;                  /* between ksd.conf and a group, as last logged */
     struct rate_window quarantines, reports; /* bound the commands that members can cause */
     struct confirmations {

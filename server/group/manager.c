@@ -57,6 +57,29 @@ static void log_new_conflict(struct core *core)
     core->manager->conflict = conflict;
 }
 
+/* A review is quadratic in the length of the ACL, and one change can set every group, so each gets its own tick. */
+static void request_acl_review(struct core *core, const struct ks_group *group)
+{
+    struct group_manager *m = core->manager;
+    if (m->unreviewed_count < ARRAY_LEN(m->unreviewed))
+        m->unreviewed[m->unreviewed_count++] = group->record.id;
+    else
+        policy_tell(&group->record.config);
+    core_wake(core);
+}
+
+static void review_next_acl(struct core *core)
+{
+    struct group_manager *m = core->manager;
+    if (m->unreviewed_count == 0)
+        return;
+    const struct ks_group *group = ks_state_group(core_state(core), m->unreviewed[--m->unreviewed_count]);
+    if (group != NULL)
+        policy_tell(&group->record.config);
+    if (m->unreviewed_count > 0)
+        core_wake(core);
+}
+
 void group_manager_tick(struct core *core, uint64_t *next_ms)
 {
     if (core_is_ready(core)) {
@@ -73,6 +96,7 @@ void group_manager_tick(struct core *core, uint64_t *next_ms)
     eviction_tick(core, next_ms);
     rekey_request_tick(core);
     watchdog_tick(core);
+    review_next_acl(core);
 }
 
 static void log_peer_bar(const struct cmd_peer_barred *c, const struct apply_result *result)
@@ -95,7 +119,7 @@ void group_manager_applied(struct core *core, const struct command *command,
     case CMD_GROUP_SET:
         if (result->changed || result->created) {
             event(GROUP_CHANGED, result->group->record.config.name, result->group->record.policy_version);
-            policy_tell(&result->group->record.config);
+            request_acl_review(core, result->group);
         }
         break;
     case CMD_GROUP_DELETE:

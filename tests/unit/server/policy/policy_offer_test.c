@@ -126,6 +126,24 @@ static void an_edit_counts_after_a_reload_and_after_a_start(void **state)
     rig_free(rig);
 }
 
+static void every_changed_acl_is_reviewed_once(void **state)
+{
+    (void)state;
+    struct rig *rig = founded();
+    rig->groups[1] = rig_group("G2", 4444);
+    rig->config.group_count = 2;
+    for (size_t i = 0; i < rig->config.group_count; i++) {
+        struct group_config *group = &rig->groups[i];
+        group->selectors[group->selector_count++] = group->selectors[0];
+        assert_ok(prefix_parse(&group->selectors[1].src, "192.168.1.0/24"));
+    }
+    reload(rig);
+    assert_int_equal(events_since(POLICY_ENTRY_IDLE), 2);
+    reload(rig);
+    assert_int_equal(events_since(POLICY_ENTRY_IDLE), 0);
+    rig_free(rig);
+}
+
 static void a_file_that_is_loaded_while_the_one_before_is_committed_counts_too(void **state)
 {
     (void)state;
@@ -458,6 +476,7 @@ int main(void)
         cmocka_unit_test(a_new_cluster_takes_its_first_file_and_no_other),
         cmocka_unit_test(an_edit_counts_after_a_reload_and_after_a_start),
         cmocka_unit_test(a_file_that_is_loaded_while_the_one_before_is_committed_counts_too),
+        cmocka_unit_test(every_changed_acl_is_reviewed_once),
         cmocka_unit_test(sections_that_are_absent_say_nothing),
         cmocka_unit_test(what_others_changed_stays_if_it_is_another_part),
         cmocka_unit_test(an_edit_back_to_what_the_file_said_is_told_or_done),
