@@ -115,6 +115,6 @@ for method in modp2048 ecp256 ecp256-rsa2048; do
         "$d/charon-$method-phase1.json" "$d/ksd-$method-pull.json"
 done
 echo
-"$crypto" | grep -v '^{'
+"$crypto" 2>&1 | grep -v '^{'
 netlab_down
 rm -rf "$d"
