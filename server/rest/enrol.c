@@ -36,7 +36,7 @@ static bool is_removed(const struct op *op)
 {
     const struct enrol_input *enrol = op->data;
     const struct identity identity = identity_from_addr(&enrol->member);
-    return bars_branch_removal(cluster_state(op->cluster), &identity);
+    return op->cluster != NULL && bars_branch_removal(cluster_state(op->cluster), &identity);
 }
 
 /* A removal that is committed after this point stands, because the reply would not report the readmission. */
