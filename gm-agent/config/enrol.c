@@ -354,7 +354,8 @@ static bool keep_saved(const struct enrol_job *job)
     printf("Already enrolled with this token. To change a setting, edit %s.\n", job->config_path);
     fflush(stdout);
     if (option != NULL)
-        fprintf(stderr, "gm-agent: --%s differs from the saved configuration; edit the file or omit the option\n",
+        fprintf(stderr,
+                "gm-agent: --%s differs from the saved configuration; edit the file or omit the option\n",
                 option);
     return option == NULL;
 }

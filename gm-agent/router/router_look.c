@@ -108,11 +108,10 @@ void router_look_exposed(const struct topology *topology, struct router_report *
         snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/forwarding", link->name);
         if ((link->role == LINK_STUB || link->role == LINK_TRANSIT) && link->has_address && !link->loopback &&
             !link->on_lan && is_zero(path))
-            router_say(
-                out,
-                "with forwarding, packets from the LAN and WAN can be routed to %s: add it to "
-                "datapath.lan or datapath.wan, or block that traffic in the firewall",
-                link->name);
+            router_say(out,
+                       "with forwarding, packets from the LAN and WAN can be routed to %s: add it to "
+                       "datapath.lan or datapath.wan, or block that traffic in the firewall",
+                       link->name);
     }
 }
 
@@ -149,8 +148,9 @@ static void look_at_backup_uplinks(const struct gm_datapath_config *config, cons
             continue;
         snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/forwarding", link->name);
         if (is_zero(path) && a_lan_forwards(config))
-            router_say(out, "the uplink %s does not forward, so unprotected traffic fails: add it to datapath.wan%s",
-                       link->name, config->enable_forwarding ? "" : " and set datapath.enable_forwarding");
+            router_say(
+                out, "the uplink %s does not forward, so unprotected traffic fails: add it to datapath.wan%s",
+                link->name, config->enable_forwarding ? "" : " and set datapath.enable_forwarding");
     }
 }
 
