@@ -71,7 +71,7 @@ docker_prebuilt() {
     out=$tree/deploy/prebuilt
     mapfile -t tools < <(command -v setcap ip ping curl)
     mkdir -p "$out"/{build/bin,raft,usr/local/bin,usr/lib} # The Dockerfiles of older releases copy /raft.
-    cp -L "$1"/{ksd,ksctl,gm-agent} "$out/build/bin"
+    install "$1"/{ksd,ksctl,gm-agent} "$out/build/bin" # A test may have built them with umask 077.
     cp -L "${tools[@]}" "$out/usr/local/bin"
     ldd "$out"/build/bin/* "${tools[@]}" | awk '$2 == "=>" { print $3 }' | sort -u | xargs cp -L -t "$out/usr/lib"
     ln -sf /bin/true "$out/usr/local/bin/apt-get"
