@@ -3,6 +3,7 @@
 #define TESTS_UNIT_API_CLIENT_H
 
 #include <jansson.h>
+#include <microhttpd.h>
 #include <poll.h>
 #include <time.h>
 #include <unistd.h>
@@ -215,6 +216,22 @@ static inline void assert_problem(struct answer *a, int status, const char *slug
     assert_at_number(a, "status", status);
     assert_true(json_is_string(at(a, "title")));
     assert_true(json_is_string(at(a, "detail")));
+}
+
+/* libmicrohttpd 1.0 refuses an unknown transfer coding itself. Earlier versions leave that to the server. */
+static inline void assert_coding_refused(const struct fixture *f, const char *method, const char *target,
+                                         const char *coding)
+{
+    char headers[128];
+    snprintf(headers, sizeof(headers), "Content-Type: application/json\r\nTransfer-Encoding: %s\r\n",
+             coding);
+    struct answer a = request_with(f, method, target, headers, "2\r\n{}\r\n0\r\n\r\n");
+    if (MHD_VERSION >= 0x01000000)
+        assert_int_equal(a.status, 400);
+    else
+        assert_problem(&a, 411, "no-length");
+    assert_non_null(strstr(a.body, "Transfer-Encoding"));
+    answer_close(&a);
 }
 
 #endif

@@ -276,8 +276,6 @@ static void bodies_are_bounded(void **state)
         {"Content-Length: -1\r\n", "", 0, NULL},
         {"Transfer-Encoding: chunked\r\nContent-Type: text/plain\r\n", "2\r\n{}\r\n0\r\n\r\n", 415, "bad-media-type"},
         {"Transfer-Encoding: chunked\r\nContent-Length: 5\r\n", "0\r\n\r\n", 400, "bad-request"},
-        {"Transfer-Encoding: gzip, chunked\r\nContent-Type: application/json\r\n", "2\r\n{}\r\n0\r\n\r\n", 411,
-         "no-length"},
         {"Content-Length: 2\r\n", "{}", 415, "bad-media-type"},
         {"Content-Length: 2\r\nContent-Type: text/plain\r\n", "{}", 415, "bad-media-type"},
         {"Content-Length: 2\r\nContent-Type: application/jsonx\r\n", "{}", 415, "bad-media-type"},
@@ -295,6 +293,7 @@ static void bodies_are_bounded(void **state)
             fail_msg("%s gave %d", rows[i].headers, a.status);
         answer_close(&a);
     }
+    assert_coding_refused(*state, "POST", "/v1/groups/G1/rekey", "gzip, chunked");
     assert_nothing_asked(*state);
 }
 

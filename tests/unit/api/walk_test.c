@@ -86,7 +86,7 @@ static void strange_bodies_are_refused(void **state)
     struct fixture *f = *state;
     enum { DEEP = 5000 };
     static const char json[] = "Content-Type: application/json\r\n";
-    char deep[DEEP + 1], headers[256];
+    char deep[DEEP + 1], headers[256], target[1024];
     memset(deep, '[', DEEP);
     deep[DEEP] = '\0';
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
@@ -95,8 +95,7 @@ static void strange_bodies_are_refused(void **state)
         refuse(f, &rows[i], "Content-Type: application/json\r\nContent-Length: 104857600\r\n", "", 413,
                "100 MB");
         refuse(f, &rows[i], "Content-Type: text/plain\r\nContent-Length: 2\r\n", "{}", 415, "text");
-        refuse(f, &rows[i], "Content-Type: application/json\r\nTransfer-Encoding: gzip\r\n", "0\r\n\r\n", 411,
-               "no length");
+        assert_coding_refused(f, rows[i].method, filled(rows[i].path, "G1", target), "gzip");
         snprintf(headers, sizeof(headers), "%sContent-Length: %d\r\n", json, DEEP);
         refuse(f, &rows[i], headers, deep, 400, "5,000 brackets");
         snprintf(headers, sizeof(headers), "%sContent-Length: 10\r\n", json);
