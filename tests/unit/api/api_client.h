@@ -223,8 +223,7 @@ static inline void assert_coding_refused(const struct fixture *f, const char *me
                                          const char *coding)
 {
     char headers[128];
-    snprintf(headers, sizeof(headers), "Content-Type: application/json\r\nTransfer-Encoding: %s\r\n",
-             coding);
+    snprintf(headers, sizeof(headers), "Content-Type: application/json\r\nTransfer-Encoding: %s\r\n", coding);
     struct answer a = request_with(f, method, target, headers, "2\r\n{}\r\n0\r\n\r\n");
     if (MHD_VERSION >= 0x01000000)
         assert_int_equal(a.status, 400);
