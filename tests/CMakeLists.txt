@@ -4,7 +4,7 @@
 pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
 
 # tests/e2e/health.sh changes a variable with gdb. The dev preset has only line tables for the other files.
-set_source_files_properties(${PROJECT_SOURCE_DIR}/cluster/node/cluster_mark.c DIRECTORY ${PROJECT_SOURCE_DIR} PROPERTIES COMPILE_OPTIONS -g2)
+set_source_files_properties(${PROJECT_SOURCE_DIR}/cluster/node/cluster_mark.c TARGET_DIRECTORY quorate_cluster PROPERTIES COMPILE_OPTIONS -g2)
 
 # tests/lib/wan.sh compiles these without sanitizers. The target gives clang-tidy their compile commands.
 add_library(wan_tools OBJECT EXCLUDE_FROM_ALL lib/wan/relay.c lib/wan/slow_disk.c)
@@ -114,20 +114,27 @@ if(NOT QUORATE_FUZZ)
     add_test(NAME sim_product_linear_test COMMAND sim_product_linear_test)
 
     # The same again as users run it, optimised and without sanitizers, for the many seeds.
-    add_library(sim_floors STATIC)
-    foreach(floor base proto_wire proto_crypto proto_ike proto_gdoi proto_gikev2 proto_coop storage cluster api server ios gm)
-        get_target_property(sources quorate_${floor} SOURCES)
-        target_sources(sim_floors PRIVATE ${sources})
-        get_target_property(libraries quorate_${floor} LINK_LIBRARIES)
-        list(FILTER libraries EXCLUDE REGEX "^quorate_")
-        target_link_libraries(sim_floors PUBLIC ${libraries})
-    endforeach()
-    target_compile_options(sim_floors PRIVATE -O2 -g1 -fno-sanitize=all -Wno-error=unused-result)
-    target_compile_definitions(sim_floors PRIVATE _FORTIFY_SOURCE=2)
+    if(QUORATE_SANITIZE)
+        add_library(sim_floors STATIC)
+        foreach(floor base proto_wire proto_crypto proto_ike proto_gdoi proto_gikev2 proto_coop storage cluster api server ios gm)
+            get_target_property(sources quorate_${floor} SOURCES)
+            target_sources(sim_floors PRIVATE ${sources})
+            get_target_property(libraries quorate_${floor} LINK_LIBRARIES)
+            list(FILTER libraries EXCLUDE REGEX "^quorate_")
+            target_link_libraries(sim_floors PUBLIC ${libraries})
+        endforeach()
+        target_compile_options(sim_floors PRIVATE -O2 -g1 -fno-sanitize=all -Wno-error=unused-result)
+        target_compile_definitions(sim_floors PRIVATE _FORTIFY_SOURCE=2)
+        target_link_libraries(sim_floors PUBLIC quorate_web)
+    else()
+        add_library(sim_floors INTERFACE)
+        target_link_libraries(sim_floors INTERFACE quorate_ios quorate_gm)
+    endif()
 
     # The programs made of that, for virtual machines (tests/vm/run.sh).
     add_executable(fast_ksd ${PROJECT_SOURCE_DIR}/server/main.c)
     add_executable(fast_gm-agent ${PROJECT_SOURCE_DIR}/gm-agent/main.c)
+    get_target_property(ksctl_sources ksctl SOURCES)
     add_executable(fast_ksctl ${ksctl_sources})
     target_link_libraries(fast_ksctl PRIVATE PkgConfig::CURL ${CSV_LIBRARY})
     add_executable(fast_agent_crowd torture/agent_crowd.c)

@@ -1,26 +1,27 @@
-# Defines the target libraft. The driver in cluster/raft works with one version only (docs/design/decisions/0008).
-set(QUORATE_RAFT_VERSION 0.22.1)
+# Defines the target libraft: the system's library if it has the required version, and otherwise one built from source.
+include(${CMAKE_CURRENT_LIST_DIR}/libraft/source.cmake)
 
 unset(RAFT_FOUND CACHE) # The library may have been replaced since the last run.
-pkg_check_modules(RAFT raft)
+pkg_check_modules(RAFT QUIET raft)
 if(NOT RAFT_FOUND)
     set(RAFT_VERSION none)
 endif()
-if(NOT RAFT_VERSION STREQUAL QUORATE_RAFT_VERSION)
-    message(FATAL_ERROR "The key server requires exactly libraft ${QUORATE_RAFT_VERSION} (found: ${RAFT_VERSION}), because it "
-                        "depends on that version's internals. On Debian, run deploy/install-deps --compile. "
-                        "For other systems, see docs/reference/platforms.md.")
-endif()
 
-# All versions of the shared library have the same soname, so only a package manager can keep another one away from ksd.
-set(raft_archive ${RAFT_LIBDIR}/libraft.a)
+# Static linking is the default: all versions of the shared library have the same soname, so only a package manager can keep
+# another one away from ksd.
 add_library(libraft INTERFACE)
-target_include_directories(libraft SYSTEM INTERFACE ${RAFT_INCLUDE_DIRS})
 if(QUORATE_SHARED_RAFT)
+    if(NOT RAFT_VERSION STREQUAL QUORATE_RAFT_VERSION)
+        message(FATAL_ERROR "QUORATE_SHARED_RAFT requires exactly libraft ${QUORATE_RAFT_VERSION} (found: ${RAFT_VERSION}). "
+                            "Turn the option off to build that version from source.")
+    endif()
+    target_include_directories(libraft SYSTEM INTERFACE ${RAFT_INCLUDE_DIRS})
     target_link_libraries(libraft INTERFACE ${RAFT_LINK_LIBRARIES})
-elseif(EXISTS ${raft_archive})
-    target_link_libraries(libraft INTERFACE ${raft_archive})
+elseif(RAFT_VERSION STREQUAL QUORATE_RAFT_VERSION AND EXISTS "${RAFT_LIBDIR}/libraft.a")
+    target_include_directories(libraft SYSTEM INTERFACE ${RAFT_INCLUDE_DIRS})
+    target_link_libraries(libraft INTERFACE ${RAFT_LIBDIR}/libraft.a)
 else()
-    message(FATAL_ERROR "${raft_archive} is missing. Install the static libraft, or configure with -DQUORATE_SHARED_RAFT=ON "
-                        "and keep the shared library at version ${QUORATE_RAFT_VERSION}.")
+    message(STATUS "Building a static libraft ${QUORATE_RAFT_VERSION} from source (the system has: ${RAFT_VERSION})")
+    add_subdirectory(${CMAKE_CURRENT_LIST_DIR}/libraft libraft)
+    target_link_libraries(libraft INTERFACE raft)
 endif()
