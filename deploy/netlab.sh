@@ -5,7 +5,7 @@
 #
 # The caller sets: NETLAB (prefix of namespace names), NETLAB_DIR (configs, logs, pids, data), NETLAB_BIN (ksd, gm-agent, ksctl), and
 # if it wants them NETLAB_CROWD (a prefix within 10.1.0.0/16 with more members, see netlab_crowd), NETLAB_IKE (more ike settings; %N
-# stands for the key server's number), NETLAB_GROUP (more group settings).
+# stands for the key server's number), NETLAB_GROUP (more group settings), NETLAB_OWNER (alias of each loopback device).
 # Everything is made here and taken down by netlab_down; nothing outside the namespaces is touched.
 
 # json_test [JQ_OPTION...] FILTER: prints the filter's results for the JSON on standard input, and succeeds if the last one is neither false
@@ -41,7 +41,7 @@ netlab_namespace() {
     local ns
     ns=$(netlab_ns "$1")
     ip netns add "$ns"
-    ip -n "$ns" link set lo up
+    ip -n "$ns" link set lo up ${NETLAB_OWNER:+alias "$NETLAB_OWNER"}
     ip netns exec "$ns" sysctl -qw net.ipv4.conf.all.rp_filter=0 net.ipv4.conf.default.rp_filter=0 \
         net.ipv6.conf.all.disable_ipv6=1 2>/dev/null || true
 }
