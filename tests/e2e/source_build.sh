@@ -42,13 +42,31 @@ agent_configures() {
 }
 check "the agent configures without the key server's libraries" agent_configures
 
-rejects_libraft() { # VERSION, or "none". Reuses the agent's build directory, which saves the compiler checks.
+# configure LIBRAFT_VERSION OPTION...: configures as a user would, on a system with that version of libraft, or with "none".
+configure() {
     rm -f pc/raft.pc
     [ "$1" = none ] || sed "s/^Version:.*/Version: $1/" "$(pkg-config --variable pcfiledir raft)/raft.pc" > pc/raft.pc
-    ! PKG_CONFIG_PATH='' PKG_CONFIG_LIBDIR=$dir/pc cmake -DQUORATE_AGENT_ONLY=OFF agent > configured 2>&1 &&
-        tr -s ' \n' ' ' < configured | grep -qF "requires exactly libraft 0.22.1 (found: $1)"
+    PKG_CONFIG_PATH='' PKG_CONFIG_LIBDIR=$dir/pc cmake -S "$root" -B plain "${@:2}" > configured 2>&1
 }
-for version in 0.22.0 0.22.2 0.22.10 none; do check "the key server does not configure with libraft $version" rejects_libraft $version; done
+refuses() { ! configure "${@:2}" && tr -s ' \n' ' ' < configured | grep -qF "$1"; } # MESSAGE LIBRAFT_VERSION OPTION...
+links() { configure "${@:2}" && grep -q " $1" plain/server/CMakeFiles/ksd.dir/link.txt; } # LIBRARY LIBRAFT_VERSION OPTION...
+for name in lmdb libmicrohttpd gnutls libcurl zlib; do cp "$(pkg-config --variable pcfiledir $name)/$name.pc" pc; done
+
+check "a plain configuration uses the system's libraft 0.22.1" links '/usr/[^ ]*/libraft.a' 0.22.1
+check "and optimizes every file" output_lacks '^(?!.* -O2 )' jq -r '.[].command' plain/compile_commands.json
+check "and leaves out the tests" [ ! -e plain/tests ]
+check "a source archive with another checksum is rejected" refuses "its SHA-256 must be" none -DQUORATE_LIBRAFT_SOURCE="$root/LICENSE"
+check "a missing source archive is named" refuses "$dir/missing" none -DQUORATE_LIBRAFT_SOURCE="$dir/missing"
+for version in 0.22.0 0.22.2 0.22.10 none; do
+    check "a shared libraft $version is rejected" refuses "requires exactly libraft 0.22.1 (found: $version)" $version -DQUORATE_SHARED_RAFT=ON
+    check "libraft $version is replaced by the pinned source" links ../libraft/libraft.a $version -DQUORATE_SHARED_RAFT=OFF -DQUORATE_LIBRAFT_SOURCE=
+done
+builds_offline() {
+    mv plain/libraft/raft_0.22.1.orig.tar.gz copy.tar.gz && rm -r plain/libraft &&
+        QUORATE_LIBRAFT_SOURCE=$dir/copy.tar.gz PKG_CONFIG_PATH='' PKG_CONFIG_LIBDIR=$dir/pc unshare --net cmake plain > /dev/null &&
+        cmake --build plain --target raft > /dev/null && nm plain/libraft/libraft.a | grep -q ' T raft_step$'
+}
+check "libraft builds from a local copy without a network" builds_offline
 
 rejects_header() {
     mkdir include && sed 's/RAFT_VERSION_RELEASE 1$/RAFT_VERSION_RELEASE 2/' "$(pkg-config --variable includedir raft)/raft.h" > include/raft.h
@@ -66,7 +84,7 @@ check "and names both versions" grep -q 'libraft 0.23.0 is loaded, but exactly 0
 check "ksd accepts one that reports 0.22.1" ksd_with_libraft 2201
 
 rejects_source() {
-    ! QUORATE_LIBRAFT_SOURCE=$root/LICENSE "$root/deploy/install-libraft" 2> refused && grep -q 'its SHA-256 must be' refused
+    ! QUORATE_LIBRAFT_SOURCE=$root/LICENSE "$root/deploy/install-libraft" 2> refused && grep -q SHA-256 refused
 }
 check "install-libraft rejects a source archive with another checksum" rejects_source
 
@@ -74,7 +92,7 @@ lists_only() { # without package tools in PATH, any attempt to install would fai
     mkdir tools && ln -s "$(command -v fold)" "$(command -v sed)" tools/
     printf 'ID=fedora\nPRETTY_NAME="Fedora Linux"\n' > os-release
     unshare -m -n sh -c 'mount --bind os-release /etc/os-release && PATH=$PWD/tools /bin/bash "$0" --lab' \
-        "$root/deploy/install-deps" > listed && grep -q 'Fedora Linux is not Debian' listed && grep -q libraft-dev listed
+        "$root/deploy/install-deps" > listed && grep -q 'Fedora Linux is not Debian' listed && grep -q liblmdb-dev listed
 }
 check "on another distribution install-deps only lists the dependencies" lists_only
 "$root/deploy/install-deps" --typo 2> /dev/null
