@@ -192,6 +192,15 @@ if(NOT QUORATE_FUZZ)
         set_tests_properties(sim_rollback_finds_${plant} PROPERTIES TIMEOUT 600)
     endforeach()
 
+    # A few seeds of each simulator, for the default tier of tests/run.
+    add_test(NAME sample_keys COMMAND keys_sim --seeds 1..10)
+    add_test(NAME sample_upstream COMMAND upstream_sim --seeds 1..5)
+    add_test(NAME sample_rollback COMMAND rollback_sim --seeds 1..50)
+    add_test(NAME sample_product COMMAND sim_fast --seeds 1..3)
+    foreach(mode operator wan edits gikev2 revocation one-cluster)
+        add_test(NAME sample_product_${mode} COMMAND sim_fast --${mode} --seeds 1..3)
+    endforeach()
+
     # 1,000 seeds of chaos and 2,000 of an operator in shards, some more under the sanitizers, and each planted bug must be
     # found. All simulators together take about six minutes of two cores.
     foreach(first RANGE 1 1000 50)
@@ -380,13 +389,15 @@ if(NOT QUORATE_FUZZ)
     target_link_libraries(ios_member PRIVATE quorate_proto_gdoi)
 endif()
 
-# Labels for tests/run. "quick" leaves out slow tests; only "long" runs the further seeds of each simulator.
+# Labels for tests/run. The default tier leaves out slow tests; only "long" runs the further seeds of each simulator.
 get_directory_property(all_tests TESTS)
 foreach(name IN LISTS all_tests)
     if(name MATCHES "^sim_(keys|memory|product|product_operator|product_sanitized_operator|product_edits)_[0-9][0-9]+$|^sim_product_(gikev2_[0-9]+|sanitized_3011)$")
         set_tests_properties(${name} PROPERTIES LABELS long)
-    elseif(name MATCHES "^(sim|bench)_|^tidy_(clang|lint|monitoring)")
+    elseif(name MATCHES "^(sim|bench)_|^tidy_(clang|lint|monitoring)" AND NOT name MATCHES "_test$")
         set_tests_properties(${name} PROPERTIES LABELS slow)
+    elseif(name MATCHES "_three_|_walk_test$") # These take longest, so they start first.
+        set_tests_properties(${name} PROPERTIES COST 30)
     endif()
 endforeach()
 
