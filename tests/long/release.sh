@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# tests/long/release.sh [build] [deploy] [upgrade] - follows the README on fresh Debian 13 machines; default: all steps.
+# tests/long/release.sh [build] [deploy] [upgrade] - follows the release guide and the README on fresh Debian 13 machines; default: all steps.
 #   build     runs deploy/release in a source archive of HEAD, and verifies the signatures and checksums
 #   deploy    starts the key servers from the image, adds two branches with two commands each, and pings
 #   upgrade   upgrades a running cluster and its branches from the packages of f5960a88, through the repository
@@ -19,13 +19,15 @@ build_options="export DEB_BUILD_OPTIONS='${DEB_BUILD_OPTIONS:-}'
     export QUORATE_BUILD_OPTIONS='--network host --build-arg http_proxy=http://127.0.0.1:3128'"
 [[ ${DEB_BUILD_OPTIONS:-} != *noopt* ]] || build_options+="; QUORATE_BUILD_OPTIONS+=' --build-arg OPTIMIZATION=-O0'"
 
-# readme HEADING [N]: prints the Nth "sh" block of a section of the README, or a failing command if there is none.
-readme() {
-    awk -v heading="### $1" -v nth="${2:-1}" '/^#+ / && !code { wanted = $0 == heading }
-        /^```/ { code = wanted && $0 == "```sh" && ++blocks == nth; next }
+# code_block PAGE HEADING [N]: prints the Nth "sh" block of a section, or a failing command if there is none.
+code_block() {
+    awk -v heading="$2" -v nth="${3:-1}" '!code && sub(/^#+ /, "") { wanted = $0 == heading }
+        /^ *```/ { code = wanted && $1 == "```sh" && ++blocks == nth; next }
         code { print; found = 1 }
-        END { if (!found) print "false" }' "$root/README.md"
+        END { if (!found) print "false" }' "$root/$1"
 }
+readme() { code_block README.md "$@"; }
+guide() { code_block docs/how-to/build-release.md "$@"; }
 unpack() { mkdir "$dir/$1/src" && git -C "$root" archive "$2" | tar -x -C "$dir/$1/src"; } # MACHINE COMMIT
 in_source() { run "$1" "cd /src; $2"; }                                                    # MACHINE SCRIPT
 install_docker() { run "$1" "apt-get install --no-install-recommends docker.io docker-cli $2; systemctl start docker"; }
@@ -44,9 +46,9 @@ step_build() {
     require "it has Docker and GnuPG" install_docker ks1 "docker-buildx gpg gpg-agent"
     ln -f "$roots/trixie.tar" "$dir/ks1/base.tar" 2> /dev/null || cp "$roots/trixie.tar" "$dir/ks1/base.tar"
     require "Docker has a base image" run ks1 "docker import /base.tar debian:trixie-slim"
-    check "a missing key is reported before anything is installed" is_refused "no secret key" "$(readme "Build the release")"
+    check "a missing key is reported before anything is installed" is_refused "no secret key" "$(guide "Build and publish")"
     require "the user creates a key" run ks1 "gpg --batch --passphrase '' --quick-generate-key 'Packages <you@example.net>' ed25519 sign"
-    require "README: build the release" in_source ks1 "$build_options; $(readme "Build the release")"
+    require "guide: build the release" in_source ks1 "$build_options; $(guide "Build and publish")"
     sed 's/^/# /' "$dir/ks1.out"
     check "the checksums are signed with the published key" run ks1 'cd /srv/www/quorate; export GNUPGHOME=$(mktemp -d)
         gpg --import quorate.asc; gpg --verify SHA256SUMS.asc SHA256SUMS'
@@ -101,8 +103,8 @@ step_deploy() {
     require "a Docker host boots" machine_start ks1
     require "it has a source archive" unpack ks1 HEAD
     require "it has Docker and Compose, but no base image" install_docker ks1 "docker-compose curl"
-    cp -a "$www" "$dir/ks1/srv/www"
-    require "README: start the key servers" in_source ks1 "$(readme "Start the key servers")"
+    cp "$www"/quorate/quorate-ksd_*.tar.gz "$dir/ks1/src/"
+    require "guide: start the key servers" in_source ks1 "$(guide "Use the image" 2)"
     check "the printed curl line shows three servers of version $version" json_test "[.nodes[].version] == [range(3) | \"$version\"]" \
         < <(on ks1 "$(grep '^ *curl ' "$dir/ks1.out") -sS")
     for n in 1 2; do
