@@ -14,7 +14,6 @@ build_progress() {
             printf ' %d0%%' $shown
         fi
     done
-    echo
 }
 
 # build_preset PRESET [TARGET...]: keeps the whole output in build/PRESET/build.log, and prints the errors.
@@ -32,6 +31,7 @@ build_preset() {
         flock -n 9 || { echo "Waiting for another build in build/$preset."; flock 9; }
         "${as[@]}" cmake --preset "$preset" > "$log" 2>&1 || { grep -v '^-- ' "$log" | tail -n 30 >&2; exit 1; }
         NINJA_STATUS='[%f/%t] ' "${as[@]}" cmake --build --preset "$preset" -- -k 20 "$@" 2>&1 | tee -a "$log" | build_progress ||
-            { grep -E 'error:|undefined reference|^FAILED' "$log" | head -n 40 >&2; exit 1; }
+            { echo; grep -E 'error:|undefined reference|^FAILED' "$log" | head -n 40 >&2; exit 1; }
+        echo ' done'
     ) 9< "build/$preset"
 }

@@ -59,7 +59,7 @@ for setup; do
     check "$setup: the system is created" logged "$tree.log" create_system "${setup%-*}" "${setup#*-}"
     check "$setup: both commands pass" logged "$tree.log" \
         in_root "$tree" bash -eo pipefail -c "$(declare -f measure follow_readme); follow_readme $setup"
-    sed -nE '/packages installed$/p; s/^([0-9]+ (passed|skipped)),.*/# \1/p' "$tree.log"
+    sed -nE '/packages installed$/p; s/^([1-9][0-9]* (passed|skipped)),.*/# \1/p' "$tree.log"
     [ "$failed" != 0 ] || rm -rf --one-file-system "$tree"
 done
 check_end
