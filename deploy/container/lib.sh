@@ -41,6 +41,35 @@ ensure_secret() {
     chmod 0440 "$1"
 }
 
+# ensure_server_secrets DIR N: fills DIR/ksN, which server N mounts at /etc/quorate. Existing secrets are kept.
+ensure_server_secrets() {
+    ensure_secret "$1/bootstrap.secret"
+    ensure_secret "$1/backup.key"
+    install -d -m 0750 -g 848 "$1/ks$2"
+    ensure_secret "$1/ks$2/node.key"
+    ln -f "$1/bootstrap.secret" "$1/backup.key" "$1/ks$2/"
+}
+
+# initial_policy SERVER_ADDRESS [GROUP_SETTING...]
+initial_policy() {
+    printf '    %s;\n' "server_address = \"$1\"" "${@:2}" |
+        sed -e '/^ *server_address/ { r /dev/stdin' -e 'd; }' "$(dirname "${BASH_SOURCE[0]}")/group.conf"
+}
+
+# write_api_access DIR N URL: saves the CA certificate and a read-only token in DIR, and prints a curl command that uses them.
+# Tokens last 90 days. The token is replaced after 60 days, or when the CA has changed, as it does in a new cluster.
+write_api_access() {
+    local ca token
+    ca=$(ksctl_at "$2" cluster authority) || return 1
+    if [[ $ca != "$(cat "$1/ca.pem" 2> /dev/null)" || -z $(find "$1/" -name viewer.token -mtime -60) ]]; then
+        token=$(ksctl_at "$2" token create "viewer-ks$2-$(date +%s)" --role viewer 2> /dev/null) || return 1
+        write_secret "$1/viewer.token" "$token"
+        echo "$ca" > "$1/ca.pem"
+    fi
+    printf '\nThe cluster is ready. Query it with:\n\n'
+    echo "  curl --cacert $1/ca.pem -H \"Authorization: Bearer \$(cat $1/viewer.token)\" $3"
+}
+
 # nodes N: one line "ID HOST:PORT up|down" for each key server, as server N sees it.
 nodes() {
     ksctl_at "$1" json cluster status | awk -F'"' '
