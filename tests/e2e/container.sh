@@ -2,6 +2,7 @@
 # Runs the commands of docs/getting-started/containers.md on one host, starting from a minimal Debian 13, with two branches outside
 # Docker. The programs are compiled in the image. QUORATE_LONG=1 optimizes them, and adds an outage longer than the key lifetime,
 # a recovery and a restore. QUORATE_PREBUILT=1 takes the programs from QUORATE_BIN and runs them on this machine's Debian release.
+# It ends with "docker compose up" as an ordinary user, which reuses the cached build.
 # tests/long/container_guide.sh repeats this with a packaged branch, and on three hosts.
 set -u
 E2E=qdk
@@ -100,4 +101,6 @@ if [ -n "${QUORATE_LONG:-}" ]; then
     require "guide: restore" guide 1 Restore
     check_restored 1
 fi
+require "guide: stop" guide 1 Stop
+check_compose_up
 finish

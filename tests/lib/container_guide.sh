@@ -112,3 +112,43 @@ check_restored() { # HOST
     check "a branch registers with its existing key" netlab_wait 30 netlab_registered 2
     check "traffic passes" netlab_wait 60 pings
 }
+
+# as_user SCRIPT: runs in deploy/container on host 1, as a user whose only privilege is access to Docker.
+as_user() {
+    on 1 setpriv --reuid 65534 --regid 65534 --groups "$(stat -c %g "$dir/d1/sock")" \
+        env -C deploy/container "HOME=$dir/home" QUORATE_TAG=compose no_proxy=127.0.0.1 \
+        timeout 900 bash -e -o pipefail -c "${1//docker compose/$COMPOSE}" > "$dir/user.log" 2>&1 < /dev/null
+}
+demo_curl() { commands "Run the demo" | grep ^curl; }
+demo_api() { as_user "$(demo_curl | sed "s|/v1/health|$1|") -sS -m 10 ${3:-}" && json_test "$2" < "$dir/user.log"; } # PATH JQ [OPTIONS]
+demo_up() { as_user "docker compose up ready" && grep -qF "$(demo_curl)" "$dir/user.log"; }
+demo_hides_secrets() {
+    as_user "docker compose logs; docker compose ps -a -q | xargs docker inspect" &&
+        ! cat "$clone"/deploy/container/run/{psk,viewer.token,bootstrap.secret,backup.key,ks?/node.key} | grep -qFf - "$dir/user.log"
+}
+
+# Starts only the key servers of the demo. tests/long/container_demo.sh covers its branches and upgrades.
+check_compose_up() {
+    local cluster
+    docker_compose_proxy
+    chmod o+x "$dir"
+    mkdir "$dir/home"
+    chown -R 65534 "$clone" "$dir/home"
+    require "compose up builds the image and prints the guide's curl command" demo_up
+    check "the demo is healthy" netlab_wait 30 demo_api /v1/health '.state == "healthy"'
+    check "it has three voters" demo_api /v1/cluster '.voters == 3'
+    cluster=$(demo_api /v1/cluster .cluster_id)
+    check "the token cannot rekey" demo_api /v1/groups/G1/rekey '.status == 403' "--json {}"
+    check "the API requires a token" as_user "curl -sS -m 10 --cacert run/ca.pem https://127.0.0.1:8443/v1/health | jq -e '.status == 401'"
+    check "it is published only on loopback" as_user "docker compose port ks1 8443 | grep -x 127.0.0.1:8443"
+    check "the logs and docker inspect show no secret" demo_hides_secrets
+    require "compose down" as_user "docker compose down"
+    check "a missing node key is reported, not replaced" as_user "mv run/ks2/node.key run/saved
+        docker compose up prepare 2>&1 | grep 'node.key is missing'; test ! -e run/ks2/node.key; mv run/saved run/ks2/node.key"
+    require "the demo starts again" demo_up
+    check "it is the same cluster" demo_api /v1/cluster ".cluster_id == $cluster"
+    require "compose down -v" as_user "docker compose down -v"
+    require "the demo starts with empty volumes" demo_up
+    check "it is a new cluster" demo_api /v1/cluster ".voters == 3 and .cluster_id != $cluster"
+    check "the user can delete the generated files" as_user "rm -rf run"
+}

@@ -90,6 +90,12 @@ docker_quick_build() {
     grep -q unity_build "$file"
 }
 
+# docker_compose_proxy: gives the builds of the demo the same network settings as QUORATE_BUILD_OPTIONS.
+docker_compose_proxy() {
+    echo 'services: {prepare: &b {build: {network: host, args: {http_proxy: "http://127.0.0.1:3128"}}}, gm1: *b, h1: *b}' > "$dir/proxy.yaml"
+    export COMPOSE_FILE=compose.yaml:$dir/proxy.yaml
+}
+
 # guide_commands PAGE HEADING: prints the "sh" blocks of a section of the manual, or a failing command if there are none.
 guide_commands() {
     awk -v heading="## $2" '/^## / { wanted = $0 == heading }

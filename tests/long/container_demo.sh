@@ -12,9 +12,16 @@ docker_start 1
 require "a base image for the release" docker_prebuilt_base 1
 [ -n "${QUORATE_PREBUILT:-}" ] || require "a base image" docker_base 1
 
-demo() {
-    run_on 1 "$(guide_commands getting-started/containers.md "Run the demo" |
-        sed "s|docker compose|$COMPOSE|; s|docker build|& $QUORATE_BUILD_OPTIONS|")"
+demo() { no_proxy=127.0.0.1 run_on 1 "$(guide_commands getting-started/containers.md "Run the demo" | sed "s|docker compose|$COMPOSE|")"; }
+# The commands that releases up to 0.4.0 document.
+released_demo() {
+    run_on 1 "for image in ksd host gm-agent; do
+            docker build $QUORATE_BUILD_OPTIONS -f deploy/container/Dockerfile --target \$image -t quorate/\$image .
+        done
+        cd deploy/container
+        ./prepare
+        $COMPOSE up -d --remove-orphans
+        $COMPOSE exec -T h1 ping -c 3 -w 120 192.168.14.10"
 }
 compose() { run_on 1 "cd deploy/container; $COMPOSE $*"; }
 id_of() { on 1 docker ps -q --filter "label=com.docker.compose.service=$1"; }
@@ -29,7 +36,7 @@ replace_all() {
 
 git -C "$root" archive c34edbad deploy/container | tar -x -C "$clone"
 docker_prebuilt "$released"
-require "the released demo starts" demo
+require "the released demo starts" released_demo
 require "it has three voters at level 2" netlab_wait 30 cluster_is ks3 '.voters == 3 and .level == 2'
 cluster=$(cluster_is ks1 .cluster_id)
 user=$(inside ks1 id)
@@ -45,11 +52,13 @@ for n in 1 2 3; do
     check "ks$n has kept both members" [ "$(members ks$n)" = 2 ]
     check "ks$n has the same user and group IDs" same_value "$(inside ks$n id)" "$user"
 done
-require "the guide's commands upgrade the branches" demo
+require "the released commands upgrade the branches" released_demo
 replace_all
 
 require "the deployment is deleted" compose down -v -t 2
 rm -r "$clone/deploy/container/run"
+require "the images are untagged" run_on 1 "docker rmi --no-prune quorate/ksd quorate/gm-agent quorate/host"
+docker_compose_proxy
 require "guide: run the demo" demo
 require "it has three voters" netlab_wait 30 cluster_is ks3 '.voters == 3'
 check "the traffic is encrypted" inside gm1 sh -c 'gm-agent show crypto ipsec sa | grep -q "#pkts encaps: [1-9]"'
