@@ -6,6 +6,7 @@
 
 #include "api/http/gzip.h"
 #include "api/http/request.h"
+#include "base/local_address.h"
 
 static struct answer raw(void **state, const char *text)
 {
@@ -427,6 +428,11 @@ static void only_loopback_unless_it_is_wanted(void **state)
     http_server_free(f.server);
     f.options.allow_remote = false;
     f.options.listen = (struct endpoint){addr_of("::1"), 0};
+    if (!local_address_exists(&f.options.listen.addr, "")) { /* IPv6 is disabled. */
+        f.server = NULL;
+        fixture_close(&f);
+        skip();
+    }
     fixture_serve(&f);
     struct answer a = get(&f, "/livez");
     assert_int_equal(a.status, 200);

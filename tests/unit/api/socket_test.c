@@ -251,5 +251,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_read_only_port_sends_root_to_the_socket, setup_closed,
                                         teardown_doors),
     };
+    if (geteuid() == STRANGER) /* The server never trusts this user ID, which also stands for unmapped users. */
+        return 77;
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -64,7 +64,10 @@ static UNUSED bool can_do(void)
 {
     int home = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
     bool fine = access("/dev/net/tun", R_OK | W_OK) == 0 && unshare(CLONE_NEWNET) == 0;
-    fine = fine && setns(home, CLONE_NEWNET) == 0 && system("ip -V >/dev/null 2>&1") == 0;
+    if (fine) {
+        fine = system("ip link set lo up 2>/dev/null") == 0 && access("/proc/sys/net/ipv4/ip_forward", W_OK) == 0;
+        fine = setns(home, CLONE_NEWNET) == 0 && fine;
+    }
     close(home);
     return fine;
 }

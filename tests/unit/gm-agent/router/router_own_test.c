@@ -48,7 +48,7 @@ static void ip(const char *commands)
 static void a_range_without_its_route_is_named(void **state)
 {
     (void)state;
-    if (unshare(CLONE_NEWNET) != 0)
+    if (unshare(CLONE_NEWNET) != 0 || system("ip link set lo down") != 0)
         skip(); /* no privileges */
     ip("ip link add wan0 type veth peer name there && ip link add lan0 type veth peer name host &&"
        "ip addr add 10.1.13.2/24 dev wan0 && ip addr add 192.168.13.1/24 dev lan0 &&"
