@@ -14,6 +14,7 @@ network_probe() {
     unshare "$@" --net --mount bash -c '
         need() { "${@:2}" > /dev/null || { echo "$1"; exit 0; }; }
         mount -t tmpfs tmpfs /run && ip netns add probe && ip netns exec probe ip link set lo up || exit
+        need "the checkout belongs to another user" test -x "$PWD/deploy/lab"
         need "/proc/sys is read-only" test -w /proc/sys/net/ipv4/ip_forward
         need "veth devices are unavailable" ip link add probe0 type veth peer name probe1
         need "/dev/net/tun is missing or not accessible" ip tuntap add mode tun name probe2

@@ -11,17 +11,46 @@ LAB_FILES=({ksd1,ksd2,ksd3,gm1,gm2}.{conf,log,pid} {relay,holder}.{log,pid} ks{1
 LAB_HEADER='# Written by deploy/lab.'
 LAB_DIR_MAX=90 # The path of a Unix socket has at most 107 bytes.
 
-# A lab of release 0.4.0 or earlier has no lab.conf.
+# Sets "dir". The daemons drop root's permission to enter other users' directories, such as the home of a user who ran sudo.
+# The lab then lives in root_dir, and requested_dir is a link to it.
+state_locate() {
+    requested_dir=$(realpath -ms "${QUORATE_LAB_DIR:-.lab}")
+    root_dir=/var/lib/quorate-lab-$(cksum <<< "$requested_dir" | cut -d ' ' -f 1)
+    dir=$(realpath -m "$requested_dir")
+    [[ -e $dir || ! -O $root_dir ]] || dir=$root_dir
+    origin_dir=$dir created_dir=false
+}
+
+state_is_unreachable() {
+    local path=$dir access=-w
+    while [ ! -e "$path" ]; do path=$(dirname "$path") access=-x; done
+    [ $EUID = 0 ] && setpriv --bounding-set '-dac_override,-dac_read_search' --inh-caps -all test ! $access "$path" 2> /dev/null
+}
+
+state_create_directory() {
+    [ -d "$dir" ] || { mkdir -p "$dir" && created_dir=true; } || return
+    [ "$dir" != "$root_dir" ] || { mkdir -p "${requested_dir%/*}/" && ln -sfT "$dir" "$requested_dir"; }
+}
+
+state_remove_directory() {
+    [ "$created_dir" = false ] || rmdir --ignore-fail-on-non-empty "$dir"
+    [[ -e $dir || $(readlink "$requested_dir") != "${root_dir%-*}"-* ]] || rm "$requested_dir"
+}
+
+# A lab of release 0.4.0 or earlier has no lab.conf. Its paths are spelled as in QUORATE_LAB_DIR.
 state_is_legacy() {
-    [ ! -e "$dir/lab.conf" ] && [ -f "$dir/psk" ] && grep -qsxF "    data_dir = \"$dir/ks1.data\";" "$dir/ksd1.conf"
+    [ ! -e "$dir/lab.conf" ] && [ -f "$dir/psk" ] &&
+        grep -qsxF -e "    data_dir = \"$dir/ks1.data\";" -e "    data_dir = \"${QUORATE_LAB_DIR:-$dir}/ks1.data\";" "$dir/ksd1.conf"
 }
 
 # Sets the variables that state_save wrote. Fails if the directory has no lab.
 state_load() {
-    local requested=$name
+    local requested=$name file
     [[ ! -d $dir || -x $dir ]] || fail "$dir belongs to $(stat -c %U "$dir"); run the command as that user"
-    [[ ! -e $dir/lab.conf || -O $dir/lab.conf ]] ||
-        fail "the lab in $dir belongs to $(stat -c %U "$dir/lab.conf"); only that user can use it or run 'deploy/lab down'"
+    for file in "$dir"/{lab,ksd1}.conf; do
+        [[ ! -e $file || -O $file ]] || fail "the lab in $dir belongs to $(stat -c %U "$file"); run 'deploy/lab down' as that user"
+    done
+    ! state_is_legacy || origin_dir=${QUORATE_LAB_DIR:-$dir}
     grep -qsxF "$LAB_HEADER" "$dir/lab.conf" || return
     . "$dir/lab.conf"
     [[ -z ${QUORATE_LAB:-} || $name = "$requested" ]] || fail "$dir holds the lab '$name'; set QUORATE_LAB_DIR to use another lab"
@@ -31,12 +60,17 @@ state_save() {
     local variable
     {
         echo "$LAB_HEADER"
-        for variable in name bin mode mode_reason subnet port relay_as_nobody created_dir; do printf '%s=%q\n' $variable "${!variable}"; done
+        for variable in name bin mode mode_reason subnet port relay_as_nobody created_dir origin_dir; do printf '%s=%q\n' $variable "${!variable}"; done
     } > "$dir/lab.conf"
 }
 
 state_check_directory() {
     local file
+    if state_is_unreachable; then
+        state_load || true
+        [ ! -e "$dir" ] || fail "the daemons drop root's privileges and could not write to $dir; set QUORATE_LAB_DIR to a new directory"
+        dir=$root_dir
+    fi
     [[ $dir != *[\"\\$'\n']* ]] && [ "$(printf %s "$dir" | wc -c)" -le $LAB_DIR_MAX ] ||
         fail "cannot use $dir; set QUORATE_LAB_DIR to a path of at most $LAB_DIR_MAX bytes, without quotes or backslashes"
     [ -z "$(find "$dir" -maxdepth 0 -perm -o+w 2> /dev/null)" ] ||
@@ -51,7 +85,7 @@ state_check_directory() {
 # Holds a lock until the command exits.
 state_lock() {
     exec 8< "$dir"
-    flock -n 8 || fail "another command is starting or stopping the lab in $dir"
+    flock -w 10 8 || fail "another command is starting or stopping the lab in $dir"
 }
 
 state_delete() {
@@ -72,9 +106,9 @@ process_ids() { # NAME
     case $1 in
     relay) pattern="^socat -lf $path/relay\\.log " ;;
     holder) pattern="^tail -qn0 -f $path/lab\\.conf$" ;;
-    *) pattern="/(ksd|gm-agent) -c $path/$1\\.conf( --join [^ ]+)?$" ;;
+    *) pattern="/(ksd|gm-agent) -c $path/$1\\.conf( --join.*)?$" ;;
     esac
-    pgrep -u $EUID -f "$pattern" 2> /dev/null
+    env LC_ALL=C.UTF-8 pgrep -u $EUID -f "$pattern" 2> /dev/null # In the C locale, it replaces non-ASCII characters.
 }
 process_is_running() { process_ids "$1" > /dev/null; }
 

@@ -16,11 +16,12 @@ mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/test/{bin,chroot} /run/netns
 cp -r "$root/deploy" /run/test
 cp "${QUORATE_BIN:-$root/build/dev/bin}"/{ksd,ksctl,gm-agent} /run/test/bin
+git -C "$root" archive --prefix=released/ 99b79a41 deploy/{lab,netlab.sh} | tar -x -C /run/test || true
 mount --bind /run/test "$work"
 chmod -R a+rX "$work"
 mkdir -m 1777 "$work/home"
 cd "$work"
-for path in /tmp /dev/shm /dev/net; do mount -t tmpfs tmpfs "$path"; done
+for path in /tmp /dev/shm /dev/net /var/lib; do mount -t tmpfs tmpfs "$path"; done
 mknod -m 666 /dev/net/tun c 10 200
 ip link set lo up
 set +e
@@ -39,7 +40,7 @@ running() { [ "$(pgrep -cx ksd) $(pgrep -cx gm-agent)" = "$1 $2" ]; }
 daemons() { local self=$BASHPID; ps -o pid=,stat=,comm= --ppid 1 | awk -v self="$self" '$1 != self && $2 !~ /Z/ { print $1, $3 }'; }
 snapshot() { # FILE
     (daemons; :) > "$1"
-    { find /tmp /dev/shm /run/netns "$work/deploy" -mindepth 1 -printf '%p %i %m %u\n'; ip -br address; ss -Hltun; } | sort >> "$1"
+    { find /tmp /dev/shm /var/lib /run/netns "$work/deploy" -mindepth 1 -printf '%p %i %m %u\n'; ip -br address; ss -Hltun; } | sort >> "$1"
     find /tmp -path "${live:-none}" -prune -o -type f -exec cksum {} + | sort >> "$1"
 }
 unchanged() { snapshot after; diff before after; }
@@ -137,6 +138,23 @@ check "the user's lab.conf is preserved and not executed" harmless status down u
 reset_machine
 ip netns add qlab-h2
 check "the user's namespace with one of the lab's names is preserved" harmless down up down
+reset_machine
+
+install -d -m 700 -o 65534 /tmp/home
+snapshot before
+dir=/tmp/home/lab check "root starts a lab in a user's private home" start_lab
+dir=/tmp/home/lab check "down removes that lab" stops
+LC_ALL=C dir='/tmp/my prój (1)' check "a lab starts in a directory with special characters" start_lab
+cp -a /tmp/my* /tmp/copy && dir=/tmp/copy lab down
+check "down in a copy leaves the original running" complete_cluster
+mv /tmp/my* /tmp/moved
+LC_ALL=C dir=/tmp/moved check "down removes a lab that was moved" stops
+if [ -d released/deploy ]; then
+    QUORATE_LAB_DIR=$dir check "the lab script of version 0.4.0 starts" quietly released/deploy/lab up
+    check "down removes its lab" stops
+else
+    echo "SKIPPED: the lab of version 0.4.0, because the clone lacks its commit"
+fi
 reset_machine
 
 check "a lab starts for the remaining checks" start_lab
