@@ -139,7 +139,7 @@ check_compose_up() {
     check "it has three voters" demo_api /v1/cluster '.voters == 3'
     cluster=$(demo_api /v1/cluster .cluster_id)
     check "the token cannot rekey" demo_api /v1/groups/G1/rekey '.status == 403' "--json {}"
-    check "the API requires a token" as_user "curl -sS -m 10 --cacert run/ca.pem https://127.0.0.1:8443/v1/health | jq -e '.status == 401'"
+    check "the API requires a token" as_user "curl -sS -m 10 --cacert run/ca.pem https://127.0.0.1:8443/v1/health | json_test '.status == 401'"
     check "it is published only on loopback" as_user "docker compose port ks1 8443 | grep -x 127.0.0.1:8443"
     check "the logs and docker inspect show no secret" demo_hides_secrets
     require "compose down" as_user "docker compose down"

@@ -77,7 +77,7 @@ start quorate-1
 for n in 0 1 2; do require "quorate-$n becomes ready" netlab_wait 30 probe quorate-$n readiness; done
 check "the servers advertise their load balancers" netlab_wait 20 status quorate-0 \
     '.voters == 3 and ([.nodes[].address] | sort) == ["192.0.2.11", "192.0.2.12", "192.0.2.13"]'
-grep -v '^psk' "$root/deploy/container/group.conf" | sed /members/d > "$clone/groups.conf"
+cp "$root/deploy/container/group.conf" "$clone/groups.conf"
 require "guide: apply a policy and enrol a branch" guide "Apply a policy and enrol a branch"
 pod=$(on 1 docker inspect -f '{{.NetworkSettings.Networks.pods.IPAddress}}' quorate-0)
 check "the certificate is valid for the load balancer's address" run_on 1 "curl -f --noproxy '*' --connect-to ::$pod: \

@@ -251,7 +251,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_read_only_port_sends_root_to_the_socket, setup_closed,
                                         teardown_doors),
     };
-    if (geteuid() == STRANGER) /* The server never trusts this user ID, which also stands for unmapped users. */
+    /* The server never trusts this user ID, which also stands for unmapped users. */
+    if (geteuid() == STRANGER)
         return 77;
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
