@@ -163,7 +163,7 @@ check "a second up works" start_lab
 live=/tmp/lab dir=/tmp/other check "a lab with the same name preserves the first" harmless down up kill-primary down
 ip netns add qla-user
 live=/tmp/lab dir=/tmp/la QUORATE_LAB=qla check "a lab with a similar name and a busy port preserves the first" harmless up down
-check "Chromium shows the members at the printed URL" renders
+check "Chromium shows the members at the printed URL" eventually renders
 check "the commands of version 0.4.0 work" old_commands
 check "process IDs and namespace names reused after a reboot are left alone" survives_reboot
 check "only the user's files remain" same_value "$(find "$dir" -mindepth 1 -printf '%P\n' | sort | xargs)" "ksd1.conf.orig notes.log notes.txt"
