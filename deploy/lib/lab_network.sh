@@ -86,14 +86,15 @@ table ip lab {
     counter cleartext {}
     chain count {
         type filter hook prerouting priority 0
-        ip saddr 192.168.0.0/16 ip daddr 192.168.0.0/16 ip protocol 50 counter name encrypted
-        ip saddr 192.168.0.0/16 ip daddr 192.168.0.0/16 ip protocol != 50 counter name cleartext
+        ip saddr . ip daddr { 192.168.13.10 . 192.168.14.10, 192.168.14.10 . 192.168.13.10 } ip protocol 50 counter name encrypted
+        ip saddr 192.168.0.0/16 ip protocol != 50 counter name cleartext accept
+        ip daddr 192.168.0.0/16 ip protocol != 50 counter name cleartext
     }
 }
 RULES
 }
 
-# network_count encrypted|cleartext: prints the number of packets between the LANs that have reached the WAN router.
+# network_count encrypted|cleartext: prints how many ESP packets between the hosts, or other packets from or to a LAN, the WAN has seen.
 network_count() { network_run wan nft list counter ip lab "$1" | awk '$1 == "packets" { print $2 }'; }
 
 network_down() {

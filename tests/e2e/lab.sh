@@ -85,6 +85,7 @@ exercise() { # USER TRAFFIC_CHECK...
     [ -n "$url" ] || { attempt down; reset_machine; return; }
     check "$1: the summary fits on one screen" test "$(wc -l < screen)" -le 24
     check "$1: three servers and two agents run" eventually complete_cluster
+    check "$1: status works" lab status
     check "$1: the URL serves the UI and the health report" serves
     check "$1: the URL refuses writes" read_only
     check "$1: traffic is encrypted, or the missing privilege is named" "${@:2}"
@@ -159,7 +160,10 @@ reset_machine
 
 check "a lab starts for the remaining checks" start_lab
 echo notes | tee "$dir"/{notes.txt,notes.log,ksd1.conf.orig} > /dev/null
+cluster_id() { get v1/cluster | json_test -r .cluster_id; }
+first_cluster=$(cluster_id)
 check "a second up works" start_lab
+check "it creates a new cluster" different_value "$first_cluster" "$(cluster_id)"
 live=/tmp/lab dir=/tmp/other check "a lab with the same name preserves the first" harmless down up kill-primary down
 ip netns add qla-user
 live=/tmp/lab dir=/tmp/la QUORATE_LAB=qla check "a lab with a similar name and a busy port preserves the first" harmless up down

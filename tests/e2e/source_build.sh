@@ -84,7 +84,8 @@ check "and names both versions" grep -q 'libraft 0.23.0 is loaded, but exactly 0
 check "ksd accepts one that reports 0.22.1" ksd_with_libraft 2201
 
 rejects_source() {
-    ! QUORATE_LIBRAFT_SOURCE=$root/LICENSE "$root/deploy/install-libraft" 2> refused && grep -q SHA-256 refused
+    ! QUORATE_LIBRAFT_SOURCE=$root/LICENSE "$root/deploy/install-libraft" 2> refused &&
+        tr -s ' \n' ' ' < refused | grep -q 'its SHA-256 must be'
 }
 check "install-libraft rejects a source archive with another checksum" rejects_source
 
