@@ -16,10 +16,9 @@ build_progress() {
     done
 }
 
-# build_preset PRESET [TARGET...]: keeps the whole output in build/PRESET/build.log, and prints the errors.
+# build_preset PRESET: keeps the whole output in build/PRESET/build.log, and prints the errors.
 build_preset() {
     local preset=$1 log=build/$1/build.log as=() fresh=()
-    shift
     # Under sudo, build as the owner of the checkout, who could otherwise not build again.
     if [[ $EUID = 0 && $(stat -c %u . build "build/$preset" "$log" 2> /dev/null | sort -u) = "${SUDO_UID:-}" ]]; then
         as=(setpriv --reuid "$SUDO_UID" --regid "$(stat -c %g .)" --init-groups env -u TMPDIR)
@@ -32,7 +31,7 @@ build_preset() {
         # CMake rejects the cache of a checkout that was moved.
         [ "$(sed -n 's/^CMAKE_HOME_DIRECTORY:INTERNAL=//p' "build/$preset/CMakeCache.txt" 2> /dev/null)" -ef . ] || fresh=(--fresh)
         "${as[@]}" cmake "${fresh[@]}" --preset "$preset" > "$log" 2>&1 || { grep -v '^-- ' "$log" | tail -n 30 >&2; exit 1; }
-        NINJA_STATUS='[%f/%t] ' "${as[@]}" cmake --build --preset "$preset" -- -k 20 "$@" 2>&1 | tee -a "$log" | build_progress ||
+        NINJA_STATUS='[%f/%t] ' "${as[@]}" cmake --build --preset "$preset" -- -k 20 2>&1 | tee -a "$log" | build_progress ||
             { echo; grep -E 'error:|undefined reference|^FAILED' "$log" | head -n 40 >&2; exit 1; }
         echo ' done'
     ) 9< "build/$preset"

@@ -67,7 +67,7 @@ state_save() {
 state_check_directory() {
     local file
     if state_is_unreachable; then
-        state_load || true
+        state_load || true # If the directory holds another user's lab, this exits with the better message.
         [ ! -e "$dir" ] || fail "the daemons drop root's privileges and could not write to $dir; set QUORATE_LAB_DIR to a new directory"
         dir=$root_dir
     fi
