@@ -12,7 +12,7 @@
 
 #define BIT(number) (UINT32_C(1) << (number))
 
-enum { REQUEST_MAX = 512, SET_MAX = 64, ELEMENT_MAX = 16384, ATTRIBUTE_BITS = 32 };
+enum { REQUEST_MAX = 512, SET_MAX = 1024, ELEMENT_MAX = 16384, ATTRIBUTE_BITS = 32 };
 
 /* Each kind of object, with the attributes that make up its content. */
 static const struct kind {
@@ -147,6 +147,11 @@ static bool on_object(const struct nlmsghdr *message, void *context)
     const struct nlattr *attribute;
     if (strcmp(nft_table_of(message), reading->table) != 0)
         return true;
+    if (reading->kind->request == NFT_MSG_GETSET) {
+        note_set(reading, message);
+        if ((number_of(attribute_of(message, NFTA_SET_FLAGS)) & NFT_SET_ANONYMOUS) != 0)
+            return true; /* It belongs to a rule, not to the layout. */
+    }
     mnl_attr_for_each(attribute, message, sizeof(struct nfgenmsg))
     {
         const uint16_t type = mnl_attr_get_type(attribute);
@@ -155,8 +160,6 @@ static bool on_object(const struct nlmsghdr *message, void *context)
         else if (type < ATTRIBUTE_BITS && (reading->kind->attributes & BIT(type)) != 0)
             reading->digest = digest_add(reading->digest, attribute, mnl_attr_get_len(attribute));
     }
-    if (reading->kind->request == NFT_MSG_GETSET)
-        note_set(reading, message);
     return true;
 }
 

@@ -75,6 +75,13 @@ void nft_table_delete_copy(struct netlink_socket *nft, const char *name)
     }
 }
 
+/* An anonymous set and its rule must be in one transaction. Together they take less than half a piece. */
+static bool may_end_piece(const struct nlmsghdr *message)
+{
+    return NFNL_MSG_TYPE(message->nlmsg_type) == NFT_MSG_NEWRULE ||
+           memmem(message, message->nlmsg_len, NFT_ANONYMOUS_SET, sizeof(NFT_ANONYMOUS_SET)) == NULL;
+}
+
 static err_t send_pieces(struct netlink_socket *nft, struct bytes batch, bool as_copy, char *buffer,
                          uint32_t *commits)
 {
@@ -84,7 +91,7 @@ static err_t send_pieces(struct netlink_socket *nft, struct bytes batch, bool as
     size_t len = start;
     while ((message = netlink_reply_next(&batch)) != NULL) {
         const bool ends = message->nlmsg_type == NFNL_MSG_BATCH_END;
-        if (last != NULL && (ends || len + message->nlmsg_len > PIECE_MAX)) {
+        if (last != NULL && (ends || (len > PIECE_MAX / 2 && may_end_piece(last)))) {
             err_t err = finish_and_send(nft, buffer, last);
             if (err != E_OK)
                 return err;

@@ -9,11 +9,12 @@
 #include "gm-agent/host/netlink_socket.h"
 
 #define NFT_TABLE_PREFIX "quorate_" /* Of the tables of all instances. */
+#define NFT_ANONYMOUS_SET "__set%d" /* The kernel inserts a number. */
 
 enum { NFT_TABLE_NAME_MAX = 32 };
 
 struct nft_digest {
-    uint64_t layout;  /* Flags, chains, objects and the declarations of sets. */
+    uint64_t layout;  /* Flags, chains, objects and the declarations of named sets. */
     uint64_t content; /* Rules and set elements. */
 };
 

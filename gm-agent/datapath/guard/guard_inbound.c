@@ -77,7 +77,7 @@ static void accept_looped_back(struct nft_batch *b, const char *chain)
         return;
     nft_rule_begin(b, chain);
     guard_match_network(b, guard_multicast(b), true);
-    nft_match_source_in(b, "own");
+    nft_match_address_in(b, false, "own");
     nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
@@ -237,11 +237,11 @@ static void add_input(struct nft_batch *b, const struct guard_input *in)
     guard_accept_devices(b, "received", guard_ingress_key(in), "trusted");
     guard_accept_devices(b, "received", NFT_META_IIFNAME, GUARD_SET_INSIDE);
     nft_rule_begin(b, "received"); /* The router's own packets, also within a VRF. */
-    nft_match_source_in(b, "own");
+    nft_match_address_in(b, false, "own");
     nft_match_device_in(b, guard_ingress_key(in), "uplinks");
     nft_rule_finish(b, NFT_GOTO, "from_uplink");
     nft_rule_begin(b, "received");
-    nft_match_source_in(b, "own");
+    nft_match_address_in(b, false, "own");
     nft_rule_finish(b, NF_ACCEPT, NULL);
     nft_rule_always(b, "received", NFT_GOTO, "from_uplink");
 }

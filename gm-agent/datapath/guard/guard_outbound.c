@@ -41,7 +41,7 @@ static void add_egress_chain(struct nft_batch *b, const struct guard_input *in)
 static void check_initiator(struct nft_batch *b, uint8_t protocol, uint32_t at, uint8_t mask, uint8_t value)
 {
     nft_rule_begin(b, "leaving");
-    nft_match_source_in(b, "own_uplink");
+    nft_match_address_in(b, false, "own_uplink");
     nft_match_device_in(b, NFT_META_OIFNAME, "uplinks");
     nft_match_transport(b, protocol);
     nft_match_transport_byte(b, at, mask, value);
@@ -133,7 +133,7 @@ static void accept_switched(struct nft_batch *b, const struct guard_input *in)
     static const uint32_t no_device = 0;
     nft_chain_new(b, "switched", NULL);
     nft_rule_begin(b, "switched");
-    nft_match_source_in(b, "own");
+    nft_match_address_in(b, false, "own");
     nft_rule_finish(b, NFT_RETURN, NULL);
     nft_rule_always(b, "switched", NF_ACCEPT, NULL);
     for (size_t i = 0; i < in->topology->link_count; i++) {

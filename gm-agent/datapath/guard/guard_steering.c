@@ -40,7 +40,7 @@ void guard_add_vrf_steering(struct nft_batch *b, const struct guard_input *in)
                   &(struct nft_hook){"route", NF_INET_LOCAL_OUT, PRIORITY_AFTER_FILTER, NULL});
     guard_accept_esp(b, "steer_own");
     nft_rule_begin(b, "steer_own");
-    nft_match_source_in(b, "own");
+    nft_match_address_in(b, false, "own");
     nft_match_device_in(b, NFT_META_OIFNAME, "uplinks");
     nft_rule_finish(b, NFT_GOTO, "acl_own");
 }

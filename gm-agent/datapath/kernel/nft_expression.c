@@ -194,9 +194,16 @@ void nft_within(struct nft_batch *b, uint32_t reg, const void *first, const void
 
 void nft_lookup(struct nft_batch *b, uint32_t reg, const char *set)
 {
+    nft_lookup_by_id(b, reg, set, 0, true);
+}
+
+void nft_lookup_by_id(struct nft_batch *b, uint32_t reg, const char *set, uint32_t id, bool found)
+{
     struct nftnl_expr *e = add(b, "lookup");
     if (e == NULL)
         return;
+    nftnl_expr_set_u32(e, NFTNL_EXPR_LOOKUP_SET_ID, id);
+    nftnl_expr_set_u32(e, NFTNL_EXPR_LOOKUP_FLAGS, found ? 0 : NFT_LOOKUP_F_INV);
     nftnl_expr_set_u32(e, NFTNL_EXPR_LOOKUP_SREG, reg);
     if (nftnl_expr_set_str(e, NFTNL_EXPR_LOOKUP_SET, set) != 0)
         b->err = E_NO_MEMORY;

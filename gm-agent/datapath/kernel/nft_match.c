@@ -40,10 +40,22 @@ void nft_match_device_in(struct nft_batch *b, uint32_t key, const char *set)
     nft_lookup(b, NFT_REG_1, set);
 }
 
-void nft_match_source_in(struct nft_batch *b, const char *set)
+void nft_match_device_not_in(struct nft_batch *b, uint32_t key, const char *set)
 {
-    bool six = b->family == NFPROTO_IPV6;
-    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, six ? IP6_SRC_AT : IP_SRC_AT, six ? 16 : 4, NFT_REG_1);
+    nft_load_meta(b, key, NFT_REG_1);
+    nft_lookup_by_id(b, NFT_REG_1, set, 0, false);
+}
+
+uint32_t nft_address_at(const struct nft_batch *b, bool destination)
+{
+    static const uint32_t offsets[2][2] = {{IP_SRC_AT, IP_DST_AT}, {IP6_SRC_AT, IP6_DST_AT}};
+    return offsets[b->family == NFPROTO_IPV6][destination];
+}
+
+void nft_match_address_in(struct nft_batch *b, bool destination, const char *set)
+{
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, nft_address_at(b, destination),
+                     b->family == NFPROTO_IPV6 ? 16 : 4, NFT_REG_1);
     nft_lookup(b, NFT_REG_1, set);
 }
 

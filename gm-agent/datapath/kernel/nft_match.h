@@ -16,9 +16,11 @@ void nft_comment_begin(struct nft_batch *b, uint32_t key);
 void nft_match_device(struct nft_batch *b, uint32_t key, const char *name, bool equal);
 void nft_match_loaded_device(struct nft_batch *b, const char *name, bool equal);
 void nft_comment_begin_loaded(struct nft_batch *b); /* behind one of these two */
-/* The interface name, or the source address of either family, is in the set. */
+/* The interface name, or an address of either family, is in the set. */
 void nft_match_device_in(struct nft_batch *b, uint32_t key, const char *set);
-void nft_match_source_in(struct nft_batch *b, const char *set);
+void nft_match_device_not_in(struct nft_batch *b, uint32_t key, const char *set);
+void nft_match_address_in(struct nft_batch *b, bool destination, const char *set);
+uint32_t nft_address_at(const struct nft_batch *b, bool destination); /* The offset in the IP header. */
 void nft_match_transport_byte(struct nft_batch *b, uint32_t at, uint8_t mask, uint8_t value);
 void nft_match_protocol(struct nft_batch *b, uint8_t protocol, bool equal);
 /* In either family, behind extension headers. */

@@ -15,6 +15,9 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <string.h>
 
+#include "gm-agent/host/digest.h"
+#include "gm-agent/host/nft_table.h"
+
 enum { SET_SIZE = 2 * NFT_SET_ELEM_MAX }; /* old ones go and new ones come in one batch */
 
 void nft_batch_begin(struct nft_batch *b, uint8_t *data, size_t cap, uint32_t seq)
@@ -128,6 +131,7 @@ void nft_chain_new(struct nft_batch *b, const char *name, const struct nft_hook 
     struct nlmsghdr *message = begin(b, NFT_MSG_NEWCHAIN, NLM_F_CREATE);
     if (message == NULL)
         return;
+    b->chains = digest_add(b->chains, name, strlen(name) + 1);
     struct nftnl_chain *chain = nftnl_chain_alloc();
     if (chain == NULL) {
         b->err = E_NO_MEMORY;
@@ -215,14 +219,19 @@ void nft_counting_set_new(struct nft_batch *b, const char *name, uint32_t id, ui
     end(b, message);
 }
 
-/* nft(8) needs its own type numbers, and the byte order of names, to list a set. */
-enum { TYPE_IPV4 = 7, TYPE_IPV6 = 8, TYPE_IFNAME = 41, IFNAME_LEN = 16 };
+enum { IFNAME_LEN = 16 };
 
+uint32_t nft_address_type(const struct nft_batch *b)
+{
+    return b->family == NFPROTO_IPV6 ? NFT_TYPE_IPV6 : NFT_TYPE_IPV4;
+}
+
+/* nft(8) needs the byte order of names to list them. */
 void nft_name_set_new(struct nft_batch *b, const char *name, uint32_t timeout_ms)
 {
     const uint32_t host_order = 1;
     uint8_t userdata[2 + sizeof(host_order)] = {NFTNL_UDATA_SET_KEYBYTEORDER, sizeof(host_order)};
-    struct nlmsghdr *message = begin_set(b, name, b->seq, TYPE_IFNAME, IFNAME_LEN);
+    struct nlmsghdr *message = begin_set(b, name, b->seq, NFT_TYPE_IFNAME, IFNAME_LEN);
     if (message == NULL)
         return;
     memcpy(userdata + 2, &host_order, sizeof(host_order));
@@ -238,7 +247,7 @@ void nft_name_set_new(struct nft_batch *b, const char *name, uint32_t timeout_ms
 void nft_address_set_new(struct nft_batch *b, const char *name)
 {
     bool six = b->family == NFPROTO_IPV6;
-    struct nlmsghdr *message = begin_set(b, name, b->seq, six ? TYPE_IPV6 : TYPE_IPV4, six ? 16 : 4);
+    struct nlmsghdr *message = begin_set(b, name, b->seq, nft_address_type(b), six ? 16 : 4);
     if (message != NULL)
         end(b, message);
 }
@@ -280,20 +289,21 @@ void nft_set_flush(struct nft_batch *b, const char *name)
     end(b, message);
 }
 
-static void add_keys(struct nft_batch *b, const char *name, const uint8_t *keys, size_t len, size_t count)
+static void add_keys(struct nft_batch *b, const char *name, uint32_t id, struct nft_keys keys)
 {
-    if (count > NFT_SET_ELEM_MAX)
+    if (keys.count > NFT_SET_ELEM_MAX)
         b->err = E_LIMIT;
-    struct nlmsghdr *message = count != 0 ? begin(b, NFT_MSG_NEWSETELEM, NLM_F_CREATE) : NULL;
+    struct nlmsghdr *message = keys.count != 0 ? begin(b, NFT_MSG_NEWSETELEM, NLM_F_CREATE) : NULL;
     if (message == NULL)
         return;
     mnl_attr_put_strz(message, NFTA_SET_ELEM_LIST_TABLE, b->table);
     mnl_attr_put_strz(message, NFTA_SET_ELEM_LIST_SET, name);
+    mnl_attr_put_u32(message, NFTA_SET_ELEM_LIST_SET_ID, htonl(id));
     struct nlattr *list = mnl_attr_nest_start(message, NFTA_SET_ELEM_LIST_ELEMENTS);
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < keys.count; i++) {
         struct nlattr *element = mnl_attr_nest_start(message, NFTA_LIST_ELEM);
         struct nlattr *key = mnl_attr_nest_start(message, NFTA_SET_ELEM_KEY);
-        mnl_attr_put(message, NFTA_DATA_VALUE, len, keys + i * len);
+        mnl_attr_put(message, NFTA_DATA_VALUE, keys.len, keys.first + i * keys.stride);
         mnl_attr_nest_end(message, key);
         mnl_attr_nest_end(message, element);
     }
@@ -301,21 +311,37 @@ static void add_keys(struct nft_batch *b, const char *name, const uint8_t *keys,
     end(b, message);
 }
 
+uint32_t nft_anonymous_set_new(struct nft_batch *b, uint32_t key_type, struct nft_keys keys)
+{
+    const uint32_t id = ~b->seq; /* Unlike those of the named sets. */
+    struct nlmsghdr *message = begin_set(b, NFT_ANONYMOUS_SET, id, key_type, (uint32_t)keys.len);
+    if (message == NULL)
+        return id;
+    mnl_attr_put_u32(message, NFTA_SET_FLAGS, htonl(NFT_SET_ANONYMOUS | NFT_SET_CONSTANT));
+    put_size(message, (uint32_t)keys.count);
+    end(b, message);
+    for (size_t left = keys.count; left != 0; left -= keys.count, keys.first += keys.count * keys.stride) {
+        keys.count = left < NFT_SET_ELEM_MAX ? left : NFT_SET_ELEM_MAX;
+        add_keys(b, NFT_ANONYMOUS_SET, id, keys);
+    }
+    return id;
+}
+
 void nft_set_add(struct nft_batch *b, const char *name, const uint32_t *keys, size_t count)
 {
-    add_keys(b, name, (const uint8_t *)keys, sizeof(*keys), count);
+    add_keys(b, name, 0, (struct nft_keys){(const uint8_t *)keys, sizeof(*keys), sizeof(*keys), count});
 }
 
 void nft_set_add_key(struct nft_batch *b, const char *name, struct bytes key)
 {
-    add_keys(b, name, key.data, key.len, 1);
+    add_keys(b, name, 0, (struct nft_keys){key.data, key.len, .count = 1});
 }
 
 void nft_set_add_name(struct nft_batch *b, const char *name, const char *device)
 {
     uint8_t padded[IFNAME_LEN] = {0};
     memcpy(padded, device, strnlen(device, sizeof(padded) - 1));
-    add_keys(b, name, padded, sizeof(padded), 1);
+    nft_set_add_key(b, name, BYTES_OF(padded));
 }
 
 void nft_rule_begin(struct nft_batch *b, const char *chain)

@@ -17,9 +17,12 @@ struct nftnl_rule;
 enum {
     NFT_MESSAGE_MAX = 8192, /* octets of one message of a batch: far more than any rule here */
     NFT_NAME_MAX = 32,      /* bytes with NUL of a table, chain, set or counter */
-    NFT_SET_ELEM_MAX = 64,  /* of one nft_set_add: it is one message */
+    NFT_SET_ELEM_MAX = 64,  /* of one message */
     NFT_BATCH_MIN = 2 * NFT_MESSAGE_MAX,
 };
+
+/* nft(8) needs its own type numbers to list a set. In a concatenation, each takes NFT_TYPE_BITS. */
+enum { NFT_TYPE_BITS = 6, NFT_TYPE_IPV4 = 7, NFT_TYPE_IPV6 = 8, NFT_TYPE_PORT = 13, NFT_TYPE_IFNAME = 41 };
 
 struct nft_batch {
     uint8_t *data; /* the caller's */
@@ -32,6 +35,7 @@ struct nft_batch {
     uint8_t family;    /* of the table in hand */
     const char *table;
     struct nftnl_rule *rule; /* being made */
+    uint64_t chains;         /* A digest of the names of the chains that it creates. */
 };
 
 struct nft_hook {
@@ -69,6 +73,13 @@ void nft_name_set_new(struct nft_batch *b, const char *name, uint32_t timeout_ms
 void nft_address_set_new(struct nft_batch *b, const char *name);
 void nft_set_add_key(struct nft_batch *b, const char *name, struct bytes key);
 void nft_set_add_name(struct nft_batch *b, const char *name, const char *device);
+uint32_t nft_address_type(const struct nft_batch *b);
+struct nft_keys {
+    const uint8_t *first;
+    size_t len, stride, count;
+};
+/* Creates a constant set, which the next rule must use and which ends with that rule. Returns its ID. */
+uint32_t nft_anonymous_set_new(struct nft_batch *b, uint32_t key_type, struct nft_keys keys);
 /* A map that rules fill with nft_map_update. The types are nft(8)'s numbers, used only for display. */
 struct nft_map {
     const char *name;
@@ -106,6 +117,8 @@ void nft_mask_flip(struct nft_batch *b, uint32_t reg, const void *mask, const vo
 void nft_compare(struct nft_batch *b, uint32_t reg, bool equal, const void *value, uint32_t len);
 void nft_within(struct nft_batch *b, uint32_t reg, const void *first, const void *last, uint32_t len);
 void nft_lookup(struct nft_batch *b, uint32_t reg, const char *set);
+/* id names a set of this batch, or is 0. The rule continues if the result equals found. */
+void nft_lookup_by_id(struct nft_batch *b, uint32_t reg, const char *set, uint32_t id, bool found);
 void nft_immediate(struct nft_batch *b, uint32_t reg, const void *value, uint32_t len);
 void nft_store_mss(struct nft_batch *b, uint32_t reg);
 /* Sends a copy of an IPv4 packet through the next hop and interface in the registers. */
