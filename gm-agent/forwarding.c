@@ -280,7 +280,6 @@ static bool needs_forwarding(const struct datapath_state *state, const struct gm
                              const struct family *family)
 {
     return protects(state, family->number) ||
-           permits(state->last_acl, state->last_acl_count, family->number) ||
            permits(config->fail_close_allow, config->fail_close_allow_count, family->number) ||
            (config->fail_open && state->selector_count == 0 && family == ipv4);
 }

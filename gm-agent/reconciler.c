@@ -11,6 +11,7 @@
 #include "base/ignore.h"
 #include "gm-agent/datapath/backend_choice.h"
 #include "gm-agent/datapath/guard/guard.h"
+#include "gm-agent/datapath/guard/guard_rules.h"
 #include "gm-agent/datapath/policy_build.h"
 #include "gm-agent/forwarding.h"
 #include "gm-agent/reconcile_pace.h"
@@ -35,6 +36,7 @@ struct reconciler {
     bool awaits_sids; /* Those were lost, and the member has no new ones yet. */
     bool sends_clear; /* The latest state was receive-only. */
     bool closed;      /* The latest state was. */
+    bool steers_own;  /* See datapath_state. */
     bool is_guarded;  /* The latest pass installed the guard. */
     bool warned;      /* The log says that nftables is unavailable. */
     char waits[ROUTER_TEXT_MAX + 16];
@@ -99,7 +101,7 @@ static void close_backend(struct reconciler *r, bool keep, struct reconcile_outc
     r->backend->ops->close(r->backend);
     r->backend = NULL;
     outcome->sids_lost = outcome->sids_lost || r->sids_used;
-    r->sids_used = false;
+    r->sids_used = r->steers_own = false;
 }
 
 static void close_if_devices_are_gone(struct reconciler *r, struct reconcile_outcome *outcome)
@@ -173,6 +175,7 @@ static err_t apply_backend(struct reconciler *r, struct datapath_state *state,
     r->backend->stale = false;
     outcome->why = NULL;
     err = r->backend->ops->apply(r->backend, state, &outcome->why);
+    r->steers_own = r->steers_own || (err == E_OK && guard_knows_lan(state->rules, state->topology));
     if (!r->awaits_sids || state->out == NULL || !tek_is_counter_mode(state->out))
         return err;
     outcome->why = "the new backend needs new sender IDs";
@@ -237,6 +240,8 @@ struct reconcile_outcome reconciler_apply(struct reconciler *r, const struct dat
     const uint64_t start_ms = now_ms();
     state.topology = host_snapshot(r->monitor);
     state.rules = &r->rules;
+    state.steers_own = r->steers_own;
+    state.unguarded = r->guard != NULL && !guard_is_supported(r->guard);
     outcome.err = apply(r, &state, &outcome);
     const unsigned changes = drain(r);
     reconcile_pace_passed(&r->pace, outcome.err != E_OK, changes, start_ms, now_ms());

@@ -39,9 +39,12 @@ struct datapath_state {
     uint16_t sid_bits;     /* sender ids for counter modes (RFC 6054); 0: none */
     const uint32_t *sids;
     size_t sid_count;
-    /* No policy is known (before the first registration, or after the keys have ended): selector_count is 0,
-     * and only exempt and denied traffic is forwarded between LAN and WAN. */
+    /* The member has no current policy (before registration, or after the keys have ended). selectors is the
+     * stored ACL, if any. That may be outdated, so the listed WANs forward only exempt and denied traffic. */
     bool closed;
+    bool
+        steers_own; /* From the reconciler: the back end gives the router's own packets a LAN source address. */
+    bool unguarded; /* Likewise: the kernel has no nftables. */
     /* The group's policy protects IPv6 and was refused, so that older keys hold without it: IPv6 between LAN and WAN is closed
      * in the same way. Back ends that can do IPv6 themselves leave it alone. */
     bool ipv6_closed;
@@ -51,10 +54,6 @@ struct datapath_state {
     const struct policy_entry *control;
     size_t control_count;
     bool needs_dns, needs_ntp; /* To register: a key server is configured by name; certificates are used. */
-    /* Only while closed: the last known ACL. What it denies passes, and what it permits is dropped, the
-     * router's own packets included. It may be outdated, so it does not open anything by omission. */
-    const struct selector *last_acl;
-    size_t last_acl_count;
     enum datapath_direction direction;
     struct endpoint rekey_group; /* multicast that rekeys come to, in clear; family 0: none */
     const char *group;        /* its name, for the log; may be NULL */

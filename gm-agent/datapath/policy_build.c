@@ -10,7 +10,7 @@ enum {
     DHCP_CLIENT_PORT = 68,
     NTP_PORT = 123,
     FIXED_ENTRY_MAX = 24,
-    ADDRESS_ENTRY_MAX = 16,
+    ADDRESS_ENTRY_MAX = 18,
 };
 
 _Static_assert(FIXED_ENTRY_MAX + POLICY_BUILD_ADDRESS_MAX * ADDRESS_ENTRY_MAX <= POLICY_ROUTER_MAX &&
@@ -113,8 +113,7 @@ static void add_uplink_address(struct policy_list *out, const struct datapath_st
                                const struct addr *address, bool ssh)
 {
     const struct prefix own = {*address, (uint8_t)(8 * addr_len(address))};
-    if (!state->closed)
-        add_addressing(out, own, POLICY_OUTBOUND);
+    add_addressing(out, own, POLICY_OUTBOUND);
     add_service(out, POLICY_OF_AGENT, own, IPPROTO_UDP, GDOI_PORT, 0); /* Other instances use it too. */
     add_service(out, POLICY_OF_IKE, own, IPPROTO_UDP, IKE_PORT, 0);
     add_service(out, POLICY_OF_IKE, own, IPPROTO_UDP, NATT_PORT, 0);
@@ -147,34 +146,22 @@ static void add_uplinks(struct policy_list *out, const struct datapath_state *st
         }
 }
 
-static void add_acl(struct policy_list *out, const struct selector *acl, size_t count,
-                    struct policy_entry permit)
-{
-    for (size_t i = 0; i < count && i < POLICY_SELECTOR_MAX; i++) {
-        permit.match = acl[i];
-        if (acl[i].deny)
-            exempt_match(out, permit.origin, POLICY_ANY_PATH, acl[i]);
-        else
-            policy_list_add(out, &permit);
-    }
-}
-
 static void add_group(struct policy_list *out, const struct datapath_state *state, bool ipv6_closed)
 {
     const uint8_t enforced = state->direction == DATAPATH_BOTH               ? POLICY_ANY_PATH
                              : state->direction == DATAPATH_INBOUND_OPTIONAL ? POLICY_OUTBOUND
                                                                              : 0;
-    if (state->closed)
-        add_acl(out, state->last_acl, state->last_acl_count,
-                (struct policy_entry){.action = POLICY_BLOCK,
-                                      .origin = POLICY_OF_LAST_ACL,
-                                      .paths = enforced | POLICY_FORWARDED});
-    else
-        add_acl(
-            out, state->selectors, state->selector_count,
-            (struct policy_entry){.action = POLICY_PROTECT, .origin = POLICY_OF_GROUP, .paths = enforced});
+    const enum policy_origin origin = state->closed ? POLICY_OF_LAST_ACL : POLICY_OF_GROUP;
+    const bool blocks_rest = state->closed && (state->selector_count == 0 || state->unguarded);
+    for (size_t i = 0; i < state->selector_count && i < POLICY_SELECTOR_MAX; i++) {
+        if (state->selectors[i].deny)
+            exempt_match(out, origin, POLICY_ANY_PATH, state->selectors[i]);
+        else
+            policy_list_add(
+                out, &(struct policy_entry){state->selectors[i], POLICY_PROTECT, origin, .paths = enforced});
+    }
     for (size_t i = 0; i < POLICY_EVERYTHING; i++)
-        if (state->closed || (ipv6_closed && policy_everything[i].src.addr.family == AF_INET6))
+        if (blocks_rest || (ipv6_closed && policy_everything[i].src.addr.family == AF_INET6))
             policy_list_add(out, &(struct policy_entry){policy_everything[i], POLICY_BLOCK, POLICY_OF_CLOSED,
                                                         .paths = POLICY_FORWARDED});
 }

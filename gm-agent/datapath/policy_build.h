@@ -1,7 +1,8 @@
 /* policy_build.h - creates the rule list of policy.h, including every exemption. Pure.
  *
- * The order is: exemptions, local deny entries, and the group's ACL. While the member is closed, the last known
- * ACL replaces the group's, and final entries block all other forwarded traffic. */
+ * The order is: exemptions, local deny entries, and the group's ACL. While the member is closed, the stored
+ * ACL replaces the group's, and the guard blocks other forwarded traffic on the listed WANs. Without a stored ACL,
+ * final entries block it on every uplink. */
 #ifndef GM_AGENT_DATAPATH_POLICY_BUILD_H
 #define GM_AGENT_DATAPATH_POLICY_BUILD_H
 

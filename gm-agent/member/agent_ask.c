@@ -28,7 +28,7 @@ enum report_datapath agent_datapath_report(const struct agent *agent, const char
         return REPORT_DATAPATH_FAILED;
     }
     agent_datapath_state(agent, &state);
-    if (state.selector_count == 0) {
+    if (state.closed || state.selector_count == 0) {
         *why = agent->registered ? "no policy" : "not registered";
         return state.closed ? REPORT_DATAPATH_CLOSED : REPORT_DATAPATH_OPEN;
     }

@@ -130,6 +130,8 @@ void exemptions_fill_state(const struct exemptions *exemptions, const struct gm_
         state->needs_dns = state->needs_dns || config->server_hosts[i][0] != '\0';
     state->denies = config->datapath.deny;
     state->deny_count = config->datapath.deny_count;
-    state->last_acl = learned->acl;
-    state->last_acl_count = state->closed ? learned->acl_count : 0;
+    if (state->closed) {
+        state->selectors = learned->acl;
+        state->selector_count = learned->acl_count;
+    }
 }

@@ -112,11 +112,11 @@ size_t status_acl_exempt_text(const struct status_view *view, char *out, size_t 
     status_acl_rules(view, &state, &rules);
     add(&t, "Group Name: %s\n", view->agent->config->group_name);
     add_exemptions(&t, &rules, "");
-    if (state.last_acl_count != 0)
+    if (state.closed && state.selector_count != 0)
         add(&t, " Last Known ACL, Applied While Closed:\n");
-    for (size_t i = 0; i < state.last_acl_count; i++)
-        add(&t, "   %s %s\n", state.last_acl[i].deny ? "pass" : "drop",
-            selector_format(&state.last_acl[i], entry));
+    for (size_t i = 0; state.closed && i < state.selector_count; i++)
+        add(&t, "   %s %s\n", state.selectors[i].deny ? "pass" : "drop",
+            selector_format(&state.selectors[i], entry));
     return t.len;
 }
 
@@ -166,5 +166,5 @@ json_t *status_acl_json(const struct status_view *view)
         json_array_append_new(local, entry_json(&config->deny[i], true));
     return json_pack("{s:o, s:o, s:o, s:o}", "entries", group, "local", local, "exempt",
                      exemptions_json(&rules), "last_known",
-                     entries_json(state.last_acl, state.last_acl_count));
+                     entries_json(state.selectors, state.closed ? state.selector_count : 0));
 }

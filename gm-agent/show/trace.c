@@ -111,15 +111,15 @@ static enum policy_path path_of(const struct walk *w)
 }
 
 /* Returns the interface on which an outbound packet leaves, or NULL if that is unknown or the back end's. */
-static const struct topology_link *egress_of(const struct walk *w)
+static const struct topology_link *route_of(const struct walk *w, const struct addr *src,
+                                            const struct addr *dst)
 {
-    const struct ip_packet *packet = &w->request->packet;
     const struct topology *topology = w->topology;
-    if (topology == NULL || w->view->route_lookup == NULL || addr_is_multicast(&packet->dst))
+    if (topology == NULL || w->view->route_lookup == NULL || addr_is_multicast(dst))
         return NULL;
-    struct route_query query = {.src = packet->src, .dst = packet->dst, .vrf = topology->vrf_index};
-    if (path_of(w) == POLICY_FORWARD_OUT) {
-        const struct topology_link *ingress = link_of(w, &packet->src, true);
+    struct route_query query = {.src = *src, .dst = *dst, .vrf = topology->vrf_index};
+    if (link_of(w, src, false) == NULL) {
+        const struct topology_link *ingress = link_of(w, src, true);
         if (ingress == NULL)
             ingress = topology_find(topology, w->agent->config->datapath.lan[0]);
         if (ingress == NULL)
@@ -270,15 +270,23 @@ static bool escapes_acl(const struct walk *w)
     return false;
 }
 
+/* A closed member also blocks what the stored ACL does not mention, on the listed WANs. uplink may be NULL. */
+static bool is_closed_to(const struct walk *w, const struct topology_link *uplink)
+{
+    return w->state.closed && w->policy.action == POLICY_NONE && (path_of(w) & POLICY_FORWARDED) != 0 &&
+           (uplink == NULL || uplink->role == LINK_WAN);
+}
+
 static void from_lan(struct walk *w)
 {
-    const struct topology_link *egress = egress_of(w);
+    const struct topology_link *egress = route_of(w, &w->request->packet.src, &w->request->packet.dst);
     if (stays_in_site(w, egress))
         return;
     const bool permitted = look_at_policy(w);
     if (permitted)
         look_at_direction(w);
-    if (w->policy.action == POLICY_BLOCK)
+    if (w->policy.action == POLICY_BLOCK || is_closed_to(w, egress) ||
+        (w->policy.action == POLICY_PROTECT && w->state.closed))
         drop(w, DP_NO_KEY, "this member is closed until it has a policy");
     else if (w->policy.action == POLICY_PROTECT && egress != NULL && egress->role != LINK_WAN &&
              w->agent->config->datapath.backend == GM_BACKEND_XFRM)
@@ -300,6 +308,8 @@ static void from_wan(struct walk *w)
         look_at_direction(w);
     if (w->policy.action == POLICY_PROTECT || w->policy.action == POLICY_BLOCK)
         drop(w, DP_NOT_IPSEC, "the policy requires encryption, but the packet is cleartext");
+    else if (is_closed_to(w, route_of(w, &w->request->packet.dst, &w->request->packet.src)))
+        drop(w, DP_NOT_IPSEC, "this member is closed until it has a policy");
     else if (permitted)
         decide(w, TRACE_CLEAR, "this member also accepts cleartext");
     else
@@ -338,15 +348,15 @@ static void from_esp(struct walk *w)
 /* After a restart, the kernel has the previous run's policy and keys, which this agent does not know. */
 static void look_at_takeover(struct walk *w)
 {
-    if (!w->view->inherited || w->policy.action == POLICY_NONE)
+    const bool allowed = w->policy.action == POLICY_CLEAR &&
+                         w->list.entries[w->policy.entry].origin == POLICY_OF_FAIL_CLOSE_ALLOW;
+    if (!w->view->inherited)
         return;
-    const enum policy_origin origin = w->list.entries[w->policy.entry].origin;
     if (w->request->from == TRACE_ESP)
         decide(w, TRACE_UNKNOWN, "decrypted if the previous run left a valid key with this SPI");
-    else if (origin == POLICY_OF_LAST_ACL && w->policy.action == POLICY_BLOCK &&
-             w->request->from == TRACE_LAN && w->state.direction != DATAPATH_RECEIVE_ONLY)
+    else if (w->policy.action == POLICY_PROTECT && w->request->from == TRACE_LAN)
         decide(w, TRACE_UNKNOWN, "encrypted with the previous run's key until it expires, then dropped");
-    else if (w->policy.action == POLICY_BLOCK || origin == POLICY_OF_FAIL_CLOSE_ALLOW)
+    else if (w->out->verdict == TRACE_DROP || allowed)
         decide(w, TRACE_UNKNOWN, "the previous run's policy decides until this member has registered");
 }
 

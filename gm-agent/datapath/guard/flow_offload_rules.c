@@ -60,42 +60,35 @@ static void match_status(struct nft_batch *b, uint32_t bit)
     nft_compare(b, NFT_REG_1, false, &none, sizeof(none));
 }
 
-static void match_end(struct nft_batch *b, struct end end, const struct prefix *prefix, uint16_t port)
+static void load_view(struct nft_batch *b, enum nft_field field, uint32_t len, uint32_t reg,
+                      const void *context)
 {
     static const uint32_t keys[2][2] = {{NFT_CT_SRC_IP, NFT_CT_DST_IP}, {NFT_CT_SRC_IP6, NFT_CT_DST_IP6}};
-    const uint32_t len = (uint32_t)addr_len(&prefix->addr);
-    const uint16_t raw_port = htons(port);
-    uint8_t mask[16];
-    if (prefix->bits != 0) {
-        prefix_mask(prefix, mask);
-        nft_load_ct_of(b, keys[b->family == NFPROTO_IPV6][end.destination], end.direction, NFT_REG_1);
-        nft_mask(b, NFT_REG_1, mask, len);
-        nft_compare(b, NFT_REG_1, true, prefix->addr.bytes, len);
-    }
-    if (port != 0) {
-        nft_load_ct_of(b, end.destination ? NFT_CT_PROTO_DST : NFT_CT_PROTO_SRC, end.direction, NFT_REG_1);
-        nft_compare(b, NFT_REG_1, true, &raw_port, sizeof(raw_port));
-    }
+    const struct view *view = context;
+    const struct end end = field == NFT_FIELD_SRC || field == NFT_FIELD_SRC_PORT ? view->from : view->to;
+    (void)len;
+    if (field == NFT_FIELD_PROTOCOL)
+        nft_load_meta(b, NFT_META_L4PROTO, reg);
+    else if (field >= NFT_FIELD_SRC_PORT)
+        nft_load_ct_of(b, end.destination ? NFT_CT_PROTO_DST : NFT_CT_PROTO_SRC, end.direction, reg);
+    else
+        nft_load_ct_of(b, keys[b->family == NFPROTO_IPV6][end.destination], end.direction, reg);
 }
 
-/* Exemptions are left out: claiming too much costs only speed. */
+/* Exemptions are left out, and a closed member claims on every uplink: claiming too much costs only speed. */
 static void add_view(struct nft_batch *b, const struct view *view, const struct guard_policy *policy)
 {
+    struct nft_acl acl = {view->chain,         {NFT_GOTO, "claim"}, {NFT_RETURN, NULL},
+                          .denies_rest = true, .load = load_view,   .context = view};
     nft_chain_new(b, view->chain, NULL);
     for (size_t i = 0; i < policy->rules.count; i++) {
         const struct policy_entry *entry = &policy->rules.entries[i];
-        const bool clear = entry->action == POLICY_CLEAR;
-        if (policy_is_exemption(entry) || !nft_in_family(b, &entry->match) ||
-            (entry->paths & POLICY_FORWARDED) == 0 ||
-            (entry->origin == POLICY_OF_CLOSED && !guard_acl_is_closed(b, policy)))
-            continue;
-        nft_rule_begin(b, view->chain);
-        if (entry->match.protocol != 0)
-            nft_match_transport(b, entry->match.protocol);
-        match_end(b, view->from, &entry->match.src, entry->match.src_port);
-        match_end(b, view->to, &entry->match.dst, entry->match.dst_port);
-        nft_rule_finish(b, clear ? NFT_RETURN : NFT_GOTO, clear ? NULL : "claim");
+        if (!policy_is_exemption(entry) && (entry->paths & POLICY_FORWARDED) != 0)
+            nft_acl_add(b, &acl, &entry->match);
     }
+    if (guard_acl_is_closed(b, policy))
+        nft_acl_add(b, &acl, &policy_everything[b->family == NFPROTO_IPV6]);
+    nft_acl_write(b, &acl);
     nft_rule_begin(b, "claim_flows");
     if (view->only_with != 0)
         match_status(b, view->only_with);

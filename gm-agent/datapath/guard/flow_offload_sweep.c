@@ -62,10 +62,8 @@ static void parse(struct connection *out, const struct nlmsghdr *message)
 static bool is_guarded(const struct guard_policy *policy, const struct ip_packet *packet,
                        enum policy_path path)
 {
-    const struct policy_verdict verdict = policy_interpret(&policy->rules, packet, path);
-    if (verdict.action == POLICY_BLOCK && policy->rules.entries[verdict.entry].origin == POLICY_OF_CLOSED)
-        return packet->src.family == AF_INET ? policy->closed : policy->ipv6_closed;
-    return verdict.action == POLICY_PROTECT || verdict.action == POLICY_BLOCK;
+    const enum policy_action action = policy_interpret(&policy->rules, packet, path).action;
+    return action == POLICY_NONE ? policy->closed : action != POLICY_CLEAR;
 }
 
 /* Looks at both directions, before and after source NAT. */

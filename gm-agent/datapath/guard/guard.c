@@ -34,6 +34,7 @@ struct guard {
     bool claims_flows;
     unsigned fallbacks; /* Of the table that was last committed. */
     bool has_ipv6;
+    uint64_t chains, backup_chains; /* Of the committed batches. Other chains require a new table. */
     bool keeps_backup, backup_is_current;
     bool backend_guards; /* See guard_keep_backup. */
     enum guard_checks backup_checks;
@@ -95,6 +96,11 @@ void guard_free(struct guard *guard)
     free(guard);
 }
 
+bool guard_is_supported(const struct guard *guard)
+{
+    return guard->nft != NULL;
+}
+
 bool guard_is_inherited(const struct guard *guard)
 {
     return guard->inherited;
@@ -127,9 +133,13 @@ static err_t try_install(struct guard *guard, uint8_t *buffer, unsigned fallback
         guard_rules_build(&b, &input);
     }
     err_t err = nft_batch_finish(&b, &batch, &last_seq);
-    return err == E_OK ? nft_table_commit(&guard->table, guard->nft, batch, last_seq,
-                                          (fallbacks & GUARD_FALLBACK_RECREATE) != 0)
-                       : err;
+    const bool recreates = (fallbacks & GUARD_FALLBACK_RECREATE) != 0;
+    if (err == E_OK && !recreates && b.chains != guard->chains)
+        return E_STALE;
+    if (err == E_OK &&
+        (err = nft_table_commit(&guard->table, guard->nft, batch, last_seq, recreates)) == E_OK)
+        guard->chains = b.chains;
+    return err;
 }
 
 static err_t try_families(struct guard *guard, uint8_t *buffer, unsigned fallbacks)
@@ -166,8 +176,6 @@ static err_t install(struct guard *guard, enum nft_table_state state)
 /* The rest of the guard is installed even if the kernel rejects the chains that claim connections. */
 static err_t install_and_claim(struct guard *guard, enum nft_table_state state)
 {
-    if (guard->claims_flows != guard->flowtables && state == NFT_TABLE_INTACT)
-        state = NFT_TABLE_UNKNOWN;
     guard->backup_is_current = guard->backup_is_current && guard->claims_flows == guard->flowtables;
     guard->claims_flows = guard->flowtables;
     err_t err = install(guard, state);
@@ -176,7 +184,7 @@ static err_t install_and_claim(struct guard *guard, enum nft_table_state state)
         err = install(guard, NFT_TABLE_UNKNOWN);
     }
     if (guard->flowtables)
-        flow_sweep_request(&guard->sweep, &guard->policy, state != NFT_TABLE_INTACT);
+        flow_sweep_request(&guard->sweep, &guard->policy, (guard->fallbacks & GUARD_FALLBACK_RECREATE) != 0);
     else
         flow_sweep_close(&guard->sweep);
     return err;
@@ -196,6 +204,9 @@ static err_t commit_backup(struct guard *guard, const char *name, uint8_t *buffe
     err_t err = nft_batch_finish(&b, &batch, &last_seq);
     if (err != E_OK)
         return err;
+    if ((fallbacks & GUARD_FALLBACK_RECREATE) == 0 && b.chains != guard->backup_chains)
+        return E_STALE;
+    guard->backup_chains = b.chains;
     err = netlink_socket_batch(guard->nft, batch, last_seq);
     return err == E_LIMIT ? nft_table_commit_in_pieces(guard->nft, name, batch) : err;
 }
@@ -221,7 +232,7 @@ static void update_backup(struct guard *guard)
     guard->backup_is_current = true;
     guard->backup_checks = checks;
     err_t err = E_NO_MEMORY;
-    if (buffer != NULL && same_hooks)
+    if (buffer != NULL)
         err = commit_backup(guard, name, buffer, guard->fallbacks & ~(unsigned)GUARD_FALLBACK_RECREATE);
     if (buffer != NULL && err != E_OK)
         err = commit_backup(guard, name, buffer, guard->fallbacks | GUARD_FALLBACK_RECREATE);
@@ -282,7 +293,7 @@ err_t guard_apply(struct guard *guard, const struct datapath_state *state)
     guard_policy_init(&policy, guard->config, state);
     guard->inherited_open = guard->inherited_open && state->closed && policy.kernel_encrypts;
     if (guard->inherited_open && policy.acl_count != 0)
-        policy.closed = policy.ipv6_closed = false;
+        policy.closed = policy.ipv6_closed = policy.unattended = false;
     if (changed || memcmp((const void *)&policy, (const void *)&guard->policy, sizeof(policy)) != 0)
         guard->installed = false;
     memcpy(&guard->policy, &policy, sizeof(policy));

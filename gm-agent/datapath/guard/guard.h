@@ -20,6 +20,8 @@ void guard_free(struct guard *guard);
 /* From the first guard_apply until guard_free, a copy of the rules is kept that no other program can change.
  * backend_guards is guards_outbound of datapath.h, and lets the copy omit postrouting chains. */
 void guard_keep_backup(struct guard *guard, bool backend_guards);
+/* False on a kernel without nftables. */
+bool guard_is_supported(const struct guard *guard);
 /* True if the table existed when the guard was opened. */
 bool guard_is_inherited(const struct guard *guard);
 /* Replaces the rules atomically if they differ from the state. With kernel encryption, a branch that an earlier

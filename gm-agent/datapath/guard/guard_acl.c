@@ -7,10 +7,12 @@
 #include <netinet/tcp.h>
 #include <stdio.h>
 
+#include "gm-agent/datapath/guard/guard_parts.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
-#include "gm-agent/datapath/packet/policy.h"
 
 enum { QUOTE_AT = 8, IP6_NEXT_HEADER_AT = 6, DST_PORT_AT = 2 };
+
+static const struct nft_action accept_it = {NF_ACCEPT, NULL}, return_it = {NFT_RETURN, NULL};
 
 static bool is_ipv6(const struct nft_batch *b)
 {
@@ -22,14 +24,24 @@ bool guard_acl_is_closed(const struct nft_batch *b, const struct guard_policy *p
     return is_ipv6(b) ? policy->ipv6_closed : policy->closed;
 }
 
-/* If the kernel still encrypts for an earlier run, the list is that of a closed member but forwarding is open.
- * Forwarded packets are then blocked only where the router's own would be. */
-static bool applies(const struct nft_batch *b, const struct guard_policy *policy,
-                    const struct policy_entry *entry, enum policy_path path)
+/* The entries that close the member are left out. */
+static bool applies(const struct nft_batch *b, const struct policy_entry *entry, unsigned paths)
 {
-    if (entry->action == POLICY_BLOCK && !guard_acl_is_closed(b, policy))
-        path = (path & POLICY_OUTBOUND) != 0 ? POLICY_SENT : POLICY_RECEIVED;
-    return nft_in_family(b, &entry->match) && (entry->paths & path) != 0;
+    return nft_in_family(b, &entry->match) && (entry->paths & paths) != 0 &&
+           entry->origin != POLICY_OF_CLOSED;
+}
+
+bool guard_acl_protects(const struct nft_batch *b, const struct guard_policy *policy, unsigned paths)
+{
+    for (size_t i = 0; i < policy->rules.count; i++)
+        if (!policy->rules.entries[i].match.deny && applies(b, &policy->rules.entries[i], paths))
+            return true;
+    return false;
+}
+
+static bool has_qualifiers(const struct policy_entry *entry)
+{
+    return entry->icmp_type != 0 || entry->replies_only;
 }
 
 static void match_qualifiers(struct nft_batch *b, const struct policy_entry *entry)
@@ -46,153 +58,169 @@ static void match_qualifiers(struct nft_batch *b, const struct policy_entry *ent
     }
 }
 
-static void add_entry(struct nft_batch *b, const char *chain, const struct policy_entry *entry,
-                      const char *target)
+/* Adds the local and the group's entries. Returns true if one of them has ports. */
+static bool add_entries(struct nft_batch *b, struct nft_acl *acl, const struct policy_list *rules,
+                        unsigned paths, bool later_fragment)
 {
-    const bool clear = entry->action == POLICY_CLEAR;
-    nft_rule_begin(b, chain);
-    nft_match_selector(b, &entry->match);
-    match_qualifiers(b, entry);
-    nft_rule_finish(b, clear ? NF_ACCEPT : NFT_GOTO, clear ? NULL : target);
-}
-
-static void add_fragment_entry(struct nft_batch *b, const char *chain, struct policy_entry entry,
-                               const char *target)
-{
-    if (entry.action == POLICY_CLEAR && policy_needs_transport(&entry))
-        return;
-    entry.match.src_port = entry.match.dst_port = 0;
-    add_entry(b, chain, &entry, target);
-}
-
-/* Most exemptions apply to both paths of a direction, and are stored once. */
-static bool is_shared(const struct policy_entry *entry, unsigned direction)
-{
-    return policy_is_exemption(entry) && (entry->paths & direction) == direction;
-}
-
-static const char *shared_chain(unsigned direction)
-{
-    return direction == POLICY_OUTBOUND ? "exempt_out" : "exempt_in";
-}
-
-void guard_acl_exemptions(struct nft_batch *b, const struct guard_policy *policy)
-{
-    static const unsigned directions[] = {POLICY_OUTBOUND, POLICY_INBOUND};
-    for (size_t d = 0; d < ARRAY_LEN(directions); d++) {
-        nft_chain_new(b, shared_chain(directions[d]), NULL);
-        for (size_t i = 0; i < policy->rules.count; i++) {
-            const struct policy_entry *entry = &policy->rules.entries[i];
-            if (nft_in_family(b, &entry->match) && is_shared(entry, directions[d]))
-                add_entry(b, shared_chain(directions[d]), entry, NULL);
-        }
+    bool ports = false;
+    for (const struct policy_entry *entry = rules->entries; entry < rules->entries + rules->count; entry++) {
+        struct selector match = entry->match;
+        if (policy_is_exemption(entry) || !applies(b, entry, paths))
+            continue;
+        ports = ports || policy_needs_transport(entry);
+        if (later_fragment)
+            match.src_port = match.dst_port = 0;
+        if (!later_fragment || !match.deny || !policy_needs_transport(entry))
+            nft_acl_add(b, acl, &match);
     }
+    return ports;
 }
 
-void guard_acl_chain(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
-                     enum policy_path path, const char *target)
+/* Creates a chain that accepts what the ACL denies, and with accepts_rest also what it does not mention. */
+static void add_acl_chain(struct nft_batch *b, const char *chain, const struct policy_list *rules,
+                          unsigned paths, bool accepts_rest)
 {
-    const unsigned direction = (path & POLICY_OUTBOUND) != 0 ? POLICY_OUTBOUND : POLICY_INBOUND;
-    char fragments[NFT_NAME_MAX];
-    snprintf(fragments, sizeof(fragments), "%s_fragment", chain);
+    struct nft_acl acl = {chain, return_it, accept_it, .denies_rest = accepts_rest};
+    char fragments[2 * NFT_NAME_MAX];
     nft_chain_new(b, chain, NULL);
-    nft_chain_new(b, fragments, NULL);
-    nft_rule_begin(b, chain);
-    nft_match_later_fragment(b);
-    nft_rule_finish(b, NFT_GOTO, fragments);
-    nft_rule_always(b, chain, NFT_JUMP, shared_chain(direction));
-    for (size_t i = 0; i < policy->rules.count; i++) {
-        const struct policy_entry *entry = &policy->rules.entries[i];
-        if (!applies(b, policy, entry, path))
-            continue;
-        if (!is_shared(entry, direction))
-            add_entry(b, chain, entry, target);
-        add_fragment_entry(b, fragments, *entry, target);
+    if (add_entries(b, &acl, rules, paths, false)) {
+        snprintf(fragments, sizeof(fragments), "%s_fragment", chain);
+        nft_chain_new(b, fragments, NULL);
+        nft_rule_begin(b, chain);
+        nft_match_later_fragment(b);
+        nft_rule_finish(b, NFT_GOTO, fragments);
+        nft_acl_write(b, &acl);
+        acl.chain = fragments;
+        add_entries(b, &acl, rules, paths, true);
     }
+    nft_acl_write(b, &acl);
 }
 
-void guard_acl_permits(struct nft_batch *b, const char *chain, const struct guard_policy *policy, int verdict,
-                       const char *target)
+void guard_acl_create(struct nft_batch *b, const struct guard_policy *policy)
 {
+    if (guard_acl_protects(b, policy, POLICY_ANY_PATH))
+        add_acl_chain(b, "acl", &policy->rules, POLICY_ANY_PATH, true);
+}
+
+static bool closes(const struct nft_batch *b, const struct guard_policy *policy, enum policy_path path)
+{
+    return (path & POLICY_FORWARDED) != 0 && guard_acl_is_closed(b, policy);
+}
+
+/* With for_fragments, adds the exemptions that need the transport header, which a later fragment lacks.
+ * Without it, adds the others. */
+static void accept_exempt(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
+                          enum policy_path path, const struct nft_action *for_fragments)
+{
+    struct nft_acl acl = {chain, .deny = accept_it};
+    size_t count = 0;
     for (size_t i = 0; i < policy->rules.count; i++) {
         const struct policy_entry *entry = &policy->rules.entries[i];
-        if (entry->action == POLICY_CLEAR || !applies(b, policy, entry, POLICY_SENT))
+        if (!policy_is_exemption(entry) || !applies(b, entry, path) ||
+            policy_needs_transport(entry) != (for_fragments != NULL) ||
+            (entry->origin == POLICY_OF_ESP && !is_ipv6(b)) ||
+            !(closes(b, policy, path) || policy_matters(&policy->rules, i, path)))
             continue;
+        if (for_fragments != NULL && count++ == 0) {
+            nft_rule_begin(b, chain);
+            nft_match_later_fragment(b);
+            nft_rule_finish(b, for_fragments->verdict, for_fragments->target);
+        }
+        if (!has_qualifiers(entry)) {
+            nft_acl_add(b, &acl, &entry->match);
+            continue;
+        }
         nft_rule_begin(b, chain);
         nft_match_selector(b, &entry->match);
-        nft_rule_finish(b, verdict, target);
+        match_qualifiers(b, entry);
+        nft_rule_finish(b, NF_ACCEPT, NULL);
     }
+    nft_acl_write(b, &acl);
+}
+
+void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_input *in,
+                     enum policy_path path, struct nft_action action)
+{
+    const bool closed = closes(b, in->policy, path), protects = guard_acl_protects(b, in->policy, path);
+    if (closed) {
+        char denies[NFT_NAME_MAX];
+        snprintf(denies, sizeof(denies), "%s_denies", chain);
+        add_acl_chain(b, denies, &in->policy->rules, path, false);
+        nft_rule_always(b, chain, NFT_JUMP, denies);
+    }
+    if (!closed || !policy_blocks_rest(&in->policy->rules, guard_family(b))) {
+        nft_rule_begin(b, chain);
+        if (closed) {
+            nft_match_device_not_in(b, guard_ingress_key(in), "wan");
+            nft_match_device_not_in(b, NFT_META_OIFNAME, "wan");
+        }
+        nft_rule_finish(b, protects ? NFT_JUMP : NF_ACCEPT, protects ? "acl" : NULL);
+    }
+    accept_exempt(b, chain, in->policy, path, NULL);
+    accept_exempt(b, chain, in->policy, path, &action);
+    nft_rule_always(b, chain, action.verdict, action.target);
 }
 
 void guard_acl_unbound(struct nft_batch *b, const char *chain, const struct guard_input *in,
-                       const char *target)
+                       struct nft_action action)
 {
-    nft_rule_always(b, chain, NFT_JUMP, shared_chain(POLICY_OUTBOUND));
-    for (size_t i = 0; i < in->policy->rules.count; i++) {
-        struct policy_entry entry = in->policy->rules.entries[i];
-        if (!applies(b, in->policy, &entry, POLICY_SENT) || is_shared(&entry, POLICY_OUTBOUND))
+    const struct policy_entry *first = in->policy->rules.entries, *end = first + in->policy->rules.count;
+    const bool any_source = guard_awaits_lan(in);
+    struct nft_acl acl = {chain, .permit = return_it, .deny = return_it};
+    for (const struct policy_entry *entry = first; entry < end; entry++)
+        if (!entry->match.deny && applies(b, entry, POLICY_SENT))
+            nft_acl_add(b, &acl, &entry->match);
+    nft_acl_write(b, &acl);
+    acl.permit = action;
+    acl.denies_rest = true;
+    for (const struct policy_entry *entry = first; entry < end; entry++) {
+        struct selector match = entry->match;
+        if (!applies(b, entry, POLICY_SENT) || has_qualifiers(entry))
             continue;
-        if (topology_lan_address(in->topology, &entry.match.src) != NULL)
-            entry.match.src.bits = 0;
-        else if (entry.action != POLICY_CLEAR)
+        if (!policy_is_exemption(entry) &&
+            (topology_lan_address(in->topology, &match.src) != NULL || (any_source && !match.deny)))
+            match.src = (struct prefix){.addr.family = match.src.addr.family};
+        else if (!match.deny)
             continue;
-        add_entry(b, chain, &entry, target);
+        nft_acl_add(b, &acl, &match);
     }
+    nft_acl_write(b, &acl);
 }
 
-static void match_quoted_prefix(struct nft_batch *b, uint32_t at, const struct prefix *prefix)
+static void load_quoted(struct nft_batch *b, enum nft_field field, uint32_t len, uint32_t reg,
+                        const void *context)
 {
-    const uint32_t len = (uint32_t)addr_len(&prefix->addr);
-    uint8_t mask[16];
-    if (prefix->bits == 0)
-        return;
-    prefix_mask(prefix, mask);
-    nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, QUOTE_AT + at, len, NFT_REG_1);
-    if (prefix->bits < 8 * len)
-        nft_mask(b, NFT_REG_1, mask, len);
-    nft_compare(b, NFT_REG_1, true, prefix->addr.bytes, len);
-}
-
-static void add_quoted_entry(struct nft_batch *b, const char *chain, const struct selector *entry,
-                             const char *target)
-{
-    const bool six = is_ipv6(b);
-    const uint32_t ports_at = QUOTE_AT + (six ? IP6_HEADER_LEN : IP_HEADER_LEN);
-    nft_rule_begin(b, chain);
-    match_quoted_prefix(b, six ? IP6_SRC_AT : IP_SRC_AT, &entry->src);
-    match_quoted_prefix(b, six ? IP6_DST_AT : IP_DST_AT, &entry->dst);
-    /* Extension headers can hide the protocol, so an IPv6 permit matches by addresses alone. */
-    if (entry->protocol != 0 && (entry->deny || !six)) {
-        nft_match_transport_byte(b, QUOTE_AT + (six ? IP6_NEXT_HEADER_AT : IP_PROTOCOL_AT), UINT8_MAX,
-                                 entry->protocol);
-        nft_match_port(b, ports_at, entry->src_port);
-        nft_match_port(b, ports_at + 2, entry->dst_port);
-    }
-    nft_rule_finish(b, entry->deny ? NFT_RETURN : NFT_GOTO, entry->deny ? NULL : target);
-}
-
-static void return_for_type(struct nft_batch *b, const char *chain, uint8_t mask, uint8_t type)
-{
-    nft_rule_begin(b, chain);
-    nft_match_transport_byte(b, 0, mask, type);
-    nft_rule_finish(b, NFT_RETURN, NULL);
+    static const uint32_t offsets[2][NFT_FIELD_PROTOCOL + 1] = {
+        {IP_SRC_AT, IP_DST_AT, IP_HEADER_LEN, IP_HEADER_LEN + DST_PORT_AT, IP_PROTOCOL_AT},
+        {IP6_SRC_AT, IP6_DST_AT, IP6_HEADER_LEN, IP6_HEADER_LEN + DST_PORT_AT, IP6_NEXT_HEADER_AT}};
+    (void)context;
+    nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, QUOTE_AT + offsets[is_ipv6(b)][field], len, reg);
 }
 
 void guard_acl_quoted(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
-                      const char *target)
+                      struct nft_action action)
 {
-    nft_chain_new(b, chain, NULL);
-    if (is_ipv6(b)) {
-        return_for_type(b, chain, ICMP6_INFOMSG_MASK, ICMP6_INFOMSG_MASK);
-    } else {
-        return_for_type(b, chain, UINT8_MAX, ICMP_ECHO);
-        return_for_type(b, chain, UINT8_MAX, ICMP_ECHOREPLY);
-    }
-    /* The error leaves, and the packet that it quotes has arrived. */
+    struct nft_acl acl = {"quoted", action, return_it, .denies_rest = true, .load = load_quoted};
+    nft_chain_new(b, acl.chain, NULL);
     for (size_t i = 0; i < policy->rules.count; i++) {
         const struct policy_entry *entry = &policy->rules.entries[i];
-        if (entry->icmp_type == 0 &&
-            applies(b, policy, entry, entry->action == POLICY_CLEAR ? POLICY_FORWARD_IN : POLICY_SENT))
-            add_quoted_entry(b, chain, &entry->match, target);
+        struct selector match = entry->match;
+        if (is_ipv6(b) && !match.deny) /* Extension headers can hide the protocol. */
+            match = (struct selector){.src = match.src, .dst = match.dst};
+        /* The error leaves, and the packet that it quotes has arrived. */
+        if (entry->icmp_type == 0 && applies(b, entry, match.deny ? POLICY_FORWARD_IN : POLICY_SENT))
+            nft_acl_add(b, &acl, &match);
     }
+    nft_acl_write(b, &acl);
+    nft_rule_begin(b, chain);
+    if (is_ipv6(b)) {
+        nft_match_transport(b, IPPROTO_ICMPV6);
+        nft_match_transport_byte(b, 0, ICMP6_INFOMSG_MASK, 0);
+    } else {
+        nft_match_protocol(b, IPPROTO_ICMP, true);
+        nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, 0, 1, NFT_REG_1);
+        nft_compare(b, NFT_REG_1, false, &(uint8_t){ICMP_ECHO}, 1);
+        nft_compare(b, NFT_REG_1, false, &(uint8_t){ICMP_ECHOREPLY}, 1);
+    }
+    nft_rule_finish(b, NFT_JUMP, acl.chain);
 }

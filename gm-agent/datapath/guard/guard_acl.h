@@ -1,8 +1,12 @@
-/* guard_acl.h - translates the rule list (policy.h) to nftables chains. Pure. */
+/* guard_acl.h - translates the rule list (policy.h) to nftables chains. Pure.
+ *
+ * The ACL is stored once, in the chain "acl", which accepts what it does not protect and returns for the rest.
+ * Each path jumps there and then checks its own exemptions. */
 #ifndef GM_AGENT_DATAPATH_GUARD_GUARD_ACL_H
 #define GM_AGENT_DATAPATH_GUARD_GUARD_ACL_H
 
 #include "gm-agent/datapath/guard/guard_rules.h"
+#include "gm-agent/datapath/kernel/nft_acl.h"
 
 enum {
     TCP_FLAGS_AT = 13,
@@ -11,20 +15,19 @@ enum {
 
 /* True if forwarding is closed for the address family of the batch's table. */
 bool guard_acl_is_closed(const struct nft_batch *b, const struct guard_policy *policy);
-/* Creates the chains of exemptions that guard_acl_chain and guard_acl_unbound share. */
-void guard_acl_exemptions(struct nft_batch *b, const struct guard_policy *policy);
-/* Creates a chain for one path. It accepts what the list passes in cleartext, sends what the list protects or
- * blocks to the chain target, and otherwise returns. */
-void guard_acl_chain(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
-                     enum policy_path path, const char *target);
-/* Appends a rule with this verdict for each outbound permit entry, and ignores the other entries. */
-void guard_acl_permits(struct nft_batch *b, const char *chain, const struct guard_policy *policy, int verdict,
-                       const char *target);
-/* Appends rules that send the router's packets to target if a LAN source address would make them protected. */
+/* True if the ACL protects some traffic of that family on one of the paths. */
+bool guard_acl_protects(const struct nft_batch *b, const struct guard_policy *policy, unsigned paths);
+/* Creates the chain that guard_acl_check needs. */
+void guard_acl_create(struct nft_batch *b, const struct guard_policy *policy);
+/* Completes a chain: what the list protects or blocks on the path gets the action, and the rest is accepted.
+ * On the router's own paths, the caller must have accepted IPv4 ESP. */
+void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_input *in,
+                     enum policy_path path, struct nft_action action);
+/* Completes a chain: the router's packets get the action if only a LAN source address would make them protected. */
 void guard_acl_unbound(struct nft_batch *b, const char *chain, const struct guard_input *in,
-                       const char *target);
-/* Creates a chain that sends ICMP errors to target if they quote a protected packet. It accepts nothing. */
+                       struct nft_action action);
+/* Appends a rule that gives ICMP errors the action if they quote a protected packet. Once per table. */
 void guard_acl_quoted(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
-                      const char *target);
+                      struct nft_action action);
 
 #endif

@@ -20,32 +20,26 @@ static void add_from_inside_chain(struct nft_batch *b, const struct guard_input 
         guard_match_esp(b, false);
         nft_rule_finish(b, NF_ACCEPT, NULL);
     }
+    nft_rule_begin(b, "from_inside");
     /* If a blocked packet reached the TUN device, its connection would be recorded without the uplink's NAT. */
-    if (guard_acl_is_closed(b, in->policy) && !in->policy->kernel_encrypts) {
-        nft_chain_new(b, "acl_forward", NULL);
-        nft_rule_begin(b, "from_inside");
-        nft_match_device(b, NFT_META_OIFNAME, in->config->tun, true);
-        nft_rule_finish(b, NFT_GOTO, "acl_forward");
-    }
-    guard_accept_ipsec(b, in, "from_inside", true);
-    guard_accept_devices(b, "from_inside", NFT_META_OIFNAME, GUARD_SET_INSIDE);
-    guard_acl_chain(b, "acl_forward", in->policy, POLICY_FORWARD_OUT, guard_outbound_drop(b, in));
-    guard_accept_staying(b, "from_inside");
-    nft_rule_always(b, "from_inside", NFT_GOTO, "acl_forward");
+    if (guard_acl_is_closed(b, in->policy) && !in->policy->kernel_encrypts)
+        nft_match_device(b, NFT_META_OIFNAME, in->config->tun, false);
+    nft_rule_finish(b, NFT_JUMP, "staying");
+    guard_acl_check(b, "from_inside", in, POLICY_FORWARD_OUT, guard_drop(b, in, GUARD_DROP_ROUTE));
 }
 
-/* Passes packets from unlisted local networks to target. Without one, accepts them, in a chain for uplinks. */
+/* Passes packets from unlisted local networks to target, or accepts them. Prerouting checks only uplinks. */
 static void add_local_sources(struct nft_batch *b, const struct guard_input *in, const char *chain,
-                              uint32_t key, const char *target)
+                              bool prerouting, const char *target)
 {
     for (size_t i = 0; i < in->topology->address_count; i++) {
         const struct topology_address *address = &in->topology->addresses[i];
         const struct topology_link *link = guard_unlisted_local(b, in, address);
-        if (link == NULL || (target == NULL && !topology_is_uplink(link)))
+        if (link == NULL || (prerouting && !topology_is_uplink(link)))
             continue;
         nft_rule_begin(b, chain);
         guard_match_network(b, &address->network, false);
-        nft_match_device(b, key, link->name, true);
+        nft_match_device(b, prerouting ? NFT_META_IIFNAME : guard_ingress_key(in), link->name, true);
         nft_rule_finish(b, target != NULL ? NFT_GOTO : NF_ACCEPT, target);
     }
 }
@@ -53,13 +47,7 @@ static void add_local_sources(struct nft_batch *b, const struct guard_input *in,
 /* The user back end decrypts multicast in the prerouting hook. Later hooks cannot tell the result from cleartext. */
 static bool decrypts_multicast(const struct nft_batch *b, const struct guard_input *in)
 {
-    const struct selector multicast = {.src.addr.family = guard_family(b), .dst = *guard_multicast(b)};
-    for (size_t i = 0; i < in->policy->rules.count && guard_encrypts_late(in); i++) {
-        const struct policy_entry *entry = &in->policy->rules.entries[i];
-        if (entry->action == POLICY_PROTECT && selector_meets(&entry->match, &multicast))
-            return true;
-    }
-    return false;
+    return guard_encrypts_late(in) && guard_protects_multicast(b, in);
 }
 
 static void begin_uplink_multicast(struct nft_batch *b, const char *chain, uint32_t key)
@@ -83,33 +71,29 @@ static void accept_looped_back(struct nft_batch *b, const char *chain)
 
 /* Ends a chain of the prerouting hook, where the usual drop chain cannot note the interface of a VRF. */
 static void check_before_routing(struct nft_batch *b, const struct guard_input *in, const char *chain,
-                                 const char *acl, enum policy_path path)
+                                 enum policy_path path)
 {
-    const char *counted = guard_table_counter(GUARD_DROP_INBOUND);
-    if (guard_in_vrf(in)) {
-        nft_chain_new(b, "drop_unrouted", NULL);
-        nft_rule_begin(b, "drop_unrouted");
-        if (!in->backup)
-            nft_count(b, counted);
+    struct nft_action drop = guard_drop(b, in, GUARD_DROP_INBOUND);
+    if (guard_in_vrf(in) && !in->backup) {
+        drop.target = "drop_unrouted";
+        nft_chain_new(b, drop.target, NULL);
+        nft_rule_begin(b, drop.target);
+        nft_count(b, guard_table_counter(GUARD_DROP_INBOUND));
         nft_rule_finish(b, NF_DROP, NULL);
     }
-    guard_acl_chain(b, acl, in->policy, path, guard_in_vrf(in) ? "drop_unrouted" : counted);
-    nft_rule_always(b, chain, NFT_GOTO, acl);
+    guard_accept_ipsec(b, in, chain, false);
+    add_local_sources(b, in, chain, true, NULL);
+    guard_acl_check(b, chain, in, path, drop);
 }
 
 /* Later hooks see only the address to which a port of the router is forwarded. */
 static void add_before_dnat(struct nft_batch *b, const struct guard_input *in)
 {
-    const bool six = guard_family(b) == AF_INET6;
     nft_chain_new(b, "to_own", NULL);
-    guard_accept_ipsec(b, in, "to_own", false);
-    add_local_sources(b, in, "to_own", NFT_META_IIFNAME, NULL);
-    check_before_routing(b, in, "to_own", "acl_to_own", POLICY_RECEIVED);
+    check_before_routing(b, in, "to_own", POLICY_RECEIVED);
     guard_add_hook(b, in, "before_dnat", NF_INET_PRE_ROUTING, PRIORITY_BEFORE_DNAT);
-    guard_accept_esp(b, "before_dnat");
-    nft_rule_begin(b, "before_dnat");
-    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, six ? IP6_DST_AT : IP_DST_AT, six ? 16 : 4, NFT_REG_1);
-    nft_lookup(b, NFT_REG_1, "own");
+    guard_begin_unless_esp(b, "before_dnat");
+    nft_match_address_in(b, true, "own");
     nft_match_device_in(b, NFT_META_IIFNAME, "uplinks");
     nft_rule_finish(b, NFT_GOTO, "to_own");
 }
@@ -117,10 +101,8 @@ static void add_before_dnat(struct nft_batch *b, const struct guard_input *in)
 static void add_multicast_in(struct nft_batch *b, const struct guard_input *in)
 {
     nft_chain_new(b, "multicast", NULL);
-    guard_accept_ipsec(b, in, "multicast", false);
     accept_looped_back(b, "multicast");
-    add_local_sources(b, in, "multicast", NFT_META_IIFNAME, NULL);
-    check_before_routing(b, in, "multicast", "acl_multicast", POLICY_FORWARD_IN);
+    check_before_routing(b, in, "multicast", POLICY_FORWARD_IN);
     guard_add_hook(b, in, "multicast_in", NF_INET_PRE_ROUTING, PRIORITY_BEFORE_DECRYPTION);
     begin_uplink_multicast(b, "multicast_in", NFT_META_IIFNAME);
     nft_rule_finish(b, NFT_GOTO, "multicast");
@@ -131,7 +113,6 @@ static void add_multicast_in(struct nft_batch *b, const struct guard_input *in)
  * In a VRF, a routed packet has the VRF device as its input interface and is never tagged. */
 static void add_bridges(struct nft_batch *b, const struct guard_input *in)
 {
-    static const uint32_t no_device = 0;
     for (size_t i = 0; i < in->topology->link_count; i++) {
         if (!guard_covers_bridge(&in->topology->links[i]))
             continue;
@@ -148,8 +129,7 @@ static void add_bridges(struct nft_batch *b, const struct guard_input *in)
         return;
     guard_add_hook(b, in, "hairpin", NF_INET_POST_ROUTING, PRIORITY_HAIRPIN);
     guard_begin_tagged(b, in, "hairpin", TAG_SWITCHED);
-    nft_load_meta(b, NFT_META_IIF, NFT_REG_1);
-    nft_compare(b, NFT_REG_1, false, &no_device, sizeof(no_device));
+    guard_match_input(b, true);
     guard_set_tag(b, in, TAG_NONE);
     nft_rule_finish(b, NFT_GOTO, "from_outside");
 }
@@ -178,9 +158,9 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
     char filter[GM_DEVICE_MAX + 1];
     snprintf(filter, sizeof(filter), "%sg", in->config->tun);
     nft_chain_new(b, "from_outside", NULL);
-    add_local_sources(b, in, "from_outside", guard_ingress_key(in), "from_inside");
-    nft_rule_always(b, "from_outside", NFT_JUMP, "unrelated");
-    nft_rule_always(b, "from_outside", NFT_GOTO, "acl_in");
+    add_local_sources(b, in, "from_outside", false, "from_inside");
+    guard_accept_unrelated(b, in, "from_outside");
+    guard_acl_check(b, "from_outside", in, POLICY_FORWARD_IN, guard_drop(b, in, GUARD_DROP_INBOUND));
     nft_chain_new(b, "forwarded", NULL);
     add_transit(b, in);
     if ((in->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0) {
@@ -189,10 +169,11 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
         nft_rule_finish(b, NFT_GOTO, "from_inside");
     }
     if (guard_in_vrf(in) && !in->policy->kernel_encrypts) { /* Decrypted, but no LAN has a route for it. */
+        const struct nft_action drop = guard_drop(b, in, GUARD_DROP_ROUTE);
         nft_rule_begin(b, "forwarded");
         nft_match_device(b, NFT_META_OIFNAME, in->config->tun, true);
         nft_match_device(b, NFT_META_SDIFNAME, in->config->tun, true);
-        nft_rule_finish(b, NFT_GOTO, guard_table_counter(GUARD_DROP_ROUTE));
+        nft_rule_finish(b, drop.verdict, drop.target);
     }
     /* At boot, the interfaces have not joined their VRF yet. */
     const bool expects_vrf = guard_in_vrf(in) || (!in->topology->vrf_known && in->config->vrf[0] != '\0');
@@ -201,9 +182,11 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
         nft_match_device_in(b, i == 0 ? NFT_META_SDIFNAME : NFT_META_IIFNAME, "trusted");
         nft_rule_finish(b, NFT_GOTO, "from_inside");
     }
-    nft_rule_begin(b, "forwarded"); /* The user back end filters and logs these packets itself. */
-    nft_match_device(b, NFT_META_OIFNAME, filter, true);
-    nft_rule_finish(b, NF_ACCEPT, NULL);
+    if (!in->policy->kernel_encrypts) { /* The user back end filters and logs these packets itself. */
+        nft_rule_begin(b, "forwarded");
+        nft_match_device(b, NFT_META_OIFNAME, filter, true);
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+    }
     if (guard_has_bridge(in))
         add_bridges(b, in);
     if (decrypts_multicast(b, in)) {
@@ -216,39 +199,30 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
 /* As for forwarded packets, an interface that is not known to be local may be an uplink. */
 static void add_input(struct nft_batch *b, const struct guard_input *in)
 {
-    guard_acl_chain(b, "acl_received", in->policy, POLICY_RECEIVED, guard_table_counter(GUARD_DROP_INBOUND));
-    nft_chain_new(b, "from_uplink", NULL);
-    if (decrypts_multicast(b, in)) {
-        begin_uplink_multicast(b, "from_uplink", guard_ingress_key(in));
-        nft_rule_finish(b, NF_ACCEPT, NULL);
-    }
-    accept_looped_back(b, "from_uplink");
-    nft_chain_new(b, "from_local", NULL);
-    nft_rule_always(b, "from_local", NF_ACCEPT, NULL);
-    add_local_sources(b, in, "from_uplink", guard_ingress_key(in), "from_local");
-    nft_rule_always(b, "from_uplink", NFT_JUMP, "unrelated");
-    nft_rule_always(b, "from_uplink", NFT_GOTO, "acl_received");
     guard_add_hook(b, in, "to_router", NF_INET_LOCAL_IN, PRIORITY_AFTER_FILTER);
     nft_chain_new(b, "received", NULL);
     guard_begin_unless_esp(b, "to_router");
     nft_rule_finish(b, NFT_GOTO, "received");
-    guard_accept_esp(b, "received");
     guard_accept_ipsec(b, in, "received", false);
     guard_accept_devices(b, "received", guard_ingress_key(in), "trusted");
     guard_accept_devices(b, "received", NFT_META_IIFNAME, GUARD_SET_INSIDE);
     nft_rule_begin(b, "received"); /* The router's own packets, also within a VRF. */
     nft_match_address_in(b, false, "own");
-    nft_match_device_in(b, guard_ingress_key(in), "uplinks");
-    nft_rule_finish(b, NFT_GOTO, "from_uplink");
-    nft_rule_begin(b, "received");
-    nft_match_address_in(b, false, "own");
+    nft_match_device_not_in(b, guard_ingress_key(in), "uplinks");
     nft_rule_finish(b, NF_ACCEPT, NULL);
-    nft_rule_always(b, "received", NFT_GOTO, "from_uplink");
+    if (decrypts_multicast(b, in)) {
+        begin_uplink_multicast(b, "received", guard_ingress_key(in));
+        nft_rule_finish(b, NF_ACCEPT, NULL);
+    }
+    if (guard_protects_multicast(b, in))
+        accept_looped_back(b, "received");
+    add_local_sources(b, in, "received", false, NULL);
+    guard_accept_unrelated(b, in, "received");
+    guard_acl_check(b, "received", in, POLICY_RECEIVED, guard_drop(b, in, GUARD_DROP_INBOUND));
 }
 
 void guard_add_inbound(struct nft_batch *b, const struct guard_input *in)
 {
-    guard_acl_chain(b, "acl_in", in->policy, POLICY_FORWARD_IN, guard_table_counter(GUARD_DROP_INBOUND));
     add_from_inside_chain(b, in);
     add_forward(b, in);
     add_input(b, in);

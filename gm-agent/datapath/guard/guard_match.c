@@ -40,6 +40,32 @@ bool guard_encrypts_late(const struct guard_input *in)
     return !in->policy->kernel_encrypts && !in->policy->closed;
 }
 
+bool guard_knows_lan(const struct policy_list *rules, const struct topology *topology)
+{
+    for (size_t i = 0; i < rules->count; i++)
+        if (rules->entries[i].action == POLICY_PROTECT &&
+            topology_lan_address(topology, &rules->entries[i].match.src) != NULL)
+            return true;
+    return false;
+}
+
+bool guard_awaits_lan(const struct guard_input *in)
+{
+    return in->policy->unattended && !guard_knows_lan(&in->policy->rules, in->topology);
+}
+
+bool guard_protects_multicast(const struct nft_batch *b, const struct guard_input *in)
+{
+    return policy_permits(&in->policy->rules,
+                          &(struct selector){.src.addr.family = guard_family(b), .dst = *guard_multicast(b)});
+}
+
+void guard_match_input(struct nft_batch *b, bool present)
+{
+    nft_load_meta(b, NFT_META_IIF, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, !present, &(uint32_t){0}, sizeof(uint32_t));
+}
+
 void guard_add_hook(struct nft_batch *b, const struct guard_input *in, const char *chain, uint32_t hook,
                     int32_t priority)
 {
@@ -70,13 +96,6 @@ void guard_match_esp(struct nft_batch *b, bool equal)
     }
     nft_load_meta(b, NFT_META_L4PROTO, NFT_REG_1);
     nft_compare(b, NFT_REG_1, equal, &esp, sizeof(esp));
-}
-
-void guard_accept_esp(struct nft_batch *b, const char *chain)
-{
-    nft_rule_begin(b, chain);
-    guard_match_esp(b, true);
-    nft_rule_finish(b, NF_ACCEPT, NULL);
 }
 
 void guard_begin_unless_esp(struct nft_batch *b, const char *chain)
@@ -122,18 +141,13 @@ static uint32_t tag_key(const struct guard_input *in)
     return (in->fallbacks & GUARD_FALLBACK_NO_SECMARK) != 0 ? NFT_META_PRIORITY : NFT_META_SECMARK;
 }
 
-void guard_match_tag(struct nft_batch *b, const struct guard_input *in, uint32_t tag)
-{
-    nft_load_meta(b, tag_key(in), NFT_REG_1);
-    nft_mask(b, NFT_REG_1, &tag_mask, sizeof(tag));
-    nft_compare(b, NFT_REG_1, true, &tag, sizeof(tag));
-}
-
 void guard_begin_tagged(struct nft_batch *b, const struct guard_input *in, const char *chain, uint32_t tag)
 {
     nft_rule_begin(b, chain);
     nft_comment_begin(b, NFT_META_OIFNAME);
-    guard_match_tag(b, in, tag);
+    nft_load_meta(b, tag_key(in), NFT_REG_1);
+    nft_mask(b, NFT_REG_1, &tag_mask, sizeof(tag));
+    nft_compare(b, NFT_REG_1, true, &tag, sizeof(tag));
 }
 
 void guard_set_tag(struct nft_batch *b, const struct guard_input *in, uint32_t tag)

@@ -2,7 +2,7 @@
 #ifndef GM_AGENT_DATAPATH_GUARD_GUARD_PARTS_H
 #define GM_AGENT_DATAPATH_GUARD_GUARD_PARTS_H
 
-#include "gm-agent/datapath/guard/guard_rules.h"
+#include "gm-agent/datapath/guard/guard_acl.h"
 
 enum {
     PRIORITY_BEFORE_DECRYPTION = -395, /* After reassembly. */
@@ -29,13 +29,17 @@ bool guard_in_vrf(const struct guard_input *in);
 uint32_t guard_ingress_key(const struct guard_input *in);
 /* True if the user back end takes packets from the hooks. */
 bool guard_encrypts_late(const struct guard_input *in);
+/* True if any source of the ACL may yet turn out to be a LAN of this router, as at boot. */
+bool guard_awaits_lan(const struct guard_input *in);
+bool guard_protects_multicast(const struct nft_batch *b, const struct guard_input *in);
 /* Priority 100 is source NAT, which the backup's chain must precede as well. */
 void guard_add_hook(struct nft_batch *b, const struct guard_input *in, const char *chain, uint32_t hook,
                     int32_t priority);
 void guard_match_network(struct nft_batch *b, const struct prefix *network, bool destination);
 void guard_accept_devices(struct nft_batch *b, const char *chain, uint32_t key, const char *set);
 void guard_match_esp(struct nft_batch *b, bool equal);
-void guard_accept_esp(struct nft_batch *b, const char *chain);
+/* In postrouting, only a routed packet has an input interface. */
+void guard_match_input(struct nft_batch *b, bool present);
 /* Most packets are ESP or use one of the first LANs. A base chain accepts those by its policy, because a rule that
  * fails is the cheapest to evaluate. These two functions build the rule that passes on all other packets. */
 void guard_begin_unless_esp(struct nft_batch *b, const char *chain);
@@ -45,7 +49,6 @@ void guard_accept_ipsec(struct nft_batch *b, const struct guard_input *in, const
 void guard_accept_via(struct nft_batch *b, const char *chain, const struct prefix *network,
                       const char *device);
 /* nft(8) cannot read rules with tags, so they must follow nft_comment_begin. */
-void guard_match_tag(struct nft_batch *b, const struct guard_input *in, uint32_t tag);
 void guard_begin_tagged(struct nft_batch *b, const struct guard_input *in, const char *chain, uint32_t tag);
 void guard_set_tag(struct nft_batch *b, const struct guard_input *in, uint32_t tag);
 void guard_finish_protected(struct nft_batch *b, const struct guard_input *in);
@@ -53,22 +56,29 @@ void guard_finish_protected(struct nft_batch *b, const struct guard_input *in);
 /* guard_site.c */
 
 /* Protected cleartext may go to "inside" and come from "trusted". "members" are the interfaces of this instance.
+ * A closed member also blocks unprotected traffic on "wan".
  * Listed interfaces are added by name, because they may not exist yet. */
 void guard_add_interface_sets(struct nft_batch *b, const struct guard_input *in);
 void guard_add_address_sets(struct nft_batch *b, const struct guard_input *in);
 /* Returns the interface if the address belongs to a local network that is not listed in datapath.lan. */
 const struct topology_link *guard_unlisted_local(const struct nft_batch *b, const struct guard_input *in,
                                                  const struct topology_address *address);
-/* Creates the chains for guard_accept_staying, which accepts what is not leaving this instance's site. */
-void guard_add_site_chains(struct nft_batch *b, const struct guard_input *in);
-void guard_accept_staying(struct nft_batch *b, const char *chain);
+/* Accepts traffic that belongs to another instance or stays within other VRFs. */
+void guard_accept_unrelated(struct nft_batch *b, const struct guard_input *in, const char *chain);
+/* Creates the chain "staying", which accepts what is not leaving this instance's site in cleartext. */
+void guard_add_staying(struct nft_batch *b, const struct guard_input *in);
 /* With br_netfilter, switched frames traverse the IP hooks. These bridges need rules that let them pass. */
 bool guard_covers_bridge(const struct topology_link *link);
 bool guard_has_bridge(const struct guard_input *in);
 
+/* guard_rules.c */
+
+/* Returns the action that drops and counts a packet, and creates its chain on first use. Call it between rules.
+ * While the member is closed, GUARD_DROP_ROUTE is counted as GUARD_DROP_CLOSED. */
+struct nft_action guard_drop(struct nft_batch *b, const struct guard_input *in, enum guard_drop reason);
+
 /* guard_outbound.c */
 
-const char *guard_outbound_drop(const struct nft_batch *b, const struct guard_input *in);
 void guard_add_postrouting(struct nft_batch *b, const struct guard_input *input, bool before_nat);
 
 /* guard_inbound.c */

@@ -17,44 +17,37 @@ void guard_policy_init(struct guard_policy *out, const struct gm_datapath_config
                        const struct datapath_state *state)
 {
     memset(out, 0, sizeof(*out));
-    for (size_t i = 0; i < state->rules->count; i++) {
-        const struct policy_entry *entry = &state->rules->entries[i];
-        policy_list_add(&out->rules, entry);
-        out->acl_count += (entry->origin == POLICY_OF_GROUP || entry->origin == POLICY_OF_LAST_ACL) &&
-                          state->direction != DATAPATH_RECEIVE_ONLY;
-    }
+    for (size_t i = 0; i < state->rules->count; i++)
+        policy_list_add(&out->rules, &state->rules->entries[i]);
+    out->acl_count = state->direction != DATAPATH_RECEIVE_ONLY ? state->selector_count : 0;
+    out->unattended = state->closed && !state->steers_own;
     out->kernel_encrypts = config->backend != GM_BACKEND_USER;
     out->closed = state->closed;
     out->ipv6_closed = state->closed || (state->ipv6_closed && out->kernel_encrypts);
 }
 
 /* Each reason has a counter and a chain of the same name. */
-static void add_drop_chains(struct nft_batch *b, const struct guard_input *in)
+struct nft_action guard_drop(struct nft_batch *b, const struct guard_input *in, enum guard_drop reason)
 {
-    if (!in->backup) {
-        nft_name_set_new(b, GUARD_SET_BLOCKED, BLOCKED_TIMEOUT_MS);
-        nft_name_set_new(b, GUARD_SET_REFUSED, BLOCKED_TIMEOUT_MS);
-    }
-    for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++) {
-        const char *name = guard_table_counter(reason);
-        nft_chain_new(b, name, NULL);
-        if (in->backup) {
-            nft_rule_always(b, name, NF_DROP, NULL);
-            continue;
-        }
-        nft_counter_new(b, name);
-        if (reason != GUARD_DROP_QUOTED) { /* A separate rule, because a full set ends the rule. */
-            nft_rule_begin(b, name);
-            nft_load_meta(b, reason == GUARD_DROP_INBOUND ? guard_ingress_key(in) : NFT_META_OIFNAME,
-                          NFT_REG_1);
-            nft_set_update(b, NFT_REG_1,
-                           reason == GUARD_DROP_INBOUND ? GUARD_SET_REFUSED : GUARD_SET_BLOCKED);
-            nft_rule_end(b);
-        }
+    if (in->backup)
+        return (struct nft_action){NF_DROP, NULL};
+    if (reason == GUARD_DROP_ROUTE && guard_acl_is_closed(b, in->policy))
+        reason = GUARD_DROP_CLOSED;
+    const char *name = guard_table_counter(reason);
+    if (in->drop_chains[reason])
+        return (struct nft_action){NFT_GOTO, name};
+    in->drop_chains[reason] = true;
+    nft_chain_new(b, name, NULL);
+    if (reason != GUARD_DROP_QUOTED) { /* A separate rule, because a full set ends the rule. */
         nft_rule_begin(b, name);
-        nft_count(b, name);
-        nft_rule_finish(b, NF_DROP, NULL);
+        nft_load_meta(b, reason == GUARD_DROP_INBOUND ? guard_ingress_key(in) : NFT_META_OIFNAME, NFT_REG_1);
+        nft_set_update(b, NFT_REG_1, reason == GUARD_DROP_INBOUND ? GUARD_SET_REFUSED : GUARD_SET_BLOCKED);
+        nft_rule_end(b);
     }
+    nft_rule_begin(b, name);
+    nft_count(b, name);
+    nft_rule_finish(b, NF_DROP, NULL);
+    return (struct nft_action){NFT_GOTO, name};
 }
 
 /* Only the first fragment of a GDOI message shows the ports that exempt it. */
@@ -80,17 +73,23 @@ static void add_reassembly(struct nft_batch *b)
     nft_rule_end(b);
 }
 
-static void add_filters(struct nft_batch *b, const struct guard_input *input)
+/* Returns false if the family needs no rules. */
+static bool add_filters(struct nft_batch *b, const struct guard_input *input, enum guard_checks checks)
 {
     nft_rules_flush(b);
     guard_add_interface_sets(b, input);
+    if (!guard_acl_is_closed(b, input->policy) &&
+        !policy_permits(&input->policy->rules, &policy_everything[b->family == NFPROTO_IPV6]))
+        return false;
     guard_add_address_sets(b, input);
-    add_drop_chains(b, input);
-    guard_acl_exemptions(b, input->policy);
-    guard_add_site_chains(b, input);
+    guard_acl_create(b, input->policy);
+    guard_add_staying(b, input);
     guard_add_inbound(b, input);
     if (input->claims_flows)
         flow_offload_rules(b, input->policy);
+    if (checks != GUARD_CHECKS_NONE)
+        guard_add_postrouting(b, input, checks == GUARD_CHECKS_AROUND_NAT);
+    return true;
 }
 
 void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input, enum guard_checks checks)
@@ -100,19 +99,24 @@ void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *inp
     if ((input->fallbacks & GUARD_FALLBACK_RECREATE) != 0)
         nft_table_remove(b, b->family, b->table);
     nft_table_own(b);
-    add_filters(b, &backup);
-    if (checks != GUARD_CHECKS_NONE)
-        guard_add_postrouting(b, &backup, checks == GUARD_CHECKS_AROUND_NAT);
+    add_filters(b, &backup, checks);
 }
 
 void guard_rules_build(struct nft_batch *b, const struct guard_input *input)
 {
     const struct guard_policy *policy = input->policy;
+    bool drop_chains[GUARD_DROP_COUNT] = {false};
+    struct guard_input counting = *input;
+    counting.drop_chains = drop_chains;
     if ((input->fallbacks & GUARD_FALLBACK_RECREATE) != 0)
         nft_table_remove(b, b->family, b->table);
     nft_table_new(b);
-    add_filters(b, input);
-    guard_add_postrouting(b, input, true);
+    nft_name_set_new(b, GUARD_SET_BLOCKED, BLOCKED_TIMEOUT_MS);
+    nft_name_set_new(b, GUARD_SET_REFUSED, BLOCKED_TIMEOUT_MS);
+    for (enum guard_drop reason = 0; reason < GUARD_DROP_COUNT; reason++)
+        nft_counter_new(b, guard_table_counter(reason));
+    if (!add_filters(b, &counting, GUARD_CHECKS_AROUND_NAT))
+        return;
     if (!policy->kernel_encrypts && guard_in_vrf(input))
         guard_add_vrf_steering(b, input);
     if (needs_reassembly(b, policy) && (input->fallbacks & GUARD_FALLBACK_NO_DEFRAG) == 0)

@@ -3,15 +3,16 @@
  * The rule list (policy.h) decides what is protected. These rules decide where it applies:
  *
  *   before_nat, after_nat  Postrouting hook, which every routed packet passes. ESP, packets that the kernel is
- *                          about to encrypt and those for a LAN are accepted. The others go through "leaving"
- *                          and "translated" to "egress".
+ *                          about to encrypt and those for a LAN are accepted. The others go to "egress".
  *   egress                 Accepts local destinations and other instances' traffic, then applies the list.
  *   transit, to_router     Forward and input hooks. Through "forwarded" and "received", they apply the list to
  *                          cleartext from outside.
  *   multicast_in           Prerouting hook. The same for multicast, before the user back end decrypts any.
  *   hairpin                Postrouting hook. The same for packets that are routed back into their bridge.
  *   steer_in, steer_own    For the user back end in a VRF, where routing rules cannot tell the interfaces
- *                          apart: mark inbound ESP and the router's own protected packets. */
+ *                          apart: mark inbound ESP and the router's own protected packets.
+ *
+ * The table of a family that is neither protected nor closed has no chains. */
 #ifndef GM_AGENT_DATAPATH_GUARD_GUARD_RULES_H
 #define GM_AGENT_DATAPATH_GUARD_GUARD_RULES_H
 
@@ -24,6 +25,7 @@ struct guard_policy {
     struct policy_list rules;
     size_t acl_count; /* Entries of the group's or the last known ACL; 0 in receive-only mode. */
     bool closed, ipv6_closed;
+    bool unattended; /* Closed, and no back end gives the router's own packets a LAN source address yet. */
     bool kernel_encrypts;
 };
 
@@ -40,9 +42,10 @@ struct guard_input {
     const struct guard_policy *policy;
     const struct topology *topology;
     unsigned fallbacks;
-    bool claims_flows; /* See flow_offload.h. A change requires a new table. */
+    bool claims_flows; /* See flow_offload.h. */
     bool tracks;       /* Connections are tracked. Rules that rely on it would otherwise turn tracking on. */
     bool translates;   /* The router may use NAT. The hooks for that cost time. */
+    bool *drop_chains; /* Set by guard_rules_build: those that exist, by reason. */
     bool backup;       /* Set by guard_rules_build_backup. */
 };
 
@@ -53,12 +56,14 @@ enum guard_mark { GUARD_MARK_ESP, GUARD_MARK_OWN };
 
 void guard_policy_init(struct guard_policy *out, const struct gm_datapath_config *config,
                        const struct datapath_state *state);
+/* True if the router has a LAN address that is a source of the ACL. */
+bool guard_knows_lan(const struct policy_list *rules, const struct topology *topology);
 /* The packet mark that steer_in or steer_own sets. */
 uint32_t guard_mark(const struct gm_datapath_config *config, enum guard_mark kind);
 /* Creates the batch's current table, or replaces its contents and keeps its counters. */
 void guard_rules_build(struct nft_batch *b, const struct guard_input *input);
 /* The same rules without counters, in a table that the sending socket owns. They follow the guard's, and so decide
- * only while another program has deleted or changed those. A change of checks requires a new table. */
+ * only while another program has deleted or changed those. */
 void guard_rules_build_backup(struct nft_batch *b, const struct guard_input *input, enum guard_checks checks);
 /* For a second table, which takes what the guard would drop. Adds the shared sets and chains to the batch's
  * current table, which must have no rules. */

@@ -11,7 +11,7 @@
 
 void guard_add_interface_sets(struct nft_batch *b, const struct guard_input *in)
 {
-    static const char *const sets[] = {GUARD_SET_INSIDE, GUARD_SET_OPEN, "trusted", "uplinks",
+    static const char *const sets[] = {GUARD_SET_INSIDE, GUARD_SET_OPEN, "trusted", "uplinks", "wan",
                                        "members",        "peers",        "foreign"};
     char filter[GM_DEVICE_MAX + 1];
     for (size_t i = 0; i < ARRAY_LEN(sets); i++) {
@@ -25,16 +25,20 @@ void guard_add_interface_sets(struct nft_batch *b, const struct guard_input *in)
     nft_set_add_name(b, "trusted", in->config->tun);
     if (!in->policy->closed)
         nft_set_add_name(b, GUARD_SET_OPEN, in->config->tun);
-    if (guard_in_vrf(in))
+    nft_set_add_name(b, "wan", in->config->tun);
+    if (guard_in_vrf(in)) {
         nft_set_add_name(b, "members", in->topology->vrf);
-    else if (!in->topology->vrf_known && in->config->vrf[0] != '\0')
+    } else if (!in->topology->vrf_known && in->config->vrf[0] != '\0') {
         nft_set_add_name(b, "members", in->config->vrf); /* Guarded as well as the default VRF. */
+        nft_set_add_name(b, "wan", in->config->vrf);
+    }
     for (size_t i = 0; i < in->config->lan_count; i++) {
         nft_set_add_name(b, GUARD_SET_INSIDE, in->config->lan[i]);
         nft_set_add_name(b, "trusted", in->config->lan[i]);
         nft_set_add_name(b, "members", in->config->lan[i]);
     }
     for (size_t i = 0; i <= in->config->more_wan_count; i++) {
+        nft_set_add_name(b, "wan", gm_config_wan(in->config, i));
         nft_set_add_name(b, "uplinks", gm_config_wan(in->config, i));
         nft_set_add_name(b, "members", gm_config_wan(in->config, i));
     }
@@ -49,6 +53,8 @@ void guard_add_interface_sets(struct nft_batch *b, const struct guard_input *in)
             nft_set_add_name(b, "trusted", link->name);
         if (topology_is_uplink(link))
             nft_set_add_name(b, "uplinks", link->name);
+        if (link->role == LINK_WAN)
+            nft_set_add_name(b, "wan", link->name);
     }
 }
 
@@ -70,34 +76,41 @@ void guard_add_address_sets(struct nft_batch *b, const struct guard_input *in)
     }
 }
 
-/* Accepts traffic that belongs to another instance or stays within other VRFs. */
-static void add_scope_chain(struct nft_batch *b, const struct guard_input *in)
+static bool has_role(const struct guard_input *in, enum link_role role)
 {
-    static const uint32_t keys[] = {NFT_META_IIFNAME, NFT_META_OIFNAME}, no_device = 0;
-    nft_chain_new(b, "unrelated", NULL);
-    for (size_t i = 0; i < ARRAY_LEN(keys); i++)
-        guard_accept_devices(b, "unrelated", keys[i], "peers");
-    for (size_t i = 0; i < ARRAY_LEN(keys); i++) {
-        nft_rule_begin(b, "unrelated");
-        nft_match_device_in(b, keys[i], "members");
-        nft_rule_finish(b, NFT_RETURN, NULL);
-    }
-    if (guard_in_vrf(in)) {
-        nft_rule_always(b, "unrelated", NF_ACCEPT, NULL);
-        return;
-    }
-    nft_rule_begin(b, "unrelated");
-    nft_match_device(b, NFT_META_IIFKIND, "vrf", true);
+    for (size_t i = 0; i < in->topology->link_count; i++)
+        if (in->topology->links[i].role == role)
+            return true;
+    return false;
+}
+
+static void accept_unless_member(struct nft_batch *b)
+{
+    nft_match_device_not_in(b, NFT_META_IIFNAME, "members");
+    nft_match_device_not_in(b, NFT_META_OIFNAME, "members");
     nft_rule_finish(b, NF_ACCEPT, NULL);
-    nft_rule_begin(b, "unrelated");
+}
+
+void guard_accept_unrelated(struct nft_batch *b, const struct guard_input *in, const char *chain)
+{
+    if (has_role(in, LINK_PEER)) {
+        guard_accept_devices(b, chain, NFT_META_IIFNAME, "peers");
+        guard_accept_devices(b, chain, NFT_META_OIFNAME, "peers");
+    }
+    nft_rule_begin(b, chain);
+    if (!guard_in_vrf(in))
+        nft_match_device(b, NFT_META_IIFKIND, "vrf", true);
+    accept_unless_member(b);
+    if (guard_in_vrf(in) || !has_role(in, LINK_FOREIGN))
+        return;
+    nft_rule_begin(b, chain);
     nft_match_device_in(b, NFT_META_OIFNAME, "foreign");
     nft_match_device_in(b, NFT_META_IIFNAME, "foreign");
-    nft_rule_finish(b, NF_ACCEPT, NULL);
-    nft_rule_begin(b, "unrelated");
+    accept_unless_member(b);
+    nft_rule_begin(b, chain);
+    guard_match_input(b, false);
     nft_match_device_in(b, NFT_META_OIFNAME, "foreign");
-    nft_load_meta(b, NFT_META_IIF, NFT_REG_1);
-    nft_compare(b, NFT_REG_1, true, &no_device, sizeof(no_device));
-    nft_rule_finish(b, NF_ACCEPT, NULL);
+    accept_unless_member(b);
 }
 
 const struct topology_link *guard_unlisted_local(const struct nft_batch *b, const struct guard_input *in,
@@ -108,24 +121,21 @@ const struct topology_link *guard_unlisted_local(const struct nft_batch *b, cons
     return address->local.family == guard_family(b) && unlisted && topology_is_local(link) ? link : NULL;
 }
 
-void guard_add_site_chains(struct nft_batch *b, const struct guard_input *in)
+void guard_add_staying(struct nft_batch *b, const struct guard_input *in)
 {
-    add_scope_chain(b, in);
-    nft_chain_new(b, "connected", NULL);
+    const bool multicast = guard_acl_is_closed(b, in->policy) || guard_protects_multicast(b, in);
+    nft_chain_new(b, "staying", NULL);
     for (size_t i = 0; i < in->topology->address_count; i++) {
         const struct topology_address *address = &in->topology->addresses[i];
         const struct topology_link *link = guard_unlisted_local(b, in, address);
         if (link != NULL)
-            guard_accept_via(b, "connected", &address->network, link->name);
-        if (link != NULL && link->role == LINK_STUB)
-            guard_accept_via(b, "connected", guard_multicast(b), link->name);
+            guard_accept_via(b, "staying", &address->network, link->name);
+        if (link != NULL && link->role == LINK_STUB && multicast)
+            guard_accept_via(b, "staying", guard_multicast(b), link->name);
     }
-}
-
-void guard_accept_staying(struct nft_batch *b, const char *chain)
-{
-    nft_rule_always(b, chain, NFT_JUMP, "connected");
-    nft_rule_always(b, chain, NFT_JUMP, "unrelated");
+    guard_accept_devices(b, "staying", NFT_META_OIFNAME, GUARD_SET_INSIDE);
+    guard_accept_ipsec(b, in, "staying", true);
+    guard_accept_unrelated(b, in, "staying");
 }
 
 bool guard_covers_bridge(const struct topology_link *link)

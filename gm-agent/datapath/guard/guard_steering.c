@@ -32,14 +32,14 @@ void guard_add_vrf_steering(struct nft_batch *b, const struct guard_input *in)
     finish_with_mark(b, guard_mark(in->config, GUARD_MARK_ESP));
 
     nft_chain_new(b, "mark_own", NULL);
-    nft_rule_always(b, "mark_own", NFT_JUMP, "connected");
+    nft_rule_always(b, "mark_own", NFT_JUMP, "staying");
     nft_rule_begin(b, "mark_own");
     finish_with_mark(b, guard_mark(in->config, GUARD_MARK_OWN));
-    guard_acl_chain(b, "acl_own", in->policy, POLICY_SENT, "mark_own");
+    nft_chain_new(b, "acl_own", NULL);
+    guard_acl_check(b, "acl_own", in, POLICY_SENT, (struct nft_action){NFT_GOTO, "mark_own"});
     nft_chain_new(b, "steer_own",
                   &(struct nft_hook){"route", NF_INET_LOCAL_OUT, PRIORITY_AFTER_FILTER, NULL});
-    guard_accept_esp(b, "steer_own");
-    nft_rule_begin(b, "steer_own");
+    guard_begin_unless_esp(b, "steer_own");
     nft_match_address_in(b, false, "own");
     nft_match_device_in(b, NFT_META_OIFNAME, "uplinks");
     nft_rule_finish(b, NFT_GOTO, "acl_own");

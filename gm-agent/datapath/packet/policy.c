@@ -55,6 +55,22 @@ bool policy_matters(const struct policy_list *list, size_t at, unsigned paths)
     return false;
 }
 
+bool policy_permits(const struct policy_list *list, const struct selector *traffic)
+{
+    for (size_t i = 0; i < list->count; i++)
+        if (list->entries[i].action == POLICY_PROTECT && selector_meets(&list->entries[i].match, traffic))
+            return true;
+    return false;
+}
+
+bool policy_blocks_rest(const struct policy_list *list, uint8_t family)
+{
+    for (size_t i = 0; i < list->count; i++)
+        if (list->entries[i].origin == POLICY_OF_CLOSED && list->entries[i].match.src.addr.family == family)
+            return true;
+    return false;
+}
+
 static uint8_t transport_byte(const struct ip_packet *packet, size_t at)
 {
     return packet->header_len + at < packet->whole.len ? packet->whole.data[packet->header_len + at] : 0;

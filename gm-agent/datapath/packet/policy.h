@@ -13,7 +13,7 @@
 
 enum {
     POLICY_CONTROL_MAX = 448, /* Exemptions for the agent, the key servers and fail_close_allow. */
-    POLICY_ROUTER_MAX = 280,  /* Exemptions for the link and the uplinks' addresses. */
+    POLICY_ROUTER_MAX = 312,  /* Exemptions for the link and the uplinks' addresses. */
     POLICY_LOCAL_MAX = 32,    /* Local deny entries. */
     POLICY_EVERYTHING = 2,    /* One entry for each address family. */
     POLICY_ENTRY_MAX =
@@ -61,7 +61,7 @@ enum policy_origin {
     POLICY_OF_FAIL_CLOSE_ALLOW,
     POLICY_OF_LOCAL,
     POLICY_OF_GROUP,
-    POLICY_OF_LAST_ACL, /* While closed: its permit entries block. */
+    POLICY_OF_LAST_ACL, /* The stored ACL, which replaces the group's while closed. */
     POLICY_OF_CLOSED,   /* Blocks the remaining forwarded traffic of one address family. */
 };
 
@@ -134,6 +134,10 @@ bool policy_needs_transport(const struct policy_entry *entry);
 /* True if omitting the entry at this position could change what happens to a packet on one of the paths.
  * An exemption or deny entry matters only if it overlaps a later entry that protects or blocks. */
 bool policy_matters(const struct policy_list *list, size_t at, unsigned paths);
+/* True if a permit entry overlaps the selector, even one that the member's direction suspends. */
+bool policy_permits(const struct policy_list *list, const struct selector *traffic);
+/* True if the list has the POLICY_OF_CLOSED entry of this family. */
+bool policy_blocks_rest(const struct policy_list *list, uint8_t family);
 /* Checks an entry's qualifiers. A packet without contents counts as a reply, and has no ICMPv6 type. */
 bool policy_qualifies(uint8_t icmp_type, bool replies_only, const struct ip_packet *packet);
 /* path is a single path. */

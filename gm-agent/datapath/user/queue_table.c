@@ -63,11 +63,7 @@ static const struct selector multicast = {.src.addr.family = AF_INET, .dst = {{A
 
 bool queue_table_wants_multicast(const struct policy_list *rules)
 {
-    for (size_t i = 0; i < rules->count; i++)
-        if (rules->entries[i].action == POLICY_PROTECT &&
-            selector_meets(&rules->entries[i].match, &multicast))
-            return true;
-    return false;
+    return policy_permits(rules, &multicast);
 }
 
 static void match_meta(struct nft_batch *b, uint32_t key, bool equal, uint32_t value)

@@ -254,11 +254,7 @@ static err_t sync_tables(const struct steering *s, const struct steering_input *
 /* A device with an MTU below 1280 has no IPv6, which matters only if the policy protects it. */
 static bool needs_routes(const struct steering_input *input, uint8_t family)
 {
-    for (size_t i = 0; i < input->rules->count; i++)
-        if (input->rules->entries[i].action == POLICY_PROTECT &&
-            input->rules->entries[i].match.src.addr.family == family)
-            return true;
-    return family == AF_INET;
+    return family == AF_INET || policy_permits(input->rules, &policy_everything[1]);
 }
 
 static err_t sync_family(struct steering *s, const struct steering_input *input, size_t f)

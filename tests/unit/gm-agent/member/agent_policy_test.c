@@ -64,7 +64,8 @@ static void or_goes_back_to_where_it_began(void **state)
     (void)state;
     for (unsigned open = 0; open < 2; open++) {
         struct world *w = without_keys(4, open != 0, true);
-        assert_int_equal(w->selector_count, 0);
+        assert_int_equal(w->selector_count, open != 0 ? 0 : 2); /* A closed member follows the stored ACL. */
+        assert_false(w->has_out);
         assert_int_equal(w->closed, open == 0);
         w->ks[0].dead = false;
         world_run(w, 70000);

@@ -126,8 +126,8 @@ static void a_restart_needs_neither_dns_nor_the_configured_server(void **state)
     world_start(w);
     agent_datapath_state(&w->agent, &closed);
     assert_true(closed.closed);
-    assert_int_equal(closed.last_acl_count, 2);
-    assert_true(selector_equal(&closed.last_acl[1], &w->policy.selectors[1]));
+    assert_int_equal(closed.selector_count, 2);
+    assert_true(selector_equal(&closed.selectors[1], &w->policy.selectors[1]));
     assert_true(passes(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.12.2:8481"));
     assert_true(passes(w, IPPROTO_TCP, "10.8.8.8:4000", "10.9.9.9:22"));
     world_run(w, 15000);

@@ -144,6 +144,71 @@ static void random_acls_drop_exactly_what_they_protect(void **state)
     assert_string_equal(drops->interface, "lte0");
 }
 
+/* Few shapes, so that entries share sets, and few addresses, so that they overlap. */
+static struct selector draw_crowded(struct model_random *r, bool six)
+{
+    const struct model_packet base = flow(six, 0, 0, 0);
+    struct selector entry = {.src.addr = base.src, .dst.addr = base.dst, .deny = model_draw(r, 3) == 0};
+    struct prefix *ends[] = {&entry.src, &entry.dst};
+    for (size_t i = 0; i < 2; i++) {
+        const size_t len = addr_len(&base.src), host_bits = 3 + 2 * model_draw(r, 2);
+        ends[i]->bits = (uint8_t)(8 * len - host_bits);
+        ends[i]->addr.bytes[len - 1] = (uint8_t)(model_draw(r, 256) >> host_bits << host_bits);
+    }
+    if (model_draw(r, 3) == 0) {
+        entry.protocol = IPPROTO_UDP;
+        *(model_draw(r, 2) != 0 ? &entry.src_port : &entry.dst_port) = (uint16_t)(1 + model_draw(r, 4));
+        if (entry.deny && model_draw(r, 8) == 0)
+            entry.src = entry.dst = (six ? any6 : any4).src;
+    }
+    return entry;
+}
+
+static void long_acls_keep_their_order_in_sets(void **state)
+{
+    (void)state;
+    set_up();
+    for (uint32_t seed = 1; seed <= SEEDS / 2; seed++) {
+        struct model_random r = model_seed(seed);
+        struct selector acl[POLICY_SELECTOR_MAX];
+        const bool six = seed % 2 == 0;
+        const size_t count = POLICY_SELECTOR_MAX >> seed % 3;
+        for (size_t i = 0; i < count; i++)
+            acl[i] = draw_crowded(&r, six);
+        assert_ok(
+            apply_to(guard, &config, &(struct datapath_state){.selectors = acl, .selector_count = count}));
+        for (unsigned i = 0; i < 10 * PACKETS; i++) {
+            const bool reloaded = i >= 5 * PACKETS;
+            struct model_packet p = flow(six, IPPROTO_UDP, (uint16_t)(1 + i % 5), (uint16_t)(1 + i / 5 % 5));
+            p.src.bytes[addr_len(&p.src) - 1] = (uint8_t)model_draw(&r, 256);
+            p.dst.bytes[addr_len(&p.dst) - 1] = (uint8_t)model_draw(&r, 256);
+            if (i == 5 * PACKETS)
+                run("saved=$(nft list ruleset) && nft flush ruleset && echo \"$saved\" | nft -f -");
+            const bool wanted = model_protects(acl, count, &p);
+            if (is_dropped(&p, PLAIN) != wanted ||
+                (!reloaded && (wanted || !six) && is_dropped(&p, QUOTED) != wanted))
+                fail_msg("seed %u, packet %u: expected %s", seed, i, wanted ? "a drop" : "no drop");
+        }
+    }
+}
+
+static void at_boot_the_router_opens_no_flow_to_another_site(void **state)
+{
+    (void)state;
+    set_up();
+    struct selector acl = {0};
+    struct model_packet p = flow(false, IPPROTO_UDP, 123, 123);
+    assert_ok(prefix_parse(&acl.src, "10.0.0.0/8"));
+    acl.dst = acl.src;
+    assert_ok(apply_to(guard, &config,
+                       &(struct datapath_state){.closed = true, .selectors = &acl, .selector_count = 1}));
+    run("ip address add 192.0.2.2/32 dev lte0");
+    p.src = addr_v4(192, 0, 2, 2);
+    assert_true(is_dropped(&p, PLAIN));
+    p.dst = addr_v4(203, 0, 113, 1);
+    assert_false(is_dropped(&p, PLAIN));
+}
+
 static void ports_do_not_exempt_later_fragments(void **state)
 {
     (void)state;
@@ -154,7 +219,7 @@ static void ports_do_not_exempt_later_fragments(void **state)
         acl[0].src_port = 8481;
         acl[0].deny = true;
         assert_ok(apply_to(guard, &config,
-                           &(struct datapath_state){.closed = true, .last_acl = acl, .last_acl_count = 2}));
+                           &(struct datapath_state){.closed = true, .selectors = acl, .selector_count = 2}));
         struct model_packet reply = flow(six != 0, IPPROTO_TCP, 8481, 22);
         assert_false(is_dropped(&reply, PLAIN));
         assert_true(is_dropped(&reply, LATER_FRAGMENT));
@@ -247,9 +312,12 @@ static void draw_state(struct model_random *r, struct gm_config *member, struct 
         learned.acl[learned.acl_count++] = six ? any6 : any4;
     *out = (struct datapath_state){.closed = model_draw(r, 3) == 0,
                                    .direction = (enum datapath_direction)(model_draw(r, 4) % 3),
+                                   .steers_own = true,
                                    .needs_dns = true};
+    if (out->closed && model_draw(r, 3) == 0)
+        learned.acl_count = 0;
     out->selectors = learned.acl;
-    out->selector_count = out->closed ? 0 : learned.acl_count;
+    out->selector_count = learned.acl_count;
     exemptions_derive(&exemptions, member, &learned);
     exemptions_fill_state(&exemptions, member, &learned, out);
 }
@@ -268,9 +336,11 @@ static void the_kernel_agrees_with_the_rule_list_on_every_path(void **state)
         "echo 0 | tee ipv4/conf/*/rp_filter > /dev/null");
     run("for f in -4 -6; do ip $f route add default dev wan0 && ip $f route add default dev lan0 table 5 && "
         "ip $f rule add iif wan0 table 5; done");
-    for (uint32_t seed = 1; seed <= SEEDS; seed++) {
+    for (uint32_t seed = 1; seed <= 2 * SEEDS; seed++) {
         struct model_random r = model_seed(seed);
         struct datapath_state wanted;
+        const bool listed = seed <= SEEDS;
+        snprintf(config.wan, sizeof(config.wan), "%s", listed ? "wan0" : "wan1");
         config.backend = seed % 2 == 0 ? GM_BACKEND_USER : GM_BACKEND_XFRM;
         draw_state(&r, &member, &wanted);
         assert_ok(apply_to(guard, &config, &wanted));
@@ -281,7 +351,9 @@ static void the_kernel_agrees_with_the_rule_list_on_every_path(void **state)
             const struct model_packet p = draw_packet(&r, path, &member);
             assert_ok(ip_packet_decode(&packet, encode(bytes, &p, model_draw(&r, 2) != 0)));
             const struct policy_verdict verdict = policy_interpret(wanted.rules, &packet, path);
-            const bool drops = verdict.action == POLICY_PROTECT || verdict.action == POLICY_BLOCK;
+            const bool drops = verdict.action != POLICY_NONE
+                                   ? verdict.action != POLICY_CLEAR
+                                   : wanted.closed && listed && (path & POLICY_FORWARDED) != 0;
             if (is_dropped_on(path, &packet) != drops)
                 fail_msg("seed %u, packet %u, path %d: expected %s", seed, i, path,
                          drops ? "a drop" : "no drop");
@@ -458,6 +530,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_teardown(random_acls_drop_exactly_what_they_protect, tear_down),
+        cmocka_unit_test_teardown(long_acls_keep_their_order_in_sets, tear_down),
+        cmocka_unit_test_teardown(at_boot_the_router_opens_no_flow_to_another_site, tear_down),
         cmocka_unit_test_teardown(ports_do_not_exempt_later_fragments, tear_down),
         cmocka_unit_test_teardown(the_kernel_agrees_with_the_rule_list_on_every_path, tear_down),
         cmocka_unit_test_teardown(a_bridge_switches_freely_but_its_routing_is_guarded, tear_down),

@@ -169,8 +169,8 @@ static void a_takeover_exempts_dns_until_registration(void **state)
     dp->keep = true;
     dp->ops->close(dp);
     be_closed();
-    f.state.last_acl = f.selectors;
-    f.state.last_acl_count = 1;
+    f.state.selectors = f.selectors;
+    f.state.selector_count = 1;
     open_it();
     apply_ok();
     apply_ok();
