@@ -94,6 +94,7 @@ struct loop_state {
     int error;
     size_t len;
     uint8_t data[LEARNED_LEN_MAX];
+    enum gm_history history;
     bool acl_inherited; /* See loop_state_inherit_acl. */
 };
 

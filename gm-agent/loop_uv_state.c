@@ -46,7 +46,7 @@ static void write_file(uv_work_t *work)
 {
     struct gm_loop *loop = work->data;
     struct loop_state *state = &loop->state;
-    err_t err = state_file_save(loop->config, (struct bytes){state->data, state->len});
+    err_t err = state_file_save(loop->config, (struct bytes){state->data, state->len}, state->history);
     state->error = err == E_OK ? 0 : errno;
 }
 
@@ -74,10 +74,11 @@ void loop_state_save(struct gm_loop *loop)
         return;
     learned_encode(&w, &loop->agent.learned, loop->config);
     bool current = !state->failed && bytes_equal(writer_bytes(&w), (struct bytes){state->data, state->len});
-    if (current || writer_end(&w) != E_OK)
+    if ((current && state->history == loop->config->datapath.history) || writer_end(&w) != E_OK)
         return;
     memcpy(state->data, data, w.len);
     state->len = w.len;
+    state->history = loop->config->datapath.history;
     state->work.data = loop;
     state->writing = uv_queue_work(&loop->uv, &state->work, write_file, on_written) == 0;
 }

@@ -150,7 +150,6 @@ static err_t follow_choice(struct reconciler *r, const struct datapath_state *st
                            struct reconcile_outcome *outcome)
 {
     const enum gm_backend before = r->config->backend;
-    backend_facts_update(&r->facts, state->topology);
     take_choice(r->config, backend_choose(&r->facts, state));
     if (r->config->backend == before)
         return E_OK;
@@ -188,17 +187,17 @@ static bool backend_goes_first(struct reconciler *r, const struct datapath_state
 {
     if (r->backend == NULL || state->closed)
         return false;
-    if (r->config->automatic) {
-        backend_facts_update(&r->facts, state->topology);
-        if (backend_choose(&r->facts, state).backend != r->config->backend)
-            return false;
-    }
+    if (r->config->automatic && backend_choose(&r->facts, state).backend != r->config->backend)
+        return false;
     return (r->sends_clear && state->direction != DATAPATH_RECEIVE_ONLY) ||
            (r->closed && r->config->backend == GM_BACKEND_USER);
 }
 
 static err_t apply(struct reconciler *r, struct datapath_state *state, struct reconcile_outcome *outcome)
 {
+    if (r->config->automatic)
+        backend_facts_update(&r->facts, state);
+    r->config->history = r->config->automatic ? r->facts.history : GM_HISTORY_AUTO;
     if (backend_goes_first(r, state)) {
         policy_build(&r->rules, state, r->config);
         IGNORE(apply_backend(r, state, outcome)); /* An error recurs below. */

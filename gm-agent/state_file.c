@@ -10,46 +10,70 @@
 #include "base/file_read.h"
 #include "base/file_save.h"
 
-/* Returns the reason for a failure, or NULL. */
-static const char *read_state(const struct gm_config *config, uint8_t data[LEARNED_LEN_MAX], size_t *len,
-                              bool *exists)
+/* The mark and the backend history are separate files, because older agents reject a state file with additional
+ * fields. The mark holds the state file's modification time, so it becomes invalid when an older agent rewrites
+ * that file after a rollback. */
+#define MARK_SUFFIX ".upgraded"
+
+enum { STAMP_MAX = 48, PATH_LEN_MAX = CONF_TEXT_MAX + 16 };
+
+static const char *const history_texts[] = {[GM_HISTORY_NONE] = "auto\n",
+                                            [GM_HISTORY_KEEP_USER] = "user\n",
+                                            [GM_HISTORY_AUTO] = "auto\n",
+                                            [GM_HISTORY_XFRM] = "xfrm\n"};
+
+/* Returns 0 or an errno value. */
+static int read_file(const struct gm_config *config, const char *suffix, uint8_t data[LEARNED_LEN_MAX],
+                     size_t *len)
 {
+    char path[PATH_LEN_MAX];
+    snprintf(path, sizeof(path), "%s%s", config->state_file, config->state_file[0] != '\0' ? suffix : "");
     /* At boot, root reads this from a directory that the agent's user owns. */
-    int fd = open(config->state_file, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    *exists = fd >= 0;
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
     if (fd < 0)
-        return errno == ENOENT ? NULL : strerror(errno);
-    const char *why = file_read(fd, data, LEARNED_LEN_MAX, len) == E_OK ? NULL : strerror(errno);
+        return errno;
+    const int error = file_read(fd, data, LEARNED_LEN_MAX, len) == E_OK ? 0 : errno;
     close(fd);
-    return why;
+    return error;
+}
+
+static bool has_text(const struct gm_config *config, const char *suffix, const char *text)
+{
+    uint8_t data[LEARNED_LEN_MAX];
+    size_t len = 0;
+    return read_file(config, suffix, data, &len) == 0 &&
+           bytes_equal((struct bytes){data, len}, bytes_of_text(text));
+}
+
+static err_t save_text(const struct gm_config *config, const char *suffix, const char *text)
+{
+    char path[PATH_LEN_MAX];
+    snprintf(path, sizeof(path), "%s%s", config->state_file, suffix);
+    return has_text(config, suffix, text) ? E_OK : file_save(path, bytes_of_text(text), NULL);
 }
 
 const char *state_file_load(struct learned *out, struct gm_config *config)
 {
     uint8_t data[LEARNED_LEN_MAX];
     size_t len = 0;
-    bool exists;
     memset(out, 0, sizeof(*out));
-    const char *why = read_state(config, data, &len, &exists);
-    if (why == NULL && exists && learned_decode(out, config, (struct bytes){data, len}) == E_CORRUPT)
-        why = "damaged or in an unknown format";
-    return why;
+    const int error = read_file(config, "", data, &len);
+    config->datapath.history = error == 0 ? GM_HISTORY_OLDER : GM_HISTORY_NONE;
+    for (enum gm_history i = GM_HISTORY_KEEP_USER; i <= GM_HISTORY_XFRM; i++)
+        if (has_text(config, STATE_FILE_HISTORY_SUFFIX, history_texts[i]))
+            config->datapath.history = i;
+    if (error == 0 && learned_decode(out, config, (struct bytes){data, len}) == E_CORRUPT)
+        return "damaged or in an unknown format";
+    return error == 0 || error == ENOENT ? NULL : strerror(error);
 }
 
 void state_file_load_stale_acl(struct learned *out, struct gm_config *config)
 {
     uint8_t data[LEARNED_LEN_MAX];
     size_t len = 0;
-    bool exists;
-    if (read_state(config, data, &len, &exists) == NULL && exists)
+    if (read_file(config, "", data, &len) == 0)
         learned_decode_stale_acl(out, config, (struct bytes){data, len});
 }
-
-/* The mark is a separate file, because older agents reject a state file with additional fields. It holds the
- * state file's modification time, so it becomes invalid when an older agent rewrites that file after a rollback. */
-#define MARK_SUFFIX ".upgraded"
-
-enum { STAMP_MAX = 48 };
 
 static bool read_stamp(const char *path, char out[STAMP_MAX])
 {
@@ -60,28 +84,24 @@ static bool read_stamp(const char *path, char out[STAMP_MAX])
     return true;
 }
 
-err_t state_file_save(const struct gm_config *config, struct bytes content)
+err_t state_file_save(const struct gm_config *config, struct bytes content, enum gm_history history)
 {
-    char mark[sizeof(config->state_file) + sizeof(MARK_SUFFIX)], stamp[STAMP_MAX];
-    snprintf(mark, sizeof(mark), "%s" MARK_SUFFIX, config->state_file);
-    err_t err = file_save(config->state_file, content, NULL);
+    char stamp[STAMP_MAX];
+    /* The history comes first, because a state file without one is taken for that of an older release.
+     * An operator's "auto" must last until the restart. */
+    const bool is_released =
+        history == GM_HISTORY_KEEP_USER && has_text(config, STATE_FILE_HISTORY_SUFFIX, "auto\n");
+    const char *text = is_released ? NULL : history_texts[history];
+    err_t err = text != NULL ? save_text(config, STATE_FILE_HISTORY_SUFFIX, text) : E_OK;
+    if (err == E_OK)
+        err = file_save(config->state_file, content, NULL);
     if (err != E_OK)
         return err;
-    return read_stamp(config->state_file, stamp) ? file_save(mark, bytes_of_text(stamp), NULL) : E_IO;
+    return read_stamp(config->state_file, stamp) ? save_text(config, MARK_SUFFIX, stamp) : E_IO;
 }
 
 bool state_file_is_older(const struct gm_config *config)
 {
-    char mark[sizeof(config->state_file) + sizeof(MARK_SUFFIX)], stamp[STAMP_MAX];
-    uint8_t marked[STAMP_MAX];
-    size_t len = 0;
-    snprintf(mark, sizeof(mark), "%s" MARK_SUFFIX, config->state_file);
-    if (!read_stamp(config->state_file, stamp))
-        return false;
-    int fd = open(mark, O_RDONLY | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK);
-    if (fd < 0)
-        return true;
-    const err_t err = file_read(fd, marked, sizeof(marked), &len);
-    close(fd);
-    return err != E_OK || !bytes_equal((struct bytes){marked, len}, bytes_of_text(stamp));
+    char stamp[STAMP_MAX];
+    return read_stamp(config->state_file, stamp) && !has_text(config, MARK_SUFFIX, stamp);
 }

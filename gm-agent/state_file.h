@@ -4,13 +4,15 @@
 
 #include "gm-agent/member/learned.h"
 
+#define STATE_FILE_HISTORY_SUFFIX ".backend"
+
 /* See learned_decode. A missing file, or one for another configuration, gives empty state. Returns NULL, or
- * the reason why the file cannot be used; the state is then empty too. */
+ * the reason why the file cannot be used; the state is then empty too. Also sets datapath.history. */
 const char *state_file_load(struct learned *out, struct gm_config *config);
 /* See learned_decode_stale_acl. */
 void state_file_load_stale_acl(struct learned *out, struct gm_config *config);
 /* Blocks. Errors are those of file_save, with errno. */
-err_t state_file_save(const struct gm_config *config, struct bytes content) MUST_USE;
+err_t state_file_save(const struct gm_config *config, struct bytes content, enum gm_history history) MUST_USE;
 /* True if the file exists and release f5960a88 was the last to write it. */
 bool state_file_is_older(const struct gm_config *config);
 

@@ -38,6 +38,16 @@ enum gm_backend {
     GM_BACKEND_XFRM, /* the kernel's IPsec and nftables */
 };
 
+/* Up to 0.4.0, an unlisted default route made "auto" select user. Such a site keeps that backend, because its
+ * firewall rules depend on it. The last three values are stored. */
+enum gm_history {
+    GM_HISTORY_NONE,
+    GM_HISTORY_OLDER, /* An older release ran last, and the first policy has yet to show why it chose its backend. */
+    GM_HISTORY_KEEP_USER,
+    GM_HISTORY_AUTO,
+    GM_HISTORY_XFRM, /* As AUTO, but state of the user backend in the kernel must be from a rollback. */
+};
+
 /* Migration of a network to the group, site by site: who sends in clear, who still takes clear packets. */
 enum datapath_direction {
     DATAPATH_BOTH,             /* send protected, take protected only */
@@ -48,6 +58,7 @@ enum datapath_direction {
 struct gm_datapath_config {
     enum gm_backend backend;
     bool automatic;             /* backend changes at run time: see backend_choice.h */
+    enum gm_history history;
     const char *backend_reason; /* static text; NULL unless the file says "auto" */
     char wan[GM_DEVICE_MAX];                      /* the only device towards the WAN, or the first */
     char more_wan[GM_WAN_MAX - 1][GM_DEVICE_MAX]; /* xfrm: further uplinks */

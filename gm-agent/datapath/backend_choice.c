@@ -7,6 +7,7 @@
 #include "gm-agent/host/topology.h"
 
 static const uint8_t families[] = {AF_INET, AF_INET6};
+static const char kept[] = "the site used it before the upgrade; gm-agent -t shows how to switch";
 
 static bool has_user_routes(const struct gm_datapath_config *config)
 {
@@ -23,7 +24,13 @@ err_t backend_facts_read(struct backend_facts *out, const struct gm_datapath_con
     static const struct esp_suite gcm = {ESP_AES_GCM_16, 256, AUTH_NONE};
     struct netlink_socket *xfrm = NULL, *nft = NULL;
     struct xfrm_site site = xfrm_try_site(config);
-    *out = (struct backend_facts){.user_was_active = has_user_routes(config)};
+    *out = (struct backend_facts){.user_was_active = has_user_routes(config), .history = config->history};
+    struct gm_datapath_config as_xfrm = *config;
+    as_xfrm.backend = GM_BACKEND_XFRM;
+    if (out->user_was_active && (out->history == GM_HISTORY_NONE || out->history == GM_HISTORY_XFRM))
+        out->history = GM_HISTORY_OLDER;
+    else if (!out->user_was_active && datapath_xfrm_has_policy(&as_xfrm) && out->history == GM_HISTORY_OLDER)
+        out->history = GM_HISTORY_XFRM;
     err_t err = netlink_socket_open(&xfrm, NETLINK_XFRM, 0);
     if (err == E_OK)
         err = netlink_socket_open(&nft, NETLINK_NETFILTER, 0);
@@ -35,14 +42,6 @@ err_t backend_facts_read(struct backend_facts *out, const struct gm_datapath_con
     netlink_socket_close(xfrm);
     netlink_socket_close(nft);
     return err == E_PERMISSION ? err : E_OK;
-}
-
-void backend_facts_update(struct backend_facts *facts, const struct topology *topology)
-{
-    for (size_t i = 0; i < ARRAY_LEN(families); i++)
-        facts->offload[i] |= xfrm_try_repeats(families[i]);
-    for (size_t i = 0; i < topology->link_count; i++)
-        facts->unlisted_uplink |= topology->links[i].role == LINK_TRANSIT && topology->links[i].has_default;
 }
 
 static const char *key_obstacle(const struct backend_facts *facts, const struct datapath_state *state,
@@ -75,11 +74,9 @@ static const char *obstacle(const struct backend_facts *facts, const struct data
     if (!facts->rules[0])
         return "the kernel lacks nftables support for IPsec";
     if (state == NULL)
-        return facts->user_was_active ? "the previous run used this backend" : NULL;
+        return NULL;
     if (state->time_window_ms != 0)
         return "the group uses time-based anti-replay";
-    if (facts->unlisted_uplink)
-        return "an interface with a default route is not listed in datapath.wan";
     const char *why = NULL;
     for (size_t i = 0; i < ARRAY_LEN(families) && why == NULL; i++)
         if (protects(state, families[i]))
@@ -87,11 +84,43 @@ static const char *obstacle(const struct backend_facts *facts, const struct data
     return why;
 }
 
+void backend_facts_update(struct backend_facts *facts, const struct datapath_state *state)
+{
+    for (size_t i = 0; i < ARRAY_LEN(families); i++)
+        facts->offload[i] |= xfrm_try_repeats(families[i]);
+    for (size_t i = 0; facts->history == GM_HISTORY_OLDER && i < state->topology->link_count; i++)
+        if (state->topology->links[i].role == LINK_TRANSIT && state->topology->links[i].has_default)
+            facts->history = GM_HISTORY_KEEP_USER;
+    if (state->in_count == 0 || facts->history == GM_HISTORY_KEEP_USER)
+        return;
+    if (obstacle(facts, state) != NULL)
+        facts->history = GM_HISTORY_AUTO;
+    else if (facts->history == GM_HISTORY_OLDER && facts->user_was_active)
+        facts->history = GM_HISTORY_KEEP_USER; /* The cause was a route that has gone since. */
+    else
+        facts->history = GM_HISTORY_XFRM;
+}
+
 struct backend_choice backend_choose(const struct backend_facts *facts, const struct datapath_state *state)
 {
     const char *why = obstacle(facts, state);
+    if (why == NULL && facts->history == GM_HISTORY_KEEP_USER)
+        why = kept;
+    if (why == NULL && state == NULL && facts->user_was_active)
+        why = facts->history == GM_HISTORY_OLDER ? kept : "the previous run used this backend";
     if (why != NULL)
         return (struct backend_choice){GM_BACKEND_USER, why};
     return (struct backend_choice){GM_BACKEND_XFRM, state != NULL ? "the kernel supports the policy"
                                                                   : "the kernel supports ESP"};
+}
+
+bool backend_predict(struct gm_datapath_config *config, const struct topology *topology)
+{
+    struct backend_facts facts;
+    if (!config->automatic || backend_facts_read(&facts, config) != E_OK)
+        return false;
+    backend_facts_update(&facts, &(struct datapath_state){.topology = topology});
+    const struct backend_choice choice = backend_choose(&facts, NULL);
+    config->backend = choice.backend;
+    return choice.reason == kept;
 }

@@ -10,7 +10,7 @@ struct backend_facts {
     bool rules[2];       /* It accepted the nftables rules. */
     bool offload[2];     /* See xfrm_try_repeats. */
     bool user_was_active;
-    bool unlisted_uplink;
+    enum gm_history history;
 };
 
 struct backend_choice {
@@ -18,14 +18,13 @@ struct backend_choice {
     const char *reason; /* Static text. */
 };
 
-struct topology;
-
 /* Tests the kernel with temporary SAs and rules. E_PERMISSION without CAP_NET_ADMIN. */
 err_t backend_facts_read(struct backend_facts *out, const struct gm_datapath_config *config) MUST_USE;
-/* Updates what can change while the agent runs. An obstacle is never forgotten, so a backup uplink that
- * comes and goes causes only one change of back end. */
-void backend_facts_update(struct backend_facts *facts, const struct topology *topology);
+/* Updates what can change while the agent runs, and settles GM_HISTORY_OLDER. */
+void backend_facts_update(struct backend_facts *facts, const struct datapath_state *state);
 /* state is NULL before the first policy. Pure. */
 struct backend_choice backend_choose(const struct backend_facts *facts, const struct datapath_state *state);
+/* For -t: resolves "auto" as a starting agent would. Returns true if only the history prevents xfrm. */
+bool backend_predict(struct gm_datapath_config *config, const struct topology *topology);
 
 #endif

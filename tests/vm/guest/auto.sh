@@ -27,6 +27,11 @@ changes_to() { # BACKEND REASON
 netlab_capture wire wan gm1
 ping_start flow 1 2 10000 0.05
 changes_to xfrm 'the kernel supports the policy'
+netlab_namespace modem
+netlab_link modem eth0 198.51.100.1/24 gm1 usb0 198.51.100.2/24
+at gm1 'route add default via 198.51.100.1 metric 700'
+check "an unlisted default route does not change the backend" not netlab_wait 6 log_at_least gm1 'user.*selected' 1
+check "and traffic passes" pings 1 2
 edit 's/short_lifetimes/replay = { window_ms = 2000; }; &/'
 changes_to user 'the group uses time-based anti-replay'
 check "no key is left in the kernel" [ -z "$(at gm1 'xfrm state; xfrm policy')" ]

@@ -1,5 +1,6 @@
 #include "gm-agent/datapath/backend_choice.h"
 
+#include "gm-agent/host/topology.h"
 #include "tests/unit/gm-agent/datapath/xfrm/xfrm_fixture.h"
 
 static struct fixture f;
@@ -42,8 +43,6 @@ static void each_obstacle_is_named(void **state)
     assert_choice(GM_BACKEND_USER, "sender IDs");
     facts.gcm[0] = false;
     assert_choice(GM_BACKEND_USER, "cipher");
-    facts.unlisted_uplink = true;
-    assert_choice(GM_BACKEND_USER, "datapath.wan");
     f.state.time_window_ms = 2000;
     assert_choice(GM_BACKEND_USER, "anti-replay");
     facts.cbc[0] = false;
@@ -59,12 +58,61 @@ static void a_restart_keeps_the_backend_until_the_policy_is_known(void **state)
     assert_choice(GM_BACKEND_XFRM, "supports the policy");
 }
 
+static void update(bool unlisted_default)
+{
+    static struct topology topology = {.link_count = 1};
+    topology.links[0] = (struct topology_link){.role = LINK_TRANSIT, .has_default = unlisted_default};
+    f.state.topology = &topology;
+    backend_facts_update(&facts, &f.state);
+}
+
+static void routes_do_not_decide(void **state)
+{
+    (void)state;
+    update(true);
+    assert_choice(GM_BACKEND_XFRM, "supports the policy");
+    facts.history = GM_HISTORY_OLDER;
+    update(false);
+    update(true);
+    assert_choice(GM_BACKEND_XFRM, "supports the policy");
+}
+
+static void an_upgrade_keeps_user_if_a_route_selected_it(void **state)
+{
+    (void)state;
+    for (int route_is_gone = 0; route_is_gone <= 1; route_is_gone++) {
+        facts.history = GM_HISTORY_OLDER;
+        facts.user_was_active = route_is_gone;
+        update(!route_is_gone);
+        f.state.time_window_ms = 2000;
+        update(false);
+        f.state.time_window_ms = 0;
+        update(false);
+        assert_choice(GM_BACKEND_USER, "before the upgrade");
+    }
+}
+
+static void an_upgraded_site_follows_the_policy_if_that_selected_user(void **state)
+{
+    (void)state;
+    facts.history = GM_HISTORY_OLDER;
+    facts.user_was_active = true;
+    f.state.time_window_ms = 2000;
+    update(false);
+    f.state.time_window_ms = 0;
+    update(true);
+    assert_choice(GM_BACKEND_XFRM, "supports the policy");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(only_what_the_policy_needs_counts, setup),
         cmocka_unit_test_setup(each_obstacle_is_named, setup),
         cmocka_unit_test_setup(a_restart_keeps_the_backend_until_the_policy_is_known, setup),
+        cmocka_unit_test_setup(routes_do_not_decide, setup),
+        cmocka_unit_test_setup(an_upgrade_keeps_user_if_a_route_selected_it, setup),
+        cmocka_unit_test_setup(an_upgraded_site_follows_the_policy_if_that_selected_user, setup),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
