@@ -257,9 +257,12 @@ void nft_map_new(struct nft_batch *b, const struct nft_map *map)
     struct nlmsghdr *message = begin_set(b, map->name, map->id, map->key_type, map->key_len);
     if (message == NULL)
         return;
-    mnl_attr_put_u32(message, NFTA_SET_FLAGS, htonl(NFT_SET_MAP | NFT_SET_TIMEOUT | NFT_SET_EVAL));
-    mnl_attr_put_u32(message, NFTA_SET_DATA_TYPE, htonl(map->data_type));
-    mnl_attr_put_u32(message, NFTA_SET_DATA_LEN, htonl(map->data_len));
+    const uint32_t kind = map->data_len != 0 ? NFT_SET_MAP : 0;
+    mnl_attr_put_u32(message, NFTA_SET_FLAGS, htonl(kind | NFT_SET_TIMEOUT | NFT_SET_EVAL));
+    if (kind == NFT_SET_MAP) {
+        mnl_attr_put_u32(message, NFTA_SET_DATA_TYPE, htonl(map->data_type));
+        mnl_attr_put_u32(message, NFTA_SET_DATA_LEN, htonl(map->data_len));
+    }
     mnl_attr_put_u64(message, NFTA_SET_TIMEOUT, htobe64(map->timeout_ms));
     put_size(message, map->size);
     end(b, message);

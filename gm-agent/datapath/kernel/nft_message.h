@@ -80,7 +80,7 @@ struct nft_keys {
 };
 /* Creates a constant set, which the next rule must use and which ends with that rule. Returns its ID. */
 uint32_t nft_anonymous_set_new(struct nft_batch *b, uint32_t key_type, struct nft_keys keys);
-/* A map that rules fill with nft_map_update. The types are nft(8)'s numbers, used only for display. */
+/* A map that rules fill, or a set if data_len is 0. The types are nft(8)'s numbers, used only for display. */
 struct nft_map {
     const char *name;
     uint32_t id, key_type, key_len, data_type, data_len, size, timeout_ms;

@@ -1,0 +1,31 @@
+#include "gm-agent/datapath/kernel/nft_senders.h"
+
+#include <arpa/inet.h>
+#include <linux/netfilter.h>
+#include <linux/netfilter/nf_tables.h>
+
+#include "gm-agent/datapath/kernel/nft_match.h"
+
+enum { TYPE_MARK = 19 }; /* nft(8) can parse any mark that it has listed, but not every protocol name. */
+
+void nft_senders_record(struct nft_batch *b, const char *chain, enum nft_senders_detail detail)
+{
+    const uint32_t words = b->family == NFPROTO_IPV6 ? 4 : 1, len = words * NFT_REG32_SIZE;
+    const uint32_t pair_type = nft_address_type(b) << NFT_TYPE_BITS | nft_address_type(b);
+    nft_map_new(b, &(struct nft_map){.name = NFT_SENDERS_SET,
+                                     .id = b->seq,
+                                     .key_type = pair_type << NFT_TYPE_BITS | TYPE_MARK,
+                                     .key_len = 2 * len + NFT_REG32_SIZE,
+                                     .size = NFT_SENDERS_MAX,
+                                     .timeout_ms = NFT_SENDERS_TIMEOUT_MS});
+    nft_rule_begin(b, chain);
+    nft_comment_begin(b, NFT_META_IIFNAME);
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, nft_address_at(b, false), len, NFT_REG32_00);
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, nft_address_at(b, true), len, NFT_REG32_00 + words);
+    if (detail == NFT_SENDERS_SPI)
+        nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, 0, NFT_REG32_SIZE, NFT_REG32_00 + 2 * words);
+    else
+        nft_load_meta(b, NFT_META_L4PROTO, NFT_REG32_00 + 2 * words);
+    nft_set_update(b, NFT_REG32_00, NFT_SENDERS_SET);
+    nft_rule_end(b);
+}
