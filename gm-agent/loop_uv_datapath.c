@@ -174,6 +174,8 @@ struct datapath *loop_backend(const struct gm_loop *loop)
 
 const struct datapath_counter *loop_counters(struct gm_loop *loop)
 {
-    reconciler_counters(loop->datapath.reconciler, loop->datapath.counters, &loop->datapath.drops);
-    return loop->datapath.counters;
+    struct loop_datapath *dp = &loop->datapath;
+    reconciler_counters(dp->reconciler, dp->counters, &dp->drops);
+    drop_log_poll(&dp->drop_log, &loop->config->datapath, &dp->drops, dp->counters);
+    return dp->counters;
 }

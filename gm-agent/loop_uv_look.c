@@ -57,13 +57,12 @@ void loop_router_look(struct gm_loop *loop)
 }
 
 /* Unexpected cleartext may be the Raft traffic of a new server that another member has learned of first. */
-static void check_exemptions(struct gm_loop *loop)
+static void check_exemptions(struct gm_loop *loop, uint64_t count)
 {
     struct loop_look *look = &loop->look;
     uint64_t now_ms = clock_mono_ms(&clock_system);
     if (loop->agent.learned.clusters[0].count == 0 || now_ms < look->cleartext_next_ms)
         return;
-    uint64_t count = loop_counters(loop)[DP_NOT_IPSEC].count;
     if (count == look->cleartext_seen)
         return;
     look->cleartext_seen = count;
@@ -72,10 +71,9 @@ static void check_exemptions(struct gm_loop *loop)
 }
 
 /* Either this member or the sender has the wrong pseudotime, unless the packets were replayed. */
-static void check_pseudotime(struct gm_loop *loop)
+static void check_pseudotime(struct gm_loop *loop, uint64_t count)
 {
-    uint64_t count = loop->agent.time_window_ms != 0 ? loop_counters(loop)[DP_TIME_REPLAY].count : 0;
-    bool rejected = count > loop->look.untimely_seen;
+    bool rejected = loop->agent.time_window_ms != 0 && count > loop->look.untimely_seen;
     loop->look.untimely_seen = count;
     if (rejected)
         loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_UNTIMELY});
@@ -86,8 +84,9 @@ static void on_look(uv_timer_t *timer)
     struct gm_loop *loop = timer->data;
     struct agent_event event = {.kind = AGENT_EVENT_LACKS};
     look_around(loop);
-    check_exemptions(loop);
-    check_pseudotime(loop);
+    const struct datapath_counter *counters = loop_counters(loop); /* This also logs the kernel's drops. */
+    check_exemptions(loop, counters[DP_NOT_IPSEC].count);
+    check_pseudotime(loop, counters[DP_TIME_REPLAY].count);
     loop_state_save(loop);
     if (clock_mono_ms(&clock_system) >= loop->router_ms)
         loop_router_look(loop);

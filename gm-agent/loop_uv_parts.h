@@ -4,6 +4,7 @@
 
 #include <uv.h>
 
+#include "gm-agent/datapath/drop_log.h"
 #include "gm-agent/loop_uv.h"
 #include "gm-agent/member/path_probe.h"
 #include "gm-agent/reconciler.h"
@@ -59,6 +60,7 @@ struct loop_datapath {
     bool attached;                /* The log says that a backend is open. */
     bool was_applied;             /* A pass has succeeded. */
     bool host_read, host_changed; /* Since the last loop_look_at_host. */
+    struct drop_log drop_log;
     struct guard_drops drops; /* As of the latest loop_counters. */
     struct datapath_counter counters[DP_COUNTER_COUNT];
 };

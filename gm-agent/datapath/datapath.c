@@ -31,6 +31,20 @@ const char *datapath_counter_name(enum datapath_counter_id id)
     return (unsigned)id < DP_COUNTER_COUNT ? counter_names[id] : "?";
 }
 
+void datapath_counter_merge_addresses(struct datapath_counter *sum, const struct datapath_counter *part)
+{
+    if (part->first_ms != 0 && (sum->first_ms == 0 || part->first_ms < sum->first_ms)) {
+        sum->first_ms = part->first_ms;
+        sum->first_src = part->first_src;
+        sum->first_dst = part->first_dst;
+    }
+    if (part->last_ms > sum->last_ms) {
+        sum->last_ms = part->last_ms;
+        sum->last_src = part->last_src;
+        sum->last_dst = part->last_dst;
+    }
+}
+
 struct none_datapath {
     struct datapath base;
     struct datapath_counter counters[DP_COUNTER_COUNT];

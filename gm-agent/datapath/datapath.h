@@ -109,6 +109,8 @@ struct guard_drops {
     char inbound_interface[GM_DEVICE_MAX];
 };
 
+/* Keeps the earlier first packet and the later last packet of the two. The count is unchanged. */
+void datapath_counter_merge_addresses(struct datapath_counter *sum, const struct datapath_counter *part);
 const char *datapath_counter_name(enum datapath_counter_id id); /* "encaps", "no_key" ...: static */
 
 enum {

@@ -34,26 +34,20 @@ const char *guard_table_counter(enum guard_drop reason)
     return names[reason];
 }
 
-struct name_reader {
-    guard_name_fn take;
+struct key_reader {
+    guard_key_fn take;
     void *context;
-    uint64_t expires_ms; /* In a set with timeouts, elements older than one already taken are skipped. */
 };
 
 static int on_element(struct nftnl_set_elem *element, void *context)
 {
-    struct name_reader *reader = context;
-    char name[GM_DEVICE_MAX] = "";
+    const struct key_reader *reader = context;
     uint32_t len = 0;
     const void *key = nftnl_set_elem_get(element, NFTNL_SET_ELEM_KEY, &len);
     uint64_t expires_ms = nftnl_set_elem_is_set(element, NFTNL_SET_ELEM_EXPIRATION)
                               ? nftnl_set_elem_get_u64(element, NFTNL_SET_ELEM_EXPIRATION)
                               : 0;
-    if (key != NULL && len == sizeof(name) && expires_ms >= reader->expires_ms) {
-        reader->expires_ms = expires_ms;
-        memcpy(name, key, sizeof(name) - 1);
-        reader->take(name, reader->context);
-    }
+    reader->take((struct bytes){key, len}, expires_ms, reader->context);
     return 0;
 }
 
@@ -69,7 +63,7 @@ static bool on_elements(const struct nlmsghdr *message, void *context)
 }
 
 static err_t read_set(struct netlink_socket *nft, uint8_t family, const char *table, const char *set,
-                      struct name_reader *reader)
+                      struct key_reader *reader)
 {
     _Alignas(struct nlmsghdr) char buffer[NFT_MESSAGE_MAX] = {0};
     struct nlmsghdr *request = nftnl_nlmsg_build_hdr(buffer, NFT_MSG_GETSETELEM, family, NLM_F_DUMP, 0);
@@ -78,10 +72,35 @@ static err_t read_set(struct netlink_socket *nft, uint8_t family, const char *ta
     return netlink_socket_dump(nft, request, on_elements, NULL, reader);
 }
 
+void guard_table_read_keys(struct netlink_socket *nft, const char *table, const char *set, guard_key_fn take,
+                           void *context)
+{
+    read_set(nft, NFPROTO_IPV4, table, set, &(struct key_reader){take, context});
+    read_set(nft, NFPROTO_IPV6, table, set, &(struct key_reader){take, context});
+}
+
+struct name_reader {
+    guard_name_fn take;
+    void *context;
+    uint64_t expires_ms; /* In a set with timeouts, elements older than one already taken are skipped. */
+};
+
+static void on_name(struct bytes key, uint64_t expires_ms, void *context)
+{
+    struct name_reader *reader = context;
+    char name[GM_DEVICE_MAX] = "";
+    if (key.len == sizeof(name) && expires_ms >= reader->expires_ms) {
+        reader->expires_ms = expires_ms;
+        memcpy(name, key.data, sizeof(name) - 1);
+        reader->take(name, reader->context);
+    }
+}
+
 err_t guard_table_read_set(struct netlink_socket *nft, uint8_t family, const char *table, const char *set,
                            guard_name_fn take, void *context)
 {
-    return read_set(nft, family, table, set, &(struct name_reader){.take = take, .context = context});
+    struct name_reader names = {.take = take, .context = context};
+    return read_set(nft, family, table, set, &(struct key_reader){on_name, &names});
 }
 
 struct table_list {
@@ -185,9 +204,7 @@ static void on_blocked(const char *name, void *context)
 
 static void read_latest(struct netlink_socket *nft, const char *table, const char *set, char *out)
 {
-    struct name_reader latest = {.take = on_blocked, .context = out};
-    read_set(nft, NFPROTO_IPV4, table, set, &latest);
-    read_set(nft, NFPROTO_IPV6, table, set, &latest);
+    guard_table_read_keys(nft, table, set, on_name, &(struct name_reader){.take = on_blocked, .context = out});
 }
 
 void guard_table_read_drops(struct netlink_socket *nft, const char *table, struct guard_drops *out)

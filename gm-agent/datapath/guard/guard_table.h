@@ -12,6 +12,7 @@
 #define GUARD_SET_REFUSED "refused" /* The same for inbound packets. */
 
 typedef void (*guard_name_fn)(const char *name, void *context);
+typedef void (*guard_key_fn)(struct bytes key, uint64_t expires_ms, void *context);
 
 void guard_table_name(const struct gm_datapath_config *config, char out[NFT_NAME_MAX]);
 /* The name of a table that the running agent owns. */
@@ -21,6 +22,9 @@ const char *guard_table_counter(enum guard_drop reason);
 /* Calls take for each interface name in a set. E_NOT_FOUND: there is no such table or set. */
 err_t guard_table_read_set(struct netlink_socket *nft, uint8_t family, const char *table, const char *set,
                            guard_name_fn take, void *context);
+/* Calls take for each element that can be read of a set in both families, with the time until it expires. */
+void guard_table_read_keys(struct netlink_socket *nft, const char *table, const char *set, guard_key_fn take,
+                           void *context);
 /* Reads the inside interfaces of all other instances, in sorted order. */
 err_t guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapath_config *config,
                              struct topology_peers *out);

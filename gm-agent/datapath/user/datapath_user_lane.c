@@ -195,32 +195,15 @@ err_t user_lanes_apply(struct user_datapath *dp, const struct datapath_state *st
     return err;
 }
 
-static void add_counter(struct datapath_counter *sum, const struct datapath_counter *part)
-{
-    if (part->count == 0)
-        return;
-    struct datapath_counter before = *sum;
-    uint64_t count = before.count + part->count;
-    if (before.count == 0) {
-        *sum = *part;
-        return;
-    }
-    const struct datapath_counter *first = part->first_ms < before.first_ms ? part : &before;
-    const struct datapath_counter *last = part->last_ms > before.last_ms ? part : &before;
-    *sum = *last;
-    sum->count = count;
-    sum->first_ms = first->first_ms;
-    memcpy(&sum->first_src, &first->first_src, sizeof(sum->first_src));
-    memcpy(&sum->first_dst, &first->first_dst, sizeof(sum->first_dst));
-}
-
 struct datapath_counter *user_lanes_counters(struct user_datapath *dp)
 {
     memcpy(dp->counters, dp->path.counters, sizeof(dp->counters));
     for (size_t i = 0; i < dp->lane_count; i++) {
         pthread_mutex_lock(&dp->lanes[i].lock);
-        for (size_t id = 0; id < DP_COUNTER_COUNT; id++)
-            add_counter(&dp->counters[id], &dp->lanes[i].dp->path.counters[id]);
+        for (size_t id = 0; id < DP_COUNTER_COUNT; id++) {
+            dp->counters[id].count += dp->lanes[i].dp->path.counters[id].count;
+            datapath_counter_merge_addresses(&dp->counters[id], &dp->lanes[i].dp->path.counters[id]);
+        }
         pthread_mutex_unlock(&dp->lanes[i].lock);
     }
     return dp->counters;

@@ -90,7 +90,6 @@ struct user_datapath {
     uint32_t unknown_spi; /* that a packet of the group came under; 0: none since somebody asked */
     struct send_store store;
     char group[GM_NAME_MAX];
-    uint64_t logged_ms[DP_COUNTER_COUNT];
     struct user_lane *lanes; /* behind the first, which is this; heap */
     size_t lane_count;
     bool shared_out; /* the sockets have their filters, by this key */

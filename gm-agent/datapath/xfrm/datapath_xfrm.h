@@ -81,6 +81,11 @@ struct xfrm_datapath {
     size_t sid_count;
     uint64_t nft_before[NFT_COUNTER_COUNT]; /* of tables that are gone */
     uint64_t nft_last[NFT_COUNTER_COUNT];
+    struct xfrm_failures {
+        bool known; /* False at first, so that those of a previous run are not logged again. */
+        uint32_t spis[XFRM_KERNEL_SA_MAX];
+        uint64_t counts[XFRM_KERNEL_SA_MAX];
+    } failures; /* Integrity failures per SA, as last read. */
     uint64_t unknown_seen;                    /* ESP under keys that are not here, as of the latest look */
     struct dscp_table dscp_before, dscp_last; /* the same */
     struct datapath_counter counters[DP_COUNTER_COUNT];

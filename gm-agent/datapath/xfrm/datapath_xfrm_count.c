@@ -8,7 +8,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/ignore.h"
+#include "gm-agent/datapath/drop_log.h"
 #include "gm-agent/datapath/kernel/nft_counters.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 #include "gm-agent/datapath/xfrm/nft_tally.h"
@@ -121,11 +123,28 @@ bool xfrm_lacks(struct datapath *datapath, uint32_t *spi)
     return dp->unknown_seen > before;
 }
 
+/* The kernel counts these failures per SA, and reveals the sender only to the audit log. */
+static void log_integrity_failures(struct xfrm_datapath *dp)
+{
+    struct xfrm_failures now = {.known = true};
+    for (size_t i = 0; i < dp->kernel.sa_count; i++) {
+        now.spis[i] = dp->kernel.sas[i].spi;
+        now.counts[i] = dp->kernel.usage[i].integrity_failed;
+        bool is_new = dp->failures.known && now.counts[i] != 0;
+        for (size_t k = 0; k < XFRM_KERNEL_SA_MAX && is_new; k++)
+            is_new = dp->failures.spis[k] != now.spis[i] || dp->failures.counts[k] != now.counts[i];
+        if (is_new)
+            drop_log_write(DP_VERIFY_ERROR, &(struct dropped_packet){.spi = now.spis[i]},
+                           clock_mono_ms(&clock_system));
+    }
+    dp->failures = now;
+}
+
 void xfrm_counters_read(struct xfrm_datapath *dp)
 {
     struct xfrm_totals now = dp->gone;
     struct xfrm_stat stat;
-    if (xfrm_kernel_read(dp) != E_OK)
+    if (xfrm_kernel_read_sas(dp) != E_OK)
         return; /* the values of the latest look stay */
     for (size_t i = 0; i < dp->kernel.sa_count; i++) {
         const struct xfrm_sa_usage *usage = &dp->kernel.usage[i];
@@ -137,6 +156,7 @@ void xfrm_counters_read(struct xfrm_datapath *dp)
             now.integrity_failed += usage->integrity_failed;
         }
     }
+    log_integrity_failures(dp);
     xfrm_nft_counters_read(dp);
     xfrm_stat_read(&stat);
     struct datapath_counter *c = dp->counters;
