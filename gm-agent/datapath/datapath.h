@@ -215,7 +215,7 @@ err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct t
 err_t datapath_sweep(const struct gm_datapath_config *config) MUST_USE;
 err_t datapath_user_sweep(const struct gm_datapath_config *config) MUST_USE;
 err_t datapath_xfrm_sweep(const struct gm_datapath_config *config) MUST_USE;
-/* True if the kernel has IPsec policies that this instance installed for a group policy. */
+/* True if the kernel still has SAs that this instance installed for a group policy. */
 bool datapath_xfrm_has_policy(const struct gm_datapath_config *config);
 /* Policies that the user back end can do; also used for "none", so that both refuse the same. */
 err_t datapath_user_check(const struct group_policy *policy, const char **why);

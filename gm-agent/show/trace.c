@@ -288,7 +288,7 @@ static void from_lan(struct walk *w)
     if (w->policy.action == POLICY_BLOCK || is_closed_to(w, egress) ||
         (w->policy.action == POLICY_PROTECT && w->state.closed))
         drop(w, DP_NO_KEY, "this member is closed until it has a policy");
-    else if (w->policy.action == POLICY_PROTECT && egress != NULL && egress->role != LINK_WAN &&
+    else if (w->policy.action == POLICY_PROTECT && egress != NULL && topology_is_local(egress) &&
              w->agent->config->datapath.backend == GM_BACKEND_XFRM)
         drop(w, DP_NO_KEY, "it is routed through an interface that is not listed in datapath.wan");
     else if (w->policy.action == POLICY_PROTECT)

@@ -6,15 +6,15 @@
 # bookworm-security.
 # What a suite lays into $NETLAB_DIR/out comes back on a disk and is checked here (check_wire.sh).
 # QUORATE_VM_LOG=FILE keeps the console of the last one, QUORATE_VM_OUT=DIR what it left.
-# QUORATE_LONG=1 runs more suites, and their long forms. bench.sh and speed.sh are run by their names alone.
-# QUORATE_BASELINE=FILE names another gm-agent, which speed.sh then compares with.
+# QUORATE_LONG=1 runs more suites, and their long forms. bench.sh, cost.sh and speed.sh are run by their names alone.
+# QUORATE_BASELINE=FILE names another gm-agent, which cost.sh and speed.sh then compare with.
 set -uo pipefail
 cd "$(dirname "$(readlink -f "$0")")/../.."
 . tests/vm/qemu.sh
 suites=("$@")
 if [ $# = 0 ]; then
     suites=(branch.sh router.sh traps.sh two_routers.sh gcm.sh rekeys.sh closed.sh returns.sh firewall.sh auto.sh
-            offload.sh vrfs.sh setups.sh engines.sh dual.sh@6.12)
+            offload.sh unlisted.sh vrfs.sh setups.sh engines.sh dual.sh@6.12)
     [ "${QUORATE_LONG:-0}" != 1 ] || suites+=(policies.sh paths.sh dual.sh vrfs.sh@6.12 branch.sh@6.12 pmtu.sh rollout.sh entries.sh rollover.sh rollover.sh@6.12 gcm.sh@6.12 uplinks.sh traps.sh@6.12)
 fi
 # In CPU seconds, so that a busy host cannot fail a suite. Each needs about 60, and a long form up to 450.

@@ -11,7 +11,7 @@
 #include "gm-agent/datapath/packet/policy.h"
 #include "gm-agent/host/digest.h"
 
-static const struct prefix no_source_yet = {.addr = {.family = AF_INET}, .bits = 32};
+static const struct prefix no_source_yet = {.addr = {.family = AF_INET}, .bits = 32}, any = {.addr.family = AF_INET};
 static const char self[] = "lo";
 
 static uint32_t priority_inside(const struct local_source *way)
@@ -34,10 +34,9 @@ static const struct selector *permit_at(const struct datapath_state *state, size
     return entry->deny || addr_is_multicast(&entry->dst.addr) ? NULL : entry;
 }
 
-/* Without a policy what the machine itself sends is not touched, or it could never register. */
 static bool leads_own(const struct local_source *way, const struct datapath_state *state)
 {
-    return !state->closed && state->direction != DATAPATH_RECEIVE_ONLY && !way->config->own_by_routes;
+    return state->direction != DATAPATH_RECEIVE_ONLY && !way->config->own_by_routes;
 }
 
 /* Does the kernel choose an address of a LAN for what has none, as the entry's source? */
@@ -46,40 +45,51 @@ static bool gives_source(const struct topology *topology, const struct selector 
     return entry->src.addr.family == AF_INET && topology_lan_address(topology, &entry->src) != NULL;
 }
 
-static void add_permit(struct rule_list *list, const struct local_source *way, const struct selector *entry)
+static void add_lookup(struct rule_list *list, const struct local_source *way, const struct selector *entry,
+                       uint32_t priority)
 {
-    struct route_rule rule = rule_of(self, &no_source_yet, &entry->dst, priority_inside(way), RT_TABLE_MAIN);
-    rule.action = ROUTE_RULE_INSIDE;
-    rule_list_add_halves(list, rule);
-    rule = rule_of(self, &no_source_yet, &entry->dst, LOCAL_SOURCE_PRIORITY_OWN + (entry->protocol != 0),
-                   way->table);
+    struct route_rule rule = rule_of(self, &no_source_yet, &entry->dst, priority, way->table);
     rule.ip_protocol = entry->protocol;
     rule_list_add_halves(list, rule);
 }
 
+/* Adds the target of a jump, and returns the jump. */
+static struct route_rule jump_to(struct rule_list *list, const struct local_source *way, uint32_t from, uint32_t to)
+{
+    struct route_rule target = rule_of(self, &any, &any, to, way->table);
+    struct route_rule jump = rule_of(self, &no_source_yet, &any, from, way->table);
+    target.action = ROUTE_RULE_NOTHING;
+    rule_list_add(list, &target);
+    jump.action = ROUTE_RULE_JUMP;
+    jump.to = to;
+    return jump;
+}
+
+/* These exemptions name an uplink's address, which the resolver and the NTP client get only from the normal routes. */
+static bool is_for_registration(const struct policy_entry *entry)
+{
+    return entry->origin == POLICY_OF_DNS || entry->origin == POLICY_OF_NTP;
+}
+
 /* Only an exemption for any source address and port can apply to an unbound socket. */
 static void add_exemption(struct rule_list *list, const struct local_source *way,
-                          const struct policy_entry *exemption)
+                          const struct policy_entry *exemption, const struct selector *permit)
 {
-    const struct selector *entry = &exemption->match;
-    const struct prefix any = {.addr.family = AF_INET};
-    struct route_rule end = rule_of(self, &any, &any, LOCAL_SOURCE_PRIORITY_END, way->table);
-    struct route_rule jump =
-        rule_of(self, &no_source_yet, &entry->dst, LOCAL_SOURCE_PRIORITY_EXEMPT, way->table);
+    struct selector entry = exemption->match;
+    if (is_for_registration(exemption))
+        entry.src = (struct prefix){.addr.family = entry.src.addr.family};
     if (!policy_is_exemption(exemption) || (exemption->paths & POLICY_OUTBOUND) != POLICY_OUTBOUND ||
-        entry->src.bits != 0 || entry->src_port != 0 || addr_is_multicast(&entry->dst.addr))
+        entry.src.bits != 0 || entry.src_port != 0 || addr_is_multicast(&entry.dst.addr) ||
+        !selector_meets(&entry, permit))
         return;
-    end.action = ROUTE_RULE_NOTHING;
-    rule_list_add(list, &end);
-    jump.action = ROUTE_RULE_JUMP;
-    jump.to = LOCAL_SOURCE_PRIORITY_END;
-    jump.ip_protocol = entry->protocol;
-    jump.dst_ports = (struct port_range){entry->dst_port, entry->dst_port};
+    struct route_rule jump = jump_to(list, way, LOCAL_SOURCE_PRIORITY_EXEMPT, LOCAL_SOURCE_PRIORITY_END);
+    jump.dst = entry.dst;
+    jump.ip_protocol = entry.protocol;
+    jump.dst_ports = (struct port_range){entry.dst_port, entry.dst_port};
     rule_list_add_halves(list, jump);
 }
 
-/* Every lookup walks all rules. Unless protocols matter, one pair suffices, because the table has routes only
- * for protected destinations. */
+/* Unless protocols matter, one rule suffices, because the table has routes only for protected destinations. */
 static bool needs_rules_per_entry(const struct datapath_state *state)
 {
     for (size_t i = 0; i < state->selector_count; i++)
@@ -99,15 +109,23 @@ size_t local_source_rules(const struct local_source *way, const struct datapath_
         if (entry == NULL || !gives_source(state->topology, entry))
             continue;
         for (size_t k = 0; k < state->rules->count; k++)
-            if (selector_meets(&state->rules->entries[k].match, entry))
-                add_exemption(&list, way, &state->rules->entries[k]);
+            add_exemption(&list, way, &state->rules->entries[k], entry);
         if (per_entry)
-            add_permit(&list, way, entry);
-        else
-            policy_cover(&cover, entry);
+            add_lookup(&list, way, entry, LOCAL_SOURCE_PRIORITY_OWN + 1);
+        policy_cover(&cover, entry);
     }
-    if (cover.dst.addr.family != 0)
-        add_permit(&list, way, &cover);
+    if (cover.dst.addr.family == 0)
+        return list.count;
+    struct route_rule rule = rule_of(self, &no_source_yet, &cover.dst, priority_inside(way), RT_TABLE_MAIN);
+    rule.action = ROUTE_RULE_INSIDE;
+    rule_list_add_halves(&list, rule);
+    if (per_entry) { /* Every other lookup skips those rules. */
+        rule = jump_to(&list, way, LOCAL_SOURCE_PRIORITY_OWN, LOCAL_SOURCE_PRIORITY_OWN + 2);
+        rule.invert = true;
+        rule_list_add(&list, &rule);
+    } else {
+        add_lookup(&list, way, &cover, LOCAL_SOURCE_PRIORITY_OWN);
+    }
     return list.count;
 }
 
@@ -313,14 +331,9 @@ static err_t add_service_rules(struct local_source *way, const struct policy_lis
     struct rule_list list = {.rules = c->rules, .max = LOCAL_SOURCE_RULE_MAX};
     err_t err = netlink_rules_find(way->netlink, AF_INET, &owner, list.rules, list.max, &list.count);
     const size_t inherited = list.count;
-    for (size_t i = 0; i < rules->count; i++) {
-        struct policy_entry entry = rules->entries[i];
-        if ((entry.origin != POLICY_OF_DNS && entry.origin != POLICY_OF_NTP) ||
-            entry.match.src.addr.family != AF_INET)
-            continue;
-        entry.match.src.bits = 0;
-        add_exemption(&list, way, &entry);
-    }
+    for (size_t i = 0; i < rules->count; i++)
+        if (is_for_registration(&rules->entries[i]))
+            add_exemption(&list, way, &rules->entries[i], &(struct selector){.src = any, .dst = any});
     return err == E_OK ? rule_list_swap(way->netlink, list.rules, inherited, list.rules, list.count) : err;
 }
 

@@ -15,7 +15,7 @@
 enum {
     LOCAL_SOURCE_PRIORITY_EXEMPT = 8440,
     LOCAL_SOURCE_PRIORITY_INSIDE = 8448, /* and the 15 behind it: one for each agent of a machine */
-    LOCAL_SOURCE_PRIORITY_OWN = 8490,    /* and one more for selectors of one IP protocol */
+    LOCAL_SOURCE_PRIORITY_OWN = 8490,    /* Rules for single entries also use the next two. */
     LOCAL_SOURCE_PRIORITY_END = 8499,    /* where "exempt" jumps to */
     LOCAL_SOURCE_RULE_MAX = 4 * POLICY_SELECTOR_MAX + 2 * POLICY_CONTROL_MAX + 1,
     LOCAL_SOURCE_ROUTE_MAX = TOPOLOGY_ADDRESS_MAX + POLICY_SELECTOR_MAX + GM_DENY_MAX,

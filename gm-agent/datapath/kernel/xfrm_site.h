@@ -5,11 +5,13 @@
 #include "gm-agent/config/config.h"
 #include "gm-agent/datapath/kernel/esp_routing.h"
 
+/* Listed and unlisted ones together. The guard drops protected traffic that is routed to any further uplink. */
+enum { XFRM_UPLINK_MAX = 2 * GM_WAN_MAX };
+
 /* A device towards the WAN. */
 struct xfrm_uplink {
     char name[GM_DEVICE_MAX];
     uint32_t index; /* 0: it is not there now; what goes by its name holds all the same */
-    uint32_t mtu;
     uint8_t addr[4]; /* zeros: none of its own */
     bool ethernet;
     bool up;
@@ -19,17 +21,18 @@ struct xfrm_uplink {
 struct xfrm_site {
     char instance[GM_DEVICE_MAX]; /* tells agents of one machine apart */
     uint8_t number;               /* gm_config_instance */
-    struct xfrm_uplink wan[GM_WAN_MAX];
-    size_t wan_count;
-    uint32_t multicast_wan; /* Position of the first uplink that routes multicast, or 0. */
+    struct xfrm_uplink wan[XFRM_UPLINK_MAX]; /* Those of datapath.wan, then the others by preference. */
+    size_t wan_count, listed_count;
+    uint32_t multicast_wan; /* Position of the first listed uplink that routes multicast, or 0. */
     struct xfrm_uplink
         own; /* what the machine sends without an address goes by it (local_source.h); index 0: there is none */
     char vrf[GM_DEVICE_MAX]; /* that the uplinks are enslaved to; empty: none */
     uint32_t vrf_index;
     uint32_t table;      /* of the routes by the uplinks: the VRF's, or main */
-    uint32_t wan_mtu;    /* of the narrowest */
+    uint32_t wan_mtu;    /* The longest ESP packet that hosts should cause. */
     uint8_t wan_addr[4]; /* our end of the tunnels: whichever uplink a packet comes in by */
     uint8_t anchor[4];   /* an address that nobody has */
+    bool wan_is_source;  /* The outbound SA is from release 0.4.0 or earlier, and has wan_addr as its source. */
     bool track;          /* this kernel puts fragments together only where it tracks connections */
     bool labels;         /* this kernel's packets have a security mark (CONFIG_NETWORK_SECMARK) */
     bool duplicates;     /* this kernel has nft_dup_ipv4 */

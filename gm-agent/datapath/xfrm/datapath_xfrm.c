@@ -107,10 +107,14 @@ static err_t look_and_update(struct xfrm_datapath *dp, const char **why)
     return E_FULL;
 }
 
-static err_t read_site(const struct xfrm_datapath *dp, const struct topology *topology, struct xfrm_site *out,
-                       const char **why)
+static err_t read_site(const struct xfrm_datapath *dp, const struct datapath_state *state,
+                       struct xfrm_site *out, const char **why)
 {
-    err_t err = xfrm_site_read(out, dp, topology, why);
+    err_t err = xfrm_site_read(out, dp, state->topology, why);
+    const struct addr local = xfrm_plan_address(out, AF_INET, XFRM_LOCAL);
+    for (size_t i = 0; i < dp->kernel.sa_count && state->out != NULL; i++)
+        if (dp->kernel.sas[i].spi == state->out->spi && addr_equal(&dp->kernel.sas[i].src, &local))
+            out->wan_is_source = true;
     out->track = dp->track;
     out->path_mtu6 = dp->mtu6.learned;
     out->labels = dp->labels;
@@ -120,7 +124,7 @@ static err_t read_site(const struct xfrm_datapath *dp, const struct topology *to
     return err;
 }
 
-/* The previous run's rules, policies and SAs keep traffic flowing until this run has a policy. */
+/* The previous run's rules, policies and SAs keep traffic flowing until this run has a policy or the SAs expire. */
 static err_t keep_inherited(struct xfrm_datapath *dp, const struct datapath_state *state, const char **why)
 {
     *why = "the rules of the previous run are missing and cannot be restored";
@@ -137,11 +141,16 @@ static err_t xfrm_apply(struct datapath *datapath, const struct datapath_state *
     struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
     struct xfrm_site site;
     struct xfrm_plan plan;
-    datapath->inherited = state->closed && dp->taken_over && !dp->applied;
+    const bool may_inherit = state->closed && dp->taken_over && !dp->applied;
+    *why = "cannot read the kernel's SAs and policies";
+    err_t err = may_inherit ? xfrm_kernel_read(dp) : E_OK;
+    if (err != E_OK)
+        return err;
+    datapath->inherited = may_inherit && dp->kernel.sa_count != 0;
     if (datapath->inherited)
         return keep_inherited(dp, state, why);
-    xfrm_own_prepare(dp, state);
-    err_t err = read_site(dp, state->topology, &site, why);
+    xfrm_own_prepare(dp);
+    err = read_site(dp, state, &site, why);
     if (err != E_OK)
         return err;
     err = xfrm_plan_make(&plan, &site, state);
@@ -291,7 +300,7 @@ err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct t
     dp->config = config;
     dp->probe_tun = -1;
     dp->mtu.timer = dp->watch_clock = -1;
-    for (size_t i = 0; i < GM_WAN_MAX; i++)
+    for (size_t i = 0; i < XFRM_UPLINK_MAX; i++)
         dp->mtu.complaints[i] = -1;
     dp->ruleset = calloc(1, NFT_RULESET_MAX);
     dp->fresh = calloc(1, NFT_RULESET_MAX);
@@ -315,7 +324,7 @@ err_t datapath_xfrm_open(const struct gm_datapath_config *config, const struct t
     }
     nft_ruleset_table(&dp->site, dp->table.name);
     dp->taken_over = dp->kernel.policy_count != 0;
-    if (dp->taken_over)
+    if (dp->taken_over && dp->kernel.sa_count != 0)
         event(DATAPATH_STATE, "xfrm",
               "policies and keys of the previous run are still active and were taken over");
     dp->rules_known = dp->taken_over && xfrm_rules_load(dp) == E_OK;

@@ -26,7 +26,7 @@ struct xfrm_stat {
 /* Path MTU of single hosts, where ESP may not be fragmented (datapath_xfrm_mtu.c). */
 struct xfrm_mtu {
     struct netlink_socket *netlink; /* NULL: off */
-    int complaints[GM_WAN_MAX];    /* a tap for each uplink; -1: not open */
+    int complaints[XFRM_UPLINK_MAX]; /* a tap for each uplink; -1: not open */
     int timer;                     /* for what was learnt to be looked at again; -1: not open */
     struct path_mtu table;
 };
@@ -58,6 +58,7 @@ struct xfrm_datapath {
     uint64_t inherited_layout;   /* xfrm_rules_layout of a table that was taken over; 0: none. */
     uint64_t installed_plan;     /* A digest of the plan, if the last apply succeeded. */
     uint32_t anchor_mtu6;        /* Of the IPv6 routes to the anchors. */
+    uint32_t anchor_unlisted;    /* The index of the unlisted uplink that has routes to them, or 0. */
     unsigned parts, table_parts; /* nft_ruleset_parts: of the latest state, and of the table as it is */
     bool reviewed;               /* xfrm_probe_review has run */
     bool route_made;
@@ -106,7 +107,7 @@ err_t xfrm_probe_routes_add(const struct xfrm_datapath *dp, uint8_t family, uint
  * kernel encrypts it. Not in a VRF. */
 void xfrm_own_open(struct xfrm_datapath *dp);
 /* The device, before the site is read. A kernel that has none of the kind is told of in the log, once. */
-void xfrm_own_prepare(struct xfrm_datapath *dp, const struct datapath_state *state);
+void xfrm_own_prepare(struct xfrm_datapath *dp);
 /* Once its policies are in the kernel. */
 err_t xfrm_own_apply(struct xfrm_datapath *dp, const struct datapath_state *state, const char **why) MUST_USE;
 void xfrm_own_close(struct xfrm_datapath *dp);
@@ -140,7 +141,7 @@ void xfrm_kernel_close(struct xfrm_kernel *kernel);
 /* Carries out the difference: what receives first, then rules, what sends, policies; old keys last. A missing
  * entry that was to go is fine. */
 err_t xfrm_kernel_update(struct xfrm_datapath *dp, const char **why) MUST_USE;
-/* Installs the policies of xfrm_plan_take_over and leaves the SAs alone. */
+/* Installs the policies of xfrm_plan_take_over and leaves the SAs alone. Call xfrm_kernel_read first. */
 err_t xfrm_kernel_take_over(struct xfrm_datapath *dp, const struct policy_list *rules) MUST_USE;
 /* Policies of the plan that have no place in the kernel yet go there, in their dropping form: after a failure
  * nothing that is protected leaves in clear. */

@@ -8,7 +8,10 @@
 #include "gm-agent/datapath/packet/ip_packet.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 
-enum { REQUEST_MAX = 512, METRIC_OWN = GM_WAN_MAX, METRIC_PROBE };
+enum { REQUEST_MAX = 512, LOOPBACK_INDEX = 1 };
+
+/* The firewall sees the preferred route as the output interface of all protected cleartext. Listed uplinks come first. */
+enum { METRIC_UNLISTED = GM_WAN_MAX, METRIC_OWN, METRIC_PROBE };
 
 struct host_route {
     struct addr dst;
@@ -39,7 +42,7 @@ static err_t change_route(struct netlink_socket *socket, const struct host_route
     head->rtm_family = route->dst.family;
     head->rtm_dst_len = (uint8_t)(8 * addr_len(&route->dst));
     head->rtm_protocol = NETLINK_ROUTE_PROTOCOL;
-    head->rtm_scope = add ? RT_SCOPE_LINK : RT_SCOPE_NOWHERE;
+    head->rtm_scope = !add ? RT_SCOPE_NOWHERE : route->local ? RT_SCOPE_HOST : RT_SCOPE_LINK;
     head->rtm_type = route->local ? RTN_LOCAL : RTN_UNICAST;
     mnl_attr_put(message, RTA_DST, addr_len(&route->dst), route->dst.bytes);
     mnl_attr_put_u32(message, RTA_OIF, route->index);
@@ -99,14 +102,14 @@ static uint32_t anchor_mtu(const struct xfrm_datapath *dp, uint8_t family)
 
 /* Each uplink has its own routes, so that they outlast the loss of another uplink. Multicast leaves by the
  * preferred one, so the uplink that routes multicast exchanges its metric with the first. */
-static struct host_route route_of(const struct xfrm_datapath *dp, uint32_t at, uint8_t family,
+static struct host_route route_of(const struct xfrm_datapath *dp, uint32_t index, uint32_t at, uint8_t family,
                                   enum xfrm_address which)
 {
     const struct xfrm_site *site = &dp->site;
     bool local = which == XFRM_LOCAL;
     const uint32_t first = family == AF_INET ? site->multicast_wan : 0;
     return (struct host_route){.dst = xfrm_plan_address(site, family, which),
-                               .index = at == METRIC_OWN ? site->own.index : site->wan[at].index,
+                               .index = index,
                                .table = local && site->vrf_index == 0 ? RT_TABLE_LOCAL : site->table,
                                .metric = at == first ? 0
                                          : at == 0   ? first
@@ -131,7 +134,7 @@ static err_t add_uplink(const struct xfrm_datapath *dp, const struct xfrm_uplink
     for (size_t i = 0; i < ARRAY_LEN(targets) && wan->up && err == E_OK; i++) {
         if ((targets[i].family == AF_INET6 && !ipv6) || (targets[i].which == XFRM_SPARE && dp->sid_bits == 0))
             continue;
-        const struct host_route route = route_of(dp, at, targets[i].family, targets[i].which);
+        const struct host_route route = route_of(dp, wan->index, at, targets[i].family, targets[i].which);
         err = ensure_route(dp->route, &route, dp->anchor_mtu6 != anchor_mtu(dp, AF_INET6));
         if (err == E_OK && wan->ethernet && !route.local)
             err = change_neighbour(dp->route, &route, true);
@@ -139,28 +142,48 @@ static err_t add_uplink(const struct xfrm_datapath *dp, const struct xfrm_uplink
     return err;
 }
 
+static void remove_uplink(const struct xfrm_datapath *dp, uint32_t index, uint32_t at)
+{
+    for (size_t i = 0; i < ARRAY_LEN(targets); i++) {
+        struct host_route route = route_of(dp, index, at, targets[i].family, targets[i].which);
+        IGNORE(change_neighbour(dp->route, &route, false)); /* They may not exist. */
+        route.index = 0;                                    /* Any uplink may have had this metric. */
+        IGNORE(change_route(dp->route, &route, DELETE));
+    }
+}
+
+/* The kernel checks a source address against the local table, even in a VRF. */
+static err_t change_source(const struct xfrm_datapath *dp, enum change change)
+{
+    const struct host_route route = {xfrm_plan_address(&dp->site, AF_INET, XFRM_SOURCE), LOOPBACK_INDEX,
+                                     RT_TABLE_LOCAL, .local = true};
+    return dp->site.wan_is_source ? E_OK : change_route(dp->route, &route, change);
+}
+
 err_t xfrm_anchor_add(struct xfrm_datapath *dp)
 {
-    err_t err = E_OK;
-    for (uint32_t i = 0; i < dp->site.wan_count && err == E_OK; i++)
+    const struct xfrm_uplink *unlisted = &dp->site.wan[dp->site.listed_count]; /* Zeroed if there is none. */
+    err_t err = change_source(dp, REPLACE);
+    for (uint32_t i = 0; i < dp->site.listed_count && err == E_OK; i++)
         err = add_uplink(dp, &dp->site.wan[i], i);
     if (err == E_OK)
         err = add_uplink(dp, &dp->site.own, METRIC_OWN);
-    if (err == E_OK)
-        dp->anchor_mtu6 = anchor_mtu(dp, AF_INET6);
-    return err;
+    if (err != E_OK)
+        return err;
+    if (dp->anchor_unlisted != 0 && dp->anchor_unlisted != unlisted->index)
+        remove_uplink(dp, dp->anchor_unlisted, METRIC_UNLISTED);
+    IGNORE(add_uplink(dp, unlisted, METRIC_UNLISTED)); /* It may just have vanished. */
+    dp->anchor_unlisted = unlisted->index;
+    dp->anchor_mtu6 = anchor_mtu(dp, AF_INET6);
+    return E_OK;
 }
 
 void xfrm_anchor_remove(const struct xfrm_datapath *dp)
 {
-    for (uint32_t at = 0; at < dp->site.wan_count; at++)
-        for (size_t i = 0; i < ARRAY_LEN(targets); i++) {
-            struct host_route route = route_of(dp, at, targets[i].family, targets[i].which);
-            IGNORE(change_neighbour(dp->route, &route, false)); /* they may not exist */
-            if (route.dst.family == AF_INET)                    /* Any uplink may have had this metric. */
-                route.index = 0;
-            IGNORE(change_route(dp->route, &route, DELETE));
-        }
+    for (uint32_t at = 0; at < dp->site.listed_count; at++)
+        remove_uplink(dp, dp->site.wan[at].index, at);
+    remove_uplink(dp, dp->site.wan[dp->site.listed_count].index, METRIC_UNLISTED);
+    IGNORE(change_source(dp, DELETE));
 }
 
 /* Probes use the main table, where an agent in a VRF has no other route to its anchors. */

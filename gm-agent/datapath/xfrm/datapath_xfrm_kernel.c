@@ -220,11 +220,8 @@ err_t xfrm_kernel_update(struct xfrm_datapath *dp, const char **why)
 
 err_t xfrm_kernel_take_over(struct xfrm_datapath *dp, const struct policy_list *rules)
 {
-    err_t err = xfrm_kernel_read(dp);
-    if (err != E_OK)
-        return err;
     xfrm_plan_close(&dp->plan);
-    err = xfrm_plan_take_over(&dp->plan, &dp->site, rules, &dp->kernel);
+    err_t err = xfrm_plan_take_over(&dp->plan, &dp->site, rules, &dp->kernel);
     if (err != E_OK)
         return err;
     xfrm_plan_diff(&dp->diff, &dp->plan, &dp->kernel);
@@ -295,7 +292,8 @@ uint64_t xfrm_rules_layout(const struct xfrm_datapath *dp)
     uint64_t digest = DIGEST_START;
     for (const struct nlmsghdr *message; (message = netlink_reply_next(&left)) != NULL;) {
         const unsigned type = NFNL_MSG_TYPE(message->nlmsg_type);
-        if (type != NFT_MSG_NEWRULE && type != NFT_MSG_NEWSETELEM)
+        if (type != NFT_MSG_NEWRULE && type != NFT_MSG_NEWSETELEM &&
+            memmem(message, message->nlmsg_len, NFT_ANONYMOUS_SET, sizeof(NFT_ANONYMOUS_SET)) == NULL)
             digest = digest_add(digest, message + 1, message->nlmsg_len - sizeof(*message));
     }
     return digest;

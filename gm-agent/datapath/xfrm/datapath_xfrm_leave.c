@@ -142,10 +142,9 @@ err_t datapath_xfrm_sweep(const struct gm_datapath_config *config)
     if (err == E_OK)
         err = topology != NULL ? topology_read(topology, config, dp->route, NULL) : E_NO_MEMORY;
     if (err == E_OK) {
-        bool whole = xfrm_site_read(&dp->site, dp, topology, &why) == E_OK;
+        IGNORE(xfrm_site_read(&dp->site, dp, topology, &why));
         xfrm_kernel_clear(dp);
-        if (whole)
-            xfrm_anchor_remove(dp);
+        xfrm_anchor_remove(dp);
         xfrm_own_sweep(dp);
         err = xfrm_kernel_read(dp);
     }
@@ -161,28 +160,29 @@ err_t datapath_xfrm_sweep(const struct gm_datapath_config *config)
     return err;
 }
 
-struct policy_search {
+struct key_search {
     struct xfrm_site site;
     bool found;
 };
 
-static bool on_policy(const struct nlmsghdr *message, void *context)
+static bool on_sa(const struct nlmsghdr *message, void *context)
 {
-    struct policy_search *search = context;
-    struct xfrm_policy policy;
-    search->found = xfrm_parse_policy(&policy, message) == E_OK && policy.action == XFRM_PROTECT &&
-                    xfrm_plan_owns_policy(&search->site, &policy);
+    struct key_search *search = context;
+    struct xfrm_sa sa;
+    struct xfrm_sa_usage usage;
+    search->found = xfrm_parse_sa(&sa, &usage, message) == E_OK && xfrm_plan_owns_sa(&search->site, &sa);
+    xfrm_sa_close(&sa);
     return !search->found;
 }
 
 bool datapath_xfrm_has_policy(const struct gm_datapath_config *config)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
-    struct policy_search search = {0};
+    struct key_search search = {0};
     struct netlink_socket *xfrm = NULL;
     memcpy(search.site.instance, config->tun, sizeof(search.site.instance));
     if (config->backend != GM_BACKEND_USER && netlink_socket_open(&xfrm, NETLINK_XFRM, 0) == E_OK)
-        IGNORE(netlink_socket_dump(xfrm, xfrm_build_dump(buffer, 0, XFRM_MSG_GETPOLICY), on_policy, NULL,
+        IGNORE(netlink_socket_dump(xfrm, xfrm_build_dump(buffer, 0, XFRM_MSG_GETSA), on_sa, NULL,
                                    &search));
     netlink_socket_close(xfrm);
     return search.found;

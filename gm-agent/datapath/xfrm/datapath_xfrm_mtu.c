@@ -31,7 +31,7 @@ err_t xfrm_mtu_open(struct xfrm_datapath *dp, const char **why)
     if (err != E_OK)
         return err;
     dp->mtu.timer = timerfd_create(CLOCK_MONOTONIC, TFD_NONBLOCK | TFD_CLOEXEC);
-    for (size_t i = 0; i <= dp->config->more_wan_count && err == E_OK; i++)
+    for (size_t i = 0; i < XFRM_UPLINK_MAX && err == E_OK; i++)
         err = packet_tap_open(TAP_TOO_BIG, COMPLAINT_BUFFER, &dp->mtu.complaints[i]);
     if (err == E_OK && dp->mtu.timer < 0)
         err = E_IO;
@@ -87,7 +87,7 @@ err_t xfrm_mtu_apply(struct xfrm_datapath *dp, const char **why)
 
 size_t xfrm_mtu_fds(const struct xfrm_mtu *mtu, int *out, size_t count)
 {
-    for (size_t i = 0; i < GM_WAN_MAX; i++)
+    for (size_t i = 0; i < XFRM_UPLINK_MAX; i++)
         if (mtu->complaints[i] >= 0)
             out[count++] = mtu->complaints[i];
     if (mtu->timer >= 0)
@@ -186,7 +186,7 @@ bool xfrm_mtu_ready(struct xfrm_datapath *dp, int fd)
             look_again(dp);
         return true;
     }
-    for (size_t i = 0; i < GM_WAN_MAX; i++) {
+    for (size_t i = 0; i < XFRM_UPLINK_MAX; i++) {
         if (fd != dp->mtu.complaints[i])
             continue;
         for (unsigned k = 0; k < COMPLAINT_BATCHES && packet_tap_complaints(fd, take, dp); k++)
@@ -226,7 +226,7 @@ void xfrm_mtu_close(struct xfrm_datapath *dp)
         (void)table;
     }
     netlink_socket_close(dp->mtu.netlink);
-    for (size_t i = 0; i < GM_WAN_MAX; i++)
+    for (size_t i = 0; i < XFRM_UPLINK_MAX; i++)
         if (dp->mtu.complaints[i] >= 0)
             close(dp->mtu.complaints[i]);
     if (dp->mtu.timer >= 0)

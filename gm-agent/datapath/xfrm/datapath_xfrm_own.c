@@ -32,10 +32,10 @@ static err_t make_device(struct xfrm_datapath *dp, struct link_info *link)
     return err;
 }
 
-void xfrm_own_prepare(struct xfrm_datapath *dp, const struct datapath_state *state)
+void xfrm_own_prepare(struct xfrm_datapath *dp)
 {
     struct link_info link;
-    if (state->closed || dp->site.vrf_index != 0)
+    if (dp->site.vrf_index != 0)
         return;
     err_t err = make_device(dp, &link);
     dp->own.device = err == E_OK ? link.index : 0;

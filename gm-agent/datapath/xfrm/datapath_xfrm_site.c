@@ -8,20 +8,54 @@
 #include "gm-agent/datapath/kernel/tun.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 
-/* An interface that does not exist keeps only its name. */
-static void read_uplink(const struct topology *topology, struct xfrm_uplink *wan)
+/* An interface that does not exist has only a name. */
+static void add_uplink(struct xfrm_site *site, const struct topology *topology, const char *name)
 {
-    const struct topology_link *link = topology_find(topology, wan->name);
+    for (size_t i = 0; i < site->wan_count; i++)
+        if (strcmp(site->wan[i].name, name) == 0)
+            return;
+    struct xfrm_uplink *wan = &site->wan[site->wan_count++];
+    const struct topology_link *link = topology_find(topology, name);
+    memcpy(wan->name, name, sizeof(wan->name));
     if (link == NULL)
         return;
     const struct addr *addr = topology_ipv4_of(topology, link);
     if (addr != NULL)
         memcpy(wan->addr, addr->bytes, sizeof(wan->addr));
     wan->index = link->index;
-    wan->mtu = link->mtu;
     wan->ethernet = link->ethernet;
     wan->up = link->up;
     wan->ipv6 = tun_ipv6_is_on(wan->name);
+}
+
+/* The uplink with the preferred default route comes first. An interface that leads only to internal routers is no uplink. */
+static void add_unlisted_uplinks(struct xfrm_site *site, const struct topology *topology)
+{
+    for (int any = 0; any < 2; any++)
+        for (size_t i = 0; i < topology->link_count && site->wan_count < XFRM_UPLINK_MAX; i++) {
+            const struct topology_link *link = &topology->links[i];
+            if (link->up && !topology_is_local(link) && (any || link->index == topology->default_route[0].index))
+                add_uplink(site, topology, link->name);
+        }
+}
+
+/* Returns UINT32_MAX if no uplink exists. While a listed uplink works, ESP is fragmented on a narrower unlisted one.
+ * ESP that may not be fragmented must fit every uplink and route. */
+static uint32_t lowest_mtu(const struct xfrm_site *site, const struct topology *topology)
+{
+    uint32_t mtu = UINT32_MAX;
+    size_t count = site->wan_count;
+    for (size_t i = 0; i < count; i++) {
+        const struct topology_link *link = topology_find(topology, site->wan[i].name);
+        if (link != NULL && link->mtu < mtu)
+            mtu = link->mtu;
+        if (link != NULL && link->running && i < site->listed_count && !site->copy_df)
+            count = site->listed_count;
+    }
+    for (size_t i = 0; i < topology->mtu_route_count && site->copy_df; i++)
+        if (topology->mtu_routes[i].dst.addr.family == AF_INET && topology->mtu_routes[i].mtu < mtu)
+            mtu = topology->mtu_routes[i].mtu;
+    return mtu;
 }
 
 /* The snapshot omits the agent's own devices. */
@@ -31,13 +65,11 @@ static void read_own(struct netlink_socket *route, struct xfrm_uplink *own)
     if (netlink_link_info(route, own->name, &link) != E_OK)
         return;
     own->index = link.index;
-    own->mtu = link.mtu;
     own->up = link.up;
     own->ipv6 = tun_ipv6_is_on(own->name);
 }
 
-/* Our end of the tunnels: as configured, or of the first uplink that is up. The kernel delivers nothing to
- * the address of a device that is down. */
+/* The address of the inbound SAs. Listed uplinks come first, so that an unlisted one does not move the SAs. */
 static bool choose_address(struct xfrm_site *site, const struct gm_datapath_config *config)
 {
     static const uint8_t none[4];
@@ -46,7 +78,7 @@ static bool choose_address(struct xfrm_site *site, const struct gm_datapath_conf
         return true;
     }
     for (int down = 0; down < 2; down++)
-        for (size_t i = 0; i < site->wan_count; i++)
+        for (size_t i = 0; i < (down != 0 ? site->wan_count : site->listed_count); i++)
             if (memcmp(site->wan[i].addr, none, 4) != 0 && (down != 0 || site->wan[i].up)) {
                 memcpy(site->wan_addr, site->wan[i].addr, 4);
                 return true;
@@ -57,24 +89,16 @@ static bool choose_address(struct xfrm_site *site, const struct gm_datapath_conf
 static err_t read_wan(const struct topology *topology, struct xfrm_site *site,
                       const struct gm_datapath_config *config, const char **why)
 {
-    bool there = false;
-    for (size_t i = 0; i < 1 + config->more_wan_count; i++) {
-        struct xfrm_uplink *wan = &site->wan[site->wan_count++];
-        memcpy(wan->name, gm_config_wan(config, i), sizeof(wan->name));
-        read_uplink(topology, wan);
-        if (wan->index != 0 && (!there || wan->mtu < site->wan_mtu))
-            site->wan_mtu = wan->mtu;
-        there = there || wan->index != 0;
-    }
-    for (uint32_t i = (uint32_t)site->wan_count; i-- > 0;)
+    for (size_t i = 0; i <= config->more_wan_count; i++)
+        add_uplink(site, topology, gm_config_wan(config, i));
+    site->listed_count = site->wan_count;
+    add_unlisted_uplinks(site, topology);
+    for (uint32_t i = (uint32_t)site->listed_count; i-- > 0;)
         if (site->wan[i].up && tun_routes_multicast(site->wan[i].name))
             site->multicast_wan = i;
-    /* ESP that may not be fragmented must also fit the MTU of its route. */
-    for (size_t i = 0; i < topology->mtu_route_count && config->copy_df; i++)
-        if (topology->mtu_routes[i].dst.addr.family == AF_INET && topology->mtu_routes[i].mtu < site->wan_mtu)
-            site->wan_mtu = topology->mtu_routes[i].mtu;
+    site->wan_mtu = lowest_mtu(site, topology);
     *why = "the WAN interface does not exist";
-    if (!there)
+    if (site->wan_mtu == UINT32_MAX)
         return E_NOT_FOUND;
     *why = "the WAN interface has no IPv4 address";
     return choose_address(site, config) ? E_OK : E_NOT_FOUND;

@@ -19,38 +19,7 @@ enum {
     SPI_TYPE = 7, /* nft(8)'s number for how elements are shown: as addresses, which have four octets, too */
 };
 
-const char nft_spi_set[] = "spis", nft_defrag_chain[] = "defrag", nft_rerouted_chain[] = "rerouted";
-const char nft_arrival_chain[] = "arrival";
-
-struct chain {
-    const char *name;
-    struct nft_hook hook; /* type NULL: none, jumped to */
-};
-
-/* Each segment of a connection comes by all chains of its hooks, in clear and as ESP: few chains, short ways through them, and what is
- * seldom is asked last. The kernel needs about 50 instructions for an expression, 150 for a chain and 200 for the name of a device.
- *
- * Restoring comes before any other output chain, so that these see the packet as it leaves. Stashing comes last, behind the marks of
- * others. */
-static const struct chain chains[] = {
-    {"inward", {"filter", NF_INET_PRE_ROUTING, -350, NULL}},
-    {nft_defrag_chain, {"filter", NF_INET_PRE_ROUTING, -150, NULL}},
-    {nft_arrival_chain, {"filter", NF_INET_FORWARD, 350, NULL}},
-    {"stash", {"filter", NF_INET_POST_ROUTING, 350, NULL}},
-    {"restore", {"route", NF_INET_LOCAL_OUT, -450, NULL}},
-    {nft_rerouted_chain, {"filter", NF_INET_LOCAL_OUT, -449, NULL}},
-    {.name = "decrypted"},
-    {.name = "received"},
-    {.name = "unknown_spi"},
-    {.name = "encrypting"},
-    {.name = "mapped"},
-    {.name = "multicast"},
-    {.name = "to_group"},
-    {.name = "groups"},
-    {.name = "unprotected"},
-    {.name = "own"},
-    {.name = "mss"},
-};
+const char nft_spi_set[] = "spis";
 
 void nft_ruleset_table(const struct xfrm_site *site, char out[NFT_NAME_MAX])
 {
@@ -100,6 +69,7 @@ static void rule_mss(struct nft_batch *b, const struct xfrm_site *site, const st
 {
     uint32_t headers = b->family == NFPROTO_IPV6 ? TCP_IP6_HEADERS : TCP_IP_HEADERS;
     const uint16_t mss = htons((uint16_t)(xfrm_plan_inner_mtu(site, state, nft_rules_family(b)) - headers));
+    nft_chain_new(b, "mss", NULL);
     nft_rule_begin(b, "mss");
     nft_match_transport(b, IPPROTO_TCP);
     nft_immediate(b, NFT_REG_1, &mss, sizeof(mss));
@@ -107,11 +77,22 @@ static void rule_mss(struct nft_batch *b, const struct xfrm_site *site, const st
     nft_rule_end(b);
 }
 
-static bool is_hooked(const struct chain *chain, const struct xfrm_site *site)
+/* Each packet passes every chain of a hook, as cleartext and as ESP. The kernel needs about 50 instructions for an
+ * expression, 150 for a chain and 200 for an interface name, so rare cases are tested last.
+ *
+ * "restore" precedes all other output chains, which then see the packet as it leaves. "stash" follows all rules that
+ * set marks. */
+static void add_hooks(struct nft_batch *b, const struct xfrm_site *site)
 {
-    return chain->hook.type != NULL && (site->track || chain->name != nft_defrag_chain) &&
-           (nft_ruleset_reroutes(site) || chain->name != nft_rerouted_chain) &&
-           (nft_ruleset_notes_arrivals(site) || chain->name != nft_arrival_chain);
+    const struct nft_hook defrag = {"filter", NF_INET_PRE_ROUTING, -150, NULL};
+    nft_chain_new(b, "inward", &(struct nft_hook){"filter", NF_INET_PRE_ROUTING, -350, NULL});
+    nft_chain_new(b, "defrag", site->track ? &defrag : NULL);
+    nft_chain_new(b, "stash", &(struct nft_hook){"filter", NF_INET_POST_ROUTING, 350, NULL});
+    nft_chain_new(b, "restore", &(struct nft_hook){"route", NF_INET_LOCAL_OUT, -450, NULL});
+    if (nft_ruleset_notes_arrivals(site))
+        nft_chain_new(b, "arrival", &(struct nft_hook){"filter", NF_INET_FORWARD, 350, NULL});
+    if (nft_ruleset_reroutes(site))
+        nft_chain_new(b, "rerouted", &(struct nft_hook){"filter", NF_INET_LOCAL_OUT, -449, NULL});
 }
 
 bool nft_ruleset_notes_arrivals(const struct xfrm_site *site)
@@ -122,8 +103,7 @@ bool nft_ruleset_notes_arrivals(const struct xfrm_site *site)
 bool nft_ruleset_reroutes(const struct xfrm_site *site)
 {
     const struct esp_routing *routing = &site->routing;
-    return routing->by_transport || routing->condition_count != 0 ||
-           (routing->by_mark && site->wan_count > 1);
+    return routing->by_transport || routing->condition_count != 0 || routing->by_mark;
 }
 
 unsigned nft_ruleset_parts(const struct xfrm_site *site, const struct datapath_state *state)
@@ -164,8 +144,7 @@ static void fill_ip(struct nft_batch *b, const struct xfrm_site *site, const str
     uint32_t spis[TEK_TABLE_MAX];
     if (fresh) {
         nft_set_new(b, nft_spi_set, SPI_SET_ID, SPI_TYPE, sizeof(uint32_t));
-        for (size_t i = 0; i < ARRAY_LEN(chains); i++)
-            nft_chain_new(b, chains[i].name, is_hooked(&chains[i], site) ? &chains[i].hook : NULL);
+        add_hooks(b, site);
         nft_tally_new(b);
         nft_rules_pair_map(b, site);
     } else {

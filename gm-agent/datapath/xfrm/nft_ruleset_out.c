@@ -4,6 +4,7 @@
 #include <linux/netfilter/nf_tables.h>
 #include <string.h>
 
+#include "gm-agent/datapath/kernel/nft_acl.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset_parts.h"
 #include "gm-agent/datapath/xfrm/nft_tally.h"
@@ -154,7 +155,7 @@ static void rule_condition(struct nft_batch *b, const struct xfrm_site *site, ui
     const bool noted = !is_ipv6(b) && nft_ruleset_notes_arrivals(site) && condition->iif[0] != '\0' &&
                        strcmp(condition->iif, site->vrf) != 0;
     if (noted) {
-        nft_rule_begin(b, nft_arrival_chain);
+        nft_rule_begin(b, "arrival");
         nft_match_flag(b, true, 1);
         nft_match_device(b, NFT_META_SDIFNAME, condition->iif, true);
         nft_comment_begin_loaded(b);
@@ -206,17 +207,14 @@ static void rules_routing_mark(struct nft_batch *b, const struct xfrm_site *site
 static void rules_unprotected_multicast(struct nft_batch *b, const struct xfrm_site *site,
                                         const struct policy_list *rules)
 {
+    struct nft_acl acl = {"groups", {NFT_RETURN, NULL}, {NFT_GOTO, "unprotected"}, .denies_rest = true};
+    nft_chain_new(b, "groups", NULL);
+    nft_chain_new(b, "unprotected", NULL);
     nft_rule_always(b, "to_group", NFT_JUMP, "groups");
-    for (size_t i = 0; i < rules->count; i++) {
-        const struct policy_entry *entry = &rules->entries[i];
-        const bool clear = entry->action == POLICY_CLEAR;
-        if (!xfrm_plan_is_multicast(entry) || (clear && entry->match.protocol == IPPROTO_TCP))
-            continue;
-        nft_rule_begin(b, "groups");
-        nft_match_selector(b, &entry->match);
-        nft_rule_finish(b, clear ? NFT_GOTO : NFT_RETURN, clear ? "unprotected" : NULL);
-    }
-    nft_rule_always(b, "groups", NFT_GOTO, "unprotected");
+    for (const struct policy_entry *entry = rules->entries; entry < rules->entries + rules->count; entry++)
+        if (xfrm_plan_is_multicast(entry) && !(entry->match.deny && entry->match.protocol == IPPROTO_TCP))
+            nft_acl_add(b, &acl, &entry->match);
+    nft_acl_write(b, &acl);
     nft_rule_begin(b, "unprotected");
     nft_comment_begin(b, NFT_META_OIFNAME);
     nft_immediate(b, NFT_REG_1, &zero, sizeof(zero));
@@ -230,6 +228,7 @@ static void rules_unprotected_multicast(struct nft_batch *b, const struct xfrm_s
 static void rules_stash_multicast(struct nft_batch *b, const struct xfrm_site *site,
                                   const struct policy_list *rules)
 {
+    nft_chain_new(b, "to_group", NULL);
     nft_rule_begin(b, "encrypting");
     nft_match_prefix(b, IP_DST_AT, &groups);
     nft_rule_finish(b, NFT_GOTO, "to_group");
@@ -265,6 +264,7 @@ static void rules_stash_by(struct nft_batch *b, const struct xfrm_site *site, bo
 static void rules_stash(struct nft_batch *b, const struct xfrm_site *site, const struct datapath_state *state,
                         bool multicast)
 {
+    nft_chain_new(b, "encrypting", NULL);
     nft_rule_begin(b, "stash");
     nft_match_reqid(b, true, xfrm_plan_reqid_out(site));
     nft_rule_finish(b, NFT_GOTO, "encrypting");
@@ -336,6 +336,7 @@ static void rules_restore_multicast(struct nft_batch *b, const struct xfrm_site 
     nft_notrack(b);
     nft_rule_finish(b, NF_ACCEPT, NULL);
 
+    nft_chain_new(b, "multicast", NULL);
     nft_rule_begin(b, "stash");
     nft_match_address(b, IP_SRC_AT, site->anchor);
     nft_rules_match_next(b, IPPROTO_ESP, true);
@@ -389,7 +390,7 @@ static void match_known_spi(struct nft_batch *b)
 
 static void rule_rerouted(struct nft_batch *b, const struct xfrm_site *site)
 {
-    nft_rule_begin(b, nft_rerouted_chain);
+    nft_rule_begin(b, "rerouted");
     nft_rules_match_next(b, is_ipv6(b) ? IPPROTO_ESP : 0, true);
     if (site->labels) {
         load_key(b, NFT_META_SECMARK, NFT_META_PRIORITY);
@@ -437,6 +438,7 @@ static void begin_anchored(struct nft_batch *b, const struct xfrm_site *site, bo
 
 static void rules_restore(struct nft_batch *b, const struct xfrm_site *site, bool multicast)
 {
+    nft_chain_new(b, "mapped", NULL);
     for (int spare = 0; spare < 2; spare++) {
         begin_anchored(b, site, spare);
         (is_ipv6(b) ? restore_from_map : restore_inline)(b, site);
@@ -543,6 +545,7 @@ void nft_rules_out(struct nft_batch *b, const struct xfrm_site *site, const stru
     const bool multicast = !is_ipv6(b) && xfrm_plan_protects_multicast(state->rules);
     rules_stash(b, site, state, multicast);
     rules_restore(b, site, multicast);
+    nft_chain_new(b, "own", NULL);
     nft_rule_begin(b, "restore");
     nft_rules_match_next(b, IPPROTO_ESP, false);
     nft_match_flag(b, true, 0);

@@ -5,10 +5,7 @@
 
 #include "gm-agent/datapath/xfrm/nft_ruleset.h"
 
-extern const char nft_spi_set[];        /* of the keys that are received on */
-extern const char nft_defrag_chain[];   /* has a hook only with site->track */
-extern const char nft_rerouted_chain[]; /* has a hook only with nft_ruleset_reroutes */
-extern const char nft_arrival_chain[];  /* has a hook only with nft_ruleset_notes_arrivals */
+extern const char nft_spi_set[]; /* The SPIs of the inbound SAs. */
 
 bool nft_ruleset_notes_arrivals(const struct xfrm_site *site);
 

@@ -58,6 +58,10 @@ struct addr xfrm_plan_address(const struct xfrm_site *site, uint8_t family, enum
     struct addr addr = {.family = family, .bytes = {0x01}};
     struct reader anchor = reader_over(BYTES_OF(site->anchor));
     struct writer w = writer_over(addr.bytes + addr_len(&addr) - 4, 4);
+    if (which == XFRM_SOURCE && (family == AF_INET6 || site->wan_is_source))
+        which = XFRM_LOCAL;
+    if (which == XFRM_SOURCE)
+        return addr_v4(0, site->anchor[1], site->anchor[2], site->anchor[3]);
     if (family == AF_INET && which == XFRM_LOCAL)
         write_bytes(&w, BYTES_OF(site->wan_addr));
     else
@@ -127,7 +131,7 @@ static void add_sa(struct xfrm_plan *plan, const struct xfrm_site *site, const s
     secret_copy(&sa->key, &tek->key);
     secret_copy(&sa->integrity, &tek->integrity);
     if (outbound) {
-        sa->src = xfrm_plan_address(site, family, XFRM_LOCAL);
+        sa->src = xfrm_plan_address(site, family, XFRM_SOURCE);
         sa->dst = xfrm_plan_address(site, family, XFRM_ANCHOR);
         sa->reqid = xfrm_plan_reqid_out(site);
         /* Routers may fragment it: no black hole. */
@@ -186,7 +190,7 @@ static void add_out(struct xfrm_plan *plan, const struct xfrm_site *site, const 
     policy.action = XFRM_DROP;
     if (state->out != NULL) {
         policy.action = XFRM_PROTECT;
-        policy.tmpl_src = xfrm_plan_address(site, policy.dst.addr.family, XFRM_LOCAL);
+        policy.tmpl_src = xfrm_plan_address(site, policy.dst.addr.family, XFRM_SOURCE);
         policy.tmpl_dst = xfrm_plan_address(site, policy.dst.addr.family, XFRM_ANCHOR);
         policy.tmpl_spi = state->out->spi; /* pinned: the kernel's own choice goes by the wall clock */
         policy.reqid = xfrm_plan_reqid_out(site);
@@ -288,21 +292,6 @@ static void add_entry(struct xfrm_plan *plan, const struct xfrm_site *site,
         add_out(plan, site, state, policy);
     else if (entry->action == POLICY_CLEAR && overrides_permit(state->rules, at, &entry->match))
         add_to_uplinks(plan, site, policy);
-}
-
-size_t xfrm_plan_our_addresses(const struct xfrm_site *site, uint8_t out[XFRM_OUR_ADDRESS_MAX][4])
-{
-    static const uint8_t none[4];
-    size_t count = 1;
-    memcpy(out[0], site->wan_addr, 4);
-    for (size_t i = 0; i < site->wan_count; i++) {
-        bool known = memcmp(site->wan[i].addr, none, 4) == 0;
-        for (size_t k = 0; k < count; k++)
-            known = known || memcmp(site->wan[i].addr, out[k], 4) == 0;
-        if (!known)
-            memcpy(out[count++], site->wan[i].addr, 4);
-    }
-    return count;
 }
 
 err_t xfrm_plan_make(struct xfrm_plan *out, const struct xfrm_site *site, const struct datapath_state *state)

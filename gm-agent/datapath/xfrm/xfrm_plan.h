@@ -24,7 +24,7 @@ enum {
     XFRM_PLAN_FIXED_MAX = 4,         /* For each uplink: IN, FWD and the policies that prevent loops. */
     /* Control entries name ports or apply only while closed, so they have no second policy for multicast. */
     XFRM_PLAN_ENTRY_MAX = 2 * POLICY_ENTRY_MAX - POLICY_CONTROL_MAX,
-    XFRM_PLAN_POLICY_MAX = (XFRM_PLAN_ENTRY_MAX + XFRM_PLAN_FIXED_MAX) * (GM_WAN_MAX + 1),
+    XFRM_PLAN_POLICY_MAX = (XFRM_PLAN_ENTRY_MAX + XFRM_PLAN_FIXED_MAX) * (XFRM_UPLINK_MAX + 1),
     XFRM_KERNEL_SA_MAX = 4 * XFRM_PLAN_SA_MAX,         /* of ours, found in the kernel */
     XFRM_KERNEL_POLICY_MAX = 2 * XFRM_PLAN_POLICY_MAX, /* likewise */
     XFRM_PLAN_ORDER_BITS = 12,                         /* of a priority: the order among our policies */
@@ -75,7 +75,10 @@ enum xfrm_address {
     XFRM_ANCHOR, /* the destination of the outbound SA */
     XFRM_PROBE,  /* see xfrm_probe.h */
     XFRM_SPARE,  /* a second anchor, so that an SA can be prepared while one with the same SPI is in use */
-    XFRM_LOCAL,  /* our end of the SAs; for IPv4, the WAN address */
+    XFRM_LOCAL,  /* The destination of the inbound SAs; for IPv4, the WAN address. */
+    /* The source of the outbound SA, which must be local. It belongs to no uplink, because a new SA would need a
+     * new sender ID. For IPv4 it is the anchor moved to 0.0.0.0/8, and for IPv6 it equals XFRM_LOCAL. */
+    XFRM_SOURCE,
 };
 struct addr xfrm_plan_address(const struct xfrm_site *site, uint8_t family, enum xfrm_address which);
 /* Prefixes that include all permit entries of the family. They have family 0 if there are none. */
@@ -114,8 +117,5 @@ uint32_t xfrm_plan_fits(const struct esp_suite *suite, uint8_t family, uint32_t 
  * there is none yet), or as configured. */
 uint32_t xfrm_plan_inner_mtu(const struct xfrm_site *site, const struct datapath_state *state,
                              uint8_t family);
-/* The tunnels' end, and those of the uplinks; each once. */
-enum { XFRM_OUR_ADDRESS_MAX = 1 + GM_WAN_MAX };
-size_t xfrm_plan_our_addresses(const struct xfrm_site *site, uint8_t out[XFRM_OUR_ADDRESS_MAX][4]);
 
 #endif

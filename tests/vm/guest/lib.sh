@@ -86,6 +86,23 @@ dual_stack() {
 }
 at() { ip -n "q-$1" -batch - <<< "${2//; /$'\n'}"; } # NAMESPACE 'COMMAND; COMMAND': commands of ip(8)
 acl() { sed -i "s|policy = (|& $*,|" "$NETLAB_DIR/ksd1.conf"; } # ENTRY...: inserted at the top
+# mixed_acl COUNT: inserts entries that no host matches. Of every ten, two deny and two name ports; prefix lengths vary.
+mixed_acl() {
+    local i entries=() lengths=(24 24 22 24 26 32 24 20 24 24)
+    local extras=('' '' '' 'protocol = "tcp"; dst_port = 443;' '' 'action = "deny";' '' '' 'action = "deny"; protocol = "udp"; dst_port = 53;' '')
+    local networks=(0 1 2 3 4 6 6 7 9 9) network # Each deny entry overrides part of the next entry.
+    for ((i = 0; i < $1; i++)); do
+        network=172.$((16 + i / 10)).$((16 * networks[i % 10])).0/${lengths[i % 10]}
+        entries+=("{ src = \"192.168.0.0/16\"; dst = \"$network\"; ${extras[i % 10]} }")
+    done
+    [ "$1" = 0 ] || acl "$(IFS=,; echo "${entries[*]}")"
+}
+# nft_objects SITE rule|chain [NFT_LIST_ARGUMENT...]: counts them, by default in the whole ruleset.
+nft_objects() {
+    local what=${*:3}
+    netlab_in "gm$1" nft -a "list ${what:-ruleset}" |
+        awk -v kind="$2" '/^\tchain / { n["chain"]++ } /^\t\t.*# handle [0-9]+$/ { n["rule"]++ } END { print n[kind] + 0 }'
+}
 permit6='{ src = "fd00::/16"; dst = "fd00::/16"; }'
 reach() { netlab_in "$1" ping -q -c 2 -i 0.05 -W 1 -p $payload "${@:2}" | grep ' 0% packet loss'; } # NAMESPACE OPTION... ADDRESS
 # start_all SITE...: starts the key server and these agents, and ends the suite unless all register.

@@ -20,7 +20,7 @@ narrow() { ip -n q-wan link set gm2 mtu "$1"; ip -n q-gm2 link set wan0 mtu "$1"
 
 # 1. DF that is copied to the outside: the router's complaint goes to a host, which cannot read it
 sending_sa() {
-    gm1 ip xfrm state list src 10.1.13.2 dst 100.127.0.1 | awk '
+    gm1 ip xfrm state list src 0.127.0.1 dst 100.127.0.1 | awk '
         /^src/ { src = $2; dst = $4 } /proto esp/ { spi = $4; reqid = $6 }
         /auth-trunc/ { auth = $2 " " $3 " " $4 } /enc / { enc = $2 " " $3 }
         END { print "src", src, "dst", dst, "proto esp spi", spi, "reqid", reqid, "mode tunnel replay-window 0 auth-trunc", auth, "enc", enc }'
@@ -29,7 +29,7 @@ check "a packet that fits with DF passes" pings 1 2 2 -M do -s 1394
 check "the router tells a host what fits" bash -c "ip netns exec q-h1 ping -c 1 -W 1 -M do -s 1472 192.168.14.10 2>&1 | grep -qE 'mtu ?= ?14[0-9][0-9]'"
 held 1
 sa=$(sending_sa)
-gm1 ip xfrm state delete src 10.1.13.2 dst 100.127.0.1 proto esp $(sends_on 1)
+gm1 ip xfrm state delete src 0.127.0.1 dst 100.127.0.1 proto esp $(sends_on 1)
 gm1 ip xfrm state add $sa
 check "an SA that copies DF carries packets" pings 1 2
 narrow 1300

@@ -66,7 +66,7 @@ gm1 ip xfrm policy delete $all dir fwd
 check "where it does not packets pass" pings 1 2
 
 # 3. an outbound policy that names no device also takes what was just decrypted and goes to the LAN
-gm2 ip xfrm policy add $all dir out priority 1 tmpl src 10.1.14.2 dst 100.127.0.1 proto esp $(sends_on 2) $(reqid 2 out) mode tunnel
+gm2 ip xfrm policy add $all dir out priority 1 tmpl src 0.127.0.1 dst 100.127.0.1 proto esp $(sends_on 2) $(reqid 2 out) mode tunnel
 check "trap: without the WAN device in its policy packets are encrypted again, and the host does not get them" not try_ping
 gm2 ip xfrm policy delete $all dir out
 check "with it the host gets its packets" pings 1 2

@@ -63,7 +63,7 @@ static const struct route_rule *decides(size_t count, const char *iif, const cha
             bool has = strcmp(rule->iif, iif) == 0 &&
                        (rule->src.bits == 0 || prefix_has(&rule->src, &from)) &&
                        (rule->dst.bits == 0 || prefix_has(&rule->dst, &to));
-            if (has && rule->priority >= least && (best == NULL || rule->priority < best->priority))
+            if (has != rule->invert && rule->priority >= least && (best == NULL || rule->priority < best->priority))
                 best = rule;
         }
         if (best == NULL || best->action == ROUTE_RULE_LOOKUP ||
@@ -102,7 +102,7 @@ static void inside_routes_come_first(void **state)
     }
 }
 
-static void without_a_policy_the_machine_speaks_as_ever(void **state)
+static void the_stored_acl_applies_unless_receive_only(void **state)
 {
     (void)state;
     struct local_source way = branch();
@@ -110,9 +110,7 @@ static void without_a_policy_the_machine_speaks_as_ever(void **state)
     struct datapath_state wanted = {
         .topology = &topology, .selectors = &s, .selector_count = 1, .closed = true};
     size_t count = local_source_rules(&way, with_rules(&wanted), rules);
-    assert_null(decides(count, "lo", "0.0.0.0", "10.9.0.1", true));
-    assert_int_equal(local_source_routes(&way, &wanted, routes), 0);
-    wanted.closed = false;
+    assert_int_equal(decides(count, "lo", "0.0.0.0", "10.9.0.1", false)->table, 100);
     wanted.direction = DATAPATH_RECEIVE_ONLY;
     assert_null(
         decides(local_source_rules(&way, with_rules(&wanted), rules), "lo", "0.0.0.0", "10.9.0.1", true));
@@ -221,7 +219,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_machine_s_packets_go_the_group_s_way),
         cmocka_unit_test(inside_routes_come_first),
-        cmocka_unit_test(without_a_policy_the_machine_speaks_as_ever),
+        cmocka_unit_test(the_stored_acl_applies_unless_receive_only),
         cmocka_unit_test(where_routes_name_the_source_there_is_no_rule),
         cmocka_unit_test(what_has_no_source_gets_that_of_a_lan),
         cmocka_unit_test(what_is_denied_first_goes_as_ever),

@@ -111,7 +111,7 @@ static void the_largest_policy_fits(void **state)
     f.state.selector_count = POLICY_SELECTOR_MAX;
     assert_ok(
         nft_ruleset_build(&f.site, with_rules(&f.state), true, 1, buffer, sizeof(buffer), &batch, &last));
-    assert_true(message_count(batch) > 2 * POLICY_SELECTOR_MAX);
+    assert_true(message_count(batch) < POLICY_SELECTOR_MAX);
 }
 
 /* "iifname != wan iifname != wan2 accept": from neither. */

@@ -142,8 +142,8 @@ static void be_closed(void)
     f.state.closed = true;
 }
 
-/* A member that comes back is closed until it is registered, but what is in force is better than that. */
-static void what_is_taken_over_is_not_closed(void **state)
+/* Takeovers need ESP, so tests/vm/guest/returns.sh and unlisted.sh test them. */
+static void policies_without_keys_are_not_taken_over(void **state)
 {
     (void)state;
     no_keys();
@@ -152,12 +152,16 @@ static void what_is_taken_over_is_not_closed(void **state)
     dp->keep = true;
     dp->ops->close(dp);
     be_closed();
+    f.selectors[0] = fixture_selector("172.16.0.0/12", "172.16.0.0/12");
+    f.state.selector_count = 1;
     open_it();
     apply_ok();
-    assert_true(has("ip xfrm policy list dir out", "action block"));
+    assert_false(dp->inherited);
+    assert_true(has("ip xfrm policy", "dst 172.16.0.0/12 dev wan \n\tdir out action block"));
+    assert_false(has("ip xfrm policy", "10.0.0.0/8"));
 }
 
-static void a_takeover_exempts_dns_until_registration(void **state)
+static void a_closed_member_exempts_dns_until_registration(void **state)
 {
     (void)state;
     f.selectors[0] = fixture_selector("0.0.0.0/0", "0.0.0.0/0");
@@ -174,7 +178,6 @@ static void a_takeover_exempts_dns_until_registration(void **state)
     open_it();
     apply_ok();
     apply_ok();
-    assert_true(dp->inherited);
     assert_true(has("ip xfrm policy", "src 100.64.1.1/32 dst 0.0.0.0/0 proto udp dport 53 dev wan"));
     assert_int_equal(count_policies("action block"), blocking);
     f.state.closed = false;
@@ -359,8 +362,8 @@ int main(void)
         TEST(a_changed_list_with_exceptions_takes_the_other_place),
         TEST(all_is_gone_after_the_end),
         TEST(if_asked_to_it_leaves_all_in_force),
-        TEST(what_is_taken_over_is_not_closed),
-        TEST(a_takeover_exempts_dns_until_registration),
+        TEST(policies_without_keys_are_not_taken_over),
+        TEST(a_closed_member_exempts_dns_until_registration),
         TEST(other_peoples_entries_stay),
         TEST(a_changed_policy_replaces_the_old_one),
         TEST(a_restart_takes_over),

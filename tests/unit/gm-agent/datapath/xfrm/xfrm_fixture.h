@@ -41,8 +41,9 @@ static inline void fixture_init(struct fixture *f)
     f->site = (struct xfrm_site){
         .instance = "gdoi0",
         .wan =
-            {{.name = "wan", .index = 3, .mtu = 1500, .ethernet = true, .up = true, .addr = {100, 64, 1, 1}}},
+            {{.name = "wan", .index = 3, .ethernet = true, .up = true, .addr = {100, 64, 1, 1}}},
         .wan_count = 1,
+        .listed_count = 1,
         .table = 254,
         .wan_mtu = 1500,
         .wan_addr = {100, 64, 1, 1},
