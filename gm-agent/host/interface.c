@@ -13,13 +13,8 @@ static bool on_address(const struct nlmsghdr *message, void *context)
 {
     struct prefix *out = context;
     const struct ifaddrmsg *header = mnl_nlmsg_get_payload(message);
-    const struct nlattr *attribute;
-    mnl_attr_for_each(attribute, message, sizeof(*header))
-    {
-        const struct bytes value = {mnl_attr_get_payload(attribute), mnl_attr_get_payload_len(attribute)};
-        if (mnl_attr_get_type(attribute) == IFA_LOCAL && addr_from_bytes(&out->addr, value) == E_OK)
-            out->bits = header->ifa_prefixlen;
-    }
+    out->addr = netlink_address(netlink_attribute(message, sizeof(*header), IFA_LOCAL));
+    out->bits = header->ifa_prefixlen;
     return out->addr.family == 0;
 }
 

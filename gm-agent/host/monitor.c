@@ -49,7 +49,9 @@ static bool on_routing(const struct nlmsghdr *message, void *context)
 static bool on_nftables(const struct nlmsghdr *message, void *context)
 {
     const unsigned type = NFNL_MSG_TYPE(message->nlmsg_type);
-    if (type == NFT_MSG_NEWFLOWTABLE || type == NFT_MSG_DELFLOWTABLE)
+    if (type == NFT_MSG_NEWFLOWTABLE || type == NFT_MSG_DELFLOWTABLE ||
+        (type == NFT_MSG_NEWCHAIN &&
+         strcmp(netlink_text(nft_attribute(message, NFTA_CHAIN_TYPE)), "nat") == 0))
         *(unsigned *)context |= HOST_OTHER;
     if (strncmp(nft_table_of(message), NFT_TABLE_PREFIX, strlen(NFT_TABLE_PREFIX)) == 0)
         *(unsigned *)context |= HOST_NFTABLES;

@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 #include <sys/time.h>
 
+#include "base/addr.h"
 #include "base/err_errno.h"
 #include "base/secret.h"
 #include "gm-agent/host/socket_buffer.h"
@@ -259,6 +260,52 @@ bool netlink_socket_drain(struct netlink_socket *s, uint32_t own_port, netlink_d
                 take(message, context);
     }
     return false;
+}
+
+struct nlmsghdr *netlink_begin(struct netlink_socket *s, uint8_t *buffer, uint16_t type, uint16_t flags)
+{
+    struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
+    message->nlmsg_type = type;
+    message->nlmsg_flags = (uint16_t)(NLM_F_REQUEST | flags);
+    message->nlmsg_seq = netlink_socket_next_seq(s);
+    return message;
+}
+
+const struct nlattr *netlink_attribute(const struct nlmsghdr *message, size_t header_len, uint16_t type)
+{
+    const struct nlattr *attribute;
+    if (mnl_nlmsg_get_payload_len(message) < header_len)
+        return NULL;
+    mnl_attr_for_each(attribute, message, header_len)
+    {
+        if (mnl_attr_get_type(attribute) == type)
+            return attribute;
+    }
+    return NULL;
+}
+
+struct bytes netlink_bytes(const struct nlattr *attribute)
+{
+    if (attribute == NULL)
+        return (struct bytes){0};
+    return (struct bytes){mnl_attr_get_payload(attribute), mnl_attr_get_payload_len(attribute)};
+}
+
+const char *netlink_text(const struct nlattr *attribute)
+{
+    const struct bytes value = netlink_bytes(attribute);
+    return value.len != 0 && value.data[value.len - 1] == '\0' ? (const char *)value.data : "";
+}
+
+uint32_t netlink_u32(const struct nlattr *attribute)
+{
+    return netlink_bytes(attribute).len == sizeof(uint32_t) ? mnl_attr_get_u32(attribute) : 0;
+}
+
+struct addr netlink_address(const struct nlattr *attribute)
+{
+    struct addr address;
+    return addr_from_bytes(&address, netlink_bytes(attribute)) == E_OK ? address : (struct addr){0};
 }
 
 const struct nlattr *netlink_nested(const struct nlattr *nest, uint16_t type)

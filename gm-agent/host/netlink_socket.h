@@ -16,6 +16,7 @@ enum {
     NETLINK_ROUTE_PROTOCOL = 84, /* Marks the agent's routes and rules. OVN uses the same number. */
 };
 
+struct addr;
 struct netlink_socket;
 
 /* Receives one message. After it returns false, the remaining messages are discarded. */
@@ -30,6 +31,8 @@ int netlink_socket_fd(const struct netlink_socket *s);
 uint32_t netlink_socket_port(const struct netlink_socket *s);
 uint32_t netlink_socket_next_seq(struct netlink_socket *s);
 
+/* Starts a request with the next sequence number. The buffer must be zeroed. */
+struct nlmsghdr *netlink_begin(struct netlink_socket *s, uint8_t *buffer, uint16_t type, uint16_t flags);
 /* The message needs NLM_F_ACK and a sequence number of this socket. Returns the kernel's verdict. */
 err_t netlink_socket_request(struct netlink_socket *s, const struct nlmsghdr *message) MUST_USE;
 /* The same for a request that has an answer. */
@@ -60,6 +63,13 @@ struct netlink_reply {
 const struct nlmsghdr *netlink_reply_next(struct bytes *left);
 /* The first attribute of this type within nest, which may be NULL. Returns NULL if there is none. */
 const struct nlattr *netlink_nested(const struct nlattr *nest, uint16_t type);
+/* The same for a message, whose attributes follow a header of header_len bytes. */
+const struct nlattr *netlink_attribute(const struct nlmsghdr *message, size_t header_len, uint16_t type);
+/* The value of an attribute. If that is NULL or malformed, the value is empty, 0 or of family 0. */
+struct bytes netlink_bytes(const struct nlattr *attribute);
+const char *netlink_text(const struct nlattr *attribute);
+uint32_t netlink_u32(const struct nlattr *attribute);
+struct addr netlink_address(const struct nlattr *attribute);
 void netlink_reply_walk(struct netlink_reply *reply, struct bytes datagram);
 
 /* For a long dump that is read in steps, on a socket of its own. Each receive handles one datagram. */

@@ -37,38 +37,21 @@ struct reading {
     uint64_t elements[ELEMENT_MAX];
 };
 
-static const struct nlattr *attribute_of(const struct nlmsghdr *message, uint16_t type)
+const struct nlattr *nft_attribute(const struct nlmsghdr *message, uint16_t type)
 {
-    const struct nlattr *attribute;
-    if (mnl_nlmsg_get_payload_len(message) < sizeof(struct nfgenmsg))
-        return NULL;
-    mnl_attr_for_each(attribute, message, sizeof(struct nfgenmsg))
-    {
-        if (mnl_attr_get_type(attribute) == type)
-            return attribute;
-    }
-    return NULL;
-}
-
-static const char *text_of(const struct nlattr *attribute)
-{
-    return attribute != NULL && mnl_attr_validate(attribute, MNL_TYPE_NUL_STRING) == 0
-               ? mnl_attr_get_str(attribute)
-               : "";
+    return netlink_attribute(message, sizeof(struct nfgenmsg), type);
 }
 
 static uint32_t number_of(const struct nlattr *attribute)
 {
-    return attribute != NULL && mnl_attr_validate(attribute, MNL_TYPE_U32) == 0
-               ? ntohl(mnl_attr_get_u32(attribute))
-               : 0;
+    return ntohl(netlink_u32(attribute));
 }
 
 /* The name is attribute 1 in messages about all kinds of objects. */
 const char *nft_table_of(const struct nlmsghdr *message)
 {
     return NFNL_MSG_TYPE(message->nlmsg_type) != NFT_MSG_NEWGEN
-               ? text_of(attribute_of(message, NFTA_TABLE_NAME))
+               ? netlink_text(nft_attribute(message, NFTA_TABLE_NAME))
                : "";
 }
 
@@ -80,7 +63,7 @@ static struct nlmsghdr *begin(char buffer[REQUEST_MAX], uint16_t type, uint16_t 
 
 static bool on_generation(const struct nlmsghdr *message, void *context)
 {
-    *(uint32_t *)context = number_of(attribute_of(message, NFTA_GEN_ID));
+    *(uint32_t *)context = number_of(nft_attribute(message, NFTA_GEN_ID));
     return true;
 }
 
@@ -126,7 +109,7 @@ static uint64_t add_expressions(uint64_t digest, const struct nlattr *list)
         mnl_attr_for_each_nested(part, expression)
         {
             digest = digest_add(digest, part, mnl_attr_get_len(part));
-            if (mnl_attr_get_type(part) == NFTA_EXPR_NAME && strcmp(text_of(part), "counter") == 0)
+            if (mnl_attr_get_type(part) == NFTA_EXPR_NAME && strcmp(netlink_text(part), "counter") == 0)
                 break;
         }
     }
@@ -135,8 +118,8 @@ static uint64_t add_expressions(uint64_t digest, const struct nlattr *list)
 
 static void note_set(struct reading *reading, const struct nlmsghdr *message)
 {
-    const char *name = text_of(attribute_of(message, NFTA_SET_NAME));
-    const bool dynamic = (number_of(attribute_of(message, NFTA_SET_FLAGS)) & NFT_SET_EVAL) != 0;
+    const char *name = netlink_text(nft_attribute(message, NFTA_SET_NAME));
+    const bool dynamic = (number_of(nft_attribute(message, NFTA_SET_FLAGS)) & NFT_SET_EVAL) != 0;
     if (!dynamic && reading->set_count < SET_MAX && strlen(name) < NFT_TABLE_NAME_MAX)
         memcpy(reading->sets[reading->set_count++], name, strlen(name) + 1);
 }
@@ -149,7 +132,7 @@ static bool on_object(const struct nlmsghdr *message, void *context)
         return true;
     if (reading->kind->request == NFT_MSG_GETSET) {
         note_set(reading, message);
-        if ((number_of(attribute_of(message, NFTA_SET_FLAGS)) & NFT_SET_ANONYMOUS) != 0)
+        if ((number_of(nft_attribute(message, NFTA_SET_FLAGS)) & NFT_SET_ANONYMOUS) != 0)
             return true; /* It belongs to a rule, not to the layout. */
     }
     mnl_attr_for_each(attribute, message, sizeof(struct nfgenmsg))
@@ -173,7 +156,7 @@ static void forget_objects(void *context)
 static bool on_elements(const struct nlmsghdr *message, void *context)
 {
     struct reading *reading = context;
-    const struct nlattr *list = attribute_of(message, NFTA_SET_ELEM_LIST_ELEMENTS), *element;
+    const struct nlattr *list = nft_attribute(message, NFTA_SET_ELEM_LIST_ELEMENTS), *element;
     if (list == NULL)
         return true;
     mnl_attr_for_each_nested(element, list)

@@ -53,6 +53,8 @@ err_t nft_table_digest(struct netlink_socket *nft, const char *name, struct nft_
 /* Sets one bit, by NFPROTO number, for each family that has the table. */
 err_t nft_table_families(struct netlink_socket *nft, const char *name, uint32_t *out) MUST_USE;
 err_t nft_generation(struct netlink_socket *nft, uint32_t *out) MUST_USE;
+/* netlink_attribute for a netfilter message. */
+const struct nlattr *nft_attribute(const struct nlmsghdr *message, uint16_t type);
 /* The table that a message is about, or "". Points into the message. */
 const char *nft_table_of(const struct nlmsghdr *message);
 

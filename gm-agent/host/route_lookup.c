@@ -9,12 +9,7 @@ enum { REQUEST_MAX = 128 };
 
 static bool on_route(const struct nlmsghdr *message, void *context)
 {
-    const struct nlattr *attribute;
-    mnl_attr_for_each(attribute, message, sizeof(struct rtmsg))
-    {
-        if (mnl_attr_get_type(attribute) == RTA_OIF && mnl_attr_validate(attribute, MNL_TYPE_U32) == 0)
-            *(uint32_t *)context = mnl_attr_get_u32(attribute);
-    }
+    *(uint32_t *)context = netlink_u32(netlink_attribute(message, sizeof(struct rtmsg), RTA_OIF));
     return true;
 }
 
@@ -25,10 +20,7 @@ uint32_t route_lookup(const struct route_query *query)
     uint32_t oif = 0;
     if (netlink_socket_open(&route, NETLINK_ROUTE, 0) != E_OK)
         return 0;
-    struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-    request->nlmsg_type = RTM_GETROUTE;
-    request->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK;
-    request->nlmsg_seq = netlink_socket_next_seq(route);
+    struct nlmsghdr *request = netlink_begin(route, buffer, RTM_GETROUTE, NLM_F_ACK);
     struct rtmsg *header = mnl_nlmsg_put_extra_header(request, sizeof(*header));
     const size_t len = addr_len(&query->dst);
     header->rtm_family = query->dst.family;

@@ -88,10 +88,8 @@ static bool is_protected(const struct guard_policy *policy, const struct connect
 static struct nlmsghdr *begin(struct netlink_socket *socket, uint8_t buffer[REQUEST_MAX], uint16_t type,
                               uint16_t flags, uint8_t family)
 {
-    struct nlmsghdr *message = mnl_nlmsg_put_header(memset(buffer, 0, REQUEST_MAX));
-    message->nlmsg_type = NFNL_SUBSYS_CTNETLINK << 8 | type;
-    message->nlmsg_flags = NLM_F_REQUEST | flags;
-    message->nlmsg_seq = netlink_socket_next_seq(socket);
+    struct nlmsghdr *message =
+        netlink_begin(socket, memset(buffer, 0, REQUEST_MAX), NFNL_SUBSYS_CTNETLINK << 8 | type, flags);
     ((struct nfgenmsg *)mnl_nlmsg_put_extra_header(message, sizeof(struct nfgenmsg)))->nfgen_family = family;
     return message;
 }

@@ -12,8 +12,4 @@ enum {
     NETLINK_FLUSH_MAX = 4096,  /* rules or routes looked at in one flush */
 };
 
-/* The header of a request in buffer (NETLINK_REQUEST_MAX zeroed bytes). */
-struct nlmsghdr *netlink_begin(struct netlink_socket *netlink, uint8_t *buffer, uint16_t type,
-                               uint16_t flags);
-
 #endif

@@ -5,64 +5,23 @@
 
 #include "gm-agent/datapath/kernel/netlink_parts.h"
 
-struct nlmsghdr *netlink_begin(struct netlink_socket *netlink, uint8_t *buffer, uint16_t type, uint16_t flags)
-{
-    struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
-    message->nlmsg_type = type;
-    message->nlmsg_flags = (uint16_t)(NLM_F_REQUEST | flags);
-    message->nlmsg_seq = netlink_socket_next_seq(netlink);
-    return message;
-}
-
-/* IFLA_LINKINFO: what kind of device it is, and for a VRF its table. */
-static void read_kind(const struct nlattr *info, struct link_info *out)
-{
-    const struct nlattr *attribute, *data = NULL, *inner;
-    char kind[8] = "";
-    mnl_attr_for_each_nested(attribute, info)
-    {
-        if (mnl_attr_get_type(attribute) == IFLA_INFO_KIND)
-            snprintf(kind, sizeof(kind), "%.*s", (int)mnl_attr_get_payload_len(attribute),
-                     (const char *)mnl_attr_get_payload(attribute));
-        else if (mnl_attr_get_type(attribute) == IFLA_INFO_DATA)
-            data = attribute;
-    }
-    out->open_tun = strcmp(kind, "tun") == 0;
-    out->dummy = strcmp(kind, "dummy") == 0;
-    if (strcmp(kind, "vrf") != 0 || data == NULL)
-        return;
-    mnl_attr_for_each_nested(inner, data)
-    {
-        if (mnl_attr_get_type(inner) == IFLA_VRF_TABLE && mnl_attr_validate(inner, MNL_TYPE_U32) >= 0)
-            out->vrf_table = mnl_attr_get_u32(inner);
-    }
-}
-
 static bool on_link(const struct nlmsghdr *message, void *context)
 {
     struct link_info *out = context;
     const struct ifinfomsg *link = mnl_nlmsg_get_payload(message);
-    const struct nlattr *attribute;
+    const struct nlattr *info = netlink_attribute(message, sizeof(*link), IFLA_LINKINFO);
+    const char *kind = netlink_text(netlink_nested(info, IFLA_INFO_KIND));
     out->index = (uint32_t)link->ifi_index;
     out->up = (link->ifi_flags & IFF_UP) != 0;
-    mnl_attr_for_each(attribute, message, sizeof(*link))
-    {
-        if (mnl_attr_get_type(attribute) == IFLA_MTU && mnl_attr_validate(attribute, MNL_TYPE_U32) >= 0)
-            out->mtu = mnl_attr_get_u32(attribute);
-        else if (mnl_attr_get_type(attribute) == IFLA_MASTER &&
-                 mnl_attr_validate(attribute, MNL_TYPE_U32) >= 0)
-            out->master = mnl_attr_get_u32(attribute);
-        else if (mnl_attr_get_type(attribute) == IFLA_IFNAME &&
-                 mnl_attr_get_payload_len(attribute) <= sizeof(out->name))
-            memcpy(out->name, mnl_attr_get_payload(attribute), mnl_attr_get_payload_len(attribute));
-        else if (mnl_attr_get_type(attribute) == IFLA_GROUP &&
-                 mnl_attr_validate(attribute, MNL_TYPE_U32) >= 0)
-            out->group = mnl_attr_get_u32(attribute);
-        else if (mnl_attr_get_type(attribute) == IFLA_LINKINFO)
-            read_kind(attribute, out);
-    }
-    out->name[sizeof(out->name) - 1] = '\0';
-    out->open_tun = out->open_tun && (link->ifi_flags & IFF_RUNNING) != 0;
+    out->mtu = netlink_u32(netlink_attribute(message, sizeof(*link), IFLA_MTU));
+    out->master = netlink_u32(netlink_attribute(message, sizeof(*link), IFLA_MASTER));
+    out->group = netlink_u32(netlink_attribute(message, sizeof(*link), IFLA_GROUP));
+    snprintf(out->name, sizeof(out->name), "%s",
+             netlink_text(netlink_attribute(message, sizeof(*link), IFLA_IFNAME)));
+    out->open_tun = strcmp(kind, "tun") == 0 && (link->ifi_flags & IFF_RUNNING) != 0;
+    out->dummy = strcmp(kind, "dummy") == 0;
+    if (strcmp(kind, "vrf") == 0)
+        out->vrf_table = netlink_u32(netlink_nested(netlink_nested(info, IFLA_INFO_DATA), IFLA_VRF_TABLE));
     return true;
 }
 

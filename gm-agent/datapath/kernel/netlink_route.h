@@ -105,7 +105,7 @@ err_t netlink_hop_to(struct netlink_socket *netlink, const struct addr *src, con
                      struct route_hop *out) MUST_USE;
 /* The address from which it does, if none is named. IPv4. */
 err_t netlink_source_to(struct netlink_socket *netlink, const struct addr *dst, struct addr *out) MUST_USE;
-/* A prefix by a device; source: of packets that have none yet, or NULL. */
+/* An IPv4 prefix by a device; source: of packets that have none yet. */
 err_t netlink_table_lead(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix,
                          uint32_t index, const struct addr *source) MUST_USE;
 /* All routes of a table, filtered by the kernel. E_LIMIT: there are more than max, of which out has the first. */
@@ -117,9 +117,6 @@ err_t netlink_table_put(struct netlink_socket *netlink, uint32_t table,
 /* Deletes exactly one route of a dump. */
 err_t netlink_table_delete(struct netlink_socket *netlink, uint32_t table,
                            const struct table_route *found) MUST_USE;
-/* The route for exactly this prefix, of whatever type. */
-err_t netlink_table_drop(struct netlink_socket *netlink, uint32_t table,
-                         const struct prefix *prefix) MUST_USE;
 err_t netlink_table_flush(struct netlink_socket *netlink, uint8_t family, uint32_t table) MUST_USE;
 /* Is there a route of IPv4 by this device? index 0: by any. */
 bool netlink_table_leads_by(struct netlink_socket *netlink, uint32_t table, uint32_t index);

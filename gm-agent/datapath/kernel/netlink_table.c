@@ -60,12 +60,8 @@ err_t netlink_table_put(struct netlink_socket *netlink, uint32_t table, const st
 
 err_t netlink_table_stop(struct netlink_socket *netlink, uint8_t family, uint32_t table)
 {
-    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
-    struct nlmsghdr *message =
-        netlink_begin(netlink, buffer, RTM_NEWROUTE, NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE);
-    put_route(message, family, table, RTN_PROHIBIT);
-    mnl_attr_put_u32(message, RTA_PRIORITY, STOP_METRIC);
-    return netlink_socket_request(netlink, message);
+    const struct table_route route = {.dst.addr.family = family, .metric = STOP_METRIC, .type = RTN_PROHIBIT};
+    return netlink_table_put(netlink, table, &route);
 }
 
 err_t netlink_table_throw(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix,
@@ -84,19 +80,8 @@ err_t netlink_table_throw(struct netlink_socket *netlink, uint32_t table, const 
 err_t netlink_table_lead(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix,
                          uint32_t index, const struct addr *source)
 {
-    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
-    struct nlmsghdr *message =
-        netlink_begin(netlink, buffer, RTM_NEWROUTE, NLM_F_ACK | NLM_F_CREATE | NLM_F_REPLACE);
-    struct rtmsg *route = put_route(message, prefix->addr.family, table, RTN_UNICAST);
-    route->rtm_dst_len = prefix->bits;
-    route->rtm_scope = RT_SCOPE_UNIVERSE; /* Otherwise the gateway of a new route could resolve to it. */
-    if (prefix->bits != 0)
-        mnl_attr_put(message, RTA_DST, addr_len(&prefix->addr), prefix->addr.bytes);
-    put_metric(message, prefix->addr.family);
-    mnl_attr_put_u32(message, RTA_OIF, index);
-    if (source != NULL && source->family != 0)
-        mnl_attr_put(message, RTA_PREFSRC, addr_len(source), source->bytes);
-    return netlink_socket_request(netlink, message);
+    const struct table_route route = {*prefix, .source = *source, .index = index, .type = RTN_UNICAST};
+    return netlink_table_put(netlink, table, &route);
 }
 
 err_t netlink_table_narrow(struct netlink_socket *netlink, uint32_t table, const struct addr *dst,
@@ -123,24 +108,19 @@ err_t netlink_table_narrow(struct netlink_socket *netlink, uint32_t table, const
     return netlink_socket_request(netlink, message);
 }
 
+static const struct nlattr *route_attribute(const struct nlmsghdr *message, uint16_t type)
+{
+    return netlink_attribute(message, sizeof(struct rtmsg), type);
+}
+
 static bool on_hop(const struct nlmsghdr *message, void *context)
 {
     struct route_hop *out = context;
     const struct rtmsg *route = mnl_nlmsg_get_payload(message);
-    const struct nlattr *attribute;
-    bool plain = route->rtm_type == RTN_UNICAST;
-    mnl_attr_for_each(attribute, message, sizeof(*route))
-    {
-        uint16_t type = mnl_attr_get_type(attribute), len = mnl_attr_get_payload_len(attribute);
-        if (type == RTA_OIF && len == sizeof(out->index))
-            out->index = mnl_attr_get_u32(attribute);
-        else if (type == RTA_GATEWAY && len == sizeof(out->gateway))
-            memcpy(out->gateway, mnl_attr_get_payload(attribute), sizeof(out->gateway));
-        else if (type == RTA_VIA)
-            plain = false;
-    }
-    if (!plain)
-        out->index = 0;
+    const struct addr gateway = netlink_address(route_attribute(message, RTA_GATEWAY));
+    memcpy(out->gateway, gateway.bytes, sizeof(out->gateway));
+    if (route->rtm_type == RTN_UNICAST && route_attribute(message, RTA_VIA) == NULL)
+        out->index = netlink_u32(route_attribute(message, RTA_OIF));
     return true;
 }
 
@@ -170,15 +150,7 @@ err_t netlink_hop_to(struct netlink_socket *netlink, const struct addr *src, con
 
 static bool on_source(const struct nlmsghdr *message, void *context)
 {
-    struct addr *out = context;
-    const struct nlattr *attribute;
-    mnl_attr_for_each(attribute, message, sizeof(struct rtmsg))
-    {
-        if (mnl_attr_get_type(attribute) != RTA_PREFSRC || mnl_attr_get_payload_len(attribute) != 4)
-            continue;
-        out->family = AF_INET;
-        memcpy(out->bytes, mnl_attr_get_payload(attribute), 4);
-    }
+    *(struct addr *)context = netlink_address(route_attribute(message, RTA_PREFSRC));
     return true;
 }
 
@@ -196,53 +168,24 @@ struct route_dump {
     size_t max, count; /* count continues beyond max. */
 };
 
-static void read_address(const struct nlattr *attribute, struct addr *out)
-{
-    const struct bytes value = {mnl_attr_get_payload(attribute), mnl_attr_get_payload_len(attribute)};
-    if (addr_from_bytes(out, value) != E_OK)
-        memset(out, 0, sizeof(*out));
-}
-
-static uint32_t read_mtu(const struct nlattr *metrics)
-{
-    const struct nlattr *metric;
-    mnl_attr_for_each_nested(metric, metrics)
-    {
-        if (mnl_attr_get_type(metric) == RTAX_MTU)
-            return mnl_attr_get_u32(metric);
-    }
-    return 0;
-}
-
 static bool on_route(const struct nlmsghdr *message, void *context)
 {
     struct route_dump *dump = context;
     const struct rtmsg *route = mnl_nlmsg_get_payload(message);
-    const struct nlattr *attribute;
     if (message->nlmsg_type != RTM_NEWROUTE || dump->count++ >= dump->max)
         return true;
     struct table_route *found = &dump->routes[dump->count - 1];
     memset(found, 0, sizeof(*found));
+    found->dst.addr = netlink_address(route_attribute(message, RTA_DST));
     found->dst.addr.family = route->rtm_family;
     found->dst.bits = route->rtm_dst_len;
     found->type = route->rtm_type;
     found->protocol = route->rtm_protocol;
-    mnl_attr_for_each(attribute, message, sizeof(*route))
-    {
-        uint16_t type = mnl_attr_get_type(attribute);
-        if (type == RTA_DST)
-            read_address(attribute, &found->dst.addr);
-        else if (type == RTA_GATEWAY)
-            read_address(attribute, &found->gateway);
-        else if (type == RTA_PREFSRC)
-            read_address(attribute, &found->source);
-        else if (type == RTA_OIF)
-            found->index = mnl_attr_get_u32(attribute);
-        else if (type == RTA_PRIORITY)
-            found->metric = mnl_attr_get_u32(attribute);
-        else if (type == RTA_METRICS)
-            found->mtu = read_mtu(attribute);
-    }
+    found->gateway = netlink_address(route_attribute(message, RTA_GATEWAY));
+    found->source = netlink_address(route_attribute(message, RTA_PREFSRC));
+    found->index = netlink_u32(route_attribute(message, RTA_OIF));
+    found->metric = netlink_u32(route_attribute(message, RTA_PRIORITY));
+    found->mtu = netlink_u32(netlink_nested(route_attribute(message, RTA_METRICS), RTAX_MTU));
     return true;
 }
 
@@ -337,10 +280,4 @@ err_t netlink_table_flush(struct netlink_socket *netlink, uint8_t family, uint32
 err_t netlink_table_flush_throws(struct netlink_socket *netlink, uint8_t family, uint32_t table)
 {
     return flush(netlink, family, table, RTN_THROW);
-}
-
-err_t netlink_table_drop(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix)
-{
-    const struct table_route any = {.dst = *prefix};
-    return netlink_table_delete(netlink, table, &any);
 }

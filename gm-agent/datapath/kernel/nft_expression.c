@@ -19,6 +19,7 @@ enum {
     XFRM_DIR_OUT = 1,
 };
 
+/* Returns NULL after an error, which the setters below accept. */
 static struct nftnl_expr *add(struct nft_batch *b, const char *name)
 {
     if (b->err != E_OK)
@@ -33,113 +34,104 @@ static struct nftnl_expr *add(struct nft_batch *b, const char *name)
 
 static void set_data(struct nft_batch *b, struct nftnl_expr *e, uint16_t type, const void *data, uint32_t len)
 {
-    if (nftnl_expr_set(e, type, data, len) != 0)
+    if (e != NULL && nftnl_expr_set(e, type, data, len) != 0)
         b->err = E_NO_MEMORY;
+}
+
+static void set_name(struct nft_batch *b, struct nftnl_expr *e, uint16_t type, const char *name)
+{
+    if (name != NULL)
+        set_data(b, e, type, name, (uint32_t)strlen(name) + 1);
+}
+
+static void set_u32(struct nftnl_expr *e, uint16_t type, uint32_t value)
+{
+    if (e != NULL)
+        nftnl_expr_set_u32(e, type, value);
 }
 
 void nft_load_meta(struct nft_batch *b, uint32_t key, uint32_t reg)
 {
     struct nftnl_expr *e = add(b, "meta");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_META_KEY, key);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_META_DREG, reg);
+    set_u32(e, NFTNL_EXPR_META_KEY, key);
+    set_u32(e, NFTNL_EXPR_META_DREG, reg);
 }
 
 void nft_store_meta(struct nft_batch *b, uint32_t key, uint32_t reg)
 {
     struct nftnl_expr *e = add(b, "meta");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_META_KEY, key);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_META_SREG, reg);
+    set_u32(e, NFTNL_EXPR_META_KEY, key);
+    set_u32(e, NFTNL_EXPR_META_SREG, reg);
 }
 
 static struct nftnl_expr *payload(struct nft_batch *b, uint32_t base, uint32_t offset, uint32_t len)
 {
     struct nftnl_expr *e = add(b, "payload");
-    if (e == NULL)
-        return NULL;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_PAYLOAD_BASE, base);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_PAYLOAD_OFFSET, offset);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_PAYLOAD_LEN, len);
+    set_u32(e, NFTNL_EXPR_PAYLOAD_BASE, base);
+    set_u32(e, NFTNL_EXPR_PAYLOAD_OFFSET, offset);
+    set_u32(e, NFTNL_EXPR_PAYLOAD_LEN, len);
     return e;
 }
 
 void nft_load_payload(struct nft_batch *b, uint32_t base, uint32_t offset, uint32_t len, uint32_t reg)
 {
     struct nftnl_expr *e = payload(b, base, offset, len);
-    if (e != NULL)
-        nftnl_expr_set_u32(e, NFTNL_EXPR_PAYLOAD_DREG, reg);
+    set_u32(e, NFTNL_EXPR_PAYLOAD_DREG, reg);
 }
 
 void nft_store_payload(struct nft_batch *b, uint32_t base, uint32_t offset, uint32_t len, uint32_t reg,
                        bool ip_checksum)
 {
     struct nftnl_expr *e = payload(b, base, offset, len);
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_PAYLOAD_SREG, reg);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_PAYLOAD_CSUM_TYPE,
-                       ip_checksum ? NFT_PAYLOAD_CSUM_INET : NFT_PAYLOAD_CSUM_NONE);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_PAYLOAD_CSUM_OFFSET, ip_checksum ? IP_CHECKSUM_AT : 0);
+    set_u32(e, NFTNL_EXPR_PAYLOAD_SREG, reg);
+    set_u32(e, NFTNL_EXPR_PAYLOAD_CSUM_TYPE, ip_checksum ? NFT_PAYLOAD_CSUM_INET : NFT_PAYLOAD_CSUM_NONE);
+    set_u32(e, NFTNL_EXPR_PAYLOAD_CSUM_OFFSET, ip_checksum ? IP_CHECKSUM_AT : 0);
 }
 
 void nft_load_extension(struct nft_batch *b, uint8_t type, uint32_t offset, uint32_t len, uint32_t reg)
 {
     struct nftnl_expr *e = add(b, "exthdr");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u8(e, NFTNL_EXPR_EXTHDR_TYPE, type);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_EXTHDR_OFFSET, offset);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_EXTHDR_LEN, len);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_EXTHDR_DREG, reg);
+    set_data(b, e, NFTNL_EXPR_EXTHDR_TYPE, &type, sizeof(uint8_t));
+    set_u32(e, NFTNL_EXPR_EXTHDR_OFFSET, offset);
+    set_u32(e, NFTNL_EXPR_EXTHDR_LEN, len);
+    set_u32(e, NFTNL_EXPR_EXTHDR_DREG, reg);
 }
 
 void nft_load_ct(struct nft_batch *b, uint32_t key, uint32_t reg)
 {
     struct nftnl_expr *e = add(b, "ct");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_CT_KEY, key);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_CT_DREG, reg);
+    set_u32(e, NFTNL_EXPR_CT_KEY, key);
+    set_u32(e, NFTNL_EXPR_CT_DREG, reg);
 }
 
 void nft_load_ct_of(struct nft_batch *b, uint32_t key, uint8_t direction, uint32_t reg)
 {
     struct nftnl_expr *e = add(b, "ct");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_CT_KEY, key);
-    nftnl_expr_set_u8(e, NFTNL_EXPR_CT_DIR, direction);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_CT_DREG, reg);
+    set_u32(e, NFTNL_EXPR_CT_KEY, key);
+    set_data(b, e, NFTNL_EXPR_CT_DIR, &direction, sizeof(uint8_t));
+    set_u32(e, NFTNL_EXPR_CT_DREG, reg);
 }
 
 void nft_flow_add(struct nft_batch *b, const char *flowtable)
 {
     struct nftnl_expr *e = add(b, "flow_offload");
-    if (e != NULL && nftnl_expr_set_str(e, NFTNL_EXPR_FLOW_TABLE_NAME, flowtable) != 0)
-        b->err = E_NO_MEMORY;
+    set_name(b, e, NFTNL_EXPR_FLOW_TABLE_NAME, flowtable);
 }
 
 void nft_load_rt(struct nft_batch *b, uint32_t key, uint32_t reg)
 {
     struct nftnl_expr *e = add(b, "rt");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_RT_KEY, key);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_RT_DREG, reg);
+    set_u32(e, NFTNL_EXPR_RT_KEY, key);
+    set_u32(e, NFTNL_EXPR_RT_DREG, reg);
 }
 
 static void load_xfrm(struct nft_batch *b, uint32_t key, bool outbound, uint32_t reg)
 {
     struct nftnl_expr *e = add(b, "xfrm");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_XFRM_KEY, key);
-    nftnl_expr_set_u8(e, NFTNL_EXPR_XFRM_DIR, outbound ? XFRM_DIR_OUT : XFRM_DIR_IN);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_XFRM_SPNUM, 0);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_XFRM_DREG, reg);
+    set_u32(e, NFTNL_EXPR_XFRM_KEY, key);
+    set_data(b, e, NFTNL_EXPR_XFRM_DIR, &(uint8_t){outbound ? XFRM_DIR_OUT : XFRM_DIR_IN}, sizeof(uint8_t));
+    set_u32(e, NFTNL_EXPR_XFRM_SPNUM, 0);
+    set_u32(e, NFTNL_EXPR_XFRM_DREG, reg);
 }
 
 void nft_load_xfrm_reqid(struct nft_batch *b, bool outbound, uint32_t reg)
@@ -161,12 +153,10 @@ void nft_mask(struct nft_batch *b, uint32_t reg, const void *mask, uint32_t len)
 void nft_mask_flip(struct nft_batch *b, uint32_t reg, const void *mask, const void *flip, uint32_t len)
 {
     struct nftnl_expr *e = add(b, "bitwise");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_BITWISE_SREG, reg);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_BITWISE_DREG, reg);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_BITWISE_OP, NFT_BITWISE_BOOL);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_BITWISE_LEN, len);
+    set_u32(e, NFTNL_EXPR_BITWISE_SREG, reg);
+    set_u32(e, NFTNL_EXPR_BITWISE_DREG, reg);
+    set_u32(e, NFTNL_EXPR_BITWISE_OP, NFT_BITWISE_BOOL);
+    set_u32(e, NFTNL_EXPR_BITWISE_LEN, len);
     set_data(b, e, NFTNL_EXPR_BITWISE_MASK, mask, len);
     set_data(b, e, NFTNL_EXPR_BITWISE_XOR, flip, len);
 }
@@ -174,20 +164,16 @@ void nft_mask_flip(struct nft_batch *b, uint32_t reg, const void *mask, const vo
 void nft_compare(struct nft_batch *b, uint32_t reg, bool equal, const void *value, uint32_t len)
 {
     struct nftnl_expr *e = add(b, "cmp");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_CMP_SREG, reg);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_CMP_OP, equal ? NFT_CMP_EQ : NFT_CMP_NEQ);
+    set_u32(e, NFTNL_EXPR_CMP_SREG, reg);
+    set_u32(e, NFTNL_EXPR_CMP_OP, equal ? NFT_CMP_EQ : NFT_CMP_NEQ);
     set_data(b, e, NFTNL_EXPR_CMP_DATA, value, len);
 }
 
 void nft_within(struct nft_batch *b, uint32_t reg, const void *first, const void *last, uint32_t len)
 {
     struct nftnl_expr *e = add(b, "range");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_RANGE_SREG, reg);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_RANGE_OP, NFT_RANGE_EQ);
+    set_u32(e, NFTNL_EXPR_RANGE_SREG, reg);
+    set_u32(e, NFTNL_EXPR_RANGE_OP, NFT_RANGE_EQ);
     set_data(b, e, NFTNL_EXPR_RANGE_FROM_DATA, first, len);
     set_data(b, e, NFTNL_EXPR_RANGE_TO_DATA, last, len);
 }
@@ -200,43 +186,34 @@ void nft_lookup(struct nft_batch *b, uint32_t reg, const char *set)
 void nft_lookup_by_id(struct nft_batch *b, uint32_t reg, const char *set, uint32_t id, bool found)
 {
     struct nftnl_expr *e = add(b, "lookup");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_LOOKUP_SET_ID, id);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_LOOKUP_FLAGS, found ? 0 : NFT_LOOKUP_F_INV);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_LOOKUP_SREG, reg);
-    if (nftnl_expr_set_str(e, NFTNL_EXPR_LOOKUP_SET, set) != 0)
-        b->err = E_NO_MEMORY;
+    set_u32(e, NFTNL_EXPR_LOOKUP_SET_ID, id);
+    set_u32(e, NFTNL_EXPR_LOOKUP_FLAGS, found ? 0 : NFT_LOOKUP_F_INV);
+    set_u32(e, NFTNL_EXPR_LOOKUP_SREG, reg);
+    set_name(b, e, NFTNL_EXPR_LOOKUP_SET, set);
 }
 
 void nft_immediate(struct nft_batch *b, uint32_t reg, const void *value, uint32_t len)
 {
     struct nftnl_expr *e = add(b, "immediate");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_IMM_DREG, reg);
+    set_u32(e, NFTNL_EXPR_IMM_DREG, reg);
     set_data(b, e, NFTNL_EXPR_IMM_DATA, value, len);
 }
 
 void nft_store_mss(struct nft_batch *b, uint32_t reg)
 {
     struct nftnl_expr *e = add(b, "exthdr");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_EXTHDR_OP, NFT_EXTHDR_OP_TCPOPT);
-    nftnl_expr_set_u8(e, NFTNL_EXPR_EXTHDR_TYPE, TCP_OPTION_MSS);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_EXTHDR_OFFSET, TCP_OPTION_MSS_VALUE_AT);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_EXTHDR_LEN, 2);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_EXTHDR_SREG, reg);
+    set_u32(e, NFTNL_EXPR_EXTHDR_OP, NFT_EXTHDR_OP_TCPOPT);
+    set_data(b, e, NFTNL_EXPR_EXTHDR_TYPE, &(uint8_t){TCP_OPTION_MSS}, sizeof(uint8_t));
+    set_u32(e, NFTNL_EXPR_EXTHDR_OFFSET, TCP_OPTION_MSS_VALUE_AT);
+    set_u32(e, NFTNL_EXPR_EXTHDR_LEN, 2);
+    set_u32(e, NFTNL_EXPR_EXTHDR_SREG, reg);
 }
 
 void nft_duplicate(struct nft_batch *b, uint32_t address_reg, uint32_t index_reg)
 {
     struct nftnl_expr *e = add(b, "dup");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_DUP_SREG_ADDR, address_reg);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_DUP_SREG_DEV, index_reg);
+    set_u32(e, NFTNL_EXPR_DUP_SREG_ADDR, address_reg);
+    set_u32(e, NFTNL_EXPR_DUP_SREG_DEV, index_reg);
 }
 
 void nft_notrack(struct nft_batch *b)
@@ -247,55 +224,43 @@ void nft_notrack(struct nft_batch *b)
 void nft_tproxy(struct nft_batch *b, uint32_t reg)
 {
     struct nftnl_expr *e = add(b, "tproxy");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_TPROXY_FAMILY, b->family);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_TPROXY_REG_PORT, reg);
+    set_u32(e, NFTNL_EXPR_TPROXY_FAMILY, b->family);
+    set_u32(e, NFTNL_EXPR_TPROXY_REG_PORT, reg);
 }
 
 void nft_hash(struct nft_batch *b, uint32_t from, uint32_t len, uint32_t to)
 {
     struct nftnl_expr *e = add(b, "hash");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_HASH_TYPE, NFT_HASH_JENKINS);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_HASH_SREG, from);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_HASH_LEN, len);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_HASH_DREG, to);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_HASH_MODULUS, UINT32_MAX);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_HASH_OFFSET, 1);
+    set_u32(e, NFTNL_EXPR_HASH_TYPE, NFT_HASH_JENKINS);
+    set_u32(e, NFTNL_EXPR_HASH_SREG, from);
+    set_u32(e, NFTNL_EXPR_HASH_LEN, len);
+    set_u32(e, NFTNL_EXPR_HASH_DREG, to);
+    set_u32(e, NFTNL_EXPR_HASH_MODULUS, UINT32_MAX);
+    set_u32(e, NFTNL_EXPR_HASH_OFFSET, 1);
 }
 
 void nft_map_update(struct nft_batch *b, const char *map, uint32_t key_reg, uint32_t data_reg)
 {
     struct nftnl_expr *e = add(b, "dynset");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_DYNSET_SREG_KEY, key_reg);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_DYNSET_SREG_DATA, data_reg);
-    if (nftnl_expr_set_str(e, NFTNL_EXPR_DYNSET_SET_NAME, map) != 0)
-        b->err = E_NO_MEMORY;
+    set_u32(e, NFTNL_EXPR_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
+    set_u32(e, NFTNL_EXPR_DYNSET_SREG_KEY, key_reg);
+    set_u32(e, NFTNL_EXPR_DYNSET_SREG_DATA, data_reg);
+    set_name(b, e, NFTNL_EXPR_DYNSET_SET_NAME, map);
 }
 
 void nft_map_lookup(struct nft_batch *b, const char *map, uint32_t key_reg, uint32_t data_reg)
 {
     struct nftnl_expr *e = add(b, "lookup");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_LOOKUP_SREG, key_reg);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_LOOKUP_DREG, data_reg);
-    if (nftnl_expr_set_str(e, NFTNL_EXPR_LOOKUP_SET, map) != 0)
-        b->err = E_NO_MEMORY;
+    set_u32(e, NFTNL_EXPR_LOOKUP_SREG, key_reg);
+    set_u32(e, NFTNL_EXPR_LOOKUP_DREG, data_reg);
+    set_name(b, e, NFTNL_EXPR_LOOKUP_SET, map);
 }
 
 void nft_copy_to_group(struct nft_batch *b, uint16_t group)
 {
     struct nftnl_expr *e = add(b, "log");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u16(e, NFTNL_EXPR_LOG_GROUP, group);
-    nftnl_expr_set_u16(e, NFTNL_EXPR_LOG_QTHRESHOLD, 1);
+    set_data(b, e, NFTNL_EXPR_LOG_GROUP, &group, sizeof(uint16_t));
+    set_data(b, e, NFTNL_EXPR_LOG_QTHRESHOLD, &(uint16_t){1}, sizeof(uint16_t));
 }
 
 void nft_queue(struct nft_batch *b, uint16_t number, bool xtables)
@@ -322,11 +287,8 @@ void nft_queue(struct nft_batch *b, uint16_t number, bool xtables)
 void nft_count(struct nft_batch *b, const char *counter)
 {
     struct nftnl_expr *e = add(b, "objref");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_OBJREF_IMM_TYPE, NFT_OBJECT_COUNTER);
-    if (nftnl_expr_set_str(e, NFTNL_EXPR_OBJREF_IMM_NAME, counter) != 0)
-        b->err = E_NO_MEMORY;
+    set_u32(e, NFTNL_EXPR_OBJREF_IMM_TYPE, NFT_OBJECT_COUNTER);
+    set_name(b, e, NFTNL_EXPR_OBJREF_IMM_NAME, counter);
 }
 
 void nft_count_by(struct nft_batch *b, uint32_t reg, const char *set)
@@ -347,21 +309,15 @@ void nft_count_by(struct nft_batch *b, uint32_t reg, const char *set)
 void nft_set_update(struct nft_batch *b, uint32_t reg, const char *set)
 {
     struct nftnl_expr *e = add(b, "dynset");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_DYNSET_SREG_KEY, reg);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
-    if (nftnl_expr_set_str(e, NFTNL_EXPR_DYNSET_SET_NAME, set) != 0)
-        b->err = E_NO_MEMORY;
+    set_u32(e, NFTNL_EXPR_DYNSET_SREG_KEY, reg);
+    set_u32(e, NFTNL_EXPR_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
+    set_name(b, e, NFTNL_EXPR_DYNSET_SET_NAME, set);
 }
 
 void nft_verdict(struct nft_batch *b, int verdict, const char *chain)
 {
     struct nftnl_expr *e = add(b, "immediate");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_IMM_VERDICT, (uint32_t)verdict);
-    if (chain != NULL && nftnl_expr_set_str(e, NFTNL_EXPR_IMM_CHAIN, chain) != 0)
-        b->err = E_NO_MEMORY;
+    set_u32(e, NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT);
+    set_u32(e, NFTNL_EXPR_IMM_VERDICT, (uint32_t)verdict);
+    set_name(b, e, NFTNL_EXPR_IMM_CHAIN, chain);
 }

@@ -90,23 +90,11 @@ void nft_match_prefix(struct nft_batch *b, uint32_t at, const struct prefix *pre
     uint8_t mask[16];
     if (prefix->bits == 0)
         return;
-    /* The first one or two octets alone need no mask; with three the kernel would be slower. */
-    uint32_t len = prefix->bits == 8 || prefix->bits == 16 ? prefix->bits / 8 : 4;
+    /* Whole bytes need no mask, but the kernel is slow to load three. */
+    uint32_t len =
+        prefix->bits % 8 == 0 && prefix->bits != 24 ? prefix->bits / 8u : (uint32_t)addr_len(&prefix->addr);
     nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, at, len, NFT_REG_1);
     prefix_mask(prefix, mask);
-    if (prefix->bits < 8 * len)
-        nft_mask(b, NFT_REG_1, mask, len);
-    nft_compare(b, NFT_REG_1, true, prefix->addr.bytes, len);
-}
-
-static void match_prefix_6(struct nft_batch *b, uint32_t at, const struct prefix *prefix)
-{
-    uint8_t mask[16];
-    if (prefix->bits == 0)
-        return;
-    prefix_mask(prefix, mask);
-    uint32_t len = prefix->bits % 8 == 0 ? prefix->bits / 8 : 16; /* Whole bytes need no mask. */
-    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, at, len, NFT_REG_1);
     if (prefix->bits < 8 * len)
         nft_mask(b, NFT_REG_1, mask, len);
     nft_compare(b, NFT_REG_1, true, prefix->addr.bytes, len);
@@ -130,13 +118,8 @@ void nft_match_later_fragment(struct nft_batch *b)
 
 void nft_match_prefixes(struct nft_batch *b, const struct selector *s)
 {
-    if (s->src.addr.family == AF_INET6) {
-        match_prefix_6(b, IP6_SRC_AT, &s->src);
-        match_prefix_6(b, IP6_DST_AT, &s->dst);
-        return;
-    }
-    nft_match_prefix(b, IP_SRC_AT, &s->src);
-    nft_match_prefix(b, IP_DST_AT, &s->dst);
+    nft_match_prefix(b, nft_address_at(b, false), &s->src);
+    nft_match_prefix(b, nft_address_at(b, true), &s->dst);
 }
 
 void nft_match_port(struct nft_batch *b, uint32_t at, uint16_t port)
