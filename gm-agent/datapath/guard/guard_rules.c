@@ -10,6 +10,7 @@
 #include "gm-agent/datapath/guard/guard_parts.h"
 #include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
+#include "gm-agent/datapath/kernel/nft_senders.h"
 
 enum { BLOCKED_TIMEOUT_MS = 4000 }; /* Slightly longer than "explain" watches the counters. */
 
@@ -44,6 +45,8 @@ struct nft_action guard_drop(struct nft_batch *b, const struct guard_input *in, 
         nft_set_update(b, NFT_REG_1, reason == GUARD_DROP_INBOUND ? GUARD_SET_REFUSED : GUARD_SET_BLOCKED);
         nft_rule_end(b);
     }
+    if (reason == GUARD_DROP_INBOUND)
+        nft_senders_record(b, name, NFT_SENDERS_PROTOCOL);
     nft_rule_begin(b, name);
     nft_count(b, name);
     nft_rule_finish(b, NF_DROP, NULL);
