@@ -44,20 +44,6 @@ static bool has_qualifiers(const struct policy_entry *entry)
     return entry->icmp_type != 0 || entry->replies_only;
 }
 
-static void match_qualifiers(struct nft_batch *b, const struct policy_entry *entry)
-{
-    const uint8_t mask = TH_SYN | TH_ACK, syn = TH_SYN;
-    if (entry->icmp_type != 0) {
-        nft_match_transport_byte(b, 0, UINT8_MAX, entry->icmp_type);
-    } else if (entry->replies_only && entry->match.protocol == IPPROTO_TCP) {
-        nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS_AT, 1, NFT_REG_1);
-        nft_mask(b, NFT_REG_1, &mask, 1);
-        nft_compare(b, NFT_REG_1, false, &syn, 1);
-    } else if (entry->replies_only) {
-        nft_match_transport_byte(b, DST_PORT_AT, EPHEMERAL_PORT_BIT, EPHEMERAL_PORT_BIT);
-    }
-}
-
 /* Adds the local and the group's entries. Returns true if one of them has ports. */
 static bool add_entries(struct nft_batch *b, struct nft_acl *acl, const struct policy_list *rules,
                         unsigned paths, bool later_fragment)
@@ -107,35 +93,67 @@ static bool closes(const struct nft_batch *b, const struct guard_policy *policy,
     return (path & POLICY_FORWARDED) != 0 && guard_acl_is_closed(b, policy);
 }
 
-/* With for_fragments, adds the exemptions that need the transport header, which a later fragment lacks.
- * Without it, adds the others. */
+/* Exemptions are checked in this order. Later fragments leave after the first stage. */
+enum stage { STAGE_ADDRESSES, STAGE_PORTS, STAGE_TCP_REPLIES, STAGE_NONE };
+
+static enum stage stage_of(const struct nft_batch *b, const struct guard_policy *policy, size_t at,
+                           enum policy_path path)
+{
+    const struct policy_entry *entry = &policy->rules.entries[at];
+    const bool closed = closes(b, policy, path);
+    if (!policy_is_exemption(entry) || !applies(b, entry, path) ||
+        (entry->origin == POLICY_OF_ESP && !is_ipv6(b)) ||
+        (!closed && !policy_matters(&policy->rules, at, path)))
+        return STAGE_NONE;
+    if (!policy_needs_transport(entry))
+        return STAGE_ADDRESSES;
+    if (path == POLICY_FORWARD_OUT && !closed)
+        return STAGE_NONE;
+    return entry->replies_only && entry->match.protocol == IPPROTO_TCP ? STAGE_TCP_REPLIES : STAGE_PORTS;
+}
+
+static void match_not_syn(struct nft_batch *b)
+{
+    nft_load_payload(b, NFT_PAYLOAD_TRANSPORT_HEADER, TCP_FLAGS_AT, 1, NFT_REG_1);
+    nft_mask(b, NFT_REG_1, &(uint8_t){TH_SYN | TH_ACK}, 1);
+    nft_compare(b, NFT_REG_1, false, &(uint8_t){TH_SYN}, 1);
+}
+
+static void accept_qualified(struct nft_batch *b, const char *chain, const struct policy_entry *entry)
+{
+    nft_rule_begin(b, chain);
+    nft_match_selector(b, &entry->match);
+    if (entry->icmp_type != 0)
+        nft_match_transport_byte(b, 0, UINT8_MAX, entry->icmp_type);
+    else
+        nft_match_transport_byte(b, DST_PORT_AT, EPHEMERAL_PORT_BIT, EPHEMERAL_PORT_BIT);
+    nft_rule_finish(b, NF_ACCEPT, NULL);
+}
+
 static void accept_exempt(struct nft_batch *b, const char *chain, const struct guard_policy *policy,
-                          enum policy_path path, const struct nft_action *for_fragments)
+                          enum policy_path path, struct nft_action otherwise)
 {
     struct nft_acl acl = {chain, .deny = accept_it};
-    size_t count = 0;
-    for (size_t i = 0; i < policy->rules.count; i++) {
-        const struct policy_entry *entry = &policy->rules.entries[i];
-        if (!policy_is_exemption(entry) || !applies(b, entry, path) ||
-            policy_needs_transport(entry) != (for_fragments != NULL) ||
-            (entry->origin == POLICY_OF_ESP && !is_ipv6(b)) ||
-            !(closes(b, policy, path) || policy_matters(&policy->rules, i, path)))
-            continue;
-        if (for_fragments != NULL && count++ == 0) {
-            nft_rule_begin(b, chain);
-            nft_match_later_fragment(b);
-            nft_rule_finish(b, for_fragments->verdict, for_fragments->target);
+    bool fragments_left = false;
+    for (enum stage stage = STAGE_ADDRESSES; stage < STAGE_NONE; stage++) {
+        for (size_t i = 0; i < policy->rules.count; i++) {
+            const struct policy_entry *entry = &policy->rules.entries[i];
+            if (stage_of(b, policy, i, path) != stage)
+                continue;
+            if (stage != STAGE_ADDRESSES && !fragments_left) {
+                nft_rule_begin(b, chain);
+                nft_match_later_fragment(b);
+                nft_rule_finish(b, otherwise.verdict, otherwise.target);
+                fragments_left = true;
+            }
+            if (stage == STAGE_PORTS && has_qualifiers(entry))
+                accept_qualified(b, chain, entry);
+            else
+                nft_acl_add(b, &acl, &entry->match);
         }
-        if (!has_qualifiers(entry)) {
-            nft_acl_add(b, &acl, &entry->match);
-            continue;
-        }
-        nft_rule_begin(b, chain);
-        nft_match_selector(b, &entry->match);
-        match_qualifiers(b, entry);
-        nft_rule_finish(b, NF_ACCEPT, NULL);
+        acl.qualify = stage == STAGE_TCP_REPLIES ? match_not_syn : NULL;
+        nft_acl_write(b, &acl);
     }
-    nft_acl_write(b, &acl);
 }
 
 void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_input *in,
@@ -156,8 +174,7 @@ void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_
         }
         nft_rule_finish(b, protects ? NFT_JUMP : NF_ACCEPT, protects ? "acl" : NULL);
     }
-    accept_exempt(b, chain, in->policy, path, NULL);
-    accept_exempt(b, chain, in->policy, path, &action);
+    accept_exempt(b, chain, in->policy, path, action);
     nft_rule_always(b, chain, action.verdict, action.target);
 }
 

@@ -20,7 +20,8 @@ bool guard_acl_protects(const struct nft_batch *b, const struct guard_policy *po
 /* Creates the chain that guard_acl_check needs. */
 void guard_acl_create(struct nft_batch *b, const struct guard_policy *policy);
 /* Completes a chain: what the list protects or blocks on the path gets the action, and the rest is accepted.
- * On the router's own paths, the caller must have accepted IPv4 ESP. */
+ * On the router's own paths, the caller must have accepted IPv4 ESP. While forwarding is open,
+ * POLICY_FORWARD_OUT checks only ESP correctly; postrouting checks the rest. */
 void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_input *in,
                      enum policy_path path, struct nft_action action);
 /* Completes a chain: the router's packets get the action if only a LAN source address would make them protected. */

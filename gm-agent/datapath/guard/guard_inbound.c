@@ -83,7 +83,10 @@ static void check_before_routing(struct nft_batch *b, const struct guard_input *
     }
     guard_accept_ipsec(b, in, chain, false);
     add_local_sources(b, in, chain, true, NULL);
-    guard_acl_check(b, chain, in, path, drop);
+    if (path == POLICY_RECEIVED && !guard_in_vrf(in))
+        nft_rule_always(b, chain, NFT_GOTO, "from_uplink");
+    else
+        guard_acl_check(b, chain, in, path, drop);
 }
 
 /* Later hooks see only the address to which a port of the router is forwarded. */
@@ -218,7 +221,9 @@ static void add_input(struct nft_batch *b, const struct guard_input *in)
         accept_looped_back(b, "received");
     add_local_sources(b, in, "received", false, NULL);
     guard_accept_unrelated(b, in, "received");
-    guard_acl_check(b, "received", in, POLICY_RECEIVED, guard_drop(b, in, GUARD_DROP_INBOUND));
+    nft_chain_new(b, "from_uplink", NULL);
+    nft_rule_always(b, "received", NFT_GOTO, "from_uplink");
+    guard_acl_check(b, "from_uplink", in, POLICY_RECEIVED, guard_drop(b, in, GUARD_DROP_INBOUND));
 }
 
 void guard_add_inbound(struct nft_batch *b, const struct guard_input *in)

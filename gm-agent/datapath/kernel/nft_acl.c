@@ -103,6 +103,8 @@ static void write_rule(struct nft_batch *b, const struct nft_acl *acl, const uin
         look_up(b, acl, first, members, count, true);
     for (enum nft_field which = NFT_FIELD_SRC; which < NFT_FIELD_PROTOCOL && count == 1; which++)
         compare(b, acl, first, which);
+    if (acl->qualify != NULL)
+        acl->qualify(b);
     finish(b, first->deny ? acl->deny : acl->permit);
 }
 

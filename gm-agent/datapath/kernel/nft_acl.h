@@ -25,6 +25,7 @@ struct nft_acl {
     /* Loads a field of len bytes. NULL takes it from the packet's own headers. */
     void (*load)(struct nft_batch *b, enum nft_field field, uint32_t len, uint32_t reg, const void *context);
     const void *context;
+    void (*qualify)(struct nft_batch *b); /* Adds a condition that all entries share. May be NULL. */
     size_t count;
     struct selector entries[POLICY_ENTRY_MAX];
 };
