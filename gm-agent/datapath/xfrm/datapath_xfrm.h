@@ -155,7 +155,7 @@ err_t xfrm_kernel_return(struct xfrm_datapath *dp) MUST_USE;
 /* Where the configuration has a rules_file: for an agent that takes over before it knows a policy, and finds the rules gone. */
 err_t xfrm_rules_save(const struct xfrm_datapath *dp) MUST_USE;
 err_t xfrm_rules_load(struct xfrm_datapath *dp) MUST_USE;
-/* A digest of the chains, sets and counters in fresh. Rules can be replaced in place while it is the same. */
+/* A digest of the hooks, sets and counters in fresh. Rules can be replaced in place while it is the same. */
 uint64_t xfrm_rules_layout(const struct xfrm_datapath *dp);
 /* Commits the nftables rules unless the kernel has exactly those. A table that is not intact is recreated. */
 err_t xfrm_rules_update(struct xfrm_datapath *dp) MUST_USE;

@@ -290,10 +290,12 @@ uint64_t xfrm_rules_layout(const struct xfrm_datapath *dp)
 {
     struct bytes left = {dp->fresh, dp->fresh_len};
     uint64_t digest = DIGEST_START;
+    bool in_rules = false; /* What follows a table's first rule is also created by an update in place. */
     for (const struct nlmsghdr *message; (message = netlink_reply_next(&left)) != NULL;) {
         const unsigned type = NFNL_MSG_TYPE(message->nlmsg_type);
-        if (type != NFT_MSG_NEWRULE && type != NFT_MSG_NEWSETELEM &&
-            memmem(message, message->nlmsg_len, NFT_ANONYMOUS_SET, sizeof(NFT_ANONYMOUS_SET)) == NULL)
+        in_rules = type == NFT_MSG_NEWRULE || (in_rules && type != NFT_MSG_NEWTABLE);
+        if (!in_rules && type != NFT_MSG_NEWSETELEM &&
+            (type != NFT_MSG_NEWCHAIN || nft_attribute(message, NFTA_CHAIN_HOOK) != NULL))
             digest = digest_add(digest, message + 1, message->nlmsg_len - sizeof(*message));
     }
     return digest;

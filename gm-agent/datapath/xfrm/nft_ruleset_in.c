@@ -7,6 +7,7 @@
 
 #include "gm-agent/datapath/kernel/nft_acl.h"
 #include "gm-agent/datapath/kernel/nft_match.h"
+#include "gm-agent/datapath/kernel/nft_senders.h"
 #include "gm-agent/datapath/xfrm/nft_ruleset_parts.h"
 #include "gm-agent/datapath/xfrm/nft_tally.h"
 
@@ -65,13 +66,13 @@ static void add_addresses(struct nft_batch *b, struct nft_acl *acl, const struct
 static void rules_unknown_spi(struct nft_batch *b, const struct policy_list *rules)
 {
     struct nft_acl acl = {"unknown_spi", {NFT_GOTO, "invalid_spi"}, .deny = {NF_ACCEPT, NULL}};
-    const struct selector cover = xfrm_plan_cover(rules, nft_rules_family(b));
     const struct policy_entry *first = rules->entries, *end = first + rules->count;
     nft_chain_new(b, "invalid_spi", NULL);
+    nft_senders_record(b, "invalid_spi", NFT_SENDERS_SPI);
     nft_rule_begin(b, "invalid_spi");
     nft_rules_drop(b, NFT_COUNTER_INVALID_SPI);
     for (const struct policy_entry *entry = first; entry < end; entry++)
-        if (has_esp(&entry->match) && selector_meets(&entry->match, &cover) &&
+        if (has_esp(&entry->match) && policy_permits(rules, &entry->match) &&
             (entry->action == POLICY_PROTECT ||
              (entry->action == POLICY_CLEAR && (entry->paths & POLICY_FORWARD_IN) != 0)))
             add_addresses(b, &acl, &entry->match);

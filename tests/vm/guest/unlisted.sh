@@ -119,7 +119,7 @@ ksd_conf aes256-sha256
 acl '{ src = "0.0.0.0/0"; dst = "0.0.0.0/0"; }'
 echo '10.1.11.2 ks.example' > /etc/hosts
 allow='fail_close_allow = ( { src = "0.0.0.0/0"; dst = "0.0.0.0/0"; protocol = "udp"; dst_port = 514; } );'
-sed -i -e 's/"10.1.11.2"/"ks.example"/' -e "s/tun = /$allow &/" -e "\$a state_file = \"$NETLAB_DIR/gm1.state\";" "$NETLAB_DIR/gm1.conf"
+sed -i -e 's/"10.1.11.2"/"ks.example"/' -e "s|tun = |$allow &|" -e "\$a state_file = \"$NETLAB_DIR/gm1.state\";" "$NETLAB_DIR/gm1.conf"
 restart_group
 sends() { [ "$(seen wan inet "$1" gm1 bash -c "echo > /dev/udp/$internet/$2")" = 1 ]; } # FILTER PORT
 answers_ssh() { netlab_in wan timeout 2 bash -c ": < /dev/tcp/$1/22" 2>&1 | grep refused; }
