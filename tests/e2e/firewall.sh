@@ -8,7 +8,7 @@ E2E=qfw
 page=$root/docs/how-to/firewall.md
 dir=$NETLAB_DIR
 
-lines_of() { awk -v head="## $1" '$0 == head { on = 1; next } /^## / { on = 0 } on && /^```/ { fence++; next } on && fence == 1' "$page"; }
+lines_of() { awk -v head="### $1 with \`user\`" '$0 == head { on = 1; next } /^##/ { on = 0 } on && /^```/ { fence++; next } on && fence == 1' "$page"; }
 gm1() { netlab_in gm1 "$@"; }
 # From outside first: who was sent something may answer anywhere.
 ping_h2() { netlab_in h2 ping -q -c 2 -i 0.1 -W 1 192.168.13.10 && netlab_in h1 ping -q -c 2 -i 0.1 -W 1 192.168.14.10; }

@@ -13,6 +13,7 @@ modules=(drbg jitterentropy_rng hmac sha256_generic sha512_generic aes_generic a
          xfrm_user xfrm4_tunnel authenc cbc echainiv seqiv gcm ctr ghash-generic
          veth dummy tun af_packet af_packet_diag ipip
          nf_tables nft_ct nft_nat nft_masq nft_chain_nat nft_xfrm nft_objref nft_counter nft_reject_inet nft_tproxy nf_conntrack
+         nft_compat nft_fib_inet nft_limit nf_log_syslog ip_tables ipt_REJECT xt_{policy,conntrack,addrtype,tcpudp,limit,LOG,MASQUERADE}
          virtio_pci virtio_blk vrf bridge nf_flow_table nf_flow_table_inet nft_flow_offload
          sch_htb sch_ingress cls_fw cls_u32 act_mirred vxlan br_netfilter nft_queue nfnetlink_queue nf_conntrack_netlink)
 

@@ -14,7 +14,7 @@ cd "$(dirname "$(readlink -f "$0")")/../.."
 suites=("$@")
 if [ $# = 0 ]; then
     suites=(branch.sh router.sh traps.sh two_routers.sh gcm.sh rekeys.sh closed.sh returns.sh firewall.sh auto.sh
-            offload.sh unlisted.sh vrfs.sh setups.sh engines.sh dual.sh@6.12)
+            recipes.sh offload.sh unlisted.sh vrfs.sh setups.sh engines.sh dual.sh@6.12)
     [ "${QUORATE_LONG:-0}" != 1 ] || suites+=(policies.sh paths.sh dual.sh vrfs.sh@6.12 branch.sh@6.12 pmtu.sh rollout.sh entries.sh rollover.sh rollover.sh@6.12 gcm.sh@6.12 uplinks.sh traps.sh@6.12)
 fi
 # In CPU seconds, so that a busy host cannot fail a suite. Each needs about 60, and a long form up to 450.
@@ -97,6 +97,7 @@ boot() { # boot SUITE KERNEL: adds to the counts
     cp "$work/$2.cpio" "$work/init.cpio"
     (cd "$work" && find suite | cpio -o -H newc --quiet >> init.cpio)
     [ "$1" != two_routers.sh ] || tests/vm/two_routers_files.sh >> "$work/init.cpio" || return 1
+    [ "$1" != recipes.sh ] || tests/vm/recipes_files.sh >> "$work/init.cpio" || return 1
     [ "$1" != engines.sh ] || ipsec_mb_archive >> "$work/init.cpio" || return 1
     rm -f "$work/disk" && truncate -s ${out_mb}M "$work/disk"
     vm_boot "$limit_s" "$cache/$2/root" "$work/init.cpio" '' -m 1024 -drive "file=$work/disk,format=raw,if=virtio" |

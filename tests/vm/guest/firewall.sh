@@ -85,6 +85,7 @@ table inet filter {
         type filter hook forward priority 0; policy drop
         ct state established,related accept
     }
+    chain output { type filter hook output priority 0; }
     chain classes {
         type filter hook postrouting priority 110
         meta mark set 0x7 meta priority set 1:7
@@ -101,7 +102,7 @@ check "a firewall stops them" not both_ways
 for why in 'drops ESP from wan0' 'drops rekeys' 'drops protected traffic from lan0 to wan0' 'drops protected traffic from wan0 to lan0' 'masquerades'; do
     check "gm-agent -t: the firewall $why" says_why "$why"
 done
-page 'xfrm backend' > /tmp/lines
+page nftables | sed -n 's/^insert/nft &/p' > /tmp/lines
 check "the page has lines" test -s /tmp/lines
 sed 's/wan0/wan1/g' /tmp/lines > /tmp/lines1
 check "which are good" gm1 bash -ec '. /tmp/lines; . /tmp/lines1'

@@ -1,0 +1,63 @@
+# shellcheck shell=bash
+# recipes.sh - the recipes of docs/how-to/firewall.md with xfrm, on the rulesets that recipes_files.sh took from the real firewalls.
+. /suite/lib.sh
+export NETLAB_QUICK=1 CHECK_LOG_BYTES=2000
+
+netlab_up 2 1
+netlab_psk > /dev/null
+gcm_group # The agent's local probes for a sender ID must pass the firewall too.
+for i in 1 2; do
+    netlab_gm_conf $i 10.1.11.2
+    sed -i 's/"user"/"auto"/' "$NETLAB_DIR/gm$i.conf"
+done
+# The Internet has no route to the LANs, so it answers only masqueraded packets.
+netlab_namespace internet
+netlab_link wan internet 203.0.113.1/24 internet eth0 203.0.113.2/24
+at internet 'route add 10.0.0.0/8 via 203.0.113.1'
+# This host has a protected address, but no agent.
+netlab_namespace outsider
+netlab_link wan outsider 192.168.99.1/24 outsider eth0 192.168.99.2/24
+at outsider 'route add default via 192.168.99.1'
+# A rekey must not pass as a reply to the registration.
+netlab_in gm1 sysctl -qw net.netfilter.nf_conntrack_udp_timeout{,_stream}=1
+
+# shellcheck disable=SC2016
+datagrams() { netlab_in "h$1" awk '/^Udp: [0-9]/ { print $3 }' /proc/net/snmp; }
+# delivers NAMESPACE SITE [TEXT]: a new UDP flow reaches the site's host. Pings would prove nothing, because ufw forwards them all.
+delivers() {
+    local before
+    before=$(datagrams "$2")
+    netlab_in "$1" bash -c "echo '${3:-SECRET!!}' > /dev/udp/$(host "$2")/9"
+    sleep 0.2
+    [ "$(datagrams "$2")" -gt "$before" ]
+}
+both_ways() { delivers h2 1 && delivers h1 2 && pings 1 2 1; }
+findings() { netlab_in gm1 gm-agent -t -c "$NETLAB_DIR/gm1.conf" | grep "^this router: ${1:-}"; }
+load() {
+    netlab_in gm1 nft flush ruleset
+    if [[ $1 = firewalld.* ]]; then netlab_in gm1 nft -f "/suite/$1"; else netlab_in gm1 iptables-nft-restore "/suite/$1"; fi &&
+        sleep 2 # Tracked flows expire.
+}
+
+check "without an agent, the outsider reaches the LAN" delivers outsider 1 public
+start_all 1 2
+check "without a firewall, protected traffic passes" netlab_wait 20 both_ways
+check "and so does unprotected traffic from the WAN" delivers ks1 1 public
+netlab_capture wire wan gm1
+for firewall in iptables firewalld ufw Docker; do
+    check "$firewall: the ruleset loads" load $firewall.before
+    check "$firewall: it stops protected traffic" not both_ways
+    check "$firewall: -t reports that" findings 'the firewall drops'
+    check "$firewall: the ruleset loads with the recipe" load $firewall.after
+    check "$firewall: a rekey arrives" rolls 1
+    check "$firewall: traffic passes both ways" netlab_wait 10 both_ways
+    check "$firewall: -t has no finding" not findings
+    check "$firewall: Internet access is masqueraded" netlab_in h1 ping -q -c 1 -W 1 203.0.113.2
+    check "$firewall: the LAN is closed to unprotected traffic" not delivers ks1 1 public
+    check "$firewall: and to cleartext from a protected address" not delivers outsider 1 public
+done
+netlab_stop wire
+check "the backend was always xfrm" not log_at_least gm1 'user.*selected' 1
+check "the capture has ESP" [ "$(esp_packets wire 1 2)" -ge 8 ]
+check "and no cleartext" not has_word 'SECRET!!' "$NETLAB_DIR/wire.pcap"
+suite_end
