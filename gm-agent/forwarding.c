@@ -2,48 +2,54 @@
 
 #include <dirent.h>
 #include <fcntl.h>
+#include <net/if.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/ignore.h"
+#include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/host/digest.h"
 
-/* The records in these tables are IPv4 host routes, for both families. */
+/* The records are IPv4 host routes, for both families. An upgrade inherits them, so the tables are fixed. */
 enum {
-    INSTANCE_TABLE = 0x46ffff04,     /* The instances for which "close" has failed. */
-    GLOBAL_TABLE = 0x46ffff06,       /* The families whose global setting was 1. */
-    ENABLED_IPV4_TABLE = 0x46ffff16, /* The interfaces on which an agent has enabled IPv4 forwarding. */
-    ENABLED_IPV6_TABLE = 0x46ffff17, /* Not empty if an agent has enabled IPv6 forwarding. */
-    ACCEPT_RA_TABLE = 0x46ffff18,    /* The interfaces whose accept_ra an agent has changed from 1 to 2. */
+    INSTANCE_TABLE = 0x46ffff04, /* The instances for which "close" has failed. */
+    GLOBAL_TABLE = 0x46ffff06,   /* The families whose global switch it has turned off. */
     SETTING_PATH_MAX = 96,
 };
 
 static const struct family {
     uint8_t number;
+    uint32_t enabled_table; /* Not empty if an agent has turned the global switch on. */
     const char *directory, *setting, *off, *disabled_by_close;
 } families[] = {
-    {AF_INET, "/proc/sys/net/ipv4/conf", "/proc/sys/net/ipv4/ip_forward",
+    {AF_INET, 0x46ffff19, "/proc/sys/net/ipv4/conf", "/proc/sys/net/ipv4/ip_forward",
      "net.ipv4.ip_forward is 0, so LAN traffic is not forwarded",
      "net.ipv4.ip_forward is 0, because gm-agent close failed for an instance"},
-    {AF_INET6, "/proc/sys/net/ipv6/conf", "/proc/sys/net/ipv6/conf/all/forwarding",
+    {AF_INET6, 0x46ffff17, "/proc/sys/net/ipv6/conf", "/proc/sys/net/ipv6/conf/all/forwarding",
      "net.ipv6.conf.all.forwarding is 0, so IPv6 LAN traffic is not forwarded",
      "net.ipv6.conf.all.forwarding is 0, because gm-agent close failed for an instance"},
 };
 static const struct family *const ipv4 = &families[0], *const ipv6 = &families[1];
 
-/* An interface is recorded, by index, only if restoring the global setting would not restore its value. */
-static const struct interface_setting {
+/* A table of the interfaces, by index, on which a setting must return to a value. */
+struct saved_setting {
     const struct family *family;
     const char *name;
-    bool follows_global; /* Enabling the global setting enables this one. */
-    uint32_t tables[2];  /* For the values 0 and 1. */
-} interface_settings[] = {
-    {&families[0], "forwarding", true, {0x46ffff10, 0x46ffff11}},
-    {&families[1], "forwarding", true, {0x46ffff12, 0x46ffff13}},
-    {&families[1], "force_forwarding", false, {0x46ffff14, 0x46ffff15}},
+    char value;
+    uint32_t table;
 };
+
+/* A global switch overwrites these. An interface is saved only if restoring the switch would not restore it. */
+static const struct saved_setting overwritten[] = {
+    {&families[0], "forwarding", '1', 0x46ffff11},       {&families[0], "forwarding", '0', 0x46ffff10},
+    {&families[1], "forwarding", '1', 0x46ffff13},       {&families[1], "forwarding", '0', 0x46ffff12},
+    {&families[1], "force_forwarding", '1', 0x46ffff15},
+};
+static const struct saved_setting *const forwarded_before = &overwritten[0];
+static const struct saved_setting enabled_links = {&families[0], "forwarding", '0', 0x46ffff16};
+static const struct saved_setting raised_accept_ra = {&families[1], "accept_ra", '1', 0x46ffff18};
 
 /* The first character of the value, or 0 if it cannot be read. */
 static char get(const char *setting)
@@ -69,7 +75,7 @@ static bool is_on(const char *setting)
     return value != 0 && value != '0';
 }
 
-static err_t set_digit(const char *setting, char digit)
+static err_t set(const char *setting, char digit)
 {
     int fd = open(setting, O_WRONLY | O_CLOEXEC);
     if (fd < 0)
@@ -79,9 +85,20 @@ static err_t set_digit(const char *setting, char digit)
     return err;
 }
 
-static err_t set(const char *setting, bool on)
+/* Clearing ip_forward also sets accept_redirects, which would undo the host's hardening. */
+static err_t switch_off(const struct family *family)
 {
-    return set_digit(setting, on ? '1' : '0');
+    static const char redirects[] = "/proc/sys/net/ipv4/conf/all/accept_redirects";
+    const bool ignored = is_off(redirects);
+    const err_t err = set(family->setting, '0');
+    if (ignored)
+        set(redirects, '0');
+    return err == E_NOT_FOUND && family == ipv6 ? E_OK : err;
+}
+
+static err_t first_error(err_t first, err_t next)
+{
+    return first != E_OK ? first : next;
 }
 
 static const char *path_of(char out[SETTING_PATH_MAX], const struct family *family, const char *interface,
@@ -105,12 +122,11 @@ static uint32_t instance_of(const char *config_path)
     return (uint32_t)digest_add(DIGEST_START, name, strlen(name));
 }
 
-/* Closing matters more than the record, so errors are ignored and route may be NULL. */
-static void add_record(struct netlink_socket *route, uint32_t table, uint32_t number)
+/* Closing matters more than its record, so route may be NULL. */
+static bool add_record(struct netlink_socket *route, uint32_t table, uint32_t number)
 {
     const struct prefix record = record_of_number(number);
-    if (route != NULL)
-        IGNORE(netlink_table_throw(route, table, &record, true));
+    return route != NULL && netlink_table_throw(route, table, &record, true) == E_OK;
 }
 
 /* Returns true if the record existed. */
@@ -120,104 +136,94 @@ static bool delete_record(struct netlink_socket *route, uint32_t table, uint32_t
     return netlink_table_throw(route, table, &record, false) == E_OK;
 }
 
-static bool has_failed_instance(struct netlink_socket *route)
+static bool has_records(struct netlink_socket *route, uint32_t table)
 {
-    return route != NULL && netlink_table_leads_by(route, INSTANCE_TABLE, 0);
+    return route != NULL && netlink_table_leads_by(route, table, 0);
 }
 
-/* Includes "default", which new interfaces inherit; its index is 0. Returns NULL at the end. */
-static const char *next_interface(DIR *directory)
-{
-    for (const struct dirent *entry = readdir(directory); entry != NULL; entry = readdir(directory))
-        if (strcmp(entry->d_name, ".") != 0 && strcmp(entry->d_name, "..") != 0 &&
-            strcmp(entry->d_name, "all") != 0)
-            return entry->d_name;
-    return NULL;
-}
+/* Visits one setting of every interface, and of "default", whose index is 0. It must run to its end. */
+struct walk {
+    const struct saved_setting *setting;
+    DIR *directory;
+    const char *name;
+    char path[SETTING_PATH_MAX];
+    err_t err;
+};
 
-static bool find_index(struct netlink_socket *route, const char *interface, uint32_t *out)
+static bool walk_next(struct walk *walk)
 {
-    struct link_info link = {0};
-    const bool found = route != NULL && (strcmp(interface, "default") == 0 ||
-                                         netlink_link_info(route, interface, &link) == E_OK);
-    *out = link.index;
-    return found;
-}
-
-static void record_interfaces(struct netlink_socket *route, const struct interface_setting *setting)
-{
-    const bool implied = setting->follows_global && is_on(setting->family->setting);
-    DIR *directory = opendir(setting->family->directory);
-    if (directory == NULL)
-        return;
-    for (const char *name = next_interface(directory); name != NULL; name = next_interface(directory)) {
-        char path[SETTING_PATH_MAX];
-        uint32_t index;
-        const bool on = is_on(path_of(path, setting->family, name, setting->name));
-        if (on != implied && find_index(route, name, &index))
-            add_record(route, setting->tables[on], index);
+    const struct family *family = walk->setting->family;
+    if (walk->directory == NULL)
+        walk->directory = opendir(family->directory);
+    if (walk->directory == NULL) {
+        walk->err = family == ipv6 && access(family->directory, F_OK) != 0 ? E_OK : E_IO;
+        return false;
     }
-    closedir(directory);
+    for (const struct dirent *entry; (entry = readdir(walk->directory)) != NULL;) {
+        walk->name = entry->d_name;
+        path_of(walk->path, family, walk->name, walk->setting->name);
+        if (strcmp(walk->name, "all") != 0 && access(walk->path, F_OK) == 0)
+            return true;
+    }
+    closedir(walk->directory);
+    return false;
+}
+
+static void save_interfaces(struct netlink_socket *route, const struct saved_setting *setting)
+{
+    const bool implied = strcmp(setting->name, "forwarding") == 0 && is_on(setting->family->setting);
+    if (implied == (setting->value == '1'))
+        return;
+    for (struct walk walk = {.setting = setting}; walk_next(&walk);)
+        if (is_on(walk.path) != implied)
+            add_record(route, setting->table, if_nametoindex(walk.name));
 }
 
 /* Writing 0 to ip_forward does not reach the interfaces if it is 0 already. */
-static err_t disable_interfaces(const struct interface_setting *setting)
+static err_t disable_interfaces(const struct saved_setting *setting)
 {
-    err_t first = E_OK;
-    DIR *directory = opendir(setting->family->directory);
-    if (directory == NULL)
-        return setting->family != ipv4 && access(setting->family->directory, F_OK) != 0 ? E_OK : E_IO;
-    for (const char *name = next_interface(directory); name != NULL; name = next_interface(directory)) {
-        char path[SETTING_PATH_MAX];
-        const err_t err =
-            is_off(path_of(path, setting->family, name, setting->name)) ? E_OK : set(path, false);
-        if (first == E_OK && err != E_NOT_FOUND)
-            first = err;
+    struct walk walk = {.setting = setting};
+    while (walk_next(&walk)) {
+        const err_t err = is_off(walk.path) ? E_OK : set(walk.path, '0');
+        walk.err = first_error(walk.err, err != E_NOT_FOUND ? err : E_OK);
     }
-    closedir(directory);
-    return first;
+    return walk.err;
 }
 
-/* Returns true if it has enabled the setting for an interface. */
-static bool restore_interfaces(struct netlink_socket *route, const struct interface_setting *setting, bool on)
+/* A record stays until its setting is restored, so that a failed attempt can be repeated. */
+static err_t restore_interfaces(struct netlink_socket *route, const struct saved_setting *setting)
 {
-    bool enabled = false;
-    DIR *directory = opendir(setting->family->directory);
-    if (directory == NULL)
-        return false;
-    for (const char *name = next_interface(directory); name != NULL; name = next_interface(directory)) {
-        char path[SETTING_PATH_MAX];
-        uint32_t index;
-        if (find_index(route, name, &index) && delete_record(route, setting->tables[on], index) &&
-            set(path_of(path, setting->family, name, setting->name), on) == E_OK)
-            enabled = on;
+    struct walk walk = {.setting = setting};
+    while (walk_next(&walk)) {
+        const uint32_t index = if_nametoindex(walk.name);
+        if (walk.err != E_OK || !delete_record(route, setting->table, index))
+            continue;
+        if (setting == &enabled_links) /* The value that was saved later was the agent's own. */
+            delete_record(route, forwarded_before->table, index);
+        walk.err = set(walk.path, setting->value);
+        if (walk.err != E_OK)
+            add_record(route, setting->table, index);
     }
-    closedir(directory);
-    IGNORE(netlink_table_flush_throws(route, AF_INET, setting->tables[on])); /* Of deleted interfaces. */
-    return enabled;
+    return walk.err == E_OK ? netlink_table_flush(route, AF_INET, setting->table) : walk.err;
 }
 
 err_t forwarding_disable(const char *config_path)
 {
     struct netlink_socket *route = NULL;
-    err_t first = E_OK;
+    err_t err = E_OK;
     IGNORE(netlink_socket_open(&route, NETLINK_ROUTE, 0));
     add_record(route, INSTANCE_TABLE, instance_of(config_path));
-    for (size_t i = 0; i < ARRAY_LEN(interface_settings); i++)
-        record_interfaces(route, &interface_settings[i]);
+    for (size_t i = 0; i < ARRAY_LEN(overwritten); i++)
+        save_interfaces(route, &overwritten[i]);
     for (const struct family *family = families; family < families + ARRAY_LEN(families); family++) {
         if (is_on(family->setting))
             add_record(route, GLOBAL_TABLE, family->number);
-        const err_t err = set(family->setting, false);
-        if (first == E_OK && (err != E_NOT_FOUND || family == ipv4))
-            first = err;
+        err = first_error(err, switch_off(family));
     }
-    for (size_t i = 0; i < ARRAY_LEN(interface_settings); i++) {
-        const err_t err = disable_interfaces(&interface_settings[i]);
-        first = first == E_OK ? err : first;
-    }
+    for (size_t i = 0; i < ARRAY_LEN(overwritten); i++)
+        err = first_error(err, disable_interfaces(&overwritten[i]));
     netlink_socket_close(route);
-    return first;
+    return err;
 }
 
 static bool restore_settings(struct netlink_socket *route)
@@ -225,11 +231,10 @@ static bool restore_settings(struct netlink_socket *route)
     bool enabled = false;
     for (const struct family *family = families; family < families + ARRAY_LEN(families); family++)
         if (delete_record(route, GLOBAL_TABLE, family->number))
-            enabled = set(family->setting, true) == E_OK || enabled;
-    for (size_t i = 0; i < ARRAY_LEN(interface_settings); i++) {
-        restore_interfaces(route, &interface_settings[i], false);
-        enabled = restore_interfaces(route, &interface_settings[i], true) || enabled;
-    }
+            enabled = set(family->setting, '1') == E_OK || enabled;
+    for (size_t i = 0; i < ARRAY_LEN(overwritten); i++)
+        if (has_records(route, overwritten[i].table) && restore_interfaces(route, &overwritten[i]) == E_OK)
+            enabled = enabled || overwritten[i].value == '1';
     return enabled;
 }
 
@@ -239,7 +244,7 @@ bool forwarding_restore(const char *config_path)
     if (netlink_socket_open(&route, NETLINK_ROUTE, 0) != E_OK)
         return false;
     const bool enabled = delete_record(route, INSTANCE_TABLE, instance_of(config_path)) &&
-                         !has_failed_instance(route) && restore_settings(route);
+                         !has_records(route, INSTANCE_TABLE) && restore_settings(route);
     netlink_socket_close(route);
     return enabled;
 }
@@ -288,26 +293,40 @@ static bool needs_forwarding(const struct datapath_state *state, const struct gm
 static void change(struct netlink_socket *route, uint32_t table, uint32_t number, const char *setting,
                    char digit)
 {
-    const struct prefix record = record_of_number(number);
-    if (netlink_table_throw(route, table, &record, true) == E_OK && set_digit(setting, digit) != E_OK)
+    if (add_record(route, table, number) && set(setting, digit) != E_OK)
         delete_record(route, table, number);
 }
 
-/* Other interfaces and VRFs have no guard of this instance, and keep their setting. */
-static bool lacks_ipv4(const struct topology *topology, const struct topology_link *link,
-                       char path[SETTING_PATH_MAX])
+/* The global switch would also affect other VRFs, which have no guard of this instance. */
+static bool has_vrfs(const struct topology *topology)
 {
-    const bool is_guarded = link->role == LINK_LAN || link->role == LINK_WAN || link->on_lan ||
-                            link->index == topology->vrf_index;
-    return is_guarded && is_off(path_of(path, ipv4, link->name, "forwarding"));
+    for (size_t i = 0; i < topology->link_count; i++)
+        if (topology->links[i].vrf_index != 0)
+            return true;
+    return topology->vrf_index != 0;
 }
 
+/* While the global switch is on, an unlisted interface that does not forward is the operator's choice. */
+static bool lacks_ipv4(const struct topology_link *link, bool includes_unlisted, char path[SETTING_PATH_MAX])
+{
+    const bool is_listed = link->role == LINK_LAN || link->role == LINK_WAN || link->on_lan;
+    return (is_listed || (includes_unlisted && link->role != LINK_FOREIGN)) &&
+           is_off(path_of(path, ipv4, link->name, "forwarding"));
+}
+
+/* The listed interfaces come first, because a downgrade to 0.4.0 can revert only those. */
 static void enable_ipv4(struct netlink_socket *route, const struct topology *topology)
 {
+    const bool all = topology->vrf_known && is_off(ipv4->setting), singly = has_vrfs(topology);
     char path[SETTING_PATH_MAX];
-    for (size_t i = 0; i < topology->link_count; i++)
-        if (lacks_ipv4(topology, &topology->links[i], path))
-            change(route, ENABLED_IPV4_TABLE, topology->links[i].index, path, '1');
+    for (const struct topology_link *link = topology->links; link < topology->links + topology->link_count;
+         link++)
+        if (lacks_ipv4(link, (all && singly) || link->index == topology->vrf_index, path))
+            change(route, enabled_links.table, link->index, path, '1');
+    if (!all || singly)
+        return;
+    save_interfaces(route, forwarded_before);
+    change(route, ipv4->enabled_table, AF_INET, ipv4->setting, '1');
 }
 
 void forwarding_print_disabled(const struct topology *topology)
@@ -315,9 +334,13 @@ void forwarding_print_disabled(const struct topology *topology)
     static const char format[] =
         "IPv%d forwarding is disabled on %s; to forward in cleartext, run: sysctl -w %s=1\n";
     const size_t prefix_len = strlen("/proc/sys/");
+    const bool all = is_off(ipv4->setting),
+               global = all && !has_vrfs(topology) && strands_lans(topology, ipv4);
     char path[SETTING_PATH_MAX];
-    for (size_t i = 0; i < topology->link_count; i++)
-        if (lacks_ipv4(topology, &topology->links[i], path))
+    if (global)
+        printf(format, 4, "this host", ipv4->setting + prefix_len);
+    for (size_t i = 0; i < topology->link_count && !global; i++)
+        if (lacks_ipv4(&topology->links[i], all, path))
             printf(format, 4, topology->links[i].name, path + prefix_len);
     if (strands_lans(topology, ipv6))
         printf(format, 6, "this host", ipv6->setting + prefix_len);
@@ -332,40 +355,27 @@ static bool may_be_uplink(const struct topology *topology, const char *tun, cons
     return strcmp(name, "default") != 0 && strcmp(name, "lo") != 0 && strncmp(name, tun, strlen(tun)) != 0;
 }
 
-/* A forwarding interface learns no address or route from router advertisements unless accept_ra is 2. */
-static void keep_advertisements(struct netlink_socket *route, const struct topology *topology,
-                                const char *tun)
-{
-    DIR *directory = opendir(ipv6->directory);
-    if (directory == NULL)
-        return;
-    for (const char *name = next_interface(directory); name != NULL; name = next_interface(directory)) {
-        char path[SETTING_PATH_MAX];
-        uint32_t index;
-        if (may_be_uplink(topology, tun, name) && get(path_of(path, ipv6, name, "accept_ra")) == '1' &&
-            find_index(route, name, &index))
-            change(route, ACCEPT_RA_TABLE, index, path, '2');
-    }
-    closedir(directory);
-}
-
 /* IPv6 has only a global switch, so an agent in a VRF leaves it alone. */
 static void enable_ipv6(struct netlink_socket *route, const struct topology *topology, const char *tun)
 {
     if (!topology->vrf_known || topology->vrf_index != 0)
         return;
     const bool enables = strands_lans(topology, ipv6);
-    if (enables || netlink_table_leads_by(route, ENABLED_IPV6_TABLE, 0))
-        keep_advertisements(route, topology, tun);
+    if (!enables && !has_records(route, ipv6->enabled_table))
+        return;
+    /* A forwarding interface learns no address or route from router advertisements unless accept_ra is 2. */
+    for (struct walk walk = {.setting = &raised_accept_ra}; walk_next(&walk);)
+        if (may_be_uplink(topology, tun, walk.name) && get(walk.path) == '1')
+            change(route, raised_accept_ra.table, if_nametoindex(walk.name), walk.path, '2');
     if (enables)
-        change(route, ENABLED_IPV6_TABLE, AF_INET6, ipv6->setting, '1');
+        change(route, ipv6->enabled_table, AF_INET6, ipv6->setting, '1');
 }
 
 /* An instance whose "close" has failed has no guard, and relies on forwarding being off. */
 static void enable(const struct datapath_state *state, const struct gm_datapath_config *config)
 {
     struct netlink_socket *route = NULL;
-    if (netlink_socket_open(&route, NETLINK_ROUTE, 0) == E_OK && !has_failed_instance(route)) {
+    if (netlink_socket_open(&route, NETLINK_ROUTE, 0) == E_OK && !has_records(route, INSTANCE_TABLE)) {
         if (needs_forwarding(state, config, ipv4))
             enable_ipv4(route, state->topology);
         if (needs_forwarding(state, config, ipv6))
@@ -374,51 +384,33 @@ static void enable(const struct datapath_state *state, const struct gm_datapath_
     netlink_socket_close(route);
 }
 
-/* A record is deleted only once its setting is restored, so that a failed attempt can be repeated. */
-static err_t revert_interfaces(struct netlink_socket *route, uint32_t table, const struct family *family,
-                               const char *name, bool value)
-{
-    err_t err = E_OK;
-    if (!netlink_table_leads_by(route, table, 0))
-        return E_OK;
-    DIR *directory = opendir(family->directory);
-    if (directory == NULL)
-        return E_IO;
-    for (const char *link = next_interface(directory); link != NULL && err == E_OK;
-         link = next_interface(directory)) {
-        char path[SETTING_PATH_MAX];
-        uint32_t index;
-        if (!find_index(route, link, &index) || !delete_record(route, table, index))
-            continue;
-        if (table == ENABLED_IPV4_TABLE)
-            delete_record(route, interface_settings[0].tables[1], index);
-        err = set(path_of(path, family, link, name), value);
-        if (err != E_OK)
-            add_record(route, table, index);
-    }
-    closedir(directory);
-    return err == E_OK ? netlink_table_flush_throws(route, AF_INET, table) : err;
-}
-
 /* A failed "close" may have saved values that an agent had set. Those records are deleted too, or
  * forwarding_restore would enable forwarding that nothing reverts. */
-err_t forwarding_revert(bool *changed)
+static err_t revert_settings(struct netlink_socket *route)
+{
+    for (const struct family *family = families; family < families + ARRAY_LEN(families); family++) {
+        if (!has_records(route, family->enabled_table))
+            continue;
+        delete_record(route, GLOBAL_TABLE, family->number);
+        const err_t err = switch_off(family);
+        if (err != E_OK)
+            return err;
+        delete_record(route, family->enabled_table, family->number);
+    }
+    err_t err = restore_interfaces(route, &enabled_links);
+    if (err == E_OK && !has_records(route, INSTANCE_TABLE))
+        err = restore_interfaces(route, forwarded_before);
+    return err == E_OK ? restore_interfaces(route, &raised_accept_ra) : err;
+}
+
+err_t forwarding_revert(const struct gm_datapath_config *config, bool *changed)
 {
     struct netlink_socket *route = NULL;
     err_t err = netlink_socket_open(&route, NETLINK_ROUTE, 0);
-    if (err != E_OK)
-        return err;
-    const bool had_ipv6 = netlink_table_leads_by(route, ENABLED_IPV6_TABLE, 0);
-    *changed = had_ipv6 || netlink_table_leads_by(route, ENABLED_IPV4_TABLE, 0);
-    err = revert_interfaces(route, ENABLED_IPV4_TABLE, ipv4, "forwarding", false);
-    if (err == E_OK && had_ipv6) {
-        delete_record(route, GLOBAL_TABLE, AF_INET6);
-        err = set(ipv6->setting, false);
-    }
-    if (err == E_OK) {
-        delete_record(route, ENABLED_IPV6_TABLE, AF_INET6);
-        err = revert_interfaces(route, ACCEPT_RA_TABLE, ipv6, "accept_ra", true);
-    }
+    *changed = has_records(route, ipv4->enabled_table) || has_records(route, ipv6->enabled_table) ||
+               has_records(route, enabled_links.table);
+    if (*changed || has_records(route, raised_accept_ra.table))
+        err = guard_table_finds_other_agent(config) ? E_EXISTS : revert_settings(route);
     netlink_socket_close(route);
     return err;
 }
@@ -431,7 +423,7 @@ static const char *lan_fault(const struct topology *topology, const struct famil
     if (!is_off(family->setting))
         return "net.ipv4.conf.*.forwarding is 0 on every LAN interface";
     IGNORE(netlink_socket_open(&route, NETLINK_ROUTE, 0));
-    const char *why = has_failed_instance(route) ? family->disabled_by_close : family->off;
+    const char *why = has_records(route, INSTANCE_TABLE) ? family->disabled_by_close : family->off;
     netlink_socket_close(route);
     return why;
 }
@@ -451,7 +443,7 @@ static const char *repair_tun(const struct topology *topology, const char *tun)
 {
     char path[SETTING_PATH_MAX];
     if (!is_off(path_of(path, ipv4, tun, "forwarding")) || !a_lan_forwards_ipv4(topology) ||
-        set(path, true) == E_OK)
+        set(path, '1') == E_OK)
         return NULL;
     return "net.ipv4.conf.*.forwarding is 0 on the TUN device, and the agent cannot change it";
 }
@@ -466,7 +458,7 @@ static const char *xfrm_fault(const struct topology *topology)
         return disabled;
     for (size_t i = 0; i < topology->link_count; i++) {
         const struct topology_link *link = &topology->links[i];
-        if (link->role != LINK_WAN && !(topology_is_uplink(link) && link->has_default))
+        if (link->role == LINK_FOREIGN || topology_is_local(link))
             continue;
         if (is_on(path_of(path, ipv4, link->name, "disable_xfrm")))
             return disabled;

@@ -258,17 +258,19 @@ static int open_branch(const char *config_path, bool stops_forwarding)
         return complain(&error);
     bool runs = config.status_socket[0] != '\0' && status_answered(config.status_socket);
     bool stopped = false;
-    err_t err = !runs && stops_forwarding ? forwarding_revert(&stopped) : E_OK;
+    err_t err = !runs && stops_forwarding ? forwarding_revert(&config.datapath, &stopped) : E_OK;
     if (!runs && err == E_OK)
         err = datapath_sweep(&config.datapath);
     router_read_topology(&topology, &config.datapath);
     gm_config_close(&config);
     if (runs)
         fprintf(stderr, "gm-agent: cannot open the branch while the agent is running; stop it first\n");
+    else if (err == E_EXISTS)
+        fprintf(stderr, "gm-agent: " FORWARDING_SHARED "\n");
     else if (err != E_OK)
         fprintf(stderr, "gm-agent: cannot remove rules, routes or keys: %s\n", err_text(err));
     else if (stopped)
-        printf("gm-agent: THE BRANCH IS OPEN, but the IP forwarding that the agent enabled is disabled again\n");
+        printf("gm-agent: THE BRANCH IS OPEN, but " FORWARDING_REVERTED "\n");
     else
         printf("gm-agent: THE BRANCH IS OPEN: any traffic that it sends or forwards is in cleartext\n");
     if (runs || err != E_OK)

@@ -321,14 +321,16 @@ err_t reconciler_open(struct gm_datapath_config *config, void (*on_close)(void *
 }
 
 /* Forwarding that an agent enabled must not outlive the guard, even if enable_forwarding has been turned off
- * since. Other running instances enable theirs again. */
+ * since. */
 static bool revert_forwarding(const struct gm_datapath_config *config)
 {
-    bool changed;
-    if (config->fail_open || forwarding_revert(&changed) == E_OK)
-        return true;
-    event(DATAPATH_ERROR, "guard", "cannot disable IP forwarding, so the fail-close rules stay in place");
-    return false;
+    bool changed = false;
+    const err_t err = config->fail_open ? E_OK : forwarding_revert(config, &changed);
+    if (err != E_OK && err != E_EXISTS)
+        event(DATAPATH_ERROR, "guard", "cannot disable IP forwarding, so the fail-close rules stay in place");
+    else if (changed)
+        event(DATAPATH_STATE, "guard", err == E_OK ? FORWARDING_REVERTED : FORWARDING_SHARED);
+    return err == E_OK;
 }
 
 void reconciler_free(struct reconciler *r, bool keep_backend, bool keep_guard)

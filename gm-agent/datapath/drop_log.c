@@ -15,7 +15,8 @@ void drop_log_write(enum datapath_counter_id reason, const struct dropped_packet
 {
     static _Atomic uint64_t next_ms[DP_COUNTER_COUNT]; /* Like the log, the limit belongs to the process. */
     uint64_t due_ms = next_ms[reason];
-    if (now_ms < due_ms || !atomic_compare_exchange_strong(&next_ms[reason], &due_ms, now_ms + LOG_INTERVAL_MS))
+    if (now_ms < due_ms ||
+        !atomic_compare_exchange_strong(&next_ms[reason], &due_ms, now_ms + LOG_INTERVAL_MS))
         return;
     char src[ADDR_TEXT_MAX] = "unknown", dst[ADDR_TEXT_MAX] = "unknown";
     if (packet->src.family != 0) {
@@ -51,7 +52,8 @@ static void on_sender(struct bytes key, uint64_t expires_ms, void *context)
     packet.spi = read_u32(&r);
     packet.protocol = key.data[2 * len];
     datapath_counter_merge_addresses(
-        senders->seen, &(struct datapath_counter){1, at_ms, at_ms, packet.src, packet.dst, packet.src, packet.dst});
+        senders->seen,
+        &(struct datapath_counter){1, at_ms, at_ms, packet.src, packet.dst, packet.src, packet.dst});
     if (at_ms >= senders->latest_ms)
         *senders = (struct senders){senders->seen, packet, at_ms};
 }

@@ -95,21 +95,21 @@ require "the other branch registers" netlab_wait 30 netlab_registered 2
 require "the same command then succeeds" ends_with 0 '^The branch is registered' "$line"
 check "the LANs reach each other" netlab_wait 10 pings
 check "gm-agent -t finds nothing" output_lacks 'this router' booted gm-agent -t
-check "other interfaces do not forward" [ "$(booted sysctl -n net.ipv4.conf.default.forwarding)" = 0 ]
+check "a new interface would forward" [ "$(booted sysctl -n net.ipv4.conf.default.forwarding)" = 1 ]
 
 require "the branch reboots" reboot_branch
 check "traffic passes again" netlab_wait 30 pings
 
 booted sh -c 'sed -i "s/enable_forwarding = true/enable_forwarding = false/" /etc/quorate/gm-agent.conf
-    systemctl stop gm-agent; sysctl -qw net.ipv4.conf.lan0.forwarding=0'
+    systemctl stop gm-agent; sysctl -qw net.ipv4.ip_forward=0'
 check "without forwarding, the command fails" ends_with 1 'FAILS .*ip_forward is 0' "$line"
 check "and the key server reports it" e2e_within 5 server_says 'ip_forward is 0'
 booted sh -c 'sed -i "s/enable_forwarding = false/enable_forwarding = true/" /etc/quorate/gm-agent.conf; systemctl restart gm-agent'
 check "the setting corrects it" netlab_wait 30 pings
 
 booted sysctl -qw net.ipv4.ip_forward=1 # As Docker does.
-check "removing the package disables forwarding" ends_with 0 'forwarding .* is disabled again' 'dpkg -r quorate-gm-agent'
-check "and prints how to enable it" grep -q 'sysctl -w net/ipv4/conf/lan0/forwarding=1' "$work/output"
+check "removing the package disables forwarding" ends_with 0 'forwarding .* is disabled again, also for containers' 'dpkg -r quorate-gm-agent'
+check "and prints how to enable it" grep -q 'sysctl -w net/ipv4/ip_forward=1' "$work/output"
 check "no rule is left" [ "$(booted nft list tables; echo $?)" = 0 ]
 check "the LAN is cut off" is_cut_off
 require "the branch reboots without the package" reboot_branch

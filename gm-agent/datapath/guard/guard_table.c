@@ -11,6 +11,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gm-agent/host/nft_table.h"
+
 void guard_table_name(const struct gm_datapath_config *config, char out[NFT_NAME_MAX])
 {
     snprintf(out, NFT_NAME_MAX, "quorate_%s_guard", config->tun);
@@ -175,6 +177,33 @@ bool guard_table_finds_nat(struct netlink_socket *nft)
     return netlink_socket_dump(nft, request, on_chain, NULL, &found) != E_OK || found;
 }
 
+struct agent_search {
+    char own[NFT_NAME_MAX]; /* The prefix of this instance's tables. */
+    bool found;
+};
+
+static bool on_any_table(const struct nlmsghdr *message, void *context)
+{
+    struct agent_search *search = context;
+    const char *name = nft_table_of(message);
+    search->found = strstr(name, NFT_TABLE_PREFIX) == name && strstr(name, search->own) != name &&
+                    name[strlen(name) - 1] == ' ';
+    return !search->found;
+}
+
+bool guard_table_finds_other_agent(const struct gm_datapath_config *config)
+{
+    _Alignas(struct nlmsghdr) char buffer[2 * NLMSG_HDRLEN] = {0};
+    struct nlmsghdr *request = nftnl_nlmsg_build_hdr(buffer, NFT_MSG_GETTABLE, NFPROTO_UNSPEC, NLM_F_DUMP, 0);
+    struct netlink_socket *nft = NULL;
+    struct agent_search search = {0};
+    snprintf(search.own, sizeof(search.own), NFT_TABLE_PREFIX "%s_", config->tun);
+    const bool answered = netlink_socket_open(&nft, NETLINK_NETFILTER, 0) == E_OK &&
+                          netlink_socket_dump(nft, request, on_any_table, NULL, &search) == E_OK;
+    netlink_socket_close(nft);
+    return search.found || !answered;
+}
+
 struct drop_reader {
     const char *table;
     struct guard_drops drops;
@@ -204,7 +233,8 @@ static void on_blocked(const char *name, void *context)
 
 static void read_latest(struct netlink_socket *nft, const char *table, const char *set, char *out)
 {
-    guard_table_read_keys(nft, table, set, on_name, &(struct name_reader){.take = on_blocked, .context = out});
+    guard_table_read_keys(nft, table, set, on_name,
+                          &(struct name_reader){.take = on_blocked, .context = out});
 }
 
 void guard_table_read_drops(struct netlink_socket *nft, const char *table, struct guard_drops *out)

@@ -34,6 +34,8 @@ void guard_table_read_drops(struct netlink_socket *nft, const char *table, struc
 err_t guard_table_send(struct netlink_socket *nft, struct nft_batch *b) MUST_USE;
 /* Deletes a table in both families. A missing table or family is not an error. */
 err_t guard_table_delete(struct netlink_socket *nft, const char *table) MUST_USE;
+/* True if another instance is running, as its owned tables show since Linux 5.13, or on an error. */
+bool guard_table_finds_other_agent(const struct gm_datapath_config *config);
 /* True if any table has a NAT chain, or if the chains cannot be read. */
 bool guard_table_finds_nat(struct netlink_socket *nft);
 

@@ -261,6 +261,8 @@ static void forwarding_is_disabled_and_restored_per_interface(void **state)
     stop(state);
 }
 
+static const char everywhere[] = "all default far0 far1 gdoi0 gdoi0g lan0 lo wan0";
+
 static void assert_forwarding(const char *ipv4_interfaces, int ipv6, int accept_ra)
 {
     run("cd /proc/sys/net/ipv4/conf && test \"$(grep -l 1 */forwarding | cut -d/ -f1 | xargs)\" = '%s'",
@@ -282,9 +284,9 @@ static void forwarding_is_enabled_for_protected_families_and_reverted(void **sta
     assert_forwarding("", 0, 1);
     config.fail_close_allow[config.fail_close_allow_count++] = acl;
     assert_ok(reconciler_apply(reconciler, &wanted).err);
-    assert_forwarding("lan0 wan0", 0, 1);
+    assert_forwarding(everywhere, 0, 1);
     config.fail_close_allow_count = 0;
-    assert_ok(forwarding_revert(&changed));
+    assert_ok(forwarding_revert(&config, &changed));
 
     wanted = (struct datapath_state){.selectors = &acl, .selector_count = 1};
     assert_ok(forwarding_disable("unguarded.conf"));
@@ -292,7 +294,7 @@ static void forwarding_is_enabled_for_protected_families_and_reverted(void **sta
     assert_forwarding("", 0, 1);
     assert_false(forwarding_restore("unguarded.conf"));
     assert_null(reconciler_apply(reconciler, &wanted).obstacle);
-    assert_forwarding("gdoi0 lan0 wan0", 0, 1);
+    assert_forwarding(everywhere, 0, 1);
 
     both[0] = both[1] = acl;
     assert_ok(prefix_parse(&both[1].src, "2001:db8::/32"));
@@ -301,36 +303,83 @@ static void forwarding_is_enabled_for_protected_families_and_reverted(void **sta
     assert_true(step(DEADLINE_MS));
     settle();
     assert_ok(outcome.err);
-    assert_forwarding("gdoi0 lan0 wan0", 1, 2);
+    assert_forwarding(everywhere, 1, 2);
 
     run("ip link add late0 type veth peer name late1 && sysctl -qw net.ipv6.conf.late0.accept_ra=1");
     assert_ok(reconciler_apply(reconciler, &wanted).err);
     run("test $(sysctl -n net.ipv6.conf.late0.accept_ra) = 2");
 
-    assert_ok(forwarding_revert(&changed));
+    assert_ok(forwarding_revert(&config, &changed));
     assert_true(changed);
-    assert_forwarding("gdoi0", 0, 1);
+    assert_forwarding("", 0, 1);
     run("test $(sysctl -n net.ipv6.conf.late0.accept_ra) = 1 && ip link delete late0");
     wanted.topology = reconciler_snapshot(reconciler);
     assert_non_null(forwarding_reconcile(&wanted, &config, false));
-    assert_forwarding("gdoi0", 0, 1);
+    assert_forwarding("", 0, 1);
     assert_ok(reconciler_apply(reconciler, &wanted).err);
-    assert_forwarding("gdoi0 lan0 wan0", 1, 2);
+    assert_forwarding(everywhere, 1, 2);
 
     assert_ok(forwarding_disable("a.conf"));
-    assert_ok(forwarding_revert(&changed));
-    assert_true(forwarding_restore("a.conf"));
-    assert_forwarding("gdoi0", 0, 1);
+    assert_ok(forwarding_revert(&config, &changed));
+    assert_false(forwarding_restore("a.conf"));
+    assert_forwarding("", 0, 1);
     assert_ok(reconciler_apply(reconciler, &wanted).err);
-    assert_forwarding("gdoi0 lan0 wan0", 1, 2);
+    assert_forwarding(everywhere, 1, 2);
 
     config.enable_forwarding = false; /* As after a restart with an edited file. */
     stop(state);
     assert_forwarding("", 0, 1);
     run("sysctl -qw net.ipv4.conf.lan0.forwarding=1");
-    assert_ok(forwarding_revert(&changed));
+    assert_ok(forwarding_revert(&config, &changed));
     assert_false(changed);
     assert_forwarding("lan0", 0, 1);
+}
+
+/* The operator has enabled far0, and version 0.4.0 has enabled and recorded lan0. */
+static void reverting_keeps_only_the_operators_settings(void **state)
+{
+    start(GM_BACKEND_USER);
+    const uint32_t index = if_nametoindex("lan0");
+    const uint8_t *record = (const uint8_t *)&index;
+    run("sysctl -qw net.ipv4.ip_forward=0 net.ipv4.conf.all.accept_redirects=0");
+    run("sysctl -qw net.ipv4.conf.far0.forwarding=1 net.ipv4.conf.lan0.forwarding=1");
+    run("ip route add throw %u.%u.%u.%u table 0x46ffff16 proto 84", record[0], record[1], record[2],
+        record[3]);
+    config.enable_forwarding = true;
+    assert_ok(reconciler_apply(reconciler, &wanted).err);
+    assert_forwarding(everywhere, 0, 1);
+    run("ip link add vlan20 type veth && test $(sysctl -n net.ipv4.conf.vlan20.forwarding) = 1");
+    stop(state);
+    assert_forwarding("far0", 0, 1);
+    run("test $(sysctl -n net.ipv4.conf.all.accept_redirects) = 0 && ! ip route show table all | grep throw");
+}
+
+static void a_switch_that_another_program_turned_on_stays_on(void **state)
+{
+    start(GM_BACKEND_USER);
+    config.enable_forwarding = true;
+    assert_ok(reconciler_apply(reconciler, &wanted).err);
+    stop(state);
+    assert_forwarding("all default far0 far1 lan0 lo wan0", 0, 1);
+}
+
+static void the_guard_stays_while_another_instance_needs_forwarding(void **state)
+{
+    static struct gm_datapath_config second;
+    struct reconciler *other;
+    const char *why;
+    start(GM_BACKEND_USER);
+    run("sysctl -qw net.ipv4.ip_forward=0");
+    second = config;
+    memcpy(second.tun, "gdoi1", sizeof("gdoi1"));
+    config.enable_forwarding = true;
+    assert_ok(reconciler_apply(reconciler, &wanted).err);
+    assert_ok(reconciler_open(&second, on_close, NULL, &other, &why));
+    assert_ok(reconciler_apply(other, &wanted).err);
+    stop(state);
+    run("test $(sysctl -n net.ipv4.ip_forward) = 1 && nft list tables | grep -q quorate_gdoi0_guard");
+    reconciler_free(other, false, false);
+    assert_forwarding("", 0, 1);
 }
 
 static void settings_that_stop_protected_traffic_are_repaired_or_reported(void **state)
@@ -406,6 +455,9 @@ int main(void)
         cmocka_unit_test_teardown(forwarding_returns_when_every_instance_is_closed, stop),
         cmocka_unit_test_teardown(forwarding_is_disabled_and_restored_per_interface, stop),
         cmocka_unit_test_teardown(forwarding_is_enabled_for_protected_families_and_reverted, stop),
+        cmocka_unit_test_teardown(reverting_keeps_only_the_operators_settings, stop),
+        cmocka_unit_test_teardown(a_switch_that_another_program_turned_on_stays_on, stop),
+        cmocka_unit_test_teardown(the_guard_stays_while_another_instance_needs_forwarding, stop),
         cmocka_unit_test_teardown(settings_that_stop_protected_traffic_are_repaired_or_reported, stop),
         cmocka_unit_test_teardown(close_trusts_no_saved_ruleset, stop),
         cmocka_unit_test(failures_and_route_churn_are_throttled),
