@@ -69,6 +69,34 @@ gm1 nft add rule ip nat post oifname gdoi0 masquerade
 check "traffic that is masqueraded out of the ACL does not leave in cleartext" stays_off_the_wire pings h1 -e 8 $far_host
 gm1 nft flush chain ip nat post
 
+# NAT chooses a source for each packet that is queued before the agent has recorded its connection.
+netlab_start echo h2 python3 -c '
+import socket
+s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+s.bind(("", 5353))
+while True: s.sendto(*s.recvfrom(99))'
+burst_is_answered() { # PROTOCOL PACKETS
+    netlab_in h1 python3 - "$(< "$NETLAB_DIR/gm1.pid")" $far_host "$@" << 'PYTHON'
+import os, signal, socket, sys
+agent, host, protocol, count = int(sys.argv[1]), sys.argv[2], int(sys.argv[3]), int(sys.argv[4])
+s = socket.socket(socket.AF_INET, socket.SOCK_DGRAM, protocol)
+s.bind(("10.1.98.10", 0)); s.connect((host, 5353)); s.settimeout(3)
+os.kill(agent, signal.SIGSTOP)
+try:
+    for i in range(count): s.send(bytes([8, 0, 0, 0, 0, 0, 0, i]))
+finally:
+    os.kill(agent, signal.SIGCONT)
+for _ in range(count): s.recv(99)
+PYTHON
+}
+netlab_in h1 sh -c 'ip address add 10.1.98.10/32 dev eth0; sysctl -qw net.ipv4.ping_group_range="0 0"'
+gm1 ip route add 10.1.98.10 dev lan0
+gm1 nft add rule ip nat post ip saddr 10.1.98.10 snat to 192.168.13.1 random
+require "traffic that only source NAT makes protected is answered" netlab_wait 10 burst_is_answered 17 1
+check "a burst of UDP keeps one random port" burst_is_answered 17 8
+check "a burst of pings keeps one random identifier" burst_is_answered 1 8
+gm1 nft flush chain ip nat post
+
 gm1 ip route add default via 10.1.23.1 table 100
 gm1 ip rule add pref 200 iif lan0 lookup 100
 uses_wan1() { [[ $(gm1 ip route get $far_host from 192.168.13.10 iif lan0) == *'dev wan1'* ]]; }

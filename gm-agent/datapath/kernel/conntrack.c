@@ -8,14 +8,19 @@
 #include <linux/netfilter/nfnetlink.h>
 #include <linux/netfilter/nfnetlink_conntrack.h>
 #include <netinet/ip_icmp.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/utsname.h>
 
+#include "gm-agent/datapath/packet/ip_fields.h"
+#include "gm-agent/datapath/packet/ip_sum.h"
+#include "gm-agent/host/nft_table.h"
+#include "gm-agent/host/sysctl.h"
+
 enum {
     REQUEST_MAX = 4 * CONNTRACK_DESCRIPTION_MAX,
     ICMP_ID_AT = 4,
+    ICMP_CHECKSUM_AT = 2,
     /* The next packet sets the protocol's own timeout. */
     TIMEOUT_S = 120,
     ESTABLISHED_TIMEOUT_S = 3600,
@@ -102,7 +107,8 @@ static void put_tcp(const struct request *r, uint8_t state)
     mnl_attr_nest_end(r->message, info);
 }
 
-static void describe(struct request *r, uint8_t family, struct bytes connection)
+/* Starts a request that identifies the connection. */
+static void begin(struct request *r, struct nlmsghdr *message, uint8_t family, struct bytes connection)
 {
     const bool six = family == AF_INET6;
     const uint16_t id = six ? CTA_PROTO_ICMPV6_ID : CTA_PROTO_ICMP_ID;
@@ -111,6 +117,11 @@ static void describe(struct request *r, uint8_t family, struct bytes connection)
     r->icmp = find(find(r->original, CTA_TUPLE_PROTO), id).len != 0;
     r->source = (struct end){six ? CTA_IP_V6_SRC : CTA_IP_V4_SRC, r->icmp ? id : CTA_PROTO_SRC_PORT};
     r->destination = (struct end){six ? CTA_IP_V6_DST : CTA_IP_V4_DST, r->icmp ? id : CTA_PROTO_DST_PORT};
+    r->message = message;
+    struct nfgenmsg *header = mnl_nlmsg_put_extra_header(message, sizeof(*header));
+    header->nfgen_family = family;
+    put(r, CTA_TUPLE_ORIG | NLA_F_NESTED, r->original);
+    put(r, CTA_ZONE, find(connection, CTA_ZONE));
 }
 
 static uint32_t status_of(struct bytes connection)
@@ -142,21 +153,17 @@ err_t conntrack_create(struct netlink_socket *netfilter, uint8_t family, struct 
     if (connection.len > CONNTRACK_DESCRIPTION_MAX)
         return E_LIMIT;
     _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX] = {0};
-    struct request r = {.message = mnl_nlmsg_put_header(buffer)};
-    r.message->nlmsg_type = NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_NEW;
-    r.message->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL;
-    r.message->nlmsg_seq = netlink_socket_next_seq(netfilter);
-    struct nfgenmsg *header = mnl_nlmsg_put_extra_header(r.message, sizeof(*header));
-    header->nfgen_family = family;
-    describe(&r, family, connection);
-    put(&r, CTA_TUPLE_ORIG | NLA_F_NESTED, r.original);
+    struct nlmsghdr *message =
+        netlink_begin(netfilter, buffer, NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_NEW,
+                      NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL);
+    struct request r;
+    begin(&r, message, family, connection);
     put_inverse(&r);
     if ((status & IPS_DST_NAT) != 0)
         put_nat(&r, CTA_NAT_DST, r.source);
     if ((status & IPS_SRC_NAT) != 0)
         put_nat(&r, CTA_NAT_SRC, r.destination);
     put_state(&r, connection);
-    put(&r, CTA_ZONE, find(connection, CTA_ZONE));
     put(&r, CTA_MARK, find(connection, CTA_MARK));
     put(&r, CTA_LABELS, find(connection, CTA_LABELS));
     return netlink_socket_request(netfilter, r.message);
@@ -167,29 +174,83 @@ err_t conntrack_confirm(struct netlink_socket *netfilter, uint8_t family, struct
     if (connection.len == 0 || (status_of(connection) & IPS_CONFIRMED) != 0)
         return E_OK;
     const err_t err = conntrack_create(netfilter, family, connection);
-    return err == E_EXISTS ? E_OK : err;
+    return err == E_EXISTS && (status_of(connection) & IPS_NAT_MASK) == 0 ? E_OK : err;
 }
 
-static bool is_nonzero(const char *path)
+struct translation {
+    struct request request;
+    uint8_t *address, *port;     /* The source fields of the packet. port may be NULL. */
+    uint8_t *header_sum, *sum;   /* The IPv4 and transport checksums; each may be NULL. */
+    bool pseudo_header, applied; /* The former: sum also covers the address. */
+};
+
+/* RFC 1624, equation 3. UDP reserves the checksum 0, and all protocols accept its other form. */
+static void adjust_checksum(uint8_t *checksum, const uint8_t *field, struct bytes value)
 {
-    FILE *file = fopen(path, "re");
-    if (file == NULL)
-        return false;
-    const int first = fgetc(file);
-    fclose(file);
-    return first != '0' && first != EOF;
+    if (checksum == NULL)
+        return;
+    const uint32_t removed = ip_sum(ip_sum(0, (struct bytes){checksum, 2}), (struct bytes){field, value.len});
+    const uint16_t sum = ip_sum_fold(ip_sum((uint16_t)~ip_sum_fold(removed), value));
+    field_put_u16(checksum, sum == UINT16_MAX ? sum : (uint16_t)~sum);
+}
+
+/* A packet that was routed to another destination than the recorded one is not corrected. */
+static bool on_recorded(const struct nlmsghdr *message, void *context)
+{
+    struct translation *t = context;
+    const struct request *r = &t->request;
+    const struct bytes reply = netlink_bytes(nft_attribute(message, CTA_TUPLE_REPLY));
+    const struct bytes address = find(find(reply, CTA_TUPLE_IP), r->destination.address);
+    const struct bytes port = find(find(reply, CTA_TUPLE_PROTO), r->destination.port);
+    const struct bytes peer = find(find(r->reply, CTA_TUPLE_IP), r->source.address);
+    t->applied = bytes_equal(reply, r->reply);
+    if (t->applied || t->port == NULL || port.len != sizeof(uint16_t) || address.len != peer.len ||
+        !bytes_equal(find(find(reply, CTA_TUPLE_IP), r->source.address), peer))
+        return true;
+    adjust_checksum(t->header_sum, t->address, address);
+    adjust_checksum(t->pseudo_header ? t->sum : NULL, t->address, address);
+    adjust_checksum(t->sum, t->port, port);
+    memcpy(t->address, address.data, address.len);
+    memcpy(t->port, port.data, port.len);
+    t->applied = true;
+    return true;
+}
+
+err_t conntrack_translate(struct netlink_socket *netfilter, struct bytes connection, struct ip_packet *packet,
+                          uint8_t copy[IP_PACKET_MAX])
+{
+    _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX] = {0};
+    const bool six = packet->src.family == AF_INET6;
+    const bool tcp = packet->protocol == IPPROTO_TCP, udp = packet->protocol == IPPROTO_UDP;
+    const size_t sum_at = tcp ? TCP_AT_CHECKSUM : udp ? UDP_AT_CHECKSUM : ICMP_CHECKSUM_AT;
+    uint8_t *transport = copy + packet->header_len;
+    struct translation t = {.address = copy + (six ? IP6_AT_SRC : IP4_AT_SRC),
+                            .header_sum = six ? NULL : copy + IP4_AT_CHECKSUM,
+                            .pseudo_header = packet->protocol != IPPROTO_ICMP};
+    memcpy(copy, packet->whole.data, packet->whole.len);
+    begin(&t.request,
+          netlink_begin(netfilter, buffer, NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_GET, NLM_F_ACK),
+          packet->src.family, connection);
+    if ((tcp || udp || t.request.icmp) && packet->first_fragment &&
+        packet->whole.len - packet->header_len >= (tcp ? TCP_MIN_LEN : UDP_LEN)) {
+        t.port = transport + (t.request.icmp ? ICMP_ID_AT : 0);
+        t.sum = udp && field_u16(transport + sum_at) == 0 ? NULL : transport + sum_at;
+    }
+    if (netlink_socket_query(netfilter, t.request.message, on_recorded, &t) != E_OK || !t.applied)
+        return E_EXISTS;
+    return ip_packet_decode(packet, (struct bytes){copy, packet->whole.len});
 }
 
 bool conntrack_is_active(void)
 {
-    return is_nonzero("/proc/sys/net/netfilter/nf_conntrack_count");
+    return sysctl_is_on("/proc/sys/net/netfilter/nf_conntrack_count");
 }
 
 bool conntrack_refuses_bridged(void)
 {
     struct utsname system;
-    return (is_nonzero("/proc/sys/net/bridge/bridge-nf-call-iptables") ||
-            is_nonzero("/proc/sys/net/bridge/bridge-nf-call-ip6tables")) &&
+    return (sysctl_is_on("/proc/sys/net/bridge/bridge-nf-call-iptables") ||
+            sysctl_is_on("/proc/sys/net/bridge/bridge-nf-call-ip6tables")) &&
            uname(&system) == 0 && strtol(system.release, NULL, 10) >= 7;
 }
 

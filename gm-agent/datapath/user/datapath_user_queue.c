@@ -91,7 +91,10 @@ static struct queue_verdict on_caught(const struct queued_packet *queued, void *
         connection = conntrack_describe(description, &packet, &before_nat);
         route.flow = (struct flow_class){.priority = flow_default_priority(packet.tos)};
     }
-    if (conntrack_confirm(dp->nft, packet.src.family, connection) != E_OK) {
+    err_t err = conntrack_confirm(dp->nft, packet.src.family, connection);
+    if (err == E_EXISTS)
+        err = conntrack_translate(dp->nft, connection, &packet, dp->frame);
+    if (err != E_OK) {
         user_count(dp, DP_SEND_ERROR, packet.whole.data);
         return drop_packet;
     }
