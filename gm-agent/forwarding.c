@@ -1,7 +1,6 @@
 #include "gm-agent/forwarding.h"
 
 #include <dirent.h>
-#include <fcntl.h>
 #include <net/if.h>
 #include <stdio.h>
 #include <string.h>
@@ -11,6 +10,7 @@
 #include "gm-agent/datapath/guard/guard_table.h"
 #include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/host/digest.h"
+#include "gm-agent/host/sysctl.h"
 
 /* The records are IPv4 host routes, for both families. An upgrade inherits them, so the tables are fixed. */
 enum {
@@ -51,48 +51,14 @@ static const struct saved_setting *const forwarded_before = &overwritten[0];
 static const struct saved_setting enabled_links = {&families[0], "forwarding", '0', 0x46ffff16};
 static const struct saved_setting raised_accept_ra = {&families[1], "accept_ra", '1', 0x46ffff18};
 
-/* The first character of the value, or 0 if it cannot be read. */
-static char get(const char *setting)
-{
-    char value = 0;
-    int fd = open(setting, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return 0;
-    if (read(fd, &value, 1) != 1)
-        value = 0;
-    close(fd);
-    return value;
-}
-
-static bool is_off(const char *setting)
-{
-    return get(setting) == '0';
-}
-
-static bool is_on(const char *setting)
-{
-    const char value = get(setting);
-    return value != 0 && value != '0';
-}
-
-static err_t set(const char *setting, char digit)
-{
-    int fd = open(setting, O_WRONLY | O_CLOEXEC);
-    if (fd < 0)
-        return access(setting, F_OK) != 0 ? E_NOT_FOUND : E_PERMISSION;
-    err_t err = write(fd, &digit, 1) == 1 ? E_OK : E_IO;
-    close(fd);
-    return err;
-}
-
 /* Clearing ip_forward also sets accept_redirects, which would undo the host's hardening. */
 static err_t switch_off(const struct family *family)
 {
     static const char redirects[] = "/proc/sys/net/ipv4/conf/all/accept_redirects";
-    const bool ignored = is_off(redirects);
-    const err_t err = set(family->setting, '0');
+    const bool ignored = sysctl_is_off(redirects);
+    const err_t err = sysctl_set(family->setting, '0');
     if (ignored)
-        set(redirects, '0');
+        sysctl_set(redirects, '0');
     return err == E_NOT_FOUND && family == ipv6 ? E_OK : err;
 }
 
@@ -171,11 +137,11 @@ static bool walk_next(struct walk *walk)
 
 static void save_interfaces(struct netlink_socket *route, const struct saved_setting *setting)
 {
-    const bool implied = strcmp(setting->name, "forwarding") == 0 && is_on(setting->family->setting);
+    const bool implied = strcmp(setting->name, "forwarding") == 0 && sysctl_is_on(setting->family->setting);
     if (implied == (setting->value == '1'))
         return;
     for (struct walk walk = {.setting = setting}; walk_next(&walk);)
-        if (is_on(walk.path) != implied)
+        if (sysctl_is_on(walk.path) != implied)
             add_record(route, setting->table, if_nametoindex(walk.name));
 }
 
@@ -184,7 +150,7 @@ static err_t disable_interfaces(const struct saved_setting *setting)
 {
     struct walk walk = {.setting = setting};
     while (walk_next(&walk)) {
-        const err_t err = is_off(walk.path) ? E_OK : set(walk.path, '0');
+        const err_t err = sysctl_is_off(walk.path) ? E_OK : sysctl_set(walk.path, '0');
         walk.err = first_error(walk.err, err != E_NOT_FOUND ? err : E_OK);
     }
     return walk.err;
@@ -200,7 +166,7 @@ static err_t restore_interfaces(struct netlink_socket *route, const struct saved
             continue;
         if (setting == &enabled_links) /* The value that was saved later was the agent's own. */
             delete_record(route, forwarded_before->table, index);
-        walk.err = set(walk.path, setting->value);
+        walk.err = sysctl_set(walk.path, setting->value);
         if (walk.err != E_OK)
             add_record(route, setting->table, index);
     }
@@ -216,7 +182,7 @@ err_t forwarding_disable(const char *config_path)
     for (size_t i = 0; i < ARRAY_LEN(overwritten); i++)
         save_interfaces(route, &overwritten[i]);
     for (const struct family *family = families; family < families + ARRAY_LEN(families); family++) {
-        if (is_on(family->setting))
+        if (sysctl_is_on(family->setting))
             add_record(route, GLOBAL_TABLE, family->number);
         err = first_error(err, switch_off(family));
     }
@@ -231,7 +197,7 @@ static bool restore_settings(struct netlink_socket *route)
     bool enabled = false;
     for (const struct family *family = families; family < families + ARRAY_LEN(families); family++)
         if (delete_record(route, GLOBAL_TABLE, family->number))
-            enabled = set(family->setting, '1') == E_OK || enabled;
+            enabled = sysctl_set(family->setting, '1') == E_OK || enabled;
     for (size_t i = 0; i < ARRAY_LEN(overwritten); i++)
         if (has_records(route, overwritten[i].table) && restore_interfaces(route, &overwritten[i]) == E_OK)
             enabled = enabled || overwritten[i].value == '1';
@@ -271,7 +237,8 @@ static bool strands_lans(const struct topology *topology, const struct family *f
         char path[SETTING_PATH_MAX];
         if (link->role != LINK_LAN || topology->addresses[i].local.family != family->number)
             continue;
-        if (!is_off(family == ipv4 ? path_of(path, family, link->name, "forwarding") : family->setting))
+        if (!sysctl_is_off(family == ipv4 ? path_of(path, family, link->name, "forwarding")
+                                          : family->setting))
             return false;
         used = true;
     }
@@ -293,7 +260,7 @@ static bool needs_forwarding(const struct datapath_state *state, const struct gm
 static void change(struct netlink_socket *route, uint32_t table, uint32_t number, const char *setting,
                    char digit)
 {
-    if (add_record(route, table, number) && set(setting, digit) != E_OK)
+    if (add_record(route, table, number) && sysctl_set(setting, digit) != E_OK)
         delete_record(route, table, number);
 }
 
@@ -311,13 +278,13 @@ static bool lacks_ipv4(const struct topology_link *link, bool includes_unlisted,
 {
     const bool is_listed = link->role == LINK_LAN || link->role == LINK_WAN || link->on_lan;
     return (is_listed || (includes_unlisted && link->role != LINK_FOREIGN)) &&
-           is_off(path_of(path, ipv4, link->name, "forwarding"));
+           sysctl_is_off(path_of(path, ipv4, link->name, "forwarding"));
 }
 
 /* The listed interfaces come first, because a downgrade to 0.4.0 can revert only those. */
 static void enable_ipv4(struct netlink_socket *route, const struct topology *topology)
 {
-    const bool all = topology->vrf_known && is_off(ipv4->setting), singly = has_vrfs(topology);
+    const bool all = topology->vrf_known && sysctl_is_off(ipv4->setting), singly = has_vrfs(topology);
     char path[SETTING_PATH_MAX];
     for (const struct topology_link *link = topology->links; link < topology->links + topology->link_count;
          link++)
@@ -334,7 +301,7 @@ void forwarding_print_disabled(const struct topology *topology)
     static const char format[] =
         "IPv%d forwarding is disabled on %s; to forward in cleartext, run: sysctl -w %s=1\n";
     const size_t prefix_len = strlen("/proc/sys/");
-    const bool all = is_off(ipv4->setting),
+    const bool all = sysctl_is_off(ipv4->setting),
                global = all && !has_vrfs(topology) && strands_lans(topology, ipv4);
     char path[SETTING_PATH_MAX];
     if (global)
@@ -365,7 +332,7 @@ static void enable_ipv6(struct netlink_socket *route, const struct topology *top
         return;
     /* A forwarding interface learns no address or route from router advertisements unless accept_ra is 2. */
     for (struct walk walk = {.setting = &raised_accept_ra}; walk_next(&walk);)
-        if (may_be_uplink(topology, tun, walk.name) && get(walk.path) == '1')
+        if (may_be_uplink(topology, tun, walk.name) && sysctl_get(walk.path) == '1')
             change(route, raised_accept_ra.table, if_nametoindex(walk.name), walk.path, '2');
     if (enables)
         change(route, ipv6->enabled_table, AF_INET6, ipv6->setting, '1');
@@ -420,7 +387,7 @@ static const char *lan_fault(const struct topology *topology, const struct famil
     struct netlink_socket *route = NULL;
     if (!strands_lans(topology, family))
         return NULL;
-    if (!is_off(family->setting))
+    if (!sysctl_is_off(family->setting))
         return "net.ipv4.conf.*.forwarding is 0 on every LAN interface";
     IGNORE(netlink_socket_open(&route, NETLINK_ROUTE, 0));
     const char *why = has_records(route, INSTANCE_TABLE) ? family->disabled_by_close : family->off;
@@ -433,7 +400,7 @@ static bool a_lan_forwards_ipv4(const struct topology *topology)
     char path[SETTING_PATH_MAX];
     for (size_t i = 0; i < topology->link_count; i++)
         if (topology->links[i].role == LINK_LAN &&
-            is_on(path_of(path, ipv4, topology->links[i].name, "forwarding")))
+            sysctl_is_on(path_of(path, ipv4, topology->links[i].name, "forwarding")))
             return true;
     return false;
 }
@@ -442,8 +409,8 @@ static bool a_lan_forwards_ipv4(const struct topology *topology)
 static const char *repair_tun(const struct topology *topology, const char *tun)
 {
     char path[SETTING_PATH_MAX];
-    if (!is_off(path_of(path, ipv4, tun, "forwarding")) || !a_lan_forwards_ipv4(topology) ||
-        set(path, '1') == E_OK)
+    if (!sysctl_is_off(path_of(path, ipv4, tun, "forwarding")) || !a_lan_forwards_ipv4(topology) ||
+        sysctl_set(path, '1') == E_OK)
         return NULL;
     return "net.ipv4.conf.*.forwarding is 0 on the TUN device, and the agent cannot change it";
 }
@@ -454,15 +421,15 @@ static const char *xfrm_fault(const struct topology *topology)
     static const char disabled[] =
         "net.ipv4.conf.*.disable_xfrm is 1 for an uplink, so the kernel does not encrypt";
     char path[SETTING_PATH_MAX];
-    if (is_on(path_of(path, ipv4, "all", "disable_xfrm")))
+    if (sysctl_is_on(path_of(path, ipv4, "all", "disable_xfrm")))
         return disabled;
     for (size_t i = 0; i < topology->link_count; i++) {
         const struct topology_link *link = &topology->links[i];
         if (link->role == LINK_FOREIGN || topology_is_local(link))
             continue;
-        if (is_on(path_of(path, ipv4, link->name, "disable_xfrm")))
+        if (sysctl_is_on(path_of(path, ipv4, link->name, "disable_xfrm")))
             return disabled;
-        if (link->role == LINK_WAN && is_off(path_of(path, ipv4, link->name, "forwarding")) &&
+        if (link->role == LINK_WAN && sysctl_is_off(path_of(path, ipv4, link->name, "forwarding")) &&
             a_lan_forwards_ipv4(topology))
             return "net.ipv4.conf.*.forwarding is 0 on an uplink, so decrypted traffic is not forwarded";
     }

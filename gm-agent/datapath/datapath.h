@@ -174,7 +174,7 @@ struct datapath_ops {
      * which it is a part. */
     void (*dscp)(const struct datapath *datapath, struct dscp_table *out);
     /* Has ESP come between hosts of the group under an SPI that is not here, since the last call? *spi: one of them, 0 where the
-     * back end cannot tell. Asked every few seconds, so it is to be cheap. */
+     * back end cannot tell. Called every few seconds, after counters. */
     bool (*lacks)(struct datapath *datapath, uint32_t *spi);
     /* True if a counter of the active key will soon run out and no unused sender ID is left. Polled with lacks;
      * the agent then registers again and applies the new IDs. Either operation may set stale. */

@@ -3,7 +3,6 @@
 
 #include <libmnl/libmnl.h>
 #include <libnftnl/common.h>
-#include <libnftnl/set.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
@@ -41,26 +40,19 @@ struct key_reader {
     void *context;
 };
 
-static int on_element(struct nftnl_set_elem *element, void *context)
-{
-    const struct key_reader *reader = context;
-    uint32_t len = 0;
-    const void *key = nftnl_set_elem_get(element, NFTNL_SET_ELEM_KEY, &len);
-    uint64_t expires_ms = nftnl_set_elem_is_set(element, NFTNL_SET_ELEM_EXPIRATION)
-                              ? nftnl_set_elem_get_u64(element, NFTNL_SET_ELEM_EXPIRATION)
-                              : 0;
-    reader->take((struct bytes){key, len}, expires_ms, reader->context);
-    return 0;
-}
-
 static bool on_elements(const struct nlmsghdr *message, void *context)
 {
-    struct nftnl_set *set = nftnl_set_alloc();
-    if (set == NULL)
+    const struct key_reader *reader = context;
+    const struct nlattr *list = nft_attribute(message, NFTA_SET_ELEM_LIST_ELEMENTS), *element;
+    if (list == NULL)
         return true;
-    if (nftnl_set_elems_nlmsg_parse(message, set) == 0)
-        nftnl_set_elem_foreach(set, on_element, context);
-    nftnl_set_free(set);
+    mnl_attr_for_each_nested(element, list)
+    {
+        const struct nlattr *key =
+            netlink_nested(netlink_nested(element, NFTA_SET_ELEM_KEY), NFTA_DATA_VALUE);
+        struct reader expiry = reader_over(netlink_bytes(netlink_nested(element, NFTA_SET_ELEM_EXPIRATION)));
+        reader->take(netlink_bytes(key), read_u64(&expiry), reader->context);
+    }
     return true;
 }
 
@@ -158,14 +150,8 @@ err_t guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapat
 
 static bool on_chain(const struct nlmsghdr *message, void *context)
 {
-    const struct nlattr *attribute;
-    mnl_attr_for_each(attribute, message, sizeof(struct nfgenmsg))
-    {
-        if (mnl_attr_get_type(attribute) == NFTA_CHAIN_TYPE &&
-            mnl_attr_validate(attribute, MNL_TYPE_NUL_STRING) == 0 &&
-            strcmp(mnl_attr_get_str(attribute), "nat") == 0)
-            *(bool *)context = true;
-    }
+    if (strcmp(netlink_text(nft_attribute(message, NFTA_CHAIN_TYPE)), "nat") == 0)
+        *(bool *)context = true;
     return true;
 }
 

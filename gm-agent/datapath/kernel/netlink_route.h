@@ -120,8 +120,6 @@ err_t netlink_table_delete(struct netlink_socket *netlink, uint32_t table,
 err_t netlink_table_flush(struct netlink_socket *netlink, uint8_t family, uint32_t table) MUST_USE;
 /* Is there a route of IPv4 by this device? index 0: by any. */
 bool netlink_table_leads_by(struct netlink_socket *netlink, uint32_t table, uint32_t index);
-/* Only what netlink_table_throw put there. */
-err_t netlink_table_flush_throws(struct netlink_socket *netlink, uint8_t family, uint32_t table) MUST_USE;
 err_t netlink_rule_add(struct netlink_socket *netlink, const struct route_rule *rule) MUST_USE;
 /* Adds it after the other rules of its priority, even if a similar one exists. */
 err_t netlink_rule_append(struct netlink_socket *netlink, const struct route_rule *rule) MUST_USE;

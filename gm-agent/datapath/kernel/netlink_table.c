@@ -194,16 +194,13 @@ static void forget_routes(void *context)
     ((struct route_dump *)context)->count = 0;
 }
 
-/* type and protocol 0: any. The kernel filters. */
-static err_t dump_routes(struct netlink_socket *netlink, uint8_t family, uint32_t table, uint8_t type,
-                         uint8_t protocol, struct route_dump *out)
+static err_t dump_routes(struct netlink_socket *netlink, uint8_t family, uint32_t table,
+                         struct route_dump *out)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
     struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_GETROUTE, NLM_F_DUMP);
     struct rtmsg *route = mnl_nlmsg_put_extra_header(message, sizeof(*route));
     route->rtm_family = family;
-    route->rtm_protocol = protocol;
-    route->rtm_type = type;
     mnl_attr_put_u32(message, RTA_TABLE, table);
     out->count = 0;
     err_t err = netlink_socket_dump(netlink, message, on_route, forget_routes, out);
@@ -214,7 +211,7 @@ err_t netlink_table_dump(struct netlink_socket *netlink, uint8_t family, uint32_
                          struct table_route *out, size_t max, size_t *count)
 {
     struct route_dump dump = {.routes = out, .max = max};
-    err_t err = dump_routes(netlink, family, table, RTN_UNSPEC, 0, &dump);
+    err_t err = dump_routes(netlink, family, table, &dump);
     *count = dump.count < max ? dump.count : max;
     return err == E_OK && dump.count > max ? E_LIMIT : err;
 }
@@ -255,12 +252,12 @@ err_t netlink_table_delete(struct netlink_socket *netlink, uint32_t table, const
     return netlink_socket_request(netlink, message);
 }
 
-static err_t flush(struct netlink_socket *netlink, uint8_t family, uint32_t table, uint8_t type)
+err_t netlink_table_flush(struct netlink_socket *netlink, uint8_t family, uint32_t table)
 {
     struct table_route routes[ROUTE_BATCH];
     struct route_dump dump = {.routes = routes, .max = ROUTE_BATCH};
     for (unsigned looked = 0; looked < NETLINK_FLUSH_MAX; looked += ROUTE_BATCH) {
-        err_t err = dump_routes(netlink, family, table, type, 0, &dump);
+        err_t err = dump_routes(netlink, family, table, &dump);
         if (err != E_OK || dump.count == 0)
             return err;
         for (size_t i = 0; i < dump.count && i < dump.max; i++) {
@@ -270,14 +267,4 @@ static err_t flush(struct netlink_socket *netlink, uint8_t family, uint32_t tabl
         }
     }
     return E_LIMIT;
-}
-
-err_t netlink_table_flush(struct netlink_socket *netlink, uint8_t family, uint32_t table)
-{
-    return flush(netlink, family, table, RTN_UNSPEC);
-}
-
-err_t netlink_table_flush_throws(struct netlink_socket *netlink, uint8_t family, uint32_t table)
-{
-    return flush(netlink, family, table, RTN_THROW);
 }

@@ -2,10 +2,6 @@
 #ifndef GM_AGENT_DATAPATH_KERNEL_NFT_COUNTERS_H
 #define GM_AGENT_DATAPATH_KERNEL_NFT_COUNTERS_H
 
-#include <linux/netfilter/nfnetlink.h>
-
-#include "gm-agent/host/netlink_socket.h"
-
 /* Counters by name, each in the family where it counts. */
 enum nft_counter_id {
     NFT_COUNTER_INVALID_SPI, /* dropped: ESP of protected hosts under an SPI that is not known */
@@ -14,10 +10,5 @@ enum nft_counter_id {
     NFT_COUNTER_COUNT,
 };
 const char *nft_counter_name(enum nft_counter_id id);
-
-/* Sums over the families of the table. buffer: NFT_MESSAGE_MAX octets. out stays as it is when the kernel does not
- * tell. */
-void nft_counters_dump(struct netlink_socket *nft, uint8_t *buffer, const char *table,
-                       uint64_t out[NFT_COUNTER_COUNT]);
 
 #endif

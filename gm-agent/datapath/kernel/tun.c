@@ -11,6 +11,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "gm-agent/host/sysctl.h"
+
 #ifndef TUN_F_USO4 /* headers before 6.2 */
 #define TUN_F_USO4 0x20
 #define TUN_F_USO6 0x40
@@ -67,31 +69,9 @@ void tun_offload(int fd, bool *tcp, bool *udp)
     *udp = *tcp && ioctl(fd, TUNSETOFFLOAD, wanted | TUN_F_USO4 | TUN_F_USO6) == 0;
 }
 
-static void write_switch(const char *path, const char *value)
-{
-    int fd = open(path, O_WRONLY | O_CLOEXEC);
-    if (fd < 0)
-        return; /* that protocol is not there */
-    if (write(fd, value, strlen(value)) < 0 && errno == EACCES)
-        fprintf(stderr, "gm-agent: cannot set %s\n", path);
-    close(fd);
-}
-
-static char read_switch(const char *path)
-{
-    char value = '0';
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return value;
-    if (read(fd, &value, 1) != 1)
-        value = '0';
-    close(fd);
-    return value;
-}
-
 bool tun_filters_reverse_path(void)
 {
-    return read_switch("/proc/sys/net/ipv4/conf/all/rp_filter") != '0';
+    return sysctl_is_on("/proc/sys/net/ipv4/conf/all/rp_filter");
 }
 
 void tun_relax(const char *name)
@@ -99,23 +79,23 @@ void tun_relax(const char *name)
     char path[128];
     /* The kernel takes the larger of "all" and the device's: 1 strict, 2 loose. */
     snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/rp_filter", name);
-    write_switch(path, tun_filters_reverse_path() ? "2" : "0");
+    sysctl_set(path, tun_filters_reverse_path() ? '2' : '0');
     snprintf(path, sizeof(path), "/proc/sys/net/ipv6/conf/%s/addr_gen_mode", name);
-    write_switch(path, "1"); /* none */
+    sysctl_set(path, '1'); /* none */
     snprintf(path, sizeof(path), "/proc/sys/net/ipv6/conf/%s/disable_ipv6", name);
-    write_switch(path, "0");
+    sysctl_set(path, '0');
 }
 
 bool tun_routes_multicast(const char *name)
 {
     char path[128];
     snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/mc_forwarding", name);
-    return access(path, F_OK) == 0 && read_switch(path) != '0';
+    return sysctl_is_on(path);
 }
 
 bool tun_ipv6_is_on(const char *name)
 {
     char path[128];
     snprintf(path, sizeof(path), "/proc/sys/net/ipv6/conf/%s/disable_ipv6", name);
-    return access(path, F_OK) == 0 && read_switch(path) == '0';
+    return sysctl_is_off(path);
 }

@@ -55,29 +55,38 @@ void xfrm_stat_read(struct xfrm_stat *out)
 struct tally {
     const char *table;
     struct dscp_table sum;
+    uint64_t drops[NFT_COUNTER_COUNT];
 };
 
 static bool take_tally(const struct nlmsghdr *message, void *context)
 {
     struct tally *tally = context;
     struct nft_counter counter;
-    if (nft_parse_counter(&counter, message) == E_OK && strcmp(counter.table, tally->table) == 0)
+    if (nft_parse_counter(&counter, message) == E_OK && strcmp(counter.table, tally->table) == 0) {
         nft_tally_add_default(&tally->sum, &counter);
+        for (enum nft_counter_id id = 0; id < NFT_COUNTER_COUNT; id++)
+            if (strcmp(counter.name, nft_counter_name(id)) == 0)
+                tally->drops[id] += counter.packets;
+    }
     IGNORE(nft_tally_parse(&tally->sum, tally->table, message)); /* what is not ours does not count */
     return true;
 }
 
 static void forget_tally(void *context)
 {
-    memset(&((struct tally *)context)->sum, 0, sizeof(struct dscp_table));
+    struct tally *tally = context;
+    *tally = (struct tally){.table = tally->table};
 }
 
-static void read_tally(struct xfrm_datapath *dp, const char *table)
+void xfrm_nft_counters_read(struct xfrm_datapath *dp)
 {
+    char table[NFT_NAME_MAX];
+    nft_ruleset_table(&dp->site, table);
     struct tally all = {.table = table};
     if (netlink_socket_dump(dp->nft, nft_build_counter_dump(dp->scratch, 0, AF_UNSPEC), take_tally,
                             forget_tally, &all) != E_OK)
         return;
+    memcpy(dp->nft_last, all.drops, sizeof(all.drops));
     for (int i = 0; i < ((dp->table_parts & NFT_PART_IPV6) != 0 ? 4 : 2); i++) {
         struct tally tally = {.table = table};
         struct nlmsghdr *request = nft_tally_dump(dp->scratch, i < 2 ? AF_INET : AF_INET6, table, i % 2 == 0);
@@ -95,14 +104,6 @@ void xfrm_dscp(const struct datapath *datapath, struct dscp_table *out)
     dscp_add(out, &dp->dscp_last);
 }
 
-void xfrm_nft_counters_read(struct xfrm_datapath *dp)
-{
-    char table[NFT_NAME_MAX];
-    nft_ruleset_table(&dp->site, table);
-    nft_counters_dump(dp->nft, dp->scratch, table, dp->nft_last);
-    read_tally(dp, table);
-}
-
 static uint64_t nft_total(const struct xfrm_datapath *dp, enum nft_counter_id id)
 {
     return dp->nft_before[id] + dp->nft_last[id];
@@ -111,13 +112,8 @@ static uint64_t nft_total(const struct xfrm_datapath *dp, enum nft_counter_id id
 bool xfrm_lacks(struct datapath *datapath, uint32_t *spi)
 {
     struct xfrm_datapath *dp = (struct xfrm_datapath *)datapath;
-    char table[NFT_NAME_MAX];
     *spi = 0;
     xfrm_mtu6_expire(dp);
-    if (!dp->table_made)
-        return false;
-    nft_ruleset_table(&dp->site, table);
-    nft_counters_dump(dp->nft, dp->scratch, table, dp->nft_last);
     uint64_t before = dp->unknown_seen;
     dp->unknown_seen = nft_total(dp, NFT_COUNTER_INVALID_SPI);
     return dp->unknown_seen > before;
