@@ -102,6 +102,14 @@ ip -n "$NETLAB-wan" addr add 192.168.99.1/32 dev lo
 netlab_in wan ping -q -c 3 -i 0.05 -W 1 -I 192.168.99.1 192.168.13.10 > /dev/null
 check "clear packets are counted" [ "$(ask show crypto ipsec sa json | jq .counters.not_ipsec.count)" = 3 ]
 check "and named" has_line gm1 'RECVD_PKT_NOT_IPSEC.*192.168.13.10, src_addr= 192.168.99.1'
+# The guard, not the backend, drops cleartext for the router itself.
+for n in {2..100}; do echo "addr add 192.168.99.$n/32 dev lo"; done | ip -n "$NETLAB-wan" -batch -
+seq 100 | netlab_in wan xargs -I N ping -q -c 1 -W 0.001 -I 192.168.99.N 192.168.14.1 > /dev/null
+reloads() { netlab_in gm2 nft list table ip quorate_gdoi0_guard | tee "$NETLAB_DIR/saved" | unshare -n nft -f -; }
+check "the guard's table can be saved and loaded after a flood" reloads
+check "which has filled its set of senders" [ "$(grep -c '192.168.99.* expires' "$NETLAB_DIR/saved")" = 64 ]
+check "the flood is logged" netlab_wait 10 has_line gm2 'RECVD_PKT_NOT_IPSEC.*192.168.14.1, src_addr= 192.168.99'
+check "in one line" [ "$(grep -c 'RECVD_PKT_NOT_IPSEC.*192.168.99' "$NETLAB_DIR/gm2.log")" = 1 ]
 
 # Several threads: the same packets, and capabilities in all of them no more than before.
 netlab_stop gm1

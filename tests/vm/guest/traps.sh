@@ -90,8 +90,16 @@ check "it is stopped again" [ "$(reached 0x9999)" = 0 ]
 check "and counted" counter_above 2 invalid_spi 2
 check "forged ESP does not reach the host" [ "$(reached "$(sends_on 2 | cut -d' ' -f2)")" = 0 ]
 check "and is counted" counter_above 2 verify_error 2
+logs() { netlab_wait 10 grep "RECVD_PKT_$1" "$NETLAB_DIR/gm2.log"; }
+names() { gm-agent -c "$NETLAB_DIR/gm2.conf" show crypto ipsec sa detail | grep "$1.*last 192.168.13.77 -> $(host 2)"; }
+check "the log names the forged SPI" logs "MAC_ERR.*spi=$(printf 0x%08X "$(sends_on 2 | cut -d' ' -f2)") srcaddr=unknown"
+check "and the sender of the unknown one" logs "INV_SPI.*destaddr=$(host 2), prot=50, spi=0x00009999, srcaddr=192.168.13.77"
+check "which the counter names too" names 'invalid sa'
 ip -n q-wan xfrm state flush
 ip -n q-wan xfrm policy flush
+reach wan -I 192.168.13.77 "$(host 2)"
+check "the log names the sender of cleartext" logs 'NOT_IPSEC.*src_addr= 192.168.13.77, prot= 1$'
+check "which the counter names too" names 'not an ipsec packet'
 
 # 7. TCP, for the record
 netlab_start iperf h2 iperf3 --forceflush -s -1

@@ -29,9 +29,15 @@ for i in 1 2 4; do use_xfrm $i; done
 sed -i 's/^local = {/& vrf = "red";/' "$NETLAB_DIR/gm1.conf"
 sed -i 's/^local = {/& vrf = "blue";/; s/an0/an1/g; s/gdoi0/gdoi1/' "$NETLAB_DIR/gm4.conf"
 sed -i 's/G1/G2/; s/3333/4444/' "$NETLAB_DIR"/gm[34].conf
+sed -i 's/tun = /enable_forwarding = true; &/' "$NETLAB_DIR"/gm[14].conf
+netlab_in gm1 sysctl -qw net.ipv4.ip_forward=0
+forwards() { [ "$(netlab_in gm1 sysctl -n "net.ipv4.conf.$1.forwarding")" = 1 ]; }
 netlab_capture wire wan any -Q in
 netlab_in gm1 gm-agent -c "$NETLAB_DIR/gm4.conf" close
 start_all 1 2 3
+at gm1 'link add vlan20 up master red type veth; addr add 192.168.20.1/24 dev vlan20'
+check "red enables forwarding on a new interface" netlab_wait 10 forwards vlan20
+for name in lan1 all; do check "but not on $name" not forwards $name; done
 netlab_start gm4 gm1 gm-agent -c "$NETLAB_DIR/gm4.conf"
 
 both() { reach "$1" "${@:3}" "$(host "$2")" && reach "$1" "${@:3}" "fd00:$2::10"; } # NAMESPACE SITE [OPTION...]
@@ -56,4 +62,5 @@ netlab_stop wire
 check "no payload was in cleartext" not has_word 'SECRET!!' "$NETLAB_DIR/wire.pcap"
 netlab_stop gm1
 check "blue continues when red stops" both hb 3
+check "and red stays closed" grep "another running instance" "$NETLAB_DIR/gm1.log"
 suite_end
