@@ -60,6 +60,8 @@ check "hosts behind them answer each other" netlab_wait 10 netlab_in h1 ping -q 
 agent_says() { netlab_in gm1 "$NETLAB_BIN/gm-agent" -c "$conf" "${@:2}" | grep -- "$1"; }
 netlab_link wan backup 10.9.0.1/24 gm1 wan1 10.9.0.2/24
 netlab_in gm1 ip route replace default via 10.9.0.1
+check "a new unlisted uplink forwards" [ "$(netlab_in gm1 sysctl -n net.ipv4.conf.wan1.forwarding)" = 1 ]
+netlab_in gm1 sysctl -qw net.ipv4.conf.wan1.forwarding=0
 check "an unlisted uplink that does not forward is reported" netlab_wait 15 agent_says 'uplink wan1 does not forward' explain
 netlab_in gm1 ip route replace default via 10.1.13.1
 netlab_in gm1 ip link del wan1
