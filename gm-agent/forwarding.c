@@ -281,6 +281,12 @@ static bool lacks_ipv4(const struct topology_link *link, bool includes_unlisted,
            sysctl_is_off(path_of(path, ipv4, link->name, "forwarding"));
 }
 
+/* Routing uses the setting of the VRF device, which the topology omits unless it has an address. */
+static bool vrf_lacks_ipv4(const struct topology *topology, char path[SETTING_PATH_MAX])
+{
+    return topology->vrf_index != 0 && sysctl_is_off(path_of(path, ipv4, topology->vrf, "forwarding"));
+}
+
 /* The listed interfaces come first, because a downgrade to 0.4.0 can revert only those. */
 static void enable_ipv4(struct netlink_socket *route, const struct topology *topology)
 {
@@ -288,8 +294,10 @@ static void enable_ipv4(struct netlink_socket *route, const struct topology *top
     char path[SETTING_PATH_MAX];
     for (const struct topology_link *link = topology->links; link < topology->links + topology->link_count;
          link++)
-        if (lacks_ipv4(link, (all && singly) || link->index == topology->vrf_index, path))
+        if (lacks_ipv4(link, all && singly, path))
             change(route, enabled_links.table, link->index, path, '1');
+    if (vrf_lacks_ipv4(topology, path))
+        change(route, enabled_links.table, topology->vrf_index, path, '1');
     if (!all || singly)
         return;
     save_interfaces(route, forwarded_before);
@@ -309,6 +317,8 @@ void forwarding_print_disabled(const struct topology *topology)
     for (size_t i = 0; i < topology->link_count && !global; i++)
         if (lacks_ipv4(&topology->links[i], all, path))
             printf(format, 4, topology->links[i].name, path + prefix_len);
+    if (vrf_lacks_ipv4(topology, path))
+        printf(format, 4, topology->vrf, path + prefix_len);
     if (strands_lans(topology, ipv6))
         printf(format, 6, "this host", ipv6->setting + prefix_len);
 }
