@@ -13,13 +13,6 @@
 #include "gm-agent/upgrade/older_agent.h"
 #include "gm-agent/upgrade/upgrade_notices.h"
 
-static void resolve_backend(struct gm_datapath_config *datapath)
-{
-    struct backend_facts facts;
-    if (datapath->automatic && backend_facts_read(&facts, datapath) == E_OK)
-        datapath->backend = backend_choose(&facts, NULL).backend;
-}
-
 static bool has_nftables(void)
 {
     struct netlink_socket *nft = NULL;
@@ -59,7 +52,8 @@ const char *host_check_obstacle(struct gm_config *config)
         return NULL;
     if (!has_nftables())
         return "nftables is unavailable, so cleartext cannot be blocked; run modprobe nf_tables";
-    resolve_backend(datapath);
+    static struct topology no_interfaces;
+    backend_predict(datapath, &no_interfaces);
     if (datapath->backend == GM_BACKEND_USER && access("/dev/net/tun", F_OK) != 0)
         return "/dev/net/tun does not exist; run modprobe tun";
     if (datapath->backend == GM_BACKEND_XFRM && !has_kernel_ipsec(datapath))
@@ -71,10 +65,10 @@ void host_check_report(struct gm_config *config, struct router_report *out, FILE
 {
     static struct topology topology;
     static struct learned learned;
-    resolve_backend(&config->datapath);
     state_file_load(&learned, config); /* Without it, the ACL is unknown. */
-    const bool upgrades = print != NULL && older_agent_find(config, &learned, state_file_is_older(config));
     router_read_topology(&topology, &config->datapath);
+    const bool keeps_user = backend_predict(&config->datapath, &topology);
+    const bool upgrades = print != NULL && older_agent_find(config, &learned, state_file_is_older(config));
     router_look(config, &topology, true, out);
     router_look_rules(&config->datapath, &topology, learned.acl, learned.acl_count, out);
     router_look_nat(&config->datapath, &topology, learned.acl, learned.acl_count, out);
@@ -88,6 +82,12 @@ void host_check_report(struct gm_config *config, struct router_report *out, FILE
         fprintf(print, "this router: %s\n", out->lines[i]);
     if (!out->whole)
         fputs("this router: cannot read the firewall rules; run this check as root\n", print);
+    if (keeps_user && config->state_file[0] != '\0')
+        fprintf(print,
+                "backend: this site keeps the user backend from before the upgrade. To switch to xfrm, add "
+                "its firewall rules (how-to/firewall in the manual), run this command and restart the "
+                "agent:\n    echo auto > %s" STATE_FILE_HISTORY_SUFFIX "\n",
+                config->state_file);
     if (upgrades)
         upgrade_notices_print(config, &learned, &topology, print);
 }

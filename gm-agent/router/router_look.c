@@ -106,8 +106,8 @@ void router_look_exposed(const struct topology *topology, struct router_report *
     for (size_t i = 0; i < topology->link_count; i++) {
         const struct topology_link *link = &topology->links[i];
         snprintf(path, sizeof(path), "/proc/sys/net/ipv4/conf/%s/forwarding", link->name);
-        if ((link->role == LINK_STUB || link->role == LINK_TRANSIT) && link->has_address && !link->loopback &&
-            !link->on_lan && is_zero(path))
+        if ((link->role == LINK_STUB || link->role == LINK_TRANSIT) && !link->has_default &&
+            link->has_address && !link->loopback && !link->on_lan && is_zero(path))
             router_say(out,
                        "with forwarding, packets from the LAN and WAN can be routed to %s: add it to "
                        "datapath.lan or datapath.wan, or block that traffic in the firewall",
@@ -162,7 +162,8 @@ static void look_at_uplinks(const struct gm_datapath_config *config, const struc
     for (size_t i = 0; i < topology->link_count; i++) {
         const struct topology_link *link = &topology->links[i];
         routed = routed || (link->role == LINK_WAN && (link->has_route[0] || link->has_route[1]));
-        if (link->role == LINK_TRANSIT && unlisted == NULL)
+        if (link->role == LINK_TRANSIT && unlisted == NULL &&
+            (config->backend == GM_BACKEND_USER || topology_is_local(link)))
             unlisted = link;
     }
     if (config->backend == GM_BACKEND_USER)
