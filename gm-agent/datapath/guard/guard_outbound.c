@@ -165,8 +165,22 @@ static void add_after_nat(struct nft_batch *b, const struct guard_input *in)
     nft_rule_always(b, "translated", NFT_GOTO, "egress");
 }
 
+/* Most traffic to an uplink is unprotected, so the ACL is checked first. ICMP may quote a protected packet. */
+static void accept_unprotected(struct nft_batch *b)
+{
+    const uint8_t icmp = guard_family(b) == AF_INET6 ? IPPROTO_ICMPV6 : IPPROTO_ICMP;
+    nft_chain_new(b, "egress", NULL);
+    nft_rule_begin(b, "egress");
+    nft_match_device_in(b, NFT_META_OIFNAME, "uplinks");
+    nft_load_meta(b, NFT_META_L4PROTO, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, false, &icmp, sizeof(icmp));
+    nft_rule_finish(b, NFT_JUMP, "acl");
+}
+
 void guard_add_postrouting(struct nft_batch *b, const struct guard_input *input, bool before_nat)
 {
+    if (guard_acl_protects(b, input->policy, POLICY_SENT))
+        accept_unprotected(b);
     begin_egress_chain(b, "egress");
     if (guard_acl_protects(b, input->policy, POLICY_SENT))
         guard_acl_quoted(b, "egress", input->policy, guard_drop(b, input, GUARD_DROP_QUOTED));

@@ -32,7 +32,7 @@ struct xfrm_site {
     uint32_t wan_mtu;    /* The longest ESP packet that hosts should cause. */
     uint8_t wan_addr[4]; /* our end of the tunnels: whichever uplink a packet comes in by */
     uint8_t anchor[4];   /* an address that nobody has */
-    bool wan_is_source;  /* The outbound SA is from release 0.4.0 or earlier, and has wan_addr as its source. */
+    bool wan_is_source;  /* The outbound SA has wan_addr as its source. */
     bool track;          /* this kernel puts fragments together only where it tracks connections */
     bool labels;         /* this kernel's packets have a security mark (CONFIG_NETWORK_SECMARK) */
     bool duplicates;     /* this kernel has nft_dup_ipv4 */

@@ -111,6 +111,7 @@ static err_t read_site(const struct xfrm_datapath *dp, const struct datapath_sta
                        struct xfrm_site *out, const char **why)
 {
     err_t err = xfrm_site_read(out, dp, state->topology, why);
+    /* An outbound SA of release 0.4.0 or earlier keeps its source until the key changes. */
     const struct addr local = xfrm_plan_address(out, AF_INET, XFRM_LOCAL);
     for (size_t i = 0; i < dp->kernel.sa_count && state->out != NULL; i++)
         if (dp->kernel.sas[i].spi == state->out->spi && addr_equal(&dp->kernel.sas[i].src, &local))

@@ -161,6 +161,7 @@ uint64_t xfrm_rules_layout(const struct xfrm_datapath *dp);
 err_t xfrm_rules_update(struct xfrm_datapath *dp) MUST_USE;
 
 err_t xfrm_sa_add(struct xfrm_datapath *dp, const struct xfrm_sa *sa) MUST_USE;
+err_t xfrm_sa_set_lifetime(struct xfrm_datapath *dp, const struct xfrm_sa *sa) MUST_USE;
 err_t xfrm_sa_delete(struct xfrm_datapath *dp, const struct xfrm_sa *sa) MUST_USE; /* gone already is fine */
 err_t xfrm_policy_put(struct xfrm_datapath *dp, const struct xfrm_policy *policy) MUST_USE;
 err_t xfrm_policy_delete(struct xfrm_datapath *dp, const struct xfrm_policy *policy) MUST_USE; /* likewise */

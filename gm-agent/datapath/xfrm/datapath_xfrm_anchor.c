@@ -2,7 +2,6 @@
 #include <libmnl/libmnl.h>
 #include <linux/neighbour.h>
 #include <linux/rtnetlink.h>
-#include <string.h>
 
 #include "base/ignore.h"
 #include "gm-agent/datapath/packet/ip_packet.h"
@@ -22,22 +21,11 @@ struct host_route {
 
 enum change { DELETE = 0, CREATE = NLM_F_CREATE, REPLACE = NLM_F_CREATE | NLM_F_REPLACE };
 
-static struct nlmsghdr *begin(struct netlink_socket *socket, uint8_t *buffer, uint16_t type,
-                              enum change change)
-{
-    memset(buffer, 0, REQUEST_MAX);
-    struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
-    message->nlmsg_type = type;
-    message->nlmsg_flags = (uint16_t)(NLM_F_REQUEST | NLM_F_ACK | change);
-    message->nlmsg_seq = netlink_socket_next_seq(socket);
-    return message;
-}
-
 static err_t change_route(struct netlink_socket *socket, const struct host_route *route, enum change change)
 {
     const bool add = change != DELETE;
-    uint8_t buffer[REQUEST_MAX];
-    struct nlmsghdr *message = begin(socket, buffer, add ? RTM_NEWROUTE : RTM_DELROUTE, change);
+    uint8_t buffer[REQUEST_MAX] = {0};
+    struct nlmsghdr *message = netlink_begin(socket, buffer, add ? RTM_NEWROUTE : RTM_DELROUTE, (uint16_t)(NLM_F_ACK | change));
     struct rtmsg *head = mnl_nlmsg_put_extra_header(message, sizeof(*head));
     head->rtm_family = route->dst.family;
     head->rtm_dst_len = (uint8_t)(8 * addr_len(&route->dst));
@@ -75,9 +63,9 @@ static err_t ensure_route(struct netlink_socket *socket, const struct host_route
 static err_t change_neighbour(struct netlink_socket *socket, const struct host_route *route, bool add)
 {
     static const uint8_t nobody[6] = {0x02};
-    uint8_t buffer[REQUEST_MAX];
+    uint8_t buffer[REQUEST_MAX] = {0};
     struct nlmsghdr *message =
-        begin(socket, buffer, add ? RTM_NEWNEIGH : RTM_DELNEIGH, add ? REPLACE : DELETE);
+        netlink_begin(socket, buffer, add ? RTM_NEWNEIGH : RTM_DELNEIGH, NLM_F_ACK | (add ? REPLACE : DELETE));
     struct ndmsg *head = mnl_nlmsg_put_extra_header(message, sizeof(*head));
     head->ndm_family = route->dst.family;
     head->ndm_ifindex = (int)route->index;
@@ -155,15 +143,14 @@ static void remove_uplink(const struct xfrm_datapath *dp, uint32_t index, uint32
 /* The kernel checks a source address against the local table, even in a VRF. */
 static err_t change_source(const struct xfrm_datapath *dp, enum change change)
 {
-    const struct host_route route = {xfrm_plan_address(&dp->site, AF_INET, XFRM_SOURCE), LOOPBACK_INDEX,
-                                     RT_TABLE_LOCAL, .local = true};
-    return dp->site.wan_is_source ? E_OK : change_route(dp->route, &route, change);
+    const struct host_route route = {xfrm_plan_source(&dp->site), LOOPBACK_INDEX, RT_TABLE_LOCAL, .local = true};
+    return change_route(dp->route, &route, change);
 }
 
 err_t xfrm_anchor_add(struct xfrm_datapath *dp)
 {
     const struct xfrm_uplink *unlisted = &dp->site.wan[dp->site.listed_count]; /* Zeroed if there is none. */
-    err_t err = change_source(dp, REPLACE);
+    err_t err = dp->site.wan_is_source ? E_OK : change_source(dp, REPLACE);
     for (uint32_t i = 0; i < dp->site.listed_count && err == E_OK; i++)
         err = add_uplink(dp, &dp->site.wan[i], i);
     if (err == E_OK)

@@ -102,19 +102,23 @@ err_t xfrm_sa_add(struct xfrm_datapath *dp, const struct xfrm_sa *sa)
     return err;
 }
 
-/* What is in use goes on as it was. One that has just gone is no error: the kernel tells of that, too. */
-static err_t set_ends(struct xfrm_datapath *dp)
+err_t xfrm_sa_set_lifetime(struct xfrm_datapath *dp, const struct xfrm_sa *sa)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
+    err_t err = netlink_socket_request(dp->xfrm,
+                                       xfrm_build_sa_lifetime(buffer, netlink_socket_next_seq(dp->xfrm), sa));
+    secret_wipe(buffer, sizeof(buffer));
+    return err == E_NOT_FOUND ? E_OK : err; /* It may just have expired. */
+}
+
+static err_t set_ends(struct xfrm_datapath *dp)
+{
     err_t err = E_OK;
     for (size_t i = 0; i < dp->diff.end_sa_count && err == E_OK; i++) {
         struct xfrm_sa *sa = &dp->plan.sas[dp->diff.end_sas[i].sa];
         sa->lifetime_s = dp->diff.end_sas[i].lifetime_s;
-        err = netlink_socket_request(dp->xfrm,
-                                     xfrm_build_sa_lifetime(buffer, netlink_socket_next_seq(dp->xfrm), sa));
-        err = err == E_NOT_FOUND ? E_OK : err;
+        err = xfrm_sa_set_lifetime(dp, sa);
     }
-    secret_wipe(buffer, sizeof(buffer));
     return err;
 }
 

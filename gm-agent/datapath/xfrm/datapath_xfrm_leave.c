@@ -14,15 +14,6 @@
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 #include "gm-agent/host/digest.h"
 
-static err_t set_lifetime(struct xfrm_datapath *dp, const struct xfrm_sa *sa)
-{
-    uint8_t buffer[XFRM_MESSAGE_MAX];
-    err_t err = netlink_socket_request(dp->xfrm,
-                                       xfrm_build_sa_lifetime(buffer, netlink_socket_next_seq(dp->xfrm), sa));
-    secret_wipe(buffer, sizeof(buffer));
-    return err == E_NOT_FOUND ? E_OK : err;
-}
-
 err_t xfrm_kernel_leave(struct xfrm_datapath *dp)
 {
     err_t err = xfrm_kernel_read(dp);
@@ -34,7 +25,7 @@ err_t xfrm_kernel_leave(struct xfrm_datapath *dp)
             continue; /* it ends before, or was left already */
         sa->later_s = sa->lifetime_s;
         sa->lifetime_s = soon_s;
-        err = set_lifetime(dp, sa);
+        err = xfrm_sa_set_lifetime(dp, sa);
     }
     return err;
 }
@@ -48,7 +39,7 @@ err_t xfrm_kernel_return(struct xfrm_datapath *dp)
             continue;
         sa->lifetime_s = sa->later_s;
         sa->later_s = 0;
-        err = set_lifetime(dp, sa);
+        err = xfrm_sa_set_lifetime(dp, sa);
     }
     return err;
 }

@@ -19,10 +19,7 @@ err_t xfrm_mtu6_listen(struct xfrm_datapath *dp)
     uint8_t buffer[REQUEST_MAX] = {0};
     if (dp->mtu6.listens || (dp->parts & NFT_PART_IPV6) == 0)
         return E_OK;
-    struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
-    message->nlmsg_type = NFNL_SUBSYS_ULOG << 8 | NFULNL_MSG_CONFIG;
-    message->nlmsg_flags = NLM_F_REQUEST | NLM_F_ACK;
-    message->nlmsg_seq = netlink_socket_next_seq(dp->mtu6.log);
+    struct nlmsghdr *message = netlink_begin(dp->mtu6.log, buffer, NFNL_SUBSYS_ULOG << 8 | NFULNL_MSG_CONFIG, NLM_F_ACK);
     struct nfgenmsg *head = mnl_nlmsg_put_extra_header(message, sizeof(*head));
     head->res_id = htons(NFT_RULESET_LOG_GROUP + dp->site.number);
     mnl_attr_put(message, NFULA_CFG_CMD, sizeof(command), &command);
@@ -55,15 +52,8 @@ static void learn(struct xfrm_datapath *dp, struct bytes packet)
 
 static bool on_message(const struct nlmsghdr *message, void *context)
 {
-    const struct nlattr *attribute;
-    if (message->nlmsg_type != (NFNL_SUBSYS_ULOG << 8 | NFULNL_MSG_PACKET))
-        return true;
-    mnl_attr_for_each(attribute, message, sizeof(struct nfgenmsg))
-    {
-        if (mnl_attr_get_type(attribute) == NFULA_PAYLOAD)
-            learn(context,
-                  (struct bytes){mnl_attr_get_payload(attribute), mnl_attr_get_payload_len(attribute)});
-    }
+    if (message->nlmsg_type == (NFNL_SUBSYS_ULOG << 8 | NFULNL_MSG_PACKET))
+        learn(context, netlink_bytes(nft_attribute(message, NFULA_PAYLOAD)));
     return true;
 }
 

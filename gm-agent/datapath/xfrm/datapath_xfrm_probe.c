@@ -36,14 +36,10 @@ void xfrm_probe_close(struct xfrm_datapath *dp)
 
 static err_t route_to_device(const struct xfrm_datapath *dp, const char *name, uint8_t family)
 {
-    struct netlink_socket *route = NULL;
     struct link_info link;
-    err_t err = netlink_socket_open(&route, NETLINK_ROUTE, 0);
-    if (err == E_OK)
-        err = netlink_link_info(route, name, &link);
+    err_t err = netlink_link_info(dp->route, name, &link);
     if (err == E_OK && !link.up)
-        err = netlink_link_set(route, link.index, link.mtu, true);
-    netlink_socket_close(route);
+        err = netlink_link_set(dp->route, link.index, link.mtu, true);
     return err == E_OK ? xfrm_probe_routes_add(dp, family, link.index) : err;
 }
 

@@ -142,6 +142,7 @@ err_t xfrm_site_read(struct xfrm_site *site, const struct xfrm_datapath *dp, con
     memcpy(site->instance, config->tun, sizeof(site->instance));
     memcpy(site->anchor, config->anchor.bytes, sizeof(site->anchor));
     site->copy_df = config->copy_df;
+    site->wan_is_source = config->own_by_routes; /* A local route slows down forwarding as rules do. */
     site->inner_mtu = config->mtu;
     site->number = gm_config_instance(config);
     memcpy(site->own.name, config->tun, sizeof(site->own.name));

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "gm-agent/datapath/kernel/nft_match.h"
+#include "gm-agent/host/nft_table.h"
 
 enum {
     IP_TOS_AT = 1,
@@ -80,76 +81,31 @@ struct nlmsghdr *nft_tally_dump(uint8_t *buffer, uint8_t family, const char *tab
     return message;
 }
 
-/* False: not a key of one or two octets. */
-static bool read_class(const struct nlattr *key, uint8_t *dscp)
-{
-    const struct nlattr *attribute;
-    bool found = false;
-    mnl_attr_for_each_nested(attribute, key)
-    {
-        const uint8_t *value = mnl_attr_get_payload(attribute);
-        size_t len = mnl_attr_get_payload_len(attribute);
-        if (mnl_attr_get_type(attribute) != NFTA_DATA_VALUE || len == 0 || len > 2)
-            continue;
-        *dscp = (uint8_t)(len == 1 ? value[0] >> 2 : (value[0] & 0x0f) << 2 | value[1] >> 6);
-        found = true;
-    }
-    return found;
-}
-
-static void read_expression(const struct nlattr *nest, struct dscp_count *out)
-{
-    const struct nlattr *attribute, *data = NULL;
-    char name[NFT_NAME_MAX] = "";
-    mnl_attr_for_each_nested(attribute, nest)
-    {
-        if (mnl_attr_get_type(attribute) == NFTA_EXPR_NAME)
-            nft_read_name(attribute, name);
-        else if (mnl_attr_get_type(attribute) == NFTA_EXPR_DATA)
-            data = attribute;
-    }
-    if (data != NULL && strcmp(name, "counter") == 0)
-        nft_read_counter(data, &out->packets, &out->octets);
-}
-
 static void add_element(struct dscp_count sum[DSCP_COUNT], const struct nlattr *element)
 {
-    const struct nlattr *attribute;
+    const struct bytes key = netlink_bytes(netlink_nested(netlink_nested(element, NFTA_SET_ELEM_KEY), NFTA_DATA_VALUE));
+    const struct nlattr *expression = netlink_nested(element, NFTA_SET_ELEM_EXPR);
+    const struct nlattr *data = netlink_nested(expression, NFTA_EXPR_DATA);
     struct dscp_count count = {0, 0};
-    uint8_t dscp = 0;
-    bool has_key = false;
-    mnl_attr_for_each_nested(attribute, element)
-    {
-        if (mnl_attr_get_type(attribute) == NFTA_SET_ELEM_KEY)
-            has_key = read_class(attribute, &dscp);
-        else if (mnl_attr_get_type(attribute) == NFTA_SET_ELEM_EXPR)
-            read_expression(attribute, &count);
-    }
-    if (!has_key)
+    if (key.len == 0 || key.len > 2 || data == NULL ||
+        strcmp(netlink_text(netlink_nested(expression, NFTA_EXPR_NAME)), "counter") != 0)
         return;
+    const int dscp = key.len == 1 ? key.data[0] >> 2 : (key.data[0] & 0x0f) << 2 | key.data[1] >> 6;
+    nft_read_counter(data, &count.packets, &count.octets);
     sum[dscp].packets += count.packets;
     sum[dscp].octets += count.octets;
 }
 
 err_t nft_tally_parse(struct dscp_table *sum, const char *table, const struct nlmsghdr *message)
 {
-    const struct nlattr *attribute, *element, *list = NULL;
-    char of_table[NFT_NAME_MAX] = "", set[NFT_NAME_MAX] = "";
     err_t err = nft_check_message(message, NFT_MSG_NEWSETELEM);
     if (err != E_OK)
         return err;
-    mnl_attr_for_each(attribute, message, sizeof(struct nfgenmsg))
-    {
-        uint16_t type = mnl_attr_get_type(attribute);
-        if (type == NFTA_SET_ELEM_LIST_TABLE)
-            nft_read_name(attribute, of_table);
-        else if (type == NFTA_SET_ELEM_LIST_SET)
-            nft_read_name(attribute, set);
-        else if (type == NFTA_SET_ELEM_LIST_ELEMENTS)
-            list = attribute;
-    }
-    bool out = strcmp(set, out_set) == 0;
-    if (strcmp(of_table, table) != 0 || (!out && strcmp(set, in_set) != 0))
+    const struct nlattr *element, *list = nft_attribute(message, NFTA_SET_ELEM_LIST_ELEMENTS);
+    const char *set = netlink_text(nft_attribute(message, NFTA_SET_ELEM_LIST_SET));
+    const bool out = strcmp(set, out_set) == 0;
+    if (strcmp(netlink_text(nft_attribute(message, NFTA_SET_ELEM_LIST_TABLE)), table) != 0 ||
+        (!out && strcmp(set, in_set) != 0))
         return E_UNEXPECTED;
     if (list != NULL)
         mnl_attr_for_each_nested(element, list) add_element(out ? sum->out : sum->in, element);

@@ -53,6 +53,11 @@ uint32_t xfrm_plan_owner(const struct xfrm_site *site)
     return reqid_of(site->instance) ^ reqid_of(default_instance);
 }
 
+struct addr xfrm_plan_source(const struct xfrm_site *site)
+{
+    return addr_v4(0, site->anchor[1], site->anchor[2], site->anchor[3]);
+}
+
 struct addr xfrm_plan_address(const struct xfrm_site *site, uint8_t family, enum xfrm_address which)
 {
     struct addr addr = {.family = family, .bytes = {0x01}};
@@ -61,7 +66,7 @@ struct addr xfrm_plan_address(const struct xfrm_site *site, uint8_t family, enum
     if (which == XFRM_SOURCE && (family == AF_INET6 || site->wan_is_source))
         which = XFRM_LOCAL;
     if (which == XFRM_SOURCE)
-        return addr_v4(0, site->anchor[1], site->anchor[2], site->anchor[3]);
+        return xfrm_plan_source(site);
     if (family == AF_INET && which == XFRM_LOCAL)
         write_bytes(&w, BYTES_OF(site->wan_addr));
     else

@@ -76,10 +76,10 @@ enum xfrm_address {
     XFRM_PROBE,  /* see xfrm_probe.h */
     XFRM_SPARE,  /* a second anchor, so that an SA can be prepared while one with the same SPI is in use */
     XFRM_LOCAL,  /* The destination of the inbound SAs; for IPv4, the WAN address. */
-    /* The source of the outbound SA, which must be local. It belongs to no uplink, because a new SA would need a
-     * new sender ID. For IPv4 it is the anchor moved to 0.0.0.0/8, and for IPv6 it equals XFRM_LOCAL. */
-    XFRM_SOURCE,
+    XFRM_SOURCE, /* Of the outbound SA: xfrm_plan_source, but XFRM_LOCAL for IPv6 and with wan_is_source. */
 };
+/* The anchor, moved to 0.0.0.0/8. An uplink's address can vanish, and a new SA would need a new sender ID. */
+struct addr xfrm_plan_source(const struct xfrm_site *site);
 struct addr xfrm_plan_address(const struct xfrm_site *site, uint8_t family, enum xfrm_address which);
 /* Prefixes that include all permit entries of the family. They have family 0 if there are none. */
 struct selector xfrm_plan_cover(const struct policy_list *rules, uint8_t family);

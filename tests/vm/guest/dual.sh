@@ -82,5 +82,5 @@ netlab_stop wire
 check "no payload was in cleartext" not has_word 'SECRET!!' "$NETLAB_DIR/wire.pcap"
 check "no internal address was on the WAN" [ "$(netlab_count "$NETLAB_DIR/wire.pcap" 'net 100.127.0.0/16 or net 100::/64')" = 0 ]
 netlab_stop gm1
-check "stopping leaves nothing" [ -z "$(at gm1 'xfrm state; xfrm policy; route show table all proto 84'; netlab_in gm1 nft list ruleset)" ]
+check "stopping leaves nothing" [ -z "$(at gm1 'xfrm state'; at gm1 'xfrm policy'; at gm1 'route show table all proto 84'; netlab_in gm1 nft list ruleset)" ]
 suite_end

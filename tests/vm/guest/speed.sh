@@ -48,8 +48,9 @@ measure_group() {
 # The upper bound for this design: no guard and no inbound ACL check. The agents are killed, which also ends the backup.
 measure_unguarded() {
     local site family
+    for site in 1 2; do netlab_stop gm$site KILL; done
+    measure 'no backup' "$@"
     for site in 1 2; do
-        netlab_stop gm$site KILL
         for family in ip ip6; do
             check "site $site has no $family checks" netlab_in gm$site nft \
                 "delete table $family quorate_gdoi0_guard; flush chain $family quorate_gdoi0 decrypted"

@@ -99,7 +99,7 @@ netlab_stop wire
 check "no cleartext left site 1" \
     [ "$(netlab_count "$NETLAB_DIR/wire.pcap" '(icmp or (icmp6 and ip6[40] >= 128)) and (dst net 192.168.14.0/24 or dst net fd00:2::/64)')" = 0 ]
 netlab_stop gm1
-check "stopping leaves nothing" [ -z "$(at gm1 'xfrm policy; route show table all proto 84; neigh show nud permanent')" ]
+check "stopping leaves nothing" [ -z "$(at gm1 'route show table all proto 84; neigh show nud permanent; xfrm policy')" ]
 
 restart_group() {
     for name in gm1 gm2 ksd1; do netlab_stop "$name"; done
@@ -107,6 +107,7 @@ restart_group() {
     start_all 1 2
 }
 at_most() { echo "$2"; (($2 > 0 && $2 <= $1)); }
+at gm1 'link del dmz0' # The bound is for a branch whose exemptions lie outside the ACL.
 gcm_group
 mixed_acl 9
 restart_group
