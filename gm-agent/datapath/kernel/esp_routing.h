@@ -8,7 +8,7 @@
 #define GM_AGENT_DATAPATH_KERNEL_ESP_ROUTING_H
 
 #include "gm-agent/config/config.h"
-#include "gm-agent/host/netlink_socket.h"
+#include "gm-agent/datapath/kernel/netlink_route.h"
 
 enum {
     ESP_ROUTING_RULE_MAX = 32,
@@ -29,16 +29,9 @@ struct esp_condition {
     uint32_t bit;
 };
 
-struct esp_rule {
-    struct prefix src, dst;
-    uint32_t priority, table, mark, mask, suppress_prefixlen;
-    uint8_t tos;
-};
-
-/* Can be compared with memcmp. */
 struct esp_routing {
     struct esp_condition conditions[ESP_ROUTING_RULE_MAX];
-    struct esp_rule copies[ESP_ROUTING_RULE_MAX];
+    struct route_rule copies[ESP_ROUTING_RULE_MAX];
     size_t condition_count, copy_count;
     uint32_t unsupported; /* The priority of the first rule that ESP cannot follow, or 0. */
     bool by_mark;         /* A rule matches on marks. */

@@ -130,25 +130,23 @@ size_t local_source_rules(const struct local_source *way, const struct datapath_
 }
 
 struct route_list {
-    struct own_route *routes;
+    struct table_route *routes;
     size_t count;
+    uint32_t device;
 };
 
-/* The first one for a prefix decides. */
-static void add_route(struct route_list *list, const struct prefix *dst, bool leads,
-                      const struct addr *source)
+/* The first one for a prefix decides. Without a source, the prefix is left to the router's own tables. */
+static void add_route(struct route_list *list, const struct prefix *dst, const struct addr *source)
 {
     for (size_t i = 0; i < list->count; i++)
         if (prefix_equal(&list->routes[i].dst, dst))
             return;
     if (list->count == LOCAL_SOURCE_ROUTE_MAX)
         return;
-    struct own_route *route = &list->routes[list->count++];
-    memset(route, 0, sizeof(*route));
-    route->dst = *dst;
-    route->leads = leads;
-    if (source != NULL)
-        route->source = *source;
+    list->routes[list->count++] = (struct table_route){
+        *dst, .source = source != NULL ? *source : (struct addr){0},
+        .index = source != NULL ? list->device : 0, .type = source != NULL ? RTN_UNICAST : RTN_THROW,
+        .protocol = NETLINK_ROUTE_PROTOCOL};
 }
 
 static bool covers(const struct selector *wide, const struct selector *narrow)
@@ -176,21 +174,21 @@ static void add_entry(struct route_list *list, const struct topology *topology, 
     if (source == NULL || source->family != AF_INET)
         return;
     if (!entry->deny)
-        add_route(list, &entry->dst, true, source);
+        add_route(list, &entry->dst, source);
     else if (entry->protocol == 0 && entry->src_port == 0 && entry->dst_port == 0)
-        add_route(list, &entry->dst, false, NULL);
+        add_route(list, &entry->dst, NULL);
 }
 
 size_t local_source_routes(const struct local_source *way, const struct datapath_state *state,
-                           struct own_route out[LOCAL_SOURCE_ROUTE_MAX])
+                           struct table_route out[LOCAL_SOURCE_ROUTE_MAX])
 {
-    struct route_list list = {.routes = out};
+    struct route_list list = {.routes = out, .device = way->device};
     if (!leads_own(way, state))
         return 0;
     for (size_t i = 0; i < state->topology->address_count; i++) {
         const struct topology_address *address = &state->topology->addresses[i];
         if (address->local.family == AF_INET && state->topology->links[address->link].up)
-            add_route(&list, &address->network, false, NULL);
+            add_route(&list, &address->network, NULL);
     }
     for (size_t i = 0; i < state->deny_count; i++) {
         struct selector deny = state->denies[i];
@@ -209,13 +207,14 @@ static struct rule_owner owner_of(const struct local_source *way)
 }
 
 /* A group that somebody gave a device is as good. */
-static err_t mark_lans(struct local_source *way, uint32_t from, uint32_t to)
+err_t local_source_group_lans(struct netlink_socket *netlink, const struct gm_datapath_config *config,
+                              bool join)
 {
-    for (size_t i = 0; i < way->config->lan_count; i++) {
+    for (size_t i = 0; i < config->lan_count; i++) {
         struct link_info lan;
-        err_t err = netlink_link_info(way->netlink, way->config->lan[i], &lan);
-        if (err == E_OK && lan.group == from)
-            err = netlink_link_group(way->netlink, lan.index, to);
+        err_t err = netlink_link_info(netlink, config->lan[i], &lan);
+        if (err == E_OK && lan.group == (join ? 0 : LOCAL_SOURCE_GROUP))
+            err = netlink_link_group(netlink, lan.index, join ? LOCAL_SOURCE_GROUP : 0);
         if (err != E_OK && err != E_NOT_FOUND)
             return err;
     }
@@ -223,57 +222,10 @@ static err_t mark_lans(struct local_source *way, uint32_t from, uint32_t to)
 }
 
 struct comparison {
-    struct own_route routes[LOCAL_SOURCE_ROUTE_MAX];
-    struct table_route found_routes[2 * LOCAL_SOURCE_ROUTE_MAX];
+    struct table_route routes[LOCAL_SOURCE_ROUTE_MAX];
     struct route_rule rules[LOCAL_SOURCE_RULE_MAX], found_rules[2 * LOCAL_SOURCE_RULE_MAX];
-    size_t route_count, found_route_count, rule_count, found_rule_count;
+    size_t route_count, rule_count, found_rule_count;
 };
-
-static bool is_route(const struct local_source *way, const struct own_route *wanted,
-                     const struct table_route *found)
-{
-    if (!prefix_equal(&wanted->dst, &found->dst) || found->metric != 0)
-        return false;
-    return wanted->leads ? found->type == RTN_UNICAST && found->index == way->device && found->mtu == 0 &&
-                               found->gateway.family == 0 && addr_equal(&found->source, &wanted->source)
-                         : found->type == RTN_THROW;
-}
-
-static err_t put_routes(struct local_source *way, const struct comparison *c)
-{
-    err_t err = E_OK;
-    for (size_t i = 0; i < c->route_count && err == E_OK; i++) {
-        const struct own_route *route = &c->routes[i];
-        bool present = false;
-        for (size_t k = 0; k < c->found_route_count && !present; k++)
-            present = is_route(way, route, &c->found_routes[k]);
-        if (!present)
-            err = route->leads
-                      ? netlink_table_lead(way->netlink, way->table, &route->dst, way->device, &route->source)
-                      : netlink_table_throw(way->netlink, way->table, &route->dst, true);
-    }
-    return err;
-}
-
-static err_t read_routes(struct local_source *way, struct comparison *c)
-{
-    err_t err = netlink_table_dump(way->netlink, AF_INET, way->table, c->found_routes,
-                                   ARRAY_LEN(c->found_routes), &c->found_route_count);
-    return err == E_LIMIT ? E_OK : err; /* Later calls delete the rest. */
-}
-
-static err_t delete_other_routes(struct local_source *way, struct comparison *c)
-{
-    err_t err = read_routes(way, c);
-    for (size_t k = 0; k < c->found_route_count && (err == E_OK || err == E_NOT_FOUND); k++) {
-        bool wanted = false;
-        for (size_t i = 0; i < c->route_count && !wanted; i++)
-            wanted = is_route(way, &c->routes[i], &c->found_routes[k]);
-        if (!wanted)
-            err = netlink_table_delete(way->netlink, way->table, &c->found_routes[k]);
-    }
-    return err == E_NOT_FOUND ? E_OK : err;
-}
 
 static err_t apply_rules(struct local_source *way, struct comparison *c, bool *repaired)
 {
@@ -303,23 +255,19 @@ err_t local_source_apply(struct local_source *way, const struct datapath_state *
         return E_NO_MEMORY;
     c->route_count = local_source_routes(way, state, c->routes);
     c->rule_count = local_source_rules(way, state, c->rules);
-    err_t err = mark_lans(way, 0, LOCAL_SOURCE_GROUP);
+    err_t err = local_source_group_lans(way->netlink, way->config, true);
     if (err == E_OK)
-        err = read_routes(way, c);
-    if (err == E_OK)
-        err = put_routes(way, c);
+        err = netlink_table_sync(way->netlink, AF_INET, way->table, c->routes, c->route_count);
     if (err == E_OK)
         err = apply_rules(way, c, repaired);
-    if (err == E_OK)
-        err = delete_other_routes(way, c);
     free(c);
     return err;
 }
 
 static bool leads_everywhere(const struct comparison *c)
 {
-    for (size_t i = 0; i < c->found_route_count; i++)
-        if (c->found_routes[i].dst.bits == 0 && c->found_routes[i].type == RTN_UNICAST)
+    for (size_t i = 0; i < c->route_count; i++)
+        if (c->routes[i].dst.bits == 0 && c->routes[i].type == RTN_UNICAST)
             return true;
     return false;
 }
@@ -342,7 +290,8 @@ err_t local_source_take_over(struct local_source *way, const struct datapath_sta
     struct comparison *c = malloc(sizeof(*c));
     if (c == NULL)
         return E_NO_MEMORY;
-    err_t err = read_routes(way, c);
+    err_t err = netlink_table_dump(way->netlink, AF_INET, way->table, c->routes, ARRAY_LEN(c->routes),
+                                   &c->route_count);
     if (err == E_OK && leads_everywhere(c))
         err = add_service_rules(way, state->rules, c);
     free(c);
@@ -353,7 +302,7 @@ void local_source_close(struct local_source *way)
 {
     const struct rule_owner owner = owner_of(way);
     /* The next start takes over whatever cannot be removed now. */
-    IGNORE(mark_lans(way, LOCAL_SOURCE_GROUP, 0));
+    IGNORE(local_source_group_lans(way->netlink, way->config, false));
     IGNORE(netlink_rules_flush(way->netlink, AF_INET, &owner));
     IGNORE(netlink_table_flush(way->netlink, AF_INET, way->table));
 }

@@ -22,12 +22,6 @@ enum {
     LOCAL_SOURCE_GROUP = 8484, /* of inside devices */
 };
 
-struct own_route {
-    struct prefix dst;
-    bool leads;         /* by the device; else it is decided elsewhere */
-    struct addr source; /* family 0: none */
-};
-
 struct local_source {
     struct netlink_socket *netlink;
     const struct gm_datapath_config *config;
@@ -43,6 +37,9 @@ err_t local_source_apply(struct local_source *way, const struct datapath_state *
 /* Keeps the previous run's rules. If they give a LAN address to packets for any destination, adds rules so that
  * exempt DNS and NTP queries get an uplink's address. The next local_source_apply removes these. */
 err_t local_source_take_over(struct local_source *way, const struct datapath_state *state) MUST_USE;
+/* Moves the listed LANs into or out of the link group by which routing rules recognize them. */
+err_t local_source_group_lans(struct netlink_socket *netlink, const struct gm_datapath_config *config,
+                              bool join) MUST_USE;
 /* Removes all of it. */
 void local_source_close(struct local_source *way);
 
@@ -50,6 +47,6 @@ void local_source_close(struct local_source *way);
 size_t local_source_rules(const struct local_source *way, const struct datapath_state *state,
                           struct route_rule out[LOCAL_SOURCE_RULE_MAX]);
 size_t local_source_routes(const struct local_source *way, const struct datapath_state *state,
-                           struct own_route out[LOCAL_SOURCE_ROUTE_MAX]);
+                           struct table_route out[LOCAL_SOURCE_ROUTE_MAX]);
 
 #endif

@@ -50,6 +50,7 @@ struct route_rule {
     uint32_t table; /* also of a jump, which it marks as ours */
     uint32_t to;
     uint32_t mark, mark_mask; /* A mask of 0 stands for all bits, or for any mark if that is 0 too. */
+    uint32_t shortest_prefix; /* ROUTE_RULE_LOOKUP ignores routes with fewer bits. */
     struct port_range src_ports, dst_ports;
     bool invert;
     bool follows_default; /* No prefix length is suppressed. Set it only with ROUTE_RULE_INSIDE. */
@@ -105,18 +106,12 @@ err_t netlink_hop_to(struct netlink_socket *netlink, const struct addr *src, con
                      struct route_hop *out) MUST_USE;
 /* The address from which it does, if none is named. IPv4. */
 err_t netlink_source_to(struct netlink_socket *netlink, const struct addr *dst, struct addr *out) MUST_USE;
-/* An IPv4 prefix by a device; source: of packets that have none yet. */
-err_t netlink_table_lead(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix,
-                         uint32_t index, const struct addr *source) MUST_USE;
 /* All routes of a table, filtered by the kernel. E_LIMIT: there are more than max, of which out has the first. */
 err_t netlink_table_dump(struct netlink_socket *netlink, uint8_t family, uint32_t table,
                          struct table_route *out, size_t max, size_t *count) MUST_USE;
-/* Adds a route without a gateway, or replaces the one with its destination and metric. */
-err_t netlink_table_put(struct netlink_socket *netlink, uint32_t table,
-                        const struct table_route *wanted) MUST_USE;
-/* Deletes exactly one route of a dump. */
-err_t netlink_table_delete(struct netlink_socket *netlink, uint32_t table,
-                           const struct table_route *found) MUST_USE;
+/* Makes a table hold exactly these routes, which have no gateway. New ones are added first. */
+err_t netlink_table_sync(struct netlink_socket *netlink, uint8_t family, uint32_t table,
+                         const struct table_route *wanted, size_t count) MUST_USE;
 err_t netlink_table_flush(struct netlink_socket *netlink, uint8_t family, uint32_t table) MUST_USE;
 /* Is there a route of IPv4 by this device? index 0: by any. */
 bool netlink_table_leads_by(struct netlink_socket *netlink, uint32_t table, uint32_t index);

@@ -51,6 +51,8 @@ static void put_rule(struct nlmsghdr *message, const struct route_rule *rule)
         mnl_attr_put_u32(message, FRA_FWMASK, rule->mark_mask);
     if (rule->action == ROUTE_RULE_JUMP)
         mnl_attr_put_u32(message, FRA_GOTO, rule->to);
+    if (rule->action == ROUTE_RULE_LOOKUP && rule->shortest_prefix != 0)
+        mnl_attr_put_u32(message, FRA_SUPPRESS_PREFIXLEN, rule->shortest_prefix - 1);
     if (rule->action != ROUTE_RULE_INSIDE)
         return;
     if (!rule->follows_default)
@@ -104,7 +106,6 @@ static void read_rule(const struct nlmsghdr *message, struct route_rule *out, ui
                   : header->action == FR_ACT_TO_TBL ? ROUTE_RULE_LOOKUP
                                                     : ROUTE_RULE_REJECT;
     out->invert = (header->flags & FIB_RULE_INVERT) != 0;
-    out->follows_default = true;
     mnl_attr_for_each(attribute, message, sizeof(*header))
     {
         size_t len = mnl_attr_get_payload_len(attribute);
@@ -137,12 +138,13 @@ static void read_rule(const struct nlmsghdr *message, struct route_rule *out, ui
         else if (type == FRA_FWMASK && len == 4)
             out->mark_mask = mnl_attr_get_u32(attribute);
         else if (type == FRA_SUPPRESS_PREFIXLEN && len == 4)
-            out->follows_default = mnl_attr_get_u32(attribute) == UINT32_MAX;
+            out->shortest_prefix = mnl_attr_get_u32(attribute) + 1; /* UINT32_MAX: none. */
         else if ((type == FRA_SPORT_RANGE || type == FRA_DPORT_RANGE) && len == sizeof(struct port_range))
             memcpy(type == FRA_SPORT_RANGE ? &out->src_ports : &out->dst_ports, value, len);
         else if (type == FRA_UID_RANGE || type == FRA_TUN_ID || (type > FRA_DPORT_RANGE && len != 2))
             out->opaque = true; /* Newer kernels add a 16-bit mask to each single port. */
     }
+    out->follows_default = out->shortest_prefix == 0;
 }
 
 static bool is_owned(const struct rule_owner *owner, const struct route_rule *rule)
@@ -173,21 +175,15 @@ static void forget_rules(void *context)
     ((struct rule_dump *)context)->count = 0;
 }
 
-static err_t dump_rules(struct netlink_socket *netlink, uint8_t family, netlink_dump_fn callback,
-                        void (*restart)(void *), void *context)
-{
-    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
-    struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_GETRULE, NLM_F_DUMP);
-    struct fib_rule_hdr *header = mnl_nlmsg_put_extra_header(message, sizeof(*header));
-    header->family = family;
-    return netlink_socket_dump(netlink, message, callback, restart, context);
-}
-
 err_t netlink_rules_find(struct netlink_socket *netlink, uint8_t family, const struct rule_owner *owner,
                          struct route_rule *out, size_t max, size_t *count)
 {
     struct rule_dump dump = {owner, out, max, 0};
-    err_t err = dump_rules(netlink, family, on_rule, forget_rules, &dump);
+    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
+    struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_GETRULE, NLM_F_DUMP);
+    struct fib_rule_hdr *header = mnl_nlmsg_put_extra_header(message, sizeof(*header));
+    header->family = family;
+    err_t err = netlink_socket_dump(netlink, message, on_rule, forget_rules, &dump);
     *count = dump.count;
     return err;
 }
@@ -227,6 +223,7 @@ bool route_rule_equal(const struct route_rule *a, const struct route_rule *b)
            a->tos == b->tos && a->l3mdev == b->l3mdev && a->invert == b->invert && a->opaque == b->opaque &&
            mark_mask_of(a) == mark_mask_of(b) && same_ports(a->src_ports, b->src_ports) &&
            same_ports(a->dst_ports, b->dst_ports) &&
+           (a->action != ROUTE_RULE_LOOKUP || a->shortest_prefix == b->shortest_prefix) &&
            (a->action != ROUTE_RULE_INSIDE || a->follows_default == b->follows_default);
 }
 

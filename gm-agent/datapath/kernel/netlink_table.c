@@ -1,4 +1,5 @@
 /* netlink_table.c - routes of our own tables, and lookups. */
+#include <stdlib.h>
 #include <string.h>
 
 #include "gm-agent/datapath/kernel/netlink_parts.h"
@@ -38,7 +39,7 @@ static void put_mtu(struct nlmsghdr *message, uint8_t family, uint32_t mtu)
     mnl_attr_nest_end(message, metrics);
 }
 
-err_t netlink_table_put(struct netlink_socket *netlink, uint32_t table, const struct table_route *wanted)
+static err_t add_route(struct netlink_socket *netlink, uint32_t table, const struct table_route *wanted)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
     struct nlmsghdr *message =
@@ -61,7 +62,7 @@ err_t netlink_table_put(struct netlink_socket *netlink, uint32_t table, const st
 err_t netlink_table_stop(struct netlink_socket *netlink, uint8_t family, uint32_t table)
 {
     const struct table_route route = {.dst.addr.family = family, .metric = STOP_METRIC, .type = RTN_PROHIBIT};
-    return netlink_table_put(netlink, table, &route);
+    return add_route(netlink, table, &route);
 }
 
 err_t netlink_table_throw(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix,
@@ -75,13 +76,6 @@ err_t netlink_table_throw(struct netlink_socket *netlink, uint32_t table, const 
     mnl_attr_put(message, RTA_DST, addr_len(&prefix->addr), prefix->addr.bytes);
     put_metric(message, prefix->addr.family);
     return netlink_socket_request(netlink, message);
-}
-
-err_t netlink_table_lead(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix,
-                         uint32_t index, const struct addr *source)
-{
-    const struct table_route route = {*prefix, .source = *source, .index = index, .type = RTN_UNICAST};
-    return netlink_table_put(netlink, table, &route);
 }
 
 err_t netlink_table_narrow(struct netlink_socket *netlink, uint32_t table, const struct addr *dst,
@@ -161,8 +155,6 @@ err_t netlink_source_to(struct netlink_socket *netlink, const struct addr *dst, 
     return err == E_OK && out->family == 0 ? E_UNSUPPORTED : err;
 }
 
-enum { ROUTE_BATCH = 64 }; /* routes of one dump that are taken */
-
 struct route_dump {
     struct table_route *routes;
     size_t max, count; /* count continues beyond max. */
@@ -194,24 +186,18 @@ static void forget_routes(void *context)
     ((struct route_dump *)context)->count = 0;
 }
 
-static err_t dump_routes(struct netlink_socket *netlink, uint8_t family, uint32_t table,
-                         struct route_dump *out)
+err_t netlink_table_dump(struct netlink_socket *netlink, uint8_t family, uint32_t table,
+                         struct table_route *out, size_t max, size_t *count)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
+    struct route_dump dump = {.routes = out, .max = max};
     struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_GETROUTE, NLM_F_DUMP);
     struct rtmsg *route = mnl_nlmsg_put_extra_header(message, sizeof(*route));
     route->rtm_family = family;
     mnl_attr_put_u32(message, RTA_TABLE, table);
-    out->count = 0;
-    err_t err = netlink_socket_dump(netlink, message, on_route, forget_routes, out);
-    return err == E_NOT_FOUND ? E_OK : err; /* The table has never been used. */
-}
-
-err_t netlink_table_dump(struct netlink_socket *netlink, uint8_t family, uint32_t table,
-                         struct table_route *out, size_t max, size_t *count)
-{
-    struct route_dump dump = {.routes = out, .max = max};
-    err_t err = dump_routes(netlink, family, table, &dump);
+    err_t err = netlink_socket_dump(netlink, message, on_route, forget_routes, &dump);
+    if (err == E_NOT_FOUND) /* The table has never been used. */
+        err = E_OK;
     *count = dump.count < max ? dump.count : max;
     return err == E_OK && dump.count > max ? E_LIMIT : err;
 }
@@ -235,7 +221,7 @@ bool netlink_table_leads_by(struct netlink_socket *netlink, uint32_t table, uint
     return netlink_socket_dump(netlink, message, on_any, NULL, &found) == E_OK && found;
 }
 
-err_t netlink_table_delete(struct netlink_socket *netlink, uint32_t table, const struct table_route *found)
+static err_t delete_route(struct netlink_socket *netlink, uint32_t table, const struct table_route *found)
 {
     uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
     struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_DELROUTE, NLM_F_ACK);
@@ -252,19 +238,54 @@ err_t netlink_table_delete(struct netlink_socket *netlink, uint32_t table, const
     return netlink_socket_request(netlink, message);
 }
 
+/* The kernel reports lo as the device of IPv6 routes that have none. */
+static bool same_route(const struct table_route *a, const struct table_route *b)
+{
+    return a->metric == b->metric && prefix_equal(&a->dst, &b->dst) && a->type == b->type &&
+           a->protocol == b->protocol && a->mtu == b->mtu &&
+           (a->index == b->index || a->type == RTN_THROW || a->type == RTN_PROHIBIT) &&
+           addr_equal(&a->source, &b->source) && addr_equal(&a->gateway, &b->gateway);
+}
+
+static bool has_route(const struct table_route *routes, size_t count, const struct table_route *route)
+{
+    for (size_t i = 0; i < count; i++)
+        if (same_route(&routes[i], route))
+            return true;
+    return false;
+}
+
+/* Continues after an error, so that one route cannot keep out a final prohibit route. */
+err_t netlink_table_sync(struct netlink_socket *netlink, uint8_t family, uint32_t table,
+                         const struct table_route *wanted, size_t count)
+{
+    const size_t max = count + NETLINK_FLUSH_MAX;
+    struct table_route *found = malloc(max * sizeof(*found));
+    size_t found_count = 0;
+    bool changed = false;
+    if (found == NULL)
+        return E_NO_MEMORY;
+    err_t err = netlink_table_dump(netlink, family, table, found, max, &found_count);
+    for (size_t i = 0; i < count; i++) {
+        if (has_route(found, found_count, &wanted[i]))
+            continue;
+        const err_t added = add_route(netlink, table, &wanted[i]);
+        err = err != E_OK ? err : added;
+        changed = true;
+    }
+    if (changed && err == E_OK)
+        err = netlink_table_dump(netlink, family, table, found, max, &found_count);
+    /* After E_LIMIT, the next call deletes the rest. */
+    for (size_t i = 0; i < found_count && (err == E_OK || err == E_LIMIT); i++)
+        if (!has_route(wanted, count, &found[i])) {
+            const err_t deleted = delete_route(netlink, table, &found[i]);
+            err = deleted == E_OK || deleted == E_NOT_FOUND ? err : deleted;
+        }
+    free(found);
+    return err;
+}
+
 err_t netlink_table_flush(struct netlink_socket *netlink, uint8_t family, uint32_t table)
 {
-    struct table_route routes[ROUTE_BATCH];
-    struct route_dump dump = {.routes = routes, .max = ROUTE_BATCH};
-    for (unsigned looked = 0; looked < NETLINK_FLUSH_MAX; looked += ROUTE_BATCH) {
-        err_t err = dump_routes(netlink, family, table, &dump);
-        if (err != E_OK || dump.count == 0)
-            return err;
-        for (size_t i = 0; i < dump.count && i < dump.max; i++) {
-            err = netlink_table_delete(netlink, table, &dump.routes[i]);
-            if (err != E_OK && err != E_NOT_FOUND)
-                return err;
-        }
-    }
-    return E_LIMIT;
+    return netlink_table_sync(netlink, family, table, NULL, 0);
 }

@@ -5,14 +5,12 @@
 #include <libmnl/libmnl.h>
 #include <libnftnl/chain.h>
 #include <libnftnl/common.h>
-#include <libnftnl/object.h>
 #include <libnftnl/rule.h>
-#include <libnftnl/set.h>
-#include <libnftnl/table.h>
 #include <libnftnl/udata.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "gm-agent/host/digest.h"
@@ -99,11 +97,6 @@ void nft_table_new(struct nft_batch *b)
     table_message(b, NFT_MSG_NEWTABLE, NLM_F_CREATE);
 }
 
-void nft_table_claim(struct nft_batch *b)
-{
-    table_message(b, NFT_MSG_NEWTABLE, NLM_F_CREATE | NLM_F_EXCL);
-}
-
 void nft_table_own(struct nft_batch *b)
 {
     struct nlmsghdr *message = begin(b, NFT_MSG_NEWTABLE, NLM_F_CREATE);
@@ -157,11 +150,7 @@ void nft_chain_new(struct nft_batch *b, const char *name, const struct nft_hook 
 
 void nft_rules_flush(struct nft_batch *b)
 {
-    struct nlmsghdr *message = begin(b, NFT_MSG_DELRULE, 0);
-    if (message == NULL)
-        return;
-    mnl_attr_put_strz(message, NFTA_RULE_TABLE, b->table);
-    end(b, message);
+    table_message(b, NFT_MSG_DELRULE, 0);
 }
 
 void nft_counter_new(struct nft_batch *b, const char *name)
@@ -397,49 +386,23 @@ err_t nft_check_message(const struct nlmsghdr *message, uint16_t type)
     return E_OK;
 }
 
-void nft_read_name(const struct nlattr *attribute, char out[NFT_NAME_MAX])
-{
-    size_t len = mnl_attr_get_payload_len(attribute);
-    if (len >= NFT_NAME_MAX)
-        len = NFT_NAME_MAX - 1; /* longer than any of ours: matches none */
-    memcpy(out, mnl_attr_get_payload(attribute), len);
-    out[len] = '\0';
-}
-
 void nft_read_counter(const struct nlattr *nest, uint64_t *packets, uint64_t *octets)
 {
-    const struct nlattr *attribute;
-    *packets = *octets = 0;
-    mnl_attr_for_each_nested(attribute, nest)
-    {
-        uint16_t type = mnl_attr_get_type(attribute);
-        if ((type != NFTA_COUNTER_PACKETS && type != NFTA_COUNTER_BYTES) ||
-            mnl_attr_get_payload_len(attribute) != sizeof(uint64_t))
-            continue;
-        struct reader r = reader_over((struct bytes){mnl_attr_get_payload(attribute), sizeof(uint64_t)});
-        *(type == NFTA_COUNTER_PACKETS ? packets : octets) = read_u64(&r);
-    }
+    struct reader r = reader_over(netlink_bytes(netlink_nested(nest, NFTA_COUNTER_PACKETS)));
+    *packets = read_u64(&r);
+    r = reader_over(netlink_bytes(netlink_nested(nest, NFTA_COUNTER_BYTES)));
+    *octets = read_u64(&r);
 }
 
 err_t nft_parse_counter(struct nft_counter *out, const struct nlmsghdr *message)
 {
-    const struct nlattr *attribute;
-    bool is_counter = false;
     memset(out, 0, sizeof(*out));
     err_t err = nft_check_message(message, NFT_MSG_NEWOBJ);
     if (err != E_OK)
         return err;
-    mnl_attr_for_each(attribute, message, sizeof(struct nfgenmsg))
-    {
-        uint16_t type = mnl_attr_get_type(attribute);
-        if (type == NFTA_OBJ_TABLE)
-            nft_read_name(attribute, out->table);
-        else if (type == NFTA_OBJ_NAME)
-            nft_read_name(attribute, out->name);
-        else if (type == NFTA_OBJ_DATA)
-            nft_read_counter(attribute, &out->packets, &out->octets);
-        else if (type == NFTA_OBJ_TYPE && mnl_attr_get_payload_len(attribute) == sizeof(uint32_t))
-            is_counter = ntohl(mnl_attr_get_u32(attribute)) == NFT_OBJECT_COUNTER;
-    }
-    return is_counter ? E_OK : E_UNEXPECTED;
+    snprintf(out->table, sizeof(out->table), "%s", nft_table_of(message));
+    snprintf(out->name, sizeof(out->name), "%s", netlink_text(nft_attribute(message, NFTA_OBJ_NAME)));
+    nft_read_counter(nft_attribute(message, NFTA_OBJ_DATA), &out->packets, &out->octets);
+    return ntohl(netlink_u32(nft_attribute(message, NFTA_OBJ_TYPE))) == NFT_OBJECT_COUNTER ? E_OK
+                                                                                           : E_UNEXPECTED;
 }

@@ -54,8 +54,7 @@ err_t nft_batch_finish(struct nft_batch *b, struct bytes *out, uint32_t *last_se
 
 /* What follows is about this table. name outlives the batch. */
 void nft_table_use(struct nft_batch *b, uint8_t family, const char *name);
-void nft_table_new(struct nft_batch *b);   /* no error when it is there */
-void nft_table_claim(struct nft_batch *b); /* the kernel refuses the batch (E_EXISTS) when it is there */
+void nft_table_new(struct nft_batch *b); /* no error when it is there */
 /* Like nft_table_new, but only the sending socket may change the table, which ends when that is closed. */
 void nft_table_own(struct nft_batch *b);
 void nft_table_delete(struct nft_batch *b);
@@ -154,8 +153,7 @@ struct nft_counter {
 err_t nft_parse_counter(struct nft_counter *out, const struct nlmsghdr *message) MUST_USE;
 /* Is it one of nf_tables, of this type (NFT_MSG_...), with whole attributes? E_UNEXPECTED: of another; E_TRUNCATED, E_BAD_LENGTH. */
 err_t nft_check_message(const struct nlmsghdr *message, uint16_t type) MUST_USE;
-/* Parts of answers: a name, cut if it is longer than any of ours; what a counter says, 0 if it does not. */
-void nft_read_name(const struct nlattr *attribute, char out[NFT_NAME_MAX]);
+/* Values that the counter lacks are 0. */
 void nft_read_counter(const struct nlattr *nest, uint64_t *packets, uint64_t *octets);
 
 #endif

@@ -7,13 +7,12 @@
 
 #include "base/event.h"
 #include "base/ignore.h"
+#include "gm-agent/datapath/kernel/local_source.h"
 
 enum {
     PRIORITY_LIMIT = 8489,
     RELEASED_PRIORITY_INSIDE = 8448, /* Earlier releases used one of 16 priorities from here. */
-    LAN_GROUP = 8484,                /* The link group by which rules recognize routes to a LAN. */
     DUMP_MAX = 8 * STEERING_RULE_MAX,
-    ROUTE_DUMP_MAX = 2 * STEERING_ROUTE_MAX,
 };
 
 static const uint8_t families[] = {AF_INET, AF_INET6};
@@ -32,11 +31,6 @@ struct steering {
     /* What the rules of an earlier run protected. It stands in for a last ACL that was not saved. */
     struct selector inherited[POLICY_SELECTOR_MAX];
     size_t inherited_count;
-};
-
-/* Only the used part becomes resident. */
-struct route_scratch {
-    struct table_route wanted[STEERING_ROUTE_MAX], found[ROUTE_DUMP_MAX];
 };
 
 /* The caller frees out->rules, also after an error. */
@@ -192,59 +186,13 @@ static err_t sync_block(const struct steering *s, struct block *block, const str
     return err == E_OK ? delete_rules(s, all, block->priority) : err;
 }
 
-static bool same_place(const struct table_route *a, const struct table_route *b)
-{
-    return a->metric == b->metric && prefix_equal(&a->dst, &b->dst);
-}
-
-/* The kernel reports lo as the device of IPv6 routes that have none. */
-static bool same_route(const struct table_route *a, const struct table_route *b)
-{
-    return same_place(a, b) && a->type == b->type && a->protocol == b->protocol && a->mtu == b->mtu &&
-           (a->index == b->index || a->type == RTN_THROW || a->type == RTN_PROHIBIT) &&
-           addr_equal(&a->source, &b->source) && addr_equal(&a->gateway, &b->gateway);
-}
-
-static bool has_route(const struct table_route *routes, size_t count, const struct table_route *route)
-{
-    for (size_t i = 0; i < count; i++)
-        if (same_route(&routes[i], route))
-            return true;
-    return false;
-}
-
-/* Continues after an error, so that one route cannot keep out the final prohibit route. */
-static err_t sync_table(const struct steering *s, const struct steering_input *input, uint8_t family,
-                        enum steer_table table, struct route_scratch *routes)
-{
-    const uint32_t id = s->tables + table;
-    const size_t wanted = steering_plan_routes(input, family, table, routes->wanted);
-    size_t found = 0;
-    bool changed = false;
-    err_t err = netlink_table_dump(s->netlink, family, id, routes->found, ROUTE_DUMP_MAX, &found);
-    for (size_t i = 0; i < wanted; i++) {
-        if (has_route(routes->found, found, &routes->wanted[i]))
-            continue;
-        const err_t put = netlink_table_put(s->netlink, id, &routes->wanted[i]);
-        err = err != E_OK ? err : put;
-        changed = true;
-    }
-    if (changed && err == E_OK)
-        err = netlink_table_dump(s->netlink, family, id, routes->found, ROUTE_DUMP_MAX, &found);
-    for (size_t i = 0; i < found && err == E_OK; i++)
-        if (!has_route(routes->wanted, wanted, &routes->found[i])) {
-            err = netlink_table_delete(s->netlink, id, &routes->found[i]);
-            err = err == E_NOT_FOUND ? E_OK : err;
-        }
-    return err;
-}
-
 static err_t sync_tables(const struct steering *s, const struct steering_input *input, uint8_t family)
 {
-    struct route_scratch *routes = malloc(sizeof(*routes));
+    struct table_route *routes = malloc(STEERING_ROUTE_MAX * sizeof(*routes));
     err_t err = routes != NULL ? E_OK : E_NO_MEMORY;
     for (enum steer_table table = STEER_TABLE_IN; table <= STEER_TABLE_OWN && routes != NULL; table++) {
-        const err_t synced = sync_table(s, input, family, table, routes);
+        const size_t count = steering_plan_routes(input, family, table, routes);
+        const err_t synced = netlink_table_sync(s->netlink, family, s->tables + table, routes, count);
         err = err != E_OK ? err : synced;
     }
     free(routes);
@@ -269,20 +217,6 @@ static err_t sync_family(struct steering *s, const struct steering_input *input,
         err = sync_block(s, &s->blocks[f], &all, limit);
     free(all.rules);
     return err == E_OK && needs_routes(input, families[f]) ? routes : err;
-}
-
-/* A group that the operator has assigned works as well. */
-static err_t move_lans(const struct steering *s, uint32_t from, uint32_t to)
-{
-    for (size_t i = 0; i < s->config->lan_count; i++) {
-        struct link_info lan;
-        err_t err = netlink_link_info(s->netlink, s->config->lan[i], &lan);
-        if (err == E_OK && lan.group == from)
-            err = netlink_link_group(s->netlink, lan.index, to);
-        if (err != E_OK && err != E_NOT_FOUND)
-            return err;
-    }
-    return E_OK;
 }
 
 /* Returns a list on the heap if the inherited entries apply, or else NULL. They end with the first ACL. */
@@ -311,7 +245,7 @@ err_t steering_apply(struct steering *steering, const struct steering_input *inp
     struct steering_input steered = *input;
     if (extended != NULL)
         steered.rules = extended;
-    err_t err = move_lans(steering, 0, LAN_GROUP);
+    err_t err = local_source_group_lans(steering->netlink, steering->config, true);
     for (size_t f = 0; f < (input->devices.ipv6 ? 2 : 1); f++) {
         const err_t synced = sync_family(steering, &steered, f);
         err = err != E_OK ? err : synced;
@@ -379,7 +313,7 @@ err_t steering_sweep(struct netlink_socket *netlink, const struct gm_datapath_co
         .netlink = netlink, .config = config, .tables = steer_first_table(config->tun)};
     err_t err = sweep_family(&s, AF_INET);
     IGNORE(sweep_family(&s, AF_INET6)); /* The kernel may have no IPv6. */
-    return err == E_OK ? move_lans(&s, LAN_GROUP, 0) : err;
+    return err == E_OK ? local_source_group_lans(netlink, config, false) : err;
 }
 
 void steering_free(struct steering *steering, bool keep)

@@ -10,7 +10,7 @@
 #include "tests/lib/test.h"
 
 static struct route_rule rules[LOCAL_SOURCE_RULE_MAX];
-static struct own_route routes[LOCAL_SOURCE_ROUTE_MAX];
+static struct table_route routes[LOCAL_SOURCE_ROUTE_MAX];
 
 static struct prefix prefix(const char *text)
 {
@@ -131,10 +131,10 @@ static void where_routes_name_the_source_there_is_no_rule(void **state)
     assert_int_equal(local_source_routes(&way, &wanted, routes), 0);
 }
 
-static const struct own_route *route_to(size_t count, const char *text)
+static const struct table_route *route_to(size_t count, const char *text)
 {
     struct addr to;
-    const struct own_route *best = NULL;
+    const struct table_route *best = NULL;
     assert_ok(addr_parse(&to, text));
     for (size_t i = 0; i < count; i++)
         if ((routes[i].dst.bits == 0 || prefix_has(&routes[i].dst, &to)) &&
@@ -152,10 +152,10 @@ static void what_has_no_source_gets_that_of_a_lan(void **state)
     struct addr lan;
     assert_ok(addr_parse(&lan, "10.2.13.1"));
     size_t count = local_source_routes(&way, &wanted, routes);
-    assert_true(route_to(count, "10.9.0.1")->leads);
+    assert_true(route_to(count, "10.9.0.1")->type == RTN_UNICAST);
     assert_true(addr_equal(&route_to(count, "10.9.0.1")->source, &lan));
-    assert_false(route_to(count, "10.1.13.1")->leads); /* the provider's router */
-    assert_false(route_to(count, "10.3.13.9")->leads);
+    assert_false(route_to(count, "10.1.13.1")->type == RTN_UNICAST); /* the provider's router */
+    assert_false(route_to(count, "10.3.13.9")->type == RTN_UNICAST);
     assert_null(route_to(count, "198.51.100.1"));
     /* No LAN lies in the policy: the kernel chooses as ever. */
     s.src = prefix("10.77.0.0/16");
@@ -174,10 +174,10 @@ static void what_is_denied_first_goes_as_ever(void **state)
     struct datapath_state wanted = {
         .topology = &topology, .selectors = s, .selector_count = 4, .denies = &local, .deny_count = 1};
     size_t count = local_source_routes(&way, &wanted, routes);
-    assert_false(route_to(count, "10.1.11.2")->leads);
-    assert_true(route_to(count, "10.4.4.1")->leads); /* a permit came before */
-    assert_false(route_to(count, "10.5.0.1")->leads);
-    assert_true(route_to(count, "10.6.0.1")->leads);
+    assert_false(route_to(count, "10.1.11.2")->type == RTN_UNICAST);
+    assert_true(route_to(count, "10.4.4.1")->type == RTN_UNICAST); /* a permit came before */
+    assert_false(route_to(count, "10.5.0.1")->type == RTN_UNICAST);
+    assert_true(route_to(count, "10.6.0.1")->type == RTN_UNICAST);
 }
 
 static void the_largest_policy_fits(void **state)
