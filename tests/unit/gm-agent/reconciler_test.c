@@ -406,11 +406,9 @@ static void close_trusts_no_saved_ruleset(void **state)
     start(GM_BACKEND_XFRM);
     reconciler_free(reconciler, true, true);
     reconciler = NULL;
-    assert_ok(boot_close(&config, &closed, false)); /* A restart. */
-    run("%s && ip xfrm policy flush", is_open);
     assert_ok(boot_close(&config, &closed, true));
     run("%s", is_open);
-    assert_ok(boot_close(&config, &closed, false)); /* Only the ruleset is left, as after a boot. */
+    assert_ok(boot_close(&config, &closed, false)); /* Rules are left, but no keys. */
     run("! %s", is_open);
     start(GM_BACKEND_USER);
     assert_ok(boot_close(&config, &closed, false));

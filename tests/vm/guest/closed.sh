@@ -56,6 +56,8 @@ date -s "@$(($(date +%s) - 7200))" > /dev/null
 check "the clock is set back, and its agent sets their ends right" netlab_wait 5 others_than "$before"
 netlab_stop gm2 KILL
 check "without its agent it sends on the key that it has" to_3
+check "gm-agent close succeeds during a restart" netlab_in gm2 gm-agent -c "$NETLAB_DIR/gm2.conf" close
+check "and leaves the WAN open while there are keys" reach h2 10.1.14.1
 pause=20
 check "a minute behind the key's end the kernel has none" long_wait 680 no_sas
 check "from then on its hosts reach nobody" not to_3

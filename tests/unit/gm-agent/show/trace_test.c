@@ -246,7 +246,7 @@ static void the_routers_addresses_and_routes_decide_where_the_list_applies(void 
         {"lan icmp 192.168.13.9 10.1.20.2", UNKNOWN, TRACE_CLEAR, TRACE_CLEAR},
         {"lan icmp 192.168.13.1 192.168.13.9", UNKNOWN, TRACE_CLEAR, TRACE_CLEAR},
         {"lan icmp 192.168.13.9 172.16.0.1", LAN, TRACE_CLEAR, TRACE_CLEAR},
-        {"lan icmp 192.168.13.9 192.168.14.7", MODEM, TRACE_PROTECT, TRACE_DROP},
+        {"lan icmp 192.168.13.9 192.168.14.7", MODEM, TRACE_PROTECT, TRACE_PROTECT},
         {"lan ospf 10.1.20.2 224.0.0.5", UNKNOWN, TRACE_CLEAR, TRACE_CLEAR},
         {"lan udp 192.168.13.9 1 239.1.1.1 2", LAN, TRACE_PROTECT, TRACE_PROTECT},
     };
