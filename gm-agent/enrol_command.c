@@ -16,7 +16,7 @@
 #include "gm-agent/host_check.h"
 #include "gm-agent/show/status_socket.h"
 
-enum { UNIT_NAME_MAX = sizeof("gm-agent@") + INSTANCE_NAME_MAX, POLL_US = 200000 };
+enum { UNIT_NAME_MAX = sizeof("gm-agent@") + INSTANCE_NAME_MAX, POLL_US = 200000, GRACE_S = 30 };
 
 /* Returns true if the command succeeds. Its errors go to the terminal. */
 static bool systemctl(const char *verb, const char *unit)
@@ -80,12 +80,9 @@ static bool check_host(const struct enrol_job *job, const char *unit)
 
 static void print_remaining_steps(const struct enrol_job *job, const char *unit, struct gm_config *config)
 {
-    static struct router_report report;
     const bool runs = status_answered(config->status_socket);
-    host_check_report(config, &report, NULL);
     puts("Remaining steps:");
-    for (size_t i = 0; i < report.count; i++)
-        printf("  - %s\n", report.lines[i]);
+    host_check_enrolled(config, job->acl, job->acl_count, "  - ");
     if (runs && is_read_by_unit(job) && sd_booted() > 0)
         printf("  - Restart the agent: systemctl restart %s\n", unit);
     else if (runs)
@@ -98,21 +95,6 @@ static void print_remaining_steps(const struct enrol_job *job, const char *unit,
         puts("The agent enables IP forwarding once its fail-close rules are in place.");
 }
 
-/* Returns the answer, which the caller frees, or NULL. */
-static char *query(const char *socket_path, const char *command)
-{
-    char *text = NULL;
-    size_t len = 0;
-    FILE *out = open_memstream(&text, &len);
-    if (out == NULL)
-        return NULL;
-    const err_t err = status_ask(socket_path, command, out);
-    if (fclose(out) == 0 && err == E_OK && len != 0)
-        return text;
-    free(text);
-    return NULL;
-}
-
 /* "Incomplete" means that the agent has registered and its data path has failed, which "explain" reports. */
 static bool wait_for_registration(const char *socket_path, unsigned timeout_s)
 {
@@ -120,7 +102,7 @@ static bool wait_for_registration(const char *socket_path, unsigned timeout_s)
     bool registered = false;
     while (!registered && clock_mono_ms(&clock_system) < deadline_ms) {
         usleep(POLL_US);
-        char *status = query(socket_path, "show crypto gdoi");
+        char *status = status_query(socket_path, "show crypto gdoi");
         registered = status != NULL &&
                      (strstr(status, ": Registered\n") != NULL || strstr(status, ": Incomplete\n") != NULL);
         free(status);
@@ -131,10 +113,12 @@ static bool wait_for_registration(const char *socket_path, unsigned timeout_s)
 /* "restart" also starts a stopped agent, and makes a running one read its new key without losing traffic. */
 static bool start(const struct enrol_job *job, const char *unit, struct gm_config *config)
 {
-    static struct router_report report;
-    host_check_report(config, &report, NULL);
-    for (size_t i = 0; i < report.count; i++)
-        printf("Warning: %s\n", report.lines[i]);
+    /* A question would block automation that allocates a terminal. */
+    if (host_check_enrolled(config, job->acl, job->acl_count, "Warning: ") && isatty(STDOUT_FILENO)) {
+        printf("Starting in %d s. To edit %s first, press Ctrl-C and repeat this command afterwards.\n",
+               GRACE_S, job->config_path);
+        sleep(GRACE_S);
+    }
     if (!systemctl("enable", unit) || !systemctl("restart", unit)) {
         fprintf(stderr, "gm-agent: cannot start the service; see journalctl -u %s\n", unit);
         return false;
@@ -142,7 +126,7 @@ static bool start(const struct enrol_job *job, const char *unit, struct gm_confi
     printf("Enabled and started %s. Waiting up to %u s for registration.\n\n", unit, job->timeout_s);
     fflush(stdout);
     const bool registered = wait_for_registration(config->status_socket, job->timeout_s);
-    char *verdict = query(config->status_socket, "explain");
+    char *verdict = status_query(config->status_socket, "explain");
     const bool passes = registered && verdict != NULL && !explain_text_fails(verdict);
     if (verdict != NULL)
         printf("%s\n", verdict);

@@ -6,6 +6,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/local_address.h"
 #include "gm-agent/datapath/backend_choice.h"
 #include "gm-agent/host/nft_table.h"
 #include "gm-agent/show/status_socket.h"
@@ -23,10 +24,16 @@ static bool has_nftables(void)
     return works;
 }
 
-static bool has_kernel_ipsec(const struct gm_datapath_config *datapath)
+static const char *backend_obstacle(const struct gm_datapath_config *datapath)
 {
     struct backend_facts facts;
-    return backend_facts_read(&facts, datapath) == E_OK && (facts.cbc[0] || facts.gcm[0]);
+    if (datapath->backend == GM_BACKEND_USER && access("/dev/net/tun", F_OK) != 0)
+        return "/dev/net/tun does not exist: modprobe tun";
+    /* Without the permission to read nftables, the kernel cannot be tested either. */
+    if (datapath->backend == GM_BACKEND_XFRM && has_nftables() &&
+        backend_facts_read(&facts, datapath) == E_OK && !facts.cbc[0] && !facts.gcm[0])
+        return "kernel IPsec is unavailable: modprobe -a xfrm_user esp4 authenc, or use the user backend";
+    return NULL;
 }
 
 static bool is_port_in_use(const struct gm_config *config)
@@ -54,40 +61,63 @@ const char *host_check_obstacle(struct gm_config *config)
         return "nftables is unavailable, so cleartext cannot be blocked; run modprobe nf_tables";
     static struct topology no_interfaces;
     backend_predict(datapath, &no_interfaces);
-    if (datapath->backend == GM_BACKEND_USER && access("/dev/net/tun", F_OK) != 0)
-        return "/dev/net/tun does not exist; run modprobe tun";
-    if (datapath->backend == GM_BACKEND_XFRM && !has_kernel_ipsec(datapath))
-        return "kernel IPsec is unavailable; run modprobe -a xfrm_user esp4 authenc, or use --backend user";
-    return NULL;
+    return backend_obstacle(datapath);
 }
 
-void host_check_report(struct gm_config *config, struct router_report *out, FILE *print)
+static void print_findings(const struct gm_config *config, const struct learned *learned,
+                           const struct topology *topology, const char *prefix)
+{
+    struct router_report report = {0};
+    const struct router_check check = {&config->datapath,  topology,           learned->acl,
+                                       learned->acl_count, config->servers[0], .out = &report};
+    const char *obstacle = backend_obstacle(&config->datapath);
+    char text[ADDR_TEXT_MAX];
+    if (!config->follows && config->vrf[0] == '\0' && !local_address_exists(&config->local.addr, ""))
+        printf("%slocal.address %s is not assigned to any interface: see ip -br address, or omit the "
+               "setting if the address is dynamic\n",
+               prefix, addr_format(&config->local.addr, text));
+    if (obstacle != NULL)
+        printf("%s%s\n", prefix, obstacle);
+    if (config->datapath.backend != GM_BACKEND_NONE)
+        router_look_interfaces(&check);
+    router_inspect(check);
+    for (size_t i = 0; i < report.count; i++)
+        printf("%s%s\n", prefix, report.lines[i]);
+}
+
+bool host_check_enrolled(struct gm_config *config, const struct selector *acl, size_t count,
+                         const char *prefix)
+{
+    static struct topology topology;
+    static struct learned learned;
+    state_file_load(&learned, config);
+    router_read_topology(&topology, &config->datapath);
+    backend_predict(&config->datapath, &topology);
+    memcpy(learned.acl, acl, count * sizeof(*acl));
+    learned.acl_count = count != 0 ? count : learned.acl_count;
+    print_findings(config, &learned, &topology, prefix);
+    if (config->datapath.backend == GM_BACKEND_NONE || status_answered(config->status_socket))
+        return false;
+    if (learned.acl_count == 0)
+        puts("The group's ACL is not known yet, so this router's own connections were not checked against "
+             "it.");
+    return upgrade_notices_print_first_start(config, &learned, &topology, prefix);
+}
+
+void host_check_report(struct gm_config *config)
 {
     static struct topology topology;
     static struct learned learned;
     state_file_load(&learned, config); /* Without it, the ACL is unknown. */
     router_read_topology(&topology, &config->datapath);
     const bool keeps_user = backend_predict(&config->datapath, &topology);
-    const bool upgrades = print != NULL && older_agent_find(config, &learned, state_file_is_older(config));
-    router_look(config, &topology, true, out);
-    router_look_rules(&config->datapath, &topology, learned.acl, learned.acl_count, out);
-    router_look_nat(&config->datapath, &topology, learned.acl, learned.acl_count, out);
-    if (config->datapath.backend != GM_BACKEND_NONE)
-        router_look_unlisted(&topology, learned.acl, learned.acl_count, out);
-    if (config->datapath.enable_forwarding)
-        router_look_exposed(&topology, out);
-    if (print == NULL)
-        return;
-    for (size_t i = 0; i < out->count; i++)
-        fprintf(print, "this router: %s\n", out->lines[i]);
-    if (!out->whole)
-        fputs("this router: cannot read the firewall rules; run this check as root\n", print);
+    const bool upgrades = older_agent_find(config, &learned, state_file_is_older(config));
+    print_findings(config, &learned, &topology, "this router: ");
     if (keeps_user && config->state_file[0] != '\0')
-        fprintf(print,
-                "backend: this site keeps the user backend from before the upgrade. To switch to xfrm, add "
-                "its firewall rules (how-to/firewall in the manual), run this command and restart the "
-                "agent:\n    echo auto > %s" STATE_FILE_HISTORY_SUFFIX "\n",
-                config->state_file);
+        printf("backend: this site keeps the user backend from before the upgrade. To switch to xfrm, add "
+               "its firewall rules (how-to/firewall in the manual), run this command and restart the "
+               "agent:\n    echo auto > %s" STATE_FILE_HISTORY_SUFFIX "\n",
+               config->state_file);
     if (upgrades)
-        upgrade_notices_print(config, &learned, &topology, print);
+        upgrade_notices_print(config, &learned, &topology, stdout);
 }

@@ -1,15 +1,17 @@
-/* host_check.h - checks this host against a configuration, for commands that run outside the agent. */
+/* host_check.h - checks this host against a configuration, for commands that run outside the agent.
+ * Each function resolves the backend "auto" in config. */
 #ifndef GM_AGENT_HOST_CHECK_H
 #define GM_AGENT_HOST_CHECK_H
-
-#include <stdio.h>
 
 #include "gm-agent/router/router.h"
 
 /* Returns static text if an agent with this configuration could not run here, or NULL. */
 const char *host_check_obstacle(struct gm_config *config);
-/* Collects what would stop traffic. If print is not NULL, the findings and the upgrade notices are written
- * to it. Both functions resolve the backend "auto" in config. */
-void host_check_report(struct gm_config *config, struct router_report *out, FILE *print);
+/* Prints the findings and upgrade notices of "gm-agent -t". */
+void host_check_report(struct gm_config *config);
+/* Prints each finding after the prefix. If count is 0, the stored ACL is used. Returns true if starting the
+ * agent may cut one of the router's own connections. */
+bool host_check_enrolled(struct gm_config *config, const struct selector *acl, size_t count,
+                         const char *prefix);
 
 #endif

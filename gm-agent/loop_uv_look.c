@@ -13,42 +13,27 @@ static void look_around(struct gm_loop *loop)
     loop_waits_tell(loop);
 }
 
-static bool has_line(const struct router_report *report, const char *line)
+struct router_check loop_router_check(const struct gm_loop *loop, struct router_report *out)
 {
-    for (size_t i = 0; i < report->count; i++)
-        if (strcmp(report->lines[i], line) == 0)
-            return true;
-    return false;
-}
-
-static struct router_groups groups_of(const struct agent *agent)
-{
-    struct router_groups groups = {.rekeys = agent_rekey_group(agent).addr,
-                                   .server = agent->registered_with.addr};
-    static const struct selector multicast = {.src.addr.family = AF_INET, .dst = {{AF_INET, {224}}, 4}};
-    for (size_t i = 0; i < agent->selector_count; i++) {
-        const struct selector *entry = &agent->selectors[i];
-        groups.protects = groups.protects || (!entry->deny && addr_is_multicast(&entry->dst.addr));
-        groups.covers = groups.covers || (!entry->deny && selector_meets(entry, &multicast));
-    }
-    return groups;
+    const struct agent *agent = &loop->agent;
+    const bool stored = agent->selector_count == 0;
+    return (struct router_check){.config = &loop->config->datapath,
+                                 .topology = reconciler_snapshot(loop->datapath.reconciler),
+                                 .acl = stored ? agent->learned.acl : agent->selectors,
+                                 .acl_count = stored ? agent->learned.acl_count : agent->selector_count,
+                                 .server = agent->registered ? agent->registered_with : loop->config->servers[0],
+                                 .rekey_group = agent_rekey_group(agent).addr,
+                                 .out = out};
 }
 
 void loop_router_look(struct gm_loop *loop)
 {
-    struct router_report now;
-    const struct router_groups groups = groups_of(&loop->agent);
+    struct router_report now = {0};
+    const struct router_check check = loop_router_check(loop, &now);
     loop->router_ms = clock_mono_ms(&clock_system) + LOOP_ROUTER_MS;
-    const struct topology *topology = reconciler_snapshot(loop->datapath.reconciler);
-    router_look(loop->config, topology, false, &now); /* devices: loop_waits */
-    router_look_rules(&loop->config->datapath, topology, loop->agent.selectors, loop->agent.selector_count,
-                      &now);
-    router_look_nat(&loop->config->datapath, topology, loop->agent.selectors, loop->agent.selector_count,
-                    &now);
-    router_look_groups(loop->config, topology, &groups, &now);
-    router_look_own(loop->config, topology, loop->agent.selectors, loop->agent.selector_count, &now);
+    router_look(&check);
     for (size_t i = 0; i < now.count; i++) {
-        if (has_line(&loop->router, now.lines[i]))
+        if (router_has_line(&loop->router, now.lines[i]))
             continue;
         event(GM_ROUTER, now.lines[i]);
         loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_ROUTER, .why = now.lines[i]});

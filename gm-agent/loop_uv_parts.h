@@ -18,7 +18,7 @@ enum {
     LOOP_TIMER_MS_MIN = 5,       /* whatever a core asks for, no tight loop */
     LOOP_LOOK_MS = 5000,         /* between two looks for packets under unknown keys */
     LOOP_LOOK_SOON_MS = 300,     /* the next one behind a change */
-    LOOP_ROUTER_MS = 300000,     /* between two looks at the machine's firewall */
+    LOOP_ROUTER_MS = 300000,     /* between two looks at the router's settings */
     LOOP_NAME_MS = 300000,       /* a key server's name is looked up again */
     LOOP_NAME_RETRY_MS = 30000,  /* the same after a failure, while its last address is in use */
     LOOP_CERT_GAP_MS = 86400000, /* between two words about a certificate that ends */
@@ -124,6 +124,8 @@ struct gm_loop {
     int send_error;                   /* of the latest datagram, 0: it went out */
     char waits[ROUTER_TEXT_MAX];      /* for what, as the log has it; empty: nothing */
     struct router_report router;      /* as of the latest look */
+    struct router_report inspected;   /* The result of the latest firewall inspection. */
+    bool inspecting;
     uint64_t router_ms;               /* monotonic: when the next one is due */
     struct loop_group group;
     struct loop_look look;
@@ -189,6 +191,7 @@ void loop_look_open(struct gm_loop *loop);
 void loop_look_at_host(struct gm_loop *loop, bool changed);
 /* What is in the way on this machine; what is new is logged, and told to the key server. */
 void loop_router_look(struct gm_loop *loop);
+struct router_check loop_router_check(const struct gm_loop *loop, struct router_report *out);
 
 /* loop_uv_group.c: joins, moves and leaves as the agent is told. devices: they may be others now. */
 void loop_group_follow(struct gm_loop *loop, bool devices);

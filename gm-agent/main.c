@@ -353,7 +353,6 @@ static int refuse_conflict(const char *path, const char *other)
 static int load_and_run(const char *path, bool is_instance, bool only_check)
 {
     char other[INSTANCE_PATH_MAX];
-    static struct router_report report;
     static struct gm_config config;
     struct conf_error error;
     if (gm_config_load(&config, path, &error) != E_OK)
@@ -373,7 +372,7 @@ static int load_and_run(const char *path, bool is_instance, bool only_check)
     else
         code = run(&config, path);
     if (only_check)
-        host_check_report(&config, &report, stdout);
+        host_check_report(&config);
     gm_config_close(&config);
     return code;
 }

@@ -368,7 +368,7 @@ static void print_interfaces(const struct enrol_site *site)
     puts("");
 }
 
-bool enrol_job_run(const struct enrol_job *job)
+bool enrol_job_run(struct enrol_job *job)
 {
     struct enrol_grant grant = {0};
     struct conf_error error = {0};
@@ -377,6 +377,8 @@ bool enrol_job_run(const struct enrol_job *job)
         return keep_saved(job);
     if (ask_all(job, &grant, &answered) != E_OK)
         return false;
+    memcpy(job->acl, grant.acl, sizeof(job->acl));
+    job->acl_count = grant.acl_count;
     put_first(&grant, &answered);
     replace_unusable_names(&grant);
     err_t err = enrol_install(&job->site, &grant, job->config_path, &error);

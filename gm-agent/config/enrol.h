@@ -36,6 +36,8 @@ struct enrol_job {
     struct enrol_site site;
     const char *config_path;
     unsigned timeout_s;
+    struct selector acl[POLICY_SELECTOR_MAX]; /* The group's, if the key server has sent it. */
+    size_t acl_count;
     bool force, start;
     bool has_backend, has_protocol; /* The option was given. */
     bool is_enrolled; /* The command is being repeated: this token has already produced the configuration. */
@@ -45,7 +47,7 @@ struct enrol_job {
 bool enrol_job_init(struct enrol_job *job, const char *config_path, const char *instance, int count,
                     char **words) MUST_USE;
 /* Uses the token and writes the files. If the job is_enrolled, only checks that its options match the file. */
-bool enrol_job_run(const struct enrol_job *job) MUST_USE;
+bool enrol_job_run(struct enrol_job *job) MUST_USE;
 /* Wipes the token. */
 void enrol_job_close(struct enrol_job *job);
 

@@ -163,20 +163,12 @@ static void ask_registered(struct asked *a)
     }
 }
 
-static bool covers(const struct selector *wide, const struct selector *narrow)
-{
-    return prefix_covers(&wide->src, &narrow->src) && prefix_covers(&wide->dst, &narrow->dst) &&
-           (wide->protocol == 0 || wide->protocol == narrow->protocol) &&
-           (wide->src_port == 0 || wide->src_port == narrow->src_port) &&
-           (wide->dst_port == 0 || wide->dst_port == narrow->dst_port);
-}
-
 /* A local exception that leaves nothing of an entry that protects. */
 static const struct selector *swallowed(const struct asked *a, const struct selector **by)
 {
     for (size_t i = 0; i < a->agent->selector_count; i++)
         for (size_t j = 0; j < a->config->datapath.deny_count && !a->agent->selectors[i].deny; j++)
-            if (covers(&a->config->datapath.deny[j], &a->agent->selectors[i])) {
+            if (selector_covers(&a->config->datapath.deny[j], &a->agent->selectors[i])) {
                 *by = &a->config->datapath.deny[j];
                 return &a->agent->selectors[i];
             }
@@ -209,12 +201,14 @@ static void ask_datapath(struct asked *a)
     if (state == REPORT_DATAPATH_FAILED) {
         say(a, EXPLAIN_FAILS, "cannot install keys and rules: %s", why);
         advise(a, "run gm-agent -t as root to check this host");
-    } else if (a->status->router_count != 0) {
-        say(a, EXPLAIN_ODD, "%s", a->status->router[0]);
+    } else if (a->view->finding != NULL) {
+        say(a, EXPLAIN_ODD, "%s", a->view->finding);
         advise(a, "run gm-agent -t for all findings; see docs/how-to/firewall.md for the required rules");
     } else {
         say(a, state == REPORT_DATAPATH_WORKS ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%s%s%s",
             report_datapath_name(state), why[0] != '\0' ? ": " : "", why);
+        if (a->view->legacy_unread)
+            advise(a, "the agent cannot read iptables-legacy; if you use it, run gm-agent -t as root");
     }
 }
 
@@ -334,7 +328,7 @@ static void ask_spi(struct asked *a)
     } else if (moved(a, DP_VERIFY_ERROR) != 0) {
         say(a, EXPLAIN_FAILS,
             "packets from %s fail the integrity check: they were modified in transit or forged",
-            addr_format(&forged->last_src, src));
+            forged->last_src.family != 0 ? addr_format(&forged->last_src, src) : "an unknown sender");
         advise(a, "look for NAT or another device that modifies packets between the sites");
     } else {
         say(a, EXPLAIN_GOOD, "all received SPIs are known");

@@ -29,6 +29,8 @@ struct explain_view {
     const struct status_view *status;
     const struct datapath_counter *before; /* DP_COUNTER_COUNT of them, of a few seconds ago */
     struct guard_drops drops, drops_before;
+    const char *finding;     /* The first conflict with the router's settings or firewall, or NULL. */
+    bool legacy_unread;      /* The agent may not read iptables-legacy. */
     uint64_t fragments_lost; /* packets that could not be put together again meanwhile */
 };
 

@@ -135,50 +135,6 @@ uint64_t learned_time_s(const struct learned *learned, const struct gm_config *c
     return unset ? learned->server_time_s : now_s;
 }
 
-static void write_prefix(struct writer *w, const struct prefix *prefix)
-{
-    write_u8(w, (uint8_t)addr_len(&prefix->addr));
-    write_bytes(w, addr_bytes(&prefix->addr));
-    write_u8(w, prefix->bits);
-}
-
-static void read_prefix(struct reader *r, struct prefix *out)
-{
-    struct bytes address = read_bytes(r, read_u8(r));
-    out->bits = read_u8(r);
-    reader_require(r, addr_from_bytes(&out->addr, address) == E_OK && out->bits <= 8 * address.len);
-}
-
-static void write_acl(struct writer *w, const struct learned *learned)
-{
-    write_u16(w, (uint16_t)learned->acl_count);
-    for (size_t i = 0; i < learned->acl_count; i++) {
-        const struct selector *entry = &learned->acl[i];
-        write_prefix(w, &entry->src);
-        write_prefix(w, &entry->dst);
-        write_u8(w, entry->protocol);
-        write_u16(w, entry->src_port);
-        write_u16(w, entry->dst_port);
-        write_u8(w, entry->deny);
-    }
-}
-
-static void read_acl(struct reader *r, struct learned *out)
-{
-    size_t count = read_u16(r);
-    reader_require(r, count <= POLICY_SELECTOR_MAX);
-    while (out->acl_count < count && r->err == E_OK) {
-        struct selector *entry = &out->acl[out->acl_count++];
-        read_prefix(r, &entry->src);
-        read_prefix(r, &entry->dst);
-        entry->protocol = read_u8(r);
-        entry->src_port = read_u16(r);
-        entry->dst_port = read_u16(r);
-        entry->deny = read_u8(r) != 0;
-        reader_require(r, entry->src.addr.family == entry->dst.addr.family);
-    }
-}
-
 static void write_succession(struct writer *w, const struct learned *learned)
 {
     lineage_write(w, &learned->successor);
@@ -210,7 +166,7 @@ void learned_encode(struct writer *w, const struct learned *learned, const struc
     server_list_write(w, &configured);
     for (size_t i = 0; i < LEARNED_CLUSTER_MAX; i++)
         server_list_write(w, &learned->clusters[i]);
-    write_acl(w, learned);
+    selector_list_write(w, learned->acl, learned->acl_count);
     if (learned->replaced_count != 0 || learned->time.clock.set)
         write_succession(w, learned);
     if (learned->time.clock.set)
@@ -246,7 +202,7 @@ static err_t decode(struct learned *out, struct gm_config *config, struct bytes 
     server_list_read(&r, &configured);
     for (size_t i = 0; i < LEARNED_CLUSTER_MAX; i++)
         server_list_read(&r, &out->clusters[i]);
-    read_acl(&r, out);
+    out->acl_count = selector_list_read(&r, out->acl, POLICY_SELECTOR_MAX);
     if (reader_left(&r) > sizeof(uint32_t))
         read_succession(&r, out);
     if (reader_left(&r) > sizeof(uint32_t))

@@ -25,7 +25,8 @@ static unsigned walk(struct firewall *f, const struct nftnl_chain *base, const c
                      const struct firewall_packet *packet, unsigned depth)
 {
     unsigned all = 0;
-    if (depth == FIREWALL_DEPTH_MAX)
+    f->steps += f->rule_count;
+    if (depth == FIREWALL_DEPTH_MAX || f->steps > FIREWALL_STEP_MAX)
         return MAY_PASS | MAY_DROP | MAY_GO_ON;
     for (size_t i = 0; i < f->rule_count; i++) {
         struct firewall_verdict verdict;
@@ -34,7 +35,7 @@ static unsigned walk(struct firewall *f, const struct nftnl_chain *base, const c
         enum firewall_match match = firewall_follow(f, f->rules[i], packet, &verdict);
         if (match == MATCH_NO)
             continue;
-        f->untracked = f->untracked || (verdict.untracks && match == MATCH_YES);
+        f->decider = match == MATCH_YES ? f->rules[i] : f->decider;
         unsigned now =
             verdict.chain[0] != '\0' ? walk(f, base, verdict.chain, packet, depth + 1) : verdict.outcome;
         bool goes_on = match == MATCH_MAYBE || ((now & MAY_GO_ON) != 0 && !verdict.leaves);
@@ -53,11 +54,6 @@ static void note(const struct nftnl_chain *chain, struct firewall_place *where)
     snprintf(where->chain, sizeof(where->chain), "%s", nftnl_chain_get_str(chain, NFTNL_CHAIN_NAME));
 }
 
-static bool is_ours(const struct nftnl_chain *chain)
-{
-    return strncmp(table_of(chain), "quorate_", 8) == 0;
-}
-
 static bool is_at(const struct nftnl_chain *chain, unsigned hook)
 {
     uint32_t family = nftnl_chain_get_u32(chain, NFTNL_CHAIN_FAMILY);
@@ -72,7 +68,7 @@ static bool becomes(struct firewall *f, unsigned hook, const struct firewall_pac
 {
     for (size_t i = 0; i < f->chain_count; i++) {
         const struct nftnl_chain *chain = f->chains[i];
-        if (!is_at(chain, hook) || is_ours(chain))
+        if (!is_at(chain, hook))
             continue;
         unsigned now = walk(f, chain, nftnl_chain_get_str(chain, NFTNL_CHAIN_NAME), packet, 0);
         bool drops = nftnl_chain_is_set(chain, NFTNL_CHAIN_POLICY) &&
@@ -101,10 +97,6 @@ bool firewall_drops(struct firewall *f, unsigned hook, const struct firewall_pac
 bool firewall_masquerades(struct firewall *f, const struct firewall_packet *packet,
                           struct firewall_place *where)
 {
-    f->untracked = false;
     where->master = NULL;
-    for (size_t i = 0; i < f->chain_count && packet->in == NULL; i++)
-        if (is_at(f->chains[i], NF_INET_LOCAL_OUT))
-            walk(f, f->chains[i], nftnl_chain_get_str(f->chains[i], NFTNL_CHAIN_NAME), packet, 0);
-    return !f->untracked && becomes(f, NF_INET_POST_ROUTING, packet, MAY_CHANGE, where);
+    return becomes(f, NF_INET_POST_ROUTING, packet, MAY_CHANGE, where);
 }

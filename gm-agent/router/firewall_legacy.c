@@ -21,9 +21,6 @@ enum {
     TABLES_TEXT_MAX = 128,
     TABLE_OCTETS_MAX = 16 << 20,
     READ_TRIES = 3, /* somebody changes it meanwhile */
-    SRC_AT = 12,
-    DST_AT = 16,
-    PROTOCOL_AT = 9,
 };
 
 /* As the kernel gives it: entries one behind the other, and chains by where they begin. */
@@ -301,7 +298,8 @@ static err_t read_table(struct firewall *f, int fd, const char *name)
 err_t firewall_read_legacy(struct firewall *f)
 {
     char tables[TABLES_TEXT_MAX] = "", *rest = tables;
-    FILE *file = fopen("/proc/net/ip_tables_names", "re"); /* only root may */
+    FILE *file = fopen("/proc/net/ip_tables_names", "re");
+    f->legacy_unread = file == NULL && errno == EACCES;
     size_t len = file != NULL ? fread(tables, 1, sizeof(tables) - 1, file) : 0;
     if (file != NULL)
         fclose(file);

@@ -11,13 +11,18 @@
 
 struct firewall {
     const char *vrf;
-    struct netlink_socket *nft;
     struct nftnl_chain *chains[FIREWALL_CHAIN_MAX];
     size_t chain_count;
     struct nftnl_rule *rules[FIREWALL_RULE_MAX];
     size_t rule_count;
+    struct firewall_set {
+        struct nftnl_set *elements;
+        size_t count; /* Above FIREWALL_SET_MAX if they are not known. */
+    } sets[FIREWALL_SETS_MAX];
+    size_t set_count, steps;
     bool full;
-    bool untracked; /* by a rule that was passed */
+    bool legacy_unread;               /* Only root can list the tables of iptables-legacy. */
+    const struct nftnl_rule *decider; /* The last rule that certainly matched. */
 };
 
 /* Which of these may follow. */
@@ -28,14 +33,17 @@ struct firewall_verdict {
     unsigned outcome;              /* what the rule itself does; MAY_GO_ON: the next rule is asked */
     char chain[FIREWALL_NAME_MAX]; /* one that is called before; empty: none */
     bool leaves;                   /* the chain of the rule is over */
-    bool untracks;                 /* no address of the packet is changed any more */
 };
 
 /* firewall_rule.c */
 enum firewall_match firewall_follow(struct firewall *firewall, struct nftnl_rule *rule,
                                     const struct firewall_packet *packet, struct firewall_verdict *out);
-/* firewall_read.c: the elements of a set; NULL: they are not known. */
+/* Changes the packet's addresses, protocol and ports, where it can, so that the rule matches. */
+void firewall_fit(struct firewall *firewall, struct nftnl_rule *rule, struct firewall_packet *packet);
+/* firewall_read.c: the elements of a set, which the firewall owns; NULL: they are not known. */
 struct nftnl_set *firewall_set(struct firewall *firewall, struct nftnl_rule *rule, const char *name);
+/* True if the message is about a table of an agent, or about its copy. */
+bool firewall_is_own(const struct nlmsghdr *message);
 /* firewall_legacy.c: adds the chains and rules of iptables-legacy, in tables whose names begin with this. */
 err_t firewall_read_legacy(struct firewall *firewall) MUST_USE;
 

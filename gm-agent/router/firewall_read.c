@@ -8,13 +8,21 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "gm-agent/host/nft_table.h"
 #include "gm-agent/router/firewall_parts.h"
 
-enum { REQUEST_MAX = 512 };
+enum { REQUEST_MAX = 1024 }; /* Holds the names of a table and a set. */
+
+bool firewall_is_own(const struct nlmsghdr *message)
+{
+    return strncasecmp(nft_table_of(message), NFT_TABLE_PREFIX, sizeof(NFT_TABLE_PREFIX) - 1) == 0;
+}
 
 static bool take_chain(const struct nlmsghdr *message, void *context)
 {
     struct firewall *f = context;
+    if (firewall_is_own(message))
+        return true;
     struct nftnl_chain *chain = nftnl_chain_alloc();
     if (chain == NULL || f->chain_count == FIREWALL_CHAIN_MAX ||
         nftnl_chain_nlmsg_parse(message, chain) < 0) {
@@ -30,6 +38,8 @@ static bool take_chain(const struct nlmsghdr *message, void *context)
 static bool take_rule(const struct nlmsghdr *message, void *context)
 {
     struct firewall *f = context;
+    if (firewall_is_own(message))
+        return true;
     struct nftnl_rule *rule = nftnl_rule_alloc();
     if (rule == NULL || f->rule_count == FIREWALL_RULE_MAX || nftnl_rule_nlmsg_parse(message, rule) < 0) {
         f->full = true;
@@ -55,10 +65,10 @@ static void forget_rules(void *context)
         nftnl_rule_free(f->rules[--f->rule_count]);
 }
 
-static struct nlmsghdr *dump(struct firewall *f, uint8_t *buffer, uint16_t type, uint16_t family)
+static struct nlmsghdr *dump(uint8_t *buffer, uint16_t type, uint16_t family)
 {
     memset(buffer, 0, REQUEST_MAX);
-    return nftnl_nlmsg_build_hdr((char *)buffer, type, family, NLM_F_DUMP, netlink_socket_next_seq(f->nft));
+    return nftnl_nlmsg_build_hdr((char *)buffer, type, family, NLM_F_DUMP, 0);
 }
 
 err_t firewall_read(const char *vrf, struct firewall **out)
@@ -69,13 +79,15 @@ err_t firewall_read(const char *vrf, struct firewall **out)
     if (f == NULL)
         return E_NO_MEMORY;
     f->vrf = vrf;
-    err_t err = netlink_socket_open(&f->nft, NETLINK_NETFILTER, 0);
+    struct netlink_socket *nft = NULL;
+    err_t err = netlink_socket_open(&nft, NETLINK_NETFILTER, 0);
     if (err == E_OK)
-        err = netlink_socket_dump(f->nft, dump(f, buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC), take_chain,
+        err = netlink_socket_dump(nft, dump(buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC), take_chain,
                                   forget_chains, f);
     if (err == E_OK)
-        err = netlink_socket_dump(f->nft, dump(f, buffer, NFT_MSG_GETRULE, NFPROTO_UNSPEC), take_rule,
+        err = netlink_socket_dump(nft, dump(buffer, NFT_MSG_GETRULE, NFPROTO_UNSPEC), take_rule,
                                   forget_rules, f);
+    netlink_socket_close(nft);
     if (err == E_OK)
         err = firewall_read_legacy(f);
     if (err == E_OK && f->full)
@@ -94,43 +106,53 @@ void firewall_free(struct firewall *f)
         return;
     forget_chains(f);
     forget_rules(f);
-    netlink_socket_close(f->nft);
+    while (f->set_count > 0)
+        nftnl_set_free(f->sets[--f->set_count].elements);
     free(f);
 }
 
-struct elements {
-    struct nftnl_set *set;
-    size_t count;
-};
-
 static bool take_elements(const struct nlmsghdr *message, void *context)
 {
-    struct elements *e = context;
-    if (e->count <= FIREWALL_SET_MAX && nftnl_set_elems_nlmsg_parse(message, e->set) >= 0)
-        e->count += 1 + message->nlmsg_len / 64; /* about as many as it has */
+    struct firewall_set *set = context;
+    const bool parsed = nftnl_set_elems_nlmsg_parse(message, set->elements) >= 0;
+    set->count += parsed ? 1 + message->nlmsg_len / 64 : FIREWALL_SET_MAX + 1; /* about as many as it has */
     return true;
 }
 
-static void forget_elements(void *context)
+/* The kernel needs quadratic time to dump a set, so the dump of a large one is abandoned with its socket. */
+static void read_elements(struct firewall_set *set, uint16_t family)
 {
-    struct elements *e = context;
-    e->count = FIREWALL_SET_MAX + 1; /* it changes while it is read */
+    uint8_t buffer[REQUEST_MAX];
+    struct netlink_socket *nft = NULL;
+    struct netlink_reply reply = {.take = take_elements, .context = set};
+    struct nlmsghdr *request = dump(buffer, NFT_MSG_GETSETELEM, family);
+    nftnl_set_elems_nlmsg_build_payload(request, set->elements);
+    err_t err = netlink_socket_open(&nft, NETLINK_NETFILTER, 0);
+    if (err == E_OK)
+        err = netlink_socket_send(nft, request);
+    while (err == E_OK && !reply.done && set->count <= FIREWALL_SET_MAX)
+        err = netlink_socket_receive(nft, &reply);
+    if (!reply.done || reply.interrupted || reply.verdict != E_OK)
+        set->count = FIREWALL_SET_MAX + 1;
+    netlink_socket_close(nft);
 }
 
 struct nftnl_set *firewall_set(struct firewall *f, struct nftnl_rule *rule, const char *name)
 {
-    uint8_t buffer[REQUEST_MAX];
-    struct elements e = {.set = nftnl_set_alloc()};
-    if (e.set == NULL)
+    const char *table = nftnl_rule_get_str(rule, NFTNL_RULE_TABLE);
+    const uint32_t family = nftnl_rule_get_u32(rule, NFTNL_RULE_FAMILY);
+    struct firewall_set *set = f->sets;
+    for (; set < f->sets + f->set_count; set++)
+        if (strcmp(nftnl_set_get_str(set->elements, NFTNL_SET_NAME), name) == 0 &&
+            strcmp(nftnl_set_get_str(set->elements, NFTNL_SET_TABLE), table) == 0 &&
+            nftnl_set_get_u32(set->elements, NFTNL_SET_FAMILY) == family)
+            return set->count <= FIREWALL_SET_MAX ? set->elements : NULL;
+    if (f->set_count == FIREWALL_SETS_MAX || (set->elements = nftnl_set_alloc()) == NULL)
         return NULL;
-    nftnl_set_set_str(e.set, NFTNL_SET_TABLE, nftnl_rule_get_str(rule, NFTNL_RULE_TABLE));
-    nftnl_set_set_str(e.set, NFTNL_SET_NAME, name);
-    struct nlmsghdr *request =
-        dump(f, buffer, NFT_MSG_GETSETELEM, (uint16_t)nftnl_rule_get_u32(rule, NFTNL_RULE_FAMILY));
-    nftnl_set_nlmsg_build_payload(request, e.set);
-    if (netlink_socket_dump(f->nft, request, take_elements, forget_elements, &e) == E_OK &&
-        e.count <= FIREWALL_SET_MAX)
-        return e.set;
-    nftnl_set_free(e.set);
-    return NULL;
+    f->set_count++;
+    nftnl_set_set_u32(set->elements, NFTNL_SET_FAMILY, family);
+    nftnl_set_set_str(set->elements, NFTNL_SET_TABLE, table);
+    nftnl_set_set_str(set->elements, NFTNL_SET_NAME, name);
+    read_elements(set, (uint16_t)family);
+    return set->count <= FIREWALL_SET_MAX ? set->elements : NULL;
 }

@@ -6,11 +6,12 @@
 
 #include <libnftnl/expr.h>
 #include <linux/netfilter.h>
+#include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/x_tables.h>
-#include <linux/netfilter/xt_CT.h>
 #include <linux/netfilter/xt_addrtype.h>
 #include <linux/netfilter/xt_conntrack.h>
+#include <linux/netfilter/xt_multiport.h>
 #include <linux/netfilter/xt_tcpudp.h>
 #include <string.h>
 
@@ -19,14 +20,14 @@
 enum {
     REGISTER_OCTETS = 64,
     CT_NEW = 1 << 3, /* NF_CT_STATE_BIT(IP_CT_NEW) */
-    PROTOCOL_AT = 9,
-    DST_AT = 16,
-    PORTS_AT = 20,
+    CT_UNTRACKED = 1 << 6, /* The state of the agent's ESP. */
 };
 
 struct registers {
     uint8_t data[REGISTER_OCTETS];
     bool known[REGISTER_OCTETS];
+    uint8_t origin[REGISTER_OCTETS]; /* The header offset that each was loaded from, or 0. */
+    struct firewall_packet *fitted;  /* Set by firewall_fit. */
 };
 
 /* The first octet of a register by its number; four of 16 octets, or sixteen of four. */
@@ -46,6 +47,18 @@ static void put(struct registers *r, uint32_t number, const void *data, size_t l
     if (data != NULL)
         memcpy(r->data + at, data, len);
     memset(r->known + at, data != NULL, len);
+    memset(r->origin + at, 0, len);
+}
+
+/* A condition has failed. For firewall_fit, gives the packet a value that meets it. */
+static enum firewall_match fit(const struct registers *r, size_t at, const uint8_t *value, size_t len)
+{
+    if (r->fitted == NULL || r->origin[at] == 0)
+        return MATCH_NO;
+    for (size_t i = 0; i < len && at + i < REGISTER_OCTETS; i++)
+        if (r->origin[at + i] != 0)
+            r->fitted->header[r->origin[at + i]] = value[i];
+    return MATCH_YES;
 }
 
 static void forget_all(struct registers *r)
@@ -77,22 +90,23 @@ static enum firewall_match on_cmp(const struct registers *r, const struct nftnl_
     uint32_t len = 0, op = nftnl_expr_get_u32(e, NFTNL_EXPR_CMP_OP);
     const void *data = nftnl_expr_get(e, NFTNL_EXPR_CMP_DATA, &len);
     bool sure;
-    int order = compare(r, place_of(nftnl_expr_get_u32(e, NFTNL_EXPR_CMP_SREG)), data, len, &sure);
+    const size_t at = place_of(nftnl_expr_get_u32(e, NFTNL_EXPR_CMP_SREG));
+    int order = compare(r, at, data, len, &sure);
     if (!sure && (order == 0 || (op != NFT_CMP_EQ && op != NFT_CMP_NEQ)))
         return MATCH_MAYBE;
     switch (op) {
     case NFT_CMP_EQ:
-        return yes_or_no(order == 0);
+        return order == 0 ? MATCH_YES : fit(r, at, data, len);
     case NFT_CMP_NEQ:
         return yes_or_no(order != 0);
     case NFT_CMP_LT:
         return yes_or_no(order < 0);
     case NFT_CMP_LTE:
-        return yes_or_no(order <= 0);
+        return order <= 0 ? MATCH_YES : fit(r, at, data, len);
     case NFT_CMP_GT:
         return yes_or_no(order > 0);
     default:
-        return yes_or_no(order >= 0);
+        return order >= 0 ? MATCH_YES : fit(r, at, data, len);
     }
 }
 
@@ -107,7 +121,8 @@ static enum firewall_match on_range(const struct registers *r, const struct nftn
     bool within = above && compare(r, at, to, len, &sure_to) <= 0;
     if (!sure_from || (above && !sure_to))
         return MATCH_MAYBE;
-    return yes_or_no(within == (nftnl_expr_get_u32(e, NFTNL_EXPR_RANGE_OP) == NFT_RANGE_EQ));
+    const bool wanted = nftnl_expr_get_u32(e, NFTNL_EXPR_RANGE_OP) == NFT_RANGE_EQ;
+    return within == wanted ? MATCH_YES : fit(r, at, from, len);
 }
 
 static void on_payload(struct registers *r, const struct nftnl_expr *e, const struct firewall_packet *packet)
@@ -123,6 +138,7 @@ static void on_payload(struct registers *r, const struct nftnl_expr *e, const st
     for (size_t i = 0; i < len && from + i < FIREWALL_HEADER_LEN && at + i < REGISTER_OCTETS; i++) {
         r->data[at + i] = packet->header[from + i];
         r->known[at + i] = packet->known[from + i];
+        r->origin[at + i] = (uint8_t)(from + i);
     }
 }
 
@@ -161,6 +177,7 @@ static void on_meta(struct registers *r, const struct nftnl_expr *e, const struc
         break;
     case NFT_META_L4PROTO:
         put(r, number, &packet->header[PROTOCOL_AT], 1);
+        r->origin[place_of(number)] = PROTOCOL_AT;
         break;
     case NFT_META_NFPROTO:
         octet = NFPROTO_IPV4;
@@ -175,9 +192,10 @@ static void on_meta(struct registers *r, const struct nftnl_expr *e, const struc
     }
 }
 
-static void on_ct(struct registers *r, const struct nftnl_expr *e)
+static void on_ct(struct registers *r, const struct nftnl_expr *e, const struct firewall_packet *packet)
 {
-    const uint32_t state = CT_NEW, status = 0; /* no address was changed yet */
+    const uint32_t state = packet->header[PROTOCOL_AT] == IPPROTO_ESP ? CT_UNTRACKED : CT_NEW;
+    const uint32_t status = 0; /* no address was changed yet */
     if (!nftnl_expr_is_set(e, NFTNL_EXPR_CT_DREG))
         return;
     uint32_t key = nftnl_expr_get_u32(e, NFTNL_EXPR_CT_KEY);
@@ -236,60 +254,53 @@ static void take_verdict(struct firewall_verdict *out, uint32_t verdict, const c
 struct search {
     const struct registers *r;
     size_t at;
-    struct nftnl_set_elem *below;
+    struct nftnl_set_elem *below, *any;
     const void *below_key;
-    bool maybe, exact;
+    bool maybe, interval;
 };
 
-static void look_at(struct search *s, struct nftnl_set_elem *elem, bool interval)
+static int ends_interval(struct nftnl_set_elem *elem, void *unused)
 {
+    (void)unused;
+    const bool ends = nftnl_set_elem_is_set(elem, NFTNL_SET_ELEM_FLAGS) &&
+                      (nftnl_set_elem_get_u32(elem, NFTNL_SET_ELEM_FLAGS) & NFT_SET_ELEM_INTERVAL_END) != 0;
+    return ends ? -1 : 0; /* A negative result ends nftnl_set_elem_foreach. */
+}
+
+static int look_at(struct nftnl_set_elem *elem, void *context)
+{
+    struct search *s = context;
     uint32_t len = 0;
     bool sure;
     const void *key = nftnl_set_elem_get(elem, NFTNL_SET_ELEM_KEY, &len);
     if (key == NULL || nftnl_set_elem_is_set(elem, NFTNL_SET_ELEM_KEY_END)) {
         s->maybe = true; /* a range in several fields */
-        return;
+        return 0;
     }
+    s->any = ends_interval(elem, NULL) ? s->any : elem;
     int order = compare(s->r, s->at, key, len, &sure);
-    if (!sure && (order == 0 || interval))
+    if (!sure && (order == 0 || s->interval))
         s->maybe = true;
-    if (sure && (order == 0 || (interval && order > 0)) &&
+    if (sure && (order == 0 || (s->interval && order > 0)) &&
         (s->below == NULL || memcmp(key, s->below_key, len) > 0)) {
         s->below = elem;
         s->below_key = key;
     }
+    return 0;
 }
 
-static bool ends_interval(const struct nftnl_set_elem *elem)
+static enum firewall_match search(struct search *s, struct nftnl_set *set)
 {
-    return nftnl_set_elem_is_set(elem, NFTNL_SET_ELEM_FLAGS) &&
-           (nftnl_set_elem_get_u32((struct nftnl_set_elem *)(uintptr_t)elem, NFTNL_SET_ELEM_FLAGS) &
-            NFT_SET_ELEM_INTERVAL_END) != 0;
-}
-
-static bool has_intervals(const struct nftnl_set *set)
-{
-    struct nftnl_set_elems_iter *all = nftnl_set_elems_iter_create(set);
-    bool found = false;
-    for (struct nftnl_set_elem *at; all != NULL && (at = nftnl_set_elems_iter_next(all)) != NULL;)
-        found = found || ends_interval(at);
-    if (all != NULL)
-        nftnl_set_elems_iter_destroy(all);
-    return found;
-}
-
-static enum firewall_match search(struct search *s, const struct nftnl_set *set)
-{
-    struct nftnl_set_elems_iter *all = nftnl_set_elems_iter_create(set);
-    bool interval = has_intervals(set);
-    if (all == NULL)
-        return MATCH_MAYBE;
-    for (struct nftnl_set_elem *at; (at = nftnl_set_elems_iter_next(all)) != NULL;)
-        look_at(s, at, interval);
-    nftnl_set_elems_iter_destroy(all);
+    uint32_t len = 0;
+    s->interval = nftnl_set_elem_foreach(set, ends_interval, NULL) < 0;
+    nftnl_set_elem_foreach(set, look_at, s);
     if (s->maybe)
         return MATCH_MAYBE;
-    return yes_or_no(s->below != NULL && !ends_interval(s->below));
+    if (s->below != NULL && !ends_interval(s->below, NULL))
+        return MATCH_YES;
+    s->below = s->any;
+    const void *key = s->any != NULL ? nftnl_set_elem_get(s->any, NFTNL_SET_ELEM_KEY, &len) : NULL;
+    return key != NULL ? fit(s->r, s->at, key, len) : MATCH_NO;
 }
 
 static enum firewall_match on_lookup(struct firewall *f, struct nftnl_rule *rule, struct registers *r,
@@ -297,6 +308,10 @@ static enum firewall_match on_lookup(struct firewall *f, struct nftnl_rule *rule
 {
     struct nftnl_set *set = firewall_set(f, rule, nftnl_expr_get_str(e, NFTNL_EXPR_LOOKUP_SET));
     struct search s = {.r = r, .at = place_of(nftnl_expr_get_u32(e, NFTNL_EXPR_LOOKUP_SREG))};
+    bool inverted = nftnl_expr_is_set(e, NFTNL_EXPR_LOOKUP_FLAGS) &&
+                    (nftnl_expr_get_u32(e, NFTNL_EXPR_LOOKUP_FLAGS) & NFT_LOOKUP_F_INV) != 0;
+    if (inverted)
+        r->origin[s.at] = 0; /* No element would make the rule match. */
     enum firewall_match match = set != NULL ? search(&s, set) : MATCH_MAYBE;
     bool maps = nftnl_expr_is_set(e, NFTNL_EXPR_LOOKUP_DREG);
     if (maps && nftnl_expr_get_u32(e, NFTNL_EXPR_LOOKUP_DREG) != NFT_REG_VERDICT)
@@ -306,20 +321,45 @@ static enum firewall_match on_lookup(struct firewall *f, struct nftnl_rule *rule
     else if (maps && match == MATCH_YES)
         take_verdict(out, nftnl_set_elem_get_u32(s.below, NFTNL_SET_ELEM_VERDICT),
                      nftnl_set_elem_get_str(s.below, NFTNL_SET_ELEM_CHAIN));
-    if (set != NULL)
-        nftnl_set_free(set);
-    bool inverted = nftnl_expr_is_set(e, NFTNL_EXPR_LOOKUP_FLAGS) &&
-                    (nftnl_expr_get_u32(e, NFTNL_EXPR_LOOKUP_FLAGS) & NFT_LOOKUP_F_INV) != 0;
     return inverted && match != MATCH_MAYBE ? yes_or_no(match == MATCH_NO) : match;
 }
 
-static bool is_port(uint16_t port, const __u16 range[2])
+static enum firewall_match on_port(const struct registers *r, const struct firewall_packet *packet, size_t at,
+                                   const __u16 range[2], bool inverted)
 {
-    return port >= range[0] && port <= range[1];
+    const uint16_t port = (uint16_t)(packet->header[at] << 8 | packet->header[at + 1]);
+    if (!packet->known[at])
+        return MATCH_MAYBE;
+    if ((port >= range[0] && port <= range[1]) != inverted)
+        return MATCH_YES;
+    if (r->fitted != NULL)
+        memcpy(r->fitted->header + at, &(uint16_t){htons(range[0])}, sizeof(port));
+    return yes_or_no(r->fitted != NULL);
+}
+
+/* The matches "tcp" and "udp" begin alike, and use the same bits to invert their ports. */
+static enum firewall_match on_ports(const struct registers *r, const struct firewall_packet *packet,
+                                    const struct xt_udp *ports, uint8_t inverts)
+{
+    const enum firewall_match src = on_port(r, packet, PORTS_AT, ports->spts, inverts & XT_UDP_INV_SRCPT);
+    const enum firewall_match dst = on_port(r, packet, PORTS_AT + 2, ports->dpts, inverts & XT_UDP_INV_DSTPT);
+    return src < dst ? src : dst;
+}
+
+static enum firewall_match on_port_list(const struct registers *r, const struct firewall_packet *packet,
+                                        const struct xt_multiport_v1 *list)
+{
+    enum firewall_match match = list->flags == XT_MULTIPORT_DESTINATION && !list->invert ? MATCH_NO : MATCH_MAYBE;
+    for (size_t i = 0; i < list->count && i < XT_MULTI_PORTS && match == MATCH_NO; i++) {
+        const size_t last = i + (list->pflags[i] != 0 && i + 1 < XT_MULTI_PORTS);
+        match = on_port(r, packet, PORTS_AT + 2, (__u16[]){list->ports[i], list->ports[last]}, false);
+    }
+    return match;
 }
 
 /* Matches of iptables that nft has no words for. */
-static enum firewall_match on_match(const struct nftnl_expr *e, const struct firewall_packet *packet)
+static enum firewall_match on_match(const struct registers *r, const struct nftnl_expr *e,
+                                    const struct firewall_packet *packet)
 {
     uint32_t len = 0;
     const char *name = nftnl_expr_get_str(e, NFTNL_EXPR_MT_NAME);
@@ -334,7 +374,8 @@ static enum firewall_match on_match(const struct nftnl_expr *e, const struct fir
         memcpy(&ct, info, sizeof(ct));
         if (ct.match_flags != XT_CONNTRACK_STATE)
             return MATCH_MAYBE;
-        return yes_or_no(((ct.state_mask & CT_NEW) != 0) != ((ct.invert_flags & XT_CONNTRACK_STATE) != 0));
+        const int state = packet->header[PROTOCOL_AT] == IPPROTO_ESP ? XT_CONNTRACK_STATE_UNTRACKED : CT_NEW;
+        return yes_or_no(((ct.state_mask & state) != 0) != ((ct.invert_flags & XT_CONNTRACK_STATE) != 0));
     }
     if (strcmp(name, "addrtype") == 0 && len >= sizeof(struct xt_addrtype_info_v1) &&
         nftnl_expr_get_u32(e, NFTNL_EXPR_MT_REV) == 1) {
@@ -347,14 +388,13 @@ static enum firewall_match on_match(const struct nftnl_expr *e, const struct fir
                                                                                      : XT_ADDRTYPE_UNICAST;
         return yes_or_no(((type.dest & ours) != 0) != ((type.flags & XT_ADDRTYPE_INVERT_DEST) != 0));
     }
-    if (strcmp(name, "udp") == 0 && len >= sizeof(struct xt_udp) && packet->known[PORTS_AT]) {
-        struct xt_udp udp;
-        memcpy(&udp, info, sizeof(udp));
-        uint16_t src = (uint16_t)(packet->header[PORTS_AT] << 8 | packet->header[PORTS_AT + 1]);
-        uint16_t dst = (uint16_t)(packet->header[PORTS_AT + 2] << 8 | packet->header[PORTS_AT + 3]);
-        return yes_or_no(is_port(src, udp.spts) != ((udp.invflags & XT_UDP_INV_SRCPT) != 0) &&
-                         is_port(dst, udp.dpts) != ((udp.invflags & XT_UDP_INV_DSTPT) != 0));
-    }
+    const struct xt_tcp *tcp = info;
+    if (strcmp(name, "tcp") == 0 && len >= sizeof(*tcp) && tcp->flg_mask == 0 && tcp->option == 0)
+        return on_ports(r, packet, info, tcp->invflags);
+    if (strcmp(name, "udp") == 0 && len >= sizeof(struct xt_udp))
+        return on_ports(r, packet, info, ((const struct xt_udp *)info)->invflags);
+    if (strcmp(name, "multiport") == 0 && len >= sizeof(struct xt_multiport_v1))
+        return on_port_list(r, packet, info);
     return MATCH_MAYBE;
 }
 
@@ -367,15 +407,11 @@ static void on_target(const struct nftnl_expr *e, struct firewall_verdict *out)
                    {"DROP", MAY_DROP},         {"LOG", MAY_GO_ON},      {"NFLOG", MAY_GO_ON},
                    {"MARK", MAY_GO_ON},        {"CONNMARK", MAY_GO_ON}, {"TCPMSS", MAY_GO_ON},
                    {"CT", MAY_GO_ON},          {"CHECKSUM", MAY_GO_ON}, {"CLASSIFY", MAY_GO_ON}};
-    uint32_t len = 0;
     const char *name = nftnl_expr_get_str(e, NFTNL_EXPR_TG_NAME);
-    const uint8_t *info = nftnl_expr_get(e, NFTNL_EXPR_TG_INFO, &len);
     out->outcome = MAY_PASS | MAY_DROP | MAY_GO_ON;
     for (size_t i = 0; name != NULL && i < sizeof(targets) / sizeof(targets[0]); i++)
         if (strcmp(name, targets[i].name) == 0)
             out->outcome = targets[i].outcome;
-    out->untracks =
-        name != NULL && strcmp(name, "CT") == 0 && len >= 2 && ((info[0] | info[1]) & XT_CT_NOTRACK) != 0;
 }
 
 static bool is_one_of(const char *name, const char *const *names)
@@ -389,7 +425,7 @@ static enum firewall_match step(struct firewall *f, struct nftnl_rule *rule, str
                                 const struct nftnl_expr *e, const struct firewall_packet *packet,
                                 struct firewall_verdict *out)
 {
-    static const char *const passive[] = {"counter", "log", "objref", "last", "dynset", NULL};
+    static const char *const passive[] = {"counter", "log", "objref", "last", "dynset", "notrack", NULL};
     static const char *const loads[] = {"hash", "numgen", "fib",  "socket",    "exthdr",
                                         "osf",  "tunnel", "xfrm", "byteorder", NULL};
     const char *name = nftnl_expr_get_str(e, NFTNL_EXPR_NAME);
@@ -398,7 +434,7 @@ static enum firewall_match step(struct firewall *f, struct nftnl_rule *rule, str
     else if (strcmp(name, "payload") == 0)
         on_payload(r, e, packet);
     else if (strcmp(name, "ct") == 0)
-        on_ct(r, e);
+        on_ct(r, e, packet);
     else if (strcmp(name, "rt") == 0)
         on_rt(r, e, packet);
     else if (strcmp(name, "bitwise") == 0)
@@ -410,13 +446,11 @@ static enum firewall_match step(struct firewall *f, struct nftnl_rule *rule, str
     else if (strcmp(name, "lookup") == 0)
         return on_lookup(f, rule, r, e, out);
     else if (strcmp(name, "match") == 0)
-        return on_match(e, packet);
+        return on_match(r, e, packet);
     else if (strcmp(name, "target") == 0)
         on_target(e, out);
     else if (strcmp(name, "masq") == 0 || strcmp(name, "nat") == 0)
         out->outcome = MAY_CHANGE;
-    else if (strcmp(name, "notrack") == 0)
-        out->untracks = true;
     else if (strcmp(name, "reject") == 0)
         out->outcome = MAY_DROP;
     else if (strcmp(name, "immediate") == 0 && nftnl_expr_is_set(e, NFTNL_EXPR_IMM_VERDICT))
@@ -429,10 +463,9 @@ static enum firewall_match step(struct firewall *f, struct nftnl_rule *rule, str
     return MATCH_YES;
 }
 
-enum firewall_match firewall_follow(struct firewall *f, struct nftnl_rule *rule,
-                                    const struct firewall_packet *packet, struct firewall_verdict *out)
+static enum firewall_match follow(struct firewall *f, struct nftnl_rule *rule, struct registers r,
+                                  const struct firewall_packet *packet, struct firewall_verdict *out)
 {
-    struct registers r = {0};
     enum firewall_match match = MATCH_YES;
     struct nftnl_expr_iter *all = nftnl_expr_iter_create(rule);
     *out = (struct firewall_verdict){.outcome = MAY_GO_ON};
@@ -443,4 +476,15 @@ enum firewall_match firewall_follow(struct firewall *f, struct nftnl_rule *rule,
     if (all != NULL)
         nftnl_expr_iter_destroy(all);
     return match;
+}
+
+enum firewall_match firewall_follow(struct firewall *f, struct nftnl_rule *rule,
+                                    const struct firewall_packet *packet, struct firewall_verdict *out)
+{
+    return follow(f, rule, (struct registers){0}, packet, out);
+}
+
+void firewall_fit(struct firewall *f, struct nftnl_rule *rule, struct firewall_packet *packet)
+{
+    follow(f, rule, (struct registers){.fitted = packet}, packet, &(struct firewall_verdict){0});
 }

@@ -1,9 +1,14 @@
 #include "gm-agent/router/router.h"
 
 #include <net/if.h>
+#include <stdarg.h>
 #include <stdio.h>
+#include <string.h>
 
+#include "base/ignore.h"
 #include "gm-agent/host/interface.h"
+#include "gm-agent/host/netlink_socket.h"
+#include "gm-agent/host/route_lookup.h"
 
 bool router_has_device(const char *name)
 {
@@ -50,4 +55,43 @@ bool router_has_a_way(const struct gm_datapath_config *config)
     for (size_t i = 0; i < config->lan_count; i++)
         lan = lan || router_has_device(config->lan[i]);
     return lan && (config->backend == GM_BACKEND_NONE || !lacks_uplink(config, text));
+}
+
+bool router_has_line(const struct router_report *report, const char *line)
+{
+    for (size_t i = 0; i < report->count; i++)
+        if (strcmp(report->lines[i], line) == 0)
+            return true;
+    return false;
+}
+
+void router_say(struct router_report *out, const char *format, ...)
+{
+    char line[ROUTER_TEXT_MAX];
+    va_list args;
+    va_start(args, format);
+    vsnprintf(line, sizeof(line), format, args);
+    va_end(args);
+    if (out->count < ROUTER_LINE_MAX && !router_has_line(out, line))
+        memcpy(out->lines[out->count++], line, sizeof(line));
+}
+
+void router_read_topology(struct topology *out, const struct gm_datapath_config *config)
+{
+    struct netlink_socket *route = NULL;
+    if (netlink_socket_open(&route, NETLINK_ROUTE, 0) == E_OK)
+        IGNORE(topology_read(out, config, route, NULL));
+    netlink_socket_close(route);
+}
+
+const struct topology_link *router_link_to(const struct topology *topology, const struct addr *src,
+                                           const struct addr *dst)
+{
+    const struct addr any = {.family = dst->family};
+    const struct route_query query = {src != NULL ? *src : any, *dst, .vrf = topology->vrf_index};
+    const uint32_t index = addr_equal(dst, &any) ? 0 : route_lookup(&query);
+    for (size_t i = 0; i < topology->link_count; i++)
+        if (topology->links[i].index == index)
+            return &topology->links[i];
+    return NULL;
 }

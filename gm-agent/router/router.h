@@ -2,6 +2,7 @@
 #ifndef GM_AGENT_ROUTER_H
 #define GM_AGENT_ROUTER_H
 
+#include "base/compiler.h"
 #include "gm-agent/config/config.h"
 #include "gm-agent/host/topology.h"
 
@@ -19,45 +20,43 @@ enum { ROUTER_LINE_MAX = 16 };
 struct router_report {
     size_t count;
     char lines[ROUTER_LINE_MAX][ROUTER_TEXT_MAX];
-    bool whole; /* false: the firewall could not be read (no root, no nftables) */
+    bool legacy_unread; /* The rules of iptables-legacy, if any, could not be read. */
 };
 
-/* Forwarding, modules, and the firewall: what it surely drops or masquerades. IPv4. devices: those that are missing, and addresses, too. */
-void router_look(const struct gm_config *config, const struct topology *topology, bool devices,
-                 struct router_report *out);
-/* Adds the policy rules that route traffic which the ACL protects into a conflict. */
-void router_look_rules(const struct gm_datapath_config *config, const struct topology *topology,
-                       const struct selector *entries, size_t count, struct router_report *out);
-/* Adds the source NAT rules on an uplink that would translate protected traffic without the agent. */
-void router_look_nat(const struct gm_datapath_config *config, const struct topology *topology,
-                     const struct selector *entries, size_t count, struct router_report *out);
-/* Adds the unlisted interfaces that may be uplinks, but whose protected networks count as local. */
-void router_look_unlisted(const struct topology *topology, const struct selector *entries, size_t count,
-                          struct router_report *out);
-/* Adds the unlisted networks that do not forward, but that enable_forwarding makes reachable. */
-void router_look_exposed(const struct topology *topology, struct router_report *out);
+/* The inputs of the checks, which are borrowed, and their result. */
+struct router_check {
+    const struct gm_datapath_config *config;
+    const struct topology *topology;
+    const struct selector *acl;
+    size_t acl_count;
+    struct endpoint server;    /* A key server. Family 0: none is known. */
+    struct addr rekey_group;   /* Family 0 unless rekeys are multicast. */
+    struct firewall *firewall; /* Set during router_inspect. */
+    struct router_report *out;
+};
+
+/* Adds a line, unless the report already has it. */
+void router_say(struct router_report *out, const char *format, ...) PRINTF_LIKE(2, 3);
+bool router_has_line(const struct router_report *report, const char *line);
+/* Adds the conflicts with kernel settings, routes and the configuration. Fast enough for the event loop. */
+void router_look(const struct router_check *check);
+/* The same, preceded by the conflicts with the IPv4 firewall. Takes too long for the event loop. */
+void router_inspect(struct router_check check);
+/* Adds the interfaces that are missing, and unlisted ones that deserve a warning but may be intended. */
+void router_look_interfaces(const struct router_check *check);
+/* The interface through which the router sends from src, which may be NULL, to dst. NULL if it is not known. */
+const struct topology_link *router_link_to(const struct topology *topology, const struct addr *src,
+                                           const struct addr *dst);
 /* For commands that have no reconciler. *out stays unchanged if the kernel cannot be queried. */
 void router_read_topology(struct topology *out, const struct gm_datapath_config *config);
 
-/* What of the group goes by multicast. */
-struct router_groups {
-    struct addr rekeys; /* where rekeys come to; family 0: to our own address */
-    struct addr server; /* that sends them */
-    bool protects;      /* the policy protects multicast of hosts */
-    bool covers;        /* A permit entry overlaps the multicast range, as "permit ip any any" does. */
-};
-
-/* Adds what keeps it away. */
-void router_look_groups(const struct gm_config *config, const struct topology *topology,
-                        const struct router_groups *groups, struct router_report *out);
 /* Pure. vifs: the text of /proc/net/ip_mr_vif. Does the machine route multicast of its LANs, but by no uplink through which it would be
  * protected? */
 bool router_groups_stay(const struct gm_datapath_config *config, const char *vifs);
 
 /* With own_source = "routes": which of the group's entries (what they permit) lack a route that gives the machine's own packets a LAN's
  * address. */
-void router_look_own(const struct gm_config *config, const struct topology *topology,
-                     const struct selector *entries, size_t count, struct router_report *out);
+void router_look_own(const struct router_check *check);
 /* Pure. An address of the range behind other routers, to ask for the way there. False: none is known. */
 bool router_own_target(const struct prefix *range, const struct topology *topology, struct addr *out);
 

@@ -2,16 +2,9 @@
 #ifndef GM_AGENT_ROUTER_ROUTER_CHECKS_H
 #define GM_AGENT_ROUTER_ROUTER_CHECKS_H
 
-#include "base/compiler.h"
 #include "gm-agent/router/firewall.h"
 #include "gm-agent/router/router.h"
 
-/* Each line once. */
-void router_say(struct router_report *out, const char *format, ...) PRINTF_LIKE(2, 3);
-/* "what: COMMAND", with the command that lets it pass: in the words of nft, or of iptables where its tables are so called.
- * in is the input interface, or NULL, and the last arguments are the rule's other matches. */
-void router_name_rule(struct router_report *out, const char *what, const struct firewall_place *at,
-                      const char *in, const char *nft, const char *iptables);
 /* A packet of an IPv4 flow. It is TCP if the flow names no protocol. */
 struct firewall_packet router_packet(const char *in, const char *out, const struct selector *flow);
 /* The first IPv4 network of an interface, or 0.0.0.0/0. */
@@ -22,8 +15,18 @@ bool router_filters_strictly(const char *device);
  * suggested rule is limited to flow, which may be NULL. */
 void router_ask_path(struct firewall *firewall, const char *traffic, const struct firewall_packet *packet,
                      const struct selector *flow, struct router_report *out);
-/* For the xfrm back end. The guard claims protected connections, but each claim lapses for an instant. */
-void router_ask_offload(const struct firewall *firewall, struct router_report *out);
-struct firewall_packet router_rekey(const char *in); /* to this machine, as it comes in by the device */
+/* True if the ACL and the local deny entries protect some packet of the flow, and sets *part to such packets. */
+bool router_protects(const struct router_check *check, const struct selector *flow, struct selector *part);
+bool router_wan_is_routed(const struct topology *topology);
+bool router_is_connected(const struct topology *topology, const struct addr *addr);
+
+/* Each of these checks has its own file. The last two need the firewall. */
+void router_look_groups(const struct router_check *check);
+void router_look_offload(struct router_report *out);
+void router_look_rules(const struct router_check *check);
+void router_look_nat(const struct router_check *check);
+/* shown is the output interface that the firewall sees for protected traffic to the uplink. */
+void router_look_bypass(const struct router_check *check, const char *lan, const char *uplink,
+                        const char *shown);
 
 #endif

@@ -84,27 +84,26 @@ static bool is_bypassed(struct firewall *firewall, const struct gm_datapath_conf
     return false;
 }
 
-void router_look_nat(const struct gm_datapath_config *config, const struct topology *topology,
-                     const struct selector *entries, size_t count, struct router_report *out)
+void router_look_nat(const struct router_check *check)
 {
     struct translation all[TRANSLATION_MAX];
-    struct firewall *firewall = NULL;
+    struct firewall *firewall = check->firewall;
+    const struct gm_datapath_config *config = check->config;
     char text[ADDR_TEXT_MAX];
     size_t found = 0;
-    if (config->backend != GM_BACKEND_USER || count == 0 || firewall_read(topology->vrf, &firewall) != E_OK)
+    if (config->backend != GM_BACKEND_USER)
         return;
     for (size_t i = 0; i < firewall->rule_count && found < TRANSLATION_MAX; i++) {
         all[found].rule = firewall->rules[i];
-        found += read_target(all[found].rule, &all[found].to) && !is_uplink_address(topology, &all[found].to);
+        found += read_target(all[found].rule, &all[found].to) && !is_uplink_address(check->topology, &all[found].to);
     }
     for (size_t i = 0; i < found; i++)
-        for (size_t k = 0; k < count; k++)
-            if (is_bypassed(firewall, config, all, found, &all[i].to, &entries[k])) {
-                router_say(out,
+        for (size_t k = 0; k < check->acl_count; k++)
+            if (is_bypassed(firewall, config, all, found, &all[i].to, &check->acl[k])) {
+                router_say(check->out,
                            "source NAT to %s does not apply to protected traffic, which leaves through %s: "
                            "add the same rule for that interface",
                            addr_format(&all[i].to, text), config->tun);
                 break;
             }
-    firewall_free(firewall);
 }

@@ -5,7 +5,7 @@
 #include "gm-agent/datapath/kernel/netlink_route.h"
 #include "gm-agent/router/router_checks.h"
 
-static bool is_near(const struct topology *topology, const struct addr *addr)
+bool router_is_connected(const struct topology *topology, const struct addr *addr)
 {
     for (size_t i = 0; i < topology->address_count; i++)
         if (prefix_has(&topology->addresses[i].network, addr))
@@ -17,12 +17,12 @@ bool router_own_target(const struct prefix *range, const struct topology *topolo
 {
     uint8_t mask[16];
     memcpy(out, &range->addr, sizeof(*out));
-    if (!is_near(topology, out))
+    if (!router_is_connected(topology, out))
         return true;
     prefix_mask(range, mask);
     for (size_t i = 0; i < addr_len(out); i++)
         out->bytes[i] |= (uint8_t)~mask[i];
-    return !is_near(topology, out);
+    return !router_is_connected(topology, out);
 }
 
 static void ask_source(struct netlink_socket *netlink, const struct topology *topology,
@@ -41,16 +41,14 @@ static void ask_source(struct netlink_socket *netlink, const struct topology *to
                range, addr_format(&source, from), range, addr_format(ours, lan));
 }
 
-void router_look_own(const struct gm_config *config, const struct topology *topology,
-                     const struct selector *entries, size_t count, struct router_report *out)
+void router_look_own(const struct router_check *check)
 {
     struct netlink_socket *netlink = NULL;
-    if (!config->datapath.own_by_routes || config->vrf[0] != '\0' ||
+    if (!check->config->own_by_routes || check->topology->vrf[0] != '\0' ||
         netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
         return;
-    for (size_t i = 0; i < count; i++)
-        if (!entries[i].deny && entries[i].dst.addr.family == AF_INET &&
-            !addr_is_multicast(&entries[i].dst.addr))
-            ask_source(netlink, topology, &entries[i], out);
+    for (const struct selector *entry = check->acl; entry < check->acl + check->acl_count; entry++)
+        if (!entry->deny && entry->dst.addr.family == AF_INET && !addr_is_multicast(&entry->dst.addr))
+            ask_source(netlink, check->topology, entry, check->out);
     netlink_socket_close(netlink);
 }

@@ -1,4 +1,4 @@
-/* router_rules.c - checks the router's policy rules and unlisted interfaces against protected traffic. */
+/* router_rules.c - checks the router's policy rules against protected traffic. */
 #include <linux/rtnetlink.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,20 +9,10 @@
 #include "gm-agent/datapath/user/steering_plan.h"
 #include "gm-agent/router/router_checks.h"
 
-struct rule_check {
-    const struct gm_datapath_config *config;
-    const struct topology *topology;
-    const struct selector *entries;
-    size_t entry_count;
-    struct netlink_socket *netlink;
-    struct firewall *firewall; /* Read when first needed. */
-    struct router_report *out;
-};
-
-static void check_xfrm(struct rule_check *check)
+static void check_xfrm(const struct router_check *check, struct netlink_socket *netlink)
 {
     struct esp_routing routing;
-    if (esp_routing_read(&routing, check->netlink) == E_OK && routing.unsupported != 0)
+    if (esp_routing_read(&routing, netlink) == E_OK && routing.unsupported != 0)
         router_say(
             check->out,
             "the policy rule with priority %u does not apply to ESP: rules on interfaces, protocols or "
@@ -35,7 +25,7 @@ static uint16_t single_port(struct port_range range)
     return range.first == range.last ? range.first : 0;
 }
 
-static void check_lan(struct rule_check *check, const struct route_rule *rule, const char *lan,
+static void check_lan(const struct router_check *check, const struct route_rule *rule, const char *lan,
                       const char *uplink)
 {
     const struct selector routed = {rule->src, rule->dst, rule->ip_protocol, single_port(rule->src_ports),
@@ -46,14 +36,12 @@ static void check_lan(struct rule_check *check, const struct route_rule *rule, c
         return;
     const struct selector sent = selector_intersection(&routed, &hosts);
     snprintf(traffic, sizeof(traffic), "protected traffic under policy rule %u", rule->priority);
-    for (size_t i = 0; i < check->entry_count; i++) {
-        const struct selector *entry = &check->entries[i];
+    for (size_t i = 0; i < check->acl_count; i++) {
+        const struct selector *entry = &check->acl[i];
         if (entry->deny && selector_covers(entry, &sent))
             return;
         if (entry->deny || !selector_meets(entry, &sent))
             continue;
-        if (check->firewall == NULL && firewall_read(check->topology->vrf, &check->firewall) != E_OK)
-            return;
         const struct selector flow = selector_intersection(entry, &sent);
         const struct firewall_packet packet = router_packet(lan, uplink, &flow);
         router_ask_path(check->firewall, traffic, &packet, &flow, check->out);
@@ -62,16 +50,17 @@ static void check_lan(struct rule_check *check, const struct route_rule *rule, c
 
 /* Traffic that such a rule routes to an uplink does not pass the TUN device. It is encrypted after the
  * firewall has forwarded it from the LAN to that uplink, and before source NAT. */
-static void check_rule(struct rule_check *check, const struct route_rule *rule)
+static void check_rule(const struct router_check *check, struct netlink_socket *netlink,
+                       const struct route_rule *rule)
 {
     if (!rule->foreign || rule->invert || rule->opaque || rule->action != ROUTE_RULE_LOOKUP ||
         !steering_plan_is_hidden_from_esp(rule))
         return;
     for (size_t i = 0; i < check->topology->link_count; i++) {
         const struct topology_link *link = &check->topology->links[i];
-        if (!topology_is_uplink(link) || !netlink_table_leads_by(check->netlink, rule->table, link->index))
+        if (!topology_is_uplink(link) || !netlink_table_leads_by(netlink, rule->table, link->index))
             continue;
-        for (size_t k = 0; k < check->config->lan_count; k++)
+        for (size_t k = 0; k < check->config->lan_count && check->firewall != NULL; k++)
             check_lan(check, rule, check->config->lan[k], link->name);
         /* ESP is delivered to the router, so its reverse path does not start at a LAN. */
         if (rule->iif[0] != '\0' && link->index != check->topology->default_route[0].index &&
@@ -83,7 +72,7 @@ static void check_rule(struct rule_check *check, const struct route_rule *rule)
     }
 }
 
-static void check_bridges(const struct rule_check *check)
+static void check_bridges(const struct router_check *check)
 {
     if (!conntrack_is_active() || !conntrack_refuses_bridged())
         return;
@@ -98,46 +87,26 @@ static void check_bridges(const struct rule_check *check)
     }
 }
 
-static void check_user(struct rule_check *check)
+static void check_user(const struct router_check *check, struct netlink_socket *netlink)
 {
     struct route_rule *rules = malloc(STEERING_RULE_MAX * sizeof(*rules));
     size_t count = 0;
     check_bridges(check);
     if (rules != NULL &&
-        netlink_rules_find(check->netlink, AF_INET, NULL, rules, STEERING_RULE_MAX, &count) == E_OK)
+        netlink_rules_find(netlink, AF_INET, NULL, rules, STEERING_RULE_MAX, &count) == E_OK)
         for (size_t i = 0; i < count; i++)
-            check_rule(check, &rules[i]);
+            check_rule(check, netlink, &rules[i]);
     free(rules);
 }
 
-void router_look_rules(const struct gm_datapath_config *config, const struct topology *topology,
-                       const struct selector *entries, size_t count, struct router_report *out)
+void router_look_rules(const struct router_check *check)
 {
-    struct rule_check check = {config, topology, entries, count, .out = out};
-    if (config->backend == GM_BACKEND_NONE || netlink_socket_open(&check.netlink, NETLINK_ROUTE, 0) != E_OK)
+    struct netlink_socket *netlink = NULL;
+    if (netlink_socket_open(&netlink, NETLINK_ROUTE, 0) != E_OK)
         return;
-    if (config->backend == GM_BACKEND_USER)
-        check_user(&check);
+    if (check->config->backend == GM_BACKEND_USER)
+        check_user(check, netlink);
     else
-        check_xfrm(&check);
-    firewall_free(check.firewall);
-    netlink_socket_close(check.netlink);
-}
-
-void router_look_unlisted(const struct topology *topology, const struct selector *entries, size_t count,
-                          struct router_report *out)
-{
-    char text[PREFIX_TEXT_MAX];
-    for (size_t i = 0; i < topology->address_count; i++) {
-        const struct prefix *network = &topology->addresses[i].network;
-        const struct topology_link *link = &topology->links[topology->addresses[i].link];
-        const struct selector flow = {.src.addr.family = network->addr.family, .dst = *network};
-        for (size_t k = 0; k < count && link->role == LINK_TRANSIT && topology_is_local(link); k++)
-            if (!entries[k].deny && selector_meets(&entries[k], &flow))
-                router_say(
-                    out,
-                    "protected traffic to %s leaves in cleartext through %s, which leads to other routers: "
-                    "add it to datapath.wan if it is an uplink, otherwise to datapath.lan",
-                    prefix_format(network, text), link->name);
-    }
+        check_xfrm(check, netlink);
+    netlink_socket_close(netlink);
 }

@@ -1,6 +1,7 @@
 /* status_ask.c - the client of the status socket. */
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/time.h>
@@ -56,4 +57,18 @@ err_t status_ask(const char *path, const char *command, FILE *out)
         err = copy_answer(fd, out);
     close(fd);
     return err;
+}
+
+char *status_query(const char *socket_path, const char *command)
+{
+    char *text = NULL;
+    size_t len = 0;
+    FILE *out = open_memstream(&text, &len);
+    if (out == NULL)
+        return NULL;
+    const err_t err = status_ask(socket_path, command, out);
+    if (fclose(out) == 0 && err == E_OK && len != 0)
+        return text;
+    free(text);
+    return NULL;
 }

@@ -10,13 +10,8 @@
 /* NULL if the agent does not answer with JSON. */
 static json_t *ask(const char *socket_path, const char *command)
 {
-    char *text = NULL;
-    size_t len = 0;
-    FILE *answer = open_memstream(&text, &len);
-    if (answer == NULL)
-        return NULL;
-    err_t err = status_ask(socket_path, command, answer);
-    json_t *root = fclose(answer) == 0 && err == E_OK ? json_loadb(text, len, 0, NULL) : NULL;
+    char *text = status_query(socket_path, command);
+    json_t *root = text != NULL ? json_loads(text, 0, NULL) : NULL;
     free(text);
     return root;
 }

@@ -18,7 +18,6 @@ enum {
     BGP_PORT = 179,
     EPHEMERAL_PORT_MIN = 32768,
     PROTOCOL_OSPF = 89,
-    ATTRIBUTE_MAX = 32, /* Covers the link and tunnel attributes that are read here. */
 };
 
 struct flow_reader {
@@ -156,25 +155,15 @@ static bool read_sockets(struct flow_reader *reader, const char *suffix)
     return true;
 }
 
-static int store_attribute(const struct nlattr *attribute, void *context)
-{
-    const struct nlattr **by_type = context;
-    if (mnl_attr_get_type(attribute) < ATTRIBUTE_MAX)
-        by_type[mnl_attr_get_type(attribute)] = attribute;
-    return MNL_CB_OK;
-}
-
 /* A missing address is "any" of the given family. */
 static struct prefix read_address(const struct nlattr *attribute, uint8_t family)
 {
-    struct addr addr = {.family = family};
-    if (attribute != NULL && mnl_attr_get_payload_len(attribute) == addr_len(&addr))
-        memcpy(addr.bytes, mnl_attr_get_payload(attribute), addr_len(&addr));
-    return prefix_of(addr);
+    const struct addr addr = netlink_address(attribute);
+    return prefix_of(addr.family == family ? addr : (struct addr){.family = family});
 }
 
 static void report_tunnel(struct flow_reader *reader, const char *name, const char *kind,
-                          const struct nlattr *const data[ATTRIBUTE_MAX])
+                          const struct nlattr *data)
 {
     /* linux/if_tunnel.h has these numbers, but conflicts with the C library's headers. */
     enum { IPTUN_LOCAL = 2, IPTUN_REMOTE = 3, GRE_LOCAL = 6, GRE_REMOTE = 7 };
@@ -196,14 +185,15 @@ static void report_tunnel(struct flow_reader *reader, const char *name, const ch
     char text[IF_NAMESIZE + sizeof("tunnel ")];
     snprintf(text, sizeof(text), "tunnel %s", name);
     for (size_t i = 0; i < ARRAY_LEN(tunnels); i++) {
-        const struct nlattr *local = data[tunnels[i].local], *remote = data[tunnels[i].remote];
+        const struct nlattr *local = netlink_nested(data, tunnels[i].local);
+        const struct nlattr *remote = netlink_nested(data, tunnels[i].remote);
         const bool udp = tunnels[i].protocol == IPPROTO_UDP;
         if (strcmp(kind, tunnels[i].kind) != 0 || (local == NULL && remote == NULL))
             continue;
         struct selector out = {read_address(local, tunnels[i].family),
                                read_address(remote, tunnels[i].family), .protocol = tunnels[i].protocol};
-        if (udp && data[IFLA_VXLAN_PORT] != NULL)
-            out.dst_port = ntohs(mnl_attr_get_u16(data[IFLA_VXLAN_PORT]));
+        if (udp && netlink_nested(data, IFLA_VXLAN_PORT) != NULL)
+            out.dst_port = ntohs(mnl_attr_get_u16(netlink_nested(data, IFLA_VXLAN_PORT)));
         report(reader, OWN_FLOW_PEERING, text, out, udp);
     }
 }
@@ -211,20 +201,14 @@ static void report_tunnel(struct flow_reader *reader, const char *name, const ch
 static bool on_link(const struct nlmsghdr *message, void *context)
 {
     struct flow_reader *reader = context;
-    const struct nlattr *link[ATTRIBUTE_MAX] = {0}, *info[ATTRIBUTE_MAX] = {0}, *data[ATTRIBUTE_MAX] = {0};
     const struct ifinfomsg *header = mnl_nlmsg_get_payload(message);
     if (mnl_nlmsg_get_payload_len(message) < sizeof(*header) || (header->ifi_flags & IFF_UP) == 0)
         return true;
-    mnl_attr_parse(message, sizeof(*header), store_attribute, link);
-    if (link[IFLA_LINKINFO] != NULL)
-        mnl_attr_parse_nested(link[IFLA_LINKINFO], store_attribute, info);
-    if (link[IFLA_IFNAME] == NULL || info[IFLA_INFO_KIND] == NULL)
-        return true;
-    if (info[IFLA_INFO_DATA] != NULL)
-        mnl_attr_parse_nested(info[IFLA_INFO_DATA], store_attribute, data);
-    const char *kind = mnl_attr_get_str(info[IFLA_INFO_KIND]);
+    const struct nlattr *info = netlink_attribute(message, sizeof(*header), IFLA_LINKINFO);
+    const char *name = netlink_text(netlink_attribute(message, sizeof(*header), IFLA_IFNAME));
+    const char *kind = netlink_text(netlink_nested(info, IFLA_INFO_KIND));
     reader->has_wireguard = reader->has_wireguard || strcmp(kind, "wireguard") == 0;
-    report_tunnel(reader, mnl_attr_get_str(link[IFLA_IFNAME]), kind, data);
+    report_tunnel(reader, name, kind, netlink_nested(info, IFLA_INFO_DATA));
     return true;
 }
 

@@ -225,23 +225,38 @@ static void print_diverted(const struct upgrade *upgrade)
     firewall_free(firewall);
 }
 
-void upgrade_notices_print(const struct gm_config *config, const struct learned *learned,
-                           const struct topology *topology, FILE *out)
+/* The result refers to static storage. */
+static struct upgrade predict(const struct gm_config *config, const struct learned *learned,
+                              const struct topology *topology, FILE *out)
 {
     static struct exemptions exemptions;
     static struct policy_list rules;
-    struct datapath_state state = {.rules = &rules,
-                                   .topology = topology,
-                                   .selectors = learned->acl,
-                                   .selector_count = learned->acl_count,
-                                   .direction = config->datapath.direction};
-    const struct upgrade upgrade = {config, topology, &state, config->datapath.backend == GM_BACKEND_USER,
-                                    out};
-    if (config->datapath.backend == GM_BACKEND_NONE || learned->acl_count == 0)
-        return;
+    static struct datapath_state state;
+    state = (struct datapath_state){.rules = &rules,
+                                    .topology = topology,
+                                    .selectors = learned->acl,
+                                    .selector_count = learned->acl_count,
+                                    .direction = config->datapath.direction};
     exemptions_derive(&exemptions, config, learned);
     exemptions_fill_state(&exemptions, config, learned, &state);
     policy_build(&rules, &state, &config->datapath);
+    return (struct upgrade){config, topology, &state, config->datapath.backend == GM_BACKEND_USER, out, NULL};
+}
+
+bool upgrade_notices_print_first_start(const struct gm_config *config, const struct learned *learned,
+                                       const struct topology *topology, const char *prefix)
+{
+    struct upgrade upgrade = predict(config, learned, topology, stdout);
+    upgrade.first_start = prefix;
+    return upgrade_print_own(&upgrade);
+}
+
+void upgrade_notices_print(const struct gm_config *config, const struct learned *learned,
+                           const struct topology *topology, FILE *out)
+{
+    if (config->datapath.backend == GM_BACKEND_NONE || learned->acl_count == 0)
+        return;
+    const struct upgrade upgrade = predict(config, learned, topology, out);
     upgrade_print_own(&upgrade);
     for (size_t i = 0; i < topology->address_count; i++)
         print_address(&upgrade, &topology->addresses[i]);

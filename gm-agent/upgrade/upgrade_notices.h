@@ -13,5 +13,8 @@
 /* Compares the releases' behaviour with the rule list for learned->acl. Reads sockets, routes and the firewall. */
 void upgrade_notices_print(const struct gm_config *config, const struct learned *learned,
                            const struct topology *topology, FILE *out);
+/* For enrolment: prints the router's own connections that the ACL will protect. Returns true if there are any. */
+bool upgrade_notices_print_first_start(const struct gm_config *config, const struct learned *learned,
+                                       const struct topology *topology, const char *prefix);
 
 #endif

@@ -1,8 +1,6 @@
-/* upgrade_own.c - finds the router's own traffic that the releases left in cleartext and the ACL now protects. */
-#include <linux/netlink.h>
-
-#include "gm-agent/datapath/kernel/netlink_route.h"
+/* upgrade_own.c - finds the router's own traffic that is in cleartext now, and that the ACL will protect. */
 #include "gm-agent/datapath/packet/selector_text.h"
+#include "gm-agent/router/router.h"
 #include "gm-agent/upgrade/own_flows.h"
 #include "gm-agent/upgrade/upgrade_parts.h"
 
@@ -10,7 +8,6 @@ enum { NOTICE_MAX = 64, DHCP_SERVER_PORT = 67, DHCP_CLIENT_PORT = 68, DHCP6_CLIE
 
 struct own_check {
     const struct upgrade *upgrade;
-    struct netlink_socket *route; /* May be NULL. */
     struct selector printed[NOTICE_MAX];
     size_t count;
     bool omitted, omitted_warning;
@@ -28,7 +25,7 @@ static bool was_cleartext(const struct upgrade *upgrade, const struct topology_a
 {
     const struct topology *topology = upgrade->topology;
     const uint16_t port = out->protocol == IPPROTO_UDP ? out->dst_port : 0;
-    if (port == IKE_PORT || port == GDOI_PORT || port == NATT_PORT ||
+    if (upgrade->first_start != NULL || port == IKE_PORT || port == GDOI_PORT || port == NATT_PORT ||
         (upgrade->user && !upgrade_protects(upgrade, out, POLICY_SENT)))
         return true;
     for (size_t i = 0; i < topology->address_count; i++) {
@@ -44,7 +41,6 @@ static bool was_cleartext(const struct upgrade *upgrade, const struct topology_a
 static bool is_inside(const struct own_check *check, const struct selector *flow)
 {
     const struct topology *topology = check->upgrade->topology;
-    struct route_hop hop = {0};
     if (flow->dst.bits == 0)
         return false;
     for (size_t i = 0; i < topology->address_count; i++) {
@@ -54,13 +50,15 @@ static bool is_inside(const struct own_check *check, const struct selector *flow
              prefix_covers(&address->network, &flow->dst)))
             return true;
     }
-    if (check->route == NULL || flow->dst.addr.family != AF_INET ||
-        netlink_hop_to(check->route, &flow->src.addr, &flow->dst.addr, &hop) != E_OK)
-        return false;
-    for (size_t i = 0; i < topology->link_count; i++)
-        if (topology->links[i].index == hop.index)
-            return topology->links[i].role == LINK_LAN;
-    return false;
+    const struct topology_link *link = router_link_to(topology, &flow->src.addr, &flow->dst.addr);
+    return link != NULL && link->role == LINK_LAN;
+}
+
+static const char *prefix_of(const struct upgrade *upgrade, bool warning)
+{
+    if (upgrade->first_start != NULL)
+        return upgrade->first_start;
+    return warning ? "upgrade warning: " : "upgrade: ";
 }
 
 static void check_flow(struct own_check *check, const struct own_flow *flow, const struct selector *out)
@@ -87,9 +85,10 @@ static void check_flow(struct own_check *check, const struct own_flow *flow, con
     }
     check->printed[check->count++] = *out;
     fprintf(upgrade->out,
-            "upgrade%s: %s%s (%s): the ACL will protect it. To keep it in cleartext, add to datapath.deny:\n",
-            warning ? " warning" : "", flow->name, finds_servers ? " for the key servers" : "",
-            selector_format(out, text));
+            "%s%s%s (%s): the ACL will protect it%s. To keep it in cleartext, add to datapath.deny:\n",
+            prefix_of(upgrade, warning), flow->name, finds_servers ? " for the key servers" : "",
+            selector_format(out, text),
+            upgrade->first_start != NULL ? ", which cuts it off unless its peer is behind a member" : "");
     upgrade_print_denies(upgrade, out, &in, false);
 }
 
@@ -101,11 +100,30 @@ static bool is_control(const struct upgrade *upgrade, const struct selector *out
             out->src_port == DHCP_CLIENT_PORT || out->src_port == DHCP6_CLIENT_PORT);
 }
 
+/* The agent gives an unbound socket a LAN source address if that makes its traffic protected. */
+static void check_lan_source(struct own_check *check, const struct own_flow *flow)
+{
+    const struct datapath_state *state = check->upgrade->state;
+    struct selector out = flow->out;
+    for (size_t i = 0; i < state->selector_count; i++) {
+        const struct selector *entry = &state->selectors[i];
+        const struct addr *lan = topology_lan_address(state->topology, &entry->src);
+        if (lan == NULL || !prefix_covers(&entry->dst, &out.dst) || prefix_covers(&entry->src, &flow->out.src))
+            continue;
+        out.src = (struct prefix){*lan, (uint8_t)(8 * addr_len(lan))};
+        check_flow(check, flow, &out);
+    }
+}
+
 /* An unbound IPv6 socket may also accept IPv4, so an unbound flow is checked for every address. */
 static void on_flow(const struct own_flow *flow, void *context)
 {
     struct own_check *check = context;
     const struct topology *topology = check->upgrade->topology;
+    if (check->upgrade->first_start != NULL && flow->kind == OWN_FLOW_SERVICE && flow->out.dst.bits == 0)
+        return;
+    if (check->upgrade->first_start != NULL && flow->kind == OWN_FLOW_RESOLVER)
+        check_lan_source(check, flow);
     for (size_t i = 0; i < topology->address_count && !is_control(check->upgrade, &flow->out); i++) {
         const struct addr *own = &topology->addresses[i].local;
         const bool unbound = flow->out.src.bits == 0 && flow->out.dst.bits == 0;
@@ -119,15 +137,14 @@ static void on_flow(const struct own_flow *flow, void *context)
     }
 }
 
-void upgrade_print_own(const struct upgrade *upgrade)
+bool upgrade_print_own(const struct upgrade *upgrade)
 {
     struct own_check check = {.upgrade = upgrade};
-    if (netlink_socket_open(&check.route, NETLINK_ROUTE, 0) != E_OK || !own_flows_read(on_flow, &check))
-        fprintf(upgrade->out,
-                "upgrade warning: cannot list this router's sockets and tunnels; check them with ss -tuan\n");
+    if (!own_flows_read(on_flow, &check))
+        fprintf(upgrade->out, "%scannot list this router's sockets and tunnels; check them with ss -tuan\n",
+                prefix_of(upgrade, true));
     if (check.omitted)
-        fprintf(upgrade->out,
-                "upgrade%s: further sessions or services are affected; add these entries and check again\n",
-                check.omitted_warning ? " warning" : "");
-    netlink_socket_close(check.route);
+        fprintf(upgrade->out, "%sfurther sessions or services are affected; add these entries and check again\n",
+                prefix_of(upgrade, check.omitted_warning));
+    return check.count != 0;
 }

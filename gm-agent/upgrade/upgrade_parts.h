@@ -12,6 +12,7 @@ struct upgrade {
     const struct datapath_state *state; /* As this version will apply it. */
     bool user;                          /* The backend is "user". */
     FILE *out;
+    const char *first_start; /* The prefix of each notice if no agent has run before, otherwise NULL. */
 };
 
 /* True if the rule list protects some packet of the flow on one of the paths. */
@@ -19,7 +20,7 @@ bool upgrade_protects(const struct upgrade *upgrade, const struct selector *flow
 /* Prints the remedy line: both entries in the syntax of datapath.deny or, with group set, of a group's policy. */
 void upgrade_print_denies(const struct upgrade *upgrade, const struct selector *out,
                           const struct selector *in, bool group);
-/* Prints the notices about the router's own sessions, services and tunnels. */
-void upgrade_print_own(const struct upgrade *upgrade);
+/* Prints the notices about the router's own sessions, services and tunnels. Returns true if there are any. */
+bool upgrade_print_own(const struct upgrade *upgrade);
 
 #endif

@@ -61,3 +61,48 @@ err_t prefix_from_range(struct prefix *out, struct bytes first, struct bytes las
     err_t err = prefix_from_mask(out, first, (struct bytes){mask, first.len});
     return err == E_RANGE ? E_UNSUPPORTED : err;
 }
+
+static void write_prefix(struct writer *w, const struct prefix *prefix)
+{
+    write_u8(w, (uint8_t)addr_len(&prefix->addr));
+    write_bytes(w, addr_bytes(&prefix->addr));
+    write_u8(w, prefix->bits);
+}
+
+static void read_prefix(struct reader *r, struct prefix *out)
+{
+    struct bytes address = read_bytes(r, read_u8(r));
+    out->bits = read_u8(r);
+    reader_require(r, addr_from_bytes(&out->addr, address) == E_OK && out->bits <= 8 * address.len);
+}
+
+void selector_list_write(struct writer *w, const struct selector *entries, size_t count)
+{
+    write_u16(w, (uint16_t)count);
+    for (size_t i = 0; i < count; i++) {
+        const struct selector *entry = &entries[i];
+        write_prefix(w, &entry->src);
+        write_prefix(w, &entry->dst);
+        write_u8(w, entry->protocol);
+        write_u16(w, entry->src_port);
+        write_u16(w, entry->dst_port);
+        write_u8(w, entry->deny);
+    }
+}
+
+size_t selector_list_read(struct reader *r, struct selector *out, size_t max)
+{
+    size_t count = read_u16(r), done = 0;
+    reader_require(r, count <= max);
+    while (done < count && r->err == E_OK) {
+        struct selector *entry = &out[done++];
+        read_prefix(r, &entry->src);
+        read_prefix(r, &entry->dst);
+        entry->protocol = read_u8(r);
+        entry->src_port = read_u16(r);
+        entry->dst_port = read_u16(r);
+        entry->deny = read_u8(r) != 0;
+        reader_require(r, entry->src.addr.family == entry->dst.addr.family);
+    }
+    return done;
+}

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "base/addr.h"
+#include "base/wire.h"
 
 /* 0 protocol or port: any; ports only with TCP, UDP, SCTP. src and dst are of one family. */
 struct selector {
@@ -29,5 +30,8 @@ struct selector selector_intersection(const struct selector *a, const struct sel
 struct selector selector_mirror(const struct selector *entry);
 /* Converts a range of IPv4 or IPv6 addresses. E_UNSUPPORTED unless it is a prefix. */
 err_t prefix_from_range(struct prefix *out, struct bytes first, struct bytes last) MUST_USE;
+/* The encoding of an ACL in a member's state file and in an enrolment answer. Reading returns the count. */
+void selector_list_write(struct writer *w, const struct selector *entries, size_t count);
+size_t selector_list_read(struct reader *r, struct selector *out, size_t max);
 
 #endif

@@ -11,6 +11,8 @@ enum { KIND_REQUEST = 1, KIND_ANSWER = 2, KIND_REFUSAL = 3, KIND_ANSWER_ENDPOINT
 
 static const uint8_t magic[4] = {'Q', 'R', 'T', 'E'};
 static const uint8_t endpoints_marker[8] = {'Q', 'R', 'T', 'E', 'h', 'o', 's', 't'};
+static const uint8_t acl_marker[4] = {'+', 'a', 'c', 'l'};
+enum { RANDOM_LEN = ENROL_NONCE_LEN - sizeof(acl_marker) - sizeof(endpoints_marker) };
 static const char token_prefix[] = "qe1.";
 enum { PREFIX_LEN = sizeof(token_prefix) - 1, SECRET_TEXT_LEN = 2 * ENROL_SECRET_LEN };
 
@@ -161,7 +163,7 @@ err_t enrol_request_make(const struct enrol_token *token, const struct rng *rng,
 {
     struct secret key = {0};
     struct dh_public public_value;
-    uint8_t id[ENROL_ID_LEN], nonce[ENROL_NONCE_LEN - sizeof(endpoints_marker)], mac[ENROL_MAC_LEN];
+    uint8_t id[ENROL_ID_LEN], nonce[RANDOM_LEN], mac[ENROL_MAC_LEN];
     *dh = NULL;
     err_t err = enrol_token_key(token, &key, id);
     if (err == E_OK)
@@ -174,6 +176,7 @@ err_t enrol_request_make(const struct enrol_token *token, const struct rng *rng,
     write_head(&w, KIND_REQUEST);
     write_bytes(&w, BYTES_OF(id));
     write_bytes(&w, BYTES_OF(endpoints_marker));
+    write_bytes(&w, BYTES_OF(acl_marker));
     write_bytes(&w, BYTES_OF(nonce));
     write_block(&w, addr_bytes(&token->member));
     write_bytes(&w, (struct bytes){public_value.data, ENROL_PUBLIC_LEN});
@@ -198,7 +201,8 @@ err_t enrol_request_decode(struct enrol_request *out, struct bytes encoded)
     reader_require(&r, read_head(&r) == KIND_REQUEST);
     read_into(&r, out->token_id, ENROL_ID_LEN);
     out->wants_endpoints = bytes_equal(read_bytes(&r, sizeof(endpoints_marker)), BYTES_OF(endpoints_marker));
-    read_skip(&r, ENROL_NONCE_LEN - sizeof(endpoints_marker));
+    out->wants_acl = bytes_equal(read_bytes(&r, sizeof(acl_marker)), BYTES_OF(acl_marker));
+    read_skip(&r, RANDOM_LEN);
     read_addr(&r, &out->member);
     out->public_value = read_bytes(&r, ENROL_PUBLIC_LEN);
     if (r.err == E_OK)
@@ -221,7 +225,7 @@ void enrol_grant_close(struct enrol_grant *grant)
     secret_close(&grant->psk);
 }
 
-static err_t encode_grant(struct writer *w, const struct enrol_grant *grant, bool with_endpoints)
+static err_t encode_grant(struct writer *w, const struct enrol_grant *grant, const struct enrol_request *request)
 {
     if (grant->server_count == 0 || grant->server_count > ENROL_SERVER_MAX)
         return E_LIMIT;
@@ -232,9 +236,11 @@ static err_t encode_grant(struct writer *w, const struct enrol_grant *grant, boo
     write_u8(w, (uint8_t)grant->server_count);
     for (size_t i = 0; i < grant->server_count; i++) {
         write_block(w, addr_bytes(&grant->servers[i]));
-        if (with_endpoints)
+        if (request->wants_endpoints)
             write_endpoint(w, &grant->endpoints[i]);
     }
+    if (request->wants_acl)
+        selector_list_write(w, grant->acl, grant->acl_count);
     return writer_end(w) == E_OK ? E_OK : E_LIMIT;
 }
 
@@ -267,6 +273,8 @@ static err_t decode_grant(struct enrol_grant *out, struct bytes plain, bool with
         if (with_endpoints)
             read_endpoint(&r, &out->endpoints[out->server_count]);
     }
+    if (reader_left(&r) != 0)
+        out->acl_count = selector_list_read(&r, out->acl, POLICY_SELECTOR_MAX);
     return reader_end(&r);
 }
 
@@ -279,7 +287,7 @@ err_t enrol_answer_make(const struct enrol_request *request, const struct secret
     struct secret seal = {0};
     uint8_t plain[ENROL_ANSWER_MAX - HEAD_LEN - ENROL_PUBLIC_LEN - AEAD_TAG_LEN];
     struct writer body = writer_over(plain, sizeof(plain)), w = writer_over(out, ENROL_ANSWER_MAX);
-    err_t err = encode_grant(&body, grant, request->wants_endpoints);
+    err_t err = encode_grant(&body, grant, request);
     if (err == E_OK)
         err = dh_generate(IKE_GROUP_ECP256, &dh, &public_value);
     if (err == E_OK)

@@ -19,7 +19,10 @@
  *
  * An endpoint is the text "host:port", or empty for the address on the standard port. A member asks for endpoints
  * by starting its nonce with "QRTEhost", and receives them in an answer of kind 4 instead of 2. Older servers
- * see an ordinary nonce, so no negotiation is needed, and the HMAC protects the choice. */
+ * see an ordinary nonce, so no negotiation is needed, and the HMAC protects the choice.
+ *
+ * If the nonce continues with "+acl", the sealed part ends with the group's ACL (selector_list_write). Servers
+ * up to 0.4.0 omit it. The DH value keeps each request unique. */
 #ifndef PROTO_IKE_ENROL_H
 #define PROTO_IKE_ENROL_H
 
@@ -27,6 +30,7 @@
 #include "base/rng.h"
 #include "base/secret.h"
 #include "proto/crypto/dh.h"
+#include "proto/group/policy.h"
 #include "proto/wire/id_payload.h"
 
 enum {
@@ -40,7 +44,7 @@ enum {
     ENROL_PUBLIC_LEN = 64,      /* of ECP 19 */
     ENROL_TOKEN_TEXT_MAX = 128, /* bytes with NUL: "qe1.SECRET.ADDRESS" */
     ENROL_REQUEST_MAX = 160,    /* octets */
-    ENROL_ANSWER_MAX = 5120, /* less than 1024 without endpoints */
+    ENROL_ANSWER_MAX = 16384, /* At most 5120 without the ACL, and less than 1024 without endpoints. */
     ENROL_NAME_MAX = 64, /* bytes with NUL of a group's name */
     ENROL_SERVER_MAX = 16,
     ENROL_PSK_LEN = 64, /* octets: 32 random ones as hexadecimal digits, since they stand in a text file */
@@ -68,7 +72,7 @@ bool enrol_is_request(struct bytes encoded);
 struct enrol_request {
     uint8_t token_id[ENROL_ID_LEN];
     struct addr member;
-    bool wants_endpoints;
+    bool wants_endpoints, wants_acl;
     struct bytes public_value;
     struct bytes signed_part;
     uint8_t mac[ENROL_MAC_LEN];
@@ -88,6 +92,8 @@ struct enrol_grant {
     struct addr servers[ENROL_SERVER_MAX];
     struct host_port endpoints[ENROL_SERVER_MAX]; /* of each server; empty host: its address, standard port */
     size_t server_count; /* 1 or more */
+    struct selector acl[POLICY_SELECTOR_MAX];
+    size_t acl_count;
 };
 void enrol_grant_close(struct enrol_grant *grant);
 

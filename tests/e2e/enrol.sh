@@ -37,9 +37,17 @@ netlab_in gm1 ip link set lan0 down
 check "a management interface is not mistaken for a LAN that is down" refused "$token"
 check "the command asks for the LAN" says 'specify it with --lan'
 netlab_in gm1 ip link set lan0 up
+netlab_start sshd gm1 python3 -c 'import socket, time; s = socket.create_server(("", 22)); time.sleep(600)'
+for host in h1 h2; do netlab_start "ssh_$host" $host bash -c 'until exec 3<> /dev/tcp/192.168.13.1/22; do sleep 0.1; done; exec sleep 600'; done
+has_sessions() { [ "$(netlab_in gm1 ss -Htn state established sport = 22 | wc -l)" = 2 ]; }
+check "administrators are connected from both sites" netlab_wait 10 has_sessions
 check "one command" enrol "$token" --wan wan0 --lan lan0
+check "it names the session that the ACL would cut off" grep 'established session .*192.168.14.10.*cuts it off' "$NETLAB_DIR/enrol.log"
+check "with the remedy" grep -F '{ src = "192.168.13.1/32"; dst = "192.168.14.10/32"; protocol = "tcp"; src_port = 22; }' "$NETLAB_DIR/enrol.log"
+check "but not the session from the LAN" output_lacks 192.168.13.10 cat "$NETLAB_DIR/enrol.log"
+for name in ssh_h1 ssh_h2 sshd; do netlab_stop $name; done
 check "it names the interfaces" grep -qx 'WAN: wan0; LAN: lan0' "$NETLAB_DIR/enrol.log"
-check "it names the network that forwarding makes reachable" grep -q 'can be routed to mgmt0: ' "$NETLAB_DIR/enrol.log"
+check "it names the network that forwarding makes reachable" grep -q 'can be routed to and from mgmt0: ' "$NETLAB_DIR/enrol.log"
 netlab_in gm1 ip link del mgmt0
 check "it lists the remaining step" grep -q -- "- Start the agent.*gm-agent -c $conf$" "$NETLAB_DIR/enrol.log"
 check "the files are private" [ "$(stat -c %a "$conf" "$conf.psk" | tr -d '\n' | tr -d 640)" = "" ]

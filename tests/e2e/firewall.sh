@@ -47,6 +47,30 @@ gm1 nft 'flush table ip nat; add rule ip t n oifname gdoi0 snat to 192.168.13.99
 check "but not with a rule for gdoi0" says_nothing
 gm1 nft 'delete table ip t; delete table ip nat'
 
+gm1 nft 'table inet t { chain output { type filter hook output priority 0; policy drop; }; }'
+for why in 'outbound ESP' registrations; do check "dropped output is named: $why" says_why "drops $why to wan0"; done
+gm1 sh -ec "$(grep -o 'nft insert .*' "$dir/said")"
+check "the suggested rules carry traffic" ping_h2
+check "and end the findings" says_nothing
+gm1 nft 'delete table inet t; table inet t { chain forward { type filter hook forward priority 0; }; }'
+names_bypass() { says; grep 'this router: a firewall drop rule .* misses protected traffic .* wan0' "$dir/said"; }
+for rule in 'iifname wan0 tcp dport 445' 'oifname wan0 udp dport { 137, 138 }' 'iifname wan0 ip saddr 192.168.14.0/25' 'iifname wan0'; do
+    gm1 nft "flush table inet t; add rule inet t forward $rule drop"
+    check "a bypassed rule is named: $rule" names_bypass
+    gm1 nft "add rule inet t forward ${rule/wan0/gdoi0} drop"
+    says
+    check "but not once it is repeated for gdoi0" output_lacks misses cat "$dir/said"
+done
+gm1 nft 'flush table inet t; table inet t { chain forward { iifname wan0 ip saddr 192.168.13.0/24 drop
+    iifname wan0 ip saddr 203.0.113.0/24 drop; iifname gdoi0 accept; iifname wan0 drop; }; }'
+check "nor are anti-spoofing rules, or a catch-all that the manual's rule overrides" says_nothing
+gm1 nft delete table inet t
+for match in '--dport 445' '-m multiport --dports 139,445'; do
+    gm1 sh -c "iptables-legacy -A FORWARD -i wan0 -p tcp $match -j DROP"
+    check "a bypassed iptables rule is named: $match" names_bypass
+    gm1 iptables-legacy -F
+done
+
 gm1 nft -f - << 'NFT'
 table inet filter {
     chain input {
@@ -73,11 +97,13 @@ check "nftables: it stops them" stopped
 for why in 'drops ESP from wan0' 'drops rekeys' 'drops protected traffic from lan0 to gdoi0' 'drops protected traffic from gdoi0 to lan0'; do
     check "nftables: gm-agent -t: the firewall $why" says_why "$why"
 done
-shows() { "$NETLAB_BIN/gm-agent" -c "$dir/gm1.conf" show crypto gdoi | grep 'This router *: the firewall drops ESP'; }
-check "nftables: so does show" shows
-check "and the log, once" [ "$(e2e_log_count gm1 'GM_ROUTER.*drops ESP')" = 1 ]
-key_server_knows() { netlab_api 1 /v1/groups/G1/members | json_test '.members[] | select(.identity == "10.1.13.2") | .last_failure | test("^the firewall")'; }
-check "and the key server" netlab_wait 15 key_server_knows
+ask() { "$NETLAB_BIN/gm-agent" -c "$dir/gm1.conf" "$@"; }
+gm1 nft 'add set inet filter bad { type ipv4_addr; flags timeout; }; insert rule inet filter input ip saddr @bad drop'
+awk 'BEGIN { print "add element inet filter bad {"
+    for (i = 0; i < 300000; i++) printf "100.%d.%d.%d,\n", 64 + i / 65536, i / 256 % 256, i % 256; print "}" }' > "$dir/blocklist"
+check "nftables: a blocklist of 300,000 addresses loads" gm1 nft -f "$dir/blocklist"
+check "explain still names the rule in time" grep 'the firewall drops ESP' <(ask explain)
+check "a status query does not inspect the firewall" output_lacks firewall ask show crypto gdoi
 check "nftables: the lines are good" apply nftables
 mended nftables
 # The manual of release f5960a88 gave these rules, and called it harmless to drop cleartext between lan0 and wan0.
@@ -137,19 +163,20 @@ check "no forwarding: it stops them" stopped
 for who in says_line shows_line; do check "$who: no forwarding" $who 'net.ipv4.ip_forward is 0'; done
 gm1 sysctl -qw net.ipv4.ip_forward=1 net.ipv4.conf.lan0.forwarding=0
 check "none from the LAN: show says so" shows_line 'net.ipv4.conf.lan0.forwarding is 0'
+key_server_knows() { netlab_api 1 /v1/groups/G1/members | json_test '.members[] | select(.identity == "10.1.13.2") | .last_failure | test("forward")'; }
+check "and the key server" netlab_wait 15 key_server_knows
 gm1 sysctl -qw net.ipv4.conf.lan0.forwarding=1
 gm1 ip rule add pref 200 iif lan0 lookup 100
 gm1 nft -f - << 'NFT'
 table ip edge {
-    chain forward { type filter hook forward priority 0; oifname "wan0" drop; }
+    chain forward { type filter hook forward priority 0; oifname "gdoi0" accept; oifname "wan0" drop; }
     chain postrouting { type nat hook postrouting priority 100; oifname "wan0" masquerade; }
 }
 NFT
 check "a policy rule with an empty table is no conflict" says_nothing
 gm1 ip route add default via 10.1.13.1 table 100
 check "a policy rule that selects an uplink: the firewall stops them" netlab_wait 5 stopped
-check "show says so" shows_line 'the firewall drops protected traffic under policy rule 200 from lan0 to wan0'
-says
+check "gm-agent -t says so" says_why 'drops protected traffic under policy rule 200 from lan0 to wan0'
 check "the suggested rule is valid" gm1 sh -ec "$(grep -o 'nft insert .*' "$dir/said")"
 check "with it, hosts answer each other despite masquerading" ping_h2
 check "and gm-agent -t has nothing to say" says_nothing
@@ -199,7 +226,7 @@ require "a Debian with the other firewalls" firewalls
 sed -i 's/^IPV6=.*/IPV6=no/' "$tree/etc/default/ufw" # the namespace has none
 check "ufw: enabled" inside ufw --force enable
 check "ufw: it stops them" stopped_by
-check "ufw: gm-agent -t says so" says_why 'drops ESP from wan0'
+check "ufw: gm-agent -t says so" says_why 'drops ESP from wan0: add the rules for ufw'
 check "ufw: the lines are good" page_inside ufw
 forget_flows
 mended ufw
@@ -220,7 +247,7 @@ inside firewall-cmd --permanent --zone=external --add-interface=wan0 > /dev/null
 inside firewall-cmd --permanent --zone=internal --add-interface=lan0 > /dev/null
 check "firewalld: set up" inside firewall-cmd --reload
 check "firewalld: it stops them" stopped_by
-check "firewalld: gm-agent -t says so" says_why 'drops ESP from wan0'
+check "firewalld: gm-agent -t says so" says_why 'drops ESP from wan0: add the rules for firewalld'
 check "firewalld: the lines are good" page_inside firewalld
 forget_flows
 mended firewalld
@@ -243,5 +270,13 @@ if command -v dockerd > /dev/null; then
 else
     echo "# Docker is not installed"
 fi
+
+netlab_stop gm1
+sed -i 's|tun = "gdoi0";|& fail_close_allow = ({ src = "192.168.13.0/24"; dst = "198.51.100.0/24"; }, { src = "192.168.13.0/24"; dst = "0.0.0.0/0"; });|' "$dir/gm1.conf"
+check "-t names an allow entry that overlaps the stored ACL" says_line 'datapath.fail_close_allow entry 2 overlaps'
+check "and no other" output_lacks 'entry 1' cat "$dir/said"
+netlab_start_gm 1
+check "so does the status" netlab_wait 10 shows_line 'datapath.fail_close_allow entry 2 overlaps'
+check "and the log, once" [ "$(e2e_log_count gm1 'GM_ROUTER.*overlaps')" = 1 ]
 clean
 e2e_end

@@ -53,7 +53,7 @@ if [ "$(own)" = failed ]; then
     check "show ... ks members says so" grep -q 'GM State          : Incomplete' <<< "$(members)"
     check "and the key server's log" e2e_log_at_least ksd1 'KS_GM_DATAPATH_FAILED.*10.1.14.2' 1
     check "so does the member" grep -q 'Registration status *: Incomplete' <<< "$(member show crypto gdoi)"
-    names_module() { netlab_in gm2 "$NETLAB_BIN/gm-agent" -t -c "$NETLAB_DIR/gm2.conf" | grep 'this router: .* modprobe xfrm_user esp4'; }
+    names_module() { netlab_in gm2 "$NETLAB_BIN/gm-agent" -t -c "$NETLAB_DIR/gm2.conf" | grep 'this router: .* modprobe -a xfrm_user esp4'; }
     check "gm-agent -t names the modules" names_module
     check "trace promises nothing" grep -q '^Verdict: unknown' <<< "$(member trace lan icmp 192.168.14.10 192.168.13.10)"
 fi

@@ -70,6 +70,13 @@ check "the agent removes its copies of the rules" soon no_copies
 check "ESP returns to the first uplink" leaves 7002 wan0 meta mark 0x20
 gm1 nft delete table ip ways
 
+gm1 nft 'table ip t { chain out { type filter hook output priority 0; ct state new,established accept; ip protocol esp drop; }
+    chain through { type filter hook forward priority 0; oifname wan1 tcp dport 445 drop; }; }'
+check "an output rule stops ESP, which is untracked" not pings 1 2
+check "gm-agent -t reports it" says_why 'drops outbound ESP'
+check "and a drop rule that names the second uplink" grep 'misses protected traffic to wan1, which appears on wan0' <(says)
+gm1 nft delete table ip t
+
 gm1 sysctl -qw net.ipv4.ip_forward=0
 check "gm-agent -t: nothing is forwarded" bash -c "ip netns exec q-gm1 gm-agent -t -c $NETLAB_DIR/gm1.conf | grep 'this router: net.ipv4.ip_forward is 0'"
 gm1 sysctl -qw net.ipv4.ip_forward=1

@@ -57,7 +57,7 @@ check "firewall rules on iifname do not apply in a VRF" not reach h1 "$(host 2)"
 suggested() { for i in 1 4; do netlab_in gm1 gm-agent -c "$NETLAB_DIR/gm$i.conf" -t; done | sed -n 's/^this router: .*: nft //p'; }
 netlab_in gm1 nft "$(suggested)"
 check "the rules that -t suggests do" both h1 2
-for i in 1 4; do check "and agent $i reports no conflict with them" not warns $i; done
+for i in 1 4; do check "and -t reports no conflict with them for agent $i" not grep '^this router' <(netlab_in gm1 gm-agent -c "$NETLAB_DIR/gm$i.conf" -t); done
 netlab_stop wire
 check "no payload was in cleartext" not has_word 'SECRET!!' "$NETLAB_DIR/wire.pcap"
 netlab_stop gm1

@@ -76,20 +76,23 @@ static void a_member_gets_its_key_group_and_servers(void **state)
     enrol_grant_close(&got);
 }
 
-static void names_and_ports_go_only_to_members_that_ask_for_them(void **state)
+static void names_ports_and_the_acl_go_only_to_members_that_ask_for_them(void **state)
 {
     struct scene *s = *state;
     struct enrol_grant got;
     err_t reason;
     s->grant.endpoints[1] = (struct host_port){"ks2.example.net", 849};
+    while (s->grant.acl_count < POLICY_SELECTOR_MAX)
+        s->grant.acl[s->grant.acl_count++] = (struct selector){.src.addr.family = AF_INET6, .dst.addr.family = AF_INET6};
     for (int old = 0; old < 2; old++) {
         assert_ok(enrol_answer_make(&s->request, &s->key, &s->grant, s->answer, &s->answer_len));
         assert_ok(enrol_answer_open(&got, &s->token, s->dh, asked_of(s), answer_of(s), &reason));
         assert_string_equal(got.endpoints[0].host, "");
         assert_string_equal(got.endpoints[1].host, old ? "" : "ks2.example.net");
         assert_int_equal(got.endpoints[1].port, old ? 0 : 849);
+        assert_int_equal(got.acl_count, old ? 0 : POLICY_SELECTOR_MAX);
         enrol_grant_close(&got);
-        s->request.wants_endpoints = false;
+        s->request.wants_endpoints = s->request.wants_acl = false;
     }
     s->request.wants_endpoints = true;
     s->grant.endpoints[1] = (struct host_port){"a\"); b = (\"c", 848};
@@ -213,7 +216,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         READY(a_member_gets_its_key_group_and_servers),
-        READY(names_and_ports_go_only_to_members_that_ask_for_them),
+        READY(names_ports_and_the_acl_go_only_to_members_that_ask_for_them),
         READY(the_key_is_not_in_the_answer_in_clear),
         READY(another_dh_key_opens_nothing_even_with_the_token),
         READY(another_token_neither_asks_nor_answers),
