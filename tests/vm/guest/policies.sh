@@ -90,9 +90,8 @@ ip -n q-gm1 link set modem up
 ip -n q-gm1 link set lte0 up
 ip -n q-gm1 route replace default dev lte0 table 100
 ip -n q-gm1 rule add pref 200 iif lan0 lookup 100
-check "by an uplink that nobody named nothing leaves" [ "$(seen gm1 lte0 'net 192.168.0.0/16' try_ping)" = 0 ]
-names_lte() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep -q 'routes use lte0'; }
-check "and show names it" names_lte
+check "no cleartext leaves through an unlisted uplink" [ "$(seen gm1 lte0 'net 192.168.0.0/16 and not esp' try_ping)" = 0 ]
+check "it carries ESP" [ "$(seen gm1 lte0 esp try_ping)" -gt 0 ]
 ip -n q-gm1 rule del pref 200
 ip -n q-gm1 link del lte0
 

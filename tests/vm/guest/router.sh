@@ -69,13 +69,11 @@ gm1 sysctl -qw net.ipv4.icmp_errors_use_inbound_ifaddr=0
 
 # The line to the WAN is gone, and routing takes one that nobody named.
 netlab_capture lte gm1 lte0
-before=$(counter 1 no_key)
 ip -n q-gm1 route replace default via 10.64.0.1
 not asks h1 192.168.14.10
 not asks gm1 -I 192.168.13.1 192.168.14.10
-check "an uplink that nobody named: it is counted" counter_above 1 no_key "$before"
-names_lte() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep -q 'routes use lte0'; }
-check "and named" names_lte
+check "an unlisted uplink carries a host's traffic as ESP" [ "$(seen lte eth0 esp asks h1 192.168.14.10)" = 2 ]
+check "and the router's" [ "$(seen lte eth0 esp asks gm1 -I 192.168.13.1 192.168.14.10)" = 2 ]
 ip -n q-gm1 route replace default via 10.1.13.1
 check "back at the first one traffic goes on" netlab_wait 10 pings 1 2
 netlab_stop lte
