@@ -21,7 +21,8 @@ struct router_check loop_router_check(const struct gm_loop *loop, struct router_
                                  .topology = reconciler_snapshot(loop->datapath.reconciler),
                                  .acl = stored ? agent->learned.acl : agent->selectors,
                                  .acl_count = stored ? agent->learned.acl_count : agent->selector_count,
-                                 .server = agent->registered ? agent->registered_with : loop->config->servers[0],
+                                 .server =
+                                     agent->registered ? agent->registered_with : loop->config->servers[0],
                                  .rekey_group = agent_rekey_group(agent).addr,
                                  .out = out};
 }

@@ -146,8 +146,9 @@ static err_t fill_grant(const struct cluster *c, const struct psk_record *row, b
         return E_NOT_FOUND;
     memcpy(grant->group, group->record.config.name, sizeof(grant->group));
     grant->identity = group->record.config.identity;
-    grant->acl_count = group->record.config.selector_count;
-    memcpy(grant->acl, group->record.config.selectors, grant->acl_count * sizeof(grant->acl[0]));
+    struct writer acl = writer_over(grant->acl, sizeof(grant->acl));
+    selector_list_write(&acl, group->record.config.selectors, group->record.config.selector_count);
+    grant->acl_len = writer_end(&acl) == E_OK ? acl.len : 0;
     for (size_t i = 0; i < c->state.node_count && grant->server_count < ENROL_SERVER_MAX; i++) {
         const struct node_record *node = &c->state.nodes[i];
         if (node->role != NODE_WITNESS && node->address.family == row->peer.addr.family)

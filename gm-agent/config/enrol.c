@@ -377,8 +377,9 @@ bool enrol_job_run(struct enrol_job *job)
         return keep_saved(job);
     if (ask_all(job, &grant, &answered) != E_OK)
         return false;
-    memcpy(job->acl, grant.acl, sizeof(job->acl));
-    job->acl_count = grant.acl_count;
+    struct reader acl = reader_over((struct bytes){grant.acl, grant.acl_len});
+    const size_t count = selector_list_read(&acl, job->acl, POLICY_SELECTOR_MAX);
+    job->acl_count = reader_end(&acl) == E_OK ? count : 0;
     put_first(&grant, &answered);
     replace_unusable_names(&grant);
     err_t err = enrol_install(&job->site, &grant, job->config_path, &error);

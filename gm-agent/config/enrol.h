@@ -7,6 +7,7 @@
 #define GM_AGENT_CONFIG_ENROL_H
 
 #include "gm-agent/config/config.h"
+#include "proto/group/policy.h"
 #include "proto/ike/enrol.h"
 
 enum {

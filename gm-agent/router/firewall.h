@@ -11,13 +11,13 @@
 
 enum {
     FIREWALL_CHAIN_MAX = 1024,
-    FIREWALL_RULE_MAX = 16384, /* beyond that nothing is said */
-    FIREWALL_SET_MAX = 4096,   /* elements of one set; of a longer one nothing is known */
-    FIREWALL_SETS_MAX = 1024,  /* Nothing is known of further sets. */
+    FIREWALL_RULE_MAX = 16384,    /* beyond that nothing is said */
+    FIREWALL_SET_MAX = 4096,      /* elements of one set; of a longer one nothing is known */
+    FIREWALL_SETS_MAX = 1024,     /* Nothing is known of further sets. */
     FIREWALL_STEP_MAX = 50000000, /* Rules visited for all packets together. */
-    FIREWALL_DEPTH_MAX = 16,   /* chains that call each other, as in the kernel */
-    FIREWALL_HEADER_LEN = 24,  /* an IPv4 header, and ports */
-    FIREWALL_NAME_MAX = 64,    /* bytes with NUL */
+    FIREWALL_DEPTH_MAX = 16,      /* chains that call each other, as in the kernel */
+    FIREWALL_HEADER_LEN = 24,     /* an IPv4 header, and ports */
+    FIREWALL_NAME_MAX = 64,       /* bytes with NUL */
 };
 
 enum { PROTOCOL_AT = 9, SRC_AT = 12, DST_AT = 16, PORTS_AT = 20 }; /* Offsets in that header. */

@@ -85,8 +85,8 @@ err_t firewall_read(const char *vrf, struct firewall **out)
         err = netlink_socket_dump(nft, dump(buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC), take_chain,
                                   forget_chains, f);
     if (err == E_OK)
-        err = netlink_socket_dump(nft, dump(buffer, NFT_MSG_GETRULE, NFPROTO_UNSPEC), take_rule,
-                                  forget_rules, f);
+        err = netlink_socket_dump(nft, dump(buffer, NFT_MSG_GETRULE, NFPROTO_UNSPEC), take_rule, forget_rules,
+                                  f);
     netlink_socket_close(nft);
     if (err == E_OK)
         err = firewall_read_legacy(f);

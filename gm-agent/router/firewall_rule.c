@@ -19,7 +19,7 @@
 
 enum {
     REGISTER_OCTETS = 64,
-    CT_NEW = 1 << 3, /* NF_CT_STATE_BIT(IP_CT_NEW) */
+    CT_NEW = 1 << 3,       /* NF_CT_STATE_BIT(IP_CT_NEW) */
     CT_UNTRACKED = 1 << 6, /* The state of the agent's ESP. */
 };
 
@@ -349,7 +349,8 @@ static enum firewall_match on_ports(const struct registers *r, const struct fire
 static enum firewall_match on_port_list(const struct registers *r, const struct firewall_packet *packet,
                                         const struct xt_multiport_v1 *list)
 {
-    enum firewall_match match = list->flags == XT_MULTIPORT_DESTINATION && !list->invert ? MATCH_NO : MATCH_MAYBE;
+    enum firewall_match match =
+        list->flags == XT_MULTIPORT_DESTINATION && !list->invert ? MATCH_NO : MATCH_MAYBE;
     for (size_t i = 0; i < list->count && i < XT_MULTI_PORTS && match == MATCH_NO; i++) {
         const size_t last = i + (list->pflags[i] != 0 && i + 1 < XT_MULTI_PORTS);
         match = on_port(r, packet, PORTS_AT + 2, (__u16[]){list->ports[i], list->ports[last]}, false);

@@ -95,7 +95,8 @@ void router_look_nat(const struct router_check *check)
         return;
     for (size_t i = 0; i < firewall->rule_count && found < TRANSLATION_MAX; i++) {
         all[found].rule = firewall->rules[i];
-        found += read_target(all[found].rule, &all[found].to) && !is_uplink_address(check->topology, &all[found].to);
+        found += read_target(all[found].rule, &all[found].to) &&
+                 !is_uplink_address(check->topology, &all[found].to);
     }
     for (size_t i = 0; i < found; i++)
         for (size_t k = 0; k < check->acl_count; k++)

@@ -92,8 +92,7 @@ static void check_user(const struct router_check *check, struct netlink_socket *
     struct route_rule *rules = malloc(STEERING_RULE_MAX * sizeof(*rules));
     size_t count = 0;
     check_bridges(check);
-    if (rules != NULL &&
-        netlink_rules_find(netlink, AF_INET, NULL, rules, STEERING_RULE_MAX, &count) == E_OK)
+    if (rules != NULL && netlink_rules_find(netlink, AF_INET, NULL, rules, STEERING_RULE_MAX, &count) == E_OK)
         for (size_t i = 0; i < count; i++)
             check_rule(check, netlink, &rules[i]);
     free(rules);

@@ -108,7 +108,8 @@ static void check_lan_source(struct own_check *check, const struct own_flow *flo
     for (size_t i = 0; i < state->selector_count; i++) {
         const struct selector *entry = &state->selectors[i];
         const struct addr *lan = topology_lan_address(state->topology, &entry->src);
-        if (lan == NULL || !prefix_covers(&entry->dst, &out.dst) || prefix_covers(&entry->src, &flow->out.src))
+        if (lan == NULL || !prefix_covers(&entry->dst, &out.dst) ||
+            prefix_covers(&entry->src, &flow->out.src))
             continue;
         out.src = (struct prefix){*lan, (uint8_t)(8 * addr_len(lan))};
         check_flow(check, flow, &out);
@@ -144,7 +145,8 @@ bool upgrade_print_own(const struct upgrade *upgrade)
         fprintf(upgrade->out, "%scannot list this router's sockets and tunnels; check them with ss -tuan\n",
                 prefix_of(upgrade, true));
     if (check.omitted)
-        fprintf(upgrade->out, "%sfurther sessions or services are affected; add these entries and check again\n",
+        fprintf(upgrade->out,
+                "%sfurther sessions or services are affected; add these entries and check again\n",
                 prefix_of(upgrade, check.omitted_warning));
     return check.count != 0;
 }

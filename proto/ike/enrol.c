@@ -240,7 +240,7 @@ static err_t encode_grant(struct writer *w, const struct enrol_grant *grant, con
             write_endpoint(w, &grant->endpoints[i]);
     }
     if (request->wants_acl)
-        selector_list_write(w, grant->acl, grant->acl_count);
+        write_bytes(w, (struct bytes){grant->acl, grant->acl_len});
     return writer_end(w) == E_OK ? E_OK : E_LIMIT;
 }
 
@@ -273,8 +273,8 @@ static err_t decode_grant(struct enrol_grant *out, struct bytes plain, bool with
         if (with_endpoints)
             read_endpoint(&r, &out->endpoints[out->server_count]);
     }
-    if (reader_left(&r) != 0)
-        out->acl_count = selector_list_read(&r, out->acl, POLICY_SELECTOR_MAX);
+    out->acl_len = reader_left(&r) <= ENROL_ACL_MAX ? reader_left(&r) : 0;
+    read_into(&r, out->acl, out->acl_len);
     return reader_end(&r);
 }
 

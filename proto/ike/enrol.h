@@ -30,7 +30,6 @@
 #include "base/rng.h"
 #include "base/secret.h"
 #include "proto/crypto/dh.h"
-#include "proto/group/policy.h"
 #include "proto/wire/id_payload.h"
 
 enum {
@@ -45,6 +44,7 @@ enum {
     ENROL_TOKEN_TEXT_MAX = 128, /* bytes with NUL: "qe1.SECRET.ADDRESS" */
     ENROL_REQUEST_MAX = 160,    /* octets */
     ENROL_ANSWER_MAX = 16384, /* At most 5120 without the ACL, and less than 1024 without endpoints. */
+    ENROL_ACL_MAX = 11264,    /* Bytes. 256 IPv6 entries need 10754. */
     ENROL_NAME_MAX = 64, /* bytes with NUL of a group's name */
     ENROL_SERVER_MAX = 16,
     ENROL_PSK_LEN = 64, /* octets: 32 random ones as hexadecimal digits, since they stand in a text file */
@@ -92,8 +92,8 @@ struct enrol_grant {
     struct addr servers[ENROL_SERVER_MAX];
     struct host_port endpoints[ENROL_SERVER_MAX]; /* of each server; empty host: its address, standard port */
     size_t server_count; /* 1 or more */
-    struct selector acl[POLICY_SELECTOR_MAX];
-    size_t acl_count;
+    uint8_t acl[ENROL_ACL_MAX]; /* As selector_list_write encodes it. */
+    size_t acl_len;
 };
 void enrol_grant_close(struct enrol_grant *grant);
 

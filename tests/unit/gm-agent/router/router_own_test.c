@@ -35,7 +35,8 @@ static struct router_report look(void)
     struct router_report report = {0};
     assert_ok(prefix_parse(&entry.src, "192.168.0.0/16"));
     assert_ok(prefix_parse(&entry.dst, "192.168.0.0/16"));
-    router_look_own(&(struct router_check){&config.datapath, snapshot(&config.datapath), &entry, 1, .out = &report});
+    router_look_own(
+        &(struct router_check){&config.datapath, snapshot(&config.datapath), &entry, 1, .out = &report});
     return report;
 }
 

@@ -82,15 +82,14 @@ static void names_ports_and_the_acl_go_only_to_members_that_ask_for_them(void **
     struct enrol_grant got;
     err_t reason;
     s->grant.endpoints[1] = (struct host_port){"ks2.example.net", 849};
-    while (s->grant.acl_count < POLICY_SELECTOR_MAX)
-        s->grant.acl[s->grant.acl_count++] = (struct selector){.src.addr.family = AF_INET6, .dst.addr.family = AF_INET6};
+    s->grant.acl_len = ENROL_ACL_MAX;
     for (int old = 0; old < 2; old++) {
         assert_ok(enrol_answer_make(&s->request, &s->key, &s->grant, s->answer, &s->answer_len));
         assert_ok(enrol_answer_open(&got, &s->token, s->dh, asked_of(s), answer_of(s), &reason));
         assert_string_equal(got.endpoints[0].host, "");
         assert_string_equal(got.endpoints[1].host, old ? "" : "ks2.example.net");
         assert_int_equal(got.endpoints[1].port, old ? 0 : 849);
-        assert_int_equal(got.acl_count, old ? 0 : POLICY_SELECTOR_MAX);
+        assert_int_equal(got.acl_len, old ? 0 : ENROL_ACL_MAX);
         enrol_grant_close(&got);
         s->request.wants_endpoints = s->request.wants_acl = false;
     }
