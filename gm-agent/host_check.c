@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <linux/netlink.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -119,5 +120,5 @@ void host_check_report(struct gm_config *config)
                "agent:\n    echo auto > %s" STATE_FILE_HISTORY_SUFFIX "\n",
                config->state_file);
     if (upgrades)
-        upgrade_notices_print(config, &learned, &topology, stdout);
+        upgrade_notices_print(config, &learned, &topology);
 }

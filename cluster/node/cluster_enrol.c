@@ -9,6 +9,8 @@
 #include "cluster/apply/ks_branch.h"
 #include "cluster/node/node.h"
 
+_Static_assert((int)ENROL_ANSWER_MAX <= (int)JOIN_ANSWER_MAX, "the join port carries the answer");
+
 static struct prefix host_of(const struct addr *member)
 {
     return (struct prefix){.addr = *member, .bits = (uint8_t)(addr_len(member) * 8)};

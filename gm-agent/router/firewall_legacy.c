@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/err_errno.h"
+#include "gm-agent/datapath/kernel/nft_message.h"
 #include "gm-agent/router/firewall_parts.h"
 
 enum {
@@ -94,88 +95,48 @@ static const char *chain_at(const struct legacy *l, size_t at)
     return NULL;
 }
 
-static struct nftnl_expr *add(struct legacy *l, struct nftnl_rule *rule, const char *name)
+static void ask_address(struct nft_batch *b, uint32_t at, struct in_addr addr, struct in_addr mask,
+                        bool inverted)
 {
-    struct nftnl_expr *e = nftnl_expr_alloc(name);
-    if (e == NULL)
-        l->f->full = true;
-    else
-        nftnl_rule_add_expr(rule, e);
-    return e;
-}
-
-static void compare(struct legacy *l, struct nftnl_rule *rule, bool inverted, const void *data, size_t len)
-{
-    struct nftnl_expr *e = add(l, rule, "cmp");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_CMP_SREG, NFT_REG_1);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_CMP_OP, inverted ? NFT_CMP_NEQ : NFT_CMP_EQ);
-    nftnl_expr_set(e, NFTNL_EXPR_CMP_DATA, data, (uint32_t)len);
-}
-
-static void ask_header(struct legacy *l, struct nftnl_rule *rule, uint32_t at, uint32_t len)
-{
-    struct nftnl_expr *e = add(l, rule, "payload");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_PAYLOAD_BASE, NFT_PAYLOAD_NETWORK_HEADER);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_PAYLOAD_OFFSET, at);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_PAYLOAD_LEN, len);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_PAYLOAD_DREG, NFT_REG_1);
-}
-
-static void ask_address(struct legacy *l, struct nftnl_rule *rule, uint32_t at, struct in_addr addr,
-                        struct in_addr mask, bool inverted)
-{
-    static const uint8_t none[4];
     if (mask.s_addr == 0)
         return;
-    ask_header(l, rule, at, 4);
-    struct nftnl_expr *e = add(l, rule, "bitwise");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_BITWISE_SREG, NFT_REG_1);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_BITWISE_DREG, NFT_REG_1);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_BITWISE_LEN, 4);
-    nftnl_expr_set(e, NFTNL_EXPR_BITWISE_MASK, &mask, 4);
-    nftnl_expr_set(e, NFTNL_EXPR_BITWISE_XOR, none, 4);
-    compare(l, rule, inverted, &addr, 4);
+    nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, at, 4, NFT_REG_1);
+    nft_mask(b, NFT_REG_1, &mask, 4);
+    nft_compare(b, NFT_REG_1, !inverted, &addr, 4);
 }
 
 /* The mask covers the name and its end, or what stands in front of a "+". */
-static void ask_device(struct legacy *l, struct nftnl_rule *rule, uint32_t key, const char *name,
-                       const unsigned char *mask, bool inverted)
+static void ask_device(struct nft_batch *b, uint32_t key, const char *name, const unsigned char *mask,
+                       bool inverted)
 {
     size_t len = 0;
     while (len < IFNAMSIZ && mask[len] != 0)
         len++;
-    struct nftnl_expr *e = len != 0 ? add(l, rule, "meta") : NULL;
-    if (e == NULL)
+    if (len == 0)
         return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_META_KEY, key);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_META_DREG, NFT_REG_1);
-    compare(l, rule, inverted, name, len);
+    nft_load_meta(b, key, NFT_REG_1);
+    nft_compare(b, NFT_REG_1, !inverted, name, (uint32_t)len);
 }
 
 /* A match or target with its own data, of which the expression takes a copy. */
-static void add_extension(struct legacy *l, struct nftnl_rule *rule, bool is_match, const char *name,
-                          uint32_t revision, const void *data, size_t len)
+static void add_extension(struct nft_batch *b, bool is_match, const char *name, uint32_t revision,
+                          const void *data, size_t len)
 {
-    struct nftnl_expr *e = add(l, rule, is_match ? "match" : "target");
     void *copy = malloc(len + 1);
-    if (e == NULL || copy == NULL) {
-        l->f->full = true;
+    struct nftnl_expr *e = copy != NULL ? nftnl_expr_alloc(is_match ? "match" : "target") : NULL;
+    if (e == NULL) {
+        b->err = E_NO_MEMORY;
         free(copy);
         return;
     }
+    nftnl_rule_add_expr(b->rule, e);
     memcpy(copy, data, len);
     nftnl_expr_set_str(e, is_match ? NFTNL_EXPR_MT_NAME : NFTNL_EXPR_TG_NAME, name);
     nftnl_expr_set_u32(e, is_match ? NFTNL_EXPR_MT_REV : NFTNL_EXPR_TG_REV, revision);
     nftnl_expr_set(e, is_match ? NFTNL_EXPR_MT_INFO : NFTNL_EXPR_TG_INFO, copy, (uint32_t)len);
 }
 
-static void add_matches(struct legacy *l, struct nftnl_rule *rule, const struct ipt_entry *entry)
+static void add_matches(struct nft_batch *b, const struct ipt_entry *entry)
 {
     for (size_t at = sizeof(*entry); at + sizeof(struct xt_entry_match) <= entry->target_offset;) {
         const struct xt_entry_match *match =
@@ -183,41 +144,29 @@ static void add_matches(struct legacy *l, struct nftnl_rule *rule, const struct 
         size_t len = match->u.match_size;
         if (len < sizeof(*match) || at + len > entry->target_offset)
             return;
-        add_extension(l, rule, true, match->u.user.name, match->u.user.revision, match->data,
-                      len - sizeof(*match));
+        add_extension(b, true, match->u.user.name, match->u.user.revision, match->data, len - sizeof(*match));
         at += len;
     }
 }
 
-static void add_verdict(struct legacy *l, struct nftnl_rule *rule, int verdict, const char *chain)
-{
-    struct nftnl_expr *e = add(l, rule, "immediate");
-    if (e == NULL)
-        return;
-    nftnl_expr_set_u32(e, NFTNL_EXPR_IMM_DREG, NFT_REG_VERDICT);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_IMM_VERDICT, (uint32_t)verdict);
-    if (chain != NULL)
-        nftnl_expr_set_str(e, NFTNL_EXPR_IMM_CHAIN, chain);
-}
-
-static void add_target(struct legacy *l, struct nftnl_rule *rule, const struct ipt_entry *entry, size_t next)
+static void add_target(struct legacy *l, struct nft_batch *b, const struct ipt_entry *entry, size_t next)
 {
     const struct xt_entry_target *target = target_of(entry);
     size_t len = entry->next_offset - entry->target_offset - sizeof(*target);
     int verdict;
     if (target->u.user.name[0] != '\0') {
-        add_extension(l, rule, false, target->u.user.name, target->u.user.revision, target->data, len);
+        add_extension(b, false, target->u.user.name, target->u.user.revision, target->data, len);
         return;
     }
     if (len < sizeof(verdict))
         return;
     memcpy(&verdict, target->data, sizeof(verdict));
     if (verdict == XT_RETURN)
-        add_verdict(l, rule, NFT_RETURN, NULL);
+        nft_verdict(b, NFT_RETURN, NULL);
     else if (verdict < 0)
-        add_verdict(l, rule, -verdict - 1, NULL);
+        nft_verdict(b, -verdict - 1, NULL);
     else if ((size_t)verdict != next) /* else it only counts */
-        add_verdict(l, rule, (entry->ip.flags & IPT_F_GOTO) != 0 ? NFT_GOTO : NFT_JUMP,
+        nft_verdict(b, (entry->ip.flags & IPT_F_GOTO) != 0 ? NFT_GOTO : NFT_JUMP,
                     chain_at(l, (size_t)verdict));
 }
 
@@ -231,24 +180,24 @@ static void add_rule(struct legacy *l, const char *chain, const struct ipt_entry
         f->full = true;
         return;
     }
+    struct nft_batch *b = &(struct nft_batch){.rule = rule}; /* It only collects the expressions. */
     f->rules[f->rule_count++] = rule;
     nftnl_rule_set_u32(rule, NFTNL_RULE_FAMILY, NFPROTO_IPV4);
     nftnl_rule_set_str(rule, NFTNL_RULE_TABLE, l->table);
     nftnl_rule_set_str(rule, NFTNL_RULE_CHAIN, chain);
-    ask_device(l, rule, NFT_META_IIFNAME, ip->iniface, ip->iniface_mask,
-               (ip->invflags & IPT_INV_VIA_IN) != 0);
-    ask_device(l, rule, NFT_META_OIFNAME, ip->outiface, ip->outiface_mask,
-               (ip->invflags & IPT_INV_VIA_OUT) != 0);
-    ask_address(l, rule, SRC_AT, ip->src, ip->smsk, (ip->invflags & IPT_INV_SRCIP) != 0);
-    ask_address(l, rule, DST_AT, ip->dst, ip->dmsk, (ip->invflags & IPT_INV_DSTIP) != 0);
+    ask_device(b, NFT_META_IIFNAME, ip->iniface, ip->iniface_mask, (ip->invflags & IPT_INV_VIA_IN) != 0);
+    ask_device(b, NFT_META_OIFNAME, ip->outiface, ip->outiface_mask, (ip->invflags & IPT_INV_VIA_OUT) != 0);
+    ask_address(b, SRC_AT, ip->src, ip->smsk, (ip->invflags & IPT_INV_SRCIP) != 0);
+    ask_address(b, DST_AT, ip->dst, ip->dmsk, (ip->invflags & IPT_INV_DSTIP) != 0);
     if (protocol != 0) {
-        ask_header(l, rule, PROTOCOL_AT, 1);
-        compare(l, rule, (ip->invflags & XT_INV_PROTO) != 0, &protocol, 1);
+        nft_load_payload(b, NFT_PAYLOAD_NETWORK_HEADER, PROTOCOL_AT, 1, NFT_REG_1);
+        nft_compare(b, NFT_REG_1, (ip->invflags & XT_INV_PROTO) == 0, &protocol, 1);
     }
     if ((ip->flags & IPT_F_FRAG) != 0)
-        add_extension(l, rule, true, "fragment", 0, "", 0); /* whatever that is: it may match or not */
-    add_matches(l, rule, entry);
-    add_target(l, rule, entry, next);
+        add_extension(b, true, "fragment", 0, "", 0); /* whatever that is: it may match or not */
+    add_matches(b, entry);
+    add_target(l, b, entry, next);
+    f->full = f->full || b->err != E_OK;
 }
 
 static err_t read_entries(struct legacy *l, int fd, const char *name)

@@ -37,12 +37,10 @@ static void check_lan(const struct router_check *check, const struct route_rule 
     const struct selector sent = selector_intersection(&routed, &hosts);
     snprintf(traffic, sizeof(traffic), "protected traffic under policy rule %u", rule->priority);
     for (size_t i = 0; i < check->acl_count; i++) {
-        const struct selector *entry = &check->acl[i];
-        if (entry->deny && selector_covers(entry, &sent))
-            return;
-        if (entry->deny || !selector_meets(entry, &sent))
+        const struct selector flow = selector_intersection(&check->acl[i], &sent);
+        if (check->acl[i].deny || !selector_meets(&check->acl[i], &sent) ||
+            !router_protects(check, &flow, &(struct selector){0}))
             continue;
-        const struct selector flow = selector_intersection(entry, &sent);
         const struct firewall_packet packet = router_packet(lan, uplink, &flow);
         router_ask_path(check->firewall, traffic, &packet, &flow, check->out);
     }

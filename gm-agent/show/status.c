@@ -3,15 +3,9 @@
 
 #include "base/version.h"
 #include "gm-agent/show/status_acl.h"
-#include "gm-agent/show/status_dataplane.h"
-#include "gm-agent/show/status_eli.h"
 #include "gm-agent/show/status_guide.h"
-#include "gm-agent/show/status_path.h"
-#include "gm-agent/show/status_text.h"
-#include "gm-agent/show/status_trace.h"
 
 #include <inttypes.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -35,10 +29,10 @@ const char *status_transform(const struct esp_suite *suite, char out[64])
     return out;
 }
 
-static void add_clock(struct text *t, uint64_t since_ms, uint64_t now_ms)
+static void add_clock(FILE *f, uint64_t since_ms, uint64_t now_ms)
 {
     uint64_t s = since_ms == 0 ? 0 : (now_ms - since_ms) / 1000;
-    add(t, "%02" PRIu64 ":%02" PRIu64 ":%02" PRIu64, s / 3600, s / 60 % 60, s % 60);
+    fprintf(f, "%02" PRIu64 ":%02" PRIu64 ":%02" PRIu64, s / 3600, s / 60 % 60, s % 60);
 }
 
 static size_t live_teks(const struct agent *agent, uint64_t now_ms)
@@ -80,36 +74,36 @@ const char *status_transform_ios(const struct esp_suite *suite, char out[64])
     return out;
 }
 
-static void add_health(struct text *t, const struct status_view *view)
+static void add_health(FILE *f, const struct status_view *view)
 {
     const char *why;
     const struct agent *agent = view->agent;
     const char *state = report_datapath_name(agent_datapath_report(agent, &why));
-    add(t, "       Data path             : %s (%s)%s%s\n", state, view->backend, why[0] != '\0' ? ": " : "",
-        why);
+    fprintf(f, "       Data path             : %s (%s)%s%s\n", state, view->backend, why[0] != '\0' ? ": " : "",
+            why);
     if (agent->config->datapath.backend_reason != NULL)
-        add(t, "       Backend selection     : auto, %s\n", agent->config->datapath.backend_reason);
+        fprintf(f, "       Backend selection     : auto, %s\n", agent->config->datapath.backend_reason);
     if (agent->config->datapath.own_by_routes)
-        add(t, "       Local traffic         : source address selected by this router's routes\n");
+        fprintf(f, "       Local traffic         : source address selected by this router's routes\n");
     for (size_t i = 0; i < view->router_count; i++)
-        add(t, "       This router           : %s\n", view->router[i]);
+        fprintf(f, "       This router           : %s\n", view->router[i]);
     if (view->waits != NULL)
-        add(t, "       Waiting for           : %s\n", view->waits);
+        fprintf(f, "       Waiting for           : %s\n", view->waits);
     if (agent->owed.since_ms != 0)
-        add(t, "       Out of date           : %s\n", agent->owed.why);
+        fprintf(f, "       Out of date           : %s\n", agent->owed.why);
     if (agent_misses_rekeys(agent, view->now_ms))
-        add(t,
-            "       Rekeys                : do not reach this member (missed seq %u); run gm-agent explain\n",
-            agent->stats.unheard_seq);
+        fprintf(f,
+                "       Rekeys                : do not reach this member (missed seq %u); run gm-agent explain\n",
+                agent->stats.unheard_seq);
     int64_t ahead_min = agent->ahead_s / 60;
     if (ahead_min != 0) /* in the words of the key servers, who show it too */
-        add(t, "       Clock                 : %" PRId64 ":%02" PRId64 " h %s the key server's\n",
-            (ahead_min < 0 ? -ahead_min : ahead_min) / 60, (ahead_min < 0 ? -ahead_min : ahead_min) % 60,
-            ahead_min > 0 ? "ahead of" : "behind");
-    add(t, "       Last failure          : %s\n", agent->failure[0] != '\0' ? agent->failure : "none");
+        fprintf(f, "       Clock                 : %" PRId64 ":%02" PRId64 " h %s the key server's\n",
+                (ahead_min < 0 ? -ahead_min : ahead_min) / 60, (ahead_min < 0 ? -ahead_min : ahead_min) % 60,
+                ahead_min > 0 ? "ahead of" : "behind");
+    fprintf(f, "       Last failure          : %s\n", agent->failure[0] != '\0' ? agent->failure : "none");
 }
 
-static void add_member(struct text *t, const struct status_view *view)
+static void add_member(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     const struct gm_config *config = agent->config;
@@ -118,45 +112,45 @@ static void add_member(struct text *t, const struct status_view *view)
         agent->registered ? &agent->registered_with : &config->servers[agent->server % config->server_count];
     status_addr(&config->local.addr, self);
     status_addr(&remote->addr, ks);
-    add(t, "Group Member Information For Group %s:\n", config->group_name);
-    add(t, "    IPSec SA Direction       : %s\n", direction(view->agent));
-    add(t, "    ACL Received From KS     : gdoi_group_%s_temp_acl\n\n", config->group_name);
-    add(t, "    Group member             : %-15s vrf: None\n", self);
-    add(t, "       Local addr/port       : %s/%u\n", self, config->local.port);
-    add(t, "       Remote addr/port      : %s/%u\n", ks, remote->port);
-    add(t, "       fvrf/ivrf             : None/None\n");
-    add(t, "       Version               : %s\n", QUORATE_VERSION);
-    add(t, "       Registration status   : %s\n", registration_status(view));
-    add(t, "       Registered with       : %s\n", agent->registered ? ks : "0.0.0.0");
-    add(t, "       Re-registers in       : %" PRIu64 " sec\n",
-        agent_reregisters_in_ms(agent, view->now_ms) / 1000);
-    add_health(t, view);
+    fprintf(f, "Group Member Information For Group %s:\n", config->group_name);
+    fprintf(f, "    IPSec SA Direction       : %s\n", direction(view->agent));
+    fprintf(f, "    ACL Received From KS     : gdoi_group_%s_temp_acl\n\n", config->group_name);
+    fprintf(f, "    Group member             : %-15s vrf: None\n", self);
+    fprintf(f, "       Local addr/port       : %s/%u\n", self, config->local.port);
+    fprintf(f, "       Remote addr/port      : %s/%u\n", ks, remote->port);
+    fprintf(f, "       fvrf/ivrf             : None/None\n");
+    fprintf(f, "       Version               : %s\n", QUORATE_VERSION);
+    fprintf(f, "       Registration status   : %s\n", registration_status(view));
+    fprintf(f, "       Registered with       : %s\n", agent->registered ? ks : "0.0.0.0");
+    fprintf(f, "       Re-registers in       : %" PRIu64 " sec\n",
+            agent_reregisters_in_ms(agent, view->now_ms) / 1000);
+    add_health(f, view);
     if (agent_uses_legacy(agent))
-        add(t, "       Legacy algorithms     : SHA-1\n");
-    add(t, "       Succeeded registration: %u\n", agent->stats.registrations);
-    add(t, "       Attempted registration: %u\n", agent->stats.attempts);
-    add(t, "       Last rekey from       : %s\n",
-        agent->stats.last_rekey_ms != 0 ? addr_format(&agent->stats.last_rekey_from.addr, from) : "UNKNOWN");
-    add(t, "       Last rekey seq num    : %u\n", agent->stats.last_rekey_seq);
-    add(t, "       %s rekey received: %u\n",
-        agent->transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast", agent->stats.rekeys);
-    add(t, "       Rekey ACKs sent       : %u\n", agent->stats.acks);
-    add(t, "       Rekey Rcvd(hh:mm:ss)  : ");
-    add_clock(t, agent->stats.last_rekey_ms, view->now_ms);
-    add(t, "\n       PFS Rekey received    : 0\n");
-    add(t, "       DP Error Monitoring   : OFF\n");
-    add(t, "       IPSEC init reg executed    : 0\n");
-    add(t, "       IPSEC init reg postponed   : 0\n");
-    add(t, "       Active TEK Number     : %zu\n", live_teks(agent, view->now_ms));
-    add(t, "       SA Track (OID/status) : disabled\n");
-    add(t, "       Fail-Close Revert : %s\n\n", config->datapath.revert ? "Enabled" : "Disabled");
-    add(t, "       allowable rekey cipher: any\n");
-    add(t, "       allowable rekey hash  : any\n");
-    add(t, "       allowable transformtag: any ESP\n\n");
-    add(t, "    Rekeys cumulative\n");
-    add(t, "       Total received        : %u\n", agent->stats.rekeys);
-    add(t, "       After latest register : %u\n", agent->stats.rekeys_since);
-    add(t, "       Rekey Acks sents      : %u\n\n", agent->stats.acks);
+        fprintf(f, "       Legacy algorithms     : SHA-1\n");
+    fprintf(f, "       Succeeded registration: %u\n", agent->stats.registrations);
+    fprintf(f, "       Attempted registration: %u\n", agent->stats.attempts);
+    fprintf(f, "       Last rekey from       : %s\n",
+            agent->stats.last_rekey_ms != 0 ? addr_format(&agent->stats.last_rekey_from.addr, from) : "UNKNOWN");
+    fprintf(f, "       Last rekey seq num    : %u\n", agent->stats.last_rekey_seq);
+    fprintf(f, "       %s rekey received: %u\n",
+            agent->transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast", agent->stats.rekeys);
+    fprintf(f, "       Rekey ACKs sent       : %u\n", agent->stats.acks);
+    fprintf(f, "       Rekey Rcvd(hh:mm:ss)  : ");
+    add_clock(f, agent->stats.last_rekey_ms, view->now_ms);
+    fprintf(f, "\n       PFS Rekey received    : 0\n");
+    fprintf(f, "       DP Error Monitoring   : OFF\n");
+    fprintf(f, "       IPSEC init reg executed    : 0\n");
+    fprintf(f, "       IPSEC init reg postponed   : 0\n");
+    fprintf(f, "       Active TEK Number     : %zu\n", live_teks(agent, view->now_ms));
+    fprintf(f, "       SA Track (OID/status) : disabled\n");
+    fprintf(f, "       Fail-Close Revert : %s\n\n", config->datapath.revert ? "Enabled" : "Disabled");
+    fprintf(f, "       allowable rekey cipher: any\n");
+    fprintf(f, "       allowable rekey hash  : any\n");
+    fprintf(f, "       allowable transformtag: any ESP\n\n");
+    fprintf(f, "    Rekeys cumulative\n");
+    fprintf(f, "       Total received        : %u\n", agent->stats.rekeys);
+    fprintf(f, "       After latest register : %u\n", agent->stats.rekeys_since);
+    fprintf(f, "       Rekey Acks sents      : %u\n\n", agent->stats.acks);
 }
 
 static const char *hash_text(enum hash_alg alg)
@@ -176,45 +170,45 @@ static const char *hash_text(enum hash_alg alg)
     return "none";
 }
 
-static void add_kek(struct text *t, const struct status_view *view)
+static void add_kek(FILE *f, const struct status_view *view)
 {
     const struct rekey_listen *listen = &view->agent->listen;
     const struct kek *kek = &listen->member.kek;
     char group[ADDR_TEXT_MAX];
-    add(t, "KEK POLICY:\n");
+    fprintf(f, "KEK POLICY:\n");
     if (!listen->active) {
-        add(t, "%s\n", agent_is_in_band(view->agent) ? "    Rekey Transport Type     : In-band (IKE SA)\n" : "");
+        fprintf(f, "%s\n", agent_is_in_band(view->agent) ? "    Rekey Transport Type     : In-band (IKE SA)\n" : "");
         return;
     }
-    add(t, "    Rekey Transport Type     : %s\n",
-        view->agent->transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
+    fprintf(f, "    Rekey Transport Type     : %s\n",
+            view->agent->transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
     if (view->agent->rekey_group.addr.family != 0)
-        add(t, "    Rekey Multicast Address  : %s\n", addr_format(&view->agent->rekey_group.addr, group));
-    add(t, "    Lifetime (secs)          : %" PRIu64 "\n", status_left_s(listen->expires_ms, view->now_ms));
-    add(t, "    Encrypt Algorithm        : %s\n", kek->cipher == CIPHER_3DES_CBC ? "3DES" : "AES");
-    add(t, "    Key Size                 : %zu\n", cipher_key_len(kek->cipher) * 8);
-    add(t, "    Sig Hash Algorithm       : %s\n", hash_text(kek->sig_hash));
-    add(t, "    Sig Key Length (bits)    : %u\n\n", kek->sig_key_bits);
+        fprintf(f, "    Rekey Multicast Address  : %s\n", addr_format(&view->agent->rekey_group.addr, group));
+    fprintf(f, "    Lifetime (secs)          : %" PRIu64 "\n", status_left_s(listen->expires_ms, view->now_ms));
+    fprintf(f, "    Encrypt Algorithm        : %s\n", kek->cipher == CIPHER_3DES_CBC ? "3DES" : "AES");
+    fprintf(f, "    Key Size                 : %zu\n", cipher_key_len(kek->cipher) * 8);
+    fprintf(f, "    Sig Hash Algorithm       : %s\n", hash_text(kek->sig_hash));
+    fprintf(f, "    Sig Key Length (bits)    : %u\n\n", kek->sig_key_bits);
 }
 
-static void add_tek(struct text *t, const struct status_view *view, const struct tek_entry *entry)
+static void add_tek(FILE *f, const struct status_view *view, const struct tek_entry *entry)
 {
     char transform[64];
     uint32_t window_ms = view->agent->time_window_ms;
     const struct tek *tek = &entry->tek;
-    add(t, "    IPsec SA:\n");
-    add(t, "        spi: 0x%08X(%u)\n", tek->spi, tek->spi);
-    add(t, "        transform: %s\n", status_transform_ios(&tek->suite, transform));
-    add(t, "        sa timing:remaining key lifetime (sec): (%" PRIu64 ")\n",
-        status_left_s(entry->expires_ms, view->now_ms));
+    fprintf(f, "    IPsec SA:\n");
+    fprintf(f, "        spi: 0x%08X(%u)\n", tek->spi, tek->spi);
+    fprintf(f, "        transform: %s\n", status_transform_ios(&tek->suite, transform));
+    fprintf(f, "        sa timing:remaining key lifetime (sec): (%" PRIu64 ")\n",
+            status_left_s(entry->expires_ms, view->now_ms));
     if (window_ms != 0)
-        add(t, "        Anti-Replay(Time Based) : %g sec interval\n", window_ms / 1000.0);
+        fprintf(f, "        Anti-Replay(Time Based) : %g sec interval\n", window_ms / 1000.0);
     else
-        add(t, "        Anti-Replay(Counter Based) : %" PRIu32 "\n", status_window(view));
-    add(t, "        tag method : disabled\n");
-    add(t, "        alg key size: %u (bytes)\n", tek->suite.key_bits / 8u);
-    add(t, "        sig key size: %u (bytes)\n", tek->integrity.len);
-    add(t, "        encaps: ENCAPS_TUNNEL\n\n");
+        fprintf(f, "        Anti-Replay(Counter Based) : %" PRIu32 "\n", status_window(view));
+    fprintf(f, "        tag method : disabled\n");
+    fprintf(f, "        alg key size: %u (bytes)\n", tek->suite.key_bits / 8u);
+    fprintf(f, "        sig key size: %u (bytes)\n", tek->integrity.len);
+    fprintf(f, "        encaps: ENCAPS_TUNNEL\n\n");
 }
 
 /* The families that the policy protects; ipv4 before there is one. */
@@ -228,85 +222,85 @@ static const char *crypto_path(const struct agent *agent)
 }
 
 /* Addresses alone, as on routers. Names, and what became of them, follow. */
-static void add_servers(struct text *t, const struct gm_config *config)
+static void add_servers(FILE *f, const struct gm_config *config)
 {
     char ks[ADDR_TEXT_MAX];
     const char *before = "     Group Server list       : ";
     for (size_t i = 0; i < config->server_count; i++) {
         if (!gm_config_knows_server(config, i))
             continue;
-        add(t, "%s%s\n", before, addr_format(&config->servers[i].addr, ks));
+        fprintf(f, "%s%s\n", before, addr_format(&config->servers[i].addr, ks));
         before = "                               ";
     }
     if (before[5] == 'G')
-        add(t, "%s0.0.0.0\n", before);
+        fprintf(f, "%s0.0.0.0\n", before);
     for (size_t i = 0; i < config->server_count; i++)
         if (config->server_hosts[i][0] != '\0')
-            add(t, "     Server name             : %s, %s\n", config->server_hosts[i],
-                gm_config_knows_server(config, i) ? addr_format(&config->servers[i].addr, ks) : "not found");
+            fprintf(f, "     Server name             : %s, %s\n", config->server_hosts[i],
+                    gm_config_knows_server(config, i) ? addr_format(&config->servers[i].addr, ks) : "not found");
 }
 
-static void add_teks(struct text *t, const struct status_view *view)
+static void add_teks(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     const struct gm_datapath_config *datapath = &agent->config->datapath;
-    add(t, "TEK POLICY for the current KS-Policy ACEs Downloaded:\n");
+    fprintf(f, "TEK POLICY for the current KS-Policy ACEs Downloaded:\n");
     for (size_t uplink = 0; uplink <= datapath->more_wan_count; uplink++) {
         const char *name = uplink == 0 ? datapath->wan : gm_config_wan(datapath, uplink);
-        add(t, "  %s:\n", name[0] != '\0' ? name : "none");
+        fprintf(f, "  %s:\n", name[0] != '\0' ? name : "none");
         for (size_t i = 0; i < agent->teks.count; i++)
-            add_tek(t, view, &agent->teks.entries[i]);
+            add_tek(f, view, &agent->teks.entries[i]);
     }
 }
 
-static void add_group_of(struct text *t, const struct status_view *view)
+static void add_group_of(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     const struct gm_config *config = agent->config;
     char identity[ID_TEXT_MAX], self[ADDR_TEXT_MAX];
     status_addr(&config->local.addr, self);
-    add(t, "    Group Name               : %s\n", config->group_name);
-    add(t, "    Group Identity           : %s\n", identity_format(&config->group, identity));
-    add(t, "    Group Type               : %s\n", config->gikev2 ? "G-IKEv2 (experimental)" : "GDOI (ISAKMP)");
-    add(t, "    Crypto Path              : %s\n", crypto_path(agent));
-    add(t, "    Key Management Path      : %s\n", config->local.addr.family == AF_INET6 ? "ipv6" : "ipv4");
-    add(t, "    Rekeys received          : %u\n", agent->stats.rekeys);
-    add(t, "    IPSec SA Direction       : %s\n\n", direction(view->agent));
-    add_servers(t, config);
-    add(t, "\n");
-    add_member(t, view);
-    status_acl_add(t, agent);
-    add(t, "\n");
-    add_kek(t, view);
-    add_teks(t, view);
-    add(t, "\nKGS POLICY:\n  REG_GM: local_addr %s\n\nP2P POLICY:\n  REG_GM: local_addr %s\n", self, self);
+    fprintf(f, "    Group Name               : %s\n", config->group_name);
+    fprintf(f, "    Group Identity           : %s\n", identity_format(&config->group, identity));
+    fprintf(f, "    Group Type               : %s\n", config->gikev2 ? "G-IKEv2 (experimental)" : "GDOI (ISAKMP)");
+    fprintf(f, "    Crypto Path              : %s\n", crypto_path(agent));
+    fprintf(f, "    Key Management Path      : %s\n", config->local.addr.family == AF_INET6 ? "ipv6" : "ipv4");
+    fprintf(f, "    Rekeys received          : %u\n", agent->stats.rekeys);
+    fprintf(f, "    IPSec SA Direction       : %s\n\n", direction(view->agent));
+    add_servers(f, config);
+    fprintf(f, "\n");
+    add_member(f, view);
+    status_acl_add(f, agent);
+    fprintf(f, "\n");
+    add_kek(f, view);
+    add_teks(f, view);
+    fprintf(f, "\nKGS POLICY:\n  REG_GM: local_addr %s\n\nP2P POLICY:\n  REG_GM: local_addr %s\n", self, self);
 }
 
-static void add_gdoi(struct text *t, const struct status_view *view)
+static void add_gdoi(FILE *f, const struct status_view *view)
 {
-    add(t, "GROUP INFORMATION\n\n");
-    add_group_of(t, view);
+    fprintf(f, "GROUP INFORMATION\n\n");
+    add_group_of(f, view);
 }
 
-static void add_rekey(struct text *t, const struct status_view *view)
+static void add_rekey(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
-    add(t, "Group %s (%s)\n", agent->config->group_name,
-        agent->transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
-    add(t, "    Number of Rekeys received (cumulative)       : %u\n", agent->stats.rekeys);
-    add(t, "    Number of Rekeys received after registration : %u\n", agent->stats.rekeys_since);
-    add(t, "    Number of Rekey Acks sent                    : %u\n", agent->stats.acks);
-    add(t, "    Number of Rekeys repeated by the KS          : %u\n", agent->stats.repeated);
-    add(t, "    Number of Rekeys refused (replayed)          : %u\n", agent->stats.replayed);
-    add(t, "    Number of Rekeys refused (not genuine)       : %u\n", agent->stats.refused);
-    add(t, "    Number of Rekeys under an unknown KEK        : %u\n", agent->stats.unknown_kek);
+    fprintf(f, "Group %s (%s)\n", agent->config->group_name,
+            agent->transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
+    fprintf(f, "    Number of Rekeys received (cumulative)       : %u\n", agent->stats.rekeys);
+    fprintf(f, "    Number of Rekeys received after registration : %u\n", agent->stats.rekeys_since);
+    fprintf(f, "    Number of Rekey Acks sent                    : %u\n", agent->stats.acks);
+    fprintf(f, "    Number of Rekeys repeated by the KS          : %u\n", agent->stats.repeated);
+    fprintf(f, "    Number of Rekeys refused (replayed)          : %u\n", agent->stats.replayed);
+    fprintf(f, "    Number of Rekeys refused (not genuine)       : %u\n", agent->stats.refused);
+    fprintf(f, "    Number of Rekeys under an unknown KEK        : %u\n", agent->stats.unknown_kek);
 }
 
 /* The router's lines; what is ours stands behind them, or the cookies do. */
-static void add_rekey_detail(struct text *t, const struct status_view *view)
+static void add_rekey_detail(FILE *f, const struct status_view *view)
 {
-    add_rekey(t, view);
-    status_rekey_cookies(t, view);
+    add_rekey(f, view);
+    status_rekey_cookies(f, view);
 }
 
 static bool is_our_group(const struct status_view *view)
@@ -317,95 +311,110 @@ static bool is_our_group(const struct status_view *view)
 }
 
 /* Without the title. */
-static void add_group(struct text *t, const struct status_view *view)
+static void add_group(FILE *f, const struct status_view *view)
 {
     if (is_our_group(view))
-        add_group_of(t, view);
+        add_group_of(f, view);
     else
-        add(t, "%% no such group; this member belongs to %s\n", view->agent->config->group_name);
+        fprintf(f, "%% no such group; this member belongs to %s\n", view->agent->config->group_name);
 }
 
 size_t status_text(const struct status_view *view, enum status_command command, char *out, size_t cap)
 {
-    struct text t = {out, cap, 0};
-    if (cap != 0)
-        out[0] = '\0';
+    if (cap == 0)
+        return 0;
+    out[0] = '\0';
+    FILE *f = fmemopen(out, cap, "w");
+    if (f == NULL)
+        return 0;
     switch (command) {
     case STATUS_SHOW_GDOI:
-        add_gdoi(&t, view);
+        add_gdoi(f, view);
         break;
     case STATUS_SHOW_GM:
-        add_member(&t, view);
+        add_member(f, view);
         break;
     case STATUS_SHOW_REKEY:
-        add_rekey(&t, view);
+        add_rekey(f, view);
         break;
     case STATUS_SHOW_IPSEC:
     case STATUS_SHOW_IPSEC_DETAIL:
-        status_ipsec(&t, view, command == STATUS_SHOW_IPSEC_DETAIL);
+        status_ipsec(f, view, command == STATUS_SHOW_IPSEC_DETAIL);
         break;
     case STATUS_SHOW_GROUP:
-        add_group(&t, view);
+        add_group(f, view);
         break;
     case STATUS_SHOW_REKEY_DETAIL:
-        add_rekey_detail(&t, view);
+        add_rekey_detail(f, view);
         break;
     case STATUS_SHOW_REKEY_SA:
-        status_rekey_sa(&t, view);
+        status_rekey_sa(f, view);
         break;
     case STATUS_SHOW_REKEY_SA_DETAIL:
-        status_rekey_sa_detail(&t, view);
+        status_rekey_sa_detail(f, view);
         break;
     case STATUS_SHOW_GDOI_SA:
-        status_gdoi_ipsec_sa(&t, view);
+        status_gdoi_ipsec_sa(f, view);
         break;
     case STATUS_SHOW_PUBKEY:
-        status_pubkey(&t, view);
+        status_pubkey(f, view);
         break;
     case STATUS_SHOW_IDENTIFIER:
-        status_identifier(&t, view);
+        status_identifier(f, view);
         break;
     case STATUS_SHOW_IDENTIFIER_DETAIL:
-        status_identifier_detail(&t, view);
+        status_identifier_detail(f, view);
         break;
     case STATUS_SHOW_FEATURE:
-        status_feature(&t, view);
+        status_feature(f, view);
         break;
     case STATUS_SHOW_ISAKMP:
     case STATUS_SHOW_ISAKMP_DETAIL:
-        return status_isakmp(view, command == STATUS_SHOW_ISAKMP_DETAIL, out, cap);
+        status_isakmp(f, view, command == STATUS_SHOW_ISAKMP_DETAIL);
+        break;
     case STATUS_SHOW_IKEV2:
-        return status_ikev2(view, out, cap);
+        status_ikev2(f, view);
+        break;
     case STATUS_SHOW_LOGGING:
-        return status_logging(view, out, cap);
+        status_logging(f, view);
+        break;
     case STATUS_SHOW_TRAFFIC:
-        return status_traffic(view, out, cap);
+        status_traffic(f, view);
+        break;
     case STATUS_SHOW_REPLAY:
-        t.len = status_replay_text(view, out, cap);
+        status_replay_text(f, view);
         break;
     case STATUS_SHOW_PATH:
-        return status_path_text(view, out, cap);
+        status_path_text(f, view);
+        break;
     case STATUS_SHOW_ACL:
     case STATUS_SHOW_ACL_DOWNLOAD:
     case STATUS_SHOW_ACL_LOCAL:
-        return status_acl_text(view, command, out, cap);
+        status_acl_text(f, view, command);
+        break;
     case STATUS_SHOW_ACL_EXEMPT:
-        return status_acl_exempt_text(view, out, cap);
+        status_acl_exempt_text(f, view);
+        break;
     case STATUS_SHOW_DATAPLANE:
-        return status_dataplane_text(view, out, cap);
+        status_dataplane_text(f, view);
+        break;
     case STATUS_CLEAR:
-        add(&t, "keys of group %s cleared, re-registering\n", view->agent->config->group_name);
+        fprintf(f, "keys of group %s cleared, re-registering\n", view->agent->config->group_name);
         break;
     case STATUS_SHOW_ELI:
     case STATUS_SHOW_ELI_DETAIL:
-        return status_eli_text(view, command == STATUS_SHOW_ELI_DETAIL, out, cap);
+        status_eli_text(f, view, command == STATUS_SHOW_ELI_DETAIL);
+        break;
     case STATUS_TRACE:
-        return status_trace_text(view, out, cap);
+        status_trace_text(f, view);
+        break;
     case STATUS_EXPLAIN:
     case STATUS_DEBUG:
     case STATUS_UNKNOWN:
-        add(&t, "%% unknown command; see 'gm-agent help all'\n");
+        fprintf(f, "%% unknown command; see 'gm-agent help all'\n");
         break;
     }
-    return t.len;
+    fclose(f);
+    out[cap - 1] = '\0';
+    return strlen(out);
 }

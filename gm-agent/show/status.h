@@ -91,9 +91,6 @@ const char *status_words(const char *line, char out[STATUS_COMMAND_MAX]);
 size_t status_text(const struct status_view *view, enum status_command command, char *out, size_t cap);
 size_t status_json(const struct status_view *view, enum status_command command, char *out, size_t cap);
 
-/* status_replay.c */
-size_t status_replay_text(const struct status_view *view, char *out, size_t cap);
-
 /* Shared by both forms. */
 const char *status_transform(const struct esp_suite *suite, char out[64]);
 uint64_t status_left_s(uint64_t at_ms, uint64_t now_ms); /* 0 when it is over or never */

@@ -51,73 +51,69 @@ static bool is_router_only(const struct policy_entry *entry)
 }
 
 /* Each line starts with margin. The entries are grouped by reason. */
-static void add_exemptions(struct text *t, const struct policy_list *rules, const char *margin)
+static void add_exemptions(FILE *f, const struct policy_list *rules, const char *margin)
 {
     char text[SELECTOR_TEXT_MAX];
-    add(t, "%s Exemptions In Effect:\n", margin);
+    fprintf(f, "%s Exemptions In Effect:\n", margin);
     for (enum policy_origin origin = 0; origin < POLICY_OF_LOCAL; origin++) {
         bool first = true;
         for (const struct policy_entry *e = rules->entries; e < rules->entries + rules->count; e++) {
             if (e->origin != origin)
                 continue;
             if (first)
-                add(t, "%s  For %s:\n", margin, exemptions[origin].reason);
+                fprintf(f, "%s  For %s:\n", margin, exemptions[origin].reason);
             first = false;
-            add(t, "%s   pass %s (%s", margin, selector_format(&e->match, text), direction_of(e));
+            fprintf(f, "%s   pass %s (%s", margin, selector_format(&e->match, text), direction_of(e));
             if (e->icmp_type != 0)
-                add(t, ", type %u", e->icmp_type);
-            add(t, "%s%s%s)\n", e->match.src.addr.family == AF_INET6 ? ", IPv6" : "",
-                is_router_only(e) ? ", not forwarded" : "", e->replies_only ? ", replies only" : "");
+                fprintf(f, ", type %u", e->icmp_type);
+            fprintf(f, "%s%s%s)\n", e->match.src.addr.family == AF_INET6 ? ", IPv6" : "",
+                    is_router_only(e) ? ", not forwarded" : "", e->replies_only ? ", replies only" : "");
         }
     }
 }
 
-void status_acl_add(struct text *t, const struct agent *agent)
+void status_acl_add(FILE *f, const struct agent *agent)
 {
     char ks[ADDR_TEXT_MAX], entry[SELECTOR_TEXT_MAX];
-    add(t, " ACL Downloaded From KS %s:\n", status_addr(&agent->registered_with.addr, ks));
+    fprintf(f, " ACL Downloaded From KS %s:\n", status_addr(&agent->registered_with.addr, ks));
     for (size_t i = 0; i < agent->selector_count; i++)
-        add(t, "   access-list   %s %s\n", agent->selectors[i].deny ? "deny" : "permit",
-            selector_format(&agent->selectors[i], entry));
+        fprintf(f, "   access-list   %s %s\n", agent->selectors[i].deny ? "deny" : "permit",
+                selector_format(&agent->selectors[i], entry));
 }
 
-size_t status_acl_text(const struct status_view *view, enum status_command command, char *out, size_t cap)
+void status_acl_text(FILE *f, const struct status_view *view, enum status_command command)
 {
-    struct text t = {out, cap, 0};
     char entry[SELECTOR_TEXT_MAX];
     const struct gm_config *config = view->agent->config;
-    add(&t, "Group Name: %s\n", config->group_name);
+    fprintf(f, "Group Name: %s\n", config->group_name);
     if (command != STATUS_SHOW_ACL_LOCAL)
-        status_acl_add(&t, view->agent);
+        status_acl_add(f, view->agent);
     if (command == STATUS_SHOW_ACL_DOWNLOAD)
-        return t.len;
-    add(&t, " ACL Configured Locally:\n");
+        return;
+    fprintf(f, " ACL Configured Locally:\n");
     for (size_t i = 0; i < config->datapath.deny_count; i++)
-        add(&t, "   access-list   deny %s\n", selector_format(&config->datapath.deny[i], entry));
+        fprintf(f, "   access-list   deny %s\n", selector_format(&config->datapath.deny[i], entry));
     if (command == STATUS_SHOW_ACL_LOCAL)
-        return t.len;
+        return;
     struct datapath_state state;
     struct policy_list rules;
     status_acl_rules(view, &state, &rules);
-    add_exemptions(&t, &rules, "!"); /* IOS has no such section, so it is a comment. */
-    return t.len;
+    add_exemptions(f, &rules, "!"); /* IOS has no such section, so it is a comment. */
 }
 
-size_t status_acl_exempt_text(const struct status_view *view, char *out, size_t cap)
+void status_acl_exempt_text(FILE *f, const struct status_view *view)
 {
-    struct text t = {out, cap, 0};
     struct datapath_state state;
     struct policy_list rules;
     char entry[SELECTOR_TEXT_MAX];
     status_acl_rules(view, &state, &rules);
-    add(&t, "Group Name: %s\n", view->agent->config->group_name);
-    add_exemptions(&t, &rules, "");
+    fprintf(f, "Group Name: %s\n", view->agent->config->group_name);
+    add_exemptions(f, &rules, "");
     if (state.closed && state.selector_count != 0)
-        add(&t, " Last Known ACL, Applied While Closed:\n");
+        fprintf(f, " Last Known ACL, Applied While Closed:\n");
     for (size_t i = 0; state.closed && i < state.selector_count; i++)
-        add(&t, "   %s %s\n", state.selectors[i].deny ? "pass" : "drop",
-            selector_format(&state.selectors[i], entry));
-    return t.len;
+        fprintf(f, "   %s %s\n", state.selectors[i].deny ? "pass" : "drop",
+                selector_format(&state.selectors[i], entry));
 }
 
 static json_t *entry_json(const struct selector *s, bool deny)

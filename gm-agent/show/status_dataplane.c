@@ -1,10 +1,9 @@
 /* status_dataplane.c - what went through the group's keys, by DSCP and by lane. */
-#include "gm-agent/show/status_dataplane.h"
+#include "gm-agent/show/status_guide.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "gm-agent/show/status_text.h"
 
 static void put_classes(FILE *f, const struct dscp_table *t)
 {
@@ -56,11 +55,8 @@ static void put_table(FILE *f, const struct datapath_counter *c)
                 rows[i].received < 0 ? 0 : c[rows[i].received].count);
 }
 
-size_t status_dataplane_text(const struct status_view *view, char *out, size_t cap)
+void status_dataplane_text(FILE *f, const struct status_view *view)
 {
-    FILE *f = text_open(out, cap);
-    if (f == NULL)
-        return 0;
     fprintf(f, "Data-plane statistics for group %s:\n", view->agent->config->group_name);
     put_table(f, view->counters);
     fprintf(f, "Data path : %s\n", view->backend);
@@ -73,7 +69,6 @@ size_t status_dataplane_text(const struct status_view *view, char *out, size_t c
         fprintf(f, "    not counted by this data path\n");
     if (view->lane_count != 0)
         put_lanes(f, view);
-    return text_close(f, out, cap);
 }
 
 static json_t *direction(const struct dscp_count table[DSCP_COUNT])

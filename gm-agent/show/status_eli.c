@@ -1,9 +1,8 @@
 /* status_eli.c - abilities as text and as JSON. */
-#include "gm-agent/show/status_eli.h"
+#include "gm-agent/show/status_guide.h"
 
 #include <stdio.h>
 
-#include "gm-agent/show/status_text.h"
 
 static size_t working(const struct status_view *view)
 {
@@ -25,11 +24,8 @@ static void name_those_that_work(FILE *f, const struct status_view *view)
     fprintf(f, "%s\n", before[0] == '\0' ? "none" : "");
 }
 
-size_t status_eli_text(const struct status_view *view, bool detail, char *out, size_t cap)
+void status_eli_text(FILE *f, const struct status_view *view, bool detail)
 {
-    FILE *f = text_open(out, cap);
-    if (f == NULL)
-        return 0;
     size_t good = working(view);
     fprintf(f, "Hardware Encryption : INACTIVE\n Number of hardware crypto engines = 0\n\n");
     fprintf(f, "CryptoEngine Software Crypto Engine details: state = %s\n", good != 0 ? "Active" : "Failed");
@@ -45,7 +41,6 @@ size_t status_eli_text(const struct status_view *view, bool detail, char *out, s
         fprintf(f, "  %-32s %s%s\n", view->abilities[i].name,
                 fine ? "works" : "refused: ", fine ? "" : err_text(view->abilities[i].err));
     }
-    return text_close(f, out, cap);
 }
 
 json_t *status_eli_json(const struct status_view *view)

@@ -6,32 +6,41 @@
 #include <jansson.h>
 
 #include "gm-agent/show/status.h"
-#include "gm-agent/show/status_text.h"
 
 /* status_sa.c */
-void status_rekey_sa(struct text *t, const struct status_view *view);        /* show crypto gdoi rekey sa */
-void status_rekey_sa_detail(struct text *t, const struct status_view *view); /* ... detail */
-void status_rekey_cookies(struct text *t,
+void status_rekey_sa(FILE *f, const struct status_view *view);        /* show crypto gdoi rekey sa */
+void status_rekey_sa_detail(FILE *f, const struct status_view *view); /* ... detail */
+void status_rekey_cookies(FILE *f,
                           const struct status_view *view); /* the end of show crypto gdoi gm rekey detail */
-void status_gdoi_ipsec_sa(struct text *t, const struct status_view *view); /* show crypto gdoi ipsec sa */
-void status_pubkey(struct text *t, const struct status_view *view);        /* show crypto gdoi gm pubkey */
-void status_identifier(struct text *t, const struct status_view *view); /* show crypto gdoi gm identifier */
-void status_identifier_detail(struct text *t, const struct status_view *view);
-void status_feature(struct text *t, const struct status_view *view); /* show crypto gdoi feature [NAME] */
-size_t status_isakmp(const struct status_view *view, bool detail, char *out,
-                     size_t cap); /* show crypto isakmp sa [detail] */
+void status_gdoi_ipsec_sa(FILE *f, const struct status_view *view); /* show crypto gdoi ipsec sa */
+void status_pubkey(FILE *f, const struct status_view *view);        /* show crypto gdoi gm pubkey */
+void status_identifier(FILE *f, const struct status_view *view);    /* show crypto gdoi gm identifier */
+void status_identifier_detail(FILE *f, const struct status_view *view);
+void status_feature(FILE *f, const struct status_view *view); /* show crypto gdoi feature [NAME] */
+void status_isakmp(FILE *f, const struct status_view *view, bool detail); /* show crypto isakmp sa [detail] */
 json_t *status_isakmp_json(const struct status_view *view);
-size_t status_ikev2(const struct status_view *view, char *out, size_t cap); /* show crypto ikev2 sa */
+void status_ikev2(FILE *f, const struct status_view *view); /* show crypto ikev2 sa */
 json_t *status_ikev2_json(const struct status_view *view);
 
 /* status_ipsec.c: show crypto ipsec sa [detail] */
-void status_ipsec(struct text *t, const struct status_view *view, bool detail);
+void status_ipsec(FILE *f, const struct status_view *view, bool detail);
 
 /* status_log.c */
-size_t status_logging(const struct status_view *view, char *out, size_t cap); /* show logging */
+void status_logging(FILE *f, const struct status_view *view); /* show logging */
 json_t *status_logging_json(const struct status_view *view);
-size_t status_traffic(const struct status_view *view, char *out, size_t cap); /* show ip traffic */
+void status_traffic(FILE *f, const struct status_view *view); /* show ip traffic */
 json_t *status_traffic_json(const struct status_view *view);
+
+/* Each of these commands has its own file. A trace takes its words from view->line. */
+void status_replay_text(FILE *f, const struct status_view *view);
+void status_dataplane_text(FILE *f, const struct status_view *view);
+json_t *status_dataplane_json(const struct status_view *view);
+void status_eli_text(FILE *f, const struct status_view *view, bool detail);
+json_t *status_eli_json(const struct status_view *view);
+void status_path_text(FILE *f, const struct status_view *view);
+json_t *status_path_json(const struct status_view *view);
+void status_trace_text(FILE *f, const struct status_view *view);
+json_t *status_trace_json(const struct status_view *view);
 
 /* "0.0.0.0" where there is none, as on routers. */
 const char *status_addr(const struct addr *addr, char out[ADDR_TEXT_MAX]);

@@ -16,7 +16,7 @@ static const char *ident(const struct prefix *prefix, uint8_t protocol, uint16_t
     return out;
 }
 
-static void add_flow(struct text *t, const struct agent *agent)
+static void add_flow(FILE *f, const struct agent *agent)
 {
     char src[2 * ADDR_TEXT_MAX] = "(0.0.0.0/0.0.0.0/0/0)", dst[2 * ADDR_TEXT_MAX] = "(0.0.0.0/0.0.0.0/0/0)";
     const struct selector *only = NULL;
@@ -28,98 +28,97 @@ static void add_flow(struct text *t, const struct agent *agent)
         ident(&only->src, only->protocol, only->src_port, src);
         ident(&only->dst, only->protocol, only->dst_port, dst);
     }
-    add(t,
-        "   protected vrf: (none)\n   local  ident (addr/mask/prot/port): %s\n   remote ident "
-        "(addr/mask/prot/port): %s\n",
-        src, dst);
+    fprintf(f,
+            "   protected vrf: (none)\n   local  ident (addr/mask/prot/port): %s\n   remote ident "
+            "(addr/mask/prot/port): %s\n",
+            src, dst);
     for (size_t i = 0; i < agent->selector_count && permits > 1; i++) {
         const struct selector *s = &agent->selectors[i];
         if (!s->deny)
-            add(t, "   entry: %s to %s\n", ident(&s->src, s->protocol, s->src_port, src),
-                ident(&s->dst, s->protocol, s->dst_port, dst));
+            fprintf(f, "   entry: %s to %s\n", ident(&s->src, s->protocol, s->src_port, src),
+                    ident(&s->dst, s->protocol, s->dst_port, dst));
     }
 }
 
-static void add_counters(struct text *t, const struct datapath_counter *c)
+static void add_counters(FILE *f, const struct datapath_counter *c)
 {
-    add(t, "    #pkts encaps: %" PRIu64 ", #pkts encrypt: %" PRIu64 ", #pkts digest: %" PRIu64 "\n",
-        c[DP_ENCAPS].count, c[DP_ENCRYPT].count, c[DP_ENCRYPT].count);
-    add(t, "    #pkts decaps: %" PRIu64 ", #pkts decrypt: %" PRIu64 ", #pkts verify: %" PRIu64 "\n",
-        c[DP_DECAPS].count, c[DP_DECRYPT].count, c[DP_DECRYPT].count);
-    add(t, "    #pkts compressed: 0, #pkts decompressed: 0\n");
-    add(t, "    #pkts not compressed: 0, #pkts compr. failed: 0\n");
-    add(t, "    #pkts not decompressed: 0, #pkts decompress failed: 0\n");
+    fprintf(f, "    #pkts encaps: %" PRIu64 ", #pkts encrypt: %" PRIu64 ", #pkts digest: %" PRIu64 "\n",
+            c[DP_ENCAPS].count, c[DP_ENCRYPT].count, c[DP_ENCRYPT].count);
+    fprintf(f, "    #pkts decaps: %" PRIu64 ", #pkts decrypt: %" PRIu64 ", #pkts verify: %" PRIu64 "\n",
+            c[DP_DECAPS].count, c[DP_DECRYPT].count, c[DP_DECRYPT].count);
+    fprintf(f, "    #pkts compressed: 0, #pkts decompressed: 0\n");
+    fprintf(f, "    #pkts not compressed: 0, #pkts compr. failed: 0\n");
+    fprintf(f, "    #pkts not decompressed: 0, #pkts decompress failed: 0\n");
 }
 
-static void add_errors(struct text *t, const struct datapath_counter *c)
+static void add_errors(FILE *f, const struct datapath_counter *c)
 {
     uint64_t receive_errors = c[DP_VERIFY_ERROR].count + c[DP_INVALID_SPI].count + c[DP_NO_POLICY].count +
                               c[DP_NOT_IPSEC].count + c[DP_MALFORMED].count;
-    add(t, "    #send errors %" PRIu64 ", #recv errors %" PRIu64 "\n",
-        c[DP_SEND_ERROR].count + c[DP_NO_KEY].count, receive_errors);
+    fprintf(f, "    #send errors %" PRIu64 ", #recv errors %" PRIu64 "\n",
+            c[DP_SEND_ERROR].count + c[DP_NO_KEY].count, receive_errors);
 }
 
-static void add_each_error(struct text *t, const struct datapath_counter *c)
+static void add_each_error(FILE *f, const struct datapath_counter *c)
 {
-    add(t, "    #pkts no sa (send) %" PRIu64 ", #pkts invalid sa (rcv) %" PRIu64 "\n", c[DP_NO_KEY].count,
-        c[DP_INVALID_SPI].count);
-    add(t, "    #pkts encaps failed (send) %" PRIu64 ", #pkts decaps failed (rcv) %" PRIu64 "\n",
-        c[DP_SEND_ERROR].count, c[DP_MALFORMED].count);
-    add(t, "    #pkts invalid prot (recv) %" PRIu64 ", #pkts verify failed: %" PRIu64 "\n",
-        c[DP_NOT_IPSEC].count, c[DP_VERIFY_ERROR].count);
-    add(t, "    #pkts invalid identity (recv) %" PRIu64 ", #pkts invalid len (rcv) 0\n",
-        c[DP_NO_POLICY].count);
-    add(t, "    #pkts replay rollover (send): 0, #pkts replay rollover (rcv) 0\n");
-    add(t, "    ##pkts replay failed (rcv): %" PRIu64 "\n", c[DP_REPLAY].count + c[DP_TIME_REPLAY].count);
-    add(t, "    #pkts tagged (send): 0, #pkts untagged (rcv): 0\n");
-    add(t, "    #pkts not tagged (send): 0, #pkts not untagged (rcv): 0\n");
-    add(t, "    #pkts internal err (send): 0, #pkts internal err (recv) 0\n");
+    fprintf(f, "    #pkts no sa (send) %" PRIu64 ", #pkts invalid sa (rcv) %" PRIu64 "\n", c[DP_NO_KEY].count,
+            c[DP_INVALID_SPI].count);
+    fprintf(f, "    #pkts encaps failed (send) %" PRIu64 ", #pkts decaps failed (rcv) %" PRIu64 "\n",
+            c[DP_SEND_ERROR].count, c[DP_MALFORMED].count);
+    fprintf(f, "    #pkts invalid prot (recv) %" PRIu64 ", #pkts verify failed: %" PRIu64 "\n",
+            c[DP_NOT_IPSEC].count, c[DP_VERIFY_ERROR].count);
+    fprintf(f, "    #pkts invalid identity (recv) %" PRIu64 ", #pkts invalid len (rcv) 0\n",
+            c[DP_NO_POLICY].count);
+    fprintf(f, "    #pkts replay rollover (send): 0, #pkts replay rollover (rcv) 0\n");
+    fprintf(f, "    ##pkts replay failed (rcv): %" PRIu64 "\n", c[DP_REPLAY].count + c[DP_TIME_REPLAY].count);
+    fprintf(f, "    #pkts tagged (send): 0, #pkts untagged (rcv): 0\n");
+    fprintf(f, "    #pkts not tagged (send): 0, #pkts not untagged (rcv): 0\n");
+    fprintf(f, "    #pkts internal err (send): 0, #pkts internal err (recv) 0\n");
 }
 
 /* Who it was: routers do not say. */
-static void add_peers(struct text *t, const char *label, const struct datapath_counter *c)
+static void add_peers(FILE *f, const char *label, const struct datapath_counter *c)
 {
     char from[2][ADDR_TEXT_MAX], to[2][ADDR_TEXT_MAX];
-    add(t, "    #pkts %-28s: %" PRIu64, label, c->count);
+    fprintf(f, "    #pkts %-28s: %" PRIu64, label, c->count);
     if (c->count != 0)
-        add(t, " first %s -> %s last %s -> %s", addr_format(&c->first_src, from[0]),
-            addr_format(&c->first_dst, to[0]), addr_format(&c->last_src, from[1]),
-            addr_format(&c->last_dst, to[1]));
-    add(t, "\n");
+        fprintf(f, " first %s -> %s last %s -> %s", addr_format(&c->first_src, from[0]),
+                addr_format(&c->first_dst, to[0]), addr_format(&c->last_src, from[1]),
+                addr_format(&c->last_dst, to[1]));
+    fprintf(f, "\n");
 }
 
-static void add_all_peers(struct text *t, const struct datapath_counter *c)
+static void add_all_peers(FILE *f, const struct datapath_counter *c)
 {
-    add_peers(t, "no sa (send)", &c[DP_NO_KEY]);
-    add_peers(t, "invalid sa (rcv)", &c[DP_INVALID_SPI]);
-    add_peers(t, "verify fail (rcv)", &c[DP_VERIFY_ERROR]);
-    add_peers(t, "replay fail (rcv)", &c[DP_REPLAY]);
-    add_peers(t, "not an ipsec packet (rcv)", &c[DP_NOT_IPSEC]);
-    add_peers(t, "no policy", &c[DP_NO_POLICY]);
-    add_peers(t, "malformed", &c[DP_MALFORMED]);
-    add_peers(t, "passed in clear (ports)", &c[DP_BYPASS]);
+    add_peers(f, "no sa (send)", &c[DP_NO_KEY]);
+    add_peers(f, "invalid sa (rcv)", &c[DP_INVALID_SPI]);
+    add_peers(f, "verify fail (rcv)", &c[DP_VERIFY_ERROR]);
+    add_peers(f, "replay fail (rcv)", &c[DP_REPLAY]);
+    add_peers(f, "not an ipsec packet (rcv)", &c[DP_NOT_IPSEC]);
+    add_peers(f, "no policy", &c[DP_NO_POLICY]);
+    add_peers(f, "malformed", &c[DP_MALFORMED]);
+    add_peers(f, "passed in clear (ports)", &c[DP_BYPASS]);
 }
 
-static void add_sa(struct text *t, const struct status_view *view, const struct tek_entry *entry,
-                   unsigned number)
+static void add_sa(FILE *f, const struct status_view *view, const struct tek_entry *entry, unsigned number)
 {
     char transform[64];
     uint32_t time_s = (view->agent->time_window_ms + 999) / 1000,
              window = time_s != 0 ? time_s : status_window(view);
-    add(t, "      spi: 0x%08X(%u)\n", entry->tek.spi, entry->tek.spi);
-    add(t, "        transform: %s ,\n", status_transform_ios(&entry->tek.suite, transform));
-    add(t, "        in use settings ={Tunnel, }\n");
-    add(t, "        conn id: %u, flow_id: SW:%u, sibling_flags 80000040, crypto map: %s\n", number, number,
-        view->agent->config->group_name);
-    add(t, "        sa timing: remaining key lifetime (sec): (%" PRIu64 ")\n",
-        status_left_s(entry->expires_ms, view->now_ms));
-    add(t, "        Kilobyte Volume Rekey has been disabled\n");
-    add(t, "        IV size: %d bytes\n", entry->tek.integrity.len != 0 ? 16 : 8);
+    fprintf(f, "      spi: 0x%08X(%u)\n", entry->tek.spi, entry->tek.spi);
+    fprintf(f, "        transform: %s ,\n", status_transform_ios(&entry->tek.suite, transform));
+    fprintf(f, "        in use settings ={Tunnel, }\n");
+    fprintf(f, "        conn id: %u, flow_id: SW:%u, sibling_flags 80000040, crypto map: %s\n", number,
+            number, view->agent->config->group_name);
+    fprintf(f, "        sa timing: remaining key lifetime (sec): (%" PRIu64 ")\n",
+            status_left_s(entry->expires_ms, view->now_ms));
+    fprintf(f, "        Kilobyte Volume Rekey has been disabled\n");
+    fprintf(f, "        IV size: %d bytes\n", entry->tek.integrity.len != 0 ? 16 : 8);
     if (window != 0)
-        add(t, "        replay detection support: Y replay window size: %u\n", window);
+        fprintf(f, "        replay detection support: Y replay window size: %u\n", window);
     else
-        add(t, "        replay detection support: N\n");
-    add(t, "        Status: ACTIVE(ACTIVE)\n\n");
+        fprintf(f, "        replay detection support: N\n");
+    fprintf(f, "        Status: ACTIVE(ACTIVE)\n\n");
 }
 
 /* The value is that of IPv4 unless the ACL protects only IPv6. Without encryption there is no overhead. */
@@ -133,7 +132,7 @@ static uint32_t plaintext_mtu(const struct status_view *view)
     return mtu != 0 ? mtu : view->wan_mtu;
 }
 
-void status_ipsec(struct text *t, const struct status_view *view, bool detail)
+void status_ipsec(FILE *f, const struct status_view *view, bool detail)
 {
     const struct agent *agent = view->agent;
     const struct gm_datapath_config *datapath = &agent->config->datapath;
@@ -143,27 +142,28 @@ void status_ipsec(struct text *t, const struct status_view *view, bool detail)
     unsigned number = 0;
     char self[ADDR_TEXT_MAX];
     status_addr(&agent->config->local.addr, self);
-    add(t, "interface: %s\n    Crypto map tag: %s, local addr %s\n\n", wan, agent->config->group_name, self);
+    fprintf(f, "interface: %s\n    Crypto map tag: %s, local addr %s\n\n", wan, agent->config->group_name,
+            self);
     for (size_t i = 1; i <= datapath->more_wan_count; i++)
-        add(t, "   Additional uplink: %s\n", gm_config_wan(datapath, i));
-    add_flow(t, agent);
-    add(t, "   Group: %s\n   current_peer 0.0.0.0 port %u\n     PERMIT, flags={origin_is_acl,}\n",
-        agent->config->group_name, agent->config->local.port);
-    add_counters(t, view->counters);
+        fprintf(f, "   Additional uplink: %s\n", gm_config_wan(datapath, i));
+    add_flow(f, agent);
+    fprintf(f, "   Group: %s\n   current_peer 0.0.0.0 port %u\n     PERMIT, flags={origin_is_acl,}\n",
+            agent->config->group_name, agent->config->local.port);
+    add_counters(f, view->counters);
     if (detail)
-        add_each_error(t, view->counters);
+        add_each_error(f, view->counters);
     else
-        add_errors(t, view->counters);
-    add_all_peers(t, view->counters);
-    add(t, "\n     local crypto endpt.: %s, remote crypto endpt.: 0.0.0.0\n", self);
-    add(t, "     plaintext mtu %u, path mtu %u, ip mtu %u, ip mtu idb %s\n", plaintext_mtu(view),
-        view->wan_mtu, view->wan_mtu, wan);
-    add(t, "     current outbound spi: 0x%0*X(%u)\n", spi != 0 ? 8 : 1, spi, spi);
-    add(t, "     PFS (Y/N): N, DH group: none\n\n     inbound esp sas:\n");
+        add_errors(f, view->counters);
+    add_all_peers(f, view->counters);
+    fprintf(f, "\n     local crypto endpt.: %s, remote crypto endpt.: 0.0.0.0\n", self);
+    fprintf(f, "     plaintext mtu %u, path mtu %u, ip mtu %u, ip mtu idb %s\n", plaintext_mtu(view),
+            view->wan_mtu, view->wan_mtu, wan);
+    fprintf(f, "     current outbound spi: 0x%0*X(%u)\n", spi != 0 ? 8 : 1, spi, spi);
+    fprintf(f, "     PFS (Y/N): N, DH group: none\n\n     inbound esp sas:\n");
     for (size_t i = 0; i < agent->teks.count; i++)
-        add_sa(t, view, &agent->teks.entries[i], ++number);
-    add(t, "     inbound ah sas:\n\n     inbound pcp sas:\n\n     outbound esp sas:\n");
+        add_sa(f, view, &agent->teks.entries[i], ++number);
+    fprintf(f, "     inbound ah sas:\n\n     inbound pcp sas:\n\n     outbound esp sas:\n");
     if (sends != NULL)
-        add_sa(t, view, sends, ++number);
-    add(t, "     outbound ah sas:\n\n     outbound pcp sas:\n");
+        add_sa(f, view, sends, ++number);
+    fprintf(f, "     outbound ah sas:\n\n     outbound pcp sas:\n");
 }

@@ -7,11 +7,7 @@
 #include "base/version.h"
 #include "gm-agent/show/status.h"
 #include "gm-agent/show/status_acl.h"
-#include "gm-agent/show/status_dataplane.h"
-#include "gm-agent/show/status_eli.h"
 #include "gm-agent/show/status_guide.h"
-#include "gm-agent/show/status_path.h"
-#include "gm-agent/show/status_trace.h"
 
 static json_t *text_of_addr(const struct addr *addr)
 {

@@ -27,16 +27,11 @@ static struct event_record *newest(const struct status_view *view, size_t *count
     return records;
 }
 
-size_t status_logging(const struct status_view *view, char *out, size_t cap)
+void status_logging(FILE *f, const struct status_view *view)
 {
     size_t count;
     char line[EVENT_LINE_MAX], clock[32] = "";
     struct event_record *records = newest(view, &count);
-    FILE *f = text_open(out, cap);
-    if (f == NULL) {
-        free(records);
-        return 0;
-    }
     fprintf(f, "Syslog logging: enabled\n    Buffer logging:  level debugging, %zu messages logged\n\n",
             count);
     fprintf(f, "Log Buffer (%zu messages):\n\n", count);
@@ -49,7 +44,6 @@ size_t status_logging(const struct status_view *view, char *out, size_t cap)
                 event_line(&records[i], line, sizeof(line)));
     }
     free(records);
-    return text_close(f, out, cap);
 }
 
 json_t *status_logging_json(const struct status_view *view)
@@ -66,16 +60,12 @@ json_t *status_logging_json(const struct status_view *view)
     return json_pack("{s:o}", "events", events);
 }
 
-size_t status_traffic(const struct status_view *view, char *out, size_t cap)
+void status_traffic(FILE *f, const struct status_view *view)
 {
-    FILE *f = text_open(out, cap);
-    if (f == NULL)
-        return 0;
     if (view->traffic != NULL)
         ip_traffic_print(f, view->traffic);
     else
         fprintf(f, "Cannot read the kernel's counters\n");
-    return text_close(f, out, cap);
 }
 
 json_t *status_traffic_json(const struct status_view *view)

@@ -1,33 +1,24 @@
 /* status_path.c - "show crypto gdoi gm path": the ways to the hosts that are probed. */
-#include "gm-agent/show/status_path.h"
+#include "gm-agent/show/status_guide.h"
 
 #include <stdio.h>
 
-size_t status_path_text(const struct status_view *view, char *out, size_t cap)
+void status_path_text(FILE *f, const struct status_view *view)
 {
     char host[ADDR_TEXT_MAX];
-    size_t len = 0;
-    int n = snprintf(out, cap, "%s",
-                     view->probe == NULL ? "No hosts to probe; set datapath.probe\n"
-                                         : "Paths to hosts behind other members:\n");
-    len += n > 0 && (size_t)n < cap ? (size_t)n : 0;
+    fputs(view->probe == NULL ? "No hosts to probe; set datapath.probe\n"
+                              : "Paths to hosts behind other members:\n",
+          f);
     for (size_t i = 0; view->probe != NULL && i < view->probe->count; i++) {
         const struct path_target *t = &view->probe->targets[i];
         unsigned long long since_s = t->since_ms != 0 ? (view->now_ms - t->since_ms) / 1000 : 0;
-        n = snprintf(out + len, cap - len, "  %-15s : %s", addr_format(&t->addr, host),
-                     path_verdict_name(t->verdict));
-        len += n > 0 && (size_t)n < cap - len ? (size_t)n : 0;
-        n = 0;
+        fprintf(f, "  %-15s : %s", addr_format(&t->addr, host), path_verdict_name(t->verdict));
         if (t->verdict == PATH_BLACK_HOLE)
-            n = snprintf(out + len, cap - len, ", %u bytes pass, %u do not, for %llu s\n", t->passes, t->full,
-                         since_s);
+            fprintf(f, ", %u bytes pass, %u do not, for %llu s", t->passes, t->full, since_s);
         else if (t->verdict == PATH_CLEAR)
-            n = snprintf(out + len, cap - len, ", %u bytes pass, for %llu s\n", t->full, since_s);
-        else
-            n = snprintf(out + len, cap - len, "\n");
-        len += n > 0 && (size_t)n < cap - len ? (size_t)n : 0;
+            fprintf(f, ", %u bytes pass, for %llu s", t->full, since_s);
+        fputc('\n', f);
     }
-    return len;
 }
 
 json_t *status_path_json(const struct status_view *view)

@@ -4,11 +4,11 @@
 #include <time.h>
 
 #include "gm-agent/show/status.h"
-#include "gm-agent/show/status_text.h"
+#include "gm-agent/show/status_guide.h"
 
 /* One line as on IOS: "19:29:32.081 UTC Wed Nov 13 2013: src=192.168.13.2; my_pst=620051.84 secs;
  * peer_pst=619767.09 secs; win=4". */
-static void add_reject(struct text *t, const struct time_reject *r)
+static void add_reject(FILE *f, const struct time_reject *r)
 {
     char clock[16] = "", day[32] = "", mine[32], peer[32], window[32], src[ADDR_TEXT_MAX];
     time_t seconds = (time_t)(r->wall_ms / 1000);
@@ -20,65 +20,63 @@ static void add_reject(struct text *t, const struct time_reject *r)
     time_check_format(r->mine_us, mine);
     time_check_format(r->peer_us, peer);
     time_check_format_window(r->window_ms, window);
-    add(t, "    %s.%03u UTC %s: src=%s; my_pst=%s secs; peer_pst=%s secs; win=%s\n", clock,
-        (unsigned)(r->wall_ms % 1000), day, addr_format(&r->src, src), mine, peer, window);
+    fprintf(f, "    %s.%03u UTC %s: src=%s; my_pst=%s secs; peer_pst=%s secs; win=%s\n", clock,
+            (unsigned)(r->wall_ms % 1000), day, addr_format(&r->src, src), mine, peer, window);
 }
 
-static void add_peers(struct text *t, const struct time_check *time)
+static void add_peers(FILE *f, const struct time_check *time)
 {
-    add(t, "Peers (skew in milliseconds: last, smallest, largest):\n");
+    fprintf(f, "Peers (skew in milliseconds: last, smallest, largest):\n");
     for (size_t i = 0; i < time->peer_count; i++) {
         const struct time_peer *p = &time->peers[i];
         char src[ADDR_TEXT_MAX];
         double least = p->packets != 0 ? (double)p->min_us / 1000 : 0;
         double most = p->packets != 0 ? (double)p->max_us / 1000 : 0;
-        add(t, "    sid 0x%X %s: %.1f, %.1f, %.1f; packets %" PRIu64 ", errors %" PRIu64 "\n", p->sid,
-            addr_format(&p->src, src), (double)p->last_us / 1000, least, most, p->packets, p->rejected);
+        fprintf(f, "    sid 0x%X %s: %.1f, %.1f, %.1f; packets %" PRIu64 ", errors %" PRIu64 "\n", p->sid,
+                addr_format(&p->src, src), (double)p->last_us / 1000, least, most, p->packets, p->rejected);
     }
 }
 
-static void add_time(struct text *t, const struct status_view *view)
+static void add_time(FILE *f, const struct status_view *view)
 {
     const struct time_check *time = view->replay.time;
     char now[32];
     time_check_format(group_clock_us(&view->agent->clock, view->now_ms), now);
-    add(t, "Replay Value : %s secs\n", now);
-    add(t, "Input Packets : %" PRIu64 " Output Packets : %" PRIu64 "\n", time->accepted,
-        view->counters[DP_ENCRYPT].count);
-    add(t, "Input Error Packets : %" PRIu64 " Output Error Packets : %" PRIu64 "\n", time->rejected,
-        view->counters[DP_NO_KEY].count);
-    add(t, "Time Sync Error : 0 Max time delta : %" PRIu64 ".%02u secs\n", time->max_delta_us / 1000000,
-        (unsigned)(time->max_delta_us % 1000000 / 10000));
-    add(t, "Replay Window : %g secs\n", view->agent->time_window_ms / 1000.0);
+    fprintf(f, "Replay Value : %s secs\n", now);
+    fprintf(f, "Input Packets : %" PRIu64 " Output Packets : %" PRIu64 "\n", time->accepted,
+            view->counters[DP_ENCRYPT].count);
+    fprintf(f, "Input Error Packets : %" PRIu64 " Output Error Packets : %" PRIu64 "\n", time->rejected,
+            view->counters[DP_NO_KEY].count);
+    fprintf(f, "Time Sync Error : 0 Max time delta : %" PRIu64 ".%02u secs\n", time->max_delta_us / 1000000,
+            (unsigned)(time->max_delta_us % 1000000 / 10000));
+    fprintf(f, "Replay Window : %g secs\n", view->agent->time_window_ms / 1000.0);
     if (agent_time_lead_us(view->agent) != 0)
-        add(t, "The current TEK is %.2f secs ahead of the key server; waiting for a new TEK\n",
-            (double)agent_time_lead_us(view->agent) / 1e6);
-    add(t, "\n");
-    add(t, "TBAR Error History (sampled at %dpak/min):\n", TIME_SAMPLES_PER_MINUTE);
+        fprintf(f, "The current TEK is %.2f secs ahead of the key server; waiting for a new TEK\n",
+                (double)agent_time_lead_us(view->agent) / 1e6);
+    fprintf(f, "\n");
+    fprintf(f, "TBAR Error History (sampled at %dpak/min):\n", TIME_SAMPLES_PER_MINUTE);
     if (time->history_count == 0)
-        add(t, "    No TBAR errors detected\n");
+        fprintf(f, "    No TBAR errors detected\n");
     for (size_t i = 0; time_check_history(time, i) != NULL; i++)
-        add_reject(t, time_check_history(time, i));
-    add(t, "\n");
-    add_peers(t, time);
+        add_reject(f, time_check_history(time, i));
+    fprintf(f, "\n");
+    add_peers(f, time);
 }
 
-size_t status_replay_text(const struct status_view *view, char *out, size_t cap)
+void status_replay_text(FILE *f, const struct status_view *view)
 {
-    struct text t = {out, cap, 0};
     bool timed = view->has_replay && view->agent->time_window_ms != 0;
-    add(&t, "Anti-replay Information For Group %s:\n", view->agent->config->group_name);
-    add(&t, "Timebased Replay:\n");
+    fprintf(f, "Anti-replay Information For Group %s:\n", view->agent->config->group_name);
+    fprintf(f, "Timebased Replay:\n");
     if (timed)
-        add_time(&t, view);
+        add_time(f, view);
     else if (view->agent->time_window_ms != 0)
-        add(&t, "         is not checked by the data path \"%s\"\n", view->backend);
+        fprintf(f, "         is not checked by the data path \"%s\"\n", view->backend);
     else
-        add(&t, "         is not enabled\n");
+        fprintf(f, "         is not enabled\n");
     if (view->has_replay && view->replay.window != 0)
-        add(&t,
-            "\nCounter Replay:\nWindow : %u packets\nSenders known : %zu, forgotten : %" PRIu64
-            "\nInput Error Packets : %" PRIu64 "\n",
-            view->replay.window, view->replay.senders, view->replay.evicted, view->counters[DP_REPLAY].count);
-    return t.len;
+        fprintf(f,
+                "\nCounter Replay:\nWindow : %u packets\nSenders known : %zu, forgotten : %" PRIu64
+                "\nInput Error Packets : %" PRIu64 "\n",
+                view->replay.window, view->replay.senders, view->replay.evicted, view->counters[DP_REPLAY].count);
 }

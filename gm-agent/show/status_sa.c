@@ -54,47 +54,49 @@ static struct ends ends_of(const struct agent *agent)
     return ends;
 }
 
-void status_rekey_sa(struct text *t, const struct status_view *view)
+void status_rekey_sa(FILE *f, const struct status_view *view)
 {
     struct ends ends = ends_of(view->agent);
-    add(t, "GETVPN REKEY SA\n%-15s %-15s %-15s %s\n", "dst", "src", "conn-id", "status");
+    fprintf(f, "GETVPN REKEY SA\n%-15s %-15s %-15s %s\n", "dst", "src", "conn-id", "status");
     if (kek_of(view) != NULL)
-        add(t, "%-15s %-15s %-15u ACTIVE\n", ends.self, ends.server, conn_id(kek_of(view)->spi));
+        fprintf(f, "%-15s %-15s %-15u ACTIVE\n", ends.self, ends.server, conn_id(kek_of(view)->spi));
 }
 
-static void add_kek(struct text *t, const struct status_view *view, const struct kek *kek)
+static void add_kek(FILE *f, const struct status_view *view, const struct kek *kek)
 {
     const struct agent *agent = view->agent;
     const struct gm_config *config = agent->config;
     struct ends ends = ends_of(agent);
     bool is_rsa = kek->sig_alg == SIGN_RSA;
     uint32_t last = agent->listen.member.last_seq;
-    add(t, "\n  KEK POLICY (transport type : %s)\n",
-        agent->transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
-    add(t, "   Local addr/port : %s/%u\n   Remote addr/port : %s/%u\n", ends.self, config->local.port,
-        ends.server, agent->registered_with.port);
-    add(t, "    spi : 0x");
+    fprintf(f, "\n  KEK POLICY (transport type : %s)\n",
+            agent->transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
+    fprintf(f, "   Local addr/port : %s/%u\n   Remote addr/port : %s/%u\n", ends.self, config->local.port,
+            ends.server, agent->registered_with.port);
+    fprintf(f, "    spi : 0x");
     for (size_t i = 0; i < KEK_SPI_LEN; i++)
-        add(t, "%02X", kek->spi[i]);
-    add(t, "\n    management alg     : disabled    encrypt alg       : %s\n",
-        kek->cipher == CIPHER_3DES_CBC ? "3DES" : "AES");
-    add(t, "    crypto iv length   : %-12zukey size          : %zu\n", cipher_block_len(kek->cipher),
-        cipher_key_len(kek->cipher));
-    add(t, "    orig life(sec)     : %" PRIu32 "\n", kek->lifetime_s);
-    add(t, "    remaining life(sec): %" PRIu64 "\n", status_left_s(agent->listen.expires_ms, view->now_ms));
-    add(t, "    sig hash algorithm : enabled     sig key length    : %u\n", kek->public_len);
-    add(t, "    sig size           : %u\n",
-        is_rsa ? kek->sig_key_bits / 8 : 2 * ((kek->sig_key_bits + 7) / 8));
-    add(t, "    acknowledgement    : %s\n", kek->ack == KEK_ACK_NONE ? "none" : "RFC8263");
-    add(t, "    conn_id (IKEv%d)    : %u\n", config->gikev2 ? 2 : 1, conn_id(kek->spi));
-    add(t, "    seq num            : %-12" PRIu32 "prev seq num      : %" PRIu32 "\n", last,
-        last > 0 ? last - 1 : 0);
-    add(t, "    handle             : %" PRIu32 "\n", cookie(kek, 0));
-    add(t, "    Interface          : %s\n", config->datapath.wan[0] != '\0' ? config->datapath.wan : "none");
-    add(t, "    Group Name         : %s\n", config->group_name);
+        fprintf(f, "%02X", kek->spi[i]);
+    fprintf(f, "\n    management alg     : disabled    encrypt alg       : %s\n",
+            kek->cipher == CIPHER_3DES_CBC ? "3DES" : "AES");
+    fprintf(f, "    crypto iv length   : %-12zukey size          : %zu\n", cipher_block_len(kek->cipher),
+            cipher_key_len(kek->cipher));
+    fprintf(f, "    orig life(sec)     : %" PRIu32 "\n", kek->lifetime_s);
+    fprintf(f, "    remaining life(sec): %" PRIu64 "\n",
+            status_left_s(agent->listen.expires_ms, view->now_ms));
+    fprintf(f, "    sig hash algorithm : enabled     sig key length    : %u\n", kek->public_len);
+    fprintf(f, "    sig size           : %u\n",
+            is_rsa ? kek->sig_key_bits / 8 : 2 * ((kek->sig_key_bits + 7) / 8));
+    fprintf(f, "    acknowledgement    : %s\n", kek->ack == KEK_ACK_NONE ? "none" : "RFC8263");
+    fprintf(f, "    conn_id (IKEv%d)    : %u\n", config->gikev2 ? 2 : 1, conn_id(kek->spi));
+    fprintf(f, "    seq num            : %-12" PRIu32 "prev seq num      : %" PRIu32 "\n", last,
+            last > 0 ? last - 1 : 0);
+    fprintf(f, "    handle             : %" PRIu32 "\n", cookie(kek, 0));
+    fprintf(f, "    Interface          : %s\n",
+            config->datapath.wan[0] != '\0' ? config->datapath.wan : "none");
+    fprintf(f, "    Group Name         : %s\n", config->group_name);
 }
 
-void status_rekey_sa_detail(struct text *t, const struct status_view *view)
+void status_rekey_sa_detail(FILE *f, const struct status_view *view)
 {
     const struct kek *kek = kek_of(view);
     unsigned freed = 0;
@@ -104,66 +106,67 @@ void status_rekey_sa_detail(struct text *t, const struct status_view *view)
                 freed++;
                 break;
             }
-    add(t, "KEK SA DB STATS:\n    num_active = %d\n    num_malloc = %u\n    num_free = %u\n",
-        kek != NULL ? 1 : 0, freed + (kek != NULL ? 1 : 0), freed);
+    fprintf(f, "KEK SA DB STATS:\n    num_active = %d\n    num_malloc = %u\n    num_free = %u\n",
+            kek != NULL ? 1 : 0, freed + (kek != NULL ? 1 : 0), freed);
     if (kek != NULL)
-        add_kek(t, view, kek);
+        add_kek(f, view, kek);
 }
 
-void status_rekey_cookies(struct text *t, const struct status_view *view)
+void status_rekey_cookies(FILE *f, const struct status_view *view)
 {
     static const char none[] = "---             ---               ---    ---        ---\n";
     const struct kek *kek = kek_of(view);
     struct ends ends = ends_of(view->agent);
-    add(t, "\nRekey (KEK) SA information :\n          dst             src             conn-id  my-cookie  "
-           "his-cookie\n");
+    fprintf(f,
+            "\nRekey (KEK) SA information :\n          dst             src             conn-id  my-cookie  "
+            "his-cookie\n");
     if (kek != NULL)
-        add(t, "New     : %-15s %-15s %7u   %08" PRIX32 "   %08" PRIX32 "\n", ends.self, ends.server,
-            conn_id(kek->spi), cookie(kek, 0), cookie(kek, 1));
+        fprintf(f, "New     : %-15s %-15s %7u   %08" PRIX32 "   %08" PRIX32 "\n", ends.self, ends.server,
+                conn_id(kek->spi), cookie(kek, 0), cookie(kek, 1));
     else
-        add(t, "New     : %s", none);
-    add(t, "Current : %sPrevious: %s", none, none);
+        fprintf(f, "New     : %s", none);
+    fprintf(f, "Current : %sPrevious: %s", none, none);
 }
 
-void status_pubkey(struct text *t, const struct status_view *view)
+void status_pubkey(FILE *f, const struct status_view *view)
 {
     const struct kek *kek = kek_of(view);
     struct ends ends = ends_of(view->agent);
-    add(t, "  GDOI Group: %s\n", view->agent->config->group_name);
+    fprintf(f, "  GDOI Group: %s\n", view->agent->config->group_name);
     if (kek == NULL)
         return;
-    add(t, "    KS IP Address: %s\n", ends.server);
-    add(t, "    conn-id: %u    my-cookie:%08" PRIX32 "    his-cookie:%08" PRIX32 "\n    Key Data:",
-        conn_id(kek->spi), cookie(kek, 0), cookie(kek, 1));
+    fprintf(f, "    KS IP Address: %s\n", ends.server);
+    fprintf(f, "    conn-id: %u    my-cookie:%08" PRIX32 "    his-cookie:%08" PRIX32 "\n    Key Data:",
+            conn_id(kek->spi), cookie(kek, 0), cookie(kek, 1));
     for (size_t i = 0; i < kek->public_len; i++)
-        add(t, "%s%02X", i % 32 == 0 ? "\n      " : i % 4 == 0 ? " " : "", kek->public_key[i]);
-    add(t, "\n");
+        fprintf(f, "%s%02X", i % 32 == 0 ? "\n      " : i % 4 == 0 ? " " : "", kek->public_key[i]);
+    fprintf(f, "\n");
 }
 
-void status_identifier(struct text *t, const struct status_view *view)
+void status_identifier(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     char self[ADDR_TEXT_MAX];
-    add(t, "GM Sender ID (SID) Information for Group %s:\n\n", agent->config->group_name);
-    add(t, "  Group Member: %-15s  vrf: None\n", status_addr(&agent->config->local.addr, self));
-    add(t, "    Transform Mode                  : %s\n",
-        agent->sid_bits != 0 ? "Counter (Suite-B)" : "Non-Counter (Non-Suite-B)");
-    add(t, "    # of SIDs Last Requested        : %zu\n\n    CURRENT SIDs: ", agent->sid_count);
+    fprintf(f, "GM Sender ID (SID) Information for Group %s:\n\n", agent->config->group_name);
+    fprintf(f, "  Group Member: %-15s  vrf: None\n", status_addr(&agent->config->local.addr, self));
+    fprintf(f, "    Transform Mode                  : %s\n",
+            agent->sid_bits != 0 ? "Counter (Suite-B)" : "Non-Counter (Non-Suite-B)");
+    fprintf(f, "    # of SIDs Last Requested        : %zu\n\n    CURRENT SIDs: ", agent->sid_count);
     for (size_t i = 0; i < agent->sid_count; i++)
-        add(t, "%s%" PRIu32, i > 0 ? "," : "", agent->sids[i]);
-    add(t, "%s\n", agent->sid_count == 0 ? "None" : "");
+        fprintf(f, "%s%" PRIu32, i > 0 ? "," : "", agent->sids[i]);
+    fprintf(f, "%s\n", agent->sid_count == 0 ? "None" : "");
 }
 
-void status_identifier_detail(struct text *t, const struct status_view *view)
+void status_identifier_detail(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     const struct tek_table *teks = &agent->teks;
-    status_identifier(t, view);
-    add(t, "\n    NEXT SID REQUEST:\n      TEK Lifetime                  : %" PRIu32 " sec\n",
-        teks->count > 0 ? teks->entries[teks->count - 1].tek.lifetime_s : 0);
+    status_identifier(f, view);
+    fprintf(f, "\n    NEXT SID REQUEST:\n      TEK Lifetime                  : %" PRIu32 " sec\n",
+            teks->count > 0 ? teks->entries[teks->count - 1].tek.lifetime_s : 0);
     /* IOS shows its default size when the transform needs no sender IDs. */
-    add(t, "      SID Length (Group Size)       : %d bits (%s)\n",
-        agent->sid_bits != 0 ? agent->sid_bits : 24, agent->sid_bits != 0 ? "SMALL" : "MEDIUM");
+    fprintf(f, "      SID Length (Group Size)       : %d bits (%s)\n",
+            agent->sid_bits != 0 ? agent->sid_bits : 24, agent->sid_bits != 0 ? "SMALL" : "MEDIUM");
 }
 
 static size_t count_words(const char *line)
@@ -175,7 +178,7 @@ static size_t count_words(const char *line)
 }
 
 /* The key server told its build in phase 1, if it is one of ours. */
-void status_feature(struct text *t, const struct status_view *view)
+void status_feature(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     const struct vendor_build *build =
@@ -184,50 +187,51 @@ void status_feature(struct text *t, const struct status_view *view)
     const char *last = strrchr(status_words(view->line, name), ' ');
     const struct gdoi_feature *feature = gdoi_feature_find(last != NULL ? last + 1 : "");
     if (feature == NULL && count_words(name) > count_words("show crypto gdoi feature")) {
-        add(t, "%% Unknown feature\n");
+        fprintf(f, "%% Unknown feature\n");
         return;
     }
     struct ends ends = ends_of(agent);
     bool ours = build->level != 0;
     if (feature != NULL)
-        add(t, "Feature: %s, %s\n\n", feature->name, feature->what);
-    add(t, "Group Name: %s\n    Key Server ID       Version   Feature Supported\n",
-        agent->config->group_name);
-    add(t, "        %-16s %u.%u.%-10u %s\n", ends.server, build->version[0], build->version[1],
-        build->version[2], gdoi_feature_is_supported(feature, ours) ? "Yes" : "No");
-    add(t, "\n    Group Member ID     Version   Feature Supported\n        %-16s %-14s %s\n", ends.self,
-        QUORATE_VERSION, gdoi_feature_is_supported(feature, true) ? "Yes" : "No");
+        fprintf(f, "Feature: %s, %s\n\n", feature->name, feature->what);
+    fprintf(f, "Group Name: %s\n    Key Server ID       Version   Feature Supported\n",
+            agent->config->group_name);
+    fprintf(f, "        %-16s %u.%u.%-10u %s\n", ends.server, build->version[0], build->version[1],
+            build->version[2], gdoi_feature_is_supported(feature, ours) ? "Yes" : "No");
+    fprintf(f, "\n    Group Member ID     Version   Feature Supported\n        %-16s %-14s %s\n", ends.self,
+            QUORATE_VERSION, gdoi_feature_is_supported(feature, true) ? "Yes" : "No");
 }
 
-static void add_ident(struct text *t, const char *which, const struct prefix *prefix, uint16_t port)
+static void add_ident(FILE *f, const char *which, const struct prefix *prefix, uint16_t port)
 {
     char text[PREFIX_TEXT_MAX];
     bool host = prefix->bits == 8 * addr_len(&prefix->addr);
-    add(t, "      %s ident %s= %s, port = %u\n", which, which[0] == 'l' ? " " : "",
-        prefix->bits == 0 ? "ANY"
-        : host            ? addr_format(&prefix->addr, text)
-                          : prefix_format(prefix, text),
-        port);
+    fprintf(f, "      %s ident %s= %s, port = %u\n", which, which[0] == 'l' ? " " : "",
+            prefix->bits == 0 ? "ANY"
+            : host            ? addr_format(&prefix->addr, text)
+                              : prefix_format(prefix, text),
+            port);
 }
 
-void status_gdoi_ipsec_sa(struct text *t, const struct status_view *view)
+void status_gdoi_ipsec_sa(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     const struct gm_datapath_config *datapath = &agent->config->datapath;
     static const char *const directions[] = {"Both", "Inbound Optional", "Inbound Only"};
     char protocol[IP_PROTOCOL_TEXT_MAX];
-    add(t, "SA created for group %s:\n  %s:\n", agent->config->group_name,
-        datapath->wan[0] != '\0' ? datapath->wan : "none");
+    fprintf(f, "SA created for group %s:\n  %s:\n", agent->config->group_name,
+            datapath->wan[0] != '\0' ? datapath->wan : "none");
     for (size_t i = 0; i < agent->selector_count; i++) {
         const struct selector *s = &agent->selectors[i];
-        add(t, "    protocol = %s\n", s->protocol == 0 ? "ip" : ip_protocol_format(s->protocol, protocol));
-        add_ident(t, "local", &s->src, s->src_port);
-        add_ident(t, "remote", &s->dst, s->dst_port);
-        add(t, "      direction: %s, replay(method/window): ", directions[agent_mode(view->agent)]);
+        fprintf(f, "    protocol = %s\n",
+                s->protocol == 0 ? "ip" : ip_protocol_format(s->protocol, protocol));
+        add_ident(f, "local", &s->src, s->src_port);
+        add_ident(f, "remote", &s->dst, s->dst_port);
+        fprintf(f, "      direction: %s, replay(method/window): ", directions[agent_mode(view->agent)]);
         if (agent->time_window_ms != 0)
-            add(t, "Time/%g sec\n", agent->time_window_ms / 1000.0);
+            fprintf(f, "Time/%g sec\n", agent->time_window_ms / 1000.0);
         else
-            add(t, "Counter/%" PRIu32 "\n", status_window(view));
+            fprintf(f, "Counter/%" PRIu32 "\n", status_window(view));
     }
 }
 
@@ -237,14 +241,11 @@ static bool has_idle(const struct status_view *view)
     return view->agent->idle_sa.established && view->agent->idle_until_ms > view->now_ms;
 }
 
-size_t status_isakmp(const struct status_view *view, bool detail, char *out, size_t cap)
+void status_isakmp(FILE *f, const struct status_view *view, bool detail)
 {
     const struct agent *agent = view->agent;
     const struct isakmp_sa *sa = &agent->idle_sa;
     char self[ADDR_TEXT_MAX], peer[ADDR_TEXT_MAX], suite[IKE_SUITE_TEXT_MAX];
-    FILE *f = text_open(out, cap);
-    if (f == NULL)
-        return 0;
     status_addr(&agent->config->local.addr, self);
     status_addr(&agent->idle_peer.addr, peer);
     struct isakmp_text text = {conn_id(sa->cookie_i),
@@ -260,7 +261,6 @@ size_t status_isakmp(const struct status_view *view, bool detail, char *out, siz
             isakmp_text_row(f, &text, detail);
         fputc('\n', f);
     }
-    return text_close(f, out, cap);
 }
 
 json_t *status_isakmp_json(const struct status_view *view)
@@ -278,21 +278,17 @@ json_t *status_isakmp_json(const struct status_view *view)
     return json_pack("{s:o}", "sas", sas);
 }
 
-size_t status_ikev2(const struct status_view *view, char *out, size_t cap)
+void status_ikev2(FILE *f, const struct status_view *view)
 {
     const struct agent_session *s = &view->agent->session;
     char peer[ADDR_TEXT_MAX], suite[IKE_SUITE_TEXT_MAX], identity[ID_TEXT_MAX];
     struct identity server = gm_config_terms(view->agent->config, &s->server).server;
-    FILE *f = text_open(out, cap);
-    if (f == NULL)
-        return 0;
     ikev2_text_head(f);
     if (s->ike.state == IKE2_ESTABLISHED)
         ikev2_text_row(f, &(struct ikev2_text){endpoint_format(&s->server, peer), "READY",
                                                ike2_suite_format(&s->ike.sa.suite, suite),
                                                s->by_certificate ? "certificate" : "psk",
                                                identity_format(&server, identity), s->ike.has_ppk});
-    return text_close(f, out, cap);
 }
 
 json_t *status_ikev2_json(const struct status_view *view)

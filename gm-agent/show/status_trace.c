@@ -1,10 +1,9 @@
 /* status_trace.c - the steps of a packet, printed. */
-#include "gm-agent/show/status_trace.h"
+#include "gm-agent/show/status_guide.h"
 
 #include <stdio.h>
 
 #include "base/text/ip_protocol.h"
-#include "gm-agent/show/status_text.h"
 #include "gm-agent/show/trace.h"
 
 static void put_packet(FILE *f, const struct trace_request *r)
@@ -29,15 +28,12 @@ static void put_result(FILE *f, const struct trace_result *result)
     fprintf(f, "\n");
 }
 
-size_t status_trace_text(const struct status_view *view, char *out, size_t cap)
+void status_trace_text(FILE *f, const struct status_view *view)
 {
     struct trace_request request;
     struct trace_result result;
     char words[STATUS_COMMAND_MAX];
     const char *why;
-    FILE *f = text_open(out, cap);
-    if (f == NULL)
-        return 0;
     if (trace_parse(status_words(view->line, words), &request, &why) != E_OK) {
         fprintf(f, "%% trace: %s\n", why);
     } else {
@@ -45,7 +41,6 @@ size_t status_trace_text(const struct status_view *view, char *out, size_t cap)
         put_packet(f, &request);
         put_result(f, &result);
     }
-    return text_close(f, out, cap);
 }
 
 json_t *status_trace_json(const struct status_view *view)

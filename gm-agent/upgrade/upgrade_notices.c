@@ -31,30 +31,29 @@ bool upgrade_protects(const struct upgrade *upgrade, const struct selector *flow
     return false;
 }
 
-static void print_deny(FILE *out, const struct selector *entry, bool group)
+static void print_deny(const struct selector *entry, bool group)
 {
     char src[PREFIX_TEXT_MAX], dst[PREFIX_TEXT_MAX], protocol[IP_PROTOCOL_TEXT_MAX];
-    fprintf(out, "{ %ssrc = \"%s\"; dst = \"%s\";", group ? "action = \"deny\"; " : "",
-            prefix_format(&entry->src, src), prefix_format(&entry->dst, dst));
+    printf("{ %ssrc = \"%s\"; dst = \"%s\";", group ? "action = \"deny\"; " : "",
+           prefix_format(&entry->src, src), prefix_format(&entry->dst, dst));
     if (entry->protocol != 0)
-        fprintf(out, " protocol = \"%s\";", ip_protocol_format(entry->protocol, protocol));
+        printf(" protocol = \"%s\";", ip_protocol_format(entry->protocol, protocol));
     if (entry->src_port != 0)
-        fprintf(out, " src_port = %u;", entry->src_port);
+        printf(" src_port = %u;", entry->src_port);
     if (entry->dst_port != 0)
-        fprintf(out, " dst_port = %u;", entry->dst_port);
-    fputs(" }", out);
+        printf(" dst_port = %u;", entry->dst_port);
+    fputs(" }", stdout);
 }
 
-void upgrade_print_denies(const struct upgrade *upgrade, const struct selector *out,
-                          const struct selector *in, bool group)
+void upgrade_print_denies(const struct selector *out, const struct selector *in, bool group)
 {
-    fputs("    ", upgrade->out);
-    print_deny(upgrade->out, out, group);
+    fputs("    ", stdout);
+    print_deny(out, group);
     if (in != NULL) {
-        fputs(", ", upgrade->out);
-        print_deny(upgrade->out, in, group);
+        fputs(", ", stdout);
+        print_deny(in, group);
     }
-    fputc('\n', upgrade->out);
+    fputc('\n', stdout);
 }
 
 /* The older "user" backend passes these ports in cleartext for all hosts. */
@@ -76,9 +75,9 @@ static void print_ike_ports(const struct upgrade *upgrade)
                 "drop the "
                 "cleartext that older sites with the user backend send. This matters only if hosts use these "
                 "ports. " GROUP_REMEDY,
-                upgrade->out);
+                stdout);
         announced = true;
-        upgrade_print_denies(upgrade, &to, &from, true);
+        upgrade_print_denies(&to, &from, true);
     }
 }
 
@@ -95,22 +94,20 @@ static void print_address(const struct upgrade *upgrade, const struct topology_a
     if (link->role == LINK_WAN && upgrade->user &&
         (upgrade_protects(upgrade, &sent, POLICY_SENT) ||
          upgrade_protects(upgrade, &received, POLICY_RECEIVED))) {
-        fprintf(
-            upgrade->out,
+        printf(
             "upgrade: the ACL will protect uplink address %s, and this router will drop the cleartext that "
             "older routers with the user backend send to it. This matters only if routers use these "
             "addresses to reach each other. " GROUP_REMEDY,
             addr_format(&address->local, text));
-        upgrade_print_denies(upgrade, &sent, &received, true);
+        upgrade_print_denies(&sent, &received, true);
     }
     if (link->role == LINK_TRANSIT && !topology_is_local(link) &&
         upgrade_protects(upgrade, &to_network, POLICY_FORWARD_OUT)) {
-        fprintf(upgrade->out,
-                "upgrade: the ACL will protect %s on the unlisted uplink %s. If that is a LAN, add it to "
-                "datapath.lan. "
-                "If no other site uses that network and it must stay in cleartext, add to datapath.deny:\n",
-                prefix_format(&address->network, text), link->name);
-        upgrade_print_denies(upgrade, &to_network, &from_network, false);
+        printf("upgrade: the ACL will protect %s on the unlisted uplink %s. If that is a LAN, add it to "
+               "datapath.lan. "
+               "If no other site uses that network and it must stay in cleartext, add to datapath.deny:\n",
+               prefix_format(&address->network, text), link->name);
+        upgrade_print_denies(&to_network, &from_network, false);
     }
 }
 
@@ -127,8 +124,8 @@ static void print_link_multicast(const struct upgrade *upgrade)
         fputs("upgrade: this router will send link-local multicast, such as OSPF and VRRP, in cleartext, "
               "while older "
               "routers with the xfrm backend encrypt it. " GROUP_REMEDY,
-              upgrade->out);
-        upgrade_print_denies(upgrade, &link, NULL, true);
+              stdout);
+        upgrade_print_denies(&link, NULL, true);
         return;
     }
 }
@@ -141,7 +138,7 @@ static void print_lan_default(const struct upgrade *upgrade)
             "upgrade: while no uplink has a route, protected traffic will follow the default route through a "
             "LAN interface in cleartext. If that gateway is not a member, move its interface to "
             "datapath.wan.\n",
-            upgrade->out);
+            stdout);
 }
 
 static bool is_dropped(struct firewall *firewall, const char *in, const char *out,
@@ -188,11 +185,10 @@ static void print_unprotected(const struct upgrade *upgrade, struct firewall *fi
     for (size_t i = 0; i < config->lan_count; i++)
         check_unprotected(upgrade, firewall, config->lan[i], flow, &report);
     if (report.count != 0)
-        fprintf(upgrade->out,
-                "upgrade: %s (%s) will pass between LAN and uplink instead of through %s, and\n", what,
-                selector_format(flow, text), config->tun);
+        printf("upgrade: %s (%s) will pass between LAN and uplink instead of through %s, and\n", what,
+               selector_format(flow, text), config->tun);
     for (size_t i = 0; i < report.count; i++)
-        fprintf(upgrade->out, "    %s\n", report.lines[i]);
+        printf("    %s\n", report.lines[i]);
 }
 
 /* The older "user" backend routes all traffic with the addresses and protocol of a permit entry through its
@@ -227,7 +223,7 @@ static void print_diverted(const struct upgrade *upgrade)
 
 /* The result refers to static storage. */
 static struct upgrade predict(const struct gm_config *config, const struct learned *learned,
-                              const struct topology *topology, FILE *out)
+                              const struct topology *topology)
 {
     static struct exemptions exemptions;
     static struct policy_list rules;
@@ -240,23 +236,23 @@ static struct upgrade predict(const struct gm_config *config, const struct learn
     exemptions_derive(&exemptions, config, learned);
     exemptions_fill_state(&exemptions, config, learned, &state);
     policy_build(&rules, &state, &config->datapath);
-    return (struct upgrade){config, topology, &state, config->datapath.backend == GM_BACKEND_USER, out, NULL};
+    return (struct upgrade){config, topology, &state, config->datapath.backend == GM_BACKEND_USER, NULL};
 }
 
 bool upgrade_notices_print_first_start(const struct gm_config *config, const struct learned *learned,
                                        const struct topology *topology, const char *prefix)
 {
-    struct upgrade upgrade = predict(config, learned, topology, stdout);
+    struct upgrade upgrade = predict(config, learned, topology);
     upgrade.first_start = prefix;
     return upgrade_print_own(&upgrade);
 }
 
 void upgrade_notices_print(const struct gm_config *config, const struct learned *learned,
-                           const struct topology *topology, FILE *out)
+                           const struct topology *topology)
 {
     if (config->datapath.backend == GM_BACKEND_NONE || learned->acl_count == 0)
         return;
-    const struct upgrade upgrade = predict(config, learned, topology, out);
+    const struct upgrade upgrade = predict(config, learned, topology);
     upgrade_print_own(&upgrade);
     for (size_t i = 0; i < topology->address_count; i++)
         print_address(&upgrade, &topology->addresses[i]);

@@ -5,14 +5,12 @@
 #ifndef GM_AGENT_UPGRADE_UPGRADE_NOTICES_H
 #define GM_AGENT_UPGRADE_UPGRADE_NOTICES_H
 
-#include <stdio.h>
-
 #include "gm-agent/host/topology.h"
 #include "gm-agent/member/learned.h"
 
 /* Compares the releases' behaviour with the rule list for learned->acl. Reads sockets, routes and the firewall. */
 void upgrade_notices_print(const struct gm_config *config, const struct learned *learned,
-                           const struct topology *topology, FILE *out);
+                           const struct topology *topology);
 /* For enrolment: prints the router's own connections that the ACL will protect. Returns true if there are any. */
 bool upgrade_notices_print_first_start(const struct gm_config *config, const struct learned *learned,
                                        const struct topology *topology, const char *prefix);

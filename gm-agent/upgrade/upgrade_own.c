@@ -84,12 +84,11 @@ static void check_flow(struct own_check *check, const struct own_flow *flow, con
         return;
     }
     check->printed[check->count++] = *out;
-    fprintf(upgrade->out,
-            "%s%s%s (%s): the ACL will protect it%s. To keep it in cleartext, add to datapath.deny:\n",
-            prefix_of(upgrade, warning), flow->name, finds_servers ? " for the key servers" : "",
-            selector_format(out, text),
-            upgrade->first_start != NULL ? ", which cuts it off unless its peer is behind a member" : "");
-    upgrade_print_denies(upgrade, out, &in, false);
+    printf("%s%s%s (%s): the ACL will protect it%s. To keep it in cleartext, add to datapath.deny:\n",
+           prefix_of(upgrade, warning), flow->name, finds_servers ? " for the key servers" : "",
+           selector_format(out, text),
+           upgrade->first_start != NULL ? ", which cuts it off unless its peer is behind a member" : "");
+    upgrade_print_denies(out, &in, false);
 }
 
 /* The rule list exempts these protocols, but more narrowly than their sockets suggest. */
@@ -142,11 +141,10 @@ bool upgrade_print_own(const struct upgrade *upgrade)
 {
     struct own_check check = {.upgrade = upgrade};
     if (!own_flows_read(on_flow, &check))
-        fprintf(upgrade->out, "%scannot list this router's sockets and tunnels; check them with ss -tuan\n",
-                prefix_of(upgrade, true));
+        printf("%scannot list this router's sockets and tunnels; check them with ss -tuan\n",
+               prefix_of(upgrade, true));
     if (check.omitted)
-        fprintf(upgrade->out,
-                "%sfurther sessions or services are affected; add these entries and check again\n",
-                prefix_of(upgrade, check.omitted_warning));
+        printf("%sfurther sessions or services are affected; add these entries and check again\n",
+               prefix_of(upgrade, check.omitted_warning));
     return check.count != 0;
 }

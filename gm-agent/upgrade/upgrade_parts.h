@@ -11,15 +11,13 @@ struct upgrade {
     const struct topology *topology;
     const struct datapath_state *state; /* As this version will apply it. */
     bool user;                          /* The backend is "user". */
-    FILE *out;
     const char *first_start; /* The prefix of each notice if no agent has run before, otherwise NULL. */
 };
 
 /* True if the rule list protects some packet of the flow on one of the paths. */
 bool upgrade_protects(const struct upgrade *upgrade, const struct selector *flow, unsigned paths);
 /* Prints the remedy line: both entries in the syntax of datapath.deny or, with group set, of a group's policy. */
-void upgrade_print_denies(const struct upgrade *upgrade, const struct selector *out,
-                          const struct selector *in, bool group);
+void upgrade_print_denies(const struct selector *out, const struct selector *in, bool group);
 /* Prints the notices about the router's own sessions, services and tunnels. Returns true if there are any. */
 bool upgrade_print_own(const struct upgrade *upgrade);
 

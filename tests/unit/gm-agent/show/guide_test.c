@@ -154,13 +154,14 @@ static void the_log_has_its_events_behind_much_debugging(void **state)
     for (int i = 0; i < 5000; i++)
         event(DEBUG, "more");
     event(STOPPED, "gm-agent", "behind all");
-    status_logging(&view, answer, sizeof(answer));
+    status_text(&view, STATUS_SHOW_LOGGING, answer, sizeof(answer));
     assert_non_null(strstr(answer, "Log Buffer (514 messages):")); /* both, and the last lines of debugging */
     assert_non_null(strstr(answer, "stopped: before all\n"));
     assert_non_null(strstr(answer, "stopped: behind all\n"));
     for (int i = 0; i < 900; i++)
         event(STOPPED, "gm-agent", "many");
-    status_logging(&view, answer, sizeof(answer)); /* as many as it has room for, the newest */
+    status_text(&view, STATUS_SHOW_LOGGING, answer,
+                sizeof(answer)); /* as many as it has room for, the newest */
     assert_non_null(strstr(answer, "Log Buffer (1024 messages):"));
     assert_null(strstr(answer, "before all"));
     event_remove_sink(event_ring_sink, ring);

@@ -1,5 +1,5 @@
 /* "show crypto eli": what works, and what was refused and why. */
-#include "gm-agent/show/status_eli.h"
+#include "gm-agent/show/status_guide.h"
 
 #include <stdlib.h>
 #include <string.h>
