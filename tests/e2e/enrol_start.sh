@@ -83,6 +83,12 @@ check "and stays unconfigured" test ! -e "$tree/etc/quorate/gm-agent.conf"
 booted mv /dev/net/hidden /dev/net/tun
 
 netlab_in wan nft 'table ip block { chain in { type filter hook forward priority 0; ip saddr 10.1.13.2 udp dport 848 drop; }; }'
+rm -f "$tree/etc/resolv.conf"
+echo 'nameserver 192.168.14.53' > "$tree/etc/resolv.conf"
+check "on a terminal, the command pauses if the ACL affects the router" ends_with 124 '^Starting in 30 s' \
+    "script -qec 'timeout -s INT 8 $line' /dev/null < /dev/null"
+check "it names the name server" grep -q '^Warning: name resolution .*192.168.14.53' "$work/output"
+check "and an interruption leaves the agent stopped" [ "$(booted systemctl is-active gm-agent)" = inactive ]
 check "a blocked registration fails after the timeout" ends_with 1 'not registered after 1 s' "$line --timeout 1"
 check "with the diagnosis" grep -q '^Key server reachable' "$work/output"
 check "and the remedy for a lost key" grep -q 'new token with --force' "$work/output"
