@@ -19,6 +19,7 @@ sink gm2 lan0 192.168.14.99
 sender_ns=$(netlab_in h1 send_cost 192.168.13.99)
 
 ratio() { awk -v a="$1" -v b="$2" 'BEGIN { printf "%.2f", a / b }'; }
+# shellcheck disable=SC2016 # The fields are for awk.
 transmitted() { netlab_in "$1" awk -v device="$2:" '$1 == device { print $11 }' /proc/net/dev; }
 measure_path() { # ENTRIES NAME SENDER ADDRESS LAST_ROUTER DEVICE
     local before ns

@@ -7,6 +7,7 @@ netlab_up 2 1
 dual_stack 1 2
 netlab_psk > /dev/null
 gcm_group
+# shellcheck disable=SC2154 # lib.sh sets it.
 acl "$permit6"
 for i in 1 2; do netlab_gm_conf "$i" 10.1.11.2 && use_xfrm "$i"; done
 gm1() { netlab_in gm1 "$@"; }
