@@ -205,7 +205,8 @@ static err_t apply(struct reconciler *r, struct datapath_state *state, struct re
     r->sends_clear = state->direction == DATAPATH_RECEIVE_ONLY;
     r->closed = state->closed;
     err_t err = apply_guard(r, state, &outcome->why);
-    if (err == E_OK && r->config->automatic && state->in_count != 0)
+    if (err == E_OK && r->config->automatic &&
+        (state->in_count != 0 || r->facts.history == GM_HISTORY_KEEP_USER))
         err = follow_choice(r, state, outcome);
     if (err == E_OK)
         err = apply_backend(r, state, outcome);

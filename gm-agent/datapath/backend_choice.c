@@ -29,7 +29,7 @@ err_t backend_facts_read(struct backend_facts *out, const struct gm_datapath_con
     as_xfrm.backend = GM_BACKEND_XFRM;
     if (out->user_was_active && (out->history == GM_HISTORY_NONE || out->history == GM_HISTORY_XFRM))
         out->history = GM_HISTORY_OLDER;
-    else if (!out->user_was_active && datapath_xfrm_has_policy(&as_xfrm) && out->history == GM_HISTORY_OLDER)
+    else if (!out->user_was_active && datapath_xfrm_has_policy(&as_xfrm))
         out->history = GM_HISTORY_XFRM;
     err_t err = netlink_socket_open(&xfrm, NETLINK_XFRM, 0);
     if (err == E_OK)
