@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # The member's units under a real systemd, in a virtual machine with Debian's kernel and packages: what "systemctl start, restart, stop" and
-# the removal of the package do to a branch. tests/vm/services/suite.sh runs inside, where systemd calls it.
+# the removal of the package do to a branch. The scripts of tests/vm/services run inside, where systemd calls them.
+#   tests/e2e/services.sh [SCRIPT...]   one boot for each; the default is suite.sh enrol.sh reboot.sh
 set -u
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
 . "$root/tests/lib/check.sh"
@@ -40,7 +41,7 @@ cp -r "$kernel/lib/modules/$version" "$tree/lib/modules/"
 rm -rf "$tree/lib/modules/$version/kernel"/{sound,drivers/{gpu,media,infiniband,scsi,ata,nvme,hv},fs}
 depmod -b "$tree" "$version" 2> /dev/null
 gcc -O1 -static tests/vm/netns_exec.c -o "$tree/usr/bin/netns_exec"
-cp deploy/netlab.sh tests/vm/guest/lib.sh tests/vm/services/*.sh "$tree/suite/"
+cp deploy/netlab.sh tests/vm/guest/lib.sh tests/vm/services/*.sh docs/how-to/firewall.md "$tree/suite/"
 
 # package NAME VERSION SOURCE PROGRAM: the agent with the units and maintainer scripts of a source tree.
 package() {
@@ -55,19 +56,19 @@ releases=f5960a88
 [ "${QUORATE_LONG:-0}" != 1 ] || releases+=' c34edbad' # The long form also downgrades, and compares with a clean start.
 if released=$(tests/lib/released.sh f5960a88) || [ -n "${CI:-}" ]; then
     install -s "$released/gm-agent" "$tree/suite/f5960a88"
-    for release in $releases; do
+    for release in $releases 99b79a41; do
         released=$(tests/lib/released.sh "$release")
         require "a package of release $release" package "$release" 1 "$released/../../.." "$released/gm-agent"
     done
-    require "a package of this tree" package new 2 . "$programs/gm-agent"
 fi
+require "a package of this tree" package new 2 . "$programs/gm-agent"
 printf '%s\n' "QUORATE_LONG=${QUORATE_LONG:-0}" "RELEASES='$releases'" > "$tree/suite/environment"
 cat > "$tree/lib/systemd/system/suite.service" << 'UNIT'
 [Unit]
 After=multi-user.target
 [Service]
 Type=oneshot
-ExecStart=/bin/bash /suite/suite.sh
+ExecStart=/bin/bash /suite/${SUITE}
 ExecStopPost=/bin/sh -c 'echo o > /proc/sysrq-trigger'
 StandardOutput=tty
 StandardError=tty
@@ -89,12 +90,20 @@ ln -sf /lib/systemd/systemd "$tree/init"
 rm -rf --one-file-system "$tree"
 ls -l "$work/init.cpio" | awk '{ print "# initramfs: " int($5 / 1000000) " MB" }'
 
-# The whole system is in memory.
-vm_boot "${QUORATE_VM_LIMIT_S:-900}" "$kernel" "$work/init.cpio" "systemd.show_status=0 systemd.unified_cgroup_hierarchy=1" -m 1800 |
-    tee "$work/console.log" | grep --line-buffered -E '^(ok|NOT OK|#)'
-cp "$work/console.log" build/services.console
-result=$(grep -aE '^[0-9]+ passed, [0-9]+ failed$' "$work/console.log" | tail -n 1)
-check "the suite comes to its end" [ -n "$result" ]
-passed=$((passed + $(echo "${result:-0 x 0}" | awk '{ print $1 }')))
-failed=$((failed + $(echo "${result:-0 x 0}" | awk '{ print $3 }')))
+# The whole system is in memory. A script passes files to the next boot by writing a tar archive to the disk.
+[ $# != 0 ] || set -- suite.sh enrol.sh reboot.sh
+: > build/services.console
+for script in "$@"; do
+    truncate -s 128M "$work/disk"
+    vm_boot "${QUORATE_VM_LIMIT_S:-900}" "$kernel" "$work/init.cpio" \
+        "systemd.show_status=0 systemd.unified_cgroup_hierarchy=1 systemd.setenv=SUITE=$script" -m 1800 -drive "file=$work/disk,format=raw,if=virtio" |
+        tee -a build/services.console "$work/$script.log" | grep --line-buffered -E '^(ok|NOT OK|#)'
+    result=$(grep -aE '^[0-9]+ passed, [0-9]+ failed$' "$work/$script.log" | tail -n 1)
+    check "$script comes to its end" [ -n "$result" ]
+    passed=$((passed + $(echo "${result:-0 x 0}" | awk '{ print $1 }')))
+    failed=$((failed + $(echo "${result:-0 x 0}" | awk '{ print $3 }')))
+    mkdir -m 755 "$tree"
+    (cd "$tree" && umask 022 && tar --warning=no-timestamp --numeric-owner -xf "$work/disk" && find . | cpio -o -H newc --quiet) >> "$work/init.cpio"
+    rm -rf "$tree" "$work/disk"
+done
 finish

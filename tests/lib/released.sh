@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # tests/lib/released.sh [COMMIT] - builds the programs of a release once and prints their directory. Upgrade tests start from them.
-# COMMIT is 0a90337 (cluster level 1, the default), c34edbad (level 2) or f5960a88 (level 3). Fails in a clone that lacks the commit.
+# COMMIT is 0a90337 (cluster level 1, the default), c34edbad (level 2), f5960a88 (level 3) or 99b79a41 (0.4.0). Fails in a clone that lacks the commit.
 set -euo pipefail
 released=${1:-0a90337}
 root=$(cd "$(dirname "$0")/../.." && pwd)

@@ -33,10 +33,12 @@ delivers() {
 }
 both_ways() { delivers h2 1 && delivers h1 2 && pings 1 2 1; }
 findings() { netlab_in gm1 gm-agent -t -c "$NETLAB_DIR/gm1.conf" | grep "^this router: ${1:-}"; }
+# The agent has restored its table, and the tracked UDP flows have expired.
+is_settled() { netlab_in gm1 awk '/udp/ { exit 1 }' /proc/net/nf_conntrack && netlab_in gm1 nft list tables | grep 'quorate_gdoi0$'; }
 load() {
     netlab_in gm1 nft flush ruleset
     if [[ $1 = firewalld.* ]]; then netlab_in gm1 nft -f "/suite/$1"; else netlab_in gm1 iptables-nft-restore "/suite/$1"; fi &&
-        sleep 2 # Tracked flows expire.
+        netlab_wait 20 is_settled
 }
 
 check "without an agent, the outsider reaches the LAN" delivers outsider 1 public

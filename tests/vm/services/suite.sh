@@ -103,6 +103,6 @@ check "no member runs" not pgrep -u quorate-gm
 left() { gm1 ip xfrm state; gm1 ip xfrm policy; gm1 nft list ruleset; }
 check "nothing of it is left" [ -z "$(left)" ]
 check "the branch talks in clear" [ "$(seen wan gm1 'src net 192.168.13.0/24 and not ip proto 50' try_ping)" -gt 0 ]
-[ ! -e /suite/new.deb ] || . /suite/upgrade.sh
+[ ! -e /suite/f5960a88 ] || . /suite/upgrade.sh
 [ "$failed" = 0 ] || journalctl -u 'gm-agent*' -n 60 --no-pager
 suite_end

@@ -99,3 +99,71 @@ for release in ${RELEASES:?}; do
         check "$label: and leaves nothing" [ -z "$(left; at gm1 'rule show protocol 84' | grep '^84')" ]
     done
 done
+
+# With "auto", release 0.4.0 selected user once it had seen an unlisted default route.
+uses() { gm-agent show crypto gdoi | grep "works ($1)" && registered && pings 1 2 1; }
+modem_route() { at gm1 "route $1 default via 198.51.100.1 metric 700"; }
+cold_start() { # As after a reboot, only the files in /etc and /var are left.
+    systemctl stop gm-agent
+    gm1 gm-agent open > /dev/null
+    rm -f /run/quorate/*
+    systemctl start gm-agent
+}
+selections() { journalctl -u gm-agent -o cat | grep -c "$1: selected"; }
+netlab_namespace modem
+netlab_link modem eth0 198.51.100.1/24 gm1 usb0 198.51.100.2/24
+netlab_capture modem modem eth0
+
+label='0.4.0, auto with xfrm'
+start_release 99b79a41 auto
+check "$label: the release uses xfrm" uses xfrm
+replace_under_traffic new
+check "$label: no packet was lost" grep -q ' 1000 received' "$NETLAB_DIR/host.log"
+modem_route add
+cold_start
+check "$label: the site keeps xfrm, also with a further default route" netlab_wait 15 uses xfrm
+check "$label: it never selected user" [ "$(selections user)" = 0 ]
+modem_route del
+replace_under_traffic 99b79a41
+
+label='0.4.0, auto with user'
+modem_route add
+check "$label: the release switches to user" netlab_wait 15 uses user
+before=$(selections xfrm)
+replace_under_traffic new
+check "$label: the site keeps user" uses user
+check "$label: status gives the reason" grep 'auto, the site used it before the upgrade' <(gm-agent show crypto gdoi)
+modem_route del
+cold_start
+check "$label: also after a cold start without the route" netlab_wait 15 uses user
+check "$label: it never selected xfrm" [ "$(selections xfrm)" = "$before" ]
+modem_route add
+sh -c "$(gm1 gm-agent -t | grep '^    echo auto')"
+systemctl restart gm-agent
+check "$label: the command that -t shows switches to xfrm" netlab_wait 15 uses xfrm
+
+label='0.4.0, stopped'
+install_package 99b79a41
+check "$label: the release uses user" netlab_wait 15 uses user
+systemctl stop gm-agent
+rm /var/lib/quorate-gm/*.backend # The release does not write this file.
+modem_route del
+check "$label: the package is upgraded" dpkg_in_site -i /suite/new.deb
+cold_start
+check "$label: the site keeps user after a cold start" netlab_wait 15 uses user
+
+label='0.4.0, after a rollback'
+install_package 99b79a41
+check "$label: the release returns to xfrm without the route" netlab_wait 15 uses xfrm
+install_package new
+check "$label: the package is upgraded again" netlab_wait 15 runs_installed_program
+check "$label: the site keeps xfrm" uses xfrm
+
+systemctl stop gm-agent
+rm /var/lib/quorate-gm/*.backend
+modem_route add
+cold_start
+check "0.4.0: with only its state file left, the route shows that the site used user" netlab_wait 15 uses user
+netlab_stop modem INT
+check "0.4.0: the modem got no cleartext" not grep -qaF 'SECRET!!' "$NETLAB_DIR/modem.pcap"
+check "0.4.0: each version read the other's state file" not grep GM_STATE_FILE <(journalctl -u gm-agent -o cat)
