@@ -1,6 +1,7 @@
 #include "gm-agent/forwarding.h"
 
 #include <dirent.h>
+#include <linux/rtnetlink.h>
 #include <net/if.h>
 #include <stdio.h>
 #include <string.h>
@@ -74,11 +75,13 @@ static const char *path_of(char out[SETTING_PATH_MAX], const struct family *fami
     return out;
 }
 
-static struct prefix record_of_number(uint32_t number)
+/* Closing matters more than its record, so route may be NULL. */
+static bool change_record(struct netlink_socket *route, uint32_t table, uint32_t number,
+                          enum route_change change)
 {
-    struct prefix record = {.addr.family = AF_INET, .bits = 32};
-    memcpy(record.addr.bytes, &number, sizeof(number));
-    return record;
+    struct table_route record = {.dst = {.addr.family = AF_INET, .bits = 32}, .type = RTN_THROW};
+    memcpy(record.dst.addr.bytes, &number, sizeof(number));
+    return route != NULL && netlink_route_change(route, table, &record, change) == E_OK;
 }
 
 /* Only the file name counts, so the command may be run from any directory. */
@@ -88,18 +91,15 @@ static uint32_t instance_of(const char *config_path)
     return (uint32_t)digest_add(DIGEST_START, name, strlen(name));
 }
 
-/* Closing matters more than its record, so route may be NULL. */
 static bool add_record(struct netlink_socket *route, uint32_t table, uint32_t number)
 {
-    const struct prefix record = record_of_number(number);
-    return route != NULL && netlink_table_throw(route, table, &record, true) == E_OK;
+    return change_record(route, table, number, ROUTE_REPLACE);
 }
 
 /* Returns true if the record existed. */
 static bool delete_record(struct netlink_socket *route, uint32_t table, uint32_t number)
 {
-    const struct prefix record = record_of_number(number);
-    return netlink_table_throw(route, table, &record, false) == E_OK;
+    return change_record(route, table, number, ROUTE_DELETE);
 }
 
 static bool has_records(struct netlink_socket *route, uint32_t table)

@@ -137,7 +137,6 @@ struct gm_loop {
     uv_timer_t watchdog;
     uv_pipe_t status;
     uint64_t watch_cert_ms; /* monotonic: when its end is looked at again */
-    bool has_status;
     bool ran;
     bool stopping;
     bool hands_over;

@@ -222,7 +222,6 @@ err_t loop_status_open(struct gm_loop *loop, char *why, size_t why_size)
     mode_t old = umask(0177);
     uv_pipe_init(&loop->uv, &loop->status, 0);
     loop->status.data = loop;
-    loop->has_status = true;
     int failed = uv_pipe_bind(&loop->status, path);
     umask(old);
     if (failed == 0)

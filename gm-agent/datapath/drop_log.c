@@ -61,13 +61,11 @@ static void on_sender(struct bytes key, uint64_t expires_ms, void *context)
 static void poll_table(struct datapath_counter *seen, const char *table, enum datapath_counter_id reason,
                        uint64_t count)
 {
-    struct netlink_socket *nft = NULL;
     struct senders senders = {.seen = seen};
-    if (count == seen->count || netlink_socket_open(&nft, NETLINK_NETFILTER, 0) != E_OK)
+    if (count == seen->count)
         return;
     seen->count = count;
-    guard_table_read_keys(nft, table, NFT_SENDERS_SET, on_sender, &senders);
-    netlink_socket_close(nft);
+    guard_table_read_keys(NULL, table, NFT_SENDERS_SET, on_sender, &senders);
     if (senders.latest_ms != 0)
         drop_log_write(reason, &senders.latest, clock_mono_ms(&clock_system));
 }

@@ -7,8 +7,6 @@
 #include "base/ignore.h"
 #include "gm-agent/host/netlink_socket.h"
 
-enum { REQUEST_MAX = 64 };
-
 static bool on_address(const struct nlmsghdr *message, void *context)
 {
     struct prefix *out = context;
@@ -20,16 +18,12 @@ static bool on_address(const struct nlmsghdr *message, void *context)
 
 bool interface_ipv4(const char *name, struct prefix *out)
 {
-    _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX] = {0};
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
     struct netlink_socket *route = NULL;
-    struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-    struct ifaddrmsg *header = mnl_nlmsg_put_extra_header(request, sizeof(*header));
-    request->nlmsg_type = RTM_GETADDR;
-    request->nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-    header->ifa_family = AF_INET;
-    header->ifa_index = if_nametoindex(name);
+    const struct ifaddrmsg header = {.ifa_family = AF_INET, .ifa_index = if_nametoindex(name)};
+    struct nlmsghdr *request = netlink_begin(buffer, RTM_GETADDR, NLM_F_DUMP, &header, sizeof(header));
     *out = (struct prefix){0};
-    if (header->ifa_index != 0 && netlink_socket_open(&route, NETLINK_ROUTE, 0) == E_OK)
+    if (header.ifa_index != 0 && netlink_socket_open(&route, NETLINK_ROUTE, 0) == E_OK)
         IGNORE(netlink_socket_dump(route, request, on_address, NULL, out));
     netlink_socket_close(route);
     return out->addr.family != 0;

@@ -175,9 +175,10 @@ err_t netlink_socket_receive(struct netlink_socket *s, struct netlink_reply *rep
     return err;
 }
 
-err_t netlink_socket_query(struct netlink_socket *s, const struct nlmsghdr *message, netlink_dump_fn take,
+err_t netlink_socket_query(struct netlink_socket *s, struct nlmsghdr *message, netlink_dump_fn take,
                            void *context)
 {
+    message->nlmsg_seq = netlink_socket_next_seq(s);
     struct netlink_reply reply = {.seq = message->nlmsg_seq, .take = take, .context = context};
     err_t err = send_all(s, message, message->nlmsg_len);
     for (unsigned i = 0; err == E_OK && !reply.done; i++)
@@ -188,28 +189,20 @@ err_t netlink_socket_query(struct netlink_socket *s, const struct nlmsghdr *mess
     return reply.verdict == E_OK && reply.interrupted ? E_STALE : reply.verdict;
 }
 
-err_t netlink_socket_request(struct netlink_socket *s, const struct nlmsghdr *message)
+err_t netlink_socket_request(struct netlink_socket *s, struct nlmsghdr *message)
 {
     return netlink_socket_query(s, message, NULL, NULL);
 }
 
-err_t netlink_socket_dump(struct netlink_socket *s, const struct nlmsghdr *request, netlink_dump_fn take,
+err_t netlink_socket_dump(struct netlink_socket *s, struct nlmsghdr *request, netlink_dump_fn take,
                           void (*restart)(void *context), void *context)
 {
-    struct nlmsghdr *again = malloc(request->nlmsg_len);
-    err_t err = E_NO_MEMORY;
-    if (again == NULL)
-        return err;
-    memcpy(again, request, request->nlmsg_len);
-    for (unsigned i = 0; i < NETLINK_SOCKET_DUMP_TRIES; i++) {
-        if (i > 0 && restart != NULL)
+    err_t err = netlink_socket_query(s, request, take, context);
+    for (unsigned i = 1; i < NETLINK_SOCKET_DUMP_TRIES && err == E_STALE; i++) {
+        if (restart != NULL)
             restart(context);
-        again->nlmsg_seq = netlink_socket_next_seq(s);
-        err = netlink_socket_query(s, again, take, context);
-        if (err != E_STALE)
-            break;
+        err = netlink_socket_query(s, request, take, context);
     }
-    free(again);
     return err;
 }
 
@@ -262,26 +255,34 @@ bool netlink_socket_drain(struct netlink_socket *s, uint32_t own_port, netlink_d
     return false;
 }
 
-struct nlmsghdr *netlink_begin(struct netlink_socket *s, uint8_t *buffer, uint16_t type, uint16_t flags)
+struct nlmsghdr *netlink_begin(uint8_t buffer[NETLINK_REQUEST_MAX], uint16_t type, uint16_t flags,
+                               const void *header, size_t header_len)
 {
-    struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
+    struct nlmsghdr *message = mnl_nlmsg_put_header(memset(buffer, 0, NETLINK_REQUEST_MAX));
     message->nlmsg_type = type;
-    message->nlmsg_flags = (uint16_t)(NLM_F_REQUEST | flags);
-    message->nlmsg_seq = netlink_socket_next_seq(s);
+    message->nlmsg_flags = (uint16_t)(NLM_F_REQUEST | (flags == NLM_F_DUMP ? flags : flags | NLM_F_ACK));
+    void *payload = mnl_nlmsg_put_extra_header(message, header_len);
+    if (header != NULL)
+        memcpy(payload, header, header_len);
     return message;
+}
+
+const struct nlattr *netlink_find(struct bytes attributes, uint16_t type)
+{
+    while (attributes.len >= sizeof(struct nlattr) &&
+           mnl_attr_ok((const struct nlattr *)attributes.data, (int)attributes.len)) {
+        const struct nlattr *attribute = (const struct nlattr *)attributes.data;
+        if (mnl_attr_get_type(attribute) == type)
+            return attribute;
+        attributes = bytes_slice(attributes, NLMSG_ALIGN((size_t)attribute->nla_len), attributes.len);
+    }
+    return NULL;
 }
 
 const struct nlattr *netlink_attribute(const struct nlmsghdr *message, size_t header_len, uint16_t type)
 {
-    const struct nlattr *attribute;
-    if (mnl_nlmsg_get_payload_len(message) < header_len)
-        return NULL;
-    mnl_attr_for_each(attribute, message, header_len)
-    {
-        if (mnl_attr_get_type(attribute) == type)
-            return attribute;
-    }
-    return NULL;
+    const struct bytes whole = {(const uint8_t *)message, message->nlmsg_len};
+    return netlink_find(bytes_slice(whole, NLMSG_SPACE(header_len), whole.len), type);
 }
 
 struct bytes netlink_bytes(const struct nlattr *attribute)
@@ -310,13 +311,5 @@ struct addr netlink_address(const struct nlattr *attribute)
 
 const struct nlattr *netlink_nested(const struct nlattr *nest, uint16_t type)
 {
-    const struct nlattr *attribute;
-    if (nest == NULL)
-        return NULL;
-    mnl_attr_for_each_nested(attribute, nest)
-    {
-        if (mnl_attr_get_type(attribute) == type)
-            return attribute;
-    }
-    return NULL;
+    return netlink_find(netlink_bytes(nest), type);
 }

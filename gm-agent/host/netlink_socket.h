@@ -11,6 +11,7 @@
 
 enum {
     NETLINK_SOCKET_ANSWER_MAX = 65536, /* Bytes in one datagram from the kernel. */
+    NETLINK_REQUEST_MAX = 1024,
     NETLINK_SOCKET_TIMEOUT_S = 2,
     NETLINK_SOCKET_DUMP_TRIES = 8,
     NETLINK_ROUTE_PROTOCOL = 84, /* Marks the agent's routes and rules. OVN uses the same number. */
@@ -31,16 +32,17 @@ int netlink_socket_fd(const struct netlink_socket *s);
 uint32_t netlink_socket_port(const struct netlink_socket *s);
 uint32_t netlink_socket_next_seq(struct netlink_socket *s);
 
-/* Starts a request with the next sequence number. The buffer must be zeroed. */
-struct nlmsghdr *netlink_begin(struct netlink_socket *s, uint8_t *buffer, uint16_t type, uint16_t flags);
-/* The message needs NLM_F_ACK and a sequence number of this socket. Returns the kernel's verdict. */
-err_t netlink_socket_request(struct netlink_socket *s, const struct nlmsghdr *message) MUST_USE;
+/* Starts a request with its family's fixed header, which is zeroed if header is NULL. */
+struct nlmsghdr *netlink_begin(uint8_t buffer[NETLINK_REQUEST_MAX], uint16_t type, uint16_t flags,
+                               const void *header, size_t header_len);
+/* Numbers the message, sends it and returns the kernel's verdict. */
+err_t netlink_socket_request(struct netlink_socket *s, struct nlmsghdr *message) MUST_USE;
 /* The same for a request that has an answer. */
-err_t netlink_socket_query(struct netlink_socket *s, const struct nlmsghdr *message, netlink_dump_fn take,
+err_t netlink_socket_query(struct netlink_socket *s, struct nlmsghdr *message, netlink_dump_fn take,
                            void *context) MUST_USE;
 /* A dump that a concurrent change interrupts is read to its end and repeated, after a call of restart (which
  * may be NULL). E_STALE: every try was interrupted, and the last one may have missed or repeated entries. */
-err_t netlink_socket_dump(struct netlink_socket *s, const struct nlmsghdr *request, netlink_dump_fn take,
+err_t netlink_socket_dump(struct netlink_socket *s, struct nlmsghdr *request, netlink_dump_fn take,
                           void (*restart)(void *context), void *context) MUST_USE;
 /* Commits an nftables batch atomically. last_seq numbers its last message with NLM_F_ACK. E_LIMIT: the batch
  * exceeds the send buffer. */
@@ -61,6 +63,8 @@ struct netlink_reply {
 
 /* Returns the next complete message and advances *left, or returns NULL. */
 const struct nlmsghdr *netlink_reply_next(struct bytes *left);
+/* The first attribute of this type in a sequence of attributes, or NULL. */
+const struct nlattr *netlink_find(struct bytes attributes, uint16_t type);
 /* The first attribute of this type within nest, which may be NULL. Returns NULL if there is none. */
 const struct nlattr *netlink_nested(const struct nlattr *nest, uint16_t type);
 /* The same for a message, whose attributes follow a header of header_len bytes. */

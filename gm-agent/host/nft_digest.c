@@ -1,7 +1,6 @@
 /* nft_digest.c - reads a table from the kernel and reduces it to a digest. */
 #include <arpa/inet.h>
 #include <libmnl/libmnl.h>
-#include <libnftnl/common.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 #include <stdlib.h>
@@ -12,7 +11,7 @@
 
 #define BIT(number) (UINT32_C(1) << (number))
 
-enum { REQUEST_MAX = 512, SET_MAX = 1024, ELEMENT_MAX = 16384, ATTRIBUTE_BITS = 32 };
+enum { SET_MAX = 1024, ELEMENT_MAX = 16384, ATTRIBUTE_BITS = 32 };
 
 /* Each kind of object, with the attributes that make up its content. */
 static const struct kind {
@@ -55,10 +54,35 @@ const char *nft_table_of(const struct nlmsghdr *message)
                : "";
 }
 
-static struct nlmsghdr *begin(char buffer[REQUEST_MAX], uint16_t type, uint16_t family, uint16_t flags)
+bool nft_is_agents(const struct nlmsghdr *message)
 {
-    memset(buffer, 0, REQUEST_MAX);
-    return nftnl_nlmsg_build_hdr(buffer, type, family, flags, 0);
+    return strncasecmp(nft_table_of(message), NFT_TABLE_PREFIX, sizeof(NFT_TABLE_PREFIX) - 1) == 0;
+}
+
+struct nlmsghdr *nft_dump_request(uint8_t buffer[NETLINK_REQUEST_MAX], struct nft_query query)
+{
+    const struct nfgenmsg header = {.nfgen_family = (uint8_t)query.family};
+    struct nlmsghdr *request =
+        netlink_begin(buffer, NFNL_SUBSYS_NFTABLES << 8 | query.type,
+                      query.type == NFT_MSG_GETGEN ? 0 : NLM_F_DUMP, &header, sizeof(header));
+    if (query.table != NULL)
+        mnl_attr_put_strz(request, NFTA_TABLE_NAME, query.table);
+    if (query.set != NULL)
+        mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_SET, query.set);
+    return request;
+}
+
+err_t nft_dump(struct netlink_socket *nft, struct nft_query query, netlink_dump_fn take,
+               void (*restart)(void *context), void *context)
+{
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
+    struct netlink_socket *own = NULL;
+    err_t err = nft != NULL ? E_OK : netlink_socket_open(&own, NETLINK_NETFILTER, 0);
+    if (err == E_OK)
+        err = netlink_socket_dump(nft != NULL ? nft : own, nft_dump_request(buffer, query), take, restart,
+                                  context);
+    netlink_socket_close(own);
+    return err;
 }
 
 static bool on_generation(const struct nlmsghdr *message, void *context)
@@ -69,11 +93,8 @@ static bool on_generation(const struct nlmsghdr *message, void *context)
 
 err_t nft_generation(struct netlink_socket *nft, uint32_t *out)
 {
-    _Alignas(struct nlmsghdr) char buffer[REQUEST_MAX];
-    struct nlmsghdr *request = begin(buffer, NFT_MSG_GETGEN, AF_UNSPEC, NLM_F_ACK);
-    request->nlmsg_seq = netlink_socket_next_seq(nft);
     *out = 0;
-    return netlink_socket_query(nft, request, on_generation, out);
+    return nft_dump(nft, (struct nft_query){.type = NFT_MSG_GETGEN}, on_generation, NULL, out);
 }
 
 struct family_search {
@@ -92,10 +113,8 @@ static bool on_table(const struct nlmsghdr *message, void *context)
 
 err_t nft_table_families(struct netlink_socket *nft, const char *name, uint32_t *out)
 {
-    _Alignas(struct nlmsghdr) char buffer[REQUEST_MAX];
     struct family_search search = {.table = name};
-    err_t err = netlink_socket_dump(nft, begin(buffer, NFT_MSG_GETTABLE, AF_UNSPEC, NLM_F_DUMP), on_table,
-                                    NULL, &search);
+    err_t err = nft_dump(nft, (struct nft_query){.type = NFT_MSG_GETTABLE}, on_table, NULL, &search);
     *out = search.found;
     return err;
 }
@@ -183,12 +202,9 @@ static int compare_digests(const void *left, const void *right)
 static err_t add_set(struct netlink_socket *nft, struct reading *reading, uint16_t family, const char *set,
                      uint64_t *digest)
 {
-    _Alignas(struct nlmsghdr) char buffer[REQUEST_MAX];
-    struct nlmsghdr *request = begin(buffer, NFT_MSG_GETSETELEM, family, NLM_F_DUMP);
-    mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_TABLE, reading->table);
-    mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_SET, set);
+    const struct nft_query query = {NFT_MSG_GETSETELEM, family, reading->table, set};
     forget_elements(reading);
-    err_t err = netlink_socket_dump(nft, request, on_elements, forget_elements, reading);
+    err_t err = nft_dump(nft, query, on_elements, forget_elements, reading);
     qsort(reading->elements, reading->element_count, sizeof(reading->elements[0]), compare_digests);
     *digest = digest_add(*digest, set, strlen(set));
     for (size_t i = 0; i < reading->element_count; i++)
@@ -200,15 +216,13 @@ static err_t add_set(struct netlink_socket *nft, struct reading *reading, uint16
 static err_t add_family(struct netlink_socket *nft, struct reading *reading, uint16_t family,
                         struct nft_digest *out)
 {
-    _Alignas(struct nlmsghdr) char buffer[REQUEST_MAX];
     err_t err = E_OK;
     out->layout = digest_add(out->layout, &family, sizeof(family));
     for (size_t i = 0; i < ARRAY_LEN(kinds) && err == E_OK; i++) {
-        struct nlmsghdr *request = begin(buffer, kinds[i].request, family, NLM_F_DUMP);
-        mnl_attr_put_strz(request, NFTA_TABLE_NAME, reading->table);
+        const struct nft_query query = {kinds[i].request, family, .table = reading->table};
         reading->kind = &kinds[i];
         forget_objects(reading);
-        err = netlink_socket_dump(nft, request, on_object, forget_objects, reading);
+        err = nft_dump(nft, query, on_object, forget_objects, reading);
         uint64_t *digest = kinds[i].request == NFT_MSG_GETRULE ? &out->content : &out->layout;
         *digest = digest_add(*digest, &reading->digest, sizeof(reading->digest));
     }

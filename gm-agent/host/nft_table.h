@@ -53,6 +53,17 @@ err_t nft_table_digest(struct netlink_socket *nft, const char *name, struct nft_
 /* Sets one bit, by NFPROTO number, for each family that has the table. */
 err_t nft_table_families(struct netlink_socket *nft, const char *name, uint32_t *out) MUST_USE;
 err_t nft_generation(struct netlink_socket *nft, uint32_t *out) MUST_USE;
+/* Objects of one type (NFT_MSG_GET...). The other fields are optional, and the kernel may ignore table. */
+struct nft_query {
+    uint16_t type, family;
+    const char *table, *set;
+};
+struct nlmsghdr *nft_dump_request(uint8_t buffer[NETLINK_REQUEST_MAX], struct nft_query query);
+/* netlink_socket_dump for a query. If nft is NULL, it uses a socket of its own. */
+err_t nft_dump(struct netlink_socket *nft, struct nft_query query, netlink_dump_fn take,
+               void (*restart)(void *context), void *context) MUST_USE;
+/* True if the message is about a table of any instance, or about its temporary copy. */
+bool nft_is_agents(const struct nlmsghdr *message);
 /* netlink_attribute for a netfilter message. */
 const struct nlattr *nft_attribute(const struct nlmsghdr *message, uint16_t type);
 /* The table that a message is about, or "". Points into the message. */

@@ -9,41 +9,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "gm-agent/host/netlink_socket.h"
-
-enum { REQUEST_MAX = 64 };
+#include "gm-agent/host/route_lookup.h"
 
 enum { DEFAULT_ROUTE_BITS_MAX = 3 }; /* 0.0.0.0/1 and 2000::/3 serve as default routes too. */
 
-static const struct nlattr *attribute_of(const struct nlmsghdr *message, size_t header, uint16_t type)
-{
-    const struct nlattr *attribute;
-    mnl_attr_for_each(attribute, message, header)
-    {
-        if (mnl_attr_get_type(attribute) == type)
-            return attribute;
-    }
-    return NULL;
-}
-
-static uint32_t number_of(const struct nlattr *attribute)
-{
-    return attribute != NULL && mnl_attr_validate(attribute, MNL_TYPE_U32) == 0 ? mnl_attr_get_u32(attribute)
-                                                                                : 0;
-}
-
-static const char *text_of(const struct nlattr *attribute)
-{
-    return attribute != NULL && mnl_attr_validate(attribute, MNL_TYPE_NUL_STRING) == 0
-               ? mnl_attr_get_str(attribute)
-               : "";
-}
-
 static bool read_address(const struct nlattr *attribute, struct addr *out)
 {
-    return attribute != NULL &&
-           addr_from_bytes(out, (struct bytes){mnl_attr_get_payload(attribute),
-                                               mnl_attr_get_payload_len(attribute)}) == E_OK;
+    return addr_from_bytes(out, netlink_bytes(attribute)) == E_OK;
 }
 
 static int compare_links(const void *left, const void *right)
@@ -99,16 +71,17 @@ static bool on_link(const struct nlmsghdr *message, void *context)
     const size_t size = sizeof(*header);
     if (mnl_nlmsg_get_payload_len(message) < size || t->link_count == TOPOLOGY_LINK_MAX)
         return true;
-    const struct nlattr *info = attribute_of(message, size, IFLA_LINKINFO);
-    const char *kind = text_of(netlink_nested(info, IFLA_INFO_KIND));
+    const struct nlattr *info = netlink_attribute(message, size, IFLA_LINKINFO);
+    const char *kind = netlink_text(netlink_nested(info, IFLA_INFO_KIND));
     struct topology_link *link = insert_link(t, (uint32_t)header->ifi_index);
-    snprintf(link->name, sizeof(link->name), "%s", text_of(attribute_of(message, size, IFLA_IFNAME)));
-    link->master = number_of(attribute_of(message, size, IFLA_MASTER));
-    link->mtu = number_of(attribute_of(message, size, IFLA_MTU));
-    if (strcmp(kind, "macvlan") == 0 && attribute_of(message, size, IFLA_LINK_NETNSID) == NULL)
-        link->parent = number_of(attribute_of(message, size, IFLA_LINK));
+    snprintf(link->name, sizeof(link->name), "%s",
+             netlink_text(netlink_attribute(message, size, IFLA_IFNAME)));
+    link->master = netlink_u32(netlink_attribute(message, size, IFLA_MASTER));
+    link->mtu = netlink_u32(netlink_attribute(message, size, IFLA_MTU));
+    if (strcmp(kind, "macvlan") == 0 && netlink_attribute(message, size, IFLA_LINK_NETNSID) == NULL)
+        link->parent = netlink_u32(netlink_attribute(message, size, IFLA_LINK));
     if (strcmp(kind, "vrf") == 0)
-        link->vrf_table = number_of(netlink_nested(netlink_nested(info, IFLA_INFO_DATA), IFLA_VRF_TABLE));
+        link->vrf_table = netlink_u32(netlink_nested(netlink_nested(info, IFLA_INFO_DATA), IFLA_VRF_TABLE));
     link->ethernet = header->ifi_type == ARPHRD_ETHER;
     link->up = (header->ifi_flags & IFF_UP) != 0;
     link->running = (header->ifi_flags & IFF_RUNNING) != 0;
@@ -206,10 +179,10 @@ static bool on_address(const struct nlmsghdr *message, void *context)
     if (link == NULL || link->role == LINK_FOREIGN || link->role == LINK_AGENT ||
         header->ifa_scope == RT_SCOPE_HOST ||
         (header->ifa_family == AF_INET6 && header->ifa_scope == RT_SCOPE_LINK) ||
-        !read_address(attribute_of(message, sizeof(*header), IFA_ADDRESS), &peer))
+        !read_address(netlink_attribute(message, sizeof(*header), IFA_ADDRESS), &peer))
         return true;
     struct topology_address *address = &t->addresses[t->address_count++];
-    if (!read_address(attribute_of(message, sizeof(*header), IFA_LOCAL), &address->local))
+    if (!read_address(netlink_attribute(message, sizeof(*header), IFA_LOCAL), &address->local))
         address->local = peer;
     address->network.addr = peer;
     address->network.bits =
@@ -237,39 +210,31 @@ static void forget_addresses(void *context)
 }
 
 /* An internal router announces networks next to the link's own, whereas a provider's routes include it. */
-static bool is_summary(const struct topology *t, const struct nlmsghdr *message, uint32_t index, bool gateway)
+static bool is_summary(const struct topology *t, const struct table_route *route)
 {
-    const struct rtmsg *route = mnl_nlmsg_get_payload(message);
-    struct prefix dst = {.bits = route->rtm_dst_len};
-    if (dst.bits <= DEFAULT_ROUTE_BITS_MAX)
-        return true;
-    if (!gateway || !read_address(attribute_of(message, sizeof(*route), RTA_DST), &dst.addr))
-        return false;
-    for (size_t i = 0; i < t->address_count; i++)
-        if (t->addresses[i].link == index && dst.bits < t->addresses[i].network.bits &&
-            prefix_covers(&dst, &t->addresses[i].network))
+    for (size_t i = 0; i < t->address_count && route->gateway.family != 0; i++)
+        if (t->addresses[i].link == route->index && route->dst.bits < t->addresses[i].network.bits &&
+            prefix_covers(&route->dst, &t->addresses[i].network))
             return true;
-    return false;
+    return route->dst.bits <= DEFAULT_ROUTE_BITS_MAX;
 }
 
-static void note_next_hop(struct topology *t, const struct nlmsghdr *message, uint32_t table, uint32_t index,
-                          bool gateway)
+static void note_next_hop(struct topology *t, const struct table_route *route, uint32_t table)
 {
-    const struct rtmsg *route = mnl_nlmsg_get_payload(message);
-    struct topology_link *link = link_at(t, index);
+    struct topology_link *link = link_at(t, route->index);
     if (link == NULL || link->loopback)
         return;
     bool direct = link->point_to_point || link->role == LINK_WAN; /* Such routes need no gateway. */
-    if (!gateway && route->rtm_dst_len != 0 && (!direct || route->rtm_protocol == RTPROT_KERNEL))
+    if (route->gateway.family == 0 && route->dst.bits != 0 && (!direct || route->protocol == RTPROT_KERNEL))
         return;
     if (link->role == LINK_STUB)
         link->role = LINK_TRANSIT;
     if (!topology_is_uplink(link))
         return;
-    link->has_route[route->rtm_family == AF_INET6] = true;
-    link->has_default = link->has_default || route->rtm_dst_len == 0;
+    link->has_route[route->dst.addr.family == AF_INET6] = true;
+    link->has_default = link->has_default || route->dst.bits == 0;
     if (link->role == LINK_TRANSIT && !link->upstream)
-        link->upstream = is_summary(t, message, index, gateway);
+        link->upstream = is_summary(t, route);
     for (size_t i = 0; i < t->uplink_table_count; i++)
         if (t->uplink_tables[i] == table)
             return;
@@ -278,21 +243,17 @@ static void note_next_hop(struct topology *t, const struct nlmsghdr *message, ui
 }
 
 /* A link may turn out to be an uplink later in the dump, so drop_unused_links makes the final selection. */
-static void note_mtu(struct topology *t, const struct nlmsghdr *message, uint32_t table, uint32_t index)
+static void note_mtu(struct topology *t, const struct table_route *route, uint32_t table)
 {
-    const struct rtmsg *route = mnl_nlmsg_get_payload(message);
-    uint32_t mtu = number_of(netlink_nested(attribute_of(message, sizeof(*route), RTA_METRICS), RTAX_MTU));
-    const struct topology_link *link = mtu != 0 ? link_at(t, index) : NULL;
+    const struct topology_link *link = route->mtu != 0 ? link_at(t, route->index) : NULL;
     if (link == NULL || (link->role != LINK_STUB && !topology_is_uplink(link)) ||
         t->mtu_route_count == TOPOLOGY_MTU_ROUTE_MAX)
         return;
     struct topology_mtu_route *entry = &t->mtu_routes[t->mtu_route_count++];
-    if (!read_address(attribute_of(message, sizeof(*route), RTA_DST), &entry->dst.addr))
-        entry->dst.addr.family = route->rtm_family;
-    entry->dst.bits = route->rtm_dst_len;
-    entry->index = index;
+    entry->dst = route->dst;
+    entry->index = route->index;
     entry->table = table;
-    entry->mtu = mtu;
+    entry->mtu = route->mtu;
 }
 
 static void forget_mtu_routes(void *context)
@@ -302,69 +263,63 @@ static void forget_mtu_routes(void *context)
     t->mtu_route_count = 0;
 }
 
-static void note_default(struct topology *t, const struct nlmsghdr *message, uint32_t table, uint32_t index)
+static void note_default(struct topology *t, const struct table_route *route, uint32_t table)
 {
-    const struct rtmsg *route = mnl_nlmsg_get_payload(message);
-    const struct topology_link *link = link_at(t, index);
-    if (route->rtm_dst_len != 0 || table != t->table || link == NULL)
+    const struct topology_link *link = link_at(t, route->index);
+    if (route->dst.bits != 0 || table != t->table || link == NULL)
         return;
     if (link->role == LINK_LAN)
-        t->lan_has_default[route->rtm_family == AF_INET6] = true;
+        t->lan_has_default[route->dst.addr.family == AF_INET6] = true;
     if (!topology_is_uplink(link))
         return;
-    struct topology_default *best = &t->default_route[route->rtm_family == AF_INET6];
-    const uint32_t metric = number_of(attribute_of(message, sizeof(*route), RTA_PRIORITY));
-    if (best->index == 0 || metric < best->metric || (metric == best->metric && link->role == LINK_WAN))
-        *best = (struct topology_default){index, metric};
+    struct topology_default *best = &t->default_route[route->dst.addr.family == AF_INET6];
+    if (best->index == 0 || route->metric < best->metric ||
+        (route->metric == best->metric && link->role == LINK_WAN))
+        *best = (struct topology_default){route->index, route->metric};
 }
 
-static void note_reject(struct topology *t, const struct nlmsghdr *message)
+static void note_reject(struct topology *t, const struct prefix *dst)
 {
-    const struct rtmsg *route = mnl_nlmsg_get_payload(message);
-    struct prefix dst = {.bits = route->rtm_dst_len};
-    if (route->rtm_type < RTN_BLACKHOLE || route->rtm_type > RTN_PROHIBIT ||
-        t->reject_count == TOPOLOGY_REJECT_MAX ||
-        number_of(attribute_of(message, sizeof(*route), RTA_TABLE)) != t->table ||
-        !read_address(attribute_of(message, sizeof(*route), RTA_DST), &dst.addr))
-        return;
     for (size_t i = 0; i < t->reject_count; i++)
-        if (prefix_equal(&t->rejects[i], &dst))
+        if (prefix_equal(&t->rejects[i], dst))
             return;
-    t->rejects[t->reject_count++] = dst;
+    if (t->reject_count < TOPOLOGY_REJECT_MAX && dst->bits != 0)
+        t->rejects[t->reject_count++] = *dst;
+}
+
+static void note_route(struct topology *t, const struct table_route *route, uint32_t table)
+{
+    note_next_hop(t, route, table);
+    note_mtu(t, route, table);
+    note_default(t, route, table);
 }
 
 static bool on_route(const struct nlmsghdr *message, void *context)
 {
-    const struct rtmsg *route = mnl_nlmsg_get_payload(message);
-    const size_t size = sizeof(*route);
-    if (mnl_nlmsg_get_payload_len(message) >= size)
-        note_reject(context, message);
-    if (mnl_nlmsg_get_payload_len(message) < size || route->rtm_type != RTN_UNICAST ||
-        (route->rtm_flags & RTM_F_CLONED) != 0 ||
-        (route->rtm_family != AF_INET && route->rtm_family != AF_INET6))
+    struct topology *t = context;
+    const struct rtmsg *header = mnl_nlmsg_get_payload(message);
+    if (mnl_nlmsg_get_payload_len(message) < sizeof(*header) || (header->rtm_flags & RTM_F_CLONED) != 0 ||
+        (header->rtm_family != AF_INET && header->rtm_family != AF_INET6))
         return true;
-    uint32_t table = number_of(attribute_of(message, size, RTA_TABLE));
-    bool host = route->rtm_dst_len == (route->rtm_family == AF_INET ? 32 : 128); /* such as an anchor */
-    if (route->rtm_protocol == NETLINK_ROUTE_PROTOCOL && (table != RT_TABLE_MAIN || host))
-        return true; /* An agent's own route. */
-    const struct nlattr *hops = attribute_of(message, size, RTA_MULTIPATH);
-    if (hops == NULL) {
-        bool gateway =
-            attribute_of(message, size, RTA_GATEWAY) != NULL || attribute_of(message, size, RTA_VIA) != NULL;
-        uint32_t index = number_of(attribute_of(message, size, RTA_OIF));
-        note_next_hop(context, message, table, index, gateway);
-        note_mtu(context, message, table, index);
-        note_default(context, message, table, index);
+    struct table_route route = route_parse(message);
+    const uint32_t table = netlink_u32(netlink_route_attribute(message, RTA_TABLE));
+    if (route.type >= RTN_BLACKHOLE && route.type <= RTN_PROHIBIT && table == t->table)
+        note_reject(t, &route.dst);
+    const bool is_host = route.dst.bits == 8 * addr_len(&route.dst.addr); /* such as an anchor */
+    const bool is_agents = route.protocol == NETLINK_ROUTE_PROTOCOL && (table != RT_TABLE_MAIN || is_host);
+    if (route.type != RTN_UNICAST || is_agents)
         return true;
-    }
+    const struct bytes hops = netlink_bytes(netlink_route_attribute(message, RTA_MULTIPATH));
+    if (hops.len == 0)
+        note_route(t, &route, table);
     struct rtnexthop hop;
-    for (size_t at = 0; at + sizeof(hop) <= mnl_attr_get_payload_len(hops); at += hop.rtnh_len) {
-        memcpy(&hop, (const uint8_t *)mnl_attr_get_payload(hops) + at, sizeof(hop));
+    for (size_t at = 0; at + sizeof(hop) <= hops.len; at += hop.rtnh_len) {
+        memcpy(&hop, hops.data + at, sizeof(hop));
         if (hop.rtnh_len < sizeof(hop))
             break;
-        note_next_hop(context, message, table, (uint32_t)hop.rtnh_ifindex, true);
-        note_mtu(context, message, table, (uint32_t)hop.rtnh_ifindex);
-        note_default(context, message, table, (uint32_t)hop.rtnh_ifindex);
+        route.index = (uint32_t)hop.rtnh_ifindex;
+        route.gateway.family = header->rtm_family; /* Each next hop counts as another router. */
+        note_route(t, &route, table);
     }
     return true;
 }
@@ -399,11 +354,8 @@ static void drop_unused_links(struct topology *t)
 static err_t dump(struct netlink_socket *route, uint16_t type, size_t header, netlink_dump_fn take,
                   void (*restart)(void *), struct topology *t)
 {
-    _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX] = {0};
-    struct nlmsghdr *request = mnl_nlmsg_put_header(buffer);
-    request->nlmsg_type = type;
-    request->nlmsg_flags = NLM_F_REQUEST | NLM_F_DUMP;
-    mnl_nlmsg_put_extra_header(request, header);
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
+    struct nlmsghdr *request = netlink_begin(buffer, type, NLM_F_DUMP, NULL, header);
     if (type == RTM_GETLINK)
         mnl_attr_put_u32(request, IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS);
     err_t err = netlink_socket_dump(route, request, take, restart, t);

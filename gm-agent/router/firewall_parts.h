@@ -42,8 +42,6 @@ enum firewall_match firewall_follow(struct firewall *firewall, struct nftnl_rule
 void firewall_fit(struct firewall *firewall, struct nftnl_rule *rule, struct firewall_packet *packet);
 /* firewall_read.c: the elements of a set, which the firewall owns; NULL: they are not known. */
 struct nftnl_set *firewall_set(struct firewall *firewall, struct nftnl_rule *rule, const char *name);
-/* True if the message is about a table of an agent, or about its copy. */
-bool firewall_is_own(const struct nlmsghdr *message);
 /* firewall_legacy.c: adds the chains and rules of iptables-legacy, in tables whose names begin with this. */
 err_t firewall_read_legacy(struct firewall *firewall) MUST_USE;
 

@@ -1,27 +1,16 @@
 /* firewall_read.c - chains, rules and sets as the kernel has them. */
-#include <errno.h>
 #include <libmnl/libmnl.h>
-#include <libnftnl/common.h>
-#include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
-#include <linux/netfilter/nfnetlink.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "gm-agent/host/nft_table.h"
 #include "gm-agent/router/firewall_parts.h"
 
-enum { REQUEST_MAX = 1024 }; /* Holds the names of a table and a set. */
-
-bool firewall_is_own(const struct nlmsghdr *message)
-{
-    return strncasecmp(nft_table_of(message), NFT_TABLE_PREFIX, sizeof(NFT_TABLE_PREFIX) - 1) == 0;
-}
-
 static bool take_chain(const struct nlmsghdr *message, void *context)
 {
     struct firewall *f = context;
-    if (firewall_is_own(message))
+    if (nft_is_agents(message))
         return true;
     struct nftnl_chain *chain = nftnl_chain_alloc();
     if (chain == NULL || f->chain_count == FIREWALL_CHAIN_MAX ||
@@ -38,7 +27,7 @@ static bool take_chain(const struct nlmsghdr *message, void *context)
 static bool take_rule(const struct nlmsghdr *message, void *context)
 {
     struct firewall *f = context;
-    if (firewall_is_own(message))
+    if (nft_is_agents(message))
         return true;
     struct nftnl_rule *rule = nftnl_rule_alloc();
     if (rule == NULL || f->rule_count == FIREWALL_RULE_MAX || nftnl_rule_nlmsg_parse(message, rule) < 0) {
@@ -65,29 +54,16 @@ static void forget_rules(void *context)
         nftnl_rule_free(f->rules[--f->rule_count]);
 }
 
-static struct nlmsghdr *dump(uint8_t *buffer, uint16_t type, uint16_t family)
-{
-    memset(buffer, 0, REQUEST_MAX);
-    return nftnl_nlmsg_build_hdr((char *)buffer, type, family, NLM_F_DUMP, 0);
-}
-
 err_t firewall_read(const char *vrf, struct firewall **out)
 {
-    uint8_t buffer[REQUEST_MAX];
     struct firewall *f = calloc(1, sizeof(*f));
     *out = NULL;
     if (f == NULL)
         return E_NO_MEMORY;
     f->vrf = vrf;
-    struct netlink_socket *nft = NULL;
-    err_t err = netlink_socket_open(&nft, NETLINK_NETFILTER, 0);
+    err_t err = nft_dump(NULL, (struct nft_query){.type = NFT_MSG_GETCHAIN}, take_chain, forget_chains, f);
     if (err == E_OK)
-        err = netlink_socket_dump(nft, dump(buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC), take_chain,
-                                  forget_chains, f);
-    if (err == E_OK)
-        err = netlink_socket_dump(nft, dump(buffer, NFT_MSG_GETRULE, NFPROTO_UNSPEC), take_rule, forget_rules,
-                                  f);
-    netlink_socket_close(nft);
+        err = nft_dump(NULL, (struct nft_query){.type = NFT_MSG_GETRULE}, take_rule, forget_rules, f);
     if (err == E_OK)
         err = firewall_read_legacy(f);
     if (err == E_OK && f->full)
@@ -120,16 +96,14 @@ static bool take_elements(const struct nlmsghdr *message, void *context)
 }
 
 /* The kernel needs quadratic time to dump a set, so the dump of a large one is abandoned with its socket. */
-static void read_elements(struct firewall_set *set, uint16_t family)
+static void read_elements(struct firewall_set *set, struct nft_query query)
 {
-    uint8_t buffer[REQUEST_MAX];
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
     struct netlink_socket *nft = NULL;
     struct netlink_reply reply = {.take = take_elements, .context = set};
-    struct nlmsghdr *request = dump(buffer, NFT_MSG_GETSETELEM, family);
-    nftnl_set_elems_nlmsg_build_payload(request, set->elements);
     err_t err = netlink_socket_open(&nft, NETLINK_NETFILTER, 0);
     if (err == E_OK)
-        err = netlink_socket_send(nft, request);
+        err = netlink_socket_send(nft, nft_dump_request(buffer, query));
     while (err == E_OK && !reply.done && set->count <= FIREWALL_SET_MAX)
         err = netlink_socket_receive(nft, &reply);
     if (!reply.done || reply.interrupted || reply.verdict != E_OK)
@@ -153,6 +127,6 @@ struct nftnl_set *firewall_set(struct firewall *f, struct nftnl_rule *rule, cons
     nftnl_set_set_u32(set->elements, NFTNL_SET_FAMILY, family);
     nftnl_set_set_str(set->elements, NFTNL_SET_TABLE, table);
     nftnl_set_set_str(set->elements, NFTNL_SET_NAME, name);
-    read_elements(set, (uint16_t)family);
+    read_elements(set, (struct nft_query){NFT_MSG_GETSETELEM, (uint16_t)family, table, name});
     return set->count <= FIREWALL_SET_MAX ? set->elements : NULL;
 }

@@ -30,15 +30,17 @@ static void ask_source(struct netlink_socket *netlink, const struct topology *to
 {
     char range[PREFIX_TEXT_MAX], from[ADDR_TEXT_MAX], lan[ADDR_TEXT_MAX];
     const struct addr *ours = topology_lan_address(topology, &entry->src);
-    struct addr target, source;
-    if (ours == NULL || !router_own_target(&entry->dst, topology, &target) ||
-        netlink_source_to(netlink, &target, &source) != E_OK || prefix_has(&entry->src, &source))
+    struct route_query query = {0};
+    struct table_route route;
+    if (ours == NULL || !router_own_target(&entry->dst, topology, &query.dst) ||
+        route_get(netlink, &query, &route) != E_OK || route.source.family == 0 ||
+        prefix_has(&entry->src, &route.source))
         return;
     prefix_format(&entry->dst, range);
     router_say(out,
                "locally originated traffic to %s leaves from %s, in cleartext: ip route replace %s via "
                "GATEWAY src %s",
-               range, addr_format(&source, from), range, addr_format(ours, lan));
+               range, addr_format(&route.source, from), range, addr_format(ours, lan));
 }
 
 void router_look_own(const struct router_check *check)

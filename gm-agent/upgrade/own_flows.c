@@ -214,7 +214,7 @@ static bool on_link(const struct nlmsghdr *message, void *context)
 
 static bool read_tunnels(struct flow_reader *reader)
 {
-    const struct {
+    struct {
         struct nlmsghdr header;
         struct ifinfomsg link;
     } request = {.header = {sizeof(request), RTM_GETLINK, NLM_F_REQUEST | NLM_F_DUMP, 0, 0}};

@@ -1,7 +1,6 @@
 /* flow_offload_rules.c - detects flowtables, and claims protected connections before they can. */
 #include <arpa/inet.h>
 #include <libmnl/libmnl.h>
-#include <libnftnl/common.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_conntrack_common.h>
 #include <linux/netfilter/nf_conntrack_tuple_common.h>
@@ -34,19 +33,14 @@ static const struct view {
 
 static bool note_flowtable(const struct nlmsghdr *message, void *context)
 {
-    /* The copy of an agent's table differs in the case of its first letter. */
-    *(bool *)context |=
-        strncasecmp(nft_table_of(message), NFT_TABLE_PREFIX, sizeof(NFT_TABLE_PREFIX) - 1) != 0;
+    *(bool *)context |= !nft_is_agents(message);
     return true;
 }
 
 err_t flow_offload_detect(struct netlink_socket *nft, bool *out)
 {
-    _Alignas(struct nlmsghdr) char buffer[2 * NLMSG_HDRLEN] = {0};
     bool found = false;
-    err_t err = netlink_socket_dump(
-        nft, nftnl_nlmsg_build_hdr(buffer, NFT_MSG_GETFLOWTABLE, NFPROTO_UNSPEC, NLM_F_DUMP, 0),
-        note_flowtable, NULL, &found);
+    err_t err = nft_dump(nft, (struct nft_query){.type = NFT_MSG_GETFLOWTABLE}, note_flowtable, NULL, &found);
     if (err == E_OK)
         *out = found;
     return err;

@@ -9,53 +9,29 @@
 #include "base/ignore.h"
 #include "gm-agent/datapath/guard/flow_offload.h"
 #include "gm-agent/datapath/kernel/conntrack.h"
+#include "gm-agent/host/nft_table.h"
 
-enum {
-    STEP_DATAGRAMS = 8, /* Each holds up to about 150 connections. */
-    REQUEST_MAX = 1024,
-    COPIED_MAX = 128, /* Bytes of an attribute that is copied into a request. */
-};
+enum { STEP_DATAGRAMS = 8 }; /* Each holds up to about 150 connections. */
 
 struct connection {
-    const struct nlattr *attributes[CTA_MAX + 1];
     struct endpoint ends[2][2]; /* The source and destination of the original direction, then of the reply. */
-    uint32_t status;
     uint8_t family, protocol;
 };
 
-static void read_value(const struct nlattr *attribute, void *out, size_t len)
-{
-    if (attribute != NULL && mnl_attr_get_payload_len(attribute) == len)
-        memcpy(out, mnl_attr_get_payload(attribute), len);
-}
-
-static uint16_t address_type(uint8_t family, int destination)
-{
-    return (uint16_t)((family == AF_INET ? CTA_IP_V4_SRC : CTA_IP_V6_SRC) + destination);
-}
-
 static void parse(struct connection *out, const struct nlmsghdr *message)
 {
-    const struct nlattr *attribute;
-    *out = (struct connection){.family =
-                                   ((const struct nfgenmsg *)mnl_nlmsg_get_payload(message))->nfgen_family};
-    mnl_attr_for_each(attribute, message, sizeof(struct nfgenmsg))
-    {
-        if (mnl_attr_get_type(attribute) <= CTA_MAX && mnl_attr_get_payload_len(attribute) <= COPIED_MAX)
-            out->attributes[mnl_attr_get_type(attribute)] = attribute;
-    }
-    read_value(out->attributes[CTA_STATUS], &out->status, sizeof(out->status));
-    out->status = ntohl(out->status);
-    for (int i = 0; i < 4; i++) {
-        const struct nlattr *tuple = out->attributes[CTA_TUPLE_ORIG + i / 2];
+    out->family = ((const struct nfgenmsg *)mnl_nlmsg_get_payload(message))->nfgen_family;
+    for (uint16_t i = 0; i < 4; i++) {
+        const uint16_t address = (out->family == AF_INET ? CTA_IP_V4_SRC : CTA_IP_V6_SRC) + i % 2;
+        const struct nlattr *tuple = nft_attribute(message, CTA_TUPLE_ORIG + i / 2);
         const struct nlattr *transport = netlink_nested(tuple, CTA_TUPLE_PROTO);
-        struct endpoint *end = &out->ends[i / 2][i % 2];
-        end->addr.family = out->family;
-        read_value(netlink_nested(netlink_nested(tuple, CTA_TUPLE_IP), address_type(out->family, i % 2)),
-                   end->addr.bytes, addr_len(&end->addr));
-        read_value(netlink_nested(transport, CTA_PROTO_NUM), &out->protocol, 1);
-        read_value(netlink_nested(transport, (uint16_t)(CTA_PROTO_SRC_PORT + i % 2)), &end->port, 2);
-        end->port = ntohs(end->port);
+        struct reader protocol = reader_over(netlink_bytes(netlink_nested(transport, CTA_PROTO_NUM)));
+        struct reader port =
+            reader_over(netlink_bytes(netlink_nested(transport, CTA_PROTO_SRC_PORT + i % 2)));
+        out->ends[i / 2][i % 2].addr =
+            netlink_address(netlink_nested(netlink_nested(tuple, CTA_TUPLE_IP), address));
+        out->ends[i / 2][i % 2].port = read_u16(&port);
+        out->protocol = read_u8(&protocol);
     }
 }
 
@@ -85,41 +61,18 @@ static bool is_protected(const struct guard_policy *policy, const struct connect
     return false;
 }
 
-static struct nlmsghdr *begin(struct netlink_socket *socket, uint8_t buffer[REQUEST_MAX], uint16_t type,
-                              uint16_t flags, uint8_t family)
-{
-    struct nlmsghdr *message =
-        netlink_begin(socket, memset(buffer, 0, REQUEST_MAX), NFNL_SUBSYS_CTNETLINK << 8 | type, flags);
-    ((struct nfgenmsg *)mnl_nlmsg_put_extra_header(message, sizeof(struct nfgenmsg)))->nfgen_family = family;
-    return message;
-}
-
-static void copy(struct nlmsghdr *message, const struct nlattr *attribute)
-{
-    if (attribute != NULL)
-        mnl_attr_put(message, attribute->nla_type, mnl_attr_get_payload_len(attribute),
-                     mnl_attr_get_payload(attribute));
-}
-
 static bool on_connection(const struct nlmsghdr *message, void *context)
 {
     struct flow_sweep *sweep = context;
-    _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX];
     struct connection c;
-    if (mnl_nlmsg_get_payload_len(message) < sizeof(struct nfgenmsg))
+    if ((ntohl(netlink_u32(nft_attribute(message, CTA_STATUS))) & IPS_OFFLOAD) == 0)
         return true;
     parse(&c, message);
-    /* A request without a tuple would delete every connection. */
-    if ((c.status & IPS_OFFLOAD) == 0 || c.attributes[CTA_TUPLE_ORIG] == NULL ||
-        !is_protected(&sweep->policy, &c) || (sweep->has_swept && is_protected(&sweep->swept, &c)))
+    if (!is_protected(&sweep->policy, &c) || (sweep->has_swept && is_protected(&sweep->swept, &c)))
         return true;
-    struct nlmsghdr *request = begin(sweep->requests, buffer, IPCTNL_MSG_CT_DELETE, NLM_F_ACK, c.family);
-    copy(request, c.attributes[CTA_TUPLE_ORIG]);
-    copy(request, c.attributes[CTA_ZONE]);
-    copy(request, c.attributes[CTA_ID]);
-    err_t err = netlink_socket_request(sweep->requests, request);
     const struct bytes attributes = {mnl_nlmsg_get_payload_offset(message, sizeof(struct nfgenmsg)),
                                      mnl_nlmsg_get_payload_len(message) - sizeof(struct nfgenmsg)};
+    const err_t err = conntrack_delete(sweep->requests, c.family, attributes);
     if (err == E_OK) /* If this fails, the next packet creates an entry. */
         IGNORE(conntrack_create(sweep->requests, c.family, attributes));
     else if (err != E_NOT_FOUND)
@@ -129,15 +82,16 @@ static bool on_connection(const struct nlmsghdr *message, void *context)
 
 static err_t start(struct flow_sweep *sweep)
 {
-    _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX];
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
     err_t err = netlink_socket_open(&sweep->dump, NETLINK_NETFILTER, 0);
     if (err == E_OK)
         err = netlink_socket_open(&sweep->requests, NETLINK_NETFILTER, 0);
     if (err != E_OK)
         return err;
-    struct nlmsghdr *request = begin(sweep->dump, buffer, IPCTNL_MSG_CT_GET, NLM_F_DUMP, AF_UNSPEC);
+    struct nlmsghdr *request = netlink_begin(buffer, NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_GET,
+                                             NLM_F_DUMP, NULL, sizeof(struct nfgenmsg));
     mnl_attr_put_u32(request, CTA_STATUS, htonl(IPS_OFFLOAD)); /* Older kernels ignore this filter. */
-    sweep->reply = (struct netlink_reply){.seq = request->nlmsg_seq, .take = on_connection, .context = sweep};
+    sweep->reply = (struct netlink_reply){.take = on_connection, .context = sweep};
     sweep->err = E_OK;
     return netlink_socket_send(sweep->dump, request);
 }

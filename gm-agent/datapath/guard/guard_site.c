@@ -62,7 +62,8 @@ void guard_add_address_sets(struct nft_batch *b, const struct guard_input *in)
 {
     static const char *const sets[] = {"own", "own_uplink"};
     for (size_t i = 0; i < ARRAY_LEN(sets); i++) {
-        nft_address_set_new(b, sets[i]);
+        nft_set_new(b, &(struct nft_set){sets[i], b->seq, nft_address_type(b),
+                                         .key_len = b->family == NFPROTO_IPV6 ? 16 : 4});
         nft_set_flush(b, sets[i]);
     }
     for (size_t i = 0; i < in->topology->address_count; i++) {

@@ -2,10 +2,8 @@
 #include "gm-agent/datapath/guard/guard_table.h"
 
 #include <libmnl/libmnl.h>
-#include <libnftnl/common.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
-#include <linux/netfilter/nfnetlink.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,11 +57,8 @@ static bool on_elements(const struct nlmsghdr *message, void *context)
 static err_t read_set(struct netlink_socket *nft, uint8_t family, const char *table, const char *set,
                       struct key_reader *reader)
 {
-    _Alignas(struct nlmsghdr) char buffer[NFT_MESSAGE_MAX] = {0};
-    struct nlmsghdr *request = nftnl_nlmsg_build_hdr(buffer, NFT_MSG_GETSETELEM, family, NLM_F_DUMP, 0);
-    mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_TABLE, table);
-    mnl_attr_put_strz(request, NFTA_SET_ELEM_LIST_SET, set);
-    return netlink_socket_dump(nft, request, on_elements, NULL, reader);
+    return nft_dump(nft, (struct nft_query){NFT_MSG_GETSETELEM, family, table, set}, on_elements, NULL,
+                    reader);
 }
 
 void guard_table_read_keys(struct netlink_socket *nft, const char *table, const char *set, guard_key_fn take,
@@ -134,13 +129,12 @@ static int compare_names(const void *left, const void *right)
 err_t guard_table_read_peers(struct netlink_socket *nft, const struct gm_datapath_config *config,
                              struct topology_peers *out)
 {
-    _Alignas(struct nlmsghdr) uint8_t buffer[NFT_MESSAGE_MAX];
     struct table_list list = {0};
     char own[NFT_NAME_MAX];
     guard_table_name(config, own);
     out->count = 0;
-    err_t err = netlink_socket_dump(nft, nft_build_counter_dump(buffer, 0, NFPROTO_IPV4), on_table,
-                                    forget_tables, &list);
+    err_t err = nft_dump(nft, (struct nft_query){NFT_MSG_GETOBJ, .family = NFPROTO_IPV4}, on_table,
+                         forget_tables, &list);
     for (size_t i = 0; i < list.count && (err == E_OK || err == E_NOT_FOUND); i++)
         if (strcmp(list.names[i], own) != 0)
             err = guard_table_read_set(nft, NFPROTO_IPV4, list.names[i], GUARD_SET_INSIDE, on_peer, out);
@@ -157,10 +151,9 @@ static bool on_chain(const struct nlmsghdr *message, void *context)
 
 bool guard_table_finds_nat(struct netlink_socket *nft)
 {
-    _Alignas(struct nlmsghdr) char buffer[2 * NLMSG_HDRLEN] = {0};
     bool found = false;
-    struct nlmsghdr *request = nftnl_nlmsg_build_hdr(buffer, NFT_MSG_GETCHAIN, NFPROTO_UNSPEC, NLM_F_DUMP, 0);
-    return netlink_socket_dump(nft, request, on_chain, NULL, &found) != E_OK || found;
+    return nft_dump(nft, (struct nft_query){.type = NFT_MSG_GETCHAIN}, on_chain, NULL, &found) != E_OK ||
+           found;
 }
 
 struct agent_search {
@@ -179,15 +172,11 @@ static bool on_any_table(const struct nlmsghdr *message, void *context)
 
 bool guard_table_finds_other_agent(const struct gm_datapath_config *config)
 {
-    _Alignas(struct nlmsghdr) char buffer[2 * NLMSG_HDRLEN] = {0};
-    struct nlmsghdr *request = nftnl_nlmsg_build_hdr(buffer, NFT_MSG_GETTABLE, NFPROTO_UNSPEC, NLM_F_DUMP, 0);
-    struct netlink_socket *nft = NULL;
     struct agent_search search = {0};
     snprintf(search.own, sizeof(search.own), NFT_TABLE_PREFIX "%s_", config->tun);
-    const bool answered = netlink_socket_open(&nft, NETLINK_NETFILTER, 0) == E_OK &&
-                          netlink_socket_dump(nft, request, on_any_table, NULL, &search) == E_OK;
-    netlink_socket_close(nft);
-    return search.found || !answered;
+    return nft_dump(NULL, (struct nft_query){.type = NFT_MSG_GETTABLE}, on_any_table, NULL, &search) !=
+               E_OK ||
+           search.found;
 }
 
 struct drop_reader {
@@ -225,10 +214,9 @@ static void read_latest(struct netlink_socket *nft, const char *table, const cha
 
 void guard_table_read_drops(struct netlink_socket *nft, const char *table, struct guard_drops *out)
 {
-    _Alignas(struct nlmsghdr) uint8_t buffer[NFT_MESSAGE_MAX];
     struct drop_reader reader = {.table = table};
-    if (netlink_socket_dump(nft, nft_build_counter_dump(buffer, 0, NFPROTO_UNSPEC), on_counter,
-                            forget_counters, &reader) != E_OK)
+    if (nft_dump(nft, (struct nft_query){NFT_MSG_GETOBJ, .family = NFPROTO_UNSPEC}, on_counter,
+                 forget_counters, &reader) != E_OK)
         return;
     *out = reader.drops;
     read_latest(nft, table, GUARD_SET_BLOCKED, out->interface);

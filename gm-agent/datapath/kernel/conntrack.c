@@ -41,15 +41,7 @@ struct request {
 /* The value of an attribute, or an empty view. */
 static struct bytes find(struct bytes attributes, uint16_t type)
 {
-    const struct nlattr *attr; /* The macro depends on this name. */
-    if (attributes.len == 0)
-        return attributes;
-    mnl_attr_for_each_payload((void *)(uintptr_t)attributes.data, attributes.len)
-    {
-        if (mnl_attr_get_type(attr) == type)
-            return (struct bytes){mnl_attr_get_payload(attr), mnl_attr_get_payload_len(attr)};
-    }
-    return (struct bytes){0};
+    return netlink_bytes(netlink_find(attributes, type));
 }
 
 static void put(const struct request *r, uint16_t type, struct bytes value)
@@ -108,7 +100,8 @@ static void put_tcp(const struct request *r, uint8_t state)
 }
 
 /* Starts a request that identifies the connection. */
-static void begin(struct request *r, struct nlmsghdr *message, uint8_t family, struct bytes connection)
+static void begin(struct request *r, uint8_t buffer[REQUEST_MAX], uint16_t type, uint8_t family,
+                  struct bytes connection)
 {
     const bool six = family == AF_INET6;
     const uint16_t id = six ? CTA_PROTO_ICMPV6_ID : CTA_PROTO_ICMP_ID;
@@ -117,9 +110,9 @@ static void begin(struct request *r, struct nlmsghdr *message, uint8_t family, s
     r->icmp = find(find(r->original, CTA_TUPLE_PROTO), id).len != 0;
     r->source = (struct end){six ? CTA_IP_V6_SRC : CTA_IP_V4_SRC, r->icmp ? id : CTA_PROTO_SRC_PORT};
     r->destination = (struct end){six ? CTA_IP_V6_DST : CTA_IP_V4_DST, r->icmp ? id : CTA_PROTO_DST_PORT};
-    r->message = message;
-    struct nfgenmsg *header = mnl_nlmsg_put_extra_header(message, sizeof(*header));
-    header->nfgen_family = family;
+    r->message = netlink_begin(buffer, NFNL_SUBSYS_CTNETLINK << 8 | type,
+                               type == IPCTNL_MSG_CT_NEW ? NLM_F_CREATE | NLM_F_EXCL : 0,
+                               &(struct nfgenmsg){.nfgen_family = family}, sizeof(struct nfgenmsg));
     put(r, CTA_TUPLE_ORIG | NLA_F_NESTED, r->original);
     put(r, CTA_ZONE, find(connection, CTA_ZONE));
 }
@@ -153,11 +146,8 @@ err_t conntrack_create(struct netlink_socket *netfilter, uint8_t family, struct 
     if (connection.len > CONNTRACK_DESCRIPTION_MAX)
         return E_LIMIT;
     _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX] = {0};
-    struct nlmsghdr *message =
-        netlink_begin(netfilter, buffer, NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_NEW,
-                      NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL);
     struct request r;
-    begin(&r, message, family, connection);
+    begin(&r, buffer, IPCTNL_MSG_CT_NEW, family, connection);
     put_inverse(&r);
     if ((status & IPS_DST_NAT) != 0)
         put_nat(&r, CTA_NAT_DST, r.source);
@@ -167,6 +157,18 @@ err_t conntrack_create(struct netlink_socket *netfilter, uint8_t family, struct 
     put(&r, CTA_MARK, find(connection, CTA_MARK));
     put(&r, CTA_LABELS, find(connection, CTA_LABELS));
     return netlink_socket_request(netfilter, r.message);
+}
+
+err_t conntrack_delete(struct netlink_socket *netfilter, uint8_t family, struct bytes connection)
+{
+    _Alignas(struct nlmsghdr) uint8_t buffer[REQUEST_MAX] = {0};
+    struct request r;
+    if (connection.len > REQUEST_MAX / 2)
+        return E_LIMIT;
+    begin(&r, buffer, IPCTNL_MSG_CT_DELETE, family, connection);
+    put(&r, CTA_ID, find(connection, CTA_ID));
+    /* A request without a tuple would delete every connection. */
+    return r.original.len != 0 ? netlink_socket_request(netfilter, r.message) : E_NOT_FOUND;
 }
 
 err_t conntrack_confirm(struct netlink_socket *netfilter, uint8_t family, struct bytes connection)
@@ -228,9 +230,7 @@ err_t conntrack_translate(struct netlink_socket *netfilter, struct bytes connect
                             .header_sum = six ? NULL : copy + IP4_AT_CHECKSUM,
                             .pseudo_header = packet->protocol != IPPROTO_ICMP};
     memcpy(copy, packet->whole.data, packet->whole.len);
-    begin(&t.request,
-          netlink_begin(netfilter, buffer, NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_GET, NLM_F_ACK),
-          packet->src.family, connection);
+    begin(&t.request, buffer, IPCTNL_MSG_CT_GET, packet->src.family, connection);
     if ((tcp || udp || t.request.icmp) && packet->first_fragment &&
         packet->whole.len - packet->header_len >= (tcp ? TCP_MIN_LEN : UDP_LEN)) {
         t.port = transport + (t.request.icmp ? ICMP_ID_AT : 0);

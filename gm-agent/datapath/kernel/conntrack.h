@@ -21,6 +21,7 @@ bool conntrack_refuses_bridged(void);
  * source before NAT. */
 struct bytes conntrack_describe(uint8_t buffer[CONNTRACK_DESCRIPTION_MAX], const struct ip_packet *packet,
                                 const struct conntrack_source *before_nat);
+err_t conntrack_delete(struct netlink_socket *netfilter, uint8_t family, struct bytes connection) MUST_USE;
 /* Creates an entry with the NAT, zone, mark and labels that the ctnetlink attributes in connection describe.
  * family is AF_INET or AF_INET6, and netfilter a request socket. */
 err_t conntrack_create(struct netlink_socket *netfilter, uint8_t family, struct bytes connection) MUST_USE;

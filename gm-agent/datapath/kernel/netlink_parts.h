@@ -7,9 +7,6 @@
 
 #include "gm-agent/datapath/kernel/netlink_route.h"
 
-enum {
-    NETLINK_REQUEST_MAX = 512, /* bytes of one request */
-    NETLINK_FLUSH_MAX = 4096,  /* rules or routes looked at in one flush */
-};
+enum { NETLINK_FLUSH_MAX = 4096 }; /* rules or routes looked at in one flush */
 
 #endif

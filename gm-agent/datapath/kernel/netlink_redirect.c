@@ -7,11 +7,10 @@
 
 #include "gm-agent/datapath/kernel/netlink_parts.h"
 
-static struct nlmsghdr *begin(struct netlink_socket *netlink, uint8_t *buffer, uint16_t type,
-                              struct tcmsg header, const char *kind)
+static struct nlmsghdr *begin(uint8_t *buffer, uint16_t type, struct tcmsg header, const char *kind)
 {
-    struct nlmsghdr *message = netlink_begin(netlink, buffer, type, NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL);
-    *(struct tcmsg *)mnl_nlmsg_put_extra_header(message, sizeof(header)) = header;
+    struct nlmsghdr *message =
+        netlink_begin(buffer, type, NLM_F_CREATE | NLM_F_EXCL, &header, sizeof(header));
     mnl_attr_put_strz(message, TCA_KIND, kind);
     return message;
 }
@@ -25,10 +24,10 @@ err_t netlink_link_redirect(struct netlink_socket *netlink, uint32_t from, uint3
         .tcm_ifindex = (int)from, .tcm_parent = qdisc.tcm_handle, .tcm_info = htons(ETH_P_IP)};
     static const struct tc_u32_sel everything = {.flags = TC_U32_TERMINAL};
     const struct tc_mirred redirect = {.action = TC_ACT_STOLEN, .eaction = TCA_INGRESS_REDIR, .ifindex = to};
-    err_t err = netlink_socket_request(netlink, begin(netlink, buffer, RTM_NEWQDISC, qdisc, "ingress"));
+    err_t err = netlink_socket_request(netlink, begin(buffer, RTM_NEWQDISC, qdisc, "ingress"));
     if (err != E_OK)
         return err;
-    struct nlmsghdr *message = begin(netlink, buffer, RTM_NEWTFILTER, filter, "u32");
+    struct nlmsghdr *message = begin(buffer, RTM_NEWTFILTER, filter, "u32");
     struct nlattr *options = mnl_attr_nest_start(message, TCA_OPTIONS);
     mnl_attr_put(message, TCA_U32_SEL, sizeof(everything), &everything);
     struct nlattr *actions = mnl_attr_nest_start(message, TCA_U32_ACT);

@@ -25,15 +25,19 @@ static bool on_link(const struct nlmsghdr *message, void *context)
     return true;
 }
 
+static struct nlmsghdr *begin(uint8_t buffer[NETLINK_REQUEST_MAX], uint16_t type, uint16_t flags,
+                              uint32_t index)
+{
+    return netlink_begin(buffer, type, flags, &(struct ifinfomsg){.ifi_index = (int)index},
+                         sizeof(struct ifinfomsg));
+}
+
 /* name: NULL, then by index. */
 static err_t ask_link(struct netlink_socket *netlink, const char *name, uint32_t index, struct link_info *out)
 {
-    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
     memset(out, 0, sizeof(*out));
-    struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_GETLINK, NLM_F_ACK);
-    struct ifinfomsg *link = mnl_nlmsg_put_extra_header(message, sizeof(*link));
-    link->ifi_family = AF_UNSPEC;
-    link->ifi_index = (int)index;
+    struct nlmsghdr *message = begin(buffer, RTM_GETLINK, 0, index);
     if (name != NULL)
         mnl_attr_put_strz(message, IFLA_IFNAME, name);
     err_t err = netlink_socket_query(netlink, message, on_link, out);
@@ -52,11 +56,9 @@ err_t netlink_link_by_index(struct netlink_socket *netlink, uint32_t index, stru
 
 err_t netlink_link_set(struct netlink_socket *netlink, uint32_t index, uint32_t mtu, bool up)
 {
-    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
-    struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_NEWLINK, NLM_F_ACK);
-    struct ifinfomsg *link = mnl_nlmsg_put_extra_header(message, sizeof(*link));
-    link->ifi_family = AF_UNSPEC;
-    link->ifi_index = (int)index;
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
+    struct nlmsghdr *message = begin(buffer, RTM_NEWLINK, 0, index);
+    struct ifinfomsg *link = mnl_nlmsg_get_payload(message);
     link->ifi_change = IFF_UP;
     link->ifi_flags = up ? IFF_UP : 0;
     if (mtu != 0)
@@ -66,11 +68,8 @@ err_t netlink_link_set(struct netlink_socket *netlink, uint32_t index, uint32_t 
 
 static err_t set_number(struct netlink_socket *netlink, uint32_t index, uint16_t attribute, uint32_t value)
 {
-    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
-    struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_NEWLINK, NLM_F_ACK);
-    struct ifinfomsg *link = mnl_nlmsg_put_extra_header(message, sizeof(*link));
-    link->ifi_family = AF_UNSPEC;
-    link->ifi_index = (int)index;
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
+    struct nlmsghdr *message = begin(buffer, RTM_NEWLINK, 0, index);
     mnl_attr_put_u32(message, attribute, value);
     return netlink_socket_request(netlink, message);
 }
@@ -87,11 +86,11 @@ err_t netlink_link_master(struct netlink_socket *netlink, uint32_t index, uint32
 
 err_t netlink_link_host_address(struct netlink_socket *netlink, uint32_t index, const struct addr *address)
 {
-    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
+    const struct ifaddrmsg header = {AF_INET, .ifa_prefixlen = 32, .ifa_scope = RT_SCOPE_HOST,
+                                     .ifa_index = index};
     struct nlmsghdr *message =
-        netlink_begin(netlink, buffer, RTM_NEWADDR, NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL);
-    *(struct ifaddrmsg *)mnl_nlmsg_put_extra_header(message, sizeof(struct ifaddrmsg)) = (struct ifaddrmsg){
-        .ifa_family = AF_INET, .ifa_prefixlen = 32, .ifa_scope = RT_SCOPE_HOST, .ifa_index = index};
+        netlink_begin(buffer, RTM_NEWADDR, NLM_F_CREATE | NLM_F_EXCL, &header, sizeof(header));
     mnl_attr_put(message, IFA_LOCAL, addr_len(address), address->bytes);
     const err_t err = netlink_socket_request(netlink, message);
     return err == E_EXISTS ? E_OK : err;
@@ -99,11 +98,8 @@ err_t netlink_link_host_address(struct netlink_socket *netlink, uint32_t index, 
 
 err_t netlink_link_dummy(struct netlink_socket *netlink, const char *name)
 {
-    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
-    struct nlmsghdr *message =
-        netlink_begin(netlink, buffer, RTM_NEWLINK, NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL);
-    struct ifinfomsg *header = mnl_nlmsg_put_extra_header(message, sizeof(*header));
-    header->ifi_family = AF_UNSPEC;
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
+    struct nlmsghdr *message = begin(buffer, RTM_NEWLINK, NLM_F_CREATE | NLM_F_EXCL, 0);
     mnl_attr_put_strz(message, IFLA_IFNAME, name);
     struct nlattr *info = mnl_attr_nest_start(message, IFLA_LINKINFO);
     mnl_attr_put_strz(message, IFLA_INFO_KIND, "dummy");
@@ -113,10 +109,6 @@ err_t netlink_link_dummy(struct netlink_socket *netlink, const char *name)
 
 err_t netlink_link_delete(struct netlink_socket *netlink, uint32_t index)
 {
-    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
-    struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_DELLINK, NLM_F_ACK);
-    struct ifinfomsg *link = mnl_nlmsg_put_extra_header(message, sizeof(*link));
-    link->ifi_family = AF_UNSPEC;
-    link->ifi_index = (int)index;
-    return netlink_socket_request(netlink, message);
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
+    return netlink_socket_request(netlink, begin(buffer, RTM_DELLINK, 0, index));
 }

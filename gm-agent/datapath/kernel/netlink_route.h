@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "base/addr.h"
-#include "gm-agent/host/netlink_socket.h"
+#include "gm-agent/host/route_lookup.h"
 
 struct link_info {
     uint32_t index;
@@ -59,20 +59,7 @@ struct route_rule {
     bool foreign;         /* Read from the kernel, and not made by an agent. */
 };
 
-/* A route as the kernel has it. Addresses that are absent have family 0. */
-struct table_route {
-    struct prefix dst;
-    struct addr gateway, source;
-    uint32_t index; /* Of the device; 0 also for a multipath route. */
-    uint32_t metric, mtu;
-    uint8_t type, protocol; /* RTN_*, RTPROT_* */
-};
-
-/* The next step of a way. */
-struct route_hop {
-    uint32_t index;     /* device */
-    uint8_t gateway[4]; /* zeros: the device itself */
-};
+enum route_change { ROUTE_DELETE, ROUTE_CREATE = NLM_F_CREATE, ROUTE_REPLACE = NLM_F_CREATE | NLM_F_REPLACE };
 
 /* All return E_OK, E_PERMISSION, E_NOT_FOUND (no such device or entry), E_EXISTS, E_TIMEOUT or E_IO. */
 err_t netlink_link_info(struct netlink_socket *netlink, const char *name, struct link_info *out) MUST_USE;
@@ -93,19 +80,9 @@ err_t netlink_link_redirect(struct netlink_socket *netlink, uint32_t from, uint3
 /* The last route of a table: what no other one takes is refused. It stays when a device, and the route
  * through it, are gone: a member that was killed does not open the way for clear packets. */
 err_t netlink_table_stop(struct netlink_socket *netlink, uint8_t family, uint32_t table) MUST_USE;
-/* "look elsewhere for this prefix": the table does not decide it. Adding twice is fine. */
-err_t netlink_table_throw(struct netlink_socket *netlink, uint32_t table, const struct prefix *prefix,
-                          bool add) MUST_USE;
-/* A host to which packets longer than mtu are answered or cut; mtu 0: no such route any more (index 0: by
- * whatever device). */
-err_t netlink_table_narrow(struct netlink_socket *netlink, uint32_t table, const struct addr *dst,
-                           const struct route_hop *hop, uint32_t mtu) MUST_USE;
-/* Where the machine sends a packet of its own to dst, IPv4. E_UNSUPPORTED: no plain way (local, an IPv6 hop).
- * src may be NULL. */
-err_t netlink_hop_to(struct netlink_socket *netlink, const struct addr *src, const struct addr *dst,
-                     struct route_hop *out) MUST_USE;
-/* The address from which it does, if none is named. IPv4. */
-err_t netlink_source_to(struct netlink_socket *netlink, const struct addr *dst, struct addr *out) MUST_USE;
+/* In a deletion, fields that are 0 match any route. */
+err_t netlink_route_change(struct netlink_socket *netlink, uint32_t table, const struct table_route *route,
+                           enum route_change change) MUST_USE;
 /* All routes of a table, filtered by the kernel. E_LIMIT: there are more than max, of which out has the first. */
 err_t netlink_table_dump(struct netlink_socket *netlink, uint8_t family, uint32_t table,
                          struct table_route *out, size_t max, size_t *count) MUST_USE;

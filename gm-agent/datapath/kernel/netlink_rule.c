@@ -63,8 +63,8 @@ static void put_rule(struct nlmsghdr *message, const struct route_rule *rule)
 static err_t request(struct netlink_socket *netlink, const struct route_rule *rule, uint16_t type,
                      uint16_t flags)
 {
-    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
-    struct nlmsghdr *message = netlink_begin(netlink, buffer, type, NLM_F_ACK | flags);
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
+    struct nlmsghdr *message = netlink_begin(buffer, type, flags, NULL, 0);
     put_rule(message, rule);
     return netlink_socket_request(netlink, message);
 }
@@ -179,10 +179,10 @@ err_t netlink_rules_find(struct netlink_socket *netlink, uint8_t family, const s
                          struct route_rule *out, size_t max, size_t *count)
 {
     struct rule_dump dump = {owner, out, max, 0};
-    uint8_t buffer[NETLINK_REQUEST_MAX] = {0};
-    struct nlmsghdr *message = netlink_begin(netlink, buffer, RTM_GETRULE, NLM_F_DUMP);
-    struct fib_rule_hdr *header = mnl_nlmsg_put_extra_header(message, sizeof(*header));
-    header->family = family;
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
+    struct nlmsghdr *message =
+        netlink_begin(buffer, RTM_GETRULE, NLM_F_DUMP, &(struct fib_rule_hdr){.family = family},
+                      sizeof(struct fib_rule_hdr));
     err_t err = netlink_socket_dump(netlink, message, on_rule, forget_rules, &dump);
     *count = dump.count;
     return err;

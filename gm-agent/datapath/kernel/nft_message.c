@@ -16,8 +16,6 @@
 #include "gm-agent/host/digest.h"
 #include "gm-agent/host/nft_table.h"
 
-enum { SET_SIZE = 2 * NFT_SET_ELEM_MAX }; /* old ones go and new ones come in one batch */
-
 void nft_batch_begin(struct nft_batch *b, uint8_t *data, size_t cap, uint32_t seq)
 {
     memset(b, 0, sizeof(*b));
@@ -49,7 +47,7 @@ static struct nlmsghdr *begin(struct nft_batch *b, uint16_t type, uint16_t flags
 
 static void end(struct nft_batch *b, const struct nlmsghdr *message)
 {
-    b->len += MNL_ALIGN(message->nlmsg_len);
+    b->len += message != NULL ? MNL_ALIGN(message->nlmsg_len) : 0;
 }
 
 err_t nft_batch_end(struct nft_batch *b)
@@ -83,33 +81,33 @@ void nft_table_use(struct nft_batch *b, uint8_t family, const char *name)
     b->table = name;
 }
 
-static void table_message(struct nft_batch *b, uint16_t type, uint16_t flags)
+/* These two attributes have the same numbers in all messages that use this function. name may be NULL. */
+static struct nlmsghdr *begin_named(struct nft_batch *b, uint16_t type, uint16_t flags, const char *name)
 {
     struct nlmsghdr *message = begin(b, type, flags);
-    if (message == NULL)
-        return;
-    mnl_attr_put_strz(message, NFTA_TABLE_NAME, b->table);
-    end(b, message);
+    if (message != NULL)
+        mnl_attr_put_strz(message, NFTA_SET_TABLE, b->table);
+    if (message != NULL && name != NULL)
+        mnl_attr_put_strz(message, NFTA_SET_NAME, name);
+    return message;
 }
 
 void nft_table_new(struct nft_batch *b)
 {
-    table_message(b, NFT_MSG_NEWTABLE, NLM_F_CREATE);
+    end(b, begin_named(b, NFT_MSG_NEWTABLE, NLM_F_CREATE, NULL));
 }
 
 void nft_table_own(struct nft_batch *b)
 {
-    struct nlmsghdr *message = begin(b, NFT_MSG_NEWTABLE, NLM_F_CREATE);
-    if (message == NULL)
-        return;
-    mnl_attr_put_strz(message, NFTA_TABLE_NAME, b->table);
-    mnl_attr_put_u32(message, NFTA_TABLE_FLAGS, htonl(NFT_TABLE_F_OWNER));
+    struct nlmsghdr *message = begin_named(b, NFT_MSG_NEWTABLE, NLM_F_CREATE, NULL);
+    if (message != NULL)
+        mnl_attr_put_u32(message, NFTA_TABLE_FLAGS, htonl(NFT_TABLE_F_OWNER));
     end(b, message);
 }
 
 void nft_table_delete(struct nft_batch *b)
 {
-    table_message(b, NFT_MSG_DELTABLE, 0);
+    end(b, begin_named(b, NFT_MSG_DELTABLE, 0, NULL));
 }
 
 void nft_table_remove(struct nft_batch *b, uint8_t family, const char *name)
@@ -150,61 +148,50 @@ void nft_chain_new(struct nft_batch *b, const char *name, const struct nft_hook 
 
 void nft_rules_flush(struct nft_batch *b)
 {
-    table_message(b, NFT_MSG_DELRULE, 0);
+    end(b, begin_named(b, NFT_MSG_DELRULE, 0, NULL));
 }
 
 void nft_counter_new(struct nft_batch *b, const char *name)
 {
-    struct nlmsghdr *message = begin(b, NFT_MSG_NEWOBJ, NLM_F_CREATE);
+    struct nlmsghdr *message = begin_named(b, NFT_MSG_NEWOBJ, NLM_F_CREATE, name);
     if (message == NULL)
         return;
-    mnl_attr_put_strz(message, NFTA_OBJ_TABLE, b->table);
-    mnl_attr_put_strz(message, NFTA_OBJ_NAME, name);
     mnl_attr_put_u32(message, NFTA_OBJ_TYPE, htonl(NFT_OBJECT_COUNTER));
     struct nlattr *data = mnl_attr_nest_start(message, NFTA_OBJ_DATA);
     mnl_attr_nest_end(message, data);
     end(b, message);
 }
 
-static struct nlmsghdr *begin_set(struct nft_batch *b, const char *name, uint32_t id, uint32_t key_type,
-                                  uint32_t key_len)
+/* An upgrade compares these messages with those of the previous release, so the attributes keep their order. */
+void nft_set_new(struct nft_batch *b, const struct nft_set *set)
 {
-    struct nlmsghdr *message = begin(b, NFT_MSG_NEWSET, NLM_F_CREATE);
-    if (message == NULL)
-        return NULL;
-    mnl_attr_put_strz(message, NFTA_SET_TABLE, b->table);
-    mnl_attr_put_strz(message, NFTA_SET_NAME, name);
-    mnl_attr_put_u32(message, NFTA_SET_KEY_TYPE, htonl(key_type));
-    mnl_attr_put_u32(message, NFTA_SET_KEY_LEN, htonl(key_len));
-    mnl_attr_put_u32(message, NFTA_SET_ID, htonl(id));
-    return message;
-}
-
-/* With a size, the kernel takes the quicker of its tables. */
-static void put_size(struct nlmsghdr *message, uint32_t size)
-{
-    struct nlattr *desc = mnl_attr_nest_start(message, NFTA_SET_DESC);
-    mnl_attr_put_u32(message, NFTA_SET_DESC_SIZE, htonl(size));
-    mnl_attr_nest_end(message, desc);
-}
-
-void nft_set_new(struct nft_batch *b, const char *name, uint32_t id, uint32_t key_type, uint32_t key_len)
-{
-    struct nlmsghdr *message = begin_set(b, name, id, key_type, key_len);
+    const uint32_t flags = set->flags | (set->data_len != 0 ? NFT_SET_MAP : 0) |
+                           (set->timeout_ms != 0 ? NFT_SET_TIMEOUT | NFT_SET_EVAL : 0);
+    struct nlmsghdr *message = begin_named(b, NFT_MSG_NEWSET, NLM_F_CREATE, set->name);
     if (message == NULL)
         return;
-    put_size(message, SET_SIZE);
-    end(b, message);
-}
-
-void nft_counting_set_new(struct nft_batch *b, const char *name, uint32_t id, uint32_t key_type,
-                          uint32_t key_len, uint32_t size)
-{
-    struct nlmsghdr *message = begin_set(b, name, id, key_type, key_len);
-    if (message == NULL)
-        return;
-    mnl_attr_put_u32(message, NFTA_SET_FLAGS, htonl(NFT_SET_EVAL)); /* rules add to it */
-    put_size(message, size);
+    mnl_attr_put_u32(message, NFTA_SET_KEY_TYPE, htonl(set->key_type));
+    mnl_attr_put_u32(message, NFTA_SET_KEY_LEN, htonl(set->key_len));
+    mnl_attr_put_u32(message, NFTA_SET_ID, htonl(set->id));
+    if (set->key_type == NFT_TYPE_IFNAME) { /* nft(8) needs the byte order of names to list them. */
+        const uint32_t host_order = 1;
+        uint8_t userdata[2 + sizeof(host_order)] = {NFTNL_UDATA_SET_KEYBYTEORDER, sizeof(host_order)};
+        memcpy(userdata + 2, &host_order, sizeof(host_order));
+        mnl_attr_put(message, NFTA_SET_USERDATA, sizeof(userdata), userdata);
+    }
+    if (flags != 0)
+        mnl_attr_put_u32(message, NFTA_SET_FLAGS, htonl(flags));
+    if (set->data_len != 0) {
+        mnl_attr_put_u32(message, NFTA_SET_DATA_TYPE, htonl(set->data_type));
+        mnl_attr_put_u32(message, NFTA_SET_DATA_LEN, htonl(set->data_len));
+    }
+    if (set->timeout_ms != 0)
+        mnl_attr_put_u64(message, NFTA_SET_TIMEOUT, htobe64(set->timeout_ms));
+    if (set->size != 0) {
+        struct nlattr *desc = mnl_attr_nest_start(message, NFTA_SET_DESC);
+        mnl_attr_put_u32(message, NFTA_SET_DESC_SIZE, htonl(set->size));
+        mnl_attr_nest_end(message, desc);
+    }
     end(b, message);
 }
 
@@ -215,55 +202,17 @@ uint32_t nft_address_type(const struct nft_batch *b)
     return b->family == NFPROTO_IPV6 ? NFT_TYPE_IPV6 : NFT_TYPE_IPV4;
 }
 
-/* nft(8) needs the byte order of names to list them. */
 void nft_name_set_new(struct nft_batch *b, const char *name, uint32_t timeout_ms)
 {
-    const uint32_t host_order = 1;
-    uint8_t userdata[2 + sizeof(host_order)] = {NFTNL_UDATA_SET_KEYBYTEORDER, sizeof(host_order)};
-    struct nlmsghdr *message = begin_set(b, name, b->seq, NFT_TYPE_IFNAME, IFNAME_LEN);
-    if (message == NULL)
-        return;
-    memcpy(userdata + 2, &host_order, sizeof(host_order));
-    mnl_attr_put(message, NFTA_SET_USERDATA, sizeof(userdata), userdata);
-    if (timeout_ms != 0) {
-        mnl_attr_put_u32(message, NFTA_SET_FLAGS, htonl(NFT_SET_EVAL | NFT_SET_TIMEOUT));
-        mnl_attr_put_u64(message, NFTA_SET_TIMEOUT, htobe64(timeout_ms));
-        put_size(message, SET_SIZE);
-    }
-    end(b, message);
-}
-
-void nft_address_set_new(struct nft_batch *b, const char *name)
-{
-    bool six = b->family == NFPROTO_IPV6;
-    struct nlmsghdr *message = begin_set(b, name, b->seq, nft_address_type(b), six ? 16 : 4);
-    if (message != NULL)
-        end(b, message);
-}
-
-void nft_map_new(struct nft_batch *b, const struct nft_map *map)
-{
-    struct nlmsghdr *message = begin_set(b, map->name, map->id, map->key_type, map->key_len);
-    if (message == NULL)
-        return;
-    const uint32_t kind = map->data_len != 0 ? NFT_SET_MAP : 0;
-    mnl_attr_put_u32(message, NFTA_SET_FLAGS, htonl(kind | NFT_SET_TIMEOUT | NFT_SET_EVAL));
-    if (kind == NFT_SET_MAP) {
-        mnl_attr_put_u32(message, NFTA_SET_DATA_TYPE, htonl(map->data_type));
-        mnl_attr_put_u32(message, NFTA_SET_DATA_LEN, htonl(map->data_len));
-    }
-    mnl_attr_put_u64(message, NFTA_SET_TIMEOUT, htobe64(map->timeout_ms));
-    put_size(message, map->size);
-    end(b, message);
+    nft_set_new(b, &(struct nft_set){name, b->seq, NFT_TYPE_IFNAME, IFNAME_LEN,
+                                     .size = timeout_ms != 0 ? NFT_SET_SIZE : 0, .timeout_ms = timeout_ms});
 }
 
 void nft_flowtable_new(struct nft_batch *b, const char *name)
 {
-    struct nlmsghdr *message = begin(b, NFT_MSG_NEWFLOWTABLE, NLM_F_CREATE);
+    struct nlmsghdr *message = begin_named(b, NFT_MSG_NEWFLOWTABLE, NLM_F_CREATE, name);
     if (message == NULL)
         return;
-    mnl_attr_put_strz(message, NFTA_FLOWTABLE_TABLE, b->table);
-    mnl_attr_put_strz(message, NFTA_FLOWTABLE_NAME, name);
     struct nlattr *hook = mnl_attr_nest_start(message, NFTA_FLOWTABLE_HOOK);
     mnl_attr_put_u32(message, NFTA_FLOWTABLE_HOOK_NUM, htonl(NF_NETDEV_INGRESS));
     mnl_attr_put_u32(message, NFTA_FLOWTABLE_HOOK_PRIORITY, 0);
@@ -273,23 +222,17 @@ void nft_flowtable_new(struct nft_batch *b, const char *name)
 
 void nft_set_flush(struct nft_batch *b, const char *name)
 {
-    struct nlmsghdr *message = begin(b, NFT_MSG_DELSETELEM, 0);
-    if (message == NULL)
-        return;
-    mnl_attr_put_strz(message, NFTA_SET_ELEM_LIST_TABLE, b->table);
-    mnl_attr_put_strz(message, NFTA_SET_ELEM_LIST_SET, name);
-    end(b, message);
+    end(b, begin_named(b, NFT_MSG_DELSETELEM, 0, name));
 }
 
 static void add_keys(struct nft_batch *b, const char *name, uint32_t id, struct nft_keys keys)
 {
     if (keys.count > NFT_SET_ELEM_MAX)
         b->err = E_LIMIT;
-    struct nlmsghdr *message = keys.count != 0 ? begin(b, NFT_MSG_NEWSETELEM, NLM_F_CREATE) : NULL;
+    struct nlmsghdr *message =
+        keys.count != 0 ? begin_named(b, NFT_MSG_NEWSETELEM, NLM_F_CREATE, name) : NULL;
     if (message == NULL)
         return;
-    mnl_attr_put_strz(message, NFTA_SET_ELEM_LIST_TABLE, b->table);
-    mnl_attr_put_strz(message, NFTA_SET_ELEM_LIST_SET, name);
     mnl_attr_put_u32(message, NFTA_SET_ELEM_LIST_SET_ID, htonl(id));
     struct nlattr *list = mnl_attr_nest_start(message, NFTA_SET_ELEM_LIST_ELEMENTS);
     for (size_t i = 0; i < keys.count; i++) {
@@ -306,12 +249,9 @@ static void add_keys(struct nft_batch *b, const char *name, uint32_t id, struct 
 uint32_t nft_anonymous_set_new(struct nft_batch *b, uint32_t key_type, struct nft_keys keys)
 {
     const uint32_t id = ~b->seq; /* Unlike those of the named sets. */
-    struct nlmsghdr *message = begin_set(b, NFT_ANONYMOUS_SET, id, key_type, (uint32_t)keys.len);
-    if (message == NULL)
-        return id;
-    mnl_attr_put_u32(message, NFTA_SET_FLAGS, htonl(NFT_SET_ANONYMOUS | NFT_SET_CONSTANT));
-    put_size(message, (uint32_t)keys.count);
-    end(b, message);
+    nft_set_new(b, &(struct nft_set){NFT_ANONYMOUS_SET, id, key_type, (uint32_t)keys.len,
+                                     .size = (uint32_t)keys.count,
+                                     .flags = NFT_SET_ANONYMOUS | NFT_SET_CONSTANT});
     for (size_t left = keys.count; left != 0; left -= keys.count, keys.first += keys.count * keys.stride) {
         keys.count = left < NFT_SET_ELEM_MAX ? left : NFT_SET_ELEM_MAX;
         add_keys(b, NFT_ANONYMOUS_SET, id, keys);
@@ -367,12 +307,6 @@ void nft_rule_always(struct nft_batch *b, const char *chain, int verdict, const 
 {
     nft_rule_begin(b, chain);
     nft_rule_finish(b, verdict, target);
-}
-
-struct nlmsghdr *nft_build_counter_dump(uint8_t *buffer, uint32_t seq, uint8_t family)
-{
-    memset(buffer, 0, NFT_MESSAGE_MAX);
-    return nftnl_nlmsg_build_hdr((char *)buffer, NFT_MSG_GETOBJ, family, NLM_F_DUMP, seq);
 }
 
 err_t nft_check_message(const struct nlmsghdr *message, uint16_t type)

@@ -15,9 +15,10 @@ struct nlmsghdr;
 struct nftnl_rule;
 
 enum {
-    NFT_MESSAGE_MAX = 8192, /* octets of one message of a batch: far more than any rule here */
-    NFT_NAME_MAX = 32,      /* bytes with NUL of a table, chain, set or counter */
-    NFT_SET_ELEM_MAX = 64,  /* of one message */
+    NFT_MESSAGE_MAX = 8192,              /* octets of one message of a batch: far more than any rule here */
+    NFT_NAME_MAX = 32,                   /* bytes with NUL of a table, chain, set or counter */
+    NFT_SET_ELEM_MAX = 64,               /* of one message */
+    NFT_SET_SIZE = 2 * NFT_SET_ELEM_MAX, /* The old and the new elements of one batch. */
     NFT_BATCH_MIN = 2 * NFT_MESSAGE_MAX,
 };
 
@@ -63,13 +64,15 @@ void nft_table_remove(struct nft_batch *b, uint8_t family, const char *name);
 void nft_chain_new(struct nft_batch *b, const char *name, const struct nft_hook *hook); /* NULL: no hook */
 void nft_rules_flush(struct nft_batch *b);                                              /* of all chains */
 void nft_counter_new(struct nft_batch *b, const char *name);
-void nft_set_new(struct nft_batch *b, const char *name, uint32_t id, uint32_t key_type, uint32_t key_len);
-/* Elements come by nft_count_by alone, at most size. */
-void nft_counting_set_new(struct nft_batch *b, const char *name, uint32_t id, uint32_t key_type,
-                          uint32_t key_len, uint32_t size);
-/* Sets of interface names, and of addresses of the table's family. With a timeout, nft_set_update fills the set. */
+/* A set, or a map if it has a data_len. Rules may fill it if it has a timeout or the flag NFT_SET_EVAL.
+ * With a size, the kernel selects a faster hash table. */
+struct nft_set {
+    const char *name;
+    uint32_t id, key_type, key_len, data_type, data_len, size, timeout_ms, flags;
+};
+void nft_set_new(struct nft_batch *b, const struct nft_set *set);
+/* A set of interface names. With a timeout, nft_set_update fills the set. */
 void nft_name_set_new(struct nft_batch *b, const char *name, uint32_t timeout_ms);
-void nft_address_set_new(struct nft_batch *b, const char *name);
 void nft_set_add_key(struct nft_batch *b, const char *name, struct bytes key);
 void nft_set_add_name(struct nft_batch *b, const char *name, const char *device);
 uint32_t nft_address_type(const struct nft_batch *b);
@@ -79,12 +82,6 @@ struct nft_keys {
 };
 /* Creates a constant set, which the next rule must use and which ends with that rule. Returns its ID. */
 uint32_t nft_anonymous_set_new(struct nft_batch *b, uint32_t key_type, struct nft_keys keys);
-/* A map that rules fill, or a set if data_len is 0. The types are nft(8)'s numbers, used only for display. */
-struct nft_map {
-    const char *name;
-    uint32_t id, key_type, key_len, data_type, data_len, size, timeout_ms;
-};
-void nft_map_new(struct nft_batch *b, const struct nft_map *map);
 /* A flowtable without interfaces, which therefore forwards nothing. */
 void nft_flowtable_new(struct nft_batch *b, const char *name);
 void nft_set_flush(struct nft_batch *b, const char *name);
@@ -142,14 +139,12 @@ void nft_count_by(struct nft_batch *b, uint32_t reg, const char *set);
 void nft_set_update(struct nft_batch *b, uint32_t reg, const char *set);
 void nft_verdict(struct nft_batch *b, int verdict, const char *chain); /* chain: NULL, or with NFT_JUMP */
 
-/* The request for all counters of the family's tables; buffer has NFT_MESSAGE_MAX octets. */
-struct nlmsghdr *nft_build_counter_dump(uint8_t *buffer, uint32_t seq, uint8_t family);
 struct nft_counter {
     char table[NFT_NAME_MAX];
     char name[NFT_NAME_MAX];
     uint64_t packets, octets;
 };
-/* Of one message of the answer. E_UNEXPECTED: something else; E_TRUNCATED, E_BAD_LENGTH. */
+/* Of one message of a dump. E_UNEXPECTED: something else; E_TRUNCATED, E_BAD_LENGTH. */
 err_t nft_parse_counter(struct nft_counter *out, const struct nlmsghdr *message) MUST_USE;
 /* Is it one of nf_tables, of this type (NFT_MSG_...), with whole attributes? E_UNEXPECTED: of another; E_TRUNCATED, E_BAD_LENGTH. */
 err_t nft_check_message(const struct nlmsghdr *message, uint16_t type) MUST_USE;

@@ -12,7 +12,7 @@ void nft_senders_record(struct nft_batch *b, const char *chain, enum nft_senders
 {
     const uint32_t words = b->family == NFPROTO_IPV6 ? 4 : 1, len = words * NFT_REG32_SIZE;
     const uint32_t pair_type = nft_address_type(b) << NFT_TYPE_BITS | nft_address_type(b);
-    nft_map_new(b, &(struct nft_map){.name = NFT_SENDERS_SET,
+    nft_set_new(b, &(struct nft_set){.name = NFT_SENDERS_SET,
                                      .id = b->seq,
                                      .key_type = pair_type << NFT_TYPE_BITS | TYPE_MARK,
                                      .key_len = 2 * len + NFT_REG32_SIZE,

@@ -11,7 +11,7 @@
 #include <sys/socket.h>
 
 #include "base/ignore.h"
-#include "gm-agent/host/netlink_socket.h"
+#include "gm-agent/host/nft_table.h"
 
 enum {
     BATCH_MAX = 64,
@@ -44,7 +44,6 @@ static struct nlmsghdr *begin(struct packet_queue *queue, uint16_t type)
 static err_t configure(struct packet_queue *queue, struct nlmsghdr *message)
 {
     message->nlmsg_flags |= NLM_F_ACK;
-    message->nlmsg_seq = netlink_socket_next_seq(queue->socket);
     return netlink_socket_request(queue->socket, message);
 }
 
@@ -115,44 +114,17 @@ bool packet_queue_has_connections(const struct packet_queue *queue)
 /* Returns false if the message is not a packet. *id stays in network byte order. */
 static bool parse_packet(const struct nlmsghdr *message, struct queued_packet *out, uint32_t *id)
 {
-    const struct nlattr *attribute;
-    bool has_header = false;
-    if (message->nlmsg_type != (NFNL_SUBSYS_QUEUE << 8 | NFQNL_MSG_PACKET))
-        return false;
-    mnl_attr_for_each(attribute, message, sizeof(struct nfgenmsg))
-    {
-        const struct bytes value = {mnl_attr_get_payload(attribute), mnl_attr_get_payload_len(attribute)};
-        struct reader r = reader_over(value);
-        switch (mnl_attr_get_type(attribute)) {
-        case NFQA_PACKET_HDR:
-            *id = htonl(read_u32(&r));
-            read_skip(&r, sizeof(uint16_t));
-            out->inbound = read_u8(&r) == NF_INET_PRE_ROUTING;
-            has_header = r.err == E_OK;
-            break;
-        case NFQA_IFINDEX_INDEV:
-            out->forwarded = true;
-            break;
-        case NFQA_IFINDEX_OUTDEV:
-            out->out_device = read_u32(&r);
-            break;
-        case NFQA_MARK:
-            out->mark = read_u32(&r);
-            break;
-        case ATTRIBUTE_PRIORITY:
-            out->priority = read_u32(&r);
-            break;
-        case NFQA_CT:
-            out->connection = value;
-            break;
-        case NFQA_PAYLOAD:
-            out->data = value;
-            break;
-        default:
-            break;
-        }
-    }
-    return has_header;
+    struct reader header = reader_over(netlink_bytes(nft_attribute(message, NFQA_PACKET_HDR)));
+    *id = htonl(read_u32(&header));
+    read_skip(&header, sizeof(uint16_t));
+    out->inbound = read_u8(&header) == NF_INET_PRE_ROUTING;
+    out->forwarded = nft_attribute(message, NFQA_IFINDEX_INDEV) != NULL;
+    out->out_device = ntohl(netlink_u32(nft_attribute(message, NFQA_IFINDEX_OUTDEV)));
+    out->mark = ntohl(netlink_u32(nft_attribute(message, NFQA_MARK)));
+    out->priority = ntohl(netlink_u32(nft_attribute(message, ATTRIBUTE_PRIORITY)));
+    out->connection = netlink_bytes(nft_attribute(message, NFQA_CT));
+    out->data = netlink_bytes(nft_attribute(message, NFQA_PAYLOAD));
+    return message->nlmsg_type == (NFNL_SUBSYS_QUEUE << 8 | NFQNL_MSG_PACKET) && header.err == E_OK;
 }
 
 /* If the kernel has no memory for this, the packets stay queued until the next change of hooks. */

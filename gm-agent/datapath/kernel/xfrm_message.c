@@ -35,21 +35,6 @@ static const struct auth_name *auth_by_number(uint16_t auth)
     return NULL;
 }
 
-bool xfrm_suite_known(const struct esp_suite *suite)
-{
-    return esp_key_len(suite) != 0;
-}
-
-static struct nlmsghdr *begin(uint8_t buffer[XFRM_MESSAGE_MAX], uint16_t type, uint16_t flags, uint32_t seq)
-{
-    memset(buffer, 0, XFRM_MESSAGE_MAX);
-    struct nlmsghdr *message = mnl_nlmsg_put_header(buffer);
-    message->nlmsg_type = type;
-    message->nlmsg_flags = (uint16_t)(NLM_F_REQUEST | flags);
-    message->nlmsg_seq = seq;
-    return message;
-}
-
 static bool is_ip(uint16_t family)
 {
     return family == AF_INET || family == AF_INET6;
@@ -125,25 +110,23 @@ static void put_sa(struct nlmsghdr *message, const struct xfrm_sa *sa)
         mnl_attr_put_u32(message, XFRMA_SA_EXTRA_FLAGS, sa->extra_flags);
 }
 
-struct nlmsghdr *xfrm_build_sa(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t seq, const struct xfrm_sa *sa)
+struct nlmsghdr *xfrm_build_sa(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_sa *sa)
 {
-    struct nlmsghdr *message = begin(buffer, XFRM_MSG_NEWSA, NLM_F_ACK | NLM_F_CREATE | NLM_F_EXCL, seq);
+    struct nlmsghdr *message = netlink_begin(buffer, XFRM_MSG_NEWSA, NLM_F_CREATE | NLM_F_EXCL, NULL, 0);
     put_sa(message, sa);
     return message;
 }
 
-struct nlmsghdr *xfrm_build_sa_lifetime(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t seq,
-                                        const struct xfrm_sa *sa)
+struct nlmsghdr *xfrm_build_sa_lifetime(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_sa *sa)
 {
-    struct nlmsghdr *message = begin(buffer, XFRM_MSG_UPDSA, NLM_F_ACK, seq);
+    struct nlmsghdr *message = netlink_begin(buffer, XFRM_MSG_UPDSA, 0, NULL, 0);
     put_sa(message, sa);
     return message;
 }
 
-struct nlmsghdr *xfrm_build_sa_delete(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t seq,
-                                      const struct xfrm_sa *sa)
+struct nlmsghdr *xfrm_build_sa_delete(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_sa *sa)
 {
-    struct nlmsghdr *message = begin(buffer, XFRM_MSG_DELSA, NLM_F_ACK, seq);
+    struct nlmsghdr *message = netlink_begin(buffer, XFRM_MSG_DELSA, 0, NULL, 0);
     struct xfrm_usersa_id *id = mnl_nlmsg_put_extra_header(message, sizeof(*id));
     put_address(&id->daddr, &sa->dst);
     id->spi = htonl(sa->spi);
@@ -191,10 +174,9 @@ static void put_template(struct nlmsghdr *message, const struct xfrm_policy *pol
     mnl_attr_put(message, XFRMA_TMPL, sizeof(tmpl), &tmpl);
 }
 
-struct nlmsghdr *xfrm_build_policy(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t seq,
-                                   const struct xfrm_policy *policy)
+struct nlmsghdr *xfrm_build_policy(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_policy *policy)
 {
-    struct nlmsghdr *message = begin(buffer, XFRM_MSG_UPDPOLICY, NLM_F_ACK, seq);
+    struct nlmsghdr *message = netlink_begin(buffer, XFRM_MSG_UPDPOLICY, 0, NULL, 0);
     struct xfrm_userpolicy_info *info = mnl_nlmsg_put_extra_header(message, sizeof(*info));
     put_selector(&info->sel, policy);
     no_limits(&info->lft);
@@ -207,10 +189,9 @@ struct nlmsghdr *xfrm_build_policy(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t se
     return message;
 }
 
-struct nlmsghdr *xfrm_build_policy_delete(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t seq,
-                                          const struct xfrm_policy *policy)
+struct nlmsghdr *xfrm_build_policy_delete(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_policy *policy)
 {
-    struct nlmsghdr *message = begin(buffer, XFRM_MSG_DELPOLICY, NLM_F_ACK, seq);
+    struct nlmsghdr *message = netlink_begin(buffer, XFRM_MSG_DELPOLICY, 0, NULL, 0);
     struct xfrm_userpolicy_id *id = mnl_nlmsg_put_extra_header(message, sizeof(*id));
     put_selector(&id->sel, policy);
     id->dir = policy->dir;
@@ -218,13 +199,11 @@ struct nlmsghdr *xfrm_build_policy_delete(uint8_t buffer[XFRM_MESSAGE_MAX], uint
     return message;
 }
 
-struct nlmsghdr *xfrm_build_dump(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t seq, uint16_t type)
+struct nlmsghdr *xfrm_build_dump(uint8_t buffer[XFRM_MESSAGE_MAX], uint16_t type)
 {
-    struct nlmsghdr *message = begin(buffer, type, NLM_F_DUMP, seq);
     size_t id_len =
         type == XFRM_MSG_GETSA ? sizeof(struct xfrm_usersa_id) : sizeof(struct xfrm_userpolicy_id);
-    mnl_nlmsg_put_extra_header(message, id_len);
-    return message;
+    return netlink_begin(buffer, type, NLM_F_DUMP, NULL, id_len);
 }
 
 /* The header has a fixed part of header_len octets with the key behind it. */
@@ -404,16 +383,11 @@ err_t xfrm_parse_policy(struct xfrm_policy *out, const struct nlmsghdr *message)
     out->owner = info->sel.user >> 1;
     out->priority = info->priority;
     out->action = info->action == XFRM_POLICY_BLOCK ? XFRM_DROP : XFRM_PASS;
-    const struct nlattr *attribute;
-    mnl_attr_for_each(attribute, message, sizeof(*info))
-    {
-        if (mnl_attr_get_type(attribute) == XFRMA_MARK &&
-            mnl_attr_get_payload_len(attribute) == sizeof(struct xfrm_mark))
-            out->mark = mnl_attr_get_u32(attribute);
-        if (mnl_attr_get_type(attribute) == XFRMA_TMPL && (err = read_template(out, attribute)) != E_OK)
-            return err;
-    }
-    return E_OK;
+    const struct nlattr *mark = netlink_attribute(message, sizeof(*info), XFRMA_MARK);
+    const struct nlattr *tmpl = netlink_attribute(message, sizeof(*info), XFRMA_TMPL);
+    if (netlink_bytes(mark).len == sizeof(struct xfrm_mark))
+        out->mark = mnl_attr_get_u32(mark);
+    return tmpl != NULL ? read_template(out, tmpl) : E_OK;
 }
 
 void xfrm_sa_close(struct xfrm_sa *sa)

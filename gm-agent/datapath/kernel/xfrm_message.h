@@ -6,15 +6,15 @@
 
 #include <netinet/in.h>
 
-#include <linux/netlink.h>
 #include <linux/xfrm.h>
 
 #include "base/addr.h"
 #include "base/secret.h"
+#include "gm-agent/host/netlink_socket.h"
 #include "proto/crypto/esp.h"
 
 enum {
-    XFRM_MESSAGE_MAX = 1024, /* octets of any message built here */
+    XFRM_MESSAGE_MAX = NETLINK_REQUEST_MAX, /* octets of any message built here */
     XFRM_ALGORITHM_NAME_MAX = 64,
 };
 
@@ -64,21 +64,17 @@ struct xfrm_policy {
     uint32_t reqid;
 };
 
-/* Each returns the message at the start of buffer, which is filled anew. flags are added to NLM_F_REQUEST. */
-struct nlmsghdr *xfrm_build_sa(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t seq, const struct xfrm_sa *sa);
+/* Each returns the message at the start of buffer, which is filled anew. */
+struct nlmsghdr *xfrm_build_sa(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_sa *sa);
 /* Gives the one that is there another lifetime. All else of it stays: numbers, IVs, what was counted. */
-struct nlmsghdr *xfrm_build_sa_lifetime(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t seq,
-                                        const struct xfrm_sa *sa);
-struct nlmsghdr *xfrm_build_sa_delete(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t seq,
-                                      const struct xfrm_sa *sa);
+struct nlmsghdr *xfrm_build_sa_lifetime(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_sa *sa);
+struct nlmsghdr *xfrm_build_sa_delete(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_sa *sa);
 /* XFRM_MSG_UPDPOLICY: put in, or put in place of the one with the same direction, selector and device, with
  * no moment between. */
-struct nlmsghdr *xfrm_build_policy(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t seq,
-                                   const struct xfrm_policy *policy);
-struct nlmsghdr *xfrm_build_policy_delete(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t seq,
-                                          const struct xfrm_policy *policy);
+struct nlmsghdr *xfrm_build_policy(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_policy *policy);
+struct nlmsghdr *xfrm_build_policy_delete(uint8_t buffer[XFRM_MESSAGE_MAX], const struct xfrm_policy *policy);
 /* type: XFRM_MSG_GETSA or XFRM_MSG_GETPOLICY. */
-struct nlmsghdr *xfrm_build_dump(uint8_t buffer[XFRM_MESSAGE_MAX], uint32_t seq, uint16_t type);
+struct nlmsghdr *xfrm_build_dump(uint8_t buffer[XFRM_MESSAGE_MAX], uint16_t type);
 
 /* E_UNEXPECTED: another kind of message, or not an ESP tunnel (policy: not IP, or more than one
  * template); E_TRUNCATED; E_BAD_LENGTH: an attribute that does not hold what it says. */
@@ -93,7 +89,5 @@ bool xfrm_sa_equal(const struct xfrm_sa *a, const struct xfrm_sa *b);
 bool xfrm_sa_same_place(const struct xfrm_sa *a, const struct xfrm_sa *b);
 bool xfrm_policy_equal(const struct xfrm_policy *a, const struct xfrm_policy *b);
 bool xfrm_policy_same_place(const struct xfrm_policy *a, const struct xfrm_policy *b);
-/* Does the kernel have names for it (and this file keys)? */
-bool xfrm_suite_known(const struct esp_suite *suite);
 
 #endif

@@ -26,7 +26,7 @@ err_t datapath_xfrm_check(const struct group_policy *policy, const char **why)
         if (tek_is_counter_mode(&policy->teks[i]) &&
             (policy->sid_bits == 0 || policy->sid_bits > XFRM_SID_BITS_MAX))
             *why = "AES-GCM on xfrm needs 8- or 12-bit sender IDs; use backend \"user\" or AES-CBC";
-        else if (!xfrm_suite_known(&policy->teks[i].suite))
+        else if (esp_key_len(&policy->teks[i].suite) == 0)
             *why = "the transform is not supported by this data path";
     }
     return *why == NULL ? E_OK : E_UNSUPPORTED;

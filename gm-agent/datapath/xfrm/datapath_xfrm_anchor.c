@@ -7,7 +7,7 @@
 #include "gm-agent/datapath/packet/ip_packet.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 
-enum { REQUEST_MAX = 512, LOOPBACK_INDEX = 1 };
+enum { LOOPBACK_INDEX = 1 };
 
 /* The firewall sees the preferred route as the output interface of all protected cleartext. Listed uplinks come first. */
 enum { METRIC_UNLISTED = GM_WAN_MAX, METRIC_OWN, METRIC_PROBE };
@@ -19,30 +19,18 @@ struct host_route {
     bool local;
 };
 
-enum change { DELETE = 0, CREATE = NLM_F_CREATE, REPLACE = NLM_F_CREATE | NLM_F_REPLACE };
-
-static err_t change_route(struct netlink_socket *socket, const struct host_route *route, enum change change)
+static err_t change_route(struct netlink_socket *socket, const struct host_route *route,
+                          enum route_change change)
 {
-    const bool add = change != DELETE;
-    uint8_t buffer[REQUEST_MAX] = {0};
-    struct nlmsghdr *message = netlink_begin(socket, buffer, add ? RTM_NEWROUTE : RTM_DELROUTE, (uint16_t)(NLM_F_ACK | change));
-    struct rtmsg *head = mnl_nlmsg_put_extra_header(message, sizeof(*head));
-    head->rtm_family = route->dst.family;
-    head->rtm_dst_len = (uint8_t)(8 * addr_len(&route->dst));
-    head->rtm_protocol = NETLINK_ROUTE_PROTOCOL;
-    head->rtm_scope = !add ? RT_SCOPE_NOWHERE : route->local ? RT_SCOPE_HOST : RT_SCOPE_LINK;
-    head->rtm_type = route->local ? RTN_LOCAL : RTN_UNICAST;
-    mnl_attr_put(message, RTA_DST, addr_len(&route->dst), route->dst.bytes);
-    mnl_attr_put_u32(message, RTA_OIF, route->index);
-    mnl_attr_put_u32(message, RTA_TABLE, route->table);
-    /* IPv6 treats metric 0 as 1024. */
-    mnl_attr_put_u32(message, RTA_PRIORITY, route->metric + (route->dst.family == AF_INET6));
-    if (add && route->mtu != 0) {
-        struct nlattr *metrics = mnl_attr_nest_start(message, RTA_METRICS);
-        mnl_attr_put_u32(message, RTAX_MTU, route->mtu);
-        mnl_attr_nest_end(message, metrics);
-    }
-    return netlink_socket_request(socket, message);
+    const struct table_route wanted = {.dst = {route->dst, (uint8_t)(8 * addr_len(&route->dst))},
+                                       .index = route->index,
+                                       .metric = route->metric +
+                                                 (route->dst.family == AF_INET6), /* IPv6 treats 0 as 1024. */
+                                       .mtu = route->mtu,
+                                       .type = route->local ? RTN_LOCAL : RTN_UNICAST,
+                                       .protocol = NETLINK_ROUTE_PROTOCOL,
+                                       .on_link = true};
+    return netlink_route_change(socket, route->table, &wanted, change);
 }
 
 /* The kernel does the comparison, because a dump of the main table can be large. Replacing an identical IPv4
@@ -50,12 +38,13 @@ static err_t change_route(struct netlink_socket *socket, const struct host_route
 static err_t ensure_route(struct netlink_socket *socket, const struct host_route *route, bool mtu_changed)
 {
     if (route->dst.family == AF_INET || mtu_changed)
-        return change_route(socket, route, REPLACE);
-    err_t err = change_route(socket, route, CREATE);
+        return change_route(socket, route, ROUTE_REPLACE);
+    err_t err = change_route(socket, route, ROUTE_CREATE);
     if (err != E_OK)
         return err == E_EXISTS ? E_OK : err;
-    IGNORE(change_route(socket, route, DELETE)); /* Another route with this metric may precede the new one. */
-    return change_route(socket, route, REPLACE);
+    IGNORE(change_route(socket, route,
+                        ROUTE_DELETE)); /* Another route with this metric may precede the new one. */
+    return change_route(socket, route, ROUTE_REPLACE);
 }
 
 /* Prevents address resolution for an anchor. The Ethernet address is not used: unicast is routed again, and
@@ -63,13 +52,11 @@ static err_t ensure_route(struct netlink_socket *socket, const struct host_route
 static err_t change_neighbour(struct netlink_socket *socket, const struct host_route *route, bool add)
 {
     static const uint8_t nobody[6] = {0x02};
-    uint8_t buffer[REQUEST_MAX] = {0};
-    struct nlmsghdr *message =
-        netlink_begin(socket, buffer, add ? RTM_NEWNEIGH : RTM_DELNEIGH, NLM_F_ACK | (add ? REPLACE : DELETE));
-    struct ndmsg *head = mnl_nlmsg_put_extra_header(message, sizeof(*head));
-    head->ndm_family = route->dst.family;
-    head->ndm_ifindex = (int)route->index;
-    head->ndm_state = NUD_PERMANENT;
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
+    const struct ndmsg head = {route->dst.family, .ndm_ifindex = (int)route->index,
+                               .ndm_state = NUD_PERMANENT};
+    struct nlmsghdr *message = netlink_begin(buffer, add ? RTM_NEWNEIGH : RTM_DELNEIGH,
+                                             add ? ROUTE_REPLACE : 0, &head, sizeof(head));
     mnl_attr_put(message, NDA_DST, addr_len(&route->dst), route->dst.bytes);
     mnl_attr_put(message, NDA_LLADDR, sizeof(nobody), nobody);
     return netlink_socket_request(socket, message);
@@ -136,12 +123,12 @@ static void remove_uplink(const struct xfrm_datapath *dp, uint32_t index, uint32
         struct host_route route = route_of(dp, index, at, targets[i].family, targets[i].which);
         IGNORE(change_neighbour(dp->route, &route, false)); /* They may not exist. */
         route.index = 0;                                    /* Any uplink may have had this metric. */
-        IGNORE(change_route(dp->route, &route, DELETE));
+        IGNORE(change_route(dp->route, &route, ROUTE_DELETE));
     }
 }
 
 /* The kernel checks a source address against the local table, even in a VRF. */
-static err_t change_source(const struct xfrm_datapath *dp, enum change change)
+static err_t change_source(const struct xfrm_datapath *dp, enum route_change change)
 {
     const struct host_route route = {xfrm_plan_source(&dp->site), LOOPBACK_INDEX, RT_TABLE_LOCAL, .local = true};
     return change_route(dp->route, &route, change);
@@ -150,7 +137,7 @@ static err_t change_source(const struct xfrm_datapath *dp, enum change change)
 err_t xfrm_anchor_add(struct xfrm_datapath *dp)
 {
     const struct xfrm_uplink *unlisted = &dp->site.wan[dp->site.listed_count]; /* Zeroed if there is none. */
-    err_t err = dp->site.wan_is_source ? E_OK : change_source(dp, REPLACE);
+    err_t err = dp->site.wan_is_source ? E_OK : change_source(dp, ROUTE_REPLACE);
     for (uint32_t i = 0; i < dp->site.listed_count && err == E_OK; i++)
         err = add_uplink(dp, &dp->site.wan[i], i);
     if (err == E_OK)
@@ -170,7 +157,7 @@ void xfrm_anchor_remove(const struct xfrm_datapath *dp)
     for (uint32_t at = 0; at < dp->site.listed_count; at++)
         remove_uplink(dp, dp->site.wan[at].index, at);
     remove_uplink(dp, dp->site.wan[dp->site.listed_count].index, METRIC_UNLISTED);
-    IGNORE(change_source(dp, DELETE));
+    IGNORE(change_source(dp, ROUTE_DELETE));
 }
 
 /* Probes use the main table, where an agent in a VRF has no other route to its anchors. */
@@ -180,7 +167,7 @@ err_t xfrm_probe_routes_add(const struct xfrm_datapath *dp, uint8_t family, uint
     err_t err = E_OK;
     for (enum xfrm_address which = XFRM_ANCHOR; which <= XFRM_SPARE && err == E_OK; which++) {
         route.dst = xfrm_plan_address(&dp->site, family, which);
-        err = change_route(dp->route, &route, REPLACE);
+        err = change_route(dp->route, &route, ROUTE_REPLACE);
     }
     return err;
 }

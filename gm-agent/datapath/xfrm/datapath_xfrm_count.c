@@ -3,7 +3,7 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 
-#include <stdio.h>
+#include <linux/netfilter/nf_tables.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -83,14 +83,14 @@ void xfrm_nft_counters_read(struct xfrm_datapath *dp)
     char table[NFT_NAME_MAX];
     nft_ruleset_table(&dp->site, table);
     struct tally all = {.table = table};
-    if (netlink_socket_dump(dp->nft, nft_build_counter_dump(dp->scratch, 0, AF_UNSPEC), take_tally,
-                            forget_tally, &all) != E_OK)
+    if (nft_dump(dp->nft, (struct nft_query){.type = NFT_MSG_GETOBJ}, take_tally, forget_tally, &all) != E_OK)
         return;
     memcpy(dp->nft_last, all.drops, sizeof(all.drops));
     for (int i = 0; i < ((dp->table_parts & NFT_PART_IPV6) != 0 ? 4 : 2); i++) {
         struct tally tally = {.table = table};
-        struct nlmsghdr *request = nft_tally_dump(dp->scratch, i < 2 ? AF_INET : AF_INET6, table, i % 2 == 0);
-        if (netlink_socket_dump(dp->nft, request, take_tally, forget_tally, &tally) != E_OK)
+        const struct nft_query query = {NFT_MSG_GETSETELEM, i < 2 ? AF_INET : AF_INET6, table,
+                                        nft_tally_set(i % 2 == 0)};
+        if (nft_dump(dp->nft, query, take_tally, forget_tally, &tally) != E_OK)
             return;
         dscp_add(&all.sum, &tally.sum);
     }

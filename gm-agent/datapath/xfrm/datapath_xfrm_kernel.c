@@ -72,7 +72,7 @@ err_t xfrm_kernel_read_sas(struct xfrm_datapath *dp)
     struct look look = {dp, E_OK};
     forget_sas(&look);
     err_t err =
-        netlink_socket_dump(dp->xfrm, xfrm_build_dump(buffer, 0, XFRM_MSG_GETSA), take_sa, forget_sas, &look);
+        netlink_socket_dump(dp->xfrm, xfrm_build_dump(buffer, XFRM_MSG_GETSA), take_sa, forget_sas, &look);
     return err != E_OK ? err : look.err;
 }
 
@@ -88,7 +88,7 @@ err_t xfrm_kernel_read(struct xfrm_datapath *dp)
     err_t err = xfrm_kernel_read_sas(dp);
     if (err != E_OK)
         return err;
-    const struct nlmsghdr *request = xfrm_build_dump(buffer, 0, XFRM_MSG_GETPOLICY);
+    struct nlmsghdr *request = xfrm_build_dump(buffer, XFRM_MSG_GETPOLICY);
     err = netlink_socket_dump(dp->xfrm, request, take_policy, forget_policies, &look);
     return err != E_OK ? err : look.err;
 }
@@ -96,8 +96,7 @@ err_t xfrm_kernel_read(struct xfrm_datapath *dp)
 err_t xfrm_sa_add(struct xfrm_datapath *dp, const struct xfrm_sa *sa)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
-    err_t err =
-        netlink_socket_request(dp->xfrm, xfrm_build_sa(buffer, netlink_socket_next_seq(dp->xfrm), sa));
+    err_t err = netlink_socket_request(dp->xfrm, xfrm_build_sa(buffer, sa));
     secret_wipe(buffer, sizeof(buffer));
     return err;
 }
@@ -105,8 +104,7 @@ err_t xfrm_sa_add(struct xfrm_datapath *dp, const struct xfrm_sa *sa)
 err_t xfrm_sa_set_lifetime(struct xfrm_datapath *dp, const struct xfrm_sa *sa)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
-    err_t err = netlink_socket_request(dp->xfrm,
-                                       xfrm_build_sa_lifetime(buffer, netlink_socket_next_seq(dp->xfrm), sa));
+    err_t err = netlink_socket_request(dp->xfrm, xfrm_build_sa_lifetime(buffer, sa));
     secret_wipe(buffer, sizeof(buffer));
     return err == E_NOT_FOUND ? E_OK : err; /* It may just have expired. */
 }
@@ -125,8 +123,7 @@ static err_t set_ends(struct xfrm_datapath *dp)
 err_t xfrm_sa_delete(struct xfrm_datapath *dp, const struct xfrm_sa *sa)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
-    err_t err =
-        netlink_socket_request(dp->xfrm, xfrm_build_sa_delete(buffer, netlink_socket_next_seq(dp->xfrm), sa));
+    err_t err = netlink_socket_request(dp->xfrm, xfrm_build_sa_delete(buffer, sa));
     return err == E_NOT_FOUND ? E_OK : err;
 }
 
@@ -148,15 +145,13 @@ static err_t delete_sa(struct xfrm_datapath *dp, size_t at)
 err_t xfrm_policy_put(struct xfrm_datapath *dp, const struct xfrm_policy *policy)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
-    return netlink_socket_request(dp->xfrm,
-                                  xfrm_build_policy(buffer, netlink_socket_next_seq(dp->xfrm), policy));
+    return netlink_socket_request(dp->xfrm, xfrm_build_policy(buffer, policy));
 }
 
 err_t xfrm_policy_delete(struct xfrm_datapath *dp, const struct xfrm_policy *policy)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
-    err_t err = netlink_socket_request(
-        dp->xfrm, xfrm_build_policy_delete(buffer, netlink_socket_next_seq(dp->xfrm), policy));
+    err_t err = netlink_socket_request(dp->xfrm, xfrm_build_policy_delete(buffer, policy));
     return err == E_NOT_FOUND ? E_OK : err;
 }
 
@@ -255,15 +250,11 @@ void xfrm_kernel_clear(struct xfrm_datapath *dp)
 {
     struct bytes batch;
     uint32_t last_seq;
-    if (xfrm_kernel_read(dp) == E_OK) {
-        err_t failed = E_OK; /* what does not go now is taken over or replaced by the next start */
+    if (xfrm_kernel_read(dp) == E_OK) { /* The next start takes over or replaces whatever remains. */
         for (size_t i = 0; i < dp->kernel.sa_count; i++)
-            if (delete_sa(dp, i) != E_OK)
-                failed = E_IO;
+            IGNORE(delete_sa(dp, i));
         for (size_t i = 0; i < dp->kernel.policy_count; i++)
-            if (xfrm_policy_delete(dp, &dp->kernel.policies[i]) != E_OK)
-                failed = E_IO;
-        (void)failed;
+            IGNORE(xfrm_policy_delete(dp, &dp->kernel.policies[i]));
     }
     if (nft_ruleset_remove(&dp->site, netlink_socket_next_seq(dp->nft), dp->scratch, NFT_RULESET_MAX, &batch,
                            &last_seq) == E_OK &&

@@ -173,8 +173,7 @@ bool datapath_xfrm_has_policy(const struct gm_datapath_config *config)
     struct netlink_socket *xfrm = NULL;
     memcpy(search.site.instance, config->tun, sizeof(search.site.instance));
     if (config->backend != GM_BACKEND_USER && netlink_socket_open(&xfrm, NETLINK_XFRM, 0) == E_OK)
-        IGNORE(netlink_socket_dump(xfrm, xfrm_build_dump(buffer, 0, XFRM_MSG_GETSA), on_sa, NULL,
-                                   &search));
+        IGNORE(netlink_socket_dump(xfrm, xfrm_build_dump(buffer, XFRM_MSG_GETSA), on_sa, NULL, &search));
     netlink_socket_close(xfrm);
     return search.found;
 }

@@ -1,6 +1,7 @@
 /* datapath_xfrm_mtu.c - where ESP may not be fragmented, routers that drop it tell the host whose address it
  * has. We listen, and narrow the way to that host: a route with an MTU in a table of our own, asked only for
  * packets that come in from a LAN, so that the kernel answers the next long one. */
+#include <linux/rtnetlink.h>
 #include <string.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
@@ -121,22 +122,24 @@ bool xfrm_mtu_concerns_us(const struct xfrm_datapath *dp, const struct path_mtu_
 /* Through the uplink that the machine's routes have for it now; elsewhere there is nothing to narrow. */
 static err_t narrow(struct xfrm_datapath *dp, const struct addr *dst, uint32_t inner)
 {
-    struct route_hop hop;
+    struct table_route hop;
     bool uplink = false;
     /* A lookup without a source would match the rules of local_source.h. */
     const struct addr src = xfrm_plan_address(&dp->site, AF_INET, XFRM_LOCAL);
-    err_t err = netlink_hop_to(dp->mtu.netlink, &src, dst, &hop);
-    if (err != E_OK)
-        return err;
+    err_t err = route_get(dp->mtu.netlink, &(struct route_query){.src = src, .dst = *dst}, &hop);
+    if (err != E_OK || hop.type != RTN_UNICAST || hop.gateway.family == AF_INET6)
+        return err != E_OK ? err : E_UNSUPPORTED;
+    const struct table_route route = {
+        {*dst, 32}, hop.gateway, .index = hop.index, .mtu = inner, .type = RTN_UNICAST};
     for (size_t i = 0; i < dp->site.wan_count; i++)
         uplink = uplink || dp->site.wan[i].index == hop.index;
-    return uplink ? netlink_table_narrow(dp->mtu.netlink, table_of(dp), dst, &hop, inner) : E_NOT_FOUND;
+    return uplink ? netlink_route_change(dp->mtu.netlink, table_of(dp), &route, ROUTE_REPLACE) : E_NOT_FOUND;
 }
 
 static void widen(struct xfrm_datapath *dp, const struct addr *dst)
 {
-    const struct route_hop any = {.index = 0};
-    err_t err = netlink_table_narrow(dp->mtu.netlink, table_of(dp), dst, &any, 0);
+    const struct table_route route = {{*dst, 32}, .protocol = NETLINK_ROUTE_PROTOCOL};
+    err_t err = netlink_route_change(dp->mtu.netlink, table_of(dp), &route, ROUTE_DELETE);
     if (err != E_OK && err != E_NOT_FOUND)
         event(DATAPATH_ERROR, "path MTU", err_text(err));
 }

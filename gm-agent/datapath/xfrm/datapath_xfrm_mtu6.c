@@ -11,17 +11,15 @@
 #include "gm-agent/datapath/packet/ip_packet.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 
-enum { REQUEST_MAX = 128 };
-
 err_t xfrm_mtu6_listen(struct xfrm_datapath *dp)
 {
     const struct nfulnl_msg_config_cmd command = {NFULNL_CFG_CMD_BIND};
-    uint8_t buffer[REQUEST_MAX] = {0};
+    const struct nfgenmsg head = {.res_id = htons(NFT_RULESET_LOG_GROUP + dp->site.number)};
+    _Alignas(struct nlmsghdr) uint8_t buffer[NETLINK_REQUEST_MAX];
     if (dp->mtu6.listens || (dp->parts & NFT_PART_IPV6) == 0)
         return E_OK;
-    struct nlmsghdr *message = netlink_begin(dp->mtu6.log, buffer, NFNL_SUBSYS_ULOG << 8 | NFULNL_MSG_CONFIG, NLM_F_ACK);
-    struct nfgenmsg *head = mnl_nlmsg_put_extra_header(message, sizeof(*head));
-    head->res_id = htons(NFT_RULESET_LOG_GROUP + dp->site.number);
+    struct nlmsghdr *message =
+        netlink_begin(buffer, NFNL_SUBSYS_ULOG << 8 | NFULNL_MSG_CONFIG, 0, &head, sizeof(head));
     mnl_attr_put(message, NFULA_CFG_CMD, sizeof(command), &command);
     err_t err = netlink_socket_request(dp->mtu6.log, message);
     dp->mtu6.listens = err == E_OK;

@@ -143,7 +143,8 @@ static void fill_ip(struct nft_batch *b, const struct xfrm_site *site, const str
 {
     uint32_t spis[TEK_TABLE_MAX];
     if (fresh) {
-        nft_set_new(b, nft_spi_set, SPI_SET_ID, SPI_TYPE, sizeof(uint32_t));
+        nft_set_new(
+            b, &(struct nft_set){nft_spi_set, SPI_SET_ID, SPI_TYPE, sizeof(uint32_t), .size = NFT_SET_SIZE});
         add_hooks(b, site);
         nft_tally_new(b);
         nft_rules_pair_map(b, site);

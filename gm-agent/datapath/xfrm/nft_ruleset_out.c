@@ -58,7 +58,7 @@ void nft_rules_pair_map(struct nft_batch *b, const struct xfrm_site *site)
 {
     enum { ID = 4, TYPE_BITS = 6, TYPE_IPV4 = 7, TYPE_IPV6 = 8, TYPE_MARK = 19 }; /* Types of nft(8). */
     const uint32_t address = is_ipv6(b) ? TYPE_IPV6 : TYPE_IPV4;
-    struct nft_map map = {.name = pair_map,
+    struct nft_set map = {.name = pair_map,
                           .id = ID,
                           .key_type = TYPE_MARK << TYPE_BITS | TYPE_MARK,
                           .key_len = 8,
@@ -68,7 +68,7 @@ void nft_rules_pair_map(struct nft_batch *b, const struct xfrm_site *site)
                           .timeout_ms = PAIR_TIMEOUT_MS};
     for (uint32_t len = pair_len(b); len < map.data_len; len += 4)
         map.data_type = map.data_type << TYPE_BITS | TYPE_MARK;
-    nft_map_new(b, &map);
+    nft_set_new(b, &map);
     if (is_ipv6(b) || !nft_ruleset_notes_arrivals(site))
         return;
     map.name = arrival_map;
@@ -77,7 +77,7 @@ void nft_rules_pair_map(struct nft_batch *b, const struct xfrm_site *site)
     map.key_len = pair_len(b) + 4;
     map.data_type = TYPE_MARK;
     map.data_len = 4;
-    nft_map_new(b, &map);
+    nft_set_new(b, &map);
 }
 
 static void match_word(struct nft_batch *b, uint32_t key, uint32_t mask, bool zeros)

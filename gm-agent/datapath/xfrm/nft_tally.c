@@ -2,10 +2,8 @@
 #include "gm-agent/datapath/xfrm/nft_tally.h"
 
 #include <libmnl/libmnl.h>
-#include <libnftnl/common.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
-#include <linux/netfilter/nfnetlink.h>
 #include <string.h>
 
 #include "gm-agent/datapath/kernel/nft_match.h"
@@ -27,8 +25,12 @@ void nft_tally_new(struct nft_batch *b)
     bool six = b->family == NFPROTO_IPV6;
     nft_counter_new(b, out_set);
     nft_counter_new(b, in_set);
-    nft_counting_set_new(b, out_set, OUT_SET_ID, six ? KEY_TYPE_6 : KEY_TYPE, six ? 2 : 1, DSCP_COUNT);
-    nft_counting_set_new(b, in_set, IN_SET_ID, six ? KEY_TYPE_6 : KEY_TYPE, six ? 2 : 1, DSCP_COUNT);
+    struct nft_set set = {out_set,     OUT_SET_ID,         six ? KEY_TYPE_6 : KEY_TYPE,
+                          six ? 2 : 1, .size = DSCP_COUNT, .flags = NFT_SET_EVAL};
+    nft_set_new(b, &set);
+    set.name = in_set;
+    set.id = IN_SET_ID;
+    nft_set_new(b, &set);
 }
 
 static void load_class(struct nft_batch *b)
@@ -71,14 +73,9 @@ void nft_tally_add_default(struct dscp_table *sum, const struct nft_counter *cou
     count->octets += counter->octets;
 }
 
-struct nlmsghdr *nft_tally_dump(uint8_t *buffer, uint8_t family, const char *table, bool out)
+const char *nft_tally_set(bool out)
 {
-    memset(buffer, 0, NFT_MESSAGE_MAX);
-    struct nlmsghdr *message =
-        nftnl_nlmsg_build_hdr((char *)buffer, NFT_MSG_GETSETELEM, family, NLM_F_DUMP, 0);
-    mnl_attr_put_strz(message, NFTA_SET_ELEM_LIST_TABLE, table);
-    mnl_attr_put_strz(message, NFTA_SET_ELEM_LIST_SET, out ? out_set : in_set);
-    return message;
+    return out ? out_set : in_set;
 }
 
 static void add_element(struct dscp_count sum[DSCP_COUNT], const struct nlattr *element)

@@ -18,9 +18,8 @@ void nft_tally_match_default(struct nft_batch *b);
 void nft_tally_count_default(struct nft_batch *b, bool out);
 void nft_tally_add_default(struct dscp_table *sum, const struct nft_counter *counter);
 
-/* The request for all elements of one direction; buffer has NFT_MESSAGE_MAX octets. */
-struct nlmsghdr *nft_tally_dump(uint8_t *buffer, uint8_t family, const char *table, bool out);
-/* Adds what one message of the answer says. E_UNEXPECTED: something else, or of another table or set;
+const char *nft_tally_set(bool out);
+/* Adds what one message of a set's dump says. E_UNEXPECTED: something else, or of another table or set;
  * E_TRUNCATED, E_BAD_LENGTH. */
 err_t nft_tally_parse(struct dscp_table *sum, const char *table, const struct nlmsghdr *message) MUST_USE;
 

@@ -434,12 +434,6 @@ void xfrm_plan_diff(struct xfrm_diff *out, const struct xfrm_plan *plan, const s
     }
 }
 
-bool xfrm_diff_empty(const struct xfrm_diff *diff)
-{
-    return diff->replace_sa_count == 0 && diff->end_sa_count == 0 && diff->add_sa_count == 0 &&
-           diff->put_policy_count == 0 && diff->drop_policy_count == 0 && diff->drop_sa_count == 0;
-}
-
 bool xfrm_plan_outlived(const struct xfrm_plan *plan, const struct xfrm_now *now)
 {
     for (size_t i = 0; i < plan->sa_count; i++)

@@ -107,7 +107,6 @@ void xfrm_plan_close(struct xfrm_plan *plan); /* wipes; fine on a zeroed struct 
 /* Once the kernel was read, before the diff: the group's entries go where they change at once (xfrm_turn.c). */
 void xfrm_plan_settle(struct xfrm_plan *plan, const struct xfrm_kernel *kernel);
 void xfrm_plan_diff(struct xfrm_diff *out, const struct xfrm_plan *plan, const struct xfrm_kernel *kernel);
-bool xfrm_diff_empty(const struct xfrm_diff *diff);
 /* Has an SA of the plan ended, so that it is not for the kernel any more? */
 bool xfrm_plan_outlived(const struct xfrm_plan *plan, const struct xfrm_now *now);
 

@@ -68,10 +68,9 @@ err_t xfrm_try(struct netlink_socket *xfrm, const struct xfrm_site *site, uint8_
     struct xfrm_sa sa;
     err_t err = xfrm_try_sa(site, family, suite, &sa);
     if (err == E_OK)
-        err = netlink_socket_request(xfrm, xfrm_build_sa(buffer, netlink_socket_next_seq(xfrm), &sa));
+        err = netlink_socket_request(xfrm, xfrm_build_sa(buffer, &sa));
     if (err == E_OK) /* it may have expired */
-        IGNORE(
-            netlink_socket_request(xfrm, xfrm_build_sa_delete(buffer, netlink_socket_next_seq(xfrm), &sa)));
+        IGNORE(netlink_socket_request(xfrm, xfrm_build_sa_delete(buffer, &sa)));
     xfrm_sa_close(&sa);
     return err;
 }

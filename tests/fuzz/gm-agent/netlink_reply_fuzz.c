@@ -24,7 +24,7 @@ static void sa_again(const struct xfrm_sa *sa)
     if (sa->suite.transform == 0 || esp_key_len(&sa->suite) != sa->key.len ||
         esp_integrity_len(&sa->suite) != sa->integrity.len)
         return; /* of somebody else */
-    require(xfrm_parse_sa(&back, &usage, xfrm_build_sa(buffer, 1, sa)) == E_OK);
+    require(xfrm_parse_sa(&back, &usage, xfrm_build_sa(buffer, sa)) == E_OK);
     require(xfrm_sa_same_place(sa, &back) && secret_equal(secret_view(&sa->key), secret_view(&back.key)));
     xfrm_sa_close(&back);
 }
@@ -33,7 +33,7 @@ static void policy_again(const struct xfrm_policy *policy)
 {
     uint8_t buffer[XFRM_MESSAGE_MAX];
     struct xfrm_policy back;
-    struct nlmsghdr *message = xfrm_build_policy(buffer, 1, policy);
+    struct nlmsghdr *message = xfrm_build_policy(buffer, policy);
     message->nlmsg_type = XFRM_MSG_NEWPOLICY;
     require(xfrm_parse_policy(&back, message) == E_OK && xfrm_policy_equal(policy, &back));
 }

@@ -12,6 +12,7 @@
 
 #include "gm-agent/datapath/xfrm/nft_ruleset.h"
 #include "gm-agent/datapath/xfrm/nft_tally.h"
+#include "gm-agent/host/nft_table.h"
 #include "tests/unit/gm-agent/datapath/kernel/nft_batch.h"
 #include "tests/unit/gm-agent/datapath/xfrm/xfrm_fixture.h"
 
@@ -209,7 +210,8 @@ static void a_counter_is_read(void **state)
     struct nft_counter counter;
     (void)state;
     memset(buffer, 0, NFT_MESSAGE_MAX);
-    struct nlmsghdr *message = nft_build_counter_dump(buffer, 5, NFPROTO_IPV4);
+    struct nlmsghdr *message =
+        nft_dump_request(buffer, (struct nft_query){NFT_MSG_GETOBJ, .family = NFPROTO_IPV4});
     assert_int_equal(message->nlmsg_type, (NFNL_SUBSYS_NFTABLES << 8) | NFT_MSG_GETOBJ);
     message->nlmsg_type = (NFNL_SUBSYS_NFTABLES << 8) | NFT_MSG_NEWOBJ;
     mnl_attr_put_strz(message, NFTA_OBJ_TABLE, "t");
@@ -234,7 +236,7 @@ static void a_rule_counts_by_what_is_in_a_register(void **state)
     (void)state;
     nft_batch_begin(&b, buffer, sizeof(buffer), 1);
     nft_table_use(&b, NFPROTO_IPV4, "t");
-    nft_counting_set_new(&b, "s", 2, 13, 1, 64);
+    nft_set_new(&b, &(struct nft_set){"s", 2, 13, 1, .size = 64, .flags = NFT_SET_EVAL});
     nft_rule_begin(&b, "c");
     nft_count_by(&b, NFT_REG_1, "s");
     nft_rule_end(&b);
@@ -287,7 +289,8 @@ static void classes_are_read(void **state)
     static const struct dscp_table none;
     struct dscp_table sum = {0};
     (void)state;
-    struct nlmsghdr *message = nft_tally_dump(buffer, AF_INET, "t", true);
+    struct nlmsghdr *message =
+        nft_dump_request(buffer, (struct nft_query){NFT_MSG_GETSETELEM, AF_INET, "t", nft_tally_set(true)});
     assert_int_equal(message->nlmsg_type, (NFNL_SUBSYS_NFTABLES << 8) | NFT_MSG_GETSETELEM);
     assert_bytes(body(message), "02 00 0000 0600 0100 7400 0000 0d00 0200 647363705f6f757400 000000");
     assert_err(nft_tally_parse(&sum, "t", message), E_UNEXPECTED); /* a request */

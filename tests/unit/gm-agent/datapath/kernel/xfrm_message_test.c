@@ -67,9 +67,8 @@ static void an_outbound_sa_is_sent_as_iproute2_does(void **state)
 {
     (void)state;
     struct xfrm_sa sa = cbc_sa();
-    const struct nlmsghdr *message = xfrm_build_sa(buffer, 7, &sa);
+    const struct nlmsghdr *message = xfrm_build_sa(buffer, &sa);
     assert_int_equal(message->nlmsg_type, XFRM_MSG_NEWSA);
-    assert_int_equal(message->nlmsg_seq, 7);
     assert_true((message->nlmsg_flags & NLM_F_ACK) != 0);
     assert_bytes(body(message), iproute2_out_sa);
 }
@@ -80,14 +79,14 @@ static void a_gcm_sa_is_sent_as_iproute2_does(void **state)
     struct xfrm_sa sa = {
         .src.family = AF_INET, .dst = addr_v4(100, 64, 1, 1), .spi = 0x1002, .reqid = 76, .suite = {ESP_AES_GCM_12, 128, AUTH_NONE}};
     set_key(&sa.key, 20, 0);
-    assert_bytes(body(xfrm_build_sa(buffer, 1, &sa)), iproute2_in_sa_gcm);
+    assert_bytes(body(xfrm_build_sa(buffer, &sa)), iproute2_in_sa_gcm);
 }
 
 static void policies_are_sent_as_iproute2_does(void **state)
 {
     (void)state;
     struct xfrm_policy policy = out_policy();
-    const struct nlmsghdr *message = xfrm_build_policy(buffer, 1, &policy);
+    const struct nlmsghdr *message = xfrm_build_policy(buffer, &policy);
     assert_int_equal(message->nlmsg_type, XFRM_MSG_UPDPOLICY);
     assert_bytes(body(message), iproute2_policy_out);
 
@@ -99,15 +98,15 @@ static void policies_are_sent_as_iproute2_does(void **state)
                              .optional = true,
                              .tmpl_dst = addr_v4(100, 64, 1, 1),
                              .reqid = 76};
-    assert_bytes(body(xfrm_build_policy(buffer, 1, &in)), iproute2_policy_in);
+    assert_bytes(body(xfrm_build_policy(buffer, &in)), iproute2_policy_in);
 
     struct xfrm_policy block = in;
     block.dir = XFRM_POLICY_OUT;
     block.ifindex = 3;
     block.priority = 1236;
     block.action = XFRM_DROP;
-    assert_bytes(body(xfrm_build_policy(buffer, 1, &block)), iproute2_policy_block);
-    message = xfrm_build_policy_delete(buffer, 1, &block);
+    assert_bytes(body(xfrm_build_policy(buffer, &block)), iproute2_policy_block);
+    message = xfrm_build_policy_delete(buffer, &block);
     assert_int_equal(message->nlmsg_type, XFRM_MSG_DELPOLICY);
     assert_bytes(body(message), iproute2_policy_delete);
 }
@@ -116,7 +115,7 @@ static void an_sa_is_deleted_by_address_spi_and_protocol(void **state)
 {
     (void)state;
     struct xfrm_sa sa = cbc_sa();
-    const struct nlmsghdr *message = xfrm_build_sa_delete(buffer, 1, &sa);
+    const struct nlmsghdr *message = xfrm_build_sa_delete(buffer, &sa);
     assert_int_equal(message->nlmsg_type, XFRM_MSG_DELSA);
     assert_bytes(body(message), "647f0001000000000000000000000000 00001001 0200 32 00");
 }
@@ -128,7 +127,7 @@ static void the_kernel_is_told_when_an_sa_ends(void **state)
     struct xfrm_sa sa = cbc_sa(), back;
     struct xfrm_sa_usage usage;
     sa.lifetime_s = 3660;
-    struct nlmsghdr *message = xfrm_build_sa(buffer, 1, &sa);
+    struct nlmsghdr *message = xfrm_build_sa(buffer, &sa);
     struct xfrm_usersa_info *info = mnl_nlmsg_get_payload(message);
     assert_int_equal(info->lft.hard_add_expires_seconds, 3660);
     assert_int_equal(info->lft.soft_add_expires_seconds, 0);
@@ -148,8 +147,8 @@ static void another_lifetime_is_an_update_in_place(void **state)
     (void)state;
     struct xfrm_sa sa = cbc_sa();
     sa.lifetime_s = 77;
-    const struct nlmsghdr *new = xfrm_build_sa(made, 1, &sa);
-    const struct nlmsghdr *message = xfrm_build_sa_lifetime(buffer, 2, &sa);
+    const struct nlmsghdr *new = xfrm_build_sa(made, &sa);
+    const struct nlmsghdr *message = xfrm_build_sa_lifetime(buffer, &sa);
     assert_int_equal(message->nlmsg_type, XFRM_MSG_UPDSA);
     assert_int_equal(message->nlmsg_flags, NLM_F_REQUEST | NLM_F_ACK);
     assert_int_equal(message->nlmsg_len, new->nlmsg_len);
@@ -170,7 +169,7 @@ static void what_was_built_is_parsed_again(void **state)
         sa.suite = suites[i];
         set_key(&sa.key, esp_key_len(&sa.suite), 9);
         set_key(&sa.integrity, esp_integrity_len(&sa.suite), 99);
-        struct nlmsghdr *message = xfrm_build_sa(buffer, 1, &sa);
+        struct nlmsghdr *message = xfrm_build_sa(buffer, &sa);
         struct xfrm_usersa_info *info = mnl_nlmsg_get_payload(message);
         info->curlft.packets = 12345;
         info->stats.integrity_failed = 3;
@@ -182,7 +181,7 @@ static void what_was_built_is_parsed_again(void **state)
         assert_false(xfrm_sa_equal(&sa, &back));
     }
     struct xfrm_policy policy = out_policy(), back;
-    struct nlmsghdr *message = xfrm_build_policy(buffer, 1, &policy);
+    struct nlmsghdr *message = xfrm_build_policy(buffer, &policy);
     message->nlmsg_type = XFRM_MSG_NEWPOLICY; /* as a dump has it */
     assert_ok(xfrm_parse_policy(&back, message));
     assert_true(xfrm_policy_equal(&policy, &back));
@@ -198,7 +197,7 @@ static void other_peoples_entries_are_not_taken_for_ours(void **state)
     (void)state;
     struct xfrm_sa sa = cbc_sa(), back;
     struct xfrm_sa_usage usage;
-    struct nlmsghdr *message = xfrm_build_sa(buffer, 1, &sa);
+    struct nlmsghdr *message = xfrm_build_sa(buffer, &sa);
     struct xfrm_usersa_info *info = mnl_nlmsg_get_payload(message);
     info->mode = XFRM_MODE_TRANSPORT;
     assert_err(xfrm_parse_sa(&back, &usage, message), E_UNEXPECTED);
@@ -215,7 +214,7 @@ static void cut_messages_are_refused(void **state)
     (void)state;
     struct xfrm_sa sa = cbc_sa(), back;
     struct xfrm_sa_usage usage;
-    const struct nlmsghdr *whole = xfrm_build_sa(buffer, 1, &sa);
+    const struct nlmsghdr *whole = xfrm_build_sa(buffer, &sa);
     for (uint32_t len = NLMSG_HDRLEN; len < whole->nlmsg_len; len++) {
         struct nlmsghdr *cut = malloc(len);
         assert_non_null(cut);
@@ -226,7 +225,7 @@ static void cut_messages_are_refused(void **state)
         assert_true(err != E_OK || !xfrm_sa_equal(&sa, &back));
         free(cut);
     }
-    struct nlmsghdr *message = xfrm_build_sa(buffer, 1, &sa);
+    struct nlmsghdr *message = xfrm_build_sa(buffer, &sa);
     struct nlattr *first = mnl_nlmsg_get_payload_offset(message, sizeof(struct xfrm_usersa_info));
     struct xfrm_algo_auth *auth = mnl_attr_get_payload(first);
     auth->alg_key_len = 8 * 4096; /* more than there is */

@@ -19,7 +19,7 @@ static void every_transform_is_known_and_named_once(void **state)
     assert_true(xfrm_try_count() <= DATAPATH_ABILITY_MAX - 2); /* two more are tried */
     for (size_t i = 0; i < xfrm_try_count(); i++) {
         struct esp_suite suite = xfrm_try_suite(i);
-        assert_true(xfrm_suite_known(&suite));
+        assert_true(esp_key_len(&suite) != 0);
         xfrm_try_name(&suite, names[i]);
         for (size_t k = 0; k < i; k++)
             assert_string_not_equal(names[k], names[i]);
@@ -54,7 +54,7 @@ static void the_sa_is_sent_as_the_groups_would_be(void **state)
     struct esp_suite suite = xfrm_try_suite(0);
     (void)state;
     assert_ok(xfrm_try_sa(&f.site, AF_INET, &suite, &sa));
-    assert_ok(xfrm_parse_sa(&back, &usage, xfrm_build_sa(buffer, 1, &sa)));
+    assert_ok(xfrm_parse_sa(&back, &usage, xfrm_build_sa(buffer, &sa)));
     assert_true(xfrm_sa_equal(&sa, &back));
     assert_int_equal(back.spi, XFRM_TRY_SPI);
     assert_memory_equal(back.dst.bytes, ((uint8_t[]){100, 127, 0, 2}), 4);
