@@ -13,6 +13,20 @@ iptables_internet() {
     iptables -t nat -A POSTROUTING -o wan0 -j MASQUERADE
 }
 
+start_nftables() {
+    cat > /etc/nftables.conf << 'NFT'
+table inet filter {
+    chain input { type filter hook input priority 0; policy drop; ct state established,related accept; iif lo accept; }
+    chain output { type filter hook output priority 0; policy drop; ct state established,related accept; oif lo accept; }
+    chain forward { type filter hook forward priority 0; policy drop; ct state established,related accept; iifname lan0 oifname wan0 accept; }
+}
+table ip nat {
+    chain postrouting { type nat hook postrouting priority 100; oifname wan0 masquerade; }
+}
+NFT
+}
+save_nftables() { cat /etc/nftables.conf; }
+
 start_iptables() {
     for chain in INPUT FORWARD OUTPUT; do iptables -P $chain DROP; done
     iptables -A INPUT -i lo -j ACCEPT
@@ -72,7 +86,7 @@ root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
 chmod 755 "$root"
 mkdir -p "$root"/{suite,usr/bin}
-for firewall in iptables firewalld ufw Docker; do
+for firewall in nftables iptables firewalld ufw Docker; do
     log=$(unshare --mount-proc -npf "$0" --inside $firewall "$root/suite" 2>&1) || { echo "$firewall: $log" >&2; exit 1; }
 done
 cp "$(command -v iptables-nft-restore)" "$root/usr/bin"

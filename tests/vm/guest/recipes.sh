@@ -23,21 +23,22 @@ netlab_in gm1 sysctl -qw net.netfilter.nf_conntrack_udp_timeout{,_stream}=1
 
 # shellcheck disable=SC2016
 datagrams() { netlab_in "h$1" awk '/^Udp: [0-9]/ { print $3 }' /proc/net/snmp; }
+has_more_datagrams() { [ "$(datagrams "$1")" -gt "$2" ]; }
 # delivers NAMESPACE SITE [TEXT]: a new UDP flow reaches the site's host. Pings would prove nothing, because ufw forwards them all.
 delivers() {
     local before
     before=$(datagrams "$2")
     netlab_in "$1" bash -c "echo '${3:-SECRET!!}' > /dev/udp/$(host "$2")/9"
-    sleep 0.2
-    [ "$(datagrams "$2")" -gt "$before" ]
+    netlab_wait 2 has_more_datagrams "$2" "$before"
 }
 both_ways() { delivers h2 1 && delivers h1 2 && pings 1 2 1; }
+sends_with() { pings 1 2 1 && [ "$(netlab_count "$NETLAB_DIR/wire.pcap" "esp and src $(host 1) and ip[20:4] = ${1#spi }")" -gt 0 ]; }
 findings() { netlab_in gm1 gm-agent -t -c "$NETLAB_DIR/gm1.conf" | grep "^this router: ${1:-}"; }
 # The agent has restored its table, and the tracked UDP flows have expired.
 is_settled() { netlab_in gm1 awk '/udp/ { exit 1 }' /proc/net/nf_conntrack && netlab_in gm1 nft list tables | grep 'quorate_gdoi0$'; }
 load() {
     netlab_in gm1 nft flush ruleset
-    if [[ $1 = firewalld.* ]]; then netlab_in gm1 nft -f "/suite/$1"; else netlab_in gm1 iptables-nft-restore "/suite/$1"; fi &&
+    if [[ $1 = @(nftables|firewalld).* ]]; then netlab_in gm1 nft -f "/suite/$1"; else netlab_in gm1 iptables-nft-restore "/suite/$1"; fi &&
         netlab_wait 20 is_settled
 }
 
@@ -46,12 +47,13 @@ start_all 1 2
 check "without a firewall, protected traffic passes" netlab_wait 20 both_ways
 check "and so does unprotected traffic from the WAN" delivers ks1 1 public
 netlab_capture wire wan gm1
-for firewall in iptables firewalld ufw Docker; do
+for firewall in nftables iptables firewalld ufw Docker; do
     check "$firewall: the ruleset loads" load $firewall.before
     check "$firewall: it stops protected traffic" not both_ways
     check "$firewall: -t reports that" findings 'the firewall drops'
     check "$firewall: the ruleset loads with the recipe" load $firewall.after
-    check "$firewall: a rekey arrives" rolls 1
+    check "$firewall: the group is rekeyed" rolls 1 2
+    check "$firewall: site 1 sends with the new key" netlab_wait 10 sends_with "$(sends_on 2)"
     check "$firewall: traffic passes both ways" netlab_wait 10 both_ways
     check "$firewall: -t has no finding" not findings
     check "$firewall: Internet access is masqueraded" netlab_in h1 ping -q -c 1 -W 1 203.0.113.2
@@ -59,7 +61,9 @@ for firewall in iptables firewalld ufw Docker; do
     check "$firewall: and to cleartext from a protected address" not delivers outsider 1 public
 done
 netlab_stop wire
+check "the rekeys needed no further registration" [ "$(log_count gm1 GM_REGS_COMPL)" = 1 ]
+check "no probe was lost" not log_at_least gm1 'probe was lost' 1
 check "the backend was always xfrm" not log_at_least gm1 'user.*selected' 1
-check "the capture has ESP" [ "$(esp_packets wire 1 2)" -ge 8 ]
+check "the capture has ESP" [ "$(esp_packets wire 1 2)" -ge 10 ]
 check "and no cleartext" not has_word 'SECRET!!' "$NETLAB_DIR/wire.pcap"
 suite_end
