@@ -1,9 +1,11 @@
 #include "gm-agent/forwarding.h"
 
 #include <dirent.h>
+#include <fnmatch.h>
 #include <linux/rtnetlink.h>
 #include <net/if.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -361,6 +363,29 @@ static void enable(const struct datapath_state *state, const struct gm_datapath_
     netlink_socket_close(route);
 }
 
+static bool is_container_bridge(const struct topology_link *link)
+{
+    static const char names[] = "@(docker*|br-????????????|podman*|cni*|virbr*|lx[cd]br*|incusbr*)";
+    return link->bridge && link->role == LINK_STUB && fnmatch(names, link->name, FNM_EXTMATCH) == 0;
+}
+
+/* Container and VM managers found the switch on, and do not set it again. Their bridges and the uplink with the
+ * default route keep forwarding, which lets nothing out of a LAN. */
+static void spare_containers(struct netlink_socket *route, const struct gm_datapath_config *config)
+{
+    struct topology *topology = calloc(1, sizeof(*topology));
+    char path[SETTING_PATH_MAX], uplink[IF_NAMESIZE];
+    const bool known = topology != NULL && topology_read(topology, config, route, NULL) == E_OK;
+    for (size_t i = 0; known && i < topology->link_count; i++) {
+        if (!is_container_bridge(&topology->links[i]))
+            continue;
+        sysctl_set(path_of(path, ipv4, topology->links[i].name, "forwarding"), '1');
+        if (if_indextoname(topology->default_route[0].index, uplink) != NULL)
+            sysctl_set(path_of(path, ipv4, uplink, "forwarding"), '1');
+    }
+    free(topology);
+}
+
 /* A failed "close" may have saved values that an agent had set. Those records are deleted too, or
  * forwarding_restore would enable forwarding that nothing reverts. */
 static err_t revert_settings(struct netlink_socket *route)
@@ -384,10 +409,13 @@ err_t forwarding_revert(const struct gm_datapath_config *config, bool *changed)
 {
     struct netlink_socket *route = NULL;
     err_t err = netlink_socket_open(&route, NETLINK_ROUTE, 0);
-    *changed = has_records(route, ipv4->enabled_table) || has_records(route, ipv6->enabled_table) ||
-               has_records(route, enabled_links.table);
+    const bool was_global = has_records(route, ipv4->enabled_table);
+    *changed =
+        was_global || has_records(route, ipv6->enabled_table) || has_records(route, enabled_links.table);
     if (*changed || has_records(route, raised_accept_ra.table))
         err = guard_table_finds_other_agent(config) ? E_EXISTS : revert_settings(route);
+    if (err == E_OK && was_global && !has_records(route, INSTANCE_TABLE))
+        spare_containers(route, config);
     netlink_socket_close(route);
     return err;
 }

@@ -11,7 +11,7 @@
 #include "gm-agent/datapath/datapath.h"
 
 #define FORWARDING_REVERTED                                                                                  \
-    "the IP forwarding that the agent enabled is disabled again, also for containers and virtual machines"
+    "the IP forwarding that the agent enabled is disabled again, except IPv4 for container and VM bridges"
 #define FORWARDING_SHARED                                                                                    \
     "another running instance needs IP forwarding, so the fail-close rules stay in place; gm-agent open "    \
     "removes them"

@@ -4,7 +4,7 @@
 
 #include <uv.h>
 
-#include "gm-agent/datapath/drop_log.h"
+#include "gm-agent/datapath/guard/drop_log.h"
 #include "gm-agent/loop_uv.h"
 #include "gm-agent/member/path_probe.h"
 #include "gm-agent/reconciler.h"

@@ -329,7 +329,7 @@ static int run(struct gm_config *config, const char *path)
     gm_loop_free(loop);
     event(STOPPED, "gm-agent",
           keep ? "by SIGUSR2; kernel state is kept for the next agent"
-               : "by signal; routes and rules removed");
+               : "by signal; the data path was removed");
     close_log(log);
     return keep ? EXIT_HANDED_OVER : EXIT_FINE;
 }

@@ -76,7 +76,7 @@ static err_t open_backend(struct reconciler *r, const char *text, const char **w
 {
     char lacks[ROUTER_TEXT_MAX];
     /* Without this check, each attempt would create and delete a TUN device. */
-    if (!router_has_a_way(r->config) && router_lacks_device(r->config, lacks)) {
+    if (!router_has_a_way(r->config, host_snapshot(r->monitor)) && router_lacks_device(r->config, lacks)) {
         snprintf(r->waits, sizeof(r->waits), "waiting for %s", lacks);
         *why = r->waits;
         return E_NOT_FOUND;
@@ -212,8 +212,9 @@ static err_t apply(struct reconciler *r, struct datapath_state *state, struct re
         err = apply_backend(r, state, outcome);
     if (r->guard == NULL)
         return err;
-    if (err == E_OK)
-        outcome->obstacle = forwarding_reconcile(state, r->config, r->is_guarded);
+    /* Unprotected traffic needs forwarding even while the backend waits for an interface. */
+    const char *obstacle = forwarding_reconcile(state, r->config, r->is_guarded);
+    outcome->obstacle = err == E_OK ? obstacle : NULL;
     r->sweeps = guard_sweep_flows(r->guard, &outcome->obstacle) == E_AGAIN;
     if (r->read_err == E_OK)
         return err;
@@ -240,6 +241,7 @@ struct reconcile_outcome reconciler_apply(struct reconciler *r, const struct dat
     const uint64_t start_ms = now_ms();
     state.topology = host_snapshot(r->monitor);
     state.rules = &r->rules;
+    r->steers_own = r->steers_own && guard_knows_lan(&r->rules, state.topology);
     state.steers_own = r->steers_own;
     state.unguarded = r->guard != NULL && !guard_is_supported(r->guard);
     outcome.err = apply(r, &state, &outcome);

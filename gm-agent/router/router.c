@@ -48,12 +48,15 @@ bool router_lacks_device(const struct gm_datapath_config *config, char out[ROUTE
     return false;
 }
 
-bool router_has_a_way(const struct gm_datapath_config *config)
+bool router_has_a_way(const struct gm_datapath_config *config, const struct topology *topology)
 {
     char text[ROUTER_TEXT_MAX];
     bool lan = config->lan_count == 0 || config->backend == GM_BACKEND_NONE;
     for (size_t i = 0; i < config->lan_count; i++)
         lan = lan || router_has_device(config->lan[i]);
+    for (size_t i = 0; i < topology->link_count && config->backend == GM_BACKEND_XFRM; i++)
+        if (topology->links[i].upstream && topology_ipv4_of(topology, &topology->links[i]) != NULL)
+            return lan;
     return lan && (config->backend == GM_BACKEND_NONE || !lacks_uplink(config, text));
 }
 

@@ -58,6 +58,24 @@ static bool admits_tun(struct firewall *firewall, const struct path *path, const
     return false;
 }
 
+/* With "xfrm", ESP shows its real uplink in postrouting. A rule for some ports of an Internet line is not meant
+ * for other sites, unless they are routed there. */
+static bool is_harmless(const struct router_check *check, const struct path *path,
+                        struct firewall_packet real, const struct firewall_packet *ordinary)
+{
+    const uint8_t *dst = real.header + DST_AT;
+    const struct addr host = addr_v4(dst[0], dst[1], dst[2], dst[3]);
+    const struct topology_link *uplink = topology_find(check->topology, path->uplink);
+    const struct addr *source = topology_lan_address(check->topology, &path->hosts.src);
+    struct firewall_place at;
+    real.header[PROTOCOL_AT] = IPPROTO_ESP;
+    real.in = NULL;
+    real.to_ipsec = false;
+    return firewall_drops(check->firewall, NF_INET_POST_ROUTING, &real, &at) ||
+           (uplink != NULL && uplink->upstream && router_link_to(check->topology, source, &host) != uplink &&
+            !firewall_drops(check->firewall, path->hook, ordinary, &at));
+}
+
 static void check_rules(const struct router_check *check, const struct path *path,
                         const struct firewall_packet *ordinary)
 {
@@ -78,14 +96,17 @@ static void check_rules(const struct router_check *check, const struct path *pat
                            firewall_follow(firewall, rule, &shown, &verdict) != MATCH_NO))
             continue;
         tried++;
+        if (real.to_ipsec && is_harmless(check, path, real, ordinary))
+            continue;
         if (!firewall_drops(firewall, path->hook, &shown, &at) &&
             firewall_drops(firewall, path->hook, &real, &at) && firewall->decider == rule)
             router_say(check->out,
                        "a firewall drop rule in chain %.40s of table %.24s misses protected traffic %s %s, "
-                       "which appears on %s: "
-                       "repeat it for that interface, before any rule that accepts the traffic",
+                       "which appears on %s: repeat it for that interface, %s",
                        nftnl_rule_get_str(rule, NFTNL_RULE_CHAIN), at.table, path->inbound ? "from" : "to",
-                       path->uplink, path->shown);
+                       path->uplink, path->shown,
+                       real.to_ipsec ? "or drop the ESP in postrouting"
+                                     : "before any rule that accepts the traffic");
     }
 }
 

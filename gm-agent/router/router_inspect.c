@@ -203,7 +203,16 @@ static void ask_uplink(const struct router_check *check, const char *uplink)
         ask_lan(check, check->config->lan[i], uplink);
 }
 
-/* Unlisted uplinks matter only while no listed one has a route. */
+/* The firewall must admit traffic only while no listed uplink has a route. Its drop rules matter at any time. */
+static void ask_unlisted(const struct router_check *check, const struct topology_link *link)
+{
+    if (link->has_default && !router_wan_is_routed(check->topology))
+        ask_uplink(check, link->name);
+    else
+        for (size_t i = 0; i < check->config->lan_count; i++)
+            router_look_bypass(check, check->config->lan[i], link->name, shown_uplink(check, link->name));
+}
+
 static void ask_firewall(const struct router_check *check)
 {
     const struct topology *topology = check->topology;
@@ -215,9 +224,8 @@ static void ask_firewall(const struct router_check *check)
     for (size_t i = 0; i <= check->config->more_wan_count; i++)
         ask_uplink(check, gm_config_wan(check->config, i));
     for (size_t i = 0; i < topology->link_count; i++)
-        if (topology->links[i].role == LINK_TRANSIT && topology->links[i].has_default &&
-            !router_wan_is_routed(topology))
-            ask_uplink(check, topology->links[i].name);
+        if (topology->links[i].upstream)
+            ask_unlisted(check, &topology->links[i]);
     if (check->out->count > ROUTER_LINE_MAX / 2) /* Many interfaces must not crowd out the other checks. */
         check->out->count = ROUTER_LINE_MAX / 2;
     router_look_nat(check);

@@ -305,7 +305,10 @@ err_t guard_apply(struct guard *guard, const struct datapath_state *state)
     guard->backup_is_current = guard->backup_is_current && guard->installed;
     const err_t err = synchronize(guard);
     update_backup(guard);
-    return err;
+    if (!policy.kernel_encrypts || !state->steers_own || (guard->fallbacks & GUARD_FALLBACK_NO_IPSEC) == 0)
+        return err;
+    guard->installed = false; /* This fallback drops everything that the working backend would encrypt. */
+    return E_IO;
 }
 
 void guard_repair(struct guard *guard)

@@ -39,6 +39,17 @@ bool guard_acl_protects(const struct nft_batch *b, const struct guard_policy *po
     return false;
 }
 
+/* Only the first fragment of a GDOI message shows the ports that exempt it. */
+bool guard_reassembles(const struct nft_batch *b, const struct guard_input *in)
+{
+    for (size_t i = 0; i < in->policy->rules.count; i++) {
+        const struct policy_entry *entry = &in->policy->rules.entries[i];
+        if (nft_in_family(b, &entry->match) && entry->origin == POLICY_OF_KEY_SERVER)
+            return (in->fallbacks & GUARD_FALLBACK_NO_DEFRAG) == 0;
+    }
+    return false;
+}
+
 static bool has_qualifiers(const struct policy_entry *entry)
 {
     return entry->icmp_type != 0 || entry->replies_only;
@@ -63,13 +74,19 @@ static bool add_entries(struct nft_batch *b, struct nft_acl *acl, const struct p
 }
 
 /* Creates a chain that accepts what the ACL denies, and with accepts_rest also what it does not mention. */
-static void add_acl_chain(struct nft_batch *b, const char *chain, const struct policy_list *rules,
+static void add_acl_chain(struct nft_batch *b, const char *chain, const struct guard_input *in,
                           unsigned paths, bool accepts_rest)
 {
     struct nft_acl acl = {chain, return_it, accept_it, .denies_rest = accepts_rest};
     char fragments[2 * NFT_NAME_MAX];
     nft_chain_new(b, chain, NULL);
-    if (add_entries(b, &acl, rules, paths, false)) {
+    const bool has_ports = add_entries(b, &acl, &in->policy->rules, paths, false);
+    if (has_ports && in->policy->kernel_encrypts && !is_ipv6(b) && guard_reassembles(b, in)) {
+        /* Only a raw socket or a deleted guard bypasses reassembly. Such fragments count as protected. */
+        nft_rule_begin(b, chain);
+        nft_match_later_fragment(b);
+        nft_rule_finish(b, NFT_RETURN, NULL);
+    } else if (has_ports) {
         snprintf(fragments, sizeof(fragments), "%s_fragment", chain);
         nft_chain_new(b, fragments, NULL);
         nft_rule_begin(b, chain);
@@ -77,15 +94,15 @@ static void add_acl_chain(struct nft_batch *b, const char *chain, const struct p
         nft_rule_finish(b, NFT_GOTO, fragments);
         nft_acl_write(b, &acl);
         acl.chain = fragments;
-        add_entries(b, &acl, rules, paths, true);
+        add_entries(b, &acl, &in->policy->rules, paths, true);
     }
     nft_acl_write(b, &acl);
 }
 
-void guard_acl_create(struct nft_batch *b, const struct guard_policy *policy)
+void guard_acl_create(struct nft_batch *b, const struct guard_input *in)
 {
-    if (guard_acl_protects(b, policy, POLICY_ANY_PATH))
-        add_acl_chain(b, "acl", &policy->rules, POLICY_ANY_PATH, true);
+    if (guard_acl_protects(b, in->policy, POLICY_ANY_PATH))
+        add_acl_chain(b, "acl", in, POLICY_ANY_PATH, true);
 }
 
 static bool closes(const struct nft_batch *b, const struct guard_policy *policy, enum policy_path path)
@@ -163,7 +180,7 @@ void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_
     if (closed) {
         char denies[NFT_NAME_MAX];
         snprintf(denies, sizeof(denies), "%s_denies", chain);
-        add_acl_chain(b, denies, &in->policy->rules, path, false);
+        add_acl_chain(b, denies, in, path, false);
         nft_rule_always(b, chain, NFT_JUMP, denies);
     }
     if (!closed || !policy_blocks_rest(&in->policy->rules, guard_family(b))) {

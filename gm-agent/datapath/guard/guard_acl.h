@@ -17,8 +17,9 @@ enum {
 bool guard_acl_is_closed(const struct nft_batch *b, const struct guard_policy *policy);
 /* True if the ACL protects some traffic of that family on one of the paths. */
 bool guard_acl_protects(const struct nft_batch *b, const struct guard_policy *policy, unsigned paths);
+bool guard_reassembles(const struct nft_batch *b, const struct guard_input *in);
 /* Creates the chain that guard_acl_check needs. */
-void guard_acl_create(struct nft_batch *b, const struct guard_policy *policy);
+void guard_acl_create(struct nft_batch *b, const struct guard_input *in);
 /* Completes a chain: what the list protects or blocks on the path gets the action, and the rest is accepted.
  * On the router's own paths, the caller must have accepted IPv4 ESP. While forwarding is open,
  * POLICY_FORWARD_OUT checks only ESP correctly; postrouting checks the rest. */

@@ -194,7 +194,7 @@ void guard_rules_begin_divert(struct nft_batch *b, const struct guard_input *inp
 {
     guard_add_interface_sets(b, input);
     guard_add_staying(b, input);
-    guard_acl_create(b, input->policy);
+    guard_acl_create(b, input);
 }
 
 void guard_rules_add_divert(struct nft_batch *b, const struct guard_input *input, const char *chain,

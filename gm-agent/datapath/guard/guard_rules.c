@@ -53,17 +53,6 @@ struct nft_action guard_drop(struct nft_batch *b, const struct guard_input *in, 
     return (struct nft_action){NFT_GOTO, name};
 }
 
-/* Only the first fragment of a GDOI message shows the ports that exempt it. */
-static bool needs_reassembly(const struct nft_batch *b, const struct guard_policy *policy)
-{
-    for (size_t i = 0; i < policy->rules.count; i++) {
-        const struct policy_entry *entry = &policy->rules.entries[i];
-        if (nft_in_family(b, &entry->match) && entry->origin == POLICY_OF_KEY_SERVER)
-            return true;
-    }
-    return false;
-}
-
 /* No packet reaches this rule. Its presence enables reassembly without connection tracking. */
 static void add_reassembly(struct nft_batch *b)
 {
@@ -85,7 +74,7 @@ static bool add_filters(struct nft_batch *b, const struct guard_input *input, en
         !policy_permits(&input->policy->rules, &policy_everything[b->family == NFPROTO_IPV6]))
         return false;
     guard_add_address_sets(b, input);
-    guard_acl_create(b, input->policy);
+    guard_acl_create(b, input);
     guard_add_staying(b, input);
     guard_add_inbound(b, input);
     if (input->claims_flows)
@@ -122,6 +111,6 @@ void guard_rules_build(struct nft_batch *b, const struct guard_input *input)
         return;
     if (!policy->kernel_encrypts && guard_in_vrf(input))
         guard_add_vrf_steering(b, input);
-    if (needs_reassembly(b, policy) && (input->fallbacks & GUARD_FALLBACK_NO_DEFRAG) == 0)
+    if (guard_reassembles(b, input))
         add_reassembly(b);
 }

@@ -1,7 +1,7 @@
 /* datapath_user_log.c - what the user data path dropped, in the log. */
 #include "base/event.h"
 #include "base/trail/trail.h"
-#include "gm-agent/datapath/drop_log.h"
+#include "gm-agent/datapath/guard/drop_log.h"
 #include "gm-agent/datapath/user/datapath_user_parts.h"
 
 /* Sampled already. The text is the one that people know: hundredths of seconds, the window in seconds. */

@@ -10,7 +10,7 @@
 
 #include "base/clock.h"
 #include "base/ignore.h"
-#include "gm-agent/datapath/drop_log.h"
+#include "gm-agent/datapath/guard/drop_log.h"
 #include "gm-agent/datapath/kernel/nft_counters.h"
 #include "gm-agent/datapath/xfrm/datapath_xfrm.h"
 #include "gm-agent/datapath/xfrm/nft_tally.h"

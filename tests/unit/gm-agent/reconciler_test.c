@@ -354,6 +354,16 @@ static void reverting_keeps_only_the_operators_settings(void **state)
     run("test $(sysctl -n net.ipv4.conf.all.accept_redirects) = 0 && ! ip route show table all | grep throw");
 }
 
+static void forwarding_does_not_wait_for_the_backend(void **state)
+{
+    start(GM_BACKEND_USER);
+    run("sysctl -qw net.ipv4.ip_forward=0 && ip link del wan0 && ip link del gdoi0");
+    config.enable_forwarding = true;
+    assert_err(reconciler_apply(reconciler, &wanted).err, E_NOT_FOUND);
+    run("test $(sysctl -n net.ipv4.ip_forward) = 1");
+    stop(state);
+}
+
 static void a_switch_that_another_program_turned_on_stays_on(void **state)
 {
     start(GM_BACKEND_USER);
@@ -454,6 +464,7 @@ int main(void)
         cmocka_unit_test_teardown(forwarding_is_disabled_and_restored_per_interface, stop),
         cmocka_unit_test_teardown(forwarding_is_enabled_for_protected_families_and_reverted, stop),
         cmocka_unit_test_teardown(reverting_keeps_only_the_operators_settings, stop),
+        cmocka_unit_test_teardown(forwarding_does_not_wait_for_the_backend, stop),
         cmocka_unit_test_teardown(a_switch_that_another_program_turned_on_stays_on, stop),
         cmocka_unit_test_teardown(the_guard_stays_while_another_instance_needs_forwarding, stop),
         cmocka_unit_test_teardown(settings_that_stop_protected_traffic_are_repaired_or_reported, stop),

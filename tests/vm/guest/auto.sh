@@ -34,7 +34,7 @@ check "an unlisted default route does not change the backend" not netlab_wait 6 
 check "and traffic passes" pings 1 2
 edit 's/short_lifetimes/replay = { window_ms = 2000; }; &/'
 changes_to user 'the group uses time-based anti-replay'
-check "no key is left in the kernel" [ -z "$(at gm1 'xfrm state; xfrm policy')" ]
+check "no key is left in the kernel" [ -z "$(at gm1 'xfrm state'; at gm1 'xfrm policy')" ]
 check "site 3 reports the policy as unsupported" netlab_wait 30 grep 'QUARANTINED.*10.1.15.2.*anti-replay' "$NETLAB_DIR/ksd1.log"
 netlab_stop gm1 USR2
 start_gm 1

@@ -57,7 +57,21 @@ check "the ping outlasted the modem" not ping_ended steady
 netlab_wait 20 ping_ended steady
 check "the WAN lost no packet" ping_lost_none steady
 
+bypass() { gm1 gm-agent -t -c "$NETLAB_DIR/gm1.conf" | grep 'misses protected traffic to inet0.*in postrouting$'; }
+gm1 nft 'table ip site { chain through { type filter hook forward priority 0; oifname inet0 tcp dport 25 drop; }; }'
+check "-t accepts a port filter on the Internet line" not bypass
+at gm1 'route del 192.168.0.0/16'
+check "unless other sites are routed there" bypass
+at gm1 "$wan_routes"
+gm1 nft add rule ip site through oifname inet0 ip daddr 192.168.0.0/16 drop
+check "-t reports a rule that should keep other sites' traffic off that line" bypass
+gm1 nft 'table ip site { chain post { type filter hook postrouting priority 0; oifname inet0 meta l4proto esp drop; }; }'
+check "the rule that it suggests satisfies it" not bypass
+check "and spares the WAN" reach h1 "$(host 2)"
 route_by 198.51.100
+check "and keeps ESP off the line" [ "$(seen wan inet ip reach h1 "$(host 2)")" = 0 ]
+gm1 nft delete table ip site
+
 check "protected traffic on the Internet line is ESP between the hosts" carries inet "esp and host $(host 1)" reach h1 "$(host 2)"
 plug_modem
 route_by 100.64.0
@@ -108,13 +122,45 @@ restart_group() {
     start_all 1 2
 }
 at_most() { echo "$2"; (($2 > 0 && $2 <= $1)); }
-at gm1 'link del dmz0' # The bound is for a branch whose exemptions lie outside the ACL.
 gcm_group
 mixed_acl 9
 restart_group
 check "ten ACL entries need at most 200 rules" at_most 200 "$(nft_objects 1 rule)"
 check "the backend's table has at most 45 of them" at_most 45 "$(nft_objects 1 rule table ip quorate_gdoi0)"
 check "with port entries, unbound sockets are still protected" carries gm1 esp reach gm1 "$(host 2)"
+check "and unprotected fragments pass" reach h1 -s 3000 "$internet"
+check "also the router's" reach gm1 -s 3000 "$internet"
+check "and protected ones" reach h1 -s 3000 "$(host 2)"
+
+# A cold start while the WAN does not exist. The member's address is on the loopback interface, and reached through inet0.
+cp "$NETLAB_DIR/gm1.conf" /tmp/gm1.conf
+sed -i -e 's|tun = |enable_forwarding = true; &|' -e "\$a state_file = \"$NETLAB_DIR/gm1.state\";" "$NETLAB_DIR/gm1.conf"
+restart_group
+netlab_stop gm1
+at gm1 'link del wan0; addr add 10.1.13.2/32 dev lo; link add docker0 up type bridge; addr add 172.17.0.1/16 dev docker0'
+route_by 198.51.100
+gm1 nft insert rule ip nat post ip saddr 10.1.13.2 accept
+gm1 sysctl -qw net.ipv4.ip_forward=0
+gm1 gm-agent -c "$NETLAB_DIR/gm1.conf" close
+start_gm 1
+check "without the WAN and the key server, hosts reach the Internet" netlab_wait 10 reach h1 "$internet"
+is_silent() { [ "$(seen wan inet "dst $(host 2)" reach gm1 "$(host 2)")" = 0 ]; }
+at gm1 'addr del 192.168.13.1/24 dev lan0'
+check "the agent notices that the LAN has lost its address" netlab_wait 10 gm1 nft list chain ip quorate_gdoi0_guard unbound
+check "and the router still sends nothing to other sites" is_silent
+at gm1 'addr add 192.168.13.1/24 dev lan0'
+at wan 'route add 10.1.13.2/32 via 198.51.100.2'
+check "after registration, the unlisted uplink carries protected traffic" netlab_wait 90 reach h1 "$(host 2)"
+netlab_stop gm1
+check "stopping disables forwarding, except for containers" \
+    [ "$(gm1 sysctl -n net.ipv4.conf.{all,lan0,dmz0,docker0,inet0}.forwarding | xargs)" = '0 0 0 1 1' ]
+cp /tmp/gm1.conf "$NETLAB_DIR/gm1.conf"
+gm1 sysctl -qw net.ipv4.ip_forward=1
+at gm1 'addr del 10.1.13.2/32 dev lo; link del docker0'
+at wan 'route del 10.1.13.2/32'
+netlab_link wan gm1 10.1.13.1/24 gm1 wan0 10.1.13.2/24
+at gm1 "$wan_routes"
+route_by 10.1.13
 
 # An ACL that also covers the Internet line. A key server with a name makes DNS exempt until registration.
 ksd_conf aes256-sha256

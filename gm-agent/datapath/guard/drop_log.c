@@ -1,4 +1,4 @@
-#include "gm-agent/datapath/drop_log.h"
+#include "gm-agent/datapath/guard/drop_log.h"
 
 #include <stdatomic.h>
 #include <stdio.h>

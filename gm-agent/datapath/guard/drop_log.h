@@ -1,6 +1,6 @@
 /* drop_log.h - logs the inbound packets that either backend or the guard has dropped. */
-#ifndef GM_AGENT_DATAPATH_DROP_LOG_H
-#define GM_AGENT_DATAPATH_DROP_LOG_H
+#ifndef GM_AGENT_DATAPATH_GUARD_DROP_LOG_H
+#define GM_AGENT_DATAPATH_GUARD_DROP_LOG_H
 
 #include "gm-agent/datapath/datapath.h"
 
