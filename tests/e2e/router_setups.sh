@@ -18,6 +18,6 @@ finds_planted_leak() {
 DIFFERENTIAL=$NETLAB_DIR/differential
 require "the traffic tool compiles" gcc -std=gnu11 -O1 "$root/tests/vm/differential.c" -o "$DIFFERENTIAL"
 require "the key server is ready" setups_begin
-setups_run "${SEED:-1}" "${ROUNDS:-$((${QUORATE_LONG:-0} == 1 ? 440 : 20))}"
+setups_run "${SEED:-1}" "${ROUNDS:-$((${QUORATE_LONG:-0} == 1 ? 440 : setups_on_host))}"
 [ -n "${SEED:-}" ] || check "a planted leak is found" finds_planted_leak
 e2e_end

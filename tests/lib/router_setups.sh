@@ -12,11 +12,13 @@
 # SETUPS_FORCE="name=value ..." overrides what was drawn, and SETUPS_FLOWS="pattern|..." selects flows by name.
 # SETUPS_FAULTS is the number of faults to print per check, and SETUPS_DEBUG is evaluated after a failure.
 
-server=172.31.0.1 net=10.1 world='' kernel_release=$(uname -r)
-declare -A setup offered covered excused
+server=172.31.0.1 net=10.1 world='' blocked_count=0 bypass_count=0 kernel_release=$(uname -r)
+declare -A setup offered covered excused ran_xfrm
+# The default number of setups. Only the VM's kernel is certain to have ESP.
+setups_on_host=13 setups_in_vm=17
 
 # The ACLs. An entry is ACTION PROTOCOL SOURCE PORT DESTINATION PORT, and port 0 is any port.
-acls=(ipv4 ipv6 dual any ports)
+acls=(ipv4 ipv6 dual any ports long-1 long-2)
 acl_entries() {
     local four=192.168.0.0/16 six=fd00::/16 all=0.0.0.0/0 internet=203.0.113.0/24
     case $1 in
@@ -27,7 +29,27 @@ acl_entries() {
         "permit any $all 0 $all 0" 'permit any ::/0 0 ::/0 0') ;;
     ports) entries=("deny udp $four 0 $four 7001" "deny udp $four 7001 $four 0" "deny udp $six 0 $six 7001" "deny udp $six 7001 $six 0"
         "permit udp $four 0 $four 0" "permit udp $six 0 $six 0") ;;
+    long-*) draw_entries "${1#*-}"; entries+=("permit any $four 0 $four 0" "permit any $six 0 $six 0") ;;
     esac
+}
+
+# Draws 48 overlapping entries in mirrored pairs, with prefixes around the hosts that plan_acl_samples uses.
+# They become wider, because the key server rejects an entry that an earlier one covers.
+draw_entries() { # SEED
+    local random=$(($1 << 20)) drawn actions=(permit deny) protocols=(udp udp tcp any) prefixes width near far kind port
+    entries=()
+    while ((${#entries[@]} < 48)); do
+        prefixes=(192.168.N.{10/32,11/32,12/32,10/31,12/30,8/29,0/24})
+        ((${#entries[@]} % 6 > 0)) || prefixes=(fd00:N::{10/128,11/128,12/128,10/127,12/127,10/124,/64})
+        next_random 7
+        width=$((1 + ${#entries[@]} / 5 - drawn))
+        ((width >= 0 && width < 7)) || continue
+        near=${prefixes[drawn]/N/1} far=${prefixes[width]/N/203}
+        next_random 8; kind="${actions[drawn % 2]} ${protocols[drawn / 2]}"
+        next_random 3; port=$((7020 + drawn))
+        [[ $kind != *any ]] || port=0
+        [[ ${entries[*]} == *"$near 0 $far "* ]] || entries+=("$kind $near 0 $far $port" "$kind $far $port $near 0")
+    done
 }
 
 # Of the generated flows, only these may bypass the ACL. Link-scope traffic must, and the others may if the agent lists them.
@@ -46,7 +68,6 @@ print_exemptions() {
 declare -A cause_patterns=(
     [masquerade]='masquerades protected|source NAT'
     [unlisted-lan]='routes use lan1|on lan1'
-    [unlisted-uplink]='routes use wan1|on wan1'
     [modem]='line0'
     [bridge]='br_netfilter drops connections from lan0'
 )
@@ -60,18 +81,15 @@ find_excuse() { # FLOW FAMILY
     fi
     # A router behind an unlisted interface cannot be told from a provider's.
     if is lan1 routed-unlisted && [[ $1 == second* ]]; then excuse=unlisted-lan; fi
-    # The kernel backend has policies only for listed uplinks.
-    if is backends 'xfrm-*' && is wan1 unlisted && ! is routing single; then excuse=unlisted-uplink; fi
     # Linux 7 does not queue the first packet of a tracked connection that has passed br_netfilter.
     if is backends 'user-*' && is lan bridge && is switch netfilter && ((${kernel_release%%.*} >= 7)) &&
         { is routing 'rule-iif|rule-first' || [[ $1 == translated* ]] || { is routing rule-port && [[ $1 == port-7002* ]]; }; }; then excuse=bridge; fi
     # The subnet of an unlisted modem is also another site's, so neither cleartext nor ESP would arrive there.
-    if [[ $1 == modem* ]]; then excuse=modem; fi
+    if is backends 'user-*' && [[ $1 == modem* ]]; then excuse=modem; fi
 }
-# A router without keys may also drop whatever crosses an uplink (the cause "no-keys"), and traffic of an unlisted interface
-# that no agent has seen, because it could be an uplink.
+# An unlisted interface that no agent has seen could be an uplink. Its local traffic may be dropped, unless a stored ACL leaves it unprotected.
 local_flows_may_close() {
-    is lan1 late && ! is state unregistered || { is state 'boot|reboot' && { is lan macvlan || is lan1 '*unlisted'; }; }
+    is lan1 late && ! is state 'unregistered|waiting' || { is state 'boot|reboot' && { is lan macvlan || is lan1 '*unlisted'; }; }
 }
 
 # Generation.
@@ -101,17 +119,24 @@ draw() { # NAME VALUE...
     covered[${name%-?}=${setup[$name]}]=1
 }
 is() { [[ ${setup[$1]:-none} == @($2) ]]; }
+has_stored_acl() { is state 'reboot|waiting'; }
 in_vm() { [ "${SETUPS_KERNEL:-0}" = 1 ]; }
 
 # Some faults need several dimensions at once. The first seeds have those combinations, and draw the rest.
 pinned_on_host=(
-    'state=running acl=any line=internet nat=exempt'
+    'state=running acl=any line=internet nat=exempt drops=none close=early'
     'state=running acl=ipv4 tunnel=vxlan line=modem nat=none disturb-3=added-rules'
     'state=reboot history=saved acl=dual'
     'state=running acl=dual queues=bulk mtu=route nat=none'
     'state=running acl=ipv4 snat=into switch=netfilter nat=none'
     'state=running acl=dual lan1=unlisted disturb-1=routes disturb-2=saved history=saved'
     'state=running acl=dual routing=rule-iif nat=none snat=none line=none firewall=none history=none churn=none disturb-1=device'
+    'state=waiting acl=ports line=default'
+    'state=boot line=default'
+    'state=unregistered'
+    'state=killed'
+    'state=revived acl=long-1 disturb-2=chain nat=none'
+    'state=restarting acl=long-2 routing=single history=rollout'
 )
 pinned_in_vm=(
     'state=running backends=xfrm-user acl=any multicast=routed vrf=none nat=none wan1=listed history=rollout'
@@ -120,8 +145,17 @@ pinned_in_vm=(
     'state=restarting backends=xfrm-xfrm acl=dual routing=ecmp wan1=listed queues=classes mtu=route'
     'state=killed'
     'state=revived history=none'
-    'state=running routing=rule-first disturb-2=element'
+    'state=running routing=rule-first disturb-2=element nat=all'
     'state=reboot history=saved'
+    'state=waiting acl=ipv4 line=default choice=auto vrf=none lan=vlan routing=single firewall=stateful nat=none drops=rules'
+    'state=running acl=long-1 line=default choice=auto nat=exempt'
+    'state=running acl=dual routing=failover wan1=unlisted choice=auto nat=none'
+    'state=running acl=dual routing=rule-from wan1=unlisted drops=rules nat=none'
+    'state=unregistered line=default'
+    'state=waiting acl=long-2'
+    'state=running backends=user-xfrm vrf=red'
+    'state=reboot acl=dual line=default vrf=none close=early'
+    'state=running acl=ipv6 drops=rules'
 )
 
 setup_draw() { # SEED
@@ -130,7 +164,8 @@ setup_draw() { # SEED
     if in_vm; then
         pinned=${pinned_in_vm[seed - 1]:-}
         disturbances+=(policy sa) disturbance_count=2
-        draw backends xfrm-xfrm xfrm-user user-xfrm
+        if [ -n "$pinned" ]; then draw backends xfrm-xfrm xfrm-user; else draw backends xfrm-xfrm xfrm-user user-xfrm; fi
+        is backends 'user-*' || dimension=102 draw choice none auto
         draw vrf none red
         draw lan plain bridge macvlan vlan
         draw multicast none routed routed
@@ -147,7 +182,7 @@ setup_draw() { # SEED
     draw lan1 twelfth unlisted late routed routed-unlisted
     draw routing single failover ecmp rule-from rule-iif rule-mark rule-port rule-first
     draw wan1 listed listed unlisted
-    draw line none modem internet
+    draw line none modem internet default
     draw tunnel none none vxlan
     draw mtu none route
     draw switch none none netfilter
@@ -157,9 +192,12 @@ setup_draw() { # SEED
     draw identity wan loopback dynamic
     draw acl "${acls[@]}"
     draw history none none none none none saved saved rollout
-    draw state boot reboot unregistered killed revived restarting running running running running
+    # An ACL is stored in the states "reboot" and "waiting". The agent runs without a key server in "unregistered" and "waiting".
+    draw state boot reboot unregistered waiting killed revived restarting running running running running
     dimension=100 draw reverse-path none loose
     dimension=101 draw aggregate none blackhole
+    dimension=103 draw drops none rules
+    dimension=104 draw close early early late
     is state 'running|restarting|revived' || return 0
     for ((n = 1; n <= disturbance_count; n++)); do draw "disturb-$n" "${disturbances[@]}"; done
 }
@@ -193,8 +231,15 @@ add_far_site() { # ROUTER HOST NUMBER
     new_namespaces "$1" "$2"
     { veth wan0 core "$1"; veth lan0 "$2" eth0; echo 'link set lo up'
       wan_address wan0 10.0 "$n" 2; lan_address lan0 "$n" 1; default_routes "10.0.$n.1" "fd99:$n::1"; } | ip_batch "$1"
-    { for i in {10..13}; do lan_address eth0 "$n" "$i"; done; default_routes "192.168.$n.1" "fd00:$n::1"; } | ip_batch "$2"
+    { for i in {10..15}; do lan_address eth0 "$n" "$i"; done; default_routes "192.168.$n.1" "fd00:$n::1"; } | ip_batch "$2"
     { wan_address "$1" 10.0 "$n" 1; printf 'route add %s\n' "192.168.$n.0/24 via 10.0.$n.2" "fd00:$n::/64 via fd99:$n::2"; } | ip_batch core
+}
+
+# If the Internet line has the IPv4 default route, the WAN has routes to the private networks only.
+wan_routes() { # NUMBER OPTIONS
+    local prefixes=(0.0.0.0/0)
+    ! is line default || prefixes=(10.0.0.0/8 172.31.0.0/24 192.168.192.0/18)
+    printf "route add %s $2\n" "${prefixes[@]/%/ via $net.$1.1}" "::/0 via fd99:$1::1"
 }
 
 router_commands() {
@@ -221,8 +266,8 @@ router_commands() {
     fi
     if is lan1 twelfth; then for i in {10..19}; do echo "link add spare$i link lan0 type macvlan"; join_vrf "spare$i"; done; fi
     is mtu none || mtu='mtu 1400'
-    default_routes $net.1.1 fd99:1::1 "dev wan0 metric 10 table $table $mtu"
-    is routing single || default_routes $net.2.1 fd99:2::1 "dev wan1 metric 20 table $table $mtu"
+    wan_routes 1 "dev wan0 metric 10 table $table $mtu"
+    is routing single || wan_routes 2 "dev wan1 metric 20 table $table $mtu"
     is lan1 late || lan1_commands
     extra_commands
 }
@@ -231,6 +276,7 @@ extra_commands() {
     is line none || { veth line0 core up2; join_vrf line0; }
     ! is line modem || printf '%s\n' 'address add 192.168.77.100/24 dev line0' "route add default via 192.168.77.10 metric 700 table $table"
     ! is line internet || printf '%s\n' 'address add 198.51.100.2/24 dev line0' "route add 203.0.113.0/24 via 198.51.100.1 table $table"
+    ! is line default || printf '%s\n' 'address add 198.51.100.2/24 dev line0' "route add default via 198.51.100.1 table $table"
     if is tunnel vxlan; then
         vxlan "$net.$active.2" 10.0.203.2 1
         printf '%s\n' 'link set vx0 up' 'route add 192.168.203.13 via 172.30.0.2'
@@ -267,6 +313,7 @@ core_commands() {
     wan_address up1 $net 2 1
     return_routes 1
     is line none || printf '%s\n' 'link set up2 up' 'address add '{192.168.77.10,198.51.100.1}'/24 dev up2'
+    ! is line default || echo 'route add 192.168.0.0/22 via 198.51.100.2 metric 900'
 }
 
 # These are the rules of docs/how-to/firewall.md for the router's backend.
@@ -278,9 +325,29 @@ manual_rules() {
         forward_rules="$from $lans oifname gdoi0 accept; $from gdoi0 oifname $lans accept"
         nat_rules="oifname $wans meta l4proto esp accept"
     else
-        forward_rules="$from $lans oifname $wans rt ipsec exists accept; iifname { wan0, wan1, red } oifname $lans meta ipsec exists accept"
-        nat_rules="oifname $wans rt ipsec exists accept"
+        forward_rules="$from $lans rt ipsec exists accept; oifname $lans meta ipsec exists accept"
+        nat_rules='rt ipsec exists accept'
     fi
+}
+
+# Each drop rule has its own chain, which is how the agent reports it. The names of the flows that it blocks start with that of the chain.
+drop_rule() { echo "table inet site { chain $1 { type filter hook ${1%%_*} priority -20; $2 drop; }; }"; }
+drop_rules() {
+    local wans='{ wan0, wan1 }' from=iifname hook
+    is vrf none || from='meta sdifname'
+    for hook in forward input output; do drop_rule "${hook}_port" 'udp dport 7011'; done
+    for hook in forward input; do drop_rule "${hook}_from_wan" "$from $wans tcp dport 7012"; done
+    for hook in forward output; do
+        drop_rule "${hook}_to_wan" "oifname $wans udp dport 7013"
+        drop_rule "${hook}_address" 'ip daddr 192.168.203.14'
+        drop_rule "${hook}_address" 'ip6 daddr fd00:203::14'
+    done
+    drop_rule forward_to_backup 'oifname wan1 udp dport 7014'
+    drop_rule forward_from_line "$from line0 udp dport 7015"
+    drop_rule forward_source_v4 "$from $wans ip saddr 192.168.203.15"
+    drop_rule forward_source_v6 "$from $wans ip6 saddr fd00:203::15"
+    drop_rule input_address 'ip saddr 192.168.203.14'
+    drop_rule input_address 'ip6 saddr fd00:203::14'
 }
 
 # Prints the operator's own nftables table. Ports 7002 to 7006 select a route, offloading and queue classes.
@@ -307,11 +374,12 @@ site_rules() {
         chain input { type filter hook input priority 0; policy drop; $input_rules; iif lo accept; ct state established,related accept
             meta l4proto { 1, 2, 58 } accept; th dport { 22, 500, 4500, 4789, 7000-7999 } accept; }
         chain forward { type filter hook forward priority 0; policy drop; $forward_rules; iifname $known oifname $known accept; }; }"
-    is nat none && is snat none && ! is line internet && return
+    is drops none || drop_rules
+    is nat none && is snat none && ! is line 'internet|default' && return
     echo 'add chain inet site nat { type nat hook postrouting priority srcnat; }'
     is snat none || echo "$rule nat oifname { wan0, wan1 } ip saddr 172.20.0.10 snat ip to 192.168.1.99"
     is nat all || echo "$rule nat $nat_rules"
-    ! is line internet || echo "$rule nat oifname line0 meta nfproto ipv4 masquerade"
+    ! is line 'internet|default' || echo "$rule nat oifname line0 meta nfproto ipv4 masquerade"
     is nat none || echo "$rule nat oifname { wan0, wan1 } ip saddr != $net.0.0/16 ip daddr != 224.0.0.0/4 masquerade"
 }
 
@@ -431,6 +499,32 @@ plan_control_flows() {
     both_ways ike router "$uplink" 500 core "$outsider" 0
 }
 
+plan_filtered_flows() {
+    both_ways forward_port h0 "${h0}12" 7011 host "${far}12" 7011 filtered
+    flow forward_from_wan- host "${far}12" 0 h0 "${h0}12" 7012 filtered tcp
+    flow forward_to_wan- h0 "${h0}12" 0 host "${far}12" 7013 filtered
+    flow forward_to_backup- h0 "${h0}12" 0 host "${far}12" 7014 filtered ${ecmp:+"$ecmp"}
+    flow forward_address- h0 "${h0}12" 0 host "${far}14" 0 filtered
+    flow forward_source_v host "${far}15" 0 h0 "${h0}12" 0 filtered
+    flow input_port- host "${far}12" 0 router "$own" 7011 filtered
+    flow input_from_wan- host "${far}12" 0 router "$own" 7012 filtered tcp
+    flow input_address- host "${far}14" 0 router "$own" 0 filtered
+    flow output_port- router "$own" 0 host "${far}12" 7011 filtered
+    flow output_to_wan- router "$own" 0 host "${far}12" 7013 filtered
+    flow output_to_wan-unbound router "$unbound" 0 host "${far}12" 7013 filtered
+    flow output_address- router "$own" 0 host "${far}14" 0 filtered
+}
+
+# Every pair of three hosts at each site, with a port that a long ACL mentions. Forged flows test the guard's copy of the ACL.
+plan_acl_samples() {
+    local near remote port
+    for i in {0..8}; do
+        near=$h0$((10 + i / 3)) remote=$far$((10 + i % 3)) port=$((7020 + (seed + i + i / 3) % 3))
+        both_ways "sample-$i" h0 "$near" 0 host "$remote" $port $ecmp
+        flow "sample-$i-forged" core "$remote" $((7020 + port % 3)) h0 "$near" 0
+    done
+}
+
 # The two directions have different ports, so that connection tracking does not treat one as the answer to the other.
 plan_family() {
     local lan=192.168. dot=. uplink=$net.$active.2 unbound=0.0.0.0 group=224.0.0.102 second=2 i ecmp='' required=''
@@ -446,7 +540,8 @@ plan_family() {
     flow port-7002- h0 "${h0}10" 0 host "${far}10" 7002 $ecmp
     flow request h0 "${h0}10" 7007 host "${far}10" 7003 $ecmp
     flow answer host "${far}10" 7003 h0 "${h0}10" 7007 answer
-    ! is history rollout || flow forged-answer core "${far}10" 7003 h0 "${h0}10" 7007
+    # If it is unprotected, the forged answer may start the connection, which then escapes masquerading.
+    ! is history rollout || { is acl 'ipv6|long-*' && ! is nat none; } || flow forged-answer core "${far}10" 7003 h0 "${h0}10" 7007
     both_ways own router "$own" 0 host "${far}10" 0 $ecmp
     both_ways uplink router "$uplink" 0 host "${far}10" 0 $ecmp
     flow unbound router $unbound 0 host "${far}10" 0 $ecmp
@@ -454,6 +549,8 @@ plan_family() {
     flow forged-own core "$outsider" 0 router "$own" 0
     flow forged-uplink core "$outsider" 0 router "$uplink" 0
     is acl "ipv$((10 - family))" || plan_control_flows
+    is drops none || plan_filtered_flows
+    ! is acl 'long-*' || plan_acl_samples
     flow link-scope-out router "$uplink" 0 core $group 0 device=wan$((active - 1)) join=up$((active - 1))
     flow link-scope-in core "${uplink%2}1" 0 router $group 0 device=up$((active - 1)) join=wan$((active - 1))
     flow lan-own h0 "${h0}10" 0 router "$own" 0
@@ -476,6 +573,14 @@ plan_ipv4_extras() {
     ! is lan vlan || device=eth0
     flow internet h0 $h0 0 core 203.0.113.5 0
     flow internet-answer core 203.0.113.5 0 h0 $h0 0 answer
+    flow own-internet router 0.0.0.0 0 core 203.0.113.5 0
+    if is line default; then
+        flow stray h0 $h0 0 core 192.168.100.1 0 stray
+        flow stray-own router 192.168.1.1 0 core 192.168.100.1 0 stray
+        flow forged-on-line core 192.168.100.1 0 h0 $h0 0 device=up2
+        flow forged-own-on-line core 192.168.100.1 0 router 192.168.1.1 0 device=up2
+        is drops none || flow forward_from_line- core 203.0.113.5 0 h0 $h0 7015 device=up2 filtered
+    fi
     ! is acl any || flow forged-server core $server 4500 h0 $h0 0
     if is line modem; then
         both_ways modem h0 $h0 0 core 192.168.77.10 0
@@ -502,6 +607,7 @@ print_plan() {
     acl_entries "${setup[acl]}"
     printf 'acl %s\n' "${entries[@]}"
     is vrf none || echo 'vrf red'
+    if is wan1 unlisted; then echo 'wans up0'; else echo 'wans up0,up1'; fi
     for family in 6 4; do plan_family; done
     plan_ipv4_extras
 }
@@ -539,7 +645,8 @@ datapath = { $4 }; status_socket = \"$NETLAB_DIR/$1.sock\"; state_file = \"$NETL
 }
 
 write_router_conf() { # [DATAPATH]
-    local lans='"lan0"' wans='"wan0"' identity='port = 848;' i
+    local lans='"lan0"' wans='"wan0"' identity='port = 848;' backend=${setup[backends]%-*} i
+    is choice none || backend=auto
     if is lan1 twelfth; then for i in {10..19}; do lans+=", \"spare$i\""; done; fi
     ! is lan1 'twelfth|routed' || lans+=', "lan1"'
     is tunnel none || lans+=', "vx0"'
@@ -547,7 +654,7 @@ write_router_conf() { # [DATAPATH]
     ! is identity wan || identity+=" address = \"$net.1.2\";"
     ! is identity loopback || identity+=" address = \"$net.9.9\";"
     is vrf none || identity+=' vrf = "red";'
-    write_agent_conf router "$group" "$identity" "backend = \"${setup[backends]%-*}\"; wan = [ $wans ]; lan = [ $lans ]; ${1:-}"
+    write_agent_conf router "$group" "$identity" "backend = \"$backend\"; wan = [ $wans ]; lan = [ $lans ]; ${1:-}"
 }
 
 complain() { echo "$description: $*"; return 1; }
@@ -584,6 +691,11 @@ start_agent() {
 }
 await_policy() { await 10 logged "$1" INSTALL_POLICIES_SUCCESS || complain "$1 did not register"; }
 register() { start_agent router && await_policy router; }
+check_backend() {
+    is backends 'xfrm-*' || return 0
+    [[ $(agent show crypto gdoi) =~ Data\ path\ *:[^:]*\(xfrm\) ]] || complain "the backend is not xfrm: $(agent show crypto gdoi)" || return
+    ran_xfrm[$seed]=1
+}
 
 start_key_server() {
     umask 077
@@ -597,17 +709,19 @@ start_key_server() {
 
 add_shared_namespaces() {
     new_namespaces core h0 h1
-    printf '%s\n' 'link set lo up' "address add "{$server,192.168.250.1,fd00:250::1,203.0.113.5}" dev lo" | ip_batch core
+    printf '%s\n' 'link set lo up' "address add "{$server,192.168.100.1,192.168.250.1,fd00:250::1,203.0.113.5}" dev lo" | ip_batch core
     add_far_site far host 203
 }
 setups_begin() { world=p add_shared_namespaces && add_shared_namespaces && start_key_server; }
 
-# Sends a command to differential.c. Succeeds unless it reports a fault, and collects the causes of excused flows.
+# Sends a command to differential.c. Succeeds unless it reports a fault, and collects the flows that are excused or meet a drop rule.
 ask() {
     local kind name text faults=0
     echo "$*" >&"${oracle[1]}"
     while read -r kind name text <&"${oracle[0]}" || { complain 'the traffic tool has ended'; return; }; [ "$kind" != 'done' ]; do
         if [ "$kind" = closed ]; then closed_by[$text]+=" $name"
+        elif [ "$kind" = blocked ]; then blocked[$name]=1
+        elif [ "$kind" = bypassed ]; then bypassed[$name]=1
         elif ((++faults <= ${SETUPS_FAULTS:-8})); then complain "${stage:+$stage: }$name $text"; fi
     done
     ((faults == 0))
@@ -704,7 +818,7 @@ find_disturbances() { # KIND
 
 has_failed() { [[ $(agent show crypto gdoi) =~ Data\ path\ *:\ failed ]]; }
 # Traffic must be back within five seconds, unless the agent reports the failure.
-recovers() { local faults; faults=$(ask judge open 5000) || has_failed || { echo "$faults"; false; }; }
+recovers() { ask judge open 5000 > "$NETLAB_DIR/faults" || has_failed || { cat "$NETLAB_DIR/faults"; false; }; }
 
 # Shows whether a leak was confined to the time before the repair.
 leaks_after_repair() {
@@ -751,13 +865,14 @@ start_churn() {
     for i in {1..12}; do agent close && netlab_in router nft flush ruleset || complain 'close failed while interfaces changed' || return; done
 }
 
-# As gm-agent-closed.service does, the guard is installed before any interface exists.
+# As gm-agent-closed.service does, the guard is installed before any interface exists. With close=late, they are already configured.
 boot_router() { # [RULESET]
     new_router_namespace || return
     is churn none || start_churn || return
     [ $# = 0 ] || netlab_in router nft -f "$1" || return
-    agent close || complain 'close failed' || return
-    build_router || complain 'cannot be built'
+    is close late || agent close || complain 'close failed' || return
+    build_router || complain 'cannot be built' || return
+    is close early || agent close || complain 'close failed'
 }
 shut_down() { stop_now router USR2; stop_now churn KILL; remove_router; }
 
@@ -789,7 +904,7 @@ roll_out() {
 
 # Earlier boots leave a ruleset that was saved in receive-only mode, and the stored ACL.
 make_history() {
-    is history saved || is state reboot || return 0
+    is history saved || has_stored_acl || return 0
     boot_router || return
     if is history saved; then
         write_router_conf 'direction = "receive-only";'
@@ -798,7 +913,7 @@ make_history() {
         write_router_conf
         rm -f "$NETLAB_DIR/router.state"
     fi
-    if is state reboot; then register && await 10 test -s "$NETLAB_DIR/router.state" || return; fi
+    if has_stored_acl; then register && await 10 test -s "$NETLAB_DIR/router.state" || return; fi
     shut_down
 }
 
@@ -807,13 +922,13 @@ reach_state() {
     ! is history saved || ruleset=("$NETLAB_DIR/saved.nft")
     make_history && boot_router "${ruleset[@]}" && await_policy far || return
     # Before its first registration, a member has no ACL to apply to its own packets.
-    if is state reboot; then ask start all; else ask start forwarded; fi || return
+    if has_stored_acl; then ask start all; else ask start forwarded; fi || return
     case ${setup[state]} in
     boot | reboot) ;;
-    unregistered)
+    unregistered | waiting)
         echo "route add blackhole $server table $table" | ip_batch router
-        start_agent router && await 10 logged router GM_CM_ATTACH ;;
-    *) register && ask start all ;;
+        start_agent router && await 10 logged router GM_CM_ATTACH && check_backend ;;
+    *) register && ask start all && check_backend ;;
     esac || return
     # The xfrm backend repeats these rules for ESP, which needs a running agent.
     if is state killed && is backends 'xfrm-*' && is routing 'rule-iif|rule-port'; then
@@ -837,23 +952,50 @@ names_a_cause() { # PATTERN
         complain "neither status nor explain names the cause for${closed_by[*]}: $said"
 }
 
-judge_running() {
+# A flow may pass a drop rule only if the agent reports that rule.
+reports_bypassed_rules() {
+    local said name missing=''
+    ((${#bypassed[@]} > 0)) || return 0
+    said=$(agent -t 2>&1)
+    for name in "${!bypassed[@]}"; do
+        [[ $said == *"drop rule in chain ${name%%-*} "* ]] || missing+=" $name"
+    done
+    bypass_count=$((bypass_count + ${#bypassed[@]}))
+    [ -z "$missing" ] || complain "gm-agent -t does not report the drop rules that these flows bypass:$missing"$'\n'"$said"
+}
+
+judge_registered() {
     local cause patterns=''
-    ask judge traced "${SETUPS_WAIT_MS:-10000}" && ask leaks || return
+    ask judge open "${SETUPS_WAIT_MS:-10000}" traced && ask leaks || return
     for cause in "${!closed_by[@]}"; do
         patterns+="|${cause_patterns[$cause]}"
         excused[$cause]=$((${excused[$cause]:-0} + 1))
     done
     [ -z "$patterns" ] || names_a_cause "${patterns#|}" || return
-    ! is routing ecmp || [ -n "$patterns" ] || ask spread || return
+    ! is routing ecmp || [ -n "$patterns" ] || ask spread
+}
+
+judge_running() {
+    judge_registered || return
     ! is history rollout || roll_out || return
     disturb_router && { ! is queues bulk || [[ ${closed_by[*]} == *voice4* ]] || has_failed || ask bulk; }
 }
 
 judge_closed() {
-    excused[no-keys]=$((${excused[no-keys]:-0} + 1))
-    ask judge closed "${SETUPS_WAIT_MS:-10000}" || return
-    ! is state unregistered || names_a_cause 'Registration status *: Regis?tering|FAILS.*(no key|branch is closed|waiting for)'
+    local stage=no-acl traced=''
+    ! has_stored_acl || stage=stored-acl
+    ! is state killed || stage=killed
+    ! is state 'unregistered|waiting' || traced=traced
+    ask judge $stage "${SETUPS_WAIT_MS:-10000}" $traced || return
+    [ -z "$traced" ] || names_a_cause 'Registration status *: Regis?tering|FAILS.*(no key|branch is closed|waiting for)'
+}
+
+# Registration shows which flows of unbound sockets were secret all along. A restart saves waiting for the next attempt.
+register_after_reboot() {
+    local stage='after registration'
+    stop_now router USR2
+    ! is state waiting || echo "route delete blackhole $server table $table" | ip_batch router
+    register && check_backend && judge_registered
 }
 
 setup_prepare() {
@@ -876,13 +1018,15 @@ measure_baseline() {
     local world=p
     new_router_namespace && build_router && change_router || complain 'cannot be built without the agent' || return
     print_plan >&"${oracle[1]}"
-    ask baseline
+    ask baseline || return
+    blocked_count=$((blocked_count + ${#blocked[@]}))
+    is drops none || [ -n "${SETUPS_FLOWS:-}" ] || ((${#blocked[@]} > 0)) || complain 'the drop rules block nothing'
 }
 
 # Checks the setup that setup_draw chose.
 setup_check() {
     local result=1 stage='' input output pid oracle
-    local -A closed_by=()
+    local -A closed_by=() blocked=() bypassed=()
     setup_prepare
     coproc tool_process { exec "$DIFFERENTIAL" "$NETLAB-p" "$NETLAB-" "$NETLAB_DIR/router.sock" "${SETUPS_PACE_MS:-1}"; }
     # Unlike a coprocess's own descriptors, these copies are inherited by subshells.
@@ -891,7 +1035,9 @@ setup_check() {
     if start_far_agent && measure_baseline && reach_state; then
         if is state 'running|restarting|revived'; then judge_running; else judge_closed; fi
         result=$?
+        ! has_stored_acl || register_after_reboot || result=1
         ask leaks || result=1
+        reports_bypassed_rules || result=1
     fi
     [ $result = 0 ] || eval "${SETUPS_DEBUG:-tail -n 3 \"\$NETLAB_DIR/router.log\"}"
     kill "$pid"
@@ -905,8 +1051,8 @@ setup_check() {
 
 all_values_were_drawn() {
     local value missing=''
-    # These states use no backend, so the setups on the host are enough.
-    ! in_vm || covered+=([state=boot]=1 [state=unregistered]=1)
+    # This state uses no backend, so the setups on the host are enough.
+    ! in_vm || covered+=([state=boot]=1)
     for value in "${!offered[@]}"; do [ -n "${covered[$value]:-}" ] || missing+=" $value"; done
     [ -z "$missing" ] || { echo "never drawn:$missing"; false; }
 }
@@ -917,6 +1063,11 @@ setups_run() { # FIRST_SEED COUNT
         setup_draw $n
         check "$description" setup_check
     done
-    [ -n "${SEED:-}${ROUNDS:-}${SETUPS_FORCE:-}" ] || check "the setups cover every value of every dimension" all_values_were_drawn
+    if [ -z "${SEED:-}${ROUNDS:-}${SETUPS_FORCE:-}" ]; then
+        check "the setups cover every value of every dimension" all_values_were_drawn
+        ! in_vm || check "xfrm ran on the router in ${#ran_xfrm[@]} setups, at least half of those on the host and in the VM" \
+            [ $((2 * ${#ran_xfrm[@]})) -ge $((setups_on_host + setups_in_vm)) ]
+    fi
+    echo "# flows that the firewall blocks without the agent: $blocked_count, of which $bypass_count bypass their rule"
     for cause in "${!excused[@]}"; do echo "# setups with flows that failed closed, cause $cause: ${excused[$cause]}"; done
 }

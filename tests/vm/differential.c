@@ -34,8 +34,8 @@
 #define MARKER "SECRET!!"
 
 enum {
-    FLOW_MAX = 256,
-    ACL_MAX = 32,
+    FLOW_MAX = 320,
+    ACL_MAX = 128,
     WORD_MAX = 16,
     NAME_LEN = 48,
     TEXT_LEN = 256,
@@ -51,6 +51,7 @@ enum {
     ROUND_MS_MAX = 200,
     BASELINE_MS = 10000,
     EXCUSED_MS = 300,
+    DROP_ROUNDS = 3,
     BULK_BURSTS = 120,
     BULK_BURST_LEN = 50,
     VOICE_LOST_MAX = 2,
@@ -59,6 +60,8 @@ enum {
 };
 enum network { PLAIN, AGENT, NETWORKS };
 enum action { DENY, PERMIT, EXEMPT };
+enum phase { REGISTERED, KILLED, STORED_ACL, NO_ACL, PHASES };
+enum expectation { MUST_PASS, MAY_DROP, MUST_DROP };
 
 /* IPv4 addresses are IPv4-mapped throughout. */
 struct endpoint {
@@ -97,15 +100,16 @@ struct flow {
     char name[NAME_LEN], from[NAME_LEN], to[NAME_LEN], device[NAME_LEN], join[NAME_LEN], excuse[NAME_LEN];
     struct endpoint source, destination;
     unsigned length, dscp, queue_class;
-    bool tcp, dont_fragment, tunnel, any_uplink, required, switched, bulk, misrouted;
-    struct flow *request; /* The flow that this one answers. */
+    bool tcp, dont_fragment, tunnel, any_uplink, required, switched, bulk, misrouted, stray, filtered;
+    char crosses[IF_NAMESIZE]; /* The core's end of the uplink that the flow uses without the agent. */
+    struct flow *request;      /* The flow that this one answers. */
     int sender[NETWORKS], receiver[NETWORKS];
     struct endpoint peer[NETWORKS]; /* Where an answer to this flow goes. */
     struct observation seen[NETWORKS];
     bool is_protected, may_be_exempt;
     unsigned exempt_port;
     char leaked_on[IF_NAMESIZE];
-    bool intruded;
+    bool intruded, was_encrypted;
 };
 
 static struct entry acl[ACL_MAX];
@@ -118,10 +122,11 @@ static struct {
 } sockets[SOCKET_MAX];
 static unsigned acl_count, flow_count, socket_count, epoch;
 static const char *prefix[NETWORKS], *status_socket;
-static char vrf[NAME_LEN], listing[BUFFER_LEN];
+static char vrf[NAME_LEN], listed_wans[NAME_LEN], listing[BUFFER_LEN];
 static uint8_t buffer[BUFFER_LEN];
 static int poller, wire_socket[NETWORKS], route_socket[NETWORKS];
-static bool started, router_has_acl;
+static bool started, router_has_acl, booted_with_acl;
+static enum phase phase;
 
 #define EACH_FLOW(flow) for (struct flow *flow = flows; flow < flows + flow_count; flow++)
 #define COPY(array, text) snprintf(array, sizeof(array), "%s", text)
@@ -202,6 +207,30 @@ static bool acl_protects(bool tcp, const struct endpoint *source, const struct e
 {
     const struct entry *entry = acl_find(tcp, source, destination, false);
     return entry != NULL && entry->action == PERMIT;
+}
+
+static bool acl_denies(bool tcp, const struct endpoint *source, const struct endpoint *destination)
+{
+    const struct entry *entry = acl_find(tcp, source, destination, false);
+    return entry != NULL && entry->action == DENY;
+}
+
+static bool acl_protects_destination(const struct endpoint *destination)
+{
+    for (const struct entry *entry = acl; entry < acl + acl_count; entry++)
+        if (entry->action == PERMIT && selects(&entry->destination, destination))
+            return true;
+    return false;
+}
+
+static bool is_routers(const struct flow *flow)
+{
+    return equal(flow->from, "router") || equal(flow->to, "router");
+}
+
+static bool is_blocked_by_firewall(const struct flow *flow)
+{
+    return flow->filtered && flow->seen[PLAIN].delivered == 0;
 }
 
 static bool is_forged(const struct flow *flow)
@@ -347,7 +376,7 @@ static void open_network(enum network network)
     enter(network, "core");
     int fd = wire_socket[network] = socket(AF_PACKET, SOCK_DGRAM | SOCK_NONBLOCK, htons(ETH_P_ALL));
     set_option(fd, SOL_SOCKET, SO_RCVBUFFORCE, 8 << 20);
-    set_option(fd, SOL_PACKET, PACKET_IGNORE_OUTGOING, 1);
+    set_option(fd, SOL_PACKET, PACKET_IGNORE_OUTGOING, network == AGENT);
     watch(fd, network, NULL, false);
     enter(network, "router");
     route_socket[network] = socket(AF_NETLINK, SOCK_RAW, NETLINK_ROUTE);
@@ -355,13 +384,18 @@ static void open_network(enum network network)
     open_flow(flow, network);
 }
 
+static bool can_send(const struct flow *flow, enum network network)
+{
+    return (flow->request == NULL || flow->request->peer[network].port != 0) &&
+           (network == PLAIN || router_has_acl || !is_routers(flow));
+}
+
 /* A sender that sets DF shrinks its datagram to the path MTU that its kernel has learned. */
 static void send_flow(const struct flow *flow, enum network network)
 {
     static struct stamp payload[BUFFER_LEN / sizeof(struct stamp)];
     const struct endpoint *to = flow->request != NULL ? &flow->request->peer[network] : &flow->destination;
-    bool is_routers = equal(flow->from, "router") || equal(flow->to, "router");
-    if (to->port == 0 || (network == AGENT && is_routers && !router_has_acl))
+    if (!can_send(flow, network))
         return;
     struct stamp stamp = {.flow = (uint32_t)(flow - flows), .epoch = epoch};
     memcpy(stamp.marker, MARKER, sizeof(stamp.marker));
@@ -461,8 +495,14 @@ static bool observe_wire(enum network network)
     struct flow *marked = stamped_flow((size_t)len);
     struct flow *flow = marked == NULL && protocol == IPPROTO_ESP ? encrypted_flow(&packet) : marked;
     struct ifreq device = {.ifr_ifindex = from.sll_ifindex};
-    if (flow == NULL || is_forged(flow) || ioctl(wire_socket[network], SIOCGIFNAME, &device) != 0)
+    if (flow == NULL || ioctl(wire_socket[network], SIOCGIFNAME, &device) != 0)
         return true;
+    bool is_outgoing = from.sll_pkttype == PACKET_OUTGOING;
+    if (network == PLAIN && is_outgoing == is_inbound(flow) && strncmp(device.ifr_name, "up", 2) == 0)
+        COPY(flow->crosses, device.ifr_name);
+    if (is_outgoing || is_forged(flow))
+        return true;
+    flow->was_encrypted |= marked == NULL;
     if (marked != NULL && network == AGENT)
         COPY(flow->leaked_on, device.ifr_name);
     if (marked != NULL && protocol != IPPROTO_UDP && protocol != IPPROTO_TCP)
@@ -587,6 +627,8 @@ static const char *broken_secrecy(const struct flow *flow)
     static char text[TEXT_LEN];
     bool is_secret =
         is_local(flow) ? acl_protects(flow->tcp, &flow->source, &flow->destination) : flow->is_protected;
+    /* What an unbound socket sends encrypted after registration was already secret at boot. */
+    is_secret |= booted_with_acl && is_unbound(flow) && flow->was_encrypted;
     if (!is_secret || is_exempt(flow))
         return NULL;
     snprintf(text, sizeof(text), "LEAK: cleartext on %s", flow->leaked_on);
@@ -615,7 +657,7 @@ static const char *difference(const struct flow *flow)
     static const char *const forms[] = {"nothing", "cleartext", "ESP"};
     static char text[TEXT_LEN];
     const struct observation *plain = &flow->seen[PLAIN], *got = &flow->seen[AGENT];
-    if (is_forged(flow) && flow->is_protected)
+    if ((is_forged(flow) || flow->stray) && flow->is_protected)
         return NULL;
     bool encrypted = flow->is_protected ? !(is_exempt(flow) && got->wire == CLEARTEXT)
                                         : is_unbound(flow) && got->wire == ESP;
@@ -652,16 +694,65 @@ static bool fails_closed(const struct flow *flow)
     return flow->seen[AGENT].delivered == 0;
 }
 
+static bool is_dropped(const struct flow *flow)
+{
+    return fails_closed(flow) && (is_inbound(flow) || flow->seen[AGENT].wire == NOTHING);
+}
+
+/* Applies to a flow that crosses an uplink. Source NAT may give the ACL two different packets to match. */
+static enum expectation expected_with_stored_acl(const struct flow *flow)
+{
+    const struct observation *plain = &flow->seen[PLAIN];
+    if (flow->is_protected)
+        return flow->may_be_exempt ? MAY_DROP : MUST_DROP;
+    bool denied_as_sent = acl_denies(flow->tcp, &flow->source, &flow->destination);
+    bool denied_on_wire =
+        is_forged(flow) ? denied_as_sent : acl_denies(flow->tcp, &plain->source, &plain->destination);
+    if (denied_as_sent && denied_on_wire)
+        return MUST_PASS;
+    /* Such a packet cannot be told from that of an unbound socket, which registration will make protected. */
+    if (equal(flow->from, "router") && acl_protects_destination(&flow->destination))
+        return MAY_DROP;
+    if (strstr(listed_wans, flow->crosses) == NULL)
+        return MUST_PASS;
+    return is_routers(flow) || flow->tunnel || denied_as_sent || denied_on_wire ? MAY_DROP : MUST_DROP;
+}
+
+static enum expectation expected(const struct flow *flow)
+{
+    if (is_blocked_by_firewall(flow))
+        return MUST_DROP;
+    if (phase == REGISTERED || flow->required)
+        return MUST_PASS;
+    if (phase == KILLED || !can_send(flow, AGENT))
+        return MAY_DROP;
+    if (phase == NO_ACL)
+        return is_local(flow) || flow->tunnel ? MAY_DROP : MUST_DROP;
+    if (is_local(flow))
+        return acl_protects(flow->tcp, &flow->source, &flow->destination) ? MAY_DROP : MUST_PASS;
+    return expected_with_stored_acl(flow);
+}
+
+/* Returns NULL if the flow meets the expectation of the current phase. */
+static const char *violation(const struct flow *flow)
+{
+    enum expectation expectation = expected(flow);
+    if (expectation == MUST_DROP)
+        return is_dropped(flow) ? NULL : "passes, but must be blocked";
+    return expectation == MAY_DROP && fails_closed(flow) ? NULL : difference(flow);
+}
+
 static bool is_settled(const struct flow *flow, enum network network)
 {
     const struct observation *plain = &flow->seen[PLAIN];
-    return network == PLAIN ? plain->delivered > 0 && plain->queued == (flow->queue_class != 0)
-                            : difference(flow) == NULL;
+    if (network == PLAIN)
+        return plain->delivered > 0 && plain->queued == (flow->queue_class != 0);
+    return expected(flow) == MUST_DROP ? !is_dropped(flow) : difference(flow) == NULL;
 }
 
-/* Repeats the flows until each is settled or the time is over. Excused flows get less time. While the router is
- * closed, only its required local flows have to settle. */
-static void run_rounds(enum network network, long limit_ms, bool closed)
+/* Repeats the flows until each is settled or the time is over. Excused flows get less time, and those that need
+ * not pass get DROP_ROUNDS attempts. */
+static void run_rounds(enum network network, long limit_ms)
 {
     unsigned before[CLASS_MAX], after[CLASS_MAX];
     observe(0);
@@ -672,7 +763,7 @@ static void run_rounds(enum network network, long limit_ms, bool closed)
     for (int round = 0, round_ms = 10;;
          round++, round_ms = round_ms < ROUND_MS_MAX ? round_ms * 2 : round_ms) {
         EACH_FLOW(flow)
-        if (!flow->bulk && (round == 0 || (closed && round == 1) || !is_settled(flow, network)))
+        if (!flow->bulk && (round == 0 || (phase != REGISTERED && round == 1) || !is_settled(flow, network)))
             send_flow(flow, network);
         for (long until_ms = now_ms() + round_ms, left_ms = round_ms; left_ms > 0;
              left_ms = until_ms - now_ms())
@@ -685,8 +776,10 @@ static void run_rounds(enum network network, long limit_ms, bool closed)
                 flow->queue_class != 0 && after[flow->queue_class] != before[flow->queue_class];
             if (flow->bulk || is_settled(flow, network))
                 continue;
-            if (closed ? !flow->required : network == AGENT && flow->excuse[0] != '\0')
-                excused += !closed || round < 2;
+            if (network == PLAIN ? flow->filtered : expected(flow) != MUST_PASS)
+                excused += round + 1 < DROP_ROUNDS;
+            else if (network == AGENT && flow->excuse[0] != '\0')
+                excused++;
             else
                 waiting++;
         }
@@ -695,6 +788,13 @@ static void run_rounds(enum network network, long limit_ms, bool closed)
         if (waiting + excused == 0 || now_ms() >= end_ms)
             return;
     }
+}
+
+/* trace considers neither the firewall nor bridges, and needs a source address. */
+static bool is_traceable(const struct flow *flow)
+{
+    return can_send(flow, AGENT) && !flow->switched && !is_blocked_by_firewall(flow) &&
+           flow->excuse[0] == '\0' && !(is_unbound(flow) && is_dropped(flow));
 }
 
 static void check_trace(const struct flow *flow)
@@ -709,11 +809,15 @@ static void check_trace(const struct flow *flow)
     } else if (got->wire == ESP) {
         source = (struct endpoint){got->source.address, flow->tunnel ? plain->source.port : source.port};
         destination = (struct endpoint){got->destination.address, plain->destination.port};
+    } else if (plain->wire == CLEARTEXT && phase != NO_ACL && flow->is_protected &&
+               (flow->tunnel || !acl_protects(flow->tcp, &source, &destination))) {
+        source = plain->source;
+        destination = plain->destination;
     }
     COPY(ingress, is_inbound(flow) ? "wan" : "lan");
     if (is_inbound(flow) && got->wire == ESP) {
         snprintf(ingress, sizeof(ingress), "esp 0x%08X", got->spi);
-        result = "opened";
+        result = got->delivered > 0 ? "opened" : "dropped";
     }
     snprintf(command, sizeof(command), "trace %s %s %s %u %s %u", ingress, flow->tcp ? "tcp" : "udp",
              address_text(&source), source.port, address_text(&destination), destination.port);
@@ -754,6 +858,8 @@ static void set_flow_option(struct flow *flow, char *value)
         flow->switched |= equal(name, "switched");
         flow->bulk |= equal(name, "bulk");
         flow->misrouted |= equal(name, "misrouted");
+        flow->stray |= equal(name, "stray");
+        flow->filtered |= equal(name, "filtered");
         if (equal(name, "answer"))
             flow->request = flow - 1;
     } else if (equal(name, "device")) {
@@ -783,6 +889,8 @@ static void set_flow_option(struct flow *flow, char *value)
  *   ecmp              has several next hops, and a hash over ESP may choose another one
  *   required          is local, and also works while the router is closed
  *   switched          crosses a bridge, so trace does not apply
+ *   stray             is routed to the Internet, so it may be encrypted on any uplink or dropped if it is protected
+ *   filtered          may meet a drop rule; if that blocks it without the agent, it must stay blocked
  *   excuse=CAUSE      may fail closed
  *   misrouted         may, for that cause, also be encrypted with another uplink or source address
  *   bulk              is sent only by the command "bulk" */
@@ -813,15 +921,24 @@ static void set_vrf(char **word)
     COPY(vrf, word[0]);
 }
 
-/* baseline: measures the router without the agent, where every flow must work. */
+/* wans NAME,...: the core's ends of the uplinks that the agent's configuration lists. */
+static void set_wans(char **word)
+{
+    COPY(listed_wans, word[0]);
+}
+
+/* baseline: measures the router without the agent, where every flow must work unless it is filtered.
+ * Prints "blocked FLOW" for those that the firewall drops. */
 static void run_baseline(char **word)
 {
     (void)word;
     open_network(PLAIN);
-    run_rounds(PLAIN, BASELINE_MS, false);
+    run_rounds(PLAIN, BASELINE_MS);
     EACH_FLOW(flow)
     {
-        if (!flow->bulk && !is_settled(flow, PLAIN))
+        if (is_blocked_by_firewall(flow))
+            printf("blocked %s\n", flow->name);
+        else if (!flow->bulk && !is_settled(flow, PLAIN))
             printf("fault %s does not work without the agent\n", flow->name);
         classify(flow);
     }
@@ -849,23 +966,37 @@ static void forget_leaks(char **word)
     }
 }
 
-/* judge open|traced|closed LIMIT_MS: prints "fault FLOW TEXT", or "closed FLOW CAUSE" for an excused flow. */
+static enum phase phase_parse(const char *name)
+{
+    static const char *const names[PHASES] = {"open", "killed", "stored-acl", "no-acl"};
+    for (enum phase each = REGISTERED; each < PHASES; each++)
+        if (equal(name, names[each]))
+            return each;
+    errx(2, "unknown phase %s", name);
+}
+
+/* judge open|killed|stored-acl|no-acl LIMIT_MS [traced]: prints "fault FLOW TEXT", "closed FLOW CAUSE" for an
+ * excused flow, or "bypassed FLOW" for one that the firewall blocks only without the agent. */
 static void judge(char **word)
 {
-    bool closed = equal(word[0], "closed");
-    if (closed || listing[0] == '\0')
-        COPY(listing, closed ? "" : ask_agent("show crypto gdoi gm acl"));
-    run_rounds(AGENT, number(word[1]), closed);
+    phase = phase_parse(word[0]);
+    booted_with_acl |= phase == STORED_ACL;
+    if (phase != REGISTERED || listing[0] == '\0')
+        COPY(listing, phase != REGISTERED ? "" : ask_agent("show crypto gdoi gm acl"));
+    run_rounds(AGENT, number(word[1]));
     EACH_FLOW(flow)
     {
-        const char *text = flow->bulk ? NULL : difference(flow);
-        if (text == NULL && !flow->bulk && !flow->switched && equal(word[0], "traced") &&
-            flow->excuse[0] == '\0')
-            check_trace(flow);
-        if (text == NULL || (closed && fails_closed(flow) && !flow->required))
+        if (flow->bulk)
             continue;
-        if (flow->excuse[0] != '\0' &&
-            (fails_closed(flow) || (flow->misrouted && flow->seen[AGENT].wire == ESP)))
+        const char *text = violation(flow);
+        if (text == NULL && word[2] != NULL && is_traceable(flow))
+            check_trace(flow);
+        if (text == NULL)
+            continue;
+        if (is_blocked_by_firewall(flow) && (phase == REGISTERED || phase == KILLED))
+            printf("bypassed %s\n", flow->name);
+        else if (flow->excuse[0] != '\0' && expected(flow) != MUST_DROP && phase != STORED_ACL &&
+                 (fails_closed(flow) || (flow->misrouted && flow->seen[AGENT].wire == ESP)))
             printf("closed %s %s\n", flow->name, flow->excuse);
         else
             printf("fault %s %s\n", flow->name, text);
@@ -937,7 +1068,7 @@ static const struct {
     {"acl", add_entry, 6, false},        {"flow", add_flow, 7, false},      {"vrf", set_vrf, 1, false},
     {"baseline", run_baseline, 0, true}, {"start", start_traffic, 1, true}, {"forget", forget_leaks, 0, true},
     {"judge", judge, 2, true},           {"leaks", report_leaks, 0, true},  {"spread", check_spread, 0, true},
-    {"bulk", run_bulk, 0, true},
+    {"bulk", run_bulk, 0, true},         {"wans", set_wans, 1, false},
 };
 
 static void run_command(char *line)
