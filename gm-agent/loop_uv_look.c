@@ -24,6 +24,7 @@ struct router_check loop_router_check(const struct gm_loop *loop, struct router_
                                  .server =
                                      agent->registered ? agent->registered_with : loop->config->servers[0],
                                  .rekey_group = agent_rekey_group(agent).addr,
+                                 .uses_cbc = !stored && agent->sid_count == 0,
                                  .out = out};
 }
 

@@ -54,12 +54,12 @@ static void note(const struct nftnl_chain *chain, struct firewall_place *where)
     snprintf(where->chain, sizeof(where->chain), "%s", nftnl_chain_get_str(chain, NFTNL_CHAIN_NAME));
 }
 
-static bool is_at(const struct nftnl_chain *chain, unsigned hook)
+static bool is_at(const struct nftnl_chain *chain, unsigned hook, bool ipv6)
 {
     uint32_t family = nftnl_chain_get_u32(chain, NFTNL_CHAIN_FAMILY);
     return nftnl_chain_is_set(chain, NFTNL_CHAIN_HOOKNUM) &&
            nftnl_chain_get_u32(chain, NFTNL_CHAIN_HOOKNUM) == hook &&
-           (family == NFPROTO_IPV4 || family == NFPROTO_INET);
+           (family == (ipv6 ? NFPROTO_IPV6 : NFPROTO_IPV4) || family == NFPROTO_INET);
 }
 
 /* Does this, and nothing else, become of it in some chain of the hook? */
@@ -68,7 +68,7 @@ static bool becomes(struct firewall *f, unsigned hook, const struct firewall_pac
 {
     for (size_t i = 0; i < f->chain_count; i++) {
         const struct nftnl_chain *chain = f->chains[i];
-        if (!is_at(chain, hook))
+        if (!is_at(chain, hook, packet->ipv6))
             continue;
         unsigned now = walk(f, chain, nftnl_chain_get_str(chain, NFTNL_CHAIN_NAME), packet, 0);
         bool drops = nftnl_chain_is_set(chain, NFTNL_CHAIN_POLICY) &&

@@ -16,20 +16,22 @@ enum {
     FIREWALL_SETS_MAX = 1024,     /* Nothing is known of further sets. */
     FIREWALL_STEP_MAX = 50000000, /* Rules visited for all packets together. */
     FIREWALL_DEPTH_MAX = 16,      /* chains that call each other, as in the kernel */
-    FIREWALL_HEADER_LEN = 24,     /* an IPv4 header, and ports */
+    FIREWALL_HEADER_LEN = 56,     /* An IPv4 header, ports and two IPv6 addresses. */
     FIREWALL_NAME_MAX = 64,       /* bytes with NUL */
 };
 
-enum { PROTOCOL_AT = 9, SRC_AT = 12, DST_AT = 16, PORTS_AT = 20 }; /* Offsets in that header. */
+/* Offsets in that header. */
+enum { PROTOCOL_AT = 9, SRC_AT = 12, DST_AT = 16, PORTS_AT = 20, SRC6_AT = 24, DST6_AT = 40 };
 
 #define FIREWALL_LEGACY "legacy:" /* in front of the names of its tables */
 
-/* A new one: no connection of before lets it pass. IPv4. */
+/* A new one: no connection of before lets it pass. */
 struct firewall_packet {
     const char *in, *out;                /* devices; NULL: none */
     uint8_t header[FIREWALL_HEADER_LEN]; /* from the IP header on, in network order */
     bool known[FIREWALL_HEADER_LEN];     /* by octet: others may be anything */
     bool from_ipsec, to_ipsec;           /* the kernel has decrypted it, or is about to encrypt it */
+    bool ipv6;
     bool to_us;                          /* its destination is an address of this machine */
     const char *master;                  /* The VRF device that the hook shows instead of in, or NULL. */
 };

@@ -14,6 +14,7 @@ struct firewall {
     struct nftnl_chain *chains[FIREWALL_CHAIN_MAX];
     size_t chain_count;
     struct nftnl_rule *rules[FIREWALL_RULE_MAX];
+    bool reported[FIREWALL_RULE_MAX];
     size_t rule_count;
     struct firewall_set {
         struct nftnl_set *elements;

@@ -125,20 +125,34 @@ static enum firewall_match on_range(const struct registers *r, const struct nftn
     return within == wanted ? MATCH_YES : fit(r, at, from, len);
 }
 
+/* Where a byte is in the packet's header field, or FIREWALL_HEADER_LEN if it is not there. */
+static size_t header_offset(const struct firewall_packet *packet, uint32_t base, size_t offset)
+{
+    enum { NEXT_HEADER_AT = 6, ADDRESSES_AT = 8, IPV6_LEN = 40 };
+    if (base == NFT_PAYLOAD_TRANSPORT_HEADER)
+        return offset < SRC6_AT - PORTS_AT ? PORTS_AT + offset : FIREWALL_HEADER_LEN;
+    if (!packet->ipv6)
+        return offset < SRC6_AT ? offset : FIREWALL_HEADER_LEN;
+    if (offset >= ADDRESSES_AT && offset < IPV6_LEN)
+        return SRC6_AT + offset - ADDRESSES_AT;
+    return offset == NEXT_HEADER_AT ? PROTOCOL_AT : FIREWALL_HEADER_LEN;
+}
+
 static void on_payload(struct registers *r, const struct nftnl_expr *e, const struct firewall_packet *packet)
 {
     uint32_t base = nftnl_expr_get_u32(e, NFTNL_EXPR_PAYLOAD_BASE),
              number = nftnl_expr_get_u32(e, NFTNL_EXPR_PAYLOAD_DREG);
-    size_t from = nftnl_expr_get_u32(e, NFTNL_EXPR_PAYLOAD_OFFSET) +
-                  (base == NFT_PAYLOAD_TRANSPORT_HEADER ? PORTS_AT : 0);
     size_t len = nftnl_expr_get_u32(e, NFTNL_EXPR_PAYLOAD_LEN), at = place_of(number);
     put(r, number, NULL, len);
     if (!nftnl_expr_is_set(e, NFTNL_EXPR_PAYLOAD_DREG) || base == NFT_PAYLOAD_LL_HEADER)
         return;
-    for (size_t i = 0; i < len && from + i < FIREWALL_HEADER_LEN && at + i < REGISTER_OCTETS; i++) {
-        r->data[at + i] = packet->header[from + i];
-        r->known[at + i] = packet->known[from + i];
-        r->origin[at + i] = (uint8_t)(from + i);
+    for (size_t i = 0; i < len && at + i < REGISTER_OCTETS; i++) {
+        const size_t from = header_offset(packet, base, nftnl_expr_get_u32(e, NFTNL_EXPR_PAYLOAD_OFFSET) + i);
+        if (from == FIREWALL_HEADER_LEN)
+            continue;
+        r->data[at + i] = packet->header[from];
+        r->known[at + i] = packet->known[from];
+        r->origin[at + i] = (uint8_t)from;
     }
 }
 
@@ -180,7 +194,7 @@ static void on_meta(struct registers *r, const struct nftnl_expr *e, const struc
         r->origin[place_of(number)] = PROTOCOL_AT;
         break;
     case NFT_META_NFPROTO:
-        octet = NFPROTO_IPV4;
+        octet = packet->ipv6 ? NFPROTO_IPV6 : NFPROTO_IPV4;
         put(r, number, &octet, 1);
         break;
     case NFT_META_SECPATH:

@@ -14,7 +14,7 @@ bool router_lacks_device(const struct gm_datapath_config *config, char out[ROUTE
 bool router_has_a_way(const struct gm_datapath_config *config, const struct topology *topology);
 bool router_has_device(const char *name);
 
-enum { ROUTER_LINE_MAX = 16 };
+enum { ROUTER_LINE_MAX = 24 };
 
 /* What is in the way of the member's traffic, and what to do about it, a line each. */
 struct router_report {
@@ -31,6 +31,7 @@ struct router_check {
     size_t acl_count;
     struct endpoint server;    /* A key server. Family 0: none is known. */
     struct addr rekey_group;   /* Family 0 unless rekeys are multicast. */
+    bool uses_cbc;             /* The keys are known, and need no sender ID probes. */
     struct firewall *firewall; /* Set during router_inspect. */
     struct router_report *out;
 };
@@ -40,7 +41,7 @@ void router_say(struct router_report *out, const char *format, ...) PRINTF_LIKE(
 bool router_has_line(const struct router_report *report, const char *line);
 /* Adds the conflicts with kernel settings, routes and the configuration. Fast enough for the event loop. */
 void router_look(const struct router_check *check);
-/* The same, preceded by the conflicts with the IPv4 firewall. Takes too long for the event loop. */
+/* The same, preceded by the conflicts with the firewall. Takes too long for the event loop. */
 void router_inspect(struct router_check check);
 /* Adds the interfaces that are missing, and unlisted ones that deserve a warning but may be intended. */
 void router_look_interfaces(const struct router_check *check);

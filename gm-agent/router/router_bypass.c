@@ -23,9 +23,9 @@ static struct prefix ordinary_host(struct prefix network)
     static const uint8_t filler[] = {203, 181, 173, 157};
     uint8_t mask[16];
     prefix_mask(&network, mask);
-    for (size_t i = 0; i < sizeof(filler); i++)
-        network.addr.bytes[i] |= (uint8_t)(filler[i] & ~mask[i]);
-    return (struct prefix){network.addr, 32};
+    for (size_t i = 0; i < addr_len(&network.addr); i++)
+        network.addr.bytes[i] |= (uint8_t)(filler[i % sizeof(filler)] & ~mask[i]);
+    return (struct prefix){network.addr, (uint8_t)(8 * addr_len(&network.addr))};
 }
 
 static struct firewall_packet as_shown(const struct path *path, struct firewall_packet packet)
@@ -34,12 +34,19 @@ static struct firewall_packet as_shown(const struct path *path, struct firewall_
     return packet;
 }
 
-static bool is_protected(const struct router_check *check, const struct path *path, const uint8_t *header)
+static struct prefix host_of(const struct firewall_packet *packet, bool source)
 {
-    const uint8_t *src = header + SRC_AT, *dst = header + DST_AT, *ports = header + PORTS_AT;
-    const struct selector flow = {{addr_v4(src[0], src[1], src[2], src[3]), 32},
-                                  {addr_v4(dst[0], dst[1], dst[2], dst[3]), 32},
-                                  header[PROTOCOL_AT],
+    struct prefix host = {.addr.family = packet->ipv6 ? AF_INET6 : AF_INET, .bits = packet->ipv6 ? 128 : 32};
+    const size_t at = packet->ipv6 ? SRC6_AT : SRC_AT, len = host.bits / 8;
+    memcpy(host.addr.bytes, packet->header + at + (source ? 0 : len), len);
+    return host;
+}
+
+static bool is_protected(const struct router_check *check, const struct path *path,
+                         const struct firewall_packet *packet)
+{
+    const uint8_t *ports = packet->header + PORTS_AT;
+    const struct selector flow = {host_of(packet, true), host_of(packet, false), packet->header[PROTOCOL_AT],
                                   (uint16_t)(ports[0] << 8 | ports[1]),
                                   .dst_port = (uint16_t)(ports[2] << 8 | ports[3])};
     return selector_covers(&path->hosts, &flow) && router_protects(check, &flow, &(struct selector){0}) &&
@@ -58,87 +65,127 @@ static bool admits_tun(struct firewall *firewall, const struct path *path, const
     return false;
 }
 
-/* With "xfrm", ESP shows its real uplink in postrouting. A rule for some ports of an Internet line is not meant
- * for other sites, unless they are routed there. */
-static bool is_harmless(const struct router_check *check, const struct path *path,
-                        struct firewall_packet real, const struct firewall_packet *ordinary)
+/* The firewall sees ESP with its real uplink, and may stop the traffic there. */
+static bool drops_esp(struct firewall *firewall, const struct path *path, struct firewall_packet packet)
 {
-    const uint8_t *dst = real.header + DST_AT;
-    const struct addr host = addr_v4(dst[0], dst[1], dst[2], dst[3]);
-    const struct topology_link *uplink = topology_find(check->topology, path->uplink);
-    const struct addr *source = topology_lan_address(check->topology, &path->hosts.src);
     struct firewall_place at;
-    real.header[PROTOCOL_AT] = IPPROTO_ESP;
-    real.in = NULL;
-    real.to_ipsec = false;
-    return firewall_drops(check->firewall, NF_INET_POST_ROUTING, &real, &at) ||
-           (uplink != NULL && uplink->upstream && router_link_to(check->topology, source, &host) != uplink &&
-            !firewall_drops(check->firewall, path->hook, ordinary, &at));
+    packet.header[PROTOCOL_AT] = IPPROTO_ESP;
+    packet.to_ipsec = false;
+    packet.master = *(path->inbound ? &packet.out : &packet.in) = NULL;
+    return firewall_drops(firewall, path->inbound ? NF_INET_PRE_ROUTING : NF_INET_POST_ROUTING, &packet,
+                          &at) ||
+           (path->inbound && firewall_drops(firewall, NF_INET_LOCAL_IN, &packet, &at));
 }
 
-static void check_rules(const struct router_check *check, const struct path *path,
-                        const struct firewall_packet *ordinary)
+/* True for an unlisted uplink that has the default route, while the other site has a route of its own. */
+static bool is_internet_line(const struct router_check *check, const struct path *path,
+                             const struct firewall_packet *packet)
 {
-    struct firewall *firewall = check->firewall;
-    struct firewall_verdict verdict;
-    struct firewall_place at;
-    const bool deliberate =
-        admits_tun(firewall, path, ordinary) && firewall_drops(firewall, path->hook, ordinary, &at);
-    for (size_t i = 0, tried = 0; i < firewall->rule_count && tried < WITNESS_MAX; i++) {
-        struct nftnl_rule *rule = firewall->rules[i];
-        struct firewall_packet real = *ordinary;
-        firewall_fit(firewall, rule, &real);
-        const struct firewall_packet shown = as_shown(path, real);
-        if (firewall_follow(firewall, rule, &real, &verdict) != MATCH_YES || verdict.outcome != MAY_DROP ||
-            !is_protected(check, path, real.header))
-            continue;
-        if (deliberate && (firewall_follow(firewall, rule, ordinary, &verdict) != MATCH_NO ||
-                           firewall_follow(firewall, rule, &shown, &verdict) != MATCH_NO))
-            continue;
-        tried++;
-        if (real.to_ipsec && is_harmless(check, path, real, ordinary))
-            continue;
-        if (!firewall_drops(firewall, path->hook, &shown, &at) &&
-            firewall_drops(firewall, path->hook, &real, &at) && firewall->decider == rule)
-            router_say(check->out,
-                       "a firewall drop rule in chain %.40s of table %.24s misses protected traffic %s %s, "
-                       "which appears on %s: repeat it for that interface, %s",
-                       nftnl_rule_get_str(rule, NFTNL_RULE_CHAIN), at.table, path->inbound ? "from" : "to",
-                       path->uplink, path->shown,
-                       real.to_ipsec ? "or drop the ESP in postrouting"
-                                     : "before any rule that accepts the traffic");
-    }
+    const struct topology *topology = check->topology;
+    const struct topology_link *uplink = topology_find(topology, path->uplink);
+    const struct prefix remote = host_of(packet, path->inbound);
+    const struct addr *source =
+        topology_lan_address(topology, path->inbound ? &path->hosts.dst : &path->hosts.src);
+    return uplink != NULL && uplink->upstream &&
+           uplink->index == topology->default_route[packet->ipv6].index &&
+           router_link_to(topology, source, &remote.addr) != uplink;
 }
 
-static void check_path(const struct router_check *check, struct path path)
+static struct firewall_packet ordinary_packet(const struct router_check *check, const struct path *path,
+                                              struct selector flow)
 {
-    struct selector flow;
-    if (!router_protects(check, &path.hosts, &flow))
-        return;
     flow.src = ordinary_host(flow.src);
     flow.dst = ordinary_host(flow.dst);
     flow.src_port = flow.src_port != 0 ? flow.src_port : ORDINARY_PORT;
     flow.dst_port = flow.dst_port != 0 ? flow.dst_port : ORDINARY_PORT;
-    struct firewall_packet ordinary = path.inbound ? router_packet(path.uplink, path.lan, &flow)
-                                                   : router_packet(path.lan, path.uplink, &flow);
-    ordinary.to_us = path.hook == NF_INET_LOCAL_IN;
-    ordinary.to_ipsec = check->config->backend == GM_BACKEND_XFRM;
-    ordinary.master =
-        check->topology->vrf[0] != '\0' && path.hook != NF_INET_PRE_ROUTING ? check->topology->vrf : NULL;
-    check_rules(check, &path, &ordinary);
+    struct firewall_packet packet = path->inbound ? router_packet(path->uplink, path->lan, &flow)
+                                                  : router_packet(path->lan, path->uplink, &flow);
+    packet.to_us = path->hook == NF_INET_LOCAL_IN;
+    packet.to_ipsec = check->config->backend == GM_BACKEND_XFRM;
+    if (check->topology->vrf[0] != '\0' && path->hook != NF_INET_PRE_ROUTING)
+        packet.master = check->topology->vrf;
+    return packet;
+}
+
+/* Finds a protected packet that the rule drops, trying each permit entry. */
+static bool find_witness(const struct router_check *check, const struct path *path, struct nftnl_rule *rule,
+                         struct firewall_packet *out)
+{
+    struct firewall_verdict verdict;
+    for (size_t i = 0; i < check->acl_count && check->firewall->steps++ < FIREWALL_STEP_MAX; i++) {
+        if (check->acl[i].deny || !selector_meets(&check->acl[i], &path->hosts))
+            continue;
+        *out = ordinary_packet(check, path, selector_intersection(&check->acl[i], &path->hosts));
+        firewall_fit(check->firewall, rule, out);
+        if (firewall_follow(check->firewall, rule, out, &verdict) != MATCH_YES || verdict.outcome != MAY_DROP)
+            return false;
+        if (is_protected(check, path, out))
+            return true;
+    }
+    return false;
+}
+
+static void check_path(const struct router_check *check, struct path path)
+{
+    struct firewall *firewall = check->firewall;
+    struct firewall_verdict verdict;
+    struct firewall_place at;
+    struct selector flow;
+    if (strcmp(path.uplink, path.shown) == 0 || !router_protects(check, &path.hosts, &flow))
+        return;
+    struct firewall_packet ordinary = ordinary_packet(check, &path, flow), real;
+    const bool drops_all = firewall_drops(firewall, path.hook, &ordinary, &at);
+    const bool deliberate = drops_all && admits_tun(firewall, &path, &ordinary);
+    for (size_t i = 0, tried = 0; i < firewall->rule_count && tried < WITNESS_MAX; i++) {
+        struct nftnl_rule *rule = firewall->rules[i];
+        if (firewall->reported[i] || !find_witness(check, &path, rule, &real))
+            continue;
+        const struct firewall_packet shown = as_shown(&path, real);
+        if (deliberate && (firewall_follow(firewall, rule, &ordinary, &verdict) != MATCH_NO ||
+                           firewall_follow(firewall, rule, &shown, &verdict) != MATCH_NO))
+            continue;
+        tried++;
+        if (firewall_drops(firewall, path.hook, &shown, &at) || drops_esp(firewall, &path, real) ||
+            !firewall_drops(firewall, path.hook, &real, &at) || firewall->decider != rule)
+            continue;
+        /* On that line, only a rule for all their traffic is meant for other sites, in case a route is lost. */
+        if (is_internet_line(check, &path, &real) && !(drops_all && real.to_ipsec))
+            continue;
+        firewall->reported[i] = true;
+        router_say(check->out,
+                   "a firewall drop rule in chain %.40s of table %.24s misses protected traffic %s %s, "
+                   "which appears on %s: repeat it for that interface, %s",
+                   nftnl_rule_get_str(rule, NFTNL_RULE_CHAIN), at.table, path.inbound ? "from" : "to",
+                   path.uplink, path.shown,
+                   real.to_ipsec ? "or drop the ESP in postrouting"
+                                 : "before any rule that accepts the traffic");
+    }
+}
+
+static void check_network(const struct router_check *check, const char *lan, const char *uplink,
+                          const char *shown, struct prefix network)
+{
+    const struct gm_datapath_config *config = check->config;
+    const struct selector sent = {.src = network, .dst.addr.family = network.addr.family};
+    check_path(check, (struct path){NF_INET_FORWARD, false, lan, uplink, shown, sent});
+    check_path(check, (struct path){NF_INET_POST_ROUTING, false, lan, uplink, shown, sent});
+    check_path(check, (struct path){NF_INET_LOCAL_OUT, false, NULL, uplink, shown, sent});
+    if (config->backend == GM_BACKEND_USER) {
+        check_path(check,
+                   (struct path){NF_INET_PRE_ROUTING, true, NULL, uplink, shown, selector_mirror(&sent)});
+        check_path(check, (struct path){NF_INET_LOCAL_IN, true, NULL, uplink, shown, selector_mirror(&sent)});
+        check_path(check, (struct path){NF_INET_FORWARD, true, lan, uplink, shown, selector_mirror(&sent)});
+    } else if (network.addr.family == AF_INET && !config->own_by_routes && check->topology->vrf[0] == '\0') {
+        /* Unbound sockets are routed to the agent's device at first. */
+        check_path(check, (struct path){NF_INET_LOCAL_OUT, false, NULL, uplink, config->tun, sent});
+    }
 }
 
 void router_look_bypass(const struct router_check *check, const char *lan, const char *uplink,
                         const char *shown)
 {
-    const struct selector sent = {.src = router_network(check->topology, lan), .dst.addr.family = AF_INET};
-    if (strcmp(uplink, shown) == 0)
-        return;
-    check_path(check, (struct path){NF_INET_FORWARD, false, lan, uplink, shown, sent});
-    check_path(check, (struct path){NF_INET_POST_ROUTING, false, lan, uplink, shown, sent});
-    if (check->config->backend != GM_BACKEND_USER)
-        return;
-    check_path(check, (struct path){NF_INET_PRE_ROUTING, true, NULL, uplink, shown, selector_mirror(&sent)});
-    check_path(check, (struct path){NF_INET_LOCAL_IN, true, NULL, uplink, shown, selector_mirror(&sent)});
-    check_path(check, (struct path){NF_INET_FORWARD, true, lan, uplink, shown, selector_mirror(&sent)});
+    const struct topology *topology = check->topology;
+    for (size_t i = 0; i < topology->address_count; i++)
+        if (strcmp(topology->links[topology->addresses[i].link].name, lan) == 0)
+            check_network(check, lan, uplink, shown, topology->addresses[i].network);
 }

@@ -5,7 +5,7 @@
 #include "gm-agent/router/firewall.h"
 #include "gm-agent/router/router.h"
 
-/* A packet of an IPv4 flow. It is TCP if the flow names no protocol. */
+/* A packet of a flow. It is TCP if the flow names no protocol. */
 struct firewall_packet router_packet(const char *in, const char *out, const struct selector *flow);
 /* The first IPv4 network of an interface, or 0.0.0.0/0. */
 struct prefix router_network(const struct topology *topology, const char *device);

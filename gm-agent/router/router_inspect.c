@@ -6,13 +6,14 @@
 #include <string.h>
 
 #include "base/text/ip_protocol.h"
+#include "gm-agent/datapath/xfrm/xfrm_probe.h"
 #include "gm-agent/router/firewall_parts.h"
 #include "gm-agent/router/router_checks.h"
 
 static void put_prefix(struct firewall_packet *packet, size_t at, const struct prefix *prefix)
 {
-    memcpy(packet->header + at, prefix->addr.bytes, 4);
-    memset(packet->known + at, true, prefix->addr.family == AF_INET ? prefix->bits / 8 : 0);
+    memcpy(packet->header + at, prefix->addr.bytes, packet->ipv6 ? 16 : 4);
+    memset(packet->known + at, true, prefix->addr.family == AF_INET || packet->ipv6 ? prefix->bits / 8 : 0);
 }
 
 static void put_port(struct firewall_packet *packet, size_t at, uint16_t port)
@@ -27,8 +28,9 @@ struct firewall_packet router_packet(const char *in, const char *out, const stru
     struct firewall_packet packet = {.in = in, .out = out, .header = {[0] = 0x45, [8] = 62}};
     packet.header[PROTOCOL_AT] = flow->protocol != 0 ? flow->protocol : IPPROTO_TCP;
     packet.known[0] = packet.known[PROTOCOL_AT] = true;
-    put_prefix(&packet, SRC_AT, &flow->src);
-    put_prefix(&packet, DST_AT, &flow->dst);
+    packet.ipv6 = flow->src.addr.family == AF_INET6;
+    put_prefix(&packet, packet.ipv6 ? SRC6_AT : SRC_AT, &flow->src);
+    put_prefix(&packet, packet.ipv6 ? DST6_AT : DST_AT, &flow->dst);
     put_port(&packet, PORTS_AT, flow->src_port);
     put_port(&packet, PORTS_AT + 2, flow->dst_port);
     return packet;
@@ -91,6 +93,7 @@ static void ask_own(const struct router_check *check, const char *traffic, const
     struct firewall_packet packet = router_packet(in, out, &flow);
     struct firewall_place at;
     char what[96], nft[96], old[96], group[ADDR_TEXT_MAX];
+    packet.to_ipsec = flow.dst_port == XFRM_PROBE_PORT;
     /* With "user", inbound ESP is still addressed to a host. */
     packet.to_us = in != NULL && flow.dst.bits == 0 && (!esp || check->config->backend != GM_BACKEND_USER);
     if (!firewall_drops(check->firewall, in != NULL ? NF_INET_LOCAL_IN : NF_INET_LOCAL_OUT, &packet, &at) &&
@@ -210,7 +213,19 @@ static void ask_unlisted(const struct router_check *check, const struct topology
         ask_uplink(check, link->name);
     else
         for (size_t i = 0; i < check->config->lan_count; i++)
-            router_look_bypass(check, check->config->lan[i], link->name, shown_uplink(check, link->name));
+            router_look_bypass(check, check->config->lan[i], link->name,
+                               check->config->backend == GM_BACKEND_USER ? check->config->tun
+                                                                         : shown_uplink(check, link->name));
+}
+
+static void ask_probes(const struct router_check *check)
+{
+    char device[GM_DEVICE_MAX + 1];
+    snprintf(device, sizeof(device), "%sp", check->config->tun);
+    ask_own(check, "the probes that AES-GCM sends", NULL, device,
+            (struct selector){.protocol = IPPROTO_UDP, .dst_port = XFRM_PROBE_PORT});
+    ask_own(check, "the ESP probes that AES-GCM sends", NULL, device,
+            (struct selector){.protocol = IPPROTO_ESP});
 }
 
 static void ask_firewall(const struct router_check *check)
@@ -226,8 +241,12 @@ static void ask_firewall(const struct router_check *check)
     for (size_t i = 0; i < topology->link_count; i++)
         if (topology->links[i].upstream)
             ask_unlisted(check, &topology->links[i]);
-    if (check->out->count > ROUTER_LINE_MAX / 2) /* Many interfaces must not crowd out the other checks. */
+    if (check->config->backend == GM_BACKEND_XFRM && !check->uses_cbc)
+        ask_probes(check);
+    if (check->out->count > ROUTER_LINE_MAX / 2) { /* Many interfaces must not crowd out the other checks. */
         check->out->count = ROUTER_LINE_MAX / 2;
+        router_say(check->out, "the firewall has further conflicts: correct these, and repeat the check");
+    }
     router_look_nat(check);
     check->out->legacy_unread = check->firewall->legacy_unread;
 }

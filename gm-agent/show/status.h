@@ -48,7 +48,7 @@ enum status_command {
     STATUS_DEBUG,           /* line; likewise (base/trail/debug.h); the shell answers */
 };
 
-enum { STATUS_ROUTER_MAX = 16 };
+enum { STATUS_ROUTER_MAX = 24 };
 
 struct status_view {
     const struct agent *agent;

@@ -70,10 +70,11 @@ check "the agent removes its copies of the rules" soon no_copies
 check "ESP returns to the first uplink" leaves 7002 wan0 meta mark 0x20
 gm1 nft delete table ip ways
 
-gm1 nft 'table ip t { chain out { type filter hook output priority 0; ct state new,established accept; ip protocol esp drop; }
+gm1 nft 'table ip t { chain out { type filter hook output priority 0; udp dport 9 drop; ct state new,established accept; ip protocol esp drop; }
     chain through { type filter hook forward priority 0; oifname wan1 tcp dport 445 drop; }; }'
 check "an output rule stops ESP, which is untracked" not pings 1 2
 check "gm-agent -t reports it" says_why 'drops outbound ESP'
+check "and the rule that would stop the sender ID probes" says_why 'drops the probes that AES-GCM sends'
 check "and a drop rule that names the second uplink" grep 'misses protected traffic to wan1, which appears on wan0' <(says)
 gm1 nft delete table ip t
 
