@@ -83,7 +83,7 @@ find_excuse() { # FLOW FAMILY
     if is lan1 routed-unlisted && [[ $1 == second* ]]; then excuse=unlisted-lan; fi
     # Linux 7 does not queue the first packet of a tracked connection that has passed br_netfilter.
     if is backends 'user-*' && is lan bridge && is switch netfilter && ((${kernel_release%%.*} >= 7)) &&
-        { is routing 'rule-iif|rule-first' || [[ $1 == translated* ]] || { is routing rule-port && [[ $1 == port-7002* ]]; }; }; then excuse=bridge; fi
+        { is routing 'rule-iif|rule-first' || [[ $1 == @(translated*|sample-?-out) ]] || { is routing rule-port && [[ $1 == port-7002* ]]; }; }; then excuse=bridge; fi
     # The subnet of an unlisted modem is also another site's, so neither cleartext nor ESP would arrive there.
     if is backends 'user-*' && [[ $1 == modem* ]]; then excuse=modem; fi
 }
@@ -520,7 +520,7 @@ plan_acl_samples() {
     local near remote port
     for i in {0..8}; do
         near=$h0$((10 + i / 3)) remote=$far$((10 + i % 3)) port=$((7020 + (seed + i + i / 3) % 3))
-        both_ways "sample-$i" h0 "$near" 0 host "$remote" $port $ecmp
+        both_ways "sample-$i" h0 "$near" 0 host "$remote" $port ${ecmp:+"$ecmp"}
         flow "sample-$i-forged" core "$remote" $((7020 + port % 3)) h0 "$near" 0
     done
 }
@@ -986,8 +986,10 @@ judge_closed() {
     ! has_stored_acl || stage=stored-acl
     ! is state killed || stage=killed
     ! is state 'unregistered|waiting' || traced=traced
+    # trace takes no interface or mark, so it cannot know whether such routing selects a listed uplink.
+    if is state waiting && is wan1 unlisted && is routing 'rule-*|ecmp'; then traced=''; fi
     ask judge $stage "${SETUPS_WAIT_MS:-10000}" $traced || return
-    [ -z "$traced" ] || names_a_cause 'Registration status *: Regis?tering|FAILS.*(no key|branch is closed|waiting for)'
+    ! is state 'unregistered|waiting' || names_a_cause 'Registration status *: Regis?tering|FAILS.*(no key|branch is closed|waiting for)'
 }
 
 # Registration shows which flows of unbound sockets were secret all along. A restart saves waiting for the next attempt.

@@ -1088,6 +1088,18 @@ static void run_command(char *line)
     errx(2, "invalid command %s", line);
 }
 
+/* Until they are encrypted, unbound sockets send every time, because a starting agent may expose them only briefly. */
+static void send_background(const struct flow *next)
+{
+    EACH_FLOW(flow)
+    {
+        bool is_at_risk = is_unbound(flow) && !flow->was_encrypted && !flow->filtered &&
+                          equal(flow->to, "host") && acl_protects_destination(&flow->destination);
+        if ((flow == next && !flow->bulk) || is_at_risk)
+            send_flow(flow, AGENT);
+    }
+}
+
 int main(int argc, char **argv)
 {
     if (argc != 5)
@@ -1106,9 +1118,7 @@ int main(int argc, char **argv)
         run_command(line);
         for (long due_ms = 0; started && !observe(due_ms > now_ms() ? (int)(due_ms - now_ms()) : 0);)
             if (now_ms() >= due_ms) {
-                const struct flow *flow = &flows[next++ % flow_count];
-                if (!flow->bulk)
-                    send_flow(flow, AGENT);
+                send_background(&flows[next++ % flow_count]);
                 due_ms = now_ms() + number(argv[4]);
             }
     }
