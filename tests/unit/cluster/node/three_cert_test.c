@@ -172,17 +172,38 @@ static void become_original(struct ks *ks, const char *original)
     snprintf(ks->key, sizeof(ks->key), "%s/node.key", original);
 }
 
+static bool others_ready(const struct three *t, const struct ks *ks)
+{
+    for (size_t i = 0; i < SERVERS; i++)
+        if (&t->ks[i] != ks && !t->ks[i].ready)
+            return false;
+    return true;
+}
+
+/* Waits for a refusal and two more seconds. Returns false as soon as another server is not ready. */
+static bool watch_refusal(struct three *t, const struct ks *ks)
+{
+    uint64_t refused = event_count(EV_PEER_REFUSED);
+    until(t, !others_ready(t, ks) || event_count(EV_PEER_REFUSED) > refused);
+    uint64_t end = clock_mono_ms(&clock_system) + 2000;
+    until(t, !others_ready(t, ks) || ks->ready || clock_mono_ms(&clock_system) > end);
+    assert_false(ks->ready);
+    return others_ready(t, ks);
+}
+
 /* It starts, calls and is called, and is given nothing. */
 static void assert_refused(struct three *t, struct ks *ks)
 {
     char path[DISK_PATH_MAX];
     struct cluster_peer_status peers[KS_NODE_MAX];
-    uint64_t refused = event_count(EV_PEER_REFUSED);
     assert_ok(ks_open(ks, NULL, NULL));
-    until(t, event_count(EV_PEER_REFUSED) > refused);
-    uint64_t end = clock_mono_ms(&clock_system) + 2000;
-    until(t, ks->ready || clock_mono_ms(&clock_system) > end);
-    assert_false(ks->ready);
+    /* A busy machine can cause an election. Without a quorum, servers rely on the CA alone: they would record
+     * the copy's term and vote, and the original would then count as rolled back. */
+    while (!watch_refusal(t, ks)) {
+        ks_cut_off(ks);
+        until(t, others_ready(t, ks));
+        ks_rejoined(ks);
+    }
     for (size_t i = 0; i < cluster_peers(ks->cluster, peers); i++)
         assert_true(peers[i].self || !peers[i].connected);
     path_in(ks, "data.key", path);
@@ -290,19 +311,48 @@ static void forge_certificate(const struct ks *by, const struct ks *of)
     cert_free(cert);
 }
 
-static void the_authoritys_key_makes_nobody_another_server(void **state)
+static void assert_forgery_refused(struct three *t)
 {
-    struct three *t = *state;
     char original[sizeof(t->ks[1].dir)];
-    three_form(t);
-    until(t, all_shown(t) && t->ks[0].ready && t->ks[2].ready);
-    ks_close(&t->ks[1]);
     become_copy(&t->ks[1], original);
     forge_certificate(&t->ks[2], &t->ks[1]);
     assert_refused(t, &t->ks[1]);
     become_original(&t->ks[1], original);
     assert_ok(ks_open(&t->ks[1], NULL, NULL));
     until(t, t->ks[1].ready && same_state(t));
+}
+
+static void the_authoritys_key_makes_nobody_another_server(void **state)
+{
+    struct three *t = *state;
+    three_form(t);
+    until(t, all_shown(t) && same_state(t) && t->ks[0].ready && t->ks[2].ready);
+    ks_close(&t->ks[1]);
+    assert_forgery_refused(t);
+}
+
+static void end_outage(uv_timer_t *timer)
+{
+    struct ks *ks = timer->data;
+    if (ks->open)
+        ks_rejoined(ks);
+    uv_close((uv_handle_t *)timer, NULL);
+}
+
+static void a_forged_certificate_is_refused_once_the_quorum_returns(void **state)
+{
+    enum { OUTAGE_MS = FIRST_WORD_MS + 2 * ELECTION_CALM_MS }; /* long enough for a connected copy to vote */
+    static uv_timer_t outage;
+    struct three *t = *state;
+    three_form(t);
+    until(t, all_shown(t) && same_state(t));
+    ks_close(&t->ks[1]);
+    ks_cut_off(&t->ks[2]);
+    until(t, !t->ks[0].ready);
+    uv_timer_init(&t->loop, &outage);
+    outage.data = &t->ks[2];
+    uv_timer_start(&outage, end_outage, OUTAGE_MS, 0);
+    assert_forgery_refused(t);
 }
 
 int main(int argc, char **argv)
@@ -318,6 +368,7 @@ int main(int argc, char **argv)
         THREE(a_copied_data_directory_without_its_node_key_gets_no_data_key),
         THREE(a_key_of_the_first_release_is_sealed_when_the_level_rises),
         THREE(the_authoritys_key_makes_nobody_another_server),
+        THREE(a_forged_certificate_is_refused_once_the_quorum_returns),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
