@@ -70,7 +70,7 @@ static bool drops_esp(struct firewall *firewall, const struct path *path, struct
 {
     struct firewall_place at;
     packet.header[PROTOCOL_AT] = IPPROTO_ESP;
-    packet.to_ipsec = false;
+    packet.to_ipsec = packet.from_ipsec = false;
     packet.master = *(path->inbound ? &packet.out : &packet.in) = NULL;
     return firewall_drops(firewall, path->inbound ? NF_INET_PRE_ROUTING : NF_INET_POST_ROUTING, &packet,
                           &at) ||
@@ -101,7 +101,7 @@ static struct firewall_packet ordinary_packet(const struct router_check *check, 
     struct firewall_packet packet = path->inbound ? router_packet(path->uplink, path->lan, &flow)
                                                   : router_packet(path->lan, path->uplink, &flow);
     packet.to_us = path->hook == NF_INET_LOCAL_IN;
-    packet.to_ipsec = check->config->backend == GM_BACKEND_XFRM;
+    *(path->inbound ? &packet.from_ipsec : &packet.to_ipsec) = check->config->backend == GM_BACKEND_XFRM;
     if (check->topology->vrf[0] != '\0' && path->hook != NF_INET_PRE_ROUTING)
         packet.master = check->topology->vrf;
     return packet;
@@ -166,6 +166,7 @@ static void check_network(const struct router_check *check, const char *lan, con
                           const char *shown, struct prefix network)
 {
     const struct gm_datapath_config *config = check->config;
+    const char *vrf = check->topology->vrf;
     const struct selector sent = {.src = network, .dst.addr.family = network.addr.family};
     check_path(check, (struct path){NF_INET_FORWARD, false, lan, uplink, shown, sent});
     check_path(check, (struct path){NF_INET_POST_ROUTING, false, lan, uplink, shown, sent});
@@ -175,7 +176,11 @@ static void check_network(const struct router_check *check, const char *lan, con
                    (struct path){NF_INET_PRE_ROUTING, true, NULL, uplink, shown, selector_mirror(&sent)});
         check_path(check, (struct path){NF_INET_LOCAL_IN, true, NULL, uplink, shown, selector_mirror(&sent)});
         check_path(check, (struct path){NF_INET_FORWARD, true, lan, uplink, shown, selector_mirror(&sent)});
-    } else if (network.addr.family == AF_INET && !config->own_by_routes && check->topology->vrf[0] == '\0') {
+    } else if (vrf[0] != '\0') {
+        /* Decrypted packets show only the VRF device. */
+        check_path(check, (struct path){NF_INET_LOCAL_IN, true, NULL, uplink, vrf, selector_mirror(&sent)});
+        check_path(check, (struct path){NF_INET_FORWARD, true, lan, uplink, vrf, selector_mirror(&sent)});
+    } else if (network.addr.family == AF_INET && !config->own_by_routes) {
         /* Unbound sockets are routed to the agent's device at first. */
         check_path(check, (struct path){NF_INET_LOCAL_OUT, false, NULL, uplink, config->tun, sent});
     }

@@ -162,12 +162,18 @@ void router_ask_path(struct firewall *firewall, const char *traffic, const struc
               packet->to_ipsec ? old_match + 1 : old);
 }
 
-/* With "xfrm", outbound packets show the first listed uplink that is up, whichever uplink they take. */
+/* With "xfrm", outbound packets show the first listed uplink that is up, whichever uplink they take.
+ * If none is up, they show the one with the preferred default route. */
 static const char *shown_uplink(const struct router_check *check, const char *uplink)
 {
     for (size_t i = 0; i <= check->config->more_wan_count && check->config->backend == GM_BACKEND_XFRM; i++) {
         const struct topology_link *link = topology_find(check->topology, gm_config_wan(check->config, i));
         if (link != NULL && link->up)
+            return link->name;
+    }
+    for (size_t i = 0; i < check->topology->link_count && check->config->backend == GM_BACKEND_XFRM; i++) {
+        const struct topology_link *link = &check->topology->links[i];
+        if (link->upstream && link->index == check->topology->default_route[0].index)
             return link->name;
     }
     return uplink;

@@ -320,6 +320,7 @@ core_commands() {
 manual_rules() {
     local lans='{ lan0, lan1, vrrp0, vx0 }' wans='{ wan0, wan1 }' from=iifname
     is vrf none || from='meta sdifname'
+    ! is lan1 twelfth || lans="{ $(printf 'spare%s, ' {10..19})${lans#\{ }"
     input_rules="$from $wans udp dport 848 accept; $from $wans meta l4proto esp accept"
     if is backends 'user-*'; then
         forward_rules="$from $lans oifname gdoi0 accept; $from gdoi0 oifname $lans accept"
