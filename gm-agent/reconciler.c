@@ -116,9 +116,12 @@ static void close_if_devices_are_gone(struct reconciler *r, struct reconcile_out
     close_backend(r, true, outcome);
 }
 
-static err_t apply_guard(struct reconciler *r, const struct datapath_state *state, const char **why)
+static err_t apply_guard(struct reconciler *r, struct datapath_state *state, const char **why)
 {
     policy_build(&r->rules, state, r->config);
+    r->steers_own = r->steers_own && guard_knows_lan(&r->rules, state->topology);
+    state->steers_own = r->steers_own;
+    state->awaits_backend = r->backend == NULL;
     *why = "cannot install the guard's nftables rules";
     if (r->guard == NULL)
         return E_OK;
@@ -146,7 +149,7 @@ static void take_choice(struct gm_datapath_config *config, struct backend_choice
 }
 
 /* Closes the backend if "auto" now prefers the other one. The guard blocks protected traffic meanwhile. */
-static err_t follow_choice(struct reconciler *r, const struct datapath_state *state,
+static err_t follow_choice(struct reconciler *r, struct datapath_state *state,
                            struct reconcile_outcome *outcome)
 {
     const enum gm_backend before = r->config->backend;
@@ -210,6 +213,10 @@ static err_t apply(struct reconciler *r, struct datapath_state *state, struct re
         err = follow_choice(r, state, outcome);
     if (err == E_OK)
         err = apply_backend(r, state, outcome);
+    /* Until now, the guard has held back the router's own flows. */
+    if (err == E_OK && (state->awaits_backend || state->steers_own != r->steers_own) &&
+        (err = apply_guard(r, state, &outcome->why)) == E_OK)
+        outcome->why = NULL;
     if (r->guard == NULL)
         return err;
     /* Unprotected traffic needs forwarding even while the backend waits for an interface. */
@@ -241,8 +248,6 @@ struct reconcile_outcome reconciler_apply(struct reconciler *r, const struct dat
     const uint64_t start_ms = now_ms();
     state.topology = host_snapshot(r->monitor);
     state.rules = &r->rules;
-    r->steers_own = r->steers_own && guard_knows_lan(&r->rules, state.topology);
-    state.steers_own = r->steers_own;
     state.unguarded = r->guard != NULL && !guard_is_supported(r->guard);
     outcome.err = apply(r, &state, &outcome);
     const unsigned changes = drain(r);

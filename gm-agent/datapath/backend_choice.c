@@ -89,7 +89,8 @@ void backend_facts_update(struct backend_facts *facts, const struct datapath_sta
     for (size_t i = 0; i < ARRAY_LEN(families); i++)
         facts->offload[i] |= xfrm_try_repeats(families[i]);
     for (size_t i = 0; facts->history == GM_HISTORY_OLDER && i < state->topology->link_count; i++)
-        if (state->topology->links[i].role == LINK_TRANSIT && state->topology->links[i].has_default)
+        if (state->topology->links[i].role == LINK_TRANSIT &&
+            (state->topology->links[i].has_default[0] || state->topology->links[i].has_default[1]))
             facts->history = GM_HISTORY_KEEP_USER;
     if (state->in_count == 0 || facts->history == GM_HISTORY_KEEP_USER)
         return;

@@ -42,9 +42,10 @@ struct datapath_state {
     /* The member has no current policy (before registration, or after the keys have ended). selectors is the
      * stored ACL, if any. That may be outdated, so the listed WANs forward only exempt and denied traffic. */
     bool closed;
-    bool
-        steers_own; /* From the reconciler: the back end gives the router's own packets a LAN source address. */
-    bool unguarded; /* Likewise: the kernel has no nftables. */
+    /* These come from the reconciler. */
+    bool steers_own;     /* The back end gives the router's own packets a LAN source address. */
+    bool awaits_backend; /* The back end could not be opened yet. */
+    bool unguarded;      /* The kernel has no nftables. */
     /* The group's policy protects IPv6 and was refused, so that older keys hold without it: IPv6 between LAN and WAN is closed
      * in the same way. Back ends that can do IPv6 themselves leave it alone. */
     bool ipv6_closed;

@@ -232,7 +232,7 @@ static void note_next_hop(struct topology *t, const struct table_route *route, u
     if (!topology_is_uplink(link))
         return;
     link->has_route[route->dst.addr.family == AF_INET6] = true;
-    link->has_default = link->has_default || route->dst.bits == 0;
+    link->has_default[route->dst.addr.family == AF_INET6] |= route->dst.bits == 0;
     if (link->role == LINK_TRANSIT && !link->upstream)
         link->upstream = is_summary(t, route);
     for (size_t i = 0; i < t->uplink_table_count; i++)

@@ -40,7 +40,7 @@ struct topology_link {
     bool on_lan; /* A macvlan on a listed LAN, such as a VRRP virtual MAC. */
     bool point_to_point;
     bool has_address;
-    bool has_default;
+    bool has_default[2]; /* In any table: IPv4, IPv6. */
     bool upstream;     /* Unlisted, but evidently attached to a provider's network: see topology_is_local. */
     bool has_route[2]; /* To another router: IPv4, IPv6. */
 };

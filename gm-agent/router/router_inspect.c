@@ -215,7 +215,7 @@ static void ask_uplink(const struct router_check *check, const char *uplink)
 /* The firewall must admit traffic only while no listed uplink has a route. Its drop rules matter at any time. */
 static void ask_unlisted(const struct router_check *check, const struct topology_link *link)
 {
-    if (link->has_default && !router_wan_is_routed(check->topology))
+    if ((link->has_default[0] || link->has_default[1]) && !router_wan_is_routed(check->topology))
         ask_uplink(check, link->name);
     else
         for (size_t i = 0; i < check->config->lan_count; i++)

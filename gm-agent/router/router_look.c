@@ -157,7 +157,7 @@ void router_look_interfaces(const struct router_check *check)
                 "add it to datapath.wan if it is an uplink, otherwise to datapath.lan",
                 prefix_format(network, text), link->name);
         if (config->enable_forwarding && (link->role == LINK_STUB || link->role == LINK_TRANSIT) &&
-            !link->has_default && !link->loopback && !link->on_lan &&
+            !(link->has_default[0] || link->has_default[1]) && !link->loopback && !link->on_lan &&
             setting_of(link->name, "forwarding") == '0')
             router_say(check->out,
                        "with forwarding, packets can be routed to and from %s: add it to "

@@ -273,8 +273,11 @@ static bool escapes_acl(const struct walk *w)
 /* A closed member also blocks what the stored ACL does not mention, on the listed WANs. uplink may be NULL. */
 static bool is_closed_to(const struct walk *w, const struct topology_link *uplink)
 {
+    bool on_wan = uplink != NULL ? uplink->role == LINK_WAN : w->topology == NULL;
+    for (size_t i = 0; uplink == NULL && !on_wan && i < w->topology->link_count; i++)
+        on_wan = w->topology->links[i].role == LINK_WAN && w->topology->links[i].running;
     return w->state.closed && w->policy.action == POLICY_NONE && (path_of(w) & POLICY_FORWARDED) != 0 &&
-           (uplink == NULL || uplink->role == LINK_WAN);
+           on_wan;
 }
 
 static void from_lan(struct walk *w)

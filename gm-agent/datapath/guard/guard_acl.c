@@ -199,7 +199,7 @@ void guard_acl_unbound(struct nft_batch *b, const char *chain, const struct guar
                        struct nft_action action)
 {
     const struct policy_entry *first = in->policy->rules.entries, *end = first + in->policy->rules.count;
-    const bool any_source = guard_awaits_lan(in);
+    const bool any_source = in->policy->unattended && !guard_knows_lan(&in->policy->rules, in->topology);
     struct nft_acl acl = {chain, .permit = return_it, .deny = return_it};
     for (const struct policy_entry *entry = first; entry < end; entry++)
         if (!entry->match.deny && applies(b, entry, POLICY_SENT))

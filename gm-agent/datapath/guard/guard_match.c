@@ -49,11 +49,6 @@ bool guard_knows_lan(const struct policy_list *rules, const struct topology *top
     return false;
 }
 
-bool guard_awaits_lan(const struct guard_input *in)
-{
-    return in->policy->unattended && !guard_knows_lan(&in->policy->rules, in->topology);
-}
-
 bool guard_protects_multicast(const struct nft_batch *b, const struct guard_input *in)
 {
     return policy_permits(&in->policy->rules,

@@ -31,7 +31,7 @@ static void check_initiator(struct nft_batch *b, const struct guard_input *in, u
     guard_match_input(b, false);
     nft_match_transport(b, protocol);
     /* At boot, a datagram from a fixed port is more likely a request, such as NTP's, than a reply. */
-    if (protocol != IPPROTO_UDP || !guard_awaits_lan(in))
+    if (protocol != IPPROTO_UDP || !in->policy->unattended)
         nft_match_transport_byte(b, at, mask, value);
     if (!in->policy->unattended) { /* Otherwise nobody may update these sets. */
         nft_match_address_in(b, false, "own_uplink");

@@ -29,8 +29,6 @@ bool guard_in_vrf(const struct guard_input *in);
 uint32_t guard_ingress_key(const struct guard_input *in);
 /* True if the user back end takes packets from the hooks. */
 bool guard_encrypts_late(const struct guard_input *in);
-/* True if any source of the ACL may yet turn out to be a LAN of this router, as at boot. */
-bool guard_awaits_lan(const struct guard_input *in);
 bool guard_protects_multicast(const struct nft_batch *b, const struct guard_input *in);
 /* Priority 100 is source NAT, which the backup's chain must precede as well. */
 void guard_add_hook(struct nft_batch *b, const struct guard_input *in, const char *chain, uint32_t hook,

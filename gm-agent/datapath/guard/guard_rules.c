@@ -21,7 +21,7 @@ void guard_policy_init(struct guard_policy *out, const struct gm_datapath_config
     for (size_t i = 0; i < state->rules->count; i++)
         policy_list_add(&out->rules, &state->rules->entries[i]);
     out->acl_count = state->direction != DATAPATH_RECEIVE_ONLY ? state->selector_count : 0;
-    out->unattended = state->closed && !state->steers_own;
+    out->unattended = (state->closed && !state->steers_own) || state->awaits_backend;
     out->kernel_encrypts = config->backend != GM_BACKEND_USER;
     out->closed = state->closed;
     out->ipv6_closed = state->closed || (state->ipv6_closed && out->kernel_encrypts);

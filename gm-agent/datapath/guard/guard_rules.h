@@ -25,7 +25,7 @@ struct guard_policy {
     struct policy_list rules;
     size_t acl_count; /* Entries of the group's or the last known ACL; 0 in receive-only mode. */
     bool closed, ipv6_closed;
-    bool unattended; /* Closed, and no back end gives the router's own packets a LAN source address yet. */
+    bool unattended; /* No back end gives the router's own packets a LAN source address yet. */
     bool kernel_encrypts;
 };
 

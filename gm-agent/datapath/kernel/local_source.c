@@ -11,7 +11,8 @@
 #include "gm-agent/datapath/packet/policy.h"
 #include "gm-agent/host/digest.h"
 
-static const struct prefix no_source_yet = {.addr = {.family = AF_INET}, .bits = 32}, any = {.addr.family = AF_INET};
+static const struct prefix no_source_yet = {.addr = {.family = AF_INET}, .bits = 32},
+                           any = {.addr.family = AF_INET};
 static const char self[] = "lo";
 
 static uint32_t priority_inside(const struct local_source *way)
@@ -54,7 +55,8 @@ static void add_lookup(struct rule_list *list, const struct local_source *way, c
 }
 
 /* Adds the target of a jump, and returns the jump. */
-static struct route_rule jump_to(struct rule_list *list, const struct local_source *way, uint32_t from, uint32_t to)
+static struct route_rule jump_to(struct rule_list *list, const struct local_source *way, uint32_t from,
+                                 uint32_t to)
 {
     struct route_rule target = rule_of(self, &any, &any, to, way->table);
     struct route_rule jump = rule_of(self, &no_source_yet, &any, from, way->table);

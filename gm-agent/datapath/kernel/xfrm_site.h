@@ -11,7 +11,7 @@ enum { XFRM_UPLINK_MAX = 2 * GM_WAN_MAX };
 /* A device towards the WAN. */
 struct xfrm_uplink {
     char name[GM_DEVICE_MAX];
-    uint32_t index; /* 0: it is not there now; what goes by its name holds all the same */
+    uint32_t index;  /* 0: it is not there now; what goes by its name holds all the same */
     uint8_t addr[4]; /* zeros: none of its own */
     bool ethernet;
     bool up;
@@ -19,8 +19,8 @@ struct xfrm_uplink {
 };
 
 struct xfrm_site {
-    char instance[GM_DEVICE_MAX]; /* tells agents of one machine apart */
-    uint8_t number;               /* gm_config_instance */
+    char instance[GM_DEVICE_MAX];            /* tells agents of one machine apart */
+    uint8_t number;                          /* gm_config_instance */
     struct xfrm_uplink wan[XFRM_UPLINK_MAX]; /* Those of datapath.wan, then the others by preference. */
     size_t wan_count, listed_count;
     uint32_t multicast_wan; /* Position of the first listed uplink that routes multicast, or 0. */

@@ -56,7 +56,16 @@ static void add_local_networks(struct table *t, bool own)
     }
 }
 
-/* Entries that can supply a source address come first. */
+static const struct table_route *longest_match(const struct table *t, const struct prefix *dst)
+{
+    const struct table_route *best = NULL;
+    for (const struct table_route *route = t->routes; route < t->routes + t->count; route++)
+        if (prefix_covers(&route->dst, dst) && (best == NULL || route->dst.bits > best->dst.bits))
+            best = route;
+    return best;
+}
+
+/* Entries that can supply a source address come first, and the others must not hide their routes. */
 static void add_sources(struct table *t)
 {
     const struct policy_list *rules = t->in->rules;
@@ -67,21 +76,13 @@ static void add_sources(struct table *t)
                 addr_is_multicast(&entry->match.dst.addr))
                 continue;
             const struct addr *source = topology_lan_address(t->in->topology, &entry->match.src);
-            if (source != NULL || pass == 1)
+            const struct table_route *wider = longest_match(t, &entry->match.dst);
+            if (source != NULL || (pass == 1 && (wider == NULL || wider->type != RTN_UNICAST)))
                 add(t, (struct table_route){.dst = entry->match.dst,
                                             .type = RTN_UNICAST,
                                             .index = t->in->devices.tun,
                                             .source = source != NULL ? *source : (struct addr){0}});
         }
-}
-
-static const struct table_route *longest_match(const struct table *t, const struct prefix *dst)
-{
-    const struct table_route *best = NULL;
-    for (const struct table_route *route = t->routes; route < t->routes + t->count; route++)
-        if (prefix_covers(&route->dst, dst) && (best == NULL || route->dst.bits > best->dst.bits))
-            best = route;
-    return best;
 }
 
 /* With these MTUs, the kernel fragments packets or answers their senders before they reach the agent. */

@@ -130,7 +130,8 @@ static void remove_uplink(const struct xfrm_datapath *dp, uint32_t index, uint32
 /* The kernel checks a source address against the local table, even in a VRF. */
 static err_t change_source(const struct xfrm_datapath *dp, enum route_change change)
 {
-    const struct host_route route = {xfrm_plan_source(&dp->site), LOOPBACK_INDEX, RT_TABLE_LOCAL, .local = true};
+    const struct host_route route = {xfrm_plan_source(&dp->site), LOOPBACK_INDEX, RT_TABLE_LOCAL,
+                                     .local = true};
     return change_route(dp->route, &route, change);
 }
 

@@ -61,7 +61,7 @@ static void a_restart_keeps_the_backend_until_the_policy_is_known(void **state)
 static void update(bool unlisted_default)
 {
     static struct topology topology = {.link_count = 1};
-    topology.links[0] = (struct topology_link){.role = LINK_TRANSIT, .has_default = unlisted_default};
+    topology.links[0] = (struct topology_link){.role = LINK_TRANSIT, .has_default = {unlisted_default}};
     f.state.topology = &topology;
     backend_facts_update(&facts, &f.state);
 }

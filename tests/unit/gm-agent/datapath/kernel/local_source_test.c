@@ -63,7 +63,8 @@ static const struct route_rule *decides(size_t count, const char *iif, const cha
             bool has = strcmp(rule->iif, iif) == 0 &&
                        (rule->src.bits == 0 || prefix_has(&rule->src, &from)) &&
                        (rule->dst.bits == 0 || prefix_has(&rule->dst, &to));
-            if (has != rule->invert && rule->priority >= least && (best == NULL || rule->priority < best->priority))
+            if (has != rule->invert && rule->priority >= least &&
+                (best == NULL || rule->priority < best->priority))
                 best = rule;
         }
         if (best == NULL || best->action == ROUTE_RULE_LOOKUP ||
