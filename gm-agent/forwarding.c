@@ -217,19 +217,6 @@ bool forwarding_restore(const char *config_path)
     return enabled;
 }
 
-static bool permits(const struct selector *entries, size_t count, uint8_t family)
-{
-    for (size_t i = 0; i < count; i++)
-        if (!entries[i].deny && entries[i].src.addr.family == family)
-            return true;
-    return false;
-}
-
-static bool protects(const struct datapath_state *state, uint8_t family)
-{
-    return permits(state->selectors, state->selector_count, family);
-}
-
 /* IPv4 forwarding can be enabled for single interfaces. */
 static bool strands_lans(const struct topology *topology, const struct family *family)
 {
@@ -253,8 +240,8 @@ static bool strands_lans(const struct topology *topology, const struct family *f
 static bool needs_forwarding(const struct datapath_state *state, const struct gm_datapath_config *config,
                              const struct family *family)
 {
-    return protects(state, family->number) ||
-           permits(config->fail_close_allow, config->fail_close_allow_count, family->number) ||
+    return policy_acl_has_family(state->selectors, state->selector_count, family->number) ||
+           policy_acl_has_family(config->fail_close_allow, config->fail_close_allow_count, family->number) ||
            (config->fail_open && state->selector_count == 0 && family == ipv4);
 }
 
@@ -482,7 +469,7 @@ const char *forwarding_reconcile(const struct datapath_state *state, const struc
         enable(state, config);
     for (const struct family *family = families; family < families + ARRAY_LEN(families) && why == NULL;
          family++) {
-        if (!protects(state, family->number))
+        if (!policy_acl_has_family(state->selectors, state->selector_count, family->number))
             continue;
         why = lan_fault(state->topology, family);
         if (why == NULL && config->backend == GM_BACKEND_XFRM && family == ipv4)

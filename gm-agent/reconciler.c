@@ -76,7 +76,8 @@ static err_t open_backend(struct reconciler *r, const char *text, const char **w
 {
     char lacks[ROUTER_TEXT_MAX];
     /* Without this check, each attempt would create and delete a TUN device. */
-    if (!router_has_a_way(r->config, host_snapshot(r->monitor)) && router_lacks_device(r->config, lacks)) {
+    if (!router_has_a_way(r->config, host_snapshot(r->monitor)) &&
+        router_lacks_device(r->config, host_snapshot(r->monitor), lacks)) {
         snprintf(r->waits, sizeof(r->waits), "waiting for %s", lacks);
         *why = r->waits;
         return E_NOT_FOUND;

@@ -59,14 +59,6 @@ static const char *key_obstacle(const struct backend_facts *facts, const struct 
     return NULL;
 }
 
-static bool protects(const struct datapath_state *state, uint8_t family)
-{
-    for (size_t i = 0; i < state->selector_count; i++)
-        if (!state->selectors[i].deny && state->selectors[i].src.addr.family == family)
-            return true;
-    return false;
-}
-
 static const char *obstacle(const struct backend_facts *facts, const struct datapath_state *state)
 {
     if (!facts->cbc[0] && !facts->gcm[0])
@@ -79,7 +71,7 @@ static const char *obstacle(const struct backend_facts *facts, const struct data
         return "the group uses time-based anti-replay";
     const char *why = NULL;
     for (size_t i = 0; i < ARRAY_LEN(families) && why == NULL; i++)
-        if (protects(state, families[i]))
+        if (policy_acl_has_family(state->selectors, state->selector_count, families[i]))
             why = facts->rules[i] ? key_obstacle(facts, state, i) : "the kernel cannot encrypt IPv6";
     return why;
 }

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "base/ignore.h"
-#include "gm-agent/host/interface.h"
 #include "gm-agent/host/netlink_socket.h"
 #include "gm-agent/host/route_lookup.h"
 
@@ -16,14 +15,15 @@ bool router_has_device(const char *name)
 }
 
 /* One uplink that is there and has an address is enough. */
-static bool lacks_uplink(const struct gm_datapath_config *config, char out[ROUTER_TEXT_MAX])
+static bool lacks_uplink(const struct gm_datapath_config *config, const struct topology *topology,
+                         char out[ROUTER_TEXT_MAX])
 {
     bool there = false, needs_address = config->backend == GM_BACKEND_XFRM && config->address.family == 0;
     for (size_t i = 0; i < 1 + config->more_wan_count; i++) {
         const char *name = gm_config_wan(config, i);
         if (!router_has_device(name))
             continue;
-        if (!needs_address || interface_ipv4(name, &(struct prefix){0}))
+        if (!needs_address || topology_ipv4_of(topology, topology_find(topology, name)) != NULL)
             return false;
         if (!there)
             snprintf(out, ROUTER_TEXT_MAX, "an IPv4 address on the WAN interface %s", name);
@@ -34,11 +34,12 @@ static bool lacks_uplink(const struct gm_datapath_config *config, char out[ROUTE
     return true;
 }
 
-bool router_lacks_device(const struct gm_datapath_config *config, char out[ROUTER_TEXT_MAX])
+bool router_lacks_device(const struct gm_datapath_config *config, const struct topology *topology,
+                         char out[ROUTER_TEXT_MAX])
 {
     if (config->backend == GM_BACKEND_NONE)
         return false;
-    if (lacks_uplink(config, out))
+    if (lacks_uplink(config, topology, out))
         return true;
     for (size_t i = 0; i < config->lan_count; i++)
         if (!router_has_device(config->lan[i])) {
@@ -57,7 +58,7 @@ bool router_has_a_way(const struct gm_datapath_config *config, const struct topo
     for (size_t i = 0; i < topology->link_count && config->backend == GM_BACKEND_XFRM; i++)
         if (topology->links[i].upstream && topology_ipv4_of(topology, &topology->links[i]) != NULL)
             return lan;
-    return lan && (config->backend == GM_BACKEND_NONE || !lacks_uplink(config, text));
+    return lan && (config->backend == GM_BACKEND_NONE || !lacks_uplink(config, topology, text));
 }
 
 bool router_has_line(const struct router_report *report, const char *line)

@@ -9,7 +9,8 @@
 enum { ROUTER_TEXT_MAX = 256 }; /* bytes with NUL */
 
 /* The first device, or address of one, that is missing. False: all are there. */
-bool router_lacks_device(const struct gm_datapath_config *config, char out[ROUTER_TEXT_MAX]);
+bool router_lacks_device(const struct gm_datapath_config *config, const struct topology *topology,
+                         char out[ROUTER_TEXT_MAX]);
 /* Is one uplink there and one LAN, so that the data path can be opened? The others may come later. */
 bool router_has_a_way(const struct gm_datapath_config *config, const struct topology *topology);
 bool router_has_device(const char *name);

@@ -239,13 +239,18 @@ void nft_hash(struct nft_batch *b, uint32_t from, uint32_t len, uint32_t to)
     set_u32(e, NFTNL_EXPR_HASH_OFFSET, 1);
 }
 
-void nft_map_update(struct nft_batch *b, const char *map, uint32_t key_reg, uint32_t data_reg)
+static struct nftnl_expr *dynset(struct nft_batch *b, uint32_t operation, const char *set, uint32_t key_reg)
 {
     struct nftnl_expr *e = add(b, "dynset");
-    set_u32(e, NFTNL_EXPR_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
+    set_u32(e, NFTNL_EXPR_DYNSET_OP, operation);
     set_u32(e, NFTNL_EXPR_DYNSET_SREG_KEY, key_reg);
-    set_u32(e, NFTNL_EXPR_DYNSET_SREG_DATA, data_reg);
-    set_name(b, e, NFTNL_EXPR_DYNSET_SET_NAME, map);
+    set_name(b, e, NFTNL_EXPR_DYNSET_SET_NAME, set);
+    return e;
+}
+
+void nft_map_update(struct nft_batch *b, const char *map, uint32_t key_reg, uint32_t data_reg)
+{
+    set_u32(dynset(b, NFT_DYNSET_OP_UPDATE, map, key_reg), NFTNL_EXPR_DYNSET_SREG_DATA, data_reg);
 }
 
 void nft_map_lookup(struct nft_batch *b, const char *map, uint32_t key_reg, uint32_t data_reg)
@@ -293,25 +298,17 @@ void nft_count(struct nft_batch *b, const char *counter)
 
 void nft_count_by(struct nft_batch *b, uint32_t reg, const char *set)
 {
-    struct nftnl_expr *e = add(b, "dynset");
+    struct nftnl_expr *e = dynset(b, NFT_DYNSET_OP_ADD, set, reg);
     struct nftnl_expr *counter = e != NULL ? nftnl_expr_alloc("counter") : NULL;
-    if (counter == NULL || nftnl_expr_set_str(e, NFTNL_EXPR_DYNSET_SET_NAME, set) != 0) {
-        if (counter != NULL)
-            nftnl_expr_free(counter);
-        b->err = b->err == E_OK ? E_NO_MEMORY : b->err;
-        return;
-    }
-    nftnl_expr_set_u32(e, NFTNL_EXPR_DYNSET_SREG_KEY, reg);
-    nftnl_expr_set_u32(e, NFTNL_EXPR_DYNSET_OP, NFT_DYNSET_OP_ADD);
-    nftnl_expr_set(e, NFTNL_EXPR_DYNSET_EXPR, counter, 0); /* owned by e */
+    if (counter != NULL)
+        nftnl_expr_set(e, NFTNL_EXPR_DYNSET_EXPR, counter, 0); /* owned by e */
+    else if (e != NULL)
+        b->err = E_NO_MEMORY;
 }
 
 void nft_set_update(struct nft_batch *b, uint32_t reg, const char *set)
 {
-    struct nftnl_expr *e = add(b, "dynset");
-    set_u32(e, NFTNL_EXPR_DYNSET_SREG_KEY, reg);
-    set_u32(e, NFTNL_EXPR_DYNSET_OP, NFT_DYNSET_OP_UPDATE);
-    set_name(b, e, NFTNL_EXPR_DYNSET_SET_NAME, set);
+    dynset(b, NFT_DYNSET_OP_UPDATE, set, reg);
 }
 
 void nft_verdict(struct nft_batch *b, int verdict, const char *chain)

@@ -63,6 +63,14 @@ bool policy_permits(const struct policy_list *list, const struct selector *traff
     return false;
 }
 
+bool policy_acl_has_family(const struct selector *entries, size_t count, uint8_t family)
+{
+    for (size_t i = 0; i < count; i++)
+        if (!entries[i].deny && entries[i].src.addr.family == family)
+            return true;
+    return false;
+}
+
 bool policy_blocks_rest(const struct policy_list *list, uint8_t family)
 {
     for (size_t i = 0; i < list->count; i++)

@@ -136,6 +136,8 @@ bool policy_needs_transport(const struct policy_entry *entry);
 bool policy_matters(const struct policy_list *list, size_t at, unsigned paths);
 /* True if a permit entry overlaps the selector, even one that the member's direction suspends. */
 bool policy_permits(const struct policy_list *list, const struct selector *traffic);
+/* True if a permit entry is of this address family. */
+bool policy_acl_has_family(const struct selector *entries, size_t count, uint8_t family);
 /* True if the list has the POLICY_OF_CLOSED entry of this family. */
 bool policy_blocks_rest(const struct policy_list *list, uint8_t family);
 /* Checks an entry's qualifiers. A packet without contents counts as a reply, and has no ICMPv6 type. */
