@@ -46,7 +46,8 @@ netlab_ksctl 1 cluster authority > "$dir/ca.pem"
 require "a local backup is taken" netlab_ksctl 1 cluster backup "$dir/local.backup"
 require "HTTPS is available" netlab_wait 20 e2e_log_at_least ksd1 API_TLS 1
 require "the download is limited" limit wan ks2 "$(stat -c %s "$dir/local.backup")"
-require "the upload is limited" limit wan ks1 280000
+# On the link to the server, the upload would displace the download's acknowledgements.
+require "the upload is limited" limit ks3 wan0 280000
 netlab_start silent ks3 python3 -u -c '
 import signal, socket
 listener = socket.create_server(("127.0.0.1", 8080))
