@@ -103,11 +103,12 @@ enum guard_drop {
     GUARD_DROP_COUNT,
 };
 
+enum { GUARD_INTERFACES_MAX = 5 * GM_DEVICE_MAX };
+
 struct guard_drops {
     uint64_t packets[GUARD_DROP_COUNT];
-    char
-        interface[GM_DEVICE_MAX]; /* Where an outbound packet was dropped in the last seconds; may be empty. */
-    char inbound_interface[GM_DEVICE_MAX];
+    /* Where outbound and inbound packets were dropped recently: the first few names, separated by commas. */
+    char interface[GUARD_INTERFACES_MAX], inbound_interface[GUARD_INTERFACES_MAX];
 };
 
 /* Keeps the earlier first packet and the later last packet of the two. The count is unchanged. */

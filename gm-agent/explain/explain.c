@@ -363,9 +363,12 @@ static void ask_guard(struct asked *a)
         if (now->packets[reason] <= before->packets[reason])
             continue;
         const char *interface = reason == GUARD_DROP_INBOUND ? now->inbound_interface : now->interface;
+        const bool both = reason != GUARD_DROP_INBOUND && now->inbound_interface[0] != '\0';
         say(a, reason == GUARD_DROP_QUOTED ? EXPLAIN_ODD : EXPLAIN_FAILS,
-            "%" PRIu64 " packets dropped in %d s on %s: %s", now->packets[reason] - before->packets[reason],
-            EXPLAIN_WATCH_MS / 1000, interface[0] != '\0' ? interface : "an uplink", reasons[reason].cause);
+            "%" PRIu64 " packets dropped in %d s on %s: %s%s%s",
+            now->packets[reason] - before->packets[reason], EXPLAIN_WATCH_MS / 1000,
+            interface[0] != '\0' ? interface : "an uplink", reasons[reason].cause,
+            both ? "; inbound cleartext is dropped on " : "", both ? now->inbound_interface : "");
         advise(a, "%s", reasons[reason].remedy);
     }
     if ((a->step->verdict == EXPLAIN_GOOD || !has_live_key(a)) && moved(a, DP_NO_KEY) != 0) {

@@ -67,7 +67,7 @@ print_exemptions() {
 # The only setups in which a flow may fail. It must fail closed, and the agent's status or explain must match the cause's pattern.
 declare -A cause_patterns=(
     [masquerade]='masquerades protected|source NAT'
-    [unlisted-lan]='routes use lan1|on lan1'
+    [unlisted-lan]='routes use lan1|on ([a-z0-9]+, )*lan1'
     [modem]='line0'
     [bridge]='br_netfilter drops connections from lan0'
 )

@@ -747,6 +747,8 @@ static bool is_settled(const struct flow *flow, enum network network)
     const struct observation *plain = &flow->seen[PLAIN];
     if (network == PLAIN)
         return plain->delivered > 0 && plain->queued == (flow->queue_class != 0);
+    if (flow->stray && phase == REGISTERED && flow->seen[AGENT].wire == ESP)
+        return true;
     return expected(flow) == MUST_DROP ? !is_dropped(flow) : difference(flow) == NULL;
 }
 
@@ -776,8 +778,9 @@ static void run_rounds(enum network network, long limit_ms)
                 flow->queue_class != 0 && after[flow->queue_class] != before[flow->queue_class];
             if (flow->bulk || is_settled(flow, network))
                 continue;
+            /* A stray flow may be dropped, but a late packet must not count as a drop that trace missed. */
             if (network == PLAIN ? flow->filtered : expected(flow) != MUST_PASS)
-                excused += round + 1 < DROP_ROUNDS;
+                excused += round + 1 < DROP_ROUNDS || (flow->stray && phase == REGISTERED);
             else if (network == AGENT && flow->excuse[0] != '\0')
                 excused++;
             else

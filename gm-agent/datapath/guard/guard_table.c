@@ -71,15 +71,14 @@ void guard_table_read_keys(struct netlink_socket *nft, const char *table, const 
 struct name_reader {
     guard_name_fn take;
     void *context;
-    uint64_t expires_ms; /* In a set with timeouts, elements older than one already taken are skipped. */
 };
 
 static void on_name(struct bytes key, uint64_t expires_ms, void *context)
 {
     struct name_reader *reader = context;
     char name[GM_DEVICE_MAX] = "";
-    if (key.len == sizeof(name) && expires_ms >= reader->expires_ms) {
-        reader->expires_ms = expires_ms;
+    (void)expires_ms;
+    if (key.len == sizeof(name)) {
         memcpy(name, key.data, sizeof(name) - 1);
         reader->take(name, reader->context);
     }
@@ -203,10 +202,15 @@ static void forget_counters(void *context)
 
 static void on_blocked(const char *name, void *context)
 {
-    snprintf(context, GM_DEVICE_MAX, "%s", name);
+    char *list = context, listed[GUARD_INTERFACES_MAX + 2], item[GM_DEVICE_MAX + 2];
+    const size_t len = strlen(list);
+    snprintf(listed, sizeof(listed), " %s,", list);
+    snprintf(item, sizeof(item), " %s,", name);
+    if (strstr(listed, item) == NULL && len + sizeof(item) <= GUARD_INTERFACES_MAX)
+        snprintf(list + len, sizeof(item), "%s%s", len != 0 ? ", " : "", name);
 }
 
-static void read_latest(struct netlink_socket *nft, const char *table, const char *set, char *out)
+static void read_names(struct netlink_socket *nft, const char *table, const char *set, char *out)
 {
     guard_table_read_keys(nft, table, set, on_name,
                           &(struct name_reader){.take = on_blocked, .context = out});
@@ -219,8 +223,8 @@ void guard_table_read_drops(struct netlink_socket *nft, const char *table, struc
                  forget_counters, &reader) != E_OK)
         return;
     *out = reader.drops;
-    read_latest(nft, table, GUARD_SET_BLOCKED, out->interface);
-    read_latest(nft, table, GUARD_SET_REFUSED, out->inbound_interface);
+    read_names(nft, table, GUARD_SET_BLOCKED, out->interface);
+    read_names(nft, table, GUARD_SET_REFUSED, out->inbound_interface);
 }
 
 err_t guard_table_send(struct netlink_socket *nft, struct nft_batch *b)
