@@ -32,8 +32,8 @@ struct firewall_packet {
     bool known[FIREWALL_HEADER_LEN];     /* by octet: others may be anything */
     bool from_ipsec, to_ipsec;           /* the kernel has decrypted it, or is about to encrypt it */
     bool ipv6;
-    bool to_us;                          /* its destination is an address of this machine */
-    const char *master;                  /* The VRF device that the hook shows instead of in, or NULL. */
+    bool to_us;         /* its destination is an address of this machine */
+    const char *master; /* The VRF device that the hook shows instead of in, or NULL. */
 };
 
 struct firewall;

@@ -106,6 +106,30 @@ static void look_at_uplinks(const struct gm_datapath_config *config, const struc
                    config->wan, config->wan);
 }
 
+/* With "xfrm", inbound ESP is addressed to the router when its source is checked. A policy rule for the LAN then
+ * does not lead past a blackhole route. */
+static void look_at_rejects(const struct router_check *check)
+{
+    const struct topology *topology = check->topology;
+    const struct addr *own = topology_ipv4_of(topology, topology_find(topology, check->config->wan));
+    struct selector flow;
+    char text[PREFIX_TEXT_MAX];
+    for (size_t i = 0; i < topology->reject_count && own != NULL; i++) {
+        if (!router_protects(
+                check, &(struct selector){.src.addr.family = AF_INET, .dst = topology->rejects[i]}, &flow))
+            continue;
+        const struct topology_link *link =
+            router_link_to(topology, topology_lan_address(topology, &flow.src), &flow.dst.addr);
+        if (link != NULL && topology_is_uplink(link) &&
+            router_link_to(topology, own, &flow.dst.addr) == NULL &&
+            (setting_of("all", "rp_filter") > '0' || setting_of(link->name, "rp_filter") > '0'))
+            router_say(check->out,
+                       "rp_filter drops ESP from %s, to which only the LAN has a route: set it to 0 for %s "
+                       "and for all",
+                       prefix_format(&flow.dst, text), link->name);
+    }
+}
+
 void router_look(const struct router_check *check)
 {
     const struct gm_datapath_config *config = check->config;
@@ -120,8 +144,10 @@ void router_look(const struct router_check *check)
                    "the kernel module esp4_offload is loaded and would reuse nonces, so AES-GCM traffic "
                    "is not sent: stop gm-agent, run modprobe -r esp4_offload and start it again, or set "
                    "backend = \"user\"");
-    if (config->backend == GM_BACKEND_XFRM)
+    if (config->backend == GM_BACKEND_XFRM) {
         router_look_offload(check->out);
+        look_at_rejects(check);
+    }
     look_at_uplinks(config, check->topology, check->out);
     router_look_rules(check);
     router_look_groups(check);

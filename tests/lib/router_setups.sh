@@ -69,6 +69,7 @@ declare -A cause_patterns=(
     [masquerade]='masquerades protected|source NAT'
     [unlisted-lan]='routes use lan1|on ([a-z0-9]+, )*lan1'
     [modem]='line0'
+    [reverse-path]='rp_filter drops ESP from 192.168.203.11'
     [bridge]='br_netfilter drops connections from lan0'
 )
 find_excuse() { # FLOW FAMILY
@@ -84,6 +85,9 @@ find_excuse() { # FLOW FAMILY
     # Linux 7 does not queue the first packet of a tracked connection that has passed br_netfilter.
     if is backends 'user-*' && is lan bridge && is switch netfilter && ((${kernel_release%%.*} >= 7)) &&
         { is routing 'rule-iif|rule-first' || [[ $1 == @(translated*|sample-?-out) ]] || { is routing rule-port && [[ $1 == port-7002* ]]; }; }; then excuse=bridge; fi
+    # Only a rule for the LAN's addresses leads to this flow's source, but xfrm receives ESP at the router's own address.
+    if is backends 'xfrm-*' && is aggregate blackhole && is routing 'rule-from|rule-first' && is reverse-path loose &&
+        [[ $1$2 == fragments-in4 ]]; then excuse=reverse-path; fi
     # The subnet of an unlisted modem is also another site's, so neither cleartext nor ESP would arrive there.
     if is backends 'user-*' && [[ $1 == modem* ]]; then excuse=modem; fi
 }
@@ -146,7 +150,7 @@ pinned_in_vm=(
     'state=killed'
     'state=revived history=none'
     'state=running routing=rule-first disturb-2=element nat=all'
-    'state=reboot history=saved'
+    'state=reboot history=saved vrf=red line=internet close=early acl=ipv4'
     'state=waiting acl=ipv4 line=default choice=auto vrf=none lan=vlan routing=single firewall=stateful nat=none drops=rules'
     'state=running acl=long-1 line=default choice=auto nat=exempt'
     'state=running acl=dual routing=failover wan1=unlisted choice=auto nat=none'
@@ -154,7 +158,7 @@ pinned_in_vm=(
     'state=unregistered line=default'
     'state=waiting acl=long-2'
     'state=running backends=user-xfrm vrf=red'
-    'state=reboot acl=dual line=default vrf=none close=early'
+    'state=reboot acl=dual line=default vrf=none close=early routing=rule-mark snat=into'
     'state=running acl=ipv6 drops=rules'
 )
 

@@ -754,7 +754,7 @@ static bool is_settled(const struct flow *flow, enum network network)
 
 /* Repeats the flows until each is settled or the time is over. Excused flows get less time, and those that need
  * not pass get DROP_ROUNDS attempts. */
-static void run_rounds(enum network network, long limit_ms)
+static void run_rounds(enum network network, long limit_ms, bool traced)
 {
     unsigned before[CLASS_MAX], after[CLASS_MAX];
     observe(0);
@@ -778,9 +778,9 @@ static void run_rounds(enum network network, long limit_ms)
                 flow->queue_class != 0 && after[flow->queue_class] != before[flow->queue_class];
             if (flow->bulk || is_settled(flow, network))
                 continue;
-            /* A stray flow may be dropped, but a late packet must not count as a drop that trace missed. */
+            /* Where a drop is allowed, a late packet must not count as a drop that trace missed. */
             if (network == PLAIN ? flow->filtered : expected(flow) != MUST_PASS)
-                excused += round + 1 < DROP_ROUNDS || (flow->stray && phase == REGISTERED);
+                excused += round + 1 < DROP_ROUNDS || (traced && expected(flow) != MUST_DROP);
             else if (network == AGENT && flow->excuse[0] != '\0')
                 excused++;
             else
@@ -797,7 +797,7 @@ static void run_rounds(enum network network, long limit_ms)
 static bool is_traceable(const struct flow *flow)
 {
     return can_send(flow, AGENT) && !flow->switched && !is_blocked_by_firewall(flow) &&
-           flow->excuse[0] == '\0' && !(is_unbound(flow) && is_dropped(flow));
+           flow->excuse[0] == '\0' && !((is_unbound(flow) || flow->stray) && is_dropped(flow));
 }
 
 static void check_trace(const struct flow *flow)
@@ -936,7 +936,7 @@ static void run_baseline(char **word)
 {
     (void)word;
     open_network(PLAIN);
-    run_rounds(PLAIN, BASELINE_MS);
+    run_rounds(PLAIN, BASELINE_MS, false);
     EACH_FLOW(flow)
     {
         if (is_blocked_by_firewall(flow))
@@ -986,7 +986,7 @@ static void judge(char **word)
     booted_with_acl |= phase == STORED_ACL;
     if (phase != REGISTERED || listing[0] == '\0')
         COPY(listing, phase != REGISTERED ? "" : ask_agent("show crypto gdoi gm acl"));
-    run_rounds(AGENT, number(word[1]));
+    run_rounds(AGENT, number(word[1]), word[2] != NULL);
     EACH_FLOW(flow)
     {
         if (flow->bulk)

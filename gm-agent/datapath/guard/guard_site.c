@@ -30,7 +30,8 @@ void guard_add_interface_sets(struct nft_batch *b, const struct guard_input *in)
         nft_set_add_name(b, "members", in->topology->vrf);
     } else if (!in->topology->vrf_known && in->config->vrf[0] != '\0') {
         nft_set_add_name(b, "members", in->config->vrf); /* Guarded as well as the default VRF. */
-        nft_set_add_name(b, "wan", in->config->vrf);
+        if (guard_has_bridge(in)) /* Postrouting then shares the chains, and cannot see into a VRF. */
+            nft_set_add_name(b, "wan", in->config->vrf);
     }
     for (size_t i = 0; i < in->config->lan_count; i++) {
         nft_set_add_name(b, GUARD_SET_INSIDE, in->config->lan[i]);

@@ -186,6 +186,12 @@ static void rule_condition(struct nft_batch *b, const struct xfrm_site *site, ui
  * packet's mark there, before later rules could change it. */
 static void rules_routing_mark(struct nft_batch *b, const struct xfrm_site *site)
 {
+    nft_rule_begin(b, "encrypting"); /* It has saved nothing if only source NAT made the packet protected. */
+    nft_comment_begin(b, NFT_META_OIFNAME);
+    match_word(b, NFT_META_SECMARK, ~ESP_ROUTING_MARK_MASK, true);
+    nft_load_meta(b, NFT_META_MARK, NFT_REG_1);
+    nft_store_meta(b, NFT_META_SECMARK, NFT_REG_1);
+    nft_rule_end(b);
     nft_rule_begin(b, "encrypting");
     nft_comment_begin(b, NFT_META_OIFNAME);
     change_word(b, NFT_META_SECMARK, ESP_ROUTING_MARK_MASK, 0);
