@@ -796,6 +796,9 @@ static void run_rounds(enum network network, long limit_ms, bool traced)
 /* trace considers neither the firewall nor bridges, and needs a source address. */
 static bool is_traceable(const struct flow *flow)
 {
+    /* The other site rejects a cleartext tunnel's address resolution, which trace cannot know. */
+    if (flow->tunnel && phase == NO_ACL && is_dropped(flow))
+        return false;
     return can_send(flow, AGENT) && !flow->switched && !is_blocked_by_firewall(flow) &&
            flow->excuse[0] == '\0' && !((is_unbound(flow) || flow->stray) && is_dropped(flow));
 }
