@@ -114,7 +114,7 @@ booted sh -c 'sed -i "s/enable_forwarding = false/enable_forwarding = true/" /et
 check "the setting corrects it" netlab_wait 30 pings
 
 booted sysctl -qw net.ipv4.ip_forward=1 # As Docker does.
-check "removing the package disables forwarding" ends_with 0 'forwarding .* is disabled again, also for containers' 'dpkg -r quorate-gm-agent'
+check "removing the package disables forwarding" ends_with 0 'forwarding .* is disabled again, except IPv4 for container' 'dpkg -r quorate-gm-agent'
 check "and prints how to enable it" grep -q 'sysctl -w net/ipv4/ip_forward=1' "$work/output"
 check "no rule is left" [ "$(booted nft list tables; echo $?)" = 0 ]
 check "the LAN is cut off" is_cut_off
