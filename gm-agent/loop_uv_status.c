@@ -76,6 +76,7 @@ static void look_at_dataplane(const struct datapath *datapath, struct status_vie
 static void look_at_router(struct gm_loop *loop, struct status_view *view)
 {
     loop_router_look(loop);
+    _Static_assert((int)ROUTER_LINE_MAX <= (int)STATUS_ROUTER_MAX, "the view holds every finding");
     view->router_count = loop->router.count;
     for (size_t i = 0; i < view->router_count; i++)
         view->router[i] = loop->router.lines[i];

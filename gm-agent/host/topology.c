@@ -13,11 +13,6 @@
 
 enum { DEFAULT_ROUTE_BITS_MAX = 3 }; /* 0.0.0.0/1 and 2000::/3 serve as default routes too. */
 
-static bool read_address(const struct nlattr *attribute, struct addr *out)
-{
-    return addr_from_bytes(out, netlink_bytes(attribute)) == E_OK;
-}
-
 static int compare_links(const void *left, const void *right)
 {
     const struct topology_link *a = left, *b = right;
@@ -34,6 +29,14 @@ const struct topology_link *topology_find(const struct topology *topology, const
 {
     for (size_t i = 0; i < topology->link_count; i++)
         if (strcmp(topology->links[i].name, name) == 0)
+            return &topology->links[i];
+    return NULL;
+}
+
+const struct topology_link *topology_find_index(const struct topology *topology, uint32_t index)
+{
+    for (size_t i = 0; i < topology->link_count; i++)
+        if (topology->links[i].index == index)
             return &topology->links[i];
     return NULL;
 }
@@ -171,19 +174,18 @@ static bool on_address(const struct nlmsghdr *message, void *context)
 {
     struct topology *t = context;
     const struct ifaddrmsg *header = mnl_nlmsg_get_payload(message);
-    struct addr peer;
+    const struct addr peer = netlink_address(netlink_attribute(message, sizeof(*header), IFA_ADDRESS));
+    const struct addr local = netlink_address(netlink_attribute(message, sizeof(*header), IFA_LOCAL));
     uint8_t mask[16];
     if (mnl_nlmsg_get_payload_len(message) < sizeof(*header) || t->address_count == TOPOLOGY_ADDRESS_MAX)
         return true;
     struct topology_link *link = link_at(t, header->ifa_index);
     if (link == NULL || link->role == LINK_FOREIGN || link->role == LINK_AGENT ||
         header->ifa_scope == RT_SCOPE_HOST ||
-        (header->ifa_family == AF_INET6 && header->ifa_scope == RT_SCOPE_LINK) ||
-        !read_address(netlink_attribute(message, sizeof(*header), IFA_ADDRESS), &peer))
+        (header->ifa_family == AF_INET6 && header->ifa_scope == RT_SCOPE_LINK) || peer.family == 0)
         return true;
     struct topology_address *address = &t->addresses[t->address_count++];
-    if (!read_address(netlink_attribute(message, sizeof(*header), IFA_LOCAL), &address->local))
-        address->local = peer;
+    address->local = local.family != 0 ? local : peer;
     address->network.addr = peer;
     address->network.bits =
         header->ifa_prefixlen != 0 ? header->ifa_prefixlen : (uint8_t)(8 * addr_len(&peer));

@@ -91,6 +91,7 @@ struct netlink_socket;
 err_t topology_read(struct topology *out, const struct gm_datapath_config *config,
                     struct netlink_socket *route, const struct topology_peers *peers) MUST_USE;
 const struct topology_link *topology_find(const struct topology *topology, const char *name);
+const struct topology_link *topology_find_index(const struct topology *topology, uint32_t index);
 /* True for LINK_WAN and LINK_TRANSIT. */
 bool topology_is_uplink(const struct topology_link *link);
 /* True if protected cleartext may be exchanged with the connected networks of this interface.

@@ -93,9 +93,5 @@ const struct topology_link *router_link_to(const struct topology *topology, cons
 {
     const struct addr any = {.family = dst->family};
     const struct route_query query = {src != NULL ? *src : any, *dst, .vrf = topology->vrf_index};
-    const uint32_t index = addr_equal(dst, &any) ? 0 : route_lookup(&query);
-    for (size_t i = 0; i < topology->link_count; i++)
-        if (topology->links[i].index == index)
-            return &topology->links[i];
-    return NULL;
+    return addr_equal(dst, &any) ? NULL : topology_find_index(topology, route_lookup(&query));
 }

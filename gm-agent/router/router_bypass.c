@@ -5,6 +5,7 @@
 #include <linux/netfilter.h>
 #include <string.h>
 
+#include "gm-agent/datapath/packet/ip_fields.h"
 #include "gm-agent/router/firewall_parts.h"
 #include "gm-agent/router/router_checks.h"
 
@@ -47,8 +48,7 @@ static bool is_protected(const struct router_check *check, const struct path *pa
 {
     const uint8_t *ports = packet->header + PORTS_AT;
     const struct selector flow = {host_of(packet, true), host_of(packet, false), packet->header[PROTOCOL_AT],
-                                  (uint16_t)(ports[0] << 8 | ports[1]),
-                                  .dst_port = (uint16_t)(ports[2] << 8 | ports[3])};
+                                  field_u16(ports), .dst_port = field_u16(ports + 2)};
     return selector_covers(&path->hosts, &flow) && router_protects(check, &flow, &(struct selector){0}) &&
            !router_is_connected(check->topology, path->inbound ? &flow.src.addr : &flow.dst.addr);
 }

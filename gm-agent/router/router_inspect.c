@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/text/ip_protocol.h"
+#include "gm-agent/datapath/packet/ip_fields.h"
 #include "gm-agent/datapath/xfrm/xfrm_probe.h"
 #include "gm-agent/router/firewall_parts.h"
 #include "gm-agent/router/router_checks.h"
@@ -18,8 +19,7 @@ static void put_prefix(struct firewall_packet *packet, size_t at, const struct p
 
 static void put_port(struct firewall_packet *packet, size_t at, uint16_t port)
 {
-    packet->header[at] = (uint8_t)(port >> 8);
-    packet->header[at + 1] = (uint8_t)port;
+    field_put_u16(packet->header + at, port);
     memset(packet->known + at, port != 0, sizeof(port));
 }
 
@@ -166,17 +166,16 @@ void router_ask_path(struct firewall *firewall, const char *traffic, const struc
  * If none is up, they show the one with the preferred default route. */
 static const char *shown_uplink(const struct router_check *check, const char *uplink)
 {
-    for (size_t i = 0; i <= check->config->more_wan_count && check->config->backend == GM_BACKEND_XFRM; i++) {
-        const struct topology_link *link = topology_find(check->topology, gm_config_wan(check->config, i));
+    const struct topology *topology = check->topology;
+    if (check->config->backend != GM_BACKEND_XFRM)
+        return uplink;
+    for (size_t i = 0; i <= check->config->more_wan_count; i++) {
+        const struct topology_link *link = topology_find(topology, gm_config_wan(check->config, i));
         if (link != NULL && link->up)
             return link->name;
     }
-    for (size_t i = 0; i < check->topology->link_count && check->config->backend == GM_BACKEND_XFRM; i++) {
-        const struct topology_link *link = &check->topology->links[i];
-        if (link->upstream && link->index == check->topology->default_route[0].index)
-            return link->name;
-    }
-    return uplink;
+    const struct topology_link *preferred = topology_find_index(topology, topology->default_route[0].index);
+    return preferred != NULL && preferred->upstream ? preferred->name : uplink;
 }
 
 /* With "user", the uplink sees only ESP, which is untracked and so exempt from NAT. */

@@ -126,11 +126,7 @@ static const struct topology_link *route_of(const struct walk *w, const struct a
             return NULL;
         query.iif = ingress->index;
     }
-    const uint32_t oif = w->view->route_lookup(&query);
-    for (size_t i = 0; i < topology->link_count; i++)
-        if (topology->links[i].index == oif)
-            return &topology->links[i];
-    return NULL;
+    return topology_find_index(topology, w->view->route_lookup(&query));
 }
 
 /* The member's direction can suspend a permit entry, which is then still the one to show. */

@@ -188,7 +188,7 @@ void guard_acl_check(struct nft_batch *b, const char *chain, const struct guard_
         if (closed) {
             nft_match_device_not_in(b, guard_ingress_key(in), "wan");
             nft_match_device_not_in(b, NFT_META_OIFNAME, "wan");
-            if (!in->topology->vrf_known && in->config->vrf[0] != '\0' && !guard_has_bridge(in))
+            if (guard_awaits_vrf(in) && !guard_has_bridge(in))
                 nft_match_device_not_in(b, NFT_META_SDIFNAME, "wan");
         }
         nft_rule_finish(b, protects ? NFT_JUMP : NF_ACCEPT, protects ? "acl" : NULL);

@@ -178,8 +178,7 @@ static void add_forward(struct nft_batch *b, const struct guard_input *in)
         nft_match_device(b, NFT_META_SDIFNAME, in->config->tun, true);
         nft_rule_finish(b, drop.verdict, drop.target);
     }
-    /* At boot, the interfaces have not joined their VRF yet. */
-    const bool expects_vrf = guard_in_vrf(in) || (!in->topology->vrf_known && in->config->vrf[0] != '\0');
+    const bool expects_vrf = guard_in_vrf(in) || guard_awaits_vrf(in);
     for (int i = expects_vrf ? 0 : 1; i < 2; i++) {
         nft_rule_begin(b, "forwarded");
         nft_match_device_in(b, i == 0 ? NFT_META_SDIFNAME : NFT_META_IIFNAME, "trusted");

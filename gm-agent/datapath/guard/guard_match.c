@@ -30,6 +30,11 @@ bool guard_in_vrf(const struct guard_input *in)
     return in->topology->vrf[0] != '\0';
 }
 
+bool guard_awaits_vrf(const struct guard_input *in)
+{
+    return !in->topology->vrf_known && in->config->vrf[0] != '\0';
+}
+
 uint32_t guard_ingress_key(const struct guard_input *in)
 {
     return guard_in_vrf(in) ? NFT_META_SDIFNAME : NFT_META_IIFNAME;

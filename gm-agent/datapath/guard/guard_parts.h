@@ -27,6 +27,8 @@ const struct prefix *guard_multicast(const struct nft_batch *b);
 bool guard_in_vrf(const struct guard_input *in);
 /* In a VRF, the input interface is the VRF device, and the kernel reports the real one separately. */
 uint32_t guard_ingress_key(const struct guard_input *in);
+/* True at boot, when the interfaces have not joined their VRF yet. */
+bool guard_awaits_vrf(const struct guard_input *in);
 /* True if the user back end takes packets from the hooks. */
 bool guard_encrypts_late(const struct guard_input *in);
 bool guard_protects_multicast(const struct nft_batch *b, const struct guard_input *in);

@@ -28,7 +28,7 @@ void guard_add_interface_sets(struct nft_batch *b, const struct guard_input *in)
     nft_set_add_name(b, "wan", in->config->tun);
     if (guard_in_vrf(in)) {
         nft_set_add_name(b, "members", in->topology->vrf);
-    } else if (!in->topology->vrf_known && in->config->vrf[0] != '\0') {
+    } else if (guard_awaits_vrf(in)) {
         nft_set_add_name(b, "members", in->config->vrf); /* Guarded as well as the default VRF. */
         if (guard_has_bridge(in)) /* Postrouting then shares the chains, and cannot see into a VRF. */
             nft_set_add_name(b, "wan", in->config->vrf);

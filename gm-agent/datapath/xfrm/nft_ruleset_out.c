@@ -56,24 +56,24 @@ static uint32_t record_len(const struct nft_batch *b, const struct xfrm_site *si
 
 void nft_rules_pair_map(struct nft_batch *b, const struct xfrm_site *site)
 {
-    enum { ID = 4, TYPE_BITS = 6, TYPE_IPV4 = 7, TYPE_IPV6 = 8, TYPE_MARK = 19 }; /* Types of nft(8). */
-    const uint32_t address = is_ipv6(b) ? TYPE_IPV6 : TYPE_IPV4;
+    enum { ID = 4, TYPE_MARK = 19 }; /* A type of nft(8). */
+    const uint32_t address = nft_address_type(b);
     struct nft_set map = {.name = pair_map,
                           .id = ID,
-                          .key_type = TYPE_MARK << TYPE_BITS | TYPE_MARK,
+                          .key_type = TYPE_MARK << NFT_TYPE_BITS | TYPE_MARK,
                           .key_len = 8,
-                          .data_type = address << TYPE_BITS | address,
+                          .data_type = address << NFT_TYPE_BITS | address,
                           .data_len = record_len(b, site),
                           .size = PAIR_MAX,
                           .timeout_ms = PAIR_TIMEOUT_MS};
     for (uint32_t len = pair_len(b); len < map.data_len; len += 4)
-        map.data_type = map.data_type << TYPE_BITS | TYPE_MARK;
+        map.data_type = map.data_type << NFT_TYPE_BITS | TYPE_MARK;
     nft_set_new(b, &map);
     if (is_ipv6(b) || !nft_ruleset_notes_arrivals(site))
         return;
     map.name = arrival_map;
     map.id++;
-    map.key_type = (address << TYPE_BITS | address) << TYPE_BITS | TYPE_MARK;
+    map.key_type = (address << NFT_TYPE_BITS | address) << NFT_TYPE_BITS | TYPE_MARK;
     map.key_len = pair_len(b) + 4;
     map.data_type = TYPE_MARK;
     map.data_len = 4;
