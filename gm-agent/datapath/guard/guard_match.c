@@ -69,8 +69,7 @@ void guard_match_input(struct nft_batch *b, bool present)
 void guard_add_hook(struct nft_batch *b, const struct guard_input *in, const char *chain, uint32_t hook,
                     int32_t priority)
 {
-    const bool later = in->backup && priority != PRIORITY_BEFORE_NAT && priority != PRIORITY_HAIRPIN;
-    nft_chain_new(b, chain, &(struct nft_hook){"filter", hook, later ? priority + 1 : priority, NULL});
+    nft_chain_new(b, chain, &(struct nft_hook){"filter", hook, in->backup ? priority + 1 : priority, NULL});
 }
 
 void guard_match_network(struct nft_batch *b, const struct prefix *network, bool destination)

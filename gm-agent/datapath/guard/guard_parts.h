@@ -7,8 +7,8 @@
 enum {
     PRIORITY_BEFORE_DECRYPTION = -395, /* After reassembly. */
     PRIORITY_BEFORE_DNAT = -110,
-    PRIORITY_HAIRPIN = 98,
-    PRIORITY_BEFORE_NAT = 99,
+    PRIORITY_HAIRPIN = 96,
+    PRIORITY_BEFORE_NAT = 98, /* The backup's chain must also precede source NAT, at 100. */
     PRIORITY_AFTER_NAT = 300,
     PRIORITY_AFTER_FILTER = 20,
 };
@@ -32,7 +32,7 @@ bool guard_awaits_vrf(const struct guard_input *in);
 /* True if the user back end takes packets from the hooks. */
 bool guard_encrypts_late(const struct guard_input *in);
 bool guard_protects_multicast(const struct nft_batch *b, const struct guard_input *in);
-/* Priority 100 is source NAT, which the backup's chain must precede as well. */
+/* The backup's chain gets the next priority, because only the guard counts what it drops. */
 void guard_add_hook(struct nft_batch *b, const struct guard_input *in, const char *chain, uint32_t hook,
                     int32_t priority);
 void guard_match_network(struct nft_batch *b, const struct prefix *network, bool destination);

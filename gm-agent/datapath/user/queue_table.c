@@ -20,7 +20,7 @@ enum {
     QUEUE_NUMBER_BASE = 8480,
     PRIORITY_MULTICAST = -390, /* After reassembly and the guard, before connection tracking. */
     PRIORITY_UNTRACK = -300,
-    PRIORITY_EARLY = 97,
+    PRIORITY_EARLY = 95,
     PRIORITY_LATE = 299,
     BATCH_MAX = 6 << 20, /* Only the used part becomes resident. */
     TOS_PRIORITY_MASK = 0x18,
