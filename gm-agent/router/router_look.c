@@ -75,11 +75,18 @@ static void look_at_uplinks(const struct gm_datapath_config *config, const struc
 {
     const bool routed = router_wan_is_routed(topology);
     const char *unlisted = NULL;
+    size_t uplinks = 1 + config->more_wan_count;
     for (size_t i = 0; i < topology->link_count; i++) {
         const struct topology_link *link = &topology->links[i];
         if (link->role != LINK_TRANSIT)
             continue;
         unlisted = unlisted != NULL ? unlisted : link->name;
+        uplinks += link->up && link->upstream;
+        if (uplinks > XFRM_UPLINK_MAX && config->backend == GM_BACKEND_XFRM)
+            router_say(out,
+                       "xfrm serves only %d uplinks, so protected traffic is dropped on the others: "
+                       "add those that must carry it to datapath.wan",
+                       XFRM_UPLINK_MAX);
         if (topology_is_local(link) && config->backend == GM_BACKEND_XFRM)
             router_say(
                 out,

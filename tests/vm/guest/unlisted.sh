@@ -106,8 +106,19 @@ done
 route_by 100.65.6
 check "the eighth uplink is served" netlab_wait 10 reach h1 "$(host 2)"
 route_by 100.65.7
+before=$(counter 1 no_key)
 check "the ninth gets no protected traffic" [ "$(seen wan extra7 ip reach h1 "$(host 2)")" = 0 ]
-for i in {1..7}; do at gm1 "link del extra$i"; done
+shows() { gm-agent -c "$NETLAB_DIR/gm1.conf" show crypto gdoi | grep "This router.*$1"; }
+check "the drops are counted" counter_above 1 no_key "$before"
+check "and status gives the limit" shows 'serves only 8 uplinks'
+at gm1 'link del extra7'
+check "but not with eight" netlab_wait 10 not shows 'serves only'
+for i in {1..6}; do at gm1 "link del extra$i"; done
+at gm1 'route replace 192.168.14.0/24 via 192.168.50.2'
+before=$(counter 1 no_key)
+check "nothing protected leaves through an unlisted internal router" [ "$(seen dmz eth0 ip reach h1 "$(host 2)")" = 0 ]
+check "the drops are counted" counter_above 1 no_key "$before"
+check "and status names the interface" shows 'routes use dmz0'
 route_by 10.1.13
 
 netlab_stop wire
