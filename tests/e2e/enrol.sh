@@ -37,8 +37,10 @@ netlab_in gm1 ip link set lan0 down
 check "a management interface is not mistaken for a LAN that is down" refused "$token"
 check "the command asks for the LAN" says 'specify it with --lan'
 netlab_in gm1 ip link set lan0 up
-netlab_start sshd gm1 python3 -c 'import socket, time; s = socket.create_server(("", 22)); time.sleep(600)'
-for host in h1 h2; do netlab_start "ssh_$host" $host bash -c 'until exec 3<> /dev/tcp/192.168.13.1/22; do sleep 0.1; done; exec sleep 600'; done
+netlab_start sshd gm1 python3 -c 'import signal, socket; s = socket.create_server(("", 22)); signal.pause()'
+listens() { netlab_in gm1 ss -Hltn sport = 22 | grep -q .; }
+require "an SSH server listens" netlab_wait 10 listens
+for host in h1 h2; do netlab_start "ssh_$host" $host bash -c 'exec cat < /dev/tcp/192.168.13.1/22'; done
 has_sessions() { [ "$(netlab_in gm1 ss -Htn state established sport = 22 | wc -l)" = 2 ]; }
 check "administrators are connected from both sites" netlab_wait 10 has_sessions
 check "one command" enrol "$token" --wan wan0 --lan lan0
