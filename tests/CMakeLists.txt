@@ -109,6 +109,7 @@ if(NOT QUORATE_FUZZ)
     add_executable(sim ${sim_sources})
     target_link_libraries(sim PRIVATE quorate_server quorate_gm)
     target_compile_options(sim PRIVATE ${skipped_passes})
+    target_link_options(sim PRIVATE -Wl,--wrap=getrandom)
     add_executable(sim_product_linear_test sim/product/linear_test.c sim/product/linear.c)
     target_link_libraries(sim_product_linear_test PRIVATE quorate_testlib)
     add_test(NAME sim_product_linear_test COMMAND sim_product_linear_test)
@@ -147,7 +148,7 @@ if(NOT QUORATE_FUZZ)
 
     add_executable(sim_fast ${sim_sources})
     target_compile_options(sim_fast PRIVATE -O2 -g1 -fno-sanitize=all)
-    target_link_options(sim_fast PRIVATE -fno-sanitize=all)
+    target_link_options(sim_fast PRIVATE -fno-sanitize=all -Wl,--wrap=getrandom)
     target_link_libraries(sim_fast PRIVATE sim_floors)
 
     # The keys of a group under a random operator, without sockets and ciphers.

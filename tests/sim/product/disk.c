@@ -65,6 +65,7 @@ static bool dies(struct sim_disk *disk)
 static ssize_t sim_pwrite(void *context, int fd, const void *data, size_t len, off_t at)
 {
     struct sim_disk *disk = context;
+    sim_trace_output(disk->sim, (struct bytes){data, len});
     if (disk->dead) {
         errno = EIO;
         return -1;

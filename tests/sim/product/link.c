@@ -476,6 +476,7 @@ err_t raft_transport_send(struct raft_transport *t, const uint8_t id[NODE_ID_LEN
         return err;
     if (body.len > FRAME_BODY_MAX)
         return E_LIMIT;
+    sim_trace_output(sim, body);
     if (!sim->calm && sim_chance(sim, 5))
         return E_OK; /* the queue was full: the oldest went */
     if (sim->op != NULL && kind == MSG_HEALTH &&

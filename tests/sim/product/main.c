@@ -27,6 +27,7 @@
 enum { FOUND = 3, PLANT_SEEDS = 400 };
 
 static uint64_t running, crypto_state;
+static struct rng system_rng;
 
 /* Keys and nonces of OpenSSL come from the seed as well. */
 static int seeded_bytes(unsigned char *out, int len)
@@ -35,6 +36,14 @@ static int seeded_bytes(unsigned char *out, int len)
     struct rng_seeded seeded = none;
     struct rng rng = rng_seeded_init(&seeded, crypto_state += 0x9e3779b97f4a7c15u);
     return rng_fill(&rng, out, (size_t)len) == E_OK;
+}
+
+/* The linker substitutes this for getrandom, so that rng_system follows the seed too. */
+ssize_t __wrap_getrandom(void *out, size_t len, unsigned flags);
+ssize_t __wrap_getrandom(void *out, size_t len, unsigned flags)
+{
+    (void)flags;
+    return rng_fill(&system_rng, out, len) == E_OK ? (ssize_t)len : -1;
 }
 
 static int seeded_status(void)
@@ -70,7 +79,9 @@ static void watch(void)
 
 static void reseed(uint64_t seed)
 {
+    static struct rng_seeded system_state;
     running = crypto_state = seed;
+    system_rng = rng_seeded_init(&system_state, ~seed);
 }
 
 static void run(const struct sim_how *how, uint64_t seed, struct sim_counts *total, uint64_t *digest)
@@ -237,6 +248,7 @@ int main(int argc, char **argv)
         first = finds;
         last = finds + PLANT_SEEDS - 1;
     }
+    reseed(first);
     watch();
     setvbuf(stdout, NULL, _IOLBF, 0);
     if (how.trace && event_add_sink(event_sink_stderr, NULL) != E_OK)

@@ -82,6 +82,7 @@ static void fly(struct sim *sim, int from, int to, bool cast, struct bytes datag
 {
     if (datagram.len == 0)
         return;
+    sim_trace_output(sim, datagram);
     /* The network replicates multicast, so its copies take no room on the sender's uplink. */
     uint64_t arrival_ms = uplink_send(&sim->uplinks[from], sim->now_ms, cast ? 0 : datagram.len + UDP_OVERHEAD);
     if (arrival_ms == 0 || net_is_cut(sim, from, to)) {

@@ -47,6 +47,12 @@ void sim_trace(struct sim *sim, const char *format, ...)
     va_end(args);
 }
 
+void sim_trace_output(struct sim *sim, struct bytes output)
+{
+    if (sim->trace)
+        sim->digest = sim_hash(output.data, output.len, sim->digest + sim->now_ms);
+}
+
 uint64_t sim_random(struct sim *sim)
 {
     uint64_t z = sim->random += 0x9e3779b97f4a7c15u;
@@ -443,6 +449,7 @@ void sim_seed(const struct sim_how *how, struct sim_counts *total, uint64_t *dig
         wan_run(sim);
     else
         disturb_and_heal(sim);
+    sim_trace(sim, "digest %016llx", (unsigned long long)sim->digest);
     *digest = sim->digest;
     unsigned long *to = (unsigned long *)total, *from = (unsigned long *)&sim->counts;
     for (size_t i = 0; i < sizeof(*total) / sizeof(*to); i++)

@@ -200,6 +200,8 @@ _Noreturn void sim_violation(struct sim *sim, const char *invariant, const char 
             sim_violation((sim), (invariant), __VA_ARGS__);                                                  \
     } while (0)
 void sim_trace(struct sim *sim, const char *format, ...) PRINTF_LIKE(2, 3);
+/* Adds a datagram, a peer message or a disk write to the digest that ends a trace. */
+void sim_trace_output(struct sim *sim, struct bytes output);
 
 uint64_t sim_random(struct sim *sim);
 uint32_t sim_below(struct sim *sim, uint32_t bound); /* 0 .. bound - 1 */
