@@ -19,7 +19,7 @@
 #include "cluster/log/disk.h"
 #include "cluster/raft/raft_node_version.h"
 #include "cluster/recovery/data_swap.h"
-#include "server/core/policy_tell.h"
+#include "server/core/acl_log.h"
 #include "server/daemon/event_numbers.h"
 #include "server/daemon/server.h"
 #include "server/daemon/signals.h"
@@ -338,7 +338,7 @@ static int run(struct arguments *arguments, struct ksd_config *config, const str
     if (arguments->test && event_add_sink(event_sink_stderr, NULL) == E_OK) {
         conf_notes_tell(&config->notes);
         for (size_t i = 0; i < config->group_count; i++)
-            policy_tell(&config->groups[i]);
+            acl_log_findings(&config->groups[i]);
         test_names(config);
     }
     if (arguments->test && !test_keys(config, user))

@@ -4,8 +4,8 @@
 
 #include "cluster/access/anchor_facts.h"
 #include "cluster/apply/ks_act.h"
-#include "cluster/policy/policy_act.h"
 #include "cluster/policy/policy_internal.h"
+#include "cluster/policy/policy_propose.h"
 #include "storage/record_copy.h"
 
 /* A key as it was before some revision; without one: there was none. */

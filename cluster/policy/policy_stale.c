@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/policy/policy_act.h"
 #include "cluster/policy/policy_internal.h"
+#include "cluster/policy/policy_propose.h"
 #include "cluster/policy/policy_undo.h"
 #include "cluster/state/ks_write.h"
 

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/policy/policy_act.h"
 #include "cluster/policy/policy_internal.h"
+#include "cluster/policy/policy_propose.h"
 #include "storage/record_copy.h"
 #include "storage/record_part.h"
 

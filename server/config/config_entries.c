@@ -84,7 +84,7 @@ static bool ends_with_shadowed_deny(const struct group_config *config)
            last->src_port == 0 && last->dst_port == 0;
 }
 
-/* What is odd and can be taken is told when the policy is set (policy_tell.h). */
+/* Findings that do not make the ACL invalid are logged when the policy is set (acl_log.h). */
 static err_t check(const struct conf_node *list, const struct group_config *config, struct conf_error *error)
 {
     struct policy_finding found[POLICY_FINDING_MAX];

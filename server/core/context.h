@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "base/trail/trail.h"
-#include "cluster/policy/policy_act.h"
+#include "cluster/policy/policy_propose.h"
 #include "server/config/config.h"
 #include "server/core/attempts.h"
 #include "server/core/job.h"

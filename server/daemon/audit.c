@@ -6,7 +6,7 @@
 
 #include "base/text/time_text.h"
 #include "cluster/command/level.h"
-#include "cluster/policy/policy_act.h"
+#include "cluster/policy/policy_propose.h"
 #include "server/daemon/server_parts.h"
 #include "server/rest/idempotency.h"
 

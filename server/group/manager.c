@@ -1,7 +1,7 @@
 /* manager.c - passes ticks and applied commands to the parts of group management. */
 #include <stdlib.h>
 
-#include "server/core/policy_tell.h"
+#include "server/core/acl_log.h"
 #include "server/group/group_internal.h"
 #include "server/succession/succession.h"
 
@@ -64,7 +64,7 @@ static void request_acl_review(struct core *core, const struct ks_group *group)
     if (m->unreviewed_count < ARRAY_LEN(m->unreviewed))
         m->unreviewed[m->unreviewed_count++] = group->record.id;
     else
-        policy_tell(&group->record.config);
+        acl_log_findings(&group->record.config);
     core_wake(core);
 }
 
@@ -75,7 +75,7 @@ static void review_next_acl(struct core *core)
         return;
     const struct ks_group *group = ks_state_group(core_state(core), m->unreviewed[--m->unreviewed_count]);
     if (group != NULL)
-        policy_tell(&group->record.config);
+        acl_log_findings(&group->record.config);
     if (m->unreviewed_count > 0)
         core_wake(core);
 }

@@ -280,7 +280,7 @@ static void again(struct core *core)
     core_wake(core);
 }
 
-static void on_acted(void *context, const struct policy_answer *answer)
+static void on_acted(void *context, const struct policy_result *answer)
 {
     struct offer_going *going = context;
     struct core *core = going->core;
@@ -359,11 +359,11 @@ static void act(struct core *core, struct look *look, const struct policy *want)
         return;
     struct policy_port port = policy_port_of(core);
     char who[AUTHOR_MAX];
-    struct policy_ask ask = {.revision = look->revision,
-                             .way = core->offer->reload ? POLICY_BY_RELOAD : POLICY_BY_START,
-                             .author = author(core, who),
-                             .policy = want,
-                             .now = look->now};
+    struct policy_submission ask = {.revision = look->revision,
+                                    .way = core->offer->reload ? POLICY_BY_RELOAD : POLICY_BY_START,
+                                    .author = author(core, who),
+                                    .policy = want,
+                                    .now = look->now};
     struct offer_going *going = going_new(core, look, want);
     if (going == NULL) {
         again(core);

@@ -3,7 +3,7 @@
 #ifndef SERVER_POLICY_POLICY_PARTS_H
 #define SERVER_POLICY_POLICY_PARTS_H
 
-#include "cluster/policy/policy_act.h"
+#include "cluster/policy/policy_propose.h"
 #include "server/core/core.h"
 
 struct policy_maker policy_maker_of(struct core *core);

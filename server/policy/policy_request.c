@@ -144,7 +144,7 @@ static void answer(struct policy_request *r, uint64_t revision, bool changed, co
 }
 
 /* As a reload does. */
-static void tell_changed(const struct policy_request *r, const struct policy_answer *a)
+static void tell_changed(const struct policy_request *r, const struct policy_result *a)
 {
     char changes[POLICY_TEXT_MAX], hits[POLICY_HITS_TEXT_MAX];
     policy_changes_text(r->changes, changes, sizeof(changes));
@@ -157,7 +157,7 @@ static void tell_changed(const struct policy_request *r, const struct policy_ans
               policy_changes_text(r->restores, changes, sizeof(changes)));
 }
 
-static void on_done(void *context, const struct policy_answer *a)
+static void on_done(void *context, const struct policy_result *a)
 {
     struct policy_request *r = context;
     r->raced = a->err == E_STALE && (r->input->match == 0 || r->input->match == a->revision);
@@ -337,14 +337,14 @@ static void preview_rekeys(struct policy_request *r)
 static void propose(struct policy_request *r)
 {
     struct policy_port port = policy_port_of(r->core);
-    struct policy_ask ask = {.revision = r->revision,
-                             .way = is_reversal(r->input)                             ? POLICY_BY_ROLLBACK
-                                    : json_object_get(r->input->body, "conf") != NULL ? POLICY_BY_KSCTL
-                                                                                      : POLICY_BY_REST,
-                             .author = r->input->author,
-                             .policy = r->want,
-                             .now = r->now,
-                             .changes = r->changes};
+    struct policy_submission ask = {.revision = r->revision,
+                                    .way = is_reversal(r->input) ? POLICY_BY_ROLLBACK
+                                           : json_object_get(r->input->body, "conf") != NULL ? POLICY_BY_KSCTL
+                                                                                             : POLICY_BY_REST,
+                                    .author = r->input->author,
+                                    .policy = r->want,
+                                    .now = r->now,
+                                    .changes = r->changes};
     memcpy(ask.id, r->input->act, sizeof(ask.id));
     err_t err = policy_propose(&port, &ask, on_done, r);
     if (err == E_OK)

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/text/time_text.h"
-#include "cluster/policy/policy_act.h"
+#include "cluster/policy/policy_propose.h"
 
 /* ---- the verdict ---- */
 

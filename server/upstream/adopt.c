@@ -6,7 +6,7 @@
 
 #include "api/view/view_coverage.h"
 #include "cluster/keys/timeline.h"
-#include "cluster/policy/policy_act.h"
+#include "cluster/policy/policy_propose.h"
 #include "proto/group/policy_review.h"
 #include "proto/wire/vendor_id.h"
 #include "server/group/coverage_log.h"
@@ -32,7 +32,7 @@ const char *upstream_unadoptable(const struct group_policy *told)
                : NULL;
 }
 
-static void on_adopted(void *context, const struct policy_answer *answer)
+static void on_adopted(void *context, const struct policy_result *answer)
 {
     struct adopting a = *(struct adopting *)context;
     free(context);
@@ -67,11 +67,11 @@ static err_t act(struct core *core, const struct ks_group *group, const struct g
         memcpy(config->selectors, told->selectors, sizeof(config->selectors));
         config->selector_count = told->selector_count;
     }
-    const struct policy_ask ask = {.revision = policy_revision(core_state(core)),
-                                   .way = POLICY_BY_UPSTREAM,
-                                   .author = "upstream",
-                                   .words = a->words,
-                                   .policy = want};
+    const struct policy_submission ask = {.revision = policy_revision(core_state(core)),
+                                          .way = POLICY_BY_UPSTREAM,
+                                          .author = "upstream",
+                                          .words = a->words,
+                                          .policy = want};
     json_t *coverage = err == E_OK ? view_coverage(now, want) : NULL;
     if (err == E_OK) {
         *going = *a;

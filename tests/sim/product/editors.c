@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/policy/policy_act.h"
+#include "cluster/policy/policy_propose.h"
 #include "tests/sim/product/sim.h"
 
 enum { EDITORS = 3, EDIT_GROUP = 9000, GAP_MS = 700 };
@@ -69,7 +69,7 @@ static void note(struct sim *sim, const uint8_t id[POLICY_ACT_ID_LEN], uint64_t 
     memcpy(sim->acts[sim->act_count++].id, id, POLICY_ACT_ID_LEN);
 }
 
-static void on_answer(void *context, const struct policy_answer *answer)
+static void on_answer(void *context, const struct policy_result *answer)
 {
     struct sim_editor *e = context;
     struct sim *sim = e->sim;
@@ -117,7 +117,7 @@ static void edit(struct sim_editor *e, struct sim_server *s)
         e->value = sim_below(e->sim, 4) == 0 ? 0 : 1 + sim_below(e->sim, 1000);
     }
     struct policy policy = {.has_groups = true, .groups = groups, .group_count = edited(e, state, groups)};
-    struct policy_ask ask = {
+    struct policy_submission ask = {
         .revision = e->revision, .way = POLICY_BY_REST, .author = "editor", .policy = &policy};
     memcpy(ask.id, e->id, sizeof(ask.id));
     if (e->again && e->sim->plant == PLANT_TWICE)
@@ -130,7 +130,7 @@ static void edit(struct sim_editor *e, struct sim_server *s)
     free(groups);
 }
 
-static void on_group_set(void *context, const struct policy_answer *answer)
+static void on_group_set(void *context, const struct policy_result *answer)
 {
     SIM_CHECK(context, "acts", answer->err == E_OK, "a valid change is refused: %s", answer->why);
 }
@@ -139,11 +139,11 @@ void editors_set_group(struct sim_server *s, struct group_config *config)
 {
     struct policy_port port = port_of(s);
     struct policy policy = {.has_groups = true, .groups = config, .group_count = 1};
-    struct policy_ask ask = {.id = {1},
-                             .revision = policy_revision(cluster_state(s->cluster)),
-                             .way = POLICY_BY_REST,
-                             .author = "operator",
-                             .policy = &policy};
+    struct policy_submission ask = {.id = {1},
+                                    .revision = policy_revision(cluster_state(s->cluster)),
+                                    .way = POLICY_BY_REST,
+                                    .author = "operator",
+                                    .policy = &policy};
     err_t err = policy_propose(&port, &ask, on_group_set, s->sim);
     SIM_CHECK(s->sim, "acts", err == E_OK, "a change cannot be proposed: %s", err_text(err));
     shell_turn_soon(s);

@@ -1,7 +1,7 @@
 /* operator_edit.c - changes of a group's policy, each as a configuration file would let it pass. */
 #include <stdlib.h>
 
-#include "cluster/policy/policy_act.h"
+#include "cluster/policy/policy_propose.h"
 #include "server/policy/policy_offer.h"
 #include "storage/group_setting.h"
 #include "tests/sim/product/operator.h"

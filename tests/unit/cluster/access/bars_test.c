@@ -447,7 +447,7 @@ static void groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten(vo
         group = test_config("blue", number);
         set_groups(ks, &group, 1);
     }
-    struct policy_answer answer = {0};
+    struct policy_result answer = {0};
     for (uint32_t barred = 0; answer.err == E_OK; barred++) {
         assert_true(barred < FORMER_GROUP_MAX);
         snprintf(name, sizeof(name), "G%u", barred);

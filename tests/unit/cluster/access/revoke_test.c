@@ -286,7 +286,7 @@ static void follow_deleted_keys(const bool *was_listed)
 static void change_policy(unsigned edits)
 {
     struct policy_port port = port_of(world.ks);
-    struct policy_answer answer = {.err = E_INTERNAL};
+    struct policy_result answer = {.err = E_INTERNAL};
     bool was_listed[KEYS];
     for (int key = 0; key < KEYS; key++)
         was_listed[key] = world.keys[key].listed;
@@ -297,7 +297,7 @@ static void change_policy(unsigned edits)
     world.previewed.count = 0;
     struct policy_hits hits =
         policy_preview(&world.ks->state, policy, world.ks->now_ms, on_previewed, &world.previewed);
-    struct policy_ask ask = {.way = POLICY_BY_KSCTL, .author = "test", .policy = policy};
+    struct policy_submission ask = {.way = POLICY_BY_KSCTL, .author = "test", .policy = policy};
     assert_ok(policy_propose(&port, &ask, keep_answer, &answer));
     assert_ok(answer.err);
     policy_free(policy);

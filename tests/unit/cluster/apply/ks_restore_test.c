@@ -358,7 +358,7 @@ static void revisions_begin_again_behind_the_last_number(void **state)
     uint32_t seq = ks->state.policy.resting[0]->record.seq;
     restore(ks);
     assert_int_equal(policy_revision(&ks->state), 3);
-    struct policy_answer answer = act(ks, &both);
+    struct policy_result answer = act(ks, &both);
     assert_ok(answer.err);
     assert_int_equal(answer.revision, 4);
     assert_true(ks_is_barred(&ks->state, 1, &four));

@@ -1,13 +1,13 @@
 /* Acts in a cluster of three, from servers that do not lead. */
-#include "cluster/policy/policy_act.h"
+#include "cluster/policy/policy_propose.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 struct answer {
     bool done;
-    struct policy_answer got;
+    struct policy_result got;
 };
 
-static void on_answer(void *context, const struct policy_answer *answer)
+static void on_answer(void *context, const struct policy_result *answer)
 {
     *(struct answer *)context = (struct answer){true, *answer};
 }
@@ -18,13 +18,14 @@ static void propose(struct ks *by, const struct policy_wanted *wanted, uint64_t 
     struct policy_maker maker = policy_port_maker(&port);
     struct policy *policy;
     assert_ok(policy_make(&maker, wanted, &policy));
-    struct policy_ask ask = {.revision = revision, .way = POLICY_BY_REST, .author = "ada", .policy = policy};
+    struct policy_submission ask = {
+        .revision = revision, .way = POLICY_BY_REST, .author = "ada", .policy = policy};
     out->done = false;
     assert_ok(policy_propose(&port, &ask, on_answer, out));
     policy_free(policy);
 }
 
-static struct policy_answer act(struct ks *by, const struct policy_wanted *wanted, uint64_t revision)
+static struct policy_result act(struct ks *by, const struct policy_wanted *wanted, uint64_t revision)
 {
     struct answer answer;
     propose(by, wanted, revision, &answer);
@@ -81,7 +82,7 @@ static void any_server_takes_an_act_and_all_hear_of_it(void **state)
     struct group_config groups[] = {group_named("one", 1), group_named("two", 2)};
     struct policy_wanted wanted = {.has_groups = true, .groups = groups, .group_count = 2};
     struct ks *leader = leader_of(t), *by = leader == &t->ks[2] ? &t->ks[1] : &t->ks[2];
-    struct policy_answer answer = act(by, &wanted, 1);
+    struct policy_result answer = act(by, &wanted, 1);
     assert_ok(answer.err);
     assert_int_equal(answer.revision, 2);
     assert_non_null(ks_state_group_by_name(cluster_state(by->cluster), "two")); /* here, when the answer is */
@@ -109,7 +110,7 @@ static void of_two_acts_at_once_one_is_refused(void **state)
     propose(&t->ks[1], &first, 1, &a);
     propose(&t->ks[2], &second, 1, &b);
     until(t, a.done && b.done);
-    struct policy_answer *lost = a.got.err == E_OK ? &b.got : &a.got, *won = lost == &a.got ? &b.got : &a.got;
+    struct policy_result *lost = a.got.err == E_OK ? &b.got : &a.got, *won = lost == &a.got ? &b.got : &a.got;
     assert_ok(won->err);
     assert_err(lost->err, E_STALE);
     assert_int_equal(lost->revision, won->revision);
@@ -129,7 +130,7 @@ static void a_policy_larger_than_an_entry_of_the_log_is_one_act(void **state)
     struct policy_wanted wanted = {.has_psks = true, .psks = psks, .psk_count = MANY};
     three_form(t);
     until(t, all_know_level(t));
-    struct policy_answer answer = act(&t->ks[2], &wanted, 0);
+    struct policy_result answer = act(&t->ks[2], &wanted, 0);
     assert_ok(answer.err);
     until(t, same_state(t));
     assert_int_equal(cluster_state(t->ks[1].cluster)->psks.count, MANY);
@@ -147,7 +148,7 @@ static void without_a_quorum_an_act_is_refused_with_that_reason(void **state)
     ks_close(&t->ks[0]);
     ks_close(&t->ks[1]);
     until(t, cluster_contact(t->ks[2].cluster) == CONTACT_MINORITY);
-    struct policy_answer answer = act(&t->ks[2], &wanted, 0);
+    struct policy_result answer = act(&t->ks[2], &wanted, 0);
     assert_err(answer.err, E_NO_QUORUM);
     assert_string_equal(answer.why, "no quorum of key servers");
 }

@@ -399,7 +399,7 @@ static err_t use_documents(struct ks *ks, const struct policy_wanted *wanted)
     struct policy_port port = port_of(ks);
     struct policy *mine = NULL, *now = NULL, *past = NULL, *both = NULL;
     struct policy_changes *conflicts = NULL;
-    struct policy_answer answer = {.err = E_OK};
+    struct policy_result answer = {.err = E_OK};
     uint8_t *print = NULL;
     size_t len = 0;
     struct store_txn *txn;
@@ -417,7 +417,7 @@ static err_t use_documents(struct ks *ks, const struct policy_wanted *wanted)
         err = policy_at(&maker, txn, 1, &past);
         store_abort(txn);
     }
-    struct policy_ask ask = {.author = "ada", .policy = mine};
+    struct policy_submission ask = {.author = "ada", .policy = mine};
     if (err == E_OK)
         err = policy_propose(&port, &ask, keep_answer, &answer);
     if (err == E_OK)

@@ -3,7 +3,7 @@
 #define TESTS_UNIT_CLUSTER_POLICY_POLICY_FIXTURE_H
 
 #include "cluster/apply/ks_act.h"
-#include "cluster/policy/policy_act.h"
+#include "cluster/policy/policy_propose.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
 static inline err_t port_propose(void *context, const struct command *command, cluster_done_fn done,
@@ -53,23 +53,23 @@ static inline void keep_result(void *context, const struct apply_result *result)
     ((struct ks *)context)->result = *result;
 }
 
-static inline void keep_answer(void *context, const struct policy_answer *answer)
+static inline void keep_answer(void *context, const struct policy_result *answer)
 {
-    *(struct policy_answer *)context = *answer;
+    *(struct policy_result *)context = *answer;
 }
 
 /* Proposes for that revision, 0: the present one, under that id, 0: a fresh one. */
-static inline struct policy_answer act_as(struct ks *ks, const struct policy_wanted *wanted,
+static inline struct policy_result act_as(struct ks *ks, const struct policy_wanted *wanted,
                                           uint64_t revision, uint8_t id)
 {
     struct policy_port port = port_of(ks);
     struct policy_maker maker = maker_of(ks);
     struct policy *policy;
-    struct policy_answer answer = {.err = E_INTERNAL};
+    struct policy_result answer = {.err = E_INTERNAL};
     assert_ok(policy_make(&maker, wanted, &policy));
     struct policy_hits ahead = policy_preview(&ks->state, policy, ks->now_ms, NULL, NULL);
     unsigned removed = ks->removed;
-    struct policy_ask ask = {
+    struct policy_submission ask = {
         .id = {id}, .revision = revision, .way = POLICY_BY_KSCTL, .author = "ada", .policy = policy};
     assert_ok(policy_propose(&port, &ask, keep_answer, &answer));
     policy_free(policy);
@@ -84,13 +84,13 @@ static inline struct policy_answer act_as(struct ks *ks, const struct policy_wan
     return answer;
 }
 
-static inline struct policy_answer act_for(struct ks *ks, const struct policy_wanted *wanted,
+static inline struct policy_result act_for(struct ks *ks, const struct policy_wanted *wanted,
                                            uint64_t revision)
 {
     return act_as(ks, wanted, revision, 0);
 }
 
-static inline struct policy_answer act(struct ks *ks, const struct policy_wanted *wanted)
+static inline struct policy_result act(struct ks *ks, const struct policy_wanted *wanted)
 {
     return act_as(ks, wanted, 0, 0);
 }

@@ -106,7 +106,7 @@ static void a_kept_key_is_the_latest_committed_one(void **state)
     for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
         psk.secret = steps[i].secret != NULL ? bytes_of_text(steps[i].secret) : (struct bytes){0};
         psk.names = steps[i].names;
-        struct policy_answer answer = act(ks, &wanted);
+        struct policy_result answer = act(ks, &wanted);
         assert_ok(answer.err);
         assert_int_equal(answer.changed, steps[i].changes);
     }

@@ -191,7 +191,7 @@ static void random_acts_from_two_sides(struct ks *ks, uint64_t seed)
         }
         for (uint32_t i = 1 + draw_below(&d, 4); i > 0; i--)
             touch(&d, &side->model);
-        struct policy_answer answer = act_for(ks, say(&side->model, &words), side->revision);
+        struct policy_result answer = act_for(ks, say(&side->model, &words), side->revision);
         refused += answer.err != E_OK;
         if (side->revision != now) {
             assert_err(answer.err, E_STALE);
@@ -239,17 +239,17 @@ static void the_last_64_revisions_stay_and_1024_of_a_day(void **state)
     assert_int_equal(policy_revision(&ks->state), REVISION_MAX + 12);
 }
 
-static struct policy_answer bring_back(struct ks *ks, uint64_t revision)
+static struct policy_result bring_back(struct ks *ks, uint64_t revision)
 {
     struct policy_port port = port_of(ks);
     struct policy_maker maker = maker_of(ks);
-    struct policy_answer answer = {.err = E_INTERNAL};
+    struct policy_result answer = {.err = E_INTERNAL};
     struct store_txn *txn;
     struct policy *past;
     assert_ok(store_begin_read(ks->store, &txn));
     assert_ok(policy_at(&maker, txn, revision, &past));
     store_abort(txn);
-    struct policy_ask ask = {.way = POLICY_BY_ROLLBACK, .author = "ada", .policy = past};
+    struct policy_submission ask = {.way = POLICY_BY_ROLLBACK, .author = "ada", .policy = past};
     assert_ok(policy_propose(&port, &ask, keep_answer, &answer));
     policy_free(past);
     return answer;
@@ -288,7 +288,7 @@ static void a_rollback_leaves_the_keys_of_a_living_group(void **state)
     assert_ok(act(ks, &wanted).err);
     assert_ok(new_keys(ks, 1));
     uint32_t generation = group_of(ks, 1)->record.generation;
-    struct policy_answer answer = bring_back(ks, before);
+    struct policy_result answer = bring_back(ks, before);
     assert_ok(answer.err);
     assert_int_equal(answer.revision, before + 2);
     assert_int_equal(group_of(ks, 1)->record.config.tek_lifetime_s, 3600);

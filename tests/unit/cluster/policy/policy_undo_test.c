@@ -72,11 +72,11 @@ static struct policy *build(struct ks *ks, const struct model *m)
 }
 
 /* Frees the policy. */
-static struct policy_answer commit(struct ks *ks, struct policy *policy)
+static struct policy_result commit(struct ks *ks, struct policy *policy)
 {
     struct policy_port port = port_of(ks);
-    struct policy_answer answer = {.err = E_INTERNAL};
-    assert_ok(policy_propose(&port, &(struct policy_ask){.policy = policy}, keep_answer, &answer));
+    struct policy_result answer = {.err = E_INTERNAL};
+    assert_ok(policy_propose(&port, &(struct policy_submission){.policy = policy}, keep_answer, &answer));
     policy_free(policy);
     return answer;
 }
@@ -196,7 +196,7 @@ static void an_undo_reverses_one_revision_or_reports_a_conflict(void **state)
                     edit(&d, &next);
                 policy = build(ks, &next);
             }
-            struct policy_answer answer = commit(ks, policy);
+            struct policy_result answer = commit(ks, policy);
             assert_ok(answer.err);
             history[answer.revision] = next;
         }
@@ -451,7 +451,7 @@ static err_t propose_after_branch(void *context, const struct command *command, 
 static void assert_branch_wins(struct ks *ks, const struct model *model, unsigned host, bool enrols)
 {
     struct policy_port port = port_of(ks);
-    struct policy_answer answer;
+    struct policy_result answer;
     struct policy *policy = build(ks, model);
     struct prefix peer = rule(host).prefix;
     struct psk_record own = {0};
@@ -463,7 +463,7 @@ static void assert_branch_wins(struct ks *ks, const struct model *model, unsigne
                                              .group_count = 1,
                                              .groups = {1}}};
     port.propose = propose_after_branch;
-    assert_ok(policy_propose(&port, &(struct policy_ask){.policy = policy}, keep_answer, &answer));
+    assert_ok(policy_propose(&port, &(struct policy_submission){.policy = policy}, keep_answer, &answer));
     assert_err(answer.err, E_STALE);
     assert_err(commit(ks, policy).err, E_CONFIG);
     const struct psk_record *key = ks_branch_key(&ks->state, &racing.branch);

@@ -1,5 +1,5 @@
 /* level1_test.c - how the server differs at cluster level 1, and the upgrade from it. */
-#include "cluster/policy/policy_act.h"
+#include "cluster/policy/policy_propose.h"
 #include "tests/unit/server/fleet.h"
 
 static void only_commands_of_level_1_are_proposed(void **state)

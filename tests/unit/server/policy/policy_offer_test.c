@@ -69,9 +69,9 @@ static void restart(struct rig *rig)
     rig_pass(rig, 1000);
 }
 
-static void on_changed(void *context, const struct policy_answer *answer)
+static void on_changed(void *context, const struct policy_result *answer)
 {
-    *(struct policy_answer *)context = *answer;
+    *(struct policy_result *)context = *answer;
 }
 
 /* By somebody else, as ksctl policy apply does. */
@@ -80,11 +80,11 @@ static void change_elsewhere(struct rig *rig, uint32_t tek_s, uint32_t kek_s)
     struct policy_maker maker = {&rig->state, &rig->wrap, &rig->rng};
     struct policy_port port = policy_port_of(rig->core);
     struct policy *policy = NULL;
-    struct policy_answer answer = {.err = E_STATE};
+    struct policy_result answer = {.err = E_STATE};
     assert_ok(policy_now(&maker, &policy));
     policy->groups[0].tek_lifetime_s = tek_s;
     policy->groups[0].kek_lifetime_s = kek_s;
-    struct policy_ask ask = {.way = POLICY_BY_KSCTL, .author = "somebody", .policy = policy};
+    struct policy_submission ask = {.way = POLICY_BY_KSCTL, .author = "somebody", .policy = policy};
     assert_ok(policy_propose(&port, &ask, on_changed, &answer));
     policy_free(policy);
     rig_pass(rig, 100);

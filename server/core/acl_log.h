@@ -5,6 +5,6 @@
 
 #include "storage/record.h"
 
-void policy_tell(const struct group_config *config);
+void acl_log_findings(const struct group_config *config);
 
 #endif

@@ -1,6 +1,6 @@
 /* policy_act.c - an act on its way: its parts go one after the other, then the command that makes them true. Whatever is lost on the way
  * is sent again once, as an act that is sent twice happens once. */
-#include "cluster/policy/policy_act.h"
+#include "cluster/policy/policy_propose.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -46,7 +46,7 @@ static const char *reason(err_t err, uint64_t revision, char out[POLICY_TEXT_MAX
 /* A server that stops does not know what becomes of it either. */
 static void end(struct going *going, const struct apply_result *result)
 {
-    struct policy_answer answer = {.err = result->err == E_CANCELED ? E_NO_QUORUM : result->err,
+    struct policy_result answer = {.err = result->err == E_CANCELED ? E_NO_QUORUM : result->err,
                                    .revision = result->revision,
                                    .changed = result->changed,
                                    .hits = result->hits};
@@ -119,7 +119,7 @@ static void on_done(void *context, const struct apply_result *result)
 }
 
 /* As many changes as there is room for. */
-static void fill_words(struct going *going, const struct policy_ask *ask,
+static void fill_words(struct going *going, const struct policy_submission *ask,
                        const struct policy_changes *changes)
 {
     size_t len = 0, told = 0;
@@ -141,7 +141,7 @@ static void fill_words(struct going *going, const struct policy_ask *ask,
     going->act.words = (struct bytes){(const uint8_t *)going->words, len};
 }
 
-static err_t fill_act(struct going *going, const struct policy_ask *ask, const struct policy *now,
+static err_t fill_act(struct going *going, const struct policy_submission *ask, const struct policy *now,
                       const struct policy *to)
 {
     static const uint8_t none[POLICY_ACT_ID_LEN];
@@ -167,13 +167,13 @@ static err_t fill_act(struct going *going, const struct policy_ask *ask, const s
 }
 
 /* Known before anything is sent? */
-static bool is_settled(const struct policy_port *port, const struct policy_ask *ask,
+static bool is_settled(const struct policy_port *port, const struct policy_submission *ask,
                        const struct policy_changes *changes, const struct policy *to,
-                       struct policy_answer *answer)
+                       struct policy_result *answer)
 {
     const struct ks_state *state = port->state(port->context);
     const struct ks_revision *same = ks_revision_of_act(state, ask->id);
-    *answer = (struct policy_answer){.revision = policy_revision(state)};
+    *answer = (struct policy_result){.revision = policy_revision(state)};
     if (same != NULL) {
         answer->changed = true;
         answer->revision = same->number;
@@ -193,9 +193,9 @@ static bool is_settled(const struct policy_port *port, const struct policy_ask *
     return answer->err != E_OK || changes->count == 0;
 }
 
-static err_t begin(const struct policy_port *port, const struct policy_ask *ask, const struct policy *now,
-                   const struct policy *to, const struct policy_changes *changes, policy_done_fn done,
-                   void *context)
+static err_t begin(const struct policy_port *port, const struct policy_submission *ask,
+                   const struct policy *now, const struct policy *to, const struct policy_changes *changes,
+                   policy_done_fn done, void *context)
 {
     struct going *going = calloc(1, sizeof(*going));
     if (going == NULL)
@@ -236,13 +236,13 @@ static struct policy policy_filled(const struct policy *policy, const struct pol
                            .signing = policy->has_signing ? policy->signing : now->signing};
 }
 
-err_t policy_propose(const struct policy_port *port, const struct policy_ask *ask, policy_done_fn done,
+err_t policy_propose(const struct policy_port *port, const struct policy_submission *ask, policy_done_fn done,
                      void *context)
 {
     const struct policy_maker maker = policy_port_maker(port);
     struct policy *built = NULL;
     struct policy_changes *compared = NULL;
-    struct policy_answer answer;
+    struct policy_result answer;
     err_t err = ask->now == NULL ? policy_now(&maker, &built) : E_OK;
     if (err != E_OK)
         return err;

@@ -1,11 +1,11 @@
-#include "server/core/policy_tell.h"
+#include "server/core/acl_log.h"
 
 #include "base/event.h"
 #include "proto/group/policy_flat.h"
 #include "proto/group/policy_review.h"
 #include "proto/wire/vendor_id.h"
 
-void policy_tell(const struct group_config *config)
+void acl_log_findings(const struct group_config *config)
 {
     struct policy_finding found[POLICY_FINDING_MAX];
     struct policy_flat flat;

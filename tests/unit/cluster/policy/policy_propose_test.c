@@ -22,7 +22,7 @@ static void an_act_is_one_revision(void **state)
     wanted.psks = &psk;
     wanted.psk_count = 1;
     assert_int_equal(policy_revision(&ks->state), 1);
-    struct policy_answer answer = act(ks, &wanted);
+    struct policy_result answer = act(ks, &wanted);
     assert_ok(answer.err);
     assert_true(answer.changed);
     assert_int_equal(answer.revision, 2);
@@ -58,7 +58,7 @@ static void an_act_for_an_older_revision_is_refused_with_the_present_one(void **
     struct policy_wanted wanted = groups_of(&blue, 1);
     assert_int_equal(act_for(ks, &wanted, 1).revision, 2);
     blue.tek_lifetime_s = 7200;
-    struct policy_answer answer = act_for(ks, &wanted, 1);
+    struct policy_result answer = act_for(ks, &wanted, 1);
     assert_err(answer.err, E_STALE);
     assert_int_equal(answer.revision, 2);
     assert_non_null(strstr(answer.why, "revision is 2"));
@@ -88,9 +88,9 @@ static void an_act_that_is_sent_twice_gets_the_same_answer(void **state)
     struct ks *ks = *state;
     struct group_config groups[] = {test_config("blue", 1), test_config("red", 2)};
     struct policy_wanted wanted = groups_of(groups, 1), other = groups_of(groups, 2);
-    struct policy_answer first = act_as(ks, &wanted, 1, 77);
+    struct policy_result first = act_as(ks, &wanted, 1, 77);
     assert_ok(act(ks, &other).err);
-    struct policy_answer again = act_as(ks, &wanted, 1, 77);
+    struct policy_result again = act_as(ks, &wanted, 1, 77);
     assert_ok(again.err);
     assert_int_equal(again.revision, first.revision);
     assert_true(again.changed);
@@ -102,7 +102,7 @@ static void what_cannot_be_done_in_full_is_not_done_in_part(void **state)
     struct ks *ks = *state;
     struct group_config groups[] = {test_config("blue", 1), test_config("red", 2), test_config("red", 3)};
     struct policy_wanted wanted = groups_of(groups, 3);
-    struct policy_answer answer = act(ks, &wanted);
+    struct policy_result answer = act(ks, &wanted);
     assert_err(answer.err, E_EXISTS);
     assert_string_equal(answer.why, "duplicate group name red");
     strcpy(groups[2].name, "green");
@@ -222,7 +222,7 @@ static void a_removed_group_rests_and_goes_on_where_it_stood(void **state)
     assert_ok(join(ks, 1, 7));
     assert_ok(new_keys(ks, 1)); /* its push is under way */
     struct group_record before = group_of(ks, 1)->record;
-    struct policy_answer answer = act(ks, &none);
+    struct policy_result answer = act(ks, &none);
     assert_int_equal(answer.hits.by_group, 1);
     assert_null(ks_state_group_by_identity(&ks->state, &blue.identity));
     assert_int_equal(ks->state.policy.resting_count, 1);
@@ -314,7 +314,7 @@ static void the_answer_counts_the_members_that_an_act_hits(void **state)
     assert_int_equal(act(ks, &wanted).hits.by_key, 1);
     blue.rules[0] = (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 2, 2, 8), 31}};
     blue.rule_count = 1; /* 8 and 9 */
-    struct policy_answer answer = act(ks, &wanted);
+    struct policy_result answer = act(ks, &wanted);
     assert_int_equal(answer.hits.by_list, 3);
     assert_int_equal(answer.hits.by_key, 0);
 }
@@ -376,7 +376,7 @@ static void the_kind_of_the_signing_key_is_policy(void **state)
     assert_int_equal(ks_signing_kind(&ks->state).alg, SIGN_RSA); /* as it is */
     wanted.has_signing = true;
     wanted.signing = (struct signing_kind){SIGN_ECDSA_384, 0};
-    struct policy_answer answer = act(ks, &wanted);
+    struct policy_result answer = act(ks, &wanted);
     assert_err(answer.err, E_CONFIG);
     assert_non_null(strstr(answer.why, "group blue: kek.hash"));
     wanted.signing.alg = SIGN_ECDSA_256;
@@ -406,7 +406,7 @@ static void below_level_2_there_are_no_acts(void **state)
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
     struct policy_wanted wanted = groups_of(&blue, 1);
-    struct policy_answer answer = act(ks, &wanted);
+    struct policy_result answer = act(ks, &wanted);
     assert_err(answer.err, E_UNSUPPORTED);
     assert_int_equal(answer.revision, 0);
     assert_int_equal(ks->state.group_count, 0);

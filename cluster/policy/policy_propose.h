@@ -25,7 +25,7 @@ struct policy_maker policy_port_maker(const struct policy_port *port);
 /* The present revision. 0: the cluster is below level 2, and has none. */
 uint64_t policy_revision(const struct ks_state *state);
 
-struct policy_ask {
+struct policy_submission {
     uint8_t id[POLICY_ACT_ID_LEN]; /* zeros: one is drawn */
     uint64_t revision;             /* that it was made for; 0: whatever there is */
     enum policy_way way;
@@ -36,7 +36,7 @@ struct policy_ask {
     const struct policy_changes *changes; /* from now to policy, if the caller has compared them; else NULL */
 };
 
-struct policy_answer {
+struct policy_result {
     err_t err;         /* E_OK, or as below */
     uint64_t revision; /* the new one, or the present one where nothing was changed */
     bool changed;      /* false: the cluster had that policy */
@@ -50,8 +50,8 @@ struct policy_answer {
  * E_NO_QUORUM    its fate is unknown, or nobody could commit it: the same id again tells
  * E_UNSUPPORTED  the cluster is below level 2
  * and whatever policy_doc_check says. At the earliest before this returns. E_NO_MEMORY, E_CRYPTO: done does not run. */
-typedef void (*policy_done_fn)(void *context, const struct policy_answer *answer);
-err_t policy_propose(const struct policy_port *port, const struct policy_ask *ask, policy_done_fn done,
+typedef void (*policy_done_fn)(void *context, const struct policy_result *answer);
+err_t policy_propose(const struct policy_port *port, const struct policy_submission *ask, policy_done_fn done,
                      void *context) MUST_USE;
 
 /* ---- what was ---- */
