@@ -7,12 +7,12 @@
 
 void acl_log_findings(const struct group_config *config)
 {
-    struct policy_finding found[POLICY_FINDING_MAX];
+    struct policy_finding findings[POLICY_FINDING_MAX];
     struct policy_flat flat;
     char text[POLICY_FINDING_TEXT_MAX], entries[POLICY_UNTOLD_TEXT_MAX];
-    size_t count = policy_review(config->selectors, config->selector_count, found);
+    size_t count = policy_review(config->selectors, config->selector_count, findings);
     for (size_t i = 0; i < count; i++)
-        event(POLICY_ENTRY_IDLE, config->name, policy_finding_format(&found[i], text));
+        event(POLICY_ENTRY_IDLE, config->name, policy_finding_format(&findings[i], text));
     policy_flatten(&flat, config->selectors, config->selector_count);
     if (!policy_fits(config->selectors, config->selector_count, PEER_FIRST))
         event(POLICY_LONG, config->name);

@@ -1,7 +1,7 @@
-/* policy_tell.h - says in the log what whoever sets a group's policy should know of it, each with its entries: what adds nothing, and
- * what members that know RFC 6407 alone do not honour. */
-#ifndef SERVER_CORE_POLICY_TELL_H
-#define SERVER_CORE_POLICY_TELL_H
+/* acl_log.h - logs what an operator should know about a valid ACL: entries that are redundant, a length that
+ * older members cannot accept, and deny entries that members ignore if they support only RFC 6407. */
+#ifndef SERVER_CORE_ACL_LOG_H
+#define SERVER_CORE_ACL_LOG_H
 
 #include "storage/record.h"
 
