@@ -5,6 +5,64 @@
 
 #include "cluster/raft/raft_node_internal.h"
 
+static uint64_t read_u64_le(struct reader *r)
+{
+    uint64_t value = 0;
+    for (unsigned i = 0; i < 64; i += 8)
+        value |= (uint64_t)read_u8(r) << i;
+    return value;
+}
+
+/* Returns the ID of a voter, or 0 for another role. */
+static uint64_t check_server(struct reader *r)
+{
+    uint64_t id = read_u64_le(r);
+    size_t len = 0;
+    while (r->err == E_OK && len < RAFT_ADDRESS_MAX && read_u8(r) != 0)
+        len++;
+    uint8_t role = read_u8(r);
+    reader_require(r, id != 0 && len > 0 && len < RAFT_ADDRESS_MAX && role <= RAFT_SPARE);
+    return role == RAFT_VOTER ? id : 0;
+}
+
+/* Is it what raft_configuration_encode makes? libraft's decoder trusts counts and looks for the end of
+ * strings beyond the buffer. */
+static err_t check_conf(struct bytes conf)
+{
+    struct reader r = reader_over(conf);
+    reader_require(&r, read_u8(&r) == 1 && conf.len % 8 == 0);
+    uint64_t count = read_u64_le(&r);
+    reader_require(&r, count > 0 && count <= RAFT_SERVER_MAX);
+    for (uint64_t i = 0; i < count && r.err == E_OK; i++)
+        check_server(&r);
+    reader_require(&r, reader_left(&r) < 8);
+    return r.err == E_OK ? E_OK : E_CORRUPT;
+}
+
+/* Allocates nothing, so it cannot fail. */
+static bool has_voter(struct bytes conf, uint64_t id)
+{
+    struct reader r = reader_over(conf);
+    read_skip(&r, 1);
+    for (uint64_t left = read_u64_le(&r); left > 0 && r.err == E_OK; left--)
+        if (check_server(&r) == id && r.err == E_OK)
+            return true;
+    return false;
+}
+
+err_t raft_conf_decode(struct bytes conf, struct raft_configuration *out)
+{
+    raft_configuration_init(out);
+    if (check_conf(conf) != E_OK)
+        return E_CORRUPT;
+    struct raft_buffer buf = {(void *)(uintptr_t)conf.data, conf.len}; /* only read */
+    int rc = raft_configuration_decode(&buf, out);
+    if (rc == 0)
+        return E_OK;
+    raft_configuration_init(out); /* it has freed what it made, and left it in there */
+    return rc == RAFT_NOMEM ? E_NO_MEMORY : E_CORRUPT;
+}
+
 struct conf_place {
     uint64_t index; /* 0: none */
     struct bytes data;
@@ -69,7 +127,7 @@ unsigned raft_node_loaded_voters(const struct raft_node *node)
 
 bool raft_node_was_voter(const struct raft_node *node, uint64_t index, uint64_t id)
 {
-    return raft_conf_has_voter(conf_at(node, index).data, id);
+    return has_voter(conf_at(node, index).data, id);
 }
 
 err_t raft_node_snapshot_meta(const struct raft_node *node, uint64_t applied, struct snapshot_meta *out)

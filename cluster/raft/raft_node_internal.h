@@ -94,7 +94,6 @@ err_t raft_node_settle(struct raft_node *node, bool changed) MUST_USE;
 err_t raft_conf_change(const struct raft_node *node, uint64_t id, enum raft_member role,
                        struct raft_configuration *out) MUST_USE;
 err_t raft_conf_decode(struct bytes conf, struct raft_configuration *out) MUST_USE;
-bool raft_conf_has_voter(struct bytes conf, uint64_t id); /* allocates nothing, so it cannot fail */
 /* Into the meta data of a snapshot. E_LIMIT: longer than SNAPSHOT_CONF_MAX; E_NO_MEMORY. */
 err_t raft_conf_encode(const struct raft_configuration *conf, struct snapshot_meta *out) MUST_USE;
 
