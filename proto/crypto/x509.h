@@ -76,11 +76,10 @@ struct x509_path {
     uint64_t anchor_issuer; /* id of another anchor that signed the last CA, if that is no root; or 0 */
     struct x509_names names; /* Last, so that x509_path_clone can omit its unused bytes. */
 };
-/* A clone has only x509_path_size bytes, so copy a path with x509_path_copy, never by assignment. The caller frees
+/* A clone has only x509_path_size bytes, so never copy a path by assignment. The caller frees
  * the clone, which is NULL if memory is exhausted. */
 struct x509_path *x509_path_clone(const struct x509_path *path);
 size_t x509_path_size(const struct x509_path *path);
-void x509_path_copy(struct x509_path *out, const struct x509_path *path);
 
 /* Identifies a certificate to a CRL. The mark alone is ambiguous if two CAs have the same name. */
 struct x509_serial {

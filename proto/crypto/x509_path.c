@@ -14,12 +14,6 @@ size_t x509_seen_size(const struct x509_seen *seen)
     return offsetof(struct x509_seen, path) + x509_path_size(&seen->path);
 }
 
-void x509_path_copy(struct x509_path *out, const struct x509_path *path)
-{
-    *out = (struct x509_path){0};
-    memcpy(out, path, x509_path_size(path));
-}
-
 struct x509_path *x509_path_clone(const struct x509_path *path)
 {
     size_t size = x509_path_size(path);
