@@ -1,6 +1,5 @@
 #include "api/route.h"
 
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -92,47 +91,6 @@ size_t route_body_max(enum method method, const struct request *request)
     return body_limits_of(route != NULL ? route->flags : 0)->bytes_max;
 }
 
-/* The tag names the cluster and the applied index: rows are the same wherever both are. It is weak, since
- * seconds that remain are told too. */
-static void set_tag(struct call *call, struct reply *reply)
-{
-    struct row_key key = single_row_key();
-    struct bytes row;
-    struct cluster_record cluster;
-    if (store_get(call->txn, TABLE_META, (struct bytes){key.data, key.len}, &row) != E_OK ||
-        cluster_record_decode(&cluster, row) != E_OK)
-        return;
-    const uint8_t *id = cluster.cluster_id;
-    snprintf(reply->tag, sizeof(reply->tag), "W/\"%02x%02x%02x%02x-%" PRIu64 "\"", id[0], id[1], id[2], id[3],
-             reply->applied_index);
-}
-
-err_t call_read(struct call *call, struct reply *reply)
-{
-    uint64_t term;
-    struct store *store = call->options->store;
-    err_t err = store != NULL ? store_begin_read(store, &call->txn) : E_NO_CLUSTER;
-    if (err == E_OK)
-        err = store_applied(call->txn, &reply->applied_index, &term);
-    if (err == E_OK) {
-        reply->has_index = true;
-        set_tag(call, reply);
-        err = store_error(call->txn);
-    }
-    return err;
-}
-
-void route_spare(struct reply *reply, const char *if_none_match)
-{
-    if (if_none_match == NULL || reply->status != 200 || reply->tag[0] == '\0' ||
-        !tag_matches(if_none_match, reply->tag))
-        return;
-    json_decref(reply->body);
-    reply->body = NULL;
-    reply->octets = (struct bytes){0};
-    reply->status = 304;
-}
-
 static struct op *parse_operation(const struct op_def *def, struct call *call, struct reply *reply)
 {
     const char *fields = def->fields != NULL ? def->fields : "";
@@ -172,7 +130,7 @@ static struct op *run_route(const struct route *route, struct call *call, struct
         if (err != E_OK)
             reply_error(reply, err, "Reading the state");
     }
-    route_spare(reply, call->if_none_match);
+    reply_apply_if_none_match(reply, call->if_none_match);
     if (!reply->is_problem)
         return op;
     op_free(op);

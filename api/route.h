@@ -42,16 +42,11 @@ struct call {
     json_t *json;                        /* the body, while an operation parses it */
 };
 
-/* Opens the call's read transaction and sets the reply's index and tag. */
-err_t call_read(struct call *call, struct reply *reply) MUST_USE;
-
 /* What its user must be. A path or method that is not there: a viewer. */
 enum need route_need(enum method method, const struct request *request);
 bool route_has_flag(enum method method, const struct request *request, enum route_flag flag);
 size_t route_body_max(enum method method, const struct request *request); /* bytes */
 /* Completes the reply and returns NULL, or returns an operation for the event loop. */
 struct op *route_run(struct call *call, struct reply *reply);
-/* Who has that answer already gets 304 instead. if_none_match: NULL if there was none. */
-void route_spare(struct reply *reply, const char *if_none_match);
 
 #endif

@@ -1,9 +1,40 @@
 #include "api/handlers/handlers.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "api/handlers/lookup.h"
+
+/* The tag names the cluster and the applied index: together they determine the rows. It is weak,
+ * because replies also contain remaining lifetimes. */
+static void set_tag(struct call *call, struct reply *reply)
+{
+    struct row_key key = single_row_key();
+    struct bytes row;
+    struct cluster_record cluster;
+    if (store_get(call->txn, TABLE_META, (struct bytes){key.data, key.len}, &row) != E_OK ||
+        cluster_record_decode(&cluster, row) != E_OK)
+        return;
+    const uint8_t *id = cluster.cluster_id;
+    snprintf(reply->tag, sizeof(reply->tag), "W/\"%02x%02x%02x%02x-%" PRIu64 "\"", id[0], id[1], id[2], id[3],
+             reply->applied_index);
+}
+
+err_t call_read(struct call *call, struct reply *reply)
+{
+    uint64_t term;
+    struct store *store = call->options->store;
+    err_t err = store != NULL ? store_begin_read(store, &call->txn) : E_NO_CLUSTER;
+    if (err == E_OK)
+        err = store_applied(call->txn, &reply->applied_index, &term);
+    if (err == E_OK) {
+        reply->has_index = true;
+        set_tag(call, reply);
+        err = store_error(call->txn);
+    }
+    return err;
+}
 
 bool handler_refuses_query(const struct call *call, struct reply *reply, const char *const *names)
 {

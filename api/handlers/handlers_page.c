@@ -52,6 +52,6 @@ bool page_give(struct call *call, struct reply *reply)
     reply->octets = (struct bytes){file->data, file->len};
     reply->media = media_of(file->name);
     snprintf(reply->tag, sizeof(reply->tag), "\"%s\"", page_files_tag);
-    route_spare(reply, call->if_none_match);
+    reply_apply_if_none_match(reply, call->if_none_match);
     return true;
 }

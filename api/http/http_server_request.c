@@ -247,7 +247,7 @@ enum MHD_Result http_on_request(void *server, struct MHD_Connection *connection,
         return MHD_YES;
     }
     if (x->operation != NULL) { /* resumed with its reply */
-        route_spare(&x->reply, header(x, "If-None-Match"));
+        reply_apply_if_none_match(&x->reply, header(x, "If-None-Match"));
         return http_send(x);
     }
     http_check_credential(x); /* the body may have arrived long after the headers */

@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "api/http/request.h"
+
 static const struct problem_info {
     unsigned status;
     const char *type;
@@ -13,6 +15,17 @@ static const struct problem_info {
 #include "api/http/problem.def"
 #undef PROBLEM
 };
+
+void reply_apply_if_none_match(struct reply *reply, const char *if_none_match)
+{
+    if (if_none_match == NULL || reply->status != 200 || reply->tag[0] == '\0' ||
+        !tag_matches(if_none_match, reply->tag))
+        return;
+    json_decref(reply->body);
+    reply->body = NULL;
+    reply->octets = (struct bytes){0};
+    reply->status = 304;
+}
 
 void reply_close(struct reply *reply)
 {

@@ -53,6 +53,8 @@ void reply_problem(struct reply *reply, enum problem problem, const char *format
 void reply_add(struct reply *reply, const char *name, json_t *value);
 /* The problem that fits an error of the floors below; what: what was tried, for the detail. */
 void reply_error(struct reply *reply, err_t err, const char *what);
+/* Turns the reply into a 304 if its tag matches the If-None-Match header, which may be NULL. */
+void reply_apply_if_none_match(struct reply *reply, const char *if_none_match);
 void reply_close(struct reply *reply);
 
 #endif
