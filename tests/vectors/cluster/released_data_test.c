@@ -20,7 +20,7 @@
 enum {
     PRINTED_LEN = 8, /* bytes of each hash in a checkpoint */
     HASH_TEXT_MAX = 2 * PRINTED_LEN + 1,
-    CHECKPOINT_MAX = 512,
+    CHECKPOINT_MAX = 2048,
 };
 
 struct state_hashes {
@@ -164,6 +164,7 @@ static void apply_command(struct replay *replay, struct store_txn *txn, struct r
     if (command.type == CMD_POLICY_PART)
         recode_staged_commands(&command.u.policy_part);
     coverage.commands[command.type] |= result.err == E_OK;
+    cover_result(&command, &result);
     replay->result = result.err;
     command_close(&command);
 }
@@ -372,12 +373,13 @@ static void the_backup_restores(void **state)
     struct backup_content dump;
     uint8_t *file, *plain;
     size_t file_len, plain_len;
-    (void)state;
+    const struct release *release = *state;
     assert_ok(backup_key_open("backup.key", &key));
     assert_ok(disk_read("backup", BACKUP_FILE_MAX, &file, &file_len));
     assert_ok(
         backup_open((struct bytes){file, file_len}, &key, &report.head, &old.key, &plain, &plain_len, &dump));
     assert_int_equal(report.head.index, last->index);
+    assert_int_equal(report.head.version, release->level >= 4 ? 2 : 1);
     assert_dump(dump.stream, last);
 
     assert_ok(cluster_restore(&options, (struct bytes){file, file_len}, &key, &report));
@@ -394,7 +396,8 @@ static void the_backup_restores(void **state)
 
 int main(void)
 {
-    static struct release releases[] = {{"0a90337", 1, ""}, {"c34edbad", 2, ""}, {"f5960a88", 3, ""}};
+    static struct release releases[] = {
+        {"0a90337", 1, ""}, {"c34edbad", 2, ""}, {"f5960a88", 3, ""}, {"99b79a41", 4, ""}};
     int failed = 0;
     for (struct release *r = releases; r < releases + ARRAY_LEN(releases); r++) {
         const struct CMUnitTest tests[] = {

@@ -1,6 +1,6 @@
 /* released_rows.h - decodes and re-encodes the rows and commands of a release, and notes which forms occurred.
  *
- * The conditions name values from tests/vectors/recorder/history.c. They therefore also catch a codec that
+ * The conditions name values from tests/vectors/recorder. They therefore also catch a codec that
  * confuses two fields in both directions, which a round trip cannot. */
 #ifndef TESTS_VECTORS_CLUSTER_RELEASED_ROWS_H
 #define TESTS_VECTORS_CLUSTER_RELEASED_ROWS_H
@@ -11,7 +11,7 @@
 #include "storage/record_branch.h"
 #include "tests/lib/test.h"
 
-enum { FORM_MAX = 160 };
+enum { FORM_MAX = 256 };
 
 static struct coverage {
     bool tables[STORE_TABLE_COUNT];
@@ -61,6 +61,10 @@ static inline void cover_config(const struct group_config *c)
     COVER(3, c->profile == GROUP_PROFILE_ROUTERS && c->legacy);
     COVER(3, c->mode == GROUP_MODE_PASSIVE);
     COVER(3, c->selector_count == 2 && second->src.addr.family == AF_INET6);
+    COVER(4, dialect->long_sak_id_length && !dialect->long_sat_id_length && dialect->long_sak_reserved);
+    COVER(4, dialect->long_sat_id_length && dialect->zero_tek_key_length && !dialect->zero_kek_key_length);
+    COVER(4, dialect->zero_kek_key_length && dialect->der_sig_key_length && !dialect->omit_gap);
+    COVER(4, dialect->omit_gap);
 }
 
 static inline void cover_group_record(const struct group_record *r)
@@ -86,6 +90,12 @@ static inline void cover_keys_record(const struct keys_record *r)
     COVER(2, r->sids.lost != 0);
     COVER(2, r->notice_count > 1 && r->notices[0].message_len != 0 && r->notices[0].final_message_len != 0);
     COVER(2, r->notice_count > 0 && r->notices[0].group.port == 1848);
+    const struct key_replacement *latest = &r->replacement;
+    COVER(4, latest->step == REPLACEMENT_DISTRIBUTING && !latest->expedited && latest->withdrawn_count > 1);
+    COVER(4, latest->step == REPLACEMENT_SWITCHING && latest->expedited && latest->seq == r->reset_seq);
+    COVER(4, latest->step == REPLACEMENT_DELETING && latest->reject_ms < latest->done_ms);
+    COVER(4, latest->step == REPLACEMENT_DONE && latest->delete_seq > latest->seq);
+    COVER(4, latest->awaited_seq != 0 && latest->awaited_seq < latest->seq);
 }
 
 static inline void cover_member(const struct member_record *r)
@@ -101,6 +111,10 @@ static inline void cover_member(const struct member_record *r)
     COVER(3, r->protocol.gikev2 && !r->protocol.has_ppk);
     COVER(3, r->path != NULL && r->path->cas[0].mark == 0xa1 && r->path->subject.attributes[1] == 0xd2);
     COVER(3, r->path != NULL && r->path->host_in_subject && !r->path->router_only);
+    COVER(4, r->key.known && r->key.bits == 24 && r->key.replaced);
+    COVER(4, r->key.known && r->key.bits == 32 && !r->key.replaced);
+    COVER(4, r->confirmed_seq != 0 && r->confirmed_step == REPLACEMENT_SWITCHING);
+    COVER(4, r->path != NULL && r->path->names.len != 0 && r->path->anchor_issuer == 0xa4);
 }
 
 static inline void cover_told_record(const struct told_record *r)
@@ -183,17 +197,37 @@ RECODE(ca_record, ca_record, COVER(1, r->cert_len > r->key_len))
 RECODE(ca_rollover, ca_rollover, COVER(3, r->phase == CA_REISSUING && r->confirmed_count == 2))
 RECODE(join_record, join_record, COVER(1, r->used && r->role == JOIN_WITNESS), COVER(1, !r->used))
 RECODE(anchor_record, anchor_record, COVER(1, r->crl.len == 0),
-       COVER(1, r->crl.len != 0 && r->crl.data[0] == 0x30), COVER(3, r->crl.len != 0 && r->crl.data[0] == 1))
+       COVER(1, r->crl.len != 0 && r->crl.data[0] == 0x30), COVER(3, r->crl.len != 0 && r->crl.data[0] == 1),
+       COVER(4, r->facts.ca_id != 0 && r->facts.crl_issuers[0] == r->facts.ca_id),
+       COVER(4, r->facts.der_marks.len == 8))
 RECODE(revision_record, revision_record,
        COVER(2, r->way == POLICY_BY_REST && r->hits.by_group == 1 && r->undo.len != 0))
 RECODE(policy_file_record, policy_file, COVER(2, r->refused && r->revision == 3 && r->print.len != 0))
 RECODE(barred_record, barred_record, COVER(2, r->proof_mark == 0xc3 && is_text(r->by, "admin")),
-       COVER(2, is_text(r->by, "")), COVER(3, r->proof_mark == 0xc7))
+       COVER(2, is_text(r->by, "")), COVER(3, r->proof_mark == 0xc7), COVER(4, r->proof_issuer != 0),
+       COVER(4, r->group_id == BAR_ALL_GROUPS && r->admitted_count == 1 && r->admitted[0] == 8))
 RECODE(access_record, access_token, COVER(2, r->role == ROLE_VIEWER && r->created_ms < r->expires_ms))
 RECODE(audit_archive, audit_archive, COVER(3, r->days == 90 && r->max_mib == 16))
 RECODE(operation_record, operation, COVER(2, r->answer_len != 0 && r->mark.key[0] == 0x10 && r->acked != 0))
-RECODE(left_record, left_record, COVER(2, is_text(r->group, "cbc") && r->last_ms < r->left_ms))
+RECODE(left_record, left_record, COVER(2, is_text(r->group, "cbc") && r->last_ms < r->left_ms),
+       COVER(4, r->from_ms != 0))
 RECODE(branch_record, branch_record, COVER(3, r->credential == BRANCH_CERTIFICATE && r->site.len == 5))
+RECODE(former_group, former_group, COVER(4, is_text(r->name, "listed") && r->heir_id == r->group_id),
+       COVER(4, r->heir_id > r->group_id))
+RECODE(holders_record, holders_record, COVER(4, r->unknown && !r->overflowed),
+       COVER(4, !r->unknown && r->withdrawn_ms != 0))
+
+static inline void recode_holder_record(struct writer *w, struct bytes row)
+{
+    struct holder_record r;
+    struct x509_path path;
+    assert_ok(holder_record_decode_path(&r, &path, row));
+    COVER(4, r.proof == PROOF_PSK && r.key.bits == 24 && r.key.replaced);
+    COVER(4, r.proof == PROOF_CERT && r.path != NULL && r.path->names.len != 0);
+    COVER(4, r.first_ms < r.last_ms && r.last_ms < r.left_ms && r.left_ms < r.from_ms);
+    COVER(4, r.protocol.gikev2);
+    holder_record_encode(w, &r);
+}
 
 static inline void recode_member_record(struct writer *w, struct bytes row)
 {
@@ -235,9 +269,9 @@ static const struct {
     [TABLE_OPERATION] = {2, NULL, recode_operation_record},
     [TABLE_LEFT] = {2, NULL, recode_left_record},
     [TABLE_BRANCH] = {3, NULL, recode_branch_record},
-    [TABLE_FORMER] = {4, NULL, NULL},
-    [TABLE_HOLDER] = {4, NULL, NULL},
-    [TABLE_HOLDERS] = {4, NULL, NULL},
+    [TABLE_FORMER] = {4, NULL, recode_former_group},
+    [TABLE_HOLDER] = {4, NULL, recode_holder_record},
+    [TABLE_HOLDERS] = {4, NULL, recode_holders_record},
 };
 
 static inline void assert_written(const struct writer *w, struct bytes expected)
@@ -291,6 +325,36 @@ static inline void cover_command(const struct command *c)
     COVER(3, c->type == CMD_CA_REPLACE && c->u.ca_replace.same_key);
     COVER(3, c->type == CMD_BRANCH_CHANGE && c->u.branch_change.part_count == 1);
     COVER(3, c->type == CMD_PEER_BARRED && c->u.peer_barred.lifts);
+    COVER(4, c->type == CMD_NODE_REMOVE && c->u.node_remove.absent_since_ms != 0);
+    COVER(4, c->type == CMD_ENROL_SET && c->u.enrol_set.keeps_removal);
+    COVER(4, c->type == CMD_ANCHOR_SET && c->u.anchor_set.anchor.facts.ca_id != 0);
+    COVER(4, c->type == CMD_HOLDERS_UNKNOWN && c->u.holders_unknown.group_id == 0);
+    COVER(4, c->type == CMD_HOLDERS_UNKNOWN && c->u.holders_unknown.group_id == 8);
+    COVER(4, c->type == CMD_KEYS_CONFIRMED && c->u.keys_confirmed.entries.len == 0);
+    COVER(4, served != NULL && served->path.names.len != 0);
+}
+
+/* The reasons for which a registration is refused. */
+static inline void cover_result(const struct command *c, const struct apply_result *result)
+{
+    COVER(4, result->denial == DENIAL_BARRED);
+    COVER(4, result->denial == DENIAL_GDOI);
+    COVER(4, result->denial == DENIAL_GIKEV2);
+    COVER(4, result->denial == DENIAL_NO_PPK);
+    COVER(4, result->denial == DENIAL_BRANCH);
+    COVER(4, result->denial == DENIAL_ROUTER_CERTIFICATE);
+    COVER(4, result->denial == DENIAL_IDENTITY);
+    COVER(4, result->denial == DENIAL_ADDRESS);
+    COVER(4, result->denial == DENIAL_SOURCE);
+    COVER(4, result->denial == DENIAL_NAME_CHANGED);
+    COVER(4, result->denial == DENIAL_CREDENTIAL_CHANGED);
+    COVER(4, c->type == CMD_MEMBER_ADMITTED && result->err == E_RANGE);
+    COVER(4, c->type == CMD_MEMBER_ADMITTED && result->err == E_LIMIT);
+    COVER(4, c->type == CMD_MEMBER_ADMITTED && result->err == E_FULL);
+    COVER(4, c->type == CMD_MEMBER_ADMITTED && result->err == E_AGAIN);
+    COVER(4, c->type == CMD_MEMBER_SERVED && result->err == E_BARRED);
+    COVER(4, c->type == CMD_MEMBER_SERVED && result->err == E_AUTH);
+    COVER(4, c->type == CMD_MEMBER_SERVED && result->err == E_STALE);
 }
 
 /* Decodes the next command, which the caller closes, and requires it to encode to the same bytes. */

@@ -5,15 +5,33 @@
 #include <openssl/sha.h>
 #include <stdio.h>
 
-#include "recorder.h"
-#include "tests/lib/pki.h"
+#include "history.h"
 #if RELEASE_LEVEL == 1
 #include "cluster/ks_runway.h"
 #include "cluster/rekey_plan.h"
-#else
-#include "cluster/apply/ks_apply.h"
+#elif RELEASE_LEVEL <= 3
 #include "cluster/keys/ks_runway.h"
 #include "cluster/keys/rekey_plan.h"
+#else
+#include "cluster/keys/build.h"
+#include "cluster/keys/key_material.h"
+#include "cluster/keys/schedule.h"
+#include "cluster/keys/tek_runway.h"
+/* Release 0.4.0 renamed these. */
+#define rekey_draft_make build_rekey
+#define rekey_plan schedule_rekeys
+#define keys_plan schedule_group
+#define ks_runway_make tek_runway_refill
+#define ks_tek_draw key_material_new_tek
+#define ks_tek_wrap key_material_wrap_tek
+#define key_wish key_request
+#define WISH_REKEY REQUEST_REKEY
+#define WISH_REPLACE REQUEST_REPLACE
+#define WISH_BEGIN REQUEST_RESET
+#define WISH_COUNT REQUEST_KIND_COUNT
+#endif
+#if RELEASE_LEVEL >= 2
+#include "cluster/apply/ks_apply.h"
 #include "cluster/policy/policy_act.h"
 #endif
 #if RELEASE_LEVEL >= 3
@@ -22,34 +40,26 @@
 #include "storage/record_branch.h"
 #endif
 
-enum { CBC = 1, GCM, MULTICAST, DELETED, FOLLOWER, REMOVED, MODERN }; /* group IDs, in order of creation */
-enum { MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS };
-
-#define NODE(n)                                                                                              \
-    {                                                                                                        \
-        n, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xad, 0xae, 0xaf          \
-    }
-
-static struct group_config configs[MODERN + 1]; /* by group ID; one without a name is not in the policy */
-static struct anchor_record anchors[2];
-static struct pki_cert root_ca, other_ca;
+struct group_config configs[CONFIG_MAX];
+struct anchor_record anchors[2];
+size_t anchor_count = 2;
+struct pki_cert root_ca, other_ca;
 
 /* ---- values ---- */
 
-static struct addr address(const char *text)
+struct addr address(const char *text)
 {
     struct addr addr;
     REQUIRE_OK(addr_parse(&addr, text));
     return addr;
 }
 
-static struct prefix range(const char *text, uint8_t bits)
+struct prefix range(const char *text, uint8_t bits)
 {
     return (struct prefix){address(text), bits};
 }
 
-/* An address, or else a domain name. */
-static struct identity id(const char *text)
+struct identity id(const char *text)
 {
     struct identity identity;
     struct addr addr;
@@ -59,13 +69,13 @@ static struct identity id(const char *text)
     return identity;
 }
 
-static const struct ks_group *group(uint32_t group_id)
+const struct ks_group *group(uint32_t group_id)
 {
     REQUIRE(ks_state_group(state, group_id) != NULL);
     return ks_state_group(state, group_id);
 }
 
-static struct wrapped wrap(enum wrap_object object, struct bytes name, const char *text)
+struct wrapped wrap(enum wrap_object object, struct bytes name, const char *text)
 {
     uint8_t context[WRAP_CONTEXT_MAX];
     struct wrapped wrapped;
@@ -76,7 +86,7 @@ static struct wrapped wrap(enum wrap_object object, struct bytes name, const cha
     return wrapped;
 }
 
-static struct psk_record psk(struct prefix peer)
+struct psk_record psk(struct prefix peer)
 {
     struct psk_record record = {0};
     REQUIRE_OK(
@@ -97,7 +107,7 @@ static struct ca_record cluster_ca(const char *subject)
     return ca;
 }
 
-static struct node_record node(uint8_t n, enum node_role role)
+struct node_record node(uint8_t n, enum node_role role)
 {
     return (struct node_record){.id = NODE(n),
                                 .role = role,
@@ -106,7 +116,7 @@ static struct node_record node(uint8_t n, enum node_role role)
                                 .address = addr_v4(10, 1, 0, n)};
 }
 
-static struct group_config *new_config(uint32_t group_id, const char *name)
+struct group_config *new_config(uint32_t group_id, const char *name)
 {
     configs[group_id] = (struct group_config){.identity = identity_from_number(3330 + group_id),
                                               .server_addr = address("10.1.0.1"),
@@ -172,8 +182,7 @@ static void finish_rekeys(void)
     }
 }
 
-/* Acts as the primary for that long. */
-static void run_for(uint64_t duration_ms)
+void run_for(uint64_t duration_ms)
 {
     for (uint64_t end_ms = now_ms() + duration_ms; now_ms() < end_ms;) {
         struct rekey_due due;
@@ -215,7 +224,7 @@ static void register_member(uint32_t group_id, const char *from)
     REQUIRE_OK(commit(&command));
 }
 
-static void add_join_token(uint8_t n, enum join_role role)
+void add_join_token(uint8_t n, enum join_role role)
 {
     struct join_record token = {.id = {n}, .expires_ms = now_ms() + HOUR_MS, .role = role};
     token.key = wrap(WRAP_CA, BYTES_OF(token.id), "join token of a test vector");
@@ -289,8 +298,7 @@ static void first_groups(void)
         set_group(group_id);
 }
 
-static void set_anchor(struct anchor_record *anchor, const char *name, const struct pki_cert *ca,
-                       struct bytes crl)
+void set_anchor(struct anchor_record *anchor, const char *name, const struct pki_cert *ca, struct bytes crl)
 {
     *anchor = (struct anchor_record){.set_by = NODE(2), .cert = pki_der(ca), .crl = crl};
     snprintf(anchor->name, sizeof(anchor->name), "%s", name);
@@ -299,7 +307,7 @@ static void set_anchor(struct anchor_record *anchor, const char *name, const str
         SHA256(crl.data, crl.len, anchor->crl_digest);
 }
 
-static void enrol(const char *member, bool used)
+void enrol(const char *member, bool used)
 {
     struct prefix peer = range(member, 32);
     struct enrolment token = {.is_set = true, .group_id = CBC, .id = {peer.addr.bytes[3]}};
@@ -355,13 +363,18 @@ static void level1(void)
     configs[CBC].deactivation_s = 40;
     set_group(CBC);
     run_for(90 * MINUTE_MS);
+#if RELEASE_LEVEL >= 4
+    rekey(&(struct rekey_due){.group_id = GCM, .kind = REKEY_TEK, .level1.sid_reset = true});
+#else
     rekey(&(struct rekey_due){.group_id = GCM, .kind = REKEY_TEK, .sid_reset = true});
+#endif
     REQUIRE_OK(commit(&(struct command){.type = CMD_STATE_MARK}));
 }
 
 /* ---- level 2 ---- */
 #if RELEASE_LEVEL >= 2
 
+struct extra_key extra_keys[EXTRA_KEY_MAX];
 static struct signing_kind signing_kind = {SIGN_ECDSA_256, 0};
 
 static void on_answer(void *context, const struct policy_answer *answer)
@@ -377,16 +390,15 @@ static void on_noted(void *context, const struct apply_result *result)
     *(bool *)context = true;
 }
 
-/* Commits configs, anchors and signing_kind as a revision. */
-static void revise(enum policy_way way)
+void revise(enum policy_way way)
 {
     static struct group_config groups[ARRAY_LEN(configs)];
     struct bytes secret = bytes_of_text("pre-shared key of a test vector");
-    struct policy_wanted_psk psks[] = {{range("10.2.0.0", 16), secret},
-                                       {range("10.2.2.0", 24), secret, "named.example.net"},
-                                       {range("2001:db8::", 32), secret}};
-    struct policy_wanted wanted = {true,    true, true,        true, groups, 0, psks, ARRAY_LEN(psks),
-                                   anchors, 2,    signing_kind};
+    struct policy_wanted_psk psks[3 + EXTRA_KEY_MAX] = {{range("10.2.0.0", 16), secret},
+                                                        {range("10.2.2.0", 24), secret, "named.example.net"},
+                                                        {range("2001:db8::", 32), secret}};
+    struct policy_wanted wanted = {true, true, true,    true,         groups,      0,
+                                   psks, 3,    anchors, anchor_count, signing_kind};
     struct policy_port port = policy_cluster_port(cluster, &rng);
     struct policy_maker maker = policy_port_maker(&port);
     struct policy *policy;
@@ -394,6 +406,10 @@ static void revise(enum policy_way way)
     for (size_t i = 0; i < ARRAY_LEN(configs); i++)
         if (configs[i].name[0] != '\0')
             groups[wanted.group_count++] = configs[i];
+    for (const struct extra_key *key = extra_keys; key < extra_keys + EXTRA_KEY_MAX; key++)
+        if (key->secret != NULL)
+            psks[wanted.psk_count++] =
+                (struct policy_wanted_psk){key->peer, bytes_of_text(key->secret), key->names};
     REQUIRE_OK(policy_make(&maker, &wanted, &policy));
     REQUIRE_OK(policy_propose(&port, &(struct policy_ask){.way = way, .author = "admin", .policy = policy},
                               on_answer, &answered));
@@ -409,8 +425,7 @@ static void revise(enum policy_way way)
     policy_free(policy);
 }
 
-/* A certificate mark of 0 stands for a pre-shared key. */
-static struct command admission(uint32_t group_id, const char *name, const char *from, uint64_t mark)
+struct command admission(uint32_t group_id, const char *name, const char *from, uint64_t mark)
 {
     struct addr peer = address(from);
     enum member_proof proof = mark != 0 ? PROOF_CERT : PROOF_PSK;
@@ -525,7 +540,7 @@ static void follow(enum key_leader leader, enum leader_why why)
            group(FOLLOWER)->upstream.term + 1, leader, why, source);
 }
 
-static void take_key(uint32_t spi, uint32_t deleted_spi)
+void take_key(uint32_t spi, uint32_t deleted_spi)
 {
     struct tek clear;
     struct tek_record tek;
@@ -762,6 +777,9 @@ void history_play(void)
 #if RELEASE_LEVEL >= 3
     run_at_level(3);
     level3();
+#endif
+#if RELEASE_LEVEL >= 4
+    level4_play();
 #endif
     unfinished_work();
 }

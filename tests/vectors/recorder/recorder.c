@@ -19,7 +19,7 @@
 #endif
 
 enum {
-    RUN_LIMIT_S = 60,
+    RUN_LIMIT_S = 300,
     COMMAND_MS = 137,      /* The clock advances with each command, so that all timestamps differ. */
     SEGMENT_LEN = 1 << 20, /* The history fits into one segment, which a snapshot never prunes. */
     SNAPSHOT_EVERY = 60,
@@ -132,13 +132,21 @@ static void on_outcome(void *context, const struct apply_result *result)
     last_result = result->err;
 }
 
-err_t commit(struct command *command)
+err_t commit_unchecked(struct command *command)
 {
     struct outcome outcome = {0};
     command->time_ms = now_ms();
     REQUIRE_OK(cluster_propose(cluster, command, on_outcome, &outcome));
-    await(&outcome.done);
+    run_until(&outcome.done);
     return outcome.err;
+}
+
+err_t commit(struct command *command)
+{
+    err_t err = commit_unchecked(command);
+    checkpoint();
+    advance_ms(COMMAND_MS);
+    return err;
 }
 
 err_t commit_forwarded(const uint8_t node_id[NODE_ID_LEN], uint64_t request, struct command *command)
@@ -147,7 +155,11 @@ err_t commit_forwarded(const uint8_t node_id[NODE_ID_LEN], uint64_t request, str
     struct writer w = writer_over(buf, sizeof(buf));
     struct outcome outcome = {0};
     command->time_ms = now_ms();
+#if RELEASE_LEVEL >= 4
+    REQUIRE_OK(command_encode(&w, command, state->level));
+#else
     REQUIRE_OK(command_encode(&w, command));
+#endif
     REQUIRE_OK(cluster_queue_bytes(cluster, node_id, request, writer_bytes(&w), on_outcome, &outcome));
     cluster_flush(cluster);
     await(&outcome.done);

@@ -33,6 +33,8 @@ void advance_ms(uint64_t ms);
 /* Both return the result of apply, after recording a checkpoint. */
 err_t commit(struct command *command);
 err_t commit_forwarded(const uint8_t node_id[NODE_ID_LEN], uint64_t request, struct command *command);
+/* Records no checkpoint, which keeps a long series of similar commands quick to test. */
+err_t commit_unchecked(struct command *command);
 /* Runs the event loop until *done, then records a checkpoint. */
 void await(const bool *done);
 

@@ -1,0 +1,55 @@
+/* history.h - the policy and the helpers of history.c, with which later levels continue the history. */
+#ifndef TESTS_VECTORS_RECORDER_HISTORY_H
+#define TESTS_VECTORS_RECORDER_HISTORY_H
+
+#include "recorder.h"
+#include "tests/lib/pki.h"
+
+/* Group IDs, in order of creation. */
+enum { CBC = 1, GCM, MULTICAST, DELETED, FOLLOWER, REMOVED, MODERN, OPEN, LISTED, CROWDED, CONFIG_MAX };
+enum { MINUTE_MS = 60000, HOUR_MS = 60 * MINUTE_MS, EXTRA_KEY_MAX = 3 };
+
+#define NODE(n)                                                                                              \
+    {                                                                                                        \
+        n, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xad, 0xae, 0xaf          \
+    }
+
+/* A pre-shared key in addition to those that every revision has. */
+struct extra_key {
+    struct prefix peer;
+    const char *secret; /* NULL if the key is not in the policy */
+    const char *names;
+};
+
+/* Indexed by the group's first ID. A group without a name is not in the policy. */
+extern struct group_config configs[CONFIG_MAX];
+extern struct extra_key extra_keys[EXTRA_KEY_MAX];
+extern struct anchor_record anchors[2];
+extern size_t anchor_count;
+extern struct pki_cert root_ca, other_ca;
+
+struct addr address(const char *text);
+struct prefix range(const char *text, uint8_t bits);
+/* An address, or else a domain name. */
+struct identity id(const char *text);
+const struct ks_group *group(uint32_t group_id);
+struct wrapped wrap(enum wrap_object object, struct bytes name, const char *text);
+struct psk_record psk(struct prefix peer);
+struct node_record node(uint8_t n, enum node_role role);
+struct group_config *new_config(uint32_t group_id, const char *name);
+void set_anchor(struct anchor_record *anchor, const char *name, const struct pki_cert *ca, struct bytes crl);
+void enrol(const char *member, bool used);
+void add_join_token(uint8_t n, enum join_role role);
+/* Acts as the primary for that long. */
+void run_for(uint64_t duration_ms);
+#if RELEASE_LEVEL >= 2
+/* Commits the groups, keys and anchors above as a revision. */
+void revise(enum policy_way way);
+/* A certificate mark of 0 stands for a pre-shared key. */
+struct command admission(uint32_t group_id, const char *name, const char *from, uint64_t mark);
+void take_key(uint32_t spi, uint32_t deleted_spi);
+#endif
+
+void level4_play(void);
+
+#endif
