@@ -184,7 +184,7 @@ struct cluster_peer_status {
     bool self, leader, connected;
     bool primary; /* of the committed epoch; this server itself only while it may push (cluster_is_primary) */
     bool unverified; /* connected, but not found at its committed address: it counts towards no quorum */
-    bool went_back; /* its disk did: it is silent under this id */
+    bool rolled_back; /* its disk did: it is silent under this id */
     uint64_t heard_ms; /* since its last sign of life; UINT64_MAX: none yet */
     uint64_t applied_index;
     uint32_t level; /* of its build; 0: not told since it is connected */

@@ -140,7 +140,7 @@ size_t cluster_peers(const struct cluster *c, struct cluster_peer_status out[KS_
             out[i].connected = true;
             out[i].primary = cluster_is_primary(c);
             memcpy(out[i].version, (const uint8_t[]){QUORATE_VERSION_OCTETS}, BUILD_VERSION_LEN);
-            out[i].went_back = CLUSTER_IS(c, ROLLED_BACK);
+            out[i].rolled_back = CLUSTER_IS(c, ROLLED_BACK);
             out[i].heard_ms = 0;
             out[i].level = c->levels.build->level;
             out[i].clock_known = cluster_wall_ahead(c, NULL, &out[i].clock_ahead_ms);
@@ -153,14 +153,14 @@ size_t cluster_peers(const struct cluster *c, struct cluster_peer_status out[KS_
             out[i].applied_index = peer->applied;
             out[i].level = peer->level;
             memcpy(out[i].version, peer->version, sizeof(peer->version));
-            out[i].went_back = peer->went_back;
+            out[i].rolled_back = peer->rolled_back;
             out[i].unverified = peer->up && location_is_suspect(c, peer);
             out[i].clock_known = cluster_wall_ahead(c, peer, &out[i].clock_ahead_ms);
             if (c->transport == NULL || raft_transport_peer_stats(c->transport, peer->id, &out[i].link) != E_OK)
                 out[i].link = (struct transport_peer_stats){0}; /* it is new, or gone in a moment */
             if (peer->meter.count > 0) /* Keepalives measure only idle connections. */
                 out[i].link.rtt_ms = peer->meter.rtt_ms;
-            if (peer->up && peer->introduced && !peer->went_back) {
+            if (peer->up && peer->introduced && !peer->rolled_back) {
                 out[i].sync_ms = peer->sync_ms;
                 out[i].catch_up = catch_up_of(c, peer->applied, peer->snapshot_received, peer->snapshot_total);
             }

@@ -10,6 +10,7 @@
 
 #include "base/err_errno.h"
 #include "base/ignore.h"
+#include "cluster/apply/ks_load.h"
 #include "cluster/apply/ks_restore.h"
 #include "cluster/certs/certs.h"
 #include "cluster/certs/node_key.h"
@@ -119,7 +120,7 @@ static err_t load(struct restore *r, struct bytes stream)
     ks_state_init(&r->state, seed);
     if (r->options->build != NULL)
         r->state.build = r->options->build;
-    err = ks_state_load(&r->state, txn);
+    err = ks_load_state(&r->state, txn);
     store_abort(txn);
     return err;
 }

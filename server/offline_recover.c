@@ -48,7 +48,7 @@ static void show(const char *dir, const struct recovery_summary *summary)
         members += state->groups[i]->members.count;
     printf("%s:\n  cluster      %s\n", dir, hex_text(id, state->cluster.cluster_id, CLUSTER_ID_LEN));
     printf("  last change  %s, term %llu, index %llu\n",
-           time_text_seconds(ks_calendar_ms(state, state->cluster.time_ms), when),
+           time_text_seconds(ks_state_calendar_ms(state, state->cluster.time_ms), when),
            (unsigned long long)summary->term, (unsigned long long)summary->index);
     printf("  holds        %zu groups, %zu members, %zu pre-shared keys\n", state->group_count, members,
            state->psks.count);

@@ -132,6 +132,10 @@ struct tek_record {
     struct wrapped integrity; /* empty for GCM */
 };
 
+/* The time at which a key's lifetime ends. */
+uint64_t kek_end_ms(const struct kek_record *kek);
+uint64_t tek_end_ms(const struct tek_record *tek);
+
 enum rekey_kind {
     REKEY_INITIAL = 0,
     REKEY_TEK = 1,
@@ -338,7 +342,7 @@ struct former_group {
 };
 
 /* The latest status report of a member (proto/group/member_report.h). */
-struct member_told {
+struct member_status {
     uint64_t since_ms; /* when this status was first reported */
     struct vendor_build build;
     enum report_datapath datapath;
@@ -352,10 +356,10 @@ struct member_told {
     uint16_t interval_s;  /* between its reports; 0 below SETTING_TAGGED_LEVEL, which records only changes */
     uint64_t heard_ms;    /* of a recent report; stored only with interval_s */
 };
-struct told_record {
+struct status_record {
     uint32_t group_id;
     struct identity identity;
-    struct member_told told;
+    struct member_status status;
 };
 
 /* The one-time token with which the member at one address fetches its pre-shared key (proto/ike/enrol.h). */
@@ -473,10 +477,10 @@ void barred_record_encode(struct writer *w, const struct barred_record *r);
 err_t barred_record_decode(struct barred_record *out, struct bytes row) MUST_USE;
 void former_group_encode(struct writer *w, const struct former_group *r);
 err_t former_group_decode(struct former_group *out, struct bytes row) MUST_USE;
-void told_record_encode(struct writer *w, const struct told_record *r);
-void told_row_encode(struct writer *w, uint32_t group_id, const struct identity *identity,
-                     const struct member_told *told);
-err_t told_record_decode(struct told_record *out, struct bytes row) MUST_USE;
+void status_record_encode(struct writer *w, const struct status_record *r);
+void status_row_encode(struct writer *w, uint32_t group_id, const struct identity *identity,
+                       const struct member_status *status);
+err_t status_record_decode(struct status_record *out, struct bytes row) MUST_USE;
 void rekey_record_encode(struct writer *w, const struct rekey_record *r);
 err_t rekey_record_decode(struct rekey_record *out, struct bytes row) MUST_USE;
 void psk_record_encode(struct writer *w, const struct psk_record *r);
@@ -498,12 +502,12 @@ err_t level_record_decode(uint32_t *out, struct bytes row) MUST_USE; /* E_RANGE:
 
 /* These clear the fields that a cluster of this level does not store, so that a proposer can compare the
  * value with the committed one. They fail if the value is invalid. */
-err_t member_told_restrict(struct member_told *told, uint32_t level) MUST_USE;
+err_t member_status_restrict(struct member_status *status, uint32_t level) MUST_USE;
 err_t node_record_restrict(struct node_record *node, uint32_t level) MUST_USE;
 
 /* Parts of rows, for lists and digests. */
-void told_encode(struct writer *w, const struct member_told *told);       /* without since_ms */
-void group_config_encode(struct writer *w, const struct group_config *c); /* without runway */
+void member_status_encode(struct writer *w, const struct member_status *status); /* without since_ms */
+void group_config_encode(struct writer *w, const struct group_config *c);        /* without runway */
 void group_config_decode(struct reader *r, struct group_config *out);
 void identity_encode(struct writer *w, const struct identity *identity);
 void identity_decode(struct reader *r, struct identity *out);
@@ -531,7 +535,9 @@ struct row_key psk_row_key(const struct prefix *peer);
 struct row_key node_row_key(const uint8_t node_id[NODE_ID_LEN]);
 struct row_key anchor_row_key(const char *name);
 struct row_key level_row_key(void);
-struct row_key single_row_key(void);   /* in tables with one main row */
-struct row_key previous_row_key(void); /* the previous signing key, or the CA rollover */
+struct row_key single_row_key(void);                   /* in tables with one main row */
+struct row_key previous_row_key(void);                 /* the previous signing key, or the CA rollover */
+struct bytes row_key_bytes(const struct row_key *key); /* borrows */
+bool row_key_equal(struct row_key key, struct bytes other);
 
 #endif

@@ -1,8 +1,8 @@
-#include "storage/record_left.h"
+#include "storage/record_departure.h"
 
 #include "storage/record_fields.h"
 
-void left_record_fields(struct codec *c, struct left_record *r)
+void departure_record_fields(struct codec *c, struct departure_record *r)
 {
     codec_first_version(c);
     codec_u32(c, &r->group_id);
@@ -19,13 +19,13 @@ void left_record_fields(struct codec *c, struct left_record *r)
     }
 }
 
-void left_since_encode(struct writer *w, uint64_t since_ms)
+void departure_since_encode(struct writer *w, uint64_t since_ms)
 {
     write_u8(w, RECORD_VERSION);
     write_u64(w, since_ms);
 }
 
-err_t left_since_decode(uint64_t *out, struct bytes row)
+err_t departure_since_decode(uint64_t *out, struct bytes row)
 {
     struct reader r = reader_over(row);
     if (read_u8(&r) != RECORD_VERSION && r.err == E_OK)

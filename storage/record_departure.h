@@ -1,15 +1,15 @@
-/* record_left.h - the history of members that have left a group, which shows who held keys in the past. */
-#ifndef STORAGE_RECORD_LEFT_H
-#define STORAGE_RECORD_LEFT_H
+/* record_departure.h - the history of members that have left a group, which shows who held keys in the past. */
+#ifndef STORAGE_RECORD_DEPARTURE_H
+#define STORAGE_RECORD_DEPARTURE_H
 
 #include "storage/record.h"
 
 enum {
-    LEFT_MAX = GROUP_MEMBER_FIRST, /* kept; the oldest are dropped */
-    LEFT_ROW_MAX = 512,            /* bytes */
+    DEPARTURE_MAX = GROUP_MEMBER_FIRST, /* kept; the oldest are dropped */
+    DEPARTURE_ROW_MAX = 512,            /* bytes */
 };
 
-struct left_record {
+struct departure_record {
     uint32_t group_id;
     char group[GROUP_NAME_MAX]; /* its name at that time */
     struct identity identity;
@@ -19,11 +19,11 @@ struct left_record {
     uint64_t keys_end_ms;       /* when the last key that it may hold expires; 0: it had none */
     uint64_t from_ms;           /* Another row covers the time before this; 0: there is none. */
 };
-void left_record_encode(struct writer *w, const struct left_record *r);
-err_t left_record_decode(struct left_record *out, struct bytes row) MUST_USE;
+void departure_record_encode(struct writer *w, const struct departure_record *r);
+err_t departure_record_decode(struct departure_record *out, struct bytes row) MUST_USE;
 
 /* Row 0 holds the time from which the history is complete. */
-void left_since_encode(struct writer *w, uint64_t since_ms);
-err_t left_since_decode(uint64_t *out, struct bytes row) MUST_USE;
+void departure_since_encode(struct writer *w, uint64_t since_ms);
+err_t departure_since_decode(uint64_t *out, struct bytes row) MUST_USE;
 
 #endif

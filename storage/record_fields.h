@@ -5,9 +5,9 @@
 #include "storage/audit_chain.h"
 #include "storage/codec.h"
 #include "storage/record_branch.h"
+#include "storage/record_departure.h"
 #include "storage/record_holder.h"
 #include "storage/record_join.h"
-#include "storage/record_left.h"
 #include "storage/record_operation.h"
 #include "storage/record_part.h"
 #include "storage/record_revision.h"
@@ -38,7 +38,7 @@ void codec_identity(struct codec *c, struct identity *identity);
 void codec_kek(struct codec *c, struct kek_record *kek);
 void codec_key_ref(struct codec *c, struct key_ref *key, const struct addr *peer); /* a known one */
 void codec_member_proof(struct codec *c, enum member_proof *proof, struct member_protocol *protocol);
-void codec_member_status(struct codec *c, struct member_told *status); /* without since_ms */
+void codec_member_status(struct codec *c, struct member_status *status); /* without since_ms */
 void codec_multicast_group(struct codec *c, struct endpoint *group);
 void codec_node_cert(struct codec *c, struct node_cert *cert);
 void codec_operation_mark(struct codec *c, struct operation_mark *mark);

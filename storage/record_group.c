@@ -154,3 +154,13 @@ void rekey_record_fields(struct codec *c, struct rekey_record *r)
     codec_u32(c, &r->push_len);
     codec_bytes(c, r->kek_spi, sizeof(r->kek_spi));
 }
+
+uint64_t kek_end_ms(const struct kek_record *kek)
+{
+    return kek->created_ms + (uint64_t)kek->lifetime_s * 1000;
+}
+
+uint64_t tek_end_ms(const struct tek_record *tek)
+{
+    return tek->created_ms + (uint64_t)tek->lifetime_s * 1000;
+}

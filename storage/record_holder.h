@@ -1,4 +1,4 @@
-/* record_holder.h - the parties that hold a group's keys without being its members (cluster/access/holders.h). */
+/* record_holder.h - the parties that hold a group's keys without being its members (cluster/keys/holders.h). */
 #ifndef STORAGE_RECORD_HOLDER_H
 #define STORAGE_RECORD_HOLDER_H
 

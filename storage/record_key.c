@@ -72,3 +72,13 @@ struct row_key previous_row_key(void)
 {
     return (struct row_key){.len = 1, .data = {1}};
 }
+
+struct bytes row_key_bytes(const struct row_key *key)
+{
+    return (struct bytes){key->data, key->len};
+}
+
+bool row_key_equal(struct row_key key, struct bytes other)
+{
+    return bytes_equal(row_key_bytes(&key), other);
+}

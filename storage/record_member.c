@@ -180,7 +180,7 @@ static void codec_printable(struct codec *c, char *text, size_t size)
         codec_require(c, text[i] >= 0x20 && text[i] < 0x7f);
 }
 
-void codec_member_status(struct codec *c, struct member_told *status)
+void codec_member_status(struct codec *c, struct member_status *status)
 {
     uint8_t flags = status->clock_known ? STATUS_HAS_CLOCK : 0;
     if (codec_omit_below(c, SETTING_TAGGED_LEVEL, status->mode_known))
@@ -205,27 +205,27 @@ void codec_member_status(struct codec *c, struct member_told *status)
     }
 }
 
-void told_encode(struct writer *w, const struct member_told *told)
+void member_status_encode(struct writer *w, const struct member_status *status)
 {
     struct codec c = codec_encoder(w, CLUSTER_LEVEL);
-    codec_member_status(&c, (struct member_told *)told);
+    codec_member_status(&c, (struct member_status *)status);
 }
 
-err_t member_told_restrict(struct member_told *told, uint32_t level)
+err_t member_status_restrict(struct member_status *status, uint32_t level)
 {
-    uint8_t buf[2 * sizeof(*told)];
+    uint8_t buf[2 * sizeof(*status)];
     struct writer w = writer_over(buf, sizeof(buf));
     struct codec c = codec_encoder(&w, level);
-    codec_member_status(&c, told);
+    codec_member_status(&c, status);
     struct reader r = reader_over(writer_bytes(&w));
     c = codec_decoder(&r);
-    *told = (struct member_told){.since_ms = told->since_ms};
-    codec_member_status(&c, told);
+    *status = (struct member_status){.since_ms = status->since_ms};
+    codec_member_status(&c, status);
     return reader_end(&r);
 }
 
 static void status_row_fields(struct codec *c, uint32_t *group_id, struct identity *identity,
-                              struct member_told *status)
+                              struct member_status *status)
 {
     codec_first_version(c);
     codec_u32(c, group_id);
@@ -234,17 +234,17 @@ static void status_row_fields(struct codec *c, uint32_t *group_id, struct identi
     codec_member_status(c, status);
 }
 
-void told_record_fields(struct codec *c, struct told_record *r)
+void status_record_fields(struct codec *c, struct status_record *r)
 {
-    status_row_fields(c, &r->group_id, &r->identity, &r->told);
+    status_row_fields(c, &r->group_id, &r->identity, &r->status);
 }
 
-/* The identity cannot be copied into a told_record, because a ks_member allocates only its used bytes. */
-void told_row_encode(struct writer *w, uint32_t group_id, const struct identity *identity,
-                     const struct member_told *told)
+/* The identity cannot be copied into a status_record, because a ks_member allocates only its used bytes. */
+void status_row_encode(struct writer *w, uint32_t group_id, const struct identity *identity,
+                       const struct member_status *status)
 {
     struct codec c = codec_encoder(w, CLUSTER_LEVEL);
-    status_row_fields(&c, &group_id, (struct identity *)identity, (struct member_told *)told);
+    status_row_fields(&c, &group_id, (struct identity *)identity, (struct member_status *)status);
 }
 
 void barred_record_fields(struct codec *c, struct barred_record *r)

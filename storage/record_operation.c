@@ -27,7 +27,7 @@ void operation_record_fields(struct codec *c, struct operation *r)
     codec_u32(c, &r->generation);
     codec_u64(c, &r->made_ms);
     codec_u64(c, &r->in_use_ms);
-    codec_u64(c, &r->told_ms);
+    codec_u64(c, &r->delivered_ms);
     codec_u32(c, &r->members);
     codec_u32(c, &r->acked);
     codec_u32(c, &r->silent);

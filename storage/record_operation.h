@@ -30,7 +30,7 @@ struct operation {
     uint32_t seq;        /* of the rekey that fulfils it; 0: pending */
     uint32_t generation; /* of the new keys; older ones may be deleted afterwards */
     uint64_t made_ms, in_use_ms;
-    uint64_t told_ms;                /* when that rekey was delivered; 0: not yet */
+    uint64_t delivered_ms;           /* when that rekey was delivered; 0: not yet */
     uint32_t members, acked, silent; /* of that rekey */
     /* The response, if the request can be repeated. It is encrypted, because it may contain a token. */
     uint16_t answer_len;

@@ -2,11 +2,11 @@
 
 #include "storage/record_fields.h"
 
-const char *policy_way_name(enum policy_way way)
+const char *revision_origin_name(enum revision_origin origin)
 {
     static const char *const names[] = {"before revisions", "reload",  "start", "ksctl", "REST",
                                         "rollback",         "upstream"};
-    return (size_t)way < ARRAY_LEN(names) ? names[way] : "?";
+    return (size_t)origin < ARRAY_LEN(names) ? names[origin] : "?";
 }
 
 void codec_signing_kind(struct codec *c, struct signing_kind *kind)
@@ -26,15 +26,15 @@ void revision_record_fields(struct codec *c, struct revision_record *r)
     codec_u64(c, &r->number);
     codec_require(c, r->number != 0);
     codec_u64(c, &r->time_ms);
-    codec_bytes(c, r->act_id, sizeof(r->act_id));
+    codec_bytes(c, r->change_id, sizeof(r->change_id));
     codec_bytes(c, r->node_id, sizeof(r->node_id));
-    codec_enum(c, &r->way, UINT8_MAX); /* It is only displayed, so unknown values are harmless. */
+    codec_enum(c, &r->origin, UINT8_MAX); /* It is only displayed, so unknown values are harmless. */
     codec_name(c, r->author, sizeof(r->author));
     codec_bytes(c, r->digest, sizeof(r->digest));
-    codec_u32(c, &r->hits.by_group);
-    codec_u32(c, &r->hits.by_list);
-    codec_u32(c, &r->hits.by_key);
-    codec_view32(c, &r->words, POLICY_WORDS_MAX);
+    codec_u32(c, &r->evictions.by_group);
+    codec_u32(c, &r->evictions.by_list);
+    codec_u32(c, &r->evictions.by_key);
+    codec_view32(c, &r->summary, POLICY_SUMMARY_MAX);
     codec_view32(c, &r->undo, POLICY_UNDO_MAX);
 }
 
@@ -45,8 +45,8 @@ void codec_policy_file(struct codec *c, struct policy_file *file)
     codec_u64(c, &file->revision);
     codec_bool(c, &file->refused);
     codec_bytes(c, file->digest, sizeof(file->digest));
-    codec_view32(c, &file->print, (size_t)POLICY_PRINT_MAX * POLICY_PRINT_LEN);
-    codec_require(c, file->print.len % POLICY_PRINT_LEN == 0);
+    codec_view32(c, &file->fingerprints, (size_t)POLICY_FINGERPRINT_MAX * POLICY_FINGERPRINT_LEN);
+    codec_require(c, file->fingerprints.len % POLICY_FINGERPRINT_LEN == 0);
 }
 
 void policy_file_record_fields(struct codec *c, struct policy_file *r)
@@ -63,11 +63,11 @@ struct row_key revision_row_key(uint64_t number)
     return key;
 }
 
-struct row_key policy_part_row_key(const uint8_t act_id[POLICY_ACT_ID_LEN], uint16_t index)
+struct row_key policy_part_row_key(const uint8_t change_id[POLICY_CHANGE_ID_LEN], uint16_t index)
 {
-    struct row_key key = {.len = POLICY_ACT_ID_LEN + 2};
+    struct row_key key = {.len = POLICY_CHANGE_ID_LEN + 2};
     struct writer w = writer_over(key.data, sizeof(key.data));
-    write_bytes(&w, (struct bytes){act_id, POLICY_ACT_ID_LEN});
+    write_bytes(&w, (struct bytes){change_id, POLICY_CHANGE_ID_LEN});
     write_u16(&w, index);
     return key;
 }

@@ -1,7 +1,6 @@
 #include "api/handlers/enrolled_branch.h"
 
 #include "cluster/cluster.h"
-#include "cluster/state/ks_write.h"
 
 bool enrolled_branch_from_key(const struct psk_record *key, struct branch_record *out)
 {
@@ -20,7 +19,7 @@ bool enrolled_branch_add_group(struct branch_record *branch, const struct group_
 {
     struct addr addr;
     if (branch->group_count == GROUP_MAX || identity_addr(&branch->identity, &addr) != E_OK ||
-        ks_config_allows(&group->config, &branch->identity, NULL, &addr) != E_OK)
+        ks_group_list_allows(&group->config, &branch->identity, NULL, &addr) != E_OK)
         return false;
     size_t at = branch->group_count++;
     for (; at > 0 && branch->groups[at - 1] > group->id; at--)

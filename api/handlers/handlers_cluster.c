@@ -49,7 +49,7 @@ static json_t *node_json(const struct api_node *n)
                      "node_id", view_hex(n->node.id, NODE_ID_LEN, ""), "role", role_word(n->node.role),
                      "priority", (int)n->node.priority, "address", view_addr(&n->node.address),
                      "cluster_endpoint", view_endpoint(&n->node.cluster), "self", n->self, "primary",
-                     n->primary, "leader", n->leader, "connected", n->connected, "went_back", n->went_back,
+                     n->primary, "leader", n->leader, "connected", n->connected, "went_back", n->rolled_back,
                      "heard_ms", heard ? json_integer((json_int_t)n->heard_ms) : json_null(), "applied_index",
                      (json_int_t)n->applied_index, "level",
                      n->level != 0 ? json_integer((json_int_t)n->level) : json_null(), "clock_ahead_ms",

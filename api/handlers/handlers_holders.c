@@ -7,8 +7,8 @@
 #include "api/handlers/lookup.h"
 #include "api/http/api_calendar.h"
 #include "base/text/hex.h"
+#include "storage/record_departure.h"
 #include "storage/record_holder.h"
-#include "storage/record_left.h"
 
 static const uint64_t AT_MS_MAX = 253402300799999; /* the end of the year 9999 */
 
@@ -67,13 +67,13 @@ static bool is_full(struct holders *h, struct bytes key)
 static bool add_left(void *context, struct bytes key, struct bytes value)
 {
     struct holders *h = context;
-    struct left_record r;
+    struct departure_record r;
     struct row_key since = audit_row_key(0);
     if (bytes_equal(key, (struct bytes){since.data, since.len})) {
-        h->err = left_since_decode(&h->since_ms, value) == E_OK ? E_OK : E_CORRUPT;
+        h->err = departure_since_decode(&h->since_ms, value) == E_OK ? E_OK : E_CORRUPT;
         return h->err == E_OK;
     }
-    if (left_record_decode(&r, value) != E_OK) {
+    if (departure_record_decode(&r, value) != E_OK) {
         h->err = E_CORRUPT;
         return false;
     }
@@ -136,7 +136,7 @@ static err_t read_rows(struct call *call, struct holders *h, char kind, const st
     uint8_t start[ROW_KEY_MAX + 1] = {0};
     struct bytes rows = {first_key, sizeof(first_key)};
     struct bytes since;
-    err_t err = store_get(call->txn, TABLE_LEFT, rows, &since);
+    err_t err = store_get(call->txn, TABLE_DEPARTURE, rows, &since);
     if (err == E_OK)
         add_left(h, rows, since);
     if (kind == 'l') {
@@ -145,7 +145,7 @@ static err_t read_rows(struct call *call, struct holders *h, char kind, const st
     }
     err = err == E_NOT_FOUND ? E_OK : err;
     if (err == E_OK && h->err == E_OK && (kind == 0 || kind == 'l'))
-        err = store_each(call->txn, TABLE_LEFT, rows, add_left, h);
+        err = store_each(call->txn, TABLE_DEPARTURE, rows, add_left, h);
     if (err == E_OK && h->err == E_OK && !h->more && h->group_id != 0 && kind != 'm')
         err = lookup_rows(call->txn, TABLE_HOLDER, h->group_id, kind == 'f' ? from : NULL, add_former, h);
     if (err == E_OK && h->err == E_OK && !h->more && h->group_id != 0)

@@ -46,11 +46,11 @@ static bool parse_cursor(const char *text, uint32_t group_id, struct row_key *ou
 static json_t *member_view(struct store_txn *txn, const struct member_record *member,
                            const uint8_t node_id[NODE_ID_LEN])
 {
-    struct told_record row;
+    struct status_record row;
     err_t err = lookup_told(txn, member->group_id, &member->identity, &row);
     if (err != E_OK && err != E_NOT_FOUND)
         return NULL;
-    return view_member(member, err == E_OK ? &row.told : NULL, node_id);
+    return view_member(member, err == E_OK ? &row.status : NULL, node_id);
 }
 
 static bool list_member(void *context, struct bytes key, struct bytes value)

@@ -56,7 +56,7 @@ static bool is_named(const struct search *s, const struct member_record *member)
 
 static bool is_wanted(const struct search *s, const struct member_record *member)
 {
-    struct told_record told;
+    struct status_record told;
     struct health_verdict trouble;
     if (!is_named(s, member))
         return false;
@@ -70,7 +70,7 @@ static bool is_wanted(const struct search *s, const struct member_record *member
 static json_t *member_found(struct call *call, struct health *health, const struct member_record *member,
                             const char *group, const uint8_t node_id[NODE_ID_LEN])
 {
-    struct told_record told;
+    struct status_record told;
     struct health_verdict trouble;
     char site[BRANCH_SITE_MAX + 1];
     bool has_told = lookup_health(call->txn, health, member, &told, &trouble);
@@ -80,7 +80,7 @@ static json_t *member_found(struct call *call, struct health *health, const stru
                                    view_time(trouble.since_ms), "detail", view_text(trouble.reason));
     json_t *more = json_pack("{s:o, s:o, s:o, s:s}", "group", view_text(group), "attention", what, "health",
                              health_verdict_json(health, &trouble), "site", site_of(call, member, site));
-    json_t *json = view_member(member, has_told ? &told.told : NULL, node_id);
+    json_t *json = view_member(member, has_told ? &told.status : NULL, node_id);
     if (json != NULL && (more == NULL || json_object_update(json, more) != 0)) {
         json_decref(json);
         json = NULL;

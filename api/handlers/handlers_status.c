@@ -6,7 +6,7 @@
 #include "api/handlers/lookup.h"
 #include "api/handlers/stale_holders.h"
 #include "api/http/api_calendar.h"
-#include "storage/record_left.h"
+#include "storage/record_departure.h"
 
 struct survey {
     struct store_txn *txn;
@@ -32,7 +32,7 @@ static bool add_member(void *context, struct bytes key, struct bytes value)
     return s->err == E_OK;
 }
 
-static bool has_row(struct store_txn *txn, enum store_table table, const struct left_record *left)
+static bool has_row(struct store_txn *txn, enum store_table table, const struct departure_record *left)
 {
     struct row_key key = member_row_key(left->group_id, &left->identity);
     struct bytes row;
@@ -40,7 +40,8 @@ static bool has_row(struct store_txn *txn, enum store_table table, const struct 
 }
 
 /* Whether the former member is a branch that belongs in the current group. */
-static bool is_expected(const struct survey *s, const struct left_record *left, struct branch_record *out)
+static bool is_expected(const struct survey *s, const struct departure_record *left,
+                        struct branch_record *out)
 {
     struct psk_record key;
     if (lookup_branch(s->txn, &left->identity, out))
@@ -57,12 +58,12 @@ static bool is_expected(const struct survey *s, const struct left_record *left, 
 static bool add_if_absent(void *context, struct bytes key, struct bytes value)
 {
     struct survey *s = context;
-    struct left_record left;
+    struct departure_record left;
     struct branch_record branch;
     struct health_verdict verdict;
     char name[ID_TEXT_MAX];
     (void)key;
-    if (left_record_decode(&left, value) != E_OK || left.group_id != s->group.id ||
+    if (departure_record_decode(&left, value) != E_OK || left.group_id != s->group.id ||
         !is_expected(s, &left, &branch) || has_row(s->txn, TABLE_MEMBER, &left) ||
         lookup_barred(s->txn, left.group_id, &left.identity) ||
         json_object_get(s->absent, identity_format(&left.identity, name)) != NULL)
@@ -90,8 +91,8 @@ static bool add_group(void *context, struct bytes key, struct bytes value)
         err = stale_holders_report(&s->stale, s->health);
     json_object_clear(s->absent);
     if (err == E_OK && s->err == E_OK)
-        err =
-            store_each_before(s->txn, TABLE_LEFT, (struct bytes){newest.data, newest.len}, add_if_absent, s);
+        err = store_each_before(s->txn, TABLE_DEPARTURE, (struct bytes){newest.data, newest.len},
+                                add_if_absent, s);
     s->err = s->err != E_OK ? s->err : err;
     return s->err == E_OK;
 }

@@ -1,8 +1,9 @@
 #include "api/handlers/known_router.h"
 
-#include "cluster/apply/ks_branch.h"
+#include "cluster/state/ks_claim.h"
+#include "storage/record_branch.h"
+#include "storage/record_departure.h"
 #include "storage/record_holder.h"
-#include "storage/record_left.h"
 
 struct search {
     const char *text;
@@ -82,9 +83,9 @@ static bool check_holder(void *context, struct bytes key, struct bytes value)
 static bool check_departure(void *context, struct bytes key, struct bytes value)
 {
     struct search *search = context;
-    struct left_record left;
+    struct departure_record left;
     (void)key;
-    if (left_record_decode(&left, value) != E_OK)
+    if (departure_record_decode(&left, value) != E_OK)
         return true; /* Row 0 is not a member. */
     /* The certificate is no longer known, so any host name in a subject counts. */
     const struct x509_path cert = {.host_in_subject = true};
@@ -107,7 +108,7 @@ err_t known_router_find(struct store_txn *txn, const char *text, struct known_ro
     if (err == E_OK && search.err == E_OK)
         err = store_each(txn, TABLE_HOLDER, (struct bytes){0}, check_holder, &search);
     if (err == E_OK && search.err == E_OK)
-        err = store_each_before(txn, TABLE_LEFT, (struct bytes){newest.data, newest.len}, check_departure,
-                                &search);
+        err = store_each_before(txn, TABLE_DEPARTURE, (struct bytes){newest.data, newest.len},
+                                check_departure, &search);
     return err != E_OK ? err : search.err;
 }

@@ -3,10 +3,6 @@
 #include <stdio.h>
 #include <string.h>
 
-static struct bytes key_bytes(const struct row_key *key)
-{
-    return (struct bytes){key->data, key->len};
-}
 
 struct scan {
     struct row_key prefix;
@@ -18,7 +14,7 @@ static bool scan_row(void *context, struct bytes key, struct bytes value)
 {
     struct scan *scan = context;
     struct bytes head = bytes_slice(key, 0, scan->prefix.len);
-    return bytes_equal(head, key_bytes(&scan->prefix)) && scan->row(scan->context, key, value);
+    return bytes_equal(head, row_key_bytes(&scan->prefix)) && scan->row(scan->context, key, value);
 }
 
 err_t lookup_rows(struct store_txn *txn, enum store_table table, uint32_t group_id,
@@ -26,7 +22,7 @@ err_t lookup_rows(struct store_txn *txn, enum store_table table, uint32_t group_
 {
     struct scan scan = {group_row_key(group_id), row, context};
     uint8_t start[ROW_KEY_MAX + 1];
-    struct bytes from = key_bytes(after != NULL ? after : &scan.prefix);
+    struct bytes from = row_key_bytes(after != NULL ? after : &scan.prefix);
     memcpy(start, from.data, from.len);
     if (after != NULL)
         start[from.len++] = 0; /* the least key behind it */
@@ -105,7 +101,7 @@ err_t lookup_member(struct store_txn *txn, uint32_t group_id, const char *text, 
         struct identity identity = identity_from_addr(&addr);
         struct row_key key = member_row_key(group_id, &identity);
         struct bytes row;
-        err_t err = store_get(txn, TABLE_MEMBER, key_bytes(&key), &row);
+        err_t err = store_get(txn, TABLE_MEMBER, row_key_bytes(&key), &row);
         if (err != E_OK)
             return err;
         return member_record_decode(out, row) == E_OK ? E_OK : E_CORRUPT;
@@ -116,12 +112,12 @@ err_t lookup_member(struct store_txn *txn, uint32_t group_id, const char *text, 
 }
 
 err_t lookup_told(struct store_txn *txn, uint32_t group_id, const struct identity *identity,
-                  struct told_record *out)
+                  struct status_record *out)
 {
     struct row_key key = member_row_key(group_id, identity);
     struct bytes row;
-    err_t err = store_get(txn, TABLE_TOLD, key_bytes(&key), &row);
-    if (err == E_OK && told_record_decode(out, row) != E_OK)
+    err_t err = store_get(txn, TABLE_REPORT, row_key_bytes(&key), &row);
+    if (err == E_OK && status_record_decode(out, row) != E_OK)
         err = E_CORRUPT;
     return err;
 }
@@ -130,7 +126,7 @@ err_t lookup_keys(struct store_txn *txn, uint32_t group_id, struct keys_record *
 {
     struct row_key key = group_row_key(group_id);
     struct bytes row;
-    err_t err = store_get(txn, TABLE_KEYS, key_bytes(&key), &row);
+    err_t err = store_get(txn, TABLE_KEYS, row_key_bytes(&key), &row);
     return err == E_OK && keys_record_decode(out, row) != E_OK ? E_CORRUPT : err;
 }
 
@@ -158,7 +154,7 @@ bool lookup_branch(struct store_txn *txn, const struct identity *identity, struc
 {
     struct row_key key = branch_row_key(identity);
     struct bytes row;
-    if (store_get(txn, TABLE_BRANCH, key_bytes(&key), &row) == E_OK && branch_record_decode(out, row) == E_OK)
+    if (store_get(txn, TABLE_BRANCH, row_key_bytes(&key), &row) == E_OK && branch_record_decode(out, row) == E_OK)
         return true;
     *out = (struct branch_record){0};
     return false;
@@ -171,18 +167,18 @@ bool lookup_own_key(struct store_txn *txn, const struct identity *identity, stru
     if (identity_addr(identity, &host.addr) != E_OK)
         return false;
     struct row_key key = psk_row_key(&host);
-    return store_get(txn, TABLE_PSK, key_bytes(&key), &row) == E_OK && psk_record_decode(out, row) == E_OK;
+    return store_get(txn, TABLE_PSK, row_key_bytes(&key), &row) == E_OK && psk_record_decode(out, row) == E_OK;
 }
 
 bool lookup_health(struct store_txn *txn, struct health *health, const struct member_record *member,
-                   struct told_record *told, struct health_verdict *out)
+                   struct status_record *told, struct health_verdict *out)
 {
     bool has_told = lookup_told(txn, member->group_id, &member->identity, told) == E_OK;
-    health_judge_member(health, member, has_told ? &told->told : NULL, out);
+    health_judge_member(health, member, has_told ? &told->status : NULL, out);
     struct row_key key = rekey_row_key(member->group_id, out->since_seq);
     struct bytes row;
     struct rekey_record rekey;
-    if (out->since_seq != 0 && store_get(txn, TABLE_REKEY, key_bytes(&key), &row) == E_OK &&
+    if (out->since_seq != 0 && store_get(txn, TABLE_REKEY, row_key_bytes(&key), &row) == E_OK &&
         rekey_record_decode(&rekey, row) == E_OK)
         out->since_ms = rekey.created_ms;
     return has_told;
@@ -192,7 +188,7 @@ void lookup_add_health(struct store_txn *txn, struct health *health, const struc
 {
     struct health_subject subject = {.identity = &member->identity, .address = member->endpoint.addr};
     struct health_verdict verdict;
-    struct told_record told;
+    struct status_record told;
     struct branch_record branch;
     lookup_health(txn, health, member, &told, &verdict);
     if (verdict.cause != CAUSE_NONE && lookup_branch(txn, &member->identity, &branch))
@@ -203,7 +199,7 @@ void lookup_add_health(struct store_txn *txn, struct health *health, const struc
 static err_t signing_row(struct store_txn *txn, struct row_key key, struct signing_record *out)
 {
     struct bytes row;
-    err_t err = store_get(txn, TABLE_SIGNING, key_bytes(&key), &row);
+    err_t err = store_get(txn, TABLE_SIGNING, row_key_bytes(&key), &row);
     if (err != E_OK)
         return err;
     return signing_record_decode(out, row) == E_OK ? E_OK : E_CORRUPT;
@@ -255,10 +251,10 @@ bool lookup_barred(struct store_txn *txn, uint32_t group_id, const struct identi
     struct identity folded = *identity;
     struct barred_record removal;
     struct bytes row;
-    if (store_get(txn, TABLE_BARRED, key_bytes(&key), &row) == E_OK)
+    if (store_get(txn, TABLE_BARRED, row_key_bytes(&key), &row) == E_OK)
         return true;
     identity_fold_case(&folded);
     key = member_row_key(BAR_ALL_GROUPS, &folded);
-    return store_get(txn, TABLE_BARRED, key_bytes(&key), &row) == E_OK &&
+    return store_get(txn, TABLE_BARRED, row_key_bytes(&key), &row) == E_OK &&
            barred_record_decode(&removal, row) == E_OK && barred_record_applies(&removal, group_id);
 }

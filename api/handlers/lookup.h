@@ -17,7 +17,7 @@ err_t lookup_member(struct store_txn *txn, uint32_t group_id, const char *text,
                     struct member_record *out) MUST_USE;
 /* What it told of itself; E_NOT_FOUND: nothing. */
 err_t lookup_told(struct store_txn *txn, uint32_t group_id, const struct identity *identity,
-                  struct told_record *out) MUST_USE;
+                  struct status_record *out) MUST_USE;
 /* How a group's keys follow each other; E_NOT_FOUND: the cluster is below level 2. */
 err_t lookup_keys(struct store_txn *txn, uint32_t group_id, struct keys_record *out) MUST_USE;
 /* The rekey going on, or else the last one. */
@@ -30,7 +30,7 @@ bool lookup_own_key(struct store_txn *txn, const struct identity *identity, stru
 bool lookup_barred(struct store_txn *txn, uint32_t group_id, const struct identity *identity);
 /* Judges a member. Its last report is left in *told; false if there is none. */
 bool lookup_health(struct store_txn *txn, struct health *health, const struct member_record *member,
-                   struct told_record *told, struct health_verdict *out);
+                   struct status_record *told, struct health_verdict *out);
 /* Judges a member and adds it to the report. */
 void lookup_add_health(struct store_txn *txn, struct health *health, const struct member_record *member);
 err_t lookup_signing(struct store_txn *txn, uint32_t version, struct signing_record *out) MUST_USE;

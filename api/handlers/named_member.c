@@ -4,7 +4,7 @@
 
 #include "api/handlers/lookup.h"
 #include "base/host.h"
-#include "storage/record_left.h"
+#include "storage/record_departure.h"
 
 static const char *host_name_fault(const char *text)
 {
@@ -74,9 +74,9 @@ static bool compare_bar(void *context, struct bytes key, struct bytes value)
 
 static bool compare_former_member(void *context, struct bytes key, struct bytes value)
 {
-    struct left_record left;
+    struct departure_record left;
     (void)key;
-    err_t err = left_record_decode(&left, value);
+    err_t err = departure_record_decode(&left, value);
     return compare(context, err, left.group_id, &left.identity);
 }
 
@@ -85,7 +85,7 @@ static err_t find_unregistered(struct store_txn *txn, struct search search)
     const struct row_key first = audit_row_key(1); /* Row 0 is not a member. */
     err_t err = lookup_rows(txn, TABLE_BARRED, search.group_id, NULL, compare_bar, &search);
     if (err == E_OK && search.err == E_NOT_FOUND)
-        err = store_each(txn, TABLE_LEFT, (struct bytes){first.data, first.len}, compare_former_member,
+        err = store_each(txn, TABLE_DEPARTURE, (struct bytes){first.data, first.len}, compare_former_member,
                          &search);
     return err != E_OK ? err : search.err;
 }

@@ -1,5 +1,5 @@
 /* stale_holders.h - lists, for the status, the parties that hold a group's keys with a credential that was replaced
- * or has expired. They keep access until the next KEK renewal (cluster/access/holders.h). */
+ * or has expired. They keep access until the next KEK renewal (cluster/keys/holders.h). */
 #ifndef API_HANDLERS_STALE_HOLDERS_H
 #define API_HANDLERS_STALE_HOLDERS_H
 

@@ -4,7 +4,6 @@
 
 #include "api/health/health_internal.h"
 #include "api/view/view_warnings.h"
-#include "cluster/state/ks_write.h"
 
 /* The primary observes the key servers outside the cluster. */
 static void judge_key_sharing(struct health *h, struct health_group *group)

@@ -47,7 +47,7 @@ void health_free(struct health *health);
 
 /* told is the member's last report, or NULL. */
 void health_judge_member(struct health *health, const struct member_record *member,
-                         const struct member_told *told, struct health_verdict *out);
+                         const struct member_status *told, struct health_verdict *out);
 /* Judges a branch that was a member until left_ms. */
 void health_judge_absent(struct health *health, const struct addr *address, uint64_t left_ms,
                          struct health_verdict *out);

@@ -16,7 +16,7 @@ static uint32_t first_missed(const struct member_record *member)
     return member->sent_seq[at - 1];
 }
 
-static bool find_failure(const struct member_record *member, const struct member_told *told,
+static bool find_failure(const struct member_record *member, const struct member_status *told,
                          struct health_verdict *out)
 {
     if (told->datapath == REPORT_DATAPATH_FAILED || told->datapath == REPORT_DATAPATH_CLOSED) {
@@ -34,7 +34,7 @@ static bool find_failure(const struct member_record *member, const struct member
 }
 
 /* What a member last reported says nothing once it is overdue. */
-static bool find_silence(const struct health *health, const struct member_told *told,
+static bool find_silence(const struct health *health, const struct member_status *told,
                          struct health_verdict *out)
 {
     unsigned long long age_s = seconds_between(out->evidence_ms, health->now_ms);
@@ -47,7 +47,7 @@ static bool find_silence(const struct health *health, const struct member_told *
     return true;
 }
 
-static void judge_report(const struct member_told *told, struct health_verdict *out)
+static void judge_report(const struct member_status *told, struct health_verdict *out)
 {
     if (told->datapath == REPORT_DATAPATH_OPEN || told->mode == GROUP_MODE_RECEIVE_ONLY) {
         verdict_set(out, CAUSE_CLEARTEXT, "%s, so its traffic is not encrypted",
@@ -85,9 +85,9 @@ static const struct health_verdict *take_attempt(struct health *health, const st
 }
 
 void health_judge_member(struct health *health, const struct member_record *member,
-                         const struct member_told *told, struct health_verdict *out)
+                         const struct member_status *told, struct health_verdict *out)
 {
-    static const struct member_told nothing;
+    static const struct member_status nothing;
     told = told != NULL ? told : &nothing;
     uint64_t heard_ms = told->interval_s != 0 ? api_key_time_ms(told->heard_ms) : 0;
     const struct health_verdict *attempt = take_attempt(health, member, heard_ms);

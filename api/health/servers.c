@@ -54,7 +54,7 @@ static void judge_verdict(struct health *h, struct health_server *server, const 
 
 static void judge_measurements(struct health *h, struct health_server *server, const struct api_node *node)
 {
-    if (node->went_back)
+    if (node->rolled_back)
         REPORT(h, server, CAUSE_ROLLED_BACK, "its data directory was rolled back");
     if (node->sync_ms >= SLOW_SYNC_MS)
         REPORT(h, server, CAUSE_SLOW_DISK, "a sync takes %u ms or more", node->sync_ms);

@@ -111,8 +111,8 @@ struct api_node {
     uint64_t applied_index;
     uint32_t level; /* of its build; 0: not told yet */
     struct api_link link;
-    bool unverified; /* connected, but not found at its committed address */
-    bool went_back;  /* its disk did: it is silent under this id */
+    bool unverified;  /* connected, but not found at its committed address */
+    bool rolled_back; /* its disk did: it is silent under this id */
     bool clock_known;
     int64_t clock_ahead_ms;             /* its wall clock, of the others' */
     uint8_t version[BUILD_VERSION_LEN]; /* of its build; zeros: not told */

@@ -52,7 +52,7 @@ err_t view_cert(struct bytes cert, json_t **out) MUST_USE;
 err_t view_anchor(const struct anchor_record *anchor, json_t **out) MUST_USE;
 /* view_member.c */
 /* told: what it said of itself; NULL: nothing. */
-json_t *view_member(const struct member_record *member, const struct member_told *told,
+json_t *view_member(const struct member_record *member, const struct member_status *told,
                     const uint8_t node_id[NODE_ID_LEN]);
 json_t *view_rekey(const struct rekey_record *rekey);
 

@@ -104,7 +104,7 @@ json_t *view_group(const struct group_record *group, const struct member_count *
                      (json_int_t)count->gikev2, "sid_epoch",
                      (json_int_t)group->sid_epoch, "next_sid", (json_int_t)group->next_sid, "last_rekey",
                      last_rekey != NULL ? view_rekey(last_rekey) : json_null(), "pseudotime_ms",
-                     (json_int_t)ks_pseudotime_ms(group, now_ms), "keys_ahead", (int)group->runway_count,
+                     (json_int_t)ks_group_pseudotime_ms(group, now_ms), "keys_ahead", (int)group->runway_count,
                      "config", view_config(config), "warnings", view_warnings(json_array(), config));
 }
 

@@ -37,7 +37,7 @@ static json_t *text_or_null(const char *text)
     return text[0] != '\0' ? json_string(text) : json_null();
 }
 
-static json_t *view_datapath(const struct member_told *told)
+static json_t *view_datapath(const struct member_status *told)
 {
     return json_pack("{s:s, s:o, s:o, s:o, s:s?}", "state", report_datapath_name(told->datapath), "backend",
                      text_or_null(told->backend), "why", text_or_null(told->why), "since",
@@ -46,7 +46,7 @@ static json_t *view_datapath(const struct member_told *told)
 }
 
 /* All null: a router, or a gm-agent of before. */
-static json_t *with_told(json_t *member, const struct member_told *told)
+static json_t *with_told(json_t *member, const struct member_status *told)
 {
     char version[32] = "";
     const uint8_t *v = told != NULL ? told->build.version : NULL;
@@ -67,7 +67,7 @@ static json_t *with_told(json_t *member, const struct member_told *told)
     return NULL;
 }
 
-json_t *view_member(const struct member_record *member, const struct member_told *told,
+json_t *view_member(const struct member_record *member, const struct member_status *told,
                     const uint8_t node_id[NODE_ID_LEN])
 {
     return with_told(

@@ -2,15 +2,15 @@
 
 #include "cluster/access/bars.h"
 #include "cluster/access/certificate.h"
-#include "cluster/apply/ks_branch.h"
+#include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_psk.h"
 #include "storage/record_part.h"
 
 bool access_find_committed_key(const struct access_view *view, const struct prefix *peer,
                                struct access_key *out)
 {
     const struct ks_state *state = view->state;
-    struct row_key key = psk_row_key(peer);
-    const struct ks_psk *psk = map_find(&state->psks, row_key_bytes(&key));
+    const struct ks_psk *psk = ks_psk_find(state, peer);
     if (psk == NULL || psk->record.psk.len == 0)
         return false;
     bool is_changed = psk->changed_in == state->change_number;
@@ -94,7 +94,7 @@ static enum denial check_member_list(const struct group_config *config, const st
     bool by_name = claim->proof == PROOF_CERT && identity_addr(claim->identity, &claimed) != E_OK;
     if (claim->cert != NULL && claim->cert->router_only && !config->router_certificates)
         return DENIAL_ROUTER_CERTIFICATE;
-    err_t err = ks_config_allows(config, claim->identity, claim->cert, by_name ? &nowhere : claim->peer);
+    err_t err = ks_group_list_allows(config, claim->identity, claim->cert, by_name ? &nowhere : claim->peer);
     return err == E_OK ? DENIAL_NONE : err == E_BAD_ID || by_name ? DENIAL_IDENTITY : DENIAL_ADDRESS;
 }
 
@@ -125,7 +125,7 @@ bool access_may_narrow(const struct group_config *from, const struct group_confi
 static bool find_key_of_length(const struct access_view *view, const struct addr *peer, unsigned bits,
                                struct access_key *out)
 {
-    struct prefix prefix = ks_prefix_of(peer, bits);
+    struct prefix prefix = ks_psk_prefix(peer, bits);
     return view->find_key(view, &prefix, out);
 }
 
@@ -187,7 +187,7 @@ static enum denial check_credential(const struct access_view *view, const struct
     if (!(claim->key.known ? find_holder_key(view, claim, &key) : find_current_key(view, claim->peer, &key)))
         return claim->proof != PROOF_PSK && view->anchor_count != 0 ? DENIAL_NONE : DENIAL_KEY_DELETED;
     bool lost_name = view->state->level >= ADMIT_LEVEL && presents_name(claim) &&
-                     !ks_names_have(key.names, claim->identity);
+                     !ks_psk_names_cover(key.names, claim->identity);
     return lost_name ? DENIAL_NAME_WITHDRAWN : DENIAL_NONE;
 }
 
@@ -200,7 +200,7 @@ enum denial access_decide(const struct access_view *view, const struct ks_claim 
     if ((check == ACCESS_REGISTER || check == ACCESS_HOLD) && bars_match(state, view->group, claim))
         return DENIAL_BARRED;
     if (check == ACCESS_REGISTER) {
-        struct identity known = ks_known_as(state, claim->proof, claim->peer, claim->identity);
+        struct identity known = ks_claim_identity(state, claim->proof, claim->peer, claim->identity);
         if (!identity_equal(&known, claim->identity))
             return DENIAL_NAME_CHANGED;
     }
@@ -208,7 +208,7 @@ enum denial access_decide(const struct access_view *view, const struct ks_claim 
     if (denial != DENIAL_NONE || check == ACCESS_ENROL)
         return denial;
     if (check == ACCESS_REGISTER)
-        return claim->tag == ks_proof_tag(state, claim->proof, claim->peer) ? DENIAL_NONE
+        return claim->tag == ks_claim_tag(state, claim->proof, claim->peer) ? DENIAL_NONE
                                                                             : DENIAL_CREDENTIAL_CHANGED;
     return check_credential(view, claim);
 }

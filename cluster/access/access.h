@@ -4,15 +4,20 @@
  * (docs/design/security.md). Three parts keep it:
  *
  *   access    decides about one peer. Registration, apply and dry runs all call it.
- *   holders   records every credential that has received a group's keys, until a group reset retires them.
+ *   holders   (in cluster/keys) records every credential that has received the keys since the last reset.
  *   revoke    applies the decision to the holders after each command, and replaces the keys if one fails.
  *
- * The decision reads credential (who the peer is), bars (whom an operator removed), certificate (what the trust
- * anchors say), the branches and the group's settings. The module performs no I/O. */
+ * The decision reads the peer's ks_claim, the bars, the credentials, the branches and the group's settings.
+ * The module performs no I/O. Each file calls only those listed before it:
+ *
+ *   inputs        anchor_facts, certificate, bar_table, bars
+ *   decision      access
+ *   enforcement   affected, revoke; below cluster level 4, compat/level3_evict and compat/level3_policy
+ *   exclusions    bar_edit, removals, bar_lineage; at level 3, compat/level3_branch */
 #ifndef CLUSTER_ACCESS_ACCESS_H
 #define CLUSTER_ACCESS_ACCESS_H
 
-#include "cluster/access/credential.h"
+#include "cluster/state/ks_claim.h"
 
 /* A pre-shared key, and what the change under consideration does to it. */
 struct access_key {

@@ -3,7 +3,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/apply/ks_branch.h"
 #include "cluster/keys/member_index.h"
 
 enum { FIRST_ROOM = 8 };
@@ -62,10 +61,8 @@ void affected_add_identity(struct affected *affected, const struct identity *ide
         add_host(affected, &host);
     else
         affected->name_count++;
-    if (affected->identity_count++ > 0)
-        return;
-    affected->identity = (struct identity){.type = identity->type, .len = identity->len};
-    memcpy(affected->identity.data, identity->data, identity->len);
+    if (affected->identity_count++ == 0)
+        affected->identity = ks_member_copy_identity(identity);
 }
 
 void affected_add_certificate(struct affected *affected, uint64_t mark)

@@ -3,7 +3,7 @@
 #ifndef CLUSTER_ACCESS_AFFECTED_H
 #define CLUSTER_ACCESS_AFFECTED_H
 
-#include "cluster/access/credential.h"
+#include "cluster/state/ks_claim.h"
 
 enum {
     AFFECTED_RANGE_MAX = 8,

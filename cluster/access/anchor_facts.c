@@ -29,7 +29,7 @@ void anchor_facts_derive(struct anchor_record *anchor, uint8_t *room)
     facts->der_marks = facts->ca_id != 0 ? writer_bytes(&marks) : (struct bytes){0};
 }
 
-void anchor_take_crls(struct anchor_record *anchor, const struct anchor_record *from)
+void anchor_facts_copy_crls(struct anchor_record *anchor, const struct anchor_record *from)
 {
     anchor->crl = from->crl;
     memcpy(anchor->crl_digest, from->crl_digest, sizeof(anchor->crl_digest));

@@ -11,6 +11,6 @@ size_t anchor_facts_room(const struct anchor_record *anchor);
  * are kept. ca_id remains 0 if the certificate cannot be parsed or memory is exhausted. */
 void anchor_facts_derive(struct anchor_record *anchor, uint8_t *room);
 /* Gives an anchor the CRLs of another anchor of the same CA, which it borrows. Its facts must be derived again. */
-void anchor_take_crls(struct anchor_record *anchor, const struct anchor_record *from);
+void anchor_facts_copy_crls(struct anchor_record *anchor, const struct anchor_record *from);
 
 #endif

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/access/bars.h"
+#include "cluster/access/bar_edit.h"
 #include "cluster/access/removals.h"
 #include "cluster/access/revoke.h"
 
@@ -11,7 +11,7 @@
  * of the table is a reserve for the groups of one policy change. */
 enum { FORMER_KEPT = FORMER_GROUP_MAX - 2 * GROUP_MAX };
 
-/* ---- sources ---- */
+/* ---- Sources ---- */
 
 /* The following two return 0 if no group is known to have used it. */
 static uint32_t owner_of_name(const struct ks_state *state, const char *name)
@@ -36,7 +36,7 @@ static uint32_t owner_of_identity(const struct ks_state *state, const struct ide
     return alike;
 }
 
-struct group_label group_label_of(const struct group_config *config)
+struct group_label bar_lineage_label(const struct group_config *config)
 {
     struct group_label label = {.identity = config->identity};
     memcpy(label.name, config->name, sizeof(label.name));
@@ -68,7 +68,7 @@ bool bar_lineage_match(const struct ks_state *state, const struct bar_lineage *l
     return lineage->count == 0 && bars_match_ids(state, group_id, group_id, claim);
 }
 
-/* ---- room ---- */
+/* ---- Capacity ---- */
 
 static bool is_same_group(const struct former_group *former, const struct group_label *label)
 {
@@ -124,7 +124,7 @@ bool bar_lineage_fits(const struct ks_state *state, const struct group_label *la
                           (inherited == 0 || bars_have_room(state, inherited)));
 }
 
-/* ---- former names and identities ---- */
+/* ---- Former names and identities ---- */
 
 void bar_lineage_leave(struct ks_apply *a, const struct ks_group *group)
 {
@@ -136,20 +136,17 @@ void bar_lineage_leave(struct ks_apply *a, const struct ks_group *group)
     size_t at = 0;
     for (; at < bars->former_count && bars->former[at].group_id <= key; at++)
         key += bars->former[at].group_id == key;
-    memmove(&bars->former[at + 1], &bars->former[at], (bars->former_count++ - at) * sizeof(bars->former[0]));
-    bars->former[at] =
-        (struct former_group){.group_id = key, .heir_id = r->id, .identity = r->config.identity};
-    memcpy(bars->former[at].name, r->config.name, GROUP_NAME_MAX);
-    ks_put_former(a, &bars->former[at]);
+    struct former_group former = {.group_id = key, .heir_id = r->id, .identity = r->config.identity};
+    memcpy(former.name, r->config.name, GROUP_NAME_MAX);
+    KS_ARRAY_INSERT(bars->former, bars->former_count, at, former);
+    ks_write_former(a, &former);
 }
 
 static void forget_former(struct ks_apply *a, size_t at)
 {
     struct ks_bars *bars = &a->state->bars;
-    struct row_key key = group_row_key(bars->former[at].group_id);
-    ks_drop(a, TABLE_FORMER, &key);
-    bars->former_count--;
-    memmove(&bars->former[at], &bars->former[at + 1], (bars->former_count - at) * sizeof(bars->former[0]));
+    ks_write_delete(a, TABLE_FORMER, group_row_key(bars->former[at].group_id));
+    KS_ARRAY_REMOVE(bars->former, bars->former_count, at);
 }
 
 /* Clears the names and identities that are in use again, and forgets the entries that are empty or surplus. */
@@ -167,7 +164,7 @@ static void prune_former(struct ks_apply *a)
         if (former->name[0] == '\0' && former->identity.len == 0)
             forget_former(a, at);
         else if (has_name || has_identity)
-            ks_put_former(a, former);
+            ks_write_former(a, former);
     }
     for (size_t at = 0;
          at < state->bars.former_count && state->bars.former_count + state->group_count > FORMER_KEPT;) {
@@ -178,11 +175,11 @@ static void prune_former(struct ks_apply *a)
     }
 }
 
-/* ---- inheritance ---- */
+/* ---- Inheritance ---- */
 
 static struct ks_group *successor(struct ks_state *state, const struct bar_lineage *lineage)
 {
-    return ks_group_at(state, ks_state_group_by_identity(state, &lineage->identity)->record.id);
+    return ks_state_edit_group(state, ks_state_group_by_identity(state, &lineage->identity)->record.id);
 }
 
 /* Appends the rows of one group to out, as rows of another, and returns their number. */
@@ -202,15 +199,15 @@ static err_t add_bar(struct ks_apply *a, const struct barred_record *inherited)
     struct barred_record bar = *inherited, present;
     bool exists = bar_table_get(a->state, bar.group_id, &bar.identity, &present);
     if (exists) {
-        bool replaces = ks_bar_is_mirrored(&present);
+        bool replaces = bars_is_mirrored(&present);
         const struct barred_record *other = replaces ? &present : inherited;
         if (!replaces)
             bar = present;
         if (bar.proof_mark == 0)
             bar.proof_issuer = other->proof_issuer;
-        bars_add_credentials(&bar, &other->addr, other->proof_mark);
+        bar_edit_add_credentials(&bar, &other->addr, other->proof_mark);
     }
-    bars_enforce(a, ks_group_at(a->state, bar.group_id), &bar, !exists);
+    bar_edit_report(a, ks_state_edit_group(a->state, bar.group_id), &bar, !exists);
     return bar_table_put(a, &bar);
 }
 
@@ -224,7 +221,7 @@ static void replace_heir(struct ks_apply *a, uint32_t from_id, uint32_t to_id)
     for (struct former_group *former = bars->former; former < bars->former + bars->former_count; former++) {
         if (former->heir_id == from_id) {
             former->heir_id = to_id;
-            ks_put_former(a, former);
+            ks_write_former(a, former);
         }
     }
 }
@@ -269,7 +266,7 @@ static err_t inherit_exemption(struct ks_apply *a, const struct barred_record *b
             continue;
         removals_set_exempt(a->state, &removal, group->record.id, is_exempt);
         if (!is_exempt)
-            bars_enforce(a, group, &removal, true);
+            bar_edit_report(a, group, &removal, true);
     }
     return bar_table_put(a, &removal);
 }
@@ -307,7 +304,7 @@ err_t bar_lineage_enter(struct ks_apply *a, struct bar_lineage *lineages, size_t
                 continue;
             inherits = true;
             l->is_copy |= !l->exists && ks_state_group(a->state, l->sources[i]) != NULL;
-            access_revoke(a, group, &(struct revoke_scope){.everyone = true, .is_renewal = true});
+            revoke_report(a, group, &(struct revoke_scope){.everyone = true, .is_renewal = true});
         }
     }
     err_t err = inherits ? inherit_bars(a, lineages, count) : E_OK;

@@ -1,4 +1,4 @@
-/* bar_lineage.h - makes a group's bars follow both its name and its identity. Pure.
+/* bar_lineage.h - makes a group's bars follow both its name and its identity.
  *
  * Bars are stored under a group ID, which a rename keeps but a new identity does not. A name or an identity that a
  * group gives up is therefore recorded with the ID that owns its bars (the heir), until another group uses it. That
@@ -9,15 +9,13 @@
 #ifndef CLUSTER_ACCESS_BAR_LINEAGE_H
 #define CLUSTER_ACCESS_BAR_LINEAGE_H
 
-#include "cluster/state/ks_write.h"
-
-struct ks_claim;
+#include "cluster/access/bars.h"
 
 struct group_label {
     char name[GROUP_NAME_MAX];
     struct identity identity;
 };
-struct group_label group_label_of(const struct group_config *config);
+struct group_label bar_lineage_label(const struct group_config *config);
 
 /* The groups whose bars a group has after a change: the last users of its name and of its identity. */
 struct bar_lineage {
@@ -29,7 +27,7 @@ struct bar_lineage {
 };
 /* Reads the state before the change, and leaves is_copy to the caller. */
 struct bar_lineage bar_lineage_of(const struct ks_state *state, const struct group_label *label);
-/* Whether a bar or a removal will keep the claimant out of the group after the change. */
+/* Whether a bar or a removal will keep the peer out of the group after the change. */
 bool bar_lineage_match(const struct ks_state *state, const struct bar_lineage *lineage, uint32_t group_id,
                        const struct ks_claim *claim);
 
@@ -39,7 +37,7 @@ bool bar_lineage_fits(const struct ks_state *state, const struct group_label *la
 bool bar_lineage_is_full(const struct ks_state *state);
 /* Must accompany the deletion of a group, and precede its renaming. */
 void bar_lineage_leave(struct ks_apply *a, const struct ks_group *group);
-/* Must follow the last of the groups that a change sets. Reports the inherited bars to access_revoke(). E_NO_MEMORY. */
+/* Must follow the last of the groups that a change sets. Reports the inherited bars to revoke_report(). E_NO_MEMORY. */
 err_t bar_lineage_enter(struct ks_apply *a, struct bar_lineage *lineages, size_t count) MUST_USE;
 
 #endif

@@ -58,7 +58,7 @@ bool bar_table_next(const struct ks_state *state, uint32_t group_id, size_t *at,
     return false;
 }
 
-/* ---- the index ---- */
+/* ---- The index ---- */
 
 /* Returns 0 for a field that is not set, and therefore not indexed. */
 static uint32_t hash_field(const struct ks_state *state, enum bar_field field, const struct barred_record *r)
@@ -155,7 +155,7 @@ bool bar_table_search(const struct ks_state *state, struct bar_search *search, s
     return false;
 }
 
-/* ---- changes ---- */
+/* ---- Changes ---- */
 
 static err_t count_row(struct ks_bars *bars, uint32_t group_id)
 {
@@ -188,7 +188,7 @@ static bool forget(struct ks_state *state, const struct row_key *key)
         return false;
     unlink_bar(&state->bars, bar);
     uncount_row(&state->bars, bar->group_id);
-    state->bars.sum -= ks_row_checksum(ks_barred_row(bar));
+    state->bars.sum -= ks_write_checksum(ks_barred_row(bar));
     free(bar);
     return true;
 }
@@ -229,8 +229,8 @@ err_t bar_table_put(const struct ks_apply *a, const struct barred_record *record
         return err;
     }
     link_bar(&state->bars, bar);
-    state->bars.sum += ks_row_checksum(ks_barred_row(bar));
-    ks_put_barred(a, record);
+    state->bars.sum += ks_write_checksum(ks_barred_row(bar));
+    ks_write_barred(a, record);
     return E_OK;
 }
 
@@ -239,7 +239,7 @@ bool bar_table_delete(const struct ks_apply *a, uint32_t group_id, const struct 
     struct row_key key = member_row_key(group_id, identity);
     if (!forget(a->state, &key))
         return false;
-    ks_drop(a, TABLE_BARRED, &key);
+    ks_write_delete(a, TABLE_BARRED, key);
     return true;
 }
 

@@ -1,28 +1,27 @@
-/* removals.h - the calls between the files that implement bars.h. */
+/* removals.h - removed branches, from REMOVALS_LEVEL on. A removal is a row of BAR_ALL_GROUPS whose identity
+ * is in lower case. An operator can end it, or exempt single groups from it. */
 #ifndef CLUSTER_ACCESS_REMOVALS_H
 #define CLUSTER_ACCESS_REMOVALS_H
 
 #include "cluster/access/bars.h"
 
-/* Fills in the address and the certificate of a bar, unless it has them already. */
-void bars_add_credentials(struct barred_record *bar, const struct addr *addr, uint64_t proof_mark);
-/* Likewise, from the identity's latest registration whose keys are still in use. False if there is none. */
-bool bars_add_registration(const struct ks_state *state, struct barred_record *bar,
-                           const struct ks_group *group, const struct identity *identity);
-/* Gives a bar without an address that of the single-address key which authorizes its name, if there is one. The
- * router could otherwise register under that address. */
-void bars_add_named_key(const struct ks_state *state, struct barred_record *bar);
-/* Reports the holders that a bar may match, in one group or in all (NULL). Only from REMOVALS_LEVEL on. */
-void bars_enforce(struct ks_apply *a, struct ks_group *group, const struct barred_record *bar,
-                  bool is_withdrawal);
-/* Adds a bar without evicting the member. An existing bar stays, but a mirrored one becomes local. E_FULL,
- * E_NO_MEMORY. */
-err_t bars_add_member(struct ks_apply *a, const struct ks_group *group,
-                      const struct cmd_member_barred *c) MUST_USE;
-/* Admits a removed branch to one group. E_NOT_FOUND: no removal keeps it out of that group. E_NO_MEMORY. */
-err_t removals_exempt(struct ks_apply *a, uint32_t group_id, const struct identity *identity) MUST_USE;
+/* The author of a removal, and of the bars that stand for one below REMOVALS_LEVEL. */
+#define BARRED_BY_REMOVAL "(branch removed)"
+
+/* Returns the removal of this identity in *out and true, or else a new record and false. */
+bool removals_find_or_init(const struct ks_state *state, const struct identity *identity, uint64_t since_ms,
+                           struct barred_record *out);
+/* Whether a removal keeps a branch with this identity out, so that adding it needs branch_edit.readmit. An address
+ * is also kept out if a removed branch was registered from it. Always false below REMOVALS_LEVEL. */
+bool removals_cover(const struct ks_state *state, const struct identity *identity);
+/* Must follow the deletion of the branch's row and key. */
+err_t removals_add(struct ks_apply *a, const struct identity *identity) MUST_USE;
+/* Ends the removal of a branch, if there is one. E_NO_MEMORY. */
+err_t removals_end(struct ks_apply *a, const struct identity *identity) MUST_USE;
 /* Changes only the record. The group must exist. */
 void removals_set_exempt(const struct ks_state *state, struct barred_record *removal, uint32_t group_id,
                          bool is_exempt);
+
+err_t ks_apply_member_readmitted(struct ks_apply *a, const struct cmd_member_readmitted *c) MUST_USE;
 
 #endif

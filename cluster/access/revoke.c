@@ -4,8 +4,8 @@
 
 #include "base/ignore.h"
 #include "cluster/access/access.h"
-#include "cluster/access/holders.h"
-#include "cluster/apply/ks_apply.h"
+#include "cluster/keys/apply.h"
+#include "cluster/keys/holders.h"
 #include "cluster/keys/timeline.h"
 
 /* ---- Reporting changes ---- */
@@ -25,7 +25,7 @@ static void mark_group(struct ks_apply *a, struct ks_group *group, const struct 
     affected_add_range(affected, &(struct prefix){*addr, (uint8_t)(8 * addr_len(addr))});
 }
 
-void access_revoke(struct ks_apply *a, struct ks_group *group, const struct revoke_scope *scope)
+void revoke_report(struct ks_apply *a, struct ks_group *group, const struct revoke_scope *scope)
 {
     struct access_changes *changes = a->changes;
     if (a->state->level < HOLDERS_LEVEL)
@@ -42,25 +42,26 @@ void access_revoke(struct ks_apply *a, struct ks_group *group, const struct revo
     }
     for (size_t i = 0; i < a->state->group_count; i++)
         mark_group(a, a->state->groups[i], scope);
-    for (size_t i = 0; i < a->state->policy.resting_count; i++)
-        mark_group(a, a->state->policy.resting[i], scope);
+    for (size_t i = 0; i < a->state->policy.removed_count; i++)
+        mark_group(a, a->state->policy.removed[i], scope);
 }
 
-void access_key_changing(struct ks_apply *a, struct ks_psk *psk, const struct psk_record *next)
+bool revoke_report_key(struct ks_apply *a, struct ks_psk *psk, const struct psk_record *next)
 {
     const struct psk_record *now = &psk->record;
     bool new_secret = !bytes_equal((struct bytes){now->psk.data, now->psk.len},
                                    (struct bytes){next->psk.data, next->psk.len});
     bool new_names = strcmp(now->names, next->names) != 0;
     if (a->state->level < HOLDERS_LEVEL || (!new_secret && !new_names))
-        return;
+        return new_secret || new_names;
     if (new_secret) {
         psk->changed_in = a->state->change_number;
         psk->was_added = now->psk.len == 0;
         a->changes->keys = true;
     }
     bool withdraws_names = new_names && now->names[0] != '\0';
-    access_revoke(a, NULL, &(struct revoke_scope){.range = &now->peer, .is_renewal = !withdraws_names});
+    revoke_report(a, NULL, &(struct revoke_scope){.range = &now->peer, .is_renewal = !withdraws_names});
+    return true;
 }
 
 /* ---- Enforcing them ---- */
@@ -69,20 +70,20 @@ struct sweep {
     struct ks_apply *a;
     struct ks_group *group;
     struct access_view view;
-    struct policy_hits *hits;
+    struct eviction_counts *counts;
     bool exposed; /* A holder of the current keys has failed. */
     bool widened; /* The key of such a holder was deleted, and one for a wider range was added. */
 };
 
-void access_count(struct policy_hits *hits, const struct ks_group *group, const struct holder *holder,
+void revoke_count(struct eviction_counts *counts, const struct ks_group *group, const struct holder *holder,
                   enum denial denial)
 {
     if (holder->former != NULL && ks_group_member(group, holder->claim.identity) != NULL)
         return;
     if (denial_info(denial)->is_credential)
-        hits->by_key++;
+        counts->by_key++;
     else
-        hits->by_list++;
+        counts->by_list++;
 }
 
 /* The listener is given a temporary entry, since a former member has none. */
@@ -92,8 +93,7 @@ static void report_former(struct sweep *s, const struct holder_record *former, e
                                    .proof = former->proof,
                                    .proof_mark = former->proof_mark,
                                    .endpoint.addr = former->addr,
-                                   .identity = {.type = former->identity.type, .len = former->identity.len}};
-    memcpy(record.identity.data, former->identity.data, former->identity.len);
+                                   .identity = ks_member_copy_identity(&former->identity)};
     struct ks_member *member = s->a->removed != NULL ? ks_member_new(&record) : NULL;
     if (member == NULL)
         return;
@@ -105,7 +105,7 @@ static void report_former(struct sweep *s, const struct holder_record *former, e
 
 static void evict(struct sweep *s, const struct holder *holder, enum denial denial)
 {
-    access_count(s->hits, s->group, holder, denial);
+    revoke_count(s->counts, s->group, holder, denial);
     if (holder->former != NULL) {
         s->exposed = true;
         report_former(s, &holder->former->record, denial);
@@ -115,7 +115,7 @@ static void evict(struct sweep *s, const struct holder *holder, enum denial deni
     /* A member that has not registered since the last reset holds only keys that this reset deletes. */
     s->exposed |= timeline_holds_kek(s->group, &holder->member->record);
     holder->member->denial = denial;
-    IGNORE(ks_member_drop(s->a, s->group, &holder->member->record.identity));
+    IGNORE(holders_drop_member(s->a, s->group, &holder->member->record.identity));
 }
 
 static void update_key(struct sweep *s, const struct holder *holder)
@@ -126,14 +126,14 @@ static void update_key(struct sweep *s, const struct holder *holder)
     /* The holder may not know the wider key. A reset finds out, and its entry stays so that it is notified. */
     if (key.bits < holder->claim.key.bits) {
         s->widened |= holder->former != NULL || timeline_holds_kek(s->group, &holder->member->record);
-        access_count(s->hits, s->group, holder, DENIAL_CREDENTIAL_CHANGED);
+        revoke_count(s->counts, s->group, holder, DENIAL_CREDENTIAL_CHANGED);
     }
     if (holder->former != NULL) {
         holders_set_key(s->a, s->group, holder->former, key);
         return;
     }
     holder->member->record.key = key;
-    ks_put_member(s->a, s->group, holder->member);
+    ks_write_member(s->a, s->group, holder->member);
 }
 
 static void decide(void *context, const struct holder *holder)
@@ -146,55 +146,55 @@ static void decide(void *context, const struct holder *holder)
         update_key(s, holder);
 }
 
-static void enforce_group(struct ks_apply *a, struct ks_group *group, struct policy_hits *hits)
+static void enforce_group(struct ks_apply *a, struct ks_group *group, struct eviction_counts *counts)
 {
-    struct sweep s = {.a = a, .group = group, .view = access_view_of(a->state, group), .hits = hits};
+    struct sweep s = {.a = a, .group = group, .view = access_view_of(a->state, group), .counts = counts};
     bool withdrawal = group->pending.withdrawal;
     affected_visit(&a->changes->affected, group, group->pending.everyone, decide, &s);
     group->pending.everyone = group->pending.withdrawal = false;
     if (withdrawal)
         holders_note_withdrawal(a, group);
-    bool doubts = s.widened || ((withdrawal || s.exposed) && group->holders.unknown);
-    if (doubts)
+    bool needs_reset = s.widened || ((withdrawal || s.exposed) && group->holders.unknown);
+    if (needs_reset)
         apply_request_reset(a, group); /* An in-band eviction would send the new key to every member. */
     else if (s.exposed)
         apply_request_eviction(a, group);
-    a->result->replaces_keys |= doubts || s.exposed;
+    a->result->replaces_keys |= needs_reset || s.exposed;
 }
 
 /* A deleted group keeps its keys and holders in case it returns. Its request for new keys is served then. Its
  * members were counted and reported when it was deleted. */
-static void enforce_deleted_group(struct ks_apply *a, struct ks_group *group)
+static void enforce_removed_group(struct ks_apply *a, struct ks_group *group)
 {
     struct apply_result ignored = {0};
     struct ks_apply quiet = *a;
     quiet.result = &ignored;
     quiet.removed = NULL;
-    enforce_group(&quiet, group, &ignored.hits);
+    enforce_group(&quiet, group, &ignored.evictions);
     if (ignored.replaces_keys)
-        ks_put_rest(a, group);
+        ks_write_removed_group(a, group);
     a->fatal = quiet.fatal;
 }
 
-struct policy_hits access_enforce(struct ks_apply *a)
+struct eviction_counts revoke_enforce(struct ks_apply *a)
 {
-    struct policy_hits hits = {0};
+    struct eviction_counts counts = {0};
     if (!a->changes->any)
-        return hits;
+        return counts;
     for (size_t i = 0; i < a->state->group_count; i++)
-        enforce_group(a, a->state->groups[i], &hits);
-    for (size_t i = 0; i < a->state->policy.resting_count; i++)
-        enforce_deleted_group(a, a->state->policy.resting[i]);
+        enforce_group(a, a->state->groups[i], &counts);
+    for (size_t i = 0; i < a->state->policy.removed_count; i++)
+        enforce_removed_group(a, a->state->policy.removed[i]);
     a->state->change_number++;
     affected_close(&a->changes->affected);
     *a->changes = (struct access_changes){0};
-    return hits;
+    return counts;
 }
 
 err_t ks_apply_holders_unknown(struct ks_apply *a, const struct cmd_holders_unknown *c)
 {
-    for (size_t i = 0; i < a->state->policy.resting_count && c->group_id == 0; i++)
-        holders_set_unknown(a, a->state->policy.resting[i]);
+    for (size_t i = 0; i < a->state->policy.removed_count && c->group_id == 0; i++)
+        holders_set_unknown(a, a->state->policy.removed[i]);
     for (size_t i = 0; i < a->state->group_count; i++) {
         struct ks_group *group = a->state->groups[i];
         if (c->group_id != 0 && c->group_id != group->record.id)

@@ -1,7 +1,7 @@
 /* revoke.h - enforces the access decision on a group's holders, from HOLDERS_LEVEL on.
  *
  * Code that changes an input of the decision only reports what it changed. At the end of the command,
- * access_enforce() decides about the affected holders, drops those that fail and requests new keys. */
+ * revoke_enforce() decides about the affected holders, drops those that fail and requests new keys. */
 #ifndef CLUSTER_ACCESS_REVOKE_H
 #define CLUSTER_ACCESS_REVOKE_H
 
@@ -14,10 +14,10 @@ struct revoke_scope {
     bool certificates;               /* all holders of a certificate */
     const struct prefix *range;      /* the holders of a pre-shared key in this range */
     const struct identity *identity; /* the holders of this name or address, and of its member's credential */
-    bool is_renewal;                 /* Nobody who is not recorded loses access by it. */
+    bool is_renewal;                 /* No unrecorded holder can lose access through it. */
 };
 
-/* What the current command has reported. ks_state_apply() owns it. */
+/* What the current command has reported. ks_apply_command() owns it. */
 struct access_changes {
     bool any;
     bool keys; /* A pre-shared key has changed. */
@@ -25,14 +25,16 @@ struct access_changes {
 };
 
 /* Reports a change that concerns one group or, if group is NULL, all groups. Does nothing below HOLDERS_LEVEL. */
-void access_revoke(struct ks_apply *a, struct ks_group *group, const struct revoke_scope *scope);
-/* Must precede the assignment of 'next' to a key's row. */
-void access_key_changing(struct ks_apply *a, struct ks_psk *psk, const struct psk_record *next);
+void revoke_report(struct ks_apply *a, struct ks_group *group, const struct revoke_scope *scope);
+/* Must precede the assignment of 'next' to a key's row. Returns whether the secret or the names differ. */
+bool revoke_report_key(struct ks_apply *a, struct ks_psk *psk, const struct psk_record *next);
 
 /* Enforces what has been reported, and counts the evicted holders. Sets a->result->replaces_keys. */
-struct policy_hits access_enforce(struct ks_apply *a);
+struct eviction_counts revoke_enforce(struct ks_apply *a);
 /* Adds a holder that fails to the counts. A former member counts unless its identity is registered again. */
-void access_count(struct policy_hits *hits, const struct ks_group *group, const struct holder *holder,
+void revoke_count(struct eviction_counts *counts, const struct ks_group *group, const struct holder *holder,
                   enum denial denial);
+
+err_t ks_apply_holders_unknown(struct ks_apply *a, const struct cmd_holders_unknown *c) MUST_USE;
 
 #endif

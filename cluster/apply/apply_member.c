@@ -1,32 +1,83 @@
-/* ks_report.c - what members told of themselves. It goes with the member, and stays when that registers again. */
-#include <stdlib.h>
+/* apply_member.c - commands about a registered member: its status, its quarantine and its removal. */
 #include <string.h>
+#include <sys/param.h>
 
-#include "cluster/apply/ks_apply.h"
+#include "base/ignore.h"
+#include "cluster/apply/handlers.h"
+#include "cluster/keys/apply.h"
+#include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"
 
+static err_t find_member(struct ks_apply *a, uint32_t group_id, const struct identity *identity,
+                         struct ks_group **group, struct ks_member **member)
+{
+    a->result->group_id = group_id;
+    *group = apply_find_group(a, group_id);
+    if (*group == NULL)
+        return E_UNKNOWN_GROUP;
+    *member = ks_group_edit_member(*group, identity);
+    return *member != NULL ? E_OK : E_NOT_FOUND;
+}
+
+/* The report survives further registrations, and is deleted with the member. */
 err_t ks_apply_member_report(struct ks_apply *a, const struct cmd_member_report *c)
 {
-    struct ks_group *group = ks_group_at(a->state, c->group_id);
-    struct row_key key = member_row_key(c->group_id, &c->identity);
-    struct ks_member *member = group != NULL ? map_find(&group->members, row_key_bytes(&key)) : NULL;
-    struct member_told told = c->told;
-    a->result->group = group;
-    a->result->group_id = c->group_id;
-    if (member == NULL) {
-        a->result->err = group == NULL ? E_UNKNOWN_GROUP : E_NOT_FOUND;
-        return E_OK;
-    }
-    const struct member_told *before = member->report;
-    bool unchanged = told.interval_s != 0 && before != NULL && before->datapath == told.datapath &&
-                     strcmp(before->why, told.why) == 0;
-    told.since_ms = unchanged ? before->since_ms : a->now_ms;
+    struct ks_group *group;
+    struct ks_member *member;
+    err_t err = find_member(a, c->group_id, &c->identity, &group, &member);
+    if (err != E_OK)
+        return err;
+    const struct member_status *before = member->report;
+    struct member_status status = c->status;
+    bool unchanged = status.interval_s != 0 && before != NULL && before->datapath == status.datapath &&
+                     strcmp(before->why, status.why) == 0;
+    status.since_ms = unchanged ? before->since_ms : a->now_ms;
     member_index_remove(group, member);
-    err_t err = ks_member_tell(member, &told);
+    err = ks_member_set_report(member, &status);
     member_index_add(group, member);
     if (err != E_OK)
         return err;
     a->result->member = member;
-    ks_put_report(a, group, member);
+    ks_write_report(a, group, member);
+    return E_OK;
+}
+
+err_t ks_apply_member_quarantined(struct ks_apply *a, const struct cmd_member_quarantined *c)
+{
+    struct ks_group *group;
+    struct ks_member *member;
+    err_t err = find_member(a, c->group_id, &c->identity, &group, &member);
+    if (err != E_OK)
+        return err;
+    if (!quarantine_reason_ok(c->reason))
+        return E_RANGE;
+    err = ks_member_quarantine(member, MAX(a->now_ms, 1), c->reason); /* 0 would mean no quarantine. */
+    if (err != E_OK)
+        return err;
+    a->result->member = member;
+    ks_write_member(a, group, member);
+    return E_OK;
+}
+
+err_t ks_apply_member_removed(struct ks_apply *a, const struct cmd_member_removed *c)
+{
+    struct ks_group *group = apply_find_group(a, c->group_id);
+    if (group == NULL)
+        return E_UNKNOWN_GROUP;
+    return holders_drop_member(a, group, &c->identity) ? E_OK : E_NOT_FOUND;
+}
+
+err_t ks_apply_member_revoked(struct ks_apply *a, const struct cmd_member_revoked *c)
+{
+    struct ks_group *group = ks_state_edit_group(a->state, c->group_id);
+    const struct ks_member *member = group != NULL ? ks_group_member(group, &c->identity) : NULL;
+    if (member == NULL)
+        return E_NOT_FOUND;
+    if (member->record.proof_mark != c->proof_mark)
+        return E_STALE;
+    a->result->group = group;
+    a->result->group_id = c->group_id;
+    IGNORE(holders_drop_member(a, group, &c->identity));
+    apply_request_eviction(a, group);
     return E_OK;
 }

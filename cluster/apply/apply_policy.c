@@ -1,54 +1,63 @@
-/* ks_revision_act.c - an act comes true: first it is looked at whole (ks_revision_check.c), then every change is made, and what leads
- * back is kept with the revision.
+/* apply_policy.c - turns a policy change into a revision (docs/design/decisions/0020-revisions.md).
  *
- * A group is its identity, its name is a label: whoever is given another name, or one that another group had, stays what it is. */
+ * The proposer (cluster/policy) encodes the change as commands, stages them with POLICY_PART (ks_parts.h), and
+ * then proposes POLICY_COMMIT. Every server handles that command in these steps:
+ *
+ *   1. If a revision has this change ID, the proposer is repeating the command, and gets the same result.
+ *   2. If the change is not based on the current revision, it is rejected with E_STALE.
+ *   3. The whole change is checked (revision_plan.h). It must be atomic, so any later failure is fatal.
+ *   4. The groups are changed, and then the credentials. Deletions come first, to free room. Before each
+ *      command, the command that would undo it is recorded.
+ *   5. Members that have lost access are evicted, and new keys are requested (cluster/access/revoke.h).
+ *   6. The revision is stored with its author, summary and undo commands (ks_revision.h).
+ *
+ * The staged parts are then deleted, whatever the outcome. Groups are matched by identity, so a group keeps
+ * its keys and members when it is renamed, even to the former name of another group. */
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/apply/compat/level3_policy.h"
-#include "cluster/apply/ks_act.h"
-#include "storage/record_part.h"
+#include "cluster/access/compat/level3_policy.h"
+#include "cluster/access/revoke.h"
+#include "cluster/apply/group_change.h"
+#include "cluster/apply/handlers.h"
+#include "cluster/apply/removed_groups.h"
+#include "cluster/apply/revision_plan.h"
+#include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_parts.h"
+#include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_revision.h"
+#include "cluster/state/ks_signing.h"
 
-struct act {
+struct change {
     struct ks_apply *a;
-    const struct ks_act *plan;
-    struct writer undo; /* heap */
+    struct revision_plan plan;
+    struct command inverse; /* the next undo command; it is too large to have one in each function */
+    struct writer undo;     /* the encoded undo commands, on the heap */
     struct level3_policy level3;
-    struct policy_hits hits;
-    err_t err; /* what this server cannot survive */
+    struct eviction_counts evictions;
 };
 
-struct pass {
-    struct act *act;
-    struct command *back;
-    bool deletes;
-};
-
-/* ---- the way back ---- */
-
-static void add_undo(struct act *act, const struct command *command)
+/* Appends change->inverse to the undo commands, as a command of this type. */
+static err_t add_undo(struct change *change, enum command_type type)
 {
-    size_t need = act->undo.len + BATCH_LEN_MAX / 2;
-    if (command->type == CMD_ANCHOR_SET)
-        need += command->u.anchor_set.anchor.crl.len;
-    if (act->err == E_OK && act->undo.cap < need) {
-        uint8_t *buf = realloc(act->undo.buf, need * 2);
-        if (buf == NULL) {
-            act->err = E_NO_MEMORY;
-            return;
-        }
-        act->undo.buf = buf;
-        act->undo.cap = need * 2;
+    size_t needed = change->undo.len + BATCH_LEN_MAX / 2;
+    if (type == CMD_ANCHOR_SET)
+        needed += change->inverse.u.anchor_set.anchor.crl.len;
+    if (change->undo.cap < needed) {
+        uint8_t *buf = realloc(change->undo.buf, needed * 2);
+        if (buf == NULL)
+            return E_NO_MEMORY;
+        change->undo.buf = buf;
+        change->undo.cap = needed * 2;
     }
-    if (act->err == E_OK && command_encode(&act->undo, command, CLUSTER_LEVEL) != E_OK)
-        act->err = E_CORRUPT;
+    change->inverse.type = type;
+    return command_encode(&change->undo, &change->inverse, CLUSTER_LEVEL);
 }
 
-/* ---- groups ---- */
-
-static void note(struct act *act, enum command_type type, uint32_t group_id, bool created, const char *name)
+static void add_effect(struct change *change, enum command_type type, uint32_t group_id, bool created,
+                       const char *name)
 {
-    struct ks_policy *policy = &act->a->state->policy;
+    struct ks_policy *policy = &change->a->state->policy;
     if (policy->effect_count == EFFECT_MAX)
         return;
     struct ks_effect *effect = &policy->effects[policy->effect_count++];
@@ -56,207 +65,179 @@ static void note(struct act *act, enum command_type type, uint32_t group_id, boo
     memcpy(effect->name, name, strnlen(name, sizeof(effect->name) - 1));
 }
 
-static void delete_groups(struct act *act, struct command *back)
+/* ---- Groups ---- */
+
+/* old is NULL if the change adds the group. */
+static err_t add_group_undo(struct change *change, const struct ks_group *old,
+                            const char name[GROUP_NAME_MAX])
 {
-    struct ks_state *state = act->a->state;
-    for (size_t i = 0; i < act->plan->delete_count; i++) {
-        const struct ks_group *group = ks_state_group_by_name(state, act->plan->deleted[i]);
-        if (group == NULL || ks_act_sets(act->plan, &group->record.config.identity))
-            continue; /* it is only called otherwise */
-        size_t at = 0;
-        while (state->groups[at] != group)
-            at++;
-        *back = (struct command){.type = CMD_GROUP_SET, .u.group_set.config = &group->record.config};
-        add_undo(act, back);
-        act->hits.by_group += (uint32_t)group->members.count;
-        note(act, CMD_GROUP_DELETE, group->record.id, false, act->plan->deleted[i]);
-        ks_group_rest(act->a, at);
-    }
+    if (old != NULL)
+        change->inverse.u.group_set.config = &old->record.config;
+    else
+        memcpy(change->inverse.u.group_delete.name, name, GROUP_NAME_MAX);
+    return add_undo(change, old != NULL ? CMD_GROUP_SET : CMD_GROUP_DELETE);
 }
 
-static struct ks_group *find_living(struct ks_state *state, const struct identity *identity)
+static err_t delete_group(struct change *change, const char name[GROUP_NAME_MAX])
 {
-    for (size_t i = 0; i < state->group_count; i++)
-        if (identity_equal(&state->groups[i]->record.config.identity, identity))
-            return state->groups[i];
-    return NULL;
+    const struct ks_group *group = ks_state_group_by_name(change->a->state, name);
+    if (group == NULL || revision_plan_sets_group(&change->plan, &group->record.config.identity))
+        return E_OK; /* The group is only renamed. */
+    err_t err = add_group_undo(change, group, name);
+    change->evictions.by_group += (uint32_t)group->members.count;
+    add_effect(change, CMD_GROUP_DELETE, group->record.id, false, name);
+    removed_groups_add(change->a, group->record.id);
+    return err;
 }
 
-static void set_group(struct act *act, const struct group_config *config, struct command *back)
+static err_t set_group(struct change *change, const struct group_config *config)
 {
-    struct ks_apply *a = act->a;
-    struct apply_result result = {0}, *own = a->result;
-    struct ks_group *group = find_living(a->state, &config->identity);
-    bool was_there = group != NULL;
-    if (was_there) {
-        *back = (struct command){.type = CMD_GROUP_SET, .u.group_set.config = &group->record.config};
-        if (strcmp(group->record.config.name, config->name) != 0)
-            bar_lineage_leave(a, group);
-    } else {
-        *back = (struct command){.type = CMD_GROUP_DELETE};
-        memcpy(back->u.group_delete.name, config->name, GROUP_NAME_MAX);
-        group = ks_group_return(a, &config->identity);
-    }
-    add_undo(act, back);
-    level3_policy_set_group(&act->level3, was_there ? group : NULL, config,
-                            group != NULL ? group->record.id : a->state->cluster.next_group_id);
-    a->result = &result;
-    err_t err = group != NULL ? ks_group_change(a, group, config) : ks_group_create(a, config);
-    a->result = own;
-    if (err != E_OK || result.err != E_OK)
-        act->err = err == E_NO_MEMORY ? err : E_CORRUPT; /* it was checked */
-    else if (result.changed || !was_there)
-        note(act, CMD_GROUP_SET, result.group_id, !was_there, config->name);
+    struct ks_apply *a = change->a;
+    const struct ks_group *old = ks_state_group_by_identity(a->state, &config->identity);
+    err_t err = add_group_undo(change, old, config->name);
+    if (err != E_OK)
+        return err;
+    if (old != NULL && strcmp(old->record.config.name, config->name) != 0)
+        bar_lineage_leave(a, old);
+    struct ks_group *group = old != NULL ? ks_state_edit_group(a->state, old->record.id)
+                                         : removed_groups_resume(a, &config->identity);
+    uint32_t group_id = group != NULL ? group->record.id : a->state->cluster.next_group_id;
+    level3_policy_set_group(&change->level3, old, config, group_id);
+    a->result->changed = false;
+    if (group != NULL)
+        group_change_configure(a, group, config);
+    else
+        err = group_change_create(a, config);
+    if (err == E_OK && (a->result->changed || old == NULL))
+        add_effect(change, CMD_GROUP_SET, group_id, old == NULL, config->name);
+    return err;
 }
 
-static err_t visit_group(void *context, const struct command *command)
+static err_t change_group(void *change, const struct command *c)
 {
-    struct pass *pass = context;
-    if (command->type == CMD_GROUP_SET)
-        set_group(pass->act, command->u.group_set.config, pass->back);
-    return pass->act->err;
+    return c->type == CMD_GROUP_DELETE ? delete_group(change, c->u.group_delete.name)
+                                       : set_group(change, c->u.group_set.config);
 }
 
-static void change_groups(struct act *act, struct command *back)
+/* Each group inherits the bars of the groups that had its name or identity before the change. */
+static err_t change_groups(struct change *change)
 {
-    const struct ks_act *plan = act->plan;
+    const struct revision_plan *plan = &change->plan;
     struct bar_lineage lineages[GROUP_MAX];
     for (size_t i = 0; i < plan->set_count; i++)
-        lineages[i] = bar_lineage_of(act->a->state, &plan->set[i]);
-    delete_groups(act, back);
-    if (act->err == E_OK)
-        act->err = ks_act_each(plan->groups, visit_group, &(struct pass){.act = act, .back = back});
-    if (act->err == E_OK)
-        act->err = bar_lineage_enter(act->a, lineages, plan->set_count);
+        lineages[i] = bar_lineage_of(change->a->state, &plan->set[i]);
+    err_t err = command_each(plan->groups, change_group, change);
+    return err == E_OK ? bar_lineage_enter(change->a, lineages, plan->set_count) : err;
 }
 
-/* ---- pre-shared keys and trust anchors ---- */
+/* ---- Credentials ---- */
 
-static void undo_psk(struct act *act, const struct prefix *peer, struct command *back)
+static err_t add_psk_undo(struct change *change, const struct prefix *peer)
 {
-    struct row_key key = psk_row_key(peer);
-    const struct ks_psk *psk = map_find(&act->a->state->psks, row_key_bytes(&key));
-    bool had = psk != NULL && psk_is_policy(&psk->record);
-    *back = (struct command){.type = had ? CMD_PSK_SET : CMD_PSK_DELETE};
-    if (had)
-        back->u.psk_set.psk = psk->record;
+    const struct ks_psk *old = ks_psk_find(change->a->state, peer);
+    bool existed = old != NULL && psk_is_policy(&old->record);
+    if (existed)
+        change->inverse.u.psk_set.psk = old->record;
     else
-        back->u.psk_delete.peer = *peer;
-    add_undo(act, back);
+        change->inverse.u.psk_delete.peer = *peer;
+    return add_undo(change, existed ? CMD_PSK_SET : CMD_PSK_DELETE);
 }
 
-/* A list that is older than the present one never comes back: it would let in whom the present one revokes. So where only the list is
- * another, nothing leads back. */
-static void undo_anchor(struct act *act, const char *name, const struct anchor_record *next,
-                        struct command *back)
+/* Records the effect and the undo command. next is NULL if the change deletes the anchor. */
+static err_t note_anchor(struct change *change, const char name[ANCHOR_NAME_MAX],
+                         const struct anchor_record *next)
 {
-    const struct anchor_record *had = ks_state_anchor(act->a->state, name);
-    if (had != NULL && next != NULL && bytes_equal(had->cert, next->cert))
-        return;
-    *back = (struct command){.type = had != NULL ? CMD_ANCHOR_SET : CMD_ANCHOR_DELETE};
-    if (had != NULL)
-        back->u.anchor_set.anchor = *had;
+    const struct anchor_record *old = ks_anchor_find(change->a->state, name);
+    add_effect(change, next != NULL ? CMD_ANCHOR_SET : CMD_ANCHOR_DELETE, 0, old == NULL, name);
+    if (old != NULL && next != NULL && bytes_equal(old->cert, next->cert))
+        return E_OK; /* A CRL update is never undone, because the older CRL would admit revoked members. */
+    if (old != NULL)
+        change->inverse.u.anchor_set.anchor = *old;
     else
-        memcpy(back->u.anchor_delete.name, name, strnlen(name, ANCHOR_NAME_MAX - 1));
-    add_undo(act, back);
+        memcpy(change->inverse.u.anchor_delete.name, name, ANCHOR_NAME_MAX);
+    return add_undo(change, old != NULL ? CMD_ANCHOR_SET : CMD_ANCHOR_DELETE);
 }
 
-static err_t take_away(struct act *act, const struct command *c, struct command *back)
+static err_t delete_credential(void *context, const struct command *c)
 {
-    if (c->type == CMD_ANCHOR_DELETE)
-        level3_policy_step(&act->level3, c);
-    switch (c->type) {
-    case CMD_PSK_DELETE:
-        undo_psk(act, &c->u.psk_delete.peer, back);
-        return ks_apply_psk_delete(act->a, &c->u.psk_delete);
-    case CMD_ANCHOR_DELETE:
-        undo_anchor(act, c->u.anchor_delete.name, NULL, back);
-        note(act, c->type, 0, false, c->u.anchor_delete.name);
-        return ks_apply_anchor_delete(act->a, &c->u.anchor_delete);
-    default:
-        return E_OK;
+    struct change *change = context;
+    if (c->type == CMD_PSK_DELETE) {
+        err_t err = add_psk_undo(change, &c->u.psk_delete.peer);
+        return err == E_OK ? ks_apply_psk_delete(change->a, &c->u.psk_delete) : err;
     }
-}
-
-static err_t put_in(struct act *act, const struct command *c, struct command *back)
-{
-    switch (c->type) {
-    case CMD_PSK_SET:
-        undo_psk(act, &c->u.psk_set.psk.peer, back);
-        level3_policy_step(&act->level3, c);
-        return ks_apply_psk_set(act->a, &c->u.psk_set);
-    case CMD_ANCHOR_SET:
-        undo_anchor(act, c->u.anchor_set.anchor.name, &c->u.anchor_set.anchor, back);
-        note(act, c->type, 0, ks_state_anchor(act->a->state, c->u.anchor_set.anchor.name) == NULL,
-             c->u.anchor_set.anchor.name);
-        return ks_apply_anchor_set(act->a, &c->u.anchor_set);
-    case CMD_SIGNING_KIND:
-        *back =
-            (struct command){.type = CMD_SIGNING_KIND, .u.signing_kind.kind = ks_signing_kind(act->a->state)};
-        add_undo(act, back);
-        return ks_apply_signing_kind(act->a, &c->u.signing_kind);
-    default:
-        return E_OK;
+    if (c->type == CMD_ANCHOR_DELETE) {
+        level3_policy_step(&change->level3, c);
+        err_t err = note_anchor(change, c->u.anchor_delete.name, NULL);
+        return err == E_OK ? ks_apply_anchor_delete(change->a, &c->u.anchor_delete) : err;
     }
+    return E_OK;
 }
 
-static err_t one(void *context, const struct command *command)
+static err_t set_credential(void *context, const struct command *c)
 {
-    struct pass *pass = context;
-    struct act *act = pass->act;
-    err_t err = pass->deletes ? take_away(act, command, pass->back) : put_in(act, command, pass->back);
+    struct change *change = context;
+    if (c->type == CMD_PSK_SET) {
+        level3_policy_step(&change->level3, c);
+        err_t err = add_psk_undo(change, &c->u.psk_set.psk.peer);
+        return err == E_OK ? ks_apply_psk_set(change->a, &c->u.psk_set) : err;
+    }
+    if (c->type == CMD_ANCHOR_SET) {
+        err_t err = note_anchor(change, c->u.anchor_set.anchor.name, &c->u.anchor_set.anchor);
+        return err == E_OK ? ks_apply_anchor_set(change->a, &c->u.anchor_set) : err;
+    }
+    if (c->type == CMD_SIGNING_KIND) {
+        change->inverse.u.signing_kind.kind = ks_signing_kind(change->a->state);
+        err_t err = add_undo(change, CMD_SIGNING_KIND);
+        return err == E_OK ? ks_apply_signing_kind(change->a, &c->u.signing_kind) : err;
+    }
+    return E_OK;
+}
+
+/* ---- The revision ---- */
+
+static err_t evict(struct change *change)
+{
+    err_t err = level3_policy_end(&change->level3);
+    struct eviction_counts counts =
+        change->a->state->level >= HOLDERS_LEVEL ? revoke_enforce(change->a) : change->level3.evictions;
+    change->evictions.by_list = counts.by_list;
+    change->evictions.by_key = counts.by_key;
+    return err;
+}
+
+static err_t apply_plan(struct change *change)
+{
+    change->a->state->policy.effect_count = 0;
+    change->level3 = (struct level3_policy){.a = change->a, .credentials = change->plan.credentials};
+    err_t err = level3_policy_begin(&change->level3);
     if (err == E_OK)
-        err = act->a->result->err;
-    if (act->err == E_OK && err != E_OK)
-        act->err = err == E_NO_MEMORY ? err : E_CORRUPT; /* it was checked */
-    return act->err;
+        err = change_groups(change);
+    if (err == E_OK && change->plan.deletes_credentials)
+        err = command_each(change->plan.credentials, delete_credential, change);
+    if (err == E_OK)
+        err = command_each(change->plan.credentials, set_credential, change);
+    if (err == E_OK)
+        err = evict(change);
+    ks_signing_prune(change->a);
+    return err == E_OK || err == E_NO_MEMORY ? err : E_CORRUPT; /* The plan was checked. */
 }
 
-/* ---- the act ---- */
-
-static void evict(struct act *act)
+/* The policy before the first change becomes a revision too, so that this change can be undone. */
+static err_t store_initial_revision(struct ks_apply *a, const struct cmd_policy_commit *c)
 {
-    act->err = level3_policy_end(&act->level3);
-    struct policy_hits hits =
-        act->a->state->level >= HOLDERS_LEVEL ? access_enforce(act->a) : act->level3.hits;
-    act->hits.by_list = hits.by_list;
-    act->hits.by_key = hits.by_key;
-}
-
-static err_t make_true(struct act *act)
-{
-    struct command *back = malloc(sizeof(*back));
-    if (back == NULL)
-        return E_NO_MEMORY;
-    struct pass pass = {.act = act, .back = back, .deletes = true};
-    act->a->state->policy.effect_count = 0;
-    act->err = level3_policy_begin(&act->level3);
-    change_groups(act, back);
-    if (act->err == E_OK && act->plan->deletes_credentials)
-        act->err = ks_act_each(act->plan->credentials, one, &pass);
-    pass.deletes = false;
-    if (act->err == E_OK)
-        act->err = ks_act_each(act->plan->credentials, one, &pass);
-    if (act->err == E_OK)
-        evict(act);
-    ks_signing_settle(act->a);
-    free(back);
-    return act->err;
-}
-
-/* What was there before anybody counted is a revision too, so that the first act can be undone. */
-static err_t begin_history(struct ks_apply *a, const struct cmd_policy_act *c)
-{
-    struct revision_record first = {.way = POLICY_BEFORE, .author = "before revisions"};
+    struct revision_record first = {.origin = POLICY_INITIAL, .author = "before revisions"};
     memcpy(first.digest, c->before, sizeof(first.digest));
     return a->state->policy.revision_count == 0 ? ks_revision_add(a, &first) : E_OK;
 }
 
-static err_t commit(struct ks_apply *a, const struct cmd_policy_act *c, const struct act *act)
+static err_t store_revision(struct ks_apply *a, const struct cmd_policy_commit *c,
+                            const struct change *change)
 {
-    struct revision_record record = {
-        .way = c->way, .hits = act->hits, .words = c->words, .undo = {act->undo.buf, act->undo.len}};
-    memcpy(record.act_id, c->act_id, sizeof(record.act_id));
+    struct revision_record record = {.origin = c->origin,
+                                     .evictions = change->evictions,
+                                     .summary = c->summary,
+                                     .undo = {change->undo.buf, change->undo.len}};
+    memcpy(record.change_id, c->change_id, sizeof(record.change_id));
     memcpy(record.node_id, c->node_id, sizeof(record.node_id));
     memcpy(record.author, c->author, sizeof(record.author));
     memcpy(record.digest, c->after, sizeof(record.digest));
@@ -264,40 +245,41 @@ static err_t commit(struct ks_apply *a, const struct cmd_policy_act *c, const st
     *a->result = (struct apply_result){.changed = true,
                                        .revision = record.number,
                                        .replaces_keys = a->result->replaces_keys,
-                                       .hits = act->hits};
+                                       .evictions = change->evictions};
     return err;
 }
 
-static err_t do_act(struct ks_apply *a, const struct cmd_policy_act *c, const struct ks_act *plan)
+static err_t create_revision(struct ks_apply *a, const struct cmd_policy_commit *c)
 {
-    struct act act = {.a = a, .plan = plan, .level3 = {.a = a, .plan = plan}};
-    err_t err = begin_history(a, c);
+    a->result->revision = ks_revision_now(a->state);
+    if (c->revision != a->result->revision)
+        return E_STALE;
+    struct change *change = calloc(1, sizeof(*change));
+    if (change == NULL)
+        return E_NO_MEMORY;
+    change->a = a;
+    err_t err = revision_plan_check(a->state, c, &change->plan);
     if (err == E_OK)
-        err = make_true(&act);
+        err = store_initial_revision(a, c);
     if (err == E_OK)
-        err = commit(a, c, &act);
-    free(act.undo.buf);
+        err = apply_plan(change);
+    if (err == E_OK)
+        err = store_revision(a, c, change);
+    free(change->plan.joined);
+    free(change->undo.buf);
+    free(change);
     return err;
 }
 
-err_t ks_apply_policy_act(struct ks_apply *a, const struct cmd_policy_act *c)
+err_t ks_apply_policy_commit(struct ks_apply *a, const struct cmd_policy_commit *c)
 {
-    const struct ks_revision *same = ks_revision_of_act(a->state, c->act_id);
-    const struct ks_part *parts = NULL;
-    struct ks_act plan = {0};
+    const struct ks_revision *done = ks_revision_of_change(a->state, c->change_id);
     err_t err = E_OK;
-    a->result->revision = same != NULL ? same->number : ks_revision_now(a->state);
-    if (same != NULL) {
-        a->result->changed = true;
-        a->result->hits = same->hits;
-    } else {
-        err = c->revision == a->result->revision ? ks_parts_find(a->state, c, &parts) : E_STALE;
-        if (err == E_OK)
-            err = ks_act_check(a->state, parts, c->part_count, &plan);
-        if (err == E_OK)
-            err = do_act(a, c, &plan);
-        ks_act_close(&plan);
-    }
-    ks_parts_drop(a, c->act_id);
+    if (done != NULL)
+        *a->result =
+            (struct apply_result){.changed = true, .revision = done->number, .evictions = done->evictions};
+    else
+        err = create_revision(a, c);
+    ks_parts_drop(a, c->change_id);
     return err;
 }

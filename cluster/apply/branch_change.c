@@ -1,110 +1,23 @@
-#include "cluster/apply/ks_branch.h"
+#include "cluster/apply/branch_change.h"
 
-#include <stdlib.h>
-#include <string.h>
+#include <sys/param.h>
 
-#include "cluster/access/bars.h"
-#include "cluster/apply/compat/level3_policy.h"
-#include "cluster/apply/ks_act.h"
-#include "cluster/keys/apply.h"
-#include "cluster/keys/member_index.h"
-#include "proto/wire/subject_text.h"
+#include "cluster/access/compat/level3_branch.h"
+#include "cluster/access/removals.h"
+#include "cluster/access/revoke.h"
+#include "cluster/apply/handlers.h"
+#include "cluster/state/ks_parts.h"
+#include "cluster/state/ks_psk.h"
 
-bool ks_branch_find(const struct ks_state *state, const struct identity *identity, struct branch_record *out)
-{
-    if (state->branches.count == 0)
-        return false;
-    struct row_key key = branch_row_key(identity);
-    const struct ks_branch *branch = map_find(&state->branches, row_key_bytes(&key));
-    return branch != NULL && branch_record_decode(out, branch->row) == E_OK;
-}
+struct change {
+    struct ks_apply *a;
+    const struct ks_part *parts; /* the first of the staged parts */
+    struct identity previous;    /* of the edit that was checked last */
+    size_t count, new_branches, new_keys;
+    struct level3_branches level3;
+};
 
-struct identity ks_claim_alias(const struct ks_claim *claim)
-{
-    const struct identity *identity = claim->identity;
-    struct identity alias = {.type = ID_FQDN};
-    struct bytes host;
-    if (claim->proof == PROOF_PSK)
-        return identity_from_addr(claim->peer);
-    if (identity->type == ID_DER_ASN1_DN && claim->cert != NULL && claim->cert->host_in_subject &&
-        subject_host((struct bytes){identity->data, identity->len}, &host)) {
-        alias.len = (uint8_t)host.len;
-        memcpy(alias.data, host.data, host.len);
-    }
-    return alias;
-}
-
-bool ks_branch_of(const struct ks_state *state, const struct ks_claim *claim, struct branch_record *out)
-{
-    struct identity alias = ks_claim_alias(claim);
-    return ks_branch_find(state, claim->identity, out) || ks_branch_find(state, &alias, out);
-}
-
-const struct psk_record *ks_branch_key(const struct ks_state *state, const struct branch_record *branch)
-{
-    struct prefix host;
-    if (!branch_host(branch, &host))
-        return NULL;
-    struct row_key key = psk_row_key(&host);
-    const struct ks_psk *psk = map_find(&state->psks, row_key_bytes(&key));
-    return psk != NULL ? &psk->record : NULL;
-}
-
-static bool awaits_enrolment(const struct ks_state *state, const struct branch_record *branch)
-{
-    if (branch->credential != BRANCH_ENROLMENT)
-        return false;
-    const struct psk_record *key = ks_branch_key(state, branch);
-    return key == NULL || key->psk.len == 0;
-}
-
-/* A key shared by a range of addresses does not stand in for an enrolled one. */
-bool ks_branch_allows(const struct ks_state *state, const struct branch_record *branch, uint32_t group_id,
-                      enum member_proof proof)
-{
-    enum member_proof wrong = branch->credential == BRANCH_CERTIFICATE ? PROOF_PSK : PROOF_CERT;
-    return proof != wrong && branch_has_group(branch, group_id) && !awaits_enrolment(state, branch);
-}
-
-size_t ks_branch_count(const struct ks_state *state, uint32_t group_id)
-{
-    const struct ks_branch *branch;
-    struct branch_record record;
-    size_t count = 0;
-    for (size_t at = 0; (branch = map_next(&state->branches, &at)) != NULL;)
-        count += branch_record_decode(&record, branch->row) == E_OK && branch_has_group(&record, group_id);
-    return count;
-}
-
-static err_t insert_row(struct ks_state *state, struct bytes key, struct bytes row)
-{
-    struct ks_branch *branch = malloc(sizeof(*branch) + key.len + row.len);
-    if (branch == NULL)
-        return E_NO_MEMORY;
-    branch->key = (struct bytes){memcpy(branch->data, key.data, key.len), key.len};
-    branch->row = (struct bytes){memcpy(branch->data + key.len, row.data, row.len), row.len};
-    err_t err = map_insert(&state->branches, branch->key, branch);
-    if (err != E_OK)
-        free(branch);
-    else
-        state->branch_sum += ks_row_checksum(row);
-    return err == E_OK || err == E_NO_MEMORY ? err : E_CORRUPT;
-}
-
-err_t ks_load_branch(struct ks_state *state, struct bytes key, struct bytes row)
-{
-    struct branch_record record;
-    return branch_record_decode(&record, row) == E_OK ? insert_row(state, key, row) : E_CORRUPT;
-}
-
-void ks_put_branches(const struct ks_apply *a)
-{
-    const struct ks_branch *branch;
-    for (size_t at = 0; a->txn != NULL && (branch = map_next(&a->state->branches, &at)) != NULL;)
-        store_put(a->txn, TABLE_BRANCH, branch->key, branch->row);
-}
-
-/* ---- checks ---- */
+/* ---- Checking ---- */
 
 /* Here and in find_conflict, key is the result of ks_branch_key. */
 static bool deletes_key(const struct branch_edit *edit, const struct psk_record *key)
@@ -113,7 +26,7 @@ static bool deletes_key(const struct branch_edit *edit, const struct psk_record 
            (edit->remove || edit->branch.credential != (key->of_branch ? BRANCH_PSK : BRANCH_ENROLMENT));
 }
 
-bool ks_branch_deletes_key(const struct ks_state *state, const struct branch_edit *edit)
+bool branch_change_deletes_key(const struct ks_state *state, const struct branch_edit *edit)
 {
     return deletes_key(edit, ks_branch_key(state, &edit->branch));
 }
@@ -132,12 +45,12 @@ static const char *find_conflict(const struct ks_state *state, const struct bran
                                  const struct psk_record *key)
 {
     const struct branch_record *branch = &edit->branch;
-    bool own_key = branch->credential == BRANCH_ENROLMENT || edit->psk.len != 0,
-         is_new = branch->modified_ms == 0;
+    bool own_key = branch->credential == BRANCH_ENROLMENT || edit->psk.len != 0;
+    bool is_new = branch->modified_ms == 0;
     struct prefix host;
     bool has_address = branch_host(branch, &host);
     if (edit->remove)
-        return bars_removal_conflict(state);
+        return state->level < REMOVALS_LEVEL ? level3_branch_removal_conflict(state) : NULL;
     if (is_new && !bars_have_room(state, 1))
         return BARS_FULL;
     if (edit->psk.len != 0 && branch->credential != BRANCH_PSK)
@@ -149,7 +62,7 @@ static const char *find_conflict(const struct ks_state *state, const struct bran
     if (is_new && deletes_key(edit, key))
         return "this address is enrolled; use the credential enrolment, or revoke the enrolment first";
     if (branch->credential == BRANCH_PSK && !own_key && has_address &&
-        (ks_state_psk(state, &host.addr) == NULL || deletes_key(edit, key)))
+        (ks_psk_for_peer(state, &host.addr) == NULL || deletes_key(edit, key)))
         return "secret is required, because no pre-shared key covers this address";
     if (is_new && disconnects_member(state, branch))
         return "this member is registered with another credential or in another group and would be "
@@ -157,18 +70,10 @@ static const char *find_conflict(const struct ks_state *state, const struct bran
     return NULL;
 }
 
-const char *ks_branch_conflict(const struct ks_state *state, const struct branch_edit *edit)
+const char *branch_change_conflict(const struct ks_state *state, const struct branch_edit *edit)
 {
     return find_conflict(state, edit, ks_branch_key(state, &edit->branch));
 }
-
-struct change {
-    struct ks_apply *a;
-    const struct ks_part *parts; /* the first of the staged parts */
-    struct identity previous;
-    size_t count, names, new_branches, new_keys;
-    bool sweep[GROUP_MAX], reset[GROUP_MAX]; /* by position in the state */
-};
 
 /* Any router can be removed, even without a row. Room is reserved for members and enrolled routers. */
 static bool is_removable(const struct ks_state *state, const struct branch_record *branch)
@@ -189,7 +94,7 @@ static err_t check_edit(struct change *change, const struct branch_edit *edit)
     if (edit->readmit && state->level < REMOVALS_LEVEL)
         return E_RANGE; /* An older server cannot decode the edit. */
     if (change->count++ > 0 && (edit->remove || branch_order(&change->previous, &edit->branch.identity) >= 0))
-        return E_RANGE;
+        return E_RANGE; /* The edits must be sorted and distinct, and only the first may be a removal. */
     change->previous = edit->branch.identity;
     if (edit->branch.modified_ms != (exists ? old.modified_ms : 0) ||
         (edit->remove && !exists && !is_removable(state, &edit->branch)) ||
@@ -202,12 +107,12 @@ static err_t check_edit(struct change *change, const struct branch_edit *edit)
     change->new_keys += edit->psk.len != 0 && key == NULL;
     bool fits = state->branches.count + change->new_branches <= BRANCH_MAX &&
                 state->psks.count + change->new_keys <= PSK_ROW_MAX;
-    return fits && (edit->remove || exists || bars_have_room(state, change->new_branches + change->new_keys))
-               ? E_OK
-               : E_LIMIT;
+    if (fits && !edit->remove && !exists)
+        fits = bars_have_room(state, change->new_branches + change->new_keys);
+    return fits ? E_OK : E_LIMIT;
 }
 
-/* ---- apply ---- */
+/* ---- Applying ---- */
 
 /* Whether the edit takes a group away from whoever may have registered as this identity. */
 static bool withdraws_group(const struct ks_group *group, const struct branch_record *old,
@@ -224,84 +129,20 @@ static void report_edit(struct ks_apply *a, const struct branch_record *old, con
 {
     if (old != NULL && !edit->remove && branch_same_access(old, &edit->branch))
         return;
-    access_revoke(a, NULL, &(struct revoke_scope){.identity = &edit->branch.identity, .is_renewal = true});
+    revoke_report(a, NULL, &(struct revoke_scope){.identity = &edit->branch.identity, .is_renewal = true});
     for (size_t i = 0; i < a->state->group_count; i++)
         if (withdraws_group(a->state->groups[i], old, edit))
-            access_revoke(a, a->state->groups[i], &(struct revoke_scope){0});
-    for (size_t i = 0; i < a->state->policy.resting_count; i++)
-        if (withdraws_group(a->state->policy.resting[i], old, edit))
-            access_revoke(a, a->state->policy.resting[i], &(struct revoke_scope){0});
+            revoke_report(a, a->state->groups[i], &(struct revoke_scope){0});
+    for (size_t i = 0; i < a->state->policy.removed_count; i++)
+        if (withdraws_group(a->state->policy.removed[i], old, edit))
+            revoke_report(a, a->state->policy.removed[i], &(struct revoke_scope){0});
 }
-
-/* ---- Evictions below HOLDERS_LEVEL ---- */
-
-static bool evict_member(struct ks_apply *a, struct ks_group *group, const struct ks_member *member,
-                         const struct identity *branch, bool barred)
-{
-    struct ks_claim claim = ks_claim_of(&member->record);
-    struct identity alias = ks_claim_alias(&claim);
-    bool matches = identity_alike(branch, claim.identity) || identity_alike(branch, &alias);
-    /* A member from level 1 has no recorded credential, but may depend on the key for its address. */
-    bool affected = matches || claim.proof == PROOF_UNKNOWN;
-    return (barred ? matches : affected && level3_lost_access(a->state, group, &member->record)) &&
-           ks_member_drop(a, group, claim.identity);
-}
-
-/* Drops the branch's members if it is barred or they lost access, and returns their number. An address is
- * looked up. A name needs a search, because a member may spell it differently or have it in its subject. */
-size_t ks_branch_evict(struct ks_apply *a, struct ks_group *group, const struct identity *branch, bool barred)
-{
-    const struct ks_member *member, *next;
-    struct addr addr;
-    size_t count = 0;
-    if (identity_addr(branch, &addr) != E_OK) {
-        for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;)
-            count += evict_member(a, group, member, branch, barred);
-        return count;
-    }
-    for (member = member_index_next_at(group, &addr, NULL); member != NULL; member = next) {
-        next = member_index_next_at(group, &addr, member);
-        count += evict_member(a, group, member, branch, barred);
-    }
-    member = ks_group_member(group, branch);
-    return count + (member != NULL && evict_member(a, group, member, branch, barred));
-}
-
-/* Notes the groups in which a member may lose access. A branch that is offline still holds its keys. */
-static void note_effects(struct change *change, const struct branch_record *old,
-                         const struct branch_edit *edit)
-{
-    const struct ks_state *state = change->a->state;
-    const struct branch_record *branch = &edit->branch;
-    change->names += branch->identity.type == ID_FQDN;
-    for (size_t i = 0; i < state->group_count; i++) {
-        const struct ks_group *group = state->groups[i];
-        if (old == NULL) { /* disconnects_member misses a member that has another spelling or name */
-            change->sweep[i] |=
-                !group->record.config.branches_only && (branch->identity.type == ID_FQDN || group->named > 0);
-        } else if (branch_has_group(old, group->record.id) && !awaits_enrolment(state, old)) {
-            change->reset[i] |= edit->remove || old->credential != branch->credential ||
-                                !branch_has_group(branch, group->record.id);
-        }
-    }
-}
-
-static err_t enforce_edit(struct change *change, const struct branch_edit *edit)
-{
-    struct ks_apply *a = change->a;
-    for (size_t i = 0; i < a->state->group_count; i++)
-        if (change->sweep[i] || change->reset[i])
-            change->reset[i] |= ks_branch_evict(a, a->state->groups[i], &edit->branch.identity, false) > 0;
-    return E_OK;
-}
-
-/* ---- Edits ---- */
 
 static err_t update_key(struct ks_apply *a, const struct branch_edit *edit)
 {
     struct cmd_psk_set set = {.psk = {.psk = edit->psk, .of_branch = true}};
     err_t err = E_OK;
-    if (branch_host(&edit->branch, &set.psk.peer) && ks_branch_deletes_key(a->state, edit))
+    if (branch_host(&edit->branch, &set.psk.peer) && branch_change_deletes_key(a->state, edit))
         err = ks_apply_psk_delete(a, &(struct cmd_psk_delete){set.psk.peer});
     return err == E_OK && !edit->remove && edit->psk.len != 0 ? ks_apply_psk_set(a, &set) : err;
 }
@@ -310,36 +151,29 @@ static err_t apply_edit(struct change *change, const struct branch_edit *edit)
 {
     struct ks_apply *a = change->a;
     struct branch_record old = {0}, next = edit->branch;
-    struct row_key key = branch_row_key(&next.identity);
     bool exists = ks_branch_find(a->state, &next.identity, &old);
     if (a->state->level >= HOLDERS_LEVEL)
         report_edit(a, exists ? &old : NULL, edit);
     else
-        note_effects(change, exists ? &old : NULL, edit);
+        level3_branch_note_edit(&change->level3, a->state, exists ? &old : NULL, edit);
     err_t err = update_key(a, edit);
     if (err != E_OK)
         return err;
-    struct ks_branch *replaced = exists ? map_remove(&a->state->branches, row_key_bytes(&key)) : NULL;
-    if (replaced != NULL)
-        a->state->branch_sum -= ks_row_checksum(replaced->row);
-    free(replaced);
     if (edit->remove) {
-        ks_drop(a, TABLE_BRANCH, &key);
-        return bars_remove_branch(a, exists ? &old : &next);
+        ks_branch_delete(a, &next.identity);
+        if (a->state->level < REMOVALS_LEVEL)
+            return level3_branch_remove(a, &old);
+        return removals_add(a, exists ? &old.identity : &next.identity);
     }
-    if (a->state->level >= REMOVALS_LEVEL ? edit->readmit : !exists)
-        err = bars_readmit_branch(a, &next.identity);
-    if (err != E_OK)
-        return err;
-    uint8_t row[BRANCH_ROW_MAX];
-    struct writer w = writer_over(row, sizeof(row));
-    next.modified_ms = a->now_ms > old.modified_ms ? a->now_ms : old.modified_ms + 1;
-    branch_record_encode(&w, &next);
-    ks_put_row(a, TABLE_BRANCH, row_key_bytes(&key), &w);
-    return writer_end(&w) == E_OK ? insert_row(a->state, row_key_bytes(&key), writer_bytes(&w)) : E_CORRUPT;
+    if (a->state->level < REMOVALS_LEVEL && !exists)
+        level3_branch_readmit(a, &next.identity);
+    else if (edit->readmit)
+        err = removals_end(a, &next.identity);
+    next.modified_ms = MAX(a->now_ms, old.modified_ms + 1);
+    return err == E_OK ? ks_branch_put(a, &next) : err;
 }
 
-err_t ks_branch_readmit_for_enrolment(struct ks_apply *a, const struct identity *identity, uint32_t group_id)
+err_t branch_change_readmit(struct ks_apply *a, const struct identity *identity, uint32_t group_id)
 {
     const struct branch_edit edit = {.branch = {.identity = *identity,
                                                 .credential = BRANCH_ENROLMENT,
@@ -348,10 +182,17 @@ err_t ks_branch_readmit_for_enrolment(struct ks_apply *a, const struct identity 
                                      .readmit = true};
     struct branch_record old;
     if (ks_branch_find(a->state, identity, &old))
-        return bars_readmit_branch(a, identity);
+        return removals_end(a, identity);
     return apply_edit(&(struct change){.a = a}, &edit);
 }
 
+static err_t evict_at_level3(struct change *change, const struct branch_edit *edit)
+{
+    level3_branch_evict(&change->level3, change->a, &edit->branch.identity);
+    return E_OK;
+}
+
+/* Visits the edits in the staged parts and then those in the command, until the first error. */
 static err_t each_edit(struct change *change, const struct cmd_branch_change *c,
                        err_t (*visit)(struct change *change, const struct branch_edit *edit))
 {
@@ -373,22 +214,14 @@ static err_t each_edit(struct change *change, const struct cmd_branch_change *c,
 err_t ks_apply_branch_change(struct ks_apply *a, const struct cmd_branch_change *c)
 {
     struct change change = {.a = a};
-    struct cmd_policy_act staged = {.part_count = c->part_count, .part_digest = c->part_digest};
-    memcpy(staged.act_id, c->id, sizeof(c->id));
-    err_t err = ks_parts_find(a->state, &staged, &change.parts);
+    err_t err = ks_parts_find(a->state, c->id, c->part_count, c->part_digest, &change.parts);
     if (err == E_OK)
         err = each_edit(&change, c, check_edit);
     if (err == E_OK)
         err = each_edit(&change, c, apply_edit);
-    bool check_all = change.names > 1; /* one pass over the members instead of a search for each name */
-    if (err == E_OK && !check_all && a->state->level < HOLDERS_LEVEL)
-        err = each_edit(&change, c, enforce_edit);
-    for (size_t i = 0; i < a->state->group_count; i++) {
-        struct ks_group *group = a->state->groups[i];
-        bool is_reset = check_all && (change.sweep[i] || change.reset[i]) && level3_sweep(a, group) > 0;
-        if (change.reset[i] && !is_reset)
-            apply_request_eviction(a, group);
-    }
+    if (err == E_OK && a->state->level < HOLDERS_LEVEL)
+        err = each_edit(&change, c, evict_at_level3);
+    level3_branch_end(&change.level3, a);
     ks_parts_drop(a, c->id);
     return err;
 }

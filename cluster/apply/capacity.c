@@ -1,23 +1,34 @@
-/* ks_place.c - who takes a place in a group. Whoever holds one key for many addresses, or one certificate with many names, must not leave the
- * others outside: the last quarter of the places is for those that have none. */
-#include "cluster/apply/ks_apply.h"
-#include "cluster/keys/member_index.h"
+#include "cluster/apply/capacity.h"
 
+#include "cluster/access/bars.h"
+#include "cluster/keys/member_index.h"
+#include "cluster/keys/sender_ids.h"
+#include "cluster/state/ks_psk.h"
+
+/* Thresholds, in eighths. Members can hold only about half of the sender IDs (sender_ids_are_crowded). */
 enum {
-    PLACE_PARTS = 4, /* of the group: the last is kept */
-    ID_PARTS =
-        8, /* of the sender ids, as half of them is all that members can hold (sender_ids_are_crowded): */
-    ID_PARTS_MANY = 2,   /* until so many are held, a member gets as many as it asks for */
-    ID_PARTS_PLACES = 3, /* until so many are, whoever has a place gets another one for the same key */
+    EIGHTHS = 8,
+    SHARED_SLOTS = 6, /* Until this share of the slots is used, a credential may have several members. */
+    SHARED_IDS = 3,   /* The same limit applies to the share of the sender IDs that members hold. */
+    MULTIPLE_IDS = 2, /* Until they hold this share, a member may have several IDs. */
 };
 
-const struct ks_member *ks_place_before(const struct ks_group *group, const struct cmd_member_admitted *c)
+static err_t refuse(struct ks_apply *a, enum capacity_refusal refusal, err_t err)
+{
+    a->result->refusal = refusal;
+    return err;
+}
+
+/* ---- Slots ---- */
+
+static const struct ks_member *find_previous(const struct ks_group *group,
+                                             const struct cmd_member_admitted *c)
 {
     const struct addr *peer = &c->registered.endpoint.addr;
-    const struct ks_member *member;
-    if (c->proof != PROOF_PSK)
-        return NULL;
-    if (group->named == 0) { /* then it can only be known by its address */
+    const struct ks_member *member = ks_group_member(group, &c->registered.identity);
+    if (member != NULL || c->proof != PROOF_PSK)
+        return member;
+    if (group->named == 0) { /* The previous identity can only be the address. */
         struct identity identity = identity_from_addr(peer);
         member = ks_group_member(group, &identity);
         return member != NULL && member->record.proof != PROOF_CERT ? member : NULL;
@@ -25,58 +36,47 @@ const struct ks_member *ks_place_before(const struct ks_group *group, const stru
     return member_index_find(group, PROOF_PSK, 0, peer);
 }
 
-static bool few_places(const struct ks_group *group)
-{
-    return PLACE_PARTS * group->members.count >= (PLACE_PARTS - 1) * group->members.max;
-}
-
-static bool few_ids(const struct ks_group *group)
+static bool only_reserve_is_left(const struct ks_group *group)
 {
     uint16_t bits = group->has_keys ? group->keys.sids.bits : 0;
-    return bits != 0 && ID_PARTS * (uint64_t)(group->ids_held + 1) > (uint64_t)ID_PARTS_PLACES << bits;
-}
-
-uint16_t ks_sid_fair_count(const struct ks_group *group, const struct ks_member *had, uint16_t count)
-{
-    if (!group->has_keys || count < 2)
-        return count;
-    uint64_t held = group->ids_held - (had != NULL ? had->record.sid_count : 0) + (uint64_t)count;
-    return ID_PARTS * held > (uint64_t)ID_PARTS_MANY << group->keys.sids.bits ? 1 : count;
+    return EIGHTHS * group->members.count >= SHARED_SLOTS * group->members.max ||
+           (bits != 0 && EIGHTHS * (uint64_t)(group->ids_held + 1) > (uint64_t)SHARED_IDS << bits);
 }
 
 static bool uses_key(const struct ks_state *state, const struct member_record *r,
                      const struct psk_record *psk)
 {
     return r->proof != PROOF_CERT && psk != NULL && prefix_has(&psk->peer, &r->endpoint.addr) &&
-           ks_state_psk(state, &r->endpoint.addr) == psk;
+           ks_psk_for_peer(state, &r->endpoint.addr) == psk;
 }
 
 static const struct psk_record *sole_key(const struct ks_state *state, const struct ks_group *group)
 {
-    return group->place.psk_changes == state->psk_changes ? group->place.sole_key : NULL;
+    return group->capacity.psk_changes == state->psk_changes ? group->capacity.sole_key : NULL;
 }
 
-void ks_place_taken(const struct ks_state *state, struct ks_group *group, const struct ks_member *member)
+void capacity_member_changed(const struct ks_state *state, struct ks_group *group,
+                             const struct ks_member *member)
 {
     if (!uses_key(state, &member->record, sole_key(state, group)))
-        group->place.sole_key = NULL;
+        group->capacity.sole_key = NULL;
 }
 
-err_t ks_place_new(const struct ks_state *state, struct ks_group *group, const struct cmd_member_admitted *c)
+/* The reserve is open to a credential that no member uses, and to one that all members use. The search starts
+ * where the last one found another credential, so it rarely reads the whole group. */
+static bool may_use_reserve(const struct ks_state *state, struct ks_group *group,
+                            const struct cmd_member_admitted *c)
 {
-    const struct psk_record *psk = ks_state_psk(state, &c->registered.endpoint.addr);
-    bool has_one = false, others = false;
-    if (group->members.count >= group->members.max || !bars_have_room(state, 1))
-        return E_FULL;
-    if (c->proof == PROOF_UNKNOWN || (!few_places(group) && !few_ids(group)))
-        return E_OK;
     const struct addr *peer = &c->registered.endpoint.addr;
+    const struct psk_record *psk = ks_psk_for_peer(state, peer);
+    bool found_same = false, found_other = false;
     bool individual = c->proof == PROOF_CERT || (psk != NULL && psk->peer.bits == 8 * addr_len(peer));
     if (individual && member_index_find(group, c->proof, c->proof_mark, peer) == NULL)
-        return E_OK;
+        return true;
     if (c->proof == PROOF_PSK && psk != NULL && psk == sole_key(state, group))
-        return E_OK;
-    for (size_t at = group->place.cursor, left = group->members.count; left > 0 && !(has_one && others);) {
+        return true;
+    size_t at = group->capacity.cursor;
+    for (size_t unseen = group->members.count; unseen > 0 && !(found_same && found_other);) {
         const struct ks_member *member = map_next(&group->members, &at);
         if (member == NULL) {
             at = 0;
@@ -85,13 +85,93 @@ err_t ks_place_new(const struct ks_state *state, struct ks_group *group, const s
         const struct member_record *r = &member->record;
         bool same = c->proof == PROOF_CERT ? r->proof == PROOF_CERT && r->proof_mark == c->proof_mark
                                            : uses_key(state, r, psk);
-        has_one |= same;
-        others |= !same;
+        found_same |= same;
+        found_other |= !same;
         if (!same)
-            group->place.cursor = at - 1;
-        left--;
+            group->capacity.cursor = at - 1;
+        unseen--;
     }
-    if (c->proof == PROOF_PSK && !others)
-        group->place = (struct ks_place_cache){.sole_key = psk, .psk_changes = state->psk_changes};
-    return has_one && others ? E_LIMIT : E_OK;
+    if (c->proof == PROOF_PSK && !found_other)
+        group->capacity = (struct ks_capacity_cache){.sole_key = psk, .psk_changes = state->psk_changes};
+    return !found_same || !found_other;
+}
+
+static err_t check_new_slot(struct ks_apply *a, struct ks_group *group, const struct cmd_member_admitted *c)
+{
+    if (!bars_have_room(a->state, 1))
+        return refuse(a, CAPACITY_BARS_FULL, E_FULL);
+    if (group->members.count >= group->members.max)
+        return refuse(a, CAPACITY_GROUP_FULL, E_FULL);
+    if (c->proof != PROOF_UNKNOWN && only_reserve_is_left(group) && !may_use_reserve(a->state, group, c))
+        return refuse(a, CAPACITY_CREDENTIAL_IN_USE, E_LIMIT);
+    return E_OK;
+}
+
+/* ---- Sender IDs ---- */
+
+/* A G-IKEv2 member without GROUP_SENDER only receives (RFC 9838 5). A GDOI member gets an ID without asking. */
+static bool is_receiver(const struct ks_state *state, struct member_protocol protocol, uint16_t sids)
+{
+    return state->level >= RECEIVERS_LEVEL && protocol.gikev2 && sids == 0;
+}
+
+/* A third-party member gets all the sender IDs that it requests (RFC 6407 3.5) or none, whereas gm-agent
+ * adapts to fewer. No member is refused the number that it already holds, so a reset excludes nobody. */
+static err_t choose_id_count(struct ks_apply *a, const struct ks_group *group,
+                             const struct cmd_member_admitted *c, struct capacity_grant *grant)
+{
+    uint16_t held = grant->previous != NULL ? grant->previous->record.sid_count : 0;
+    uint16_t wanted = c->registered.sid_request;
+    uint64_t held_by_others = group->ids_held - held;
+    grant->sid_count = sender_ids_grant_count(group, wanted);
+    if (group->has_keys && grant->sid_count > 1 &&
+        EIGHTHS * (held_by_others + grant->sid_count) > (uint64_t)MULTIPLE_IDS << group->keys.sids.bits)
+        grant->sid_count = 1;
+    if (a->state->level < DELIVERY_LEVEL || grant->sid_count == 0)
+        return E_OK;
+    if (c->peer_level == PEER_FOREIGN && c->proof != PROOF_UNKNOWN && grant->sid_count < wanted) {
+        if (wanted > held)
+            return refuse(a, CAPACITY_TOO_MANY_IDS, E_RANGE);
+        grant->sid_count = wanted;
+    }
+    if (grant->sid_count > held && held_by_others + grant->sid_count > sender_ids_capacity(group))
+        return refuse(a, CAPACITY_NO_FREE_IDS, E_FULL);
+    return E_OK;
+}
+
+static err_t check_id_share(struct ks_apply *a, const struct ks_group *group,
+                            const struct capacity_grant *grant)
+{
+    const struct ks_member *previous = grant->previous;
+    uint16_t draws = grant->draws;
+    /* A group reset reserves no IDs for a receiver, so its first request must leave those of the others. */
+    if (previous != NULL && draws == 0 &&
+        is_receiver(a->state, previous->record.protocol, previous->record.sid_count))
+        draws = 1;
+    if (sender_ids_check_share(group, previous, draws, grant->sid_count, a->now_ms) == E_OK)
+        return E_OK;
+    return refuse(a, previous != NULL ? CAPACITY_TOO_FREQUENT : CAPACITY_IDS_RESERVED, E_AGAIN);
+}
+
+err_t capacity_allocate(struct ks_apply *a, struct ks_group *group, const struct cmd_member_admitted *c,
+                        struct capacity_grant *out)
+{
+    *out = (struct capacity_grant){.previous = find_previous(group, c)};
+    err_t err = out->previous == NULL ? check_new_slot(a, group, c) : E_OK;
+    if (err != E_OK)
+        return err;
+    if (sender_ids_are_lost(group))
+        sender_ids_reclaim(group, a->now_ms); /* The last TEK that needed them may have expired. */
+    if (out->previous != NULL && timeline_holds_kek(group, &out->previous->record))
+        out->draws = out->previous->record.draws;
+    if (is_receiver(a->state, c->protocol, c->registered.sid_request))
+        return E_OK;
+    err = choose_id_count(a, group, c, out);
+    if (err == E_OK && a->state->level >= ADMIT_LEVEL)
+        err = check_id_share(a, group, out);
+    if (err != E_OK)
+        return err;
+    out->draws += out->draws < UINT16_MAX;
+    err = sender_ids_allocate(group, out->sid_count, &out->first_sid);
+    return err == E_FULL ? refuse(a, CAPACITY_NO_FREE_IDS, err) : err;
 }

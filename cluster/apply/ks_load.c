@@ -1,20 +1,21 @@
-/* ks_load.c - rebuilds the state in memory from the tables, in the order of storage/tables.def.
- *
- * Rows may come from a damaged disk, a snapshot or a backup. Loading fails with E_CORRUPT if a row does not
- * decode, is stored under a key other than its own, names a missing group or member, or exceeds the bound of
- * its table. Indexes and running sums are not stored; the loaders rebuild them. */
+#include "cluster/apply/ks_load.h"
+
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/apply/ks_apply.h"
+#include "cluster/access/bar_table.h"
+#include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/tek_limit.h"
+#include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_audit.h"
+#include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_departure.h"
+#include "cluster/state/ks_operation.h"
+#include "cluster/state/ks_parts.h"
+#include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_revision.h"
 #include "storage/record_copy.h"
-
-static bool key_matches(struct row_key expected, struct bytes key)
-{
-    return bytes_equal(row_key_bytes(&expected), key);
-}
 
 static err_t get_row(struct store_txn *txn, enum store_table table, struct row_key key, struct bytes *out)
 {
@@ -46,7 +47,7 @@ static err_t load_level(struct ks_state *state, struct store_txn *txn)
         return allow_missing(err);
     if (level_record_decode(&state->level, value) != E_OK)
         return E_CORRUPT;
-    ks_state_set_limits(state);
+    ks_state_set_level(state, state->level);
     return state->level <= state->build->level ? E_OK : E_OLD_BUILD;
 }
 
@@ -81,32 +82,46 @@ static err_t load_psk(struct ks_state *state, struct bytes key, struct bytes val
 {
     struct psk_record record;
     struct ks_psk *psk;
-    if (psk_record_decode(&record, value) != E_OK || !key_matches(psk_row_key(&record.peer), key))
+    if (psk_record_decode(&record, value) != E_OK || !row_key_equal(psk_row_key(&record.peer), key))
         return E_CORRUPT;
-    err_t err = ks_psk_add(state, &record.peer, &psk);
+    err_t err = ks_psk_find_or_add(state, &record.peer, &psk);
     if (err != E_OK)
         return err;
     psk->record = record;
-    ks_put_psk(&(struct ks_apply){.state = state}, psk); /* updates only the sum and the index */
+    ks_write_psk(&(struct ks_apply){.state = state}, psk); /* updates only the sum and the index */
     return E_OK;
 }
 
-static err_t load_group(struct ks_state *state, const struct group_record *record)
+/* Rows arrive in key order, so appending keeps the list sorted. */
+static err_t append_group(const struct ks_state *state, struct ks_group **list, size_t *count,
+                          const struct group_record *record)
 {
-    struct ks_group *group;
-    err_t err = ks_group_add(state, record->id, &group);
-    if (err != E_OK)
-        return err;
+    if (*count == GROUP_MAX)
+        return E_FULL;
+    struct ks_group *group = ks_group_new(ks_state_member_limit(state), state->map_seed);
+    if (group == NULL)
+        return E_NO_MEMORY;
+    list[(*count)++] = group;
     group_record_copy(&group->record, record);
     tek_limit_update(group);
     return E_OK;
 }
 
+static err_t load_group(struct ks_state *state, const struct group_record *record)
+{
+    return append_group(state, state->groups, &state->group_count, record);
+}
+
+static err_t load_removed_group(struct ks_state *state, const struct group_record *record)
+{
+    return append_group(state, state->policy.removed, &state->policy.removed_count, record);
+}
+
 /* Finds the active or removed group that a row belongs to. */
 static struct ks_group *find_owner(struct ks_state *state, uint32_t group_id)
 {
-    struct ks_group *group = ks_group_at(state, group_id);
-    return group != NULL ? group : ks_resting_at(state, group_id);
+    struct ks_group *group = ks_state_edit_group(state, group_id);
+    return group != NULL ? group : ks_state_removed_group(state, group_id);
 }
 
 static err_t load_keys(struct ks_state *state, const struct keys_record *keys)
@@ -154,8 +169,8 @@ static err_t load_rekeys(struct ks_state *state, struct store_txn *txn)
     err_t err = E_OK;
     for (size_t i = 0; i < state->group_count && err == E_OK; i++)
         err = load_latest_rekey(state->groups[i], txn);
-    for (size_t i = 0; i < state->policy.resting_count && err == E_OK; i++)
-        err = load_latest_rekey(state->policy.resting[i], txn);
+    for (size_t i = 0; i < state->policy.removed_count && err == E_OK; i++)
+        err = load_latest_rekey(state->policy.removed[i], txn);
     return err;
 }
 
@@ -165,7 +180,7 @@ static err_t load_member(struct ks_state *state, struct bytes key, struct bytes 
     struct x509_path path;
     err_t err = member_record_decode_path(&record, &path, value);
     struct ks_group *group = err == E_OK ? find_owner(state, record.group_id) : NULL;
-    if (group == NULL || !key_matches(member_row_key(record.group_id, &record.identity), key))
+    if (group == NULL || !row_key_equal(member_row_key(record.group_id, &record.identity), key))
         return E_CORRUPT;
     struct ks_member *member = ks_member_new(&record);
     if (member == NULL)
@@ -180,22 +195,22 @@ static err_t load_member(struct ks_state *state, struct bytes key, struct bytes 
         return err;
     }
     member_index_add(group, member);
-    ks_put_member(&(struct ks_apply){.state = state}, group, member); /* updates only the sum */
+    ks_write_member(&(struct ks_apply){.state = state}, group, member); /* updates only the sum */
     return E_OK;
 }
 
 static err_t load_report(struct ks_state *state, struct bytes key, struct bytes value)
 {
-    struct told_record report;
-    err_t err = told_record_decode(&report, value);
+    struct status_record report;
+    err_t err = status_record_decode(&report, value);
     struct ks_group *group = err == E_OK ? find_owner(state, report.group_id) : NULL;
     struct ks_member *member = group != NULL ? map_find(&group->members, key) : NULL;
-    if (member == NULL || !key_matches(member_row_key(report.group_id, &report.identity), key))
+    if (member == NULL || !row_key_equal(member_row_key(report.group_id, &report.identity), key))
         return E_CORRUPT;
     member_index_remove(group, member);
-    err = ks_member_tell(member, &report.told);
+    err = ks_member_set_report(member, &report.status);
     member_index_add(group, member);
-    ks_put_report(&(struct ks_apply){.state = state}, group, member); /* updates only the sum */
+    ks_write_report(&(struct ks_apply){.state = state}, group, member); /* updates only the sum */
     return err;
 }
 
@@ -205,7 +220,7 @@ static err_t load_holder(struct ks_state *state, struct bytes key, struct bytes 
     struct x509_path path;
     err_t err = holder_record_decode_path(&record, &path, value);
     struct ks_group *group = err == E_OK ? find_owner(state, record.group_id) : NULL;
-    if (group == NULL || !key_matches(holder_row_key(&record), key))
+    if (group == NULL || !row_key_equal(holder_row_key(&record), key))
         return E_CORRUPT;
     return holders_load(group, &record);
 }
@@ -250,7 +265,7 @@ static err_t scan_table(struct store_txn *txn, enum store_table table, store_row
                                                              struct bytes value)                             \
     {                                                                                                        \
         type *r = scan->record = scan->record != NULL ? scan->record : calloc(1, sizeof(*r));                \
-        if (r != NULL && codec##_decode(r, value) == E_OK && key_matches(own_key, key))                      \
+        if (r != NULL && codec##_decode(r, value) == E_OK && row_key_equal(own_key, key))                    \
             return r;                                                                                        \
         scan->err = r == NULL ? E_NO_MEMORY : E_CORRUPT;                                                     \
         return NULL;                                                                                         \
@@ -293,7 +308,7 @@ static err_t scan_table(struct store_txn *txn, enum store_table table, store_row
 #define RULE_LOAD_BY_KEY(load) load(state, txn)
 #define RULE_LOADED_WITH(other) ((void)TABLE_##other, E_OK)
 
-err_t ks_state_load(struct ks_state *state, struct store_txn *txn)
+err_t ks_load_state(struct ks_state *state, struct store_txn *txn)
 {
     err_t err = E_OK;
 #define TABLE(id, name, number, level, load, hash)                                                           \

@@ -1,13 +1,17 @@
 #include "cluster/apply/ks_restore.h"
 
-#include <stdlib.h>
 #include <string.h>
 
-#include "cluster/apply/ks_apply.h"
+#include "cluster/access/bar_table.h"
+#include "cluster/apply/rollback_guard.h"
+#include "cluster/keys/holders.h"
 #include "cluster/keys/key_material.h"
+#include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_departure.h"
+#include "cluster/state/ks_revision.h"
 
-enum { CLEAR_MAX = SIGN_PRIVATE_MAX };
-_Static_assert((int)CLEAR_MAX >= (int)SECRET_LEN_MAX, "a pre-shared key fits too");
+enum { PLAINTEXT_MAX = SIGN_PRIVATE_MAX };
+_Static_assert((int)PLAINTEXT_MAX >= (int)SECRET_LEN_MAX, "a pre-shared key fits too");
 
 struct rewrap {
     struct ks_state *state;
@@ -20,24 +24,24 @@ static struct bytes context_of(const struct rewrap *r, const uint8_t id[CLUSTER_
                                enum wrap_object object, struct bytes name, uint8_t out[WRAP_CONTEXT_MAX])
 {
     memcpy(r->state->cluster.cluster_id, id, CLUSTER_ID_LEN);
-    return wrap_context(r->state, group_id, object, name, out);
+    return ks_state_wrap_context(r->state, group_id, object, name, out);
 }
 
-/* In place: a wrapped secret has the same length under any key. */
+/* This works in place, because a wrapped secret has the same length under any key. */
 static err_t rewrap(const struct rewrap *r, uint32_t group_id, enum wrap_object object, struct bytes name,
                     uint8_t *data, size_t data_len)
 {
-    uint8_t clear[CLEAR_MAX], context[WRAP_CONTEXT_MAX];
+    uint8_t plaintext[PLAINTEXT_MAX], context[WRAP_CONTEXT_MAX];
     size_t len = 0;
-    if (data_len > CLEAR_MAX + KEYWRAP_OVERHEAD)
+    if (data_len > PLAINTEXT_MAX + KEYWRAP_OVERHEAD)
         return E_CORRUPT;
     err_t err = keywrap_open_bytes(r->old_key, context_of(r, r->old_id, group_id, object, name, context),
-                                   (struct bytes){data, data_len}, clear, &len);
+                                   (struct bytes){data, data_len}, plaintext, &len);
     if (err == E_OK)
         err =
             keywrap_seal_bytes(r->new_key, r->rng, context_of(r, r->new_id, group_id, object, name, context),
-                               (struct bytes){clear, len}, data, &len);
-    secret_wipe(clear, sizeof(clear));
+                               (struct bytes){plaintext, len}, data, &len);
+    secret_wipe(plaintext, sizeof(plaintext));
     return err;
 }
 
@@ -53,30 +57,22 @@ static err_t rewrap_tek(const struct rewrap *r, uint32_t group_id, struct tek_re
     return err;
 }
 
-static void forget_push(struct ks_group *group)
-{
-    free(group->push);
-    group->push = NULL;
-    group->push_len = 0;
-    group->pushing = false;
-    group->rekey = (struct rekey_record){0};
-}
-
 static err_t restore_group(const struct rewrap *r, struct ks_group *group)
 {
     struct group_record *record = &group->record;
     if (record->seq > UINT32_MAX - 2 * (uint32_t)RESTORE_SEQ_JUMP ||
         record->generation > UINT32_MAX - 2 * (uint32_t)RESTORE_SEQ_JUMP || record->sid_epoch == UINT32_MAX)
         return E_LIMIT;
-    forget_push(group);
+    ks_group_free_push(group);
+    group->rekey = (struct rekey_record){0};
     record->seq += RESTORE_SEQ_JUMP;
     record->generation += RESTORE_SEQ_JUMP;
     record->sid_epoch++;
     record->next_sid = 0;
     record->has_previous_kek = false;
     record->previous_kek = (struct kek_record){0};
-    ks_group_anew(r->state, group);
-    memset(group->upstream.taken, 0, sizeof(group->upstream.taken)); /* it is told again, if it lives */
+    rollback_guard_replace_keys(r->state, group);
+    memset(group->upstream.taken, 0, sizeof(group->upstream.taken)); /* Upstream resends its valid TEKs. */
     group->upstream.taken_count = 0;
     err_t err = E_OK;
     if (record->has_kek)
@@ -87,28 +83,28 @@ static err_t restore_group(const struct rewrap *r, struct ks_group *group)
     return err;
 }
 
-/* What was replaced since the first revision is wrapped for the cluster of before, and no file was loaded here yet: revisions begin again,
- * behind the last number. Removed groups rest on. */
+/* Undo commands contain secrets that are wrapped for the old cluster, and no server has loaded a file yet. The
+ * history therefore restarts, after the last revision number. Removed groups are kept. */
 static err_t restore_history(const struct rewrap *r)
 {
     struct ks_policy *policy = &r->state->policy;
     err_t err = E_OK;
-    ks_history_forget(r->state);
+    ks_state_free_history(r->state);
     if (policy->seq_floor != 0)
         policy->seq_floor += RESTORE_SEQ_JUMP;
-    for (size_t i = 0; i < policy->resting_count && err == E_OK; i++)
-        err = restore_group(r, policy->resting[i]);
+    for (size_t i = 0; i < policy->removed_count && err == E_OK; i++)
+        err = restore_group(r, policy->removed[i]);
     return err;
 }
 
-/* A token that nobody had used may have been used after the backup: it is over, so that none serves twice. */
-static err_t restore_enrolment(const struct rewrap *r, struct enrolment *e)
+/* An unused token may have been used after the backup, so it expires. */
+static err_t restore_enrolment(const struct rewrap *r, struct enrolment *token)
 {
-    if (!e->is_set)
+    if (!token->is_set)
         return E_OK;
-    if (!e->used)
-        e->expires_ms = 0;
-    return rewrap(r, 0, WRAP_ENROL, BYTES_OF(e->id), e->key.data, e->key.len);
+    if (!token->used)
+        token->expires_ms = 0;
+    return rewrap(r, 0, WRAP_ENROL, BYTES_OF(token->id), token->key.data, token->key.len);
 }
 
 static err_t restore_psks(const struct rewrap *r)
@@ -117,7 +113,8 @@ static err_t restore_psks(const struct rewrap *r)
     err_t err = E_OK;
     for (size_t at = 0; err == E_OK && (psk = map_next(&r->state->psks, &at)) != NULL;) {
         if (psk->record.psk.len > 0)
-            err = rewrap(r, 0, WRAP_PSK, ks_psk_key(psk), psk->record.psk.data, psk->record.psk.len);
+            err = rewrap(r, 0, WRAP_PSK, (struct bytes){psk->key, psk->key_len}, psk->record.psk.data,
+                         psk->record.psk.len);
         if (err == E_OK)
             err = restore_enrolment(r, &psk->record.enrolment);
     }
@@ -134,8 +131,9 @@ static err_t restore_signing(const struct rewrap *r, struct signing_record *key)
                : rewrap(r, 0, WRAP_SIGNING, writer_bytes(&w), key->private_key, key->private_len);
 }
 
-/* Another sixteenth of the SPIs than before (key_material.h). */
-static err_t draw_id(const struct rng *rng, const uint8_t old_id[CLUSTER_ID_LEN], uint8_t out[CLUSTER_ID_LEN])
+/* The new ID must select other SPIs than the old one (key_material.h). */
+static err_t generate_cluster_id(const struct rng *rng, const uint8_t old_id[CLUSTER_ID_LEN],
+                                 uint8_t out[CLUSTER_ID_LEN])
 {
     err_t err = rng_fill(rng, out, CLUSTER_ID_LEN);
     if (err == E_OK && key_material_spi_suffix(out) == key_material_spi_suffix(old_id))
@@ -151,7 +149,7 @@ err_t ks_restore(struct ks_state *state, const struct wrap_key *old_key, const s
     if (!state->initialised)
         return E_CORRUPT;
     memcpy(r.old_id, cluster->cluster_id, CLUSTER_ID_LEN);
-    err_t err = draw_id(rng, r.old_id, r.new_id);
+    err_t err = generate_cluster_id(rng, r.old_id, r.new_id);
     for (size_t i = 0; i < state->group_count && err == E_OK; i++)
         err = restore_group(&r, state->groups[i]);
     if (err == E_OK)
@@ -172,31 +170,30 @@ err_t ks_restore(struct ks_state *state, const struct wrap_key *old_key, const s
     state->rollover = (struct ca_rollover){0};
     memset(state->tokens, 0, sizeof(state->tokens));
     state->token_count = 0;
-    memset(state->access, 0, sizeof(state->access)); /* one that was revoked since must not come back */
-    state->access_count = 0;
-    state->audit = (struct ks_audit){0}; /* the new cluster has a trail of its own */
-    ks_operations_forget(state);
-    state->left = (struct ks_left){0};
+    memset(state->api_tokens, 0, sizeof(state->api_tokens)); /* Some may have been revoked since. */
+    state->api_token_count = 0;
+    state->audit = (struct ks_audit){0}; /* The new cluster starts its own audit log. */
+    state->departures = (struct ks_departures){0};
     return err;
 }
 
 void ks_restore_stagger(struct ks_state *state, uint64_t wall_s)
 {
-    uint32_t extra = (uint32_t)(wall_s % (RESTORE_SEQ_JUMP / 2)); /* restore_group left room for it */
+    uint32_t extra = (uint32_t)(wall_s % (RESTORE_SEQ_JUMP / 2)); /* restore_group left room for this. */
     for (size_t i = 0; i < state->group_count; i++)
         state->groups[i]->record.seq += extra;
-    for (size_t i = 0; i < state->policy.resting_count; i++)
-        state->policy.resting[i]->record.seq += extra;
+    for (size_t i = 0; i < state->policy.removed_count; i++)
+        state->policy.removed[i]->record.seq += extra;
     if (state->policy.seq_floor != 0)
         state->policy.seq_floor += extra;
 }
 
-static void put_members(const struct ks_apply *a, struct ks_group *group)
+static void write_members(const struct ks_apply *a, struct ks_group *group)
 {
     struct ks_member *member;
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
-        ks_put_member(a, group, member);
-        ks_put_report(a, group, member);
+        ks_write_member(a, group, member);
+        ks_write_report(a, group, member);
     }
     holders_put_all(a, group);
 }
@@ -205,28 +202,28 @@ void ks_restore_rows(struct ks_state *state, struct store_txn *txn)
 {
     struct ks_apply a = {.state = state, .txn = txn, .now_ms = state->cluster.time_ms};
     struct ks_psk *psk;
-    ks_put_cluster(&a, &state->cluster);
-    ks_put_level(&a);
-    ks_put_branches(&a);
-    if (state->level >= 2)
-        ks_left_since(&a, a.now_ms);
+    ks_write_cluster(&a, &state->cluster);
+    ks_write_level(&a);
+    ks_branch_write_all(&a);
+    if (state->level >= DEPARTURES_LEVEL)
+        ks_departure_set_complete_since(&a, a.now_ms);
     if (state->signing.version != 0)
-        ks_put_signing(&a);
+        ks_write_signing(&a);
     for (size_t i = 0; i < state->group_count; i++) {
-        ks_put_group(&a, state->groups[i]);
-        put_members(&a, state->groups[i]);
+        ks_write_group(&a, state->groups[i]);
+        write_members(&a, state->groups[i]);
     }
-    for (size_t i = 0; i < state->policy.resting_count; i++) {
-        ks_put_rest(&a, state->policy.resting[i]);
-        put_members(&a, state->policy.resting[i]);
+    for (size_t i = 0; i < state->policy.removed_count; i++) {
+        ks_write_removed_group(&a, state->policy.removed[i]);
+        write_members(&a, state->policy.removed[i]);
     }
     if (state->policy.last != 0 || state->policy.seq_floor != 0)
-        ks_put_revision_head(&a);
+        ks_revision_write_head(&a);
     bar_table_write_all(&a);
     for (size_t i = 0; i < state->bars.former_count; i++)
-        ks_put_former(&a, &state->bars.former[i]);
+        ks_write_former(&a, &state->bars.former[i]);
     for (size_t at = 0; (psk = map_next(&state->psks, &at)) != NULL;)
-        ks_put_psk(&a, psk);
+        ks_write_psk(&a, psk);
     for (size_t i = 0; i < state->anchor_count; i++)
-        ks_put_anchor(&a, &state->anchors[i]->record);
+        ks_write_anchor(&a, &state->anchors[i]->record);
 }

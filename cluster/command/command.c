@@ -85,6 +85,19 @@ void command_close(struct command *command)
     command->type = 0; /* Nothing needs wiping, because the keys in a command are wrapped. */
 }
 
+err_t command_each(struct bytes commands, err_t (*visit)(void *context, const struct command *command),
+                   void *context)
+{
+    struct reader r = reader_over(commands);
+    struct command command;
+    err_t err = E_OK;
+    while (err == E_OK && reader_left(&r) > 0 && (err = command_decode(&r, &command)) == E_OK) {
+        err = visit(context, &command);
+        command_close(&command);
+    }
+    return err;
+}
+
 const struct cmd_member_registered *command_registration(const struct command *command)
 {
     if (command->type == CMD_MEMBER_ADMITTED)

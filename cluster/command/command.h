@@ -48,6 +48,9 @@ uint32_t command_missing_level(const struct command *command, uint32_t level);
  * E_UNSUPPORTED           The type is from a newer build. *out has type and time, and r has skipped it. */
 err_t command_decode(struct reader *r, struct command *out) MUST_USE;
 void command_close(struct command *command); /* frees what command_decode allocated */
+/* Decodes and visits commands that are known to be valid, until the first error. */
+err_t command_each(struct bytes commands, err_t (*visit)(void *context, const struct command *command),
+                   void *context) MUST_USE;
 /* The registration in MEMBER_REGISTERED and MEMBER_ADMITTED; NULL in any other command. */
 const struct cmd_member_registered *command_registration(const struct command *command);
 

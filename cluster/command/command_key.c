@@ -155,8 +155,8 @@ void cmd_runway_set_fields(struct codec *c, struct cmd_runway_set *cmd)
         codec_tek(c, &cmd->teks[i]);
 }
 
-void cmd_past_doubted_fields(struct codec *c, struct cmd_past_doubted *cmd)
+void cmd_rollback_suspected_fields(struct codec *c, struct cmd_rollback_suspected *cmd)
 {
-    codec_bool(c, &cmd->went_back);
+    codec_bool(c, &cmd->rolled_back);
     codec_u32(c, &cmd->unknown_s);
 }

@@ -42,8 +42,8 @@ struct cmd_keys_made {
 };
 /* A single key server commits this before it serves members, so that it does not reuse sequence numbers or
  * sender IDs from a period that its disk does not cover. */
-struct cmd_past_doubted {
-    bool went_back;     /* The data directory was rolled back. */
+struct cmd_rollback_suspected {
+    bool rolled_back;   /* The data directory was rolled back. */
     uint32_t unknown_s; /* the length of that period; UINT32_MAX: unknown */
 };
 struct cmd_push_done {

@@ -32,7 +32,8 @@ void cmd_member_served_fields(struct codec *c, struct cmd_member_served *cmd)
     codec_bytes(c, cmd->key_server, sizeof(cmd->key_server));
     codec_u64(c, &cmd->served_ms);
     codec_refuse_below(c, GIKEV2_LEVEL, cmd->protocol.gikev2);
-    if (!codec_implied(c, &cmd->tells_more, codec_tail(c, codec_omit_below(c, ADMIT_LEVEL, cmd->tells_more))))
+    if (!codec_implied(c, &cmd->has_details,
+                       codec_tail(c, codec_omit_below(c, ADMIT_LEVEL, cmd->has_details))))
         return;
     codec_u32(c, &cmd->seq);
     codec_member_proof(c, &cmd->proof, &cmd->protocol);
@@ -90,7 +91,7 @@ void cmd_member_report_fields(struct codec *c, struct cmd_member_report *cmd)
 {
     codec_u32(c, &cmd->group_id);
     codec_identity(c, &cmd->identity);
-    codec_member_status(c, &cmd->told);
+    codec_member_status(c, &cmd->status);
 }
 
 void cmd_enrol_set_fields(struct codec *c, struct cmd_enrol_set *cmd)

@@ -54,7 +54,7 @@ struct cmd_member_served {
     struct endpoint endpoint;
     uint8_t key_server[NODE_ID_LEN];
     uint64_t served_ms; /* cluster time on that server; E_STALE if a later registration exists */
-    bool tells_more;    /* The following fields are set. */
+    bool has_details;   /* The following fields are set. */
     uint32_t seq;       /* the newest rekey that the server knew; after a later reset, the KEK is outdated */
     enum member_proof proof;
     uint64_t proof_mark; /* of its certificate; 0: none */
@@ -81,7 +81,7 @@ struct cmd_member_quarantined {
 struct cmd_member_report {
     uint32_t group_id;
     struct identity identity;
-    struct member_told told; /* since_ms is not encoded; apply sets it */
+    struct member_status status; /* since_ms is not encoded; apply sets it */
 };
 struct cmd_enrol_set {
     struct prefix peer;         /* one address; E_EXISTS: it has a configured key */

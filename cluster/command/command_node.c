@@ -86,8 +86,8 @@ void cmd_join_token_used_fields(struct codec *c, struct cmd_join_token_used *cmd
 void cmd_cluster_level_set_fields(struct codec *c, struct cmd_cluster_level_set *cmd)
 {
     codec_u32(c, &cmd->level);
-    for (size_t i = 0, n = codec_count(c, &cmd->asked_count, KS_NODE_MAX); i < n; i++)
-        codec_bytes(c, cmd->asked[i], NODE_ID_LEN);
+    for (size_t i = 0, n = codec_count(c, &cmd->server_count, KS_NODE_MAX); i < n; i++)
+        codec_bytes(c, cmd->servers[i], NODE_ID_LEN);
 }
 
 void cmd_state_mark_fields(struct codec *c, struct cmd_state_mark *cmd)

@@ -58,8 +58,8 @@ struct cmd_join_token_used {
  * incomplete, or the cluster already has the level. */
 struct cmd_cluster_level_set {
     uint32_t level;
-    uint8_t asked[KS_NODE_MAX][NODE_ID_LEN];
-    size_t asked_count;
+    uint8_t servers[KS_NODE_MAX][NODE_ID_LEN];
+    size_t server_count;
 };
 struct cmd_state_mark {
     char nothing; /* Only its position in the log matters. */

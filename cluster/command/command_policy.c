@@ -65,25 +65,25 @@ void cmd_anchor_delete_fields(struct codec *c, struct cmd_anchor_delete *cmd)
 
 void cmd_policy_part_fields(struct codec *c, struct cmd_policy_part *cmd)
 {
-    codec_bytes(c, cmd->act_id, sizeof(cmd->act_id));
+    codec_bytes(c, cmd->change_id, sizeof(cmd->change_id));
     codec_u16(c, &cmd->index);
     codec_require(c, cmd->index < POLICY_PART_MAX);
     codec_rest(c, &cmd->blob, POLICY_BLOB_MAX);
 }
 
-void cmd_policy_act_fields(struct codec *c, struct cmd_policy_act *cmd)
+void cmd_policy_commit_fields(struct codec *c, struct cmd_policy_commit *cmd)
 {
-    codec_bytes(c, cmd->act_id, sizeof(cmd->act_id));
+    codec_bytes(c, cmd->change_id, sizeof(cmd->change_id));
     codec_u16(c, &cmd->part_count);
     codec_require(c, cmd->part_count <= POLICY_PART_MAX);
     codec_u64(c, &cmd->part_digest);
     codec_u64(c, &cmd->revision);
     codec_bytes(c, cmd->node_id, sizeof(cmd->node_id));
-    codec_enum(c, &cmd->way, UINT8_MAX);
+    codec_enum(c, &cmd->origin, UINT8_MAX);
     codec_name(c, cmd->author, sizeof(cmd->author));
     codec_bytes(c, cmd->before, sizeof(cmd->before));
     codec_bytes(c, cmd->after, sizeof(cmd->after));
-    codec_rest(c, &cmd->words, POLICY_WORDS_MAX);
+    codec_rest(c, &cmd->summary, POLICY_SUMMARY_MAX);
 }
 
 void cmd_policy_file_fields(struct codec *c, struct cmd_policy_file *cmd)

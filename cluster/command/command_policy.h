@@ -37,26 +37,26 @@ struct cmd_anchor_delete {
 };
 /* A staged part of a policy change: encoded commands of the types above, except SIGNING_KEY. */
 struct cmd_policy_part {
-    uint8_t act_id[POLICY_ACT_ID_LEN];
+    uint8_t change_id[POLICY_CHANGE_ID_LEN];
     uint16_t index;
     struct bytes blob;
 };
-struct cmd_policy_act {
-    uint8_t act_id[POLICY_ACT_ID_LEN];
+struct cmd_policy_commit {
+    uint8_t change_id[POLICY_CHANGE_ID_LEN];
     uint16_t part_count;
-    uint64_t part_digest; /* of all parts: policy_parts_digest */
+    uint64_t part_digest; /* of all parts: ks_parts_digest */
     uint64_t revision;    /* on which the change is based */
     uint8_t node_id[NODE_ID_LEN];
-    enum policy_way way;
+    enum revision_origin origin;
     char author[POLICY_AUTHOR_MAX];
     /* Keyed digests of the policy. Only the first revision uses 'before'. */
     uint8_t before[POLICY_DIGEST_LEN];
     uint8_t after[POLICY_DIGEST_LEN];
-    struct bytes words;
+    struct bytes summary;
 };
 /* Encoded branch edits in branch_order(): those staged with POLICY_PART under this ID, then the ones here. */
 struct cmd_branch_change {
-    uint8_t id[POLICY_ACT_ID_LEN];
+    uint8_t id[POLICY_CHANGE_ID_LEN];
     uint16_t part_count;
     uint64_t part_digest;
     struct bytes edits;

@@ -103,7 +103,7 @@ err_t join_mac(const struct secret *key, const char *direction, const struct byt
     return err;
 }
 
-static struct bytes wrap_context(const uint8_t id[JOIN_ID_LEN], uint8_t out[5 + JOIN_ID_LEN])
+static struct bytes token_context(const uint8_t id[JOIN_ID_LEN], uint8_t out[5 + JOIN_ID_LEN])
 {
     memcpy(out, "join|", 5);
     memcpy(out + 5, id, JOIN_ID_LEN);
@@ -113,7 +113,7 @@ static struct bytes wrap_context(const uint8_t id[JOIN_ID_LEN], uint8_t out[5 + 
 err_t join_record_key(const struct join_record *record, const struct wrap_key *wrap_key, struct secret *out)
 {
     uint8_t context[5 + JOIN_ID_LEN];
-    return keywrap_open(wrap_key, wrap_context(record->id, context), &record->key, out);
+    return keywrap_open(wrap_key, token_context(record->id, context), &record->key, out);
 }
 
 err_t join_record_make(struct join_record *out, const struct join_token *token, enum join_role role,
@@ -124,7 +124,7 @@ err_t join_record_make(struct join_record *out, const struct join_token *token, 
     *out = (struct join_record){.expires_ms = expires_ms, .role = role};
     err_t err = join_key_of(token, &key, out->id);
     if (err == E_OK)
-        err = keywrap_seal(wrap_key, rng, wrap_context(out->id, context), secret_view(&key), &out->key);
+        err = keywrap_seal(wrap_key, rng, token_context(out->id, context), secret_view(&key), &out->key);
     secret_close(&key);
     return err;
 }

@@ -3,10 +3,11 @@
 #include <string.h>
 
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_signing.h"
 
 struct ks_group *apply_find_group(struct ks_apply *a, uint32_t group_id)
 {
-    struct ks_group *group = ks_group_at(a->state, group_id);
+    struct ks_group *group = ks_state_edit_group(a->state, group_id);
     if (group != NULL) {
         a->result->group = group;
         a->result->group_id = group_id;
@@ -43,7 +44,7 @@ void apply_set_kek(struct ks_apply *a, struct group_record *r, const struct kek_
     r->previous_kek = r->kek;
     r->has_kek = true;
     r->kek = *kek;
-    ks_signing_settle(a);
+    ks_signing_prune(a);
 }
 
 void apply_align_schedules(struct ks_group *group)
@@ -82,7 +83,7 @@ void apply_default_rate(struct ks_apply *a, struct ks_group *group)
         (group->record.delivery_kbps != 0 && group->record.delivery_kbps <= KEYS_DEFAULT_KBPS))
         return;
     group->record.delivery_kbps = KEYS_DEFAULT_KBPS;
-    ks_put_group(a, group);
+    ks_write_group(a, group);
 }
 
 void apply_upgrade_group(struct ks_apply *a, struct ks_group *group)
@@ -102,5 +103,5 @@ void apply_upgrade_group(struct ks_apply *a, struct ks_group *group)
         if (r->teks[i].sid_bits != 0)
             group->keys.sids.bits = r->teks[i].sid_bits;
     apply_align_schedules(group);
-    ks_put_group(a, group);
+    ks_write_group(a, group);
 }

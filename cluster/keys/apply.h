@@ -1,11 +1,21 @@
-/* apply.h - changes to a group's keys while a committed command is applied. The handlers of the commands are
- * declared in ks_write.h. A command is built from state that may have changed before its commit, so each
- * handler checks it again. The result must be the same on every server and in every release
- * (invariant I3 in docs/design/architecture.md). */
+/* apply.h - changes to a group's keys while a committed command is applied. A command is built from state
+ * that may have changed before its commit, so each handler checks it again. The result must be the same on
+ * every server and in every release (invariant I3 in docs/design/architecture.md). */
 #ifndef CLUSTER_KEYS_APPLY_H
 #define CLUSTER_KEYS_APPLY_H
 
 #include "cluster/state/ks_write.h"
+
+err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c) MUST_USE; /* level 1, in compat/ */
+err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c) MUST_USE;
+err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c) MUST_USE;
+err_t ks_apply_keys_confirmed(struct ks_apply *a, const struct cmd_keys_confirmed *c) MUST_USE;
+err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c) MUST_USE;
+err_t ks_apply_push_done(struct ks_apply *a, const struct cmd_push_done *c) MUST_USE;
+err_t ks_apply_runway_set(struct ks_apply *a, const struct cmd_runway_set *c) MUST_USE;
+err_t ks_apply_group_leader(struct ks_apply *a, const struct cmd_group_leader *c) MUST_USE;
+err_t ks_apply_coop_set(struct ks_apply *a, const struct cmd_coop_set *c) MUST_USE;
+err_t ks_apply_keys_taken(struct ks_apply *a, const struct cmd_keys_taken *c) MUST_USE;
 
 /* ---- apply.c ---- */
 

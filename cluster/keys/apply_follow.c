@@ -111,7 +111,7 @@ err_t ks_apply_group_leader(struct ks_apply *a, const struct cmd_group_leader *c
         group->record.runway_count = 0;
     }
     a->result->changed = true;
-    ks_put_group(a, group);
+    ks_write_group(a, group);
     return E_OK;
 }
 
@@ -127,7 +127,7 @@ err_t ks_apply_coop_set(struct ks_apply *a, const struct cmd_coop_set *c)
     up->term = up->term != 0 ? up->term : 1; /* Term 0 means that there is no row. */
     up->coop = c->coop;
     a->result->changed = true;
-    ks_put_group(a, group);
+    ks_write_group(a, group);
     return E_OK;
 }
 
@@ -215,6 +215,6 @@ err_t ks_apply_keys_taken(struct ks_apply *a, const struct cmd_keys_taken *c)
         activate_successor(group, a->now_ms);
     apply_follow_retire_local(group);
     a->result->changed = true;
-    ks_put_group(a, group);
+    ks_write_group(a, group);
     return E_OK;
 }

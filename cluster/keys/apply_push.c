@@ -3,12 +3,13 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cluster/access/holders.h"
 #include "cluster/keys/apply.h"
+#include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_operation.h"
 #include "storage/record_part.h"
 
 struct tally {
@@ -33,11 +34,10 @@ static void open_history_row(const struct ks_apply *a, struct ks_group *group, c
 static void close_history_row(const struct ks_apply *a, struct rekey_record *rekey)
 {
     rekey->done_ms = a->now_ms;
-    ks_put_rekey(a, rekey);
+    ks_write_rekey(a, rekey);
     if (rekey->seq <= REKEY_HISTORY_MAX)
         return;
-    struct row_key oldest = rekey_row_key(rekey->group_id, rekey->seq - REKEY_HISTORY_MAX);
-    ks_drop(a, TABLE_REKEY, &oldest);
+    ks_write_delete(a, TABLE_REKEY, rekey_row_key(rekey->group_id, rekey->seq - REKEY_HISTORY_MAX));
 }
 
 void apply_push_skip(struct ks_apply *a, struct ks_group *group, const struct cmd_rekey *c)
@@ -55,8 +55,8 @@ void apply_push_start(struct ks_apply *a, struct ks_group *group, const struct c
     group->push_len = c->push.len;
     group->pushing = true;
     group->record.rekeys_sent++;
-    ks_put_rekey(a, &group->rekey);
-    ks_put_push(a, group);
+    ks_write_rekey(a, &group->rekey);
+    ks_write_push(a, group);
 }
 
 static void end_push(struct ks_apply *a, struct ks_group *group, const struct tally *tally,
@@ -66,14 +66,10 @@ static void end_push(struct ks_apply *a, struct ks_group *group, const struct ta
     rekey->acked = tally->acked;
     rekey->silent = tally->silent;
     rekey->retransmits = retransmits;
-    free(group->push);
-    group->push = NULL;
-    group->push_len = 0;
-    group->pushing = false;
-    struct row_key key = rekey_row_key(group->record.id, rekey->seq);
-    ks_drop(a, TABLE_PUSH, &key);
+    ks_group_free_push(group);
+    ks_write_delete(a, TABLE_PUSH, rekey_row_key(group->record.id, rekey->seq));
     close_history_row(a, rekey);
-    ks_operations_delivered(a, group);
+    ks_operation_delivered(a, group);
 }
 
 void apply_push_abandon(struct ks_apply *a, struct ks_group *group)
@@ -102,7 +98,7 @@ static bool count_response(struct tally *tally, struct ks_member *member, bool s
     if (!silent) {
         r->acks++;
         r->missed_in_row = 0;
-        ks_member_release(member);
+        ks_member_end_quarantine(member);
         remember_seq(r->acked_seq, tally->seq);
         tally->acked++;
         return false;
@@ -114,20 +110,6 @@ static bool count_response(struct tally *tally, struct ks_member *member, bool s
     if (r->missed_in_row < UINT8_MAX)
         r->missed_in_row++;
     return r->missed_in_row >= REKEY_LOST_AFTER && r->acks > 0;
-}
-
-static void remove_member(struct ks_apply *a, struct ks_group *group, struct ks_member *member,
-                          const struct row_key *key)
-{
-    map_remove(&group->members, row_key_bytes(key));
-    member_index_remove(group, member);
-    holders_member_dropped(a, group, member);
-    ks_member_left(a, group, member);
-    ks_drop(a, TABLE_MEMBER, key);
-    if (a->removed != NULL)
-        a->removed(a->context, group, member);
-    a->result->removed++;
-    ks_member_free(member);
 }
 
 /* For a member without the current KEK: true if no KEK deletion notice can reach it any more. */
@@ -145,13 +127,13 @@ static bool awaits_count(const struct ks_apply *a, const struct tally *tally, co
 }
 
 static void count_member(struct ks_apply *a, struct ks_group *group, struct tally *tally,
-                         struct ks_member *member, const struct row_key *key, bool silent)
+                         struct ks_member *member, bool silent)
 {
     bool holds_kek = timeline_holds_kek(group, &member->record);
     if (holds_kek ? count_response(tally, member, silent) : is_unreachable(group, member))
-        remove_member(a, group, member, key);
+        holders_drop_member(a, group, &member->record.identity);
     else if (holds_kek)
-        ks_put_member(a, group, member);
+        ks_write_member(a, group, member);
 }
 
 static int compare_keys(const void *a, const void *b)
@@ -180,7 +162,7 @@ static err_t count_remaining_members(struct ks_apply *a, struct ks_group *group,
         struct row_key key = member_row_key(group->record.id, &member->record.identity);
         bool is_silent =
             silent != NULL && bsearch(&key, silent, c->silent_count, sizeof(*silent), compare_keys) != NULL;
-        count_member(a, group, tally, member, &key, is_silent);
+        count_member(a, group, tally, member, is_silent);
     }
     free(silent);
     return E_OK;
@@ -189,7 +171,7 @@ static err_t count_remaining_members(struct ks_apply *a, struct ks_group *group,
 static struct tally tally_so_far(const struct ks_apply *a, const struct ks_group *group)
 {
     const struct group_config *config = &group->record.config;
-    const struct kek_record *kek = ks_push_kek(group);
+    const struct kek_record *kek = ks_group_push_kek(group);
     uint64_t last_copy_ms =
         group->rekey.created_ms + 1000 * (uint64_t)config->retransmit_s * config->retransmit_count;
     return (struct tally){.ack = kek->ack,
@@ -212,14 +194,13 @@ err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c)
         struct identity identity;
         identity_decode(&r, &identity);
         bool silent = read_u8(&r) != 0;
-        struct row_key key = member_row_key(c->group_id, &identity);
-        struct ks_member *member = map_find(&group->members, row_key_bytes(&key));
+        struct ks_member *member = ks_group_edit_member(group, &identity);
         if (member != NULL && awaits_count(a, &tally, member))
-            count_member(a, group, &tally, member, &key, silent);
+            count_member(a, group, &tally, member, silent);
     }
     group->rekey.acked = tally.acked;
     group->rekey.silent = tally.silent;
-    ks_put_rekey(a, &group->rekey);
+    ks_write_rekey(a, &group->rekey);
     return E_OK;
 }
 
@@ -256,7 +237,7 @@ err_t ks_apply_push_done(struct ks_apply *a, const struct cmd_push_done *c)
         group->record.delivery_kbps = MAX(c->measured_kbps, KEYS_MIN_KBPS);
     if (group->has_keys) {
         postpone_adoption(group, duration_ms);
-        ks_put_group(a, group);
+        ks_write_group(a, group);
     }
     return E_OK;
 }

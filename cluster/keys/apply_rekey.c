@@ -2,14 +2,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/access/holders.h"
 #include "cluster/keys/apply.h"
+#include "cluster/keys/holders.h"
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_delete.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/tek_limit.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_operation.h"
 
 /* True if no message carries the new KEK, so members must register for it. */
 static bool needs_registration(const struct cmd_rekey *c)
@@ -234,9 +235,9 @@ err_t ks_apply_keys_made(struct ks_apply *a, const struct cmd_keys_made *c)
         apply_push_start(a, group, rekey, message);
     else if (!first_keys)
         apply_push_skip(a, group, rekey);
-    ks_put_group(a, group);
-    ks_operations_made(a, group, c->activate_ms);
+    ks_write_group(a, group);
+    ks_operation_keys_made(a, group, c->activate_ms);
     if (!pushes)
-        ks_operations_delivered(a, group);
+        ks_operation_delivered(a, group);
     return E_OK;
 }

@@ -6,6 +6,7 @@
 #include "cluster/keys/replacement.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_operation.h"
 
 struct census {
     bool has_foreign, has_old_agent;
@@ -115,7 +116,7 @@ static void advance(struct ks_apply *a, struct ks_group *group)
     if (r->step == REPLACEMENT_DISTRIBUTING) {
         struct tek_schedule *schedule = schedule_of(group, r->spi);
         schedule->activate_ms = MIN(schedule->activate_ms, a->now_ms);
-        ks_operations_activated(a, group, r->seq);
+        ks_operation_activated(a, group, r->seq);
         r->step = REPLACEMENT_SWITCHING;
         r->step_ms = a->now_ms;
     } else if (r->step == REPLACEMENT_SWITCHING) {
@@ -124,12 +125,12 @@ static void advance(struct ks_apply *a, struct ks_group *group)
     } else {
         r->step = REPLACEMENT_DONE;
     }
-    ks_put_group(a, group);
+    ks_write_group(a, group);
 }
 
 static void confirm(struct ks_apply *a, const struct key_confirmation *c)
 {
-    struct ks_group *group = ks_group_at(a->state, c->group_id);
+    struct ks_group *group = ks_state_edit_group(a->state, c->group_id);
     if (group == NULL || group->keys.replacement.seq != c->seq ||
         !replacement_is_confirming(group, a->now_ms))
         return;
@@ -140,7 +141,7 @@ static void confirm(struct ks_apply *a, const struct key_confirmation *c)
         return;
     member->record.confirmed_seq = c->seq;
     member->record.confirmed_step = c->step;
-    ks_put_member(a, group, member);
+    ks_write_member(a, group, member);
 }
 
 err_t ks_apply_keys_confirmed(struct ks_apply *a, const struct cmd_keys_confirmed *c)

@@ -1,11 +1,12 @@
 /* apply_request.c - requests for new keys. Each is numbered, and one rekey serves all that are open. */
 #include "cluster/keys/apply.h"
 #include "cluster/keys/tek_follow.h"
+#include "cluster/state/ks_operation.h"
 
 static void add_request(struct ks_apply *a, struct ks_group *group, enum key_request request)
 {
     group->keys.requests[request] = ++group->keys.asked;
-    ks_put_group(a, group);
+    ks_write_group(a, group);
 }
 
 void apply_request_replace(struct ks_apply *a, struct ks_group *group)
@@ -33,7 +34,7 @@ err_t ks_apply_keys_asked(struct ks_apply *a, const struct cmd_keys_asked *c)
     struct ks_group *group = apply_find_group(a, c->group_id);
     if (group == NULL)
         return E_UNKNOWN_GROUP;
-    const struct operation *operation = ks_state_operation(a->state, c->operation);
+    const struct operation *operation = ks_operation_find(a->state, c->operation);
     if (operation != NULL && operation->group_id != 0)
         return E_OK; /* The proposer lost its leader and repeated the command. */
     if (!group->record.has_kek || group->keys.asked == UINT32_MAX)

@@ -45,7 +45,7 @@ err_t ks_apply_runway_set(struct ks_apply *a, const struct cmd_runway_set *c)
     memset(r->runway, 0, sizeof(r->runway));
     memcpy(r->runway, c->teks, c->count * sizeof(c->teks[0]));
     r->runway_count = c->count;
-    ks_put_group(a, group);
+    ks_write_group(a, group);
     return E_OK;
 }
 

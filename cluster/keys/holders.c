@@ -1,13 +1,14 @@
-#include "cluster/access/holders.h"
+#include "cluster/keys/holders.h"
 
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/keys/member_index.h"
 #include "cluster/keys/timeline.h"
+#include "cluster/state/ks_departure.h"
 #include "proto/crypto/prf.h"
-#include "storage/record_fields.h"
 
 /* ---- The table ---- */
 
@@ -21,7 +22,7 @@ static uint64_t checksum_of(const struct holder_record *record)
     uint8_t row[HOLDER_ROW_MAX];
     struct writer w = writer_over(row, sizeof(row));
     holder_record_encode(&w, record);
-    return ks_row_checksum(writer_bytes(&w));
+    return ks_write_checksum(writer_bytes(&w));
 }
 
 err_t holders_load(struct ks_group *group, const struct holder_record *record)
@@ -38,7 +39,7 @@ err_t holders_load(struct ks_group *group, const struct holder_record *record)
                     ? E_NO_MEMORY
                     : map_insert(&group->former, key_of(holder), holder);
     if (err != E_OK)
-        ks_holder_free(holder);
+        ks_group_free_holder(holder);
     else
         group->former_sum += checksum_of(record);
     return err;
@@ -46,11 +47,10 @@ err_t holders_load(struct ks_group *group, const struct holder_record *record)
 
 static void erase(struct ks_apply *a, struct ks_group *group, struct ks_holder *holder)
 {
-    struct row_key key = holder_row_key(&holder->record);
-    ks_drop(a, TABLE_HOLDER, &key);
+    ks_write_delete(a, TABLE_HOLDER, holder_row_key(&holder->record));
     group->former_sum -= checksum_of(&holder->record);
     map_remove(&group->former, key_of(holder));
-    ks_holder_free(holder);
+    ks_group_free_holder(holder);
 }
 
 void holders_set_key(struct ks_apply *a, struct ks_group *group, struct ks_holder *holder, struct key_ref key)
@@ -58,29 +58,28 @@ void holders_set_key(struct ks_apply *a, struct ks_group *group, struct ks_holde
     group->former_sum -= checksum_of(&holder->record);
     holder->record.key = key;
     group->former_sum += checksum_of(&holder->record);
-    ks_put_holder(a, &holder->record);
+    ks_write_holder(a, &holder->record);
 }
 
 void holders_remove(struct ks_apply *a, struct ks_group *group, struct ks_holder *holder)
 {
-    ks_holder_left(a, group, &holder->record);
+    ks_departure_add_holder(a, group, &holder->record);
     erase(a, group, holder);
 }
 
 static void put_summary(const struct ks_apply *a, struct ks_group *group)
 {
     group->holders.group_id = group->record.id;
-    ks_put_holders(a, &group->holders);
+    ks_write_holders(a, &group->holders);
 }
 
 void holders_clear(struct ks_apply *a, struct ks_group *group)
 {
     struct ks_holder *holder;
-    struct row_key key = group_row_key(group->record.id);
     for (size_t at = 0; (holder = map_next(&group->former, &at)) != NULL;)
         holders_remove(a, group, holder);
     if (group->holders.group_id != 0)
-        ks_drop(a, TABLE_HOLDERS, &key);
+        ks_write_delete(a, TABLE_HOLDERS, group_row_key(group->record.id));
     group->holders = (struct holders_record){0};
 }
 
@@ -88,9 +87,9 @@ void holders_put_all(const struct ks_apply *a, const struct ks_group *group)
 {
     const struct ks_holder *holder;
     for (size_t at = 0; (holder = map_next(&group->former, &at)) != NULL;)
-        ks_put_holder(a, &holder->record);
+        ks_write_holder(a, &holder->record);
     if (group->holders.group_id != 0)
-        ks_put_holders(a, &group->holders);
+        ks_write_holders(a, &group->holders);
 }
 
 /* ---- Unknown holders ---- */
@@ -122,7 +121,7 @@ static void overflow(struct ks_apply *a, struct ks_group *group)
     struct ks_holder *holder;
     for (size_t at = 0; (holder = map_next(&group->former, &at)) != NULL;)
         erase(a, group, holder);
-    ks_left_since(a, a->now_ms);
+    ks_departure_set_complete_since(a, a->now_ms);
     group->holders.overflowed = true;
     holders_set_unknown(a, group);
 }
@@ -132,11 +131,12 @@ void holders_upgrade(struct ks_apply *a, struct ks_group *group)
     struct ks_member *member;
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
         /* This is a guess if the keys have changed since it registered, but the holders are unknown anyway. */
-        member->record.key = ks_current_key(a->state, member->record.proof, &member->record.endpoint.addr);
+        member->record.key =
+            ks_claim_current_key(a->state, member->record.proof, &member->record.endpoint.addr);
         if (member->record.key.known)
-            ks_put_member(a, group, member);
+            ks_write_member(a, group, member);
     }
-    if (group->members.count > 0 || group->record.rekeys_sent > 0 || a->state->left.last > 0)
+    if (group->members.count > 0 || group->record.rekeys_sent > 0 || a->state->departures.last > 0)
         holders_set_unknown(a, group);
 }
 
@@ -157,8 +157,7 @@ static err_t describe(struct holder_record *out, const struct ks_group *group, c
                                .protocol = claim->protocol,
                                .key = claim->key,
                                .addr = *claim->peer,
-                               .identity = {.type = claim->identity->type, .len = claim->identity->len}};
-    memcpy(out->identity.data, claim->identity->data, claim->identity->len);
+                               .identity = ks_member_copy_identity(claim->identity)};
     holder_record_encode(&w, out);
     struct bytes encoded = writer_bytes(&w);
     err_t err = hash_parts(HASH_SHA256, &encoded, 1, digest);
@@ -192,13 +191,13 @@ static void add(struct ks_apply *a, struct ks_group *group, const struct ks_clai
     if (err == E_OK)
         err = holders_load(group, &record);
     if (err == E_OK)
-        ks_put_holder(a, &record);
+        ks_write_holder(a, &record);
     else if (err == E_EXISTS)
         holders_set_unknown(a, group);
     else if (err == E_FULL)
         overflow(a, group);
     else
-        ks_apply_fail(a, E_NO_MEMORY);
+        a->fatal = E_NO_MEMORY;
 }
 
 void holders_add(struct ks_apply *a, struct ks_group *group, const struct ks_claim *claim, uint64_t at_ms)
@@ -214,9 +213,22 @@ static void retire(struct ks_apply *a, struct ks_group *group, const struct memb
         add(a, group, &claim, (struct period){member->first_ms, member->last_ms, from_ms});
 }
 
-void holders_member_dropped(struct ks_apply *a, struct ks_group *group, const struct ks_member *member)
+bool holders_drop_member(struct ks_apply *a, struct ks_group *group, const struct identity *identity)
 {
-    retire(a, group, &member->record, MAX(a->now_ms, ks_keys_end_ms(&group->record)));
+    struct row_key key = member_row_key(group->record.id, identity);
+    struct ks_member *member = map_remove(&group->members, row_key_bytes(&key));
+    if (member == NULL)
+        return false;
+    member_index_remove(group, member);
+    if (member->denial == DENIAL_NONE)
+        retire(a, group, &member->record, MAX(a->now_ms, ks_group_teks_end_ms(&group->record)));
+    ks_departure_add_member(a, group, member);
+    ks_write_delete(a, TABLE_MEMBER, key);
+    if (a->removed != NULL)
+        a->removed(a->context, group, member);
+    a->result->removed++;
+    ks_member_free(member);
+    return true;
 }
 
 static bool key_ref_equal(struct key_ref a, struct key_ref b)
@@ -266,7 +278,7 @@ bool holders_are_stale(const struct ks_state *state, const struct ks_group *grou
 {
     const struct ks_member *member;
     const struct ks_holder *holder;
-    uint64_t calendar_s = ks_calendar_ms(state, now_ms) / 1000;
+    uint64_t calendar_s = ks_state_calendar_ms(state, now_ms) / 1000;
     if (state->level < HOLDERS_LEVEL)
         return false;
     bool stale = group->holders.unknown;

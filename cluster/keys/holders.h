@@ -8,14 +8,15 @@
  *
  * Where this record may be incomplete, the holders are unknown. The next withdrawal of any kind or the next KEK
  * renewal then resets the group, which makes them known again. */
-#ifndef CLUSTER_ACCESS_HOLDERS_H
-#define CLUSTER_ACCESS_HOLDERS_H
+#ifndef CLUSTER_KEYS_HOLDERS_H
+#define CLUSTER_KEYS_HOLDERS_H
 
-#include "cluster/access/credential.h"
+#include "cluster/state/ks_claim.h"
 #include "cluster/state/ks_write.h"
 
-/* Must precede the deletion of a member's entry. */
-void holders_member_dropped(struct ks_apply *a, struct ks_group *group, const struct ks_member *member);
+/* Deletes a member's entry and reports it to a->removed. It becomes a former member unless its denial is set.
+ * Returns false if there is no such member. identity may point into the entry. */
+bool holders_drop_member(struct ks_apply *a, struct ks_group *group, const struct identity *identity);
 /* Must precede a registration, which overwrites 'member' unless that is NULL. has_kek is false if the
  * registration predates the last reset. */
 void holders_member_registering(struct ks_apply *a, struct ks_group *group, const struct ks_member *member,
@@ -26,7 +27,7 @@ void holders_add(struct ks_apply *a, struct ks_group *group, const struct ks_cla
 void holders_remove(struct ks_apply *a, struct ks_group *group, struct ks_holder *holder);
 void holders_set_key(struct ks_apply *a, struct ks_group *group, struct ks_holder *holder,
                      struct key_ref key);
-/* Forgets all former members and doubts, after a group reset or before the group is deleted. */
+/* Forgets the former members and makes the holders known, after a reset or before the group is deleted. */
 void holders_clear(struct ks_apply *a, struct ks_group *group);
 
 void holders_set_unknown(struct ks_apply *a, struct ks_group *group);

@@ -117,7 +117,7 @@ err_t key_download_build(const struct ks_state *state, const struct ks_group *gr
         return E_NO_QUORUM; /* An uncommitted sender ID could be assigned twice, which would repeat nonces. */
     /* The member then registers as of before the current rekey, and needs the KEK that protects it. */
     bool deferred = contact != CONTACT_MINORITY && tek_limit_defers_to_push(group, peer_level, now_ms);
-    const struct kek_record *kek = deferred ? ks_push_kek(group) : &r->kek;
+    const struct kek_record *kek = deferred ? ks_group_push_kek(group) : &r->kek;
     struct selection selection;
     select_teks(&t, contact, &selection);
     fit_message(&t, peer_level, deferred, &selection);

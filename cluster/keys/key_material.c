@@ -4,6 +4,7 @@
 
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_signing.h"
 
 enum {
     TEK_SPI_FIRST = 256, /* 0..255 are reserved (RFC 4303 2.1) */
@@ -47,8 +48,8 @@ bool key_material_spi_is_used(const struct ks_state *state, uint32_t spi)
     for (size_t i = 0; i < state->group_count; i++)
         if (has_spi(&state->groups[i]->record, spi) || tek_follow_find(state->groups[i], spi) != NULL)
             return true;
-    for (size_t i = 0; i < state->policy.resting_count; i++)
-        if (has_spi(&state->policy.resting[i]->record, spi))
+    for (size_t i = 0; i < state->policy.removed_count; i++)
+        if (has_spi(&state->policy.removed[i]->record, spi))
             return true;
     return false;
 }
@@ -90,7 +91,7 @@ static struct bytes tek_context(const struct ks_state *state, uint32_t group_id,
     uint8_t name[TEK_SPI_LEN];
     struct writer w = writer_over(name, sizeof(name));
     write_u32(&w, spi);
-    return wrap_context(state, group_id, object, writer_bytes(&w), out);
+    return ks_state_wrap_context(state, group_id, object, writer_bytes(&w), out);
 }
 
 err_t key_material_wrap_tek(const struct ks_state *state, uint32_t group_id, const struct wrap_key *wrap,
@@ -205,7 +206,8 @@ err_t key_material_new_kek(const struct ks_state *state, const struct ks_group *
     if (err != E_OK)
         return err;
     uint8_t context[WRAP_CONTEXT_MAX];
-    struct bytes name = wrap_context(state, group->record.id, WRAP_KEK, BYTES_OF(record->spi), context);
+    struct bytes name =
+        ks_state_wrap_context(state, group->record.id, WRAP_KEK, BYTES_OF(record->spi), context);
     return keywrap_seal(wrap, rng, name, secret_view(&clear->iv_key), &record->iv_key);
 }
 
@@ -222,6 +224,7 @@ err_t key_material_open_kek(const struct ks_state *state, const struct ks_group 
     if (wrap == NULL)
         return E_OK;
     uint8_t context[WRAP_CONTEXT_MAX];
-    struct bytes name = wrap_context(state, group->record.id, WRAP_KEK, BYTES_OF(record->spi), context);
+    struct bytes name =
+        ks_state_wrap_context(state, group->record.id, WRAP_KEK, BYTES_OF(record->spi), context);
     return keywrap_open(wrap, name, &record->iv_key, &out->iv_key);
 }

@@ -64,7 +64,7 @@ static void update_totals(struct ks_group *group, const struct ks_member *member
     if (r->proof == PROOF_CERT)
         group->certified += (size_t)sign;
     group->ids_held += (uint32_t)sign * r->sid_count;
-    group->member_sum += (uint64_t)sign * (member->checksum + member->told_checksum);
+    group->member_sum += (uint64_t)sign * (member->checksum + member->report_checksum);
 }
 
 void member_index_add(struct ks_group *group, struct ks_member *member)

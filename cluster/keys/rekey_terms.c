@@ -43,7 +43,7 @@ struct policy_time rekey_terms_time(const struct group_record *r, uint64_t now_m
         return (struct policy_time){0};
     return (struct policy_time){.attribute = r->config.replay_attribute,
                                 .window_ms = r->config.replay_window_ms,
-                                .pseudotime_us = ks_pseudotime_ms(r, now_ms) * 1000};
+                                .pseudotime_us = ks_group_pseudotime_ms(r, now_ms) * 1000};
 }
 
 void rekey_terms_set_delays(const struct ks_group *group, uint64_t activation_s, struct group_policy *out)

@@ -11,7 +11,7 @@ enum {
     POLLS_PER_MS = 2,        /* from the whole group, at most */
     POLL_STALLED_MS = 5000,  /* A step that takes long is polled less often, down to this interval. */
     MEMBER_SPREAD_MS = 5000, /* the part of the spread that members contribute by their own jitter */
-    SEQ_SKIP = 4096,         /* more rekeys than a rollback too short for PAST_SEQ_JUMP can hide */
+    SEQ_SKIP = 4096,         /* more rekeys than a rollback too short for ROLLBACK_SEQ_JUMP can hide */
 };
 
 uint32_t replacement_seq_skip(const struct ks_state *state, const struct ks_group *group)

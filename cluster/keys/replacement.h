@@ -27,7 +27,7 @@ enum {
 };
 
 /* How many sequence numbers a group reset may skip. A single server that has rebooted may have forgotten rekeys
- * (cluster/apply/ks_past.c), and members would discard a notice that reuses one of their numbers. */
+ * (cluster/apply/rollback_guard.c), and members would discard a notice that reuses one of their numbers. */
 uint32_t replacement_seq_skip(const struct ks_state *state, const struct ks_group *group);
 /* True if the replacement withdraws that TEK. */
 bool replacement_withdraws(const struct key_replacement *replacement, uint32_t spi);

@@ -40,7 +40,7 @@ bool sender_ids_block_reset(enum sid_state state);
 /* True if the next TEK must be a bridge key instead of one with the configured transform. */
 bool sender_ids_need_bridge(const struct timeline *t, enum sid_state state);
 
-/* True from a rollback (cluster/apply/ks_past.c) until the next group reset. No IDs are assigned meanwhile. */
+/* True from a rollback (cluster/apply/rollback_guard.c) until the next group reset. No IDs are assigned meanwhile. */
 bool sender_ids_are_lost(const struct ks_group *group);
 /* True if too few IDs are free for every member to register again under the live TEKs. */
 bool sender_ids_are_exhausted(const struct ks_group *group, uint64_t now_ms);

@@ -33,7 +33,7 @@ bool tek_limit_defers_to_push(const struct ks_group *group, uint8_t peer_level, 
 {
     return peer_level < PEER_ENTRIES && push_carries_newest(group) &&
            timeline_at(group, now_ms).useful_count > group->limited_teks &&
-           kek_end_ms(ks_push_kek(group)) > now_ms;
+           kek_end_ms(ks_group_push_kek(group)) > now_ms;
 }
 
 bool tek_limit_omits_newest(const struct ks_group *group, uint8_t peer_level, uint64_t now_ms)

@@ -35,7 +35,7 @@
  *   keys        key_material, tek_runway
  *   decisions   tek_delete, replacement, schedule*: which rekey is due, and when
  *   messages    rekey_draft, build: rekeys; key_download: registrations; inband: G-IKEv2 updates
- *   changes     apply*: committed commands
+ *   changes     holders: who has received the keys; apply*: committed commands
  *
  * The cluster level is the version of the replicated formats and rules that all servers support
  * (storage/levels.def). At level 1 a group has no keys_record (has_keys is false), and these files call the

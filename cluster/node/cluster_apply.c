@@ -1,7 +1,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/apply/ks_apply.h"
 #include "cluster/node/node.h"
+#include "cluster/state/ks_node.h"
 
 static struct proposal *head_proposal(struct cluster *c)
 {
@@ -46,7 +48,7 @@ static void tell(struct cluster *c, const struct command *command, const struct 
         return;
     if (c->options.on_applied != NULL)
         c->options.on_applied(c->options.context, command, result);
-    ks_state_report_effects(&c->state, c->options.on_applied, c->options.context);
+    ks_apply_report_effects(&c->state, c->options.on_applied, c->options.context);
 }
 
 /* Who forwarded the next command, if somebody did; else node is NULL. */
@@ -80,7 +82,7 @@ static err_t apply_one(struct cluster *c, const struct command *command, const s
     struct apply_result result = {.err = E_REPLAY};
     struct cluster_record before = c->state.cluster;
     bool from_here = origin->node.len > 0 && bytes_equal(origin->node, BYTES_OF(c->node_id));
-    if (origin->node.len > 0 && !ks_state_take_request(&c->state, txn, origin->node.data, origin->request)) {
+    if (origin->node.len > 0 && !ks_node_accept_request(&c->state, txn, origin->node.data, origin->request)) {
         tell(c, NULL, &result, ours, 0);
         return store_error(txn);
     }
@@ -88,7 +90,7 @@ static err_t apply_one(struct cluster *c, const struct command *command, const s
     if (removes_voter(c, command))
         result.err = E_STATE;
     else
-        err = ks_state_apply(&c->state, command, txn, &result, on_removed, c);
+        err = ks_apply_command(&c->state, command, txn, &result, on_removed, c);
     if (err == E_OK)
         err = store_error(txn);
     if (err != E_OK)
@@ -194,7 +196,7 @@ void cluster_apply(struct cluster *c)
         }
     }
     history_mark(c,
-                 c->applied_index); /* PAST_DOUBTED may have been among them: nothing was noted before it */
+                 c->applied_index); /* ROLLBACK_SUSPECTED may have been among them: nothing was noted before it */
     cluster_clock_floor(&c->time.clock, c->state.cluster.time_ms, cluster_mono_ms(c));
 }
 

@@ -4,6 +4,7 @@
 #include "base/event.h"
 #include "cluster/certs/own_key.h"
 #include "cluster/node/node.h"
+#include "cluster/state/ks_ca.h"
 
 enum { CHECK_MS = 200, RETRY_MS = 10000, DAY_S = 86400 };
 

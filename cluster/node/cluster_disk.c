@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "base/event.h"
+#include "cluster/apply/ks_load.h"
 #include "cluster/log/snapshot_file.h"
 #include "cluster/node/node.h"
 
@@ -357,7 +358,7 @@ err_t cluster_load_state(struct cluster *c)
     err = store_begin_read(c->store, &txn);
     if (err != E_OK)
         return err;
-    err = ks_state_load(&c->state, txn);
+    err = ks_load_state(&c->state, txn);
     store_abort(txn);
     return err;
 }

@@ -6,8 +6,8 @@
 #include "base/event.h"
 #include "base/text/hex.h"
 #include "cluster/access/access.h"
-#include "cluster/apply/ks_branch.h"
 #include "cluster/node/node.h"
+#include "cluster/state/ks_psk.h"
 
 _Static_assert((int)ENROL_ANSWER_MAX <= (int)JOIN_ANSWER_MAX, "the join port carries the answer");
 
@@ -21,7 +21,7 @@ static struct prefix host_of(const struct addr *member)
 static struct bytes key_context(const struct ks_state *state, const uint8_t id[ENROL_ID_LEN],
                                 uint8_t out[WRAP_CONTEXT_MAX])
 {
-    return wrap_context(state, 0, WRAP_ENROL, (struct bytes){id, ENROL_ID_LEN}, out);
+    return ks_state_wrap_context(state, 0, WRAP_ENROL, (struct bytes){id, ENROL_ID_LEN}, out);
 }
 
 static err_t seal_token(struct cluster *c, const struct enrol_token *token, struct enrolment *out)
@@ -85,7 +85,7 @@ err_t cluster_enrol_token(struct cluster *c, const char *name, const struct addr
 
 err_t cluster_enrol_revoke(struct cluster *c, const struct addr *member, cluster_done_fn done, void *context)
 {
-    if (ks_state_enrolled(&c->state, member) == NULL)
+    if (ks_psk_enrolled(&c->state, member) == NULL)
         return E_NOT_FOUND;
     struct command command = {
         .type = CMD_PSK_DELETE, .time_ms = cluster_now_ms(c), .u.psk_delete.peer = host_of(member)};
@@ -121,7 +121,7 @@ static err_t open_token(const struct enrolling *e, const struct psk_record **row
 {
     const struct cluster *c = e->c;
     uint8_t context[WRAP_CONTEXT_MAX];
-    *row = ks_state_enrolled(&c->state, &e->request.member);
+    *row = ks_psk_enrolled(&c->state, &e->request.member);
     if (*row == NULL || memcmp((*row)->enrolment.id, e->request.token_id, ENROL_ID_LEN) != 0)
         return E_AUTH;
     err_t err = keywrap_open(c->wrap, key_context(&c->state, (*row)->enrolment.id, context),
@@ -231,7 +231,7 @@ static err_t check(struct enrolling *e, const struct psk_record **row)
     if (err == E_OK)
         err = open_token(e, row, &key);
     if (err == E_OK)
-        err = ks_enrolment_may_use(&(*row)->enrolment, e->request.mac, cluster_now_ms(e->c));
+        err = ks_psk_check_token(&(*row)->enrolment, e->request.mac, cluster_now_ms(e->c));
     secret_close(&key);
     return err;
 }

@@ -2,7 +2,7 @@
  * here.
  *
  * A node numbers its forwarded commands, rising also over restarts, and sends them in order; the state
- * remembers the last number applied (ks_state_take_request). So a command that is sent again after a change
+ * remembers the last number applied (ks_node_accept_request). So a command that is sent again after a change
  * of leader is applied once, and one whose successor was applied without it will never be. */
 #include <stdlib.h>
 #include <string.h>

@@ -192,7 +192,7 @@ void cluster_health_take(struct cluster *c, struct peer *peer, struct bytes body
     memcpy(peer->version, build, sizeof(build));
     peer->commit = commit;
     peer->leads = (flags & HEALTH_LEADS) != 0;
-    peer->went_back = (flags & HEALTH_WENT_BACK) != 0;
+    peer->rolled_back = (flags & HEALTH_WENT_BACK) != 0;
     peer->introduced = true;
     location_on_heartbeat(c, peer, level);
     location_on_report(c, peer, location);

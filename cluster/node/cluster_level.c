@@ -34,7 +34,7 @@ static uint32_t lowest(const struct cluster *c, struct cmd_cluster_level_set *ou
     uint32_t level = c->levels.build->level;
     for (size_t i = 0; i < c->state.node_count && level != 0; i++) {
         const uint8_t *id = c->state.nodes[i].id;
-        memcpy(out->asked[out->asked_count++], id, NODE_ID_LEN);
+        memcpy(out->servers[out->server_count++], id, NODE_ID_LEN);
         if (memcmp(id, c->node_id, NODE_ID_LEN) == 0)
             continue;
         uint32_t theirs = 0;

@@ -6,6 +6,7 @@
 #include "base/event.h"
 #include "base/text/hex.h"
 #include "cluster/node/node.h"
+#include "cluster/state/ks_node.h"
 
 enum { JOIN_NOTICE_MS = 1000 }; /* between two events of refused requests */
 
@@ -252,7 +253,7 @@ static bool is_taken(const struct cluster *c, const struct join_request *request
 static err_t authorize(struct joining *j, const struct join_request *request)
 {
     struct cluster *c = j->c;
-    const struct join_record *record = ks_state_token(&c->state, request->token_id);
+    const struct join_record *record = ks_node_join_token(&c->state, request->token_id);
     if (!cluster_ready(c) || c->state.ca.cert_len == 0)
         return E_NO_QUORUM;
     if (record == NULL) {

@@ -31,7 +31,7 @@ static struct clock_mark mark_at(const struct cluster *c, uint64_t mono_ms)
                              .wall_ms = clock_wall_ms(c->options.clock)};
     memcpy(now.boot, c->time.boot, CLOCK_BOOT_LEN);
     /* Otherwise the next boot with a correct clock would count the error as downtime. */
-    uint64_t calendar_ms = ks_calendar_ms(&c->state, now.cluster_ms);
+    uint64_t calendar_ms = ks_state_calendar_ms(&c->state, now.cluster_ms);
     if (calendar_clock_is_unset(now.wall_ms, calendar_ms))
         now.wall_ms = calendar_ms;
     return now;
@@ -201,7 +201,7 @@ void cluster_wall_tick(struct cluster *c, uint64_t now_ms)
 
 uint64_t cluster_calendar_ms(const struct cluster *c)
 {
-    return ks_calendar_ms(&c->state, cluster_now_ms(c));
+    return ks_state_calendar_ms(&c->state, cluster_now_ms(c));
 }
 
 uint64_t cluster_cert_time_s(const struct cluster *c)

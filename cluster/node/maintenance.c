@@ -205,7 +205,7 @@ void cluster_note_applied(struct cluster *c, const struct command *command, cons
         if (live && result->changed)
             cluster_ca_log(c, command);
         break;
-    case CMD_PAST_DOUBTED:
+    case CMD_ROLLBACK_SUSPECTED:
         history_on_applied(c);
         break;
     case CMD_CLUSTER_LEVEL_SET:

@@ -15,7 +15,7 @@ typedef bool (*evidence_fn)(const struct cluster *c, uint64_t raft_id);
 static bool sends_heartbeats(const struct cluster *c, uint64_t raft_id)
 {
     const struct peer *peer = cluster_peer_by_raft(c, raft_id);
-    return raft_id == c->raft_id || (peer != NULL && !peer->went_back && cluster_peer_fresh(c, peer));
+    return raft_id == c->raft_id || (peer != NULL && !peer->rolled_back && cluster_peer_fresh(c, peer));
 }
 
 static bool has_stored_probe(const struct cluster *c, uint64_t raft_id)

@@ -52,7 +52,7 @@ struct peer {
     uint64_t applied, commit;
     uint64_t row_index; /* Another server had its row at this index; 0: this server knew it already. */
     bool leads;         /* it says */
-    bool went_back;     /* so says it: silent under this id */
+    bool rolled_back;   /* so says it: silent under this id */
     bool introduced; /* a sign of life came on this connection: before that its Raft messages do not count */
     struct state_mark mark;
     uint64_t mark_told; /* index of the mark whose difference was told */

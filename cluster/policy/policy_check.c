@@ -1,10 +1,9 @@
 /* policy_check.c - whether the cluster can adopt a policy in its current state. */
 #include <stdio.h>
 
-#include "cluster/apply/ks_act.h"
-#include "cluster/apply/ks_branch.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/policy/policy_internal.h"
+#include "cluster/state/ks_branch.h"
 
 /* The coop and upstream sections are stored outside the policy, so its parser may not have seen them. */
 static const char *find_conflict(const struct ks_state *state, const struct group_config *to)
@@ -70,7 +69,7 @@ static err_t check_own_keys(const struct ks_state *state, const struct policy *p
 {
     char text[ADDR_TEXT_MAX];
     for (size_t i = 0; i < policy->psk_count; i++) {
-        if (!ks_has_own_key(state, &policy->psks[i].peer))
+        if (!ks_branch_has_own_key(state, &policy->psks[i].peer))
             continue;
         snprintf(why, POLICY_TEXT_MAX,
                  "psk %s: this address has a branch key or an enrolment, which the policy cannot replace; "

@@ -23,7 +23,7 @@ err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor
         /* The marks in an index depend on the encoding of the CA's name, which a renewal can change. */
         if (crl_is_index(committed->crl) && x509_ca_id_of(committed->cert) != x509_ca_id_of(anchor->cert))
             continue;
-        anchor_take_crls(anchor, committed);
+        anchor_facts_copy_crls(anchor, committed);
         return E_OK;
     }
     snprintf(why, POLICY_TEXT_MAX, "trust anchor %s: the cluster has no CRL to keep; supply a valid crl_file",
@@ -76,7 +76,7 @@ static err_t check_successor(const struct anchor_record *old, const struct ancho
 err_t policy_crl_check_against(const struct ks_state *state, const struct anchor_record *old,
                                const struct policy *to, char why[POLICY_TEXT_MAX])
 {
-    uint64_t now_s = ks_calendar_ms(state, state->cluster.time_ms) / 1000;
+    uint64_t now_s = ks_state_calendar_ms(state, state->cluster.time_ms) / 1000;
     err_t err = E_OK;
     for (size_t i = 0; i < to->anchor_count && old->crl.len != 0; i++) {
         if (!policy_same_ca(old, &to->anchors[i]))

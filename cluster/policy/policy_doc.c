@@ -1,11 +1,12 @@
-#include "cluster/policy/policy_doc.h"
 #include "cluster/access/anchor_facts.h"
+#include "cluster/policy/policy_doc.h"
+#include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_signing.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/apply/ks_apply.h"
 #include "cluster/policy/policy_internal.h"
 #include "proto/crypto/prf.h"
 #include "storage/record_copy.h"

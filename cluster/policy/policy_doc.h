@@ -142,13 +142,13 @@ struct policy_eviction {
 };
 typedef void (*policy_eviction_fn)(void *context, const struct policy_eviction *eviction);
 /* Reports whom a change to 'to' would evict, and counts them as the change would. evicted may be NULL. */
-struct policy_hits policy_preview(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
-                                  policy_eviction_fn evicted, void *context);
+struct eviction_counts policy_preview(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
+                                      policy_eviction_fn evicted, void *context);
 
 /* ---- two edits at once ---- */
 
 /* The parts of a document, each as a digest: enough to tell later which of them an edit touched, without the old words. *out: heap.
- * E_LIMIT: it has more than POLICY_PRINT_MAX parts. */
+ * E_LIMIT: it has more than POLICY_FINGERPRINT_MAX parts. */
 err_t policy_print(const struct policy *policy, uint8_t **out, size_t *len) MUST_USE;
 /* theirs, with what mine touched since the print 'base'. *conflicts names the parts that both touched, and then *out is NULL; else it is
  * empty. Without a print (base is empty) each difference is a conflict, and what only one side has stays. The caller frees both. Check the

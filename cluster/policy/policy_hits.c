@@ -6,6 +6,7 @@
 #include "cluster/access/bar_lineage.h"
 #include "cluster/access/revoke.h"
 #include "cluster/policy/policy_internal.h"
+#include "cluster/state/ks_anchor.h"
 
 static int compare_keys(const void *a, const void *b)
 {
@@ -54,7 +55,7 @@ static void add_changed_credentials(struct affected *affected, const struct ks_s
 struct preview {
     struct access_view view;
     struct bar_lineage lineage;
-    struct policy_hits hits;
+    struct eviction_counts hits;
     policy_eviction_fn evicted;
     void *context;
 };
@@ -64,7 +65,7 @@ static void decide(void *context, const struct holder *holder)
     struct preview *p = context;
     struct ks_claim claim = holder->claim;
     if (p->view.state->level == REVOCATION_LEVEL) /* It evicts by the current key, without recording it. */
-        claim.key = ks_current_key(p->view.state, claim.proof, claim.peer);
+        claim.key = ks_claim_current_key(p->view.state, claim.proof, claim.peer);
     enum denial denial = bar_lineage_match(p->view.state, &p->lineage, p->view.group->record.id, &claim)
                              ? DENIAL_BARRED
                              : access_decide(&p->view, &claim, ACCESS_HOLD_IGNORING_BARS);
@@ -73,7 +74,7 @@ static void decide(void *context, const struct holder *holder)
         denial = DENIAL_CREDENTIAL_CHANGED;
     if (denial == DENIAL_NONE)
         return;
-    access_count(&p->hits, p->view.group, holder, denial);
+    revoke_count(&p->hits, p->view.group, holder, denial);
     if (p->evicted != NULL)
         p->evicted(p->context, &(struct policy_eviction){p->view.group, claim.identity, claim.peer, denial,
                                                          .is_former = holder->former != NULL});
@@ -90,12 +91,12 @@ static bool is_in_proposal(const struct policy *to, struct ks_group *const *grou
 static struct bar_lineage preview_lineage(const struct access_view *view, const struct policy *to)
 {
     const struct ks_state *state = view->state;
-    const struct group_label label = group_label_of(view->config);
+    const struct group_label label = bar_lineage_label(view->config);
     struct bar_lineage l = bar_lineage_of(state, &label);
     for (size_t i = 0; i < l.count && !l.exists; i++)
         if (l.sources[i] != view->group->record.id)
             l.is_copy |= is_in_proposal(to, state->groups, state->group_count, l.sources[i]) ||
-                         is_in_proposal(to, state->policy.resting, state->policy.resting_count, l.sources[i]);
+                         is_in_proposal(to, state->policy.removed, state->policy.removed_count, l.sources[i]);
     return l;
 }
 
@@ -121,8 +122,8 @@ static void preview_group(struct preview *p, struct affected *affected, const st
     affected_visit(affected, group, everyone, decide, p);
 }
 
-struct policy_hits policy_preview(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
-                                  policy_eviction_fn evicted, void *context)
+struct eviction_counts policy_preview(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
+                                      policy_eviction_fn evicted, void *context)
 {
     struct preview p = {.evicted = evicted, .context = context};
     struct affected affected = {0};
@@ -130,9 +131,9 @@ struct policy_hits policy_preview(const struct ks_state *state, const struct pol
     for (size_t i = 0; i < state->group_count; i++)
         preview_group(&p, &affected, state, state->groups[i], to, false);
     /* A removed group that returns brings its members back, and all of them are checked. */
-    for (size_t i = 0; to->has_groups && i < state->policy.resting_count; i++)
-        if (ks_group_last_key_ms(&state->policy.resting[i]->record) > now_ms)
-            preview_group(&p, &affected, state, state->policy.resting[i], to, true);
+    for (size_t i = 0; to->has_groups && i < state->policy.removed_count; i++)
+        if (ks_group_last_key_ms(&state->policy.removed[i]->record) > now_ms)
+            preview_group(&p, &affected, state, state->policy.removed[i], to, true);
     affected_close(&affected);
     return p.hits;
 }

@@ -59,7 +59,7 @@ static size_t list_keys(const struct policy *policy, struct key *out)
     return count;
 }
 
-/* Agrees with ks_names_have. */
+/* Agrees with ks_psk_names_cover. */
 static void authorize(const struct index *index, const char *names)
 {
     while (*names != '\0') {

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cluster/policy/policy_internal.h"
+#include "cluster/state/ks_anchor.h"
 #include "storage/record_copy.h"
 
 enum {

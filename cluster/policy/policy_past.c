@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "cluster/access/anchor_facts.h"
-#include "cluster/apply/ks_act.h"
 #include "cluster/policy/policy_internal.h"
 #include "cluster/policy/policy_propose.h"
 #include "storage/record_copy.h"
@@ -127,7 +126,7 @@ static err_t put_anchor(struct past *past, const struct anchor_record *anchor)
     *restored = *anchor;
     if (last == NULL)
         return remember_crl(past, anchor);
-    anchor_take_crls(restored, last);
+    anchor_facts_copy_crls(restored, last);
     return E_OK;
 }
 

@@ -127,11 +127,11 @@ struct print {
 
 static void add(struct print *print, struct part_name name, struct part_value value)
 {
-    if (print->count == POLICY_PRINT_MAX)
+    if (print->count == POLICY_FINGERPRINT_MAX)
         print->err = E_LIMIT;
     if (print->err != E_OK)
         return;
-    uint8_t *to = print->at + print->count++ * POLICY_PRINT_LEN;
+    uint8_t *to = print->at + print->count++ * POLICY_FINGERPRINT_LEN;
     memcpy(to, name.of, PART_HALF);
     memcpy(to + PART_HALF, value.of, PART_HALF);
 }
@@ -193,13 +193,13 @@ struct part_value value_of_psk(const struct policy_psk *psk)
 
 static int by_octets(const void *a, const void *b)
 {
-    return memcmp(a, b, POLICY_PRINT_LEN);
+    return memcmp(a, b, POLICY_FINGERPRINT_LEN);
 }
 
 err_t policy_print(const struct policy *policy, uint8_t **out, size_t *len)
 {
     struct print print = {.room = malloc(sizeof(*print.room)),
-                          .at = malloc(POLICY_PRINT_MAX * POLICY_PRINT_LEN)};
+                          .at = malloc(POLICY_FINGERPRINT_MAX * POLICY_FINGERPRINT_LEN)};
     *out = NULL;
     *len = 0;
     if (print.room == NULL || print.at == NULL) {
@@ -219,19 +219,19 @@ err_t policy_print(const struct policy *policy, uint8_t **out, size_t *len)
         free(print.at);
         return print.err;
     }
-    qsort(print.at, print.count, POLICY_PRINT_LEN, by_octets);
+    qsort(print.at, print.count, POLICY_FINGERPRINT_LEN, by_octets);
     *out = print.at;
-    *len = print.count * POLICY_PRINT_LEN;
+    *len = print.count * POLICY_FINGERPRINT_LEN;
     return E_OK;
 }
 
 struct part_value part_find(struct bytes print, struct part_name name)
 {
-    size_t low = 0, high = print.len / POLICY_PRINT_LEN;
+    size_t low = 0, high = print.len / POLICY_FINGERPRINT_LEN;
     struct part_value value = {0};
     while (low < high) {
         size_t middle = (low + high) / 2;
-        const uint8_t *at = print.data + middle * POLICY_PRINT_LEN;
+        const uint8_t *at = print.data + middle * POLICY_FINGERPRINT_LEN;
         int order = memcmp(at, name.of, PART_HALF);
         if (order == 0) {
             value.there = true;

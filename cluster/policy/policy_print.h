@@ -5,7 +5,7 @@
 
 #include "cluster/policy/policy_internal.h"
 
-enum { PART_HALF = POLICY_PRINT_LEN / 2 }; /* octets: which part, and what it is */
+enum { PART_HALF = POLICY_FINGERPRINT_LEN / 2 }; /* octets: which part, and what it is */
 
 enum part_kind {
     KIND_GROUP = 1,

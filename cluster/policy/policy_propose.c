@@ -6,9 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/apply/ks_act.h"
-#include "cluster/apply/ks_apply.h"
+#include "cluster/access/bar_lineage.h"
 #include "cluster/policy/policy_internal.h"
+#include "cluster/state/ks_parts.h"
+#include "cluster/state/ks_revision.h"
 
 enum { TRIES = 2 };
 
@@ -19,8 +20,8 @@ struct going {
     struct policy_parts parts;
     size_t next; /* part; all are there: the act itself */
     unsigned tries;
-    struct cmd_policy_act act;
-    char words[POLICY_WORDS_MAX];
+    struct cmd_policy_commit act;
+    char words[POLICY_SUMMARY_MAX];
 };
 
 struct policy_maker policy_port_maker(const struct policy_port *port)
@@ -49,7 +50,7 @@ static void end(struct going *going, const struct apply_result *result)
     struct policy_result answer = {.err = result->err == E_CANCELED ? E_NO_QUORUM : result->err,
                                    .revision = result->revision,
                                    .changed = result->changed,
-                                   .hits = result->hits};
+                                   .hits = result->evictions};
     reason(answer.err, answer.revision, answer.why);
     if (answer.err == E_STALE && answer.revision == going->act.revision)
         snprintf(answer.why, sizeof(answer.why),
@@ -76,12 +77,12 @@ static err_t send_next(struct going *going)
     command->time_ms = going->port.cluster_now_ms(going->port.context);
     if (going->next < going->parts.count) {
         command->type = CMD_POLICY_PART;
-        memcpy(command->u.policy_part.act_id, going->act.act_id, POLICY_ACT_ID_LEN);
+        memcpy(command->u.policy_part.change_id, going->act.change_id, POLICY_CHANGE_ID_LEN);
         command->u.policy_part.index = (uint16_t)going->next;
         command->u.policy_part.blob = going->parts.blobs[going->next];
     } else {
-        command->type = CMD_POLICY_ACT;
-        command->u.policy_act = going->act;
+        command->type = CMD_POLICY_COMMIT;
+        command->u.policy_commit = going->act;
     }
     err_t err = going->port.propose(going->port.context, command, on_done, going);
     free(command);
@@ -138,22 +139,22 @@ static void fill_words(struct going *going, const struct policy_submission *ask,
     if (ask->words == NULL && told < changes->count)
         len += (size_t)snprintf(going->words + len, sizeof(going->words) - len, "\nand %zu more",
                                 changes->count - told);
-    going->act.words = (struct bytes){(const uint8_t *)going->words, len};
+    going->act.summary = (struct bytes){(const uint8_t *)going->words, len};
 }
 
 static err_t fill_act(struct going *going, const struct policy_submission *ask, const struct policy *now,
                       const struct policy *to)
 {
-    static const uint8_t none[POLICY_ACT_ID_LEN];
+    static const uint8_t none[POLICY_CHANGE_ID_LEN];
     const struct policy_maker maker = policy_port_maker(&going->port);
-    struct cmd_policy_act *act = &going->act;
+    struct cmd_policy_commit *act = &going->act;
     err_t err = E_OK;
-    memcpy(act->act_id, ask->id, sizeof(act->act_id));
+    memcpy(act->change_id, ask->id, sizeof(act->change_id));
     if (memcmp(ask->id, none, sizeof(none)) == 0)
-        err = rng_fill(maker.rng, act->act_id, sizeof(act->act_id));
+        err = rng_fill(maker.rng, act->change_id, sizeof(act->change_id));
     memcpy(act->node_id, going->port.node_id(going->port.context), NODE_ID_LEN);
     act->revision = ask->revision != 0 ? ask->revision : policy_revision(maker.state);
-    act->way = ask->way;
+    act->origin = ask->way;
     snprintf(act->author, sizeof(act->author), "%s",
              ask->author != NULL && ask->author[0] != '\0' ? ask->author : "?");
     act->part_count = (uint16_t)going->parts.count;
@@ -172,12 +173,12 @@ static bool is_settled(const struct policy_port *port, const struct policy_submi
                        struct policy_result *answer)
 {
     const struct ks_state *state = port->state(port->context);
-    const struct ks_revision *same = ks_revision_of_act(state, ask->id);
+    const struct ks_revision *same = ks_revision_of_change(state, ask->id);
     *answer = (struct policy_result){.revision = policy_revision(state)};
     if (same != NULL) {
         answer->changed = true;
         answer->revision = same->number;
-        answer->hits = same->hits;
+        answer->hits = same->evictions;
         return true;
     }
     if (answer->revision == 0)
@@ -262,50 +263,51 @@ err_t policy_propose(const struct policy_port *port, const struct policy_submiss
 
 /* A noted print begins with an entry that has an all-zero name and the revision at which the file was read. Releases
  * that do not write this entry never look it up. */
-enum { READ_NAME_LEN = POLICY_PRINT_LEN / 2, READ_VALUE_LEN = POLICY_PRINT_LEN - READ_NAME_LEN };
+enum { READ_NAME_LEN = POLICY_FINGERPRINT_LEN / 2, READ_VALUE_LEN = POLICY_FINGERPRINT_LEN - READ_NAME_LEN };
 
 static bool has_read_entry(struct bytes print)
 {
     static const uint8_t name[READ_NAME_LEN];
-    return print.len >= POLICY_PRINT_LEN && memcmp(print.data, name, sizeof(name)) == 0;
+    return print.len >= POLICY_FINGERPRINT_LEN && memcmp(print.data, name, sizeof(name)) == 0;
 }
 
 uint64_t policy_file_read_at(const struct policy_file *file)
 {
-    if (!has_read_entry(file->print))
+    if (!has_read_entry(file->fingerprints))
         return file->revision;
     uint64_t revision = 0;
-    for (size_t i = READ_NAME_LEN; i < POLICY_PRINT_LEN; i++)
-        revision = revision << 8 | file->print.data[i];
+    for (size_t i = READ_NAME_LEN; i < POLICY_FINGERPRINT_LEN; i++)
+        revision = revision << 8 | file->fingerprints.data[i];
     return revision;
 }
 
 struct bytes policy_file_print(const struct policy_file *file)
 {
-    struct bytes print = file->print;
-    return has_read_entry(print) ? (struct bytes){print.data + POLICY_PRINT_LEN, print.len - POLICY_PRINT_LEN}
-                                 : print;
+    struct bytes print = file->fingerprints;
+    return has_read_entry(print)
+               ? (struct bytes){print.data + POLICY_FINGERPRINT_LEN, print.len - POLICY_FINGERPRINT_LEN}
+               : print;
 }
 
 err_t policy_file_note_read(const struct policy_port *port, const struct policy_file *file, uint64_t read_at,
                             cluster_done_fn done, void *context)
 {
     struct bytes parts = policy_file_print(file);
-    size_t head = read_at != 0 ? POLICY_PRINT_LEN : 0;
-    if (head + parts.len > (size_t)POLICY_PRINT_MAX * POLICY_PRINT_LEN)
+    size_t head = read_at != 0 ? POLICY_FINGERPRINT_LEN : 0;
+    if (head + parts.len > (size_t)POLICY_FINGERPRINT_MAX * POLICY_FINGERPRINT_LEN)
         parts.len = 0; /* as for any file that has too many parts */
     struct command *command = calloc(1, sizeof(*command));
-    uint8_t *print = calloc(1, POLICY_PRINT_LEN + parts.len);
+    uint8_t *print = calloc(1, POLICY_FINGERPRINT_LEN + parts.len);
     err_t err = command != NULL && print != NULL ? E_OK : E_NO_MEMORY;
     if (err == E_OK) {
         for (size_t i = 0; i < READ_VALUE_LEN; i++)
-            print[POLICY_PRINT_LEN - 1 - i] = (uint8_t)(read_at >> (8 * i));
+            print[POLICY_FINGERPRINT_LEN - 1 - i] = (uint8_t)(read_at >> (8 * i));
         if (parts.len > 0)
             memcpy(print + head, parts.data, parts.len);
         command->type = CMD_POLICY_FILE;
         command->time_ms = port->cluster_now_ms(port->context);
         command->u.policy_file.file = *file;
-        command->u.policy_file.file.print = (struct bytes){print, head + parts.len};
+        command->u.policy_file.file.fingerprints = (struct bytes){print, head + parts.len};
         err = port->propose(port->context, command, done, context);
     }
     free(print);
@@ -328,7 +330,7 @@ err_t policy_file_note(const struct policy_port *port, const struct policy *poli
         err = policy_print(all, &print, &len);
     if (err == E_LIMIT)
         err = E_OK; /* a merge is refused then */
-    struct policy_file file = {.revision = revision, .refused = refused, .print = {print, len}};
+    struct policy_file file = {.revision = revision, .refused = refused, .fingerprints = {print, len}};
     memcpy(file.node_id, port->node_id(port->context), NODE_ID_LEN);
     if (digest != NULL)
         memcpy(file.digest, digest, sizeof(file.digest));

@@ -26,9 +26,9 @@ struct policy_maker policy_port_maker(const struct policy_port *port);
 uint64_t policy_revision(const struct ks_state *state);
 
 struct policy_submission {
-    uint8_t id[POLICY_ACT_ID_LEN]; /* zeros: one is drawn */
-    uint64_t revision;             /* that it was made for; 0: whatever there is */
-    enum policy_way way;
+    uint8_t id[POLICY_CHANGE_ID_LEN]; /* zeros: one is drawn */
+    uint64_t revision;                /* that it was made for; 0: whatever there is */
+    enum revision_origin way;
     const char *author; /* a person, or what stands for one; cut to POLICY_AUTHOR_MAX */
     const char *words;  /* NULL: the changes themselves */
     const struct policy *policy;
@@ -40,7 +40,7 @@ struct policy_result {
     err_t err;         /* E_OK, or as below */
     uint64_t revision; /* the new one, or the present one where nothing was changed */
     bool changed;      /* false: the cluster had that policy */
-    struct policy_hits hits;
+    struct eviction_counts hits;
     char why[POLICY_TEXT_MAX]; /* of an error */
 };
 

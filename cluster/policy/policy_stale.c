@@ -7,7 +7,6 @@
 #include "cluster/policy/policy_internal.h"
 #include "cluster/policy/policy_propose.h"
 #include "cluster/policy/policy_undo.h"
-#include "cluster/state/ks_write.h"
 
 /* ---- the history ---- */
 

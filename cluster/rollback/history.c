@@ -1,7 +1,7 @@
 /* history.c - detects a rollback on a single voter, which has no peer to notice one and would reissue sender
  * IDs and sequence numbers. The server compares its log with a mark outside the data directory (log_mark.c).
  * If the mark is ahead, rollback is certain; if there is none from this boot, rollback is possible. In both
- * cases the server commits PAST_DOUBTED (cluster/apply/ks_past.c) before it becomes ready. */
+ * cases the server commits ROLLBACK_SUSPECTED (cluster/apply/rollback_guard.c) before it becomes ready. */
 #include "base/event.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/node/node.h"
@@ -52,7 +52,7 @@ static err_t raise_term(struct cluster *c)
 {
     const struct history *history = &c->history;
     uint64_t term = c->meta.term > history->marked.term ? c->meta.term : history->marked.term;
-    c->meta.term = term + 1 + (history->doubt.went_back ? 0 : history->doubt.unknown_s);
+    c->meta.term = term + 1 + (history->doubt.rolled_back ? 0 : history->doubt.unknown_s);
     c->meta.vote = 0;
     return wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->meta);
 }
@@ -71,7 +71,7 @@ err_t history_open(struct cluster *c)
                        (is_marked ? !log_position_is_before(last, marked) : is_upgrade);
     if (history->settled)
         return E_OK;
-    history->doubt = (struct cmd_past_doubted){.went_back = is_marked, .unknown_s = unknown_s(c)};
+    history->doubt = (struct cmd_rollback_suspected){.rolled_back = is_marked, .unknown_s = unknown_s(c)};
     history->marked = marked;
     history->found = last;
     return raise_term(c);
@@ -82,8 +82,8 @@ bool history_propose(struct cluster *c)
     struct history *history = &c->history;
     if (history->settled || history->proposed)
         return false;
-    struct command command = {.type = CMD_PAST_DOUBTED, .time_ms = cluster_now_ms(c)};
-    command.u.past_doubted = history->doubt;
+    struct command command = {.type = CMD_ROLLBACK_SUSPECTED, .time_ms = cluster_now_ms(c)};
+    command.u.rollback_suspected = history->doubt;
     /* At a cluster level without this command, the server continues without detection. */
     history->settled =
         !is_single_voter(c) || level_allows(c->levels.build, c->state.level, command.type) != E_OK;
@@ -104,7 +104,7 @@ void history_on_applied(struct cluster *c)
     if (!history->proposed || history->settled)
         return; /* The command is from an earlier run. */
     history->settled = true;
-    if (history->doubt.went_back) {
+    if (history->doubt.rolled_back) {
         history->rolled_back = true;
         event(KS_WENT_BACK, (unsigned long long)history->found.index, (unsigned long long)history->found.term,
               (unsigned long long)history->marked.index, (unsigned long long)history->marked.term);

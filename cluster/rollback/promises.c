@@ -154,8 +154,8 @@ void promises_on_heartbeat(struct cluster *c, const struct peer *peer, const str
     promises_record(c, peer->id, theirs);
     size_t at = index_of(&c->promises, peer->id);
     if (at < c->promises.count) {
-        c->promises.changed |= c->promises.list[at].rolled_back != peer->went_back;
-        c->promises.list[at].rolled_back = peer->went_back;
+        c->promises.changed |= c->promises.list[at].rolled_back != peer->rolled_back;
+        c->promises.list[at].rolled_back = peer->rolled_back;
     }
     check_own_disk(c, peer, ours);
     promises_update_vote(c);
@@ -165,6 +165,6 @@ bool promises_most_rolled_back(const struct cluster *c)
 {
     unsigned rolled_back = CLUSTER_IS(c, ROLLED_BACK);
     for (size_t i = 0; i < c->peers.count; i++)
-        rolled_back += c->peers.list[i].went_back;
+        rolled_back += c->peers.list[i].rolled_back;
     return rolled_back > raft_node_voters(c->node) / 2;
 }

@@ -104,7 +104,7 @@ void rejoin_on_request(struct cluster *c, const struct peer *peer)
     const struct node_record *row = ks_state_node(&c->state, peer->id);
     uint64_t now_ms = cluster_mono_ms(c);
     bool same_peer = memcmp(c->rejoin.issued_to, peer->id, NODE_ID_LEN) == 0;
-    if (!cluster_leads(c) || !cluster_ready(c) || row == NULL || !peer->went_back || c->rejoin.issuing ||
+    if (!cluster_leads(c) || !cluster_ready(c) || row == NULL || !peer->rolled_back || c->rejoin.issuing ||
         !is_at_committed_address(c, row))
         return;
     if (!same_peer && c->rejoin.issued_ms != 0 && now_ms - c->rejoin.issued_ms < ISSUE_INTERVAL_MS)

@@ -97,11 +97,11 @@ void log_mark_close(struct log_mark *mark); /* accepts NULL, and keeps the file 
 bool log_position_is_before(struct log_position a, struct log_position b);
 
 struct history {
-    struct log_mark *mark;             /* NULL if the file could not be opened or is not configured */
-    struct log_position marked, found; /* at startup: the mark, and the end of the log */
-    struct cmd_past_doubted doubt;     /* the command to commit if the log may be incomplete */
+    struct log_mark *mark;               /* NULL if the file could not be opened or is not configured */
+    struct log_position marked, found;   /* at startup: the mark, and the end of the log */
+    struct cmd_rollback_suspected doubt; /* the command to commit if the log may be incomplete */
     bool proposed;
-    bool settled;     /* the log was complete, or PAST_DOUBTED has been applied */
+    bool settled;     /* the log was complete, or ROLLBACK_SUSPECTED has been applied */
     bool rolled_back; /* The mark was ahead of the log, so the rollback is certain. */
 };
 

@@ -1,6 +1,6 @@
-/* denial.h - the result of the access decision (access.h). */
-#ifndef CLUSTER_ACCESS_DENIAL_H
-#define CLUSTER_ACCESS_DENIAL_H
+/* denial.h - the reasons for refusing a registration: access (cluster/access/access.h) or capacity. */
+#ifndef CLUSTER_STATE_DENIAL_H
+#define CLUSTER_STATE_DENIAL_H
 
 #include <stdbool.h>
 
@@ -9,7 +9,7 @@
 enum denial {
     DENIAL_NONE,
 #define DENIAL(id, ...) DENIAL_##id,
-#include "cluster/access/denial.def"
+#include "cluster/state/denial.def"
 #undef DENIAL
 };
 
@@ -19,5 +19,17 @@ struct denial_info {
     const char *trace, *text;
 };
 const struct denial_info *denial_info(enum denial denial); /* DENIAL_NONE has E_OK and empty texts. */
+
+/* Why cluster/apply/capacity.h refuses a registration, and the error with which the command is rejected. */
+enum capacity_refusal {
+    CAPACITY_AVAILABLE,
+    CAPACITY_GROUP_FULL,        /* E_FULL: the group has reached its member limit. */
+    CAPACITY_BARS_FULL,         /* E_FULL: no row could be reserved for barring the member. */
+    CAPACITY_CREDENTIAL_IN_USE, /* E_LIMIT: the remaining slots are reserved for other credentials. */
+    CAPACITY_TOO_MANY_IDS,      /* E_RANGE: it requests more sender IDs than it can get. */
+    CAPACITY_NO_FREE_IDS,       /* E_FULL: too few sender IDs are free. */
+    CAPACITY_IDS_RESERVED,      /* E_AGAIN: it is new, and a group reset needs the remaining IDs. */
+    CAPACITY_TOO_FREQUENT,      /* E_AGAIN: it has used up its share of the IDs since the last reset. */
+};
 
 #endif

@@ -1,64 +1,56 @@
-/* ks_access.c - the tokens of the REST API as replicated state. */
-#include <string.h>
+#include "cluster/state/ks_api_token.h"
 
-#include "cluster/state/ks_write.h"
+#include <string.h>
 
 _Static_assert((int)ACCESS_ID_LEN == (int)NODE_ID_LEN, "node_row_key serves tokens as well");
 
+/* Returns the token's position, or the number of tokens if there is none. */
 static size_t find_name(const struct ks_state *state, const char *name)
 {
     size_t at = 0;
-    while (at < state->access_count && strcmp(state->access[at].name, name) != 0)
+    while (at < state->api_token_count && strcmp(state->api_tokens[at].name, name) != 0)
         at++;
     return at;
 }
 
 static void drop(struct ks_apply *a, size_t at)
 {
-    struct ks_state *state = a->state;
-    struct row_key key = node_row_key(state->access[at].hash);
-    ks_drop(a, TABLE_ACCESS, &key);
-    state->access_count--;
-    memmove(&state->access[at], &state->access[at + 1],
-            (state->access_count - at) * sizeof(state->access[0]));
-    state->access[state->access_count] = (struct access_token){0};
+    ks_write_delete(a, TABLE_ACCESS, node_row_key(a->state->api_tokens[at].hash));
+    KS_ARRAY_REMOVE(a->state->api_tokens, a->state->api_token_count, at);
 }
 
 err_t ks_apply_access_token_set(struct ks_apply *a, const struct cmd_access_token_set *c)
 {
     struct ks_state *state = a->state;
-    uint64_t now_ms = ks_calendar_ms(state, a->now_ms);
-    size_t same = find_name(state, c->token.name), at = 0;
+    uint64_t now_ms = ks_state_calendar_ms(state, a->now_ms);
+    size_t same_name = find_name(state, c->token.name), at = 0;
     if (c->token.expires_ms <= now_ms)
         return E_EXPIRED;
-    if (same < state->access_count && state->access[same].expires_ms > now_ms)
+    if (same_name < state->api_token_count && state->api_tokens[same_name].expires_ms > now_ms)
         return E_EXISTS;
-    if (same < state->access_count)
-        drop(a, same);
-    bool full = state->access_count == ACCESS_TOKEN_MAX;
-    for (size_t i = state->access_count; full && i-- > 0;) {
-        if (state->access[i].expires_ms <= now_ms)
+    if (same_name < state->api_token_count)
+        drop(a, same_name);
+    bool is_full = state->api_token_count == ACCESS_TOKEN_MAX;
+    for (size_t i = state->api_token_count; is_full && i-- > 0;)
+        if (state->api_tokens[i].expires_ms <= now_ms)
             drop(a, i);
-    }
-    if (state->access_count == ACCESS_TOKEN_MAX)
+    if (state->api_token_count == ACCESS_TOKEN_MAX)
         return E_FULL;
-    while (at < state->access_count && memcmp(state->access[at].hash, c->token.hash, ACCESS_ID_LEN) < 0)
+    while (at < state->api_token_count &&
+           memcmp(state->api_tokens[at].hash, c->token.hash, ACCESS_ID_LEN) < 0)
         at++;
-    if (at < state->access_count && memcmp(state->access[at].hash, c->token.hash, ACCESS_ID_LEN) == 0)
+    if (at < state->api_token_count && memcmp(state->api_tokens[at].hash, c->token.hash, ACCESS_ID_LEN) == 0)
         return E_DUPLICATE;
-    memmove(&state->access[at + 1], &state->access[at],
-            (state->access_count - at) * sizeof(state->access[0]));
-    state->access_count++;
-    state->access[at] = c->token;
-    state->access[at].created_ms = now_ms;
-    ks_put_access(a, &state->access[at]);
+    KS_ARRAY_INSERT(state->api_tokens, state->api_token_count, at, c->token);
+    state->api_tokens[at].created_ms = now_ms;
+    ks_write_access(a, &state->api_tokens[at]);
     return E_OK;
 }
 
 err_t ks_apply_access_token_drop(struct ks_apply *a, const struct cmd_access_token_drop *c)
 {
     size_t at = find_name(a->state, c->name);
-    if (at == a->state->access_count)
+    if (at == a->state->api_token_count)
         return E_NOT_FOUND;
     drop(a, at);
     return E_OK;

@@ -1,12 +1,11 @@
-/* ks_audit.c - appends to the audit log and enforces its retention. storage/audit_chain.h describes the
- * layout. Records exist only as rows, so nothing is archived when commands are applied without a store. */
+#include "cluster/state/ks_audit.h"
+
 #include <string.h>
 
-#include "cluster/state/ks_write.h"
+#include "cluster/state/ks_operation.h"
 
 enum {
-    EXPIRE_BATCH_MAX =
-        256, /* records deleted by one command, so that a lowered limit does not stall the loop */
+    EXPIRE_BATCH_MAX = 256, /* records deleted by one command, so that a lower limit cannot stall the loop */
     DAY_MS = 86400000,
 };
 
@@ -21,7 +20,7 @@ struct search {
     err_t err;
 };
 
-static bool visit(void *context, struct bytes key, struct bytes value)
+static bool match_row(void *context, struct bytes key, struct bytes value)
 {
     struct search *search = context;
     (void)key;
@@ -41,14 +40,8 @@ static err_t find(const struct ks_apply *a, uint64_t from, uint64_t about, struc
 {
     struct search search = {about, out, E_NOT_FOUND};
     struct row_key key = audit_row_key(from);
-    err_t err = store_each(a->txn, TABLE_AUDIT, row_key_bytes(&key), visit, &search);
+    err_t err = store_each(a->txn, TABLE_AUDIT, row_key_bytes(&key), match_row, &search);
     return err != E_OK ? err : search.err;
-}
-
-static void delete_record(struct ks_apply *a, uint64_t number)
-{
-    struct row_key key = audit_row_key(number);
-    ks_drop(a, TABLE_AUDIT, &key);
 }
 
 /* A request is classified by its outcome. One without an outcome may have taken effect. */
@@ -72,13 +65,14 @@ static err_t archive_or_delete(struct ks_apply *a, uint64_t number)
         return E_CORRUPT;
     archive->through = number;
     if (memcmp(hash, next.record.previous, ACCESS_HASH_LEN) == 0 && !describes_change(a, &old.record)) {
-        delete_record(a, number);
+        ks_write_delete(a, TABLE_AUDIT, audit_row_key(number));
         return E_OK;
     }
     archive->bytes += old.row.len;
     return audit_digest_extend(archive->digest, next.record.previous);
 }
 
+/* Deletes the oldest archived records while they exceed the age limit or the size limit. */
 static err_t expire(struct ks_apply *a)
 {
     struct ks_audit *audit = &a->state->audit;
@@ -89,8 +83,8 @@ static err_t expire(struct ks_apply *a)
         if (err != E_OK)
             return err;
         audit->first = oldest.record.number;
-        bool expired =
-            oldest.record.time_ms + (uint64_t)archive->days * DAY_MS < ks_calendar_ms(a->state, a->now_ms);
+        bool expired = oldest.record.time_ms + (uint64_t)archive->days * DAY_MS <
+                       ks_state_calendar_ms(a->state, a->now_ms);
         bool full = archive->bytes > (uint64_t)archive->max_mib << 20;
         if (audit->first > archive->through || deleted == EXPIRE_BATCH_MAX || (!expired && !full))
             return E_OK;
@@ -102,18 +96,18 @@ static err_t expire(struct ks_apply *a)
             return err;
         archive->bytes -= oldest.row.len < archive->bytes ? oldest.row.len : archive->bytes;
         archive->evicted += !expired;
-        delete_record(a, audit->first);
+        ks_write_delete(a, TABLE_AUDIT, audit_row_key(audit->first));
     }
 }
 
 /* Enforces retention and seals the result into the new record. */
-static err_t make_room(struct ks_apply *a, struct audit_record *record)
+static err_t retain_and_seal(struct ks_apply *a, struct audit_record *record)
 {
     struct ks_audit *audit = &a->state->audit;
     record->sealed = a->state->level >= AUDIT_ARCHIVE_LEVEL;
     if (!record->sealed) {
         if (record->number - audit->first >= AUDIT_MAX)
-            delete_record(a, audit->first++);
+            ks_write_delete(a, TABLE_AUDIT, audit_row_key(audit->first++));
         return E_OK;
     }
     if (audit->archive.days == 0)
@@ -121,7 +115,7 @@ static err_t make_room(struct ks_apply *a, struct audit_record *record)
     if (a->txn != NULL && record->number > AUDIT_MAX &&
         (archive_or_delete(a, record->number - AUDIT_MAX) != E_OK || expire(a) != E_OK))
         return store_error(a->txn) != E_OK ? store_error(a->txn) : E_CORRUPT;
-    ks_put_audit_archive(a, &audit->archive);
+    ks_write_audit_archive(a, &audit->archive);
     return audit_archive_seal(&audit->archive, record->seal);
 }
 
@@ -134,12 +128,12 @@ static err_t append(struct ks_apply *a, const struct cmd_audit *c, bool is_chang
     if (err != E_OK)
         return err;
     record.number = audit->last + 1;
-    record.time_ms = ks_calendar_ms(a->state, a->now_ms);
+    record.time_ms = ks_state_calendar_ms(a->state, a->now_ms);
     record.is_change = is_change;
     memcpy(record.previous, audit->hash, ACCESS_HASH_LEN);
     if (audit->first == 0)
         audit->first = 1;
-    err = make_room(a, &record);
+    err = retain_and_seal(a, &record);
     struct writer w = writer_over(buf, sizeof(buf));
     audit_record_encode(&w, &record);
     if (err == E_OK)
@@ -148,8 +142,7 @@ static err_t append(struct ks_apply *a, const struct cmd_audit *c, bool is_chang
         err = audit_row_hash(writer_bytes(&w), audit->hash);
     if (err != E_OK)
         return err;
-    struct row_key key = audit_row_key(record.number);
-    ks_put_row(a, TABLE_AUDIT, row_key_bytes(&key), &w);
+    ks_write_row(a, TABLE_AUDIT, audit_row_key(record.number), &w);
     audit->last = record.number;
     a->result->revision = record.number;
     if (record.kind == AUDIT_ASKED)
@@ -174,22 +167,21 @@ err_t ks_apply_audit_retention(struct ks_apply *a, const struct cmd_audit_retent
         return E_RANGE;
     a->state->audit.archive.days = c->days;
     a->state->audit.archive.max_mib = c->max_mib;
-    ks_put_audit_archive(a, &a->state->audit.archive);
+    ks_write_audit_archive(a, &a->state->audit.archive);
     return E_OK;
 }
 
-err_t ks_load_audit(struct ks_state *state, struct bytes key, struct bytes value)
+err_t ks_audit_load(struct ks_state *state, struct bytes key, struct bytes value)
 {
     struct ks_audit *audit = &state->audit;
     struct audit_record record;
-    struct row_key own = audit_row_key(0);
-    if (bytes_equal(row_key_bytes(&own), key))
+    if (row_key_equal(audit_row_key(0), key))
         return audit_archive_decode(&audit->archive, value);
     if (audit_record_decode(&record, value) != E_OK)
         return E_CORRUPT;
-    own = audit_row_key(record.number);
     bool may_follow_gap = audit->last == 0 || record.number <= audit->archive.through + 1;
-    if (!bytes_equal(row_key_bytes(&own), key) || (!may_follow_gap && record.number != audit->last + 1))
+    if (!row_key_equal(audit_row_key(record.number), key) ||
+        (!may_follow_gap && record.number != audit->last + 1))
         return E_CORRUPT;
     if (audit->first == 0)
         audit->first = record.number;

@@ -1,9 +1,49 @@
-/* ks_ca.c - renewal and replacement of the cluster CA in the replicated state (decision 0004). */
+#include "cluster/state/ks_ca.h"
+
 #include <string.h>
 
-#include "cluster/state/ks_write.h"
+#include "cluster/state/ks_node.h"
 
-static void enter(struct ks_state *state, enum ca_phase phase, const struct ca_record *other)
+err_t ks_ca_seal(const struct ks_state *state, const struct wrap_key *wrap, const struct rng *rng,
+                 struct bytes cert, struct bytes pkcs8, struct ca_record *out)
+{
+    *out = (struct ca_record){0};
+    if (cert.len > CA_CERT_MAX || pkcs8.len > CA_KEY_MAX)
+        return E_LIMIT;
+    memcpy(out->cert, cert.data, cert.len);
+    out->cert_len = (uint16_t)cert.len;
+    uint8_t context[WRAP_CONTEXT_MAX];
+    size_t len = 0;
+    err_t err =
+        keywrap_seal_bytes(wrap, rng, ks_state_wrap_context(state, 0, WRAP_CA, (struct bytes){0}, context),
+                           pkcs8, out->key, &len);
+    out->key_len = (uint16_t)len;
+    return err;
+}
+
+err_t ks_ca_open(const struct ks_state *state, const struct wrap_key *wrap, uint8_t out[CA_KEY_MAX],
+                 size_t *out_len)
+{
+    *out_len = 0;
+    if (state->ca.cert_len == 0)
+        return E_STATE;
+    uint8_t context[WRAP_CONTEXT_MAX];
+    return keywrap_open_bytes(wrap, ks_state_wrap_context(state, 0, WRAP_CA, (struct bytes){0}, context),
+                              (struct bytes){state->ca.key, state->ca.key_len}, out, out_len);
+}
+
+err_t ks_apply_ca_set(struct ks_apply *a, const struct cmd_ca_set *c)
+{
+    if (a->state->ca.cert_len != 0)
+        return E_EXISTS;
+    if (c->ca.cert_len == 0)
+        return E_RANGE;
+    a->state->ca = c->ca;
+    ks_write_ca(a);
+    return E_OK;
+}
+
+static void enter_phase(struct ks_state *state, enum ca_phase phase, const struct ca_record *other)
 {
     state->rollover = (struct ca_rollover){.step = state->rollover.step + 1, .phase = phase};
     if (other != NULL)
@@ -13,7 +53,7 @@ static void enter(struct ks_state *state, enum ca_phase phase, const struct ca_r
 static void use_ca(struct ks_apply *a, const struct ca_record *ca)
 {
     a->state->ca = *ca;
-    ks_withdraw_join_tokens(a); /* They contain the fingerprint of the previous certificate. */
+    ks_node_withdraw_join_tokens(a); /* They contain the fingerprint of the previous certificate. */
 }
 
 err_t ks_apply_ca_replace(struct ks_apply *a, const struct cmd_ca_replace *c)
@@ -25,12 +65,12 @@ err_t ks_apply_ca_replace(struct ks_apply *a, const struct cmd_ca_replace *c)
         return E_EXISTS;
     if (c->same_key) {
         use_ca(a, &c->next.ca);
-        enter(state, CA_STABLE, NULL);
+        enter_phase(state, CA_STABLE, NULL);
     } else {
-        enter(state, CA_DISTRIBUTING, &c->next.ca);
+        enter_phase(state, CA_DISTRIBUTING, &c->next.ca);
     }
     a->result->changed = true;
-    ks_put_ca(a);
+    ks_write_ca(a);
     return E_OK;
 }
 
@@ -56,10 +96,10 @@ err_t ks_apply_ca_confirm(struct ks_apply *a, const struct cmd_ca_confirm *c)
     if (a->result->changed && state->rollover.phase == CA_DISTRIBUTING) {
         struct ca_record previous = state->ca;
         use_ca(a, &state->rollover.other);
-        enter(state, CA_REISSUING, &previous);
+        enter_phase(state, CA_REISSUING, &previous);
     } else if (a->result->changed) {
-        enter(state, CA_STABLE, NULL);
+        enter_phase(state, CA_STABLE, NULL);
     }
-    ks_put_ca(a);
+    ks_write_ca(a);
     return E_OK;
 }

@@ -1,9 +1,8 @@
-/* ks_group.c - a member in memory: its record, and what it told, in one piece. */
+#include "cluster/state/ks_member.h"
+
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
-
-#include "cluster/state/ks_write.h"
 
 struct ks_member *ks_member_new(const struct member_record *record)
 {
@@ -17,7 +16,7 @@ struct ks_member *ks_member_new(const struct member_record *record)
     member->record.quarantine = NULL;
     member->record.quarantined_ms = 0;
     member->record.path = NULL;
-    member->checksum = member->told_checksum = 0;
+    member->checksum = member->report_checksum = 0;
     member->report = NULL;
     member->psk_deleted = member->is_former = false;
     member->denial = DENIAL_NONE;
@@ -26,43 +25,26 @@ struct ks_member *ks_member_new(const struct member_record *record)
     return member;
 }
 
-struct bytes ks_member_key(const struct ks_member *member)
-{
-    return (struct bytes){member->key, member->key_len};
-}
-
-void ks_member_release(struct ks_member *member)
-{
-    free((char *)(uintptr_t)member->record.quarantine);
-    member->record.quarantine = NULL;
-    member->record.quarantined_ms = 0;
-}
-
 void ks_member_free(struct ks_member *member)
 {
     if (member == NULL)
         return;
-    ks_member_release(member);
+    ks_member_end_quarantine(member);
     free((void *)(uintptr_t)member->record.path);
     free(member->report);
     free(member);
 }
 
-void ks_holder_free(struct ks_holder *holder)
+struct bytes ks_member_key(const struct ks_member *member)
 {
-    free((void *)(uintptr_t)holder->record.path);
-    free(holder);
+    return (struct bytes){member->key, member->key_len};
 }
 
-err_t ks_member_quarantine(struct ks_member *member, uint64_t since_ms, const char *reason)
+struct identity ks_member_copy_identity(const struct identity *identity)
 {
-    char *copy = strdup(reason);
-    if (copy == NULL)
-        return E_NO_MEMORY;
-    ks_member_release(member);
-    member->record.quarantine = copy;
-    member->record.quarantined_ms = since_ms;
-    return E_OK;
+    struct identity copy = {.type = identity->type, .len = identity->len};
+    memcpy(copy.data, identity->data, identity->len);
+    return copy;
 }
 
 err_t ks_member_set_path(struct ks_member *member, const struct x509_path *path)
@@ -79,12 +61,30 @@ err_t ks_member_set_path(struct ks_member *member, const struct x509_path *path)
     return E_OK;
 }
 
-err_t ks_member_tell(struct ks_member *member, const struct member_told *told)
+err_t ks_member_set_report(struct ks_member *member, const struct member_status *report)
 {
     if (member->report == NULL)
-        member->report = malloc(sizeof(*told));
+        member->report = malloc(sizeof(*report));
     if (member->report == NULL)
         return E_NO_MEMORY;
-    *member->report = *told;
+    *member->report = *report;
     return E_OK;
+}
+
+err_t ks_member_quarantine(struct ks_member *member, uint64_t since_ms, const char *reason)
+{
+    char *copy = strdup(reason);
+    if (copy == NULL)
+        return E_NO_MEMORY;
+    ks_member_end_quarantine(member);
+    member->record.quarantine = copy;
+    member->record.quarantined_ms = since_ms;
+    return E_OK;
+}
+
+void ks_member_end_quarantine(struct ks_member *member)
+{
+    free((char *)(uintptr_t)member->record.quarantine);
+    member->record.quarantine = NULL;
+    member->record.quarantined_ms = 0;
 }

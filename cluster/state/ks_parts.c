@@ -1,30 +1,28 @@
-/* ks_revision_part.c - acts on their way: an act's changes come in parts, in one command each, since a policy may be larger than an
- * entry of the log. They change nothing until POLICY_ACT says that they are whole. */
+#include "cluster/state/ks_parts.h"
+
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/apply/ks_act.h"
-
-/* Not against forgery, only against mixing two tries of one act: whoever may propose may change the policy. No secret, no crypto
- * library that could fail on one server alone. */
-static const uint64_t digest_seed[2] = {0x706f6c6963792061, 0x6374207061727473};
-
+/* The digest only prevents mixing two attempts at one change. It need not resist forgery, since any proposer
+ * may change the policy, so it avoids the cryptographic library, which could fail on one server alone. */
 uint64_t ks_parts_digest(uint64_t before, struct bytes blob)
 {
-    uint64_t seed[2] = {digest_seed[0] ^ before, digest_seed[1]};
+    const uint64_t seed[2] = {0x706f6c6963792061 ^ before, 0x6374207061727473};
     return map_hash(seed, blob);
 }
 
-static int order(const struct ks_part *part, const uint8_t act_id[POLICY_ACT_ID_LEN], uint16_t index)
+static int compare(const struct ks_part *part, const uint8_t change_id[POLICY_CHANGE_ID_LEN], uint16_t index)
 {
-    int by_act = memcmp(part->act_id, act_id, POLICY_ACT_ID_LEN);
-    return by_act != 0 ? by_act : (int)part->index - (int)index;
+    int order = memcmp(part->change_id, change_id, POLICY_CHANGE_ID_LEN);
+    return order != 0 ? order : (int)part->index - (int)index;
 }
 
-static struct ks_part **place(struct ks_state *state, const uint8_t act_id[POLICY_ACT_ID_LEN], uint16_t index)
+/* Returns the link that points to the part, or at which it would be inserted. */
+static struct ks_part **locate(struct ks_state *state, const uint8_t change_id[POLICY_CHANGE_ID_LEN],
+                               uint16_t index)
 {
     struct ks_part **at = &state->policy.parts;
-    while (*at != NULL && order(*at, act_id, index) < 0)
+    while (*at != NULL && compare(*at, change_id, index) < 0)
         at = &(*at)->next;
     return at;
 }
@@ -32,115 +30,103 @@ static struct ks_part **place(struct ks_state *state, const uint8_t act_id[POLIC
 static void drop(struct ks_apply *a, struct ks_part **at)
 {
     struct ks_part *part = *at;
-    struct row_key key = policy_part_row_key(part->act_id, part->index);
-    ks_drop(a, TABLE_PART, &key);
-    a->state->policy.part_octets -= part->len;
+    ks_write_delete(a, TABLE_PART, policy_part_row_key(part->change_id, part->index));
+    a->state->policy.part_bytes -= part->len;
     *at = part->next;
     free(part);
 }
 
-void ks_parts_drop(struct ks_apply *a, const uint8_t act_id[POLICY_ACT_ID_LEN])
+void ks_parts_drop(struct ks_apply *a, const uint8_t change_id[POLICY_CHANGE_ID_LEN])
 {
-    struct ks_part **at = place(a->state, act_id, 0);
-    while (*at != NULL && memcmp((*at)->act_id, act_id, POLICY_ACT_ID_LEN) == 0)
+    struct ks_part **at = locate(a->state, change_id, 0);
+    while (*at != NULL && memcmp((*at)->change_id, change_id, POLICY_CHANGE_ID_LEN) == 0)
         drop(a, at);
 }
 
-static void drop_old(struct ks_apply *a)
+static void drop_expired(struct ks_apply *a)
 {
     for (struct ks_part **at = &a->state->policy.parts; *at != NULL;) {
-        if ((*at)->time_ms + POLICY_PARTS_MS <= a->now_ms)
+        if ((*at)->time_ms + PARTS_LIFETIME_MS <= a->now_ms)
             drop(a, at);
         else
             at = &(*at)->next;
     }
 }
 
-static struct ks_part *part_new(const uint8_t act_id[POLICY_ACT_ID_LEN], uint16_t index, uint64_t time_ms,
-                                struct bytes blob)
+static err_t insert(struct ks_state *state, const struct cmd_policy_part *c, uint64_t time_ms)
 {
-    struct ks_part *part = malloc(sizeof(*part) + blob.len);
+    if (state->policy.part_bytes + c->blob.len > PARTS_BYTES_MAX)
+        return E_FULL;
+    struct ks_part *part = malloc(sizeof(*part) + c->blob.len);
     if (part == NULL)
-        return NULL;
-    *part = (struct ks_part){.time_ms = time_ms, .index = index, .len = blob.len};
-    memcpy(part->act_id, act_id, POLICY_ACT_ID_LEN);
-    if (blob.len > 0)
-        memcpy(part->blob, blob.data, blob.len);
-    return part;
+        return E_NO_MEMORY;
+    struct ks_part **at = locate(state, c->change_id, c->index);
+    *part = (struct ks_part){.next = *at, .time_ms = time_ms, .index = c->index, .len = c->blob.len};
+    memcpy(part->change_id, c->change_id, POLICY_CHANGE_ID_LEN);
+    if (part->len > 0)
+        memcpy(part->blob, c->blob.data, part->len);
+    *at = part;
+    state->policy.part_bytes += part->len;
+    return E_OK;
 }
 
-static void put_part(struct ks_apply *a, const struct ks_part *part)
+static void write_part(struct ks_apply *a, const struct ks_part *part)
 {
     if (a->txn == NULL)
         return;
-    uint8_t *row = malloc(8 + part->len);
+    uint8_t *row = malloc(sizeof(part->time_ms) + part->len);
     if (row == NULL) {
         store_fail(a->txn, E_NO_MEMORY);
         return;
     }
-    struct writer w = writer_over(row, 8 + part->len);
+    struct writer w = writer_over(row, sizeof(part->time_ms) + part->len);
     write_u64(&w, part->time_ms);
     write_bytes(&w, (struct bytes){part->blob, part->len});
-    struct row_key key = policy_part_row_key(part->act_id, part->index);
-    ks_put_row(a, TABLE_PART, row_key_bytes(&key), &w);
+    ks_write_row(a, TABLE_PART, policy_part_row_key(part->change_id, part->index), &w);
     free(row);
 }
 
 err_t ks_apply_policy_part(struct ks_apply *a, const struct cmd_policy_part *c)
 {
-    struct ks_policy *policy = &a->state->policy;
-    drop_old(a);
-    struct ks_part **at = place(a->state, c->act_id, c->index);
-    if (*at != NULL && order(*at, c->act_id, c->index) == 0)
-        drop(a, at); /* sent again; its keys may be wrapped anew */
-    if (policy->part_octets + c->blob.len > POLICY_PARTS_OCTETS)
-        return E_FULL;
-    struct ks_part *part = part_new(c->act_id, c->index, a->now_ms, c->blob);
-    if (part == NULL)
-        return E_NO_MEMORY;
-    part->next = *at;
-    *at = part;
-    policy->part_octets += part->len;
-    put_part(a, part);
-    return E_OK;
+    drop_expired(a);
+    struct ks_part **at = locate(a->state, c->change_id, c->index);
+    if (*at != NULL && compare(*at, c->change_id, c->index) == 0)
+        drop(a, at); /* A repeated part may differ, because its keys may have been wrapped again. */
+    err_t err = insert(a->state, c, a->now_ms);
+    if (err == E_OK)
+        write_part(a, *at);
+    return err;
 }
 
-err_t ks_load_part(struct ks_state *state, struct bytes key, struct bytes value)
+err_t ks_parts_load(struct ks_state *state, struct bytes key, struct bytes value)
 {
-    struct reader r = reader_over(key), v = reader_over(value);
-    uint8_t act_id[POLICY_ACT_ID_LEN];
-    read_into(&r, act_id, sizeof(act_id));
-    uint16_t index = read_u16(&r);
-    uint64_t time_ms = read_u64(&v);
-    struct bytes blob = read_rest(&v);
-    if (reader_end(&r) != E_OK || reader_end(&v) != E_OK || blob.len > POLICY_BLOB_MAX ||
-        index >= POLICY_PART_MAX || state->policy.part_octets + blob.len > POLICY_PARTS_OCTETS)
+    struct reader key_reader = reader_over(key), row = reader_over(value);
+    struct cmd_policy_part part;
+    read_into(&key_reader, part.change_id, sizeof(part.change_id));
+    part.index = read_u16(&key_reader);
+    uint64_t time_ms = read_u64(&row);
+    part.blob = read_rest(&row);
+    reader_require(&row, part.blob.len <= POLICY_BLOB_MAX && part.index < POLICY_PART_MAX);
+    if (reader_end(&key_reader) != E_OK || reader_end(&row) != E_OK)
         return E_CORRUPT;
-    struct ks_part *part = part_new(act_id, index, time_ms, blob);
-    if (part == NULL)
-        return E_NO_MEMORY;
-    struct ks_part **at = place(state, act_id, index);
-    part->next = *at;
-    *at = part;
-    state->policy.part_octets += part->len;
-    return E_OK;
+    return insert(state, &part, time_ms);
 }
 
-err_t ks_parts_find(const struct ks_state *state, const struct cmd_policy_act *c,
-                    const struct ks_part **first)
+err_t ks_parts_find(const struct ks_state *state, const uint8_t change_id[POLICY_CHANGE_ID_LEN],
+                    uint16_t count, uint64_t digest, const struct ks_part **first)
 {
     const struct ks_part *part = state->policy.parts;
-    while (part != NULL && order(part, c->act_id, 0) < 0)
+    while (part != NULL && compare(part, change_id, 0) < 0)
         part = part->next;
     *first = part;
-    uint64_t digest = 0;
-    for (uint16_t i = 0; i < c->part_count; i++) {
-        if (part == NULL || order(part, c->act_id, i) != 0)
+    uint64_t actual = 0;
+    for (uint16_t i = 0; i < count; i++) {
+        if (part == NULL || compare(part, change_id, i) != 0)
             return E_MISSING;
-        digest = ks_parts_digest(digest, (struct bytes){part->blob, part->len});
+        actual = ks_parts_digest(actual, (struct bytes){part->blob, part->len});
         part = part->next;
     }
-    return digest == c->part_digest ? E_OK : E_MISSING;
+    return actual == digest ? E_OK : E_MISSING;
 }
 
 uint8_t *ks_parts_join(const struct ks_part *first, uint16_t count, size_t *len)

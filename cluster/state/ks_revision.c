@@ -1,27 +1,9 @@
-/* ks_revision.c - the revisions of the policy: given, counted, and forgotten when they are old and many. The state keeps their heads;
- * the words, and what was replaced, are in their rows. */
 #include "cluster/state/ks_revision.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/state/ks_write.h"
-
-static const uint64_t mark_seed[2] = {0x7265766973696f6e, 0x206f6620706f6c69};
-
-const struct ks_revision *ks_revision_of_act(const struct ks_state *state,
-                                             const uint8_t act_id[POLICY_ACT_ID_LEN])
-{
-    static const uint8_t none[POLICY_ACT_ID_LEN];
-    const struct ks_policy *policy = &state->policy;
-    if (memcmp(act_id, none, sizeof(none)) == 0)
-        return NULL; /* that of revisions without an act */
-    for (size_t i = policy->revision_count; i-- > 0;)
-        if (memcmp(policy->revisions[i].act_id, act_id, POLICY_ACT_ID_LEN) == 0)
-            return &policy->revisions[i];
-    return NULL;
-}
-
+/* Before the first change, this is the number under which that change will record the existing policy. */
 uint64_t ks_revision_now(const struct ks_state *state)
 {
     if (state->level < REVISIONS_LEVEL)
@@ -29,55 +11,17 @@ uint64_t ks_revision_now(const struct ks_state *state)
     return state->policy.revision_count == 0 ? state->policy.last + 1 : state->policy.last;
 }
 
-static bool is_policy(const struct ks_state *state, const struct command *command)
+const struct ks_revision *ks_revision_of_change(const struct ks_state *state,
+                                                const uint8_t change_id[POLICY_CHANGE_ID_LEN])
 {
-    switch (command->type) {
-    case CMD_GROUP_SET:
-    case CMD_GROUP_DELETE:
-    case CMD_PSK_SET:
-    case CMD_ANCHOR_SET:
-    case CMD_ANCHOR_DELETE:
-        return true;
-    case CMD_PSK_DELETE: { /* of a key that came with a token, it is none */
-        struct row_key key = psk_row_key(&command->u.psk_delete.peer);
-        const struct ks_psk *psk = map_find(&state->psks, row_key_bytes(&key));
-        return psk == NULL || !psk->record.enrolment.is_set;
-    }
-    default:
-        return false;
-    }
-}
-
-bool ks_revision_refuses(const struct ks_state *state, const struct command *command)
-{
-    return command->type == CMD_SIGNING_KIND ||
-           (state->policy.revision_count > 0 && is_policy(state, command));
-}
-
-void ks_revision_outdate(struct ks_apply *a, const struct command *command)
-{
-    struct ks_policy *policy = &a->state->policy;
-    if (a->state->level < REVISIONS_LEVEL || policy->revision_count > 0 || a->result->err != E_OK ||
-        !is_policy(a->state, command))
-        return;
-    policy->last++;
-    ks_put_revision_head(a);
-}
-
-struct signing_kind ks_signing_kind(const struct ks_state *state)
-{
-    const struct signing_record *key = &state->signing;
-    if (state->policy.signing.alg != SIGN_NONE)
-        return state->policy.signing;
-    return (struct signing_kind){key->alg, key->alg == SIGN_RSA ? key->bits : 0};
-}
-
-/* Within an act only: ks_revision_refuses. Its row is written with the revision's number. */
-err_t ks_apply_signing_kind(struct ks_apply *a, const struct cmd_signing_kind *c)
-{
-    a->result->changed = !signing_kind_equal(&a->state->policy.signing, &c->kind);
-    a->state->policy.signing = c->kind;
-    return E_OK;
+    static const uint8_t none[POLICY_CHANGE_ID_LEN];
+    const struct ks_policy *policy = &state->policy;
+    if (memcmp(change_id, none, sizeof(none)) == 0)
+        return NULL; /* The revision that records the initial policy has no change ID. */
+    for (size_t i = policy->revision_count; i-- > 0;)
+        if (memcmp(policy->revisions[i].change_id, change_id, POLICY_CHANGE_ID_LEN) == 0)
+            return &policy->revisions[i];
+    return NULL;
 }
 
 void ks_revision_head_encode(struct writer *w, const struct ks_policy *policy)
@@ -87,110 +31,72 @@ void ks_revision_head_encode(struct writer *w, const struct ks_policy *policy)
     signing_kind_encode(w, &policy->signing);
 }
 
-void ks_put_revision_head(const struct ks_apply *a)
+void ks_revision_write_head(const struct ks_apply *a)
 {
     uint8_t buf[15];
     struct writer w = writer_over(buf, sizeof(buf));
-    struct row_key key = revision_row_key(0);
     ks_revision_head_encode(&w, &a->state->policy);
-    ks_put_row(a, TABLE_REVISION, row_key_bytes(&key), &w);
+    ks_write_row(a, TABLE_REVISION, revision_row_key(0), &w);
 }
 
-static struct ks_revision head_of(const struct revision_record *record, struct bytes row)
+static err_t append(struct ks_policy *policy, const struct revision_record *record, struct bytes row)
 {
-    struct ks_revision head = {.number = record->number,
-                               .time_ms = record->time_ms,
-                               .hits = record->hits,
-                               .octets = (uint32_t)row.len,
-                               .mark = map_hash(mark_seed, row)};
-    memcpy(head.act_id, record->act_id, POLICY_ACT_ID_LEN);
-    return head;
-}
-
-static err_t append(struct ks_policy *policy, const struct ks_revision *head)
-{
+    static const uint64_t checksum_seed[2] = {0x7265766973696f6e, 0x206f6620706f6c69};
     if (policy->revisions == NULL)
         policy->revisions = calloc(REVISION_MAX + 1, sizeof(*policy->revisions));
     if (policy->revisions == NULL)
         return E_NO_MEMORY;
-    policy->revisions[policy->revision_count++] = *head;
-    policy->revision_octets += head->octets;
+    struct ks_revision *revision = &policy->revisions[policy->revision_count++];
+    *revision = (struct ks_revision){.number = record->number,
+                                     .time_ms = record->time_ms,
+                                     .evictions = record->evictions,
+                                     .row_len = (uint32_t)row.len,
+                                     .checksum = map_hash(checksum_seed, row)};
+    memcpy(revision->change_id, record->change_id, POLICY_CHANGE_ID_LEN);
+    policy->revision_bytes += revision->row_len;
     return E_OK;
 }
 
-static bool is_over(const struct ks_policy *policy, uint64_t now_ms)
+static bool oldest_has_expired(const struct ks_policy *policy, uint64_t now_ms)
 {
     if (policy->revision_count <= 1)
         return false;
-    bool old = policy->revisions[0].time_ms + REVISION_DAY_MS <= now_ms;
-    return policy->revision_count > REVISION_MAX || policy->revision_octets > REVISION_OCTETS ||
-           (policy->revision_count > REVISION_KEPT && old);
+    bool is_old = policy->revisions[0].time_ms + REVISION_DAY_MS <= now_ms;
+    return policy->revision_count > REVISION_MAX || policy->revision_bytes > REVISION_BYTES_MAX ||
+           (policy->revision_count > REVISION_KEPT && is_old);
 }
 
-static void forget(struct ks_apply *a)
+static void expire_revisions(struct ks_apply *a)
 {
     struct ks_policy *policy = &a->state->policy;
-    while (is_over(policy, ks_calendar_ms(a->state, a->now_ms))) {
-        struct row_key key = revision_row_key(policy->revisions[0].number);
-        ks_drop(a, TABLE_REVISION, &key);
-        policy->revision_octets -= policy->revisions[0].octets;
-        policy->revision_count--;
-        memmove(&policy->revisions[0], &policy->revisions[1],
-                policy->revision_count * sizeof(policy->revisions[0]));
+    while (oldest_has_expired(policy, ks_state_calendar_ms(a->state, a->now_ms))) {
+        ks_write_delete(a, TABLE_REVISION, revision_row_key(policy->revisions[0].number));
+        policy->revision_bytes -= policy->revisions[0].row_len;
+        KS_ARRAY_REMOVE(policy->revisions, policy->revision_count, 0);
     }
 }
 
 err_t ks_revision_add(struct ks_apply *a, struct revision_record *record)
 {
     struct ks_policy *policy = &a->state->policy;
-    size_t cap = sizeof(*record) + record->words.len + record->undo.len + 64;
+    size_t cap = sizeof(*record) + record->summary.len + record->undo.len + 64;
     uint8_t *row = malloc(cap);
     if (row == NULL)
         return E_NO_MEMORY;
     record->number = policy->last + 1;
-    record->time_ms = ks_calendar_ms(a->state, a->now_ms);
+    record->time_ms = ks_state_calendar_ms(a->state, a->now_ms);
     struct writer w = writer_over(row, cap);
     revision_record_encode(&w, record);
-    struct ks_revision head = head_of(record, writer_bytes(&w));
-    err_t err = writer_end(&w) == E_OK ? append(policy, &head) : E_CORRUPT;
+    err_t err = writer_end(&w) == E_OK ? append(policy, record, writer_bytes(&w)) : E_CORRUPT;
     if (err == E_OK) {
-        struct row_key key = revision_row_key(record->number);
         policy->last = record->number;
-        ks_put_row(a, TABLE_REVISION, row_key_bytes(&key), &w);
-        ks_put_revision_head(a);
-        forget(a);
+        ks_write_row(a, TABLE_REVISION, revision_row_key(record->number), &w);
+        ks_revision_write_head(a);
+        expire_revisions(a);
     }
     free(row);
     return err;
 }
-
-void ks_history_forget(struct ks_state *state)
-{
-    struct ks_policy *policy = &state->policy;
-    while (policy->parts != NULL) {
-        struct ks_part *part = policy->parts;
-        policy->parts = part->next;
-        free(part);
-    }
-    policy->part_octets = 0;
-    for (size_t i = 0; i < policy->file_count; i++)
-        free(policy->files[i]);
-    policy->file_count = 0;
-    free(policy->revisions);
-    policy->revisions = NULL;
-    policy->revision_count = 0;
-    policy->revision_octets = 0;
-}
-
-void ks_policy_close(struct ks_state *state)
-{
-    ks_history_forget(state);
-    for (size_t i = 0; i < state->policy.resting_count; i++)
-        ks_group_free(state->policy.resting[i]);
-    state->policy = (struct ks_policy){0};
-}
-
-/* ---- from the rows ---- */
 
 static err_t load_head(struct ks_policy *policy, struct bytes value)
 {
@@ -201,48 +107,74 @@ static err_t load_head(struct ks_policy *policy, struct bytes value)
     return reader_end(&r) == E_OK ? E_OK : E_CORRUPT;
 }
 
-/* The head's row comes first. */
-err_t ks_load_revision(struct ks_state *state, struct bytes key, struct bytes value)
+/* The head is row 0, so it is loaded first. */
+err_t ks_revision_load(struct ks_state *state, struct bytes key, struct bytes value)
 {
     struct ks_policy *policy = &state->policy;
     struct revision_record record;
-    struct row_key head_key = revision_row_key(0);
-    if (bytes_equal(key, row_key_bytes(&head_key)))
+    if (row_key_equal(revision_row_key(0), key))
         return load_head(policy, value);
     if (revision_record_decode(&record, value) != E_OK || policy->revision_count == REVISION_MAX)
         return E_CORRUPT;
-    struct row_key wanted = revision_row_key(record.number);
-    if (!bytes_equal(key, row_key_bytes(&wanted)) || record.number > policy->last)
+    if (!row_key_equal(revision_row_key(record.number), key) || record.number > policy->last)
         return E_CORRUPT;
-    struct ks_revision head = head_of(&record, value);
-    return append(policy, &head);
+    return append(policy, &record, value);
 }
 
-static void effect_as_command(const struct ks_state *state, const struct ks_effect *effect,
-                              struct command *command, struct apply_result *result)
+/* ---- Policy files ---- */
+
+const struct policy_file *ks_revision_file_of(const struct ks_state *state,
+                                              const uint8_t node_id[NODE_ID_LEN])
 {
-    *command = (struct command){.type = effect->type, .time_ms = state->cluster.time_ms};
-    *result =
-        (struct apply_result){.group_id = effect->group_id, .created = effect->created, .changed = true};
-    if (effect->type == CMD_GROUP_SET) {
-        result->group = ks_state_group(state, effect->group_id);
-        command->u.group_set.config = &result->group->record.config;
-    } else if (effect->type == CMD_GROUP_DELETE) {
-        memcpy(command->u.group_delete.name, effect->name, sizeof(command->u.group_delete.name));
-    } else if (effect->type == CMD_ANCHOR_SET) {
-        command->u.anchor_set.anchor = *ks_state_anchor(state, effect->name);
-    } else {
-        memcpy(command->u.anchor_delete.name, effect->name, sizeof(command->u.anchor_delete.name));
+    for (size_t i = 0; i < state->policy.file_count; i++)
+        if (memcmp(state->policy.files[i]->node_id, node_id, NODE_ID_LEN) == 0)
+            return state->policy.files[i];
+    return NULL;
+}
+
+err_t ks_revision_load_file(struct ks_state *state, const struct policy_file *file)
+{
+    struct ks_policy *policy = &state->policy;
+    bool is_new = ks_revision_file_of(state, file->node_id) == NULL;
+    if (is_new && policy->file_count == KS_NODE_MAX)
+        return E_FULL;
+    struct policy_file *copy = malloc(sizeof(*copy) + file->fingerprints.len);
+    if (copy == NULL)
+        return E_NO_MEMORY;
+    *copy = *file;
+    copy->fingerprints.data = (const uint8_t *)(copy + 1);
+    if (file->fingerprints.len > 0)
+        memcpy(copy + 1, file->fingerprints.data, file->fingerprints.len);
+    size_t at = 0;
+    while (at < policy->file_count && memcmp(policy->files[at]->node_id, file->node_id, NODE_ID_LEN) < 0)
+        at++;
+    if (is_new)
+        KS_ARRAY_INSERT(policy->files, policy->file_count, at, NULL);
+    free(policy->files[at]);
+    policy->files[at] = copy;
+    return E_OK;
+}
+
+static void drop_files_of_removed_servers(struct ks_apply *a)
+{
+    struct ks_policy *policy = &a->state->policy;
+    for (size_t i = policy->file_count; i-- > 0;) {
+        if (ks_state_node(a->state, policy->files[i]->node_id) != NULL)
+            continue;
+        ks_write_delete(a, TABLE_FILE, node_row_key(policy->files[i]->node_id));
+        free(policy->files[i]);
+        KS_ARRAY_REMOVE(policy->files, policy->file_count, i);
     }
 }
 
-void ks_state_report_effects(struct ks_state *state, ks_applied_fn applied, void *context)
+err_t ks_apply_policy_file(struct ks_apply *a, const struct cmd_policy_file *c)
 {
-    for (size_t i = 0; i < state->policy.effect_count && applied != NULL; i++) {
-        struct command command;
-        struct apply_result result;
-        effect_as_command(state, &state->policy.effects[i], &command, &result);
-        applied(context, &command, &result);
-    }
-    state->policy.effect_count = 0;
+    struct policy_file file = c->file;
+    file.loaded_ms = a->now_ms;
+    if (a->state->policy.file_count == KS_NODE_MAX)
+        drop_files_of_removed_servers(a);
+    err_t err = ks_revision_load_file(a->state, &file);
+    if (err == E_OK)
+        ks_write_file(a, &file);
+    return err;
 }

@@ -1,63 +1,35 @@
-/* ks_revision.h - what the replicated state knows of its policy's history: revisions, acts on their way, the files of the servers,
- * and groups that were removed and rest. A part of ks_state; changed by POLICY_PART, POLICY_ACT and POLICY_FILE alone. */
+/* ks_revision.h - the history of the policy: its numbered revisions, and the policy that each server last
+ * read from its file. cluster/apply/apply_policy.c describes how a change becomes a revision. */
 #ifndef CLUSTER_STATE_KS_REVISION_H
 #define CLUSTER_STATE_KS_REVISION_H
 
-#include "storage/record_revision.h"
+#include "cluster/state/ks_write.h"
 
 enum {
-    REVISION_KEPT = 64,  /* the newest, however old */
-    REVISION_MAX = 1024, /* of the last day */
+    REVISION_KEPT = 64,  /* This many revisions are kept whatever their age. */
+    REVISION_MAX = 1024, /* Up to this many are kept for REVISION_DAY_MS. */
     REVISION_DAY_MS = 86400000,
-    REVISION_OCTETS = 16 << 20,     /* of all rows; the newest is kept whatever it weighs */
-    POLICY_PARTS_OCTETS = 16 << 20, /* of acts on their way */
-    POLICY_PARTS_MS = 600000,       /* an act that is not whole by then is forgotten when room is needed */
-    EFFECT_MAX = 2 * GROUP_MAX + 2 * ANCHOR_MAX,
+    REVISION_BYTES_MAX = 16 << 20, /* of all rows, but the newest is kept whatever its size */
 };
 
-struct ks_group;
+/* Returns the number on which the next change must be based, or 0 below REVISIONS_LEVEL. */
+uint64_t ks_revision_now(const struct ks_state *state);
+const struct ks_revision *ks_revision_of_change(const struct ks_state *state,
+                                                const uint8_t change_id[POLICY_CHANGE_ID_LEN]);
+/* Gives the record the next number, stores it and expires old revisions. E_NO_MEMORY. */
+err_t ks_revision_add(struct ks_apply *a, struct revision_record *record) MUST_USE;
+/* The head holds the latest number, the first sequence number of new groups and the signing key type. */
+void ks_revision_head_encode(struct writer *w, const struct ks_policy *policy);
+void ks_revision_write_head(const struct ks_apply *a);
+err_t ks_revision_load(struct ks_state *state, struct bytes key, struct bytes value) MUST_USE;
 
-struct ks_revision {
-    uint64_t number, time_ms;
-    uint8_t act_id[POLICY_ACT_ID_LEN];
-    struct policy_hits hits;
-    uint32_t octets;
-    uint64_t
-        mark; /* of the row, for the state's hash: the words and what was replaced are in the store alone */
-};
+/* Returns the record of a server's file, which distinguishes an edit of that file from a change in the
+ * cluster. It is replicated, so it survives a restart and the loss of that server's disk. */
+const struct policy_file *ks_revision_file_of(const struct ks_state *state,
+                                              const uint8_t node_id[NODE_ID_LEN]);
+/* Copies such a record into memory. E_FULL, E_NO_MEMORY. */
+err_t ks_revision_load_file(struct ks_state *state, const struct policy_file *file) MUST_USE;
 
-struct ks_part {
-    struct ks_part *next; /* by act, then by index */
-    uint64_t time_ms;
-    uint8_t act_id[POLICY_ACT_ID_LEN];
-    uint16_t index;
-    size_t len;
-    uint8_t blob[];
-};
-
-/* What an act did to a group or an anchor, for whoever listens to commands (cluster_apply.c). */
-struct ks_effect {
-    uint8_t type; /* enum command_type: GROUP_SET, GROUP_DELETE, ANCHOR_SET or ANCHOR_DELETE */
-    bool created;
-    uint32_t group_id;
-    char name[GROUP_NAME_MAX];
-};
-
-struct ks_policy {
-    uint64_t last;      /* number given last; 0: none yet */
-    uint32_t seq_floor; /* new groups begin above it: the highest push number of a group that is gone */
-    struct signing_kind signing;   /* as an operator wants it */
-    struct ks_revision *revisions; /* heap, oldest first */
-    size_t revision_count;
-    uint64_t revision_octets;
-    struct ks_part *parts;
-    size_t part_octets;
-    struct policy_file *files[KS_NODE_MAX]; /* by node; the print lies behind each */
-    size_t file_count;
-    struct ks_group *resting[GROUP_MAX]; /* in the order of their removal */
-    size_t resting_count;
-    struct ks_effect effects[EFFECT_MAX]; /* of the last act; not part of the state */
-    size_t effect_count;
-};
+err_t ks_apply_policy_file(struct ks_apply *a, const struct cmd_policy_file *c) MUST_USE;
 
 #endif

@@ -1,4 +1,4 @@
-/* ks_hash.c - the hash by which key servers compare their replicated state.
+/* ks_state_hash.c - the hash by which key servers compare their replicated state.
  *
  * The hash is a chain over items, digest = SHA-256(digest | item), in the order of storage/tables.def. An item
  * is usually an encoded record. It is computed from memory, so it also shows whether a loaded state equals
@@ -13,6 +13,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_revision.h"
 #include "cluster/state/ks_write.h"
 #include "proto/crypto/prf.h"
 
@@ -86,7 +88,7 @@ static void add_member(struct chain *chain, const void *value)
     if (member->report == NULL)
         return;
     write_u64(&chain->item, member->report->since_ms);
-    told_encode(&chain->item, member->report);
+    member_status_encode(&chain->item, member->report);
     add_item(chain);
 }
 
@@ -161,13 +163,13 @@ static void add_revisions(struct chain *chain, const struct ks_policy *policy)
         add_item(chain);
     }
     for (size_t i = 0; i < policy->revision_count; i++)
-        add_pair(chain, policy->revisions[i].number, policy->revisions[i].mark);
+        add_pair(chain, policy->revisions[i].number, policy->revisions[i].checksum);
 }
 
 static void add_parts(struct chain *chain, const struct ks_policy *policy)
 {
     for (const struct ks_part *part = policy->parts; part != NULL; part = part->next) {
-        write_bytes(&chain->item, BYTES_OF(part->act_id));
+        write_bytes(&chain->item, BYTES_OF(part->change_id));
         write_u16(&chain->item, part->index);
         write_u64(&chain->item, part->time_ms);
         add_item(chain);
@@ -180,8 +182,8 @@ static void add_files(struct chain *chain, const struct ks_policy *policy)
 {
     for (size_t i = 0; i < policy->file_count; i++) {
         struct policy_file file = *policy->files[i];
-        add_bytes(chain, file.print);
-        file.print = (struct bytes){0};
+        add_bytes(chain, file.fingerprints);
+        file.fingerprints = (struct bytes){0};
         add_file(chain, &file);
     }
 }
@@ -200,10 +202,10 @@ static void add_audit_log(struct chain *chain, const struct ks_audit *audit)
 }
 
 /* Only the range of row numbers is in memory, so the rows themselves are not compared. */
-static void add_former_members(struct chain *chain, const struct ks_left *left)
+static void add_departures(struct chain *chain, const struct ks_departures *departures)
 {
-    if (left->last != 0)
-        add_pair(chain, left->first, left->last);
+    if (departures->last != 0)
+        add_pair(chain, departures->first, departures->last);
 }
 
 static void add_operations(struct chain *chain, const struct ks_state *state)
@@ -247,8 +249,8 @@ static void add_active_groups(struct chain *chain, const struct ks_state *state)
 
 static void add_removed_groups(struct chain *chain, const struct ks_state *state)
 {
-    for (size_t i = 0; i < state->policy.resting_count; i++)
-        add_group(chain, state->policy.resting[i]);
+    for (size_t i = 0; i < state->policy.removed_count; i++)
+        add_group(chain, state->policy.removed[i]);
 }
 
 static err_t hash_state(const struct ks_state *state, bool summed, uint8_t out[32])

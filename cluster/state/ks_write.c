@@ -1,11 +1,11 @@
-/* ks_row.c - writes the rows of the replicated tables (storage/tables.def), and maintains the running sums
- * that stand for the large tables in the state hash (ks_hash.c). */
-#include <stdlib.h>
-
+/* ks_write.c - writes the rows of the replicated tables (storage/tables.def), and maintains the running sums
+ * that stand for the large tables in the state hash (ks_state_hash.c). */
 #include "cluster/state/ks_write.h"
 
+#include <stdlib.h>
+
 /* A row that cannot be encoded fails the transaction, so the store never silently falls behind memory. */
-void ks_put_row(const struct ks_apply *a, enum store_table table, struct bytes key, const struct writer *w)
+static void put(const struct ks_apply *a, enum store_table table, struct bytes key, const struct writer *w)
 {
     if (a->txn == NULL)
         return;
@@ -15,18 +15,19 @@ void ks_put_row(const struct ks_apply *a, enum store_table table, struct bytes k
         store_fail(a->txn, E_LIMIT);
 }
 
-void ks_apply_fail(struct ks_apply *a, err_t err)
+void ks_write_row(const struct ks_apply *a, enum store_table table, struct row_key key,
+                  const struct writer *w)
 {
-    a->fatal = err;
+    put(a, table, row_key_bytes(&key), w);
 }
 
-void ks_drop(const struct ks_apply *a, enum store_table table, const struct row_key *key)
+void ks_write_delete(const struct ks_apply *a, enum store_table table, struct row_key key)
 {
     if (a->txn == NULL)
         return;
-    store_delete(a->txn, table, row_key_bytes(key));
+    store_delete(a->txn, table, row_key_bytes(&key));
     if (table == TABLE_MEMBER)
-        store_delete(a->txn, TABLE_TOLD, row_key_bytes(key));
+        store_delete(a->txn, TABLE_REPORT, row_key_bytes(&key));
 }
 
 /* Space for one encoded record. Only a record with a large attachment, such as a CRL, needs the heap. */
@@ -52,53 +53,58 @@ static bool row_buffer_init(struct row_buffer *row, const struct ks_apply *a, si
 }
 
 #define ROW(name, table, type, codec, bound, key)                                                            \
-    void ks_put_##name(const struct ks_apply *a, const type *r)                                              \
+    void ks_write_##name(const struct ks_apply *a, const type *r)                                            \
     {                                                                                                        \
         struct row_buffer row;                                                                               \
         if (!row_buffer_init(&row, a, bound))                                                                \
             return;                                                                                          \
-        struct row_key row_key = key;                                                                        \
         codec##_encode(&row.w, r);                                                                           \
-        ks_put_row(a, TABLE_##table, row_key_bytes(&row_key), &row.w);                                       \
+        ks_write_row(a, TABLE_##table, key, &row.w);                                                         \
         free(row.heap);                                                                                      \
     }
 #include "storage/tables.def"
 
-void ks_put_level(const struct ks_apply *a)
+void ks_write_level(const struct ks_apply *a)
 {
     if (a->state->level == 1)
         return;
     uint8_t buf[4];
     struct writer w = writer_over(buf, sizeof(buf));
-    struct row_key key = level_row_key();
     level_record_encode(&w, a->state->level);
-    ks_put_row(a, TABLE_META, row_key_bytes(&key), &w);
+    ks_write_row(a, TABLE_META, level_row_key(), &w);
 }
 
-void ks_put_signing(const struct ks_apply *a)
+void ks_write_signing(const struct ks_apply *a)
 {
-    ks_put_signing_key(a, &a->state->signing);
+    ks_write_signing_key(a, &a->state->signing);
     if (a->state->previous_signing.version != 0)
-        ks_put_previous_key(a, &a->state->previous_signing);
+        ks_write_previous_key(a, &a->state->previous_signing);
 }
 
-void ks_put_ca(const struct ks_apply *a)
+void ks_write_ca(const struct ks_apply *a)
 {
-    ks_put_ca_record(a, &a->state->ca);
+    ks_write_ca_record(a, &a->state->ca);
     if (a->state->rollover.step != 0)
-        ks_put_ca_rollover(a, &a->state->rollover);
+        ks_write_ca_rollover(a, &a->state->rollover);
 }
 
-void ks_put_group(const struct ks_apply *a, const struct ks_group *group)
+void ks_write_group(const struct ks_apply *a, const struct ks_group *group)
 {
-    ks_put_group_record(a, &group->record);
+    ks_write_group_record(a, &group->record);
     if (group->upstream.term != 0)
-        ks_put_upstream(a, &group->upstream);
+        ks_write_upstream(a, &group->upstream);
     if (group->has_keys)
-        ks_put_keys(a, &group->keys);
+        ks_write_keys(a, &group->keys);
 }
 
-void ks_put_push(const struct ks_apply *a, const struct ks_group *group)
+void ks_write_removed_group(const struct ks_apply *a, const struct ks_group *group)
+{
+    ks_write_group(a, group); /* for its rows in the other tables */
+    ks_write_delete(a, TABLE_GROUP, group_row_key(group->record.id));
+    ks_write_removed_record(a, &group->record);
+}
+
+void ks_write_push(const struct ks_apply *a, const struct ks_group *group)
 {
     struct row_key key = rekey_row_key(group->record.id, group->rekey.seq);
     if (a->txn != NULL)
@@ -106,7 +112,7 @@ void ks_put_push(const struct ks_apply *a, const struct ks_group *group)
 }
 
 /* The seed is fixed because servers compare the sums. They detect faults, not forgery. */
-uint64_t ks_row_checksum(struct bytes row)
+uint64_t ks_write_checksum(struct bytes row)
 {
     static const uint64_t seed[2];
     return map_hash(seed, row);
@@ -116,28 +122,28 @@ uint64_t ks_row_checksum(struct bytes row)
 static void update_sum(uint64_t *sum, uint64_t *checksum, const struct writer *row)
 {
     *sum -= *checksum;
-    *checksum = ks_row_checksum(writer_bytes(row));
+    *checksum = ks_write_checksum(writer_bytes(row));
     *sum += *checksum;
 }
 
-void ks_put_member(const struct ks_apply *a, struct ks_group *group, struct ks_member *member)
+void ks_write_member(const struct ks_apply *a, struct ks_group *group, struct ks_member *member)
 {
     uint8_t buf[MEMBER_ROW_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
     member_record_encode(&w, &member->record);
     update_sum(&group->member_sum, &member->checksum, &w);
-    ks_put_row(a, TABLE_MEMBER, ks_member_key(member), &w);
+    put(a, TABLE_MEMBER, ks_member_key(member), &w);
 }
 
-void ks_put_report(const struct ks_apply *a, struct ks_group *group, struct ks_member *member)
+void ks_write_report(const struct ks_apply *a, struct ks_group *group, struct ks_member *member)
 {
     if (member->report == NULL)
         return;
     uint8_t buf[MEMBER_ROW_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
-    told_row_encode(&w, member->record.group_id, &member->record.identity, member->report);
-    update_sum(&group->member_sum, &member->told_checksum, &w);
-    ks_put_row(a, TABLE_TOLD, ks_member_key(member), &w);
+    status_row_encode(&w, member->record.group_id, &member->record.identity, member->report);
+    update_sum(&group->member_sum, &member->report_checksum, &w);
+    put(a, TABLE_REPORT, ks_member_key(member), &w);
 }
 
 /* Lists the keys that belong to the policy, so that a policy change need not scan enrolled and branch keys. */
@@ -154,21 +160,21 @@ static void index_psk(struct ks_state *state, struct ks_psk *psk, bool listed)
     state->psk_changes++;
 }
 
-void ks_put_psk(const struct ks_apply *a, struct ks_psk *psk)
+void ks_write_psk(const struct ks_apply *a, struct ks_psk *psk)
 {
     uint8_t buf[sizeof(struct psk_record) + 64];
     struct writer w = writer_over(buf, sizeof(buf));
     psk_record_encode(&w, &psk->record);
     update_sum(&a->state->psk_sum, &psk->checksum, &w);
-    ks_put_row(a, TABLE_PSK, ks_psk_key(psk), &w);
+    put(a, TABLE_PSK, (struct bytes){psk->key, psk->key_len}, &w);
     index_psk(a->state, psk, psk_is_policy(&psk->record));
 }
 
-void ks_drop_psk(const struct ks_apply *a, struct ks_psk *psk)
+void ks_write_delete_psk(const struct ks_apply *a, struct ks_psk *psk)
 {
-    map_remove(&a->state->psks, ks_psk_key(psk));
+    map_remove(&a->state->psks, (struct bytes){psk->key, psk->key_len});
     index_psk(a->state, psk, false);
     a->state->psk_sum -= psk->checksum;
     if (a->txn != NULL)
-        store_delete(a->txn, TABLE_PSK, ks_psk_key(psk));
+        store_delete(a->txn, TABLE_PSK, (struct bytes){psk->key, psk->key_len});
 }

@@ -62,7 +62,7 @@ static void select_bars(const struct ks_state *state, uint32_t group_id, struct 
             (out->partial && is_older(row, out->rows[0])))
             continue;
         bar_table_decode(row, &bar);
-        if (!ks_bar_is_mirrored(&bar) && barred_record_applies(&bar, group_id))
+        if (!bars_is_mirrored(&bar) && barred_record_applies(&bar, group_id))
             select_row(out, row);
     }
 }
@@ -161,7 +161,7 @@ static size_t mirror(struct core *core, const struct concert *c, size_t peer, co
     }
     change->lifts = false;
     for (size_t i = 0; changes < CHANGES_MAX && i < list->count; i++) {
-        if (ks_is_barred(core_state(core), c->group_id, &list->bars[i].identity))
+        if (bars_has_identity(core_state(core), c->group_id, &list->bars[i].identity))
             continue;
         changes++;
         if (!bars_accept_unknown(core_state(core))) {

@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "cluster/policy/policy_doc.h"
+#include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_psk.h"
 #include "server/compat/level1.h"
 
 enum { SYNC_RETRY_MS = 1000, SYNC_ROUND_MAX = 8, SYNC_FLIGHT_MAX = 256 };
@@ -125,7 +127,7 @@ static err_t sync_anchors(struct level1_policy *sync)
     }
     for (size_t i = 0; i < core->config->anchor_count && err == E_OK; i++) {
         const struct anchor_record *want = &core->config->anchors[i].record;
-        const struct anchor_record *have = ks_state_anchor(state, want->name);
+        const struct anchor_record *have = ks_anchor_find(state, want->name);
         if (have != NULL && ks_anchor_equal(have, want))
             continue;
         struct command command = {.type = CMD_ANCHOR_SET, .u.anchor_set.anchor = *want};

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "cluster/state/ks_psk.h"
+
 bool core_is_ready(const struct core *core)
 {
     return core->ready && !core->standby && core_state(core)->initialised;
@@ -30,7 +32,7 @@ err_t core_compute(struct core *core, struct job *job)
 
 err_t core_psk(const struct core *core, const struct addr *peer, struct secret *out)
 {
-    const struct psk_record *record = ks_state_psk(core_state(core), peer);
+    const struct psk_record *record = ks_psk_for_peer(core_state(core), peer);
     if (record == NULL)
         return E_NOT_FOUND;
     return ks_psk_open(core_state(core), core_wrap_key(core), record, out);

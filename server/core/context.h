@@ -92,7 +92,7 @@ struct core {
 
 #define core_state(core) ((core)->ports.state((core)->ports.context))
 #define core_cluster_now(core) ((core)->ports.cluster_now_ms((core)->ports.context))
-#define core_calendar_s(core) (ks_calendar_ms(core_state(core), core_cluster_now(core)) / 1000)
+#define core_calendar_s(core) (ks_state_calendar_ms(core_state(core), core_cluster_now(core)) / 1000)
 #define core_is_primary(core) (!(core)->standby && (core)->ports.is_primary((core)->ports.context))
 #define core_wrap_key(core) ((core)->ports.wrap_key((core)->ports.context))
 #define core_node_id(core) ((core)->ports.node_id((core)->ports.context))

@@ -134,7 +134,7 @@ void core_applied(struct core *core, const struct command *command, const struct
     group_manager_applied(core, command, result);
     if (command->type == CMD_GROUP_LEADER)
         upstream_applied(core_state(core), result);
-    else if (command->type == CMD_POLICY_ACT)
+    else if (command->type == CMD_POLICY_COMMIT)
         policy_offer_applied(core);
 }
 

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/access/access.h"
+#include "cluster/state/ks_claim.h"
 #include "proto/ike/packet_trail.h"
 #include "server/gdoi/gdoi_internal.h"
 #include "server/group/delivery.h"
@@ -94,7 +94,8 @@ void gdoi_sa_open(const struct core *core, const struct ike_sa *sa, const struct
                                 .proof_tag = sa->proof_tag,
                                 .certificate = out->peer_seen,
                                 .level = isakmp_sa_peer_level(out)};
-    out->peer_id = peer->identity = ks_known_as(core_state(core), peer->proof, &sa->peer, &peer->claimed);
+    out->peer_id = peer->identity =
+        ks_claim_identity(core_state(core), peer->proof, &sa->peer, &peer->claimed);
 }
 
 static void ike_job_run(struct job *job)

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 
 #include "base/ignore.h"
-#include "cluster/access/access.h"
+#include "cluster/state/ks_claim.h"
 #include "server/gdoi/gdoi_internal.h"
 
 enum { SWEEP_GAP_MS = 250 };
@@ -59,8 +59,8 @@ static void delete_older_sas(struct core *core, const struct ike_sa *newest, con
 /* Records both credential versions, because the authentication method is not known yet. */
 static void record_credentials(struct core *core, struct ike_sa *sa)
 {
-    sa->half->psk_tag = ks_proof_tag(core_state(core), PROOF_PSK, &sa->peer);
-    sa->half->trust_tag = ks_proof_tag(core_state(core), PROOF_CERT, &sa->peer);
+    sa->half->psk_tag = ks_claim_tag(core_state(core), PROOF_PSK, &sa->peer);
+    sa->half->trust_tag = ks_claim_tag(core_state(core), PROOF_CERT, &sa->peer);
 }
 
 /* An SA must not outlive the certificate that authenticated it. */

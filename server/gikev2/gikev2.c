@@ -2,7 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/access/access.h"
+#include "cluster/state/ks_claim.h"
+#include "cluster/state/ks_psk.h"
 #include "proto/ike/informational.h"
 #include "server/gikev2/gikev2_internal.h"
 
@@ -223,8 +224,8 @@ static void on_session(struct core *core, struct session *s, const struct ike_pa
         return;
     if (authenticates) {
         add_credentials(core, &c, &credentials);
-        s->psk_tag = ks_proof_tag(core_state(core), PROOF_PSK, &path->peer.addr);
-        s->trust_tag = ks_proof_tag(core_state(core), PROOF_CERT, &path->peer.addr);
+        s->psk_tag = ks_claim_tag(core_state(core), PROOF_PSK, &path->peer.addr);
+        s->trust_tag = ks_claim_tag(core_state(core), PROOF_CERT, &path->peer.addr);
         s->ppk_version = core->gikev2->ppk_version;
     }
     ike2_session_receive(&s->ike, &c, datagram, &effects);
@@ -291,7 +292,8 @@ static void begin(struct core *core, const struct ike_path *path, const uint8_t 
     struct ike2_init init;
     struct bytes refusal;
     err_t err = ike2_init_examine(&init, &c, datagram, &refusal);
-    if (err == E_OK && ks_state_psk(core_state(core), &path->peer.addr) == NULL && trust_find(core) == NULL) {
+    if (err == E_OK && ks_psk_for_peer(core_state(core), &path->peer.addr) == NULL &&
+        trust_find(core) == NULL) {
         struct writer w = writer_over(c.scratch, IKE2_INIT_LEN_MAX);
         ike2_clear_response(&w, &init.header, IKE2_N_AUTHENTICATION_FAILED, (struct bytes){0});
         refusal = writer_bytes(&w);

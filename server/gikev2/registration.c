@@ -185,7 +185,7 @@ static void on_admitted(void *context, enum admit_result result, const struct ad
 
 static void leave(struct core *core, struct session *s, const struct identity *wanted)
 {
-    const struct ks_group *group = ks_state_group_asked(core_state(core), wanted);
+    const struct ks_group *group = ks_state_requested_group(core_state(core), wanted);
     struct channel **slot = group != NULL ? slot_for(s, group->record.id) : NULL;
     if (slot != NULL && *slot != NULL) {
         channel_leave(core, *slot);

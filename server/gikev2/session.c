@@ -3,7 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cluster/access/access.h"
+#include "cluster/state/ks_claim.h"
 #include "proto/group/rekey_bundle.h"
 #include "server/gikev2/gikev2_internal.h"
 
@@ -135,7 +135,7 @@ void session_get_peer(const struct core *core, const struct session *s, struct g
     memcpy(out->claimed.data, peer->id, peer->id_len);
     if (peer->certificate != NULL)
         memcpy(&out->certificate, peer->certificate, x509_seen_size(peer->certificate));
-    out->identity = ks_known_as(core_state(core), out->proof, &s->path.peer.addr, &out->claimed);
+    out->identity = ks_claim_identity(core_state(core), out->proof, &s->path.peer.addr, &out->claimed);
 }
 
 struct ike2_context session_context(struct core *core, const struct ike_path *path)

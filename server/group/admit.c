@@ -7,6 +7,7 @@
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_limit.h"
+#include "cluster/state/ks_psk.h"
 #include "server/group/group_internal.h"
 
 enum { NO_ROOM_TEXT_MAX = 200 };
@@ -24,9 +25,9 @@ struct admission {
 static void log_unproven_name(struct core *core, const struct group_peer *peer, const struct ks_group *group)
 {
     char name[ID_TEXT_MAX], address[ADDR_TEXT_MAX], key[PREFIX_TEXT_MAX];
-    const struct psk_record *psk = ks_state_psk(core_state(core), &peer->endpoint.addr);
+    const struct psk_record *psk = ks_psk_for_peer(core_state(core), &peer->endpoint.addr);
     if (psk == NULL || identity_equal(&peer->identity, &peer->claimed) ||
-        ks_group_allows(group, &peer->claimed, &(struct addr){0}) != E_OK)
+        ks_group_list_allows(&group->record.config, &peer->claimed, NULL, &(struct addr){0}) != E_OK)
         return;
     identity_format(&peer->claimed, name);
     limited_event(core, KS_GM_NAME_NOT_GIVEN, addr_format(&peer->endpoint.addr, address), name,
@@ -123,7 +124,7 @@ enum admit_result admit_begin(struct core *core, const struct group_peer *peer, 
                               struct admit_offer *offer, struct group_policy *policy)
 {
     char text[ID_TEXT_MAX], address[ADDR_TEXT_MAX];
-    const struct ks_group *group = ks_state_group_asked(core_state(core), wanted);
+    const struct ks_group *group = ks_state_requested_group(core_state(core), wanted);
     trail_step();
     if (group == NULL) {
         identity_format(wanted, text);
@@ -148,25 +149,25 @@ enum admit_result admit_begin(struct core *core, const struct group_peer *peer, 
 }
 
 static const char *no_room_text(const struct core *core, const struct ks_group *group,
-                                const struct identity *member, err_t err, char out[NO_ROOM_TEXT_MAX])
+                                const struct identity *member, enum capacity_refusal refusal,
+                                char out[NO_ROOM_TEXT_MAX])
 {
     const struct ks_member *known = ks_group_member(group, member);
     uint64_t now_ms = core_cluster_now(core), again_ms = sender_ids_retry_ms(group);
-    bool is_full = known == NULL && group->members.count >= group->members.max;
-    if (err == E_LIMIT)
+    if (refusal == CAPACITY_CREDENTIAL_IN_USE)
         return "its key or certificate is already used by a member, and the remaining capacity is reserved "
                "for other credentials";
-    if (err == E_RANGE)
+    if (refusal == CAPACITY_TOO_MANY_IDS)
         return "it requests more sender IDs than it can get: at most 16, and only one once a quarter of the "
                "IDs are held; increase tek.sid_bits";
-    if (err == E_AGAIN && known == NULL)
+    if (refusal == CAPACITY_IDS_RESERVED)
         return "the remaining sender IDs are reserved until the current group reset ends";
-    if (err == E_FULL && known == NULL && !bars_have_room(core_state(core), 1))
+    if (refusal == CAPACITY_BARS_FULL)
         return BARS_FULL;
-    if (err == E_FULL && is_full)
+    if (refusal == CAPACITY_GROUP_FULL)
         snprintf(out, NO_ROOM_TEXT_MAX, "the group has reached its limit of %u members",
                  (unsigned)group->members.max);
-    else if (err == E_FULL)
+    else if (refusal == CAPACITY_NO_FREE_IDS)
         snprintf(out, NO_ROOM_TEXT_MAX,
                  "no sender ID is free (members hold %u of at most %u); increase tek.sid_bits",
                  group->ids_held, sender_ids_capacity(group));
@@ -181,19 +182,20 @@ static const char *no_room_text(const struct core *core, const struct ks_group *
 
 static enum admit_result classify_failure(const struct admission *a, err_t err)
 {
-    char text[ID_TEXT_MAX], buffer[NO_ROOM_TEXT_MAX];
-    const struct addr *from = &a->peer.endpoint.addr;
-    if (err == E_CANCELED || err == E_NO_QUORUM || err == E_NO_MEMORY) {
-        trail(REGISTRATION, ERROR, "REG_NOT_COMMITTED", from, NULL, "%s", err_text(err));
-        registration_step(a->core, from, DEFERRED);
-        return ADMIT_RETRY;
-    }
-    const struct ks_group *group = ks_state_group(core_state(a->core), a->group_id);
-    if (group == NULL || (err != E_FULL && err != E_LIMIT && err != E_AGAIN && err != E_RANGE))
+    if (err != E_CANCELED && err != E_NO_QUORUM && err != E_NO_MEMORY)
         return ADMIT_STALE;
+    trail(REGISTRATION, ERROR, "REG_NOT_COMMITTED", &a->peer.endpoint.addr, NULL, "%s", err_text(err));
+    registration_step(a->core, &a->peer.endpoint.addr, DEFERRED);
+    return ADMIT_RETRY;
+}
+
+static enum admit_result log_no_room(const struct admission *a, const struct ks_group *group,
+                                     enum capacity_refusal refusal)
+{
+    char text[ID_TEXT_MAX], buffer[NO_ROOM_TEXT_MAX];
     const char *name = group->record.config.name;
-    const char *why = no_room_text(a->core, group, &a->peer.identity, err, buffer);
-    registration_failed(a->core, REGISTRATION, "REG_NO_ROOM", from, name, "%s", why);
+    const char *why = no_room_text(a->core, group, &a->peer.identity, refusal, buffer);
+    registration_failed(a->core, REGISTRATION, "REG_NO_ROOM", &a->peer.endpoint.addr, name, "%s", why);
     limited_event(a->core, KS_GM_NO_ROOM, identity_format(&a->peer.identity, text), name, why);
     return ADMIT_NO_CAPACITY;
 }
@@ -207,7 +209,7 @@ static void record_without_quorum(struct core *core, const struct group_peer *pe
                                        .endpoint = peer->endpoint,
                                        .served_ms = served_ms,
                                        .protocol = peer->protocol,
-                                       .tells_more = group->has_keys,
+                                       .has_details = group->has_keys,
                                        .seq = group->record.seq,
                                        .proof = peer->proof,
                                        .proof_mark = peer->certificate.mark,
@@ -258,11 +260,10 @@ static void on_committed(void *context, const struct apply_result *result)
         const struct ks_group *group = ks_state_group(core_state(a->core), a->group_id);
         bool is_denied = group != NULL && log_denial(a->core, &a->peer, group, result->denial);
         a->done(a->context, is_denied ? ADMIT_DENIED : ADMIT_STALE, NULL);
+    } else if (result->refusal != CAPACITY_AVAILABLE) {
+        a->done(a->context, log_no_room(a, result->group, result->refusal), NULL);
     } else {
-        /* Without a group, these errors come from the cluster's queues rather than the group's capacity. */
-        bool overloaded = result->group == NULL &&
-                          (result->err == E_FULL || result->err == E_LIMIT || result->err == E_AGAIN);
-        a->done(a->context, overloaded ? ADMIT_STALE : classify_failure(a, result->err), NULL);
+        a->done(a->context, classify_failure(a, result->err), NULL);
     }
     free(a);
 }
@@ -323,7 +324,7 @@ void admit_commit(struct core *core, const struct group_peer *peer, const struct
         done(context, group == NULL ? ADMIT_STALE : ADMIT_DENIED, NULL);
     } else if (sender_ids > MEMBER_SID_MAX && peer->level == PEER_FOREIGN &&
                sender_ids_capacity(group) != 0) {
-        done(context, classify_failure(&a, E_RANGE), NULL);
+        done(context, log_no_room(&a, group, CAPACITY_TOO_MANY_IDS), NULL);
     } else if (minority_contact(core, group) != CONTACT_MINORITY) {
         log_move(core, peer, group);
         if (propose(&a, offer, sender_ids) != E_OK)

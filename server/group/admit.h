@@ -8,10 +8,10 @@
 /* What the key protocol established about a peer. */
 struct group_peer {
     struct identity claimed;
-    struct identity identity; /* the one that its credentials authorize (ks_known_as) */
+    struct identity identity; /* the one that its credentials authorize (ks_claim_identity) */
     struct endpoint endpoint;
     enum member_proof proof;
-    uint64_t proof_tag; /* ks_proof_tag when authentication began */
+    uint64_t proof_tag; /* ks_claim_tag when authentication began */
     struct x509_seen certificate;
     uint8_t level; /* enum peer_level */
     struct member_protocol protocol;

@@ -198,7 +198,7 @@ err_t delivery_open(struct delivery **out, const struct ks_group *group, const s
     run->seq = group->rekey.seq;
     memcpy(run->kek_spi, group->rekey.kek_spi, KEK_SPI_LEN);
     run->local = config->server_addr;
-    run->group = ks_push_kek(group)->group;
+    run->group = ks_group_push_kek(group)->group;
     run->multicasts_gdoi = config->protocol != GROUP_PROTOCOL_GIKEV2;
     run->prompt_ms = now_ms + PUSH_PROMPT_MS + 1000 * (uint64_t)timing_delivery_s(group);
     if (!endpoint_equal(&run->group, &group->record.kek.group)) {

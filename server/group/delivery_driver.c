@@ -22,7 +22,7 @@ enum { PUSH_KEEP_MS = 60000 }; /* A finished delivery is kept, to recognize late
 static err_t run_open(struct core *core, const struct ks_group *group, struct delivery **out)
 {
     struct kek under = {0};
-    err_t err = key_material_open_kek(core_state(core), group, ks_push_kek(group), core_wrap_key(core),
+    err_t err = key_material_open_kek(core_state(core), group, ks_group_push_kek(group), core_wrap_key(core),
                                       core_cluster_now(core), &under);
     err = delivery_open(out, group, err == E_OK ? &under : NULL, core->seed, core->now_ms);
     secret_close(&under.iv_key);

@@ -109,7 +109,7 @@ struct group_manager {
         uint64_t expires_s, crl_due_s;
         uint64_t last_anchor_s; /* when the last trust anchor expires; 0: not known */
         bool expiry_known;
-        uint64_t swept_tag; /* ks_proof_tag at the last revocation check */
+        uint64_t swept_tag; /* ks_claim_tag at the last revocation check */
         uint32_t swept_epoch;
     } trust;
     struct own_validity { /* of ike.certificate, including its CA certificates */

@@ -149,7 +149,7 @@ void group_manager_applied(struct core *core, const struct command *command,
         break;
     case CMD_CLUSTER_LEVEL_SET:
     case CMD_MEMBER_SERVED: /* The server that admitted it may have had an older CRL. */
-    case CMD_POLICY_ACT:    /* A restored group brings its members back. */
+    case CMD_POLICY_COMMIT: /* A restored group brings its members back. */
         revocation_recheck(core);
         break;
     case CMD_REKEY:

@@ -98,7 +98,7 @@ enum { CLOCK_STEP_S = 60, REPORTS_PER_SECOND_MAX = 1000 };
 
 /* Rounds to minutes, so that jitter does not cause a commit. */
 static void measure_clock(const struct core *core, const struct member_report *report,
-                          struct member_told *out)
+                          struct member_status *out)
 {
     int64_t ahead_s =
         (int64_t)(report->wall_s - clock_wall_ms(core->clock) / 1000) / CLOCK_STEP_S * CLOCK_STEP_S;
@@ -109,13 +109,13 @@ static void measure_clock(const struct core *core, const struct member_report *r
                                                              : ahead_s);
 }
 
-static bool same_clock(const struct member_told *a, const struct member_told *b)
+static bool same_clock(const struct member_status *a, const struct member_status *b)
 {
     int64_t moved_s = (int64_t)a->clock_ahead_s - b->clock_ahead_s;
     return a->clock_known == b->clock_known && moved_s <= CLOCK_STEP_S && moved_s >= -CLOCK_STEP_S;
 }
 
-static bool same(const struct member_told *a, const struct member_told *b)
+static bool same(const struct member_status *a, const struct member_status *b)
 {
     return same_clock(a, b) && a->interval_s == b->interval_s && a->build.level == b->build.level &&
            memcmp(a->build.version, b->build.version, sizeof(a->build.version)) == 0 &&
@@ -150,7 +150,7 @@ static void on_committed(void *context, const struct apply_result *result)
 }
 
 static void log_datapath(struct core *core, const struct ks_group *group, const struct identity *sender,
-                         const struct member_told *before, const struct member_told *now)
+                         const struct member_status *before, const struct member_status *now)
 {
     char identity[ID_TEXT_MAX];
     bool failed = before != NULL && before->datapath == REPORT_DATAPATH_FAILED;
@@ -169,7 +169,7 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     struct command command = {.type = CMD_MEMBER_REPORT,
                               .time_ms = core_cluster_now(core),
                               .u.member_report = {.group_id = group->record.id, .identity = *sender}};
-    struct member_told *told = &command.u.member_report.told;
+    struct member_status *told = &command.u.member_report.status;
     told->build = report->build;
     told->datapath = report->datapath;
     memcpy(told->backend, report->backend, sizeof(told->backend));
@@ -180,8 +180,8 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
     measure_clock(core, report, told);
     told->interval_s = report->interval_s != 0 ? report->interval_s : REPORT_INTERVAL_S;
     /* Calendar time, because key time stands still while the whole cluster is down. */
-    told->heard_ms = ks_calendar_ms(core_state(core), command.time_ms);
-    if (member_told_restrict(told, core_state(core)->level) != E_OK)
+    told->heard_ms = ks_state_calendar_ms(core_state(core), command.time_ms);
+    if (member_status_restrict(told, core_state(core)->level) != E_OK)
         return false;
     uint64_t interval_ms = 1000 * (uint64_t)told->interval_s;
     uint64_t age_ms = member->report != NULL && same(member->report, told)
@@ -203,7 +203,7 @@ static bool replicate(struct core *core, const struct ks_group *group, const str
 static bool calendar_lags(const struct core *core)
 {
     return clock_wall_ms(core->clock) / 1000 >
-           ks_calendar_ms(core_state(core), core_cluster_now(core)) / 1000 + CLOCK_STEP_S;
+           ks_state_calendar_ms(core_state(core), core_cluster_now(core)) / 1000 + CLOCK_STEP_S;
 }
 
 /* A certificate that only another group accepts cannot speak for a member of this one. */
@@ -228,7 +228,7 @@ bool member_status_report(struct core *core, const struct identity *sender, cons
           report_datapath_name(report.datapath), report.why, report.failure);
     if (!group_is_serving(core))
         return false; /* The member retries, here or on another server. */
-    const struct ks_group *group = ks_state_group_asked(core_state(core), &report.group);
+    const struct ks_group *group = ks_state_requested_group(core_state(core), &report.group);
     if (group != NULL && is_behind(core, group, &report))
         return false;
     const struct ks_member *member = find_sender(group, sender, cert);
@@ -266,7 +266,7 @@ void member_status_quarantine(struct core *core, const struct identity *sender, 
         core_count(core, METRIC_MALFORMED);
         return;
     }
-    const struct ks_group *group = ks_state_group_asked(core_state(core), &notice.group);
+    const struct ks_group *group = ks_state_requested_group(core_state(core), &notice.group);
     const struct ks_member *member = find_sender(group, sender, cert);
     if (member == NULL)
         return;

@@ -5,9 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/access/access.h"
 #include "cluster/access/anchor_facts.h"
 #include "cluster/access/certificate.h"
+#include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_claim.h"
 #include "server/group/group_internal.h"
 
 enum { REVOKED_FLIGHT_MAX = 64 }; /* proposals per tick */
@@ -65,7 +66,7 @@ static bool describe_anchors(struct core *core, struct anchors *anchors)
 {
     for (size_t i = 0; i < anchors->count; i++) {
         struct anchor_record *anchor = &anchors->records[i];
-        const struct anchor_record *committed = ks_state_anchor(core_state(core), anchor->name);
+        const struct anchor_record *committed = ks_anchor_find(core_state(core), anchor->name);
         add_configured_issuers(core->config, anchor);
         if (committed == NULL || anchor->facts.ca_id == 0 ||
             (committed->facts.ca_id != 0 && memcmp(committed->facts.crl_issuers, anchor->facts.crl_issuers,
@@ -123,7 +124,7 @@ void revocation_tick(struct core *core)
     struct trust *trust = &core->manager->trust;
     if (state->level < ADMIT_LEVEL || state->anchor_count == 0 || !core_is_primary(core))
         return;
-    uint64_t tag = ks_proof_tag(state, PROOF_CERT, &nowhere);
+    uint64_t tag = ks_claim_tag(state, PROOF_CERT, &nowhere);
     if (trust->swept_tag == tag && trust->swept_epoch == state->cluster.coop_epoch)
         return;
     struct anchors *anchors = anchors_with_facts(state);

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "base/ignore.h"
+#include "cluster/state/ks_signing.h"
 #include "server/group/group_internal.h"
 
 static struct signer *signer_open(struct core *core, uint32_t version)
@@ -135,7 +136,7 @@ static err_t make_key(struct core *core)
 void signing_tick(struct core *core)
 {
     if (core->manager->signing.generating || key_fits(core) || !core_is_primary(core) ||
-        ks_signing_unfinished(core_state(core)))
+        ks_signing_is_rotating(core_state(core)))
         return;
     IGNORE(make_key(core)); /* the next tick tries again */
 }
@@ -148,7 +149,7 @@ err_t core_signing_rotate(struct core *core, core_rekey_fn done, void *context)
         return E_NO_QUORUM;
     if (core->manager->signing.generating || core_state(core)->signing.version == 0)
         return E_AGAIN;
-    if (ks_signing_unfinished(core_state(core)))
+    if (ks_signing_is_rotating(core_state(core)))
         return E_STATE;
     err_t err = make_key(core);
     if (err != E_OK)

@@ -7,7 +7,6 @@
 #include "cluster/access/access.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/schedule.h"
-#include "cluster/state/ks_write.h"
 #include "proto/group/policy_flat.h"
 #include "proto/wire/vendor_id.h"
 #include "server/policy/policy_request_parts.h"
@@ -98,7 +97,7 @@ bool policy_request_add_effects(struct policy_request *r)
         const struct group_config *config = &r->want->groups[r->previewed_groups++];
         const struct ks_group *group = ks_state_group_by_identity(r->maker.state, &config->identity);
         if (group != NULL && group->record.has_kek &&
-            (!ks_told_alike(&group->record.config, config) ||
+            (!ks_group_same_for_members(&group->record.config, config) ||
              restricts_protocol(&group->record.config, config)))
             json_array_append_new(r->effects, effect_on(r->core, group, config));
     }
@@ -115,7 +114,7 @@ static void list_eviction(void *context, const struct policy_eviction *e)
                             !e->is_former, "why", denial_info(e->denial)->text));
 }
 
-json_t *policy_request_evictions(const struct policy_request *r, struct policy_hits *hits)
+json_t *policy_request_evictions(const struct policy_request *r, struct eviction_counts *hits)
 {
     json_t *list = json_array();
     *hits = policy_preview(r->maker.state, r->want, core_cluster_now(r->core), list_eviction, list);
@@ -148,7 +147,8 @@ json_t *policy_request_arrivals(const struct policy_request *r)
         const struct ks_group *group = ks_state_group_by_identity(r->maker.state, &config->identity);
         if (old == NULL || group == NULL || !group->record.has_kek || group->members.count == 0)
             continue;
-        bool tells = !ks_told_alike(old, config), other_life = old->tek_lifetime_s != config->tek_lifetime_s;
+        bool tells = !ks_group_same_for_members(old, config),
+             other_life = old->tek_lifetime_s != config->tek_lifetime_s;
         const struct tek_record *newest = timeline_at(group, core_cluster_now(r->core)).newest;
         if (tells || other_life)
             json_array_append_new(

@@ -8,9 +8,9 @@
 
 #include "api/view/view_coverage.h"
 #include "base/ignore.h"
-#include "cluster/apply/ks_act.h"
 #include "cluster/policy/policy_names.h"
 #include "cluster/policy/policy_stale.h"
+#include "cluster/state/ks_revision.h"
 #include "server/group/coverage_log.h"
 #include "server/policy/policy_offer.h"
 #include "server/policy/policy_parts.h"
@@ -140,8 +140,8 @@ static err_t look_at(struct core *core, struct look *look)
 {
     const struct ks_state *state = core_state(core);
     struct policy_maker maker = policy_maker_of(core);
-    *look =
-        (struct look){.revision = policy_revision(state), .base = policy_file_of(state, core_node_id(core))};
+    *look = (struct look){.revision = policy_revision(state),
+                          .base = ks_revision_file_of(state, core_node_id(core))};
     look->read_at =
         core->offer->just_read || look->base == NULL ? look->revision : policy_file_read_at(look->base);
     err_t err = file_document(core, &maker, look);
@@ -199,7 +199,7 @@ struct offer_going {
     unsigned loads;
     char changes[CHANGES_TEXT_MAX];
     json_t *coverage;
-    uint8_t id[POLICY_ACT_ID_LEN];
+    uint8_t id[POLICY_CHANGE_ID_LEN];
 };
 
 static void going_free(struct offer_going *going)
@@ -495,7 +495,7 @@ static void look_again(struct core *core)
 static bool is_edited(struct core *core, uint8_t digest[POLICY_MAC_LEN])
 {
     struct policy_maker maker = policy_maker_of(core);
-    const struct policy_file *base = policy_file_of(core_state(core), core_node_id(core));
+    const struct policy_file *base = ks_revision_file_of(core_state(core), core_node_id(core));
     struct policy *mine = NULL;
     char why[POLICY_TEXT_MAX];
     bool edited = policy_of_config(core, core->config, &mine, why) == E_OK &&
@@ -522,7 +522,7 @@ static void audit_if_committed(struct core *core)
 {
     struct offer_work *o = core->offer;
     const struct ks_revision *revision =
-        o->unsettled_coverage != NULL ? ks_revision_of_act(core_state(core), o->unsettled_id) : NULL;
+        o->unsettled_coverage != NULL ? ks_revision_of_change(core_state(core), o->unsettled_id) : NULL;
     if (revision == NULL)
         return;
     json_t *coverage = o->unsettled_coverage;

@@ -25,7 +25,7 @@ struct offer_work {
     uint32_t cached_key_version; /* of the data key */
     struct level1_policy level1;
     /* Of the latest proposal whose outcome was lost with the quorum. The coverage is NULL if there is none. */
-    uint8_t unsettled_id[POLICY_ACT_ID_LEN];
+    uint8_t unsettled_id[POLICY_CHANGE_ID_LEN];
     json_t *unsettled_coverage;
 };
 

@@ -25,7 +25,7 @@ const char *policy_changes_text(const struct policy_changes *changes, char *out,
 
 /* How many members an act concerns. Returns out. */
 enum { POLICY_HITS_TEXT_MAX = 140 };
-const char *policy_hits_text(const struct policy_hits *hits, char out[POLICY_HITS_TEXT_MAX]);
+const char *policy_hits_text(const struct eviction_counts *hits, char out[POLICY_HITS_TEXT_MAX]);
 
 /* ---- a file is an offer ---- */
 

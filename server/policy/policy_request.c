@@ -5,11 +5,12 @@
 
 #include "api/view/view_coverage.h"
 #include "api/view/view_warnings.h"
-#include "cluster/apply/ks_act.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/policy/policy_names.h"
 #include "cluster/policy/policy_stale.h"
 #include "cluster/policy/policy_undo.h"
+#include "cluster/state/ks_revision.h"
+#include "cluster/state/ks_signing.h"
 #include "server/group/coverage_log.h"
 #include "server/policy/policy_request_parts.h"
 #include "storage/record_part.h"
@@ -121,7 +122,8 @@ json_t *policy_request_outcome(const struct policy_request *r)
                      r->coverage);
 }
 
-static void answer(struct policy_request *r, uint64_t revision, bool changed, const struct policy_hits *hits)
+static void answer(struct policy_request *r, uint64_t revision, bool changed,
+                   const struct eviction_counts *hits)
 {
     json_t *body = json_incref(r->outcome);
     json_t *head =
@@ -186,7 +188,7 @@ static void reject_if_stale(struct policy_request *r, uint64_t made_for)
 {
     char text[POLICY_TEXT_MAX], why[2 * POLICY_TEXT_MAX];
     struct policy_proposal proposal = {.now = r->now, .want = r->want, .aware_of = made_for};
-    if (!r->input->dry_run && ks_revision_of_act(r->maker.state, r->input->act) != NULL)
+    if (!r->input->dry_run && ks_revision_of_change(r->maker.state, r->input->act) != NULL)
         return; /* policy_propose returns the earlier result. */
     err_t err = policy_stale_check(&r->maker, r->store, &proposal, text);
     if (err == E_CONFIG) {
@@ -248,7 +250,7 @@ static bool is_safe(const struct policy_request *r)
     struct bytes row;
     struct revision_record last;
     const struct policy_file *file =
-        policy_file_of(r->maker.state, r->core->ports.node_id(r->core->ports.context));
+        ks_revision_file_of(r->maker.state, r->core->ports.node_id(r->core->ports.context));
     if (r->present <= 1 || (file != NULL && file->revision == r->present))
         return true;
     struct row_key key = revision_row_key(r->present);
@@ -307,7 +309,7 @@ static bool is_reversal(const struct policy_input *input)
 static bool is_preview_outdated(const struct policy_request *r)
 {
     return r->input->previewed != 0 && r->input->previewed != r->present &&
-           ks_revision_of_act(r->maker.state, r->input->act) == NULL;
+           ks_revision_of_change(r->maker.state, r->input->act) == NULL;
 }
 
 /* ---- the steps of a change, last to first ---- */
@@ -315,7 +317,7 @@ static bool is_preview_outdated(const struct policy_request *r)
 static void preview(struct policy_request *r)
 {
     char why[POLICY_TEXT_MAX];
-    struct policy_hits hits;
+    struct eviction_counts hits;
     json_t *evictions = policy_request_evictions(r, &hits);
     if (policy_verify(r->maker.state, r->want, r->now, why) != E_OK)
         reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", why);
@@ -375,7 +377,7 @@ static void compare(struct policy_request *r)
  * protection. policy_propose changes nothing for it. */
 static void recall_earlier_change(struct policy_request *r)
 {
-    const struct ks_revision *earlier = ks_revision_of_act(r->maker.state, r->input->act);
+    const struct ks_revision *earlier = ks_revision_of_change(r->maker.state, r->input->act);
     struct policy *before = NULL, *after = NULL;
     if (r->input->dry_run || r->store == NULL || earlier == NULL || earlier->number <= 1)
         return;

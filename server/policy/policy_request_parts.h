@@ -72,7 +72,7 @@ void policy_reversal_free(struct policy_reversal *reversal); /* NULL is fine */
  * that need a rekey. Returns false if groups remain. */
 bool policy_request_add_effects(struct policy_request *r);
 /* Lists the first holders that the change would evict, and counts all of them. */
-json_t *policy_request_evictions(const struct policy_request *r, struct policy_hits *hits);
+json_t *policy_request_evictions(const struct policy_request *r, struct eviction_counts *hits);
 
 /* Behind an act, one for each group whose members notice it: [{"group", "members", "told", "lifetime_from"}]. */
 json_t *policy_request_arrivals(const struct policy_request *r);

@@ -1,9 +1,10 @@
 /* policy_request_reverse.c - determines the policy that a rollback or an undo proposes. */
 #include <stdlib.h>
 
-#include "cluster/apply/ks_act.h"
 #include "cluster/key_page.h"
 #include "cluster/policy/policy_history.h"
+#include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_revision.h"
 #include "server/policy/policy_request_parts.h"
 
 /* What the worker thread needs, copied from the state that the event loop keeps changing. */
@@ -41,7 +42,7 @@ void policy_request_prepare_reversal(struct policy_request *r)
     v->history.maker = &v->maker;
     /* A repeated undo would conflict with its own revision. policy_propose returns the earlier result. */
     bool is_repeated = r->input->verb == POLICY_UNDO && !r->input->dry_run &&
-                       ks_revision_of_act(r->maker.state, r->input->act) != NULL;
+                       ks_revision_of_change(r->maker.state, r->input->act) != NULL;
     v->is_undo = r->input->verb == POLICY_UNDO && !is_repeated;
     v->revision = is_repeated ? r->present : r->input->revision;
 }
@@ -66,7 +67,7 @@ void policy_request_keep_own_keys(struct policy_request *r)
     char text[ADDR_TEXT_MAX];
     size_t kept = 0;
     for (size_t i = 0; i < want->psk_count; i++) {
-        if (!ks_has_own_key(r->maker.state, &want->psks[i].peer))
+        if (!ks_branch_has_own_key(r->maker.state, &want->psks[i].peer))
             want->psks[kept++] = want->psks[i];
         else
             json_array_append_new(r->findings,

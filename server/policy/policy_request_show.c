@@ -135,7 +135,7 @@ static json_t *lines_json(struct bytes words)
     return lines;
 }
 
-static json_t *hits_json(const struct policy_hits *hits)
+static json_t *hits_json(const struct eviction_counts *hits)
 {
     return json_pack("{s:I, s:I, s:I}", "by_group", (json_int_t)hits->by_group, "by_list",
                      (json_int_t)hits->by_list, "by_key", (json_int_t)hits->by_key);
@@ -145,10 +145,10 @@ static json_t *revision_json(const struct policy_request *r, const struct revisi
 {
     const struct node_record *node = ks_state_node(r->maker.state, revision->node_id);
     return json_pack("{s:I, s:o, s:s, s:o, s:o, s:o, s:o}", "revision", (json_int_t)revision->number, "time",
-                     view_date(revision->time_ms), "way", policy_way_name(revision->way), "author",
+                     view_date(revision->time_ms), "way", revision_origin_name(revision->origin), "author",
                      view_text(revision->author), "server",
                      node != NULL ? view_addr(&node->address) : view_hex(revision->node_id, NODE_ID_LEN, ""),
-                     "changes", lines_json(revision->words), "members", hits_json(&revision->hits));
+                     "changes", lines_json(revision->summary), "members", hits_json(&revision->evictions));
 }
 
 static err_t read_history(const struct policy_request *r, struct store_txn *txn, json_t *list)

@@ -106,7 +106,7 @@ const char *policy_changes_text(const struct policy_changes *changes, char *out,
     return out;
 }
 
-const char *policy_hits_text(const struct policy_hits *hits, char out[POLICY_HITS_TEXT_MAX])
+const char *policy_hits_text(const struct eviction_counts *hits, char out[POLICY_HITS_TEXT_MAX])
 {
     if (hits->by_group + hits->by_list + hits->by_key == 0)
         snprintf(out, POLICY_HITS_TEXT_MAX, "no registered member loses access");

@@ -79,7 +79,7 @@ static void explain_create(struct op *op, err_t err)
     if (err == E_EXISTS)
         op_cause(op, "a token named %s already exists; remove it first with 'ksctl token revoke'",
                  request->token.name);
-    else if (err == E_FULL && cluster_state(op->cluster)->access_count == ACCESS_TOKEN_MAX)
+    else if (err == E_FULL && cluster_state(op->cluster)->api_token_count == ACCESS_TOKEN_MAX)
         op_cause(op, "at most %d API tokens can exist; remove one with 'ksctl token revoke'",
                  ACCESS_TOKEN_MAX);
 }

@@ -6,10 +6,12 @@
 #include "api/handlers/enrolled_branch.h"
 #include "api/http/body_limits.h"
 #include "api/view/conf_text.h"
-#include "cluster/access/bars.h"
-#include "cluster/apply/ks_act.h"
-#include "cluster/apply/ks_branch.h"
+#include "cluster/access/removals.h"
+#include "cluster/apply/branch_change.h"
 #include "cluster/policy/policy_doc.h"
+#include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_parts.h"
+#include "cluster/state/ks_psk.h"
 #include "server/rest/branch_input.h"
 #include "server/rest/branch_members.h"
 #include "server/rest/branch_removal.h"
@@ -174,7 +176,7 @@ static err_t seal_secret(const struct op *op, struct bytes secret, struct branch
     struct psk_record sealed = {0};
     struct prefix host;
     if (!branch_host(&edit->branch, &host))
-        host = (struct prefix){0}; /* ks_branch_conflict reports it */
+        host = (struct prefix){0}; /* branch_change_conflict reports it */
     err_t err = key != NULL && key->of_branch ? ks_psk_open(state, wrap, key, &current) : E_OK;
     if (err == E_OK && !bytes_equal(secret_view(&current), secret))
         err = ks_psk_seal(state, wrap, &rng_system, &host, secret, &sealed);
@@ -267,7 +269,7 @@ static bool is_permitted(struct op *op, const struct branch_input *input, const 
 {
     const struct branch_request *r = op->data;
     if (r->may_change_keys ||
-        (input->secret.len == 0 && !ks_branch_deletes_key(cluster_state(op->cluster), edit)))
+        (input->secret.len == 0 && !branch_change_deletes_key(cluster_state(op->cluster), edit)))
         return true;
     reply_problem(&op->reply, PROBLEM_ROLE, "Setting or deleting a branch's key requires crypto-officer");
     reply_add(&op->reply, "needs", json_string("crypto-officer"));
@@ -298,7 +300,7 @@ static bool meets_preconditions(struct op *op, const struct branch_record *curre
 
 static err_t accept_edit(struct op *op, const struct branch_input *input, const struct branch_edit *edit)
 {
-    const char *conflict = ks_branch_conflict(cluster_state(op->cluster), edit);
+    const char *conflict = branch_change_conflict(cluster_state(op->cluster), edit);
     if (conflict != NULL) {
         reject(op, input, json_string(conflict));
         return E_OK;
@@ -351,8 +353,7 @@ static err_t evaluate(struct op *op, const struct branch_input *input)
     struct branch_record old = {0};
     bool exists = ks_branch_find(state, &input->identity, &old);
     /* An existing branch is locked out if a removed router had its address. */
-    struct branch_edit edit = {.readmit =
-                                   (!exists || r->readmit) && bars_branch_removal(state, &input->identity),
+    struct branch_edit edit = {.readmit = (!exists || r->readmit) && removals_cover(state, &input->identity),
                                .branch = {.identity = input->identity,
                                           .credential = input->credential,
                                           .modified_ms = old.modified_ms,
@@ -450,7 +451,7 @@ static void propose_next(void *context, const struct apply_result *previous)
     if (!last) {
         command.type = CMD_POLICY_PART;
         command.u.policy_part = (struct cmd_policy_part){.index = r->command.part_count++, .blob = edits};
-        memcpy(command.u.policy_part.act_id, r->command.id, sizeof(r->command.id));
+        memcpy(command.u.policy_part.change_id, r->command.id, sizeof(r->command.id));
         r->command.part_digest = ks_parts_digest(r->command.part_digest, edits);
     }
     err_t err = cluster_propose(op->cluster, &command, last ? on_committed : propose_next, op);

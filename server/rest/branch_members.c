@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/apply/ks_branch.h"
+#include "cluster/state/ks_branch.h"
 
 static int compare_input(const void *identity, const void *input)
 {

@@ -1,5 +1,5 @@
 /* branch_members.h - finds the members that new branches would disconnect through a name in their certificate.
- * ks_branch_conflict checks only the identity that a member presents, because it sees one branch at a time. */
+ * branch_change_conflict checks only the identity that a member presents, because it sees one branch at a time. */
 #ifndef SERVER_REST_BRANCH_MEMBERS_H
 #define SERVER_REST_BRANCH_MEMBERS_H
 

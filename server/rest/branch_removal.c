@@ -4,9 +4,10 @@
 
 #include "api/handlers/lookup.h"
 #include "api/view/view_doc.h"
-#include "cluster/access/bars.h"
-#include "cluster/apply/ks_branch.h"
+#include "cluster/access/bar_table.h"
 #include "cluster/keys/tek_follow.h"
+#include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_psk.h"
 #include "server/rest/evictions.h"
 
 /* ---- checks ---- */
@@ -73,7 +74,7 @@ void branch_removal_check(const struct branch_removal *removal, struct op *op, b
 
 static const struct psk_record *policy_key(const struct ks_state *state, const struct addr *addr)
 {
-    const struct psk_record *key = addr->family != 0 ? ks_state_psk(state, addr) : NULL;
+    const struct psk_record *key = addr->family != 0 ? ks_psk_for_peer(state, addr) : NULL;
     return key != NULL && psk_is_policy(key) ? key : NULL;
 }
 

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "cluster/access/bars.h"
+#include "cluster/access/removals.h"
 #include "server/rest/branch_removal.h"
 #include "server/rest/enrol_command.h"
 #include "server/rest/rest.h"
@@ -36,7 +37,7 @@ static bool is_removed(const struct op *op)
 {
     const struct enrol_input *enrol = op->data;
     const struct identity identity = identity_from_addr(&enrol->member);
-    return op->cluster != NULL && bars_branch_removal(cluster_state(op->cluster), &identity);
+    return op->cluster != NULL && removals_cover(cluster_state(op->cluster), &identity);
 }
 
 /* A removal that is committed after this point stands, because the reply would not report the readmission. */

@@ -3,7 +3,6 @@
 #include <sys/param.h>
 
 #include "api/view/view_doc.h"
-#include "cluster/state/ks_write.h"
 #include "server/rest/rest.h"
 
 static const struct {
@@ -47,10 +46,10 @@ json_t *evictions_external_json(const struct ks_group *group)
 uint64_t evictions_add_deleted(json_t **list, const struct ks_state *state, uint64_t now_ms)
 {
     uint64_t last_ms = now_ms;
-    for (size_t i = 0; i < state->policy.resting_count; i++) {
-        const struct ks_group *group = state->policy.resting[i];
+    for (size_t i = 0; i < state->policy.removed_count; i++) {
+        const struct ks_group *group = state->policy.removed[i];
         uint64_t end_ms =
-            ks_keys_end_ms(&group->record) + (uint64_t)group->record.config.deactivation_s * 1000;
+            ks_group_teks_end_ms(&group->record) + (uint64_t)group->record.config.deactivation_s * 1000;
         bool is_exposed = timeline_has_request(group, REQUEST_RESET) ||
                           timeline_has_request(group, REQUEST_REPLACE) ||
                           (group->holders.unknown && group->holders.withdrawn_ms != 0);

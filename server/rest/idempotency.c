@@ -3,12 +3,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/state/ks_operation.h"
 #include "proto/crypto/prf.h"
 
 static struct bytes context_of(const struct cluster *cluster, const struct operation_mark *mark,
                                uint8_t out[WRAP_CONTEXT_MAX])
 {
-    return wrap_context(cluster_state(cluster), 0, WRAP_ANSWER, BYTES_OF(mark->key), out);
+    return ks_state_wrap_context(cluster_state(cluster), 0, WRAP_ANSWER, BYTES_OF(mark->key), out);
 }
 
 err_t idempotency_blind(const struct cluster *cluster, struct operation_mark *mark)
@@ -76,7 +77,7 @@ static void unseal(const struct cluster *cluster, const struct operation *o, str
 
 bool idempotency_replay(struct op *op, const struct apply_result *audited)
 {
-    const struct operation *earlier = ks_state_operation(cluster_state(op->cluster), audited->revision);
+    const struct operation *earlier = ks_operation_find(cluster_state(op->cluster), audited->revision);
     if (audited->err == E_UNEXPECTED) {
         reply_problem(&op->reply, PROBLEM_KEY_REUSED,
                       "Generate a new key for each request and reuse it only for retries");

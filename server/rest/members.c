@@ -3,9 +3,9 @@
 #include <string.h>
 
 #include "api/handlers/named_member.h"
-#include "cluster/access/access.h"
 #include "cluster/access/bars.h"
 #include "cluster/keys/timeline.h"
+#include "cluster/state/ks_psk.h"
 #include "server/rest/rest.h"
 
 struct member_request {
@@ -70,7 +70,7 @@ static err_t run_remove(struct op *op)
     const struct ks_member *member = ks_group_member(group, &request->member.identity);
     if (member != NULL && member->record.proof != PROOF_CERT)
         request->key_sharers =
-            ks_key_sharers(state, group, &member->record.endpoint.addr, &request->key_range);
+            ks_psk_count_sharers(state, group, &member->record.endpoint.addr, &request->key_range);
     request->peer_count = group->upstream.coop.peer_count;
     for (size_t i = 0; i < request->peer_count; i++) {
         request->peers[i] = group->upstream.coop.peers[i].addresses[0];

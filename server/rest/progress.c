@@ -5,6 +5,7 @@
 
 #include "api/http/api_calendar.h"
 #include "cluster/keys/timeline.h"
+#include "cluster/state/ks_operation.h"
 #include "server/rest/rest.h"
 
 enum { LISTED_MAX = 8 }; /* listing an operation can take a pass over all members */
@@ -57,8 +58,8 @@ static void count_answered(struct progress *p, const struct operation *o, const 
     uint32_t silent = 0;
     p->all = o->members;
     p->done = o->acked;
-    p->counted = o->told_ms != 0 && o->acked + o->silent != 0;
-    if (o->told_ms != 0 || !core_push_silent(core, group->record.config.name, &silent, &p->all))
+    p->counted = o->delivered_ms != 0 && o->acked + o->silent != 0;
+    if (o->delivered_ms != 0 || !core_push_silent(core, group->record.config.name, &silent, &p->all))
         return; /* only who sends it knows */
     p->done = p->all - silent;
     p->counted = true;
@@ -90,9 +91,9 @@ static void look_told(struct progress *p, const struct operation *o, const struc
 {
     char time[TIME_TEXT_MAX];
     count_answered(p, o, core, group);
-    if (o->told_ms == 0 && p->counted)
+    if (o->delivered_ms == 0 && p->counted)
         say(p, "telling", "%u of %u members have acknowledged the rekey", p->done, p->all);
-    else if (o->told_ms == 0)
+    else if (o->delivered_ms == 0)
         say(p, "telling", "Sending the new key to %u members; the primary tracks acknowledgements", p->all);
     else if (now_ms < o->in_use_ms)
         say(p, "changing", "Members have the new key; gm-agent members switch to it from %s",
@@ -140,7 +141,7 @@ static json_t *view(const struct operation *o, const struct core *core, const st
         "{s:I, s:o, s:s, s:s, s:s, s:o, s:o, s:o, s:o, s:o, s:o, s:o, s:o}", "operation",
         (json_int_t)o->number, "group", group != NULL ? view_text(group->record.config.name) : json_null(),
         "what", kind_names[o->kind], "state", p.state, "now", p.now, "asked", view_time(o->asked_ms), "made",
-        view_time(o->made_ms), "told", view_time(o->told_ms), "in_use", view_time(o->in_use_ms), "seq",
+        view_time(o->made_ms), "told", view_time(o->delivered_ms), "in_use", view_time(o->in_use_ms), "seq",
         count(o->seq != 0, o->seq), "members", count(o->seq != 0, p.counted ? p.all : o->members), "answered",
         count(p.counted, p.done), "older_keys",
         count(group != NULL && o->seq != 0, group != NULL ? older_keys(o, group, now_ms) : 0));
@@ -172,7 +173,7 @@ static err_t run_show(struct op *op)
 {
     const uint64_t *number = op->data;
     const struct ks_state *state = cluster_state(op->cluster);
-    const struct operation *o = ks_state_operation(state, *number);
+    const struct operation *o = ks_operation_find(state, *number);
     if (o == NULL || o->group_id == 0)
         reply_problem(&op->reply, PROBLEM_NO_SUCH_OPERATION,
                       "%" PRIu64 "; only the last %d rekey and clear operations are kept", *number,

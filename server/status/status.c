@@ -35,7 +35,7 @@ static void judge(const struct status_source *source, struct verdict *out, char 
     condition_set conditions = status_conditions(source);
     memcpy((void *)details, (const void *)source->details, sizeof(source->details));
     if ((conditions & CONDITION_BIT(MINORITY)) != 0) {
-        time_text_seconds(ks_calendar_ms(core_state(core), core_minority_until_ms(core)), minority);
+        time_text_seconds(ks_state_calendar_ms(core_state(core), core_minority_until_ms(core)), minority);
         details[CONDITION_MINORITY] = minority;
     }
     details[CONDITION_UNFENCED] = details[CONDITION_STANDBY] = succession_old_server(core);
@@ -199,7 +199,7 @@ static void describe_node(const struct status_source *source, const struct clust
                           .level = peer->level,
                           .link = {link->sent, link->received, link->dropped, link->connects,
                                    link->dial_failures, link->rtt_ms, link->sent_bytes, link->received_bytes},
-                          .went_back = peer->went_back,
+                          .rolled_back = peer->rolled_back,
                           .unverified = peer->unverified,
                           .clock_known = peer->clock_known,
                           .clock_ahead_ms = peer->clock_ahead_ms,

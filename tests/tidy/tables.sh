@@ -19,7 +19,7 @@ expect() {
     exit 1
 }
 
-hash=cluster/state/ks_hash.c load=cluster/apply/ks_load.c
+hash=cluster/state/ks_state_hash.c load=cluster/apply/ks_load.c
 for macro in TABLE GROUP_TABLE; do
     expect compiles $hash $macro 'LOADED_WITH(META), NOT_HASHED("it differs between servers")'
     expect fails $hash $macro 'LOADED_WITH(META), '

@@ -1,39 +1,24 @@
-#include "cluster/apply/compat/level3_policy.h"
+#include "cluster/access/compat/level3_policy.h"
 
 #include <stddef.h>
 #include <string.h>
 
 #include "cluster/access/access.h"
+#include "cluster/access/compat/level3_evict.h"
+#include "cluster/keys/apply.h"
+#include "cluster/keys/holders.h"
 #include "cluster/keys/member_index.h"
+#include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_psk.h"
 
 static bool is_active(const struct level3_policy *p)
 {
     return p->a->state->level < HOLDERS_LEVEL;
 }
 
-bool level3_lost_access(const struct ks_state *state, const struct ks_group *group,
-                        const struct member_record *member)
-{
-    struct access_view view = access_view_of(state, group);
-    struct ks_claim claim = ks_claim_of(member);
-    return access_decide(&view, &claim, ACCESS_HOLD_IGNORING_BARS) != DENIAL_NONE;
-}
-
-size_t level3_sweep(struct ks_apply *a, struct ks_group *group)
-{
-    const struct ks_member *member;
-    size_t lost = 0;
-    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;)
-        if (level3_lost_access(a->state, group, &member->record))
-            lost += ks_member_drop(a, group, &member->record.identity);
-    if (lost > 0)
-        apply_request_eviction(a, group);
-    return lost;
-}
-
 /* ---- The members within the changed ranges ---- */
 
-/* The current member may be dropped. */
+/* An iterator over those members or, if 'all' is set, over every member. The current one may be dropped. */
 struct in_range {
     const struct level3_policy *p;
     struct ks_group *group;
@@ -85,15 +70,9 @@ static struct ks_member *next_in_range(struct in_range *it)
 
 /* ---- Counting ---- */
 
-static struct ks_psk *find_key(const struct ks_state *state, const struct prefix *peer)
-{
-    struct row_key key = psk_row_key(peer);
-    return map_find(&state->psks, row_key_bytes(&key));
-}
-
 static const struct ks_psk *key_of(const struct ks_state *state, const struct ks_member *member)
 {
-    const struct psk_record *psk = ks_state_psk(state, &member->record.endpoint.addr);
+    const struct psk_record *psk = ks_psk_for_peer(state, &member->record.endpoint.addr);
     return psk != NULL ? (const struct ks_psk *)((const char *)psk - offsetof(struct ks_psk, record)) : NULL;
 }
 
@@ -106,7 +85,8 @@ static err_t mark_key(void *context, const struct command *c)
         add_range(p, &c->u.psk_set.psk.peer);
     if (c->type == CMD_PSK_DELETE) {
         add_range(p, &c->u.psk_delete.peer);
-        find_key(p->a->state, &c->u.psk_delete.peer)->goes = true; /* ks_act_check has found it. */
+        ks_psk_find(p->a->state, &c->u.psk_delete.peer)->deleted =
+            true; /* revision_plan_check has found it. */
         p->withdraws = true;
     }
     return E_OK;
@@ -117,7 +97,7 @@ err_t level3_policy_begin(struct level3_policy *p)
     const struct ks_state *state = p->a->state;
     if (!is_active(p))
         return E_OK;
-    err_t err = ks_act_each(p->plan->credentials, mark_key, p);
+    err_t err = command_each(p->credentials, mark_key, p);
     for (size_t i = 0; i < state->group_count && p->withdraws; i++) {
         struct ks_member *member;
         for (struct in_range it = {.p = p, .group = state->groups[i]};
@@ -125,8 +105,8 @@ err_t level3_policy_begin(struct level3_policy *p)
             /* Level 2 also counts the holders of certificates. */
             bool needs_key = member->record.proof != PROOF_CERT || state->level < LARGE_GROUP_LEVEL;
             const struct ks_psk *psk = needs_key ? key_of(state, member) : NULL;
-            member->psk_deleted = psk != NULL && psk->goes;
-            p->hits.by_key += member->psk_deleted;
+            member->psk_deleted = psk != NULL && psk->deleted;
+            p->evictions.by_key += member->psk_deleted;
         }
     }
     return err;
@@ -140,10 +120,11 @@ static uint32_t count_unlisted(const struct ks_state *state, const struct ks_gro
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
         struct ks_claim claim = ks_claim_of(&member->record);
         struct branch_record branch;
-        count += access_check_protocol(config, claim.protocol) != DENIAL_NONE ||
-                 (ks_config_allows(config, claim.identity, claim.cert, claim.peer) != E_OK &&
-                  ks_config_allows(&group->record.config, claim.identity, claim.cert, claim.peer) == E_OK &&
-                  !ks_branch_of(state, &claim, &branch));
+        count +=
+            access_check_protocol(config, claim.protocol) != DENIAL_NONE ||
+            (ks_group_list_allows(config, claim.identity, claim.cert, claim.peer) != E_OK &&
+             ks_group_list_allows(&group->record.config, claim.identity, claim.cert, claim.peer) == E_OK &&
+             !ks_branch_of(state, &claim, &branch));
     }
     return count;
 }
@@ -155,7 +136,7 @@ void level3_policy_set_group(struct level3_policy *p, const struct ks_group *gro
         return;
     bool narrows = group == NULL || access_may_narrow(&group->record.config, config);
     if (narrows && group != NULL)
-        p->hits.by_list += count_unlisted(p->a->state, group, config);
+        p->evictions.by_list += count_unlisted(p->a->state, group, config);
     if (narrows || p->a->state->level < LARGE_GROUP_LEVEL)
         p->narrowed[p->narrowed_count++] = group_id;
 }
@@ -171,9 +152,9 @@ static void count_unnamed(struct level3_policy *p, const struct psk_record *old,
         for (struct in_range it = {.p = &one_key, .group = state->groups[i]};
              (member = next_in_range(&it)) != NULL;) {
             const struct member_record *r = &member->record;
-            p->hits.by_key += r->proof == PROOF_PSK && ks_names_have(old->names, &r->identity) &&
-                              !ks_names_have(next->names, &r->identity) &&
-                              ks_state_psk(state, &r->endpoint.addr) == old;
+            p->evictions.by_key += r->proof == PROOF_PSK && ks_psk_names_cover(old->names, &r->identity) &&
+                                   !ks_psk_names_cover(next->names, &r->identity) &&
+                                   ks_psk_for_peer(state, &r->endpoint.addr) == old;
         }
     }
 }
@@ -186,7 +167,7 @@ void level3_policy_step(struct level3_policy *p, const struct command *c)
     if (c->type != CMD_PSK_SET)
         return;
     const struct psk_record *next = &c->u.psk_set.psk;
-    struct ks_psk *psk = find_key(p->a->state, &next->peer);
+    struct ks_psk *psk = ks_psk_find(p->a->state, &next->peer);
     if (psk == NULL)
         return;
     psk->existed = true;
@@ -207,8 +188,7 @@ static void sweep_group(struct level3_policy *p, struct ks_group *group)
         narrowed |= p->narrowed[i] == group->record.id;
     struct in_range it = {.p = p, .group = group, .all = narrowed};
     while ((narrowed || p->withdraws) && (member = next_in_range(&it)) != NULL)
-        if (level3_lost_access(p->a->state, group, &member->record))
-            evicted |= ks_member_drop(p->a, group, &member->record.identity);
+        evicted |= level3_evict_if_denied(p->a, group, member);
     if (evicted)
         apply_request_eviction(p->a, group);
 }
@@ -224,7 +204,7 @@ static void evict_key_holders(struct level3_policy *p, struct ks_group *group)
         member->psk_deleted = false;
         if (now != NULL && !now->added && member->record.proof == PROOF_PSK &&
             a->state->level >= REVOCATION_LEVEL)
-            evicted |= ks_member_drop(a, group, &member->record.identity);
+            evicted |= holders_drop_member(a, group, &member->record.identity);
     }
     if (evicted)
         apply_request_eviction(a, group);
@@ -232,7 +212,7 @@ static void evict_key_holders(struct level3_policy *p, struct ks_group *group)
 
 static err_t mark_added(void *context, const struct command *c)
 {
-    struct ks_psk *psk = c->type == CMD_PSK_SET ? find_key(context, &c->u.psk_set.psk.peer) : NULL;
+    struct ks_psk *psk = c->type == CMD_PSK_SET ? ks_psk_find(context, &c->u.psk_set.psk.peer) : NULL;
     if (psk != NULL)
         psk->added = !psk->existed;
     return E_OK;
@@ -240,7 +220,7 @@ static err_t mark_added(void *context, const struct command *c)
 
 static err_t unmark_key(void *context, const struct command *c)
 {
-    struct ks_psk *psk = c->type == CMD_PSK_SET ? find_key(context, &c->u.psk_set.psk.peer) : NULL;
+    struct ks_psk *psk = c->type == CMD_PSK_SET ? ks_psk_find(context, &c->u.psk_set.psk.peer) : NULL;
     if (psk != NULL)
         psk->added = psk->existed = false;
     return E_OK;
@@ -251,15 +231,15 @@ err_t level3_policy_end(struct level3_policy *p)
     struct ks_state *state = p->a->state;
     if (!is_active(p))
         return E_OK;
-    err_t err = ks_act_each(p->plan->credentials, mark_added, state);
+    err_t err = command_each(p->credentials, mark_added, state);
     for (size_t i = 0; i < state->group_count; i++)
         sweep_group(p, state->groups[i]);
     for (size_t i = 0; i < state->group_count && p->withdraws; i++)
         evict_key_holders(p, state->groups[i]);
-    for (size_t i = 0; i < state->policy.resting_count && p->withdraws; i++) {
+    for (size_t i = 0; i < state->policy.removed_count && p->withdraws; i++) {
         struct ks_member *member;
-        for (size_t at = 0; (member = map_next(&state->policy.resting[i]->members, &at)) != NULL;)
+        for (size_t at = 0; (member = map_next(&state->policy.removed[i]->members, &at)) != NULL;)
             member->psk_deleted = false;
     }
-    return err != E_OK ? err : ks_act_each(p->plan->credentials, unmark_key, state);
+    return err != E_OK ? err : command_each(p->credentials, unmark_key, state);
 }

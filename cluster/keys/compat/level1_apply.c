@@ -67,6 +67,6 @@ err_t ks_apply_rekey(struct ks_apply *a, const struct cmd_rekey *c)
         apply_set_kek(a, r, &c->kek);
     if (push != NULL)
         apply_push_start(a, group, c, push);
-    ks_put_group(a, group);
+    ks_write_group(a, group);
     return E_OK;
 }

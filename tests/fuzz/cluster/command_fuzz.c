@@ -14,7 +14,7 @@ static void apply(struct ks_state *state, const struct command *command)
 {
     struct apply_result result;
     uint8_t hash[32];
-    if (ks_state_apply(state, command, NULL, &result, NULL, NULL) != E_OK ||
+    if (ks_apply_command(state, command, NULL, &result, NULL, NULL) != E_OK ||
         ks_state_hash(state, hash) != E_OK)
         abort();
     if (result.err != E_OK && (result.created || result.member != NULL))

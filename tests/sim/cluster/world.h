@@ -13,9 +13,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/apply/ks_apply.h"
 #include "cluster/log/wal.h"
 #include "cluster/node/coop.h"
 #include "cluster/raft/raft_node.h"
+#include "cluster/state/ks_node.h"
 
 enum {
     SIM_NODE_MAX = 3,
@@ -278,7 +280,7 @@ static inline void apply_data(struct world *w, struct sim_node *n, uint64_t inde
         uint8_t id[NODE_ID_LEN];
         CHECK(w, from < w->count);
         memcpy(id, w->nodes[from]->node_id, NODE_ID_LEN);
-        if (!ks_state_take_request(&n->state, NULL, id, request)) {
+        if (!ks_node_accept_request(&n->state, NULL, id, request)) {
             w->repeats++;
             return;
         }
@@ -289,7 +291,7 @@ static inline void apply_data(struct world *w, struct sim_node *n, uint64_t inde
     const struct ks_group *group = ks_state_group(&n->state, GROUP_ONE);
     uint32_t before = group != NULL ? group->record.seq : 0;
     uint32_t epoch = n->state.cluster.coop_epoch;
-    CHECK_OK(w, ks_state_apply(&n->state, &c, NULL, &result, NULL, NULL));
+    CHECK_OK(w, ks_apply_command(&n->state, &c, NULL, &result, NULL, NULL));
     group = ks_state_group(&n->state, GROUP_ONE);
     uint32_t after = group != NULL ? group->record.seq : 0;
     CHECK(w, after == before || (after == before + 1 && c.type == CMD_REKEY && result.err == E_OK));

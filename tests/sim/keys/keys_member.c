@@ -1,6 +1,7 @@
 /* keys_member.c - members: what they do with keys that they are told, and what they can read of each other. */
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/tek_limit.h"
+#include "cluster/state/ks_claim.h"
 #include "tests/sim/keys/keys_sim.h"
 
 static void plan_register(struct sim *s, struct member *m, uint64_t at_ms)
@@ -114,7 +115,7 @@ void do_register(struct sim *s, struct member *m)
                                                     .offered_generation = r->generation,
                                                     .offered_seq = r->seq - (follows ? 1 : 0)},
                                      .proof = PROOF_PSK,
-                                     .proof_tag = ks_proof_tag(&s->state, PROOF_PSK, &addr),
+                                     .proof_tag = ks_claim_tag(&s->state, PROOF_PSK, &addr),
                                      .peer_level = level};
     if (strcmp(s->plant, "share") == 0)
         forget_draws(s, &addr);

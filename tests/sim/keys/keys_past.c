@@ -46,7 +46,7 @@ static void replay(struct sim *s, const struct copy *copy)
         struct command c;
         struct apply_result result;
         if (command_decode(&r, &c) != E_OK ||
-            ks_state_apply(&s->state, &c, NULL, &result, NULL, NULL) != E_OK)
+            ks_apply_command(&s->state, &c, NULL, &result, NULL, NULL) != E_OK)
             abort();
         past_note(s, &c);
         command_close(&c);
@@ -79,16 +79,16 @@ static void put_back(struct sim *s, const struct copy *copy)
 static void doubt(struct sim *s)
 {
     struct past *p = &s->past;
-    struct command c = {.type = CMD_PAST_DOUBTED};
-    c.u.past_doubted = (struct cmd_past_doubted){
-        .went_back = p->marked, .unknown_s = (uint32_t)((s->now_ms - p->stamp_ms) / 1000 + 1)};
+    struct command c = {.type = CMD_ROLLBACK_SUSPECTED};
+    c.u.rollback_suspected = (struct cmd_rollback_suspected){
+        .rolled_back = p->marked, .unknown_s = (uint32_t)((s->now_ms - p->stamp_ms) / 1000 + 1)};
     if (strcmp(s->plant, "skip") == 0)
-        c.u.past_doubted.unknown_s = 30; /* whenever it is */
+        c.u.rollback_suspected.unknown_s = 30; /* whenever it is */
     if (strcmp(s->plant, "past") != 0)
         (void)apply_only(s, &c);
     const struct sid_window *sids = &group_of(s)->keys.sids;
     say(s, "the server %s %u s: ids of %u bits go on at %llu%s", p->marked ? "went back" : "does not know",
-        c.u.past_doubted.unknown_s, sids->bits, (unsigned long long)sids->next,
+        c.u.rollback_suspected.unknown_s, sids->bits, (unsigned long long)sids->next,
         sender_ids_are_lost(group_of(s)) ? ", none is given" : "");
 }
 

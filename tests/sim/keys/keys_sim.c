@@ -45,7 +45,7 @@ err_t apply(struct sim *s, struct command *c, struct apply_result *result)
 {
     c->time_ms = s->now_ms;
     past_note(s, c);
-    if (ks_state_apply(&s->state, c, NULL, result, NULL, NULL) != E_OK)
+    if (ks_apply_command(&s->state, c, NULL, result, NULL, NULL) != E_OK)
         abort();
     return result->err;
 }

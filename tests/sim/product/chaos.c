@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/state/ks_psk.h"
 #include "tests/sim/product/sim.h"
 
 enum chaos {

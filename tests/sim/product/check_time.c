@@ -26,7 +26,7 @@ static const struct ks_group *group_of(const struct sim_server *s)
 
 static uint64_t told_ms(struct sim_server *s, const struct ks_group *group)
 {
-    return ks_pseudotime_ms(&group->record, plant_wall(s, cluster_now_ms(s->cluster)));
+    return ks_group_pseudotime_ms(&group->record, plant_wall(s, cluster_now_ms(s->cluster)));
 }
 
 static int64_t off_of(struct sim_server *s)
@@ -43,7 +43,7 @@ static bool is_connected(const struct sim *sim, int a, int b)
 
 static uint64_t committed_ms(const struct sim_server *s, const struct ks_group *group)
 {
-    return ks_pseudotime_ms(&group->record, cluster_state(s->cluster)->cluster.time_ms);
+    return ks_group_pseudotime_ms(&group->record, cluster_state(s->cluster)->cluster.time_ms);
 }
 
 static bool is_behind(struct sim_server *other, const struct sim_server *s)

@@ -40,7 +40,7 @@ static void add_runway(struct sim_server *s, const struct ks_group *group)
         write_u32(&w, tek->spi);
         err_t err = keywrap_open(
             cluster_wrap_key(s->cluster),
-            wrap_context(state, group->record.id, WRAP_TEK_KEY, writer_bytes(&w), context), &tek->key, &key);
+            ks_state_wrap_context(state, group->record.id, WRAP_TEK_KEY, writer_bytes(&w), context), &tek->key, &key);
         SIM_CHECK(s->sim, "keys", err == E_OK, "a key of the runway cannot be opened: %s", err_text(err));
         secret_add(s->sim, secret_view(&key));
         secret_close(&key);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/state/ks_psk.h"
 #include "tests/sim/product/sim.h"
 
 enum { CLIENTS = 3, OPERATOR_GROUP = 9000, VALUE_BASE_S = 7200 };

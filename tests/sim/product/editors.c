@@ -12,7 +12,7 @@ enum { EDITORS = 3, EDIT_GROUP = 9000, GAP_MS = 700 };
 struct sim_editor {
     struct sim *sim;
     bool busy, again; /* its last act, whose answer was lost */
-    uint8_t id[POLICY_ACT_ID_LEN];
+    uint8_t id[POLICY_CHANGE_ID_LEN];
     uint64_t revision; /* that it was made for */
     unsigned object;
     uint32_t value; /* 0: the group goes */
@@ -49,11 +49,11 @@ static struct policy_port port_of(struct sim_server *s)
 }
 
 /* What is known of an act: by its answer, or by the log. revision 0: it was refused. */
-static void note(struct sim *sim, const uint8_t id[POLICY_ACT_ID_LEN], uint64_t revision)
+static void note(struct sim *sim, const uint8_t id[POLICY_CHANGE_ID_LEN], uint64_t revision)
 {
     for (size_t i = 0; i < sim->act_count; i++) {
         const struct sim_act *act = &sim->acts[i];
-        bool same = memcmp(act->id, id, POLICY_ACT_ID_LEN) == 0;
+        bool same = memcmp(act->id, id, POLICY_CHANGE_ID_LEN) == 0;
         SIM_CHECK(sim, "acts", !same || act->revision == revision,
                   "one act is revision %llu and %llu (0: refused)", (unsigned long long)act->revision,
                   (unsigned long long)revision);
@@ -66,7 +66,7 @@ static void note(struct sim *sim, const uint8_t id[POLICY_ACT_ID_LEN], uint64_t 
     if (sim->acts == NULL)
         abort();
     sim->acts[sim->act_count] = (struct sim_act){.revision = revision};
-    memcpy(sim->acts[sim->act_count++].id, id, POLICY_ACT_ID_LEN);
+    memcpy(sim->acts[sim->act_count++].id, id, POLICY_CHANGE_ID_LEN);
 }
 
 static void on_answer(void *context, const struct policy_result *answer)
@@ -121,8 +121,8 @@ static void edit(struct sim_editor *e, struct sim_server *s)
         .revision = e->revision, .way = POLICY_BY_REST, .author = "editor", .policy = &policy};
     memcpy(ask.id, e->id, sizeof(ask.id));
     if (e->again && e->sim->plant == PLANT_TWICE)
-        ask.id[POLICY_ACT_ID_LEN - 1] ^= 1; /* as if it were another one */
-    e->busy = true;                         /* the answer may come at once */
+        ask.id[POLICY_CHANGE_ID_LEN - 1] ^= 1; /* as if it were another one */
+    e->busy = true;                            /* the answer may come at once */
     e->sim->counts.calls++;
     err_t err = policy_propose(&port, &ask, on_answer, e);
     SIM_CHECK(e->sim, "acts", err == E_OK, "an act is not taken: %s", err_text(err));
@@ -174,11 +174,11 @@ void editors_begin(struct sim *sim)
 void editors_applied(struct sim_server *s, const struct command *command, const struct apply_result *result)
 {
     const struct ks_state *state = cluster_state(s->cluster);
-    if (command->type != CMD_POLICY_ACT || result->err != E_OK)
+    if (command->type != CMD_POLICY_COMMIT || result->err != E_OK)
         return;
     if (s->sim->op != NULL && !s->ready)
         return; /* a new server has not the key of the digests yet; its state is the others' (I3) */
-    note(s->sim, command->u.policy_act.act_id, result->revision);
+    note(s->sim, command->u.policy_commit.change_id, result->revision);
     if (result->revision != policy_revision(state))
         return; /* sent again, and others came between */
     if (cluster_wrap_key(s->cluster)->version == 0)
@@ -190,12 +190,12 @@ void editors_applied(struct sim_server *s, const struct command *command, const 
     err_t err = policy_now(&maker, &now);
     if (err == E_OK)
         err = policy_digest(&maker, now, digest);
-    bool same = err == E_OK && memcmp(digest, command->u.policy_act.after, sizeof(digest)) == 0;
+    bool same = err == E_OK && memcmp(digest, command->u.policy_commit.after, sizeof(digest)) == 0;
     if (err == E_OK && !same && state->policy.signing.alg == SIGN_NONE) {
         /* Nobody has decided of what kind the signing key is, and the first one was made since the act was. */
         now->signing = (struct signing_kind){SIGN_NONE, 0};
         err = policy_digest(&maker, now, digest);
-        same = err == E_OK && memcmp(digest, command->u.policy_act.after, sizeof(digest)) == 0;
+        same = err == E_OK && memcmp(digest, command->u.policy_commit.after, sizeof(digest)) == 0;
     }
     policy_free(now);
     SIM_CHECK(s->sim, "acts", same, "server %d has another policy at revision %llu than its act meant",

@@ -236,7 +236,7 @@ void plant_level(struct sim_server *s)
         return;
     set->level = s->build->level;
     for (size_t i = 0; i < state->node_count; i++)
-        memcpy(set->asked[set->asked_count++], state->nodes[i].id, NODE_ID_LEN);
+        memcpy(set->servers[set->server_count++], state->nodes[i].id, NODE_ID_LEN);
     if (server_propose(s, &command, ignore, NULL) == E_OK)
         sim_trace(s->sim, "planted: level %u", set->level);
 }

@@ -2,9 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/access/access.h"
 #include "cluster/access/bar_table.h"
-#include "cluster/apply/ks_apply.h"
 #include "cluster/keys/rekey_draft.h"
 #include "cluster/keys/timing.h"
 #include "tests/sim/product/sim.h"
@@ -84,7 +82,7 @@ void plant_state(struct sim_server *s, const struct command *command)
         forget_barred(state, &command->u.member_barred);
     if (plant == PLANT_SAME_KEK && command->type == CMD_MEMBER_BARRED)
         state->groups[0]->keys.requests[REQUEST_RESET] = 0;
-    if (plant == PLANT_PART && command->type == CMD_POLICY_ACT && state->group_count > 0)
+    if (plant == PLANT_PART && command->type == CMD_POLICY_COMMIT && state->group_count > 0)
         state->groups[state->group_count - 1]->record.config.tek_lifetime_s++;
 }
 

@@ -68,7 +68,7 @@ struct sim;
 struct sim_operator;
 struct sim_editor;
 struct sim_act {
-    uint8_t id[POLICY_ACT_ID_LEN];
+    uint8_t id[POLICY_CHANGE_ID_LEN];
     uint64_t revision; /* 0: it was refused */
 };
 struct thief;

@@ -2,6 +2,7 @@
  * bring a follower back over a slow link, alternately from the log and from a snapshot. */
 #include <stdlib.h>
 
+#include "cluster/state/ks_psk.h"
 #include "tests/sim/product/sim.h"
 
 enum {

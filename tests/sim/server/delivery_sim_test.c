@@ -2,9 +2,9 @@
  * A member is reduced to its round-trip time and a real acknowledgement. */
 #include <sys/param.h>
 
-#include "cluster/access/access.h"
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/key_material.h"
+#include "cluster/state/ks_claim.h"
 #include "server/group/delivery.h"
 #include "tests/sim/product/uplink.h"
 #include "tests/unit/server/member.h"
@@ -121,7 +121,7 @@ static void world_open(const struct scenario *s, enum plant plant)
                            .endpoint = at,
                            .offered_generation = group->record.generation},
             .proof = PROOF_PSK,
-            .proof_tag = ks_proof_tag(&rig->state, PROOF_PSK, &at.addr),
+            .proof_tag = ks_claim_tag(&rig->state, PROOF_PSK, &at.addr),
             .peer_level = i % 100 < s->mute_percent ? PEER_FOREIGN : PEER_ENTRIES};
         rig_apply(rig, &command, NULL, NULL);
     }

@@ -183,14 +183,14 @@ static inline void put_told(struct store_txn *txn, const struct identity *identi
 {
     uint8_t buf[2048];
     struct writer w = writer_over(buf, sizeof(buf));
-    struct told_record row = {
-        .group_id = 7, .identity = *identity, .told = {FIXTURE_NOW_MS - 55000, {2, {0, 1, 0}}, datapath}};
-    snprintf(row.told.backend, sizeof(row.told.backend), "%s", backend);
-    snprintf(row.told.why, sizeof(row.told.why), "%s", why);
+    struct status_record row = {
+        .group_id = 7, .identity = *identity, .status = {FIXTURE_NOW_MS - 55000, {2, {0, 1, 0}}, datapath}};
+    snprintf(row.status.backend, sizeof(row.status.backend), "%s", backend);
+    snprintf(row.status.why, sizeof(row.status.why), "%s", why);
     if (why[0] != '\0')
-        snprintf(row.told.failure, sizeof(row.told.failure), "data path: %s", why);
-    told_record_encode(&w, &row);
-    fixture_put(txn, TABLE_TOLD, member_row_key(7, identity), &w);
+        snprintf(row.status.failure, sizeof(row.status.failure), "data path: %s", why);
+    status_record_encode(&w, &row);
+    fixture_put(txn, TABLE_REPORT, member_row_key(7, identity), &w);
 }
 
 static inline struct member_record fixture_member(uint32_t group_id, const char *address, uint8_t server)

@@ -1,6 +1,6 @@
 /* branch_test.c - the branch list and the health report include routers that were only enrolled. */
 #include "storage/record_branch.h"
-#include "storage/record_left.h"
+#include "storage/record_departure.h"
 #include "tests/unit/api/api_fixture.h"
 
 enum { G1 = 7, G2 = 9, ROUTER_COUNT = 120, DAY_MS = 86400000 };
@@ -41,16 +41,16 @@ static void put_key(struct store_txn *txn, const char *address, uint32_t group_i
 static void put_departure(struct store_txn *txn, uint64_t number, const char *address, uint32_t group_id,
                           uint64_t last_ms)
 {
-    uint8_t row[LEFT_ROW_MAX];
+    uint8_t row[DEPARTURE_ROW_MAX];
     struct writer w = writer_over(row, sizeof(row));
-    struct left_record left = {.group_id = group_id,
-                               .group = "G",
-                               .identity = identity_of(address),
-                               .addr = addr_of(address),
-                               .last_ms = last_ms,
-                               .left_ms = FIXTURE_NOW_MS - 1000};
-    left_record_encode(&w, &left);
-    fixture_put(txn, TABLE_LEFT, audit_row_key(number), &w);
+    struct departure_record left = {.group_id = group_id,
+                                    .group = "G",
+                                    .identity = identity_of(address),
+                                    .addr = addr_of(address),
+                                    .last_ms = last_ms,
+                                    .left_ms = FIXTURE_NOW_MS - 1000};
+    departure_record_encode(&w, &left);
+    fixture_put(txn, TABLE_DEPARTURE, audit_row_key(number), &w);
 }
 
 static struct store_txn *begin(const struct fixture *f)

@@ -183,7 +183,7 @@ static void a_working_member_does_not_hide_a_refused_agent_at_its_address(void *
     const struct api_options options = {
         .health = read_own, .peers = read_cluster, .observations = read_observations, .now_ms = now_ms};
     static struct member_record member;
-    const struct member_told told = {
+    const struct member_status told = {
         .interval_s = 240, .heard_ms = now_ms(NULL), .datapath = REPORT_DATAPATH_WORKS};
     member.endpoint.addr = addr_v4(10, 1, 13, 2);
     observed.count = 1;

@@ -1,5 +1,5 @@
 /* GET /v1/audit/holders: who held keys of a group at some time, and whether that is all of them. */
-#include "storage/record_left.h"
+#include "storage/record_departure.h"
 #include "tests/unit/api/api_fixture.h"
 
 enum { HOUR_MS = 3600000 };
@@ -8,18 +8,18 @@ static const uint64_t since_ms = FIXTURE_NOW_MS - 48ULL * HOUR_MS;
 static void put_left(struct store_txn *txn, uint64_t number, const char *address, uint64_t first_ms,
                      uint64_t left_ms)
 {
-    uint8_t row[LEFT_ROW_MAX];
+    uint8_t row[DEPARTURE_ROW_MAX];
     struct writer w = writer_over(row, sizeof(row));
     struct addr addr = addr_of(address);
-    left_record_encode(&w, &(struct left_record){.group_id = 7,
-                                                 .group = "G1",
-                                                 .identity = identity_from_addr(&addr),
-                                                 .addr = addr,
-                                                 .first_ms = first_ms,
-                                                 .last_ms = first_ms,
-                                                 .left_ms = left_ms,
-                                                 .keys_end_ms = left_ms + HOUR_MS});
-    fixture_put(txn, TABLE_LEFT, audit_row_key(number), &w);
+    departure_record_encode(&w, &(struct departure_record){.group_id = 7,
+                                                           .group = "G1",
+                                                           .identity = identity_from_addr(&addr),
+                                                           .addr = addr,
+                                                           .first_ms = first_ms,
+                                                           .last_ms = first_ms,
+                                                           .left_ms = left_ms,
+                                                           .keys_end_ms = left_ms + HOUR_MS});
+    fixture_put(txn, TABLE_DEPARTURE, audit_row_key(number), &w);
 }
 
 static int setup(void **state)
@@ -30,8 +30,8 @@ static int setup(void **state)
     if (setup_server(state) != 0)
         return -1;
     assert_ok(store_begin_write(((struct fixture *)*state)->store, &txn));
-    left_since_encode(&w, since_ms);
-    fixture_put(txn, TABLE_LEFT, audit_row_key(0), &w);
+    departure_since_encode(&w, since_ms);
+    fixture_put(txn, TABLE_DEPARTURE, audit_row_key(0), &w);
     put_left(txn, 5, "10.1.13.77", FIXTURE_NOW_MS - 40ULL * HOUR_MS, FIXTURE_NOW_MS - 30ULL * HOUR_MS);
     put_left(txn, 6, "10.1.13.78", FIXTURE_NOW_MS - 36ULL * HOUR_MS, FIXTURE_NOW_MS - 20ULL * HOUR_MS);
     assert_ok(store_commit(txn));

@@ -1,4 +1,6 @@
 /* announce_cert_test.c - two clusters prove themselves to each other with certificates, and have no pre-shared key. */
+#include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_psk.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/server/announce_pair.h"
 
@@ -27,10 +29,10 @@ static void prove(struct rig *rig, struct end *end, const struct pki_cert *autho
     rig->config.psk_count = 0;
     core_configure(rig->core, &rig->config);
     rig_settle(rig);
-    assert_non_null(ks_state_anchor(&rig->state, "company"));
+    assert_non_null(ks_anchor_find(&rig->state, "company"));
     const struct addr here = HERE, there = THERE;
-    assert_null(ks_state_psk(&rig->state, &here));
-    assert_null(ks_state_psk(&rig->state, &there));
+    assert_null(ks_psk_for_peer(&rig->state, &here));
+    assert_null(ks_psk_for_peer(&rig->state, &there));
     rig_wire_clear(rig);
 }
 

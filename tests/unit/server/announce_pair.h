@@ -186,7 +186,7 @@ static inline bool is_barred(const struct rig *rig, size_t i)
 {
     const struct endpoint at = branch(i);
     const struct identity identity = identity_from_addr(&at.addr);
-    return ks_is_barred(&rig->state, rig_g1(rig)->record.id, &identity);
+    return bars_has_identity(&rig->state, rig_g1(rig)->record.id, &identity);
 }
 
 static inline size_t elsewhere(struct rig *rig, struct core_elsewhere out[ELSEWHERE_MAX])

@@ -1,5 +1,6 @@
 /* certificate_test.c - members that prove themselves with certificates, through the core: both ends in one
  * process, with trust anchors that came through the cluster. */
+#include "cluster/state/ks_anchor.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/server/member.h"
 
@@ -54,7 +55,7 @@ static void give_anchor(struct box *box, struct bytes crl)
     box->rig->config.anchor_count = 1;
     core_configure(box->rig->core, &box->rig->config);
     rig_settle(box->rig);
-    assert_non_null(ks_state_anchor(&box->rig->state, "company"));
+    assert_non_null(ks_anchor_find(&box->rig->state, "company"));
 }
 
 static int open_box(void **state)

@@ -6,7 +6,8 @@
 #include "api/http/http_server.h"
 #include "base/text/hex.h"
 #include "cluster/access/bars.h"
-#include "cluster/access/credential.h"
+#include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_claim.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/server/member.h"
 
@@ -183,7 +184,7 @@ static void removing_an_anchor_evicts_its_members_and_renaming_it_does_not(void 
 
 static const struct anchor_facts *company_facts(void)
 {
-    return &ks_state_anchor(&rig->state, "company")->facts;
+    return &ks_anchor_find(&rig->state, "company")->facts;
 }
 
 static void the_upgrade_describes_anchors_without_a_policy_change(void **state)
@@ -321,7 +322,7 @@ static void crl_replaces_permits_one_rollback(void **state)
     char id[ANCHOR_CRL_ID_MAX], anchors[256];
     publish(&issuing, (struct pki_crl_plan){.number = 9});
     assert_ok(load(COMPANY(BOTH_CRLS)));
-    hex_text(id, ks_state_anchor(&rig->state, "company")->crl_digest, sizeof(id) / 2);
+    hex_text(id, ks_anchor_find(&rig->state, "company")->crl_digest, sizeof(id) / 2);
     snprintf(anchors, sizeof(anchors), COMPANY(BOTH_CRLS "crl_replaces = \"%s\";"), id);
     publish(&issuing, (struct pki_crl_plan){.number = 2});
     assert_ok(load(anchors));
@@ -339,7 +340,7 @@ static void a_mixed_cluster_stores_only_the_released_formats(void **state)
         assert_err(load(COMPANY(BOTH_CRLS)), E_STALE);
         publish(&root, (struct pki_crl_plan){.number = 2});
         assert_ok(load(COMPANY("crl_file = \"root.crl\";")));
-        assert_int_equal(ks_state_anchor(&rig->state, "company")->crl.data[0], 0x30);
+        assert_int_equal(ks_anchor_find(&rig->state, "company")->crl.data[0], 0x30);
         publish(&root, (struct pki_crl_plan){.number = 1});
         assert_err(load(COMPANY("crl_file = \"root.crl\";")), E_STALE);
         teardown(state);

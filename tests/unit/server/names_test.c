@@ -1,5 +1,4 @@
 /* names_test.c - a pre-shared key opens no door by a name that was not given to it, and takes nobody's place. */
-#include "cluster/access/access.h"
 #include "tests/unit/server/member.h"
 
 #define VAULT "vault.example.net"

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/event.h"
+#include "cluster/apply/ks_apply.h"
 #include "cluster/keys/timing.h"
 #include "server/core/core.h"
 #ifdef RIG_PLAIN /* a fuzz target: no cmocka, no failing allocations; a broken promise aborts */
@@ -248,14 +249,14 @@ static inline void rig_apply(struct rig *rig, const struct command *command, clu
 {
     struct apply_result result;
     assert_ok(
-        ks_state_apply(&rig->state, command, NULL, &result, rig->core != NULL ? rig_removed : NULL, rig));
+        ks_apply_command(&rig->state, command, NULL, &result, rig->core != NULL ? rig_removed : NULL, rig));
     if (result.err == E_OK)
         rig->applied[command->type]++;
     rig_core_enter(rig);
     if (done != NULL)
         done(context, &result);
     rig_applied(rig, command, &result);
-    ks_state_report_effects(&rig->state, rig_applied, rig);
+    ks_apply_report_effects(&rig->state, rig_applied, rig);
     rig_core_leave(rig);
 }
 
@@ -394,8 +395,8 @@ static inline void rig_upgrade(struct rig *rig, uint32_t level)
     struct command command = {.type = CMD_CLUSTER_LEVEL_SET, .time_ms = rig_wall(rig)};
     struct cmd_cluster_level_set *set = &command.u.cluster_level_set;
     rig->build.level = set->level = level;
-    for (; set->asked_count < rig->state.node_count; set->asked_count++)
-        memcpy(set->asked[set->asked_count], rig->state.nodes[set->asked_count].id, NODE_ID_LEN);
+    for (; set->server_count < rig->state.node_count; set->server_count++)
+        memcpy(set->servers[set->server_count], rig->state.nodes[set->server_count].id, NODE_ID_LEN);
     rig_apply(rig, &command, NULL, NULL);
     assert_int_equal(rig->state.level, level);
 }

@@ -1,5 +1,4 @@
 /* withdrawn_test.c - a member's pre-shared key is withdrawn while its phase-1 SA lives: that SA fetches no more keys. */
-#include "cluster/access/access.h"
 #include "server/core/context.h"
 #include "tests/unit/server/member.h"
 

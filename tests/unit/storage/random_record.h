@@ -8,7 +8,7 @@
 
 #include "base/rng.h"
 #include "storage/record_access.h"
-#include "storage/record_left.h"
+#include "storage/record_departure.h"
 #include "storage/record_operation.h"
 #include "storage/record_upstream.h"
 
@@ -253,9 +253,9 @@ static inline struct group_record draw_group(struct draw *d)
     return g;
 }
 
-static inline struct member_told draw_told(struct draw *d)
+static inline struct member_status draw_told(struct draw *d)
 {
-    struct member_told t = {.since_ms = draw_u64(d),
+    struct member_status t = {.since_ms = draw_u64(d),
                             .datapath = (enum report_datapath)draw_below(d, REPORT_DATAPATH_NONE + 1)};
     t.mode_known = draw_below(d, 2) == 1;
     t.mode = t.mode_known ? draw_below(d, GROUP_MODE_RECEIVE_ONLY + 1) : GROUP_MODE_ENCRYPT;
@@ -456,7 +456,7 @@ static inline struct operation draw_operation(struct draw *d)
                           .generation = draw_u32(d),
                           .made_ms = draw_u64(d),
                           .in_use_ms = draw_u64(d),
-                          .told_ms = draw_u64(d),
+                          .delivered_ms = draw_u64(d),
                           .members = draw_u32(d),
                           .acked = draw_u32(d),
                           .silent = draw_u32(d),
@@ -465,9 +465,9 @@ static inline struct operation draw_operation(struct draw *d)
     return o;
 }
 
-static inline struct left_record draw_left(struct draw *d)
+static inline struct departure_record draw_left(struct draw *d)
 {
-    struct left_record r = {.group_id = draw_u32(d),
+    struct departure_record r = {.group_id = draw_u32(d),
                             .identity = draw_identity(d),
                             .addr = draw_addr(d),
                             .first_ms = draw_u64(d),

@@ -9,11 +9,16 @@
 #include <unistd.h>
 
 #include "base/text/hex.h"
+#include "cluster/apply/ks_apply.h"
+#include "cluster/apply/ks_load.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/join/fence.h"
 #include "cluster/log/wal.h"
 #include "cluster/raft/raft_node.h"
 #include "cluster/recovery/recovery.h"
+#include "cluster/state/ks_node.h"
+#include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_signing.h"
 #include "tests/vectors/cluster/released_rows.h"
 #include "tests/vectors/recorder/rows_hash.h"
 
@@ -28,7 +33,7 @@ struct state_hashes {
 };
 
 /* The release's state after a log entry. The state that it loaded from its rows normally equals the applied
- * one. After PAST_DOUBTED has skipped sequence numbers, however, it lacks each group's last rekey. */
+ * one. After ROLLBACK_SUSPECTED has skipped sequence numbers, however, it lacks each group's last rekey. */
 struct checkpoint {
     uint64_t index;
     char result[32]; /* of the last command */
@@ -112,7 +117,7 @@ static void assert_store(struct store_txn *txn, const struct checkpoint *at)
     assert_hash(at, "the hash of all rows", hash, at->rows);
     recode_rows(txn);
     ks_state_init(&loaded, map_seed);
-    assert_ok(ks_state_load(&loaded, txn));
+    assert_ok(ks_load_state(&loaded, txn));
     assert_state(&loaded, at, &at->loaded);
     ks_state_close(&loaded);
 }
@@ -141,7 +146,7 @@ static void recode_staged_commands(const struct cmd_policy_part *part)
     static const uint8_t marker[] = {0xee, 0xee};
     static struct command command;
     struct reader r = reader_over(part->blob);
-    while (memcmp(part->act_id, marker, sizeof(marker)) != 0 && reader_left(&r) > 0) {
+    while (memcmp(part->change_id, marker, sizeof(marker)) != 0 && reader_left(&r) > 0) {
         recode_command(&r, &command);
         coverage.commands[command.type] |= command.type == CMD_SIGNING_KIND; /* It is accepted only here. */
         command_close(&command);
@@ -156,11 +161,11 @@ static void apply_command(struct replay *replay, struct store_txn *txn, struct r
     bool is_new = true;
     if (read_u8(r) == 1) {
         struct bytes origin = read_bytes(r, NODE_ID_LEN);
-        is_new = ks_state_take_request(&replay->state, txn, origin.data, read_u64(r));
+        is_new = ks_node_accept_request(&replay->state, txn, origin.data, read_u64(r));
     }
     recode_command(r, &command);
     if (is_new)
-        assert_ok(ks_state_apply(&replay->state, &command, txn, &result, NULL, NULL));
+        assert_ok(ks_apply_command(&replay->state, &command, txn, &result, NULL, NULL));
     if (command.type == CMD_POLICY_PART)
         recode_staged_commands(&command.u.policy_part);
     coverage.commands[command.type] |= result.err == E_OK;
@@ -325,7 +330,7 @@ static void assert_same_secrets(const struct keyed_state *old, const struct keye
     assert_ok(ks_signing_open(old->state, &old->key, 2, old_key, &old_len));
     assert_ok(ks_signing_open(new->state, &new->key, 2, new_key, &new_len));
     assert_true(bytes_equal((struct bytes){old_key, old_len}, (struct bytes){new_key, new_len}));
-    assert_ok(ks_psk_open(new->state, &new->key, ks_state_psk(new->state, &peer), &psk));
+    assert_ok(ks_psk_open(new->state, &new->key, ks_psk_for_peer(new->state, &peer), &psk));
     assert_true(
         bytes_equal((struct bytes){psk.data, psk.len}, bytes_of_text("pre-shared key of a test vector")));
 }

@@ -117,9 +117,9 @@ static inline void cover_member(const struct member_record *r)
     COVER(4, r->path != NULL && r->path->names.len != 0 && r->path->anchor_issuer == 0xa4);
 }
 
-static inline void cover_told_record(const struct told_record *r)
+static inline void cover_status_record(const struct status_record *r)
 {
-    const struct member_told *t = &r->told;
+    const struct member_status *t = &r->status;
     COVER(2,
           t->clock_known && t->clock_ahead_s == -120 && t->build.level == 3 && is_text(t->why, "no route"));
     COVER(3, t->mode_known && t->mode == GROUP_MODE_RECEIVE_ONLY && t->interval_s == 300);
@@ -184,7 +184,7 @@ static inline void cover_audit_record(const struct audit_record *r)
 
 RECODE(group_record, group_record, cover_group_record(r))
 RECODE(keys_record, keys_record, cover_keys_record(r))
-RECODE(told_record, told_record, cover_told_record(r))
+RECODE(status_record, status_record, cover_status_record(r))
 RECODE(rekey_record, rekey_record, cover_rekey_record(r))
 RECODE(psk_record, psk_record, cover_psk_record(r))
 RECODE(node_record, node_record, cover_node_record(r))
@@ -201,15 +201,15 @@ RECODE(anchor_record, anchor_record, COVER(1, r->crl.len == 0),
        COVER(4, r->facts.ca_id != 0 && r->facts.crl_issuers[0] == r->facts.ca_id),
        COVER(4, r->facts.der_marks.len == 8))
 RECODE(revision_record, revision_record,
-       COVER(2, r->way == POLICY_BY_REST && r->hits.by_group == 1 && r->undo.len != 0))
-RECODE(policy_file_record, policy_file, COVER(2, r->refused && r->revision == 3 && r->print.len != 0))
+       COVER(2, r->origin == POLICY_BY_REST && r->evictions.by_group == 1 && r->undo.len != 0))
+RECODE(policy_file_record, policy_file, COVER(2, r->refused && r->revision == 3 && r->fingerprints.len != 0))
 RECODE(barred_record, barred_record, COVER(2, r->proof_mark == 0xc3 && is_text(r->by, "admin")),
        COVER(2, is_text(r->by, "")), COVER(3, r->proof_mark == 0xc7), COVER(4, r->proof_issuer != 0),
        COVER(4, r->group_id == BAR_ALL_GROUPS && r->admitted_count == 1 && r->admitted[0] == 8))
 RECODE(access_record, access_token, COVER(2, r->role == ROLE_VIEWER && r->created_ms < r->expires_ms))
 RECODE(audit_archive, audit_archive, COVER(3, r->days == 90 && r->max_mib == 16))
 RECODE(operation_record, operation, COVER(2, r->answer_len != 0 && r->mark.key[0] == 0x10 && r->acked != 0))
-RECODE(left_record, left_record, COVER(2, is_text(r->group, "cbc") && r->last_ms < r->left_ms),
+RECODE(departure_record, departure_record, COVER(2, is_text(r->group, "cbc") && r->last_ms < r->left_ms),
        COVER(4, r->from_ms != 0))
 RECODE(branch_record, branch_record, COVER(3, r->credential == BRANCH_CERTIFICATE && r->site.len == 5))
 RECODE(former_group, former_group, COVER(4, is_text(r->name, "listed") && r->heir_id == r->group_id),
@@ -260,14 +260,14 @@ static const struct {
     [TABLE_REVISION] = {2, NULL, recode_revision_record},
     [TABLE_PART] = {2, NULL, NULL},
     [TABLE_FILE] = {2, NULL, recode_policy_file_record},
-    [TABLE_REST] = {2, NULL, recode_group_record},
+    [TABLE_REMOVED_GROUP] = {2, NULL, recode_group_record},
     [TABLE_BARRED] = {2, NULL, recode_barred_record},
-    [TABLE_TOLD] = {2, NULL, recode_told_record},
+    [TABLE_REPORT] = {2, NULL, recode_status_record},
     [TABLE_UPSTREAM] = {2, NULL, recode_upstream_record},
     [TABLE_ACCESS] = {2, NULL, recode_access_record},
     [TABLE_AUDIT] = {2, recode_audit_archive, recode_audit_record},
     [TABLE_OPERATION] = {2, NULL, recode_operation_record},
-    [TABLE_LEFT] = {2, NULL, recode_left_record},
+    [TABLE_DEPARTURE] = {2, NULL, recode_departure_record},
     [TABLE_BRANCH] = {3, NULL, recode_branch_record},
     [TABLE_FORMER] = {4, NULL, recode_former_group},
     [TABLE_HOLDER] = {4, NULL, recode_holder_record},
@@ -310,8 +310,8 @@ static inline void cover_command(const struct command *c)
     const struct cmd_keys_made *made = c->type == CMD_KEYS_MADE ? &c->u.keys_made : NULL;
     COVER(1, c->type == CMD_PUSH_DONE && c->u.push_done.silent_count == 1);
     COVER(1, c->type == CMD_REKEY && c->u.rekey.sid_reset);
-    COVER(1, served != NULL && !served->tells_more);
-    COVER(2, served != NULL && served->tells_more && served->proof_tag == 0);
+    COVER(1, served != NULL && !served->has_details);
+    COVER(2, served != NULL && served->has_details && served->proof_tag == 0);
     COVER(3, served != NULL && served->proof_tag != 0 && served->path.until_s == 0);
     COVER(3, served != NULL && served->path.router_only);
     COVER(2, made != NULL && made->rekey.has_kek && !made->rekey.has_tek);
@@ -320,8 +320,8 @@ static inline void cover_command(const struct command *c)
     COVER(2, made != NULL && made->delete_count != 0);
     COVER(2, c->type == CMD_KEYS_ASKED && c->u.keys_asked.seen_seq != 0);
     COVER(2, c->type == CMD_KEYS_TAKEN && c->u.keys_taken.gone_count == 1);
-    COVER(2,
-          c->type == CMD_PAST_DOUBTED && !c->u.past_doubted.went_back && c->u.past_doubted.unknown_s == 90);
+    COVER(2, c->type == CMD_ROLLBACK_SUSPECTED && !c->u.rollback_suspected.rolled_back &&
+                 c->u.rollback_suspected.unknown_s == 90);
     COVER(3, c->type == CMD_CA_REPLACE && c->u.ca_replace.same_key);
     COVER(3, c->type == CMD_BRANCH_CHANGE && c->u.branch_change.part_count == 1);
     COVER(3, c->type == CMD_PEER_BARRED && c->u.peer_barred.lifts);

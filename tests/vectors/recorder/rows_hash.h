@@ -8,7 +8,7 @@
 
 enum {
     ROWS_HASH_LEN = 8,
-    DEPARTURES_TABLE = 22, /* TABLE_LEFT, which the first release does not have */
+    DEPARTURES_TABLE = 22, /* TABLE_DEPARTURE, which the first release does not have */
 };
 
 struct rows_sum {

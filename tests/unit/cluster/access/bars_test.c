@@ -1,8 +1,9 @@
 /* Bars and removals last until they are lifted explicitly. The fixture compares the state with its stored rows after
  * every command. */
+#include "cluster/access/access.h"
 #include "cluster/access/bars.h"
+#include "cluster/state/ks_branch.h"
 
-#include "cluster/apply/ks_apply.h"
 #include "cluster/keys/timeline.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
@@ -146,7 +147,7 @@ static void apply_model(struct ks *ks, const struct model *m)
         if (slot->exists)
             configs[count++] = test_config(name_of(slot, name), slot->history[slot->count - 1].number);
     set_groups(ks, configs, count);
-    inherited_evictions += ks->result.hits.by_list;
+    inherited_evictions += ks->result.evictions.by_list;
 }
 
 /* Deletes the group, or renames, renumbers or rolls it back, which also brings a deleted one back. */
@@ -347,7 +348,7 @@ static void an_enrolled_router_is_removed_as_a_branch_and_readmitted_by_a_token(
     struct command overtaken = {.type = CMD_ENROL_SET,
                                 .u.enrol_set = {{router, 32}, {.group_id = 1}, .keeps_removal = true}};
     assert_err(apply(ks, &overtaken), E_NOT_AUTHORIZED);
-    assert_null(ks_state_enrolled(&ks->state, &router));
+    assert_null(ks_psk_enrolled(&ks->state, &router));
     assert_true(is_out(ks, "blue", "10.2.2.1"));
     assert_ok(issue_token(ks, 1));
     assert_false(is_out(ks, "blue", "10.2.2.1"));
@@ -373,7 +374,7 @@ static err_t register_certificate(struct ks *ks, const char *name, struct addr f
                                                    .offered_seq = group->seq},
                                     .proof = PROOF_CERT,
                                     .proof_mark = from.bytes[3],
-                                    .proof_tag = ks_proof_tag(&ks->state, PROOF_CERT, &from)};
+                                    .proof_tag = ks_claim_tag(&ks->state, PROOF_CERT, &from)};
     return apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c});
 }
 

@@ -5,7 +5,9 @@
  *   3. Every registration since the last group reset is recorded, unless a reset is due.
  *   4. The keys are replaced if and only if one of those registrations is evicted, or its key gives way to a wider one.
  *   5. A KEK renewal is followed by a reset if and only if a secret that holds the KEK was replaced. */
+#include "cluster/access/access.h"
 #include "cluster/access/revoke.h"
+#include "cluster/state/ks_branch.h"
 
 #include "tests/lib/pki.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
@@ -178,7 +180,7 @@ static void enter(unsigned site)
             return;
         p.version = world.keys[p.key].version;
     }
-    m->proof_tag = ks_proof_tag(&ks->state, m->proof, &p.addr);
+    m->proof_tag = ks_claim_tag(&ks->state, m->proof, &p.addr);
     m->peer_level = PEER_LEVEL;
     m->protocol.gikev2 = draw_below(&world.d, 8) == 0;
     m->registered = (struct cmd_member_registered){.group_id = 1,
@@ -295,7 +297,7 @@ static void change_policy(unsigned edits)
     follow_deleted_keys(was_listed);
     struct policy *policy = make_policy();
     world.previewed.count = 0;
-    struct policy_hits hits =
+    struct eviction_counts hits =
         policy_preview(&world.ks->state, policy, world.ks->now_ms, on_previewed, &world.previewed);
     struct policy_submission ask = {.way = POLICY_BY_KSCTL, .author = "test", .policy = policy};
     assert_ok(policy_propose(&port, &ask, keep_answer, &answer));
@@ -469,7 +471,7 @@ static void a_full_table_makes_the_holders_unknown(void **state)
 {
     struct ks *ks = *state;
     reset_group();
-    ks_group_at(&ks->state, 1)->former.max = 2;
+    ks_state_edit_group(&ks->state, 1)->former.max = 2;
     for (uint8_t n = 2; n <= 5; n++) {
         assert_int_equal(group()->holders.unknown, n > 4);
         assert_ok(join(ks, 1, n));

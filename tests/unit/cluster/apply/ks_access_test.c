@@ -1,5 +1,6 @@
 /* Tokens of the REST API and its audit trail as replicated state: apply() of the fixture compares each step with what the rows would bring
  * back. */
+#include "cluster/state/ks_operation.h"
 #include "proto/crypto/prf.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
@@ -31,12 +32,12 @@ static void a_name_has_one_token_until_it_expires(void **state)
     assert_ok(set(ks, token(ks, "noc", 3)));
     assert_err(set(ks, token(ks, "grafana", 4)), E_EXISTS);
     assert_err(set(ks, token(ks, "other", 3)), E_DUPLICATE);
-    assert_int_equal(ks->state.access_count, 2);
-    assert_string_equal(ks->state.access[0].name, "noc"); /* by hash */
+    assert_int_equal(ks->state.api_token_count, 2);
+    assert_string_equal(ks->state.api_tokens[0].name, "noc"); /* by hash */
     ks->now_ms += 60000;
     assert_ok(set(ks, token(ks, "grafana", 4)));
-    assert_int_equal(ks->state.access_count, 2);
-    assert_int_equal(ks->state.access[1].hash[0], 4);
+    assert_int_equal(ks->state.api_token_count, 2);
+    assert_int_equal(ks->state.api_tokens[1].hash[0], 4);
     struct access_token old = token(ks, "old", 5);
     old.expires_ms = ks->now_ms;
     assert_err(set(ks, old), E_EXPIRED);
@@ -49,7 +50,7 @@ static void a_revoked_token_is_gone(void **state)
     assert_ok(set(ks, token(ks, "noc", 3)));
     assert_ok(withdraw(ks, "noc"));
     assert_err(withdraw(ks, "noc"), E_NOT_FOUND);
-    assert_int_equal(ks->state.access_count, 0);
+    assert_int_equal(ks->state.api_token_count, 0);
 }
 
 static void expired_tokens_make_room(void **state)
@@ -67,7 +68,7 @@ static void expired_tokens_make_room(void **state)
     ks->now_ms += 60000;
     ks->quick = false;
     assert_ok(set(ks, token(ks, "more", 200)));
-    assert_int_equal(ks->state.access_count, ACCESS_TOKEN_MAX - 1);
+    assert_int_equal(ks->state.api_token_count, ACCESS_TOKEN_MAX - 1);
 }
 
 static err_t record(struct ks *ks, const char *what)
@@ -128,7 +129,7 @@ static void the_oldest_records_leave_and_the_chain_holds(void **state)
     assert_ok(store_begin_write(ks->store, &txn));
     struct command c = {.type = CMD_AUDIT, .time_ms = ks->now_ms, .u.audit.record.kind = AUDIT_REFUSED};
     for (unsigned i = 0; i < AUDIT_MAX + 5; i++)
-        assert_ok(ks_state_apply(&ks->state, &c, txn, &ks->result, NULL, NULL));
+        assert_ok(ks_apply_command(&ks->state, &c, txn, &ks->result, NULL, NULL));
     assert_ok(store_commit(txn));
     assert_ok(record(ks, "one more"));
     struct chain chain = chain_of(ks);
@@ -168,7 +169,7 @@ static void a_request_that_comes_again_is_known(void **state)
     assert_int_equal(ks->state.audit.last, 3); /* it is the same request, recorded once */
     assert_ok(end_of(ks, 3, AUDIT_DONE, "sealed"));
     assert_err(ask_marked(ks, 1, 5), E_DUPLICATE);
-    const struct operation *o = ks_state_operation(&ks->state, 3);
+    const struct operation *o = ks_operation_find(&ks->state, 3);
     assert_int_equal(o->answer_len, 6);
     assert_memory_equal(o->answer, "sealed", 6);
 }
@@ -178,7 +179,7 @@ static void what_failed_may_be_tried_again(void **state)
     struct ks *ks = *state;
     assert_ok(ask_marked(ks, 1, 5));
     assert_ok(end_of(ks, 1, AUDIT_FAILED, ""));
-    assert_null(ks_state_operation(&ks->state, 1));
+    assert_null(ks_operation_find(&ks->state, 1));
     assert_ok(ask_marked(ks, 1, 5));
 }
 
@@ -193,11 +194,11 @@ static void the_oldest_of_them_leave(void **state)
         assert_ok(apply(ks, &c));
     }
     ks->quick = false;
-    assert_null(ks_state_operation(&ks->state, 1));
+    assert_null(ks_operation_find(&ks->state, 1));
     assert_ok(ask_marked(ks, 2, 5));
     assert_int_equal(ks->state.operation_count, OPERATION_MAX);
-    assert_null(ks_state_operation(&ks->state, 2));
-    assert_non_null(ks_state_operation(&ks->state, 3));
+    assert_null(ks_operation_find(&ks->state, 2));
+    assert_non_null(ks_operation_find(&ks->state, 3));
 }
 
 static int setup(void **state)

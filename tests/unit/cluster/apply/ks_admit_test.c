@@ -1,7 +1,9 @@
 /* Who may have a group's keys, asked at the very index of the log at which a registration is applied. */
-#include "cluster/apply/compat/level3_policy.h"
+#include "cluster/access/bar_table.h"
+#include "cluster/access/compat/level3_evict.h"
+#include "cluster/state/ks_claim.h"
+#include "cluster/state/ks_psk.h"
 
-#include "cluster/apply/ks_apply.h"
 #include "cluster/keys/timeline.h"
 #include "proto/crypto/prf.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
@@ -50,7 +52,7 @@ static err_t admit_as(struct ks *ks, uint8_t n, const struct identity *identity,
 static uint64_t tag_now(const struct ks *ks, uint8_t n)
 {
     struct addr addr = addr_v4(10, 2, 2, n);
-    return ks_proof_tag(&ks->state, PROOF_PSK, &addr);
+    return ks_claim_tag(&ks->state, PROOF_PSK, &addr);
 }
 
 static err_t admit(struct ks *ks, uint8_t n)
@@ -137,13 +139,13 @@ static void a_certificate_that_was_revoked_meanwhile_registers_nobody(void **sta
     struct ks *ks = *state;
     struct addr addr = addr_v4(10, 2, 2, 1);
     assert_ok(set_revocations(ks, "nobody"));
-    uint64_t tag = ks_proof_tag(&ks->state, PROOF_CERT, &addr);
+    uint64_t tag = ks_claim_tag(&ks->state, PROOF_CERT, &addr);
     assert_ok(admit_by_certificate(ks, 2, tag, 22));
     assert_ok(set_revocations(ks, "member 1"));
     assert_err(admit_by_certificate(ks, 1, tag, 11), E_AUTH);
     assert_null(member_of(ks, 1, 1));
     assert_ok(
-        admit_by_certificate(ks, 1, ks_proof_tag(&ks->state, PROOF_CERT, &addr), 12)); /* with a new one */
+        admit_by_certificate(ks, 1, ks_claim_tag(&ks->state, PROOF_CERT, &addr), 12)); /* with a new one */
 }
 
 static void who_is_revoked_is_out_and_the_others_begin_anew(void **state)
@@ -152,7 +154,7 @@ static void who_is_revoked_is_out_and_the_others_begin_anew(void **state)
     struct addr addr = addr_v4(10, 2, 2, 1);
     struct command c = {.type = CMD_MEMBER_REVOKED, .u.member_revoked = {1, member_id(1), 11}};
     assert_ok(set_revocations(ks, "nobody"));
-    uint64_t tag = ks_proof_tag(&ks->state, PROOF_CERT, &addr);
+    uint64_t tag = ks_claim_tag(&ks->state, PROOF_CERT, &addr);
     assert_ok(admit_by_certificate(ks, 1, tag, 12));
     assert_err(apply(ks, &c), E_STALE); /* it has registered with another certificate since */
     assert_ok(admit_by_certificate(ks, 1, tag, 11));
@@ -170,7 +172,7 @@ static void a_certificate_is_put_out_with_all_its_names(void **state)
     struct ks *ks = *state;
     struct addr addr = addr_v4(10, 2, 2, 1);
     assert_ok(set_revocations(ks, "nobody"));
-    uint64_t tag = ks_proof_tag(&ks->state, PROOF_CERT, &addr);
+    uint64_t tag = ks_claim_tag(&ks->state, PROOF_CERT, &addr);
     assert_ok(admit_by_certificate(ks, 1, tag, 11));
     assert_ok(admit_by_certificate(ks, 2, tag, 11));
     assert_ok(admit_by_certificate(ks, 3, tag, 33));
@@ -248,7 +250,7 @@ static void who_was_out_when_a_minority_served_it_loses_what_it_got(void **state
                                             .identity = member_id(2),
                                             .endpoint = {addr_v4(10, 2, 2, 2), 848},
                                             .served_ms = ks->now_ms + 5,
-                                            .tells_more = true,
+                                            .has_details = true,
                                             .seq = group_of(ks, 1)->record.seq,
                                             .proof = PROOF_PSK}};
     assert_err(apply(ks, &c), E_AUTH);
@@ -266,7 +268,7 @@ static void whom_a_minority_served_by_certificate_can_be_revoked(void **state)
                                             .identity = member_id(2),
                                             .endpoint = {addr_v4(10, 2, 2, 2), 848},
                                             .served_ms = ks->now_ms + 5,
-                                            .tells_more = true,
+                                            .has_details = true,
                                             .seq = group_of(ks, 1)->record.seq,
                                             .proof = PROOF_CERT,
                                             .proof_mark = 22}};
@@ -293,7 +295,7 @@ static size_t sweep(struct ks *ks)
     struct apply_result result = {0};
     assert_ok(store_begin_write(ks->store, &txn));
     struct ks_apply a = {&ks->state, txn, ks->now_ms, &result, on_removed_member, ks, NULL, E_OK};
-    size_t lost = level3_sweep(&a, ks_group_at(&ks->state, 1));
+    size_t lost = level3_evict_all_denied(&a, ks_state_edit_group(&ks->state, 1));
     assert_ok(store_commit(txn));
     compare_with_rows(ks);
     return lost;
@@ -321,10 +323,10 @@ static void others_with_the_same_key_are_counted(void **state)
     assert_ok(prefix_parse(&all, "10.2.2.0/24"));
     for (uint8_t n = 1; n <= 4; n++)
         assert_ok(admit(ks, n));
-    assert_int_equal(ks_key_sharers(&ks->state, group_of(ks, 1), &peer, &range), 3);
+    assert_int_equal(ks_psk_count_sharers(&ks->state, group_of(ks, 1), &peer, &range), 3);
     assert_true(prefix_equal(&range, &all));
     assert_ok(set_psk(ks, "10.2.2.1/32", "of its own"));
-    assert_int_equal(ks_key_sharers(&ks->state, group_of(ks, 1), &peer, &range), 0);
+    assert_int_equal(ks_psk_count_sharers(&ks->state, group_of(ks, 1), &peer, &range), 0);
 }
 
 /* Member 1 enrols and registers. The key for 10.2.2.0/24 covers its address too. */
@@ -354,7 +356,7 @@ static void revoking_an_enrolled_key_evicts_its_holder(void **state)
                              .u.member_served = {.group_id = 1,
                                                  .identity = member_id(1),
                                                  .endpoint = {addr_v4(10, 2, 2, 1), 848},
-                                                 .tells_more = true,
+                                                 .has_details = true,
                                                  .proof = PROOF_PSK,
                                                  .proof_tag = tag_now(ks, 1)}};
     assert_ok(delete_psk(ks, "10.2.2.1/32"));

@@ -1,3 +1,4 @@
+#include "cluster/state/ks_anchor.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 static err_t set_anchor(struct ks *ks, const char *name, const char *cert, const char *crl)
@@ -19,7 +20,7 @@ static err_t delete_anchor(struct ks *ks, const char *name)
 
 static void assert_anchor(const struct ks *ks, const char *name, const char *cert, const char *crl)
 {
-    const struct anchor_record *anchor = ks_state_anchor(&ks->state, name);
+    const struct anchor_record *anchor = ks_anchor_find(&ks->state, name);
     assert_non_null(anchor);
     assert_true(bytes_equal(anchor->cert, bytes_of_text(cert)));
     assert_true(bytes_equal(anchor->crl, bytes_of_text(crl)));
@@ -38,9 +39,9 @@ static void anchors_come_change_and_go_by_name(void **state)
     assert_true(ks->result.changed);
     assert_false(ks->result.created);
     assert_anchor(ks, "new", "certificate 2", "longer list");
-    assert_int_equal(ks_state_anchor(&ks->state, "new")->changed_ms, ks->now_ms);
+    assert_int_equal(ks_anchor_find(&ks->state, "new")->changed_ms, ks->now_ms);
     assert_ok(delete_anchor(ks, "old"));
-    assert_null(ks_state_anchor(&ks->state, "old"));
+    assert_null(ks_anchor_find(&ks->state, "old"));
     assert_anchor(ks, "new", "certificate 2", "longer list");
     assert_err(delete_anchor(ks, "old"), E_NOT_FOUND);
 }
@@ -53,7 +54,7 @@ static void the_same_anchor_again_changes_nothing(void **state)
     ks->now_ms += 1000;
     assert_ok(set_anchor(ks, "company", "certificate", "list"));
     assert_false(ks->result.changed);
-    assert_int_equal(ks_state_anchor(&ks->state, "company")->changed_ms, since_ms);
+    assert_int_equal(ks_anchor_find(&ks->state, "company")->changed_ms, since_ms);
 }
 
 static void anchors_are_bounded(void **state)

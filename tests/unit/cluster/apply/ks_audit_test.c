@@ -24,7 +24,7 @@ static void requests(struct ks *ks, unsigned count, enum audit_kind outcome, boo
         record->kind = asks ? AUDIT_ASKED : outcome;
         record->about = asks ? 0 : ks->state.audit.last;
         c.u.audit_classified.is_change = !asks && is_change;
-        assert_ok(ks_state_apply(&ks->state, &c, txn, &ks->result, NULL, NULL));
+        assert_ok(ks_apply_command(&ks->state, &c, txn, &ks->result, NULL, NULL));
         assert_ok(ks->result.err);
     }
     assert_ok(store_commit(txn));

@@ -1,8 +1,9 @@
 /* Branches decide admission, and a change applies completely or not at all. The fixture compares the state with
  * its stored rows after every command. */
-#include "cluster/apply/ks_branch.h"
+#include "cluster/access/access.h"
+#include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_psk.h"
 
-#include "cluster/apply/ks_apply.h"
 #include "cluster/apply/ks_restore.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
@@ -69,7 +70,7 @@ static err_t admit(struct ks *ks, const char *name, enum member_proof proof)
                                                    .offered_generation = group->generation,
                                                    .offered_seq = group->seq},
                                     .proof = proof,
-                                    .proof_tag = ks_proof_tag(&ks->state, proof, &from)};
+                                    .proof_tag = ks_claim_tag(&ks->state, proof, &from)};
     assert_true(branch_identity_parse(&c.registered.identity, name));
     return apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c});
 }
@@ -163,7 +164,7 @@ static void a_restore_keeps_branches(void **state)
     struct bytes row;
     assert_ok(change(ks, &edit, 1));
     assert_ok(store_begin_write(ks->store, &txn));
-    ks_drop(&(struct ks_apply){.txn = txn}, TABLE_BRANCH, &key);
+    ks_write_delete(&(struct ks_apply){.txn = txn}, TABLE_BRANCH, key);
     ks_restore_rows(&ks->state, txn);
     assert_ok(store_get(txn, TABLE_BRANCH, row_key_bytes(&key), &row));
     store_abort(txn);

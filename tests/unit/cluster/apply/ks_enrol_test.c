@@ -1,5 +1,6 @@
 /* Members that enrol, as replicated state: apply() of the fixture compares each step with what the rows would
  * bring back. */
+#include "cluster/state/ks_psk.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 static const struct prefix branch = {{AF_INET, {10, 1, 13, 2}}, 32};
@@ -26,7 +27,7 @@ static err_t use_token(struct ks *ks, uint8_t first, uint8_t mac, uint8_t psk)
 
 static uint8_t psk_now(struct ks *ks)
 {
-    const struct psk_record *psk = ks_state_psk(&ks->state, &branch.addr);
+    const struct psk_record *psk = ks_psk_for_peer(&ks->state, &branch.addr);
     return psk != NULL ? psk->psk.data[0] : 0;
 }
 
@@ -82,7 +83,7 @@ static void a_key_of_the_configuration_is_not_replaced(void **state)
     assert_ok(set_range(ks, 32, 5));
     assert_err(set_token(ks, 3), E_EXISTS);
     assert_int_equal(psk_now(ks), 5);
-    assert_null(ks_state_enrolled(&ks->state, &branch.addr));
+    assert_null(ks_psk_enrolled(&ks->state, &branch.addr));
 }
 
 static void a_token_is_for_one_address_and_a_group_that_there_is(void **state)

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/apply/ks_apply.h"
+#include "cluster/apply/ks_load.h"
 #include "cluster/keys/build.h"
 #include "cluster/state/ks_state.h"
 #include "tests/lib/test.h"
@@ -69,7 +71,7 @@ static inline void compare_with_rows(struct ks *ks)
     ks_state_init(&loaded, other_seed);
     loaded.build = ks->state.build;
     assert_ok(store_begin_read(ks->store, &txn));
-    assert_ok(ks_state_load(&loaded, txn));
+    assert_ok(ks_load_state(&loaded, txn));
     assert_newer_tables_are_empty(&ks->state, txn);
     store_abort(txn);
     assert_ok(ks_state_hash(&ks->state, ours));
@@ -89,7 +91,7 @@ static inline err_t apply(struct ks *ks, struct command *command)
     struct store_txn *txn;
     command->time_ms = ks->now_ms;
     assert_ok(store_begin_write(ks->store, &txn));
-    assert_ok(ks_state_apply(&ks->state, command, txn, &ks->result, on_removed_member, ks));
+    assert_ok(ks_apply_command(&ks->state, command, txn, &ks->result, on_removed_member, ks));
     assert_ok(store_commit(txn));
     if (ks->state.initialised && !ks->quick)
         compare_with_rows(ks);

@@ -1,5 +1,6 @@
 /* One member, or one key, that takes all it can: the others go on having what they need. */
 #include "cluster/keys/sender_ids.h"
+#include "cluster/state/ks_claim.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
 enum { OTHERS = 20, HOUR_MS = 3600000 };
@@ -34,7 +35,7 @@ static err_t come_with(struct ks *ks, uint8_t net, uint8_t n, uint16_t ids, bool
                                                     .offered_generation = r->generation,
                                                     .offered_seq = r->seq},
                                      .proof = PROOF_PSK,
-                                     .proof_tag = ks_proof_tag(&ks->state, PROOF_PSK, &addr),
+                                     .proof_tag = ks_claim_tag(&ks->state, PROOF_PSK, &addr),
                                      .protocol.gikev2 = gikev2};
     return apply(ks, &c);
 }
@@ -146,7 +147,7 @@ static void one_key_for_many_does_not_fill_the_group(void **state)
 static void the_last_quarter_of_places_is_for_who_has_none(void **state)
 {
     struct ks *ks = *state;
-    struct ks_group *group = ks_group_at(&ks->state, 1);
+    struct ks_group *group = ks_state_edit_group(&ks->state, 1);
     group->members.max = 40;
     assert_ok(come(ks, 2, 1, 1));
     unsigned in = 0;
@@ -164,7 +165,7 @@ static void the_last_quarter_of_places_is_for_who_has_none(void **state)
 static void a_group_of_one_key_fills_up(void **state)
 {
     struct ks *ks = *state;
-    ks_group_at(&ks->state, 1)->members.max = 40;
+    ks_state_edit_group(&ks->state, 1)->members.max = 40;
     for (uint8_t n = 0; n < 40; n++)
         assert_ok(come(ks, 3, n, 1));
     assert_err(come(ks, 3, 40, 1), E_FULL);
@@ -228,7 +229,7 @@ static const struct ks_group *with_gikev2(struct ks *ks, uint32_t level)
     struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = level};
     assert_ok(apply(ks, &c));
     ks->quick = true; /* The stored row does not have the following edit. */
-    ks_group_at(&ks->state, 1)->record.config.protocol = GROUP_PROTOCOL_BOTH;
+    ks_state_edit_group(&ks->state, 1)->record.config.protocol = GROUP_PROTOCOL_BOTH;
     return group_of(ks, 1);
 }
 
@@ -269,7 +270,7 @@ static void a_receiver_that_starts_to_send_leaves_the_ids_that_a_reset_owes(void
     assert_ok(come_with(ks, 2, 0, 0, true));
     assert_ok(keys_ask(ks, REQUEST_RESET));
     assert_true(keys_make(ks).is_reset);
-    ks_group_at(&ks->state, 1)->keys.sids.next = group->keys.sids.first + 256 - OTHERS;
+    ks_state_edit_group(&ks->state, 1)->keys.sids.next = group->keys.sids.first + 256 - OTHERS;
     assert_err(come_with(ks, 2, 0, 1, true), E_AGAIN);
     all_join(ks);
     assert_ok(come_with(ks, 2, 0, 0, true)); /* No ID is left, and it needs none. */
@@ -278,7 +279,7 @@ static void a_receiver_that_starts_to_send_leaves_the_ids_that_a_reset_owes(void
 static void a_second_credential_ends_the_exemption_of_a_sole_key(void **state)
 {
     struct ks *ks = *state;
-    ks_group_at(&ks->state, 1)->members.max = 40;
+    ks_state_edit_group(&ks->state, 1)->members.max = 40;
     for (uint8_t n = 0; n < 35; n++)
         assert_ok(come(ks, 3, n, 1));
     assert_ok(come(ks, 2, 1, 1));

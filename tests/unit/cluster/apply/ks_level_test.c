@@ -29,9 +29,9 @@ static struct command level_set(uint32_t level, uint8_t asked)
 {
     struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set = {.level = level}};
     for (uint8_t i = 0; i < asked; i++)
-        c.u.cluster_level_set.asked[c.u.cluster_level_set.asked_count++][0] = (uint8_t)(i + 1);
+        c.u.cluster_level_set.servers[c.u.cluster_level_set.server_count++][0] = (uint8_t)(i + 1);
     for (uint8_t i = 0; i < asked; i++)
-        memset(c.u.cluster_level_set.asked[i] + 1, 1, 7);
+        memset(c.u.cluster_level_set.servers[i] + 1, 1, 7);
     return c;
 }
 
@@ -157,18 +157,18 @@ static void a_build_below_cannot_go_on(void **state)
     c.time_ms = ks->now_ms;
     ks->state.build = build_of(2);
     assert_ok(store_begin_write(ks->store, &txn));
-    assert_err(ks_state_apply(&ks->state, &c, txn, &ks->result, NULL, NULL), E_OLD_BUILD);
+    assert_err(ks_apply_command(&ks->state, &c, txn, &ks->result, NULL, NULL), E_OLD_BUILD);
     assert_int_equal(ks->state.level, 3); /* so that it can be told */
     assert_ok(store_commit(txn));
     ks_state_init(&loaded, (const uint64_t[2]){1, 2});
     loaded.build = build_of(2);
     assert_ok(store_begin_read(ks->store, &txn));
-    assert_err(ks_state_load(&loaded, txn), E_OLD_BUILD);
+    assert_err(ks_load_state(&loaded, txn), E_OLD_BUILD);
     assert_int_equal(loaded.level, 3);
     ks_state_close(&loaded);
     ks_state_init(&loaded, (const uint64_t[2]){1, 2});
     loaded.build = build_of(3);
-    assert_ok(ks_state_load(&loaded, txn));
+    assert_ok(ks_load_state(&loaded, txn));
     store_abort(txn);
     ks_state_close(&loaded);
 }
@@ -187,7 +187,7 @@ static void a_damaged_row_is_told_apart(void **state)
         assert_ok(store_commit(txn));
         ks_state_init(&loaded, (const uint64_t[2]){1, 2});
         assert_ok(store_begin_read(ks->store, &txn));
-        assert_err(ks_state_load(&loaded, txn), E_CORRUPT);
+        assert_err(ks_load_state(&loaded, txn), E_CORRUPT);
         store_abort(txn);
         ks_state_close(&loaded);
     }

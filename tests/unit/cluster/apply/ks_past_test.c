@@ -1,10 +1,11 @@
 /* What a group does when nobody knows all that was given out: sender ids of the unknown time are given to nobody else. */
+#include "cluster/apply/rollback_guard.h"
 #include "cluster/keys/sender_ids.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
-static void doubt(struct ks *ks, bool went_back, uint32_t unknown_s)
+static void doubt(struct ks *ks, bool rolled_back, uint32_t unknown_s)
 {
-    struct command c = {.type = CMD_PAST_DOUBTED, .u.past_doubted = {went_back, unknown_s}};
+    struct command c = {.type = CMD_ROLLBACK_SUSPECTED, .u.rollback_suspected = {rolled_back, unknown_s}};
     assert_ok(apply(ks, &c));
 }
 
@@ -12,7 +13,7 @@ static void assert_all_keys_go_at_once(struct ks *ks)
 {
     struct rekey_due due;
     uint32_t first;
-    assert_err(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &first), E_STALE);
+    assert_err(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &first), E_STALE);
     assert_true(keys_due(ks, &due));
     assert_int_equal(due.kind, REKEY_RESET);
     assert_true(due.old_teks == OLD_TEKS_DELETE_NOW && due.new_kek && due.new_tek != NEW_TEK_NONE);
@@ -23,11 +24,11 @@ static void an_old_disk_ends_all_keys_that_need_ids(void **state)
     struct ks *ks = *state;
     uint32_t seq = group_of(ks, 1)->record.seq, first;
     doubt(ks, true, 60);
-    assert_true(group_of(ks, 1)->record.seq >= seq + PAST_SEQ_JUMP);
+    assert_true(group_of(ks, 1)->record.seq >= seq + ROLLBACK_SEQ_JUMP);
     assert_all_keys_go_at_once(ks);
     keys_make(ks);
     assert_int_equal(group_of(ks, 1)->record.tek_count, 1);
-    assert_ok(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &first));
+    assert_ok(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &first));
 }
 
 static void after_a_reboot_a_group_of_few_ids_goes_over_a_key_that_needs_none(void **state)
@@ -37,7 +38,7 @@ static void after_a_reboot_a_group_of_few_ids_goes_over_a_key_that_needs_none(vo
     uint32_t first;
     ks->now_ms += 10000; /* its first key is in use */
     doubt(ks, false, 60);
-    assert_err(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &first), E_STALE);
+    assert_err(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &first), E_STALE);
     assert_true(keys_due(ks, &due));
     assert_int_equal(due.kind, REKEY_TEK);
     assert_true(due.bridge && due.old_teks == OLD_TEKS_DELETE_LATER);
@@ -53,10 +54,10 @@ static void after_a_reboot_a_group_of_many_ids_leaves_some_out(void **state)
     struct ks *ks = *state;
     struct rekey_due due;
     uint32_t before, after, seq = group_of(ks, 1)->record.seq;
-    assert_ok(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &before));
+    assert_ok(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &before));
     doubt(ks, false, 60);
-    assert_ok(sender_ids_allocate(ks_group_at(&ks->state, 1), 1, &after));
-    assert_int_equal(after, before + 1 + 60 * PAST_SIDS_PER_S);
+    assert_ok(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &after));
+    assert_int_equal(after, before + 1 + 60 * ROLLBACK_SIDS_PER_S);
     assert_int_equal(group_of(ks, 1)->record.seq, seq);
     assert_false(keys_due(ks, &due));
 }

@@ -7,8 +7,8 @@ static err_t report(struct ks *ks, uint8_t n, const char *failure)
     c.u.member_report =
         (struct cmd_member_report){.group_id = 1,
                                    .identity = member_id(n),
-                                   .told = {.build = {2, {1, 2, 3}}, .datapath = REPORT_DATAPATH_WORKS}};
-    strcpy(c.u.member_report.told.failure, failure);
+                                   .status = {.build = {2, {1, 2, 3}}, .datapath = REPORT_DATAPATH_WORKS}};
+    strcpy(c.u.member_report.status.failure, failure);
     return apply(ks, &c);
 }
 

@@ -1,7 +1,8 @@
+#include "cluster/access/bars.h"
 #include "cluster/apply/ks_restore.h"
+#include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_signing.h"
 
-#include "cluster/access/access.h"
-#include "cluster/apply/ks_apply.h"
 #include "cluster/keys/compat/level1.h"
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/key_material.h"
@@ -71,7 +72,7 @@ static void set_token(struct ks *ks, uint8_t number, const char *key)
                             .expires_ms = ks->now_ms + 1000};
     assert_ok(secret_set(&clear, bytes_of_text(key)));
     assert_ok(keywrap_seal(&ks->wrap, &ks->rng,
-                           wrap_context(&ks->state, 0, WRAP_ENROL, BYTES_OF(e->id), context),
+                           ks_state_wrap_context(&ks->state, 0, WRAP_ENROL, BYTES_OF(e->id), context),
                            secret_view(&clear), &e->key));
     secret_close(&clear);
     assert_ok(apply(ks, &c));
@@ -81,10 +82,10 @@ static void assert_token_opens(struct ks *ks, const struct addr *member, const c
 {
     uint8_t context[WRAP_CONTEXT_MAX];
     struct secret clear = {0};
-    const struct psk_record *row = ks_state_enrolled(&ks->state, member);
+    const struct psk_record *row = ks_psk_enrolled(&ks->state, member);
     assert_non_null(row);
     assert_ok(keywrap_open(&ks->wrap,
-                           wrap_context(&ks->state, 0, WRAP_ENROL, BYTES_OF(row->enrolment.id), context),
+                           ks_state_wrap_context(&ks->state, 0, WRAP_ENROL, BYTES_OF(row->enrolment.id), context),
                            &row->enrolment.key, &clear));
     assert_true(bytes_equal(secret_view(&clear), bytes_of_text(key)));
     secret_close(&clear);
@@ -106,16 +107,16 @@ static void enrolled_members_stay_and_unused_tokens_are_over(void **state)
     c.u.enrol_used.psk = sealed.psk;
     assert_ok(apply(ks, &c));
     restore(ks);
-    assert_ok(ks_psk_open(&ks->state, &ks->wrap, ks_state_psk(&ks->state, &used), &psk));
+    assert_ok(ks_psk_open(&ks->state, &ks->wrap, ks_psk_for_peer(&ks->state, &used), &psk));
     assert_true(bytes_equal(secret_view(&psk), bytes_of_text("what it got")));
     secret_close(&psk);
     assert_token_opens(ks, &used, "the key of a token that is used");
     assert_token_opens(ks, &unused, "the key of one that is not used");
-    const struct enrolment *e = &ks_state_enrolled(&ks->state, &used)->enrolment;
-    assert_err(ks_enrolment_may_use(e, mac, ks->now_ms), E_EXISTS);
-    assert_err(ks_enrolment_may_use(e, another, ks->now_ms), E_REPLAY);
-    e = &ks_state_enrolled(&ks->state, &unused)->enrolment;
-    assert_err(ks_enrolment_may_use(e, mac, ks->now_ms), E_EXPIRED);
+    const struct enrolment *e = &ks_psk_enrolled(&ks->state, &used)->enrolment;
+    assert_err(ks_psk_check_token(e, mac, ks->now_ms), E_EXISTS);
+    assert_err(ks_psk_check_token(e, another, ks->now_ms), E_REPLAY);
+    e = &ks_psk_enrolled(&ks->state, &unused)->enrolment;
+    assert_err(ks_psk_check_token(e, mac, ks->now_ms), E_EXPIRED);
 }
 
 static void secrets_open_under_the_new_id_and_key_and_under_no_old_one(void **state)
@@ -131,9 +132,9 @@ static void secrets_open_under_the_new_id_and_key_and_under_no_old_one(void **st
     assert_ok(key_material_open_kek(&ks->state, group_of(ks, 1), &group_of(ks, 1)->record.kek, &ks->wrap,
                                     ks->now_ms, &kek_before));
     restore(ks);
-    assert_ok(ks_psk_open(&ks->state, &ks->wrap, ks_state_psk(&ks->state, &peer), &psk));
+    assert_ok(ks_psk_open(&ks->state, &ks->wrap, ks_psk_for_peer(&ks->state, &peer), &psk));
     assert_true(bytes_equal(secret_view(&psk), bytes_of_text("a pre-shared secret")));
-    assert_err(ks_psk_open(&ks->state, &old, ks_state_psk(&ks->state, &peer), &psk), E_BAD_KEY);
+    assert_err(ks_psk_open(&ks->state, &old, ks_psk_for_peer(&ks->state, &peer), &psk), E_BAD_KEY);
     assert_ok(ks_signing_open(&ks->state, &ks->wrap, 1, private_key, &len));
     assert_memory_equal(private_key, "private", len);
     assert_ok(key_material_open_kek(&ks->state, group_of(ks, 1), &group_of(ks, 1)->record.kek, &ks->wrap,
@@ -150,11 +151,11 @@ static void sender_ids_of_the_lost_cluster_are_given_to_nobody(void **state)
     struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = KEYS_LEVEL};
     uint32_t first;
     assert_ok(apply(ks, &c));
-    struct ks_group *group = ks_group_at(&ks->state, 1);
+    struct ks_group *group = ks_state_edit_group(&ks->state, 1);
     group->keys.sids = (struct sid_window){.bits = 8, .next = 5};
     assert_ok(sender_ids_allocate(group, 1, &first));
     restore(ks);
-    group = ks_group_at(&ks->state, 1);
+    group = ks_state_edit_group(&ks->state, 1);
     assert_err(sender_ids_allocate(group, 1, &first), E_STALE);
     assert_true(timeline_has_request(group, REQUEST_RESET_NOW));
 }
@@ -167,7 +168,7 @@ static void trust_anchors_stay_as_they_are(void **state)
         .name = "company", .cert = bytes_of_text("certificate"), .crl = bytes_of_text("list")};
     assert_ok(apply(ks, &c));
     restore(ks);
-    const struct anchor_record *anchor = ks_state_anchor(&ks->state, "company");
+    const struct anchor_record *anchor = ks_anchor_find(&ks->state, "company");
     assert_non_null(anchor);
     assert_true(ks_anchor_equal(anchor, &c.u.anchor_set.anchor));
 }
@@ -355,13 +356,13 @@ static void revisions_begin_again_behind_the_last_number(void **state)
     c = (struct command){.type = CMD_MEMBER_BARRED, .u.member_barred = {.group_id = 1, .identity = four}};
     assert_ok(apply(ks, &c));
     assert_ok(act(ks, &one).err);
-    uint32_t seq = ks->state.policy.resting[0]->record.seq;
+    uint32_t seq = ks->state.policy.removed[0]->record.seq;
     restore(ks);
     assert_int_equal(policy_revision(&ks->state), 3);
     struct policy_result answer = act(ks, &both);
     assert_ok(answer.err);
     assert_int_equal(answer.revision, 4);
-    assert_true(ks_is_barred(&ks->state, 1, &four));
+    assert_true(bars_has_identity(&ks->state, 1, &four));
     assert_int_equal(group_of(ks, 1)->record.seq, seq + RESTORE_SEQ_JUMP);
     struct kek kek = {0};
     assert_ok(key_material_open_kek(&ks->state, group_of(ks, 1), &group_of(ks, 1)->record.kek, &ks->wrap,

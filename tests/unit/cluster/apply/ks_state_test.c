@@ -1,3 +1,4 @@
+#include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_state.h"
 
 #include "storage/record_copy.h"
@@ -170,16 +171,16 @@ static void the_most_specific_pre_shared_key_wins(void **state)
     for (size_t i = 0; i < ARRAY_LEN(peers); i++) {
         struct addr addr;
         assert_ok(addr_parse(&addr, peers[i].text));
-        assert_int_equal(ks_state_psk(&ks->state, &addr)->psk.data[0], peers[i].psk);
+        assert_int_equal(ks_psk_for_peer(&ks->state, &addr)->psk.data[0], peers[i].psk);
     }
     struct addr other;
     assert_ok(addr_parse(&other, "2001:db9::7"));
-    assert_null(ks_state_psk(&ks->state, &other));
+    assert_null(ks_psk_for_peer(&ks->state, &other));
     struct command c = {.type = CMD_PSK_DELETE, .u.psk_delete.peer = {addr_v4(10, 2, 3, 4), 32}};
     assert_ok(apply(ks, &c));
     assert_err(apply(ks, &c), E_NOT_FOUND);
     struct addr peer = addr_v4(10, 2, 3, 4);
-    assert_int_equal(ks_state_psk(&ks->state, &peer)->psk.data[0], 2);
+    assert_int_equal(ks_psk_for_peer(&ks->state, &peer)->psk.data[0], 2);
 }
 
 static void signing_keys_come_one_version_after_the_other(void **state)
@@ -199,22 +200,22 @@ static void a_member_list_of_addresses_and_identities_is_kept(void **state)
     assert_ok(identity_from_text(&branch, ID_FQDN, "branch7.example.net"));
     assert_ok(identity_from_text(&other, ID_FQDN, "other.example.net"));
     struct addr inside = addr_v4(10, 1, 2, 3), outside = addr_v4(10, 9, 2, 3);
-    assert_ok(ks_group_allows(&group, &other, &outside));
+    assert_ok(ks_group_list_allows(&group.record.config, &other, NULL, &outside));
     c->rules[c->rule_count++].identity = branch;
-    assert_ok(ks_group_allows(&group, &branch, &outside));
+    assert_ok(ks_group_list_allows(&group.record.config, &branch, NULL, &outside));
     assert_ok(identity_from_text(&branch, ID_FQDN, "Branch7.Example.net"));
-    assert_ok(ks_group_allows(&group, &branch, &outside));
-    assert_err(ks_group_allows(&group, &other, &inside), E_BAD_ID);
+    assert_ok(ks_group_list_allows(&group.record.config, &branch, NULL, &outside));
+    assert_err(ks_group_list_allows(&group.record.config, &other, NULL, &inside), E_BAD_ID);
     assert_ok(identity_from_text(&c->rules[1].identity, ID_FQDN, "*.example.net")); /* all below it */
     c->rule_count = 2;
     assert_int_equal(group_config_level(c), 2);
-    assert_ok(ks_group_allows(&group, &other, &outside));
+    assert_ok(ks_group_list_allows(&group.record.config, &other, NULL, &outside));
     assert_ok(identity_from_text(&branch, ID_FQDN, "example.net"));
-    assert_err(ks_group_allows(&group, &branch, &outside), E_BAD_ID);
+    assert_err(ks_group_list_allows(&group.record.config, &branch, NULL, &outside), E_BAD_ID);
     c->rule_count = 1;
     c->rules[c->rule_count++] = (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 1, 0, 0), 16}};
-    assert_ok(ks_group_allows(&group, &other, &inside));
-    assert_err(ks_group_allows(&group, &other, &outside), E_NOT_AUTHORIZED);
+    assert_ok(ks_group_list_allows(&group.record.config, &other, NULL, &inside));
+    assert_err(ks_group_list_allows(&group.record.config, &other, NULL, &outside), E_NOT_AUTHORIZED);
 }
 
 static void two_nodes_with_different_seeds_agree_after_the_same_commands(void **state)
@@ -246,7 +247,7 @@ static void rows_that_make_no_sense_are_refused(void **state)
         assert_ok(store_begin_write(ks->store, &txn));
         store_put(txn, tables[i], (struct bytes){row.data, row.len}, bytes_of_text("nonsense"));
         ks_state_init(&loaded, seed);
-        assert_err(ks_state_load(&loaded, txn), E_CORRUPT);
+        assert_err(ks_load_state(&loaded, txn), E_CORRUPT);
         ks_state_close(&loaded);
         store_abort(txn);
     }
@@ -263,7 +264,7 @@ static void a_member_of_no_group_is_refused_when_loaded(void **state)
     assert_ok(store_begin_write(ks->store, &txn));
     store_delete(txn, TABLE_GROUP, (struct bytes){row.data, row.len});
     ks_state_init(&loaded, seed);
-    assert_err(ks_state_load(&loaded, txn), E_CORRUPT);
+    assert_err(ks_load_state(&loaded, txn), E_CORRUPT);
     ks_state_close(&loaded);
     store_abort(txn);
 }

@@ -29,7 +29,7 @@ static void no_command_changes_its_encoding(void **state)
         {CMD_ENROL_USED, 0x8f08994c},        {CMD_MEMBER_QUARANTINED, 0xd02d5e12},
         {CMD_CLUSTER_LEVEL_SET, 0xbc024de6}, {CMD_ANCHOR_SET, 0x42d085fb},
         {CMD_ANCHOR_DELETE, 0x6900d213},     {CMD_SIGNING_KIND, 0xee1abcfa},
-        {CMD_POLICY_FILE, 0x427bc550},       {CMD_POLICY_ACT, 0x9048e136},
+        {CMD_POLICY_FILE, 0x427bc550},       {CMD_POLICY_COMMIT, 0x9048e136},
         {CMD_POLICY_PART, 0x9ba9eb88},
     };
     for (size_t i = 0; i < ARRAY_LEN(known); i++) {

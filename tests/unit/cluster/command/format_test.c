@@ -95,13 +95,13 @@ static void node_levels(struct levels *l, const struct node_record *node)
     optional(l, 3, node->host[0] != '\0' || node->advertised.port != 0);
 }
 
-static void extend_status(struct draw *d, struct member_told *status)
+static void extend_status(struct draw *d, struct member_status *status)
 {
     status->interval_s = coin(d) ? 60 : 0;
     status->heard_ms = draw_u64(d);
 }
 
-static void status_levels(struct levels *l, const struct member_told *status)
+static void status_levels(struct levels *l, const struct member_status *status)
 {
     optional(l, 3, status->mode_known || status->interval_s != 0);
 }
@@ -241,7 +241,7 @@ static void draw_keys_record(struct draw *d, struct keys_record *r)
         r->replacement.withdrawn[i] = draw_u32(d);
 }
 
-static void draw_left_record(struct draw *d, struct left_record *r)
+static void draw_departure_record(struct draw *d, struct departure_record *r)
 {
     *r = draw_left(d);
     r->from_ms = draw_below(d, 2) * draw_u64(d);
@@ -307,8 +307,8 @@ static void draw_policy_file_record(struct draw *d, struct policy_file *r)
 {
     draw_bytes(d, r, sizeof(*r));
     r->refused = coin(d);
-    r->print = draw_view(d, 50);
-    r->print.len *= POLICY_PRINT_LEN;
+    r->fingerprints = draw_view(d, 50);
+    r->fingerprints.len *= POLICY_FINGERPRINT_LEN;
 }
 
 static void draw_psk_record(struct draw *d, struct psk_record *r)
@@ -337,9 +337,9 @@ static void draw_rekey_record(struct draw *d, struct rekey_record *r)
 static void draw_revision_record(struct draw *d, struct revision_record *r)
 {
     draw_bytes(d, r, sizeof(*r));
-    r->way = draw_below(d, POLICY_BY_UPSTREAM + 1);
+    r->origin = draw_below(d, POLICY_BY_UPSTREAM + 1);
     snprintf(r->author, sizeof(r->author), "author-%u", draw_u32(d));
-    r->words = draw_view(d, 300);
+    r->summary = draw_view(d, 300);
     r->undo = draw_view(d, 1000);
 }
 
@@ -348,10 +348,10 @@ static void draw_signing_record(struct draw *d, struct signing_record *r)
     *r = draw_signing(d);
 }
 
-static void draw_told_record(struct draw *d, struct told_record *r)
+static void draw_status_record(struct draw *d, struct status_record *r)
 {
-    *r = (struct told_record){draw_u32(d), draw_identity(d), draw_told(d)};
-    extend_status(d, &r->told);
+    *r = (struct status_record){draw_u32(d), draw_identity(d), draw_told(d)};
+    extend_status(d, &r->status);
 }
 
 static void draw_upstream_record(struct draw *d, struct upstream_record *r)
@@ -389,8 +389,8 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
     case ROW_keys_record:
         optional(l, 4, v->keys_record.replacement.step != REPLACEMENT_NONE);
         break;
-    case ROW_left_record:
-        optional(l, 4, v->left_record.from_ms != 0);
+    case ROW_departure_record:
+        optional(l, 4, v->departure_record.from_ms != 0);
         break;
     case ROW_member_record:
         optional(l, 4, v->member_record.confirmed_seq != 0 || v->member_record.key.known);
@@ -409,8 +409,8 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
     case ROW_rekey_record:
         essential(l, 2, v->rekey_record.kind >= REKEY_DELETE);
         break;
-    case ROW_told_record:
-        status_levels(l, &v->told_record.told);
+    case ROW_status_record:
+        status_levels(l, &v->status_record.status);
         break;
     default:
         break;
@@ -421,7 +421,7 @@ static void row_levels(struct levels *l, enum row row, const union value *v)
 
 static void extend_served(struct draw *d, struct cmd_member_served *served)
 {
-    served->tells_more = true;
+    served->has_details = true;
     served->seq = draw_u32(d);
     served->proof = 1 + draw_below(d, PROOF_CERT);
     served->protocol = draw_protocol(d);
@@ -446,7 +446,7 @@ static void extend_command(struct draw *d, struct command *c)
     if (c->type == CMD_MEMBER_ADMITTED)
         extend_path(d, &c->u.member_admitted.path);
     if (c->type == CMD_MEMBER_REPORT)
-        extend_status(d, &c->u.member_report.told);
+        extend_status(d, &c->u.member_report.status);
     if (c->type == CMD_MEMBER_SERVED && draw_below(d, 4) != 0)
         extend_served(d, &c->u.member_served);
     if (c->type == CMD_NODE_REMOVE && coin(d))
@@ -486,10 +486,10 @@ static void command_levels(struct levels *l, const struct command *c)
         optional(l, 4, c->u.member_admitted.path.names.len != 0);
         break;
     case CMD_MEMBER_REPORT:
-        status_levels(l, &c->u.member_report.told);
+        status_levels(l, &c->u.member_report.status);
         break;
     case CMD_MEMBER_SERVED:
-        optional(l, 2, c->u.member_served.tells_more);
+        optional(l, 2, c->u.member_served.has_details);
         essential(l, 3, c->u.member_served.protocol.gikev2);
         optional(l, 3, c->u.member_served.proof_tag != 0 || c->u.member_served.path.until_s != 0);
         optional(l, 4, c->u.member_served.path.names.len != 0);
@@ -644,7 +644,7 @@ static void every_format_round_trips_with_only_the_fields_of_the_level(void **st
 
 static bool has_level4_tail(const struct format *f)
 {
-    return f->id == ROW_keys_record || f->id == ROW_left_record || f->id == ROW_member_record;
+    return f->id == ROW_keys_record || f->id == ROW_departure_record || f->id == ROW_member_record;
 }
 
 /* The length without an optional last field, if the row has one. */
@@ -659,8 +659,8 @@ static size_t shortest_len(const struct format *f, size_t len)
     struct member_record *member = &drawn.member_record;
     if (f->id == ROW_keys_record)
         drawn.keys_record.replacement.step = REPLACEMENT_NONE;
-    if (f->id == ROW_left_record)
-        drawn.left_record.from_ms = 0;
+    if (f->id == ROW_departure_record)
+        drawn.departure_record.from_ms = 0;
     if (f->id == ROW_member_record) {
         member->key.known = false;
         member->confirmed_seq = 0;

@@ -143,8 +143,8 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         return;
     case CMD_MEMBER_REPORT:
         c->u.member_report = (struct cmd_member_report){
-            .group_id = draw_u32(d), .identity = draw_identity(d), .told = draw_told(d)};
-        c->u.member_report.told.since_ms = 0;
+            .group_id = draw_u32(d), .identity = draw_identity(d), .status = draw_told(d)};
+        c->u.member_report.status.since_ms = 0;
         return;
     case CMD_MEMBER_QUARANTINED:
         c->u.member_quarantined =
@@ -165,8 +165,8 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         c->u.holders_unknown.since_ms = draw_u64(d);
         c->u.holders_unknown.group_id = draw_u32(d);
         return;
-    case CMD_PAST_DOUBTED:
-        c->u.past_doubted = (struct cmd_past_doubted){draw_below(d, 2) == 1, draw_u32(d)};
+    case CMD_ROLLBACK_SUSPECTED:
+        c->u.rollback_suspected = (struct cmd_rollback_suspected){draw_below(d, 2) == 1, draw_u32(d)};
         return;
     case CMD_KEYS_MADE:
         draw_command_rekey(d, &c->u.keys_made.rekey);
@@ -257,9 +257,9 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
         return;
     case CMD_CLUSTER_LEVEL_SET:
         c->u.cluster_level_set = (struct cmd_cluster_level_set){
-            .level = draw_u32(d), .asked_count = draw_below(d, KS_NODE_MAX + 1)};
-        for (size_t i = 0; i < c->u.cluster_level_set.asked_count; i++)
-            draw_bytes(d, c->u.cluster_level_set.asked[i], NODE_ID_LEN);
+            .level = draw_u32(d), .server_count = draw_below(d, KS_NODE_MAX + 1)};
+        for (size_t i = 0; i < c->u.cluster_level_set.server_count; i++)
+            draw_bytes(d, c->u.cluster_level_set.servers[i], NODE_ID_LEN);
         return;
     case CMD_ANCHOR_SET:
         c->u.anchor_set.anchor = draw_anchor_in(d, malloc(2 * (size_t)RANDOM_DER_MAX));
@@ -281,31 +281,32 @@ static inline void draw_command_of(struct draw *d, enum command_type type, struc
             (struct cmd_branch_change){.part_count = (uint16_t)draw_below(d, POLICY_PART_MAX),
                                        .part_digest = draw_u64(d),
                                        .edits = bytes_of_text("edits")};
-        draw_bytes(d, c->u.branch_change.id, POLICY_ACT_ID_LEN);
+        draw_bytes(d, c->u.branch_change.id, POLICY_CHANGE_ID_LEN);
         return;
     case CMD_POLICY_PART:
         c->u.policy_part = (struct cmd_policy_part){.index = (uint16_t)draw_below(d, POLICY_PART_MAX),
                                                     .blob = draw_heap(d, draw_below(d, RANDOM_PUSH_MAX))};
-        draw_bytes(d, c->u.policy_part.act_id, POLICY_ACT_ID_LEN);
+        draw_bytes(d, c->u.policy_part.change_id, POLICY_CHANGE_ID_LEN);
         return;
-    case CMD_POLICY_ACT:
-        c->u.policy_act = (struct cmd_policy_act){.part_count = (uint16_t)draw_below(d, POLICY_PART_MAX + 1),
-                                                  .part_digest = draw_u64(d),
-                                                  .revision = draw_u64(d),
-                                                  .way = draw_below(d, POLICY_BY_ROLLBACK + 1),
-                                                  .words = draw_heap(d, draw_below(d, POLICY_WORDS_MAX + 1))};
-        draw_bytes(d, c->u.policy_act.act_id, POLICY_ACT_ID_LEN);
-        draw_bytes(d, c->u.policy_act.node_id, NODE_ID_LEN);
-        snprintf(c->u.policy_act.author, POLICY_AUTHOR_MAX, "author-%u", draw_u32(d));
-        draw_bytes(d, c->u.policy_act.before, POLICY_DIGEST_LEN);
-        draw_bytes(d, c->u.policy_act.after, POLICY_DIGEST_LEN);
+    case CMD_POLICY_COMMIT:
+        c->u.policy_commit =
+            (struct cmd_policy_commit){.part_count = (uint16_t)draw_below(d, POLICY_PART_MAX + 1),
+                                       .part_digest = draw_u64(d),
+                                       .revision = draw_u64(d),
+                                       .origin = draw_below(d, POLICY_BY_ROLLBACK + 1),
+                                       .summary = draw_heap(d, draw_below(d, POLICY_SUMMARY_MAX + 1))};
+        draw_bytes(d, c->u.policy_commit.change_id, POLICY_CHANGE_ID_LEN);
+        draw_bytes(d, c->u.policy_commit.node_id, NODE_ID_LEN);
+        snprintf(c->u.policy_commit.author, POLICY_AUTHOR_MAX, "author-%u", draw_u32(d));
+        draw_bytes(d, c->u.policy_commit.before, POLICY_DIGEST_LEN);
+        draw_bytes(d, c->u.policy_commit.after, POLICY_DIGEST_LEN);
         return;
     case CMD_POLICY_FILE:
         c->u.policy_file.file =
             (struct policy_file){.loaded_ms = draw_u64(d),
                                  .revision = draw_u64(d),
                                  .refused = draw_below(d, 2) == 1,
-                                 .print = draw_heap(d, (size_t)draw_below(d, 40) * POLICY_PRINT_LEN)};
+                                 .fingerprints = draw_heap(d, (size_t)draw_below(d, 40) * POLICY_FINGERPRINT_LEN)};
         draw_bytes(d, c->u.policy_file.file.node_id, NODE_ID_LEN);
         draw_bytes(d, c->u.policy_file.file.digest, POLICY_DIGEST_LEN);
         return;
@@ -373,10 +374,10 @@ static inline void random_command_close(struct command *c)
         free((void *)(uintptr_t)c->u.rekey.push.data);
     if (c->type == CMD_POLICY_PART)
         free((void *)(uintptr_t)c->u.policy_part.blob.data);
-    if (c->type == CMD_POLICY_ACT)
-        free((void *)(uintptr_t)c->u.policy_act.words.data);
+    if (c->type == CMD_POLICY_COMMIT)
+        free((void *)(uintptr_t)c->u.policy_commit.summary.data);
     if (c->type == CMD_POLICY_FILE)
-        free((void *)(uintptr_t)c->u.policy_file.file.print.data);
+        free((void *)(uintptr_t)c->u.policy_file.file.fingerprints.data);
     if (c->type == CMD_KEYS_MADE)
         free((void *)(uintptr_t)c->u.keys_made.rekey.push.data);
     if (c->type == CMD_PUSH_DONE)

@@ -323,7 +323,7 @@ static void the_sequence_ends_rather_than_starting_again(void **state)
     c.u.rekey.seq = 0;
     struct apply_result result;
     c.time_ms = ks->now_ms;
-    assert_ok(ks_state_apply(&ks->state, &c, NULL, &result, NULL, NULL));
+    assert_ok(ks_apply_command(&ks->state, &c, NULL, &result, NULL, NULL));
     assert_err(result.err, E_LIMIT);
 }
 
@@ -334,7 +334,7 @@ static void a_failed_allocation_stops_the_node_and_nothing_else_does(void **stat
     struct command c = build_command(ks, REKEY_TEK);
     struct apply_result result;
     heap_fault_after(0);
-    err_t err = ks_state_apply(&ks->state, &c, NULL, &result, NULL, NULL);
+    err_t err = ks_apply_command(&ks->state, &c, NULL, &result, NULL, NULL);
     assert_true(heap_fault_hit());
     heap_fault_after(-1);
     assert_err(err, E_NO_MEMORY);

@@ -3,6 +3,7 @@
  * early enough for the others to reject it within the deadline. */
 #include "cluster/keys/inband.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_claim.h"
 #include "proto/wire/vendor_id.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 #include "tests/unit/storage/random_record.h"
@@ -45,7 +46,7 @@ static void admit(struct run *run, uint8_t n)
                                       .proof = PROOF_PSK,
                                       .peer_level = run->peer_level,
                                       .protocol.gikev2 = run->in_band};
-    m->proof_tag = ks_proof_tag(&run->ks->state, m->proof, &m->registered.endpoint.addr);
+    m->proof_tag = ks_claim_tag(&run->ks->state, m->proof, &m->registered.endpoint.addr);
     assert_ok(apply(run->ks, &c));
 }
 

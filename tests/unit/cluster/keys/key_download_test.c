@@ -1,5 +1,6 @@
 /* key_download_test.c - the keys and policy that a registration delivers. */
 #include "cluster/keys/key_download.h"
+#include "cluster/state/ks_psk.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 static void a_new_member_receives_remaining_lifetimes(void **state)

@@ -2,6 +2,7 @@
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/schedule.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_signing.h"
 
 #include "proto/crypto/sign.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
@@ -297,7 +298,7 @@ static void a_new_transport_comes_with_a_kek_sent_over_the_old_one(void **state)
         assert_true(endpoint_equal(&got.policy.rekey_dst, transports[i]));
         assert_ok(push_member_accept(&member, &got));
         push_received_close(&got);
-        assert_int_equal(ks_push_kek(group_of(ks, 1))->group.addr.family, i == 1 ? 0 : AF_INET);
+        assert_int_equal(ks_group_push_kek(group_of(ks, 1))->group.addr.family, i == 1 ? 0 : AF_INET);
         announced = announced_destination(ks);
         assert_true(endpoint_equal(&announced, transports[i]));
         rekey_draft_free(draft);

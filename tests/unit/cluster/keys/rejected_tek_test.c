@@ -3,6 +3,7 @@
 #include "cluster/keys/inband.h"
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/tek_limit.h"
+#include "cluster/state/ks_claim.h"
 #include "proto/wire/vendor_id.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
@@ -25,7 +26,7 @@ static void admit_agent(struct ks *ks)
                                                     .offered_generation = r->generation,
                                                     .offered_seq = r->seq},
                                      .proof = PROOF_PSK,
-                                     .proof_tag = ks_proof_tag(&ks->state, PROOF_PSK, &addr),
+                                     .proof_tag = ks_claim_tag(&ks->state, PROOF_PSK, &addr),
                                      .peer_level = PEER_LEVEL};
     assert_ok(apply(ks, &c));
 }

@@ -4,6 +4,8 @@
  * shortly before it does. */
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/timing.h"
+#include "cluster/state/ks_operation.h"
+#include "cluster/state/ks_psk.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
 enum { ROUTER_CHANGE_MS = 30000, SOON_MS = 60000 };
@@ -287,7 +289,7 @@ static void a_member_served_an_old_kek_gets_the_deletion_notice(void **state)
     c.u.member_served = (struct cmd_member_served){.group_id = 1,
                                                    .identity = member_id(7),
                                                    .endpoint = {addr_v4(10, 2, 2, 7), 848},
-                                                   .tells_more = true,
+                                                   .has_details = true,
                                                    .seq = group_of(ks, 1)->record.seq};
     assert_ok(keys_ask(ks, REQUEST_RESET));
     assert_true(keys_make(ks).is_reset);
@@ -313,7 +315,7 @@ static void a_request_is_tracked_until_all_members_acknowledge(void **state)
     struct ks *ks = *state;
     ks->now_ms += KEYS_SETTLE_MS;
     assert_ok(request_as(ks, 77, 0));
-    const struct operation *o = ks_state_operation(&ks->state, 77);
+    const struct operation *o = ks_operation_find(&ks->state, 77);
     assert_int_equal(o->group_id, 1);
     assert_int_equal(o->seq, 0);
     assert_ok(request_as(ks, 77, 0)); /* The proposer lost its leader and repeats it. */
@@ -321,9 +323,9 @@ static void a_request_is_tracked_until_all_members_acknowledge(void **state)
     struct cmd_keys_made made = keys_make(ks);
     assert_int_equal(o->seq, made.rekey.seq);
     assert_int_equal(o->in_use_ms, made.activate_ms);
-    assert_int_equal(o->told_ms, 0);
+    assert_int_equal(o->delivered_ms, 0);
     keys_pushed(ks);
-    assert_int_equal(o->told_ms, ks->now_ms);
+    assert_int_equal(o->delivered_ms, ks->now_ms);
 }
 
 static void a_request_can_depend_on_the_last_sequence_number(void **state)
@@ -334,7 +336,7 @@ static void a_request_can_depend_on_the_last_sequence_number(void **state)
     keys_make(ks);
     uint32_t seq = group_of(ks, 1)->record.seq;
     assert_err(request_as(ks, 5, seq + 1), E_STALE);
-    assert_null(ks_state_operation(&ks->state, 5));
+    assert_null(ks_operation_find(&ks->state, 5));
     assert_ok(request_as(ks, 5, seq));
 }
 

@@ -3,6 +3,7 @@
  * follows. */
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/tek_limit.h"
+#include "cluster/state/ks_claim.h"
 #include "proto/wire/vendor_id.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
@@ -21,7 +22,7 @@ static err_t admit(struct ks *ks, uint8_t n, uint8_t level)
                                                     .offered_generation = group->record.generation,
                                                     .offered_seq = group->record.seq - (deferred ? 1 : 0)},
                                      .proof = PROOF_PSK,
-                                     .proof_tag = ks_proof_tag(&ks->state, PROOF_PSK, &addr),
+                                     .proof_tag = ks_claim_tag(&ks->state, PROOF_PSK, &addr),
                                      .peer_level = level};
     return apply(ks, &c);
 }

@@ -69,7 +69,8 @@ static void runway_keys_are_committed_wrapped_with_unique_spis(void **state)
     uint8_t context[WRAP_CONTEXT_MAX], row[RECORD_LEN_MAX];
     uint8_t name[4] = {(uint8_t)(r->runway[0].spi >> 24), (uint8_t)(r->runway[0].spi >> 16),
                        (uint8_t)(r->runway[0].spi >> 8), (uint8_t)r->runway[0].spi};
-    assert_ok(keywrap_open(&ks->wrap, wrap_context(&ks->state, 1, WRAP_TEK_KEY, BYTES_OF(name), context),
+    assert_ok(keywrap_open(&ks->wrap,
+                           ks_state_wrap_context(&ks->state, 1, WRAP_TEK_KEY, BYTES_OF(name), context),
                            &r->runway[0].key, &clear.key));
     struct writer w = writer_over(row, sizeof(row));
     group_record_encode(&w, r);

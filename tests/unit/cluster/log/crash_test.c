@@ -14,6 +14,7 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "cluster/apply/ks_load.h"
 #include "cluster/cluster.h"
 #include "cluster/keys/build.h"
 #include "tests/lib/test.h"
@@ -391,7 +392,7 @@ static void inspect(struct known *k)
     struct store_txn *txn;
     ks_state_init(&loaded, map_seed);
     assert_ok(store_begin_read(cluster_store(i.cluster), &txn));
-    assert_ok(ks_state_load(&loaded, txn));
+    assert_ok(ks_load_state(&loaded, txn));
     store_abort(txn);
     assert_ok(ks_state_hash(&loaded, after));
     ks_state_close(&loaded);

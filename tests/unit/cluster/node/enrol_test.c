@@ -1,6 +1,7 @@
 /* enrol_test.c - a member enrols at a cluster of three: by any of them, once, and again only with the very
  * same request. */
 #include "cluster/node/node.h"
+#include "cluster/state/ks_psk.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static struct group_config group_g1(void)
@@ -86,7 +87,7 @@ static void a_member_enrols_by_any_server_and_once(void **state)
     three_form(t);
     set_group(&t->ks[0], &config);
     member_make(&m, &t->ks[0], &address);
-    until(t, ks_state_enrolled(cluster_state(t->ks[1].cluster), &address) != NULL);
+    until(t, ks_psk_enrolled(cluster_state(t->ks[1].cluster), &address) != NULL);
     assert_ok(ask_until_quorum(&m, &t->ks[1], &first)); /* which does not lead */
     assert_string_equal(first.group, "G1");
     assert_int_equal(first.server_count, 3);
@@ -95,8 +96,8 @@ static void a_member_enrols_by_any_server_and_once(void **state)
     assert_true(secret_equal(secret_view(&first.psk), secret_view(&again.psk)));
 
     const struct ks_state *s = cluster_state(t->ks[1].cluster);
-    until(t, ks_state_psk(s, &address) != NULL);
-    assert_ok(ks_psk_open(s, cluster_wrap_key(t->ks[1].cluster), ks_state_psk(s, &address), &kept));
+    until(t, ks_psk_for_peer(s, &address) != NULL);
+    assert_ok(ks_psk_open(s, cluster_wrap_key(t->ks[1].cluster), ks_psk_for_peer(s, &address), &kept));
     assert_true(secret_equal(secret_view(&kept), secret_view(&first.psk)));
     until(t, same_state(t));
 
@@ -127,7 +128,7 @@ static void who_may_not_enrol_is_refused_at_the_token(void **state)
     assert_err(cluster_enrol_revoke(ks->cluster, &inside, NULL, NULL), E_NOT_FOUND);
     repeat(ks, cluster_enrol_token(ks->cluster, "G1", &inside, false, text, on_ending, &ending));
     repeat(ks, cluster_enrol_revoke(ks->cluster, &inside, on_ending, &ending));
-    assert_null(ks_state_enrolled(cluster_state(ks->cluster), &inside));
+    assert_null(ks_psk_enrolled(cluster_state(ks->cluster), &inside));
 }
 
 /* It keeps the log for the quorum, and members have no business with it. */
@@ -146,7 +147,7 @@ static void a_witness_hands_out_no_keys(void **state)
     until(t, witness->ready && row_of(witness, witness) != NULL);
     set_group(first, &config);
     member_make(&m, first, &address);
-    until(t, ks_state_enrolled(cluster_state(witness->cluster), &address) != NULL);
+    until(t, ks_psk_enrolled(cluster_state(witness->cluster), &address) != NULL);
     assert_err(ask_until_quorum(&m, witness, &grant), E_NOT_PRIMARY); /* the member asks the next one */
     assert_int_equal(grant.psk.len, 0);
     assert_ok(ask_until_quorum(&m, first, &grant)); /* the token is good yet */

@@ -30,7 +30,7 @@ struct node {
     uint64_t snapshot_entries;
     uint64_t segment_len;
     const char *data_dir, *mark_dir; /* NULL: dir; none */
-    unsigned doubted;                /* PAST_DOUBTED since the start */
+    unsigned doubted;                /* ROLLBACK_SUSPECTED since the start */
     uint32_t unknown_s;
 };
 
@@ -45,9 +45,9 @@ static inline void on_applied(void *context, const struct command *command, cons
 {
     struct node *n = context;
     (void)result;
-    n->doubted += command->type == CMD_PAST_DOUBTED && !n->ready;
-    if (command->type == CMD_PAST_DOUBTED)
-        n->unknown_s = command->u.past_doubted.unknown_s;
+    n->doubted += command->type == CMD_ROLLBACK_SUSPECTED && !n->ready;
+    if (command->type == CMD_ROLLBACK_SUSPECTED)
+        n->unknown_s = command->u.rollback_suspected.unknown_s;
     n->applied += command->type != CMD_CLUSTER_LEVEL_SET; /* comes by itself, once */
 }
 

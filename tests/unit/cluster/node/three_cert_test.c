@@ -2,6 +2,7 @@
  * removed. */
 #include "cluster/certs/node_key.h"
 #include "cluster/node/node.h"
+#include "cluster/state/ks_ca.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static const struct node_cert *cert_of(const struct ks *by, const struct ks *of)

@@ -238,7 +238,7 @@ static void a_server_that_falls_below_the_level_ends_and_says_why(void **state)
     upgrade(&t->ks[1], next);
     upgrade(&t->ks[0], next);
     for (size_t i = 0; i < SERVERS; i++)
-        memcpy(set->asked[set->asked_count++], t->ks[i].cluster->node_id, NODE_ID_LEN);
+        memcpy(set->servers[set->server_count++], t->ks[i].cluster->node_id, NODE_ID_LEN);
     uint64_t told = event_count(EV_BUILD_TOO_OLD), failed = event_count(EV_STORAGE_FAILED);
     repeat(&t->ks[0], (command.time_ms = cluster_now_ms(t->ks[0].cluster),
                        cluster_propose(t->ks[0].cluster, &command, on_ending, &ending)));

@@ -50,7 +50,7 @@ static void on_heard(void *context, const struct command *command, const struct 
     struct heard *heard = context;
     if (result->err != E_OK)
         return;
-    heard->acts += command->type == CMD_POLICY_ACT;
+    heard->acts += command->type == CMD_POLICY_COMMIT;
     heard->set += command->type == CMD_GROUP_SET && result->group != NULL;
     heard->deleted += command->type == CMD_GROUP_DELETE && result->group_id != 0;
 }

@@ -33,7 +33,7 @@ static void open_store(struct ks *ks)
     struct store_txn *txn;
     assert_ok(store_restore(ks->store, vector("level1.store", buf)));
     assert_ok(store_begin_read(ks->store, &txn));
-    assert_ok(ks_state_load(&ks->state, txn));
+    assert_ok(ks_load_state(&ks->state, txn));
     store_abort(txn);
     ks->now_ms = start_ms + 1000000;
 }

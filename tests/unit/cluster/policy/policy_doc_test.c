@@ -1,4 +1,5 @@
 /* Documents: what differs in words, and two edits merged. */
+#include "cluster/state/ks_revision.h"
 #include "storage/crc32c.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 #include "tests/unit/storage/random_record.h"
@@ -350,7 +351,7 @@ static void no_print_changes_its_octets(void **state)
     allow(&group, 1);
     struct policy *policy = doc(*state, &group, 1);
     assert_ok(policy_print(policy, &print, &len));
-    assert_int_equal(len, (RELEASED_SETTING_PARTS + 5) * POLICY_PRINT_LEN);
+    assert_int_equal(len, (RELEASED_SETTING_PARTS + 5) * POLICY_FINGERPRINT_LEN);
     assert_int_equal(crc32c(0, (struct bytes){print, len}), 0x6c1e5e58);
     free(print);
     policy_free(policy);
@@ -365,20 +366,20 @@ static void what_a_file_said_is_known_to_all(void **state)
     struct policy_wanted wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
     uint8_t digest[POLICY_MAC_LEN];
     struct policy *file;
-    assert_null(policy_file_of(&ks->state, this_node));
+    assert_null(ks_revision_file_of(&ks->state, this_node));
     assert_ok(policy_make(&maker, &wanted, &file));
     assert_ok(policy_file_note(&port, file, NULL, 7, true, keep_result, ks));
-    const struct policy_file *noted = policy_file_of(&ks->state, this_node);
+    const struct policy_file *noted = ks_revision_file_of(&ks->state, this_node);
     assert_non_null(noted);
     assert_int_equal(noted->revision, 7);
     assert_true(noted->refused);
     assert_int_equal(noted->loaded_ms, ks->now_ms);
     assert_ok(policy_digest(&maker, file, digest));
     assert_memory_equal(noted->digest, digest, sizeof(digest));
-    assert_int_equal(noted->print.len, (RELEASED_SETTING_PARTS + 4) * POLICY_PRINT_LEN);
+    assert_int_equal(noted->fingerprints.len, (RELEASED_SETTING_PARTS + 4) * POLICY_FINGERPRINT_LEN);
     assert_ok(policy_file_note(&port, file, NULL, 8, false, keep_result, ks));
     assert_int_equal(ks->state.policy.file_count, 1);
-    assert_false(policy_file_of(&ks->state, this_node)->refused);
+    assert_false(ks_revision_file_of(&ks->state, this_node)->refused);
     policy_free(file);
 }
 

@@ -2,8 +2,9 @@
 #ifndef TESTS_UNIT_CLUSTER_POLICY_POLICY_FIXTURE_H
 #define TESTS_UNIT_CLUSTER_POLICY_POLICY_FIXTURE_H
 
-#include "cluster/apply/ks_act.h"
 #include "cluster/policy/policy_propose.h"
+#include "cluster/state/ks_parts.h"
+#include "cluster/state/ks_psk.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
 static inline err_t port_propose(void *context, const struct command *command, cluster_done_fn done,
@@ -67,7 +68,7 @@ static inline struct policy_result act_as(struct ks *ks, const struct policy_wan
     struct policy *policy;
     struct policy_result answer = {.err = E_INTERNAL};
     assert_ok(policy_make(&maker, wanted, &policy));
-    struct policy_hits ahead = policy_preview(&ks->state, policy, ks->now_ms, NULL, NULL);
+    struct eviction_counts ahead = policy_preview(&ks->state, policy, ks->now_ms, NULL, NULL);
     unsigned removed = ks->removed;
     struct policy_submission ask = {
         .id = {id}, .revision = revision, .way = POLICY_BY_KSCTL, .author = "ada", .policy = policy};

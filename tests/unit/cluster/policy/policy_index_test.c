@@ -2,9 +2,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "cluster/access/access.h"
 #include "cluster/policy/policy_names.h"
 #include "cluster/policy/policy_rule_set.h"
+#include "cluster/state/ks_psk.h"
 #include "storage/record_part.h"
 #include "tests/lib/seeded.h"
 
@@ -78,7 +78,7 @@ static void a_name_is_unproven_if_no_key_authorizes_it(void **state)
             const struct member_rule *rule = &policy.groups->rules[i];
             bool expected = !rule->is_prefix && rule->identity.data[0] != '*';
             for (size_t k = 0; k < KEYS; k++)
-                expected = expected && !ks_names_have(keys[k].names, &rule->identity);
+                expected = expected && !ks_psk_names_cover(keys[k].names, &rule->identity);
             seeded_check(reported[i] == expected, "round %zu, rule %zu", round, i);
         }
     }

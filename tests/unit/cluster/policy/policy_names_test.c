@@ -1,5 +1,5 @@
 /* policy_names_test.c - the names that pre-shared keys may claim, as a part of the policy. */
-#include "cluster/access/access.h"
+#include "cluster/state/ks_claim.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
 static void names_of_a_key_travel_with_it_and_leave_its_proof_alone(void **state)
@@ -12,15 +12,15 @@ static void names_of_a_key_travel_with_it_and_leave_its_proof_alone(void **state
     wanted.psks = &psk;
     wanted.psk_count = 1;
     assert_ok(act(ks, &wanted).err);
-    uint64_t tag = ks_proof_tag(&ks->state, PROOF_PSK, &psk.peer.addr),
+    uint64_t tag = ks_claim_tag(&ks->state, PROOF_PSK, &psk.peer.addr),
              revision = policy_revision(&ks->state);
-    assert_string_equal(ks_state_psk(&ks->state, &psk.peer.addr)->names, psk.names);
+    assert_string_equal(ks_psk_for_peer(&ks->state, &psk.peer.addr)->names, psk.names);
     assert_ok(act(ks, &wanted).err); /* the same: no revision */
     assert_int_equal(policy_revision(&ks->state), revision);
     psk.names = "*.example.net";
     assert_ok(act(ks, &wanted).err);
-    assert_string_equal(ks_state_psk(&ks->state, &psk.peer.addr)->names, psk.names);
-    assert_int_equal(ks_proof_tag(&ks->state, PROOF_PSK, &psk.peer.addr), tag);
+    assert_string_equal(ks_psk_for_peer(&ks->state, &psk.peer.addr)->names, psk.names);
+    assert_int_equal(ks_claim_tag(&ks->state, PROOF_PSK, &psk.peer.addr), tag);
     assert_int_equal(policy_revision(&ks->state), revision + 1);
 }
 
@@ -35,7 +35,7 @@ static err_t join_at(struct ks *ks, const char *name, uint8_t host)
                                                     .offered_generation = r->generation,
                                                     .offered_seq = r->seq},
                                      .proof = PROOF_PSK,
-                                     .proof_tag = ks_proof_tag(&ks->state, PROOF_PSK, &addr)};
+                                     .proof_tag = ks_claim_tag(&ks->state, PROOF_PSK, &addr)};
     assert_ok(identity_from_text(&c.u.member_admitted.registered.identity, ID_FQDN, name));
     return apply(ks, &c);
 }

@@ -1,5 +1,8 @@
 /* Random acts from two sides against a plain model: the state is what the last accepted act said, and every revision that is kept can be
  * told from its successors. */
+#include "cluster/access/access.h"
+#include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_revision.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 #include "tests/unit/storage/random_record.h"
 
@@ -268,13 +271,13 @@ static void a_rollback_brings_no_older_revocation_list(void **state)
     assert_false(bring_back(ks, before).changed);
     assert_ok(act(ks, &none).err);
     assert_true(bring_back(ks, before).changed);
-    assert_true(bytes_equal(ks_state_anchor(&ks->state, "root")->crl, BYTES_OF(second)));
+    assert_true(bytes_equal(ks_anchor_find(&ks->state, "root")->crl, BYTES_OF(second)));
     /* Nor where it went with its old list, and came back with a new one. */
     assert_ok(act(ks, &none).err);
     anchor.crl = BYTES_OF(third);
     assert_ok(act(ks, &wanted).err);
     assert_false(bring_back(ks, before).changed);
-    assert_true(bytes_equal(ks_state_anchor(&ks->state, "root")->crl, BYTES_OF(third)));
+    assert_true(bytes_equal(ks_anchor_find(&ks->state, "root")->crl, BYTES_OF(third)));
 }
 
 static void a_rollback_leaves_the_keys_of_a_living_group(void **state)
@@ -323,7 +326,7 @@ static void copy_by_snapshot(struct ks *from, struct ks *to)
     ks_state_close(&to->state);
     ks_state_init(&to->state, (const uint64_t[]){3, 4});
     assert_ok(store_begin_read(to->store, &txn));
-    assert_ok(ks_state_load(&to->state, txn));
+    assert_ok(ks_load_state(&to->state, txn));
     store_abort(txn);
     to->now_ms = from->now_ms;
 }
@@ -346,15 +349,15 @@ static void an_act_that_was_under_way_in_a_snapshot_comes_true_alike(void **stat
                    sub = {.type = CMD_GROUP_SET, .u.group_set.config = &blue};
     struct writer w = writer_over(blob, sizeof(blob));
     assert_ok(command_encode(&w, &sub, CLUSTER_LEVEL));
-    part.u.policy_part = (struct cmd_policy_part){.act_id = {5}, .blob = writer_bytes(&w)};
+    part.u.policy_part = (struct cmd_policy_part){.change_id = {5}, .blob = writer_bytes(&w)};
     assert_ok(apply(a, &part));
     copy_by_snapshot(a, b);
-    struct command all = {.type = CMD_POLICY_ACT,
-                          .u.policy_act = {.act_id = {5},
-                                           .part_count = 1,
-                                           .part_digest = ks_parts_digest(0, writer_bytes(&w)),
-                                           .revision = policy_revision(&a->state),
-                                           .author = "ada"}};
+    struct command all = {.type = CMD_POLICY_COMMIT,
+                          .u.policy_commit = {.change_id = {5},
+                                              .part_count = 1,
+                                              .part_digest = ks_parts_digest(0, writer_bytes(&w)),
+                                              .revision = policy_revision(&a->state),
+                                              .author = "ada"}};
     assert_ok(apply(a, &all));
     assert_ok(apply(b, &all));
     assert_non_null(member_of(b, 1, 4));

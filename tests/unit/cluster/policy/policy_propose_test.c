@@ -1,5 +1,6 @@
 /* What an act does to the state. Every command is also loaded from its rows and compared (ks_fixture.h). */
 #include "cluster/access/bars.h"
+#include "cluster/state/ks_signing.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
 static struct policy_wanted groups_of(const struct group_config *groups, size_t count)
@@ -28,7 +29,7 @@ static void an_act_is_one_revision(void **state)
     assert_int_equal(answer.revision, 2);
     assert_int_equal(ks->state.group_count, 2);
     struct addr member = addr_v4(10, 2, 3, 4);
-    assert_non_null(ks_state_psk(&ks->state, &member));
+    assert_non_null(ks_psk_for_peer(&ks->state, &member));
     answer = act(ks, &wanted);
     assert_ok(answer.err);
     assert_false(answer.changed);
@@ -73,12 +74,12 @@ static void an_act_that_was_overtaken_is_refused_by_the_state_too(void **state)
     struct group_config blue = test_config("blue", 1);
     struct policy_wanted wanted = groups_of(&blue, 1);
     assert_ok(act(ks, &wanted).err);
-    struct command c = {.type = CMD_POLICY_ACT,
-                        .u.policy_act = {.act_id = {1}, .revision = 1, .author = "eve"}};
+    struct command c = {.type = CMD_POLICY_COMMIT,
+                        .u.policy_commit = {.change_id = {1}, .revision = 1, .author = "eve"}};
     assert_err(apply(ks, &c), E_STALE);
     assert_int_equal(ks->result.revision, 2);
-    c.u.policy_act.revision = 2;
-    c.u.policy_act.part_count = 1;
+    c.u.policy_commit.revision = 2;
+    c.u.policy_commit.part_count = 1;
     assert_err(apply(ks, &c), E_MISSING);
     assert_int_equal(policy_revision(&ks->state), 2);
 }
@@ -121,14 +122,15 @@ static err_t raw_act(struct ks *ks, struct command *subs, size_t count)
     struct writer w = writer_over(blob, sizeof(blob));
     for (size_t i = 0; i < count; i++)
         assert_ok(command_encode(&w, &subs[i], CLUSTER_LEVEL));
-    struct command c = {.type = CMD_POLICY_PART, .u.policy_part = {.act_id = {9}, .blob = writer_bytes(&w)}};
+    struct command c = {.type = CMD_POLICY_PART,
+                        .u.policy_part = {.change_id = {9}, .blob = writer_bytes(&w)}};
     assert_ok(apply(ks, &c));
-    c = (struct command){.type = CMD_POLICY_ACT,
-                         .u.policy_act = {.act_id = {9},
-                                          .part_count = 1,
-                                          .part_digest = ks_parts_digest(0, writer_bytes(&w)),
-                                          .revision = policy_revision(&ks->state),
-                                          .author = "eve"}};
+    c = (struct command){.type = CMD_POLICY_COMMIT,
+                         .u.policy_commit = {.change_id = {9},
+                                             .part_count = 1,
+                                             .part_digest = ks_parts_digest(0, writer_bytes(&w)),
+                                             .revision = policy_revision(&ks->state),
+                                             .author = "eve"}};
     return apply(ks, &c);
 }
 
@@ -161,18 +163,18 @@ static void parts_of_an_act_that_never_came_make_room(void **state)
     struct ks *ks = *state;
     static uint8_t blob[POLICY_BLOB_MAX];
     struct command c = {.type = CMD_POLICY_PART, .u.policy_part.blob = BYTES_OF(blob)};
-    size_t room = POLICY_PARTS_OCTETS / POLICY_BLOB_MAX;
+    size_t room = PARTS_BYTES_MAX / POLICY_BLOB_MAX;
     ks->quick = true; /* 16 MB are not compared each time */
     for (size_t i = 0; i < room; i++) {
-        c.u.policy_part.act_id[0] = (uint8_t)(i / POLICY_PART_MAX);
+        c.u.policy_part.change_id[0] = (uint8_t)(i / POLICY_PART_MAX);
         c.u.policy_part.index = (uint16_t)(i % POLICY_PART_MAX);
         assert_ok(apply(ks, &c));
     }
-    c.u.policy_part.act_id[0] = 200;
+    c.u.policy_part.change_id[0] = 200;
     assert_err(apply(ks, &c), E_FULL);
-    ks->now_ms += POLICY_PARTS_MS;
+    ks->now_ms += PARTS_LIFETIME_MS;
     assert_ok(apply(ks, &c));
-    assert_int_equal(ks->state.policy.part_octets, sizeof(blob));
+    assert_int_equal(ks->state.policy.part_bytes, sizeof(blob));
     ks->quick = false;
     assert_ok(apply(ks, &c));
 }
@@ -193,7 +195,7 @@ static void a_renamed_group_is_the_same_one(void **state)
     assert_int_equal(named(ks, "blue")->record.id, 2);
     assert_true(named(ks, "red")->record.has_kek);
     assert_non_null(member_of(ks, 1, 7));
-    assert_int_equal(ks->state.policy.resting_count, 0);
+    assert_int_equal(ks->state.policy.removed_count, 0);
 }
 
 static void an_identity_moves_to_another_name_in_one_act(void **state)
@@ -225,7 +227,7 @@ static void a_removed_group_rests_and_goes_on_where_it_stood(void **state)
     struct policy_result answer = act(ks, &none);
     assert_int_equal(answer.hits.by_group, 1);
     assert_null(ks_state_group_by_identity(&ks->state, &blue.identity));
-    assert_int_equal(ks->state.policy.resting_count, 1);
+    assert_int_equal(ks->state.policy.removed_count, 1);
     ks->now_ms += 60000;
     strcpy(blue.name, "azure");
     assert_ok(act(ks, &wanted).err);
@@ -274,12 +276,12 @@ static void a_group_is_gone_when_its_last_key_has_ended(void **state)
     assert_ok(new_keys(ks, 1));
     uint32_t seq = group_of(ks, 1)->record.seq;
     assert_ok(act(ks, &none).err);
-    ks->now_ms = kek_end_ms(&ks->state.policy.resting[0]->record.kek) - 1;
+    ks->now_ms = kek_end_ms(&ks->state.policy.removed[0]->record.kek) - 1;
     assert_ok(elect(ks, 2));
-    assert_int_equal(ks->state.policy.resting_count, 1);
+    assert_int_equal(ks->state.policy.removed_count, 1);
     ks->now_ms += 1;
     assert_ok(elect(ks, 3));
-    assert_int_equal(ks->state.policy.resting_count, 0);
+    assert_int_equal(ks->state.policy.removed_count, 0);
     assert_ok(act(ks, &wanted).err);
     assert_int_equal(named(ks, "blue")->record.id, 2);
     assert_false(named(ks, "blue")->record.has_kek);
@@ -293,7 +295,7 @@ static void a_group_without_keys_does_not_rest(void **state)
     struct policy_wanted wanted = groups_of(&blue, 1), none = groups_of(NULL, 0);
     assert_ok(act(ks, &wanted).err);
     assert_ok(act(ks, &none).err);
-    assert_int_equal(ks->state.policy.resting_count, 0);
+    assert_int_equal(ks->state.policy.removed_count, 0);
 }
 
 static void the_answer_counts_the_members_that_an_act_hits(void **state)
@@ -363,7 +365,7 @@ static void who_was_put_out_stays_out_of_a_group_that_comes_back(void **state)
     assert_ok(act(ks, &wanted).err);
     const struct ks_group *group = named(ks, "blue");
     struct identity four = member_id(4);
-    assert_true(ks_is_barred(&ks->state, group->record.id, &four));
+    assert_true(bars_has_identity(&ks->state, group->record.id, &four));
     assert_int_equal(group->members.count, 0); /* what they had has ended */
     assert_ok(new_keys(ks, group->record.id));
 }

@@ -1,9 +1,10 @@
 /* Undoing one revision, checked against a model in which a policy is a flat array of independent values. */
 #include "cluster/policy/policy_history.h"
 #include "cluster/policy/policy_undo.h"
+#include "cluster/state/ks_revision.h"
 
-#include "cluster/apply/ks_branch.h"
 #include "cluster/policy/policy_stale.h"
+#include "cluster/state/ks_branch.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 #include "tests/unit/storage/random_record.h"
@@ -443,7 +444,7 @@ static err_t propose_after_branch(void *context, const struct command *command, 
     struct writer w = writer_over(buffer, sizeof(buffer));
     branch_edit_encode(&w, &racing);
     struct command add = {.type = CMD_BRANCH_CHANGE, .u.branch_change.edits = writer_bytes(&w)};
-    if (command->type == CMD_POLICY_ACT)
+    if (command->type == CMD_POLICY_COMMIT)
         assert_ok(apply(context, &add));
     return port_propose(context, command, done, done_context);
 }

@@ -51,7 +51,7 @@ static void commit_group(struct node *n, const char *name, uint32_t number)
     assert_ok(outcome.result.err);
 }
 
-/* Returns the number of PAST_DOUBTED commands applied before the server became ready. */
+/* Returns the number of ROLLBACK_SUSPECTED commands applied before the server became ready. */
 static unsigned start(const struct paths *p)
 {
     p->node->mark_dir = p->marks;

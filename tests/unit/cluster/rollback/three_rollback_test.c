@@ -44,7 +44,7 @@ static bool sees_rollback(const struct ks *by, const struct ks *of)
     struct cluster_peer_status peers[KS_NODE_MAX];
     for (size_t i = 0, count = cluster_peers(by->cluster, peers); i < count; i++)
         if (memcmp(peers[i].node.id, cluster_node_id(of->cluster), NODE_ID_LEN) == 0)
-            return peers[i].went_back;
+            return peers[i].rolled_back;
     return false;
 }
 

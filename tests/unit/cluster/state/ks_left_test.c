@@ -1,10 +1,11 @@
 /* Members that are served no more are known, so that it can be said who held keys in the past. */
+#include "cluster/state/ks_departure.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
 struct rows {
     size_t count;
     uint64_t since_ms;
-    struct left_record last;
+    struct departure_record last;
 };
 
 static bool look(void *context, struct bytes key, struct bytes value)
@@ -12,10 +13,10 @@ static bool look(void *context, struct bytes key, struct bytes value)
     struct rows *rows = context;
     struct row_key since = audit_row_key(0);
     if (bytes_equal(key, (struct bytes){since.data, since.len})) {
-        assert_ok(left_since_decode(&rows->since_ms, value));
+        assert_ok(departure_since_decode(&rows->since_ms, value));
         return true;
     }
-    assert_ok(left_record_decode(&rows->last, value));
+    assert_ok(departure_record_decode(&rows->last, value));
     rows->count++;
     return true;
 }
@@ -25,7 +26,7 @@ static struct rows rows_of(struct ks *ks)
     struct rows rows = {0};
     struct store_txn *txn;
     assert_ok(store_begin_read(ks->store, &txn));
-    assert_ok(store_each(txn, TABLE_LEFT, (struct bytes){0}, look, &rows));
+    assert_ok(store_each(txn, TABLE_DEPARTURE, (struct bytes){0}, look, &rows));
     store_abort(txn);
     return rows;
 }
@@ -69,15 +70,15 @@ static void the_oldest_are_forgotten_and_that_is_told(void **state)
     const struct ks_member *member = ks_group_member(group_of(ks, 1), &id);
     assert_ok(store_begin_write(ks->store, &txn));
     struct ks_apply a = {.state = &ks->state, .txn = txn, .now_ms = ks->now_ms};
-    for (unsigned i = 0; i < LEFT_MAX + 2; i++) {
+    for (unsigned i = 0; i < DEPARTURE_MAX + 2; i++) {
         a.now_ms++;
         if (i == 1)
             second_ms = a.now_ms;
-        ks_member_left(&a, group_of(ks, 1), member);
+        ks_departure_add_member(&a, group_of(ks, 1), member);
     }
     assert_ok(store_commit(txn));
     struct rows rows = rows_of(ks);
-    assert_int_equal(rows.count, LEFT_MAX);
+    assert_int_equal(rows.count, DEPARTURE_MAX);
     assert_int_equal(rows.since_ms, second_ms);
     compare_with_rows(ks);
 }

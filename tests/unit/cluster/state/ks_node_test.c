@@ -1,5 +1,7 @@
 /* Nodes, authority and join tokens as replicated state: apply() of the fixture compares each step with what
  * the rows would bring back. */
+#include "cluster/state/ks_ca.h"
+#include "cluster/state/ks_node.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 static struct node_record node(uint8_t first, uint8_t priority)
@@ -104,7 +106,7 @@ static bool take(struct ks *ks, uint64_t request)
 {
     struct store_txn *txn;
     assert_ok(store_begin_write(ks->store, &txn));
-    bool taken = ks_state_take_request(&ks->state, txn, node(1, 1).id, request);
+    bool taken = ks_node_accept_request(&ks->state, txn, node(1, 1).id, request);
     assert_ok(store_commit(txn));
     return taken;
 }
@@ -125,7 +127,7 @@ static void raise_to_membership_level(struct ks *ks)
 {
     struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = MEMBERSHIP_LEVEL};
     for (size_t i = 0; i < ks->state.node_count; i++)
-        memcpy(c.u.cluster_level_set.asked[c.u.cluster_level_set.asked_count++], ks->state.nodes[i].id,
+        memcpy(c.u.cluster_level_set.servers[c.u.cluster_level_set.server_count++], ks->state.nodes[i].id,
                NODE_ID_LEN);
     assert_ok(apply(ks, &c));
 }

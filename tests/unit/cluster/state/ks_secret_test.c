@@ -1,5 +1,6 @@
 /* ks_secret_test.c - signing keys over a change: the one before is there until every KEK has moved on. */
 #include "cluster/keys/key_download.h"
+#include "cluster/state/ks_signing.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
 static err_t rotate(struct ks *ks, uint32_t version)
@@ -126,7 +127,7 @@ static void a_row_of_a_key_that_is_not_the_one_before_is_refused(void **state)
     assert_ok(store_begin_write(ks->store, &txn));
     store_put(txn, TABLE_SIGNING, (struct bytes){row.data, row.len}, writer_bytes(&w));
     ks_state_init(&loaded, seed);
-    assert_err(ks_state_load(&loaded, txn), E_CORRUPT);
+    assert_err(ks_load_state(&loaded, txn), E_CORRUPT);
     ks_state_close(&loaded);
     store_abort(txn);
 }

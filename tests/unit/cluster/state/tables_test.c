@@ -5,9 +5,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/apply/ks_load.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/log/backup_file.h"
-#include "cluster/state/ks_write.h"
 #include "tests/lib/test.h"
 
 enum { RELEASED_TABLES = TABLE_BRANCH + 1, ROWS_MAX = 256 };
@@ -45,7 +45,7 @@ static err_t load_and_hash(const struct row *row, enum damage damage, uint8_t ou
         store_put(txn, row->table, row_key_bytes(&longer), row->value);
     }
     ks_state_init(&state, seed);
-    err_t err = ks_state_load(&state, txn);
+    err_t err = ks_load_state(&state, txn);
     if (err == E_OK)
         assert_ok(ks_state_hash(&state, out));
     ks_state_close(&state);
@@ -94,7 +94,7 @@ static void require(bool condition, const struct trial *t)
 /* These tables have rows that are never loaded: the store's own, earlier rekeys and former members. */
 static bool is_partly_loaded(enum store_table table)
 {
-    return table == TABLE_META || table == TABLE_REKEY || table == TABLE_LEFT;
+    return table == TABLE_META || table == TABLE_REKEY || table == TABLE_DEPARTURE;
 }
 
 static void a_missing_row_is_noticed(void **state)

@@ -1,7 +1,7 @@
 /* Settings for installed routers, from the configuration text to their effect. */
+#include "cluster/state/ks_group.h"
 #include "tests/lib/test.h"
 
-#include "cluster/state/ks_write.h"
 #include "server/config/config.h"
 #include "tests/lib/pki.h"
 
@@ -80,7 +80,7 @@ static bool admits(const char *settings, const struct pki_cert *ca, const struct
     verify_key_free(key);
     x509_trust_free(trust);
     assert_int_equal(strict, relaxed && !seen.path.router_only);
-    return relaxed && ks_config_allows(parse(settings), &id, &seen.path, &(struct addr){0}) == E_OK;
+    return relaxed && ks_group_list_allows(parse(settings), &id, &seen.path, &(struct addr){0}) == E_OK;
 }
 
 #define ON "router_certificates = true;"

@@ -376,7 +376,7 @@ static void report(struct network *n, size_t i)
 static void reboot(struct network *n)
 {
     struct command command = {
-        .type = CMD_PAST_DOUBTED, .time_ms = rig_wall(n->rig), .u.past_doubted.unknown_s = 60};
+        .type = CMD_ROLLBACK_SUSPECTED, .time_ms = rig_wall(n->rig), .u.rollback_suspected.unknown_s = 60};
     rig_apply(n->rig, &command, NULL, NULL);
 }
 

@@ -200,7 +200,7 @@ static void who_is_not_known_is_told_to_register_and_no_more(void **state)
     rig_free(rig);
 }
 
-static const struct member_told *told_by(const struct rig *rig, const struct rig_member *m)
+static const struct member_status *told_by(const struct rig *rig, const struct rig_member *m)
 {
     struct identity identity = identity_from_addr(&m->at.addr);
     const struct ks_member *member = ks_group_member(rig_g1(rig), &identity);

@@ -1,8 +1,6 @@
 /* minority_test.c - a key server that lost the quorum: it serves what is committed, for a while, and changes
  * nothing. */
-#include "cluster/access/access.h"
 #include "cluster/keys/tek_runway.h"
-#include "cluster/state/ks_write.h"
 #include "server/group/group_internal.h"
 #include "tests/unit/server/member.h"
 

@@ -359,7 +359,7 @@ static void claim_time(struct network *n, struct site *site, int64_t ahead_ms)
 {
     uint8_t data[REPORT_LEN_MAX], datagram[2 * REPORT_LEN_MAX];
     struct writer body = writer_over(data, sizeof(data)), w = writer_over(datagram, sizeof(datagram));
-    uint64_t server_ms = ks_pseudotime_ms(&rig_g1(n->rig)->record, rig_wall(n->rig));
+    uint64_t server_ms = ks_group_pseudotime_ms(&rig_g1(n->rig)->record, rig_wall(n->rig));
     uint32_t spi = site->agent.teks.out_spi;
     struct member_report report = {.group = site->config.group,
                                    .terms_digest = 1,

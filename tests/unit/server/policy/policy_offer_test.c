@@ -1,5 +1,7 @@
 /* policy_offer_test.c - a configuration file and the cluster's policy: the table of what comes of it, and the same with a core and
  * a replicated state of level 2. */
+#include "cluster/state/ks_psk.h"
+#include "cluster/state/ks_revision.h"
 #include "server/policy/policy_offer.h"
 #include "tests/unit/server/policy/policy_rig.h"
 
@@ -247,7 +249,7 @@ static void a_file_counts_when_the_present_revision_is_written_into_it(void **st
 
 static uint64_t read_at(struct rig *rig)
 {
-    return policy_file_read_at(policy_file_of(&rig->state, rig->node_id));
+    return policy_file_read_at(ks_revision_file_of(&rig->state, rig->node_id));
 }
 
 /* An edit on disk is checked against the revisions since then (cluster/policy/policy_stale.h). */
@@ -260,7 +262,7 @@ static void only_reading_the_file_dates_it(void **state)
     core_ready(rig->core, false);
     core_ready(rig->core, true);
     rig_pass(rig, 1000);
-    assert_int_equal(policy_file_of(&rig->state, rig->node_id)->revision, 4);
+    assert_int_equal(ks_revision_file_of(&rig->state, rig->node_id)->revision, 4);
     assert_int_equal(read_at(rig), 2);
     reload(rig);
     assert_int_equal(read_at(rig), 4);
@@ -462,7 +464,7 @@ static void a_long_key_list_is_loaded_and_edited_in_steps(void **state)
     rig_pass(rig, 3000);
     assert_int_equal(revision(rig), loaded + 1);
     assert_int_equal(core_policy_differs(rig->core), 0);
-    assert_ok(ks_psk_open(&rig->state, &rig->wrap, ks_state_psk(&rig->state, &psks[7].peer.addr), &found));
+    assert_ok(ks_psk_open(&rig->state, &rig->wrap, ks_psk_for_peer(&rig->state, &psks[7].peer.addr), &found));
     assert_true(bytes_equal(secret_view(&found), bytes_of_text("another key")));
     secret_close(&found);
     rig_free(rig);

@@ -1,5 +1,6 @@
 /* policy_request_test.c - what the API asks of the policy, against a core and a replicated state. */
 #include "api/view/conf_text.h"
+#include "cluster/state/ks_psk.h"
 #include "proto/wire/vendor_id.h"
 #include "server/policy/policy_request.h"
 #include "tests/unit/api/described.h"
@@ -67,7 +68,7 @@ static void expect_secret(const struct rig *rig, const char *address, const char
     struct addr addr;
     struct secret found = {0};
     assert_ok(addr_parse(&addr, address));
-    const struct psk_record *record = ks_state_psk(&rig->state, &addr);
+    const struct psk_record *record = ks_psk_for_peer(&rig->state, &addr);
     assert_non_null(record);
     assert_ok(ks_psk_open(&rig->state, &rig->wrap, record, &found));
     assert_int_equal(found.len, strlen(secret));
@@ -154,7 +155,7 @@ static void a_patch_changes_what_it_names(void **state)
     expect_secret(rig, "10.1.14.2", RIG_PSK);
     expect_secret(rig, "10.3.0.1", "x");
     struct addr gone = addr_v4(10, 2, 0, 9);
-    assert_null(ks_state_psk(&rig->state, &gone));
+    assert_null(ks_psk_for_peer(&rig->state, &gone));
     expect(ask(rig, POLICY_PATCH, "", "{'groups': []}"), 400, "each an object of changes");
     expect(ask(rig, POLICY_PATCH, "", "{'node': {}}"), 400, "each an object of changes");
     assert_int_equal(revision(rig), 5);
@@ -296,7 +297,7 @@ static void a_name_that_nobody_can_prove_is_found(void **state)
     expect(ask(rig, POLICY_SHOW, "", ""), 200, "\"names\": [\"vault.example.net\"]");
     expect_secret(rig, "10.1.13.2", RIG_PSK);
     struct addr branch = addr_v4(10, 1, 13, 2);
-    assert_string_equal(ks_state_psk(&rig->state, &branch)->names, "vault.example.net");
+    assert_string_equal(ks_psk_for_peer(&rig->state, &branch)->names, "vault.example.net");
     rig_free(rig);
 }
 

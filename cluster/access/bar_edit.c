@@ -1,0 +1,180 @@
+#include "cluster/access/bar_edit.h"
+
+#include <string.h>
+
+#include "base/ignore.h"
+#include "cluster/access/compat/level3_evict.h"
+#include "cluster/access/revoke.h"
+#include "cluster/keys/apply.h"
+#include "cluster/keys/holders.h"
+#include "cluster/keys/tek_follow.h"
+#include "cluster/state/ks_branch.h"
+#include "cluster/state/ks_psk.h"
+
+void bar_edit_add_credentials(struct barred_record *bar, const struct addr *addr, uint64_t proof_mark)
+{
+    if (bar->addr.family == 0)
+        bar->addr = *addr;
+    if (bar->proof_mark == 0)
+        bar->proof_mark = proof_mark;
+}
+
+/* Whether another router has been provisioned or enrolled at the address, so that a bar must not cover it. */
+static bool has_successor(const struct ks_state *state, const struct barred_record *bar,
+                          const struct ks_claim *claim)
+{
+    struct branch_record branch = {.identity = identity_from_addr(claim->peer)};
+    if (state->level < REMOVALS_LEVEL || identity_equal(&branch.identity, &bar->identity))
+        return false;
+    const struct psk_record *key = ks_branch_key(state, &branch);
+    if (key != NULL && !psk_is_policy(key))
+        return true;
+    return claim->proof == PROOF_CERT && ks_branch_find(state, &branch.identity, &branch) &&
+           branch.credential != BRANCH_CERTIFICATE;
+}
+
+static void add_registered(const struct ks_state *state, struct barred_record *bar, struct ks_claim claim)
+{
+    if (bar->proof_mark == 0)
+        bar->proof_issuer = bars_issuer_of(state, claim.mark, claim.cert);
+    bar_edit_add_credentials(bar, has_successor(state, bar, &claim) ? &(struct addr){0} : claim.peer,
+                             claim.mark);
+}
+
+/* The choice among several keys must not depend on the order of the list. */
+void bar_edit_add_named_key(const struct ks_state *state, struct barred_record *bar)
+{
+    if (state->level < REMOVALS_LEVEL || bar->addr.family != 0)
+        return;
+    const struct ks_psk *first = NULL;
+    for (const struct ks_psk *psk = LIST_FIRST(&state->policy_psks); psk != NULL;
+         psk = LIST_NEXT(psk, link)) {
+        const struct psk_record *key = &psk->record;
+        bool is_own = key->peer.bits == 8 * addr_len(&key->peer.addr) && strchr(key->names, '*') == NULL &&
+                      ks_psk_names_cover(key->names, &bar->identity);
+        if (is_own && (first == NULL || memcmp(psk->key, first->key, sizeof(psk->key)) < 0))
+            first = psk;
+    }
+    if (first != NULL)
+        bar->addr = first->record.peer.addr;
+}
+
+static bool is_later(const struct holder_record *a, const struct holder_record *b)
+{
+    return a->last_ms != b->last_ms ? a->last_ms > b->last_ms : memcmp(a->id, b->id, sizeof(a->id)) > 0;
+}
+
+bool bar_edit_add_registration(const struct ks_state *state, struct barred_record *bar,
+                               const struct ks_group *group, const struct identity *identity)
+{
+    const struct ks_member *member = ks_group_member(group, identity);
+    const struct holder_record *latest = NULL;
+    const struct ks_holder *former;
+    if (member != NULL) {
+        add_registered(state, bar, ks_claim_of(&member->record));
+        return true;
+    }
+    for (size_t at = 0; (former = map_next(&group->former, &at)) != NULL;)
+        if (identity_alike(&former->record.identity, identity) &&
+            (latest == NULL || is_later(&former->record, latest)))
+            latest = &former->record;
+    if (latest != NULL)
+        add_registered(state, bar, ks_claim_of_holder(latest));
+    return latest != NULL;
+}
+
+void bar_edit_report(struct ks_apply *a, struct ks_group *group, const struct barred_record *bar,
+                     bool is_withdrawal)
+{
+    const struct prefix host = {bar->addr, (uint8_t)(8 * addr_len(&bar->addr))};
+    revoke_report(a, group,
+                  &(struct revoke_scope){.identity = &bar->identity,
+                                         .range = bar->addr.family != 0 ? &host : NULL,
+                                         .is_renewal = !is_withdrawal});
+    if (bar->proof_mark != 0)
+        affected_add_certificate(&a->changes->affected, bar->proof_mark);
+    /* The party may have received the traffic keys from an external key server, which is not recorded here. */
+    for (size_t i = 0; i < a->state->group_count; i++) {
+        struct ks_group *shared = a->state->groups[i];
+        if (shared->pending.withdrawal && (shared->upstream.coop.peer_count != 0 || tek_follow_is_on(shared)))
+            holders_set_unknown(a, shared);
+    }
+}
+
+err_t bar_edit_add_member(struct ks_apply *a, const struct ks_group *group, const struct cmd_member_barred *c)
+{
+    const struct ks_state *state = a->state;
+    struct barred_record bar;
+    struct branch_record branch;
+    if (bar_table_get(state, c->group_id, &c->identity, &bar)) {
+        if (state->level < PEER_SYNC_LEVEL || !bars_is_mirrored(&bar))
+            return E_OK;
+        memcpy(bar.by, c->by, sizeof(bar.by));
+        return bar_table_put(a, &bar);
+    }
+    bar = (struct barred_record){.group_id = c->group_id, .identity = c->identity, .since_ms = a->now_ms};
+    memcpy(bar.by, c->by, sizeof(bar.by));
+    bool has_registered = bar_edit_add_registration(state, &bar, group, &c->identity);
+    if (!has_registered && identity_addr(&c->identity, &bar.addr) != E_OK)
+        bar.addr = (struct addr){0};
+    bar_edit_add_named_key(state, &bar);
+    /* Only a member has a row reserved for it. */
+    bool is_known = has_registered || ks_branch_find(state, &c->identity, &branch);
+    bool fits = ks_group_member(group, &c->identity) != NULL ||
+                (is_known ? bars_have_room(state, 1) : bars_accept_unknown(state));
+    return fits ? bar_table_put(a, &bar) : E_FULL;
+}
+
+err_t ks_apply_member_barred(struct ks_apply *a, const struct cmd_member_barred *c)
+{
+    struct ks_group *group = apply_find_group(a, c->group_id);
+    struct barred_record bar;
+    if (group == NULL)
+        return E_UNKNOWN_GROUP;
+    bool is_new = !bars_has_identity(a->state, c->group_id, &c->identity);
+    err_t err = bar_edit_add_member(a, group, c);
+    if (err != E_OK || !bar_table_get(a->state, c->group_id, &c->identity, &bar))
+        return err;
+    a->result->changed |= is_new;
+    if (a->state->level >= REMOVALS_LEVEL) {
+        bar_edit_report(a, group, &bar, is_new);
+        return E_OK;
+    }
+    bool dropped = holders_drop_member(a, group, &c->identity);
+    dropped |= level3_evict_certificate(a, group, bar.proof_mark);
+    a->result->replaces_keys = dropped || is_new; /* A member that was dropped for silence holds keys too. */
+    if (a->result->replaces_keys)
+        apply_request_eviction(a, group);
+    return E_OK;
+}
+
+err_t bar_edit_lift(struct ks_apply *a, uint32_t group_id, const struct identity *identity)
+{
+    a->result->group = ks_state_group(a->state, group_id);
+    a->result->group_id = group_id;
+    if (group_id == BAR_ALL_GROUPS || !bar_table_delete(a, group_id, identity))
+        return E_NOT_FOUND;
+    a->result->changed = true;
+    return E_OK;
+}
+
+err_t ks_apply_peer_barred(struct ks_apply *a, const struct cmd_peer_barred *c)
+{
+    struct barred_record bar;
+    bool exists = bar_table_get(a->state, c->bar.group_id, &c->bar.identity, &bar);
+    if (c->lifts)
+        return exists && strcmp(bar.by, c->bar.by) == 0 ? bar_edit_lift(a, c->bar.group_id, &c->bar.identity)
+                                                        : E_NOT_FOUND;
+    err_t err = exists ? E_EXISTS : ks_apply_member_barred(a, &c->bar);
+    if (err != E_OK || !bar_table_get(a->state, c->bar.group_id, &c->bar.identity, &bar))
+        return err;
+    /* The peer's address and certificate keep the member from registering here under another name. */
+    struct ks_group *group = ks_state_edit_group(a->state, c->bar.group_id);
+    bar_edit_add_credentials(&bar, &c->addr, c->proof_mark);
+    err = bar_table_put(a, &bar);
+    if (a->state->level >= REMOVALS_LEVEL)
+        bar_edit_report(a, group, &bar, true);
+    else
+        IGNORE(level3_evict_certificate(a, group, bar.proof_mark));
+    return err;
+}

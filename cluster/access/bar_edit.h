@@ -1,0 +1,29 @@
+/* bar_edit.h - adds and lifts bars. A bar also covers the address and the certificate of its identity, so
+ * that the router cannot return under another name. */
+#ifndef CLUSTER_ACCESS_BAR_EDIT_H
+#define CLUSTER_ACCESS_BAR_EDIT_H
+
+#include "cluster/access/bars.h"
+
+/* Fills in the address and the certificate of a bar, unless it has them already. */
+void bar_edit_add_credentials(struct barred_record *bar, const struct addr *addr, uint64_t proof_mark);
+/* Likewise, from the identity's latest registration whose keys are still in use. False if there is none. */
+bool bar_edit_add_registration(const struct ks_state *state, struct barred_record *bar,
+                               const struct ks_group *group, const struct identity *identity);
+/* Gives a bar without an address that of the single-address key which authorizes its name, if there is one. The
+ * router could otherwise register under that address. */
+void bar_edit_add_named_key(const struct ks_state *state, struct barred_record *bar);
+/* Reports the holders that a bar may match, in one group or in all (NULL). Only from REMOVALS_LEVEL on. */
+void bar_edit_report(struct ks_apply *a, struct ks_group *group, const struct barred_record *bar,
+                     bool is_withdrawal);
+/* Adds a bar without evicting the member. An existing bar stays, but a mirrored one becomes local. E_FULL,
+ * E_NO_MEMORY. */
+err_t bar_edit_add_member(struct ks_apply *a, const struct ks_group *group,
+                          const struct cmd_member_barred *c) MUST_USE;
+/* Deletes one group's bar on exactly this identity, and fills in the result. E_NOT_FOUND. */
+err_t bar_edit_lift(struct ks_apply *a, uint32_t group_id, const struct identity *identity) MUST_USE;
+
+err_t ks_apply_member_barred(struct ks_apply *a, const struct cmd_member_barred *c) MUST_USE;
+err_t ks_apply_peer_barred(struct ks_apply *a, const struct cmd_peer_barred *c) MUST_USE;
+
+#endif

@@ -1,0 +1,74 @@
+/* apply_credential.c - changes pre-shared keys and trust anchors, and reports whose access that may affect. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/access/compat/level3_evict.h"
+#include "cluster/access/revoke.h"
+#include "cluster/apply/handlers.h"
+#include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_psk.h"
+
+err_t ks_apply_psk_set(struct ks_apply *a, const struct cmd_psk_set *c)
+{
+    struct ks_psk *psk;
+    err_t err = ks_psk_find_or_add(a->state, &c->psk.peer, &psk);
+    if (err != E_OK)
+        return err;
+    a->result->changed = revoke_report_key(a, psk, &c->psk);
+    psk->record = c->psk;
+    ks_write_psk(a, psk);
+    return E_OK;
+}
+
+err_t ks_apply_psk_delete(struct ks_apply *a, const struct cmd_psk_delete *c)
+{
+    struct ks_psk *psk = ks_psk_find(a->state, &c->peer);
+    if (psk == NULL)
+        return E_NOT_FOUND;
+    ks_write_delete_psk(a, psk);
+    if (psk->record.enrolment.is_set && a->state->level == REVOCATION_LEVEL)
+        level3_evict_enrolled(a, &psk->record);
+    if (psk->record.psk.len != 0)
+        revoke_report(a, NULL, &(struct revoke_scope){.range = &psk->record.peer});
+    free(psk);
+    return E_OK;
+}
+
+err_t ks_apply_anchor_set(struct ks_apply *a, const struct cmd_anchor_set *c)
+{
+    const struct anchor_record *old = ks_anchor_find(a->state, c->anchor.name);
+    bool is_new = old == NULL;
+    if (!is_new && ks_anchor_equal(old, &c->anchor))
+        return E_OK;
+    struct anchor_record record = c->anchor;
+    record.changed_ms = a->now_ms;
+    err_t err = ks_anchor_put(a, &record);
+    if (err != E_OK)
+        return err;
+    a->result->created = is_new;
+    a->result->changed = true;
+    bool only_adds_trust = is_new && record.crl.len == 0;
+    revoke_report(a, NULL, &(struct revoke_scope){.certificates = true, .is_renewal = only_adds_trust});
+    return E_OK;
+}
+
+err_t ks_apply_anchor_facts(struct ks_apply *a, const struct cmd_anchor_facts *c)
+{
+    const struct anchor_record *old = ks_anchor_find(a->state, c->name);
+    if (old == NULL || memcmp(old->fingerprint, c->fingerprint, ANCHOR_DIGEST_LEN) != 0 ||
+        memcmp(old->crl_digest, c->crl_digest, ANCHOR_DIGEST_LEN) != 0)
+        return E_STALE;
+    struct anchor_record record = *old;
+    record.facts = c->facts;
+    /* Any withdrawal was reported when the anchor changed, but could not be decided without the facts. */
+    revoke_report(a, NULL, &(struct revoke_scope){.certificates = true, .is_renewal = true});
+    return ks_anchor_put(a, &record);
+}
+
+err_t ks_apply_anchor_delete(struct ks_apply *a, const struct cmd_anchor_delete *c)
+{
+    err_t err = ks_anchor_delete(a, c->name);
+    if (err == E_OK)
+        revoke_report(a, NULL, &(struct revoke_scope){.certificates = true});
+    return err;
+}

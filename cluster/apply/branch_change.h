@@ -1,0 +1,18 @@
+/* branch_change.h - adds, replaces and removes branches. All edits of a command are checked before any is
+ * applied, so that it takes effect completely or not at all. */
+#ifndef CLUSTER_APPLY_BRANCH_CHANGE_H
+#define CLUSTER_APPLY_BRANCH_CHANGE_H
+
+#include "cluster/state/ks_branch.h"
+
+/* Whether the edit deletes the branch's own key or enrolment. */
+bool branch_change_deletes_key(const struct ks_state *state, const struct branch_edit *edit);
+/* Why the edit cannot be applied, as a static text; NULL if it can. */
+const char *branch_change_conflict(const struct ks_state *state, const struct branch_edit *edit);
+/* Ends the removal of an address that has been given an enrolment token. It becomes a branch of that group, which
+ * only an enrolled key can authenticate, so the removed router's certificate or shared key stays out. */
+err_t branch_change_readmit(struct ks_apply *a, const struct identity *identity, uint32_t group_id) MUST_USE;
+
+err_t ks_apply_branch_change(struct ks_apply *a, const struct cmd_branch_change *c) MUST_USE;
+
+#endif

@@ -1,0 +1,14 @@
+/* ks_load.h - rebuilds the state in memory from the tables, in the order of storage/tables.def.
+ *
+ * Rows may come from a damaged disk, a snapshot or a backup. Loading fails with E_CORRUPT if a row does not
+ * decode, is stored under a key other than its own, names a missing group or member, or exceeds the bound of
+ * its table. Indexes and running sums are not stored; the loaders rebuild them. */
+#ifndef CLUSTER_APPLY_KS_LOAD_H
+#define CLUSTER_APPLY_KS_LOAD_H
+
+#include "cluster/state/ks_state.h"
+
+/* Fills a newly initialized state. E_CORRUPT, E_NO_MEMORY. E_OLD_BUILD: state->level exceeds the build's. */
+err_t ks_load_state(struct ks_state *state, struct store_txn *txn) MUST_USE;
+
+#endif

@@ -1,0 +1,14 @@
+/* ks_audit.h - appends to the audit log and enforces its retention. storage/audit_chain.h describes the
+ * layout. Records exist only as rows, so nothing is archived when commands are applied without a store. */
+#ifndef CLUSTER_STATE_KS_AUDIT_H
+#define CLUSTER_STATE_KS_AUDIT_H
+
+#include "cluster/state/ks_write.h"
+
+err_t ks_audit_load(struct ks_state *state, struct bytes key, struct bytes value) MUST_USE;
+
+err_t ks_apply_audit(struct ks_apply *a, const struct cmd_audit *c) MUST_USE;
+err_t ks_apply_audit_classified(struct ks_apply *a, const struct cmd_audit_classified *c) MUST_USE;
+err_t ks_apply_audit_retention(struct ks_apply *a, const struct cmd_audit_retention *c) MUST_USE;
+
+#endif

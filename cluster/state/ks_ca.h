@@ -1,0 +1,18 @@
+/* ks_ca.h - the cluster CA, which certifies the key servers. A rotation of its key has two phases, each of
+ * which ends when all servers have confirmed it (docs/design/decisions/0004-peers-by-certificate.md). */
+#ifndef CLUSTER_STATE_KS_CA_H
+#define CLUSTER_STATE_KS_CA_H
+
+#include "cluster/state/ks_write.h"
+
+/* These wrap and unwrap the CA's PKCS#8 key, which the caller wipes. E_LIMIT: too long. E_STATE: no CA yet. */
+err_t ks_ca_seal(const struct ks_state *state, const struct wrap_key *wrap, const struct rng *rng,
+                 struct bytes cert, struct bytes pkcs8, struct ca_record *out) MUST_USE;
+err_t ks_ca_open(const struct ks_state *state, const struct wrap_key *wrap, uint8_t out[CA_KEY_MAX],
+                 size_t *out_len) MUST_USE;
+
+err_t ks_apply_ca_set(struct ks_apply *a, const struct cmd_ca_set *c) MUST_USE;
+err_t ks_apply_ca_replace(struct ks_apply *a, const struct cmd_ca_replace *c) MUST_USE;
+err_t ks_apply_ca_confirm(struct ks_apply *a, const struct cmd_ca_confirm *c) MUST_USE;
+
+#endif

@@ -1,0 +1,77 @@
+/* ks_group.h - a group in memory: its records, its members, and the former members that hold its keys. */
+#ifndef CLUSTER_STATE_KS_GROUP_H
+#define CLUSTER_STATE_KS_GROUP_H
+
+#include "base/map.h"
+#include "cluster/state/ks_member.h"
+#include "storage/record_holder.h"
+#include "storage/record_upstream.h"
+
+enum { CREDENTIAL_BUCKETS = GROUP_MEMBER_MAX / 8 };
+
+/* Shortens the searches of cluster/apply/capacity.c. It never changes a result. */
+struct ks_capacity_cache {
+    const struct psk_record *sole_key; /* the key that all members use, or NULL */
+    uint64_t psk_changes;              /* sole_key is valid while this equals the state's count. */
+    size_t cursor;                     /* position of a member with another credential */
+};
+
+/* A former member. Like a ks_member, it allocates only the used bytes of its identity. It owns record.path. */
+struct ks_holder {
+    uint8_t key[HOLDER_KEY_LEN];
+    struct holder_record record;
+};
+
+struct ks_group {
+    struct group_record record;
+    bool has_keys; /* keys is valid, which it is from KEYS_LEVEL on. */
+    struct keys_record keys;
+    struct upstream_record upstream; /* term 0: it has no row */
+    struct rekey_record rekey;       /* the latest rekey */
+    bool pushing;                    /* That rekey is still being sent. */
+    uint8_t *push;                   /* its datagram, on the heap; NULL unless pushing */
+    size_t push_len;
+    struct map members;            /* member_row_key -> struct ks_member */
+    struct map former;             /* holder_row_key -> struct ks_holder (cluster/keys/holders.h) */
+    struct holders_record holders; /* group_id 0: it has no row */
+
+    /* The remaining fields are derived, and are not stored. */
+    uint64_t member_sum, former_sum; /* of the rows' checksums */
+    size_t rekey_len;                /* estimated size of a rekey with this policy */
+    size_t limited_members;          /* members below PEER_ENTRIES (cluster/keys/tek_limit.h) */
+    size_t limited_teks;             /* TEKs that one registration delivers to them with this ACL */
+    uint32_t ids_held;               /* sender IDs of all members */
+    size_t named;                    /* members that are identified by a name, and have no certificate */
+    size_t certified;                /* members that have a certificate */
+    struct ks_capacity_cache capacity;
+    struct {
+        bool everyone, withdrawal;
+    } pending; /* reported to cluster/access/revoke.h during the current command */
+    /* Members by certificate or, without one, by address. Maintained by cluster/keys/member_index.c. */
+    LIST_HEAD(, ks_member) by_credential[CREDENTIAL_BUCKETS];
+};
+
+struct ks_group *ks_group_new(size_t member_max, const uint64_t map_seed[2]); /* NULL: out of memory */
+void ks_group_free(struct ks_group *group);
+void ks_group_free_holder(struct ks_holder *holder);
+void ks_group_free_push(struct ks_group *group); /* also clears pushing */
+
+const struct ks_member *ks_group_member(const struct ks_group *group, const struct identity *identity);
+struct ks_member *ks_group_edit_member(struct ks_group *group, const struct identity *identity);
+/* Checks a peer against the member list only; cluster/access has the whole decision. cert may be NULL. If no
+ * entry matches, returns E_NOT_AUTHORIZED for a list that has prefixes, and otherwise E_BAD_ID. */
+err_t ks_group_list_allows(const struct group_config *config, const struct identity *identity,
+                           const struct x509_path *cert, const struct addr *peer) MUST_USE;
+/* Whether members need no rekey when one configuration replaces the other. Lifetimes arrive with the next
+ * keys, and the name and the member list concern only registrations, so these are ignored. */
+bool ks_group_same_for_members(const struct group_config *a, const struct group_config *b);
+
+/* Returns the KEK that encrypts the latest rekey, and so sets its destination and whether it is acknowledged.
+ * That is the previous KEK if the rekey carries a new one. */
+const struct kek_record *ks_group_push_kek(const struct ks_group *group);
+/* Returns GETVPN's pseudotime, which RFC 6407 lacks: the cluster time since the group was created. */
+uint64_t ks_group_pseudotime_ms(const struct group_record *group, uint64_t cluster_now_ms);
+uint64_t ks_group_teks_end_ms(const struct group_record *group); /* when the last TEK expires, or 0 */
+uint64_t ks_group_last_key_ms(const struct group_record *group); /* when members have dropped all its keys */
+
+#endif

@@ -1,0 +1,34 @@
+/* ks_psk.h - the table of pre-shared keys, by prefix. A key belongs to the policy, to a branch, or to an
+ * enrolment. An enrolment token is part of the row of its member's key, so tokens need no limit of their own. */
+#ifndef CLUSTER_STATE_KS_PSK_H
+#define CLUSTER_STATE_KS_PSK_H
+
+#include "cluster/state/ks_state.h"
+
+struct prefix ks_psk_prefix(const struct addr *addr, unsigned bits); /* clears the remaining bits */
+/* Returns the entry for exactly this prefix, even if it has only a token. */
+struct ks_psk *ks_psk_find(const struct ks_state *state, const struct prefix *peer);
+/* Likewise, but adds an entry without a key if there is none. E_FULL, E_NO_MEMORY. */
+err_t ks_psk_find_or_add(struct ks_state *state, const struct prefix *peer, struct ks_psk **out) MUST_USE;
+/* Returns the key that authenticates the address, which is the one with the longest prefix. */
+const struct psk_record *ks_psk_for_peer(const struct ks_state *state, const struct addr *peer);
+/* Whether psk_record.names covers the identity. */
+bool ks_psk_names_cover(const char *names, const struct identity *identity);
+/* Counts the other members that use the same pre-shared key as the peer, which could return as any of them.
+ * *range receives the prefix of that key. */
+size_t ks_psk_count_sharers(const struct ks_state *state, const struct ks_group *group,
+                            const struct addr *peer, struct prefix *range);
+
+/* Returns the row for exactly this address if it has an enrolment token, used or not. */
+const struct psk_record *ks_psk_enrolled(const struct ks_state *state, const struct addr *member);
+/* Checks that a request may use the token. E_EXISTS: it has used it. E_REPLAY: another has. E_EXPIRED. */
+err_t ks_psk_check_token(const struct enrolment *token, const uint8_t request_mac[ENROL_MAC_LEN],
+                         uint64_t now_ms) MUST_USE;
+
+/* These wrap and unwrap a key with its context. The caller wipes the unwrapped key. */
+err_t ks_psk_seal(const struct ks_state *state, const struct wrap_key *wrap, const struct rng *rng,
+                  const struct prefix *peer, struct bytes psk, struct psk_record *out) MUST_USE;
+err_t ks_psk_open(const struct ks_state *state, const struct wrap_key *wrap, const struct psk_record *record,
+                  struct secret *out) MUST_USE;
+
+#endif
