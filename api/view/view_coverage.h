@@ -4,7 +4,7 @@
 
 #include <jansson.h>
 
-#include "cluster/policy/policy_doc.h"
+#include "cluster/policy/policy.h"
 
 /* Each bound applies to one kind of list (stops, starts or one_way), over all groups together. */
 enum {

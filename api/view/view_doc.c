@@ -195,7 +195,7 @@ json_t *view_doc(const struct policy *policy)
     return doc;
 }
 
-json_t *view_doc_changes(const struct policy_changes *changes)
+json_t *view_doc_changes(const struct policy_text *changes)
 {
     json_t *list = json_array();
     for (size_t i = 0; i < changes->listed; i++)

@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "cluster/policy/policy_doc.h"
+#include "cluster/policy/policy.h"
 
 /* One entry of "groups". Settings that a group of the same kind has anyway are left out where they would say nothing:
  * no "members" is every peer. NULL: no memory, as below. */
@@ -17,6 +17,6 @@ json_t *view_settings(json_t *group, const struct group_config *config, bool sta
 /* {"signing": {...}, "psk": [...], "trust_anchors": [...], "groups": [...]}, of the sections that are there. */
 json_t *view_doc(const struct policy *policy);
 /* The changes in words. */
-json_t *view_doc_changes(const struct policy_changes *changes);
+json_t *view_doc_changes(const struct policy_text *changes);
 
 #endif

@@ -16,8 +16,7 @@ static const char *side_format(const struct prefix *prefix, uint16_t port, char 
     return out;
 }
 
-static void add_entry(struct policy_changes *changes, char sign, const struct group_config *group,
-                      size_t index)
+static void add_entry(struct policy_text *changes, char sign, const struct group_config *group, size_t index)
 {
     const struct selector *s = &group->selectors[index];
     char protocol[IP_PROTOCOL_TEXT_MAX], src[SIDE_TEXT_MAX], dst[SIDE_TEXT_MAX];
@@ -65,7 +64,7 @@ void policy_acl_align(const struct group_config *from, const struct group_config
     }
 }
 
-void policy_compare_acl(struct policy_changes *changes, const struct group_config *from,
+void policy_compare_acl(struct policy_text *changes, const struct group_config *from,
                         const struct group_config *to)
 {
     struct edit_table table = {0};

@@ -4,9 +4,9 @@
 
 #include "base/compiler.h"
 #include "cluster/command/command.h"
-#include "cluster/policy/policy_doc.h"
+#include "cluster/policy/member_set.h"
+#include "cluster/policy/policy.h"
 #include "cluster/policy/policy_history.h"
-#include "cluster/policy/policy_rule_set.h"
 #include "storage/group_setting.h"
 #include "storage/store.h"
 
@@ -23,21 +23,21 @@ bool policy_psk_equal(const struct policy_psk *a,
                       const struct policy_psk *b); /* of one peer: key and names */
 
 /* ---- differences: policy_compare.c ---- */
-struct policy_changes *policy_changes_new(void); /* none; NULL: out of memory */
-void PRINTF_LIKE(5, 6) policy_change_add(struct policy_changes *changes, enum policy_part part, char sign,
+struct policy_text *policy_changes_new(void); /* none; NULL: out of memory */
+void PRINTF_LIKE(5, 6) policy_change_add(struct policy_text *changes, enum policy_part part, char sign,
                                          const char *group, const char *text, ...);
 enum { POLICY_SIGNING_TEXT_MAX = 24 };
 const char *policy_signing_format(const struct signing_kind *kind, char out[POLICY_SIGNING_TEXT_MAX]);
-const struct group_config *policy_group_of(const struct policy *policy,
-                                           const struct identity *identity); /* or NULL */
+const struct group_config *policy_find_group(const struct policy *policy,
+                                             const struct identity *identity); /* or NULL */
 /* These return NULL if the policy has no such element. */
 const struct policy_psk *policy_psk_enclosing(const struct policy *policy, const struct prefix *peer);
 const struct anchor_record *policy_anchor_of(const struct policy *policy, const char *name);
 /* Collects all that 'list' adds, however much that is. The caller frees *out. */
-typedef void (*policy_list_fn)(struct policy_changes *changes, const struct policy *from,
+typedef void (*policy_list_fn)(struct policy_text *changes, const struct policy *from,
                                const struct policy *to);
 err_t policy_list_all(policy_list_fn list, const struct policy *from, const struct policy *to,
-                      struct policy_changes **out) MUST_USE;
+                      struct policy_text **out) MUST_USE;
 
 /* Whether two anchors have the same subject and key, as after a renewal. */
 bool policy_same_ca(const struct anchor_record *a, const struct anchor_record *b);
@@ -45,7 +45,7 @@ bool policy_same_ca(const struct anchor_record *a, const struct anchor_record *b
 err_t policy_crl_check_against(const struct ks_state *state, const struct anchor_record *old,
                                const struct policy *to, char why[POLICY_TEXT_MAX]) MUST_USE;
 
-/* As policy_at, and shows the visitor each command that reverses a later revision, newest revision first. groups
+/* As policy_history_read, and shows the visitor each command that reverses a later revision, newest revision first. groups
  * has the groups as they are before that command. An error of the visitor ends the walk. */
 typedef err_t (*policy_visit_fn)(void *context, uint64_t revision, const struct command *back,
                                  const struct policy *groups);
@@ -67,7 +67,7 @@ size_t policy_der_len(const struct policy *policy);
 err_t policy_fill(const struct policy *policy, const struct policy *now, struct policy **out) MUST_USE;
 
 /* Lists each ACL entry that is removed or added; a moved entry is both. from is NULL for a new group. */
-void policy_compare_acl(struct policy_changes *changes, const struct group_config *from,
+void policy_compare_acl(struct policy_text *changes, const struct group_config *from,
                         const struct group_config *to);
 /* Sets positions[i] to the index that ACL entry i of 'from' has in 'to', or to -1 if it is removed or moved. */
 void policy_acl_align(const struct group_config *from, const struct group_config *to, int *positions);

@@ -3,14 +3,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/policy/policy_print.h"
+#include "cluster/policy/policy_fingerprint.h"
 #include "storage/record_copy.h"
 
 struct merge {
     struct part_room *room;
     struct bytes base;
     struct policy *out;
-    struct policy_changes *conflicts;
+    struct policy_text *conflicts;
     uint8_t *der;
 };
 
@@ -76,16 +76,16 @@ static void merge_entries(struct merge *m, struct group_config *out, const struc
 static void join_lists(struct merge *m, struct group_config *out, const struct group_config *mine)
 {
     size_t kept = 0;
-    struct policy_rule_set set;
-    policy_rule_set_init(&set, mine);
+    struct member_set set;
+    member_set_init(&set, mine);
     for (size_t i = 0; i < out->rule_count; i++)
-        if (policy_rule_set_has(&set, &out->rules[i]) ||
+        if (member_set_has(&set, &out->rules[i]) ||
             !part_find(m->base, part_of_rule(out, &out->rules[i])).there)
             out->rules[kept++] = out->rules[i];
     out->rule_count = kept;
-    policy_rule_set_init(&set, out);
+    member_set_init(&set, out);
     for (size_t i = 0; i < mine->rule_count; i++) {
-        if (policy_rule_set_has(&set, &mine->rules[i]) ||
+        if (member_set_has(&set, &mine->rules[i]) ||
             part_find(m->base, part_of_rule(out, &mine->rules[i])).there)
             continue;
         if (out->rule_count == GROUP_RULE_MAX ||
@@ -135,7 +135,7 @@ static void merge_lone(struct merge *m, const struct group_config *group, bool i
 static void merge_groups(struct merge *m, const struct policy *mine, const struct policy *theirs)
 {
     for (size_t i = 0; i < theirs->group_count; i++) {
-        const struct group_config *own = policy_group_of(mine, &theirs->groups[i].identity);
+        const struct group_config *own = policy_find_group(mine, &theirs->groups[i].identity);
         if (own == NULL) {
             merge_lone(m, &theirs->groups[i], false);
             continue;
@@ -148,7 +148,7 @@ static void merge_groups(struct merge *m, const struct policy *mine, const struc
         check_merged(m, out, own);
     }
     for (size_t i = 0; i < mine->group_count; i++)
-        if (policy_group_of(theirs, &mine->groups[i].identity) == NULL)
+        if (policy_find_group(theirs, &mine->groups[i].identity) == NULL)
             merge_lone(m, &mine->groups[i], true);
 }
 
@@ -211,7 +211,7 @@ static void merge_signing(struct merge *m, const struct policy *mine, const stru
 }
 
 err_t policy_merge(struct bytes base, const struct policy *mine, const struct policy *theirs,
-                   struct policy **out, struct policy_changes **conflicts)
+                   struct policy **out, struct policy_text **conflicts)
 {
     struct policy *all = NULL;
     struct part_room *room = malloc(sizeof(*room));

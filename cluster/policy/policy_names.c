@@ -79,8 +79,8 @@ static bool is_unproven(const struct index *index, struct bytes name)
     return name.len > 0;
 }
 
-err_t policy_unproven(const struct policy *policy, const struct policy *now, const char *other_names,
-                      policy_unproven_fn report, void *context)
+err_t policy_names_find_unauthorized(const struct policy *policy, const struct policy *now,
+                                     const char *other_names, policy_unproven_fn report, void *context)
 {
     const struct policy *keys = policy->has_psks ? policy : now,
                         *anchors = policy->has_anchors ? policy : now;

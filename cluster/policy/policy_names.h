@@ -3,7 +3,7 @@
 #ifndef CLUSTER_POLICY_POLICY_NAMES_H
 #define CLUSTER_POLICY_POLICY_NAMES_H
 
-#include "cluster/policy/policy_doc.h"
+#include "cluster/policy/policy.h"
 
 /* Returns false to stop the search. */
 typedef bool (*policy_unproven_fn)(void *context, const struct group_config *group,
@@ -11,7 +11,8 @@ typedef bool (*policy_unproven_fn)(void *context, const struct group_config *gro
 
 /* Reports them in the order of the policy. now supplies absent sections. other_names is a space-separated list of
  * further authorized names, or NULL. E_NO_MEMORY. */
-err_t policy_unproven(const struct policy *policy, const struct policy *now, const char *other_names,
-                      policy_unproven_fn report, void *context) MUST_USE;
+err_t policy_names_find_unauthorized(const struct policy *policy, const struct policy *now,
+                                     const char *other_names, policy_unproven_fn report,
+                                     void *context) MUST_USE;
 
 #endif

@@ -121,7 +121,7 @@ static void on_done(void *context, const struct apply_result *result)
 
 /* As many changes as there is room for. */
 static void fill_words(struct going *going, const struct policy_submission *ask,
-                       const struct policy_changes *changes)
+                       const struct policy_text *changes)
 {
     size_t len = 0, told = 0;
     if (ask->words != NULL) {
@@ -163,13 +163,13 @@ static err_t fill_act(struct going *going, const struct policy_submission *ask, 
     if (maker.state->policy_psk_count > POLICY_PSK_MANY || to->psk_count > POLICY_PSK_MANY)
         return err; /* The digests are only diagnostic, and the documents may be excerpts. */
     if (err == E_OK && maker.state->policy.revision_count == 0)
-        err = policy_digest(&maker, now, act->before);
-    return err == E_OK ? policy_digest(&maker, to, act->after) : err;
+        err = policy_make_digest(&maker, now, act->before);
+    return err == E_OK ? policy_make_digest(&maker, to, act->after) : err;
 }
 
 /* Known before anything is sent? */
 static bool is_settled(const struct policy_port *port, const struct policy_submission *ask,
-                       const struct policy_changes *changes, const struct policy *to,
+                       const struct policy_text *changes, const struct policy *to,
                        struct policy_result *answer)
 {
     const struct ks_state *state = port->state(port->context);
@@ -195,7 +195,7 @@ static bool is_settled(const struct policy_port *port, const struct policy_submi
 }
 
 static err_t begin(const struct policy_port *port, const struct policy_submission *ask,
-                   const struct policy *now, const struct policy *to, const struct policy_changes *changes,
+                   const struct policy *now, const struct policy *to, const struct policy_text *changes,
                    policy_done_fn done, void *context)
 {
     struct going *going = calloc(1, sizeof(*going));
@@ -242,16 +242,16 @@ err_t policy_propose(const struct policy_port *port, const struct policy_submiss
 {
     const struct policy_maker maker = policy_port_maker(port);
     struct policy *built = NULL;
-    struct policy_changes *compared = NULL;
+    struct policy_text *compared = NULL;
     struct policy_result answer;
-    err_t err = ask->now == NULL ? policy_now(&maker, &built) : E_OK;
+    err_t err = ask->now == NULL ? policy_make_current(&maker, &built) : E_OK;
     if (err != E_OK)
         return err;
     const struct policy *now = ask->now != NULL ? ask->now : built;
     const struct policy to = policy_filled(ask->policy, now);
     if (ask->changes == NULL)
         err = policy_compare(now, &to, &compared);
-    const struct policy_changes *changes = ask->changes != NULL ? ask->changes : compared;
+    const struct policy_text *changes = ask->changes != NULL ? ask->changes : compared;
     if (err == E_OK && is_settled(port, ask, changes, &to, &answer))
         done(context, &answer);
     else if (err == E_OK)
@@ -323,11 +323,12 @@ err_t policy_file_note(const struct policy_port *port, const struct policy *poli
     struct policy *now = NULL, *all = NULL;
     uint8_t *print = NULL;
     size_t len = 0;
-    err_t err = policy->has_psks ? policy_excerpt(&maker, NULL, 0, &now) : policy_now(&maker, &now);
+    err_t err =
+        policy->has_psks ? policy_make_excerpt(&maker, NULL, 0, &now) : policy_make_current(&maker, &now);
     if (err == E_OK)
         err = policy_fill(policy, now, &all);
     if (err == E_OK)
-        err = policy_print(all, &print, &len);
+        err = policy_fingerprint(all, &print, &len);
     if (err == E_LIMIT)
         err = E_OK; /* a merge is refused then */
     struct policy_file file = {.revision = revision, .refused = refused, .fingerprints = {print, len}};
@@ -335,7 +336,7 @@ err_t policy_file_note(const struct policy_port *port, const struct policy *poli
     if (digest != NULL)
         memcpy(file.digest, digest, sizeof(file.digest));
     else if (err == E_OK)
-        err = policy_digest(&maker, policy, file.digest);
+        err = policy_make_digest(&maker, policy, file.digest);
     if (err == E_OK)
         err = policy_file_note_read(port, &file, policy->read_at, done, context);
     free(print);

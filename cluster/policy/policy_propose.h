@@ -6,7 +6,7 @@
 #define CLUSTER_POLICY_POLICY_ACT_H
 
 #include "cluster/cluster.h"
-#include "cluster/policy/policy_doc.h"
+#include "cluster/policy/policy.h"
 
 /* What an act needs of its server; the functions are those of server/core/core.h. */
 struct policy_port {
@@ -32,8 +32,9 @@ struct policy_submission {
     const char *author; /* a person, or what stands for one; cut to POLICY_AUTHOR_MAX */
     const char *words;  /* NULL: the changes themselves */
     const struct policy *policy;
-    const struct policy *now; /* policy_now at the current revision, if the caller has it; else NULL */
-    const struct policy_changes *changes; /* from now to policy, if the caller has compared them; else NULL */
+    const struct policy
+        *now; /* policy_make_current at the current revision, if the caller has it; else NULL */
+    const struct policy_text *changes; /* from now to policy, if the caller has compared them; else NULL */
 };
 
 struct policy_result {
@@ -49,7 +50,7 @@ struct policy_result {
  *                same revision, a concurrent change of branches conflicts with it
  * E_NO_QUORUM    its fate is unknown, or nobody could commit it: the same id again tells
  * E_UNSUPPORTED  the cluster is below level 2
- * and whatever policy_doc_check says. At the earliest before this returns. E_NO_MEMORY, E_CRYPTO: done does not run. */
+ * and whatever policy_verify_document says. At the earliest before this returns. E_NO_MEMORY, E_CRYPTO: done does not run. */
 typedef void (*policy_done_fn)(void *context, const struct policy_result *answer);
 err_t policy_propose(const struct policy_port *port, const struct policy_submission *ask, policy_done_fn done,
                      void *context) MUST_USE;
@@ -58,12 +59,12 @@ err_t policy_propose(const struct policy_port *port, const struct policy_submiss
 
 /* The cluster's policy as it was with that revision, from the rows of a store. E_NOT_FOUND: no such revision, or not any more. Revocation
  * lists are the newest of their authorities all the same: an older one would let in whom that revokes. To bring it back, propose it with POLICY_BY_ROLLBACK. */
-err_t policy_at(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
-                struct policy **out) MUST_USE;
+err_t policy_history_read(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
+                          struct policy **out) MUST_USE;
 
 /* ---- the file of a server ---- */
 
-/* Says so of this server's file; of file only policy, revision and refused are asked for. digest is policy_digest of the
+/* Says so of this server's file; of file only policy, revision and refused are asked for. digest is policy_make_digest of the
  * policy, or NULL to compute it. */
 err_t policy_file_note(const struct policy_port *port, const struct policy *policy, const uint8_t *digest,
                        uint64_t revision, bool refused, cluster_done_fn done, void *context) MUST_USE;

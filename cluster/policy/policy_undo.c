@@ -28,7 +28,7 @@ struct edit {
 
 static struct edit edit_of(const struct undo *u, const struct identity *identity)
 {
-    return (struct edit){policy_group_of(u->before, identity), policy_group_of(u->after, identity)};
+    return (struct edit){policy_find_group(u->before, identity), policy_find_group(u->after, identity)};
 }
 
 static bool changes_group(struct edit e)
@@ -38,7 +38,7 @@ static bool changes_group(struct edit e)
 
 static bool changes_psk(const struct undo *u, const struct prefix *peer)
 {
-    const struct policy_psk *from = policy_psk_of(u->before, peer), *to = policy_psk_of(u->after, peer);
+    const struct policy_psk *from = policy_find_psk(u->before, peer), *to = policy_find_psk(u->after, peer);
     return from != NULL && to != NULL ? !policy_psk_equal(from, to) : from != to;
 }
 
@@ -68,13 +68,12 @@ static bool adds_or_removes_list(struct edit e)
 static const struct member_rule *find_shared_rule(const struct group_config *has,
                                                   const struct group_config *lacks, struct edit e)
 {
-    struct policy_rule_set lacking, from, to;
-    policy_rule_set_init(&lacking, lacks);
-    policy_rule_set_init(&from, e.from);
-    policy_rule_set_init(&to, e.to);
+    struct member_set lacking, from, to;
+    member_set_init(&lacking, lacks);
+    member_set_init(&from, e.from);
+    member_set_init(&to, e.to);
     for (const struct member_rule *rule = has->rules; rule < has->rules + has->rule_count; rule++)
-        if (!policy_rule_set_has(&lacking, rule) &&
-            policy_rule_set_has(&from, rule) != policy_rule_set_has(&to, rule))
+        if (!member_set_has(&lacking, rule) && member_set_has(&from, rule) != member_set_has(&to, rule))
             return rule;
     return NULL;
 }
@@ -129,7 +128,7 @@ static err_t check_later(void *context, uint64_t later, const struct command *ba
         return check_created_group(u, back->u.group_delete.name, groups, later);
     case CMD_GROUP_SET: {
         const struct group_config *from = back->u.group_set.config;
-        return check_group(u, (struct edit){from, policy_group_of(groups, &from->identity)}, later);
+        return check_group(u, (struct edit){from, policy_find_group(groups, &from->identity)}, later);
     }
     case CMD_PSK_SET:
     case CMD_PSK_DELETE: {
@@ -165,15 +164,15 @@ static err_t reverse_members(const struct undo *u, struct edit e, struct group_c
         return E_OK;
     }
     size_t kept = 0, listed = group->rule_count;
-    struct policy_rule_set from, to;
-    policy_rule_set_init(&from, e.from);
-    policy_rule_set_init(&to, e.to);
+    struct member_set from, to;
+    member_set_init(&from, e.from);
+    member_set_init(&to, e.to);
     for (size_t i = 0; i < listed; i++)
-        if (policy_rule_set_has(&from, &group->rules[i]) || !policy_rule_set_has(&to, &group->rules[i]))
+        if (member_set_has(&from, &group->rules[i]) || !member_set_has(&to, &group->rules[i]))
             group->rules[kept++] = group->rules[i];
     group->rule_count = kept;
     for (size_t i = 0; i < e.from->rule_count; i++) {
-        if (policy_rule_set_has(&to, &e.from->rules[i]))
+        if (member_set_has(&to, &e.from->rules[i]))
             continue;
         if (group->rule_count == GROUP_RULE_MAX)
             return CONFLICT("group %s would have more than %d member entries", group->name, GROUP_RULE_MAX);
@@ -212,7 +211,7 @@ static err_t reverse_groups(const struct undo *u, struct policy *out)
             err = reverse_group(u, e, group);
     }
     for (size_t i = 0; i < u->before->group_count; i++)
-        if (policy_group_of(u->after, &u->before->groups[i].identity) == NULL)
+        if (policy_find_group(u->after, &u->before->groups[i].identity) == NULL)
             group_config_copy(&out->groups[out->group_count++], &u->before->groups[i]);
     return err;
 }
@@ -249,11 +248,11 @@ static err_t reverse(const struct undo *u, struct policy **out)
         signing_kind_equal(&before->signing, &u->after->signing) ? now->signing : before->signing;
     reverse_credentials(u, policy);
     err = reverse_groups(u, policy);
-    return err == E_OK && policy_doc_check(policy, u->why) != E_OK ? E_CONFIG : err;
+    return err == E_OK && policy_verify_document(policy, u->why) != E_OK ? E_CONFIG : err;
 }
 
-err_t policy_history_undo(const struct policy_history *history, struct store_txn *txn, uint64_t revision,
-                          struct policy **out, char why[POLICY_TEXT_MAX])
+err_t policy_undo_revision(const struct policy_history *history, struct store_txn *txn, uint64_t revision,
+                           struct policy **out, char why[POLICY_TEXT_MAX])
 {
     struct undo u = {.now = history->now, .why = why};
     struct policy *walked = NULL;

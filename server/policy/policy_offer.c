@@ -9,7 +9,7 @@
 #include "api/view/view_coverage.h"
 #include "base/ignore.h"
 #include "cluster/policy/policy_names.h"
-#include "cluster/policy/policy_stale.h"
+#include "cluster/policy/policy_outdated.h"
 #include "cluster/state/ks_revision.h"
 #include "server/group/coverage_log.h"
 #include "server/policy/policy_offer.h"
@@ -34,7 +34,7 @@ enum offer policy_offer_decide(const struct offer_case *c)
 
 struct look {
     struct policy *mine, *now;
-    struct policy_changes *changes; /* of the cluster, if it were given mine */
+    struct policy_text *changes;    /* of the cluster, if it were given mine */
     const struct policy_file *base; /* NULL: none */
     uint64_t revision;
     uint64_t read_at; /* the revision at which the file was last read from disk */
@@ -111,13 +111,14 @@ static bool prepare_step(struct core *core)
 {
     struct offer_work *o = core->offer;
     struct policy_maker maker = policy_maker_of(core);
-    if (policy_digest_keys(&maker, KEYS_PER_TURN))
+    if (policy_make_psk_macs(&maker, KEYS_PER_TURN))
         return true;
     if ((o->cached != NULL && !o->incomplete) || core->config->psk_count <= POLICY_PSK_MANY ||
         !is_cacheable(core->config))
         return false;
     o->incomplete = o->cached == NULL || o->cached->psk_count < core->config->psk_count;
-    err_t err = o->incomplete ? cache_more_keys(core) : policy_digest(&maker, o->cached, o->cached_digest);
+    err_t err =
+        o->incomplete ? cache_more_keys(core) : policy_make_digest(&maker, o->cached, o->cached_digest);
     if (err != E_OK)
         drop_cache(o);
     return err == E_OK;
@@ -133,7 +134,7 @@ static err_t file_document(struct core *core, const struct policy_maker *maker, 
         return E_OK;
     }
     err_t err = policy_of_config(core, core->config, &look->mine, look->why);
-    return err == E_OK ? policy_digest(maker, look->mine, look->digest) : err;
+    return err == E_OK ? policy_make_digest(maker, look->mine, look->digest) : err;
 }
 
 static err_t look_at(struct core *core, struct look *look)
@@ -146,7 +147,7 @@ static err_t look_at(struct core *core, struct look *look)
         core->offer->just_read || look->base == NULL ? look->revision : policy_file_read_at(look->base);
     err_t err = file_document(core, &maker, look);
     if (err == E_OK)
-        err = policy_now(&maker, &look->now);
+        err = policy_make_current(&maker, &look->now);
     if (err == E_OK)
         err = policy_compare(look->now, look->mine, &look->changes);
     if (err != E_OK)
@@ -212,7 +213,7 @@ static void going_free(struct offer_going *going)
 /* want: what the cluster is to have. */
 static struct offer_going *going_new(struct core *core, struct look *look, const struct policy *want)
 {
-    struct policy_changes *changes = NULL;
+    struct policy_text *changes = NULL;
     struct offer_going *going = calloc(1, sizeof(*going));
     json_t *coverage = view_coverage(look->now, want);
     if (going == NULL || coverage == NULL ||
@@ -224,7 +225,7 @@ static struct offer_going *going_new(struct core *core, struct look *look, const
     }
     going->coverage = coverage;
     going->merged = want != look->mine;
-    policy_changes_text(changes, going->changes, sizeof(going->changes));
+    policy_text_join(changes, going->changes, sizeof(going->changes));
     free(changes);
     going->core = core;
     going->loads = core->offer->loads;
@@ -329,18 +330,18 @@ static bool passes_history(struct core *core, struct look *look, const struct po
     const struct ksd_config *config = core->config;
     struct store *store = core->ports.store(core->ports.context);
     struct policy_maker maker = policy_maker_of(core);
-    struct policy_proposal proposal = {
+    struct policy_candidate proposal = {
         .now = look->now,
         .want = want,
-        .aware_of = look->base != NULL ? policy_file_read_at(look->base) : look->revision,
+        .known_revision = look->base != NULL ? policy_file_read_at(look->base) : look->revision,
         .modified_ms =
             core->ports.config_modified_ms != NULL ? core->ports.config_modified_ms(config->path) : 0};
-    if (config->revision > proposal.aware_of && config->revision <= look->revision)
-        proposal.aware_of = config->revision;
-    err_t err = policy_stale_check(&maker, store, &proposal, look->why);
+    if (config->revision > proposal.known_revision && config->revision <= look->revision)
+        proposal.known_revision = config->revision;
+    err_t err = policy_outdated_check(&maker, store, &proposal, look->why);
     bool is_stale = err == E_CONFIG;
     if (err == E_OK)
-        err = policy_stale_crl_check(maker.state, store, want, look->why);
+        err = policy_outdated_check_crls(maker.state, store, want, look->why);
     if (err == E_NO_MEMORY || err == E_CRYPTO) {
         again(core);
     } else if (err != E_OK) {
@@ -372,7 +373,7 @@ static void act(struct core *core, struct look *look, const struct policy *want)
     memcpy(ask.id, going->id, sizeof(ask.id));
     core->offer->in_flight = true;
     /* First, because an immediate rejection frees want. */
-    IGNORE(policy_unproven(want, look->now, NULL, warn_unproven, &(size_t){0}));
+    IGNORE(policy_names_find_unauthorized(want, look->now, NULL, warn_unproven, &(size_t){0}));
     if (policy_propose(&port, &ask, on_acted, going) == E_OK)
         return;
     core->offer->in_flight = false;
@@ -388,7 +389,7 @@ static void show(struct core *core, const struct look *look)
         return;
     core->offer->shown = look->revision;
     event(COOP_CONFIG_MISMATCH, core->config->path, (unsigned long long)look->revision,
-          policy_changes_text(look->changes, text, sizeof(text)));
+          policy_text_join(look->changes, text, sizeof(text)));
 }
 
 static void settle(struct core *core, struct look *look, enum offer offer)
@@ -410,11 +411,11 @@ static void settle(struct core *core, struct look *look, enum offer offer)
 static void merge(struct core *core, struct look *look)
 {
     struct policy *both = NULL;
-    struct policy_changes *conflicts = NULL, *changes = NULL;
+    struct policy_text *conflicts = NULL, *changes = NULL;
     char parts[POLICY_TEXT_MAX], why[2 * POLICY_TEXT_MAX];
     err_t err = policy_merge(policy_file_print(look->base), look->mine, look->now, &both, &conflicts);
     if (err == E_OK && both != NULL)
-        err = policy_doc_check(both, look->why);
+        err = policy_verify_document(both, look->why);
     if (err == E_OK && both != NULL)
         err = policy_compare(look->now, both, &changes);
     if (err == E_NO_MEMORY || err == E_CRYPTO) {
@@ -424,12 +425,12 @@ static void merge(struct core *core, struct look *look)
     } else if (err == E_OK && both != NULL) {
         act(core, look, both);
     } else {
-        const struct policy_changes *shown =
+        const struct policy_text *shown =
             conflicts != NULL && conflicts->count > 0 ? conflicts : look->changes;
         snprintf(why, sizeof(why),
                  "it is based on revision %llu and conflicts with the current revision %llu: %s",
                  (unsigned long long)look->base->revision, (unsigned long long)look->revision,
-                 look->why[0] != '\0' ? look->why : policy_changes_text(shown, parts, sizeof(parts)));
+                 look->why[0] != '\0' ? look->why : policy_text_join(shown, parts, sizeof(parts)));
         refuse(core, look->digest, why);
     }
     policy_free(both);
@@ -499,7 +500,7 @@ static bool is_edited(struct core *core, uint8_t digest[POLICY_MAC_LEN])
     struct policy *mine = NULL;
     char why[POLICY_TEXT_MAX];
     bool edited = policy_of_config(core, core->config, &mine, why) == E_OK &&
-                  policy_digest(&maker, mine, digest) == E_OK &&
+                  policy_make_digest(&maker, mine, digest) == E_OK &&
                   (base == NULL || memcmp(base->digest, digest, POLICY_MAC_LEN) != 0);
     policy_free(mine);
     return edited;

@@ -7,7 +7,7 @@
 #include "api/view/view_warnings.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/policy/policy_names.h"
-#include "cluster/policy/policy_stale.h"
+#include "cluster/policy/policy_outdated.h"
 #include "cluster/policy/policy_undo.h"
 #include "cluster/state/ks_revision.h"
 #include "cluster/state/ks_signing.h"
@@ -49,12 +49,12 @@ err_t policy_request_at(struct policy_request *r, uint64_t revision, struct poli
 {
     struct store_txn *txn = NULL;
     if (revision == 0 || revision == r->present)
-        return policy_now(&r->maker, out);
+        return policy_make_current(&r->maker, out);
     *out = NULL;
     err_t err = store_begin_read(r->store, &txn);
     if (err != E_OK)
         return err;
-    err = policy_at(&r->maker, txn, revision, out);
+    err = policy_history_read(&r->maker, txn, revision, out);
     err_t closed = store_commit(txn);
     return err == E_OK ? closed : err;
 }
@@ -149,14 +149,14 @@ static void answer(struct policy_request *r, uint64_t revision, bool changed,
 static void tell_changed(const struct policy_request *r, const struct policy_result *a)
 {
     char changes[POLICY_TEXT_MAX], hits[POLICY_HITS_TEXT_MAX];
-    policy_changes_text(r->changes, changes, sizeof(changes));
+    policy_text_join(r->changes, changes, sizeof(changes));
     event(POLICY_CHANGED, (unsigned long long)a->revision,
           r->input->author[0] != '\0' ? r->input->author : "a local request", changes,
           policy_hits_text(&a->hits, hits));
     coverage_log(a->revision, r->coverage);
     if (r->restores != NULL && r->restores->count > 0)
         event(POLICY_ACCESS_RESTORED, (unsigned long long)a->revision,
-              policy_changes_text(r->restores, changes, sizeof(changes)));
+              policy_text_join(r->restores, changes, sizeof(changes)));
 }
 
 static void on_done(void *context, const struct policy_result *a)
@@ -187,10 +187,10 @@ static void on_done(void *context, const struct policy_result *a)
 static void reject_if_stale(struct policy_request *r, uint64_t made_for)
 {
     char text[POLICY_TEXT_MAX], why[2 * POLICY_TEXT_MAX];
-    struct policy_proposal proposal = {.now = r->now, .want = r->want, .aware_of = made_for};
+    struct policy_candidate proposal = {.now = r->now, .want = r->want, .known_revision = made_for};
     if (!r->input->dry_run && ks_revision_of_change(r->maker.state, r->input->act) != NULL)
         return; /* policy_propose returns the earlier result. */
-    err_t err = policy_stale_check(&r->maker, r->store, &proposal, text);
+    err_t err = policy_outdated_check(&r->maker, r->store, &proposal, text);
     if (err == E_CONFIG) {
         snprintf(why, sizeof(why), "The change is based on revision %llu, and %s",
                  (unsigned long long)made_for, text);
@@ -203,7 +203,7 @@ static void reject_if_stale(struct policy_request *r, uint64_t made_for)
 static void reject_older_crls(struct policy_request *r)
 {
     char why[POLICY_TEXT_MAX];
-    err_t err = policy_stale_crl_check(r->maker.state, r->store, r->want, why);
+    err_t err = policy_outdated_check_crls(r->maker.state, r->store, r->want, why);
     if (err != E_OK && why[0] != '\0')
         reply_problem(r->reply, PROBLEM_BAD_POLICY, "%s", why);
     else if (err != E_OK)
@@ -214,13 +214,13 @@ static void reject_older_crls(struct policy_request *r)
 static bool merge(struct policy_request *r, uint64_t made_for)
 {
     struct policy *base = NULL, *both = NULL;
-    struct policy_changes *conflicts = NULL;
+    struct policy_text *conflicts = NULL;
     uint8_t *print = NULL;
     size_t len = 0;
     char text[POLICY_TEXT_MAX], why[2 * POLICY_TEXT_MAX];
     err_t err = policy_request_at(r, made_for, &base);
     if (err == E_OK)
-        err = policy_print(base, &print, &len);
+        err = policy_fingerprint(base, &print, &len);
     if (err == E_OK)
         err = policy_merge((struct bytes){print, len}, r->want, r->now, &both, &conflicts);
     if (err == E_OK && both != NULL) {
@@ -232,7 +232,7 @@ static bool merge(struct policy_request *r, uint64_t made_for)
         snprintf(why, sizeof(why), "The change is based on revision %llu, but revision %llu %s%s",
                  (unsigned long long)made_for, (unsigned long long)r->present,
                  told ? "conflicts with it: " : "is current",
-                 told ? policy_changes_text(conflicts, text, sizeof(text)) : "");
+                 told ? policy_text_join(conflicts, text, sizeof(text)) : "");
         tell_newer(r, r->present, why);
     } else {
         reply_error(r->reply, err, "Policy");
@@ -279,7 +279,7 @@ static uint64_t revision_for(struct policy_request *r, uint64_t made_for)
  * may repeat them but not change them. */
 static void restrict_to_groups(struct policy_request *r, uint64_t revision)
 {
-    struct policy_changes *changes = NULL;
+    struct policy_text *changes = NULL;
     struct policy rest = *r->want;
     rest.has_groups = false;
     /* Dropping the sections keeps them unchanged whichever revision the change is finally applied to. */
@@ -358,7 +358,7 @@ static void propose(struct policy_request *r)
 /* Any thread: everything that follows from the two documents alone. */
 static void compare(struct policy_request *r)
 {
-    err_t err = policy_unproven(r->want, r->now, r->omitted_names, add_unproven, r->findings);
+    err_t err = policy_names_find_unauthorized(r->want, r->now, r->omitted_names, add_unproven, r->findings);
     if (err == E_OK && is_reversal(r->input))
         err = policy_restores(r->now, r->want, &r->restores);
     if (err == E_OK)

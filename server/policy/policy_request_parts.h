@@ -23,15 +23,15 @@ struct policy_request {
     bool excerpt;        /* now and want have only the pre-shared keys that the request concerns. */
     bool raced;
     struct policy *want; /* of an act: what it is to be */
-    struct policy_changes *changes;
-    struct policy_changes *restores; /* of a rollback or an undo; else NULL */
-    json_t *findings;                /* of a text that was read; NULL: none */
-    json_t *coverage;                /* view_coverage of now and want */
-    enum sign_alg sign_alg;          /* to assume if the body names none */
-    struct ksd_config *parsed;       /* the body, until policy_request_read has finished */
-    uint64_t made_for;               /* the revision that the body says it is based on, or 0 */
-    uint64_t revision;               /* that the change is proposed for */
-    char *omitted_names; /* authorized by the keys outside the excerpt, space-separated; or NULL */
+    struct policy_text *changes;
+    struct policy_text *restores; /* of a rollback or an undo; else NULL */
+    json_t *findings;             /* of a text that was read; NULL: none */
+    json_t *coverage;             /* view_coverage of now and want */
+    enum sign_alg sign_alg;       /* to assume if the body names none */
+    struct ksd_config *parsed;    /* the body, until policy_request_read has finished */
+    uint64_t made_for;            /* the revision that the body says it is based on, or 0 */
+    uint64_t revision;            /* that the change is proposed for */
+    char *omitted_names;          /* authorized by the keys outside the excerpt, space-separated; or NULL */
     size_t omitted_names_len;
     json_t *outcome;                  /* of policy_request_outcome */
     struct policy_reversal *reversal; /* of a rollback or an undo */

@@ -237,7 +237,7 @@ static err_t add_other_groups(struct policy_request *r, uint64_t revision, char 
     if (groups == NULL)
         return E_NO_MEMORY;
     want->groups = groups;
-    return policy_doc_check(want, why);
+    return policy_verify_document(want, why);
 }
 
 void policy_request_read(struct policy_request *r)

@@ -54,7 +54,7 @@ static err_t rebuild(struct policy_request *r, char why[POLICY_TEXT_MAX])
     err_t err = store_begin_read(r->store, &txn);
     if (err != E_OK)
         return err;
-    err = v->is_undo ? policy_history_undo(&v->history, txn, v->revision, &r->want, why)
+    err = v->is_undo ? policy_undo_revision(&v->history, txn, v->revision, &r->want, why)
                      : policy_history_at(&v->history, txn, v->revision, &r->want);
     store_abort(txn);
     return err;

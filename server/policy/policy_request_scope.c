@@ -37,7 +37,7 @@ static err_t copy_omitted_names(struct policy_request *r)
         return E_NO_MEMORY;
     for (const struct ks_psk *psk = LIST_FIRST(&state->policy_psks); psk != NULL;
          psk = LIST_NEXT(psk, link)) {
-        if (psk->record.names[0] == '\0' || policy_psk_of(r->now, &psk->record.peer) != NULL)
+        if (psk->record.names[0] == '\0' || policy_find_psk(r->now, &psk->record.peer) != NULL)
             continue;
         end = stpcpy(end, psk->record.names);
         *end++ = ' ';
@@ -55,7 +55,7 @@ err_t policy_request_load(struct policy_request *r)
     r->excerpt = listed > POLICY_PSK_MANY && listed + count <= PSK_MAX && count <= ARRAY_LEN(peers) &&
                  needs_few_keys(r) && read_peers(patch, peers);
     if (!r->excerpt)
-        return policy_now(&r->maker, &r->now);
-    err_t err = policy_excerpt(&r->maker, peers, count, &r->now);
+        return policy_make_current(&r->maker, &r->now);
+    err_t err = policy_make_excerpt(&r->maker, peers, count, &r->now);
     return err == E_OK && r->input->verb == POLICY_PATCH ? copy_omitted_names(r) : err;
 }

@@ -99,7 +99,7 @@ static err_t diff_sides(struct policy_request *r, struct policy **from, struct p
 void policy_request_diff(struct policy_request *r)
 {
     struct policy *from = NULL, *to = NULL;
-    struct policy_changes *changes = NULL;
+    struct policy_text *changes = NULL;
     char why[POLICY_TEXT_MAX] = "";
     err_t err = diff_sides(r, &from, &to, why);
     if (err == E_OK)

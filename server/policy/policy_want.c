@@ -31,14 +31,14 @@ err_t policy_of_config(struct core *core, const struct ksd_config *config, struc
     struct policy_maker maker = policy_maker_of(core);
     struct anchor_record anchors[ANCHOR_MAX];
     size_t size = config->psk_count + 1;
-    struct policy_wanted_psk *psks = calloc(size, sizeof(*psks));
+    struct policy_psk_spec *psks = calloc(size, sizeof(*psks));
     err_t err = psks == NULL ? E_NO_MEMORY : E_OK;
     *out = NULL;
     why[0] = '\0';
     for (size_t i = 0; i < config->psk_count && err == E_OK; i++) {
         const struct config_psk *psk = &config->psks[i];
         struct bytes secret = psk->keep ? (struct bytes){0} : secret_view(&psk->secret);
-        psks[i] = (struct policy_wanted_psk){psk->peer, secret, psk->names};
+        psks[i] = (struct policy_psk_spec){psk->peer, secret, psk->names};
     }
     for (size_t i = 0; i < config->anchor_count; i++) {
         anchors[i] = config->anchors[i].record;
@@ -46,7 +46,7 @@ err_t policy_of_config(struct core *core, const struct ksd_config *config, struc
         if (err == E_OK && config->anchors[i].keep_crl)
             err = policy_crl_keep(maker.state, &anchors[i], why);
     }
-    struct policy_wanted wanted = {
+    struct policy_spec wanted = {
         .has_groups = config->has_groups,
         .has_psks = config->has_psks,
         .has_anchors = config->has_anchors,
@@ -61,7 +61,7 @@ err_t policy_of_config(struct core *core, const struct ksd_config *config, struc
     if (err == E_OK)
         err = policy_make(&maker, &wanted, out);
     if (err == E_OK)
-        (*out)->written_from = config->revision;
+        (*out)->named_revision = config->revision;
     if (err == E_NOT_FOUND)
         report_missing_key(maker.state, config, why);
     if (err != E_OK && why[0] == '\0')
@@ -90,7 +90,7 @@ err_t policy_of_config_step(struct core *core, const struct ksd_config *config, 
     return err;
 }
 
-const char *policy_changes_text(const struct policy_changes *changes, char *out, size_t size)
+const char *policy_text_join(const struct policy_text *changes, char *out, size_t size)
 {
     enum { MORE_MAX = 24 }; /* octets of "; and 1024 more" */
     size_t len = 0, told = 0;

@@ -57,9 +57,9 @@ static err_t act(struct core *core, const struct ks_group *group, const struct g
     const struct policy_port port = policy_port_of(core);
     const struct policy_maker maker = policy_port_maker(&port);
     struct adopting *going = malloc(sizeof(*going));
-    err_t err = going != NULL ? policy_excerpt(&maker, NULL, 0, &now) : E_NO_MEMORY;
+    err_t err = going != NULL ? policy_make_excerpt(&maker, NULL, 0, &now) : E_NO_MEMORY;
     if (err == E_OK)
-        err = policy_now(&maker, &want);
+        err = policy_make_current(&maker, &want);
     for (size_t i = 0; err == E_OK && i < want->group_count; i++) {
         struct group_config *config = &want->groups[i];
         if (!identity_equal(&config->identity, &group->record.config.identity))

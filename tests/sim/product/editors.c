@@ -187,14 +187,14 @@ void editors_applied(struct sim_server *s, const struct command *command, const 
     struct policy_maker maker = policy_port_maker(&port);
     uint8_t digest[POLICY_MAC_LEN];
     struct policy *now;
-    err_t err = policy_now(&maker, &now);
+    err_t err = policy_make_current(&maker, &now);
     if (err == E_OK)
-        err = policy_digest(&maker, now, digest);
+        err = policy_make_digest(&maker, now, digest);
     bool same = err == E_OK && memcmp(digest, command->u.policy_commit.after, sizeof(digest)) == 0;
     if (err == E_OK && !same && state->policy.signing.alg == SIGN_NONE) {
         /* Nobody has decided of what kind the signing key is, and the first one was made since the act was. */
         now->signing = (struct signing_kind){SIGN_NONE, 0};
-        err = policy_digest(&maker, now, digest);
+        err = policy_make_digest(&maker, now, digest);
         same = err == E_OK && memcmp(digest, command->u.policy_commit.after, sizeof(digest)) == 0;
     }
     policy_free(now);

@@ -29,8 +29,7 @@ static void raise_level(struct ks *ks, uint32_t level)
 
 static void set_groups(struct ks *ks, const struct group_config *groups, size_t count)
 {
-    assert_ok(
-        act(ks, &(struct policy_wanted){.has_groups = true, .groups = groups, .group_count = count}).err);
+    assert_ok(act(ks, &(struct policy_spec){.has_groups = true, .groups = groups, .group_count = count}).err);
 }
 
 static uint32_t id_of(const struct ks *ks, const char *group)
@@ -388,10 +387,10 @@ static bool address_is_out(const struct ks *ks, struct addr addr)
 static void a_removal_covers_the_address_of_the_router_but_not_its_successor(void **state)
 {
     struct ks *ks = *state;
-    const struct policy_wanted_psk psks[] = {
+    const struct policy_psk_spec psks[] = {
         {{addr_v4(10, 2, 2, 3), 32}, bytes_of_text("one"), "vault.example.net"},
         {{addr_v4(10, 2, 2, 4), 32}, bytes_of_text("two"), "*.example.net"}};
-    assert_ok(act(ks, &(struct policy_wanted){.has_psks = true, .psks = psks, .psk_count = 2}).err);
+    assert_ok(act(ks, &(struct policy_spec){.has_psks = true, .psks = psks, .psk_count = 2}).err);
     retire(ks, "vault.example.net"); /* It has never registered. */
     assert_true(address_is_out(ks, addr_v4(10, 2, 2, 3)));
     assert_false(address_is_out(ks, addr_v4(10, 2, 2, 4)));
@@ -440,7 +439,7 @@ static void groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten(vo
 {
     struct ks *ks = *state;
     struct group_config group;
-    struct policy_wanted wanted = {.has_groups = true, .groups = &group, .group_count = 1};
+    struct policy_spec wanted = {.has_groups = true, .groups = &group, .group_count = 1};
     char name[GROUP_NAME_MAX];
     uint32_t number = 1;
     ks->quick = true;

@@ -235,16 +235,16 @@ static void edit_model(void)
 static struct policy *make_policy(void)
 {
     static char secrets[KEYS][32];
-    struct policy_wanted_psk psks[KEYS];
+    struct policy_psk_spec psks[KEYS];
     struct anchor_record anchors[CAS] = {0};
     uint8_t *ders[CAS] = {0};
-    struct policy_wanted wanted = {
+    struct policy_spec wanted = {
         true, true, true, .groups = &world.config, .group_count = 1, .psks = psks, .anchors = anchors};
     for (int i = 0; i < KEYS; i++) {
         snprintf(secrets[i], sizeof(secrets[i]), "key %d, version %u", i, world.keys[i].version);
         if (world.keys[i].listed)
-            psks[wanted.psk_count++] = (struct policy_wanted_psk){
-                key_prefix(i), bytes_of_text(secrets[i]), world.keys[i].named ? "*.example.net" : NULL};
+            psks[wanted.psk_count++] = (struct policy_psk_spec){key_prefix(i), bytes_of_text(secrets[i]),
+                                                                world.keys[i].named ? "*.example.net" : NULL};
     }
     world.crl_number++;
     for (int i = 0; i < CAS; i++) {

@@ -348,8 +348,8 @@ static void revisions_begin_again_behind_the_last_number(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = ks->state.groups[0]->record.config, red = test_config("red", 4444);
-    struct policy_wanted both = {.has_groups = true, .groups = (struct group_config[]){blue, red}, .group_count = 2};
-    struct policy_wanted one = {.has_groups = true, .groups = &red, .group_count = 1};
+    struct policy_spec both = {.has_groups = true, .groups = (struct group_config[]){blue, red}, .group_count = 2};
+    struct policy_spec one = {.has_groups = true, .groups = &red, .group_count = 1};
     struct identity four = member_id(4);
     struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 2};
     assert_ok(apply(ks, &c));

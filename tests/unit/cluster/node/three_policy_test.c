@@ -12,7 +12,7 @@ static void on_answer(void *context, const struct policy_result *answer)
     *(struct answer *)context = (struct answer){true, *answer};
 }
 
-static void propose(struct ks *by, const struct policy_wanted *wanted, uint64_t revision, struct answer *out)
+static void propose(struct ks *by, const struct policy_spec *wanted, uint64_t revision, struct answer *out)
 {
     struct policy_port port = policy_cluster_port(by->cluster, &rng_system);
     struct policy_maker maker = policy_port_maker(&port);
@@ -25,7 +25,7 @@ static void propose(struct ks *by, const struct policy_wanted *wanted, uint64_t 
     policy_free(policy);
 }
 
-static struct policy_result act(struct ks *by, const struct policy_wanted *wanted, uint64_t revision)
+static struct policy_result act(struct ks *by, const struct policy_spec *wanted, uint64_t revision)
 {
     struct answer answer;
     propose(by, wanted, revision, &answer);
@@ -80,7 +80,7 @@ static void any_server_takes_an_act_and_all_hear_of_it(void **state)
     three_form(t);
     until(t, all_know_level(t));
     struct group_config groups[] = {group_named("one", 1), group_named("two", 2)};
-    struct policy_wanted wanted = {.has_groups = true, .groups = groups, .group_count = 2};
+    struct policy_spec wanted = {.has_groups = true, .groups = groups, .group_count = 2};
     struct ks *leader = leader_of(t), *by = leader == &t->ks[2] ? &t->ks[1] : &t->ks[2];
     struct policy_result answer = act(by, &wanted, 1);
     assert_ok(answer.err);
@@ -104,7 +104,7 @@ static void of_two_acts_at_once_one_is_refused(void **state)
     three_form(t);
     until(t, all_know_level(t));
     struct group_config one = group_named("one", 1), two = group_named("two", 2);
-    struct policy_wanted first = {.has_groups = true, .groups = &one, .group_count = 1}, second = first;
+    struct policy_spec first = {.has_groups = true, .groups = &one, .group_count = 1}, second = first;
     struct answer a, b;
     second.groups = &two;
     propose(&t->ks[1], &first, 1, &a);
@@ -123,11 +123,11 @@ enum { MANY = 8000 };
 static void a_policy_larger_than_an_entry_of_the_log_is_one_act(void **state)
 {
     struct three *t = *state;
-    struct policy_wanted_psk *psks = calloc(MANY, sizeof(*psks));
+    struct policy_psk_spec *psks = calloc(MANY, sizeof(*psks));
     for (uint32_t i = 0; i < MANY; i++)
-        psks[i] = (struct policy_wanted_psk){
+        psks[i] = (struct policy_psk_spec){
             {addr_v4(10, 9, (uint8_t)(i >> 8), (uint8_t)i), 32}, bytes_of_text("a key of some length"), NULL};
-    struct policy_wanted wanted = {.has_psks = true, .psks = psks, .psk_count = MANY};
+    struct policy_spec wanted = {.has_psks = true, .psks = psks, .psk_count = MANY};
     three_form(t);
     until(t, all_know_level(t));
     struct policy_result answer = act(&t->ks[2], &wanted, 0);
@@ -142,7 +142,7 @@ static void without_a_quorum_an_act_is_refused_with_that_reason(void **state)
 {
     struct three *t = *state;
     struct group_config one = group_named("one", 1);
-    struct policy_wanted wanted = {.has_groups = true, .groups = &one, .group_count = 1};
+    struct policy_spec wanted = {.has_groups = true, .groups = &one, .group_count = 1};
     three_form(t);
     until(t, all_know_level(t));
     ks_close(&t->ks[0]);

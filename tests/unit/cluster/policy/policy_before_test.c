@@ -42,20 +42,20 @@ static void its_policy_is_the_first_revision(void **state)
 {
     struct ks *ks = *state;
     struct policy_maker maker = maker_of(ks);
-    struct policy_wanted none = {.has_groups = true, .has_psks = true, .has_anchors = true};
+    struct policy_spec none = {.has_groups = true, .has_psks = true, .has_anchors = true};
     struct policy *before, *past;
-    struct policy_changes *changes;
+    struct policy_text *changes;
     struct store_txn *txn;
     open_store(ks);
     assert_then(ks);
     struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 2};
     assert_ok(apply(ks, &c));
-    assert_ok(policy_now(&maker, &before));
+    assert_ok(policy_make_current(&maker, &before));
     assert_int_equal(before->group_count, 2);
     assert_int_equal(before->psk_count, 2);
     assert_int_equal(act_for(ks, &none, 1).revision, 2);
     assert_ok(store_begin_read(ks->store, &txn));
-    assert_ok(policy_at(&maker, txn, 1, &past));
+    assert_ok(policy_history_read(&maker, txn, 1, &past));
     store_abort(txn);
     assert_ok(policy_compare(before, past, &changes));
     assert_int_equal(changes->count, 0);

@@ -11,7 +11,7 @@ enum { RELEASED_SETTING_PARTS = 19 };
 static struct policy *doc(struct ks *ks, const struct group_config *groups, size_t count)
 {
     struct policy_maker maker = maker_of(ks);
-    struct policy_wanted wanted = {
+    struct policy_spec wanted = {
         .has_groups = true, .groups = groups, .group_count = count, .has_psks = true, .has_anchors = true};
     struct policy *policy;
     assert_ok(policy_make(&maker, &wanted, &policy));
@@ -56,7 +56,7 @@ static void a_difference_is_told_in_words(void **state)
     after[0].rules[0] = (struct member_rule){.is_prefix = true, .prefix = {addr_v4(10, 2, 0, 0), 16}};
     after[0].rule_count = 1;
     struct policy *from = doc(ks, before, 2), *to = doc(ks, after, 2);
-    struct policy_changes *changes;
+    struct policy_text *changes;
     static const char *const words[] = {
         "group red removed",
         "group azure: name azure, was blue",
@@ -83,14 +83,14 @@ static void a_key_that_takes_the_place_of_another_is_told_as_such(void **state)
 {
     struct ks *ks = *state;
     struct policy_maker maker = maker_of(ks);
-    struct policy_wanted_psk before[] = {{{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("one"), NULL}},
-                             after[] = {{{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("two"), NULL},
-                                        {{addr_v4(10, 2, 255, 0), 24}, bytes_of_text("three"), NULL},
-                                        {{addr_v4(10, 3, 0, 0), 16}, bytes_of_text("four"), NULL}};
-    struct policy_wanted old = {.has_psks = true, .psks = before, .psk_count = 1},
-                         new = {.has_psks = true, .psks = after, .psk_count = 3};
+    struct policy_psk_spec before[] = {{{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("one"), NULL}},
+                           after[] = {{{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("two"), NULL},
+                                      {{addr_v4(10, 2, 255, 0), 24}, bytes_of_text("three"), NULL},
+                                      {{addr_v4(10, 3, 0, 0), 16}, bytes_of_text("four"), NULL}};
+    struct policy_spec old = {.has_psks = true, .psks = before, .psk_count = 1},
+                       new = {.has_psks = true, .psks = after, .psk_count = 3};
     struct policy *from, *to;
-    struct policy_changes *changes;
+    struct policy_text *changes;
     static const char *const words[] = {
         "pre-shared key for 10.2.0.0/16 changed; those members need the new key to register",
         "pre-shared key for 10.2.255.0/24 added; those members must use it instead of the key for "
@@ -112,20 +112,20 @@ static void equal_keys_are_known_as_such_without_their_octets(void **state)
 {
     struct ks *ks = *state;
     struct policy_maker maker = maker_of(ks);
-    struct policy_wanted_psk keys[] = {{{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("same"), NULL},
-                                       {{addr_v4(10, 3, 0, 0), 16}, bytes_of_text("same"), NULL}};
-    struct policy_wanted wanted = {.has_psks = true, .psks = keys, .psk_count = 2};
+    struct policy_psk_spec keys[] = {{{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("same"), NULL},
+                                     {{addr_v4(10, 3, 0, 0), 16}, bytes_of_text("same"), NULL}};
+    struct policy_spec wanted = {.has_psks = true, .psks = keys, .psk_count = 2};
     struct policy *a, *b;
     uint8_t one[POLICY_MAC_LEN], two[POLICY_MAC_LEN];
     assert_ok(policy_make(&maker, &wanted, &a));
     assert_ok(policy_make(&maker, &wanted, &b));
     assert_memory_equal(a->psks[0].mac, b->psks[0].mac, POLICY_MAC_LEN);
     assert_memory_not_equal(a->psks[0].mac, a->psks[1].mac, POLICY_MAC_LEN); /* of another peer */
-    assert_ok(policy_digest(&maker, a, one));
-    assert_ok(policy_digest(&maker, b, two));
+    assert_ok(policy_make_digest(&maker, a, one));
+    assert_ok(policy_make_digest(&maker, b, two));
     assert_memory_equal(one, two, sizeof(one));
     b->has_groups = true;
-    assert_ok(policy_digest(&maker, b, two));
+    assert_ok(policy_make_digest(&maker, b, two));
     assert_memory_not_equal(one, two, sizeof(one));
     policy_free(a);
     policy_free(b);
@@ -143,10 +143,10 @@ static struct policy *merged(struct ks *ks, const struct group_config *base, siz
 {
     struct policy *b = doc(ks, base, base_count), *m = doc(ks, mine, mine_count),
                   *t = doc(ks, theirs, theirs_count), *out;
-    struct policy_changes *conflicts;
+    struct policy_text *conflicts;
     uint8_t *print;
     size_t len;
-    assert_ok(policy_print(b, &print, &len));
+    assert_ok(policy_fingerprint(b, &print, &len));
     assert_ok(policy_merge((struct bytes){print, len}, m, t, &out, &conflicts));
     assert_int_equal(out == NULL, conflicts->count > 0);
     snprintf(why, POLICY_TEXT_MAX, "%s", conflicts->count > 0 ? conflicts->items[0].text : "");
@@ -297,7 +297,7 @@ static void two_good_edits_can_make_a_bad_policy(void **state)
                         theirs[] = {base, test_config("red", 3)};
     struct policy *out = merged(*state, &base, 1, mine, 2, theirs, 2, why);
     assert_non_null(out);
-    assert_err(policy_doc_check(out, why), E_EXISTS);
+    assert_err(policy_verify_document(out, why), E_EXISTS);
     assert_string_equal(why, "duplicate group name red");
     policy_free(out);
 }
@@ -305,9 +305,9 @@ static void two_good_edits_can_make_a_bad_policy(void **state)
 static struct policy *keys(struct ks *ks, const char *one, const char *two)
 {
     struct policy_maker maker = maker_of(ks);
-    struct policy_wanted_psk psks[] = {{{addr_v4(10, 2, 0, 0), 16}, bytes_of_text(one), NULL},
-                                       {{addr_v4(10, 3, 0, 0), 16}, bytes_of_text(two), NULL}};
-    struct policy_wanted wanted = {
+    struct policy_psk_spec psks[] = {{{addr_v4(10, 2, 0, 0), 16}, bytes_of_text(one), NULL},
+                                     {{addr_v4(10, 3, 0, 0), 16}, bytes_of_text(two), NULL}};
+    struct policy_spec wanted = {
         .has_psks = true, .psks = one[0] != '\0' ? psks : psks + 1, .psk_count = one[0] != '\0' ? 2 : 1};
     struct policy *policy;
     assert_ok(policy_make(&maker, &wanted, &policy));
@@ -318,11 +318,11 @@ static void keys_are_merged_one_by_one(void **state)
 {
     struct ks *ks = *state;
     struct policy *base = keys(ks, "a", "b"), *mine = keys(ks, "", "b"), *theirs = keys(ks, "a", "c"), *out;
-    struct policy_changes *conflicts;
+    struct policy_text *conflicts;
     uint8_t *print;
     size_t len;
     theirs->has_groups = theirs->has_anchors = true;
-    assert_ok(policy_print(base, &print, &len));
+    assert_ok(policy_fingerprint(base, &print, &len));
     assert_ok(policy_merge((struct bytes){print, len}, mine, theirs, &out, &conflicts));
     assert_non_null(out);
     assert_int_equal(out->psk_count, 1);
@@ -350,7 +350,7 @@ static void no_print_changes_its_octets(void **state)
     size_t len;
     allow(&group, 1);
     struct policy *policy = doc(*state, &group, 1);
-    assert_ok(policy_print(policy, &print, &len));
+    assert_ok(policy_fingerprint(policy, &print, &len));
     assert_int_equal(len, (RELEASED_SETTING_PARTS + 5) * POLICY_FINGERPRINT_LEN);
     assert_int_equal(crc32c(0, (struct bytes){print, len}), 0x6c1e5e58);
     free(print);
@@ -363,7 +363,7 @@ static void what_a_file_said_is_known_to_all(void **state)
     struct policy_port port = port_of(ks);
     struct group_config blue = test_config("blue", 1);
     struct policy_maker maker = maker_of(ks);
-    struct policy_wanted wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
+    struct policy_spec wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
     uint8_t digest[POLICY_MAC_LEN];
     struct policy *file;
     assert_null(ks_revision_file_of(&ks->state, this_node));
@@ -374,7 +374,7 @@ static void what_a_file_said_is_known_to_all(void **state)
     assert_int_equal(noted->revision, 7);
     assert_true(noted->refused);
     assert_int_equal(noted->loaded_ms, ks->now_ms);
-    assert_ok(policy_digest(&maker, file, digest));
+    assert_ok(policy_make_digest(&maker, file, digest));
     assert_memory_equal(noted->digest, digest, sizeof(digest));
     assert_int_equal(noted->fingerprints.len, (RELEASED_SETTING_PARTS + 4) * POLICY_FINGERPRINT_LEN);
     assert_ok(policy_file_note(&port, file, NULL, 8, false, keep_result, ks));
@@ -394,12 +394,12 @@ static err_t take_nothing(void *context, const struct command *command, cluster_
 }
 
 /* All that is done with documents, as far as the log. */
-static err_t use_documents(struct ks *ks, const struct policy_wanted *wanted)
+static err_t use_documents(struct ks *ks, const struct policy_spec *wanted)
 {
     struct policy_maker maker = maker_of(ks);
     struct policy_port port = port_of(ks);
     struct policy *mine = NULL, *now = NULL, *past = NULL, *both = NULL;
-    struct policy_changes *conflicts = NULL;
+    struct policy_text *conflicts = NULL;
     struct policy_result answer = {.err = E_OK};
     uint8_t *print = NULL;
     size_t len = 0;
@@ -407,15 +407,15 @@ static err_t use_documents(struct ks *ks, const struct policy_wanted *wanted)
     port.propose = take_nothing;
     err_t err = policy_make(&maker, wanted, &mine);
     if (err == E_OK)
-        err = policy_now(&maker, &now);
+        err = policy_make_current(&maker, &now);
     if (err == E_OK)
-        err = policy_print(now, &print, &len);
+        err = policy_fingerprint(now, &print, &len);
     if (err == E_OK)
         err = policy_merge((struct bytes){print, len}, mine, now, &both, &conflicts);
     if (err == E_OK)
         err = store_begin_read(ks->store, &txn);
     if (err == E_OK) {
-        err = policy_at(&maker, txn, 1, &past);
+        err = policy_history_read(&maker, txn, 1, &past);
         store_abort(txn);
     }
     struct policy_submission ask = {.author = "ada", .policy = mine};
@@ -436,13 +436,13 @@ static void failed_allocations_are_told(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1), red = test_config("red", 2);
-    struct policy_wanted_psk psk = {{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("secret"), NULL};
-    struct policy_wanted wanted = {.has_groups = true,
-                                   .groups = &blue,
-                                   .group_count = 1,
-                                   .has_psks = true,
-                                   .psks = &psk,
-                                   .psk_count = 1};
+    struct policy_psk_spec psk = {{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("secret"), NULL};
+    struct policy_spec wanted = {.has_groups = true,
+                                 .groups = &blue,
+                                 .group_count = 1,
+                                 .has_psks = true,
+                                 .psks = &psk,
+                                 .psk_count = 1};
     assert_ok(act(ks, &wanted).err);
     wanted.groups = &red;
     bool hit = true;
@@ -470,7 +470,7 @@ static void a_moved_acl_entry_is_the_only_one_reported(void **state)
         before.selectors[i] = after.selectors[(i + 1) % POLICY_SELECTOR_MAX] = entry;
     }
     struct policy *from = doc(*state, &before, 1), *to = doc(*state, &after, 1);
-    struct policy_changes *changes;
+    struct policy_text *changes;
     assert_ok(policy_compare(from, to, &changes));
     assert_int_equal(changes->count, 2);
     assert_string_equal(changes->items[0].text,

@@ -60,8 +60,8 @@ static inline void keep_answer(void *context, const struct policy_result *answer
 }
 
 /* Proposes for that revision, 0: the present one, under that id, 0: a fresh one. */
-static inline struct policy_result act_as(struct ks *ks, const struct policy_wanted *wanted,
-                                          uint64_t revision, uint8_t id)
+static inline struct policy_result act_as(struct ks *ks, const struct policy_spec *wanted, uint64_t revision,
+                                          uint8_t id)
 {
     struct policy_port port = port_of(ks);
     struct policy_maker maker = maker_of(ks);
@@ -85,13 +85,12 @@ static inline struct policy_result act_as(struct ks *ks, const struct policy_wan
     return answer;
 }
 
-static inline struct policy_result act_for(struct ks *ks, const struct policy_wanted *wanted,
-                                           uint64_t revision)
+static inline struct policy_result act_for(struct ks *ks, const struct policy_spec *wanted, uint64_t revision)
 {
     return act_as(ks, wanted, revision, 0);
 }
 
-static inline struct policy_result act(struct ks *ks, const struct policy_wanted *wanted)
+static inline struct policy_result act(struct ks *ks, const struct policy_spec *wanted)
 {
     return act_as(ks, wanted, 0, 0);
 }

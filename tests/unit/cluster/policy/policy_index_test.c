@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/policy/member_set.h"
 #include "cluster/policy/policy_names.h"
-#include "cluster/policy/policy_rule_set.h"
 #include "cluster/state/ks_psk.h"
 #include "storage/record_part.h"
 #include "tests/lib/seeded.h"
@@ -46,12 +46,12 @@ static void a_rule_set_has_exactly_the_rules_of_its_list(void **state)
     for (size_t round = 0; round < ROUNDS; round++) {
         const struct group_config *group = random_group();
         const struct member_rule rule = random_rule();
-        struct policy_rule_set set;
+        struct member_set set;
         bool is_listed = false;
-        policy_rule_set_init(&set, group);
+        member_set_init(&set, group);
         for (size_t i = 0; i < group->rule_count; i++)
             is_listed = is_listed || member_rule_equal(&group->rules[i], &rule);
-        seeded_check(policy_rule_set_has(&set, &rule) == is_listed, "round %zu", round);
+        seeded_check(member_set_has(&set, &rule) == is_listed, "round %zu", round);
     }
 }
 
@@ -73,7 +73,7 @@ static void a_name_is_unproven_if_no_key_authorizes_it(void **state)
             snprintf(keys[i].names, sizeof(keys[i].names), "%s %s", random_name(first), random_name(second));
         const struct policy policy = {.groups = random_group(), .group_count = 1},
                             now = {.psks = keys, .psk_count = KEYS - 1};
-        assert_ok(policy_unproven(&policy, &now, keys[KEYS - 1].names, mark, reported));
+        assert_ok(policy_names_find_unauthorized(&policy, &now, keys[KEYS - 1].names, mark, reported));
         for (size_t i = 0; i < policy.groups->rule_count; i++) {
             const struct member_rule *rule = &policy.groups->rules[i];
             bool expected = !rule->is_prefix && rule->identity.data[0] != '*';

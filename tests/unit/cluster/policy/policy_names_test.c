@@ -6,8 +6,8 @@ static void names_of_a_key_travel_with_it_and_leave_its_proof_alone(void **state
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted_psk psk = {{addr_v4(10, 2, 2, 5), 32}, bytes_of_text("one"), "vault.example.net"};
-    struct policy_wanted wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
+    struct policy_psk_spec psk = {{addr_v4(10, 2, 2, 5), 32}, bytes_of_text("one"), "vault.example.net"};
+    struct policy_spec wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
     wanted.has_psks = true;
     wanted.psks = &psk;
     wanted.psk_count = 1;
@@ -44,9 +44,9 @@ static void who_loses_its_name_is_out_and_counted(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted_psk psk = {
+    struct policy_psk_spec psk = {
         {addr_v4(10, 2, 2, 5), 32}, bytes_of_text("one"), "vault.example.net safe.example.net"};
-    struct policy_wanted wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
+    struct policy_spec wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
     wanted.has_psks = true;
     wanted.psks = &psk;
     wanted.psk_count = 1;
@@ -67,13 +67,13 @@ static void a_named_member_is_found_at_its_latest_address(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted_psk psk = {{addr_v4(10, 2, 2, 0), 24}, bytes_of_text("one"), "*.example.net"};
-    struct policy_wanted wanted = {.has_groups = true,
-                                   .groups = &blue,
-                                   .group_count = 1,
-                                   .has_psks = true,
-                                   .psks = &psk,
-                                   .psk_count = 1};
+    struct policy_psk_spec psk = {{addr_v4(10, 2, 2, 0), 24}, bytes_of_text("one"), "*.example.net"};
+    struct policy_spec wanted = {.has_groups = true,
+                                 .groups = &blue,
+                                 .group_count = 1,
+                                 .has_psks = true,
+                                 .psks = &psk,
+                                 .psk_count = 1};
     assert_ok(act(ks, &wanted).err);
     assert_ok(new_keys(ks, 1));
     assert_ok(join_at(ks, "a.example.net", 5));
@@ -95,8 +95,8 @@ static void a_named_member_is_found_at_its_latest_address(void **state)
 static void a_kept_key_is_the_latest_committed_one(void **state)
 {
     struct ks *ks = *state;
-    struct policy_wanted_psk psk = {{addr_v4(10, 2, 2, 5), 32}, {0}, NULL};
-    struct policy_wanted wanted = {.has_psks = true, .psks = &psk, .psk_count = 1};
+    struct policy_psk_spec psk = {{addr_v4(10, 2, 2, 5), 32}, {0}, NULL};
+    struct policy_spec wanted = {.has_psks = true, .psks = &psk, .psk_count = 1};
     static const struct {
         const char *secret, *names;
         bool changes;

@@ -19,11 +19,11 @@ struct model {
 
 struct words {
     struct group_config groups[NAMES];
-    struct policy_wanted_psk psks[PEERS];
+    struct policy_psk_spec psks[PEERS];
     char secrets[PEERS][16];
     struct anchor_record anchors[ANCHORS];
     uint8_t certs[ANCHORS][4];
-    struct policy_wanted wanted;
+    struct policy_spec wanted;
 };
 
 static void say_anchors(const struct model *model, struct words *out)
@@ -38,19 +38,19 @@ static void say_anchors(const struct model *model, struct words *out)
     }
 }
 
-static const struct policy_wanted *say(const struct model *model, struct words *out)
+static const struct policy_spec *say(const struct model *model, struct words *out)
 {
-    out->wanted = (struct policy_wanted){true,
-                                         true,
-                                         true,
-                                         true,
-                                         out->groups,
-                                         0,
-                                         out->psks,
-                                         0,
-                                         out->anchors,
-                                         0,
-                                         {SIGN_RSA, (uint16_t)(model->signing * 1024)}};
+    out->wanted = (struct policy_spec){true,
+                                       true,
+                                       true,
+                                       true,
+                                       out->groups,
+                                       0,
+                                       out->psks,
+                                       0,
+                                       out->anchors,
+                                       0,
+                                       {SIGN_RSA, (uint16_t)(model->signing * 1024)}};
     for (uint32_t i = 0; i < NAMES; i++) {
         char name[8] = {(char)('a' + model->labels[i]), '\0'};
         if (model->groups[i] == 0)
@@ -69,7 +69,7 @@ static const struct policy_wanted *say(const struct model *model, struct words *
         size_t at = out->wanted.psk_count++;
         snprintf(out->secrets[at], sizeof(out->secrets[at]), "key-%u", model->psks[i] / 2);
         static const char *const names[] = {NULL, "one.example.net", "one.example.net two.example.net"};
-        out->psks[at] = (struct policy_wanted_psk){
+        out->psks[at] = (struct policy_psk_spec){
             {addr_v4(10, 2, 2, i), 32}, bytes_of_text(out->secrets[at]), names[model->psks[i] % 3]};
     }
     say_anchors(model, out);
@@ -108,7 +108,7 @@ static void assert_same(struct ks *ks, const struct model *model, const struct p
     static struct words words;
     struct policy_maker maker = maker_of(ks);
     struct policy *should;
-    struct policy_changes *changes;
+    struct policy_text *changes;
     assert_ok(policy_make(&maker, say(model, &words), &should));
     assert_ok(policy_compare(is, should, &changes));
     if (changes->count > 0)
@@ -121,7 +121,7 @@ static void assert_now(struct ks *ks, const struct model *model)
 {
     struct policy_maker maker = maker_of(ks);
     struct policy *now;
-    assert_ok(policy_now(&maker, &now));
+    assert_ok(policy_make_current(&maker, &now));
     assert_same(ks, model, now);
     policy_free(now);
 }
@@ -134,12 +134,12 @@ static void assert_past(struct ks *ks, const struct model *models)
     struct policy *past;
     assert_ok(store_begin_read(ks->store, &txn));
     for (size_t i = 0; i < policy->revision_count; i++) {
-        assert_ok(policy_at(&maker, txn, policy->revisions[i].number, &past));
+        assert_ok(policy_history_read(&maker, txn, policy->revisions[i].number, &past));
         assert_same(ks, &models[policy->revisions[i].number], past);
         policy_free(past);
     }
-    assert_err(policy_at(&maker, txn, policy->revisions[0].number - 1, &past), E_NOT_FOUND);
-    assert_err(policy_at(&maker, txn, policy->last + 1, &past), E_NOT_FOUND);
+    assert_err(policy_history_read(&maker, txn, policy->revisions[0].number - 1, &past), E_NOT_FOUND);
+    assert_err(policy_history_read(&maker, txn, policy->last + 1, &past), E_NOT_FOUND);
     store_abort(txn);
 }
 
@@ -227,7 +227,7 @@ static void the_last_64_revisions_stay_and_1024_of_a_day(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
+    struct policy_spec wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
     ks->quick = true;
     for (uint32_t i = 0; i < REVISION_MAX + 10; i++) {
         blue.tek_lifetime_s = 3600 + i;
@@ -250,7 +250,7 @@ static struct policy_result bring_back(struct ks *ks, uint64_t revision)
     struct store_txn *txn;
     struct policy *past;
     assert_ok(store_begin_read(ks->store, &txn));
-    assert_ok(policy_at(&maker, txn, revision, &past));
+    assert_ok(policy_history_read(&maker, txn, revision, &past));
     store_abort(txn);
     struct policy_submission ask = {.way = POLICY_BY_ROLLBACK, .author = "ada", .policy = past};
     assert_ok(policy_propose(&port, &ask, keep_answer, &answer));
@@ -263,8 +263,8 @@ static void a_rollback_brings_no_older_revocation_list(void **state)
     struct ks *ks = *state;
     static const uint8_t cert[] = "cert", first[] = "nobody", second[] = "bob", third[] = "bob, eve";
     struct anchor_record anchor = {.name = "root", .cert = BYTES_OF(cert), .crl = BYTES_OF(first)};
-    struct policy_wanted wanted = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1},
-                         none = {.has_anchors = true};
+    struct policy_spec wanted = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1},
+                       none = {.has_anchors = true};
     uint64_t before = act(ks, &wanted).revision;
     anchor.crl = BYTES_OF(second);
     assert_ok(act(ks, &wanted).err);
@@ -284,7 +284,7 @@ static void a_rollback_leaves_the_keys_of_a_living_group(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
+    struct policy_spec wanted = {.has_groups = true, .groups = &blue, .group_count = 1};
     uint64_t before = act(ks, &wanted).revision;
     assert_ok(new_keys(ks, 1));
     blue.tek_lifetime_s = 7200;
@@ -338,8 +338,8 @@ static void an_act_that_was_under_way_in_a_snapshot_comes_true_alike(void **stat
     uint8_t ours[32], theirs[32];
     assert_int_equal(policy_setup((void **)&b), 0);
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = {.has_groups = true, .groups = &blue, .group_count = 1},
-                         none = {.has_groups = true};
+    struct policy_spec wanted = {.has_groups = true, .groups = &blue, .group_count = 1},
+                       none = {.has_groups = true};
     key_all(a);
     assert_ok(act(a, &wanted).err);
     assert_ok(new_keys(a, 1));

@@ -3,9 +3,9 @@
 #include "cluster/state/ks_signing.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
-static struct policy_wanted groups_of(const struct group_config *groups, size_t count)
+static struct policy_spec groups_of(const struct group_config *groups, size_t count)
 {
-    return (struct policy_wanted){.has_groups = true, .groups = groups, .group_count = count};
+    return (struct policy_spec){.has_groups = true, .groups = groups, .group_count = count};
 }
 
 static const struct ks_group *named(const struct ks *ks, const char *name)
@@ -17,8 +17,8 @@ static void an_act_is_one_revision(void **state)
 {
     struct ks *ks = *state;
     struct group_config groups[] = {test_config("blue", 1), test_config("red", 2)};
-    struct policy_wanted_psk psk = {{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("secret"), NULL};
-    struct policy_wanted wanted = groups_of(groups, 2);
+    struct policy_psk_spec psk = {{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("secret"), NULL};
+    struct policy_spec wanted = groups_of(groups, 2);
     wanted.has_psks = true;
     wanted.psks = &psk;
     wanted.psk_count = 1;
@@ -40,10 +40,10 @@ static void an_absent_section_says_nothing_and_an_empty_one_removes(void **state
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = groups_of(&blue, 1);
+    struct policy_spec wanted = groups_of(&blue, 1);
     assert_ok(act(ks, &wanted).err);
-    struct policy_wanted_psk psk = {{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("secret"), NULL};
-    wanted = (struct policy_wanted){.has_psks = true, .psks = &psk, .psk_count = 1};
+    struct policy_psk_spec psk = {{addr_v4(10, 2, 0, 0), 16}, bytes_of_text("secret"), NULL};
+    wanted = (struct policy_spec){.has_psks = true, .psks = &psk, .psk_count = 1};
     assert_ok(act(ks, &wanted).err);
     assert_int_equal(ks->state.group_count, 1);
     wanted = groups_of(NULL, 0);
@@ -56,7 +56,7 @@ static void an_act_for_an_older_revision_is_refused_with_the_present_one(void **
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = groups_of(&blue, 1);
+    struct policy_spec wanted = groups_of(&blue, 1);
     assert_int_equal(act_for(ks, &wanted, 1).revision, 2);
     blue.tek_lifetime_s = 7200;
     struct policy_result answer = act_for(ks, &wanted, 1);
@@ -72,7 +72,7 @@ static void an_act_that_was_overtaken_is_refused_by_the_state_too(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = groups_of(&blue, 1);
+    struct policy_spec wanted = groups_of(&blue, 1);
     assert_ok(act(ks, &wanted).err);
     struct command c = {.type = CMD_POLICY_COMMIT,
                         .u.policy_commit = {.change_id = {1}, .revision = 1, .author = "eve"}};
@@ -88,7 +88,7 @@ static void an_act_that_is_sent_twice_gets_the_same_answer(void **state)
 {
     struct ks *ks = *state;
     struct group_config groups[] = {test_config("blue", 1), test_config("red", 2)};
-    struct policy_wanted wanted = groups_of(groups, 1), other = groups_of(groups, 2);
+    struct policy_spec wanted = groups_of(groups, 1), other = groups_of(groups, 2);
     struct policy_result first = act_as(ks, &wanted, 1, 77);
     assert_ok(act(ks, &other).err);
     struct policy_result again = act_as(ks, &wanted, 1, 77);
@@ -102,7 +102,7 @@ static void what_cannot_be_done_in_full_is_not_done_in_part(void **state)
 {
     struct ks *ks = *state;
     struct group_config groups[] = {test_config("blue", 1), test_config("red", 2), test_config("red", 3)};
-    struct policy_wanted wanted = groups_of(groups, 3);
+    struct policy_spec wanted = groups_of(groups, 3);
     struct policy_result answer = act(ks, &wanted);
     assert_err(answer.err, E_EXISTS);
     assert_string_equal(answer.why, "duplicate group name red");
@@ -183,7 +183,7 @@ static void a_renamed_group_is_the_same_one(void **state)
 {
     struct ks *ks = *state;
     struct group_config groups[] = {test_config("blue", 1), test_config("red", 2)};
-    struct policy_wanted wanted = groups_of(groups, 2);
+    struct policy_spec wanted = groups_of(groups, 2);
     key_all(ks);
     assert_ok(act(ks, &wanted).err);
     assert_ok(new_keys(ks, 1));
@@ -202,7 +202,7 @@ static void an_identity_moves_to_another_name_in_one_act(void **state)
 {
     struct ks *ks = *state;
     struct group_config groups[] = {test_config("blue", 1), test_config("red", 2)};
-    struct policy_wanted wanted = groups_of(groups, 2);
+    struct policy_spec wanted = groups_of(groups, 2);
     assert_ok(act(ks, &wanted).err);
     assert_ok(new_keys(ks, 2));
     struct group_config blue = test_config("blue", 2); /* 1 goes, 2 is called blue */
@@ -217,7 +217,7 @@ static void a_removed_group_rests_and_goes_on_where_it_stood(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = groups_of(&blue, 1), none = groups_of(NULL, 0);
+    struct policy_spec wanted = groups_of(&blue, 1), none = groups_of(NULL, 0);
     key_all(ks);
     assert_ok(act(ks, &wanted).err);
     assert_ok(new_keys(ks, 1));
@@ -249,7 +249,7 @@ static void a_group_that_comes_back_finds_the_signing_key_of_its_kek(void **stat
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = groups_of(&blue, 1), none = groups_of(NULL, 0);
+    struct policy_spec wanted = groups_of(&blue, 1), none = groups_of(NULL, 0);
     key_all(ks);
     assert_ok(act(ks, &wanted).err);
     assert_ok(new_keys(ks, 1));
@@ -269,7 +269,7 @@ static void a_group_is_gone_when_its_last_key_has_ended(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = groups_of(&blue, 1), none = groups_of(NULL, 0);
+    struct policy_spec wanted = groups_of(&blue, 1), none = groups_of(NULL, 0);
     assert_ok(act(ks, &wanted).err);
     assert_ok(new_keys(ks, 1));
     assert_ok(join(ks, 1, 7));
@@ -292,7 +292,7 @@ static void a_group_without_keys_does_not_rest(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = groups_of(&blue, 1), none = groups_of(NULL, 0);
+    struct policy_spec wanted = groups_of(&blue, 1), none = groups_of(NULL, 0);
     assert_ok(act(ks, &wanted).err);
     assert_ok(act(ks, &none).err);
     assert_int_equal(ks->state.policy.removed_count, 0);
@@ -302,9 +302,9 @@ static void the_answer_counts_the_members_that_an_act_hits(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted_psk psks[] = {{{addr_v4(10, 2, 2, 0), 24}, bytes_of_text("one"), NULL},
-                                       {{addr_v4(10, 2, 2, 7), 32}, bytes_of_text("two"), NULL}};
-    struct policy_wanted wanted = groups_of(&blue, 1);
+    struct policy_psk_spec psks[] = {{{addr_v4(10, 2, 2, 0), 24}, bytes_of_text("one"), NULL},
+                                     {{addr_v4(10, 2, 2, 7), 32}, bytes_of_text("two"), NULL}};
+    struct policy_spec wanted = groups_of(&blue, 1);
     wanted.has_psks = true;
     wanted.psks = psks;
     wanted.psk_count = 2;
@@ -325,10 +325,10 @@ static void who_is_left_out_by_an_act_is_out_with_it(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted_psk psks[] = {{{addr_v4(10, 2, 2, 5), 32}, bytes_of_text("one"), NULL},
-                                       {{addr_v4(10, 2, 2, 6), 32}, bytes_of_text("two"), NULL},
-                                       {{addr_v4(10, 2, 2, 7), 32}, bytes_of_text("three"), NULL}};
-    struct policy_wanted wanted = groups_of(&blue, 1);
+    struct policy_psk_spec psks[] = {{{addr_v4(10, 2, 2, 5), 32}, bytes_of_text("one"), NULL},
+                                     {{addr_v4(10, 2, 2, 6), 32}, bytes_of_text("two"), NULL},
+                                     {{addr_v4(10, 2, 2, 7), 32}, bytes_of_text("three"), NULL}};
+    struct policy_spec wanted = groups_of(&blue, 1);
     wanted.has_psks = true;
     wanted.psks = psks;
     wanted.psk_count = 3;
@@ -350,7 +350,7 @@ static void who_was_put_out_stays_out_of_a_group_that_comes_back(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = groups_of(&blue, 1), none = groups_of(NULL, 0);
+    struct policy_spec wanted = groups_of(&blue, 1), none = groups_of(NULL, 0);
     key_all(ks);
     assert_ok(act(ks, &wanted).err);
     assert_ok(new_keys(ks, 1));
@@ -374,7 +374,7 @@ static void the_kind_of_the_signing_key_is_policy(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = groups_of(&blue, 1);
+    struct policy_spec wanted = groups_of(&blue, 1);
     assert_int_equal(ks_signing_kind(&ks->state).alg, SIGN_RSA); /* as it is */
     wanted.has_signing = true;
     wanted.signing = (struct signing_kind){SIGN_ECDSA_384, 0};
@@ -393,7 +393,7 @@ static void policy_changes_by_acts_alone_once_there_is_a_revision(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = groups_of(&blue, 1);
+    struct policy_spec wanted = groups_of(&blue, 1);
     assert_ok(set_group(ks, &blue));
     blue.tek_lifetime_s = 7200;
     assert_ok(act(ks, &wanted).err);
@@ -407,7 +407,7 @@ static void below_level_2_there_are_no_acts(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = test_config("blue", 1);
-    struct policy_wanted wanted = groups_of(&blue, 1);
+    struct policy_spec wanted = groups_of(&blue, 1);
     struct policy_result answer = act(ks, &wanted);
     assert_err(answer.err, E_UNSUPPORTED);
     assert_int_equal(answer.revision, 0);

@@ -3,7 +3,7 @@
 #include "cluster/policy/policy_undo.h"
 #include "cluster/state/ks_revision.h"
 
-#include "cluster/policy/policy_stale.h"
+#include "cluster/policy/policy_outdated.h"
 #include "cluster/state/ks_branch.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
@@ -52,16 +52,16 @@ static void build_group(const uint8_t *values, unsigned number, struct group_con
 static struct policy *build(struct ks *ks, const struct model *m)
 {
     static struct group_config groups[GROUPS];
-    struct policy_wanted_psk psks[PEERS];
+    struct policy_psk_spec psks[PEERS];
     struct anchor_record anchors[ANCHORS];
-    struct policy_wanted w = {true, true, true, true, .groups = groups, .psks = psks, .anchors = anchors};
+    struct policy_spec w = {true, true, true, true, .groups = groups, .psks = psks, .anchors = anchors};
     w.signing = (struct signing_kind){SIGN_RSA, (uint16_t)(2048 + 1024 * m->values[SIGNING])};
     for (size_t i = 0; i < GROUPS; i++)
         if (m->values[i * GROUP_VALUES] != 0)
             build_group(&m->values[i * GROUP_VALUES], (unsigned)i, &groups[w.group_count++]);
     for (unsigned i = 0; i < PEERS; i++)
         if (m->values[PSKS + i] != 0)
-            psks[w.psk_count++] = (struct policy_wanted_psk){rule(i).prefix, {&m->values[PSKS + i], 1}, NULL};
+            psks[w.psk_count++] = (struct policy_psk_spec){rule(i).prefix, {&m->values[PSKS + i], 1}, NULL};
     for (unsigned i = 0; i < ANCHORS; i++)
         if (m->values[CAS + i] != 0)
             anchors[w.anchor_count++] =
@@ -90,9 +90,9 @@ static err_t undo(struct ks *ks, uint64_t revision, struct policy **out)
     struct store_txn *txn;
     assert_ok(store_begin_read(ks->store, &txn));
     struct policy *now = NULL;
-    assert_ok(policy_now(&maker, &now));
+    assert_ok(policy_make_current(&maker, &now));
     const struct policy_history history = policy_history_of(&maker, now);
-    err_t err = policy_history_undo(&history, txn, revision, out, why);
+    err_t err = policy_undo_revision(&history, txn, revision, out, why);
     policy_free(now);
     store_abort(txn);
     return err;
@@ -155,7 +155,7 @@ static struct policy *checked_undo(struct ks *ks, const struct model *history, u
 {
     uint64_t last = policy_revision(&ks->state);
     struct policy *result;
-    struct policy_changes *differences, *restores;
+    struct policy_text *differences, *restores;
     bool possible = model_undo(history, revision, last, expected);
     if (undo(ks, revision, &result) != (possible ? E_OK : E_CONFIG))
         fail_msg("undoing %u at %u should %s: %s", (unsigned)revision, (unsigned)last,
@@ -207,11 +207,11 @@ static void an_undo_reverses_one_revision_or_reports_a_conflict(void **state)
     assert_true(conflicts > 20 && across_later > 20);
 }
 
-/* Whether 'to' grants something that the last revision does not, but one from aware_of on did. */
-static bool model_is_stale(const struct model *history, uint64_t aware_of, uint64_t last,
+/* Whether 'to' grants something that the last revision does not, but one from known_revision on did. */
+static bool model_is_stale(const struct model *history, uint64_t known_revision, uint64_t last,
                            const struct model *to)
 {
-    for (uint64_t revision = aware_of; revision < last; revision++) {
+    for (uint64_t revision = known_revision; revision < last; revision++) {
         struct model shared = history[last];
         for (unsigned at = 0; at < VALUES; at++)
             if (to->values[at] == history[revision].values[at])
@@ -222,13 +222,13 @@ static bool model_is_stale(const struct model *history, uint64_t aware_of, uint6
     return false;
 }
 
-static err_t check_stale(struct ks *ks, const struct model *now, const struct model *want, uint64_t aware_of,
-                         uint64_t modified_ms)
+static err_t check_stale(struct ks *ks, const struct model *now, const struct model *want,
+                         uint64_t known_revision, uint64_t modified_ms)
 {
     struct policy_maker maker = maker_of(ks);
     struct policy *from = build(ks, now), *to = build(ks, want);
-    err_t err = policy_stale_check(&maker, ks->store,
-                                   &(struct policy_proposal){from, to, aware_of, modified_ms}, why);
+    err_t err = policy_outdated_check(&maker, ks->store,
+                                      &(struct policy_candidate){from, to, known_revision, modified_ms}, why);
     policy_free(from);
     policy_free(to);
     return err;
@@ -243,14 +243,14 @@ static void an_outdated_document_never_restores_withdrawn_access(void **state)
     draw_init(&d, 1);
     ks->quick = true;
     for (unsigned step = 0; step < 4 * STEPS; step++) {
-        uint64_t last = policy_revision(&ks->state), aware_of = 1 + draw_below(&d, (unsigned)last);
+        uint64_t last = policy_revision(&ks->state), known_revision = 1 + draw_below(&d, (unsigned)last);
         struct model next = history[last];
         for (unsigned i = 1 + draw_below(&d, 3); i > 0; i--)
             edit(&d, &next);
         /* The model's anchors are not certificates, so their CAs cannot be told apart. */
         memset(&next.values[CAS], 0, ANCHORS);
-        bool is_stale = model_is_stale(history, aware_of, last, &next);
-        assert_err(check_stale(ks, &history[last], &next, aware_of, 0), is_stale ? E_CONFIG : E_OK);
+        bool is_stale = model_is_stale(history, known_revision, last, &next);
+        assert_err(check_stale(ks, &history[last], &next, known_revision, 0), is_stale ? E_CONFIG : E_OK);
         stale += is_stale;
         granting += !is_stale && model_restores(&history[last], &next) > 0;
         history[commit(ks, build(ks, &next)).revision] = next;
@@ -283,10 +283,10 @@ static err_t check_crl(struct ks *ks, struct pki_cert *ca, const struct pki_cert
     if (number != 0)
         anchor.crl = pki_issue_crl(ca, (struct pki_crl_plan){.number = number, .revoked = revoked}, &der);
     struct policy want = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1};
-    err_t err = policy_stale_crl_check(&ks->state, ks->store, &want, why);
+    err_t err = policy_outdated_check_crls(&ks->state, ks->store, &want, why);
     if (commits)
         assert_ok(
-            act(ks, &(struct policy_wanted){.has_anchors = true, .anchors = &anchor, .anchor_count = 1}).err);
+            act(ks, &(struct policy_spec){.has_anchors = true, .anchors = &anchor, .anchor_count = 1}).err);
     OPENSSL_free(der);
     return err;
 }
@@ -301,17 +301,17 @@ static void a_deleted_anchor_returns_only_knowingly_and_with_its_last_crl(void *
     pki_make_end(&router, &ca, "P-256", "DNS:a.example.net");
     assert_ok(check_crl(ks, &ca, NULL, 1, true));
     assert_ok(check_crl(ks, &ca, &router, 2, true));
-    uint64_t removal = act(ks, &(struct policy_wanted){.has_anchors = true}).revision;
+    uint64_t removal = act(ks, &(struct policy_spec){.has_anchors = true}).revision;
     for (long number = 0; number <= 3; number++)
         assert_err(check_crl(ks, &ca, number >= 2 ? &router : NULL, number, false),
                    number >= 2 ? E_OK : E_CONFIG);
     struct anchor_record anchor = {.name = "renamed", .cert = pki_der(&ca)};
     struct policy want = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1};
-    assert_ok(policy_now(&maker, &now));
-    for (uint64_t aware_of = 1; aware_of <= removal; aware_of++)
-        assert_err(
-            policy_stale_check(&maker, ks->store, &(struct policy_proposal){now, &want, aware_of, 0}, why),
-            aware_of < removal ? E_CONFIG : E_OK);
+    assert_ok(policy_make_current(&maker, &now));
+    for (uint64_t known_revision = 1; known_revision <= removal; known_revision++)
+        assert_err(policy_outdated_check(&maker, ks->store,
+                                         &(struct policy_candidate){now, &want, known_revision, 0}, why),
+                   known_revision < removal ? E_CONFIG : E_OK);
     policy_free(now);
     pki_close(&router);
     pki_close(&ca);
@@ -348,7 +348,7 @@ static void lists_are_reversed_only_where_the_result_is_unambiguous(void **state
     };
     static struct group_config group;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        struct policy_wanted wanted = {.has_groups = true, .groups = &group, .group_count = 1};
+        struct policy_spec wanted = {.has_groups = true, .groups = &group, .group_count = 1};
         struct policy *result;
         uint64_t last = 0;
         for (size_t j = 0; j < 4 && rows[i].lists[j] != NULL; j++) {
@@ -377,7 +377,7 @@ static void every_kind_of_restored_access_is_named(void **state)
     struct policy_psk keys[] = {{{addr_v4(10, 2, 0, 0), 16}, .names = "a.example.net c.example.net"},
                                 {.peer = rule(1).prefix}};
     struct policy_psk wider = {keys[0].peer, .names = "a.example.net b.example.net"};
-    struct policy_changes *restores;
+    struct policy_text *restores;
     (void)state;
     from[0] = to[0] = test_config("blue", 1);
     from[1] = to[1] = test_config("red", 2);
@@ -397,7 +397,7 @@ static void long_lists_of_changes_are_complete(void **state)
 {
     static struct policy_psk keys[POLICY_CHANGE_MAX + 1];
     struct policy none = {.psks = keys}, all = {.has_psks = true, .psks = keys, .psk_count = ARRAY_LEN(keys)};
-    struct policy_changes *changes, *restores;
+    struct policy_text *changes, *restores;
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(keys); i++)
         keys[i].peer = (struct prefix){addr_v4(10, 3, (uint8_t)(i >> 8), (uint8_t)i), 32};
@@ -420,8 +420,8 @@ static void a_restored_anchor_has_the_last_crl_of_its_renewed_ca(void **state)
                 X509_sign(ca.x509, ca.key, EVP_sha256()));
     pki_encode(&ca);
     struct anchor_record anchor = {.name = "root", .cert = first, .crl = bytes_of_text("nobody")};
-    struct policy_wanted wanted = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1},
-                         none = {.has_anchors = true};
+    struct policy_spec wanted = {.has_anchors = true, .anchors = &anchor, .anchor_count = 1},
+                       none = {.has_anchors = true};
     struct policy *result;
     assert_ok(act(ks, &wanted).err);
     uint64_t removal = act(ks, &none).revision;

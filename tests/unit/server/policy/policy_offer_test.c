@@ -83,7 +83,7 @@ static void change_elsewhere(struct rig *rig, uint32_t tek_s, uint32_t kek_s)
     struct policy_port port = policy_port_of(rig->core);
     struct policy *policy = NULL;
     struct policy_result answer = {.err = E_STATE};
-    assert_ok(policy_now(&maker, &policy));
+    assert_ok(policy_make_current(&maker, &policy));
     policy->groups[0].tek_lifetime_s = tek_s;
     policy->groups[0].kek_lifetime_s = kek_s;
     struct policy_submission ask = {.way = POLICY_BY_KSCTL, .author = "somebody", .policy = policy};

@@ -5,13 +5,13 @@
 #include "storage/record.h"
 
 /* It borrows the group's rules, which must not change while it is used. */
-struct policy_rule_set {
+struct member_set {
     const struct member_rule *sorted[GROUP_RULE_MAX];
     size_t count;
 };
 
-void policy_rule_set_init(struct policy_rule_set *out, const struct group_config *group);
+void member_set_init(struct member_set *out, const struct group_config *group);
 /* Whether the list has an entry for which member_rule_equal is true. */
-bool policy_rule_set_has(const struct policy_rule_set *set, const struct member_rule *rule);
+bool member_set_has(const struct member_set *set, const struct member_rule *rule);
 
 #endif

@@ -4,8 +4,7 @@
 #include "cluster/policy/policy_internal.h"
 #include "cluster/policy/policy_undo.h"
 
-static void list_group(struct policy_changes *c, const struct group_config *from,
-                       const struct group_config *to)
+static void list_group(struct policy_text *c, const struct group_config *from, const struct group_config *to)
 {
     char text[ID_TEXT_MAX];
     const struct {
@@ -27,10 +26,10 @@ static void list_group(struct policy_changes *c, const struct group_config *from
         if (widenings[i].applies)
             policy_change_add(c, POLICY_SETTING, '~', to->name, "group %s: %s", to->name, widenings[i].peers);
     bool was_open = from->rule_count == 0 && !from->branches_only;
-    struct policy_rule_set old;
-    policy_rule_set_init(&old, from);
+    struct member_set old;
+    member_set_init(&old, from);
     for (size_t i = 0; i < to->rule_count && !was_open; i++)
-        if (!policy_rule_set_has(&old, &to->rules[i]))
+        if (!member_set_has(&old, &to->rules[i]))
             policy_change_add(c, POLICY_MEMBER, '+', to->name, "group %s: member %s", to->name,
                               member_rule_format(&to->rules[i], text));
 }
@@ -46,7 +45,7 @@ static bool has_word(const char *words, const char *word, size_t word_len)
     return false;
 }
 
-static void list_psk(struct policy_changes *c, const struct policy_psk *from, const struct policy_psk *to)
+static void list_psk(struct policy_text *c, const struct policy_psk *from, const struct policy_psk *to)
 {
     char peer[PREFIX_TEXT_MAX];
     if (from != NULL && policy_psk_equal(from, to))
@@ -74,7 +73,7 @@ static void list_psk(struct policy_changes *c, const struct policy_psk *from, co
 }
 
 /* Deleting a key exposes its range to the key of an enclosing range. */
-static void list_exposed_range(struct policy_changes *c, const struct policy *to,
+static void list_exposed_range(struct policy_text *c, const struct policy *to,
                                const struct policy_psk *deleted)
 {
     char wide[PREFIX_TEXT_MAX], narrow[PREFIX_TEXT_MAX];
@@ -84,12 +83,12 @@ static void list_exposed_range(struct policy_changes *c, const struct policy *to
                           prefix_format(&enclosing->peer, wide), prefix_format(&deleted->peer, narrow));
 }
 
-static void list_restores(struct policy_changes *c, const struct policy *from, const struct policy *to)
+static void list_restores(struct policy_text *c, const struct policy *from, const struct policy *to)
 {
     for (size_t i = 0; i < to->psk_count; i++)
-        list_psk(c, policy_psk_of(from, &to->psks[i].peer), &to->psks[i]);
+        list_psk(c, policy_find_psk(from, &to->psks[i].peer), &to->psks[i]);
     for (size_t i = 0; i < from->psk_count; i++)
-        if (policy_psk_of(to, &from->psks[i].peer) == NULL)
+        if (policy_find_psk(to, &from->psks[i].peer) == NULL)
             list_exposed_range(c, to, &from->psks[i]);
     for (size_t i = 0; i < to->anchor_count; i++) {
         const struct anchor_record *anchor = &to->anchors[i], *current = policy_anchor_of(from, anchor->name);
@@ -98,7 +97,8 @@ static void list_restores(struct policy_changes *c, const struct policy *from, c
                               current == NULL ? "deleted" : "replaced", anchor->name);
     }
     for (size_t i = 0; i < to->group_count; i++) {
-        const struct group_config *group = &to->groups[i], *current = policy_group_of(from, &group->identity);
+        const struct group_config *group = &to->groups[i],
+                                  *current = policy_find_group(from, &group->identity);
         if (current == NULL)
             policy_change_add(c, POLICY_GROUP, '+', group->name, "deleted group %s", group->name);
         else
@@ -106,7 +106,7 @@ static void list_restores(struct policy_changes *c, const struct policy *from, c
     }
 }
 
-err_t policy_restores(const struct policy *from, const struct policy *to, struct policy_changes **out)
+err_t policy_restores(const struct policy *from, const struct policy *to, struct policy_text **out)
 {
     return policy_list_all(list_restores, from, to, out);
 }

@@ -1,5 +1,5 @@
 #include "cluster/access/anchor_facts.h"
-#include "cluster/policy/policy_doc.h"
+#include "cluster/policy/policy.h"
 #include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_signing.h"
 
@@ -139,7 +139,7 @@ static err_t add_committed_psk(const struct policy_maker *maker, struct policy *
     return E_OK;
 }
 
-bool policy_digest_keys(const struct policy_maker *maker, size_t count)
+bool policy_make_psk_macs(const struct policy_maker *maker, size_t count)
 {
     for (struct ks_psk *row = LIST_FIRST(&maker->state->policy_psks); row != NULL;
          row = LIST_NEXT(row, link)) {
@@ -149,13 +149,13 @@ bool policy_digest_keys(const struct policy_maker *maker, size_t count)
         if (count-- == 0)
             return true;
         if (add_committed_psk(maker, &(struct policy){.psks = &scratch}, row) != E_OK)
-            break; /* policy_now reports the error. */
+            break; /* policy_make_current reports the error. */
     }
     return false;
 }
 
 static err_t add_kept_psk(const struct policy_maker *maker, struct policy *policy,
-                          const struct policy_wanted_psk *wanted)
+                          const struct policy_psk_spec *wanted)
 {
     struct policy_psk *psk = &policy->psks[policy->psk_count];
     struct row_key key = psk_row_key(&wanted->peer);
@@ -182,7 +182,7 @@ static bool reuse_committed(const struct ks_state *state, struct policy_psk *psk
 }
 
 static err_t add_wanted_psk(const struct policy_maker *maker, struct policy *policy,
-                            const struct policy_wanted_psk *wanted)
+                            const struct policy_psk_spec *wanted)
 {
     if (wanted->secret.data == NULL)
         return add_kept_psk(maker, policy, wanted);
@@ -233,7 +233,7 @@ static err_t finish(struct policy **out, err_t err)
     return err;
 }
 
-err_t policy_make(const struct policy_maker *maker, const struct policy_wanted *wanted, struct policy **out)
+err_t policy_make(const struct policy_maker *maker, const struct policy_spec *wanted, struct policy **out)
 {
     size_t der_len = 0;
     *out = NULL;
@@ -326,7 +326,7 @@ static err_t with_keys(const struct policy_maker *maker, struct ks_psk **rows, s
     return err;
 }
 
-err_t policy_now(const struct policy_maker *maker, struct policy **out)
+err_t policy_make_current(const struct policy_maker *maker, struct policy **out)
 {
     struct ks_psk **rows = calloc(maker->state->policy_psk_count + 1, sizeof(*rows));
     size_t count = 0;
@@ -338,8 +338,8 @@ err_t policy_now(const struct policy_maker *maker, struct policy **out)
     return with_keys(maker, rows, count, out);
 }
 
-err_t policy_excerpt(const struct policy_maker *maker, const struct prefix *peers, size_t peer_count,
-                     struct policy **out)
+err_t policy_make_excerpt(const struct policy_maker *maker, const struct prefix *peers, size_t peer_count,
+                          struct policy **out)
 {
     enum { PER_PEER = 2 }; /* the range's own key and the nearest enclosing one */
     struct ks_psk **rows = calloc(PER_PEER * peer_count + 1, sizeof(*rows));
@@ -408,8 +408,8 @@ static void add_groups(struct chain *chain, const struct policy *policy)
     free(buf);
 }
 
-err_t policy_digest(const struct policy_maker *maker, const struct policy *policy,
-                    uint8_t out[POLICY_MAC_LEN])
+err_t policy_make_digest(const struct policy_maker *maker, const struct policy *policy,
+                         uint8_t out[POLICY_MAC_LEN])
 {
     struct chain chain = {.maker = maker, .digest = out};
     uint8_t has[] = {policy->has_groups, policy->has_psks, policy->has_anchors, policy->has_signing}, kind[3],
@@ -432,13 +432,13 @@ err_t policy_digest(const struct policy_maker *maker, const struct policy *polic
         add(&chain, policy->anchors[i].crl);
     }
     w = writer_over(named, sizeof(named));
-    write_u64(&w, policy->written_from);
-    if (policy->written_from != 0)
+    write_u64(&w, policy->named_revision);
+    if (policy->named_revision != 0)
         add(&chain, writer_bytes(&w));
     return chain.err;
 }
 
-err_t policy_doc_check(const struct policy *policy, char why[POLICY_TEXT_MAX])
+err_t policy_verify_document(const struct policy *policy, char why[POLICY_TEXT_MAX])
 {
     why[0] = '\0';
     for (size_t i = 0; i < policy->group_count; i++) {

@@ -51,14 +51,14 @@ static void add(struct pack *pack)
 static void pack_groups(struct pack *pack, const struct policy *from, const struct policy *to)
 {
     for (size_t i = 0; i < from->group_count; i++) {
-        if (policy_group_of(to, &from->groups[i].identity) != NULL)
+        if (policy_find_group(to, &from->groups[i].identity) != NULL)
             continue;
         *pack->command = (struct command){.type = CMD_GROUP_DELETE};
         memcpy(pack->command->u.group_delete.name, from->groups[i].name, GROUP_NAME_MAX);
         add(pack);
     }
     for (size_t i = 0; i < to->group_count; i++) {
-        const struct group_config *before = policy_group_of(from, &to->groups[i].identity);
+        const struct group_config *before = policy_find_group(from, &to->groups[i].identity);
         if (before != NULL && group_config_equal(before, &to->groups[i]))
             continue;
         *pack->command = (struct command){.type = CMD_GROUP_SET, .u.group_set.config = &to->groups[i]};

@@ -8,7 +8,7 @@
 #include "proto/crypto/x509.h"
 #include "storage/record_part.h"
 
-void policy_change_add(struct policy_changes *changes, enum policy_part part, char sign, const char *group,
+void policy_change_add(struct policy_text *changes, enum policy_part part, char sign, const char *group,
                        const char *text, ...)
 {
     changes->count++;
@@ -23,7 +23,7 @@ void policy_change_add(struct policy_changes *changes, enum policy_part part, ch
     va_end(args);
 }
 
-const struct group_config *policy_group_of(const struct policy *policy, const struct identity *identity)
+const struct group_config *policy_find_group(const struct policy *policy, const struct identity *identity)
 {
     for (size_t i = 0; i < policy->group_count; i++)
         if (identity_equal(&policy->groups[i].identity, identity))
@@ -31,28 +31,28 @@ const struct group_config *policy_group_of(const struct policy *policy, const st
     return NULL;
 }
 
-static void compare_members(struct policy_changes *c, const struct group_config *from,
+static void compare_members(struct policy_text *c, const struct group_config *from,
                             const struct group_config *to)
 {
     char text[ID_TEXT_MAX];
-    struct policy_rule_set old, new;
-    policy_rule_set_init(&old, from);
-    policy_rule_set_init(&new, to);
+    struct member_set old, new;
+    member_set_init(&old, from);
+    member_set_init(&new, to);
     if ((from->rule_count == 0) != (to->rule_count == 0))
         policy_change_add(c, POLICY_MEMBER, '~', to->name, "group %s: %s", to->name,
                           to->rule_count == 0 ? "member list removed; any authenticated peer may register"
                                               : "member list added; only listed peers may register");
     for (size_t i = 0; i < from->rule_count; i++)
-        if (!policy_rule_set_has(&new, &from->rules[i]))
+        if (!member_set_has(&new, &from->rules[i]))
             policy_change_add(c, POLICY_MEMBER, '-', to->name, "group %s: member %s removed", to->name,
                               member_rule_format(&from->rules[i], text));
     for (size_t i = 0; i < to->rule_count; i++)
-        if (!policy_rule_set_has(&old, &to->rules[i]))
+        if (!member_set_has(&old, &to->rules[i]))
             policy_change_add(c, POLICY_MEMBER, '+', to->name, "group %s: member %s added", to->name,
                               member_rule_format(&to->rules[i], text));
 }
 
-static void compare_group(struct policy_changes *c, const struct group_config *from,
+static void compare_group(struct policy_text *c, const struct group_config *from,
                           const struct group_config *to)
 {
     char old[SETTING_TEXT_MAX], new[SETTING_TEXT_MAX];
@@ -65,15 +65,16 @@ static void compare_group(struct policy_changes *c, const struct group_config *f
     compare_members(c, from, to);
 }
 
-static void compare_groups(struct policy_changes *c, const struct policy *from, const struct policy *to)
+static void compare_groups(struct policy_text *c, const struct policy *from, const struct policy *to)
 {
     char text[ID_TEXT_MAX];
     for (size_t i = 0; i < from->group_count; i++)
-        if (policy_group_of(to, &from->groups[i].identity) == NULL)
+        if (policy_find_group(to, &from->groups[i].identity) == NULL)
             policy_change_add(c, POLICY_GROUP, '-', from->groups[i].name, "group %s removed",
                               from->groups[i].name);
     for (size_t i = 0; i < to->group_count; i++) {
-        const struct group_config *group = &to->groups[i], *before = policy_group_of(from, &group->identity);
+        const struct group_config *group = &to->groups[i],
+                                  *before = policy_find_group(from, &group->identity);
         if (before != NULL) {
             if (!group_config_equal(before, group))
                 compare_group(c, before, group);
@@ -90,7 +91,7 @@ static int by_order(const void *a, const void *b)
     return policy_psk_order(a, b);
 }
 
-const struct policy_psk *policy_psk_of(const struct policy *policy, const struct prefix *peer)
+const struct policy_psk *policy_find_psk(const struct policy *policy, const struct prefix *peer)
 {
     const struct policy_psk wanted = {.peer = *peer};
     return bsearch(&wanted, policy->psks, policy->psk_count, sizeof(policy->psks[0]), by_order);
@@ -103,7 +104,7 @@ const struct policy_psk *policy_psk_enclosing(const struct policy *policy, const
     while (policy->psk_count > 0 && found == NULL && range.bits > 0) {
         range.bits--;
         range.addr.bytes[range.bits / 8] &= (uint8_t) ~(0x80 >> range.bits % 8);
-        found = policy_psk_of(policy, &range);
+        found = policy_find_psk(policy, &range);
     }
     return found;
 }
@@ -117,8 +118,7 @@ const struct anchor_record *policy_anchor_of(const struct policy *policy, const 
 }
 
 /* A registered member stays, and is refused with the key of before when it comes again: hours later perhaps. */
-static void tell_newcomer(struct policy_changes *c, const struct policy *from,
-                          const struct policy_psk *newcomer)
+static void tell_newcomer(struct policy_text *c, const struct policy *from, const struct policy_psk *newcomer)
 {
     char text[PREFIX_TEXT_MAX], wide[PREFIX_TEXT_MAX];
     const struct policy_psk *before =
@@ -132,7 +132,7 @@ static void tell_newcomer(struct policy_changes *c, const struct policy *from,
                           text, prefix_format(&before->peer, wide));
 }
 
-static void compare_psks(struct policy_changes *c, const struct policy *from, const struct policy *to)
+static void compare_psks(struct policy_text *c, const struct policy *from, const struct policy *to)
 {
     char text[PREFIX_TEXT_MAX];
     for (size_t i = 0, j = 0; i < from->psk_count || j < to->psk_count;) {
@@ -157,7 +157,7 @@ static void compare_psks(struct policy_changes *c, const struct policy *from, co
     }
 }
 
-static void compare_anchors(struct policy_changes *c, const struct policy *from, const struct policy *to)
+static void compare_anchors(struct policy_text *c, const struct policy *from, const struct policy *to)
 {
     for (size_t i = 0, j = 0; i < from->anchor_count || j < to->anchor_count;) {
         const struct anchor_record *old = i < from->anchor_count ? &from->anchors[i] : NULL,
@@ -189,7 +189,7 @@ const char *policy_signing_format(const struct signing_kind *kind, char out[POLI
     return out;
 }
 
-static void compare_signing(struct policy_changes *c, const struct policy *from, const struct policy *to)
+static void compare_signing(struct policy_text *c, const struct policy *from, const struct policy *to)
 {
     char old[POLICY_SIGNING_TEXT_MAX], new[POLICY_SIGNING_TEXT_MAX];
     if (!signing_kind_equal(&from->signing, &to->signing))
@@ -198,23 +198,23 @@ static void compare_signing(struct policy_changes *c, const struct policy *from,
                           policy_signing_format(&from->signing, old));
 }
 
-static struct policy_changes *changes_with_capacity(size_t capacity)
+static struct policy_text *changes_with_capacity(size_t capacity)
 {
-    struct policy_changes *changes = calloc(1, sizeof(*changes) + capacity * sizeof(changes->items[0]));
+    struct policy_text *changes = calloc(1, sizeof(*changes) + capacity * sizeof(changes->items[0]));
     if (changes != NULL)
         changes->capacity = capacity;
     return changes;
 }
 
-struct policy_changes *policy_changes_new(void)
+struct policy_text *policy_changes_new(void)
 {
     return changes_with_capacity(POLICY_CHANGE_MAX);
 }
 
 err_t policy_list_all(policy_list_fn list, const struct policy *from, const struct policy *to,
-                      struct policy_changes **out)
+                      struct policy_text **out)
 {
-    struct policy_changes counted = {0};
+    struct policy_text counted = {0};
     list(&counted, from, to);
     *out = changes_with_capacity(counted.count);
     if (*out == NULL)
@@ -223,7 +223,7 @@ err_t policy_list_all(policy_list_fn list, const struct policy *from, const stru
     return E_OK;
 }
 
-static void list_changes(struct policy_changes *c, const struct policy *from, const struct policy *to)
+static void list_changes(struct policy_text *c, const struct policy *from, const struct policy *to)
 {
     if (to->has_groups)
         compare_groups(c, from, to);
@@ -235,7 +235,7 @@ static void list_changes(struct policy_changes *c, const struct policy *from, co
         compare_signing(c, from, to);
 }
 
-err_t policy_compare(const struct policy *from, const struct policy *to, struct policy_changes **out)
+err_t policy_compare(const struct policy *from, const struct policy *to, struct policy_text **out)
 {
     *out = policy_changes_new();
     if (*out == NULL)
@@ -244,7 +244,7 @@ err_t policy_compare(const struct policy *from, const struct policy *to, struct 
     return E_OK;
 }
 
-err_t policy_compare_all(const struct policy *from, const struct policy *to, struct policy_changes **out)
+err_t policy_compare_all(const struct policy *from, const struct policy *to, struct policy_text **out)
 {
     err_t err = policy_compare(from, to, out);
     if (err != E_OK || (*out)->listed == (*out)->count)

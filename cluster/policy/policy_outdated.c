@@ -1,4 +1,4 @@
-#include "cluster/policy/policy_stale.h"
+#include "cluster/policy/policy_outdated.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -55,8 +55,8 @@ struct stale {
     const struct policy_maker *maker;
     const struct policy *now;
     struct policy *want;
-    struct policy_changes *grants; /* of want */
-    struct group_config *group;    /* scratch space */
+    struct policy_text *grants; /* of want */
+    struct group_config *group; /* scratch space */
     char *why;
 };
 
@@ -76,7 +76,7 @@ static int by_text(const void *a, const void *b)
 static err_t check_shared_grants(const struct stale *s, uint64_t revision, const struct policy *now,
                                  const struct policy *want, const struct policy *old)
 {
-    struct policy_changes *wanted = NULL, *withdrawn = NULL;
+    struct policy_text *wanted = NULL, *withdrawn = NULL;
     err_t err = policy_restores(now, want, &wanted);
     if (err == E_OK)
         err = policy_restores(now, old, &withdrawn);
@@ -93,8 +93,8 @@ static err_t check_shared_grants(const struct stale *s, uint64_t revision, const
 
 static err_t check_psk(const struct stale *s, uint64_t revision, const struct psk_record *record)
 {
-    const struct policy_psk *wanted = policy_psk_of(s->want, &record->peer),
-                            *current = policy_psk_of(s->now, &record->peer);
+    const struct policy_psk *wanted = policy_find_psk(s->want, &record->peer),
+                            *current = policy_find_psk(s->now, &record->peer);
     if (wanted == NULL || (current != NULL && policy_psk_equal(current, wanted)))
         return E_OK;
     struct policy_psk keys[3] = {current != NULL ? *current : *wanted, *wanted};
@@ -110,8 +110,8 @@ static err_t check_psk(const struct stale *s, uint64_t revision, const struct ps
 
 static err_t check_group(const struct stale *s, uint64_t revision, const struct group_config *replaced)
 {
-    const struct group_config *wanted = policy_group_of(s->want, &replaced->identity),
-                              *current = policy_group_of(s->now, &replaced->identity);
+    const struct group_config *wanted = policy_find_group(s->want, &replaced->identity),
+                              *current = policy_find_group(s->now, &replaced->identity);
     bool grants = false;
     for (size_t i = 0; wanted != NULL && i < s->grants->listed && !grants; i++)
         grants = strcmp(s->grants->items[i].group, wanted->name) == 0;
@@ -153,10 +153,10 @@ static err_t check_replaced(void *context, uint64_t revision, const struct comma
     return back->type == CMD_ANCHOR_SET ? check_anchor(context, revision, &back->u.anchor_set.anchor) : E_OK;
 }
 
-static err_t check_forgotten(const struct stale *s, const struct policy_proposal *proposal)
+static err_t check_forgotten(const struct stale *s, const struct policy_candidate *proposal)
 {
     const struct ks_revision *oldest = &s->maker->state->policy.revisions[0];
-    if (oldest->number <= proposal->aware_of + 1 || proposal->modified_ms > oldest->time_ms)
+    if (oldest->number <= proposal->known_revision + 1 || proposal->modified_ms > oldest->time_ms)
         return E_OK;
     snprintf(s->why, POLICY_TEXT_MAX,
              "it is older than the policy history and may restore withdrawn access: %.180s",
@@ -164,10 +164,10 @@ static err_t check_forgotten(const struct stale *s, const struct policy_proposal
     return E_CONFIG;
 }
 
-err_t policy_stale_check(const struct policy_maker *maker, struct store *store,
-                         const struct policy_proposal *proposal, char why[POLICY_TEXT_MAX])
+err_t policy_outdated_check(const struct policy_maker *maker, struct store *store,
+                            const struct policy_candidate *proposal, char why[POLICY_TEXT_MAX])
 {
-    if (maker->state->policy.revision_count == 0 || proposal->aware_of >= policy_revision(maker->state))
+    if (maker->state->policy.revision_count == 0 || proposal->known_revision >= policy_revision(maker->state))
         return E_OK;
     struct stale s = {.maker = maker, .now = proposal->now, .group = malloc(sizeof(*s.group)), .why = why};
     why[0] = '\0';
@@ -175,7 +175,7 @@ err_t policy_stale_check(const struct policy_maker *maker, struct store *store,
     if (err == E_OK)
         err = policy_restores(s.now, s.want, &s.grants);
     if (err == E_OK && s.grants->listed > 0)
-        err = visit_history(maker->state, store, proposal->aware_of, check_replaced, &s);
+        err = visit_history(maker->state, store, proposal->known_revision, check_replaced, &s);
     if (err == E_OK && s.grants->listed > 0)
         err = check_forgotten(&s, proposal);
     policy_free(s.want);
@@ -205,8 +205,8 @@ static err_t check_last_crl(void *context, uint64_t revision, const struct comma
     return policy_crl_check_against(r->state, old, r->want, r->why);
 }
 
-err_t policy_stale_crl_check(const struct ks_state *state, struct store *store, const struct policy *want,
-                             char why[POLICY_TEXT_MAX])
+err_t policy_outdated_check_crls(const struct ks_state *state, struct store *store, const struct policy *want,
+                                 char why[POLICY_TEXT_MAX])
 {
     err_t err = E_OK;
     why[0] = '\0';

@@ -1,4 +1,4 @@
-#include "cluster/policy/policy_rule_set.h"
+#include "cluster/policy/member_set.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -18,14 +18,14 @@ static int by_rule(const void *a, const void *b)
                                               : memcmp(x->identity.data, y->identity.data, x->identity.len);
 }
 
-void policy_rule_set_init(struct policy_rule_set *out, const struct group_config *group)
+void member_set_init(struct member_set *out, const struct group_config *group)
 {
     for (out->count = 0; out->count < group->rule_count; out->count++)
         out->sorted[out->count] = &group->rules[out->count];
     qsort((void *)out->sorted, out->count, sizeof(void *), by_rule);
 }
 
-bool policy_rule_set_has(const struct policy_rule_set *set, const struct member_rule *rule)
+bool member_set_has(const struct member_set *set, const struct member_rule *rule)
 {
     return bsearch((const void *)&rule, (const void *)set->sorted, set->count, sizeof(void *), by_rule) !=
            NULL;

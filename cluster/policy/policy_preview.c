@@ -84,7 +84,7 @@ static bool is_in_proposal(const struct policy *to, struct ks_group *const *grou
 {
     for (size_t i = 0; i < count; i++)
         if (groups[i]->record.id == id)
-            return policy_group_of(to, &groups[i]->record.config.identity) != NULL;
+            return policy_find_group(to, &groups[i]->record.config.identity) != NULL;
     return false;
 }
 
@@ -107,7 +107,7 @@ static void preview_group(struct preview *p, struct affected *affected, const st
     p->view.find_key = find_proposed_key;
     p->view.proposal = to;
     if (to->has_groups)
-        p->view.config = policy_group_of(to, &group->record.config.identity);
+        p->view.config = policy_find_group(to, &group->record.config.identity);
     if (to->has_anchors) {
         p->view.anchor_count = 0;
         for (size_t i = 0; i < to->anchor_count && i < ANCHOR_MAX; i++)

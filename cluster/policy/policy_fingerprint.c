@@ -1,4 +1,4 @@
-#include "cluster/policy/policy_print.h"
+#include "cluster/policy/policy_fingerprint.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -196,7 +196,7 @@ static int by_octets(const void *a, const void *b)
     return memcmp(a, b, POLICY_FINGERPRINT_LEN);
 }
 
-err_t policy_print(const struct policy *policy, uint8_t **out, size_t *len)
+err_t policy_fingerprint(const struct policy *policy, uint8_t **out, size_t *len)
 {
     struct print print = {.room = malloc(sizeof(*print.room)),
                           .at = malloc(POLICY_FINGERPRINT_MAX * POLICY_FINGERPRINT_LEN)};

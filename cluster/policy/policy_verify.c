@@ -51,8 +51,9 @@ static err_t check_branches(const struct ks_state *state, const struct policy *p
 {
     for (size_t i = 0; policy->has_groups && i < state->group_count; i++) {
         const struct group_record *group = &state->groups[i]->record;
-        size_t count =
-            policy_group_of(policy, &group->config.identity) == NULL ? ks_branch_count(state, group->id) : 0;
+        size_t count = policy_find_group(policy, &group->config.identity) == NULL
+                           ? ks_branch_count(state, group->id)
+                           : 0;
         if (count == 0)
             continue;
         snprintf(why, POLICY_TEXT_MAX,
@@ -85,7 +86,7 @@ err_t policy_verify(const struct ks_state *state, const struct policy *policy, c
 {
     const struct policy *groups = policy->has_groups ? policy : now;
     enum sign_alg signing = policy->has_signing ? policy->signing.alg : SIGN_NONE;
-    err_t err = policy_doc_check(policy, why);
+    err_t err = policy_verify_document(policy, why);
     if (err == E_OK)
         err = check_branches(state, policy, why);
     if (err == E_OK)

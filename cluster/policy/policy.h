@@ -38,7 +38,7 @@ struct policy {
     size_t anchor_count;
     uint8_t *der;
     struct signing_kind signing; /* of the key that signs rekeys */
-    uint64_t written_from;       /* the revision that a file names; 0: none */
+    uint64_t named_revision;     /* the revision that a file names; 0: none */
     uint64_t read_at;            /* for policy_file_note: the revision at which the file was read; 0: none */
 };
 
@@ -50,16 +50,16 @@ struct policy_maker {
 };
 
 /* What somebody wants, from a file or a request. All is borrowed until policy_make is back. */
-struct policy_wanted_psk {
+struct policy_psk_spec {
     struct prefix peer;
     struct bytes secret; /* data NULL: keep the committed key; E_NOT_FOUND if there is none */
     const char *names;   /* NULL: none */
 };
-struct policy_wanted {
+struct policy_spec {
     bool has_groups, has_psks, has_anchors, has_signing;
     const struct group_config *groups;
     size_t group_count;
-    const struct policy_wanted_psk *psks;
+    const struct policy_psk_spec *psks;
     size_t psk_count;
     const struct anchor_record *anchors; /* name, fingerprint, crl_digest, cert and crl */
     size_t anchor_count;
@@ -67,30 +67,30 @@ struct policy_wanted {
 };
 
 /* *out is to be freed, NULL after an error. E_LIMIT, E_DUPLICATE (a peer or an anchor stands twice), E_NO_MEMORY, E_CRYPTO. */
-err_t policy_make(const struct policy_maker *maker, const struct policy_wanted *wanted,
+err_t policy_make(const struct policy_maker *maker, const struct policy_spec *wanted,
                   struct policy **out) MUST_USE;
-err_t policy_now(const struct policy_maker *maker,
-                 struct policy **out) MUST_USE; /* the cluster's, with all sections */
-/* As policy_now, but with only the pre-shared keys for these ranges and for the ranges that enclose them. Comparing
+err_t policy_make_current(const struct policy_maker *maker,
+                          struct policy **out) MUST_USE; /* the cluster's, with all sections */
+/* As policy_make_current, but with only the pre-shared keys for these ranges and for the ranges that enclose them. Comparing
  * it with an edited copy gives the same changes as comparing the whole documents. */
-err_t policy_excerpt(const struct policy_maker *maker, const struct prefix *peers, size_t peer_count,
-                     struct policy **out) MUST_USE;
+err_t policy_make_excerpt(const struct policy_maker *maker, const struct prefix *peers, size_t peer_count,
+                          struct policy **out) MUST_USE;
 err_t policy_append_keys(struct policy *to,
                          const struct policy *from) MUST_USE; /* E_DUPLICATE, E_NO_MEMORY */
-/* Digests up to 'count' committed keys that policy_now would otherwise have to decrypt. True if more remain. */
-bool policy_digest_keys(const struct policy_maker *maker, size_t count);
+/* Digests up to 'count' committed keys that policy_make_current would otherwise have to decrypt. True if more remain. */
+bool policy_make_psk_macs(const struct policy_maker *maker, size_t count);
 void policy_free(struct policy *policy); /* NULL is fine */
 /* The key for exactly this range, or NULL. */
-const struct policy_psk *policy_psk_of(const struct policy *policy, const struct prefix *peer);
+const struct policy_psk *policy_find_psk(const struct policy *policy, const struct prefix *peer);
 
 /* Of the whole, keyed: tells whether two are the same, also over restarts, and to nobody what is in them. An absent section
  * counts as such, and so does the revision that a file names: who writes it there wants to be heard. */
-err_t policy_digest(const struct policy_maker *maker, const struct policy *policy,
-                    uint8_t out[POLICY_MAC_LEN]) MUST_USE;
+err_t policy_make_digest(const struct policy_maker *maker, const struct policy *policy,
+                         uint8_t out[POLICY_MAC_LEN]) MUST_USE;
 
 /* Could a cluster have it? E_OK, or an error with the reason in why: two groups of one name or identity, too many of something. What
  * a single group may say is looked at by who reads it. */
-err_t policy_doc_check(const struct policy *policy, char why[POLICY_TEXT_MAX]) MUST_USE;
+err_t policy_verify_document(const struct policy *policy, char why[POLICY_TEXT_MAX]) MUST_USE;
 /* All checks of a proposed policy against the cluster's state. now supplies absent sections. */
 err_t policy_verify(const struct ks_state *state, const struct policy *policy, const struct policy *now,
                     char why[POLICY_TEXT_MAX]) MUST_USE;
@@ -118,7 +118,7 @@ struct policy_change {
     char text[POLICY_TEXT_MAX]; /* "group blue: tek.lifetime_s 3600, was 7200" */
 };
 
-struct policy_changes {
+struct policy_text {
     size_t count;  /* all of them */
     size_t listed; /* capacity at most */
     size_t capacity;
@@ -126,11 +126,10 @@ struct policy_changes {
 };
 
 /* What would change if the cluster that has 'from' were given 'to'. from has all sections. The caller frees *out. */
-err_t policy_compare(const struct policy *from, const struct policy *to,
-                     struct policy_changes **out) MUST_USE;
+err_t policy_compare(const struct policy *from, const struct policy *to, struct policy_text **out) MUST_USE;
 /* As policy_compare, but lists every change. */
 err_t policy_compare_all(const struct policy *from, const struct policy *to,
-                         struct policy_changes **out) MUST_USE;
+                         struct policy_text **out) MUST_USE;
 
 /* A holder of a group's keys that loses access. All is borrowed during the call. */
 struct policy_eviction {
@@ -149,11 +148,11 @@ struct eviction_counts policy_preview(const struct ks_state *state, const struct
 
 /* The parts of a document, each as a digest: enough to tell later which of them an edit touched, without the old words. *out: heap.
  * E_LIMIT: it has more than POLICY_FINGERPRINT_MAX parts. */
-err_t policy_print(const struct policy *policy, uint8_t **out, size_t *len) MUST_USE;
+err_t policy_fingerprint(const struct policy *policy, uint8_t **out, size_t *len) MUST_USE;
 /* theirs, with what mine touched since the print 'base'. *conflicts names the parts that both touched, and then *out is NULL; else it is
  * empty. Without a print (base is empty) each difference is a conflict, and what only one side has stays. The caller frees both. Check the
  * outcome: two good edits can make a bad policy. theirs has all sections. */
 err_t policy_merge(struct bytes base, const struct policy *mine, const struct policy *theirs,
-                   struct policy **out, struct policy_changes **conflicts) MUST_USE;
+                   struct policy **out, struct policy_text **conflicts) MUST_USE;
 
 #endif

@@ -68,7 +68,8 @@ static err_t reserve_group(struct past *past)
 static err_t put_group(struct past *past, const struct group_config *config)
 {
     struct policy *policy = past->policy;
-    struct group_config *there = (struct group_config *)(uintptr_t)policy_group_of(policy, &config->identity);
+    struct group_config *there =
+        (struct group_config *)(uintptr_t)policy_find_group(policy, &config->identity);
     if (there == NULL) {
         err_t err = reserve_group(past);
         if (err != E_OK)
@@ -284,12 +285,12 @@ struct policy_history policy_history_of(const struct policy_maker *maker, const 
                                    policy->revision_count > 0 ? policy->revisions[0].number : newest, newest};
 }
 
-err_t policy_at(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
-                struct policy **out)
+err_t policy_history_read(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
+                          struct policy **out)
 {
     struct policy *now = NULL;
     *out = NULL;
-    err_t err = policy_now(maker, &now);
+    err_t err = policy_make_current(maker, &now);
     const struct policy_history history = policy_history_of(maker, now);
     if (err == E_OK)
         err = policy_history_at(&history, txn, revision, out);
