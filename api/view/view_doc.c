@@ -199,6 +199,6 @@ json_t *view_doc_changes(const struct policy_text *changes)
 {
     json_t *list = json_array();
     for (size_t i = 0; i < changes->listed; i++)
-        list = view_append(list, json_string(changes->items[i].text));
+        list = view_append(list, json_string(changes->lines[i]));
     return list;
 }

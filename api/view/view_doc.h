@@ -5,7 +5,7 @@
 
 #include <jansson.h>
 
-#include "cluster/policy/policy.h"
+#include "cluster/policy/policy_text.h"
 
 /* One entry of "groups". Settings that a group of the same kind has anyway are left out where they would say nothing:
  * no "members" is every peer. NULL: no memory, as below. */

@@ -1,12 +1,12 @@
-/* policy_rule_set.h - a group's member list, sorted so that two lists can be compared in O(n log n). */
-#ifndef CLUSTER_POLICY_POLICY_RULE_SET_H
-#define CLUSTER_POLICY_POLICY_RULE_SET_H
+/* member_set.h - a group's member list, sorted so that two lists can be compared in O(n log n). */
+#ifndef CLUSTER_POLICY_MEMBER_SET_H
+#define CLUSTER_POLICY_MEMBER_SET_H
 
-#include "storage/record.h"
+#include "cluster/policy/policy.h"
 
-/* It borrows the group's rules, which must not change while it is used. */
+/* It borrows the group's entries, which must not change while it is used. */
 struct member_set {
-    const struct member_rule *sorted[GROUP_RULE_MAX];
+    union policy_item sorted[GROUP_RULE_MAX];
     size_t count;
 };
 

@@ -1,158 +1,119 @@
-/* policy_doc.h - a policy as a document: the groups, pre-shared keys and trust anchors that a file, a request, or the cluster at
- * some revision has; and what differs between two. Pure. A section that is absent says nothing; one that is there and leaves
- * something out removes it.
+/* policy.h - a policy as a document. Start reading cluster/policy here.
  *
- * Documents hold no clear key: what a pre-shared key is shows in a keyed digest, and it is wrapped for the cluster. */
-#ifndef CLUSTER_POLICY_POLICY_DOC_H
-#define CLUSTER_POLICY_POLICY_DOC_H
+ * A policy has four sections: groups, pre-shared keys, trust anchors and the signing key type. A document
+ * holds the policy of a file, of a request, or of the cluster at one revision. An absent section changes
+ * nothing, but a section that omits an item removes it. An edited document becomes a revision in five steps
+ * (docs/design/decisions/0020-revisions.md), which server/policy drives:
+ *
+ *   1. policy_make builds the proposed document and the cluster's current one.
+ *   2. If the cluster has changed since the author read the policy, policy_merge combines both changes, and
+ *      policy_outdated checks that the result does not restore access that was withdrawn meanwhile.
+ *   3. policy_diff lists the edits, each with the value before and after it.
+ *   4. policy_verify checks that the cluster can adopt the result. A dry run ends here, with policy_preview.
+ *   5. policy_propose commits the edits, which policy_commands encodes and policy_text describes.
+ *
+ * Each revision stores the values that it replaced, and policy_history reads them back as edits. A rollback
+ * or an undo builds a document from these and continues at step 3.
+ *
+ * Each file calls only those listed before it:
+ *
+ *   documents     policy, policy_make, member_set, policy_acl
+ *   differences   policy_diff, policy_grants, policy_text, policy_commands
+ *   checks        policy_crl, policy_verify, policy_names, policy_preview
+ *   merging       policy_fingerprint, policy_merge
+ *   history       policy_history, policy_undo, policy_outdated
+ *   replication   policy_propose, policy_file */
+#ifndef CLUSTER_POLICY_POLICY_H
+#define CLUSTER_POLICY_POLICY_H
 
-#include "base/rng.h"
-#include "cluster/state/ks_state.h"
+#include "storage/record.h"
 #include "storage/record_revision.h"
 
 enum {
     POLICY_MAC_LEN = POLICY_DIGEST_LEN,
-    POLICY_TEXT_MAX = 256,          /* bytes with NUL of one change in words */
-    POLICY_CHANGE_MAX = 1024,       /* changes that policy_compare lists; all are counted */
-    POLICY_CRL_TOTAL_MAX = 4 << 20, /* bytes of stored CRLs in all trust anchors */
+    POLICY_TEXT_MAX = 256, /* bytes with NUL of one message */
+    POLICY_PSK_MANY = 500, /* With more keys than this, a change avoids processing all of them. */
+    POLICY_PSK_ADVISED_MIN = 20,
 };
-
-enum { POLICY_PSK_MANY = 500 }; /* With more keys than this, a change avoids processing all of them. */
-enum { POLICY_PSK_ADVISED_MIN = 20 };
 #define POLICY_PSK_SHORT "the pre-shared key is short and could be guessed; use at least 20 random characters"
 
+/* A document holds no secret in cleartext, so keys are compared by their MACs. */
 struct policy_psk {
     struct prefix peer;
-    uint8_t mac[POLICY_MAC_LEN]; /* of peer and key: equal keys of one peer have equal ones */
+    uint8_t mac[POLICY_MAC_LEN]; /* over the prefix and the secret */
     struct wrapped psk;
-    char names[PSK_NAMES_MAX];
+    char names[PSK_NAMES_MAX]; /* that its users may claim, separated by spaces */
 };
 
 struct policy {
     bool has_groups, has_psks, has_anchors, has_signing; /* false: the section is absent */
-    struct group_config *groups;                         /* in the order of who wrote them */
+    struct group_config *groups;                         /* in the author's order */
     size_t group_count;
-    struct policy_psk *psks; /* by peer. Keys that members fetched with a token are no policy */
+    struct policy_psk *psks; /* sorted by prefix; without enrolled keys and those of branches */
     size_t psk_count;
-    struct anchor_record *anchors; /* by name; certificate and list are in der */
+    struct anchor_record *anchors; /* sorted by name */
     size_t anchor_count;
-    uint8_t *der;
-    struct signing_kind signing; /* of the key that signs rekeys */
-    uint64_t named_revision;     /* the revision that a file names; 0: none */
+    uint8_t *der; /* holds the anchors' certificates and CRLs */
+    size_t der_len;
+    struct signing_kind signing; /* the type of the key that signs rekeys */
+    uint64_t named_revision;     /* a file's revision setting; 0: none */
     uint64_t read_at;            /* for policy_file_note: the revision at which the file was read; 0: none */
 };
 
-/* What a document is made with: the cluster that its keys are wrapped for. */
-struct policy_maker {
-    const struct ks_state *state;
-    const struct wrap_key *wrap;
-    const struct rng *rng;
-};
-
-/* What somebody wants, from a file or a request. All is borrowed until policy_make is back. */
-struct policy_psk_spec {
-    struct prefix peer;
-    struct bytes secret; /* data NULL: keep the committed key; E_NOT_FOUND if there is none */
-    const char *names;   /* NULL: none */
-};
-struct policy_spec {
-    bool has_groups, has_psks, has_anchors, has_signing;
-    const struct group_config *groups;
-    size_t group_count;
-    const struct policy_psk_spec *psks;
-    size_t psk_count;
-    const struct anchor_record *anchors; /* name, fingerprint, crl_digest, cert and crl */
-    size_t anchor_count;
-    struct signing_kind signing;
-};
-
-/* *out is to be freed, NULL after an error. E_LIMIT, E_DUPLICATE (a peer or an anchor stands twice), E_NO_MEMORY, E_CRYPTO. */
-err_t policy_make(const struct policy_maker *maker, const struct policy_spec *wanted,
-                  struct policy **out) MUST_USE;
-err_t policy_make_current(const struct policy_maker *maker,
-                          struct policy **out) MUST_USE; /* the cluster's, with all sections */
-/* As policy_make_current, but with only the pre-shared keys for these ranges and for the ranges that enclose them. Comparing
- * it with an edited copy gives the same changes as comparing the whole documents. */
-err_t policy_make_excerpt(const struct policy_maker *maker, const struct prefix *peers, size_t peer_count,
-                          struct policy **out) MUST_USE;
-err_t policy_append_keys(struct policy *to,
-                         const struct policy *from) MUST_USE; /* E_DUPLICATE, E_NO_MEMORY */
-/* Digests up to 'count' committed keys that policy_make_current would otherwise have to decrypt. True if more remain. */
-bool policy_make_psk_macs(const struct policy_maker *maker, size_t count);
-void policy_free(struct policy *policy); /* NULL is fine */
-/* The key for exactly this range, or NULL. */
-const struct policy_psk *policy_find_psk(const struct policy *policy, const struct prefix *peer);
-
-/* Of the whole, keyed: tells whether two are the same, also over restarts, and to nobody what is in them. An absent section
- * counts as such, and so does the revision that a file names: who writes it there wants to be heard. */
-err_t policy_make_digest(const struct policy_maker *maker, const struct policy *policy,
-                         uint8_t out[POLICY_MAC_LEN]) MUST_USE;
-
-/* Could a cluster have it? E_OK, or an error with the reason in why: two groups of one name or identity, too many of something. What
- * a single group may say is looked at by who reads it. */
-err_t policy_verify_document(const struct policy *policy, char why[POLICY_TEXT_MAX]) MUST_USE;
-/* All checks of a proposed policy against the cluster's state. now supplies absent sections. */
-err_t policy_verify(const struct ks_state *state, const struct policy *policy, const struct policy *now,
-                    char why[POLICY_TEXT_MAX]) MUST_USE;
-/* Whether the CRLs of 'to' may replace the committed ones: none is older or missing, and the cluster can store them. */
-err_t policy_crl_check(const struct ks_state *state, const struct policy *to,
-                       char why[POLICY_TEXT_MAX]) MUST_USE;
-/* Gives the anchor the committed CRLs of its CA, borrowed from the state. E_NOT_FOUND if there are none. */
-err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor,
-                      char why[POLICY_TEXT_MAX]) MUST_USE;
-
+/* The kinds of item. The first four make up the sections, and the others are details of a group or a key. */
 enum policy_part {
-    POLICY_GROUP,   /* a group is there or not */
-    POLICY_SETTING, /* one of its settings, by name */
-    POLICY_ENTRIES, /* its entries as a whole: their order counts */
-    POLICY_MEMBER,  /* one line of its member list */
+    POLICY_GROUP,
     POLICY_PSK,
     POLICY_ANCHOR,
-    POLICY_SIGNING, /* the kind of key that signs rekeys */
+    POLICY_SIGNING,
+    POLICY_SETTING,
+    POLICY_ACL,
+    POLICY_ACL_ENTRY,
+    POLICY_MEMBER_LIST,
+    POLICY_MEMBER,
+    POLICY_PSK_NAMES,
 };
+enum { POLICY_SECTION_COUNT = POLICY_SIGNING + 1 };
 
-struct policy_change {
-    enum policy_part part;
-    char sign;                  /* '+' came, '-' went, '~' is another */
-    char group[GROUP_NAME_MAX]; /* of the first three and of members; else empty */
-    char text[POLICY_TEXT_MAX]; /* "group blue: tek.lifetime_s 3600, was 7200" */
+/* A borrowed item. The policy_part that accompanies it selects the member. */
+union policy_item {
+    const void *any; /* NULL: there is no such item */
+    const struct group_config *group;
+    const struct policy_psk *psk; /* also for POLICY_PSK_NAMES */
+    const struct anchor_record *anchor;
+    const struct signing_kind *signing;
+    const struct group_setting *setting;
+    const struct selector *acl_entry;
+    const struct member_rule *member; /* for POLICY_MEMBER_LIST, the first entry */
 };
+#define POLICY_ITEM(pointer) ((union policy_item){pointer})
 
-struct policy_text {
-    size_t count;  /* all of them */
-    size_t listed; /* capacity at most */
-    size_t capacity;
-    struct policy_change items[];
-};
+/* Allocates a document with four empty sections of these capacities. Returns NULL if memory is short. */
+struct policy *policy_new(size_t groups, size_t psks, size_t anchors, size_t der_size);
+/* The same, with capacity for all items of two documents. */
+struct policy *policy_new_for(const struct policy *a, const struct policy *b);
+/* Returns how many bytes of policy.der these anchors need. */
+size_t policy_der_size(const struct anchor_record *anchors, size_t count);
+/* Appends a copy of the item, unless it is NULL. */
+void policy_add(struct policy *policy, enum policy_part section, union policy_item item);
+/* Sorts a new document. If err is not E_OK, or if a key or an anchor occurs twice (E_DUPLICATE), it frees the
+ * document, sets it to NULL and returns the error. */
+err_t policy_finish(struct policy **policy, err_t err) MUST_USE;
+err_t policy_append_keys(struct policy *to, const struct policy *from) MUST_USE; /* E_DUPLICATE */
+void policy_free(struct policy *policy);                                         /* accepts NULL */
+/* Returns the document with its absent sections taken from 'current'. The result borrows from both. */
+struct policy policy_complete(const struct policy *policy, const struct policy *current);
 
-/* What would change if the cluster that has 'from' were given 'to'. from has all sections. The caller frees *out. */
-err_t policy_compare(const struct policy *from, const struct policy *to, struct policy_text **out) MUST_USE;
-/* As policy_compare, but lists every change. */
-err_t policy_compare_all(const struct policy *from, const struct policy *to,
-                         struct policy_text **out) MUST_USE;
-
-/* A holder of a group's keys that loses access. All is borrowed during the call. */
-struct policy_eviction {
-    const struct ks_group *group;
-    const struct identity *identity;
-    const struct addr *addr;
-    enum denial denial;
-    bool is_former; /* It is no longer registered with this credential. */
-};
-typedef void (*policy_eviction_fn)(void *context, const struct policy_eviction *eviction);
-/* Reports whom a change to 'to' would evict, and counts them as the change would. evicted may be NULL. */
-struct eviction_counts policy_preview(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
-                                      policy_eviction_fn evicted, void *context);
-
-/* ---- two edits at once ---- */
-
-/* The parts of a document, each as a digest: enough to tell later which of them an edit touched, without the old words. *out: heap.
- * E_LIMIT: it has more than POLICY_FINGERPRINT_MAX parts. */
-err_t policy_fingerprint(const struct policy *policy, uint8_t **out, size_t *len) MUST_USE;
-/* theirs, with what mine touched since the print 'base'. *conflicts names the parts that both touched, and then *out is NULL; else it is
- * empty. Without a print (base is empty) each difference is a conflict, and what only one side has stays. The caller frees both. Check the
- * outcome: two good edits can make a bad policy. theirs has all sections. */
-err_t policy_merge(struct bytes base, const struct policy *mine, const struct policy *theirs,
-                   struct policy **out, struct policy_text **conflicts) MUST_USE;
+/* Orders items by what identifies them: a group's identity, a key's prefix or an anchor's name. */
+int policy_item_order(enum policy_part section, union policy_item a, union policy_item b);
+int policy_identity_order(const struct identity *a, const struct identity *b);
+/* These return NULL if there is no such item. policy_find returns the document's own version of an item. */
+union policy_item policy_item_at(const struct policy *policy, enum policy_part section, size_t index);
+union policy_item policy_find(const struct policy *policy, enum policy_part section, union policy_item item);
+const struct group_config *policy_find_group(const struct policy *policy, const struct identity *identity);
+const struct policy_psk *policy_find_psk(const struct policy *policy, const struct prefix *peer);
+const struct policy_psk *policy_find_enclosing_psk(const struct policy *policy, const struct prefix *peer);
+/* Takes the next name from a key's list of names. Returns false at the end. */
+bool policy_next_name(const char **names, struct bytes *out);
 
 #endif

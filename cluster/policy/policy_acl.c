@@ -1,56 +1,45 @@
-/* policy_undo_acl.c - reverses one edit of an ACL that was edited again later. The first matching entry decides,
- * so an entry is restored only where its position is unambiguous. */
+#include "cluster/policy/policy_acl.h"
+
 #include <string.h>
 
-#include "cluster/policy/policy_internal.h"
 #include "storage/record_part.h"
 
-/* The entries that an edit adds, removes or moves. */
-struct touched {
-    const struct selector *entries[2 * POLICY_SELECTOR_MAX];
-    size_t count;
-};
-
-static void find_touched(const struct group_config *from, const struct group_config *to, struct touched *out)
+/* Finds a longest common subsequence, keeping one row of its table of lengths at a time. */
+void policy_acl_align(const struct group_config *from, const struct group_config *to, int *positions)
 {
-    int positions[POLICY_SELECTOR_MAX];
-    bool kept[POLICY_SELECTOR_MAX] = {false};
-    policy_acl_align(from, to, positions);
-    out->count = 0;
-    for (size_t i = 0; i < from->selector_count; i++) {
-        if (positions[i] < 0)
-            out->entries[out->count++] = &from->selectors[i];
-        else
-            kept[positions[i]] = true;
+    /* Bit j of row i is set if a shortest edit of from[i..] into to[j..] starts by removing from[i]. */
+    uint8_t removes[POLICY_SELECTOR_MAX][(POLICY_SELECTOR_MAX + 7) / 8] = {0};
+    unsigned lengths[POLICY_SELECTOR_MAX + 1] = {0};
+    for (size_t i = from->selector_count; i-- > 0;) {
+        unsigned diagonal = 0;
+        for (size_t j = to->selector_count; j-- > 0;) {
+            unsigned below = lengths[j];
+            if (selector_equal(&from->selectors[i], &to->selectors[j]))
+                lengths[j] = diagonal + 1;
+            else if (below >= lengths[j + 1])
+                removes[i][j / 8] |= (uint8_t)(1U << j % 8);
+            else
+                lengths[j] = lengths[j + 1];
+            diagonal = below;
+        }
     }
-    for (size_t i = 0; i < to->selector_count; i++)
-        if (!kept[i])
-            out->entries[out->count++] = &to->selectors[i];
+    for (size_t i = 0, j = 0; i < from->selector_count;) {
+        if (j == to->selector_count || (removes[i][j / 8] & 1U << j % 8) != 0)
+            positions[i++] = -1;
+        else if (selector_equal(&from->selectors[i], &to->selectors[j]))
+            positions[i++] = (int)j++;
+        else
+            j++;
+    }
 }
 
-bool policy_acl_edits_overlap(const struct group_config *from, const struct group_config *to,
-                              const struct group_config *other_from, const struct group_config *other_to)
-{
-    struct touched first, second;
-    if (selectors_equal(from, to) || selectors_equal(other_from, other_to))
-        return false;
-    find_touched(from, to, &first);
-    find_touched(other_from, other_to, &second);
-    for (size_t i = 0; i < first.count; i++)
-        for (size_t j = 0; j < second.count; j++)
-            if (selector_equal(first.entries[i], second.entries[j]))
-                return true;
-    return false;
-}
-
-/* What happens at one position of the current ACL; the position after the last entry is included. */
+/* What a reversal does at one entry of the current ACL, or after its last entry. */
 struct step {
     int restore_from, restore_to; /* These entries of the old ACL are inserted first. */
-    bool drop;
+    bool drops_entry;
 };
 
-/* Whether the entries first to last are still consecutive. */
-static bool is_intact(const int *positions, int first, int last)
+static bool are_consecutive(const int *positions, int first, int last)
 {
     for (int i = first; i < last; i++)
         if (positions[i + 1] != positions[i] + 1 || (i >= 0 && positions[i] < 0))
@@ -58,30 +47,31 @@ static bool is_intact(const int *positions, int first, int last)
     return true;
 }
 
+/* Returns false if an added entry has gone, or if the neighbours of a removed entry have changed. */
 static bool plan_reversal(const struct group_config *before, const struct group_config *after,
-                          const struct group_config *now, struct step *steps)
+                          const struct group_config *current, struct step *steps)
 {
-    /* Both map the entries of 'after', with a sentinel at each end. */
-    int old_slots[POLICY_SELECTOR_MAX + 2] = {-1}, now_slots[POLICY_SELECTOR_MAX + 2] = {-1};
-    int *in_old = old_slots + 1, *in_now = now_slots + 1, count = (int)after->selector_count, previous = -1;
-    policy_acl_align(after, before, in_old);
-    policy_acl_align(after, now, in_now);
-    in_old[count] = (int)before->selector_count;
-    in_now[count] = (int)now->selector_count;
-    for (int i = 0; i <= count; i++) {
-        if (in_old[i] < 0 && in_now[i] < 0)
-            return false;
-        if (in_old[i] < 0) {
-            steps[in_now[i]].drop = true;
+    /* The positions of the entries of 'after' in the other two ACLs, with a sentinel at each end. */
+    int before_slots[POLICY_SELECTOR_MAX + 2] = {-1}, current_slots[POLICY_SELECTOR_MAX + 2] = {-1};
+    int *in_before = before_slots + 1, *in_current = current_slots + 1, count = (int)after->selector_count;
+    policy_acl_align(after, before, in_before);
+    policy_acl_align(after, current, in_current);
+    in_before[count] = (int)before->selector_count;
+    in_current[count] = (int)current->selector_count;
+    for (int i = 0, last_kept = -1; i <= count; i++) {
+        if (in_before[i] < 0) { /* The change added this entry. */
+            if (in_current[i] < 0)
+                return false;
+            steps[in_current[i]].drops_entry = true;
             continue;
         }
-        if (in_old[i] > in_old[previous] + 1) {
-            if (!is_intact(in_now, previous, i))
+        if (in_before[i] > in_before[last_kept] + 1) { /* The change removed entries before this one. */
+            if (!are_consecutive(in_current, last_kept, i))
                 return false;
-            steps[in_now[i]].restore_from = in_old[previous] + 1;
-            steps[in_now[i]].restore_to = in_old[i];
+            steps[in_current[i]].restore_from = in_before[last_kept] + 1;
+            steps[in_current[i]].restore_to = in_before[i];
         }
-        previous = i;
+        last_kept = i;
     }
     return true;
 }
@@ -92,7 +82,7 @@ const char *policy_acl_reverse(const struct group_config *before, const struct g
     struct step steps[POLICY_SELECTOR_MAX + 1] = {0};
     struct selector entries[2 * POLICY_SELECTOR_MAX];
     size_t count = 0;
-    bool permits = false;
+    bool has_permit = false;
     if (selectors_equal(before, after))
         return NULL;
     if (!plan_reversal(before, after, group, steps))
@@ -100,12 +90,12 @@ const char *policy_acl_reverse(const struct group_config *before, const struct g
     for (size_t i = 0; i <= group->selector_count; i++) {
         for (int j = steps[i].restore_from; j < steps[i].restore_to; j++)
             entries[count++] = before->selectors[j];
-        if (i < group->selector_count && !steps[i].drop)
+        if (i < group->selector_count && !steps[i].drops_entry)
             entries[count++] = group->selectors[i];
     }
     for (size_t i = 0; i < count; i++)
-        permits |= !entries[i].deny;
-    if (!permits && !selectors_equal(after, group))
+        has_permit |= !entries[i].deny;
+    if (!has_permit && !selectors_equal(after, group))
         return "the ACL would have no permit entry";
     if (count > POLICY_SELECTOR_MAX)
         return "the ACL would have too many entries";

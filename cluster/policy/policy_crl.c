@@ -1,15 +1,13 @@
-/* policy_crl.c - a policy change must not roll a CRL back, because that readmits revoked members. The proposing
- * server checks this, since apply() parses no certificates. The change commits only on top of the revision that
- * was checked. */
+#include "cluster/policy/policy_crl.h"
+
 #include <stdio.h>
 #include <string.h>
 
 #include "base/text/hex.h"
 #include "cluster/access/anchor_facts.h"
-#include "cluster/policy/policy_internal.h"
 #include "proto/crypto/crl_index.h"
 
-bool policy_same_ca(const struct anchor_record *a, const struct anchor_record *b)
+bool policy_crl_same_ca(const struct anchor_record *a, const struct anchor_record *b)
 {
     return bytes_equal(a->cert, b->cert) || !x509_other_authority(a->cert, b->cert);
 }
@@ -18,7 +16,7 @@ err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor
 {
     for (size_t i = 0; i < state->anchor_count; i++) {
         const struct anchor_record *committed = &state->anchors[i]->record;
-        if (committed->crl.len == 0 || !policy_same_ca(committed, anchor))
+        if (committed->crl.len == 0 || !policy_crl_same_ca(committed, anchor))
             continue;
         /* The marks in an index depend on the encoding of the CA's name, which a renewal can change. */
         if (crl_is_index(committed->crl) && x509_ca_id_of(committed->cert) != x509_ca_id_of(anchor->cert))
@@ -31,22 +29,24 @@ err_t policy_crl_keep(const struct ks_state *state, struct anchor_record *anchor
     return E_NOT_FOUND;
 }
 
-/* A CRL may be dropped if it revokes nothing or if its issuer has expired. */
+/* Returns a committed CRL whose successor is older or missing, or NULL. A CRL may be dropped if it revokes
+ * nothing or if its issuer has expired. */
 static const struct crl_summary *find_rollback(const struct crl_index *committed,
-                                               const struct crl_index *offered, uint64_t now_s)
+                                               const struct crl_index *proposed, uint64_t now_s)
 {
     for (size_t i = 0; i < committed->count; i++) {
-        const struct crl_summary *old = &committed->crls[i], *next = crl_index_find(offered, old);
+        const struct crl_summary *old = &committed->crls[i], *next = crl_index_find(proposed, old);
         if (next != NULL ? crl_is_older(next, old) : old->marks.len > 0 && old->issuer_until_s >= now_s)
             return old;
     }
     return NULL;
 }
 
+/* An operator overrides this check by naming the committed CRLs in crl_replaces. */
 static err_t check_successor(const struct anchor_record *old, const struct anchor_record *next,
                              uint64_t now_s, char why[POLICY_TEXT_MAX])
 {
-    struct crl_index committed, offered = {0};
+    struct crl_index committed, proposed = {0};
     char id[ANCHOR_CRL_ID_MAX];
     hex_text(id, old->crl_digest, (sizeof(id) - 1) / 2);
     if (bytes_equal(old->crl, next->crl) || strcmp(next->crl_replaces, id) == 0)
@@ -55,20 +55,20 @@ static err_t check_successor(const struct anchor_record *old, const struct ancho
     if (err != E_OK && err != E_NO_MEMORY && err != E_CRYPTO)
         return E_OK; /* An unusable CRL must remain replaceable. */
     if (err == E_OK)
-        err = crl_index_init(&offered, next->cert, next->crl);
-    const struct crl_summary *lost = err == E_OK ? find_rollback(&committed, &offered, now_s) : NULL;
+        err = crl_index_init(&proposed, next->cert, next->crl);
+    const struct crl_summary *lost = err == E_OK ? find_rollback(&committed, &proposed, now_s) : NULL;
     if (lost != NULL) {
         snprintf(
             why, POLICY_TEXT_MAX,
             "trust anchor %.24s: the CRL of %.40s is %s; supply the current CRL or set crl_replaces = \"%s\"",
             next->name, lost->issuer,
-            crl_index_find(&offered, lost) != NULL ? "older than the committed one" : "missing", id);
+            crl_index_find(&proposed, lost) != NULL ? "older than the committed one" : "missing", id);
         err = E_CONFIG;
     } else if (err != E_OK) {
         snprintf(why, POLICY_TEXT_MAX, "trust anchor %s: %s", next->name, err_text(err));
     }
     crl_index_close(&committed);
-    crl_index_close(&offered);
+    crl_index_close(&proposed);
     return err;
 }
 
@@ -79,7 +79,7 @@ err_t policy_crl_check_against(const struct ks_state *state, const struct anchor
     uint64_t now_s = ks_state_calendar_ms(state, state->cluster.time_ms) / 1000;
     err_t err = E_OK;
     for (size_t i = 0; i < to->anchor_count && old->crl.len != 0; i++) {
-        if (!policy_same_ca(old, &to->anchors[i]))
+        if (!policy_crl_same_ca(old, &to->anchors[i]))
             continue;
         err = check_successor(old, &to->anchors[i], now_s, why);
         if (err == E_OK)

@@ -1,254 +1,208 @@
-/* policy_compare.c - what changes if a cluster that has one policy is given another, in words. */
-#include <stdarg.h>
-#include <stdio.h>
+#include "cluster/policy/policy_diff.h"
+
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/policy/policy_internal.h"
-#include "proto/crypto/x509.h"
+#include "cluster/policy/member_set.h"
+#include "cluster/policy/policy_acl.h"
+#include "storage/group_setting.h"
 #include "storage/record_part.h"
 
-void policy_change_add(struct policy_text *changes, enum policy_part part, char sign, const char *group,
-                       const char *text, ...)
+static bool has_both_sides(const struct policy_edit *edit)
 {
-    changes->count++;
-    if (changes->listed == changes->capacity)
-        return;
-    struct policy_change *change = &changes->items[changes->listed++];
-    va_list args;
-    *change = (struct policy_change){.part = part, .sign = sign};
-    memcpy(change->group, group, strnlen(group, GROUP_NAME_MAX - 1));
-    va_start(args, text);
-    vsnprintf(change->text, sizeof(change->text), text, args);
-    va_end(args);
+    return edit->before.any != NULL && edit->after.any != NULL;
 }
 
-const struct group_config *policy_find_group(const struct policy *policy, const struct identity *identity)
+bool policy_diff_is_heading(const struct policy_edit *edit)
 {
-    for (size_t i = 0; i < policy->group_count; i++)
-        if (identity_equal(&policy->groups[i].identity, identity))
-            return &policy->groups[i];
-    return NULL;
+    return edit->part == POLICY_GROUP && has_both_sides(edit);
 }
 
-static void compare_members(struct policy_text *c, const struct group_config *from,
-                            const struct group_config *to)
+union policy_item policy_diff_item(const struct policy_edit *edit)
 {
-    char text[ID_TEXT_MAX];
-    struct member_set old, new;
-    member_set_init(&old, from);
-    member_set_init(&new, to);
-    if ((from->rule_count == 0) != (to->rule_count == 0))
-        policy_change_add(c, POLICY_MEMBER, '~', to->name, "group %s: %s", to->name,
-                          to->rule_count == 0 ? "member list removed; any authenticated peer may register"
-                                              : "member list added; only listed peers may register");
-    for (size_t i = 0; i < from->rule_count; i++)
-        if (!member_set_has(&new, &from->rules[i]))
-            policy_change_add(c, POLICY_MEMBER, '-', to->name, "group %s: member %s removed", to->name,
-                              member_rule_format(&from->rules[i], text));
-    for (size_t i = 0; i < to->rule_count; i++)
-        if (!member_set_has(&old, &to->rules[i]))
-            policy_change_add(c, POLICY_MEMBER, '+', to->name, "group %s: member %s added", to->name,
-                              member_rule_format(&to->rules[i], text));
+    return edit->after.any != NULL ? edit->after : edit->before;
 }
 
-static void compare_group(struct policy_text *c, const struct group_config *from,
-                          const struct group_config *to)
+bool policy_diff_keeps_secret(const struct policy_edit *pair)
 {
-    char old[SETTING_TEXT_MAX], new[SETTING_TEXT_MAX];
-    for (const struct group_setting *s = group_settings; s < group_settings + group_setting_count; s++)
-        if (!setting_equal(s, from, to))
-            policy_change_add(c, POLICY_SETTING, '~', to->name, "group %s: %s %s, was %s", to->name, s->name,
-                              setting_format(s, to, new), setting_format(s, from, old));
-    if (!selectors_equal(from, to))
-        policy_compare_acl(c, from, to);
-    compare_members(c, from, to);
+    return has_both_sides(pair) && memcmp(pair->before.psk->mac, pair->after.psk->mac, POLICY_MAC_LEN) == 0;
 }
 
-static void compare_groups(struct policy_text *c, const struct policy *from, const struct policy *to)
+bool policy_diff_keeps_certificate(const struct policy_edit *pair)
 {
-    char text[ID_TEXT_MAX];
-    for (size_t i = 0; i < from->group_count; i++)
-        if (policy_find_group(to, &from->groups[i].identity) == NULL)
-            policy_change_add(c, POLICY_GROUP, '-', from->groups[i].name, "group %s removed",
-                              from->groups[i].name);
-    for (size_t i = 0; i < to->group_count; i++) {
-        const struct group_config *group = &to->groups[i],
-                                  *before = policy_find_group(from, &group->identity);
-        if (before != NULL) {
-            if (!group_config_equal(before, group))
-                compare_group(c, before, group);
-        } else {
-            policy_change_add(c, POLICY_GROUP, '+', group->name, "group %s added, identity %s", group->name,
-                              identity_format(&group->identity, text));
-            policy_compare_acl(c, NULL, group);
+    return has_both_sides(pair) && bytes_equal(pair->before.anchor->cert, pair->after.anchor->cert);
+}
+
+bool policy_diff_is_unchanged(const struct policy_edit *pair)
+{
+    union policy_item before = pair->before, after = pair->after;
+    if (!has_both_sides(pair) || before.any == after.any)
+        return before.any == after.any;
+    if (pair->part == POLICY_GROUP)
+        return group_config_equal(before.group, after.group);
+    if (pair->part == POLICY_PSK)
+        return policy_diff_keeps_secret(pair) && strcmp(before.psk->names, after.psk->names) == 0;
+    if (pair->part == POLICY_ANCHOR)
+        return policy_diff_keeps_certificate(pair) && bytes_equal(before.anchor->crl, after.anchor->crl);
+    return signing_kind_equal(before.signing, after.signing);
+}
+
+/* ---- Pairing the items of two documents ---- */
+
+static bool next_group_pair(struct policy_pairs *pairs, struct policy_edit *out)
+{
+    if (pairs->to_index < pairs->to->group_count) {
+        out->after.group = &pairs->to->groups[pairs->to_index++];
+        out->before = policy_find(pairs->from, POLICY_GROUP, out->after);
+        return true;
+    }
+    while (pairs->from_index < pairs->from->group_count) {
+        out->before.group = &pairs->from->groups[pairs->from_index++];
+        if (policy_find(pairs->to, POLICY_GROUP, out->before).any == NULL)
+            return true;
+    }
+    return false;
+}
+
+static bool next_sorted_pair(struct policy_pairs *pairs, struct policy_edit *out)
+{
+    out->before = policy_item_at(pairs->from, out->part, pairs->from_index);
+    out->after = policy_item_at(pairs->to, out->part, pairs->to_index);
+    int order = has_both_sides(out) ? policy_item_order(out->part, out->before, out->after) : 0;
+    if (order > 0)
+        out->before.any = NULL;
+    if (order < 0)
+        out->after.any = NULL;
+    pairs->from_index += out->before.any != NULL;
+    pairs->to_index += out->after.any != NULL;
+    return policy_diff_item(out).any != NULL;
+}
+
+bool policy_diff_next_pair(struct policy_pairs *pairs, struct policy_edit *out)
+{
+    for (; pairs->section < POLICY_SECTION_COUNT; pairs->section++) {
+        *out = (struct policy_edit){.part = pairs->section};
+        if (out->part == POLICY_GROUP ? next_group_pair(pairs, out) : next_sorted_pair(pairs, out))
+            return true;
+        pairs->from_index = pairs->to_index = 0;
+    }
+    return false;
+}
+
+/* ---- Listing the edits ---- */
+
+void policy_diff_append(struct policy_diff *diff, struct policy_edit edit)
+{
+    if (diff->edit_count == diff->capacity) {
+        size_t capacity = 2 * diff->capacity + 16;
+        struct policy_edit *edits = realloc(diff->edits, capacity * sizeof(*edits));
+        if (edits == NULL) {
+            diff->err = E_NO_MEMORY;
+            return;
         }
+        diff->edits = edits;
+        diff->capacity = capacity;
+    }
+    diff->edits[diff->edit_count++] = edit;
+    diff->change_count += !policy_diff_is_heading(&edit);
+}
+
+static void append_detail(struct policy_diff *diff, const struct policy_edit *groups, enum policy_part part,
+                          const void *before, const void *after)
+{
+    policy_diff_append(
+        diff, (struct policy_edit){part, {before}, {after}, groups->before.group, groups->after.group});
+}
+
+static void compare_acls(struct policy_diff *diff, const struct policy_edit *groups)
+{
+    const struct group_config *from = groups->before.group, *to = groups->after.group;
+    int positions[POLICY_SELECTOR_MAX], next = 0; /* both are indexes in 'to' */
+    if (from != NULL)
+        policy_acl_align(from, to, positions);
+    for (size_t i = 0; from != NULL && i < from->selector_count; i++) {
+        while (next < positions[i])
+            append_detail(diff, groups, POLICY_ACL_ENTRY, NULL, &to->selectors[next++]);
+        if (positions[i] < 0)
+            append_detail(diff, groups, POLICY_ACL_ENTRY, &from->selectors[i], NULL);
+        else
+            next++;
+    }
+    while (next < (int)to->selector_count)
+        append_detail(diff, groups, POLICY_ACL_ENTRY, NULL, &to->selectors[next++]);
+}
+
+static void compare_members(struct policy_diff *diff, const struct policy_edit *groups)
+{
+    const struct group_config *from = groups->before.group, *to = groups->after.group;
+    struct member_set other;
+    if (from->rule_count == 0 && to->rule_count > 0)
+        append_detail(diff, groups, POLICY_MEMBER_LIST, NULL, to->rules);
+    if (from->rule_count > 0 && to->rule_count == 0)
+        append_detail(diff, groups, POLICY_MEMBER_LIST, from->rules, NULL);
+    member_set_init(&other, to);
+    for (size_t i = 0; i < from->rule_count; i++)
+        if (!member_set_has(&other, &from->rules[i]))
+            append_detail(diff, groups, POLICY_MEMBER, &from->rules[i], NULL);
+    member_set_init(&other, from);
+    for (size_t i = 0; i < to->rule_count; i++)
+        if (!member_set_has(&other, &to->rules[i]))
+            append_detail(diff, groups, POLICY_MEMBER, NULL, &to->rules[i]);
+}
+
+void policy_diff_groups(struct policy_diff *diff, const struct group_config *from,
+                        const struct group_config *to)
+{
+    const struct policy_edit groups = {.part = POLICY_GROUP, .before.group = from, .after.group = to};
+    if (policy_diff_is_unchanged(&groups))
+        return;
+    policy_diff_append(diff, groups);
+    if (from != NULL && to != NULL) {
+        for (size_t i = 0; i < group_setting_count; i++)
+            if (!setting_equal(&group_settings[i], from, to))
+                append_detail(diff, &groups, POLICY_SETTING, &group_settings[i], &group_settings[i]);
+        if (!selectors_equal(from, to))
+            compare_acls(diff, &groups);
+        compare_members(diff, &groups);
+    } else if (to != NULL) {
+        compare_acls(diff, &groups);
     }
 }
 
-static int by_order(const void *a, const void *b)
+static void compare_psks(struct policy_diff *diff, struct policy_edit pair)
 {
-    return policy_psk_order(a, b);
+    const char *old_names = pair.before.psk != NULL ? pair.before.psk->names : "";
+    if (!policy_diff_keeps_secret(&pair))
+        policy_diff_append(diff, pair);
+    pair.part = POLICY_PSK_NAMES;
+    if (pair.after.psk != NULL && strcmp(old_names, pair.after.psk->names) != 0)
+        policy_diff_append(diff, pair);
 }
 
-const struct policy_psk *policy_find_psk(const struct policy *policy, const struct prefix *peer)
+err_t policy_diff_init(struct policy_diff *out, const struct policy *from, const struct policy *to)
 {
-    const struct policy_psk wanted = {.peer = *peer};
-    return bsearch(&wanted, policy->psks, policy->psk_count, sizeof(policy->psks[0]), by_order);
-}
-
-const struct policy_psk *policy_psk_enclosing(const struct policy *policy, const struct prefix *peer)
-{
-    struct prefix range = *peer;
-    const struct policy_psk *found = NULL;
-    while (policy->psk_count > 0 && found == NULL && range.bits > 0) {
-        range.bits--;
-        range.addr.bytes[range.bits / 8] &= (uint8_t) ~(0x80 >> range.bits % 8);
-        found = policy_find_psk(policy, &range);
+    const bool has_section[] = {to->has_groups, to->has_psks, to->has_anchors, to->has_signing};
+    struct policy_pairs pairs = {.from = from, .to = to};
+    *out = (struct policy_diff){.from = *from, .to = policy_complete(to, from)};
+    /* Removals come first, because another group may take over the name. */
+    for (size_t i = 0; i < from->group_count; i++)
+        if (policy_find_group(&out->to, &from->groups[i].identity) == NULL)
+            policy_diff_groups(out, &from->groups[i], NULL);
+    for (struct policy_edit pair; policy_diff_next_pair(&pairs, &pair);) {
+        if (!has_section[pair.part] || policy_diff_is_unchanged(&pair))
+            continue;
+        if (pair.part == POLICY_PSK)
+            compare_psks(out, pair);
+        else if (pair.part != POLICY_GROUP)
+            policy_diff_append(out, pair);
+        else if (pair.after.group != NULL)
+            policy_diff_groups(out, pair.before.group, pair.after.group);
     }
-    return found;
+    return out->err;
 }
 
-const struct anchor_record *policy_anchor_of(const struct policy *policy, const char *name)
+void policy_diff_close(struct policy_diff *diff)
 {
-    for (size_t i = 0; i < policy->anchor_count; i++)
-        if (strcmp(policy->anchors[i].name, name) == 0)
-            return &policy->anchors[i];
-    return NULL;
-}
-
-/* A registered member stays, and is refused with the key of before when it comes again: hours later perhaps. */
-static void tell_newcomer(struct policy_text *c, const struct policy *from, const struct policy_psk *newcomer)
-{
-    char text[PREFIX_TEXT_MAX], wide[PREFIX_TEXT_MAX];
-    const struct policy_psk *before =
-        c->listed < c->capacity ? policy_psk_enclosing(from, &newcomer->peer) : NULL;
-    prefix_format(&newcomer->peer, text);
-    if (before == NULL)
-        policy_change_add(c, POLICY_PSK, '+', "", "pre-shared key for %s added", text);
-    else
-        policy_change_add(c, POLICY_PSK, '+', "",
-                          "pre-shared key for %s added; those members must use it instead of the key for %s",
-                          text, prefix_format(&before->peer, wide));
-}
-
-static void compare_psks(struct policy_text *c, const struct policy *from, const struct policy *to)
-{
-    char text[PREFIX_TEXT_MAX];
-    for (size_t i = 0, j = 0; i < from->psk_count || j < to->psk_count;) {
-        const struct policy_psk *old = i < from->psk_count ? &from->psks[i] : NULL,
-                                *new = j < to->psk_count ? &to->psks[j] : NULL;
-        int order = old == NULL ? 1 : new == NULL ? -1 : policy_psk_order(old, new);
-        if (order < 0)
-            policy_change_add(c, POLICY_PSK, '-', "", "pre-shared key for %s removed",
-                              prefix_format(&old->peer, text));
-        else if (order > 0)
-            tell_newcomer(c, from, new);
-        else if (memcmp(old->mac, new->mac, sizeof(old->mac)) != 0)
-            policy_change_add(c, POLICY_PSK, '~', "",
-                              "pre-shared key for %s changed; those members need the new key to register",
-                              prefix_format(&new->peer, text));
-        if (order >= 0 && strcmp(order == 0 ? old->names : "", new->names) != 0)
-            policy_change_add(c, POLICY_PSK, '~', "", "pre-shared key for %s may claim %s",
-                              prefix_format(&new->peer, text),
-                              new->names[0] != '\0' ? new->names : "no name");
-        i += order <= 0;
-        j += order >= 0;
-    }
-}
-
-static void compare_anchors(struct policy_text *c, const struct policy *from, const struct policy *to)
-{
-    for (size_t i = 0, j = 0; i < from->anchor_count || j < to->anchor_count;) {
-        const struct anchor_record *old = i < from->anchor_count ? &from->anchors[i] : NULL,
-                                   *new = j < to->anchor_count ? &to->anchors[j] : NULL;
-        int order = old == NULL ? 1 : new == NULL ? -1 : strcmp(old->name, new->name);
-        if (order < 0)
-            policy_change_add(c, POLICY_ANCHOR, '-', "", "trust anchor %s removed", old->name);
-        else if (order > 0)
-            policy_change_add(c, POLICY_ANCHOR, '+', "", "trust anchor %s added", new->name);
-        else if (!bytes_equal(old->cert, new->cert))
-            policy_change_add(
-                c, POLICY_ANCHOR, '~', "", "trust anchor %s: certificate replaced%s", new->name,
-                x509_other_authority(old->cert, new->cert)
-                    ? " with a new key; certificates issued under the old key are no longer accepted"
-                    : "");
-        else if (!bytes_equal(old->crl, new->crl))
-            policy_change_add(c, POLICY_ANCHOR, '~', "", "trust anchor %s: CRL changed", new->name);
-        i += order <= 0;
-        j += order >= 0;
-    }
-}
-
-const char *policy_signing_format(const struct signing_kind *kind, char out[POLICY_SIGNING_TEXT_MAX])
-{
-    static const char *const names[] = {"none", "rsa", "ecdsa256", "ecdsa384"};
-    int len = snprintf(out, POLICY_SIGNING_TEXT_MAX, "%s", names[kind->alg]);
-    if (kind->alg == SIGN_RSA)
-        snprintf(out + len, POLICY_SIGNING_TEXT_MAX - (size_t)len, " %u", kind->bits);
-    return out;
-}
-
-static void compare_signing(struct policy_text *c, const struct policy *from, const struct policy *to)
-{
-    char old[POLICY_SIGNING_TEXT_MAX], new[POLICY_SIGNING_TEXT_MAX];
-    if (!signing_kind_equal(&from->signing, &to->signing))
-        policy_change_add(c, POLICY_SIGNING, '~', "", "signing key %s, was %s",
-                          policy_signing_format(&to->signing, new),
-                          policy_signing_format(&from->signing, old));
-}
-
-static struct policy_text *changes_with_capacity(size_t capacity)
-{
-    struct policy_text *changes = calloc(1, sizeof(*changes) + capacity * sizeof(changes->items[0]));
-    if (changes != NULL)
-        changes->capacity = capacity;
-    return changes;
-}
-
-struct policy_text *policy_changes_new(void)
-{
-    return changes_with_capacity(POLICY_CHANGE_MAX);
-}
-
-err_t policy_list_all(policy_list_fn list, const struct policy *from, const struct policy *to,
-                      struct policy_text **out)
-{
-    struct policy_text counted = {0};
-    list(&counted, from, to);
-    *out = changes_with_capacity(counted.count);
-    if (*out == NULL)
-        return E_NO_MEMORY;
-    list(*out, from, to);
-    return E_OK;
-}
-
-static void list_changes(struct policy_text *c, const struct policy *from, const struct policy *to)
-{
-    if (to->has_groups)
-        compare_groups(c, from, to);
-    if (to->has_psks)
-        compare_psks(c, from, to);
-    if (to->has_anchors)
-        compare_anchors(c, from, to);
-    if (to->has_signing)
-        compare_signing(c, from, to);
-}
-
-err_t policy_compare(const struct policy *from, const struct policy *to, struct policy_text **out)
-{
-    *out = policy_changes_new();
-    if (*out == NULL)
-        return E_NO_MEMORY;
-    list_changes(*out, from, to);
-    return E_OK;
-}
-
-err_t policy_compare_all(const struct policy *from, const struct policy *to, struct policy_text **out)
-{
-    err_t err = policy_compare(from, to, out);
-    if (err != E_OK || (*out)->listed == (*out)->count)
-        return err;
-    free(*out);
-    return policy_list_all(list_changes, from, to, out);
+    free(diff->edits);
+    *diff = (struct policy_diff){0};
 }

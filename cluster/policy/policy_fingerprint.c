@@ -4,242 +4,196 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const uint64_t name_seed[2] = {0x7061727473206f66, 0x206120706f6c6963};
-static const uint64_t value_seed[2] = {0x77686174206f6e65, 0x206f662069742073};
+#include "base/map.h"
+#include "cluster/policy/policy_text.h"
+#include "storage/group_setting.h"
 
-static void cut(uint64_t hash, uint8_t out[PART_HALF])
+enum {
+    HASH_LEN = POLICY_FINGERPRINT_LEN / 2
+}; /* The low bytes of a hash are stored, in little-endian order. */
+
+static const uint64_t id_seed[2] = {0x7061727473206f66, 0x206120706f6c6963};
+static const uint64_t value_seed[2] = {0x77686174206f6e65, 0x206f662069742073};
+static const uint8_t stored_part[] = {
+    [POLICY_GROUP] = 1,  [POLICY_SETTING] = 2, [POLICY_ACL] = 3,    [POLICY_MEMBER_LIST] = 4,
+    [POLICY_MEMBER] = 5, [POLICY_PSK] = 6,     [POLICY_ANCHOR] = 7, [POLICY_SIGNING] = 8,
+};
+
+static void store_hash(uint64_t hash, uint8_t out[HASH_LEN])
 {
-    for (size_t i = 0; i < PART_HALF; i++)
+    for (size_t i = 0; i < HASH_LEN; i++)
         out[i] = (uint8_t)(hash >> (8 * i));
 }
 
-static struct part_name name_of(enum part_kind kind, struct bytes owner, struct bytes part)
+/* The untagged dialect settings share one entry, and so do the multicast settings. */
+static const char *entry_name(const struct group_setting *setting)
 {
-    uint8_t buf[1 + 2 + 2 * ROW_KEY_MAX];
-    struct part_name name;
-    struct writer w = writer_over(buf, sizeof(buf));
-    write_u8(&w, (uint8_t)kind);
-    write_u16(&w, (uint16_t)owner.len);
-    write_bytes(&w, owner);
-    write_bytes(&w, part);
-    cut(map_hash(name_seed, writer_bytes(&w)), name.of);
-    return name;
-}
-
-static struct part_value value_of(struct bytes content)
-{
-    struct part_value value = {.there = true};
-    cut(map_hash(value_seed, content), value.of);
-    return value;
-}
-
-static struct part_value value_text(const char *text)
-{
-    return value_of(bytes_of_text(text));
-}
-
-/* ---- the parts of a group ---- */
-
-static struct bytes owner_of(const struct group_config *group, uint8_t buf[ROW_KEY_MAX])
-{
-    struct writer w = writer_over(buf, ROW_KEY_MAX);
-    identity_encode(&w, &group->identity);
-    return writer_bytes(&w);
-}
-
-struct part_name part_of_group(const struct group_config *group, enum part_kind kind, const char *part)
-{
-    uint8_t buf[ROW_KEY_MAX];
-    return name_of(kind, owner_of(group, buf), bytes_of_text(part));
-}
-
-struct part_name part_of_rule(const struct group_config *group, const struct member_rule *rule)
-{
-    uint8_t buf[ROW_KEY_MAX];
-    char text[ID_TEXT_MAX];
-    return name_of(KIND_MEMBER, owner_of(group, buf), bytes_of_text(member_rule_format(rule, text)));
-}
-
-static struct part_value encoded(struct part_room *room, const struct group_config *group)
-{
-    struct writer w = writer_over(room->buf, sizeof(room->buf));
-    group_config_encode(&w, group);
-    write_u8(&w, group->runway);
-    return value_of(writer_bytes(&w));
-}
-
-struct part_value value_of_group(struct part_room *room, const struct group_config *group)
-{
-    return encoded(room, group);
-}
-
-/* A group with nothing but what is asked for. */
-struct part_value value_of_entries(struct part_room *room, const struct group_config *group)
-{
-    group_config_clear(&room->only);
-    room->only.identity.len = 1;
-    room->only.selector_count = group->selector_count;
-    memcpy(room->only.selectors, group->selectors, sizeof(group->selectors));
-    return encoded(room, &room->only);
-}
-
-struct part_value value_of_list(struct part_room *room, const struct group_config *group)
-{
-    group_config_clear(&room->only);
-    room->only.identity.len = 1;
-    room->only.rule_count = group->rule_count;
-    memcpy(room->only.rules, group->rules, group->rule_count * sizeof(group->rules[0]));
-    return encoded(room, &room->only);
-}
-
-const char *setting_part(const struct group_setting *s)
-{
-    if (s->tag == 0 && strncmp(s->name, "dialect.", strlen("dialect.")) == 0)
+    if (setting->tag == 0 && strncmp(setting->name, "dialect.", strlen("dialect.")) == 0)
         return "dialect";
-    return s->tag == 0 && (s->flags & SETTING_MULTICAST) != 0 ? "rekey.transport" : s->name;
+    return setting->tag == 0 && (setting->flags & SETTING_MULTICAST) != 0 ? "rekey.transport" : setting->name;
 }
 
-/* A tagged setting at its default has no part, as in the prints of versions that did not know it. */
-struct part_value value_of_setting(const struct group_config *group, const struct group_setting *s)
+/* An item is identified by its kind, by the group, key or anchor that owns it, and by its name in a group. */
+static void identify(enum policy_part part, const struct group_config *group, union policy_item item,
+                     uint8_t out[HASH_LEN])
+{
+    uint8_t owner_buf[ROW_KEY_MAX], buf[1 + 2 + 2 * ROW_KEY_MAX];
+    char text[ID_TEXT_MAX];
+    struct writer owner = writer_over(owner_buf, sizeof(owner_buf)), w = writer_over(buf, sizeof(buf));
+    if (part == POLICY_PSK) {
+        struct row_key key = psk_row_key(&item.psk->peer);
+        write_bytes(&owner, (struct bytes){key.data, key.len});
+    } else if (part == POLICY_ANCHOR) {
+        write_bytes(&owner, bytes_of_text(item.anchor->name));
+    } else if (part != POLICY_SIGNING) {
+        identity_encode(&owner, part == POLICY_GROUP ? &item.group->identity : &group->identity);
+    }
+    write_u8(&w, stored_part[part]);
+    write_u16(&w, (uint16_t)owner.len);
+    write_bytes(&w, writer_bytes(&owner));
+    if (part == POLICY_SETTING)
+        write_bytes(&w, bytes_of_text(entry_name(item.setting)));
+    if (part == POLICY_MEMBER)
+        write_bytes(&w, bytes_of_text(member_rule_format(item.member, text)));
+    store_hash(map_hash(id_seed, writer_bytes(&w)), out);
+}
+
+/* A tagged setting with its default value has no entry, as in the releases that did not know the setting. */
+static bool has_entry(const struct group_setting *setting, const struct group_config *group)
+{
+    return setting->type != SETTING_IDENTITY && (setting->tag == 0 || setting_get(setting, group) != 0);
+}
+
+static const char *format_setting(const struct group_setting *setting, const struct group_config *group,
+                                  char out[SETTING_TEXT_MAX])
+{
+    const struct gdoi_dialect *dialect = &group->dialect;
+    if (strcmp(entry_name(setting), "rekey.transport") == 0)
+        return group->rekey_group.addr.family != 0 ? endpoint_format(&group->rekey_group, out) : "unicast";
+    if (strcmp(entry_name(setting), "dialect") != 0)
+        return setting_format(setting, group, out);
+    snprintf(out, SETTING_TEXT_MAX, "%d%d%d%d%d", dialect->bare_signature, dialect->kek_under_old_spi,
+             dialect->lifetime_basic, dialect->sign_padded_length, dialect->ack_short_length);
+    return out;
+}
+
+/* The ACL and the member list are each encoded as a group that has nothing else. */
+static const struct group_config *isolate_list(enum policy_part part, const struct group_config *group,
+                                               struct group_config *out)
+{
+    group_config_clear(out);
+    out->identity.len = 1;
+    out->selector_count = part == POLICY_ACL ? group->selector_count : 0;
+    out->rule_count = part == POLICY_MEMBER_LIST ? group->rule_count : 0;
+    memcpy(out->selectors, group->selectors, out->selector_count * sizeof(out->selectors[0]));
+    memcpy(out->rules, group->rules, out->rule_count * sizeof(out->rules[0]));
+    return out;
+}
+
+uint64_t policy_fingerprint_hash(struct fingerprint_scratch *scratch, enum policy_part part,
+                                 const struct group_config *group, union policy_item item)
 {
     char text[SETTING_TEXT_MAX];
-    const struct gdoi_dialect *d = &group->dialect;
-    if (s->type == SETTING_IDENTITY || (s->tag != 0 && setting_get(s, group) == 0))
-        return (struct part_value){0};
-    if (strcmp(setting_part(s), "rekey.transport") == 0)
-        return value_text(group->rekey_group.addr.family != 0 ? endpoint_format(&group->rekey_group, text)
-                                                              : "unicast");
-    if (strcmp(setting_part(s), "dialect") != 0)
-        return value_text(setting_format(s, group, text));
-    snprintf(text, sizeof(text), "%d%d%d%d%d", d->bare_signature, d->kek_under_old_spi, d->lifetime_basic,
-             d->sign_padded_length, d->ack_short_length);
-    return value_text(text);
+    struct writer w = writer_over(scratch->encoded, sizeof(scratch->encoded));
+    if (item.any == NULL || (part == POLICY_SETTING && !has_entry(item.setting, group)))
+        return FINGERPRINT_ABSENT;
+    if (part == POLICY_SETTING) {
+        write_bytes(&w, bytes_of_text(format_setting(item.setting, group, text)));
+    } else if (part == POLICY_PSK) {
+        write_bytes(&w, BYTES_OF(item.psk->mac));
+        write_bytes(&w, bytes_of_text(item.psk->names));
+    } else if (part == POLICY_ANCHOR) {
+        write_u64(&w, map_hash(value_seed, item.anchor->cert));
+        write_u64(&w, map_hash(value_seed, item.anchor->crl));
+    } else if (part == POLICY_SIGNING) {
+        write_bytes(&w, bytes_of_text(policy_text_signing(item.signing, text)));
+    } else if (part != POLICY_MEMBER) { /* A member entry has no value. */
+        group = part == POLICY_GROUP ? item.group : isolate_list(part, item.group, &scratch->group);
+        group_config_encode(&w, group);
+        write_u8(&w, group->runway);
+    }
+    return map_hash(value_seed, writer_bytes(&w)) % (UINT64_C(1) << 8 * HASH_LEN);
 }
 
-/* ---- prints ---- */
-
-struct print {
-    struct part_room *room;
-    uint8_t *at;
-    size_t count;
-    err_t err;
+struct builder {
+    struct fingerprint_scratch *scratch;
+    uint8_t (*entries)[POLICY_FINGERPRINT_LEN];
+    size_t count; /* including the entries that did not fit */
 };
 
-static void add(struct print *print, struct part_name name, struct part_value value)
+static void add_entry(struct builder *builder, enum policy_part part, const struct group_config *group,
+                      const void *item)
 {
-    if (print->count == POLICY_FINGERPRINT_MAX)
-        print->err = E_LIMIT;
-    if (print->err != E_OK)
+    if (builder->count++ >= POLICY_FINGERPRINT_MAX)
         return;
-    uint8_t *to = print->at + print->count++ * POLICY_FINGERPRINT_LEN;
-    memcpy(to, name.of, PART_HALF);
-    memcpy(to + PART_HALF, value.of, PART_HALF);
+    uint8_t *entry = builder->entries[builder->count - 1];
+    identify(part, group, POLICY_ITEM(item), entry);
+    store_hash(policy_fingerprint_hash(builder->scratch, part, group, POLICY_ITEM(item)), entry + HASH_LEN);
 }
 
-static void print_group(struct print *print, const struct group_config *group)
+static void add_group_details(struct builder *builder, const struct group_config *group)
 {
-    add(print, part_of_group(group, KIND_GROUP, ""), encoded(print->room, group));
-    for (const struct group_setting *s = group_settings; s < group_settings + group_setting_count; s++) {
-        struct part_value value = value_of_setting(group, s);
-        if (value.there && (s == group_settings || strcmp(setting_part(s), setting_part(s - 1)) != 0))
-            add(print, part_of_group(group, KIND_SETTING, setting_part(s)), value);
+    for (size_t i = 0; i < group_setting_count; i++) {
+        const struct group_setting *setting = &group_settings[i];
+        bool shares_entry = i > 0 && strcmp(entry_name(setting), entry_name(setting - 1)) == 0;
+        if (has_entry(setting, group) && !shares_entry)
+            add_entry(builder, POLICY_SETTING, group, setting);
     }
-    add(print, part_of_group(group, KIND_ENTRIES, ""), value_of_entries(print->room, group));
-    add(print, part_of_group(group, KIND_LISTED, ""), value_of_list(print->room, group));
+    add_entry(builder, POLICY_ACL, group, group);
+    add_entry(builder, POLICY_MEMBER_LIST, group, group);
     for (size_t i = 0; i < group->rule_count; i++)
-        add(print, part_of_rule(group, &group->rules[i]), value_text(""));
+        add_entry(builder, POLICY_MEMBER, group, &group->rules[i]);
 }
 
-struct part_name part_of_psk(const struct policy_psk *psk)
-{
-    struct row_key key = psk_row_key(&psk->peer);
-    return name_of(KIND_PSK, (struct bytes){key.data, key.len}, (struct bytes){0});
-}
-
-struct part_name part_of_anchor(const struct anchor_record *anchor)
-{
-    return name_of(KIND_ANCHOR, bytes_of_text(anchor->name), (struct bytes){0});
-}
-
-struct part_value value_of_anchor(const struct anchor_record *anchor)
-{
-    uint64_t cert = map_hash(value_seed, anchor->cert), crl = map_hash(value_seed, anchor->crl);
-    uint8_t both[16];
-    struct writer w = writer_over(both, sizeof(both));
-    write_u64(&w, cert);
-    write_u64(&w, crl);
-    return value_of(writer_bytes(&w));
-}
-
-struct part_name part_of_signing(void)
-{
-    return name_of(KIND_SIGNING, (struct bytes){0}, (struct bytes){0});
-}
-
-struct part_value value_of_signing(const struct signing_kind *kind)
-{
-    char text[POLICY_SIGNING_TEXT_MAX];
-    return value_text(policy_signing_format(kind, text));
-}
-
-struct part_value value_of_psk(const struct policy_psk *psk)
-{
-    uint8_t both[POLICY_MAC_LEN + PSK_NAMES_MAX];
-    struct writer w = writer_over(both, sizeof(both));
-    write_bytes(&w, BYTES_OF(psk->mac));
-    write_bytes(&w, bytes_of_text(psk->names));
-    return value_of(writer_bytes(&w));
-}
-
-static int by_octets(const void *a, const void *b)
+static int order_entries(const void *a, const void *b)
 {
     return memcmp(a, b, POLICY_FINGERPRINT_LEN);
 }
 
-err_t policy_fingerprint(const struct policy *policy, uint8_t **out, size_t *len)
+static err_t build(struct builder *builder, const struct policy *policy)
 {
-    struct print print = {.room = malloc(sizeof(*print.room)),
-                          .at = malloc(POLICY_FINGERPRINT_MAX * POLICY_FINGERPRINT_LEN)};
-    *out = NULL;
-    *len = 0;
-    if (print.room == NULL || print.at == NULL) {
-        free(print.room);
-        free(print.at);
-        return E_NO_MEMORY;
-    }
+    union policy_item item;
+    for (unsigned section = 0; section < POLICY_SECTION_COUNT; section++)
+        for (size_t i = 0; (item = policy_item_at(policy, section, i)).any != NULL; i++)
+            add_entry(builder, section, NULL, item.any);
     for (size_t i = 0; i < policy->group_count; i++)
-        print_group(&print, &policy->groups[i]);
-    for (size_t i = 0; i < policy->psk_count; i++)
-        add(&print, part_of_psk(&policy->psks[i]), value_of_psk(&policy->psks[i]));
-    for (size_t i = 0; i < policy->anchor_count; i++)
-        add(&print, part_of_anchor(&policy->anchors[i]), value_of_anchor(&policy->anchors[i]));
-    add(&print, part_of_signing(), value_of_signing(&policy->signing));
-    free(print.room);
-    if (print.err != E_OK) {
-        free(print.at);
-        return print.err;
-    }
-    qsort(print.at, print.count, POLICY_FINGERPRINT_LEN, by_octets);
-    *out = print.at;
-    *len = print.count * POLICY_FINGERPRINT_LEN;
+        add_group_details(builder, &policy->groups[i]);
+    if (builder->count > POLICY_FINGERPRINT_MAX)
+        return E_LIMIT;
+    qsort(builder->entries, builder->count, POLICY_FINGERPRINT_LEN, order_entries);
     return E_OK;
 }
 
-struct part_value part_find(struct bytes print, struct part_name name)
+err_t policy_fingerprint(const struct policy *policy, uint8_t **out, size_t *len)
 {
-    size_t low = 0, high = print.len / POLICY_FINGERPRINT_LEN;
-    struct part_value value = {0};
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-        const uint8_t *at = print.data + middle * POLICY_FINGERPRINT_LEN;
-        int order = memcmp(at, name.of, PART_HALF);
-        if (order == 0) {
-            value.there = true;
-            memcpy(value.of, at + PART_HALF, PART_HALF);
-            return value;
-        }
-        low = order < 0 ? middle + 1 : low;
-        high = order < 0 ? high : middle;
-    }
-    return value;
+    struct builder builder = {.scratch = malloc(sizeof(*builder.scratch)),
+                              .entries = malloc(POLICY_FINGERPRINT_MAX * sizeof(*builder.entries))};
+    err_t err = builder.scratch != NULL && builder.entries != NULL ? build(&builder, policy) : E_NO_MEMORY;
+    *out = err == E_OK ? (uint8_t *)builder.entries : NULL;
+    *len = err == E_OK ? builder.count * POLICY_FINGERPRINT_LEN : 0;
+    if (err != E_OK)
+        free(builder.entries);
+    free(builder.scratch);
+    return err;
+}
+
+static int order_ids(const void *a, const void *b)
+{
+    return memcmp(a, b, HASH_LEN);
+}
+
+uint64_t policy_fingerprint_find(struct bytes fingerprint, enum policy_part part,
+                                 const struct group_config *group, union policy_item item)
+{
+    uint8_t id[HASH_LEN];
+    size_t count = fingerprint.len / POLICY_FINGERPRINT_LEN;
+    identify(part, group, item, id);
+    const uint8_t *entry =
+        count > 0 ? bsearch(id, fingerprint.data, count, POLICY_FINGERPRINT_LEN, order_ids) : NULL;
+    if (entry == NULL)
+        return FINGERPRINT_ABSENT;
+    uint64_t hash = 0;
+    for (size_t i = 0; i < HASH_LEN; i++)
+        hash |= (uint64_t)entry[HASH_LEN + i] << (8 * i);
+    return hash;
 }

@@ -1,112 +1,101 @@
-/* policy_restores.c - names the credentials and admission rules that a rollback or an undo brings back. */
-#include <string.h>
+#include "cluster/policy/policy_grants.h"
 
-#include "cluster/policy/policy_internal.h"
-#include "cluster/policy/policy_undo.h"
+#include <stdlib.h>
 
-static void list_group(struct policy_text *c, const struct group_config *from, const struct group_config *to)
+/* Only counts the grant if the array has not been allocated yet. */
+static void add(struct policy_grants *grants, struct policy_grant grant)
 {
-    char text[ID_TEXT_MAX];
-    const struct {
-        bool applies;
-        const char *peers;
-    } widenings[] = {
-        {from->rule_count != 0 && to->rule_count == 0 && !to->branches_only,
-         "every authenticated peer (member list removed)"},
-        {from->branches_only && !to->branches_only, "peers that are not branches (branches_only off)"},
-        {!from->router_certificates && to->router_certificates,
-         "router certificates (router_certificates on)"},
-        {from->require_ppk && !to->require_ppk, "members without a PPK (require_ppk off)"},
-        {from->protocol == GROUP_PROTOCOL_GIKEV2 && to->protocol != from->protocol,
-         "GDOI members (protocol)"},
-        {from->protocol == GROUP_PROTOCOL_GDOI && to->protocol != from->protocol,
-         "G-IKEv2 members (protocol)"},
+    if (grants->items != NULL)
+        grants->items[grants->count] = grant;
+    grants->count++;
+}
+
+/* Adds the grant for each name that is in 'names' but not in 'except'. */
+static void add_names(struct policy_grants *grants, struct policy_grant grant, const char *names,
+                      const char *except)
+{
+    while (policy_next_name(&names, &grant.name)) {
+        struct bytes other;
+        bool is_shared = false;
+        for (const char *rest = except; !is_shared && policy_next_name(&rest, &other);)
+            is_shared = bytes_equal(grant.name, other);
+        if (!is_shared)
+            add(grants, grant);
+    }
+}
+
+static void add_key_grants(struct policy_grants *grants, const struct policy_edit *edit)
+{
+    if (edit->part == POLICY_PSK && edit->after.psk != NULL) {
+        add(grants, (struct policy_grant){GRANT_SECRET, .edit = edit});
+    } else if (edit->part == POLICY_PSK_NAMES) {
+        const char *before = edit->before.psk != NULL ? edit->before.psk->names : "";
+        add_names(grants, (struct policy_grant){GRANT_NAME, .edit = edit}, edit->after.psk->names, before);
+        add_names(grants, (struct policy_grant){GRANT_ADDRESS, .edit = edit}, before, edit->after.psk->names);
+    }
+}
+
+static void add_other_credential_grants(struct policy_grants *grants, const struct policy_edit *edit,
+                                        const struct policy *to)
+{
+    if (edit->part == POLICY_PSK && edit->after.psk == NULL) {
+        const struct policy_psk *enclosing = policy_find_enclosing_psk(to, &edit->before.psk->peer);
+        if (enclosing != NULL)
+            add(grants, (struct policy_grant){GRANT_ENCLOSING_KEY, edit, .enclosing = enclosing});
+    }
+    if (edit->part == POLICY_ANCHOR && edit->after.anchor != NULL && !policy_diff_keeps_certificate(edit))
+        add(grants, (struct policy_grant){GRANT_ANCHOR, .edit = edit});
+}
+
+static bool admits_everyone(const struct group_config *group)
+{
+    return group->rule_count == 0 && !group->branches_only;
+}
+
+static void add_dropped_restrictions(struct policy_grants *grants, const struct policy_edit *edit)
+{
+    const struct group_config *from = edit->before.group, *to = edit->after.group;
+    const bool applies[] = {
+        [GRANT_UNLISTED] = from->rule_count != 0 && admits_everyone(to),
+        [GRANT_NON_BRANCHES] = from->branches_only && !to->branches_only,
+        [GRANT_ROUTER_CERTIFICATES] = !from->router_certificates && to->router_certificates,
+        [GRANT_WITHOUT_PPK] = from->require_ppk && !to->require_ppk,
+        [GRANT_GDOI] = from->protocol == GROUP_PROTOCOL_GIKEV2 && to->protocol != from->protocol,
+        [GRANT_GIKEV2] = from->protocol == GROUP_PROTOCOL_GDOI && to->protocol != from->protocol,
     };
-    for (size_t i = 0; i < ARRAY_LEN(widenings); i++)
-        if (widenings[i].applies)
-            policy_change_add(c, POLICY_SETTING, '~', to->name, "group %s: %s", to->name, widenings[i].peers);
-    bool was_open = from->rule_count == 0 && !from->branches_only;
-    struct member_set old;
-    member_set_init(&old, from);
-    for (size_t i = 0; i < to->rule_count && !was_open; i++)
-        if (!member_set_has(&old, &to->rules[i]))
-            policy_change_add(c, POLICY_MEMBER, '+', to->name, "group %s: member %s", to->name,
-                              member_rule_format(&to->rules[i], text));
+    for (unsigned kind = GRANT_UNLISTED; kind < ARRAY_LEN(applies); kind++)
+        if (applies[kind])
+            add(grants, (struct policy_grant){kind, .edit = edit});
 }
 
-static bool has_word(const char *words, const char *word, size_t word_len)
+static void add_group_grants(struct policy_grants *grants, const struct policy_edit *edit)
 {
-    while (*words != '\0') {
-        size_t len = strcspn(words, " ");
-        if (len == word_len && memcmp(words, word, len) == 0)
-            return true;
-        words += len + strspn(words + len, " ");
-    }
-    return false;
+    if (policy_diff_is_heading(edit))
+        add_dropped_restrictions(grants, edit);
+    else if (edit->part == POLICY_GROUP && edit->after.group != NULL)
+        add(grants, (struct policy_grant){GRANT_GROUP, .edit = edit});
+    else if (edit->part == POLICY_MEMBER && edit->after.member != NULL &&
+             !admits_everyone(edit->group_before))
+        add(grants, (struct policy_grant){GRANT_MEMBER, .edit = edit});
 }
 
-static void list_psk(struct policy_text *c, const struct policy_psk *from, const struct policy_psk *to)
+static void add_all(struct policy_grants *grants, const struct policy_diff *diff)
 {
-    char peer[PREFIX_TEXT_MAX];
-    if (from != NULL && policy_psk_equal(from, to))
-        return;
-    prefix_format(&to->peer, peer);
-    if (from == NULL)
-        policy_change_add(c, POLICY_PSK, '+', "", "deleted pre-shared key for %s", peer);
-    else if (memcmp(from->mac, to->mac, sizeof(to->mac)) != 0)
-        policy_change_add(c, POLICY_PSK, '~', "", "replaced pre-shared key for %s", peer);
-    for (const char *name = to->names; *name != '\0';) {
-        size_t len = strcspn(name, " ");
-        if (from == NULL || !has_word(from->names, name, len))
-            policy_change_add(c, POLICY_PSK, '~', "", "pre-shared key for %s: name %.*s", peer, (int)len,
-                              name);
-        name += len + strspn(name + len, " ");
-    }
-    /* A router whose name the key does not list is known by its address, to which a bar on the name does not apply. */
-    for (const char *name = from != NULL ? from->names : ""; *name != '\0';) {
-        size_t len = strcspn(name, " ");
-        if (!has_word(to->names, name, len))
-            policy_change_add(c, POLICY_PSK, '~', "", "pre-shared key for %s: use by %.*s under its address",
-                              peer, (int)len, name);
-        name += len + strspn(name + len, " ");
-    }
+    for (size_t i = 0; i < diff->edit_count; i++)
+        add_key_grants(grants, &diff->edits[i]);
+    for (size_t i = 0; i < diff->edit_count; i++)
+        add_other_credential_grants(grants, &diff->edits[i], &diff->to);
+    for (size_t i = 0; i < diff->edit_count; i++)
+        add_group_grants(grants, &diff->edits[i]);
 }
 
-/* Deleting a key exposes its range to the key of an enclosing range. */
-static void list_exposed_range(struct policy_text *c, const struct policy *to,
-                               const struct policy_psk *deleted)
+err_t policy_grants_list(const struct policy_diff *diff, struct policy_grants *out)
 {
-    char wide[PREFIX_TEXT_MAX], narrow[PREFIX_TEXT_MAX];
-    const struct policy_psk *enclosing = policy_psk_enclosing(to, &deleted->peer);
-    if (enclosing != NULL)
-        policy_change_add(c, POLICY_PSK, '~', "", "pre-shared key for %s: use by %s",
-                          prefix_format(&enclosing->peer, wide), prefix_format(&deleted->peer, narrow));
-}
-
-static void list_restores(struct policy_text *c, const struct policy *from, const struct policy *to)
-{
-    for (size_t i = 0; i < to->psk_count; i++)
-        list_psk(c, policy_find_psk(from, &to->psks[i].peer), &to->psks[i]);
-    for (size_t i = 0; i < from->psk_count; i++)
-        if (policy_find_psk(to, &from->psks[i].peer) == NULL)
-            list_exposed_range(c, to, &from->psks[i]);
-    for (size_t i = 0; i < to->anchor_count; i++) {
-        const struct anchor_record *anchor = &to->anchors[i], *current = policy_anchor_of(from, anchor->name);
-        if (current == NULL || !bytes_equal(current->cert, anchor->cert))
-            policy_change_add(c, POLICY_ANCHOR, current == NULL ? '+' : '~', "", "%s trust anchor %s",
-                              current == NULL ? "deleted" : "replaced", anchor->name);
-    }
-    for (size_t i = 0; i < to->group_count; i++) {
-        const struct group_config *group = &to->groups[i],
-                                  *current = policy_find_group(from, &group->identity);
-        if (current == NULL)
-            policy_change_add(c, POLICY_GROUP, '+', group->name, "deleted group %s", group->name);
-        else
-            list_group(c, current, group);
-    }
-}
-
-err_t policy_restores(const struct policy *from, const struct policy *to, struct policy_text **out)
-{
-    return policy_list_all(list_restores, from, to, out);
+    struct policy_grants counted = {0};
+    add_all(&counted, diff);
+    *out = (struct policy_grants){.items = calloc(counted.count + 1, sizeof(*out->items))};
+    if (out->items == NULL)
+        return E_NO_MEMORY;
+    add_all(out, diff);
+    return diff->err;
 }

@@ -1,334 +1,296 @@
-/* policy_past.c - the policy of an earlier revision: the present one, and from there back what each revision since then had replaced. */
+#include "cluster/policy/policy_history.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "cluster/access/anchor_facts.h"
-#include "cluster/policy/policy_internal.h"
-#include "cluster/policy/policy_propose.h"
+#include "cluster/policy/policy_crl.h"
+#include "cluster/state/ks_revision.h"
 #include "storage/record_copy.h"
 
-/* A key as it was before some revision; without one: there was none. */
-struct old_psk {
-    struct row_key key;
-    size_t order; /* in which it was met: the last one counts, which is the oldest */
-    struct psk_record record;
-};
+/* A step restores removed keys and anchors before it drops added ones, so it needs capacity for both. */
+static const size_t capacities[POLICY_SECTION_COUNT] = {GROUP_MAX, 2UL * PSK_MAX, 2UL * ANCHOR_MAX, 1};
 
-struct past {
-    const struct policy_history *history;
-    struct policy *policy; /* being led back; its anchors borrow from der, from the state and from rows */
-    size_t group_cap;      /* entries allocated in policy->groups */
-    struct anchor_record anchors[ANCHOR_MAX];
-    size_t anchor_count;
-    struct anchor_record *lists; /* the current anchors, then those of the history, newest first */
-    size_t list_count;
-    struct old_psk *psks;
-    size_t psk_count, psk_cap;
-    uint64_t to; /* revision wanted */
-    bool sets;   /* second pass: groups that go have gone */
-    uint64_t at; /* the revision being reversed */
-    policy_visit_fn visit;
-    void *context;
-};
-
-/* ---- groups ---- */
-
-static void drop_group(struct policy *policy, const char *name)
+union policy_item policy_history_find(const struct policy_cursor *cursor, enum policy_part section,
+                                      union policy_item item, size_t *index)
 {
-    for (size_t i = 0; i < policy->group_count; i++) {
-        if (strcmp(policy->groups[i].name, name) != 0)
-            continue;
-        policy->group_count--;
-        for (; i < policy->group_count; i++)
-            group_config_copy(&policy->groups[i], &policy->groups[i + 1]);
-        return;
+    bool is_sorted = section != POLICY_GROUP; /* Groups are searched one by one. */
+    size_t low = 0, high = cursor->counts[section];
+    while (low < high) {
+        *index = is_sorted ? (low + high) / 2 : low;
+        int order = policy_item_order(section, cursor->items[section][*index], item);
+        if (order == 0)
+            return cursor->items[section][*index];
+        if (is_sorted && order > 0)
+            high = *index;
+        else
+            low = *index + 1;
     }
+    *index = low;
+    return POLICY_ITEM(NULL);
 }
 
-/* A group is large, so the array grows only when the history needs another entry. */
-static err_t reserve_group(struct past *past)
+/* The cursor owns the items that it read from the history, and borrows the others from 'start'. */
+static bool is_from_history(const struct policy_cursor *cursor, enum policy_part section,
+                            union policy_item item)
 {
-    struct policy *policy = past->policy;
-    if (policy->group_count == GROUP_MAX)
+    const struct policy *start = cursor->start;
+    if (section == POLICY_PSK) /* Keys are many, so this avoids a search. */
+        return (uintptr_t)item.psk - (uintptr_t)start->psks >= start->psk_count * sizeof(*item.psk);
+    return policy_find(start, section, item).any != item.any;
+}
+
+static void release(const struct policy_cursor *cursor, enum policy_part section, union policy_item item)
+{
+    if (item.any != NULL && is_from_history(cursor, section, item))
+        free((void *)item.any);
+}
+
+static void release_reversed(struct policy_cursor *cursor)
+{
+    for (size_t i = 0; i < cursor->reversed.edit_count; i++)
+        release(cursor, cursor->reversed.edits[i].part, cursor->reversed.edits[i].after);
+    policy_diff_close(&cursor->reversed);
+}
+
+/* ---- Reversing one command ---- */
+
+enum action { RESTORE, REMOVE };
+
+static void *copy_item(enum policy_part section, union policy_item item)
+{
+    const size_t sizes[] = {sizeof(*item.group), sizeof(*item.psk), sizeof(*item.anchor),
+                            sizeof(*item.signing)};
+    void *copy = malloc(sizes[section]);
+    if (copy != NULL && section == POLICY_GROUP)
+        group_config_copy(copy, item.group);
+    else if (copy != NULL)
+        memcpy(copy, item.any, sizes[section]);
+    return copy;
+}
+
+/* Restores or removes the item, and records the edit that this reverses. */
+static err_t reverse_item(struct policy_cursor *cursor, enum action action, enum policy_part section,
+                          const void *item)
+{
+    size_t index, *count = &cursor->counts[section];
+    struct policy_edit edit = {section,
+                               .after = policy_history_find(cursor, section, POLICY_ITEM(item), &index)};
+    size_t removed = edit.after.any != NULL, inserted = action == RESTORE;
+    if (*count + inserted - removed > capacities[section])
         return E_CORRUPT;
-    if (policy->group_count < past->group_cap)
-        return E_OK;
-    size_t cap = past->group_cap * 2 + 1;
-    struct group_config *groups = calloc(cap, sizeof(*groups));
-    if (groups == NULL)
+    void *copy = copy_item(section, POLICY_ITEM(item));
+    if (copy == NULL)
         return E_NO_MEMORY;
-    for (size_t i = 0; i < policy->group_count; i++)
-        group_config_copy(&groups[i], &policy->groups[i]);
-    free(policy->groups);
-    policy->groups = groups;
-    past->group_cap = cap;
+    if (action == RESTORE)
+        edit.before.any = copy;
+    else if (edit.after.any == NULL)
+        edit.after.any = copy; /* The item is already missing, but the edit must still identify it. */
+    policy_diff_append(&cursor->reversed, edit);
+    if (cursor->reversed.err != E_OK || removed > inserted)
+        free(copy);
+    if (cursor->reversed.err != E_OK)
+        return cursor->reversed.err;
+    union policy_item *slot = &cursor->items[section][index];
+    if (inserted != removed)
+        memmove(slot + inserted, slot + removed, (*count - index - removed) * sizeof(*slot));
+    if (action == RESTORE)
+        *slot = edit.before;
+    *count = *count + inserted - removed;
     return E_OK;
 }
 
-static err_t put_group(struct past *past, const struct group_config *config)
+static err_t remember_anchor(struct policy_cursor *cursor, const struct anchor_record *anchor)
 {
-    struct policy *policy = past->policy;
-    struct group_config *there =
-        (struct group_config *)(uintptr_t)policy_find_group(policy, &config->identity);
-    if (there == NULL) {
-        err_t err = reserve_group(past);
-        if (err != E_OK)
-            return err;
-        there = &policy->groups[policy->group_count++];
-    }
-    group_config_copy(there, config);
+    struct anchor_record *seen = realloc(cursor->seen_anchors, (cursor->seen_count + 1) * sizeof(*seen));
+    if (seen == NULL)
+        return E_NO_MEMORY;
+    seen[cursor->seen_count++] = *anchor;
+    cursor->seen_anchors = seen;
     return E_OK;
 }
 
-/* ---- trust anchors ---- */
-
-/* An older CRL would readmit revoked members, so an anchor from the history receives the last CRL that its CA
- * had, under any name or certificate. A certificate that is trusted now keeps what it has. */
-static const struct anchor_record *find_last_crl(const struct past *past, const struct anchor_record *anchor)
+/* A certificate that is trusted now keeps the CRLs that it has. Any other receives the last ones that its CA
+ * had, under any name or certificate. */
+static const struct anchor_record *find_last_crls(const struct policy_cursor *cursor,
+                                                  const struct anchor_record *anchor)
 {
-    for (size_t i = 0; i < past->history->now->anchor_count; i++)
-        if (bytes_equal(past->lists[i].cert, anchor->cert))
-            return &past->lists[i];
-    for (size_t i = 0; i < past->list_count; i++)
-        if (past->lists[i].crl.len != 0 && policy_same_ca(&past->lists[i], anchor))
-            return &past->lists[i];
+    const struct anchor_record *seen = cursor->seen_anchors;
+    for (size_t i = 0; i < cursor->start->anchor_count; i++)
+        if (bytes_equal(seen[i].cert, anchor->cert))
+            return &seen[i];
+    for (size_t i = 0; i < cursor->seen_count; i++)
+        if (seen[i].crl.len != 0 && policy_crl_same_ca(&seen[i], anchor))
+            return &seen[i];
     return NULL;
 }
 
-static err_t remember_crl(struct past *past, const struct anchor_record *anchor)
+static err_t restore_anchor(struct policy_cursor *cursor, struct anchor_record anchor)
 {
-    struct anchor_record *lists = realloc(past->lists, (past->list_count + 1) * sizeof(*lists));
-    if (lists == NULL)
+    const struct anchor_record *last = find_last_crls(cursor, &anchor);
+    if (last != NULL)
+        anchor_facts_copy_crls(&anchor, last);
+    else if (remember_anchor(cursor, &anchor) != E_OK)
         return E_NO_MEMORY;
-    past->lists = lists;
-    past->lists[past->list_count++] = *anchor;
-    return E_OK;
+    return reverse_item(cursor, RESTORE, POLICY_ANCHOR, &anchor);
 }
 
-static void drop_anchor(struct past *past, const char *name)
+static err_t apply_undo_command(struct policy_cursor *cursor, const struct command *command)
 {
-    for (size_t i = 0; i < past->anchor_count; i++) {
-        if (strcmp(past->anchors[i].name, name) != 0)
-            continue;
-        past->anchor_count--;
-        memmove(&past->anchors[i], &past->anchors[i + 1],
-                (past->anchor_count - i) * sizeof(past->anchors[0]));
-        return;
-    }
-}
-
-static err_t put_anchor(struct past *past, const struct anchor_record *anchor)
-{
-    drop_anchor(past, anchor->name);
-    if (past->anchor_count == ANCHOR_MAX)
-        return E_CORRUPT;
-    struct anchor_record *restored = &past->anchors[past->anchor_count++];
-    const struct anchor_record *last = find_last_crl(past, anchor);
-    *restored = *anchor;
-    if (last == NULL)
-        return remember_crl(past, anchor);
-    anchor_facts_copy_crls(restored, last);
-    return E_OK;
-}
-
-/* ---- pre-shared keys ---- */
-
-static err_t note_psk(struct past *past, const struct psk_record *record)
-{
-    if (past->psk_count == past->psk_cap) {
-        size_t cap = past->psk_cap * 2 + 64;
-        struct old_psk *psks = realloc(past->psks, cap * sizeof(*psks));
-        if (psks == NULL)
-            return E_NO_MEMORY;
-        past->psks = psks;
-        past->psk_cap = cap;
-    }
-    struct old_psk *old = &past->psks[past->psk_count];
-    *old = (struct old_psk){.key = psk_row_key(&record->peer), .order = past->psk_count++, .record = *record};
-    return E_OK;
-}
-
-static int by_peer(const void *a, const void *b)
-{
-    const struct old_psk *x = a, *y = b;
-    int order = memcmp(x->key.data, y->key.data, x->key.len < y->key.len ? x->key.len : y->key.len);
-    if (order == 0)
-        order = (int)x->key.len - (int)y->key.len;
-    return order != 0 ? order : (x->order > y->order) - (x->order < y->order);
-}
-
-static bool same_peer(const struct old_psk *a, const struct old_psk *b)
-{
-    return bytes_equal(row_key_bytes(&a->key), row_key_bytes(&b->key));
-}
-
-/* Both lists are in order of their peers; what was replaced counts more. */
-static err_t merge_psks(struct past *past, const struct policy *now, struct policy *out)
-{
-    size_t i = 0;
-    err_t err = E_OK;
-    if (past->psk_count > 0)
-        qsort(past->psks, past->psk_count, sizeof(past->psks[0]), by_peer);
-    for (size_t j = 0; j < past->psk_count && err == E_OK; j++) {
-        const struct old_psk *old = &past->psks[j];
-        const struct policy_psk at = {.peer = old->record.peer};
-        if (j + 1 < past->psk_count && same_peer(old, old + 1))
-            continue;
-        while (i < now->psk_count && policy_psk_order(&now->psks[i], &at) < 0)
-            out->psks[out->psk_count++] = now->psks[i++];
-        if (i < now->psk_count && policy_psk_order(&now->psks[i], &at) == 0)
-            i++;
-        if (old->record.psk.len > 0)
-            err = policy_add_wrapped(past->history->maker, out, &old->record);
-    }
-    while (i < now->psk_count)
-        out->psks[out->psk_count++] = now->psks[i++];
-    return err;
-}
-
-/* ---- one revision back ---- */
-
-static err_t lead_back(struct past *past, const struct command *c)
-{
-    if (past->sets == (c->type == CMD_GROUP_DELETE))
-        return E_OK;
-    err_t err = past->visit != NULL ? past->visit(past->context, past->at, c, past->policy) : E_OK;
-    if (err != E_OK)
-        return err;
-    switch (c->type) {
-    case CMD_GROUP_DELETE:
-        drop_group(past->policy, c->u.group_delete.name);
-        return E_OK;
+    switch (command->type) {
     case CMD_GROUP_SET:
-        return put_group(past, c->u.group_set.config);
-    case CMD_SIGNING_KIND:
-        past->policy->signing = c->u.signing_kind.kind;
+        return reverse_item(cursor, RESTORE, POLICY_GROUP, command->u.group_set.config);
+    case CMD_GROUP_DELETE:
+        for (size_t i = 0; i < cursor->counts[POLICY_GROUP]; i++)
+            if (strcmp(cursor->items[POLICY_GROUP][i].group->name, command->u.group_delete.name) == 0)
+                return reverse_item(cursor, REMOVE, POLICY_GROUP, cursor->items[POLICY_GROUP][i].group);
         return E_OK;
-    case CMD_PSK_SET:
-        return note_psk(past, &c->u.psk_set.psk);
+    case CMD_PSK_SET: {
+        struct policy_psk psk = {.peer = command->u.psk_set.psk.peer, .psk = command->u.psk_set.psk.psk};
+        memcpy(psk.names, command->u.psk_set.psk.names, sizeof(psk.names));
+        return reverse_item(cursor, RESTORE, POLICY_PSK, &psk);
+    }
     case CMD_PSK_DELETE:
-        return note_psk(past, &(struct psk_record){.peer = c->u.psk_delete.peer});
+        return reverse_item(cursor, REMOVE, POLICY_PSK,
+                            &(struct policy_psk){.peer = command->u.psk_delete.peer});
     case CMD_ANCHOR_SET:
-        return put_anchor(past, &c->u.anchor_set.anchor);
-    case CMD_ANCHOR_DELETE:
-        drop_anchor(past, c->u.anchor_delete.name);
-        return E_OK;
+        return restore_anchor(cursor, command->u.anchor_set.anchor);
+    case CMD_ANCHOR_DELETE: {
+        struct anchor_record anchor = {0};
+        memcpy(anchor.name, command->u.anchor_delete.name, sizeof(anchor.name));
+        return reverse_item(cursor, REMOVE, POLICY_ANCHOR, &anchor);
+    }
+    case CMD_SIGNING_KIND:
+        return reverse_item(cursor, RESTORE, POLICY_SIGNING, &command->u.signing_kind.kind);
     default:
         return E_CORRUPT;
     }
 }
 
-static err_t undo(struct past *past, struct bytes commands)
+/* ---- The cursor ---- */
+
+err_t policy_history_begin(struct policy_cursor *out, const struct policy *start, uint64_t revision)
+{
+    *out = (struct policy_cursor){.revision = revision, .start = start};
+    for (unsigned section = 0; section < POLICY_SECTION_COUNT; section++) {
+        union policy_item item;
+        out->items[section] = malloc(capacities[section] * sizeof(item));
+        if (out->items[section] == NULL)
+            return E_NO_MEMORY;
+        while ((item = policy_item_at(start, section, out->counts[section])).any != NULL) {
+            if (out->counts[section] == capacities[section])
+                return E_LIMIT;
+            out->items[section][out->counts[section]++] = item;
+        }
+    }
+    err_t err = E_OK;
+    for (size_t i = 0; i < start->anchor_count && err == E_OK; i++)
+        err = remember_anchor(out, &start->anchors[i]);
+    return err;
+}
+
+/* Applies either the commands that delete groups, or all the others. */
+static err_t apply_undo_commands(struct policy_cursor *cursor, struct bytes commands, bool group_deletions)
 {
     struct command *command = malloc(sizeof(*command));
     err_t err = command != NULL ? E_OK : E_NO_MEMORY;
-    for (int pass = 0; pass < 2 && err == E_OK; pass++) {
-        struct reader r = reader_over(commands);
-        past->sets = pass == 1;
-        while (err == E_OK && reader_left(&r) > 0) {
-            err = command_decode(&r, command);
-            if (err != E_OK)
-                break;
-            err = lead_back(past, command);
-            command_close(command);
-        }
+    for (struct reader r = reader_over(commands); err == E_OK && reader_left(&r) > 0;) {
+        err = command_decode(&r, command);
+        if (err != E_OK)
+            break;
+        if ((command->type == CMD_GROUP_DELETE) == group_deletions)
+            err = apply_undo_command(cursor, command);
+        command_close(command);
     }
     free(command);
     return err;
 }
 
-/* The whole policy as a document of its own; the borrowed certificates are copied. */
-static err_t settle(struct past *past, const struct policy *now, struct policy **out)
+err_t policy_history_step_back(struct policy_cursor *cursor, struct store_txn *txn)
 {
-    struct policy all = {.has_groups = true, .has_psks = true, .has_anchors = true, .has_signing = true};
-    all.signing = past->policy->signing.alg != SIGN_NONE ? past->policy->signing : now->signing;
-    err_t err = policy_room(out, 0, now->psk_count + past->psk_count, 0, 0);
+    struct revision_record record;
+    struct row_key key = revision_row_key(cursor->revision--);
+    struct bytes row;
+    release_reversed(cursor);
+    err_t err = store_get(txn, TABLE_REVISION, row_key_bytes(&key), &row);
     if (err != E_OK)
         return err;
-    struct policy *psks = *out;
-    *out = NULL;
-    err = merge_psks(past, now, psks);
-    all.groups = past->policy->groups;
-    all.group_count = past->policy->group_count;
-    all.psks = psks->psks;
-    all.psk_count = psks->psk_count;
-    all.anchors = past->anchors;
-    all.anchor_count = past->anchor_count;
-    if (err == E_OK)
-        err = policy_fill(&all, now, out);
-    policy_free(psks);
-    if (err == E_OK)
-        policy_sort(*out);
-    return err;
+    if (revision_record_decode(&record, row) != E_OK)
+        return E_CORRUPT;
+    /* Groups are deleted by name, so that must happen before a restored group takes its name back. */
+    err = apply_undo_commands(cursor, record.undo, true);
+    return err == E_OK ? apply_undo_commands(cursor, record.undo, false) : err;
 }
 
-static err_t go_back(struct past *past, struct store_txn *txn)
+void policy_history_close(struct policy_cursor *cursor)
 {
-    for (past->at = past->history->newest; past->at > past->to; past->at--) {
-        struct revision_record record;
-        struct row_key key = revision_row_key(past->at);
-        struct bytes row;
-        err_t err = store_get(txn, TABLE_REVISION, row_key_bytes(&key), &row);
-        if (err == E_OK)
-            err = revision_record_decode(&record, row) == E_OK ? undo(past, record.undo) : E_CORRUPT;
-        if (err != E_OK)
-            return err;
+    release_reversed(cursor);
+    for (unsigned section = 0; section < POLICY_SECTION_COUNT; section++) {
+        for (size_t i = 0; i < cursor->counts[section]; i++)
+            release(cursor, section, cursor->items[section][i]);
+        free(cursor->items[section]);
     }
-    return E_OK;
+    free(cursor->seen_anchors);
 }
 
-struct policy_history policy_history_of(const struct policy_maker *maker, const struct policy *now)
+/* ---- Whole documents ---- */
+
+static err_t copy_document(const struct policy_maker *maker, const struct policy_cursor *cursor,
+                           struct policy **out)
 {
-    const struct ks_policy *policy = &maker->state->policy;
-    uint64_t newest = policy_revision(maker->state);
-    return (struct policy_history){maker, now,
-                                   policy->revision_count > 0 ? policy->revisions[0].number : newest, newest};
+    const size_t *counts = cursor->counts;
+    size_t der_size = 0;
+    for (size_t i = 0; i < counts[POLICY_ANCHOR]; i++)
+        der_size += policy_der_size(cursor->items[POLICY_ANCHOR][i].anchor, 1);
+    struct policy *policy = *out =
+        policy_new(counts[POLICY_GROUP], counts[POLICY_PSK], counts[POLICY_ANCHOR], der_size);
+    if (policy == NULL)
+        return E_NO_MEMORY;
+    for (unsigned section = 0; section < POLICY_SECTION_COUNT; section++)
+        for (size_t i = 0; i < counts[section]; i++)
+            policy_add(policy, section, cursor->items[section][i]);
+    if (policy->signing.alg == SIGN_NONE) /* The cluster had no signing key yet. */
+        policy->signing = cursor->start->signing;
+    err_t err = E_OK;
+    for (size_t i = 0; i < counts[POLICY_PSK] && err == E_OK; i++)
+        if (is_from_history(cursor, POLICY_PSK, cursor->items[POLICY_PSK][i]))
+            err = policy_make_psk_mac(maker, &policy->psks[i], &policy->psks[i].peer, policy->psks[i].mac);
+    return policy_finish(out, err);
 }
 
-err_t policy_history_read(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
-                          struct policy **out)
+struct policy_history policy_history_of(const struct policy_maker *maker, const struct policy *current)
 {
-    struct policy *now = NULL;
-    *out = NULL;
-    err_t err = policy_make_current(maker, &now);
-    const struct policy_history history = policy_history_of(maker, now);
-    if (err == E_OK)
-        err = policy_history_at(&history, txn, revision, out);
-    policy_free(now);
-    return err;
+    const struct ks_policy *stored = &maker->state->policy;
+    uint64_t newest = ks_revision_now(maker->state);
+    uint64_t oldest = stored->revision_count > 0 ? stored->revisions[0].number : newest;
+    return (struct policy_history){maker, current, oldest, newest};
 }
 
 err_t policy_history_at(const struct policy_history *history, struct store_txn *txn, uint64_t revision,
                         struct policy **out)
 {
-    return policy_walk_back(history, txn, revision, NULL, NULL, out);
-}
-
-err_t policy_walk_back(const struct policy_history *history, struct store_txn *txn, uint64_t revision,
-                       policy_visit_fn visit, void *context, struct policy **out)
-{
-    struct past past = {.history = history, .to = revision, .visit = visit, .context = context};
-    const struct policy *now = history->now;
+    struct policy_cursor cursor;
     *out = NULL;
     if (revision == 0 || revision < history->oldest || revision > history->newest)
         return E_NOT_FOUND;
-    err_t err = policy_room(&past.policy, now->group_count, 0, 0, 0);
-    if (err == E_OK) {
-        past.policy->signing = now->signing;
-        past.policy->group_count = past.group_cap = now->group_count;
-        for (size_t i = 0; i < now->group_count; i++)
-            group_config_copy(&past.policy->groups[i], &now->groups[i]);
-    }
-    for (size_t i = 0; err == E_OK && i < now->anchor_count; i++) {
-        past.anchors[past.anchor_count++] = now->anchors[i];
-        err = remember_crl(&past, &now->anchors[i]);
-    }
+    err_t err = policy_history_begin(&cursor, history->current, history->newest);
+    while (err == E_OK && cursor.revision > revision)
+        err = policy_history_step_back(&cursor, txn);
     if (err == E_OK)
-        err = go_back(&past, txn);
+        err = copy_document(history->maker, &cursor, out);
+    policy_history_close(&cursor);
+    return err;
+}
+
+err_t policy_history_read(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
+                          struct policy **out)
+{
+    struct policy *current = NULL;
+    *out = NULL;
+    err_t err = policy_make_current(maker, &current);
+    const struct policy_history history = policy_history_of(maker, current);
     if (err == E_OK)
-        err = settle(&past, now, out);
-    policy_free(past.policy);
-    free(past.psks);
-    free(past.lists);
+        err = policy_history_at(&history, txn, revision, out);
+    policy_free(current);
     return err;
 }

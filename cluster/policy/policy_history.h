@@ -1,29 +1,51 @@
-/* policy_history.h - rebuilds earlier revisions from a snapshot of the current policy and from the store. Apart from
- * policy_history_of, these functions read nothing of the replicated state but the cluster ID, so they can run on
- * another thread with a maker that has only that. */
+/* policy_history.h - rebuilds earlier revisions. Each revision stores the commands that reverse it, so a
+ * cursor starts at the current policy and steps back one revision at a time.
+ *
+ * CRLs are never reversed, because an older one would readmit revoked members. An anchor from the history
+ * receives the last CRLs that its CA had.
+ *
+ * Only policy_history_of and policy_history_read use more of the replicated state than the cluster ID. The
+ * other functions can therefore run on another thread, with a maker that has only that. */
 #ifndef CLUSTER_POLICY_POLICY_HISTORY_H
 #define CLUSTER_POLICY_POLICY_HISTORY_H
 
-#include "cluster/policy/policy.h"
+#include "cluster/policy/policy_diff.h"
+#include "cluster/policy/policy_make.h"
 #include "storage/store.h"
 
 struct policy_history {
     const struct policy_maker *maker;
-    const struct policy *now; /* borrowed; all of policy_make_current */
-    uint64_t oldest, newest;  /* the revisions that can be rebuilt */
+    const struct policy *current; /* borrowed; from policy_make_current */
+    uint64_t oldest, newest;      /* the revisions that can be rebuilt */
 };
 
-struct policy_history policy_history_of(const struct policy_maker *maker, const struct policy *now);
-/* As policy_history_read. */
+struct policy_history policy_history_of(const struct policy_maker *maker, const struct policy *current);
+/* Builds the policy of a revision, which the caller frees. To roll back, propose it with POLICY_BY_ROLLBACK.
+ * E_NOT_FOUND: the revision is not in the history. */
 err_t policy_history_at(const struct policy_history *history, struct store_txn *txn, uint64_t revision,
                         struct policy **out) MUST_USE;
-/* The current policy without the changes of one revision. Settings, ACL entries, member entries, pre-shared keys
- * and trust anchors are reversed individually; CRLs never are. The caller frees *out, which is NULL after an error,
- * and proposes it with POLICY_BY_ROLLBACK.
- * E_NOT_FOUND: the revision or its predecessor is not in the history.
- * E_CONFIG: a later revision changed the same element, even if it was changed back, or the combination is
- * invalid. why names the cause. */
-err_t policy_undo_revision(const struct policy_history *history, struct store_txn *txn, uint64_t revision,
-                           struct policy **out, char why[POLICY_TEXT_MAX]) MUST_USE;
+/* The same for a caller that does not have the current policy. */
+err_t policy_history_read(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
+                          struct policy **out) MUST_USE;
+
+/* The policy at one revision. It points to its items, so a step copies only those that the revision replaced.
+ * Keys from the history have no MAC, which saves decrypting them. Anchors borrow from the transaction. */
+struct policy_cursor {
+    uint64_t revision;
+    union policy_item *items[POLICY_SECTION_COUNT]; /* ordered as in a document */
+    size_t counts[POLICY_SECTION_COUNT];
+    struct policy_diff reversed; /* the edits of revision + 1, without details; valid until the next step */
+    const struct policy *start;
+    struct anchor_record *seen_anchors; /* the sources of CRLs: the anchors of 'start', then older ones */
+    size_t seen_count;
+};
+
+/* 'start' is the policy at that revision. Close the cursor after E_NO_MEMORY too. */
+err_t policy_history_begin(struct policy_cursor *out, const struct policy *start, uint64_t revision) MUST_USE;
+err_t policy_history_step_back(struct policy_cursor *cursor, struct store_txn *txn) MUST_USE;
+void policy_history_close(struct policy_cursor *cursor);
+/* Returns the cursor's version of the item, or NULL. *index is where it is, or where it would be inserted. */
+union policy_item policy_history_find(const struct policy_cursor *cursor, enum policy_part section,
+                                      union policy_item item, size_t *index);
 
 #endif

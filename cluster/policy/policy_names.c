@@ -1,105 +1,105 @@
 #include "cluster/policy/policy_names.h"
 
 #include <stdlib.h>
-#include <string.h>
 #include <strings.h>
 
 /* A listed name, or a suffix of it that starts at a dot and that a wildcard could authorize. */
-struct key {
+struct suffix {
     struct bytes text;
     bool is_authorized;
 };
 
-/* Sorted. Equal keys may repeat, because every search for them ends at the same one. */
+/* The suffixes are sorted. Equal ones may repeat, because every search for them ends at the same one. */
 struct index {
-    struct key *keys;
+    struct suffix *suffixes;
     size_t count;
 };
 
-static int by_text(const void *a, const void *b)
+static int order_suffixes(const void *a, const void *b)
 {
-    struct bytes x = ((const struct key *)a)->text, y = ((const struct key *)b)->text;
+    struct bytes x = ((const struct suffix *)a)->text, y = ((const struct suffix *)b)->text;
     if (x.len != y.len)
         return x.len < y.len ? -1 : 1;
     return strncasecmp((const char *)x.data, (const char *)y.data, x.len);
 }
 
-static struct key *find(const struct index *index, struct bytes text)
+static struct suffix *find_suffix(const struct index *index, struct bytes text)
 {
-    return bsearch(&(struct key){.text = text}, index->keys, index->count, sizeof(struct key), by_text);
+    const struct suffix key = {.text = text};
+    return bsearch(&key, index->suffixes, index->count, sizeof(key), order_suffixes);
 }
 
-/* Returns the name, or an empty text if the rule is a prefix, a subject or a wildcard. */
+/* Returns the name, or an empty text if the entry is a prefix, a subject or a wildcard. */
 static struct bytes name_of(const struct member_rule *rule)
 {
     bool is_name = !rule->is_prefix && !member_rule_is_dn(rule) && rule->identity.data[0] != '*';
     return (struct bytes){rule->identity.data, is_name ? rule->identity.len : 0};
 }
 
-static bool starts_key(struct bytes name, size_t at)
+/* Returns ".b.c" for "a.b.c", ".c" for that, and then an empty text. */
+static struct bytes next_suffix(struct bytes name)
 {
-    return at == 0 || name.data[at] == '.';
+    size_t at = 1;
+    while (at < name.len && name.data[at] != '.')
+        at++;
+    return (struct bytes){name.data + at, name.len - at};
 }
 
-/* Returns the number of keys, and stores them unless out is NULL. */
-static size_t list_keys(const struct policy *policy, struct key *out)
+/* Returns the number of suffixes, and stores them unless out is NULL. */
+static size_t list_suffixes(const struct policy *policy, struct suffix *out)
 {
     size_t count = 0;
-    for (const struct group_config *group = policy->groups; group < policy->groups + policy->group_count;
-         group++) {
-        for (size_t i = 0; i < group->rule_count; i++) {
-            struct bytes name = name_of(&group->rules[i]);
-            for (size_t at = 0; at < name.len; at++) {
-                if (starts_key(name, at) && out != NULL)
-                    out[count].text = bytes_slice(name, at, name.len);
-                count += starts_key(name, at);
-            }
-        }
+    for (size_t g = 0; g < policy->group_count; g++) {
+        const struct group_config *group = &policy->groups[g];
+        for (size_t i = 0; i < group->rule_count; i++)
+            for (struct bytes text = name_of(&group->rules[i]); text.len > 0;
+                 text = next_suffix(text), count++)
+                if (out != NULL)
+                    out[count].text = text;
     }
     return count;
 }
 
-/* Agrees with ks_psk_names_cover. */
+/* Marks the suffixes that a key's names cover. This must agree with name_covers. */
 static void authorize(const struct index *index, const char *names)
 {
-    while (*names != '\0') {
-        size_t len = strcspn(names, " "), star = len >= 3 && names[0] == '*';
-        struct key *key = find(index, (struct bytes){(const uint8_t *)names + star, len - star});
-        if (key != NULL)
-            key->is_authorized = true;
-        names += len + (names[len] == ' ');
+    for (struct bytes name; policy_next_name(&names, &name);) {
+        bool is_wildcard = name.len >= 3 && name.data[0] == '*';
+        struct suffix *suffix = find_suffix(index, is_wildcard ? bytes_slice(name, 1, name.len) : name);
+        if (suffix != NULL)
+            suffix->is_authorized = true;
     }
 }
 
-static bool is_unproven(const struct index *index, struct bytes name)
+static bool is_unauthorized(const struct index *index, struct bytes name)
 {
-    for (size_t at = 0; at < name.len; at++)
-        if (starts_key(name, at) && find(index, bytes_slice(name, at, name.len))->is_authorized)
+    for (struct bytes text = name; text.len > 0; text = next_suffix(text))
+        if (find_suffix(index, text)->is_authorized)
             return false;
     return name.len > 0;
 }
 
-err_t policy_names_find_unauthorized(const struct policy *policy, const struct policy *now,
-                                     const char *other_names, policy_unproven_fn report, void *context)
+err_t policy_names_find_unauthorized(const struct policy *policy, const struct policy *current,
+                                     const char *other_names, policy_name_fn report, void *context)
 {
-    const struct policy *keys = policy->has_psks ? policy : now,
-                        *anchors = policy->has_anchors ? policy : now;
-    struct index index = {.count = anchors->anchor_count == 0 ? list_keys(policy, NULL) : 0};
+    const struct policy complete = policy_complete(policy, current);
+    struct index index = {.count = complete.anchor_count == 0 ? list_suffixes(policy, NULL) : 0};
     if (index.count == 0)
         return E_OK;
-    index.keys = calloc(index.count, sizeof(*index.keys));
-    if (index.keys == NULL)
+    index.suffixes = calloc(index.count, sizeof(*index.suffixes));
+    if (index.suffixes == NULL)
         return E_NO_MEMORY;
-    qsort(index.keys, list_keys(policy, index.keys), sizeof(*index.keys), by_text);
-    for (size_t i = 0; i < keys->psk_count; i++)
-        authorize(&index, keys->psks[i].names);
+    qsort(index.suffixes, list_suffixes(policy, index.suffixes), sizeof(*index.suffixes), order_suffixes);
+    for (size_t i = 0; i < complete.psk_count; i++)
+        authorize(&index, complete.psks[i].names);
     authorize(&index, other_names != NULL ? other_names : "");
     bool continues = true;
-    for (const struct group_config *group = policy->groups; group < policy->groups + policy->group_count;
-         group++)
+    for (size_t g = 0; g < policy->group_count; g++) {
+        const struct group_config *group = &policy->groups[g];
         for (size_t i = 0; i < group->rule_count && continues; i++)
-            if (is_unproven(&index, name_of(&group->rules[i])))
+            if (is_unauthorized(&index, name_of(&group->rules[i])))
                 continues = report(context, group, &group->rules[i].identity);
-    free(index.keys);
+    }
+    free(index.suffixes);
     return E_OK;
 }

@@ -4,219 +4,197 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/policy/policy_internal.h"
-#include "cluster/policy/policy_propose.h"
-#include "cluster/policy/policy_undo.h"
+#include "cluster/policy/policy_crl.h"
+#include "cluster/policy/policy_history.h"
+#include "cluster/policy/policy_text.h"
+#include "cluster/state/ks_revision.h"
+#include "storage/record_part.h"
 
-/* ---- the history ---- */
+typedef err_t (*visit_fn)(void *context, const struct policy_cursor *past, const struct policy_edit *edit);
 
-/* 'back' reverses a part of the revision, so it carries what that revision replaced. */
-typedef err_t (*replaced_fn)(void *context, uint64_t revision, const struct command *back);
-
-static err_t visit_revision(struct store_txn *txn, uint64_t revision, replaced_fn visit, void *context)
+/* Visits the edits of the stored revisions after 'since', newest first, until the visitor returns an error.
+ * 'past' is the policy before the edit's revision. */
+static err_t visit_history(const struct ks_state *state, struct store *store, const struct policy *current,
+                           uint64_t since, visit_fn visit, void *context)
 {
-    struct revision_record record;
-    struct row_key key = revision_row_key(revision);
-    struct bytes row;
-    if (store_get(txn, TABLE_REVISION, row_key_bytes(&key), &row) != E_OK ||
-        revision_record_decode(&record, row) != E_OK)
-        return E_CORRUPT;
-    struct command *back = malloc(sizeof(*back));
-    err_t err = back != NULL ? E_OK : E_NO_MEMORY;
-    for (struct reader r = reader_over(record.undo); err == E_OK && reader_left(&r) > 0;) {
-        err = command_decode(&r, back);
-        if (err != E_OK)
-            break;
-        err = visit(context, revision, back);
-        command_close(back);
-    }
-    free(back);
-    return err;
-}
-
-/* Visits the stored revisions after 'since', newest first. */
-static err_t visit_history(const struct ks_state *state, struct store *store, uint64_t since,
-                           replaced_fn visit, void *context)
-{
-    const struct ks_revision *revisions = state->policy.revisions;
+    struct policy_cursor past;
     struct store_txn *txn = NULL;
     err_t err = store_begin_read(store, &txn);
     if (err != E_OK)
         return err;
-    for (size_t i = state->policy.revision_count; err == E_OK && i-- > 0 && revisions[i].number > since;)
-        err = visit_revision(txn, revisions[i].number, visit, context);
+    err = policy_history_begin(&past, current, ks_revision_now(state));
+    for (size_t left = state->policy.revision_count; err == E_OK && left > 0 && past.revision > since;
+         left--) {
+        err = policy_history_step_back(&past, txn);
+        for (size_t i = 0; err == E_OK && i < past.reversed.edit_count; i++)
+            err = visit(context, &past, &past.reversed.edits[i]);
+    }
+    policy_history_close(&past);
     store_abort(txn);
-    return err;
+    return err == E_NOT_FOUND ? E_CORRUPT : err;
 }
 
-/* ---- withdrawn access ---- */
+/* ---- Withdrawn access ---- */
 
-struct stale {
+struct check {
     const struct policy_maker *maker;
-    const struct policy *now;
-    struct policy *want;
-    struct policy_text *grants; /* of want */
-    struct group_config *group; /* scratch space */
+    struct policy_diff diff; /* from the current policy to the proposed one */
+    struct policy_grants grants;
     char *why;
 };
 
-static err_t report(const struct stale *s, uint64_t revision, const char *grant)
+static err_t reject(const struct check *check, const struct policy_cursor *past,
+                    const struct policy_grant *grant)
 {
-    snprintf(s->why, POLICY_TEXT_MAX, "it would restore access that revision %llu withdrew: %.180s",
-             (unsigned long long)revision, grant);
+    char text[POLICY_TEXT_MAX];
+    policy_text_grant(grant, text);
+    snprintf(check->why, POLICY_TEXT_MAX, "it would restore access that revision %llu withdrew: %.180s",
+             (unsigned long long)past->revision + 1, text);
     return E_CONFIG;
 }
 
-static int by_text(const void *a, const void *b)
+static bool grants_equal(const struct policy_grant *a, const struct policy_grant *b)
 {
-    return strcmp(((const struct policy_change *)a)->text, ((const struct policy_change *)b)->text);
+    return a->kind == b->kind && bytes_equal(a->name, b->name) &&
+           (a->kind != GRANT_MEMBER || member_rule_equal(a->edit->after.member, b->edit->after.member));
 }
 
-/* The three documents contain one key or group. Fails if want and old both grant something that now does not. */
-static err_t check_shared_grants(const struct stale *s, uint64_t revision, const struct policy *now,
-                                 const struct policy *want, const struct policy *old)
+static struct policy document_with(enum policy_part part, union policy_item item)
 {
-    struct policy_text *wanted = NULL, *withdrawn = NULL;
-    err_t err = policy_restores(now, want, &wanted);
-    if (err == E_OK)
-        err = policy_restores(now, old, &withdrawn);
-    if (err == E_OK)
-        qsort(withdrawn->items, withdrawn->listed, sizeof(withdrawn->items[0]), by_text);
-    for (size_t i = 0; err == E_OK && i < wanted->listed; i++)
-        if (bsearch(&wanted->items[i], withdrawn->items, withdrawn->listed, sizeof(wanted->items[0]),
-                    by_text) != NULL)
-            err = report(s, revision, wanted->items[i].text);
-    free(wanted);
-    free(withdrawn);
+    if (part == POLICY_GROUP)
+        return (struct policy){
+            .has_groups = true, .groups = (void *)item.any, .group_count = item.any != NULL};
+    return (struct policy){.has_psks = true, .psks = (void *)item.any, .psk_count = item.any != NULL};
+}
+
+/* Fails if the proposed and the old version of a key or group share a grant over the current version. */
+static err_t check_shared_grants(const struct check *check, const struct policy_cursor *past,
+                                 enum policy_part part, union policy_item old)
+{
+    const struct policy current = document_with(part, policy_find(&check->diff.from, part, old));
+    const struct policy versions[] = {document_with(part, policy_find(&check->diff.to, part, old)),
+                                      document_with(part, old)};
+    struct policy_diff diffs[2] = {0};
+    struct policy_grants grants[2] = {0};
+    err_t err = E_OK;
+    for (size_t i = 0; i < 2 && err == E_OK; i++) {
+        err = policy_diff_init(&diffs[i], &current, &versions[i]);
+        if (err == E_OK)
+            err = policy_grants_list(&diffs[i], &grants[i]);
+    }
+    for (size_t i = 0; i < grants[0].count; i++)
+        for (size_t j = 0; j < grants[1].count && err == E_OK; j++)
+            if (grants_equal(&grants[0].items[i], &grants[1].items[j]))
+                err = reject(check, past, &grants[0].items[i]);
+    for (size_t i = 0; i < 2; i++) {
+        policy_diff_close(&diffs[i]);
+        free(grants[i].items);
+    }
     return err;
 }
 
-static err_t check_psk(const struct stale *s, uint64_t revision, const struct psk_record *record)
+static err_t check_psk(const struct check *check, const struct policy_cursor *past, struct policy_psk old)
 {
-    const struct policy_psk *wanted = policy_find_psk(s->want, &record->peer),
-                            *current = policy_find_psk(s->now, &record->peer);
-    if (wanted == NULL || (current != NULL && policy_psk_equal(current, wanted)))
+    struct policy_edit edit = {POLICY_PSK, .before.psk = policy_find_psk(&check->diff.from, &old.peer),
+                               .after.psk = policy_find_psk(&check->diff.to, &old.peer)};
+    if (edit.after.psk == NULL || policy_diff_is_unchanged(&edit))
         return E_OK;
-    struct policy_psk keys[3] = {current != NULL ? *current : *wanted, *wanted};
-    struct policy now = {.psks = &keys[0], .psk_count = current != NULL},
-                  want = {.psks = &keys[1], .psk_count = 1}, old = {.psks = &keys[2]};
-    err_t err = policy_add_wrapped(s->maker, &old, record);
-    bool is_old_secret = memcmp(wanted->mac, keys[2].mac, sizeof(wanted->mac)) == 0,
-         is_current_secret = current != NULL && memcmp(wanted->mac, current->mac, sizeof(wanted->mac)) == 0;
-    if (err != E_OK || (!is_old_secret && !is_current_secret))
+    err_t err = policy_make_psk_mac(check->maker, &old, &old.peer, old.mac);
+    if (err != E_OK ||
+        (memcmp(old.mac, edit.after.psk->mac, POLICY_MAC_LEN) != 0 && !policy_diff_keeps_secret(&edit)))
         return err; /* Nobody who lost access knows a new secret. */
-    return check_shared_grants(s, revision, &now, &want, &old);
-}
-
-static err_t check_group(const struct stale *s, uint64_t revision, const struct group_config *replaced)
-{
-    const struct group_config *wanted = policy_find_group(s->want, &replaced->identity),
-                              *current = policy_find_group(s->now, &replaced->identity);
-    bool grants = false;
-    for (size_t i = 0; wanted != NULL && i < s->grants->listed && !grants; i++)
-        grants = strcmp(s->grants->items[i].group, wanted->name) == 0;
-    if (!grants)
-        return E_OK;
-    *s->group = *replaced;
-    memcpy(s->group->name, wanted->name, sizeof(wanted->name)); /* The grants are compared as text. */
-    struct policy now = {.groups = (struct group_config *)(uintptr_t)current, .group_count = current != NULL},
-                  want = {.groups = (struct group_config *)(uintptr_t)wanted, .group_count = 1},
-                  old = {.groups = s->group, .group_count = 1};
-    return check_shared_grants(s, revision, &now, &want, &old);
+    return check_shared_grants(check, past, POLICY_PSK, POLICY_ITEM(&old));
 }
 
 static const struct anchor_record *find_ca(const struct policy *policy, const struct anchor_record *ca)
 {
     for (size_t i = 0; i < policy->anchor_count; i++)
-        if (policy_same_ca(&policy->anchors[i], ca))
+        if (policy_crl_same_ca(&policy->anchors[i], ca))
             return &policy->anchors[i];
     return NULL;
 }
 
-static err_t check_anchor(const struct stale *s, uint64_t revision, const struct anchor_record *replaced)
+static err_t check_edit(void *context, const struct policy_cursor *past, const struct policy_edit *edit)
 {
-    char grant[POLICY_TEXT_MAX];
-    const struct anchor_record *wanted =
-        find_ca(s->now, replaced) == NULL ? find_ca(s->want, replaced) : NULL;
-    if (wanted == NULL)
+    const struct check *check = context;
+    if (edit->before.any == NULL || edit->part == POLICY_SIGNING)
         return E_OK;
-    snprintf(grant, sizeof(grant), "deleted trust anchor %s", wanted->name);
-    return report(s, revision, grant);
+    if (edit->part == POLICY_PSK)
+        return check_psk(check, past, *edit->before.psk);
+    if (edit->part == POLICY_GROUP)
+        return check_shared_grants(check, past, POLICY_GROUP, edit->before);
+    struct policy_edit added = {POLICY_ANCHOR, .after.anchor = find_ca(&check->diff.to, edit->before.anchor)};
+    if (added.after.anchor == NULL || find_ca(&check->diff.from, edit->before.anchor) != NULL)
+        return E_OK;
+    return reject(check, past, &(struct policy_grant){GRANT_ANCHOR, .edit = &added});
 }
 
-static err_t check_replaced(void *context, uint64_t revision, const struct command *back)
+static err_t check_age(const struct check *check, const struct policy_candidate *candidate)
 {
-    if (back->type == CMD_PSK_SET)
-        return check_psk(context, revision, &back->u.psk_set.psk);
-    if (back->type == CMD_GROUP_SET)
-        return check_group(context, revision, back->u.group_set.config);
-    return back->type == CMD_ANCHOR_SET ? check_anchor(context, revision, &back->u.anchor_set.anchor) : E_OK;
-}
-
-static err_t check_forgotten(const struct stale *s, const struct policy_candidate *proposal)
-{
-    const struct ks_revision *oldest = &s->maker->state->policy.revisions[0];
-    if (oldest->number <= proposal->known_revision + 1 || proposal->modified_ms > oldest->time_ms)
+    char text[POLICY_TEXT_MAX];
+    const struct ks_revision *oldest = &check->maker->state->policy.revisions[0];
+    if (oldest->number <= candidate->known_revision + 1 || candidate->modified_ms > oldest->time_ms)
         return E_OK;
-    snprintf(s->why, POLICY_TEXT_MAX,
-             "it is older than the policy history and may restore withdrawn access: %.180s",
-             s->grants->items[0].text);
+    policy_text_grant(&check->grants.items[0], text);
+    snprintf(check->why, POLICY_TEXT_MAX,
+             "it is older than the policy history and may restore withdrawn access: %.180s", text);
     return E_CONFIG;
 }
 
 err_t policy_outdated_check(const struct policy_maker *maker, struct store *store,
-                            const struct policy_candidate *proposal, char why[POLICY_TEXT_MAX])
+                            const struct policy_candidate *candidate, char why[POLICY_TEXT_MAX])
 {
-    if (maker->state->policy.revision_count == 0 || proposal->known_revision >= policy_revision(maker->state))
+    const struct ks_state *state = maker->state;
+    if (state->policy.revision_count == 0 || candidate->known_revision >= ks_revision_now(state))
         return E_OK;
-    struct stale s = {.maker = maker, .now = proposal->now, .group = malloc(sizeof(*s.group)), .why = why};
+    struct check check = {.maker = maker, .why = why};
     why[0] = '\0';
-    err_t err = s.group != NULL ? policy_fill(proposal->want, s.now, &s.want) : E_NO_MEMORY;
+    err_t err = policy_diff_init(&check.diff, candidate->current, candidate->proposed);
     if (err == E_OK)
-        err = policy_restores(s.now, s.want, &s.grants);
-    if (err == E_OK && s.grants->listed > 0)
-        err = visit_history(maker->state, store, proposal->known_revision, check_replaced, &s);
-    if (err == E_OK && s.grants->listed > 0)
-        err = check_forgotten(&s, proposal);
-    policy_free(s.want);
-    free(s.grants);
-    free(s.group);
+        err = policy_grants_list(&check.diff, &check.grants);
+    if (err == E_OK && check.grants.count > 0)
+        err = visit_history(state, store, candidate->current, candidate->known_revision, check_edit, &check);
+    if (err == E_OK && check.grants.count > 0)
+        err = check_age(&check, candidate);
+    free(check.grants.items);
+    policy_diff_close(&check.diff);
     return err;
 }
 
-/* ---- CRLs of deleted anchors ---- */
+/* ---- The CRLs of deleted anchors ---- */
 
-struct returning {
+struct crl_search {
     const struct ks_state *state;
-    const struct policy *want;
-    const struct anchor_record *anchor; /* of want; NULL once its last CRLs have been found */
+    const struct policy *proposed;
+    const struct anchor_record *anchor; /* of the proposed policy; NULL once its last CRLs have been found */
     char *why;
 };
 
-static err_t check_last_crl(void *context, uint64_t revision, const struct command *back)
+static err_t check_last_crls(void *context, UNUSED const struct policy_cursor *past,
+                             const struct policy_edit *edit)
 {
-    struct returning *r = context;
-    const struct anchor_record *old = &back->u.anchor_set.anchor;
-    (void)revision;
-    if (r->anchor == NULL || back->type != CMD_ANCHOR_SET || old->crl.len == 0 ||
-        !policy_same_ca(old, r->anchor))
+    struct crl_search *search = context;
+    const struct anchor_record *old = edit->part == POLICY_ANCHOR ? edit->before.anchor : NULL;
+    if (search->anchor == NULL || old == NULL || old->crl.len == 0 ||
+        !policy_crl_same_ca(old, search->anchor))
         return E_OK;
-    r->anchor = NULL;
-    return policy_crl_check_against(r->state, old, r->want, r->why);
+    search->anchor = NULL;
+    return policy_crl_check_against(search->state, old, search->proposed, search->why);
 }
 
-err_t policy_outdated_check_crls(const struct ks_state *state, struct store *store, const struct policy *want,
-                                 char why[POLICY_TEXT_MAX])
+err_t policy_outdated_check_crls(const struct ks_state *state, struct store *store,
+                                 const struct policy *proposed, char why[POLICY_TEXT_MAX])
 {
+    static const struct policy empty; /* Only the values that the revisions replaced matter here. */
     err_t err = E_OK;
     why[0] = '\0';
-    for (size_t i = 0; i < want->anchor_count && err == E_OK; i++) {
-        struct returning returning = {state, want, &want->anchors[i], why};
+    for (size_t i = 0; i < proposed->anchor_count && err == E_OK; i++) {
+        struct crl_search search = {state, proposed, &proposed->anchors[i], why};
         bool is_trusted = false;
         for (size_t j = 0; j < state->anchor_count && !is_trusted; j++)
-            is_trusted = policy_same_ca(&state->anchors[j]->record, &want->anchors[i]);
+            is_trusted = policy_crl_same_ca(&state->anchors[j]->record, search.anchor);
         if (!is_trusted)
-            err = visit_history(state, store, 0, check_last_crl, &returning);
+            err = visit_history(state, store, &empty, 0, check_last_crls, &search);
     }
     return err;
 }

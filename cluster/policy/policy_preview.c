@@ -1,24 +1,11 @@
-/* policy_hits.c - the dry run of a policy change: the access decision, applied to the proposed policy. */
-#include <stdlib.h>
+#include "cluster/policy/policy_preview.h"
+
 #include <string.h>
 
 #include "cluster/access/access.h"
 #include "cluster/access/bar_lineage.h"
 #include "cluster/access/revoke.h"
-#include "cluster/policy/policy_internal.h"
 #include "cluster/state/ks_anchor.h"
-
-static int compare_keys(const void *a, const void *b)
-{
-    return policy_psk_order(a, b);
-}
-
-static const struct policy_psk *find_listed(const struct policy *to, const struct prefix *peer)
-{
-    struct policy_psk wanted;
-    wanted.peer = *peer;
-    return to->psk_count > 0 ? bsearch(&wanted, to->psks, to->psk_count, sizeof(wanted), compare_keys) : NULL;
-}
 
 /* Enrolled keys and those of branches are not part of the policy, so they stay. */
 static bool find_proposed_key(const struct access_view *view, const struct prefix *peer,
@@ -26,7 +13,7 @@ static bool find_proposed_key(const struct access_view *view, const struct prefi
 {
     const struct policy *to = view->proposal;
     bool exists = access_find_committed_key(view, peer, out);
-    const struct policy_psk *listed = to->has_psks ? find_listed(to, peer) : NULL;
+    const struct policy_psk *listed = to->has_psks ? policy_find_psk(to, peer) : NULL;
     if (listed != NULL) {
         *out = (struct access_key){.bits = peer->bits, .names = listed->names, .is_added = !exists};
         return true;
@@ -38,12 +25,13 @@ static bool find_proposed_key(const struct access_view *view, const struct prefi
     return !psk_is_policy(&psk->record);
 }
 
+/* Unless its group changes, a holder needs checking only if its key or the trust anchors do. */
 static void add_changed_credentials(struct affected *affected, const struct ks_state *state,
                                     const struct policy *to)
 {
     for (const struct ks_psk *psk = LIST_FIRST(&state->policy_psks); to->has_psks && psk != NULL;
          psk = LIST_NEXT(psk, link)) {
-        const struct policy_psk *listed = find_listed(to, &psk->record.peer);
+        const struct policy_psk *listed = policy_find_psk(to, &psk->record.peer);
         if (listed == NULL || strcmp(listed->names, psk->record.names) != 0)
             affected_add_range(affected, &psk->record.peer);
     }
@@ -60,24 +48,28 @@ struct preview {
     void *context;
 };
 
-static void decide(void *context, const struct holder *holder)
+static void check_holder(void *context, const struct holder *holder)
 {
-    struct preview *p = context;
+    struct preview *preview = context;
     struct ks_claim claim = holder->claim;
-    if (p->view.state->level == REVOCATION_LEVEL) /* It evicts by the current key, without recording it. */
-        claim.key = ks_claim_current_key(p->view.state, claim.proof, claim.peer);
-    enum denial denial = bar_lineage_match(p->view.state, &p->lineage, p->view.group->record.id, &claim)
-                             ? DENIAL_BARRED
-                             : access_decide(&p->view, &claim, ACCESS_HOLD_IGNORING_BARS);
+    /* At this cluster level the holder's key is not recorded, so the current key decides. */
+    if (preview->view.state->level == REVOCATION_LEVEL)
+        claim.key = ks_claim_current_key(preview->view.state, claim.proof, claim.peer);
+    enum denial denial =
+        bar_lineage_match(preview->view.state, &preview->lineage, preview->view.group->record.id, &claim)
+            ? DENIAL_BARRED
+            : access_decide(&preview->view, &claim, ACCESS_HOLD_IGNORING_BARS);
     /* If a wider key replaces its own, a reset excludes the holder unless it knows that key. */
-    if (denial == DENIAL_NONE && access_key_after(&p->view, &holder->claim).bits < holder->claim.key.bits)
+    if (denial == DENIAL_NONE &&
+        access_key_after(&preview->view, &holder->claim).bits < holder->claim.key.bits)
         denial = DENIAL_CREDENTIAL_CHANGED;
     if (denial == DENIAL_NONE)
         return;
-    revoke_count(&p->hits, p->view.group, holder, denial);
-    if (p->evicted != NULL)
-        p->evicted(p->context, &(struct policy_eviction){p->view.group, claim.identity, claim.peer, denial,
-                                                         .is_former = holder->former != NULL});
+    revoke_count(&preview->hits, preview->view.group, holder, denial);
+    if (preview->evicted != NULL)
+        preview->evicted(preview->context,
+                         &(struct policy_eviction){preview->view.group, claim.identity, claim.peer, denial,
+                                                   .is_former = holder->former != NULL});
 }
 
 static bool is_in_proposal(const struct policy *to, struct ks_group *const *groups, size_t count, uint32_t id)
@@ -88,52 +80,55 @@ static bool is_in_proposal(const struct policy *to, struct ks_group *const *grou
     return false;
 }
 
+/* Finds the groups whose bars this group would inherit (cluster/access/bar_lineage.h). */
 static struct bar_lineage preview_lineage(const struct access_view *view, const struct policy *to)
 {
     const struct ks_state *state = view->state;
     const struct group_label label = bar_lineage_label(view->config);
-    struct bar_lineage l = bar_lineage_of(state, &label);
-    for (size_t i = 0; i < l.count && !l.exists; i++)
-        if (l.sources[i] != view->group->record.id)
-            l.is_copy |= is_in_proposal(to, state->groups, state->group_count, l.sources[i]) ||
-                         is_in_proposal(to, state->policy.removed, state->policy.removed_count, l.sources[i]);
-    return l;
+    struct bar_lineage lineage = bar_lineage_of(state, &label);
+    for (size_t i = 0; i < lineage.count && !lineage.exists; i++)
+        if (lineage.sources[i] != view->group->record.id)
+            lineage.is_copy |=
+                is_in_proposal(to, state->groups, state->group_count, lineage.sources[i]) ||
+                is_in_proposal(to, state->policy.removed, state->policy.removed_count, lineage.sources[i]);
+    return lineage;
 }
 
-static void preview_group(struct preview *p, struct affected *affected, const struct ks_state *state,
-                          const struct ks_group *group, const struct policy *to, bool everyone)
+static void preview_group(struct preview *preview, struct affected *affected, const struct ks_state *state,
+                          const struct ks_group *group, const struct policy *to, bool is_deleted)
 {
-    p->view = access_view_of(state, group);
-    p->view.find_key = find_proposed_key;
-    p->view.proposal = to;
+    preview->view = access_view_of(state, group);
+    preview->view.find_key = find_proposed_key;
+    preview->view.proposal = to;
     if (to->has_groups)
-        p->view.config = policy_find_group(to, &group->record.config.identity);
+        preview->view.config = policy_find_group(to, &group->record.config.identity);
     if (to->has_anchors) {
-        p->view.anchor_count = 0;
+        preview->view.anchor_count = 0;
         for (size_t i = 0; i < to->anchor_count && i < ANCHOR_MAX; i++)
-            p->view.anchors[p->view.anchor_count++] = &to->anchors[i];
+            preview->view.anchors[preview->view.anchor_count++] = &to->anchors[i];
     }
-    if (p->view.config == NULL) {
-        p->hits.by_group += everyone ? 0 : (uint32_t)group->members.count;
+    if (preview->view.config == NULL) {
+        preview->hits.by_group += is_deleted ? 0 : (uint32_t)group->members.count;
         return;
     }
-    p->lineage = preview_lineage(&p->view, to);
-    everyone |= p->lineage.count > 1 || access_may_narrow(&group->record.config, p->view.config);
-    affected_visit(affected, group, everyone, decide, p);
+    preview->lineage = preview_lineage(&preview->view, to);
+    bool affects_all = is_deleted || preview->lineage.count > 1 ||
+                       access_may_narrow(&group->record.config, preview->view.config);
+    affected_visit(affected, group, affects_all, check_holder, preview);
 }
 
 struct eviction_counts policy_preview(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
                                       policy_eviction_fn evicted, void *context)
 {
-    struct preview p = {.evicted = evicted, .context = context};
+    struct preview preview = {.evicted = evicted, .context = context};
     struct affected affected = {0};
     add_changed_credentials(&affected, state, to);
     for (size_t i = 0; i < state->group_count; i++)
-        preview_group(&p, &affected, state, state->groups[i], to, false);
+        preview_group(&preview, &affected, state, state->groups[i], to, false);
     /* A removed group that returns brings its members back, and all of them are checked. */
     for (size_t i = 0; to->has_groups && i < state->policy.removed_count; i++)
         if (ks_group_last_key_ms(&state->policy.removed[i]->record) > now_ms)
-            preview_group(&p, &affected, state, state->policy.removed[i], to, true);
+            preview_group(&preview, &affected, state, state->policy.removed[i], to, true);
     affected_close(&affected);
-    return p.hits;
+    return preview.hits;
 }

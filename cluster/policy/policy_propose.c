@@ -7,7 +7,9 @@
 #include <string.h>
 
 #include "cluster/access/bar_lineage.h"
-#include "cluster/policy/policy_internal.h"
+#include "cluster/policy/policy_commands.h"
+#include "cluster/policy/policy_fingerprint.h"
+#include "cluster/policy/policy_verify.h"
 #include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_revision.h"
 
@@ -17,7 +19,7 @@ struct going {
     struct policy_port port;
     policy_done_fn done;
     void *context;
-    struct policy_parts parts;
+    struct policy_commands parts;
     size_t next; /* part; all are there: the act itself */
     unsigned tries;
     struct cmd_policy_commit act;
@@ -60,7 +62,7 @@ static void end(struct going *going, const struct apply_result *result)
                  "too many deleted groups have barred members; restore one and readmit its members");
     else if (answer.err == E_FULL && !bars_have_room(going->port.state(going->port.context), 1))
         snprintf(answer.why, sizeof(answer.why), BARS_FULL);
-    policy_parts_close(&going->parts);
+    policy_commands_close(&going->parts);
     policy_done_fn done = going->done;
     void *context = going->context;
     free(going);
@@ -123,22 +125,13 @@ static void on_done(void *context, const struct apply_result *result)
 static void fill_words(struct going *going, const struct policy_submission *ask,
                        const struct policy_text *changes)
 {
-    size_t len = 0, told = 0;
+    size_t len = 0;
     if (ask->words != NULL) {
         len = strnlen(ask->words, sizeof(going->words));
         memcpy(going->words, ask->words, len);
     }
-    for (size_t i = 0; i < changes->listed && ask->words == NULL; i++) {
-        const char *text = changes->items[i].text;
-        if (len + strlen(text) + 32 > sizeof(going->words))
-            break;
-        len += (size_t)snprintf(going->words + len, sizeof(going->words) - len, "%s%s", len > 0 ? "\n" : "",
-                                text);
-        told++;
-    }
-    if (ask->words == NULL && told < changes->count)
-        len += (size_t)snprintf(going->words + len, sizeof(going->words) - len, "\nand %zu more",
-                                changes->count - told);
+    if (ask->words == NULL)
+        len = policy_text_summary(changes, going->words);
     going->act.summary = (struct bytes){(const uint8_t *)going->words, len};
 }
 
@@ -205,7 +198,11 @@ static err_t begin(const struct policy_port *port, const struct policy_submissio
     going->done = done;
     going->context = context;
     uint32_t level = port->state(port->context)->level;
-    err_t err = policy_parts_make(now, to, level, port->node_id(port->context), &going->parts);
+    struct policy_diff diff;
+    err_t err = policy_diff_init(&diff, now, to);
+    if (err == E_OK)
+        err = policy_commands_encode(&diff, level, port->node_id(port->context), &going->parts);
+    policy_diff_close(&diff);
     if (err == E_OK)
         err = fill_act(going, ask, now, to);
     if (err == E_OK) {
@@ -219,24 +216,6 @@ static err_t begin(const struct policy_port *port, const struct policy_submissio
     return E_OK;
 }
 
-/* As policy_fill, but borrows the sections instead of copying them. */
-static struct policy policy_filled(const struct policy *policy, const struct policy *now)
-{
-    const struct policy *groups = policy->has_groups ? policy : now, *psks = policy->has_psks ? policy : now,
-                        *anchors = policy->has_anchors ? policy : now;
-    return (struct policy){.has_groups = true,
-                           .has_psks = true,
-                           .has_anchors = true,
-                           .has_signing = true,
-                           .groups = groups->groups,
-                           .group_count = groups->group_count,
-                           .psks = psks->psks,
-                           .psk_count = psks->psk_count,
-                           .anchors = anchors->anchors,
-                           .anchor_count = anchors->anchor_count,
-                           .signing = policy->has_signing ? policy->signing : now->signing};
-}
-
 err_t policy_propose(const struct policy_port *port, const struct policy_submission *ask, policy_done_fn done,
                      void *context)
 {
@@ -248,9 +227,9 @@ err_t policy_propose(const struct policy_port *port, const struct policy_submiss
     if (err != E_OK)
         return err;
     const struct policy *now = ask->now != NULL ? ask->now : built;
-    const struct policy to = policy_filled(ask->policy, now);
+    const struct policy to = policy_complete(ask->policy, now);
     if (ask->changes == NULL)
-        err = policy_compare(now, &to, &compared);
+        err = policy_text_compare(now, &to, POLICY_CHANGE_MAX, &compared);
     const struct policy_text *changes = ask->changes != NULL ? ask->changes : compared;
     if (err == E_OK && is_settled(port, ask, changes, &to, &answer))
         done(context, &answer);
@@ -320,15 +299,15 @@ err_t policy_file_note(const struct policy_port *port, const struct policy *poli
                        uint64_t revision, bool refused, cluster_done_fn done, void *context)
 {
     const struct policy_maker maker = policy_port_maker(port);
-    struct policy *now = NULL, *all = NULL;
+    struct policy *now = NULL;
     uint8_t *print = NULL;
     size_t len = 0;
     err_t err =
         policy->has_psks ? policy_make_excerpt(&maker, NULL, 0, &now) : policy_make_current(&maker, &now);
-    if (err == E_OK)
-        err = policy_fill(policy, now, &all);
-    if (err == E_OK)
-        err = policy_fingerprint(all, &print, &len);
+    if (err == E_OK) {
+        const struct policy all = policy_complete(policy, now);
+        err = policy_fingerprint(&all, &print, &len);
+    }
     if (err == E_LIMIT)
         err = E_OK; /* a merge is refused then */
     struct policy_file file = {.revision = revision, .refused = refused, .fingerprints = {print, len}};
@@ -341,6 +320,6 @@ err_t policy_file_note(const struct policy_port *port, const struct policy *poli
         err = policy_file_note_read(port, &file, policy->read_at, done, context);
     free(print);
     policy_free(now);
-    policy_free(all);
+
     return err;
 }

@@ -7,6 +7,8 @@
 
 #include "cluster/cluster.h"
 #include "cluster/policy/policy.h"
+#include "cluster/policy/policy_make.h"
+#include "cluster/policy/policy_text.h"
 
 /* What an act needs of its server; the functions are those of server/core/core.h. */
 struct policy_port {
@@ -54,13 +56,6 @@ struct policy_result {
 typedef void (*policy_done_fn)(void *context, const struct policy_result *answer);
 err_t policy_propose(const struct policy_port *port, const struct policy_submission *ask, policy_done_fn done,
                      void *context) MUST_USE;
-
-/* ---- what was ---- */
-
-/* The cluster's policy as it was with that revision, from the rows of a store. E_NOT_FOUND: no such revision, or not any more. Revocation
- * lists are the newest of their authorities all the same: an older one would let in whom that revokes. To bring it back, propose it with POLICY_BY_ROLLBACK. */
-err_t policy_history_read(const struct policy_maker *maker, struct store_txn *txn, uint64_t revision,
-                          struct policy **out) MUST_USE;
 
 /* ---- the file of a server ---- */
 

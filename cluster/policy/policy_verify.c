@@ -1,12 +1,37 @@
-/* policy_check.c - whether the cluster can adopt a policy in its current state. */
+#include "cluster/policy/policy_verify.h"
+
 #include <stdio.h>
+#include <string.h>
 
 #include "cluster/keys/tek_follow.h"
-#include "cluster/policy/policy_internal.h"
+#include "cluster/policy/policy_crl.h"
 #include "cluster/state/ks_branch.h"
+#include "storage/group_setting.h"
+
+err_t policy_verify_document(const struct policy *policy, char why[POLICY_TEXT_MAX])
+{
+    why[0] = '\0';
+    for (size_t i = 0; i < policy->group_count; i++) {
+        for (size_t j = 0; j < i; j++) {
+            const struct group_config *a = &policy->groups[j], *b = &policy->groups[i];
+            if (strcmp(a->name, b->name) == 0)
+                snprintf(why, POLICY_TEXT_MAX, "duplicate group name %s", a->name);
+            else if (identity_equal(&a->identity, &b->identity))
+                snprintf(why, POLICY_TEXT_MAX, "groups %s and %s have the same identity", a->name, b->name);
+            if (why[0] != '\0')
+                return E_EXISTS;
+        }
+    }
+    if (policy->group_count <= GROUP_MAX && policy->psk_count <= PSK_MAX &&
+        policy->anchor_count <= ANCHOR_MAX)
+        return E_OK;
+    snprintf(why, POLICY_TEXT_MAX, "more than %d groups, %d pre-shared keys or %d trust anchors", GROUP_MAX,
+             PSK_MAX, ANCHOR_MAX);
+    return E_FULL;
+}
 
 /* The coop and upstream sections are stored outside the policy, so its parser may not have seen them. */
-static const char *find_conflict(const struct ks_state *state, const struct group_config *to)
+static const char *find_sharing_conflict(const struct ks_state *state, const struct group_config *to)
 {
     const struct ks_group *group = ks_state_group_by_identity(state, &to->identity);
     if (group == NULL)
@@ -31,16 +56,17 @@ static const char *find_conflict(const struct ks_state *state, const struct grou
 static err_t check_group(const struct ks_state *state, const struct group_config *to, enum sign_alg signing,
                          char why[POLICY_TEXT_MAX])
 {
-    const char *conflict = group_signing_conflict(to, signing), *needs = "members";
-    conflict = conflict != NULL ? conflict : find_conflict(state, to);
+    const char *conflict = group_signing_conflict(to, signing);
+    conflict = conflict != NULL ? conflict : find_sharing_conflict(state, to);
     uint32_t level = group_config_level(to);
+    const char *setting = "members"; /* If no setting needs the level, the member list does. */
     for (size_t i = 0; i < group_setting_count; i++)
         if (setting_level(&group_settings[i], to) > state->level)
-            needs = group_settings[i].name;
+            setting = group_settings[i].name;
     if (level > state->level)
         snprintf(why, POLICY_TEXT_MAX,
                  "group %s: this value of %s requires cluster level %u; upgrade all key servers", to->name,
-                 needs, level);
+                 setting, level);
     else if (conflict != NULL)
         snprintf(why, POLICY_TEXT_MAX, "group %s: %s", to->name, conflict);
     return level > state->level || conflict != NULL ? E_CONFIG : E_OK;
@@ -65,6 +91,7 @@ static err_t check_branches(const struct ks_state *state, const struct policy *p
     return E_OK;
 }
 
+/* A branch key or an enrolled key belongs to one address, and is managed outside the policy. */
 static err_t check_own_keys(const struct ks_state *state, const struct policy *policy,
                             char why[POLICY_TEXT_MAX])
 {
@@ -81,10 +108,10 @@ static err_t check_own_keys(const struct ks_state *state, const struct policy *p
     return E_OK;
 }
 
-err_t policy_verify(const struct ks_state *state, const struct policy *policy, const struct policy *now,
+err_t policy_verify(const struct ks_state *state, const struct policy *policy, const struct policy *current,
                     char why[POLICY_TEXT_MAX])
 {
-    const struct policy *groups = policy->has_groups ? policy : now;
+    const struct policy *groups = policy->has_groups ? policy : current;
     enum sign_alg signing = policy->has_signing ? policy->signing.alg : SIGN_NONE;
     err_t err = policy_verify_document(policy, why);
     if (err == E_OK)

@@ -2,7 +2,7 @@
  * state after each load and proposes every difference. */
 #include <string.h>
 
-#include "cluster/policy/policy.h"
+#include "cluster/policy/policy_crl.h"
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_psk.h"
 #include "server/compat/level1.h"

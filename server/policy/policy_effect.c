@@ -7,6 +7,7 @@
 #include "cluster/access/access.h"
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/schedule.h"
+#include "cluster/policy/policy_preview.h"
 #include "proto/group/policy_flat.h"
 #include "proto/wire/vendor_id.h"
 #include "server/policy/policy_request_parts.h"

@@ -8,8 +8,10 @@
 
 #include "api/view/view_coverage.h"
 #include "base/ignore.h"
+#include "cluster/policy/policy_merge.h"
 #include "cluster/policy/policy_names.h"
 #include "cluster/policy/policy_outdated.h"
+#include "cluster/policy/policy_verify.h"
 #include "cluster/state/ks_revision.h"
 #include "server/group/coverage_log.h"
 #include "server/policy/policy_offer.h"
@@ -149,7 +151,7 @@ static err_t look_at(struct core *core, struct look *look)
     if (err == E_OK)
         err = policy_make_current(&maker, &look->now);
     if (err == E_OK)
-        err = policy_compare(look->now, look->mine, &look->changes);
+        err = policy_text_compare(look->now, look->mine, POLICY_CHANGE_MAX, &look->changes);
     if (err != E_OK)
         return err;
     look->c = (struct offer_case){
@@ -218,7 +220,7 @@ static struct offer_going *going_new(struct core *core, struct look *look, const
     json_t *coverage = view_coverage(look->now, want);
     if (going == NULL || coverage == NULL ||
         rng_fill(policy_maker_of(core).rng, going->id, sizeof(going->id)) != E_OK ||
-        policy_compare(look->now, want, &changes) != E_OK) {
+        policy_text_compare(look->now, want, POLICY_CHANGE_MAX, &changes) != E_OK) {
         json_decref(coverage);
         free(going);
         return NULL;
@@ -331,8 +333,8 @@ static bool passes_history(struct core *core, struct look *look, const struct po
     struct store *store = core->ports.store(core->ports.context);
     struct policy_maker maker = policy_maker_of(core);
     struct policy_candidate proposal = {
-        .now = look->now,
-        .want = want,
+        .current = look->now,
+        .proposed = want,
         .known_revision = look->base != NULL ? policy_file_read_at(look->base) : look->revision,
         .modified_ms =
             core->ports.config_modified_ms != NULL ? core->ports.config_modified_ms(config->path) : 0};
@@ -417,7 +419,7 @@ static void merge(struct core *core, struct look *look)
     if (err == E_OK && both != NULL)
         err = policy_verify_document(both, look->why);
     if (err == E_OK && both != NULL)
-        err = policy_compare(look->now, both, &changes);
+        err = policy_text_compare(look->now, both, POLICY_CHANGE_MAX, &changes);
     if (err == E_NO_MEMORY || err == E_CRYPTO) {
         again(core);
     } else if (err == E_OK && both != NULL && changes->count == 0) {

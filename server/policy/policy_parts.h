@@ -21,7 +21,6 @@ err_t policy_of_config_step(struct core *core, const struct ksd_config *config, 
                             char why[POLICY_TEXT_MAX]) MUST_USE;
 
 /* The changes, as many as have room, with "; " between them; "and 7 more". Returns out. */
-const char *policy_text_join(const struct policy_text *changes, char *out, size_t size);
 
 /* How many members an act concerns. Returns out. */
 enum { POLICY_HITS_TEXT_MAX = 140 };

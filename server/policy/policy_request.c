@@ -6,9 +6,13 @@
 #include "api/view/view_coverage.h"
 #include "api/view/view_warnings.h"
 #include "cluster/keys/tek_follow.h"
+#include "cluster/policy/policy_fingerprint.h"
+#include "cluster/policy/policy_history.h"
+#include "cluster/policy/policy_merge.h"
 #include "cluster/policy/policy_names.h"
 #include "cluster/policy/policy_outdated.h"
 #include "cluster/policy/policy_undo.h"
+#include "cluster/policy/policy_verify.h"
 #include "cluster/state/ks_revision.h"
 #include "cluster/state/ks_signing.h"
 #include "server/group/coverage_log.h"
@@ -187,7 +191,7 @@ static void on_done(void *context, const struct policy_result *a)
 static void reject_if_stale(struct policy_request *r, uint64_t made_for)
 {
     char text[POLICY_TEXT_MAX], why[2 * POLICY_TEXT_MAX];
-    struct policy_candidate proposal = {.now = r->now, .want = r->want, .known_revision = made_for};
+    struct policy_candidate proposal = {.current = r->now, .proposed = r->want, .known_revision = made_for};
     if (!r->input->dry_run && ks_revision_of_change(r->maker.state, r->input->act) != NULL)
         return; /* policy_propose returns the earlier result. */
     err_t err = policy_outdated_check(&r->maker, r->store, &proposal, text);
@@ -279,25 +283,25 @@ static uint64_t revision_for(struct policy_request *r, uint64_t made_for)
  * may repeat them but not change them. */
 static void restrict_to_groups(struct policy_request *r, uint64_t revision)
 {
-    struct policy_text *changes = NULL;
+    struct policy_diff diff;
     struct policy rest = *r->want;
     rest.has_groups = false;
     /* Dropping the sections keeps them unchanged whichever revision the change is finally applied to. */
     r->want->has_psks = r->want->has_anchors = r->want->has_signing = false;
     if (revision < r->present)
         return; /* a conflict, reported as such: the difference may be another user's change */
-    err_t err = policy_compare(r->now, &rest, &changes);
+    err_t err = policy_diff_init(&diff, r->now, &rest);
     if (err != E_OK) {
         reply_error(r->reply, err, "Cannot compare the policies");
-    } else if (changes->count > 0) {
-        enum policy_part part = changes->items[0].part;
+    } else if (diff.change_count > 0) {
+        enum policy_part part = diff.edits[0].part;
         reply_problem(r->reply, PROBLEM_ROLE, "Changing %s requires crypto-officer",
-                      part == POLICY_PSK       ? "psk"
-                      : part == POLICY_SIGNING ? "signing"
-                                               : "trust_anchors");
+                      part == POLICY_PSK || part == POLICY_PSK_NAMES ? "psk"
+                      : part == POLICY_SIGNING                       ? "signing"
+                                                                     : "trust_anchors");
         reply_add(r->reply, "needs", json_string("crypto-officer"));
     }
-    free(changes);
+    policy_diff_close(&diff);
 }
 
 static bool is_reversal(const struct policy_input *input)
@@ -359,10 +363,14 @@ static void propose(struct policy_request *r)
 static void compare(struct policy_request *r)
 {
     err_t err = policy_names_find_unauthorized(r->want, r->now, r->omitted_names, add_unproven, r->findings);
-    if (err == E_OK && is_reversal(r->input))
-        err = policy_restores(r->now, r->want, &r->restores);
+    struct policy_diff diff = {0};
     if (err == E_OK)
-        err = policy_compare_all(r->now, r->want, &r->changes);
+        err = policy_diff_init(&diff, r->now, r->want);
+    if (err == E_OK && is_reversal(r->input))
+        err = policy_text_grants(&diff, &r->restores);
+    if (err == E_OK)
+        err = policy_text_changes(&diff, SIZE_MAX, &r->changes);
+    policy_diff_close(&diff);
     if (err == E_OK && (r->coverage = view_coverage(r->now, r->want)) == NULL)
         err = E_NO_MEMORY;
     if (err == E_OK)

@@ -5,6 +5,7 @@
 
 #include "api/view/conf_text.h"
 #include "base/text/hex.h"
+#include "cluster/policy/policy_verify.h"
 #include "proto/group/policy_review.h"
 #include "server/policy/policy_patch.h"
 #include "server/policy/policy_request_parts.h"

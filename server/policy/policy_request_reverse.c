@@ -3,6 +3,7 @@
 
 #include "cluster/key_page.h"
 #include "cluster/policy/policy_history.h"
+#include "cluster/policy/policy_undo.h"
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_revision.h"
 #include "server/policy/policy_request_parts.h"

@@ -103,7 +103,7 @@ void policy_request_diff(struct policy_request *r)
     char why[POLICY_TEXT_MAX] = "";
     err_t err = diff_sides(r, &from, &to, why);
     if (err == E_OK)
-        err = policy_compare_all(from, to, &changes);
+        err = policy_text_compare(from, to, SIZE_MAX, &changes);
     if (err == E_OK)
         reply_json(r->reply, 200,
                    json_pack("{s:I, s:I, s:o}", "revision", (json_int_t)r->present, "count",

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/policy/policy_crl.h"
 #include "server/policy/policy_parts.h"
 
 struct policy_maker policy_maker_of(struct core *core)
@@ -88,22 +89,6 @@ err_t policy_of_config_step(struct core *core, const struct ksd_config *config, 
         snprintf(why, POLICY_TEXT_MAX, "%s", err_text(err));
     policy_free(part);
     return err;
-}
-
-const char *policy_text_join(const struct policy_text *changes, char *out, size_t size)
-{
-    enum { MORE_MAX = 24 }; /* octets of "; and 1024 more" */
-    size_t len = 0, told = 0;
-    out[0] = '\0';
-    for (; told < changes->listed; told++) {
-        const char *text = changes->items[told].text;
-        if (len + strlen(text) + 2 + MORE_MAX > size)
-            break;
-        len += (size_t)snprintf(out + len, size - len, "%s%s", told > 0 ? "; " : "", text);
-    }
-    if (told < changes->count)
-        snprintf(out + len, size - len, "%s%zu more", told > 0 ? "; and " : "", changes->count - told);
-    return out;
 }
 
 const char *policy_hits_text(const struct eviction_counts *hits, char out[POLICY_HITS_TEXT_MAX])

@@ -9,6 +9,7 @@
 #include "cluster/access/revoke.h"
 #include "cluster/state/ks_branch.h"
 
+#include "cluster/policy/policy_preview.h"
 #include "tests/lib/pki.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 #include "tests/unit/storage/random_record.h"

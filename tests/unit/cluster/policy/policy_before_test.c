@@ -1,5 +1,6 @@
 /* The policy in a store of the first release becomes the first revision. tests/vectors/level1.store has two groups with
  * keys and members, a rekey in progress, pre-shared keys and a trust anchor. */
+#include "cluster/policy/policy_history.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
 static const uint8_t hash_then[32] = {0x80, 0x38, 0x30, 0xba, 0xfe, 0x1c, 0x7a, 0x36, 0x02, 0xfd, 0xc9,
@@ -57,7 +58,7 @@ static void its_policy_is_the_first_revision(void **state)
     assert_ok(store_begin_read(ks->store, &txn));
     assert_ok(policy_history_read(&maker, txn, 1, &past));
     store_abort(txn);
-    assert_ok(policy_compare(before, past, &changes));
+    assert_ok(policy_text_compare(before, past, POLICY_CHANGE_MAX, &changes));
     assert_int_equal(changes->count, 0);
     free(changes);
     policy_free(before);

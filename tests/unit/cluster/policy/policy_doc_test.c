@@ -1,10 +1,13 @@
 /* Documents: what differs in words, and two edits merged. */
+#include "cluster/policy/policy_fingerprint.h"
+#include "cluster/policy/policy_history.h"
+#include "cluster/policy/policy_merge.h"
+#include "cluster/policy/policy_verify.h"
 #include "cluster/state/ks_revision.h"
 #include "storage/crc32c.h"
+#include "storage/group_setting.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 #include "tests/unit/storage/random_record.h"
-
-#include "cluster/policy/policy_internal.h"
 
 enum { RELEASED_SETTING_PARTS = 19 };
 
@@ -69,9 +72,9 @@ static void a_difference_is_told_in_words(void **state)
         "group green added, identity 3",
         "group green: ACL entry 1 added: permit ip 10.0.0.0/8 10.0.0.0/8",
     };
-    assert_ok(policy_compare(from, to, &changes));
+    assert_ok(policy_text_compare(from, to, POLICY_CHANGE_MAX, &changes));
     for (size_t i = 0; i < changes->count; i++)
-        assert_string_equal(changes->items[i].text, i < ARRAY_LEN(words) ? words[i] : "no more");
+        assert_string_equal(changes->lines[i], i < ARRAY_LEN(words) ? words[i] : "no more");
     assert_int_equal(changes->count, ARRAY_LEN(words));
     free(changes);
     policy_free(from);
@@ -99,10 +102,10 @@ static void a_key_that_takes_the_place_of_another_is_told_as_such(void **state)
     };
     assert_ok(policy_make(&maker, &old, &from));
     assert_ok(policy_make(&maker, &new, &to));
-    assert_ok(policy_compare(from, to, &changes));
+    assert_ok(policy_text_compare(from, to, POLICY_CHANGE_MAX, &changes));
     assert_int_equal(changes->count, ARRAY_LEN(words));
     for (size_t i = 0; i < ARRAY_LEN(words); i++)
-        assert_string_equal(changes->items[i].text, words[i]);
+        assert_string_equal(changes->lines[i], words[i]);
     free(changes);
     policy_free(from);
     policy_free(to);
@@ -149,7 +152,7 @@ static struct policy *merged(struct ks *ks, const struct group_config *base, siz
     assert_ok(policy_fingerprint(b, &print, &len));
     assert_ok(policy_merge((struct bytes){print, len}, m, t, &out, &conflicts));
     assert_int_equal(out == NULL, conflicts->count > 0);
-    snprintf(why, POLICY_TEXT_MAX, "%s", conflicts->count > 0 ? conflicts->items[0].text : "");
+    snprintf(why, POLICY_TEXT_MAX, "%s", conflicts->count > 0 ? conflicts->lines[0] : "");
     free(conflicts);
     free(print);
     policy_free(b);
@@ -333,7 +336,7 @@ static void keys_are_merged_one_by_one(void **state)
     theirs = keys(ks, "d", "b");
     assert_ok(policy_merge((struct bytes){print, len}, mine, theirs, &out, &conflicts));
     assert_null(out);
-    assert_string_equal(conflicts->items[0].text,
+    assert_string_equal(conflicts->lines[0],
                         "the pre-shared key for 10.2.0.0/16 was changed both locally and in the cluster");
     free(conflicts);
     free(print);
@@ -471,11 +474,11 @@ static void a_moved_acl_entry_is_the_only_one_reported(void **state)
     }
     struct policy *from = doc(*state, &before, 1), *to = doc(*state, &after, 1);
     struct policy_text *changes;
-    assert_ok(policy_compare(from, to, &changes));
+    assert_ok(policy_text_compare(from, to, POLICY_CHANGE_MAX, &changes));
     assert_int_equal(changes->count, 2);
-    assert_string_equal(changes->items[0].text,
+    assert_string_equal(changes->lines[0],
                         "group blue: ACL entry 1 added: permit tcp 10.0.0.0/8 10.0.0.0/8 port 256");
-    assert_non_null(strstr(changes->items[1].text, "entry 256 removed"));
+    assert_non_null(strstr(changes->lines[1], "entry 256 removed"));
     free(changes);
     policy_free(from);
     policy_free(to);

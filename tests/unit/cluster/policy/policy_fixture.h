@@ -2,6 +2,7 @@
 #ifndef TESTS_UNIT_CLUSTER_POLICY_POLICY_FIXTURE_H
 #define TESTS_UNIT_CLUSTER_POLICY_POLICY_FIXTURE_H
 
+#include "cluster/policy/policy_preview.h"
 #include "cluster/policy/policy_propose.h"
 #include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_psk.h"

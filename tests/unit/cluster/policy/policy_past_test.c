@@ -1,6 +1,7 @@
 /* Random acts from two sides against a plain model: the state is what the last accepted act said, and every revision that is kept can be
  * told from its successors. */
 #include "cluster/access/access.h"
+#include "cluster/policy/policy_history.h"
 #include "cluster/state/ks_anchor.h"
 #include "cluster/state/ks_revision.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
@@ -110,9 +111,9 @@ static void assert_same(struct ks *ks, const struct model *model, const struct p
     struct policy *should;
     struct policy_text *changes;
     assert_ok(policy_make(&maker, say(model, &words), &should));
-    assert_ok(policy_compare(is, should, &changes));
+    assert_ok(policy_text_compare(is, should, POLICY_CHANGE_MAX, &changes));
     if (changes->count > 0)
-        fail_msg("%zu differences: %s", changes->count, changes->items[0].text);
+        fail_msg("%zu differences: %s", changes->count, changes->lines[0]);
     free(changes);
     policy_free(should);
 }

@@ -82,6 +82,16 @@ static struct policy_result commit(struct ks *ks, struct policy *policy)
     return answer;
 }
 
+static struct policy_text *describe_grants(const struct policy *from, const struct policy *to)
+{
+    struct policy_diff diff;
+    struct policy_text *text;
+    assert_ok(policy_diff_init(&diff, from, to));
+    assert_ok(policy_text_grants(&diff, &text));
+    policy_diff_close(&diff);
+    return text;
+}
+
 static char why[POLICY_TEXT_MAX];
 
 static err_t undo(struct ks *ks, uint64_t revision, struct policy **out)
@@ -163,10 +173,10 @@ static struct policy *checked_undo(struct ks *ks, const struct model *history, u
     if (!possible)
         return NULL;
     struct policy *wanted = build(ks, expected), *now = build(ks, &history[last]);
-    assert_ok(policy_compare(wanted, result, &differences));
+    assert_ok(policy_text_compare(wanted, result, POLICY_CHANGE_MAX, &differences));
     if (differences->count > 0)
-        fail_msg("undoing %u at %u: %s", (unsigned)revision, (unsigned)last, differences->items[0].text);
-    assert_ok(policy_restores(now, result, &restores));
+        fail_msg("undoing %u at %u: %s", (unsigned)revision, (unsigned)last, differences->lines[0]);
+    restores = describe_grants(now, result);
     assert_int_equal(restores->listed, model_restores(&history[last], expected));
     free(differences);
     free(restores);
@@ -384,12 +394,17 @@ static void every_kind_of_restored_access_is_named(void **state)
     from[0].rules[from[0].rule_count++] = rule(1);
     to[0].router_certificates = from[1].branches_only = from[1].require_ppk = true;
     from[1].protocol = GROUP_PROTOCOL_GIKEV2;
-    assert_ok(policy_restores(
-        &(struct policy){.groups = from, .group_count = 2, .psks = keys, .psk_count = 2},
-        &(struct policy){.groups = to, .group_count = 2, .psks = &wider, .psk_count = 1}, &restores));
+    restores =
+        describe_grants(&(struct policy){.groups = from, .group_count = 2, .psks = keys, .psk_count = 2},
+                        &(struct policy){.has_groups = true,
+                                         .has_psks = true,
+                                         .groups = to,
+                                         .group_count = 2,
+                                         .psks = &wider,
+                                         .psk_count = 1});
     assert_int_equal(restores->listed, ARRAY_LEN(expected));
     for (size_t i = 0; i < ARRAY_LEN(expected); i++)
-        assert_string_equal(restores->items[i].text, expected[i]);
+        assert_string_equal(restores->lines[i], expected[i]);
     free(restores);
 }
 
@@ -401,10 +416,10 @@ static void long_lists_of_changes_are_complete(void **state)
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(keys); i++)
         keys[i].peer = (struct prefix){addr_v4(10, 3, (uint8_t)(i >> 8), (uint8_t)i), 32};
-    assert_ok(policy_compare_all(&none, &all, &changes));
-    assert_ok(policy_restores(&none, &all, &restores));
-    assert_string_equal(changes->items[POLICY_CHANGE_MAX].text, "pre-shared key for 10.3.4.0/32 added");
-    assert_string_equal(restores->items[POLICY_CHANGE_MAX].text, "deleted pre-shared key for 10.3.4.0/32");
+    assert_ok(policy_text_compare(&none, &all, SIZE_MAX, &changes));
+    restores = describe_grants(&none, &all);
+    assert_string_equal(changes->lines[POLICY_CHANGE_MAX], "pre-shared key for 10.3.4.0/32 added");
+    assert_string_equal(restores->lines[POLICY_CHANGE_MAX], "deleted pre-shared key for 10.3.4.0/32");
     free(changes);
     free(restores);
 }

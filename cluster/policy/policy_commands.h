@@ -1,0 +1,19 @@
+/* policy_commands.h - encodes a difference as replicated commands. They keep the order of the edits, which
+ * cluster/apply requires, and are packed into blobs that each fit one POLICY_PART command. Pure. */
+#ifndef CLUSTER_POLICY_POLICY_COMMANDS_H
+#define CLUSTER_POLICY_POLICY_COMMANDS_H
+
+#include "cluster/policy/policy_diff.h"
+
+struct policy_commands {
+    size_t count;
+    struct bytes blobs[POLICY_PART_MAX];
+};
+
+/* node_id is the proposing server. Close the result after an error too.
+ * E_UNSUPPORTED: a value needs a higher cluster level. E_LIMIT: the change is too large. E_NO_MEMORY. */
+err_t policy_commands_encode(const struct policy_diff *diff, uint32_t level,
+                             const uint8_t node_id[NODE_ID_LEN], struct policy_commands *out) MUST_USE;
+void policy_commands_close(struct policy_commands *commands);
+
+#endif

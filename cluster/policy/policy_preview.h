@@ -1,0 +1,23 @@
+/* policy_preview.h - the dry run of a policy change. It applies the access decision (cluster/access) to the
+ * holders of each group's keys, as if the proposed policy were committed. Pure. */
+#ifndef CLUSTER_POLICY_POLICY_PREVIEW_H
+#define CLUSTER_POLICY_POLICY_PREVIEW_H
+
+#include "cluster/policy/policy.h"
+#include "cluster/state/ks_state.h"
+
+/* A holder that loses access. The pointers are valid only during the callback. */
+struct policy_eviction {
+    const struct ks_group *group;
+    const struct identity *identity;
+    const struct addr *addr;
+    enum denial denial;
+    bool is_former; /* It is no longer registered with this credential. */
+};
+typedef void (*policy_eviction_fn)(void *context, const struct policy_eviction *eviction);
+
+/* Reports whom a change to 'to' would evict, and counts them as the change would. evicted may be NULL. */
+struct eviction_counts policy_preview(const struct ks_state *state, const struct policy *to, uint64_t now_ms,
+                                      policy_eviction_fn evicted, void *context);
+
+#endif
