@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/state/ks_state.h"
+#include "cluster/apply/ks_apply.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
