@@ -1,10 +1,10 @@
-/* Who may have a group's keys, asked at the very index of the log at which a registration is applied. */
+/* The access decision at levels 2 and 3. It is repeated at the log index of each registration, so that a
+ * withdrawal that was committed first takes effect. revoke_test.c covers level 4. */
 #include "cluster/access/bar_table.h"
 #include "cluster/access/compat/level3_evict.h"
+#include "cluster/keys/timeline.h"
 #include "cluster/state/ks_claim.h"
 #include "cluster/state/ks_psk.h"
-
-#include "cluster/keys/timeline.h"
 #include "proto/crypto/prf.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
@@ -24,17 +24,17 @@ static err_t delete_psk(struct ks *ks, const char *range)
     return apply(ks, &c);
 }
 
-/* Group 1 with the members' keys, at level 2. */
+/* Creates group 1 at level 2, with one pre-shared key for all members. */
 static int setup(void **state)
 {
     if (ks_setup_group(state) != 0)
         return -1;
     struct ks *ks = *state;
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = ADMIT_LEVEL};
-    return apply(ks, &raise) == E_OK && set_psk(ks, "10.2.2.0/24", "one for all") == E_OK ? 0 : -1;
+    return ks_raise_level(ks, ADMIT_LEVEL) == E_OK && set_psk(ks, "10.2.2.0/24", "one for all") == E_OK ? 0
+                                                                                                        : -1;
 }
 
-/* What a server proposes that looked at member n when its key had that tag. */
+/* Registers member n, as proposed by a server that authenticated it when its key had this tag. */
 static err_t admit_as(struct ks *ks, uint8_t n, const struct identity *identity, uint64_t tag)
 {
     const struct group_record *r = &group_of(ks, 1)->record;
@@ -49,7 +49,7 @@ static err_t admit_as(struct ks *ks, uint8_t n, const struct identity *identity,
     return apply(ks, &c);
 }
 
-static uint64_t tag_now(const struct ks *ks, uint8_t n)
+static uint64_t current_tag(const struct ks *ks, uint8_t n)
 {
     struct addr addr = addr_v4(10, 2, 2, n);
     return ks_claim_tag(&ks->state, PROOF_PSK, &addr);
@@ -58,7 +58,7 @@ static uint64_t tag_now(const struct ks *ks, uint8_t n)
 static err_t admit(struct ks *ks, uint8_t n)
 {
     struct identity identity = member_id(n);
-    return admit_as(ks, n, &identity, tag_now(ks, n));
+    return admit_as(ks, n, &identity, current_tag(ks, n));
 }
 
 static err_t bar(struct ks *ks, uint8_t n)
@@ -73,40 +73,40 @@ static err_t readmit(struct ks *ks, uint8_t n)
     return apply(ks, &c);
 }
 
-static void a_member_is_registered_with_what_proved_it(void **state)
+static void a_registration_records_the_credential_type(void **state)
 {
     struct ks *ks = *state;
     assert_ok(admit(ks, 1));
     assert_int_equal(member_of(ks, 1, 1)->proof, PROOF_PSK);
 }
 
-/* Another server looked at it before it had applied the withdrawal. */
-static void a_key_that_was_withdrawn_meanwhile_registers_nobody(void **state)
+/* Another server authenticated the member before it had applied the withdrawal. */
+static void a_key_deleted_before_the_commit_is_rejected(void **state)
 {
     struct ks *ks = *state;
     struct identity identity = member_id(1);
-    uint64_t tag = tag_now(ks, 1);
+    uint64_t tag = current_tag(ks, 1);
     assert_ok(delete_psk(ks, "10.2.2.0/24"));
     assert_err(admit_as(ks, 1, &identity, tag), E_AUTH);
     assert_null(member_of(ks, 1, 1));
 }
 
-static void nor_does_one_that_was_replaced(void **state)
+static void a_key_replaced_before_the_commit_is_rejected(void **state)
 {
     struct ks *ks = *state;
     struct identity identity = member_id(1);
-    uint64_t tag = tag_now(ks, 1);
+    uint64_t tag = current_tag(ks, 1);
     assert_ok(set_psk(ks, "10.2.2.0/24", "another"));
     assert_err(admit_as(ks, 1, &identity, tag), E_AUTH);
     assert_ok(admit(ks, 1));
-    tag = tag_now(ks, 1);
-    assert_ok(set_psk(ks, "10.2.2.1/32", "its own")); /* the more specific one counts from now on */
+    tag = current_tag(ks, 1);
+    assert_ok(set_psk(ks, "10.2.2.1/32", "its own")); /* The more specific key now applies to member 1. */
     assert_err(admit_as(ks, 1, &identity, tag), E_AUTH);
     identity = member_id(2);
     assert_ok(admit_as(ks, 2, &identity, tag));
 }
 
-static err_t set_revocations(struct ks *ks, const char *list)
+static err_t set_crl(struct ks *ks, const char *list)
 {
     struct command c = {.type = CMD_ANCHOR_SET};
     struct anchor_record *anchor = &c.u.anchor_set.anchor;
@@ -118,6 +118,7 @@ static err_t set_revocations(struct ks *ks, const char *list)
     return apply(ks, &c);
 }
 
+/* mark identifies the certificate. */
 static err_t admit_by_certificate(struct ks *ks, uint8_t n, uint64_t tag, uint64_t mark)
 {
     const struct group_record *r = &group_of(ks, 1)->record;
@@ -133,30 +134,30 @@ static err_t admit_by_certificate(struct ks *ks, uint8_t n, uint64_t tag, uint64
     return apply(ks, &c);
 }
 
-/* The list that revokes its certificate was committed while a server that did not have it yet looked at it. */
-static void a_certificate_that_was_revoked_meanwhile_registers_nobody(void **state)
+/* The CRL was committed while a server that did not have it yet was verifying the certificate. */
+static void a_certificate_revoked_before_the_commit_is_rejected(void **state)
 {
     struct ks *ks = *state;
     struct addr addr = addr_v4(10, 2, 2, 1);
-    assert_ok(set_revocations(ks, "nobody"));
+    assert_ok(set_crl(ks, "nobody"));
     uint64_t tag = ks_claim_tag(&ks->state, PROOF_CERT, &addr);
     assert_ok(admit_by_certificate(ks, 2, tag, 22));
-    assert_ok(set_revocations(ks, "member 1"));
+    assert_ok(set_crl(ks, "member 1"));
     assert_err(admit_by_certificate(ks, 1, tag, 11), E_AUTH);
     assert_null(member_of(ks, 1, 1));
-    assert_ok(
-        admit_by_certificate(ks, 1, ks_claim_tag(&ks->state, PROOF_CERT, &addr), 12)); /* with a new one */
+    tag = ks_claim_tag(&ks->state, PROOF_CERT, &addr);
+    assert_ok(admit_by_certificate(ks, 1, tag, 12)); /* It returns with a new certificate. */
 }
 
-static void who_is_revoked_is_out_and_the_others_begin_anew(void **state)
+static void revoking_a_member_removes_it_and_requests_a_reset(void **state)
 {
     struct ks *ks = *state;
     struct addr addr = addr_v4(10, 2, 2, 1);
     struct command c = {.type = CMD_MEMBER_REVOKED, .u.member_revoked = {1, member_id(1), 11}};
-    assert_ok(set_revocations(ks, "nobody"));
+    assert_ok(set_crl(ks, "nobody"));
     uint64_t tag = ks_claim_tag(&ks->state, PROOF_CERT, &addr);
     assert_ok(admit_by_certificate(ks, 1, tag, 12));
-    assert_err(apply(ks, &c), E_STALE); /* it has registered with another certificate since */
+    assert_err(apply(ks, &c), E_STALE); /* It has registered with another certificate since. */
     assert_ok(admit_by_certificate(ks, 1, tag, 11));
     assert_ok(admit_by_certificate(ks, 2, tag, 22));
     assert_false(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
@@ -166,12 +167,12 @@ static void who_is_revoked_is_out_and_the_others_begin_anew(void **state)
     assert_true(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
 }
 
-/* Certificate 11 has two names, and is a member by both; nobody can make it leave one of them at home. */
-static void a_certificate_is_put_out_with_all_its_names(void **state)
+/* Certificate 11 has two names and has registered under both. Barring one name must exclude the other. */
+static void a_bar_covers_all_names_of_a_certificate(void **state)
 {
     struct ks *ks = *state;
     struct addr addr = addr_v4(10, 2, 2, 1);
-    assert_ok(set_revocations(ks, "nobody"));
+    assert_ok(set_crl(ks, "nobody"));
     uint64_t tag = ks_claim_tag(&ks->state, PROOF_CERT, &addr);
     assert_ok(admit_by_certificate(ks, 1, tag, 11));
     assert_ok(admit_by_certificate(ks, 2, tag, 11));
@@ -182,13 +183,13 @@ static void a_certificate_is_put_out_with_all_its_names(void **state)
     assert_non_null(member_of(ks, 1, 3));
     assert_err(admit_by_certificate(ks, 2, tag, 11), E_BARRED);
     assert_err(admit_by_certificate(ks, 4, tag, 11), E_BARRED);
-    assert_err(admit_by_certificate(ks, 1, tag, 12), E_BARRED); /* its name is out with any certificate */
+    assert_err(admit_by_certificate(ks, 1, tag, 12), E_BARRED); /* The name is barred with any certificate. */
     assert_ok(admit_by_certificate(ks, 2, tag, 22));
     assert_ok(readmit(ks, 1));
     assert_ok(admit_by_certificate(ks, 4, tag, 11));
 }
 
-static void a_list_that_was_changed_meanwhile_counts(void **state)
+static void the_current_member_list_applies(void **state)
 {
     struct ks *ks = *state;
     struct group_config config = test_config("blue", 3333);
@@ -199,7 +200,7 @@ static void a_list_that_was_changed_meanwhile_counts(void **state)
     assert_err(admit(ks, 2), E_NOT_AUTHORIZED);
 }
 
-static void who_is_put_out_stays_out_until_it_is_admitted(void **state)
+static void a_bar_lasts_until_the_member_is_readmitted(void **state)
 {
     struct ks *ks = *state;
     struct identity other_name = {.type = ID_FQDN, .len = 5, .data = "other"};
@@ -210,7 +211,7 @@ static void who_is_put_out_stays_out_until_it_is_admitted(void **state)
     assert_null(member_of(ks, 1, 1));
     assert_non_null(member_of(ks, 1, 2));
     assert_err(admit(ks, 1), E_BARRED);
-    assert_err(admit_as(ks, 1, &other_name, tag_now(ks, 1)), E_BARRED); /* its key may claim any name */
+    assert_err(admit_as(ks, 1, &other_name, current_tag(ks, 1)), E_BARRED); /* Its address is barred too. */
     assert_ok(set_psk(ks, "10.2.2.0/24", "another"));
     assert_err(admit(ks, 1), E_BARRED);
     assert_ok(admit(ks, 2));
@@ -218,15 +219,15 @@ static void who_is_put_out_stays_out_until_it_is_admitted(void **state)
     struct barred_record record;
     assert_true(bar_table_get(&ks->state, 1, &identity, &record));
     assert_string_equal(record.by, "anna@noc");
-    assert_ok(bar(ks, 1)); /* again: no second row */
+    assert_ok(bar(ks, 1)); /* Repeating the command adds no row. */
     assert_false(ks->result.changed);
     assert_ok(readmit(ks, 1));
     assert_err(readmit(ks, 1), E_NOT_FOUND);
     assert_ok(admit(ks, 1));
 }
 
-/* By a server without a quorum, which could not know. */
-static void nor_does_a_minority_bring_it_back(void **state)
+/* The server had no quorum, so it could not know of the bar. */
+static void minority_service_does_not_readmit_a_barred_member(void **state)
 {
     struct ks *ks = *state;
     assert_ok(bar(ks, 1));
@@ -238,8 +239,8 @@ static void nor_does_a_minority_bring_it_back(void **state)
     assert_err(apply(ks, &c), E_BARRED);
 }
 
-/* A server without a quorum gave the keys of now to one whose own were withdrawn: it knows of no withdrawal. */
-static void who_was_out_when_a_minority_served_it_loses_what_it_got(void **state)
+/* A server without quorum did not know of the withdrawal, and released the current keys. */
+static void minority_service_with_a_deleted_key_requests_a_reset(void **state)
 {
     struct ks *ks = *state;
     assert_ok(admit(ks, 1));
@@ -258,11 +259,11 @@ static void who_was_out_when_a_minority_served_it_loses_what_it_got(void **state
     assert_true(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
 }
 
-/* Which certificate it was is known, so that a list can name it. */
-static void whom_a_minority_served_by_certificate_can_be_revoked(void **state)
+/* The certificate is recorded, so that a later CRL can match it. */
+static void minority_service_records_the_certificate(void **state)
 {
     struct ks *ks = *state;
-    assert_ok(set_revocations(ks, "nobody"));
+    assert_ok(set_crl(ks, "nobody"));
     struct command c = {.type = CMD_MEMBER_SERVED,
                         .u.member_served = {.group_id = 1,
                                             .identity = member_id(2),
@@ -276,7 +277,7 @@ static void whom_a_minority_served_by_certificate_can_be_revoked(void **state)
     assert_int_equal(member_of(ks, 1, 2)->proof_mark, 22);
 }
 
-static void who_can_be_put_out_is_bounded(void **state)
+static void the_number_of_bars_is_bounded(void **state)
 {
     struct ks *ks = *state;
     static const uint64_t seed[2] = {1, 2};
@@ -289,33 +290,33 @@ static void who_can_be_put_out_is_bounded(void **state)
     assert_ok(bar(ks, 3));
 }
 
-static size_t sweep(struct ks *ks)
+static size_t evict_denied(struct ks *ks)
 {
     struct store_txn *txn;
     struct apply_result result = {0};
     assert_ok(store_begin_write(ks->store, &txn));
     struct ks_apply a = {&ks->state, txn, ks->now_ms, &result, on_removed_member, ks, NULL, E_OK};
-    size_t lost = level3_evict_all_denied(&a, ks_state_edit_group(&ks->state, 1));
+    size_t evicted = level3_evict_all_denied(&a, ks_state_edit_group(&ks->state, 1));
     assert_ok(store_commit(txn));
     compare_with_rows(ks);
-    return lost;
+    return evicted;
 }
 
-static void who_lost_its_right_is_swept_out(void **state)
+static void only_members_without_a_key_are_evicted(void **state)
 {
     struct ks *ks = *state;
     for (uint8_t n = 1; n <= 5; n++)
         assert_ok(admit(ks, n));
-    assert_int_equal(sweep(ks), 0);
+    assert_int_equal(evict_denied(ks), 0);
     assert_ok(set_psk(ks, "10.2.2.5/32", "of its own"));
-    assert_int_equal(sweep(ks), 0); /* another key: it needs that when it comes again, and stays till then */
+    assert_int_equal(evict_denied(ks), 0); /* Member 5 needs its new key only when it registers again. */
     assert_ok(delete_psk(ks, "10.2.2.0/24"));
-    assert_int_equal(sweep(ks), 4);
+    assert_int_equal(evict_denied(ks), 4);
     assert_non_null(member_of(ks, 1, 5));
     assert_int_equal(ks->removed, 4);
 }
 
-static void others_with_the_same_key_are_counted(void **state)
+static void members_that_share_a_key_are_counted(void **state)
 {
     struct ks *ks = *state;
     struct prefix range, all;
@@ -332,11 +333,10 @@ static void others_with_the_same_key_are_counted(void **state)
 /* Member 1 enrols and registers. The key for 10.2.2.0/24 covers its address too. */
 static void enrol_first(struct ks *ks, uint32_t level, bool use_token)
 {
-    struct command raise = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = level};
     struct prefix peer = {addr_v4(10, 2, 2, 1), 32};
     struct psk_record key;
     if (level > ks->state.level)
-        assert_ok(apply(ks, &raise));
+        assert_ok(ks_raise_level(ks, level));
     assert_ok(ks_psk_seal(&ks->state, &ks->wrap, &ks->rng, &peer, bytes_of_text("enrolled"), &key));
     struct command set = {.type = CMD_ENROL_SET,
                           .u.enrol_set = {peer, {.group_id = 1, .key = key.psk, .expires_ms = UINT64_MAX}}};
@@ -358,12 +358,12 @@ static void revoking_an_enrolled_key_evicts_its_holder(void **state)
                                                  .endpoint = {addr_v4(10, 2, 2, 1), 848},
                                                  .has_details = true,
                                                  .proof = PROOF_PSK,
-                                                 .proof_tag = tag_now(ks, 1)}};
+                                                 .proof_tag = current_tag(ks, 1)}};
     assert_ok(delete_psk(ks, "10.2.2.1/32"));
     assert_null(member_of(ks, 1, 1));
     assert_non_null(member_of(ks, 1, 2));
     assert_int_not_equal(group_of(ks, 1)->keys.requests[REQUEST_RESET], 0);
-    assert_err(apply(ks, &served), E_AUTH); /* A partitioned server does not bring it back. */
+    assert_err(apply(ks, &served), E_AUTH); /* A partitioned server cannot readmit it. */
 }
 
 static void revoking_the_key_of_an_absent_member_replaces_the_group_keys(void **state)
@@ -395,26 +395,26 @@ static void a_level_2_log_replays_without_the_eviction(void **state)
 
 int main(void)
 {
-#define WITH(test) cmocka_unit_test_setup_teardown(test, setup, ks_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, ks_teardown)
     const struct CMUnitTest tests[] = {
-        WITH(a_member_is_registered_with_what_proved_it),
-        WITH(a_key_that_was_withdrawn_meanwhile_registers_nobody),
-        WITH(nor_does_one_that_was_replaced),
-        WITH(a_certificate_that_was_revoked_meanwhile_registers_nobody),
-        WITH(who_is_revoked_is_out_and_the_others_begin_anew),
-        WITH(a_certificate_is_put_out_with_all_its_names),
-        WITH(a_list_that_was_changed_meanwhile_counts),
-        WITH(who_is_put_out_stays_out_until_it_is_admitted),
-        WITH(nor_does_a_minority_bring_it_back),
-        WITH(who_was_out_when_a_minority_served_it_loses_what_it_got),
-        WITH(whom_a_minority_served_by_certificate_can_be_revoked),
-        WITH(who_can_be_put_out_is_bounded),
-        WITH(who_lost_its_right_is_swept_out),
-        WITH(others_with_the_same_key_are_counted),
-        WITH(revoking_an_enrolled_key_evicts_its_holder),
-        WITH(revoking_the_key_of_an_absent_member_replaces_the_group_keys),
-        WITH(revoking_an_unused_token_evicts_nobody),
-        WITH(a_level_2_log_replays_without_the_eviction),
+        TEST(a_registration_records_the_credential_type),
+        TEST(a_key_deleted_before_the_commit_is_rejected),
+        TEST(a_key_replaced_before_the_commit_is_rejected),
+        TEST(a_certificate_revoked_before_the_commit_is_rejected),
+        TEST(revoking_a_member_removes_it_and_requests_a_reset),
+        TEST(a_bar_covers_all_names_of_a_certificate),
+        TEST(the_current_member_list_applies),
+        TEST(a_bar_lasts_until_the_member_is_readmitted),
+        TEST(minority_service_does_not_readmit_a_barred_member),
+        TEST(minority_service_with_a_deleted_key_requests_a_reset),
+        TEST(minority_service_records_the_certificate),
+        TEST(the_number_of_bars_is_bounded),
+        TEST(only_members_without_a_key_are_evicted),
+        TEST(members_that_share_a_key_are_counted),
+        TEST(revoking_an_enrolled_key_evicts_its_holder),
+        TEST(revoking_the_key_of_an_absent_member_replaces_the_group_keys),
+        TEST(revoking_an_unused_token_evicts_nobody),
+        TEST(a_level_2_log_replays_without_the_eviction),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,4 @@
-/* Bars and removals last until they are lifted explicitly. The fixture compares the state with its stored rows after
- * every command. */
+/* Bars and removals last until they are lifted explicitly, whatever happens to their groups. */
 #include "cluster/access/access.h"
 #include "cluster/access/bars.h"
 #include "cluster/state/ks_branch.h"
@@ -21,12 +20,6 @@ static struct identity identity_of(const char *text)
     return identity;
 }
 
-static void raise_level(struct ks *ks, uint32_t level)
-{
-    assert_ok(
-        apply(ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = level}));
-}
-
 static void set_groups(struct ks *ks, const struct group_config *groups, size_t count)
 {
     assert_ok(act(ks, &(struct policy_spec){.has_groups = true, .groups = groups, .group_count = count}).err);
@@ -44,7 +37,7 @@ static err_t bar(struct ks *ks, const char *group, const char *router)
                                        .u.member_barred = {id_of(ks, group), identity_of(router), "anna"}});
 }
 
-static err_t admit(struct ks *ks, const char *group, const char *router)
+static err_t readmit(struct ks *ks, const char *group, const char *router)
 {
     return apply(ks, &(struct command){.type = CMD_MEMBER_READMITTED,
                                        .u.member_readmitted = {id_of(ks, group), identity_of(router)}});
@@ -66,14 +59,14 @@ static err_t edit_branch(struct ks *ks, const char *router, enum action action)
     return apply(ks, &(struct command){.type = CMD_BRANCH_CHANGE, .u.branch_change.edits = writer_bytes(&w)});
 }
 
-static void retire(struct ks *ks, const char *router)
+static void add_and_remove_branch(struct ks *ks, const char *router)
 {
     assert_ok(edit_branch(ks, router, ADD));
     assert_ok(edit_branch(ks, router, REMOVE));
 }
 
 /* The router presents another name of its certificate, from an unrelated address. */
-static bool is_out(const struct ks *ks, const char *group, const char *router)
+static bool is_excluded(const struct ks *ks, const char *group, const char *router)
 {
     struct identity presented = identity_of("alias.example.net"), name = identity_of(router);
     struct addr from = addr_v4(192, 0, 2, 1);
@@ -91,7 +84,7 @@ static int setup_level_3(void **state)
     if (ks_setup_ready(state) != 0)
         return -1;
     struct group_config blue = test_config("blue", 1);
-    raise_level(*state, BRANCH_LEVEL);
+    assert_ok(ks_raise_level(*state, BRANCH_LEVEL));
     key_all(*state);
     set_groups(*state, &blue, 1);
     assert_ok(new_keys(*state, 1));
@@ -102,13 +95,13 @@ static int setup(void **state)
 {
     if (setup_level_3(state) != 0)
         return -1;
-    raise_level(*state, REMOVALS_LEVEL);
+    assert_ok(ks_raise_level(*state, REMOVALS_LEVEL));
     return 0;
 }
 
-/* ---- random histories ---- */
+/* ---- Random histories ---- */
 
-/* What the operator believes. A group keeps its slot through every rename, renumbering and deletion. */
+/* The expected bars and removals. A group keeps its slot through every rename, renumbering and deletion. */
 struct model {
     struct slot {
         bool exists, barred[ROUTERS], admitted[ROUTERS];
@@ -153,20 +146,20 @@ static void apply_model(struct ks *ks, const struct model *m)
 static void change_group(struct ks *ks, struct model *m, struct slot *slot)
 {
     struct label label = slot->history[slot->count - 1];
-    unsigned how = draw(m, 4);
-    if (how == 1)
+    unsigned choice = draw(m, 4);
+    if (choice == 1)
         label.name = m->next_label++;
-    if (how == 2)
+    if (choice == 2)
         label.number = m->next_label++;
-    if (how == 3)
+    if (choice == 3)
         label = slot->history[draw(m, slot->count)];
-    slot->exists = how != 0;
+    slot->exists = choice != 0;
     slot->history[slot->count++] = label;
     apply_model(ks, m);
 }
 
 /* In one change, each of several groups gets the number of the next. The last gets the first's, or a new one. */
-static void pass_numbers(struct ks *ks, struct model *m)
+static void rotate_numbers(struct ks *ks, struct model *m)
 {
     static struct slot before[GROUPS];
     size_t first = draw(m, GROUPS), count = 2 + draw(m, GROUPS - 1);
@@ -191,29 +184,31 @@ static void pass_numbers(struct ks *ks, struct model *m)
     apply_model(ks, m);
 }
 
+/* Bars or readmits router r in one group, or removes or adds it as a branch. */
 static void change_router(struct ks *ks, struct model *m, struct slot *slot, unsigned r)
 {
     char name[GROUP_NAME_MAX];
-    unsigned how = draw(m, r == HOLDER ? 2 : 5);
-    if (how == 0 && slot->exists) {
+    unsigned choice = draw(m, r == HOLDER ? 2 : 5);
+    if (choice == 0 && slot->exists) {
         assert_ok(bar(ks, name_of(slot, name), routers[r]));
         slot->barred[r] = true;
-    } else if (how == 1 && slot->exists) {
-        bool was_out = slot->barred[r] || (m->removed[r] && !slot->admitted[r]);
-        assert_err(admit(ks, name_of(slot, name), routers[r]), was_out ? E_OK : E_NOT_FOUND);
+    } else if (choice == 1 && slot->exists) {
+        bool was_excluded = slot->barred[r] || (m->removed[r] && !slot->admitted[r]);
+        assert_err(readmit(ks, name_of(slot, name), routers[r]), was_excluded ? E_OK : E_NOT_FOUND);
         slot->barred[r] = false;
         slot->admitted[r] = true;
-    } else if (how == 2) {
-        retire(ks, routers[r]);
+    } else if (choice == 2) {
+        add_and_remove_branch(ks, routers[r]);
         m->removed[r] = true;
         for (size_t g = 0; g < GROUPS; g++)
             m->slots[g].admitted[r] = false;
     } else if (r != HOLDER) {
-        assert_ok(edit_branch(ks, routers[r], how == 3 ? READMIT : ADD));
-        m->removed[r] &= how != 3;
+        assert_ok(edit_branch(ks, routers[r], choice == 3 ? READMIT : ADD));
+        m->removed[r] &= choice != 3;
     }
 }
 
+/* The holder must have been evicted if it is barred. Otherwise it registers, so that a later bar can evict it. */
 static void check_holder(struct ks *ks, uint32_t group_id, bool is_barred)
 {
     if (is_barred)
@@ -236,19 +231,19 @@ static void run_history(struct ks *ks, uint64_t seed)
         /* A dry run reads the time of the last command. */
         assert_err(apply(ks, &(struct command){.type = CMD_MEMBER_READMITTED}), E_NOT_FOUND);
         ks->quick = step % 16 != 0;
-        unsigned how = draw(&m, 10);
-        if (how == 0)
-            pass_numbers(ks, &m);
-        else if (how < 4)
+        unsigned choice = draw(&m, 10);
+        if (choice == 0)
+            rotate_numbers(ks, &m);
+        else if (choice < 4)
             change_group(ks, &m, slot);
         else
-            change_router(ks, &m, slot, how < 6 ? HOLDER : draw(&m, HOLDER));
+            change_router(ks, &m, slot, choice < 6 ? HOLDER : draw(&m, HOLDER));
         for (slot = m.slots; slot < m.slots + GROUPS; slot++) {
             if (slot->exists && !ks_state_group_by_name(&ks->state, name_of(slot, name))->record.has_kek &&
                 draw(&m, 4) == 0)
                 assert_ok(new_keys(ks, id_of(ks, name))); /* A deleted group is kept while it has keys. */
             for (unsigned r = 0; r < ROUTERS && slot->exists; r++)
-                if (is_out(ks, name_of(slot, name), routers[r]) !=
+                if (is_excluded(ks, name_of(slot, name), routers[r]) !=
                     (slot->barred[r] || (m.removed[r] && !slot->admitted[r])))
                     fail_msg("seed %u, step %u: %s in %s", (unsigned)seed, step, routers[r], name);
             if (slot->exists)
@@ -268,7 +263,7 @@ static void only_a_readmission_ends_a_bar_or_a_removal(void **state)
     assert_true(inherited_evictions > SEEDS);
 }
 
-/* ---- examples ---- */
+/* ---- Examples ---- */
 
 static void two_successors_of_a_group_are_readmitted_separately(void **state)
 {
@@ -277,10 +272,10 @@ static void two_successors_of_a_group_are_readmitted_separately(void **state)
     assert_ok(bar(ks, "blue", "10.2.2.1"));
     set_groups(ks, NULL, 0);
     set_groups(ks, groups, ARRAY_LEN(groups));
-    assert_false(is_out(ks, "red", "10.2.2.1"));
-    assert_true(is_out(ks, "blue", "10.2.2.1"));
-    assert_ok(admit(ks, "blue", "10.2.2.1"));
-    assert_true(is_out(ks, "green", "10.2.2.1"));
+    assert_false(is_excluded(ks, "red", "10.2.2.1"));
+    assert_true(is_excluded(ks, "blue", "10.2.2.1"));
+    assert_ok(readmit(ks, "blue", "10.2.2.1"));
+    assert_true(is_excluded(ks, "green", "10.2.2.1"));
 }
 
 static void a_name_keeps_its_bars_until_another_group_uses_it(void **state)
@@ -290,12 +285,12 @@ static void a_name_keeps_its_bars_until_another_group_uses_it(void **state)
     assert_ok(bar(ks, "blue", "10.2.2.1"));
     set_groups(ks, groups, 1);
     set_groups(ks, groups, 2);
-    assert_true(is_out(ks, "blue", "10.2.2.1"));
-    assert_ok(admit(ks, "blue", "10.2.2.1"));
+    assert_true(is_excluded(ks, "blue", "10.2.2.1"));
+    assert_ok(readmit(ks, "blue", "10.2.2.1"));
     groups[1] = test_config("blue", 3);
     set_groups(ks, groups, 2);
-    assert_false(is_out(ks, "blue", "10.2.2.1"));
-    assert_true(is_out(ks, "old", "10.2.2.1"));
+    assert_false(is_excluded(ks, "blue", "10.2.2.1"));
+    assert_true(is_excluded(ks, "old", "10.2.2.1"));
 }
 
 static void a_removal_covers_later_groups_and_those_with_branches_only(void **state)
@@ -304,10 +299,10 @@ static void a_removal_covers_later_groups_and_those_with_branches_only(void **st
     struct group_config groups[] = {test_config("blue", 1), test_config("green", 2)};
     groups[0].branches_only = true;
     set_groups(ks, groups, 1);
-    retire(ks, "Shop.example.net");
+    add_and_remove_branch(ks, "Shop.example.net");
     groups[0].branches_only = false;
     set_groups(ks, groups, 2);
-    assert_true(is_out(ks, "blue", "shop.example.net") && is_out(ks, "green", "shop.example.net"));
+    assert_true(is_excluded(ks, "blue", "shop.example.net") && is_excluded(ks, "green", "shop.example.net"));
     assert_int_equal(ks->state.barred.count, 1);
 }
 
@@ -317,19 +312,19 @@ static void the_upgrade_changes_no_access_and_makes_old_bars_durable(void **stat
     struct group_config groups[] = {test_config("blue", 1), test_config("green", 2), test_config("red", 3)};
     set_groups(ks, groups, 3);
     assert_ok(bar(ks, "red", "depot.example.net"));
-    retire(ks, "shop.example.net");
-    assert_ok(admit(ks, "green", "shop.example.net"));
+    add_and_remove_branch(ks, "shop.example.net");
+    assert_ok(readmit(ks, "green", "shop.example.net"));
     assert_err(edit_branch(ks, "shop.example.net", READMIT), E_RANGE);
     set_groups(ks, groups, 2);
-    raise_level(ks, REMOVALS_LEVEL);
+    assert_ok(ks_raise_level(ks, REMOVALS_LEVEL));
     groups[2] = test_config("red", 4);
     set_groups(ks, groups, 3);
     assert_ok(edit_branch(ks, "shop.example.net", ADD));
-    assert_true(is_out(ks, "blue", "shop.example.net") && is_out(ks, "red", "shop.example.net"));
-    assert_false(is_out(ks, "green", "shop.example.net"));
+    assert_true(is_excluded(ks, "blue", "shop.example.net") && is_excluded(ks, "red", "shop.example.net"));
+    assert_false(is_excluded(ks, "green", "shop.example.net"));
     assert_ok(edit_branch(ks, "shop.example.net", READMIT));
-    assert_false(is_out(ks, "blue", "shop.example.net") || is_out(ks, "red", "shop.example.net"));
-    assert_true(is_out(ks, "red", "depot.example.net"));
+    assert_false(is_excluded(ks, "blue", "shop.example.net") || is_excluded(ks, "red", "shop.example.net"));
+    assert_true(is_excluded(ks, "red", "depot.example.net"));
 }
 
 static err_t issue_token(struct ks *ks, uint8_t n)
@@ -348,19 +343,19 @@ static void an_enrolled_router_is_removed_as_a_branch_and_readmitted_by_a_token(
                                 .u.enrol_set = {{router, 32}, {.group_id = 1}, .keeps_removal = true}};
     assert_err(apply(ks, &overtaken), E_NOT_AUTHORIZED);
     assert_null(ks_psk_enrolled(&ks->state, &router));
-    assert_true(is_out(ks, "blue", "10.2.2.1"));
+    assert_true(is_excluded(ks, "blue", "10.2.2.1"));
     assert_ok(issue_token(ks, 1));
-    assert_false(is_out(ks, "blue", "10.2.2.1"));
+    assert_false(is_excluded(ks, "blue", "10.2.2.1"));
     struct access_view view = access_view_of(&ks->state, group_of(ks, 1));
     struct identity identity = identity_from_addr(&router);
-    for (enum member_proof proof = PROOF_PSK; proof <= PROOF_CERT;
-         proof++) { /* The removed router stays out. */
+    /* The credentials of the removed router are still rejected. */
+    for (enum member_proof proof = PROOF_PSK; proof <= PROOF_CERT; proof++) {
         struct ks_claim claim = {.identity = &identity, .peer = &router, .proof = proof};
         assert_int_equal(access_decide(&view, &claim, ACCESS_REGISTER), DENIAL_BRANCH);
     }
     assert_ok(bar(ks, "blue", "10.2.2.1"));
     assert_ok(issue_token(ks, 1));
-    assert_true(is_out(ks, "blue", "10.2.2.1"));
+    assert_true(is_excluded(ks, "blue", "10.2.2.1"));
 }
 
 static err_t register_certificate(struct ks *ks, const char *name, struct addr from)
@@ -377,7 +372,7 @@ static err_t register_certificate(struct ks *ks, const char *name, struct addr f
     return apply(ks, &(struct command){.type = CMD_MEMBER_ADMITTED, .u.member_admitted = c});
 }
 
-static bool address_is_out(const struct ks *ks, struct addr addr)
+static bool address_is_excluded(const struct ks *ks, struct addr addr)
 {
     struct identity identity = identity_from_addr(&addr);
     return bars_match(&ks->state, group_of(ks, 1),
@@ -391,16 +386,16 @@ static void a_removal_covers_the_address_of_the_router_but_not_its_successor(voi
         {{addr_v4(10, 2, 2, 3), 32}, bytes_of_text("one"), "vault.example.net"},
         {{addr_v4(10, 2, 2, 4), 32}, bytes_of_text("two"), "*.example.net"}};
     assert_ok(act(ks, &(struct policy_spec){.has_psks = true, .psks = psks, .psk_count = 2}).err);
-    retire(ks, "vault.example.net"); /* It has never registered. */
-    assert_true(address_is_out(ks, addr_v4(10, 2, 2, 3)));
-    assert_false(address_is_out(ks, addr_v4(10, 2, 2, 4)));
+    add_and_remove_branch(ks, "vault.example.net"); /* It has never registered. */
+    assert_true(address_is_excluded(ks, addr_v4(10, 2, 2, 3)));
+    assert_false(address_is_excluded(ks, addr_v4(10, 2, 2, 4)));
 
     assert_ok(issue_token(ks, 2));
     for (uint8_t n = 1; n <= 2; n++) {
         const char *name = n == 1 ? "shop.example.net" : "depot.example.net";
         assert_ok(register_certificate(ks, name, addr_v4(10, 2, 2, n)));
         assert_ok(edit_branch(ks, name, REMOVE));
-        assert_int_equal(address_is_out(ks, addr_v4(10, 2, 2, n)), n == 1);
+        assert_int_equal(address_is_excluded(ks, addr_v4(10, 2, 2, n)), n == 1);
     }
 }
 
@@ -410,7 +405,7 @@ static void after_an_upgrade_a_removal_resets_groups_that_the_branch_does_not_li
     assert_ok(edit_branch(ks, "shop.example.net", ADD));
     assert_ok(
         register_certificate(ks, "10.2.2.1", addr_v4(10, 2, 2, 1))); /* Its other names are not recorded. */
-    raise_level(ks, REMOVALS_LEVEL);
+    assert_ok(ks_raise_level(ks, REMOVALS_LEVEL));
     assert_false(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
     assert_ok(edit_branch(ks, "shop.example.net", REMOVE));
     assert_true(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
@@ -426,6 +421,7 @@ static void a_full_table_refuses_additions_but_no_removal(void **state)
     assert_ok(bar(ks, "blue", "unknown.example.net"));
     assert_err(bar(ks, "blue", "another.example.net"), E_FULL);
     assert_err(join(ks, 1, 3), E_FULL);
+    assert_int_equal(ks->result.refusal, CAPACITY_BARS_FULL);
     assert_err(issue_token(ks, 3), E_FULL);
     assert_err(edit_branch(ks, "depot.example.net", ADD), E_STALE);
     assert_ok(join(ks, 1, 1));
@@ -461,7 +457,7 @@ static void groups_are_refused_before_the_bars_of_a_deleted_one_are_forgotten(vo
     assert_non_null(strstr(answer.why, "too many deleted groups"));
     group = test_config("G0", FORMER_GROUP_MAX + 1);
     set_groups(ks, &group, 1);
-    assert_true(is_out(ks, "G0", "10.2.2.1"));
+    assert_true(is_excluded(ks, "G0", "10.2.2.1"));
 }
 
 static void only_a_bar_on_a_holder_replaces_the_keys(void **state)
@@ -469,7 +465,7 @@ static void only_a_bar_on_a_holder_replaces_the_keys(void **state)
     struct ks *ks = *state;
     assert_ok(join(ks, 1, 1));
     assert_ok(bar(ks, "blue", "10.2.2.9"));
-    retire(ks, "10.2.2.8");
+    add_and_remove_branch(ks, "10.2.2.8");
     assert_false(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
     assert_ok(
         apply(ks, &(struct command){.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(1)}}));

@@ -10,6 +10,7 @@
 /* Each root issues two certificates and an intermediate CA, which issues two more. */
 enum { ROOTS = 3, ENDS = 4, ROUNDS = 60 };
 
+/* The first two families have the same names and serial numbers. renewed has the key of root. */
 struct family {
     struct pki_cert root, renewed, ca, ends[ENDS];
     struct x509_seen seen[ENDS];
@@ -123,8 +124,8 @@ static enum certificate_status openssl_status(const struct family *f, const stru
 {
     X509_STORE *store = X509_STORE_new();
     X509_STORE_CTX *context = X509_STORE_CTX_new();
-    STACK_OF(X509) *shown = sk_X509_new_null();
-    assert_true(sk_X509_push(shown, f->ca.x509) > 0);
+    STACK_OF(X509) *presented = sk_X509_new_null();
+    assert_true(sk_X509_push(presented, f->ca.x509) > 0);
     assert_true(!c->trusted || X509_STORE_add_cert(store, c->anchor->x509));
     for (int i = 0; i < 2; i++) {
         const uint8_t *at = c->crls[i].data;
@@ -132,7 +133,7 @@ static enum certificate_status openssl_status(const struct family *f, const stru
         assert_true(crl == NULL || X509_STORE_add_crl(store, crl));
         X509_CRL_free(crl);
     }
-    assert_true(X509_STORE_CTX_init(context, store, end, shown));
+    assert_true(X509_STORE_CTX_init(context, store, end, presented));
     X509_STORE_CTX_set_flags(context, X509_V_FLAG_CRL_CHECK | X509_V_FLAG_CRL_CHECK_ALL);
     X509_STORE_CTX_set_time(context, 0, PKI_NOW_S);
     X509_STORE_CTX_set_verify_cb(context, allow_missing_crl);
@@ -142,7 +143,7 @@ static enum certificate_status openssl_status(const struct family *f, const stru
                                                                               : CERTIFICATE_UNTRUSTED;
     X509_STORE_CTX_free(context);
     X509_STORE_free(store);
-    sk_X509_free(shown);
+    sk_X509_free(presented);
     return status;
 }
 

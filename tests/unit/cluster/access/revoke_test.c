@@ -1,9 +1,11 @@
 /* Random histories of registrations and changes, with these properties:
  *
  *   1. A dry run names exactly the holders that the change then evicts, and both count them alike.
- *   2. After every command, no recorded holder fails the decision, although only the affected ones were checked.
+ *   2. After every command, no recorded holder fails the decision, although only the affected ones
+ *      were checked.
  *   3. Every registration since the last group reset is recorded, unless a reset is due.
- *   4. The keys are replaced if and only if one of those registrations is evicted, or its key gives way to a wider one.
+ *   4. The keys are replaced if and only if one of those registrations is evicted, or its key is
+ *      replaced by one for a wider prefix.
  *   5. A KEK renewal is followed by a reset if and only if a secret that holds the KEK was replaced. */
 #include "cluster/access/access.h"
 #include "cluster/access/revoke.h"
@@ -27,12 +29,12 @@ enum {
 static struct pki_cert cas[CAS], certs[CERTS];
 static struct x509_seen seen[CERTS];
 
-struct party {
+struct registration {
     struct identity identity;
     struct addr addr;
     uint64_t mark;
     int key;          /* the index of its key in the policy, or -1 */
-    unsigned version; /* of that key's secret */
+    unsigned version; /* of that key's secret; UINT32_MAX once it has been replaced */
     int successor;    /* that key, or the one that replaced it when it was deleted */
 };
 struct list {
@@ -40,6 +42,7 @@ struct list {
     size_t count;
 };
 
+/* The model of the policy and of the registrations, with which the state is compared. */
 struct world {
     struct ks *ks;
     struct draw d;
@@ -51,10 +54,10 @@ struct world {
     bool trusted[CAS];
     int revoked[CAS]; /* the certificate on the CRL, or -1 */
     long crl_number;
-    struct party ledger[STEPS]; /* registrations since the last reset */
+    struct registration ledger[STEPS]; /* registrations since the last reset */
     size_t ledger_count;
     struct list previewed, evicted;
-    bool exposed;
+    bool exposed; /* The current step must request new keys. */
 };
 static struct world world;
 static unsigned denials[DENIAL_CERTIFICATE_UNTRUSTED + 1], former_evictions, stale_renewals, widenings;
@@ -77,6 +80,7 @@ static struct identity draw_site_identity(unsigned site)
     return draw_below(&world.d, 2) ? site_name(site) : identity_from_addr(&addr);
 }
 
+/* Key 0 covers all sites, keys 1 and 2 cover half of them each, and the others cover one site each. */
 static struct prefix key_prefix(int key)
 {
     if (key < 3)
@@ -138,34 +142,36 @@ static void assert_passes(void *context, const struct holder *holder)
     assert_int_equal(access_decide(context, &holder->claim, ACCESS_HOLD), DENIAL_NONE);
 }
 
-static void strike_off(void *context, const struct holder *holder)
+static void mark_recorded(void *context, const struct holder *holder)
 {
     bool *found = context;
     if (holder->member != NULL && !timeline_holds_kek(group(), &holder->member->record))
         return;
     for (size_t i = 0; i < world.ledger_count; i++) {
-        const struct party *p = &world.ledger[i];
+        const struct registration *p = &world.ledger[i];
         found[i] |= identity_equal(&p->identity, holder->claim.identity) &&
                     addr_equal(&p->addr, holder->claim.peer) && p->mark == holder->claim.mark;
     }
 }
 
+/* Checks properties 2 and 3. */
 static void check_holders(void)
 {
     struct access_view view = access_view_of(&world.ks->state, group());
     bool found[STEPS] = {0};
     affected_visit(&(struct affected){0}, group(), true, assert_passes, &view);
-    affected_visit(&(struct affected){0}, group(), true, strike_off, found);
+    affected_visit(&(struct affected){0}, group(), true, mark_recorded, found);
     for (size_t i = 0; i < world.ledger_count; i++)
         assert_true(found[i] || reset_is_due());
 }
 
 /* ---- Operations ---- */
 
-static void enter(unsigned site)
+/* Tries to register the site with a random identity and credential, if that could authenticate it. */
+static void register_site(unsigned site)
 {
     struct ks *ks = world.ks;
-    struct party p = {.addr = site_addr(site), .identity = draw_site_identity(site), .key = -1};
+    struct registration p = {.addr = site_addr(site), .identity = draw_site_identity(site), .key = -1};
     struct command c = {.type = CMD_MEMBER_ADMITTED};
     struct cmd_member_admitted *m = &c.u.member_admitted;
     unsigned cert = site + SITES * draw_below(&world.d, 2);
@@ -273,9 +279,10 @@ static int compare_lines(const void *a, const void *b)
     return strcmp(a, b);
 }
 
+/* A key that a change adds succeeds one that the same change deletes. */
 static void follow_deleted_keys(const bool *was_listed)
 {
-    for (struct party *p = world.ledger; p < world.ledger + world.ledger_count; p++) {
+    for (struct registration *p = world.ledger; p < world.ledger + world.ledger_count; p++) {
         int key = current_key(&p->addr);
         if (p->successor < 0 || world.keys[p->successor].listed || key < 0 || was_listed[key])
             continue;
@@ -286,6 +293,7 @@ static void follow_deleted_keys(const bool *was_listed)
     }
 }
 
+/* Commits this many random edits as one revision, and checks property 1. */
 static void change_policy(unsigned edits)
 {
     struct policy_port port = port_of(world.ks);
@@ -353,7 +361,7 @@ static void renew_kek(void)
     bool is_stale = false;
     if (reset_is_due())
         reset_group();
-    for (const struct party *p = world.ledger; p < world.ledger + world.ledger_count; p++)
+    for (const struct registration *p = world.ledger; p < world.ledger + world.ledger_count; p++)
         is_stale |= p->key >= 0 && p->version == UINT32_MAX;
     make_keys(&(struct rekey_due){.group_id = 1, .kind = REKEY_KEK, .new_kek = true});
     assert_int_equal(reset_is_due(), is_stale);
@@ -363,11 +371,12 @@ static void renew_kek(void)
 /* A credential that has been replaced once stays stale, even if a later change restores it. */
 static void mark_replaced_keys(void)
 {
-    for (struct party *p = world.ledger; p < world.ledger + world.ledger_count; p++)
+    for (struct registration *p = world.ledger; p < world.ledger + world.ledger_count; p++)
         if (p->key >= 0 && (current_key(&p->addr) != p->key || world.keys[p->key].version != p->version))
             p->version = UINT32_MAX;
 }
 
+/* Performs one random action, and checks property 4 or 5. */
 static void step(void)
 {
     unsigned site = draw_below(&world.d, SITES), action = draw_below(&world.d, 20);
@@ -393,7 +402,7 @@ static void step(void)
     else if (action < 8)
         change_policy(1 + draw_below(&world.d, 3));
     else
-        enter(site);
+        register_site(site);
     mark_replaced_keys();
     assert_int_equal(reset_is_due(), was_due || world.exposed);
 }
@@ -452,7 +461,7 @@ static int setup_one_member(void **state)
         *state, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = HOLDERS_LEVEL});
 }
 
-static bool barring_a_stranger_resets(uint8_t n)
+static bool barring_a_non_member_resets(uint8_t n)
 {
     assert_ok(apply(world.ks,
                     &(struct command){.type = CMD_MEMBER_BARRED, .u.member_barred = {1, member_id(n), ""}}));
@@ -463,9 +472,9 @@ static void after_an_upgrade_the_first_withdrawal_of_any_kind_resets(void **stat
 {
     (void)state;
     assert_false(reset_is_due());
-    assert_true(barring_a_stranger_resets(7));
+    assert_true(barring_a_non_member_resets(7));
     reset_group();
-    assert_false(barring_a_stranger_resets(8));
+    assert_false(barring_a_non_member_resets(8));
 }
 
 static void a_full_table_makes_the_holders_unknown(void **state)
@@ -480,7 +489,7 @@ static void a_full_table_makes_the_holders_unknown(void **state)
             apply(ks, &(struct command){.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(n)}}));
     }
     assert_int_equal(group()->former.count, 0);
-    assert_true(barring_a_stranger_resets(2));
+    assert_true(barring_a_non_member_resets(2));
 }
 
 static void a_holder_with_a_pre_shared_key_costs_at_most_200_bytes(void **state)

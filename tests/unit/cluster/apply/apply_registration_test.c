@@ -1,7 +1,8 @@
+/* Registrations at level 1. An offer is the key generation and sequence number of GROUPKEY-PULL message 2. */
 #include "cluster/keys/key_download.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
-static void a_member_is_registered_with_what_it_was_offered(void **state)
+static void a_first_registration_creates_the_member(void **state)
 {
     struct ks *ks = *state;
     assert_ok(join(ks, 1, 7));
@@ -14,14 +15,14 @@ static void a_member_is_registered_with_what_it_was_offered(void **state)
     assert_memory_equal(m->key_server, this_node, NODE_ID_LEN);
 }
 
-static void an_unknown_group_is_told(void **state)
+static void an_unknown_group_is_rejected(void **state)
 {
     struct ks *ks = *state;
     assert_err(register_as(ks, 9, 1, 1, 0, 0), E_UNKNOWN_GROUP);
     assert_null(ks->result.group);
 }
 
-static void nobody_registers_before_the_first_keys(void **state)
+static void a_group_without_keys_rejects_registrations(void **state)
 {
     struct ks *ks = *state;
     struct group_config config = test_config("blue", 1);
@@ -39,13 +40,13 @@ static void an_offer_from_before_a_finished_rekey_is_stale(void **state)
     assert_null(member_of(ks, 1, 1));
 }
 
-static void a_member_that_came_during_a_push_is_part_of_it(void **state)
+static void a_rekey_in_progress_includes_members_with_an_older_offer(void **state)
 {
     struct ks *ks = *state;
     uint32_t generation = group_of(ks, 1)->record.generation;
     assert_ok(rekey(ks, 1, REKEY_TEK));
-    assert_ok(register_as(ks, 1, 1, generation, 0, 0));     /* offered before: the push is for it */
-    assert_ok(register_as(ks, 1, 2, generation + 1, 1, 0)); /* offered after: it has those keys */
+    assert_ok(register_as(ks, 1, 1, generation, 0, 0));     /* Its offer predates the rekey. */
+    assert_ok(register_as(ks, 1, 2, generation + 1, 1, 0)); /* Its offer includes the rekey. */
     assert_int_equal(member_of(ks, 1, 1)->seq_base, 0);
     assert_int_equal(member_of(ks, 1, 2)->seq_base, 1);
     struct identity silent = member_id(1);
@@ -66,7 +67,7 @@ static void an_offer_two_generations_old_is_stale_even_during_a_push(void **stat
     assert_err(register_as(ks, 1, 1, generation, 0, 0), E_STALE);
 }
 
-static void an_offer_that_nobody_made_is_stale(void **state)
+static void an_offer_ahead_of_the_group_is_stale(void **state)
 {
     struct ks *ks = *state;
     const struct group_record *r = &group_of(ks, 1)->record;
@@ -74,7 +75,7 @@ static void an_offer_that_nobody_made_is_stale(void **state)
     assert_err(register_as(ks, 1, 1, r->generation, r->seq + 1, 0), E_STALE);
 }
 
-static void a_member_that_comes_again_keeps_its_counters_and_moves(void **state)
+static void registering_again_keeps_the_counters_and_updates_the_address(void **state)
 {
     struct ks *ks = *state;
     assert_ok(join(ks, 1, 1));
@@ -123,8 +124,8 @@ static err_t join_sids(struct ks *ks, uint8_t n, uint16_t sids)
     return register_as(ks, 1, n, r->generation, r->seq, sids);
 }
 
-/* RFC 6054 4: no sender id twice, and not for a member that comes again either. */
-static void sender_ids_are_never_given_twice(void **state)
+/* RFC 6054 4: no sender ID is assigned twice, even to a member that registers again. */
+static void sender_ids_are_never_assigned_twice(void **state)
 {
     struct ks *ks = *state;
     bool given[256] = {false};
@@ -143,7 +144,7 @@ static void sender_ids_are_never_given_twice(void **state)
     assert_err(join_sids(ks, 99, 0), E_FULL);
 }
 
-/* RFC 6407 3.5: one for every member of a group with a counter mode; more on request. */
+/* RFC 6407 3.5: in a counter mode, every member gets one ID, and more on request. */
 static void a_member_that_asks_for_no_sender_id_gets_one(void **state)
 {
     struct ks *ks = *state;
@@ -153,7 +154,7 @@ static void a_member_that_asks_for_no_sender_id_gets_one(void **state)
     assert_int_not_equal(member_of(ks, 1, 2)->first_sid, member_of(ks, 1, 1)->first_sid);
 }
 
-static void a_request_beyond_the_bound_takes_nothing(void **state)
+static void a_request_for_too_many_sender_ids_allocates_none(void **state)
 {
     struct ks *ks = *state;
     assert_err(join_sids(ks, 1, MEMBER_SID_MAX + 1), E_LIMIT);
@@ -192,7 +193,7 @@ static void a_reset_starts_sender_ids_again_under_a_new_key_only(void **state)
     assert_int_equal(group->record.next_sid, 0);
     assert_ok(join_sids(ks, 2, 4));
     assert_int_equal(ks->result.member->record.first_sid, 0);
-    /* The old key is still in use by member 1 under sender id 0: a newcomer must not get it. */
+    /* Member 1 still uses the old TEK with sender ID 0, so member 2 must not receive that TEK. */
     struct group_policy policy;
     assert_ok(key_download_standard(&ks->state, group, &ks->wrap, ks->result.member, ks->now_ms, &policy));
     assert_int_equal(policy.tek_count, 1);
@@ -203,120 +204,28 @@ static void a_reset_starts_sender_ids_again_under_a_new_key_only(void **state)
     group_policy_close(&policy);
 }
 
-static struct command quarantine_of(uint32_t group_id, uint8_t n, const char *reason)
-{
-    struct command c = {.type = CMD_MEMBER_QUARANTINED,
-                        .u.member_quarantined = {.group_id = group_id, .identity = member_id(n)}};
-    memcpy(c.u.member_quarantined.reason, reason, strlen(reason));
-    return c;
-}
-
-static void a_quarantine_lasts_until_the_member_takes_the_policy(void **state)
-{
-    struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
-    assert_ok(join(ks, 1, 2));
-    struct command c = quarantine_of(1, 1, "no AES-GCM");
-    assert_ok(apply(ks, &c));
-    assert_string_equal(member_of(ks, 1, 1)->quarantine, "no AES-GCM");
-    assert_int_equal(member_of(ks, 1, 2)->quarantined_ms, 0);
-    compare_with_rows(ks);
-    assert_ok(join(ks, 1, 1));
-    assert_int_equal(member_of(ks, 1, 1)->quarantined_ms, 0);
-    compare_with_rows(ks);
-    /* Or until it acknowledges a rekey. */
-    c = quarantine_of(1, 1, "no ESP");
-    assert_ok(apply(ks, &c));
-    c = quarantine_of(1, 2, "no ESP");
-    assert_ok(apply(ks, &c));
-    assert_ok(rekey(ks, 1, REKEY_TEK));
-    struct identity silent[] = {member_id(2)};
-    assert_ok(push_done(ks, 1, group_of(ks, 1)->record.seq, silent, 1));
-    assert_int_equal(member_of(ks, 1, 1)->quarantined_ms, 0);
-    assert_string_equal(member_of(ks, 1, 2)->quarantine, "no ESP");
-    compare_with_rows(ks);
-}
-
-static void a_quarantine_that_makes_no_sense_changes_nothing(void **state)
-{
-    struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
-    struct command c = quarantine_of(1, 2, "not a member");
-    assert_err(apply(ks, &c), E_NOT_FOUND);
-    c = quarantine_of(5, 1, "no such group");
-    assert_err(apply(ks, &c), E_UNKNOWN_GROUP);
-    c = quarantine_of(1, 1, "two\nlines");
-    assert_err(apply(ks, &c), E_RANGE);
-    assert_int_equal(member_of(ks, 1, 1)->quarantined_ms, 0);
-}
-
-/* Nothing that a member says of itself may be too long for its row: a server that cannot write one stops. */
-static void the_longest_identity_with_the_longest_reason_has_room(void **state)
-{
-    struct ks *ks = *state;
-    struct identity longest = {.type = ID_FQDN, .len = ID_DATA_MAX};
-    memset(longest.data, 'm', longest.len);
-    struct command c = {.type = CMD_MEMBER_REGISTERED,
-                        .u.member_registered = {.group_id = 1,
-                                                .identity = longest,
-                                                .endpoint = {addr_v4(10, 2, 2, 1), 848},
-                                                .offered_generation = group_of(ks, 1)->record.generation,
-                                                .offered_seq = group_of(ks, 1)->record.seq}};
-    assert_ok(apply(ks, &c));
-    c = (struct command){.type = CMD_MEMBER_QUARANTINED,
-                         .u.member_quarantined = {.group_id = 1, .identity = longest}};
-    memset(c.u.member_quarantined.reason, 'r', QUARANTINE_REASON_MAX - 1);
-    assert_ok(apply(ks, &c));
-    assert_int_equal(strlen(ks_group_member(group_of(ks, 1), &longest)->record.quarantine),
-                     QUARANTINE_REASON_MAX - 1);
-    compare_with_rows(ks);
-}
-
-static void a_removed_member_is_gone(void **state)
-{
-    struct ks *ks = *state;
-    assert_ok(join(ks, 1, 1));
-    struct command c = {.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(1)}};
-    assert_ok(apply(ks, &c));
-    assert_int_equal(ks->removed, 1);
-    assert_null(member_of(ks, 1, 1));
-    assert_err(apply(ks, &c), E_NOT_FOUND);
-    c.u.member_removed.group_id = 5;
-    assert_err(apply(ks, &c), E_UNKNOWN_GROUP);
-}
-
 int main(void)
 {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, ks_setup_group, ks_teardown)
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(the_longest_identity_with_the_longest_reason_has_room, ks_setup_group,
+        TEST(a_first_registration_creates_the_member),
+        TEST(an_unknown_group_is_rejected),
+        cmocka_unit_test_setup_teardown(a_group_without_keys_rejects_registrations, ks_setup_ready,
                                         ks_teardown),
-        cmocka_unit_test_setup_teardown(a_member_is_registered_with_what_it_was_offered, ks_setup_group,
-                                        ks_teardown),
-        cmocka_unit_test_setup_teardown(an_unknown_group_is_told, ks_setup_group, ks_teardown),
-        cmocka_unit_test_setup_teardown(nobody_registers_before_the_first_keys, ks_setup_ready, ks_teardown),
-        cmocka_unit_test_setup_teardown(an_offer_from_before_a_finished_rekey_is_stale, ks_setup_group,
-                                        ks_teardown),
-        cmocka_unit_test_setup_teardown(a_member_that_came_during_a_push_is_part_of_it, ks_setup_group,
-                                        ks_teardown),
-        cmocka_unit_test_setup_teardown(an_offer_two_generations_old_is_stale_even_during_a_push,
-                                        ks_setup_group, ks_teardown),
-        cmocka_unit_test_setup_teardown(an_offer_that_nobody_made_is_stale, ks_setup_group, ks_teardown),
-        cmocka_unit_test_setup_teardown(a_member_that_comes_again_keeps_its_counters_and_moves,
-                                        ks_setup_group, ks_teardown),
-        cmocka_unit_test_setup_teardown(sender_ids_are_never_given_twice, setup_gcm, ks_teardown),
+        TEST(an_offer_from_before_a_finished_rekey_is_stale),
+        TEST(a_rekey_in_progress_includes_members_with_an_older_offer),
+        TEST(an_offer_two_generations_old_is_stale_even_during_a_push),
+        TEST(an_offer_ahead_of_the_group_is_stale),
+        TEST(registering_again_keeps_the_counters_and_updates_the_address),
+        cmocka_unit_test_setup_teardown(sender_ids_are_never_assigned_twice, setup_gcm, ks_teardown),
         cmocka_unit_test_setup_teardown(a_member_that_asks_for_no_sender_id_gets_one, setup_gcm, ks_teardown),
-        cmocka_unit_test_setup_teardown(a_request_beyond_the_bound_takes_nothing, setup_gcm, ks_teardown),
-        cmocka_unit_test_setup_teardown(a_group_without_counter_mode_gives_no_sender_ids, ks_setup_group,
+        cmocka_unit_test_setup_teardown(a_request_for_too_many_sender_ids_allocates_none, setup_gcm,
                                         ks_teardown),
+        TEST(a_group_without_counter_mode_gives_no_sender_ids),
         cmocka_unit_test_setup_teardown(sender_ids_wait_for_the_rekey_that_changes_their_length, setup_gcm,
                                         ks_teardown),
         cmocka_unit_test_setup_teardown(a_reset_starts_sender_ids_again_under_a_new_key_only, setup_gcm,
                                         ks_teardown),
-        cmocka_unit_test_setup_teardown(a_quarantine_lasts_until_the_member_takes_the_policy, ks_setup_group,
-                                        ks_teardown),
-        cmocka_unit_test_setup_teardown(a_quarantine_that_makes_no_sense_changes_nothing, ks_setup_group,
-                                        ks_teardown),
-        cmocka_unit_test_setup_teardown(a_removed_member_is_gone, ks_setup_group, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

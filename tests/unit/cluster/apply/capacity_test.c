@@ -1,11 +1,12 @@
-/* One member, or one key, that takes all it can: the others go on having what they need. */
+/* One member or one key cannot use up the slots or sender IDs that other members need. The group has 256 IDs. */
 #include "cluster/keys/sender_ids.h"
 #include "cluster/state/ks_claim.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
-enum { OTHERS = 20, HOUR_MS = 3600000 };
+/* A member's address is 10.2.NET.N. In OWN_KEYS, members 0 to OTHERS have a key each, and member 0 is the
+ * greedy one. All of SHARED_KEY has one key. */
+enum { OWN_KEYS = 2, SHARED_KEY = 3, OTHERS = 20, HOUR_MS = 3600000 };
 
-/* Members 1 to OTHERS have a key each; all of 10.2.3.0/24 have one. */
 static void set_psk(struct ks *ks, struct prefix peer)
 {
     struct command c = {.type = CMD_PSK_SET, .u.psk_set.psk = {.peer = peer, .psk = {40, {1}}}};
@@ -17,12 +18,12 @@ static int setup(void **state)
     if (keys_setup_gcm(state) != 0)
         return -1;
     for (uint8_t n = 0; n <= OTHERS; n++)
-        set_psk(*state, (struct prefix){addr_v4(10, 2, 2, n), 32});
-    set_psk(*state, (struct prefix){addr_v4(10, 2, 3, 0), 24});
+        set_psk(*state, (struct prefix){addr_v4(10, 2, OWN_KEYS, n), 32});
+    set_psk(*state, (struct prefix){addr_v4(10, 2, SHARED_KEY, 0), 24});
     return 0;
 }
 
-static err_t come_with(struct ks *ks, uint8_t net, uint8_t n, uint16_t ids, bool gikev2)
+static err_t admit_with(struct ks *ks, uint8_t net, uint8_t n, uint16_t ids, bool gikev2)
 {
     const struct group_record *r = &group_of(ks, 1)->record;
     struct addr addr = addr_v4(10, 2, net, n);
@@ -40,59 +41,60 @@ static err_t come_with(struct ks *ks, uint8_t net, uint8_t n, uint16_t ids, bool
     return apply(ks, &c);
 }
 
-static err_t come(struct ks *ks, uint8_t net, uint8_t n, uint16_t ids)
+static err_t admit(struct ks *ks, uint8_t net, uint8_t n, uint16_t ids)
 {
-    return come_with(ks, net, n, ids, false);
+    return admit_with(ks, net, n, ids, false);
 }
 
-static void all_join(struct ks *ks)
+static void admit_others(struct ks *ks)
 {
     for (uint8_t n = 1; n <= OTHERS; n++)
-        assert_ok(come(ks, 2, n, 1));
+        assert_ok(admit(ks, OWN_KEYS, n, 1));
 }
 
-/* Makes what is due until ms are over; returns how many new beginnings that were. All come to each, and the greedy one all the time. */
-static unsigned pass(struct ks *ks, uint64_t ms, uint8_t greedy_net, unsigned greedy_members)
+/* Carries out the rekey schedule for this long, and returns the number of group resets. The other members
+ * register after each reset, and the greedy one every second. */
+static unsigned count_resets(struct ks *ks, uint64_t ms)
 {
-    unsigned begun = 0;
+    unsigned resets = 0;
     for (uint64_t end_ms = ks->now_ms + ms; ks->now_ms < end_ms; ks->now_ms += 1000) {
         struct rekey_due due;
         struct command c;
         while (keys_due(ks, &due)) {
             assert_int_not_equal(due.old_teks, OLD_TEKS_DELETE_NOW);
             assert_ok(keys_make_as(ks, &due, &c));
-            begun += due.kind == REKEY_RESET;
+            resets += due.kind == REKEY_RESET;
             if (due.kind == REKEY_RESET)
-                all_join(ks);
+                admit_others(ks);
             else if (group_of(ks, 1)->pushing)
                 keys_pushed(ks);
         }
-        for (unsigned i = 0; i < greedy_members; i++)
-            (void)come(ks, greedy_net, (uint8_t)i, MEMBER_SID_MAX);
-        if (ks->now_ms / 1000 % 60 == 0) /* each of the others three times in an hour */
-            assert_ok(come(ks, 2, 1 + (uint8_t)(ks->now_ms / 60000 % OTHERS), 1));
+        (void)admit(ks, OWN_KEYS, 0, MEMBER_SID_MAX);
+        if (ks->now_ms / 1000 % 60 == 0) /* Each of the others also registers three times an hour. */
+            assert_ok(admit(ks, OWN_KEYS, 1 + (uint8_t)(ks->now_ms / 60000 % OTHERS), 1));
     }
-    return begun;
+    return resets;
 }
 
-static void one_that_registers_all_the_time_leaves_the_others_theirs(void **state)
+static void constant_registration_leaves_ids_for_the_others(void **state)
 {
     struct ks *ks = *state;
-    all_join(ks);
-    unsigned had = 0;
-    while (come(ks, 2, 0, 1) == E_OK)
-        assert_true(++had < 256);
+    admit_others(ks);
+    unsigned granted = 0;
+    while (admit(ks, OWN_KEYS, 0, 1) == E_OK)
+        assert_true(++granted < 256);
     assert_err(ks->result.err, E_AGAIN);
-    assert_true(had > 100); /* a branch whose line flaps */
-    all_join(ks);           /* once more, all of them */
-    assert_err(come(ks, 2, 0, 1), E_AGAIN);
+    assert_int_equal(ks->result.refusal, CAPACITY_TOO_FREQUENT);
+    assert_true(granted > 100); /* That is enough for a branch whose link flaps. */
+    admit_others(ks);           /* All others can still register again. */
+    assert_err(admit(ks, OWN_KEYS, 0, 1), E_AGAIN);
 }
 
-static void it_comes_back_with_the_next_beginning(void **state)
+static void a_refused_member_is_admitted_after_the_next_reset(void **state)
 {
     struct ks *ks = *state;
-    all_join(ks);
-    while (come(ks, 2, 0, 1) == E_OK)
+    admit_others(ks);
+    while (admit(ks, OWN_KEYS, 0, 1) == E_OK)
         continue;
     struct rekey_due due;
     ks->now_ms += HOUR_MS / 4;
@@ -101,80 +103,83 @@ static void it_comes_back_with_the_next_beginning(void **state)
     assert_int_not_equal(due.old_teks, OLD_TEKS_DELETE_NOW);
     struct command c;
     assert_ok(keys_make_as(ks, &due, &c));
-    assert_ok(come(ks, 2, 0, 1));
-    all_join(ks);
+    assert_ok(admit(ks, OWN_KEYS, 0, 1));
+    admit_others(ks);
 }
 
-/* What is left is more than half, and less than it may take of that. */
-static void also_if_it_asks_for_many_at_once(void **state)
+/* More than half of the IDs are free, but its request would reduce the reserve. */
+static void a_refused_request_for_many_ids_also_leads_to_a_reset(void **state)
 {
     struct ks *ks = *state;
     struct rekey_due due;
-    all_join(ks);
+    admit_others(ks);
     for (uint8_t n = 0; n < 27; n++)
-        assert_ok(come(ks, 3, n, 1));
-    while (come(ks, 2, 0, MEMBER_SID_MAX) == E_OK)
+        assert_ok(admit(ks, SHARED_KEY, n, 1));
+    while (admit(ks, OWN_KEYS, 0, MEMBER_SID_MAX) == E_OK)
         continue;
     assert_err(ks->result.err, E_AGAIN);
+    assert_int_equal(ks->result.refusal, CAPACITY_TOO_FREQUENT);
     ks->now_ms += HOUR_MS / 4;
     assert_true(keys_due(ks, &due));
     assert_int_equal(due.kind, REKEY_RESET);
 }
 
-static void new_beginnings_for_it_keep_their_distance(void **state)
+static void a_greedy_member_causes_at_most_five_resets_an_hour(void **state)
 {
     struct ks *ks = *state;
-    all_join(ks);
-    assert_true(pass(ks, HOUR_MS, 2, 1) <= 5);
+    admit_others(ks);
+    assert_true(count_resets(ks, HOUR_MS) <= 5);
 }
 
-/* 250 addresses of one key, each asking for as many ids as one may. */
-static void one_key_for_many_does_not_fill_the_group(void **state)
+/* 250 addresses share one key, and each requests the maximum number of IDs. */
+static void a_shared_key_cannot_use_up_the_sender_ids(void **state)
 {
     struct ks *ks = *state;
     for (uint8_t n = 1; n <= OTHERS / 2; n++)
-        assert_ok(come(ks, 2, n, 1));
-    unsigned in = 0;
+        assert_ok(admit(ks, OWN_KEYS, n, 1));
+    unsigned admitted = 0;
     for (unsigned i = 0; i < 250; i++)
-        in += come(ks, 3, (uint8_t)i, MEMBER_SID_MAX) == E_OK;
+        admitted += admit(ks, SHARED_KEY, (uint8_t)i, MEMBER_SID_MAX) == E_OK;
     assert_err(ks->result.err, E_LIMIT);
-    assert_true(in > 30);
+    assert_int_equal(ks->result.refusal, CAPACITY_CREDENTIAL_IN_USE);
+    assert_true(admitted > 30);
     assert_false(sender_ids_are_crowded(group_of(ks, 1)));
     for (uint8_t n = OTHERS / 2; n <= OTHERS; n++)
-        assert_ok(come(ks, 2, n, 1)); /* who has no place yet */
+        assert_ok(admit(ks, OWN_KEYS, n, 1)); /* Members with their own keys are still admitted. */
 }
 
-static void the_last_quarter_of_places_is_for_who_has_none(void **state)
+static void the_last_quarter_of_the_slots_is_for_unused_credentials(void **state)
 {
     struct ks *ks = *state;
     struct ks_group *group = ks_state_edit_group(&ks->state, 1);
     group->members.max = 40;
-    assert_ok(come(ks, 2, 1, 1));
-    unsigned in = 0;
-    while (in < 40 && come(ks, 3, (uint8_t)in, 1) == E_OK)
-        in++;
-    assert_int_equal(in, 29);
+    assert_ok(admit(ks, OWN_KEYS, 1, 1));
+    unsigned admitted = 0;
+    while (admitted < 40 && admit(ks, SHARED_KEY, (uint8_t)admitted, 1) == E_OK)
+        admitted++;
+    assert_int_equal(admitted, 29);
     assert_err(ks->result.err, E_LIMIT);
-    assert_ok(come(ks, 3, 5, 1)); /* it is in */
+    assert_int_equal(ks->result.refusal, CAPACITY_CREDENTIAL_IN_USE);
+    assert_ok(admit(ks, SHARED_KEY, 5, 1)); /* It has a slot already. */
     for (uint8_t n = 2; n <= 11; n++)
-        assert_ok(come(ks, 2, n, 1));
-    assert_err(come(ks, 2, 12, 1), E_FULL);
+        assert_ok(admit(ks, OWN_KEYS, n, 1));
+    assert_err(admit(ks, OWN_KEYS, 12, 1), E_FULL);
+    assert_int_equal(ks->result.refusal, CAPACITY_GROUP_FULL);
 }
 
-/* One key for all branches: nobody is there to be hurt. */
-static void a_group_of_one_key_fills_up(void **state)
+/* If all members share one key, there is no other credential to reserve slots for. */
+static void a_sole_key_may_fill_the_group(void **state)
 {
     struct ks *ks = *state;
     ks_state_edit_group(&ks->state, 1)->members.max = 40;
     for (uint8_t n = 0; n < 40; n++)
-        assert_ok(come(ks, 3, n, 1));
-    assert_err(come(ks, 3, 40, 1), E_FULL);
+        assert_ok(admit(ks, SHARED_KEY, n, 1));
+    assert_err(admit(ks, SHARED_KEY, 40, 1), E_FULL);
 }
 
 static const struct ks_group *at_delivery_level(struct ks *ks)
 {
-    struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = DELIVERY_LEVEL};
-    assert_ok(apply(ks, &c));
+    assert_ok(ks_raise_level(ks, DELIVERY_LEVEL));
     return group_of(ks, 1);
 }
 
@@ -184,7 +189,7 @@ static void a_reset_has_ids_for_all_members_at_every_size(void **state)
     const struct ks_group *group = at_delivery_level(ks);
     for (unsigned size = 104; size <= sender_ids_capacity(group); size += 4) {
         while (group->members.count < size)
-            assert_ok(come(ks, 3, (uint8_t)group->members.count, 1));
+            assert_ok(admit(ks, SHARED_KEY, (uint8_t)group->members.count, 1));
         assert_ok(keys_ask(ks, REQUEST_RESET));
         unsigned resets = 0;
         for (int second = 0; second < 150; second++, ks->now_ms += 1000) {
@@ -198,7 +203,7 @@ static void a_reset_has_ids_for_all_members_at_every_size(void **state)
             resets += resets_now;
             for (unsigned i = 0; i < size && resets_now; i++) {
                 ks->quick = i + 1 < size; /* One comparison with the stored rows covers all members. */
-                assert_ok(come(ks, 3, (uint8_t)i, 1));
+                assert_ok(admit(ks, SHARED_KEY, (uint8_t)i, 1));
             }
             if (group->pushing)
                 keys_pushed(ks);
@@ -208,8 +213,9 @@ static void a_reset_has_ids_for_all_members_at_every_size(void **state)
         assert_int_equal(group->record.teks[0].sid_bits, 8);
     }
     assert_int_equal(group->members.count, 224);
-    assert_err(come(ks, 3, 250, 1), E_FULL);
-    assert_ok(come(ks, 3, 0, 1));
+    assert_err(admit(ks, SHARED_KEY, 250, 1), E_FULL);
+    assert_int_equal(ks->result.refusal, CAPACITY_NO_FREE_IDS);
+    assert_ok(admit(ks, SHARED_KEY, 0, 1));
 }
 
 static void a_third_party_member_gets_all_requested_ids_or_none(void **state)
@@ -217,17 +223,17 @@ static void a_third_party_member_gets_all_requested_ids_or_none(void **state)
     struct ks *ks = *state;
     const struct ks_group *group = at_delivery_level(ks);
     for (uint8_t n = 0; n < 4; n++)
-        assert_ok(come(ks, 2, n, 16));
-    assert_err(come(ks, 2, 4, 2), E_RANGE);
-    assert_ok(come(ks, 2, 4, 1));
-    assert_ok(come(ks, 2, 0, 16));
+        assert_ok(admit(ks, OWN_KEYS, n, 16));
+    assert_err(admit(ks, OWN_KEYS, 4, 2), E_RANGE);
+    assert_int_equal(ks->result.refusal, CAPACITY_TOO_MANY_IDS);
+    assert_ok(admit(ks, OWN_KEYS, 4, 1));
+    assert_ok(admit(ks, OWN_KEYS, 0, 16));
     assert_int_equal(group->ids_held, 65);
 }
 
 static const struct ks_group *with_gikev2(struct ks *ks, uint32_t level)
 {
-    struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = level};
-    assert_ok(apply(ks, &c));
+    assert_ok(ks_raise_level(ks, level));
     ks->quick = true; /* The stored row does not have the following edit. */
     ks_state_edit_group(&ks->state, 1)->record.config.protocol = GROUP_PROTOCOL_BOTH;
     return group_of(ks, 1);
@@ -241,7 +247,7 @@ static void a_gikev2_receiver_consumes_no_sender_id(void **state)
     static const uint16_t requests[] = {0, 2, 0, 0, 1};
     uint64_t next = 0;
     for (size_t i = 0; i < ARRAY_LEN(requests); i++) {
-        assert_ok(come_with(ks, 2, 1, requests[i], true));
+        assert_ok(admit_with(ks, OWN_KEYS, 1, requests[i], true));
         assert_int_equal(ks->result.member->record.sid_count, requests[i]);
         assert_int_equal(ks->result.member->record.first_sid, requests[i] != 0 ? next : 0);
         assert_int_equal(group->ids_held, requests[i]);
@@ -249,7 +255,7 @@ static void a_gikev2_receiver_consumes_no_sender_id(void **state)
         assert_int_equal(group->keys.sids.next, next);
     }
     assert_int_equal(ks->result.member->record.draws, 2);
-    assert_ok(come(ks, 2, 2, 0)); /* A GDOI member gets one without asking. */
+    assert_ok(admit(ks, OWN_KEYS, 2, 0)); /* A GDOI member gets one without asking. */
     assert_int_equal(ks->result.member->record.sid_count, 1);
 }
 
@@ -257,7 +263,7 @@ static void level_3_allocates_an_id_to_a_receiver_as_its_release_does(void **sta
 {
     struct ks *ks = *state;
     const struct ks_group *group = with_gikev2(ks, GIKEV2_LEVEL);
-    assert_ok(come_with(ks, 2, 1, 0, true));
+    assert_ok(admit_with(ks, OWN_KEYS, 1, 0, true));
     assert_int_equal(ks->result.member->record.sid_count, 1);
     assert_int_equal(group->keys.sids.next, 1);
 }
@@ -266,14 +272,16 @@ static void a_receiver_that_starts_to_send_leaves_the_ids_that_a_reset_owes(void
 {
     struct ks *ks = *state;
     const struct ks_group *group = with_gikev2(ks, CLUSTER_LEVEL);
-    all_join(ks);
-    assert_ok(come_with(ks, 2, 0, 0, true));
+    admit_others(ks);
+    assert_ok(admit_with(ks, OWN_KEYS, 0, 0, true));
     assert_ok(keys_ask(ks, REQUEST_RESET));
     assert_true(keys_make(ks).is_reset);
     ks_state_edit_group(&ks->state, 1)->keys.sids.next = group->keys.sids.first + 256 - OTHERS;
-    assert_err(come_with(ks, 2, 0, 1, true), E_AGAIN);
-    all_join(ks);
-    assert_ok(come_with(ks, 2, 0, 0, true)); /* No ID is left, and it needs none. */
+    assert_err(admit_with(ks, OWN_KEYS, 0, 1, true), E_AGAIN);
+    assert_err(admit(ks, SHARED_KEY, 0, 1), E_AGAIN); /* A new member cannot have them either. */
+    assert_int_equal(ks->result.refusal, CAPACITY_IDS_RESERVED);
+    admit_others(ks);
+    assert_ok(admit_with(ks, OWN_KEYS, 0, 0, true)); /* No ID is left, and it needs none. */
 }
 
 static void a_second_credential_ends_the_exemption_of_a_sole_key(void **state)
@@ -281,28 +289,28 @@ static void a_second_credential_ends_the_exemption_of_a_sole_key(void **state)
     struct ks *ks = *state;
     ks_state_edit_group(&ks->state, 1)->members.max = 40;
     for (uint8_t n = 0; n < 35; n++)
-        assert_ok(come(ks, 3, n, 1));
-    assert_ok(come(ks, 2, 1, 1));
-    assert_err(come(ks, 3, 35, 1), E_LIMIT);
-    assert_err(come(ks, 3, 36, 1), E_LIMIT);
+        assert_ok(admit(ks, SHARED_KEY, n, 1));
+    assert_ok(admit(ks, OWN_KEYS, 1, 1));
+    assert_err(admit(ks, SHARED_KEY, 35, 1), E_LIMIT);
+    assert_err(admit(ks, SHARED_KEY, 36, 1), E_LIMIT);
 }
 
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, ks_teardown)
     const struct CMUnitTest tests[] = {
+        TEST(constant_registration_leaves_ids_for_the_others),
+        TEST(a_refused_member_is_admitted_after_the_next_reset),
+        TEST(a_refused_request_for_many_ids_also_leads_to_a_reset),
+        TEST(a_greedy_member_causes_at_most_five_resets_an_hour),
+        TEST(a_shared_key_cannot_use_up_the_sender_ids),
+        TEST(the_last_quarter_of_the_slots_is_for_unused_credentials),
+        TEST(a_sole_key_may_fill_the_group),
         TEST(a_reset_has_ids_for_all_members_at_every_size),
         TEST(a_third_party_member_gets_all_requested_ids_or_none),
         TEST(a_gikev2_receiver_consumes_no_sender_id),
         TEST(level_3_allocates_an_id_to_a_receiver_as_its_release_does),
         TEST(a_receiver_that_starts_to_send_leaves_the_ids_that_a_reset_owes),
-        TEST(one_that_registers_all_the_time_leaves_the_others_theirs),
-        TEST(it_comes_back_with_the_next_beginning),
-        TEST(also_if_it_asks_for_many_at_once),
-        TEST(new_beginnings_for_it_keep_their_distance),
-        TEST(one_key_for_many_does_not_fill_the_group),
-        TEST(the_last_quarter_of_places_is_for_who_has_none),
-        TEST(a_group_of_one_key_fills_up),
         TEST(a_second_credential_ends_the_exemption_of_a_sole_key),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);

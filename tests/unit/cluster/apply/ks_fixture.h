@@ -1,5 +1,5 @@
-/* ks_fixture.h - a state with a store below it. Every command goes through apply(), which also loads a second
- * state from the rows and compares: what is in memory is what would come back after a restart. */
+/* ks_fixture.h - a replicated state with a real store. After every command, apply() loads a second state from
+ * the rows and compares the two, so each test also checks that a restart would reproduce the state. */
 #ifndef TESTS_UNIT_CLUSTER_APPLY_KS_FIXTURE_H
 #define TESTS_UNIT_CLUSTER_APPLY_KS_FIXTURE_H
 
@@ -11,7 +11,6 @@
 #include "cluster/apply/ks_apply.h"
 #include "cluster/apply/ks_load.h"
 #include "cluster/keys/build.h"
-#include "cluster/state/ks_state.h"
 #include "tests/lib/test.h"
 
 static const uint64_t start_ms = 1800000000000; /* a moment in 2027 */
@@ -24,10 +23,10 @@ struct ks {
     struct rng_seeded seeded;
     struct rng rng;
     uint64_t now_ms;
-    struct apply_result result;
-    unsigned removed;
-    ks_member_fn on_removed; /* may be NULL */
-    bool quick; /* no comparison with the rows */
+    struct apply_result result; /* of the last command */
+    unsigned removed;           /* members that commands have dropped so far */
+    ks_member_fn on_removed;    /* may be NULL */
+    bool quick;                 /* Skip the comparison with the rows. */
     struct identity last_removed;
     char dir[64];
 };
@@ -40,9 +39,7 @@ static inline void on_removed_member(void *context, const struct ks_group *group
     ks->removed++;
     if (ks->on_removed != NULL)
         ks->on_removed(ks, group, member);
-    const struct identity *identity = &member->record.identity; /* has no room behind its octets */
-    ks->last_removed = (struct identity){.type = identity->type, .len = identity->len};
-    memcpy(ks->last_removed.data, identity->data, identity->len);
+    ks->last_removed = ks_member_copy_identity(&member->record.identity);
 }
 
 static inline bool fail_on_row(void *table_name, struct bytes key, struct bytes value)
@@ -67,25 +64,25 @@ static inline void compare_with_rows(struct ks *ks)
     static const uint64_t other_seed[2] = {5, 6};
     struct ks_state loaded;
     struct store_txn *txn;
-    uint8_t ours[32], theirs[32];
+    uint8_t in_memory[32], from_rows[32];
     ks_state_init(&loaded, other_seed);
     loaded.build = ks->state.build;
     assert_ok(store_begin_read(ks->store, &txn));
     assert_ok(ks_load_state(&loaded, txn));
     assert_newer_tables_are_empty(&ks->state, txn);
     store_abort(txn);
-    assert_ok(ks_state_hash(&ks->state, ours));
-    assert_ok(ks_state_hash(&loaded, theirs));
-    assert_memory_equal(ours, theirs, sizeof(ours));
-    assert_ok(ks_state_digest(&ks->state, ours));
-    assert_ok(ks_state_digest(&loaded, theirs));
-    assert_memory_equal(ours, theirs, sizeof(ours));
+    assert_ok(ks_state_hash(&ks->state, in_memory));
+    assert_ok(ks_state_hash(&loaded, from_rows));
+    assert_memory_equal(in_memory, from_rows, sizeof(in_memory));
+    assert_ok(ks_state_digest(&ks->state, in_memory));
+    assert_ok(ks_state_digest(&loaded, from_rows));
+    assert_memory_equal(in_memory, from_rows, sizeof(in_memory));
     assert_int_equal(loaded.policy_psk_count, ks->state.policy_psk_count);
     assert_int_equal(loaded.initialised, ks->state.initialised);
     ks_state_close(&loaded);
 }
 
-/* Applies and gives what became of it. */
+/* Applies a command at ks->now_ms, and returns the reason for its rejection, if any. */
 static inline err_t apply(struct ks *ks, struct command *command)
 {
     struct store_txn *txn;
@@ -96,6 +93,12 @@ static inline err_t apply(struct ks *ks, struct command *command)
     if (ks->state.initialised && !ks->quick)
         compare_with_rows(ks);
     return ks->result.err;
+}
+
+/* The command lists no servers, so the state must have none. */
+static inline err_t ks_raise_level(struct ks *ks, uint32_t level)
+{
+    return apply(ks, &(struct command){.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = level});
 }
 
 static inline struct group_config test_config(const char *name, uint32_t number)
@@ -142,6 +145,7 @@ static inline err_t set_signing(struct ks *ks, uint32_t version)
     return apply(ks, &c);
 }
 
+/* Applies a level 1 rekey with a placeholder for its datagram, and returns the command in *out. */
 static inline err_t rekey_with_push(struct ks *ks, uint32_t group_id, enum rekey_kind kind, bool sid_reset,
                                     struct command *out)
 {
@@ -162,6 +166,7 @@ static inline err_t rekey(struct ks *ks, uint32_t group_id, enum rekey_kind kind
     return rekey_with_push(ks, group_id, kind, false, &c);
 }
 
+/* Ends a rekey. All members but the silent ones have acknowledged it. */
 static inline err_t push_done(struct ks *ks, uint32_t group_id, uint32_t seq, const struct identity *silent,
                               size_t count)
 {
@@ -169,12 +174,14 @@ static inline err_t push_done(struct ks *ks, uint32_t group_id, uint32_t seq, co
     return apply(ks, &c);
 }
 
+/* Member n has the address 10.2.2.n. */
 static inline struct identity member_id(uint8_t n)
 {
     struct addr addr = addr_v4(10, 2, 2, n);
     return identity_from_addr(&addr);
 }
 
+/* Registers member n, which was offered this generation and sequence number and requests sids sender IDs. */
 static inline err_t register_as(struct ks *ks, uint32_t group_id, uint8_t n, uint32_t generation,
                                 uint32_t seq, uint16_t sids)
 {
@@ -198,6 +205,7 @@ static inline const struct ks_group *group_of(const struct ks *ks, uint32_t id)
     return group;
 }
 
+/* Registers member n with the current keys, and without checking its access. */
 static inline err_t join(struct ks *ks, uint32_t group_id, uint8_t n)
 {
     const struct group_record *r = &group_of(ks, group_id)->record;
@@ -211,6 +219,7 @@ static inline const struct member_record *member_of(const struct ks *ks, uint32_
     return member != NULL ? &member->record : NULL;
 }
 
+/* Creates an empty state and store. */
 static inline int ks_setup(void **state)
 {
     static const uint64_t seed[2] = {1, 2};
@@ -229,7 +238,7 @@ static inline int ks_setup(void **state)
     return 0;
 }
 
-/* Named, with a primary and a signing key. */
+/* Creates an initialized cluster at level 1, with a primary and a signing key. */
 static inline int ks_setup_ready(void **state)
 {
     if (ks_setup(state) != 0)
@@ -239,7 +248,12 @@ static inline int ks_setup_ready(void **state)
     return apply(ks, &c) == E_OK && elect(ks, 1) == E_OK && set_signing(ks, 1) == E_OK ? 0 : -1;
 }
 
-/* And with group 1, "blue", which has its first keys. */
+static inline int ks_setup_level_2(void **state)
+{
+    return ks_setup_ready(state) == 0 && ks_raise_level(*state, 2) == E_OK ? 0 : -1;
+}
+
+/* Like ks_setup_ready(), and creates group 1, "blue", with its first keys. */
 static inline int ks_setup_group(void **state)
 {
     if (ks_setup_ready(state) != 0)

@@ -1,13 +1,13 @@
+/* A restore keeps the policy and the members, and reuses nothing that the old cluster may have issued. */
 #include "cluster/access/bars.h"
 #include "cluster/apply/ks_restore.h"
-#include "cluster/state/ks_anchor.h"
-#include "cluster/state/ks_signing.h"
-
 #include "cluster/keys/compat/level1.h"
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/keys/tek_runway.h"
+#include "cluster/state/ks_anchor.h"
+#include "cluster/state/ks_signing.h"
 #include "tests/unit/cluster/policy/policy_fixture.h"
 
 static struct wrap_key other_key(void)
@@ -17,7 +17,7 @@ static struct wrap_key other_key(void)
     return key;
 }
 
-/* Group 1, "blue", as ks_setup_group has it, with a signing key that is sealed. */
+/* Like ks_setup_group(), but with a signing key that can be unwrapped. */
 static int setup(void **state)
 {
     if (ks_setup(state) != 0)
@@ -36,7 +36,7 @@ static int setup(void **state)
                : -1;
 }
 
-/* As the restore does: in memory, then all rows into an empty store, from which they must load alike. */
+/* Converts the state, writes it to an empty store, and checks that it loads again. */
 static void restore(struct ks *ks)
 {
     struct wrap_key key = other_key();
@@ -58,40 +58,40 @@ static void set_psk(struct ks *ks, const char *text)
     assert_ok(apply(ks, &c));
 }
 
-/* A token with a key, sealed as cluster_enrol.c does. */
+/* Issues an enrolment token for 10.1.13.NUMBER, wrapped as a server would wrap it. */
 static void set_token(struct ks *ks, uint8_t number, const char *key)
 {
     struct command c = {.type = CMD_ENROL_SET};
-    struct enrolment *e = &c.u.enrol_set.enrolment;
-    struct secret clear = {0};
+    struct enrolment *token = &c.u.enrol_set.enrolment;
+    struct secret plain = {0};
     uint8_t context[WRAP_CONTEXT_MAX];
     c.u.enrol_set.peer = (struct prefix){addr_v4(10, 1, 13, number), 32};
-    *e = (struct enrolment){.is_set = true,
-                            .group_id = ks->state.groups[0]->record.id,
-                            .id = {number},
-                            .expires_ms = ks->now_ms + 1000};
-    assert_ok(secret_set(&clear, bytes_of_text(key)));
+    *token = (struct enrolment){.is_set = true,
+                                .group_id = ks->state.groups[0]->record.id,
+                                .id = {number},
+                                .expires_ms = ks->now_ms + 1000};
+    assert_ok(secret_set(&plain, bytes_of_text(key)));
     assert_ok(keywrap_seal(&ks->wrap, &ks->rng,
-                           ks_state_wrap_context(&ks->state, 0, WRAP_ENROL, BYTES_OF(e->id), context),
-                           secret_view(&clear), &e->key));
-    secret_close(&clear);
+                           ks_state_wrap_context(&ks->state, 0, WRAP_ENROL, BYTES_OF(token->id), context),
+                           secret_view(&plain), &token->key));
+    secret_close(&plain);
     assert_ok(apply(ks, &c));
 }
 
 static void assert_token_opens(struct ks *ks, const struct addr *member, const char *key)
 {
     uint8_t context[WRAP_CONTEXT_MAX];
-    struct secret clear = {0};
+    struct secret plain = {0};
     const struct psk_record *row = ks_psk_enrolled(&ks->state, member);
     assert_non_null(row);
-    assert_ok(keywrap_open(&ks->wrap,
-                           ks_state_wrap_context(&ks->state, 0, WRAP_ENROL, BYTES_OF(row->enrolment.id), context),
-                           &row->enrolment.key, &clear));
-    assert_true(bytes_equal(secret_view(&clear), bytes_of_text(key)));
-    secret_close(&clear);
+    assert_ok(keywrap_open(
+        &ks->wrap, ks_state_wrap_context(&ks->state, 0, WRAP_ENROL, BYTES_OF(row->enrolment.id), context),
+        &row->enrolment.key, &plain));
+    assert_true(bytes_equal(secret_view(&plain), bytes_of_text(key)));
+    secret_close(&plain);
 }
 
-static void enrolled_members_stay_and_unused_tokens_are_over(void **state)
+static void enrolled_keys_are_kept_and_unused_tokens_expire(void **state)
 {
     struct ks *ks = *state;
     struct addr used = addr_v4(10, 1, 13, 2), unused = addr_v4(10, 1, 13, 3);
@@ -112,14 +112,14 @@ static void enrolled_members_stay_and_unused_tokens_are_over(void **state)
     secret_close(&psk);
     assert_token_opens(ks, &used, "the key of a token that is used");
     assert_token_opens(ks, &unused, "the key of one that is not used");
-    const struct enrolment *e = &ks_psk_enrolled(&ks->state, &used)->enrolment;
-    assert_err(ks_psk_check_token(e, mac, ks->now_ms), E_EXISTS);
-    assert_err(ks_psk_check_token(e, another, ks->now_ms), E_REPLAY);
-    e = &ks_psk_enrolled(&ks->state, &unused)->enrolment;
-    assert_err(ks_psk_check_token(e, mac, ks->now_ms), E_EXPIRED);
+    const struct enrolment *token = &ks_psk_enrolled(&ks->state, &used)->enrolment;
+    assert_err(ks_psk_check_token(token, mac, ks->now_ms), E_EXISTS);
+    assert_err(ks_psk_check_token(token, another, ks->now_ms), E_REPLAY);
+    token = &ks_psk_enrolled(&ks->state, &unused)->enrolment;
+    assert_err(ks_psk_check_token(token, mac, ks->now_ms), E_EXPIRED);
 }
 
-static void secrets_open_under_the_new_id_and_key_and_under_no_old_one(void **state)
+static void secrets_unwrap_only_with_the_new_data_key(void **state)
 {
     struct ks *ks = *state;
     struct wrap_key old = ks->wrap;
@@ -144,13 +144,11 @@ static void secrets_open_under_the_new_id_and_key_and_under_no_old_one(void **st
     secret_close(&kek_after.iv_key);
 }
 
-/* Nothing of them is wrapped, and the new cluster trusts whom the old one did. */
-static void sender_ids_of_the_lost_cluster_are_given_to_nobody(void **state)
+static void no_sender_id_is_assigned_before_a_group_reset(void **state)
 {
     struct ks *ks = *state;
-    struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = KEYS_LEVEL};
     uint32_t first;
-    assert_ok(apply(ks, &c));
+    assert_ok(ks_raise_level(ks, KEYS_LEVEL));
     struct ks_group *group = ks_state_edit_group(&ks->state, 1);
     group->keys.sids = (struct sid_window){.bits = 8, .next = 5};
     assert_ok(sender_ids_allocate(group, 1, &first));
@@ -160,7 +158,8 @@ static void sender_ids_of_the_lost_cluster_are_given_to_nobody(void **state)
     assert_true(timeline_has_request(group, REQUEST_RESET_NOW));
 }
 
-static void trust_anchors_stay_as_they_are(void **state)
+/* They contain no secrets, so they are copied unchanged. */
+static void trust_anchors_are_kept(void **state)
 {
     struct ks *ks = *state;
     struct command c = {.type = CMD_ANCHOR_SET};
@@ -173,7 +172,7 @@ static void trust_anchors_stay_as_they_are(void **state)
     assert_true(ks_anchor_equal(anchor, &c.u.anchor_set.anchor));
 }
 
-static void members_and_policy_stay_and_the_old_cluster_is_gone(void **state)
+static void members_and_policy_are_kept_but_key_servers_are_not(void **state)
 {
     struct ks *ks = *state;
     uint8_t id[CLUSTER_ID_LEN], nobody[NODE_ID_LEN] = {0};
@@ -195,8 +194,8 @@ static void members_and_policy_stay_and_the_old_cluster_is_gone(void **state)
     assert_int_equal(ks->state.ca.cert_len, 0);
 }
 
-/* The lost cluster may have made this many rekeys after the backup; the next number is beyond them all. */
-static void the_next_push_is_beyond_all_that_came_after_the_backup(void **state)
+/* The old cluster may have sent up to RESTORE_SEQ_JUMP rekeys after the backup. */
+static void sequence_numbers_skip_those_used_after_the_backup(void **state)
 {
     struct ks *ks = *state;
     struct command c;
@@ -209,7 +208,7 @@ static void the_next_push_is_beyond_all_that_came_after_the_backup(void **state)
     assert_true(c.u.rekey.generation > RESTORE_SEQ_JUMP);
 }
 
-/* It brings a new KEK: engine and plan go by the signing key that a KEK was made with. */
+/* The schedule renews a KEK that does not name the current signing key. */
 static void every_group_is_due_for_a_new_kek(void **state)
 {
     struct ks *ks = *state;
@@ -222,8 +221,8 @@ static void every_group_is_due_for_a_new_kek(void **state)
     assert_int_equal(group_of(ks, 1)->record.kek.signing_version, ks->state.signing.version);
 }
 
-/* The signing key was changed just before the backup: members of the KEK verify with the one before. */
-static void the_signing_key_before_is_kept_for_the_kek_that_needs_it(void **state)
+/* The signing key was rotated just before the backup, so members still verify with the previous key. */
+static void the_previous_signing_key_is_kept_while_a_kek_needs_it(void **state)
 {
     struct ks *ks = *state;
     struct command c = {.type = CMD_SIGNING_KEY};
@@ -241,7 +240,7 @@ static void the_signing_key_before_is_kept_for_the_kek_that_needs_it(void **stat
     assert_memory_equal(private_key, "another", len);
 }
 
-static void a_push_that_was_going_on_is_not_sent_again(void **state)
+static void an_unfinished_rekey_is_not_resumed(void **state)
 {
     struct ks *ks = *state;
     assert_ok(rekey(ks, 1, REKEY_TEK));
@@ -251,8 +250,8 @@ static void a_push_that_was_going_on_is_not_sent_again(void **state)
     assert_null(group_of(ks, 1)->push);
 }
 
-/* Minority servers may have told them to members as what they were. */
-static void keys_that_lay_ahead_are_not_used_any_more(void **state)
+/* Servers without quorum may have distributed these TEKs after the backup. */
+static void the_runway_is_discarded(void **state)
 {
     struct ks *ks = *state;
     struct group_config config = test_config("blue", 3333);
@@ -261,16 +260,15 @@ static void keys_that_lay_ahead_are_not_used_any_more(void **state)
     assert_ok(set_group(ks, &config));
     assert_ok(tek_runway_refill(&ks->state, 1, &ks->wrap, &ks->rng, ks->now_ms, &c));
     assert_ok(apply(ks, &c));
-    uint32_t ahead = group_of(ks, 1)->record.runway[0].spi;
+    uint32_t runway_spi = group_of(ks, 1)->record.runway[0].spi;
     restore(ks);
     assert_int_equal(group_of(ks, 1)->record.runway_count, 0);
     assert_ok(elect(ks, ks->state.cluster.coop_epoch + 1));
     assert_ok(rekey_with_push(ks, 1, REKEY_KEK, false, &c));
-    assert_int_not_equal(c.u.rekey.tek.spi, ahead);
+    assert_int_not_equal(c.u.rekey.tek.spi, runway_spi);
 }
 
-/* Sender ids that the lost cluster gave out after the backup are unknown, so no key from before is told with
- * one. */
+/* The IDs that were assigned after the backup are unknown, so new IDs must not be used with an older TEK. */
 static void sender_ids_start_again_with_a_new_key(void **state)
 {
     struct ks *ks = *state;
@@ -298,28 +296,28 @@ static void sender_ids_start_again_with_a_new_key(void **state)
     group_policy_close(&policy);
 }
 
-static uint32_t draw_spi(struct ks *ks)
+static uint32_t generate_spi(struct ks *ks)
 {
     struct tek_record record;
-    struct tek clear;
-    assert_ok(key_material_new_tek(&ks->state, group_of(ks, 1), &ks->wrap, &ks->rng, &record, &clear));
-    secret_close(&clear.key);
-    secret_close(&clear.integrity);
+    struct tek plain;
+    assert_ok(key_material_new_tek(&ks->state, group_of(ks, 1), &ks->wrap, &ks->rng, &record, &plain));
+    secret_close(&plain.key);
+    secret_close(&plain.integrity);
     return record.spi;
 }
 
-/* Whatever the lost cluster drew after the backup. */
-static void no_spi_of_the_lost_cluster_is_drawn_again(void **state)
+/* The last four bits of every SPI depend on the cluster ID, and each restore changes them. */
+static void no_spi_of_the_old_cluster_is_reused(void **state)
 {
     struct ks *ks = *state;
-    uint32_t before = draw_spi(ks) & 0xf;
+    uint32_t before = generate_spi(ks) & 0xf;
     for (int i = 0; i < 50; i++)
-        assert_int_equal(draw_spi(ks) & 0xf, before);
+        assert_int_equal(generate_spi(ks) & 0xf, before);
     for (int again = 0; again < 40; again++) {
-        uint32_t lane = key_material_spi_suffix(ks->state.cluster.cluster_id);
+        uint32_t suffix = key_material_spi_suffix(ks->state.cluster.cluster_id);
         restore(ks);
-        assert_int_not_equal(key_material_spi_suffix(ks->state.cluster.cluster_id), lane);
-        assert_int_equal(draw_spi(ks) & 0xf, key_material_spi_suffix(ks->state.cluster.cluster_id));
+        assert_int_not_equal(key_material_spi_suffix(ks->state.cluster.cluster_id), suffix);
+        assert_int_equal(generate_spi(ks) & 0xf, key_material_spi_suffix(ks->state.cluster.cluster_id));
     }
 }
 
@@ -331,7 +329,7 @@ static void the_wrong_data_key_restores_nothing(void **state)
     assert_err(ks_restore(&ks->state, &wrong, &key, &ks->rng), E_CORRUPT);
 }
 
-static void after_too_many_restores_a_group_says_so(void **state)
+static void a_restore_fails_when_the_sequence_numbers_are_used_up(void **state)
 {
     struct ks *ks = *state;
     struct wrap_key key = ks->wrap;
@@ -343,26 +341,27 @@ static void after_too_many_restores_a_group_says_so(void **state)
     assert_int_equal(count, 254);
 }
 
-/* Its history is wrapped for the cluster of before; who was put out, and what rests, is not forgotten. */
-static void revisions_begin_again_behind_the_last_number(void **state)
+/* The revisions contain secrets that are wrapped for the old cluster. Bars and removed groups are kept. */
+static void revisions_restart_after_the_last_number(void **state)
 {
     struct ks *ks = *state;
     struct group_config blue = ks->state.groups[0]->record.config, red = test_config("red", 4444);
-    struct policy_spec both = {.has_groups = true, .groups = (struct group_config[]){blue, red}, .group_count = 2};
-    struct policy_spec one = {.has_groups = true, .groups = &red, .group_count = 1};
-    struct identity four = member_id(4);
+    struct policy_spec both = {
+        .has_groups = true, .groups = (struct group_config[]){blue, red}, .group_count = 2};
+    struct policy_spec red_only = {.has_groups = true, .groups = &red, .group_count = 1};
+    struct identity barred = member_id(4);
     struct command c = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 2};
     assert_ok(apply(ks, &c));
-    c = (struct command){.type = CMD_MEMBER_BARRED, .u.member_barred = {.group_id = 1, .identity = four}};
+    c = (struct command){.type = CMD_MEMBER_BARRED, .u.member_barred = {.group_id = 1, .identity = barred}};
     assert_ok(apply(ks, &c));
-    assert_ok(act(ks, &one).err);
+    assert_ok(act(ks, &red_only).err);
     uint32_t seq = ks->state.policy.removed[0]->record.seq;
     restore(ks);
     assert_int_equal(policy_revision(&ks->state), 3);
     struct policy_result answer = act(ks, &both);
     assert_ok(answer.err);
     assert_int_equal(answer.revision, 4);
-    assert_true(bars_has_identity(&ks->state, 1, &four));
+    assert_true(bars_has_identity(&ks->state, 1, &barred));
     assert_int_equal(group_of(ks, 1)->record.seq, seq + RESTORE_SEQ_JUMP);
     struct kek kek = {0};
     assert_ok(key_material_open_kek(&ks->state, group_of(ks, 1), &group_of(ks, 1)->record.kek, &ks->wrap,
@@ -372,26 +371,23 @@ static void revisions_begin_again_behind_the_last_number(void **state)
 
 int main(void)
 {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, ks_teardown)
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(enrolled_members_stay_and_unused_tokens_are_over, setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(secrets_open_under_the_new_id_and_key_and_under_no_old_one, setup,
-                                        ks_teardown),
-        cmocka_unit_test_setup_teardown(trust_anchors_stay_as_they_are, setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(sender_ids_of_the_lost_cluster_are_given_to_nobody, setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(revisions_begin_again_behind_the_last_number, setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(members_and_policy_stay_and_the_old_cluster_is_gone, setup,
-                                        ks_teardown),
-        cmocka_unit_test_setup_teardown(the_next_push_is_beyond_all_that_came_after_the_backup, setup,
-                                        ks_teardown),
-        cmocka_unit_test_setup_teardown(every_group_is_due_for_a_new_kek, setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(the_signing_key_before_is_kept_for_the_kek_that_needs_it, setup,
-                                        ks_teardown),
-        cmocka_unit_test_setup_teardown(a_push_that_was_going_on_is_not_sent_again, setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(keys_that_lay_ahead_are_not_used_any_more, setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(sender_ids_start_again_with_a_new_key, setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(no_spi_of_the_lost_cluster_is_drawn_again, setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(the_wrong_data_key_restores_nothing, setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(after_too_many_restores_a_group_says_so, setup, ks_teardown),
+        TEST(enrolled_keys_are_kept_and_unused_tokens_expire),
+        TEST(secrets_unwrap_only_with_the_new_data_key),
+        TEST(no_sender_id_is_assigned_before_a_group_reset),
+        TEST(trust_anchors_are_kept),
+        TEST(members_and_policy_are_kept_but_key_servers_are_not),
+        TEST(sequence_numbers_skip_those_used_after_the_backup),
+        TEST(every_group_is_due_for_a_new_kek),
+        TEST(the_previous_signing_key_is_kept_while_a_kek_needs_it),
+        TEST(an_unfinished_rekey_is_not_resumed),
+        TEST(the_runway_is_discarded),
+        TEST(sender_ids_start_again_with_a_new_key),
+        TEST(no_spi_of_the_old_cluster_is_reused),
+        TEST(the_wrong_data_key_restores_nothing),
+        TEST(a_restore_fails_when_the_sequence_numbers_are_used_up),
+        TEST(revisions_restart_after_the_last_number),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,15 +1,15 @@
-/* What a group does when nobody knows all that was given out: sender ids of the unknown time are given to nobody else. */
+/* Sender IDs that a server may have assigned in an unrecorded period are not assigned again. */
 #include "cluster/apply/rollback_guard.h"
 #include "cluster/keys/sender_ids.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
-static void doubt(struct ks *ks, bool rolled_back, uint32_t unknown_s)
+static void suspect_rollback(struct ks *ks, bool rolled_back, uint32_t unknown_s)
 {
     struct command c = {.type = CMD_ROLLBACK_SUSPECTED, .u.rollback_suspected = {rolled_back, unknown_s}};
     assert_ok(apply(ks, &c));
 }
 
-static void assert_all_keys_go_at_once(struct ks *ks)
+static void assert_immediate_reset_is_due(struct ks *ks)
 {
     struct rekey_due due;
     uint32_t first;
@@ -19,25 +19,25 @@ static void assert_all_keys_go_at_once(struct ks *ks)
     assert_true(due.old_teks == OLD_TEKS_DELETE_NOW && due.new_kek && due.new_tek != NEW_TEK_NONE);
 }
 
-static void an_old_disk_ends_all_keys_that_need_ids(void **state)
+static void a_certain_rollback_deletes_all_counter_mode_keys(void **state)
 {
     struct ks *ks = *state;
     uint32_t seq = group_of(ks, 1)->record.seq, first;
-    doubt(ks, true, 60);
+    suspect_rollback(ks, true, 60);
     assert_true(group_of(ks, 1)->record.seq >= seq + ROLLBACK_SEQ_JUMP);
-    assert_all_keys_go_at_once(ks);
+    assert_immediate_reset_is_due(ks);
     keys_make(ks);
     assert_int_equal(group_of(ks, 1)->record.tek_count, 1);
     assert_ok(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &first));
 }
 
-static void after_a_reboot_a_group_of_few_ids_goes_over_a_key_that_needs_none(void **state)
+static void with_few_ids_a_reboot_switches_to_a_tek_that_needs_none(void **state)
 {
     struct ks *ks = *state;
     struct rekey_due due;
     uint32_t first;
-    ks->now_ms += 10000; /* its first key is in use */
-    doubt(ks, false, 60);
+    ks->now_ms += 10000; /* The first TEK is active by then. */
+    suspect_rollback(ks, false, 60);
     assert_err(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &first), E_STALE);
     assert_true(keys_due(ks, &due));
     assert_int_equal(due.kind, REKEY_TEK);
@@ -49,13 +49,13 @@ static int setup_16_bits(void **state)
     return keys_open(state, (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE}, 16);
 }
 
-static void after_a_reboot_a_group_of_many_ids_leaves_some_out(void **state)
+static void with_many_ids_a_reboot_only_skips_some(void **state)
 {
     struct ks *ks = *state;
     struct rekey_due due;
     uint32_t before, after, seq = group_of(ks, 1)->record.seq;
     assert_ok(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &before));
-    doubt(ks, false, 60);
+    suspect_rollback(ks, false, 60);
     assert_ok(sender_ids_allocate(ks_state_edit_group(&ks->state, 1), 1, &after));
     assert_int_equal(after, before + 1 + 60 * ROLLBACK_SIDS_PER_S);
     assert_int_equal(group_of(ks, 1)->record.seq, seq);
@@ -64,12 +64,11 @@ static void after_a_reboot_a_group_of_many_ids_leaves_some_out(void **state)
 
 int main(void)
 {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, keys_setup_gcm, ks_teardown)
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(an_old_disk_ends_all_keys_that_need_ids, keys_setup_gcm, ks_teardown),
-        cmocka_unit_test_setup_teardown(after_a_reboot_a_group_of_few_ids_goes_over_a_key_that_needs_none,
-                                        keys_setup_gcm, ks_teardown),
-        cmocka_unit_test_setup_teardown(after_a_reboot_a_group_of_many_ids_leaves_some_out, setup_16_bits,
-                                        ks_teardown),
+        TEST(a_certain_rollback_deletes_all_counter_mode_keys),
+        TEST(with_few_ids_a_reboot_switches_to_a_tek_that_needs_none),
+        cmocka_unit_test_setup_teardown(with_many_ids_a_reboot_only_skips_some, setup_16_bits, ks_teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

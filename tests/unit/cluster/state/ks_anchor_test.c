@@ -1,3 +1,4 @@
+/* The table of trust anchors. Apply parses neither certificates nor CRLs, so any text serves as one. */
 #include "cluster/state/ks_anchor.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
@@ -26,7 +27,7 @@ static void assert_anchor(const struct ks *ks, const char *name, const char *cer
     assert_true(bytes_equal(anchor->crl, bytes_of_text(crl)));
 }
 
-static void anchors_come_change_and_go_by_name(void **state)
+static void anchors_are_added_replaced_and_deleted_by_name(void **state)
 {
     struct ks *ks = *state;
     assert_ok(set_anchor(ks, "old", "certificate 1", ""));
@@ -46,7 +47,7 @@ static void anchors_come_change_and_go_by_name(void **state)
     assert_err(delete_anchor(ks, "old"), E_NOT_FOUND);
 }
 
-static void the_same_anchor_again_changes_nothing(void **state)
+static void setting_an_identical_anchor_changes_nothing(void **state)
 {
     struct ks *ks = *state;
     assert_ok(set_anchor(ks, "company", "certificate", "list"));
@@ -57,11 +58,11 @@ static void the_same_anchor_again_changes_nothing(void **state)
     assert_int_equal(ks_anchor_find(&ks->state, "company")->changed_ms, since_ms);
 }
 
-static void anchors_are_bounded(void **state)
+static void the_number_of_anchors_is_bounded(void **state)
 {
     struct ks *ks = *state;
     char name[ANCHOR_NAME_MAX];
-    for (int i = ANCHOR_MAX; i > 0; i--) { /* the rows compare in the order of names whatever came first */
+    for (int i = ANCHOR_MAX; i > 0; i--) { /* They are added out of order, but must be hashed by name. */
         snprintf(name, sizeof(name), "anchor-%d", i);
         assert_ok(set_anchor(ks, name, name, ""));
     }
@@ -71,8 +72,8 @@ static void anchors_are_bounded(void **state)
     assert_ok(set_anchor(ks, "one more", "certificate", ""));
 }
 
-/* The hash is what the servers of a cluster compare once a minute. */
-static void a_single_octet_of_a_list_makes_another_state(void **state)
+/* The servers of a cluster compare this hash once a minute. */
+static void one_byte_of_a_crl_changes_the_state_hash(void **state)
 {
     struct ks *ks = *state;
     uint8_t without[32], one[32], other[32];
@@ -89,12 +90,12 @@ static void a_single_octet_of_a_list_makes_another_state(void **state)
 
 int main(void)
 {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, ks_setup_ready, ks_teardown)
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(anchors_come_change_and_go_by_name, ks_setup_ready, ks_teardown),
-        cmocka_unit_test_setup_teardown(the_same_anchor_again_changes_nothing, ks_setup_ready, ks_teardown),
-        cmocka_unit_test_setup_teardown(anchors_are_bounded, ks_setup_ready, ks_teardown),
-        cmocka_unit_test_setup_teardown(a_single_octet_of_a_list_makes_another_state, ks_setup_ready,
-                                        ks_teardown),
+        TEST(anchors_are_added_replaced_and_deleted_by_name),
+        TEST(setting_an_identical_anchor_changes_nothing),
+        TEST(the_number_of_anchors_is_bounded),
+        TEST(one_byte_of_a_crl_changes_the_state_hash),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,4 +1,4 @@
-/* Members that are served no more are known, so that it can be said who held keys in the past. */
+/* Members that leave a group are recorded, so that the API can report who held keys in the past. */
 #include "cluster/state/ks_departure.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
@@ -8,11 +8,11 @@ struct rows {
     struct departure_record last;
 };
 
-static bool look(void *context, struct bytes key, struct bytes value)
+static bool read_row(void *context, struct bytes key, struct bytes value)
 {
     struct rows *rows = context;
     struct row_key since = audit_row_key(0);
-    if (bytes_equal(key, (struct bytes){since.data, since.len})) {
+    if (bytes_equal(key, row_key_bytes(&since))) {
         assert_ok(departure_since_decode(&rows->since_ms, value));
         return true;
     }
@@ -26,18 +26,18 @@ static struct rows rows_of(struct ks *ks)
     struct rows rows = {0};
     struct store_txn *txn;
     assert_ok(store_begin_read(ks->store, &txn));
-    assert_ok(store_each(txn, TABLE_DEPARTURE, (struct bytes){0}, look, &rows));
+    assert_ok(store_each(txn, TABLE_DEPARTURE, (struct bytes){0}, read_row, &rows));
     store_abort(txn);
     return rows;
 }
 
-static err_t take_out(struct ks *ks, uint8_t n)
+static err_t remove_member(struct ks *ks, uint8_t n)
 {
     struct command c = {.type = CMD_MEMBER_REMOVED, .u.member_removed = {1, member_id(n)}};
     return apply(ks, &c);
 }
 
-static void a_member_that_left_is_remembered(void **state)
+static void a_removed_member_is_recorded(void **state)
 {
     struct ks *ks = *state;
     struct identity id = member_id(7);
@@ -47,9 +47,9 @@ static void a_member_that_left_is_remembered(void **state)
     uint64_t first_ms = ks->now_ms;
     assert_ok(join(ks, 1, 7));
     ks->now_ms += 5000;
-    assert_ok(join(ks, 1, 7)); /* again: it is the same stay */
+    assert_ok(join(ks, 1, 7)); /* Registering again is not a departure. */
     assert_int_equal(rows_of(ks).count, 0);
-    assert_ok(take_out(ks, 7));
+    assert_ok(remove_member(ks, 7));
     struct rows rows = rows_of(ks);
     assert_int_equal(rows.count, 1);
     assert_string_equal(rows.last.group, "blue");
@@ -60,7 +60,7 @@ static void a_member_that_left_is_remembered(void **state)
     assert_true(rows.last.keys_end_ms > ks->now_ms);
 }
 
-static void the_oldest_are_forgotten_and_that_is_told(void **state)
+static void a_full_list_drops_its_oldest_rows_and_advances_its_start(void **state)
 {
     struct ks *ks = *state;
     struct store_txn *txn;
@@ -85,9 +85,10 @@ static void the_oldest_are_forgotten_and_that_is_told(void **state)
 
 int main(void)
 {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, keys_setup, ks_teardown)
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(a_member_that_left_is_remembered, keys_setup, ks_teardown),
-        cmocka_unit_test_setup_teardown(the_oldest_are_forgotten_and_that_is_told, keys_setup, ks_teardown),
+        TEST(a_removed_member_is_recorded),
+        TEST(a_full_list_drops_its_oldest_rows_and_advances_its_start),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,16 +1,14 @@
-/* Nodes, authority and join tokens as replicated state: apply() of the fixture compares each step with what
- * the rows would bring back. */
-#include "cluster/state/ks_ca.h"
+/* The table of key servers, and join tokens. */
 #include "cluster/state/ks_node.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
-static struct node_record node(uint8_t first, uint8_t priority)
+static struct node_record node(uint8_t number, uint8_t priority)
 {
-    return (struct node_record){.id = {first, 1, 1, 1, 1, 1, 1, 1},
+    return (struct node_record){.id = {number, 1, 1, 1, 1, 1, 1, 1},
                                 .role = NODE_VOTER,
                                 .priority = priority,
-                                .cluster = {addr_v4(10, 1, 21, first), 8848},
-                                .address = addr_v4(10, 1, 21, first)};
+                                .cluster = {addr_v4(10, 1, 21, number), 8848},
+                                .address = addr_v4(10, 1, 21, number)};
 }
 
 static err_t set_node(struct ks *ks, struct node_record record)
@@ -26,7 +24,7 @@ static err_t remove_node(struct ks *ks, struct node_record record)
     return apply(ks, &c);
 }
 
-static void nodes_are_kept_in_the_order_of_their_ids(void **state)
+static void nodes_are_sorted_by_id(void **state)
 {
     struct ks *ks = *state;
     assert_ok(set_node(ks, node(3, 10)));
@@ -40,7 +38,7 @@ static void nodes_are_kept_in_the_order_of_their_ids(void **state)
     assert_int_equal(ks->state.nodes[0].changed_ms, ks->now_ms);
     assert_err(set_node(ks, node(4, 0)), E_RANGE);
     struct node_record twin = node(3, 1);
-    twin.id[NODE_ID_LEN - 1] = 1; /* the first eight octets are those of another */
+    twin.id[NODE_ID_LEN - 1] = 1; /* Its Raft ID, which is the leading eight bytes, is that of node 3. */
     assert_err(set_node(ks, twin), E_EXISTS);
     assert_ok(remove_node(ks, node(2, 1)));
     assert_err(remove_node(ks, node(2, 1)), E_NOT_FOUND);
@@ -48,7 +46,7 @@ static void nodes_are_kept_in_the_order_of_their_ids(void **state)
     assert_non_null(ks_state_node(&ks->state, node(3, 1).id));
 }
 
-static void an_operators_priority_counts_more_than_the_configuration(void **state)
+static void an_operators_priority_overrides_the_configured_one(void **state)
 {
     struct ks *ks = *state;
     struct command c = {.type = CMD_NODE_PRIORITY};
@@ -56,7 +54,7 @@ static void an_operators_priority_counts_more_than_the_configuration(void **stat
     memcpy(c.u.node_priority.id, node(1, 0).id, NODE_ID_LEN);
     c.u.node_priority.priority = 77;
     assert_ok(apply(ks, &c));
-    assert_ok(set_node(ks, node(1, 30))); /* what it says of itself */
+    assert_ok(set_node(ks, node(1, 30))); /* The server reports its configured priority. */
     assert_int_equal(ks->state.nodes[0].priority, 77);
     c.u.node_priority.priority = 0;
     assert_ok(apply(ks, &c));
@@ -102,25 +100,25 @@ static void the_primary_is_not_removed(void **state)
     assert_err(remove_node(ks, self), E_STATE);
 }
 
-static bool take(struct ks *ks, uint64_t request)
+static bool accept_request(struct ks *ks, uint64_t request)
 {
     struct store_txn *txn;
     assert_ok(store_begin_write(ks->store, &txn));
-    bool taken = ks_node_accept_request(&ks->state, txn, node(1, 1).id, request);
+    bool accepted = ks_node_accept_request(&ks->state, txn, node(1, 1).id, request);
     assert_ok(store_commit(txn));
-    return taken;
+    return accepted;
 }
 
-static void a_forwarded_command_is_taken_once(void **state)
+static void a_forwarded_command_is_accepted_once(void **state)
 {
     struct ks *ks = *state;
     assert_ok(set_node(ks, node(1, 1)));
-    assert_true(take(ks, 7));
-    assert_false(take(ks, 7));
-    assert_false(take(ks, 6));
-    assert_true(take(ks, 9));
-    assert_ok(set_node(ks, node(1, 2))); /* a change of the node forgets nothing */
-    assert_false(take(ks, 9));
+    assert_true(accept_request(ks, 7));
+    assert_false(accept_request(ks, 7));
+    assert_false(accept_request(ks, 6));
+    assert_true(accept_request(ks, 9));
+    assert_ok(set_node(ks, node(1, 2))); /* Updating the node keeps its last request number. */
+    assert_false(accept_request(ks, 9));
 }
 
 static void raise_to_membership_level(struct ks *ks)
@@ -139,9 +137,9 @@ static void a_command_that_a_removed_server_forwarded_is_ignored(void **state)
     assert_ok(set_node(ks, node(1, 1)));
     assert_ok(set_node(ks, node(2, 1)));
     assert_ok(remove_node(ks, node(1, 1)));
-    assert_true(take(ks, 7)); /* as in the releases */
+    assert_true(accept_request(ks, 7)); /* Older levels allow this. */
     raise_to_membership_level(ks);
-    assert_false(take(ks, 8));
+    assert_false(accept_request(ks, 8));
 }
 
 /* The fixture's primary has no row, as after the election of a server that has just been removed. */
@@ -152,36 +150,21 @@ static void the_last_server_that_can_become_primary_is_not_removed(void **state)
     witness.role = NODE_WITNESS;
     assert_ok(set_node(ks, witness));
     assert_ok(set_node(ks, node(1, 1)));
-    assert_ok(remove_node(ks, node(1, 1))); /* as in the releases */
+    assert_ok(remove_node(ks, node(1, 1))); /* Older levels allow this. */
     assert_ok(set_node(ks, node(1, 1)));
     raise_to_membership_level(ks);
     assert_err(remove_node(ks, node(1, 1)), E_MISSING);
     assert_ok(remove_node(ks, witness));
 }
 
-static void the_authority_is_set_once_and_opens_with_the_data_key(void **state)
-{
-    struct ks *ks = *state;
-    static const uint8_t cert[] = "certificate", key[] = "private key";
-    struct command c = {.type = CMD_CA_SET};
-    assert_ok(ks_ca_seal(&ks->state, &ks->wrap, &ks->rng, BYTES_OF(cert), BYTES_OF(key), &c.u.ca_set.ca));
-    assert_ok(apply(ks, &c));
-    assert_err(apply(ks, &c), E_EXISTS);
-    uint8_t out[CA_KEY_MAX];
-    size_t len;
-    assert_ok(ks_ca_open(&ks->state, &ks->wrap, out, &len));
-    assert_int_equal(len, sizeof(key));
-    assert_memory_equal(out, key, sizeof(key));
-}
-
-static err_t use(struct ks *ks, uint8_t token, uint8_t mac, struct node_record record)
+static err_t use_token(struct ks *ks, uint8_t token, uint8_t mac, struct node_record record)
 {
     struct command c = {.type = CMD_JOIN_TOKEN_USED,
                         .u.join_token_used = {.token_id = {token}, .request_mac = {mac}, .node = record}};
     return apply(ks, &c);
 }
 
-static void a_join_token_brings_one_node(void **state)
+static void a_join_token_admits_one_node(void **state)
 {
     struct ks *ks = *state;
     struct command c = {.type = CMD_JOIN_TOKEN_SET};
@@ -189,38 +172,37 @@ static void a_join_token_brings_one_node(void **state)
         (struct join_record){.id = {5}, .role = JOIN_VOTER, .expires_ms = ks->now_ms + 1000};
     assert_ok(apply(ks, &c));
     assert_err(apply(ks, &c), E_EXISTS);
-    assert_err(use(ks, 6, 1, node(1, 1)), E_AUTH);
-    assert_ok(use(ks, 5, 1, node(1, 1)));
-    assert_ok(use(ks, 5, 1, node(1, 1))); /* the same request: its answer got lost */
-    assert_err(use(ks, 5, 2, node(2, 1)), E_REPLAY);
+    assert_err(use_token(ks, 6, 1, node(1, 1)), E_AUTH);
+    assert_ok(use_token(ks, 5, 1, node(1, 1)));
+    assert_ok(use_token(ks, 5, 1, node(1, 1))); /* The request is repeated, as after a lost response. */
+    assert_err(use_token(ks, 5, 2, node(2, 1)), E_REPLAY);
     assert_int_equal(ks->state.node_count, 1);
     c.u.join_token_set.token.id[0] = 4;
     assert_ok(apply(ks, &c));
     ks->now_ms += 1000;
-    assert_err(use(ks, 4, 3, node(3, 1)), E_EXPIRED);
+    assert_err(use_token(ks, 4, 3, node(3, 1)), E_EXPIRED);
     assert_int_equal(ks->state.node_count, 1);
 }
 
-/* The first of them may have died on its way. */
-static void an_address_is_promised_for_half_a_minute(void **state)
+/* The reservation must expire, because a server can fail while it joins. */
+static void the_address_of_a_joining_node_is_reserved_for_30_seconds(void **state)
 {
     struct ks *ks = *state;
-    struct command level = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 2};
     struct command c = {.type = CMD_JOIN_TOKEN_SET};
     struct node_record second = node(2, 1);
     second.cluster = node(1, 1).cluster;
-    assert_ok(apply(ks, &level));
+    assert_ok(ks_raise_level(ks, 2));
     for (uint8_t i = 1; i <= 2; i++) {
         c.u.join_token_set.token =
             (struct join_record){.id = {i}, .role = JOIN_VOTER, .expires_ms = ks->now_ms + 100000};
         assert_ok(apply(ks, &c));
     }
-    assert_ok(use(ks, 1, 1, node(1, 1)));
-    assert_err(use(ks, 2, 2, second), E_DUPLICATE);
+    assert_ok(use_token(ks, 1, 1, node(1, 1)));
+    assert_err(use_token(ks, 2, 2, second), E_DUPLICATE);
     ks->now_ms += 29999;
-    assert_err(use(ks, 2, 2, second), E_DUPLICATE);
+    assert_err(use_token(ks, 2, 2, second), E_DUPLICATE);
     ks->now_ms += 1;
-    assert_ok(use(ks, 2, 2, second));
+    assert_ok(use_token(ks, 2, 2, second));
 }
 
 static void expired_tokens_make_room(void **state)
@@ -239,66 +221,63 @@ static void expired_tokens_make_room(void **state)
     assert_int_equal(ks->state.token_count, 1);
 }
 
-/* Who was removed knows their keys. */
-static void a_removal_withdraws_open_tokens(void **state)
+/* The removed server knows their secrets. */
+static void removing_a_node_withdraws_unused_tokens(void **state)
 {
     struct ks *ks = *state;
     struct command c = {.type = CMD_JOIN_TOKEN_SET};
-    struct command level = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 2};
-    assert_ok(apply(ks, &level));
+    assert_ok(ks_raise_level(ks, 2));
     c.u.join_token_set.token =
         (struct join_record){.id = {5}, .role = JOIN_VOTER, .expires_ms = ks->now_ms + 1000};
     assert_ok(apply(ks, &c));
-    assert_ok(use(ks, 5, 1, node(1, 1)));
+    assert_ok(use_token(ks, 5, 1, node(1, 1)));
     c.u.join_token_set.token.id[0] = 6;
     assert_ok(apply(ks, &c));
     assert_ok(remove_node(ks, node(1, 1)));
-    assert_err(use(ks, 6, 2, node(2, 1)), E_AUTH);
-    c.u.join_token_set.token.id[0] = 7; /* made since */
+    assert_err(use_token(ks, 6, 2, node(2, 1)), E_AUTH);
+    c.u.join_token_set.token.id[0] = 7; /* A token that is issued after the removal is valid. */
     assert_ok(apply(ks, &c));
-    assert_ok(use(ks, 7, 3, node(2, 1)));
+    assert_ok(use_token(ks, 7, 3, node(2, 1)));
 }
 
-static void a_certificate_that_is_issued_is_known_until_it_is_shown(void **state)
+static void an_issued_certificate_stays_pending_until_it_is_presented(void **state)
 {
     struct ks *ks = *state;
-    struct command level = {.type = CMD_CLUSTER_LEVEL_SET, .u.cluster_level_set.level = 2};
-    struct command issued = {.type = CMD_NODE_CERT_ISSUED}, shown = {.type = CMD_NODE_CERT};
-    assert_ok(apply(ks, &level));
+    struct command issued = {.type = CMD_NODE_CERT_ISSUED}, presented = {.type = CMD_NODE_CERT};
+    assert_ok(ks_raise_level(ks, 2));
     assert_err(apply(ks, &issued), E_NOT_FOUND);
     assert_ok(set_node(ks, node(1, 20)));
     memcpy(issued.u.node_cert_issued.id, node(1, 0).id, NODE_ID_LEN);
-    memcpy(shown.u.node_cert.id, node(1, 0).id, NODE_ID_LEN);
+    memcpy(presented.u.node_cert.id, node(1, 0).id, NODE_ID_LEN);
     issued.u.node_cert_issued.fingerprint[0] = 3;
     assert_ok(apply(ks, &issued));
     assert_ok(set_node(ks, node(1, 30)));
     assert_int_equal(ks->state.nodes[0].next_cert[0], 3);
-    shown.u.node_cert.cert = (struct node_cert){.fingerprint = {2}, .not_after_s = 1000};
-    assert_ok(apply(ks, &shown)); /* the one before: it has not got the new one yet */
+    presented.u.node_cert.cert = (struct node_cert){.fingerprint = {2}, .not_after_s = 1000};
+    assert_ok(apply(ks, &presented)); /* The server still presents its previous certificate. */
     assert_int_equal(ks->state.nodes[0].next_cert[0], 3);
-    shown.u.node_cert.cert.fingerprint[0] = 3;
-    assert_ok(apply(ks, &shown));
+    presented.u.node_cert.cert.fingerprint[0] = 3;
+    assert_ok(apply(ks, &presented));
     assert_int_equal(ks->state.nodes[0].next_cert[0], 0);
 }
 
 int main(void)
 {
-#define READY(test) cmocka_unit_test_setup_teardown(test, ks_setup_ready, ks_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, ks_setup_ready, ks_teardown)
     const struct CMUnitTest tests[] = {
-        READY(nodes_are_kept_in_the_order_of_their_ids),
-        READY(an_operators_priority_counts_more_than_the_configuration),
-        READY(a_nodes_certificate_stays_when_its_row_changes),
-        READY(a_witness_is_never_elected),
-        READY(the_primary_is_not_removed),
-        READY(a_forwarded_command_is_taken_once),
-        READY(a_command_that_a_removed_server_forwarded_is_ignored),
-        READY(the_last_server_that_can_become_primary_is_not_removed),
-        READY(the_authority_is_set_once_and_opens_with_the_data_key),
-        READY(a_join_token_brings_one_node),
-        READY(an_address_is_promised_for_half_a_minute),
-        READY(expired_tokens_make_room),
-        READY(a_removal_withdraws_open_tokens),
-        READY(a_certificate_that_is_issued_is_known_until_it_is_shown),
+        TEST(nodes_are_sorted_by_id),
+        TEST(an_operators_priority_overrides_the_configured_one),
+        TEST(a_nodes_certificate_stays_when_its_row_changes),
+        TEST(a_witness_is_never_elected),
+        TEST(the_primary_is_not_removed),
+        TEST(a_forwarded_command_is_accepted_once),
+        TEST(a_command_that_a_removed_server_forwarded_is_ignored),
+        TEST(the_last_server_that_can_become_primary_is_not_removed),
+        TEST(a_join_token_admits_one_node),
+        TEST(the_address_of_a_joining_node_is_reserved_for_30_seconds),
+        TEST(expired_tokens_make_room),
+        TEST(removing_a_node_withdraws_unused_tokens),
+        TEST(an_issued_certificate_stays_pending_until_it_is_presented),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

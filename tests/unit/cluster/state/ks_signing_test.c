@@ -1,8 +1,17 @@
-/* ks_secret_test.c - signing keys over a change: the one before is there until every KEK has moved on. */
+/* Rotating the signing key. The previous key is kept until every KEK that depends on it has been replaced. */
 #include "cluster/keys/key_download.h"
 #include "cluster/state/ks_signing.h"
 #include "tests/unit/cluster/apply/ks_fixture.h"
 
+static void a_signing_key_needs_the_next_version(void **state)
+{
+    struct ks *ks = *state;
+    assert_err(set_signing(ks, 1), E_STALE);
+    assert_err(set_signing(ks, 3), E_STALE);
+    assert_ok(set_signing(ks, 2));
+}
+
+/* Sets a signing key whose public key is one byte: its version. */
 static err_t rotate(struct ks *ks, uint32_t version)
 {
     struct command c = {.type = CMD_SIGNING_KEY};
@@ -12,23 +21,24 @@ static err_t rotate(struct ks *ks, uint32_t version)
     return apply(ks, &c);
 }
 
-static err_t move_on(struct ks *ks, uint32_t id)
+static err_t renew_kek(struct ks *ks, uint32_t id)
 {
     err_t err = rekey(ks, id, REKEY_KEK);
     return err != E_OK ? err : push_done(ks, id, group_of(ks, id)->record.seq, NULL, 0);
 }
 
-static uint8_t told_key(struct ks *ks, uint32_t id)
+/* Returns the version of the public key that a registration receives. */
+static uint8_t downloaded_version(struct ks *ks, uint32_t id)
 {
     struct group_policy policy;
     assert_ok(key_download_standard(&ks->state, group_of(ks, id), &ks->wrap, NULL, ks->now_ms, &policy));
     assert_true(policy.kek.public_len > 0);
-    uint8_t first = policy.kek.public_key[0];
+    uint8_t version = policy.kek.public_key[0];
     group_policy_close(&policy);
-    return first;
+    return version;
 }
 
-static bool opens(struct ks *ks, uint32_t version)
+static bool can_unwrap(struct ks *ks, uint32_t version)
 {
     uint8_t pkcs8[SIGN_PRIVATE_MAX];
     size_t len;
@@ -39,66 +49,66 @@ static bool opens(struct ks *ks, uint32_t version)
     return err == E_OK;
 }
 
-/* Groups 1 and 2 under signing key 2, which opens. */
+/* Creates groups 1 and 2 with signing key 2. Unlike the fixture's key, that one can be unwrapped. */
 static int setup_two_groups(void **state)
 {
     if (ks_setup_group(state) != 0)
         return -1;
     struct ks *ks = *state;
     struct group_config config = test_config("red", 4444);
-    if (rotate(ks, 2) != E_OK || move_on(ks, 1) != E_OK)
+    if (rotate(ks, 2) != E_OK || renew_kek(ks, 1) != E_OK)
         return -1;
     return set_group(ks, &config) == E_OK && rekey(ks, 2, REKEY_INITIAL) == E_OK ? 0 : -1;
 }
 
-static void the_key_before_stays_until_every_kek_has_moved_on(void **state)
+static void the_previous_key_stays_until_every_kek_is_renewed(void **state)
 {
     struct ks *ks = *state;
     assert_int_equal(ks->state.previous_signing.version, 0);
-    assert_ok(rotate(ks, 3)); /* apply() also loads the rows and compares */
+    assert_ok(rotate(ks, 3));
     assert_int_equal(ks->state.previous_signing.version, 2);
-    assert_true(opens(ks, 2) && opens(ks, 3));
-    assert_ok(move_on(ks, 1));
-    assert_true(opens(ks, 2));
-    assert_ok(move_on(ks, 2));
+    assert_true(can_unwrap(ks, 2) && can_unwrap(ks, 3));
+    assert_ok(renew_kek(ks, 1));
+    assert_true(can_unwrap(ks, 2));
+    assert_ok(renew_kek(ks, 2));
     assert_int_equal(ks->state.previous_signing.version, 0);
-    assert_false(opens(ks, 2));
-    assert_true(opens(ks, 3));
+    assert_false(can_unwrap(ks, 2));
+    assert_true(can_unwrap(ks, 3));
 }
 
-static void a_newcomer_is_told_the_key_that_signs_its_next_push(void **state)
+static void a_new_member_receives_the_key_that_signs_its_next_rekey(void **state)
 {
     struct ks *ks = *state;
     assert_ok(rotate(ks, 3));
-    assert_int_equal(told_key(ks, 1), 2);
-    assert_ok(move_on(ks, 1));
-    assert_int_equal(told_key(ks, 1), 3);
-    assert_int_equal(told_key(ks, 2), 2);
+    assert_int_equal(downloaded_version(ks, 1), 2);
+    assert_ok(renew_kek(ks, 1));
+    assert_int_equal(downloaded_version(ks, 1), 3);
+    assert_int_equal(downloaded_version(ks, 2), 2);
 }
 
-static void no_second_change_before_the_first_has_reached_all(void **state)
+static void a_second_rotation_waits_for_the_first(void **state)
 {
     struct ks *ks = *state;
     assert_ok(rotate(ks, 3));
     assert_err(rotate(ks, 4), E_STATE);
-    assert_ok(move_on(ks, 1));
+    assert_ok(renew_kek(ks, 1));
     assert_err(rotate(ks, 4), E_STATE);
     assert_int_equal(ks->state.signing.version, 3);
-    assert_ok(move_on(ks, 2));
+    assert_ok(renew_kek(ks, 2));
     assert_ok(rotate(ks, 4));
 }
 
-static void a_removed_group_needs_no_key(void **state)
+static void a_deleted_group_no_longer_needs_the_previous_key(void **state)
 {
     struct ks *ks = *state;
     struct command c = {.type = CMD_GROUP_DELETE, .u.group_delete.name = "red"};
     assert_ok(rotate(ks, 3));
-    assert_ok(move_on(ks, 1));
+    assert_ok(renew_kek(ks, 1));
     assert_ok(apply(ks, &c));
     assert_int_equal(ks->state.previous_signing.version, 0);
 }
 
-static void a_kek_drawn_before_the_change_is_stale_after_it(void **state)
+static void a_kek_generated_before_a_rotation_is_stale(void **state)
 {
     struct ks *ks = *state;
     struct rekey_due due = {.group_id = 1, .kind = REKEY_KEK};
@@ -113,7 +123,7 @@ static void a_kek_drawn_before_the_change_is_stale_after_it(void **state)
     assert_int_equal(group_of(ks, 1)->record.kek.signing_version, 2);
 }
 
-static void a_row_of_a_key_that_is_not_the_one_before_is_refused(void **state)
+static void loading_rejects_a_previous_key_of_the_wrong_version(void **state)
 {
     struct ks *ks = *state;
     static const uint64_t seed[2] = {1, 2};
@@ -122,27 +132,27 @@ static void a_row_of_a_key_that_is_not_the_one_before_is_refused(void **state)
     struct row_key row = previous_row_key();
     uint8_t buf[sizeof(struct signing_record) + 64];
     struct writer w = writer_over(buf, sizeof(buf));
-    struct signing_record far = {.version = 7, .alg = SIGN_RSA, .bits = 2048};
-    signing_record_encode(&w, &far);
+    struct signing_record unrelated = {.version = 7, .alg = SIGN_RSA, .bits = 2048};
+    signing_record_encode(&w, &unrelated);
     assert_ok(store_begin_write(ks->store, &txn));
-    store_put(txn, TABLE_SIGNING, (struct bytes){row.data, row.len}, writer_bytes(&w));
+    store_put(txn, TABLE_SIGNING, row_key_bytes(&row), writer_bytes(&w));
     ks_state_init(&loaded, seed);
     assert_err(ks_load_state(&loaded, txn), E_CORRUPT);
     ks_state_close(&loaded);
     store_abort(txn);
 }
 
-#define T(name) cmocka_unit_test_setup_teardown(name, setup_two_groups, ks_teardown)
-
 int main(void)
 {
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup_two_groups, ks_teardown)
     const struct CMUnitTest tests[] = {
-        T(the_key_before_stays_until_every_kek_has_moved_on),
-        T(a_newcomer_is_told_the_key_that_signs_its_next_push),
-        T(no_second_change_before_the_first_has_reached_all),
-        T(a_removed_group_needs_no_key),
-        T(a_kek_drawn_before_the_change_is_stale_after_it),
-        T(a_row_of_a_key_that_is_not_the_one_before_is_refused),
+        cmocka_unit_test_setup_teardown(a_signing_key_needs_the_next_version, ks_setup_ready, ks_teardown),
+        TEST(the_previous_key_stays_until_every_kek_is_renewed),
+        TEST(a_new_member_receives_the_key_that_signs_its_next_rekey),
+        TEST(a_second_rotation_waits_for_the_first),
+        TEST(a_deleted_group_no_longer_needs_the_previous_key),
+        TEST(a_kek_generated_before_a_rotation_is_stale),
+        TEST(loading_rejects_a_previous_key_of_the_wrong_version),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
