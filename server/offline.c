@@ -7,7 +7,7 @@
 #include "base/text/hex.h"
 #include "base/text/time_text.h"
 #include "cluster/certs/node_key.h"
-#include "cluster/restore.h"
+#include "cluster/recovery/restore.h"
 #include "server/data_owner.h"
 #include "server/living.h"
 

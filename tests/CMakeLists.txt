@@ -4,7 +4,7 @@
 pkg_check_modules(CMOCKA REQUIRED IMPORTED_TARGET cmocka)
 
 # tests/e2e/health.sh changes a variable with gdb. The dev preset has only line tables for the other files.
-set_source_files_properties(${PROJECT_SOURCE_DIR}/cluster/node/cluster_mark.c TARGET_DIRECTORY quorate_cluster PROPERTIES COMPILE_OPTIONS -g2)
+set_source_files_properties(${PROJECT_SOURCE_DIR}/cluster/services/state_check.c TARGET_DIRECTORY quorate_cluster PROPERTIES COMPILE_OPTIONS -g2)
 
 # tests/lib/wan.sh compiles these without sanitizers. The target gives clang-tidy their compile commands.
 add_library(wan_tools OBJECT EXCLUDE_FROM_ALL lib/wan/relay.c lib/wan/slow_disk.c)

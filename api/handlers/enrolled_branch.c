@@ -1,6 +1,6 @@
 #include "api/handlers/enrolled_branch.h"
 
-#include "cluster/cluster.h"
+#include "cluster/cluster_admin.h"
 
 bool enrolled_branch_from_key(const struct psk_record *key, struct branch_record *out)
 {

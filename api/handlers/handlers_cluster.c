@@ -4,8 +4,8 @@
 #include "api/handlers/handlers.h"
 #include "api/view/view.h"
 #include "base/text/hex.h"
-#include "cluster/node/coop.h"
-#include "cluster/node/node.h"
+#include "cluster/node/timing.h"
+#include "cluster/services/coop.h"
 #include "storage/record_rollover.h"
 
 static const char *role_word(enum node_role role)
@@ -116,7 +116,7 @@ static json_t *cluster_json(const struct api_cluster *c, json_t *nodes)
         hash_json(c->state_hash, c->hash_index), "hash_index", (json_int_t)c->hash_index, "mark", marked,
         "went_back", went_back_json(c), "disk_slow", (int)c->disk_slow, "join_refused",
         (json_int_t)c->join_refused, "level", (json_int_t)c->level, "minority", view_minority(c->minority_ms),
-        "timers", "sign_ms", HEALTH_MS, "dead_ms", c->dead_ms != 0 ? (int)c->dead_ms : COOP_DEAD_MS,
+        "timers", "sign_ms", PEER_HEARTBEAT_MS, "dead_ms", c->dead_ms != 0 ? (int)c->dead_ms : COOP_DEAD_MS,
         "election_ms", (int)c->election_ms, "nodes", nodes, "announced", announced_json(c));
 }
 

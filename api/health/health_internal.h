@@ -3,6 +3,7 @@
 #define API_HEALTH_HEALTH_INTERNAL_H
 
 #include "api/health/health.h"
+#include "cluster/cluster_status.h"
 
 enum { HEALTH_EXAMPLE_MAX = 3 };
 

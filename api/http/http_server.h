@@ -6,7 +6,7 @@
 
 #include "base/addr.h"
 #include "base/event.h"
-#include "cluster/status/peer_verdicts.h"
+#include "cluster/cluster_status.h"
 #include "proto/crypto/x509.h"
 #include "storage/record_access.h"
 #include "storage/store.h"

@@ -1,118 +1,48 @@
-#include "cluster/cluster.h"
+#include "cluster/driver/lifecycle.h"
 
 #include <stdlib.h>
-#include <string.h>
 
-#include "base/event.h"
-#include "cluster/key_page.h"
+#include "cluster/driver/connections.h"
+#include "cluster/driver/driver.h"
+#include "cluster/driver/loader.h"
+#include "cluster/node/key_page.h"
 #include "cluster/node/node.h"
+#include "cluster/replication/proposals.h"
+#include "cluster/replication/raft_update.h"
+#include "cluster/replication/replication.h"
+#include "cluster/rollback/rollback.h"
+#include "cluster/services/removed.h"
+#include "cluster/services/services.h"
 
-static void arm(struct cluster *c)
-{
-    if (c->dead || c->stopping)
-        return;
-    uint64_t now = cluster_mono_ms(c), deadline = raft_node_deadline(c->node);
-    if (c->transport != NULL && c->peers.health_ms < deadline)
-        deadline = c->peers.health_ms;
-    if (deadline == c->armed_ms)
-        return;
-    c->armed_ms = deadline;
-    cluster_loop_arm(c->loop, deadline > now ? deadline - now : 0);
-}
-
-static void loop_closed(void *context)
-{
-    struct cluster *c = context;
-    c->loop = NULL;
-    void (*stopped)(void *context) = c->stopped;
-    if (stopped != NULL)
-        stopped(c->stopped_context);
-}
-
-/* When nothing is on its way any more. */
-static void finish_stop(struct cluster *c)
-{
-    if (c->transport != NULL && !c->transport_stopped)
-        return;
-    if (c->door.port != NULL && !c->door.stopped)
-        return;
-    bool writing = c->writer.log.running || c->files.count > 0 || (c->writer.count > 0 && !c->dead);
-    if (writing || c->writer.snapshot.running || c->writer.backup.running || c->loop == NULL ||
-        c->role == NULL)
-        return;
-    c->role = NULL; /* once */
-    cluster_cancel_requests(c);
-    cluster_loop_close(c->loop, loop_closed, c);
-}
-
-/* Behind whatever happened: starts what can start (log writes, applies, snapshots), tells readiness. */
-static void settle(struct cluster *c)
-{
-    if (!c->started)
-        return;
-    if (!c->dead) {
-        cluster_leader_watch(c);
-        cluster_install_start(c);
-        cluster_apply(c);
-        cluster_lead_watch(c);
-        if (!c->stopping)
-            cluster_maintain(c);
-        cluster_log_start(c);
-        cluster_snapshot_start(c);
-        cluster_conditions_update(c);
-        confirmed_update(c);
-        arm(c);
-    }
-    if (c->stopping)
-        finish_stop(c);
-}
-
-static void on_turn(void *context)
-{
-    struct cluster *c = context;
-    cluster_flush(c);
-    settle(c);
-}
-
-static void on_timer(void *context)
-{
-    struct cluster *c = context;
-    struct raft_node_update update;
-    if (c->dead)
-        return;
-    cluster_timing_update(c);
-    if (cluster_mono_ms(c) >= raft_node_deadline(c->node)) {
-        err_t err = raft_node_timeout(c->node, cluster_mono_ms(c), &update);
-        if (err == E_OK)
-            cluster_take(c, &update);
-        else
-            cluster_fatal(c, err, "internal Raft error");
-    }
-    cluster_disk_watch(c, cluster_mono_ms(c));
-    cluster_peer_tick(c);
-    c->armed_ms = UINT64_MAX; /* nothing is armed */
-    settle(c);
-}
+/* One allocation holds the state of all modules. The cluster comes first, so freeing it frees them all. */
+struct allocation {
+    struct cluster cluster;
+    struct replication replication;
+    struct rollback rollback;
+    struct services services;
+    struct driver driver;
+};
 
 static err_t open_with(struct cluster **out, const struct cluster_options *options,
                        err_t (*load)(struct cluster *c))
 {
     *out = NULL;
-    struct cluster *c = calloc(1, sizeof(*c));
-    if (c == NULL)
+    struct allocation *all = calloc(1, sizeof(*all));
+    if (all == NULL)
         return E_NO_MEMORY;
+    struct cluster *c = &all->cluster;
+    c->replication = &all->replication;
+    c->rollback = &all->rollback;
+    c->services = &all->services;
+    c->driver = &all->driver;
     c->options = *options;
     c->disk = options->disk != NULL ? options->disk : &disk_real;
-    c->levels.build = options->build != NULL ? options->build : &level_own;
-    c->role = "follower";
+    c->build = options->build != NULL ? options->build : &level_own;
     c->conditions = CONDITION_BIT(NO_QUORUM);
-    c->armed_ms = UINT64_MAX;
-    wal_batch_init(&c->writer.log.batch);
-    c->wrap = wrap_key_alloc();
-    c->proposals.entry = malloc(BATCH_LEN_MAX);
-    err_t err = c->wrap != NULL && c->proposals.entry != NULL ? E_OK : E_NO_MEMORY;
-    if (err == E_OK)
-        err = load(c);
+    c->driver->armed_ms = UINT64_MAX;
+    wal_batch_init(&c->replication->log.job.batch);
+    c->data_key = key_page_alloc();
+    err_t err = c->data_key != NULL ? load(c) : E_NO_MEMORY;
     if (options->error_logged != NULL)
         *options->error_logged = c->open_error_logged;
     if (err == E_OK)
@@ -122,104 +52,104 @@ static err_t open_with(struct cluster **out, const struct cluster_options *optio
     return err;
 }
 
-err_t cluster_open_offline(struct cluster **out, const struct cluster_options *options)
+static err_t load_for_running(struct cluster *c)
 {
-    return open_with(out, options, cluster_read_data);
+    struct cluster_loop_callbacks callbacks = {driver_on_iteration, driver_on_timer, c};
+    err_t err = loader_load(c);
+    if (err == E_OK)
+        err = cluster_loop_open(&c->loop, c->options.loop, &callbacks);
+    if (err != E_OK)
+        return err;
+    timekeeper_open(c);
+    err = history_open(c);
+    if (err != E_OK)
+        return err;
+    state_check_open(c);
+    removed_open(c);
+    unrecorded_open(c);
+    own_address_open(c);
+    promises_open(c);
+    peer_verdicts_open(c);
+    c->replication->log.wal_bytes = wal_bytes(c->replication->wal);
+    return E_OK;
 }
 
 err_t cluster_open(struct cluster **out, const struct cluster_options *options)
 {
-    struct cluster *c;
-    *out = NULL;
-    err_t err = open_with(&c, options, cluster_recover);
-    struct cluster_loop_callbacks callbacks = {on_turn, on_timer, c};
-    if (err == E_OK)
-        err = cluster_loop_open(&c->loop, options->loop, &callbacks);
-    if (err == E_OK) {
-        cluster_time_open(c);
-        err = history_open(c);
-    }
-    if (err != E_OK) {
-        cluster_free(c);
+    return open_with(out, options, load_for_running);
+}
+
+err_t lifecycle_open_offline(struct cluster **out, const struct cluster_options *options)
+{
+    return open_with(out, options, loader_load_offline);
+}
+
+static err_t start_raft(struct cluster *c, struct raft_node_update *update)
+{
+    struct replication *r = c->replication;
+    const struct snapshot_meta *snapshot = r->loaded_snapshot.index > 0 ? &r->loaded_snapshot : NULL;
+    bool log_is_obsolete; /* The snapshot has replaced it. */
+    err_t err = raft_node_start(c->raft, node_mono_ms(c), r->meta.term, r->meta.vote, snapshot,
+                                &log_is_obsolete, update);
+    if (err != E_OK || !log_is_obsolete)
         return err;
-    }
-    cluster_mark_open(c);
-    cluster_removed_open(c);
-    unrecorded_open(c);
-    clone_open(c);
-    promises_open(c);
-    peer_verdicts_open(c);
-    c->writer.octets = wal_bytes(c->wal);
-    *out = c;
-    return E_OK;
+    err = wal_batch_reset(&r->log.job.batch, r->loaded_snapshot.index + 1);
+    return err == E_OK ? wal_append(r->wal, &r->log.job.batch) : err;
 }
 
 err_t cluster_start(struct cluster *c)
 {
-    bool dropped;
     struct raft_node_update update;
     err_t err = cluster_loop_start(c->loop);
+    if (err == E_OK)
+        err = start_raft(c, &update);
     if (err != E_OK)
         return err;
-    err = raft_node_start(c->node, cluster_mono_ms(c), c->meta.term, c->meta.vote,
-                          c->snapshot.index > 0 ? &c->snapshot : NULL, &dropped, &update);
-    if (err == E_OK && dropped) {
-        err = wal_batch_reset(&c->writer.log.batch, c->snapshot.index + 1);
-        if (err == E_OK)
-            err = wal_append(c->wal, &c->writer.log.batch);
-    }
+    raft_update_role(c);
+    promises_start(c);
+    c->phase = NODE_RUNNING;
+    raft_update_process(c, &update);
+    /* The first node has no certificate yet. maintenance.c opens its ports once there is a CA. */
+    if (node_has_peer_port(c) && own_cert_exists(c) && !node_has_failed(c))
+        err = connections_open(c);
     if (err != E_OK)
         return err;
-    cluster_role_note(c);
-    first_word_begin(&c->promises.first_heartbeats, cluster_mono_ms(c), FIRST_WORD_MS);
-    c->started = true;
-    update.role_changed = false;
-    cluster_take(c, &update);
-    if (cluster_has_peers(c) && cluster_has_certificate(c) && !c->dead) {
-        err = cluster_transport_open(c);
-        if (err != E_OK)
-            return err;
-    }
-    settle(c);
-    return c->dead ? E_IO : E_OK;
+    driver_step(c);
+    return node_has_failed(c) ? E_IO : E_OK;
 }
 
-static void transport_stopped(void *context)
+static void on_port_closed(void *context)
 {
     struct cluster *c = context;
-    c->transport_stopped = true;
-    settle(c);
+    c->driver->closing_ports--;
+    driver_step(c);
 }
 
-static void join_stopped(void *context)
-{
-    struct cluster *c = context;
-    c->door.stopped = true;
-    settle(c);
-}
-
+/* driver_step completes the stop when the ports have closed and the disk is idle. */
 void cluster_stop(struct cluster *c, void (*done)(void *context), void *context)
 {
-    if (c->stopping)
+    struct join_port *join_port = c->services->join_server.port;
+    if (c->phase == NODE_RUNNING)
+        proposals_flush(c); /* Accepted commands are still written. */
+    if (c->phase >= NODE_STOPPING)
         return;
-    cluster_flush(c); /* what was accepted is still brought to an end */
-    c->stopping = true;
-    c->stopped = done;
-    c->stopped_context = context;
-    cluster_time_stop(c);
-    if (c->promises.changed && !c->dead)
+    c->phase = NODE_STOPPING;
+    c->driver->stopped = done;
+    c->driver->stopped_context = context;
+    c->driver->closing_ports = (c->transport != NULL) + (join_port != NULL);
+    if (c->rollback->history.mark != NULL)
+        timekeeper_stop(c);
+    if (c->rollback->promises.changed && !node_has_failed(c))
         promises_save(c);
-    cluster_conditions_set(c, CONDITION_BIT(STOPPING), true);
-    c->started = true;
-    if (cluster_has_peers(c)) { /* nothing is committed any more, and the join port waits for its answers */
-        cluster_drop_proposals(c, E_CANCELED);
-        cluster_forward_drop(c, E_CANCELED);
-    }
+    conditions_set(c, CONDITION_BIT(STOPPING), true);
+    /* Nothing can be committed without the peers, and the join port cannot close while it awaits results. */
+    if (node_has_peer_port(c))
+        pending_cancel_commands(c);
     if (c->transport != NULL)
-        raft_transport_stop(c->transport, transport_stopped, c);
-    if (c->door.port != NULL)
-        cluster_join_stop(c->door.port, join_stopped, c);
-    settle(c);
+        raft_transport_stop(c->transport, on_port_closed, c);
+    if (join_port != NULL)
+        join_port_stop(join_port, on_port_closed, c);
+    driver_step(c);
 }
 
 void cluster_free(struct cluster *c)
@@ -229,17 +159,16 @@ void cluster_free(struct cluster *c)
     if (c->loop != NULL)
         cluster_loop_close(c->loop, NULL, NULL);
     store_close(c->store);
-    wal_close(c->wal);
-    wal_batch_close(&c->writer.log.batch);
+    wal_close(c->replication->wal);
+    wal_batch_close(&c->replication->log.job.batch);
     raft_transport_free(c->transport);
-    raft_node_free(c->node);
+    raft_node_free(c->raft);
     ks_state_close(&c->state);
-    wrap_key_free(c->wrap);
-    cert_key_free(c->cert.next_key);
-    log_mark_close(c->history.mark);
-    cluster_files_close(c);
-    cluster_term_close(c);
-    free(c->proposals.waiting);
-    free(c->proposals.entry);
+    key_page_free(c->data_key);
+    cert_key_free(c->services->cert.next_key);
+    log_mark_close(c->rollback->history.mark);
+    files_close(c);
+    term_gate_close(c);
+    free(c->pending.proposals.waiting);
     free(c);
 }

@@ -1,11 +1,16 @@
+#include "cluster/driver/loader.h"
+
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/event.h"
 #include "base/secret_path.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/node/node.h"
+#include "cluster/node/peers_file.h"
+#include "cluster/replication/replication.h"
+#include "cluster/services/own_cert.h"
+#include "cluster/services/rejoin.h"
 
 /* Redirects *path to a copy, because a reload frees the configuration that it points into. */
 static bool keep_path(const char **path, char copy[DISK_PATH_MAX])
@@ -49,11 +54,11 @@ static err_t find_first(struct cluster *c, bool *first)
     err_t id_err = node_id_open(c->data_dir, c->disk, c->options.rng, false, id);
     if (id_err != E_OK && id_err != E_NOT_FOUND)
         return id_err;
-    err = wal_meta_read(c->wal_dir, id_err == E_OK ? id : nobody, &c->meta);
+    err = wal_meta_read(c->wal_dir, id_err == E_OK ? id : nobody, &c->replication->meta);
     if (err == E_NOT_FOUND)
         *first = !log;
     else if (err == E_OK && id_err == E_OK)
-        *first = !c->meta.bootstrapped;
+        *first = !c->replication->meta.bootstrapped;
     else
         return err == E_OK ? E_CORRUPT : err;
     return *first || err == E_OK ? E_OK : E_CORRUPT;
@@ -63,8 +68,8 @@ static err_t find_first(struct cluster *c, bool *first)
 static err_t open_data_key(struct cluster *c, bool first, const struct secret *node_key)
 {
     err_t err = data_key_open(c->data_dir, c->disk, c->options.rng, c->node_id, node_key, first && !c->joined,
-                              c->wrap);
-    c->have_key = err == E_OK;
+                              c->data_key);
+    c->has_data_key = err == E_OK;
     c->open_error_logged = err == E_CORRUPT;
     if (err == E_CORRUPT)
         event(NODE_KEY_FAILED, c->options.node_key_file,
@@ -74,13 +79,13 @@ static err_t open_data_key(struct cluster *c, bool first, const struct secret *n
 
 static err_t find_joined(struct cluster *c, bool first)
 {
-    if (!cluster_has_peers(c))
+    if (!node_has_peer_port(c))
         return E_OK;
     /* A join that was interrupted before it stored the certificate starts over. */
-    bool unfinished = first && !cluster_has_certificate(c);
-    err_t err = unfinished ? E_NOT_FOUND : cluster_peers_file_read(c);
+    bool unfinished = first && !own_cert_exists(c);
+    err_t err = unfinished ? E_NOT_FOUND : peers_file_read(c);
     c->joined = err == E_OK;
-    if (first && !c->joined && !c->options.found)
+    if (first && !c->joined && !c->options.create)
         return E_NO_CLUSTER;
     return err == E_NOT_FOUND ? E_OK : err;
 }
@@ -114,19 +119,19 @@ static err_t on_entry(void *context, const struct wal_entry *entry)
 {
     struct cluster *c = context;
     struct raft_node_entry copy = {entry->term, entry->type, entry->data};
-    return raft_node_load(c->node, entry->index, &copy);
+    return raft_node_load(c->raft, entry->index, &copy);
 }
 
 static err_t on_reset(void *context, uint64_t next_index)
 {
     struct cluster *c = context;
-    return raft_node_load_reset(c->node, next_index);
+    return raft_node_load_reset(c->raft, next_index);
 }
 
 static err_t on_truncate(void *context, uint64_t index)
 {
     struct cluster *c = context;
-    return raft_node_load_truncate(c->node, index);
+    return raft_node_load_truncate(c->raft, index);
 }
 
 static err_t open_log(struct cluster *c, bool first)
@@ -138,7 +143,7 @@ static err_t open_log(struct cluster *c, bool first)
                                   .first = first};
     struct wal_reader reader = {c, on_entry, on_reset, on_truncate};
     struct wal_report report;
-    err_t err = wal_open(&c->wal, &options, &reader, &report);
+    err_t err = wal_open(&c->replication->wal, &options, &reader, &report);
     c->open_error_logged = err == E_CORRUPT;
     if (err == E_CORRUPT)
         event(WAL_DAMAGED, report.file, (unsigned long long)report.offset,
@@ -153,19 +158,19 @@ static err_t bootstrap(struct cluster *c)
 {
     uint8_t *conf;
     size_t len;
-    c->meta = (struct wal_meta){.term = 1};
+    c->replication->meta = (struct wal_meta){.term = 1};
     err_t err = raft_node_bootstrap(&c->raft_id, 1, &conf, &len);
     if (err != E_OK)
         return err;
     struct wal_entry entry = {.index = 1, .term = 1, .type = ENTRY_CHANGE, .data = {conf, len}};
-    err = wal_batch_add(&c->writer.log.batch, &entry);
+    err = wal_batch_add(&c->replication->log.job.batch, &entry);
     if (err == E_OK)
-        err = wal_append(c->wal, &c->writer.log.batch);
+        err = wal_append(c->replication->wal, &c->replication->log.job.batch);
     if (err == E_OK)
         err = on_entry(c, &entry);
     free(conf);
-    c->meta.bootstrapped = true;
-    return err == E_OK ? wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->meta) : err;
+    c->replication->meta.bootstrapped = true;
+    return err == E_OK ? wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->replication->meta) : err;
 }
 
 static err_t read_applied(struct cluster *c, uint64_t *term)
@@ -183,19 +188,21 @@ static err_t read_applied(struct cluster *c, uint64_t *term)
  * no use. */
 static bool store_fits(const struct cluster *c, uint64_t term)
 {
-    if (c->applied_index < c->snapshot.index || c->applied_index > raft_node_last(c->node))
-        return c->applied_index == 0 && c->snapshot.index == 0;
-    const struct raft_node_entry *entry = raft_node_entry(c->node, c->applied_index);
+    if (c->applied_index < c->replication->loaded_snapshot.index ||
+        c->applied_index > raft_node_last(c->raft))
+        return c->applied_index == 0 && c->replication->loaded_snapshot.index == 0;
+    const struct raft_node_entry *entry = raft_node_entry(c->raft, c->applied_index);
     if (entry != NULL)
         return entry->term == term;
-    return c->applied_index == c->snapshot.index && c->snapshot.term == term;
+    return c->applied_index == c->replication->loaded_snapshot.index &&
+           c->replication->loaded_snapshot.term == term;
 }
 
 static err_t open_store(struct cluster *c, uint64_t *term)
 {
     bool rebuilt;
     err_t err = store_open(&c->store, c->store_dir, &rebuilt);
-    c->rebuilt |= rebuilt;
+    c->store_rebuilt |= rebuilt;
     return err == E_OK ? read_applied(c, term) : err;
 }
 
@@ -203,19 +210,19 @@ static err_t open_store(struct cluster *c, uint64_t *term)
 static err_t make_store_anew(struct cluster *c, struct bytes stream)
 {
     uint64_t term = 0;
-    c->rebuilt = true;
+    c->store_rebuilt = true;
     if (c->store != NULL)
         store_spoil(c->store);
     store_close(c->store);
     c->store = NULL;
     err_t err = open_store(c, &term);
-    if (err == E_OK && c->snapshot.index > 0)
+    if (err == E_OK && c->replication->loaded_snapshot.index > 0)
         err = store_restore(c->store, stream);
     if (err == E_OK)
         err = read_applied(c, &term);
-    if (err == E_OK && c->applied_index != c->snapshot.index)
+    if (err == E_OK && c->applied_index != c->replication->loaded_snapshot.index)
         err = E_CORRUPT;
-    return err == E_OK ? cluster_load_state(c) : err;
+    return err == E_OK ? snapshots_load_state(c) : err;
 }
 
 static err_t fill_store(struct cluster *c, struct bytes stream)
@@ -225,7 +232,7 @@ static err_t fill_store(struct cluster *c, struct bytes stream)
     const char *reason = c->store != NULL ? store_anew(c->store) : NULL;
     if (err == E_OK) {
         bool fits = store_fits(c, term);
-        err = fits ? cluster_load_state(c) : E_CORRUPT;
+        err = fits ? snapshots_load_state(c) : E_CORRUPT;
         if (reason == NULL)
             reason = fits ? "it contains invalid records" : "it does not match the Raft log";
     }
@@ -233,7 +240,7 @@ static err_t fill_store(struct cluster *c, struct bytes stream)
         err = make_store_anew(c, stream);
     if (err == E_OK)
         err = store_was_read(c->store);
-    if (err == E_OK && c->rebuilt && raft_node_last(c->node) > 1)
+    if (err == E_OK && c->store_rebuilt && raft_node_last(c->raft) > 1)
         event(STORE_REBUILT, reason);
     return err;
 }
@@ -241,20 +248,20 @@ static err_t fill_store(struct cluster *c, struct bytes stream)
 /* A joining server has no log of its own making: the leader sends it. */
 static err_t begin_joined(struct cluster *c)
 {
-    c->meta.bootstrapped = true;
-    return wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->meta);
+    c->replication->meta.bootstrapped = true;
+    return wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->replication->meta);
 }
 
 static err_t recover_data(struct cluster *c, bool first)
 {
     struct raft_node_options options = {.id = c->raft_id};
-    if (cluster_has_peers(c)) {
+    if (node_has_peer_port(c)) {
         options.election_ms = c->options.election_ms != 0 ? c->options.election_ms : CLUSTER_ELECTION_MS;
         options.heartbeat_ms = options.election_ms / 5;
     }
     err_t err = rng_fill(c->options.rng, (uint8_t *)&options.seed, sizeof(options.seed));
     if (err == E_OK)
-        err = raft_node_open(&c->node, &options);
+        err = raft_node_open(&c->raft, &options);
     if (err == E_OK)
         err = open_log(c, first);
     if (err == E_OK && first)
@@ -265,7 +272,7 @@ static err_t recover_data(struct cluster *c, bool first)
     struct bytes stream = {0};
     char file[DISK_PATH_MAX];
     if (!first)
-        err = snapshot_load(c->wal_dir, &c->snapshot, &data, &stream, file);
+        err = snapshot_load(c->wal_dir, &c->replication->loaded_snapshot, &data, &stream, file);
     c->open_error_logged = err == E_CORRUPT;
     if (err == E_CORRUPT)
         event(WAL_DAMAGED, file, 0ull, "the snapshot failed verification");
@@ -274,11 +281,11 @@ static err_t recover_data(struct cluster *c, bool first)
     if (err == E_OK)
         err = fill_store(c, stream);
     free(data);
-    c->writer.snapshot_index = c->snapshot.index;
+    c->replication->snapshots.index = c->replication->loaded_snapshot.index;
     return err;
 }
 
-err_t cluster_recover(struct cluster *c)
+err_t loader_load(struct cluster *c)
 {
     bool first = false;
     err_t err = make_dirs(c);
@@ -293,18 +300,18 @@ err_t cluster_recover(struct cluster *c)
     if (err != E_OK)
         return err;
     if (first) /* from here on this id has a log */
-        c->meta = (struct wal_meta){.term = 1};
+        c->replication->meta = (struct wal_meta){.term = 1};
     /* Also if it was there: what was read may be in memory only, left by a sync that failed. */
-    err = wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->meta);
+    err = wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->replication->meta);
     if (err == E_OK)
         err = recover_data(c, first);
     c->open_error_logged |= err == E_OLD_BUILD;
     if (err == E_OLD_BUILD)
-        cluster_level_tell_old(c);
+        fatal_log_old_build(c);
     return err;
 }
 
-err_t cluster_read_data(struct cluster *c)
+err_t loader_load_offline(struct cluster *c)
 {
     bool first = false;
     uint8_t id[NODE_ID_LEN];

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <uv.h>
 
-#include "cluster/cluster_loop.h"
+#include "cluster/node/cluster_loop.h"
 
 enum { HANDLE_COUNT = 4 };
 
@@ -22,7 +22,7 @@ struct cluster_loop {
     uv_prepare_t prepare;
     uv_check_t check;
     uv_async_t job_done;
-    struct worker workers[LANE_COUNT];
+    struct worker workers[DISK_WORKER_COUNT];
     uv_mutex_t lock; /* guards job and finished */
     int open_handles;
     void (*closed)(void *context);
@@ -38,13 +38,13 @@ static void on_timer(uv_timer_t *timer)
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct cluster_loop *l = prepare->data;
-    l->callbacks.turn(l->callbacks.context);
+    l->callbacks.iteration(l->callbacks.context);
 }
 
 static void on_check(uv_check_t *check)
 {
     struct cluster_loop *l = check->data;
-    l->callbacks.turn(l->callbacks.context);
+    l->callbacks.iteration(l->callbacks.context);
 }
 
 static struct cluster_job *exchange(struct cluster_loop *l, struct cluster_job **place,
@@ -60,7 +60,7 @@ static struct cluster_job *exchange(struct cluster_loop *l, struct cluster_job *
 static void on_job_done(uv_async_t *async)
 {
     struct cluster_loop *l = async->data;
-    for (int lane = 0; lane < LANE_COUNT; lane++) {
+    for (int lane = 0; lane < DISK_WORKER_COUNT; lane++) {
         struct cluster_job *job = exchange(l, &l->workers[lane].finished, NULL);
         if (job != NULL)
             job->done(job->context);
@@ -130,7 +130,7 @@ err_t cluster_loop_start(struct cluster_loop *l)
     l->open_handles = HANDLE_COUNT;
     uv_prepare_start(&l->prepare, on_prepare);
     uv_check_start(&l->check, on_check);
-    for (int lane = 0; lane < LANE_COUNT; lane++)
+    for (int lane = 0; lane < DISK_WORKER_COUNT; lane++)
         if (!worker_start(&l->workers[lane], l))
             return E_NO_MEMORY; /* cluster_loop_close takes the handles down */
     return E_OK;
@@ -142,7 +142,7 @@ void cluster_loop_arm(struct cluster_loop *l, uint64_t delay_ms)
     uv_timer_start(&l->timer, on_timer, delay_ms, 0);
 }
 
-void cluster_loop_run(struct cluster_loop *l, enum cluster_lane lane, struct cluster_job *job)
+void cluster_loop_run(struct cluster_loop *l, enum cluster_worker lane, struct cluster_job *job)
 {
     exchange(l, &l->workers[lane].job, job);
     uv_sem_post(&l->workers[lane].wake);
@@ -169,7 +169,7 @@ void cluster_loop_close(struct cluster_loop *l, void (*closed)(void *context), v
 {
     l->closed = closed;
     l->closed_context = context;
-    for (int lane = 0; lane < LANE_COUNT; lane++)
+    for (int lane = 0; lane < DISK_WORKER_COUNT; lane++)
         worker_stop(&l->workers[lane]);
     if (l->open_handles == 0) {
         finish(l); /* never started */

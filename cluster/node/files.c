@@ -1,3 +1,5 @@
+#include "cluster/node/files.h"
+
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -77,7 +79,7 @@ static void on_written(void *context)
     err_t err = c->files.err;
     dequeue(&c->files, 0);
     if (c->files.count > 0)
-        cluster_loop_run(c->loop, LANE_FILES, &c->files.job);
+        cluster_loop_run(c->loop, DISK_WORKER_FILES, &c->files.job);
     if (done != NULL)
         done(c, err);
 }
@@ -88,23 +90,23 @@ static err_t collect(void *context, const char *dir, const char *name, struct by
     return strcmp(dir, c->data_dir) == 0 ? batch_add(&c->files.draft, name, &content) : E_RANGE;
 }
 
-const struct disk *cluster_files_begin(struct cluster *c)
+const struct disk *files_begin(struct cluster *c)
 {
     batch_close(&c->files.draft);
     c->files.collector = (struct disk){.context = c, .replace = collect};
     return &c->files.collector;
 }
 
-err_t cluster_files_remove(struct cluster *c, const char *name)
+err_t files_remove(struct cluster *c, const char *name)
 {
     return batch_add(&c->files.draft, name, NULL);
 }
 
-err_t cluster_files_commit(struct cluster *c, err_t err, cluster_saved_fn done)
+err_t files_commit(struct cluster *c, err_t err, cluster_saved_fn done)
 {
     struct file_queue *queue = &c->files;
     queue->draft.done = done;
-    if (err == E_OK && c->role == NULL)
+    if (err == E_OK && c->phase == NODE_CLOSED)
         err = E_CANCELED; /* The cluster has stopped, and its threads are gone. */
     for (size_t i = 1; i < queue->count && err == E_OK; i++)
         if (supersedes(&queue->draft, &queue->batches[i]))
@@ -119,7 +121,7 @@ err_t cluster_files_commit(struct cluster *c, err_t err, cluster_saved_fn done)
     queue->draft = (struct file_batch){0};
     if (queue->count == 1) {
         queue->job = (struct cluster_job){write_batch, on_written, c};
-        cluster_loop_run(c->loop, LANE_FILES, &queue->job);
+        cluster_loop_run(c->loop, DISK_WORKER_FILES, &queue->job);
     }
     return E_OK;
 }
@@ -127,8 +129,8 @@ err_t cluster_files_commit(struct cluster *c, err_t err, cluster_saved_fn done)
 static void submit_one(struct cluster *c, const char *name, const struct bytes *content,
                        cluster_saved_fn done)
 {
-    cluster_files_begin(c);
-    err_t err = cluster_files_commit(c, batch_add(&c->files.draft, name, content), done);
+    files_begin(c);
+    err_t err = files_commit(c, batch_add(&c->files.draft, name, content), done);
     if (err != E_OK && done != NULL)
         done(c, err);
 }
@@ -143,7 +145,7 @@ void cluster_unlink(struct cluster *c, const char *name, cluster_saved_fn done)
     submit_one(c, name, NULL, done);
 }
 
-bool cluster_file_is_pending(const struct cluster *c, const char *name)
+bool files_is_pending(const struct cluster *c, const char *name)
 {
     for (size_t i = 0; i < c->files.count; i++)
         for (size_t j = 0; j < c->files.batches[i].count; j++)
@@ -152,7 +154,7 @@ bool cluster_file_is_pending(const struct cluster *c, const char *name)
     return false;
 }
 
-void cluster_files_close(struct cluster *c)
+void files_close(struct cluster *c)
 {
     while (c->files.count > 0)
         dequeue(&c->files, c->files.count - 1);

@@ -7,9 +7,15 @@
 #define CLUSTER_NODE_FILES_H
 
 #include "cluster/cluster.h"
-#include "cluster/cluster_loop.h"
 #include "cluster/log/disk.h"
+#include "cluster/node/cluster_loop.h"
 
+/* The names in the data directory that several components use. */
+#define CLUSTER_CA_FILE "ca.crt"
+#define CLUSTER_CERT_FILE "cluster.crt"
+#define REMOVED_FILE "removed"
+#define PEERS_FILE "peers"
+#define DATA_SWAP_ARCHIVE_PREFIX "before-recovery-"
 enum { FILE_NAME_MAX = 32, FILE_BATCH_MAX = 8, FILE_QUEUE_MAX = 32 };
 
 struct file_write {
@@ -34,13 +40,13 @@ struct file_queue {
 };
 
 /* Starts a batch. disk_replace on the returned disk only adds a copy of the content to that batch. */
-const struct disk *cluster_files_begin(struct cluster *c);
-err_t cluster_files_remove(struct cluster *c, const char *name) MUST_USE;
+const struct disk *files_begin(struct cluster *c);
+err_t files_remove(struct cluster *c, const char *name) MUST_USE;
 /* Queues the batch, or discards it and returns err if that is an error. On E_OK, done (if not NULL) runs on the
  * loop when the batch is durable or has failed. A waiting batch with the same files and callback is superseded,
  * so a stalled disk does not fill the queue. An empty batch is dropped without a callback. E_FULL. */
-err_t cluster_files_commit(struct cluster *c, err_t err, cluster_saved_fn done) MUST_USE;
-bool cluster_file_is_pending(const struct cluster *c, const char *name);
-void cluster_files_close(struct cluster *c);
+err_t files_commit(struct cluster *c, err_t err, cluster_saved_fn done) MUST_USE;
+bool files_is_pending(const struct cluster *c, const char *name);
+void files_close(struct cluster *c);
 
 #endif

@@ -1,10 +1,10 @@
-#include "cluster/key_page.h"
+#include "cluster/node/key_page.h"
 
 #include <sys/mman.h>
 
 #include "base/ignore.h"
 
-struct wrap_key *wrap_key_alloc(void)
+struct wrap_key *key_page_alloc(void)
 {
     void *page =
         mmap(NULL, sizeof(struct wrap_key), PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
@@ -15,7 +15,7 @@ struct wrap_key *wrap_key_alloc(void)
     return page;
 }
 
-void wrap_key_free(struct wrap_key *wrap)
+void key_page_free(struct wrap_key *wrap)
 {
     if (wrap == NULL)
         return;

@@ -1,9 +1,8 @@
-#include "cluster/rollback/location.h"
+#include "cluster/node/location.h"
 
 #include <string.h>
 
 #include "base/event.h"
-#include "base/ignore.h"
 #include "base/text/hex.h"
 #include "cluster/node/node.h"
 
@@ -18,7 +17,7 @@ enum {
 /* Two voters must both agree, and each has one connection per node ID, so they cannot form two majorities. */
 static bool is_needed(const struct cluster *c)
 {
-    return raft_node_voters(c->node) > 2;
+    return raft_node_voters(c->raft) > 2;
 }
 
 static bool is_enforced(const struct cluster *c)
@@ -32,15 +31,15 @@ static void log_unverified(const struct cluster *c, const struct peer *peer, con
     struct addr at;
     if (raft_transport_peer_at(c->transport, peer->id, &at) == E_OK)
         addr_format(&at, remote);
-    event(KS_UNVERIFIED, hex_text(id, peer->id, SHOWN_LEN), remote, host, (unsigned)peer->at.port);
+    event(KS_UNVERIFIED, hex_text(id, peer->id, SHOWN_LEN), remote, host, (unsigned)peer->endpoint.port);
 }
 
 void location_on_heartbeat(struct cluster *c, struct peer *peer, uint32_t build_level)
 {
     struct location *l = &peer->location;
     struct transport_peer_stats link;
-    struct transport_peer listed = cluster_transport_peer(peer->id, peer->host, &peer->at);
-    uint64_t now_ms = cluster_mono_ms(c);
+    struct transport_peer listed = peers_dial_target(peer->id, peer->host, &peer->endpoint);
+    uint64_t now_ms = node_mono_ms(c);
     if (strcmp(l->called.host, listed.host) != 0 || l->called.port != listed.port)
         *l = (struct location){.called = listed};
     bool at_listed_host =
@@ -61,29 +60,13 @@ void location_on_heartbeat(struct cluster *c, struct peer *peer, uint32_t build_
 void location_on_called_back(void *cluster, const uint8_t id[NODE_ID_LEN])
 {
     struct cluster *c = cluster;
-    IGNORE(raft_transport_send(c->transport, id, MSG_CALLED_BACK, (struct bytes){0})); /* It calls again. */
+    peers_send(c, id, MSG_CALLED_BACK, (struct bytes){0}); /* It calls again. */
 }
 
 void location_on_answer(struct peer *peer)
 {
     peer->location.answered = true;
     peer->location.unverified = false;
-}
-
-static bool differs(const struct cluster *c, const char *name, const struct endpoint *at)
-{
-    struct addr own = cluster_own_address(c);
-    return strcmp(name, c->options.name) != 0 || at->port != c->options.listen.port ||
-           (name[0] == '\0' && !addr_equal(&at->addr, &own));
-}
-
-/* After a power failure, the files of clone.c are more recent than the state. */
-bool location_is_moving(const struct cluster *c)
-{
-    const struct node_record *row = ks_state_node(&c->state, c->node_id);
-    if (!c->was_ready && c->clone.endpoint.port != 0)
-        return differs(c, c->clone.name, &c->clone.endpoint);
-    return row == NULL || differs(c, row->host, &row->cluster);
 }
 
 bool location_is_suspect(const struct cluster *c, const struct peer *peer)
@@ -93,12 +76,12 @@ bool location_is_suspect(const struct cluster *c, const struct peer *peer)
 
 static bool is_connected_voter(const struct cluster *c, const struct peer *peer)
 {
-    return raft_node_is_other_voter(c->node, peer->raft_id) && cluster_peer_fresh(c, peer);
+    return raft_node_is_other_voter(c->raft, peer->raft_id) && peers_is_alive(c, peer);
 }
 
 static bool is_mutually_verified(const struct peer *peer)
 {
-    return !peer->location.unverified && peer->location.doubted_since_ms == 0;
+    return !peer->location.unverified && peer->location.self_unverified_ms == 0;
 }
 
 static bool could_be_elected(const struct cluster *c)
@@ -106,7 +89,7 @@ static bool could_be_elected(const struct cluster *c)
     unsigned votes = 1;
     for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
         votes += is_connected_voter(c, peer) && is_mutually_verified(peer);
-    return !is_enforced(c) || votes > raft_node_voters(c->node) / 2;
+    return !is_enforced(c) || votes > raft_node_voters(c->raft) / 2;
 }
 
 uint8_t location_report(const struct cluster *c, const struct peer *to)
@@ -120,16 +103,16 @@ void location_on_report(const struct cluster *c, struct peer *peer, uint8_t repo
     struct location *l = &peer->location;
     l->cannot_lead = (report & REPORT_CANNOT_LEAD) != 0;
     if ((report & REPORT_UNVERIFIED) == 0)
-        l->doubted_since_ms = 0;
-    else if (l->doubted_since_ms == 0)
-        l->doubted_since_ms = cluster_mono_ms(c);
+        l->self_unverified_ms = 0;
+    else if (l->self_unverified_ms == 0)
+        l->self_unverified_ms = node_mono_ms(c);
 }
 
-bool location_is_doubted(const struct cluster *c)
+bool location_is_unverified(const struct cluster *c)
 {
     for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
-        if (peer->location.doubted_since_ms != 0 && is_connected_voter(c, peer) &&
-            cluster_mono_ms(c) - peer->location.doubted_since_ms >= DOUBTED_AFTER_MS)
+        if (peer->location.self_unverified_ms != 0 && is_connected_voter(c, peer) &&
+            node_mono_ms(c) - peer->location.self_unverified_ms >= DOUBTED_AFTER_MS)
             return is_needed(c);
     return false;
 }
@@ -149,8 +132,8 @@ bool location_can_lead(const struct cluster *c, const struct peer *peer)
 
 bool location_may_set_row(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
-    const struct peer *peer = cluster_peer_by_raft(c, node_raft_id(id));
-    return peer != NULL && peer->introduced && (peer->location.moving || !location_is_suspect(c, peer));
+    const struct peer *peer = peers_find_by_raft_id(c, node_raft_id(id));
+    return peer != NULL && peer->has_heartbeat && (peer->location.moving || !location_is_suspect(c, peer));
 }
 
 static bool leads_without_suspects(const struct cluster *c)
@@ -158,11 +141,11 @@ static bool leads_without_suspects(const struct cluster *c)
     unsigned answering = 1;
     for (size_t i = 0; i < c->peers.count; i++) {
         const struct peer *peer = &c->peers.list[i];
-        answering += raft_node_is_other_voter(c->node, peer->raft_id) && !location_is_suspect(c, peer) &&
+        answering += raft_node_is_other_voter(c->raft, peer->raft_id) && !location_is_suspect(c, peer) &&
                      peer->answered_ms != 0 &&
-                     cluster_mono_ms(c) - peer->answered_ms < cluster_election_ms(c) / 2;
+                     node_mono_ms(c) - peer->answered_ms < timing_election_ms(c) / 2;
     }
-    return answering > raft_node_voters(c->node) / 2;
+    return answering > raft_node_voters(c->raft) / 2;
 }
 
 bool location_admits(const struct cluster *c, const struct peer *peer, struct bytes message,
@@ -174,7 +157,7 @@ bool location_admits(const struct cluster *c, const struct peer *peer, struct by
     case RAFT_FOR_ELECTING:
         return false;
     case RAFT_FOR_FOLLOWING: /* It must neither commit an entry nor keep the leader in office. */
-        return peer->location.moving && promise->entry_index <= raft_node_commit(c->node) &&
+        return peer->location.moving && promise->entry_index <= raft_node_commit(c->raft) &&
                leads_without_suspects(c);
     default: /* Its voters have verified it, at an address that this server may not have applied yet. */
         return true;

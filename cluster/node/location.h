@@ -6,41 +6,23 @@
  *
  * An unverified peer catches up only if it is configured with a new address, which it must then propose. Any
  * other one would make promises in its original's name, and the original would appear to be rolled back. */
-#ifndef CLUSTER_ROLLBACK_LOCATION_H
-#define CLUSTER_ROLLBACK_LOCATION_H
+#ifndef CLUSTER_NODE_LOCATION_H
+#define CLUSTER_NODE_LOCATION_H
 
-#include "cluster/link/raft_transport.h"
+#include "cluster/node/peers.h"
 #include "cluster/raft/promise.h"
-
-struct cluster;
-struct peer;
-
-/* Of one connection. */
-struct location {
-    bool unverified;
-    bool answered; /* The peer has reported a callback to the host in 'called'. */
-    bool moving;   /* as the peer reports */
-    bool logged;
-    bool cannot_lead; /* The peer reports that it could not win an election. */
-    uint64_t
-        doubted_since_ms; /* since when the peer has reported this server as unverified; 0: it does not */
-    struct transport_peer called;
-    uint64_t next_call_ms, unverified_since_ms;
-};
 
 /* Call this for each heartbeat, with the level of the sender's build. Older builds count as verified. */
 void location_on_heartbeat(struct cluster *c, struct peer *peer, uint32_t build_level);
+void location_on_called_back(void *cluster, const uint8_t id[NODE_ID_LEN]);
+void location_on_answer(struct peer *peer); /* MSG_CALLED_BACK */
+/* Whether the peer must not count towards a quorum. */
+bool location_is_suspect(const struct cluster *c, const struct peer *peer);
 /* The byte in each heartbeat that tells the peer whether it is verified, and whether this server can lead. */
 uint8_t location_report(const struct cluster *c, const struct peer *to);
 void location_on_report(const struct cluster *c, struct peer *peer, uint8_t report);
-void location_on_called_back(void *cluster, const uint8_t id[NODE_ID_LEN]);
-void location_on_answer(struct peer *peer); /* MSG_CALLED_BACK */
-/* Whether this server is configured with another host or port than the committed one. */
-bool location_is_moving(const struct cluster *c);
-/* Whether the peer must not count towards a quorum. */
-bool location_is_suspect(const struct cluster *c, const struct peer *peer);
 /* Whether a connected voter has been unable to verify this server for longer than a callback takes. */
-bool location_is_doubted(const struct cluster *c);
+bool location_is_unverified(const struct cluster *c);
 /* Whether this server or a connected voter has yet to verify the other. Verification is enforced only from
  * CALLBACK_LEVEL, and the level waits for it, so that an upgrade cannot cost the quorum. */
 bool location_is_pending(const struct cluster *c);

@@ -1,210 +1,99 @@
-/* node.h - one key server of the cluster: its parts, each with a header of its own, and what they ask each other for. */
+/* node.h - one key server of the cluster. Start reading cluster/node here.
+ *
+ * This module holds the facts that all later modules need, and starts no activity of its own. The node table
+ * is the replicated list of servers, with one row for each. The peer table is this server's local view of the
+ * others. Each file calls only those listed before it:
+ *
+ *   utilities   cluster_loop, key_page, cluster_clock, clock_mark, calendar
+ *   this server node, files, timekeeper, own_address, disk_latency
+ *   its peers   timing, peers, peers_file, location
+ *   outcomes    conditions: whether it is ready; pending: requests that await a result; fatal
+ *
+ * In this module and the later ones, times are on the monotonic clock unless a comment or name says
+ * otherwise, and a time of 0 means that the event has not happened. */
 #ifndef CLUSTER_NODE_NODE_H
 #define CLUSTER_NODE_NODE_H
 
-#include "cluster/join_port.h"
-#include "cluster/node/authority.h"
+#include "cluster/node/conditions.h"
+#include "cluster/node/disk_latency.h"
+#include "cluster/node/fatal.h"
 #include "cluster/node/files.h"
-#include "cluster/node/forwards.h"
-#include "cluster/node/lead.h"
-#include "cluster/node/marks.h"
-#include "cluster/node/membership.h"
-#include "cluster/node/own_cert.h"
+#include "cluster/node/own_address.h"
 #include "cluster/node/peers.h"
-#include "cluster/node/proposals.h"
-#include "cluster/node/term.h"
+#include "cluster/node/pending.h"
 #include "cluster/node/timekeeper.h"
-#include "cluster/node/unrecorded.h"
-#include "cluster/node/writer.h"
-#include "cluster/rollback/rollback.h"
+#include "cluster/raft/raft_node.h"
 
-enum {
-    BATCH_VERSION = 2, /* 1: without origin before each command */
-    ORIGIN_LEN = 1 + NODE_ID_LEN + 8,
-    HEALTH_MS = 150,        /* between two signs of life */
-    FORWARD_AGAIN_MS = 400, /* until a command is sent to the leader again */
-    KEY_ASK_MS = 500,
-    CLOCK_MARK_GAP_MS = 10000, /* between two marks of the clock on disk */
-    CLOCK_ALIVE_MS =
-        60000, /* so often does a lone server write one in any case: a reboot took at most that much longer */
-    BATCH_HEAD = 8,          /* version u8, 0 u8, commands u16, octets of them u32 */
-    SNAPSHOT_TRAILING = 256, /* entries kept behind a snapshot, for peers that are a little late */
-    SHOWN_LEN = 8,           /* bytes of an ID or hash in a log message */
-    APPLY_MAX = 512,         /* entries applied in one store transaction */
-};
-/* Entries in memory weigh so much: a snapshot is due whatever their number. */
-static const uint64_t snapshot_log_octets = (uint64_t)64 << 20;
+enum { SHOWN_LEN = 8 }; /* bytes of an ID or hash in a log message */
 
-/* The port where newcomers ask. */
-struct door {
-    struct cluster_join *port;
-    bool stopped;
-    uint64_t refused, told_ms;
-};
-
-struct levels {
-    const struct level_build *build;
-    uint32_t heard;   /* the cluster's, above this build's; 0: not */
-    uint32_t refused; /* that the command asks for that was refused last; 0: none was */
+/* The phase only advances. A failure (fatal.h) can occur in any phase and does not change it, because a
+ * failed server must still be stopped. */
+enum node_phase {
+    NODE_OPENED,   /* The data is loaded, but Raft is not running. Offline tools stay in this phase. */
+    NODE_RUNNING,  /* after cluster_start */
+    NODE_STOPPING, /* after cluster_stop, while writes complete and connections close */
+    NODE_CLOSED,   /* The worker threads have exited, and only cluster_free remains. */
 };
 
 struct cluster {
+    /* These are set up by cluster_open. */
     struct cluster_options options;
     const struct disk *disk;
-    char data_dir[DISK_PATH_MAX];
-    char node_key_file[DISK_PATH_MAX], mark_dir[DISK_PATH_MAX]; /* options points to these copies */
-    char wal_dir[DISK_PATH_MAX];
-    char store_dir[DISK_PATH_MAX];
+    const struct level_build *build;
+    /* options points to these three copies. */
+    char data_dir[DISK_PATH_MAX], node_key_file[DISK_PATH_MAX], mark_dir[DISK_PATH_MAX];
+    char wal_dir[DISK_PATH_MAX], store_dir[DISK_PATH_MAX];
     uint8_t node_id[NODE_ID_LEN];
     uint64_t raft_id;
-    struct wrap_key *wrap; /* in a page of its own, locked */
-    struct store *store;
-    struct ks_state state;
-    struct raft_node *node;
-    struct wal *wal;
-    struct wal_meta meta;
-    struct snapshot_meta snapshot; /* at open; index 0: none */
-    struct cluster_loop *loop;
-
-    uint64_t applied_index;
-    uint64_t ready_index; /* what must be applied before this leader serves */
-    bool started;
-    condition_set conditions; /* written only through cluster/status/cluster_conditions.c */
-    const char *failure;      /* the reason given to cluster_fatal */
-    bool was_ready;           /* at any time since startup */
-    bool rebuilt; /* the store was rebuilt at startup, so the state may be older than it was before */
-    bool dead;    /* after on_fatal */
-    bool stopping;
-    bool maintenance_pending; /* a command from maintenance.c is in flight */
-    const char *role;
-
-    bool joined;            /* began by a join token, not as the first */
+    bool joined;        /* The data directory had a peers file, so this server need not create anything. */
+    bool store_rebuilt; /* The state may be older than it was before this start. */
     bool open_error_logged; /* for options.error_logged */
-    bool have_key;          /* the data key is here */
-    struct raft_transport *transport;
-    bool transport_stopped;
-    uint64_t armed_ms;
-    bool self_proposed;
+    struct cluster_loop *loop;
+    struct raft_node *raft;
 
-    struct cluster_time time;
-    struct confirmed confirmed;
-    struct proposals proposals;
-    struct disk_writer writer;
+    enum node_phase phase;
+    const char *failure;              /* the reason given to fatal_stop, or NULL */
+    struct raft_transport *transport; /* NULL on a standalone server, and until there is a certificate */
+
+    struct ks_state state;     /* the replicated state at applied_index */
+    struct store *store;       /* the same in LMDB */
+    struct wrap_key *data_key; /* wraps the secrets in the state */
+    bool has_data_key;         /* A server that joins receives it from a peer. */
+    uint64_t applied_index;
+    uint64_t term_start_index; /* the end of the log when this server last became the leader */
+    uint32_t level_heard;      /* a peer's cluster level, if this build does not support it */
+    uint32_t level_refused;    /* see struct cluster_status */
+
+    condition_set conditions; /* conditions.h */
+    bool was_ready;           /* at any time since startup */
+    bool was_diverged;        /* as of the last comparison of state hashes, even by an earlier process */
+
     struct file_queue files;
-    struct term_gate term;
+    struct timekeeper time;
+    struct own_address address;
+    struct disk_latency latency;
     struct peers peers;
-    struct peer_verdicts verdicts;
-    struct forwards forwards;
-    struct lead lead;
-    struct membership membership;
-    struct removal_requests removals;
-    uint64_t introductions_due_ms;
-    struct marks marks;
-    struct own_cert cert;
-    struct authority_state authority;
-    struct door door;
-    uint64_t removed_ms; /* when this server learned that it was removed */
-    struct promises promises;
-    struct rejoin rejoin;
-    struct clone_guard clone;
-    struct history history;
-    struct levels levels;
-    struct unrecorded unrecorded;
+    struct pending pending;
 
-    void (*stopped)(void *context);
-    void *stopped_context;
+    /* Each later module defines its own state, so no earlier module can see it. */
+    struct replication *replication;
+    struct rollback *rollback;
+    struct services *services;
+    struct driver *driver;
 };
 
-static inline uint64_t cluster_mono_ms(const struct cluster *c)
-{
-    return clock_mono_ms(c->options.clock);
-}
-/* Ends service for good: event, callbacks, proposals dropped. Only the first one counts. */
-void cluster_fatal(struct cluster *c, err_t err, const char *reason);
-void cluster_cancel_requests(struct cluster *c); /* proposals, forwarded commands and handovers */
-/* What raft_node asked for. What follows from it (log writes, applies, readiness) begins at the end of the turn: cluster.c. */
-void cluster_take(struct cluster *c, const struct raft_node_update *update);
-void cluster_role_note(struct cluster *c); /* the first one, and each one that differs */
-void cluster_apply(struct cluster *c);
-/* Directories, keys, store, log: everything up to raft_node_start. */
-err_t cluster_recover(struct cluster *c) MUST_USE;
-
-/* ---- reading a stopped server's data: cluster/recovery ---- */
-/* The result has no event loop and cannot be started. E_NO_CLUSTER: the directory has no log. */
-err_t cluster_open_offline(struct cluster **out, const struct cluster_options *options) MUST_USE;
-err_t cluster_read_data(struct cluster *c) MUST_USE;
-err_t cluster_replay_log(struct cluster *c, struct store_txn *txn) MUST_USE; /* committed or not */
-err_t cluster_dump(struct store_txn *txn, uint8_t **out,
-                   size_t *out_len) MUST_USE; /* free *out in any case */
-struct backup_head cluster_backup_head(const struct cluster *c);
-
-/* ---- peers ---- */
-static inline bool cluster_has_peers(const struct cluster *c)
-{
-    return c->options.listen.addr.family != 0;
-}
-bool cluster_has_certificate(const struct cluster *c);
-err_t cluster_load_state(struct cluster *c) MUST_USE;
-
-void cluster_time_stop(struct cluster *c); /* the last mark */
-
-void cluster_maintain(struct cluster *c);
-bool cluster_is_self(const struct cluster *c, const uint8_t id[NODE_ID_LEN]);
-bool cluster_has_primary(const struct cluster *c); /* false in a new or restored cluster */
-
-/* ---- readiness: cluster/status/cluster_conditions.c ---- */
-#define CLUSTER_IS(c, name) (((c)->conditions & CONDITION_BIT(name)) != 0)
-#define RAFT_SUSPENDED (CONDITION_BIT(ROLLED_BACK) | CONDITION_BIT(CLONED))
-#define EXCLUDED (CONDITION_BIT(FENCED) | CONDITION_BIT(REMOVED) | RAFT_SUSPENDED | CONDITION_BIT(DIVERGED))
-#define MUST_REJOIN (CONDITION_BIT(ROLLED_BACK) | CONDITION_BIT(REMOVED))
-/* Sets or clears conditions. If that ends readiness, on_ready runs before this returns. */
-void cluster_conditions_set(struct cluster *c, condition_set conditions, bool hold);
-void cluster_conditions_update(struct cluster *c); /* after each event */
-bool cluster_in_contact(const struct cluster *c);  /* is the leader, or has heard from it recently */
-
-/* ---- removed from the cluster: cluster_removed.c ---- */
-extern const char cluster_removed_file[]; /* in the data directory while it is so */
-void cluster_removed_open(struct cluster *c);
-void cluster_removed_note(struct cluster *c, const char *by); /* it is; by: who says so */
-/* That peer would not have us, or ended the connection, and says why. */
-void cluster_removed_hear(struct cluster *c, const struct peer *peer, enum transport_reason reason);
-bool cluster_removed_still(struct cluster *c); /* there is a leader: is it still so? */
-void cluster_fence_request(struct cluster *c, struct bytes request, cluster_join_fn answer, void *context);
-/* Marks a stopped server's directory as fenced. Blocking. */
-err_t cluster_fence_directory(const struct disk *disk, const char *dir,
-                              const uint8_t successor[CLUSTER_ID_LEN]) MUST_USE;
-
-/* ---- levels: cluster_level.c ---- */
-/* A sign of life: the level of that server's build, and of the cluster as far as it has applied. */
-void cluster_level_hear(struct cluster *c, struct peer *peer, uint32_t level, uint32_t cluster_level);
-/* Every proposal passes here. E_UNSUPPORTED: command_encode would refuse it at the cluster's level. */
-err_t cluster_level_gate(struct cluster *c, const struct command *command) MUST_USE;
-bool cluster_level_raise(struct cluster *c);          /* the leader's part. true: a command is on its way */
-void cluster_level_tell_old(const struct cluster *c); /* the event of E_OLD_BUILD */
-
-/* ---- members ---- */
-err_t cluster_make_own_certificate(struct cluster *c) MUST_USE;
-/* One request; answered once, at the earliest before this returns. */
-void cluster_join_request(struct cluster *c, struct bytes request, const char *remote, cluster_join_fn answer,
-                          void *context);
-
-/* The same for a member that enrols: cluster_enrol.c. */
-void cluster_enrol_request(struct cluster *c, struct bytes request, const char *remote,
-                           cluster_join_fn answer, void *context);
-/* A request was refused: counted, and told once in a while, as a stranger does not fill the log. */
-bool cluster_tell_refusal(struct cluster *c);
-
-/* ---- symmetric bootstrap: cluster_bootstrap.c ---- */
-/* Proposes the rows of the servers that pledged, if any. On true the caller proposes the first node's own row
- * in the same turn; on false it tries again later. */
-bool cluster_bootstrap_reserve(struct cluster *c);
-void cluster_bootstrap_query(struct cluster *c, struct bytes query, cluster_join_fn answer, void *context);
-/* Authenticates the join request of a reserved node; out then authenticates the answer. E_AUTH. */
-err_t cluster_bootstrap_admit(struct cluster *c, const struct join_request *request,
-                              struct join_record *out) MUST_USE;
-
-/* ---- the port for join requests: cluster_join_loop_uv.c ---- */
-err_t cluster_join_open(struct cluster_join **out, struct cluster *c, struct uv_loop_s *loop,
-                        const struct endpoint *at) MUST_USE;
+bool node_has_failed(const struct cluster *c);
+bool node_is_shutting_down(const struct cluster *c); /* It has failed, or cluster_stop was called. */
+uint64_t node_mono_ms(const struct cluster *c);
+bool node_has_peer_port(const struct cluster *c); /* false on a standalone server */
+bool node_is_self(const struct cluster *c, const uint8_t id[NODE_ID_LEN]);
+const struct node_record *node_own_row(const struct cluster *c); /* in the node table, or NULL */
+bool node_knows_primary(const struct cluster *c);                /* false in a new or restored cluster */
+bool node_is_leader(const struct cluster *c);
+/* True if followers can also rely on this leader's commit index and time. Until the first entry of its term
+ * is committed, its commit index may predate the election, and a follower would serve outdated keys. */
+bool node_is_established_leader(const struct cluster *c);
+/* Every proposal passes this check. E_UNSUPPORTED: the command needs a higher cluster level. */
+err_t node_check_level(struct cluster *c, const struct command *command) MUST_USE;
 
 #endif

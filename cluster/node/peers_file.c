@@ -1,9 +1,9 @@
-/* cluster_peers_file.c - the file "peers" lists the servers from the join reply, and later those of the node
- * table. A server dials them until it has that table. The file's presence shows that the server has joined. */
+#include "cluster/node/peers_file.h"
+
 #include <stdlib.h>
-#include <string.h>
 
 #include "cluster/node/node.h"
+#include "proto/wire/payload.h"
 #include "storage/record_part.h"
 
 enum {
@@ -14,8 +14,8 @@ static const uint8_t peers_magic[8] = {'Q', 'R', 'T', 'P', 'E', 'E', 'R', '1'};
 /* Set in a row's address length: a DNS name follows the port, and the address may be empty. From level 3. */
 enum { ROW_HAS_NAME = 0x80 };
 
-err_t cluster_peers_file_write(const char *dir, const struct disk *disk, const struct transport_peer *members,
-                               size_t count)
+err_t peers_file_write(const char *dir, const struct disk *disk, const struct transport_peer *members,
+                       size_t count)
 {
     uint8_t buf[PEERS_FILE_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
@@ -38,7 +38,7 @@ err_t cluster_peers_file_write(const char *dir, const struct disk *disk, const s
     return err == E_OK ? disk_replace(disk, dir, PEERS_FILE, writer_bytes(&w)) : err;
 }
 
-err_t cluster_peers_file_read(struct cluster *c)
+err_t peers_file_read(struct cluster *c)
 {
     uint8_t *data = NULL;
     size_t len = 0;
@@ -54,11 +54,11 @@ err_t cluster_peers_file_read(struct cluster *c)
         read_into(&r, peer.id, NODE_ID_LEN);
         uint8_t head = read_u8(&r);
         struct bytes addr = read_bytes(&r, head % ROW_HAS_NAME);
-        peer.at.port = read_u16(&r);
+        peer.endpoint.port = read_u16(&r);
         if (head >= ROW_HAS_NAME)
             name_decode(&r, peer.host, sizeof(peer.host));
         if (head != ROW_HAS_NAME)
-            reader_require(&r, r.err == E_OK && addr_from_bytes(&peer.at.addr, addr) == E_OK);
+            reader_require(&r, r.err == E_OK && addr_from_bytes(&peer.endpoint.addr, addr) == E_OK);
         peer.raft_id = node_raft_id(peer.id);
         if (r.err == E_OK)
             c->peers.list[c->peers.count++] = peer;

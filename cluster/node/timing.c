@@ -1,3 +1,8 @@
+#include "cluster/node/timing.h"
+
+#include <sys/param.h>
+
+#include "cluster/cluster_admin.h"
 #include "cluster/node/node.h"
 
 enum {
@@ -6,17 +11,12 @@ enum {
     VOTE_SYNCS = 3,    /* The write in progress, then the term file and its directory. */
 };
 
-static unsigned larger(unsigned a, unsigned b)
-{
-    return a > b ? a : b;
-}
-
-uint32_t rtt_meter_echo(const struct rtt_meter *meter, uint64_t now_ms)
+uint32_t timing_echo(const struct rtt_meter *meter, uint64_t now_ms)
 {
     return meter->peer_stamp != 0 ? meter->peer_stamp + (uint32_t)(now_ms - meter->peer_stamp_ms) : 0;
 }
 
-void rtt_meter_hear(struct rtt_meter *meter, uint64_t now_ms, uint32_t stamp, uint32_t echo)
+void timing_on_heartbeat(struct rtt_meter *meter, uint64_t now_ms, uint32_t stamp, uint32_t echo)
 {
     int32_t sample = (int32_t)((uint32_t)now_ms - echo); /* Rounding can make it -1. */
     meter->peer_stamp = stamp;
@@ -25,24 +25,21 @@ void rtt_meter_hear(struct rtt_meter *meter, uint64_t now_ms, uint32_t stamp, ui
         return;
     meter->rtt_ms = meter->samples[meter->count++ % RTT_SAMPLES] = sample > 0 ? (uint32_t)sample : 0;
     for (size_t i = 0; i < RTT_SAMPLES && i < meter->count; i++)
-        if (meter->samples[i] < meter->rtt_ms)
-            meter->rtt_ms = meter->samples[i];
+        meter->rtt_ms = MIN(meter->rtt_ms, meter->samples[i]);
 }
 
 static bool is_connected_voter(const struct cluster *c, const struct peer *peer)
 {
-    return peer->up && raft_node_is_other_voter(c->node, peer->raft_id);
+    return peer->connected && raft_node_is_other_voter(c->raft, peer->raft_id);
 }
 
-unsigned cluster_rtt_ms(const struct cluster *c)
+unsigned timing_rtt_ms(const struct cluster *c)
 {
-    const unsigned limit_ms =
-        TRANSPORT_SILENT_MS / ELECTION_RTTS; /* A longer silence closes the connection. */
     unsigned rtt_ms = 0;
     for (size_t i = 0; i < c->peers.count; i++)
         if (is_connected_voter(c, &c->peers.list[i]))
-            rtt_ms = larger(rtt_ms, c->peers.list[i].meter.rtt_ms);
-    return rtt_ms < limit_ms ? rtt_ms : limit_ms;
+            rtt_ms = MAX(rtt_ms, c->peers.list[i].meter.rtt_ms);
+    return MIN(rtt_ms, TRANSPORT_SILENT_MS / ELECTION_RTTS); /* A longer silence closes the connection. */
 }
 
 /* The sync time of the slowest disk in the fastest quorum that includes this server. */
@@ -53,47 +50,45 @@ static unsigned quorum_sync_ms(const struct cluster *c)
         unsigned sync_ms = c->peers.list[i].sync_ms, votes = 1;
         for (size_t j = 0; j < c->peers.count; j++)
             votes += is_connected_voter(c, &c->peers.list[j]) && c->peers.list[j].sync_ms <= sync_ms;
-        if (votes > raft_node_voters(c->node) / 2 && sync_ms < best_ms)
+        if (votes > raft_node_voters(c->raft) / 2 && sync_ms < best_ms)
             best_ms = sync_ms;
     }
-    return larger(cluster_sync_ms(c), best_ms != UINT32_MAX ? best_ms : 0);
+    unsigned own_ms = disk_latency_sync_ms(c);
+    return best_ms != UINT32_MAX ? MAX(own_ms, best_ms) : own_ms;
 }
 
-unsigned cluster_election_ms(const struct cluster *c)
+unsigned timing_election_ms(const struct cluster *c)
 {
-    return larger(c->options.election_ms != 0 ? c->options.election_ms : CLUSTER_ELECTION_MS,
-                  ELECTION_RTTS * cluster_rtt_ms(c));
+    return MAX(c->options.election_ms != 0 ? c->options.election_ms : CLUSTER_ELECTION_MS,
+               ELECTION_RTTS * timing_rtt_ms(c));
 }
 
-unsigned cluster_dead_ms(const struct cluster *c)
+unsigned timing_dead_ms(const struct cluster *c)
 {
-    return larger(c->options.dead_ms != 0 ? c->options.dead_ms : COOP_DEAD_MS,
-                  HEALTH_MS + ELECTION_RTTS * cluster_rtt_ms(c));
+    return MAX(c->options.dead_ms != 0 ? c->options.dead_ms : COOP_DEAD_MS,
+               PEER_HEARTBEAT_MS + ELECTION_RTTS * timing_rtt_ms(c));
 }
 
-unsigned cluster_commit_ms(const struct cluster *c)
+unsigned timing_commit_ms(const struct cluster *c)
 {
-    return 2 * cluster_rtt_ms(c) + COMMIT_SYNCS * quorum_sync_ms(c);
+    return 2 * timing_rtt_ms(c) + COMMIT_SYNCS * quorum_sync_ms(c);
 }
 
-void cluster_timing_update(struct cluster *c)
+void timing_update_raft(struct cluster *c, unsigned rank, unsigned successor_sync_ms)
 {
-    const struct peer *successor = cluster_peer_by_raft(c, raft_node_transferee(c->node));
-    /* Any peer may be needed, since a failed one can still look connected. A hung disk counts only if it must. */
+    /* Any peer may be needed, because a failed one can still look connected. A stalled disk is included
+     * only if there is no quorum without it. */
     unsigned slowest_ms = quorum_sync_ms(c);
     for (size_t i = 0; i < c->peers.count; i++)
-        if (c->peers.list[i].up && c->peers.list[i].sync_ms < DISK_SLOW_MS)
-            slowest_ms = larger(slowest_ms, c->peers.list[i].sync_ms);
+        if (c->peers.list[i].connected && c->peers.list[i].sync_ms < DISK_SLOW_MS)
+            slowest_ms = MAX(slowest_ms, c->peers.list[i].sync_ms);
     struct raft_node_timing timing = {
-        .election_ms = cluster_election_ms(c),
-        /* After a split vote, random delays are too short to separate slow candidates, so they retry by rank. */
-        .vote_ms = VOTE_SYNCS * slowest_ms * (1 + cluster_rank(c)),
+        .election_ms = timing_election_ms(c),
+        /* Random delays are too short to separate slow candidates after a split vote, so ranks do that. */
+        .vote_ms = VOTE_SYNCS * slowest_ms * (1 + rank),
         .window_ms = RAFT_WINDOW_MS + COMMIT_SYNCS * slowest_ms,
     };
-    /* libraft abandons a transfer after one election timeout, and new entries would then defeat the successor. */
-    if (successor != NULL) {
-        unsigned transfer_ms = (COMMIT_SYNCS + VOTE_SYNCS) * successor->sync_ms;
-        timing.election_ms += transfer_ms < HANDOVER_LIMIT_MS ? transfer_ms : HANDOVER_LIMIT_MS;
-    }
-    raft_node_set_timing(c->node, &timing);
+    /* libraft abandons a transfer after one election timeout, and new entries then defeat the successor. */
+    timing.election_ms += MIN((COMMIT_SYNCS + VOTE_SYNCS) * successor_sync_ms, HANDOVER_LIMIT_MS);
+    raft_node_set_timing(c->raft, &timing);
 }

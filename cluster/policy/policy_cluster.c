@@ -1,4 +1,5 @@
 /* policy_cluster.c - acts on the cluster that this server runs in. */
+#include "cluster/cluster_replication.h"
 #include "cluster/policy/policy_propose.h"
 
 static err_t propose(void *context, const struct command *command, cluster_done_fn done, void *done_context)

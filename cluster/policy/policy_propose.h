@@ -5,7 +5,7 @@
 #ifndef CLUSTER_POLICY_POLICY_ACT_H
 #define CLUSTER_POLICY_POLICY_ACT_H
 
-#include "cluster/cluster.h"
+#include "cluster/cluster_replication.h"
 #include "cluster/policy/policy.h"
 #include "cluster/policy/policy_make.h"
 #include "cluster/policy/policy_text.h"

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/err_errno.h"
+#include "cluster/node/files.h"
 
 enum { ARCHIVE_MAX = 1000 };
 

@@ -7,8 +7,6 @@
 
 #include "cluster/log/disk.h"
 
-#define DATA_SWAP_ARCHIVE_PREFIX "before-recovery-"
-
 /* Returns the path in which to build the new contents, after deleting an abandoned attempt. */
 err_t data_swap_begin(const char *dir, char staging[DISK_PATH_MAX]) MUST_USE;
 void data_swap_abort(const char *dir);

@@ -1,10 +1,15 @@
 #include "cluster/recovery/recovery.h"
 
 #include <stdlib.h>
-#include <string.h>
 
+#include "cluster/driver/applier.h"
+#include "cluster/driver/lifecycle.h"
 #include "cluster/node/node.h"
 #include "cluster/recovery/data_swap.h"
+#include "cluster/replication/snapshots.h"
+#include "cluster/services/backup.h"
+#include "cluster/services/own_cert.h"
+#include "cluster/services/removed.h"
 
 struct recovery {
     const struct restore_options *options;
@@ -22,13 +27,13 @@ static err_t replay(struct recovery *r, struct recovery_summary *summary)
     err_t err = store_begin_write(r->old->store, &txn);
     if (err != E_OK)
         return err;
-    err = cluster_replay_log(r->old, txn);
-    if (err == E_OK && (!r->old->state.initialised || !r->old->have_key))
+    err = applier_replay_log(r->old, txn);
+    if (err == E_OK && (!r->old->state.initialised || !r->old->has_data_key))
         err = E_NO_CLUSTER;
     if (err == E_OK)
         err = store_applied(txn, &summary->index, &summary->term);
     if (err == E_OK)
-        err = cluster_dump(txn, &r->dump, &r->dump_len);
+        err = snapshots_dump(txn, &r->dump, &r->dump_len);
     store_abort(txn);
     return err;
 }
@@ -47,16 +52,16 @@ err_t recovery_open(struct recovery **out, const struct restore_options *options
     if (r == NULL)
         return E_NO_MEMORY;
     r->options = options;
-    err_t err = cluster_open_offline(&r->old, &old);
+    err_t err = lifecycle_open_offline(&r->old, &old);
     if (err == E_OK)
         err = replay(r, summary);
     if (err != E_OK) {
         recovery_free(r);
         return err;
     }
-    cluster_time_open(r->old);
-    cluster_removed_open(r->old);
-    summary->can_fence = cluster_identity_load(r->old, &r->cert, &r->key) == E_OK;
+    timekeeper_open(r->old);
+    removed_open(r->old);
+    summary->can_fence = own_cert_load(r->old, &r->cert, &r->key) == E_OK;
     if (!summary->can_fence) {
         cert_key_free(r->key);
         r->key = NULL;
@@ -74,19 +79,19 @@ err_t recovery_commit(struct recovery *r, struct restore_report *report)
     const char *dir = r->options->data_dir;
     struct restore_options options = *r->options;
     struct restore_source source = {.dump = {r->dump, r->dump_len},
-                                    .data_key = r->old->wrap,
+                                    .data_key = r->old->data_key,
                                     .cert = r->cert,
                                     .key = r->key,
                                     .is_recovery = true};
     options.data_dir = staging;
-    *report = (struct restore_report){.head = cluster_backup_head(r->old)};
+    *report = (struct restore_report){.head = backup_describe(r->old)};
     err_t err = data_swap_begin(dir, staging);
     if (err == E_OK)
         err = cluster_restore_from(&options, &source, report);
     if (err == E_OK)
-        err = clone_copy_address(r->old->disk, dir, staging);
+        err = own_address_copy(r->old->disk, dir, staging);
     if (err == E_OK)
-        err = cluster_fence_directory(options.disk, dir, report->cluster_id);
+        err = removed_fence_directory(options.disk, dir, report->cluster_id);
     if (err == E_OK)
         err = data_swap_commit(dir);
     if (err != E_OK)

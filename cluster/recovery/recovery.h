@@ -3,7 +3,7 @@
 #ifndef CLUSTER_RECOVERY_RECOVERY_H
 #define CLUSTER_RECOVERY_RECOVERY_H
 
-#include "cluster/restore.h"
+#include "cluster/recovery/restore.h"
 #include "cluster/state/ks_state.h"
 
 struct recovery;

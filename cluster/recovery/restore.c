@@ -1,8 +1,7 @@
-#include "cluster/restore.h"
+#include "cluster/recovery/restore.h"
 
 #include <dirent.h>
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -12,12 +11,10 @@
 #include "base/ignore.h"
 #include "cluster/apply/ks_load.h"
 #include "cluster/apply/ks_restore.h"
-#include "cluster/certs/certs.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/join/fence.h"
-#include "cluster/log/snapshot_file.h"
 #include "cluster/log/wal.h"
-#include "cluster/node/cluster_clock.h"
+#include "cluster/node/clock_mark.h"
 #include "cluster/raft/raft_node.h"
 
 enum {

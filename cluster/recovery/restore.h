@@ -5,7 +5,6 @@
 #define CLUSTER_RESTORE_H
 
 #include "base/clock.h"
-#include "cluster/certs/certs.h"
 #include "cluster/command/level.h"
 #include "cluster/log/backup_file.h"
 #include "cluster/log/disk.h"

@@ -1,34 +1,21 @@
-/* forwards.h - commands of this server that go over the leader, until they are applied here. */
-#ifndef CLUSTER_NODE_FORWARDS_H
-#define CLUSTER_NODE_FORWARDS_H
+/* forwarding.h - sends a follower's commands to the leader. MSG_FORWARD holds a u64 number and a command.
+ *
+ * A server's numbers increase, even across restarts, and it sends its commands in order. The replicated state
+ * records each server's last applied number and ignores any that is not higher. A retransmitted command is
+ * therefore applied at most once, and a command that a later one has overtaken is never applied. */
+#ifndef CLUSTER_REPLICATION_FORWARDING_H
+#define CLUSTER_REPLICATION_FORWARDING_H
 
-#include "cluster/cluster.h"
+#include "cluster/node/pending.h"
 
-struct cluster;
-
-/* A command on its way over the leader. In order of its number. */
-struct forward {
-    uint64_t request;
-    uint8_t *command; /* heap */
-    size_t len;
-    cluster_done_fn done;
-    void *context;
-    uint64_t limit_ms, sent_ms;
-};
-
-struct forwards {
-    struct forward *ring[FORWARD_MAX];
-    size_t head, count;
-    uint64_t request; /* the last number given */
-};
-
-/* ---- forwards ---- */
-err_t cluster_forward(struct cluster *c, const struct command *command, cluster_done_fn done,
-                      void *context) MUST_USE;
-void cluster_forward_take(struct cluster *c, const uint8_t from[NODE_ID_LEN], struct bytes body);
-void cluster_forward_applied(struct cluster *c, uint64_t request, const struct apply_result *result);
-void cluster_forward_tick(struct cluster *c, uint64_t now_ms);
-void cluster_forward_again(struct cluster *c); /* at once: there is a new leader */
-void cluster_forward_drop(struct cluster *c, err_t err);
+/* The arguments and errors are those of cluster_propose. */
+err_t forwarding_submit(struct cluster *c, const struct command *command, cluster_done_fn done,
+                        void *context) MUST_USE;
+/* Does nothing if the leader is unreachable. driver/forwarded.c retransmits. */
+void forwarding_send(struct cluster *c, struct forward *forward, uint64_t now_ms);
+/* Ends the command with that number, and any that it has overtaken. */
+void forwarding_on_applied(struct cluster *c, uint64_t request, const struct apply_result *result);
+/* Ends the commands that have timed out, or whose numbers an installed snapshot covers. */
+void forwarding_expire(struct cluster *c, uint64_t now_ms);
 
 #endif

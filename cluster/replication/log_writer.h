@@ -1,82 +1,47 @@
-/* writer.h - what goes to the disk beside the loop: the log, snapshots, backups, a snapshot that came. */
-#ifndef CLUSTER_NODE_WRITER_H
-#define CLUSTER_NODE_WRITER_H
+/* log_writer.h - writes the Raft log, term and vote on the log worker, one job at a time. All entries that
+ * arrive during one job go into the next, so they share a sync without any added delay. */
+#ifndef CLUSTER_REPLICATION_LOG_WRITER_H
+#define CLUSTER_REPLICATION_LOG_WRITER_H
 
-#include "cluster/cluster_loop.h"
-#include "cluster/log/backup_file.h"
+#include "cluster/cluster.h"
 #include "cluster/log/wal.h"
+#include "cluster/node/cluster_loop.h"
 #include "cluster/raft/raft_node.h"
 
-struct cluster;
-
-/* A group of entries that the log must have on disk, in order. */
+/* The entries of one Raft update. Raft keeps their content. */
 struct log_write {
-    uint64_t first;
+    uint64_t first_index;
     size_t count;
 };
 
+/* While a job is running, the worker owns its inputs and results. */
 struct log_job {
     struct cluster_job job;
     bool running;
     struct wal_batch batch;
-    size_t writes;           /* how many of the log_writes are in the batch */
-    uint64_t prune_index;    /* 0: none */
-    uint64_t snapshot_index; /* older snapshots go too */
-    uint64_t octets;         /* of the log, after */
-    struct wal_meta meta;    /* term and vote to save */
+    size_t writes;           /* how many log_writes the batch holds */
+    uint64_t prune_index;    /* If not 0, entries up to this one are deleted afterwards, */
+    uint64_t snapshot_index; /* and so are the snapshots before this one. */
+    struct wal_meta meta;    /* the term and vote to save */
     uint64_t change;         /* their number in struct term_gate */
-    unsigned syncs;          /* that the job needs; 0: its duration says nothing about sync latency */
-    uint64_t started_ms, finished_ms;
+    /* The results. */
     err_t err;
+    uint64_t finished_ms, wal_bytes;
 };
 
-struct snapshot_job {
-    struct cluster_job job;
-    bool running;
-    struct snapshot_meta meta;
-    struct store_txn *txn;
-    err_t err;
-};
-
-/* A backup that an operator waits for; on the snapshot's lane, so never beside one. */
-struct backup_job {
-    struct cluster_job job;
-    bool running;
-    struct backup_head head;
-    struct store_txn *txn;
-    struct wrap_key data_key;
-    char key_file[DISK_PATH_MAX];
-    uint8_t *file; /* heap */
-    size_t file_len;
-    err_t err;
-    cluster_backup_fn done;
-    void *context;
-};
-
-struct disk_writer {
-    struct log_write ring[RAFT_PENDING_MAX];
+struct log_writer {
+    struct log_write ring[RAFT_PENDING_MAX]; /* queued by raft_update.c, and not yet durable */
     size_t head, count;
-    struct log_job log;
-    struct snapshot_job snapshot;
-    struct backup_job backup;
-    uint64_t snapshot_index;
-    uint64_t prune_due; /* entries up to here may leave the disk; 0: nothing to do */
-    uint64_t octets;    /* of the log */
-    bool slow;
-    uint64_t slow_since_ms;
-    unsigned sync_ms;    /* follows increases at once and decreases gradually */
-    unsigned slow_syncs; /* in a row */
-    bool latency_logged;
-    bool installing;
-    bool install_saved;              /* The snapshot and the emptied log are on disk. */
-    struct raft_node_update install; /* meta and stream that wait for the disk */
+    struct log_job job;
+    uint64_t prune_index; /* for the next job; set by snapshots.c */
+    uint64_t wal_bytes;   /* the size of the log on disk */
 };
 
-void cluster_disk_take(struct cluster *c, const struct raft_node_update *update); /* what is to be written */
-void cluster_log_start(struct cluster *c); /* a log job if there is work and none runs */
-void cluster_snapshot_start(struct cluster *c);
-void cluster_install_start(struct cluster *c);               /* if one waits and the disk is free */
-void cluster_disk_watch(struct cluster *c, uint64_t now_ms); /* is a write to the log overdue? */
-unsigned cluster_sync_ms(const struct cluster *c);           /* includes the write in progress */
+void log_writer_step(struct cluster *c); /* starts a job if there is work and the worker is idle */
+/* Starts a job on the idle worker. Both functions receive the cluster, and done must clear job.running.
+ * syncs is the number of syncs in the job, or 0 if its duration says nothing about disk latency. */
+void log_writer_run(struct cluster *c, void (*work)(void *), void (*done)(void *), unsigned syncs);
+/* Removes the oldest write from the queue, and reports it to Raft as durable. */
+err_t log_writer_complete(struct cluster *c, struct raft_node_update *update) MUST_USE;
 
 #endif

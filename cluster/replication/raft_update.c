@@ -1,71 +1,50 @@
-/* cluster_raft.c - carries out the updates of the Raft core: log writes, messages and role changes. */
+#include "cluster/replication/raft_update.h"
+
 #include <string.h>
 
 #include "base/event.h"
 #include "cluster/node/node.h"
-#include "proto/crypto/failure.h"
+#include "cluster/replication/replication.h"
 
-bool cluster_leads(const struct cluster *c)
+void raft_update_role(struct cluster *c)
 {
-    return c->started && !c->dead && raft_node_is_leader(c->node);
-}
-
-void cluster_cancel_requests(struct cluster *c)
-{
-    cluster_drop_proposals(c, E_CANCELED);
-    cluster_forward_drop(c, E_CANCELED);
-    cluster_lead_drop(c, E_CANCELED);
-    removal_requests_drop(c, E_CANCELED);
-}
-
-void cluster_log_failure(const char *object, err_t err)
-{
-    if (err == E_CRYPTO)
-        event(CRYPTO_FAILED, object, crypto_failure_text());
-    else
-        event(STORAGE_FAILED, object, err_text(err));
-}
-
-void cluster_fatal(struct cluster *c, err_t err, const char *reason)
-{
-    if (c->dead)
+    const char *role = raft_node_role(c->raft);
+    if (c->replication->role != NULL && strcmp(role, c->replication->role) == 0)
         return;
-    c->dead = true;
-    if (err == E_OLD_BUILD)
-        cluster_level_tell_old(c);
-    else if (err != E_STALE || (c->conditions & MUST_REJOIN) == 0) /* Otherwise the cause was logged. */
-        cluster_log_failure(reason, err);
-    c->failure = reason;
-    cluster_conditions_set(c, CONDITION_BIT(STOPPING), true);
-    cluster_cancel_requests(c);
-    if (c->options.on_fatal != NULL)
-        c->options.on_fatal(c->options.context, err, reason);
-}
-
-void cluster_role_note(struct cluster *c)
-{
-    const char *role = raft_node_role(c->node);
-    if (strcmp(role, c->role) == 0 && c->started)
-        return;
-    c->role = role;
-    event(RAFT_ROLE, role, (unsigned long long)raft_node_term(c->node));
-    if (raft_node_is_leader(c->node)) {
-        c->ready_index = raft_node_last(c->node);
-        cluster_lead_begin(c);
-        cluster_peers_forget_levels(c); /* it may have been another build then */
+    c->replication->role = role;
+    event(RAFT_ROLE, role, (unsigned long long)raft_node_term(c->raft));
+    if (raft_node_is_leader(c->raft)) {
+        c->term_start_index = raft_node_last(c->raft);
+        c->replication->leader_since_ms = node_mono_ms(c);
+        peers_forget_levels(c); /* A peer may have changed its build since it last reported. */
         return;
     }
     if (cluster_ready(c))
-        cluster_conditions_set(c, CONDITION_BIT(STEPPED_DOWN), true);
-    cluster_drop_proposals(c, E_NO_QUORUM);
+        conditions_set(c, CONDITION_BIT(STEPPED_DOWN), true);
+    pending_fail_proposals(c, E_NO_QUORUM); /* The next leader may still commit them. */
 }
 
-void cluster_take(struct cluster *c, const struct raft_node_update *update)
+void raft_update_process(struct cluster *c, const struct raft_node_update *update)
 {
-    if (c->dead)
+    struct log_writer *log = &c->replication->log;
+    if (node_has_failed(c))
         return;
-    cluster_disk_take(c, update);
-    cluster_term_take(c, update);
+    if (update->first_index != 0) /* The Raft core enforces the ring's bound. */
+        log->ring[(log->head + log->count++) % RAFT_PENDING_MAX] =
+            (struct log_write){update->first_index, update->entry_count};
+    if (update->install) {
+        c->replication->snapshots.received = *update;
+        c->replication->snapshots.installing = true;
+    }
+    term_gate_on_update(c, update);
     if (update->role_changed)
-        cluster_role_note(c);
+        raft_update_role(c);
+}
+
+void raft_update_process_or_fail(struct cluster *c, err_t err, const struct raft_node_update *update)
+{
+    if (err == E_OK)
+        raft_update_process(c, update);
+    else
+        fatal_stop(c, err, "internal Raft error");
 }

@@ -1,19 +1,20 @@
-/* term.h - saves the Raft term and vote on the log thread, and withholds what depends on them until then:
- * Raft messages, log writes, snapshot installation and the promises in heartbeats. */
-#ifndef CLUSTER_NODE_TERM_H
-#define CLUSTER_NODE_TERM_H
+/* term_gate.h - sends Raft's messages, but never before the term and vote on which they depend are on disk.
+ * A server could otherwise vote, crash, and vote differently in the same term.
+ *
+ * A change of term or vote closes the gate until log_writer.c has saved it. Log writes, snapshot installation
+ * and the promises in heartbeats also wait for the gate to open. */
+#ifndef CLUSTER_REPLICATION_TERM_GATE_H
+#define CLUSTER_REPLICATION_TERM_GATE_H
 
-#include "cluster/log/wal.h"
+#include "cluster/cluster.h"
 #include "cluster/raft/raft_node.h"
-
-struct cluster;
 
 enum { WITHHELD_MAX = 64 }; /* Further messages are dropped, which Raft tolerates. */
 
 struct withheld_message {
     uint64_t change; /* the one that must be durable first */
     struct raft_node_message message;
-    uint8_t *body;
+    uint8_t *body; /* the copy to which the message points */
 };
 
 struct term_gate {
@@ -22,10 +23,10 @@ struct term_gate {
     size_t count;
 };
 
-bool cluster_term_is_saved(const struct cluster *c);
+bool term_gate_is_open(const struct cluster *c);
 /* Records the update's term and vote, then sends or withholds its messages. */
-void cluster_term_take(struct cluster *c, const struct raft_node_update *update);
-void cluster_term_saved(struct cluster *c, uint64_t change);
-void cluster_term_close(struct cluster *c);
+void term_gate_on_update(struct cluster *c, const struct raft_node_update *update);
+void term_gate_on_saved(struct cluster *c, uint64_t change); /* sends the messages that waited for it */
+void term_gate_close(struct cluster *c);                     /* frees the withheld messages */
 
 #endif

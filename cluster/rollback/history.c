@@ -1,21 +1,23 @@
-/* history.c - detects a rollback on a single voter, which has no peer to notice one and would reissue sender
- * IDs and sequence numbers. The server compares its log with a mark outside the data directory (log_mark.c).
- * If the mark is ahead, rollback is certain; if there is none from this boot, rollback is possible. In both
- * cases the server commits ROLLBACK_SUSPECTED (cluster/apply/rollback_guard.c) before it becomes ready. */
+#include "cluster/rollback/history.h"
+
 #include "base/event.h"
 #include "cluster/keys/sender_ids.h"
 #include "cluster/node/node.h"
+#include "cluster/replication/proposals.h"
+#include "cluster/replication/replication.h"
+#include "cluster/rollback/rollback.h"
 
 static bool is_single_voter(const struct cluster *c)
 {
-    return raft_node_voters(c->node) == 1;
+    return raft_node_voters(c->raft) == 1;
 }
 
 static struct log_position position_at(const struct cluster *c, uint64_t index)
 {
-    const struct raft_node_entry *entry = raft_node_entry(c->node, index);
+    const struct raft_node_entry *entry = raft_node_entry(c->raft, index);
     return entry != NULL ? (struct log_position){entry->term, index}
-                         : (struct log_position){c->snapshot.term, c->snapshot.index};
+                         : (struct log_position){c->replication->loaded_snapshot.term,
+                                                 c->replication->loaded_snapshot.index};
 }
 
 /* Returns the time since the last moment that the disk records, or the maximum if the wall clock ran back. */
@@ -33,7 +35,7 @@ static uint32_t unknown_s(const struct cluster *c)
 /* A rebuilt store is empty until the log is replayed, so the log counts too. */
 static bool has_history(const struct cluster *c)
 {
-    return c->state.initialised || raft_node_last(c->node) > 1;
+    return c->state.initialised || raft_node_last(c->raft) > 1;
 }
 
 /* Raft has not started yet, so this reads the node table, which lists a joining server before it votes. */
@@ -41,7 +43,7 @@ static bool was_single_voter(const struct cluster *c)
 {
     size_t voters = 0;
     if (!c->state.initialised)
-        return raft_node_loaded_voters(c->node) <= 1;
+        return raft_node_loaded_voters(c->raft) <= 1;
     for (size_t i = 0; i < c->state.node_count; i++)
         voters += c->state.nodes[i].role == NODE_VOTER;
     return voters <= 1;
@@ -50,17 +52,18 @@ static bool was_single_voter(const struct cluster *c)
 /* A term above every earlier one makes a copy of the abandoned history detectable, whatever its length. */
 static err_t raise_term(struct cluster *c)
 {
-    const struct history *history = &c->history;
-    uint64_t term = c->meta.term > history->marked.term ? c->meta.term : history->marked.term;
-    c->meta.term = term + 1 + (history->doubt.rolled_back ? 0 : history->doubt.unknown_s);
-    c->meta.vote = 0;
-    return wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->meta);
+    const struct history *history = &c->rollback->history;
+    uint64_t term =
+        c->replication->meta.term > history->marked.term ? c->replication->meta.term : history->marked.term;
+    c->replication->meta.term = term + 1 + (history->doubt.rolled_back ? 0 : history->doubt.unknown_s);
+    c->replication->meta.vote = 0;
+    return wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->replication->meta);
 }
 
 err_t history_open(struct cluster *c)
 {
-    struct history *history = &c->history;
-    struct log_position marked = {0}, last = position_at(c, raft_node_last(c->node));
+    struct history *history = &c->rollback->history;
+    struct log_position marked = {0}, last = position_at(c, raft_node_last(c->raft));
     err_t err = c->options.mark_dir != NULL
                     ? log_mark_open(&history->mark, c->options.mark_dir, c->node_id, c->time.boot, &marked)
                     : E_OK;
@@ -79,15 +82,14 @@ err_t history_open(struct cluster *c)
 
 bool history_propose(struct cluster *c)
 {
-    struct history *history = &c->history;
+    struct history *history = &c->rollback->history;
     if (history->settled || history->proposed)
         return false;
     struct command command = {.type = CMD_ROLLBACK_SUSPECTED, .time_ms = cluster_now_ms(c)};
     command.u.rollback_suspected = history->doubt;
     /* At a cluster level without this command, the server continues without detection. */
-    history->settled =
-        !is_single_voter(c) || level_allows(c->levels.build, c->state.level, command.type) != E_OK;
-    history->proposed = !history->settled && cluster_queue(c, &command, NULL, NULL) == E_OK;
+    history->settled = !is_single_voter(c) || level_allows(c->build, c->state.level, command.type) != E_OK;
+    history->proposed = !history->settled && proposals_queue(c, &command, NULL, NULL) == E_OK;
     return history->proposed;
 }
 
@@ -100,7 +102,7 @@ static void log_lost_sender_ids(const struct cluster *c)
 
 void history_on_applied(struct cluster *c)
 {
-    struct history *history = &c->history;
+    struct history *history = &c->rollback->history;
     if (!history->proposed || history->settled)
         return; /* The command is from an earlier run. */
     history->settled = true;
@@ -117,11 +119,11 @@ void history_on_applied(struct cluster *c)
 /* With more voters nothing is marked, because an entry can be committed before it is on this disk. */
 void history_mark(struct cluster *c, uint64_t index)
 {
-    if (c->history.mark != NULL && c->history.settled && is_single_voter(c))
-        log_mark_set(c->history.mark, position_at(c, index));
+    if (c->rollback->history.mark != NULL && c->rollback->history.settled && is_single_voter(c))
+        log_mark_set(c->rollback->history.mark, position_at(c, index));
 }
 
 bool history_is_settled(const struct cluster *c)
 {
-    return c->history.settled || !is_single_voter(c);
+    return c->rollback->history.settled || !is_single_voter(c);
 }

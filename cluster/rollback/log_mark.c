@@ -1,6 +1,5 @@
-/* log_mark.c - the log position of the latest commit, kept outside the data directory so that a rollback does
- * not affect it. The mark is a memory-mapped file: an update needs no system call and survives a killed
- * process. It is valid for one boot only, because after a reboot its age is unknown. */
+#include "cluster/rollback/log_mark.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <stdatomic.h>
@@ -13,7 +12,6 @@
 #include "base/err_errno.h"
 #include "base/text/hex.h"
 #include "cluster/log/disk.h"
-#include "cluster/rollback/rollback.h"
 
 enum { MAGIC_LEN = 8, PAGE_LEN = 4096 };
 static const char magic[MAGIC_LEN] = "QKSMARK1";

@@ -1,13 +1,13 @@
-/* promises.c - Raft is safe only while no server forgets a term, a vote or an acknowledged entry, and a
- * rollback loses all three. Each heartbeat therefore carries these promises: the sender's own, and those that
- * it recorded for the receiver. A server that learns of a promise missing from its disk stops taking part
- * under its node ID for good. To Raft, it has crashed. */
+#include "cluster/rollback/promises.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/event.h"
 #include "base/text/hex.h"
 #include "cluster/node/node.h"
+#include "cluster/rollback/rollback.h"
+#include "proto/wire/payload.h"
 #include "storage/crc32c.h"
 #include "storage/record_part.h"
 
@@ -41,17 +41,22 @@ void promises_open(struct cluster *c)
     uint8_t *data = NULL;
     size_t len = 0;
     if (disk_exists(c->data_dir, ROLLED_BACK_FILE)) {
-        cluster_conditions_set(c, CONDITION_BIT(ROLLED_BACK), true);
-        raft_node_silence(c->node, true);
+        conditions_set(c, CONDITION_BIT(ROLLED_BACK), true);
+        raft_node_silence(c->raft, true);
     }
     if (disk_read_in(c->data_dir, promises_file, FILE_LEN_MAX, &data, &len) == E_OK && len > 4)
-        decode(&c->promises, (struct bytes){data, len});
+        decode(&c->rollback->promises, (struct bytes){data, len});
     free(data);
+}
+
+void promises_start(struct cluster *c)
+{
+    first_word_begin(&c->rollback->promises.first_heartbeats, node_mono_ms(c), FIRST_WORD_MS);
 }
 
 static void on_saved(struct cluster *c, err_t err)
 {
-    c->promises.changed |= err != E_OK;
+    c->rollback->promises.changed |= err != E_OK;
 }
 
 void promises_save(struct cluster *c)
@@ -59,22 +64,22 @@ void promises_save(struct cluster *c)
     uint8_t buf[FILE_LEN_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
     write_bytes(&w, BYTES_OF(magic));
-    write_u8(&w, (uint8_t)c->promises.count);
-    for (size_t i = 0; i < c->promises.count; i++) {
-        write_bytes(&w, BYTES_OF(c->promises.list[i].id));
-        promise_encode(&w, &c->promises.list[i].promise);
-        bool_encode(&w, c->promises.list[i].rolled_back);
+    write_u8(&w, (uint8_t)c->rollback->promises.count);
+    for (size_t i = 0; i < c->rollback->promises.count; i++) {
+        write_bytes(&w, BYTES_OF(c->rollback->promises.list[i].id));
+        promise_encode(&w, &c->rollback->promises.list[i].promise);
+        bool_encode(&w, c->rollback->promises.list[i].rolled_back);
     }
     write_u32(&w, crc32c(0, writer_bytes(&w)));
-    c->promises.changed = false;
+    c->rollback->promises.changed = false;
     cluster_save(c, promises_file, writer_bytes(&w), on_saved);
 }
 
 void promises_tick(struct cluster *c, uint64_t now_ms)
 {
-    if (!c->promises.changed || now_ms - c->promises.saved_ms < SAVE_INTERVAL_MS)
+    if (!c->rollback->promises.changed || now_ms - c->rollback->promises.saved_ms < SAVE_INTERVAL_MS)
         return;
-    c->promises.saved_ms = now_ms;
+    c->rollback->promises.saved_ms = now_ms;
     promises_save(c);
 }
 
@@ -89,13 +94,13 @@ static size_t index_of(const struct promises *p, const uint8_t id[NODE_ID_LEN])
 
 struct peer_promise promises_of(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
-    size_t at = index_of(&c->promises, id);
-    return at < c->promises.count ? c->promises.list[at] : (struct peer_promise){0};
+    size_t at = index_of(&c->rollback->promises, id);
+    return at < c->rollback->promises.count ? c->rollback->promises.list[at] : (struct peer_promise){0};
 }
 
 void promises_record(struct cluster *c, const uint8_t id[NODE_ID_LEN], const struct promise *promise)
 {
-    struct promises *p = &c->promises;
+    struct promises *p = &c->rollback->promises;
     struct peer_promise row = {0};
     if (promise->term == 0)
         return;
@@ -118,53 +123,45 @@ void promises_update_vote(struct cluster *c)
     size_t unheard = 0;
     for (size_t i = 0; i < c->peers.count; i++)
         unheard += c->peers.list[i].heard_ms == 0;
-    bool waiting = first_word_is_awaited(&c->promises.first_heartbeats, cluster_mono_ms(c), unheard);
-    raft_node_abstain(c->node, waiting || clone_has_moved(c));
+    bool waiting = first_word_is_awaited(&c->rollback->promises.first_heartbeats, node_mono_ms(c), unheard);
+    raft_node_abstain(c->raft, waiting || own_address_is_suspect(c));
 }
 
 /* Without the file, a restarted server would take part again until a peer reports the rollback. */
 static void on_rollback_saved(struct cluster *c, err_t err)
 {
     if (err != E_OK)
-        cluster_fatal(c, err, "cannot record the disk rollback");
+        fatal_stop(c, err, "cannot record the disk rollback");
 }
 
 static void check_own_disk(struct cluster *c, const struct peer *peer, const struct promise *ours)
 {
     struct promise disk;
     char id[2 * SHOWN_LEN + 1];
-    if (CLUSTER_IS(c, ROLLED_BACK) || c->dead || ours->term == 0)
+    if (CLUSTER_IS(c, ROLLED_BACK) || node_has_failed(c) || ours->term == 0)
         return;
-    raft_node_kept(c->node, &disk);
+    raft_node_kept(c->raft, &disk);
     if (promise_is_kept(ours, &disk))
         return;
-    raft_node_silence(c->node, true);
+    raft_node_silence(c->raft, true);
     event(KS_FORGOT, (unsigned long long)disk.entry_index, (unsigned long long)disk.term,
           hex_text(id, peer->id, SHOWN_LEN), (unsigned long long)ours->entry_index,
           (unsigned long long)ours->term);
     cluster_save(c, ROLLED_BACK_FILE, bytes_of_text("this id is silent for good"), on_rollback_saved);
-    cluster_conditions_set(c, CONDITION_BIT(ROLLED_BACK), true);
-    cluster_cancel_requests(c);
-    cluster_peers_tell(c);
+    conditions_set(c, CONDITION_BIT(ROLLED_BACK), true);
+    pending_cancel_all(c);
+    peers_request_heartbeat(c);
 }
 
 void promises_on_heartbeat(struct cluster *c, const struct peer *peer, const struct promise *theirs,
                            const struct promise *ours)
 {
     promises_record(c, peer->id, theirs);
-    size_t at = index_of(&c->promises, peer->id);
-    if (at < c->promises.count) {
-        c->promises.changed |= c->promises.list[at].rolled_back != peer->rolled_back;
-        c->promises.list[at].rolled_back = peer->rolled_back;
+    size_t at = index_of(&c->rollback->promises, peer->id);
+    if (at < c->rollback->promises.count) {
+        c->rollback->promises.changed |= c->rollback->promises.list[at].rolled_back != peer->rolled_back;
+        c->rollback->promises.list[at].rolled_back = peer->rolled_back;
     }
     check_own_disk(c, peer, ours);
     promises_update_vote(c);
-}
-
-bool promises_most_rolled_back(const struct cluster *c)
-{
-    unsigned rolled_back = CLUSTER_IS(c, ROLLED_BACK);
-    for (size_t i = 0; i < c->peers.count; i++)
-        rolled_back += c->peers.list[i].rolled_back;
-    return rolled_back > raft_node_voters(c->node) / 2;
 }

@@ -1,10 +1,11 @@
-#include "cluster/bootstrap_disk.h"
+#include "cluster/services/bootstrap_disk.h"
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "cluster/certs/node_key.h"
 #include "cluster/certs/own_key.h"
+#include "cluster/node/files.h"
 
 enum { ROSTER_FILE_MAX = 2 * sizeof(struct bootstrap_roster) };
 
@@ -56,7 +57,7 @@ err_t bootstrap_disk_open(struct bootstrap *b, const char *dir, const char *node
 {
     struct own_key_place place = {&disk_real, rng, dir, b->id, node_key_file};
     bool initiated = disk_exists(dir, roster_name);
-    if (disk_exists(dir, "set-aside") || disk_exists(dir, "cluster.crt") ||
+    if (disk_exists(dir, "set-aside") || disk_exists(dir, CLUSTER_CERT_FILE) ||
         (disk_exists(dir, "data.key") && !initiated))
         return E_EXISTS;
     err_t err = load_pledge(dir, b->pledge);

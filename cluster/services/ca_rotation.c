@@ -1,48 +1,28 @@
-/* cluster_ca.c - drives the life cycle of the cluster CA; cluster/state/ks_ca.c holds the replicated part. */
+#include "cluster/services/ca_rotation.h"
+
 #include <string.h>
 
 #include "base/event.h"
 #include "cluster/certs/own_key.h"
 #include "cluster/node/node.h"
+#include "cluster/services/authority.h"
+#include "cluster/services/services.h"
 #include "cluster/state/ks_ca.h"
 
 enum { CHECK_MS = 200, RETRY_MS = 10000, DAY_S = 86400 };
-
-const char cluster_ca_file[] = "ca.crt";
-
-static err_t open_cert(const struct ca_record *ca, struct cert **out)
-{
-    return cert_open((struct bytes){ca->cert, ca->cert_len}, out);
-}
-
-err_t cluster_ca_cert(const struct cluster *c, struct cert **out)
-{
-    return open_cert(&c->state.ca, out);
-}
-
-err_t cluster_ca_key(const struct cluster *c, struct cert_key **out)
-{
-    uint8_t pkcs8[CERT_KEY_MAX];
-    size_t len = 0;
-    err_t err = ks_ca_open(&c->state, c->wrap, pkcs8, &len);
-    if (err == E_OK)
-        err = cert_key_open((struct bytes){pkcs8, len}, out);
-    secret_wipe(pkcs8, sizeof(pkcs8));
-    return err;
-}
 
 /* Zeros before there is a CA. */
 static const struct node_cert *validity(struct cluster *c)
 {
     struct cert *cert = NULL;
-    bool cached =
-        c->authority.validity.not_after_s != 0 && c->authority.validity_step == c->state.rollover.step;
-    if (!cached && cluster_ca_cert(c, &cert) == E_OK) {
-        cert_describe(cert, &c->authority.validity);
-        c->authority.validity_step = c->state.rollover.step;
+    bool cached = c->services->ca_rotation.validity.not_after_s != 0 &&
+                  c->services->ca_rotation.validity_step == c->state.rollover.step;
+    if (!cached && authority_cert(c, &cert) == E_OK) {
+        cert_describe(cert, &c->services->ca_rotation.validity);
+        c->services->ca_rotation.validity_step = c->state.rollover.step;
     }
     cert_free(cert);
-    return &c->authority.validity;
+    return &c->services->ca_rotation.validity;
 }
 
 static err_t make_ca(struct cluster *c, bool same_key, struct ca_record *out)
@@ -51,25 +31,26 @@ static err_t make_ca(struct cluster *c, bool same_key, struct ca_record *out)
     struct cert *cert = NULL;
     uint8_t pkcs8[CERT_KEY_MAX];
     size_t len = 0;
-    uint64_t now_s = cluster_cert_time_s(c), from_s = validity(c)->not_before_s + CERT_BACKDATE_S;
+    uint64_t now_s = timekeeper_cert_time_s(c), from_s = validity(c)->not_before_s + CERT_BACKDATE_S;
     /* A renewal keeps the start date, in case it was triggered by a clock that is ahead. */
     if (!same_key || from_s > now_s)
         from_s = now_s;
-    err_t err = same_key ? cluster_ca_key(c, &key) : cert_key_make(&key);
+    err_t err = same_key ? authority_key(c, &key) : cert_key_make(&key);
     if (err == E_OK)
         err = cert_make_ca(key, c->state.cluster.cluster_id, c->options.rng, from_s,
                            (unsigned)((now_s - from_s) / DAY_S) + CERT_CA_DAYS, &cert);
     if (err == E_OK)
         err = cert_key_encode(key, pkcs8, &len);
     if (err == E_OK)
-        err = ks_ca_seal(&c->state, c->wrap, c->options.rng, cert_der(cert), (struct bytes){pkcs8, len}, out);
+        err = ks_ca_seal(&c->state, c->data_key, c->options.rng, cert_der(cert), (struct bytes){pkcs8, len},
+                         out);
     secret_wipe(pkcs8, sizeof(pkcs8));
     cert_key_free(key);
     cert_free(cert);
     return err;
 }
 
-err_t cluster_make_authority(struct cluster *c, struct command *command)
+err_t ca_rotation_create_first(struct cluster *c, struct command *command)
 {
     command->type = CMD_CA_SET;
     return make_ca(c, false, &command->u.ca_set.ca);
@@ -93,32 +74,32 @@ static void on_proposed(void *context, const struct apply_result *result)
 {
     struct cluster *c = context;
     (void)result; /* The next check repeats it if necessary. */
-    c->authority.proposed = false;
+    c->services->ca_rotation.proposed = false;
 }
 
 /* Early enough that no API certificate is cut short. A CA from the future was created under a wrong clock. */
 static bool is_renewal_due(struct cluster *c)
 {
     const struct node_cert *ca = validity(c);
-    uint64_t now_s = cluster_cert_time_s(c);
+    uint64_t now_s = timekeeper_cert_time_s(c);
     return ca->not_after_s != 0 &&
            (now_s + (uint64_t)CERT_WEB_DAYS * DAY_S >= ca->not_after_s || now_s + DAY_S < ca->not_before_s);
 }
 
 static void on_trust_saved(struct cluster *c, err_t err)
 {
-    if (c->stopping || c->dead)
+    if (node_is_shutting_down(c))
         return;
-    if (err == E_OK && cluster_file_is_pending(c, OWN_KEY_FILE))
+    if (err == E_OK && files_is_pending(c, OWN_KEY_FILE))
         return; /* The certificate files are changing, so the next check starts over. */
     if (err == E_OK)
-        err = cluster_cert_reload(c);
+        err = own_cert_reload(c);
     if (err == E_OK) {
-        c->authority.saved_step = c->authority.saving_step;
+        c->services->ca_rotation.saved_step = c->services->ca_rotation.saving_step;
         return;
     }
-    event(FILE_NOT_SAVED, cluster_ca_file, err_text(err));
-    c->authority.check_ms = cluster_mono_ms(c) + RETRY_MS;
+    event(FILE_NOT_SAVED, CLUSTER_CA_FILE, err_text(err));
+    c->services->ca_rotation.check_ms = node_mono_ms(c) + RETRY_MS;
 }
 
 /* Both CAs share one file, so that a crash cannot leave a mixed pair. */
@@ -129,14 +110,14 @@ static void save_trust(struct cluster *c)
     err_t err = E_OK;
     for (size_t i = 0; i < ARRAY_LEN(cas) && cas[i]->cert_len != 0 && err == E_OK; i++) {
         struct cert *cert = NULL;
-        err = open_cert(cas[i], &cert);
+        err = cert_open((struct bytes){cas[i]->cert, cas[i]->cert_len}, &cert);
         if (err == E_OK)
             err = cert_pem(cert, text + strlen(text), sizeof(text) - strlen(text));
         cert_free(cert);
     }
-    c->authority.saving_step = c->state.rollover.step;
+    c->services->ca_rotation.saving_step = c->state.rollover.step;
     if (err == E_OK)
-        cluster_save(c, cluster_ca_file, bytes_of_text(text), on_trust_saved);
+        cluster_save(c, CLUSTER_CA_FILE, bytes_of_text(text), on_trust_saved);
     else
         on_trust_saved(c, err);
 }
@@ -152,33 +133,33 @@ static bool is_confirmation_due(const struct cluster *c)
 
 static void confirm(struct cluster *c)
 {
-    c->authority.reissue = cluster_has_peers(c) && !cluster_cert_is_current(c);
-    if (c->authority.reissue)
+    c->services->ca_rotation.reissue = node_has_peer_port(c) && !own_cert_is_current(c);
+    if (c->services->ca_rotation.reissue)
         return;
     struct command command = {
         .type = CMD_CA_CONFIRM, .time_ms = cluster_now_ms(c), .u.ca_confirm.step = c->state.rollover.step};
     memcpy(command.u.ca_confirm.node_id, c->node_id, NODE_ID_LEN);
-    c->authority.proposed = cluster_propose(c, &command, on_proposed, c) == E_OK;
+    c->services->ca_rotation.proposed = cluster_propose(c, &command, on_proposed, c) == E_OK;
 }
 
-void cluster_ca_keep(struct cluster *c)
+void ca_rotation_step(struct cluster *c)
 {
     const struct ca_rollover *rollover = &c->state.rollover;
-    uint64_t now_ms = cluster_mono_ms(c);
-    if (!cluster_ready(c) || c->state.level < CA_ROLLOVER_LEVEL || c->authority.proposed ||
-        now_ms < c->authority.check_ms || (cluster_has_peers(c) && c->transport == NULL) ||
-        cluster_file_is_pending(c, cluster_ca_file) || cluster_file_is_pending(c, OWN_KEY_FILE))
+    uint64_t now_ms = node_mono_ms(c);
+    if (!cluster_ready(c) || c->state.level < CA_ROLLOVER_LEVEL || c->services->ca_rotation.proposed ||
+        now_ms < c->services->ca_rotation.check_ms || (node_has_peer_port(c) && c->transport == NULL) ||
+        files_is_pending(c, CLUSTER_CA_FILE) || files_is_pending(c, OWN_KEY_FILE))
         return;
-    c->authority.check_ms = now_ms + CHECK_MS;
-    if (cluster_has_peers(c) && c->authority.saved_step != rollover->step)
+    c->services->ca_rotation.check_ms = now_ms + CHECK_MS;
+    if (node_has_peer_port(c) && c->services->ca_rotation.saved_step != rollover->step)
         save_trust(c);
     else if (rollover->phase != CA_STABLE && is_confirmation_due(c))
         confirm(c);
-    else if (rollover->phase == CA_STABLE && cluster_leads(c) && is_renewal_due(c))
-        c->authority.proposed = replace(c, true, on_proposed, c) == E_OK;
+    else if (rollover->phase == CA_STABLE && node_is_leader(c) && is_renewal_due(c))
+        c->services->ca_rotation.proposed = replace(c, true, on_proposed, c) == E_OK;
 }
 
-void cluster_ca_log(const struct cluster *c, const struct command *applied)
+void ca_rotation_log(const struct cluster *c, const struct command *applied)
 {
     static const char *const phases[] = {
         [CA_STABLE] = "rotation complete; the previous CA is no longer trusted",

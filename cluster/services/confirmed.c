@@ -1,8 +1,9 @@
-#include "cluster/status/confirmed.h"
+#include "cluster/services/confirmed.h"
 
 #include <sys/param.h>
 
 #include "cluster/node/node.h"
+#include "cluster/services/services.h"
 
 enum {
     SETTLE_MS = 2500,    /* Heartbeats that waited during a pause arrive within this time of its end. */
@@ -12,20 +13,21 @@ enum {
 /* Returns 0 unless the peer is a voter that was in this leader's term. */
 static uint64_t supported_ms(const struct cluster *c, const struct peer *peer)
 {
-    bool counts = raft_node_is_other_voter(c->node, peer->raft_id) &&
-                  peer->confirmation.term == raft_node_term(c->node);
+    bool counts = raft_node_is_other_voter(c->raft, peer->raft_id) &&
+                  peer->confirmation.term == raft_node_term(c->raft);
     return counts ? peer->confirmation.sent_ms : 0;
 }
 
 /* Returns the latest time at which this leader is known to have had a quorum. */
 static uint64_t quorum_ms(const struct cluster *c)
 {
-    unsigned needed = raft_node_voters(c->node) / 2; /* besides this server */
-    uint64_t latest_ms = c->confirmed.followed_ms; /* The first entry of its term was committed after that. */
-    if (!cluster_leads_and_knows(c))
+    unsigned needed = raft_node_voters(c->raft) / 2; /* besides this server */
+    uint64_t latest_ms =
+        c->services->confirmed.followed_ms; /* The first entry of its term was committed after that. */
+    if (!node_is_established_leader(c))
         return 0;
     if (needed == 0)
-        return cluster_mono_ms(c);
+        return node_mono_ms(c);
     for (size_t i = 0; i < c->peers.count; i++) {
         uint64_t at_ms = supported_ms(c, &c->peers.list[i]);
         unsigned supporters = 0;
@@ -39,46 +41,46 @@ static uint64_t quorum_ms(const struct cluster *c)
 
 static uint64_t confirmed_as_follower_ms(const struct cluster *c)
 {
-    const struct peer *leader = cluster_peer_by_raft(c, raft_node_leader(c->node));
+    const struct peer *leader = peers_leader(c);
     bool counts = leader != NULL && leader->leads && !leader->confirmation.lacks_quorum &&
-                  c->applied_index >= leader->commit;
+                  c->applied_index >= leader->commit_index;
     return counts ? leader->confirmation.sent_ms : 0;
 }
 
 static uint64_t latest_confirmation_ms(const struct cluster *c)
 {
     uint64_t at_ms = 0;
-    if (cluster_ready(c) && !cluster_leads(c))
+    if (cluster_ready(c) && !node_is_leader(c))
         at_ms = confirmed_as_follower_ms(c);
-    else if (cluster_ready(c) && c->applied_index >= raft_node_commit(c->node))
+    else if (cluster_ready(c) && c->applied_index >= raft_node_commit(c->raft))
         at_ms = quorum_ms(c);
-    return at_ms > c->confirmed.at_ms ? at_ms : c->confirmed.at_ms;
+    return at_ms > c->services->confirmed.at_ms ? at_ms : c->services->confirmed.at_ms;
 }
 
 static void read_clocks(struct cluster *c)
 {
-    struct confirmed *confirmed = &c->confirmed;
+    struct confirmed *confirmed = &c->services->confirmed;
     bool is_first = confirmed->recent.mono_ms == 0;
     if (confirmed->at_ms == 0 || (!is_first && confirmed->at_ms < confirmed->recent.mono_ms + SETTLE_MS))
         return;
-    uint64_t mono_ms = cluster_mono_ms(c);
-    struct clock_reading now = {mono_ms, cluster_time_at(c, mono_ms), clock_wall_ms(c->options.clock)};
+    uint64_t mono_ms = node_mono_ms(c);
+    struct clock_reading now = {mono_ms, timekeeper_at(c, mono_ms), clock_wall_ms(c->options.clock)};
     confirmed->settled = is_first ? now : confirmed->recent;
     confirmed->recent = now;
 }
 
 void confirmed_update(struct cluster *c)
 {
-    c->confirmed.at_ms = latest_confirmation_ms(c);
+    c->services->confirmed.at_ms = latest_confirmation_ms(c);
     read_clocks(c);
-    if (!cluster_leads(c))
-        c->confirmed.followed_ms = cluster_mono_ms(c);
+    if (!node_is_leader(c))
+        c->services->confirmed.followed_ms = node_mono_ms(c);
 }
 
 uint64_t cluster_confirmed_ms(const struct cluster *c)
 {
     uint64_t at_ms = latest_confirmation_ms(c);
-    uint64_t mono_ms = cluster_mono_ms(c), now_ms = cluster_time_at(c, mono_ms);
+    uint64_t mono_ms = node_mono_ms(c), now_ms = timekeeper_at(c, mono_ms);
     uint64_t committed_ms = c->state.cluster.time_ms;
     /* A command is committed after its time, so the newest applied one is a confirmation too. */
     return at_ms != 0 && mono_ms - at_ms < now_ms - committed_ms ? now_ms - (mono_ms - at_ms) : committed_ms;
@@ -98,12 +100,12 @@ static uint64_t unless_paused(uint64_t time_ms, uint64_t estimate_ms)
 
 void confirmed_date(const struct cluster *c, uint64_t *cluster_ms, uint64_t *wall_ms)
 {
-    const struct clock_reading *settled = &c->confirmed.settled;
+    const struct clock_reading *settled = &c->services->confirmed.settled;
     uint64_t now_ms = cluster_now_ms(c), wall_now_ms = clock_wall_ms(c->options.clock);
     uint64_t back_ms = MIN(cluster_state_age_ms(c), MIN(now_ms, wall_now_ms));
     *cluster_ms = now_ms - back_ms;
     *wall_ms = wall_now_ms - back_ms;
-    if (settled->mono_ms == 0 || raft_node_voters(c->node) == 1)
+    if (settled->mono_ms == 0 || raft_node_voters(c->raft) == 1)
         return; /* A sole voter misses nothing during a pause. */
     /* A pause advances the wall clock at once, and the cluster's clock when a peer is next heard. */
     uint64_t estimate_ms = settled->cluster_ms + (latest_confirmation_ms(c) - settled->mono_ms);
@@ -115,7 +117,7 @@ void confirmed_date(const struct cluster *c, uint64_t *cluster_ms, uint64_t *wal
 
 static unsigned normal_age_ms(const struct cluster *c)
 {
-    return cluster_dead_ms(c) + cluster_election_ms(c);
+    return timing_dead_ms(c) + timing_election_ms(c);
 }
 
 bool confirmed_is_current(const struct cluster *c)
@@ -125,5 +127,5 @@ bool confirmed_is_current(const struct cluster *c)
 
 bool confirmed_leader_lacks_quorum(const struct cluster *c)
 {
-    return cluster_leads(c) && quorum_ms(c) + normal_age_ms(c) <= cluster_mono_ms(c);
+    return node_is_leader(c) && quorum_ms(c) + normal_age_ms(c) <= node_mono_ms(c);
 }

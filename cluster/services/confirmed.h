@@ -4,20 +4,10 @@
  * other leader can have committed anything by then. A follower is confirmed by a confirmed leader's heartbeat,
  * once it has applied the commit index in it. Heartbeats are dated by when they were sent, so those that waited
  * in a socket while this process was suspended confirm nothing new. */
-#ifndef CLUSTER_STATUS_CONFIRMED_H
-#define CLUSTER_STATUS_CONFIRMED_H
+#ifndef CLUSTER_SERVICES_CONFIRMED_H
+#define CLUSTER_SERVICES_CONFIRMED_H
 
-#include <stdbool.h>
-#include <stdint.h>
-
-struct cluster;
-
-/* What a peer's last heartbeat contributes. */
-struct confirmation {
-    uint64_t sent_ms;  /* on this server's monotonic clock; the heartbeat was not sent earlier */
-    uint64_t term;     /* the sender's; 0 if it cannot vouch for one */
-    bool lacks_quorum; /* The sender leads, but has not heard from a majority recently. */
-};
+#include "cluster/cluster.h"
 
 /* The three clocks, read at one instant. */
 struct clock_reading {

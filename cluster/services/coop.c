@@ -1,4 +1,4 @@
-#include "cluster/node/coop.h"
+#include "cluster/services/coop.h"
 
 #include <string.h>
 

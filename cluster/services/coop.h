@@ -7,7 +7,6 @@
 #include "cluster/state/ks_state.h"
 
 enum {
-    COOP_DEAD_MS = 1000, /* silence after which a primary counts as dead */
     COOP_GONE_MS = 200, /* the same when its end of the connection was closed, as that of a killed process is:
                            time for one that only lost its connection to dial again */
 };

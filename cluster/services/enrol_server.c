@@ -1,5 +1,5 @@
-/* cluster_enrol.c - members that get their pre-shared key by a one-time token (proto/ike/enrol.h): tokens are
- * made, requests on the join port checked, committed, answered. Any server that is ready does all of it. */
+#include "cluster/services/enrol_server.h"
+
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,6 +7,7 @@
 #include "base/text/hex.h"
 #include "cluster/access/access.h"
 #include "cluster/node/node.h"
+#include "cluster/services/services.h"
 #include "cluster/state/ks_psk.h"
 
 _Static_assert((int)ENROL_ANSWER_MAX <= (int)JOIN_ANSWER_MAX, "the join port carries the answer");
@@ -30,7 +31,7 @@ static err_t seal_token(struct cluster *c, const struct enrol_token *token, stru
     uint8_t context[WRAP_CONTEXT_MAX];
     err_t err = enrol_token_key(token, &key, out->id);
     if (err == E_OK)
-        err = keywrap_seal(c->wrap, c->options.rng, key_context(&c->state, out->id, context),
+        err = keywrap_seal(c->data_key, c->options.rng, key_context(&c->state, out->id, context),
                            secret_view(&key), &out->key);
     secret_close(&key);
     return err;
@@ -43,7 +44,7 @@ static err_t may_enrol(const struct cluster *c, const struct ks_group *group, co
     struct row_key key = psk_row_key(&host);
     const struct ks_psk *psk = map_find(&c->state.psks, (struct bytes){key.data, key.len});
     struct identity identity = identity_from_addr(member);
-    if (!cluster_ready(c) || c->door.port == NULL)
+    if (!cluster_ready(c) || c->services->join_server.port == NULL)
         return E_STATE;
     if (group == NULL)
         return E_UNKNOWN_GROUP;
@@ -97,7 +98,7 @@ err_t cluster_enrol_revoke(struct cluster *c, const struct addr *member, cluster
 /* A request on its way through the log. */
 struct enrolling {
     struct cluster *c;
-    cluster_join_fn answer;
+    join_port_reply_fn answer;
     void *context;
     char remote[ADDR_TEXT_MAX];
     size_t len;
@@ -109,7 +110,7 @@ static void refuse(const struct enrolling *e, err_t why)
 {
     uint8_t answer[ENROL_ANSWER_MAX];
     size_t len = 0;
-    if (cluster_tell_refusal(e->c))
+    if (join_server_count_refusal(e->c))
         event(ENROL_REFUSED, e->remote, err_text(why));
     if (enrol_refusal_make(why, answer, &len) != E_OK)
         len = 0;
@@ -124,7 +125,7 @@ static err_t open_token(const struct enrolling *e, const struct psk_record **row
     *row = ks_psk_enrolled(&c->state, &e->request.member);
     if (*row == NULL || memcmp((*row)->enrolment.id, e->request.token_id, ENROL_ID_LEN) != 0)
         return E_AUTH;
-    err_t err = keywrap_open(c->wrap, key_context(&c->state, (*row)->enrolment.id, context),
+    err_t err = keywrap_open(c->data_key, key_context(&c->state, (*row)->enrolment.id, context),
                              &(*row)->enrolment.key, key);
     return err == E_OK ? enrol_request_check(&e->request, key) : err;
 }
@@ -156,7 +157,7 @@ static err_t fill_grant(const struct cluster *c, const struct psk_record *row, b
         if (node->role != NODE_WITNESS && node->address.family == row->peer.addr.family)
             add_server(grant, node, with_endpoints);
     }
-    return ks_psk_open(&c->state, c->wrap, row, &grant->psk);
+    return ks_psk_open(&c->state, c->data_key, row, &grant->psk);
 }
 
 /* From committed state. */
@@ -207,7 +208,7 @@ static err_t use_token(struct enrolling *e, const struct psk_record *row)
     memcpy(used->request_mac, e->request.mac, ENROL_MAC_LEN);
     err_t err = rng_fill(c->options.rng, raw, sizeof(raw));
     if (err == E_OK)
-        err = ks_psk_seal(&c->state, c->wrap, c->options.rng, &row->peer,
+        err = ks_psk_seal(&c->state, c->data_key, c->options.rng, &row->peer,
                           bytes_of_text(hex_text(text, raw, sizeof(raw))), &sealed);
     if (err == E_OK) {
         used->psk = sealed.psk;
@@ -236,8 +237,8 @@ static err_t check(struct enrolling *e, const struct psk_record **row)
     return err;
 }
 
-void cluster_enrol_request(struct cluster *c, struct bytes encoded, const char *remote,
-                           cluster_join_fn answer, void *context)
+void enrol_server_on_request(struct cluster *c, struct bytes encoded, const char *remote,
+                             join_port_reply_fn answer, void *context)
 {
     struct enrolling *e = calloc(1, sizeof(*e));
     const struct psk_record *row = NULL;

@@ -1,22 +1,20 @@
-/* introductions.c - lets a server that has missed a join connect to the new server.
- *
- * It would otherwise learn the new row only from the leader, which may be that very server. A server without a
- * leader therefore asks its more advanced peers for their rows. Each MSG_NODE_ROW holds the sender's applied
- * index and one row. */
-#include "base/ignore.h"
+#include "cluster/services/introductions.h"
+
 #include "cluster/node/node.h"
+#include "cluster/services/peer_list.h"
+#include "cluster/services/services.h"
 
 enum { ASK_INTERVAL_MS = 1000 };
 
 void introductions_tick(struct cluster *c, uint64_t now_ms)
 {
-    if (cluster_in_contact(c) || now_ms < c->introductions_due_ms)
+    if (peers_has_live_leader(c) || now_ms < c->services->introductions_due_ms)
         return;
-    c->introductions_due_ms = now_ms + ASK_INTERVAL_MS;
+    c->services->introductions_due_ms = now_ms + ASK_INTERVAL_MS;
     for (size_t i = 0; i < c->peers.count; i++) {
         const struct peer *peer = &c->peers.list[i];
-        if (peer->up && peer->applied > c->applied_index) /* A lost message is repeated. */
-            IGNORE(raft_transport_send(c->transport, peer->id, MSG_NODE_ASK, (struct bytes){0}));
+        if (peer->connected && peer->applied_index > c->applied_index) /* A lost message is repeated. */
+            peers_send(c, peer->id, MSG_NODE_REQUEST, (struct bytes){0});
     }
 }
 
@@ -28,7 +26,7 @@ void introductions_on_request(struct cluster *c, const struct peer *from)
         write_u64(&w, c->applied_index);
         node_record_encode(&w, &c->state.nodes[i]);
         if (writer_end(&w) == E_OK)
-            IGNORE(raft_transport_send(c->transport, from->id, MSG_NODE_ROW, writer_bytes(&w)));
+            peers_send(c, from->id, MSG_NODE_ROW, writer_bytes(&w));
     }
 }
 
@@ -38,7 +36,7 @@ void introductions_on_row(struct cluster *c, struct bytes body)
     struct reader r = reader_over(body);
     uint64_t index = read_u64(&r);
     struct bytes encoded = read_rest(&r);
-    if (r.err == E_OK && index > c->applied_index && !cluster_in_contact(c) &&
+    if (r.err == E_OK && index > c->applied_index && !peers_has_live_leader(c) &&
         node_record_decode(&row, encoded) == E_OK)
-        cluster_peers_introduce(c, &row, index);
+        peer_list_introduce(c, &row, index);
 }

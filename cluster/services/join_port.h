@@ -1,21 +1,21 @@
 /* join_port.h - the TCP port for join, enrolment and bootstrap requests: one request and one reply per
- * connection. Implemented by cluster_join_loop_uv.c. */
+ * connection. Implemented by join_port_loop_uv.c. */
 #ifndef CLUSTER_JOIN_PORT_H
 #define CLUSTER_JOIN_PORT_H
 
 #include "base/addr.h"
 
-struct cluster_join;
+struct join_port;
 struct uv_loop_s;
 
-typedef void (*cluster_join_fn)(void *context, struct bytes answer);
+typedef void (*join_port_reply_fn)(void *context, struct bytes answer);
 /* Must call answer exactly once, now or later. */
-typedef void (*cluster_join_handler)(void *owner, struct bytes request, const char *remote,
-                                     cluster_join_fn answer, void *context);
+typedef void (*join_port_handler)(void *owner, struct bytes request, const char *remote,
+                                  join_port_reply_fn answer, void *context);
 
-err_t cluster_join_listen(struct cluster_join **out, struct uv_loop_s *loop, const struct endpoint *at,
-                          cluster_join_handler handler, void *owner) MUST_USE;
+err_t join_port_listen(struct join_port **out, struct uv_loop_s *loop, const struct endpoint *at,
+                       join_port_handler handler, void *owner) MUST_USE;
 /* Releases the port at once and calls the handler no more. Frees join later, then calls done unless NULL. */
-void cluster_join_stop(struct cluster_join *join, void (*done)(void *context), void *context);
+void join_port_stop(struct join_port *join, void (*done)(void *context), void *context);
 
 #endif

@@ -1,14 +1,12 @@
-/* cluster_join_loop_uv.c - the port for join requests of servers and enrolment requests of members: u32
+/* join_port_loop_uv.c - the port for join requests of servers and enrolment requests of members: u32
  * length and request in, u32 length and answer out, then the end. Both prove themselves (join.h, enrol.h), so
  * the connection is plain. */
 #include <stdlib.h>
-#include <string.h>
 #include <uv.h>
 
 #include "base/tcp_ask.h"
-#include "cluster/join/bootstrap.h"
-#include "cluster/join/fence.h"
-#include "cluster/node/node.h"
+#include "cluster/join/join.h"
+#include "cluster/services/join_port.h"
 
 enum {
     ASKER_MAX = 16, /* connections at once; for the next one, the oldest that has asked nothing yet goes */
@@ -17,7 +15,7 @@ enum {
 };
 
 struct asker {
-    struct cluster_join *join; /* NULL: the port is closing */
+    struct join_port *join; /* NULL: the port is closing */
     uv_tcp_t tcp;
     uv_timer_t limit;
     uv_write_t write;
@@ -28,8 +26,8 @@ struct asker {
     uint8_t out[LENGTH_LEN + JOIN_ANSWER_MAX];
 };
 
-struct cluster_join {
-    cluster_join_handler handler;
+struct join_port {
+    join_port_handler handler;
     void *owner;
     uv_tcp_t listener;
     struct asker *askers[ASKER_MAX]; /* oldest first, then NULL */
@@ -39,7 +37,7 @@ struct cluster_join {
     void *done_context;
 };
 
-static void finish(struct cluster_join *join)
+static void finish(struct join_port *join)
 {
     if (!join->stopping || !join->listener_closed || join->open > 0)
         return;
@@ -50,7 +48,7 @@ static void finish(struct cluster_join *join)
         done(context);
 }
 
-static void forget(struct cluster_join *join, const struct asker *a)
+static void forget(struct join_port *join, const struct asker *a)
 {
     size_t kept = 0;
     for (size_t i = 0; i < ASKER_MAX; i++) {
@@ -63,7 +61,7 @@ static void forget(struct cluster_join *join, const struct asker *a)
 
 static void release(struct asker *a)
 {
-    struct cluster_join *join = a->join;
+    struct join_port *join = a->join;
     if (--a->holds > 0)
         return;
     forget(join, a);
@@ -151,7 +149,7 @@ static void on_limit(uv_timer_t *timer)
 }
 
 /* Where the next one belongs; ASKER_MAX: all wait for their answers. */
-static size_t make_room(struct cluster_join *join)
+static size_t make_room(struct join_port *join)
 {
     size_t at = 0;
     for (size_t i = 0; i < ASKER_MAX && join->askers[ASKER_MAX - 1] != NULL; i++) {
@@ -168,7 +166,7 @@ static size_t make_room(struct cluster_join *join)
 
 static void on_connection(uv_stream_t *listener, int status)
 {
-    struct cluster_join *join = listener->data;
+    struct join_port *join = listener->data;
     struct asker *a = status == 0 ? calloc(1, sizeof(*a)) : NULL;
     if (a == NULL)
         return;
@@ -191,16 +189,16 @@ static void on_connection(uv_stream_t *listener, int status)
 
 static void on_listener_closed(uv_handle_t *handle)
 {
-    struct cluster_join *join = handle->data;
+    struct join_port *join = handle->data;
     join->listener_closed = true;
     finish(join);
 }
 
-err_t cluster_join_listen(struct cluster_join **out, struct uv_loop_s *loop, const struct endpoint *at,
-                          cluster_join_handler handler, void *owner)
+err_t join_port_listen(struct join_port **out, struct uv_loop_s *loop, const struct endpoint *at,
+                       join_port_handler handler, void *owner)
 {
     struct sockaddr_storage addr;
-    struct cluster_join *join = calloc(1, sizeof(*join));
+    struct join_port *join = calloc(1, sizeof(*join));
     *out = NULL;
     if (join == NULL)
         return E_NO_MEMORY;
@@ -213,32 +211,14 @@ err_t cluster_join_listen(struct cluster_join **out, struct uv_loop_s *loop, con
     join->listener.data = join;
     if (uv_tcp_bind(&join->listener, (struct sockaddr *)&addr, 0) != 0 ||
         uv_listen((uv_stream_t *)&join->listener, ASKER_MAX, on_connection) != 0) {
-        cluster_join_stop(join, NULL, NULL);
+        join_port_stop(join, NULL, NULL);
         return E_IO;
     }
     *out = join;
     return E_OK;
 }
 
-static void dispatch(void *c, struct bytes request, const char *remote, cluster_join_fn answer, void *context)
-{
-    if (bootstrap_is_message(request))
-        cluster_bootstrap_query(c, request, answer, context);
-    else if (fence_is_message(request))
-        cluster_fence_request(c, request, answer, context);
-    else if (enrol_is_request(request))
-        cluster_enrol_request(c, request, remote, answer, context);
-    else
-        cluster_join_request(c, request, remote, answer, context);
-}
-
-err_t cluster_join_open(struct cluster_join **out, struct cluster *c, struct uv_loop_s *loop,
-                        const struct endpoint *at)
-{
-    return cluster_join_listen(out, loop, at, dispatch, c);
-}
-
-void cluster_join_stop(struct cluster_join *join, void (*done)(void *context), void *context)
+void join_port_stop(struct join_port *join, void (*done)(void *context), void *context)
 {
     join->stopping = true;
     join->done = done;

@@ -1,75 +1,19 @@
-/* cluster_member.c - node certificates, join tokens and join requests. membership.c turns the new rows into
- * Raft members. */
+#include "cluster/services/join_server.h"
+
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/event.h"
 #include "base/text/hex.h"
 #include "cluster/node/node.h"
+#include "cluster/services/authority.h"
+#include "cluster/services/reservations.h"
+#include "cluster/services/services.h"
 #include "cluster/state/ks_node.h"
 
 enum { JOIN_NOTICE_MS = 1000 }; /* between two events of refused requests */
 
 /* ---- authority and certificates ---- */
-
-err_t cluster_issue(struct cluster *c, struct bytes csr, const uint8_t node_id[NODE_ID_LEN], struct cert **ca,
-                    struct cert **out)
-{
-    struct cert_name name;
-    struct cert_key *key = NULL;
-    memcpy(name.cluster_id, c->state.cluster.cluster_id, CLUSTER_ID_LEN);
-    memcpy(name.node_id, node_id, NODE_ID_LEN);
-    uint64_t life_s = c->options.cert_life_s != 0 ? c->options.cert_life_s : (uint64_t)CERT_NODE_DAYS * 86400;
-    *ca = *out = NULL;
-    err_t err = cluster_ca_key(c, &key);
-    if (err == E_OK)
-        err = cluster_ca_cert(c, ca);
-    if (err == E_OK)
-        err = cert_issue_for(key, *ca, csr, &name, c->options.rng, cluster_cert_time_s(c), life_s, out);
-    cert_key_free(key);
-    return err;
-}
-
-static void on_certificate_saved(struct cluster *c, err_t err)
-{
-    if (err != E_OK)
-        cluster_fatal(c, err, "cannot save the node certificate");
-}
-
-/* The certificate comes last: where it is, the others are. */
-static err_t store_certificate(struct cluster *c, const struct cert_key *key, const struct cert *ca,
-                               const struct cert *cert)
-{
-    const struct disk *batch = cluster_files_begin(c);
-    err_t err = cluster_key_store(c, batch, key);
-    if (err == E_OK)
-        err = cert_store(ca, batch, c->data_dir, cluster_ca_file);
-    if (err == E_OK)
-        err = cert_store(cert, batch, c->data_dir, "cluster.crt");
-    return cluster_files_commit(c, err, on_certificate_saved);
-}
-
-err_t cluster_make_own_certificate(struct cluster *c)
-{
-    struct cert_key *key = NULL;
-    struct cert *ca = NULL, *cert = NULL;
-    struct cert_name name;
-    uint8_t csr[CERT_DER_MAX];
-    size_t len = 0;
-    memcpy(name.cluster_id, c->state.cluster.cluster_id, CLUSTER_ID_LEN);
-    memcpy(name.node_id, c->node_id, NODE_ID_LEN);
-    err_t err = cert_key_make(&key);
-    if (err == E_OK)
-        err = cert_request_make(key, &name, csr, &len);
-    if (err == E_OK)
-        err = cluster_issue(c, (struct bytes){csr, len}, c->node_id, &ca, &cert);
-    if (err == E_OK)
-        err = store_certificate(c, key, ca, cert);
-    cert_key_free(key);
-    cert_free(ca);
-    cert_free(cert);
-    return err;
-}
 
 /* ---- tokens and join requests, on a member ---- */
 
@@ -82,12 +26,12 @@ err_t cluster_token_make(struct cluster *c, enum join_role role, char out[JOIN_T
     char text[2 * SHOWN_LEN + 1];
     if (!cluster_ready(c) || c->state.ca.cert_len == 0)
         return E_STATE;
-    err_t err = cluster_ca_cert(c, &ca);
+    err_t err = authority_cert(c, &ca);
     if (err == E_OK)
         err = join_token_make(&token, ca, c->options.rng);
     if (err == E_OK)
         err = join_record_make(&command.u.join_token_set.token, &token, role,
-                               command.time_ms + JOIN_TOKEN_MINUTES * 60000u, c->wrap, c->options.rng);
+                               command.time_ms + JOIN_TOKEN_MINUTES * 60000u, c->data_key, c->options.rng);
     if (err == E_OK)
         err = cluster_propose(c, &command, done, context);
     if (err == E_OK) {
@@ -106,21 +50,21 @@ err_t cluster_token_make(struct cluster *c, enum join_role role, char out[JOIN_T
 /* A request on its way through the log. */
 struct joining {
     struct cluster *c;
-    cluster_join_fn answer;
+    join_port_reply_fn answer;
     void *context;
     char remote[ADDR_TEXT_MAX];
     struct join_record record; /* of its token */
-    struct cert *ca, *cert; /* once it is issued */
+    struct cert *ca, *cert;    /* once it is issued */
     size_t len;
     uint8_t request[JOIN_REQUEST_MAX];
 };
 
-bool cluster_tell_refusal(struct cluster *c)
+bool join_server_count_refusal(struct cluster *c)
 {
-    uint64_t now_ms = cluster_mono_ms(c);
-    if (c->door.refused++ != 0 && now_ms - c->door.told_ms < JOIN_NOTICE_MS)
+    uint64_t now_ms = node_mono_ms(c);
+    if (c->services->join_server.refused++ != 0 && now_ms - c->services->join_server.told_ms < JOIN_NOTICE_MS)
         return false;
-    c->door.told_ms = now_ms;
+    c->services->join_server.told_ms = now_ms;
     return true;
 }
 
@@ -128,7 +72,7 @@ static void refuse(const struct joining *j, err_t why)
 {
     uint8_t answer[JOIN_ANSWER_MAX];
     size_t len = 0;
-    if (cluster_tell_refusal(j->c))
+    if (join_server_count_refusal(j->c))
         event(JOIN_REFUSED, j->remote, why == E_DUPLICATE ? join_why(why) : err_text(why));
     if (why == E_STATE || why == E_CANCELED || why == E_NOT_PRIMARY)
         why = E_NO_QUORUM; /* the leader changes: whoever asks again is heard */
@@ -145,7 +89,7 @@ static size_t list_members(const struct cluster *c, const uint8_t without[NODE_I
         const struct node_record *node = &c->state.nodes[i];
         if (memcmp(node->id, without, NODE_ID_LEN) == 0)
             continue;
-        out[count++] = cluster_transport_peer(node->id, node->host, &node->cluster);
+        out[count++] = peers_dial_target(node->id, node->host, &node->cluster);
     }
     return count;
 }
@@ -162,7 +106,7 @@ static err_t grant(const struct joining *j, uint8_t out[JOIN_ANSWER_MAX], size_t
         struct join_grant granted = {
             .epoch = 1, .role = record->role, .cert = j->cert, .ca = j->ca, .members = members};
         granted.member_count = list_members(c, request.node_id, members);
-        err = join_answer_make(&request, record, c->wrap, &granted, out, len);
+        err = join_answer_make(&request, record, c->data_key, &granted, out, len);
     }
     if (err == E_OK)
         event(JOIN_GRANTED, hex_text(id, request.node_id, SHOWN_LEN), request.host,
@@ -197,9 +141,9 @@ static void answer_now(struct joining *j)
     struct join_request request;
     err_t err = join_request_decode(&request, (struct bytes){j->request, j->len});
     if (err == E_OK)
-        err = cluster_issue(j->c, request.csr, request.node_id, &j->ca, &j->cert);
+        err = authority_issue(j->c, request.csr, request.node_id, &j->ca, &j->cert);
     if (err == E_OK)
-        err = cluster_cert_tell_issued(j->c, request.node_id, j->cert, on_told, j);
+        err = authority_record_issued(j->c, request.node_id, j->cert, on_told, j);
     if (err == E_OK)
         return;
     refuse(j, err);
@@ -241,11 +185,11 @@ static bool is_taken(const struct cluster *c, const struct join_request *request
         return false;
     for (size_t i = 0; i < c->peers.count; i++) {
         const struct peer *peer = &c->peers.list[i];
-        if (peer->up && endpoint_equal(&peer->at, &at) &&
+        if (peer->connected && endpoint_equal(&peer->endpoint, &at) &&
             memcmp(peer->id, request->node_id, NODE_ID_LEN) != 0)
             return true;
     }
-    struct endpoint own = {cluster_own_address(c), c->options.listen.port};
+    struct endpoint own = own_address_endpoint(c);
     return endpoint_equal(&own, &at);
 }
 
@@ -257,15 +201,15 @@ static err_t authorize(struct joining *j, const struct join_request *request)
     if (!cluster_ready(c) || c->state.ca.cert_len == 0)
         return E_NO_QUORUM;
     if (record == NULL) {
-        err_t err = cluster_bootstrap_admit(c, request, &j->record);
+        err_t err = reservations_admit(c, request, &j->record);
         return err == E_OK ? E_EXISTS : err;
     }
     j->record = *record;
-    return join_request_check(request, record, c->state.cluster.cluster_id, c->wrap, cluster_now_ms(c));
+    return join_request_check(request, record, c->state.cluster.cluster_id, c->data_key, cluster_now_ms(c));
 }
 
-void cluster_join_request(struct cluster *c, struct bytes encoded, const char *remote, cluster_join_fn answer,
-                          void *context)
+void join_server_on_request(struct cluster *c, struct bytes encoded, const char *remote,
+                            join_port_reply_fn answer, void *context)
 {
     struct joining *j = calloc(1, sizeof(*j));
     struct join_request request;

@@ -1,4 +1,4 @@
-#include "cluster/joiner.h"
+#include "cluster/services/joiner.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,7 +7,10 @@
 #include "base/event.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/certs/own_key.h"
-#include "cluster/node/node.h"
+#include "cluster/cluster_admin.h"
+#include "cluster/link/wall_clocks.h"
+#include "cluster/node/files.h"
+#include "cluster/node/peers_file.h"
 
 static const char request_file[] = "join.request";
 static const char key_file[] = "join.key";
@@ -96,12 +99,12 @@ static void log_clock_error(int64_t expired_s)
 
 static err_t store(const struct joiner *joiner, struct own_key_place place, const struct join_result *result)
 {
-    err_t err = cluster_peers_file_write(place.dir, place.disk, result->members, result->member_count);
+    err_t err = peers_file_write(place.dir, place.disk, result->members, result->member_count);
     if (err == E_OK)
         err = own_key_store(&place, OWN_KEY_FILE, joiner->key);
     if (err == E_OK)
-        err = cert_store(result->ca, place.disk, place.dir, cluster_ca_file);
-    return err == E_OK ? cert_store(result->cert, place.disk, place.dir, "cluster.crt") : err;
+        err = cert_store(result->ca, place.disk, place.dir, CLUSTER_CA_FILE);
+    return err == E_OK ? cert_store(result->cert, place.disk, place.dir, CLUSTER_CERT_FILE) : err;
 }
 
 err_t joiner_receive(struct joiner *joiner, const struct cluster_options *options, struct bytes reply)

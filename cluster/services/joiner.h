@@ -8,6 +8,7 @@
 #define CLUSTER_JOINER_H
 
 #include "cluster/cluster.h"
+#include "cluster/join/join.h"
 
 enum { JOIN_TIMEOUT_MS = 10000, JOIN_PAUSE_MS = 1000, JOIN_REPLY_COUNT_MAX = 8 };
 

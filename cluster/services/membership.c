@@ -1,7 +1,14 @@
 /* membership.c - the leader's side of membership changes. membership.h states the invariants. */
+#include "cluster/services/membership.h"
+
 #include <string.h>
 
+#include "cluster/node/location.h"
 #include "cluster/node/node.h"
+#include "cluster/replication/proposals.h"
+#include "cluster/replication/raft_update.h"
+#include "cluster/rollback/promises.h"
+#include "cluster/services/services.h"
 
 enum {
     PROMOTION_LAG_MAX = 64, /* entries that a standby may lack when it becomes a voter */
@@ -14,14 +21,14 @@ typedef bool (*evidence_fn)(const struct cluster *c, uint64_t raft_id);
 
 static bool sends_heartbeats(const struct cluster *c, uint64_t raft_id)
 {
-    const struct peer *peer = cluster_peer_by_raft(c, raft_id);
-    return raft_id == c->raft_id || (peer != NULL && !peer->rolled_back && cluster_peer_fresh(c, peer));
+    const struct peer *peer = peers_find_by_raft_id(c, raft_id);
+    return raft_id == c->raft_id || (peer != NULL && !peer->rolled_back && peers_is_alive(c, peer));
 }
 
 static bool has_stored_probe(const struct cluster *c, uint64_t raft_id)
 {
-    return raft_id == c->raft_id ||
-           (sends_heartbeats(c, raft_id) && raft_node_matched(c->node, raft_id) >= c->membership.probe.index);
+    return raft_id == c->raft_id || (sends_heartbeats(c, raft_id) && raft_node_matched(c->raft, raft_id) >=
+                                                                         c->services->membership.probe.index);
 }
 
 static bool has_majority(const struct cluster *c, uint64_t raft_id, enum raft_member role,
@@ -29,7 +36,7 @@ static bool has_majority(const struct cluster *c, uint64_t raft_id, enum raft_me
 {
     uint64_t ids[RAFT_MEMBER_MAX];
     enum raft_member roles[RAFT_MEMBER_MAX];
-    size_t count = raft_node_members(c->node, ids, roles);
+    size_t count = raft_node_members(c->raft, ids, roles);
     size_t voters = 0;
     size_t alive = 0;
     size_t verified = 0;
@@ -38,18 +45,18 @@ static bool has_majority(const struct cluster *c, uint64_t raft_id, enum raft_me
     for (size_t i = 0; i < count; i++) {
         if ((ids[i] == raft_id ? role : roles[i]) != MEMBER_VOTER)
             continue;
-        const struct peer *peer = cluster_peer_by_raft(c, ids[i]);
+        const struct peer *peer = peers_find_by_raft_id(c, ids[i]);
         voters++;
         alive += is_alive(c, ids[i]);
         votes |= ids[i] == c->raft_id;
         if (peer != NULL && is_alive(c, ids[i])) {
             verified += !peer->location.unverified;
-            is_doubted |= peer->location.doubted_since_ms != 0;
+            is_doubted |= peer->location.self_unverified_ms != 0;
         }
     }
     verified += votes && !is_doubted;
     /* Among more than two voters, a server counts only at its committed address (location.h). */
-    return (voters > 2 || raft_node_voters(c->node) > 2 ? verified : alive) > voters / 2;
+    return (voters > 2 || raft_node_voters(c->raft) > 2 ? verified : alive) > voters / 2;
 }
 
 bool membership_keeps_quorum(const struct cluster *c, uint64_t raft_id, enum raft_member role)
@@ -85,23 +92,23 @@ err_t membership_check_removal(const struct cluster *c, const uint8_t id[NODE_ID
     if (ks_state_node(&c->state, id) == NULL)
         return E_NOT_FOUND;
     bool is_primary = memcmp(c->state.cluster.primary_id, id, NODE_ID_LEN) == 0;
-    return is_primary || node_raft_id(id) == raft_node_leader(c->node) ? E_STATE : E_OK;
+    return is_primary || node_raft_id(id) == raft_node_leader(c->raft) ? E_STATE : E_OK;
 }
 
 /* ---- One change of Raft's configuration ---- */
 
 unsigned membership_probe_ms(const struct cluster *c)
 {
-    return cluster_dead_ms(c) + (2 * cluster_commit_ms(c));
+    return timing_dead_ms(c) + (2 * timing_commit_ms(c));
 }
 
 /* The other errors pass: the disk is behind, or leadership is moving. The next turn tries again. */
 static bool take_update(struct cluster *c, err_t err, const struct raft_node_update *update)
 {
     if (err == E_OK)
-        cluster_take(c, update);
+        raft_update_process(c, update);
     else if (err != E_STATE && err != E_LIMIT && err != E_NOT_PRIMARY && err != E_AGAIN)
-        cluster_fatal(c, err, "cannot change the Raft membership");
+        fatal_stop(c, err, "cannot change the Raft membership");
     return err == E_OK;
 }
 
@@ -109,25 +116,25 @@ static void start_probe(struct cluster *c, uint64_t raft_id, enum raft_member ro
 {
     static const uint8_t empty[8];
     struct raft_node_update update;
-    uint64_t now_ms = cluster_mono_ms(c);
-    err_t err = raft_node_submit(c->node, now_ms, ENTRY_BARRIER, BYTES_OF(empty), &update);
+    uint64_t now_ms = node_mono_ms(c);
+    err_t err = raft_node_submit(c->raft, now_ms, ENTRY_BARRIER, BYTES_OF(empty), &update);
     if (take_update(c, err, &update))
-        c->membership.probe =
+        c->services->membership.probe =
             (struct probe){update.first_index, raft_id, role, now_ms + membership_probe_ms(c)};
 }
 
 /* Returns E_AGAIN while the probe is under way, E_OK once it has succeeded, or the error of check_change. */
 static err_t probe(struct cluster *c, uint64_t raft_id, enum raft_member role)
 {
-    struct probe *current = &c->membership.probe;
+    struct probe *current = &c->services->membership.probe;
     if (current->index == 0 || current->raft_id != raft_id || current->role != role) {
         start_probe(c, raft_id, role);
         return E_AGAIN;
     }
-    if (raft_node_commit(c->node) < current->index)
+    if (raft_node_commit(c->raft) < current->index)
         return E_AGAIN;
     err_t err = check_change(c, raft_id, role, has_stored_probe);
-    if (err != E_OK && cluster_mono_ms(c) < current->deadline_ms)
+    if (err != E_OK && node_mono_ms(c) < current->deadline_ms)
         return E_AGAIN;
     current->index = 0;
     return err;
@@ -140,7 +147,7 @@ static err_t change_role(struct cluster *c, uint64_t raft_id, enum raft_member r
     err_t err = probe(c, raft_id, role);
     if (err != E_OK)
         return err;
-    err = raft_node_change(c->node, cluster_mono_ms(c), raft_id, role, &update);
+    err = raft_node_change(c->raft, node_mono_ms(c), raft_id, role, &update);
     return take_update(c, err, &update) ? E_OK : E_AGAIN;
 }
 
@@ -148,13 +155,13 @@ static err_t change_role(struct cluster *c, uint64_t raft_id, enum raft_member r
 
 static void enter_term(struct cluster *c)
 {
-    if (c->membership.term != raft_node_term(c->node))
-        c->membership = (struct membership){.term = raft_node_term(c->node)};
+    if (c->services->membership.term != raft_node_term(c->raft))
+        c->services->membership = (struct membership){.term = raft_node_term(c->raft)};
 }
 
 void membership_enqueue(struct cluster *c, const struct removal *removal)
 {
-    struct membership *m = &c->membership;
+    struct membership *m = &c->services->membership;
     enter_term(c);
     for (size_t i = 0; i < m->count; i++)
         if (m->queue[i].source == removal->source && m->queue[i].number == removal->number &&
@@ -166,24 +173,24 @@ void membership_enqueue(struct cluster *c, const struct removal *removal)
 
 static void finish_removal(struct cluster *c, err_t err)
 {
-    struct membership *m = &c->membership;
+    struct membership *m = &c->services->membership;
     struct removal removal = m->queue[0];
     m->count--;
     memmove(&m->queue[0], &m->queue[1], m->count * sizeof(m->queue[0]));
     m->probe.index = 0;
     /* The requester of a second removal of the same server sees the row disappear, like the first. */
     if (err != E_OK && err != E_NOT_FOUND && removal.source == REMOVAL_BY_REQUEST)
-        removal_request_refuse(c, &removal, err);
+        removal_message_refuse(c, &removal, err);
 }
 
 static void on_row_removed(void *context, const struct apply_result *result)
 {
     struct cluster *c = context;
-    struct membership *m = &c->membership;
+    struct membership *m = &c->services->membership;
     if (!m->removing_row)
         return;
     m->removing_row = false;
-    if (!cluster_leads(c) || c->stopping)
+    if (!node_is_leader(c) || c->phase >= NODE_STOPPING)
         return; /* The requester asks the next leader. */
     if (result->err == E_REPLAY)
         m->queue[0].source = REMOVAL_BY_LEADER; /* A later forwarded command has overtaken this one. */
@@ -200,21 +207,21 @@ static void remove_row(struct cluster *c, const struct removal *removal)
     memcpy(command.u.node_remove.id, removal->id, NODE_ID_LEN);
     command.u.node_remove.absent_since_ms = unrecorded_absent_since(c, removal->id);
     err_t err = removal->source == REMOVAL_BY_FORWARDING ? command_encode(&w, &command, c->state.level)
-                                                         : cluster_queue(c, &command, on_row_removed, c);
+                                                         : proposals_queue(c, &command, on_row_removed, c);
     if (err == E_OK && removal->source == REMOVAL_BY_FORWARDING)
-        err =
-            cluster_queue_bytes(c, removal->requester, removal->number, writer_bytes(&w), on_row_removed, c);
-    c->membership.removing_row = err == E_OK;
-    cluster_flush(c);
+        err = proposals_queue_forwarded(c, removal->requester, removal->number, writer_bytes(&w),
+                                        on_row_removed, c);
+    c->services->membership.removing_row = err == E_OK;
+    proposals_flush(c);
 }
 
 /* No configuration change is in flight, so a server that is not in the configuration has left it for good. */
 static void advance_removal(struct cluster *c)
 {
-    const struct removal *removal = &c->membership.queue[0];
+    const struct removal *removal = &c->services->membership.queue[0];
     uint64_t raft_id = node_raft_id(removal->id);
     err_t err = membership_check_removal(c, removal->id);
-    if (err == E_OK && raft_node_member(c->node, raft_id) == MEMBER_NONE)
+    if (err == E_OK && raft_node_member(c->raft, raft_id) == MEMBER_NONE)
         remove_row(c, removal);
     else if (err == E_OK)
         err = change_role(c, raft_id, MEMBER_NONE);
@@ -225,11 +232,11 @@ static void advance_removal(struct cluster *c)
 bool membership_intercept(struct cluster *c, const uint8_t from[NODE_ID_LEN], uint64_t request,
                           const struct command *command)
 {
-    const struct membership *m = &c->membership;
+    const struct membership *m = &c->services->membership;
     enter_term(c);
     /* Below MEMBERSHIP_LEVEL, this command would restore a row if it followed the removal in the log. */
     if (command->type == CMD_NODE_SET)
-        return c->applied_index < c->ready_index || !location_may_set_row(c, from) ||
+        return c->applied_index < c->term_start_index || !location_may_set_row(c, from) ||
                (m->count > 0 && memcmp(m->queue[0].id, from, NODE_ID_LEN) == 0);
     if (command->type != CMD_NODE_REMOVE)
         return false;
@@ -243,11 +250,11 @@ bool membership_intercept(struct cluster *c, const uint8_t from[NODE_ID_LEN], ui
 /* A rolled-back server has rejoined once a server with another node ID answers at its address. */
 static bool has_rejoined(const struct cluster *c, const struct peer *peer)
 {
-    if (peer->up || !promises_of(c, peer->id).rolled_back)
+    if (peer->connected || !promises_of(c, peer->id).rolled_back)
         return false;
     for (size_t i = 0; i < c->peers.count; i++) {
         const struct peer *other = &c->peers.list[i];
-        if (other->up && other->heard_ms != 0 && endpoint_equal(&other->at, &peer->at))
+        if (other->connected && other->heard_ms != 0 && endpoint_equal(&other->endpoint, &peer->endpoint))
             return true;
     }
     return false;
@@ -255,7 +262,7 @@ static bool has_rejoined(const struct cluster *c, const struct peer *peer)
 
 static void enqueue_rejoined(struct cluster *c)
 {
-    for (size_t i = 0; i < c->peers.count && c->membership.count == 0; i++) {
+    for (size_t i = 0; i < c->peers.count && c->services->membership.count == 0; i++) {
         const struct peer *peer = &c->peers.list[i];
         struct removal removal = {.source = REMOVAL_BY_LEADER};
         memcpy(removal.id, peer->id, NODE_ID_LEN);
@@ -272,7 +279,7 @@ static uint64_t find_member_without_row(const struct cluster *c)
 {
     uint64_t ids[RAFT_MEMBER_MAX];
     enum raft_member roles[RAFT_MEMBER_MAX];
-    size_t count = raft_node_members(c->node, ids, roles);
+    size_t count = raft_node_members(c->raft, ids, roles);
     for (size_t i = 0; i < count; i++)
         if (ids[i] != c->raft_id && ks_state_node_by_raft(&c->state, ids[i]) == NULL)
             return ids[i];
@@ -287,10 +294,12 @@ static enum raft_member next_role(const struct cluster *c, const struct peer *pe
         return role;
     if (role == MEMBER_NONE)
         return MEMBER_STANDBY;
-    bool caught_up = peer->applied != 0 && peer->applied + PROMOTION_LAG_MAX >= raft_node_commit(c->node);
-    bool is_probed = c->membership.probe.index != 0 && c->membership.probe.raft_id == peer->raft_id;
+    bool caught_up =
+        peer->applied_index != 0 && peer->applied_index + PROMOTION_LAG_MAX >= raft_node_commit(c->raft);
+    bool is_probed =
+        c->services->membership.probe.index != 0 && c->services->membership.probe.raft_id == peer->raft_id;
     bool may_vote = row->role != NODE_STANDBY && (caught_up || is_probed) &&
-                    raft_node_voters(c->node) < RAFT_VOTER_MAX &&
+                    raft_node_voters(c->raft) < RAFT_VOTER_MAX &&
                     membership_keeps_quorum(c, peer->raft_id, MEMBER_VOTER);
     return may_vote ? MEMBER_VOTER : role;
 }
@@ -300,26 +309,26 @@ static void follow_node_table(struct cluster *c)
 {
     for (size_t i = 0; i < c->peers.count; i++) {
         const struct peer *peer = &c->peers.list[i];
-        enum raft_member role = raft_node_member(c->node, peer->raft_id);
+        enum raft_member role = raft_node_member(c->raft, peer->raft_id);
         enum raft_member next = next_role(c, peer, role);
         if (next != role) {
             change_role(c, peer->raft_id, next);
             return;
         }
     }
-    c->membership.probe.index = 0;
+    c->services->membership.probe.index = 0;
 }
 
 void membership_step(struct cluster *c)
 {
     enter_term(c);
-    if (c->state.node_count == 0 || c->membership.removing_row || raft_node_is_changing(c->node))
+    if (c->state.node_count == 0 || c->services->membership.removing_row || raft_node_is_changing(c->raft))
         return;
     uint64_t leftover = find_member_without_row(c);
     enqueue_rejoined(c);
     if (leftover != 0)
         change_role(c, leftover, MEMBER_NONE);
-    else if (c->membership.count > 0)
+    else if (c->services->membership.count > 0)
         advance_removal(c);
     else
         follow_node_table(c);

@@ -1,4 +1,4 @@
-#include "cluster/status/peer_verdicts.h"
+#include "cluster/services/peer_verdicts.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,6 +7,7 @@
 #include "base/event.h"
 #include "base/text/hex.h"
 #include "cluster/node/node.h"
+#include "cluster/services/services.h"
 #include "storage/record_part.h"
 
 enum {
@@ -29,14 +30,14 @@ static size_t index_of(const struct peer_verdicts *verdicts, const uint8_t id[NO
 /* A full table has a row of a former peer, because there are fewer than KS_NODE_MAX others. */
 static struct peer_verdict *row_for(struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
-    struct peer_verdicts *verdicts = &c->verdicts;
+    struct peer_verdicts *verdicts = &c->services->verdicts;
     size_t i = index_of(verdicts, id);
     if (i < verdicts->count)
         return &verdicts->list[i];
     if (verdicts->count < KS_NODE_MAX)
         verdicts->count++;
     else
-        for (i = 0; i < KS_NODE_MAX - 1 && cluster_peer(c, verdicts->list[i].id) != NULL;)
+        for (i = 0; i < KS_NODE_MAX - 1 && peers_find(c, verdicts->list[i].id) != NULL;)
             i++;
     memset(&verdicts->list[i], 0, sizeof(verdicts->list[i]));
     memcpy(verdicts->list[i].id, id, NODE_ID_LEN);
@@ -72,8 +73,8 @@ static void save_names(struct cluster *c)
 {
     uint8_t buf[NAMES_FILE_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
-    for (const struct peer_verdict *row = c->verdicts.list; row < c->verdicts.list + c->verdicts.count;
-         row++) {
+    for (const struct peer_verdict *row = c->services->verdicts.list;
+         row < c->services->verdicts.list + c->services->verdicts.count; row++) {
         if (row->verdict.name[0] == '\0')
             continue;
         write_bytes(&w, BYTES_OF(row->id));
@@ -84,9 +85,9 @@ static void save_names(struct cluster *c)
 
 void cluster_verdict_begin(const struct cluster *c, struct verdict *out)
 {
-    *out = (struct verdict){.has_quorum = cluster_ready(c), .disk_stalled = c->writer.slow};
+    *out = (struct verdict){.has_quorum = cluster_ready(c), .disk_stalled = c->latency.stalled};
     for (size_t i = 0; i < c->peers.count; i++)
-        if (!c->peers.list[i].up && ks_state_node(&c->state, c->peers.list[i].id) != NULL)
+        if (!c->peers.list[i].connected && ks_state_node(&c->state, c->peers.list[i].id) != NULL)
             out->unreachable++;
 }
 
@@ -95,8 +96,8 @@ void peer_verdicts_write(struct cluster *c, struct writer *w, bool is_first)
     static const char *const no_details[CONDITION_NONE];
     struct verdict verdict;
     struct observations observations;
-    uint64_t now_ms = cluster_mono_ms(c);
-    bool is_due = !is_first && now_ms >= c->verdicts.share_ms, share = is_first || is_due;
+    uint64_t now_ms = node_mono_ms(c);
+    bool is_due = !is_first && now_ms >= c->services->verdicts.share_ms, share = is_first || is_due;
     observations.count = observations.omitted = 0;
     if (c->options.judge != NULL) {
         c->options.judge(c->options.context, &verdict, share ? &observations : NULL);
@@ -105,7 +106,7 @@ void peer_verdicts_write(struct cluster *c, struct writer *w, bool is_first)
         verdict_judge(&verdict, cluster_conditions(c), no_details);
     }
     if (is_due)
-        c->verdicts.share_ms = now_ms + SHARE_MS;
+        c->services->verdicts.share_ms = now_ms + SHARE_MS;
     verdict_encode(w, &verdict, share ? &observations : NULL);
 }
 
@@ -132,10 +133,11 @@ void peer_verdicts_hear(struct cluster *c, const struct peer *peer, const struct
 
 const struct peer_verdict *cluster_peer_verdict(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
-    const struct peer *peer = cluster_peer_by_raft(c, node_raft_id(id));
-    size_t i = index_of(&c->verdicts, id);
-    return peer != NULL && peer->up && peer->introduced && i < c->verdicts.count ? &c->verdicts.list[i]
-                                                                                 : NULL;
+    const struct peer *peer = peers_find_by_raft_id(c, node_raft_id(id));
+    size_t i = index_of(&c->services->verdicts, id);
+    return peer != NULL && peer->connected && peer->has_heartbeat && i < c->services->verdicts.count
+               ? &c->services->verdicts.list[i]
+               : NULL;
 }
 
 /* ---- names ---- */
@@ -143,10 +145,10 @@ const struct peer_verdict *cluster_peer_verdict(const struct cluster *c, const u
 static const char *configured_name(const struct cluster *c, const struct node_record *node,
                                    const char *own_name)
 {
-    size_t i = index_of(&c->verdicts, node->id);
-    if (cluster_is_self(c, node->id))
+    size_t i = index_of(&c->services->verdicts, node->id);
+    if (node_is_self(c, node->id))
         return own_name;
-    return i < c->verdicts.count ? c->verdicts.list[i].verdict.name : "";
+    return i < c->services->verdicts.count ? c->services->verdicts.list[i].verdict.name : "";
 }
 
 static void find_duplicates(char names[KS_NODE_MAX][SERVER_LABEL_MAX], size_t count, bool out[KS_NODE_MAX])

@@ -1,9 +1,5 @@
-/* rejoin.c - returns a rolled-back server to the cluster under a new node ID.
- *
- * 1. The server requests a join token from the leader, over the connection that its old certificate opened.
- *    An operator can supply the token instead, also to a server that was removed.
- * 2. It saves the token and exits. The next process sets the old data aside and joins with the token.
- * 3. The leader removes the old ID (node/membership.c). The old data is kept until the new ID votes. */
+#include "cluster/services/rejoin.h"
+
 #include <dirent.h>
 #include <errno.h>
 #include <stdio.h>
@@ -16,7 +12,8 @@
 #include "base/event.h"
 #include "base/ignore.h"
 #include "cluster/node/node.h"
-#include "cluster/recovery/data_swap.h"
+#include "cluster/rollback/promises.h"
+#include "cluster/services/services.h"
 
 enum {
     REQUEST_INTERVAL_MS = 2000,
@@ -24,14 +21,14 @@ enum {
     TOKEN_FILE_MAX = 512,
 };
 static const char token_file[] = "join-anew", aside_dir[] = "set-aside";
-static const char *const markers[] = {ROLLED_BACK_FILE, cluster_removed_file}; /* The old ID is retired. */
+static const char *const markers[] = {ROLLED_BACK_FILE, REMOVED_FILE}; /* The old ID is retired. */
 static const uint8_t magic[8] = {'Q', 'R', 'T', 'A', 'N', 'E', 'W', '1'};
 
 /* ---- The old process ---- */
 
 static void on_token_saved(struct cluster *c, err_t err)
 {
-    c->rejoin.restart_due = err == E_OK;
+    c->services->rejoin.restart_due = err == E_OK;
     if (err != E_OK)
         event(JOIN_FAILED, err_text(err));
 }
@@ -41,7 +38,7 @@ err_t cluster_rejoin(struct cluster *c, const struct endpoint *at, const char *t
     uint8_t buf[sizeof(magic) + 1 + 16 + 2 + JOIN_TOKEN_TEXT_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
     size_t len = strnlen(token, JOIN_TOKEN_TEXT_MAX);
-    if ((c->conditions & MUST_REJOIN) == 0 || c->dead || c->rejoin.restart_due)
+    if ((c->conditions & MUST_REJOIN) == 0 || node_has_failed(c) || c->services->rejoin.restart_due)
         return E_STATE;
     if (len == 0 || len == JOIN_TOKEN_TEXT_MAX)
         return E_RANGE;
@@ -52,17 +49,17 @@ err_t cluster_rejoin(struct cluster *c, const struct endpoint *at, const char *t
     write_bytes(&w, (struct bytes){(const uint8_t *)token, len});
     err_t err = writer_end(&w);
     if (err == E_OK)
-        err = disk_replace(cluster_files_begin(c), c->data_dir, token_file, writer_bytes(&w));
-    err = cluster_files_commit(c, err, on_token_saved);
+        err = disk_replace(files_begin(c), c->data_dir, token_file, writer_bytes(&w));
+    err = files_commit(c, err, on_token_saved);
     secret_wipe(buf, sizeof(buf));
-    c->rejoin.restart_due = err == E_OK;
+    c->services->rejoin.restart_due = err == E_OK;
     return err;
 }
 
 void rejoin_on_token(struct cluster *c, const struct peer *peer, struct bytes body)
 {
     char token[JOIN_TOKEN_TEXT_MAX] = "";
-    struct endpoint at = {peer->at.addr, (uint16_t)(peer->at.port + 1)};
+    struct endpoint at = {peer->endpoint.addr, (uint16_t)(peer->endpoint.port + 1)};
     if (body.len == 0 || body.len >= sizeof(token) || !CLUSTER_IS(c, ROLLED_BACK))
         return;
     if (peer->host[0] != '\0') /* A rolled-back node table may hold an outdated address. */
@@ -79,11 +76,11 @@ void rejoin_on_token(struct cluster *c, const struct peer *peer, struct bytes bo
 static void on_token_committed(void *context, const struct apply_result *result)
 {
     struct cluster *c = context;
-    const struct peer *peer = cluster_peer(c, c->rejoin.issued_to);
-    if (result->err == E_OK && peer != NULL && peer->up) /* The peer repeats an unanswered request. */
-        IGNORE(raft_transport_send(c->transport, peer->id, MSG_JOIN_TOKEN, bytes_of_text(c->rejoin.token)));
-    secret_wipe(c->rejoin.token, sizeof(c->rejoin.token));
-    c->rejoin.issuing = false;
+    const struct peer *peer = peers_find(c, c->services->rejoin.issued_to);
+    if (result->err == E_OK && peer != NULL && peer->connected) /* The peer repeats an unanswered request. */
+        peers_send(c, peer->id, MSG_JOIN_TOKEN, bytes_of_text(c->services->rejoin.token));
+    secret_wipe(c->services->rejoin.token, sizeof(c->services->rejoin.token));
+    c->services->rejoin.issuing = false;
 }
 
 static bool is_loopback(const struct addr *addr)
@@ -102,19 +99,20 @@ static bool is_at_committed_address(const struct cluster *c, const struct node_r
 void rejoin_on_request(struct cluster *c, const struct peer *peer)
 {
     const struct node_record *row = ks_state_node(&c->state, peer->id);
-    uint64_t now_ms = cluster_mono_ms(c);
-    bool same_peer = memcmp(c->rejoin.issued_to, peer->id, NODE_ID_LEN) == 0;
-    if (!cluster_leads(c) || !cluster_ready(c) || row == NULL || !peer->rolled_back || c->rejoin.issuing ||
-        !is_at_committed_address(c, row))
+    uint64_t now_ms = node_mono_ms(c);
+    bool same_peer = memcmp(c->services->rejoin.issued_to, peer->id, NODE_ID_LEN) == 0;
+    if (!node_is_leader(c) || !cluster_ready(c) || row == NULL || !peer->rolled_back ||
+        c->services->rejoin.issuing || !is_at_committed_address(c, row))
         return;
-    if (!same_peer && c->rejoin.issued_ms != 0 && now_ms - c->rejoin.issued_ms < ISSUE_INTERVAL_MS)
+    if (!same_peer && c->services->rejoin.issued_ms != 0 &&
+        now_ms - c->services->rejoin.issued_ms < ISSUE_INTERVAL_MS)
         return;
-    if (!membership_keeps_quorum(c, peer->raft_id, raft_node_member(c->node, peer->raft_id)))
+    if (!membership_keeps_quorum(c, peer->raft_id, raft_node_member(c->raft, peer->raft_id)))
         return; /* The other servers must have a quorum without it, or committed entries could be lost. */
-    memcpy(c->rejoin.issued_to, peer->id, NODE_ID_LEN);
-    c->rejoin.issued_ms = now_ms;
-    c->rejoin.issuing =
-        cluster_token_make(c, (enum join_role)row->role, c->rejoin.token, on_token_committed, c) == E_OK;
+    memcpy(c->services->rejoin.issued_to, peer->id, NODE_ID_LEN);
+    c->services->rejoin.issued_ms = now_ms;
+    c->services->rejoin.issuing = cluster_token_make(c, (enum join_role)row->role, c->services->rejoin.token,
+                                                     on_token_committed, c) == E_OK;
 }
 
 /* ---- The new process ---- */
@@ -183,19 +181,19 @@ err_t rejoin_open(struct cluster *c)
     char aside[DISK_PATH_MAX], token[JOIN_TOKEN_TEXT_MAX];
     struct endpoint at;
     err_t err = disk_path(aside, c->data_dir, aside_dir);
-    c->rejoin.has_old_data = err == E_OK && access(aside, F_OK) == 0;
+    c->services->rejoin.has_old_data = err == E_OK && access(aside, F_OK) == 0;
     if (err == E_OK)
         err = cluster_rejoin_load(c->data_dir, &at, token);
     secret_wipe(token, sizeof(token));
     if (err != E_OK)
         return err == E_NOT_FOUND ? E_OK : err;
-    c->options.found = false;
+    c->options.create = false;
     if (!disk_exists(c->data_dir, markers[0]) && !disk_exists(c->data_dir, markers[1]))
         return E_OK; /* An earlier start has set the data aside. */
     err = set_aside(c, aside);
     if (err == E_OK)
         event(KS_JOINS_ANEW, aside);
-    c->rejoin.has_old_data = err == E_OK;
+    c->services->rejoin.has_old_data = err == E_OK;
     return err;
 }
 
@@ -209,27 +207,28 @@ void cluster_rejoin_forget(const char *data_dir)
 /* The old data is kept until the new ID has the role of the old one. */
 static void delete_old_data(struct cluster *c)
 {
-    const struct node_record *row = ks_state_node(&c->state, c->node_id);
-    bool votes = strcmp(raft_node_role(c->node), "standby") != 0;
-    if (!c->rejoin.has_old_data || !cluster_ready(c) || row == NULL || (row->role != NODE_STANDBY && !votes))
+    const struct node_record *row = node_own_row(c);
+    bool votes = strcmp(raft_node_role(c->raft), "standby") != 0;
+    if (!c->services->rejoin.has_old_data || !cluster_ready(c) || row == NULL ||
+        (row->role != NODE_STANDBY && !votes))
         return;
-    c->rejoin.has_old_data = false;
+    c->services->rejoin.has_old_data = false;
     disk_remove_tree(c->data_dir, aside_dir);
 }
 
 void rejoin_tick(struct cluster *c, uint64_t now_ms)
 {
     delete_old_data(c);
-    if (cluster_file_is_pending(c, token_file))
+    if (files_is_pending(c, token_file))
         return;
-    if (c->rejoin.restart_due) {
-        cluster_fatal(c, E_STALE, "rejoining the cluster as a new node");
+    if (c->services->rejoin.restart_due) {
+        fatal_stop(c, E_STALE, "rejoining the cluster as a new node");
         return;
     }
-    if (!CLUSTER_IS(c, ROLLED_BACK) || now_ms < c->rejoin.next_request_ms)
+    if (!CLUSTER_IS(c, ROLLED_BACK) || now_ms < c->services->rejoin.next_request_ms)
         return;
-    c->rejoin.next_request_ms = now_ms + REQUEST_INTERVAL_MS;
+    c->services->rejoin.next_request_ms = now_ms + REQUEST_INTERVAL_MS;
     for (size_t i = 0; i < c->peers.count; i++)
-        if (c->peers.list[i].up && c->peers.list[i].leads)
-            IGNORE(raft_transport_send(c->transport, c->peers.list[i].id, MSG_JOIN_ASK, (struct bytes){0}));
+        if (c->peers.list[i].connected && c->peers.list[i].leads)
+            peers_send(c, c->peers.list[i].id, MSG_JOIN_REQUEST, (struct bytes){0});
 }

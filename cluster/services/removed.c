@@ -1,8 +1,5 @@
-/* cluster_removed.c - was this server removed from the cluster? The log says so, if it still gets it; else the others do, when they end
- * its connections or refuse new ones. Then it serves nobody, not even what it holds without a quorum, and a file remembers it over a
- * restart. Only a leader that takes it in again ends it.
- *
- * Fencing (cluster/join/fence.h) is a removal that never ends and also disconnects the server from its peers. */
+#include "cluster/services/removed.h"
+
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,8 +8,9 @@
 #include "base/text/hex.h"
 #include "cluster/join/fence.h"
 #include "cluster/node/node.h"
+#include "cluster/services/peer_list.h"
+#include "cluster/services/services.h"
 
-const char cluster_removed_file[] = "removed";
 static const char fenced_prefix[] = "replaced by cluster "; /* in that file */
 
 enum { ELECTION_ALLOWANCE_MS = 10000 };
@@ -22,30 +20,30 @@ static bool is_fenced_note(const char *dir)
 {
     uint8_t *note = NULL;
     size_t len = 0, prefix_len = strlen(fenced_prefix);
-    bool fenced = disk_read_in(dir, cluster_removed_file, FENCED_NOTE_MAX, &note, &len) == E_OK &&
+    bool fenced = disk_read_in(dir, REMOVED_FILE, FENCED_NOTE_MAX, &note, &len) == E_OK &&
                   len >= prefix_len && memcmp(note, fenced_prefix, prefix_len) == 0;
     free(note);
     return fenced;
 }
 
-void cluster_removed_open(struct cluster *c)
+void removed_open(struct cluster *c)
 {
-    if (disk_exists(c->data_dir, cluster_removed_file))
-        cluster_conditions_set(c, CONDITION_BIT(REMOVED), true);
-    c->removed_ms = cluster_mono_ms(c);
-    cluster_conditions_set(c, CONDITION_BIT(FENCED), CLUSTER_IS(c, REMOVED) && is_fenced_note(c->data_dir));
+    if (disk_exists(c->data_dir, REMOVED_FILE))
+        conditions_set(c, CONDITION_BIT(REMOVED), true);
+    c->services->removed_ms = node_mono_ms(c);
+    conditions_set(c, CONDITION_BIT(FENCED), CLUSTER_IS(c, REMOVED) && is_fenced_note(c->data_dir));
     if (CLUSTER_IS(c, FENCED))
-        cluster_peers_leave(c);
+        peer_list_clear(c);
 }
 
-void cluster_removed_note(struct cluster *c, const char *by)
+void removed_record(struct cluster *c, const char *by)
 {
     if (CLUSTER_IS(c, REMOVED))
         return;
-    c->removed_ms = cluster_mono_ms(c);
+    c->services->removed_ms = node_mono_ms(c);
     event(KS_REMOVED, by);
-    cluster_conditions_set(c, CONDITION_BIT(REMOVED), true);
-    cluster_save(c, cluster_removed_file, bytes_of_text(by), NULL);
+    conditions_set(c, CONDITION_BIT(REMOVED), true);
+    cluster_save(c, REMOVED_FILE, bytes_of_text(by), NULL);
 }
 
 /* A peer that is itself behind may not know a server that has come since. Who has a leader, or does not stand in its own table yet, waits
@@ -54,26 +52,26 @@ static bool is_believed(const struct cluster *c, enum transport_reason reason)
 {
     if (reason == REASON_REMOVED || reason == REASON_REVOKED_NODE)
         return true;
-    return reason == REASON_UNKNOWN_NODE && !cluster_ready(c) && ks_state_node(&c->state, c->node_id) != NULL;
+    return reason == REASON_UNKNOWN_NODE && !cluster_ready(c) && node_own_row(c) != NULL;
 }
 
-void cluster_removed_hear(struct cluster *c, const struct peer *peer, enum transport_reason reason)
+void removed_on_rejected(struct cluster *c, const struct peer *peer, enum transport_reason reason)
 {
     char text[ADDR_TEXT_MAX];
-    if (!c->dead && !c->stopping && is_believed(c, reason))
-        cluster_removed_note(c, addr_format(&peer->at.addr, text));
+    if (!node_is_shutting_down(c) && is_believed(c, reason))
+        removed_record(c, addr_format(&peer->endpoint.addr, text));
 }
 
-bool cluster_removed_still(struct cluster *c)
+bool removed_still_holds(struct cluster *c)
 {
     bool welcome = false;
     if (!CLUSTER_IS(c, REMOVED))
         return false;
     for (size_t i = 0; i < c->peers.count; i++)
-        welcome |= c->peers.list[i].up && c->peers.list[i].up_ms > c->removed_ms;
+        welcome |= c->peers.list[i].connected && c->peers.list[i].connected_ms > c->services->removed_ms;
     if (welcome)
-        cluster_unlink(c, cluster_removed_file, NULL);
-    cluster_conditions_set(c, CONDITION_BIT(REMOVED), !welcome);
+        cluster_unlink(c, REMOVED_FILE, NULL);
+    conditions_set(c, CONDITION_BIT(REMOVED), !welcome);
     return !welcome;
 }
 
@@ -84,25 +82,26 @@ static struct bytes fenced_note(const uint8_t successor[CLUSTER_ID_LEN], char ou
     return bytes_of_text(out);
 }
 
-err_t cluster_fence_directory(const struct disk *disk, const char *dir,
+err_t removed_fence_directory(const struct disk *disk, const char *dir,
                               const uint8_t successor[CLUSTER_ID_LEN])
 {
     char note[FENCED_NOTE_MAX];
-    return disk_replace(disk, dir, cluster_removed_file, fenced_note(successor, note));
+    return disk_replace(disk, dir, REMOVED_FILE, fenced_note(successor, note));
 }
 
 static void fence(struct cluster *c, const uint8_t successor[CLUSTER_ID_LEN])
 {
     static const uint8_t unknown[CLUSTER_ID_LEN]; /* in a permit */
     char note[FENCED_NOTE_MAX];
-    cluster_save(c, cluster_removed_file, fenced_note(successor, note), NULL);
+    cluster_save(c, REMOVED_FILE, fenced_note(successor, note), NULL);
     bool is_restore = memcmp(successor, unknown, CLUSTER_ID_LEN) == 0;
     event(KS_FENCED, is_restore ? "a restore of its backup" : note + strlen("replaced by "));
-    cluster_conditions_set(c, CONDITION_BIT(FENCED) | CONDITION_BIT(REMOVED), true);
-    cluster_peers_leave(c);
+    conditions_set(c, CONDITION_BIT(FENCED) | CONDITION_BIT(REMOVED), true);
+    peer_list_clear(c);
 }
 
-void cluster_fence_request(struct cluster *c, struct bytes request, cluster_join_fn answer, void *context)
+void removed_on_fence_request(struct cluster *c, struct bytes request, join_port_reply_fn answer,
+                              void *context)
 {
     struct fence_notice notice;
     struct fence_reply reply = {.verdict = FENCE_ABSENT,

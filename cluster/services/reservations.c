@@ -1,11 +1,12 @@
-/* cluster_bootstrap.c - a running cluster's side of symmetric bootstrap (cluster/join/bootstrap.h): it
- * reserves node rows for the servers that pledged, and admits those servers and no others. */
+#include "cluster/services/reservations.h"
+
 #include <string.h>
 
-#include "cluster/bootstrap_disk.h"
 #include "cluster/node/node.h"
+#include "cluster/services/authority.h"
+#include "cluster/services/bootstrap_disk.h"
 
-bool cluster_bootstrap_reserve(struct cluster *c)
+bool reservations_propose(struct cluster *c)
 {
     struct bootstrap_roster roster;
     if (c->options.bootstrap_secret == NULL)
@@ -14,7 +15,7 @@ bool cluster_bootstrap_reserve(struct cluster *c)
     if (err == E_OK && roster.count == 0)
         return true;
     /* With nothing else queued, these rows and the caller's own go into one log entry. */
-    if (err == E_OK && (c->state.level < NODE_NAMES_LEVEL || c->proposals.count > 0))
+    if (err == E_OK && (c->state.level < NODE_NAMES_LEVEL || c->pending.proposals.count > 0))
         return false;
     struct command command = {.type = CMD_NODE_SET, .time_ms = cluster_now_ms(c)};
     for (size_t i = 0; i < roster.count && err == E_OK; i++) {
@@ -22,7 +23,7 @@ bool cluster_bootstrap_reserve(struct cluster *c)
         err = cluster_propose(c, &command, NULL, NULL);
     }
     if (err != E_OK)
-        cluster_fatal(c, err, "cannot reserve the servers of the bootstrap");
+        fatal_stop(c, err, "cannot reserve the servers of the bootstrap");
     return err == E_OK;
 }
 
@@ -43,14 +44,14 @@ static err_t describe(struct cluster *c, struct bootstrap_member *out)
         return E_OK;
     out->secret = c->options.bootstrap_secret;
     memcpy(out->cluster_id, c->state.cluster.cluster_id, CLUSTER_ID_LEN);
-    err_t err = cluster_ca_cert(c, &ca);
+    err_t err = authority_cert(c, &ca);
     if (err == E_OK)
         cert_fingerprint(ca, out->ca_fingerprint);
     cert_free(ca);
     return err;
 }
 
-void cluster_bootstrap_query(struct cluster *c, struct bytes query, cluster_join_fn answer, void *context)
+void reservations_on_query(struct cluster *c, struct bytes query, join_port_reply_fn answer, void *context)
 {
     struct bootstrap_member member;
     uint8_t reply[BOOTSTRAP_MESSAGE_LEN];
@@ -60,7 +61,7 @@ void cluster_bootstrap_query(struct cluster *c, struct bytes query, cluster_join
     answer(context, err == E_OK ? BYTES_OF(reply) : (struct bytes){0});
 }
 
-err_t cluster_bootstrap_admit(struct cluster *c, const struct join_request *request, struct join_record *out)
+err_t reservations_admit(struct cluster *c, const struct join_request *request, struct join_record *out)
 {
     struct bootstrap_member member;
     struct join_token token = {0};
@@ -69,10 +70,10 @@ err_t cluster_bootstrap_admit(struct cluster *c, const struct join_request *requ
     if (err == E_OK)
         err = bootstrap_token(&token, member.secret, member.cluster_id, member.ca_fingerprint);
     if (err == E_OK)
-        err = join_record_make(out, &token, JOIN_VOTER, UINT64_MAX, c->wrap, c->options.rng);
+        err = join_record_make(out, &token, JOIN_VOTER, UINT64_MAX, c->data_key, c->options.rng);
     join_token_close(&token);
     if (err == E_OK)
-        err = join_request_check(request, out, member.cluster_id, c->wrap, cluster_now_ms(c));
+        err = join_request_check(request, out, member.cluster_id, c->data_key, cluster_now_ms(c));
     if (err == E_OK)
         err = cert_request_node_id(request->csr, id);
     return err == E_OK && memcmp(id, request->node_id, NODE_ID_LEN) != 0 ? E_AUTH : err;

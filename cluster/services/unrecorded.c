@@ -1,9 +1,12 @@
+#include "cluster/services/unrecorded.h"
+
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "base/event.h"
 #include "cluster/keys/timeline.h"
 #include "cluster/node/node.h"
+#include "cluster/services/services.h"
 
 enum {
     MARKER_LEN = 8,
@@ -24,7 +27,7 @@ static err_t propose(struct cluster *c, uint64_t since_ms, cluster_done_fn done)
 /* A marker that cannot be read counts as one from the beginning of time. */
 void unrecorded_open(struct cluster *c)
 {
-    struct unrecorded *u = &c->unrecorded;
+    struct unrecorded *u = &c->services->unrecorded;
     uint8_t *data = NULL;
     size_t len = 0;
     err_t err = disk_read_in(c->data_dir, UNRECORDED_FILE, MARKER_LEN, &data, &len);
@@ -39,18 +42,18 @@ void unrecorded_open(struct cluster *c)
 
 static void on_saved(struct cluster *c, err_t err)
 {
-    c->unrecorded.marker = err == E_OK ? MARKER_SAVED : MARKER_ABSENT;
+    c->services->unrecorded.marker = err == E_OK ? MARKER_SAVED : MARKER_ABSENT;
     if (err == E_OK)
         return;
-    c->unrecorded.retry_mono_ms = cluster_mono_ms(c) + MARKER_RETRY_MS;
+    c->services->unrecorded.retry_mono_ms = node_mono_ms(c) + MARKER_RETRY_MS;
     event(KS_MINORITY_NO_MARKER, err_text(err));
 }
 
 bool cluster_unrecorded_begin(struct cluster *c)
 {
-    struct unrecorded *u = &c->unrecorded;
+    struct unrecorded *u = &c->services->unrecorded;
     u->serving = true;
-    if (u->marker == MARKER_ABSENT && cluster_mono_ms(c) >= u->retry_mono_ms) {
+    if (u->marker == MARKER_ABSENT && node_mono_ms(c) >= u->retry_mono_ms) {
         uint8_t data[MARKER_LEN];
         struct writer w = writer_over(data, sizeof(data));
         u->since_ms = c->state.cluster.time_ms;
@@ -63,14 +66,14 @@ bool cluster_unrecorded_begin(struct cluster *c)
 
 void cluster_unrecorded_end(struct cluster *c, const char *lost)
 {
-    c->unrecorded.serving = false;
+    c->services->unrecorded.serving = false;
     if (lost != NULL)
-        c->unrecorded.lost = lost;
+        c->services->unrecorded.lost = lost;
 }
 
 static void on_loss_reported(void *context, const struct apply_result *result)
 {
-    struct unrecorded *u = &((struct cluster *)context)->unrecorded;
+    struct unrecorded *u = &((struct cluster *)context)->services->unrecorded;
     if (result->err == E_OK)
         event(KS_MINORITY_UNRECORDED, u->reporting);
     else if (u->lost == NULL)
@@ -80,7 +83,7 @@ static void on_loss_reported(void *context, const struct apply_result *result)
 
 static void settle_marker(struct cluster *c)
 {
-    struct unrecorded *u = &c->unrecorded;
+    struct unrecorded *u = &c->services->unrecorded;
     if (u->marker != MARKER_SAVED || u->reporting != NULL || !cluster_ready(c))
         return;
     /* Below that level, there is nothing to report to. Reaching it makes the holders unknown anyway. */
@@ -107,18 +110,18 @@ static bool serves_keys(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
 /* Several commands can have the same time, so a time is confirmed only until another command arrives with it. */
 void unrecorded_applied(struct cluster *c, uint64_t time_ms)
 {
-    struct unrecorded *u = &c->unrecorded;
+    struct unrecorded *u = &c->services->unrecorded;
     u->confirmed_ms = MIN(u->confirmed_ms, time_ms);
     u->sample_ms = MIN(u->sample_ms, time_ms);
 }
 
 static void confirm(struct cluster *c)
 {
-    struct unrecorded *u = &c->unrecorded;
+    struct unrecorded *u = &c->services->unrecorded;
     uint64_t applied = c->applied_index;
     for (size_t i = 0; i < c->peers.count; i++)
         if (serves_keys(c, c->peers.list[i].id))
-            applied = MIN(applied, c->peers.list[i].applied);
+            applied = MIN(applied, c->peers.list[i].applied_index);
     if (applied < u->sample_index)
         return;
     u->confirmed_ms = applied == c->applied_index ? c->state.cluster.time_ms + 1 : u->sample_ms;
@@ -128,7 +131,7 @@ static void confirm(struct cluster *c)
 
 static void on_absence_reported(void *context, const struct apply_result *result)
 {
-    struct unrecorded *u = &((struct cluster *)context)->unrecorded;
+    struct unrecorded *u = &((struct cluster *)context)->services->unrecorded;
     u->reporting_absence = false;
     if (result->err != E_OK)
         u->reported_ms = 0;
@@ -138,7 +141,7 @@ static void on_absence_reported(void *context, const struct apply_result *result
 
 static void report_absence(struct cluster *c)
 {
-    struct unrecorded *u = &c->unrecorded;
+    struct unrecorded *u = &c->services->unrecorded;
     uint64_t latest_ms = 0;
     for (size_t i = 0; i < c->state.group_count; i++)
         if (!timeline_has_request(c->state.groups[i], REQUEST_RESET))
@@ -153,7 +156,7 @@ static void report_absence(struct cluster *c)
 
 void unrecorded_tick(struct cluster *c, uint64_t now_ms)
 {
-    struct unrecorded *u = &c->unrecorded;
+    struct unrecorded *u = &c->services->unrecorded;
     enum ks_contact contact = cluster_contact(c);
     settle_marker(c);
     if (contact == CONTACT_WHOLE) {
@@ -173,9 +176,9 @@ void unrecorded_tick(struct cluster *c, uint64_t now_ms)
 
 uint64_t unrecorded_absent_since(struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
-    const struct peer *peer = cluster_peer(c, id);
-    bool is_present = cluster_is_self(c, id) || (peer != NULL && cluster_peer_fresh(c, peer));
-    if (!serves_keys(c, id) || (is_present && cluster_mono_ms(c) >= c->unrecorded.settled_mono_ms))
+    const struct peer *peer = peers_find(c, id);
+    bool is_present = node_is_self(c, id) || (peer != NULL && peers_is_alive(c, peer));
+    if (!serves_keys(c, id) || (is_present && node_mono_ms(c) >= c->services->unrecorded.settled_mono_ms))
         return 0;
-    return MAX(c->unrecorded.confirmed_ms, 1);
+    return MAX(c->services->unrecorded.confirmed_ms, 1);
 }

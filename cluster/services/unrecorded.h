@@ -8,8 +8,8 @@
  *   A marker that it finds at startup is reported.
  * - The server may never return. The primary therefore reports a withdrawal of access that an absent server has
  *   not applied, and the removal of an absent server carries the same report. */
-#ifndef CLUSTER_NODE_UNRECORDED_H
-#define CLUSTER_NODE_UNRECORDED_H
+#ifndef CLUSTER_SERVICES_UNRECORDED_H
+#define CLUSTER_SERVICES_UNRECORDED_H
 
 #include "cluster/cluster.h"
 
@@ -33,9 +33,9 @@ struct unrecorded {
 };
 
 void unrecorded_open(struct cluster *c);
-void unrecorded_tick(struct cluster *c, uint64_t now_ms);
 /* Must follow each command, with its time, and precede a snapshot, with the state's time. */
 void unrecorded_applied(struct cluster *c, uint64_t time_ms);
+void unrecorded_tick(struct cluster *c, uint64_t now_ms);
 /* The value of cmd_node_remove.absent_since_ms for a server. */
 uint64_t unrecorded_absent_since(struct cluster *c, const uint8_t id[NODE_ID_LEN]);
 

@@ -3,9 +3,10 @@
 #include <string.h>
 
 #include "base/event.h"
-#include "base/secret.h"
 #include "cluster/certs/own_key.h"
+#include "cluster/cluster_admin.h"
 #include "cluster/node/node.h"
+#include "cluster/services/authority.h"
 
 static const char key_name[] = "api.key", cert_name[] = "api.crt";
 
@@ -24,7 +25,7 @@ static err_t issue(struct cluster *c, const struct cert *ca, const struct cert_k
                    uint64_t now_s, struct cert **out)
 {
     struct cert_key *ca_key = NULL;
-    err_t err = cluster_ca_key(c, &ca_key);
+    err_t err = authority_key(c, &ca_key);
     if (err == E_OK)
         err = cert_make_web(ca_key, ca, key, names, c->options.rng, now_s, out);
     cert_key_free(ca_key);
@@ -56,11 +57,11 @@ err_t cluster_web_certificate(struct cluster *c, const char *names, struct web_c
 {
     struct cert *ca = NULL, *cert = NULL;
     struct cert_key *key = NULL;
-    uint64_t now_s = cluster_cert_time_s(c);
-    if (c->state.ca.cert_len == 0 || cluster_file_is_pending(c, cert_name))
+    uint64_t now_s = timekeeper_cert_time_s(c);
+    if (c->state.ca.cert_len == 0 || files_is_pending(c, cert_name))
         return E_AGAIN;
-    const struct disk *batch = cluster_files_begin(c);
-    err_t err = cluster_ca_cert(c, &ca);
+    const struct disk *batch = files_begin(c);
+    err_t err = authority_cert(c, &ca);
     if (err == E_OK)
         err = open_key(c, batch, &key);
     if (err == E_OK)
@@ -70,7 +71,7 @@ err_t cluster_web_certificate(struct cluster *c, const char *names, struct web_c
         if (err == E_OK)
             err = cert_store(cert, batch, c->data_dir, cert_name);
     }
-    err = cluster_files_commit(c, err, on_saved);
+    err = files_commit(c, err, on_saved);
     if (err == E_OK)
         err = cert_pem(cert, out->cert, sizeof(out->cert));
     size_t len = err == E_OK ? strlen(out->cert) : 0;

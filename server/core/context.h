@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/trail/trail.h"
+#include "cluster/cluster_replication.h"
 #include "cluster/policy/policy_propose.h"
 #include "server/config/config.h"
 #include "server/core/attempts.h"

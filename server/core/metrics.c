@@ -15,6 +15,7 @@ static const struct {
     const char *help;
 } rows[METRIC_COUNT] = {
 #define METRIC(name, help) [METRIC_##name] = {#name, help},
+#include "cluster/cluster_status.h"
 #include "server/core/metrics.def"
 #undef METRIC
 };

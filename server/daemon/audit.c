@@ -5,6 +5,8 @@
 #include <string.h>
 
 #include "base/text/time_text.h"
+#include "cluster/cluster_replication.h"
+#include "cluster/cluster_status.h"
 #include "cluster/command/level.h"
 #include "cluster/policy/policy_propose.h"
 #include "server/daemon/server_parts.h"

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/bootstrap_disk.h"
 #include "cluster/join/fence.h"
-#include "cluster/join_port.h"
+#include "cluster/services/bootstrap_disk.h"
+#include "cluster/services/join_port.h"
 #include "server/daemon/server_parts.h"
 
 enum { QUERY_TIMEOUT_MS = 2000 };
@@ -22,7 +22,7 @@ struct query {
 struct bootstrap_run {
     struct server *server;
     struct bootstrap core;
-    struct cluster_join *port;
+    struct join_port *port;
     struct query queries[BOOTSTRAP_PEER_MAX];
     size_t pending;     /* queries of this round */
     size_t next_member; /* the first peer to consider for the next join with a token */
@@ -53,7 +53,7 @@ static err_t store_pledge(void *context, const uint8_t initiator[NODE_ID_LEN])
     return run->pledge_err;
 }
 
-static void on_request(void *owner, struct bytes request, const char *remote, cluster_join_fn answer,
+static void on_request(void *owner, struct bytes request, const char *remote, join_port_reply_fn answer,
                        void *context)
 {
     struct bootstrap_run *run = owner;
@@ -289,7 +289,7 @@ void server_bootstrap_begin(struct server *server)
         fail(server, err);
         return;
     }
-    err = cluster_join_listen(&server->bootstrap->port, &server->loop, &at, on_request, server->bootstrap);
+    err = join_port_listen(&server->bootstrap->port, &server->loop, &at, on_request, server->bootstrap);
     if (err == E_OK) {
         server_bootstrap_round(server);
     } else {
@@ -306,7 +306,7 @@ void server_bootstrap_close(struct server *server)
     for (size_t i = 0; i < BOOTSTRAP_PEER_MAX; i++)
         join_call_cancel(run->queries[i].call);
     if (run->port != NULL)
-        cluster_join_stop(run->port, NULL, NULL);
+        join_port_stop(run->port, NULL, NULL);
     bootstrap_close(&run->core);
     secret_wipe(run->rejected_token, sizeof(run->rejected_token));
     free(run);

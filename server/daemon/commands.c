@@ -3,6 +3,8 @@
 #include <string.h>
 
 #include "base/text/hex.h"
+#include "cluster/cluster_replication.h"
+#include "cluster/cluster_status.h"
 #include "server/daemon/server_parts.h"
 #include "server/rest/rest.h"
 
@@ -122,7 +124,7 @@ static bool may_rejoin(const struct server *server)
     if (!server_is_running(server) || server->command.op != NULL)
         return false;
     cluster_status(server->cluster, &status);
-    return status.removed || status.silent;
+    return status.removed || status.raft_suspended;
 }
 
 static err_t run_join(struct op *op)

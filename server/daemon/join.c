@@ -1,6 +1,6 @@
 /* join.c - obtains this server's cluster: opens the data directory, creates a cluster in it, or joins one.
  *
- * A join has three steps. It locates a server, requests a certificate from it (cluster/joiner.h), and opens the
+ * A join has three steps. It locates a server, requests a certificate from it (cluster/services/joiner.h), and opens the
  * data directory, which then holds that certificate. The event loop keeps running during the first two. */
 #include <errno.h>
 #include <fcntl.h>
@@ -10,6 +10,8 @@
 #include "base/conf/saved_text.h"
 #include "base/conf/saved_word.h"
 #include "base/err_errno.h"
+#include "cluster/cluster.h"
+#include "cluster/cluster_admin.h"
 #include "server/daemon/server_parts.h"
 #include "server/data_owner.h"
 
@@ -81,7 +83,7 @@ static bool open_cluster(struct server *server, enum open_mode mode)
 {
     bool logged = false;
     struct cluster_options options = server_cluster_options(server);
-    options.found = mode == OPEN_NEW;
+    options.create = mode == OPEN_NEW;
     options.error_logged = &logged;
     err_t err = cluster_open(&server->cluster, &options);
     if (err == E_NO_CLUSTER && mode == OPEN_IF_PRESENT)

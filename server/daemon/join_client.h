@@ -1,4 +1,4 @@
-/* join_client.h - the client for another server's join port (cluster/join_port.h), used for joining, bootstrap
+/* join_client.h - the client for another server's join port (cluster/services/join_port.h), used for joining, bootstrap
  * and fencing. A call resolves the host and sends one request to each of its addresses in turn, until one
  * replies. It never blocks the event loop. */
 #ifndef SERVER_DAEMON_JOIN_CLIENT_H

@@ -1,10 +1,12 @@
 /* own_name.c - tracks the address of this server's own DNS name (cluster.advertise), and whether the name
- * leads to this process. The cluster needs that to tell a move from a clone (cluster/rollback/clone.c). */
+ * leads to this process. The cluster needs that to tell a move from a clone (cluster/node/own_address.h). */
 #include <string.h>
 
 #include "base/ignore.h"
 #include "base/local_address.h"
 #include "base/loop_uv_lookup.h"
+#include "cluster/cluster.h"
+#include "cluster/cluster_status.h"
 #include "server/daemon/server_parts.h"
 
 enum { REFRESH_MS = 30000 }; /* while the server is ready; otherwise every second */

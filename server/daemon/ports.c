@@ -4,6 +4,9 @@
 #include <sys/stat.h>
 #include <systemd/sd-daemon.h>
 
+#include "cluster/cluster.h"
+#include "cluster/cluster_replication.h"
+#include "cluster/cluster_status.h"
 #include "server/daemon/server_parts.h"
 #include "server/ike/multicast.h"
 
@@ -222,7 +225,7 @@ struct cluster_options server_cluster_options(struct server *server)
                                       .member_address = server->config->member_address,
                                       .priority = server->config->priority,
                                       .election_ms = server->config->election_ms,
-                                      .authority = server->config->api.remote_count > 0,
+                                      .needs_ca = server->config->api.remote_count > 0,
                                       .bootstrap_secret = &server->bootstrap_secret,
                                       .is_healthy = is_healthy,
                                       .judge = server_judge,

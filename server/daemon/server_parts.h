@@ -8,7 +8,9 @@
 
 #include "api/http/http_server.h"
 #include "api/mailbox.h"
-#include "cluster/joiner.h"
+#include "cluster/cluster.h"
+#include "cluster/cluster_replication.h"
+#include "cluster/services/joiner.h"
 #include "server/audit_queue.h"
 #include "server/core/core.h"
 #include "server/daemon/fencing.h"

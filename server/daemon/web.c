@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/text/hex.h"
+#include "cluster/cluster_admin.h"
 #include "cluster/log/disk.h"
 #include "server/daemon/server_parts.h"
 

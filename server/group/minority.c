@@ -5,7 +5,7 @@
  * extend it.
  *
  * A member that the majority removes meanwhile is still served here until the partition or the limit ends.
- * cluster/node/unrecorded.h covers the loss of the list. */
+ * cluster/services/unrecorded.h covers the loss of the list. */
 #include <stdlib.h>
 #include <string.h>
 

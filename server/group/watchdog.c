@@ -1,5 +1,5 @@
 /* watchdog.c - detects stalled rekeying. The server then reports itself unhealthy, and the Raft leader
- * selects another primary (cluster/node/coop).
+ * selects another primary (cluster/services/coop).
  *
  * The pool is stalled if no job finishes for WORKER_STUCK_MS. A group is stalled if generating, sending or
  * completing a rekey makes no progress for GROUP_STUCK_MS. Waiting for acknowledgements does not count.

@@ -1,7 +1,7 @@
 /* policy_request_reverse.c - determines the policy that a rollback or an undo proposes. */
 #include <stdlib.h>
 
-#include "cluster/key_page.h"
+#include "cluster/node/key_page.h"
 #include "cluster/policy/policy_history.h"
 #include "cluster/policy/policy_undo.h"
 #include "cluster/state/ks_branch.h"
@@ -21,7 +21,7 @@ struct policy_reversal {
 void policy_reversal_free(struct policy_reversal *reversal)
 {
     if (reversal != NULL)
-        wrap_key_free(reversal->wrap);
+        key_page_free(reversal->wrap);
     free(reversal);
 }
 
@@ -29,7 +29,7 @@ void policy_request_prepare_reversal(struct policy_request *r)
 {
     struct policy_reversal *v = calloc(1, sizeof(*v));
     if (v != NULL)
-        v->wrap = wrap_key_alloc();
+        v->wrap = key_page_alloc();
     if (v == NULL || v->wrap == NULL) {
         free(v);
         reply_error(r->reply, E_NO_MEMORY, "Policy");

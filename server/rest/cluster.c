@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "base/text/hex.h"
+#include "cluster/cluster_admin.h"
+#include "cluster/cluster_status.h"
 #include "server/rest/rest.h"
 
 struct invitation {
@@ -281,7 +283,7 @@ const struct op_def op_cluster_step_down = {
 
 static err_t run_hash(struct op *op)
 {
-    return cluster_mark(op->cluster, op_committed, op);
+    return cluster_compare_states(op->cluster, op_committed, op);
 }
 
 const struct op_def op_cluster_hash = {

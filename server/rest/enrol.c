@@ -3,6 +3,7 @@
 
 #include "cluster/access/bars.h"
 #include "cluster/access/removals.h"
+#include "cluster/cluster_admin.h"
 #include "server/rest/branch_removal.h"
 #include "server/rest/enrol_command.h"
 #include "server/rest/rest.h"

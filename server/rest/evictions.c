@@ -3,6 +3,8 @@
 #include <sys/param.h>
 
 #include "api/view/view_doc.h"
+#include "cluster/cluster_replication.h"
+#include "cluster/cluster_status.h"
 #include "server/rest/rest.h"
 
 static const struct {

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/cluster_replication.h"
 #include "cluster/state/ks_operation.h"
 #include "proto/crypto/prf.h"
 

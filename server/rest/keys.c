@@ -2,6 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/cluster_replication.h"
+#include "cluster/cluster_status.h"
 #include "server/rest/rest.h"
 
 struct rekey {

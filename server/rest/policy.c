@@ -3,6 +3,7 @@
 
 #include "api/view/conf_text.h"
 #include "base/text/hex.h"
+#include "cluster/cluster_replication.h"
 #include "server/policy/policy_request.h"
 #include "server/rest/rest.h"
 

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/cluster_replication.h"
 #include "server/rest/probe_view.h"
 #include "server/rest/rest.h"
 

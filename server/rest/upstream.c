@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/text/hex.h"
+#include "cluster/cluster_replication.h"
 #include "cluster/keys/tek_follow.h"
 #include "proto/coop/election.h"
 #include "server/rest/rest.h"

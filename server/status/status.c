@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "base/text/time_text.h"
+#include "cluster/cluster_replication.h"
+#include "cluster/cluster_status.h"
 #include "cluster/policy/policy_propose.h"
 
 /* ---- the verdict ---- */
@@ -237,8 +239,8 @@ void status_cluster(const struct status_source *source, struct api_cluster *out)
     out->mark_index = status.mark.index;
     out->diverged = status.diverged;
     out->divergences = status.divergences;
-    out->went_back_from = status.went_back_from;
-    out->went_back_to = status.went_back_to;
+    out->went_back_from = status.rolled_back_from;
+    out->went_back_to = status.rolled_back_to;
     out->disk_slow = status.disk_slow;
     out->election_ms = status.election_ms;
     out->dead_ms = status.dead_ms;

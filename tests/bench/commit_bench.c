@@ -18,6 +18,7 @@
 #include <uv.h>
 
 #include "cluster/cluster.h"
+#include "cluster/cluster_status.h"
 #include "tests/lib/join.h"
 
 extern char **environ;
@@ -351,7 +352,7 @@ int main(int argc, char **argv)
                                       .context = &b,
                                       .on_ready = on_ready,
                                       .election_ms = ELECTION_MS,
-                                      .found = true};
+                                      .create = true};
     if (servers > 1) {
         b.port = free_ports();
         options.listen = (struct endpoint){addr_v4(127, 0, 0, 1), b.port};

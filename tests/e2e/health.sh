@@ -147,7 +147,7 @@ fall_behind() {
 }
 # A memory error in ks1. A second call repairs it.
 flip_bit() {
-    timeout 120 gdb -batch -nx -iex 'set debuginfod enabled off' -p "$(< ksd1.pid)" -ex 'break cluster_mark_tick' -ex continue \
+    timeout 120 gdb -batch -nx -iex 'set debuginfod enabled off' -p "$(< ksd1.pid)" -ex 'break state_check_tick' -ex continue \
         -ex 'set var c->state.groups[1]->record.next_sid ^= 64' > gdb.log 2>&1
     netlab_wait 30 netlab_ksctl 2 rekey G1 && netlab_ksctl 2 cluster check > /dev/null 2>&1
 }

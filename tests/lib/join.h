@@ -7,7 +7,8 @@
 
 #include "base/event.h"
 #include "base/tcp_ask.h"
-#include "cluster/joiner.h"
+#include "cluster/cluster_admin.h"
+#include "cluster/services/joiner.h"
 
 struct test_join {
     struct endpoint at;

@@ -1,6 +1,7 @@
 /* Runs many seeds: raft_sim_test [--seed N] [--count N] [--nodes 1|3]. Each prints its seed when something
  * breaks. */
 #include "cluster/keys/build.h"
+#include "cluster/node/timing.h"
 #include "tests/sim/cluster/driver.h"
 
 enum { SEEDS = 200, STORM_MS = 12000, CALM_MS = 8000, STEP_MAX = 400000 };
@@ -57,7 +58,7 @@ static void send_forward(struct world *w, struct sim_node *n, struct sim_forward
         sim_tell(w, n, leader->at, SIM_FORWARD, f->request, (struct bytes){f->data, f->len});
 }
 
-/* Over the leader, as cluster_forward.c does it. */
+/* Over the leader, as forwarding.c does it. */
 static void submit(struct world *w, struct sim_node *n, const struct command *c)
 {
     static uint8_t buf[64 * 1024];

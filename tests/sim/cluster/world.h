@@ -15,8 +15,8 @@
 
 #include "cluster/apply/ks_apply.h"
 #include "cluster/log/wal.h"
-#include "cluster/node/coop.h"
 #include "cluster/raft/raft_node.h"
+#include "cluster/services/coop.h"
 #include "cluster/state/ks_node.h"
 
 enum {

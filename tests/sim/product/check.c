@@ -4,6 +4,8 @@
 
 #include "cluster/keys/key_material.h"
 #include "cluster/keys/timing.h"
+#include "cluster/node/conditions.h"
+#include "cluster/replication/replication.h"
 #include "proto/group/rekey_bundle.h"
 #include "tests/sim/product/sim.h"
 
@@ -345,9 +347,9 @@ void check_applied(struct sim_server *s, const struct command *c, const struct a
 
 static void check_leader(struct sim *sim, const struct sim_server *s)
 {
-    if (!raft_node_is_leader(s->cluster->node))
+    if (!raft_node_is_leader(s->cluster->raft))
         return;
-    uint64_t term = raft_node_term(s->cluster->node), id = s->cluster->raft_id;
+    uint64_t term = raft_node_term(s->cluster->raft), id = s->cluster->raft_id;
     SIM_CHECK(sim, "terms", term < SIM_TERM_MAX, "term %llu", (unsigned long long)term);
     SIM_CHECK(sim, "one leader", sim->leader_of[term] == 0 || sim->leader_of[term] == id,
               "two leaders of term %llu", (unsigned long long)term);
@@ -404,10 +406,10 @@ static void check_bounds(struct sim *sim, const struct sim_server *s)
 {
     const struct cluster *c = s->cluster;
     SIM_CHECK(sim, "I5",
-              c->proposals.count <= PROPOSAL_MAX && c->forwards.count <= FORWARD_MAX &&
-                  c->writer.count <= RAFT_PENDING_MAX && c->peers.count <= KS_NODE_MAX,
-              "server %d: %zu proposals, %zu forwards, %zu writes", s->index, c->proposals.count,
-              c->forwards.count, c->writer.count);
+              c->pending.proposals.count <= PROPOSAL_MAX && c->pending.forwards.count <= FORWARD_MAX &&
+                  c->replication->log.count <= RAFT_PENDING_MAX && c->peers.count <= KS_NODE_MAX,
+              "server %d: %zu proposals, %zu forwards, %zu writes", s->index, c->pending.proposals.count,
+              c->pending.forwards.count, c->replication->log.count);
     SIM_CHECK(sim, "I5",
               core_half_open(s->core) <= s->config.half_open_max && core_sa_count(s->core) <= SA_MAX,
               "server %d: %zu half open, %zu SAs", s->index, core_half_open(s->core), core_sa_count(s->core));

@@ -18,7 +18,7 @@ static void check_servers(struct sim *sim)
     unsigned leaders = 0, primaries = 0;
     for (unsigned i = 0; i < sim->server_count; i++) {
         struct sim_server *s = &sim->servers[i];
-        leaders += raft_node_is_leader(s->cluster->node);
+        leaders += raft_node_is_leader(s->cluster->raft);
         primaries += cluster_is_primary(s->cluster);
         const struct ks_group *group = ks_state_group_by_name(cluster_state(s->cluster), SIM_GROUP);
         SIM_CHECK(sim, "convergence", group != NULL, "server %u has no group", i);

@@ -173,7 +173,7 @@ static void check_bound(struct sim_server *s)
     uint64_t for_ms = sim->now_ms - s->waits_ms, since_ms = age_ms(s);
     SIM_CHECK(sim, "bound", s->lost_ms != 0 && for_ms + SIM_CORE_LOOK_MS >= SIM_MINORITY_AFTER_MS,
               "server %d serves without a quorum after %llu ms", s->index, (unsigned long long)for_ms);
-    SIM_CHECK(sim, "bound", since_ms <= serve_s * 1000 + SIM_CORE_LOOK_MS + CLOCK_MARK_OFF_MS,
+    SIM_CHECK(sim, "bound", since_ms <= serve_s * 1000 + SIM_CORE_LOOK_MS + CLOCK_MARK_DRIFT_MS,
               "server %d serves without a quorum for %llu ms", s->index, (unsigned long long)since_ms);
 }
 

@@ -149,7 +149,7 @@ void time_step(struct sim_server *s)
         sim->pseudotime_base_ms = group->record.pseudotime_base_ms;
         sim->pseudotime_low = sim->pseudotime_high = sim->eras[0] = off;
         sim->era_count = 1;
-    } else if (trust == CLOCK_SET && s->trust != CLOCK_SET && raft_node_is_leader(s->cluster->node)) {
+    } else if (trust == CLOCK_SET && s->trust != CLOCK_SET && raft_node_is_leader(s->cluster->raft)) {
         begin_anew(s, off);
     }
     if (s->trust != trust)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/services/services.h"
 #include "tests/sim/product/sim.h"
 
 enum { LINK_HEALTHS = 4, LINK_LOOK_MS = 100, LINK_HEAD_OF_LINE_MS = 10, REFUSAL_GAP_MS = 1500, SEGMENT_MAX = 1400, TCP_OVERHEAD = 52 };
@@ -97,7 +98,7 @@ static enum transport_belief belief(const struct sim_server *x, const struct sim
 {
     const struct transport_handler *h = &x->transport->handler;
     const struct cluster *other = y->transport->handler.context;
-    return h->believes(h->context, y->node_id, other->cert.shown.fingerprint);
+    return h->believes(h->context, y->node_id, other->services->cert.shown.fingerprint);
 }
 
 static bool may_connect(struct sim *sim, int a, int b)
@@ -448,7 +449,7 @@ static void check_vote_is_durable(struct sim_server *s, struct bytes message)
 {
     struct promise promise;
     struct wal_meta disk;
-    raft_node_promised_by(s->cluster->node, message, &promise);
+    raft_node_promised_by(s->cluster->raft, message, &promise);
     if (!promise.voted)
         return;
     bool durable = wal_meta_read(s->cluster->wal_dir, s->node_id, &disk) == E_OK &&
@@ -479,7 +480,7 @@ err_t raft_transport_send(struct raft_transport *t, const uint8_t id[NODE_ID_LEN
     sim_trace_output(sim, body);
     if (!sim->calm && sim_chance(sim, 5))
         return E_OK; /* the queue was full: the oldest went */
-    if (sim->op != NULL && kind == MSG_HEALTH &&
+    if (sim->op != NULL && kind == MSG_HEARTBEAT &&
         pipe_from(sim, t->server->index, to)->healths++ % LINK_HEALTHS != 0)
         return E_OK; /* server.c: lazy */
     if (kind == MSG_RAFT)

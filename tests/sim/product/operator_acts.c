@@ -1,6 +1,7 @@
 /* operator_acts.c - what an operator does, one row each, and what happens to his machines meanwhile. */
 #include <stdlib.h>
 
+#include "cluster/cluster_admin.h"
 #include "tests/sim/product/check_traffic.h"
 #include "tests/sim/product/operator.h"
 #include "tests/sim/product/thief.h"
@@ -168,7 +169,7 @@ static void on_removed(void *context, const struct apply_result *result)
 static void lose_server(struct sim *sim)
 {
     struct sim_server *s = operator_server(sim), *primary = operator_primary(sim);
-    if (s == primary || raft_node_is_leader(s->cluster->node))
+    if (s == primary || raft_node_is_leader(s->cluster->raft))
         return;
     server_lose(s);
     err_t err = cluster_node_remove(primary->cluster, s->node_id, on_removed, sim);

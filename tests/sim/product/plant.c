@@ -7,6 +7,8 @@
 
 #include "cluster/keys/key_download.h"
 #include "cluster/keys/rekey_draft.h"
+#include "cluster/replication/raft_update.h"
+#include "cluster/replication/replication.h"
 #include "server/group/group_internal.h"
 #include "tests/sim/product/sim.h"
 
@@ -147,11 +149,11 @@ void plant_timers(struct sim *sim)
 {
     for (struct sim_server *s = sim->servers; s < sim->servers + sim->server_count; s++) {
         struct raft_node_update update;
-        if (s->up && sim->plant == PLANT_EARLY_VOTE && !cluster_term_is_saved(s->cluster))
-            cluster_term_saved(s->cluster, s->cluster->term.changes);
-        if (s->up && sim->plant == PLANT_FIXED_TIMEOUT && !cluster_leads(s->cluster) &&
-            raft_node_timeout(s->cluster->node, server_mono(s), &update) == E_OK)
-            cluster_take(s->cluster, &update);
+        if (s->up && sim->plant == PLANT_EARLY_VOTE && !term_gate_is_open(s->cluster))
+            term_gate_on_saved(s->cluster, s->cluster->replication->term.changes);
+        if (s->up && sim->plant == PLANT_FIXED_TIMEOUT && !node_is_leader(s->cluster) &&
+            raft_node_timeout(s->cluster->raft, server_mono(s), &update) == E_OK)
+            raft_update_process(s->cluster, &update);
     }
 }
 

@@ -171,7 +171,7 @@ static err_t open_cluster(struct sim_server *s)
                                       .priority = (uint8_t)(100 - 10 * s->index),
                                       .election_ms = sim_is_long(s->sim) ? SIM_LAZY_MS : SIM_ELECTION_MS,
                                       .dead_ms = sim_is_long(s->sim) ? SIM_LAZY_MS : 0,
-                                      .found = s->founder,
+                                      .create = s->founder,
                                       .is_healthy = is_healthy,
                                       .judge = judge,
                                       .context = s,
@@ -275,9 +275,9 @@ static void spoil_store(struct sim_server *s)
 static void let_go(struct sim_server *s)
 {
     if (s->cluster != NULL) {
-        cluster_drop_proposals(s->cluster, E_CANCELED);
-        cluster_forward_drop(s->cluster, E_CANCELED);
-        removal_requests_drop(s->cluster, E_CANCELED);
+        pending_cancel_commands(s->cluster);
+        for (size_t i = 0; i < REMOVAL_REQUEST_MAX; i++)
+            pending_finish_removal(&s->cluster->pending.removals[i], E_CANCELED);
         cluster_free(s->cluster);
     }
     s->cluster = NULL;

@@ -45,7 +45,7 @@ struct cluster_loop {
     struct sim_server *server;
     struct cluster_loop_callbacks callbacks;
     uint64_t armed; /* number of the timer that counts */
-    struct cluster_job *pending[LANE_COUNT];
+    struct cluster_job *pending[DISK_WORKER_COUNT];
     bool started;
 };
 
@@ -83,7 +83,7 @@ struct sim_server {
     struct core *core;
     struct cluster_loop *loop;
     struct raft_transport *transport;
-    struct cluster_join *join;
+    struct join_port *join;
     char token[JOIN_TOKEN_TEXT_MAX];
     struct endpoint join_at;
     bool join_may_fail;

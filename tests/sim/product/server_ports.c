@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/services/removed.h"
 #include "tests/sim/product/promise/promise.h"
 
 enum { SIM_POOL_MAX = 2048 };
@@ -269,7 +270,7 @@ static void on_probe_arrives(struct sim *sim, void *arg, bool live)
     bool reaches = to != NULL && to->up && to->join != NULL && to->paused_until_ms <= sim->now_ms &&
                    !net_is_cut(sim, from, p->to) && !net_is_cut(sim, p->to, from);
     if (reaches) {
-        cluster_fence_request(to->cluster, (struct bytes){p->data, p->len}, on_fence_reply, p);
+        removed_on_fence_request(to->cluster, (struct bytes){p->data, p->len}, on_fence_reply, p);
         shell_turn_soon(to);
     } else {
         p->len = 0;

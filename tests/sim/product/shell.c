@@ -1,8 +1,9 @@
-/* shell.c - what cluster_loop_uv.c and cluster_join_loop_uv.c are in a daemon: turns, one timer, jobs on
+/* shell.c - what cluster_loop_uv.c and join_port_loop_uv.c are in a daemon: turns, one timer, jobs on
  * other threads, the port for join requests. The program links these instead. */
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/services/join_server.h"
 #include "tests/lib/join.h"
 #include "tests/sim/product/sim.h"
 
@@ -53,10 +54,10 @@ void shell_turn(struct sim_server *s)
     enum { ROUNDS = 4 };
     if (!s->up || s->loop == NULL || !s->loop->started)
         return;
-    s->loop->callbacks.turn(s->loop->callbacks.context);
+    s->loop->callbacks.iteration(s->loop->callbacks.context);
     for (int i = 0; i < ROUNDS && s->up && s->core != NULL && s->loop != NULL && core_wake_ms(s->core) <= server_mono(s); i++) {
         core_tick(s->core);
-        s->loop->callbacks.turn(s->loop->callbacks.context); /* it may stop in it */
+        s->loop->callbacks.iteration(s->loop->callbacks.context); /* it may stop in it */
     }
     if (s->up && s->core != NULL)
         arm_core(s);
@@ -102,14 +103,14 @@ void cluster_loop_arm(struct cluster_loop *loop, uint64_t delay_ms)
     struct sim_timer *t = sim_alloc(sizeof(*t));
     *t = (struct sim_timer){s, ++loop->armed};
     /* Idle ticks would take most of a run that tests a promise, whose election timeout allows slower ones. */
-    if (s->sim->promise != NULL && delay_ms >= HEALTH_MS / 2 && delay_ms < SLOW_TICK_MS)
+    if (s->sim->promise != NULL && delay_ms >= PEER_HEARTBEAT_MS / 2 && delay_ms < SLOW_TICK_MS)
         delay_ms = SLOW_TICK_MS;
     sim_at(s->sim, s->sim->now_ms + (delay_ms < 600000 ? delay_ms : 600000), s->index, on_timer, t);
 }
 
 struct sim_lane {
     struct sim_server *server;
-    enum cluster_lane lane;
+    enum cluster_worker lane;
 };
 
 static void on_job(struct sim *sim, void *arg, bool live)
@@ -128,13 +129,13 @@ static void on_job(struct sim *sim, void *arg, bool live)
     free(l);
 }
 
-void cluster_loop_run(struct cluster_loop *loop, enum cluster_lane lane, struct cluster_job *job)
+void cluster_loop_run(struct cluster_loop *loop, enum cluster_worker lane, struct cluster_job *job)
 {
     struct sim_server *s = loop->server;
     struct sim_lane *l = sim_alloc(sizeof(*l));
     *l = (struct sim_lane){s, lane};
     loop->pending[lane] = job;
-    unsigned syncs = lane == LANE_LOG && s->cluster->writer.log.syncs != 0 ? s->cluster->writer.log.syncs : 2;
+    unsigned syncs = lane == DISK_WORKER_LOG && s->cluster->latency.syncs != 0 ? s->cluster->latency.syncs : 2;
     uint64_t done_ms = s->sim->now_ms + syncs * s->sync_ms + sim_below(s->sim, s->disk_delay_ms + 1);
     sim_at(s->sim, done_ms, s->index, on_job, l);
 }
@@ -147,7 +148,7 @@ void shell_drop(struct sim_server *s)
     if (loop == NULL)
         return;
     s->disk.on_loop = false;
-    for (int lane = 0; lane < LANE_COUNT; lane++) {
+    for (int lane = 0; lane < DISK_WORKER_COUNT; lane++) {
         struct cluster_job *job = loop->pending[lane];
         if (job == NULL)
             continue;
@@ -195,22 +196,23 @@ void cluster_loop_close(struct cluster_loop *loop, void (*closed)(void *context)
 
 /* ---- the port for join requests ---- */
 
-struct cluster_join {
+struct join_port {
     struct sim_server *server;
     struct cluster *cluster;
 };
 
-err_t cluster_join_open(struct cluster_join **out, struct cluster *c, struct uv_loop_s *loop,
-                        const struct endpoint *at)
+err_t join_port_listen(struct join_port **out, struct uv_loop_s *loop, const struct endpoint *at,
+                       join_port_handler handler, void *owner)
 {
     struct sim_server *s = (struct sim_server *)(void *)loop;
     (void)at;
+    (void)handler;
     *out = s->join = sim_alloc(sizeof(**out));
-    **out = (struct cluster_join){s, c};
+    **out = (struct join_port){s, owner};
     return E_OK;
 }
 
-void cluster_join_stop(struct cluster_join *join, void (*done)(void *context), void *context)
+void join_port_stop(struct join_port *join, void (*done)(void *context), void *context)
 {
     call_later(join->server, done, context, NULL);
     join->server->join = NULL;
@@ -252,7 +254,7 @@ err_t shell_join_call(const struct test_join *join, unsigned delay_ms, struct by
         return E_IO;
     struct sim_server *by = &sim->servers[end];
     a = (struct asking){.answer = answer};
-    cluster_join_request(by->join->cluster, request, "10.1.0.1", on_answer, &a);
+    join_server_on_request(by->join->cluster, request, "10.1.0.1", on_answer, &a);
     shell_turn_soon(by);
     uint64_t limit = sim->now_ms + JOIN_TIMEOUT_MS;
     while (!a.done && sim_step(sim, limit)) {

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/map.h"
+#include "cluster/cluster_admin.h"
 #include "cluster/state/ks_psk.h"
 #include "tests/sim/product/operator.h"
 #include "tests/sim/product/promise/promise.h"

@@ -114,7 +114,7 @@ void upgrade_begin(struct sim *sim)
 /* Applied at a server, whoever saw it first. */
 void upgrade_applied(struct sim_server *s, const struct command *c, const struct apply_result *result)
 {
-    SIM_CHECK(s->sim, "level", result->err == E_UNSUPPORTED || level_knows(s->cluster->levels.build, c->type),
+    SIM_CHECK(s->sim, "level", result->err == E_UNSUPPORTED || level_knows(s->cluster->build, c->type),
               "server %d applies a command that its build does not know: %s", s->index,
               command_name(c->type));
 }

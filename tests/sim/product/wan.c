@@ -2,6 +2,7 @@
  * bring a follower back over a slow link, alternately from the log and from a snapshot. */
 #include <stdlib.h>
 
+#include "cluster/raft/first_word.h"
 #include "cluster/state/ks_psk.h"
 #include "tests/sim/product/sim.h"
 
@@ -29,8 +30,8 @@ static unsigned highest_term(const struct sim *sim)
 {
     uint64_t term = 0;
     for (unsigned i = 0; i < sim->server_count; i++)
-        if (sim->servers[i].up && raft_node_term(sim->servers[i].cluster->node) > term)
-            term = raft_node_term(sim->servers[i].cluster->node);
+        if (sim->servers[i].up && raft_node_term(sim->servers[i].cluster->raft) > term)
+            term = raft_node_term(sim->servers[i].cluster->raft);
     return (unsigned)term;
 }
 
@@ -106,7 +107,7 @@ static void fail_over(struct sim *sim, struct sim_server *old)
 static uint64_t missing_bytes(const struct cluster *leader, uint64_t last)
 {
     uint64_t bytes = 0;
-    if (last < raft_node_first(leader->node)) {
+    if (last < raft_node_first(leader->raft)) {
         struct snapshot_meta meta;
         struct bytes stream;
         char file[DISK_PATH_MAX];
@@ -117,8 +118,8 @@ static uint64_t missing_bytes(const struct cluster *leader, uint64_t last)
         bytes = stream.len;
         last = meta.index;
     }
-    while (last < raft_node_last(leader->node))
-        bytes += raft_node_entry(leader->node, ++last)->data.len;
+    while (last < raft_node_last(leader->raft))
+        bytes += raft_node_entry(leader->raft, ++last)->data.len;
     return bytes;
 }
 
@@ -134,11 +135,11 @@ static bool reports_snapshot(const struct cluster *c)
 static void catch_up(struct sim *sim, struct sim_server *leader, bool by_snapshot)
 {
     struct sim_server *late = &sim->servers[sim->server_count - 1];
-    uint64_t last = raft_node_last(late->cluster->node);
+    uint64_t last = raft_node_last(late->cluster->raft);
     server_crash(late, false, UINT32_MAX);
     for (unsigned i = 1; i <= KEYS; i++) {
         /* The burst is faster than some disks, and a full queue asks its callers to wait. */
-        for (unsigned ms = 0; ms < QUEUE_WAIT_MS && leader->cluster->proposals.count == PROPOSAL_MAX; ms++)
+        for (unsigned ms = 0; ms < QUEUE_WAIT_MS && leader->cluster->pending.proposals.count == PROPOSAL_MAX; ms++)
             sim_run(sim, sim->now_ms + 1);
         set_key(leader, i);
         if (i % (by_snapshot ? 7 : 100) == 0)

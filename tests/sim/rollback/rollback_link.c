@@ -98,7 +98,7 @@ void link_step(struct sim *sim)
 /* ---- A clone: a current or older copy of a machine that runs alongside it ---- */
 
 /* A clone with its own address may reach servers that are cut off from its original. The leader is never among
- * them, because the clone would acknowledge its entries: this model omits cluster/rollback/location.c. */
+ * them, because the clone would acknowledge its entries: this model omits cluster/node/location.c. */
 static void split(struct sim *sim, const struct server *of)
 {
     bool there[SERVER_MAX + 1] = {false};

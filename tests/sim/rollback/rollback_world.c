@@ -64,7 +64,7 @@ static void deliver(struct sim *sim)
     }
 }
 
-/* ---- Membership: models cluster/node/membership.c ---- */
+/* ---- Membership: models cluster/services/membership.c ---- */
 
 static bool hears(const struct server *leader, const struct server *s)
 {

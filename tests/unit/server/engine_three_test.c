@@ -290,7 +290,7 @@ static void only_a_withdrawal_that_an_absent_server_missed_resets_the_group(void
     struct three *t = *state;
     struct upper u[SERVERS];
     form(t, u);
-    const struct unrecorded *watch = &t->ks[0].cluster->unrecorded;
+    const struct unrecorded *watch = &t->ks[0].cluster->services->unrecorded;
     uint32_t reset_seq = withdraw(t, 1);
     until(t, watch->confirmed_ms > g1(t)->holders.withdrawn_ms);
     ks_close(&t->ks[2]);

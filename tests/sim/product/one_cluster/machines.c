@@ -39,7 +39,7 @@ bool machines_connected(const struct estate *e, unsigned a, unsigned b)
 int machines_leader(const struct estate *e, unsigned set)
 {
     EACH (i, machines_running(e, set))
-        if (cluster_leads(e->sim->servers[i].cluster))
+        if (node_is_leader(e->sim->servers[i].cluster))
             return (int)i;
     return NONE;
 }

@@ -40,12 +40,12 @@ void log_stepped(struct sim_server *s)
     struct machine *m = machine_of(s);
     if (!s->up)
         return;
-    const struct raft_node *node = s->cluster->node;
+    const struct raft_node *node = s->cluster->raft;
     for (size_t i = raft_node_members(node, ids, roles); i-- > 0;)
         configuration += roles[i] == MEMBER_VOTER ? ids[i] : 0;
     bool changed = m->configuration != 0 && m->configuration != configuration;
     m->configuration = configuration;
-    if (!changed || !cluster_leads(s->cluster))
+    if (!changed || !node_is_leader(s->cluster))
         return;
     const struct raft_node_entry *committed = raft_node_entry(node, raft_node_commit(node));
     EXPECT(e, "commit before change", committed == NULL || committed->term == raft_node_term(node),

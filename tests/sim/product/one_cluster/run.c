@@ -1,6 +1,7 @@
 /* run.c - one seed: the first cluster, its group and members, and one or two scenarios. */
 #include <string.h>
 
+#include "cluster/cluster_admin.h"
 #include "server/rest/rest.h"
 #include "tests/sim/product/one_cluster/estate.h"
 

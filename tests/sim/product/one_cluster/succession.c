@@ -4,6 +4,7 @@
 #include "cluster/join/fence.h"
 #include "cluster/recovery/data_swap.h"
 #include "cluster/recovery/recovery.h"
+#include "cluster/services/removed.h"
 #include "tests/sim/product/one_cluster/estate.h"
 
 enum {
@@ -227,7 +228,7 @@ void play_way_back(struct estate *e)
 static bool primary_leads(const struct estate *e)
 {
     EACH (i, machines_running(e, machines_of(e, e->current)))
-        if (cluster_is_primary(e->sim->servers[i].cluster) && cluster_leads(e->sim->servers[i].cluster))
+        if (cluster_is_primary(e->sim->servers[i].cluster) && node_is_leader(e->sim->servers[i].cluster))
             return true;
     return false;
 }
@@ -309,8 +310,8 @@ void play_false_successor(struct estate *e)
         forge_notice(e, s, &record);
         if (draw(e, 4) == 0)
             record.notice[draw(e, record.notice_len)] ^= (uint8_t)(1 + draw(e, UINT8_MAX));
-        cluster_fence_request(s->cluster, (struct bytes){record.notice, record.notice_len}, ignore_answer,
-                              NULL);
+        removed_on_fence_request(s->cluster, (struct bytes){record.notice, record.notice_len}, ignore_answer,
+                                 NULL);
         shell_turn_soon(s);
         run_during(e, draw_delay_ms(e, RETURN_MS / 4));
     }

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "cluster/certs/node_key.h"
-#include "cluster/restore.h"
+#include "cluster/recovery/restore.h"
 #include "tests/sim/product/promise/promise.h"
 
 /* Replaces OpenSSL's scrypt, which protects backups and would take a third of the time of all runs. */

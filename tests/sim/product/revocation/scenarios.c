@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/services/enrol_server.h"
 #include "tests/sim/product/revocation/world.h"
 
 enum {
@@ -33,7 +34,7 @@ static unsigned use_token(struct world *w, int site)
     if (enrol_token_parse(&token, bytes_of_text(w->tokens[site])) != E_OK ||
         enrol_request_make(&token, &s->rng, &dh, request, &len) != E_OK)
         abort();
-    cluster_enrol_request(s->cluster, (struct bytes){request, len}, "10.1.20.1", on_enrol_answer, &call);
+    enrol_server_on_request(s->cluster, (struct bytes){request, len}, "10.1.20.1", on_enrol_answer, &call);
     shell_turn_soon(s);
     SIM_UNTIL(w->sim, call.done);
     if (enrol_answer_open(&grant, &token, dh, (struct bytes){request, len},

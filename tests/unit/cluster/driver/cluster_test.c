@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 
 #include "base/event.h"
+#include "cluster/cluster_status.h"
 #include "tests/unit/cluster/node/node_fixture.h"
 
 static void a_new_cluster_names_itself_and_is_its_own_primary(void **state)

@@ -48,7 +48,7 @@ static bool has_heard_a_leader(const struct ks *ks)
 {
     const struct cluster *c = ks->cluster;
     for (size_t i = 0; i < c->peers.count; i++)
-        if (c->peers.list[i].leads && cluster_peer_fresh(c, &c->peers.list[i]))
+        if (c->peers.list[i].leads && peers_is_alive(c, &c->peers.list[i]))
             return true;
     return false;
 }

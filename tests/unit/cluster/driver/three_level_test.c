@@ -1,13 +1,14 @@
 /* Key servers of different builds in one cluster. */
 #include "base/event.h"
 #include "cluster/node/node.h"
+#include "cluster/services/services.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 enum { OWN = CLUSTER_LEVEL };
 
 static const struct peer *peer_at(const struct ks *by, const struct ks *of)
 {
-    return cluster_peer(by->cluster, of->cluster->node_id);
+    return peers_find(by->cluster, of->cluster->node_id);
 }
 
 /* A build of that level, with a command that comes with level 2: which one it is does not matter. It outlives the test, as the servers do. */
@@ -42,9 +43,9 @@ static void each_server_tells_the_level_of_its_build(void **state)
 /* Server 1 gives server 0 this sign of life. Its next true one may be read right behind, before anybody looks: it is given again then. */
 static bool hears(const struct three *t, const struct writer *sign, uint64_t applied)
 {
-    if (peer_at(&t->ks[0], &t->ks[1])->applied == applied)
+    if (peer_at(&t->ks[0], &t->ks[1])->applied_index == applied)
         return true;
-    IGNORE(raft_transport_send(t->ks[1].cluster->transport, t->ks[0].cluster->node_id, MSG_HEALTH,
+    IGNORE(raft_transport_send(t->ks[1].cluster->transport, t->ks[0].cluster->node_id, MSG_HEARTBEAT,
                                writer_bytes(sign)));
     return false;
 }
@@ -57,7 +58,7 @@ static void an_old_sign_of_life_is_of_level_1(void **state)
     t->ks[1].build = build_of(OWN + 1);
     three_form(t);
     until(t, peer_at(&t->ks[0], &t->ks[1])->level == OWN + 1);
-    uint64_t heard = peer_at(&t->ks[0], &t->ks[1])->applied;
+    uint64_t heard = peer_at(&t->ks[0], &t->ks[1])->applied_index;
     for (uint8_t version = 1; version <= 2; version++) {
         struct writer w = writer_over(buf, sizeof(buf));
         write_u8(&w, version);
@@ -78,7 +79,7 @@ static void a_newer_sign_of_life_is_still_understood(void **state)
     struct three *t = *state;
     uint8_t buf[200];
     three_form(t);
-    uint64_t heard = peer_at(&t->ks[0], &t->ks[1])->applied;
+    uint64_t heard = peer_at(&t->ks[0], &t->ks[1])->applied_index;
     struct writer w = writer_over(buf, sizeof(buf));
     write_u8(&w, 77);
     write_u8(&w, 1);
@@ -188,7 +189,7 @@ static void a_certificate_that_was_not_told_before_the_level_rose_is_believed(vo
     const struct level_build *old = build_of(1), *next = build_of(2);
     form_of(t, old);
     until(t, t->ks[2].ready && row_of(&t->ks[0], &t->ks[2])->cert.not_after_s != 0);
-    struct own_cert *own = &t->ks[2].cluster->cert;
+    struct own_cert *own = &t->ks[2].cluster->services->cert;
     struct node_cert first = own->shown;
     own->proposed = true; /* it does not come to tell it */
     assert_ok(cluster_cert_renew(t->ks[2].cluster, NULL));
@@ -198,7 +199,7 @@ static void a_certificate_that_was_not_told_before_the_level_rose_is_believed(vo
     ks_close(&t->ks[2]);
     t->ks[2].build = next;
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
-    own = &t->ks[2].cluster->cert;
+    own = &t->ks[2].cluster->services->cert;
     own->proposed = true;
     own->renew_ms = UINT64_MAX; /* nor to ask for a new one */
     until(t, all_at(t, 2));

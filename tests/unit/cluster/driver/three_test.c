@@ -40,7 +40,7 @@ static void nobody_votes_before_it_has_answered_the_leader(void **state)
         uv_run(&t->loop, UV_RUN_ONCE); /* Raft's configuration changes within a turn */
     assert_int_equal(leader->peers.count, 1);
     assert_int_not_equal(leader->peers.list[0].answered_ms, 0);
-    assert_true(leader->peers.list[0].applied > 0); /* it has the log, and what it was told as a standby */
+    assert_true(leader->peers.list[0].applied_index > 0); /* it has the log, and what it was told as a standby */
     until(t, t->ks[1].ready && voters(&t->ks[1]) == 2);
 }
 
@@ -200,20 +200,20 @@ static void a_server_knows_its_address_when_the_state_is_old(void **state)
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
     struct cluster *c = t->ks[2].cluster;
     struct endpoint *row = &((struct node_record *)(uintptr_t)row_of(&t->ks[2], &t->ks[2]))->cluster;
-    assert_false(c->was_ready || clone_has_moved(c));
-    assert_true(endpoint_equal(&c->clone.endpoint, row)); /* as its process before has written it */
+    assert_false(c->was_ready || own_address_is_suspect(c));
+    assert_true(endpoint_equal(&c->address.endpoint, row)); /* as its process before has written it */
     row->port++;
-    assert_false(clone_has_moved(c));
-    c->clone.endpoint.port++; /* a clone with an address of its own */
-    assert_true(clone_has_moved(c));
-    c->clone.endpoint.port = 0; /* a build from before this file */
-    assert_true(clone_has_moved(c));
+    assert_false(own_address_is_suspect(c));
+    c->address.endpoint.port++; /* a clone with an address of its own */
+    assert_true(own_address_is_suspect(c));
+    c->address.endpoint.port = 0; /* a build from before this file */
+    assert_true(own_address_is_suspect(c));
     row->port--;
-    assert_false(clone_has_moved(c));
+    assert_false(own_address_is_suspect(c));
     until(t, t->ks[2].ready);
     row = &((struct node_record *)(uintptr_t)row_of(&t->ks[2], &t->ks[2]))->cluster;
     row->port++; /* now the state is what all have */
-    assert_true(clone_has_moved(c));
+    assert_true(own_address_is_suspect(c));
     row->port--;
 }
 

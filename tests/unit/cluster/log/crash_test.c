@@ -16,6 +16,7 @@
 
 #include "cluster/apply/ks_load.h"
 #include "cluster/cluster.h"
+#include "cluster/cluster_replication.h"
 #include "cluster/keys/build.h"
 #include "tests/lib/test.h"
 

@@ -1,3 +1,4 @@
+#include "cluster/node/clock_mark.h"
 #include "cluster/node/cluster_clock.h"
 
 #include <string.h>
@@ -49,7 +50,7 @@ static void run(struct pair *p, uint64_t ms, uint64_t jitter_ms)
             last = now;
         }
         p->mono_ms += SIGN_MS;
-        cluster_clock_hear(&p->follower, 1, said + SIGN_MS - delay, p->mono_ms, CLOCK_SET);
+        cluster_clock_follow(&p->follower, 1, said + SIGN_MS - delay, p->mono_ms, CLOCK_SET);
     }
 }
 
@@ -59,8 +60,8 @@ static void a_follower_that_is_far_behind_takes_the_leaders_time_at_once(void **
     static const int64_t offs[] = {0, -HOUR_MS, -24 * (int64_t)HOUR_MS};
     for (size_t i = 0; i < ARRAY_LEN(offs); i++) {
         struct pair p = pair_open(offs[i]);
-        cluster_clock_hear(&p.follower, 1, cluster_clock_now(&p.leader, leader_mono(&p)), p.mono_ms,
-                           CLOCK_SET);
+        cluster_clock_follow(&p.follower, 1, cluster_clock_now(&p.leader, leader_mono(&p)), p.mono_ms,
+                             CLOCK_SET);
         assert_true(difference(&p) == 0);
     }
 }
@@ -84,8 +85,8 @@ static void a_guess_gives_way_to_the_first_time_that_is_heard_be_it_less(void **
     for (size_t i = 0; i < ARRAY_LEN(offs); i++) {
         struct pair p = pair_open(offs[i]);
         p.follower.trust = CLOCK_GUESS;
-        cluster_clock_hear(&p.follower, 1, cluster_clock_now(&p.leader, leader_mono(&p)), p.mono_ms,
-                           CLOCK_SET);
+        cluster_clock_follow(&p.follower, 1, cluster_clock_now(&p.leader, leader_mono(&p)), p.mono_ms,
+                             CLOCK_SET);
         assert_true(difference(&p) == 0);
         assert_int_equal(p.follower.trust, CLOCK_SET);
         run(&p, 3000, 5);
@@ -101,15 +102,15 @@ static void a_clock_is_trusted_as_far_as_the_one_that_it_was_heard_of(void **sta
     struct cluster_clock clock;
     cluster_clock_open(&clock, epoch_ms, 100);
     assert_int_equal(clock.trust, CLOCK_GUESS);
-    cluster_clock_hear(&clock, 7, epoch_ms - 3000, 100, CLOCK_KEPT);
+    cluster_clock_follow(&clock, 7, epoch_ms - 3000, 100, CLOCK_KEPT);
     assert_int_equal(clock.trust, CLOCK_KEPT);
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms - 3000);
     /* A process that was restarted may serve by such a clock already: forwards only. */
-    cluster_clock_hear(&clock, 8, epoch_ms - 2500, 100, CLOCK_SET);
+    cluster_clock_follow(&clock, 8, epoch_ms - 2500, 100, CLOCK_SET);
     assert_int_equal(clock.trust, CLOCK_SET);
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms - 2500);
     clock.trust = CLOCK_KEPT;
-    cluster_clock_hear(&clock, 9, epoch_ms - 2900, 100, CLOCK_SET);
+    cluster_clock_follow(&clock, 9, epoch_ms - 2900, 100, CLOCK_SET);
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms - 2500);
     cluster_clock_open(&clock, epoch_ms, 100);
     cluster_clock_lead(&clock, 200);
@@ -123,26 +124,26 @@ static void of_two_that_know_as_well_the_later_counts_until_there_is_a_leader(vo
     (void)state;
     struct cluster_clock clock;
     cluster_clock_open(&clock, epoch_ms + HOUR_MS, 100);
-    cluster_clock_hear_peer(&clock, 7, epoch_ms - 1000, 100, CLOCK_GUESS, false);
+    cluster_clock_on_peer_time(&clock, 7, epoch_ms - 1000, 100, CLOCK_GUESS, false);
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms + HOUR_MS); /* no better */
-    cluster_clock_hear_peer(&clock, 7, epoch_ms - 1000, 100, CLOCK_KEPT, false);
+    cluster_clock_on_peer_time(&clock, 7, epoch_ms - 1000, 100, CLOCK_KEPT, false);
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms - 1000);
     assert_int_equal(clock.trust, CLOCK_KEPT);
-    cluster_clock_hear_peer(&clock, 8, epoch_ms + 5000, 100, CLOCK_KEPT, false);
+    cluster_clock_on_peer_time(&clock, 8, epoch_ms + 5000, 100, CLOCK_KEPT, false);
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms + 5000);
-    cluster_clock_hear_peer(&clock, 7, epoch_ms - 900, 100, CLOCK_KEPT, false); /* never back */
+    cluster_clock_on_peer_time(&clock, 7, epoch_ms - 900, 100, CLOCK_KEPT, false); /* never back */
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms + 5000);
     /* It leads, and does not know the time yet. */
-    cluster_clock_hear_peer(&clock, 8, epoch_ms + 5300, 100, CLOCK_KEPT, true);
+    cluster_clock_on_peer_time(&clock, 8, epoch_ms + 5300, 100, CLOCK_KEPT, true);
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms + 5300);
     cluster_clock_lead(&clock, 100);
-    cluster_clock_hear_peer(&clock, 9, epoch_ms + 9000, 100, CLOCK_KEPT, false); /* knows less */
-    cluster_clock_hear_peer(&clock, 9, epoch_ms + 7000, 100, CLOCK_SET, true);   /* there is a leader */
+    cluster_clock_on_peer_time(&clock, 9, epoch_ms + 9000, 100, CLOCK_KEPT, false); /* knows less */
+    cluster_clock_on_peer_time(&clock, 9, epoch_ms + 7000, 100, CLOCK_SET, true);   /* there is a leader */
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms + 5300);
-    cluster_clock_hear_peer(&clock, 9, epoch_ms + 9000, 100, CLOCK_SET, false);
+    cluster_clock_on_peer_time(&clock, 9, epoch_ms + 9000, 100, CLOCK_SET, false);
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms + 9000);
     /* The leader was paused, and this follower was not. */
-    cluster_clock_hear_peer(&clock, 9, epoch_ms + 9000 + CLOCK_STEP_MS, 100, CLOCK_SET, true);
+    cluster_clock_on_peer_time(&clock, 9, epoch_ms + 9000 + CLOCK_STEP_MS, 100, CLOCK_SET, true);
     assert_int_equal(cluster_clock_now(&clock, 100), epoch_ms + 9000 + CLOCK_STEP_MS);
 }
 
@@ -191,7 +192,7 @@ static void a_new_leader_goes_on_where_the_old_one_was(void **state)
     assert_int_equal(cluster_clock_now(&p.follower, p.mono_ms + 60000), is_ms + 60000);
     /* And the old one follows it, without a step. */
     uint64_t old_ms = cluster_clock_now(&p.leader, leader_mono(&p));
-    cluster_clock_hear(&p.leader, 2, is_ms, leader_mono(&p), CLOCK_SET);
+    cluster_clock_follow(&p.leader, 2, is_ms, leader_mono(&p), CLOCK_SET);
     assert_true(cluster_clock_now(&p.leader, leader_mono(&p)) == old_ms);
 }
 
@@ -221,8 +222,8 @@ static void within_a_boot_a_step_of_the_wall_clock_changes_nothing_over_a_restar
     static const int64_t steps[] = {0, HOUR_MS, -HOUR_MS};
     for (size_t i = 0; i < ARRAY_LEN(steps); i++) {
         struct clock_mark now = mark_of(0, 61000, epoch_ms + 60005 + (uint64_t)steps[i], 'a');
-        assert_int_equal(cluster_clock_start(0, &mark, &now), epoch_ms + 60000);
-        assert_true(clock_mark_is_near(&mark, &now));
+        assert_int_equal(clock_mark_resume_ms(0, &mark, &now), epoch_ms + 60000);
+        assert_true(clock_mark_is_same_boot(&mark, &now));
     }
 }
 
@@ -231,21 +232,21 @@ static void after_another_boot_the_wall_clock_says_how_long_it_was_away(void **s
     (void)state;
     struct clock_mark mark = mark_of(epoch_ms, 900000, epoch_ms + HOUR_MS, 'a');
     struct clock_mark now = mark_of(0, 2000, epoch_ms + HOUR_MS + 60000, 'b');
-    assert_int_equal(cluster_clock_start(0, &mark, &now), epoch_ms + 60000);
-    assert_false(clock_mark_is_near(&mark, &now));
+    assert_int_equal(clock_mark_resume_ms(0, &mark, &now), epoch_ms + 60000);
+    assert_false(clock_mark_is_same_boot(&mark, &now));
     now.wall_ms = epoch_ms; /* set back meanwhile */
-    assert_int_equal(cluster_clock_start(0, &mark, &now), epoch_ms);
-    assert_int_equal(cluster_clock_start(epoch_ms + 7, &mark, &now), epoch_ms + 7);
+    assert_int_equal(clock_mark_resume_ms(0, &mark, &now), epoch_ms);
+    assert_int_equal(clock_mark_resume_ms(epoch_ms + 7, &mark, &now), epoch_ms + 7);
     now.wall_ms = epoch_ms + (uint64_t)5000 * 86400 * 1000; /* nobody was away for that long */
-    assert_int_equal(cluster_clock_start(0, &mark, &now), epoch_ms);
+    assert_int_equal(clock_mark_resume_ms(0, &mark, &now), epoch_ms);
 }
 
 static void a_new_cluster_begins_with_the_wall_clock(void **state)
 {
     (void)state;
     struct clock_mark now = mark_of(0, 2000, epoch_ms, 'b');
-    assert_int_equal(cluster_clock_start(0, NULL, &now), epoch_ms);
-    assert_int_equal(cluster_clock_start(epoch_ms + 1, NULL, &now), epoch_ms + 1);
+    assert_int_equal(clock_mark_resume_ms(0, NULL, &now), epoch_ms);
+    assert_int_equal(clock_mark_resume_ms(epoch_ms + 1, NULL, &now), epoch_ms + 1);
 }
 
 static void a_mark_survives_encoding_and_says_when_it_is_off(void **state)
@@ -264,10 +265,10 @@ static void a_mark_survives_encoding_and_says_when_it_is_off(void **state)
     buf[0]++;
     assert_err(clock_mark_decode(&out, writer_bytes(&w)), E_BAD_VERSION);
     struct clock_mark later = mark_of(epoch_ms + 500, 1500, epoch_ms + 505, 'a');
-    assert_false(clock_mark_is_off(&mark, &later));
+    assert_false(clock_mark_is_outdated(&mark, &later));
     later.wall_ms += HOUR_MS;
-    assert_true(clock_mark_is_off(&mark, &later));
-    assert_true(clock_mark_is_off(&(struct clock_mark){0}, &mark));
+    assert_true(clock_mark_is_outdated(&mark, &later));
+    assert_true(clock_mark_is_outdated(&(struct clock_mark){0}, &mark));
 }
 
 int main(void)

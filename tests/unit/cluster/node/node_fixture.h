@@ -11,6 +11,7 @@
 #include <uv.h>
 
 #include "cluster/cluster.h"
+#include "cluster/cluster_replication.h"
 #include "cluster/log/disk.h"
 #include "tests/lib/test.h"
 

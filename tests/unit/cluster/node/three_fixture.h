@@ -208,10 +208,10 @@ static inline err_t ks_open(struct ks *ks, const struct ks *by, const char *toke
             .build = ks->build,
             .election_ms = ks->all->election_ms != 0 ? ks->all->election_ms : ELECTION_CALM_MS,
             .dead_ms = ks->all->dead_ms != 0 ? ks->all->dead_ms : DEAD_CALM_MS,
-            .mark_ms = ks->all->mark_ms,
+            .state_mark_ms = ks->all->mark_ms,
             .disk_slow_ms = ks->all->disk_slow_ms,
             .cert_life_s = ks->all->cert_life_s,
-            .found = by == NULL,
+            .create = by == NULL,
             .bootstrap_secret = ks->bootstrap_secret,
         }};
     if (ks->elsewhere.family != 0) {

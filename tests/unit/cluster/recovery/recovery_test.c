@@ -6,6 +6,7 @@
 #include "cluster/apply/ks_restore.h"
 #include "cluster/join/fence.h"
 #include "cluster/recovery/data_swap.h"
+#include "cluster/services/removed.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static void commit_recovery(const struct ks *ks)
@@ -51,8 +52,8 @@ static void on_reply(void *context, struct bytes reply)
 static enum fence_verdict deliver(struct ks *to, const struct fence_record *record)
 {
     enum fence_verdict verdict = FENCE_UNSUPPORTED;
-    cluster_fence_request(to->cluster, (struct bytes){record->notice, record->notice_len}, on_reply,
-                          &verdict);
+    removed_on_fence_request(to->cluster, (struct bytes){record->notice, record->notice_len}, on_reply,
+                             &verdict);
     return verdict;
 }
 

@@ -1,5 +1,7 @@
 /* A real cluster is backed up, lost, restored and served from. */
-#include "cluster/restore.h"
+#include "cluster/cluster_admin.h"
+#include "cluster/cluster_status.h"
+#include "cluster/recovery/restore.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -139,7 +139,7 @@ static void states_are_compared_by_themselves_and_on_demand(void **state)
     until(t, marks_alike(t));
     uint64_t index = mark_of(&t->ks[0]).index;
     until(t, mark_of(&t->ks[2]).index > index);
-    repeat(&t->ks[2], cluster_mark(t->ks[2].cluster, on_ending, &ending));
+    repeat(&t->ks[2], cluster_compare_states(t->ks[2].cluster, on_ending, &ending));
     until(t, marks_alike(t));
     index = mark_of(&t->ks[0]).index;
     static struct ending ignored;

@@ -64,7 +64,7 @@ static uint64_t rolled_back_from(const struct paths *p)
 {
     struct cluster_status status;
     cluster_status(p->node->cluster, &status);
-    return status.went_back_from;
+    return status.rolled_back_from;
 }
 
 static void a_restart_is_not_a_rollback(void **state)

@@ -1,12 +1,14 @@
 /* A clone of a key server runs at another address. The original is unaffected, even when it restarts. */
+#include "cluster/node/location.h"
 #include "cluster/node/node.h"
+#include "cluster/rollback/rollback.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static bool is_suspended(const struct ks *ks)
 {
     struct cluster_status status;
     cluster_status(ks->cluster, &status);
-    return status.silent;
+    return status.raft_suspended;
 }
 
 static void set_one(struct ks *by, const char *name, uint32_t number)
@@ -18,8 +20,8 @@ static void set_one(struct ks *by, const char *name, uint32_t number)
 /* A peer that is connected to this very process cannot be hearing another one. */
 static void a_false_rejection_is_ignored(struct ks *ks, const struct ks *other)
 {
-    struct peer *peer = cluster_peer(ks->cluster, cluster_node_id(other->cluster));
-    assert_true(peer != NULL && peer->up);
+    struct peer *peer = peers_find(ks->cluster, cluster_node_id(other->cluster));
+    assert_true(peer != NULL && peer->connected);
     clone_on_rejected(ks->cluster, peer, REASON_TWIN);
     assert_true(ks->ready && !is_suspended(ks));
 }
@@ -30,7 +32,7 @@ static void clone_of(struct three *t, struct ks *original)
     struct ks *clone = &t->ks[2], *other = &t->ks[original == &t->ks[0]];
     test_snapshot_tree(original->dir, clone->dir);
     assert_ok(ks_open(clone, NULL, NULL));
-    until(t, clone->cluster->clone.confirmed);
+    until(t, clone->cluster->rollback->clone.confirmed);
     assert_true(is_suspended(clone) && !clone->ready);
     assert_true(original->ready && other->ready);
     assert_false(is_suspended(original) || is_suspended(other));
@@ -63,8 +65,8 @@ static void a_clone_is_rejected_and_the_original_continues(void **state)
 
 static bool is_suspect(struct ks *by, const struct ks *ks)
 {
-    const struct peer *peer = cluster_peer(by->cluster, cluster_node_id(ks->cluster));
-    return peer != NULL && peer->up && location_is_suspect(by->cluster, peer);
+    const struct peer *peer = peers_find(by->cluster, cluster_node_id(ks->cluster));
+    return peer != NULL && peer->connected && location_is_suspect(by->cluster, peer);
 }
 
 static struct ks *with_lowest_id(struct three *t)
@@ -97,7 +99,7 @@ static void a_clone_behind_nat_neither_elects_nor_sustains_a_leader(void **state
     clone->elsewhere.bytes[1] += 128;
     assert_ok(ks_open(clone, NULL, NULL));
     until(t, second->ready && third->ready && is_suspect(second, clone) && is_suspect(third, clone));
-    assert_false(clone_has_moved(clone->cluster));
+    assert_false(own_address_is_suspect(clone->cluster));
     set_one(second, "one", 5);
     assert_false(location_may_set_row(second->cluster, cluster_node_id(clone->cluster)));
     assert_true(location_may_set_row(second->cluster, cluster_node_id(third->cluster)));
@@ -122,7 +124,7 @@ static void a_clone_behind_nat_neither_elects_nor_sustains_a_leader(void **state
     clone->elsewhere = (struct addr){0};
     assert_ok(ks_open(clone, NULL, NULL));
     until(t, clone->ready && leader->ready);
-    assert_true(cluster_peer(leader->cluster, cluster_node_id(clone->cluster))->location.answered);
+    assert_true(peers_find(leader->cluster, cluster_node_id(clone->cluster))->location.answered);
 }
 
 static bool reports_unverified(const struct ks *ks)
@@ -157,7 +159,7 @@ static void an_unverified_leader_knows_it_and_keeps_the_quorum(void **state)
     assert_int_equal(cluster_node_remove(a->cluster, c_id, NULL, NULL), E_NO_QUORUM);
 
     ks_close(c);
-    until(t, cluster_peer(a->cluster, cluster_node_id(b->cluster))->location.cannot_lead);
+    until(t, peers_find(a->cluster, cluster_node_id(b->cluster))->location.cannot_lead);
     repeat(a, cluster_step_down(a->cluster, on_ending, &ending));
     struct ending transfer = {0};
     assert_ok(cluster_transfer(a->cluster, cluster_node_id(b->cluster), on_ending, &transfer));

@@ -2,6 +2,7 @@
 #include <stdarg.h>
 
 #include "cluster/node/node.h"
+#include "cluster/rollback/rollback.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static void __attribute__((format(printf, 1, 2))) run(const char *format, ...)
@@ -36,7 +37,7 @@ static bool is_suspended(const struct ks *ks)
 {
     struct cluster_status status;
     cluster_status(ks->cluster, &status);
-    return status.silent;
+    return status.raft_suspended;
 }
 
 static bool sees_rollback(const struct ks *by, const struct ks *of)
@@ -203,11 +204,11 @@ static void a_started_server_votes_only_after_its_peers_heartbeats(void **state)
     assert_ok(ks_open(&t->ks[1], NULL, NULL));
     until(t, leader_of(t) != NULL);
     const struct cluster *c = leader_of(t)->cluster;
-    assert_true(c->promises.first_heartbeats.came &&
-                cluster_mono_ms(c) >= c->promises.first_heartbeats.limit_ms);
+    assert_true(c->rollback->promises.first_heartbeats.came &&
+                node_mono_ms(c) >= c->rollback->promises.first_heartbeats.limit_ms);
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
-    assert_false(t->ks[2].cluster->promises.first_heartbeats.came);
-    until(t, t->ks[2].cluster->promises.first_heartbeats.came);
+    assert_false(t->ks[2].cluster->rollback->promises.first_heartbeats.came);
+    until(t, t->ks[2].cluster->rollback->promises.first_heartbeats.came);
 }
 
 int main(int argc, char **argv)

@@ -1,7 +1,8 @@
 /* Who becomes primary. */
 #include <string.h>
 
-#include "cluster/node/coop.h"
+#include "cluster/node/timing.h"
+#include "cluster/services/coop.h"
 #include "tests/lib/test.h"
 
 enum { NODES = 3 };

@@ -1,6 +1,7 @@
 /* enrol_test.c - a member enrols at a cluster of three: by any of them, once, and again only with the very
  * same request. */
 #include "cluster/node/node.h"
+#include "cluster/services/enrol_server.h"
 #include "cluster/state/ks_psk.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
@@ -61,7 +62,7 @@ static err_t ask(struct member *m, struct ks *ks, struct enrol_grant *grant)
 {
     struct reply reply = {0};
     err_t reason = E_OK;
-    cluster_enrol_request(ks->cluster, (struct bytes){m->request, m->len}, "a test", on_reply, &reply);
+    enrol_server_on_request(ks->cluster, (struct bytes){m->request, m->len}, "a test", on_reply, &reply);
     until(ks->all, reply.done);
     err_t err = enrol_answer_open(grant, &m->token, m->dh, (struct bytes){m->request, m->len},
                                   (struct bytes){reply.data, reply.len}, &reason);

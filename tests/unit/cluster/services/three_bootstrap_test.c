@@ -1,6 +1,6 @@
 /* A real cluster's side of symmetric bootstrap: reservations, and who may use them. */
-#include "cluster/bootstrap_disk.h"
 #include "cluster/certs/own_key.h"
+#include "cluster/services/bootstrap_disk.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static const struct secret secret = {6, "shared"}, other_secret = {5, "other"};

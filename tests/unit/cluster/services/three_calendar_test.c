@@ -1,5 +1,7 @@
 /* Calendar time, long shutdowns and the life cycle of the cluster CA, on three servers with real TLS. */
 #include "cluster/node/calendar.h"
+#include "cluster/services/authority.h"
+#include "cluster/services/services.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static const int64_t day_ms = 86400000;
@@ -39,12 +41,12 @@ static bool is_up_to_date(struct cluster *c)
 {
     uint64_t now_ms = wall(NULL);
     return llabs((int64_t)(cluster_calendar_ms(c) - now_ms)) < 60000 &&
-           c->cert.shown.not_before_s < now_ms / 1000 && c->cert.shown.not_after_s > now_ms / 1000;
+           c->services->cert.shown.not_before_s < now_ms / 1000 && c->services->cert.shown.not_after_s > now_ms / 1000;
 }
 
 static bool has_rotated(struct cluster *c)
 {
-    return c->state.rollover.step == 3 && c->authority.saved_step == 3 && cluster_cert_is_current(c);
+    return c->state.rollover.step == 3 && c->services->ca_rotation.saved_step == 3 && own_cert_is_current(c);
 }
 
 static void restart(struct three *t, size_t count, int64_t days)
@@ -63,7 +65,7 @@ static void a_cluster_restarts_after_its_certificates_and_its_ca_expired(void **
     struct three *t = form(state);
     struct cert *first_ca = NULL, *cert = NULL;
     struct cert_key *key = NULL;
-    assert_ok(cluster_ca_cert(t->ks[0].cluster, &first_ca));
+    assert_ok(authority_cert(t->ks[0].cluster, &first_ca));
     restart(t, 2, 400);
     assert_ok(ks_open(&t->ks[2], NULL, NULL)); /* after the others have renewed */
     until(t, all(t, is_up_to_date));
@@ -76,7 +78,7 @@ static void a_cluster_restarts_after_its_certificates_and_its_ca_expired(void **
     shift_days = 0;
     until(t, all(t, is_up_to_date) && same_state(t));
     assert_in_range(cluster_now_ms(t->ks[0].cluster), key_ms, key_ms + DEADLINE_MS);
-    assert_ok(cluster_identity_load(t->ks[0].cluster, &cert, &key));
+    assert_ok(own_cert_load(t->ks[0].cluster, &cert, &key));
     assert_ok(cert_verify(cert, first_ca, wall(NULL) / 1000));
     cert_key_free(key);
     cert_free(cert);
@@ -89,7 +91,7 @@ static void the_ca_is_renewed_before_it_expires(void **state)
     struct cert *ca = NULL;
     shift_days = CERT_CA_DAYS - CERT_WEB_DAYS + 1;
     until(t, cluster_state(t->ks[1].cluster)->rollover.step == 1);
-    assert_ok(cluster_ca_cert(t->ks[1].cluster, &ca));
+    assert_ok(authority_cert(t->ks[1].cluster, &ca));
     assert_in_range(cert_seconds_left(ca, wall(NULL) / 1000) / 86400, CERT_CA_DAYS - 2, CERT_CA_DAYS);
     cert_free(ca);
 }
@@ -112,7 +114,7 @@ static void a_rotation_waits_for_every_server_and_survives_restarts(void **state
     struct three *t = form(state);
     rotate_without_third(t);
     restart(t, SERVERS, 0);
-    until(t, t->ks[0].cluster->state.rollover.step >= 2 && cluster_cert_is_current(t->ks[0].cluster));
+    until(t, t->ks[0].cluster->state.rollover.step >= 2 && own_cert_is_current(t->ks[0].cluster));
     restart(t, SERVERS, 0);
     until(t, all(t, has_rotated) && same_state(t));
     restart(t, SERVERS, 0);
@@ -127,11 +129,11 @@ static void after_a_rotation_the_previous_ca_is_not_trusted(void **state)
     uint8_t id[NODE_ID_LEN];
     size_t count;
     memcpy(id, cluster_node_id(t->ks[2].cluster), sizeof(id));
-    assert_ok(cluster_identity_load(t->ks[2].cluster, &old, &key));
+    assert_ok(own_cert_load(t->ks[2].cluster, &old, &key));
     rotate_without_third(t);
     repeat(&t->ks[0], cluster_node_remove(t->ks[0].cluster, id, on_ending, &ending));
     until(t, all(t, has_rotated));
-    assert_ok(disk_path(path, t->ks[0].dir, cluster_ca_file));
+    assert_ok(disk_path(path, t->ks[0].dir, CLUSTER_CA_FILE));
     assert_ok(cert_load_all(path, trusted, &count));
     assert_int_equal(count, 1);
     assert_err(cert_verify(old, trusted[0], wall(NULL) / 1000), E_AUTH);
@@ -160,18 +162,18 @@ static void a_backup_after_a_pause_is_dated_before_it(void **state)
 {
     struct three *t = form(state);
     struct cluster *c = t->ks[1].cluster;
-    until(t, confirmed_is_current(c) && c->confirmed.at_ms != 0);
-    struct backup_head before = cluster_backup_head(c);
+    until(t, confirmed_is_current(c) && c->services->confirmed.at_ms != 0);
+    struct backup_head before = backup_describe(c);
     shift_days = 1;
     for (int has_heard_a_peer = 0; has_heard_a_peer <= 1; has_heard_a_peer++) {
         c->time.clock.base_ms += (uint64_t)(has_heard_a_peer * day_ms);
         confirmed_update(c);
-        struct backup_head after = cluster_backup_head(c);
+        struct backup_head after = backup_describe(c);
         assert_in_range(after.wall_ms, before.wall_ms - 1000, before.wall_ms + 1000);
         assert_in_range(after.cluster_ms, before.cluster_ms - 1000, before.cluster_ms + 1000);
     }
     c->time.clock.base_ms -= (uint64_t)day_ms;
-    until(t, cluster_backup_head(c).wall_ms > before.wall_ms + (uint64_t)day_ms);
+    until(t, backup_describe(c).wall_ms > before.wall_ms + (uint64_t)day_ms);
 }
 
 int main(int argc, char **argv)

@@ -2,6 +2,7 @@
  * removed. */
 #include "cluster/certs/node_key.h"
 #include "cluster/node/node.h"
+#include "cluster/raft/first_word.h"
 #include "cluster/state/ks_ca.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
@@ -297,7 +298,7 @@ static void forge_certificate(const struct ks *by, const struct ks *of)
     size_t len;
     memcpy(name.cluster_id, c->state.cluster.cluster_id, CLUSTER_ID_LEN);
     assert_ok(node_id_open(of->dir, &disk_real, &rng_system, false, name.node_id));
-    assert_ok(ks_ca_open(&c->state, c->wrap, pkcs8, &len));
+    assert_ok(ks_ca_open(&c->state, c->data_key, pkcs8, &len));
     assert_ok(cert_key_open((struct bytes){pkcs8, len}, &ca_key));
     assert_ok(cert_open((struct bytes){c->state.ca.cert, c->state.ca.cert_len}, &ca));
     assert_ok(cert_key_make(&key));

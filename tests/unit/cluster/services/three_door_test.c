@@ -1,5 +1,6 @@
 /* three_door_test.c - the port at which servers join: who says nothing there holds up nobody, and who cannot be served uses up nothing. */
 #include "cluster/node/node.h"
+#include "cluster/services/join_server.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 enum { IDLE = 40 }; /* more than the port serves at once */
@@ -86,7 +87,7 @@ static void ask(const struct ks *by, struct newcomer *n, uint8_t first, uint16_t
     addr_format(&host, self.host);
     assert_ok(join_request_make(&n->token, n->key, &self, CLUSTER_LEVEL, &rng_system, n->request, &n->len));
     n->answered = false;
-    cluster_join_request(by->cluster, (struct bytes){n->request, n->len}, "127.0.0.1", on_answer, n);
+    join_server_on_request(by->cluster, (struct bytes){n->request, n->len}, "127.0.0.1", on_answer, n);
 }
 
 static void of_two_newcomers_with_one_address_one_joins(void **state)

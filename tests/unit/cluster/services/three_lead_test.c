@@ -1,5 +1,5 @@
 /* Leadership and the primary's role, by themselves and by command. */
-#include "cluster/node/lead.h"
+#include "cluster/services/leadership.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 /* Whoever is asked to let the first step down takes the best of those that told it that they are well. */
@@ -7,13 +7,13 @@ static bool all_heard(const struct three *t)
 {
     for (size_t i = 0; i < SERVERS; i++) {
         const struct cluster *c = t->ks[i].cluster;
-        const uint64_t now_ms = cluster_mono_ms(c);
+        const uint64_t now_ms = node_mono_ms(c);
         struct coop_sign signs[KS_NODE_MAX + 1];
-        if (cluster_signs(c, now_ms, signs) != SERVERS)
+        if (leadership_candidates(c, now_ms, signs) != SERVERS)
             return false;
         for (size_t j = 0; j < SERVERS; j++)
             if (!signs[j].connected || signs[j].healthy_ms == 0 ||
-                now_ms - signs[j].healthy_ms > cluster_dead_ms(c) / 2)
+                now_ms - signs[j].healthy_ms > timing_dead_ms(c) / 2)
                 return false;
     }
     return true;

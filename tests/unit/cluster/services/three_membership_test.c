@@ -1,4 +1,7 @@
 /* three_membership_test.c - no removal costs the cluster its quorum, whatever else happens at the same time. */
+#include "cluster/node/conditions.h"
+#include "cluster/services/join_server.h"
+#include "cluster/services/membership.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 /* Server 0 is the leader and the primary. */
@@ -6,7 +9,7 @@ static void form(struct three *t)
 {
     three_form(t);
     until(t, same_state(t) && leader_of(t) == &t->ks[0] && cluster_is_primary(t->ks[0].cluster) &&
-                 t->ks[1].ready && t->ks[2].ready && !raft_node_is_changing(t->ks[0].cluster->node));
+                 t->ks[1].ready && t->ks[2].ready && !raft_node_is_changing(t->ks[0].cluster->raft));
     for (size_t i = 0; i < SERVERS; i++) /* Each has heard both others, so it could do without itself. */
         until(t, membership_keeps_quorum(t->ks[i].cluster, t->ks[i].cluster->raft_id, MEMBER_NONE));
 }
@@ -27,7 +30,7 @@ static bool voters_have_rows(const struct ks *ks)
 {
     uint64_t ids[RAFT_MEMBER_MAX];
     enum raft_member roles[RAFT_MEMBER_MAX];
-    size_t count = raft_node_members(ks->cluster->node, ids, roles);
+    size_t count = raft_node_members(ks->cluster->raft, ids, roles);
     for (size_t i = 0; i < count; i++)
         if (roles[i] == MEMBER_VOTER && ks_state_node_by_raft(cluster_state(ks->cluster), ids[i]) == NULL)
             return false;
@@ -83,7 +86,7 @@ static void a_removal_that_depends_on_a_server_that_has_just_failed_is_refused(v
     struct three *t = *state;
     struct ending ending = {0};
     form(t);
-    raft_node_silence(t->ks[2].cluster->node, true);
+    raft_node_silence(t->ks[2].cluster->raft, true);
     request_removal(&t->ks[1], &t->ks[1], &ending);
     await_ending(t, &ending);
     assert_err(ending.err, E_NO_QUORUM);
@@ -223,8 +226,8 @@ static void an_interrupted_join_resumes_with_the_same_token(void **state)
     make_token(first, second->token);
     assert_err(ks_open(second, first, NULL), E_NO_CLUSTER);
     assert_ok(joiner_init(&joiner, &second->opening.options, second->token, false));
-    cluster_join_request(first->cluster, (struct bytes){joiner.request, joiner.request_len}, "127.0.0.1",
-                         on_lost_answer, &answered);
+    join_server_on_request(first->cluster, (struct bytes){joiner.request, joiner.request_len}, "127.0.0.1",
+                           on_lost_answer, &answered);
     until(t, answered);
     joiner_close(&joiner);
     assert_int_equal(cluster_state(first->cluster)->node_count, 2);

@@ -1,5 +1,6 @@
 /* three_removed_test.c - a server that was removed from the cluster serves nobody: not from the state that it holds, not after a
  * restart, and not when it was off while it was removed. */
+#include "cluster/services/backup.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static bool is_removed(const struct ks *ks)
@@ -103,11 +104,11 @@ static void one_that_is_cut_off_knows_the_age_of_its_state(void **state)
     uint64_t idle_ms = cluster_now_ms(out->cluster) + 300; /* later than any command */
     until(t, cluster_confirmed_ms(out->cluster) > idle_ms &&
                  cluster_confirmed_ms(t->ks[0].cluster) > idle_ms &&
-                 cluster_backup_head(out->cluster).age_ms == 0);
+                 backup_describe(out->cluster).age_ms == 0);
     uint64_t cut_ms = clock_wall_ms(&clock_system);
     ks_cut_off(out);
     until(t, clock_wall_ms(&clock_system) > cut_ms + 1000);
-    struct backup_head head = cluster_backup_head(out->cluster);
+    struct backup_head head = backup_describe(out->cluster);
     assert_null(cluster_backup_refusal(out->cluster));
     assert_true(head.wall_ms <= cut_ms + 100 && head.age_ms >= 900);
     assert_in_range(head.cluster_ms - head.wall_ms + 1000, 0, 2000); /* Both times moved back together. */

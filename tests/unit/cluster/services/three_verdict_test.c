@@ -1,4 +1,5 @@
 /* Verdicts and names between three key servers that share one address. */
+#include "cluster/driver/heartbeat.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 static const char *configured[SERVERS];
@@ -73,7 +74,7 @@ static void the_heartbeat_of_an_older_release_has_no_verdict(void **state)
     const uint8_t *id = cluster_node_id(t->ks[2].cluster);
     until(t, cluster_peer_verdict(c, id) != NULL && cluster_peer_verdict(c, id)->verdict.ready);
     assert_int_equal(cluster_peer_verdict(c, id)->source, VERDICT_RECEIVED);
-    cluster_health_take(c, cluster_peer(c, id), BYTES_OF(heartbeat));
+    heartbeat_on_message(c, peers_find(c, id), BYTES_OF(heartbeat));
     assert_int_equal(cluster_peer_verdict(c, id)->source, VERDICT_UNSUPPORTED);
 }
 

@@ -1,0 +1,138 @@
+#include "cluster/node/own_address.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/event.h"
+#include "cluster/node/node.h"
+
+/* The name file holds one of these characters, then the name. */
+enum { NAME_LOCAL = '+', NAME_TRANSLATED = '-' };
+static const char address_file[] = "address", name_file[] = "name";
+
+struct addr own_address_current(const struct cluster *c)
+{
+    return c->options.advertise.family != 0 ? c->options.advertise : c->options.listen.addr;
+}
+
+struct endpoint own_address_endpoint(const struct cluster *c)
+{
+    return (struct endpoint){own_address_current(c), c->options.listen.port};
+}
+
+/* Leaves out empty if the file cannot be read; the replicated state then decides. */
+static void read_text(const char *dir, const char *name, char *out, size_t size)
+{
+    uint8_t *data = NULL;
+    size_t len = 0;
+    memset(out, 0, size);
+    if (disk_read_in(dir, name, size - 1, &data, &len) == E_OK && len > 0)
+        memcpy(out, data, len);
+    free(data);
+}
+
+struct endpoint cluster_last_endpoint(const char *data_dir)
+{
+    char text[ADDR_TEXT_MAX];
+    struct endpoint at;
+    read_text(data_dir, address_file, text, sizeof(text));
+    return endpoint_parse(&at, text, 0) == E_OK ? at : (struct endpoint){0};
+}
+
+err_t own_address_copy(const struct disk *disk, const char *from_dir, const char *to_dir)
+{
+    char text[ADDR_TEXT_MAX];
+    read_text(from_dir, address_file, text, sizeof(text));
+    return text[0] != '\0' ? disk_replace(disk, to_dir, address_file, bytes_of_text(text)) : E_OK;
+}
+
+static bool has_lost_name(const struct cluster *c)
+{
+    return c->address.name_is_local && !c->options.name_is_local &&
+           strcmp(c->address.name, c->options.name) == 0;
+}
+
+static void log_lost_name(const struct cluster *c)
+{
+    char text[ADDR_TEXT_MAX];
+    if (has_lost_name(c))
+        event(NAME_ELSEWHERE, c->options.name, addr_format(&c->options.advertise, text));
+}
+
+void own_address_open(struct cluster *c)
+{
+    char text[1 + HOST_TEXT_MAX];
+    c->address.endpoint = cluster_last_endpoint(c->data_dir);
+    read_text(c->data_dir, name_file, text, sizeof(text));
+    c->address.name_is_local = text[0] == NAME_LOCAL;
+    memcpy(c->address.name, text + 1, HOST_TEXT_MAX);
+    log_lost_name(c);
+}
+
+static void save_name(struct cluster *c, const char name[HOST_TEXT_MAX])
+{
+    char text[1 + HOST_TEXT_MAX];
+    bool is_local = name[0] != '\0' && c->options.name_is_local;
+    if (strcmp(c->address.name, name) == 0 && c->address.name_is_local == is_local)
+        return;
+    memcpy(c->address.name, name, HOST_TEXT_MAX);
+    c->address.name_is_local = is_local;
+    snprintf(text, sizeof(text), "%c%s", is_local ? NAME_LOCAL : NAME_TRANSLATED, name);
+    cluster_save(c, name_file, bytes_of_text(text), NULL);
+}
+
+void own_address_save(struct cluster *c)
+{
+    char text[ADDR_TEXT_MAX];
+    const struct node_record *row = node_own_row(c);
+    struct endpoint own = own_address_endpoint(c);
+    if (!c->was_ready || row == NULL || !endpoint_equal(&row->cluster, &own))
+        return;
+    if (cluster_ready(c))
+        save_name(c, row->host);
+    if (endpoint_equal(&c->address.endpoint, &own))
+        return;
+    c->address.endpoint = own;
+    cluster_save(c, address_file, bytes_of_text(endpoint_format(&own, text)), NULL);
+}
+
+void cluster_set_address(struct cluster *c, const struct addr *address, bool name_is_local)
+{
+    bool had_lost_name = has_lost_name(c);
+    c->options.advertise = *address;
+    c->options.name_is_local = name_is_local;
+    if (!had_lost_name)
+        log_lost_name(c);
+}
+
+bool own_address_is_suspect(const struct cluster *c)
+{
+    const struct node_record *row = node_own_row(c);
+    struct endpoint own = own_address_endpoint(c);
+    bool from_files = !c->was_ready && c->address.endpoint.port != 0;
+    /* Two voters must both agree, so they can never form two majorities. */
+    if ((row == NULL && !from_files) || raft_node_voters(c->raft) <= 2)
+        return false;
+    const struct endpoint *committed = from_files ? &c->address.endpoint : &row->cluster;
+    const char *name = from_files ? c->address.name : row->host;
+    if (name[0] != '\0' && strcmp(name, c->options.name) == 0)
+        return committed->port != own.port || has_lost_name(c);
+    return !endpoint_equal(committed, &own);
+}
+
+static bool differs(const struct cluster *c, const char *name, const struct endpoint *at)
+{
+    struct addr own = own_address_current(c);
+    return strcmp(name, c->options.name) != 0 || at->port != c->options.listen.port ||
+           (name[0] == '\0' && !addr_equal(&at->addr, &own));
+}
+
+/* After a power failure, the files of clone.c are more recent than the state. */
+bool own_address_is_moving(const struct cluster *c)
+{
+    const struct node_record *row = node_own_row(c);
+    if (!c->was_ready && c->address.endpoint.port != 0)
+        return differs(c, c->address.name, &c->address.endpoint);
+    return row == NULL || differs(c, row->host, &row->cluster);
+}

@@ -1,0 +1,33 @@
+/* snapshots.h - takes and installs snapshots. A snapshot is a dump of the store, and replaces the log up to
+ * its index. Each server takes its own. A follower installs the leader's if it needs a deleted entry. */
+#ifndef CLUSTER_REPLICATION_SNAPSHOTS_H
+#define CLUSTER_REPLICATION_SNAPSHOTS_H
+
+#include "cluster/cluster.h"
+#include "cluster/node/cluster_loop.h"
+#include "cluster/raft/raft_node.h"
+
+struct snapshots {
+    uint64_t index;   /* of the newest snapshot on disk */
+    bool worker_busy; /* The snapshot worker is taking a snapshot, or a backup for services/backup.c. */
+    /* The snapshot that is being taken. */
+    struct cluster_job job;
+    struct snapshot_meta meta;
+    struct store_txn *txn;
+    err_t err;
+    /* The snapshot that is being installed. */
+    bool installing;
+    bool install_saved;               /* It is on disk, and the log has been emptied. */
+    struct raft_node_update received; /* holds its metadata and content */
+};
+
+void snapshots_step(struct cluster *c); /* starts taking a snapshot if one is due */
+/* Saves a received snapshot on the log worker. Once that is complete, it returns true, and the caller must
+ * call snapshots_install, which replaces the state and needs no sync. */
+bool snapshots_prepare_install(struct cluster *c);
+void snapshots_install(struct cluster *c);
+/* Copies the store to memory, on any thread. The caller frees *out, even after an error. */
+err_t snapshots_dump(struct store_txn *txn, uint8_t **out, size_t *out_len) MUST_USE;
+err_t snapshots_load_state(struct cluster *c) MUST_USE; /* replaces the state in memory with the store's */
+
+#endif

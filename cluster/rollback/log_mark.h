@@ -1,0 +1,24 @@
+/* log_mark.h - the log position of the latest commit, kept outside the data directory so that a rollback does
+ * not affect it. The mark is a memory-mapped file: an update needs no system call and survives a killed
+ * process. It is valid for one boot only, because after a reboot its age is unknown. */
+#ifndef CLUSTER_ROLLBACK_LOG_MARK_H
+#define CLUSTER_ROLLBACK_LOG_MARK_H
+
+#include "cluster/node/clock_mark.h"
+#include "storage/record.h"
+
+struct log_position {
+    uint64_t term, index; /* term 0: none */
+};
+
+struct log_mark;
+
+/* Opens or creates DIR/quorate-ID.mark. *marked is the position that this server stored during this boot.
+ * E_PERMISSION: another user owns the file. E_STATE: the boot ID is unknown (zeros). E_FULL, E_IO. */
+err_t log_mark_open(struct log_mark **out, const char *dir, const uint8_t node_id[NODE_ID_LEN],
+                    const uint8_t boot[CLOCK_BOOT_LEN], struct log_position *marked) MUST_USE;
+void log_mark_set(struct log_mark *mark, struct log_position position);
+void log_mark_close(struct log_mark *mark); /* accepts NULL, and keeps the file */
+bool log_position_is_before(struct log_position a, struct log_position b);
+
+#endif

@@ -1,0 +1,18 @@
+/* reservations.h - a running cluster's side of symmetric bootstrap (cluster/join/bootstrap.h): it
+ * reserves node rows for the servers that pledged, and admits those servers and no others. */
+#ifndef CLUSTER_SERVICES_RESERVATIONS_H
+#define CLUSTER_SERVICES_RESERVATIONS_H
+
+#include "cluster/cluster.h"
+#include "cluster/join/join.h"
+#include "cluster/services/join_port.h"
+
+/* Proposes the rows of the servers that pledged, if any. On true the caller proposes the first node's own row
+ * in the same turn; on false it tries again later. */
+bool reservations_propose(struct cluster *c);
+void reservations_on_query(struct cluster *c, struct bytes query, join_port_reply_fn answer, void *context);
+/* Authenticates the join request of a reserved node; out then authenticates the answer. E_AUTH. */
+err_t reservations_admit(struct cluster *c, const struct join_request *request,
+                         struct join_record *out) MUST_USE;
+
+#endif
