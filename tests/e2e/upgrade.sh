@@ -3,8 +3,9 @@
 # (default 0a90337), or from the programs in QUORATE_OLD. While builds are mixed, both accept every change that the older level
 # supports, and a server can be downgraded. If this build has a higher level, it rises with the last server and the older build is then rejected.
 # From level 3, a second old and new member use G-IKEv2 with multicast rekeys and AES-GCM.
+# From level 4, each build rolls back the other's revisions, and members and servers are added and removed.
 set -u
-E2E=qup
+E2E=qup NETLAB_CROWD=10.1.17.0/24 # G1 also admits gm5.
 . "$(dirname "$0")/../lib/e2e.sh"
 : "${QUORATE_OLD:=$("$root/tests/lib/released.sh" "${1:-0a90337}")}"
 [ -x "$QUORATE_OLD/ksd" ] || [ -n "${CI:-}" ] || skip "the older release could not be built"
@@ -39,6 +40,76 @@ change_at() {
     check "$server requests a rekey" netlab_wait 10 netlab_ksctl "$n" rekey G1
     check "$server has the states compared" netlab_wait 10 netlab_ksctl "$n" cluster check
 }
+
+declare -A programs=([old]=$QUORATE_OLD [new]=$NEW_BIN)
+server_of() { if [ "$1" = old ]; then echo 1; else echo 3; fi; } # BUILD, while the builds are mixed
+ksctl_of() { NETLAB_BIN=${programs[$1]} netlab_ksctl "$(server_of "$1")" "${@:2}"; } # BUILD COMMAND...
+leader_is() { # BUILD
+    cluster_says 2 "[.nodes[] | select(.leader and .primary) |
+                     if .address == \"10.1.11.2\" then \"old\" else \"new\" end] == [\"$1\"]"
+}
+all_have_policy() { # REVISION GROUPS
+    local n
+    for n in 1 2 3; do
+        netlab_api $n /v1/policy |
+            json_test --argjson groups "$2" ".revision == $1 and .groups == \$groups" || return
+    done
+}
+# revise_and_roll_back AUTHOR OTHER: one build makes a revision, and the other one rolls it back.
+revise_and_roll_back() {
+    local revision groups
+    check "the servers agree" netlab_wait 15 netlab_same 1 2 3
+    read -r revision groups < <(netlab_api 1 /v1/policy | jq -r '"\(.revision) \(.groups)"')
+    check "the $1 build changes a lifetime and the member list" netlab_wait 10 \
+        patch_group "$(server_of "$1")" '{"tek": {"lifetime_s": 6000}, "members": ["10.1.0.0/16"]}' -f
+    check "the $2 build shows that change" netlab_wait 10 eval "ksctl_of $2 policy diff | grep -q 6000"
+    check "the $2 build rolls it back" netlab_wait 10 ksctl_of "$2" policy rollback "$revision" --yes
+    check "all servers have the earlier policy" netlab_wait 10 all_have_policy $((revision + 2)) "$groups"
+}
+# register_gm5 AGENT SERVER: an agent of one build registers with a server of the other.
+register_gm5() {
+    netlab_stop gm5
+    netlab_gm_conf 5 "$(netlab_ks_net "$(server_of "$2")").2"
+    echo 'learn_servers = false;' >> "$NETLAB_DIR/gm5.conf"
+    NETLAB_BIN=${programs[$1]} netlab_start_gm 5
+    check "the $1 agent registers with the $2 build" netlab_wait 30 netlab_registered 5
+}
+gm5_reaches_gm1() { netlab_in h5 ping -q -c 1 -W 1 192.168.13.10; }
+eviction_is_done() { # SERVER
+    netlab_api "$1" /v1/evictions | json_test '.evictions[] | select(.group == "G1") | .state == "done"'
+}
+remove_gm5() { # BUILD
+    check "that member reaches the group" netlab_wait 20 gm5_reaches_gm1
+    check "the $1 build removes it" netlab_wait 10 ksctl_of "$1" members remove G1 10.1.17.2
+    check "the group's keys are replaced" netlab_wait 60 eviction_is_done "$(server_of "$1")"
+    check "the removed member no longer reaches the group" eval '! gm5_reaches_gm1 > /dev/null'
+    netlab_stop gm5
+    check "the $1 build readmits it" netlab_wait 10 ksctl_of "$1" members admit G1 10.1.17.2
+}
+join_and_remove_ks4() { # BUILD
+    netlab_ksd_cluster_conf 4
+    netlab_start ksd4 ks4 "${programs[$1]}/ksd" -c "$NETLAB_DIR/ksd4.conf" \
+        --join "$(netlab_ksctl 1 cluster token)"
+    check "a server of the $1 build joins" netlab_wait 30 netlab_voters 4 4
+    local id
+    id=$(cat "$NETLAB_DIR/ks4.data/node.id")
+    check "the $1 build removes it" netlab_wait 15 ksctl_of "$1" cluster remove "$id"
+    check "three servers remain" netlab_wait 10 cluster_says 2 '.voters == 3 and (.nodes | length) == 3'
+    netlab_stop ksd4
+    rm -rf "$NETLAB_DIR/ks4.data" "$NETLAB_DIR/ks4.key"* "/dev/shm/quorate-$id.mark"
+}
+# administer_under LEADER FOLLOWER: these are the two builds. The follower forwards its commands to the leader.
+administer_under() {
+    check "the $1 build leads" netlab_wait 20 leader_is "$1"
+    register_gm5 "$2" "$1"
+    register_gm5 "$1" "$2"
+    remove_gm5 "$2"
+    revise_and_roll_back "$1" "$2"
+    revise_and_roll_back "$2" "$1"
+    join_and_remove_ks4 "$2"
+    check "the $1 build still leads" netlab_wait 20 leader_is "$1"
+}
+
 # restart_gm2 PROGRAMS: the agent's only configured server is down, so it needs the servers in its state file.
 restart_gm2() {
     local before
@@ -77,7 +148,7 @@ has_multicast_rekeys() { [ "$(multicast_rekeys "$1")" -ge "$2" ]; }         # N 
 talk() { grep -q "icmp_seq=$1 " "$NETLAB_DIR/ping.log"; }
 count() { sed -n 's/.*icmp_seq=\([0-9]*\) .*/\1/p' "$NETLAB_DIR/ping.log" | tail -n 1; }
 
-netlab_up 4 3
+netlab_up 5 4
 e2e_one_lan ks1 ks2 ks3 gm3 gm4
 netlab_psk > /dev/null
 NETLAB_BIN=$QUORATE_OLD
@@ -114,6 +185,7 @@ if [ "$old" -lt 3 ]; then
     netlab_wait 10 netlab_ksctl 1 cluster step-down
 else
     check "the old server is the primary" netlab_is_primary 1
+    [ "$old" -lt 4 ] || administer_under old new
     change_at 1 old 1
     change_at 2 new 2
     check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
@@ -124,6 +196,7 @@ else
     check "the old member accepts it without AUTH_KEY" netlab_wait 30 e2e_log_at_least gm3 SA_KEK_UPDATED 1
     heard=$(multicast_rekeys 3)
     check "a rekey is requested under the new Rekey SA" netlab_wait 10 netlab_ksctl 2 rekey G2
+    [ "$old" -lt 4 ] || administer_under new old
     change_at 1 old 3
     change_at 3 new 4
     check "old and new servers have the same state hash" netlab_wait 15 netlab_same 1 2 3
@@ -140,9 +213,11 @@ for n in 1 2 3; do check "with the last one server $n is at the newer level" net
 if [ "$old" -ge 3 ]; then
     check "the G-IKEv2 members have the current key" netlab_wait 30 gikev2_members_moved_from "$spi"
     check "the old one has an IKE SA" netlab_wait 30 eval 'ask 3 show crypto ikev2 sa | grep -q READY'
-    heard=$(e2e_log_count gm3 'deleted the KEK')
+    reason='deleted the KEK' # by a Delete with SPI 0
+    [ "$old" -lt 4 ] || reason='deleted the (KEK|IKE SA)' # Servers delete both, and the first is logged.
+    heard=$(e2e_log_count gm3 "$reason")
     check "the new servers reset their group" netlab_wait 10 netlab_ksctl 2 clear members G2
-    check "the old member understands the Delete with SPI 0" netlab_wait 30 e2e_log_at_least gm3 'deleted the KEK' $((heard + 1))
+    check "the old member understands the Delete" netlab_wait 30 e2e_log_at_least gm3 "$reason" $((heard + 1))
     spi=$(newest_spi)
     check "all its keys are deleted" netlab_wait 10 netlab_ksctl 2 clear members G2 now
 fi
