@@ -96,6 +96,7 @@ if(NOT QUORATE_FUZZ)
     # vectors/ and sim/ may use anything: server and member side in one process.
     quorate_tests(vectors proto quorate_proto_gikev2)
     quorate_tests(vectors cluster quorate_cluster)
+    quorate_tests(vectors gm-agent quorate_gm)
     quorate_tests(sim proto "quorate_proto_gdoi;quorate_proto_coop")
     quorate_tests(sim cluster quorate_cluster)
     quorate_tests(sim server quorate_server)

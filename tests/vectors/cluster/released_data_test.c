@@ -19,6 +19,7 @@
 #include "cluster/state/ks_node.h"
 #include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_signing.h"
+#include "tests/vectors/archive.h"
 #include "tests/vectors/cluster/released_rows.h"
 #include "tests/vectors/recorder/rows_hash.h"
 
@@ -44,30 +45,16 @@ struct checkpoint {
 struct release {
     const char *commit;
     uint32_t level;
-    char dir[64];
 };
 
 static struct checkpoint checkpoints[CHECKPOINT_MAX];
 static size_t checkpoint_count;
 static const uint64_t map_seed[2] = {1, 2};
 
-/* Unpacks the release's data into a temporary directory, and enters it. */
 static int setup(void **state)
 {
-    struct release *release = *state;
-    char command[1024];
-    snprintf(release->dir, sizeof(release->dir), "/tmp/released-data-XXXXXX");
-    if (mkdtemp(release->dir) == NULL || chdir(release->dir) != 0)
-        return -1;
-    snprintf(command, sizeof(command), "tar --no-same-owner -xzf '%s/tests/vectors/%s.tar.gz'",
-             QUORATE_SOURCE_DIR, release->commit);
-    return system(command); /* NOLINT(cert-env33-c) */
-}
-
-static int teardown(void **state)
-{
     const struct release *release = *state;
-    return chdir("/") == 0 ? test_remove_tree(release->dir) : -1;
+    return archive_enter(release->commit);
 }
 
 /* Returns the last one. */
@@ -401,18 +388,17 @@ static void the_backup_restores(void **state)
 
 int main(void)
 {
-    static struct release releases[] = {
-        {"0a90337", 1, ""}, {"c34edbad", 2, ""}, {"f5960a88", 3, ""}, {"99b79a41", 4, ""}};
+    static struct release releases[] = {{"0a90337", 1}, {"c34edbad", 2}, {"f5960a88", 3}, {"99b79a41", 4}};
     int failed = 0;
     for (struct release *r = releases; r < releases + ARRAY_LEN(releases); r++) {
         const struct CMUnitTest tests[] = {
-            cmocka_unit_test_prestate_setup_teardown(every_log_entry_has_the_released_effect, setup, teardown,
-                                                     r),
+            cmocka_unit_test_prestate_setup_teardown(every_log_entry_has_the_released_effect, setup,
+                                                     archive_leave, r),
             cmocka_unit_test_prestate_setup_teardown(the_state_is_recovered_from_store_snapshot_or_log, setup,
-                                                     teardown, r),
+                                                     archive_leave, r),
             cmocka_unit_test_prestate_setup_teardown(a_directory_that_the_release_restored_opens, setup,
-                                                     teardown, r),
-            cmocka_unit_test_prestate_setup_teardown(the_backup_restores, setup, teardown, r),
+                                                     archive_leave, r),
+            cmocka_unit_test_prestate_setup_teardown(the_backup_restores, setup, archive_leave, r),
         };
         print_message("release %s\n", r->commit);
         failed += cmocka_run_group_tests(tests, NULL, NULL);

@@ -390,7 +390,7 @@ static void on_noted(void *context, const struct apply_result *result)
     *(bool *)context = true;
 }
 
-void revise(enum policy_way way)
+void revise(int way)
 {
     static struct group_config groups[ARRAY_LEN(configs)];
     struct bytes secret = bytes_of_text("pre-shared key of a test vector");

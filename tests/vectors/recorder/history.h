@@ -43,8 +43,8 @@ void add_join_token(uint8_t n, enum join_role role);
 /* Acts as the primary for that long. */
 void run_for(uint64_t duration_ms);
 #if RELEASE_LEVEL >= 2
-/* Commits the groups, keys and anchors above as a revision. */
-void revise(enum revision_origin way);
+/* Commits the groups, keys and anchors above as a revision. way is a POLICY_BY_ constant. */
+void revise(int way);
 /* A certificate mark of 0 stands for a pre-shared key. */
 struct command admission(uint32_t group_id, const char *name, const char *from, uint64_t mark);
 void take_key(uint32_t spi, uint32_t deleted_spi);

@@ -1,6 +1,6 @@
 /* level4.c - the history at cluster level 4, which is mostly about who may hold a group's keys.
  *
- * A few sites register with the groups OPEN and LISTED, and lose their access in every possible way. Each way
+ * A few sites register with the groups OPEN and LISTED, and lose their access in various ways. Each way
  * is first scripted, and then combined with the others at random. */
 #if RELEASE_LEVEL >= 4
 

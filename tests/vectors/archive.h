@@ -1,0 +1,57 @@
+/* archive.h - unpacks a recorded archive for one test, and reads the values that were recorded with it. */
+#ifndef TESTS_VECTORS_ARCHIVE_H
+#define TESTS_VECTORS_ARCHIVE_H
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/text/hex.h"
+#include "tests/lib/test.h"
+
+static char archive_dir[64];
+
+/* Unpacks tests/vectors/NAME.tar.gz into a temporary directory, and enters it. Returns 0 on success. */
+static inline int archive_enter(const char *name)
+{
+    char command[1024];
+    snprintf(archive_dir, sizeof(archive_dir), "/tmp/released-data-XXXXXX");
+    if (mkdtemp(archive_dir) == NULL || chdir(archive_dir) != 0)
+        return -1;
+    snprintf(command, sizeof(command),
+             "tar --no-same-owner --warning=no-timestamp -xzf '%s/tests/vectors/%s.tar.gz'",
+             QUORATE_SOURCE_DIR, name);
+    return system(command); /* NOLINT(cert-env33-c) */
+}
+
+/* A cmocka teardown function, which removes that directory. */
+static inline int archive_leave(void **state)
+{
+    (void)state;
+    return chdir("/") == 0 ? test_remove_tree(archive_dir) : -1;
+}
+
+/* Returns the first word of a file. It is valid until the next call. */
+static inline const char *archive_word(const char *path)
+{
+    static char word[256];
+    FILE *file = fopen(path, "r");
+    assert_non_null(file);
+    assert_int_equal(fscanf(file, "%255s", word), 1);
+    fclose(file);
+    return word;
+}
+
+static inline uint64_t archive_number(const char *path)
+{
+    return strtoull(archive_word(path), NULL, 0);
+}
+
+/* The file holds this node ID or cluster ID in hexadecimal. */
+static inline void archive_assert_id(const char *path, const uint8_t id[16])
+{
+    char text[2 * 16 + 1];
+    assert_string_equal(hex_text(text, id, 16), archive_word(path));
+}
+
+#endif

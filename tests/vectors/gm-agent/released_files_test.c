@@ -1,0 +1,181 @@
+/* The files that the agent of 0.4.0 wrote have the same content in this build.
+ * tests/vectors/record_files.sh describes the lab that they come from. */
+#include <string.h>
+
+#include "gm-agent/config/enrol.h"
+#include "gm-agent/datapath/user/send_store.h"
+#include "gm-agent/state_file.h"
+#include "tests/vectors/archive.h"
+
+enum { RECORDING_S_MAX = 120 }; /* how long the recording took, at most */
+
+static struct gm_config config;
+static struct learned learned;
+
+static int setup(void **state)
+{
+    (void)state;
+    return archive_enter("99b79a41-files");
+}
+
+/* Loads a state file for gm2, whose only configured server has a name that is not resolved yet. */
+static void load(const char *path)
+{
+    config = (struct gm_config){.group = identity_from_number(3333),
+                                .servers = {{addr_v4(0, 0, 0, 0), 848}},
+                                .server_hosts = {"ks1.test"},
+                                .server_count = 1,
+                                .local = {addr_v4(10, 1, 14, 2), 848},
+                                .learn_servers = true};
+    snprintf(config.state_file, sizeof(config.state_file), "%s", path);
+    assert_null(state_file_load(&learned, &config));
+}
+
+static void assert_address(const struct addr *addr, const char *expected)
+{
+    char text[ADDR_TEXT_MAX];
+    assert_string_equal(addr_format(addr, text), expected);
+}
+
+static void assert_learned_server(const char *name, const char *address)
+{
+    const struct server_list *list = &learned.clusters[0];
+    size_t at = 0;
+    while (at < list->count && strcmp(list->servers[at].name, name) != 0)
+        at++;
+    assert_true(at < list->count);
+    assert_address(&list->servers[at].gdoi.addr, address);
+    assert_int_equal(list->servers[at].gdoi.port, 848);
+    assert_int_equal(list->servers[at].raft.port, 8481);
+}
+
+static void the_servers_are_known_without_dns(void **state)
+{
+    (void)state;
+    load("gm2.conf.state");
+    assert_address(&config.servers[0].addr, "10.1.11.2");
+    assert_int_equal(config.learned_count, 2);
+    assert_learned_server("ks2.test", "10.1.12.2");
+    assert_learned_server("ks3.test", "10.1.21.2");
+}
+
+static void the_acl_is_known_before_registration(void **state)
+{
+    const struct selector *deny = &learned.acl[0], *permit = &learned.acl[1];
+    (void)state;
+    load("gm2.conf.state");
+    assert_int_equal(learned.acl_count, 2);
+    assert_true(deny->deny && deny->protocol == 17 && deny->src_port == 5060 && deny->dst_port == 5061);
+    assert_address(&deny->src.addr, "192.168.1.0");
+    assert_address(&deny->dst.addr, "192.168.2.0");
+    assert_true(deny->src.bits == 24 && deny->dst.bits == 23);
+    assert_true(!permit->deny && permit->protocol == 0 && permit->src.bits == 16 && permit->dst.bits == 16);
+}
+
+static void the_time_for_validating_certificates_is_kept(void **state)
+{
+    uint64_t recorded_s = archive_number("expected/time_s");
+    (void)state;
+    load("certificate.state");
+    assert_in_range(learned.server_time_s, recorded_s, recorded_s + RECORDING_S_MAX);
+}
+
+static void the_pseudotime_is_kept(void **state)
+{
+    const struct time_mark *mark = &learned.time;
+    uint64_t shown_us = archive_number("expected/pseudotime_us");
+    (void)state;
+    load("gm2.conf.state");
+    assert_memory_equal(mark->boot, archive_word("expected/boot_id"), sizeof(mark->boot));
+    /* The agent showed its pseudotime just before it stopped. */
+    assert_in_range(group_clock_us(&mark->clock, mark->taken_ms), shown_us, shown_us + 1000000);
+    assert_int_equal(mark->keys.count, 1);
+    assert_int_equal(mark->keys.keys[0].spi, archive_number("expected/spi"));
+}
+
+static void a_replaced_cluster_is_remembered(void **state)
+{
+    (void)state;
+    load("successor.state");
+    archive_assert_id("expected/successor_id", learned.successor.id);
+    archive_assert_id("expected/cluster_id", learned.successor.predecessors[0]);
+    assert_int_equal(learned.replaced_count, 1);
+    archive_assert_id("expected/cluster_id", learned.replaced[0]);
+    assert_int_not_equal(learned.signing_key_sum, 0);
+}
+
+/* The release must be able to read the file again after a downgrade. */
+static void the_state_is_written_as_the_release_wrote_it(void **state)
+{
+    static const char *const paths[] = {"gm2.conf.state", "successor.state", "certificate.state"};
+    static uint8_t recorded[LEARNED_LEN_MAX], written[LEARNED_LEN_MAX];
+    (void)state;
+    for (size_t i = 0; i < ARRAY_LEN(paths); i++) {
+        struct writer w = writer_over(written, sizeof(written));
+        FILE *file = fopen(paths[i], "r");
+        assert_non_null(file);
+        size_t len = fread(recorded, 1, sizeof(recorded), file);
+        fclose(file);
+        load(paths[i]);
+        learned_encode(&w, &learned, &config);
+        assert_int_equal(w.len, len);
+        assert_memory_equal(written, recorded, len);
+    }
+}
+
+static void the_upgrade_mark_identifies_the_release(void **state)
+{
+    (void)state;
+    load("gm2.conf.state");
+    assert_int_equal(config.datapath.history, GM_HISTORY_OLDER);
+    assert_false(state_file_is_older(&config));
+    assert_int_equal(unlink("gm2.conf.state.upgraded"), 0);
+    assert_true(state_file_is_older(&config));
+}
+
+static void sending_continues_after_the_reserved_numbers(void **state)
+{
+    static struct send_ledger ledger;
+    struct send_store store;
+    (void)state;
+    assert_ok(send_store_open(&store, "gcm.counters", &ledger));
+    assert_int_equal(ledger.count, 1);
+    assert_int_equal(ledger.counters[0].spi, archive_number("expected/gcm_spi"));
+    assert_int_equal(ledger.counters[0].sid_bits, 16);
+    assert_in_range(ledger.counters[0].ssiv, 60000000, 60000000 + RECORDING_S_MAX * 1000000);
+    assert_int_equal(ledger.counters[0].seq, 1 << 20);
+    send_store_close(&store);
+}
+
+/* "gm-agent enrol --start" can be repeated, because the configuration names the token that produced it. */
+static void an_enrolment_is_recognized_by_its_token(void **state)
+{
+    static struct enrol_site site;
+    struct enrol_token token;
+    struct secret key;
+    uint8_t id[ENROL_ID_LEN];
+    (void)state;
+    assert_ok(enrol_token_parse(&token, bytes_of_text(archive_word("enrolment.token"))));
+    assert_ok(enrol_token_key(&token, &key, id));
+    secret_close(&key);
+    hex_text(site.token_id, id, sizeof(id));
+    assert_true(enrol_is_installed(&site, "gm1.conf"));
+    assert_false(enrol_is_installed(&site, "gm2.conf"));
+    enrol_token_close(&token);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_servers_are_known_without_dns),
+        cmocka_unit_test(the_acl_is_known_before_registration),
+        cmocka_unit_test(the_time_for_validating_certificates_is_kept),
+        cmocka_unit_test(the_pseudotime_is_kept),
+        cmocka_unit_test(a_replaced_cluster_is_remembered),
+        cmocka_unit_test(the_state_is_written_as_the_release_wrote_it),
+        cmocka_unit_test(the_upgrade_mark_identifies_the_release),
+        cmocka_unit_test(sending_continues_after_the_reserved_numbers),
+        cmocka_unit_test(an_enrolment_is_recognized_by_its_token),
+    };
+    return cmocka_run_group_tests(tests, setup, archive_leave);
+}
