@@ -1,3 +1,4 @@
+# shellcheck shell=bash
 # released_files.sh - the lab in which tests/vectors/record_files.sh records the files of a release, and in
 # which tests/e2e/released_files.sh starts this build on them. Sourced in place of e2e.sh.
 #

@@ -2,7 +2,7 @@
  * effect tests/e2e/released_files.sh cannot observe. tests/vectors/record_files.sh describes their lab. */
 #include "cluster/cluster.h"
 #include "cluster/log/disk.h"
-#include "cluster/node/cluster_clock.h"
+#include "cluster/node/clock_mark.h"
 #include "cluster/services/bootstrap_disk.h"
 #include "tests/vectors/archive.h"
 
