@@ -195,6 +195,14 @@ const struct group_config *policy_find_group(const struct policy *policy, const 
     return NULL;
 }
 
+struct group_config *policy_find_group_named(const struct policy *policy, const char *name)
+{
+    for (size_t i = 0; i < policy->group_count; i++)
+        if (strcmp(policy->groups[i].name, name) == 0)
+            return &policy->groups[i];
+    return NULL;
+}
+
 const struct policy_psk *policy_find_psk(const struct policy *policy, const struct prefix *peer)
 {
     struct policy_psk key;

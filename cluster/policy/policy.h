@@ -57,7 +57,6 @@ struct policy {
     size_t der_len;
     struct signing_kind signing; /* the type of the key that signs rekeys */
     uint64_t named_revision;     /* a file's revision setting; 0: none */
-    uint64_t read_at;            /* for policy_file_note: the revision at which the file was read; 0: none */
 };
 
 /* The kinds of item. The first four make up the sections, and the others are details of a group or a key. */
@@ -111,6 +110,7 @@ int policy_identity_order(const struct identity *a, const struct identity *b);
 union policy_item policy_item_at(const struct policy *policy, enum policy_part section, size_t index);
 union policy_item policy_find(const struct policy *policy, enum policy_part section, union policy_item item);
 const struct group_config *policy_find_group(const struct policy *policy, const struct identity *identity);
+struct group_config *policy_find_group_named(const struct policy *policy, const char *name);
 const struct policy_psk *policy_find_psk(const struct policy *policy, const struct prefix *peer);
 const struct policy_psk *policy_find_enclosing_psk(const struct policy *policy, const struct prefix *peer);
 /* Takes the next name from a key's list of names. Returns false at the end. */

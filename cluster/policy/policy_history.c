@@ -206,17 +206,21 @@ static err_t apply_undo_commands(struct policy_cursor *cursor, struct bytes comm
     return err;
 }
 
+err_t policy_history_record(struct store_txn *txn, uint64_t revision, struct revision_record *out)
+{
+    struct row_key key = revision_row_key(revision);
+    struct bytes row;
+    err_t err = store_get(txn, TABLE_REVISION, row_key_bytes(&key), &row);
+    return err == E_OK && revision_record_decode(out, row) != E_OK ? E_CORRUPT : err;
+}
+
 err_t policy_history_step_back(struct policy_cursor *cursor, struct store_txn *txn)
 {
     struct revision_record record;
-    struct row_key key = revision_row_key(cursor->revision--);
-    struct bytes row;
     release_reversed(cursor);
-    err_t err = store_get(txn, TABLE_REVISION, row_key_bytes(&key), &row);
+    err_t err = policy_history_record(txn, cursor->revision--, &record);
     if (err != E_OK)
         return err;
-    if (revision_record_decode(&record, row) != E_OK)
-        return E_CORRUPT;
     /* Groups are deleted by name, so that must happen before a restored group takes its name back. */
     err = apply_undo_commands(cursor, record.undo, true);
     return err == E_OK ? apply_undo_commands(cursor, record.undo, false) : err;

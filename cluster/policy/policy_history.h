@@ -20,6 +20,8 @@ struct policy_history {
 };
 
 struct policy_history policy_history_of(const struct policy_maker *maker, const struct policy *current);
+/* Reads the stored record of a revision, which borrows from the transaction. E_NOT_FOUND, E_CORRUPT. */
+err_t policy_history_record(struct store_txn *txn, uint64_t revision, struct revision_record *out) MUST_USE;
 /* Builds the policy of a revision, which the caller frees. To roll back, propose it with POLICY_BY_ROLLBACK.
  * E_NOT_FOUND: the revision is not in the history. */
 err_t policy_history_at(const struct policy_history *history, struct store_txn *txn, uint64_t revision,

@@ -1,16 +1,18 @@
-/* policy_act.h - an operator changes the policy: one act, made at whatever server, that comes true whole or not at all and is one
- * revision of the cluster's policy. From the cluster's level 2 on; docs/design/decisions/0020.
+/* policy_propose.h - commits a policy change as one atomic revision. Any server may propose one, from cluster
+ * level 2 (docs/design/decisions/0020-revisions.md). The key server does so in
+ * server/policy/policy_pipeline.c.
  *
- * An act is made for a revision and refused if there is a newer one. It has an id: sent twice, it gets the same answer. */
-#ifndef CLUSTER_POLICY_POLICY_ACT_H
-#define CLUSTER_POLICY_POLICY_ACT_H
+ * A change can be larger than one command. POLICY_PART commands therefore stage it, one after the other, and
+ * POLICY_COMMIT validates and applies all parts. The change names its base revision, and is rejected if that
+ * is no longer current. Its ID makes it idempotent: a repetition returns the result of the first attempt. */
+#ifndef CLUSTER_POLICY_POLICY_PROPOSE_H
+#define CLUSTER_POLICY_POLICY_PROPOSE_H
 
 #include "cluster/cluster_replication.h"
-#include "cluster/policy/policy.h"
+#include "cluster/policy/policy_diff.h"
 #include "cluster/policy/policy_make.h"
-#include "cluster/policy/policy_text.h"
 
-/* What an act needs of its server; the functions are those of server/core/core.h. */
+/* Access to the replicated state. The functions are those of struct core_ports (server/core/context.h). */
 struct policy_port {
     void *context;
     err_t (*propose)(void *context, const struct command *command, cluster_done_fn done, void *done_context);
@@ -20,56 +22,26 @@ struct policy_port {
     const uint8_t *(*node_id)(void *context);
     const struct rng *rng;
 };
-/* That of a server's cluster itself. */
-struct policy_port policy_cluster_port(struct cluster *cluster, const struct rng *rng);
 struct policy_maker policy_port_maker(const struct policy_port *port);
 
-/* The present revision. 0: the cluster is below level 2, and has none. */
-uint64_t policy_revision(const struct ks_state *state);
-
-struct policy_submission {
-    uint8_t id[POLICY_CHANGE_ID_LEN]; /* zeros: one is drawn */
-    uint64_t revision;                /* that it was made for; 0: whatever there is */
-    enum revision_origin way;
-    const char *author; /* a person, or what stands for one; cut to POLICY_AUTHOR_MAX */
-    const char *words;  /* NULL: the changes themselves */
-    const struct policy *policy;
-    const struct policy
-        *now; /* policy_make_current at the current revision, if the caller has it; else NULL */
-    const struct policy_text *changes; /* from now to policy, if the caller has compared them; else NULL */
-};
-
+/* err is E_OK, an error of policy_verify, or one of these:
+ *   E_STALE        The base revision is outdated or, if it equals 'revision', a new branch conflicts.
+ *   E_NO_QUORUM    The outcome is unknown. Repeating the change with the same ID reveals it.
+ *   E_UNSUPPORTED  The cluster is below level 2. */
 struct policy_result {
-    err_t err;         /* E_OK, or as below */
-    uint64_t revision; /* the new one, or the present one where nothing was changed */
-    bool changed;      /* false: the cluster had that policy */
-    struct eviction_counts hits;
-    char why[POLICY_TEXT_MAX]; /* of an error */
+    err_t err;
+    uint8_t id[POLICY_CHANGE_ID_LEN];
+    uint64_t revision;                /* the new revision, or the current one if nothing changed */
+    bool changed;                     /* False if the cluster already had this policy. */
+    struct eviction_counts evictions; /* the members that lost access */
+    char why[POLICY_TEXT_MAX];        /* explains an error */
 };
 
-/* done runs once, with
- * E_STALE        there is a newer revision than the act was made for: the present one is in the answer. If that is the
- *                same revision, a concurrent change of branches conflicts with it
- * E_NO_QUORUM    its fate is unknown, or nobody could commit it: the same id again tells
- * E_UNSUPPORTED  the cluster is below level 2
- * and whatever policy_verify_document says. At the earliest before this returns. E_NO_MEMORY, E_CRYPTO: done does not run. */
-typedef void (*policy_done_fn)(void *context, const struct policy_result *answer);
-err_t policy_propose(const struct policy_port *port, const struct policy_submission *ask, policy_done_fn done,
-                     void *context) MUST_USE;
-
-/* ---- the file of a server ---- */
-
-/* Says so of this server's file; of file only policy, revision and refused are asked for. digest is policy_make_digest of the
- * policy, or NULL to compute it. */
-err_t policy_file_note(const struct policy_port *port, const struct policy *policy, const uint8_t *digest,
-                       uint64_t revision, bool refused, cluster_done_fn done, void *context) MUST_USE;
-/* Records that the server has read the noted file again at this revision, and found it unchanged. */
-err_t policy_file_note_read(const struct policy_port *port, const struct policy_file *file, uint64_t read_at,
-                            cluster_done_fn done, void *context) MUST_USE;
-/* The revision at which the server last read the file, so any edit of it was made later. file->revision can be
- * newer, because it also advances when the cluster's policy comes to match the loaded file. */
-uint64_t policy_file_read_at(const struct policy_file *file);
-/* The print, as policy_merge takes it. */
-struct bytes policy_file_print(const struct policy_file *file);
+typedef void (*policy_done_fn)(void *context, const struct policy_result *result);
+/* diff starts from the current policy. Of commit, the caller sets revision, origin, author, summary and
+ * change_id, for which zeros mean a random ID. Both are borrowed until this returns or calls done, whichever
+ * is first. done is called once, except after E_NO_MEMORY. */
+err_t policy_propose(const struct policy_port *port, const struct policy_diff *diff,
+                     const struct cmd_policy_commit *commit, policy_done_fn done, void *context) MUST_USE;
 
 #endif

@@ -1,5 +1,5 @@
 /* level1.h - server behaviour at cluster level 1, needed only during a rolling upgrade from that level.
- * policy_offer_tick and core_rekey are the only dispatch points. */
+ * file_policy_tick and core_rekey are the only dispatch points. */
 #ifndef SERVER_COMPAT_LEVEL1_H
 #define SERVER_COMPAT_LEVEL1_H
 

@@ -81,14 +81,15 @@ struct core {
     struct rate_limit rate_limit;
     struct attempts attempts;
 
-    struct group_manager *manager; /* server/group */
-    struct gdoi_server *gdoi;      /* server/gdoi */
-    struct gikev2_server *gikev2;  /* server/gikev2 */
-    struct upstream *upstream;     /* server/upstream */
-    struct announcer *announcer;   /* server/announce; NULL until a group has peers */
-    uint64_t announce_check_ms;    /* next check for such a group */
-    struct succession *succession; /* server/succession; NULL unless the cluster replaced another */
-    struct offer_work *offer;      /* server/policy */
+    struct group_manager *manager;   /* server/group */
+    struct gdoi_server *gdoi;        /* server/gdoi */
+    struct gikev2_server *gikev2;    /* server/gikev2 */
+    struct upstream *upstream;       /* server/upstream */
+    struct announcer *announcer;     /* server/announce; NULL until a group has peers */
+    uint64_t announce_check_ms;      /* next check for such a group */
+    struct succession *succession;   /* server/succession; NULL unless the cluster replaced another */
+    struct file_policy *file_policy; /* server/policy */
+    struct unresolved_changes *unresolved_changes; /* server/policy */
 };
 
 #define core_state(core) ((core)->ports.state((core)->ports.context))

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "server/policy/policy_offer.h"
+#include "server/policy/file_policy.h"
 
 err_t core_open(struct core **out, const struct core_options *options)
 {
@@ -23,7 +23,8 @@ err_t core_open(struct core **out, const struct core_options *options)
     memcpy(core->attempts.seed, core->seed, sizeof(core->seed));
     rate_limit_init(&core->rate_limit, options->config->rate_per_s, options->config->rate_burst, core->seed);
     if (group_manager_open(core) != E_OK || gdoi_open(core, seeds, announce_notice) != E_OK ||
-        gikev2_open(core) != E_OK || upstream_open(core) != E_OK || policy_offer_open(core) != E_OK) {
+        gikev2_open(core) != E_OK || upstream_open(core) != E_OK || policy_report_open(core) != E_OK ||
+        file_policy_open(core) != E_OK) {
         core_free(core);
         return E_NO_MEMORY;
     }
@@ -42,7 +43,8 @@ void core_free(struct core *core)
     gikev2_close(core);
     group_manager_close(core);
     gdoi_close(core);
-    policy_offer_close(core);
+    file_policy_close(core);
+    policy_report_close(core);
     free(core);
 }
 
@@ -54,7 +56,7 @@ void core_configure(struct core *core, const struct ksd_config *config)
     core->gdoi->proposals = config->ike;
     core->rate_limit.rate_per_s = config->rate_per_s;
     core->rate_limit.burst = config->rate_burst;
-    policy_offer_want(core, reload);
+    file_policy_request_evaluation(core, reload);
     group_manager_reloaded(core);
     if (reload) {
         upstream_reloaded(core, before);
@@ -135,7 +137,7 @@ void core_applied(struct core *core, const struct command *command, const struct
     if (command->type == CMD_GROUP_LEADER)
         upstream_applied(core_state(core), result);
     else if (command->type == CMD_POLICY_COMMIT)
-        policy_offer_applied(core);
+        file_policy_cluster_changed(core);
 }
 
 void core_member_removed(struct core *core, const struct ks_group *group, const struct ks_member *member)
@@ -149,7 +151,7 @@ void core_ready(struct core *core, bool ready)
     core_enter(core);
     succession_load(core);
     if (ready && !core->ready)
-        policy_offer_want(core, false);
+        file_policy_request_evaluation(core, false);
     core->ready = ready;
     core_wake(core);
 }
@@ -162,7 +164,8 @@ void core_tick(struct core *core)
     succession_load(core);
     succession_tick(core);
     group_manager_tick(core, &next_ms);
-    policy_offer_tick(core);
+    policy_report_tick(core);
+    file_policy_tick(core);
     gdoi_tick(core);
     gikev2_tick(core, &next_ms);
     upstream_tick(core, &next_ms);
@@ -174,6 +177,11 @@ void core_tick(struct core *core)
 uint64_t core_wake_ms(const struct core *core)
 {
     return core->wake_ms;
+}
+
+size_t core_policy_differs(const struct core *core)
+{
+    return core->file_policy->reported_differences;
 }
 
 void core_lost(struct core *core, uint64_t count)

@@ -8,7 +8,7 @@
 #include "cluster/cluster_replication.h"
 #include "cluster/cluster_status.h"
 #include "cluster/command/level.h"
-#include "cluster/policy/policy_propose.h"
+#include "cluster/state/ks_revision.h"
 #include "server/daemon/server_parts.h"
 #include "server/rest/idempotency.h"
 
@@ -64,7 +64,7 @@ static err_t propose(struct server *server, const struct audit_record *record,
     sanitize(&audit->record);
     note_delay(&audit->record);
     memcpy(audit->record.node_id, cluster_node_id(server->cluster), NODE_ID_LEN);
-    audit->record.revision = policy_revision(cluster_state(server->cluster));
+    audit->record.revision = ks_revision_now(cluster_state(server->cluster));
     if (mark != NULL)
         audit->mark = *mark;
     err_t err = idempotency_blind(server->cluster, &audit->mark);

@@ -4,7 +4,8 @@
 
 #include "base/addr.h"
 
-/* Returns the member, after replacing it with an empty object if it is not one. NULL: out of memory. */
+/* Returns the member, after replacing it with an empty object if it is not one. Returns NULL without
+ * memory. */
 static json_t *object_at(json_t *parent, const char *name)
 {
     if (!json_is_object(json_object_get(parent, name)) &&
@@ -13,7 +14,7 @@ static json_t *object_at(json_t *parent, const char *name)
     return json_object_get(parent, name);
 }
 
-/* body_scan has bounded the depth. */
+/* The recursion is bounded, because body_scan limits the depth of a request. */
 static err_t merge(json_t *to, json_t *patch)
 {
     const char *name;
@@ -32,16 +33,16 @@ static err_t merge(json_t *to, json_t *patch)
 }
 
 /* Only RSA has a key size, so a change to ECDSA does not inherit it. null restores the defaults. */
-static err_t patch_signing(json_t *doc, json_t *patch)
+static err_t patch_signing(json_t *document, json_t *patch)
 {
     const char *algorithm = json_string_value(json_object_get(patch, "algorithm"));
     if (json_is_null(patch))
-        return json_object_set_new(doc, "signing", json_object()) == 0 ? E_OK : E_NO_MEMORY;
+        return json_object_set_new(document, "signing", json_object()) == 0 ? E_OK : E_NO_MEMORY;
     if (!json_is_object(patch))
         return E_RANGE;
     if (algorithm != NULL && strcasestr(algorithm, "ecdsa") != NULL)
-        json_object_del(json_object_get(doc, "signing"), "bits");
-    return json_object_size(patch) > 0 ? merge(object_at(doc, "signing"), patch) : E_OK;
+        json_object_del(json_object_get(document, "signing"), "bits");
+    return json_object_size(patch) > 0 ? merge(object_at(document, "signing"), patch) : E_OK;
 }
 
 /* "10.1.13.2" and "10.1.13.2/32" are the same peer. */
@@ -93,22 +94,23 @@ static err_t patch_list(json_t *list, const char *key, json_t *patch)
     return err;
 }
 
-static err_t patch_section(json_t *doc, const char *name, json_t *patch)
+static err_t patch_section(json_t *document, const char *name, json_t *patch)
 {
     if (strcmp(name, "signing") == 0)
-        return patch_signing(doc, patch);
+        return patch_signing(document, patch);
     if (strcmp(name, "psk") == 0)
-        return patch_list(json_object_get(doc, name), "peer", patch);
+        return patch_list(json_object_get(document, name), "peer", patch);
     if (strcmp(name, "groups") == 0 || strcmp(name, "trust_anchors") == 0)
-        return patch_list(json_object_get(doc, name), "name", patch);
+        return patch_list(json_object_get(document, name), "name", patch);
     return E_RANGE;
 }
 
-err_t policy_patch_apply(json_t *doc, json_t *patch)
+err_t policy_patch_apply(json_t *document, json_t *patch)
 {
     const char *name;
     json_t *section;
     err_t err = E_OK;
-    json_object_foreach(patch, name, section) err = err == E_OK ? patch_section(doc, name, section) : err;
+    json_object_foreach(patch, name, section) err =
+        err == E_OK ? patch_section(document, name, section) : err;
     return err;
 }

@@ -3,7 +3,7 @@
 
 #include "api/view/conf_text.h"
 #include "base/text/hex.h"
-#include "cluster/cluster_replication.h"
+#include "server/policy/policy_query.h"
 #include "server/policy/policy_request.h"
 #include "server/rest/rest.h"
 
@@ -61,8 +61,8 @@ static void parse_diff(struct op *op, struct call *call)
     struct policy_input *input = op->data;
     const char *to = request_parameter(call->request, "to");
     input->verb = POLICY_DIFF;
-    input->file = to != NULL && strcmp(to, "file") == 0;
-    read_revision(op, input->file ? NULL : to, "to", &input->to);
+    input->to_file = to != NULL && strcmp(to, "file") == 0;
+    read_revision(op, input->to_file ? NULL : to, "to", &input->to_revision);
     read_revision(op, request_parameter(call->request, "from"), "from", &input->revision);
 }
 
@@ -77,16 +77,16 @@ static void read_options(const struct call *call, struct reply *reply, struct po
     input->dry_run = handler_flag(call, reply, "dry_run");
     if (request_number(call->request, "previewed", 1, INT64_MAX, &input->previewed) != E_OK)
         reply_problem(reply, PROBLEM_BAD_REQUEST, "previewed: expected a revision number");
-    if (author != NULL && strlen(author) >= sizeof(input->author))
+    if (author != NULL && strlen(author) >= sizeof(input->author.name))
         reply_problem(reply, PROBLEM_BAD_REQUEST, "author: expected at most %zu bytes",
-                      sizeof(input->author) - 1);
-    user_attribution(call->user, author, input->author);
+                      sizeof(input->author.name) - 1);
+    user_attribution(call->user, author, input->author.name);
     input->claims_author = author != NULL && author[0] != '\0';
-    input->groups_only = !user_may(call->user->role, NEED_CRYPTO_OFFICER);
+    input->author.groups_only = !user_may(call->user->role, NEED_CRYPTO_OFFICER);
     if (act == NULL)
-        memcpy(input->act, call->mark->key, POLICY_ACT_LEN); /* retries are one change */
-    else if (strlen(act) != 2 * sizeof(input->act) ||
-             !hex_read(input->act, (const uint8_t *)act, POLICY_ACT_LEN))
+        memcpy(input->author.change_id, call->mark->key, POLICY_CHANGE_ID_LEN); /* retries are one change */
+    else if (strlen(act) != 2 * sizeof(input->author.change_id) ||
+             !hex_read(input->author.change_id, (const uint8_t *)act, POLICY_CHANGE_ID_LEN))
         reply_problem(reply, PROBLEM_BAD_REQUEST, "act: expected 32 random hexadecimal digits");
 }
 
@@ -150,7 +150,7 @@ static void parse_undo(struct op *op, struct call *call)
 static void parse_acl(struct op *op, struct call *call)
 {
     parse_group(op, call);
-    ((struct policy_input *)op->data)->acl = true;
+    ((struct policy_input *)op->data)->acl_only = true;
 }
 
 /* Accepts a group, or the one-group document that GET returns. */
@@ -193,18 +193,23 @@ static void parse_acl_put(struct op *op, struct call *call)
         reply_problem(&op->reply, PROBLEM_BAD_REQUEST, "entries: expected a list of ACL entries");
 }
 
-static void on_done(void *context, bool raced)
+static void on_done(void *context, bool lost_race)
 {
     struct op *op = context;
-    if (raced) /* A series of changes would otherwise restart a long dry run until it times out. */
+    if (lost_race) /* A series of changes would otherwise restart a long dry run until it times out. */
         op->flags |= OP_SERIAL;
-    if (!raced || !op_restart(op))
+    if (!lost_race || !op_restart(op))
         op_finish(op, E_OK);
 }
 
 static err_t run(struct op *op)
 {
-    return policy_request(op->core, cluster_store(op->cluster), op->data, &op->reply, on_done, op);
+    const struct policy_input *input = op->data;
+    if (input->verb != POLICY_SHOW && input->verb != POLICY_DIFF && input->verb != POLICY_HISTORY)
+        return policy_request_run(op->core, input, &op->reply, on_done, op);
+    policy_query_run(op->core, input, &op->reply);
+    op_finish(op, E_OK);
+    return E_OK;
 }
 
 static void close_input(struct op *op)

@@ -6,7 +6,7 @@
 #include "base/text/time_text.h"
 #include "cluster/cluster_replication.h"
 #include "cluster/cluster_status.h"
-#include "cluster/policy/policy_propose.h"
+#include "cluster/state/ks_revision.h"
 
 /* ---- the verdict ---- */
 
@@ -173,7 +173,7 @@ void status_health(const struct status_source *source, struct api_health *out)
     out->minority_ms = core_minority_until_ms(core);
     out->trust_expires_s = core_trust_expires_s(core);
     out->crl_due_s = core_crl_due_s(core);
-    out->policy_revision = policy_revision(cluster_state(source->cluster));
+    out->policy_revision = ks_revision_now(cluster_state(source->cluster));
     out->policy_differs = core_policy_differs(core);
     core_upstream_gauges(core, out);
     snprintf(out->raft_role, sizeof(out->raft_role), "%s", status.role != NULL ? status.role : "");

@@ -6,6 +6,7 @@
 
 #include "cluster/keys/timing.h"
 #include "proto/wire/vendor_id.h"
+#include "server/upstream/adopt.h"
 #include "server/upstream/findings.h"
 #include "server/upstream/upstream_internal.h"
 
@@ -105,8 +106,8 @@ static void on_told(void *context, const struct registration *reg)
     const char *refusal =
         group != NULL ? upstream_refusal(told, &group->record.config, false, &a->source) : NULL;
     if (refusal == upstream_finding_entries && a->source.adopts)
-        refusal = upstream_unadoptable(told);
-    if (refusal == NULL && group != NULL && upstream_make_way(a->core, group, told))
+        refusal = adopt_find_obstacle(told);
+    if (refusal == NULL && group != NULL && adopt_release_spi(a->core, group, told))
         refusal =
             "one of its TEKs has the same SPI as a local key, which is being replaced; try again in a minute";
     if (refusal == NULL) {

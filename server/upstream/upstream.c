@@ -7,6 +7,7 @@
 #include "cluster/cluster_replication.h"
 #include "cluster/keys/tek_follow.h"
 #include "cluster/keys/timing.h"
+#include "server/upstream/adopt.h"
 #include "server/upstream/findings.h"
 #include "server/upstream/take.h"
 #include "server/upstream/upstream_internal.h"
@@ -147,6 +148,8 @@ static err_t propose(struct core *core, struct upstream_work *w, const struct co
     return err;
 }
 
+static void on_adopted(struct core *core, uint64_t id, err_t err, const char *why);
+
 static void take(struct core *core, struct upstream_work *w, const struct ks_group *group,
                  const struct group_policy *learned, const struct push_received *push)
 {
@@ -156,12 +159,12 @@ static void take(struct core *core, struct upstream_work *w, const struct ks_gro
     bool differs = err == E_REFUSED && told.why == upstream_finding_entries;
     if (differs && !w->adopted && group->upstream.source.adopts) {
         w->adopted = true;
-        upstream_adopt(core, group, learned, &w->follow.source.servers[w->follow.at], w->id);
-        return; /* upstream_adopted goes on */
+        adopt_acl(core, group, learned, &w->follow.source.servers[w->follow.at], on_adopted, w->id);
+        return;
     }
     w->adopted = false;
     if (err == E_REFUSED)
-        upstream_make_way(core, group, learned);
+        adopt_release_spi(core, group, learned);
     if (err != E_OK || !told.changes) {
         taken(core, w, err, err == E_OK ? NULL : told.why != NULL ? told.why : err_text(err));
         return;
@@ -171,7 +174,7 @@ static void take(struct core *core, struct upstream_work *w, const struct ks_gro
         taken(core, w, err, NULL);
 }
 
-void upstream_adopted(struct core *core, uint64_t id, err_t err, const char *why)
+static void on_adopted(struct core *core, uint64_t id, err_t err, const char *why)
 {
     struct upstream_work *w = find_work(core, id);
     const struct ks_group *group = w != NULL ? group_of(core, w) : NULL;

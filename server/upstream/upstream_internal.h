@@ -32,13 +32,4 @@ void probe_watch_tick(struct core *core, uint64_t *next_ms);
 void probe_watch_end(struct core *core, enum probe_state state, const char *why); /* why may be NULL */
 void upstream_delete_sa(struct core *core, const struct registration *reg);
 
-/* Returns why the upstream's ACL cannot be adopted, or NULL. */
-const char *upstream_unadoptable(const struct group_policy *told);
-/* Commits the upstream's ACL as a policy change, then calls upstream_adopted. why is NULL for a lost proposal. */
-void upstream_adopt(struct core *core, const struct ks_group *group, const struct group_policy *told,
-                    const struct addr *server, uint64_t id);
-void upstream_adopted(struct core *core, uint64_t id, err_t err, const char *why);
-/* Starts replacing a local key that has the SPI of an upstream key. Returns true if there is one. */
-bool upstream_make_way(struct core *core, const struct ks_group *group, const struct group_policy *told);
-
 #endif

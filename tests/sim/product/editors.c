@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/policy/policy_propose.h"
+#include "tests/lib/policy_submit.h"
 #include "tests/sim/product/sim.h"
 
 enum { EDITORS = 3, EDIT_GROUP = 9000, GAP_MS = 700 };
@@ -112,19 +112,19 @@ static void edit(struct sim_editor *e, struct sim_server *s)
     if (!e->again) {
         uint64_t number = ++e->sim->acts_made;
         memcpy(e->id, &number, sizeof(number));
-        e->revision = policy_revision(state);
+        e->revision = ks_revision_now(state);
         e->object = sim_below(e->sim, SIM_OBJECTS);
         e->value = sim_below(e->sim, 4) == 0 ? 0 : 1 + sim_below(e->sim, 1000);
     }
     struct policy policy = {.has_groups = true, .groups = groups, .group_count = edited(e, state, groups)};
     struct policy_submission ask = {
-        .revision = e->revision, .way = POLICY_BY_REST, .author = "editor", .policy = &policy};
+        .revision = e->revision, .origin = POLICY_BY_REST, .author = "editor", .policy = &policy};
     memcpy(ask.id, e->id, sizeof(ask.id));
     if (e->again && e->sim->plant == PLANT_TWICE)
         ask.id[POLICY_CHANGE_ID_LEN - 1] ^= 1; /* as if it were another one */
     e->busy = true;                            /* the answer may come at once */
     e->sim->counts.calls++;
-    err_t err = policy_propose(&port, &ask, on_answer, e);
+    err_t err = policy_submit(&port, &ask, on_answer, e);
     SIM_CHECK(e->sim, "acts", err == E_OK, "an act is not taken: %s", err_text(err));
     shell_turn_soon(s);
     free(groups);
@@ -140,11 +140,11 @@ void editors_set_group(struct sim_server *s, struct group_config *config)
     struct policy_port port = port_of(s);
     struct policy policy = {.has_groups = true, .groups = config, .group_count = 1};
     struct policy_submission ask = {.id = {1},
-                                    .revision = policy_revision(cluster_state(s->cluster)),
-                                    .way = POLICY_BY_REST,
+                                    .revision = ks_revision_now(cluster_state(s->cluster)),
+                                    .origin = POLICY_BY_REST,
                                     .author = "operator",
                                     .policy = &policy};
-    err_t err = policy_propose(&port, &ask, on_group_set, s->sim);
+    err_t err = policy_submit(&port, &ask, on_group_set, s->sim);
     SIM_CHECK(s->sim, "acts", err == E_OK, "a change cannot be proposed: %s", err_text(err));
     shell_turn_soon(s);
 }
@@ -179,7 +179,7 @@ void editors_applied(struct sim_server *s, const struct command *command, const 
     if (s->sim->op != NULL && !s->ready)
         return; /* a new server has not the key of the digests yet; its state is the others' (I3) */
     note(s->sim, command->u.policy_commit.change_id, result->revision);
-    if (result->revision != policy_revision(state))
+    if (result->revision != ks_revision_now(state))
         return; /* sent again, and others came between */
     if (cluster_wrap_key(s->cluster)->version == 0)
         return; /* it has just joined, and cannot read digests yet */

@@ -2,7 +2,8 @@
 #include <stdlib.h>
 
 #include "cluster/policy/policy_propose.h"
-#include "server/policy/policy_offer.h"
+#include "cluster/state/ks_revision.h"
+#include "server/policy/file_policy.h"
 #include "storage/group_setting.h"
 #include "tests/sim/product/operator.h"
 
@@ -142,8 +143,8 @@ enum { FILE_LOOK_MS = 200 };
 
 static bool is_settled(const struct sim_server *s)
 {
-    return s->up && s->ready && !s->dying && !s->stopping && !s->core->offer->wanted &&
-           !s->core->offer->in_flight;
+    return s->up && s->ready && !s->dying && !s->stopping && !s->core->file_policy->is_pending &&
+           !s->core->file_policy->in_flight;
 }
 
 /* Refused, or with another edit beside it: the cluster says what came of both. */
@@ -157,7 +158,7 @@ static void on_file(struct sim *sim, void *arg, bool live)
         return;
     }
     if (live) {
-        bool alone = !s->gone && r->alone && r->edit == op->edits && !s->core->offer->refused;
+        bool alone = !s->gone && r->alone && r->edit == op->edits && !s->core->file_policy->has_rejected;
         const struct ks_group *group =
             alone ? ks_state_group_by_name(cluster_state(s->cluster), SIM_GROUP) : NULL;
         sim_trace(sim, "  server %d: the file is %s", s->index,
@@ -194,7 +195,7 @@ void operator_reload(struct sim *sim)
     s->config.groups = &s->file_group;
     s->config.group_count = 1;
     s->config.has_groups = true;
-    s->config.revision = policy_revision(state);
+    s->config.revision = ks_revision_now(state);
     sim->op->asking++;
     sim_trace(sim, "  server %d: reload", s->index);
     core_configure(s->core, &s->config);

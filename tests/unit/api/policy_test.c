@@ -73,7 +73,7 @@ static void paths_and_parameters_say_what_is_meant(void **state)
     input = input_of(&s, f, "GET", "/v1/policy/diff?from=3&to=file", "", "");
     assert_int_equal(input->verb, POLICY_DIFF);
     assert_int_equal(input->revision, 3);
-    assert_true(input->file);
+    assert_true(input->to_file);
     answer_it(&s, json_object(), "");
     answer_close(&s.answer);
     input = input_of(&s, f, "GET", "/v1/policy/revisions?limit=5", "", "");
@@ -92,11 +92,11 @@ static void an_act_says_for_what_by_whom_and_once(void **state)
         JSON(14) "If-Match: \"7\"\r\n", "{\"groups\": []}");
     const struct policy_input *policy = input;
     assert_int_equal(policy->verb, POLICY_PUT);
-    assert_non_null(strstr(policy->author, " (claims root@ops)"));
+    assert_non_null(strstr(policy->author.name, " (claims root@ops)"));
     assert_true(policy->dry_run);
     assert_true(policy->has_match);
     assert_int_equal(policy->match, 7);
-    assert_int_equal(policy->act[15], 15);
+    assert_int_equal(policy->author.change_id[15], 15);
     assert_true(json_is_array(json_object_get(policy->body, "groups")));
     answer_it(&s, json_object(), "");
     answer_close(&s.answer);

@@ -1,7 +1,7 @@
 /* conf_file.c - scenarios in which a server reloads the psk section of its ksd.conf. */
 #include <stdlib.h>
 
-#include "server/policy/policy_offer.h"
+#include "server/policy/file_policy.h"
 #include "tests/sim/product/revocation/world.h"
 
 static void add_key(struct world *w, struct sim_server *s, const char *peer, uint64_t secret)
@@ -28,7 +28,7 @@ static void reload(struct world *w, struct sim_server *s, const struct model_pol
     sim_trace(w->sim, "server %d: reloads a file with %zu keys", s->index, s->config.psk_count);
     core_configure(s->core, &s->config);
     shell_turn_soon(s);
-    SIM_UNTIL(w->sim, !s->core->offer->wanted && !s->core->offer->in_flight);
+    SIM_UNTIL(w->sim, !s->core->file_policy->is_pending && !s->core->file_policy->in_flight);
 }
 
 static void delete_key_in_file(struct world *w, struct sim_server *s, int item)

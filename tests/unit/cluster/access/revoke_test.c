@@ -308,11 +308,11 @@ static void change_policy(unsigned edits)
     world.previewed.count = 0;
     struct eviction_counts hits =
         policy_preview(&world.ks->state, policy, world.ks->now_ms, on_previewed, &world.previewed);
-    struct policy_submission ask = {.way = POLICY_BY_KSCTL, .author = "test", .policy = policy};
-    assert_ok(policy_propose(&port, &ask, keep_answer, &answer));
+    struct policy_submission ask = {.origin = POLICY_BY_KSCTL, .author = "test", .policy = policy};
+    assert_ok(policy_submit(&port, &ask, keep_answer, &answer));
     assert_ok(answer.err);
     policy_free(policy);
-    assert_memory_equal(&answer.hits, &hits, sizeof(hits));
+    assert_memory_equal(&answer.evictions, &hits, sizeof(hits));
     assert_int_equal(world.evicted.count, world.previewed.count);
     qsort(world.previewed.lines, world.previewed.count, sizeof(world.previewed.lines[0]), compare_lines);
     qsort(world.evicted.lines, world.evicted.count, sizeof(world.evicted.lines[0]), compare_lines);

@@ -357,7 +357,7 @@ static void revisions_restart_after_the_last_number(void **state)
     assert_ok(act(ks, &red_only).err);
     uint32_t seq = ks->state.policy.removed[0]->record.seq;
     restore(ks);
-    assert_int_equal(policy_revision(&ks->state), 3);
+    assert_int_equal(ks_revision_now(&ks->state), 3);
     struct policy_result answer = act(ks, &both);
     assert_ok(answer.err);
     assert_int_equal(answer.revision, 4);

@@ -1,11 +1,37 @@
 /* Acts in a cluster of three, from servers that do not lead. */
-#include "cluster/policy/policy_propose.h"
+#include "tests/lib/policy_submit.h"
 #include "tests/unit/cluster/node/three_fixture.h"
 
 struct answer {
     bool done;
     struct policy_result got;
 };
+
+static err_t port_propose(void *context, const struct command *command, cluster_done_fn done,
+                          void *done_context)
+{
+    return cluster_propose(context, command, done, done_context);
+}
+
+static const struct ks_state *port_state(void *context)
+{
+    return cluster_state(context);
+}
+
+static const struct wrap_key *port_wrap_key(void *context)
+{
+    return cluster_wrap_key(context);
+}
+
+static uint64_t port_now_ms(void *context)
+{
+    return cluster_now_ms(context);
+}
+
+static const uint8_t *port_node_id(void *context)
+{
+    return cluster_node_id(context);
+}
 
 static void on_answer(void *context, const struct policy_result *answer)
 {
@@ -14,14 +40,15 @@ static void on_answer(void *context, const struct policy_result *answer)
 
 static void propose(struct ks *by, const struct policy_spec *wanted, uint64_t revision, struct answer *out)
 {
-    struct policy_port port = policy_cluster_port(by->cluster, &rng_system);
+    struct policy_port port = {by->cluster, port_propose, port_state, port_wrap_key,
+                               port_now_ms, port_node_id, &rng_system};
     struct policy_maker maker = policy_port_maker(&port);
     struct policy *policy;
     assert_ok(policy_make(&maker, wanted, &policy));
     struct policy_submission ask = {
-        .revision = revision, .way = POLICY_BY_REST, .author = "ada", .policy = policy};
+        .revision = revision, .origin = POLICY_BY_REST, .author = "ada", .policy = policy};
     out->done = false;
-    assert_ok(policy_propose(&port, &ask, on_answer, out));
+    assert_ok(policy_submit(&port, &ask, on_answer, out));
     policy_free(policy);
 }
 

@@ -25,7 +25,7 @@ static void assert_then(struct ks *ks)
     assert_ok(ks_state_hash(&ks->state, hash));
     assert_memory_equal(hash, hash_then, sizeof(hash));
     assert_int_equal(ks->state.level, 1);
-    assert_int_equal(policy_revision(&ks->state), 0);
+    assert_int_equal(ks_revision_now(&ks->state), 0);
 }
 
 static void open_store(struct ks *ks)

@@ -1,4 +1,5 @@
 /* Documents: what differs in words, and two edits merged. */
+#include "cluster/policy/policy_file.h"
 #include "cluster/policy/policy_fingerprint.h"
 #include "cluster/policy/policy_history.h"
 #include "cluster/policy/policy_merge.h"
@@ -371,16 +372,18 @@ static void what_a_file_said_is_known_to_all(void **state)
     struct policy *file;
     assert_null(ks_revision_file_of(&ks->state, this_node));
     assert_ok(policy_make(&maker, &wanted, &file));
-    assert_ok(policy_file_note(&port, file, NULL, 7, true, keep_result, ks));
+    assert_ok(policy_make_digest(&maker, file, digest));
+    struct policy_file record = {.revision = 7, .refused = true};
+    memcpy(record.digest, digest, sizeof(digest));
+    assert_ok(policy_file_commit(&port, &record, file, 0, keep_result, ks));
     const struct policy_file *noted = ks_revision_file_of(&ks->state, this_node);
     assert_non_null(noted);
     assert_int_equal(noted->revision, 7);
     assert_true(noted->refused);
     assert_int_equal(noted->loaded_ms, ks->now_ms);
-    assert_ok(policy_make_digest(&maker, file, digest));
     assert_memory_equal(noted->digest, digest, sizeof(digest));
     assert_int_equal(noted->fingerprints.len, (RELEASED_SETTING_PARTS + 4) * POLICY_FINGERPRINT_LEN);
-    assert_ok(policy_file_note(&port, file, NULL, 8, false, keep_result, ks));
+    assert_ok(policy_file_commit(&port, &(struct policy_file){.revision = 8}, file, 0, keep_result, ks));
     assert_int_equal(ks->state.policy.file_count, 1);
     assert_false(ks_revision_file_of(&ks->state, this_node)->refused);
     policy_free(file);
@@ -423,7 +426,7 @@ static err_t use_documents(struct ks *ks, const struct policy_spec *wanted)
     }
     struct policy_submission ask = {.author = "ada", .policy = mine};
     if (err == E_OK)
-        err = policy_propose(&port, &ask, keep_answer, &answer);
+        err = policy_submit(&port, &ask, keep_answer, &answer);
     if (err == E_OK)
         err = answer.err;
     free(print);

@@ -3,9 +3,9 @@
 #define TESTS_UNIT_CLUSTER_POLICY_POLICY_FIXTURE_H
 
 #include "cluster/policy/policy_preview.h"
-#include "cluster/policy/policy_propose.h"
 #include "cluster/state/ks_parts.h"
 #include "cluster/state/ks_psk.h"
+#include "tests/lib/policy_submit.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
 
 static inline err_t port_propose(void *context, const struct command *command, cluster_done_fn done,
@@ -72,15 +72,15 @@ static inline struct policy_result act_as(struct ks *ks, const struct policy_spe
     struct eviction_counts ahead = policy_preview(&ks->state, policy, ks->now_ms, NULL, NULL);
     unsigned removed = ks->removed;
     struct policy_submission ask = {
-        .id = {id}, .revision = revision, .way = POLICY_BY_KSCTL, .author = "ada", .policy = policy};
-    assert_ok(policy_propose(&port, &ask, keep_answer, &answer));
+        .id = {id}, .revision = revision, .origin = POLICY_BY_KSCTL, .author = "ada", .policy = policy};
+    assert_ok(policy_submit(&port, &ask, keep_answer, &answer));
     policy_free(policy);
     if (answer.err != E_OK || !answer.changed || id != 0)
         return answer;
     /* The dry run predicts the evictions at every level, but older levels store an estimate. */
-    assert_int_equal(answer.hits.by_group, ahead.by_group);
+    assert_int_equal(answer.evictions.by_group, ahead.by_group);
     if (ks->state.level >= HOLDERS_LEVEL)
-        assert_memory_equal(&answer.hits, &ahead, sizeof(ahead));
+        assert_memory_equal(&answer.evictions, &ahead, sizeof(ahead));
     else
         assert_int_equal(ks->removed - removed, ahead.by_list + ahead.by_key);
     return answer;

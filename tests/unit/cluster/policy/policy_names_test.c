@@ -13,15 +13,15 @@ static void names_of_a_key_travel_with_it_and_leave_its_proof_alone(void **state
     wanted.psk_count = 1;
     assert_ok(act(ks, &wanted).err);
     uint64_t tag = ks_claim_tag(&ks->state, PROOF_PSK, &psk.peer.addr),
-             revision = policy_revision(&ks->state);
+             revision = ks_revision_now(&ks->state);
     assert_string_equal(ks_psk_for_peer(&ks->state, &psk.peer.addr)->names, psk.names);
     assert_ok(act(ks, &wanted).err); /* the same: no revision */
-    assert_int_equal(policy_revision(&ks->state), revision);
+    assert_int_equal(ks_revision_now(&ks->state), revision);
     psk.names = "*.example.net";
     assert_ok(act(ks, &wanted).err);
     assert_string_equal(ks_psk_for_peer(&ks->state, &psk.peer.addr)->names, psk.names);
     assert_int_equal(ks_claim_tag(&ks->state, PROOF_PSK, &psk.peer.addr), tag);
-    assert_int_equal(policy_revision(&ks->state), revision + 1);
+    assert_int_equal(ks_revision_now(&ks->state), revision + 1);
 }
 
 static err_t join_at(struct ks *ks, const char *name, uint8_t host)
@@ -55,10 +55,10 @@ static void who_loses_its_name_is_out_and_counted(void **state)
     assert_err(join_at(ks, "another.example.net", 5), E_STALE);
     assert_ok(join_at(ks, "vault.example.net", 5));
     psk.names = "vault.example.net";
-    assert_int_equal(act(ks, &wanted).hits.by_key, 0);
+    assert_int_equal(act(ks, &wanted).evictions.by_key, 0);
     assert_int_equal(group_of(ks, 1)->members.count, 1);
     psk.names = "safe.example.net";
-    assert_int_equal(act(ks, &wanted).hits.by_key, 1);
+    assert_int_equal(act(ks, &wanted).evictions.by_key, 1);
     assert_int_equal(group_of(ks, 1)->members.count, 0);
     assert_true(timeline_has_request(group_of(ks, 1), REQUEST_RESET));
 }

@@ -187,7 +187,7 @@ static void random_acts_from_two_sides(struct ks *ks, uint64_t seed)
     for (uint8_t i = 0; i < NAMES; i++)
         sides[0].model.labels[i] = sides[1].model.labels[i] = models[1].labels[i] = i;
     for (int step = 0; step < STEPS; step++) {
-        uint64_t now = policy_revision(&ks->state);
+        uint64_t now = ks_revision_now(&ks->state);
         struct side *side = &sides[draw_below(&d, 2)];
         if (draw_below(&d, 3) != 0) {
             side->model = models[now];
@@ -206,13 +206,13 @@ static void random_acts_from_two_sides(struct ks *ks, uint64_t seed)
             models[answer.revision] = side->model;
             side->revision = answer.revision;
         }
-        assert_now(ks, &models[policy_revision(&ks->state)]);
+        assert_now(ks, &models[ks_revision_now(&ks->state)]);
         live(ks, &d);
         if (step % 50 == 49)
             assert_past(ks, models);
     }
     assert_true(refused > STEPS / 20);
-    assert_true(ks->state.policy.revision_count < policy_revision(&ks->state)); /* old ones have left */
+    assert_true(ks->state.policy.revision_count < ks_revision_now(&ks->state)); /* old ones have left */
 }
 
 static void the_state_is_what_the_last_accepted_act_said(void **state)
@@ -240,7 +240,7 @@ static void the_last_64_revisions_stay_and_1024_of_a_day(void **state)
     blue.tek_lifetime_s = 300;
     assert_ok(act(ks, &wanted).err);
     assert_int_equal(ks->state.policy.revision_count, REVISION_KEPT);
-    assert_int_equal(policy_revision(&ks->state), REVISION_MAX + 12);
+    assert_int_equal(ks_revision_now(&ks->state), REVISION_MAX + 12);
 }
 
 static struct policy_result bring_back(struct ks *ks, uint64_t revision)
@@ -253,8 +253,8 @@ static struct policy_result bring_back(struct ks *ks, uint64_t revision)
     assert_ok(store_begin_read(ks->store, &txn));
     assert_ok(policy_history_read(&maker, txn, revision, &past));
     store_abort(txn);
-    struct policy_submission ask = {.way = POLICY_BY_ROLLBACK, .author = "ada", .policy = past};
-    assert_ok(policy_propose(&port, &ask, keep_answer, &answer));
+    struct policy_submission ask = {.origin = POLICY_BY_ROLLBACK, .author = "ada", .policy = past};
+    assert_ok(policy_submit(&port, &ask, keep_answer, &answer));
     policy_free(past);
     return answer;
 }
@@ -357,7 +357,7 @@ static void an_act_that_was_under_way_in_a_snapshot_comes_true_alike(void **stat
                           .u.policy_commit = {.change_id = {5},
                                               .part_count = 1,
                                               .part_digest = ks_parts_digest(0, writer_bytes(&w)),
-                                              .revision = policy_revision(&a->state),
+                                              .revision = ks_revision_now(&a->state),
                                               .author = "ada"}};
     assert_ok(apply(a, &all));
     assert_ok(apply(b, &all));

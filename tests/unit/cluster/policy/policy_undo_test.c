@@ -77,7 +77,7 @@ static struct policy_result commit(struct ks *ks, struct policy *policy)
 {
     struct policy_port port = port_of(ks);
     struct policy_result answer = {.err = E_INTERNAL};
-    assert_ok(policy_propose(&port, &(struct policy_submission){.policy = policy}, keep_answer, &answer));
+    assert_ok(policy_submit(&port, &(struct policy_submission){.policy = policy}, keep_answer, &answer));
     policy_free(policy);
     return answer;
 }
@@ -163,7 +163,7 @@ static size_t model_restores(const struct model *from, const struct model *to)
 static struct policy *checked_undo(struct ks *ks, const struct model *history, uint64_t revision,
                                    struct model *expected)
 {
-    uint64_t last = policy_revision(&ks->state);
+    uint64_t last = ks_revision_now(&ks->state);
     struct policy *result;
     struct policy_text *differences, *restores;
     bool possible = model_undo(history, revision, last, expected);
@@ -196,7 +196,7 @@ static void an_undo_reverses_one_revision_or_reports_a_conflict(void **state)
         draw_init(&d, seed);
         ks->quick = true;
         for (unsigned step = 0; step < STEPS; step++) {
-            uint64_t last = policy_revision(&ks->state), back = draw_below(&d, 7);
+            uint64_t last = ks_revision_now(&ks->state), back = draw_below(&d, 7);
             struct policy *policy = last >= back + 2 ? checked_undo(ks, history, last - back, &next) : NULL;
             conflicts += last >= back + 2 && policy == NULL;
             across_later += policy != NULL && back > 0;
@@ -253,7 +253,7 @@ static void an_outdated_document_never_restores_withdrawn_access(void **state)
     draw_init(&d, 1);
     ks->quick = true;
     for (unsigned step = 0; step < 4 * STEPS; step++) {
-        uint64_t last = policy_revision(&ks->state), known_revision = 1 + draw_below(&d, (unsigned)last);
+        uint64_t last = ks_revision_now(&ks->state), known_revision = 1 + draw_below(&d, (unsigned)last);
         struct model next = history[last];
         for (unsigned i = 1 + draw_below(&d, 3); i > 0; i--)
             edit(&d, &next);
@@ -479,7 +479,7 @@ static void assert_branch_wins(struct ks *ks, const struct model *model, unsigne
                                              .group_count = 1,
                                              .groups = {1}}};
     port.propose = propose_after_branch;
-    assert_ok(policy_propose(&port, &(struct policy_submission){.policy = policy}, keep_answer, &answer));
+    assert_ok(policy_submit(&port, &(struct policy_submission){.policy = policy}, keep_answer, &answer));
     assert_err(answer.err, E_STALE);
     assert_err(commit(ks, policy).err, E_CONFIG);
     const struct psk_record *key = ks_branch_key(&ks->state, &racing.branch);

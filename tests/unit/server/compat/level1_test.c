@@ -1,5 +1,6 @@
 /* level1_test.c - how the server differs at cluster level 1, and the upgrade from it. */
 #include "cluster/policy/policy_propose.h"
+#include "cluster/state/ks_revision.h"
 #include "tests/unit/server/fleet.h"
 
 static void only_commands_of_level_1_are_proposed(void **state)
@@ -39,7 +40,7 @@ static void the_file_of_the_primary_is_applied_without_a_revision(void **state)
     rig->groups[0].tek_lifetime_s = 3600;
     rig_reload(rig);
     assert_int_equal(rig_g1(rig)->record.config.tek_lifetime_s, 3600);
-    assert_int_equal(policy_revision(&rig->state), 0);
+    assert_int_equal(ks_revision_now(&rig->state), 0);
     assert_int_equal(events_since(POLICY_CHANGED) + events_since(COOP_CONFIG_MISMATCH), 0);
     rig_free(rig);
 }

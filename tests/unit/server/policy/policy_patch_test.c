@@ -57,12 +57,12 @@ static void a_patch_changes_only_what_it_names(void **state)
     };
     (void)state;
     for (size_t i = 0; i < ARRAY_LEN(rows); i++) {
-        json_t *doc = parse(rows[i].before), *patch = parse(rows[i].patch);
+        json_t *document = parse(rows[i].before), *patch = parse(rows[i].patch);
         json_t *after = rows[i].after != NULL ? parse(rows[i].after) : NULL;
-        err_t err = policy_patch_apply(doc, patch);
-        if (after != NULL ? err != E_OK || !json_equal(doc, after) : err != E_RANGE)
-            fail_msg("%s gave %s: %s", rows[i].patch, err_name(err), json_dumps(doc, 0));
-        json_decref(doc);
+        err_t err = policy_patch_apply(document, patch);
+        if (after != NULL ? err != E_OK || !json_equal(document, after) : err != E_RANGE)
+            fail_msg("%s gave %s: %s", rows[i].patch, err_name(err), json_dumps(document, 0));
+        json_decref(document);
         json_decref(patch);
         json_decref(after);
     }

@@ -1,8 +1,8 @@
-/* policy_rig.h - the rig with a node table, for tests of its policy. */
+/* policy_rig.h - adds a table of key servers to the server rig, as tests of policy changes need. */
 #ifndef TESTS_UNIT_SERVER_POLICY_POLICY_RIG_H
 #define TESTS_UNIT_SERVER_POLICY_POLICY_RIG_H
 
-#include "server/policy/policy_parts.h"
+#include "cluster/state/ks_revision.h"
 #include "tests/unit/server/rig.h"
 
 static inline void apply_now(struct rig *rig, const struct command *command)
@@ -12,23 +12,24 @@ static inline void apply_now(struct rig *rig, const struct command *command)
 
 static inline void add_node(struct rig *rig, uint8_t id, struct addr addr)
 {
-    struct command set = {.type = CMD_NODE_SET, .time_ms = rig_wall(rig)};
-    struct node_record *node = &set.u.node_set.node;
+    struct command command = {.type = CMD_NODE_SET, .time_ms = rig_wall(rig)};
+    struct node_record *node = &command.u.node_set.node;
     memset(node->id, id, NODE_ID_LEN);
     node->role = NODE_VOTER;
     node->priority = 100;
     node->address = addr;
     node->cluster = (struct endpoint){addr, 8481};
-    apply_now(rig, &set);
+    apply_now(rig, &command);
 }
 
-/* A cluster that this server founded a moment ago; others may have joined since. */
-static inline struct rig *founded_with(uint8_t others)
+/* Returns a cluster that this server has just bootstrapped, and that joined_count other servers have
+ * joined. */
+static inline struct rig *bootstrap_with(uint8_t joined_count)
 {
     struct rig *rig = rig_new();
     rig->config.has_anchors = rig->config.has_signing = false; /* The file has only groups and keys. */
     add_node(rig, 0x11, addr_v4(10, 1, 11, 2));
-    for (uint8_t i = 0; i < others; i++)
+    for (uint8_t i = 0; i < joined_count; i++)
         add_node(rig, (uint8_t)(0x22 + i), addr_v4(10, 1, 12, (uint8_t)(2 + i)));
     events_mark();
     core_ready(rig->core, true);
@@ -36,14 +37,14 @@ static inline struct rig *founded_with(uint8_t others)
     return rig;
 }
 
-static inline struct rig *founded(void)
+static inline struct rig *bootstrap(void)
 {
-    return founded_with(0);
+    return bootstrap_with(0);
 }
 
 static inline uint64_t revision(const struct rig *rig)
 {
-    return policy_revision(&rig->state);
+    return ks_revision_now(&rig->state);
 }
 
 #endif

@@ -1,58 +1,70 @@
-/* policy_offer_test.c - a configuration file and the cluster's policy: the table of what comes of it, and the same with a core and
- * a replicated state of level 2. */
+/* Tests when the policy in ksd.conf changes the cluster's policy. rig->config stands for the file. */
 #include "cluster/state/ks_psk.h"
 #include "cluster/state/ks_revision.h"
-#include "server/policy/policy_offer.h"
+#include "server/policy/file_policy.h"
+
+#include "cluster/policy/policy_file.h"
+#include "tests/lib/policy_submit.h"
 #include "tests/unit/server/policy/policy_rig.h"
 
-/* ---- the table ---- */
+/* ---- the decision ---- */
 
-static void a_file_is_obeyed_only_where_an_operator_changed_it(void **state)
+static void only_an_operators_edits_are_proposed(void **state)
 {
     (void)state;
     static const struct {
-        const char *what;
-        struct offer_case c;
-        enum offer offer;
+        const char *situation;
+        struct file_facts facts;
+        enum file_action action;
     } rows[] = {
-        {"it says what the cluster has", {.same = true, .has_base = true, .current = true}, OFFER_SAME},
-        {"the same, at a new server", {.same = true}, OFFER_SAME},
-        {"the same as the cluster, though it was refused once",
-         {.same = true, .has_base = true, .refused = true},
-         OFFER_SAME},
-        {"a new cluster takes its first file", {.fresh = true}, OFFER_ACT},
-        {"a server joined, with a file of its own", {0}, OFFER_BASE},
-        {"the same, reloaded", {.reload = true}, OFFER_BASE},
-        {"nobody touched the file, the cluster changed", {.has_base = true, .unchanged = true}, OFFER_SHOW},
-        {"the same, reloaded", {.has_base = true, .unchanged = true, .reload = true}, OFFER_SHOW},
-        {"an edit, then a start", {.has_base = true, .current = true, .obeyed = true}, OFFER_ACT},
+        {"the file matches the cluster",
+         {.matches_cluster = true, .has_base = true, .base_is_current = true},
+         FILE_CONFIRM},
+        {"the file of a new server matches the cluster", {.matches_cluster = true}, FILE_CONFIRM},
+        {"a rejected file now matches the cluster",
+         {.matches_cluster = true, .has_base = true, .was_rejected = true},
+         FILE_CONFIRM},
+        {"the first file of a new cluster", {.is_new_cluster = true}, FILE_APPLY},
+        {"a server joins with a different file", {0}, FILE_RECORD},
+        {"a joined server reloads before it has a base", {.is_reload = true}, FILE_RECORD},
+        {"an unedited file after a change elsewhere", {.has_base = true, .matches_base = true}, FILE_IGNORE},
+        {"a reload of an unedited file",
+         {.has_base = true, .matches_base = true, .is_reload = true},
+         FILE_IGNORE},
+        {"an edit, then a start",
+         {.has_base = true, .base_is_current = true, .base_was_applied = true},
+         FILE_APPLY},
         {"an edit, then a reload",
-         {.has_base = true, .current = true, .obeyed = true, .reload = true},
-         OFFER_ACT},
-        {"an edit of a file that was never obeyed",
-         {.has_base = true, .current = true, .reload = true},
-         OFFER_MERGE},
-        {"an edit here and one elsewhere", {.has_base = true}, OFFER_MERGE},
-        {"an edit of what the cluster says now, though the file was another before",
-         {.has_base = true, .written = true, .reload = true},
-         OFFER_ACT},
-        {"the same at a server that joined", {.written = true}, OFFER_BASE},
-        {"refused on Monday, started on Thursday",
-         {.has_base = true, .current = true, .refused = true},
-         OFFER_SHOW},
-        {"refused on Monday, reloaded on Thursday",
-         {.has_base = true, .current = true, .obeyed = true, .refused = true, .reload = true},
-         OFFER_ACT},
-        {"the same, and others changed the policy",
-         {.has_base = true, .refused = true, .reload = true},
-         OFFER_MERGE},
+         {.has_base = true, .base_is_current = true, .base_was_applied = true, .is_reload = true},
+         FILE_APPLY},
+        {"an edit of a file that was never applied",
+         {.has_base = true, .base_is_current = true, .is_reload = true},
+         FILE_MERGE},
+        {"an edit here and one elsewhere", {.has_base = true}, FILE_MERGE},
+        {"an edit that names the current revision",
+         {.has_base = true, .names_current_revision = true, .is_reload = true},
+         FILE_APPLY},
+        {"a joined server's file names the current revision", {.names_current_revision = true}, FILE_RECORD},
+        {"a restart with a rejected file",
+         {.has_base = true, .base_is_current = true, .was_rejected = true},
+         FILE_IGNORE},
+        {"a reload of a rejected file",
+         {.has_base = true,
+          .base_is_current = true,
+          .base_was_applied = true,
+          .was_rejected = true,
+          .is_reload = true},
+         FILE_APPLY},
+        {"a reload of a rejected file after a change elsewhere",
+         {.has_base = true, .was_rejected = true, .is_reload = true},
+         FILE_MERGE},
     };
     for (size_t i = 0; i < ARRAY_LEN(rows); i++)
-        if (policy_offer_decide(&rows[i].c) != rows[i].offer)
-            fail_msg("%s: %d", rows[i].what, (int)policy_offer_decide(&rows[i].c));
+        if (file_policy_decide(&rows[i].facts) != rows[i].action)
+            fail_msg("%s: %d", rows[i].situation, (int)file_policy_decide(&rows[i].facts));
 }
 
-/* ---- the same with all of it ---- */
+/* ---- with a running server ---- */
 
 static void reload(struct rig *rig)
 {
@@ -61,7 +73,7 @@ static void reload(struct rig *rig)
     rig_pass(rig, 1000);
 }
 
-/* The process ends and starts again, with the file as it is now. */
+/* Restarts the server with the current rig->config as its file. */
 static void restart(struct rig *rig)
 {
     rig_kill_core(rig);
@@ -71,32 +83,32 @@ static void restart(struct rig *rig)
     rig_pass(rig, 1000);
 }
 
-static void on_changed(void *context, const struct policy_result *answer)
+static void save_result(void *context, const struct policy_result *result)
 {
-    *(struct policy_result *)context = *answer;
+    *(struct policy_result *)context = *result;
 }
 
-/* By somebody else, as ksctl policy apply does. */
-static void change_elsewhere(struct rig *rig, uint32_t tek_s, uint32_t kek_s)
+/* Sets the lifetimes of G1 without touching the file, as ksctl policy apply would. */
+static void change_elsewhere(struct rig *rig, uint32_t tek_lifetime_s, uint32_t kek_lifetime_s)
 {
     struct policy_maker maker = {&rig->state, &rig->wrap, &rig->rng};
     struct policy_port port = policy_port_of(rig->core);
     struct policy *policy = NULL;
-    struct policy_result answer = {.err = E_STATE};
+    struct policy_result result = {.err = E_STATE};
     assert_ok(policy_make_current(&maker, &policy));
-    policy->groups[0].tek_lifetime_s = tek_s;
-    policy->groups[0].kek_lifetime_s = kek_s;
-    struct policy_submission ask = {.way = POLICY_BY_KSCTL, .author = "somebody", .policy = policy};
-    assert_ok(policy_propose(&port, &ask, on_changed, &answer));
+    policy->groups[0].tek_lifetime_s = tek_lifetime_s;
+    policy->groups[0].kek_lifetime_s = kek_lifetime_s;
+    struct policy_submission submission = {.origin = POLICY_BY_KSCTL, .author = "somebody", .policy = policy};
+    assert_ok(policy_submit(&port, &submission, save_result, &result));
     policy_free(policy);
     rig_pass(rig, 100);
-    assert_ok(answer.err);
+    assert_ok(result.err);
 }
 
-static void a_new_cluster_takes_its_first_file_and_no_other(void **state)
+static void a_new_cluster_applies_its_first_file_once(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     assert_int_equal(events_since(POLICY_CHANGED), 1);
     assert_int_equal(revision(rig), 2);
     assert_non_null(rig_g1(rig));
@@ -108,12 +120,12 @@ static void a_new_cluster_takes_its_first_file_and_no_other(void **state)
     rig_free(rig);
 }
 
-static void an_edit_counts_after_a_reload_and_after_a_start(void **state)
+static void an_edit_is_applied_by_a_reload_or_a_restart(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     rig->groups[0].tek_lifetime_s = 3600;
-    rig->primary = false; /* which does not matter */
+    rig->primary = false; /* Any server may propose a change. */
     reload(rig);
     assert_int_equal(events_since(POLICY_CHANGED), 1);
     assert_int_equal(revision(rig), 3);
@@ -131,7 +143,7 @@ static void an_edit_counts_after_a_reload_and_after_a_start(void **state)
 static void every_changed_acl_is_reviewed_once(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     rig->groups[1] = rig_group("G2", 4444);
     rig->config.group_count = 2;
     for (size_t i = 0; i < rig->config.group_count; i++) {
@@ -146,10 +158,10 @@ static void every_changed_acl_is_reviewed_once(void **state)
     rig_free(rig);
 }
 
-static void a_file_that_is_loaded_while_the_one_before_is_committed_counts_too(void **state)
+static void a_reload_during_a_commit_is_applied_afterwards(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     rig->commit = RIG_HOLD;
     rig->groups[0].tek_lifetime_s = 3600;
     reload(rig);
@@ -161,16 +173,16 @@ static void a_file_that_is_loaded_while_the_one_before_is_committed_counts_too(v
     rig_free(rig);
 }
 
-static void sections_that_are_absent_say_nothing(void **state)
+static void an_omitted_section_is_left_unchanged(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     rig->config.has_groups = rig->config.has_psks = false;
     rig->config.group_count = rig->config.psk_count = 0;
     reload(rig);
     assert_int_equal(revision(rig), 2);
     assert_non_null(rig_g1(rig));
-    rig->config.has_psks = true; /* a list that is there, and empty */
+    rig->config.has_psks = true; /* An empty list removes all keys. */
     reload(rig);
     assert_int_equal(revision(rig), 3);
     assert_int_equal(rig->state.psks.count, 0);
@@ -178,16 +190,16 @@ static void sections_that_are_absent_say_nothing(void **state)
     rig_free(rig);
 }
 
-static void what_others_changed_stays_if_it_is_another_part(void **state)
+static void edits_of_different_settings_are_merged(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     events_mark();
     change_elsewhere(rig, 7200, 43200);
     assert_int_equal(revision(rig), 3);
     assert_int_equal(events_since(COOP_CONFIG_MISMATCH), 1);
     assert_int_equal(core_policy_differs(rig->core), 1);
-    restart(rig); /* an old file, which nobody touched */
+    restart(rig); /* The file is outdated, but unedited. */
     assert_int_equal(revision(rig), 3);
     assert_int_equal(rig_g1(rig)->record.config.kek_lifetime_s, 43200);
     rig->groups[0].tek_lifetime_s = 3600;
@@ -198,18 +210,18 @@ static void what_others_changed_stays_if_it_is_another_part(void **state)
     rig_free(rig);
 }
 
-/* The file says again what it said when the cluster had that too. Whether an operator means it nobody knows, unless the file names the
- * revision that it was written from. */
-static void an_edit_back_to_what_the_file_said_is_told_or_done(void **state)
+/* A section returns to the file with its earlier values. That could be an old copy, so it reverts the
+ * cluster's change only if the file names the current revision. */
+static void a_section_that_returns_unedited_needs_the_current_revision(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     rig->config.has_groups = rig->config.has_psks = false;
     rig->config.group_count = rig->config.psk_count = 0;
     reload(rig);
     change_elsewhere(rig, 3600, 86400);
     rig->config.has_groups = true;
-    rig->config.group_count = 1; /* with 7200 */
+    rig->config.group_count = 1; /* Its TEK lifetime is still 7200. */
     reload(rig);
     assert_int_equal(events_since(POLICY_CHANGED), 0);
     assert_int_equal(events_since(COOP_CONFIG_MISMATCH), 1);
@@ -223,15 +235,16 @@ static void an_edit_back_to_what_the_file_said_is_told_or_done(void **state)
     rig_free(rig);
 }
 
-/* The log says that the file differs from revision 3. The operator writes that number into it, and nothing else. */
-static void a_file_counts_when_the_present_revision_is_written_into_it(void **state)
+/* The log says that the file differs from revision 3. The operator writes that number into it, and nothing
+ * else. */
+static void a_file_that_names_the_current_revision_is_applied_whole(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     change_elsewhere(rig, 3600, 86400);
     reload(rig);
     assert_int_equal(events_since(COOP_CONFIG_MISMATCH), 1);
-    rig->config.revision = 2; /* too old: told again */
+    rig->config.revision = 2; /* An older revision only repeats the warning. */
     reload(rig);
     assert_int_equal(events_since(COOP_CONFIG_MISMATCH), 1);
     assert_int_equal(revision(rig), 3);
@@ -240,7 +253,7 @@ static void a_file_counts_when_the_present_revision_is_written_into_it(void **st
     assert_int_equal(events_since(POLICY_CHANGED), 1);
     assert_int_equal(revision(rig), 4);
     assert_int_equal(rig_g1(rig)->record.config.tek_lifetime_s, 7200);
-    change_elsewhere(rig, 1800, 86400); /* the number in the file is an old one now, and stays so */
+    change_elsewhere(rig, 1800, 86400); /* The revision in the file is now outdated. */
     reload(rig);
     restart(rig);
     assert_int_equal(rig_g1(rig)->record.config.tek_lifetime_s, 1800);
@@ -252,11 +265,11 @@ static uint64_t read_at(struct rig *rig)
     return policy_file_read_at(ks_revision_file_of(&rig->state, rig->node_id));
 }
 
-/* An edit on disk is checked against the revisions since then (cluster/policy/policy_stale.h). */
-static void only_reading_the_file_dates_it(void **state)
+/* An edit on disk is checked against the revisions after read_at (cluster/policy/policy_stale.h). */
+static void read_at_advances_only_when_the_file_is_read(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     change_elsewhere(rig, 3600, 86400);
     change_elsewhere(rig, 7200, 86400);
     core_ready(rig->core, false);
@@ -273,20 +286,19 @@ static void only_reading_the_file_dates_it(void **state)
     rig->groups[0].tek_lifetime_s = 2400;
     reload(rig);
     restart(rig);
-    assert_int_equal(read_at(rig), 5); /* A rejected file does not count. */
+    assert_int_equal(read_at(rig), 5); /* A rejected file does not advance it. */
     rig_free(rig);
 }
 
-/* There and back at one server, as at each other one. */
-static void a_file_that_is_edited_back_counts(void **state)
+static void an_edit_can_be_reverted_in_the_file(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     for (uint32_t i = 0; i < 3; i++) {
         rig->groups[0].tek_lifetime_s = 3600;
         reload(rig);
         assert_int_equal(rig_g1(rig)->record.config.tek_lifetime_s, 3600);
-        change_elsewhere(rig, 3600, 43200 + i); /* another part, in between */
+        change_elsewhere(rig, 3600, 43200 + i); /* This changes only the KEK lifetime. */
         rig->groups[0].tek_lifetime_s = 7200;
         reload(rig);
         assert_int_equal(events_since(POLICY_CHANGED), 1);
@@ -296,11 +308,10 @@ static void a_file_that_is_edited_back_counts(void **state)
     rig_free(rig);
 }
 
-/* Refused on Monday. The service restarts on Thursday. */
-static void a_conflict_is_refused_and_does_not_come_true_later(void **state)
+static void a_rejected_conflict_is_not_applied_by_a_restart(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     change_elsewhere(rig, 1800, 86400);
     rig->groups[0].tek_lifetime_s = 3600;
     reload(rig);
@@ -310,38 +321,38 @@ static void a_conflict_is_refused_and_does_not_come_true_later(void **state)
     assert_int_equal(events_since(POLICY_REFUSED), 0);
     assert_int_equal(events_since(COOP_CONFIG_MISMATCH), 1);
     assert_int_equal(revision(rig), 3);
-    reload(rig); /* asked again, it answers again */
+    reload(rig); /* A reload evaluates the file again. */
     assert_int_equal(events_since(POLICY_REFUSED), 1);
     assert_int_equal(rig_g1(rig)->record.config.tek_lifetime_s, 1800);
     rig_free(rig);
 }
 
-/* ksctl policy apply --over made the refused file count. */
-static void a_file_that_the_cluster_agrees_with_by_now_can_be_edited_on(void **state)
+/* ksctl policy apply --over has this effect. */
+static void a_rejected_file_becomes_the_base_once_the_cluster_matches_it(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     change_elsewhere(rig, 1800, 86400);
     rig->groups[0].tek_lifetime_s = 3600;
     reload(rig);
     assert_int_equal(events_since(POLICY_REFUSED), 1);
     change_elsewhere(rig, 3600, 86400);
-    rig->groups[0].tek_lifetime_s = 7200; /* as at first */
+    rig->groups[0].tek_lifetime_s = 7200; /* the original value */
     reload(rig);
     assert_int_equal(events_since(POLICY_CHANGED), 1);
     assert_int_equal(rig_g1(rig)->record.config.tek_lifetime_s, 7200);
     rig_free(rig);
 }
 
-static void without_a_quorum_an_edit_is_refused_and_stays_refused(void **state)
+static void an_edit_without_quorum_is_rejected_until_the_next_reload(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     core_ready(rig->core, false);
     rig->groups[0].tek_lifetime_s = 3600;
     reload(rig);
-    assert_int_equal(events_since(POLICY_REFUSED), 0); /* the others may be electing */
-    rig_pass(rig, OFFER_RELOAD_MS);
+    assert_int_equal(events_since(POLICY_REFUSED), 0); /* It waits, in case an election is running. */
+    rig_pass(rig, FILE_POLICY_RELOAD_WAIT_MS);
     assert_int_equal(events_since(POLICY_REFUSED), 1);
     core_ready(rig->core, true);
     rig_pass(rig, 1000);
@@ -362,7 +373,7 @@ static void drop_result(void *context, const struct apply_result *result)
 static void a_loss_of_protection_is_recorded_even_if_the_result_is_lost(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     rig->commit = RIG_HOLD;
     assert_ok(prefix_parse(&rig->groups[0].selectors[0].dst, "192.169.0.0/16"));
     reload(rig);
@@ -383,20 +394,19 @@ static void a_loss_of_protection_is_recorded_even_if_the_result_is_lost(void **s
     rig_free(rig);
 }
 
-/* Its file is two years old. */
-static void others_may_join_before_the_first_file_counts(void **state)
+static void the_first_file_is_applied_even_if_other_servers_have_joined(void **state)
 {
-    struct rig *rig = founded_with(2);
+    struct rig *rig = bootstrap_with(2);
     (void)state;
     assert_int_equal(revision(rig), 2);
     assert_non_null(ks_state_group_by_name(&rig->state, "G1"));
     rig_free(rig);
 }
 
-static void a_server_that_joined_is_not_obeyed(void **state)
+static void only_edits_of_a_joined_servers_file_are_applied(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     rig_kill_core(rig);
     add_node(rig, 0x44, addr_v4(10, 1, 12, 2));
     memset(rig->node_id, 0x44, sizeof(rig->node_id));
@@ -409,30 +419,29 @@ static void a_server_that_joined_is_not_obeyed(void **state)
     assert_int_equal(events_since(COOP_CONFIG_MISMATCH), 1);
     reload(rig);
     assert_int_equal(revision(rig), 2);
-    rig->groups[0].kek_lifetime_s =
-        43200; /* now somebody touches it: that counts, and the rest of the old file does not */
+    rig->groups[0].kek_lifetime_s = 43200; /* This edit is applied, but the rest of the file is not. */
     reload(rig);
     assert_int_equal(revision(rig), 3);
     assert_int_equal(rig_g1(rig)->record.config.kek_lifetime_s, 43200);
     assert_int_equal(rig_g1(rig)->record.config.tek_lifetime_s, 7200);
-    rig->groups[0].tek_lifetime_s = 2400; /* which the cluster has otherwise */
+    rig->groups[0].tek_lifetime_s = 2400; /* This conflicts with the cluster's value. */
     reload(rig);
     assert_int_equal(events_since(POLICY_REFUSED), 1);
     assert_int_equal(revision(rig), 3);
     rig_free(rig);
 }
 
-/* The other server's file names another kind, or none, which reads as RSA. */
-static void a_failover_makes_no_other_signing_key(void **state)
+/* After a failover, the new primary's configuration can have a different default algorithm. */
+static void the_signing_key_changes_only_with_a_signing_section(void **state)
 {
     (void)state;
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     assert_int_equal(rig->state.signing.alg, SIGN_ECDSA_256);
     rig->config.sign_alg = SIGN_ECDSA_384;
     restart(rig);
     rig_pass(rig, 5000);
     assert_int_equal(rig->state.signing.version, 1);
-    rig->config.has_signing = true; /* an operator says it */
+    rig->config.has_signing = true; /* The operator adds a signing section. */
     rig->groups[0].sig_hash = HASH_SHA384;
     reload(rig);
     assert_int_equal(revision(rig), 3);
@@ -446,7 +455,7 @@ static void a_long_key_list_is_loaded_and_edited_in_steps(void **state)
 {
     (void)state;
     static struct config_psk psks[2100]; /* more than one turn processes */
-    struct rig *rig = founded();
+    struct rig *rig = bootstrap();
     struct secret found = {0};
     for (size_t i = 0; i < ARRAY_LEN(psks); i++) {
         psks[i].peer = (struct prefix){addr_v4(10, 7, (uint8_t)(i >> 8), (uint8_t)i), 32};
@@ -474,24 +483,24 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_long_key_list_is_loaded_and_edited_in_steps),
-        cmocka_unit_test(a_file_is_obeyed_only_where_an_operator_changed_it),
-        cmocka_unit_test(a_new_cluster_takes_its_first_file_and_no_other),
-        cmocka_unit_test(an_edit_counts_after_a_reload_and_after_a_start),
-        cmocka_unit_test(a_file_that_is_loaded_while_the_one_before_is_committed_counts_too),
+        cmocka_unit_test(only_an_operators_edits_are_proposed),
+        cmocka_unit_test(a_new_cluster_applies_its_first_file_once),
+        cmocka_unit_test(an_edit_is_applied_by_a_reload_or_a_restart),
+        cmocka_unit_test(a_reload_during_a_commit_is_applied_afterwards),
         cmocka_unit_test(every_changed_acl_is_reviewed_once),
-        cmocka_unit_test(sections_that_are_absent_say_nothing),
-        cmocka_unit_test(what_others_changed_stays_if_it_is_another_part),
-        cmocka_unit_test(an_edit_back_to_what_the_file_said_is_told_or_done),
-        cmocka_unit_test(a_file_counts_when_the_present_revision_is_written_into_it),
-        cmocka_unit_test(only_reading_the_file_dates_it),
-        cmocka_unit_test(a_file_that_is_edited_back_counts),
-        cmocka_unit_test(a_conflict_is_refused_and_does_not_come_true_later),
-        cmocka_unit_test(a_file_that_the_cluster_agrees_with_by_now_can_be_edited_on),
-        cmocka_unit_test(without_a_quorum_an_edit_is_refused_and_stays_refused),
+        cmocka_unit_test(an_omitted_section_is_left_unchanged),
+        cmocka_unit_test(edits_of_different_settings_are_merged),
+        cmocka_unit_test(a_section_that_returns_unedited_needs_the_current_revision),
+        cmocka_unit_test(a_file_that_names_the_current_revision_is_applied_whole),
+        cmocka_unit_test(read_at_advances_only_when_the_file_is_read),
+        cmocka_unit_test(an_edit_can_be_reverted_in_the_file),
+        cmocka_unit_test(a_rejected_conflict_is_not_applied_by_a_restart),
+        cmocka_unit_test(a_rejected_file_becomes_the_base_once_the_cluster_matches_it),
+        cmocka_unit_test(an_edit_without_quorum_is_rejected_until_the_next_reload),
         cmocka_unit_test(a_loss_of_protection_is_recorded_even_if_the_result_is_lost),
-        cmocka_unit_test(others_may_join_before_the_first_file_counts),
-        cmocka_unit_test(a_server_that_joined_is_not_obeyed),
-        cmocka_unit_test(a_failover_makes_no_other_signing_key),
+        cmocka_unit_test(the_first_file_is_applied_even_if_other_servers_have_joined),
+        cmocka_unit_test(only_edits_of_a_joined_servers_file_are_applied),
+        cmocka_unit_test(the_signing_key_changes_only_with_a_signing_section),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,0 +1,82 @@
+#include "cluster/policy/policy_file.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/policy/policy_fingerprint.h"
+
+/* A stored fingerprint can begin with an extra entry, whose name is all zeros and whose value is read_at in
+ * network byte order. Releases that do not write this entry never look it up. */
+enum { ENTRY_LEN = POLICY_FINGERPRINT_LEN, NAME_LEN = ENTRY_LEN / 2 };
+
+static bool has_read_at(const struct policy_file *record)
+{
+    static const uint8_t name[NAME_LEN];
+    return record->fingerprints.len >= ENTRY_LEN && memcmp(record->fingerprints.data, name, NAME_LEN) == 0;
+}
+
+uint64_t policy_file_read_at(const struct policy_file *record)
+{
+    if (!has_read_at(record))
+        return record->revision;
+    uint64_t revision = 0;
+    for (size_t i = NAME_LEN; i < ENTRY_LEN; i++)
+        revision = revision << 8 | record->fingerprints.data[i];
+    return revision;
+}
+
+struct bytes policy_file_fingerprint(const struct policy_file *record)
+{
+    struct bytes stored = record->fingerprints;
+    return has_read_at(record) ? (struct bytes){stored.data + ENTRY_LEN, stored.len - ENTRY_LEN} : stored;
+}
+
+/* Sections that the file omits are taken from the cluster. If the operator adds one later, the merge can then
+ * tell which of its items are edits. */
+static err_t make_fingerprint(const struct policy_port *port, const struct policy *policy, uint8_t **out,
+                              size_t *out_len)
+{
+    const struct policy_maker maker = policy_port_maker(port);
+    struct policy *current = NULL;
+    err_t err = policy->has_psks ? policy_make_excerpt(&maker, NULL, 0, &current)
+                                 : policy_make_current(&maker, &current);
+    if (err != E_OK)
+        return err;
+    const struct policy all_sections = policy_complete(policy, current);
+    err = policy_fingerprint(&all_sections, out, out_len);
+    policy_free(current);
+    return err == E_LIMIT ? E_OK : err; /* Without a fingerprint, every difference is a conflict. */
+}
+
+err_t policy_file_commit(const struct policy_port *port, const struct policy_file *record,
+                         const struct policy *policy, uint64_t read_at, cluster_done_fn done, void *context)
+{
+    struct bytes fingerprint = policy_file_fingerprint(record);
+    uint8_t *computed = NULL;
+    if (policy != NULL) {
+        err_t err = make_fingerprint(port, policy, &computed, &fingerprint.len);
+        if (err != E_OK)
+            return err;
+        fingerprint.data = computed;
+    }
+    size_t offset = read_at != 0 ? ENTRY_LEN : 0;
+    if (offset + fingerprint.len > (size_t)POLICY_FINGERPRINT_MAX * ENTRY_LEN)
+        fingerprint.len = 0;
+    uint8_t *stored = calloc(1, ENTRY_LEN + fingerprint.len);
+    err_t err = E_NO_MEMORY;
+    if (stored != NULL) {
+        for (size_t i = ENTRY_LEN; i-- > NAME_LEN; read_at >>= 8)
+            stored[i] = (uint8_t)read_at;
+        if (fingerprint.len > 0)
+            memcpy(stored + offset, fingerprint.data, fingerprint.len);
+        struct command command = {.type = CMD_POLICY_FILE, .time_ms = port->cluster_now_ms(port->context)};
+        struct policy_file *file = &command.u.policy_file.file;
+        *file = *record;
+        memcpy(file->node_id, port->node_id(port->context), NODE_ID_LEN);
+        file->fingerprints = (struct bytes){stored, offset + fingerprint.len};
+        err = port->propose(port->context, &command, done, context);
+    }
+    free(stored);
+    free(computed);
+    return err;
+}

@@ -1,0 +1,64 @@
+#include "server/policy/file_cache.h"
+
+#include "server/policy/policy_load.h"
+
+/* A file that keeps committed keys or CRLs depends on the cluster's state. */
+static bool is_cacheable(const struct ksd_config *config)
+{
+    for (size_t i = 0; i < config->psk_count; i++)
+        if (config->psks[i].keep)
+            return false;
+    for (size_t i = 0; i < config->anchor_count; i++)
+        if (config->anchors[i].keep_crl)
+            return false;
+    return true;
+}
+
+void file_cache_clear(struct file_cache *cache)
+{
+    policy_free(cache->document);
+    cache->document = NULL;
+    cache->is_partial = false;
+}
+
+bool file_cache_prepare(struct file_cache *cache, struct core *core)
+{
+    const struct policy_maker maker = policy_load_maker(core);
+    char why[POLICY_TEXT_MAX];
+    if (policy_make_psk_macs(&maker, KEYS_PER_TURN))
+        return true;
+    if ((cache->document != NULL && !cache->is_partial) || core->config->psk_count <= POLICY_PSK_MANY ||
+        !is_cacheable(core->config))
+        return false;
+    if (cache->document == NULL)
+        cache->key_version = maker.wrap->version;
+    cache->is_partial = cache->document == NULL || cache->document->psk_count < core->config->psk_count;
+    err_t err = cache->is_partial
+                    ? policy_load_config(core, core->config, KEYS_PER_TURN, &cache->document, why)
+                    : policy_make_digest(&maker, cache->document, cache->digest);
+    if (err != E_OK)
+        file_cache_clear(cache);
+    return err == E_OK;
+}
+
+err_t file_cache_take(struct file_cache *cache, struct core *core, struct policy **out,
+                      char why[POLICY_TEXT_MAX])
+{
+    const struct policy_maker maker = policy_load_maker(core);
+    if (cache->key_version != maker.wrap->version)
+        file_cache_clear(cache);
+    cache->key_version = maker.wrap->version;
+    *out = cache->document;
+    cache->document = NULL;
+    if (*out != NULL)
+        return E_OK;
+    err_t err = policy_load_config(core, core->config, SIZE_MAX, out, why);
+    return err == E_OK ? policy_make_digest(&maker, *out, cache->digest) : err;
+}
+
+void file_cache_return(struct file_cache *cache, const struct core *core, struct policy *document)
+{
+    cache->document = document;
+    if (!is_cacheable(core->config))
+        file_cache_clear(cache);
+}

@@ -1,0 +1,25 @@
+/* file_cache.h - the loaded ksd.conf as a policy document. The file is compared with the cluster's policy
+ * after every change, and the cache saves encrypting all of its pre-shared keys each time. */
+#ifndef SERVER_POLICY_FILE_CACHE_H
+#define SERVER_POLICY_FILE_CACHE_H
+
+#include "server/core/context.h"
+
+struct file_cache {
+    struct policy *document;        /* or NULL */
+    uint8_t digest[POLICY_MAC_LEN]; /* It stays valid while the document is handed over. */
+    bool is_partial;                /* The document still lacks keys or its digest. */
+    uint32_t key_version;           /* of the data key that encrypts it */
+};
+
+void file_cache_clear(struct file_cache *cache);
+/* Spreads the cryptography for a long key list over several turns of the event loop. Returns false when
+ * nothing is left to do, or after an error, which file_cache_take then reports. */
+bool file_cache_prepare(struct file_cache *cache, struct core *core);
+/* Hands over the document, building it if necessary, and sets cache->digest. Errors as policy_load_config. */
+err_t file_cache_take(struct file_cache *cache, struct core *core, struct policy **out,
+                      char why[POLICY_TEXT_MAX]) MUST_USE;
+/* Takes that document back, and frees it if it cannot be reused. */
+void file_cache_return(struct file_cache *cache, const struct core *core, struct policy *document);
+
+#endif

@@ -1,0 +1,385 @@
+#include "server/policy/file_policy.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/policy/policy_file.h"
+#include "server/policy/policy_pipeline.h"
+
+enum {
+    RETRY_MS = 1000,
+    LOST_RACES_MAX = 8,
+    COMPARE_DELAY_MS = 1000, /* With a long key list, a series of changes shares one comparison. */
+};
+
+enum file_action file_policy_decide(const struct file_facts *facts)
+{
+    if (facts->matches_cluster)
+        return FILE_CONFIRM;
+    if (!facts->has_base)
+        return facts->is_new_cluster ? FILE_APPLY : FILE_RECORD;
+    if (facts->was_rejected ? !facts->is_reload : facts->matches_base)
+        return FILE_IGNORE;
+    bool cluster_has_base = facts->base_is_current && facts->base_was_applied;
+    return facts->names_current_revision || cluster_has_base ? FILE_APPLY : FILE_MERGE;
+}
+
+/* ---- comparing the file with the cluster's policy ---- */
+
+static const struct policy_file *find_base(const struct core *core)
+{
+    return ks_revision_file_of(core_state(core), core_node_id(core));
+}
+
+/* Other servers may join before the first file is committed. The first primary bootstrapped the cluster. */
+static bool is_new_cluster(const struct policy_draft *draft)
+{
+    const struct ks_state *state = draft->maker.state;
+    const struct policy *current = draft->current;
+    bool is_first_primary = state->cluster.coop_epoch == 1 &&
+                            memcmp(state->cluster.primary_id, core_node_id(draft->core), NODE_ID_LEN) == 0;
+    return draft->revision <= 1 && (state->node_count <= 1 || is_first_primary) &&
+           current->group_count == 0 && current->psk_count == 0 && current->anchor_count == 0;
+}
+
+/* Makes the file the draft's document, and updates the comparison. draft->result.why may explain an error. */
+static err_t compare_file(struct core *core, struct policy_draft *draft)
+{
+    struct file_policy *file = core->file_policy;
+    const struct policy_file *base = find_base(core);
+    const uint8_t *digest = file->cache.digest;
+    struct policy_diff diff = {0};
+    struct policy_text *text = NULL;
+    err_t err = file_cache_take(&file->cache, core, &draft->document, draft->result.why);
+    if (err == E_OK)
+        err = policy_diff_init(&diff, draft->current, draft->document);
+    if (err == E_OK)
+        err = policy_text_changes(&diff, POLICY_CHANGE_MAX, &text);
+    file->comparison.difference_count = diff.change_count;
+    policy_diff_close(&diff);
+    if (err != E_OK)
+        return err;
+    file->is_superseded = false;
+    file->comparison.read_at =
+        file->was_just_read || base == NULL ? draft->revision : policy_file_read_at(base);
+    policy_text_join(text, file->comparison.differences, sizeof(file->comparison.differences));
+    file->comparison.facts = (struct file_facts){
+        .matches_cluster = file->comparison.difference_count == 0,
+        .is_new_cluster = is_new_cluster(draft),
+        .has_base = base != NULL,
+        .matches_base = base != NULL && memcmp(base->digest, digest, POLICY_MAC_LEN) == 0,
+        .base_is_current = base != NULL && base->revision == draft->revision,
+        .base_was_applied = base != NULL && !base->refused,
+        .names_current_revision = core->config->revision != 0 && core->config->revision == draft->revision,
+        .was_rejected = file->has_rejected && memcmp(file->rejected_digest, digest, POLICY_MAC_LEN) == 0,
+        .is_reload = file->is_reload};
+    free(text);
+    return E_OK;
+}
+
+/* Moves the document from the draft back into the cache, for the next comparison. */
+static void return_document(struct core *core, struct policy_draft *draft)
+{
+    file_cache_return(&core->file_policy->cache, core, draft->document);
+    if (draft->proposed == draft->document)
+        draft->proposed = NULL;
+    draft->document = NULL;
+}
+
+/* Differences are logged once for each revision, and after every reload. */
+static void report_differences(struct core *core, uint64_t revision)
+{
+    struct file_policy *file = core->file_policy;
+    file->reported_differences = file->comparison.difference_count;
+    if (file->reported_differences == 0 || (file->logged_revision == revision && !file->is_reload))
+        return;
+    file->logged_revision = revision;
+    event(COOP_CONFIG_MISMATCH, core->config->path, (unsigned long long)revision,
+          file->comparison.differences);
+}
+
+/* ---- ending an evaluation ---- */
+
+static void end_evaluation(struct core *core)
+{
+    core->file_policy->is_pending = core->file_policy->was_just_read = false;
+    core->policy_loaded = true;
+}
+
+static void retry_later(struct core *core)
+{
+    core->file_policy->retry_ms = core->now_ms + RETRY_MS;
+    core_wake(core);
+}
+
+/* NULL forgets the rejected file. */
+static void set_rejected_digest(struct core *core, const uint8_t *digest)
+{
+    struct file_policy *file = core->file_policy;
+    if (digest == NULL && !file->has_rejected)
+        return;
+    file->has_rejected = digest != NULL;
+    if (digest != NULL)
+        memcpy(file->rejected_digest, digest, POLICY_MAC_LEN);
+    if (core->ports.refused_write != NULL)
+        core->ports.refused_write(core->ports.context, digest);
+}
+
+/* digest is NULL if the file could not be turned into a document. */
+static void reject(struct core *core, const uint8_t *digest, const char *why)
+{
+    event(POLICY_REFUSED, core->config->path, why);
+    if (digest != NULL)
+        set_rejected_digest(core, digest);
+    end_evaluation(core);
+}
+
+static void on_base_committed(void *context, const struct apply_result *result)
+{
+    struct core *core = context;
+    (void)result; /* If the record was lost, the next evaluation commits it again. */
+    core->file_policy->in_flight = false;
+    core_wake(core);
+}
+
+static void commit_base(struct core *core, const struct policy_file *base, const struct policy *document,
+                        uint64_t read_at)
+{
+    const struct policy_port port = policy_port_of(core);
+    core->file_policy->in_flight = true;
+    if (policy_file_commit(&port, base, document, read_at, on_base_committed, core) != E_OK)
+        core->file_policy->in_flight = false;
+}
+
+static void record_as_base(const struct policy_draft *draft, uint64_t read_at, bool differs_from_cluster)
+{
+    struct policy_file base = {.revision = draft->result.revision, .refused = differs_from_cluster};
+    memcpy(base.digest, draft->core->file_policy->cache.digest, sizeof(base.digest));
+    commit_base(draft->core, &base, draft->document, read_at);
+}
+
+static void end_without_change(struct core *core, const struct policy_draft *draft, enum file_action action)
+{
+    const struct file_policy *file = core->file_policy;
+    const struct file_facts *facts = &file->comparison.facts;
+    bool is_recorded = facts->matches_base && facts->base_is_current && facts->base_was_applied;
+    end_evaluation(core);
+    report_differences(core, draft->revision);
+    if (action == FILE_CONFIRM && file->is_reload)
+        event(POLICY_SAME, core->config->path, (unsigned long long)draft->revision);
+    if (action == FILE_CONFIRM)
+        set_rejected_digest(core, NULL);
+    if (action == FILE_RECORD || (action == FILE_CONFIRM && !is_recorded))
+        record_as_base(draft, file->comparison.read_at, action == FILE_RECORD);
+    else if (facts->matches_base && file->comparison.read_at > policy_file_read_at(find_base(core)))
+        commit_base(core, find_base(core), NULL, file->comparison.read_at);
+}
+
+/* ---- proposing an edit ---- */
+
+static void reject_draft(const struct policy_draft *draft)
+{
+    char text[2 * POLICY_TEXT_MAX] = "";
+    const char *why = draft->result.why[0] != '\0' ? draft->result.why : err_text(draft->result.err);
+    if (draft->outcome == DRAFT_CONFLICT || draft->outcome == DRAFT_INVALID_MERGE)
+        snprintf(text, sizeof(text),
+                 "it is based on revision %llu and conflicts with the current revision %llu: %s",
+                 (unsigned long long)draft->base.revision, (unsigned long long)draft->revision, why);
+    else if (draft->outcome == DRAFT_RESTORES_ACCESS)
+        snprintf(text, sizeof(text),
+                 "%s. If that is intended, reload the file without it, then add it and reload again", why);
+    reject(draft->core, draft->core->file_policy->cache.digest, text[0] != '\0' ? text : why);
+}
+
+/* E_FULL means that the worker thread's queue is full. */
+static bool is_transient(err_t err)
+{
+    return err == E_NO_MEMORY || err == E_CRYPTO || err == E_FULL;
+}
+
+static void on_outcome(struct policy_draft *draft)
+{
+    struct core *core = draft->core;
+    struct file_policy *file = core->file_policy;
+    bool lost_race = draft->outcome == DRAFT_OUTDATED || draft->outcome == DRAFT_INTERRUPTED;
+    bool has_changes = draft->diff.change_count > 0;
+    file->in_flight = false;
+    if (draft->outcome == DRAFT_INTERRUPTED)
+        file->waiting_since_ms = core->now_ms; /* It waited for the worker thread, not for quorum. */
+    if (draft->outcome == DRAFT_ACCEPTED && has_changes) {
+        set_rejected_digest(core, NULL);
+        end_evaluation(core);
+        record_as_base(draft, draft->result.revision, draft->base.needs_merge);
+    } else if (draft->changes != NULL && !has_changes && !lost_race) {
+        end_without_change(core, draft, FILE_RECORD); /* The cluster already has all of the edits. */
+    } else if (draft->outcome == DRAFT_UNKNOWN || (lost_race && ++file->lost_races < LOST_RACES_MAX) ||
+               (draft->outcome == DRAFT_FAILED && is_transient(draft->result.err))) {
+        retry_later(core);
+    } else {
+        reject_draft(draft);
+    }
+    if (file->is_superseded) {
+        file->is_pending = file->was_just_read = true;
+        core_wake(core);
+    } else if (!has_changes) {
+        return_document(core, draft);
+    }
+    policy_draft_free(draft);
+}
+
+/* The author's name reads "reload at 10.1.11.2". */
+static void set_author(struct core *core, struct policy_author *author)
+{
+    char server[KS_NODE_TEXT_MAX];
+    const struct node_record *self = ks_state_node(core_state(core), core_node_id(core));
+    bool has_address = self != NULL && self->address.family != 0;
+    ks_state_node_text(core_state(core), core_node_id(core),
+                       has_address ? &self->address : &core->config->listen.addr, server);
+    author->origin = core->file_policy->is_reload ? POLICY_BY_RELOAD : POLICY_BY_START;
+    snprintf(author->name, sizeof(author->name), "%.6s at %.53s", revision_origin_name(author->origin),
+             server);
+}
+
+static void propose_edit(struct core *core, struct policy_draft *draft, bool needs_merge)
+{
+    struct policy_base *base = &draft->base;
+    base->file = find_base(core);
+    base->needs_merge = needs_merge;
+    if (base->file != NULL) {
+        base->revision = needs_merge ? base->file->revision : draft->revision;
+        /* An edit may have waited on disk since the file was last read, unless it names a later revision. */
+        base->known_revision = policy_file_read_at(base->file);
+    }
+    if (core->config->revision > base->known_revision && core->config->revision <= draft->revision)
+        base->known_revision = core->config->revision;
+    if (core->ports.config_modified_ms != NULL)
+        base->modified_ms = core->ports.config_modified_ms(core->config->path);
+    set_author(core, &draft->author);
+    draft->done = on_outcome;
+    core->file_policy->in_flight = true;
+    policy_pipeline_run(draft);
+}
+
+/* ---- events ---- */
+
+static void evaluate(struct core *core)
+{
+    struct policy_draft *draft = NULL;
+    err_t err = policy_draft_open(&draft, core, NULL, 0);
+    if (err == E_OK)
+        err = compare_file(core, draft);
+    if (err == E_OK) {
+        enum file_action action = file_policy_decide(&core->file_policy->comparison.facts);
+        if (action == FILE_APPLY || action == FILE_MERGE) {
+            propose_edit(core, draft, action == FILE_MERGE);
+            return;
+        }
+        end_without_change(core, draft, action);
+        return_document(core, draft);
+    } else if (is_transient(err)) {
+        retry_later(core);
+    } else {
+        reject(core, NULL, draft != NULL && draft->result.why[0] != '\0' ? draft->result.why : err_text(err));
+    }
+    policy_draft_free(draft);
+}
+
+/* If the cluster's policy has come to match the file, the file becomes the base, as after a reload. */
+static void compare_after_change(struct core *core)
+{
+    struct file_policy *file = core->file_policy;
+    struct policy_draft *draft = NULL;
+    bool has_policy = core->config->has_groups || core->config->has_psks || core->config->has_anchors;
+    file->cluster_changed = false;
+    if (policy_draft_open(&draft, core, NULL, 0) == E_OK && compare_file(core, draft) == E_OK) {
+        file->is_reload = false;
+        if (file->comparison.facts.matches_cluster && has_policy)
+            end_without_change(core, draft, FILE_CONFIRM);
+        else
+            report_differences(core, draft->revision);
+        return_document(core, draft);
+    }
+    policy_draft_free(draft);
+}
+
+/* Rejects an edited file, which would otherwise take effect whenever quorum returns. */
+static void stop_waiting_for_quorum(struct core *core)
+{
+    const struct policy_file *base = find_base(core);
+    struct file_cache uncached = {0};
+    struct policy *document = NULL;
+    char why[POLICY_TEXT_MAX];
+    core->file_policy->waiting_since_ms = core->now_ms;
+    core->file_policy->was_just_read = false;
+    if (core_state(core)->initialised && file_cache_take(&uncached, core, &document, why) == E_OK &&
+        (base == NULL || memcmp(base->digest, uncached.digest, POLICY_MAC_LEN) != 0))
+        reject(core, uncached.digest,
+               "this server has no quorum. Run ksctl policy apply on a key server that has quorum, or reload "
+               "this one later");
+    policy_free(document);
+}
+
+void file_policy_tick(struct core *core)
+{
+    struct file_policy *file = core->file_policy;
+    if (core_state(core)->initialised && core_state(core)->level < REVISIONS_LEVEL) {
+        file->waiting_since_ms = core->now_ms;
+        file->is_reload = false;
+        level1_policy_tick(&file->level1);
+        return;
+    }
+    if (file->in_flight || core->now_ms < file->retry_ms)
+        return;
+    uint64_t wait_ms = file->is_reload ? FILE_POLICY_RELOAD_WAIT_MS : FILE_POLICY_START_WAIT_MS;
+    bool is_due = core_is_ready(core) &&
+                  (file->is_pending || (file->cluster_changed && core->now_ms >= file->compare_ms));
+    if (file->is_pending && core->now_ms - file->waiting_since_ms >= wait_ms) {
+        stop_waiting_for_quorum(core);
+    } else if (is_due && file_cache_prepare(&file->cache, core)) {
+        file->waiting_since_ms = core->now_ms; /* The deadline limits only the wait for quorum. */
+        core_wake(core);
+    } else if (is_due) {
+        (file->is_pending ? evaluate : compare_after_change)(core);
+    }
+}
+
+void file_policy_request_evaluation(struct core *core, bool is_reload)
+{
+    struct file_policy *file = core->file_policy;
+    file->is_reload = is_reload || (file->is_pending && file->is_reload);
+    file->is_pending = file->is_superseded = true;
+    file->was_just_read |= is_reload;
+    file->waiting_since_ms = core->now_ms;
+    file->retry_ms = 0;
+    file->lost_races = 0;
+    file_cache_clear(&file->cache);
+    level1_policy_want(&file->level1, core);
+}
+
+void file_policy_cluster_changed(struct core *core)
+{
+    struct file_policy *file = core->file_policy;
+    bool has_many_keys = core_state(core)->policy_psk_count > POLICY_PSK_MANY;
+    if (!file->cluster_changed)
+        file->compare_ms = has_many_keys ? core->now_ms + COMPARE_DELAY_MS : 0;
+    file->cluster_changed = true;
+    core_wake(core);
+}
+
+err_t file_policy_open(struct core *core)
+{
+    struct file_policy *file = core->file_policy = calloc(1, sizeof(*file));
+    if (file == NULL)
+        return E_NO_MEMORY;
+    file->was_just_read = true;
+    if (core->ports.refused_read != NULL)
+        file->has_rejected = core->ports.refused_read(core->ports.context, file->rejected_digest);
+    return E_OK;
+}
+
+void file_policy_close(struct core *core)
+{
+    if (core->file_policy != NULL)
+        file_cache_clear(&core->file_policy->cache);
+    free(core->file_policy);
+}

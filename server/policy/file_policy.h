@@ -1,0 +1,70 @@
+/* file_policy.h - decides whether the policy in this server's ksd.conf changes the cluster's policy.
+ *
+ * The file is evaluated after a start or a reload, and when quorum returns. Only an operator's edits enter
+ * the pipeline, so a restart, failover or join never applies an outdated file. To recognize an edit, the
+ * cluster records each server's last file, its base (cluster/policy/policy_file.h).
+ *
+ * A rejected file is remembered on disk. A reload tries it again but a restart does not, because the edit
+ * would otherwise take effect by surprise, perhaps days later. For the same reason, an edit waits for quorum
+ * only for a limited time. */
+#ifndef SERVER_POLICY_FILE_POLICY_H
+#define SERVER_POLICY_FILE_POLICY_H
+
+#include "server/compat/level1.h"
+#include "server/policy/file_cache.h"
+#include "server/policy/policy_report.h"
+
+enum { FILE_POLICY_RELOAD_WAIT_MS = 5000, FILE_POLICY_START_WAIT_MS = 300000 }; /* for quorum */
+
+struct file_facts {
+    bool matches_cluster;
+    bool is_new_cluster; /* It has no policy, and this server bootstrapped it. */
+    bool has_base;
+    bool matches_base;           /* The file was not edited. */
+    bool base_is_current;        /* No revision was committed since the base was recorded. */
+    bool base_was_applied;       /* The base matched the cluster's policy at that time. */
+    bool names_current_revision; /* in its revision setting */
+    bool was_rejected;           /* with exactly this content */
+    bool is_reload;
+};
+
+enum file_action {
+    FILE_CONFIRM, /* It matches the cluster's policy; record it as the base. */
+    FILE_IGNORE,  /* Only log how it differs. */
+    FILE_RECORD,  /* Log how it differs, and record it as the base. */
+    FILE_APPLY,   /* Propose the whole file. */
+    FILE_MERGE,   /* Propose only the items that were edited since the base. */
+};
+
+struct file_policy {
+    bool is_pending;      /* The file awaits evaluation. */
+    bool is_reload;       /* An operator requested that evaluation. */
+    bool was_just_read;   /* The file was read from disk for it. */
+    bool in_flight;       /* A change or a new base is being committed. */
+    bool is_superseded;   /* Another evaluation was requested since the last comparison. */
+    bool cluster_changed; /* The file must be compared again, at compare_ms. */
+    uint64_t compare_ms, waiting_since_ms, retry_ms;
+    unsigned lost_races;
+    bool has_rejected;
+    uint8_t rejected_digest[POLICY_MAC_LEN];
+    struct file_cache cache;
+    struct level1_policy level1;
+    struct {
+        struct file_facts facts;
+        uint64_t read_at; /* the revision at which the file was last read from disk */
+        size_t difference_count;
+        char differences[POLICY_REPORT_FILE_TEXT_MAX];
+    } comparison;                /* the latest one */
+    size_t reported_differences; /* for the server's status */
+    uint64_t logged_revision;    /* for which they were last logged */
+};
+
+enum file_action file_policy_decide(const struct file_facts *facts);
+
+err_t file_policy_open(struct core *core) MUST_USE;
+void file_policy_close(struct core *core);
+void file_policy_request_evaluation(struct core *core, bool is_reload);
+void file_policy_cluster_changed(struct core *core);
+void file_policy_tick(struct core *core);
+
+#endif

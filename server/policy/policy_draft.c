@@ -1,0 +1,137 @@
+#include "server/policy/policy_draft.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "server/policy/policy_load.h"
+
+enum {
+    INLINE_TEXT_MAX = 16384, /* bytes */
+    INLINE_ITEMS_MAX = 1000, /* keys, ACL entries and member entries */
+    INLINE_CRL_MAX = 65536,  /* bytes */
+};
+
+/* The names are copied because they may be evaluated on another thread. */
+static err_t copy_omitted_names(struct policy_draft *draft)
+{
+    const struct ks_state *state = draft->maker.state;
+    char *end = draft->omitted_names = malloc(state->policy_psk_count * PSK_NAMES_MAX + 1);
+    if (end == NULL)
+        return E_NO_MEMORY;
+    for (const struct ks_psk *psk = LIST_FIRST(&state->policy_psks); psk != NULL;
+         psk = LIST_NEXT(psk, link)) {
+        if (psk->record.names[0] == '\0' || policy_find_psk(draft->current, &psk->record.peer) != NULL)
+            continue;
+        end = stpcpy(end, psk->record.names);
+        *end++ = ' ';
+    }
+    *end = '\0';
+    policy_draft_measure(draft, draft->current, (size_t)(end - draft->omitted_names));
+    return E_OK;
+}
+
+err_t policy_draft_open(struct policy_draft **out, struct core *core, const struct prefix *peers,
+                        size_t peer_count)
+{
+    struct policy_draft *draft = *out = calloc(1, sizeof(*draft));
+    if (draft == NULL)
+        return E_NO_MEMORY;
+    draft->core = core;
+    draft->maker = policy_load_maker(core);
+    draft->store = core->ports.store != NULL ? core->ports.store(core->ports.context) : NULL;
+    draft->revision = draft->result.revision = ks_revision_now(draft->maker.state);
+    draft->base = (struct policy_base){.revision = draft->revision, .known_revision = draft->revision};
+    draft->findings = json_array();
+    err_t err = peers != NULL ? policy_make_excerpt(&draft->maker, peers, peer_count, &draft->current)
+                              : policy_make_current(&draft->maker, &draft->current);
+    if (err == E_OK && peers != NULL)
+        err = copy_omitted_names(draft);
+    if (err != E_OK) {
+        policy_draft_free(draft);
+        *out = NULL;
+    }
+    return err;
+}
+
+static void free_documents(void *argument)
+{
+    struct policy_draft *draft = argument;
+    policy_diff_close(&draft->diff);
+    free(draft->changes);
+    free(draft->restores);
+    if (draft->proposed != draft->document)
+        policy_free(draft->proposed);
+    policy_free(draft->document);
+    policy_free(draft->current);
+    free(draft->omitted_names);
+}
+
+/* Returning large documents to the system takes tens of milliseconds, so the worker thread does it. */
+void policy_draft_free(struct policy_draft *draft)
+{
+    if (draft == NULL)
+        return;
+    const struct core_ports *ports = &draft->core->ports;
+    json_decref(draft->findings);
+    json_decref(draft->coverage);
+    json_decref(draft->description);
+    if (draft->is_large && ports->offload != NULL &&
+        ports->offload(ports->context, free_documents, free, draft) == E_OK)
+        return;
+    free_documents(draft);
+    free(draft);
+}
+
+void policy_draft_measure(struct policy_draft *draft, const struct policy *policy, size_t text_len)
+{
+    size_t items = policy->psk_count, crl_len = 0;
+    for (size_t i = 0; i < policy->group_count; i++)
+        items += policy->groups[i].selector_count + policy->groups[i].rule_count;
+    for (size_t i = 0; i < policy->anchor_count; i++)
+        crl_len += policy->anchors[i].crl.len;
+    draft->is_large |= text_len > INLINE_TEXT_MAX || items > INLINE_ITEMS_MAX || crl_len > INLINE_CRL_MAX;
+}
+
+static void run_work(void *argument)
+{
+    struct policy_draft *draft = argument;
+    if (draft->work != NULL && draft->outcome == DRAFT_PENDING)
+        draft->work(draft);
+}
+
+/* Every step relies on draft->current, which can go out of date between two turns of the loop. */
+static void resume(void *argument)
+{
+    struct policy_draft *draft = argument;
+    draft->result.revision = ks_revision_now(draft->maker.state);
+    if (draft->outcome == DRAFT_PENDING && draft->result.revision != draft->revision)
+        policy_draft_require(draft, E_STALE, DRAFT_INTERRUPTED);
+    (draft->outcome == DRAFT_PENDING ? draft->next : draft->done)(draft);
+}
+
+void policy_draft_step(struct policy_draft *draft, policy_step_fn work, policy_step_fn next)
+{
+    const struct core_ports *ports = &draft->core->ports;
+    draft->work = work;
+    draft->next = next;
+    if (ports->offload == NULL || !draft->is_large || draft->outcome != DRAFT_PENDING)
+        run_work(draft);
+    else if (policy_draft_require(draft, ports->offload(ports->context, run_work, resume, draft),
+                                  DRAFT_FAILED))
+        return;
+    resume(draft);
+}
+
+bool policy_draft_require(struct policy_draft *draft, err_t err, enum draft_outcome otherwise)
+{
+    if (err != E_OK) {
+        draft->outcome = otherwise;
+        draft->result.err = err;
+    }
+    return err == E_OK;
+}
+
+const struct ks_revision *policy_draft_find_earlier(const struct policy_draft *draft)
+{
+    return draft->dry_run ? NULL : ks_revision_of_change(draft->maker.state, draft->author.change_id);
+}

@@ -1,0 +1,94 @@
+/* policy_draft.h - a policy change that has not been committed yet. Work on a draft is divided into steps, so
+ * that a large one does not stall the event loop. */
+#ifndef SERVER_POLICY_POLICY_DRAFT_H
+#define SERVER_POLICY_POLICY_DRAFT_H
+
+#include "cluster/policy/policy_text.h"
+#include "cluster/state/ks_revision.h"
+#include "server/core/context.h"
+
+/* The policy from which a document was written. It defaults to the current revision. */
+struct policy_base {
+    uint64_t revision;
+    bool needs_merge; /* Otherwise the document replaces that revision, which must still be current. */
+    /* The recorded ksd.conf to merge against, or NULL to rebuild the revision from the history. */
+    const struct policy_file *file;
+    uint64_t known_revision; /* The author knew all revisions up to this one. */
+    uint64_t modified_ms;    /* calendar time of the last edit, or 0 if it is unknown */
+};
+
+struct policy_author {
+    enum revision_origin origin;
+    char name[POLICY_AUTHOR_MAX];
+    bool groups_only;                        /* The author's role may change nothing but groups. */
+    uint8_t change_id[POLICY_CHANGE_ID_LEN]; /* Optional; it makes a repetition harmless. */
+    char summary[POLICY_TEXT_MAX]; /* Optional; it replaces the list of changes in log and history. */
+};
+
+enum draft_outcome {
+    DRAFT_PENDING,
+    DRAFT_ACCEPTED,        /* It was committed, changes nothing, or passed a dry run. */
+    DRAFT_UNKNOWN,         /* Quorum was lost, but the change may still commit. */
+    DRAFT_OUTDATED,        /* Another change was committed first. */
+    DRAFT_INTERRUPTED,     /* The policy changed between two steps. */
+    DRAFT_CONFLICT,        /* result.why lists the conflicts. It is empty if the base has left the history. */
+    DRAFT_INVALID_MERGE,   /* The two edits do not combine into a valid policy. */
+    DRAFT_RESTORES_ACCESS, /* It would undo a revocation that its author has not seen. */
+    DRAFT_FORBIDDEN,       /* result.why names a section that the author may not change. */
+    DRAFT_INVALID,
+    DRAFT_FAILED, /* The server could not evaluate it; see result.err. */
+};
+
+struct policy_draft;
+typedef void (*policy_step_fn)(struct policy_draft *draft);
+
+/* The draft owns its documents, lists and JSON values. */
+struct policy_draft {
+    struct core *core;
+    struct policy_maker maker;
+    struct store *store; /* for the history; NULL if the core has none */
+    uint64_t revision;   /* the current revision when the draft was opened */
+    struct policy *current;
+    char *omitted_names; /* for an excerpt: the names that the other keys authorize, space-separated */
+
+    /* The source sets these. */
+    struct policy *document;
+    struct policy_base base;
+    struct policy_author author;
+    bool dry_run;
+    policy_step_fn done; /* It receives the outcome, and is responsible for freeing the draft. */
+    void *context;
+
+    /* The pipeline sets these. Each is zero until its stage has run. */
+    struct policy *proposed;      /* the document itself, or the result of the merge */
+    struct policy_diff diff;      /* from current to proposed */
+    struct policy_text *changes;  /* the same in words */
+    struct policy_text *restores; /* the access that a rollback or an undo restores */
+    json_t *coverage;             /* the effect on traffic (api/view/view_coverage.h) */
+    json_t *findings;             /* warnings for the author; the source may add its own first */
+    json_t *description;          /* for a request: all of these in the form of the API */
+    enum draft_outcome outcome;
+    struct policy_result result;
+
+    bool is_large;             /* Its steps run in separate turns of the event loop. */
+    policy_step_fn work, next; /* of the running step */
+};
+
+/* Takes a snapshot of the current policy. Unless peers is NULL, that is an excerpt with only the pre-shared
+ * keys for these peers, so that the cost does not depend on the number of keys. E_NO_MEMORY, E_CRYPTO. */
+err_t policy_draft_open(struct policy_draft **out, struct core *core, const struct prefix *peers,
+                        size_t peer_count) MUST_USE;
+void policy_draft_free(struct policy_draft *draft); /* Accepts NULL. */
+
+/* Marks the draft as large if this policy, or this many bytes of text, would stall the loop. */
+void policy_draft_measure(struct policy_draft *draft, const struct policy *policy, size_t text_len);
+/* Calls work, which may be NULL, and then next. If the draft has an outcome by then, or the policy has
+ * changed, done is called instead. For a large draft, work runs on another thread, where it must not use core
+ * or maker, and next runs in a later turn of the loop. */
+void policy_draft_step(struct policy_draft *draft, policy_step_fn work, policy_step_fn next);
+/* Sets the outcome unless err is E_OK. Returns true for E_OK. */
+bool policy_draft_require(struct policy_draft *draft, err_t err, enum draft_outcome otherwise);
+/* Returns the revision that an earlier attempt with this change ID created. NULL for none or a dry run. */
+const struct ks_revision *policy_draft_find_earlier(const struct policy_draft *draft);
+
+#endif

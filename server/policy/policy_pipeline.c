@@ -1,0 +1,201 @@
+#include "server/policy/policy_pipeline.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/view/view_coverage.h"
+#include "cluster/policy/policy_file.h"
+#include "cluster/policy/policy_fingerprint.h"
+#include "cluster/policy/policy_merge.h"
+#include "cluster/policy/policy_outdated.h"
+#include "cluster/policy/policy_verify.h"
+#include "server/policy/policy_load.h"
+#include "server/policy/policy_report.h"
+
+/* ---- merge ---- */
+
+static err_t merge_with_base(struct policy_draft *draft, struct policy_text **out_conflicts)
+{
+    if (draft->base.file != NULL)
+        return policy_merge(policy_file_fingerprint(draft->base.file), draft->document, draft->current,
+                            &draft->proposed, out_conflicts);
+    struct policy *base = NULL;
+    uint8_t *fingerprint = NULL;
+    size_t len = 0;
+    err_t err = policy_load_revision(draft->core, draft->base.revision, &base);
+    if (err == E_OK)
+        err = policy_fingerprint(base, &fingerprint, &len);
+    if (err == E_OK)
+        err = policy_merge((struct bytes){fingerprint, len}, draft->document, draft->current,
+                           &draft->proposed, out_conflicts);
+    policy_free(base);
+    free(fingerprint);
+    return err;
+}
+
+/* Sets draft->proposed. Like the checks below, it returns false after setting an outcome. */
+static bool merge(struct policy_draft *draft)
+{
+    if (!draft->base.needs_merge) {
+        draft->proposed = draft->document;
+        return true;
+    }
+    struct policy_text *conflicts = NULL;
+    err_t err = merge_with_base(draft, &conflicts);
+    if (err != E_OK) {
+        policy_draft_require(draft, err, err == E_NOT_FOUND ? DRAFT_CONFLICT : DRAFT_FAILED);
+    } else if (draft->proposed == NULL) {
+        policy_text_join(conflicts, draft->result.why, sizeof(draft->result.why));
+        policy_draft_require(draft, E_STALE, DRAFT_CONFLICT);
+    } else if (policy_draft_find_earlier(draft) == NULL) {
+        policy_draft_require(draft, policy_verify_document(draft->proposed, draft->result.why),
+                             DRAFT_INVALID_MERGE);
+    }
+    free(conflicts);
+    return draft->outcome == DRAFT_PENDING;
+}
+
+/* Returns the revision that must still be current when the change is applied. */
+static uint64_t expected_revision(const struct policy_draft *draft)
+{
+    return draft->base.needs_merge ? draft->revision : draft->base.revision;
+}
+
+/* ---- validate ---- */
+
+/* A merge cannot see access that was granted and withdrawn again since the base, but the history shows it. */
+static bool check_revocations(struct policy_draft *draft)
+{
+    if (draft->store == NULL || policy_draft_find_earlier(draft) != NULL)
+        return true;
+    const struct policy_candidate candidate = {.current = draft->current,
+                                               .proposed = draft->proposed,
+                                               .known_revision = draft->base.known_revision,
+                                               .modified_ms = draft->base.modified_ms};
+    err_t err = policy_outdated_check(&draft->maker, draft->store, &candidate, draft->result.why);
+    return policy_draft_require(draft, err, err == E_CONFIG ? DRAFT_RESTORES_ACCESS : DRAFT_FAILED);
+}
+
+/* Pre-shared keys, trust anchors and the signing key decide who obtains keys at all. An author who is limited
+ * to groups may repeat these sections, but not change them. */
+static bool check_role(struct policy_draft *draft)
+{
+    if (!draft->author.groups_only)
+        return true;
+    struct policy_diff diff;
+    struct policy credentials = *draft->proposed;
+    credentials.has_groups = false;
+    /* Dropping the sections keeps them unchanged, whichever revision the change is finally applied to. */
+    draft->proposed->has_psks = draft->proposed->has_anchors = draft->proposed->has_signing = false;
+    if (expected_revision(draft) < draft->revision)
+        return true; /* It will be rejected as outdated, and a difference may be another author's change. */
+    err_t err = policy_diff_init(&diff, draft->current, &credentials);
+    if (policy_draft_require(draft, err, DRAFT_FAILED) && diff.change_count > 0) {
+        enum policy_part part = diff.edits[0].part;
+        const char *section = part == POLICY_ANCHOR    ? "trust_anchors"
+                              : part == POLICY_SIGNING ? "signing"
+                                                       : "psk";
+        snprintf(draft->result.why, sizeof(draft->result.why), "%s", section);
+        policy_draft_require(draft, E_REFUSED, DRAFT_FORBIDDEN);
+    }
+    policy_diff_close(&diff);
+    return draft->outcome == DRAFT_PENDING;
+}
+
+/* A policy that was rebuilt from the history already has the newest CRLs. */
+static bool check_crls(struct policy_draft *draft)
+{
+    if (draft->store == NULL || !draft->proposed->has_anchors || draft->author.origin == POLICY_BY_ROLLBACK)
+        return true;
+    err_t err =
+        policy_outdated_check_crls(draft->maker.state, draft->store, draft->proposed, draft->result.why);
+    return policy_draft_require(draft, err, draft->result.why[0] != '\0' ? DRAFT_INVALID : DRAFT_FAILED);
+}
+
+/* ---- compare ---- */
+
+/* Nothing is committed for a repeated change. Its report describes the revision that the first attempt
+ * created, including any loss of protection, so the draft receives the documents before and after that
+ * revision. */
+static void recall_earlier_attempt(struct policy_draft *draft)
+{
+    const struct ks_revision *earlier = policy_draft_find_earlier(draft);
+    struct policy *before = NULL, *after = NULL;
+    if (earlier == NULL || earlier->number <= 1 ||
+        policy_load_revision(draft->core, earlier->number - 1, &before) != E_OK ||
+        policy_load_revision(draft->core, earlier->number, &after) != E_OK) {
+        policy_free(before);
+        return;
+    }
+    policy_free(draft->current);
+    if (draft->proposed != draft->document)
+        policy_free(draft->proposed);
+    draft->current = before;
+    draft->proposed = after;
+}
+
+/* Computes everything that follows from the two documents alone, so it can run on any thread. */
+static void compare(struct policy_draft *draft)
+{
+    draft->coverage = view_coverage(draft->current, draft->proposed);
+    err_t err = draft->coverage != NULL ? policy_diff_init(&draft->diff, draft->current, draft->proposed)
+                                        : E_NO_MEMORY;
+    if (err == E_OK)
+        err = policy_report_describe(draft);
+    policy_draft_require(draft, err, DRAFT_FAILED);
+}
+
+/* ---- propose and report ---- */
+
+static void report(void *context, const struct policy_result *result)
+{
+    struct policy_draft *draft = context;
+    draft->result = *result;
+    draft->outcome = result->err == E_OK          ? DRAFT_ACCEPTED
+                     : result->err == E_NO_QUORUM ? DRAFT_UNKNOWN
+                     : result->err == E_STALE     ? DRAFT_OUTDATED
+                                                  : DRAFT_INVALID;
+    policy_report_outcome(draft);
+    draft->done(draft);
+}
+
+static void propose(struct policy_draft *draft)
+{
+    const struct policy_port port = policy_port_of(draft->core);
+    const struct policy_author *author = &draft->author;
+    char summary[POLICY_SUMMARY_MAX] = "";
+    policy_text_summary(draft->changes, summary);
+    struct cmd_policy_commit commit = {
+        .revision = expected_revision(draft),
+        .origin = author->origin,
+        .summary = bytes_of_text(author->summary[0] != '\0' ? author->summary : summary)};
+    snprintf(commit.author, sizeof(commit.author), "%s", author->name[0] != '\0' ? author->name : "?");
+    memcpy(commit.change_id, author->change_id, sizeof(commit.change_id));
+    policy_report_unusable_names(draft);
+    err_t err = policy_propose(&port, &draft->diff, &commit, report, draft);
+    if (err != E_OK) { /* Otherwise the draft may already have been freed. */
+        policy_draft_require(draft, err, DRAFT_FAILED);
+        draft->done(draft);
+    }
+}
+
+static void finish_dry_run(struct policy_draft *draft)
+{
+    err_t err = policy_verify(draft->maker.state, draft->proposed, draft->current, draft->result.why);
+    if (policy_draft_require(draft, err, DRAFT_INVALID))
+        draft->outcome = DRAFT_ACCEPTED;
+    draft->done(draft);
+}
+
+void policy_pipeline_run(struct policy_draft *draft)
+{
+    if (!merge(draft) || !check_revocations(draft) || !check_role(draft) || !check_crls(draft)) {
+        draft->done(draft);
+        return;
+    }
+    recall_earlier_attempt(draft);
+    policy_report_find_shared_teks(draft);
+    policy_draft_measure(draft, draft->current, 0);
+    policy_draft_measure(draft, draft->proposed, 0);
+    policy_draft_step(draft, compare, draft->dry_run ? finish_dry_run : propose);
+}

@@ -1,0 +1,31 @@
+/* policy_pipeline.h - how a policy edit becomes a revision. Start reading server/policy here.
+ *
+ * An edit comes from an API request (policy_request.h), from ksd.conf (file_policy.h) or from an upstream key
+ * server (server/upstream/adopt.h). Each source opens a draft (policy_draft.h) and supplies three things: the
+ * document that it wants, the base from which that was written, and its author. The pipeline does the rest:
+ *
+ *   merge      If others changed the policy since the base, both edits are kept. Edits of one item conflict.
+ *   validate   The result must not undo a revocation that the author has not seen, exceed the author's role
+ *              or bring back an older CRL.
+ *   compare    The differences from the current policy are listed, with their effect on traffic.
+ *   propose    cluster/policy/policy_propose.h checks the result against the cluster's state, and commits
+ *              it as one revision unless another was committed first. A dry run only makes the check.
+ *   report     The change goes to the log and the audit log (policy_report.h).
+ *
+ * Any stage can end the draft. The source then reads its outcome, and replies, retries or gives up.
+ *
+ * Each file calls only those listed before it:
+ *
+ *   documents   policy_load: from a configuration or the history; policy_patch, policy_body: from a request
+ *   pipeline    policy_draft, policy_report, policy_pipeline
+ *   ksd.conf    file_cache, file_policy; server/compat loads the file at cluster level 1
+ *   API         policy_reversal, policy_reply, policy_request: changes; policy_query: reading */
+#ifndef SERVER_POLICY_POLICY_PIPELINE_H
+#define SERVER_POLICY_POLICY_PIPELINE_H
+
+#include "server/policy/policy_draft.h"
+
+/* Calls the draft's done function once, possibly before returning. */
+void policy_pipeline_run(struct policy_draft *draft);
+
+#endif

@@ -1,0 +1,205 @@
+#include "server/policy/policy_report.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "api/view/view_coverage.h"
+#include "api/view/view_doc.h"
+#include "api/view/view_warnings.h"
+#include "base/ignore.h"
+#include "cluster/keys/tek_follow.h"
+#include "cluster/policy/policy_names.h"
+#include "storage/record_part.h"
+
+enum { UNRESOLVED_MAX = 16, LOGGED_NAMES_MAX = 8 };
+
+/* What must be reported once a change is known to be committed. */
+struct change_effects {
+    uint8_t id[POLICY_CHANGE_ID_LEN];
+    enum revision_origin origin;
+    json_t *coverage; /* NULL marks an unused slot. */
+};
+
+/* The latest changes whose outcome is unknown. */
+struct unresolved_changes {
+    struct change_effects slots[UNRESOLVED_MAX];
+    size_t added;
+};
+
+static bool is_from_file(enum revision_origin origin)
+{
+    return origin == POLICY_BY_START || origin == POLICY_BY_RELOAD;
+}
+
+static bool is_from_request(enum revision_origin origin)
+{
+    return !is_from_file(origin) && origin != POLICY_BY_UPSTREAM;
+}
+
+/* ---- before the proposal ---- */
+
+void policy_report_find_shared_teks(struct policy_draft *draft)
+{
+    for (size_t i = 0; draft->proposed->has_groups && i < draft->proposed->group_count; i++) {
+        const struct group_config *config = &draft->proposed->groups[i];
+        const struct ks_group *group = ks_state_group_by_identity(draft->maker.state, &config->identity);
+        if (group == NULL || selectors_equal(&group->record.config, config) ||
+            (!tek_follow_is_on(group) && group->upstream.coop.peer_count == 0))
+            continue;
+        json_t *finding = json_sprintf(
+            "group %s shares its TEKs with external key servers: apply the same ACL on them before the "
+            "current TEK expires, or traffic between their members and this cluster's will fail",
+            config->name);
+        json_array_append_new(draft->findings, finding);
+    }
+}
+
+static bool add_unusable_name(void *findings, const struct group_config *group, const struct identity *name)
+{
+    char text[ID_TEXT_MAX];
+    json_array_append_new(findings,
+                          json_sprintf("group %s: no member can register as %s: no psk entry lists it in "
+                                       "names, and there is no trust anchor",
+                                       group->name, identity_format(name, text)));
+    return true;
+}
+
+err_t policy_report_describe(struct policy_draft *draft)
+{
+    bool is_request = is_from_request(draft->author.origin);
+    err_t err = policy_text_changes(&draft->diff, is_request ? SIZE_MAX : POLICY_CHANGE_MAX, &draft->changes);
+    if (err == E_OK && draft->author.origin == POLICY_BY_ROLLBACK)
+        err = policy_text_grants(&draft->diff, &draft->restores);
+    if (err != E_OK || !is_request)
+        return err;
+    json_t *warnings = view_coverage_warnings(json_array(), draft->coverage);
+    for (size_t i = 0; i < draft->proposed->group_count; i++)
+        warnings = view_warnings(warnings, &draft->proposed->groups[i]);
+    draft->description = json_pack("{s:I, s:o, s:O, s:o, s:O}", "count", (json_int_t)draft->diff.change_count,
+                                   "changes", view_doc_changes(draft->changes), "findings", draft->findings,
+                                   "warnings", warnings, "coverage", draft->coverage);
+    if (draft->restores != NULL)
+        json_object_set_new(draft->description, "restores", view_doc_changes(draft->restores));
+    return policy_names_find_unauthorized(draft->proposed, draft->current, draft->omitted_names,
+                                          add_unusable_name, draft->findings);
+}
+
+static bool log_unusable_name(void *context, const struct group_config *group, const struct identity *name)
+{
+    size_t *logged = context;
+    char text[ID_TEXT_MAX];
+    event(POLICY_NAME_UNPROVEN, group->name, identity_format(name, text));
+    return ++*logged < LOGGED_NAMES_MAX;
+}
+
+void policy_report_unusable_names(const struct policy_draft *draft)
+{
+    if (is_from_file(draft->author.origin) && draft->diff.change_count > 0)
+        IGNORE(policy_names_find_unauthorized(draft->proposed, draft->current, NULL, log_unusable_name,
+                                              &(size_t){0}));
+}
+
+/* ---- after the proposal ---- */
+
+static void audit_loss(struct core *core, const struct change_effects *effects, const char *action)
+{
+    if (core->ports.audit != NULL && !is_from_request(effects->origin) &&
+        json_is_true(json_object_get(effects->coverage, "loses_protection")))
+        core->ports.audit(core->ports.context, is_from_file(effects->origin) ? "ksd.conf" : "upstream",
+                          action, json_object_get(effects->coverage, "summary"));
+}
+
+static void report_effects(struct core *core, const struct change_effects *effects,
+                           unsigned long long revision)
+{
+    char action[sizeof("policy revision 18446744073709551615")];
+    json_t *losses = view_coverage_warnings(json_array(), effects->coverage);
+    for (size_t i = 0; i < json_array_size(losses); i++) {
+        const json_t *loss = json_array_get(losses, i);
+        event(POLICY_PROTECTION_LOST, revision, json_string_value(json_object_get(loss, "group")),
+              json_string_value(json_object_get(loss, "text")));
+    }
+    json_decref(losses);
+    snprintf(action, sizeof(action), "policy revision %llu", revision);
+    audit_loss(core, effects, action);
+}
+
+static void log_revision(const struct policy_draft *draft)
+{
+    const struct policy_author *author = &draft->author;
+    const struct eviction_counts *evictions = &draft->result.evictions;
+    char changes[POLICY_REPORT_FILE_TEXT_MAX], evicted[POLICY_TEXT_MAX] = "no registered member loses access";
+    const char *name = author->name[0] != '\0' ? author->name : "a local request";
+    if (author->origin == POLICY_BY_UPSTREAM)
+        name = "upstream.policy = \"adopt\"";
+    if (evictions->by_group + evictions->by_list + evictions->by_key != 0)
+        snprintf(evicted, sizeof(evicted),
+                 "members losing access: %u by group removal, %u by a member list, %u by a credential change",
+                 evictions->by_group, evictions->by_list, evictions->by_key);
+    policy_text_join(draft->changes, changes,
+                     is_from_file(author->origin) ? sizeof(changes) : POLICY_TEXT_MAX);
+    event(POLICY_CHANGED, (unsigned long long)draft->result.revision, name,
+          author->summary[0] != '\0' ? author->summary : changes, evicted);
+}
+
+static void clear_slot(struct change_effects *slot)
+{
+    json_decref(slot->coverage);
+    *slot = (struct change_effects){0};
+}
+
+void policy_report_outcome(const struct policy_draft *draft)
+{
+    if (draft->outcome != DRAFT_UNKNOWN && (draft->outcome != DRAFT_ACCEPTED || !draft->result.changed))
+        return;
+    char text[POLICY_TEXT_MAX];
+    struct unresolved_changes *unresolved = draft->core->unresolved_changes;
+    struct change_effects effects = {.origin = draft->author.origin, .coverage = draft->coverage};
+    memcpy(effects.id, draft->result.id, sizeof(effects.id));
+    for (size_t i = 0; i < UNRESOLVED_MAX; i++) /* This attempt supersedes an earlier one. */
+        if (memcmp(unresolved->slots[i].id, effects.id, sizeof(effects.id)) == 0)
+            clear_slot(&unresolved->slots[i]);
+    if (draft->outcome == DRAFT_UNKNOWN) {
+        if (effects.origin == POLICY_BY_UPSTREAM)
+            audit_loss(draft->core, &effects, "policy change with unknown outcome");
+        if (!is_from_file(effects.origin))
+            return;
+        struct change_effects *slot = &unresolved->slots[unresolved->added++ % UNRESOLVED_MAX];
+        clear_slot(slot);
+        *slot = effects;
+        slot->coverage = json_deep_copy(effects.coverage); /* A reply takes the original to another thread. */
+        return;
+    }
+    log_revision(draft);
+    report_effects(draft->core, &effects, draft->result.revision);
+    if (draft->restores != NULL && draft->restores->count > 0)
+        event(POLICY_ACCESS_RESTORED, (unsigned long long)draft->result.revision,
+              policy_text_join(draft->restores, text, sizeof(text)));
+}
+
+void policy_report_tick(struct core *core)
+{
+    for (size_t i = 0; i < UNRESOLVED_MAX; i++) {
+        struct change_effects *slot = &core->unresolved_changes->slots[i];
+        const struct ks_revision *revision = slot->coverage != NULL && core_is_ready(core)
+                                                 ? ks_revision_of_change(core_state(core), slot->id)
+                                                 : NULL;
+        if (revision != NULL) {
+            report_effects(core, slot, revision->number);
+            clear_slot(slot);
+        }
+    }
+}
+
+err_t policy_report_open(struct core *core)
+{
+    core->unresolved_changes = calloc(1, sizeof(*core->unresolved_changes));
+    return core->unresolved_changes != NULL ? E_OK : E_NO_MEMORY;
+}
+
+void policy_report_close(struct core *core)
+{
+    for (size_t i = 0; core->unresolved_changes != NULL && i < UNRESOLVED_MAX; i++)
+        clear_slot(&core->unresolved_changes->slots[i]);
+    free(core->unresolved_changes);
+}
