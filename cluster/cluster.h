@@ -7,8 +7,8 @@
  *   cluster_status.h        readiness, roles, and what is known about the other servers
  *   cluster_admin.h         operator actions: tokens, removals, leadership, certificates and backups
  *
- * These modules implement the four headers. Each has a header of its own name that explains it, and each
- * uses only the functions and the state of those before it:
+ * These modules implement the four headers. Each is explained by a header with its name, such as node/node.h,
+ * and uses only the functions and the state of those before it:
  *
  *   node          this server: its phase, clocks, peer table, conditions and pending requests
  *   replication   proposals, the log and snapshots; its header follows a proposal from start to end

@@ -5,7 +5,6 @@
 #include "api/view/view.h"
 #include "base/text/hex.h"
 #include "cluster/node/timing.h"
-#include "cluster/services/coop.h"
 #include "storage/record_rollover.h"
 
 static const char *role_word(enum node_role role)

@@ -144,7 +144,7 @@ static err_t apply_entries(struct cluster *c, uint64_t target, struct store_txn 
     return store_error(txn);
 }
 
-/* Callbacks run before the transaction commits. That is safe, because the store can be rebuilt from the log. */
+/* Callbacks run before the transaction commits. That is safe, because the log can rebuild the store. */
 static err_t apply_transaction(struct cluster *c, uint64_t target)
 {
     bool reconfigured;

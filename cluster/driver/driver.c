@@ -80,7 +80,7 @@ static bool has_disk_work(const struct cluster *c)
 }
 
 /* The order matters. The state is brought up to date first, so that maintenance decides from it. Maintenance
- * precedes the log writer, so that its entries share the sync. Readiness then reflects all of this. */
+ * precedes the log writer, so that its entries are written at once. Readiness then reflects all of this. */
 static void step_components(struct cluster *c)
 {
     connections_watch_leader(c);
@@ -118,7 +118,7 @@ void driver_on_iteration(void *cluster)
     driver_step(cluster);
 }
 
-/* A change of leadership is announced early, because followers wait for it to become ready. */
+/* A new leader is announced early, because followers cannot become ready without its heartbeat. */
 static bool is_tick_due(const struct cluster *c)
 {
     return node_mono_ms(c) >= c->peers.heartbeat_due_ms ||

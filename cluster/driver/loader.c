@@ -13,7 +13,7 @@
 #include "cluster/services/rejoin.h"
 
 /* Redirects *path to a copy, because a reload frees the configuration that it points into. */
-static bool keep_path(const char **path, char copy[DISK_PATH_MAX])
+static bool copy_path(const char **path, char copy[DISK_PATH_MAX])
 {
     if (*path == NULL || *path == copy)
         return true;
@@ -24,9 +24,9 @@ static bool keep_path(const char **path, char copy[DISK_PATH_MAX])
 
 static err_t make_dirs(struct cluster *c)
 {
-    if (!keep_path(&c->options.data_dir, c->data_dir) ||
-        !keep_path(&c->options.node_key_file, c->node_key_file) ||
-        !keep_path(&c->options.mark_dir, c->mark_dir))
+    if (!copy_path(&c->options.data_dir, c->data_dir) ||
+        !copy_path(&c->options.node_key_file, c->node_key_file) ||
+        !copy_path(&c->options.mark_dir, c->mark_dir))
         return E_LIMIT;
     err_t err = disk_path(c->wal_dir, c->data_dir, "wal");
     if (err == E_OK)
@@ -38,37 +38,32 @@ static err_t make_dirs(struct cluster *c)
     return err == E_OK ? disk_make_dir(c->store_dir) : err;
 }
 
-/* Is this the first start, or one that did not get as far as its first entry? Then nothing was promised to
- * anybody yet. The order of making is id, meta file, log: whatever is there while something before it is
- * missing was made by an older life of the node, and starting anew beside it would break that one's promises.
- */
-static err_t find_first(struct cluster *c, bool *first)
+/* An interrupted first start is repeated, because the server cannot have voted or acknowledged anything yet.
+ * The node ID, the meta file and the log are created in this order. If one exists without its predecessor,
+ * data has been lost, and starting again would forget what this server has promised to its peers. */
+static err_t detect_first_start(struct cluster *c, bool *is_first_start)
 {
-    static const uint8_t nobody[NODE_ID_LEN];
+    static const uint8_t no_id[NODE_ID_LEN];
     uint8_t id[NODE_ID_LEN];
-    bool log = false;
-    *first = false;
-    err_t err = wal_found(c->wal_dir, &log);
+    bool has_log = false;
+    err_t err = wal_found(c->wal_dir, &has_log);
     if (err != E_OK)
         return err;
     err_t id_err = node_id_open(c->data_dir, c->disk, c->options.rng, false, id);
     if (id_err != E_OK && id_err != E_NOT_FOUND)
         return id_err;
-    err = wal_meta_read(c->wal_dir, id_err == E_OK ? id : nobody, &c->replication->meta);
+    err = wal_meta_read(c->wal_dir, id_err == E_OK ? id : no_id, &c->replication->meta);
+    *is_first_start = err == E_NOT_FOUND || !c->replication->meta.bootstrapped;
     if (err == E_NOT_FOUND)
-        *first = !log;
-    else if (err == E_OK && id_err == E_OK)
-        *first = !c->replication->meta.bootstrapped;
-    else
-        return err == E_OK ? E_CORRUPT : err;
-    return *first || err == E_OK ? E_OK : E_CORRUPT;
+        return has_log ? E_CORRUPT : E_OK;
+    return err == E_OK && id_err != E_OK ? E_CORRUPT : err;
 }
 
-/* A server that joined gets the data key from the others, once it is connected. */
-static err_t open_data_key(struct cluster *c, bool first, const struct secret *node_key)
+/* A server that joined gets the data key from a peer once it is connected. */
+static err_t open_data_key(struct cluster *c, bool is_first_start, const struct secret *node_key)
 {
-    err_t err = data_key_open(c->data_dir, c->disk, c->options.rng, c->node_id, node_key, first && !c->joined,
-                              c->data_key);
+    err_t err = data_key_open(c->data_dir, c->disk, c->options.rng, c->node_id, node_key,
+                              is_first_start && !c->joined, c->data_key);
     c->has_data_key = err == E_OK;
     c->open_error_logged = err == E_CORRUPT;
     if (err == E_CORRUPT)
@@ -77,26 +72,26 @@ static err_t open_data_key(struct cluster *c, bool first, const struct secret *n
     return err == E_NOT_FOUND && c->joined ? E_OK : err;
 }
 
-static err_t find_joined(struct cluster *c, bool first)
+static err_t load_peers(struct cluster *c, bool is_first_start)
 {
     if (!node_has_peer_port(c))
         return E_OK;
     /* A join that was interrupted before it stored the certificate starts over. */
-    bool unfinished = first && !own_cert_exists(c);
+    bool unfinished = is_first_start && !own_cert_exists(c);
     err_t err = unfinished ? E_NOT_FOUND : peers_file_read(c);
     c->joined = err == E_OK;
-    if (first && !c->joined && !c->options.create)
+    if (is_first_start && !c->joined && !c->options.create)
         return E_NO_CLUSTER;
     return err == E_NOT_FOUND ? E_OK : err;
 }
 
-static err_t open_keys(struct cluster *c, bool first)
+static err_t open_keys(struct cluster *c, bool is_first_start)
 {
     struct secret node_key = {0};
     const struct rng *rng = c->options.rng;
-    err_t err = node_id_open(c->data_dir, c->disk, rng, first, c->node_id);
+    err_t err = node_id_open(c->data_dir, c->disk, rng, is_first_start, c->node_id);
     if (err == E_OK) {
-        err = node_key_open(c->options.node_key_file, c->disk, rng, first, &node_key);
+        err = node_key_open(c->options.node_key_file, c->disk, rng, is_first_start, &node_key);
         if (err != E_OK) {
             char why[KEY_FILE_WHY_MAX];
             event(NODE_KEY_FAILED, secret_path_text(c->options.node_key_file),
@@ -106,15 +101,15 @@ static err_t open_keys(struct cluster *c, bool first)
         }
     }
     if (err == E_OK)
-        err = find_joined(c, first);
+        err = load_peers(c, is_first_start);
     if (err == E_OK)
-        err = open_data_key(c, first, &node_key);
+        err = open_data_key(c, is_first_start, &node_key);
     secret_close(&node_key);
-    struct reader r = reader_over(BYTES_OF(c->node_id));
-    c->raft_id = read_u64(&r);
-    return err == E_NOT_FOUND ? E_CORRUPT : err; /* gone, though the log is there */
+    c->raft_id = node_raft_id(c->node_id);
+    return err == E_NOT_FOUND ? E_CORRUPT : err; /* A key is missing although the log exists. */
 }
 
+/* These three callbacks replay the records of the log files into the Raft core. */
 static err_t on_entry(void *context, const struct wal_entry *entry)
 {
     struct cluster *c = context;
@@ -134,13 +129,13 @@ static err_t on_truncate(void *context, uint64_t index)
     return raft_node_load_truncate(c->raft, index);
 }
 
-static err_t open_log(struct cluster *c, bool first)
+static err_t open_log(struct cluster *c, bool is_first_start)
 {
     struct wal_options options = {.dir = c->wal_dir,
                                   .disk = c->disk,
                                   .node_id = c->node_id,
                                   .segment_len = c->options.wal_segment_len,
-                                  .first = first};
+                                  .first = is_first_start};
     struct wal_reader reader = {c, on_entry, on_reset, on_truncate};
     struct wal_report report;
     err_t err = wal_open(&c->replication->wal, &options, &reader, &report);
@@ -153,22 +148,28 @@ static err_t open_log(struct cluster *c, bool first)
     return err;
 }
 
-/* The log of a new cluster begins with its only voter; only once that is on disk it counts as begun. */
-static err_t bootstrap(struct cluster *c)
+/* The log of a new cluster starts with a configuration in which this server is the only voter. */
+static err_t write_first_entry(struct cluster *c)
 {
-    uint8_t *conf;
+    uint8_t *configuration;
     size_t len;
-    c->replication->meta = (struct wal_meta){.term = 1};
-    err_t err = raft_node_bootstrap(&c->raft_id, 1, &conf, &len);
+    err_t err = raft_node_bootstrap(&c->raft_id, 1, &configuration, &len);
     if (err != E_OK)
         return err;
-    struct wal_entry entry = {.index = 1, .term = 1, .type = ENTRY_CHANGE, .data = {conf, len}};
+    struct wal_entry entry = {.index = 1, .term = 1, .type = ENTRY_CHANGE, .data = {configuration, len}};
     err = wal_batch_add(&c->replication->log.job.batch, &entry);
     if (err == E_OK)
         err = wal_append(c->replication->wal, &c->replication->log.job.batch);
     if (err == E_OK)
         err = on_entry(c, &entry);
-    free(conf);
+    free(configuration);
+    return err;
+}
+
+/* A server that has joined receives its whole log from the leader. */
+static err_t initialize_log(struct cluster *c)
+{
+    err_t err = c->joined ? E_OK : write_first_entry(c);
     c->replication->meta.bootstrapped = true;
     return err == E_OK ? wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->replication->meta) : err;
 }
@@ -184,18 +185,16 @@ static err_t read_applied(struct cluster *c, uint64_t *term)
     return err;
 }
 
-/* Does what the store holds lie on this log? A store that knows more than the log, or another history, is of
- * no use. */
-static bool store_fits(const struct cluster *c, uint64_t term)
+/* The store is unusable if it is older than the snapshot, ahead of the log, or from a different history. */
+static bool store_matches_log(const struct cluster *c, uint64_t applied_term)
 {
-    if (c->applied_index < c->replication->loaded_snapshot.index ||
-        c->applied_index > raft_node_last(c->raft))
-        return c->applied_index == 0 && c->replication->loaded_snapshot.index == 0;
+    const struct snapshot_meta *snapshot = &c->replication->loaded_snapshot;
+    if (c->applied_index < snapshot->index || c->applied_index > raft_node_last(c->raft))
+        return false;
     const struct raft_node_entry *entry = raft_node_entry(c->raft, c->applied_index);
     if (entry != NULL)
-        return entry->term == term;
-    return c->applied_index == c->replication->loaded_snapshot.index &&
-           c->replication->loaded_snapshot.term == term;
+        return entry->term == applied_term;
+    return c->applied_index == snapshot->index && snapshot->term == applied_term;
 }
 
 static err_t open_store(struct cluster *c, uint64_t *term)
@@ -206,18 +205,18 @@ static err_t open_store(struct cluster *c, uint64_t *term)
     return err == E_OK ? read_applied(c, term) : err;
 }
 
-/* The store as the snapshot has it, in new files. */
-static err_t make_store_anew(struct cluster *c, struct bytes stream)
+/* Creates new store files from the snapshot. The log is applied again once Raft has started. */
+static err_t rebuild_store(struct cluster *c, struct bytes dump)
 {
     uint64_t term = 0;
     c->store_rebuilt = true;
     if (c->store != NULL)
-        store_spoil(c->store);
+        store_spoil(c->store); /* The next store_open discards the files. */
     store_close(c->store);
     c->store = NULL;
     err_t err = open_store(c, &term);
     if (err == E_OK && c->replication->loaded_snapshot.index > 0)
-        err = store_restore(c->store, stream);
+        err = store_restore(c->store, dump);
     if (err == E_OK)
         err = read_applied(c, &term);
     if (err == E_OK && c->applied_index != c->replication->loaded_snapshot.index)
@@ -225,34 +224,27 @@ static err_t make_store_anew(struct cluster *c, struct bytes stream)
     return err == E_OK ? snapshots_load_state(c) : err;
 }
 
-static err_t fill_store(struct cluster *c, struct bytes stream)
+static err_t load_store(struct cluster *c, struct bytes dump)
 {
     uint64_t term = 0;
     err_t err = open_store(c, &term);
-    const char *reason = c->store != NULL ? store_anew(c->store) : NULL;
+    const char *reason = c->store != NULL ? store_anew(c->store) : NULL; /* why its files were discarded */
     if (err == E_OK) {
-        bool fits = store_fits(c, term);
+        bool fits = store_matches_log(c, term);
         err = fits ? snapshots_load_state(c) : E_CORRUPT;
         if (reason == NULL)
             reason = fits ? "it contains invalid records" : "it does not match the Raft log";
     }
     if (err == E_CORRUPT || err == E_IO)
-        err = make_store_anew(c, stream);
+        err = rebuild_store(c, dump);
     if (err == E_OK)
-        err = store_was_read(c->store);
+        err = store_was_read(c->store); /* The files have proved readable. */
     if (err == E_OK && c->store_rebuilt && raft_node_last(c->raft) > 1)
         event(STORE_REBUILT, reason);
     return err;
 }
 
-/* A joining server has no log of its own making: the leader sends it. */
-static err_t begin_joined(struct cluster *c)
-{
-    c->replication->meta.bootstrapped = true;
-    return wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->replication->meta);
-}
-
-static err_t recover_data(struct cluster *c, bool first)
+static err_t load_log_and_store(struct cluster *c, bool is_first_start)
 {
     struct raft_node_options options = {.id = c->raft_id};
     if (node_has_peer_port(c)) {
@@ -263,23 +255,23 @@ static err_t recover_data(struct cluster *c, bool first)
     if (err == E_OK)
         err = raft_node_open(&c->raft, &options);
     if (err == E_OK)
-        err = open_log(c, first);
-    if (err == E_OK && first)
-        err = c->joined ? begin_joined(c) : bootstrap(c);
+        err = open_log(c, is_first_start);
+    if (err == E_OK && is_first_start)
+        err = initialize_log(c);
     if (err != E_OK)
         return err;
     uint8_t *data = NULL;
-    struct bytes stream = {0};
+    struct bytes dump = {0};
     char file[DISK_PATH_MAX];
-    if (!first)
-        err = snapshot_load(c->wal_dir, &c->replication->loaded_snapshot, &data, &stream, file);
+    if (!is_first_start)
+        err = snapshot_load(c->wal_dir, &c->replication->loaded_snapshot, &data, &dump, file);
     c->open_error_logged = err == E_CORRUPT;
     if (err == E_CORRUPT)
         event(WAL_DAMAGED, file, 0ull, "the snapshot failed verification");
     if (err == E_NOT_FOUND)
         err = E_OK;
     if (err == E_OK)
-        err = fill_store(c, stream);
+        err = load_store(c, dump);
     free(data);
     c->replication->snapshots.index = c->replication->loaded_snapshot.index;
     return err;
@@ -287,24 +279,24 @@ static err_t recover_data(struct cluster *c, bool first)
 
 err_t loader_load(struct cluster *c)
 {
-    bool first = false;
+    bool is_first_start = false;
     err_t err = make_dirs(c);
     if (err == E_OK)
         err = rejoin_open(c);
-    if (err == E_OK)
+    if (err == E_OK) /* A rejoin moves the subdirectories aside. */
         err = make_dirs(c);
     if (err == E_OK)
-        err = find_first(c, &first);
+        err = detect_first_start(c, &is_first_start);
     if (err == E_OK)
-        err = open_keys(c, first);
+        err = open_keys(c, is_first_start);
     if (err != E_OK)
         return err;
-    if (first) /* from here on this id has a log */
+    if (is_first_start) /* The meta file records that this node ID has a log. */
         c->replication->meta = (struct wal_meta){.term = 1};
-    /* Also if it was there: what was read may be in memory only, left by a sync that failed. */
+    /* An existing file is rewritten too, because after a failed sync it may be only in the page cache. */
     err = wal_meta_write(c->wal_dir, c->disk, c->node_id, &c->replication->meta);
     if (err == E_OK)
-        err = recover_data(c, first);
+        err = load_log_and_store(c, is_first_start);
     c->open_error_logged |= err == E_OLD_BUILD;
     if (err == E_OLD_BUILD)
         fatal_log_old_build(c);
@@ -313,14 +305,14 @@ err_t loader_load(struct cluster *c)
 
 err_t loader_load_offline(struct cluster *c)
 {
-    bool first = false;
+    bool is_first_start = false;
     uint8_t id[NODE_ID_LEN];
     if (node_id_open(c->options.data_dir, c->disk, c->options.rng, false, id) == E_NOT_FOUND)
         return E_NO_CLUSTER;
     err_t err = make_dirs(c);
     if (err == E_OK)
-        err = find_first(c, &first);
+        err = detect_first_start(c, &is_first_start);
     if (err == E_OK)
-        err = first ? E_NO_CLUSTER : open_keys(c, false);
-    return err == E_OK ? recover_data(c, false) : err;
+        err = is_first_start ? E_NO_CLUSTER : open_keys(c, false);
+    return err == E_OK ? load_log_and_store(c, false) : err;
 }

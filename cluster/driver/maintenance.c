@@ -1,6 +1,7 @@
 #include "cluster/driver/maintenance.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/driver/connections.h"
 #include "cluster/driver/driver.h"
@@ -51,27 +52,26 @@ static void set_member_address(const struct cluster *c, struct node_record *row)
     row->advertised = needed ? at : (struct host_port){0};
 }
 
-/* Builds this server's node record from its configuration. Returns true if the committed one differs. */
-static bool own_record_differs(const struct cluster *c, struct node_record *out)
+/* Builds this server's row from its configuration. Returns true if the committed one differs. */
+static bool own_row_differs(const struct cluster *c, struct node_record *out)
 {
     const struct node_record *row = node_own_row(c);
     *out = row != NULL ? *row : (struct node_record){.role = NODE_VOTER};
     memcpy(out->id, c->node_id, NODE_ID_LEN);
     if (row == NULL || !row->priority_set)
         out->priority = c->options.priority != 0 ? c->options.priority : CLUSTER_PRIORITY;
-    out->cluster = (struct endpoint){own_address_current(c), c->options.listen.port};
+    out->cluster = own_address_endpoint(c);
     set_member_address(c, out);
     memcpy(out->host, c->options.name, sizeof(out->host));
     if (node_record_restrict(out, c->state.level) != E_OK)
         return false;
-    if (row != NULL && strcmp(row->host, out->host) != 0)
-        return true;
-    return row == NULL || row->priority != out->priority || !endpoint_equal(&row->cluster, &out->cluster) ||
-           !addr_equal(&row->address, &out->address) ||
+    return row == NULL || strcmp(row->host, out->host) != 0 || row->priority != out->priority ||
+           !endpoint_equal(&row->cluster, &out->cluster) || !addr_equal(&row->address, &out->address) ||
            host_port_compare(&row->advertised, &out->advertised) != 0;
 }
 
-static void open_transport(struct cluster *c)
+/* The first node issues its own certificate, and opens its ports once that is on disk. */
+static void open_first_ports(struct cluster *c)
 {
     if (files_is_pending(c, CLUSTER_CERT_FILE))
         return;
@@ -80,56 +80,40 @@ static void open_transport(struct cluster *c)
         fatal_stop(c, err, "cannot open the cluster port");
 }
 
-static void on_own_record(void *context, const struct apply_result *result)
+static void on_own_row_applied(void *context, const struct apply_result *result)
 {
     struct cluster *c = context;
-    (void)result; /* The next turn compares the record again. */
+    (void)result; /* The next step compares the row again. */
     c->driver->own_row_proposed = false;
 }
 
-/* Only the first node may add its own record, so a removed server cannot add itself again. */
-static void update_own_record(struct cluster *c)
+/* Only the first node may add its own row, so a removed server cannot add itself again. */
+static void update_own_row(struct cluster *c)
 {
     bool first_node = !c->joined && c->state.node_count == 0;
     struct node_record row;
     if (!node_has_peer_port(c) || !cluster_ready(c) || c->driver->own_row_proposed ||
-        c->state.ca.cert_len == 0 || (node_own_row(c) == NULL && !first_node) || !own_record_differs(c, &row))
+        c->state.ca.cert_len == 0 || (node_own_row(c) == NULL && !first_node) || !own_row_differs(c, &row))
         return;
     if (first_node && !reservations_propose(c))
         return;
     struct command command = {.type = CMD_NODE_SET, .time_ms = cluster_now_ms(c), .u.node_set.node = row};
-    c->driver->own_row_proposed = cluster_propose(c, &command, on_own_record, c) == E_OK;
+    c->driver->own_row_proposed = cluster_propose(c, &command, on_own_row_applied, c) == E_OK;
 }
 
-/* The lowest level of all builds of the cluster as far as they have told it to this leader; 0: not all have.
- */
-static uint32_t lowest(const struct cluster *c, struct cmd_cluster_level_set *out)
+/* Raises the cluster level to the highest that all servers support, once each has reported to this leader. */
+static bool queue_level_increase(struct cluster *c)
 {
-    uint32_t level = c->build->level;
-    for (size_t i = 0; i < c->state.node_count && level != 0; i++) {
+    if (c->build->level <= c->state.level || (c->state.level < CALLBACK_LEVEL && location_is_pending(c)))
+        return false;
+    struct cmd_cluster_level_set set = {.level = c->build->level};
+    for (size_t i = 0; i < c->state.node_count; i++) {
         const uint8_t *id = c->state.nodes[i].id;
-        memcpy(out->servers[out->server_count++], id, NODE_ID_LEN);
-        if (node_is_self(c, id))
-            continue;
-        uint32_t theirs = 0;
-        for (size_t j = 0; j < c->peers.count; j++) {
-            if (memcmp(c->peers.list[j].id, id, NODE_ID_LEN) == 0 && c->peers.list[j].connected)
-                theirs = c->peers.list[j].level;
-        }
-        level = theirs < level ? theirs : level;
+        const struct peer *peer = peers_find(c, id);
+        memcpy(set.servers[set.server_count++], id, NODE_ID_LEN);
+        if (!node_is_self(c, id))
+            set.level = peer != NULL && peer->connected ? MIN(set.level, peer->level) : 0;
     }
-    return level;
-}
-
-static bool cluster_level_raise(struct cluster *c)
-{
-    if (c->build->level <= c->state.level)
-        return false;
-    if (c->state.level < CALLBACK_LEVEL && location_is_pending(c))
-        return false;
-    struct cmd_cluster_level_set set = {
-        0}; /* a command is larger, and this is asked in every turn of an upgrade */
-    set.level = lowest(c, &set);
     if (set.level <= c->state.level)
         return false;
     struct command command = {.type = CMD_CLUSTER_LEVEL_SET, .time_ms = cluster_now_ms(c)};
@@ -137,25 +121,22 @@ static bool cluster_level_raise(struct cluster *c)
     return proposals_queue(c, &command, NULL, NULL) == E_OK;
 }
 
-/* This runs in every turn and a command occupies 22 kB, so none is built before it is due. */
-static void maintain_as_leader(struct cluster *c)
+/* Returns true if a command was queued. The cluster's ID, its CA and a primary take precedence. This runs in
+ * every iteration and a command occupies 22 kB, so none is built before it is due. */
+static bool queue_leader_command(struct cluster *c)
 {
     uint8_t primary[NODE_ID_LEN];
-    bool has_ca = (!node_has_peer_port(c) && !c->options.needs_ca) || c->state.ca.cert_len != 0;
-    if (c->state.initialised && has_ca && !next_primary(c, primary)) {
+    bool lacks_ca = (node_has_peer_port(c) || c->options.needs_ca) && c->state.ca.cert_len == 0;
+    if (c->state.initialised && !lacks_ca && !next_primary(c, primary)) {
         membership_step(c);
-        if (!node_is_leader(c) || (!cluster_level_raise(c) && !history_propose(c)))
-            return;
-        c->pending.maintenance = true;
-        proposals_flush(c);
-        return;
+        return node_is_leader(c) && (queue_level_increase(c) || history_propose(c));
     }
     struct command command = {.time_ms = cluster_now_ms(c)};
     err_t err = E_OK;
     if (!c->state.initialised) {
         command.type = CMD_CLUSTER_INIT;
         err = rng_fill(c->options.rng, command.u.cluster_init.cluster_id, CLUSTER_ID_LEN);
-    } else if (!has_ca) {
+    } else if (lacks_ca) {
         err = ca_rotation_create_first(c, &command);
     } else {
         command.type = CMD_ELECT;
@@ -164,18 +145,13 @@ static void maintain_as_leader(struct cluster *c)
     }
     if (err == E_OK)
         err = proposals_queue(c, &command, NULL, NULL);
-    if (err == E_FULL)
-        return; /* the next turn tries again */
-    if (err != E_OK) {
+    if (err != E_OK && err != E_FULL) /* If the queue is full, the next step tries again. */
         fatal_stop(c, err, "cannot initialize the cluster ID");
-        return;
-    }
-    c->pending.maintenance = true;
-    proposals_flush(c);
+    return err == E_OK;
 }
 
 /* A leader that is unsure of the time waits for a heartbeat from each connected peer, which may know it. */
-static bool knows_time(const struct cluster *c)
+static bool may_lead_clock(const struct cluster *c)
 {
     for (size_t i = 0; i < c->peers.count && c->time.clock.trust != CLOCK_SET; i++)
         if (c->peers.list[i].connected && c->peers.list[i].heard_ms == 0)
@@ -187,19 +163,20 @@ void maintenance_step(struct cluster *c)
 {
     if (c->peers.stale)
         peer_list_refresh(c);
-    if (node_is_leader(c) && c->applied_index >= c->term_start_index && knows_time(c))
+    if (node_is_leader(c) && c->applied_index >= c->term_start_index && may_lead_clock(c))
         cluster_clock_lead(&c->time.clock, node_mono_ms(c));
     timekeeper_step(c, c->rollback->history.mark != NULL);
-    update_own_record(c);
+    update_own_row(c);
     removal_request_step(c);
     cert_renewal_step(c);
     clock_check_correct_calendar(c);
     ca_rotation_step(c);
     if (node_has_peer_port(c) && c->transport == NULL && c->state.ca.cert_len != 0 && !node_has_failed(c))
-        open_transport(c);
-    if (!c->pending.maintenance && !node_has_failed(c) && node_is_leader(c) &&
-        c->applied_index >= c->term_start_index && c->time.clock.trust == CLOCK_SET)
-        maintain_as_leader(c);
+        open_first_ports(c);
+    bool may_decide =
+        node_is_leader(c) && c->applied_index >= c->term_start_index && c->time.clock.trust == CLOCK_SET;
+    if (may_decide && !c->pending.maintenance && queue_leader_command(c)) {
+        c->pending.maintenance = true;
+        proposals_flush(c);
+    }
 }
-
-/* ---- Applied commands ---- */

@@ -1,7 +1,7 @@
-/* calendar.h - derives calendar time from the key servers' wall clocks. Pure.
+/* calendar.h - derives calendar time from the key servers' wall clocks. It performs no I/O.
  *
- * Key time (cluster_clock.h) never steps back, so it cannot shed an error. Calendar time is key time plus a
- * replicated offset, which the leader corrects in either direction. */
+ * Cluster time (cluster_clock.h) never steps back, so an error in it is permanent. Calendar time is cluster
+ * time plus a replicated offset, which the leader corrects in either direction. */
 #ifndef CLUSTER_NODE_CALENDAR_H
 #define CLUSTER_NODE_CALENDAR_H
 
@@ -13,8 +13,8 @@ enum { CALENDAR_TOLERANCE_MS = 5000, CALENDAR_CHECK_MS = 500 };
 
 /* True if the clock has fallen back to a date before this software existed, as after a battery failure. */
 bool calendar_clock_is_unset(uint64_t wall_ms, uint64_t calendar_ms);
-/* The step from calendar_ms to the median of the clocks that are set, or 0 if it is within the tolerance.
- * The current calendar breaks ties, so one wrong clock of two changes nothing. */
+/* Returns the step from calendar_ms to the median of the clocks that are set, or 0 if it is within the
+ * tolerance. The current calendar breaks ties, so one wrong clock of two changes nothing. */
 int64_t calendar_correction_ms(uint64_t calendar_ms, const uint64_t *walls_ms, size_t count);
 
 #endif

@@ -13,23 +13,23 @@ bool clock_mark_is_same_boot(const struct clock_mark *mark, const struct clock_m
 uint64_t clock_mark_resume_ms(uint64_t committed_ms, const struct clock_mark *mark,
                               const struct clock_mark *now)
 {
-    static const uint64_t away_max_ms = (uint64_t)CLOCK_DOWNTIME_MAX_DAYS * 86400 * 1000;
+    static const uint64_t downtime_max_ms = (uint64_t)CLOCK_DOWNTIME_MAX_DAYS * 86400 * 1000;
     uint64_t start_ms = now->wall_ms;
     if (mark != NULL) {
-        uint64_t away_ms = now->wall_ms > mark->wall_ms ? now->wall_ms - mark->wall_ms : 0;
+        uint64_t downtime_ms = now->wall_ms > mark->wall_ms ? now->wall_ms - mark->wall_ms : 0;
         if (clock_mark_is_same_boot(mark, now))
-            away_ms = now->mono_ms - mark->mono_ms;
-        start_ms = mark->cluster_ms + (away_ms < away_max_ms ? away_ms : 0);
+            downtime_ms = now->mono_ms - mark->mono_ms;
+        start_ms = mark->cluster_ms + (downtime_ms < downtime_max_ms ? downtime_ms : 0);
     }
     return start_ms > committed_ms ? start_ms : committed_ms;
 }
 
 bool clock_mark_is_outdated(const struct clock_mark *mark, const struct clock_mark *now)
 {
-    int64_t wall_off = (int64_t)((now->cluster_ms - now->wall_ms) - (mark->cluster_ms - mark->wall_ms));
-    int64_t mono_off = (int64_t)((now->cluster_ms - now->mono_ms) - (mark->cluster_ms - mark->mono_ms));
-    return mark->cluster_ms == 0 || llabs(wall_off) > CLOCK_MARK_DRIFT_MS ||
-           llabs(mono_off) > CLOCK_MARK_DRIFT_MS || memcmp(mark->boot, now->boot, CLOCK_BOOT_LEN) != 0;
+    int64_t wall_drift = (int64_t)((now->cluster_ms - now->wall_ms) - (mark->cluster_ms - mark->wall_ms));
+    int64_t mono_drift = (int64_t)((now->cluster_ms - now->mono_ms) - (mark->cluster_ms - mark->mono_ms));
+    return mark->cluster_ms == 0 || llabs(wall_drift) > CLOCK_MARK_DRIFT_MS ||
+           llabs(mono_drift) > CLOCK_MARK_DRIFT_MS || memcmp(mark->boot, now->boot, CLOCK_BOOT_LEN) != 0;
 }
 
 void clock_mark_encode(struct writer *w, const struct clock_mark *mark)

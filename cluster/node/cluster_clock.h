@@ -47,7 +47,7 @@ void cluster_clock_follow(struct cluster_clock *clock, uint64_t source, uint64_t
                           enum clock_trust trust);
 /* The same for any other peer. A more trusted clock is followed. Without a leader, an equally trusted one is
  * a floor, because this clock's first sample may have been delayed or have come from an isolated server. With
- * a leader, that still applies from a difference of CLOCK_STEP_MS, because the leader may have been paused. */
+ * a leader, that still applies from a difference of CLOCK_STEP_MS, as the leader may have been paused. */
 void cluster_clock_on_peer_time(struct cluster_clock *clock, uint64_t peer, uint64_t time_ms,
                                 uint64_t mono_ms, enum clock_trust trust, bool has_leader);
 /* Makes this clock the cluster's reference, because this server is the leader. */

@@ -1,10 +1,11 @@
+/* cluster_loop_uv.c - implements cluster_loop.h with libuv. */
 #include <stdbool.h>
 #include <stdlib.h>
 #include <uv.h>
 
 #include "cluster/node/cluster_loop.h"
 
-enum { HANDLE_COUNT = 4 };
+enum { HANDLE_COUNT = 4 }; /* timer, prepare, check and job_done */
 
 /* The thread takes job and returns it as finished. It exits when woken without a job. */
 struct worker {
@@ -47,12 +48,13 @@ static void on_check(uv_check_t *check)
     l->callbacks.iteration(l->callbacks.context);
 }
 
-static struct cluster_job *exchange(struct cluster_loop *l, struct cluster_job **place,
+/* Stores the job in a slot that two threads share, and returns the slot's previous content. */
+static struct cluster_job *exchange(struct cluster_loop *l, struct cluster_job **slot,
                                     struct cluster_job *job)
 {
     uv_mutex_lock(&l->lock);
-    struct cluster_job *before = *place;
-    *place = job;
+    struct cluster_job *before = *slot;
+    *slot = job;
     uv_mutex_unlock(&l->lock);
     return before;
 }
@@ -60,8 +62,8 @@ static struct cluster_job *exchange(struct cluster_loop *l, struct cluster_job *
 static void on_job_done(uv_async_t *async)
 {
     struct cluster_loop *l = async->data;
-    for (int lane = 0; lane < DISK_WORKER_COUNT; lane++) {
-        struct cluster_job *job = exchange(l, &l->workers[lane].finished, NULL);
+    for (int worker = 0; worker < DISK_WORKER_COUNT; worker++) {
+        struct cluster_job *job = exchange(l, &l->workers[worker].finished, NULL);
         if (job != NULL)
             job->done(job->context);
     }
@@ -130,25 +132,25 @@ err_t cluster_loop_start(struct cluster_loop *l)
     l->open_handles = HANDLE_COUNT;
     uv_prepare_start(&l->prepare, on_prepare);
     uv_check_start(&l->check, on_check);
-    for (int lane = 0; lane < DISK_WORKER_COUNT; lane++)
-        if (!worker_start(&l->workers[lane], l))
-            return E_NO_MEMORY; /* cluster_loop_close takes the handles down */
+    for (int worker = 0; worker < DISK_WORKER_COUNT; worker++)
+        if (!worker_start(&l->workers[worker], l))
+            return E_NO_MEMORY; /* cluster_loop_close releases the handles. */
     return E_OK;
 }
 
 void cluster_loop_arm(struct cluster_loop *l, uint64_t delay_ms)
 {
-    uv_update_time(l->loop); /* callbacks before this one may have taken long */
+    uv_update_time(l->loop); /* libuv caches the time, and earlier callbacks may have been slow. */
     uv_timer_start(&l->timer, on_timer, delay_ms, 0);
 }
 
-void cluster_loop_run(struct cluster_loop *l, enum cluster_worker lane, struct cluster_job *job)
+void cluster_loop_run(struct cluster_loop *l, enum cluster_worker worker, struct cluster_job *job)
 {
-    exchange(l, &l->workers[lane].job, job);
-    uv_sem_post(&l->workers[lane].wake);
+    exchange(l, &l->workers[worker].job, job);
+    uv_sem_post(&l->workers[worker].wake);
 }
 
-static void finish(struct cluster_loop *l)
+static void free_loop(struct cluster_loop *l)
 {
     void (*closed)(void *context) = l->closed;
     void *context = l->closed_context;
@@ -162,17 +164,17 @@ static void on_closed(uv_handle_t *handle)
 {
     struct cluster_loop *l = handle->data;
     if (--l->open_handles == 0)
-        finish(l);
+        free_loop(l);
 }
 
 void cluster_loop_close(struct cluster_loop *l, void (*closed)(void *context), void *context)
 {
     l->closed = closed;
     l->closed_context = context;
-    for (int lane = 0; lane < DISK_WORKER_COUNT; lane++)
-        worker_stop(&l->workers[lane]);
+    for (int worker = 0; worker < DISK_WORKER_COUNT; worker++)
+        worker_stop(&l->workers[worker]);
     if (l->open_handles == 0) {
-        finish(l); /* never started */
+        free_loop(l); /* The loop was never started. */
         return;
     }
     uv_handle_t *handles[HANDLE_COUNT] = {(uv_handle_t *)&l->timer, (uv_handle_t *)&l->prepare,

@@ -18,9 +18,9 @@ static const char *readiness_reason(const struct cluster *c)
 
 void conditions_replace(struct cluster *c, condition_set conditions)
 {
-    bool was_ready = cluster_ready(c);
+    bool previously_ready = cluster_ready(c);
     c->conditions = conditions;
-    if (cluster_ready(c) == was_ready)
+    if (cluster_ready(c) == previously_ready)
         return;
     if (!c->was_ready)
         peers_mark_stale(c); /* The node table now overrides the stored list of peers. */
@@ -51,7 +51,7 @@ static condition_set stored_state_defect(const struct cluster *c)
            (c->time.same_boot ? 0 : CONDITION_BIT(REBOOTED));
 }
 
-/* Requires that this server is one of them. */
+/* The caller has checked that this server is rolled back. */
 static bool majority_rolled_back(const struct cluster *c)
 {
     unsigned rolled_back = 1;
@@ -76,7 +76,7 @@ bool cluster_is_primary(const struct cluster *c)
     return cluster_ready(c) && peers_has_live_leader(c) && node_is_self(c, c->state.cluster.primary_id);
 }
 
-/* If so, a quorum exists, and a server that is not ready lacks what that quorum has committed. */
+/* A leader implies a quorum, and a server that is not ready lacks what that quorum has committed. */
 static bool hears_a_leader(const struct cluster *c)
 {
     for (size_t i = 0; i < c->peers.count; i++)

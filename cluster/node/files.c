@@ -58,7 +58,7 @@ static err_t remove_file(const char *dir, const char *name)
     return err == E_OK && unlink(path) != 0 && errno != ENOENT ? err_of_errno(errno) : err;
 }
 
-/* Runs on the file thread. */
+/* Runs on the file worker. */
 static void write_batch(void *context)
 {
     struct cluster *c = context;

@@ -1,8 +1,7 @@
 /* files.h - saves small files in the data directory without blocking the event loop.
  *
- * Writes are grouped into batches. One thread runs the batches in order, and a failed write skips the rest of its
- * batch. Stopping the cluster waits for all of them. cluster.h has the single-file forms, cluster_save and
- * cluster_unlink. */
+ * Writes are grouped into batches. One worker runs the batches in order, and a failed write skips the rest of
+ * its batch. cluster_stop waits for all of them. For a single file, use cluster_save or cluster_unlink. */
 #ifndef CLUSTER_NODE_FILES_H
 #define CLUSTER_NODE_FILES_H
 
@@ -16,6 +15,7 @@
 #define REMOVED_FILE "removed"
 #define PEERS_FILE "peers"
 #define DATA_SWAP_ARCHIVE_PREFIX "before-recovery-"
+
 enum { FILE_NAME_MAX = 32, FILE_BATCH_MAX = 8, FILE_QUEUE_MAX = 32 };
 
 struct file_write {
@@ -31,9 +31,9 @@ struct file_batch {
 };
 
 struct file_queue {
-    struct disk collector;
-    struct file_batch draft;
-    struct file_batch batches[FILE_QUEUE_MAX]; /* The file thread is working on the first. */
+    struct disk collector;                     /* returned by files_begin */
+    struct file_batch draft;                   /* the batch between files_begin and files_commit */
+    struct file_batch batches[FILE_QUEUE_MAX]; /* The worker is writing the first. */
     size_t count;
     struct cluster_job job;
     err_t err;
@@ -41,10 +41,10 @@ struct file_queue {
 
 /* Starts a batch. disk_replace on the returned disk only adds a copy of the content to that batch. */
 const struct disk *files_begin(struct cluster *c);
-err_t files_remove(struct cluster *c, const char *name) MUST_USE;
-/* Queues the batch, or discards it and returns err if that is an error. On E_OK, done (if not NULL) runs on the
- * loop when the batch is durable or has failed. A waiting batch with the same files and callback is superseded,
- * so a stalled disk does not fill the queue. An empty batch is dropped without a callback. E_FULL. */
+err_t files_remove(struct cluster *c, const char *name) MUST_USE; /* adds a removal to that batch */
+/* Queues the batch, or discards it and returns err if that is an error. After E_OK, done (if not NULL) runs
+ * when the batch is durable or has failed. It supersedes a waiting batch with the same files and callback, so
+ * that a stalled disk does not fill the queue (E_FULL). An empty batch is dropped without a callback. */
 err_t files_commit(struct cluster *c, err_t err, cluster_saved_fn done) MUST_USE;
 bool files_is_pending(const struct cluster *c, const char *name);
 void files_close(struct cluster *c);

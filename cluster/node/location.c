@@ -9,12 +9,12 @@
 enum {
     CALL_INTERVAL_MS = 1000,
     LOG_AFTER_MS = 10000, /* A server that has moved commits its new address sooner. */
-    DOUBTED_AFTER_MS = 3 * CALL_INTERVAL_MS,
+    CALLBACK_LIMIT_MS = 3 * CALL_INTERVAL_MS,
     REPORT_UNVERIFIED = 1,
     REPORT_CANNOT_LEAD = 2,
 };
 
-/* Two voters must both agree, and each has one connection per node ID, so they cannot form two majorities. */
+/* Two voters cannot form two majorities: both must agree, and each has one connection per node ID. */
 static bool is_needed(const struct cluster *c)
 {
     return raft_node_voters(c->raft) > 2;
@@ -34,33 +34,33 @@ static void log_unverified(const struct cluster *c, const struct peer *peer, con
     event(KS_UNVERIFIED, hex_text(id, peer->id, SHOWN_LEN), remote, host, (unsigned)peer->endpoint.port);
 }
 
-void location_on_heartbeat(struct cluster *c, struct peer *peer, uint32_t build_level)
+/* A change of the committed host starts the verification again. */
+static void verify(struct cluster *c, struct peer *peer)
 {
-    struct location *l = &peer->location;
+    struct location *location = &peer->location;
     struct transport_peer_stats link;
     struct transport_peer listed = peers_dial_target(peer->id, peer->host, &peer->endpoint);
     uint64_t now_ms = node_mono_ms(c);
-    if (strcmp(l->called.host, listed.host) != 0 || l->called.port != listed.port)
-        *l = (struct location){.called = listed};
+    if (strcmp(location->called.host, listed.host) != 0 || location->called.port != listed.port)
+        *location = (struct location){.called = listed};
     bool at_listed_host =
         raft_transport_peer_stats(c->transport, peer->id, &link) == E_OK && link.at_listed_host;
-    if (!l->unverified)
-        l->unverified_since_ms = now_ms;
-    l->unverified = build_level >= CALLBACK_LEVEL && !at_listed_host && !l->answered;
-    if (!l->unverified || now_ms < l->next_call_ms)
+    if (!location->unverified)
+        location->unverified_since_ms = now_ms;
+    location->unverified = peer->level >= CALLBACK_LEVEL && !at_listed_host && !location->answered;
+    if (!location->unverified || now_ms < location->next_call_ms)
         return;
-    l->next_call_ms = now_ms + CALL_INTERVAL_MS;
+    location->next_call_ms = now_ms + CALL_INTERVAL_MS;
     raft_transport_call_back(c->transport, peer->id);
-    if (!l->logged && is_needed(c) && now_ms - l->unverified_since_ms >= LOG_AFTER_MS) {
-        l->logged = true;
+    if (!location->logged && is_needed(c) && now_ms - location->unverified_since_ms >= LOG_AFTER_MS) {
+        location->logged = true;
         log_unverified(c, peer, listed.host);
     }
 }
 
 void location_on_called_back(void *cluster, const uint8_t id[NODE_ID_LEN])
 {
-    struct cluster *c = cluster;
-    peers_send(c, id, MSG_CALLED_BACK, (struct bytes){0}); /* It calls again. */
+    peers_send(cluster, id, MSG_CALLED_BACK, (struct bytes){0}); /* The peer repeats an unanswered call. */
 }
 
 void location_on_answer(struct peer *peer)
@@ -98,21 +98,23 @@ uint8_t location_report(const struct cluster *c, const struct peer *to)
                      (could_be_elected(c) ? 0 : REPORT_CANNOT_LEAD));
 }
 
-void location_on_report(const struct cluster *c, struct peer *peer, uint8_t report)
+void location_on_heartbeat(struct cluster *c, struct peer *peer, uint8_t report, bool is_moving)
 {
-    struct location *l = &peer->location;
-    l->cannot_lead = (report & REPORT_CANNOT_LEAD) != 0;
+    struct location *location = &peer->location;
+    verify(c, peer);
+    location->moving = is_moving;
+    location->cannot_lead = (report & REPORT_CANNOT_LEAD) != 0;
     if ((report & REPORT_UNVERIFIED) == 0)
-        l->self_unverified_ms = 0;
-    else if (l->self_unverified_ms == 0)
-        l->self_unverified_ms = node_mono_ms(c);
+        location->self_unverified_ms = 0;
+    else if (location->self_unverified_ms == 0)
+        location->self_unverified_ms = node_mono_ms(c);
 }
 
 bool location_is_unverified(const struct cluster *c)
 {
     for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
         if (peer->location.self_unverified_ms != 0 && is_connected_voter(c, peer) &&
-            node_mono_ms(c) - peer->location.self_unverified_ms >= DOUBTED_AFTER_MS)
+            node_mono_ms(c) - peer->location.self_unverified_ms >= CALLBACK_LIMIT_MS)
             return is_needed(c);
     return false;
 }

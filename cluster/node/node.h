@@ -4,10 +4,10 @@
  * is the replicated list of servers, with one row for each. The peer table is this server's local view of the
  * others. Each file calls only those listed before it:
  *
- *   utilities   cluster_loop, key_page, cluster_clock, clock_mark, calendar
- *   this server node, files, timekeeper, own_address, disk_latency
- *   its peers   timing, peers, peers_file, location
- *   outcomes    conditions: whether it is ready; pending: requests that await a result; fatal
+ *   utilities     cluster_loop, key_page, cluster_clock, clock_mark, calendar
+ *   this server   node, files, timekeeper, own_address, disk_latency
+ *   its peers     timing, peers, peers_file, location
+ *   outcomes      conditions: whether it is ready; pending: requests that await a result; fatal
  *
  * In this module and the later ones, times are on the monotonic clock unless a comment or name says
  * otherwise, and a time of 0 means that the event has not happened. */
@@ -45,8 +45,8 @@ struct cluster {
     char wal_dir[DISK_PATH_MAX], store_dir[DISK_PATH_MAX];
     uint8_t node_id[NODE_ID_LEN];
     uint64_t raft_id;
-    bool joined;        /* The data directory had a peers file, so this server need not create anything. */
-    bool store_rebuilt; /* The state may be older than it was before this start. */
+    bool joined;            /* It had peers at startup, so it is not creating the cluster. */
+    bool store_rebuilt;     /* The state may be older than it was before this start. */
     bool open_error_logged; /* for options.error_logged */
     struct cluster_loop *loop;
     struct raft_node *raft;

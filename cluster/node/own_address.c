@@ -121,18 +121,18 @@ bool own_address_is_suspect(const struct cluster *c)
     return !endpoint_equal(committed, &own);
 }
 
-static bool differs(const struct cluster *c, const char *name, const struct endpoint *at)
+static bool differs_from_options(const struct cluster *c, const char *name, const struct endpoint *at)
 {
     struct addr own = own_address_current(c);
     return strcmp(name, c->options.name) != 0 || at->port != c->options.listen.port ||
            (name[0] == '\0' && !addr_equal(&at->addr, &own));
 }
 
-/* After a power failure, the files of clone.c are more recent than the state. */
+/* After a power failure, the files are more recent than the state. */
 bool own_address_is_moving(const struct cluster *c)
 {
     const struct node_record *row = node_own_row(c);
     if (!c->was_ready && c->address.endpoint.port != 0)
-        return differs(c, c->address.name, &c->address.endpoint);
-    return row == NULL || differs(c, row->host, &row->cluster);
+        return differs_from_options(c, c->address.name, &c->address.endpoint);
+    return row == NULL || differs_from_options(c, row->host, &row->cluster);
 }

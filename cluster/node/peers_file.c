@@ -6,15 +6,16 @@
 #include "proto/wire/payload.h"
 #include "storage/record_part.h"
 
+/* After the magic and a u8 count, each row holds a node ID, an address with its length, and a port. */
 enum {
-    PEER_ROW = NODE_ID_LEN + 1 + 16 + 2 + HOST_TEXT_MAX,
-    PEERS_FILE_MAX = 8 + 1 + KS_NODE_MAX * (PEER_ROW + 8),
+    ROW_LEN_MAX = NODE_ID_LEN + 1 + 16 + 2 + HOST_TEXT_MAX,
+    PEERS_FILE_MAX = 8 + 1 + KS_NODE_MAX * (ROW_LEN_MAX + 8),
 };
 static const uint8_t peers_magic[8] = {'Q', 'R', 'T', 'P', 'E', 'E', 'R', '1'};
-/* Set in a row's address length: a DNS name follows the port, and the address may be empty. From level 3. */
+/* From level 3, this bit in the length means that a DNS name follows. The address may then be empty. */
 enum { ROW_HAS_NAME = 0x80 };
 
-err_t peers_file_write(const char *dir, const struct disk *disk, const struct transport_peer *members,
+err_t peers_file_write(const char *dir, const struct disk *disk, const struct transport_peer *peers,
                        size_t count)
 {
     uint8_t buf[PEERS_FILE_MAX];
@@ -22,17 +23,17 @@ err_t peers_file_write(const char *dir, const struct disk *disk, const struct tr
     write_bytes(&w, BYTES_OF(peers_magic));
     write_u8(&w, (uint8_t)count);
     for (size_t i = 0; i < count; i++) {
-        struct addr addr = members[i].last_known;
-        bool named = host_is_name(members[i].host);
-        err_t err = named ? E_OK : addr_parse(&addr, members[i].host);
+        struct addr addr = peers[i].last_known;
+        bool named = host_is_name(peers[i].host);
+        err_t err = named ? E_OK : addr_parse(&addr, peers[i].host);
         if (err != E_OK)
             return err;
-        write_bytes(&w, BYTES_OF(members[i].id));
+        write_bytes(&w, BYTES_OF(peers[i].id));
         write_u8(&w, (uint8_t)(addr_len(&addr) | (named ? ROW_HAS_NAME : 0)));
         write_bytes(&w, addr_bytes(&addr));
-        write_u16(&w, members[i].port);
+        write_u16(&w, peers[i].port);
         if (named)
-            name_encode(&w, members[i].host, sizeof(members[i].host));
+            name_encode(&w, peers[i].host, sizeof(peers[i].host));
     }
     err_t err = writer_end(&w);
     return err == E_OK ? disk_replace(disk, dir, PEERS_FILE, writer_bytes(&w)) : err;
@@ -52,12 +53,12 @@ err_t peers_file_read(struct cluster *c)
     for (uint8_t i = 0; i < count && r.err == E_OK; i++) {
         struct peer peer = {0};
         read_into(&r, peer.id, NODE_ID_LEN);
-        uint8_t head = read_u8(&r);
-        struct bytes addr = read_bytes(&r, head % ROW_HAS_NAME);
+        uint8_t tagged_len = read_u8(&r);
+        struct bytes addr = read_bytes(&r, tagged_len % ROW_HAS_NAME);
         peer.endpoint.port = read_u16(&r);
-        if (head >= ROW_HAS_NAME)
+        if (tagged_len >= ROW_HAS_NAME)
             name_decode(&r, peer.host, sizeof(peer.host));
-        if (head != ROW_HAS_NAME)
+        if (tagged_len != ROW_HAS_NAME)
             reader_require(&r, r.err == E_OK && addr_from_bytes(&peer.endpoint.addr, addr) == E_OK);
         peer.raft_id = node_raft_id(peer.id);
         if (r.err == E_OK)

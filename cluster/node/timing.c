@@ -6,9 +6,9 @@
 #include "cluster/node/node.h"
 
 enum {
-    ELECTION_RTTS = 6, /* Enough for TCP to retransmit a heartbeat twice. */
-    COMMIT_SYNCS = 2,  /* The write in progress, then the entry. */
-    VOTE_SYNCS = 3,    /* The write in progress, then the term file and its directory. */
+    ELECTION_RTTS = 6, /* This lets TCP retransmit a heartbeat twice. */
+    COMMIT_SYNCS = 2,  /* the write in progress, then the entry */
+    VOTE_SYNCS = 3,    /* the write in progress, then the term file and its directory */
 };
 
 uint32_t timing_echo(const struct rtt_meter *meter, uint64_t now_ms)
@@ -42,7 +42,7 @@ unsigned timing_rtt_ms(const struct cluster *c)
     return MIN(rtt_ms, TRANSPORT_SILENT_MS / ELECTION_RTTS); /* A longer silence closes the connection. */
 }
 
-/* The sync time of the slowest disk in the fastest quorum that includes this server. */
+/* Returns the sync time of the slowest disk in the fastest quorum that includes this server. */
 static unsigned quorum_sync_ms(const struct cluster *c)
 {
     unsigned best_ms = UINT32_MAX;
