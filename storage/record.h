@@ -538,6 +538,7 @@ struct row_key level_row_key(void);
 struct row_key single_row_key(void);                   /* in tables with one main row */
 struct row_key previous_row_key(void);                 /* the previous signing key, or the CA rollover */
 struct bytes row_key_bytes(const struct row_key *key); /* borrows */
+int row_key_order(struct bytes a, struct bytes b);     /* compares like LMDB, with the result of memcmp */
 bool row_key_equal(struct row_key key, struct bytes other);
 
 #endif

@@ -82,3 +82,9 @@ bool row_key_equal(struct row_key key, struct bytes other)
 {
     return bytes_equal(row_key_bytes(&key), other);
 }
+
+int row_key_order(struct bytes a, struct bytes b)
+{
+    int order = memcmp(a.data, b.data, a.len < b.len ? a.len : b.len);
+    return order != 0 ? order : (a.len > b.len) - (a.len < b.len);
+}

@@ -122,29 +122,25 @@ bool access_may_narrow(const struct group_config *from, const struct group_confi
 
 /* ---- Credentials: has the key or certificate of a holder been withdrawn? ---- */
 
-static bool find_key_of_length(const struct access_view *view, const struct addr *peer, unsigned bits,
-                               struct access_key *out)
-{
-    struct prefix prefix = ks_psk_prefix(peer, bits);
-    return view->find_key(view, &prefix, out);
-}
-
 /* Finds the key that authenticates the address, which is the one with the longest prefix. */
 static bool find_current_key(const struct access_view *view, const struct addr *peer, struct access_key *out)
 {
-    for (unsigned bits = 8 * (unsigned)addr_len(peer) + 1; bits-- > 0;)
-        if (find_key_of_length(view, peer, bits, out))
+    for (unsigned bits = 8 * (unsigned)addr_len(peer) + 1; bits-- > 0;) {
+        struct prefix prefix = ks_psk_prefix(peer, bits);
+        if (view->find_key(view, &prefix, out))
             return true;
+    }
     return false;
 }
 
-/* Finds the key with which the holder registered. If the change deletes it, a key that the same change adds for
- * the address replaces it. An older key that happens to cover the address does not. If the added key
- * is wider than the deleted one, revoke.c also resets the group. */
+/* Finds the key with which the holder registered. If the change deletes it, a key that the same change adds
+ * for the address replaces it. An older key that happens to cover the address does not. If the added key is
+ * wider than the deleted one, revoke.c also resets the group. */
 static bool find_holder_key(const struct access_view *view, const struct ks_claim *claim,
                             struct access_key *out)
 {
-    if (find_key_of_length(view, claim->peer, claim->key.bits, out))
+    struct prefix own = ks_psk_prefix(claim->peer, claim->key.bits);
+    if (view->find_key(view, &own, out))
         return !out->is_added; /* Otherwise the change has deleted it and created another. */
     return find_current_key(view, claim->peer, out) && out->is_added;
 }
@@ -183,7 +179,7 @@ static enum denial check_credential(const struct access_view *view, const struct
     struct access_key key;
     if (claim->proof == PROOF_CERT && view->state->level >= REVOCATION_LEVEL)
         return check_certificate(view, claim);
-    /* If the key was not recorded, any credential that could authenticate the holder counts. */
+    /* If the key was not recorded, any credential that could authenticate the holder is accepted. */
     if (!(claim->key.known ? find_holder_key(view, claim, &key) : find_current_key(view, claim->peer, &key)))
         return claim->proof != PROOF_PSK && view->anchor_count != 0 ? DENIAL_NONE : DENIAL_KEY_DELETED;
     bool lost_name = view->state->level >= ADMIT_LEVEL && presents_name(claim) &&

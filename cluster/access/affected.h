@@ -1,5 +1,5 @@
-/* affected.h - finds the holders whose access a change may affect, so that a small change need not read a large
- * group. Visiting too many is harmless. Apply and dry runs both use it. */
+/* affected.h - finds the holders whose access a change may affect, so that a small change need not read a
+ * large group. Visiting too many is harmless. Apply and dry runs both use it. */
 #ifndef CLUSTER_ACCESS_AFFECTED_H
 #define CLUSTER_ACCESS_AFFECTED_H
 

@@ -1,4 +1,3 @@
-/* anchor_facts.c - finds the id of an anchor's CA, the issuers of its CRLs and the marks of a DER CRL. */
 #include "cluster/access/anchor_facts.h"
 
 #include <string.h>

@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "base/ignore.h"
 #include "cluster/access/compat/level3_evict.h"
 #include "cluster/access/revoke.h"
 #include "cluster/keys/apply.h"
@@ -93,7 +92,7 @@ void bar_edit_report(struct ks_apply *a, struct ks_group *group, const struct ba
                                          .is_renewal = !is_withdrawal});
     if (bar->proof_mark != 0)
         affected_add_certificate(&a->changes->affected, bar->proof_mark);
-    /* The party may have received the traffic keys from an external key server, which is not recorded here. */
+    /* The party may have received the TEKs from an external key server, which is not recorded here. */
     for (size_t i = 0; i < a->state->group_count; i++) {
         struct ks_group *shared = a->state->groups[i];
         if (shared->pending.withdrawal && (shared->upstream.coop.peer_count != 0 || tek_follow_is_on(shared)))
@@ -175,6 +174,6 @@ err_t ks_apply_peer_barred(struct ks_apply *a, const struct cmd_peer_barred *c)
     if (a->state->level >= REMOVALS_LEVEL)
         bar_edit_report(a, group, &bar, true);
     else
-        IGNORE(level3_evict_certificate(a, group, bar.proof_mark));
+        level3_evict_certificate(a, group, bar.proof_mark);
     return err;
 }

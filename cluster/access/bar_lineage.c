@@ -7,8 +7,8 @@
 #include "cluster/access/removals.h"
 #include "cluster/access/revoke.h"
 
-/* Former groups whose heir has no bars are forgotten when former and present groups together exceed this. The rest
- * of the table is a reserve for the groups of one policy change. */
+/* Former groups whose heir has no bars are forgotten when former and present groups together exceed this. The
+ * rest of the table is a reserve for the groups of one policy change. */
 enum { FORMER_KEPT = FORMER_GROUP_MAX - 2 * GROUP_MAX };
 
 /* ---- Sources ---- */
@@ -149,7 +149,7 @@ static void forget_former(struct ks_apply *a, size_t at)
     KS_ARRAY_REMOVE(bars->former, bars->former_count, at);
 }
 
-/* Clears the names and identities that are in use again, and forgets the entries that are empty or surplus. */
+/* Clears the names and identities that are in use again, and forgets empty and surplus entries. */
 static void prune_former(struct ks_apply *a)
 {
     struct ks_state *state = a->state;
@@ -193,7 +193,7 @@ static size_t copy_rows(const struct ks_state *state, uint32_t from_id, uint32_t
     return count;
 }
 
-/* An operator's bar replaces one that mirrors a peer's. Either keeps the credentials that only the other has. */
+/* An operator's bar replaces one that mirrors a peer's. Missing credentials are copied from the other. */
 static err_t add_bar(struct ks_apply *a, const struct barred_record *inherited)
 {
     struct barred_record bar = *inherited, present;

@@ -1,9 +1,9 @@
 /* bar_lineage.h - makes a group's bars follow both its name and its identity.
  *
- * Bars are stored under a group ID, which a rename keeps but a new identity does not. A name or an identity that a
- * group gives up is therefore recorded with the ID that owns its bars (the heir), until another group uses it. That
- * group inherits the bars as they were before the change. If the heir was deleted, the group replaces it as heir.
- * Otherwise it gets a copy, so that a readmission affects one group only.
+ * Bars are stored under a group ID, which a rename keeps but a new identity does not. A name or an identity
+ * that a group gives up is therefore recorded with the ID that owns its bars (the heir), until another group
+ * uses it. That group inherits the bars as they were before the change. If the heir was deleted, the group
+ * replaces it as heir. Otherwise it gets a copy, so that a readmission affects one group only.
  *
  * Nothing here has an effect below REMOVALS_LEVEL. */
 #ifndef CLUSTER_ACCESS_BAR_LINEAGE_H
@@ -31,13 +31,13 @@ struct bar_lineage bar_lineage_of(const struct ks_state *state, const struct gro
 bool bar_lineage_match(const struct ks_state *state, const struct bar_lineage *lineage, uint32_t group_id,
                        const struct ks_claim *claim);
 
-/* Whether there is room for the bars that these groups inherit, and to record the names and identities given up. */
+/* Whether there is room for the bars that these groups inherit, and for their old names and identities. */
 bool bar_lineage_fits(const struct ks_state *state, const struct group_label *labels, size_t count);
 /* Whether so many deleted groups have bars that no new group can be added. */
 bool bar_lineage_is_full(const struct ks_state *state);
 /* Must accompany the deletion of a group, and precede its renaming. */
 void bar_lineage_leave(struct ks_apply *a, const struct ks_group *group);
-/* Must follow the last of the groups that a change sets. Reports the inherited bars to revoke_report(). E_NO_MEMORY. */
+/* Must follow the last group that a change sets. Passes inherited bars to revoke_report(). E_NO_MEMORY. */
 err_t bar_lineage_enter(struct ks_apply *a, struct bar_lineage *lineages, size_t count) MUST_USE;
 
 #endif

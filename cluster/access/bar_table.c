@@ -243,11 +243,6 @@ bool bar_table_delete(const struct ks_apply *a, uint32_t group_id, const struct 
     return true;
 }
 
-err_t bar_table_load(struct ks_state *state, const struct barred_record *record)
-{
-    return bar_table_put(&(struct ks_apply){.state = state}, record);
-}
-
 void bar_table_write_all(const struct ks_apply *a)
 {
     const struct ks_barred *bar;

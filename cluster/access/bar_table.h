@@ -1,7 +1,7 @@
 /* bar_table.h - stores and indexes the rows of TABLE_BARRED. The rules are in bars.h.
  *
- * A row belongs to one group or, from REMOVALS_LEVEL on, to BAR_ALL_GROUPS. It is kept encoded, and is indexed by
- * its identity, its address and its certificate. */
+ * A row belongs to one group or, from REMOVALS_LEVEL on, to BAR_ALL_GROUPS. It is kept encoded, and is
+ * indexed by its identity, its address and its certificate. */
 #ifndef CLUSTER_ACCESS_BAR_TABLE_H
 #define CLUSTER_ACCESS_BAR_TABLE_H
 
@@ -12,8 +12,8 @@ bool bar_table_get(const struct ks_state *state, uint32_t group_id, const struct
                    struct barred_record *out);
 void bar_table_decode(const struct ks_barred *bar, struct barred_record *out);
 size_t bar_table_count(const struct ks_state *state, uint32_t group_id);
-/* Iterates over the rows of a group in no order, and reads the whole table. *at starts at 0. The caller may delete
- * the current row, but must not add or replace any. */
+/* Iterates over the rows of a group in no order, and reads the whole table. *at starts at 0. The caller may
+ * delete the current row, but must not add or replace any. */
 bool bar_table_next(const struct ks_state *state, uint32_t group_id, size_t *at, struct barred_record *out);
 
 /* Selects the rows of a group by one field of 'like'. A name matches in any letter case. An unset address or
@@ -31,7 +31,6 @@ err_t bar_table_put(const struct ks_apply *a, const struct barred_record *record
 /* Returns false if there is no such row. */
 bool bar_table_delete(const struct ks_apply *a, uint32_t group_id, const struct identity *identity);
 
-err_t bar_table_load(struct ks_state *state, const struct barred_record *record) MUST_USE;
 void bar_table_write_all(const struct ks_apply *a);
 
 #endif

@@ -30,8 +30,8 @@ static bool has_match(const struct ks_state *state, uint32_t group_id, enum bar_
     return false;
 }
 
-/* Searches the rows that are stored under owner_id. A pre-shared key can claim several names, so its address is matched
- * too. A certificate is barred under all of its names, from any address. */
+/* Searches the rows that are stored under owner_id. A pre-shared key can claim several names, so its address
+ * is matched too. A certificate is barred under all of its names, from any address. */
 static bool matches_rows(const struct ks_state *state, uint32_t owner_id, uint32_t group_id,
                          const struct ks_claim *claim)
 {
@@ -74,10 +74,9 @@ bool bars_have_room(const struct ks_state *state, size_t count)
     if (state->level < REMOVALS_LEVEL)
         return true;
     size_t reserved = state->branches.count + state->psks.count - state->policy_psk_count;
-    for (size_t i = 0; i < state->group_count; i++)
-        reserved += state->groups[i]->members.count;
-    for (size_t i = 0; i < state->policy.removed_count; i++)
-        reserved += state->policy.removed[i]->members.count;
+    const struct ks_group *group;
+    for (size_t i = 0; (group = ks_state_nth_group(state, i)) != NULL; i++)
+        reserved += group->members.count;
     return state->barred.count + reserved + count <= state->barred.max;
 }
 

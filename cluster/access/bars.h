@@ -1,9 +1,9 @@
 /* bars.h - whether an operator has excluded a peer, and whether more peers can be excluded.
  *
- * A bar keeps an identity out of one group. From REMOVALS_LEVEL on, a removal keeps a former branch out of all
- * groups, present and future; below that level, removing a branch adds a bar to each group instead. Both also cover
- * the address and the certificate with which the identity was registered. They are independent, and only an explicit
- * readmission ends either. bar_lineage.h carries them across changes of a group. */
+ * A bar keeps an identity out of one group. From REMOVALS_LEVEL on, a removal keeps a former branch out of
+ * all groups, present and future; below that level, removing a branch adds a bar to each group instead. Both
+ * also cover the address and the certificate with which the identity was registered. They are independent,
+ * and only an explicit readmission ends either. bar_lineage.h carries them across changes of a group. */
 #ifndef CLUSTER_ACCESS_BARS_H
 #define CLUSTER_ACCESS_BARS_H
 
@@ -24,14 +24,14 @@ bool bars_match_ids(const struct ks_state *state, uint32_t owner_id, uint32_t ex
 bool bars_has_identity(const struct ks_state *state, uint32_t group_id, const struct identity *identity);
 bool bars_is_mirrored(const struct barred_record *bar);
 
-/* Two CAs with one name can issue the same mark. Returns 0, which matches either, if the issuer is unknown. */
+/* Identifies the issuer, because CAs with one name can issue the same mark. 0 (unknown) matches any. */
 uint64_t bars_issuer_of(const struct ks_state *state, uint64_t mark, const struct x509_path *path);
 
-/* Whether this many members, branches or bars can be added. From REMOVALS_LEVEL on, one row is reserved for each
- * member and branch, so that removing it always succeeds. Always true below that level. */
+/* Whether this many members, branches or bars can be added. From REMOVALS_LEVEL on, one row is reserved for
+ * each member and branch, so that removing it always succeeds. Always true below that level. */
 bool bars_have_room(const struct ks_state *state, size_t count);
-/* Whether an identity that is neither a member nor a branch can be barred. Such bars have a lower limit, so that
- * they cannot block registrations. */
+/* Whether an identity that is neither a member nor a branch can be barred. Such bars have a lower limit, so
+ * that they cannot block registrations. */
 bool bars_accept_unknown(const struct ks_state *state);
 
 #endif

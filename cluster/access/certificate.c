@@ -1,4 +1,3 @@
-/* certificate.c - checks a recorded certification path against the facts and CRLs of trust anchors. */
 #include "cluster/access/certificate.h"
 
 #include "proto/crypto/crl_index.h"

@@ -48,7 +48,7 @@ err_t removals_add(struct ks_apply *a, const struct identity *identity)
         if (!bar_edit_add_registration(state, &removal, state->groups[i], &removal.identity))
             bar_edit_add_registration(state, &removal, state->groups[i], identity);
     bar_edit_add_named_key(state, &removal);
-    /* The caller reports the withdrawal of the branch's own groups. Its address is withdrawn from all groups. */
+    /* The caller reports the withdrawal of the branch's own groups. Its address is withdrawn from all. */
     bar_edit_report(a, NULL, &removal, identity->type == ID_FQDN && removal.addr.family != 0);
     /* Where the holders are unknown, the router may have joined under another name before it was a branch. */
     revoke_report(a, NULL, &(struct revoke_scope){0});

@@ -11,8 +11,8 @@
 /* Returns the removal of this identity in *out and true, or else a new record and false. */
 bool removals_find_or_init(const struct ks_state *state, const struct identity *identity, uint64_t since_ms,
                            struct barred_record *out);
-/* Whether a removal keeps a branch with this identity out, so that adding it needs branch_edit.readmit. An address
- * is also kept out if a removed branch was registered from it. Always false below REMOVALS_LEVEL. */
+/* Whether a removal keeps a branch with this identity out, so that adding it needs branch_edit.readmit. An
+ * address is also kept out if a removed branch was registered from it. Always false below REMOVALS_LEVEL. */
 bool removals_cover(const struct ks_state *state, const struct identity *identity);
 /* Must follow the deletion of the branch's row and key. */
 err_t removals_add(struct ks_apply *a, const struct identity *identity) MUST_USE;

@@ -2,7 +2,6 @@
 
 #include <string.h>
 
-#include "base/ignore.h"
 #include "cluster/access/access.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
@@ -36,14 +35,11 @@ void revoke_report(struct ks_apply *a, struct ks_group *group, const struct revo
         affected_add_range(&changes->affected, scope->range);
     if (scope->identity != NULL)
         affected_add_identity(&changes->affected, scope->identity);
-    if (group != NULL) {
+    if (group != NULL)
         mark_group(a, group, scope);
-        return;
-    }
-    for (size_t i = 0; i < a->state->group_count; i++)
-        mark_group(a, a->state->groups[i], scope);
-    for (size_t i = 0; i < a->state->policy.removed_count; i++)
-        mark_group(a, a->state->policy.removed[i], scope);
+    else
+        for (size_t i = 0; (group = ks_state_nth_group(a->state, i)) != NULL; i++)
+            mark_group(a, group, scope);
 }
 
 bool revoke_report_key(struct ks_apply *a, struct ks_psk *psk, const struct psk_record *next)
@@ -115,7 +111,7 @@ static void evict(struct sweep *s, const struct holder *holder, enum denial deni
     /* A member that has not registered since the last reset holds only keys that this reset deletes. */
     s->exposed |= timeline_holds_kek(s->group, &holder->member->record);
     holder->member->denial = denial;
-    IGNORE(holders_drop_member(s->a, s->group, &holder->member->record.identity));
+    holders_drop_member(s->a, s->group, &holder->member->record.identity);
 }
 
 static void update_key(struct sweep *s, const struct holder *holder)
@@ -123,7 +119,7 @@ static void update_key(struct sweep *s, const struct holder *holder)
     struct key_ref key = access_key_after(&s->view, &holder->claim);
     if (key.replaced == holder->claim.key.replaced && key.bits == holder->claim.key.bits)
         return;
-    /* The holder may not know the wider key. A reset finds out, and its entry stays so that it is notified. */
+    /* The holder may not know the wider key. A reset tests that; its entry stays so that it is notified. */
     if (key.bits < holder->claim.key.bits) {
         s->widened |= holder->former != NULL || timeline_holds_kek(s->group, &holder->member->record);
         revoke_count(s->counts, s->group, holder, DENIAL_CREDENTIAL_CHANGED);
@@ -162,8 +158,8 @@ static void enforce_group(struct ks_apply *a, struct ks_group *group, struct evi
     a->result->replaces_keys |= needs_reset || s.exposed;
 }
 
-/* A deleted group keeps its keys and holders in case it returns. Its request for new keys is served then. Its
- * members were counted and reported when it was deleted. */
+/* A removed group keeps its keys and holders in case it returns. Its request for new keys is served then. Its
+ * members were counted and reported when it was removed. */
 static void enforce_removed_group(struct ks_apply *a, struct ks_group *group)
 {
     struct apply_result ignored = {0};
@@ -171,8 +167,6 @@ static void enforce_removed_group(struct ks_apply *a, struct ks_group *group)
     quiet.result = &ignored;
     quiet.removed = NULL;
     enforce_group(&quiet, group, &ignored.evictions);
-    if (ignored.replaces_keys)
-        ks_write_removed_group(a, group);
     a->fatal = quiet.fatal;
 }
 

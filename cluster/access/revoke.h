@@ -24,7 +24,7 @@ struct access_changes {
     struct affected affected;
 };
 
-/* Reports a change that concerns one group or, if group is NULL, all groups. Does nothing below HOLDERS_LEVEL. */
+/* Reports a change that concerns one group, or all if group is NULL. Does nothing below HOLDERS_LEVEL. */
 void revoke_report(struct ks_apply *a, struct ks_group *group, const struct revoke_scope *scope);
 /* Must precede the assignment of 'next' to a key's row. Returns whether the secret or the names differ. */
 bool revoke_report_key(struct ks_apply *a, struct ks_psk *psk, const struct psk_record *next);

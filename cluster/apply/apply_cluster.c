@@ -110,11 +110,10 @@ err_t ks_apply_cluster_level_set(struct ks_apply *a, const struct cmd_cluster_le
     ks_write_level(a);
     if (state->departures.since_ms == 0)
         ks_departure_set_complete_since(a, a->now_ms);
-    for (size_t i = 0; i < state->group_count && state->level >= KEYS_LEVEL; i++)
+    for (size_t i = 0; i < state->group_count; i++)
         apply_upgrade_group(a, state->groups[i]);
-    for (size_t i = 0; i < state->group_count && starts_holders; i++)
-        holders_upgrade(a, state->groups[i]);
-    for (size_t i = 0; i < state->policy.removed_count && starts_holders; i++)
-        holders_upgrade(a, state->policy.removed[i]);
+    struct ks_group *group;
+    for (size_t i = 0; starts_holders && (group = ks_state_nth_group(state, i)) != NULL; i++)
+        holders_upgrade(a, group);
     return state->level <= state->build->level ? E_OK : E_OLD_BUILD;
 }

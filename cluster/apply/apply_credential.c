@@ -1,4 +1,4 @@
-/* apply_credential.c - changes pre-shared keys and trust anchors, and reports whose access that may affect. */
+/* apply_credential.c - changes pre-shared keys and trust anchors, and reports the affected holders. */
 #include <stdlib.h>
 #include <string.h>
 

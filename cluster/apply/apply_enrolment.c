@@ -1,4 +1,4 @@
-/* apply_enrolment.c - issues and redeems the one-time tokens with which members fetch their pre-shared keys. */
+/* apply_enrolment.c - issues and redeems the one-time tokens with which members fetch pre-shared keys. */
 #include <string.h>
 
 #include "cluster/access/removals.h"

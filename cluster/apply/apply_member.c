@@ -2,7 +2,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "base/ignore.h"
 #include "cluster/apply/handlers.h"
 #include "cluster/keys/apply.h"
 #include "cluster/keys/holders.h"
@@ -77,7 +76,7 @@ err_t ks_apply_member_revoked(struct ks_apply *a, const struct cmd_member_revoke
         return E_STALE;
     a->result->group = group;
     a->result->group_id = c->group_id;
-    IGNORE(holders_drop_member(a, group, &c->identity));
+    holders_drop_member(a, group, &c->identity);
     apply_request_eviction(a, group);
     return E_OK;
 }

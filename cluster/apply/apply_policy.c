@@ -1,7 +1,7 @@
 /* apply_policy.c - turns a policy change into a revision (docs/design/decisions/0020-revisions.md).
  *
- * The proposer (cluster/policy) encodes the change as commands, stages them with POLICY_PART (ks_parts.h), and
- * then proposes POLICY_COMMIT. Every server handles that command in these steps:
+ * The proposer (cluster/policy) encodes the change as commands, stages them with POLICY_PART (ks_parts.h),
+ * and then proposes POLICY_COMMIT. Every server handles that command in these steps:
  *
  *   1. If a revision has this change ID, the proposer is repeating the command, and gets the same result.
  *   2. If the change is not based on the current revision, it is rejected with E_STALE.
@@ -195,21 +195,19 @@ static err_t set_credential(void *context, const struct command *c)
 
 /* ---- The revision ---- */
 
-static err_t evict(struct change *change)
+static void evict(struct change *change)
 {
-    err_t err = level3_policy_end(&change->level3);
+    level3_policy_end(&change->level3);
     struct eviction_counts counts =
         change->a->state->level >= HOLDERS_LEVEL ? revoke_enforce(change->a) : change->level3.evictions;
     change->evictions.by_list = counts.by_list;
     change->evictions.by_key = counts.by_key;
-    return err;
 }
 
 static err_t apply_plan(struct change *change)
 {
     change->a->state->policy.effect_count = 0;
-    change->level3 = (struct level3_policy){.a = change->a, .credentials = change->plan.credentials};
-    err_t err = level3_policy_begin(&change->level3);
+    err_t err = level3_policy_begin(&change->level3, change->a, change->plan.credentials);
     if (err == E_OK)
         err = change_groups(change);
     if (err == E_OK && change->plan.deletes_credentials)
@@ -217,7 +215,7 @@ static err_t apply_plan(struct change *change)
     if (err == E_OK)
         err = command_each(change->plan.credentials, set_credential, change);
     if (err == E_OK)
-        err = evict(change);
+        evict(change);
     ks_signing_prune(change->a);
     return err == E_OK || err == E_NO_MEMORY ? err : E_CORRUPT; /* The plan was checked. */
 }

@@ -1,11 +1,10 @@
 /* apply_registration.c - records registrations.
  *
  * A server normally commits MEMBER_ADMITTED (at level 1, MEMBER_REGISTERED) before it releases the keys, so a
- * rejection keeps them from the member. A server without quorum releases them first, and commits MEMBER_SERVED
- * later. If that member has lost access meanwhile, the keys must be replaced. */
+ * rejection keeps them from the member. A server without quorum releases them first, and commits
+ * MEMBER_SERVED later. If that member has lost access meanwhile, the keys must be replaced. */
 #include <string.h>
 
-#include "base/ignore.h"
 #include "cluster/access/access.h"
 #include "cluster/access/bars.h"
 #include "cluster/apply/capacity.h"
@@ -34,16 +33,8 @@ static err_t add_member(struct ks_apply *a, struct ks_group *group, const struct
                         uint64_t first_ms, struct ks_member **out)
 {
     struct member_record record = {.group_id = group->record.id, .first_ms = first_ms, .identity = *identity};
-    struct ks_member *member = ks_member_new(&record);
-    err_t err = member != NULL ? map_insert(&group->members, ks_member_key(member), member) : E_NO_MEMORY;
-    if (err != E_OK) {
-        ks_member_free(member);
-        return err;
-    }
-    member_index_add(group, member);
     a->result->created = true;
-    *out = member;
-    return E_OK;
+    return member_index_insert(group, &record, out);
 }
 
 /* The setters require that the member has been removed from the index. */
@@ -85,7 +76,7 @@ static void drop_renamed(struct ks_apply *a, struct ks_group *group, const struc
 {
     ks_member_fn removed = a->removed;
     a->removed = NULL;
-    IGNORE(holders_drop_member(a, group, &previous->record.identity));
+    holders_drop_member(a, group, &previous->record.identity);
     a->removed = removed;
     a->result->removed = 0;
 }
@@ -186,7 +177,7 @@ static err_t authorize_served(const struct ks_state *state, const struct ks_grou
         return E_BARRED;
     err_t err = c->has_details ? denial_info(access_decide(&view, &claim, ACCESS_HOLD))->err
                                : ks_group_list_allows(&group->record.config, &c->identity, NULL, claim.peer);
-    /* The tag does not show whether its key was replaced or deleted. Older levels trust a registered member. */
+    /* The tag does not show whether its key was replaced or deleted. Older levels trust a member. */
     bool has_other_key = c->proof == PROOF_PSK && c->proof_tag != 0 &&
                          c->proof_tag != ks_claim_tag(state, PROOF_PSK, claim.peer);
     return err == E_OK && has_other_key && (member == NULL || state->level >= HOLDERS_LEVEL) ? E_AUTH : err;

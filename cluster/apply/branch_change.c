@@ -130,12 +130,10 @@ static void report_edit(struct ks_apply *a, const struct branch_record *old, con
     if (old != NULL && !edit->remove && branch_same_access(old, &edit->branch))
         return;
     revoke_report(a, NULL, &(struct revoke_scope){.identity = &edit->branch.identity, .is_renewal = true});
-    for (size_t i = 0; i < a->state->group_count; i++)
-        if (withdraws_group(a->state->groups[i], old, edit))
-            revoke_report(a, a->state->groups[i], &(struct revoke_scope){0});
-    for (size_t i = 0; i < a->state->policy.removed_count; i++)
-        if (withdraws_group(a->state->policy.removed[i], old, edit))
-            revoke_report(a, a->state->policy.removed[i], &(struct revoke_scope){0});
+    struct ks_group *group;
+    for (size_t i = 0; (group = ks_state_nth_group(a->state, i)) != NULL; i++)
+        if (withdraws_group(group, old, edit))
+            revoke_report(a, group, &(struct revoke_scope){0}); /* a withdrawal, for unknown holders */
 }
 
 static err_t update_key(struct ks_apply *a, const struct branch_edit *edit)

@@ -43,13 +43,6 @@ static bool only_reserve_is_left(const struct ks_group *group)
            (bits != 0 && EIGHTHS * (uint64_t)(group->ids_held + 1) > (uint64_t)SHARED_IDS << bits);
 }
 
-static bool uses_key(const struct ks_state *state, const struct member_record *r,
-                     const struct psk_record *psk)
-{
-    return r->proof != PROOF_CERT && psk != NULL && prefix_has(&psk->peer, &r->endpoint.addr) &&
-           ks_psk_for_peer(state, &r->endpoint.addr) == psk;
-}
-
 static const struct psk_record *sole_key(const struct ks_state *state, const struct ks_group *group)
 {
     return group->capacity.psk_changes == state->psk_changes ? group->capacity.sole_key : NULL;
@@ -58,7 +51,7 @@ static const struct psk_record *sole_key(const struct ks_state *state, const str
 void capacity_member_changed(const struct ks_state *state, struct ks_group *group,
                              const struct ks_member *member)
 {
-    if (!uses_key(state, &member->record, sole_key(state, group)))
+    if (!ks_psk_is_used_by(state, sole_key(state, group), member))
         group->capacity.sole_key = NULL;
 }
 
@@ -84,7 +77,7 @@ static bool may_use_reserve(const struct ks_state *state, struct ks_group *group
         }
         const struct member_record *r = &member->record;
         bool same = c->proof == PROOF_CERT ? r->proof == PROOF_CERT && r->proof_mark == c->proof_mark
-                                           : uses_key(state, r, psk);
+                                           : ks_psk_is_used_by(state, psk, member);
         found_same |= same;
         found_other |= !same;
         if (!same)
@@ -109,7 +102,7 @@ static err_t check_new_slot(struct ks_apply *a, struct ks_group *group, const st
 
 /* ---- Sender IDs ---- */
 
-/* A G-IKEv2 member without GROUP_SENDER only receives (RFC 9838 5). A GDOI member gets an ID without asking. */
+/* A G-IKEv2 member without GROUP_SENDER only receives (RFC 9838 5). A GDOI member always gets an ID. */
 static bool is_receiver(const struct ks_state *state, struct member_protocol protocol, uint16_t sids)
 {
     return state->level >= RECEIVERS_LEVEL && protocol.gikev2 && sids == 0;
@@ -139,7 +132,7 @@ static err_t choose_id_count(struct ks_apply *a, const struct ks_group *group,
     return E_OK;
 }
 
-static err_t check_id_share(struct ks_apply *a, const struct ks_group *group,
+static err_t check_id_share(struct ks_apply *a, const struct ks_group *group, const struct identity *identity,
                             const struct capacity_grant *grant)
 {
     const struct ks_member *previous = grant->previous;
@@ -150,7 +143,8 @@ static err_t check_id_share(struct ks_apply *a, const struct ks_group *group,
         draws = 1;
     if (sender_ids_check_share(group, previous, draws, grant->sid_count, a->now_ms) == E_OK)
         return E_OK;
-    return refuse(a, previous != NULL ? CAPACITY_TOO_FREQUENT : CAPACITY_IDS_RESERVED, E_AGAIN);
+    bool is_member = ks_group_member(group, identity) != NULL;
+    return refuse(a, is_member ? CAPACITY_TOO_FREQUENT : CAPACITY_IDS_RESERVED, E_AGAIN);
 }
 
 err_t capacity_allocate(struct ks_apply *a, struct ks_group *group, const struct cmd_member_admitted *c,
@@ -168,7 +162,7 @@ err_t capacity_allocate(struct ks_apply *a, struct ks_group *group, const struct
         return E_OK;
     err = choose_id_count(a, group, c, out);
     if (err == E_OK && a->state->level >= ADMIT_LEVEL)
-        err = check_id_share(a, group, out);
+        err = check_id_share(a, group, &c->registered.identity, out);
     if (err != E_OK)
         return err;
     out->draws += out->draws < UINT16_MAX;

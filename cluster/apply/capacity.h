@@ -16,8 +16,8 @@ struct capacity_grant {
     uint16_t draws; /* the new value of member_record.draws */
 };
 
-/* Allocates the sender IDs, but changes no member. If capacity is lacking, sets a->result->refusal and returns
- * the error that is listed with it. E_STALE: no IDs can be assigned until the next rekey. */
+/* Allocates the sender IDs, but changes no member. If capacity is lacking, sets a->result->refusal and
+ * returns the error that is listed with it. E_STALE: no IDs can be assigned until the next rekey. */
 err_t capacity_allocate(struct ks_apply *a, struct ks_group *group, const struct cmd_member_admitted *c,
                         struct capacity_grant *out) MUST_USE;
 /* Must follow every change of a member's address or credential. */

@@ -89,38 +89,30 @@ err_t ks_apply_command(struct ks_state *state, const struct command *command, st
         a.fatal = err;
     else
         result->err = err;
-    revoke_enforce(&a);
+    revoke_enforce(&a); /* evicts the holders that have lost access through this command */
     advance_revision_number(&a, command);
-    if (state->initialised)
-        ks_write_cluster(&a, &state->cluster);
+    ks_write_cluster(&a, &state->cluster);
     return a.fatal;
-}
-
-static void effect_as_command(const struct ks_state *state, const struct ks_effect *effect,
-                              struct command *command, struct apply_result *result)
-{
-    *command = (struct command){.type = effect->type, .time_ms = state->cluster.time_ms};
-    *result =
-        (struct apply_result){.group_id = effect->group_id, .created = effect->created, .changed = true};
-    if (effect->type == CMD_GROUP_SET) {
-        result->group = ks_state_group(state, effect->group_id);
-        command->u.group_set.config = &result->group->record.config;
-    } else if (effect->type == CMD_GROUP_DELETE) {
-        memcpy(command->u.group_delete.name, effect->name, sizeof(command->u.group_delete.name));
-    } else if (effect->type == CMD_ANCHOR_SET) {
-        command->u.anchor_set.anchor = *ks_anchor_find(state, effect->name);
-    } else {
-        memcpy(command->u.anchor_delete.name, effect->name, sizeof(command->u.anchor_delete.name));
-    }
 }
 
 void ks_apply_report_effects(struct ks_state *state, ks_applied_fn applied, void *context)
 {
     for (size_t i = 0; i < state->policy.effect_count && applied != NULL; i++) {
-        struct command command;
-        struct apply_result result;
-        effect_as_command(state, &state->policy.effects[i], &command, &result);
-        applied(context, &command, &result);
+        const struct ks_effect *effect = &state->policy.effects[i];
+        struct command c = {.type = effect->type, .time_ms = state->cluster.time_ms};
+        struct apply_result result = {
+            .group_id = effect->group_id, .created = effect->created, .changed = true};
+        if (c.type == CMD_GROUP_SET) {
+            result.group = ks_state_group(state, effect->group_id);
+            c.u.group_set.config = &result.group->record.config;
+        } else if (c.type == CMD_GROUP_DELETE) {
+            memcpy(c.u.group_delete.name, effect->name, sizeof(c.u.group_delete.name));
+        } else if (c.type == CMD_ANCHOR_SET) {
+            c.u.anchor_set.anchor = *ks_anchor_find(state, effect->name);
+        } else {
+            memcpy(c.u.anchor_delete.name, effect->name, sizeof(c.u.anchor_delete.name));
+        }
+        applied(context, &c, &result);
     }
     state->policy.effect_count = 0;
 }

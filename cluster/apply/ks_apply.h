@@ -22,17 +22,17 @@
 
 #include "cluster/state/ks_state.h"
 
-/* Applies one command, and writes its rows to txn unless that is NULL. A rejection is reported in result->err.
- * A command above the cluster level changes nothing and is rejected with E_UNSUPPORTED, even if this build
- * cannot decode it. removed may be NULL.
+/* Applies one command, and writes its rows to txn unless that is NULL. A rejection is reported in
+ * result->err. A command above the cluster level changes nothing and is rejected with E_UNSUPPORTED, even if
+ * this build cannot decode it. removed may be NULL.
  *
  * If this returns an error, the server must stop: E_NO_MEMORY, E_CORRUPT, or E_OLD_BUILD if the command has
  * raised the cluster level above that of the build. */
 err_t ks_apply_command(struct ks_state *state, const struct command *command, struct store_txn *txn,
                        struct apply_result *result, ks_member_fn removed, void *context) MUST_USE;
 
-/* Reports each group and trust anchor that the latest policy revision changed as a command of its own, once, so that
- * listeners need not understand revisions. applied may be NULL. */
+/* Reports each group and trust anchor that the latest policy revision changed as a command of its own, once,
+ * so that listeners need not understand revisions. applied may be NULL. */
 typedef void (*ks_applied_fn)(void *context, const struct command *command,
                               const struct apply_result *result);
 void ks_apply_report_effects(struct ks_state *state, ks_applied_fn applied, void *context);

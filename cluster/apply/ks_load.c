@@ -37,17 +37,18 @@ static err_t allow_missing(err_t err)
     }
 #include "storage/tables.def"
 
-/* The level is read before any other row, so that data from a newer release is reported as E_OLD_BUILD and not
- * as corruption. Level 1 has no row. */
+/* The level is read before any other row, so that data from a newer release is reported as E_OLD_BUILD and
+ * not as corruption. Level 1 has no row. */
 static err_t load_level(struct ks_state *state, struct store_txn *txn)
 {
     struct bytes value;
+    uint32_t level;
     err_t err = get_row(txn, TABLE_META, level_row_key(), &value);
     if (err != E_OK)
         return allow_missing(err);
-    if (level_record_decode(&state->level, value) != E_OK)
+    if (level_record_decode(&level, value) != E_OK)
         return E_CORRUPT;
-    ks_state_set_level(state, state->level);
+    ks_state_set_level(state, level);
     return state->level <= state->build->level ? E_OK : E_OLD_BUILD;
 }
 
@@ -107,14 +108,14 @@ static err_t append_group(const struct ks_state *state, struct ks_group **list, 
     return E_OK;
 }
 
-static err_t load_group(struct ks_state *state, const struct group_record *record)
+static err_t load_group(const struct ks_apply *a, const struct group_record *record)
 {
-    return append_group(state, state->groups, &state->group_count, record);
+    return append_group(a->state, a->state->groups, &a->state->group_count, record);
 }
 
-static err_t load_removed_group(struct ks_state *state, const struct group_record *record)
+static err_t load_removed_group(const struct ks_apply *a, const struct group_record *record)
 {
-    return append_group(state, state->policy.removed, &state->policy.removed_count, record);
+    return append_group(a->state, a->state->policy.removed, &a->state->policy.removed_count, record);
 }
 
 /* Finds the active or removed group that a row belongs to. */
@@ -124,9 +125,9 @@ static struct ks_group *find_owner(struct ks_state *state, uint32_t group_id)
     return group != NULL ? group : ks_state_removed_group(state, group_id);
 }
 
-static err_t load_keys(struct ks_state *state, const struct keys_record *keys)
+static err_t load_keys(const struct ks_apply *a, const struct keys_record *keys)
 {
-    struct ks_group *group = find_owner(state, keys->group_id);
+    struct ks_group *group = find_owner(a->state, keys->group_id);
     if (group == NULL)
         return E_CORRUPT;
     group->has_keys = true;
@@ -134,9 +135,9 @@ static err_t load_keys(struct ks_state *state, const struct keys_record *keys)
     return E_OK;
 }
 
-static err_t load_upstream(struct ks_state *state, const struct upstream_record *upstream)
+static err_t load_upstream(const struct ks_apply *a, const struct upstream_record *upstream)
 {
-    struct ks_group *group = find_owner(state, upstream->group_id);
+    struct ks_group *group = find_owner(a->state, upstream->group_id);
     if (group == NULL || upstream->term == 0)
         return E_CORRUPT;
     group->upstream = *upstream;
@@ -167,10 +168,9 @@ static err_t load_latest_rekey(struct ks_group *group, struct store_txn *txn)
 static err_t load_rekeys(struct ks_state *state, struct store_txn *txn)
 {
     err_t err = E_OK;
-    for (size_t i = 0; i < state->group_count && err == E_OK; i++)
-        err = load_latest_rekey(state->groups[i], txn);
-    for (size_t i = 0; i < state->policy.removed_count && err == E_OK; i++)
-        err = load_latest_rekey(state->policy.removed[i], txn);
+    struct ks_group *group;
+    for (size_t i = 0; err == E_OK && (group = ks_state_nth_group(state, i)) != NULL; i++)
+        err = load_latest_rekey(group, txn);
     return err;
 }
 
@@ -182,21 +182,15 @@ static err_t load_member(struct ks_state *state, struct bytes key, struct bytes 
     struct ks_group *group = err == E_OK ? find_owner(state, record.group_id) : NULL;
     if (group == NULL || !row_key_equal(member_row_key(record.group_id, &record.identity), key))
         return E_CORRUPT;
-    struct ks_member *member = ks_member_new(&record);
-    if (member == NULL)
-        return E_NO_MEMORY;
-    err = ks_member_set_path(member, member_cert_path(&record));
+    struct ks_member *member;
+    err = member_index_insert(group, &record, &member);
+    if (err == E_OK)
+        err = ks_member_set_path(member, member_cert_path(&record));
     if (err == E_OK && record.quarantined_ms != 0)
         err = ks_member_quarantine(member, record.quarantined_ms, record.quarantine);
     if (err == E_OK)
-        err = map_insert(&group->members, ks_member_key(member), member);
-    if (err != E_OK) {
-        ks_member_free(member);
-        return err;
-    }
-    member_index_add(group, member);
-    ks_write_member(&(struct ks_apply){.state = state}, group, member); /* updates only the sum */
-    return E_OK;
+        ks_write_member(&(struct ks_apply){.state = state}, group, member); /* updates only the sum */
+    return err;
 }
 
 static err_t load_report(struct ks_state *state, struct bytes key, struct bytes value)
@@ -225,9 +219,9 @@ static err_t load_holder(struct ks_state *state, struct bytes key, struct bytes 
     return holders_load(group, &record);
 }
 
-static err_t load_holders(struct ks_state *state, const struct holders_record *holders)
+static err_t load_holders(const struct ks_apply *a, const struct holders_record *holders)
 {
-    struct ks_group *group = find_owner(state, holders->group_id);
+    struct ks_group *group = find_owner(a->state, holders->group_id);
     if (group == NULL)
         return E_CORRUPT;
     group->holders = *holders;
@@ -279,21 +273,19 @@ static err_t scan_table(struct store_txn *txn, enum store_table table, store_row
         struct scan *scan = context;                                                                         \
         __auto_type record = decode_##name(scan, key, value);                                                \
         if (record != NULL)                                                                                  \
-            scan->err = load(scan->state, record);                                                           \
+            scan->err = load(&(struct ks_apply){.state = scan->state}, record);                              \
         return scan->err == E_OK;                                                                            \
     }
 #define LOAD_ARRAY(name, array, count)                                                                       \
-    static bool visit_##name(void *context, struct bytes key, struct bytes value)                            \
+    static err_t append_##name(const struct ks_apply *a, const void *record)                                 \
     {                                                                                                        \
-        struct scan *scan = context;                                                                         \
-        struct ks_state *state = scan->state;                                                                \
-        __auto_type record = decode_##name(scan, key, value);                                                \
-        if (record != NULL && (count) < ARRAY_LEN(array))                                                    \
-            (array)[(count)++] = *record;                                                                    \
-        else if (record != NULL)                                                                             \
-            scan->err = E_FULL;                                                                              \
-        return scan->err == E_OK;                                                                            \
-    }
+        struct ks_state *state = a->state;                                                                   \
+        if ((count) == ARRAY_LEN(array))                                                                     \
+            return E_FULL;                                                                                   \
+        memcpy(&(array)[(count)++], record, sizeof((array)[0]));                                             \
+        return E_OK;                                                                                         \
+    }                                                                                                        \
+    LOAD_RECORDS(name, append_##name)
 #define LOAD_ROWS(load)
 #define LOAD_BY_KEY(load)
 #define LOADED_WITH(other)
@@ -302,8 +294,7 @@ static err_t scan_table(struct store_txn *txn, enum store_table table, store_row
 
 /* The loading rules. TABLE pastes their prefix on, so a missing or unknown rule does not compile. */
 #define RULE_LOAD_RECORDS(name, load) scan_table(txn, table, visit_##name, (struct scan){.state = state})
-#define RULE_LOAD_ARRAY(name, array, count)                                                                  \
-    scan_table(txn, table, visit_##name, (struct scan){.state = state})
+#define RULE_LOAD_ARRAY(name, array, count) RULE_LOAD_RECORDS(name, append_##name)
 #define RULE_LOAD_ROWS(load) scan_table(txn, table, visit_row, (struct scan){state, .load_row = load})
 #define RULE_LOAD_BY_KEY(load) load(state, txn)
 #define RULE_LOADED_WITH(other) ((void)TABLE_##other, E_OK)

@@ -17,30 +17,22 @@ struct rewrap {
     struct ks_state *state;
     const struct wrap_key *old_key, *new_key;
     const struct rng *rng;
-    uint8_t old_id[CLUSTER_ID_LEN], new_id[CLUSTER_ID_LEN];
+    uint8_t new_id[CLUSTER_ID_LEN]; /* The state keeps the old cluster ID until all secrets are wrapped. */
 };
-
-static struct bytes context_of(const struct rewrap *r, const uint8_t id[CLUSTER_ID_LEN], uint32_t group_id,
-                               enum wrap_object object, struct bytes name, uint8_t out[WRAP_CONTEXT_MAX])
-{
-    memcpy(r->state->cluster.cluster_id, id, CLUSTER_ID_LEN);
-    return ks_state_wrap_context(r->state, group_id, object, name, out);
-}
 
 /* This works in place, because a wrapped secret has the same length under any key. */
 static err_t rewrap(const struct rewrap *r, uint32_t group_id, enum wrap_object object, struct bytes name,
                     uint8_t *data, size_t data_len)
 {
-    uint8_t plaintext[PLAINTEXT_MAX], context[WRAP_CONTEXT_MAX];
+    uint8_t plaintext[PLAINTEXT_MAX], buffer[WRAP_CONTEXT_MAX];
     size_t len = 0;
     if (data_len > PLAINTEXT_MAX + KEYWRAP_OVERHEAD)
         return E_CORRUPT;
-    err_t err = keywrap_open_bytes(r->old_key, context_of(r, r->old_id, group_id, object, name, context),
-                                   (struct bytes){data, data_len}, plaintext, &len);
+    struct bytes context = ks_state_wrap_context(r->state, group_id, object, name, buffer);
+    err_t err = keywrap_open_bytes(r->old_key, context, (struct bytes){data, data_len}, plaintext, &len);
+    memcpy(buffer, r->new_id, CLUSTER_ID_LEN); /* A context starts with the cluster ID. */
     if (err == E_OK)
-        err =
-            keywrap_seal_bytes(r->new_key, r->rng, context_of(r, r->new_id, group_id, object, name, context),
-                               (struct bytes){plaintext, len}, data, &len);
+        err = keywrap_seal_bytes(r->new_key, r->rng, context, (struct bytes){plaintext, len}, data, &len);
     secret_wipe(plaintext, sizeof(plaintext));
     return err;
 }
@@ -80,20 +72,6 @@ static err_t restore_group(const struct rewrap *r, struct ks_group *group)
                      record->kek.iv_key.len);
     for (size_t i = 0; i < record->tek_count && err == E_OK; i++)
         err = rewrap_tek(r, record->id, &record->teks[i]);
-    return err;
-}
-
-/* Undo commands contain secrets that are wrapped for the old cluster, and no server has loaded a file yet. The
- * history therefore restarts, after the last revision number. Removed groups are kept. */
-static err_t restore_history(const struct rewrap *r)
-{
-    struct ks_policy *policy = &r->state->policy;
-    err_t err = E_OK;
-    ks_state_free_history(r->state);
-    if (policy->seq_floor != 0)
-        policy->seq_floor += RESTORE_SEQ_JUMP;
-    for (size_t i = 0; i < policy->removed_count && err == E_OK; i++)
-        err = restore_group(r, policy->removed[i]);
     return err;
 }
 
@@ -148,12 +126,10 @@ err_t ks_restore(struct ks_state *state, const struct wrap_key *old_key, const s
     struct cluster_record *cluster = &state->cluster;
     if (!state->initialised)
         return E_CORRUPT;
-    memcpy(r.old_id, cluster->cluster_id, CLUSTER_ID_LEN);
-    err_t err = generate_cluster_id(rng, r.old_id, r.new_id);
-    for (size_t i = 0; i < state->group_count && err == E_OK; i++)
-        err = restore_group(&r, state->groups[i]);
-    if (err == E_OK)
-        err = restore_history(&r);
+    err_t err = generate_cluster_id(rng, cluster->cluster_id, r.new_id);
+    struct ks_group *group;
+    for (size_t i = 0; err == E_OK && (group = ks_state_nth_group(state, i)) != NULL; i++)
+        err = restore_group(&r, group);
     if (err == E_OK)
         err = restore_psks(&r);
     if (err == E_OK)
@@ -164,14 +140,15 @@ err_t ks_restore(struct ks_state *state, const struct wrap_key *old_key, const s
     memset(cluster->primary_id, 0, NODE_ID_LEN);
     bool has_room = cluster->coop_epoch < UINT32_MAX - RESTORE_EPOCH_JUMP;
     cluster->coop_epoch = has_room ? cluster->coop_epoch + RESTORE_EPOCH_JUMP : cluster->coop_epoch;
-    memset(state->nodes, 0, sizeof(state->nodes));
-    state->node_count = 0;
+    if (state->policy.seq_floor != 0)
+        state->policy.seq_floor += RESTORE_SEQ_JUMP;
+    /* Undo commands contain secrets that are wrapped for the old cluster, and no server has loaded a file
+     * yet. The history therefore restarts, after the last revision number. */
+    ks_state_free_history(state);
+    state->node_count = state->token_count = 0;
     state->ca = (struct ca_record){0};
     state->rollover = (struct ca_rollover){0};
-    memset(state->tokens, 0, sizeof(state->tokens));
-    state->token_count = 0;
-    memset(state->api_tokens, 0, sizeof(state->api_tokens)); /* Some may have been revoked since. */
-    state->api_token_count = 0;
+    state->api_token_count = 0;          /* Some may have been revoked since the backup. */
     state->audit = (struct ks_audit){0}; /* The new cluster starts its own audit log. */
     state->departures = (struct ks_departures){0};
     return err;
@@ -180,17 +157,17 @@ err_t ks_restore(struct ks_state *state, const struct wrap_key *old_key, const s
 void ks_restore_stagger(struct ks_state *state, uint64_t wall_s)
 {
     uint32_t extra = (uint32_t)(wall_s % (RESTORE_SEQ_JUMP / 2)); /* restore_group left room for this. */
-    for (size_t i = 0; i < state->group_count; i++)
-        state->groups[i]->record.seq += extra;
-    for (size_t i = 0; i < state->policy.removed_count; i++)
-        state->policy.removed[i]->record.seq += extra;
+    struct ks_group *group;
+    for (size_t i = 0; (group = ks_state_nth_group(state, i)) != NULL; i++)
+        group->record.seq += extra;
     if (state->policy.seq_floor != 0)
         state->policy.seq_floor += extra;
 }
 
-static void write_members(const struct ks_apply *a, struct ks_group *group)
+static void write_group(const struct ks_apply *a, struct ks_group *group)
 {
     struct ks_member *member;
+    ks_write_group(a, group);
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
         ks_write_member(a, group, member);
         ks_write_report(a, group, member);
@@ -209,14 +186,9 @@ void ks_restore_rows(struct ks_state *state, struct store_txn *txn)
         ks_departure_set_complete_since(&a, a.now_ms);
     if (state->signing.version != 0)
         ks_write_signing(&a);
-    for (size_t i = 0; i < state->group_count; i++) {
-        ks_write_group(&a, state->groups[i]);
-        write_members(&a, state->groups[i]);
-    }
-    for (size_t i = 0; i < state->policy.removed_count; i++) {
-        ks_write_removed_group(&a, state->policy.removed[i]);
-        write_members(&a, state->policy.removed[i]);
-    }
+    struct ks_group *group;
+    for (size_t i = 0; (group = ks_state_nth_group(state, i)) != NULL; i++)
+        write_group(&a, group);
     if (state->policy.last != 0 || state->policy.seq_floor != 0)
         ks_revision_write_head(&a);
     bar_table_write_all(&a);

@@ -4,7 +4,7 @@
  * data key. Key servers, the CA, tokens, the history, the runway and unfinished rekeys are discarded. Nothing
  * that the old cluster issued after the backup is issued again:
  *
- *   - Sequence numbers and key generations advance by RESTORE_SEQ_JUMP, so every member accepts the next rekey.
+ *   - Sequence numbers and key generations advance by RESTORE_SEQ_JUMP, so members accept the next rekey.
  *   - The cluster ID selects a sixteenth of the TEK SPIs (key_material.h), and the new ID selects another.
  *   - Sender IDs restart, and are used only with TEKs that are created after the restore.
  *   - Every group is due for a new KEK and TEK (rollback_guard.h). */
@@ -23,8 +23,8 @@ enum {
  * earlier restores have used up the sequence numbers of a group. The state is unusable after an error. */
 err_t ks_restore(struct ks_state *state, const struct wrap_key *old_key, const struct wrap_key *new_key,
                  const struct rng *rng) MUST_USE;
-/* Advances the sequence numbers of a restored state by an amount that follows the wall clock, so that a second
- * restore of the same data does not repeat the numbers of the first. */
+/* Advances the sequence numbers of a restored state by an amount that follows the wall clock, so that a
+ * second restore of the same data does not repeat the numbers of the first. */
 void ks_restore_stagger(struct ks_state *state, uint64_t wall_s);
 /* Writes all rows of a restored state into an empty store. Errors stick to the transaction. */
 void ks_restore_rows(struct ks_state *state, struct store_txn *txn);

@@ -37,7 +37,7 @@ static struct ks_group *detach(struct ks_apply *a, size_t at)
     return group;
 }
 
-/* Only some members have received the rekey. A new policy version makes another one due if the group resumes. */
+/* Only some members have the rekey. A new policy version makes another one due if the group resumes. */
 static void cancel_push(struct ks_apply *a, struct ks_group *group)
 {
     if (!group->pushing)
@@ -78,8 +78,9 @@ void removed_groups_add(struct ks_apply *a, uint32_t group_id)
     }
     if (policy->removed_count == GROUP_MAX)
         discard(a, detach(a, first_to_expire(policy)));
-    ks_write_removed_group(a, group);
     insert_by_id(policy->removed, &policy->removed_count, group);
+    ks_write_delete(a, TABLE_GROUP, group_row_key(group_id));
+    ks_write_group(a, group);
 }
 
 struct ks_group *removed_groups_resume(struct ks_apply *a, const struct identity *identity)

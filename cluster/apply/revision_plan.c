@@ -26,9 +26,7 @@ static bool is_in_order(struct check *check, enum stage stage, const struct row_
     check->stage = stage;
     if (key == NULL)
         return true;
-    size_t len = key->len < check->last.len ? key->len : check->last.len;
-    int order = memcmp(key->data, check->last.data, len);
-    bool ascends = order > 0 || (order == 0 && key->len > check->last.len);
+    bool ascends = row_key_order(row_key_bytes(key), row_key_bytes(&check->last)) > 0;
     check->last = *key;
     return ascends;
 }

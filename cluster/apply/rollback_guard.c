@@ -6,13 +6,7 @@
 #include "cluster/keys/holders.h"
 #include "cluster/keys/sender_ids.h"
 
-static void mark_ids_lost(struct ks_group *group)
-{
-    if (group->has_keys && group->record.has_kek && group->keys.sids.bits != 0)
-        group->keys.sids.lost = group->record.generation;
-}
-
-/* Skipping may use up at most half of all IDs. */
+/* Skipping may use up at most half of all IDs. Otherwise they are marked as lost. */
 static void skip_ids(struct ks_group *group, uint32_t unknown_s)
 {
     struct sid_window *sids = &group->keys.sids;
@@ -22,7 +16,7 @@ static void skip_ids(struct ks_group *group, uint32_t unknown_s)
     if (sids->next - sids->first + skipped <= id_count / 2)
         sids->next += skipped;
     else
-        mark_ids_lost(group);
+        sids->lost = group->record.generation;
 }
 
 /* Members reject a rekey whose number they have seen. They also register again when they notice a gap, so
@@ -40,7 +34,8 @@ void rollback_guard_replace_keys(const struct ks_state *state, struct ks_group *
     memset(r->runway, 0, sizeof(r->runway)); /* Members may have received these keys. */
     r->runway_count = 0;
     if (group->has_keys && r->has_kek && (group->keys.sids.bits != 0 || r->config.sid_bits != 0)) {
-        mark_ids_lost(group);
+        if (group->keys.sids.bits != 0)
+            group->keys.sids.lost = r->generation;
         group->keys.requests[REQUEST_RESET_NOW] = ++group->keys.asked;
     }
     /* Parties that this state does not authorize may hold the KEK, so a rekey must not carry the next one. */
@@ -71,14 +66,10 @@ static void guard_group(struct ks_apply *a, struct ks_group *group, const struct
 
 err_t ks_apply_rollback_suspected(struct ks_apply *a, const struct cmd_rollback_suspected *c)
 {
-    struct ks_state *state = a->state;
-    for (size_t i = 0; i < state->group_count; i++) {
-        guard_group(a, state->groups[i], c);
-        ks_write_group(a, state->groups[i]);
-    }
-    for (size_t i = 0; i < state->policy.removed_count; i++) {
-        guard_group(a, state->policy.removed[i], c);
-        ks_write_removed_group(a, state->policy.removed[i]);
+    struct ks_group *group;
+    for (size_t i = 0; (group = ks_state_nth_group(a->state, i)) != NULL; i++) {
+        guard_group(a, group, c);
+        ks_write_group(a, group);
     }
     return E_OK;
 }

@@ -138,9 +138,7 @@ static void count_member(struct ks_apply *a, struct ks_group *group, struct tall
 
 static int compare_keys(const void *a, const void *b)
 {
-    const struct row_key *x = a, *y = b;
-    int order = memcmp(x->data, y->data, MIN(x->len, y->len));
-    return order != 0 ? order : (int)x->len - (int)y->len;
+    return row_key_order(row_key_bytes(a), row_key_bytes(b));
 }
 
 static err_t count_remaining_members(struct ks_apply *a, struct ks_group *group, struct tally *tally,
@@ -205,8 +203,9 @@ err_t ks_apply_push_tally(struct ks_apply *a, const struct cmd_push_tally *c)
 }
 
 /* Members count the activation delay from receipt, so the last one switches later by the push's duration. A
- * replacement, which may serve an eviction, does not wait for that if its members lose nothing: gm-agent keeps
- * accepting a deleted TEK until all have the deletion, and an in-band update states the remaining delay. */
+ * replacement, which may serve an eviction, does not wait for that if its members lose nothing: gm-agent
+ * keeps accepting a deleted TEK until all have the deletion, and an in-band update states the remaining
+ * delay. */
 static void postpone_adoption(struct ks_group *group, uint64_t duration_ms)
 {
     const struct group_record *r = &group->record;

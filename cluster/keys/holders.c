@@ -8,14 +8,8 @@
 #include "cluster/keys/member_index.h"
 #include "cluster/keys/timeline.h"
 #include "cluster/state/ks_departure.h"
-#include "proto/crypto/prf.h"
 
 /* ---- The table ---- */
-
-static struct bytes key_of(const struct ks_holder *holder)
-{
-    return BYTES_OF(holder->key);
-}
 
 static uint64_t checksum_of(const struct holder_record *record)
 {
@@ -37,7 +31,7 @@ err_t holders_load(struct ks_group *group, const struct holder_record *record)
     holder->record.path = record->path != NULL ? x509_path_clone(record->path) : NULL;
     err_t err = record->path != NULL && holder->record.path == NULL
                     ? E_NO_MEMORY
-                    : map_insert(&group->former, key_of(holder), holder);
+                    : map_insert(&group->former, BYTES_OF(holder->key), holder);
     if (err != E_OK)
         ks_group_free_holder(holder);
     else
@@ -49,7 +43,7 @@ static void erase(struct ks_apply *a, struct ks_group *group, struct ks_holder *
 {
     ks_write_delete(a, TABLE_HOLDER, holder_row_key(&holder->record));
     group->former_sum -= checksum_of(&holder->record);
-    map_remove(&group->former, key_of(holder));
+    map_remove(&group->former, BYTES_OF(holder->key));
     ks_group_free_holder(holder);
 }
 
@@ -115,7 +109,7 @@ void holders_note_withdrawal(struct ks_apply *a, struct ks_group *group)
     put_summary(a, group);
 }
 
-/* Servers drop members in different orders, so a full table would keep different ones. It keeps none instead. */
+/* Servers drop members in different orders, so a full table would keep different ones. It keeps none. */
 static void overflow(struct ks_apply *a, struct ks_group *group)
 {
     struct ks_holder *holder;
@@ -130,7 +124,7 @@ void holders_upgrade(struct ks_apply *a, struct ks_group *group)
 {
     struct ks_member *member;
     for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
-        /* This is a guess if the keys have changed since it registered, but the holders are unknown anyway. */
+        /* This is a guess if the keys have changed since, but the holders are unknown anyway. */
         member->record.key =
             ks_claim_current_key(a->state, member->record.proof, &member->record.endpoint.addr);
         if (member->record.key.known)

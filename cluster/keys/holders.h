@@ -1,13 +1,13 @@
 /* holders.h - the record of who holds a group's keys, from HOLDERS_LEVEL on.
  *
- * A party that has the KEK can follow every later rekey, whether or not the group still lists it. Only a group
- * reset excludes it. The holders are therefore all registrations since the last reset:
+ * A party that has the KEK can follow every later rekey, whether or not the group still lists it. Only a
+ * group reset excludes it. The holders are therefore all registrations since the last reset:
  *
  *   - the members for which timeline_holds_kek() is true, and
  *   - the former members: entries that were dropped, or overwritten with another credential or address.
  *
- * Where this record may be incomplete, the holders are unknown. The next withdrawal of any kind or the next KEK
- * renewal then resets the group, which makes them known again. */
+ * Where this record may be incomplete, the holders are unknown. The next withdrawal of any kind or the next
+ * KEK renewal then resets the group, which makes them known again. */
 #ifndef CLUSTER_KEYS_HOLDERS_H
 #define CLUSTER_KEYS_HOLDERS_H
 

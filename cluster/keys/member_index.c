@@ -1,7 +1,5 @@
 #include "cluster/keys/member_index.h"
 
-#include <string.h>
-
 #include "proto/wire/vendor_id.h"
 
 uint8_t member_index_level(const struct ks_member *member)
@@ -20,12 +18,6 @@ static size_t bucket_of(const struct ks_group *group, enum member_proof proof, u
     return map_hash(group->members.seed, key) % CREDENTIAL_BUCKETS;
 }
 
-static bool sorts_before(const struct ks_member *a, const struct ks_member *b)
-{
-    int order = memcmp(a->key, b->key, a->key_len < b->key_len ? a->key_len : b->key_len);
-    return order != 0 ? order < 0 : a->key_len < b->key_len;
-}
-
 const struct ks_member *member_index_find(const struct ks_group *group, enum member_proof proof,
                                           uint64_t mark, const struct addr *addr)
 {
@@ -35,7 +27,7 @@ const struct ks_member *member_index_find(const struct ks_group *group, enum mem
         const struct member_record *r = &member->record;
         bool same = proof == PROOF_CERT ? r->proof == PROOF_CERT && r->proof_mark == mark
                                         : r->proof != PROOF_CERT && addr_equal(&r->endpoint.addr, addr);
-        if (same && (found == NULL || sorts_before(member, found)))
+        if (same && (found == NULL || row_key_order(ks_member_key(member), ks_member_key(found)) < 0))
             found = member;
     }
     return found;
@@ -79,4 +71,15 @@ void member_index_remove(struct ks_group *group, struct ks_member *member)
 {
     LIST_REMOVE(member, bucket);
     update_totals(group, member, -1);
+}
+
+err_t member_index_insert(struct ks_group *group, const struct member_record *record, struct ks_member **out)
+{
+    *out = ks_member_new(record);
+    err_t err = *out != NULL ? map_insert(&group->members, ks_member_key(*out), *out) : E_NO_MEMORY;
+    if (err == E_OK)
+        member_index_add(group, *out);
+    else
+        ks_member_free(*out);
+    return err;
 }

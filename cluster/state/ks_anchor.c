@@ -65,8 +65,3 @@ err_t ks_anchor_delete(const struct ks_apply *a, const char *name)
     KS_ARRAY_REMOVE(a->state->anchors, a->state->anchor_count, at);
     return E_OK;
 }
-
-err_t ks_anchor_load(struct ks_state *state, const struct anchor_record *record)
-{
-    return ks_anchor_put(&(struct ks_apply){.state = state}, record);
-}

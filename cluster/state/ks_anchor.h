@@ -11,6 +11,5 @@ bool ks_anchor_equal(const struct anchor_record *a, const struct anchor_record *
 /* Adds a copy of the record, or replaces the anchor of that name. E_FULL, E_NO_MEMORY. */
 err_t ks_anchor_put(const struct ks_apply *a, const struct anchor_record *record) MUST_USE;
 err_t ks_anchor_delete(const struct ks_apply *a, const char *name) MUST_USE; /* or E_NOT_FOUND */
-err_t ks_anchor_load(struct ks_state *state, const struct anchor_record *record) MUST_USE;
 
 #endif

@@ -28,8 +28,8 @@ uint64_t ks_claim_tag(const struct ks_state *state, enum member_proof proof, con
 /* Refers to the pre-shared key that authenticates this address now. It is unknown for other credentials. */
 struct key_ref ks_claim_current_key(const struct ks_state *state, enum member_proof proof,
                                     const struct addr *peer);
-/* Returns the identity that a credential authorizes. A pre-shared key authorizes only the names that are listed
- * with it, and a peer that claims another name is identified by its address. Below ADMIT_LEVEL, any name is accepted. */
+/* Returns the identity that a credential authorizes. From ADMIT_LEVEL on, a pre-shared key authorizes only
+ * the names that are listed with it, and a peer that claims another name is identified by its address. */
 struct identity ks_claim_identity(const struct ks_state *state, enum member_proof proof,
                                   const struct addr *peer, const struct identity *claimed);
 

@@ -16,7 +16,7 @@ struct ks_capacity_cache {
     size_t cursor;                     /* position of a member with another credential */
 };
 
-/* A former member. Like a ks_member, it allocates only the used bytes of its identity. It owns record.path. */
+/* A former member. Like a ks_member, it allocates only the used bytes of its identity, and owns its path. */
 struct ks_holder {
     uint8_t key[HOLDER_KEY_LEN];
     struct holder_record record;

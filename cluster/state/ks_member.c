@@ -9,17 +9,13 @@ struct ks_member *ks_member_new(const struct member_record *record)
     struct row_key key = member_row_key(record->group_id, &record->identity);
     size_t record_len = offsetof(struct member_record, identity.data) + record->identity.len;
     size_t len = offsetof(struct ks_member, record) + record_len;
-    struct ks_member *member = malloc(len + key.len);
+    struct ks_member *member = calloc(1, len + key.len);
     if (member == NULL)
         return NULL;
     memcpy(&member->record, record, record_len);
     member->record.quarantine = NULL;
     member->record.quarantined_ms = 0;
     member->record.path = NULL;
-    member->checksum = member->report_checksum = 0;
-    member->report = NULL;
-    member->psk_deleted = member->is_former = false;
-    member->denial = DENIAL_NONE;
     member->key_len = key.len;
     member->key = memcpy((uint8_t *)member + len, key.data, key.len);
     return member;
@@ -49,12 +45,9 @@ struct identity ks_member_copy_identity(const struct identity *identity)
 
 err_t ks_member_set_path(struct ks_member *member, const struct x509_path *path)
 {
-    struct x509_path *copy = NULL;
-    if (path->until_s != 0) {
-        copy = x509_path_clone(path);
-        if (copy == NULL)
-            return E_NO_MEMORY;
-    }
+    struct x509_path *copy = path->until_s != 0 ? x509_path_clone(path) : NULL;
+    if (path->until_s != 0 && copy == NULL)
+        return E_NO_MEMORY;
     free((void *)(uintptr_t)member->record.path);
     member->record.path = copy;
     member->record.cert_until_s = path->until_s;

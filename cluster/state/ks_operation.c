@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Returns the number of operations if there is no such operation. */
+/* Returns the operation's position, or operation_count if there is none. */
 static size_t position_of(const struct ks_state *state, uint64_t number)
 {
     size_t at = 0;
@@ -18,15 +18,15 @@ const struct operation *ks_operation_find(const struct ks_state *state, uint64_t
     return at < state->operation_count ? state->operations[at] : NULL;
 }
 
-err_t ks_operation_load(struct ks_state *state, const struct operation *operation)
+err_t ks_operation_load(const struct ks_apply *a, const struct operation *operation)
 {
-    if (state->operation_count == OPERATION_MAX)
+    if (a->state->operation_count == OPERATION_MAX)
         return E_CORRUPT;
     struct operation *copy = malloc(sizeof(*copy));
     if (copy == NULL)
         return E_NO_MEMORY;
     *copy = *operation;
-    state->operations[state->operation_count++] = copy;
+    a->state->operations[a->state->operation_count++] = copy;
     return E_OK;
 }
 
@@ -38,22 +38,21 @@ static void drop(struct ks_apply *a, size_t at)
     KS_ARRAY_REMOVE(state->operations, state->operation_count, at);
 }
 
-/* The oldest operation is dropped if the table is full. */
-static err_t add(struct ks_apply *a, uint64_t number, struct operation **out)
+/* Returns NULL without memory. The oldest operation is dropped if the table is full. */
+static struct operation *add(struct ks_apply *a, uint64_t number)
 {
     struct ks_state *state = a->state;
-    *out = calloc(1, sizeof(**out));
-    if (*out == NULL)
-        return E_NO_MEMORY;
+    struct operation *op = malloc(sizeof(*op));
+    if (op == NULL)
+        return NULL;
+    *op = (struct operation){.number = number, .asked_ms = a->now_ms};
     if (state->operation_count == OPERATION_MAX)
         drop(a, 0);
     size_t at = state->operation_count++;
     for (; at > 0 && state->operations[at - 1]->number > number; at--)
         state->operations[at] = state->operations[at - 1];
-    (*out)->number = number;
-    (*out)->asked_ms = a->now_ms;
-    state->operations[at] = *out;
-    return E_OK;
+    state->operations[at] = op;
+    return op;
 }
 
 err_t ks_operation_repeated(struct ks_apply *a, const struct operation_mark *mark)
@@ -73,12 +72,11 @@ err_t ks_operation_repeated(struct ks_apply *a, const struct operation_mark *mar
 
 err_t ks_operation_begin(struct ks_apply *a, uint64_t number, const struct operation_mark *mark)
 {
-    struct operation *op;
     if (!operation_mark_is_set(mark))
         return E_OK;
-    err_t err = add(a, number, &op);
-    if (err != E_OK)
-        return err;
+    struct operation *op = add(a, number);
+    if (op == NULL)
+        return E_NO_MEMORY;
     op->mark = *mark;
     ks_write_operation(a, op);
     return E_OK;
@@ -104,11 +102,12 @@ void ks_operation_end(struct ks_apply *a, const struct cmd_audit *c)
 err_t ks_operation_request(struct ks_apply *a, uint64_t number, const struct ks_group *group,
                            enum key_request kind)
 {
+    if (number == 0)
+        return E_OK;
     size_t at = position_of(a->state, number);
-    struct operation *op = at < a->state->operation_count ? a->state->operations[at] : NULL;
-    err_t err = op != NULL || number == 0 ? E_OK : add(a, number, &op);
-    if (err != E_OK || number == 0)
-        return err;
+    struct operation *op = at < a->state->operation_count ? a->state->operations[at] : add(a, number);
+    if (op == NULL)
+        return E_NO_MEMORY;
     op->group_id = group->record.id;
     op->kind = kind;
     op->request_number = group->keys.requests[kind];

@@ -6,7 +6,7 @@
 #include "cluster/state/ks_write.h"
 
 const struct operation *ks_operation_find(const struct ks_state *state, uint64_t number);
-err_t ks_operation_load(struct ks_state *state, const struct operation *operation) MUST_USE;
+err_t ks_operation_load(const struct ks_apply *a, const struct operation *operation) MUST_USE;
 
 /* If the idempotency key is known, puts the number of its operation into the result's revision and returns
  * E_DUPLICATE, or E_UNEXPECTED if the request differs. */

@@ -70,22 +70,6 @@ static err_t insert(struct ks_state *state, const struct cmd_policy_part *c, uin
     return E_OK;
 }
 
-static void write_part(struct ks_apply *a, const struct ks_part *part)
-{
-    if (a->txn == NULL)
-        return;
-    uint8_t *row = malloc(sizeof(part->time_ms) + part->len);
-    if (row == NULL) {
-        store_fail(a->txn, E_NO_MEMORY);
-        return;
-    }
-    struct writer w = writer_over(row, sizeof(part->time_ms) + part->len);
-    write_u64(&w, part->time_ms);
-    write_bytes(&w, (struct bytes){part->blob, part->len});
-    ks_write_row(a, TABLE_PART, policy_part_row_key(part->change_id, part->index), &w);
-    free(row);
-}
-
 err_t ks_apply_policy_part(struct ks_apply *a, const struct cmd_policy_part *c)
 {
     drop_expired(a);
@@ -94,7 +78,7 @@ err_t ks_apply_policy_part(struct ks_apply *a, const struct cmd_policy_part *c)
         drop(a, at); /* A repeated part may differ, because its keys may have been wrapped again. */
     err_t err = insert(a->state, c, a->now_ms);
     if (err == E_OK)
-        write_part(a, *at);
+        ks_write_part(a, *at);
     return err;
 }
 

@@ -1,5 +1,5 @@
-/* ks_parts.h - the staged parts of a change, which may be larger than one log entry. POLICY_PART stores a part
- * under the ID of its change. It has no effect until POLICY_COMMIT or BRANCH_CHANGE names that ID. */
+/* ks_parts.h - the staged parts of a change, which may be larger than one log entry. POLICY_PART stores a
+ * part under the ID of its change. It has no effect until POLICY_COMMIT or BRANCH_CHANGE names that ID. */
 #ifndef CLUSTER_STATE_KS_PARTS_H
 #define CLUSTER_STATE_KS_PARTS_H
 

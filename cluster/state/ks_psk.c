@@ -7,12 +7,8 @@
 struct prefix ks_psk_prefix(const struct addr *addr, unsigned bits)
 {
     struct prefix prefix = {.addr = *addr, .bits = (uint8_t)bits};
-    size_t len = addr_len(addr);
-    for (size_t i = 0; i < len; i++) {
-        unsigned kept = bits > i * 8 ? (unsigned)(bits - i * 8) : 0;
-        if (kept < 8)
-            prefix.addr.bytes[i] &= (uint8_t)(0xff00u >> kept);
-    }
+    for (size_t i = bits / 8; i < addr_len(addr); i++)
+        prefix.addr.bytes[i] &= i == bits / 8 ? (uint8_t)(0xff00U >> bits % 8) : 0;
     return prefix;
 }
 
@@ -35,6 +31,7 @@ err_t ks_psk_find_or_add(struct ks_state *state, const struct prefix *peer, stru
     memcpy(psk->key, key.data, key.len);
     psk->key_len = (uint8_t)key.len;
     psk->record.peer = *peer;
+    psk->created_at = state->psk_changes;
     err_t err = map_insert(&state->psks, (struct bytes){psk->key, psk->key_len}, psk);
     if (err == E_OK)
         *out = psk;
@@ -72,23 +69,23 @@ bool ks_psk_names_cover(const char *names, const struct identity *identity)
     return false;
 }
 
+bool ks_psk_is_used_by(const struct ks_state *state, const struct psk_record *psk, const struct ks_member *m)
+{
+    return m->record.proof != PROOF_CERT && psk != NULL && prefix_has(&psk->peer, &m->record.endpoint.addr) &&
+           ks_psk_for_peer(state, &m->record.endpoint.addr) == psk;
+}
+
 size_t ks_psk_count_sharers(const struct ks_state *state, const struct ks_group *group,
                             const struct addr *peer, struct prefix *range)
 {
     const struct psk_record *psk = ks_psk_for_peer(state, peer);
     const struct ks_member *member;
     size_t sharers = 0;
-    *range = (struct prefix){0};
-    if (psk == NULL)
+    *range = psk != NULL ? psk->peer : (struct prefix){0};
+    if (psk == NULL || range->bits == 8 * addr_len(peer))
         return 0;
-    *range = psk->peer;
-    if (range->bits == 8 * addr_len(peer))
-        return 0;
-    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;) {
-        const struct addr *theirs = &member->record.endpoint.addr;
-        sharers += !addr_equal(theirs, peer) && member->record.proof != PROOF_CERT &&
-                   prefix_has(range, theirs) && ks_psk_for_peer(state, theirs) == psk;
-    }
+    for (size_t at = 0; (member = map_next(&group->members, &at)) != NULL;)
+        sharers += !addr_equal(&member->record.endpoint.addr, peer) && ks_psk_is_used_by(state, psk, member);
     return sharers;
 }
 

@@ -1,5 +1,5 @@
 /* ks_psk.h - the table of pre-shared keys, by prefix. A key belongs to the policy, to a branch, or to an
- * enrolment. An enrolment token is part of the row of its member's key, so tokens need no limit of their own. */
+ * enrolment. An enrolment token is part of the row of its member's key, so they share one limit. */
 #ifndef CLUSTER_STATE_KS_PSK_H
 #define CLUSTER_STATE_KS_PSK_H
 
@@ -14,6 +14,7 @@ err_t ks_psk_find_or_add(struct ks_state *state, const struct prefix *peer, stru
 const struct psk_record *ks_psk_for_peer(const struct ks_state *state, const struct addr *peer);
 /* Whether psk_record.names covers the identity. */
 bool ks_psk_names_cover(const char *names, const struct identity *identity);
+bool ks_psk_is_used_by(const struct ks_state *state, const struct psk_record *psk, const struct ks_member *m);
 /* Counts the other members that use the same pre-shared key as the peer, which could return as any of them.
  * *range receives the prefix of that key. */
 size_t ks_psk_count_sharers(const struct ks_state *state, const struct ks_group *group,

@@ -33,7 +33,7 @@ void ks_revision_head_encode(struct writer *w, const struct ks_policy *policy)
 
 void ks_revision_write_head(const struct ks_apply *a)
 {
-    uint8_t buf[15];
+    uint8_t buf[15]; /* the length of the encoded head */
     struct writer w = writer_over(buf, sizeof(buf));
     ks_revision_head_encode(&w, &a->state->policy);
     ks_write_row(a, TABLE_REVISION, revision_row_key(0), &w);
@@ -114,9 +114,8 @@ err_t ks_revision_load(struct ks_state *state, struct bytes key, struct bytes va
     struct revision_record record;
     if (row_key_equal(revision_row_key(0), key))
         return load_head(policy, value);
-    if (revision_record_decode(&record, value) != E_OK || policy->revision_count == REVISION_MAX)
-        return E_CORRUPT;
-    if (!row_key_equal(revision_row_key(record.number), key) || record.number > policy->last)
+    if (revision_record_decode(&record, value) != E_OK || policy->revision_count == REVISION_MAX ||
+        !row_key_equal(revision_row_key(record.number), key) || record.number > policy->last)
         return E_CORRUPT;
     return append(policy, &record, value);
 }
@@ -132,10 +131,10 @@ const struct policy_file *ks_revision_file_of(const struct ks_state *state,
     return NULL;
 }
 
-err_t ks_revision_load_file(struct ks_state *state, const struct policy_file *file)
+err_t ks_revision_put_file(const struct ks_apply *a, const struct policy_file *file)
 {
-    struct ks_policy *policy = &state->policy;
-    bool is_new = ks_revision_file_of(state, file->node_id) == NULL;
+    struct ks_policy *policy = &a->state->policy;
+    bool is_new = ks_revision_file_of(a->state, file->node_id) == NULL;
     if (is_new && policy->file_count == KS_NODE_MAX)
         return E_FULL;
     struct policy_file *copy = malloc(sizeof(*copy) + file->fingerprints.len);
@@ -152,6 +151,7 @@ err_t ks_revision_load_file(struct ks_state *state, const struct policy_file *fi
         KS_ARRAY_INSERT(policy->files, policy->file_count, at, NULL);
     free(policy->files[at]);
     policy->files[at] = copy;
+    ks_write_file(a, copy);
     return E_OK;
 }
 
@@ -173,8 +173,5 @@ err_t ks_apply_policy_file(struct ks_apply *a, const struct cmd_policy_file *c)
     file.loaded_ms = a->now_ms;
     if (a->state->policy.file_count == KS_NODE_MAX)
         drop_files_of_removed_servers(a);
-    err_t err = ks_revision_load_file(a->state, &file);
-    if (err == E_OK)
-        ks_write_file(a, &file);
-    return err;
+    return ks_revision_put_file(a, &file);
 }

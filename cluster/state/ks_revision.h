@@ -27,8 +27,8 @@ err_t ks_revision_load(struct ks_state *state, struct bytes key, struct bytes va
  * cluster. It is replicated, so it survives a restart and the loss of that server's disk. */
 const struct policy_file *ks_revision_file_of(const struct ks_state *state,
                                               const uint8_t node_id[NODE_ID_LEN]);
-/* Copies such a record into memory. E_FULL, E_NO_MEMORY. */
-err_t ks_revision_load_file(struct ks_state *state, const struct policy_file *file) MUST_USE;
+/* Stores a copy of such a record. E_FULL, E_NO_MEMORY. */
+err_t ks_revision_put_file(const struct ks_apply *a, const struct policy_file *file) MUST_USE;
 
 err_t ks_apply_policy_file(struct ks_apply *a, const struct cmd_policy_file *c) MUST_USE;
 

@@ -100,7 +100,6 @@ err_t ks_apply_signing_key(struct ks_apply *a, const struct cmd_signing_key *c)
 
 err_t ks_apply_signing_kind(struct ks_apply *a, const struct cmd_signing_kind *c)
 {
-    a->result->changed = !signing_kind_equal(&a->state->policy.signing, &c->kind);
     a->state->policy.signing = c->kind;
     return E_OK;
 }

@@ -49,10 +49,9 @@ void ks_state_free_history(struct ks_state *state)
 
 void ks_state_close(struct ks_state *state)
 {
-    for (size_t i = 0; i < state->group_count; i++)
-        ks_group_free(state->groups[i]);
-    for (size_t i = 0; i < state->policy.removed_count; i++)
-        ks_group_free(state->policy.removed[i]);
+    struct ks_group *group;
+    for (size_t i = 0; (group = ks_state_nth_group(state, i)) != NULL; i++)
+        ks_group_free(group);
     free_values(&state->psks);
     free_values(&state->branches);
     free_values(&state->barred);
@@ -74,10 +73,9 @@ void ks_state_set_level(struct ks_state *state, uint32_t level)
     state->level = level;
     state->psks.max = state->level >= LARGE_GROUP_LEVEL ? PSK_ROW_MAX : PSK_MAX;
     state->barred.max = state->level >= REMOVALS_LEVEL ? BARRED_MAX : BARRED_FIRST;
-    for (size_t i = 0; i < state->group_count; i++)
-        state->groups[i]->members.max = ks_state_member_limit(state);
-    for (size_t i = 0; i < state->policy.removed_count; i++)
-        state->policy.removed[i]->members.max = ks_state_member_limit(state);
+    struct ks_group *group;
+    for (size_t i = 0; (group = ks_state_nth_group(state, i)) != NULL; i++)
+        group->members.max = ks_state_member_limit(state);
 }
 
 uint64_t ks_state_calendar_ms(const struct ks_state *state, uint64_t cluster_ms)
@@ -104,6 +102,14 @@ struct ks_group *ks_state_removed_group(struct ks_state *state, uint32_t group_i
         if (state->policy.removed[i]->record.id == group_id)
             return state->policy.removed[i];
     return NULL;
+}
+
+struct ks_group *ks_state_nth_group(const struct ks_state *state, size_t n)
+{
+    if (n < state->group_count)
+        return state->groups[n];
+    n -= state->group_count;
+    return n < state->policy.removed_count ? state->policy.removed[n] : NULL;
 }
 
 const struct ks_group *ks_state_group_by_name(const struct ks_state *state, const char *name)

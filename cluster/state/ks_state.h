@@ -1,7 +1,7 @@
 /* ks_state.h - the replicated state in memory. Start reading cluster/state here.
  *
  * Every server that applies the same commands holds the same state (invariant I3). Code on the event loop
- * reads it through const pointers, and only cluster/apply/ks_apply.h and the handlers that it calls change it.
+ * reads it through const pointers, and only commands change it (cluster/apply/ks_apply.h).
  *
  * This module holds the tables of storage/tables.def, their lookups, and the handlers of the commands that
  * affect neither group keys nor access. It reads no clock, and its only I/O is to the caller's transaction.
@@ -39,9 +39,10 @@ struct ks_psk {
     uint64_t checksum;       /* of its row, as last written */
     uint8_t key[PSK_KEY_MAX], key_len;
     bool listed;
-    bool deleted, added, existed; /* scratch space of cluster/access/compat/level3_policy.c */
-    bool was_added;               /* by the change that last set its secret */
-    uint64_t changed_in;          /* the change_number of that change */
+    bool deleted;        /* scratch space of cluster/access/compat/level3_policy.c */
+    uint64_t created_at; /* the value of psk_changes before its first write */
+    bool was_added;      /* by the change that last set its secret */
+    uint64_t changed_in; /* the change_number of that change */
     /* Caches policy_psk.mac, while record.psk has the authentication tag mac_for. */
     bool has_mac;
     uint8_t mac_for[16], mac[POLICY_DIGEST_LEN];
@@ -212,6 +213,8 @@ uint64_t ks_state_calendar_ms(const struct ks_state *state, uint64_t cluster_ms)
 const struct ks_group *ks_state_group(const struct ks_state *state, uint32_t group_id);
 struct ks_group *ks_state_edit_group(struct ks_state *state, uint32_t group_id);
 struct ks_group *ks_state_removed_group(struct ks_state *state, uint32_t group_id);
+/* Iterates over the active groups and then the removed ones. Returns NULL after the last. */
+struct ks_group *ks_state_nth_group(const struct ks_state *state, size_t n);
 const struct ks_group *ks_state_group_by_name(const struct ks_state *state, const char *name);
 const struct ks_group *ks_state_group_by_identity(const struct ks_state *state,
                                                   const struct identity *identity);
@@ -222,15 +225,15 @@ uint32_t ks_state_largest_group(const struct ks_state *state); /* returns its nu
 
 const struct node_record *ks_state_node(const struct ks_state *state, const uint8_t id[NODE_ID_LEN]);
 const struct node_record *ks_state_node_by_raft(const struct ks_state *state, uint64_t raft_id);
-/* Names a key server in a message: its address, followed by "/" and the start of its node ID if another server has
- * the same address. The server need not be in the node table any more. Returns out. */
+/* Names a key server in a message: its address, followed by "/" and the start of its node ID if another
+ * server has the same address. The server need not be in the node table any more. Returns out. */
 enum { KS_NODE_ID_SHOWN_LEN = 4, KS_NODE_TEXT_MAX = ADDR_TEXT_MAX + 1 + 2 * KS_NODE_ID_SHOWN_LEN };
 const char *ks_state_node_text(const struct ks_state *state, const uint8_t id[NODE_ID_LEN],
                                const struct addr *address, char out[KS_NODE_TEXT_MAX]);
 
 /* Secrets are wrapped with a context (cluster ID | group ID | object | name), so that one cannot be unwrapped
- * as another. The group ID is 0 except for KEKs and TEKs, and numbers are big-endian. A name that exceeded the
- * buffer would be truncated. The name of each object is: */
+ * as another. The group ID is 0 except for KEKs and TEKs, and numbers are big-endian. A name that exceeded
+ * the buffer would be truncated. The name of each object is: */
 enum wrap_object {
     WRAP_KEK = 1,       /* its SPI */
     WRAP_TEK_KEY,       /* its SPI */
@@ -247,8 +250,8 @@ struct bytes ks_state_wrap_context(const struct ks_state *state, uint32_t group_
 
 /* SHA-256 over all rows in order. Equal states have equal hashes. */
 err_t ks_state_hash(const struct ks_state *state, uint8_t out[32]) MUST_USE;
-/* The hash that servers compare. From LARGE_GROUP_LEVEL on, it takes members, pre-shared keys and branches from running
- * sums, so its cost does not depend on their number. Below that level it equals ks_state_hash. */
+/* The hash that servers compare. From LARGE_GROUP_LEVEL on, it uses the running sums of the large tables, so
+ * its cost does not depend on their size. Below that level it equals ks_state_hash. */
 err_t ks_state_digest(const struct ks_state *state, uint8_t out[32]) MUST_USE;
 
 #endif

@@ -1,8 +1,8 @@
 /* ks_state_hash.c - the hash by which key servers compare their replicated state.
  *
- * The hash is a chain over items, digest = SHA-256(digest | item), in the order of storage/tables.def. An item
- * is usually an encoded record. It is computed from memory, so it also shows whether a loaded state equals
- * the one that was written.
+ * The hash is a chain over items, digest = SHA-256(digest | item), in the order of storage/tables.def. An
+ * item is usually an encoded record. It is computed from memory, so it also shows whether a loaded state
+ * equals the one that was written.
  *
  * Releases must agree on the hash during a rolling upgrade. A table or record that was introduced after
  * level 1 must therefore add nothing while it is unused, and a running sum nothing below its table's level.
@@ -15,8 +15,6 @@
 
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_revision.h"
-#include "cluster/state/ks_write.h"
-#include "proto/crypto/prf.h"
 
 struct chain {
     uint32_t level;
@@ -57,9 +55,7 @@ static void add_pair(struct chain *chain, uint64_t first, uint64_t second)
 
 static int by_key(const void *a, const void *b)
 {
-    const struct bytes x = ((const struct map_slot *)a)->key, y = ((const struct map_slot *)b)->key;
-    int order = memcmp(x.data, y.data, x.len < y.len ? x.len : y.len);
-    return order != 0 ? order : (x.len > y.len) - (x.len < y.len);
+    return row_key_order(((const struct map_slot *)a)->key, ((const struct map_slot *)b)->key);
 }
 
 /* Each server seeds its maps differently, so the entries must be sorted. */
@@ -142,17 +138,15 @@ static void add_ca(struct chain *chain, const struct ks_state *state)
 }
 
 /* The certificate and the CRL are separate items, because a CRL can exceed the item buffer. */
-static void add_anchors(struct chain *chain, const struct ks_state *state)
+static void add_anchor_entry(struct chain *chain, const struct ks_anchor *entry)
 {
-    for (size_t i = 0; i < state->anchor_count; i++) {
-        struct anchor_record anchor = state->anchors[i]->record;
-        add_bytes(chain, anchor.cert);
-        add_bytes(chain, anchor.crl);
-        if (anchor.facts.ca_id != 0)
-            add_bytes(chain, anchor.facts.der_marks);
-        anchor.cert = anchor.crl = anchor.facts.der_marks = (struct bytes){0};
-        add_anchor(chain, &anchor);
-    }
+    struct anchor_record anchor = entry->record;
+    add_bytes(chain, anchor.cert);
+    add_bytes(chain, anchor.crl);
+    if (anchor.facts.ca_id != 0)
+        add_bytes(chain, anchor.facts.der_marks);
+    anchor.cert = anchor.crl = anchor.facts.der_marks = (struct bytes){0};
+    add_anchor(chain, &anchor);
 }
 
 /* A revision's contents are only in the store, so the checksum of its row stands for them. */
@@ -177,15 +171,13 @@ static void add_parts(struct chain *chain, const struct ks_policy *policy)
     }
 }
 
-/* The policy fingerprint is a separate item, because it can exceed the item buffer. */
-static void add_files(struct chain *chain, const struct ks_policy *policy)
+/* The policy fingerprints are a separate item, because they can exceed the item buffer. */
+static void add_file_entry(struct chain *chain, const struct policy_file *entry)
 {
-    for (size_t i = 0; i < policy->file_count; i++) {
-        struct policy_file file = *policy->files[i];
-        add_bytes(chain, file.fingerprints);
-        file.fingerprints = (struct bytes){0};
-        add_file(chain, &file);
-    }
+    struct policy_file file = *entry;
+    add_bytes(chain, file.fingerprints);
+    file.fingerprints = (struct bytes){0};
+    add_file(chain, &file);
 }
 
 /* Each audit record contains the hash of its predecessor, so the hash of the last one covers the log. */
@@ -208,17 +200,15 @@ static void add_departures(struct chain *chain, const struct ks_departures *depa
         add_pair(chain, departures->first, departures->last);
 }
 
-static void add_operations(struct chain *chain, const struct ks_state *state)
-{
-    for (size_t i = 0; i < state->operation_count; i++)
-        add_operation(chain, state->operations[i]);
-}
-
 /* The hashing rules. APPLY_RULE pastes their prefix on, so a missing or unknown rule does not compile. */
 #define RULE_HASH_RECORD(name, record, condition) ((condition) ? add_##name(chain, &(record)) : (void)0)
 #define RULE_HASH_ARRAY(name, array, count)                                                                  \
     for (size_t i = 0; i < (count); i++) {                                                                   \
         add_##name(chain, &(array)[i]);                                                                      \
+    }
+#define RULE_HASH_EACH(add, pointers, count)                                                                 \
+    for (size_t i = 0; i < (count); i++) {                                                                   \
+        add(chain, (pointers)[i]);                                                                           \
     }
 #define RULE_HASH_SUMMED(map, sum, add)                                                                      \
     (chain->summed && exists ? add_pair(chain, (map).count, sum) : add_map(chain, &(map), add))
@@ -239,18 +229,6 @@ static void add_group(struct chain *chain, const struct ks_group *group)
     add_group_record(chain, &group->record);
 #define GROUP_TABLE APPLY_RULE
 #include "storage/tables.def"
-}
-
-static void add_active_groups(struct chain *chain, const struct ks_state *state)
-{
-    for (size_t i = 0; i < state->group_count; i++)
-        add_group(chain, state->groups[i]);
-}
-
-static void add_removed_groups(struct chain *chain, const struct ks_state *state)
-{
-    for (size_t i = 0; i < state->policy.removed_count; i++)
-        add_group(chain, state->policy.removed[i]);
 }
 
 static err_t hash_state(const struct ks_state *state, bool summed, uint8_t out[32])

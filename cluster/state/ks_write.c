@@ -1,5 +1,3 @@
-/* ks_write.c - writes the rows of the replicated tables (storage/tables.def), and maintains the running sums
- * that stand for the large tables in the state hash (ks_state_hash.c). */
 #include "cluster/state/ks_write.h"
 
 #include <stdlib.h>
@@ -90,18 +88,14 @@ void ks_write_ca(const struct ks_apply *a)
 
 void ks_write_group(const struct ks_apply *a, const struct ks_group *group)
 {
-    ks_write_group_record(a, &group->record);
+    if (ks_state_removed_group(a->state, group->record.id) != NULL)
+        ks_write_removed_record(a, &group->record);
+    else
+        ks_write_group_record(a, &group->record);
     if (group->upstream.term != 0)
         ks_write_upstream(a, &group->upstream);
     if (group->has_keys)
         ks_write_keys(a, &group->keys);
-}
-
-void ks_write_removed_group(const struct ks_apply *a, const struct ks_group *group)
-{
-    ks_write_group(a, group); /* for its rows in the other tables */
-    ks_write_delete(a, TABLE_GROUP, group_row_key(group->record.id));
-    ks_write_removed_record(a, &group->record);
 }
 
 void ks_write_push(const struct ks_apply *a, const struct ks_group *group)
@@ -109,6 +103,17 @@ void ks_write_push(const struct ks_apply *a, const struct ks_group *group)
     struct row_key key = rekey_row_key(group->record.id, group->rekey.seq);
     if (a->txn != NULL)
         store_put(a->txn, TABLE_PUSH, row_key_bytes(&key), (struct bytes){group->push, group->push_len});
+}
+
+void ks_write_part(const struct ks_apply *a, const struct ks_part *part)
+{
+    struct row_buffer row;
+    if (!row_buffer_init(&row, a, sizeof(part->time_ms) + part->len))
+        return;
+    write_u64(&row.w, part->time_ms);
+    write_bytes(&row.w, (struct bytes){part->blob, part->len});
+    ks_write_row(a, TABLE_PART, policy_part_row_key(part->change_id, part->index), &row.w);
+    free(row.heap);
 }
 
 /* The seed is fixed because servers compare the sums. They detect faults, not forgery. */
@@ -146,7 +151,7 @@ void ks_write_report(const struct ks_apply *a, struct ks_group *group, struct ks
     put(a, TABLE_REPORT, ks_member_key(member), &w);
 }
 
-/* Lists the keys that belong to the policy, so that a policy change need not scan enrolled and branch keys. */
+/* Lists the keys that belong to the policy, so that a policy change need not scan all the others. */
 static void index_psk(struct ks_state *state, struct ks_psk *psk, bool listed)
 {
     if (listed && !psk->listed) {
@@ -175,6 +180,5 @@ void ks_write_delete_psk(const struct ks_apply *a, struct ks_psk *psk)
     map_remove(&a->state->psks, (struct bytes){psk->key, psk->key_len});
     index_psk(a->state, psk, false);
     a->state->psk_sum -= psk->checksum;
-    if (a->txn != NULL)
-        store_delete(a->txn, TABLE_PSK, (struct bytes){psk->key, psk->key_len});
+    ks_write_delete(a, TABLE_PSK, psk_row_key(&psk->record.peer));
 }

@@ -2,7 +2,7 @@
  *
  * The state exists twice: as struct ks_state in memory, which commands read, and as rows in the store
  * (storage/tables.def), which restarts, snapshots and the API read. A command changes memory first, then
- * writes every row that it affected. Write errors stick to the transaction, so callers need not check them. */
+ * writes every row that it affected. Write errors stick to the transaction, so callers can ignore them. */
 #ifndef CLUSTER_STATE_KS_WRITE_H
 #define CLUSTER_STATE_KS_WRITE_H
 
@@ -22,7 +22,7 @@ struct ks_apply {
     err_t fatal;                    /* stops the server, for code that cannot return the error */
 };
 
-/* These insert or remove element 'at' of a sorted array, and update its count. Removal zeroes the free slot. */
+/* These insert or remove element 'at' of a sorted array, and update its count. A freed slot is zeroed. */
 #define KS_ARRAY_INSERT(array, count, at, value)                                                             \
     (memmove(&(array)[(at) + 1], &(array)[at], ((count)++ - (at)) * sizeof(__typeof__(*(array)))),           \
      (array)[at] = (value))
@@ -44,7 +44,7 @@ void ks_write_level(const struct ks_apply *a);   /* Level 1 has no row. */
 void ks_write_signing(const struct ks_apply *a); /* the current key, and the previous one if it is kept */
 void ks_write_ca(const struct ks_apply *a);      /* the CA, and its rotation if there has been one */
 void ks_write_group(const struct ks_apply *a, const struct ks_group *group); /* with its keys and upstream */
-void ks_write_removed_group(const struct ks_apply *a, const struct ks_group *group); /* likewise */
+void ks_write_part(const struct ks_apply *a, const struct ks_part *part);
 void ks_write_push(const struct ks_apply *a, const struct ks_group *group);
 
 /* These also update the running sums (ks_state_hash.c) and indexes, even without a transaction. */

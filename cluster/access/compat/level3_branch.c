@@ -56,8 +56,8 @@ const char *level3_branch_removal_conflict(const struct ks_state *state)
     return "too many members are barred; set branches_only in the groups, or run 'ksctl members admit'";
 }
 
-/* A certificate or a shared key outlives the branch, so the identity is barred from the groups that admit other
- * peers. */
+/* A certificate or a shared key outlives the branch, so the identity is barred from the groups that admit
+ * other peers. */
 err_t level3_branch_remove(struct ks_apply *a, const struct branch_record *old)
 {
     struct prefix host;

@@ -65,8 +65,8 @@ bool level3_evict_certificate(struct ks_apply *a, struct ks_group *group, uint64
     return dropped;
 }
 
-/* The group named in the token gets new keys even if the member is not registered: a stolen router is offline,
- * is dropped after a few rekeys, and still holds the KEK. */
+/* The group named in the token gets new keys even if the member is not registered: a stolen router is
+ * offline, is dropped after a few rekeys, and still holds the KEK. */
 void level3_evict_enrolled(struct ks_apply *a, const struct psk_record *revoked)
 {
     for (size_t i = 0; i < a->state->group_count && revoked->psk.len != 0; i++) {

@@ -11,11 +11,6 @@
 #include "cluster/state/ks_branch.h"
 #include "cluster/state/ks_psk.h"
 
-static bool is_active(const struct level3_policy *p)
-{
-    return p->a->state->level < HOLDERS_LEVEL;
-}
-
 /* ---- The members within the changed ranges ---- */
 
 /* An iterator over those members or, if 'all' is set, over every member. The current one may be dropped. */
@@ -85,19 +80,19 @@ static err_t mark_key(void *context, const struct command *c)
         add_range(p, &c->u.psk_set.psk.peer);
     if (c->type == CMD_PSK_DELETE) {
         add_range(p, &c->u.psk_delete.peer);
-        ks_psk_find(p->a->state, &c->u.psk_delete.peer)->deleted =
-            true; /* revision_plan_check has found it. */
+        ks_psk_find(p->a->state, &c->u.psk_delete.peer)->deleted = true; /* The key is known to exist. */
         p->withdraws = true;
     }
     return E_OK;
 }
 
-err_t level3_policy_begin(struct level3_policy *p)
+err_t level3_policy_begin(struct level3_policy *p, struct ks_apply *a, struct bytes credentials)
 {
-    const struct ks_state *state = p->a->state;
-    if (!is_active(p))
+    const struct ks_state *state = a->state;
+    *p = (struct level3_policy){.a = a, .psk_changes = state->psk_changes};
+    if (p->a->state->level >= HOLDERS_LEVEL)
         return E_OK;
-    err_t err = command_each(p->credentials, mark_key, p);
+    err_t err = command_each(credentials, mark_key, p);
     for (size_t i = 0; i < state->group_count && p->withdraws; i++) {
         struct ks_member *member;
         for (struct in_range it = {.p = p, .group = state->groups[i]};
@@ -132,7 +127,7 @@ static uint32_t count_unlisted(const struct ks_state *state, const struct ks_gro
 void level3_policy_set_group(struct level3_policy *p, const struct ks_group *group,
                              const struct group_config *config, uint32_t group_id)
 {
-    if (!is_active(p))
+    if (p->a->state->level >= HOLDERS_LEVEL)
         return;
     bool narrows = group == NULL || access_may_narrow(&group->record.config, config);
     if (narrows && group != NULL)
@@ -161,17 +156,14 @@ static void count_unnamed(struct level3_policy *p, const struct psk_record *old,
 
 void level3_policy_step(struct level3_policy *p, const struct command *c)
 {
-    if (!is_active(p))
+    if (p->a->state->level >= HOLDERS_LEVEL)
         return;
     p->withdraws |= c->type == CMD_ANCHOR_DELETE;
     if (c->type != CMD_PSK_SET)
         return;
     const struct psk_record *next = &c->u.psk_set.psk;
-    struct ks_psk *psk = ks_psk_find(p->a->state, &next->peer);
-    if (psk == NULL)
-        return;
-    psk->existed = true;
-    if (!psk_is_policy(&psk->record) || psk->record.names[0] == '\0')
+    const struct ks_psk *psk = ks_psk_find(p->a->state, &next->peer);
+    if (psk == NULL || !psk_is_policy(&psk->record) || psk->record.names[0] == '\0')
         return;
     p->withdraws = true;
     if (strcmp(psk->record.names, next->names) != 0)
@@ -202,7 +194,7 @@ static void evict_key_holders(struct level3_policy *p, struct ks_group *group)
     for (struct in_range it = {.p = p, .group = group}; (member = next_in_range(&it)) != NULL;) {
         const struct ks_psk *now = member->psk_deleted ? key_of(a->state, member) : NULL;
         member->psk_deleted = false;
-        if (now != NULL && !now->added && member->record.proof == PROOF_PSK &&
+        if (now != NULL && now->created_at < p->psk_changes && member->record.proof == PROOF_PSK &&
             a->state->level >= REVOCATION_LEVEL)
             evicted |= holders_drop_member(a, group, &member->record.identity);
     }
@@ -210,28 +202,9 @@ static void evict_key_holders(struct level3_policy *p, struct ks_group *group)
         apply_request_eviction(a, group);
 }
 
-static err_t mark_added(void *context, const struct command *c)
+void level3_policy_end(struct level3_policy *p)
 {
-    struct ks_psk *psk = c->type == CMD_PSK_SET ? ks_psk_find(context, &c->u.psk_set.psk.peer) : NULL;
-    if (psk != NULL)
-        psk->added = !psk->existed;
-    return E_OK;
-}
-
-static err_t unmark_key(void *context, const struct command *c)
-{
-    struct ks_psk *psk = c->type == CMD_PSK_SET ? ks_psk_find(context, &c->u.psk_set.psk.peer) : NULL;
-    if (psk != NULL)
-        psk->added = psk->existed = false;
-    return E_OK;
-}
-
-err_t level3_policy_end(struct level3_policy *p)
-{
-    struct ks_state *state = p->a->state;
-    if (!is_active(p))
-        return E_OK;
-    err_t err = command_each(p->credentials, mark_added, state);
+    const struct ks_state *state = p->a->state;
     for (size_t i = 0; i < state->group_count; i++)
         sweep_group(p, state->groups[i]);
     for (size_t i = 0; i < state->group_count && p->withdraws; i++)
@@ -241,5 +214,4 @@ err_t level3_policy_end(struct level3_policy *p)
         for (size_t at = 0; (member = map_next(&state->policy.removed[i]->members, &at)) != NULL;)
             member->psk_deleted = false;
     }
-    return err != E_OK ? err : command_each(p->credentials, unmark_key, state);
 }

@@ -6,11 +6,10 @@
 
 enum { LEVEL3_RANGE_MAX = 8 };
 
-/* The caller sets the first two fields, and zeroes the rest. */
 struct level3_policy {
     struct ks_apply *a;
-    struct bytes credentials; /* the change's encoded commands for keys and trust anchors */
-    bool withdraws;           /* It withdraws a key, a name or an anchor, which concerns all groups. */
+    uint64_t psk_changes; /* the state's count before the change */
+    bool withdraws;       /* It withdraws a key, a name or an anchor, which concerns all groups. */
     /* The ranges of the keys that change. Beyond LEVEL3_RANGE_MAX, any member may be affected. */
     struct prefix ranges[LEVEL3_RANGE_MAX];
     size_t range_count;
@@ -19,13 +18,14 @@ struct level3_policy {
     struct eviction_counts evictions;
 };
 
-/* These follow the steps of a change, and do nothing from HOLDERS_LEVEL on. */
-err_t level3_policy_begin(struct level3_policy *p) MUST_USE;
+/* These follow the steps of a change, and do nothing from HOLDERS_LEVEL on. credentials holds its encoded
+ * commands for keys and trust anchors, which must have been checked. */
+err_t level3_policy_begin(struct level3_policy *p, struct ks_apply *a, struct bytes credentials) MUST_USE;
 /* Precedes the change of a group, which is NULL if the change creates it or brings it back. */
 void level3_policy_set_group(struct level3_policy *p, const struct ks_group *group,
                              const struct group_config *config, uint32_t group_id);
 /* Precedes the setting of a key or the deletion of an anchor. */
 void level3_policy_step(struct level3_policy *p, const struct command *command);
-err_t level3_policy_end(struct level3_policy *p) MUST_USE;
+void level3_policy_end(struct level3_policy *p); /* evicts the members */
 
 #endif

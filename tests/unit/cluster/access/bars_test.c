@@ -158,7 +158,8 @@ static void change_group(struct ks *ks, struct model *m, struct slot *slot)
     apply_model(ks, m);
 }
 
-/* In one change, each of several groups gets the number of the next. The last gets the first's, or a new one. */
+/* In one change, each of several groups gets the number of the next. The last gets the first's, or a new
+ * one. */
 static void rotate_numbers(struct ks *ks, struct model *m)
 {
     static struct slot before[GROUPS];
@@ -208,7 +209,8 @@ static void change_router(struct ks *ks, struct model *m, struct slot *slot, uns
     }
 }
 
-/* The holder must have been evicted if it is barred. Otherwise it registers, so that a later bar can evict it. */
+/* The holder must have been evicted if it is barred. Otherwise it registers, so that a later bar can evict
+ * it. */
 static void check_holder(struct ks *ks, uint32_t group_id, bool is_barred)
 {
     if (is_barred)

@@ -1,4 +1,5 @@
-/* certificate_status and the trust store, compared with OpenSSL on CAs whose names and serial numbers collide. */
+/* certificate_status and the trust store, compared with OpenSSL on CAs whose names and serial numbers
+ * collide. */
 #include "tests/lib/test.h"
 
 #include "cluster/access/anchor_facts.h"

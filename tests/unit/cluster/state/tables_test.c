@@ -1,5 +1,5 @@
-/* Damages the rows of a released backup, which uses every table, one at a time. Loading must reject the damage
- * or the state hash must reveal it, except where this file states why neither happens. */
+/* Damages the rows of a released backup, which uses every table, one at a time. Loading must reject the
+ * damage or the state hash must reveal it, except where this file states why neither happens. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
