@@ -97,10 +97,3 @@ err_t command_each(struct bytes commands, err_t (*visit)(void *context, const st
     }
     return err;
 }
-
-const struct cmd_member_registered *command_registration(const struct command *command)
-{
-    if (command->type == CMD_MEMBER_ADMITTED)
-        return &command->u.member_admitted.registered;
-    return command->type == CMD_MEMBER_REGISTERED ? &command->u.member_registered : NULL;
-}

@@ -51,7 +51,5 @@ void command_close(struct command *command); /* frees what command_decode alloca
 /* Decodes and visits commands that are known to be valid, until the first error. */
 err_t command_each(struct bytes commands, err_t (*visit)(void *context, const struct command *command),
                    void *context) MUST_USE;
-/* The registration in MEMBER_REGISTERED and MEMBER_ADMITTED; NULL in any other command. */
-const struct cmd_member_registered *command_registration(const struct command *command);
 
 #endif

@@ -281,4 +281,12 @@ void client_applied(struct sim *sim, const struct command *command, const struct
 void client_finish(struct sim *sim);
 const char *client_object(unsigned object);
 
+/* The registration in MEMBER_REGISTERED and MEMBER_ADMITTED; NULL in any other command. */
+static inline const struct cmd_member_registered *command_registration(const struct command *command)
+{
+    if (command->type == CMD_MEMBER_ADMITTED)
+        return &command->u.member_admitted.registered;
+    return command->type == CMD_MEMBER_REGISTERED ? &command->u.member_registered : NULL;
+}
+
 #endif

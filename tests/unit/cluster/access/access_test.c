@@ -338,8 +338,9 @@ static void enrol_first(struct ks *ks, uint32_t level, bool use_token)
     if (level > ks->state.level)
         assert_ok(ks_raise_level(ks, level));
     assert_ok(ks_psk_seal(&ks->state, &ks->wrap, &ks->rng, &peer, bytes_of_text("enrolled"), &key));
-    struct command set = {.type = CMD_ENROL_SET,
-                          .u.enrol_set = {peer, {.group_id = 1, .key = key.psk, .expires_ms = UINT64_MAX}}};
+    struct command set = {
+        .type = CMD_ENROL_SET,
+        .u.enrol_set = {peer, {.group_id = 1, .key = key.psk, .expires_ms = UINT64_MAX}, false}};
     struct command used = {.type = CMD_ENROL_USED, .u.enrol_used = {.peer = peer, .psk = key.psk}};
     assert_ok(apply(ks, &set));
     if (use_token)

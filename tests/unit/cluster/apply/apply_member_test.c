@@ -90,7 +90,7 @@ static err_t report(struct ks *ks, uint8_t n, const char *failure)
         (struct cmd_member_report){.group_id = 1,
                                    .identity = member_id(n),
                                    .status = {.build = {2, {1, 2, 3}}, .datapath = REPORT_DATAPATH_WORKS}};
-    strcpy(c.u.member_report.status.failure, failure);
+    snprintf(c.u.member_report.status.failure, REPORT_TEXT_MAX, "%s", failure);
     return apply(ks, &c);
 }
 

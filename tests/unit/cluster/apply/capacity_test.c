@@ -18,7 +18,7 @@ static int setup(void **state)
 {
     if (keys_setup_gcm(state) != 0)
         return -1;
-    for (uint8_t n = 0; n <= OTHERS; n++)
+    for (uint8_t n = 0; n <= (uint8_t)OTHERS; n++)
         set_psk(*state, (struct prefix){addr_v4(10, 2, OWN_KEYS, n), 32});
     set_psk(*state, (struct prefix){addr_v4(10, 2, SHARED_KEY, 0), 24});
     return 0;
@@ -49,7 +49,7 @@ static err_t admit(struct ks *ks, uint8_t net, uint8_t n, uint16_t ids)
 
 static void admit_others(struct ks *ks)
 {
-    for (uint8_t n = 1; n <= OTHERS; n++)
+    for (uint8_t n = 1; n <= (uint8_t)OTHERS; n++)
         assert_ok(admit(ks, OWN_KEYS, n, 1));
 }
 
@@ -136,7 +136,7 @@ static void a_greedy_member_causes_at_most_five_resets_an_hour(void **state)
 static void a_shared_key_cannot_use_up_the_sender_ids(void **state)
 {
     struct ks *ks = *state;
-    for (uint8_t n = 1; n <= OTHERS / 2; n++)
+    for (uint8_t n = 1; n <= (uint8_t)(OTHERS / 2); n++)
         assert_ok(admit(ks, OWN_KEYS, n, 1));
     unsigned admitted = 0;
     for (unsigned i = 0; i < 250; i++)
@@ -145,7 +145,7 @@ static void a_shared_key_cannot_use_up_the_sender_ids(void **state)
     assert_int_equal(ks->result.refusal, CAPACITY_CREDENTIAL_IN_USE);
     assert_true(admitted > 30);
     assert_false(sender_ids_are_crowded(group_of(ks, 1)));
-    for (uint8_t n = OTHERS / 2; n <= OTHERS; n++)
+    for (uint8_t n = OTHERS / 2; n <= (uint8_t)OTHERS; n++)
         assert_ok(admit(ks, OWN_KEYS, n, 1)); /* Members with their own keys are still admitted. */
 }
 

@@ -1,4 +1,6 @@
 /* A restore keeps the policy and the members, and reuses nothing that the old cluster may have issued. */
+#include <sys/stat.h>
+
 #include "cluster/access/bars.h"
 #include "cluster/apply/ks_restore.h"
 #include "cluster/keys/compat/level1.h"
@@ -42,7 +44,10 @@ static void restore(struct ks *ks)
     struct wrap_key key = other_key();
     struct store_txn *txn;
     assert_ok(ks_restore(&ks->state, &ks->wrap, &key, &ks->rng));
-    assert_ok(store_wipe(ks->store));
+    store_close(ks->store);
+    assert_int_equal(test_remove_tree(ks->dir), 0);
+    assert_int_equal(mkdir(ks->dir, 0700), 0);
+    assert_ok(store_open(&ks->store, ks->dir, &(bool){false}));
     assert_ok(store_begin_write(ks->store, &txn));
     ks_restore_rows(&ks->state, txn);
     assert_ok(store_commit(txn));

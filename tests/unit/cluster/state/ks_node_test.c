@@ -210,7 +210,7 @@ static void expired_tokens_make_room(void **state)
     struct ks *ks = *state;
     struct command c = {.type = CMD_JOIN_TOKEN_SET};
     c.u.join_token_set.token = (struct join_record){.role = JOIN_VOTER, .expires_ms = ks->now_ms + 1000};
-    for (uint8_t i = 0; i < JOIN_TOKEN_MAX; i++) {
+    for (unsigned i = 0; i < JOIN_TOKEN_MAX; i++) {
         c.u.join_token_set.token.id[0] = (uint8_t)(200 - i);
         assert_ok(apply(ks, &c));
     }
