@@ -114,21 +114,21 @@ static void tell_systemd(struct gm_loop *loop, uint32_t registrations_before, bo
 {
     char ks[ADDR_TEXT_MAX];
     const struct agent *agent = &loop->agent;
-    const bool failed = agent->apply_failed || agent->obstacle != NULL;
+    const bool failed = agent->datapath.failed || agent->datapath.obstacle != NULL;
     if (agent->stats.registrations == registrations_before && failed == failed_before)
         return;
     if (failed)
         sd_notifyf(0, "STATUS=Data path failed: %s",
-                   agent->apply_failed ? agent->apply_why : agent->obstacle);
-    else if (agent->registered)
+                   agent->datapath.failed ? agent->datapath.why : agent->datapath.obstacle);
+    else if (agent->keys.registered)
         sd_notifyf(0, "STATUS=Registered with %s, group %s",
-                   addr_format(&loop->agent.registered_with.addr, ks), loop->config->group_name);
+                   addr_format(&loop->agent.keys.registered_with.addr, ks), loop->config->group_name);
 }
 
 void loop_step(struct gm_loop *loop, const struct agent_event *event)
 {
     uint32_t registrations = loop->agent.stats.registrations;
-    bool failed = loop->agent.apply_failed || loop->agent.obstacle != NULL;
+    bool failed = loop->agent.datapath.failed || loop->agent.datapath.obstacle != NULL;
     agent_step(&loop->agent, event, clock_mono_ms(&clock_system), &loop->effects);
     for (;;) {
         send_all(loop);
@@ -140,7 +140,7 @@ void loop_step(struct gm_loop *loop, const struct agent_event *event)
         agent_step(&loop->agent, &applied, clock_mono_ms(&clock_system), &loop->effects);
         loop_state_save(loop);
     }
-    if (!agent_is_registering(&loop->agent)) /* A round refers to servers by their position. */
+    if (!gm_phase_is_in_round(loop->agent.phase)) /* A round refers to servers by their position. */
         learned_extend_servers(&loop->agent.learned, loop->config);
     loop_group_follow(loop, false);
     if (!loop->stopping)
@@ -231,9 +231,9 @@ err_t gm_loop_open(struct gm_loop **out, struct gm_config *config, const char *c
     loop_state_load(loop);
     err_t err = loop_datapath_open(loop, why, why_size);
     if (err == E_OK) {
-        loop->agent.check = !config->datapath.automatic && config->datapath.backend == GM_BACKEND_XFRM
-                                ? datapath_xfrm_check
-                                : datapath_user_check;
+        loop->agent.keys.check = !config->datapath.automatic && config->datapath.backend == GM_BACKEND_XFRM
+                                     ? datapath_xfrm_check
+                                     : datapath_user_check;
         loop_state_inherit_acl(loop);
         err = loop_address_open(loop, why, why_size);
     }
@@ -275,7 +275,7 @@ bool gm_loop_run(struct gm_loop *loop)
     loop->ran = true;
     loop_waits_tell(loop);
     if (loop->away)
-        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_AWAY});
+        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_ADDRESS_LOST});
     loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_START});
     loop_names_follow(loop);          /* The exemption for DNS is installed by now. */
     uv_run(&loop->uv, UV_RUN_NOWAIT); /* report ready only once the loop has run inside the sandbox */

@@ -164,7 +164,8 @@ void loop_address_follow(struct gm_loop *loop)
         event(SOCKET_ERROR, "bind", endpoint_format(&loop->config->local, text), strerror(error));
     }
     if (moved || was_away != loop->away)
-        loop_step(loop, &(struct agent_event){.kind = loop->away ? AGENT_EVENT_AWAY : AGENT_EVENT_HOME,
+        loop_step(loop, &(struct agent_event){.kind = loop->away ? AGENT_EVENT_ADDRESS_LOST
+                                                                 : AGENT_EVENT_ADDRESS_READY,
                                               .moved = moved});
 }
 

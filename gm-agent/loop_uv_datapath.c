@@ -13,9 +13,9 @@
 static bool is_news(const struct agent *agent, const struct agent_event *applied)
 {
     const char *why = applied->why != NULL ? applied->why : err_text(applied->err);
-    return applied->sids_lost || applied->obstacle != agent->obstacle ||
-           (applied->err != E_OK) != agent->apply_failed ||
-           (applied->err != E_OK && strncmp(agent->apply_why, why, AGENT_WHY_MAX - 1) != 0);
+    return applied->sids_lost || applied->obstacle != agent->datapath.obstacle ||
+           (applied->err != E_OK) != agent->datapath.failed ||
+           (applied->err != E_OK && strncmp(agent->datapath.why, why, AGENT_WHY_MAX - 1) != 0);
 }
 
 static void on_due(uv_timer_t *timer)

@@ -85,6 +85,6 @@ void loop_explain(struct status_client *client)
     client->lost_before = fragments_lost();
     loop_router_look(loop);
     start_inspection(loop);
-    loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_ASK});
+    loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
     uv_timer_start(&client->timer, on_watched, EXPLAIN_WATCH_MS, 0); /* fails only where it is closing */
 }

@@ -19,7 +19,7 @@ static bool is_source_specific(const struct addr *group)
 /* Any key server can become the primary, so all are sources. Index 0 is the announced source. */
 static const struct addr *source_at(const struct agent *agent, size_t i)
 {
-    return i == 0 ? &agent->rekey_source : &agent->config->servers[i - 1].addr;
+    return i == 0 ? &agent->keys.rekey_source : &agent->config->servers[i - 1].addr;
 }
 
 static int join_source(int fd, const struct ip_mreqn *on, const struct addr *group, const struct addr *source)

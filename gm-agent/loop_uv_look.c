@@ -5,6 +5,7 @@
 #include "base/clock.h"
 #include "base/event.h"
 #include "gm-agent/loop_uv_parts.h"
+#include "gm-agent/member/gm_reporter.h"
 
 static void look_around(struct gm_loop *loop)
 {
@@ -16,15 +17,15 @@ static void look_around(struct gm_loop *loop)
 struct router_check loop_router_check(const struct gm_loop *loop, struct router_report *out)
 {
     const struct agent *agent = &loop->agent;
-    const bool stored = agent->selector_count == 0;
+    const bool stored = agent->keys.selector_count == 0;
     return (struct router_check){.config = &loop->config->datapath,
                                  .topology = reconciler_snapshot(loop->datapath.reconciler),
-                                 .acl = stored ? agent->learned.acl : agent->selectors,
-                                 .acl_count = stored ? agent->learned.acl_count : agent->selector_count,
-                                 .server =
-                                     agent->registered ? agent->registered_with : loop->config->servers[0],
+                                 .acl = stored ? agent->learned.acl : agent->keys.selectors,
+                                 .acl_count = stored ? agent->learned.acl_count : agent->keys.selector_count,
+                                 .server = agent->keys.registered ? agent->keys.registered_with
+                                                                  : loop->config->servers[0],
                                  .rekey_group = agent_rekey_group(agent).addr,
-                                 .uses_cbc = !stored && agent->sid_count == 0,
+                                 .uses_cbc = !stored && agent->keys.sid_count == 0,
                                  .out = out};
 }
 
@@ -38,7 +39,7 @@ void loop_router_look(struct gm_loop *loop)
         if (router_has_line(&loop->router, now.lines[i]))
             continue;
         event(GM_ROUTER, now.lines[i]);
-        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_ROUTER, .why = now.lines[i]});
+        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_ROUTER_FAULT, .why = now.lines[i]});
     }
     memcpy(&loop->router, &now, sizeof(now));
 }
@@ -53,23 +54,23 @@ static void check_exemptions(struct gm_loop *loop, uint64_t count)
     if (count == look->cleartext_seen)
         return;
     look->cleartext_seen = count;
-    look->cleartext_next_ms = now_ms + AGENT_HINT_ASK_MS;
-    loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_ASK});
+    look->cleartext_next_ms = now_ms + GM_HINT_REPORT_GAP_MS;
+    loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
 }
 
 /* Either this member or the sender has the wrong pseudotime, unless the packets were replayed. */
 static void check_pseudotime(struct gm_loop *loop, uint64_t count)
 {
-    bool rejected = loop->agent.time_window_ms != 0 && count > loop->look.untimely_seen;
+    bool rejected = loop->agent.time.window_ms != 0 && count > loop->look.untimely_seen;
     loop->look.untimely_seen = count;
     if (rejected)
-        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_UNTIMELY});
+        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_TIME_REJECTED});
 }
 
 static void on_look(uv_timer_t *timer)
 {
     struct gm_loop *loop = timer->data;
-    struct agent_event event = {.kind = AGENT_EVENT_LACKS};
+    struct agent_event event = {.kind = AGENT_EVENT_UNKNOWN_SPI};
     look_around(loop);
     const struct datapath_counter *counters = loop_counters(loop); /* This also logs the kernel's drops. */
     check_exemptions(loop, counters[DP_NOT_IPSEC].count);

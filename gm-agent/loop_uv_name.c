@@ -23,7 +23,7 @@ static void on_found(void *context, const struct host_addresses *found)
     loop_address_follow(loop); /* ours may be the one towards it */
     loop_waits_tell(loop);
     if (!loop->away)
-        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_HOME});
+        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_ADDRESS_READY});
 }
 
 void loop_names_follow(struct gm_loop *loop)

@@ -10,7 +10,8 @@ static void begin(uv_timer_t *timer);
 
 static void schedule(struct gm_loop *loop)
 {
-    uv_timer_start(&loop->self_check.timer, begin, agent_report_gap_ms(&loop->agent) / CHECKS_PER_REPORT, 0);
+    uv_timer_start(&loop->self_check.timer, begin,
+                   gm_reports_interval_ms(&loop->agent.reports) / CHECKS_PER_REPORT, 0);
 }
 
 /* A result counts when two consecutive checks agree. Its text is then kept, although the numbers in it change. */
@@ -32,9 +33,9 @@ static void evaluate(uv_timer_t *timer)
     size_t result = failed_step != 0 || fault[0] == '\0' ? failed_step : EXPLAIN_STEP_MAX + 1;
     if (result == check->last_result && result != check->reported_result) {
         check->reported_result = result;
-        if (snprintf(loop->agent.fault, REPORT_TEXT_MAX, "%s", fault) >= REPORT_TEXT_MAX)
-            memcpy(loop->agent.fault + REPORT_TEXT_MAX - sizeof("..."), "...", sizeof("..."));
-        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_ASK});
+        if (snprintf(loop->agent.datapath.fault, REPORT_TEXT_MAX, "%s", fault) >= REPORT_TEXT_MAX)
+            memcpy(loop->agent.datapath.fault + REPORT_TEXT_MAX - sizeof("..."), "...", sizeof("..."));
+        loop_step(loop, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
     }
     check->last_result = result;
     schedule(loop);

@@ -45,13 +45,13 @@ static uint64_t moved(const struct asked *a, enum datapath_counter_id id)
 
 static bool has_live_key(const struct asked *a)
 {
-    return tek_table_longest(&a->agent->teks, a->status->now_ms) != NULL;
+    return tek_table_longest(&a->agent->keys.teks, a->status->now_ms) != NULL;
 }
 
 /* Earlier failures are irrelevant while the member has keys, unless it must re-register and a key server rejects it. */
 static bool is_in(const struct asked *a)
 {
-    return a->agent->registered && has_live_key(a) && !agent_is_rejected(a->agent);
+    return a->agent->keys.registered && has_live_key(a) && !agent_is_rejected(a->agent);
 }
 
 static void servers_text(const struct gm_config *config, char *out, size_t size)
@@ -79,28 +79,29 @@ static void ask_machine(struct asked *a)
 static void ask_reachable(struct asked *a)
 {
     char all[EXPLAIN_TEXT_MAX / 2], ks[ADDR_TEXT_MAX];
-    const struct agent_ask *ask = &a->agent->ask;
+    const struct gm_reports *reports = &a->agent->reports;
     servers_text(a->config, all, sizeof(all));
-    bool silent =
-        ask->number != 0 && (ask->tries > 1 || a->status->now_ms - ask->sent_ms >= AGENT_ASK_WAIT_MS);
-    if (!is_in(a) && a->agent->stuck == STUCK_SILENT) {
+    bool silent = reports->awaited != 0 &&
+                  (reports->tries > 1 || a->status->now_ms - reports->sent_ms >= GM_REPORT_WAIT_MS);
+    if (!is_in(a) && a->agent->stats.stuck == STUCK_SILENT) {
         say(a, EXPLAIN_FAILS, "no key server responds: %s", all);
         advise(a,
                "check %sthe route (ip route get %s) and filters on UDP 848; run ksctl show readyz on the key "
                "server",
                a->config->gikev2 ? "the group's protocol setting, " : "",
                addr_format(&a->config->servers[0].addr, ks));
-    } else if (is_in(a) &&
-               (ask->rounds != 0 || (a->agent->failed_rounds != 0 && a->agent->stuck == STUCK_SILENT))) {
+    } else if (is_in(a) && (reports->failed_rounds != 0 || (a->agent->schedule.failed_rounds != 0 &&
+                                                            a->agent->stats.stuck == STUCK_SILENT))) {
         say(a, EXPLAIN_ODD, "no key server responds now: %s. The current keys stay in use until they expire",
             all);
         advise(a, "check the network path, and run ksctl show readyz on each key server");
     } else if (is_in(a) && silent) {
         say(a, EXPLAIN_ODD, "key server %s does not respond now. The current keys stay in use",
-            addr_format(&a->agent->idle_peer.addr, ks));
+            addr_format(&a->agent->ike.server.addr, ks));
         advise(a, "run ksctl show readyz on that server; the member tries the others automatically");
-    } else if (is_in(a) || a->agent->stuck != STUCK_NOWHERE) {
-        const struct addr *at = a->agent->registered ? &a->agent->registered_with.addr : &a->agent->stuck_at;
+    } else if (is_in(a) || a->agent->stats.stuck != STUCK_NOWHERE) {
+        const struct addr *at =
+            a->agent->keys.registered ? &a->agent->keys.registered_with.addr : &a->agent->stats.stuck_at;
         say(a, EXPLAIN_GOOD, "key server %s responds", addr_format(at, ks));
     } else {
         say(a, EXPLAIN_OPEN, "waiting for the first response from %s", all);
@@ -110,25 +111,25 @@ static void ask_reachable(struct asked *a)
 static void ask_phase1(struct asked *a)
 {
     char ks[ADDR_TEXT_MAX];
-    addr_format(&a->agent->stuck_at, ks);
-    if (!is_in(a) && a->agent->stuck == STUCK_SECRET) {
+    addr_format(&a->agent->stats.stuck_at, ks);
+    if (!is_in(a) && a->agent->stats.stuck == STUCK_SECRET) {
         say(a, EXPLAIN_FAILS, "authentication with %s failed: the pre-shared keys differ", ks);
         advise(a, "correct the key (psk or psk_file in gm-agent.conf) to match the cluster policy, or "
                   "enrol again; confirm with ksctl explain gm on the key server");
-    } else if (!is_in(a) && a->agent->stuck == STUCK_PHASE1 &&
-               strstr(a->agent->failure, "MAJOR-VERSION") != NULL) {
+    } else if (!is_in(a) && a->agent->stats.stuck == STUCK_PHASE1 &&
+               strstr(a->agent->stats.failure, "MAJOR-VERSION") != NULL) {
         say(a, EXPLAIN_FAILS, "key server %s has disabled IKEv1", ks);
         advise(a, "set protocol = \"gikev2\" in gm-agent.conf");
-    } else if (!is_in(a) && a->agent->stuck == STUCK_PHASE1 && strstr(a->agent->failure, "PPK") != NULL &&
-               a->config->ppk.secret.len != 0) {
-        say(a, EXPLAIN_FAILS, "%s", a->agent->failure);
+    } else if (!is_in(a) && a->agent->stats.stuck == STUCK_PHASE1 &&
+               strstr(a->agent->stats.failure, "PPK") != NULL && a->config->ppk.secret.len != 0) {
+        say(a, EXPLAIN_FAILS, "%s", a->agent->stats.failure);
         advise(a, "compare ppk with ike.ppk on every key server, then the pre-shared key or certificates");
-    } else if (!is_in(a) && a->agent->stuck == STUCK_PHASE1) {
-        say(a, EXPLAIN_FAILS, "%s", a->agent->failure);
+    } else if (!is_in(a) && a->agent->stats.stuck == STUCK_PHASE1) {
+        say(a, EXPLAIN_FAILS, "%s", a->agent->stats.failure);
         advise(a,
                "check that this branch has not been removed, and compare ike.proposals and certificates on "
                "both sides; run ksctl show events on the key server");
-    } else if (is_in(a) || a->agent->stuck >= STUCK_LOST) {
+    } else if (is_in(a) || a->agent->stats.stuck >= STUCK_LOST) {
         say(a, EXPLAIN_GOOD, "mutually authenticated");
     } else {
         say(a, EXPLAIN_OPEN, "not tried yet");
@@ -138,9 +139,9 @@ static void ask_phase1(struct asked *a)
 static void ask_registered(struct asked *a)
 {
     char ks[ADDR_TEXT_MAX], self[ADDR_TEXT_MAX], group[ID_TEXT_MAX];
-    addr_format(&a->agent->stuck_at, ks);
+    addr_format(&a->agent->stats.stuck_at, ks);
     addr_format(&a->config->local.addr, self);
-    if (!is_in(a) && a->agent->stuck == STUCK_LOST) {
+    if (!is_in(a) && a->agent->stats.stuck == STUCK_LOST) {
         say(a, EXPLAIN_FAILS,
             "%s authenticated, but its large responses do not arrive: IP fragments are dropped in transit%s",
             ks, a->view->fragments_lost != 0 ? " (this host reports reassembly failures)" : "");
@@ -148,29 +149,29 @@ static void ask_registered(struct asked *a)
                "find the device that drops IP fragments from %s: run tcpdump -n 'ip[6:2] & 0x1fff != 0' at "
                "both ends",
                ks);
-    } else if (!is_in(a) && a->agent->stuck == STUCK_REFUSED) {
+    } else if (!is_in(a) && a->agent->stats.stuck == STUCK_REFUSED) {
         say(a, EXPLAIN_FAILS,
             "%s rejects %s for group %s: the group does not exist, or this member is not authorized", ks,
             self, identity_format(&a->config->group, group));
         advise(a, "run ksctl explain gm %s on the key server for the reason", self);
-    } else if (a->agent->registered) {
-        uint64_t ago_s = (a->status->now_ms - a->agent->registered_ms) / 1000;
-        say(a, EXPLAIN_GOOD, "with %s, %" PRIu64 " s ago", addr_format(&a->agent->registered_with.addr, ks),
-            ago_s);
+    } else if (a->agent->keys.registered) {
+        uint64_t ago_s = (a->status->now_ms - a->agent->keys.registered_ms) / 1000;
+        say(a, EXPLAIN_GOOD, "with %s, %" PRIu64 " s ago",
+            addr_format(&a->agent->keys.registered_with.addr, ks), ago_s);
     } else {
-        say(a, a->agent->stuck == STUCK_POLICY ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%s",
-            a->agent->stuck == STUCK_POLICY ? "admitted" : "in progress");
+        say(a, a->agent->stats.stuck == STUCK_POLICY ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%s",
+            a->agent->stats.stuck == STUCK_POLICY ? "admitted" : "in progress");
     }
 }
 
 /* A local exception that leaves nothing of an entry that protects. */
 static const struct selector *swallowed(const struct asked *a, const struct selector **by)
 {
-    for (size_t i = 0; i < a->agent->selector_count; i++)
-        for (size_t j = 0; j < a->config->datapath.deny_count && !a->agent->selectors[i].deny; j++)
-            if (selector_covers(&a->config->datapath.deny[j], &a->agent->selectors[i])) {
+    for (size_t i = 0; i < a->agent->keys.selector_count; i++)
+        for (size_t j = 0; j < a->config->datapath.deny_count && !a->agent->keys.selectors[i].deny; j++)
+            if (selector_covers(&a->config->datapath.deny[j], &a->agent->keys.selectors[i])) {
                 *by = &a->config->datapath.deny[j];
-                return &a->agent->selectors[i];
+                return &a->agent->keys.selectors[i];
             }
     return NULL;
 }
@@ -179,8 +180,9 @@ static void ask_policy(struct asked *a)
 {
     char entry[SELECTOR_TEXT_MAX], deny[SELECTOR_TEXT_MAX];
     const struct selector *by = NULL, *lost = swallowed(a, &by);
-    if (a->agent->stuck == STUCK_POLICY || a->agent->told_ms > a->agent->stats.last_rekey_ms) {
-        say(a, EXPLAIN_FAILS, "this member does not support the group's policy: %s", a->agent->failure);
+    if (a->agent->stats.stuck == STUCK_POLICY ||
+        a->agent->rekey.refusal_sent_ms > a->agent->stats.last_rekey_ms) {
+        say(a, EXPLAIN_FAILS, "this member does not support the group's policy: %s", a->agent->stats.failure);
         advise(a, "set the group's tek.transform to one listed by gm-agent show crypto eli, or change "
                   "datapath.backend");
     } else if (lost != NULL) {
@@ -189,8 +191,8 @@ static void ask_policy(struct asked *a)
             selector_format(by, deny), selector_format(lost, entry));
         advise(a, "remove the entry from datapath.deny, or make it more specific");
     } else {
-        say(a, a->agent->selector_count != 0 ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%zu entries",
-            a->agent->selector_count);
+        say(a, a->agent->keys.selector_count != 0 ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%zu entries",
+            a->agent->keys.selector_count);
     }
 }
 
@@ -216,19 +218,19 @@ static void ask_rekeyed(struct asked *a)
 {
     char from[ADDR_TEXT_MAX];
     const struct agent_stats *stats = &a->agent->stats;
-    if (a->agent->registered && !has_live_key(a)) {
+    if (a->agent->keys.registered && !has_live_key(a)) {
         say(a, EXPLAIN_FAILS, "all keys have expired, and no rekey or registration replaced them: %s",
-            a->agent->failure[0] != '\0' ? a->agent->failure : "no failure recorded");
+            a->agent->stats.failure[0] != '\0' ? a->agent->stats.failure : "no failure recorded");
         advise(a, "run gm-agent clear crypto gdoi to re-register now, then check filters on UDP 848 towards "
                   "this member");
     } else if (agent_misses_rekeys(a->agent, a->status->now_ms)) {
         say(a, EXPLAIN_FAILS,
             "rekey %u did not arrive: rekeys do not reach this member, so it re-registers instead",
-            stats->unheard_seq);
+            stats->missed_seq);
         advise(a, "check that UDP 848 and IP fragments can reach this member; large rekeys are fragmented");
-    } else if (a->agent->owed.since_ms != 0) {
+    } else if (a->agent->schedule.required_ms != 0) {
         say(a, EXPLAIN_FAILS, "the keys are out of date: %s. The member will re-register automatically",
-            a->agent->owed.why);
+            a->agent->schedule.why);
         advise(a, "run gm-agent explain again in 30 seconds");
     } else if (stats->replayed_ms != 0 && a->status->now_ms - stats->replayed_ms < 600000) {
         say(a, EXPLAIN_ODD,
@@ -245,7 +247,7 @@ static void ask_acknowledged(struct asked *a)
     char ks[ADDR_TEXT_MAX];
     const struct agent_stats *stats = &a->agent->stats;
     addr_format(&stats->last_rekey_from.addr, ks);
-    if (a->agent->transport == REKEY_TRANSPORT_MULTICAST) {
+    if (a->agent->keys.transport == REKEY_TRANSPORT_MULTICAST) {
         say(a, EXPLAIN_OPEN, "multicast rekeys are retransmitted regardless of acknowledgements");
     } else if (stats->repeated_since >= 2 && stats->acks != 0) {
         /* A later acknowledgement may have arrived. If none did, the key server keeps reporting that. */
@@ -274,8 +276,8 @@ static void ask_clock(struct asked *a)
         advise(a, "run gm-agent show crypto gdoi gm replay; if one sender is affected, check its clock; if "
                   "all are, check this host's clock");
     } else {
-        say(a, a->agent->time_window_ms != 0 ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%s",
-            a->agent->time_window_ms != 0
+        say(a, a->agent->time.window_ms != 0 ? EXPLAIN_GOOD : EXPLAIN_OPEN, "%s",
+            a->agent->time.window_ms != 0
                 ? "packets are within the anti-replay window"
                 : "time-based anti-replay is disabled; ksctl explain gm checks this host's clock");
     }
@@ -316,7 +318,7 @@ static void ask_spi(struct asked *a)
     char src[ADDR_TEXT_MAX];
     const struct datapath_counter *unknown = &a->status->counters[DP_INVALID_SPI],
                                   *forged = &a->status->counters[DP_VERIFY_ERROR];
-    if (!a->agent->registered) {
+    if (!a->agent->keys.registered) {
         say(a, EXPLAIN_OPEN, "no keys until registration completes");
     } else if (moved(a, DP_INVALID_SPI) != 0) {
         say(a, EXPLAIN_FAILS,

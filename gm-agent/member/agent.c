@@ -1,208 +1,304 @@
-/* agent.c - the events of a member, one by one. */
+/* agent.c - passes events, and the outcomes of the protocol adapters, to the member's components. */
 #include "gm-agent/member/agent.h"
 
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
-#include "base/event.h"
-#include "gm-agent/member/agent_parts.h"
-#include "proto/ike/packet_trail.h"
+#include "gm-agent/member/gm_reporter.h"
+#include "gm-agent/member/gm_round.h"
 
 void agent_init(struct agent *agent, const struct gm_config *config, const struct rng *rng,
-                err_t (*check)(const struct group_policy *policy, const char **why))
+                gm_policy_check *check)
 {
+    const struct gm_env *env = &agent->env;
     memset(agent, 0, sizeof(*agent));
     agent->config = config;
-    agent->rng = rng;
-    agent->check = check;
-    agent->next_round_ms = TIME_NEVER;
-    agent->reregister_ms = TIME_NEVER;
-    agent->apply_retry_ms = TIME_NEVER;
-    agent->ask.at_ms = TIME_NEVER;
-    agent->succession.query_ms = TIME_NEVER;
+    agent->env = (struct gm_env){config, rng, &agent->learned, .stats = &agent->stats};
+    agent->phase = GM_IDLE;
+    agent->reports = (struct gm_reports){env, .due_ms = TIME_NEVER};
+    agent->keys = (struct gm_keys){env, &agent->reports, .check = check};
+    agent->time = (struct gm_time){env, &agent->reports, .keys = &agent->keys};
+    agent->ike = (struct gm_ike){env, &agent->phase, .reports = &agent->reports};
+    agent->ike.protocol = config->gikev2 ? &gm_ike_gikev2 : &gm_ike_gdoi;
+    agent->schedule = (struct gm_schedule){env, &agent->phase, &agent->keys, .ike = &agent->ike};
+    agent->servers = (struct gm_servers){env, .schedule = &agent->schedule};
+    agent->succession = (struct gm_succession){env, .query_ms = TIME_NEVER};
+    agent->datapath.retry_ms = TIME_NEVER;
+    gm_schedule_clear(&agent->schedule);
 }
 
 void agent_close(struct agent *agent)
 {
-    agent_attempt_close(agent);
-    isakmp_sa_close(&agent->idle_sa);
-    ike2_session_close(&agent->session.ike);
-    gsa_receiver_close(&agent->gsa);
-    rekey_listen_close(&agent->listen);
-    tek_table_clear(&agent->teks);
+    gm_ike_close_attempt(&agent->ike);
+    gm_ike_close_sa(&agent->ike);
+    gsa_receiver_close(&agent->rekey.gsa);
+    rekey_listen_close(&agent->keys.listen);
+    tek_table_clear(&agent->keys.teks);
     secret_wipe(agent, sizeof(*agent));
 }
 
-uint64_t agent_random(const struct agent *agent, uint64_t bound)
+static void on_session_end(struct agent *agent, const struct gm_outcome *outcome, enum gm_reason reason)
 {
-    uint64_t value = 0;
-    if (rng_fill(agent->rng, (uint8_t *)&value, sizeof(value)) != E_OK)
-        return bound / 2;
-    return value % bound;
-}
-
-uint32_t agent_random_id(const struct agent *agent)
-{
-    return (uint32_t)agent_random(agent, UINT32_MAX) + 1;
-}
-
-void agent_send(struct agent_effects *out, const struct endpoint *to, struct bytes datagram)
-{
-    if (out->send_count == AGENT_SEND_MAX || datagram.len == 0 || datagram.len > ISAKMP_MESSAGE_FIRST)
+    char server[ADDR_TEXT_MAX], why[AGENT_WHY_MAX + sizeof(outcome->why)];
+    if (outcome->server_down)
+        gm_servers_note_silent(&agent->servers, &agent->ike.server);
+    if (gm_phase_is_in_round(agent->phase)) /* The round replaces the session anyway. */
         return;
-    packet_trail_sent(datagram);
-    struct agent_send *send = &out->sends[out->send_count++];
-    send->to = *to;
-    send->len = datagram.len;
-    memcpy(send->data, datagram.data, datagram.len);
+    snprintf(why, sizeof(why), "key server %s %s", addr_format(&agent->ike.server.addr, server),
+             outcome->why);
+    gm_schedule_review(&agent->schedule);
+    gm_schedule_request(&agent->schedule, reason, why);
 }
 
-static void on_datagram(struct agent *agent, const struct agent_event *event, uint64_t now_ms,
-                        struct agent_effects *out)
+static void on_liveness_hint(struct agent *agent, const struct addr *from)
 {
-    bool marker;
+    size_t server = gm_servers_find_host(&agent->servers, from);
+    if (server != GM_NO_SERVER && agent->keys.registered) {
+        gm_servers_note_hint(&agent->servers, server);
+        gm_schedule_on_liveness_hint(&agent->schedule);
+    }
+    if (gm_ike_has_sa(&agent->ike))
+        gm_reports_on_liveness_hint(&agent->reports);
+    gm_ike_limit_timeout(&agent->ike);
+}
+
+static void on_outcome(struct agent *agent, const struct agent_event *event, struct gm_outcome outcome)
+{
+    if (outcome.kind == GM_OUTCOME_REKEY)
+        gm_rekey_on_datagram(agent, event, outcome.data);
+    else if (outcome.kind == GM_OUTCOME_IN_BAND_REKEY)
+        gm_ike_reply(&agent->ike, gm_rekey_on_in_band(agent, outcome.rekey, outcome.err));
+    else if (outcome.kind == GM_OUTCOME_ANSWER)
+        gm_reporter_on_answer(agent, outcome.data);
+    else if (outcome.kind == GM_OUTCOME_LIVENESS_HINT)
+        on_liveness_hint(agent, &event->from.addr);
+    else if (outcome.kind == GM_OUTCOME_SESSION_DELETED)
+        on_session_end(agent, &outcome, GM_REASON_SESSION_DELETED);
+    else if (outcome.kind == GM_OUTCOME_SESSION_FAILED)
+        on_session_end(agent, &outcome, GM_REASON_SESSION_FAILED);
+    else if (outcome.kind != GM_OUTCOME_NONE)
+        gm_round_on_outcome(agent, outcome);
+}
+
+static void on_datagram(struct agent *agent, const struct agent_event *event)
+{
     trail_step();
-    struct bytes datagram = non_esp_marker_strip(event->datagram, &marker);
-    if (!agent_on_query_reply(agent, &event->from, datagram, now_ms))
-        agent_protocol(agent)->on_datagram(agent, event, datagram, now_ms, out);
+    bool has_marker;
+    struct isakmp_header header;
+    struct bytes body, datagram = non_esp_marker_strip(event->datagram, &has_marker);
+    if (isakmp_header_decode(&header, &body, datagram) != E_OK || header.exchange != EXCHANGE_SUCCESSOR) {
+        on_outcome(agent, event, agent->ike.protocol->on_datagram(&agent->ike, event, datagram));
+    } else if (gm_servers_find(&agent->servers, &event->from) != GM_NO_SERVER &&
+               gm_succession_is_reply(&agent->succession, &header)) {
+        char server[ADDR_TEXT_MAX], why[AGENT_WHY_MAX];
+        snprintf(why, sizeof(why), "key server %s has replaced this member's cluster",
+                 addr_format(&event->from.addr, server));
+        gm_servers_prefer(&agent->servers, &event->from);
+        gm_schedule_request(&agent->schedule, GM_REASON_SUCCESSOR, why);
+    } else {
+        agent->stats.strays++;
+    }
 }
 
-static void on_applied(struct agent *agent, const struct agent_event *event, uint64_t now_ms,
-                       struct agent_effects *out)
+static void on_timer(struct agent *agent, const struct agent_event *event)
 {
-    char ks[ADDR_TEXT_MAX], self[ADDR_TEXT_MAX];
+    const uint64_t now_ms = agent->env.now_ms;
+    if (now_ms >= agent->datapath.retry_ms) {
+        agent->datapath.retry_ms = TIME_NEVER;
+        agent->env.out->apply = true;
+    }
+    gm_rekey_send_ack(agent, now_ms);
+    gm_succession_on_timer(&agent->succession, &agent->ike.server, agent->phase != GM_NO_ADDRESS);
+    if (agent->phase == GM_CONNECTING && now_ms >= gm_schedule_due_ms(&agent->schedule))
+        gm_round_abort(agent);
+    bool in_gdoi_round = gm_phase_is_in_round(agent->phase) && !agent->config->gikev2;
+    on_outcome(agent, event, gm_ike_on_session_timer(&agent->ike));
+    on_outcome(agent, event, agent->ike.protocol->on_attempt_timer(&agent->ike));
+    /* A step starts at most one computation, and a registration or report that is due may need it. */
+    bool may_compute = now_ms < MIN(gm_schedule_due_ms(&agent->schedule), agent->reports.due_ms);
+    on_outcome(agent, event, gm_ike_maintain_session(&agent->ike, may_compute));
+    if (in_gdoi_round || gm_phase_is_in_round(agent->phase))
+        return; /* If a GDOI round has just ended, the next step does whatever else is due. */
+    gm_schedule_on_timer(&agent->schedule);
+    if (now_ms >= gm_schedule_due_ms(&agent->schedule))
+        gm_round_register(agent);
+    else
+        gm_reporter_on_timer(agent);
+}
+
+static void on_apply_failed(struct agent *agent, err_t err, const char *why)
+{
+    struct agent_datapath *datapath = &agent->datapath;
+    if (datapath->failed && strncmp(datapath->why, why, AGENT_WHY_MAX - 1) == 0)
+        return;
+    event(DATAPATH_ERROR, "policy", why);
+    trail(INFRA, ERROR, "POLICY_FAILED", NULL, agent->config->group_name, "%s", why);
+    snprintf(datapath->why, sizeof(datapath->why), "%s", why);
+    gm_env_note_failure(&agent->env, "data path: %s", why);
+    gm_reports_on_status_change(&agent->reports);
+    datapath->sids_exhausted = err == E_FULL && agent->keys.sid_bits != 0;
+    if (datapath->sids_exhausted)
+        gm_schedule_request(&agent->schedule, GM_REASON_SIDS_EXHAUSTED, "sender IDs exhausted");
+}
+
+static void on_apply_succeeded(struct agent *agent)
+{
+    char server[ADDR_TEXT_MAX], self[ADDR_TEXT_MAX];
+    const struct gm_keys *keys = &agent->keys;
+    const char *group = agent->config->group_name;
+    if (agent->datapath.failed) {
+        event(DATAPATH_STATE, "policy", "recovered");
+        if (agent->datapath.sids_exhausted)
+            gm_schedule_on_sids_restored(&agent->schedule);
+        gm_reports_on_status_change(&agent->reports);
+    }
+    trail(INFRA, DETAIL, "POLICY_APPLIED", NULL, group, "%zu keys, %zu entries", keys->teks.count,
+          keys->selector_count);
+    if (agent->datapath.registrations != agent->stats.registrations) {
+        agent->datapath.registrations = agent->stats.registrations;
+        trail(INFRA, EVENT, "POLICY_INSTALLED", &keys->registered_with.addr, group, "%zu keys, %zu entries",
+              keys->teks.count, keys->selector_count);
+        event(GM_INSTALL_POLICIES_SUCCESS, addr_format(&keys->registered_with.addr, server), group,
+              addr_format(&agent->config->local.addr, self));
+    }
+    if (agent->rekey.ack_state == GM_ACK_AWAITS_DATAPATH)
+        agent->rekey.ack_state = GM_ACK_AWAITS_TIME;
+    gm_rekey_send_ack(agent, agent->env.now_ms);
+}
+
+static void on_applied(struct agent *agent, const struct agent_event *event)
+{
     if (event->sids_lost)
-        agent->sid_count = 0;
-    if (event->obstacle != agent->obstacle) {
+        agent->keys.sid_count = 0;
+    if (event->obstacle != agent->datapath.obstacle) {
         if (event->obstacle != NULL)
             event(DATAPATH_ERROR, "forwarding", event->obstacle);
-        agent->obstacle = event->obstacle;
-        agent_report_change(agent, now_ms);
+        agent->datapath.obstacle = event->obstacle;
+        gm_reports_on_status_change(&agent->reports);
     }
-    if (event->err != E_OK) {
-        const char *why = event->why != NULL ? event->why : err_text(event->err);
-        if (!agent->apply_failed || strncmp(agent->apply_why, why, AGENT_WHY_MAX - 1) != 0) {
-            event(DATAPATH_ERROR, "policy", why);
-            trail(INFRA, ERROR, "POLICY_FAILED", NULL, agent->config->group_name, "%s", why);
-            snprintf(agent->apply_why, sizeof(agent->apply_why), "%s", why);
-            agent_note_failure(agent, "data path: %s", why);
-            agent_report_change(agent, now_ms);
-            agent->lacked_sids = event->err == E_FULL && agent->sid_bits != 0;
-            if (agent->lacked_sids) /* a registration brings new ones */
-                agent_owe(agent, 0, AGENT_ASK_WAIT_MS, now_ms, "sender IDs exhausted");
-        }
-        agent->apply_failed = true;
-        agent->apply_retry_ms = now_ms + AGENT_APPLY_RETRY_MS;
-        return;
-    }
-    if (agent->apply_failed) {
-        event(DATAPATH_STATE, "policy", "recovered");
-        if (agent->lacked_sids)
-            agent->owed.paid_ms = 0; /* that registration did help: the next one need not wait */
-        agent->lacked_sids = false;
-        agent_report_change(agent, now_ms);
-    }
-    trail(INFRA, DETAIL, "POLICY_APPLIED", NULL, agent->config->group_name, "%zu keys, %zu entries", agent->teks.count,
-          agent->selector_count);
-    agent->apply_failed = false;
-    agent->apply_retry_ms = TIME_NEVER;
-    if (agent->announce) {
-        agent->announce = false;
-        trail(INFRA, EVENT, "POLICY_INSTALLED", &agent->registered_with.addr, agent->config->group_name, "%zu keys, %zu entries",
-              agent->teks.count, agent->selector_count);
-        event(GM_INSTALL_POLICIES_SUCCESS, addr_format(&agent->registered_with.addr, ks),
-              agent->config->group_name, addr_format(&agent->config->local.addr, self));
-    }
-    if (agent->ack_len != 0)
-        agent->ack_applied = true;
-    agent_ack_flush(agent, now_ms, out);
+    if (event->err == E_OK)
+        on_apply_succeeded(agent);
+    else
+        on_apply_failed(agent, event->err, event->why != NULL ? event->why : err_text(event->err));
+    agent->datapath.failed = event->err != E_OK;
+    agent->datapath.retry_ms = agent->datapath.failed ? agent->env.now_ms + AGENT_APPLY_RETRY_MS : TIME_NEVER;
 }
 
-static void on_clear(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
+/* The network may have caused the earlier timeouts, so everything that is waiting is retried soon. */
+static void on_network_change(struct agent *agent)
+{
+    uint64_t retry_ms =
+        agent->env.now_ms + AGENT_NETWORK_WAIT_MS + gm_env_random(&agent->env, AGENT_NETWORK_WAIT_MS);
+    memset(agent->servers.silent_ms, 0, sizeof(agent->servers.silent_ms));
+    gm_ike_retransmit_at(&agent->ike, retry_ms);
+    gm_schedule_on_network_change(&agent->schedule, retry_ms);
+    gm_reports_request(&agent->reports, retry_ms);
+}
+
+static void on_address_ready(struct agent *agent, bool moved)
+{
+    if (moved) { /* The IKE SAs, the exemptions and the destination of rekeys all have the old address. */
+        gm_round_abort(agent);
+        gm_ike_close_sa(&agent->ike);
+        agent->env.out->apply = true;
+    }
+    gm_phase_advance(&agent->phase, GM_ON_ADDRESS_READY);
+    gm_schedule_on_address(&agent->schedule, moved);
+    on_network_change(agent);
+}
+
+static void on_clear(struct agent *agent)
 {
     event(GM_CLEAR_REGISTER, agent->config->group_name);
     trail(REGISTRATION, EVENT, "CLEAR", NULL, agent->config->group_name, "keys cleared by command");
-    agent_attempt_close(agent);
-    if (agent_protocol(agent)->sa_is_registration)
-        agent_protocol(agent)->hang_up(agent, now_ms, out);
-    rekey_listen_drop(&agent->listen);
-    tek_table_clear(&agent->teks);
-    agent->sid_count = 0;
-    agent->time_window_ms = 0;
-    agent->ack_len = 0;
-    agent->registered = false;
-    agent->owed.since_ms = 0;
-    agent->reregister_ms = TIME_NEVER;
-    agent->failed_rounds = 0;
-    out->apply = true;
-    agent_round_at(agent, now_ms, now_ms);
+    gm_round_end(agent);
+    if (agent->config->gikev2) /* The session would continue to deliver rekeys. */
+        agent->ike.protocol->delete_sa(&agent->ike);
+    gm_keys_clear(&agent->keys);
+    agent->time.window_ms = 0;
+    agent->rekey.ack_state = GM_ACK_NONE;
+    agent->env.out->apply = true;
+    gm_schedule_clear(&agent->schedule);
+    gm_schedule_request(&agent->schedule, GM_REASON_CLEARED, NULL);
 }
 
-/* Keys that have ended, keys that take over, the KEK that has ended. */
-static void advance_keys(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
+static void dispatch(struct agent *agent, const struct agent_event *event)
 {
-    if (tek_table_advance(&agent->teks, now_ms))
-        out->apply = true;
-    if ((agent->listen.active || agent->listen.deleted) && now_ms >= agent->listen.expires_ms)
-        rekey_listen_drop(&agent->listen);
-    if (agent->idle_sa.established && now_ms >= agent->idle_until_ms)
-        isakmp_sa_close(&agent->idle_sa);
-}
-
-static void on_timer(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
-{
-    if (now_ms >= agent->apply_retry_ms) {
-        agent->apply_retry_ms = TIME_NEVER;
-        out->apply = true;
+    switch (event->kind) {
+    case AGENT_EVENT_START:
+        agent->time.clock = agent->learned.time.clock;
+        agent->time.key_times = agent->learned.time.keys;
+        agent->env.out->apply = true; /* The data path fails closed until there is a policy. */
+        gm_round_register(agent);
+        break;
+    case AGENT_EVENT_TIMER:
+        on_timer(agent, event);
+        break;
+    case AGENT_EVENT_DATAGRAM:
+        on_datagram(agent, event);
+        break;
+    case AGENT_EVENT_JOB_DONE:
+        on_outcome(agent, event, agent->ike.protocol->on_job_done(&agent->ike, event->job, event->job_id));
+        break;
+    case AGENT_EVENT_APPLIED:
+        on_applied(agent, event);
+        break;
+    case AGENT_EVENT_SERVERS:
+        agent->env.out->apply = true;
+        break;
+    case AGENT_EVENT_NETWORK:
+        on_network_change(agent);
+        break;
+    case AGENT_EVENT_ADDRESS_LOST:
+        gm_round_abort(agent);
+        gm_phase_advance(&agent->phase, GM_ON_ADDRESS_LOST);
+        break;
+    case AGENT_EVENT_ADDRESS_READY:
+        on_address_ready(agent, event->moved);
+        break;
+    case AGENT_EVENT_ROUTER_FAULT:
+        gm_env_note_failure(&agent->env, "%s", event->why);
+        gm_reports_on_status_change(&agent->reports);
+        break;
+    case AGENT_EVENT_UNKNOWN_SPI:
+        gm_time_on_key_used(&agent->time, event->spi);
+        gm_reporter_on_unknown_key(agent, event->spi, "received packets with an unknown SPI");
+        break;
+    case AGENT_EVENT_TIME_REJECTED:
+        gm_time_on_rejected_packets(&agent->time);
+        break;
+    case AGENT_EVENT_NEEDS_SIDS:
+        gm_schedule_request(&agent->schedule, GM_REASON_SIDS_LOW, "sequence numbers are running out");
+        break;
+    case AGENT_EVENT_REPORT:
+        gm_reports_on_status_change(&agent->reports);
+        break;
+    case AGENT_EVENT_CLEAR:
+        on_clear(agent);
+        break;
+    case AGENT_EVENT_STOP:
+        agent->ike.protocol->delete_sa(&agent->ike);
+        gm_round_end(agent);
+        gm_phase_advance(&agent->phase, GM_ON_STOP);
+        break;
     }
-    agent_ack_flush(agent, now_ms, out);
-    agent_query_timer(agent, now_ms, out);
-    /* Keys do not wait for an exchange that only serves a report. */
-    if (agent->greets && (now_ms >= agent->reregister_ms || now_ms >= agent->next_round_ms))
-        agent_abort_exchange(agent, now_ms);
-    if (agent_protocol(agent)->on_timer(agent, now_ms, out))
-        return;
-    if (now_ms >= agent->reregister_ms) {
-        agent->reregister_ms = TIME_NEVER;
-        event(GM_RE_REGISTER, agent->config->group_name);
-        agent_round_at(agent, now_ms, now_ms);
-    }
-    if (now_ms >= agent->next_round_ms)
-        agent_round_start(agent, now_ms, out);
-    else
-        agent_ask_timer(agent, now_ms, out);
 }
 
-static void on_stop(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
+static uint64_t wake_ms(const struct agent *agent)
 {
-    agent->stopped = true;
-    agent_protocol(agent)->hang_up(agent, now_ms, out);
-    agent_attempt_close(agent);
-    agent->next_round_ms = agent->reregister_ms = TIME_NEVER;
-}
-
-static uint64_t earlier(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t wake_at(const struct agent *agent, uint64_t now_ms)
-{
-    if (agent->stopped)
-        return TIME_NEVER;
-    uint64_t at = agent_protocol(agent)->wake_ms(agent);
-    at = earlier(at, tek_table_next_ms(&agent->teks, now_ms));
-    at = earlier(at, agent->apply_retry_ms);
-    at = earlier(at, agent->succession.query_ms);
-    if (!agent_is_registering(agent))
-        at = earlier(at, agent->ask.at_ms);
-    if (!agent_is_registering(agent) || agent->greets)
-        at = earlier(at, earlier(agent->next_round_ms, agent->reregister_ms));
-    if (agent->listen.active || agent->listen.deleted)
-        at = earlier(at, agent->listen.expires_ms);
-    if (agent->ack_len != 0 && agent->ack_applied)
-        at = earlier(at, agent->ack_at_ms);
-    return at;
+    uint64_t at_ms = MIN(agent->datapath.retry_ms, agent->succession.query_ms);
+    at_ms = MIN(at_ms, agent->ike.protocol->wake_ms(&agent->ike));
+    at_ms = MIN(at_ms, tek_table_next_ms(&agent->keys.teks, agent->env.now_ms));
+    if (!gm_phase_is_in_round(agent->phase))
+        at_ms = MIN(at_ms, agent->reports.due_ms);
+    if (agent->phase != GM_REGISTERING)
+        at_ms = MIN(at_ms, gm_schedule_due_ms(&agent->schedule));
+    if (agent->keys.listen.active || agent->keys.listen.deleted)
+        at_ms = MIN(at_ms, agent->keys.listen.expires_ms);
+    if (agent->rekey.ack_state == GM_ACK_AWAITS_TIME)
+        at_ms = MIN(at_ms, agent->rekey.ack_ms);
+    return agent->phase == GM_STOPPED ? TIME_NEVER : at_ms;
 }
 
 void agent_step(struct agent *agent, const struct agent_event *event, uint64_t now_ms,
@@ -212,156 +308,24 @@ void agent_step(struct agent *agent, const struct agent_event *event, uint64_t n
     trail_about(event->kind == AGENT_EVENT_DATAGRAM ? &event->from.addr : NULL);
     out->send_count = 0;
     out->compute = out->apply = false;
+    agent->env.out = out;
+    agent->env.now_ms = now_ms;
     if (event->now_s != 0)
-        agent->wall_s = event->now_s;
-    if (agent->stopped && event->kind != AGENT_EVENT_JOB_DONE)
+        agent->env.wall_s = event->now_s;
+    if (agent->phase == GM_STOPPED && event->kind != AGENT_EVENT_JOB_DONE) /* A job must still be freed. */
         return;
-    if (event->kind != AGENT_EVENT_APPLIED)
-        advance_keys(agent, now_ms, out);
-    switch (event->kind) {
-    case AGENT_EVENT_START:
-        agent_time_start(agent);
-        out->apply = true; /* closed, until there is a policy */
-        agent_round_start(agent, now_ms, out);
-        break;
-    case AGENT_EVENT_TIMER:
-        on_timer(agent, now_ms, out);
-        break;
-    case AGENT_EVENT_DATAGRAM:
-        on_datagram(agent, event, now_ms, out);
-        break;
-    case AGENT_EVENT_JOB_DONE:
-        agent_protocol(agent)->on_job_done(agent, event, now_ms, out);
-        break;
-    case AGENT_EVENT_APPLIED:
-        on_applied(agent, event, now_ms, out);
-        break;
-    case AGENT_EVENT_SERVERS:
-        out->apply = true;
-        break;
-    case AGENT_EVENT_NETWORK:
-        agent_network(agent, now_ms);
-        break;
-    case AGENT_EVENT_AWAY:
-        agent_go_away(agent, now_ms);
-        break;
-    case AGENT_EVENT_HOME:
-        out->apply |= event->moved; /* The exemptions contain the address. */
-        agent_come_home(agent, event->moved, now_ms);
-        break;
-    case AGENT_EVENT_ROUTER:
-        agent_note_failure(agent, "%s", event->why);
-        agent_report_change(agent, now_ms);
-        break;
-    case AGENT_EVENT_LACKS:
-        agent_time_need_key(agent, event->spi, out);
-        agent_hint(agent, event->spi, now_ms, "received packets with an unknown SPI");
-        break;
-    case AGENT_EVENT_UNTIMELY:
-        agent_time_hint(agent, now_ms);
-        break;
-    case AGENT_EVENT_NEEDS_SIDS:
-        agent_owe_sids(agent, now_ms);
-        break;
-    case AGENT_EVENT_ASK:
-        agent_report_change(agent, now_ms);
-        break;
-    case AGENT_EVENT_CLEAR:
-        on_clear(agent, now_ms, out);
-        break;
-    case AGENT_EVENT_STOP:
-        on_stop(agent, now_ms, out);
-        break;
+    if (event->kind == AGENT_EVENT_APPLIED) { /* The keys must remain those that were applied. */
+        dispatch(agent, event);
+    } else {
+        gm_keys_advance(&agent->keys);
+        gm_ike_expire_sa(&agent->ike);
+        dispatch(agent, event);
+        gm_time_on_key_used(&agent->time, agent->keys.teks.out_spi);
+        if (agent->time.window_ms != 0 || !agent->keys.registered) /* The previous run's clock continues. */
+            time_mark_update(&agent->learned.time, &agent->time.clock, &agent->time.key_times,
+                             agent->phase == GM_STOPPED, now_ms);
     }
-    if (event->kind != AGENT_EVENT_APPLIED)
-        agent_time_settle(agent, now_ms, out);
     if (out->apply)
         exemptions_derive(&agent->exemptions, agent->config, &agent->learned);
-    out->wake_at_ms = wake_at(agent, now_ms);
-}
-
-bool agent_is_in_band(const struct agent *agent)
-{
-    return agent->session.ike.state == IKE2_ESTABLISHED && agent->transport == REKEY_TRANSPORT_UNICAST;
-}
-
-uint32_t agent_last_seq(const struct agent *agent)
-{
-    return agent_is_in_band(agent) ? agent->in_band_seq : agent->listen.active ? agent->listen.member.last_seq : 0;
-}
-
-enum group_mode agent_mode(const struct agent *agent)
-{
-    _Static_assert((int)DATAPATH_INBOUND_OPTIONAL == (int)GROUP_MODE_PASSIVE &&
-                       (int)DATAPATH_RECEIVE_ONLY == (int)GROUP_MODE_RECEIVE_ONLY,
-                   "directions and modes correspond");
-    enum group_mode local = (enum group_mode)agent->config->datapath.direction;
-    return local > agent->group_mode ? local : agent->group_mode;
-}
-
-const char *agent_mode_name(const struct agent *agent)
-{
-    static const char *const names[] = {"encrypt", "passive", "receive-only"};
-    return names[agent_mode(agent)];
-}
-
-bool agent_uses_legacy(const struct agent *agent)
-{
-    for (size_t i = 0; i < agent->teks.count; i++)
-        if (agent->teks.entries[i].tek.suite.auth == AUTH_HMAC_SHA1)
-            return true;
-    return agent->listen.active && agent->listen.member.kek.sig_hash == HASH_SHA1;
-}
-
-/* Without a policy, or without keys when it is to go back to that state: closed, or open by choice. */
-static void fill_policy(const struct agent *agent, struct datapath_state *out)
-{
-    const struct gm_datapath_config *config = &agent->config->datapath;
-    bool without = agent->selector_count == 0 || (config->revert && agent->teks.count == 0);
-    out->closed = without && !config->fail_open;
-    if (!without) {
-        out->selectors = agent->selectors;
-        out->selector_count = agent->selector_count;
-    }
-    out->direction = without ? config->direction : (enum datapath_direction)agent_mode(agent);
-    out->ipv6_closed =
-        agent->ipv6_refused && !config->fail_open && out->direction != DATAPATH_RECEIVE_ONLY;
-    exemptions_fill_state(&agent->exemptions, agent->config, &agent->learned, out);
-    out->group = agent->config->group_name;
-    out->clock = agent->clock;
-    out->time_window_ms = agent->time_window_ms;
-}
-
-void agent_datapath_state(const struct agent *agent, struct datapath_state *out)
-{
-    memset(out, 0, sizeof(*out));
-    fill_policy(agent, out);
-    for (size_t i = 0; i < agent->teks.count; i++) {
-        const struct key_time time = key_times_get(&agent->key_times, agent->teks.entries[i].tek.spi);
-        if (time.held)
-            continue;
-        out->in_lead_us[out->in_count] = time.lead_us;
-        out->in_until_ms[out->in_count] = agent->teks.entries[i].keep_until_ms;
-        out->in[out->in_count++] = &agent->teks.entries[i].tek;
-    }
-    const struct tek_entry *entry = tek_table_out(&agent->teks);
-    out->out = entry != NULL ? &entry->tek : NULL;
-    out->out_until_ms = entry != NULL ? entry->expires_ms : 0;
-    out->rekey_group = agent_rekey_group(agent);
-    out->sid_bits = agent->sid_bits;
-    out->sids = agent->sids;
-    out->sid_count = agent->sid_count;
-}
-
-struct endpoint agent_rekey_group(const struct agent *agent)
-{
-    return agent->listen.active && !agent->stopped ? agent->rekey_group : (struct endpoint){0};
-}
-
-uint64_t agent_reregisters_in_ms(const struct agent *agent, uint64_t now_ms)
-{
-    uint64_t at = earlier(agent->reregister_ms, agent->next_round_ms);
-    if (at == TIME_NEVER || at <= now_ms)
-        return 0;
-    return at - now_ms;
+    out->wake_at_ms = wake_ms(agent);
 }

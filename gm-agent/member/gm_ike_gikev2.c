@@ -1,24 +1,23 @@
-/* agent_gikev2.c - the member's IKEv2 sessions (RFC 9838). A session outlives its registration: it carries in-band
- * rekeys and reports, and its liveness checks reveal a dead key server. Losing it means registering again. */
+/* gm_ike_gikev2.c - the G-IKEv2 adapter (RFC 9838). A session outlives its registration: it carries in-band
+ * rekeys and reports, and its liveness checks reveal a dead key server. */
 #include <stdio.h>
-#include <string.h>
 #include <sys/param.h>
 
-#include "base/event.h"
-#include "gm-agent/member/agent_parts.h"
+#include "gm-agent/member/gm_ike.h"
 #include "proto/group/quarantine.h"
 #include "proto/group/rekey_bundle.h"
 
 enum {
     LIVENESS_MS = 45000, /* of silence before a check, plus up to a fifth */
-    PROMPTED_TIMEOUT_MS = 4000,
+    URGENT_TIMEOUT_MS = 4000,
     KEEPALIVE_MS = 20000,
-    REKEY_PERCENT = 80, /* of ike.lifetime_s */
-    REKEY_RETRY_MS = 30000,
+    SA_REKEY_PERCENT = 80, /* of ike.lifetime_s, minus up to 10 */
+    SA_REKEY_RETRY_MS = 30000,
+    SA_REKEY_POSTPONE_MS = 1000,
     NOTIFY_BODY_MAX = 32 + REPORT_LEN_MAX + QUARANTINE_LEN_MAX,
 };
 
-/* A context and what it points to. */
+/* Storage for the arguments and results of one call to ike2_session.h. */
 struct call {
     struct ike2_context context;
     struct member_terms terms;
@@ -26,35 +25,34 @@ struct call {
     struct ike2_effects effects;
 };
 
-/* The request precedes the ACL, so an unknown ACL counts as protecting both families. */
-static uint16_t sender_ids(const struct agent *agent, const struct member_terms *terms)
+/* The request precedes the ACL, so an unknown ACL counts as protecting both address families. */
+static uint16_t sender_ids_needed(const struct learned *learned, const struct member_terms *terms)
 {
-    bool families[2] = {agent->learned.acl_count == 0, agent->learned.acl_count == 0};
-    for (size_t i = 0; i < agent->learned.acl_count; i++)
-        families[agent->learned.acl[i].src.addr.family == AF_INET6] |= !agent->learned.acl[i].deny;
+    bool families[2] = {learned->acl_count == 0, learned->acl_count == 0};
+    for (size_t i = 0; i < learned->acl_count; i++)
+        families[learned->acl[i].src.addr.family == AF_INET6] |= !learned->acl[i].deny;
     return terms->sender_ids * (terms->ids_per_family && families[0] && families[1] ? 2 : 1);
 }
 
-static const struct ike2_context *prepare(struct call *call, struct agent *agent,
-                                          const struct agent_session *s, uint64_t now_ms)
+static const struct ike2_context *prepare(struct call *call, struct gm_ike *ike, const struct gm_session *s)
 {
-    const struct gm_config *config = agent->config;
+    const struct gm_env *env = ike->env;
     struct member_terms *terms = &call->terms;
     struct writer w = writer_over(call->request, sizeof(call->request));
-    *terms = gm_config_terms(config, &s->server);
-    gsa_request_encode(&w,
-                       &(struct gsa_request){.group = terms->group, .sender_ids = sender_ids(agent, terms)});
-    call->context = (struct ike2_context){.now_ms = now_ms,
-                                          .now_s = learned_time_s(&agent->learned, config, agent->wall_s),
-                                          .rng = agent->rng,
-                                          .scratch = agent->plain,
+    *terms = gm_config_terms(env->config, &s->server);
+    uint16_t sender_ids = sender_ids_needed(env->learned, terms);
+    gsa_request_encode(&w, &(struct gsa_request){.group = terms->group, .sender_ids = sender_ids});
+    call->context = (struct ike2_context){.now_ms = env->now_ms,
+                                          .now_s = learned_time_s(env->learned, env->config, env->wall_s),
+                                          .rng = env->rng,
+                                          .scratch = ike->scratch,
                                           .policy = terms->ike,
                                           .auth_exchange = IKE2_GSA_AUTH,
                                           .datagram_max = IKE2_DATAGRAM_DEFAULT,
                                           .message_max = IKE2_MESSAGE_MAX + X509_CHAIN_OCTETS_MAX,
                                           .rto_ms = terms->retransmit_ms,
                                           .timeout_ms = 1000 * terms->request_timeout_s,
-                                          .local = config->local,
+                                          .local = env->config->local,
                                           .peer = s->server,
                                           .psk = terms->psk,
                                           .own = terms->own,
@@ -62,39 +60,38 @@ static const struct ike2_context *prepare(struct call *call, struct agent *agent
                                           .self = &terms->self,
                                           .expected = &terms->server,
                                           .router_certificates = terms->router_certificates,
-                                          .ppks = &config->ppk,
-                                          .ppk_count = config->ppk.secret.len != 0,
+                                          .ppks = &env->config->ppk,
+                                          .ppk_count = env->config->ppk.secret.len != 0,
                                           .auth_body = writer_bytes(&w)};
     return &call->context;
 }
 
-static struct endpoint destination(const struct agent_session *s)
+static struct endpoint destination(const struct gm_session *s)
 {
     return (struct endpoint){s->server.addr, s->ike.behind_nat ? IKE2_NAT_PORT : s->server.port};
 }
 
-static void transmit(const struct agent_session *s, struct bytes datagrams, struct agent_effects *out)
+static void transmit(const struct gm_session *s, struct bytes datagrams, struct agent_effects *out)
 {
-    struct endpoint to = destination(s);
     while (datagrams.len != 0 && out->send_count < AGENT_SEND_MAX) {
         struct agent_send *send = &out->sends[out->send_count++];
         struct writer w = writer_over(send->data, sizeof(send->data));
-        write_zeros(&w, to.port == IKE2_NAT_PORT ? NON_ESP_MARKER_LEN : 0);
+        send->to = destination(s);
+        write_zeros(&w, send->to.port == IKE2_NAT_PORT ? NON_ESP_MARKER_LEN : 0);
         write_bytes(&w, rekey_bundle_next(&datagrams));
-        send->to = to;
         send->len = w.len;
     }
 }
 
-/* After a liveness hint, there is only the new key's activation delay in which to find another server. */
-static void hurry(const struct agent *agent, struct agent_session *s, uint64_t now_ms)
+void gm_ike_limit_timeout(struct gm_ike *ike)
 {
-    if (agent->ask.lacks_spi == AGENT_PROMPTED_SPI && s == &agent->session)
-        s->ike.deadline_ms = MIN(s->ike.deadline_ms, now_ms + MAX(PROMPTED_TIMEOUT_MS, 4 * s->ike.rto_ms));
+    struct ike2_session *s = &ike->gikev2_session.ike;
+    if (ike->reports->unknown_spi == GM_REPORT_URGENT_SPI)
+        s->deadline_ms = MIN(s->deadline_ms, ike->env->now_ms + MAX(URGENT_TIMEOUT_MS, 4 * s->rto_ms));
 }
 
-static void request(struct agent *agent, struct agent_session *s, uint16_t type, struct bytes data,
-                    uint64_t now_ms, struct agent_effects *out)
+/* Sends an INFORMATIONAL request with one notification, or a liveness check if type is 0. */
+static void send_request(struct gm_ike *ike, struct gm_session *s, uint16_t type, struct bytes data)
 {
     uint8_t body[NOTIFY_BODY_MAX];
     struct writer w = writer_over(body, sizeof(body));
@@ -103,335 +100,281 @@ static void request(struct agent *agent, struct agent_session *s, uint16_t type,
     struct bytes send;
     if (type != 0)
         ike2_notify_put(&chain, type, data);
-    if (ike2_session_request(&s->ike, prepare(&call, agent, s, now_ms), IKE2_INFORMATIONAL, writer_bytes(&w),
-                             &send) != E_OK)
+    if (ike2_session_request(&s->ike, prepare(&call, ike, s), IKE2_INFORMATIONAL, writer_bytes(&w), &send) !=
+        E_OK)
         return;
-    hurry(agent, s, now_ms);
-    transmit(s, send, out);
+    if (s == &ike->gikev2_session)
+        gm_ike_limit_timeout(ike);
+    transmit(s, send, ike->env->out);
 }
 
-static void notify(struct agent *agent, enum agent_notice notice, struct bytes data, uint64_t now_ms,
-                   struct agent_effects *out)
+static void notify(struct gm_ike *ike, enum gm_notice notice, struct bytes data)
 {
-    struct agent_session *s =
-        agent->pending.ike.state == IKE2_ESTABLISHED ? &agent->pending : &agent->session;
-    request(agent, s, notice == NOTICE_REPORT ? IKE2_N_MEMBER_REPORT : IKE2_N_POLICY_REFUSED, data, now_ms,
-            out);
+    bool in_attempt = ike->gikev2_attempt.ike.state == IKE2_ESTABLISHED;
+    uint16_t type = notice == GM_NOTICE_REPORT ? IKE2_N_MEMBER_REPORT : IKE2_N_POLICY_REFUSED;
+    send_request(ike, in_attempt ? &ike->gikev2_attempt : &ike->gikev2_session, type, data);
 }
 
-static void hang_up(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
-{
-    struct agent_session *s = &agent->session;
-    struct call call;
-    struct bytes send;
-    if (ike2_session_delete(&s->ike, prepare(&call, agent, s, now_ms), 0, &send) == E_OK)
-        transmit(s, send, out);
-    ike2_session_close(&s->ike);
-}
-
-static void note_alive(const struct agent *agent, struct agent_session *s, uint64_t now_ms)
-{
-    s->liveness_ms = now_ms + LIVENESS_MS + agent_random(agent, LIVENESS_MS / 5);
-}
-
-static void plan_rekey(const struct agent *agent, struct agent_session *s, uint64_t now_ms)
-{
-    uint64_t percent_ms = 10 * (uint64_t)agent->config->ike.lifetime_s;
-    s->rekey_ms = now_ms + REKEY_PERCENT * percent_ms - agent_random(agent, 10 * percent_ms + 1);
-}
-
-static void adopt(struct agent *agent, uint32_t seq, uint64_t now_ms, struct agent_effects *out)
-{
-    struct agent_session *s = &agent->session;
-    hang_up(agent, now_ms, out);
-    memcpy(s, &agent->pending, sizeof(*s));
-    secret_wipe(&agent->pending, sizeof(agent->pending));
-    note_alive(agent, s, now_ms);
-    plan_rekey(agent, s, now_ms);
-    s->keepalive_ms = s->ike.behind_nat ? now_ms + KEEPALIVE_MS : TIME_NEVER;
-    agent->in_band_seq = seq;
-    agent->idle_peer = s->server;
-    agent->rto_ms = s->ike.rto_ms;
-}
-
-/* ---- Registration ---- */
-
-static void attempt_failed(struct agent *agent, const struct ike2_effects *effects, uint64_t now_ms,
-                           struct agent_effects *out)
-{
-    struct registration *reg = &agent->reg;
-    bool initializing = agent->pending.ike.state == IKE2_INITIALIZING;
-    struct attempt_failure failure = {.reason = effects->reason, .stuck = STUCK_PHASE1};
-    const char *why = effects->notify != 0 ? ike2_notify_name(effects->notify) : err_text(effects->reason),
-               *hint = "";
-    if (effects->notify == IKE2_N_AUTHENTICATION_FAILED && initializing) {
-        hint = " (the key server has no key for this address)";
-    } else if (effects->notify == IKE2_N_AUTHENTICATION_FAILED) {
-        hint = " (wrong key, certificate or PPK)";
-        failure.stuck =
-            agent->config->own == NULL && agent->config->ppk.secret.len == 0 ? STUCK_SECRET : STUCK_PHASE1;
-    } else if (effects->notify == 0 && effects->reason == E_TIMEOUT) {
-        why = initializing ? "no response to IKE_SA_INIT" : "no response to GSA_AUTH";
-        hint = initializing ? " (is G-IKEv2 enabled?)" : "";
-        failure.dead = initializing;
-        failure.stuck = initializing ? STUCK_SILENT : STUCK_LOST;
-    } else if (effects->reason == E_UNSUPPORTED) {
-        failure.reason = E_AUTH; /* of a signature, not of the group's policy */
-    }
-    snprintf(reg->why, sizeof(reg->why), "%s%s", why, hint);
-    agent_attempt_failed(agent, &failure, now_ms, out);
-}
-
-static void on_authenticated(struct agent *agent, const struct ike2_effects *effects, uint64_t now_ms,
-                             struct agent_effects *out)
-{
-    char ks[ADDR_TEXT_MAX], suite[IKE_SUITE_TEXT_MAX];
-    struct agent_session *s = &agent->pending;
-    struct push_received content = {0};
-    const char *by = effects->peer.by_certificate ? "certificate" : "pre-shared key";
-    uint16_t error = ike2_error_find(&effects->message.payloads);
-    s->build = gsa_build_of(&effects->message.payloads);
-    s->by_certificate = effects->peer.by_certificate;
-    event(IKEV2_SA_UP, addr_format(&s->server.addr, ks), ike2_suite_format(&s->ike.sa.suite, suite), by,
-          s->ike.has_ppk ? " and PPK" : "");
-    trail(ISAKMP, EVENT, "SA_UP", &s->server.addr, NULL, "IKEv2 %s, by %s", suite, by);
-    err_t err = error == 0 ? gsa_content_receive(&content, &s->ike.sa, &effects->message) : E_REFUSED;
-    if (err == E_OK) {
-        uint32_t seq = content.seq != 0 ? content.seq : content.policy.kek.gsa.next_message_id;
-        agent_attempt_done(agent, &content.policy, seq, now_ms, out);
-    } else {
-        const char *why = content.refusal[0] != '\0' ? content.refusal : err_text(err);
-        snprintf(agent->reg.why, sizeof(agent->reg.why), "%s: %s",
-                 error != 0 ? "refused by the key server" : "unsupported policy",
-                 error != 0 ? ike2_notify_name(error) : why);
-        agent_attempt_failed(
-            agent,
-            &(struct attempt_failure){.reason = err, .stuck = error != 0 ? STUCK_REFUSED : STUCK_POLICY},
-            now_ms, out);
-    }
-    push_received_close(&content);
-}
-
-/* ---- The established session ---- */
-
-static void on_request(struct agent *agent, struct call *call, uint64_t now_ms, struct agent_effects *out)
+void gm_ike_reply(struct gm_ike *ike, const char *refusal)
 {
     uint8_t body[NOTIFY_BODY_MAX], notice[QUARANTINE_LEN_MAX];
-    struct writer w = writer_over(body, sizeof(body)), n = writer_over(notice, sizeof(notice));
+    struct writer w = writer_over(body, sizeof(body)), notice_writer = writer_over(notice, sizeof(notice));
     struct payload_chain chain = ike2_body_begin(&w);
-    struct agent_session *s = &agent->session;
-    struct push_received content = {0};
-    struct bytes send;
-    const char *why = NULL;
-    if (call->effects.message.header.exchange == IKE2_GSA_INBAND_REKEY) {
-        err_t err = gsa_content_receive(&content, &s->ike.sa, &call->effects.message);
-        why = err == E_OK ? NULL : content.refusal[0] != '\0' ? content.refusal : err_text(err);
-        why = agent_on_in_band(agent, &content, why, now_ms, out);
-    }
-    if (why != NULL) {
-        quarantine_encode(&n, &agent->config->group, why);
+    struct gm_session *s = &ike->gikev2_session;
+    struct call call;
+    if (refusal != NULL) {
+        quarantine_encode(&notice_writer, &ike->env->config->group, refusal);
         ike2_notify_put(&chain, IKE2_N_NO_PROPOSAL_CHOSEN, (struct bytes){0});
-        ike2_notify_put(&chain, IKE2_N_POLICY_REFUSED, writer_bytes(&n));
+        ike2_notify_put(&chain, IKE2_N_POLICY_REFUSED, writer_bytes(&notice_writer));
     }
-    if (ike2_session_reply(&s->ike, &call->context, writer_bytes(&w), &send) == E_OK)
-        transmit(s, send, out);
-    push_received_close(&content);
+    if (ike2_session_reply(&s->ike, prepare(&call, ike, s), writer_bytes(&w), &call.effects.send) == E_OK)
+        transmit(s, call.effects.send, ike->env->out);
+    push_received_close(&ike->gikev2_content);
 }
 
-/* The keys stay in use. A registration that is in progress replaces the session anyway. */
-static void on_lost(struct agent *agent, const struct ike2_effects *effects, uint64_t now_ms)
+static void delete_sa(struct gm_ike *ike)
 {
-    char ks[ADDR_TEXT_MAX];
-    struct agent_session *s = &agent->session;
-    bool deleted = effects->event == IKE2_DELETED, forgotten = effects->notify == IKE2_N_INVALID_IKE_SPI;
-    bool stopping = deleted && ike2_notify_find(&effects->message.payloads, IKE2_N_SHUTTING_DOWN, NULL);
-    if (stopping || (!deleted && !forgotten))
-        agent_note_quiet(agent, &s->server, now_ms);
+    struct gm_session *s = &ike->gikev2_session;
+    struct call call;
+    if (ike2_session_delete(&s->ike, prepare(&call, ike, s), 0, &call.effects.send) == E_OK)
+        transmit(s, call.effects.send, ike->env->out);
     ike2_session_close(&s->ike);
-    if (agent_is_registering(agent))
-        return;
-    uint64_t spread_ms =
-        MIN(agent_spread_ms(agent, false, now_ms), deleted ? AGENT_DELETE_JITTER_MS : AGENT_ASK_WAIT_MS);
-    if (agent_owes(agent))
-        agent_owe_soon(agent, spread_ms, now_ms);
-    agent_owe(agent, 0, spread_ms, now_ms, "key server %s %s", addr_format(&s->server.addr, ks),
-              stopping    ? "is shutting down"
-              : deleted   ? "deleted the IKE SA"
-              : forgotten ? "has lost the IKE SA"
-                          : "does not respond");
 }
 
-static void on_session_event(struct agent *agent, struct call *call, uint64_t now_ms,
-                             struct agent_effects *out)
+static void plan_liveness_check(struct gm_session *s, const struct gm_env *env)
 {
-    struct agent_session *s = &agent->session;
-    const struct ike2_effects *effects = &call->effects;
-    struct bytes answer;
+    s->liveness_ms = env->now_ms + LIVENESS_MS + gm_env_random(env, LIVENESS_MS / 5);
+}
+
+static void plan_sa_rekey(struct gm_session *s, const struct gm_env *env)
+{
+    uint64_t percent_ms = 10 * (uint64_t)env->config->ike.lifetime_s;
+    s->rekey_ms = env->now_ms + SA_REKEY_PERCENT * percent_ms - gm_env_random(env, 10 * percent_ms + 1);
+}
+
+static void adopt_sa(struct gm_ike *ike, uint32_t seq)
+{
+    struct gm_session *s = &ike->gikev2_session;
+    delete_sa(ike);
+    *s = ike->gikev2_attempt;
+    secret_wipe(&ike->gikev2_attempt, sizeof(ike->gikev2_attempt));
+    plan_liveness_check(s, ike->env);
+    plan_sa_rekey(s, ike->env);
+    s->keepalive_ms = s->ike.behind_nat ? ike->env->now_ms + KEEPALIVE_MS : TIME_NEVER;
+    ike->in_band_seq = seq;
+    ike->server = s->server;
+    ike->server_level = s->build.level;
+    ike->rto_ms = s->ike.rto_ms;
+}
+
+static struct gm_outcome describe_failure(const struct gm_ike *ike, const struct ike2_effects *effects)
+{
+    const struct gm_config *config = ike->env->config;
+    bool initializing = ike->gikev2_attempt.ike.state == IKE2_INITIALIZING;
+    struct gm_outcome failure = {GM_OUTCOME_FAILED, .err = effects->reason, .stuck = STUCK_PHASE1};
+    const char *why = effects->notify != 0 ? ike2_notify_name(effects->notify) : err_text(effects->reason);
+    const char *advice = "";
+    if (effects->notify == IKE2_N_AUTHENTICATION_FAILED && initializing) {
+        advice = " (the key server has no key for this address)";
+    } else if (effects->notify == IKE2_N_AUTHENTICATION_FAILED) {
+        advice = " (wrong key, certificate or PPK)";
+        failure.stuck = config->own == NULL && config->ppk.secret.len == 0 ? STUCK_SECRET : STUCK_PHASE1;
+    } else if (effects->notify == 0 && effects->reason == E_TIMEOUT) {
+        why = initializing ? "no response to IKE_SA_INIT (is G-IKEv2 enabled?)" : "no response to GSA_AUTH";
+        failure.stuck = initializing ? STUCK_SILENT : STUCK_LOST;
+        failure.server_down = initializing;
+    } else if (effects->reason == E_UNSUPPORTED) {
+        failure.err = E_AUTH; /* A signature is unsupported, not the group's policy. */
+    }
+    snprintf(failure.why, sizeof(failure.why), "%s%s", why, advice);
+    return failure;
+}
+
+static struct gm_outcome on_authenticated(struct gm_ike *ike, const struct ike2_effects *effects)
+{
+    char server[ADDR_TEXT_MAX], suite[IKE_SUITE_TEXT_MAX];
+    struct gm_session *s = &ike->gikev2_attempt;
+    struct push_received *content = &ike->gikev2_content;
+    const char *method = effects->peer.by_certificate ? "certificate" : "pre-shared key";
+    s->build = gsa_build_of(&effects->message.payloads);
+    s->by_certificate = effects->peer.by_certificate;
+    event(IKEV2_SA_UP, addr_format(&s->server.addr, server), ike2_suite_format(&s->ike.sa.suite, suite),
+          method, s->ike.has_ppk ? " and PPK" : "");
+    trail(ISAKMP, EVENT, "SA_UP", &s->server.addr, NULL, "IKEv2 %s, by %s", suite, method);
+    uint16_t error = ike2_error_find(&effects->message.payloads);
+    err_t err = error == 0 ? gsa_content_receive(content, &s->ike.sa, &effects->message) : E_REFUSED;
+    uint32_t seq = content->seq != 0 ? content->seq : content->policy.kek.gsa.next_message_id;
+    if (err == E_OK)
+        return (struct gm_outcome){GM_OUTCOME_OFFER, .policy = &content->policy, .seq = seq};
+    struct gm_outcome failure = {GM_OUTCOME_FAILED, .err = err,
+                                 .stuck = error != 0 ? STUCK_REFUSED : STUCK_POLICY};
+    const char *why = content->refusal[0] != '\0' ? content->refusal : err_text(err);
+    if (error != 0)
+        snprintf(failure.why, sizeof(failure.why), "refused by the key server: %s", ike2_notify_name(error));
+    else
+        snprintf(failure.why, sizeof(failure.why), "unsupported policy: %s", why);
+    return failure;
+}
+
+static struct gm_outcome describe_session_end(const struct ike2_effects *effects)
+{
+    bool deleted = effects->event == IKE2_DELETED;
+    if (deleted && ike2_notify_find(&effects->message.payloads, IKE2_N_SHUTTING_DOWN, NULL))
+        return (struct gm_outcome){GM_OUTCOME_SESSION_DELETED, .server_down = true,
+                                   .why = "is shutting down"};
+    if (deleted)
+        return (struct gm_outcome){GM_OUTCOME_SESSION_DELETED, .why = "deleted the IKE SA"};
+    if (effects->notify == IKE2_N_INVALID_IKE_SPI)
+        return (struct gm_outcome){GM_OUTCOME_SESSION_FAILED, .why = "has lost the IKE SA"};
+    return (struct gm_outcome){GM_OUTCOME_SESSION_FAILED, .server_down = true, .why = "does not respond"};
+}
+
+static struct gm_outcome on_session_event(struct gm_ike *ike, const struct ike2_effects *effects)
+{
+    struct gm_session *s = &ike->gikev2_session;
+    struct gm_outcome outcome = {0};
     if (effects->fresh)
-        note_alive(agent, s, now_ms);
-    if (effects->event == IKE2_REQUEST)
-        on_request(agent, call, now_ms, out);
-    else if (effects->event == IKE2_RESPONSE &&
-             ike2_notify_find(&effects->message.payloads, IKE2_N_REPORT_ANSWER, &answer))
-        agent_ask_answer(agent, answer, now_ms, out);
-    else if (effects->event == IKE2_REKEYED && effects->reason == E_OK)
-        plan_rekey(agent, s, now_ms);
-    else if (effects->event == IKE2_DELETED || effects->event == IKE2_FAILED)
-        on_lost(agent, effects, now_ms);
+        plan_liveness_check(s, ike->env);
+    if (effects->event == IKE2_REQUEST && effects->message.header.exchange == IKE2_GSA_INBAND_REKEY) {
+        outcome = (struct gm_outcome){GM_OUTCOME_IN_BAND_REKEY, .rekey = &ike->gikev2_content};
+        outcome.err = gsa_content_receive(outcome.rekey, &s->ike.sa, &effects->message);
+    } else if (effects->event == IKE2_REQUEST) {
+        gm_ike_reply(ike, NULL);
+    } else if (effects->event == IKE2_RESPONSE &&
+               ike2_notify_find(&effects->message.payloads, IKE2_N_REPORT_ANSWER, &outcome.data)) {
+        outcome.kind = GM_OUTCOME_ANSWER;
+    } else if (effects->event == IKE2_REKEYED && effects->reason == E_OK) {
+        plan_sa_rekey(s, ike->env);
+    } else if (effects->event == IKE2_DELETED || effects->event == IKE2_FAILED) {
+        outcome = describe_session_end(effects);
+        ike2_session_close(&s->ike);
+    }
+    return outcome;
 }
 
-static void handle(struct agent *agent, struct agent_session *s, struct call *call, uint64_t now_ms,
-                   struct agent_effects *out)
+static struct gm_outcome apply_effects(struct gm_ike *ike, struct gm_session *s, struct ike2_effects *effects)
 {
-    struct ike2_effects *effects = &call->effects;
+    struct agent_effects *out = ike->env->out;
     transmit(s, effects->send, out);
     if (effects->task != NULL) {
         out->compute = true;
         out->job = (struct mm_job){.task = effects->task};
-        out->job_id = s->job_id = ++agent->job_id;
+        out->job_id = s->job_id = ++ike->job_id;
     }
-    agent->stats.strays += effects->event == IKE2_NOTHING && effects->reason != E_OK;
-    if (s == &agent->session)
-        on_session_event(agent, call, now_ms, out);
-    else if (effects->event == IKE2_AUTHENTICATED)
-        on_authenticated(agent, effects, now_ms, out);
-    else if (effects->event == IKE2_FAILED)
-        attempt_failed(agent, effects, now_ms, out);
+    ike->env->stats->strays += effects->event == IKE2_NOTHING && effects->reason != E_OK;
+    if (s == &ike->gikev2_session)
+        return on_session_event(ike, effects);
+    if (effects->event == IKE2_AUTHENTICATED)
+        return on_authenticated(ike, effects);
+    return effects->event == IKE2_FAILED ? describe_failure(ike, effects) : (struct gm_outcome){0};
 }
 
-static void start(struct agent *agent, const struct endpoint *server, uint64_t now_ms,
-                  struct agent_effects *out)
+static struct gm_outcome start(struct gm_ike *ike, const struct endpoint *server)
 {
-    struct agent_session *s = &agent->pending;
+    struct gm_session *s = &ike->gikev2_attempt;
     struct call call;
-    s->server = agent->reg.server = *server;
-    s->ike.rto_ms = agent->rto_ms;
-    agent->reg.started_ms = now_ms;
-    ike2_session_start(&s->ike, prepare(&call, agent, s, now_ms), &call.effects);
-    handle(agent, s, &call, now_ms, out);
+    s->server = *server;
+    s->ike.rto_ms = ike->rto_ms;
+    ike2_session_start(&s->ike, prepare(&call, ike, s), &call.effects);
+    return apply_effects(ike, s, &call.effects);
 }
 
-static void on_datagram(struct agent *agent, const struct agent_event *event, struct bytes datagram,
-                        uint64_t now_ms, struct agent_effects *out)
+static struct gm_outcome on_datagram(struct gm_ike *ike, const struct agent_event *event,
+                                     struct bytes datagram)
 {
     struct isakmp_header header;
     struct call call;
     if (!ike2_is_version(datagram) && event->group.family != 0)
-        return; /* the GDOI form of a multicast rekey */
+        return (struct gm_outcome){0}; /* This is the GDOI form of a multicast rekey. */
     bool valid = ike2_header_decode(&header, datagram) == E_OK;
-    struct agent_session *s =
-        valid && ike2_session_owns(&agent->pending.ike, &header) ? &agent->pending : &agent->session;
-    if (valid && header.exchange == IKE2_GSA_REKEY) {
-        agent_on_push(agent, event, datagram, now_ms, out);
-    } else if (bytes_equal(datagram, rekey_liveness_hint())) {
-        agent_note_prompt(agent, &event->from.addr, now_ms);
-        agent_ask_prompted(agent, now_ms);
-        hurry(agent, &agent->session, now_ms);
-    } else if (valid && ike2_session_owns(&s->ike, &header)) {
-        ike2_session_receive(&s->ike, prepare(&call, agent, s, now_ms), datagram, &call.effects);
-        handle(agent, s, &call, now_ms, out);
-    } else {
-        agent->stats.strays += !valid || (header.flags & IKE2_FLAG_RESPONSE) ==
-                                             0; /* We do not await the response to a Delete. */
+    if (valid && header.exchange == IKE2_GSA_REKEY)
+        return (struct gm_outcome){GM_OUTCOME_REKEY, .data = datagram};
+    if (bytes_equal(datagram, rekey_liveness_hint()))
+        return (struct gm_outcome){.kind = GM_OUTCOME_LIVENESS_HINT};
+    bool in_attempt = valid && ike2_session_owns(&ike->gikev2_attempt.ike, &header);
+    struct gm_session *s = in_attempt ? &ike->gikev2_attempt : &ike->gikev2_session;
+    if (!valid || !ike2_session_owns(&s->ike, &header)) {
+        /* Responses are not counted, because the member does not wait for the response to a Delete. */
+        ike->env->stats->strays += !valid || (header.flags & IKE2_FLAG_RESPONSE) == 0;
+        return (struct gm_outcome){0};
     }
+    ike2_session_receive(&s->ike, prepare(&call, ike, s), datagram, &call.effects);
+    return apply_effects(ike, s, &call.effects);
 }
 
-static void on_job_done(struct agent *agent, const struct agent_event *event, uint64_t now_ms,
-                        struct agent_effects *out)
+static struct gm_outcome on_job_done(struct gm_ike *ike, struct mm_job *job, uint64_t job_id)
 {
-    struct agent_session *s = event->job_id == agent->pending.job_id ? &agent->pending : &agent->session;
-    struct ike_task *task = event->job->task;
+    struct gm_session *s = job_id == ike->gikev2_attempt.job_id ? &ike->gikev2_attempt : &ike->gikev2_session;
+    struct ike_task *task = job->task;
     struct call call;
-    if (event->job_id != s->job_id || !s->ike.computing || task == NULL) {
-        mm_job_close(event->job);
-        return;
+    if (job_id != s->job_id || !s->ike.computing || task == NULL) {
+        mm_job_close(job);
+        return (struct gm_outcome){0};
     }
-    event->job->task = NULL;
-    ike2_session_resume(&s->ike, prepare(&call, agent, s, now_ms), task, &call.effects);
-    handle(agent, s, &call, now_ms, out);
+    job->task = NULL;
+    ike2_session_resume(&s->ike, prepare(&call, ike, s), task, &call.effects);
+    return apply_effects(ike, s, &call.effects);
 }
 
-/* A step starts at most one computation, so the rekey of the IKE SA waits for a registration to end. */
-static uint64_t request_due_ms(const struct agent *agent)
-{
-    const struct agent_session *s = &agent->session;
-    if (!ike2_session_can_request(&s->ike) || agent_is_registering(agent) || agent->away)
-        return TIME_NEVER;
-    return MIN(s->liveness_ms, s->rekey_ms);
-}
-
-static void run_timer(struct agent *agent, struct agent_session *s, uint64_t now_ms,
-                      struct agent_effects *out)
+static struct gm_outcome run_timer(struct gm_ike *ike, struct gm_session *s)
 {
     struct call call;
     if (s->ike.state == IKE2_IDLE)
-        return;
-    ike2_session_timer(&s->ike, prepare(&call, agent, s, now_ms), &call.effects);
-    handle(agent, s, &call, now_ms, out);
+        return (struct gm_outcome){0};
+    ike2_session_timer(&s->ike, prepare(&call, ike, s), &call.effects);
+    return apply_effects(ike, s, &call.effects);
 }
 
-/* Sends the keepalive, liveness check or IKE SA rekey that is due. */
-static void maintain_session(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
+static struct gm_outcome on_attempt_timer(struct gm_ike *ike)
+{
+    return run_timer(ike, &ike->gikev2_attempt);
+}
+
+struct gm_outcome gm_ike_on_session_timer(struct gm_ike *ike)
+{
+    return run_timer(ike, &ike->gikev2_session);
+}
+
+/* A step starts at most one computation, so the rekey of the IKE SA waits for a round to end. */
+static uint64_t request_due_ms(const struct gm_ike *ike)
+{
+    const struct gm_session *s = &ike->gikev2_session;
+    bool can_request = *ike->phase == GM_IDLE && ike2_session_can_request(&s->ike);
+    return can_request ? MIN(s->liveness_ms, s->rekey_ms) : TIME_NEVER;
+}
+
+struct gm_outcome gm_ike_maintain_session(struct gm_ike *ike, bool may_compute)
 {
     static const uint8_t keepalive[] = {0xff};
-    struct agent_session *s = &agent->session;
+    const uint64_t now_ms = ike->env->now_ms;
+    struct gm_session *s = &ike->gikev2_session;
     struct call call;
     if (s->ike.state == IKE2_ESTABLISHED && now_ms >= s->keepalive_ms) {
         struct endpoint to = destination(s);
-        agent_send(out, &to, BYTES_OF(keepalive));
+        gm_env_send(ike->env, &to, BYTES_OF(keepalive));
         s->keepalive_ms = now_ms + KEEPALIVE_MS;
     }
-    if (now_ms < request_due_ms(agent))
-        return;
-    if (now_ms >= s->rekey_ms && now_ms < MIN(agent->next_round_ms, agent->reregister_ms) &&
-        now_ms < agent->ask.at_ms) {
-        s->rekey_ms = now_ms + REKEY_RETRY_MS;
-        ike2_session_rekey(&s->ike, prepare(&call, agent, s, now_ms), &call.effects);
-        handle(agent, s, &call, now_ms, out);
-    } else {
-        s->rekey_ms = MAX(s->rekey_ms, now_ms + AGENT_ASK_WAIT_MS);
-        note_alive(agent, s, now_ms);
-        request(agent, s, 0, (struct bytes){0}, now_ms, out);
+    if (now_ms < request_due_ms(ike))
+        return (struct gm_outcome){0};
+    if (now_ms >= s->rekey_ms && may_compute) {
+        s->rekey_ms = now_ms + SA_REKEY_RETRY_MS;
+        ike2_session_rekey(&s->ike, prepare(&call, ike, s), &call.effects);
+        return apply_effects(ike, s, &call.effects);
     }
+    s->rekey_ms = MAX(s->rekey_ms, now_ms + SA_REKEY_POSTPONE_MS);
+    plan_liveness_check(s, ike->env);
+    send_request(ike, s, 0, (struct bytes){0});
+    return (struct gm_outcome){0};
 }
 
-static bool on_timer(struct agent *agent, uint64_t now_ms, struct agent_effects *out)
+static uint64_t wake_ms(const struct gm_ike *ike)
 {
-    run_timer(agent, &agent->session, now_ms, out);
-    run_timer(agent, &agent->pending, now_ms, out);
-    maintain_session(agent, now_ms, out);
-    return agent_is_registering(agent);
-}
-
-static uint64_t wake_ms(const struct agent *agent)
-{
-    const struct agent_session *s = &agent->session;
-    uint64_t at_ms = MIN(ike2_session_wake_ms(&agent->pending.ike), ike2_session_wake_ms(&s->ike));
-    at_ms = MIN(at_ms, request_due_ms(agent));
+    const struct gm_session *s = &ike->gikev2_session;
+    uint64_t at_ms = MIN(ike2_session_wake_ms(&ike->gikev2_attempt.ike), ike2_session_wake_ms(&s->ike));
+    at_ms = MIN(at_ms, request_due_ms(ike));
     return s->ike.state == IKE2_ESTABLISHED ? MIN(at_ms, s->keepalive_ms) : at_ms;
 }
 
-static enum rekey_verdict open_rekey(struct agent *agent, struct bytes datagram, uint64_t now_ms,
-                                     struct push_received *message, err_t *why)
-{
-    return gsa_rekey_look(&agent->gsa, &agent->listen, datagram, now_ms, message, why);
-}
-
-static uint8_t server_level(const struct agent *agent)
-{
-    return agent->session.build.level;
-}
-
-const struct agent_protocol agent_gikev2 = {
-    .sa_is_registration = true,
-    .start = start,
-    .adopt = adopt,
-    .hang_up = hang_up,
-    .notify = notify,
-    .on_datagram = on_datagram,
-    .on_job_done = on_job_done,
-    .on_timer = on_timer,
-    .wake_ms = wake_ms,
-    .open_rekey = open_rekey,
-    .server_level = server_level,
+const struct gm_protocol gm_ike_gikev2 = {
+    start, on_datagram, on_job_done, on_attempt_timer, wake_ms, adopt_sa, delete_sa, notify,
 };

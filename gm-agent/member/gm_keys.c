@@ -1,130 +1,238 @@
-/* agent_keys.c - how a member learns that a TEK has been withdrawn, and its part in a key replacement
- * (proto/group/key_status.h). */
+#include "gm-agent/member/gm_keys.h"
+
 #include <string.h>
 #include <sys/param.h>
 
-#include "gm-agent/member/agent_parts.h"
-
-_Static_assert((int)TEK_TABLE_MAX <= (int)KEY_STATUS_SPI_MAX, "a status lists every TEK");
-
 enum {
-    SPREAD_PARTS = 8,     /* A report costs a server about this much less than a registration. */
-    ROUTER_SWITCH_S = 30, /* before the previous TEK expires */
+    REPORTS_PER_REGISTRATION =
+        8,                /* A server handles about this many reports for the cost of a registration. */
+    ROUTER_SWITCH_S = 30, /* Routers switch to a new TEK this long before the previous one expires. */
 };
 
-uint64_t agent_deleted_keep_ms(const struct agent *agent)
+enum group_mode gm_keys_mode(const struct gm_keys *keys)
 {
-    return agent->deleted_keep_ms != 0 ? agent->deleted_keep_ms : 1000 * (uint64_t)TEK_DELETED_KEEP_S;
+    _Static_assert((int)DATAPATH_INBOUND_OPTIONAL == (int)GROUP_MODE_PASSIVE &&
+                       (int)DATAPATH_RECEIVE_ONLY == (int)GROUP_MODE_RECEIVE_ONLY,
+                   "directions and modes correspond");
+    return MAX((enum group_mode)keys->env->config->datapath.direction, keys->group_mode);
 }
 
-uint64_t agent_report_jitter_ms(const struct agent *agent)
+const char *gm_keys_mode_name(const struct gm_keys *keys)
 {
-    return agent_random(agent, agent->reset_spread_ms / SPREAD_PARTS + 1);
+    static const char *const names[] = {"encrypt", "passive", "receive-only"};
+    return names[gm_keys_mode(keys)];
 }
 
-static void note_listed(struct agent *agent, const struct group_policy *policy, uint32_t seq)
+bool gm_keys_use_legacy(const struct gm_keys *keys)
+{
+    for (size_t i = 0; i < keys->teks.count; i++)
+        if (keys->teks.entries[i].tek.suite.auth == AUTH_HMAC_SHA1)
+            return true;
+    return keys->listen.active && keys->listen.member.kek.sig_hash == HASH_SHA1;
+}
+
+bool gm_keys_lack_sid(const struct gm_keys *keys)
+{
+    for (size_t i = 0; i < keys->teks.count; i++)
+        if (!keys->teks.entries[i].receive_only && tek_is_counter_mode(&keys->teks.entries[i].tek))
+            return keys->sid_count == 0;
+    return false;
+}
+
+uint64_t gm_keys_draw_report_ms(const struct gm_keys *keys)
+{
+    return keys->env->now_ms + gm_env_random(keys->env, keys->reset_spread_ms / REPORTS_PER_REGISTRATION + 1);
+}
+
+void gm_keys_report_soon(struct gm_keys *keys)
+{
+    gm_reports_ignore_answer(keys->reports);
+    gm_reports_expedite(keys->reports, gm_keys_draw_report_ms(keys));
+}
+
+static const char *why_unsupported(const struct gm_keys *keys, const struct group_policy *policy)
+{
+    const struct gm_config *config = keys->env->config;
+    const struct gm_datapath_config *datapath = &config->datapath;
+    for (size_t i = 0; i < policy->tek_count; i++)
+        for (size_t k = 0; k < policy->selector_count; k++)
+            if (!tek_covers(&policy->teks[i], k)) /* Other vendors' key servers can send such a policy. */
+                return "different keys for different selectors";
+    /* With accept_dialect, an agent without a data path may fetch any key. */
+    bool allows_sha1 = config->legacy || (config->accept_dialect && datapath->backend == GM_BACKEND_NONE);
+    for (size_t i = 0; i < policy->tek_count; i++)
+        if (policy->teks[i].suite.auth == AUTH_HMAC_SHA1 && !allows_sha1)
+            return "HMAC-SHA-1 needs legacy = true in gm-agent.conf";
+    if (datapath->backend == GM_BACKEND_XFRM && !datapath->automatic && policy->time.attribute != 0 &&
+        policy->time.attribute == datapath->time_attribute)
+        return "xfrm has no time-based anti-replay; use backend \"auto\" or \"user\"";
+    const char *why = NULL;
+    err_t err = keys->check(policy, &why);
+    return err == E_OK ? NULL : why != NULL ? why : err_text(err);
+}
+
+const char *gm_keys_refuse_unsupported(struct gm_keys *keys, const struct group_policy *policy)
+{
+    const char *why = why_unsupported(keys, policy);
+    for (size_t i = 0; why != NULL && i < policy->selector_count && !keys->ipv6_refused; i++) {
+        const struct selector *entry = &policy->selectors[i];
+        keys->ipv6_refused = entry->src.addr.family == AF_INET6 || entry->dst.addr.family == AF_INET6;
+        keys->env->out->apply |= keys->ipv6_refused;
+    }
+    return why;
+}
+
+static void install_transport(struct gm_keys *keys, const struct group_policy *policy)
+{
+    bool multicast = addr_is_multicast(&policy->rekey_dst.addr);
+    if (multicast && keys->transport != REKEY_TRANSPORT_MULTICAST)
+        event(GM_REKEY_TRANS_2_MULTI, keys->env->config->group_name);
+    if (!multicast && keys->transport != REKEY_TRANSPORT_UNICAST)
+        event(GM_REKEY_TRANS_2_UNI, keys->env->config->group_name);
+    keys->transport = multicast ? REKEY_TRANSPORT_MULTICAST : REKEY_TRANSPORT_UNICAST;
+    keys->rekey_group = multicast ? policy->rekey_dst : (struct endpoint){0};
+    keys->rekey_source = policy->rekey_src.addr;
+}
+
+void gm_keys_install_policy(struct gm_keys *keys, const struct group_policy *policy, enum gm_source source)
+{
+    const struct gm_env *env = keys->env;
+    bool is_rekey = source == GM_FROM_REKEY;
+    /* A rekey in standard form omits deny entries and the mode, so the member keeps both. If they are
+     * outdated, the answer to the report asks for a new registration. */
+    bool partial = is_rekey && policy->standard_form && keys->server_checks_terms;
+    if (is_rekey && policy->selector_count != 0 && (partial || policy->mode != keys->group_mode)) {
+        gm_reports_ignore_answer(keys->reports);
+        gm_reports_request(keys->reports, env->now_ms + gm_env_random(env, GM_REPORT_GAP_MS));
+    }
+    if (policy->selector_count != 0 && !partial) {
+        enum group_mode before = gm_keys_mode(keys);
+        keys->group_mode = policy->mode;
+        if (gm_keys_mode(keys) != before)
+            event(GM_MODE_CHANGED, env->config->group_name, gm_keys_mode_name(keys));
+        memcpy(keys->selectors, policy->selectors, sizeof(keys->selectors));
+        memcpy(env->learned->acl, policy->selectors, sizeof(env->learned->acl));
+        keys->selector_count = env->learned->acl_count = policy->selector_count;
+        keys->ipv6_refused = false;
+    }
+    if (policy->has_kek || (env->config->gikev2 && !is_rekey)) /* In-band rekeys need no KEK. */
+        install_transport(keys, policy);
+}
+
+static uint64_t deleted_keep_ms(const struct gm_keys *keys)
+{
+    return keys->deleted_keep_ms != 0 ? keys->deleted_keep_ms : 1000 * (uint64_t)TEK_DELETED_KEEP_S;
+}
+
+/* Records when the server last listed each TEK, so that only a newer list can withdraw it. */
+static void note_listed_teks(struct gm_keys *keys, const struct group_policy *policy)
 {
     if (policy->tek_count == 0)
         return;
-    agent->deleted_keep_ms = agent->lists_all_teks ? tek_deleted_keep_ms(policy) : 0;
-    tek_table_note_seq(&agent->teks, policy, agent->lists_all_teks ? seq : TEK_SEQ_UNKNOWN);
+    keys->deleted_keep_ms = keys->server_lists_teks ? tek_deleted_keep_ms(policy) : 0;
+    tek_table_note_seq(&keys->teks, policy, keys->server_lists_teks ? keys->seq : TEK_SEQ_UNKNOWN);
 }
 
-bool agent_is_same_cluster(const struct agent *agent, const struct group_policy *policy)
+void gm_keys_install_registration(struct gm_keys *keys, const struct group_policy *policy, uint32_t seq,
+                                  uint8_t server_level)
 {
-    const struct endpoint *before = &agent->registered_with, *now = &agent->reg.server;
-    const struct kek *held = &agent->listen.member.kek, *offered = &policy->kek;
-    for (size_t i = 0; i < LEARNED_CLUSTER_MAX; i++)
-        if (server_list_has(&agent->learned.clusters[i], before) &&
-            server_list_has(&agent->learned.clusters[i], now))
-            return true;
-    return endpoint_equal(before, now) ||
-           (policy->has_kek && offered->public_len != 0 && held->public_len == offered->public_len &&
-            memcmp(held->public_key, offered->public_key, held->public_len) == 0);
-}
-
-void agent_keys_registered(struct agent *agent, const struct group_policy *policy, uint32_t seq,
-                           bool same_cluster, uint64_t now_ms)
-{
-    uint8_t level = agent_protocol(agent)->server_level(agent);
-    /* Other servers may omit TEKs that are in use, and number their rekeys in their own way. */
-    agent->lists_all_teks = level >= PEER_ENTRIES;
-    if (lineage_supersedes(&policy->lineage, &agent->succession.current))
-        tek_table_reset_seqs(&agent->teks, 0); /* A successor's list is newer, whatever its number. */
-    else if (!same_cluster || !agent->lists_all_teks)
-        tek_table_reset_seqs(&agent->teks, TEK_SEQ_UNKNOWN);
-    tek_table_register(&agent->teks, policy, now_ms);
-    note_listed(agent, policy, seq);
+    const uint64_t now_ms = keys->env->now_ms;
+    keys->seq = seq;
+    keys->server_checks_terms = server_level >= PEER_REPORTS;
+    keys->server_lists_teks = server_level >= PEER_ENTRIES;
+    keys->sid_bits = policy->sid_bits;
+    keys->sid_count = policy->sid_count;
+    memcpy(keys->sids, policy->sids, sizeof(keys->sids));
+    tek_table_register(&keys->teks, policy, now_ms);
+    note_listed_teks(keys, policy);
     if (policy->tek_count != 0 && policy->tek_count < POLICY_TEK_MAX) /* A full list may be truncated. */
-        tek_table_retire_unlisted(&agent->teks, seq, agent_deleted_keep_ms(agent), now_ms);
-    if (level < PEER_CONFIRMS)
-        agent->reset_spread_ms = 0;
-    else if (policy->tek_count > 1)
-        agent->ask.at_ms = now_ms; /* A key replacement may be waiting for this member. */
+        tek_table_retire_unlisted(&keys->teks, seq, deleted_keep_ms(keys), now_ms);
+    if (server_level < PEER_CONFIRMS)
+        keys->reset_spread_ms = 0;
+    else if (policy->tek_count > 1) /* A key replacement may be waiting for this member. */
+        gm_reports_expedite(keys->reports, now_ms);
 }
 
-/* The member switches as routers do: shortly before the previous TEK expires, or when it is deleted. The default delay
- * would lose traffic, because it is shorter than the retransmissions. If the server wants an earlier switch, it says so
- * in the answer to a report. */
-void agent_supply_delays(const struct agent *agent, struct push_received *message, uint64_t now_ms)
+/* The member switches as routers do: shortly before the previous TEK expires, or when it is deleted. The
+ * default delay would lose traffic, because it is shorter than the retransmissions. If the server wants an
+ * earlier switch, it says so in the answer to a report. */
+void gm_keys_supply_delays(const struct gm_keys *keys, struct push_received *rekey)
 {
-    struct group_policy *policy = &message->policy;
-    const struct tek_entry *previous = tek_table_longest(&agent->teks, now_ms);
-    if (policy->has_delays || policy->tek_count == 0 || !agent->lists_all_teks || previous == NULL)
+    struct group_policy *policy = &rekey->policy;
+    const struct tek_entry *previous = tek_table_longest(&keys->teks, keys->env->now_ms);
+    if (policy->has_delays || policy->tek_count == 0 || !keys->server_lists_teks || previous == NULL)
         return;
-    uint64_t left_s = (previous->expires_ms - now_ms) / 1000, keep_s = agent_deleted_keep_ms(agent) / 1000;
-    message->confirm = true;
+    uint64_t left_s = (previous->expires_ms - keys->env->now_ms) / 1000,
+             keep_s = deleted_keep_ms(keys) / 1000;
+    rekey->confirm = true;
     policy->has_delays = true;
     policy->activation_s = (uint16_t)MIN(left_s - MIN(left_s / 4, ROUTER_SWITCH_S), UINT16_MAX - keep_s);
     /* This preserves the registration's period for deleted TEKs (tek_deleted_keep_ms). */
     policy->deactivation_s = (uint16_t)(policy->activation_s + keep_s - KEY_DELETION_SLACK_S);
 }
 
-static bool brings_bridge_key(const struct agent *agent, const struct push_received *message)
+/* A TEK that is deleted by SPI is accepted for a while, because other members have yet to switch from it. */
+void gm_keys_delete_teks(struct gm_keys *keys, const struct push_received *rekey)
 {
-    const struct tek_entry *out = tek_table_out(&agent->teks);
-    return message->has_policy && message->policy.tek_count != 0 && out != NULL &&
-           tek_is_counter_mode(&out->tek) && !group_policy_has_counter_mode(&message->policy);
+    for (size_t i = 0; i < rekey->delete_count; i++) {
+        const struct push_delete *deletion = &rekey->deletes[i];
+        if (deletion->protocol == SAT_ESP && deletion->all)
+            tek_table_clear(&keys->teks);
+        else if (deletion->protocol == SAT_ESP)
+            tek_table_retire(&keys->teks, deletion->tek_spi, deleted_keep_ms(keys), keys->env->now_ms);
+    }
 }
 
-void agent_keys_pushed(struct agent *agent, const struct push_received *message, uint64_t now_ms)
+/* A bridge key is a TEK that needs no sender ID, in a group whose TEKs otherwise do. */
+static bool has_bridge_key(const struct gm_keys *keys, const struct push_received *rekey)
 {
+    const struct tek_entry *outbound = tek_table_out(&keys->teks);
+    return rekey->has_policy && rekey->policy.tek_count != 0 && outbound != NULL &&
+           tek_is_counter_mode(&outbound->tek) && !group_policy_has_counter_mode(&rekey->policy);
+}
+
+void gm_keys_install_rekey(struct gm_keys *keys, const struct push_received *rekey)
+{
+    keys->seq = rekey->seq;
+    if (rekey->has_policy) {
+        tek_table_rekey(&keys->teks, &rekey->policy, keys->env->now_ms);
+        note_listed_teks(keys, &rekey->policy);
+    }
     /* A GDOI rekey cannot request a confirmation, but a bridge key always starts a key replacement. */
-    bool wanted = message->confirm || (agent->reset_spread_ms != 0 && brings_bridge_key(agent, message));
-    if (message->has_policy)
-        note_listed(agent, &message->policy, message->seq);
-    if (!wanted || !agent->ask.able)
-        return;
-    uint64_t at_ms = now_ms + agent_report_jitter_ms(agent);
-    agent->ask.number = 0; /* An answer to an earlier report must not cancel this one. */
-    agent->ask.at_ms = MIN(agent->ask.at_ms, at_ms);
+    bool confirm = rekey->confirm || (keys->reset_spread_ms != 0 && has_bridge_key(keys, rekey));
+    if (confirm && keys->reports->supported)
+        gm_keys_report_soon(keys);
+    tek_table_advance(&keys->teks, keys->env->now_ms);
 }
 
-struct key_status agent_key_status(const struct agent *agent, bool installed, uint64_t now_ms)
+void gm_keys_follow_directive(struct gm_keys *keys, const struct key_directive *directive)
 {
-    const struct tek_entry *newest = tek_table_longest(&agent->teks, now_ms);
-    struct key_status status = {.out = agent_lacks_sid(agent) ? 0 : agent->teks.out_spi};
-    for (size_t i = 0; i < agent->teks.count; i++)
-        status.in[status.in_count++] = agent->teks.entries[i].tek.spi;
-    installed = installed && !agent->holds_key;
-    if (installed && newest != NULL && key_status_prove(&status, &newest->tek) != E_OK)
-        status.proven_spi = 0;
-    return status;
-}
-
-void agent_follow_directive(struct agent *agent, const struct key_directive *directive, uint64_t now_ms,
-                            struct agent_effects *out)
-{
-    uint32_t sent_spi = agent->teks.out_spi;
-    agent->reset_spread_ms = directive->spread_ms;
+    const struct gm_env *env = keys->env;
+    uint32_t previous_spi = keys->teks.out_spi;
+    keys->reset_spread_ms = directive->spread_ms;
     if (directive->send_spi == 0 && directive->reject_count == 0 && directive->report_ms == 0)
         return;
-    tek_table_activate(&agent->teks, directive->send_spi, now_ms);
+    tek_table_activate(&keys->teks, directive->send_spi, env->now_ms);
     for (size_t i = 0; i < directive->reject_count; i++)
-        tek_table_retire(&agent->teks, directive->reject[i], directive->reject_ms, now_ms);
-    out->apply |= tek_table_advance(&agent->teks, now_ms) || directive->reject_count != 0;
+        tek_table_retire(&keys->teks, directive->reject[i], directive->reject_ms, env->now_ms);
+    env->out->apply |= tek_table_advance(&keys->teks, env->now_ms) || directive->reject_count != 0;
     if (directive->report_ms == 0)
         return;
-    uint64_t wait_ms = directive->report_ms + agent_random(agent, directive->report_ms / 4 + 1);
-    agent->ask.at_ms = MIN(agent->ask.at_ms, now_ms + (agent->teks.out_spi != sent_spi ? 0 : wait_ms));
+    uint64_t wait_ms = directive->report_ms + gm_env_random(env, directive->report_ms / 4 + 1);
+    gm_reports_expedite(keys->reports, env->now_ms + (keys->teks.out_spi != previous_spi ? 0 : wait_ms));
+}
+
+void gm_keys_advance(struct gm_keys *keys)
+{
+    keys->env->out->apply |= tek_table_advance(&keys->teks, keys->env->now_ms);
+    if ((keys->listen.active || keys->listen.deleted) && keys->env->now_ms >= keys->listen.expires_ms)
+        rekey_listen_drop(&keys->listen);
+}
+
+void gm_keys_clear(struct gm_keys *keys)
+{
+    rekey_listen_drop(&keys->listen);
+    tek_table_clear(&keys->teks);
+    keys->sid_count = 0;
+    keys->registered = false;
 }

@@ -1,104 +1,265 @@
-/* agent_behind.c - registrations that are owed: this member lacks something that no rekey will bring. They
- * are spread, so that a group does not come at once, and those that change nothing become rare. */
-#include <stdarg.h>
+#include "gm-agent/member/gm_schedule.h"
+
 #include <stdio.h>
+#include <sys/param.h>
 
-#include "base/event.h"
-#include "gm-agent/member/agent_parts.h"
+enum back_off {
+    NO_BACK_OFF,
+    PER_FAILURE, /* from retry_first_s to retry_max_s */
+    PER_REPEAT, /* from GM_REPEAT_MS to GM_REPEAT_MS_MAX, so that registrations that do not help become rare */
+    CONSTANT,   /* GM_REPEAT_MS, for a need that recurs on a healthy member */
+};
 
-/* Nothing can be sent. */
-static bool is_mute(const struct agent *agent)
+enum {
+    CAPPED = 1, /* The delay is shortened to fit the keys; see cap_spread_ms. */
+    RENEWS =
+        2, /* If a registration is required already, no rekey or running attempt satisfies it any more. */
+    HASTENS = 4, /* If a registration is required already, its back-off ends. */
+};
+
+static const struct rule {
+    uint32_t spread_ms; /* the maximum random delay, which keeps a group from registering all at once */
+    enum back_off back_off;
+    enum { ANY_REKEY, AWAITED_REKEY, NO_REKEY } cancelled_by;
+    unsigned flags;
+} rules[GM_REASON_COUNT] = {
+    [GM_REASON_KEYS_EXPIRING] = {0, NO_BACK_OFF, ANY_REKEY, 0},
+    [GM_REASON_ROUND_FAILED] = {0, PER_FAILURE, ANY_REKEY, 0},
+    [GM_REASON_ADDRESS] = {0, NO_BACK_OFF, ANY_REKEY, 0},
+    [GM_REASON_CLEARED] = {0, NO_BACK_OFF, ANY_REKEY, 0},
+    [GM_REASON_BEHIND] = {GM_SHORT_SPREAD_MS, PER_REPEAT, AWAITED_REKEY, 0},
+    [GM_REASON_SERVER_REQUEST] = {GM_SHORT_SPREAD_MS, PER_REPEAT, NO_REKEY, 0},
+    [GM_REASON_TIME_BEHIND] = {GM_GROUP_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED},
+    [GM_REASON_UNKNOWN_KEY] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, 0},
+    [GM_REASON_REKEY_GAP] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, RENEWS},
+    [GM_REASON_REKEY_CONFLICT] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, RENEWS},
+    [GM_REASON_KEK_DELETED] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | RENEWS | HASTENS},
+    [GM_REASON_NO_TEK] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | HASTENS},
+    [GM_REASON_NO_SID] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED},
+    [GM_REASON_SIDS_LOW] = {GM_SHORT_SPREAD_MS, CONSTANT, NO_REKEY, 0},
+    [GM_REASON_SIDS_EXHAUSTED] = {GM_SHORT_SPREAD_MS, PER_REPEAT, NO_REKEY, RENEWS},
+    [GM_REASON_SUCCESSOR] = {GM_SHORT_SPREAD_MS, PER_REPEAT, NO_REKEY, RENEWS},
+    [GM_REASON_SESSION_DELETED] = {GM_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | RENEWS | HASTENS},
+    [GM_REASON_SESSION_FAILED] = {GM_SHORT_SPREAD_MS, PER_REPEAT, NO_REKEY, CAPPED | RENEWS | HASTENS},
+    [GM_REASON_NO_ANSWER] = {0, PER_REPEAT, NO_REKEY, RENEWS},
+};
+
+static void set_next_round(struct gm_schedule *schedule, uint64_t at_ms)
 {
-    return tek_table_out(&agent->teks) == NULL || agent_lacks_sid(agent);
+    bool is_first = schedule->env->stats->attempts == 0;
+    schedule->next_round_ms = is_first ? at_ms : MAX(at_ms, schedule->round_started_ms + GM_ROUND_GAP_MS);
 }
 
-/* Who can send may wait: the one before this did not help. But not without a rekey key: its deletion is signed, all come for another one
- * then, and the traffic key that they get with it is soon the only one. Nor when the key server tells of a rekey that is newer than the one
- * before this was for. */
-static uint64_t rest_until_ms(const struct agent *agent)
+static void bring_forward(struct gm_schedule *schedule, uint64_t at_ms)
 {
-    const struct agent_owed *owed = &agent->owed;
-    uint64_t rest_ms = (uint64_t)AGENT_OWED_REST_MS << owed->in_row;
-    bool has_rekeys = agent_is_in_band(agent) ||
-                      (agent->listen.active &&
-                       (!agent_protocol(agent)->sa_is_registration || agent->session.ike.state != IKE2_IDLE));
-    if (owed->paid_ms == 0 || is_mute(agent) || !has_rekeys || owed->cured_by > owed->known)
+    if (at_ms < schedule->next_round_ms)
+        set_next_round(schedule, at_ms);
+}
+
+static void end_back_off(struct gm_schedule *schedule, uint64_t spread_ms)
+{
+    uint64_t at_ms = schedule->env->now_ms + gm_env_random(schedule->env, spread_ms + 1);
+    if (*schedule->phase != GM_REGISTERING)
+        bring_forward(schedule, at_ms);
+}
+
+/* After a group reset, the server waits for at most half of the outbound TEK's remaining lifetime. */
+static uint64_t cap_spread_ms(const struct gm_keys *keys, uint64_t spread_ms, uint64_t now_ms)
+{
+    const struct tek_entry *outbound = tek_table_out(&keys->teks);
+    if (outbound == NULL)
+        return MIN(spread_ms, GM_SPREAD_MS);
+    if (keys->reset_spread_ms != 0)
+        spread_ms = MIN(spread_ms, keys->reset_spread_ms);
+    return outbound->expires_ms > now_ms ? MIN(spread_ms, (outbound->expires_ms - now_ms) / 4) : 0;
+}
+
+/* A member backs off only while it can send and can receive rekeys. After a group reset, for example, its
+ * TEK is about to be deleted. Nor does it back off for a newer rekey than any that it has missed before. */
+static uint64_t back_off_end_ms(const struct gm_schedule *schedule)
+{
+    const struct gm_keys *keys = schedule->keys;
+    bool can_send = tek_table_out(&keys->teks) != NULL && !gm_keys_lack_sid(keys);
+    bool gets_rekeys = keys->listen.active;
+    if (schedule->env->config->gikev2)
+        gets_rekeys =
+            gm_ike_has_sa(schedule->ike) && (gets_rekeys || keys->transport == REKEY_TRANSPORT_UNICAST);
+    if (schedule->satisfied_ms == 0 || !can_send || !gets_rekeys ||
+        schedule->awaited_seq > schedule->highest_awaited_seq)
         return 0;
-    return owed->paid_ms + (rest_ms < AGENT_OWED_REST_MS_MAX ? rest_ms : AGENT_OWED_REST_MS_MAX);
+    return schedule->satisfied_ms + MIN((uint64_t)GM_REPEAT_MS << schedule->repeats, GM_REPEAT_MS_MAX);
 }
 
-static void plan(struct agent *agent, uint64_t spread_ms, uint64_t now_ms)
+static void plan_required(struct gm_schedule *schedule, uint64_t spread_ms)
 {
-    uint64_t rest_ms = rest_until_ms(agent);
-    uint64_t at_ms = (rest_ms > now_ms ? rest_ms : now_ms) + agent_random(agent, spread_ms + 1);
-    if (agent->owed.cured_by != 0)
-        at_ms += AGENT_PUSH_WAIT_MS;
-    trail(REGISTRATION, EVENT, "REG_OWED", NULL, agent->config->group_name, "%s", agent->owed.why);
-    event(GM_BEHIND, agent->config->group_name, agent->owed.why, (unsigned)((at_ms - now_ms + 999) / 1000));
-    event(GM_RE_REGISTER, agent->config->group_name);
-    if (at_ms < agent->next_round_ms)
-        agent_round_at(agent, at_ms, now_ms);
+    const struct gm_env *env = schedule->env;
+    uint64_t at_ms = MAX(back_off_end_ms(schedule), env->now_ms) + gm_env_random(env, spread_ms + 1);
+    if (schedule->awaited_seq != 0)
+        at_ms += GM_REKEY_WAIT_MS;
+    trail(REGISTRATION, EVENT, "REG_OWED", NULL, env->config->group_name, "%s", schedule->why);
+    event(GM_BEHIND, env->config->group_name, schedule->why, (unsigned)((at_ms - env->now_ms + 999) / 1000));
+    event(GM_RE_REGISTER, env->config->group_name);
+    bring_forward(schedule, at_ms);
 }
 
-void agent_owe(struct agent *agent, uint32_t cured_by, uint64_t spread_ms, uint64_t now_ms,
-               const char *format, ...)
+static void require(struct gm_schedule *schedule, const struct rule *rule, bool multicast, uint32_t seq,
+                    const char *why)
 {
-    struct agent_owed *owed = &agent->owed;
-    bool planned = owed->since_ms != 0;
-    va_list args;
-    owed->cured_by = planned && owed->cured_by == 0 ? 0 : cured_by;
-    owed->since_ms = now_ms;
-    if (planned)
-        return;
-    va_start(args, format);
-    vsnprintf(owed->why, sizeof(owed->why), format, args);
-    va_end(args);
-    agent_note_failure(agent, "%s", owed->why);
-    if (!agent_is_registering(agent) ||
-        agent->greets) /* else agent_owed_paid looks whether that one is enough */
-        plan(agent, spread_ms, now_ms);
-    if (cured_by > owed->known)
-        owed->known = cured_by;
-}
-
-void agent_owe_soon(struct agent *agent, uint64_t spread_ms, uint64_t now_ms)
-{
-    uint64_t at_ms = now_ms + agent_random(agent, spread_ms + 1);
-    if ((!agent_is_registering(agent) || agent->greets) && at_ms < agent->next_round_ms)
-        agent_round_at(agent, at_ms, now_ms);
-}
-
-/* A busy member needs new IDs regularly, so earlier registrations do not lengthen the delay. */
-void agent_owe_sids(struct agent *agent, uint64_t now_ms)
-{
-    if (agent->owed.since_ms != 0)
-        return;
-    agent->owed.in_row = 0;
-    agent_owe(agent, 0, AGENT_ASK_WAIT_MS, now_ms, "sequence numbers are running out");
-}
-
-bool agent_owes(struct agent *agent)
-{
-    struct agent_owed *owed = &agent->owed;
-    if (owed->cured_by != 0 && agent->listen.active && agent->listen.member.last_seq >= owed->cured_by)
-        owed->since_ms = 0;
-    return owed->since_ms != 0;
-}
-
-void agent_owed_paid(struct agent *agent, uint64_t started_ms, uint64_t now_ms)
-{
-    struct agent_owed *owed = &agent->owed;
-    if (owed->since_ms == 0)
-        return;
-    if (started_ms != 0) {
-        bool in_row = owed->paid_ms != 0 && now_ms - owed->paid_ms < AGENT_OWED_FORGET_MS;
-        owed->in_row = !in_row                                      ? 0
-                       : owed->in_row < AGENT_BACKOFF_DOUBLINGS_MAX ? owed->in_row + 1
-                                                                    : owed->in_row;
-        owed->paid_ms = now_ms;
+    bool was_required = schedule->required_ms != 0;
+    uint64_t spread_ms = multicast ? GM_GROUP_SPREAD_MS : rule->spread_ms;
+    if (rule->flags & CAPPED)
+        spread_ms = cap_spread_ms(schedule->keys, spread_ms, schedule->env->now_ms);
+    if (was_required && (rule->flags & HASTENS))
+        end_back_off(schedule, spread_ms);
+    if (!was_required || (rule->flags & RENEWS)) {
+        schedule->required_ms = schedule->env->now_ms;
+        schedule->awaited_seq = rule->cancelled_by == AWAITED_REKEY ? seq : 0;
     }
-    if (started_ms >= owed->since_ms)
-        owed->since_ms = 0;
+    if (was_required)
+        return;
+    if (rule->back_off == CONSTANT)
+        schedule->repeats = 0;
+    snprintf(schedule->why, sizeof(schedule->why), "%s", why);
+    gm_env_note_failure(schedule->env, "%s", why);
+    if (*schedule->phase != GM_REGISTERING) /* Otherwise gm_schedule_on_registered decides. */
+        plan_required(schedule, spread_ms);
+    schedule->highest_awaited_seq = MAX(schedule->highest_awaited_seq, schedule->awaited_seq);
+}
+
+void gm_schedule_request(struct gm_schedule *schedule, enum gm_reason reason, const char *why)
+{
+    uint64_t delay_ms_min = schedule->unsupported_policy ? GM_UNSUPPORTED_RETRY_MS : 0;
+    if (rules[reason].cancelled_by != ANY_REKEY)
+        require(schedule, &rules[reason], false, 0, why);
+    else if (rules[reason].back_off == PER_FAILURE)
+        set_next_round(schedule, gm_env_back_off(schedule->env, &schedule->failed_rounds, delay_ms_min));
     else
-        plan(agent, AGENT_DELETE_JITTER_MS, now_ms);
+        set_next_round(schedule, schedule->env->now_ms);
+}
+
+void gm_schedule_await_rekey(struct gm_schedule *schedule, uint32_t seq, const char *why)
+{
+    require(schedule, &rules[GM_REASON_BEHIND], false, seq, why);
+}
+
+void gm_schedule_review(struct gm_schedule *schedule)
+{
+    const struct rekey_listen *listen = &schedule->keys->listen;
+    if (schedule->awaited_seq != 0 && listen->active && listen->member.last_seq >= schedule->awaited_seq)
+        schedule->required_ms = 0;
+}
+
+/* A key is refreshed as early as configured, but at most a third of its lifetime early, plus some jitter. */
+static void refresh_before(struct gm_schedule *schedule, uint64_t expires_ms, uint64_t lifetime_ms)
+{
+    uint64_t lead_ms = MIN(1000 * (uint64_t)schedule->env->config->reregister_before_s, lifetime_ms / 3);
+    lead_ms += gm_env_random(schedule->env, lead_ms / 4 + 1);
+    schedule->refresh_ms = MIN(schedule->refresh_ms, expires_ms - lead_ms);
+}
+
+void gm_schedule_plan_refresh(struct gm_schedule *schedule)
+{
+    const struct tek_entry *last = tek_table_longest(&schedule->keys->teks, schedule->env->now_ms);
+    const struct rekey_listen *listen = &schedule->keys->listen;
+    schedule->refresh_ms = TIME_NEVER;
+    if (last != NULL)
+        refresh_before(schedule, last->expires_ms, 1000 * (uint64_t)last->tek.lifetime_s);
+    if (listen->active)
+        refresh_before(schedule, listen->expires_ms, listen->expires_ms - listen->installed_ms);
+}
+
+void gm_schedule_clear(struct gm_schedule *schedule)
+{
+    schedule->next_round_ms = schedule->refresh_ms = TIME_NEVER;
+    schedule->required_ms = schedule->failed_rounds = 0;
+}
+
+uint64_t gm_schedule_due_ms(const struct gm_schedule *schedule)
+{
+    return *schedule->phase == GM_STOPPED ? TIME_NEVER : MIN(schedule->next_round_ms, schedule->refresh_ms);
+}
+
+void gm_schedule_on_timer(struct gm_schedule *schedule)
+{
+    if (schedule->env->now_ms < schedule->refresh_ms)
+        return;
+    schedule->refresh_ms = TIME_NEVER;
+    event(GM_RE_REGISTER, schedule->env->config->group_name);
+    gm_schedule_request(schedule, GM_REASON_KEYS_EXPIRING, NULL);
+}
+
+void gm_schedule_on_round_due(struct gm_schedule *schedule, bool started)
+{
+    schedule->next_round_ms = TIME_NEVER;
+    schedule->deferred = !started;
+    if (started) {
+        schedule->round_started_ms = schedule->env->now_ms;
+        schedule->unsupported_policy = false;
+    }
+}
+
+void gm_schedule_on_round_aborted(struct gm_schedule *schedule)
+{
+    schedule->deferred = true;
+}
+
+void gm_schedule_on_unsupported_policy(struct gm_schedule *schedule)
+{
+    schedule->unsupported_policy = true;
+}
+
+void gm_schedule_on_registered(struct gm_schedule *schedule, uint64_t started_ms)
+{
+    const uint64_t now_ms = schedule->env->now_ms;
+    schedule->next_round_ms = TIME_NEVER;
+    schedule->failed_rounds = 0;
+    if (schedule->required_ms != 0 && started_ms != 0) {
+        bool is_repeat = schedule->satisfied_ms != 0 && now_ms - schedule->satisfied_ms < GM_REPEAT_RESET_MS;
+        schedule->repeats = is_repeat ? MIN(schedule->repeats + 1, GM_DOUBLINGS_MAX) : 0;
+        schedule->satisfied_ms = now_ms;
+    }
+    if (started_ms >= schedule->required_ms)
+        schedule->required_ms = 0;
+    else
+        plan_required(schedule, GM_SPREAD_MS);
+    gm_schedule_plan_refresh(schedule);
+}
+
+void gm_schedule_on_rekey(struct gm_schedule *schedule, bool needs_kek, bool multicast)
+{
+    gm_schedule_review(schedule);
+    if (needs_kek)
+        require(schedule, &rules[GM_REASON_KEK_DELETED], multicast, 0, "the key server deleted the KEK");
+    else if (tek_table_out(&schedule->keys->teks) == NULL)
+        require(schedule, &rules[GM_REASON_NO_TEK], multicast, 0, "no outbound key is left");
+    else if (gm_keys_lack_sid(schedule->keys))
+        require(schedule, &rules[GM_REASON_NO_SID], multicast, 0, "a key requires a sender ID");
+    if (schedule->required_ms == 0) {
+        schedule->next_round_ms = TIME_NEVER;
+        schedule->failed_rounds = 0;
+    }
+}
+
+void gm_schedule_on_address(struct gm_schedule *schedule, bool moved)
+{
+    if (schedule->deferred || moved)
+        gm_schedule_request(schedule, GM_REASON_ADDRESS, NULL);
+    schedule->deferred = false;
+}
+
+void gm_schedule_on_sids_restored(struct gm_schedule *schedule)
+{
+    schedule->satisfied_ms = 0;
+}
+
+void gm_schedule_on_network_change(struct gm_schedule *schedule, uint64_t retry_ms)
+{
+    if (schedule->failed_rounds != 0 && !schedule->unsupported_policy)
+        bring_forward(schedule, retry_ms);
+}
+
+void gm_schedule_on_liveness_hint(struct gm_schedule *schedule)
+{
+    if (schedule->failed_rounds != 0 && !schedule->unsupported_policy && !gm_ike_has_sa(schedule->ike))
+        end_back_off(schedule, GM_SPREAD_MS);
 }

@@ -38,19 +38,20 @@ static void add_clock(FILE *f, uint64_t since_ms, uint64_t now_ms)
 static size_t live_teks(const struct agent *agent, uint64_t now_ms)
 {
     size_t live = 0;
-    for (size_t i = 0; i < agent->teks.count; i++)
-        live += agent->teks.entries[i].expires_ms > now_ms;
+    for (size_t i = 0; i < agent->keys.teks.count; i++)
+        live += agent->keys.teks.entries[i].expires_ms > now_ms;
     return live;
 }
 
 static const char *registration_status(const struct status_view *view)
 {
     const char *why;
-    if (agent_datapath_report(view->agent, &why) == REPORT_DATAPATH_FAILED && view->agent->registered)
+    if (agent_datapath_report(view->agent, &why) == REPORT_DATAPATH_FAILED && view->agent->keys.registered)
         return "Incomplete"; /* one word, as programs read it; why stands on a line of its own */
-    if (agent_is_registering(view->agent) && !view->agent->greets)
-        return view->agent->registered ? "Re-registering" : "Registering";
-    if (!view->agent->registered || live_teks(view->agent, view->now_ms) == 0 || agent_is_rejected(view->agent))
+    if (view->agent->phase == GM_REGISTERING)
+        return view->agent->keys.registered ? "Re-registering" : "Registering";
+    if (!view->agent->keys.registered || live_teks(view->agent, view->now_ms) == 0 ||
+        agent_is_rejected(view->agent))
         return "Not registered";
     return "Registered";
 }
@@ -58,7 +59,7 @@ static const char *registration_status(const struct status_view *view)
 static const char *direction(const struct agent *agent)
 {
     static const char *const words[] = {"Both", "Inbound Optional", "Inbound Only"};
-    return words[agent_mode(agent)];
+    return words[gm_keys_mode(&agent->keys)];
 }
 
 const char *status_transform_ios(const struct esp_suite *suite, char out[64])
@@ -89,18 +90,20 @@ static void add_health(FILE *f, const struct status_view *view)
         fprintf(f, "       This router           : %s\n", view->router[i]);
     if (view->waits != NULL)
         fprintf(f, "       Waiting for           : %s\n", view->waits);
-    if (agent->owed.since_ms != 0)
-        fprintf(f, "       Out of date           : %s\n", agent->owed.why);
+    if (agent->schedule.required_ms != 0)
+        fprintf(f, "       Out of date           : %s\n", agent->schedule.why);
     if (agent_misses_rekeys(agent, view->now_ms))
-        fprintf(f,
-                "       Rekeys                : do not reach this member (missed seq %u); run gm-agent explain\n",
-                agent->stats.unheard_seq);
-    int64_t ahead_min = agent->ahead_s / 60;
+        fprintf(
+            f,
+            "       Rekeys                : do not reach this member (missed seq %u); run gm-agent explain\n",
+            agent->stats.missed_seq);
+    int64_t ahead_min = agent->reports.ahead_s / 60;
     if (ahead_min != 0) /* in the words of the key servers, who show it too */
         fprintf(f, "       Clock                 : %" PRId64 ":%02" PRId64 " h %s the key server's\n",
                 (ahead_min < 0 ? -ahead_min : ahead_min) / 60, (ahead_min < 0 ? -ahead_min : ahead_min) % 60,
                 ahead_min > 0 ? "ahead of" : "behind");
-    fprintf(f, "       Last failure          : %s\n", agent->failure[0] != '\0' ? agent->failure : "none");
+    fprintf(f, "       Last failure          : %s\n",
+            agent->stats.failure[0] != '\0' ? agent->stats.failure : "none");
 }
 
 static void add_member(FILE *f, const struct status_view *view)
@@ -108,8 +111,9 @@ static void add_member(FILE *f, const struct status_view *view)
     const struct agent *agent = view->agent;
     const struct gm_config *config = agent->config;
     char self[ADDR_TEXT_MAX], ks[ADDR_TEXT_MAX], from[ADDR_TEXT_MAX];
-    const struct endpoint *remote =
-        agent->registered ? &agent->registered_with : &config->servers[agent->server % config->server_count];
+    const struct endpoint *remote = agent->keys.registered
+                                        ? &agent->keys.registered_with
+                                        : &config->servers[agent->servers.current % config->server_count];
     status_addr(&config->local.addr, self);
     status_addr(&remote->addr, ks);
     fprintf(f, "Group Member Information For Group %s:\n", config->group_name);
@@ -121,11 +125,11 @@ static void add_member(FILE *f, const struct status_view *view)
     fprintf(f, "       fvrf/ivrf             : None/None\n");
     fprintf(f, "       Version               : %s\n", QUORATE_VERSION);
     fprintf(f, "       Registration status   : %s\n", registration_status(view));
-    fprintf(f, "       Registered with       : %s\n", agent->registered ? ks : "0.0.0.0");
+    fprintf(f, "       Registered with       : %s\n", agent->keys.registered ? ks : "0.0.0.0");
     fprintf(f, "       Re-registers in       : %" PRIu64 " sec\n",
             agent_reregisters_in_ms(agent, view->now_ms) / 1000);
     add_health(f, view);
-    if (agent_uses_legacy(agent))
+    if (gm_keys_use_legacy(&agent->keys))
         fprintf(f, "       Legacy algorithms     : SHA-1\n");
     fprintf(f, "       Succeeded registration: %u\n", agent->stats.registrations);
     fprintf(f, "       Attempted registration: %u\n", agent->stats.attempts);
@@ -133,7 +137,8 @@ static void add_member(FILE *f, const struct status_view *view)
             agent->stats.last_rekey_ms != 0 ? addr_format(&agent->stats.last_rekey_from.addr, from) : "UNKNOWN");
     fprintf(f, "       Last rekey seq num    : %u\n", agent->stats.last_rekey_seq);
     fprintf(f, "       %s rekey received: %u\n",
-            agent->transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast", agent->stats.rekeys);
+            agent->keys.transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast",
+            agent->stats.rekeys);
     fprintf(f, "       Rekey ACKs sent       : %u\n", agent->stats.acks);
     fprintf(f, "       Rekey Rcvd(hh:mm:ss)  : ");
     add_clock(f, agent->stats.last_rekey_ms, view->now_ms);
@@ -172,7 +177,7 @@ static const char *hash_text(enum hash_alg alg)
 
 static void add_kek(FILE *f, const struct status_view *view)
 {
-    const struct rekey_listen *listen = &view->agent->listen;
+    const struct rekey_listen *listen = &view->agent->keys.listen;
     const struct kek *kek = &listen->member.kek;
     char group[ADDR_TEXT_MAX];
     fprintf(f, "KEK POLICY:\n");
@@ -181,9 +186,10 @@ static void add_kek(FILE *f, const struct status_view *view)
         return;
     }
     fprintf(f, "    Rekey Transport Type     : %s\n",
-            view->agent->transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
-    if (view->agent->rekey_group.addr.family != 0)
-        fprintf(f, "    Rekey Multicast Address  : %s\n", addr_format(&view->agent->rekey_group.addr, group));
+            view->agent->keys.transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
+    if (view->agent->keys.rekey_group.addr.family != 0)
+        fprintf(f, "    Rekey Multicast Address  : %s\n",
+                addr_format(&view->agent->keys.rekey_group.addr, group));
     fprintf(f, "    Lifetime (secs)          : %" PRIu64 "\n", status_left_s(listen->expires_ms, view->now_ms));
     fprintf(f, "    Encrypt Algorithm        : %s\n", kek->cipher == CIPHER_3DES_CBC ? "3DES" : "AES");
     fprintf(f, "    Key Size                 : %zu\n", cipher_key_len(kek->cipher) * 8);
@@ -194,7 +200,7 @@ static void add_kek(FILE *f, const struct status_view *view)
 static void add_tek(FILE *f, const struct status_view *view, const struct tek_entry *entry)
 {
     char transform[64];
-    uint32_t window_ms = view->agent->time_window_ms;
+    uint32_t window_ms = view->agent->time.window_ms;
     const struct tek *tek = &entry->tek;
     fprintf(f, "    IPsec SA:\n");
     fprintf(f, "        spi: 0x%08X(%u)\n", tek->spi, tek->spi);
@@ -215,9 +221,9 @@ static void add_tek(FILE *f, const struct status_view *view, const struct tek_en
 static const char *crypto_path(const struct agent *agent)
 {
     bool four = false, six = false;
-    for (size_t i = 0; i < agent->selector_count; i++)
-        if (!agent->selectors[i].deny)
-            *(agent->selectors[i].src.addr.family == AF_INET6 ? &six : &four) = true;
+    for (size_t i = 0; i < agent->keys.selector_count; i++)
+        if (!agent->keys.selectors[i].deny)
+            *(agent->keys.selectors[i].src.addr.family == AF_INET6 ? &six : &four) = true;
     return !six ? "ipv4" : four ? "ipv4, ipv6" : "ipv6";
 }
 
@@ -248,8 +254,8 @@ static void add_teks(FILE *f, const struct status_view *view)
     for (size_t uplink = 0; uplink <= datapath->more_wan_count; uplink++) {
         const char *name = uplink == 0 ? datapath->wan : gm_config_wan(datapath, uplink);
         fprintf(f, "  %s:\n", name[0] != '\0' ? name : "none");
-        for (size_t i = 0; i < agent->teks.count; i++)
-            add_tek(f, view, &agent->teks.entries[i]);
+        for (size_t i = 0; i < agent->keys.teks.count; i++)
+            add_tek(f, view, &agent->keys.teks.entries[i]);
     }
 }
 
@@ -286,7 +292,7 @@ static void add_rekey(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     fprintf(f, "Group %s (%s)\n", agent->config->group_name,
-            agent->transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
+            agent->keys.transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
     fprintf(f, "    Number of Rekeys received (cumulative)       : %u\n", agent->stats.rekeys);
     fprintf(f, "    Number of Rekeys received after registration : %u\n", agent->stats.rekeys_since);
     fprintf(f, "    Number of Rekey Acks sent                    : %u\n", agent->stats.acks);

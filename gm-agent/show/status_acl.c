@@ -75,10 +75,10 @@ static void add_exemptions(FILE *f, const struct policy_list *rules, const char 
 void status_acl_add(FILE *f, const struct agent *agent)
 {
     char ks[ADDR_TEXT_MAX], entry[SELECTOR_TEXT_MAX];
-    fprintf(f, " ACL Downloaded From KS %s:\n", status_addr(&agent->registered_with.addr, ks));
-    for (size_t i = 0; i < agent->selector_count; i++)
-        fprintf(f, "   access-list   %s %s\n", agent->selectors[i].deny ? "deny" : "permit",
-                selector_format(&agent->selectors[i], entry));
+    fprintf(f, " ACL Downloaded From KS %s:\n", status_addr(&agent->keys.registered_with.addr, ks));
+    for (size_t i = 0; i < agent->keys.selector_count; i++)
+        fprintf(f, "   access-list   %s %s\n", agent->keys.selectors[i].deny ? "deny" : "permit",
+                selector_format(&agent->keys.selectors[i], entry));
 }
 
 void status_acl_text(FILE *f, const struct status_view *view, enum status_command command)
@@ -154,7 +154,7 @@ json_t *status_acl_json(const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     const struct gm_datapath_config *config = &agent->config->datapath;
-    json_t *group = entries_json(agent->selectors, agent->selector_count), *local = json_array();
+    json_t *group = entries_json(agent->keys.selectors, agent->keys.selector_count), *local = json_array();
     struct datapath_state state;
     struct policy_list rules;
     status_acl_rules(view, &state, &rules);

@@ -21,9 +21,9 @@ static void add_flow(FILE *f, const struct agent *agent)
     char src[2 * ADDR_TEXT_MAX] = "(0.0.0.0/0.0.0.0/0/0)", dst[2 * ADDR_TEXT_MAX] = "(0.0.0.0/0.0.0.0/0/0)";
     const struct selector *only = NULL;
     size_t permits = 0;
-    for (size_t i = 0; i < agent->selector_count; i++)
-        if (!agent->selectors[i].deny && permits++ == 0)
-            only = &agent->selectors[i];
+    for (size_t i = 0; i < agent->keys.selector_count; i++)
+        if (!agent->keys.selectors[i].deny && permits++ == 0)
+            only = &agent->keys.selectors[i];
     if (permits == 1) {
         ident(&only->src, only->protocol, only->src_port, src);
         ident(&only->dst, only->protocol, only->dst_port, dst);
@@ -32,8 +32,8 @@ static void add_flow(FILE *f, const struct agent *agent)
             "   protected vrf: (none)\n   local  ident (addr/mask/prot/port): %s\n   remote ident "
             "(addr/mask/prot/port): %s\n",
             src, dst);
-    for (size_t i = 0; i < agent->selector_count && permits > 1; i++) {
-        const struct selector *s = &agent->selectors[i];
+    for (size_t i = 0; i < agent->keys.selector_count && permits > 1; i++) {
+        const struct selector *s = &agent->keys.selectors[i];
         if (!s->deny)
             fprintf(f, "   entry: %s to %s\n", ident(&s->src, s->protocol, s->src_port, src),
                     ident(&s->dst, s->protocol, s->dst_port, dst));
@@ -103,7 +103,7 @@ static void add_all_peers(FILE *f, const struct datapath_counter *c)
 static void add_sa(FILE *f, const struct status_view *view, const struct tek_entry *entry, unsigned number)
 {
     char transform[64];
-    uint32_t time_s = (view->agent->time_window_ms + 999) / 1000,
+    uint32_t time_s = (view->agent->time.window_ms + 999) / 1000,
              window = time_s != 0 ? time_s : status_window(view);
     fprintf(f, "      spi: 0x%08X(%u)\n", entry->tek.spi, entry->tek.spi);
     fprintf(f, "        transform: %s ,\n", status_transform_ios(&entry->tek.suite, transform));
@@ -126,8 +126,8 @@ static uint32_t plaintext_mtu(const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     bool protects[2] = {false, false};
-    for (size_t i = 0; i < agent->selector_count; i++)
-        protects[agent->selectors[i].src.addr.family == AF_INET6] |= !agent->selectors[i].deny;
+    for (size_t i = 0; i < agent->keys.selector_count; i++)
+        protects[agent->keys.selectors[i].src.addr.family == AF_INET6] |= !agent->keys.selectors[i].deny;
     uint32_t mtu = view->plaintext_mtu[protects[1] && !protects[0]];
     return mtu != 0 ? mtu : view->wan_mtu;
 }
@@ -136,7 +136,7 @@ void status_ipsec(FILE *f, const struct status_view *view, bool detail)
 {
     const struct agent *agent = view->agent;
     const struct gm_datapath_config *datapath = &agent->config->datapath;
-    const struct tek_entry *sends = tek_table_out(&agent->teks);
+    const struct tek_entry *sends = tek_table_out(&agent->keys.teks);
     const char *wan = datapath->wan[0] != '\0' ? datapath->wan : "none";
     uint32_t spi = sends != NULL ? sends->tek.spi : 0;
     unsigned number = 0;
@@ -160,8 +160,8 @@ void status_ipsec(FILE *f, const struct status_view *view, bool detail)
             view->wan_mtu, view->wan_mtu, wan);
     fprintf(f, "     current outbound spi: 0x%0*X(%u)\n", spi != 0 ? 8 : 1, spi, spi);
     fprintf(f, "     PFS (Y/N): N, DH group: none\n\n     inbound esp sas:\n");
-    for (size_t i = 0; i < agent->teks.count; i++)
-        add_sa(f, view, &agent->teks.entries[i], ++number);
+    for (size_t i = 0; i < agent->keys.teks.count; i++)
+        add_sa(f, view, &agent->keys.teks.entries[i], ++number);
     fprintf(f, "     inbound ah sas:\n\n     inbound pcp sas:\n\n     outbound esp sas:\n");
     if (sends != NULL)
         add_sa(f, view, sends, ++number);

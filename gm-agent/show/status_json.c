@@ -18,8 +18,8 @@ static json_t *text_of_addr(const struct addr *addr)
 static json_t *selectors(const struct agent *agent)
 {
     json_t *list = json_array();
-    for (size_t i = 0; i < agent->selector_count; i++) {
-        const struct selector *s = &agent->selectors[i];
+    for (size_t i = 0; i < agent->keys.selector_count; i++) {
+        const struct selector *s = &agent->keys.selectors[i];
         if (s->deny)
             continue; /* what is protected; "show crypto gdoi gm acl json" has all of them */
         char src[PREFIX_TEXT_MAX], dst[PREFIX_TEXT_MAX];
@@ -34,11 +34,11 @@ static json_t *teks(const struct status_view *view)
 {
     const struct agent *agent = view->agent;
     json_t *list = json_array();
-    for (size_t i = 0; i < agent->teks.count; i++) {
-        const struct tek_entry *entry = &agent->teks.entries[i];
+    for (size_t i = 0; i < agent->keys.teks.count; i++) {
+        const struct tek_entry *entry = &agent->keys.teks.entries[i];
         char spi[16], transform[64];
         snprintf(spi, sizeof(spi), "0x%08X", entry->tek.spi);
-        bool sends = agent->teks.has_out && agent->teks.out_spi == entry->tek.spi;
+        bool sends = agent->keys.teks.has_out && agent->keys.teks.out_spi == entry->tek.spi;
         json_array_append_new(list, json_pack("{s:s, s:s, s:I, s:b, s:I}", "spi", spi, "transform",
                                               status_transform(&entry->tek.suite, transform), "remaining_s",
                                               (json_int_t)status_left_s(entry->expires_ms, view->now_ms),
@@ -50,18 +50,19 @@ static json_t *teks(const struct status_view *view)
 
 static json_t *kek(const struct status_view *view)
 {
-    const struct rekey_listen *listen = &view->agent->listen;
+    const struct rekey_listen *listen = &view->agent->keys.listen;
     char spi[2 * KEK_SPI_LEN + 1];
     if (!listen->active)
         return json_null();
-    const struct endpoint *group = &view->agent->rekey_group;
+    const struct endpoint *group = &view->agent->keys.rekey_group;
     char at[ADDR_TEXT_MAX];
-    return json_pack(
-        "{s:s, s:I, s:I, s:b, s:s?, s:b}", "spi", hex_text(spi, listen->member.kek.spi, KEK_SPI_LEN),
-        "remaining_s", (json_int_t)status_left_s(listen->expires_ms, view->now_ms), "seq",
-        (json_int_t)listen->member.last_seq, "multicast", view->agent->transport == REKEY_TRANSPORT_MULTICAST,
-        "multicast_group", group->addr.family != 0 ? endpoint_format(group, at) : NULL, "ack_requested",
-        listen->member.kek.ack != KEK_ACK_NONE);
+    return json_pack("{s:s, s:I, s:I, s:b, s:s?, s:b}", "spi",
+                     hex_text(spi, listen->member.kek.spi, KEK_SPI_LEN), "remaining_s",
+                     (json_int_t)status_left_s(listen->expires_ms, view->now_ms), "seq",
+                     (json_int_t)listen->member.last_seq, "multicast",
+                     view->agent->keys.transport == REKEY_TRANSPORT_MULTICAST, "multicast_group",
+                     group->addr.family != 0 ? endpoint_format(group, at) : NULL, "ack_requested",
+                     listen->member.kek.ack != KEK_ACK_NONE);
 }
 
 static json_t *rekeys(const struct agent *agent)
@@ -101,7 +102,7 @@ static json_t *datapath(const struct agent *agent)
     const char *why;
     const char *state = report_datapath_name(agent_datapath_report(agent, &why));
     return json_pack("{s:s, s:o, s:s, s:b, s:s*}", "state", state, "why", text_or_null(why), "mode",
-                     agent_mode_name(agent), "legacy", agent_uses_legacy(agent),
+                     gm_keys_mode_name(&agent->keys), "legacy", gm_keys_use_legacy(&agent->keys),
                      "backend_reason", agent->config->datapath.backend_reason);
 }
 
@@ -116,19 +117,20 @@ static json_t *member(const struct status_view *view)
     for (size_t i = 0; i < view->router_count; i++)
         json_array_append_new(router, json_string(view->router[i]));
     return json_pack(
-        "{s:s, s:s, s:o, s:o, s:o, s:s, s:s, s:s, s:o, s:o, s:b, s:b, s:o, s:I, s:I, s:I, s:I, s:o, s:o, s:o}",
-        "version", QUORATE_VERSION, "protocol", agent->config->gikev2 ? "gikev2" : "gdoi",
-        "datapath", datapath(agent), "last_failure", text_or_null(agent->failure),
-        "behind", text_or_null(agent->owed.since_ms != 0 ? agent->owed.why : ""), "group",
+        "{s:s, s:s, s:o, s:o, s:o, s:s, s:s, s:s, s:o, s:o, s:b, s:b, s:o, s:I, s:I, s:I, s:I, s:o, s:o, "
+        "s:o}",
+        "version", QUORATE_VERSION, "protocol", agent->config->gikev2 ? "gikev2" : "gdoi", "datapath",
+        datapath(agent), "last_failure", text_or_null(agent->stats.failure), "behind",
+        text_or_null(agent->schedule.required_ms != 0 ? agent->schedule.why : ""), "group",
         agent->config->group_name, "identity", identity_format(&agent->config->group, identity), "backend",
         view->backend, "servers", servers, "address", text_of_addr(&agent->config->local.addr), "registered",
-        agent->registered, "registering", agent_is_registering(agent) && !agent->greets,
-        "registered_with", agent->registered ? text_of_addr(&agent->registered_with.addr) : json_null(),
+        agent->keys.registered, "registering", agent->phase == GM_REGISTERING, "registered_with",
+        agent->keys.registered ? text_of_addr(&agent->keys.registered_with.addr) : json_null(),
         "registrations", (json_int_t)agent->stats.registrations, "attempts",
         (json_int_t)agent->stats.attempts, "failures", (json_int_t)agent->stats.failures, "reregisters_in_s",
         (json_int_t)(agent_reregisters_in_ms(agent, view->now_ms) / 1000), "waits_for",
         text_or_null(view->waits != NULL ? view->waits : ""), "router", router, "clock_ahead_s",
-        agent->clock_known ? json_integer((json_int_t)agent->ahead_s) : json_null());
+        agent->reports.clock_known ? json_integer((json_int_t)agent->reports.ahead_s) : json_null());
 }
 
 static json_t *peer(const struct time_peer *p)
@@ -157,9 +159,9 @@ static json_t *replay(const struct status_view *view)
     for (size_t i = 0; time != NULL && time_check_history(time, i) != NULL; i++)
         json_array_append_new(history, reject(time_check_history(time, i)));
     return json_pack("{s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:I, s:o, s:o}", "window_ms",
-                     (json_int_t)view->agent->time_window_ms, "key_lead_us",
-                     (json_int_t)agent_time_lead_us(view->agent), "pseudotime_us",
-                     (json_int_t)group_clock_us(&view->agent->clock, view->now_ms), "accepted",
+                     (json_int_t)view->agent->time.window_ms, "key_lead_us",
+                     (json_int_t)gm_time_lead_us(&view->agent->time), "pseudotime_us",
+                     (json_int_t)group_clock_us(&view->agent->time.clock, view->now_ms), "accepted",
                      (json_int_t)(time != NULL ? time->accepted : 0), "rejected",
                      (json_int_t)(time != NULL ? time->rejected : 0), "max_delta_us",
                      (json_int_t)(time != NULL ? time->max_delta_us : 0), "counter_window",

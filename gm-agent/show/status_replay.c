@@ -41,7 +41,7 @@ static void add_time(FILE *f, const struct status_view *view)
 {
     const struct time_check *time = view->replay.time;
     char now[32];
-    time_check_format(group_clock_us(&view->agent->clock, view->now_ms), now);
+    time_check_format(group_clock_us(&view->agent->time.clock, view->now_ms), now);
     fprintf(f, "Replay Value : %s secs\n", now);
     fprintf(f, "Input Packets : %" PRIu64 " Output Packets : %" PRIu64 "\n", time->accepted,
             view->counters[DP_ENCRYPT].count);
@@ -49,10 +49,10 @@ static void add_time(FILE *f, const struct status_view *view)
             view->counters[DP_NO_KEY].count);
     fprintf(f, "Time Sync Error : 0 Max time delta : %" PRIu64 ".%02u secs\n", time->max_delta_us / 1000000,
             (unsigned)(time->max_delta_us % 1000000 / 10000));
-    fprintf(f, "Replay Window : %g secs\n", view->agent->time_window_ms / 1000.0);
-    if (agent_time_lead_us(view->agent) != 0)
+    fprintf(f, "Replay Window : %g secs\n", view->agent->time.window_ms / 1000.0);
+    if (gm_time_lead_us(&view->agent->time) != 0)
         fprintf(f, "The current TEK is %.2f secs ahead of the key server; waiting for a new TEK\n",
-                (double)agent_time_lead_us(view->agent) / 1e6);
+                (double)gm_time_lead_us(&view->agent->time) / 1e6);
     fprintf(f, "\n");
     fprintf(f, "TBAR Error History (sampled at %dpak/min):\n", TIME_SAMPLES_PER_MINUTE);
     if (time->history_count == 0)
@@ -65,12 +65,12 @@ static void add_time(FILE *f, const struct status_view *view)
 
 void status_replay_text(FILE *f, const struct status_view *view)
 {
-    bool timed = view->has_replay && view->agent->time_window_ms != 0;
+    bool timed = view->has_replay && view->agent->time.window_ms != 0;
     fprintf(f, "Anti-replay Information For Group %s:\n", view->agent->config->group_name);
     fprintf(f, "Timebased Replay:\n");
     if (timed)
         add_time(f, view);
-    else if (view->agent->time_window_ms != 0)
+    else if (view->agent->time.window_ms != 0)
         fprintf(f, "         is not checked by the data path \"%s\"\n", view->backend);
     else
         fprintf(f, "         is not enabled\n");

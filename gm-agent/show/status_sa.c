@@ -32,7 +32,7 @@ static unsigned conn_id(const uint8_t *cookie)
 
 static const struct kek *kek_of(const struct status_view *view)
 {
-    return view->agent->listen.active ? &view->agent->listen.member.kek : NULL;
+    return view->agent->keys.listen.active ? &view->agent->keys.listen.member.kek : NULL;
 }
 
 /* Its two halves are cookies, as in the header of a rekey (RFC 6407 4.1). */
@@ -50,7 +50,7 @@ static struct ends ends_of(const struct agent *agent)
 {
     struct ends ends;
     status_addr(&agent->config->local.addr, ends.self);
-    status_addr(&agent->registered_with.addr, ends.server);
+    status_addr(&agent->keys.registered_with.addr, ends.server);
     return ends;
 }
 
@@ -68,11 +68,11 @@ static void add_kek(FILE *f, const struct status_view *view, const struct kek *k
     const struct gm_config *config = agent->config;
     struct ends ends = ends_of(agent);
     bool is_rsa = kek->sig_alg == SIGN_RSA;
-    uint32_t last = agent->listen.member.last_seq;
+    uint32_t last = agent->keys.listen.member.last_seq;
     fprintf(f, "\n  KEK POLICY (transport type : %s)\n",
-            agent->transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
+            agent->keys.transport == REKEY_TRANSPORT_MULTICAST ? "Multicast" : "Unicast");
     fprintf(f, "   Local addr/port : %s/%u\n   Remote addr/port : %s/%u\n", ends.self, config->local.port,
-            ends.server, agent->registered_with.port);
+            ends.server, agent->keys.registered_with.port);
     fprintf(f, "    spi : 0x");
     for (size_t i = 0; i < KEK_SPI_LEN; i++)
         fprintf(f, "%02X", kek->spi[i]);
@@ -82,7 +82,7 @@ static void add_kek(FILE *f, const struct status_view *view, const struct kek *k
             cipher_key_len(kek->cipher));
     fprintf(f, "    orig life(sec)     : %" PRIu32 "\n", kek->lifetime_s);
     fprintf(f, "    remaining life(sec): %" PRIu64 "\n",
-            status_left_s(agent->listen.expires_ms, view->now_ms));
+            status_left_s(agent->keys.listen.expires_ms, view->now_ms));
     fprintf(f, "    sig hash algorithm : enabled     sig key length    : %u\n", kek->public_len);
     fprintf(f, "    sig size           : %u\n",
             is_rsa ? kek->sig_key_bits / 8 : 2 * ((kek->sig_key_bits + 7) / 8));
@@ -102,7 +102,7 @@ void status_rekey_sa_detail(FILE *f, const struct status_view *view)
     unsigned freed = 0;
     for (size_t i = 0; i < REKEY_OVER_MAX; i++)
         for (size_t k = 0; k < KEK_SPI_LEN; k++)
-            if (view->agent->listen.over[i][k] != 0) {
+            if (view->agent->keys.listen.over[i][k] != 0) {
                 freed++;
                 break;
             }
@@ -150,23 +150,24 @@ void status_identifier(FILE *f, const struct status_view *view)
     fprintf(f, "GM Sender ID (SID) Information for Group %s:\n\n", agent->config->group_name);
     fprintf(f, "  Group Member: %-15s  vrf: None\n", status_addr(&agent->config->local.addr, self));
     fprintf(f, "    Transform Mode                  : %s\n",
-            agent->sid_bits != 0 ? "Counter (Suite-B)" : "Non-Counter (Non-Suite-B)");
-    fprintf(f, "    # of SIDs Last Requested        : %zu\n\n    CURRENT SIDs: ", agent->sid_count);
-    for (size_t i = 0; i < agent->sid_count; i++)
-        fprintf(f, "%s%" PRIu32, i > 0 ? "," : "", agent->sids[i]);
-    fprintf(f, "%s\n", agent->sid_count == 0 ? "None" : "");
+            agent->keys.sid_bits != 0 ? "Counter (Suite-B)" : "Non-Counter (Non-Suite-B)");
+    fprintf(f, "    # of SIDs Last Requested        : %zu\n\n    CURRENT SIDs: ", agent->keys.sid_count);
+    for (size_t i = 0; i < agent->keys.sid_count; i++)
+        fprintf(f, "%s%" PRIu32, i > 0 ? "," : "", agent->keys.sids[i]);
+    fprintf(f, "%s\n", agent->keys.sid_count == 0 ? "None" : "");
 }
 
 void status_identifier_detail(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
-    const struct tek_table *teks = &agent->teks;
+    const struct tek_table *teks = &agent->keys.teks;
     status_identifier(f, view);
     fprintf(f, "\n    NEXT SID REQUEST:\n      TEK Lifetime                  : %" PRIu32 " sec\n",
             teks->count > 0 ? teks->entries[teks->count - 1].tek.lifetime_s : 0);
     /* IOS shows its default size when the transform needs no sender IDs. */
     fprintf(f, "      SID Length (Group Size)       : %d bits (%s)\n",
-            agent->sid_bits != 0 ? agent->sid_bits : 24, agent->sid_bits != 0 ? "SMALL" : "MEDIUM");
+            agent->keys.sid_bits != 0 ? agent->keys.sid_bits : 24,
+            agent->keys.sid_bits != 0 ? "SMALL" : "MEDIUM");
 }
 
 static size_t count_words(const char *line)
@@ -181,8 +182,7 @@ static size_t count_words(const char *line)
 void status_feature(FILE *f, const struct status_view *view)
 {
     const struct agent *agent = view->agent;
-    const struct vendor_build *build =
-        agent->config->gikev2 ? &agent->session.build : &agent->idle_sa.peer_build;
+    const struct vendor_build build = gm_ike_summary(&agent->ike, view->now_ms).server_build;
     char name[STATUS_COMMAND_MAX];
     const char *last = strrchr(status_words(view->line, name), ' ');
     const struct gdoi_feature *feature = gdoi_feature_find(last != NULL ? last + 1 : "");
@@ -191,13 +191,13 @@ void status_feature(FILE *f, const struct status_view *view)
         return;
     }
     struct ends ends = ends_of(agent);
-    bool ours = build->level != 0;
+    bool ours = build.level != 0;
     if (feature != NULL)
         fprintf(f, "Feature: %s, %s\n\n", feature->name, feature->what);
     fprintf(f, "Group Name: %s\n    Key Server ID       Version   Feature Supported\n",
             agent->config->group_name);
-    fprintf(f, "        %-16s %u.%u.%-10u %s\n", ends.server, build->version[0], build->version[1],
-            build->version[2], gdoi_feature_is_supported(feature, ours) ? "Yes" : "No");
+    fprintf(f, "        %-16s %u.%u.%-10u %s\n", ends.server, build.version[0], build.version[1],
+            build.version[2], gdoi_feature_is_supported(feature, ours) ? "Yes" : "No");
     fprintf(f, "\n    Group Member ID     Version   Feature Supported\n        %-16s %-14s %s\n", ends.self,
             QUORATE_VERSION, gdoi_feature_is_supported(feature, true) ? "Yes" : "No");
 }
@@ -221,43 +221,38 @@ void status_gdoi_ipsec_sa(FILE *f, const struct status_view *view)
     char protocol[IP_PROTOCOL_TEXT_MAX];
     fprintf(f, "SA created for group %s:\n  %s:\n", agent->config->group_name,
             datapath->wan[0] != '\0' ? datapath->wan : "none");
-    for (size_t i = 0; i < agent->selector_count; i++) {
-        const struct selector *s = &agent->selectors[i];
+    for (size_t i = 0; i < agent->keys.selector_count; i++) {
+        const struct selector *s = &agent->keys.selectors[i];
         fprintf(f, "    protocol = %s\n",
                 s->protocol == 0 ? "ip" : ip_protocol_format(s->protocol, protocol));
         add_ident(f, "local", &s->src, s->src_port);
         add_ident(f, "remote", &s->dst, s->dst_port);
-        fprintf(f, "      direction: %s, replay(method/window): ", directions[agent_mode(view->agent)]);
-        if (agent->time_window_ms != 0)
-            fprintf(f, "Time/%g sec\n", agent->time_window_ms / 1000.0);
+        fprintf(f,
+                "      direction: %s, replay(method/window): ", directions[gm_keys_mode(&view->agent->keys)]);
+        if (agent->time.window_ms != 0)
+            fprintf(f, "Time/%g sec\n", agent->time.window_ms / 1000.0);
         else
             fprintf(f, "Counter/%" PRIu32 "\n", status_window(view));
     }
 }
 
-/* Behind the latest registration; it ends by itself, and the Rekey SA goes on without it. */
-static bool has_idle(const struct status_view *view)
-{
-    return view->agent->idle_sa.established && view->agent->idle_until_ms > view->now_ms;
-}
-
 void status_isakmp(FILE *f, const struct status_view *view, bool detail)
 {
     const struct agent *agent = view->agent;
-    const struct isakmp_sa *sa = &agent->idle_sa;
-    char self[ADDR_TEXT_MAX], peer[ADDR_TEXT_MAX], suite[IKE_SUITE_TEXT_MAX];
+    const struct gm_sa_summary sa = gm_ike_summary(&agent->ike, view->now_ms);
+    char self[ADDR_TEXT_MAX], peer[ADDR_TEXT_MAX];
     status_addr(&agent->config->local.addr, self);
-    status_addr(&agent->idle_peer.addr, peer);
-    struct isakmp_text text = {conn_id(sa->cookie_i),
+    status_addr(&agent->ike.server.addr, peer);
+    struct isakmp_text text = {conn_id(sa.cookie),
                                detail ? self : peer,
                                detail ? peer : self,
                                "GDOI_IDLE",
-                               ike_suite_format(&sa->suite, suite),
-                               ike_auth_name(sa->suite.auth),
-                               (uint32_t)status_left_s(agent->idle_until_ms, view->now_ms)};
+                               sa.suite,
+                               sa.authentication,
+                               (uint32_t)status_left_s(sa.expires_ms, view->now_ms)};
     for (int v6 = 0; v6 < 2; v6++) {
         isakmp_text_head(f, v6 != 0, detail);
-        if (has_idle(view) && (agent->idle_peer.addr.family == AF_INET6) == (v6 != 0))
+        if (sa.version == 1 && (agent->ike.server.addr.family == AF_INET6) == (v6 != 0))
             isakmp_text_row(f, &text, detail);
         fputc('\n', f);
     }
@@ -266,41 +261,38 @@ void status_isakmp(FILE *f, const struct status_view *view, bool detail)
 json_t *status_isakmp_json(const struct status_view *view)
 {
     const struct agent *agent = view->agent;
-    char peer[ADDR_TEXT_MAX], suite[IKE_SUITE_TEXT_MAX];
+    const struct gm_sa_summary sa = gm_ike_summary(&agent->ike, view->now_ms);
+    char peer[ADDR_TEXT_MAX];
     json_t *sas = json_array();
-    if (has_idle(view))
-        json_array_append_new(sas, json_pack("{s:I, s:s, s:s, s:s, s:I}", "conn_id",
-                                             (json_int_t)conn_id(agent->idle_sa.cookie_i), "peer",
-                                             status_addr(&agent->idle_peer.addr, peer), "state", "GDOI_IDLE",
-                                             "suite", ike_suite_format(&agent->idle_sa.suite, suite),
-                                             "remaining_s",
-                                             (json_int_t)status_left_s(agent->idle_until_ms, view->now_ms)));
+    if (sa.version == 1)
+        json_array_append_new(
+            sas, json_pack("{s:I, s:s, s:s, s:s, s:I}", "conn_id", (json_int_t)conn_id(sa.cookie), "peer",
+                           status_addr(&agent->ike.server.addr, peer), "state", "GDOI_IDLE", "suite",
+                           sa.suite, "remaining_s", (json_int_t)status_left_s(sa.expires_ms, view->now_ms)));
     return json_pack("{s:o}", "sas", sas);
 }
 
 void status_ikev2(FILE *f, const struct status_view *view)
 {
-    const struct agent_session *s = &view->agent->session;
-    char peer[ADDR_TEXT_MAX], suite[IKE_SUITE_TEXT_MAX], identity[ID_TEXT_MAX];
-    struct identity server = gm_config_terms(view->agent->config, &s->server).server;
+    const struct gm_sa_summary sa = gm_ike_summary(&view->agent->ike, view->now_ms);
+    char peer[ADDR_TEXT_MAX], identity[ID_TEXT_MAX];
+    struct identity server = gm_config_terms(view->agent->config, &view->agent->ike.server).server;
     ikev2_text_head(f);
-    if (s->ike.state == IKE2_ESTABLISHED)
-        ikev2_text_row(f, &(struct ikev2_text){endpoint_format(&s->server, peer), "READY",
-                                               ike2_suite_format(&s->ike.sa.suite, suite),
-                                               s->by_certificate ? "certificate" : "psk",
-                                               identity_format(&server, identity), s->ike.has_ppk});
+    if (sa.version == 2)
+        ikev2_text_row(f, &(struct ikev2_text){endpoint_format(&view->agent->ike.server, peer), "READY",
+                                               sa.suite, sa.authentication,
+                                               identity_format(&server, identity), sa.has_ppk});
 }
 
 json_t *status_ikev2_json(const struct status_view *view)
 {
-    const struct agent_session *s = &view->agent->session;
-    char peer[ADDR_TEXT_MAX], suite[IKE_SUITE_TEXT_MAX];
+    const struct gm_sa_summary sa = gm_ike_summary(&view->agent->ike, view->now_ms);
+    char peer[ADDR_TEXT_MAX];
     json_t *sas = json_array();
-    if (s->ike.state == IKE2_ESTABLISHED)
+    if (sa.version == 2)
         json_array_append_new(sas, json_pack("{s:s, s:s, s:s, s:s, s:b, s:b}", "peer",
-                                             endpoint_format(&s->server, peer), "state", "READY", "suite",
-                                             ike2_suite_format(&s->ike.sa.suite, suite), "authentication",
-                                             s->by_certificate ? "certificate" : "psk", "ppk", s->ike.has_ppk,
-                                             "behind_nat", s->ike.behind_nat));
+                                             endpoint_format(&view->agent->ike.server, peer), "state",
+                                             "READY", "suite", sa.suite, "authentication", sa.authentication,
+                                             "ppk", sa.has_ppk, "behind_nat", sa.behind_nat));
     return json_pack("{s:o}", "sas", sas);
 }

@@ -64,9 +64,9 @@ static void look_at_registration(struct walk *w)
 {
     char ks[ADDR_TEXT_MAX];
     const struct agent *agent = w->agent;
-    if (agent->registered)
+    if (agent->keys.registered)
         step(w, "registration", "policy of group %s from key server %s, %zu keys", agent->config->group_name,
-             addr_format(&agent->registered_with.addr, ks), agent->teks.count);
+             addr_format(&agent->keys.registered_with.addr, ks), agent->keys.teks.count);
     else if (w->view->inherited)
         step(w, "registration", "none: the policy and keys of the previous run still apply");
     else
@@ -177,9 +177,9 @@ static void look_at_direction(struct walk *w)
 
 static const struct tek_entry *entry_of(const struct agent *agent, uint32_t spi)
 {
-    for (size_t i = 0; i < agent->teks.count; i++)
-        if (agent->teks.entries[i].tek.spi == spi)
-            return &agent->teks.entries[i];
+    for (size_t i = 0; i < agent->keys.teks.count; i++)
+        if (agent->keys.teks.entries[i].tek.spi == spi)
+            return &agent->keys.teks.entries[i];
     return NULL;
 }
 
@@ -199,7 +199,7 @@ static void protect(struct walk *w)
         drop(w, DP_NO_KEY, "the policy requires encryption, but no key is available");
         return;
     }
-    tell_key(w, tek_table_out(&w->agent->teks));
+    tell_key(w, tek_table_out(&w->agent->keys.teks));
     if (tek_is_counter_mode(tek) && w->state.sid_count == 0) {
         drop(w, DP_NO_KEY, "counter mode requires a sender ID, and the key server assigned none");
         return;

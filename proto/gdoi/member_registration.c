@@ -109,7 +109,7 @@ static void step_main_mode(struct registration *reg, const struct mm_event *even
     if (effects.established) {
         out->phase1_up = true;
         main_mode_take_sa(&reg->mm, &reg->sa);
-        if (reg->greets) {
+        if (reg->phase1_only) {
             reg->state = REGISTRATION_DONE;
             out->done = true;
         } else {
@@ -148,11 +148,11 @@ void registration_start(struct registration *reg, const struct member_terms *ter
     step_main_mode(reg, &(struct mm_event){.kind = MM_EVENT_START}, now_ms, out);
 }
 
-void registration_greet(struct registration *reg, const struct member_terms *terms, const struct rng *rng,
-                        const struct endpoint *server, uint64_t now_ms, struct registration_effects *out)
+void registration_connect(struct registration *reg, const struct member_terms *terms, const struct rng *rng,
+                          const struct endpoint *server, uint64_t now_ms, struct registration_effects *out)
 {
     registration_start(reg, terms, rng, server, now_ms, out);
-    reg->greets = true;
+    reg->phase1_only = true;
 }
 
 bool registration_active(const struct registration *reg)

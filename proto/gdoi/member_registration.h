@@ -49,7 +49,7 @@ struct registration {
     struct main_mode mm;
     struct isakmp_sa sa;
     struct pull_member pull;
-    bool greets;                         /* main mode alone is wanted: DONE after it, without a policy */
+    bool phase1_only;                    /* main mode alone is wanted: DONE after it, without a policy */
     bool computing;                      /* a job is out */
     uint8_t request[ISAKMP_MESSAGE_FIRST]; /* the latest, for retransmission */
     size_t request_len;
@@ -85,8 +85,8 @@ struct registration_effects {
 void registration_start(struct registration *reg, const struct member_terms *terms, const struct rng *rng,
                         const struct endpoint *server, uint64_t now_ms, struct registration_effects *out);
 /* The same for an SA to ask under, without keys: it costs the group no sender id. */
-void registration_greet(struct registration *reg, const struct member_terms *terms, const struct rng *rng,
-                        const struct endpoint *server, uint64_t now_ms, struct registration_effects *out);
+void registration_connect(struct registration *reg, const struct member_terms *terms, const struct rng *rng,
+                          const struct endpoint *server, uint64_t now_ms, struct registration_effects *out);
 bool registration_active(const struct registration *reg);
 /* Is this datagram of our exchange? By the cookies in its header. */
 bool registration_owns(const struct registration *reg, const struct isakmp_header *header);

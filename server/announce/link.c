@@ -123,7 +123,7 @@ static void greet(struct core *core, struct link *link)
     g->ike = core->gdoi->proposals;
     g->id = ++core->gdoi->last_id;
     if (upstream_terms(core, &to, &nobody, &g->ike, &psk, &self, &terms) == E_OK) {
-        registration_greet(&g->reg, &terms, core->rng, &to, core->now_ms, &g->effects);
+        registration_connect(&g->reg, &terms, core->rng, &to, core->now_ms, &g->effects);
         g->reg.terms.psk = (struct bytes){0}; /* main mode has a copy */
         step(core, link);
     } else {

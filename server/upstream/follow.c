@@ -126,7 +126,7 @@ void follow_ask(struct follow *follow, const struct member_terms *terms, const s
     follow->checked_ms = now_ms;
     follow->doubts = false;
     if (follow->state == FOLLOW_WATCHING)
-        registration_greet(&follow->reg, terms, rng, &server, now_ms, reg);
+        registration_connect(&follow->reg, terms, rng, &server, now_ms, reg);
     else
         registration_start(&follow->reg, terms, rng, &server, now_ms, reg);
     follow->reg.terms.psk = (struct bytes){0}; /* main mode has a copy */

@@ -146,8 +146,8 @@ static void join_rekey_group(void)
 
 static bool holds(const struct member *member, uint32_t spi)
 {
-    for (size_t i = 0; i < member->agent.teks.count; i++)
-        if (member->agent.teks.entries[i].tek.spi == spi)
+    for (size_t i = 0; i < member->agent.keys.teks.count; i++)
+        if (member->agent.keys.teks.entries[i].tek.spi == spi)
             return true;
     return false;
 }
@@ -167,15 +167,15 @@ static void report(void)
         size_t k = 0;
         registrations += agent->stats.registrations;
         rekeys += agent->stats.rekeys;
-        first_senders += agent->teks.has_out && agent->teks.out_spi == first_spi;
+        first_senders += agent->keys.teks.has_out && agent->keys.teks.out_spi == first_spi;
         first_receivers += holds(members[i], first_spi);
-        failed_rounds = MAX(failed_rounds, agent->failed_rounds);
-        while (k < keys && spis[k] != agent->teks.out_spi)
+        failed_rounds = MAX(failed_rounds, agent->schedule.failed_rounds);
+        while (k < keys && spis[k] != agent->keys.teks.out_spi)
             k++;
-        if (!agent->teks.has_out || k == KEYS_IN_USE_MAX)
+        if (!agent->keys.teks.has_out || k == KEYS_IN_USE_MAX)
             continue;
         keys += k == keys;
-        spis[k] = agent->teks.out_spi;
+        spis[k] = agent->keys.teks.out_spi;
         senders[k]++;
     }
     for (size_t k = 0; k < keys; k++)
@@ -183,7 +183,7 @@ static void report(void)
             if (holds(members[i], spis[k]))
                 working_pairs += senders[k];
             else if (i < started) /* as if a packet with that key had arrived */
-                step(members[i], (struct agent_event){.kind = AGENT_EVENT_LACKS, .spi = spis[k]});
+                step(members[i], (struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = spis[k]});
     if (first_spi == 0 && senders[0] == count)
         first_spi = spis[0];
     printf("{\"time_ms\":%llu,\"first_key_senders\":%zu,\"first_key_receivers\":%zu,",

@@ -61,10 +61,10 @@ static void register_member(void)
     must(secret_set(&policy.teks[0].key, BYTES_OF(raw)) == E_OK);
     must(secret_set(&policy.teks[0].integrity, BYTES_OF(raw)) == E_OK);
     agent_init(&agent, &config, &rng, datapath_user_check);
-    must(rekey_listen_open(&agent.listen, &kek, 5, false, NOW_MS) == E_OK);
-    tek_table_register(&agent.teks, &policy, NOW_MS);
-    agent.registered = true;
-    agent.registered_with = config.servers[0];
+    must(rekey_listen_open(&agent.keys.listen, &kek, 5, false, NOW_MS) == E_OK);
+    tek_table_register(&agent.keys.teks, &policy, NOW_MS);
+    agent.keys.registered = true;
+    agent.keys.registered_with = config.servers[0];
 }
 
 static void deliver(struct bytes datagram)

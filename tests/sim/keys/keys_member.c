@@ -11,7 +11,7 @@ static void plan_register(struct sim *s, struct member *m, uint64_t at_ms)
     (void)s;
 }
 
-/* As agent_register.c: before the last key ends, and before the KEK does. */
+/* As gm_schedule.c: before the last key ends, and before the KEK does. */
 static void plan_next(struct sim *s, struct member *m)
 {
     const struct tek_entry *tek = tek_table_longest(&m->teks, s->now_ms);

@@ -209,7 +209,7 @@ void gikev2_sent(struct sim_server *s, int to, struct bytes datagram)
 void gikev2_registered(struct sim_member *m)
 {
     m->sim->counts.failovers += m->orphaned_ms != 0;
-    m->holder = &m->sim->servers[net_end_of(m->sim, &m->agent.registered_with.addr)];
+    m->holder = &m->sim->servers[net_end_of(m->sim, &m->agent.keys.registered_with.addr)];
     m->holder_lifetime = m->holder->lifetime;
     m->orphaned_ms = 0;
 }

@@ -280,12 +280,12 @@ const struct rekey_listen *member_listen(const struct sim_member *m)
 {
     if (m->router != NULL)
         return router_listen(m->router);
-    return m->up ? &m->agent.listen : NULL;
+    return m->up ? &m->agent.keys.listen : NULL;
 }
 
 const struct registration *member_registration(const struct sim_member *m)
 {
-    return m->router != NULL ? router_registration(m->router) : &m->agent.reg;
+    return m->router != NULL ? router_registration(m->router) : &m->agent.ike.gdoi_attempt;
 }
 
 bool member_listens(const struct sim_member *m, const struct endpoint *group)

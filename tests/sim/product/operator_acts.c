@@ -109,7 +109,7 @@ static void clear_members(struct sim *sim)
     ask_keys(sim, REQUEST_RESET);
 }
 
-/* Gm-agents come within AGENT_DELETE_JITTER_MS, who has missed the deletion behind its repeats. */
+/* Gm-agents come within GM_SPREAD_MS, who has missed the deletion behind its repeats. */
 static void clear_members_now(struct sim *sim)
 {
     enum { GAP_MS = 45000 };

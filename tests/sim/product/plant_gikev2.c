@@ -83,5 +83,6 @@ void plant_gikev2_sending(const struct sim_server *s, uint8_t *datagram, size_t 
 void plant_gikev2_member(struct sim_member *m)
 {
     if (m->sim->plant == PLANT_NO_LIVENESS && m->config.gikev2)
-        m->agent.session.liveness_ms = m->agent.session.rekey_ms = m->agent.ask.at_ms = TIME_NEVER;
+        m->agent.ike.gikev2_session.liveness_ms = m->agent.ike.gikev2_session.rekey_ms =
+            m->agent.reports.due_ms = TIME_NEVER;
 }

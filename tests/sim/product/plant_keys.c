@@ -12,7 +12,7 @@
 /* newest: who registers takes the newest key alone. */
 void plant_registered(struct sim_member *m)
 {
-    struct tek_table *teks = &m->agent.teks;
+    struct tek_table *teks = &m->agent.keys.teks;
     const struct tek_entry *newest = tek_table_longest(teks, 0);
     for (size_t i = teks->count; m->sim->plant == PLANT_NEWEST && newest != NULL && i-- > 0;)
         if (teks->entries[i].tek.spi != newest->tek.spi) {

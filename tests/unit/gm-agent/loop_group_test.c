@@ -9,8 +9,8 @@ static struct gm_config member;
 
 static void listen_to(uint8_t last, bool devices)
 {
-    loop->agent.listen.active = last != 0;
-    loop->agent.rekey_group = (struct endpoint){addr_v4(239, 1, 1, last), 848};
+    loop->agent.keys.listen.active = last != 0;
+    loop->agent.keys.rekey_group = (struct endpoint){addr_v4(239, 1, 1, last), 848};
     loop_group_follow(loop, devices);
 }
 

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/event.h"
-#include "gm-agent/member/agent.h"
+#include "gm-agent/member/gm_reporter.h"
 #include "proto/gdoi/pull_server.h"
 #include "proto/gdoi/push.h"
 #include "proto/gdoi/push_ack.h"
@@ -19,6 +19,7 @@
 
 enum {
     WORLD_NOW_S = 1800000000,
+    REPORT_INTERVAL_MS = 1000 * REPORT_INTERVAL_S,
     WORLD_SERVERS = 3,
     WORLD_FLIGHT_MAX = 256,
     WORLD_LATENCY_MS = 5,
@@ -456,7 +457,7 @@ static inline struct world *world_registered(uint64_t seed)
     struct world *w = world_open(seed, 1);
     world_start(w);
     world_run(w, 1000);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     return w;
 }
 

@@ -26,7 +26,7 @@ static void observe(struct host *host)
     if (b->registrations == host->agent.stats.registrations)
         return;
     b->registrations = host->agent.stats.registrations;
-    int machine = net_end_of(host->sim, &host->agent.registered_with.addr);
+    int machine = net_end_of(host->sim, &host->agent.keys.registered_with.addr);
     sim_trace(host->sim, "member %d: registered with server %d", b->index, machine);
     if (b->estate->machines[machine].cluster != NONE)
         keys_registered(b, b->estate->machines[machine].cluster);

@@ -166,7 +166,8 @@ static bool all_talk(const struct estate *e, char why[WHY_MAX])
     EACH (i, branches_all(e)) {
         const struct branch *from = &e->branches[i];
         if (from->sends == NULL) {
-            snprintf(why, WHY_MAX, "member %u has no key to send with (%.96s)", i, from->host.agent.failure);
+            snprintf(why, WHY_MAX, "member %u has no key to send with (%.96s)", i,
+                     from->host.agent.stats.failure);
             return false;
         }
         EACH (j, branches_all(e)) {
@@ -201,9 +202,9 @@ static void report_drops(struct estate *e, struct branch *to)
             unknown |= 1U << i;
     }
     if (untimely)
-        host_step(&to->host, (struct agent_event){.kind = AGENT_EVENT_UNTIMELY});
+        host_step(&to->host, (struct agent_event){.kind = AGENT_EVENT_TIME_REJECTED});
     if (unknown != 0)
-        host_step(&to->host, (struct agent_event){.kind = AGENT_EVENT_LACKS,
+        host_step(&to->host, (struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI,
                                                   .spi = e->branches[draw_one(e, unknown)].sends->spi});
 }
 

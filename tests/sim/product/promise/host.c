@@ -96,7 +96,7 @@ void host_step(struct host *h, struct agent_event event)
         deliver(h, NULL,
                 (struct agent_event){.kind = AGENT_EVENT_JOB_DONE, .job = job, .job_id = effects->job_id});
     }
-    if (!agent_is_registering(&h->agent))
+    if (!gm_phase_is_in_round(h->agent.phase))
         learned_extend_servers(&h->agent.learned, &h->config);
     h->ops->observe(h);
     if (effects->apply) {

@@ -146,7 +146,7 @@ bool scenario_cut_after_registration(struct world *w, struct target t)
 /* True if the member has received the deletion of every key that it shares with the party. */
 static bool has_all_deletions(const struct party *member, const struct party *removed)
 {
-    const struct tek_table *table = &member->host.agent.teks;
+    const struct tek_table *table = &member->host.agent.keys.teks;
     for (size_t i = 0; i < member->accept_count; i++)
         for (const struct tek_entry *entry = table->entries; entry < table->entries + table->count; entry++)
             if (entry->tek.spi == member->accepts[i]->spi && !entry->deleted &&
@@ -230,7 +230,7 @@ bool scenario_new_cluster(struct world *w, struct target t)
         party_go_offline(t.party, 2 * (uint64_t)CATCH_UP_MS);
     rebuild_cluster(w);
     for (int i = 0; i < w->party_count; i++)
-        party_event(w->parties[i], AGENT_EVENT_ASK);
+        party_event(w->parties[i], AGENT_EVENT_REPORT);
     run_for(w, CATCH_UP_MS);
     oracle_restored(w, &w->model);
     w->pending--;

@@ -68,7 +68,7 @@ static void install_keys(struct host *host)
 static void observe(struct host *host)
 {
     struct party *p = host->context;
-    const struct rekey_listen *listen = &p->host.agent.listen;
+    const struct rekey_listen *listen = &p->host.agent.keys.listen;
     if (!listen->active || listen->deleted) {
         p->kek = NULL;
     } else if (p->kek == NULL || p->kek->spi != check_short_spi(listen->member.kek.spi)) {
@@ -247,7 +247,7 @@ void parties_exchange_traffic(struct world *w)
             if (from->group == to->group && from->sends != NULL && party_is_online(from) &&
                 from->isolated == to->isolated && !accepts(to, from->sends)) {
                 host_step(&to->host,
-                          (struct agent_event){.kind = AGENT_EVENT_LACKS, .spi = from->sends->spi});
+                          (struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = from->sends->spi});
                 break;
             }
         }

@@ -91,7 +91,7 @@ static void a_revoked_member_that_still_holds_keys(void **state)
     w->ks[0].refuses = true;
     w->seq++; /* The group was rekeyed without this member. */
     world_run(w, 10000);
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ASK});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
     world_run(w, 40000);
     fails_at(w, "Registered", "not authorized");
     char text[8192];
@@ -109,8 +109,8 @@ static void one_silent_server_is_told_from_all(void **state)
     world_start(w);
     world_run(w, 10000);
     w->ks[0].dead = w->ks[1].dead = w->ks[2].dead = true;
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ASK});
-    world_run(w, AGENT_ASK_WAIT_MS * 3 / 2);
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
+    world_run(w, GM_REPORT_WAIT_MS * 3 / 2);
     look(w);
     assert_non_null(strstr(explain.steps[1].found, "key server 10.1.11.2 does not respond"));
     world_run(w, 120000);
@@ -139,7 +139,7 @@ static void rekeys_that_are_blocked(void **state)
     struct bytes late = world_rekey(w, &missed, late_buffer); /* the push does not arrive */
     w->policy.teks[w->policy.tek_count++] = missed;
     world_run(w, 10000);
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ASK}); /* as explain does */
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT}); /* as explain does */
     world_run(w, EXPLAIN_WATCH_MS);
     fails_at(w, "Rekeyed", "rekey 1 did not arrive");
     world_run(w, 30000);
@@ -151,7 +151,7 @@ static void rekeys_that_are_blocked(void **state)
     w->policy.teks[w->policy.tek_count++] = world_tek(w, 0x1004, 7200);
     w->seq++;
     world_run(w, 10000);
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ASK});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
     world_run(w, EXPLAIN_WATCH_MS);
     fails_at(w, "Rekeyed", "rekey 2 did not arrive");
     struct tek next = world_tek(w, 0x1003, 7200);
@@ -172,7 +172,7 @@ static void acknowledgements_that_are_blocked(void **state)
         world_run(w, 10000);
     }
     fails_at(w, "Acknowledged", "keeps retransmitting rekey 1 (2 times)");
-    w->agent.transport = REKEY_TRANSPORT_MULTICAST; /* repeated always */
+    w->agent.keys.transport = REKEY_TRANSPORT_MULTICAST; /* repeated always */
     all_is_well(w);
     world_close(w);
 }
@@ -194,7 +194,7 @@ static void only_repeated_loss_is_a_lasting_fault(void **state)
         all_is_well(w);
         w->policy.teks[w->policy.tek_count++] = world_tek(w, 0x1002 + missed, 7200);
         w->seq++;
-        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ASK});
+        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
         world_run(w, 10000);
         fails_at(w, "Rekeyed", "did not arrive");
     }
@@ -211,7 +211,7 @@ static void fragments_that_are_dropped(void **state)
     world_start(w);
     world_run(w, 30000);
     fails_at(w, "Registered", "fragments are dropped in transit");
-    assert_null(strstr(w->agent.failure, "group known"));
+    assert_null(strstr(w->agent.stats.failure, "group known"));
     world_close(w);
 }
 
@@ -226,7 +226,7 @@ static void a_policy_that_this_machine_cannot_do(void **state)
 {
     (void)state;
     struct world *w = world_open(1, 1);
-    w->agent.check = refuses;
+    w->agent.keys.check = refuses;
     world_start(w);
     world_run(w, 20000);
     fails_at(w, "Policy taken", "no such cipher in this kernel");
@@ -245,7 +245,7 @@ static void a_key_that_ended_at_one_member(void **state)
     w->ks[0].dead = true;
     world_run(w, 3700 * 1000);
     fails_at(w, "Key server reachable", "no key server responds");
-    w->agent.stuck = STUCK_NOWHERE; /* nobody has asked since: the keys are what is missing */
+    w->agent.stats.stuck = STUCK_NOWHERE; /* nobody has asked since: the keys are what is missing */
     fails_at(w, "Rekeyed", "all keys have expired");
     world_close(w);
 }

@@ -14,7 +14,7 @@ static void before_the_first_registration_nothing_is_forwarded(void **state)
     assert_true(w->closed);
     w->ks[0].dead = false;
     world_run(w, 70000);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     assert_false(w->closed);
     assert_int_equal(w->selector_count, 2);
     world_close(w);
@@ -95,7 +95,7 @@ static void a_number_that_is_not_ours_is_not_believed(void **state)
     w->policy.time = (struct policy_time){SAT_ATTR_PRIVATE_MIN, 4000, 77000000};
     world_start(w);
     world_run(w, 1000);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     assert_int_equal(w->time_window_ms, 0);
     assert_false(w->clock.set);
     world_close(w);

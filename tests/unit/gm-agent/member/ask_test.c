@@ -37,10 +37,10 @@ static void a_registration_is_followed_by_a_report(void **state)
     world_run(w, 3600000 / 2);
     assert_in_range(w->ks[0].reports, 5, 16);
     assert_int_equal(w->ks[0].exchanges, 1);
-    assert_true(w->agent.clock_known && w->agent.ahead_s == 0);
+    assert_true(w->agent.reports.clock_known && w->agent.reports.ahead_s == 0);
     w->ks[0].ahead_s = -7200; /* the answer has the key server's time */
     world_run(w, 3600000 / 2);
-    assert_int_equal(w->agent.ahead_s, -7200);
+    assert_int_equal(w->agent.reports.ahead_s, -7200);
     world_close(w);
 }
 
@@ -70,15 +70,15 @@ static void a_failure_while_a_report_is_in_flight_is_reported_promptly(void **st
     (void)state;
     struct world *w = world_registered(2);
     world_run(w, 20000);
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ASK});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
     world_run(w, 1);
-    assert_int_not_equal(w->agent.ask.number, 0);
+    assert_int_not_equal(w->agent.reports.awaited, 0);
     w->apply_err = E_IO;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
-    world_run(w, AGENT_ASK_REST_MS + AGENT_ASK_WAIT_MS);
+    world_run(w, GM_REPORT_GAP_MS + GM_REPORT_WAIT_MS);
     assert_int_equal(w->ks[0].report.datapath, REPORT_DATAPATH_FAILED);
     const unsigned reports = w->ks[0].reports;
-    world_run(w, 4 * AGENT_ASK_REST_MS);
+    world_run(w, 4 * GM_REPORT_GAP_MS);
     assert_int_equal(w->ks[0].reports, reports);
     world_close(w);
 }
@@ -89,10 +89,10 @@ static void a_rekey_that_was_lost_is_found_out_within_minutes(void **state)
     struct world *w = world_registered(3);
     world_run(w, 5000);
     miss_a_rekey(w, 0x1002);
-    world_run(w, AGENT_ASK_GAP_MS * 3 / 2 + AGENT_PUSH_WAIT_MS + 5000);
+    world_run(w, REPORT_INTERVAL_MS * 3 / 2 + GM_REKEY_WAIT_MS + 5000);
     assert_int_equal(w->ks[0].registered, 2);
     assert_true(world_receives(w, 0x1001) && world_receives(w, 0x1002));
-    assert_string_equal(w->agent.owed.why, "the group's newest rekey is 1, ours 0");
+    assert_string_equal(w->agent.schedule.why, "the group's newest rekey is 1, ours 0");
     world_run(w, 3600000 / 2);
     assert_int_equal(w->ks[0].registered, 2);
     world_close(w);
@@ -108,10 +108,11 @@ static void reports_do_not_delay_the_registration_before_expiry(void **state)
         miss_a_rekey(w, 0x1002);
         w->ks[0].dead = unreachable;
         if (unreachable)
-            isakmp_sa_close(&w->agent.idle_sa);
-        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ASK});
+            isakmp_sa_close(&w->agent.ike.gdoi_sa);
+        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
         world_run(w, 400);
-        assert_true(unreachable ? registration_active(&w->agent.reg) : w->agent.owed.since_ms != 0);
+        assert_true(unreachable ? registration_active(&w->agent.ike.gdoi_attempt)
+                                : w->agent.schedule.required_ms != 0);
         assert_int_equal(w->agent.stats.attempts, 1);
         world_run(w, 200);
         assert_int_equal(w->agent.stats.attempts, 2);
@@ -150,8 +151,8 @@ static void a_multicast_that_does_not_come_is_named(void **state)
     world_start(w);
     world_run(w, 5000);
     miss_a_rekey(w, 0x1002);
-    world_run(w, AGENT_ASK_GAP_MS * 3 / 2 + AGENT_PUSH_WAIT_MS + 5000);
-    assert_string_equal(w->agent.owed.why,
+    world_run(w, REPORT_INTERVAL_MS * 3 / 2 + GM_REKEY_WAIT_MS + 5000);
+    assert_string_equal(w->agent.schedule.why,
                         "the group's newest rekey is 1, ours 0: not received on 239.1.1.1");
     world_close(w);
 }
@@ -187,7 +188,7 @@ static void a_rekey_that_is_on_its_way_needs_no_registration(void **state)
         world_rekey(w, &next, push_buffer); /* committed, and this member is the last to be sent it */
     network(w, true);
     world_run(w, 1500);
-    assert_true(w->agent.owed.since_ms != 0);
+    assert_true(w->agent.schedule.required_ms != 0);
     world_push(w, push);
     world_run(w, 60000);
     assert_int_equal(w->ks[0].registered, 1);
@@ -203,13 +204,13 @@ static void a_key_server_that_forgot_the_sa_is_asked_under_a_new_one(void **stat
     world_run(w, 10000);
     unsigned reports = w->ks[0].reports;
     isakmp_sa_close(&w->ks[0].sa);
-    world_run(w, AGENT_ASK_GAP_MS * 3 / 2 + 20000);
+    world_run(w, REPORT_INTERVAL_MS * 3 / 2 + 20000);
     assert_int_equal(w->ks[0].exchanges, 2);
     assert_int_equal(w->ks[0].registered, 1);
     assert_int_equal(w->ks[0].reports, reports + 1);
     assert_int_equal(w->agent.stats.attempts, 1);
     miss_a_rekey(w, 0x1002);
-    world_run(w, AGENT_ASK_GAP_MS * 3 / 2 + 10000);
+    world_run(w, REPORT_INTERVAL_MS * 3 / 2 + 10000);
     assert_int_equal(w->ks[0].registered, 2);
     world_close(w);
 }
@@ -222,7 +223,7 @@ static void another_key_server_answers_for_one_that_is_dead(void **state)
     world_run(w, 10000);
     w->ks[0].dead = true;
     miss_a_rekey(w, 0x1002);
-    world_run(w, AGENT_ASK_GAP_MS * 3 / 2 + 60000);
+    world_run(w, REPORT_INTERVAL_MS * 3 / 2 + 60000);
     assert_true(w->ks[1].reports >= 1);
     assert_int_equal(w->ks[1].registered, 1); /* and found it behind */
     assert_true(world_receives(w, 0x1002));
@@ -239,12 +240,12 @@ static void a_dead_key_server_is_waited_for_once(void **state)
         world_run(w, 20000);
         w->ks[0].dead = true;
         miss_a_rekey(w, 0x1002);
-        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_LACKS, .spi = 0x1002});
+        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = 0x1002});
         world_run(w, 13000);
         assert_true(world_receives(w, 0x1002));
         assert_int_equal(w->ks[1].registered, 1);
         w->ks[0].dead = false;
-        world_run(w, 2 * AGENT_QUIET_MS);
+        world_run(w, 2 * GM_SERVER_RECENT_MS);
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_CLEAR});
         world_run(w, 2000);
         assert_int_equal(w->ks[0].registered, 2); /* the first of the list again */
@@ -283,7 +284,7 @@ static void forged_hints_cost_a_question_now_and_then(void **state)
     w->seq--;
     for (unsigned i = 0; i < 600; i++) {
         world_push(w, push);
-        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_LACKS, .spi = 0x6666});
+        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = 0x6666});
         world_run(w, 1000);
     }
     assert_in_range(w->ks[0].reports, reports + 10, reports + 26);
@@ -298,17 +299,17 @@ static void a_hint_that_is_true_brings_the_key_within_seconds(void **state)
     struct world *w = world_registered(9);
     world_run(w, 20000);
     miss_a_rekey(w, 0x1002);
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_LACKS, .spi = 0x1002});
-    world_run(w, AGENT_ASK_WAIT_MS + 10);
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = 0x1002});
+    world_run(w, GM_REPORT_WAIT_MS + 10);
     assert_int_equal(w->ks[0].report.lacks_spi, 0x1002);
     world_run(w, 4000);
     assert_true(world_receives(w, 0x1002));
     world_run(w, 60000);
     w->ks[0].wants_again = true; /* whatever the numbers say: it knows that key */
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_LACKS, .spi = 0x1003});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = 0x1003});
     world_run(w, 2000);
     w->ks[0].wants_again = false;
-    world_run(w, 2 * AGENT_OWED_REST_MS);
+    world_run(w, 2 * GM_REPEAT_MS);
     assert_int_equal(w->ks[0].registered, 3);
     world_close(w);
 }
@@ -318,7 +319,7 @@ static void a_key_that_came_meanwhile_is_not_asked_for(void **state)
 {
     (void)state;
     struct world *w = world_registered(10);
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_LACKS, .spi = w->policy.teks[0].spi});
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = w->policy.teks[0].spi});
     world_run(w, 20000);
     assert_true(w->ks[0].reports >= 1);
     assert_int_equal(w->ks[0].report.lacks_spi, 0);
@@ -338,7 +339,7 @@ static void a_rekey_under_a_key_that_is_not_here_brings_that_key(void **state)
     w->policy.teks[w->policy.tek_count++] = next;
     world_run(w, 10000);
     assert_int_equal(w->ks[0].registered, 2);
-    assert_memory_equal(w->agent.listen.member.kek.spi, w->policy.kek.spi, KEK_SPI_LEN);
+    assert_memory_equal(w->agent.keys.listen.member.kek.spi, w->policy.kek.spi, KEK_SPI_LEN);
     assert_true(world_receives(w, 0x1001) && world_receives(w, 0x1002));
     world_close(w);
 }
@@ -352,9 +353,9 @@ static void a_policy_that_came_with_a_lost_rekey_is_found_out_too(void **state)
     w->policy.selectors[0].dst.bits = 24;
     w->policy.selectors[w->policy.selector_count++] =
         (struct selector){.src = {addr_v4(172, 16, 0, 0), 12}, .dst = {addr_v4(172, 16, 0, 0), 12}};
-    world_run(w, AGENT_ASK_GAP_MS * 3 / 2 + AGENT_PUSH_WAIT_MS + 5000);
-    assert_int_equal(w->agent.selector_count, w->policy.selector_count);
-    assert_int_equal(w->agent.selectors[0].dst.bits, 24);
+    world_run(w, REPORT_INTERVAL_MS * 3 / 2 + GM_REKEY_WAIT_MS + 5000);
+    assert_int_equal(w->agent.keys.selector_count, w->policy.selector_count);
+    assert_int_equal(w->agent.keys.selectors[0].dst.bits, 24);
     world_close(w);
 }
 
@@ -365,7 +366,7 @@ static void one_that_knows_no_questions_gets_a_registration_in_ten_minutes(void 
     w->ks[0].foreign = true;
     world_start(w);
     for (unsigned i = 0; i < 1800; i++) {
-        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_LACKS});
+        world_event(w, &(struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI});
         world_run(w, 1000);
         if (i == 50) /* others still get what was before the registration */
             assert_int_equal(w->ks[0].registered, 1);

@@ -40,8 +40,8 @@ static void a_gap_between_two_rekeys_makes_it_register(void **state)
     assert_int_equal(w->acks.count, 1); /* that one is installed */
     assert_int_equal(w->out_spi, 0x1001);
     assert_int_equal(event_count(EV_GM_BEHIND), behind + 1);
-    assert_string_equal(w->agent.owed.why, "rekey 2 arrived after 0: a rekey was missed");
-    world_run(w, AGENT_DELETE_JITTER_MS + 1000);
+    assert_string_equal(w->agent.schedule.why, "rekey 2 arrived after 0: a rekey was missed");
+    world_run(w, GM_SPREAD_MS + 1000);
     assert_int_equal(w->ks[0].registered, 2);
     assert_true(world_receives(w, 0x1001) && world_receives(w, 0x1002) && world_receives(w, 0x1003));
     world_run(w, 600000);
@@ -54,10 +54,10 @@ static void without_a_sender_id_that_is_left_it_registers_once(void **state)
 {
     (void)state;
     struct world *w = world_registered(1);
-    w->agent.sid_bits = 8;
+    w->agent.keys.sid_bits = 8;
     w->apply_err = E_FULL;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
-    assert_string_equal(w->agent.owed.why, "sender IDs exhausted");
+    assert_string_equal(w->agent.schedule.why, "sender IDs exhausted");
     world_run(w, 10000);
     assert_int_equal(w->ks[0].registered, 2);
     world_run(w, 60000); /* new ones did not help */
@@ -73,7 +73,7 @@ static void sender_ids_that_helped_are_asked_for_again_at_once(void **state)
     (void)state;
     struct world *w = world_registered(1);
     for (unsigned i = 2; i < 6; i++) {
-        w->agent.sid_bits = 8;
+        w->agent.keys.sid_bits = 8;
         w->full_until = i;
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
         world_run(w, 2000);
@@ -90,11 +90,11 @@ static void a_rekey_key_that_is_told_after_its_end_ends_again(void **state)
     struct bytes end = delete_kek(w);
     world_push(w, end);
     w->seq--;
-    world_run(w, AGENT_DELETE_JITTER_MS + 1000);
+    world_run(w, GM_SPREAD_MS + 1000);
     assert_int_equal(w->ks[0].registered, 2);
     w->seq++;
     world_push(w, end);
-    world_run(w, AGENT_DELETE_JITTER_MS + 1000);
+    world_run(w, GM_SPREAD_MS + 1000);
     assert_int_equal(w->ks[0].registered, 3);
     world_close(w);
 }
@@ -114,7 +114,7 @@ static void the_last_number_with_other_keys_is_not_acknowledged(void **state)
     world_run(w, 100);
     assert_int_equal(w->acks.count, 1);
     assert_false(world_receives(w, 0x1003));
-    world_run(w, AGENT_DELETE_JITTER_MS + 1000);
+    world_run(w, GM_SPREAD_MS + 1000);
     assert_int_equal(w->ks[0].registered, 2);
     assert_true(world_receives(w, 0x1002) && world_receives(w, 0x1003));
     world_push(w, other); /* the server repeats it: now all of it is here */
@@ -136,15 +136,15 @@ static void without_its_rekey_key_it_goes_on_and_registers(void **state)
     world_push(w, delete_kek(w));
     world_run(w, 10);
     assert_int_equal(w->acks.count, 1);
-    assert_false(w->agent.listen.active);
+    assert_false(w->agent.keys.listen.active);
     assert_int_equal(w->out_spi, 0x1001);
     assert_int_equal(w->sid, sid);
     assert_int_equal(w->ks[0].registered, 1);
     w->policy.kek = world_kek(w, 86400);
     w->policy.teks[w->policy.tek_count++] = world_gcm_tek(w, 0x1002, 7200);
-    world_run(w, AGENT_DELETE_JITTER_MS + 1000);
+    world_run(w, GM_SPREAD_MS + 1000);
     assert_int_equal(w->ks[0].registered, 2);
-    assert_true(w->agent.listen.active);
+    assert_true(w->agent.keys.listen.active);
     assert_true(w->sid != sid);
     assert_int_equal(w->out_spi, 0x1001); /* the new one when its delay has ended */
     world_run(w, 15000);
@@ -191,14 +191,14 @@ static void those_that_hear_it_by_multicast_spread_themselves(void **state)
         push_to_group(w, delete_kek(w));
         w->policy.kek = world_kek(w, 86400);
         uint64_t begun_ms = w->now_ms;
-        world_run(w, AGENT_GROUP_SPREAD_MS + 1000);
+        world_run(w, GM_GROUP_SPREAD_MS + 1000);
         assert_int_equal(w->ks[0].registered, 2);
-        uint64_t wait_ms = w->agent.registered_ms - begun_ms;
+        uint64_t wait_ms = w->agent.keys.registered_ms - begun_ms;
         first_ms = wait_ms < first_ms ? wait_ms : first_ms;
         last_ms = wait_ms > last_ms ? wait_ms : last_ms;
         world_close(w);
     }
-    assert_true(last_ms - first_ms > AGENT_GROUP_SPREAD_MS / 2);
+    assert_true(last_ms - first_ms > GM_GROUP_SPREAD_MS / 2);
 }
 
 /* "clear members G1", and "clear members G1 now" before its turn to register has come. */
@@ -213,10 +213,10 @@ static void one_that_was_called_hears_that_all_keys_are_gone(void **state)
         w->policy.teks[0] = world_tek(w, 0x1002, 3600);
         push_to_group(w, delete_by(w, &before, true));
         assert_false(w->has_out);
-        world_run(w, AGENT_DELETE_JITTER_MS + 1000);
+        world_run(w, GM_SPREAD_MS + 1000);
         assert_int_equal(w->ks[0].registered, 2);
         assert_int_equal(w->out_spi, 0x1002);
-        world_run(w, AGENT_GROUP_SPREAD_MS);
+        world_run(w, GM_GROUP_SPREAD_MS);
         assert_int_equal(w->ks[0].registered, 2);
         world_close(w);
     }
@@ -237,11 +237,11 @@ static void the_end_of_the_rekey_key_ends_its_rest(void **state)
                 world_run(w, 100);
             world_run(w, 100);
         }
-        assert_true(w->agent.next_round_ms > w->now_ms + AGENT_DELETE_JITTER_MS);
+        assert_true(w->agent.schedule.next_round_ms > w->now_ms + GM_SPREAD_MS);
         unsigned registered = w->ks[0].registered;
         world_push(w, delete_kek(w));
         w->policy.kek = world_kek(w, 86400);
-        world_run(w, AGENT_DELETE_JITTER_MS + 1000);
+        world_run(w, GM_SPREAD_MS + 1000);
         assert_int_equal(w->ks[0].registered, registered + 1);
         world_close(w);
     }
@@ -267,7 +267,7 @@ static void an_answer_with_a_deleted_rekey_key_is_not_taken(void **state)
 {
     (void)state;
     struct world *w = world_registered(4);
-    world_run(w, w->agent.reregister_ms - w->now_ms);
+    world_run(w, w->agent.schedule.refresh_ms - w->now_ms);
     for (unsigned i = 0; i < 10000 && w->ks[0].registered < 2; i++)
         world_run(w, 1);
     for (size_t i = 0; i < WORLD_FLIGHT_MAX; i++)
@@ -275,14 +275,14 @@ static void an_answer_with_a_deleted_rekey_key_is_not_taken(void **state)
             w->flights[i].due_ms += 300;
     world_push(w, delete_kek(w));
     world_run(w, 100);
-    assert_false(w->agent.listen.active);
+    assert_false(w->agent.keys.listen.active);
     w->policy.kek = world_kek(w, 86400);
     world_run(w, 250); /* now the answer is here */
-    assert_int_equal(w->agent.reg.state, REGISTRATION_IDLE);
-    assert_false(w->agent.listen.active);
-    world_run(w, 2 * AGENT_DELETE_JITTER_MS + AGENT_OWED_REST_MS);
+    assert_int_equal(w->agent.ike.gdoi_attempt.state, REGISTRATION_IDLE);
+    assert_false(w->agent.keys.listen.active);
+    world_run(w, 2 * GM_SPREAD_MS + GM_REPEAT_MS);
     assert_int_equal(w->ks[0].registered, 3);
-    assert_memory_equal(w->agent.listen.member.kek.spi, w->policy.kek.spi, KEK_SPI_LEN);
+    assert_memory_equal(w->agent.keys.listen.member.kek.spi, w->policy.kek.spi, KEK_SPI_LEN);
     world_close(w);
 }
 
@@ -291,7 +291,7 @@ static void an_answer_with_a_deleted_rekey_key_is_not_taken(void **state)
 static void a_rekey_does_not_cancel_what_is_owed(void **state)
 {
     (void)state;
-    for (uint64_t wait_ms = 0; wait_ms <= AGENT_DELETE_JITTER_MS; wait_ms += 250) {
+    for (uint64_t wait_ms = 0; wait_ms <= GM_SPREAD_MS; wait_ms += 250) {
         struct world *w = world_registered(40 + wait_ms);
         struct tek next = world_gcm_tek(w, 0x1002, 3600), third = world_gcm_tek(w, 0x1003, 3600);
         world_push(w, world_rekey(w, &next, push_buffer));
@@ -300,7 +300,7 @@ static void a_rekey_does_not_cancel_what_is_owed(void **state)
         world_run(w, 10 + wait_ms);
         world_push(w, world_rekey(w, &third, push_buffer));
         w->policy.teks[w->policy.tek_count++] = third;
-        world_run(w, 2 * AGENT_DELETE_JITTER_MS + 2000);
+        world_run(w, 2 * GM_SPREAD_MS + 2000);
         assert_int_equal(w->sid_count, 1);
         assert_in_range(w->ks[0].registered, 2, 3);
         world_run(w, 20000);
@@ -321,14 +321,14 @@ static void an_answer_that_a_rekey_overtook_is_followed_at_once(void **state)
         w->seq += 1;
         world_push(w, world_rekey(w, &third, push_buffer));
         w->policy.teks[w->policy.tek_count++] = third;
-        for (unsigned i = 0; i <= AGENT_DELETE_JITTER_MS && !registration_active(&w->agent.reg); i++)
+        for (unsigned i = 0; i <= GM_SPREAD_MS && !registration_active(&w->agent.ike.gdoi_attempt); i++)
             world_run(w, 1);
-        assert_true(registration_active(&w->agent.reg));
+        assert_true(registration_active(&w->agent.ike.gdoi_attempt));
         world_run(w, wait_ms);
         world_put(w, &w->ks[0].address, &w->config.local, world_rekey(w, &fourth, push_buffer),
                   w->now_ms); /* faster than the answer */
         w->policy.teks[w->policy.tek_count++] = fourth;
-        world_run(w, 2 * AGENT_DELETE_JITTER_MS + 2000);
+        world_run(w, 2 * GM_SPREAD_MS + 2000);
         if (!world_receives(w, 0x1002))
             fail_msg("not after a rekey at %llu ms", (unsigned long long)wait_ms);
         world_close(w);
@@ -358,12 +358,12 @@ static void numbers_that_begin_anew_under_a_new_kek_are_no_gap(void **state)
     struct world *w = world_registered(6);
     struct tek next = world_tek(w, 0x1002, 7200);
     w->seq = 8;
-    w->agent.listen.member.last_seq = 8;
+    w->agent.keys.listen.member.last_seq = 8;
     world_push(w, world_rekey_kek(w, push_buffer));
     world_run(w, 100);
     w->seq = 0; /* RFC 6407 5.7 */
     world_push(w, world_rekey(w, &next, push_buffer));
-    world_run(w, AGENT_DELETE_JITTER_MS + 1000);
+    world_run(w, GM_SPREAD_MS + 1000);
     assert_true(world_receives(w, 0x1002));
     assert_int_equal(w->acks.count, 2);
     assert_int_equal(w->ks[0].registered, 1);

@@ -204,9 +204,9 @@ static void it_registers_with_a_certificate(void **state)
     struct world *w = open_world(&server, &root);
     world_start(w);
     world_run(w, 1000);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     assert_int_equal(w->ks[0].registered, 1);
-    assert_int_equal(w->agent.idle_sa.suite.auth, IKE_AUTH_ECDSA_256);
+    assert_int_equal(w->agent.ike.gdoi_sa.suite.auth, IKE_AUTH_ECDSA_256);
     close_world(w);
 }
 
@@ -217,14 +217,14 @@ static void an_unset_clock_is_replaced_by_the_last_server_time(void **state)
     w->clock_unset = true;
     world_start(w);
     world_run(w, 30000);
-    assert_false(w->agent.registered);
+    assert_false(w->agent.keys.registered);
     w->clock_unset = false;
     world_run(w, 60000);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     w->clock_unset = true;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_CLEAR});
     world_run(w, 2000);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     w->agent.learned.server_time_s = UINT32_MAX; /* A wrong server clock must not override a good one. */
     assert_int_equal(learned_time_s(&w->agent.learned, &w->config, WORLD_NOW_S), WORLD_NOW_S);
     close_world(w);
@@ -237,12 +237,12 @@ static void it_gives_nothing_to_a_member_that_poses_as_the_server(void **state)
     struct world *w = open_world(&member, &root);
     world_start(w);
     world_run(w, 9000);
-    assert_false(w->agent.registered);
-    assert_int_equal(w->agent.reg.last_error, E_CERT_ID);
+    assert_false(w->agent.keys.registered);
+    assert_int_equal(w->agent.ike.gdoi_attempt.last_error, E_CERT_ID);
     world_run(w, 3000);
     assert_int_equal(w->ks[0].registered, 0);
     assert_true(
-        endpoint_equal(&w->agent.registered_with, &w->ks[1].address)); /* known by a name of its own */
+        endpoint_equal(&w->agent.keys.registered_with, &w->ks[1].address)); /* known by a name of its own */
     close_world(w);
 }
 
@@ -254,9 +254,9 @@ static void a_server_that_does_not_trust_it_says_so(void **state)
     struct world *w = open_world(&server, &other);
     world_start(w);
     world_run(w, 500);
-    assert_int_equal(w->agent.reg.hint, NOTIFY_INVALID_CERT_AUTHORITY);
+    assert_int_equal(w->agent.ike.gdoi_attempt.hint, NOTIFY_INVALID_CERT_AUTHORITY);
     world_run(w, 3000);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     assert_int_equal(w->ks[0].registered, 0);
     close_world(w);
     pki_close(&other);
@@ -272,9 +272,9 @@ static void every_allocation_of_a_registration_may_fail(void **state)
             w->fault_step = step;
             w->fault_at = at;
             world_start(w);
-            for (unsigned i = 0; i < 60 && !w->agent.registered; i++)
+            for (unsigned i = 0; i < 60 && !w->agent.keys.registered; i++)
                 world_run(w, 1000);
-            assert_true(w->agent.registered);
+            assert_true(w->agent.keys.registered);
             bool hit = w->fault_hit;
             close_world(w);
             if (!hit)

@@ -88,7 +88,7 @@ static void a_removed_server_is_forgotten(void **state)
     assert_int_equal(w->config.server_count, 2);
     assert_int_equal(gm_config_terms(&w->config, &w->ks[1].address).server.type, ID_FQDN);
     w->cluster.count = 1;
-    world_run(w, 2 * (uint64_t)AGENT_ASK_GAP_MS);
+    world_run(w, 2 * (uint64_t)REPORT_INTERVAL_MS);
     learned_extend_servers(&w->agent.learned, &w->config);
     assert_int_equal(w->config.server_count, 1);
     assert_false(passes(w, IPPROTO_UDP, "10.9.9.9:848", "10.1.12.2:848"));
@@ -101,7 +101,7 @@ static void a_second_cluster_does_not_displace_the_first(void **state)
     (void)state;
     struct world *w = with_cluster();
     w->cluster = (struct server_list){.servers = {{.gdoi = at("10.2.0.1:848")}}, .count = 1};
-    world_run(w, 4 * (uint64_t)AGENT_ASK_GAP_MS);
+    world_run(w, 4 * (uint64_t)REPORT_INTERVAL_MS);
     assert_true(passes(w, IPPROTO_UDP, "10.9.9.9:848", "10.2.0.1:848"));
     assert_true(passes(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.12.2:8481"));
     w->config.learn_servers = false;
@@ -182,7 +182,7 @@ static void a_slow_link_repeats_only_the_first_message(void **state)
         w->delay_ms = 0;
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_CLEAR});
         world_run(w, 30000);
-        assert_int_equal(w->agent.rto_ms, w->config.retransmit_ms);
+        assert_int_equal(w->agent.ike.rto_ms, w->config.retransmit_ms);
         world_close(w);
     }
 }

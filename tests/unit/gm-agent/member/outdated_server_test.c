@@ -1,7 +1,7 @@
 /* The member's first server is cut off from the others and serves old keys. */
 #include "tests/unit/gm-agent/world.h"
 
-enum { OLD_SPI = 0x1001, NEW_SPI = 0x1002, ROUND_MS = AGENT_DELETE_JITTER_MS + 1000, TIMEOUTS_MS = 25000 };
+enum { OLD_SPI = 0x1001, NEW_SPI = 0x1002, ROUND_MS = GM_SPREAD_MS + 1000, TIMEOUTS_MS = 25000 };
 
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
 static struct group_policy old_policy;
@@ -41,13 +41,13 @@ static void reset_group(struct world *w, bool notify)
 
 static bool has_kek(const struct world *w, const struct group_policy *policy)
 {
-    return w->agent.listen.active &&
-           memcmp(w->agent.listen.member.kek.spi, policy->kek.spi, KEK_SPI_LEN) == 0;
+    return w->agent.keys.listen.active &&
+           memcmp(w->agent.keys.listen.member.kek.spi, policy->kek.spi, KEK_SPI_LEN) == 0;
 }
 
 static void register_again(struct world *w)
 {
-    w->agent.reregister_ms = w->now_ms;
+    w->agent.schedule.refresh_ms = w->now_ms;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_TIMER});
     world_run(w, 2000);
 }
@@ -91,7 +91,7 @@ static void a_later_registration_does_not_return_to_old_keys(void **state)
     reset_group(w, false);
     w->ks[0].dead = true;
     register_again(w);
-    world_run(w, 2 * (uint64_t)AGENT_QUIET_MS);
+    world_run(w, 2 * (uint64_t)GM_SERVER_RECENT_MS);
     assert_false(world_receives(w, OLD_SPI));
     w->ks[0].dead = false;
     register_again(w);
@@ -113,7 +113,7 @@ static void a_server_that_lacks_a_rekey_is_passed_over(void **state)
         w->ks[1].old_seq--;
         register_again(w);
         /* The numbers of other implementations are not compared. */
-        assert_true(endpoint_equal(&w->agent.registered_with, &w->ks[foreign ? 0 : 2].address));
+        assert_true(endpoint_equal(&w->agent.keys.registered_with, &w->ks[foreign ? 0 : 2].address));
         world_close(w);
     }
 }
@@ -174,8 +174,8 @@ static void a_restored_primary_that_asks_for_a_registration_gets_it_at_once(void
     w->ks[0].wants_again = w->ks[1].dead = w->ks[2].dead = true;
     reset_group(w, false);
     w->seq = 1;
-    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_ASK});
-    world_run(w, AGENT_ASK_REST_MS + 2000);
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
+    world_run(w, GM_REPORT_GAP_MS + 2000);
     assert_true(has_kek(w, &w->policy));
     world_close(w);
 }

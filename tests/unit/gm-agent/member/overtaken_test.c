@@ -9,7 +9,7 @@ static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
 /* Runs until the member's second registration has its message 4 in the air, which is then held back. */
 static void hold_message_4(struct world *w)
 {
-    world_run(w, w->agent.reregister_ms - w->now_ms);
+    world_run(w, w->agent.schedule.refresh_ms - w->now_ms);
     for (unsigned i = 0; i < 10000 && w->ks[0].registered < 2; i++)
         world_run(w, 1);
     assert_int_equal(w->ks[0].registered, 2);
@@ -48,8 +48,8 @@ static void overtake(uint64_t seed, bool new_kek)
     world_run(w, 100); /* the push is taken */
     assert_true(world_receives(w, 0x2001));
     world_run(w, 1000); /* now message 4 arrives */
-    assert_int_equal(w->agent.reg.state, REGISTRATION_IDLE);
-    assert_int_equal(w->agent.listen.member.last_seq, w->seq);
+    assert_int_equal(w->agent.ike.gdoi_attempt.state, REGISTRATION_IDLE);
+    assert_int_equal(w->agent.keys.listen.member.last_seq, w->seq);
     assert_true(world_receives(w, 0x2001));
     struct tek next = world_tek(w, 0x2002, 3600);
     world_push(w, world_rekey(w, &next, buffer)); /* the next one is understood */
@@ -82,11 +82,11 @@ static void a_server_that_begins_anew_is_followed(void **state)
     world_run(w, 100);
     w->policy.kek = world_kek(w, 86400);
     w->seq = 0;
-    world_run(w, w->agent.reregister_ms - w->now_ms);
+    world_run(w, w->agent.schedule.refresh_ms - w->now_ms);
     world_run(w, 10000);
     assert_int_equal(w->ks[0].registered, 2);
-    assert_memory_equal(w->agent.listen.member.kek.spi, w->policy.kek.spi, KEK_SPI_LEN);
-    assert_int_equal(w->agent.listen.member.last_seq, 0);
+    assert_memory_equal(w->agent.keys.listen.member.kek.spi, w->policy.kek.spi, KEK_SPI_LEN);
+    assert_int_equal(w->agent.keys.listen.member.last_seq, 0);
     world_close(w);
 }
 

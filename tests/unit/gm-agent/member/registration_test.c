@@ -1,6 +1,5 @@
 /* A member registers: with servers that answer, are dead, refuse, have another secret; over a lossy network.
  */
-#include "gm-agent/member/agent_parts.h"
 #include "tests/unit/gm-agent/world.h"
 
 static void it_registers_and_gets_policy_and_keys(void **state)
@@ -12,7 +11,7 @@ static void it_registers_and_gets_policy_and_keys(void **state)
     struct world *w = world_open(1, 1);
     world_start(w);
     world_run(w, 1000);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     assert_int_equal(w->ks[0].registered, 1);
     assert_int_equal(w->agent.stats.attempts, 1);
     assert_true(w->has_out);
@@ -32,8 +31,8 @@ static void it_goes_on_to_the_next_server_when_one_is_dead(void **state)
     w->ks[0].dead = w->ks[1].dead = true;
     world_start(w);
     world_run(w, 2 * 10000 + 1000);
-    assert_true(w->agent.registered);
-    assert_true(endpoint_equal(&w->agent.registered_with, &w->ks[2].address));
+    assert_true(w->agent.keys.registered);
+    assert_true(endpoint_equal(&w->agent.keys.registered_with, &w->ks[2].address));
     assert_int_equal(event_count(EV_GM_KS_DEAD), dead + 2);
     assert_int_equal(w->agent.stats.attempts, 3);
     world_close(w);
@@ -46,11 +45,18 @@ static struct world *world_trying_second_server(uint64_t seed)
     world_start(w);
     world_run(w, 30000);
     w->ks[0].dead = w->ks[1].dead = w->ks[2].dead = true;
-    agent_round_at(&w->agent, w->now_ms, w->now_ms);
+    w->agent.schedule.next_round_ms = w->now_ms;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_TIMER});
     world_run(w, 11000);
-    assert_int_equal(w->agent.server, 1);
+    assert_int_equal(w->agent.servers.current, 1);
     return w;
+}
+
+/* These servers speak only GDOI, so the G-IKEv2 hint is passed directly to the server selection. */
+static void hint_from_first_server(struct world *w)
+{
+    w->agent.env.now_ms = w->now_ms;
+    gm_servers_note_hint(&w->agent.servers, 0);
 }
 
 static void a_server_that_sends_a_liveness_hint_is_retried_in_the_same_round(void **state)
@@ -58,7 +64,7 @@ static void a_server_that_sends_a_liveness_hint_is_retried_in_the_same_round(voi
     (void)state;
     struct world *w = world_trying_second_server(2);
     w->ks[0].dead = false;
-    agent_note_prompt(&w->agent, &w->ks[0].address.addr, w->now_ms);
+    hint_from_first_server(w);
     world_run(w, 10000);
     assert_int_equal(w->ks[0].registered, 2);
     world_close(w);
@@ -70,7 +76,7 @@ static void forged_liveness_hints_do_not_keep_a_round_from_reaching_a_live_serve
     struct world *w = world_trying_second_server(2);
     w->ks[2].dead = false;
     for (int second = 0; second < 21; second++) {
-        agent_note_prompt(&w->agent, &w->ks[0].address.addr, w->now_ms);
+        hint_from_first_server(w);
         world_run(w, 1000);
     }
     assert_int_equal(w->ks[2].registered, 1);
@@ -87,8 +93,8 @@ static void a_wrong_secret_fails_and_names_the_secret(void **state)
     world_run(w, 12000);
     assert_int_equal(event_count(EV_GM_REGISTRATION_FAILED), failed + 1);
     assert_int_equal(event_count(EV_IKMP_MODE_FAILURE), mode + 1);
-    assert_true(w->agent.registered);
-    assert_true(endpoint_equal(&w->agent.registered_with, &w->ks[1].address));
+    assert_true(w->agent.keys.registered);
+    assert_true(endpoint_equal(&w->agent.keys.registered_with, &w->ks[1].address));
     world_close(w);
 }
 
@@ -101,7 +107,7 @@ static void a_server_that_refuses_is_left_at_once(void **state)
     world_start(w);
     world_run(w, 1000); /* long before any time-out */
     assert_int_equal(event_count(EV_GM_REGISTRATION_FAILED), failed + 1);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     world_close(w);
 }
 
@@ -115,7 +121,7 @@ static void a_clear_refusal_is_only_a_hint(void **state)
     assert_int_equal(w->agent.stats.failures, 0);
     world_run(w, 1000);
     assert_int_equal(w->agent.stats.failures, 1);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     world_close(w);
 }
 
@@ -128,9 +134,9 @@ static void lost_doubled_and_reordered_messages_do_no_harm(void **state)
         w->double_per_mille = 250;
         w->extra_latency_ms = 300;
         world_start(w);
-        for (unsigned i = 0; i < 60 && !w->agent.registered; i++)
+        for (unsigned i = 0; i < 60 && !w->agent.keys.registered; i++)
             world_run(w, 10000);
-        if (!w->agent.registered)
+        if (!w->agent.keys.registered)
             fail_msg("seed %llu: not registered in 10 minutes", (unsigned long long)seed);
         assert_int_equal(w->out_spi, 0x1001);
         world_close(w);
@@ -181,10 +187,10 @@ static void a_server_that_comes_back_is_found(void **state)
     w->ks[0].dead = w->ks[1].dead = true;
     world_start(w);
     world_run(w, 300000);
-    assert_false(w->agent.registered);
+    assert_false(w->agent.keys.registered);
     w->ks[1].dead = false;
     world_run(w, 75000 + 20000);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     world_close(w);
 }
 
@@ -322,8 +328,8 @@ static void noise_on_the_port_is_counted_and_changes_nothing(void **state)
             noise[26] = (uint8_t)(len >> 8);
             noise[27] = (uint8_t)len;
             if (i % 4 == 0)
-                memcpy(noise, w->agent.idle_sa.cookie_i, COOKIE_LEN),
-                    memcpy(noise + 8, w->agent.idle_sa.cookie_r, COOKIE_LEN);
+                memcpy(noise, w->agent.ike.gdoi_sa.cookie_i, COOKIE_LEN),
+                    memcpy(noise + 8, w->agent.ike.gdoi_sa.cookie_r, COOKIE_LEN);
             if (i % 6 == 0)
                 memcpy(noise, w->policy.kek.spi, KEK_SPI_LEN);
         }
@@ -332,7 +338,7 @@ static void noise_on_the_port_is_counted_and_changes_nothing(void **state)
     }
     assert_true(w->agent.stats.strays > 500);
     assert_int_equal(w->out_spi, 0x1001);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     world_close(w);
 }
 
@@ -344,7 +350,7 @@ static void counter_mode_keys_come_with_a_sender_id(void **state)
     w->policy.sid_bits = 8;
     world_start(w);
     world_run(w, 1000);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     assert_int_equal(w->sid_count, 1);
     uint32_t first = w->sid;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_CLEAR});
@@ -367,7 +373,7 @@ static void running_out_of_memory_at_any_point_only_costs_a_try(void **state)
             w->fault_at = at;
             world_start(w);
             world_run(w, 30000);
-            assert_true(w->agent.registered);
+            assert_true(w->agent.keys.registered);
             struct tek next = world_tek(w, 0x1002, 3600);
             struct bytes push = world_rekey(w, &next, buffer);
             for (unsigned i = 0; i < 3; i++) { /* as a key server repeats it */

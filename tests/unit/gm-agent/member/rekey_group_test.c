@@ -28,7 +28,7 @@ static struct world *world_of_group(uint64_t seed)
     w->policy.rekey_dst = group;
     world_start(w);
     world_run(w, 1000);
-    assert_true(w->agent.registered);
+    assert_true(w->agent.keys.registered);
     return w;
 }
 
@@ -77,7 +77,7 @@ static void without_a_kek_there_is_no_group_to_listen_to(void **state)
 {
     (void)state;
     struct world *w = world_of_group(3);
-    rekey_listen_drop(&w->agent.listen); /* as at its end */
+    rekey_listen_drop(&w->agent.keys.listen); /* as at its end */
     assert_int_equal(agent_rekey_group(&w->agent).addr.family, 0);
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_CLEAR});
     world_run(w, 5000);
@@ -96,7 +96,7 @@ static void a_multicast_is_answered_within_its_jitter_and_not_by_all_at_once(voi
         struct tek next = world_tek(w, 0x1002, 3600);
         uint64_t sent_ms = w->now_ms;
         world_cast(w, world_rekey(w, &next, push_buffer));
-        while (w->acks.count == 0 && w->now_ms < sent_ms + 2 * AGENT_GROUP_JITTER_MS)
+        while (w->acks.count == 0 && w->now_ms < sent_ms + 2 * GM_ACK_JITTER_MS)
             world_run(w, 10);
         uint64_t took_ms = w->now_ms - sent_ms;
         assert_int_equal(w->acks.count, 1);
@@ -104,8 +104,8 @@ static void a_multicast_is_answered_within_its_jitter_and_not_by_all_at_once(voi
         latest_ms = took_ms > latest_ms ? took_ms : latest_ms;
         world_close(w);
     }
-    assert_true(latest_ms <= AGENT_GROUP_JITTER_MS + 100);
-    assert_true(latest_ms - earliest_ms > AGENT_GROUP_JITTER_MS / 2);
+    assert_true(latest_ms <= GM_ACK_JITTER_MS + 100);
+    assert_true(latest_ms - earliest_ms > GM_ACK_JITTER_MS / 2);
 }
 
 int main(void)

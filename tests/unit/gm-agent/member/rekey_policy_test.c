@@ -1,6 +1,5 @@
 /* Rekeys that delete, replace or change what is protected, and the registrations that they make needful or
  * needless. */
-#include "gm-agent/member/agent_parts.h"
 #include "tests/unit/gm-agent/world.h"
 
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
@@ -20,8 +19,8 @@ static struct bytes deletes_only(struct world *w, bool teks, bool kek, uint8_t o
 /* Passes the content of a GSA_INBAND_REKEY to the member. Returns why it was refused, or NULL. */
 static const char *in_band(struct world *w, struct push_received *message)
 {
-    static struct agent_effects effects;
-    return agent_on_in_band(&w->agent, message, NULL, w->now_ms, &effects);
+    w->agent.env.now_ms = w->now_ms;
+    return gm_rekey_on_in_band(&w->agent, message, E_OK);
 }
 
 static void deleted_keys_are_dropped_and_asked_for_again_with_jitter(void **state)
@@ -34,19 +33,19 @@ static void deleted_keys_are_dropped_and_asked_for_again_with_jitter(void **stat
         world_run(w, 7);
         assert_false(w->has_out);
         assert_int_equal(w->in_count, 0);
-        assert_false(w->agent.listen.active);
+        assert_false(w->agent.keys.listen.active);
         assert_int_equal(w->ks[0].registered, 1);
         uint64_t begun_ms = w->now_ms;
-        world_run(w, AGENT_DELETE_JITTER_MS + 2000);
+        world_run(w, GM_SPREAD_MS + 2000);
         assert_int_equal(w->acks.count, 1); /* also for the KEK that it deletes (RFC 8263) */
         assert_int_equal(w->ks[0].registered, 2);
         assert_true(w->has_out);
-        uint64_t wait_ms = w->agent.registered_ms - begun_ms;
+        uint64_t wait_ms = w->agent.keys.registered_ms - begun_ms;
         first_ms = wait_ms < first_ms ? wait_ms : first_ms;
         last_ms = wait_ms > last_ms ? wait_ms : last_ms;
         world_close(w);
     }
-    assert_true(last_ms - first_ms > AGENT_DELETE_JITTER_MS / 4); /* ten members do not come at once */
+    assert_true(last_ms - first_ms > GM_SPREAD_MS / 4); /* ten members do not come at once */
 }
 
 /* Others hear of a deletion a little later than this member, and send on the key until then. */
@@ -117,7 +116,7 @@ static void a_policy_that_we_cannot_do_is_refused_whole(void **state)
     world_push(w, writer_bytes(&writer)); /* nobody acknowledged it, so it comes again */
     world_run(w, 100);
     assert_int_equal(w->ks[0].refusals, 1);
-    world_run(w, AGENT_REFUSAL_GAP_MS);
+    world_run(w, GM_REFUSAL_GAP_MS);
     world_push(w, writer_bytes(&writer));
     world_run(w, 100);
     assert_int_equal(w->ks[0].refusals, 2);
@@ -164,13 +163,13 @@ static void a_registration_with_a_policy_that_we_cannot_do_is_told_to_its_server
     w->policy.selectors[0] = world_selector("2001:db8:1::/48", "ff05::/16");
     world_start(w);
     world_run(w, 3600000);
-    assert_false(w->agent.registered);
+    assert_false(w->agent.keys.registered);
     assert_true(w->closed && w->ipv6_closed);
     assert_int_equal(w->ks[0].refusals, w->ks[0].registered); /* each time, but never in a loop */
     assert_in_range(w->ks[0].refusals, 5, 14);
     w->policy.selectors[0] = world_selector("10.1.0.0/16", "10.2.0.0/16");
-    world_run(w, AGENT_UNSUPPORTED_RETRY_MS);
-    assert_true(w->agent.registered);
+    world_run(w, GM_UNSUPPORTED_RETRY_MS);
+    assert_true(w->agent.keys.registered);
     world_close(w);
 }
 
@@ -187,7 +186,7 @@ static void a_counter_mode_key_by_rekey_makes_it_register_for_a_sender_id(void *
     world_run(w, 100);
     assert_int_equal(w->acks.count, 1);
     assert_int_equal(w->out_spi, 0x1001);
-    world_run(w, AGENT_DELETE_JITTER_MS + 1000); /* before ATD has passed */
+    world_run(w, GM_SPREAD_MS + 1000); /* before ATD has passed */
     assert_int_equal(w->ks[0].registered, 2);
     assert_int_equal(w->sid_count, 1);
     assert_int_equal(w->out_spi, 0x1001);
@@ -216,12 +215,12 @@ static void sender_ids_of_the_registration_hold_for_later_keys(void **state)
     w->policy.teks[w->policy.tek_count++] = next;
     w->policy.sid_bits = 8;
     world_push(w, push);
-    world_run(w, AGENT_DELETE_JITTER_MS + 1000);
+    world_run(w, GM_SPREAD_MS + 1000);
     assert_int_equal(w->ks[0].registered, 2);
     assert_int_equal(w->sid_count, 1);
     unsigned acks = w->acks.count;
     uint64_t failures = event_count(EV_GDOI_REKEY_FAILURE);
-    w->agent.check = wants_sender_ids;
+    w->agent.keys.check = wants_sender_ids;
     world_push(w, world_rekey(w, &third, push_buffer));
     world_run(w, 100);
     assert_int_equal(event_count(EV_GDOI_REKEY_FAILURE), failures);
@@ -229,7 +228,7 @@ static void sender_ids_of_the_registration_hold_for_later_keys(void **state)
     struct push_received message = {.has_policy = true, .policy.tek_count = 1};
     message.policy.teks[0] = world_gcm_tek(w, 0x2004, 3600);
     assert_null(in_band(w, &message));
-    assert_true(tek_table_has(&w->agent.teks, &message.policy.teks[0]));
+    assert_true(tek_table_has(&w->agent.keys.teks, &message.policy.teks[0]));
     world_close(w);
 }
 
@@ -239,9 +238,9 @@ static void an_in_band_delete_with_spi_0_ends_the_rekey_sa_and_the_member_regist
     (void)state;
     struct world *w = world_registered(39);
     assert_null(in_band(w, &(struct push_received){.deletes = {{.all = true}}, .delete_count = 1}));
-    assert_false(w->agent.listen.active);
-    assert_true(agent_owes(&w->agent));
-    assert_non_null(tek_table_out(&w->agent.teks));
+    assert_false(w->agent.keys.listen.active);
+    assert_int_not_equal(w->agent.schedule.required_ms, 0);
+    assert_non_null(tek_table_out(&w->agent.keys.teks));
     world_close(w);
 }
 

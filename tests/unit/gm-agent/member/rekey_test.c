@@ -180,7 +180,7 @@ static void a_rekey_whose_keys_came_by_registration_is_acknowledged(void **state
     struct bytes push = world_rekey(w, &w->policy.teks[1], push_buffer); /* number 3, pushed before we came */
     world_start(w);
     world_run(w, 1000);
-    assert_int_equal(w->agent.listen.member.last_seq, 3);
+    assert_int_equal(w->agent.keys.listen.member.last_seq, 3);
     unsigned applies = w->applies;
     for (unsigned i = 0; i < 2; i++) { /* repeated, because somebody else is silent */
         world_push(w, push);
@@ -210,7 +210,7 @@ static void an_older_sequence_number_is_a_replay(void **state)
     assert_int_equal(event_count(EV_GDOI_REKEY_SEQ_FAILURE), failures + 1);
     assert_int_equal(w->agent.stats.replayed, 1);
     assert_int_equal(w->acks.count, 2);
-    assert_int_equal(w->agent.listen.member.last_seq, 2);
+    assert_int_equal(w->agent.keys.listen.member.last_seq, 2);
     world_close(w);
 }
 
@@ -235,7 +235,7 @@ static void a_damaged_or_forged_push_changes_nothing(void **state)
     assert_int_equal(w->applies, applies);
     assert_int_equal(w->agent.stats.rekeys, 0);
     assert_int_equal(w->acks.count, 0);
-    assert_int_equal(w->agent.listen.member.last_seq, 0);
+    assert_int_equal(w->agent.keys.listen.member.last_seq, 0);
     assert_true(w->agent.stats.refused > push.len / 2);
     world_push(w, push);
     world_run(w, 100);
@@ -274,7 +274,7 @@ static void refused_rekeys_write_a_few_lines_a_second_at_most(void **state)
     for (unsigned i = 0; i < 1000; i++)
         world_event(w, &(struct agent_event){
                            .kind = AGENT_EVENT_DATAGRAM, .from = w->ks[1].address, .datagram = push});
-    assert_int_equal(event_count(EV_GDOI_REKEY_FAILURE), failures + AGENT_LOG_LINES_MAX);
+    assert_int_equal(event_count(EV_GDOI_REKEY_FAILURE), failures + GM_REFUSAL_LOG_MAX);
     assert_int_equal(w->agent.stats.refused, 1000);
     world_close(w);
 }
@@ -326,8 +326,8 @@ static void the_same_kek_told_again_does_not_take_the_sequence_back(void **state
     world_push(w, push);
     world_run(w, 100);
     w->seq = 0; /* a server of an older state */
-    assert_ok(rekey_listen_open(&w->agent.listen, &w->policy.kek, 0, false, w->now_ms));
-    assert_int_equal(w->agent.listen.member.last_seq, 1);
+    assert_ok(rekey_listen_open(&w->agent.keys.listen, &w->policy.kek, 0, false, w->now_ms));
+    assert_int_equal(w->agent.keys.listen.member.last_seq, 1);
     world_close(w);
 }
 
@@ -375,7 +375,7 @@ static void many_rekeys_over_a_bad_network_converge(void **state)
         }
         assert_int_equal(w->agent.stats.rekeys, 30);
         assert_int_equal(w->acks.bad, 0);
-        assert_true(w->agent.teks.count <= TEK_TABLE_MAX);
+        assert_true(w->agent.keys.teks.count <= TEK_TABLE_MAX);
         world_close(w);
     }
 }

@@ -1,5 +1,4 @@
 /* Generates family trees of restored clusters, and lets a member meet their servers in random order. */
-#include "gm-agent/member/agent_parts.h"
 #include "tests/unit/gm-agent/world.h"
 
 enum { SEEDS = 12, CLUSTERS = LINEAGE_DEPTH + 1, STEPS = 8, ROUND_MS = 4000 };
@@ -78,11 +77,11 @@ static void a_member_never_returns_to_a_predecessor(void **state)
                 has_choice = has_choice || !replaced[at[i]];
             }
             restart(w);
-            assert_int_equal(w->agent.registered, has_choice);
+            assert_int_equal(w->agent.keys.registered, has_choice);
             for (size_t i = 0; i < WORLD_SERVERS; i++)
                 assert_false(replaced[at[i]] && w->ks[i].registered != 0);
             refusals += replaced[at[0]];
-            size_t server = agent_server_index(&w->agent, &w->agent.registered_with.addr);
+            size_t server = gm_servers_find_host(&w->agent.servers, &w->agent.keys.registered_with.addr);
             for (size_t c = has_choice ? at[server] : 0; c != 0; c = f.parent[c])
                 replaced[f.parent[c]] = true;
         }
@@ -103,7 +102,7 @@ static void a_predecessor_of_an_older_release_is_known_by_its_signing_key(void *
     restart(w);
     w->ks[0].old_policy = &old;
     restart(w);
-    assert_true(endpoint_equal(&w->agent.registered_with, &w->ks[1].address));
+    assert_true(endpoint_equal(&w->agent.keys.registered_with, &w->ks[1].address));
     old.kek.public_len = 0; /* Another cluster of that release is welcome. */
     assert_false(learned_is_replaced(&w->agent.learned, &old));
     world_close(w);

@@ -99,7 +99,7 @@ static void keys_that_are_not_installed_are_not_confirmed(void **state)
     assert_true(key_status_proves(&w->ks[0].report.keys, &w->policy.teks[0]));
     w->apply_err = E_IO;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
-    world_run(w, AGENT_ASK_REST_MS + 1000);
+    world_run(w, GM_REPORT_GAP_MS + 1000);
     assert_int_equal(w->ks[0].report.keys.proven_spi, 0);
     world_close(w);
 }

@@ -77,13 +77,13 @@ static void a_data_path_that_failed_is_not_registered_and_well(void **state)
     struct status_view view = view_of(w);
     status_text(&view, STATUS_SHOW_GM, answer, sizeof(answer));
     assert_has("       Data path             : works (user)\n       Last failure          : none\n");
-    w->agent.clock_known = true;
-    w->agent.ahead_s = -7325;
+    w->agent.reports.clock_known = true;
+    w->agent.reports.ahead_s = -7325;
     status_text(&view, STATUS_SHOW_GM, answer, sizeof(answer));
     assert_has("       Clock                 : 2:02 h behind the key server's\n");
     status_json(&view, STATUS_SHOW_GM, answer, sizeof(answer));
     assert_has("\"clock_ahead_s\": -7325");
-    w->agent.ahead_s = 0;
+    w->agent.reports.ahead_s = 0;
     w->apply_err = E_UNSUPPORTED;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_SERVERS});
     status_text(&view, STATUS_SHOW_GM, answer, sizeof(answer));
@@ -102,8 +102,8 @@ static void the_acl_has_permits_and_denies_in_order_and_local_ones_apart(void **
     struct world *w = world_registered(5);
     bool json;
     assert_int_equal(status_parse("show crypto gdoi gm acl", &json), STATUS_SHOW_ACL);
-    w->agent.selectors[1] = w->agent.selectors[0];
-    w->agent.selectors[0] = entry_of("deny ospf 0.0.0.0/0 0.0.0.0/0");
+    w->agent.keys.selectors[1] = w->agent.keys.selectors[0];
+    w->agent.keys.selectors[0] = entry_of("deny ospf 0.0.0.0/0 0.0.0.0/0");
     w->config.datapath.deny[0] = entry_of("permit tcp 192.168.13.7/32 0.0.0.0/0 0 22");
     w->config.datapath.deny_count = 1;
     struct status_view view = view_of(w);
@@ -180,8 +180,8 @@ static void ipsec_sa_shows_counters_with_their_peers(void **state)
     view.plaintext_mtu[1] = 1406;
     status_text(&view, STATUS_SHOW_IPSEC, answer, sizeof(answer));
     assert_has("\n     plaintext mtu 1438, path mtu 1500, ");
-    for (size_t i = 0; i < w->agent.selector_count; i++)
-        w->agent.selectors[i].src.addr.family = w->agent.selectors[i].dst.addr.family = AF_INET6;
+    for (size_t i = 0; i < w->agent.keys.selector_count; i++)
+        w->agent.keys.selectors[i].src.addr.family = w->agent.keys.selectors[i].dst.addr.family = AF_INET6;
     status_text(&view, STATUS_SHOW_IPSEC, answer, sizeof(answer));
     assert_has("\n     plaintext mtu 1406, path mtu 1500, ");
     world_close(w);
@@ -241,9 +241,9 @@ static void the_largest_policy_fits_and_a_small_buffer_is_not_overrun(void **sta
     (void)state;
     struct world *w = world_registered(6);
     struct status_view view = view_of(w);
-    w->agent.selector_count = POLICY_SELECTOR_MAX;
+    w->agent.keys.selector_count = POLICY_SELECTOR_MAX;
     for (size_t i = 0; i < POLICY_SELECTOR_MAX; i++)
-        w->agent.selectors[i] = w->agent.selectors[0];
+        w->agent.keys.selectors[i] = w->agent.keys.selectors[0];
     size_t len = status_json(&view, STATUS_SHOW_GDOI, answer, sizeof(answer));
     assert_true(len > 1000 && len < sizeof(answer) / 2);
     assert_true(status_text(&view, STATUS_SHOW_GDOI, answer, sizeof(answer)) < sizeof(answer) / 2);
@@ -266,9 +266,9 @@ static void show_replay_has_the_lines_of_a_router(void **state)
     status_text(&view, STATUS_SHOW_REPLAY, answer, sizeof(answer));
     assert_string_equal(answer, "Anti-replay Information For Group G1:\nTimebased Replay:\n"
                                 "         is not enabled\n");
-    w->agent.time_window_ms = check.window_ms;
+    w->agent.time.window_ms = check.window_ms;
     group_clock_pull(&check.clock, 620051840000, w->now_ms, w->now_ms);
-    w->agent.clock = check.clock;
+    w->agent.time.clock = check.clock;
     view.has_replay = true;
     view.replay = (struct datapath_replay){.time = &check, .window = 64, .senders = 3, .evicted = 1};
     struct time_reject old = {

@@ -113,7 +113,7 @@ static void ipv6_packets_are_followed_alike(void **state)
 {
     (void)state;
     struct world *w = world_registered(27);
-    w->agent.selectors[0] = selector("2001:db8:13::/48", "2001:db8:14::/48");
+    w->agent.keys.selectors[0] = selector("2001:db8:13::/48", "2001:db8:14::/48");
     struct trace_result r = traced(w, "lan tcp 2001:db8:13::9 1234 2001:db8:14::7 443 size 1400");
     assert_int_equal(r.verdict, TRACE_PROTECT);
     assert_step(&r, 4, "size", "1400 bytes become 1488 on the WAN, which must fit the path MTU");
@@ -134,7 +134,7 @@ static void what_would_be_dropped_names_its_counter(void **state)
     assert_int_equal(r.counter, DP_INVALID_SPI);
     r = traced(w, "esp 0x1001 icmp 172.16.0.1 192.168.13.9");
     assert_int_equal(r.counter, DP_NO_POLICY);
-    tek_table_clear(&w->agent.teks);
+    tek_table_clear(&w->agent.keys.teks);
     r = traced(w, "lan icmp 192.168.13.9 192.168.14.7");
     assert_int_equal(r.verdict, TRACE_DROP);
     assert_int_equal(r.counter, DP_NO_KEY);
@@ -202,9 +202,9 @@ static void a_deny_entry_of_the_group_is_named(void **state)
 {
     (void)state;
     struct world *w = world_registered(28);
-    w->agent.selectors[1] = w->agent.selectors[0];
-    w->agent.selectors[0].deny = true;
-    w->agent.selectors[0].protocol = 89;
+    w->agent.keys.selectors[1] = w->agent.keys.selectors[0];
+    w->agent.keys.selectors[0].deny = true;
+    w->agent.keys.selectors[0].protocol = 89;
     struct trace_result r = traced(w, "lan ospf 192.168.13.9 192.168.14.7");
     assert_int_equal(r.verdict, TRACE_CLEAR);
     assert_step(&r, 1, "policy",
@@ -212,7 +212,7 @@ static void a_deny_entry_of_the_group_is_named(void **state)
     assert_int_equal(traced(w, "lan icmp 192.168.13.9 192.168.14.7").verdict, TRACE_PROTECT);
     /* a peer that does not know the entry is understood */
     assert_int_equal(traced(w, "esp 0x1001 ospf 192.168.13.9 192.168.14.7").verdict, TRACE_OPEN);
-    w->agent.selectors[1].deny = true;
+    w->agent.keys.selectors[1].deny = true;
     assert_int_equal(traced(w, "esp 0x1001 ospf 192.168.13.9 192.168.14.7").verdict, TRACE_DROP);
     world_close(w);
 }
@@ -251,7 +251,7 @@ static void the_routers_addresses_and_routes_decide_where_the_list_applies(void 
         {"lan udp 192.168.13.9 1 239.1.1.1 2", LAN, TRACE_PROTECT, TRACE_PROTECT},
     };
     struct world *w = world_registered(29);
-    w->agent.selectors[0] = selector("0.0.0.0/0", "0.0.0.0/0");
+    w->agent.keys.selectors[0] = selector("0.0.0.0/0", "0.0.0.0/0");
     router = &topology;
     for (size_t i = 0; i < 2 * ARRAY_LEN(cases); i++) {
         const bool user = i % 2 == 0;
@@ -296,10 +296,10 @@ static void the_verdict_is_that_of_the_packet_path(void **state)
     struct world *w = world_registered(25);
     w->config.datapath.deny[0] = selector("192.168.13.77/32", "192.168.14.0/24");
     w->config.datapath.deny_count = 1;
-    memmove(&w->agent.selectors[2], &w->agent.selectors[0], 2 * sizeof(w->agent.selectors[0]));
-    w->agent.selectors[0] = entry_of("deny tcp 0.0.0.0/0 192.168.14.0/24 0 22");
-    w->agent.selectors[1] = entry_of("deny ospf 192.168.13.0/24 0.0.0.0/0");
-    w->agent.selector_count = 4;
+    memmove(&w->agent.keys.selectors[2], &w->agent.keys.selectors[0], 2 * sizeof(w->agent.keys.selectors[0]));
+    w->agent.keys.selectors[0] = entry_of("deny tcp 0.0.0.0/0 192.168.14.0/24 0 22");
+    w->agent.keys.selectors[1] = entry_of("deny ospf 192.168.13.0/24 0.0.0.0/0");
+    w->agent.keys.selector_count = 4;
     struct datapath_state wanted;
     agent_datapath_state(&w->agent, &wanted);
     struct esp_path path;

@@ -51,8 +51,8 @@ static void step(struct rig *rig, struct site *site, struct agent_event event)
 
 static bool accepts(const struct site *site, uint32_t spi)
 {
-    for (size_t i = 0; i < site->agent.teks.count; i++)
-        if (site->agent.teks.entries[i].tek.spi == spi)
+    for (size_t i = 0; i < site->agent.keys.teks.count; i++)
+        if (site->agent.keys.teks.entries[i].tek.spi == spi)
             return true;
     return false;
 }
@@ -77,15 +77,15 @@ static void run(struct network *n, uint64_t ms)
         tick(n);
         for (const struct site *from = n->sites; from < n->sites + AGENTS; from++)
             for (const struct site *to = n->sites; to < n->sites + AGENTS; to++)
-                assert_true(from->offline || to->offline || accepts(to, from->agent.teks.out_spi));
+                assert_true(from->offline || to->offline || accepts(to, from->agent.keys.teks.out_spi));
     }
 }
 
 static bool shares_a_key(const struct network *n, const struct site *removed)
 {
     for (const struct site *site = n->sites; site < n->sites + AGENTS; site++)
-        for (size_t i = 0; i < removed->agent.teks.count && !site->offline; i++)
-            if (accepts(site, removed->agent.teks.entries[i].tek.spi))
+        for (size_t i = 0; i < removed->agent.keys.teks.count && !site->offline; i++)
+            if (accepts(site, removed->agent.keys.teks.entries[i].tek.spi))
                 return true;
     return false;
 }
@@ -287,14 +287,14 @@ static void a_dialect_changes_neither_traffic_nor_the_deadline(void **state)
     assert_true(rig_g1(rig)->pushing);
     n->sites[1].offline = false;
     run(n, 40000);
-    assert_int_equal(n->sites[1].agent.teks.count, 2);
+    assert_int_equal(n->sites[1].agent.keys.teks.count, 2);
     assert_int_equal(n->sites[1].agent.stats.refused, 0);
     assert_ok(core_rekey(rig->core, "G1", NULL, NULL));
     run(n, 1000);
     const struct timeline t = timeline_at(rig_g1(rig), rig_wall(rig));
     run(n, t.teks[t.count - 1].adopted_ms - rig_wall(rig));
     for (size_t i = 0; i < AGENTS; i++)
-        assert_int_equal(n->sites[i].agent.teks.out_spi, t.newest->spi);
+        assert_int_equal(n->sites[i].agent.keys.teks.out_spi, t.newest->spi);
     run(n, 30000);
     n->sites[3].offline = true;
     remove_site(n, 0);
@@ -310,7 +310,8 @@ static void a_member_that_missed_the_deletion_catches_up(void **state)
     struct network *n = network_open(CLUSTER_LEVEL);
     remove_site(n, 0);
     await_step(n, EVICTION_SWITCHING);
-    while (accepts(&n->sites[0], n->sites[1].agent.teks.out_spi) && progress(n).step == EVICTION_SWITCHING)
+    while (accepts(&n->sites[0], n->sites[1].agent.keys.teks.out_spi) &&
+           progress(n).step == EVICTION_SWITCHING)
         run(n, TICK_MS);
     n->sites[1].offline = true;
     run(n, 35000);
@@ -330,10 +331,10 @@ static void a_confirmation_needs_the_new_key(void **state)
     old->offline = true;
     remove_site(n, 0);
     run(n, FAST_MS);
-    const struct tek *new_tek = &tek_table_longest(&n->sites[1].agent.teks, n->rig->mono_ms)->tek;
-    struct tek guessed = old->agent.teks.entries[0].tek;
+    const struct tek *new_tek = &tek_table_longest(&n->sites[1].agent.keys.teks, n->rig->mono_ms)->tek;
+    struct tek guessed = old->agent.keys.teks.entries[0].tek;
     guessed.spi = new_tek->spi;
-    const struct tek *const proofs[] = {&old->agent.teks.entries[0].tek, &guessed, new_tek};
+    const struct tek *const proofs[] = {&old->agent.keys.teks.entries[0].tek, &guessed, new_tek};
     for (uint32_t i = 0; i < ARRAY_LEN(proofs); i++) {
         uint8_t data[REPORT_LEN_MAX], datagram[2 * REPORT_LEN_MAX];
         struct writer body = writer_over(data, sizeof(data)), w = writer_over(datagram, sizeof(datagram));
@@ -343,8 +344,8 @@ static void a_confirmation_needs_the_new_key(void **state)
                                        .keys = {.out = guessed.spi, .in = {guessed.spi}, .in_count = 1}};
         assert_ok(key_status_prove(&report.keys, proofs[i]));
         member_report_encode(&body, &report);
-        assert_ok(
-            informational_notify(&old->agent.idle_sa, 1 + i, NOTIFY_MEMBER_REPORT, writer_bytes(&body), &w));
+        assert_ok(informational_notify(&old->agent.ike.gdoi_sa, 1 + i, NOTIFY_MEMBER_REPORT,
+                                       writer_bytes(&body), &w));
         rig_in(n->rig, &old->config.local, writer_bytes(&w));
         run(n, 2 * (uint64_t)TICK_MS);
         assert_int_equal(progress(n).step, proofs[i] == new_tek ? EVICTION_SWITCHING : EVICTION_DISTRIBUTING);
@@ -356,20 +357,20 @@ static void a_confirmation_needs_the_new_key(void **state)
 static void give_unknown_tek(struct network *n)
 {
     static struct group_policy policy = {.tek_count = 1, .has_delays = true};
-    policy.teks[0] = tek_table_out(&n->sites[0].agent.teks)->tek;
+    policy.teks[0] = tek_table_out(&n->sites[0].agent.keys.teks)->tek;
     policy.teks[0].spi = UNKNOWN_SPI;
     for (struct site *site = n->sites; site < n->sites + AGENTS; site++) {
-        tek_table_rekey(&site->agent.teks, &policy, n->rig->mono_ms);
-        tek_table_activate(&site->agent.teks, UNKNOWN_SPI, n->rig->mono_ms);
-        assert_int_equal(site->agent.teks.out_spi, UNKNOWN_SPI);
+        tek_table_rekey(&site->agent.keys.teks, &policy, n->rig->mono_ms);
+        tek_table_activate(&site->agent.keys.teks, UNKNOWN_SPI, n->rig->mono_ms);
+        assert_int_equal(site->agent.keys.teks.out_spi, UNKNOWN_SPI);
     }
 }
 
 static void report(struct network *n, size_t i)
 {
     uint64_t reports = rig_metric(n->rig, METRIC_MEMBER_REPORTS);
-    step(n->rig, &n->sites[i], (struct agent_event){.kind = AGENT_EVENT_ASK});
-    run(n, AGENT_ASK_REST_MS + FAST_MS);
+    step(n->rig, &n->sites[i], (struct agent_event){.kind = AGENT_EVENT_REPORT});
+    run(n, GM_REPORT_GAP_MS + FAST_MS);
     assert_true(rig_metric(n->rig, METRIC_MEMBER_REPORTS) > reports);
 }
 
@@ -435,7 +436,7 @@ static void a_server_that_may_lag_ends_no_unknown_tek(void **state)
         core_ready(n->rig->core, has_quorum);
         run(n, FAST_MS);
         give_unknown_tek(n);
-        n->sites[1].agent.listen.member.last_seq += (uint32_t)has_quorum;
+        n->sites[1].agent.keys.listen.member.last_seq += (uint32_t)has_quorum;
         report(n, 1);
         run(n, DEADLINE_MS / 2);
         assert_true(accepts(&n->sites[1], UNKNOWN_SPI));
@@ -449,7 +450,7 @@ static void a_reset_reaches_members_after_an_undetected_rollback(void **state)
     struct network *n = network_open(CLUSTER_LEVEL);
     give_unknown_tek(n);
     for (size_t i = 0; i < AGENTS; i++)
-        n->sites[i].agent.listen.member.last_seq += 3;
+        n->sites[i].agent.keys.listen.member.last_seq += 3;
     reboot(n);
     remove_site(n, 0);
     assert_in_range(await_cut_off(n, 0), 1, 2 * FAST_MS);

@@ -90,7 +90,7 @@ static void restart(struct network *n, struct site *site)
     uint8_t file[LEARNED_LEN_MAX], boot[TIME_MARK_BOOT_LEN] = {1};
     struct writer w = writer_over(file, sizeof(file));
     size_t index = (size_t)(site - n->sites);
-    bool keeps_state = index % 2 == 0 && site->agent.registered;
+    bool keeps_state = index % 2 == 0 && site->agent.keys.registered;
     if (keeps_state) {
         step(n, site, (struct agent_event){.kind = AGENT_EVENT_STOP});
         learned_encode(&w, &site->agent.learned, &site->config);
@@ -136,9 +136,9 @@ static bool receives(struct network *n, struct site *site, const struct capture 
                              &note) == ESP_TO_LAN)
         return true;
     if (notify && note.why == DP_TIME_REPLAY)
-        step(n, site, (struct agent_event){.kind = AGENT_EVENT_UNTIMELY});
+        step(n, site, (struct agent_event){.kind = AGENT_EVENT_TIME_REJECTED});
     if (notify && note.why == DP_INVALID_SPI)
-        step(n, site, (struct agent_event){.kind = AGENT_EVENT_LACKS, .spi = note.spi});
+        step(n, site, (struct agent_event){.kind = AGENT_EVENT_UNKNOWN_SPI, .spi = note.spi});
     return false;
 }
 
@@ -311,7 +311,7 @@ static void members_that_keep_running_lose_nothing_to_a_pause(void **state)
         struct network *n = network_open(seed);
         for (size_t round = 0; round < 3; round++) {
             pause_server(n, 15000);
-            step(n, &n->sites[round], (struct agent_event){.kind = AGENT_EVENT_ASK});
+            step(n, &n->sites[round], (struct agent_event){.kind = AGENT_EVENT_REPORT});
             assert_all_talk(n, 40000);
             assert_int_equal(n->rig->applied[CMD_KEYS_ASKED], round + 1);
         }
@@ -330,7 +330,7 @@ static void a_restart_does_not_reopen_the_window(void **state)
         pause_server(n, 20000);
         restart(n, &n->sites[i]);
         tick(n, TICK_MS);
-        assert_true(n->sites[i].agent.registered);
+        assert_true(n->sites[i].agent.keys.registered);
         for (size_t k = 0; k < n->capture_count; k++) /* Those of the last 6 s may still be in the window. */
             assert_false(k + 4 * (size_t)SITES < n->capture_count &&
                          receives(n, &n->sites[i], &n->captures[k], false));
@@ -360,14 +360,14 @@ static void claim_time(struct network *n, struct site *site, int64_t ahead_ms)
     uint8_t data[REPORT_LEN_MAX], datagram[2 * REPORT_LEN_MAX];
     struct writer body = writer_over(data, sizeof(data)), w = writer_over(datagram, sizeof(datagram));
     uint64_t server_ms = ks_group_pseudotime_ms(&rig_g1(n->rig)->record, rig_wall(n->rig));
-    uint32_t spi = site->agent.teks.out_spi;
+    uint32_t spi = site->agent.keys.teks.out_spi;
     struct member_report report = {.group = site->config.group,
                                    .terms_digest = 1,
                                    .interval_s = REPORT_INTERVAL_S,
                                    .keys = {.out = spi, .in = {spi}, .in_count = 1},
                                    .time = {1000 * (server_ms + (uint64_t)ahead_ms), ahead_ms > 0}};
     member_report_encode(&body, &report);
-    assert_ok(informational_notify(&site->agent.idle_sa, 1 + (uint32_t)draw(n, INT32_MAX),
+    assert_ok(informational_notify(&site->agent.ike.gdoi_sa, 1 + (uint32_t)draw(n, INT32_MAX),
                                    NOTIFY_MEMBER_REPORT, writer_bytes(&body), &w));
     rig_in(n->rig, &site->config.local, writer_bytes(&w));
     rig_settle(n->rig);
@@ -378,13 +378,13 @@ static void a_lying_member_causes_one_replacement_and_moves_no_clock(void **stat
     (void)state;
     struct network *n = network_open(1);
     const struct site *honest = &n->sites[1];
-    uint64_t offset_us = group_clock_us(&honest->agent.clock, honest->mono_ms) - 1000 * honest->mono_ms;
+    uint64_t offset_us = group_clock_us(&honest->agent.time.clock, honest->mono_ms) - 1000 * honest->mono_ms;
     for (int i = 0; i < 30; i++) {
         claim_time(n, &n->sites[0], i % 2 == 0 ? HOUR_MS : -10000);
         assert_all_talk(n, 6000);
     }
     assert_int_equal(n->rig->applied[CMD_KEYS_ASKED], 1);
-    assert_int_equal(group_clock_us(&honest->agent.clock, honest->mono_ms) - 1000 * honest->mono_ms,
+    assert_int_equal(group_clock_us(&honest->agent.time.clock, honest->mono_ms) - 1000 * honest->mono_ms,
                      offset_us);
     network_close(n);
 }

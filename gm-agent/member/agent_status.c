@@ -1,0 +1,103 @@
+/* agent_status.c - the read-only queries of agent.h, which combine several components. */
+#include "gm-agent/member/agent.h"
+
+bool agent_is_rejected(const struct agent *agent)
+{
+    enum agent_stuck stuck = agent->stats.stuck;
+    return agent->schedule.required_ms != 0 &&
+           (stuck == STUCK_SECRET || stuck == STUCK_PHASE1 || stuck == STUCK_REFUSED);
+}
+
+bool agent_waits_for_server(const struct agent *agent)
+{
+    for (size_t i = 0; i < agent->config->server_count; i++)
+        if (gm_config_knows_server(agent->config, i) && agent->servers.silent_ms[i] == 0)
+            return false;
+    return !agent->keys.registered && agent->schedule.failed_rounds != 0;
+}
+
+bool agent_is_in_band(const struct agent *agent)
+{
+    return agent->config->gikev2 && gm_ike_has_sa(&agent->ike) &&
+           agent->keys.transport == REKEY_TRANSPORT_UNICAST;
+}
+
+bool agent_misses_rekeys(const struct agent *agent, uint64_t now_ms)
+{
+    const struct agent_stats *stats = &agent->stats;
+    return stats->missed_ms != 0 && (stats->missed_again || now_ms - stats->missed_ms < AGENT_LOSS_SHOWN_MS);
+}
+
+uint32_t agent_last_seq(const struct agent *agent)
+{
+    if (agent_is_in_band(agent))
+        return agent->ike.in_band_seq;
+    return agent->keys.listen.active ? agent->keys.listen.member.last_seq : 0;
+}
+
+struct endpoint agent_rekey_group(const struct agent *agent)
+{
+    bool listening = agent->keys.listen.active && agent->phase != GM_STOPPED;
+    return listening ? agent->keys.rekey_group : (struct endpoint){0};
+}
+
+uint64_t agent_reregisters_in_ms(const struct agent *agent, uint64_t now_ms)
+{
+    uint64_t due_ms = gm_schedule_due_ms(&agent->schedule);
+    return due_ms != TIME_NEVER && due_ms > now_ms ? due_ms - now_ms : 0;
+}
+
+void agent_datapath_state(const struct agent *agent, struct datapath_state *out)
+{
+    const struct gm_datapath_config *config = &agent->config->datapath;
+    const struct gm_keys *keys = &agent->keys;
+    const struct tek_entry *outbound = tek_table_out(&keys->teks);
+    /* With datapath.revert, the policy ends with the last key. */
+    bool has_policy = keys->selector_count != 0 && !(config->revert && keys->teks.count == 0);
+    *out = (struct datapath_state){.group = agent->config->group_name,
+                                   .closed = !has_policy && !config->fail_open,
+                                   .selectors = has_policy ? keys->selectors : NULL,
+                                   .selector_count = has_policy ? keys->selector_count : 0,
+                                   .direction = has_policy ? (enum datapath_direction)gm_keys_mode(keys)
+                                                           : config->direction,
+                                   .clock = agent->time.clock,
+                                   .time_window_ms = agent->time.window_ms,
+                                   .out = outbound != NULL ? &outbound->tek : NULL,
+                                   .out_until_ms = outbound != NULL ? outbound->expires_ms : 0,
+                                   .rekey_group = agent_rekey_group(agent),
+                                   .sid_bits = keys->sid_bits,
+                                   .sids = keys->sids,
+                                   .sid_count = keys->sid_count};
+    out->ipv6_closed = keys->ipv6_refused && !config->fail_open && out->direction != DATAPATH_RECEIVE_ONLY;
+    exemptions_fill_state(&agent->exemptions, agent->config, &agent->learned, out);
+    for (size_t i = 0; i < keys->teks.count; i++) {
+        const struct key_time time = key_times_get(&agent->time.key_times, keys->teks.entries[i].tek.spi);
+        if (time.held)
+            continue;
+        out->in_lead_us[out->in_count] = time.lead_us;
+        out->in_until_ms[out->in_count] = keys->teks.entries[i].keep_until_ms;
+        out->in[out->in_count++] = &keys->teks.entries[i].tek;
+    }
+}
+
+enum report_datapath agent_datapath_report(const struct agent *agent, const char **why)
+{
+    struct datapath_state state;
+    *why = "";
+    if (agent->config->datapath.backend == GM_BACKEND_NONE)
+        return REPORT_DATAPATH_NONE;
+    if (agent->datapath.failed || agent->datapath.obstacle != NULL) {
+        *why = agent->datapath.failed ? agent->datapath.why : agent->datapath.obstacle;
+        return REPORT_DATAPATH_FAILED;
+    }
+    agent_datapath_state(agent, &state);
+    if (state.closed || state.selector_count == 0) {
+        *why = agent->keys.registered ? "no policy" : "not registered";
+        return state.closed ? REPORT_DATAPATH_CLOSED : REPORT_DATAPATH_OPEN;
+    }
+    if (state.out == NULL || gm_keys_lack_sid(&agent->keys)) {
+        *why = state.out == NULL ? "no outbound key" : "no sender ID";
+        return REPORT_DATAPATH_CLOSED;
+    }
+    return REPORT_DATAPATH_WORKS;
+}

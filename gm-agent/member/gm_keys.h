@@ -1,0 +1,73 @@
+/* gm_keys.h - the installed keys and policy, and the member's part in a key replacement
+ * (proto/group/key_status.h). */
+#ifndef GM_AGENT_MEMBER_GM_KEYS_H
+#define GM_AGENT_MEMBER_GM_KEYS_H
+
+#include "gm-agent/member/gm_reports.h"
+#include "proto/gdoi/rekey_listen.h"
+
+enum rekey_transport { REKEY_TRANSPORT_NONE, REKEY_TRANSPORT_UNICAST, REKEY_TRANSPORT_MULTICAST };
+enum gm_source { GM_FROM_REGISTRATION, GM_FROM_REKEY };
+
+/* Returns an error, and may set *why, if the data path does not support the policy. */
+typedef err_t gm_policy_check(const struct group_policy *policy, const char **why);
+
+struct gm_keys {
+    const struct gm_env *env;
+    struct gm_reports *reports;
+    gm_policy_check *check;
+
+    bool registered; /* It stays set when the keys expire. */
+    struct endpoint registered_with;
+    uint64_t registered_ms;
+    bool server_checks_terms; /* That server compares the ACL and mode in reports with its own. */
+    bool server_lists_teks;   /* That server lists every TEK that is in use. */
+    uint32_t seq;             /* of the latest rekey or registration; it survives the deletion of the KEK */
+
+    struct rekey_listen listen; /* the Rekey SA, with the KEK */
+    enum rekey_transport transport;
+    struct addr rekey_source;
+    struct endpoint rekey_group; /* family 0 for unicast */
+    struct tek_table teks;
+    uint64_t deleted_keep_ms; /* how long a deleted TEK is still accepted; 0 means TEK_DELETED_KEEP_S */
+    uint32_t reset_spread_ms; /* the period in which the group registers after a reset; 0 if unknown */
+    uint16_t sid_bits;
+    uint32_t sids[POLICY_SID_MAX];
+    size_t sid_count;
+
+    struct selector selectors[POLICY_SELECTOR_MAX];
+    size_t selector_count;
+    enum group_mode group_mode;
+    bool ipv6_refused; /* An unsupported policy covers IPv6; see datapath_state.ipv6_closed. */
+};
+
+/* Returns the mode in effect: the more permissive of the group's mode and datapath.direction. */
+enum group_mode gm_keys_mode(const struct gm_keys *keys);
+const char *gm_keys_mode_name(const struct gm_keys *keys);
+/* True if a TEK or the rekey signature uses SHA-1. */
+bool gm_keys_use_legacy(const struct gm_keys *keys);
+/* True if a TEK uses a counter mode and the member has no sender ID. */
+bool gm_keys_lack_sid(const struct gm_keys *keys);
+/* Returns a random time for a report that the whole group may send at once. */
+uint64_t gm_keys_draw_report_ms(const struct gm_keys *keys);
+/* Expedites a report to such a time. */
+void gm_keys_report_soon(struct gm_keys *keys);
+
+/* Returns NULL if the policy is supported. Otherwise it returns the reason, and blocks IPv6 if the policy
+ * covers it, because the policy that stays installed might let that traffic out in the clear. */
+const char *gm_keys_refuse_unsupported(struct gm_keys *keys, const struct group_policy *policy);
+/* Installs the ACL, the mode and the rekey transport. */
+void gm_keys_install_policy(struct gm_keys *keys, const struct group_policy *policy, enum gm_source source);
+/* Installs the TEKs and sender IDs of a registration, and retires TEKs that it shows to be deleted. */
+void gm_keys_install_registration(struct gm_keys *keys, const struct group_policy *policy, uint32_t seq,
+                                  uint8_t server_level);
+/* Adds delays and a request for a report to a rekey from a Quorate server that omits the GAP payload. */
+void gm_keys_supply_delays(const struct gm_keys *keys, struct push_received *rekey);
+void gm_keys_delete_teks(struct gm_keys *keys, const struct push_received *rekey);
+void gm_keys_install_rekey(struct gm_keys *keys, const struct push_received *rekey);
+void gm_keys_follow_directive(struct gm_keys *keys, const struct key_directive *directive);
+/* Activates and expires the keys that are due. */
+void gm_keys_advance(struct gm_keys *keys);
+void gm_keys_clear(struct gm_keys *keys);
+
+#endif
