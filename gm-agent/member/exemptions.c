@@ -27,8 +27,8 @@ static void add(struct exemptions *out, enum policy_origin origin, unsigned path
         (struct policy_entry){match, POLICY_CLEAR, origin, (uint8_t)paths, .replies_only = replies_only};
 }
 
-/* Describes the packets from peer to service. The service must be fully specified; the peer's address and port
- * may be absent. */
+/* Describes the packets from peer to service. The service must be fully specified; the peer's address and
+ * port may be absent. */
 static bool describe(struct selector *out, uint8_t protocol, struct endpoint service, struct endpoint peer)
 {
     const uint8_t family = service.addr.family;
@@ -39,7 +39,7 @@ static bool describe(struct selector *out, uint8_t protocol, struct endpoint ser
            (peer.addr.family == 0 || peer.addr.family == family);
 }
 
-/* A service of this router. */
+/* Exempts a UDP service of this router. */
 static void add_own(struct exemptions *out, enum policy_origin origin, struct endpoint service,
                     struct endpoint peer)
 {
@@ -61,8 +61,8 @@ static void add_tcp(struct exemptions *out, enum policy_origin origin, struct en
     add(out, origin, POLICY_ANY_PATH, selector_mirror(&request));
 }
 
-/* A server behind this router answers any port, because its members may be behind NAT. The source of an inbound
- * packet can be forged, so members behind this router are reached only on the ports of key management. */
+/* A server behind this router answers any port, because its members may be behind NAT. An inbound packet's
+ * source can be forged, so members behind this router are reached only on the key management ports. */
 static void add_server_port(struct exemptions *out, struct endpoint server)
 {
     struct selector request;

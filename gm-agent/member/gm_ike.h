@@ -113,13 +113,13 @@ void gm_ike_expire_sa(struct gm_ike *ike);
 void gm_ike_close_sa(struct gm_ike *ike);
 void gm_ike_close_attempt(struct gm_ike *ike);
 
-/* The remaining functions concern the current G-IKEv2 session, and have no effect without one. */
+/* The remaining functions concern the current G-IKEv2 session. The first two do nothing without one. */
 struct gm_outcome gm_ike_on_session_timer(struct gm_ike *ike);
 /* Sends the keepalive, liveness check or IKE SA rekey that is due. The last requires may_compute. */
 struct gm_outcome gm_ike_maintain_session(struct gm_ike *ike, bool may_compute);
 /* Acknowledges an in-band rekey if refusal is NULL, and otherwise refuses it. */
 void gm_ike_reply(struct gm_ike *ike, const char *refusal);
-/* Shortens the timeout after a liveness hint, which leaves only an activation delay to find another server. */
+/* Shortens the timeout after a liveness hint, which leaves only an activation delay to fail over. */
 void gm_ike_limit_timeout(struct gm_ike *ike);
 
 #endif

@@ -4,9 +4,8 @@
 #include <sys/param.h>
 
 enum {
-    REPORTS_PER_REGISTRATION =
-        8,                /* A server handles about this many reports for the cost of a registration. */
-    ROUTER_SWITCH_S = 30, /* Routers switch to a new TEK this long before the previous one expires. */
+    REPORTS_PER_REGISTRATION = 8, /* their approximate relative cost to a key server */
+    ROUTER_SWITCH_S = 30,         /* Routers switch to a new TEK this long before the previous one expires. */
 };
 
 enum group_mode gm_keys_mode(const struct gm_keys *keys)

@@ -37,7 +37,7 @@ static void queue_ack(struct agent *agent, const struct agent_event *event, bool
     state->ack_ms = agent->env.now_ms + (jitter_ms != 0 ? gm_env_random(&agent->env, jitter_ms + 1) : 0);
 }
 
-/* Returns the number of log messages in this second. Anybody who has seen the KEK's SPI can cause them. */
+/* Counts a log message in the current second. Anybody who has seen the KEK's SPI can cause one. */
 static unsigned count_log_message(struct gm_rekey *state, uint64_t now_ms)
 {
     if (now_ms - state->log_second_ms >= 1000) {

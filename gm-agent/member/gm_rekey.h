@@ -30,7 +30,7 @@ struct gm_rekey {
 /* Handles a rekey under the KEK. datagram is that of the event, without a non-ESP marker. */
 void gm_rekey_on_datagram(struct agent *agent, const struct agent_event *event, struct bytes datagram);
 /* Handles a rekey under the IKE SA, whose decoding returned err. Returns why it is refused, or NULL. */
-const char * gm_rekey_on_in_band(struct agent *agent, struct push_received *rekey, err_t err);
+const char *gm_rekey_on_in_band(struct agent *agent, struct push_received *rekey, err_t err);
 /* Sends the queued acknowledgement if the data path has the keys and it is due by until_ms. */
 void gm_rekey_send_ack(struct agent *agent, uint64_t until_ms);
 

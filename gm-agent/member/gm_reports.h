@@ -1,4 +1,4 @@
-/* gm_reports.h - when the next status report is due, and which one awaits an answer. See also gm_reporter.h. */
+/* gm_reports.h - when the next status report is due, and which awaits an answer. gm_reporter.h sends them. */
 #ifndef GM_AGENT_MEMBER_GM_REPORTS_H
 #define GM_AGENT_MEMBER_GM_REPORTS_H
 
@@ -28,7 +28,7 @@ struct gm_reports {
 };
 
 uint64_t gm_reports_interval_ms(const struct gm_reports *reports);
-/* Brings the next report forward to at_ms, as far as GM_REPORT_GAP_MS allows, if the server accepts reports. */
+/* Brings the next report forward to at_ms, as far as GM_REPORT_GAP_MS allows, if reports are supported. */
 void gm_reports_request(struct gm_reports *reports, uint64_t at_ms);
 /* Brings it forward unconditionally. */
 void gm_reports_expedite(struct gm_reports *reports, uint64_t at_ms);

@@ -6,14 +6,13 @@
 enum back_off {
     NO_BACK_OFF,
     PER_FAILURE, /* from retry_first_s to retry_max_s */
-    PER_REPEAT, /* from GM_REPEAT_MS to GM_REPEAT_MS_MAX, so that registrations that do not help become rare */
-    CONSTANT,   /* GM_REPEAT_MS, for a need that recurs on a healthy member */
+    PER_REPEAT,  /* from GM_REPEAT_MS to GM_REPEAT_MS_MAX, so that futile registrations become rare */
+    CONSTANT,    /* GM_REPEAT_MS, for a need that recurs on a healthy member */
 };
 
 enum {
-    CAPPED = 1, /* The delay is shortened to fit the keys; see cap_spread_ms. */
-    RENEWS =
-        2, /* If a registration is required already, no rekey or running attempt satisfies it any more. */
+    CAPPED = 1,  /* The delay is shortened to fit the keys; see cap_spread_ms. */
+    RENEWS = 2,  /* If a registration is required already, only one that starts later satisfies it. */
     HASTENS = 4, /* If a registration is required already, its back-off ends. */
 };
 
@@ -102,6 +101,7 @@ static void plan_required(struct gm_schedule *schedule, uint64_t spread_ms)
     bring_forward(schedule, at_ms);
 }
 
+/* A reason that arrives by multicast reaches the whole group at once, and so has a wider spread. */
 static void require(struct gm_schedule *schedule, const struct rule *rule, bool multicast, uint32_t seq,
                     const char *why)
 {
@@ -149,7 +149,7 @@ void gm_schedule_review(struct gm_schedule *schedule)
         schedule->required_ms = 0;
 }
 
-/* A key is refreshed as early as configured, but at most a third of its lifetime early, plus some jitter. */
+/* The lead time is reregister_before_s, but at most a third of the lifetime, plus up to 25% of jitter. */
 static void refresh_before(struct gm_schedule *schedule, uint64_t expires_ms, uint64_t lifetime_ms)
 {
     uint64_t lead_ms = MIN(1000 * (uint64_t)schedule->env->config->reregister_before_s, lifetime_ms / 3);

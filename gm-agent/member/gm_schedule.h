@@ -13,7 +13,7 @@ enum gm_reason {
     GM_REASON_ADDRESS,       /* The member's address has changed, or a deferred round can now start. */
     GM_REASON_CLEARED,       /* The operator has cleared the keys. */
     /* The others make a registration required, because no later rekey would supply what is missing. */
-    GM_REASON_BEHIND,          /* The answer to a report shows that the member lacks a rekey or the KEK. */
+    GM_REASON_BEHIND, /* The answer to a report shows a missing KEK or rekey. That rekey cancels it. */
     GM_REASON_SERVER_REQUEST,  /* The answer to a report asks for a registration. */
     GM_REASON_TIME_BEHIND,     /* The member's clock stood still, so its key lifetimes are wrong. */
     GM_REASON_UNKNOWN_KEY,     /* Others seem to use another key, and the server accepts no reports. */
@@ -79,7 +79,7 @@ void gm_schedule_on_timer(struct gm_schedule *schedule);
 void gm_schedule_on_round_due(struct gm_schedule *schedule, bool started);
 void gm_schedule_on_round_aborted(struct gm_schedule *schedule);
 void gm_schedule_on_unsupported_policy(struct gm_schedule *schedule);
-/* started_ms is the start of the successful attempt, or 0 if a rekey overtook it and nothing was installed. */
+/* started_ms is the start of the successful attempt, or 0 if a rekey overtook its offer. */
 void gm_schedule_on_registered(struct gm_schedule *schedule, uint64_t started_ms);
 /* Requests or cancels a registration, depending on the keys that a rekey has left. */
 void gm_schedule_on_rekey(struct gm_schedule *schedule, bool needs_kek, bool multicast);

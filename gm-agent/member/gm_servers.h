@@ -2,7 +2,7 @@
  * config->servers, and sets have one bit for each.
  *
  * A server without quorum may offer keys that the others have deleted. A member that is connected to one
- * therefore searches for another, and accepts an outdated offer only if the round finds none that is newer. */
+ * therefore searches for another, and accepts an outdated offer only if the round finds no newer one. */
 #ifndef GM_AGENT_MEMBER_GM_SERVERS_H
 #define GM_AGENT_MEMBER_GM_SERVERS_H
 

@@ -55,23 +55,24 @@ static void absorb_step(struct key_times *times, int64_t step_us)
     }
 }
 
-int64_t key_times_push(struct key_times *times, struct group_clock *clock, uint64_t told_us, uint64_t now_ms)
+int64_t key_times_push(struct key_times *times, struct group_clock *clock, uint64_t server_us,
+                       uint64_t now_ms)
 {
-    int64_t step_us = group_clock_push(clock, told_us, now_ms);
+    int64_t step_us = group_clock_push(clock, server_us, now_ms);
     absorb_step(times, step_us);
     return step_us;
 }
 
-int64_t key_times_pull(struct key_times *times, struct group_clock *clock, uint64_t told_us,
-                       uint64_t tolerance_us, uint64_t asked_ms, uint64_t now_ms)
+int64_t key_times_pull(struct key_times *times, struct group_clock *clock, uint64_t server_us,
+                       uint64_t tolerance_us, uint64_t sent_ms, uint64_t now_ms)
 {
     uint64_t before_us = group_clock_us(clock, now_ms);
-    int64_t step_us = group_clock_pull(clock, told_us, asked_ms, now_ms);
+    int64_t step_us = group_clock_pull(clock, server_us, sent_ms, now_ms);
     if (step_us < -(int64_t)tolerance_us) {
         /* The earliest possible time is the safe choice, because new keys can still move forward from it. */
         *clock = (struct group_clock){0};
-        group_clock_push(clock, told_us, now_ms);
-        step_us = (int64_t)(told_us - before_us);
+        group_clock_push(clock, server_us, now_ms);
+        step_us = (int64_t)(server_us - before_us);
     } else if (step_us < 0) {
         times->rebooted = false;
         return step_us;

@@ -1,7 +1,7 @@
 /* key_times.h - the pseudotime of each TEK (docs/design/decisions/0058-pseudotime.md).
- *
- * The group clock follows the key server in both directions, but the time under a TEK never runs backwards. When
- * the group clock steps back, every TEK that may have been used keeps the difference as its lead. Pure. */
+ * 
+ * The group clock follows the key server in both directions, but the time under a TEK never runs backwards.
+ * When the group clock steps back, every TEK that may have been used keeps the difference as its lead. */
 #ifndef GM_AGENT_MEMBER_KEY_TIMES_H
 #define GM_AGENT_MEMBER_KEY_TIMES_H
 
@@ -9,7 +9,7 @@
 
 #include "gm-agent/datapath/packet/group_clock.h"
 
-/* Keys are remembered after they end, because a key server that was paused offers them again. */
+/* Keys are remembered after they expire, because a key server that was paused offers them again. */
 enum { KEY_TIMES_MAX = 64 };
 
 struct key_time {
@@ -21,8 +21,7 @@ struct key_time {
 struct key_times {
     struct key_time keys[KEY_TIMES_MAX]; /* most recently noted first */
     size_t count;
-    bool
-        rebooted; /* The next step forward makes up for the downtime, during which the leads did not change. */
+    bool rebooted; /* The next step forward only makes up for the downtime, and keeps the leads. */
 };
 
 /* Call it before a key is used. hold applies only to a key that is new. Returns true if the key is held. */
@@ -32,10 +31,11 @@ bool key_times_has(const struct key_times *times, uint32_t spi);
 /* An unknown key has no lead and is not held. */
 struct key_time key_times_get(const struct key_times *times, uint32_t spi);
 
-/* These replace group_clock_push and group_clock_pull, and return the same. A clock that is ahead by at most
+/* These wrap group_clock_push and group_clock_pull, and return the step. A clock that is ahead by at most
  * tolerance_us slows down instead of stepping back. */
-int64_t key_times_push(struct key_times *times, struct group_clock *clock, uint64_t told_us, uint64_t now_ms);
-int64_t key_times_pull(struct key_times *times, struct group_clock *clock, uint64_t told_us,
-                       uint64_t tolerance_us, uint64_t asked_ms, uint64_t now_ms);
+int64_t key_times_push(struct key_times *times, struct group_clock *clock, uint64_t server_us,
+                       uint64_t now_ms);
+int64_t key_times_pull(struct key_times *times, struct group_clock *clock, uint64_t server_us,
+                       uint64_t tolerance_us, uint64_t sent_ms, uint64_t now_ms);
 
 #endif

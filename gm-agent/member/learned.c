@@ -1,10 +1,10 @@
 /* learned.c - the stored format is:
  *
  *   "qgmstat1" | group: type, length, identity | time (8) | configured servers | clusters
- *   | ACL: count (2), entries | succession | FNV-1a checksum (4)
+ *   | ACL: count (2), entries | succession | time mark | FNV-1a checksum (4)
  *
- * The succession is present only after a restore or recovery: lineage | checksum of the signing key (4)
- * | count (1), replaced cluster IDs */
+ * The time mark is optional. The succession is present before a time mark, and after a restore or recovery:
+ * lineage | checksum of the signing key (4) | count (1), replaced cluster IDs */
 #include "gm-agent/member/learned.h"
 
 #include <stdio.h>

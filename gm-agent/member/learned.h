@@ -9,9 +9,9 @@
 #include "proto/group/server_list.h"
 
 enum {
-    LEARNED_CLUSTER_MAX = 2,    /* a member can list the servers of connected clusters */
-    LEARNED_REPLACED_MAX = 16,  /* the oldest is forgotten */
-    LEARNED_TIME_STEP_S = 3600, /* limits writes to flash storage */
+    LEARNED_CLUSTER_MAX = 2,    /* A member can list the servers of connected clusters. */
+    LEARNED_REPLACED_MAX = 16,  /* Beyond this, the oldest is forgotten. */
+    LEARNED_TIME_STEP_S = 3600, /* server_time_s changes only this often, to spare flash storage. */
     LEARNED_SELECTOR_LEN_MAX = 2 * (1 + 16 + 1) + 6,
     LEARNED_LEN_MAX = 32 + ID_DATA_MAX + (1 + LEARNED_CLUSTER_MAX) * SERVER_LIST_LEN_MAX +
                       POLICY_SELECTOR_MAX * LEARNED_SELECTOR_LEN_MAX + LINEAGE_LEN_MAX + 1 + 4 +
@@ -19,7 +19,7 @@ enum {
 };
 
 struct learned {
-    struct server_list clusters[LEARNED_CLUSTER_MAX]; /* the one that answered last comes first */
+    struct server_list clusters[LEARNED_CLUSTER_MAX]; /* The one that answered last comes first. */
     struct selector acl[POLICY_SELECTOR_MAX];
     size_t acl_count;
     uint64_t server_time_s;   /* a recent reading of a key server's wall clock; 0: none */
@@ -35,7 +35,7 @@ bool learned_set_lineage(struct learned *learned, const struct group_policy *pol
 /* True if the policy is from a predecessor. One of an older release is known only by its signing key. */
 bool learned_is_replaced(const struct learned *learned, const struct group_policy *policy);
 
-/* Records a cluster's current server list. Returns true if it is news. */
+/* Records a cluster's current server list. Returns true if anything has changed. */
 bool learned_set_cluster(struct learned *learned, const struct gm_config *config,
                          const struct server_list *list);
 /* Replaces the learned servers that follow the configured ones in config->servers. */

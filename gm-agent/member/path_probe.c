@@ -28,7 +28,7 @@ static void try_length(struct path_target *t, int phase, uint32_t len)
     t->unsent = true;
 }
 
-/* Says what is new about the way, and rests. */
+/* Ends the round, and logs a black hole that has appeared, changed or disappeared. */
 static void conclude(struct path_target *t, enum path_verdict verdict, uint32_t passes, uint64_t now_ms)
 {
     char host[ADDR_TEXT_MAX];
@@ -41,58 +41,52 @@ static void conclude(struct path_target *t, enum path_verdict verdict, uint32_t 
         t->since_ms = now_ms != 0 ? now_ms : 1;
     t->verdict = verdict;
     t->passes = passes;
-    t->phase = PROBE_REST;
+    t->phase = PROBE_IDLE;
     t->unsent = false;
     t->due_ms = now_ms + PATH_PROBE_ROUND_MS;
 }
 
 static void try_full(struct path_probe *p, struct path_target *t, uint64_t now_ms)
 {
-    t->full = p->fits(p->context, (size_t)(t - p->targets));
+    t->full = t->high = p->fits(p->context, (size_t)(t - p->targets));
     if (t->full <= PATH_PROBE_SHORT)
-        conclude(t, PATH_UNKNOWN, 0, now_ms); /* there is no way to it now */
+        conclude(t, PATH_UNKNOWN, 0, now_ms); /* There is no route to the host. */
     else
         try_length(t, PROBE_FULL, t->full);
 }
 
-static void halve(struct path_probe *p, struct path_target *t, uint64_t now_ms)
+static void bisect(struct path_probe *p, struct path_target *t, uint64_t now_ms)
 {
-    if (t->high - t->low > PATH_PROBE_EXACT) {
-        try_length(t, PROBE_HALVE, t->low + (t->high - t->low) / 2);
+    if (t->high - t->low > PATH_PROBE_STEP) {
+        try_length(t, PROBE_BISECT, t->low + (t->high - t->low) / 2);
         return;
     }
-    uint32_t fits = p->fits(p->context, (size_t)(t - p->targets));
-    if (fits < t->full) /* somebody has complained meanwhile */
+    if (p->fits(p->context, (size_t)(t - p->targets)) < t->full) /* An ICMP error has lowered the MTU. */
         try_full(p, t, now_ms);
     else
         conclude(t, PATH_BLACK_HOLE, t->low, now_ms);
 }
 
-static void lost(struct path_probe *p, struct path_target *t, uint64_t now_ms)
+static void on_timeout(struct path_probe *p, struct path_target *t, uint64_t now_ms)
 {
-    switch (t->phase) {
-    case PROBE_SHORT:
-    case PROBE_AGAIN: /* not a matter of length */
-        conclude(t, PATH_SILENT, 0, now_ms);
-        return;
-    case PROBE_FULL:
-        try_length(t, PROBE_AGAIN, PATH_PROBE_SHORT);
-        return;
-    case PROBE_HALVE:
-        t->high = t->len;
-        halve(p, t, now_ms);
-        return;
-    case PROBE_REST:
+    if (t->phase == PROBE_IDLE) {
         try_length(t, PROBE_SHORT, PATH_PROBE_SHORT);
+    } else if (t->phase == PROBE_FULL) {
+        try_length(t, PROBE_RECHECK, PATH_PROBE_SHORT);
+    } else if (t->phase == PROBE_BISECT) {
+        t->high = t->len;
+        bisect(p, t, now_ms);
+    } else { /* Short packets are lost too, so the length is not the cause. */
+        conclude(t, PATH_SILENT, 0, now_ms);
     }
 }
 
-/* What is due at a host, if anything. */
+/* Handles a timeout. Returns true if a packet must be sent to the host now. */
 static bool advance(struct path_probe *p, struct path_target *t, uint64_t now_ms)
 {
     if (!t->unsent && now_ms >= t->due_ms) {
-        if (t->phase == PROBE_REST || t->tries >= PATH_PROBE_TRIES)
-            lost(p, t, now_ms);
+        if (t->phase == PROBE_IDLE || t->tries >= PATH_PROBE_TRIES)
+            on_timeout(p, t, now_ms);
         else
             t->unsent = true;
     }
@@ -121,26 +115,15 @@ bool path_probe_next(struct path_probe *p, uint64_t now_ms, size_t *target, uint
 void path_probe_answer(struct path_probe *p, size_t target, uint16_t seq, uint32_t len, uint64_t now_ms)
 {
     struct path_target *t = &p->targets[target];
-    if (target >= p->count || t->phase == PROBE_REST || len != t->len || (uint16_t)(t->seq - seq) >= t->tries)
-        return; /* late, or nobody's */
-    switch (t->phase) {
-    case PROBE_SHORT:
+    if (target >= p->count || t->phase == PROBE_IDLE || len != t->len || (uint16_t)(t->seq - seq) >= t->tries)
+        return; /* The reply is late or unrelated. */
+    if (t->phase == PROBE_SHORT) {
         try_full(p, t, now_ms);
-        return;
-    case PROBE_FULL:
+    } else if (t->phase == PROBE_FULL) {
         conclude(t, PATH_CLEAR, t->full, now_ms);
-        return;
-    case PROBE_AGAIN:
-        t->low = PATH_PROBE_SHORT;
-        t->high = t->full;
-        halve(p, t, now_ms);
-        return;
-    case PROBE_HALVE:
+    } else {
         t->low = t->len;
-        halve(p, t, now_ms);
-        return;
-    case PROBE_REST:
-        return;
+        bisect(p, t, now_ms);
     }
 }
 

@@ -1,4 +1,4 @@
-/* time_mark.h - the pseudotime as the state file keeps it, so that a restart cannot turn it back under a TEK. Pure. */
+/* time_mark.h - the pseudotime in the state file, which keeps a restart from turning it back under a TEK. */
 #ifndef GM_AGENT_MEMBER_TIME_MARK_H
 #define GM_AGENT_MEMBER_TIME_MARK_H
 
@@ -11,14 +11,13 @@ enum {
 };
 
 struct time_mark {
-    uint8_t boot
-        [TIME_MARK_BOOT_LEN]; /* the kernel's boot ID, to which the monotonic times belong; zeros: unknown */
-    struct group_clock clock; /* not set: there is no mark */
+    uint8_t boot[TIME_MARK_BOOT_LEN]; /* the boot ID to which the monotonic times belong, or zeros */
+    struct group_clock clock;         /* If it is not set, there is no mark. */
     uint64_t taken_ms;
     struct key_times keys;
 };
 
-/* Takes a new mark if the old one is misleading. Unless exact is set, that is rare, to spare flash storage. */
+/* Updates the mark. To spare flash storage, it tolerates small errors unless exact is set. */
 void time_mark_update(struct time_mark *mark, const struct group_clock *clock, const struct key_times *keys,
                       bool exact, uint64_t now_ms);
 /* After a reboot the downtime is unknown, so the clock continues from the moment of the mark. */

@@ -1,6 +1,5 @@
-/* world.h - a member's core, key servers made of the server side of proto/, and the network between them, in
- * one process with its own clock and randomness. Packets can be lost, doubled and delayed. Nothing sleeps:
- * time jumps to what is due next. */
+/* world.h - a test fixture with a real member, minimal GDOI key servers (world_ks.h) and a simulated network
+ * that can lose, duplicate and delay datagrams. Randomness is seeded, and time jumps to the next event. */
 #ifndef TESTS_UNIT_GM_AGENT_WORLD_H
 #define TESTS_UNIT_GM_AGENT_WORLD_H
 
@@ -28,40 +27,41 @@ enum {
 
 struct world;
 
+/* A key server. */
 struct ks {
     struct world *world;
     struct endpoint address;
-    bool dead;    /* says nothing */
-    bool refuses; /* a protected notify instead of PULL message 2 */
+    bool dead;    /* It never responds. */
+    bool refuses; /* It sends a protected notification instead of GROUPKEY-PULL message 2. */
     bool wrong_psk;
-    bool clear_refusal;   /* a clear notify instead of main mode message 2 */
-    bool foreign;         /* knows RFC 6407 alone */
-    bool wants_again;     /* answers reports by "register again" */
-    bool no_quorum;       /* says so in answers to reports */
-    const struct group_policy
-        *old_policy; /* It serves this and old_seq instead of the group's; may be NULL. */
+    bool clear_refusal;         /* It sends an unprotected notification instead of main mode message 2. */
+    bool third_party;           /* It implements only RFC 6407, without Quorate's extensions. */
+    bool requests_registration; /* Its answers to reports request a registration. */
+    bool no_quorum;             /* Its answers to reports say that it has no quorum. */
+    const struct group_policy *old_policy; /* If set, it serves this and old_seq instead of the group's. */
     uint32_t old_seq;
-    int64_t ahead_s;      /* the member's clock, of the key servers' */
-    struct x509_own *own; /* NULL: it has a pre-shared key */
+    int64_t ahead_s;      /* how far the member's clock is ahead of this server's */
+    struct x509_own *own; /* NULL if it uses a pre-shared key */
     struct x509_trust *trust;
     struct main_mode mm;
     struct isakmp_sa sa;
     struct pull_server pull;
     struct answer_cache cache;
-    unsigned exchanges; /* main modes begun */
+    unsigned exchanges; /* main mode exchanges started */
     unsigned deletes;   /* phase-1 Deletes received */
-    unsigned refusals;  /* words that it cannot do the policy */
+    unsigned refusals;  /* notifications of an unsupported policy */
     char refusal[QUARANTINE_REASON_MAX];
     unsigned reports;
     struct member_report report; /* the latest */
     unsigned registered;
 };
 
+/* A datagram in transit. */
 struct flight {
     bool used;
     uint64_t due_ms;
     struct endpoint from, to;
-    uint8_t *data; /* heap, exact size: AddressSanitizer sees a read past the end */
+    uint8_t *data; /* It has the exact size, so that AddressSanitizer detects a read past the end. */
     size_t len;
 };
 
@@ -84,17 +84,17 @@ struct world {
     struct agent_effects effects;
     struct ks ks[WORLD_SERVERS];
     struct flight flights[WORLD_FLIGHT_MAX];
-    unsigned lose_per_mille, double_per_mille;
-    size_t lose_longer; /* than so many octets, in either direction; 0: none: fragments are dropped on the way */
-    uint64_t extra_latency_ms; /* random on top: reorders */
-    uint64_t delay_ms;         /* fixed, on top, each way */
+    unsigned lose_per_mille, duplicate_per_mille;
+    size_t lose_longer; /* Longer datagrams are lost, as if fragments were filtered; 0 means no limit. */
+    uint64_t extra_latency_ms;  /* the maximum random delay, which reorders datagrams */
+    uint64_t delay_ms;          /* a fixed additional delay in each direction */
     struct server_list cluster; /* sent in answers to reports */
-    bool clock_unset;           /* the member's clock is at 1970 */
+    bool clock_unset;           /* The member's wall clock is in 1970. */
     unsigned sent_by_agent;
     uint64_t attempts_ms[1000]; /* when main mode message 1 was first seen, by any server */
     unsigned attempt_count;
 
-    /* the group, as the key servers have it */
+    /* The key servers' state of the group: */
     struct group_policy policy;
     uint32_t seq;
     struct sign_key *sign_key;
@@ -104,16 +104,16 @@ struct world {
     size_t ack_kek_count;
     struct ack_seen acks;
 
-    /* out of memory: in the agent's step number fault_step, at allocation fault_at */
+    /* If fault is set, allocation number fault_at fails in the agent's step number fault_step. */
     bool fault;
     unsigned step, fault_step;
     long fault_at;
     bool fault_hit;
 
-    /* what the data path was told */
+    /* The simulated data path, and the state that was last applied to it: */
     unsigned applies;
     err_t apply_err;
-    unsigned full_until; /* so many registrations with ks[0]: before, all sender ids are used up */
+    unsigned exhausted_until; /* Sender IDs are exhausted until ks[0] has served this many registrations. */
     bool has_out;
     uint32_t out_spi;
     uint32_t in_spis[TEK_TABLE_MAX];
@@ -134,8 +134,8 @@ static inline uint64_t world_random(struct world *w, uint64_t bound)
     return value % bound;
 }
 
-static inline void world_put(struct world *w, const struct endpoint *from, const struct endpoint *to,
-                             struct bytes datagram, uint64_t due_ms)
+static inline void world_enqueue(struct world *w, const struct endpoint *from, const struct endpoint *to,
+                                 struct bytes datagram, uint64_t due_ms)
 {
     for (size_t i = 0; i < WORLD_FLIGHT_MAX; i++) {
         struct flight *f = &w->flights[i];
@@ -157,18 +157,18 @@ static inline void world_put(struct world *w, const struct endpoint *from, const
 static inline void world_send(struct world *w, const struct endpoint *from, const struct endpoint *to,
                               struct bytes datagram)
 {
-    unsigned copies = world_random(w, 1000) < w->double_per_mille ? 2 : 1;
+    unsigned copies = world_random(w, 1000) < w->duplicate_per_mille ? 2 : 1;
     if (datagram.len == 0 || (w->lose_longer != 0 && datagram.len > w->lose_longer))
         return;
     for (unsigned i = 0; i < copies; i++) {
         if (world_random(w, 1000) < w->lose_per_mille)
             continue;
         uint64_t extra = w->extra_latency_ms != 0 ? world_random(w, w->extra_latency_ms) : 0;
-        world_put(w, from, to, datagram, w->now_ms + WORLD_LATENCY_MS + w->delay_ms + extra);
+        world_enqueue(w, from, to, datagram, w->now_ms + WORLD_LATENCY_MS + w->delay_ms + extra);
     }
 }
 
-/* --- the agent's shell --- */
+/* --- The member's event loop --- */
 
 static inline void world_event(struct world *w, const struct agent_event *event);
 
@@ -177,7 +177,7 @@ static inline void world_apply(struct world *w)
     struct datapath_state state;
     agent_datapath_state(&w->agent, &state);
     w->applies++;
-    err_t err = w->ks[0].registered < w->full_until ? E_FULL : w->apply_err;
+    err_t err = w->ks[0].registered < w->exhausted_until ? E_FULL : w->apply_err;
     if (err == E_OK) {
         w->has_out = state.out != NULL;
         w->out_spi = state.out != NULL ? state.out->spi : 0;
@@ -195,6 +195,7 @@ static inline void world_apply(struct world *w)
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_APPLIED, .err = err, .why = "test"});
 }
 
+/* Passes an event to the member, and carries out the effects. */
 static inline void world_event(struct world *w, const struct agent_event *event)
 {
     struct mm_job job;
@@ -232,7 +233,7 @@ static inline void world_trace(void)
         assert_ok(event_add_sink(event_sink_stderr, NULL));
 }
 
-/* --- time --- */
+/* --- Time --- */
 
 static inline struct flight *world_next_flight(struct world *w)
 {
@@ -245,20 +246,20 @@ static inline struct flight *world_next_flight(struct world *w)
 
 static inline void world_arrive(struct world *w, struct flight *f)
 {
-    struct flight got = *f;
+    struct flight arrived = *f;
     f->used = false;
-    struct bytes datagram = {got.data, got.len};
-    if (endpoint_equal(&got.to, &w->config.local)) {
+    struct bytes datagram = {arrived.data, arrived.len};
+    if (endpoint_equal(&arrived.to, &w->config.local)) {
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_DATAGRAM,
-                                             .from = got.from,
+                                             .from = arrived.from,
                                              .datagram = datagram,
                                              .now_s = w->clock_unset ? 60 : WORLD_NOW_S});
     } else {
         for (size_t i = 0; i < WORLD_SERVERS; i++)
-            if (endpoint_equal(&got.to, &w->ks[i].address))
-                ks_datagram(&w->ks[i], &got.from, datagram);
+            if (endpoint_equal(&arrived.to, &w->ks[i].address))
+                ks_datagram(&w->ks[i], &arrived.from, datagram);
     }
-    free(got.data);
+    free(arrived.data);
 }
 
 /* Runs until that much time has passed. */
@@ -285,9 +286,9 @@ static inline void world_run(struct world *w, uint64_t ms)
     }
 }
 
-/* --- the group --- */
+/* --- Keys and rekeys --- */
 
-static inline void world_fill(struct world *w, struct secret *out, size_t len)
+static inline void world_random_secret(struct world *w, struct secret *out, size_t len)
 {
     uint8_t raw[SECRET_LEN_MAX];
     assert_ok(rng_fill(&w->net_rng, raw, len));
@@ -298,8 +299,8 @@ static inline struct tek world_tek(struct world *w, uint32_t spi, uint32_t lifet
 {
     struct tek tek = {.spi = spi, .lifetime_s = lifetime_s};
     tek.suite = (struct esp_suite){ESP_AES_CBC, 256, AUTH_HMAC_SHA256};
-    world_fill(w, &tek.key, 32);
-    world_fill(w, &tek.integrity, 32);
+    world_random_secret(w, &tek.key, 32);
+    world_random_secret(w, &tek.integrity, 32);
     return tek;
 }
 
@@ -307,7 +308,7 @@ static inline struct tek world_gcm_tek(struct world *w, uint32_t spi, uint32_t l
 {
     struct tek tek = {.spi = spi, .lifetime_s = lifetime_s};
     tek.suite = (struct esp_suite){ESP_AES_GCM_16, 256, AUTH_NONE};
-    world_fill(w, &tek.key, 36);
+    world_random_secret(w, &tek.key, 36);
     return tek;
 }
 
@@ -322,7 +323,7 @@ static inline struct kek world_kek(struct world *w, uint32_t lifetime_s)
     do
         assert_ok(rng_fill(&w->net_rng, kek.spi, KEK_SPI_LEN));
     while (!kek_spi_usable(kek.spi));
-    world_fill(w, &kek.iv_key, 48);
+    world_random_secret(w, &kek.iv_key, 48);
     kek.public_len = (uint16_t)w->public_len;
     memcpy(kek.public_key, w->public_key, w->public_len);
     assert_in_range(w->ack_kek_count, 0, 7);
@@ -345,7 +346,7 @@ static inline void world_push_content(struct world *w, const struct kek *kek,
     assert_ok(push_build(kek, w->sign_key, &dialect, content, out));
 }
 
-/* A rekey with one more TEK, under the current KEK, from server 0. The bytes are in out. */
+/* Builds the next rekey in out. It adds one TEK. */
 static inline struct bytes world_rekey(struct world *w, const struct tek *tek,
                                        uint8_t out[ISAKMP_MESSAGE_MAX])
 {
@@ -363,7 +364,7 @@ static inline struct bytes world_rekey(struct world *w, const struct tek *tek,
     return writer_bytes(&writer);
 }
 
-/* A push under the current KEK that brings a new one; the world's policy moves on to it. */
+/* Builds a rekey that replaces the KEK, which the servers then also offer. */
 static inline struct bytes world_rekey_kek(struct world *w, uint8_t out[ISAKMP_MESSAGE_MAX])
 {
     struct group_policy policy = {
@@ -380,11 +381,29 @@ static inline struct bytes world_rekey_kek(struct world *w, uint8_t out[ISAKMP_M
     return writer_bytes(&writer);
 }
 
+/* Sends a rekey from the first server by unicast. */
 static inline void world_push(struct world *w, struct bytes datagram)
 {
     world_send(w, &w->ks[0].address, &w->config.local, datagram);
 }
 
+/* Delivers a rekey to the multicast group 239.1.1.1, without delay. */
+static inline void world_multicast(struct world *w, struct bytes datagram)
+{
+    world_event(w, &(struct agent_event){.kind = AGENT_EVENT_DATAGRAM,
+                                         .from = w->ks[0].address,
+                                         .group = {AF_INET, {239, 1, 1, 1}},
+                                         .datagram = datagram});
+}
+
+/* The servers add a TEK by a rekey that the member does not receive. */
+static inline void world_miss_rekey(struct world *w, uint32_t spi)
+{
+    w->policy.teks[w->policy.tek_count++] = world_tek(w, spi, 7200);
+    w->seq++;
+}
+
+/* True if the data path accepts packets under that TEK. */
 static inline bool world_receives(const struct world *w, uint32_t spi)
 {
     for (size_t i = 0; i < w->in_count; i++)
@@ -418,8 +437,7 @@ static inline void world_config(struct world *w, size_t servers)
     }
 }
 
-/* A group of one TEK (spi 0x1001, 3600 s), a KEK of 86400 s, ATD 15 s, DTD 30 s, and a member that has not
- * begun yet. */
+/* Creates a group with a KEK and one TEK, whose SPI is 0x1001, and a member that has not started yet. */
 static inline struct world *world_open(uint64_t seed, size_t servers)
 {
     struct world *w = calloc(1, sizeof(*w));
@@ -451,7 +469,7 @@ static inline void world_start(struct world *w)
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_START});
 }
 
-/* Registered, with 1 s gone. */
+/* Returns a world with one server, one second after the member started and registered. */
 static inline struct world *world_registered(uint64_t seed)
 {
     struct world *w = world_open(seed, 1);

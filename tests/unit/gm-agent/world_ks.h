@@ -1,9 +1,7 @@
-/* world_ks.h - key servers of the world: main mode responder and GROUPKEY-PULL server of proto/, with ways to
- * fail. Only world.h includes it. */
+/* world_ks.h - the key servers of world.h, which alone includes this file. They run the real main mode and
+ * GROUPKEY-PULL responders, and misbehave as the flags in struct ks specify. */
 #ifndef TESTS_UNIT_GM_AGENT_WORLD_KS_H
 #define TESTS_UNIT_GM_AGENT_WORLD_KS_H
-
-/* --- a key server --- */
 
 static inline struct bytes world_psk(bool wrong)
 {
@@ -27,7 +25,7 @@ static inline void ks_reply(struct ks *ks, const struct endpoint *to, struct byt
     world_send(ks->world, &ks->address, to, reply);
 }
 
-/* Message 1 with its SA payload alone. */
+/* Strips the vendor IDs from main mode message 1, leaving only its SA payload. */
 static inline struct bytes ks_without_vendors(struct bytes message, uint8_t out[ISAKMP_MESSAGE_MAX])
 {
     size_t len = ISAKMP_HEADER_LEN + ((size_t)message.data[30] << 8 | message.data[31]);
@@ -64,10 +62,11 @@ static inline void ks_main_mode(struct ks *ks, const struct endpoint *from,
         assert_ok(main_mode_responder_init(&ks->mm, &params));
     }
     struct mm_effects effects = {0};
-    uint8_t bare[ISAKMP_MESSAGE_MAX];
-    struct bytes taken =
-        ks->foreign && cookie_is_zero(header->cookie_r) ? ks_without_vendors(datagram, bare) : datagram;
-    struct mm_event event = {.kind = MM_EVENT_DATAGRAM, .datagram = taken, .now_s = WORLD_NOW_S};
+    uint8_t stripped[ISAKMP_MESSAGE_MAX];
+    struct bytes request = ks->third_party && cookie_is_zero(header->cookie_r)
+                               ? ks_without_vendors(datagram, stripped)
+                               : datagram;
+    struct mm_event event = {.kind = MM_EVENT_DATAGRAM, .datagram = request, .now_s = WORLD_NOW_S};
     if (main_mode_step(&ks->mm, &event, &reply, &effects) != E_OK)
         return;
     if (effects.compute) {
@@ -76,7 +75,7 @@ static inline void ks_main_mode(struct ks *ks, const struct endpoint *from,
         struct mm_event done = {.kind = MM_EVENT_JOB_DONE, .job = &job};
         err_t err = main_mode_step(&ks->mm, &done, &reply, &effects);
         if (err != E_OK && effects.send) {
-            world_send(w, &ks->address, from, writer_bytes(&reply)); /* why, in clear */
+            world_send(w, &ks->address, from, writer_bytes(&reply)); /* This is an unprotected error. */
             return;
         }
         assert_ok(err);
@@ -113,7 +112,7 @@ static inline void ks_pull(struct ks *ks, const struct endpoint *from, const str
         group_policy_close(&policy);
         return;
     }
-    pull_server_close(&ks->pull); /* the member began anew */
+    pull_server_close(&ks->pull); /* The member has started a new exchange. */
     if (pull_server_request(&ks->pull, &ks->sa, datagram, plain) != E_OK)
         return;
     if (ks->refuses) {
@@ -155,20 +154,21 @@ static inline void ks_report(struct ks *ks, const struct endpoint *from, struct 
 {
     struct world *w = ks->world;
     uint8_t body[REPORT_ANSWER_LEN_MAX], buffer[REPORT_ANSWER_LEN_MAX + 512];
-    struct writer b = writer_over(body, sizeof(body)), reply = writer_over(buffer, sizeof(buffer));
-    assert_false(ks->foreign);
+    struct writer body_writer = writer_over(body, sizeof(body)), reply = writer_over(buffer, sizeof(buffer));
+    assert_false(ks->third_party);
     assert_ok(member_report_decode(&ks->report, data));
     assert_true(identity_equal(&ks->report.group, &w->config.group));
     ks->reports++;
     struct report_answer answer = {.number = ks->report.number,
                                    .seq = ks_seq(ks),
                                    .no_quorum = ks->no_quorum,
-                                   .register_again = ks->wants_again,
+                                   .register_again = ks->requests_registration,
                                    .wall_s = (uint64_t)(WORLD_NOW_S - ks->ahead_s)};
     memcpy(answer.kek_spi, ks_policy(ks)->kek.spi, KEK_SPI_LEN);
     answer.cluster = w->cluster;
-    report_answer_encode(&b, &answer);
-    assert_ok(informational_notify(&ks->sa, 1 + ks->reports, NOTIFY_REPORT_ANSWER, writer_bytes(&b), &reply));
+    report_answer_encode(&body_writer, &answer);
+    assert_ok(informational_notify(&ks->sa, 1 + ks->reports, NOTIFY_REPORT_ANSWER, writer_bytes(&body_writer),
+                                   &reply));
     world_send(w, &ks->address, from, writer_bytes(&reply));
 }
 
@@ -176,15 +176,15 @@ static inline void ks_datagram(struct ks *ks, const struct endpoint *from, struc
 {
     struct world *w = ks->world;
     struct isakmp_header header;
-    struct bytes body, again;
+    struct bytes body, cached;
     assert_ok(isakmp_header_decode(&header, &body, datagram));
     bool first = header.exchange == EXCHANGE_MAIN && cookie_is_zero(header.cookie_r);
-    if (first && answer_cache_look(&ks->cache, datagram, &again) == ANSWER_NEW && w->attempt_count < 1000)
+    if (first && answer_cache_look(&ks->cache, datagram, &cached) == ANSWER_NEW && w->attempt_count < 1000)
         w->attempts_ms[w->attempt_count++] = w->now_ms;
     if (ks->dead)
         return;
-    if (answer_cache_look(&ks->cache, datagram, &again) == ANSWER_RESEND) {
-        world_send(w, &ks->address, from, again);
+    if (answer_cache_look(&ks->cache, datagram, &cached) == ANSWER_RESEND) {
+        world_send(w, &ks->address, from, cached);
         return;
     }
     if (header.exchange == EXCHANGE_MAIN)
@@ -196,7 +196,7 @@ static inline void ks_datagram(struct ks *ks, const struct endpoint *from, struc
     else if (header.exchange == EXCHANGE_INFORMATIONAL) {
         uint8_t plain[ISAKMP_MESSAGE_MAX];
         struct informational info = {0};
-        struct quarantine said;
+        struct quarantine refusal;
         if (!ks->sa.established || informational_open(&ks->sa, &header, body, plain, &info) != E_OK)
             return;
         if (info.kind == INFO_DELETE_SA)
@@ -204,9 +204,9 @@ static inline void ks_datagram(struct ks *ks, const struct endpoint *from, struc
         if (info.kind == INFO_NOTIFY && info.notify_type == NOTIFY_MEMBER_REPORT)
             ks_report(ks, from, info.data);
         if (info.kind == INFO_NOTIFY && info.notify_type == NOTIFY_POLICY_REFUSED) {
-            assert_ok(quarantine_decode(&said, info.data));
-            assert_true(identity_equal(&said.group, &w->config.group));
-            memcpy(ks->refusal, said.reason, sizeof(ks->refusal));
+            assert_ok(quarantine_decode(&refusal, info.data));
+            assert_true(identity_equal(&refusal.group, &w->config.group));
+            memcpy(ks->refusal, refusal.reason, sizeof(ks->refusal));
             ks->refusals++;
         }
     }

@@ -1,4 +1,4 @@
-/* A member with a certificate: its files, and how it registers. */
+/* A member that authenticates with a certificate: loading its files, and registering. */
 #include <openssl/pem.h>
 #include <stdio.h>
 #include <sys/stat.h>
@@ -7,7 +7,7 @@
 #include "tests/lib/pki.h"
 #include "tests/unit/gm-agent/world.h"
 
-static struct pki_cert root, middle, member, server;
+static struct pki_cert root, intermediate, member, server;
 static char dir[] = "/tmp/gm-cert-XXXXXX";
 static char config_path[64], cert_path[64], key_path[64], ca_path[64], crl_path[64];
 static struct gm_config config;
@@ -31,27 +31,27 @@ static void write_certs(const char *path, const struct pki_cert *first, const st
     assert_int_equal(chmod(path, 0644), 0);
 }
 
-static void write_key(const struct pki_cert *of, const char *passphrase, mode_t mode)
+static void write_key(const struct pki_cert *owner, const char *passphrase, mode_t mode)
 {
     FILE *f = create(key_path);
-    assert_int_equal(PEM_write_PKCS8PrivateKey(f, of->key, passphrase != NULL ? EVP_aes_256_cbc() : NULL,
+    assert_int_equal(PEM_write_PKCS8PrivateKey(f, owner->key, passphrase != NULL ? EVP_aes_256_cbc() : NULL,
                                                NULL, 0, NULL, (void *)(uintptr_t)passphrase),
                      1);
     assert_int_equal(fclose(f), 0);
     assert_int_equal(chmod(key_path, mode), 0);
 }
 
-static int setup(void **state)
+static int write_valid_files(void **state)
 {
     (void)state;
     heap_fault_after(-1);
     write_certs(ca_path, &root, NULL);
-    write_certs(cert_path, &member, &middle);
+    write_certs(cert_path, &member, &intermediate);
     write_key(&member, NULL, 0600);
     return 0;
 }
 
-static err_t load(const char *more)
+static err_t load(const char *extra_settings)
 {
     FILE *f = create(config_path);
     fprintf(f,
@@ -60,31 +60,31 @@ static err_t load(const char *more)
             "local = { address = \"10.1.20.2\"; };\n"
             "certificate = \"%s\"; private_key = \"%s\";\n"
             "datapath = { backend = \"none\"; };\n%s\n",
-            cert_path, key_path, more);
+            cert_path, key_path, extra_settings);
     assert_int_equal(fclose(f), 0);
     assert_int_equal(chmod(config_path, 0600), 0);
     memset(&error, 0, sizeof(error));
     return gm_config_load(&config, config_path, &error);
 }
 
-static const char *anchors(void)
+static const char *anchors_setting(void)
 {
     static char line[160];
     snprintf(line, sizeof(line), "trust_anchors = \"%s\";", ca_path);
     return line;
 }
 
-static void refuse(const char *says)
+static void expect_load_error(const char *message)
 {
-    err_t err = load(anchors());
-    if (err != E_CONFIG || strstr(error.message, says) == NULL)
-        fail_msg("wanted \"%s\", got E_%s: %s", says, err_name(err), error.message);
+    err_t err = load(anchors_setting());
+    if (err != E_CONFIG || strstr(error.message, message) == NULL)
+        fail_msg("wanted \"%s\", got E_%s: %s", message, err_name(err), error.message);
 }
 
-static void files_become_credentials(void **state)
+static void the_configured_files_are_loaded_as_credentials(void **state)
 {
     (void)state;
-    if (load(anchors()) != E_OK)
+    if (load(anchors_setting()) != E_OK)
         fail_msg("%s", error.message);
     assert_int_equal(config.psk.len, 0);
     assert_int_equal(x509_own_count(config.own), 2);
@@ -100,58 +100,58 @@ static void files_become_credentials(void **state)
     gm_config_close(&config);
     assert_false(gm_config_cert_ends(&config, PKI_NOW_S, &days));
     char line[160];
-    snprintf(line, sizeof(line), "%s psk = \"beside it\";", anchors());
+    snprintf(line, sizeof(line), "%s psk = \"beside it\";", anchors_setting());
     assert_ok(load(line));
     assert_int_equal(config.psk.len, 9);
     gm_config_close(&config);
 }
 
-static void a_key_may_be_of_any_form_that_openssl_writes(void **state)
+static void a_private_key_in_traditional_format_is_accepted(void **state)
 {
     (void)state;
-    FILE *f = create(key_path); /* EC PRIVATE KEY, behind EC PARAMETERS */
+    FILE *f = create(key_path); /* It will hold EC PARAMETERS, followed by an EC PRIVATE KEY. */
     fputs("-----BEGIN EC PARAMETERS-----\nBggqhkjOPQMBBw==\n-----END EC PARAMETERS-----\n", f);
     assert_int_equal(fclose(f), 0);
     BIO *bio = BIO_new_file(key_path, "a");
     assert_int_equal(PEM_write_bio_PrivateKey_traditional(bio, member.key, NULL, NULL, 0, NULL, NULL), 1);
     BIO_free(bio);
-    assert_ok(load(anchors()));
+    assert_ok(load(anchors_setting()));
     gm_config_close(&config);
 }
 
-static void files_that_do_not_fit_together_are_named(void **state)
+static void unusable_files_are_rejected_with_the_cause(void **state)
 {
     (void)state;
     write_key(&server, NULL, 0600);
-    refuse("does not match the first certificate");
+    expect_load_error("does not match the first certificate");
     write_key(&member, NULL, 0644);
-    refuse("0640");
+    expect_load_error("0640");
     write_key(&member, "secret", 0600);
-    refuse("passphrase");
+    expect_load_error("passphrase");
     write_certs(key_path, &member, NULL);
     assert_int_equal(chmod(key_path, 0600), 0);
-    refuse("expected a private key");
+    expect_load_error("expected a private key");
     write_key(&member, NULL, 0600);
-    write_certs(cert_path, &middle, &member); /* the wrong way round */
-    refuse("does not match the first certificate");
+    write_certs(cert_path, &intermediate, &member); /* The chain is in the wrong order. */
+    expect_load_error("does not match the first certificate");
     unlink(cert_path);
-    refuse("No such file");
+    expect_load_error("No such file");
     fclose(create(cert_path));
-    refuse("invalid or damaged certificate");
+    expect_load_error("invalid or damaged certificate");
     write_certs(cert_path, &member, NULL);
     write_certs(ca_path, &server, NULL);
-    refuse("not valid for this use");
+    expect_load_error("not valid for this use");
     write_certs(ca_path, &root, NULL);
     assert_int_equal(chmod(ca_path, 0666), 0);
-    refuse("only by its owner");
+    expect_load_error("only by its owner");
 }
 
-static void revocation_lists_lie_beside_the_anchors(void **state)
+static void crls_can_be_listed_with_the_trust_anchors(void **state)
 {
     (void)state;
     uint8_t der[PKI_CRL_MAX];
     char line[160];
-    struct bytes crl = pki_make_crl(&root, &middle, PKI_DAY_S, der);
+    struct bytes crl = pki_make_crl(&root, &intermediate, PKI_DAY_S, der);
     FILE *f = create(crl_path); /* as DER */
     assert_int_equal(fwrite(crl.data, 1, crl.len, f), crl.len);
     assert_int_equal(fclose(f), 0);
@@ -160,7 +160,8 @@ static void revocation_lists_lie_beside_the_anchors(void **state)
         fail_msg("%s", error.message);
     struct verify_key *key = NULL;
     struct identity address = identity_from_addr(&(struct addr){AF_INET, {10, 1, 11, 2}});
-    struct x509_claim claim = {.certs = {pki_der(&server), pki_der(&middle)}, .count = 2, .id = &address};
+    struct x509_claim claim = {
+        .certs = {pki_der(&server), pki_der(&intermediate)}, .count = 2, .id = &address};
     assert_err(x509_verify(config.trust, &claim, PKI_NOW_S, &key), E_CERT_REVOKED);
     gm_config_close(&config);
     snprintf(line, sizeof(line), "trust_anchors = [ \"%s\" ];", crl_path);
@@ -168,20 +169,18 @@ static void revocation_lists_lie_beside_the_anchors(void **state)
     assert_non_null(strstr(error.message, "CA certificate"));
 }
 
-/* --- registration --- */
-
-static struct world *open_world(const struct pki_cert *shown, const struct pki_cert *trusted)
+/* The first server presents and trusts the given certificates. The second is always set up correctly. */
+static struct world *open_world(const struct pki_cert *presented, const struct pki_cert *trusted)
 {
     struct world *w = world_open(7, 2);
     secret_close(&w->config.psk);
-    w->config.own = pki_own(&member, &middle);
+    w->config.own = pki_own(&member, &intermediate);
     w->config.trust = pki_trust(&root);
     for (size_t i = 0; i < 2; i++) {
-        w->ks[i].own = pki_own(i == 0 ? shown : &server, &middle);
+        w->ks[i].own = pki_own(i == 0 ? presented : &server, &intermediate);
         w->ks[i].trust = pki_trust(i == 0 ? trusted : &root);
     }
-    w->config.server_names[1] =
-        identity_from_addr(&(struct addr){AF_INET, {10, 1, 11, 2}}); /* as certified */
+    w->config.server_names[1] = identity_from_addr(&(struct addr){AF_INET, {10, 1, 11, 2}}); /* certified */
     return w;
 }
 
@@ -198,7 +197,7 @@ static void close_world(struct world *w)
     x509_trust_free(trust);
 }
 
-static void it_registers_with_a_certificate(void **state)
+static void a_member_registers_with_a_certificate(void **state)
 {
     (void)state;
     struct world *w = open_world(&server, &root);
@@ -230,8 +229,8 @@ static void an_unset_clock_is_replaced_by_the_last_server_time(void **state)
     close_world(w);
 }
 
-/* Another member with its own, good certificate answers for the key server. */
-static void it_gives_nothing_to_a_member_that_poses_as_the_server(void **state)
+/* Another member responds in place of the key server, with its own valid certificate. */
+static void a_member_that_poses_as_the_server_is_rejected(void **state)
 {
     (void)state;
     struct world *w = open_world(&member, &root);
@@ -241,12 +240,11 @@ static void it_gives_nothing_to_a_member_that_poses_as_the_server(void **state)
     assert_int_equal(w->agent.ike.gdoi_attempt.last_error, E_CERT_ID);
     world_run(w, 3000);
     assert_int_equal(w->ks[0].registered, 0);
-    assert_true(
-        endpoint_equal(&w->agent.keys.registered_with, &w->ks[1].address)); /* known by a name of its own */
+    assert_true(endpoint_equal(&w->agent.keys.registered_with, &w->ks[1].address));
     close_world(w);
 }
 
-static void a_server_that_does_not_trust_it_says_so(void **state)
+static void a_server_that_distrusts_the_member_is_skipped(void **state)
 {
     (void)state;
     struct pki_cert other;
@@ -266,11 +264,11 @@ static void every_allocation_of_a_registration_may_fail(void **state)
 {
     (void)state;
     for (unsigned step = 0; step < 12; step++) {
-        for (long at = 0;; at++) {
+        for (long allocation = 0;; allocation++) {
             struct world *w = open_world(&server, &root);
             w->fault = true;
             w->fault_step = step;
-            w->fault_at = at;
+            w->fault_at = allocation;
             world_start(w);
             for (unsigned i = 0; i < 60 && !w->agent.keys.registered; i++)
                 world_run(w, 1000);
@@ -283,7 +281,7 @@ static void every_allocation_of_a_registration_may_fail(void **state)
     }
 }
 
-static int make_all(void **state)
+static int create_pki(void **state)
 {
     (void)state;
     assert_non_null(mkdtemp(dir));
@@ -293,18 +291,18 @@ static int make_all(void **state)
     snprintf(ca_path, sizeof(ca_path), "%s/ca.pem", dir);
     snprintf(crl_path, sizeof(crl_path), "%s/ca.crl", dir);
     pki_make_ca(&root, NULL, "Root");
-    pki_make_ca(&middle, &root, "Devices");
-    pki_make_end(&member, &middle, "P-256", "IP:10.1.20.2");
-    pki_make_end(&server, &middle, "P-256", "IP:10.1.11.2,DNS:ks1.example.net");
+    pki_make_ca(&intermediate, &root, "Devices");
+    pki_make_end(&member, &intermediate, "P-256", "IP:10.1.20.2");
+    pki_make_end(&server, &intermediate, "P-256", "IP:10.1.11.2,DNS:ks1.example.net");
     return 0;
 }
 
-static int drop_all(void **state)
+static int remove_pki(void **state)
 {
     (void)state;
     pki_close(&server);
     pki_close(&member);
-    pki_close(&middle);
+    pki_close(&intermediate);
     pki_close(&root);
     return test_remove_tree(dir);
 }
@@ -312,15 +310,15 @@ static int drop_all(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(files_become_credentials, setup),
-        cmocka_unit_test_setup(a_key_may_be_of_any_form_that_openssl_writes, setup),
-        cmocka_unit_test_setup(files_that_do_not_fit_together_are_named, setup),
-        cmocka_unit_test_setup(revocation_lists_lie_beside_the_anchors, setup),
-        cmocka_unit_test_setup(it_registers_with_a_certificate, setup),
-        cmocka_unit_test_setup(an_unset_clock_is_replaced_by_the_last_server_time, setup),
-        cmocka_unit_test_setup(it_gives_nothing_to_a_member_that_poses_as_the_server, setup),
-        cmocka_unit_test_setup(a_server_that_does_not_trust_it_says_so, setup),
-        cmocka_unit_test_setup(every_allocation_of_a_registration_may_fail, setup),
+        cmocka_unit_test_setup(the_configured_files_are_loaded_as_credentials, write_valid_files),
+        cmocka_unit_test_setup(a_private_key_in_traditional_format_is_accepted, write_valid_files),
+        cmocka_unit_test_setup(unusable_files_are_rejected_with_the_cause, write_valid_files),
+        cmocka_unit_test_setup(crls_can_be_listed_with_the_trust_anchors, write_valid_files),
+        cmocka_unit_test_setup(a_member_registers_with_a_certificate, write_valid_files),
+        cmocka_unit_test_setup(an_unset_clock_is_replaced_by_the_last_server_time, write_valid_files),
+        cmocka_unit_test_setup(a_member_that_poses_as_the_server_is_rejected, write_valid_files),
+        cmocka_unit_test_setup(a_server_that_distrusts_the_member_is_skipped, write_valid_files),
+        cmocka_unit_test_setup(every_allocation_of_a_registration_may_fail, write_valid_files),
     };
-    return cmocka_run_group_tests(tests, make_all, drop_all);
+    return cmocka_run_group_tests(tests, create_pki, remove_pki);
 }

@@ -4,44 +4,44 @@
 
 static uint8_t stored[LEARNED_LEN_MAX];
 
-static struct endpoint at(const char *text)
+static struct endpoint endpoint_of(const char *text)
 {
     struct endpoint endpoint;
     assert_ok(endpoint_parse(&endpoint, text, 0));
     return endpoint;
 }
 
-static bool passes_on(const struct world *w, enum policy_path path, uint8_t protocol, const char *from,
-                      const char *to)
+static bool is_exempt_on(const struct world *w, enum policy_path path, uint8_t protocol, const char *from,
+                         const char *to)
 {
     struct datapath_state state;
-    const struct ip_packet packet = {.src = at(from).addr,
-                                     .dst = at(to).addr,
+    const struct ip_packet packet = {.src = endpoint_of(from).addr,
+                                     .dst = endpoint_of(to).addr,
                                      .protocol = protocol,
                                      .first_fragment = true,
                                      .has_ports = true,
-                                     .src_port = at(from).port,
-                                     .dst_port = at(to).port};
+                                     .src_port = endpoint_of(from).port,
+                                     .dst_port = endpoint_of(to).port};
     agent_datapath_state(&w->agent, &state);
     return policy_interpret(with_rules(&state)->rules, &packet, path).action == POLICY_CLEAR;
 }
 
-static bool passes(const struct world *w, uint8_t protocol, const char *from, const char *to)
+static bool is_exempt(const struct world *w, uint8_t protocol, const char *from, const char *to)
 {
-    return passes_on(w, POLICY_FORWARD_OUT, protocol, from, to);
+    return is_exempt_on(w, POLICY_FORWARD_OUT, protocol, from, to);
 }
 
-/* Two servers and a witness, of which the member's configuration has the first. */
+/* The cluster has two servers and a witness. Only the first server is in the member's configuration. */
 static struct world *with_cluster(void)
 {
     struct world *w = world_open(1, 1);
     w->config.learn_servers = true;
     strcpy(w->config.server_hosts[0], "gdoi.example.net");
-    w->cluster =
-        (struct server_list){.servers = {{at("10.1.11.2:848"), at("10.1.11.2:8481"), ""},
-                                         {at("10.1.12.2:848"), at("10.1.12.2:8481"), "ks2.example.net"},
-                                         {.raft = at("10.1.21.2:8481")}},
-                             .count = 3};
+    w->cluster = (struct server_list){
+        .servers = {{endpoint_of("10.1.11.2:848"), endpoint_of("10.1.11.2:8481"), ""},
+                    {endpoint_of("10.1.12.2:848"), endpoint_of("10.1.12.2:8481"), "ks2.example.net"},
+                    {.raft = endpoint_of("10.1.21.2:8481")}},
+        .count = 3};
     world_start(w);
     world_run(w, 2000);
     learned_extend_servers(&w->agent.learned, &w->config);
@@ -62,22 +62,22 @@ static void only_control_traffic_is_exempt(void **state)
 {
     (void)state;
     struct world *w = with_cluster();
-    assert_true(passes(w, IPPROTO_UDP, "10.9.9.9:848", "10.1.12.2:848"));
-    assert_true(passes(w, IPPROTO_UDP, "10.1.12.2:848", "10.9.9.9:4000"));
-    assert_true(passes(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.21.2:8481"));
-    assert_true(passes(w, IPPROTO_TCP, "10.1.21.2:8481", "10.1.11.2:4000"));
-    assert_true(passes(w, IPPROTO_TCP, "10.9.9.9:4000", "10.1.11.2:8482"));
-    assert_true(passes(w, IPPROTO_UDP, "10.1.20.2:68", "10.9.9.9:67"));
-    assert_true(passes_on(w, POLICY_FORWARD_IN, IPPROTO_UDP, "10.9.9.9:61000", "10.1.12.2:4500"));
-    assert_true(passes_on(w, POLICY_RECEIVED, IPPROTO_UDP, "10.1.12.2:4500", "10.1.20.2:848"));
-    assert_true(passes_on(w, POLICY_FORWARD_IN, IPPROTO_UDP, "10.1.12.2:848", "10.9.9.9:848"));
-    assert_false(passes_on(w, POLICY_FORWARD_IN, IPPROTO_UDP, "10.1.12.2:848", "10.9.9.9:4000"));
-    assert_false(passes_on(w, POLICY_RECEIVED, IPPROTO_UDP, "10.1.12.2:848", "10.1.20.2:161"));
-    assert_false(passes(w, IPPROTO_UDP, "10.8.8.8:848", "10.9.9.9:848"));
-    assert_false(passes(w, IPPROTO_UDP, "10.9.9.9:848", "10.1.21.2:848"));
-    assert_false(passes(w, IPPROTO_UDP, "10.8.8.8:68", "10.9.9.9:67"));
-    assert_false(passes(w, IPPROTO_TCP, "10.9.9.9:4000", "10.1.11.2:8481"));
-    assert_false(passes(w, IPPROTO_TCP, "10.1.12.2:4000", "10.1.11.2:22"));
+    assert_true(is_exempt(w, IPPROTO_UDP, "10.9.9.9:848", "10.1.12.2:848"));
+    assert_true(is_exempt(w, IPPROTO_UDP, "10.1.12.2:848", "10.9.9.9:4000"));
+    assert_true(is_exempt(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.21.2:8481"));
+    assert_true(is_exempt(w, IPPROTO_TCP, "10.1.21.2:8481", "10.1.11.2:4000"));
+    assert_true(is_exempt(w, IPPROTO_TCP, "10.9.9.9:4000", "10.1.11.2:8482"));
+    assert_true(is_exempt(w, IPPROTO_UDP, "10.1.20.2:68", "10.9.9.9:67"));
+    assert_true(is_exempt_on(w, POLICY_FORWARD_IN, IPPROTO_UDP, "10.9.9.9:61000", "10.1.12.2:4500"));
+    assert_true(is_exempt_on(w, POLICY_RECEIVED, IPPROTO_UDP, "10.1.12.2:4500", "10.1.20.2:848"));
+    assert_true(is_exempt_on(w, POLICY_FORWARD_IN, IPPROTO_UDP, "10.1.12.2:848", "10.9.9.9:848"));
+    assert_false(is_exempt_on(w, POLICY_FORWARD_IN, IPPROTO_UDP, "10.1.12.2:848", "10.9.9.9:4000"));
+    assert_false(is_exempt_on(w, POLICY_RECEIVED, IPPROTO_UDP, "10.1.12.2:848", "10.1.20.2:161"));
+    assert_false(is_exempt(w, IPPROTO_UDP, "10.8.8.8:848", "10.9.9.9:848"));
+    assert_false(is_exempt(w, IPPROTO_UDP, "10.9.9.9:848", "10.1.21.2:848"));
+    assert_false(is_exempt(w, IPPROTO_UDP, "10.8.8.8:68", "10.9.9.9:67"));
+    assert_false(is_exempt(w, IPPROTO_TCP, "10.9.9.9:4000", "10.1.11.2:8481"));
+    assert_false(is_exempt(w, IPPROTO_TCP, "10.1.12.2:4000", "10.1.11.2:22"));
     world_close(w);
 }
 
@@ -91,8 +91,8 @@ static void a_removed_server_is_forgotten(void **state)
     world_run(w, 2 * (uint64_t)REPORT_INTERVAL_MS);
     learned_extend_servers(&w->agent.learned, &w->config);
     assert_int_equal(w->config.server_count, 1);
-    assert_false(passes(w, IPPROTO_UDP, "10.9.9.9:848", "10.1.12.2:848"));
-    assert_false(passes(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.12.2:8481"));
+    assert_false(is_exempt(w, IPPROTO_UDP, "10.9.9.9:848", "10.1.12.2:848"));
+    assert_false(is_exempt(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.12.2:8481"));
     world_close(w);
 }
 
@@ -100,10 +100,10 @@ static void a_second_cluster_does_not_displace_the_first(void **state)
 {
     (void)state;
     struct world *w = with_cluster();
-    w->cluster = (struct server_list){.servers = {{.gdoi = at("10.2.0.1:848")}}, .count = 1};
+    w->cluster = (struct server_list){.servers = {{.gdoi = endpoint_of("10.2.0.1:848")}}, .count = 1};
     world_run(w, 4 * (uint64_t)REPORT_INTERVAL_MS);
-    assert_true(passes(w, IPPROTO_UDP, "10.9.9.9:848", "10.2.0.1:848"));
-    assert_true(passes(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.12.2:8481"));
+    assert_true(is_exempt(w, IPPROTO_UDP, "10.9.9.9:848", "10.2.0.1:848"));
+    assert_true(is_exempt(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.12.2:8481"));
     w->config.learn_servers = false;
     learned_extend_servers(&w->agent.learned, &w->config);
     assert_int_equal(w->config.server_count, 1);
@@ -128,12 +128,12 @@ static void a_restart_needs_neither_dns_nor_the_configured_server(void **state)
     assert_true(closed.closed);
     assert_int_equal(closed.selector_count, 2);
     assert_true(selector_equal(&closed.selectors[1], &w->policy.selectors[1]));
-    assert_true(passes(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.12.2:8481"));
-    assert_true(passes(w, IPPROTO_TCP, "10.8.8.8:4000", "10.9.9.9:22"));
+    assert_true(is_exempt(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.12.2:8481"));
+    assert_true(is_exempt(w, IPPROTO_TCP, "10.8.8.8:4000", "10.9.9.9:22"));
     world_run(w, 15000);
     assert_int_equal(w->ks[1].registered, 1);
-    assert_true(passes(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.12.2:8481"));
-    assert_false(passes(w, IPPROTO_TCP, "10.8.8.8:4000", "10.9.9.9:22"));
+    assert_true(is_exempt(w, IPPROTO_TCP, "10.1.11.2:4000", "10.1.12.2:8481"));
+    assert_false(is_exempt(w, IPPROTO_TCP, "10.8.8.8:4000", "10.9.9.9:22"));
     world_close(w);
 }
 
@@ -149,9 +149,9 @@ static void damaged_or_unrelated_state_is_not_used(void **state)
         assert_int_equal(learned_decode(learned, &w->config, data), E_CORRUPT);
         stored[i] ^= 1;
     }
-    w->config.servers[0] = at("10.2.0.1:848");
+    w->config.servers[0] = endpoint_of("10.2.0.1:848");
     assert_int_equal(learned_decode(learned, &w->config, data), E_STALE);
-    w->config.servers[0] = at("10.1.12.2:848");
+    w->config.servers[0] = endpoint_of("10.1.12.2:848");
     assert_ok(learned_decode(learned, &w->config, data));
     w->config.group = identity_from_number(4444);
     assert_int_equal(learned_decode(learned, &w->config, data), E_STALE);
@@ -173,12 +173,12 @@ static void a_slow_link_repeats_only_the_first_message(void **state)
         w->delay_ms = rtt_ms / 2;
         world_start(w);
         world_run(w, 30000);
-        assert_int_equal(w->sent_by_agent, NEEDED + rtt_ms / 600); /* 1.2 s takes a second doubling */
+        assert_int_equal(w->sent_by_agent, NEEDED + rtt_ms / 600); /* At 1.2 s it is repeated twice. */
         w->sent_by_agent = 0;
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_CLEAR});
         world_run(w, 30000);
         assert_int_equal(w->ks[0].registered, 2);
-        assert_int_equal(w->sent_by_agent, NEEDED + 1); /* and the Delete for the old SA */
+        assert_int_equal(w->sent_by_agent, NEEDED + 1); /* The old SA is also deleted. */
         w->delay_ms = 0;
         world_event(w, &(struct agent_event){.kind = AGENT_EVENT_CLEAR});
         world_run(w, 30000);

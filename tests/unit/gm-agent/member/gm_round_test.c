@@ -1,8 +1,7 @@
-/* A member registers: with servers that answer, are dead, refuse, have another secret; over a lossy network.
- */
+/* Registration with servers that respond, are down, refuse or have the wrong key, and with packet loss. */
 #include "tests/unit/gm-agent/world.h"
 
-static void it_registers_and_gets_policy_and_keys(void **state)
+static void a_registration_installs_the_policy_and_keys(void **state)
 {
     (void)state;
     uint64_t unicast = event_count(EV_GM_REKEY_TRANS_2_UNI);
@@ -23,7 +22,7 @@ static void it_registers_and_gets_policy_and_keys(void **state)
     world_close(w);
 }
 
-static void it_goes_on_to_the_next_server_when_one_is_dead(void **state)
+static void dead_servers_are_skipped(void **state)
 {
     (void)state;
     uint64_t dead = event_count(EV_GM_KS_DEAD);
@@ -83,41 +82,42 @@ static void forged_liveness_hints_do_not_keep_a_round_from_reaching_a_live_serve
     world_close(w);
 }
 
-static void a_wrong_secret_fails_and_names_the_secret(void **state)
+static void a_wrong_pre_shared_key_is_logged_and_the_next_server_is_tried(void **state)
 {
     (void)state;
-    uint64_t failed = event_count(EV_GM_REGISTRATION_FAILED), mode = event_count(EV_IKMP_MODE_FAILURE);
+    uint64_t failed = event_count(EV_GM_REGISTRATION_FAILED),
+             mode_failures = event_count(EV_IKMP_MODE_FAILURE);
     struct world *w = world_open(3, 2);
     w->ks[0].wrong_psk = true;
     world_start(w);
     world_run(w, 12000);
     assert_int_equal(event_count(EV_GM_REGISTRATION_FAILED), failed + 1);
-    assert_int_equal(event_count(EV_IKMP_MODE_FAILURE), mode + 1);
+    assert_int_equal(event_count(EV_IKMP_MODE_FAILURE), mode_failures + 1);
     assert_true(w->agent.keys.registered);
     assert_true(endpoint_equal(&w->agent.keys.registered_with, &w->ks[1].address));
     world_close(w);
 }
 
-static void a_server_that_refuses_is_left_at_once(void **state)
+static void a_refusal_ends_the_attempt_immediately(void **state)
 {
     (void)state;
     uint64_t failed = event_count(EV_GM_REGISTRATION_FAILED);
     struct world *w = world_open(4, 2);
     w->ks[0].refuses = true;
     world_start(w);
-    world_run(w, 1000); /* long before any time-out */
+    world_run(w, 1000); /* This is much shorter than a timeout. */
     assert_int_equal(event_count(EV_GM_REGISTRATION_FAILED), failed + 1);
     assert_true(w->agent.keys.registered);
     world_close(w);
 }
 
-static void a_clear_refusal_is_only_a_hint(void **state)
+static void an_unprotected_refusal_only_shortens_the_timeout(void **state)
 {
     (void)state;
     struct world *w = world_open(5, 2);
     w->ks[0].clear_refusal = true;
     world_start(w);
-    world_run(w, REGISTRATION_HINT_MS - 100); /* the true answer could still come */
+    world_run(w, REGISTRATION_HINT_MS - 100); /* A genuine response could still arrive. */
     assert_int_equal(w->agent.stats.failures, 0);
     world_run(w, 1000);
     assert_int_equal(w->agent.stats.failures, 1);
@@ -125,13 +125,13 @@ static void a_clear_refusal_is_only_a_hint(void **state)
     world_close(w);
 }
 
-static void lost_doubled_and_reordered_messages_do_no_harm(void **state)
+static void registration_survives_loss_duplication_and_reordering(void **state)
 {
     (void)state;
     for (uint64_t seed = 1; seed <= 40; seed++) {
         struct world *w = world_open(seed * 100, 1);
         w->lose_per_mille = 250;
-        w->double_per_mille = 250;
+        w->duplicate_per_mille = 250;
         w->extra_latency_ms = 300;
         world_start(w);
         for (unsigned i = 0; i < 60 && !w->agent.keys.registered; i++)
@@ -143,32 +143,31 @@ static void lost_doubled_and_reordered_messages_do_no_harm(void **state)
     }
 }
 
-/* Starts of rounds: at least half of the wait that is due, at most all of it (and the time that a round
- * takes). */
-static void it_backs_off_from_a_dead_list_with_jitter_and_a_bound(void **state)
+/* The pause between two rounds is between half of the back-off delay and all of it. */
+static void failed_rounds_back_off_with_jitter_up_to_a_limit(void **state)
 {
     (void)state;
     struct world *w = world_open(6, 1);
     w->ks[0].dead = true;
     world_start(w);
-    world_run(w, 3600 * 1000);
+    world_run(w, 3600000);
     assert_in_range(w->agent.stats.attempts, 3600 / 71, 3600 / 40 + 8);
     uint64_t wait_ms = 2000;
-    uint64_t begun[64];
+    uint64_t starts_ms[64];
     size_t count = 0;
     for (unsigned i = 0; i < w->attempt_count && count < 64; i++)
-        if (count == 0 || w->attempts_ms[i] - begun[count - 1] >= 10000) /* others are retransmissions */
-            begun[count++] = w->attempts_ms[i];
+        if (count == 0 || w->attempts_ms[i] - starts_ms[count - 1] >= 10000) /* Skip retransmissions. */
+            starts_ms[count++] = w->attempts_ms[i];
     assert_true(count >= 10);
     for (size_t i = 1; i < count; i++) {
-        uint64_t gap_ms = begun[i] - begun[i - 1] - 10000; /* the round itself ends by its time limit */
+        uint64_t gap_ms = starts_ms[i] - starts_ms[i - 1] - 10000; /* Subtract the round's timeout. */
         assert_in_range(gap_ms, wait_ms / 2, wait_ms + 100);
         wait_ms = wait_ms * 2 > 60000 ? 60000 : wait_ms * 2;
     }
     world_close(w);
 }
 
-static void one_request_is_repeated_with_growing_waits_and_a_bound(void **state)
+static void retransmissions_of_a_request_are_limited(void **state)
 {
     (void)state;
     struct world *w = world_open(7, 1);
@@ -180,7 +179,7 @@ static void one_request_is_repeated_with_growing_waits_and_a_bound(void **state)
     world_close(w);
 }
 
-static void a_server_that_comes_back_is_found(void **state)
+static void a_server_that_recovers_is_found(void **state)
 {
     (void)state;
     struct world *w = world_open(8, 2);
@@ -194,67 +193,66 @@ static void a_server_that_comes_back_is_found(void **state)
     world_close(w);
 }
 
-static void it_registers_again_before_the_key_ends_and_keeps_sending(void **state)
+static void the_member_registers_again_before_its_tek_expires(void **state)
 {
     (void)state;
-    uint64_t again = event_count(EV_GM_RE_REGISTER);
+    uint64_t logged = event_count(EV_GM_RE_REGISTER);
     struct world *w = world_registered(9);
-    uint64_t begun_ms = w->now_ms;
-    w->policy.teks[0] = world_tek(w, 0x1002, 3600); /* what it will get then */
-    world_run(w, (3600 - 76) * 1000);
-    assert_int_equal(w->ks[0].registered,
-                     1); /* not yet: 60 s before, and up to a quarter of that as jitter */
+    uint64_t start_ms = w->now_ms;
+    w->policy.teks[0] = world_tek(w, 0x1002, 3600); /* The next registration fetches this TEK. */
+    world_run(w, 3600000 - 76000);
+    assert_int_equal(w->ks[0].registered, 1); /* The member registers 60 to 75 s before expiry. */
     assert_int_equal(w->out_spi, 0x1001);
-    world_run(w, 17 * 1000);
-    assert_int_equal(event_count(EV_GM_RE_REGISTER), again + 1);
+    world_run(w, 17000);
+    assert_int_equal(event_count(EV_GM_RE_REGISTER), logged + 1);
     assert_int_equal(w->ks[0].registered, 2);
-    assert_true(w->now_ms - begun_ms < 3600 * 1000);
-    assert_true(world_receives(w, 0x1001)); /* its own life is not over */
-    assert_int_equal(w->out_spi, 0x1002);   /* the only one that the server has */
+    assert_true(w->now_ms - start_ms < 3600000);
+    assert_true(world_receives(w, 0x1001)); /* The old TEK has not expired. */
+    assert_int_equal(w->out_spi, 0x1002);   /* The server offered only this TEK. */
     world_close(w);
 }
 
-static void short_lives_bound_the_lead_to_a_third(void **state)
+static void a_short_lived_tek_is_refreshed_a_third_of_its_lifetime_early(void **state)
 {
     (void)state;
     struct world *w = world_open(10, 1);
     w->policy.teks[0].lifetime_s = 30;
     world_start(w);
     world_run(w, 1000);
-    world_run(w, 15500); /* 30 s less 10 s less a quarter of that is 17.5 s at the earliest */
+    world_run(w, 15500); /* The earliest time is 17.5 s: 30 s, minus 10 s, minus 2.5 s of jitter. */
     assert_int_equal(w->ks[0].registered, 1);
     world_run(w, 5000);
     assert_int_equal(w->ks[0].registered, 2);
     world_close(w);
 }
 
-static void keys_stay_while_no_server_answers_and_then_it_fails_closed(void **state)
+static void without_servers_the_member_fails_closed_when_its_keys_expire(void **state)
 {
     (void)state;
     struct world *w = world_registered(11);
     w->ks[0].dead = true;
-    world_run(w, 3595 * 1000);
+    world_run(w, 3595000);
     assert_true(w->agent.stats.failures > 0);
     assert_true(w->has_out);
-    world_run(w, 10 * 1000);
+    world_run(w, 10000);
     assert_false(w->has_out);
     assert_int_equal(w->in_count, 0);
-    assert_int_equal(w->selector_count, 2); /* what is protected is still known */
+    assert_int_equal(w->selector_count, 2); /* The ACL stays installed. */
     world_close(w);
 }
 
-static void the_kek_alone_running_out_is_reason_enough(void **state)
+static void an_expiring_kek_causes_a_registration(void **state)
 {
     (void)state;
     struct world *w = world_open(12, 1);
     w->policy.kek.lifetime_s = 600;
     world_start(w);
-    world_run(w, 545 * 1000);
+    world_run(w, 545000);
     assert_int_equal(w->ks[0].registered, 2);
     world_close(w);
 }
 
-static void selectors_that_we_cannot_do_refuse_the_whole_policy_and_keep_the_keys(void **state)
+static void an_unsupported_offer_is_refused_and_the_keys_are_kept(void **state)
 {
     (void)state;
     uint64_t failed = event_count(EV_GM_REGISTRATION_FAILED);
@@ -262,17 +260,17 @@ static void selectors_that_we_cannot_do_refuse_the_whole_policy_and_keep_the_key
     w->policy.selectors[1] = world_selector("2001:db8:1::/48", "ff05::/16");
     w->policy.teks[0] = world_tek(w, 0x1002, 3600);
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_TIMER});
-    world_run(w, 3545 * 1000);
+    world_run(w, 3545000);
     assert_int_equal(event_count(EV_GM_REGISTRATION_FAILED), failed + 1);
     assert_int_equal(w->out_spi, 0x1001);
     assert_false(world_receives(w, 0x1002));
     uint32_t attempts = w->agent.stats.attempts;
-    world_run(w, 290 * 1000); /* and it does not ask again every minute */
+    world_run(w, 290000); /* The back-off is much longer than usual. */
     assert_int_equal(w->agent.stats.attempts, attempts);
     world_close(w);
 }
 
-static void it_deletes_its_isakmp_sa_when_it_stops(void **state)
+static void stopping_deletes_the_isakmp_sa(void **state)
 {
     (void)state;
     struct world *w = world_registered(14);
@@ -283,7 +281,7 @@ static void it_deletes_its_isakmp_sa_when_it_stops(void **state)
     world_close(w);
 }
 
-static void clear_drops_the_keys_and_registers_again_but_not_in_a_tight_loop(void **state)
+static void repeated_clear_commands_cause_one_registration(void **state)
 {
     (void)state;
     uint64_t cleared = event_count(EV_GM_CLEAR_REGISTER);
@@ -298,7 +296,7 @@ static void clear_drops_the_keys_and_registers_again_but_not_in_a_tight_loop(voi
     world_close(w);
 }
 
-static void it_answers_dpd_under_the_sa_that_is_left(void **state)
+static void dpd_is_answered_after_the_registration(void **state)
 {
     (void)state;
     struct world *w = world_registered(16);
@@ -312,7 +310,7 @@ static void it_answers_dpd_under_the_sa_that_is_left(void **state)
     world_close(w);
 }
 
-static void noise_on_the_port_is_counted_and_changes_nothing(void **state)
+static void random_datagrams_are_counted_and_change_nothing(void **state)
 {
     (void)state;
     struct world *w = world_registered(17);
@@ -320,7 +318,7 @@ static void noise_on_the_port_is_counted_and_changes_nothing(void **state)
     for (unsigned i = 0; i < 2000; i++) {
         size_t len = (size_t)world_random(w, sizeof(noise));
         assert_ok(rng_fill(&w->net_rng, noise, len));
-        if (len > 28 && i % 2 == 0) { /* looks like a message: version, length */
+        if (len > 28 && i % 2 == 0) { /* Give it a valid version and length. */
             noise[17] = 0x10;
             noise[18] = (uint8_t[]){EXCHANGE_MAIN, EXCHANGE_INFORMATIONAL, EXCHANGE_PULL, EXCHANGE_PUSH,
                                     EXCHANGE_PUSH_ACK}[i % 5];
@@ -356,27 +354,27 @@ static void counter_mode_keys_come_with_a_sender_id(void **state)
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_CLEAR});
     world_run(w, 3000);
     assert_int_equal(w->sid_count, 1);
-    assert_int_not_equal(w->sid, first); /* a new one on each registration */
+    assert_int_not_equal(w->sid, first); /* Each registration supplies a new one. */
     world_close(w);
 }
 
-static void running_out_of_memory_at_any_point_only_costs_a_try(void **state)
+static void an_allocation_failure_only_causes_a_retry(void **state)
 {
     (void)state;
     unsigned hits = 0;
     for (unsigned step = 0; step < 14; step++) {
-        for (long at = 0;; at++) {
+        for (long allocation = 0;; allocation++) {
             uint8_t buffer[ISAKMP_MESSAGE_MAX];
             struct world *w = world_open(100 + step, 1);
             w->fault = true;
             w->fault_step = step;
-            w->fault_at = at;
+            w->fault_at = allocation;
             world_start(w);
             world_run(w, 30000);
             assert_true(w->agent.keys.registered);
             struct tek next = world_tek(w, 0x1002, 3600);
             struct bytes push = world_rekey(w, &next, buffer);
-            for (unsigned i = 0; i < 3; i++) { /* as a key server repeats it */
+            for (unsigned i = 0; i < 3; i++) { /* A key server retransmits its rekeys. */
                 world_push(w, push);
                 world_run(w, 500);
             }
@@ -394,28 +392,28 @@ static void running_out_of_memory_at_any_point_only_costs_a_try(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(it_registers_and_gets_policy_and_keys),
-        cmocka_unit_test(it_goes_on_to_the_next_server_when_one_is_dead),
+        cmocka_unit_test(a_registration_installs_the_policy_and_keys),
+        cmocka_unit_test(dead_servers_are_skipped),
         cmocka_unit_test(a_server_that_sends_a_liveness_hint_is_retried_in_the_same_round),
         cmocka_unit_test(forged_liveness_hints_do_not_keep_a_round_from_reaching_a_live_server),
-        cmocka_unit_test(a_wrong_secret_fails_and_names_the_secret),
-        cmocka_unit_test(a_server_that_refuses_is_left_at_once),
-        cmocka_unit_test(a_clear_refusal_is_only_a_hint),
-        cmocka_unit_test(lost_doubled_and_reordered_messages_do_no_harm),
-        cmocka_unit_test(it_backs_off_from_a_dead_list_with_jitter_and_a_bound),
-        cmocka_unit_test(one_request_is_repeated_with_growing_waits_and_a_bound),
-        cmocka_unit_test(a_server_that_comes_back_is_found),
-        cmocka_unit_test(it_registers_again_before_the_key_ends_and_keeps_sending),
-        cmocka_unit_test(short_lives_bound_the_lead_to_a_third),
-        cmocka_unit_test(keys_stay_while_no_server_answers_and_then_it_fails_closed),
-        cmocka_unit_test(the_kek_alone_running_out_is_reason_enough),
-        cmocka_unit_test(selectors_that_we_cannot_do_refuse_the_whole_policy_and_keep_the_keys),
-        cmocka_unit_test(it_deletes_its_isakmp_sa_when_it_stops),
-        cmocka_unit_test(clear_drops_the_keys_and_registers_again_but_not_in_a_tight_loop),
-        cmocka_unit_test(it_answers_dpd_under_the_sa_that_is_left),
-        cmocka_unit_test(noise_on_the_port_is_counted_and_changes_nothing),
+        cmocka_unit_test(a_wrong_pre_shared_key_is_logged_and_the_next_server_is_tried),
+        cmocka_unit_test(a_refusal_ends_the_attempt_immediately),
+        cmocka_unit_test(an_unprotected_refusal_only_shortens_the_timeout),
+        cmocka_unit_test(registration_survives_loss_duplication_and_reordering),
+        cmocka_unit_test(failed_rounds_back_off_with_jitter_up_to_a_limit),
+        cmocka_unit_test(retransmissions_of_a_request_are_limited),
+        cmocka_unit_test(a_server_that_recovers_is_found),
+        cmocka_unit_test(the_member_registers_again_before_its_tek_expires),
+        cmocka_unit_test(a_short_lived_tek_is_refreshed_a_third_of_its_lifetime_early),
+        cmocka_unit_test(without_servers_the_member_fails_closed_when_its_keys_expire),
+        cmocka_unit_test(an_expiring_kek_causes_a_registration),
+        cmocka_unit_test(an_unsupported_offer_is_refused_and_the_keys_are_kept),
+        cmocka_unit_test(stopping_deletes_the_isakmp_sa),
+        cmocka_unit_test(repeated_clear_commands_cause_one_registration),
+        cmocka_unit_test(dpd_is_answered_after_the_registration),
+        cmocka_unit_test(random_datagrams_are_counted_and_change_nothing),
         cmocka_unit_test(counter_mode_keys_come_with_a_sender_id),
-        cmocka_unit_test(running_out_of_memory_at_any_point_only_costs_a_try),
+        cmocka_unit_test(an_allocation_failure_only_causes_a_retry),
     };
     world_trace();
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,35 +8,35 @@ struct family {
     size_t parent[CLUSTERS];
 };
 
-static void grow(struct family *f, struct world *w)
+static void generate_family(struct family *family, struct world *w)
 {
-    *f = (struct family){.clusters[0].id = {1}};
+    *family = (struct family){.clusters[0].id = {1}};
     for (size_t i = 1; i < CLUSTERS; i++) {
-        struct lineage *child = &f->clusters[i];
-        f->parent[i] = world_random(w, i);
+        struct lineage *child = &family->clusters[i];
+        family->parent[i] = world_random(w, i);
         assert_ok(rng_fill(&w->net_rng, child->id, LINEAGE_ID_LEN));
         child->since_ms = 1000 * i;
-        for (size_t at = i; at != 0; at = f->parent[at])
-            memcpy(child->predecessors[child->predecessor_count++], f->clusters[f->parent[at]].id,
+        for (size_t at = i; at != 0; at = family->parent[at])
+            memcpy(child->predecessors[child->predecessor_count++], family->clusters[family->parent[at]].id,
                    LINEAGE_ID_LEN);
     }
 }
 
-static void the_clusters_of_a_family_are_ordered_by_age_and_strangers_are_not(void **state)
+static void only_related_clusters_are_ordered_by_age(void **state)
 {
     (void)state;
     struct world *w = world_open(1, 1);
     for (unsigned round = 0; round < 200; round++) {
-        struct family f, strangers;
-        grow(&f, w);
-        grow(&strangers, w);
+        struct family family, unrelated;
+        generate_family(&family, w);
+        generate_family(&unrelated, w);
         for (size_t i = 1; i < CLUSTERS; i++)
-            strangers.clusters[i].predecessors[strangers.clusters[i].predecessor_count - 1][0] = 2;
+            unrelated.clusters[i].predecessors[unrelated.clusters[i].predecessor_count - 1][0] = 2;
         for (size_t a = 0; a < CLUSTERS; a++)
             for (size_t b = 0; b < CLUSTERS; b++) {
-                assert_int_equal(lineage_supersedes(&f.clusters[a], &f.clusters[b]), a > b);
-                assert_false(b != 0 && lineage_supersedes(&f.clusters[a], &strangers.clusters[b]));
-                assert_false(lineage_supersedes(&f.clusters[a], &(struct lineage){0}));
+                assert_int_equal(lineage_supersedes(&family.clusters[a], &family.clusters[b]), a > b);
+                assert_false(b != 0 && lineage_supersedes(&family.clusters[a], &unrelated.clusters[b]));
+                assert_false(lineage_supersedes(&family.clusters[a], &(struct lineage){0}));
             }
     }
     world_close(w);
@@ -62,16 +62,16 @@ static void a_member_never_returns_to_a_predecessor(void **state)
     unsigned refusals = 0;
     for (uint64_t seed = 0; seed < SEEDS; seed++) {
         struct world *w = world_open(seed, WORLD_SERVERS);
-        struct family f;
+        struct family family;
         bool replaced[CLUSTERS] = {false};
-        grow(&f, w);
+        generate_family(&family, w);
         for (unsigned step = 0; step < STEPS; step++) {
             size_t at[WORLD_SERVERS];
             bool has_choice = false;
             for (size_t i = 0; i < WORLD_SERVERS; i++) {
                 at[i] = world_random(w, CLUSTERS);
                 offers[i] = w->policy;
-                offers[i].lineage = f.clusters[at[i]];
+                offers[i].lineage = family.clusters[at[i]];
                 w->ks[i].old_policy = &offers[i];
                 w->ks[i].registered = 0;
                 has_choice = has_choice || !replaced[at[i]];
@@ -82,8 +82,8 @@ static void a_member_never_returns_to_a_predecessor(void **state)
                 assert_false(replaced[at[i]] && w->ks[i].registered != 0);
             refusals += replaced[at[0]];
             size_t server = gm_servers_find_host(&w->agent.servers, &w->agent.keys.registered_with.addr);
-            for (size_t c = has_choice ? at[server] : 0; c != 0; c = f.parent[c])
-                replaced[f.parent[c]] = true;
+            for (size_t c = has_choice ? at[server] : 0; c != 0; c = family.parent[c])
+                replaced[family.parent[c]] = true;
         }
         world_close(w);
     }
@@ -95,20 +95,20 @@ static void a_predecessor_of_an_older_release_is_known_by_its_signing_key(void *
     (void)state;
     static struct group_policy old;
     struct world *w = world_open(20, WORLD_SERVERS);
-    struct family f;
-    grow(&f, w);
+    struct family family;
+    generate_family(&family, w);
     old = w->policy;
-    w->policy.lineage = f.clusters[1];
+    w->policy.lineage = family.clusters[1];
     restart(w);
     w->ks[0].old_policy = &old;
     restart(w);
     assert_true(endpoint_equal(&w->agent.keys.registered_with, &w->ks[1].address));
-    old.kek.public_len = 0; /* Another cluster of that release is welcome. */
+    old.kek.public_len = 0; /* An unrelated cluster of that release is accepted. */
     assert_false(learned_is_replaced(&w->agent.learned, &old));
     world_close(w);
 }
 
-static void the_rekey_of_a_restored_cluster_counts_only_from_a_listed_server(void **state)
+static void a_restored_clusters_rekey_is_accepted_only_from_a_listed_server(void **state)
 {
     (void)state;
     static uint8_t buffer[ISAKMP_MESSAGE_MAX];
@@ -130,10 +130,10 @@ static void the_rekey_of_a_restored_cluster_counts_only_from_a_listed_server(voi
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(the_clusters_of_a_family_are_ordered_by_age_and_strangers_are_not),
+        cmocka_unit_test(only_related_clusters_are_ordered_by_age),
         cmocka_unit_test(a_member_never_returns_to_a_predecessor),
         cmocka_unit_test(a_predecessor_of_an_older_release_is_known_by_its_signing_key),
-        cmocka_unit_test(the_rekey_of_a_restored_cluster_counts_only_from_a_listed_server),
+        cmocka_unit_test(a_restored_clusters_rekey_is_accepted_only_from_a_listed_server),
     };
     world_trace();
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -13,11 +13,11 @@ static void cut_off(struct world *w, size_t server)
     w->ks[server].old_seq = w->seq;
 }
 
-static struct world *partitioned(uint64_t seed, bool foreign)
+static struct world *partitioned(uint64_t seed, bool third_party)
 {
     struct world *w = world_open(seed, WORLD_SERVERS);
     for (size_t i = 0; i < WORLD_SERVERS; i++)
-        w->ks[i].foreign = foreign;
+        w->ks[i].third_party = third_party;
     w->seq = 5;
     world_start(w);
     world_run(w, 2000);
@@ -52,7 +52,7 @@ static void register_again(struct world *w)
     world_run(w, 2000);
 }
 
-static void a_deleted_kek_is_not_taken_back(void **state)
+static void a_deleted_kek_is_not_reinstalled(void **state)
 {
     (void)state;
     for (uint64_t seed = 0; seed < 4; seed++) {
@@ -78,7 +78,7 @@ static void the_only_reachable_server_is_still_used(void **state)
     assert_true(has_kek(w, &old_policy));
     assert_int_equal(w->out_spi, OLD_SPI);
     uint32_t registrations = w->agent.stats.registrations;
-    register_again(w); /* without waiting for the others again */
+    register_again(w); /* The member does not wait for the dead servers again. */
     assert_int_equal(w->agent.stats.registrations, registrations + 1);
     world_close(w);
 }
@@ -101,11 +101,11 @@ static void a_later_registration_does_not_return_to_old_keys(void **state)
     world_close(w);
 }
 
-static void a_server_that_lacks_a_rekey_is_passed_over(void **state)
+static void a_server_that_lacks_a_rekey_is_skipped(void **state)
 {
     (void)state;
-    for (int foreign = 0; foreign < 2; foreign++) {
-        struct world *w = partitioned(30, foreign);
+    for (int third_party = 0; third_party < 2; third_party++) {
+        struct world *w = partitioned(30, third_party);
         w->policy.teks[w->policy.tek_count++] = world_tek(w, NEW_SPI, 7200);
         world_push(w, world_rekey(w, &w->policy.teks[1], push_buffer));
         world_run(w, 100);
@@ -113,7 +113,7 @@ static void a_server_that_lacks_a_rekey_is_passed_over(void **state)
         w->ks[1].old_seq--;
         register_again(w);
         /* The numbers of other implementations are not compared. */
-        assert_true(endpoint_equal(&w->agent.keys.registered_with, &w->ks[foreign ? 0 : 2].address));
+        assert_true(endpoint_equal(&w->agent.keys.registered_with, &w->ks[third_party ? 0 : 2].address));
         world_close(w);
     }
 }
@@ -133,7 +133,7 @@ static void a_restarted_member_finds_the_server_with_quorum(void **state)
     world_close(w);
 }
 
-static void the_search_for_a_quorum_is_repeated_and_costs_no_keys(void **state)
+static void the_search_for_a_quorum_is_repeated_without_registering(void **state)
 {
     (void)state;
     struct world *w = world_open(50, WORLD_SERVERS);
@@ -171,7 +171,7 @@ static void a_restored_primary_that_asks_for_a_registration_gets_it_at_once(void
     (void)state;
     struct world *w = partitioned(70, false);
     w->ks[0].old_policy = NULL;
-    w->ks[0].wants_again = w->ks[1].dead = w->ks[2].dead = true;
+    w->ks[0].requests_registration = w->ks[1].dead = w->ks[2].dead = true;
     reset_group(w, false);
     w->seq = 1;
     world_event(w, &(struct agent_event){.kind = AGENT_EVENT_REPORT});
@@ -183,12 +183,12 @@ static void a_restored_primary_that_asks_for_a_registration_gets_it_at_once(void
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_deleted_kek_is_not_taken_back),
+        cmocka_unit_test(a_deleted_kek_is_not_reinstalled),
         cmocka_unit_test(the_only_reachable_server_is_still_used),
         cmocka_unit_test(a_later_registration_does_not_return_to_old_keys),
-        cmocka_unit_test(a_server_that_lacks_a_rekey_is_passed_over),
+        cmocka_unit_test(a_server_that_lacks_a_rekey_is_skipped),
         cmocka_unit_test(a_restarted_member_finds_the_server_with_quorum),
-        cmocka_unit_test(the_search_for_a_quorum_is_repeated_and_costs_no_keys),
+        cmocka_unit_test(the_search_for_a_quorum_is_repeated_without_registering),
         cmocka_unit_test(a_restored_cluster_is_accepted),
         cmocka_unit_test(a_restored_primary_that_asks_for_a_registration_gets_it_at_once),
     };

@@ -1,13 +1,13 @@
-/* A PULL that a PUSH overtakes: its message 4 was made before the rekey and arrives after it. What the push
- * brought stays. */
+/* A rekey can overtake a registration: message 4 of GROUPKEY-PULL is built before the rekey, but arrives
+ * after it. The member must keep the rekey's keys. */
 #include "tests/unit/gm-agent/world.h"
 
 #include "tests/lib/test.h"
 
 static uint8_t push_buffer[ISAKMP_MESSAGE_MAX];
 
-/* Runs until the member's second registration has its message 4 in the air, which is then held back. */
-static void hold_message_4(struct world *w)
+/* Runs until message 4 of the second registration is in transit, and delays it. */
+static void delay_message_4(struct world *w)
 {
     world_run(w, w->agent.schedule.refresh_ms - w->now_ms);
     for (unsigned i = 0; i < 10000 && w->ks[0].registered < 2; i++)
@@ -18,8 +18,8 @@ static void hold_message_4(struct world *w)
             w->flights[i].due_ms += 300;
 }
 
-/* The group rekeys: a new TEK and, if asked, a new KEK. */
-static struct bytes rekey(struct world *w, bool new_kek, uint32_t spi)
+/* Builds a rekey with a new TEK, and optionally a new KEK. */
+static struct bytes build_rekey(struct world *w, bool new_kek, uint32_t spi)
 {
     struct group_policy policy = {.has_kek = new_kek,
                                   .rekey_dst = w->policy.rekey_dst,
@@ -39,46 +39,46 @@ static struct bytes rekey(struct world *w, bool new_kek, uint32_t spi)
     return writer_bytes(&writer);
 }
 
-static void overtake(uint64_t seed, bool new_kek)
+static void check_overtaking_rekey(uint64_t seed, bool new_kek)
 {
     struct world *w = world_registered(seed);
     uint8_t buffer[ISAKMP_MESSAGE_MAX];
-    hold_message_4(w);
-    world_push(w, rekey(w, new_kek, 0x2001));
-    world_run(w, 100); /* the push is taken */
+    delay_message_4(w);
+    world_push(w, build_rekey(w, new_kek, 0x2001));
+    world_run(w, 100); /* The rekey is installed. */
     assert_true(world_receives(w, 0x2001));
-    world_run(w, 1000); /* now message 4 arrives */
+    world_run(w, 1000); /* Message 4 arrives. */
     assert_int_equal(w->agent.ike.gdoi_attempt.state, REGISTRATION_IDLE);
     assert_int_equal(w->agent.keys.listen.member.last_seq, w->seq);
     assert_true(world_receives(w, 0x2001));
     struct tek next = world_tek(w, 0x2002, 3600);
-    world_push(w, world_rekey(w, &next, buffer)); /* the next one is understood */
+    world_push(w, world_rekey(w, &next, buffer)); /* The member can decrypt the next rekey. */
     world_run(w, 100);
     assert_true(world_receives(w, 0x2002));
-    world_run(w, 60000); /* and what is sent on is the newest */
+    world_run(w, 60000); /* The newest TEK is activated. */
     assert_true(w->has_out);
     assert_int_equal(w->out_spi, 0x2002);
     world_close(w);
 }
 
-static void a_new_kek_that_overtakes_a_pull_is_not_undone_by_it(void **state)
+static void an_overtaken_offer_does_not_undo_a_new_kek(void **state)
 {
     (void)state;
-    overtake(51, true);
+    check_overtaking_rekey(51, true);
 }
 
-static void a_new_tek_that_overtakes_a_pull_is_not_undone_by_it(void **state)
+static void an_overtaken_offer_does_not_undo_a_new_tek(void **state)
 {
     (void)state;
-    overtake(52, false);
+    check_overtaking_rekey(52, false);
 }
 
-/* A server that lost its state and begins its numbers anew is believed: nothing overtook anything. */
-static void a_server_that_begins_anew_is_followed(void **state)
+/* The server has lost its state. Its lower sequence number does not mean that the offer was overtaken. */
+static void a_server_that_restarts_its_numbering_is_accepted(void **state)
 {
     (void)state;
     struct world *w = world_registered(53);
-    world_push(w, rekey(w, false, 0x2001));
+    world_push(w, build_rekey(w, false, 0x2001));
     world_run(w, 100);
     w->policy.kek = world_kek(w, 86400);
     w->seq = 0;
@@ -93,9 +93,9 @@ static void a_server_that_begins_anew_is_followed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_new_kek_that_overtakes_a_pull_is_not_undone_by_it),
-        cmocka_unit_test(a_new_tek_that_overtakes_a_pull_is_not_undone_by_it),
-        cmocka_unit_test(a_server_that_begins_anew_is_followed),
+        cmocka_unit_test(an_overtaken_offer_does_not_undo_a_new_kek),
+        cmocka_unit_test(an_overtaken_offer_does_not_undo_a_new_tek),
+        cmocka_unit_test(a_server_that_restarts_its_numbering_is_accepted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

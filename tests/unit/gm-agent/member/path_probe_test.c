@@ -1,4 +1,4 @@
-/* Black holes: what a host's answers, and their absence, say about the way to it. */
+/* Detecting path MTU black holes from echo replies and timeouts. */
 #include "gm-agent/member/path_probe.h"
 
 #include <string.h>
@@ -7,29 +7,29 @@
 #include "base/rng.h"
 #include "tests/lib/test.h"
 
-/* A way: packets of at most this many octets pass; 0: none. */
-static uint32_t way, told;
-static unsigned loss_per_cent;
+/* The path drops packets that are longer than actual_mtu. The router knows only known_mtu. */
+static uint32_t actual_mtu, known_mtu;
+static unsigned loss_percent;
 static struct path_probe probe;
 static uint64_t now_ms;
 static unsigned sent;
 
-static uint32_t fits(void *context, size_t target)
+static uint32_t get_known_mtu(void *context, size_t target)
 {
     (void)context;
     (void)target;
-    return told;
+    return known_mtu;
 }
 
-static void begin(uint32_t octets)
+static void start_probe(uint32_t mtu)
 {
     struct gm_datapath_config config = {.probe = {addr_v4(192, 168, 14, 10)}, .probe_count = 1};
-    way = octets;
-    told = 1400;
-    loss_per_cent = 0;
+    actual_mtu = mtu;
+    known_mtu = 1400;
+    loss_percent = 0;
     now_ms = 1000;
     path_probe_init(&probe, &config, now_ms);
-    probe.fits = fits;
+    probe.fits = get_known_mtu;
 }
 
 static void run(uint64_t ms)
@@ -43,15 +43,15 @@ static void run(uint64_t ms)
             assert_int_equal(target, 0);
             sent++;
             random = random * 1664525u + 1013904223u;
-            if (len <= way && (random >> 8) % 100 >= loss_per_cent)
+            if (len <= actual_mtu && (random >> 8) % 100 >= loss_percent)
                 path_probe_answer(&probe, target, seq, len, now_ms);
         }
 }
 
-static void a_clear_way_is_asked_twice_a_round(void **state)
+static void a_working_path_needs_two_packets_per_round(void **state)
 {
     (void)state;
-    begin(1500);
+    start_probe(1500);
     sent = 0;
     run(PATH_PROBE_ROUND_MS - 1000);
     assert_int_equal(probe.targets[0].verdict, PATH_CLEAR);
@@ -59,71 +59,71 @@ static void a_clear_way_is_asked_twice_a_round(void **state)
     assert_int_equal(probe.targets[0].full, 1400);
 }
 
-static void a_black_hole_is_found_measured_and_said_once(void **state)
+static void a_black_hole_is_measured_and_logged_once(void **state)
 {
     (void)state;
-    for (uint32_t octets = 100; octets < 1400; octets += 97) {
-        begin(octets);
+    for (uint32_t mtu = 100; mtu < 1400; mtu += 97) {
+        start_probe(mtu);
         uint64_t before = event_count(EV_PATH_BLACK_HOLE);
-        run(3 * PATH_PROBE_ROUND_MS);
+        run(3 * (uint64_t)PATH_PROBE_ROUND_MS);
         assert_int_equal(probe.targets[0].verdict, PATH_BLACK_HOLE);
-        assert_in_range(probe.targets[0].passes, octets - PATH_PROBE_EXACT, octets);
+        assert_in_range(probe.targets[0].passes, mtu - PATH_PROBE_STEP, mtu);
         assert_int_equal(event_count(EV_PATH_BLACK_HOLE), before + 1);
     }
     uint64_t gone = event_count(EV_PATH_BLACK_HOLE_GONE);
-    way = 1500;
-    run(3 * PATH_PROBE_ROUND_MS);
+    actual_mtu = 1500;
+    run(3 * (uint64_t)PATH_PROBE_ROUND_MS);
     assert_int_equal(probe.targets[0].verdict, PATH_CLEAR);
     assert_int_equal(event_count(EV_PATH_BLACK_HOLE_GONE), gone + 1);
 }
 
-static void a_host_that_does_not_answer_says_nothing_about_the_way(void **state)
+static void a_silent_host_is_not_a_black_hole(void **state)
 {
     (void)state;
-    begin(0);
+    start_probe(0);
     uint64_t before = event_count(EV_PATH_BLACK_HOLE);
     sent = 0;
-    run(2 * PATH_PROBE_ROUND_MS);
+    run(2 * (uint64_t)PATH_PROBE_ROUND_MS);
     assert_int_equal(probe.targets[0].verdict, PATH_SILENT);
     assert_in_range(sent, PATH_PROBE_TRIES, 2 * PATH_PROBE_TRIES);
-    /* It ends while it is asked: no matter of length either. */
-    begin(1300);
+    /* A host that fails during a probe does not indicate a black hole either. */
+    start_probe(1300);
     run(PATH_PROBE_STAGGER_MS + 100);
-    way = 0;
+    actual_mtu = 0;
     run(PATH_PROBE_ROUND_MS / 2);
     assert_int_equal(probe.targets[0].verdict, PATH_SILENT);
     assert_int_equal(event_count(EV_PATH_BLACK_HOLE), before);
 }
 
-static void a_way_that_routers_complain_of_is_no_black_hole(void **state)
+static void an_mtu_that_routers_report_is_not_a_black_hole(void **state)
 {
     (void)state;
-    begin(1200);
-    run(PATH_PROBE_STAGGER_MS + 6 * PATH_PROBE_WAIT_MS); /* the full one was tried in vain */
-    told = 1196;
+    start_probe(1200);
+    run(PATH_PROBE_STAGGER_MS + 6 * (uint64_t)PATH_PROBE_WAIT_MS); /* The full-size packet has timed out. */
+    known_mtu = 1196;
     run(PATH_PROBE_ROUND_MS / 2);
     assert_int_equal(probe.targets[0].verdict, PATH_CLEAR);
     assert_int_equal(probe.targets[0].full, 1196);
 }
 
-static void plain_loss_is_not_taken_for_a_black_hole(void **state)
+static void random_loss_is_not_a_black_hole(void **state)
 {
     (void)state;
-    begin(1500);
-    loss_per_cent = 5;
+    start_probe(1500);
+    loss_percent = 5;
     uint64_t before = event_count(EV_PATH_BLACK_HOLE);
-    run(100 * PATH_PROBE_ROUND_MS);
+    run(100 * (uint64_t)PATH_PROBE_ROUND_MS);
     assert_int_equal(event_count(EV_PATH_BLACK_HOLE), before);
     assert_int_equal(probe.targets[0].verdict, PATH_CLEAR);
 }
 
-static void other_answers_are_ignored(void **state)
+static void unrelated_replies_are_ignored(void **state)
 {
     size_t target;
     uint32_t len;
     uint16_t seq;
     (void)state;
-    begin(0);
+    start_probe(0);
     now_ms += PATH_PROBE_STAGGER_MS;
     assert_true(path_probe_next(&probe, now_ms, &target, &len, &seq));
     path_probe_answer(&probe, 0, (uint16_t)(seq + 1), len, now_ms);
@@ -139,12 +139,12 @@ static void other_answers_are_ignored(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_clear_way_is_asked_twice_a_round),
-        cmocka_unit_test(a_black_hole_is_found_measured_and_said_once),
-        cmocka_unit_test(a_host_that_does_not_answer_says_nothing_about_the_way),
-        cmocka_unit_test(a_way_that_routers_complain_of_is_no_black_hole),
-        cmocka_unit_test(plain_loss_is_not_taken_for_a_black_hole),
-        cmocka_unit_test(other_answers_are_ignored),
+        cmocka_unit_test(a_working_path_needs_two_packets_per_round),
+        cmocka_unit_test(a_black_hole_is_measured_and_logged_once),
+        cmocka_unit_test(a_silent_host_is_not_a_black_hole),
+        cmocka_unit_test(an_mtu_that_routers_report_is_not_a_black_hole),
+        cmocka_unit_test(random_loss_is_not_a_black_hole),
+        cmocka_unit_test(unrelated_replies_are_ignored),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

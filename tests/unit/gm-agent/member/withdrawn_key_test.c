@@ -3,11 +3,11 @@
 
 enum { OLD = 0x1001, NEW = 0x1002, KEEP_MS = 1000 * TEK_DELETED_KEEP_S_MIN, START_SEQ = 7 };
 
-static struct world *registered(bool foreign)
+static struct world *registered(bool third_party)
 {
     struct world *w = world_open(1, 2);
     w->seq = START_SEQ;
-    w->ks[0].foreign = w->ks[1].foreign = foreign;
+    w->ks[0].third_party = w->ks[1].third_party = third_party;
     world_start(w);
     world_run(w, 2000);
     assert_true(world_receives(w, OLD));
@@ -43,7 +43,7 @@ static void expect_retired(struct world *w)
     world_close(w);
 }
 
-static void a_later_state_retires_the_keys_that_it_omits(void **state)
+static void a_newer_offer_retires_the_teks_that_it_omits(void **state)
 {
     (void)state;
     struct world *w = registered(false);
@@ -51,7 +51,7 @@ static void a_later_state_retires_the_keys_that_it_omits(void **state)
     expect_retired(w);
 }
 
-static void so_does_another_server_of_the_cluster(void **state)
+static void another_server_of_the_cluster_also_retires_teks(void **state)
 {
     (void)state;
     struct world *w = registered(false);
@@ -79,7 +79,7 @@ static void a_third_party_server_retires_nothing(void **state)
     expect_kept(w);
 }
 
-static void the_sequence_numbers_of_another_cluster_prove_nothing(void **state)
+static void another_cluster_retires_nothing(void **state)
 {
     (void)state;
     uint8_t private_key[SIGN_PRIVATE_MAX];
@@ -107,11 +107,11 @@ static void keys_that_are_not_installed_are_not_confirmed(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(a_later_state_retires_the_keys_that_it_omits),
-        cmocka_unit_test(so_does_another_server_of_the_cluster),
+        cmocka_unit_test(a_newer_offer_retires_the_teks_that_it_omits),
+        cmocka_unit_test(another_server_of_the_cluster_also_retires_teks),
         cmocka_unit_test(a_server_that_is_not_ahead_retires_nothing),
         cmocka_unit_test(a_third_party_server_retires_nothing),
-        cmocka_unit_test(the_sequence_numbers_of_another_cluster_prove_nothing),
+        cmocka_unit_test(another_cluster_retires_nothing),
         cmocka_unit_test(keys_that_are_not_installed_are_not_confirmed),
     };
     world_trace();
