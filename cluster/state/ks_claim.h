@@ -7,10 +7,10 @@
 /* An authenticated peer. All pointers are borrowed. */
 struct ks_claim {
     const struct identity *identity;
-    const struct addr *peer; /* its source address */
-    enum member_proof proof;
+    const struct addr *peer;      /* its source address */
+    enum member_proof proof;      /* the type of its credential */
     uint64_t tag;                 /* ks_claim_tag when it authenticated; needed only to register */
-    uint64_t mark;                /* of its certificate (struct x509_seen); 0: none */
+    uint64_t mark;                /* identifies its certificate in a CRL (struct x509_seen); 0: none */
     const struct x509_path *cert; /* NULL or zeroed: none */
     struct member_protocol protocol;
     struct key_ref key; /* of a recorded holder */

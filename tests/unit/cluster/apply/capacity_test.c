@@ -1,5 +1,4 @@
-/* One member or one key cannot use up the slots or sender IDs that other members need. The group has 256
- * IDs. */
+/* One member or key cannot use up the slots or sender IDs that the others need. The group has 256 IDs. */
 #include "cluster/keys/sender_ids.h"
 #include "cluster/state/ks_claim.h"
 #include "tests/unit/cluster/keys/keys_fixture.h"
