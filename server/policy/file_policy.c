@@ -112,25 +112,19 @@ static void retry_later(struct core *core)
     core_wake(core);
 }
 
-/* NULL forgets the rejected file. */
-static void set_rejected_digest(struct core *core, const uint8_t *digest)
+static void save_rejected_digest(struct core *core, bool has_rejected)
 {
-    struct file_policy *file = core->file_policy;
-    if (digest == NULL && !file->has_rejected)
-        return;
-    file->has_rejected = digest != NULL;
-    if (digest != NULL)
-        memcpy(file->rejected_digest, digest, POLICY_MAC_LEN);
+    core->file_policy->has_rejected = has_rejected;
     if (core->ports.refused_write != NULL)
-        core->ports.refused_write(core->ports.context, digest);
+        core->ports.refused_write(core->ports.context,
+                                  has_rejected ? core->file_policy->rejected_digest : NULL);
 }
 
-/* digest is NULL if the file could not be turned into a document. */
 static void reject(struct core *core, const uint8_t *digest, const char *why)
 {
     event(POLICY_REFUSED, core->config->path, why);
-    if (digest != NULL)
-        set_rejected_digest(core, digest);
+    memcpy(core->file_policy->rejected_digest, digest, POLICY_MAC_LEN);
+    save_rejected_digest(core, true);
     end_evaluation(core);
 }
 
@@ -167,8 +161,8 @@ static void end_without_change(struct core *core, const struct policy_draft *dra
     report_differences(core, draft->revision);
     if (action == FILE_CONFIRM && file->is_reload)
         event(POLICY_SAME, core->config->path, (unsigned long long)draft->revision);
-    if (action == FILE_CONFIRM)
-        set_rejected_digest(core, NULL);
+    if (action == FILE_CONFIRM && file->has_rejected)
+        save_rejected_digest(core, false);
     if (action == FILE_RECORD || (action == FILE_CONFIRM && !is_recorded))
         record_as_base(draft, file->comparison.read_at, action == FILE_RECORD);
     else if (facts->matches_base && file->comparison.read_at > policy_file_read_at(find_base(core)))
@@ -177,7 +171,7 @@ static void end_without_change(struct core *core, const struct policy_draft *dra
 
 /* ---- proposing an edit ---- */
 
-static void reject_draft(const struct policy_draft *draft)
+static void reject_draft(struct core *core, const struct policy_draft *draft)
 {
     char text[2 * POLICY_TEXT_MAX] = "";
     const char *why = draft->result.why[0] != '\0' ? draft->result.why : err_text(draft->result.err);
@@ -188,7 +182,7 @@ static void reject_draft(const struct policy_draft *draft)
     else if (draft->outcome == DRAFT_RESTORES_ACCESS)
         snprintf(text, sizeof(text),
                  "%s. If that is intended, reload the file without it, then add it and reload again", why);
-    reject(draft->core, draft->core->file_policy->cache.digest, text[0] != '\0' ? text : why);
+    reject(core, core->file_policy->cache.digest, text[0] != '\0' ? text : why);
 }
 
 /* E_FULL means that the worker thread's queue is full. */
@@ -207,7 +201,8 @@ static void on_outcome(struct policy_draft *draft)
     if (draft->outcome == DRAFT_INTERRUPTED)
         file->waiting_since_ms = core->now_ms; /* It waited for the worker thread, not for quorum. */
     if (draft->outcome == DRAFT_ACCEPTED && has_changes) {
-        set_rejected_digest(core, NULL);
+        if (file->has_rejected)
+            save_rejected_digest(core, false);
         end_evaluation(core);
         record_as_base(draft, draft->result.revision, draft->base.needs_merge);
     } else if (draft->changes != NULL && !has_changes && !lost_race) {
@@ -216,7 +211,7 @@ static void on_outcome(struct policy_draft *draft)
                (draft->outcome == DRAFT_FAILED && is_transient(draft->result.err))) {
         retry_later(core);
     } else {
-        reject_draft(draft);
+        reject_draft(core, draft);
     }
     if (file->is_superseded) {
         file->is_pending = file->was_just_read = true;
@@ -279,7 +274,10 @@ static void evaluate(struct core *core)
     } else if (is_transient(err)) {
         retry_later(core);
     } else {
-        reject(core, NULL, draft != NULL && draft->result.why[0] != '\0' ? draft->result.why : err_text(err));
+        /* Without a document there is no digest to remember. */
+        bool has_reason = draft != NULL && draft->result.why[0] != '\0';
+        event(POLICY_REFUSED, core->config->path, has_reason ? draft->result.why : err_text(err));
+        end_evaluation(core);
     }
     policy_draft_free(draft);
 }

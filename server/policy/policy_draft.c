@@ -26,7 +26,7 @@ static err_t copy_omitted_names(struct policy_draft *draft)
         *end++ = ' ';
     }
     *end = '\0';
-    policy_draft_measure(draft, draft->current, (size_t)(end - draft->omitted_names));
+    draft->is_large = end - draft->omitted_names > INLINE_TEXT_MAX;
     return E_OK;
 }
 

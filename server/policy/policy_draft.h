@@ -11,7 +11,7 @@
 struct policy_base {
     uint64_t revision;
     bool needs_merge; /* Otherwise the document replaces that revision, which must still be current. */
-    /* The recorded ksd.conf to merge against, or NULL to rebuild the revision from the history. */
+    /* The recorded ksd.conf to merge against, borrowed until the merge. NULL uses the history instead. */
     const struct policy_file *file;
     uint64_t known_revision; /* The author knew all revisions up to this one. */
     uint64_t modified_ms;    /* calendar time of the last edit, or 0 if it is unknown */
@@ -35,8 +35,8 @@ enum draft_outcome {
     DRAFT_INVALID_MERGE,   /* The two edits do not combine into a valid policy. */
     DRAFT_RESTORES_ACCESS, /* It would undo a revocation that its author has not seen. */
     DRAFT_FORBIDDEN,       /* result.why names a section that the author may not change. */
-    DRAFT_INVALID,
-    DRAFT_FAILED, /* The server could not evaluate it; see result.err. */
+    DRAFT_INVALID,         /* result.why says why the cluster cannot adopt it. */
+    DRAFT_FAILED,          /* The server could not evaluate it; see result.err. */
 };
 
 struct policy_draft;
