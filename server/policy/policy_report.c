@@ -160,10 +160,7 @@ void policy_report_outcome(const struct policy_draft *draft)
         if (memcmp(unresolved->slots[i].id, effects.id, sizeof(effects.id)) == 0)
             clear_slot(&unresolved->slots[i]);
     if (draft->outcome == DRAFT_UNKNOWN) {
-        if (effects.origin == POLICY_BY_UPSTREAM)
-            audit_loss(draft->core, &effects, "policy change with unknown outcome");
-        if (!is_from_file(effects.origin))
-            return;
+        audit_loss(draft->core, &effects, "policy change with unknown outcome");
         struct change_effects *slot = &unresolved->slots[unresolved->added++ % UNRESOLVED_MAX];
         clear_slot(slot);
         *slot = effects;

@@ -5,8 +5,7 @@
  * protecting some traffic.
  *
  * A change can commit although this server lost quorum before it heard the result. Its loss of protection is
- * therefore audited at once, as an unknown outcome, and is logged and audited again if the revision
- * appears. */
+ * therefore audited at once, as an unknown outcome, and is reported again if the revision appears. */
 #ifndef SERVER_POLICY_POLICY_REPORT_H
 #define SERVER_POLICY_POLICY_REPORT_H
 

@@ -364,12 +364,6 @@ static void an_edit_without_quorum_is_rejected_until_the_next_reload(void **stat
     rig_free(rig);
 }
 
-static void drop_result(void *context, const struct apply_result *result)
-{
-    (void)context;
-    (void)result;
-}
-
 static void a_loss_of_protection_is_recorded_even_if_the_result_is_lost(void **state)
 {
     (void)state;
@@ -377,16 +371,8 @@ static void a_loss_of_protection_is_recorded_even_if_the_result_is_lost(void **s
     rig->commit = RIG_HOLD;
     assert_ok(prefix_parse(&rig->groups[0].selectors[0].dst, "192.169.0.0/16"));
     reload(rig);
-    while (revision(rig) == 2) {
-        assert_int_equal(rig->proposal_count, 1);
-        const struct rig_proposal proposal = rig->proposals[0];
-        rig->proposals[0].done = drop_result;
-        rig_commit_all(rig, false);
-        rig->propose_error = revision(rig) == 2 ? E_OK : E_NO_QUORUM;
-        proposal.done(proposal.context, &(struct apply_result){.err = rig->propose_error});
-    }
+    commit_but_lose_result(rig);
     assert_int_equal(events_since(POLICY_PROTECTION_LOST), 0);
-    rig->propose_error = E_OK;
     rig->commit = RIG_COMMIT;
     rig_pass(rig, 3000);
     assert_int_equal(revision(rig), 3);

@@ -75,10 +75,48 @@ static void a_large_file_is_merged_again_if_the_policy_changes_while_the_worker_
     rig_free(rig);
 }
 
+static unsigned audited_unknown, audited_revisions;
+
+static void count_audit_record(void *context, const char *user, const char *action, const json_t *lines)
+{
+    (void)context;
+    (void)user;
+    assert_non_null(strstr(json_string_value(json_array_get(lines, 0)), "stops being encrypted"));
+    audited_unknown += strcmp(action, "policy change with unknown outcome") == 0;
+    audited_revisions += strcmp(action, "policy revision 3") == 0;
+}
+
+static void a_change_of_unknown_outcome_is_reported_only_if_it_commits(void **state)
+{
+    (void)state;
+    static const enum revision_origin origins[] = {POLICY_BY_REST, POLICY_BY_RELOAD, POLICY_BY_UPSTREAM};
+    for (size_t i = 0; i < ARRAY_LEN(origins); i++) {
+        for (unsigned commits = 0; commits <= 1; commits++) {
+            struct rig *rig = bootstrap();
+            enum draft_outcome outcome;
+            bool is_audited = origins[i] != POLICY_BY_REST; /* The daemon audits a request from its reply. */
+            audited_unknown = audited_revisions = 0;
+            rig->core->ports.audit = count_audit_record;
+            rig->commit = commits ? RIG_HOLD : RIG_LOSE;
+            narrow_acl(rig, origins[i], &outcome);
+            (commits ? commit_but_lose_result : rig_settle)(rig);
+            assert_int_equal(outcome, DRAFT_UNKNOWN);
+            assert_int_equal(audited_unknown, is_audited);
+            assert_int_equal(events_since(POLICY_PROTECTION_LOST), 0);
+            rig->commit = RIG_COMMIT;
+            rig_pass(rig, 3000);
+            assert_int_equal(events_since(POLICY_PROTECTION_LOST), commits);
+            assert_int_equal(audited_revisions, is_audited && commits);
+            rig_free(rig);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_large_file_is_merged_again_if_the_policy_changes_while_the_worker_has_it),
+        cmocka_unit_test(a_change_of_unknown_outcome_is_reported_only_if_it_commits),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

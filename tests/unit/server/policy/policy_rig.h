@@ -47,4 +47,25 @@ static inline uint64_t revision(const struct rig *rig)
     return ks_revision_now(&rig->state);
 }
 
+static inline void drop_result(void *context, const struct apply_result *result)
+{
+    (void)context;
+    (void)result;
+}
+
+/* Commits the change that RIG_HOLD has held back, but tells its proposer that quorum was lost. */
+static inline void commit_but_lose_result(struct rig *rig)
+{
+    uint64_t before = revision(rig);
+    while (revision(rig) == before) {
+        assert_int_equal(rig->proposal_count, 1);
+        const struct rig_proposal proposal = rig->proposals[0];
+        rig->proposals[0].done = drop_result;
+        rig_commit_all(rig, false);
+        rig->propose_error = revision(rig) == before ? E_OK : E_NO_QUORUM;
+        proposal.done(proposal.context, &(struct apply_result){.err = rig->propose_error});
+    }
+    rig->propose_error = E_OK;
+}
+
 #endif
