@@ -18,6 +18,7 @@ struct change_effects {
     uint8_t id[POLICY_CHANGE_ID_LEN];
     enum revision_origin origin;
     json_t *coverage; /* NULL marks an unused slot. */
+    json_t *findings; /* the warnings about shared TEKs if they belong in the log, or NULL */
 };
 
 /* The latest changes whose outcome is unknown. */
@@ -120,6 +121,8 @@ static void report_effects(struct core *core, const struct change_effects *effec
               json_string_value(json_object_get(loss, "text")));
     }
     json_decref(losses);
+    for (size_t i = 0; i < json_array_size(effects->findings); i++)
+        event(POLICY_TEKS_SHARED, revision, json_string_value(json_array_get(effects->findings, i)));
     snprintf(action, sizeof(action), "policy revision %llu", revision);
     audit_loss(core, effects, action);
 }
@@ -145,6 +148,7 @@ static void log_revision(const struct policy_draft *draft)
 static void clear_slot(struct change_effects *slot)
 {
     json_decref(slot->coverage);
+    json_decref(slot->findings);
     *slot = (struct change_effects){0};
 }
 
@@ -156,6 +160,7 @@ void policy_report_outcome(const struct policy_draft *draft)
     struct unresolved_changes *unresolved = draft->core->unresolved_changes;
     struct change_effects effects = {.origin = draft->author.origin, .coverage = draft->coverage};
     memcpy(effects.id, draft->result.id, sizeof(effects.id));
+    effects.findings = is_from_file(effects.origin) ? draft->findings : NULL;
     for (size_t i = 0; i < UNRESOLVED_MAX; i++) /* This attempt supersedes an earlier one. */
         if (memcmp(unresolved->slots[i].id, effects.id, sizeof(effects.id)) == 0)
             clear_slot(&unresolved->slots[i]);
@@ -165,6 +170,7 @@ void policy_report_outcome(const struct policy_draft *draft)
         clear_slot(slot);
         *slot = effects;
         slot->coverage = json_deep_copy(effects.coverage); /* A reply takes the original to another thread. */
+        json_incref(slot->findings);
         return;
     }
     log_revision(draft);

@@ -112,11 +112,41 @@ static void a_change_of_unknown_outcome_is_reported_only_if_it_commits(void **st
     }
 }
 
+/* Reloads the file, which must have been edited, and returns the number of warnings about shared TEKs. */
+static size_t reload_and_count_warnings(struct rig *rig)
+{
+    events_mark();
+    core_configure(rig->core, &rig->config);
+    rig_pass(rig, 1000);
+    assert_int_equal(events_since(POLICY_CHANGED), 1);
+    return events_since(POLICY_TEKS_SHARED);
+}
+
+static void a_reload_warns_if_it_changes_the_acl_of_shared_teks(void **state)
+{
+    (void)state;
+    struct rig *rig = bootstrap();
+    enum draft_outcome outcome;
+    rig->groups[0].selectors[0].dst.bits++;
+    assert_int_equal(reload_and_count_warnings(rig), 0);
+    follow_upstream(rig);
+    rig->groups[0].selectors[0].dst.bits++;
+    assert_int_equal(reload_and_count_warnings(rig), 1);
+    rig->groups[0].tek_lifetime_s = 3000;
+    assert_int_equal(reload_and_count_warnings(rig), 0);
+    narrow_acl(rig, POLICY_BY_UPSTREAM, &outcome); /* An adopted ACL needs no warning. */
+    rig_settle(rig);
+    assert_int_equal(outcome, DRAFT_ACCEPTED);
+    assert_int_equal(events_since(POLICY_TEKS_SHARED), 0);
+    rig_free(rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_large_file_is_merged_again_if_the_policy_changes_while_the_worker_has_it),
         cmocka_unit_test(a_change_of_unknown_outcome_is_reported_only_if_it_commits),
+        cmocka_unit_test(a_reload_warns_if_it_changes_the_acl_of_shared_teks),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

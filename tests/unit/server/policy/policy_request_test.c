@@ -317,19 +317,10 @@ static void an_acl_change_warns_about_shared_teks(void **state)
 {
     (void)state;
     struct rig *rig = bootstrap();
-    const struct ks_group *group = rig_g1(rig);
-    const struct command follow = {
-        .type = CMD_GROUP_LEADER,
-        .u.group_leader = {.group_id = group->record.id,
-                           .epoch = rig->state.cluster.coop_epoch,
-                           .term = group->upstream.term + 1,
-                           .leader = LEADER_THERE,
-                           .source = {.servers = {addr_v4(10, 9, 0, 1)}, .server_count = 1}}};
     struct reply *before = send_request(rig, POLICY_PATCH, "G1", "{'policy': [{'src': '10.0.0.0/8'}]}");
     assert_int_equal(json_array_size(json_object_get(before->body, "findings")), 0);
     reply_free(before);
-    rig_apply(rig, &follow, NULL, NULL);
-    assert_int_equal(group->upstream.leader, LEADER_THERE);
+    follow_upstream(rig);
     expect_reply(send_request(rig, POLICY_PATCH, "G1", "{'policy': [{'src': '172.16.0.0/12'}]}"), 200,
                  "group G1 shares its TEKs with external key servers");
     struct reply *other = send_request(rig, POLICY_PATCH, "G1", "{'tek': {'lifetime_s': 3000}}");

@@ -68,4 +68,19 @@ static inline void commit_but_lose_result(struct rig *rig)
     rig->propose_error = E_OK;
 }
 
+/* Makes G1 obtain its TEKs from an upstream key server. */
+static inline void follow_upstream(struct rig *rig)
+{
+    const struct ks_group *group = rig_g1(rig);
+    const struct command follow = {
+        .type = CMD_GROUP_LEADER,
+        .u.group_leader = {.group_id = group->record.id,
+                           .epoch = rig->state.cluster.coop_epoch,
+                           .term = group->upstream.term + 1,
+                           .leader = LEADER_THERE,
+                           .source = {.servers = {addr_v4(10, 9, 0, 1)}, .server_count = 1}}};
+    rig_apply(rig, &follow, NULL, NULL);
+    assert_int_equal(group->upstream.leader, LEADER_THERE);
+}
+
 #endif
