@@ -121,7 +121,7 @@ bool offline_restore(const char *file, const struct ksd_config *config, const st
                                       .node_key_file = config->node_key_file,
                                       .disk = &disk_real,
                                       .rng = &rng_system,
-                                      .lives = living_node,
+                                      .find_running = living_node,
                                       .clock = &clock_system};
     struct restore_report report;
     struct secret key = {0};
@@ -141,11 +141,11 @@ bool offline_restore(const char *file, const struct ksd_config *config, const st
         else if (err == E_BAD_KEY)
             snprintf(why, sizeof(why), "cannot use the node key: %s",
                      key_file_why(config->node_key_file, err, node_why));
-        else if (err == E_STATE && report.living.addr.family != 0)
+        else if (err == E_STATE && report.running.addr.family != 0)
             snprintf(why, sizeof(why),
                      "key server %s of that cluster is still running. To replace a lost server, use ksctl "
                      "cluster join; to restore, stop all servers first",
-                     endpoint_format(&report.living, living));
+                     endpoint_format(&report.running, living));
         else if (err == E_UNSUPPORTED && passphrase_cost() == PASSPHRASE_PBKDF2)
             snprintf(why, sizeof(why),
                      "the backup needs scrypt, which OpenSSL's configuration does not provide; enable the "

@@ -95,7 +95,7 @@ static err_t build(const struct ksd_config *config, bool confirmed, struct resto
                                       .node_key_file = config->node_key_file,
                                       .disk = &disk_real,
                                       .rng = &rng_system,
-                                      .lives = living_node,
+                                      .find_running = living_node,
                                       .clock = &clock_system};
     char old_id[2 * SHOWN_LEN + 1], new_id[2 * SHOWN_LEN + 1];
     struct recovery_summary summary;
@@ -141,9 +141,9 @@ static bool recover_locked(const struct ksd_config *config, const struct service
     err_t owner_err = user->is_other ? data_owner_give(config->data_dir) : E_OK;
     if (err == E_OK && owner_err == E_OK)
         return true;
-    if (report.living.addr.family != 0)
+    if (report.running.addr.family != 0)
         snprintf(why, sizeof(why), "key server %s is still running; stop it, or rejoin it if it has a quorum",
-                 endpoint_format(&report.living, at));
+                 endpoint_format(&report.running, at));
     else
         snprintf(why, sizeof(why), "%s", reason(err != E_OK ? err : owner_err));
     event(RECOVERY_FAILED, config->data_dir, why);

@@ -195,7 +195,7 @@ void heartbeat_on_message(struct cluster *c, struct peer *peer, struct bytes bod
         return;
     peer->heard_ms = node_mono_ms(c);
     record_status(peer, &beat);
-    peer_verdicts_hear(c, peer, beat.version >= 6 ? &beat.verdict : NULL);
+    peer_verdicts_on_heartbeat(c, peer, beat.version >= 6 ? &beat.verdict : NULL);
     location_on_heartbeat(c, peer, beat.location_report, (beat.flags & SENDER_MOVING) != 0);
     record_promises(c, peer, &beat);
     if (beat.cluster_level > c->build->level) {

@@ -165,7 +165,7 @@ void cluster_free(struct cluster *c)
     raft_node_free(c->raft);
     ks_state_close(&c->state);
     key_page_free(c->data_key);
-    cert_key_free(c->services->cert.next_key);
+    cert_key_free(c->services->renewal.next_key);
     log_mark_close(c->rollback->history.mark);
     files_close(c);
     term_gate_close(c);

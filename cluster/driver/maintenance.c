@@ -29,7 +29,7 @@ static bool next_primary(struct cluster *c, uint8_t out[NODE_ID_LEN])
         return !node_is_self(c, cluster->primary_id) && raft_node_voters(c->raft) == 1;
     if (!node_knows_primary(c))
         return true; /* The first leader has no other candidates. */
-    struct coop_sign signs[KS_NODE_MAX + 1];
+    struct coop_server signs[KS_NODE_MAX + 1];
     uint64_t now_ms = node_mono_ms(c);
     size_t count = leadership_candidates(c, now_ms, signs);
     return coop_elect(&c->state, signs, count, c->replication->leader_since_ms, now_ms, timing_dead_ms(c),

@@ -12,7 +12,7 @@
 
 enum { ARCHIVE_MAX = 1000 };
 
-/* The staging directory while it is written, while the old entries move out, and while its own move in. */
+/* The staging directory is renamed when the old entries start to move out, and when its own move in. */
 static const char building[] = ".recovery-build", committed[] = ".recovery-commit",
                   installing[] = ".recovery-install";
 static const char outgoing[] = ".recovery-old";
@@ -27,17 +27,13 @@ static bool exists(const char *dir, const char *name)
 static err_t move(const char *from_dir, const char *from_name, const char *to_dir, const char *to_name)
 {
     char from[DISK_PATH_MAX], to[DISK_PATH_MAX];
-    err_t err = disk_path(from, from_dir, from_name);
-    if (err == E_OK)
-        err = disk_path(to, to_dir, to_name);
-    if (err == E_OK && rename(from, to) != 0)
-        err = err_of_errno(errno);
-    if (err == E_OK)
-        err = disk_sync_dir(to_dir);
+    if (disk_path(from, from_dir, from_name) != E_OK || disk_path(to, to_dir, to_name) != E_OK)
+        return E_LIMIT;
+    err_t err = rename(from, to) == 0 ? disk_sync_dir(to_dir) : err_of_errno(errno);
     return err == E_OK ? disk_sync_dir(from_dir) : err;
 }
 
-static bool stays(DIR *dir, const char *name, const char *const *keep)
+static bool stays_in_place(DIR *dir, const char *name, const char *const *keep)
 {
     struct stat entry, kept;
     if (name[0] == '.' || strcmp(name, "lost+found") == 0 || strstr(name, DATA_SWAP_ARCHIVE_PREFIX) == name)
@@ -56,7 +52,7 @@ static err_t move_entries(const char *from, const char *to, const char *const *k
         return err_of_errno(errno);
     err_t err = disk_make_dir(to);
     for (struct dirent *entry; err == E_OK && (entry = readdir(dir)) != NULL;)
-        if (!stays(dir, entry->d_name, keep))
+        if (!stays_in_place(dir, entry->d_name, keep))
             err = move(from, entry->d_name, to, entry->d_name);
     closedir(dir);
     return err;
@@ -83,41 +79,32 @@ bool data_swap_is_pending(const char *dir)
     return exists(dir, committed) || exists(dir, installing) || exists(dir, outgoing);
 }
 
-static err_t move_out(const char *dir, const char *const *keep)
-{
-    char path[DISK_PATH_MAX];
-    err_t err = disk_path(path, dir, outgoing);
-    if (err == E_OK)
-        err = move_entries(dir, path, keep);
-    return err == E_OK ? move(dir, committed, dir, installing) : err;
-}
-
-static err_t move_in(const char *dir, const char *const *keep)
-{
-    char path[DISK_PATH_MAX];
-    err_t err = disk_path(path, dir, installing);
-    if (err == E_OK)
-        err = move_entries(path, dir, keep);
-    return err == E_OK && rmdir(path) != 0 ? err_of_errno(errno) : err;
-}
-
 static err_t name_archive(const char *dir, char out[DISK_PATH_MAX])
 {
     char name[sizeof(DATA_SWAP_ARCHIVE_PREFIX) + 10];
     for (unsigned i = 1; i <= ARCHIVE_MAX; i++) {
         snprintf(name, sizeof(name), DATA_SWAP_ARCHIVE_PREFIX "%u", i);
-        if (exists(dir, name))
-            continue;
-        err_t err = disk_path(out, dir, name);
-        return err == E_OK ? move(dir, outgoing, dir, name) : err;
+        if (!exists(dir, name))
+            return disk_path(out, dir, name) == E_OK ? move(dir, outgoing, dir, name) : E_LIMIT;
     }
     return E_LIMIT;
 }
 
 err_t data_swap_finish(const char *dir, const char *const *keep, char archive[DISK_PATH_MAX])
 {
-    err_t err = exists(dir, committed) ? move_out(dir, keep) : E_OK;
-    if (err == E_OK && exists(dir, installing))
-        err = move_in(dir, keep);
+    char old_path[DISK_PATH_MAX], new_path[DISK_PATH_MAX];
+    if (disk_path(old_path, dir, outgoing) != E_OK || disk_path(new_path, dir, installing) != E_OK)
+        return E_LIMIT;
+    err_t err = E_OK;
+    if (err == E_OK && exists(dir, committed)) {
+        err = move_entries(dir, old_path, keep);
+        if (err == E_OK)
+            err = move(dir, committed, dir, installing);
+    }
+    if (err == E_OK && exists(dir, installing)) {
+        err = move_entries(new_path, dir, keep);
+        if (err == E_OK && rmdir(new_path) != 0)
+            err = err_of_errno(errno);
+    }
     return err == E_OK ? name_archive(dir, archive) : err;
 }

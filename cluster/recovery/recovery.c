@@ -15,25 +15,26 @@ struct recovery {
     const struct restore_options *options;
     struct cluster *old;
     struct cert *cert;
-    struct cert_key *key; /* NULL: the old servers cannot be fenced */
+    struct cert_key *key;
+    bool can_fence; /* The certificate and key were loaded, so the fence notice can be signed. */
     uint8_t *dump;
     size_t dump_len;
 };
 
 /* The transaction is aborted, so that the old store never holds uncommitted entries. */
-static err_t replay(struct recovery *r, struct recovery_summary *summary)
+static err_t replay(struct recovery *recovery, struct recovery_summary *summary)
 {
     struct store_txn *txn;
-    err_t err = store_begin_write(r->old->store, &txn);
+    err_t err = store_begin_write(recovery->old->store, &txn);
     if (err != E_OK)
         return err;
-    err = applier_replay_log(r->old, txn);
-    if (err == E_OK && (!r->old->state.initialised || !r->old->has_data_key))
+    err = applier_replay_log(recovery->old, txn);
+    if (err == E_OK && (!recovery->old->state.initialised || !recovery->old->has_data_key))
         err = E_NO_CLUSTER;
     if (err == E_OK)
         err = store_applied(txn, &summary->index, &summary->term);
     if (err == E_OK)
-        err = snapshots_dump(txn, &r->dump, &r->dump_len);
+        err = snapshots_dump(txn, &recovery->dump, &recovery->dump_len);
     store_abort(txn);
     return err;
 }
@@ -47,49 +48,46 @@ err_t recovery_open(struct recovery **out, const struct restore_options *options
                                   .rng = options->rng,
                                   .disk = options->disk,
                                   .build = options->build};
-    struct recovery *r = calloc(1, sizeof(*r));
+    struct recovery *recovery = calloc(1, sizeof(*recovery));
     *out = NULL;
-    if (r == NULL)
+    if (recovery == NULL)
         return E_NO_MEMORY;
-    r->options = options;
-    err_t err = lifecycle_open_offline(&r->old, &old);
+    recovery->options = options;
+    err_t err = lifecycle_open_offline(&recovery->old, &old);
     if (err == E_OK)
-        err = replay(r, summary);
+        err = replay(recovery, summary);
     if (err != E_OK) {
-        recovery_free(r);
+        recovery_free(recovery);
         return err;
     }
-    timekeeper_open(r->old);
-    removed_open(r->old);
-    summary->can_fence = own_cert_load(r->old, &r->cert, &r->key) == E_OK;
-    if (!summary->can_fence) {
-        cert_key_free(r->key);
-        r->key = NULL;
-    }
-    summary->state = &r->old->state;
-    summary->node_id = r->old->node_id;
-    summary->removed = CLUSTER_IS(r->old, REMOVED);
-    *out = r;
+    timekeeper_open(recovery->old);
+    removed_open(recovery->old);
+    summary->can_fence = recovery->can_fence =
+        own_cert_load(recovery->old, &recovery->cert, &recovery->key) == E_OK;
+    summary->state = &recovery->old->state;
+    summary->node_id = recovery->old->node_id;
+    summary->removed = CLUSTER_IS(recovery->old, REMOVED);
+    *out = recovery;
     return E_OK;
 }
 
-err_t recovery_commit(struct recovery *r, struct restore_report *report)
+err_t recovery_commit(struct recovery *recovery, struct restore_report *report)
 {
     char staging[DISK_PATH_MAX];
-    const char *dir = r->options->data_dir;
-    struct restore_options options = *r->options;
-    struct restore_source source = {.dump = {r->dump, r->dump_len},
-                                    .data_key = r->old->data_key,
-                                    .cert = r->cert,
-                                    .key = r->key,
+    const char *dir = recovery->options->data_dir;
+    struct restore_options options = *recovery->options;
+    struct restore_source source = {.dump = {recovery->dump, recovery->dump_len},
+                                    .data_key = recovery->old->data_key,
+                                    .cert = recovery->cert,
+                                    .key = recovery->can_fence ? recovery->key : NULL,
                                     .is_recovery = true};
     options.data_dir = staging;
-    *report = (struct restore_report){.head = backup_describe(r->old)};
+    *report = (struct restore_report){.head = backup_describe(recovery->old)};
     err_t err = data_swap_begin(dir, staging);
     if (err == E_OK)
         err = cluster_restore_from(&options, &source, report);
     if (err == E_OK)
-        err = own_address_copy(r->old->disk, dir, staging);
+        err = own_address_copy(recovery->old->disk, dir, staging);
     if (err == E_OK)
         err = removed_fence_directory(options.disk, dir, report->cluster_id);
     if (err == E_OK)
@@ -99,13 +97,13 @@ err_t recovery_commit(struct recovery *r, struct restore_report *report)
     return err;
 }
 
-void recovery_free(struct recovery *r)
+void recovery_free(struct recovery *recovery)
 {
-    if (r == NULL)
+    if (recovery == NULL)
         return;
-    cluster_free(r->old);
-    cert_free(r->cert);
-    cert_key_free(r->key);
-    free(r->dump);
-    free(r);
+    cluster_free(recovery->old);
+    cert_free(recovery->cert);
+    cert_key_free(recovery->key);
+    free(recovery->dump);
+    free(recovery);
 }

@@ -1,5 +1,7 @@
 /* recovery.h - creates a new cluster from the data directory of any stopped server (decision 0009).
- * Blocking. The caller holds the lock on the directory. */
+ *
+ * Start reading cluster/recovery here. recovery.c reads the old state, has restore.c write a new cluster from
+ * it as from a backup, and has data_swap.c put that in place. All block, and need the directory's lock. */
 #ifndef CLUSTER_RECOVERY_RECOVERY_H
 #define CLUSTER_RECOVERY_RECOVERY_H
 
@@ -12,7 +14,7 @@ struct recovery_summary {
     const struct ks_state *state; /* after the last log entry */
     const uint8_t *node_id;
     uint64_t term, index; /* of that entry */
-    bool removed;         /* the server had been removed or fenced */
+    bool removed;         /* The server had been removed or fenced. */
     bool can_fence;
 };
 
@@ -22,7 +24,7 @@ struct recovery_summary {
 err_t recovery_open(struct recovery **out, const struct restore_options *options,
                     struct recovery_summary *summary) MUST_USE;
 /* Writes the new cluster and commits to it; data_swap_finish then puts it in place, after recovery_free.
- * Errors of cluster_restore. */
+ * The errors are those of cluster_restore. */
 err_t recovery_commit(struct recovery *recovery, struct restore_report *report) MUST_USE;
 void recovery_free(struct recovery *recovery);
 

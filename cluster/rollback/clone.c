@@ -4,30 +4,29 @@
 
 #include "base/event.h"
 #include "base/text/hex.h"
-#include "cluster/node/node.h"
 #include "cluster/rollback/rollback.h"
 
 enum { CLONE_CONFIRM_MS = 3000 }; /* A restarted server is accepted sooner than that. */
 
 void clone_on_rejected(struct cluster *c, const struct peer *peer, enum transport_reason reason)
 {
+    struct clone_guard *guard = &c->rollback->clone;
     char id[2 * SHOWN_LEN + 1], original[ADDR_TEXT_MAX] = "?", own[ADDR_TEXT_MAX];
     const struct node_record *row = node_own_row(c);
     struct addr here = own_address_current(c);
     uint64_t now_ms = node_mono_ms(c);
     /* A connected peer hears this very process. Older releases mistake crossed connections for a clone. */
-    if (reason != REASON_TWIN || node_is_shutting_down(c) || c->rollback->clone.confirmed || peer->connected)
+    if (reason != REASON_TWIN || node_is_shutting_down(c) || guard->confirmed || peer->connected)
         return;
     if (CLUSTER_IS(c, CLONED)) {
         /* A process that was never ready gives up, or it would replace the original when that restarts. */
-        c->rollback->clone.confirmed =
-            now_ms - c->rollback->clone.rejected_ms >= CLONE_CONFIRM_MS && !c->was_ready;
-        if (c->rollback->clone.confirmed)
+        guard->confirmed = now_ms - guard->rejected_ms >= CLONE_CONFIRM_MS && !c->was_ready;
+        if (guard->confirmed)
             raft_transport_leave(c->transport); /* An empty peer list would report removals to the peers. */
         return;
     }
-    c->rollback->clone.rejected_ms = now_ms;
-    memcpy(c->rollback->clone.rejected_by, peer->id, NODE_ID_LEN);
+    guard->rejected_ms = now_ms;
+    memcpy(guard->rejected_by, peer->id, NODE_ID_LEN);
     raft_node_silence(c->raft, true);
     if (row != NULL)
         addr_format(&row->cluster.addr, original);

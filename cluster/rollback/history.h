@@ -9,11 +9,11 @@
 #include "cluster/rollback/log_mark.h"
 
 struct history {
-    struct log_mark *mark;               /* NULL if the file could not be opened or is not configured */
-    struct log_position marked, found;   /* at startup: the mark, and the end of the log */
-    struct cmd_rollback_suspected doubt; /* the command to commit if the log may be incomplete */
+    struct log_mark *mark;                   /* NULL if the file could not be opened or is not configured */
+    struct log_position marked, found;       /* at startup: the mark, and the end of the log */
+    struct cmd_rollback_suspected suspicion; /* the command to commit if the log may be incomplete */
     bool proposed;
-    bool settled;     /* the log was complete, or ROLLBACK_SUSPECTED has been applied */
+    bool settled;     /* The log was complete, or ROLLBACK_SUSPECTED has been applied. */
     bool rolled_back; /* The mark was ahead of the log, so the rollback is certain. */
 };
 

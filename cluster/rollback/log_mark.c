@@ -85,8 +85,3 @@ void log_mark_close(struct log_mark *mark)
     if (mark != NULL)
         munmap(mark, PAGE_LEN);
 }
-
-bool log_position_is_before(struct log_position a, struct log_position b)
-{
-    return a.term < b.term || (a.term == b.term && a.index < b.index);
-}

@@ -8,7 +8,7 @@
 #include "storage/record.h"
 
 struct log_position {
-    uint64_t term, index; /* term 0: none */
+    uint64_t term, index; /* The term is 0 if there is no position. */
 };
 
 struct log_mark;
@@ -19,6 +19,5 @@ err_t log_mark_open(struct log_mark **out, const char *dir, const uint8_t node_i
                     const uint8_t boot[CLOCK_BOOT_LEN], struct log_position *marked) MUST_USE;
 void log_mark_set(struct log_mark *mark, struct log_position position);
 void log_mark_close(struct log_mark *mark); /* accepts NULL, and keeps the file */
-bool log_position_is_before(struct log_position a, struct log_position b);
 
 #endif

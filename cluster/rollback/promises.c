@@ -5,7 +5,6 @@
 
 #include "base/event.h"
 #include "base/text/hex.h"
-#include "cluster/node/node.h"
 #include "cluster/rollback/rollback.h"
 #include "proto/wire/payload.h"
 #include "storage/crc32c.h"
@@ -19,8 +18,8 @@ enum {
     SAVE_INTERVAL_MS = 60000,
 };
 
-/* A damaged file counts as empty. That accuses no peer, and the other servers keep their own records. */
-static void decode(struct promises *p, struct bytes file)
+/* A damaged file is treated as empty. That accuses no peer, and the other servers keep their own records. */
+static void decode(struct promises *promises, struct bytes file)
 {
     struct reader r = reader_over(bytes_slice(file, 0, file.len - 4));
     struct reader tail = reader_over(bytes_slice(file, file.len - 4, 4));
@@ -29,11 +28,11 @@ static void decode(struct promises *p, struct bytes file)
     uint8_t count = read_u8(&r);
     reader_require(&r, count <= PROMISES_MAX);
     for (uint8_t i = 0; i < count && r.err == E_OK; i++) {
-        read_into(&r, p->list[i].id, NODE_ID_LEN);
-        promise_decode(&r, &p->list[i].promise);
-        p->list[i].rolled_back = bool_decode(&r);
+        read_into(&r, promises->list[i].id, NODE_ID_LEN);
+        promise_decode(&r, &promises->list[i].promise);
+        promises->list[i].rolled_back = bool_decode(&r);
     }
-    p->count = reader_end(&r) == E_OK ? count : 0;
+    promises->count = reader_end(&r) == E_OK ? count : 0;
 }
 
 void promises_open(struct cluster *c)
@@ -61,60 +60,63 @@ static void on_saved(struct cluster *c, err_t err)
 
 void promises_save(struct cluster *c)
 {
+    struct promises *promises = &c->rollback->promises;
     uint8_t buf[FILE_LEN_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
     write_bytes(&w, BYTES_OF(magic));
-    write_u8(&w, (uint8_t)c->rollback->promises.count);
-    for (size_t i = 0; i < c->rollback->promises.count; i++) {
-        write_bytes(&w, BYTES_OF(c->rollback->promises.list[i].id));
-        promise_encode(&w, &c->rollback->promises.list[i].promise);
-        bool_encode(&w, c->rollback->promises.list[i].rolled_back);
+    write_u8(&w, (uint8_t)promises->count);
+    for (size_t i = 0; i < promises->count; i++) {
+        write_bytes(&w, BYTES_OF(promises->list[i].id));
+        promise_encode(&w, &promises->list[i].promise);
+        bool_encode(&w, promises->list[i].rolled_back);
     }
     write_u32(&w, crc32c(0, writer_bytes(&w)));
-    c->rollback->promises.changed = false;
+    promises->changed = false;
     cluster_save(c, promises_file, writer_bytes(&w), on_saved);
 }
 
 void promises_tick(struct cluster *c, uint64_t now_ms)
 {
-    if (!c->rollback->promises.changed || now_ms - c->rollback->promises.saved_ms < SAVE_INTERVAL_MS)
+    struct promises *promises = &c->rollback->promises;
+    if (!promises->changed || now_ms - promises->saved_ms < SAVE_INTERVAL_MS)
         return;
-    c->rollback->promises.saved_ms = now_ms;
+    promises->saved_ms = now_ms;
     promises_save(c);
 }
 
-/* Returns p->count if the peer is unknown. */
-static size_t index_of(const struct promises *p, const uint8_t id[NODE_ID_LEN])
+/* Returns the count if the peer is unknown. */
+static size_t index_of(const struct promises *promises, const uint8_t id[NODE_ID_LEN])
 {
     size_t at = 0;
-    while (at < p->count && memcmp(p->list[at].id, id, NODE_ID_LEN) != 0)
+    while (at < promises->count && memcmp(promises->list[at].id, id, NODE_ID_LEN) != 0)
         at++;
     return at;
 }
 
 struct peer_promise promises_of(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
-    size_t at = index_of(&c->rollback->promises, id);
-    return at < c->rollback->promises.count ? c->rollback->promises.list[at] : (struct peer_promise){0};
+    const struct promises *promises = &c->rollback->promises;
+    size_t at = index_of(promises, id);
+    return at < promises->count ? promises->list[at] : (struct peer_promise){0};
 }
 
 void promises_record(struct cluster *c, const uint8_t id[NODE_ID_LEN], const struct promise *promise)
 {
-    struct promises *p = &c->rollback->promises;
+    struct promises *promises = &c->rollback->promises;
     struct peer_promise row = {0};
     if (promise->term == 0)
         return;
-    size_t at = index_of(p, id);
-    if (at < p->count)
-        row = p->list[at];
-    else if (p->count == PROMISES_MAX)
+    size_t at = index_of(promises, id);
+    if (at < promises->count)
+        row = promises->list[at];
+    else if (promises->count == PROMISES_MAX)
         at = 0; /* Forget the peer that has been silent longest. */
     else
-        p->count++;
+        promises->count++;
     memcpy(row.id, id, NODE_ID_LEN);
-    p->changed |= promise_add(&row.promise, promise);
-    memmove(&p->list[at], &p->list[at + 1], (p->count - 1 - at) * sizeof(row));
-    p->list[p->count - 1] = row;
+    promises->changed |= promise_add(&row.promise, promise);
+    memmove(&promises->list[at], &promises->list[at + 1], (promises->count - 1 - at) * sizeof(row));
+    promises->list[promises->count - 1] = row;
 }
 
 /* A server that has just started abstains until its peers have had time to report a forgotten vote. */
@@ -156,11 +158,12 @@ static void check_own_disk(struct cluster *c, const struct peer *peer, const str
 void promises_on_heartbeat(struct cluster *c, const struct peer *peer, const struct promise *theirs,
                            const struct promise *ours)
 {
+    struct promises *promises = &c->rollback->promises;
     promises_record(c, peer->id, theirs);
-    size_t at = index_of(&c->rollback->promises, peer->id);
-    if (at < c->rollback->promises.count) {
-        c->rollback->promises.changed |= c->rollback->promises.list[at].rolled_back != peer->rolled_back;
-        c->rollback->promises.list[at].rolled_back = peer->rolled_back;
+    size_t at = index_of(promises, peer->id);
+    if (at < promises->count) {
+        promises->changed |= promises->list[at].rolled_back != peer->rolled_back;
+        promises->list[at].rolled_back = peer->rolled_back;
     }
     check_own_disk(c, peer, ours);
     promises_update_vote(c);

@@ -1,18 +1,17 @@
 /* rollback.h - protects Raft and the keys from a data directory that was rolled back or cloned, as happens
- * when a virtual machine is reverted or copied (docs/design/decisions/0022 and 0023).
+ * when a virtual machine is reverted or copied (docs/design/decisions/0022 and 0023). Start reading here.
  *
- *   promises.c  In a cluster, peers detect a rollback, and the server retires its node ID.
- *   rejoin.c    That server obtains a join token and returns under a new ID.
- *   clone.c     Of two servers with one ID, only the original takes part in Raft.
- *   location.c  Peers count a server only at its committed address.
- *   history.c   A single server has no peers, so it compares its log with a mark (log_mark.c).
+ * Each file calls only those listed before it:
  *
- * A promise is what Raft requires a server never to forget: its term, its vote and the last entry that it
- * acknowledged. Peers record each other's promises, and a disk that lacks one was rolled back. The mark is a
- * file outside the data directory that holds the last log position on which a reply depended. */
+ *   log_mark  A file outside the data directory holds the last log position on which a reply depended.
+ *   history   A single server has no peers, so it compares its log with that mark.
+ *   promises  Peers record each other's terms, votes and acknowledged entries. A server whose disk lacks one
+ *             retires its node ID, and returns under a new one (services/rejoin.h).
+ *   clone     Of two servers with one node ID, only the original takes part in Raft. */
 #ifndef CLUSTER_ROLLBACK_ROLLBACK_H
 #define CLUSTER_ROLLBACK_ROLLBACK_H
 
+#include "cluster/node/node.h"
 #include "cluster/rollback/clone.h"
 #include "cluster/rollback/history.h"
 #include "cluster/rollback/promises.h"

@@ -1,5 +1,6 @@
 #include "cluster/services/authority.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/node/node.h"
@@ -21,21 +22,67 @@ err_t authority_key(const struct cluster *c, struct cert_key **out)
     return err;
 }
 
-err_t authority_issue(struct cluster *c, struct bytes csr, const uint8_t node_id[NODE_ID_LEN],
-                      struct cert **ca, struct cert **out)
+static struct cert_name name_of(const struct cluster *c, const uint8_t node_id[NODE_ID_LEN])
 {
     struct cert_name name;
-    struct cert_key *key = NULL;
     memcpy(name.cluster_id, c->state.cluster.cluster_id, CLUSTER_ID_LEN);
     memcpy(name.node_id, node_id, NODE_ID_LEN);
+    return name;
+}
+
+err_t authority_make_request(const struct cluster *c, struct cert_key **key, uint8_t csr[CERT_DER_MAX],
+                             size_t *len)
+{
+    struct cert_name name = name_of(c, c->node_id);
+    err_t err = cert_key_make(key);
+    return err == E_OK ? cert_request_make(*key, &name, csr, len) : err;
+}
+
+err_t authority_sign(struct cluster *c, struct bytes csr, const uint8_t node_id[NODE_ID_LEN],
+                     struct cert **ca, struct cert **out)
+{
+    struct cert_name name = name_of(c, node_id);
+    struct cert_key *key = NULL;
     uint64_t life_s = c->options.cert_life_s != 0 ? c->options.cert_life_s : (uint64_t)CERT_NODE_DAYS * 86400;
-    *ca = *out = NULL;
     err_t err = authority_key(c, &key);
     if (err == E_OK)
         err = authority_cert(c, ca);
     if (err == E_OK)
         err = cert_issue_for(key, *ca, csr, &name, c->options.rng, timekeeper_cert_time_s(c), life_s, out);
     cert_key_free(key);
+    return err;
+}
+
+static void finish_issuance(void *context, const struct apply_result *result)
+{
+    struct issuance *issuance = context;
+    if (issuance->done != NULL)
+        issuance->done(issuance, result->err);
+    cert_free(issuance->ca);
+    cert_free(issuance->cert);
+    free(issuance);
+}
+
+err_t authority_issue(struct cluster *c, struct bytes csr, const uint8_t node_id[NODE_ID_LEN],
+                      authority_issued_fn done, void *context)
+{
+    struct issuance *issuance = malloc(sizeof(*issuance));
+    if (issuance == NULL)
+        return E_NO_MEMORY;
+    *issuance = (struct issuance){.done = done, .context = context};
+    memcpy(issuance->node_id, node_id, NODE_ID_LEN);
+    err_t err = authority_sign(c, csr, node_id, &issuance->ca, &issuance->cert);
+    if (err == E_OK && c->state.level >= KNOWN_CERTS_LEVEL) {
+        struct command command = {.type = CMD_NODE_CERT_ISSUED, .time_ms = cluster_now_ms(c)};
+        memcpy(command.u.node_cert_issued.id, node_id, NODE_ID_LEN);
+        cert_fingerprint(issuance->cert, command.u.node_cert_issued.fingerprint);
+        err = cluster_propose(c, &command, finish_issuance, issuance);
+        if (err == E_OK)
+            return E_OK;
+    }
+    if (err != E_OK)
+        issuance->done = NULL;
+    finish_issuance(issuance, &(struct apply_result){.err = err});
     return err;
 }
 
@@ -49,38 +96,17 @@ err_t authority_check_issuer(const struct cluster *c, const struct cert *cert)
     return err;
 }
 
-/* ---- which certificate is whose ----
- * The authority's key was known to each server that was ever of the cluster, so its signature alone proves little: a server that was
- * removed could make itself the certificate of one that lives. Since level 2 each certificate stands in the state before its
- * owner has it, and the others believe no other one. */
-
 enum transport_belief authority_check_peer(void *cluster, const uint8_t id[NODE_ID_LEN],
                                            const uint8_t *fingerprint)
 {
     const struct cluster *c = cluster;
-    const struct node_record *node = ks_state_node(&c->state, id);
-    /* Until it hears how far the log is committed, what it knows may be old, and its peers have other certificates since: who refused them
-     * would never hear of them. */
+    const struct node_record *row = ks_state_node(&c->state, id);
+    /* The state may predate a renewal, and a server that rejected its peers could never catch up. */
     if (!cluster_ready(c))
         return BELIEF_FOR_NOW;
-    if (c->state.level < KNOWN_CERTS_LEVEL || node == NULL ||
-        node->cert.not_after_s == 0) /* it has just joined, or the level has just risen */
-        return BELIEF_FULL;
-    return memcmp(fingerprint, node->cert.fingerprint, NODE_FINGERPRINT_LEN) == 0 ||
-                   memcmp(fingerprint, node->next_cert, NODE_FINGERPRINT_LEN) == 0
-               ? BELIEF_FULL
-               : BELIEF_NONE;
-}
-
-err_t authority_record_issued(struct cluster *c, const uint8_t node_id[NODE_ID_LEN], const struct cert *cert,
-                              cluster_done_fn done, void *context)
-{
-    struct command command = {.type = CMD_NODE_CERT_ISSUED, .time_ms = cluster_now_ms(c)};
-    if (c->state.level < KNOWN_CERTS_LEVEL) {
-        done(context, &(struct apply_result){0});
-        return E_OK;
-    }
-    memcpy(command.u.node_cert_issued.id, node_id, NODE_ID_LEN);
-    cert_fingerprint(cert, command.u.node_cert_issued.fingerprint);
-    return cluster_propose(c, &command, done, context);
+    if (c->state.level < KNOWN_CERTS_LEVEL || row == NULL || row->cert.not_after_s == 0)
+        return BELIEF_FULL; /* No certificate is recorded yet, as just after a join or an upgrade. */
+    bool is_recorded = memcmp(fingerprint, row->cert.fingerprint, NODE_FINGERPRINT_LEN) == 0 ||
+                       memcmp(fingerprint, row->next_cert, NODE_FINGERPRINT_LEN) == 0;
+    return is_recorded ? BELIEF_FULL : BELIEF_NONE;
 }

@@ -1,19 +1,36 @@
-/* authority.h - the authority component. */
+/* authority.h - the cluster CA, which issues and verifies the certificates of the key servers.
+ *
+ * Every server has the CA's key, so a removed server could sign a certificate in another server's name. From
+ * KNOWN_CERTS_LEVEL, a certificate is therefore committed before its owner receives it, and peers accept no
+ * other. The caller frees the certificates and keys that these functions return, even after an error. */
 #ifndef CLUSTER_SERVICES_AUTHORITY_H
 #define CLUSTER_SERVICES_AUTHORITY_H
 
-#include "cluster/cluster_replication.h"
+#include "cluster/cluster.h"
 #include "cluster/link/raft_transport.h"
+
+struct issuance;
+typedef void (*authority_issued_fn)(const struct issuance *issuance, err_t err);
+
+struct issuance {
+    uint8_t node_id[NODE_ID_LEN];
+    struct cert *cert, *ca; /* freed after done has returned */
+    authority_issued_fn done;
+    void *context;
+};
 
 err_t authority_cert(const struct cluster *c, struct cert **out) MUST_USE;
 err_t authority_key(const struct cluster *c, struct cert_key **out) MUST_USE;
+/* Generates a key and a certificate signing request for this server. */
+err_t authority_make_request(const struct cluster *c, struct cert_key **key, uint8_t csr[CERT_DER_MAX],
+                             size_t *len) MUST_USE;
+err_t authority_sign(struct cluster *c, struct bytes csr, const uint8_t node_id[NODE_ID_LEN],
+                     struct cert **ca, struct cert **out) MUST_USE;
+/* Signs a certificate and commits its fingerprint. On E_OK, done runs once, possibly before this returns. */
 err_t authority_issue(struct cluster *c, struct bytes csr, const uint8_t node_id[NODE_ID_LEN],
-                      struct cert **ca, struct cert **out) MUST_USE;
+                      authority_issued_fn done, void *context) MUST_USE;
 err_t authority_check_issuer(const struct cluster *c, const struct cert *cert) MUST_USE;
 enum transport_belief authority_check_peer(void *cluster, const uint8_t id[NODE_ID_LEN],
                                            const uint8_t *fingerprint);
-/* Tells all which certificate that server may show from now on; then done, at the earliest before this returns. */
-err_t authority_record_issued(struct cluster *c, const uint8_t node_id[NODE_ID_LEN], const struct cert *cert,
-                              cluster_done_fn done, void *context) MUST_USE;
 
 #endif

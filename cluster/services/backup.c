@@ -7,11 +7,10 @@
 #include "base/event.h"
 #include "cluster/certs/node_key.h"
 #include "cluster/join/fence.h"
-#include "cluster/node/node.h"
 #include "cluster/replication/replication.h"
 #include "cluster/services/services.h"
 
-/* In the pool. A backup without a permit is better than none, so a failure only leaves the permit empty. */
+/* A permit lets a restored cluster fence this one. After a failure it is empty, and the backup continues. */
 static struct bytes sign_permit(const struct cluster *c, const struct backup_head *head,
                                 struct fence_record *out)
 {
@@ -26,8 +25,8 @@ static struct bytes sign_permit(const struct cluster *c, const struct backup_hea
     return (struct bytes){out->notice, err == E_OK ? out->notice_len : 0};
 }
 
-/* In the pool. */
-static void backup_work(void *context)
+/* Runs on the snapshot worker. */
+static void write_backup(void *context)
 {
     struct cluster *c = context;
     struct backup_job *job = &c->services->backup;
@@ -45,19 +44,17 @@ static void backup_work(void *context)
         job->err = backup_seal(&job->head, &key, &job->data_key, content, c->options.rng, &job->file,
                                &job->file_len);
     secret_wipe(&permit, sizeof(permit));
-    free(dump); /* its secrets are wrapped */
+    free(dump); /* The secrets in it are wrapped, so it needs no wiping. */
     secret_close(&key);
     secret_close(&job->data_key.key);
 }
 
-static void backup_done(void *context)
+static void on_written(void *context)
 {
     struct cluster *c = context;
     struct backup_job *job = &c->services->backup;
-    uint8_t *file = job->file;
     char why[KEY_FILE_WHY_MAX];
     c->replication->snapshots.worker_busy = false;
-    job->file = NULL;
     if (job->err == E_OK)
         event(BACKUP_TAKEN, (unsigned long long)job->head.index, (unsigned long long)job->file_len);
     else
@@ -65,7 +62,7 @@ static void backup_done(void *context)
               job->err == E_BAD_LENGTH ? key_file_why(job->key_file, job->err, why) : err_text(job->err));
     if (job->err == E_OK && job->head.age_ms != 0)
         event(BACKUP_STALE, (unsigned long long)(job->head.age_ms + 999) / 1000);
-    job->done(job->context, job->err, job->head.index, file, job->file_len);
+    job->done(job->context, job->err, job->head.index, job->file, job->file_len);
 }
 
 struct backup_head backup_describe(const struct cluster *c)
@@ -107,9 +104,8 @@ uint64_t cluster_backup_age_ms(const struct cluster *c)
     return c->services->backup.head.age_ms;
 }
 
-static err_t begin(struct cluster *c, const char *key_file)
+static err_t prepare_job(struct cluster *c, struct backup_job *job, const char *key_file)
 {
-    struct backup_job *job = &c->services->backup;
     if (cluster_backup_refusal(c) != NULL)
         return E_STATE;
     if (c->replication->snapshots.worker_busy || c->replication->snapshots.installing)
@@ -125,7 +121,7 @@ static err_t begin(struct cluster *c, const char *key_file)
 err_t cluster_backup(struct cluster *c, const char *key_file, cluster_backup_fn done, void *context)
 {
     struct backup_job *job = &c->services->backup;
-    err_t err = begin(c, key_file);
+    err_t err = prepare_job(c, job, key_file);
     if (err != E_OK) {
         const char *reason = err == E_MISSING ? "node.backup_key_file is not set" : cluster_backup_refusal(c);
         event(BACKUP_FAILED, reason != NULL ? reason : err_text(err));
@@ -136,7 +132,7 @@ err_t cluster_backup(struct cluster *c, const char *key_file, cluster_backup_fn 
     job->done = done;
     job->context = context;
     c->replication->snapshots.worker_busy = true;
-    job->job = (struct cluster_job){backup_work, backup_done, c};
+    job->job = (struct cluster_job){write_backup, on_written, c};
     cluster_loop_run(c->loop, DISK_WORKER_SNAPSHOT, &job->job);
     return E_OK;
 }

@@ -1,5 +1,5 @@
-/* backup.h - a sealed copy of the whole state at one index: the loop begins a read transaction, the
- * pool reads it to its end and seals it, so nothing waits meanwhile. */
+/* backup.h - writes an encrypted copy of the state at one log index. The event loop only opens a read
+ * transaction. The snapshot worker does the rest, so a backup and a snapshot never overlap. */
 #ifndef CLUSTER_SERVICES_BACKUP_H
 #define CLUSTER_SERVICES_BACKUP_H
 
@@ -7,20 +7,20 @@
 #include "cluster/log/backup_file.h"
 #include "cluster/node/cluster_loop.h"
 
-/* A backup that an operator waits for; on the snapshot's lane, so never beside one. */
 struct backup_job {
     struct cluster_job job;
     struct backup_head head;
     struct store_txn *txn;
     struct wrap_key data_key;
     char key_file[DISK_PATH_MAX];
-    uint8_t *file; /* heap */
+    uint8_t *file; /* passed to done, which frees it */
     size_t file_len;
     err_t err;
     cluster_backup_fn done;
     void *context;
 };
 
-struct backup_head backup_describe(const struct cluster *c);
+struct backup_head
+backup_describe(const struct cluster *c); /* the header for a backup of the current state */
 
 #endif

@@ -9,7 +9,7 @@
 
 enum { ROSTER_FILE_MAX = 2 * sizeof(struct bootstrap_roster) };
 
-static const char pledge_name[] = "bootstrap.pledge", roster_name[] = "bootstrap.roster";
+static const char pledge_file[] = "bootstrap.pledge", roster_file[] = "bootstrap.roster";
 
 /* E_NOT_FOUND or E_BAD_KEY: the node ID is not derived from a stored key. */
 static err_t check_identity(const struct own_key_place *place)
@@ -41,39 +41,39 @@ static err_t load_pledge(const char *dir, uint8_t out[NODE_ID_LEN])
 {
     uint8_t *data = NULL;
     size_t len = 0;
-    err_t err = disk_read_in(dir, pledge_name, NODE_ID_LEN, &data, &len);
+    err_t err = disk_read_in(dir, pledge_file, NODE_ID_LEN, &data, &len);
     if (err == E_OK && len != NODE_ID_LEN)
         err = E_CORRUPT;
-    if (err == E_OK)
+    if (err == E_OK) {
         memcpy(out, data, NODE_ID_LEN);
+        err = disk_sync_dir(dir); /* The previous process may have died before its rename was durable. */
+    }
     free(data);
-    if (err == E_OK) /* The previous process may have died before its rename was durable. */
-        err = disk_sync_dir(dir);
     return err == E_NOT_FOUND ? E_OK : err;
 }
 
-err_t bootstrap_disk_open(struct bootstrap *b, const char *dir, const char *node_key_file,
+err_t bootstrap_disk_open(struct bootstrap *bootstrap, const char *dir, const char *node_key_file,
                           const struct rng *rng)
 {
-    struct own_key_place place = {&disk_real, rng, dir, b->id, node_key_file};
-    bool initiated = disk_exists(dir, roster_name);
+    struct own_key_place place = {&disk_real, rng, dir, bootstrap->id, node_key_file};
+    bool initiated = disk_exists(dir, roster_file);
     if (disk_exists(dir, "set-aside") || disk_exists(dir, CLUSTER_CERT_FILE) ||
         (disk_exists(dir, "data.key") && !initiated))
         return E_EXISTS;
-    err_t err = load_pledge(dir, b->pledge);
+    err_t err = load_pledge(dir, bootstrap->pledge);
     if (err == E_OK)
-        err = node_id_open(dir, place.disk, rng, false, b->id);
+        err = node_id_open(dir, place.disk, rng, false, bootstrap->id);
     if (err == E_OK)
         err = check_identity(&place);
     /* An identity that peers rely on is never replaced, for example after a start with the wrong node key. */
-    if ((err == E_NOT_FOUND || err == E_BAD_KEY) && !initiated && !bootstrap_has_pledged(b))
-        err = make_identity(place, b->id);
+    if ((err == E_NOT_FOUND || err == E_BAD_KEY) && !initiated && !bootstrap_has_pledged(bootstrap))
+        err = make_identity(place, bootstrap->id);
     return err;
 }
 
 err_t bootstrap_disk_store_pledge(const char *dir, const uint8_t initiator[NODE_ID_LEN])
 {
-    return disk_replace(&disk_real, dir, pledge_name, (struct bytes){initiator, NODE_ID_LEN});
+    return disk_replace(&disk_real, dir, pledge_file, (struct bytes){initiator, NODE_ID_LEN});
 }
 
 /* The file is a sequence of node rows, each preceded by its length. */
@@ -88,7 +88,7 @@ err_t bootstrap_disk_store_roster(const char *dir, const struct bootstrap_roster
             writer_patch_u16(&w, length, (uint16_t)(w.len - start));
     }
     err_t err = writer_end(&w);
-    return err == E_OK ? disk_replace(&disk_real, dir, roster_name, writer_bytes(&w)) : err;
+    return err == E_OK ? disk_replace(&disk_real, dir, roster_file, writer_bytes(&w)) : err;
 }
 
 err_t bootstrap_disk_load_roster(const char *dir, struct bootstrap_roster *out)
@@ -96,7 +96,7 @@ err_t bootstrap_disk_load_roster(const char *dir, struct bootstrap_roster *out)
     uint8_t *data = NULL;
     size_t len = 0;
     out->count = 0;
-    err_t err = disk_read_in(dir, roster_name, ROSTER_FILE_MAX, &data, &len);
+    err_t err = disk_read_in(dir, roster_file, ROSTER_FILE_MAX, &data, &len);
     if (err != E_OK)
         return err == E_NOT_FOUND ? E_OK : err;
     struct reader r = reader_over((struct bytes){data, len});

@@ -1,7 +1,7 @@
 /* bootstrap_disk.h - what symmetric bootstrap (cluster/join/bootstrap.h) keeps in the data directory.
  * Blocking. Every file is replaced atomically. */
-#ifndef CLUSTER_BOOTSTRAP_DISK_H
-#define CLUSTER_BOOTSTRAP_DISK_H
+#ifndef CLUSTER_SERVICES_BOOTSTRAP_DISK_H
+#define CLUSTER_SERVICES_BOOTSTRAP_DISK_H
 
 #include "cluster/join/bootstrap.h"
 
@@ -11,10 +11,10 @@ struct bootstrap_roster {
     size_t count;
 };
 
-/* Loads b->id and b->pledge after cluster_open has returned E_NO_CLUSTER. The first call generates the
+/* Loads the node ID and the pledge after cluster_open has returned E_NO_CLUSTER. The first call generates the
  * certificate key and derives the node ID from it. E_EXISTS: the directory holds remains of a cluster, so
  * this server must not report itself empty. */
-err_t bootstrap_disk_open(struct bootstrap *b, const char *dir, const char *node_key_file,
+err_t bootstrap_disk_open(struct bootstrap *bootstrap, const char *dir, const char *node_key_file,
                           const struct rng *rng) MUST_USE;
 err_t bootstrap_disk_store_pledge(const char *dir, const uint8_t initiator[NODE_ID_LEN]) MUST_USE;
 err_t bootstrap_disk_store_roster(const char *dir, const struct bootstrap_roster *roster) MUST_USE;

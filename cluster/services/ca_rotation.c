@@ -3,26 +3,24 @@
 #include <string.h>
 
 #include "base/event.h"
-#include "cluster/certs/own_key.h"
-#include "cluster/node/node.h"
 #include "cluster/services/authority.h"
 #include "cluster/services/services.h"
 #include "cluster/state/ks_ca.h"
 
 enum { CHECK_MS = 200, RETRY_MS = 10000, DAY_S = 86400 };
 
-/* Zeros before there is a CA. */
-static const struct node_cert *validity(struct cluster *c)
+/* Returns the validity period of the CA's certificate, or zeros if there is no CA yet. */
+static const struct node_cert *ca_validity(struct cluster *c)
 {
+    struct ca_rotation *rotation = &c->services->ca_rotation;
     struct cert *cert = NULL;
-    bool cached = c->services->ca_rotation.validity.not_after_s != 0 &&
-                  c->services->ca_rotation.validity_step == c->state.rollover.step;
+    bool cached = rotation->validity.not_after_s != 0 && rotation->validity_step == c->state.rollover.step;
     if (!cached && authority_cert(c, &cert) == E_OK) {
-        cert_describe(cert, &c->services->ca_rotation.validity);
-        c->services->ca_rotation.validity_step = c->state.rollover.step;
+        cert_describe(cert, &rotation->validity);
+        rotation->validity_step = c->state.rollover.step;
     }
     cert_free(cert);
-    return &c->services->ca_rotation.validity;
+    return &rotation->validity;
 }
 
 static err_t make_ca(struct cluster *c, bool same_key, struct ca_record *out)
@@ -31,7 +29,7 @@ static err_t make_ca(struct cluster *c, bool same_key, struct ca_record *out)
     struct cert *cert = NULL;
     uint8_t pkcs8[CERT_KEY_MAX];
     size_t len = 0;
-    uint64_t now_s = timekeeper_cert_time_s(c), from_s = validity(c)->not_before_s + CERT_BACKDATE_S;
+    uint64_t now_s = timekeeper_cert_time_s(c), from_s = ca_validity(c)->not_before_s + CERT_BACKDATE_S;
     /* A renewal keeps the start date, in case it was triggered by a clock that is ahead. */
     if (!same_key || from_s > now_s)
         from_s = now_s;
@@ -56,7 +54,7 @@ err_t ca_rotation_create_first(struct cluster *c, struct command *command)
     return make_ca(c, false, &command->u.ca_set.ca);
 }
 
-static err_t replace(struct cluster *c, bool same_key, cluster_done_fn done, void *context)
+static err_t propose_replacement(struct cluster *c, bool same_key, cluster_done_fn done, void *context)
 {
     struct command command = {.type = CMD_CA_REPLACE,
                               .time_ms = cluster_now_ms(c),
@@ -67,27 +65,21 @@ static err_t replace(struct cluster *c, bool same_key, cluster_done_fn done, voi
 
 err_t cluster_ca_rotate(struct cluster *c, cluster_done_fn done, void *context)
 {
-    return cluster_ready(c) ? replace(c, false, done, context) : E_STATE;
+    return cluster_ready(c) ? propose_replacement(c, false, done, context) : E_STATE;
 }
 
-static void on_proposed(void *context, const struct apply_result *result)
-{
-    struct cluster *c = context;
-    (void)result; /* The next check repeats it if necessary. */
-    c->services->ca_rotation.proposed = false;
-}
-
-/* Early enough that no API certificate is cut short. A CA from the future was created under a wrong clock. */
+/* Renews early enough not to shorten any API certificate. A future start date comes from a wrong clock. */
 static bool is_renewal_due(struct cluster *c)
 {
-    const struct node_cert *ca = validity(c);
+    const struct node_cert *ca = ca_validity(c);
     uint64_t now_s = timekeeper_cert_time_s(c);
     return ca->not_after_s != 0 &&
            (now_s + (uint64_t)CERT_WEB_DAYS * DAY_S >= ca->not_after_s || now_s + DAY_S < ca->not_before_s);
 }
 
-static void on_trust_saved(struct cluster *c, err_t err)
+static void on_trusted_cas_saved(struct cluster *c, err_t err)
 {
+    struct ca_rotation *rotation = &c->services->ca_rotation;
     if (node_is_shutting_down(c))
         return;
     if (err == E_OK && files_is_pending(c, OWN_KEY_FILE))
@@ -95,15 +87,15 @@ static void on_trust_saved(struct cluster *c, err_t err)
     if (err == E_OK)
         err = own_cert_reload(c);
     if (err == E_OK) {
-        c->services->ca_rotation.saved_step = c->services->ca_rotation.saving_step;
+        rotation->saved_step = rotation->saving_step;
         return;
     }
     event(FILE_NOT_SAVED, CLUSTER_CA_FILE, err_text(err));
-    c->services->ca_rotation.check_ms = node_mono_ms(c) + RETRY_MS;
+    rotation->check_due_ms = node_mono_ms(c) + RETRY_MS;
 }
 
 /* Both CAs share one file, so that a crash cannot leave a mixed pair. */
-static void save_trust(struct cluster *c)
+static void save_trusted_cas(struct cluster *c)
 {
     const struct ca_record *cas[] = {&c->state.ca, &c->state.rollover.other};
     char text[CERT_FILE_MAX] = "";
@@ -117,9 +109,9 @@ static void save_trust(struct cluster *c)
     }
     c->services->ca_rotation.saving_step = c->state.rollover.step;
     if (err == E_OK)
-        cluster_save(c, CLUSTER_CA_FILE, bytes_of_text(text), on_trust_saved);
+        cluster_save(c, CLUSTER_CA_FILE, bytes_of_text(text), on_trusted_cas_saved);
     else
-        on_trust_saved(c, err);
+        on_trusted_cas_saved(c, err);
 }
 
 /* A repeated confirmation ends a phase whose last missing server was removed. */
@@ -131,32 +123,34 @@ static bool is_confirmation_due(const struct cluster *c)
     return complete || !ca_rollover_is_confirmed(&c->state.rollover, c->node_id);
 }
 
-static void confirm(struct cluster *c)
+static void confirm_phase(struct cluster *c)
 {
-    c->services->ca_rotation.reissue = node_has_peer_port(c) && !own_cert_is_current(c);
-    if (c->services->ca_rotation.reissue)
+    struct ca_rotation *rotation = &c->services->ca_rotation;
+    rotation->needs_reissue = node_has_peer_port(c) && !own_cert_is_current(c);
+    if (rotation->needs_reissue)
         return;
     struct command command = {
         .type = CMD_CA_CONFIRM, .time_ms = cluster_now_ms(c), .u.ca_confirm.step = c->state.rollover.step};
     memcpy(command.u.ca_confirm.node_id, c->node_id, NODE_ID_LEN);
-    c->services->ca_rotation.proposed = cluster_propose(c, &command, on_proposed, c) == E_OK;
+    rotation->proposed = cluster_propose(c, &command, services_clear_flag, &rotation->proposed) == E_OK;
 }
 
 void ca_rotation_step(struct cluster *c)
 {
+    struct ca_rotation *rotation = &c->services->ca_rotation;
     const struct ca_rollover *rollover = &c->state.rollover;
     uint64_t now_ms = node_mono_ms(c);
-    if (!cluster_ready(c) || c->state.level < CA_ROLLOVER_LEVEL || c->services->ca_rotation.proposed ||
-        now_ms < c->services->ca_rotation.check_ms || (node_has_peer_port(c) && c->transport == NULL) ||
+    if (!cluster_ready(c) || c->state.level < CA_ROLLOVER_LEVEL || rotation->proposed ||
+        now_ms < rotation->check_due_ms || (node_has_peer_port(c) && c->transport == NULL) ||
         files_is_pending(c, CLUSTER_CA_FILE) || files_is_pending(c, OWN_KEY_FILE))
         return;
-    c->services->ca_rotation.check_ms = now_ms + CHECK_MS;
-    if (node_has_peer_port(c) && c->services->ca_rotation.saved_step != rollover->step)
-        save_trust(c);
+    rotation->check_due_ms = now_ms + CHECK_MS;
+    if (node_has_peer_port(c) && rotation->saved_step != rollover->step)
+        save_trusted_cas(c);
     else if (rollover->phase != CA_STABLE && is_confirmation_due(c))
-        confirm(c);
+        confirm_phase(c);
     else if (rollover->phase == CA_STABLE && node_is_leader(c) && is_renewal_due(c))
-        c->services->ca_rotation.proposed = replace(c, true, on_proposed, c) == E_OK;
+        rotation->proposed = propose_replacement(c, true, services_clear_flag, &rotation->proposed) == E_OK;
 }
 
 void ca_rotation_log(const struct cluster *c, const struct command *applied)

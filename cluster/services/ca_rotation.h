@@ -1,4 +1,5 @@
-/* ca_rotation.h - drives the life cycle of the cluster CA; cluster/state/ks_ca.c holds the replicated part. */
+/* ca_rotation.h - creates and renews the cluster CA, and replaces its key. In each phase of a rotation
+ * (state/ks_ca.h), every server saves the trusted CAs, renews its certificate if necessary, and confirms. */
 #ifndef CLUSTER_SERVICES_CA_ROTATION_H
 #define CLUSTER_SERVICES_CA_ROTATION_H
 
@@ -6,9 +7,9 @@
 
 struct ca_rotation {
     uint32_t saved_step, saving_step; /* the rollover step that the file of trusted CAs reflects */
-    bool proposed;
-    bool reissue; /* this server's certificate is from the previous CA */
-    uint64_t check_ms;
+    bool proposed;                    /* A command is pending. If it fails, the next check repeats it. */
+    bool needs_reissue;               /* This server's certificate is from the previous CA. */
+    uint64_t check_due_ms;
     struct node_cert validity; /* of the CA at validity_step; a cache */
     uint32_t validity_step;
 };

@@ -1,183 +1,126 @@
 #include "cluster/services/cert_renewal.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/event.h"
 #include "base/ignore.h"
 #include "base/text/hex.h"
-#include "cluster/certs/own_key.h"
-#include "cluster/node/node.h"
 #include "cluster/services/authority.h"
 #include "cluster/services/services.h"
 
-enum { RENEW_AGAIN_MS = 5000 }; /* after a request that nothing came of */
+enum { RETRY_MS = 5000 };
 
-/* ---- asking ---- */
-
-static void failed(struct cluster *c, err_t err)
+static void discard_key(struct cluster *c)
 {
-    event(CERT_RENEW_FAILED, err_text(err));
-    cert_key_free(c->services->cert.next_key);
-    c->services->cert.next_key = NULL;
+    cert_key_free(c->services->renewal.next_key);
+    c->services->renewal.next_key = NULL;
 }
 
-static void on_renewal_saved(struct cluster *c, err_t err)
+static void end_attempt(struct cluster *c, err_t err)
+{
+    discard_key(c);
+    if (err == E_OK)
+        c->services->renewal.requested = false;
+    else
+        event(CERT_RENEW_FAILED, err_text(err));
+}
+
+static void on_saved(struct cluster *c, err_t err)
 {
     if (node_is_shutting_down(c))
         return;
     if (err == E_OK)
         err = own_cert_reload(c);
     if (err != E_OK) {
-        c->services->cert.asked = true;
-        failed(c, err);
+        c->services->renewal.requested = true;
+        end_attempt(c, err);
     }
 }
 
-static void finish(struct cluster *c, const struct cert *cert)
+/* The leader passes the certificate to its owner, which repeats its request if none arrives. */
+static void on_issued(const struct issuance *issued, err_t err)
 {
-    err_t err = own_cert_replace(c, cert, c->services->cert.next_key, on_renewal_saved);
-    if (err != E_OK) {
-        failed(c, err);
+    struct cluster *c = issued->context;
+    char serial[CERT_SERIAL_MAX], id[2 * NODE_ID_LEN + 1];
+    if (err != E_OK || node_is_shutting_down(c))
         return;
-    }
-    cert_key_free(c->services->cert.next_key);
-    c->services->cert.next_key = NULL;
-    c->services->cert.asked = false;
-}
-
-static err_t make_request(struct cluster *c, uint8_t csr[CERT_DER_MAX], size_t *len)
-{
-    struct cert_name name;
-    memcpy(name.cluster_id, c->state.cluster.cluster_id, CLUSTER_ID_LEN);
-    memcpy(name.node_id, c->node_id, NODE_ID_LEN);
-    cert_key_free(c->services->cert.next_key);
-    c->services->cert.next_key = NULL;
-    err_t err = cert_key_make(&c->services->cert.next_key);
-    return err == E_OK ? cert_request_make(c->services->cert.next_key, &name, csr, len) : err;
-}
-
-/* A certificate on its way to its owner. */
-struct issued {
-    struct cluster *c;
-    uint8_t id[NODE_ID_LEN];
-    struct cert *cert;
-};
-
-static void give(struct issued *i)
-{
-    struct cluster *c = i->c;
-    char serial[CERT_SERIAL_MAX], node[2 * NODE_ID_LEN + 1];
-    if (node_is_self(c, i->id)) {
-        if (c->services->cert.next_key != NULL)
-            finish(c, i->cert);
-    } else if (raft_transport_send(c->transport, i->id, MSG_CERT, cert_der(i->cert)) == E_OK) {
-        event(CERT_ISSUED, cert_serial(i->cert, serial), hex_text(node, i->id, NODE_ID_LEN));
+    if (node_is_self(c, issued->node_id)) {
+        if (c->services->renewal.next_key != NULL)
+            end_attempt(c, own_cert_replace(c, issued->cert, c->services->renewal.next_key, on_saved));
+    } else if (raft_transport_send(c->transport, issued->node_id, MSG_CERT, cert_der(issued->cert)) == E_OK) {
+        event(CERT_ISSUED, cert_serial(issued->cert, serial), hex_text(id, issued->node_id, NODE_ID_LEN));
     }
 }
 
-static void on_issued(void *context, const struct apply_result *result)
-{
-    struct issued *i = context;
-    if (result->err == E_OK && !node_is_shutting_down(i->c))
-        give(i); /* else it asks again */
-    cert_free(i->cert);
-    free(i);
-}
-
-static err_t issue(struct cluster *c, struct bytes csr, const uint8_t id[NODE_ID_LEN])
-{
-    struct cert *ca = NULL;
-    struct issued *i = calloc(1, sizeof(*i));
-    if (i == NULL)
-        return E_NO_MEMORY;
-    i->c = c;
-    memcpy(i->id, id, NODE_ID_LEN);
-    err_t err = authority_issue(c, csr, id, &ca, &i->cert);
-    cert_free(ca);
-    if (err == E_OK)
-        err = authority_record_issued(c, id, i->cert, on_issued, i);
-    if (err != E_OK) {
-        cert_free(i->cert);
-        free(i);
-    }
-    return err;
-}
-
-static err_t request(struct cluster *c)
+static err_t request_certificate(struct cluster *c)
 {
     uint8_t csr[CERT_DER_MAX];
     size_t len = 0;
-    err_t err = make_request(c, csr, &len);
+    discard_key(c);
+    err_t err = authority_make_request(c, &c->services->renewal.next_key, csr, &len);
     if (err != E_OK)
         return err;
     if (node_is_leader(c))
-        return issue(c, (struct bytes){csr, len}, c->node_id);
+        return authority_issue(c, (struct bytes){csr, len}, c->node_id, on_issued, c);
     const struct peer *leader = peers_leader(c);
-    return leader != NULL && leader->connected
-               ? raft_transport_send(c->transport, leader->id, MSG_CERT_REQUEST, (struct bytes){csr, len})
-               : E_NO_QUORUM;
+    if (leader == NULL || !leader->connected)
+        return E_NO_QUORUM;
+    return raft_transport_send(c->transport, leader->id, MSG_CERT_REQUEST, (struct bytes){csr, len});
 }
 
 static bool is_due(const struct cluster *c)
 {
-    uint64_t now_s = timekeeper_cert_time_s(c), end = c->services->cert.shown.not_after_s;
-    uint64_t from = c->services->cert.shown.not_before_s + CERT_BACKDATE_S;
-    /* The first release kept its key in clear. Another key, and not the same one sealed: copies of that may be about. */
-    bool other_form = end != 0 && c->services->cert.key_plain != own_cert_needs_plain_key(c);
-    /* Left by a wrong clock or an expired CA. Below this level the leader would only issue the same dates again. */
-    bool misdated =
-        c->state.level >= CALENDAR_LEVEL && (now_s >= end || now_s < c->services->cert.shown.not_before_s);
-    return c->services->cert.asked || c->services->ca_rotation.reissue || other_form || misdated ||
-           (end > from && now_s >= from + (end - from) / 3 * 2);
+    const struct node_cert *cert = &c->services->cert.presented;
+    uint64_t now_s = timekeeper_cert_time_s(c);
+    uint64_t start_s = cert->not_before_s + CERT_BACKDATE_S, end_s = cert->not_after_s;
+    /* An unencrypted key is replaced instead of encrypted, because copies of it may exist. */
+    bool wrong_key_format = end_s != 0 && c->services->cert.key_plain != own_cert_needs_plain_key(c);
+    /* A wrong clock or an expired CA causes this. Below that level, the leader would issue the same dates. */
+    bool misdated = c->state.level >= CALENDAR_LEVEL && (now_s >= end_s || now_s < cert->not_before_s);
+    return c->services->renewal.requested || c->services->ca_rotation.needs_reissue || wrong_key_format ||
+           misdated || (end_s > start_s && now_s >= start_s + (end_s - start_s) / 3 * 2);
 }
 
-static bool is_told(const struct cluster *c)
+static bool is_recorded(const struct cluster *c)
 {
+    const struct node_cert *cert = &c->services->cert.presented;
     const struct node_record *row = node_own_row(c);
-    return c->services->cert.shown.not_after_s == 0 ||
-           (row != NULL &&
-            memcmp(row->cert.fingerprint, c->services->cert.shown.fingerprint, NODE_FINGERPRINT_LEN) == 0);
+    return cert->not_after_s == 0 ||
+           (row != NULL && memcmp(row->cert.fingerprint, cert->fingerprint, NODE_FINGERPRINT_LEN) == 0);
 }
 
-/* One after the other: the others know the one that is told and the one that was issued last, and no third. */
+/* Renewals must not overlap, because peers accept only the recorded certificate and the last one issued. */
 void cert_renewal_tick(struct cluster *c, uint64_t now_ms)
 {
-    if (!cluster_ready(c) || now_ms < c->services->cert.renew_ms || !is_due(c) || !is_told(c) ||
+    if (!cluster_ready(c) || now_ms < c->services->renewal.retry_ms || !is_due(c) || !is_recorded(c) ||
         files_is_pending(c, OWN_KEY_FILE))
         return;
-    c->services->cert.renew_ms = now_ms + RENEW_AGAIN_MS;
-    err_t err = request(c);
+    c->services->renewal.retry_ms = now_ms + RETRY_MS;
+    err_t err = request_certificate(c);
     if (err != E_OK)
-        failed(c, err);
+        end_attempt(c, err);
 }
-
-/* ---- what comes ---- */
 
 void cert_renewal_on_request(struct cluster *c, const struct peer *from, struct bytes csr)
 {
-    if (!node_is_leader(c) || !cluster_ready(c) || ks_state_node(&c->state, from->id) == NULL)
-        return;                      /* it asks again, whoever leads then */
-    IGNORE(issue(c, csr, from->id)); /* the same */
+    if (node_is_leader(c) && cluster_ready(c) && ks_state_node(&c->state, from->id) != NULL)
+        IGNORE(authority_issue(c, csr, from->id, on_issued, c)); /* The peer repeats its request. */
 }
 
 void cert_renewal_on_certificate(struct cluster *c, const struct peer *from, struct bytes der)
 {
     struct cert *cert = NULL;
-    if (c->services->cert.next_key == NULL || from->raft_id != raft_node_leader(c->raft))
-        return; /* nothing was asked */
+    if (c->services->renewal.next_key == NULL || from->raft_id != raft_node_leader(c->raft))
+        return;
     err_t err = cert_open(der, &cert);
-    if (err == E_OK)
-        finish(c, cert);
-    else
-        failed(c, err);
+    end_attempt(c, err == E_OK ? own_cert_replace(c, cert, c->services->renewal.next_key, on_saved) : err);
     cert_free(cert);
 }
 
 void cert_renewal_start(struct cluster *c)
 {
-    c->services->cert.asked = true;
-    c->services->cert.renew_ms = 0;
+    c->services->renewal.requested = true;
+    c->services->renewal.retry_ms = 0;
 }
 
 err_t cluster_cert_renew(struct cluster *c, const uint8_t *id)
@@ -193,20 +136,13 @@ err_t cluster_cert_renew(struct cluster *c, const uint8_t *id)
     return raft_transport_send(c->transport, id, MSG_CERT_DUE, (struct bytes){0});
 }
 
-static void on_told(void *context, const struct apply_result *result)
-{
-    struct cluster *c = context;
-    (void)result; /* looked at again */
-    c->services->cert.proposed = false;
-}
-
-/* The certificate in its row is the one that it shows. */
 void cert_renewal_step(struct cluster *c)
 {
-    if (!cluster_ready(c) || c->services->cert.proposed || is_told(c) || node_own_row(c) == NULL)
+    bool *proposed = &c->services->renewal.proposed;
+    if (!cluster_ready(c) || *proposed || is_recorded(c) || node_own_row(c) == NULL)
         return;
     struct command command = {.type = CMD_NODE_CERT, .time_ms = cluster_now_ms(c)};
     memcpy(command.u.node_cert.id, c->node_id, NODE_ID_LEN);
-    command.u.node_cert.cert = c->services->cert.shown;
-    c->services->cert.proposed = cluster_propose(c, &command, on_told, c) == E_OK;
+    command.u.node_cert.cert = c->services->cert.presented;
+    *proposed = cluster_propose(c, &command, services_clear_flag, proposed) == E_OK;
 }

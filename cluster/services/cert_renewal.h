@@ -1,17 +1,24 @@
-/* cert_renewal.h - this server's certificate: told to all in its row, renewed without a restart.
+/* cert_renewal.h - renews this server's certificate without a restart.
  *
- * At two thirds of its life, or on an operator's word, a new key is made and a request goes to the leader
- * over the connection that the present certificate secures; the certificate comes back the same way. Whose it
- * is stands in the connection, not in the request. Connections that live go on with the old one. */
+ * After two thirds of the lifetime, or at an operator's request, the server generates a key and sends a
+ * signing request to the leader. The leader takes the server's identity from the TLS connection, not from the
+ * request. Existing connections keep the old certificate. */
 #ifndef CLUSTER_SERVICES_CERT_RENEWAL_H
 #define CLUSTER_SERVICES_CERT_RENEWAL_H
 
 #include "cluster/node/peers.h"
 
+struct cert_renewal {
+    struct cert_key *next_key; /* of the pending request, or NULL */
+    uint64_t retry_ms;         /* No request is sent before this time. */
+    bool requested;            /* The certificate is to be renewed whatever its age. */
+    bool proposed;             /* CMD_NODE_CERT is pending. */
+};
+
 void cert_renewal_tick(struct cluster *c, uint64_t now_ms);
 void cert_renewal_on_request(struct cluster *c, const struct peer *from, struct bytes csr);
 void cert_renewal_on_certificate(struct cluster *c, const struct peer *from, struct bytes der);
 void cert_renewal_start(struct cluster *c);
-void cert_renewal_step(struct cluster *c); /* the one in its row is the one that it shows */
+void cert_renewal_step(struct cluster *c); /* records the certificate in use in this server's row */
 
 #endif

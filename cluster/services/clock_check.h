@@ -1,23 +1,21 @@
-/* clock_check.h - the clock check component. */
+/* clock_check.h - exchanges wall clock readings with the peers, and logs any clock that is wrong. The leader
+ * also corrects calendar time (node/calendar.h), provided that it has readings from a majority. */
 #ifndef CLUSTER_SERVICES_CLOCK_CHECK_H
 #define CLUSTER_SERVICES_CLOCK_CHECK_H
 
 #include "cluster/node/peers.h"
 
 struct clock_check {
-    uint64_t wall_due_ms;
-    bool told_off;
+    uint64_t send_due_ms, calendar_due_ms;
+    bool offset_logged; /* CLOCK_OFF was logged for this server's own clock. */
     bool calendar_proposed;
-    uint64_t calendar_due_ms;
 };
 
-/* The message: how the wall clock of that server stands. */
 void clock_check_on_message(struct cluster *c, struct peer *peer, struct bytes body);
-/* How far that server's clock, NULL: ours, is ahead of the others'. false: not known. */
+/* Gets how far the peer's clock, or this server's if peer is NULL, is ahead of the rest. False if unknown. */
 bool clock_check_offset(const struct cluster *c, const struct peer *peer, int64_t *out_ms);
-/* Tells ours, compares, and says what is new. */
 void clock_check_tick(struct cluster *c, uint64_t now_ms);
-void clock_check_correct_calendar(struct cluster *c); /* the leader corrects the calendar */
+void clock_check_correct_calendar(struct cluster *c);
 void clock_check_log_correction(const struct cluster *c, uint64_t previous_offset_ms);
 
 #endif

@@ -2,7 +2,6 @@
 
 #include <sys/param.h>
 
-#include "cluster/node/node.h"
 #include "cluster/services/services.h"
 
 enum {
@@ -10,20 +9,19 @@ enum {
     PAUSE_MIN_MS = 1000, /* Smaller differences between the clocks are drift or slew. */
 };
 
-/* Returns 0 unless the peer is a voter that was in this leader's term. */
+/* Returns when the peer was last known to be a voter in this leader's term, or 0. */
 static uint64_t supported_ms(const struct cluster *c, const struct peer *peer)
 {
-    bool counts = raft_node_is_other_voter(c->raft, peer->raft_id) &&
-                  peer->confirmation.term == raft_node_term(c->raft);
-    return counts ? peer->confirmation.sent_ms : 0;
+    bool qualifies = raft_node_is_other_voter(c->raft, peer->raft_id) &&
+                     peer->confirmation.term == raft_node_term(c->raft);
+    return qualifies ? peer->confirmation.sent_ms : 0;
 }
 
 /* Returns the latest time at which this leader is known to have had a quorum. */
 static uint64_t quorum_ms(const struct cluster *c)
 {
-    unsigned needed = raft_node_voters(c->raft) / 2; /* besides this server */
-    uint64_t latest_ms =
-        c->services->confirmed.followed_ms; /* The first entry of its term was committed after that. */
+    unsigned needed = raft_node_voters(c->raft) / 2;         /* besides this server */
+    uint64_t latest_ms = c->services->confirmed.followed_ms; /* Its term's first commit was after that. */
     if (!node_is_established_leader(c))
         return 0;
     if (needed == 0)
@@ -42,9 +40,9 @@ static uint64_t quorum_ms(const struct cluster *c)
 static uint64_t confirmed_as_follower_ms(const struct cluster *c)
 {
     const struct peer *leader = peers_leader(c);
-    bool counts = leader != NULL && leader->leads && !leader->confirmation.lacks_quorum &&
-                  c->applied_index >= leader->commit_index;
-    return counts ? leader->confirmation.sent_ms : 0;
+    bool qualifies = leader != NULL && leader->leads && !leader->confirmation.lacks_quorum &&
+                     c->applied_index >= leader->commit_index;
+    return qualifies ? leader->confirmation.sent_ms : 0;
 }
 
 static uint64_t latest_confirmation_ms(const struct cluster *c)
@@ -54,7 +52,7 @@ static uint64_t latest_confirmation_ms(const struct cluster *c)
         at_ms = confirmed_as_follower_ms(c);
     else if (cluster_ready(c) && c->applied_index >= raft_node_commit(c->raft))
         at_ms = quorum_ms(c);
-    return at_ms > c->services->confirmed.at_ms ? at_ms : c->services->confirmed.at_ms;
+    return MAX(at_ms, c->services->confirmed.at_ms);
 }
 
 static void read_clocks(struct cluster *c)

@@ -1,9 +1,9 @@
-/* confirmed.h - when a quorum last confirmed this server's state (cluster_confirmed_ms in cluster.h).
+/* confirmed.h - when a quorum last confirmed this server's state (cluster_confirmed_ms).
  *
- * A leader is confirmed at the latest time at which a majority of the voters was still in its term, because no
- * other leader can have committed anything by then. A follower is confirmed by a confirmed leader's heartbeat,
- * once it has applied the commit index in it. Heartbeats are dated by when they were sent, so those that waited
- * in a socket while this process was suspended confirm nothing new. */
+ * A leader is confirmed at the latest time at which a majority of the voters was still in its term, because
+ * no other leader can have committed anything by then. A follower is confirmed by a confirmed leader's
+ * heartbeat, once it has applied the commit index in it. Heartbeats are dated by when they were sent, so
+ * those that waited in a socket while this process was suspended confirm nothing new. */
 #ifndef CLUSTER_SERVICES_CONFIRMED_H
 #define CLUSTER_SERVICES_CONFIRMED_H
 
@@ -21,10 +21,10 @@ struct confirmed {
 };
 
 void confirmed_update(struct cluster *c); /* after each event */
-/* The time of the last confirmation on the cluster's clock and the wall clock, even if this server has since been
- * paused with its monotonic clock stopped. The difference between the two is the offset that a restore needs. */
+/* Dates the last confirmation in cluster time and on the wall clock, even if this server has since been
+ * paused with its monotonic clock stopped. A restore needs the difference between the two. */
 void confirmed_date(const struct cluster *c, uint64_t *cluster_ms, uint64_t *wall_ms);
-/* Whether the last confirmation is as recent as it is in a working cluster. */
+/* True if the last confirmation is as recent as it is in a working cluster. */
 bool confirmed_is_current(const struct cluster *c);
 bool confirmed_leader_lacks_quorum(const struct cluster *c); /* false on a follower */
 

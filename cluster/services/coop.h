@@ -1,36 +1,32 @@
-/* coop.h - which key server is to be the primary. Pure: the Raft leader asks with what it heard of the
- * others, and proposes ELECT; apply refuses a stale epoch, so a wrong guess costs an epoch and nothing else.
- * No pre-emption: a better server that comes back changes nothing while the primary lives. */
-#ifndef CLUSTER_NODE_COOP_H
-#define CLUSTER_NODE_COOP_H
+/* coop.h - chooses the primary key server. It performs no I/O.
+ *
+ * The Raft leader proposes the choice as CMD_ELECT. A stale epoch is rejected when the command is applied, so
+ * a wrong choice costs only an epoch. There is no preemption: a healthy primary keeps its role. */
+#ifndef CLUSTER_SERVICES_COOP_H
+#define CLUSTER_SERVICES_COOP_H
 
 #include "cluster/state/ks_state.h"
 
-enum {
-    COOP_GONE_MS = 200, /* the same when its end of the connection was closed, as that of a killed process is:
-                           time for one that only lost its connection to dial again */
-};
+/* A primary that closes its connection, as a killed process does, has this long to reconnect. */
+enum { COOP_GONE_MS = 200 };
 
 /* What the leader knows of a server. */
-struct coop_sign {
+struct coop_server {
     uint8_t id[NODE_ID_LEN];
-    bool connected; /* candidates must be */
-    uint64_t
-        healthy_ms; /* when it last said that it is well: connected, IKE socket and rekey engine; 0: never */
-    uint64_t gone_ms;  /* since when its end of the connection is closed; 0: it is not */
-    unsigned limit_ms; /* silence that ends it as primary; 0: dead_ms. Less for a leader that was voted out: a
-                          majority has not heard it either */
+    bool connected;
+    uint64_t healthy_ms; /* when it last reported that it is fit to be the primary, or 0 */
+    uint64_t gone_ms;    /* when it closed its connection, or 0 */
+    unsigned limit_ms;   /* If not 0, this replaces dead_ms while the server is the primary. */
 };
 
-/* The next primary, if one is to be elected. since_ms: leader since, so that nobody is dead who had no time
- * to say something yet; what was heard before counts. False: nothing to do, or nobody is well. Candidates are
- * servers of role NODE_VOTER. */
-bool coop_elect(const struct ks_state *state, const struct coop_sign *signs, size_t count, uint64_t since_ms,
-                uint64_t now_ms, uint64_t dead_ms, uint8_t out[NODE_ID_LEN]);
-/* The best live server but the one without, which may be NULL. False: there is none. */
-bool coop_next(const struct ks_state *state, const struct coop_sign *signs, size_t count, uint64_t now_ms,
-               uint64_t dead_ms, const uint8_t *without, uint8_t out[NODE_ID_LEN]);
-/* Order of succession: priority, then address. >0: a goes before b. */
+/* Returns true if the primary is absent or dead, and out is to succeed it. A primary that has never been
+ * heard is timed from since_ms, when the leader was elected, so that it has time to report. */
+bool coop_elect(const struct ks_state *state, const struct coop_server *servers, size_t count,
+                uint64_t since_ms, uint64_t now_ms, uint64_t dead_ms, uint8_t out[NODE_ID_LEN]);
+/* Finds the first healthy NODE_VOTER in the order of succession, other than except, which may be NULL. */
+bool coop_next(const struct ks_state *state, const struct coop_server *servers, size_t count, uint64_t now_ms,
+               uint64_t dead_ms, const uint8_t *except, uint8_t out[NODE_ID_LEN]);
+/* Returns a positive value if a precedes b in that order: by priority, then address, then node ID. */
 int coop_compare(const struct node_record *a, const struct node_record *b);
 
 #endif

@@ -1,21 +1,18 @@
 #include "cluster/services/introductions.h"
 
-#include "cluster/node/node.h"
 #include "cluster/services/peer_list.h"
 #include "cluster/services/services.h"
 
-enum { ASK_INTERVAL_MS = 1000 };
+enum { REQUEST_INTERVAL_MS = 1000 };
 
 void introductions_tick(struct cluster *c, uint64_t now_ms)
 {
     if (peers_has_live_leader(c) || now_ms < c->services->introductions_due_ms)
         return;
-    c->services->introductions_due_ms = now_ms + ASK_INTERVAL_MS;
-    for (size_t i = 0; i < c->peers.count; i++) {
-        const struct peer *peer = &c->peers.list[i];
-        if (peer->connected && peer->applied_index > c->applied_index) /* A lost message is repeated. */
+    c->services->introductions_due_ms = now_ms + REQUEST_INTERVAL_MS;
+    for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++)
+        if (peer->connected && peer->applied_index > c->applied_index)
             peers_send(c, peer->id, MSG_NODE_REQUEST, (struct bytes){0});
-    }
 }
 
 void introductions_on_request(struct cluster *c, const struct peer *from)

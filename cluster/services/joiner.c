@@ -21,7 +21,7 @@ static struct own_key_place key_place(const struct joiner *joiner, const struct 
                                   options->data_dir, joiner->node_id, options->node_key_file};
 }
 
-/* Returns true if an earlier attempt saved a request that says the same. */
+/* Loads the request that an earlier attempt saved, if it has the same token, identity, endpoint and level. */
 static bool resume_request(struct joiner *joiner, const char *dir, const struct transport_peer *self,
                            uint32_t level)
 {
@@ -41,7 +41,7 @@ static bool resume_request(struct joiner *joiner, const char *dir, const struct 
     return same;
 }
 
-/* Only the request that consumed a token can be repeated, so it is saved, after its key, before it is sent. */
+/* Only the request that consumed a token can be repeated, so it is saved, with its key, before use. */
 static err_t prepare_request(struct joiner *joiner, const struct own_key_place *place,
                              const struct transport_peer *self, uint32_t level)
 {
@@ -97,7 +97,8 @@ static void log_clock_error(int64_t expired_s)
     event(CLOCK_OFF, "this key server", relation, "the server it is joining");
 }
 
-static err_t store(const struct joiner *joiner, struct own_key_place place, const struct join_result *result)
+static err_t store_result(const struct joiner *joiner, struct own_key_place place,
+                          const struct join_result *result)
 {
     err_t err = peers_file_write(place.dir, place.disk, result->members, result->member_count);
     if (err == E_OK)
@@ -118,7 +119,7 @@ err_t joiner_receive(struct joiner *joiner, const struct cluster_options *option
     if (err == E_OK) {
         if (result.over_s > 0)
             log_clock_error(result.over_s);
-        err = store(joiner, key_place(joiner, options), &result);
+        err = store_result(joiner, key_place(joiner, options), &result);
         join_result_close(&result);
     } else if (err == E_REFUSED && reason != E_OK) {
         err = reason;

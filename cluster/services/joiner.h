@@ -1,11 +1,11 @@
 /* joiner.h - the new server's side of a join (cluster/join/join.h). The caller carries the messages.
  *
- * After cluster_open has returned E_NO_CLUSTER, the caller sends the request to the join port of any server of
- * the cluster and passes the reply to joiner_receive. That stores the certificate in the data directory, and
- * the next cluster_open succeeds. A crash in between is harmless: the certificate is written last, and the next
- * attempt with the same token repeats the saved request. */
-#ifndef CLUSTER_JOINER_H
-#define CLUSTER_JOINER_H
+ * After cluster_open has returned E_NO_CLUSTER, the caller sends the request to the join port of any server
+ * of the cluster and passes the reply to joiner_receive. That stores the certificate in the data directory,
+ * and the next cluster_open succeeds. A crash in between is harmless: the certificate is written last, and
+ * the next attempt with the same token repeats the saved request. */
+#ifndef CLUSTER_SERVICES_JOINER_H
+#define CLUSTER_SERVICES_JOINER_H
 
 #include "cluster/cluster.h"
 #include "cluster/join/join.h"
@@ -21,8 +21,8 @@ struct joiner {
     struct cert_key *key;
 };
 
-/* With reserved, the request uses the stored key, whose node ID a symmetric bootstrap has reserved. The caller
- * closes the joiner even after an error. join_why explains the errors of these functions. */
+/* With reserved, the request uses the stored key, whose node ID a symmetric bootstrap has reserved. The
+ * caller closes the joiner even after an error. join_why explains the errors of these functions. */
 err_t joiner_init(struct joiner *joiner, const struct cluster_options *options, const char *token,
                   bool reserved) MUST_USE;
 err_t joiner_receive(struct joiner *joiner, const struct cluster_options *options,

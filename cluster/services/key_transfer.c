@@ -3,13 +3,12 @@
 #include <string.h>
 
 #include "cluster/certs/node_key.h"
-#include "cluster/node/node.h"
 #include "cluster/services/services.h"
 
-enum { KEY_MESSAGE_LEN = 4 + KEYWRAP_KEY_LEN, KEY_ASK_MS = 500 };
+enum { KEY_MESSAGE_LEN = 4 + KEYWRAP_KEY_LEN, REQUEST_INTERVAL_MS = 500 };
 
-/* Only a node of the table is connected at all, by its certificate, and TLS hides the key from everybody
- * else. A server that is not ready cannot tell yet which certificate is whose (authority_check_peer). */
+/* A server that is not ready does not reply, because it cannot fully verify the peer
+ * (authority_check_peer). */
 void key_transfer_on_request(struct cluster *c, const struct peer *peer)
 {
     uint8_t buf[KEY_MESSAGE_LEN];
@@ -18,9 +17,8 @@ void key_transfer_on_request(struct cluster *c, const struct peer *peer)
         return;
     write_u32(&w, c->data_key->version);
     write_bytes(&w, secret_view(&c->data_key->key));
-    if (writer_end(&w) == E_OK &&
-        raft_transport_send(c->transport, peer->id, MSG_KEY, writer_bytes(&w)) != E_OK)
-        w.err = E_AGAIN; /* it asks again */
+    if (writer_end(&w) == E_OK)
+        peers_send(c, peer->id, MSG_KEY, writer_bytes(&w));
     secret_wipe(buf, sizeof(buf));
 }
 
@@ -35,11 +33,9 @@ void key_transfer_on_key(struct cluster *c, struct bytes body)
 {
     struct secret node_key = {0};
     struct reader r = reader_over(body);
-    if (c->has_data_key || files_is_pending(c, "data.key"))
-        return;
     uint32_t version = read_u32(&r);
     struct bytes key = read_bytes(&r, KEYWRAP_KEY_LEN);
-    if (reader_end(&r) != E_OK)
+    if (reader_end(&r) != E_OK || c->has_data_key || files_is_pending(c, "data.key"))
         return;
     c->data_key->version = version;
     c->data_key->key.len = KEYWRAP_KEY_LEN;
@@ -57,10 +53,6 @@ void key_transfer_tick(struct cluster *c, uint64_t now_ms)
 {
     if (c->has_data_key || now_ms < c->services->key_request_due_ms)
         return;
-    c->services->key_request_due_ms = now_ms + KEY_ASK_MS;
-    for (size_t i = 0; i < c->peers.count; i++) {
-        if (c->peers.list[i].connected && raft_transport_send(c->transport, c->peers.list[i].id,
-                                                              MSG_KEY_REQUEST, (struct bytes){0}) != E_OK)
-            continue;
-    }
+    c->services->key_request_due_ms = now_ms + REQUEST_INTERVAL_MS;
+    services_broadcast(c, MSG_KEY_REQUEST, (struct bytes){0});
 }

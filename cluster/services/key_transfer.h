@@ -1,4 +1,5 @@
-/* key_transfer.h - the key transfer component. */
+/* key_transfer.h - gives a new server the data key, which wraps the secrets in the state. The server repeats
+ * its request until a peer replies. Mutual TLS restricts the key to the servers in the node table. */
 #ifndef CLUSTER_SERVICES_KEY_TRANSFER_H
 #define CLUSTER_SERVICES_KEY_TRANSFER_H
 

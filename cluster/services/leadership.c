@@ -1,23 +1,23 @@
 #include "cluster/services/leadership.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/node/location.h"
-#include "cluster/node/node.h"
 #include "cluster/replication/raft_update.h"
 #include "cluster/replication/replication.h"
 #include "cluster/services/services.h"
 
 enum {
     LEAD_VERSION = 1,
-    LEAD_ASK = 1,  /* to the leader: hand over to that server */
-    LEAD_HOLD = 2, /* to the one that is to lead: an operator wants it so */
+    LEAD_REQUEST = 1, /* asks the leader to hand over to the named server */
+    LEAD_HOLD = 2,    /* tells the next leader that an operator has chosen it */
     LEAD_LEN = 2 + NODE_ID_LEN,
-    FOLLOW_AFTER_MS = 1000, /* leadership that is that young stays: the primary may be about to change */
-    FOLLOW_AGAIN_MS = 5000, /* after a hand-over that came to nothing */
-    FOLLOW_BEHIND_MAX = 64, /* entries that a primary may lack and still be given leadership */
-    LOST_FIRST_MS = 20,     /* until the best of the others stands for election, so that all have noticed */
-    LOST_STEP_MS = 60,      /* and each next one of them */
+    FOLLOW_AFTER_MS = 1000,   /* A new leader waits this long, because the primary may be about to change. */
+    FOLLOW_RETRY_MS = 5000,   /* after a failed handover */
+    FOLLOW_LAG_MAX = 64,      /* entries that a primary may lack and still be given leadership */
+    ELECTION_DELAY_MS = 20,   /* lets all servers notice that the leader has closed its connections */
+    ELECTION_STAGGER_MS = 60, /* added for each server that precedes this one */
 };
 
 bool leadership_is_healthy(const struct cluster *c)
@@ -26,33 +26,27 @@ bool leadership_is_healthy(const struct cluster *c)
            (c->options.is_healthy == NULL || c->options.is_healthy(c->options.context));
 }
 
-/* ---- what this server knows of all ---- */
-
-size_t leadership_candidates(const struct cluster *c, uint64_t now_ms, struct coop_sign out[KS_NODE_MAX + 1])
+size_t leadership_candidates(const struct cluster *c, uint64_t now_ms,
+                             struct coop_server out[KS_NODE_MAX + 1])
 {
-    size_t count = 1;
-    unsigned limit_ms = 2 * timing_election_ms(c);
-    if (limit_ms < 4 * PEER_HEARTBEAT_MS)
-        limit_ms = 4 * PEER_HEARTBEAT_MS;
-    out[0] = (struct coop_sign){.connected = true, .healthy_ms = leadership_is_healthy(c) ? now_ms : 0};
+    /* A former leader has less time to report, because a majority has already stopped hearing it. */
+    unsigned limit_ms = MAX(2 * timing_election_ms(c), 4 * PEER_HEARTBEAT_MS);
+    out[0] = (struct coop_server){.connected = true, .healthy_ms = leadership_is_healthy(c) ? now_ms : 0};
     memcpy(out[0].id, c->node_id, NODE_ID_LEN);
     for (size_t i = 0; i < c->peers.count; i++) {
         const struct peer *peer = &c->peers.list[i];
-        struct coop_sign *sign = &out[count++];
-        *sign = (struct coop_sign){
+        struct coop_server *server = &out[i + 1];
+        *server = (struct coop_server){
             .connected = peer->connected, .healthy_ms = peer->healthy_ms, .gone_ms = peer->closed_ms};
-        if (node_is_leader(c) && peer->raft_id == c->services->leadership.before &&
+        if (node_is_leader(c) && peer->raft_id == c->services->leadership.previous_leader &&
             limit_ms < timing_dead_ms(c))
-            sign->limit_ms = limit_ms;
-        memcpy(sign->id, peer->id, NODE_ID_LEN);
+            server->limit_ms = limit_ms;
+        memcpy(server->id, peer->id, NODE_ID_LEN);
     }
-    return count;
+    return c->peers.count + 1;
 }
 
-/* ---- a leader that is gone ---- */
-
-/* Key servers before witnesses, then as the primary's role is given: whoever leads next is to be primary too.
- */
+/* Key servers precede witnesses. The order of succession then makes the next leader the next primary too. */
 static bool precedes(const struct node_record *a, const struct node_record *b)
 {
     return a->role != b->role ? a->role < b->role : coop_compare(a, b) > 0;
@@ -61,13 +55,13 @@ static bool precedes(const struct node_record *a, const struct node_record *b)
 unsigned leadership_rank(const struct cluster *c)
 {
     const struct node_record *self = node_own_row(c);
-    unsigned before = 0;
+    unsigned rank = 0;
     for (size_t i = 0; i < c->peers.count && self != NULL; i++) {
-        const struct node_record *node = ks_state_node(&c->state, c->peers.list[i].id);
-        if (c->peers.list[i].connected && node != NULL && node->role != NODE_STANDBY)
-            before += precedes(node, self);
+        const struct node_record *row = ks_state_node(&c->state, c->peers.list[i].id);
+        if (c->peers.list[i].connected && row != NULL && row->role != NODE_STANDBY)
+            rank += precedes(row, self);
     }
-    return before;
+    return rank;
 }
 
 void leadership_on_peer_closed(struct cluster *c, struct peer *peer)
@@ -77,26 +71,25 @@ void leadership_on_peer_closed(struct cluster *c, struct peer *peer)
     if (node_is_shutting_down(c) || c->phase == NODE_OPENED)
         return;
     raft_node_leader_lost(c->raft, now_ms, peer->raft_id,
-                          LOST_FIRST_MS + (LOST_STEP_MS + 2 * timing_rtt_ms(c)) * leadership_rank(c));
-    peers_request_heartbeat(c); /* looked at again soon */
+                          ELECTION_DELAY_MS +
+                              (ELECTION_STAGGER_MS + 2 * timing_rtt_ms(c)) * leadership_rank(c));
+    peers_request_heartbeat(c); /* This also brings the next timer tick forward. */
 }
 
-/* ---- leadership by hand ---- */
-
-static void send_lead(struct cluster *c, const struct peer *to, uint8_t what, const uint8_t id[NODE_ID_LEN])
+static void send_lead(struct cluster *c, const struct peer *to, uint8_t kind, const uint8_t id[NODE_ID_LEN])
 {
     uint8_t buf[LEAD_LEN];
     struct writer w = writer_over(buf, sizeof(buf));
     write_u8(&w, LEAD_VERSION);
-    write_u8(&w, what);
+    write_u8(&w, kind);
     write_bytes(&w, (struct bytes){id, NODE_ID_LEN});
-    if (to->connected && raft_transport_send(c->transport, to->id, MSG_LEAD, writer_bytes(&w)) != E_OK)
-        return; /* whoever wants it says it again */
+    if (to->connected)
+        peers_send(c, to->id, MSG_LEAD, writer_bytes(&w));
 }
 
 void leadership_request_transfer(struct cluster *c, const struct peer *leader, const uint8_t id[NODE_ID_LEN])
 {
-    send_lead(c, leader, LEAD_ASK, id);
+    send_lead(c, leader, LEAD_REQUEST, id);
 }
 
 static void hand_over(struct cluster *c, const struct peer *to, bool hold)
@@ -104,7 +97,7 @@ static void hand_over(struct cluster *c, const struct peer *to, bool hold)
     struct raft_node_update update;
     if (!peers_is_alive(c, to) || !location_can_lead(c, to) || raft_node_transferee(c->raft) != 0)
         return;
-    if (hold) /* before Raft's word, on the same connection */
+    if (hold) /* This arrives before Raft's own message, because both use one connection. */
         send_lead(c, to, LEAD_HOLD, to->id);
     err_t err = raft_node_transfer(c->raft, node_mono_ms(c), to->raft_id, &update);
     if (err == E_OK)
@@ -113,81 +106,75 @@ static void hand_over(struct cluster *c, const struct peer *to, bool hold)
         fatal_stop(c, err, "internal Raft error");
 }
 
-/* Does the operator's hand-over, or asks the leader for it. */
-static void push_handover(struct cluster *c)
+/* Starts the handover that an operator has requested, or asks the leader to start it. */
+static void advance_handover(struct cluster *c)
 {
     const struct peer *to = peers_find_by_raft_id(c, c->pending.handover.to);
     const struct peer *leader = peers_leader(c);
     if (node_is_leader(c) && to != NULL)
         hand_over(c, to, true);
     else if (leader != NULL)
-        send_lead(c, leader, LEAD_ASK, c->pending.handover.id);
+        send_lead(c, leader, LEAD_REQUEST, c->pending.handover.id);
 }
 
 err_t cluster_transfer(struct cluster *c, const uint8_t *id, cluster_done_fn done, void *context)
 {
     const uint8_t *to = id != NULL ? id : c->state.cluster.primary_id;
-    const struct node_record *node = ks_state_node(&c->state, to);
-    if (node == NULL)
+    const struct node_record *row = ks_state_node(&c->state, to);
+    if (row == NULL)
         return E_NOT_FOUND;
     if (!cluster_ready(c) || node_has_failed(c) || c->transport == NULL || c->pending.handover.to != 0 ||
-        node->role != NODE_VOTER)
+        row->role != NODE_VOTER)
         return E_STATE;
     c->pending.handover = (struct handover){.to = node_raft_id(to), .done = done, .context = context};
     c->pending.handover.deadline_ms = node_mono_ms(c) + HANDOVER_LIMIT_MS + 2 * timing_commit_ms(c);
     memcpy(c->pending.handover.id, to, NODE_ID_LEN);
-    push_handover(c);
+    advance_handover(c);
     return E_OK;
 }
 
 void leadership_on_message(struct cluster *c, const struct peer *from, struct bytes body)
 {
     struct reader r = reader_over(body);
-    uint8_t version = read_u8(&r), what = read_u8(&r);
+    uint8_t version = read_u8(&r), kind = read_u8(&r);
     struct bytes id = read_bytes(&r, NODE_ID_LEN);
     if (reader_end(&r) != E_OK || version != LEAD_VERSION)
         return;
-    if (what == LEAD_HOLD && from->raft_id == raft_node_leader(c->raft) &&
-        bytes_equal(id, BYTES_OF(c->node_id))) {
-        c->services->leadership.hold_ms = node_mono_ms(c) + LEAD_HOLD_MS;
-        return;
-    }
-    if (what != LEAD_ASK || !node_is_leader(c))
-        return;
-    const struct node_record *node = ks_state_node(&c->state, id.data);
+    bool is_request = kind == LEAD_REQUEST && node_is_leader(c);
+    bool is_hold = kind == LEAD_HOLD && from->raft_id == raft_node_leader(c->raft);
+    const struct node_record *row = ks_state_node(&c->state, id.data);
     const struct peer *to = peers_find(c, id.data);
-    if (bytes_equal(id, BYTES_OF(c->node_id)))
-        c->services->leadership.hold_ms = node_mono_ms(c) + LEAD_HOLD_MS;
-    else if (node != NULL && node->role == NODE_VOTER && to != NULL)
+    if ((is_request || is_hold) && node_is_self(c, id.data))
+        c->services->leadership.hold_until_ms = node_mono_ms(c) + LEAD_HOLD_MS;
+    else if (is_request && row != NULL && row->role == NODE_VOTER && to != NULL)
         hand_over(c, to, true);
 }
 
-/* ---- the primary's role ---- */
-
-/* The best server beside the primary that was well within that time. */
-static bool successor(const struct cluster *c, uint64_t now_ms, uint64_t within_ms, uint8_t out[NODE_ID_LEN])
+/* Finds the best server, other than the primary, that was healthy in the last within_ms. */
+static bool find_successor(const struct cluster *c, uint64_t now_ms, uint64_t within_ms,
+                           uint8_t out[NODE_ID_LEN])
 {
-    struct coop_sign signs[KS_NODE_MAX + 1];
-    size_t count = leadership_candidates(c, now_ms, signs);
-    return coop_next(&c->state, signs, count, now_ms, within_ms, c->state.cluster.primary_id, out);
+    struct coop_server servers[KS_NODE_MAX + 1];
+    size_t count = leadership_candidates(c, now_ms, servers);
+    return coop_next(&c->state, servers, count, now_ms, within_ms, c->state.cluster.primary_id, out);
 }
 
-/* The best of all must have said since it was asked for that it is well: one that was lost just now would be primary for a second, and nobody would
- * send rekeys. Who says nothing for dead_ms is not the best any more. */
-static void find_successor(struct cluster *c, uint64_t now_ms)
+/* Waits until the best candidate has reported its health since the request. Otherwise a server that has just
+ * failed could become primary, and no rekeys would be sent. A silent candidate eventually drops out. */
+static void advance_step_down(struct cluster *c, uint64_t now_ms)
 {
-    struct step_down s = c->pending.step_down;
+    struct step_down request = c->pending.step_down;
     struct command command = {.type = CMD_ELECT, .time_ms = cluster_now_ms(c)};
     struct cmd_elect *elect = &command.u.elect;
     uint8_t best[NODE_ID_LEN];
-    if (s.requested_ms == 0)
+    if (request.requested_ms == 0)
         return;
-    bool is_there = successor(c, now_ms, timing_dead_ms(c), best);
-    if (is_there && (!successor(c, now_ms, now_ms - s.requested_ms, elect->primary_id) ||
-                     memcmp(best, elect->primary_id, NODE_ID_LEN) != 0))
+    bool has_candidate = find_successor(c, now_ms, timing_dead_ms(c), best);
+    if (has_candidate && (!find_successor(c, now_ms, now_ms - request.requested_ms, elect->primary_id) ||
+                          memcmp(best, elect->primary_id, NODE_ID_LEN) != 0))
         return;
-    elect->epoch = s.epoch + 1;
-    err_t err = is_there ? cluster_propose(c, &command, s.done, s.context) : E_TIMEOUT;
+    elect->epoch = request.epoch + 1;
+    err_t err = has_candidate ? cluster_propose(c, &command, request.done, request.context) : E_TIMEOUT;
     if (err == E_OK)
         c->pending.step_down = (struct step_down){0};
     else
@@ -199,23 +186,22 @@ err_t cluster_step_down(struct cluster *c, cluster_done_fn done, void *context)
     uint8_t best[NODE_ID_LEN];
     uint64_t now_ms = node_mono_ms(c);
     if (!cluster_ready(c) || c->pending.step_down.requested_ms != 0 ||
-        !successor(c, now_ms, timing_dead_ms(c), best))
+        !find_successor(c, now_ms, timing_dead_ms(c), best))
         return E_STATE;
     c->pending.step_down = (struct step_down){now_ms, c->state.cluster.coop_epoch, done, context};
     return E_OK;
 }
 
-/* ---- leadership by itself ---- */
-
 bool leadership_note_leader(struct cluster *c)
 {
+    struct leadership *leadership = &c->services->leadership;
     uint64_t leader = raft_node_leader(c->raft);
-    if (leader == c->services->leadership.known)
+    if (leader == leadership->leader)
         return false;
-    if (c->services->leadership.known != 0)
-        c->services->leadership.before = c->services->leadership.known;
-    c->services->leadership.known = leader;
-    peers_request_heartbeat(c); /* the others hear at once what this server is now */
+    if (leadership->leader != 0)
+        leadership->previous_leader = leadership->leader;
+    leadership->leader = leader;
+    peers_request_heartbeat(c); /* The peers learn this server's new role at once. */
     return leader != 0;
 }
 
@@ -225,37 +211,44 @@ void leadership_step(struct cluster *c)
         pending_finish_handover(c, E_OK);
 }
 
+static const struct peer *find_live_voter(const struct cluster *c)
+{
+    for (const struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++) {
+        const struct node_record *row = ks_state_node(&c->state, peer->id);
+        if (row != NULL && row->role == NODE_VOTER && peers_is_alive(c, peer))
+            return peer;
+    }
+    return NULL;
+}
+
+/* A leader with a stalled disk does not wait, and hands over to any voter if it is itself the primary. */
 static void follow_primary(struct cluster *c, uint64_t now_ms)
 {
-    struct peer *primary = peers_find(c, c->state.cluster.primary_id);
-    bool slow = c->latency.stalled; /* then anybody is better */
-    if (!node_is_leader(c) || c->applied_index < c->term_start_index ||
-        now_ms < c->services->leadership.follow_ms ||
-        (!slow && (primary == NULL || now_ms < c->services->leadership.hold_ms ||
-                   now_ms - c->replication->leader_since_ms < FOLLOW_AFTER_MS)))
+    struct leadership *leadership = &c->services->leadership;
+    const struct peer *to = peers_find(c, c->state.cluster.primary_id);
+    bool is_too_early =
+        now_ms < leadership->hold_until_ms || now_ms - c->replication->leader_since_ms < FOLLOW_AFTER_MS;
+    if (!node_is_leader(c) || c->applied_index < c->term_start_index || now_ms < leadership->follow_due_ms ||
+        (is_too_early && !c->latency.stalled))
         return;
-    for (size_t i = 0; i < c->peers.count && slow && primary == NULL; i++) {
-        const struct node_record *node = ks_state_node(&c->state, c->peers.list[i].id);
-        if (node != NULL && node->role == NODE_VOTER && peers_is_alive(c, &c->peers.list[i]))
-            primary = &c->peers.list[i];
-    }
-    if (primary == NULL || !peers_is_alive(c, primary) ||
-        now_ms - primary->healthy_ms > 2 * PEER_HEARTBEAT_MS || !location_can_lead(c, primary) ||
-        primary->applied_index + FOLLOW_BEHIND_MAX < raft_node_commit(c->raft))
+    if (to == NULL && c->latency.stalled)
+        to = find_live_voter(c);
+    if (to == NULL || !peers_is_alive(c, to) || now_ms - to->healthy_ms > 2 * PEER_HEARTBEAT_MS ||
+        !location_can_lead(c, to) || to->applied_index + FOLLOW_LAG_MAX < raft_node_commit(c->raft))
         return;
-    c->services->leadership.follow_ms = now_ms + FOLLOW_AGAIN_MS;
-    hand_over(c, primary, false);
+    leadership->follow_due_ms = now_ms + FOLLOW_RETRY_MS;
+    hand_over(c, to, false);
 }
 
 void leadership_tick(struct cluster *c, uint64_t now_ms)
 {
     const struct peer *to = peers_find_by_raft_id(c, c->pending.handover.to);
-    find_successor(c, now_ms);
+    advance_step_down(c, now_ms);
     if (c->pending.handover.to != 0 && now_ms >= c->pending.handover.deadline_ms)
         pending_finish_handover(c, to != NULL && to->connected && !location_can_lead(c, to) ? E_STATE
                                                                                             : E_TIMEOUT);
     else if (c->pending.handover.to != 0 && raft_node_transferee(c->raft) == 0)
-        push_handover(c);
+        advance_handover(c);
     else
         follow_primary(c, now_ms);
 }

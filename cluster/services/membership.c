@@ -1,21 +1,19 @@
-/* membership.c - the leader's side of membership changes. membership.h states the invariants. */
 #include "cluster/services/membership.h"
 
 #include <string.h>
 
+#include "base/ignore.h"
 #include "cluster/node/location.h"
-#include "cluster/node/node.h"
 #include "cluster/replication/proposals.h"
 #include "cluster/replication/raft_update.h"
 #include "cluster/rollback/promises.h"
+#include "cluster/services/removal_message.h"
 #include "cluster/services/services.h"
 
 enum {
     PROMOTION_LAG_MAX = 64, /* entries that a standby may lack when it becomes a voter */
     REMOVE_COMMAND_LEN_MAX = 128,
 };
-
-/* ---- Would the change keep the quorum? ---- */
 
 typedef bool (*evidence_fn)(const struct cluster *c, uint64_t raft_id);
 
@@ -27,34 +25,33 @@ static bool sends_heartbeats(const struct cluster *c, uint64_t raft_id)
 
 static bool has_stored_probe(const struct cluster *c, uint64_t raft_id)
 {
-    return raft_id == c->raft_id || (sends_heartbeats(c, raft_id) && raft_node_matched(c->raft, raft_id) >=
-                                                                         c->services->membership.probe.index);
+    uint64_t index = c->services->membership.probe.index;
+    return raft_id == c->raft_id ||
+           (sends_heartbeats(c, raft_id) && raft_node_matched(c->raft, raft_id) >= index);
 }
 
+/* True if a majority of the voters would be alive, by that evidence, once the server had that role. */
 static bool has_majority(const struct cluster *c, uint64_t raft_id, enum raft_member role,
                          evidence_fn is_alive)
 {
     uint64_t ids[RAFT_MEMBER_MAX];
     enum raft_member roles[RAFT_MEMBER_MAX];
     size_t count = raft_node_members(c->raft, ids, roles);
-    size_t voters = 0;
-    size_t alive = 0;
-    size_t verified = 0;
-    bool votes = false;
-    bool is_doubted = false;
+    size_t voters = 0, alive = 0, verified = 0;
+    bool self_votes = false, self_unverified = false;
     for (size_t i = 0; i < count; i++) {
         if ((ids[i] == raft_id ? role : roles[i]) != MEMBER_VOTER)
             continue;
         const struct peer *peer = peers_find_by_raft_id(c, ids[i]);
         voters++;
         alive += is_alive(c, ids[i]);
-        votes |= ids[i] == c->raft_id;
+        self_votes |= ids[i] == c->raft_id;
         if (peer != NULL && is_alive(c, ids[i])) {
             verified += !peer->location.unverified;
-            is_doubted |= peer->location.self_unverified_ms != 0;
+            self_unverified |= peer->location.self_unverified_ms != 0;
         }
     }
-    verified += votes && !is_doubted;
+    verified += self_votes && !self_unverified;
     /* Among more than two voters, a server counts only at its committed address (location.h). */
     return (voters > 2 || raft_node_voters(c->raft) > 2 ? verified : alive) > voters / 2;
 }
@@ -95,15 +92,13 @@ err_t membership_check_removal(const struct cluster *c, const uint8_t id[NODE_ID
     return is_primary || node_raft_id(id) == raft_node_leader(c->raft) ? E_STATE : E_OK;
 }
 
-/* ---- One change of Raft's configuration ---- */
-
 unsigned membership_probe_ms(const struct cluster *c)
 {
     return timing_dead_ms(c) + (2 * timing_commit_ms(c));
 }
 
-/* The other errors pass: the disk is behind, or leadership is moving. The next turn tries again. */
-static bool take_update(struct cluster *c, err_t err, const struct raft_node_update *update)
+/* The listed errors are temporary: the disk lags, or leadership is moving. The next step retries. */
+static bool process_update(struct cluster *c, err_t err, const struct raft_node_update *update)
 {
     if (err == E_OK)
         raft_update_process(c, update);
@@ -112,23 +107,17 @@ static bool take_update(struct cluster *c, err_t err, const struct raft_node_upd
     return err == E_OK;
 }
 
-static void start_probe(struct cluster *c, uint64_t raft_id, enum raft_member role)
-{
-    static const uint8_t empty[8];
-    struct raft_node_update update;
-    uint64_t now_ms = node_mono_ms(c);
-    err_t err = raft_node_submit(c->raft, now_ms, ENTRY_BARRIER, BYTES_OF(empty), &update);
-    if (take_update(c, err, &update))
-        c->services->membership.probe =
-            (struct probe){update.first_index, raft_id, role, now_ms + membership_probe_ms(c)};
-}
-
-/* Returns E_AGAIN while the probe is under way, E_OK once it has succeeded, or the error of check_change. */
-static err_t probe(struct cluster *c, uint64_t raft_id, enum raft_member role)
+/* Starts the probe if necessary. Returns E_AGAIN while it is in progress, then the result of check_change. */
+static err_t advance_probe(struct cluster *c, uint64_t raft_id, enum raft_member role)
 {
     struct probe *current = &c->services->membership.probe;
     if (current->index == 0 || current->raft_id != raft_id || current->role != role) {
-        start_probe(c, raft_id, role);
+        static const uint8_t empty[8];
+        struct raft_node_update update;
+        uint64_t now_ms = node_mono_ms(c);
+        err_t err = raft_node_submit(c->raft, now_ms, ENTRY_BARRIER, BYTES_OF(empty), &update);
+        if (process_update(c, err, &update))
+            *current = (struct probe){update.first_index, raft_id, role, now_ms + membership_probe_ms(c)};
         return E_AGAIN;
     }
     if (raft_node_commit(c->raft) < current->index)
@@ -140,18 +129,16 @@ static err_t probe(struct cluster *c, uint64_t raft_id, enum raft_member role)
     return err;
 }
 
-/* Returns E_OK once the new configuration has been appended. Other results are those of probe. */
+/* Returns E_OK once the new configuration has been appended. Other results are those of advance_probe. */
 static err_t change_role(struct cluster *c, uint64_t raft_id, enum raft_member role)
 {
     struct raft_node_update update;
-    err_t err = probe(c, raft_id, role);
+    err_t err = advance_probe(c, raft_id, role);
     if (err != E_OK)
         return err;
     err = raft_node_change(c->raft, node_mono_ms(c), raft_id, role, &update);
-    return take_update(c, err, &update) ? E_OK : E_AGAIN;
+    return process_update(c, err, &update) ? E_OK : E_AGAIN;
 }
-
-/* ---- Removals ---- */
 
 static void enter_term(struct cluster *c)
 {
@@ -159,41 +146,46 @@ static void enter_term(struct cluster *c)
         c->services->membership = (struct membership){.term = raft_node_term(c->raft)};
 }
 
-void membership_enqueue(struct cluster *c, const struct removal *removal)
+void membership_enqueue(struct cluster *c, enum removal_source source, const uint8_t id[NODE_ID_LEN],
+                        const uint8_t requester[NODE_ID_LEN], uint64_t number)
 {
-    struct membership *m = &c->services->membership;
+    struct membership *membership = &c->services->membership;
+    struct removal removal = {.source = source, .number = number};
+    memcpy(removal.id, id, NODE_ID_LEN);
+    memcpy(removal.requester, requester, NODE_ID_LEN);
     enter_term(c);
-    for (size_t i = 0; i < m->count; i++)
-        if (m->queue[i].source == removal->source && m->queue[i].number == removal->number &&
-            memcmp(m->queue[i].requester, removal->requester, NODE_ID_LEN) == 0)
+    for (size_t i = 0; i < membership->count; i++)
+        if (membership->queue[i].source == source && membership->queue[i].number == number &&
+            memcmp(membership->queue[i].requester, requester, NODE_ID_LEN) == 0)
             return; /* Forwarded commands are retransmitted. */
-    if (m->count < REMOVAL_QUEUE_MAX)
-        m->queue[m->count++] = *removal;
+    if (membership->count < REMOVAL_QUEUE_MAX)
+        membership->queue[membership->count++] = removal;
 }
 
 static void finish_removal(struct cluster *c, err_t err)
 {
-    struct membership *m = &c->services->membership;
-    struct removal removal = m->queue[0];
-    m->count--;
-    memmove(&m->queue[0], &m->queue[1], m->count * sizeof(m->queue[0]));
-    m->probe.index = 0;
+    struct membership *membership = &c->services->membership;
+    struct removal removal = membership->queue[0];
+    membership->count--;
+    memmove(&membership->queue[0], &membership->queue[1], membership->count * sizeof(membership->queue[0]));
+    membership->probe.index = 0;
     /* The requester of a second removal of the same server sees the row disappear, like the first. */
     if (err != E_OK && err != E_NOT_FOUND && removal.source == REMOVAL_BY_REQUEST)
-        removal_message_refuse(c, &removal, err);
+        IGNORE(removal_message_send(c, removal.requester, removal.number, removal.id, err));
 }
 
 static void on_row_removed(void *context, const struct apply_result *result)
 {
     struct cluster *c = context;
-    struct membership *m = &c->services->membership;
-    if (!m->removing_row)
+    struct membership *membership = &c->services->membership;
+    if (!membership->removing_row)
         return;
-    m->removing_row = false;
+    membership->removing_row = false;
     if (!node_is_leader(c) || c->phase >= NODE_STOPPING)
         return; /* The requester asks the next leader. */
     if (result->err == E_REPLAY)
-        m->queue[0].source = REMOVAL_BY_LEADER; /* A later forwarded command has overtaken this one. */
+        membership->queue[0].source =
+            REMOVAL_BY_LEADER; /* A later forwarded command has overtaken this one. */
     else
         finish_removal(c, result->err);
 }
@@ -202,10 +194,10 @@ static void on_row_removed(void *context, const struct apply_result *result)
 static void remove_row(struct cluster *c, const struct removal *removal)
 {
     struct command command = {.type = CMD_NODE_REMOVE, .time_ms = cluster_now_ms(c)};
-    uint8_t encoded[REMOVE_COMMAND_LEN_MAX];
-    struct writer w = writer_over(encoded, sizeof(encoded));
     memcpy(command.u.node_remove.id, removal->id, NODE_ID_LEN);
     command.u.node_remove.absent_since_ms = unrecorded_absent_since(c, removal->id);
+    uint8_t encoded[REMOVE_COMMAND_LEN_MAX];
+    struct writer w = writer_over(encoded, sizeof(encoded));
     err_t err = removal->source == REMOVAL_BY_FORWARDING ? command_encode(&w, &command, c->state.level)
                                                          : proposals_queue(c, &command, on_row_removed, c);
     if (err == E_OK && removal->source == REMOVAL_BY_FORWARDING)
@@ -232,19 +224,15 @@ static void advance_removal(struct cluster *c)
 bool membership_intercept(struct cluster *c, const uint8_t from[NODE_ID_LEN], uint64_t request,
                           const struct command *command)
 {
-    const struct membership *m = &c->services->membership;
+    const struct membership *membership = &c->services->membership;
     enter_term(c);
     /* Below MEMBERSHIP_LEVEL, this command would restore a row if it followed the removal in the log. */
     if (command->type == CMD_NODE_SET)
         return c->applied_index < c->term_start_index || !location_may_set_row(c, from) ||
-               (m->count > 0 && memcmp(m->queue[0].id, from, NODE_ID_LEN) == 0);
-    if (command->type != CMD_NODE_REMOVE)
-        return false;
-    struct removal removal = {.source = REMOVAL_BY_FORWARDING, .number = request};
-    memcpy(removal.id, command->u.node_remove.id, NODE_ID_LEN);
-    memcpy(removal.requester, from, NODE_ID_LEN);
-    membership_enqueue(c, &removal);
-    return true;
+               (membership->count > 0 && memcmp(membership->queue[0].id, from, NODE_ID_LEN) == 0);
+    if (command->type == CMD_NODE_REMOVE)
+        membership_enqueue(c, REMOVAL_BY_FORWARDING, command->u.node_remove.id, from, request);
+    return command->type == CMD_NODE_REMOVE;
 }
 
 /* A rolled-back server has rejoined once a server with another node ID answers at its address. */
@@ -252,11 +240,9 @@ static bool has_rejoined(const struct cluster *c, const struct peer *peer)
 {
     if (peer->connected || !promises_of(c, peer->id).rolled_back)
         return false;
-    for (size_t i = 0; i < c->peers.count; i++) {
-        const struct peer *other = &c->peers.list[i];
+    for (const struct peer *other = c->peers.list; other < c->peers.list + c->peers.count; other++)
         if (other->connected && other->heard_ms != 0 && endpoint_equal(&other->endpoint, &peer->endpoint))
             return true;
-    }
     return false;
 }
 
@@ -264,15 +250,11 @@ static void enqueue_rejoined(struct cluster *c)
 {
     for (size_t i = 0; i < c->peers.count && c->services->membership.count == 0; i++) {
         const struct peer *peer = &c->peers.list[i];
-        struct removal removal = {.source = REMOVAL_BY_LEADER};
-        memcpy(removal.id, peer->id, NODE_ID_LEN);
         if (has_rejoined(c, peer) && membership_check_removal(c, peer->id) == E_OK &&
             check_change(c, peer->raft_id, MEMBER_NONE, sends_heartbeats) == E_OK)
-            membership_enqueue(c, &removal);
+            membership_enqueue(c, REMOVAL_BY_LEADER, peer->id, c->node_id, 0);
     }
 }
-
-/* ---- Changes that follow from the node table ---- */
 
 /* Older leaders remove the row first, and may not have completed the removal. Returns 0 if there is none. */
 static uint64_t find_member_without_row(const struct cluster *c)

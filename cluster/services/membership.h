@@ -8,19 +8,31 @@
 #ifndef CLUSTER_SERVICES_MEMBERSHIP_H
 #define CLUSTER_SERVICES_MEMBERSHIP_H
 
+#include "cluster/cluster.h"
 #include "cluster/raft/raft_node.h"
-#include "cluster/services/removal_message.h"
 
 enum { REMOVAL_QUEUE_MAX = 2 * KS_NODE_MAX }; /* requests that wait on the leader */
 
+enum removal_source {
+    REMOVAL_BY_LEADER,    /* The server has rejoined under a new node ID. */
+    REMOVAL_BY_REQUEST,   /* An operator has requested it (removal_request.h). */
+    REMOVAL_BY_FORWARDING /* The requester forwarded CMD_NODE_REMOVE, as builds below MEMBERSHIP_LEVEL do. */
+};
+
+struct removal {
+    enum removal_source source;
+    uint8_t id[NODE_ID_LEN], requester[NODE_ID_LEN];
+    uint64_t number; /* of the request or the forwarded command */
+};
+
 struct probe {
-    uint64_t index; /* 0: there is none */
+    uint64_t index; /* of its log entry; 0 if no probe is in progress */
     uint64_t raft_id;
     enum raft_member role; /* that the server is to have */
     uint64_t deadline_ms;
 };
 
-/* None of this outlives the term. The next leader adds a server again if it was dropped but still has a row. */
+/* This is reset in each term. If a server was dropped but still has a row, the next leader adds it again. */
 struct membership {
     uint64_t term;
     struct probe probe;
@@ -29,13 +41,14 @@ struct membership {
     bool removing_row; /* CMD_NODE_REMOVE of the first one is in flight. */
 };
 
-/* Judging by heartbeats, would a majority of the voters be alive if that server had this role? */
+/* True if, judging by heartbeats, a majority of the voters would be alive once that server had this role. */
 bool membership_keeps_quorum(const struct cluster *c, uint64_t raft_id, enum raft_member role);
 /* E_NOT_FOUND; E_STATE: the server is the primary or the leader. */
 err_t membership_check_removal(const struct cluster *c, const uint8_t id[NODE_ID_LEN]) MUST_USE;
 unsigned membership_probe_ms(const struct cluster *c); /* how long the voters have to answer a probe */
-/* A request is dropped if the queue is full, and then times out. */
-void membership_enqueue(struct cluster *c, const struct removal *removal);
+/* Queues the removal of the server id. If the queue is full, the request is dropped and times out. */
+void membership_enqueue(struct cluster *c, enum removal_source source, const uint8_t id[NODE_ID_LEN],
+                        const uint8_t requester[NODE_ID_LEN], uint64_t number);
 /* Returns true if the leader must not append this forwarded command itself. */
 bool membership_intercept(struct cluster *c, const uint8_t from[NODE_ID_LEN], uint64_t request,
                           const struct command *command);

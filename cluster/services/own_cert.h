@@ -1,31 +1,30 @@
-/* own_cert.h - the certificate that this server shows to the others, and its renewal. */
+/* own_cert.h - the files that hold this server's certificate, its private key and the trusted CAs. */
 #ifndef CLUSTER_SERVICES_OWN_CERT_H
 #define CLUSTER_SERVICES_OWN_CERT_H
 
+#include "cluster/certs/own_key.h"
 #include "cluster/cluster.h"
 #include "cluster/link/raft_transport_tls.h"
 
 struct own_cert {
-    struct node_cert shown;    /* by new connections */
-    struct cert_key *next_key; /* of a request on its way; NULL: none */
-    bool asked, proposed;
-    uint64_t renew_ms; /* no request before */
-    bool key_plain;    /* as the first release kept it: certs/own_key.h */
+    struct node_cert presented; /* on new connections */
+    bool key_plain;             /* The key file is not encrypted (certs/own_key.h). */
 };
 
+err_t own_cert_read_file(const struct cluster *c, const char *name, struct cert **out) MUST_USE;
+struct own_key_place own_cert_key_place(const struct cluster *c, const struct disk *disk);
+/* True while the server could still be downgraded to a release that reads only unencrypted keys. */
 bool own_cert_needs_plain_key(const struct cluster *c);
-err_t own_cert_store_key(struct cluster *c, const struct disk *disk,
-                         const struct cert_key *key) MUST_USE; /* the certificate's, on disk */
-/* The caller frees both, also after an error. */
+/* Loads the certificate and key, completing an interrupted renewal. The caller frees both in any case. */
 err_t own_cert_load(struct cluster *c, struct cert **cert, struct cert_key **key) MUST_USE;
-/* The same for any thread. It does not complete an interrupted renewal, and fails with E_BAD_KEY during one. */
+/* Like own_cert_load, but writes nothing, so any thread may call it. E_BAD_KEY: a renewal is incomplete. */
 err_t own_cert_read(const struct cluster *c, struct cert **cert, struct cert_key **key) MUST_USE;
 err_t own_cert_open_tls(struct cluster *c, struct transport_tls **out) MUST_USE;
-err_t own_cert_reload(struct cluster *c) MUST_USE; /* new connections use the files now on disk */
-bool own_cert_is_current(const struct cluster *c); /* issued by the CA that is in use */
+err_t own_cert_reload(struct cluster *c) MUST_USE; /* New connections then use the current files. */
+bool own_cert_is_current(const struct cluster *c); /* The current CA has issued it. */
 err_t own_cert_replace(struct cluster *c, const struct cert *cert, const struct cert_key *key,
                        cluster_saved_fn done) MUST_USE;
 bool own_cert_exists(const struct cluster *c);
-err_t own_cert_create(struct cluster *c) MUST_USE;
+err_t own_cert_create(struct cluster *c) MUST_USE; /* The first node issues its own certificate. */
 
 #endif

@@ -1,4 +1,4 @@
-/* peer_list.h - the peer list component. */
+/* peer_list.h - decides which servers are in the peer table (node/peers.h), and so which ones are dialled. */
 #ifndef CLUSTER_SERVICES_PEER_LIST_H
 #define CLUSTER_SERVICES_PEER_LIST_H
 
@@ -9,6 +9,6 @@ void peer_list_update_transport(struct cluster *c);
 void peer_list_introduce(struct cluster *c, const struct node_record *row, uint64_t index);
 void peer_list_refresh(struct cluster *c); /* from the node table */
 void peer_list_tick(struct cluster *c);
-void peer_list_clear(struct cluster *c); /* connects to nobody any more */
+void peer_list_clear(struct cluster *c); /* disconnects from all peers */
 
 #endif

@@ -6,17 +6,16 @@
 
 #include "base/event.h"
 #include "base/text/hex.h"
-#include "cluster/node/node.h"
 #include "cluster/services/services.h"
 #include "storage/record_part.h"
 
 enum {
-    SHARE_MS = 2000, /* between two heartbeats with observations */
+    OBSERVATION_INTERVAL_MS = 2000, /* between two heartbeats with observations */
     NAMES_FILE_MAX = KS_NODE_MAX * (NODE_ID_LEN + SERVER_NAME_MAX),
     MEMBER_PORT_DEFAULT = 848,
 };
 
-/* Rows of a node ID and a name. With it, a server that restarts can still name a peer that is down. */
+/* This file maps node IDs to names, so that a restarted server can still name a peer that is down. */
 static const char names_file[] = "peer.names";
 
 static size_t index_of(const struct peer_verdicts *verdicts, const uint8_t id[NODE_ID_LEN])
@@ -28,7 +27,7 @@ static size_t index_of(const struct peer_verdicts *verdicts, const uint8_t id[NO
 }
 
 /* A full table has a row of a former peer, because there are fewer than KS_NODE_MAX others. */
-static struct peer_verdict *row_for(struct cluster *c, const uint8_t id[NODE_ID_LEN])
+static struct peer_verdict *find_or_add_row(struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
     struct peer_verdicts *verdicts = &c->services->verdicts;
     size_t i = index_of(verdicts, id);
@@ -57,7 +56,7 @@ void peer_verdicts_open(struct cluster *c)
         read_into(&r, id, sizeof(id));
         name_decode(&r, name, sizeof(name));
         if (r.err == E_OK && server_name_is_valid(name))
-            memcpy(row_for(c, id)->verdict.name, name, sizeof(name));
+            memcpy(find_or_add_row(c, id)->verdict.name, name, sizeof(name));
     }
     free(data);
 }
@@ -71,10 +70,10 @@ static void on_names_saved(struct cluster *c, err_t err)
 
 static void save_names(struct cluster *c)
 {
+    struct peer_verdicts *verdicts = &c->services->verdicts;
     uint8_t buf[NAMES_FILE_MAX];
     struct writer w = writer_over(buf, sizeof(buf));
-    for (const struct peer_verdict *row = c->services->verdicts.list;
-         row < c->services->verdicts.list + c->services->verdicts.count; row++) {
+    for (const struct peer_verdict *row = verdicts->list; row < verdicts->list + verdicts->count; row++) {
         if (row->verdict.name[0] == '\0')
             continue;
         write_bytes(&w, BYTES_OF(row->id));
@@ -97,7 +96,8 @@ void peer_verdicts_write(struct cluster *c, struct writer *w, bool is_first)
     struct verdict verdict;
     struct observations observations;
     uint64_t now_ms = node_mono_ms(c);
-    bool is_due = !is_first && now_ms >= c->services->verdicts.share_ms, share = is_first || is_due;
+    bool is_due = !is_first && now_ms >= c->services->verdicts.observations_due_ms,
+         share = is_first || is_due;
     observations.count = observations.omitted = 0;
     if (c->options.judge != NULL) {
         c->options.judge(c->options.context, &verdict, share ? &observations : NULL);
@@ -106,13 +106,13 @@ void peer_verdicts_write(struct cluster *c, struct writer *w, bool is_first)
         verdict_judge(&verdict, cluster_conditions(c), no_details);
     }
     if (is_due)
-        c->services->verdicts.share_ms = now_ms + SHARE_MS;
+        c->services->verdicts.observations_due_ms = now_ms + OBSERVATION_INTERVAL_MS;
     verdict_encode(w, &verdict, share ? &observations : NULL);
 }
 
-void peer_verdicts_hear(struct cluster *c, const struct peer *peer, const struct bytes *body)
+void peer_verdicts_on_heartbeat(struct cluster *c, const struct peer *peer, const struct bytes *body)
 {
-    struct peer_verdict *row = row_for(c, peer->id);
+    struct peer_verdict *row = find_or_add_row(c, peer->id);
     struct verdict verdict;
     struct observations observations;
     bool has_observations = false;
@@ -133,34 +133,32 @@ void peer_verdicts_hear(struct cluster *c, const struct peer *peer, const struct
 
 const struct peer_verdict *cluster_peer_verdict(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
+    const struct peer_verdicts *verdicts = &c->services->verdicts;
     const struct peer *peer = peers_find_by_raft_id(c, node_raft_id(id));
-    size_t i = index_of(&c->services->verdicts, id);
-    return peer != NULL && peer->connected && peer->has_heartbeat && i < c->services->verdicts.count
-               ? &c->services->verdicts.list[i]
-               : NULL;
+    size_t i = index_of(verdicts, id);
+    return peer != NULL && peer->connected && peer->has_heartbeat && i < verdicts->count ? &verdicts->list[i]
+                                                                                         : NULL;
 }
-
-/* ---- names ---- */
 
 static const char *configured_name(const struct cluster *c, const struct node_record *node,
                                    const char *own_name)
 {
-    size_t i = index_of(&c->services->verdicts, node->id);
+    const struct peer_verdicts *verdicts = &c->services->verdicts;
+    size_t i = index_of(verdicts, node->id);
     if (node_is_self(c, node->id))
         return own_name;
-    return i < c->services->verdicts.count ? c->services->verdicts.list[i].verdict.name : "";
+    return i < verdicts->count ? verdicts->list[i].verdict.name : "";
 }
 
 static void find_duplicates(char names[KS_NODE_MAX][SERVER_LABEL_MAX], size_t count, bool out[KS_NODE_MAX])
 {
-    for (size_t i = 0; i < count; i++) {
-        out[i] = false;
+    memset(out, 0, count * sizeof(out[0]));
+    for (size_t i = 0; i < count; i++)
         for (size_t j = 0; j < count; j++)
             out[i] |= i != j && strcmp(names[i], names[j]) == 0;
-    }
 }
 
-/* The default comes from the node table rather than from the host name, which containers share or change. */
+/* Duplicates get a port, then a node ID. Host names are not used, as containers share or change them. */
 void cluster_server_names(const struct cluster *c, const char *own_name,
                           char out[KS_NODE_MAX][SERVER_LABEL_MAX])
 {

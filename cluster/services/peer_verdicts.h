@@ -7,13 +7,13 @@
 struct peer_verdicts {
     struct peer_verdict list[KS_NODE_MAX];
     size_t count;
-    uint64_t share_ms; /* when this server's observations are next due */
+    uint64_t observations_due_ms; /* when a heartbeat next carries this server's observations */
 };
 
 void peer_verdicts_open(struct cluster *c); /* Loads the names. Blocking. */
-/* Encodes this server's verdict. is_first: for the first heartbeat of a connection. */
+/* Encodes this server's verdict. is_first is true for the first heartbeat of a connection. */
 void peer_verdicts_write(struct cluster *c, struct writer *w, bool is_first);
 /* body is NULL if the heartbeat has no verdict. Call after the heartbeat has updated peer->confirmation. */
-void peer_verdicts_hear(struct cluster *c, const struct peer *peer, const struct bytes *body);
+void peer_verdicts_on_heartbeat(struct cluster *c, const struct peer *peer, const struct bytes *body);
 
 #endif

@@ -6,12 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <unistd.h>
 
 #include "base/err_errno.h"
 #include "base/event.h"
 #include "base/ignore.h"
-#include "cluster/node/node.h"
 #include "cluster/rollback/promises.h"
 #include "cluster/services/services.h"
 
@@ -21,10 +19,8 @@ enum {
     TOKEN_FILE_MAX = 512,
 };
 static const char token_file[] = "join-anew", aside_dir[] = "set-aside";
-static const char *const markers[] = {ROLLED_BACK_FILE, REMOVED_FILE}; /* The old ID is retired. */
+static const char *const markers[] = {ROLLED_BACK_FILE, REMOVED_FILE}; /* Either retires the node ID. */
 static const uint8_t magic[8] = {'Q', 'R', 'T', 'A', 'N', 'E', 'W', '1'};
-
-/* ---- The old process ---- */
 
 static void on_token_saved(struct cluster *c, err_t err)
 {
@@ -71,16 +67,15 @@ void rejoin_on_token(struct cluster *c, const struct peer *peer, struct bytes bo
     secret_wipe(token, sizeof(token));
 }
 
-/* ---- The leader ---- */
-
 static void on_token_committed(void *context, const struct apply_result *result)
 {
     struct cluster *c = context;
-    const struct peer *peer = peers_find(c, c->services->rejoin.issued_to);
+    struct rejoin *rejoin = &c->services->rejoin;
+    const struct peer *peer = peers_find(c, rejoin->issued_to);
     if (result->err == E_OK && peer != NULL && peer->connected) /* The peer repeats an unanswered request. */
-        peers_send(c, peer->id, MSG_JOIN_TOKEN, bytes_of_text(c->services->rejoin.token));
-    secret_wipe(c->services->rejoin.token, sizeof(c->services->rejoin.token));
-    c->services->rejoin.issuing = false;
+        peers_send(c, peer->id, MSG_JOIN_TOKEN, bytes_of_text(rejoin->token));
+    secret_wipe(rejoin->token, sizeof(rejoin->token));
+    rejoin->issuing = false;
 }
 
 static bool is_loopback(const struct addr *addr)
@@ -98,24 +93,22 @@ static bool is_at_committed_address(const struct cluster *c, const struct node_r
 
 void rejoin_on_request(struct cluster *c, const struct peer *peer)
 {
+    struct rejoin *rejoin = &c->services->rejoin;
     const struct node_record *row = ks_state_node(&c->state, peer->id);
     uint64_t now_ms = node_mono_ms(c);
-    bool same_peer = memcmp(c->services->rejoin.issued_to, peer->id, NODE_ID_LEN) == 0;
-    if (!node_is_leader(c) || !cluster_ready(c) || row == NULL || !peer->rolled_back ||
-        c->services->rejoin.issuing || !is_at_committed_address(c, row))
+    bool same_peer = memcmp(rejoin->issued_to, peer->id, NODE_ID_LEN) == 0;
+    if (!node_is_leader(c) || !cluster_ready(c) || row == NULL || !peer->rolled_back || rejoin->issuing ||
+        !is_at_committed_address(c, row))
         return;
-    if (!same_peer && c->services->rejoin.issued_ms != 0 &&
-        now_ms - c->services->rejoin.issued_ms < ISSUE_INTERVAL_MS)
+    if (!same_peer && rejoin->issued_ms != 0 && now_ms - rejoin->issued_ms < ISSUE_INTERVAL_MS)
         return;
     if (!membership_keeps_quorum(c, peer->raft_id, raft_node_member(c->raft, peer->raft_id)))
         return; /* The other servers must have a quorum without it, or committed entries could be lost. */
-    memcpy(c->services->rejoin.issued_to, peer->id, NODE_ID_LEN);
-    c->services->rejoin.issued_ms = now_ms;
-    c->services->rejoin.issuing = cluster_token_make(c, (enum join_role)row->role, c->services->rejoin.token,
-                                                     on_token_committed, c) == E_OK;
+    memcpy(rejoin->issued_to, peer->id, NODE_ID_LEN);
+    rejoin->issued_ms = now_ms;
+    rejoin->issuing =
+        cluster_token_make(c, (enum join_role)row->role, rejoin->token, on_token_committed, c) == E_OK;
 }
-
-/* ---- The new process ---- */
 
 err_t cluster_rejoin_load(const char *data_dir, struct endpoint *at, char token[JOIN_TOKEN_TEXT_MAX])
 {
@@ -159,15 +152,14 @@ static err_t move_one(const struct cluster *c, const char *aside, const char *na
 /* The markers move last, so that the next start completes an interrupted attempt. */
 static err_t set_aside(const struct cluster *c, const char *aside)
 {
-    err_t err = disk_make_dir(aside);
-    DIR *dir = err == E_OK ? opendir(c->data_dir) : NULL;
-    if (err == E_OK && dir == NULL)
+    DIR *dir = opendir(c->data_dir);
+    if (dir == NULL)
         return err_of_errno(errno);
+    err_t err = disk_make_dir(aside);
     for (struct dirent *entry; err == E_OK && (entry = readdir(dir)) != NULL;)
         if (!stays_in_place(c, entry->d_name))
             err = move_one(c, aside, entry->d_name);
-    if (dir != NULL)
-        closedir(dir);
+    closedir(dir);
     if (err == E_OK)
         err = disk_sync_dir(c->data_dir);
     for (size_t i = 0; i < ARRAY_LEN(markers) && err == E_OK; i++)
@@ -181,7 +173,7 @@ err_t rejoin_open(struct cluster *c)
     char aside[DISK_PATH_MAX], token[JOIN_TOKEN_TEXT_MAX];
     struct endpoint at;
     err_t err = disk_path(aside, c->data_dir, aside_dir);
-    c->services->rejoin.has_old_data = err == E_OK && access(aside, F_OK) == 0;
+    c->services->rejoin.has_old_data = err == E_OK && disk_exists(c->data_dir, aside_dir);
     if (err == E_OK)
         err = cluster_rejoin_load(c->data_dir, &at, token);
     secret_wipe(token, sizeof(token));
@@ -199,9 +191,7 @@ err_t rejoin_open(struct cluster *c)
 
 void cluster_rejoin_forget(const char *data_dir)
 {
-    char path[DISK_PATH_MAX];
-    if (disk_path(path, data_dir, token_file) == E_OK)
-        IGNORE(unlink(path)); /* An ordinary join has no such file. */
+    disk_remove_tree(data_dir, token_file); /* An ordinary join has no such file. */
 }
 
 /* The old data is kept until the new ID has the role of the old one. */
@@ -218,16 +208,17 @@ static void delete_old_data(struct cluster *c)
 
 void rejoin_tick(struct cluster *c, uint64_t now_ms)
 {
+    struct rejoin *rejoin = &c->services->rejoin;
     delete_old_data(c);
     if (files_is_pending(c, token_file))
         return;
-    if (c->services->rejoin.restart_due) {
+    if (rejoin->restart_due) {
         fatal_stop(c, E_STALE, "rejoining the cluster as a new node");
         return;
     }
-    if (!CLUSTER_IS(c, ROLLED_BACK) || now_ms < c->services->rejoin.next_request_ms)
+    if (!CLUSTER_IS(c, ROLLED_BACK) || now_ms < rejoin->next_request_ms)
         return;
-    c->services->rejoin.next_request_ms = now_ms + REQUEST_INTERVAL_MS;
+    rejoin->next_request_ms = now_ms + REQUEST_INTERVAL_MS;
     for (size_t i = 0; i < c->peers.count; i++)
         if (c->peers.list[i].connected && c->peers.list[i].leads)
             peers_send(c, c->peers.list[i].id, MSG_JOIN_REQUEST, (struct bytes){0});

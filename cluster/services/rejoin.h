@@ -11,13 +11,14 @@
 #include "cluster/node/peers.h"
 
 struct rejoin {
-    char token[JOIN_TOKEN_TEXT_MAX]; /* that the leader is about to send */
     uint64_t next_request_ms;
-    bool restart_due;
+    bool restart_due;  /* The process exits once the token is saved. */
     bool has_old_data; /* The data of the retired ID has been set aside, and is not deleted yet. */
-    uint8_t issued_to[NODE_ID_LEN]; /* the leader's latest token */
+    /* The rest describes the last token that this server issued as the leader. */
+    char token[JOIN_TOKEN_TEXT_MAX];
+    uint8_t issued_to[NODE_ID_LEN];
     uint64_t issued_ms;
-    bool issuing;
+    bool issuing; /* It is not committed yet. */
 };
 
 void rejoin_on_token(struct cluster *c, const struct peer *peer, struct bytes body);

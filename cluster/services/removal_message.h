@@ -1,28 +1,15 @@
-/* removal_message.h - the removal message component. */
+/* removal_message.h - MSG_REMOVAL, which carries a request to remove the server id, or the leader's refusal.
+ * Success needs no message, because it shows in the node table. A lost refusal causes a timeout. */
 #ifndef CLUSTER_SERVICES_REMOVAL_MESSAGE_H
 #define CLUSTER_SERVICES_REMOVAL_MESSAGE_H
 
 #include "cluster/node/peers.h"
-#include "cluster/node/pending.h"
 
-enum removal_source {
-    REMOVAL_BY_LEADER,    /* The server has rejoined under a new node ID. */
-    REMOVAL_BY_REQUEST,   /* removal_request.c */
-    REMOVAL_BY_FORWARDING /* The requester forwarded CMD_NODE_REMOVE, as builds below MEMBERSHIP_LEVEL do. */
-};
-
-struct removal {
-    uint8_t id[NODE_ID_LEN];
-    enum removal_source source;
-    uint8_t requester[NODE_ID_LEN];
-    uint64_t number; /* of the request or the forwarded command */
-};
-
-err_t removal_message_request(struct cluster *c, const struct peer *leader,
-                              const struct removal_request *request) MUST_USE;
-/* Tells the requester, which may be this server, why the leader refuses. Success shows in the node table. */
-void removal_message_refuse(struct cluster *c, const struct removal *removal, err_t err);
-bool removal_message_receive(struct cluster *c, const struct peer *from, struct bytes body,
-                             struct removal *out);
+/* Sends a request if refusal is E_OK. A refusal may also be addressed to this server itself. */
+err_t removal_message_send(struct cluster *c, const uint8_t to[NODE_ID_LEN], uint64_t number,
+                           const uint8_t id[NODE_ID_LEN], err_t refusal) MUST_USE;
+/* A refusal ends the pending request. Returns true for a request that this leader must handle. */
+bool removal_message_receive(struct cluster *c, const struct peer *from, struct bytes body, uint64_t *number,
+                             uint8_t id[NODE_ID_LEN]);
 
 #endif

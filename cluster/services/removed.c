@@ -7,72 +7,61 @@
 #include "base/event.h"
 #include "base/text/hex.h"
 #include "cluster/join/fence.h"
-#include "cluster/node/node.h"
 #include "cluster/services/peer_list.h"
 #include "cluster/services/services.h"
 
-static const char fenced_prefix[] = "replaced by cluster "; /* in that file */
+static const char fenced_prefix[] = "replaced by cluster "; /* in REMOVED_FILE */
 
-enum { ELECTION_ALLOWANCE_MS = 10000 };
+enum { ELECTION_ALLOWANCE_MS = 10000 }; /* A shorter loss of quorum may be only an election. */
 enum { FENCED_NOTE_MAX = sizeof(fenced_prefix) + CLUSTER_ID_LEN + CLUSTER_ID_LEN };
-
-static bool is_fenced_note(const char *dir)
-{
-    uint8_t *note = NULL;
-    size_t len = 0, prefix_len = strlen(fenced_prefix);
-    bool fenced = disk_read_in(dir, REMOVED_FILE, FENCED_NOTE_MAX, &note, &len) == E_OK &&
-                  len >= prefix_len && memcmp(note, fenced_prefix, prefix_len) == 0;
-    free(note);
-    return fenced;
-}
 
 void removed_open(struct cluster *c)
 {
+    uint8_t *note = NULL;
+    size_t len = 0, prefix_len = strlen(fenced_prefix);
+    bool fenced = disk_read_in(c->data_dir, REMOVED_FILE, FENCED_NOTE_MAX, &note, &len) == E_OK &&
+                  len >= prefix_len && memcmp(note, fenced_prefix, prefix_len) == 0;
+    free(note);
     if (disk_exists(c->data_dir, REMOVED_FILE))
         conditions_set(c, CONDITION_BIT(REMOVED), true);
     c->services->removed_ms = node_mono_ms(c);
-    conditions_set(c, CONDITION_BIT(FENCED), CLUSTER_IS(c, REMOVED) && is_fenced_note(c->data_dir));
+    conditions_set(c, CONDITION_BIT(FENCED), fenced);
     if (CLUSTER_IS(c, FENCED))
         peer_list_clear(c);
 }
 
-void removed_record(struct cluster *c, const char *by)
+void removed_record(struct cluster *c, const char *reporter)
 {
     if (CLUSTER_IS(c, REMOVED))
         return;
     c->services->removed_ms = node_mono_ms(c);
-    event(KS_REMOVED, by);
+    event(KS_REMOVED, reporter);
     conditions_set(c, CONDITION_BIT(REMOVED), true);
-    cluster_save(c, REMOVED_FILE, bytes_of_text(by), NULL);
+    cluster_save(c, REMOVED_FILE, bytes_of_text(reporter), NULL);
 }
 
-/* A peer that is itself behind may not know a server that has come since. Who has a leader, or does not stand in its own table yet, waits
- * for better news. */
-static bool is_believed(const struct cluster *c, enum transport_reason reason)
-{
-    if (reason == REASON_REMOVED || reason == REASON_REVOKED_NODE)
-        return true;
-    return reason == REASON_UNKNOWN_NODE && !cluster_ready(c) && node_own_row(c) != NULL;
-}
-
+/* A lagging peer may not know a new server yet, so REASON_UNKNOWN_NODE is ignored while this server is ready
+ * or has not applied its own row. */
 void removed_on_rejected(struct cluster *c, const struct peer *peer, enum transport_reason reason)
 {
     char text[ADDR_TEXT_MAX];
-    if (!node_is_shutting_down(c) && is_believed(c, reason))
+    bool is_removed = reason == REASON_REMOVED || reason == REASON_REVOKED_NODE ||
+                      (reason == REASON_UNKNOWN_NODE && !cluster_ready(c) && node_own_row(c) != NULL);
+    if (is_removed && !node_is_shutting_down(c))
         removed_record(c, addr_format(&peer->endpoint.addr, text));
 }
 
 bool removed_still_holds(struct cluster *c)
 {
-    bool welcome = false;
+    bool readmitted = false;
     if (!CLUSTER_IS(c, REMOVED))
         return false;
     for (size_t i = 0; i < c->peers.count; i++)
-        welcome |= c->peers.list[i].connected && c->peers.list[i].connected_ms > c->services->removed_ms;
-    if (welcome)
+        readmitted |= c->peers.list[i].connected && c->peers.list[i].connected_ms > c->services->removed_ms;
+    if (readmitted)
         cluster_unlink(c, REMOVED_FILE, NULL);
-    conditions_set(c, CONDITION_BIT(REMOVED), !welcome);
-    return !welcome;
+    conditions_set(c, CONDITION_BIT(REMOVED), !readmitted);
+    return !readmitted;
 }
 
 static struct bytes fenced_note(const uint8_t successor[CLUSTER_ID_LEN], char out[FENCED_NOTE_MAX])
@@ -91,7 +80,7 @@ err_t removed_fence_directory(const struct disk *disk, const char *dir,
 
 static void fence(struct cluster *c, const uint8_t successor[CLUSTER_ID_LEN])
 {
-    static const uint8_t unknown[CLUSTER_ID_LEN]; /* in a permit */
+    static const uint8_t unknown[CLUSTER_ID_LEN]; /* A backup's permit names no successor. */
     char note[FENCED_NOTE_MAX];
     cluster_save(c, REMOVED_FILE, fenced_note(successor, note), NULL);
     bool is_restore = memcmp(successor, unknown, CLUSTER_ID_LEN) == 0;
@@ -100,14 +89,12 @@ static void fence(struct cluster *c, const uint8_t successor[CLUSTER_ID_LEN])
     peer_list_clear(c);
 }
 
-void removed_on_fence_request(struct cluster *c, struct bytes request, join_port_reply_fn answer,
+void removed_on_fence_request(struct cluster *c, struct bytes request, join_port_reply_fn send_reply,
                               void *context)
 {
     struct fence_notice notice;
-    struct fence_reply reply = {.verdict = FENCE_ABSENT,
-                                .lacks_quorum =
-                                    !c->was_ready || cluster_state_age_ms(c) > ELECTION_ALLOWANCE_MS,
-                                .members = ks_state_largest_group(&c->state)};
+    struct fence_reply reply = {.verdict = FENCE_ABSENT, .members = ks_state_largest_group(&c->state)};
+    reply.lacks_quorum = !c->was_ready || cluster_state_age_ms(c) > ELECTION_ALLOWANCE_MS;
     uint8_t encoded[FENCE_REPLY_MAX];
     struct writer w = writer_over(encoded, sizeof(encoded));
     if (fence_notice_decode(&notice, request) == E_OK &&
@@ -117,5 +104,5 @@ void removed_on_fence_request(struct cluster *c, struct bytes request, join_port
         reply.verdict = CLUSTER_IS(c, FENCED) ? FENCE_ACCEPTED : FENCE_REJECTED;
     }
     fence_reply_encode(&w, &reply);
-    answer(context, writer_bytes(&w));
+    send_reply(context, writer_bytes(&w));
 }

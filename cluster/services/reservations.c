@@ -8,10 +8,8 @@
 
 bool reservations_propose(struct cluster *c)
 {
-    struct bootstrap_roster roster;
-    if (c->options.bootstrap_secret == NULL)
-        return true;
-    err_t err = bootstrap_disk_load_roster(c->data_dir, &roster);
+    struct bootstrap_roster roster = {0};
+    err_t err = c->options.bootstrap_secret != NULL ? bootstrap_disk_load_roster(c->data_dir, &roster) : E_OK;
     if (err == E_OK && roster.count == 0)
         return true;
     /* With nothing else queued, these rows and the caller's own go into one log entry. */
@@ -35,7 +33,7 @@ static bool is_reserved(void *context, const uint8_t id[NODE_ID_LEN])
     return cluster_ready(c) && row != NULL && row->cert.not_after_s == 0;
 }
 
-static err_t describe(struct cluster *c, struct bootstrap_member *out)
+static err_t describe_cluster(struct cluster *c, struct bootstrap_member *out)
 {
     static const struct secret none;
     struct cert *ca = NULL;
@@ -51,14 +49,15 @@ static err_t describe(struct cluster *c, struct bootstrap_member *out)
     return err;
 }
 
-void reservations_on_query(struct cluster *c, struct bytes query, join_port_reply_fn answer, void *context)
+void reservations_on_query(struct cluster *c, struct bytes query, join_port_reply_fn send_reply,
+                           void *context)
 {
     struct bootstrap_member member;
     uint8_t reply[BOOTSTRAP_MESSAGE_LEN];
-    err_t err = describe(c, &member);
+    err_t err = describe_cluster(c, &member);
     if (err == E_OK)
         err = bootstrap_member_reply(&member, query, reply);
-    answer(context, err == E_OK ? BYTES_OF(reply) : (struct bytes){0});
+    send_reply(context, err == E_OK ? BYTES_OF(reply) : (struct bytes){0});
 }
 
 err_t reservations_admit(struct cluster *c, const struct join_request *request, struct join_record *out)
@@ -66,7 +65,7 @@ err_t reservations_admit(struct cluster *c, const struct join_request *request, 
     struct bootstrap_member member;
     struct join_token token = {0};
     uint8_t id[NODE_ID_LEN];
-    err_t err = is_reserved(c, request->node_id) ? describe(c, &member) : E_AUTH;
+    err_t err = is_reserved(c, request->node_id) ? describe_cluster(c, &member) : E_AUTH;
     if (err == E_OK)
         err = bootstrap_token(&token, member.secret, member.cluster_id, member.ca_fingerprint);
     if (err == E_OK)

@@ -8,10 +8,11 @@
 #include "cluster/services/join_port.h"
 
 /* Proposes the rows of the servers that pledged, if any. On true the caller proposes the first node's own row
- * in the same turn; on false it tries again later. */
+ * in the same loop iteration; on false it tries again later. */
 bool reservations_propose(struct cluster *c);
-void reservations_on_query(struct cluster *c, struct bytes query, join_port_reply_fn answer, void *context);
-/* Authenticates the join request of a reserved node; out then authenticates the answer. E_AUTH. */
+void reservations_on_query(struct cluster *c, struct bytes query, join_port_reply_fn send_reply,
+                           void *context);
+/* Authenticates the join request of a reserved server (E_AUTH). out is the token that protects the reply. */
 err_t reservations_admit(struct cluster *c, const struct join_request *request,
                          struct join_record *out) MUST_USE;
 

@@ -1,81 +1,84 @@
 #include "cluster/services/state_check.h"
 
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/event.h"
 #include "base/text/hex.h"
-#include "cluster/node/node.h"
 #include "cluster/services/services.h"
 
-static bool same(const struct state_mark *a, const struct state_mark *b)
+static const char diverged_file[] = "diverged";
+
+static unsigned interval_ms(const struct cluster *c)
+{
+    return c->options.state_mark_ms != 0 ? c->options.state_mark_ms : STATE_MARK_MS;
+}
+
+static bool marks_equal(const struct state_mark *a, const struct state_mark *b)
 {
     return a->index == b->index && memcmp(a->hash, b->hash, sizeof(a->hash)) == 0;
 }
 
-static void tell(struct cluster *c, struct peer *peer)
+static void log_mismatch(struct cluster *c, struct peer *peer)
 {
-    char node[2 * SHOWN_LEN + 1], theirs[2 * SHOWN_LEN + 1], ours[2 * SHOWN_LEN + 1];
-    if (peer->mismatch_index == c->services->state_check.own.index)
+    struct state_check *check = &c->services->state_check;
+    char id[2 * SHOWN_LEN + 1], theirs[2 * SHOWN_LEN + 1], ours[2 * SHOWN_LEN + 1];
+    if (peer->mismatch_index == check->own.index)
         return;
-    peer->mismatch_index = c->services->state_check.own.index;
-    c->services->state_check.divergences++;
-    event(STATE_DIVERGED, hex_text(node, peer->id, SHOWN_LEN),
-          (unsigned long long)c->services->state_check.own.index,
-          hex_text(theirs, peer->mark.hash, SHOWN_LEN),
-          hex_text(ours, c->services->state_check.own.hash, SHOWN_LEN));
+    peer->mismatch_index = check->own.index;
+    check->divergences++;
+    event(STATE_DIVERGED, hex_text(id, peer->id, SHOWN_LEN), (unsigned long long)check->own.index,
+          hex_text(theirs, peer->mark.hash, SHOWN_LEN), hex_text(ours, check->own.hash, SHOWN_LEN));
 }
-
-static const char odd_name[] = "diverged";
 
 void state_check_open(struct cluster *c)
 {
-    c->was_diverged = disk_exists(c->data_dir, odd_name);
+    c->was_diverged = disk_exists(c->data_dir, diverged_file);
 }
 
-/* Best effort: a disk that takes no small file ends the server by its log. */
-static void remember(struct cluster *c, bool odd)
+/* Write errors are ignored, because such a disk also fails a log write, which stops the server. */
+static void set_diverged(struct cluster *c, bool diverged)
 {
-    if (odd)
-        cluster_save(c, odd_name, bytes_of_text("differs"), NULL);
-    else
-        cluster_unlink(c, odd_name, NULL);
-    c->was_diverged = odd;
+    if (diverged && !c->was_diverged)
+        cluster_save(c, diverged_file, bytes_of_text("differs"), NULL);
+    else if (!diverged && c->was_diverged)
+        cluster_unlink(c, diverged_file, NULL);
+    c->was_diverged = diverged;
+    conditions_set(c, CONDITION_BIT(DIVERGED), diverged);
 }
 
 void state_check_compare(struct cluster *c)
 {
-    unsigned with_us = 1, against = 0;
-    for (size_t i = 0; i < c->peers.count; i++) {
-        struct peer *peer = &c->peers.list[i];
-        unsigned with_it = 0;
-        if (c->services->state_check.own.index == 0 || peer->mark.index != c->services->state_check.own.index)
+    struct state_check *check = &c->services->state_check;
+    unsigned agreeing = 1, largest_opposition = 0;
+    for (struct peer *peer = c->peers.list; peer < c->peers.list + c->peers.count; peer++) {
+        unsigned agreeing_with_peer = 0;
+        if (check->own.index == 0 || peer->mark.index != check->own.index)
             continue;
-        if (same(&peer->mark, &c->services->state_check.own)) {
-            with_us++;
+        if (marks_equal(&peer->mark, &check->own)) {
+            agreeing++;
             continue;
         }
         for (size_t j = 0; j < c->peers.count; j++)
-            with_it += same(&c->peers.list[j].mark, &peer->mark);
-        against = with_it > against ? with_it : against;
-        tell(c, peer);
+            agreeing_with_peer += marks_equal(&c->peers.list[j].mark, &peer->mark);
+        largest_opposition = MAX(largest_opposition, agreeing_with_peer);
+        log_mismatch(c, peer);
     }
-    bool odd = against > with_us;
-    if (odd != c->was_diverged && (odd || with_us > 1))
-        remember(c, odd);
-    if (odd || with_us > 1)
-        conditions_set(c, CONDITION_BIT(DIVERGED), odd);
+    bool diverged = largest_opposition > agreeing;
+    if (diverged || agreeing > 1) /* Without a peer that agrees, the previous outcome stands. */
+        set_diverged(c, diverged);
 }
 
 void state_check_on_applied(struct cluster *c)
 {
+    struct state_check *check = &c->services->state_check;
     struct state_mark mark = {.index = c->applied_index + 1}; /* of the entry that is being applied */
-    c->services->state_check.due_ms = node_mono_ms(c) + state_check_interval_ms(c);
-    if (!cluster_ready(c) && !CLUSTER_IS(c, DIVERGED)) /* replayed: the others are further on */
+    check->due_ms = node_mono_ms(c) + interval_ms(c);
+    bool is_replayed = !cluster_ready(c) && !CLUSTER_IS(c, DIVERGED); /* The peers have later marks. */
+    if (is_replayed || ks_state_digest(&c->state, mark.hash) != E_OK)
         return;
-    if (ks_state_digest(&c->state, mark.hash) != E_OK)
-        return;
-    c->services->state_check.own = mark;
-    c->services->state_check.unpublished = true;
+    check->own = mark;
+    check->unpublished = true;
 }
 
 void state_check_on_entry_done(struct cluster *c)
@@ -87,21 +90,10 @@ void state_check_on_entry_done(struct cluster *c)
     state_check_compare(c);
 }
 
-unsigned state_check_interval_ms(const struct cluster *c)
-{
-    return c->options.state_mark_ms != 0 ? c->options.state_mark_ms : STATE_MARK_MS;
-}
-
 err_t cluster_compare_states(struct cluster *c, cluster_done_fn done, void *context)
 {
     struct command command = {.type = CMD_STATE_MARK, .time_ms = cluster_now_ms(c)};
     return cluster_propose(c, &command, done, context);
-}
-
-static void on_mark(void *context, const struct apply_result *result)
-{
-    (void)context; /* there is another one in a minute */
-    (void)result;
 }
 
 void state_check_tick(struct cluster *c, uint64_t now_ms)
@@ -109,7 +101,6 @@ void state_check_tick(struct cluster *c, uint64_t now_ms)
     if (!node_is_leader(c) || !cluster_ready(c) || c->peers.count == 0 ||
         now_ms < c->services->state_check.due_ms)
         return;
-    c->services->state_check.due_ms = now_ms + state_check_interval_ms(c);
-    if (cluster_compare_states(c, on_mark, NULL) != E_OK)
-        c->services->state_check.due_ms = now_ms + PEER_HEARTBEAT_MS;
+    err_t err = cluster_compare_states(c, services_clear_flag, NULL); /* A lost mark is harmless. */
+    c->services->state_check.due_ms = now_ms + (err == E_OK ? interval_ms(c) : PEER_HEARTBEAT_MS);
 }

@@ -1,10 +1,9 @@
-/* state_check.h - do the key servers hold the same? Once a minute the leader has STATE_MARK committed; each
- * server takes the hash of its state where it applies it, tells the others with its signs of life, and
- * compares.
+/* state_check.h - verifies that all key servers hold the same state.
  *
- * One that stands against a larger number of others that agree among themselves is the odd one: it serves
- * nobody and is no primary until a later mark says otherwise. A file remembers it over a restart, for one that is
- * then alone and could serve from what it holds (CONDITION_WAS_DIVERGED). */
+ * Once a minute, the leader commits CMD_STATE_MARK. Each server hashes its state when it applies that
+ * command, and sends this state mark in its heartbeats. A server has diverged if more servers share another
+ * hash than its own. It then serves no keys and cannot be primary until a later mark agrees. A file preserves
+ * this, so that a restart without quorum does not serve the diverged state (CONDITION_WAS_DIVERGED). */
 #ifndef CLUSTER_SERVICES_STATE_CHECK_H
 #define CLUSTER_SERVICES_STATE_CHECK_H
 
@@ -12,17 +11,16 @@
 
 struct state_check {
     struct state_mark own;
-    uint64_t due_ms; /* when the leader makes the next one */
+    uint64_t due_ms; /* when the leader proposes the next mark */
     uint64_t divergences;
-    bool unpublished;
+    bool unpublished; /* own has not been sent or compared yet */
 };
 
-void state_check_open(struct cluster *c); /* was it the odd one in its last life? */
+void state_check_open(struct cluster *c);
 void state_check_compare(struct cluster *c);
 void state_check_on_applied(struct cluster *c);
-/* Publishes and compares the last mark of an entry. Marks of one entry have the same index but different hashes. */
+/* Publishes and compares only the last mark of a log entry, because its marks all have the same index. */
 void state_check_on_entry_done(struct cluster *c);
-unsigned state_check_interval_ms(const struct cluster *c);
 void state_check_tick(struct cluster *c, uint64_t now_ms);
 
 #endif

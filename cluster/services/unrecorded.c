@@ -5,7 +5,6 @@
 
 #include "base/event.h"
 #include "cluster/keys/timeline.h"
-#include "cluster/node/node.h"
 #include "cluster/services/services.h"
 
 enum {
@@ -15,28 +14,26 @@ enum {
     SETTLE_MS = 5000,       /* for a returning server to commit its registrations */
 };
 
-static err_t propose(struct cluster *c, uint64_t since_ms, cluster_done_fn done)
+static err_t propose_holders_unknown(struct cluster *c, uint64_t since_ms, cluster_done_fn done)
 {
     struct command command = {
         .type = CMD_HOLDERS_UNKNOWN, .time_ms = cluster_now_ms(c), .u.holders_unknown.since_ms = since_ms};
     return cluster_propose(c, &command, done, c);
 }
 
-/* ---- this server's marker ---- */
-
-/* A marker that cannot be read counts as one from the beginning of time. */
+/* An unreadable marker is given the time 0, so that it covers all keys. */
 void unrecorded_open(struct cluster *c)
 {
-    struct unrecorded *u = &c->services->unrecorded;
+    struct unrecorded *watch = &c->services->unrecorded;
     uint8_t *data = NULL;
     size_t len = 0;
     err_t err = disk_read_in(c->data_dir, UNRECORDED_FILE, MARKER_LEN, &data, &len);
     if (err == E_NOT_FOUND)
         return;
     struct reader r = reader_over((struct bytes){data, len});
-    u->since_ms = err == E_OK && len == MARKER_LEN ? read_u64(&r) : 0;
-    u->marker = MARKER_SAVED;
-    u->lost = "this server restarted before it had committed them";
+    watch->since_ms = err == E_OK && len == MARKER_LEN ? read_u64(&r) : 0;
+    watch->marker = MARKER_SAVED;
+    watch->lost = "this server restarted before it had committed them";
     free(data);
 }
 
@@ -51,17 +48,17 @@ static void on_saved(struct cluster *c, err_t err)
 
 bool cluster_unrecorded_begin(struct cluster *c)
 {
-    struct unrecorded *u = &c->services->unrecorded;
-    u->serving = true;
-    if (u->marker == MARKER_ABSENT && node_mono_ms(c) >= u->retry_mono_ms) {
+    struct unrecorded *watch = &c->services->unrecorded;
+    watch->serving = true;
+    if (watch->marker == MARKER_ABSENT && node_mono_ms(c) >= watch->retry_mono_ms) {
         uint8_t data[MARKER_LEN];
         struct writer w = writer_over(data, sizeof(data));
-        u->since_ms = c->state.cluster.time_ms;
-        u->marker = MARKER_SAVING;
-        write_u64(&w, u->since_ms);
+        watch->since_ms = c->state.cluster.time_ms;
+        watch->marker = MARKER_SAVING;
+        write_u64(&w, watch->since_ms);
         cluster_save(c, UNRECORDED_FILE, writer_bytes(&w), on_saved);
     }
-    return u->marker == MARKER_SAVED;
+    return watch->marker == MARKER_SAVED;
 }
 
 void cluster_unrecorded_end(struct cluster *c, const char *lost)
@@ -73,33 +70,31 @@ void cluster_unrecorded_end(struct cluster *c, const char *lost)
 
 static void on_loss_reported(void *context, const struct apply_result *result)
 {
-    struct unrecorded *u = &((struct cluster *)context)->services->unrecorded;
+    struct unrecorded *watch = &((struct cluster *)context)->services->unrecorded;
     if (result->err == E_OK)
-        event(KS_MINORITY_UNRECORDED, u->reporting);
-    else if (u->lost == NULL)
-        u->lost = u->reporting;
-    u->reporting = NULL;
+        event(KS_MINORITY_UNRECORDED, watch->reporting);
+    else if (watch->lost == NULL)
+        watch->lost = watch->reporting;
+    watch->reporting = NULL;
 }
 
 static void settle_marker(struct cluster *c)
 {
-    struct unrecorded *u = &c->services->unrecorded;
-    if (u->marker != MARKER_SAVED || u->reporting != NULL || !cluster_ready(c))
+    struct unrecorded *watch = &c->services->unrecorded;
+    if (watch->marker != MARKER_SAVED || watch->reporting != NULL || !cluster_ready(c))
         return;
     /* Below that level, there is nothing to report to. Reaching it makes the holders unknown anyway. */
-    if (u->lost != NULL && c->state.level >= HOLDERS_LEVEL) {
-        u->reporting = u->lost;
-        u->lost = NULL;
-        if (propose(c, u->since_ms, on_loss_reported) != E_OK)
+    if (watch->lost != NULL && c->state.level >= HOLDERS_LEVEL) {
+        watch->reporting = watch->lost;
+        watch->lost = NULL;
+        if (propose_holders_unknown(c, watch->since_ms, on_loss_reported) != E_OK)
             on_loss_reported(c, &(struct apply_result){.err = E_STATE});
-    } else if (!u->serving) {
-        u->lost = NULL;
-        u->marker = MARKER_ABSENT;
+    } else if (!watch->serving) {
+        watch->lost = NULL;
+        watch->marker = MARKER_ABSENT;
         cluster_unlink(c, UNRECORDED_FILE, NULL); /* If this fails, the next start reports it needlessly. */
     }
 }
-
-/* ---- absent servers ---- */
 
 static bool serves_keys(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
 {
@@ -107,69 +102,69 @@ static bool serves_keys(const struct cluster *c, const uint8_t id[NODE_ID_LEN])
     return node != NULL && node->role != NODE_WITNESS;
 }
 
-/* Several commands can have the same time, so a time is confirmed only until another command arrives with it. */
+/* Commands can share a time, so a time is confirmed only until another command arrives with it. */
 void unrecorded_applied(struct cluster *c, uint64_t time_ms)
 {
-    struct unrecorded *u = &c->services->unrecorded;
-    u->confirmed_ms = MIN(u->confirmed_ms, time_ms);
-    u->sample_ms = MIN(u->sample_ms, time_ms);
+    struct unrecorded *watch = &c->services->unrecorded;
+    watch->confirmed_ms = MIN(watch->confirmed_ms, time_ms);
+    watch->sample_ms = MIN(watch->sample_ms, time_ms);
 }
 
-static void confirm(struct cluster *c)
+static void advance_confirmed_time(struct cluster *c)
 {
-    struct unrecorded *u = &c->services->unrecorded;
+    struct unrecorded *watch = &c->services->unrecorded;
     uint64_t applied = c->applied_index;
     for (size_t i = 0; i < c->peers.count; i++)
         if (serves_keys(c, c->peers.list[i].id))
             applied = MIN(applied, c->peers.list[i].applied_index);
-    if (applied < u->sample_index)
+    if (applied < watch->sample_index)
         return;
-    u->confirmed_ms = applied == c->applied_index ? c->state.cluster.time_ms + 1 : u->sample_ms;
-    u->sample_index = c->applied_index;
-    u->sample_ms = c->state.cluster.time_ms + 1;
+    watch->confirmed_ms = applied == c->applied_index ? c->state.cluster.time_ms + 1 : watch->sample_ms;
+    watch->sample_index = c->applied_index;
+    watch->sample_ms = c->state.cluster.time_ms + 1;
 }
 
 static void on_absence_reported(void *context, const struct apply_result *result)
 {
-    struct unrecorded *u = &((struct cluster *)context)->services->unrecorded;
-    u->reporting_absence = false;
+    struct unrecorded *watch = &((struct cluster *)context)->services->unrecorded;
+    watch->reporting_absence = false;
     if (result->err != E_OK)
-        u->reported_ms = 0;
+        watch->reported_ms = 0;
     else if (result->replaces_keys)
         event(KS_MINORITY_UNRECORDED, "a key server is out of contact and has missed a withdrawal of access");
 }
 
 static void report_absence(struct cluster *c)
 {
-    struct unrecorded *u = &c->services->unrecorded;
+    struct unrecorded *watch = &c->services->unrecorded;
     uint64_t latest_ms = 0;
     for (size_t i = 0; i < c->state.group_count; i++)
         if (!timeline_has_request(c->state.groups[i], REQUEST_RESET))
             latest_ms = MAX(latest_ms, c->state.groups[i]->holders.withdrawn_ms);
-    if (u->reporting_absence || latest_ms <= u->reported_ms || latest_ms < u->confirmed_ms)
+    if (watch->reporting_absence || latest_ms <= watch->reported_ms || latest_ms < watch->confirmed_ms)
         return;
-    u->reporting_absence = true;
-    u->reported_ms = latest_ms;
-    if (propose(c, u->confirmed_ms, on_absence_reported) != E_OK)
+    watch->reporting_absence = true;
+    watch->reported_ms = latest_ms;
+    if (propose_holders_unknown(c, watch->confirmed_ms, on_absence_reported) != E_OK)
         on_absence_reported(c, &(struct apply_result){.err = E_STATE});
 }
 
 void unrecorded_tick(struct cluster *c, uint64_t now_ms)
 {
-    struct unrecorded *u = &c->services->unrecorded;
+    struct unrecorded *watch = &c->services->unrecorded;
     enum ks_contact contact = cluster_contact(c);
     settle_marker(c);
     if (contact == CONTACT_WHOLE) {
-        u->split_mono_ms = 0;
-        if (now_ms >= u->settled_mono_ms)
-            confirm(c);
+        watch->split_mono_ms = 0;
+        if (now_ms >= watch->settled_mono_ms)
+            advance_confirmed_time(c);
         return;
     }
-    if (u->split_mono_ms == 0 && (contact == CONTACT_SPLIT || c->was_ready))
-        u->split_mono_ms = now_ms;
-    if (u->split_mono_ms == 0 || now_ms < u->split_mono_ms + ABSENT_AFTER_MS)
+    if (watch->split_mono_ms == 0 && (contact == CONTACT_SPLIT || c->was_ready))
+        watch->split_mono_ms = now_ms;
+    if (watch->split_mono_ms == 0 || now_ms < watch->split_mono_ms + ABSENT_AFTER_MS)
         return;
-    u->settled_mono_ms = now_ms + SETTLE_MS;
+    watch->settled_mono_ms = now_ms + SETTLE_MS;
     if (cluster_is_primary(c))
         report_absence(c);
 }

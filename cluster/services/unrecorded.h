@@ -1,13 +1,13 @@
-/* unrecorded.h - tells the cluster when service without quorum may have given keys to parties that the state does
- * not record (HOLDERS_UNKNOWN).
+/* unrecorded.h - tells the cluster when service without quorum may have given keys to parties that the state
+ * does not record (HOLDERS_UNKNOWN).
  *
  * A server without quorum lists its registrations only in memory, and commits them when it reconnects. Two
  * mechanisms cover the loss of that list:
  *
- * - The server saves a marker before its first such registration, and deletes it once the whole list is committed.
- *   A marker that it finds at startup is reported.
- * - The server may never return. The primary therefore reports a withdrawal of access that an absent server has
- *   not applied, and the removal of an absent server carries the same report. */
+ * - The server saves a marker before its first such registration, and deletes it once the whole list is
+ *   committed. A marker that it finds at startup is reported.
+ * - The server may never return. The primary therefore reports a withdrawal of access that an absent server
+ *   has not applied, and the removal of an absent server carries the same report. */
 #ifndef CLUSTER_SERVICES_UNRECORDED_H
 #define CLUSTER_SERVICES_UNRECORDED_H
 
@@ -15,7 +15,7 @@
 
 #define UNRECORDED_FILE "unrecorded"
 
-/* Members that end in _ms are cluster times, and those that end in _mono_ms are monotonic times. */
+/* Fields that end in _mono_ms are monotonic times, and the other times are cluster times. */
 struct unrecorded {
     enum { MARKER_ABSENT, MARKER_SAVING, MARKER_SAVED } marker;
     uint64_t since_ms; /* in the marker: the time of the state from which keys were served */
@@ -26,7 +26,7 @@ struct unrecorded {
 
     uint64_t confirmed_ms; /* Every server that can serve keys has applied all commands before this time. */
     uint64_t sample_index, sample_ms; /* the next value of confirmed_ms, once they have applied that index */
-    uint64_t split_mono_ms;           /* since when such a server has been absent; 0: none is */
+    uint64_t split_mono_ms;           /* since when such a server has been absent, or 0 */
     uint64_t settled_mono_ms;         /* when a server that was absent will have committed its list */
     uint64_t reported_ms;             /* the latest withdrawal that this server has reported as the primary */
     bool reporting_absence;
@@ -36,7 +36,7 @@ void unrecorded_open(struct cluster *c);
 /* Must follow each command, with its time, and precede a snapshot, with the state's time. */
 void unrecorded_applied(struct cluster *c, uint64_t time_ms);
 void unrecorded_tick(struct cluster *c, uint64_t now_ms);
-/* The value of cmd_node_remove.absent_since_ms for a server. */
+/* Returns the value of cmd_node_remove.absent_since_ms for a server. */
 uint64_t unrecorded_absent_since(struct cluster *c, const uint8_t id[NODE_ID_LEN]);
 
 #endif

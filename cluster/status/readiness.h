@@ -1,13 +1,14 @@
-/* readiness.h - what makes a key server ready, that is, what makes /readyz return 200. It performs no I/O.
+/* readiness.h - what makes /readyz return 200. Start reading cluster/status here; verdict.h then reports the
+ * result to the other servers. The module performs no I/O.
  *
  * In the normal case, a server is ready when it is in contact with a Raft leader, has applied everything that
  * the leader has committed, and has a signing key and keys for every group. cluster_ready() covers only the
  * first two of these.
  *
- * Each departure from that case is a condition, a row of condition.def. The cluster, the group manager and the
- * daemon each report which conditions hold, and they combine as follows:
- * - The first row that holds gives the status and text of /readyz. Some rows have status 200, so a witness,
- *   a degraded server and a server in minority service are ready too.
+ * Each departure from that case is a condition, a row of condition.def. The cluster, the group manager and
+ * the daemon each report which conditions hold, and they combine as follows:
+ * - The first row that holds gives the status and text of /readyz. Some rows have status 200, so a witness, a
+ *   degraded server and a server in minority service are ready too.
  * - The strictest row that holds limits what the server may serve.
  * - A server that is limited to committed keys accepts registrations only while MINORITY holds. */
 #ifndef CLUSTER_STATUS_READINESS_H

@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "storage/record_part.h"
+
 enum { FLAG_READY = 1, FLAG_QUORUM = 2, FLAG_DISK_STALLED = 4, FLAG_OBSERVATIONS = 8 };
 
 static enum finding_kind kind_of(enum condition condition)
@@ -30,8 +32,8 @@ static enum finding_kind kind_of(enum condition condition)
     }
 }
 
-/* The first condition decides readiness. Of the rest, those with status 503 are mostly its consequences, whereas
- * each one with status 200 is a separate matter. */
+/* The first condition decides readiness. Of the rest, those with status 503 are mostly its consequences,
+ * whereas each one with status 200 is a separate matter. */
 void verdict_judge(struct verdict *verdict, condition_set conditions,
                    const char *const details[CONDITION_NONE])
 {
@@ -54,12 +56,6 @@ bool server_name_is_valid(const char *name)
     return name[strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_.")] == '\0';
 }
 
-static void text_encode(struct writer *w, const char *text)
-{
-    write_u8(w, (uint8_t)strlen(text));
-    write_bytes(w, bytes_of_text(text));
-}
-
 static void text_decode(struct reader *r, char *out, size_t size)
 {
     struct bytes text = read_bytes(r, read_u8(r));
@@ -73,15 +69,15 @@ static void observations_encode(struct writer *w, const struct observations *obs
 {
     write_u16(w, observations->omitted);
     write_u8(w, (uint8_t)observations->count);
-    for (const struct observation *o = observations->list; o < observations->list + observations->count;
-         o++) {
-        write_u8(w, (uint8_t)o->kind);
-        write_u8(w, (uint8_t)addr_len(&o->address));
-        write_bytes(w, addr_bytes(&o->address));
-        text_encode(w, o->group);
-        write_u32(w, o->first_s);
-        write_u32(w, o->age_ms);
-        text_encode(w, o->text);
+    for (size_t i = 0; i < observations->count; i++) {
+        const struct observation *entry = &observations->list[i];
+        write_u8(w, (uint8_t)entry->kind);
+        write_u8(w, (uint8_t)addr_len(&entry->address));
+        write_bytes(w, addr_bytes(&entry->address));
+        name_encode(w, entry->group, sizeof(entry->group));
+        write_u32(w, entry->first_s);
+        write_u32(w, entry->age_ms);
+        name_encode(w, entry->text, sizeof(entry->text));
     }
 }
 
@@ -90,17 +86,17 @@ static void observations_decode(struct reader *r, struct observations *out)
     out->omitted = read_u16(r);
     out->count = 0;
     for (size_t left = read_u8(r); left > 0; left--) {
-        struct observation o = {0};
+        struct observation entry = {0};
         uint8_t kind = read_u8(r);
         struct bytes address = read_bytes(r, read_u8(r));
-        reader_require(r, address.len == 0 || addr_from_bytes(&o.address, address) == E_OK);
-        text_decode(r, o.group, sizeof(o.group));
-        o.first_s = read_u32(r);
-        o.age_ms = read_u32(r);
-        text_decode(r, o.text, sizeof(o.text));
+        reader_require(r, address.len == 0 || addr_from_bytes(&entry.address, address) == E_OK);
+        text_decode(r, entry.group, sizeof(entry.group));
+        entry.first_s = read_u32(r);
+        entry.age_ms = read_u32(r);
+        text_decode(r, entry.text, sizeof(entry.text));
         if (kind < OBSERVATION_KIND_COUNT && out->count < OBSERVATION_SHARED_MAX) {
-            o.kind = (enum observation_kind)kind;
-            out->list[out->count++] = o;
+            entry.kind = (enum observation_kind)kind;
+            out->list[out->count++] = entry;
         } else if (out->omitted < UINT16_MAX) {
             out->omitted++;
         }
@@ -113,11 +109,11 @@ void verdict_encode(struct writer *w, const struct verdict *verdict, const struc
                           (verdict->disk_stalled ? FLAG_DISK_STALLED : 0) |
                           (observations != NULL ? FLAG_OBSERVATIONS : 0)));
     write_u8(w, verdict->unreachable);
-    text_encode(w, verdict->name);
+    name_encode(w, verdict->name, sizeof(verdict->name));
     write_u8(w, (uint8_t)verdict->finding_count);
     for (size_t i = 0; i < verdict->finding_count; i++) {
         write_u8(w, (uint8_t)verdict->findings[i].kind);
-        text_encode(w, verdict->findings[i].text);
+        name_encode(w, verdict->findings[i].text, sizeof(verdict->findings[i].text));
     }
     if (observations != NULL)
         observations_encode(w, observations);

@@ -1,7 +1,7 @@
-/* verdict.h - what a key server says about itself in each heartbeat. It performs no I/O.
+/* verdict.h - the health report that a key server sends in each heartbeat.
  *
- * The sender turns its conditions (condition.def) into findings, each with a kind and a text. The receiver needs
- * to know only the kinds, so a new condition reaches every server, including those of an earlier build. */
+ * The sender turns its conditions (condition.def) into findings, each with a kind and a text. The receiver
+ * needs to know only the kinds, so a new condition reaches every server, even one of an older release. */
 #ifndef CLUSTER_STATUS_VERDICT_H
 #define CLUSTER_STATUS_VERDICT_H
 
@@ -63,7 +63,7 @@ struct verdict {
 /* A problem with a member or an external key server that is not in the replicated state. */
 struct observation {
     enum observation_kind kind;
-    struct addr address;        /* family 0: none */
+    struct addr address;        /* Its family is 0 if there is none. */
     char group[GROUP_NAME_MAX]; /* empty for a failed registration */
     uint32_t first_s;           /* how long ago it was first seen */
     uint32_t age_ms;            /* how long ago it was last seen */
@@ -79,7 +79,7 @@ struct observations {
 /* Sets ready and the findings. details[c], unless NULL, replaces "%s" in the text of condition c. */
 void verdict_judge(struct verdict *verdict, condition_set conditions,
                    const char *const details[CONDITION_NONE]);
-/* Letters, digits, '-', '_' and '.'. An empty name is valid. */
+/* A name consists of letters, digits, '-', '_' and '.', and may be empty. */
 bool server_name_is_valid(const char *name);
 
 /* observations may be NULL, which tells the receiver to keep the previous ones. */

@@ -99,7 +99,7 @@ struct sim_node {
     uint64_t request; /* last number given */
     uint64_t health_ms, leader_since_ms;
     bool led;
-    struct coop_sign signs[SIM_NODE_MAX];
+    struct coop_server signs[SIM_NODE_MAX];
 };
 
 enum sim_kind { SIM_RAFT, SIM_FORWARD, SIM_HEALTH };

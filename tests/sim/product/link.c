@@ -98,7 +98,7 @@ static enum transport_belief belief(const struct sim_server *x, const struct sim
 {
     const struct transport_handler *h = &x->transport->handler;
     const struct cluster *other = y->transport->handler.context;
-    return h->believes(h->context, y->node_id, other->services->cert.shown.fingerprint);
+    return h->believes(h->context, y->node_id, other->services->cert.presented.fingerprint);
 }
 
 static bool may_connect(struct sim *sim, int a, int b)

@@ -190,24 +190,24 @@ static void a_certificate_that_was_not_told_before_the_level_rose_is_believed(vo
     form_of(t, old);
     until(t, t->ks[2].ready && row_of(&t->ks[0], &t->ks[2])->cert.not_after_s != 0);
     struct own_cert *own = &t->ks[2].cluster->services->cert;
-    struct node_cert first = own->shown;
-    own->proposed = true; /* it does not come to tell it */
+    struct node_cert first = own->presented;
+    t->ks[2].cluster->services->renewal.proposed = true; /* it does not come to tell it */
     assert_ok(cluster_cert_renew(t->ks[2].cluster, NULL));
-    until(t, memcmp(own->shown.fingerprint, first.fingerprint, NODE_FINGERPRINT_LEN) != 0);
+    until(t, memcmp(own->presented.fingerprint, first.fingerprint, NODE_FINGERPRINT_LEN) != 0);
     upgrade(&t->ks[1], next);
     upgrade(&t->ks[0], next);
     ks_close(&t->ks[2]);
     t->ks[2].build = next;
     assert_ok(ks_open(&t->ks[2], NULL, NULL));
     own = &t->ks[2].cluster->services->cert;
-    own->proposed = true;
-    own->renew_ms = UINT64_MAX; /* nor to ask for a new one */
+    t->ks[2].cluster->services->renewal.proposed = true;
+    t->ks[2].cluster->services->renewal.retry_ms = UINT64_MAX; /* nor to ask for a new one */
     until(t, all_at(t, 2));
     ks_cut_off(&t->ks[2]);
-    own->proposed = false;
+    t->ks[2].cluster->services->renewal.proposed = false;
     ks_rejoined(&t->ks[2]);
     until(t, t->ks[2].ready && same_state(t));
-    until(t, memcmp(row_of(&t->ks[0], &t->ks[2])->cert.fingerprint, own->shown.fingerprint,
+    until(t, memcmp(row_of(&t->ks[0], &t->ks[2])->cert.fingerprint, own->presented.fingerprint,
                     NODE_FINGERPRINT_LEN) == 0);
 }
 

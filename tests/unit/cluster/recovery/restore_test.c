@@ -231,7 +231,7 @@ static void beside_a_key_server_that_lives_nothing_is_restored(void **state)
     assert_int_equal(mkdir(n->dir, 0700), 0);
     lives = one_lives;
     assert_err(restore(n, (struct bytes){b.file, b.len}, words, &report), E_STATE);
-    assert_int_equal(report.living.port, 8481);
+    assert_int_equal(report.running.port, 8481);
     lives = NULL;
     assert_int_equal(entries(n->dir), 0);
     assert_ok(restore(n, (struct bytes){b.file, b.len}, words, &report));

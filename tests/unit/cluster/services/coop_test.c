@@ -8,7 +8,7 @@
 enum { NODES = 3 };
 struct world {
     struct ks_state state;
-    struct coop_sign signs[NODES];
+    struct coop_server signs[NODES];
 };
 
 /* Three servers with priorities 100, 75, 50; the first is primary; all heard at 10,000. */
@@ -20,7 +20,7 @@ static struct world world(void)
                                                 .role = NODE_VOTER,
                                                 .priority = (uint8_t)(100 - 25 * i),
                                                 .address = addr_v4(10, 0, 0, (uint8_t)(i + 1))};
-        w.signs[i] = (struct coop_sign){.id = {(uint8_t)(i + 1)}, .connected = true, .healthy_ms = 10000};
+        w.signs[i] = (struct coop_server){.id = {(uint8_t)(i + 1)}, .connected = true, .healthy_ms = 10000};
     }
     w.state.cluster.primary_id[0] = 1;
     return w;

@@ -41,7 +41,7 @@ static bool is_up_to_date(struct cluster *c)
 {
     uint64_t now_ms = wall(NULL);
     return llabs((int64_t)(cluster_calendar_ms(c) - now_ms)) < 60000 &&
-           c->services->cert.shown.not_before_s < now_ms / 1000 && c->services->cert.shown.not_after_s > now_ms / 1000;
+           c->services->cert.presented.not_before_s < now_ms / 1000 && c->services->cert.presented.not_after_s > now_ms / 1000;
 }
 
 static bool has_rotated(struct cluster *c)

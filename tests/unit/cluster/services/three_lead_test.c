@@ -8,7 +8,7 @@ static bool all_heard(const struct three *t)
     for (size_t i = 0; i < SERVERS; i++) {
         const struct cluster *c = t->ks[i].cluster;
         const uint64_t now_ms = node_mono_ms(c);
-        struct coop_sign signs[KS_NODE_MAX + 1];
+        struct coop_server signs[KS_NODE_MAX + 1];
         if (leadership_candidates(c, now_ms, signs) != SERVERS)
             return false;
         for (size_t j = 0; j < SERVERS; j++)
